@@ -15,6 +15,8 @@ type ProposalRequest struct {
 	Format       string `json:"format,omitempty"`       // native, which is the default, or kubernetes
 	OpenSilent   bool   `json:"openSilent,omitempty"`   // do not isolate a direction in which no connection was observed
 	ObservedOnly bool   `json:"observedOnly,omitempty"` // write nothing wider than what was observed
+	// AcceptedOnly limits the policy of Service to the accepted connections that its active policies deny.
+	AcceptedOnly bool `json:"acceptedOnly,omitempty"`
 
 	// Answers has the name of a choice for each question ID. They replace the answers that the active policies record.
 	Answers map[string]string `json:"answers,omitempty"`

@@ -14,6 +14,7 @@ const PathReview = "/v1/review"
 type Review struct {
 	Held       []HeldEdge   `json:"held"`
 	Alerted    []HeldEdge   `json:"alerted,omitempty"` // policy denies them and mode alert let them pass; each is decided on its own
+	Denied     []HeldEdge   `json:"denied,omitempty"`  // policy has denied them and still does; each is decided on its own
 	Probes     []Probe      `json:"probes,omitempty"`
 	Unseen     []Dependency `json:"unseen,omitempty"`
 	Incomplete []string     `json:"incomplete,omitempty"` // why entries may be missing
@@ -23,10 +24,20 @@ type Review struct {
 // HeldEdge is an edge that `policy generate` omits until it is accepted.
 type HeldEdge struct {
 	Edge
-	State   string     `json:"state"`  // held, alerted, accepted or refused
+	State   string     `json:"state"`  // held, alerted, denied, accepted or refused
 	Reason  string     `json:"reason"` // why it is held, in one sentence
 	By      string     `json:"by,omitempty"`
 	Decided *time.Time `json:"decided,omitempty"`
+
+	// Waiver is why it passed although no lasting rule allows it: alert, learn, switch, no-rules, temporary-rule or one-off.
+	Waiver string `json:"waiver,omitempty"`
+	// DeniedBy lists the services at its ends whose policies deny it, apart from rules that expire.
+	DeniedBy []string `json:"deniedBy,omitempty"`
+	// Rule names the Deny rule that denies it, if one does.
+	Rule string `json:"rule,omitempty"`
+	// Futile is set for a denial that no rule would turn into a connection: nothing listens on the port, or the
+	// address belonged to a pod that has ended.
+	Futile bool `json:"futile,omitempty"`
 }
 
 // Dependency is declared in a manifest and was never observed. It can be accepted if both ends are known.

@@ -122,6 +122,8 @@ type Tally struct {
 	Allowed   uint64 `json:"allowed,omitempty"`
 	Denied    uint64 `json:"denied,omitempty"`
 	WouldDeny uint64 `json:"wouldDeny,omitempty"` // let through by mode alert
+	// Waived counts the connections among Allowed that had a [Waiver].
+	Waived uint64 `json:"waived,omitempty"`
 	// Unanswered counts connections that passed but found no listener on the server's port.
 	Unanswered uint64 `json:"unanswered,omitempty"`
 	Bytes      uint64 `json:"bytes,omitempty"`
@@ -139,6 +141,7 @@ func (t *Tally) add(o Tally) {
 	t.Allowed += o.Allowed
 	t.Denied += o.Denied
 	t.WouldDeny += o.WouldDeny
+	t.Waived += o.Waived
 	t.Unanswered += o.Unanswered
 	t.Bytes += o.Bytes
 	t.Heard = max(t.Heard, o.Heard)
@@ -166,6 +169,8 @@ type Edge struct {
 	Process  Process              // the first process that is known to have opened a connection
 
 	Application Application // the detected application protocol
+
+	Waiver Waiver // of the latest connection that had one
 
 	Labelled bool // stored by an earlier version, which named services after a single label; see [Edge.Rename]
 }
@@ -240,6 +245,9 @@ func (e *Edge) Bytes() uint64 { return max(e.AtClient.Bytes, e.AtServer.Bytes) }
 func (e *Edge) merge(o *Edge, lim Limits) {
 	if e.First.IsZero() || !o.First.IsZero() && o.First.Before(e.First) {
 		e.First = o.First
+	}
+	if o.Waiver != "" && (e.Waiver == "" || o.Last.After(e.Last)) {
+		e.Waiver = o.Waiver
 	}
 	e.Last = ordered.Later(e.Last, o.Last)
 	e.AtClient.add(o.AtClient)

@@ -104,7 +104,7 @@ func (g *Graph) Import(edges []Edge) (added, refused int) {
 		e := edges[i].clone()
 		e.AtClient.Heard, e.AtServer.Heard = 0, 0 // this node did not observe it
 		isNew := g.edges[e.Key] == nil
-		n := g.restoreLocked(e.Key)
+		n := g.restoreLocked(&e)
 		if n == nil {
 			refused++
 			continue
@@ -124,5 +124,5 @@ func (g *Graph) Import(edges []Edge) (added, refused int) {
 // larger returns the maximum of each count.
 func (t Tally) larger(o Tally) Tally {
 	return Tally{Allowed: max(t.Allowed, o.Allowed), Denied: max(t.Denied, o.Denied), WouldDeny: max(t.WouldDeny, o.WouldDeny),
-		Unanswered: max(t.Unanswered, o.Unanswered), Bytes: max(t.Bytes, o.Bytes), Heard: max(t.Heard, o.Heard)}
+		Waived: max(t.Waived, o.Waived), Unanswered: max(t.Unanswered, o.Unanswered), Bytes: max(t.Bytes, o.Bytes), Heard: max(t.Heard, o.Heard)}
 }

@@ -2,6 +2,7 @@ package flow
 
 import (
 	"maps"
+	"net/netip"
 	"slices"
 	"sync"
 	"time"
@@ -53,15 +54,16 @@ type Stats struct {
 type Graph struct {
 	lim Limits
 
-	mu      sync.Mutex
-	edges   map[Key]*graphEntry
-	clients map[End]int   // number of edges by account; see accountOf
-	closed  map[End][]Key // edges that are only attempts at closed ports, by account
-	world   map[groupKey]*hostGroup
-	dirty   []*graphEntry    // edges that changed since the last call of Dirty, without duplicates
-	removed map[Key]struct{} // stored edges that were removed since the last call of Dirty
-	stats   Stats
-	news    uint64 // the counter that News returns
+	mu       sync.Mutex
+	edges    map[Key]*graphEntry
+	clients  map[End]int   // number of edges by account; see accountOf
+	closed   map[End][]Key // edges that are only attempts at closed ports, by account
+	world    map[groupKey]*hostGroup
+	requests map[groupKey]int // number of edges that are kept apart from each group
+	dirty    []*graphEntry    // edges that changed since the last call of Dirty, without duplicates
+	removed  map[Key]struct{} // stored edges that were removed since the last call of Dirty
+	stats    Stats
+	news     uint64 // the counter that News returns
 
 	lastFailedEviction map[bool]time.Time // time of the last eviction that found nothing, for the per-client limit (true) and the total limit (false)
 }
@@ -71,17 +73,19 @@ type graphEntry struct {
 	Edge
 	dirty bool // the edge is listed in Graph.dirty
 	saved bool // the edge may be in the store, because Dirty returned it or Restore added it
+	apart bool // the edge counts in Graph.requests
 }
 
 // NewGraph returns an empty graph.
 func NewGraph(lim Limits) *Graph {
 	return &Graph{
-		lim:     lim.withDefaults(),
-		edges:   make(map[Key]*graphEntry),
-		clients: make(map[End]int),
-		closed:  make(map[End][]Key),
-		world:   make(map[groupKey]*hostGroup),
-		removed: make(map[Key]struct{}),
+		lim:      lim.withDefaults(),
+		edges:    make(map[Key]*graphEntry),
+		clients:  make(map[End]int),
+		closed:   make(map[End][]Key),
+		world:    make(map[groupKey]*hostGroup),
+		requests: make(map[groupKey]int),
+		removed:  make(map[Key]struct{}),
 
 		lastFailedEviction: make(map[bool]time.Time),
 	}
@@ -201,9 +205,14 @@ func sameTarget(a, b identity.Backend) bool {
 // recordLocked adds one record to one edge.
 func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, via Dialled) (Sighting, bool) {
 	s := Sighting{Key: key}
-	at, isFolded := g.placeLocked(key)
-	s.Folded = isFolded
-	n := g.edges[at]
+	n, at := g.entryLocked(key, r.isRequest())
+	s.Folded = at != key
+	if s.Folded && r.isRequest() { // see [Edge.withoutHosts]
+		anonymous := *r
+		anonymous.Client = netip.Addr{}
+		anonymous.Server = netip.Addr{}
+		r = &anonymous
+	}
 	if n != nil && r.Activity > 0 && n.end(r).Allowed+n.end(r).WouldDeny > 0 {
 		g.refreshLocked(n, r, client, server, via)
 		return s, false
@@ -217,7 +226,7 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 		}
 		s.New = true
 		g.makeRoomLocked(at, r.Time)
-		if n, s.Folded = g.addLocked(at); n == nil {
+		if n, s.Folded = g.createLocked(at, r.isRequest()); n == nil {
 			g.stats.Refused++
 			s.Refused = true
 			return s, true
@@ -271,6 +280,7 @@ func (e *Edge) count(r *Record) {
 	if r.Event != Usage {
 		n = max(n, 1)
 	}
+	allowed := t.Allowed
 	switch {
 	case r.Event == Usage && t.Allowed == 0 && t.WouldDeny > 0:
 		if t.Unanswered >= t.WouldDeny { // more attempts at a closed port
@@ -292,6 +302,10 @@ func (e *Edge) count(r *Record) {
 		}
 	default:
 		t.Allowed += n
+	}
+	if r.Waiver != "" && n > 0 {
+		t.Waived += t.Allowed - allowed
+		e.Waiver = r.Waiver
 	}
 }
 
@@ -320,6 +334,7 @@ func (e *Edge) noteDetails(r *Record, client, server identity.Peer, via Dialled,
 	_, toNode := e.Server.NodeName()
 	_, fromNode := e.Client.NodeName()
 	switch {
+	case !r.Client.IsValid():
 	case toNode && !via.Key.Addr.IsValid(), e.Server.Kind == identity.World && !e.Server.Addr.IsValid():
 		e.Addrs.note(r.Server, r.Time, lim.Workloads)
 	case fromNode, e.Client.Kind == identity.World && !e.Client.Addr.IsValid():

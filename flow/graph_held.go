@@ -11,10 +11,12 @@ import (
 type shape struct {
 	clients, vips, names        int
 	more, early, ok, unanswered bool
+	waived, requested           bool
 }
 
 func (e *Edge) shape() shape {
-	return shape{len(e.Clients.Items), len(e.VIPs.Items), len(e.Names.Items), e.Clients.More, e.Early || e.Adopted, e.Count() > 0, e.Unanswered()}
+	return shape{len(e.Clients.Items), len(e.VIPs.Items), len(e.Names.Items),
+		e.Clients.More, e.Early || e.Adopted, e.Count() > 0, e.Unanswered(), e.waived(), e.Requested()}
 }
 
 // News returns a counter that increases whenever the result of [Review] may have changed.
@@ -58,7 +60,7 @@ func (g *Graph) Decide(k Key, d Decision) bool {
 	defer g.mu.Unlock()
 	n := g.edges[k]
 	if n == nil {
-		if n, _ = g.addLocked(k); n == nil {
+		if n, _ = g.createLocked(k, true); n == nil {
 			return false
 		}
 	}

@@ -31,7 +31,7 @@ func groupKeyOf(k Key) groupKey {
 // placeLocked returns the key under which an edge is kept. Outside hosts beyond the limit, and all clients from the
 // internet, share one key.
 func (g *Graph) placeLocked(k Key) (at Key, folded bool) {
-	if !isWorld(k) {
+	if !isWorld(k) || g.edges[k] != nil {
 		return k, false
 	}
 	grp := g.world[groupKeyOf(k)]
@@ -47,12 +47,9 @@ func (g *Graph) addLocked(k Key) (n *graphEntry, folded bool) {
 	if !isWorld(k) {
 		return g.insertLocked(k), false
 	}
-	id, most := groupKeyOf(k), g.lim.WorldAddrs
-	if id.named {
-		most = g.lim.WorldNames
-	}
+	id := groupKeyOf(k)
 	grp := g.groupLocked(id)
-	if k != id.wide && len(grp.keys) < most {
+	if k != id.wide && len(grp.keys) < g.groupLimit(id) {
 		if n = g.insertLocked(k); n != nil {
 			grp.keys = append(grp.keys, k)
 		}
@@ -62,6 +59,14 @@ func (g *Graph) addLocked(k Key) (n *graphEntry, folded bool) {
 		g.mergeGroupLocked(id.wide, g.groupLocked(groupKey{wide: id.wide}))
 	}
 	return g.mergeGroupLocked(id.wide, grp), true
+}
+
+// groupLimit returns the number of hosts of a group that get their own edge.
+func (g *Graph) groupLimit(id groupKey) int {
+	if id.named {
+		return g.lim.WorldNames
+	}
+	return g.lim.WorldAddrs
 }
 
 func (g *Graph) groupLocked(id groupKey) *hostGroup {
@@ -187,10 +192,7 @@ func (g *Graph) observeDeniedNames(r Record, addr Key, allowed []Key, denied [][
 	for _, names := range denied[:min(len(denied), maxHostNames)] {
 		k := addr
 		k.Server = hostOf(names)
-		// Leave room in the group: if it overflowed, the allowed names would be merged into one
-		// edge to the whole internet.
-		grp := g.world[groupKeyOf(k)]
-		if full := grp != nil && (grp.folded || len(grp.keys) >= g.lim.WorldNames/2); k.Server.Name != "" && !slices.Contains(allowed, k) && (!full || g.edges[k] != nil) {
+		if k.Server.Name != "" && !slices.Contains(allowed, k) {
 			g.recordLocked(&r, k, client, server, Dialled{})
 		}
 	}
@@ -199,6 +201,9 @@ func (g *Graph) observeDeniedNames(r Record, addr Key, allowed []Key, denied [][
 // absorb merges o into e. If o is the edge of one of the hosts that e aggregates, it also
 // records that host's address in e.Addrs.
 func (e *Edge) absorb(o *Edge, lim Limits) {
+	if e.Key != o.Key && e.Key == o.Key.Wide() && o.isRequest() {
+		o = o.withoutHosts()
+	}
 	e.merge(o, lim)
 	for _, end := range []End{o.Client, o.Server} {
 		if end.Addr.IsValid() && e.Key != o.Key {
@@ -213,16 +218,16 @@ func (g *Graph) renameLocked(addr, name Key) {
 	if old == nil {
 		return
 	}
-	at, _ := g.placeLocked(name)
-	n := g.edges[at]
+	n, at := g.entryLocked(name, old.isRequest())
 	if n == nil {
-		if n, _ = g.addLocked(at); n == nil {
+		if n, _ = g.createLocked(at, old.isRequest()); n == nil {
 			return
 		}
 	}
 	if old = g.edges[addr]; old == nil {
 		return // adding the named edge has merged the address's group
 	}
+	old.Held = "" // it is reviewed again under its name
 	n.absorb(&old.Edge, g.lim)
 	grp := g.groupLocked(groupKeyOf(addr))
 	grp.keys = slices.DeleteFunc(grp.keys, func(k Key) bool { return k == addr })
@@ -252,6 +257,7 @@ func (g *Graph) removeLocked(k Key) {
 		return
 	}
 	delete(g.edges, k)
+	g.releaseLocked(n)
 	if account := accountOf(k); g.clients[account] > 1 {
 		g.clients[account]--
 	} else {

@@ -56,6 +56,8 @@ type Record struct {
 	// exchanges on them so far, at least 1. Such a record counts as a connection only if this end
 	// has not reported the edge before.
 	Activity uint64
+	// Waiver is set if the connection passed although no lasting rule allows it.
+	Waiver Waiver
 }
 
 // Stopped reports whether policy stopped a connection, or would have in mode enforce.

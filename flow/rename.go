@@ -79,7 +79,7 @@ func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 	for i := range old {
 		for _, e := range old[i].Rename(heirs) {
 			moved[old[i].Key] = append(moved[old[i].Key], e.Key)
-			if n := g.restoreLocked(e.Key); n != nil {
+			if n := g.restoreLocked(&e); n != nil {
 				n.absorb(&e, g.lim)
 				g.markDirtyLocked(n)
 			}

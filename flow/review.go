@@ -61,6 +61,8 @@ type Probe struct {
 // attack during learning must not become policy, but legitimate rare traffic must. No edge is therefore held only for
 // being rare or late: each rule needs several signs, such as how the server was called and what else the client did.
 //
+// An edge that passed only with a [Waiver] is held too. An edge that is held already stays held, whatever is seen later.
+//
 // The result depends only on the edges and the view, not on their order. v may be nil. Decisions matter only within a
 // [Pool]; see [Edge.Allowed].
 func Review(edges []Edge, v *identity.View) (held map[Key]string, probes []Probe) {
@@ -85,19 +87,31 @@ func Reviews(edges []Edge) map[Key]string {
 	return held
 }
 
-// reason returns the reason to hold an edge, or "". It applies the rules in order, starting with
-// the clearest evidence.
+// reason returns the reason to hold an edge, or "".
 func (r *reviewer) reason(e *Edge) string {
-	if reason := reviewAddr(e.Server); reason != "" {
+	if reason := reviewAddr(e.Server); reason != "" || e.Count() == 0 {
 		return reason
 	}
-	if e.Count() == 0 || e.Client.Kind != identity.Pod || e.Client == e.Server {
+	suspicion := r.suspicion(e)
+	if t := r.transfers[e.Key]; suspicion != "" || t != nil && t.accepted {
+		return suspicion
+	}
+	if e.waived() {
+		return e.Waiver.Reason()
+	}
+	return e.Held
+}
+
+// suspicion returns why an edge that passed looks like an attack, or "". It applies the rules in order, starting with
+// the clearest evidence.
+func (r *reviewer) suspicion(e *Edge) string {
+	if e.Client.Kind != identity.Pod || e.Client == e.Server {
 		return ""
 	}
 	if p := r.probing(e); p != nil {
 		return fmt.Sprintf("%s first called it while probing %d closed ports, starting with %s", p.Client, p.Ports, p.Server)
 	}
-	if n := r.ports[pair{e.Client, e.Server}]; n >= scanPorts {
+	if n := r.scanned(e); n >= scanPorts {
 		return fmt.Sprintf("scan-like: %s called %d or more ports of %s", e.Client, n/scanPorts*scanPorts, e.Server)
 	}
 	if t := r.transfers[e.Key]; t != nil {
@@ -111,11 +125,31 @@ func (r *reviewer) reason(e *Edge) string {
 	}
 	switch e.Server.Kind {
 	case identity.Pod:
+		if r.followsEndpoints(e) {
+			return ""
+		}
 		return cmp.Or(r.directCall(e), r.otherNamespace(e), r.lateral(e))
 	case identity.World:
 		return cmp.Or(r.unnamedHost(e), r.firstOutside(e))
 	}
 	return ""
+}
+
+// scanned returns the number of ports of an edge's server that its client has called. If the server's end reports, only
+// the ports that it has confirmed count: the others may turn out to be closed, and a hold is not withdrawn.
+func (r *reviewer) scanned(e *Edge) int {
+	p := pair{e.Client, e.Server}
+	if e.AtServer.Allowed > 0 {
+		return r.ports[p] - r.unconfirmed[p]
+	}
+	return r.ports[p]
+}
+
+// followsEndpoints reports whether an edge is the call of a controller to a backend of a Service, on that Service's
+// port. A client that has watched the API server since it started gets such addresses from there, whenever a route or
+// a target is added.
+func (r *reviewer) followsEndpoints(e *Edge) bool {
+	return r.habits[e.Client].controller && len(e.VIPs.Items) == 0 && r.behindService[target{e.Server, e.Protocol, e.Port}]
 }
 
 // probing returns the probe that an edge belongs to. It returns nil if the edge predates the probe or another workload

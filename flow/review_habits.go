@@ -13,6 +13,7 @@ type reviewer struct {
 	byClient      map[End][]*Edge
 	callers       map[End]map[string]bool // namespaces that call a server
 	ports         map[pair]int
+	unconfirmed   map[pair]int      // those of ports that only the client's end has reported
 	sendsUDP      map[pair]bool     // the client sends UDP requests to the server
 	behindService map[target]bool   // ports that are behind a Service
 	since         map[End]time.Time // when a service was first seen, at either end
@@ -42,11 +43,16 @@ type habits struct {
 	viaService, bare int  // number of edges to pods behind a Service that use the Service, and that use the pod's address
 	unnamed          bool // calls outside hosts by their addresses
 	resolves         bool // makes DNS queries
+	controller       bool // calls the Kubernetes API server from its start
 }
 
 func newReviewer(edges []Edge, v *identity.View) *reviewer {
-	r := &reviewer{byClient: map[End][]*Edge{}, callers: map[End]map[string]bool{}, ports: map[pair]int{}, sendsUDP: map[pair]bool{}, behindService: map[target]bool{}, since: map[End]time.Time{},
-		habits: map[End]habits{}, probes: map[Member]*Probe{}, relations: relationsOf(edges), clustered: map[End]bool{}, viaService: map[pair]bool{}, transfers: map[Key]*transferPool{}}
+	r := &reviewer{
+		byClient: map[End][]*Edge{}, callers: map[End]map[string]bool{}, ports: map[pair]int{}, unconfirmed: map[pair]int{},
+		sendsUDP: map[pair]bool{}, behindService: map[target]bool{}, since: map[End]time.Time{}, habits: map[End]habits{},
+		probes: map[Member]*Probe{}, relations: relationsOf(edges), clustered: map[End]bool{}, viaService: map[pair]bool{},
+		transfers: map[Key]*transferPool{},
+	}
 	if v != nil {
 		for _, w := range v.Workloads {
 			if w.IsStateful() {
@@ -72,6 +78,9 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 		if e.Count() > 0 && !e.Protocol.IsICMP() {
 			if countsAsScan(e) {
 				r.ports[pair{e.Client, e.Server}]++
+			}
+			if e.AtServer.Allowed == 0 {
+				r.unconfirmed[pair{e.Client, e.Server}]++
 			}
 			if len(e.VIPs.Items) > 0 {
 				r.viaService[pair{e.Client, e.Server}] = true
@@ -112,6 +121,8 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 		}
 		habit := e.habitual()
 		switch {
+		case callsAPIServer(e):
+			h.controller = h.controller || e.Early || e.Adopted
 		case e.Port == 53:
 			h.resolves = true
 		case e.Server.Kind == identity.World:
@@ -124,6 +135,11 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 		}
 	}
 	return h
+}
+
+func callsAPIServer(e *Edge) bool {
+	viaService := slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return it.What.Name == "default/kubernetes" })
+	return viaService || e.Server == End{Kind: identity.Network, Name: identity.APIServerName}
 }
 
 // findProbes finds the workloads of one client that tried many closed ports in a short time.

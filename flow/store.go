@@ -1,7 +1,6 @@
 package flow
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -59,7 +58,7 @@ func (g *Graph) Restore(edges []Edge) {
 	defer g.mu.Unlock()
 	for i := range edges {
 		e := edges[i].clone()
-		n := g.restoreLocked(e.Key)
+		n := g.restoreLocked(&e)
 		if n == nil {
 			continue
 		}
@@ -74,13 +73,15 @@ func (g *Graph) Restore(edges []Edge) {
 	}
 }
 
-// restoreLocked finds or creates the edge that a stored key belongs to. If a limit is reached, it
+// restoreLocked finds or creates the edge that a stored one belongs to. If a limit is reached, it
 // counts the edge as refused and returns nil.
-func (g *Graph) restoreLocked(k Key) *graphEntry {
-	at, _ := g.placeLocked(k)
-	n := cmp.Or(g.edges[k], g.edges[at])
+func (g *Graph) restoreLocked(e *Edge) *graphEntry {
+	n, at := g.entryLocked(e.Key, e.isRequest())
+	if !e.Decision.At.IsZero() { // a decision covers only its own host
+		n, at = g.edges[e.Key], e.Key
+	}
 	if n == nil {
-		if n, _ = g.addLocked(at); n == nil {
+		if n, _ = g.createLocked(at, e.isRequest()); n == nil {
 			g.stats.Refused++
 		}
 	}
@@ -197,11 +198,13 @@ type edgeJSON struct {
 	Process  Process              `json:"process,omitzero"`
 
 	Application Application `json:"appProtocol,omitzero"`
+	Waiver      Waiver      `json:"waiver,omitempty"`
 }
 
 // EncodeEdge returns the value to store under [Key.ID].
 func EncodeEdge(e Edge) ([]byte, error) {
-	return json.Marshal(edgeJSON{e.Key.json(e.Labelled), e.First, e.Last, e.AtClient, e.AtServer, e.Clients, e.Servers, e.VIPs, e.Names, e.Times, e.Early, e.Adopted, e.Activity, e.Held, e.Decision, e.Addrs, e.Process, e.Application})
+	return json.Marshal(edgeJSON{e.Key.json(e.Labelled), e.First, e.Last, e.AtClient, e.AtServer, e.Clients, e.Servers, e.VIPs, e.Names,
+		e.Times, e.Early, e.Adopted, e.Activity, e.Held, e.Decision, e.Addrs, e.Process, e.Application, e.Waiver})
 }
 
 // DecodeEdge parses the output of [EncodeEdge].
@@ -219,5 +222,6 @@ func DecodeEdge(data []byte) (Edge, error) {
 	j.VIPs.sort()
 	j.Names.sort()
 	j.Addrs.sort()
-	return Edge{k, j.First, j.Last, j.AtClient, j.AtServer, j.Clients, j.Servers, j.VIPs, j.Names, j.Times, j.Early, j.Adopted, j.Activity, j.Held, j.Decision, j.Addrs, j.Process, j.Application, !j.Owned}, nil
+	return Edge{k, j.First, j.Last, j.AtClient, j.AtServer, j.Clients, j.Servers, j.VIPs, j.Names,
+		j.Times, j.Early, j.Adopted, j.Activity, j.Held, j.Decision, j.Addrs, j.Process, j.Application, j.Waiver, !j.Owned}, nil
 }

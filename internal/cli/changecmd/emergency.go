@@ -1,12 +1,15 @@
 package changecmd
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
@@ -37,4 +40,17 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 		return cli.Refused("the emergency switch did not reach %s, where traffic may still be blocked; run this command there", cli.NodeNames(missed))
 	}
 	return a.reportFailedWorkloads(cmd.Context())
+}
+
+// printWaived points to the denied connections that the switch let pass. The switch is lifted by then, so an error
+// only omits the hint.
+func (a *app) printWaived(ctx context.Context) {
+	review, err := a.Client().Review(ctx)
+	passed := slices.DeleteFunc(slices.Concat(review.Held, review.Denied), func(e api.HeldEdge) bool {
+		return e.Waiver != string(flow.BySwitch) || e.Decided != nil
+	})
+	if err == nil && len(passed) > 0 {
+		connections := cli.Plural(len(passed), "connection that policy denies", "connections that policy denies")
+		fmt.Fprintf(a.Err, "%s passed under the switch; see: %s\n", connections, a.Suggest("bulkhead review"))
+	}
 }

@@ -43,7 +43,11 @@ without the Kubernetes API, and exits with 3 if a node did not apply it. --lift 
 				if len(args) > 0 || a.Watch {
 					return cli.Usage(cmd, "--lift takes no service, mode or --watch")
 				}
-				return a.run(cmd, &Change{Request: api.ApplyRequest{Do: api.DoLift}, Yes: yes, within: within, wait: switchWait})
+				err := a.run(cmd, &Change{Request: api.ApplyRequest{Do: api.DoLift}, Yes: yes, within: within, wait: switchWait})
+				if err == nil {
+					a.printWaived(cmd.Context())
+				}
+				return err
 			}
 			service := "*"
 			if all && len(args) > 0 && a.NamespaceFlag() != "" {

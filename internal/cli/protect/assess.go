@@ -35,6 +35,10 @@ func assess(f *facts, o *Options) *Report {
 		}
 		r.Services = append(r.Services, s)
 	}
+	var futile int
+	if r.Denials, futile = f.denials(o); futile > 0 {
+		r.Notes = append(r.Notes, futileNote(futile))
+	}
 	return r
 }
 
@@ -79,7 +83,8 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	case own && m.Mode == alertMode:
 		stage, next = Alert, Enforce
 	}
-	if own && f.lacksAccepted(m.Service) {
+	ended := enforces && m.Workloads == 0 // a job that cannot finish a trial while its connections are denied
+	if (own || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
 		next = Update
 	}
 	return stage, next
@@ -88,8 +93,7 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
 	for _, e := range f.undecided() {
 		if touches(e.Edge, m.Service) {
-			args := edgeArgs(e.Edge)
-			out = append(out, Blocker{Reason: describe(e), Commands: []string{"bulkhead review accept " + args, "bulkhead review refuse " + args}})
+			out = append(out, Blocker{Reason: describe(e), Commands: f.decisions(e, o), edge: e.Edge})
 		}
 	}
 	switch {
@@ -97,6 +101,9 @@ func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 		return append(out, Blocker{Reason: "only a cluster administrator can change its mode, with this command", Commands: []string{"bulkhead protect" + o.Scope}})
 	case f.team || next == Update: // a team cannot read the readiness, which the step that enforces names as a risk
 		return out
+	}
+	if denied := f.starvedBy(m.Service, o); len(denied) > 0 {
+		return append(out, denied...)
 	}
 	return append(out, f.unready(m, o)...)
 }
@@ -129,7 +136,11 @@ func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 // enforcedNotes describes the limits of the protection of an enforced service.
 func (f *facts) enforcedNotes(m api.ServiceMode) []string {
 	name := quote.Shell(m.Service)
+	denied := slices.ContainsFunc(f.review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
 	switch {
+	case f.lacksAccepted(m.Service): // the next step changes its policies
+	case len(f.own(m.Service)) == 0 && denied: // mode learn would not open the other end
+		return []string{m.Service + " has no policy of its own; allowing one of its denials creates one"}
 	case len(f.own(m.Service)) == 0:
 		return []string{fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)}
 	case len(m.Isolated) == 1:

@@ -48,6 +48,24 @@ func (r *run) offerClosing(ctx context.Context) error {
 	return r.take(ctx, step)
 }
 
+// closeCommands returns the command that closes the namespace or project of a service.
+func (r *run) closeCommands(service string) []string {
+	if r.opts.Namespace != "" {
+		return []string{r.command("--close")}
+	}
+	name, _ := split(service)
+	for _, w := range r.facts.workloads {
+		if project := servicename.Project(w.Labels); w.Service == service && project != "" {
+			name = project
+		}
+	}
+	opts := *r.opts
+	opts.Scope = " -n " + quote.Shell(name)
+	whole := *r
+	whole.opts = &opts
+	return []string{whole.command("--close")}
+}
+
 // needsSteps reports whether a service is not enforced yet, and has connections.
 func needsSteps(s *Service) bool {
 	return s.Stage != Enforced && (len(s.Blockers) != 1 || s.Blockers[0].Reason != silent)

@@ -29,6 +29,7 @@ Each run shows where every service stands, and takes its next step after confirm
 policy in mode alert, adds the connections that you accepted, or enforces. Ready services do not wait for the
 others. Every blocker comes with the command that clears it, and every step with the command that undoes it.
 Without a terminal, the command only prints the plan unless you give --yes, which never decides a review.
+It also lists the denied connections from and to its services, each with the commands that allow or refuse it.
 
 A step lists what it allows beyond the observed traffic, and the directions that it closes. Where the traffic cannot
 decide, such as who may call a published port, the command asks. Without a terminal it prints the question, which

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -19,6 +20,7 @@ type facts struct {
 	team      bool // the user cannot reach the daemons, so the following fields are empty and modes cannot be set
 	learning  map[string]api.ServiceLearning
 	review    api.Review
+	alerts    []alert.Alert // about denials
 	workloads []api.Workload
 	emergency bool
 	unseen    map[string]unseenServices // by Compose project
@@ -50,6 +52,9 @@ func load(ctx context.Context, c *api.Client) (*facts, error) {
 		f.learning[s.Service] = s
 	}
 	if f.review, err = c.Review(ctx); err != nil {
+		return nil, err
+	}
+	if err := f.loadAlerts(ctx, c); err != nil {
 		return nil, err
 	}
 	if f.workloads, err = c.Workloads(ctx); err != nil {
@@ -129,15 +134,6 @@ func (f *facts) undecided() (out []api.HeldEdge) {
 		}
 	}
 	return out
-}
-
-// lacksAccepted reports whether policy denies an accepted edge from or to a service.
-func (f *facts) lacksAccepted(service string) bool {
-	return slices.ContainsFunc(f.review.Held, func(h api.HeldEdge) bool {
-		return h.State == "accepted" && touches(h.Edge, service) && slices.ContainsFunc(f.graph.Edges, func(e api.Edge) bool {
-			return sameEdge(e, h.Edge) && (e.Verdict == api.VerdictAlert || e.Verdict == api.VerdictDeny)
-		})
-	})
 }
 
 func touches(e api.Edge, service string) bool { return e.Client == service || e.Server == service }

@@ -73,9 +73,7 @@ func (r *run) printBlockers() {
 	}
 	for _, g := range groups {
 		r.printf("\nblocked  %s: %s\n", list(g.services), g.Reason)
-		for i, command := range g.Commands {
-			r.printf("  %-4s %s\n", map[bool]string{true: "run:", false: "or:"}[i == 0], command)
-		}
+		r.printCommands(g.Commands)
 		if g.Risk != "" {
 			var names []string
 			for _, service := range g.services {
@@ -83,6 +81,13 @@ func (r *run) printBlockers() {
 			}
 			r.printf("  to accept the risk: %s\n", r.command("--accept "+quote.Shell(strings.Join(names, ","))))
 		}
+	}
+}
+
+// printCommands prints alternative commands.
+func (r *run) printCommands(commands []string) {
+	for i, command := range commands {
+		r.printf("  %-4s %s\n", map[bool]string{true: "run:", false: "or:"}[i == 0], command)
 	}
 }
 
@@ -181,6 +186,9 @@ func (r *run) printConclusion() {
 		onTrial = onTrial || step.State == Applied && (step.Action == Try || step.Action == TryShadow)
 	}
 	fmt.Fprintf(r.env.Out, "%d of %s enforced\n", enforced, cli.Plural(len(r.report.Services), "service is", "services are"))
+	if n := len(r.report.Denials); n > 0 {
+		r.printf("%s open\n", cli.Plural(n, "denial is", "denials are"))
+	}
 	if onTrial {
 		r.printf("let the application run through its rare jobs, so that alerts show what is missing\n")
 	}

@@ -1,8 +1,8 @@
 // Package protect implements "bulkhead protect", which takes services from learning to enforcement.
 //
 // It keeps no state and adds no operation to the daemon. Each run reads the facts through the API (facts.go), derives
-// the stage and the blockers of every service (assess.go), asks what the evidence cannot decide (questions.go), and
-// takes the next step for the services without blockers (steps.go), by applying it (run.go) or by writing it
+// the stage and the blockers of every service (assess.go), lists the open denials (denials.go), asks what the evidence
+// cannot decide (questions.go), and takes the next step for the services without blockers (steps.go), by applying it (run.go) or by writing it
 // to files (files.go).
 package protect
 
@@ -31,6 +31,7 @@ type Report struct {
 	Steps     []*Step        `json:"steps"`
 	Questions []api.Question `json:"questions,omitempty"` // that the steps depend on, answered or not
 	Restarts  []Restart      `json:"restarts,omitempty"`  // that the blockers need
+	Denials   []Denial       `json:"denials,omitempty"`
 	Notes     []string       `json:"notes,omitempty"`
 	Next      string         `json:"next,omitempty"` // the command that continues
 }
@@ -51,6 +52,8 @@ type Blocker struct {
 	Reason   string   `json:"reason"`
 	Commands []string `json:"commands,omitempty"` // any one of them clears it
 	Question string   `json:"question,omitempty"` // the ID of the question whose answer clears it
+
+	edge api.Edge // that it is about, if any
 }
 
 // The risks that a user can accept.

@@ -89,6 +89,7 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 	r.planRestarts(ctx)
 	r.noteSystemNamespace()
 	r.printServices()
+	r.printDenials()
 	for _, step := range r.report.Steps {
 		if err := r.take(ctx, step); err != nil {
 			return nil, err
@@ -119,13 +120,14 @@ func (r *run) refresh(ctx context.Context) (err error) {
 	return nil
 }
 
-// askReviews lets the user decide the edges that block services. --yes never decides one, because it may be an attack.
+// askReviews lets the user decide the edges that block services or are denied. --yes never decides one, because it may
+// be an attack.
 func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 	if r.answers == nil {
 		return false, nil
 	}
-	for _, e := range r.facts.undecided() {
-		if !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return touches(e.Edge, s.Name) }) {
+	for _, e := range r.askable() {
+		if !r.opts.Selects(e.Client) && !r.opts.Selects(e.Server) {
 			continue
 		}
 		r.printEdge(e)
@@ -276,6 +278,9 @@ func (r *run) adaptCommands() {
 				b.Commands[i] = r.env.Suggest(command)
 			}
 		}
+	}
+	for i := range r.report.Denials {
+		r.report.Denials[i].Commands = cli.Names(r.report.Denials[i].Commands, r.env.Suggest)
 	}
 	for _, step := range r.report.Steps {
 		step.Undo = r.env.Suggest(step.Undo)

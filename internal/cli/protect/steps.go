@@ -8,7 +8,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -76,52 +75,25 @@ func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
 	if s.Next == Revise {
 		return r.revisions(ctx, s.Name)
 	}
+	if s.Next == Update {
+		return r.additions(ctx, s)
+	}
 	docs, err := r.generate(ctx, s.Name)
 	switch {
 	case err != nil:
 		return nil, err
-	case s.Next == Update:
-		return r.additions(s, own, docs), nil
 	case len(docs) == 0:
-		s.block(nil, Blocker{Reason: silent, Commands: []string{r.command("--close")}})
+		s.block(nil, Blocker{Reason: silent, Commands: r.closeCommands(s.Name)})
 	}
-	for _, d := range docs {
-		if slices.ContainsFunc(r.facts.policies, func(p activePolicy) bool { return p.key() == d.key && !p.shadow() }) {
-			s.block(nil, Blocker{Reason: fmt.Sprintf("its policy would replace %s, which does not select it; apply it under another name", d.key),
-				Commands: []string{"bulkhead policy generate --service " + quote.Shell(s.Name)}})
+	for i, d := range docs { // an active policy of the same name selects other workloads
+		if docs[i], err = r.facts.underFreeName(d, "-generated"); err != nil {
+			return nil, err
 		}
 	}
 	return docs, nil
 }
 
 const silent = "it has no connections to generate a policy from; closing the namespace isolates it"
-
-// additions returns an active policy of a service with the generated rules that it lacks. If there are none, the
-// policy at the other end lacks them, and the service waits for that update.
-func (r *run) additions(s *Service, own []activePolicy, generated []document) []document {
-	for _, d := range generated {
-		live := own[max(0, slices.IndexFunc(own, func(p activePolicy) bool { return p.key() == d.key }))]
-		text, err := policyedit.Extend(live.YAML, live.key(), d.text)
-		if err != nil {
-			s.block(nil, Blocker{Reason: fmt.Sprintf("%s lacks accepted connections and cannot be edited (%v); compare it with the generated policy", live.key(), err),
-				Commands: []string{"bulkhead policy generate --service " + quote.Shell(s.Name)}})
-			return nil
-		}
-		if text != live.YAML {
-			if live.key() != d.key {
-				d.generated = text
-			}
-			return []document{{key: live.key(), text: text, generated: d.generated}}
-		}
-	}
-	if s.Next = ""; s.Stage == Alert { // the preview of this step decides whether its own end denies the edge
-		s.Next = Enforce
-		for _, b := range r.facts.blockers(api.ServiceMode{Service: s.Name, Workloads: 1}, Enforce, r.opts) {
-			s.block(r.opts.Accept, b)
-		}
-	}
-	return nil
-}
 
 // planStep previews an action for the services that are ready for it, and drops services until the rest is safe.
 func (r *run) planStep(ctx context.Context, action Action, docs map[string][]document) error {
@@ -187,7 +159,7 @@ func (r *run) blockHarmed(services []*Service, p api.Preview, enforces bool) (bl
 			// A policy can select more services than the one that it was generated for.
 			if touches(row.Edge, s.Name) || !slices.ContainsFunc(services, func(o *Service) bool { return touches(row.Edge, o.Name) }) {
 				s.block(r.opts.Accept, Blocker{Risk: riskBreaks, Reason: fmt.Sprintf("the step would break %s: %s", edgeText(row.Edge), row.Reason),
-					Commands: []string{"bulkhead explain " + edgeArgs(row.Edge)}})
+					Commands: r.facts.breakRemedies(row.Edge, r.opts), edge: row.Edge})
 			}
 		}
 		if enforces && len(p.Incomplete) > 0 {

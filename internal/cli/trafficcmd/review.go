@@ -20,12 +20,13 @@ func (a *app) review() *cobra.Command {
 		Short: "List suspicious learned connections that need review",
 		Long: `List suspicious learned connections that need review.
 
-An attack during learning must not become policy. Suspicious connections are therefore held for review,
-and "bulkhead policy generate" omits them until you accept them.
+An attack must not become policy. Suspicious connections are therefore held for review, and "bulkhead policy generate"
+omits them until you accept them. So are connections that passed although no lasting rule allows them: in mode learn,
+under the emergency switch, or by a rule that expires.
 
-Lines that begin with "alerted" are connections that policy denies and that mode alert let pass. Lines that begin with
-"unseen" are dependencies that a manifest declares and that were never observed. To allow one of either, accept it with
-its client, server and port.`,
+Lines that begin with "alerted" or "denied" are connections that policy denies; mode alert let the former pass. Lines
+that begin with "unseen" are dependencies that a manifest declares and that were never observed. To allow one of
+these, accept it with its client, server and port.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().Review(cmd.Context())
@@ -38,6 +39,9 @@ its client, server and port.`,
 			}
 			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !selected.Matches(e.Client) })
 			r.Alerted = slices.DeleteFunc(r.Alerted, func(e api.HeldEdge) bool { return !selected.Matches(e.Client) && !selected.Matches(e.Server) })
+			r.Denied = slices.DeleteFunc(r.Denied, func(e api.HeldEdge) bool {
+				return !all && e.Futile || !selected.Matches(e.Client) && !selected.Matches(e.Server)
+			})
 			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !selected.Matches(p.Service) })
 			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !selected.Matches(g.Service) })
 			r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !selected.Matches(cmp.Or(d.Client, d.Server)) })
@@ -46,7 +50,7 @@ its client, server and port.`,
 		},
 	})
 	cmd.Flags().StringVar(&service, "service", "", "only connections from this service")
-	cmd.Flags().BoolVar(&all, "all", false, "include connections that were already accepted or refused")
+	cmd.Flags().BoolVar(&all, "all", false, "include decided connections, and denied ones that would reach no server")
 	a.CompleteServices(cmd, "service")
 	cmd.AddCommand(a.decide("accept", "Include held connections in generated policies"), a.decide("refuse", "Permanently exclude held connections from generated policies"))
 	return cmd
@@ -73,7 +77,7 @@ func (a *app) printReview(r api.Review) {
 		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
 	cli.PrintCaveats(a.Out, nil, r.Incomplete)
-	others := a.printAlerted(r.Alerted) + a.printUnseen(r.Unseen) + a.printGrants(r.Grants)
+	others := a.printRequests(slices.Concat(r.Alerted, r.Denied)) + a.printUnseen(r.Unseen) + a.printGrants(r.Grants)
 	if undecided > 0 {
 		fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(undecided, "connection is", "connections are"))
 	} else if others == 0 {
@@ -81,14 +85,14 @@ func (a *app) printReview(r api.Review) {
 	}
 }
 
-// printAlerted prints the connections that only mode alert lets pass, and returns their number.
-func (a *app) printAlerted(list []api.HeldEdge) int {
+// printRequests prints the connections that policy denies, and returns their number.
+func (a *app) printRequests(list []api.HeldEdge) int {
 	for _, e := range list {
-		fmt.Fprintf(a.Out, "alerted  %s → %s  x%d, first %s ago\n  %s\n", quote.Text(e.Client),
-			quote.Text(heldServer(e)+" "+cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)), e.Count, cli.Age(e.First), quote.Text(e.Reason))
+		fmt.Fprintf(a.Out, "%s  %s → %s  x%d, first %s ago\n  %s\n", e.State, quote.Text(e.Client),
+			quote.Text(heldServer(e)+" "+cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)), max(e.Count, e.Denied), cli.Age(e.First), quote.Text(e.Reason))
 	}
 	if len(list) > 0 {
-		fmt.Fprintln(a.Out, "to decide an alerted connection: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
+		fmt.Fprintln(a.Out, "to decide an alerted or denied connection: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
 	}
 	return len(list)
 }

@@ -30,6 +30,8 @@ type Policies struct {
 	ByRef    map[PolicyRef]Policy
 	Expiries []Expiry  // of active rules, by time
 	Time     time.Time // as of which rules have expired
+
+	lasting *policy.Set // Set once all rules have expired; nil if no rule is still to expire
 }
 
 // Policy is a policy with its source.
@@ -72,6 +74,9 @@ func NewPolicies(byRef map[PolicyRef]Policy, at time.Time) (*Policies, error) {
 // At returns the policies as of another time.
 func (snap *Policies) At(at time.Time) (*Policies, error) {
 	next := &Policies{Full: snap.Full, Set: snap.Full.At(at), ByRef: snap.ByRef, Expiries: snap.Expiries, Time: at}
+	if n := len(snap.Expiries); snap.Ended(at) < n {
+		next.lasting = snap.Full.At(snap.Expiries[n-1].At)
+	}
 	var err error
 	next.Shadows, err = newShadowSets(next)
 	return next, err

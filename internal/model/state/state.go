@@ -49,7 +49,17 @@ func (s *State) WithSet(set *policy.Set) *State {
 	}
 	policies := *s.Policies
 	policies.Set = set
+	policies.lasting = nil
 	return s.With(&policies, s.Modes)
+}
+
+// Lasting returns the state without the rules that are still to expire, or s itself if there are none. It is valid only
+// for evaluating connections.
+func (s *State) Lasting() *State {
+	if s.Policies.lasting == nil {
+		return s
+	}
+	return s.WithSet(s.Policies.lasting)
 }
 
 // WithoutQuarantines returns the state in which every workload has its policies and the mode of its service.

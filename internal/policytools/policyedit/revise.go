@@ -2,6 +2,7 @@ package policyedit
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -46,6 +47,7 @@ type Revision struct {
 	Key         policy.Key
 	Remove, Add []Permission
 	Annotations map[string]string // to set
+	Name        string            // the new name, if it is not empty
 }
 
 // Apply edits the policy in text, which may contain further documents. It keeps comments and all other rules, and
@@ -82,6 +84,9 @@ func (r Revision) edit(text []byte, p *policy.Policy) ([]byte, error) {
 		return nil, err
 	}
 	root := doc.Content[0]
+	if r.Name != "" {
+		child(child(root, "metadata", yaml.MappingNode), "name", yaml.ScalarNode).SetString(r.Name)
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.Annotations)) {
 		annotations := child(child(root, "metadata", yaml.MappingNode), "annotations", yaml.MappingNode)
 		child(annotations, name, yaml.ScalarNode).SetString(r.Annotations[name])
@@ -137,7 +142,9 @@ func (r Revision) editRules(spec *yaml.Node, p *policy.Policy, d policy.Directio
 
 // verify rejects a result that is invalid, or that has lost the isolation that a removed rule implied.
 func (r Revision) verify(text []byte, was *policy.Policy) error {
-	is := find(text, r.Key)
+	key := r.Key
+	key.Name = cmp.Or(r.Name, key.Name)
+	is := find(text, key)
 	if is == nil || slices.ContainsFunc(directions, func(d policy.Direction) bool { return is.Isolates(d) != was.Isolates(d) }) {
 		return errors.New("the result would be invalid or isolate other directions; edit it by hand")
 	}

@@ -25,6 +25,11 @@ func (s *Store) attributeLocal() {
 	var moved []flow.Edge
 	s.Graph.Forget(func(e *flow.Edge) bool {
 		to := n.Of(e)
+		if e.Server.Kind != identity.Pod { // a hold that was about an unknown address no longer applies
+			for i := range to {
+				to[i].Held = ""
+			}
+		}
 		moved = append(moved, to...)
 		return len(to) > 0
 	})
@@ -32,7 +37,6 @@ func (s *Store) attributeLocal() {
 		return
 	}
 	for i := range moved {
-		moved[i].Held = "" // reviewed again under its new key
 		s.Learn(flow.Sighting{Key: moved[i].Key}, moved[i].First)
 	}
 	s.Graph.Restore(moved)

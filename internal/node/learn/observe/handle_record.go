@@ -46,6 +46,7 @@ type Call struct {
 type Ruling struct {
 	State    *desired.Snapshot
 	Decision policy.Decision // regardless of modes
+	Waiver   flow.Waiver     // why the connection passed, if no lasting rule allows it
 }
 
 // Lesson is what the graph and the baselines make of a call.

@@ -2,6 +2,7 @@ package observe
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -9,7 +10,75 @@ import (
 // decide evaluates policy once for all later stages.
 func (ob *Observer) decide(c *Call) Ruling {
 	state := ob.desired.Snapshot().At(c.view)
-	return Ruling{State: state, Decision: evaluate(state, c)}
+	decision := evaluate(state, c)
+	return Ruling{State: state, Decision: decision, Waiver: ob.waiver(state, c, decision)}
+}
+
+// waiver returns why a connection passed the reporting end although no lasting rule allows it.
+func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) flow.Waiver {
+	if c.Record.Event != flow.Usage && (c.Record.Event != flow.NewConnection || c.Record.Verdict == policy.Deny) {
+		return ""
+	}
+	switch {
+	case d.Egress.Verdict != policy.Allow && ob.egressIsCertain(state, c):
+		return waiverOfMode(state, state.ModeOf(c.Client))
+	case d.Ingress.Verdict != policy.Allow:
+		return waiverOfMode(state, serverMode(state, c))
+	}
+	lasting := state.Lasting()
+	if lasting != state && d.Verdict == policy.Allow && lasting.Decide(c.Connection()).Verdict != policy.Allow {
+		return flow.ByTemporaryRule
+	}
+	if ob.isOneOff(c.Client.Workload) && c.Record.Port != 53 && !d.Egress.Isolated && !d.Ingress.Isolated {
+		return flow.ByOneOff
+	}
+	return ""
+}
+
+// isOneOff reports whether a workload, which may be nil, was started by hand: by "kubectl run" without a port, by
+// "docker compose run", without a name, or without an owner under the labels of a service that has one.
+func (ob *Observer) isOneOff(w *identity.Workload) bool {
+	if w == nil || w.Ownership == identity.ByOwner {
+		return false
+	}
+	pod := w.Labels["run"] == w.Name && len(w.Ports) == 0 || ob.index.IsStray(w)
+	container := w.Labels["com.docker.compose.oneoff"] == "True" || w.Labels[identity.UnnamedLabel] != ""
+	return pod || container
+}
+
+// egressIsCertain reports whether the reporting end can tell that the client's policy denies a call. The server's end
+// does not know the client's resolvers, and a packet that has left enforced rules was allowed by them.
+func (ob *Observer) egressIsCertain(state *desired.Snapshot, c *Call) bool {
+	if c.Record.Direction == policy.Egress {
+		return true
+	}
+	return c.Record.Port != 53 && (state.ModeOf(c.Client) != policy.Enforce || !ob.hasRules(c.Client))
+}
+
+// hasRules reports whether a peer is a workload of this node or of another that runs a daemon.
+func (ob *Observer) hasRules(p identity.Peer) bool {
+	return p.Workload != nil && (ob.dataplane.OfPeer(p) != nil || ob.hooks.Cluster.Observers()[p.Workload.Node])
+}
+
+func serverMode(state *desired.Snapshot, c *Call) policy.Mode {
+	if len(c.Backends) > 0 {
+		return state.ModeOf(identity.Peer{Kind: identity.Pod, Workload: c.Backends[0].Workload})
+	}
+	return state.ModeOf(c.Server)
+}
+
+// waiverOfMode returns what lets a connection pass at an end whose policy denies it. In mode enforce that end normally
+// drops the connection and reports so, and then the edge has not passed at all.
+func waiverOfMode(state *desired.Snapshot, mode policy.Mode) flow.Waiver {
+	switch {
+	case mode == policy.Enforce:
+		return flow.ByMissingRules
+	case mode == policy.AlertMode:
+		return flow.ByAlertMode
+	case state.Emergency():
+		return flow.BySwitch
+	}
+	return flow.ByLearnMode
 }
 
 // evaluate decides a connection at both ends, and a frame that the guard dropped only at the reporting end.

@@ -41,7 +41,9 @@ func (c *Call) isEvidence() bool {
 // addToGraph adds a call to its edges, and reports whether it counts there.
 func (ob *Observer) addToGraph(c *Call, r *Ruling) (flow.Sighting, bool) {
 	allowed, denied := splitLookups(c, r.State)
-	seen, counted := ob.Graph.ObserveLookups(c.Record, c.Client, c.Server, c.Backends, allowed, denied)
+	record := c.Record
+	record.Waiver = r.Waiver
+	seen, counted := ob.Graph.ObserveLookups(record, c.Client, c.Server, c.Backends, allowed, denied)
 	if counted {
 		ob.markDirty()
 	}
@@ -60,7 +62,7 @@ func splitLookups(c *Call, state *desired.Snapshot) (allowed, denied [][]string)
 	}
 	conn := c.Connection()
 	for _, conn.Names = range all {
-		if state.DecideSide(conn, policy.Egress).Under(state.ModeOf(c.Client)) == policy.Allow {
+		if state.Lasting().DecideSide(conn, policy.Egress).Verdict == policy.Allow {
 			allowed = append(allowed, conn.Names)
 		} else {
 			denied = append(denied, conn.Names)

@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -30,12 +30,13 @@ const heldServerWait = 2*EdgeShareInterval + time.Second/2
 
 // review holds the latest result of flow.Review.
 type review struct {
-	mu     sync.Mutex
-	ready  bool // a review has run since the daemon started, so later results are new
-	seen   uint64
-	remote string // the versions of the other nodes' edges
-	probes []flow.Probe
-	next   time.Time
+	mu       sync.Mutex
+	ready    bool // a review has run since the daemon started, so later results are new
+	seen     uint64
+	remote   string // the versions of the other nodes' edges
+	policies *desired.Policies
+	probes   []flow.Probe
+	next     time.Time
 
 	unreported []flow.Edge // held, and not alerted yet
 	reported   []flow.Probe
@@ -71,8 +72,10 @@ func (ob *Observer) ReviewNow() {
 func (ob *Observer) reviewLocked() {
 	rv := &ob.review
 	ob.hooks.Cluster.RemoteEdges()
-	seen, remote := ob.Graph.News(), fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.ArchiveVersion())
-	if rv.ready && seen == rv.seen && remote == rv.remote {
+	seen := ob.Graph.News()
+	remote := fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.ArchiveVersion())
+	policies := ob.desired.Snapshot().Policies
+	if rv.ready && seen == rv.seen && remote == rv.remote && policies == rv.policies {
 		return
 	}
 	began := time.Now()
@@ -82,7 +85,7 @@ func (ob *Observer) reviewLocked() {
 	view := ob.index.View()
 	held, probes := flow.Review(edges, view)
 	for i := range edges {
-		if e := &edges[i]; held[e.Key] != "" && e.Denied()+e.WouldDeny() > 0 && ob.hasRule(view, e) {
+		if e := &edges[i]; held[e.Key] != "" && e.Requested() && ob.hasRule(view, e) {
 			delete(held, e.Key) // allowing a denied edge counts as a decision
 		}
 	}
@@ -103,19 +106,12 @@ func (ob *Observer) reviewLocked() {
 		rv.reportAt = time.Now().Add(heldBatchDelay)
 		ob.markDirty()
 	}
-	rv.ready, rv.seen, rv.remote, rv.probes = true, seen, remote, probes
+	rv.ready = true
+	rv.seen = seen
+	rv.remote = remote
+	rv.policies = policies
+	rv.probes = probes
 	rv.next = time.Now().Add(reviewShare * time.Since(began))
-}
-
-// hasRule reports whether a rule of the current policies allows an edge.
-func (ob *Observer) hasRule(view *identity.View, e *flow.Edge) bool {
-	clients := resolve.ClientsOf(view, e)
-	servers := resolve.ServersOf(view, e)
-	if len(clients) == 0 || len(servers) == 0 {
-		return false
-	}
-	is := ob.desired.Snapshot().At(view).Decide(policy.Connection{Client: clients[0], Server: servers[0], Protocol: e.Protocol, Port: e.Port, Names: e.NameList()})
-	return is.Verdict == policy.Allow && (is.Egress.Isolated || is.Ingress.Isolated)
 }
 
 // nameLate names external hosts whose DNS response was processed after the connection.

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
-// Review lists held edges and earlier decisions.
+// Review lists the edges that await a decision, and earlier decisions.
 func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 	ev := ob.Evidence(ctx)
 	out := api.Review{Held: []api.HeldEdge{}, Incomplete: slices.Concat(ev.Gaps, ev.Unread)}
@@ -24,7 +24,8 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 			out.Unseen = append(out.Unseen, dependencyRow(d))
 		}
 	}
-	pools, listed := ev.heldPools(), map[flow.Pool]bool{}
+	pools := ev.heldPools()
+	listed := map[flow.Pool]bool{}
 	for _, e := range ev.Edges {
 		if p, pooled := pools[e.Key]; pooled && e.Waits() { // one entry stands for all of its ports
 			if listed[p] {
@@ -32,11 +33,14 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 			}
 			listed[p] = true
 		}
-		switch {
-		case e.Waits() || !e.Decision.At.IsZero():
-			out.Held = append(out.Held, heldRow(&e))
-		case e.Alerted():
-			out.Alerted = append(out.Alerted, heldRow(&e))
+		switch row := ob.reviewRow(ev, &e); row.State {
+		case "":
+		case stateAlerted:
+			out.Alerted = append(out.Alerted, row)
+		case stateDenied:
+			out.Denied = append(out.Denied, row)
+		default:
+			out.Held = append(out.Held, row)
 		}
 	}
 	ob.review.mu.Lock()
@@ -59,20 +63,22 @@ func dependencyRow(d declared.Dependency) api.Dependency {
 	return row
 }
 
-// decidable returns the edges that a request decides. An alerted edge or a declared dependency must be named in full.
-func (ev *Evidence) decidable(r api.ReviewRequest) (out []flow.Edge) {
+// decidable returns the edges that a request decides. Only held edges can be selected by their client alone.
+func (ob *Observer) decidable(ev *Evidence, r api.ReviewRequest) (out []flow.Edge) {
 	named := func(e *flow.Edge) bool {
 		return e.Client.String() == r.Client && e.Protocol.String() == r.Protocol && e.Port == r.Port &&
 			(e.Server.String() == r.Server || apirow.EndText(e, e.Server) == r.Server || slices.Index(e.NameList(), r.Server) == 0)
 	}
-	pools, wanted := ev.heldPools(), map[flow.Pool]bool{}
+	pools := ev.heldPools()
+	wanted := map[flow.Pool]bool{}
 	for _, e := range ev.Edges {
 		if p, pooled := pools[e.Key]; pooled && named(&e) {
 			wanted[p] = true
 		}
 	}
 	for _, e := range ev.Edges {
-		if e.Waits() && r.Server == "" && e.Client.String() == r.Client || wanted[pools[e.Key]] || (e.Waits() || e.Alerted() || !e.Decision.At.IsZero()) && named(&e) {
+		ofClient := e.Waits() && r.Server == "" && e.Client.String() == r.Client
+		if ofClient || wanted[pools[e.Key]] || named(&e) && ob.isDecidable(ev, &e) {
 			out = append(out, e)
 		}
 	}
@@ -97,24 +103,6 @@ func (ev *Evidence) heldPools() map[flow.Key]flow.Pool {
 	return out
 }
 
-func heldRow(e *flow.Edge) api.HeldEdge {
-	out := api.HeldEdge{Edge: apirow.Edge(e), State: "held", Reason: e.Held}
-	if e.Count() == 0 && e.WouldDeny() > 0 {
-		reason := "policy denies it, and mode alert let it pass"
-		if e.Server.Kind == identity.World && e.Server.Name != "" {
-			reason = "policy denies this name; it passed in mode alert, or because an allowed name has the same address"
-		}
-		out.State, out.Reason = "alerted", cmp.Or(e.Held, reason)
-	}
-	if at := e.Decision.At; !at.IsZero() {
-		out.State, out.By, out.Decided = "refused", e.Decision.By, &at
-		if e.Decision.Accepted {
-			out.State, out.Reason = "accepted", cmp.Or(out.Reason, "its alert was allowed")
-		}
-	}
-	return out
-}
-
 // Decide accepts or refuses one held edge, or all of a client. A decision can be reversed and is shared with other
 // nodes.
 func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {
@@ -127,15 +115,16 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	decision := ob.decision(ctx, r.Decision == "accept")
 	out := api.Review{Held: []api.HeldEdge{}}
 	var changes []api.AuditChange
-	for _, e := range ob.Evidence(ctx).decidable(r) {
+	ev := ob.Evidence(ctx)
+	for _, e := range ob.decidable(ev, r) {
 		if !ob.recordDecision(e.Key, decision) {
 			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
 		}
-		before := heldRow(&e)
+		before := ob.reviewRow(ev, &e)
 		e.Decision = decision
-		after := heldRow(&e)
+		after := ob.reviewRow(ev, &e)
 		out.Held = append(out.Held, after)
-		changes = append(changes, api.AuditChange{Name: e.Key.String(), Before: before.State, After: after.State})
+		changes = append(changes, api.AuditChange{Name: e.Key.String(), Before: cmp.Or(before.State, stateHeld), After: after.State})
 	}
 	if len(out.Held) == 0 {
 		what := "no edge of " + r.Client

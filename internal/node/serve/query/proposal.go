@@ -32,6 +32,9 @@ func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 		Active: q.Desired.Snapshot().Policies.Set, Answers: r.Answers, RouteParents: ev.RouteParents,
 		Listening: map[identity.Service][]identity.ContainerPort{},
 	}
+	if r.AcceptedOnly {
+		return proposeAccepted(q.Observer.AcceptedWithoutRule(ev, r.Service), ev.View, o)
+	}
 	for s, report := range ev.Services {
 		o.Listening[s] = report.Listening
 	}
@@ -49,4 +52,17 @@ func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 		return api.Proposal{}, err
 	}
 	return flow.Propose(suggestions)
+}
+
+// proposeAccepted returns a policy that allows the given edges and nothing else, except for the range of a port pool,
+// which review offers as a whole. It isolates only the directions of those edges.
+func proposeAccepted(edges []flow.Edge, view *identity.View, o flow.Options) (api.Proposal, error) {
+	for i := range edges {
+		edges[i].AtClient.Allowed++ // an accepted dependency counts although it was never used
+	}
+	o.OpenSilent = true
+	o.ObservedOnly = len(flow.Pools(edges, (*flow.Edge).Allowed)) == 0
+	o.Active = nil // an earlier answer must not widen these rules
+	o.Answers = nil
+	return flow.Propose(flow.Suggest(edges, view, o))
 }

@@ -1,0 +1,53 @@
+package flow
+
+import (
+	"net/netip"
+)
+
+// A request with an outside host, or a decision on one, is kept apart from the host's group. In the group it would add
+// its address to an allowed edge, or cause the group to be merged into an edge with the whole internet.
+
+// entryLocked returns the edge under which key k is kept, or nil, and the key of that edge.
+func (g *Graph) entryLocked(k Key, request bool) (*graphEntry, Key) {
+	if !request || !isWorld(k) || g.edges[k] != nil {
+		k, _ = g.placeLocked(k)
+	} else if id := groupKeyOf(k); g.requests[id] >= g.groupLimit(id) {
+		k = k.Wide()
+	}
+	return g.edges[k], k
+}
+
+// createLocked is like addLocked, but keeps a request apart.
+func (g *Graph) createLocked(k Key, request bool) (n *graphEntry, folded bool) {
+	if !request || !isWorld(k) {
+		return g.addLocked(k)
+	}
+	n = g.insertLocked(k)
+	if n != nil && k != k.Wide() {
+		n.apart = true
+		g.requests[groupKeyOf(k)]++
+	}
+	return n, k == k.Wide()
+}
+
+// releaseLocked frees the place of an edge that was kept apart.
+func (g *Graph) releaseLocked(n *graphEntry) {
+	if !n.apart {
+		return
+	}
+	id := groupKeyOf(n.Key)
+	if g.requests[id]--; g.requests[id] == 0 {
+		delete(g.requests, id)
+	}
+}
+
+// withoutHosts returns a request as the edge of many outside hosts records it: counted, but not named, because rules are
+// generated for the hosts that such an edge names.
+func (e Edge) withoutHosts() *Edge {
+	e.Key = e.Key.Wide()
+	e.Addrs = Earliest[netip.Addr]{}
+	e.Names = Earliest[DNSName]{}
+	e.Held = ""
+	e.Decision = Decision{}
+	return &e
+}

@@ -1,0 +1,149 @@
+package observe
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// The values of [api.HeldEdge.State].
+const (
+	stateHeld     = "held"
+	stateAlerted  = "alerted"
+	stateDenied   = "denied"
+	stateAccepted = "accepted"
+	stateRefused  = "refused"
+)
+
+// reviewRow describes an edge for review. It has no state if there is nothing to decide.
+func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
+	decided := !e.Decision.At.IsZero()
+	if !decided && !e.Waits() && !e.Requested() {
+		return api.HeldEdge{}
+	}
+	row := api.HeldEdge{Edge: apirow.Edge(e), Reason: e.Held}
+	decision, known := ob.lastingDecision(ev.View, e)
+	row.DeniedBy = deniedBy(e, decision, known)
+	row.Rule = denyRule(decision)
+	if e.Passed() > 0 {
+		row.Waiver = string(e.Waiver)
+	}
+	switch {
+	case e.Decision.Accepted:
+		row.State = stateAccepted
+		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
+	case decided:
+		row.State = stateRefused
+		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
+	case e.Waits():
+		row.State = stateHeld
+	case known && allowedByRule(decision): // it was added since
+	case e.Alerted():
+		row.State = stateAlerted
+		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
+	case known && decision.Verdict != policy.Allow:
+		row.State = stateDenied
+		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
+		row.Futile = ob.isFutile(ev, e)
+	}
+	if decided {
+		row.By = e.Decision.By
+		row.Decided = &e.Decision.At
+	}
+	return row
+}
+
+// requestReason says what policy did with the connections of an edge.
+func requestReason(e *flow.Edge, d policy.Decision) string {
+	switch {
+	case !e.Requested():
+		return "its alert was allowed"
+	case e.Alerted() && e.Server.Kind == identity.World && e.Server.Name != "":
+		return "policy denies this name; it passed in mode alert, or because an allowed name has the same address"
+	case e.Passed() > 0 && e.Denied() == 0 || e.Alerted():
+		return cmp.Or(e.Waiver, flow.ByAlertMode).Reason()
+	case d.Egress.Verdict != policy.Allow && d.Egress.Reason != "":
+		return d.Egress.Reason
+	case d.Ingress.Verdict != policy.Allow && d.Ingress.Reason != "":
+		return d.Ingress.Reason
+	}
+	return "policy denied it"
+}
+
+// deniedBy returns the services at the ends that deny an edge.
+func deniedBy(e *flow.Edge, d policy.Decision, known bool) (services []string) {
+	if known && d.Egress.Verdict != policy.Allow && e.Client.Kind == identity.Pod {
+		services = append(services, e.Client.String())
+	}
+	if known && d.Ingress.Verdict != policy.Allow && e.Server.Kind == identity.Pod {
+		services = append(services, e.Server.String())
+	}
+	return slices.Compact(services)
+}
+
+// denyRule returns the name of a Deny rule that decided at either end, or "".
+func denyRule(d policy.Decision) string {
+	for _, side := range []policy.SideDecision{d.Egress, d.Ingress} {
+		if side.Verdict != policy.Allow && side.Rule != "" {
+			return side.Rule
+		}
+	}
+	return ""
+}
+
+// AcceptedWithoutRule returns the accepted edges for which the policies of a service lack a rule.
+func (ob *Observer) AcceptedWithoutRule(ev *Evidence, service string) (out []flow.Edge) {
+	for _, e := range ev.Edges {
+		if !e.Decision.Accepted {
+			continue
+		}
+		if row := ob.reviewRow(ev, &e); row.Rule == "" && slices.Contains(row.DeniedBy, service) {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// isDecidable reports whether review lists an edge, or policy denies it although it was learned.
+func (ob *Observer) isDecidable(ev *Evidence, e *flow.Edge) bool {
+	d, known := ob.lastingDecision(ev.View, e)
+	return ob.reviewRow(ev, e).State != "" || known && d.Verdict != policy.Allow
+}
+
+// isFutile reports whether a denied edge would reach no server even if it were allowed.
+func (ob *Observer) isFutile(ev *Evidence, e *flow.Edge) bool {
+	if e.Server.Addr.IsValid() {
+		return ob.index.LastOwner(e.Server.Addr, e.Last) != nil
+	}
+	server, running := ev.Services[e.Server.Service]
+	if e.Server.Kind != identity.Pod || !running || !e.Protocol.HasPorts() || e.Passed() > 0 || len(e.VIPs.Items) > 0 {
+		return false
+	}
+	return !slices.Contains(server.Listening, identity.ContainerPort{Protocol: e.Protocol, Port: e.Port})
+}
+
+// lastingDecision evaluates an edge without quarantines and without the rules that expire. It returns the first denial
+// among the workloads of its ends, and false if an end is unknown.
+func (ob *Observer) lastingDecision(view *identity.View, e *flow.Edge) (d policy.Decision, known bool) {
+	world := ob.desired.Snapshot().At(view).WithoutQuarantines().Lasting().World()
+	world.Outcome = func(d policy.Decision, _ policy.Connection) policy.Verdict { return d.Verdict } // regardless of modes
+	seen := resolve.SeenEdge(view, e)
+	d, _, known = world.Strictest(&seen)
+	return d, known
+}
+
+// hasRule reports whether a lasting rule allows an edge.
+func (ob *Observer) hasRule(view *identity.View, e *flow.Edge) bool {
+	d, known := ob.lastingDecision(view, e)
+	return known && allowedByRule(d)
+}
+
+func allowedByRule(d policy.Decision) bool {
+	return d.Verdict == policy.Allow && (d.Egress.Isolated || d.Ingress.Isolated)
+}

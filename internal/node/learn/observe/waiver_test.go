@@ -1,0 +1,163 @@
+package observe_test
+
+import (
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+const cartFromWeb = `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: cart, namespace: shop},
+  spec: {podSelector: {matchLabels: {app: cart}}, policyTypes: [Ingress],
+    ingress: [{from: [{podSelector: {matchLabels: {app: web}}}, {ipBlock: {cidr: 198.51.100.1/32}}], ports: [{port: 80}]}]}}`
+
+// undecided returns a line for each edge that review lists without a decision.
+func (s *scene) undecided() (lines []string) {
+	s.t.Helper()
+	review, err := s.Observer.Review(s.t.Context())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, e := range slices.Concat(review.Held, review.Alerted, review.Denied) {
+		if e.Decided == nil {
+			lines = append(lines, fmt.Sprintf("%s %s → %s:%d %s %v", e.State, e.Client, e.Server, e.Port, e.Waiver, e.DeniedBy))
+		}
+	}
+	return lines
+}
+
+// evidence returns the edges that generated policies include, with the addresses that they stand for.
+func (s *scene) evidence() (lines []string) {
+	for _, e := range s.Observer.Edges() {
+		if !e.Allowed() {
+			continue
+		}
+		line := e.Key.String()
+		for _, a := range e.Addrs.Items {
+			line += " " + a.What.String()
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func (s *scene) setSwitch() {
+	if _, err := s.Query.SetMode(s.t.Context(), api.ServiceMode{Service: "*", Mode: "learn"}); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// TestPolicyOutranksEvidence verifies that a connection without a lasting rule awaits a decision, whatever let it pass.
+func TestPolicyOutranksEvidence(t *testing.T) {
+	both := []flow.Record{egress(cart, 81), egress(cart, 81, atCart), egress(cart, 81, usage), egress(cart, 81, atCart, usage)}
+	temporary := strings.Replace(webToCart, "egress: [", "egress: [{ports: [{port: 81}], expires: 2999-01-01}, ", 1)
+	for _, tt := range []struct {
+		name, mode, policy string
+		emergency          bool
+		records            []flow.Record
+		want               string
+	}{
+		{"mode learn at the client", "learn", webToCart, false, both, "held shop/web → shop/cart:81 learn [shop/web]"},
+		{"mode learn at the server", "learn", cartFromWeb, false, both, "held shop/web → shop/cart:81 learn [shop/cart]"},
+		{"mode alert", "alert", webToCart, false, []flow.Record{egress(cart, 81, alerted), egress(cart, 81, atCart)},
+			"alerted shop/web → shop/cart:81 alert [shop/web]"},
+		{"the switch", "enforce", webToCart, true, both, "held shop/web → shop/cart:81 switch [shop/web]"},
+		{"the switch after a denial", "enforce", webToCart, true, append([]flow.Record{egress(cart, 81, dropped)}, both...),
+			"held shop/web → shop/cart:81 switch [shop/web]"},
+		{"a server without rules", "enforce", cartFromWeb, false, both[:1], "held shop/web → shop/cart:81 no-rules [shop/cart]"},
+		{"a client without rules", "enforce", webToCart, false, both[1:2], "held shop/web → shop/cart:81 no-rules [shop/web]"},
+		{"a server that drops it", "enforce", cartFromWeb, false, []flow.Record{both[0], egress(cart, 81, atCart, dropped)},
+			"denied shop/web → shop/cart:81  [shop/cart]"},
+		{"a rule that expires", "enforce", temporary, false, both, "held shop/web → shop/cart:81 temporary-rule [shop/web]"},
+		{"an outside client", "enforce", cartFromWeb, true, []flow.Record{egress(cart, 80, atCart, from(outside))},
+			"held 198.51.100.7 → shop/cart:80 switch [shop/cart]"},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			s := newScene(t)
+			s.apply(tt.mode, tt.policy)
+			s.handle(egress(cart, 80), egress(cart, 80, atCart), egress(cart, 80, atCart, from("198.51.100.1")))
+			before := s.evidence()
+			if tt.emergency {
+				s.setSwitch()
+			}
+			s.handle(tt.records...)
+			if got := s.undecided(); !slices.Equal(got, []string{tt.want}) {
+				t.Errorf("review lists %q, want %q", got, tt.want)
+			}
+			if after := s.evidence(); len(before) != 2 || !slices.Equal(after, before) {
+				t.Errorf("the evidence changed from %q to %q", before, after)
+			}
+		})
+	}
+}
+
+// TestLastingRuleEndsHold verifies that writing the rule by hand counts as the decision.
+func TestLastingRuleEndsHold(t *testing.T) {
+	s := newScene(t)
+	s.apply("learn", webToCart)
+	s.handle(egress(cart, 81), egress(cart, 81, atCart))
+	held := s.undecided()
+	s.apply("learn", strings.Replace(webToCart, "{port: 80}", "{port: 81}", 1))
+	if got := s.undecided(); len(held) != 1 || len(got) != 0 || len(s.evidence()) != 1 {
+		t.Errorf("review listed %q and now %q; evidence %q", held, got, s.evidence())
+	}
+}
+
+// TestRequestsDoNotWidenEdges verifies that denied calls to many hosts leave an accepted host an edge of its own.
+func TestRequestsDoNotWidenEdges(t *testing.T) {
+	s := newScene(t)
+	s.handle(egress("198.51.100.1", 443))
+	s.apply("enforce", webToCart)
+	s.handle(egress(outside, 443, dropped))
+	accept := api.ReviewRequest{Decision: "accept", Client: "shop/web", Server: outside, Protocol: "TCP", Port: 443}
+	if _, err := s.Observer.Decide(t.Context(), accept); err != nil {
+		t.Fatal(err)
+	}
+	for i := range 100 {
+		s.handle(egress(fmt.Sprint("203.0.113.", i+1), 443, dropped))
+	}
+	want := []string{"shop/web → 198.51.100.1 TCP/443", "shop/web → 198.51.100.7 TCP/443"}
+	if got := s.evidence(); !slices.Equal(got, want) || len(s.Observer.Edges()) > 10 {
+		t.Errorf("evidence %q among %d edges, want %q among at most 10", got, len(s.Observer.Edges()), want)
+	}
+	restored := flow.NewGraph(flow.Limits{})
+	restored.Restore(s.Observer.Graph.Edges())
+	if got := slices.DeleteFunc(restored.Edges(), func(e flow.Edge) bool { return !e.Allowed() }); len(got) != 2 || !got[0].Server.Addr.IsValid() {
+		t.Errorf("evidence after a restart: %v", got)
+	}
+}
+
+func TestOneOffClientIsHeld(t *testing.T) {
+	for _, tt := range []struct {
+		name     string
+		workload identity.Workload
+		held     bool
+	}{
+		{"kubectl run", identity.Workload{Labels: identity.Labels{"run": "debug"}}, true},
+		{"docker compose run", identity.Workload{Labels: identity.Labels{"com.docker.compose.oneoff": "True"}}, true},
+		{"docker run", identity.Workload{Labels: identity.Labels{identity.UnnamedLabel: "busybox"}}, true},
+		{"a server", identity.Workload{Labels: identity.Labels{"run": "debug"}, Ports: []identity.ContainerPort{{Port: 80}}}, false},
+		{"a controller's pod", identity.Workload{Labels: identity.Labels{"run": "debug"}, Ownership: identity.ByOwner}, false},
+	} {
+		s := newScene(t)
+		w := tt.workload
+		w.ID = "debug"
+		w.Namespace = "shop"
+		w.Name = "debug"
+		w.Addrs = []netip.Addr{netip.MustParseAddr("10.88.0.9")}
+		w.Since = s.now
+		s.Index.Upsert(w)
+		s.now = time.Now().Add(time.Second) // the index has the real clock
+		s.handle(egress(cart, 80, atCart, from("10.88.0.9")))
+		s.Index.Withdraw(w.ID, w.Source)
+		if got := s.undecided(); (len(got) == 1) != tt.held || (len(s.evidence()) == 0) != tt.held {
+			t.Errorf("%s: review lists %q, evidence %q", tt.name, got, s.evidence())
+		}
+	}
+}
