@@ -138,7 +138,8 @@ func (a *app) printRelease(r *checkedRelease) {
 		fmt.Fprintf(a.Out, "wrote  %s\n", path)
 	}
 	fmt.Fprintf(a.Out, "%s checked, %s skipped: %s would be denied, %s, %d would be open\n",
-		cli.Plural(r.Workloads, "workload", "workloads"), cli.Plural(r.Skipped, "object", "objects"), cli.Plural(len(r.Denied), "call", "calls"),
+		cli.Plural(r.Workloads, "workload", "workloads"), cli.Plural(r.Skipped, "object", "objects"),
+		cli.Plural(len(r.Denied), "call", "calls"),
 		cli.Plural(len(r.Lost), "workload would lose its policy", "workloads would lose their policy"), len(r.Open))
 	if r.Next != "" {
 		fmt.Fprintf(a.Out, "next: %s\n", r.Next)

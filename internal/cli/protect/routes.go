@@ -94,7 +94,8 @@ func (c *change) addRule(rule api.RouteRule, active []activePolicy) error {
 		return err
 	}
 	for _, p := range added {
-		d.revision.Add = append(d.revision.Add, policyedit.Permissions(&p)...)
+		fresh := slices.DeleteFunc(policyedit.Permissions(&p), func(x policyedit.Permission) bool { return x.In(d.revision.Add) })
+		d.revision.Add = append(d.revision.Add, fresh...)
 	}
 	d.text, err = allow.Edit{Key: key, Direction: rule.Direction, YAML: rule.YAML}.Apply(d.text)
 	return err

@@ -2,6 +2,7 @@ package release
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"slices"
 
@@ -96,13 +97,14 @@ func (s *state) routed(w *World, objects []routes.Object) (out []dependency, not
 				notes = append(notes, r.UnknownController())
 				continue
 			}
+			reason := "Declared by the " + r.Object.String() + "."
 			for _, b := range r.Backends {
 				if b.Port == 0 {
-					notes = append(notes, "the "+r.Object.String()+" is not fully checked, because the Service "+b.Service.String()+" is not known")
+					notes = append(notes, fmt.Sprintf("the %s is not fully checked, because the Service %s is not known", r.Object, b.Service))
 					continue
 				}
 				ports := []identity.ContainerPort{{Protocol: b.Protocol, Port: b.Port}}
-				out = append(out, dependency{client: r.Controller, server: b.Server, ports: ports, reason: "Declared by the " + r.Object.String() + "."})
+				out = append(out, dependency{client: r.Controller, server: b.Server, ports: ports, reason: reason})
 			}
 		}
 	}

@@ -1,7 +1,6 @@
 package relocate
 
 import (
-	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -17,9 +16,10 @@ import (
 
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
-// Policies replaces the policies of the source environment by those of the target, which do not admit the source. Other
-// policies stay as they are. If one names the source as a peer, a second policy gives the target the same rules. The
-// notes name what cannot be mapped.
+// Policies returns the policies of the target environment, which do not admit the source. For a shared service that names
+// the source as a peer, it returns a second policy with the same rules for the target. The first is omitted, so that
+// applying the result reverts no later edit of it. If the source is implicit, the list is one application, and its
+// cluster-wide objects are kept. The notes name what cannot be mapped.
 func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string, err error) {
 	found := newPlaces()
 	for _, p := range list {
@@ -37,7 +37,9 @@ func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string
 			out = append(out, moved)
 			continue
 		}
-		out = append(out, p)
+		if _, implicit := m[""]; implicit {
+			out = append(out, p)
+		}
 		if extra, ok := x.supplement(p); ok {
 			out = append(out, extra)
 		}
@@ -142,7 +144,7 @@ func (x *policyMapper) noteLabels(p *policy.Policy) {
 	}
 	for _, s := range selectors {
 		if len(x.namespaces) > 0 && mentions(s, func(key string) bool { return key != corev1.LabelMetadataName }) {
-			x.notes = append(x.notes, fmt.Sprintf("%s selects namespaces by a label, which is not mapped; check that it fits the target", p.Key()))
+			x.notes = append(x.notes, p.Key().String()+" selects namespaces by a label, which is not mapped; check that it fits the target")
 		}
 	}
 }

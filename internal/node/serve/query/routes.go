@@ -78,7 +78,8 @@ func (rows *routeRows) backend(r *routes.Route, b routes.Backend) api.RouteBacke
 	}
 	call := allow.Call{Client: r.Controller, Server: b.Server, Protocol: b.Protocol, Port: b.Port}
 	out.Refused = rows.refused[flow.Key{
-		Client: flow.End{Kind: identity.Pod, Service: call.Client.Service}, Server: flow.End{Kind: identity.Pod, Service: call.Server.Service},
+		Client:   flow.End{Kind: identity.Pod, Service: call.Client.Service},
+		Server:   flow.End{Kind: identity.Pod, Service: call.Server.Service},
 		Protocol: b.Protocol, Port: b.Port,
 	}]
 	out.Denied = rows.Set.Evaluate(rows.View, call.Connection()).Verdict == policy.Deny

@@ -21,7 +21,8 @@ func startProxy(t *testing.T) *caller {
 		nodetest.Pod("edge", "proxy", 20),
 		"kind: IngressClass\nmetadata: {name: public}\nspec: {controller: example.com/proxy}",
 		"apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: proxy, namespace: edge}\n" +
-			"spec: {podSelector: {matchLabels: {app: proxy}}, egress: [{to: [{namespaceSelector: {}, podSelector: {matchLabels: {app: web}}}]}]}",
+			"spec: {podSelector: {matchLabels: {app: proxy}}, " +
+			"egress: [{to: [{namespaceSelector: {}, podSelector: {matchLabels: {app: web}}}]}]}",
 	}
 	for _, name := range []string{"web", "db", "blog"} {
 		manifests = append(manifests, fmt.Sprintf("apiVersion: v1\nkind: Service\nmetadata: {name: %s, namespace: shop}\n"+
