@@ -57,6 +57,10 @@ func New(kube *clusterconn.Client, tunnel http.RoundTripper, o Options) *Cluster
 	return b
 }
 
+// AllowOtherNamespaces lifts [Options.OnlyNamespace], for a command that writes its own rules at both ends of a call.
+// Call it before the first request.
+func (b *Cluster) AllowOtherNamespaces() { b.options.OnlyNamespace = "" }
+
 func (b *Cluster) preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
 	p, err := b.plan(ctx, r)
 	if err != nil {

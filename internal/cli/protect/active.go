@@ -45,7 +45,7 @@ func (r *run) awaitActive(ctx context.Context, step *Step) error {
 	}
 	for deadline := time.Now().Add(activeWithin); ; {
 		now := &facts{}
-		if err := now.loadPolicies(ctx, r.client); err != nil {
+		if err := now.loadPolicies(ctx, r.env.RawClient()); err != nil { // a step may edit other namespaces
 			return err
 		}
 		pending := slices.ContainsFunc(step.change.docs, func(d document) bool {

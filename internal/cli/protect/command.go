@@ -118,7 +118,9 @@ func checkScope(cmd *cobra.Command, env *cli.Env, o *Options, names []string) er
 
 // selectScope selects the named services, or else those of the namespace, or else all.
 func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) error {
-	o.Kubernetes = env.Kube != nil
+	if o.Kubernetes = env.Kube != nil; o.Kubernetes {
+		env.Backend.AllowOtherNamespaces()
+	}
 	if o.Trial > 0 {
 		for _, name := range names {
 			o.TrialServices = append(o.TrialServices, env.Qualified(name))

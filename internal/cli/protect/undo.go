@@ -50,22 +50,28 @@ func (r *run) undo(ctx context.Context, step *Step, result api.ApplyResult) stri
 	return strings.Join(commands, " && ")
 }
 
-// rollback returns the command that restores policies to their state before their latest edits.
+// rollback returns the command that restores policies to their state before their latest edits. It names each namespace,
+// so that it reverts no change elsewhere.
 func (r *run) rollback(ctx context.Context, docs []document) string {
-	command, number := "bulkhead policy rollback", ""
 	h, _ := r.client.ObjectHistory(ctx) // without a number, the command reverts the latest change
+	numbers := map[string]string{}      // by namespace
+	for _, d := range docs {
+		numbers[d.key.Namespace] = ""
+	}
 	pending := slices.Clone(docs)
 	for _, c := range h.Changes {
 		for _, e := range c.Policies {
 			if i := slices.IndexFunc(pending, func(d document) bool { return d.key == policy.Key(e.PolicyName) }); i >= 0 {
-				pending, number = slices.Delete(pending, i, i+1), fmt.Sprintf(" %d", c.Number-1)
+				pending = slices.Delete(pending, i, i+1)
+				numbers[e.Namespace] = fmt.Sprintf(" %d", c.Number-1)
 			}
 		}
 	}
-	if namespace := docs[0].key.Namespace; !slices.ContainsFunc(docs, func(d document) bool { return d.key.Namespace != namespace }) {
-		command += " -n " + quote.Shell(namespace)
+	var commands []string
+	for _, namespace := range slices.Sorted(maps.Keys(numbers)) {
+		commands = append(commands, "bulkhead policy rollback -n "+quote.Shell(namespace)+numbers[namespace])
 	}
-	return command + number
+	return strings.Join(commands, " && ")
 }
 
 // restoreLabel returns the command that reverts the latest edit of a Namespace's mode label.
