@@ -78,14 +78,17 @@ func TestRescheduling(t *testing.T) {
 		{visitor, "n2:30081"},             // to a pod on another node; the answer below denies it
 	}
 	var policies string
-	t.Run("learn", func(t *testing.T) {
+	learned := t.Run("learn", func(t *testing.T) {
 		s := placed(t, "2111221", "learn", "")
 		for _, c := range calls {
 			if !s.reaches(c[0], c[1]) {
 				t.Fatalf("%s does not reach %s without policies", c[0], c[1])
 			}
 		}
-		s.await("bulkhead policy generate", "name: site", "name: admin", "name: api", "name: near", "name: far", "name: inner")
+		for _, edge := range []string{"node:n1 shop/site", "node:n2 shop/admin", "shop/near shop/api", "shop/far node:n1", "shop/inner shop/admin"} {
+			client, server, _ := strings.Cut(edge, " ")
+			s.await(`bulkhead graph -o json | tr -d ' \n'`, fmt.Sprintf(`"client":%q,"server":%q`, client, server))
+		}
 		command := "bulkhead policy generate 2>/dev/null"
 		for _, m := range regexp.MustCompile(`# Question: .* --answer (\S+)=`).FindAllStringSubmatch(s.run(0, command), -1) {
 			choice := "outside"
@@ -96,6 +99,9 @@ func TestRescheduling(t *testing.T) {
 		}
 		policies = s.run(0, command)
 	})
+	if !learned {
+		return
+	}
 	for _, nodes := range []string{"1222112", "1111112", "2222221"} {
 		t.Run(nodes, func(t *testing.T) {
 			s := placed(t, nodes, "enforce", policies)

@@ -204,3 +204,29 @@ func TestTeamErrors(t *testing.T) {
 		}
 	}
 }
+
+// TestTeamAnswersQuestions verifies that a team gets the daemon's questions, and that its policy records the answer for both.
+func TestTeamAnswersQuestions(t *testing.T) {
+	const published = "published:shop/web:TCP/8080"
+	c := newCluster(t)
+	c.runShop()
+	c.publish()
+	check := func(r api.ProposalRequest, answer string) api.Proposal {
+		t.Helper()
+		want, err := c.Query.Propose(t.Context(), r)
+		c.check(err)
+		got, err := c.team("shop").Propose(t.Context(), r)
+		c.check(err)
+		if diff := cmp.Diff(want.Questions, got.Questions); diff != "" {
+			t.Errorf("(-daemon +team):\n%s", diff)
+		}
+		if !slices.ContainsFunc(got.Questions, func(q api.Question) bool { return q.ID == published && q.Answer == answer }) {
+			t.Errorf("want the answer %q in %+v", answer, got.Questions)
+		}
+		return got
+	}
+	check(api.ProposalRequest{Namespace: "shop"}, "")
+	answered := check(api.ProposalRequest{Namespace: "shop", Answers: map[string]string{published: "outside"}}, "outside")
+	c.applyPolicies(answered.YAML)
+	check(api.ProposalRequest{Namespace: "shop"}, "outside")
+}
