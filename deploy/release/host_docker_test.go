@@ -28,7 +28,9 @@ func TestHostDocker(t *testing.T) {
 	e.eventually("the job in the graph", "bulkhead graph -n shop | grep shop-job")
 	e.undisturbed("enforcement", func() {
 		for _, project := range projects {
-			const script = "bulkhead policy generate -n $p >/root/$p.yaml; bulkhead policy lint -f /root/$p.yaml; bulkhead policy apply -f /root/$p.yaml --yes"
+			const public = `$(bulkhead policy generate -n $p 2>/dev/null | sed -n 's/^# Question: .* \(--answer published:.*\)=.*/\1=outside/p')`
+			const script = "bulkhead policy generate -n $p " + public + " >/root/$p.yaml; " +
+				"bulkhead policy lint -f /root/$p.yaml; bulkhead policy apply -f /root/$p.yaml --yes"
 			if out := e.sh("p=" + project + "; " + script); strings.Contains(out, "warning") {
 				t.Errorf("a warning about generated policies: %s", out)
 			}

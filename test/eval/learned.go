@@ -135,7 +135,7 @@ var openQuestion = regexp.MustCompile(`(?m)^# Question: .* --answer ((\w+):\S+)=
 
 // answers returns the arguments with which a shop's owner would answer the questions of the generator.
 func (w *testbed) answers() (args []string, err error) {
-	choices := map[string]string{"published": "outside", "shared": "cluster", "scraper": "ports"}
+	choices := map[string]string{"published": "outside", "shared": "cluster", "scraper": "ports", "proxy": "all"}
 	text, err := w.cli("policy", "generate")
 	for _, m := range openQuestion.FindAllStringSubmatch(text, -1) {
 		args = append(args, "--answer="+m[1]+"="+choices[m[2]])

@@ -11,7 +11,7 @@ import (
 )
 
 // opensUnusedPort reports whether a finding is an ingress rule for all peers with a port that no outside client has
-// called. Such a rule may be a mistake, whereas policy generate writes one for ports that are public already.
+// called. Such a rule may be a mistake, whereas releases before v0.5.0 generated one for a public port.
 func (q *Service) opensUnusedPort(set *policy.Set, f lint.Finding) bool {
 	var index int
 	if _, err := fmt.Sscanf(f.Path, "spec.ingress[%d]", &index); err != nil || f.Check != "open-to-everybody" {
