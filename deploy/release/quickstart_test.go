@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// followQuickStart runs the console blocks of the Kubernetes quick start and compares their output. The test cluster
-// has busybox under another name, and its caller has installed the chart.
+// followQuickStart runs the console blocks of the Kubernetes quick start twice, and compares their output. The test
+// cluster has busybox under another name, and its caller has installed the chart.
 func followQuickStart(w *workstation) {
 	page, err := os.ReadFile("../../docs/guides/quickstart-kubernetes.md")
 	if err != nil {
@@ -29,23 +29,46 @@ func followQuickStart(w *workstation) {
 	if len(blocks) == 0 {
 		w.t.Fatal("the quick start has no console block")
 	}
-	for _, block := range blocks {
-		for _, step := range strings.Split("\n"+block[1], "\n$ ")[1:] {
-			command, want, _ := strings.Cut(strings.TrimSuffix(step, "\n")+"\n", "\n")
-			if strings.Contains(want, "step  apply") { // the reader waits until all services are ready
-				w.await("kubectl bulkhead protect -n sample", "apply 3 generated policies")
+	for range 2 {
+		for _, block := range blocks {
+			for _, step := range strings.Split("\n"+block[1], "\n$ ")[1:] {
+				command, want, _ := strings.Cut(strings.TrimSuffix(step, "\n")+"\n", "\n")
+				w.followStep(command, want)
 			}
-			w.awaitOutput(command, want)
 		}
 	}
 }
 
-// awaitOutput repeats a command until it prints want, in which numbers and spacing may differ and a line "…" stands
-// for any lines.
-func (w *workstation) awaitOutput(command, want string) {
+// repeatable matches the commands that change nothing. Their output lags, because nodes apply changes and share their
+// records asynchronously.
+var repeatable = regexp.MustCompile(`^kubectl (bulkhead graph|bulkhead alerts|-n sample exec) `)
+
+// followStep runs a command of the quick start. One that changes something must work the first time.
+func (w *workstation) followStep(command, want string) {
+	w.t.Helper()
+	pattern := outputPattern(want)
+	code := 0
+	switch {
+	case strings.HasPrefix(command, "until "): // it may warn while the pods start
+		w.run(command)
+		return
+	case repeatable.MatchString(command), strings.Contains(want, "3 of 3 services"): // the reader repeats protect
+		w.awaitMatch(command, "\n"+want, pattern.MatchString)
+		return
+	case strings.Contains(want, "step  apply"): // the reader repeats it until the services are ready
+		w.await("kubectl bulkhead protect -n sample", "apply 3 generated policies")
+		code = 4
+	}
+	if out := w.exits(code, command); !pattern.MatchString(out) {
+		w.t.Fatalf("$ %s\n%s\nwant\n%s", command, out, want)
+	}
+}
+
+// outputPattern matches documented output, in which numbers and spacing may differ and a line "…" stands for any lines.
+func outputPattern(want string) *regexp.Regexp {
 	pattern := regexp.QuoteMeta(want)
 	for _, r := range [][2]string{{`…\n`, `(?s:.*)`}, {`[0-9]+`, `[0-9]+`}, {` +`, ` +`}} {
 		pattern = regexp.MustCompile(r[0]).ReplaceAllLiteralString(pattern, r[1])
 	}
-	w.awaitMatch(command, "\n"+want, regexp.MustCompile(`\A`+pattern+`\z`).MatchString)
+	return regexp.MustCompile(`\A` + pattern + `\z`)
 }

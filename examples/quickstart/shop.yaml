@@ -11,7 +11,7 @@ spec:
   template:
     metadata: {labels: {app: db}}
     spec:
-      terminationGracePeriodSeconds: 0
+      terminationGracePeriodSeconds: 1  # with 0, a pod outlives its deletion
       containers:
       - name: db
         image: busybox:1.37
@@ -25,7 +25,7 @@ spec:
   template:
     metadata: {labels: {app: api}}
     spec:
-      terminationGracePeriodSeconds: 0
+      terminationGracePeriodSeconds: 1  # with 0, a pod outlives its deletion
       containers:
       - name: api
         image: busybox:1.37
@@ -39,7 +39,7 @@ spec:
   template:
     metadata: {labels: {app: web}}
     spec:
-      terminationGracePeriodSeconds: 0
+      terminationGracePeriodSeconds: 1  # with 0, a pod outlives its deletion
       containers:
       - name: web
         image: busybox:1.37

@@ -47,7 +47,7 @@ func isQualified(name string) bool {
 // InNamespace reports whether any of the services or workloads is in the namespace that the command is limited to.
 func (env *Env) InNamespace(names ...string) bool {
 	return env.only == "" || slices.ContainsFunc(names, func(name string) bool {
-		return strings.HasPrefix(name, env.only+"/") || slices.Contains(env.projectServices(), name)
+		return strings.HasPrefix(name, env.only+"/") || slices.Contains(env.ProjectServices(), name)
 	})
 }
 

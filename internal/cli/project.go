@@ -40,8 +40,8 @@ type projectCache struct {
 	services []string
 }
 
-// projectServices returns the services of the project that --namespace names, or nil if it names none.
-func (env *Env) projectServices() []string {
+// ProjectServices returns the services of the project that --namespace names, or nil if it names none.
+func (env *Env) ProjectServices() []string {
 	if env.Kube != nil || env.namespace == "" {
 		return nil
 	}
@@ -63,7 +63,7 @@ func (env *Env) projectServices() []string {
 
 // projectService returns the service of the selected project that has a name, with or without the project's prefix.
 func (env *Env) projectService(name string) (string, bool) {
-	for _, s := range env.projectServices() {
+	for _, s := range env.ProjectServices() {
 		_, full, _ := strings.Cut(s, "/")
 		if slices.Contains([]string{name, env.namespace + "-" + name, env.namespace + "_" + name, env.namespace + "." + name}, full) {
 			return s, true

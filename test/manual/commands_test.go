@@ -26,7 +26,10 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead-cni install --watch", "cni/install/watch_test.go", "Watch"},
 	{"bulkhead-lab", "cmd/bulkhead-lab/testdata/life.txtar", "bulkhead-lab up"},
 	{"bulkhead alerts -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead flows forget -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead graph -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead mode -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead policy delete quickstart-", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead protect -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead top", "cmd/bulkhead/testdata/top.txtar", "bulkhead top"},
 	{"bulkhead ui", "test/ui/ui_test.go", "package ui"},
@@ -40,6 +43,8 @@ var elsewhere = []struct{ command, file, says string }{
 	{"podman ", "test/runtime/netavark_test.go", "byNetavark"},
 	{"skopeo ", "deploy/release/image_test.go", "imageArchive"},
 	{"systemctl ", "deploy/package/postinstall.sh", "systemctl"},
+	{"until [ $(bulkhead graph -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"until [ $(kubectl bulkhead graph -n sample", "deploy/release/quickstart_test.go", "quickstart-kubernetes.md"},
 }
 
 // placeholders are words of commands that stand for others.

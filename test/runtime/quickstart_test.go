@@ -9,8 +9,8 @@ import (
 	"testing"
 )
 
-// TestComposeQuickStart runs the console blocks of the Compose quick start and compares their output. The node's own
-// daemon takes the place of the package, and docker-compose that of "docker compose".
+// TestComposeQuickStart runs the console blocks of the Compose quick start twice, and compares their output. The node's
+// own daemon takes the place of the package, and docker-compose that of "docker compose".
 func TestComposeQuickStart(t *testing.T) {
 	t.Parallel()
 	needs(t, "docker-compose")
@@ -28,15 +28,22 @@ func TestComposeQuickStart(t *testing.T) {
 	d.plugin("install")
 	d.docker("tag", "bb:1", "busybox:1.37")
 
-	for _, block := range blocks {
-		for _, step := range strings.Split("\n"+block[1], "\n$ ")[1:] {
-			command, want, _ := strings.Cut(strings.TrimSuffix(step, "\n")+"\n", "\n")
-			if strings.HasPrefix(command, "bulkhead graph") || strings.HasPrefix(command, "bulkhead alerts") {
-				// Connections are reported asynchronously. All other commands must work the first time.
-				d.eventually("the documented output", func() error { return d.typeInSample(command, want) })
-			} else if err := d.typeInSample(command, want); err != nil {
-				t.Fatalf("%v\n%s", err, d.logs())
-			}
+	for range 2 {
+		for _, block := range blocks {
+			d.followBlock(block[1])
+		}
+	}
+}
+
+// followBlock runs the commands of a console block. All must work the first time, except that alerts arrive asynchronously.
+func (d *docker) followBlock(block string) {
+	d.t.Helper()
+	for _, step := range strings.Split("\n"+block, "\n$ ")[1:] {
+		command, want, _ := strings.Cut(strings.TrimSuffix(step, "\n")+"\n", "\n")
+		if strings.HasPrefix(command, "bulkhead alerts") {
+			d.eventually("the documented output", func() error { return d.typeInSample(command, want) })
+		} else if err := d.typeInSample(command, want); err != nil {
+			d.t.Fatalf("%v\n%s", err, d.logs())
 		}
 	}
 }
@@ -59,10 +66,16 @@ func (d *docker) typeInSample(command, want string) error {
 	if err != nil {
 		return err
 	}
+	script := strings.Replace(command, "docker compose", "docker-compose", 1)
+	if strings.Contains(want, "0 of 3 services are enforced") {
+		script += "; test $? = 4" // steps remain
+	}
 	out, exit := d.try("env", "PATH="+programsDir(d.t)+":"+os.Getenv("PATH"), "BULKHEAD_SOCKET="+d.path("api.sock"),
-		"DOCKER_HOST=unix://"+d.path("docker.sock"), "sh", "-c", `cd "$0" && `+strings.Replace(command, "docker compose", "docker-compose", 1), dir)
-	failed := exit != nil && !strings.HasPrefix(command, "bulkhead protect") // it exits with 4 while steps remain
-	if failed || !outputPattern(want).MatchString(out+"\n") {
+		"DOCKER_HOST=unix://"+d.path("docker.sock"), "sh", "-c", `cd "$0" && `+script, dir)
+	if out != "" {
+		out += "\n"
+	}
+	if exit != nil || !outputPattern(want).MatchString(out) {
 		return fmt.Errorf("$ %s\n%s\nexit: %v; want\n%s", command, out, exit, want)
 	}
 	d.t.Logf("$ %s\n%s", command, out)

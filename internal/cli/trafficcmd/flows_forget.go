@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 func (a *app) flowsForget() *cobra.Command {
@@ -17,7 +18,7 @@ func (a *app) flowsForget() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "forget SERVICE | --namespace NAMESPACE",
 		Short: "Remove the learned edges of a service or namespace",
-		Long: `Remove the learned edges from and to a service or namespace, with their review decisions, on all nodes.
+		Long: `Remove the learned edges from and to a service, namespace or Compose project, with their review decisions, on all nodes.
 
 Policies do not change. Edges that are still in use are learned again. To keep a copy, run
 "bulkhead flows export" first.`,
@@ -26,6 +27,8 @@ Policies do not change. Edges that are still in use are learned again. To keep a
 		ValidArgsFunction: a.OneOf(a.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch namespace := a.NamespaceFlag(); {
+			case len(args) == 0 && len(a.ProjectServices()) > 0:
+				return a.forgetProject(cmd.Context(), a.ProjectServices(), yes)
 			case len(args) == 0 && namespace != "":
 				req.Namespace = namespace
 			case len(args) == 0 || namespace != "" && strings.Contains(args[0], "/"):
@@ -46,12 +49,37 @@ func (a *app) forgetEdges(ctx context.Context, req api.ForgetRequest, yes bool) 
 	if err != nil {
 		return err
 	}
-	edges := cli.Plural(r.Edges, "learned edge", "learned edges")
 	if req.DryRun {
-		if err := a.Confirm("this removes " + edges); err != nil {
+		if err := a.Confirm("this removes " + learnedEdges(r)); err != nil {
 			return err
 		}
 		return a.forgetEdges(ctx, req, true)
 	}
-	return a.Print(r, func() { fmt.Fprintln(a.Out, "removed", edges) })
+	return a.printForgotten(r)
+}
+
+// forgetProject forgets the services of a project one by one, because the daemon selects edges by service or namespace.
+func (a *app) forgetProject(ctx context.Context, services []string, yes bool) error {
+	if !yes {
+		if err := a.Confirm("this removes the learned edges of " + strings.Join(cli.Names(services, quote.Text), ", ")); err != nil {
+			return err
+		}
+	}
+	var total api.ForgetResult
+	for _, service := range services {
+		r, err := a.Client().ForgetEdges(ctx, api.ForgetRequest{Service: service})
+		if err != nil && !api.HasCode(err, api.NotFound) { // its edges may have gone with those of its peers
+			return err
+		}
+		total.Edges += r.Edges
+	}
+	return a.printForgotten(total)
+}
+
+func (a *app) printForgotten(r api.ForgetResult) error {
+	return a.Print(r, func() { fmt.Fprintln(a.Out, "removed", learnedEdges(r)) })
+}
+
+func learnedEdges(r api.ForgetResult) string {
+	return cli.Plural(r.Edges, "learned edge", "learned edges")
 }

@@ -89,7 +89,23 @@ func (a *app) printGraph(g api.Graph) {
 		}
 		fmt.Fprintln(a.Out, line)
 	}
-	fmt.Fprintf(a.Out, "%s, %s\n", cli.Plural(len(g.Nodes), "node", "nodes"), cli.Plural(len(g.Edges), "edge", "edges"))
+	fmt.Fprintln(a.Out, graphSummary(g))
+}
+
+// graphSummary counts the services, the other peers and the edges. It avoids the API's term "node", which users read as
+// a machine.
+func graphSummary(g api.Graph) string {
+	services := 0
+	for _, n := range g.Nodes {
+		if n.Kind == "service" {
+			services++
+		}
+	}
+	parts := []string{cli.Plural(services, "service", "services")}
+	if others := len(g.Nodes) - services; others > 0 {
+		parts = append(parts, cli.Plural(others, "other peer", "other peers"))
+	}
+	return strings.Join(append(parts, cli.Plural(len(g.Edges), "edge", "edges")), ", ")
 }
 
 // minMergedPorts is the number of always denied ports between two services at which a diagram shows them as one arrow,
