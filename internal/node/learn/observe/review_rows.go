@@ -52,11 +52,21 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
 		row.Futile = ob.isFutile(ev, e)
 	}
+	if known && outlivedPolicy(e, decision) {
+		row.Reason = "a policy denied it when it was seen; no policy applies to it now"
+	}
 	if decided {
 		row.By = e.Decision.By
 		row.Decided = &e.Decision.At
 	}
 	return row
+}
+
+// outlivedPolicy reports whether an edge is in review only because of a policy that no longer isolates its ends.
+func outlivedPolicy(e *flow.Edge, d policy.Decision) bool {
+	suspicious := e.Held != "" && e.Held != e.Waiver.Reason()
+	wasDenied := e.Requested() && e.Waiver != flow.ByOneOff && e.Waiver != flow.ByTemporaryRule
+	return wasDenied && !suspicious && d.Verdict == policy.Allow && !allowedByRule(d)
 }
 
 // requestReason says what policy did with the connections of an edge.

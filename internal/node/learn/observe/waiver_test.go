@@ -109,6 +109,28 @@ func TestLastingRuleEndsHold(t *testing.T) {
 	}
 }
 
+// TestReasonAfterPolicyIsDeleted verifies that review keeps a request, and does not blame a policy that is gone.
+func TestReasonAfterPolicyIsDeleted(t *testing.T) {
+	for mode, record := range map[string]flow.Record{"alert": egress(cart, 81, alerted), "learn": egress(cart, 81)} {
+		s := newScene(t)
+		s.apply(mode, webToCart)
+		s.handle(record, egress(cart, 81, atCart))
+		wantReason := func(want string) {
+			t.Helper()
+			review, err := s.Observer.Review(t.Context())
+			if rows := slices.Concat(review.Held, review.Alerted); err != nil || len(rows) != 1 || rows[0].Reason != want {
+				t.Errorf("mode %s: review lists %+v, %v; want the reason %q", mode, rows, err, want)
+			}
+		}
+		wantReason("policy denies it, and mode " + mode + " let it pass")
+		remove := api.ApplyRequest{Do: api.DoDelete, Files: []api.File{{Name: "policy.yaml", Data: webToCart}}}
+		if _, err := s.Query.Apply(t.Context(), remove); err != nil {
+			t.Fatal(err)
+		}
+		wantReason("a policy denied it when it was seen; no policy applies to it now")
+	}
+}
+
 // TestRequestsDoNotWidenEdges verifies that denied calls to many hosts leave an accepted host an edge of its own.
 func TestRequestsDoNotWidenEdges(t *testing.T) {
 	s := newScene(t)
