@@ -157,10 +157,14 @@ docker: ## the .deb and a Compose estate on a systemd host: learning, enforcemen
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,docker ./test/runtime -run 'TestDocker|TestCompose' -count=1 -timeout 30m
 	@$(if $(OLD_BIN),,scripts/build-release.sh 3ae761d1 .cache/3ae761d1)
 	BULKHEAD_OLD_BIN=$(abspath $(or $(OLD_BIN),.cache/3ae761d1)) go test -C deploy/release -tags e2e,docker -run TestHostDocker -count=1 -timeout 30m -v .
-protect: ## from installation to an enforced namespace with `protect` on a real cluster of three nodes, then rollouts and an upgrade (root)
+
+protect: export PATH := $(PATH):$(CURDIR)/.cache/traefik/bin
+protect: ## `protect` on a real cluster of three nodes, then rollouts, an upgrade, and releases behind Traefik; RUN=TestProtectReleases (root)
 	@scripts/need.sh test-system
+	@command -v traefik >/dev/null || micromamba create -y -q -p $(CURDIR)/.cache/traefik -c conda-forge traefik || \
+	  { echo "traefik: not found, and Debian has no package; put it in PATH, or install micromamba"; exit 1; }
 	@$(MAKE) --no-print-directory -s tools
-	KUBE_NODES=3 test/kube/chart.sh -tags e2e,threenodes -run TestProtect -v
+	KUBE_NODES=3 test/kube/chart.sh -tags e2e,threenodes -run $(or $(RUN),TestProtect) -v
 
 probe: ## break an installation on a real cluster in five ways, which `doctor --probe` must name (root)
 	@scripts/need.sh test-system
