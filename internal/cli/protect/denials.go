@@ -12,6 +12,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -173,7 +174,11 @@ func (r *run) printDenials() {
 	shown := firstDenials(rest)
 	for _, d := range shown {
 		times := cli.Plural(int(max(d.Denied, d.Count)), "time", "times")
-		r.printf("\ndenied  %s (%s, last %s ago): %s\n", quote.Text(edgeText(d.Edge)), times, cli.Age(d.Last), quote.Text(d.Reason))
+		label := "denied"
+		if d.Waiver == string(flow.ByTemporaryRule) && d.Denied == 0 {
+			label = "passed"
+		}
+		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(edgeText(d.Edge)), times, cli.Age(d.Last), quote.Text(d.Reason))
 		r.printCommands(d.Commands)
 	}
 	if more := len(rest) - len(shown); more > 0 {

@@ -137,10 +137,14 @@ func denies(q api.Question) bool {
 	return slices.ContainsFunc(q.Choices, func(c api.Choice) bool { return c.Name == q.Answer && c.Denies })
 }
 
-// preview previews a change. The result omits the broken edges that the user has decided against.
+// preview previews a change. The result omits the broken edges that the user has decided against, and those that are
+// blocked with or without the change, such as the undecided calls of a trial that has ended.
 func (r *run) preview(ctx context.Context, request api.ApplyRequest) (api.Preview, error) {
 	p, err := r.client.Preview(ctx, request)
-	p.Breaks = slices.DeleteFunc(p.Breaks, func(row api.PreviewRow) bool { return r.decidedAgainst(ctx, row.Edge) })
+	keepsModes := request.Mode == "" && len(request.ModeLabels) == 0
+	p.Breaks = slices.DeleteFunc(p.Breaks, func(row api.PreviewRow) bool {
+		return row.Already && keepsModes || r.decidedAgainst(ctx, row.Edge)
+	})
 	return p, err
 }
 
