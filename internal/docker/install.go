@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
@@ -106,12 +107,21 @@ func (in Installer) startRefused(ctx context.Context) {
 	if in.Daemon == nil || in.DryRun {
 		return
 	}
-	r := restarter{socket: defaultSocket} // without patience, because nobody will try again
-	started, err := r.resumeAll(ctx, in.Socket)
-	for _, name := range started {
-		fmt.Fprintf(in.Out, "started the container %s, which was refused while bulkheadd was down\n", name)
+	ctx, cancel := context.WithTimeout(ctx, refusedWait)
+	defer cancel()
+	for ; hasRefused(in.Socket) && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+		started, err := StartRefused(ctx, defaultSocket, in.Socket)
+		for _, name := range started {
+			fmt.Fprintf(in.Out, "started the container %s, which was refused while bulkheadd was down\n", name)
+		}
+		if err != nil {
+			fmt.Fprintln(in.Out, err)
+		}
 	}
-	if err != nil {
-		fmt.Fprintln(in.Out, err)
+	if ctx.Err() != nil {
+		fmt.Fprintln(in.Out, "some containers that were refused while bulkheadd was down may not run; see: docker ps -a")
 	}
 }
+
+// refusedWait limits the time in which the installer starts refused containers.
+const refusedWait = 2 * time.Minute

@@ -31,23 +31,16 @@ func noteRefused(socket, containerDir string) error {
 	return atomicfile.Options{NoSync: true}.Write(filepath.Join(dir, filepath.Base(containerDir)), []byte(containerDir), 0o600)
 }
 
+func hasRefused(socket string) bool {
+	notes, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
+	return len(notes) > 0
+}
+
 // StartRefused starts the containers that Docker would have restarted if the bulkheadd at socket had been available,
 // and returns their names. Call it again later: it keeps the note of a container whose fate is still open.
 func StartRefused(ctx context.Context, dockerSocket, socket string) (started []string, err error) {
-	r := restarter{socket: dockerSocket, patience: backoffWait}
-	return r.resumeAll(ctx, socket)
-}
-
-// restarter starts containers through Docker's API, and collects the results.
-type restarter struct {
-	socket   string
-	patience time.Duration // see backoffWait
-	started  []string
-	errs     []error
-}
-
-func (r *restarter) resumeAll(ctx context.Context, socket string) (started []string, err error) {
 	notes, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
+	r := restarter{socket: dockerSocket}
 	for _, note := range notes {
 		file := filepath.Join(refusedDir(socket), note.Name())
 		before, statErr := os.Stat(file)
@@ -63,6 +56,13 @@ func (r *restarter) resumeAll(ctx context.Context, socket string) (started []str
 	return r.started, errors.Join(r.errs...)
 }
 
+// restarter starts containers through Docker's API, and collects the results.
+type restarter struct {
+	socket  string
+	started []string
+	errs    []error
+}
+
 // resume starts a refused container, and then those that could not start without it. It returns false if that has to be
 // repeated.
 func (r *restarter) resume(ctx context.Context, dir string, refused time.Time) (done bool) {
@@ -72,7 +72,7 @@ func (r *restarter) resume(ctx context.Context, dir string, refused time.Time) (
 	}
 	action := "/start"
 	if c.State.Restarting {
-		if time.Since(refused) < r.patience {
+		if time.Since(refused) < backoffWait {
 			return false
 		}
 		action = "/restart"
