@@ -8,7 +8,11 @@ if [ -d /run/systemd/system ]; then
   systemctl stop bulkheadd.service
 fi
 if [ /proc/1/root -ef / ]; then # else it is an image's folder, and the rules are those of the host that makes it
-  bulkheadd release
+  if bulkheadd --check-config >/dev/null; then
+    bulkheadd release
+  else # a broken configuration must not prevent the removal
+    bulkheadd release --config /dev/null
+  fi
 fi
 if [ -d /run/systemd/system ]; then
   systemctl stop bulkhead-holder.service bulkhead-cni.service

@@ -77,6 +77,8 @@ func TestHostUnits(t *testing.T) {
 		{"policy-rc.d forbids a start", "printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d; chmod +x /usr/sbin/policy-rc.d; " + install, "enabled inactive"},
 		{"upgrade of a disabled daemon", "rm /usr/sbin/policy-rc.d; systemctl disable -q bulkheadd; " + install, "disabled inactive"},
 		{"installation after a removal", "dpkg -r --no-triggers bulkhead; " + install, "enabled active"},
+		{"removal with a broken configuration", "cd /etc/bulkhead; echo 'defaultMode: typo' >bulkheadd.yaml; dpkg -r --no-triggers bulkhead; " +
+			"rm bulkheadd.yaml; " + install, "enabled active"},
 	} {
 		h.sh(step.script)
 		if got := h.sh("echo -n $(systemctl is-enabled bulkheadd) $(systemctl is-active bulkheadd)"); got != step.want {
