@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -219,4 +220,38 @@ func TestLargeGroupCopies(t *testing.T) {
 	l.d.awaitError(l.web, "keeps its active rules")
 	l.wantCopies("over the limit", 0, 0)
 	l.want("over the limit", l.web, l.bad, 80, false)
+}
+
+// The node tracks a datagram even if the workload's rules then drop it, so it must not take every reply for a response.
+func TestLargeGroupDatagrams(t *testing.T) {
+	t.Parallel()
+	l := newBlocklistLab(t, "1", "defaultMode: enforce")
+	l.d.apply("", largeGroup(state.LargeGroup), denyEgress, globalPolicy("server",
+		"ingress: [{from: [{ipBlock: {cidr: 0.0.0.0/0}}, {ipBlock: {cidr: '::/0'}}], ports: [{port: 80}, {protocol: UDP, port: 80}]}]"))
+	listen := func(p *pod, port uint16) (c *net.UDPConn) {
+		l.n.must(in(p.ns, func() (err error) {
+			c, err = net.ListenUDP("udp4", net.UDPAddrFromAddrPort(netip.AddrPortFrom(p.v4, port)))
+			return err
+		}))
+		t.Cleanup(func() { c.Close() })
+		return c
+	}
+	send := func(when string, from, to *net.UDPConn, want bool) {
+		_, err := from.WriteTo([]byte("x"), to.LocalAddr())
+		l.n.must(errors.Join(err, to.SetReadDeadline(map[bool]time.Time{true: soon(), false: silence()}[want])))
+		if _, err := to.Read(make([]byte, 1)); (err == nil) != want {
+			t.Errorf("%s: from %s: %v; want delivered: %v", when, from.LocalAddr(), err, want)
+		}
+	}
+	client, server := listen(l.web, 5000), listen(l.bad, 5000)
+	send("before", client, server, true)
+	send("before", server, client, true)
+	l.d.apply("", withBad)
+	send("revoked", client, server, false)
+	send("revoked", server, client, false)
+
+	closed, caller := listen(l.web, 5001), listen(l.bad, 5001)
+	send("a denied request", caller, closed, false)
+	send("its reply", closed, caller, false)
+	l.want("an allowed request", l.bad, l.web, 80, true)
 }

@@ -86,6 +86,12 @@ func NewTable(desired *State, reports map[string]Report) *Table {
 	return t
 }
 
+// NewLocalTable returns a table that gives only the status of the workloads on the node of the view. Unlike NewTable,
+// it does not visit the workloads of the cluster.
+func NewLocalTable(desired *State, report Report) *Table {
+	return &Table{State: desired, reports: map[string]Report{desired.View.Node: report}, digest: Digest{}}
+}
+
 // NodeOf returns the name of the node of a workload.
 func NodeOf(view *identity.View, w *identity.Workload) string {
 	if view.IsHere(w) {
@@ -194,7 +200,7 @@ func Runs(w *identity.Workload) bool {
 // a pod, as not ready, after its node has detached it.
 func (t *Table) Counts(w *identity.Workload) bool {
 	report, queried := t.reports[NodeOf(t.State.View, w)]
-	return Runs(w) && !(w.Unready && queried && report.Missing == "" && t.State.withoutRules[w.ID])
+	return Runs(w) && !(w.Unready && queried && report.Missing == "" && t.whyNoRules(w) != "")
 }
 
 // InDoubt reports whether the rules of a workload may differ from its desired mode and policies.

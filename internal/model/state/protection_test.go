@@ -56,3 +56,24 @@ func TestProtection(t *testing.T) {
 		}
 	}
 }
+
+func TestLocalTableAgrees(t *testing.T) {
+	policies, err := NewPolicies(nil, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	index := identity.NewIndex("a")
+	for i, name := range []string{"attached", "unattached", "starting"} {
+		index.Upsert(identity.Workload{ID: name, Namespace: "shop", Name: name, Node: "a", Source: identity.SourceKube,
+			Unready: name == "starting", Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, 0, 0, byte(i + 1)})}})
+	}
+	s := &State{Policies: policies, Modes: NewModes(Config{}, index), View: index.View()}
+	report := Report{Workloads: map[string]Rules{"shop/attached": {}}}
+	whole := NewTable(s, map[string]Report{"a": report})
+	local := NewLocalTable(s, report)
+	for _, w := range s.View.Workloads {
+		if local.Of(w).Status != whole.Of(w).Status || local.Counts(w) != (w.Name != "starting") {
+			t.Errorf("%s: %+v, counted: %v; want %+v", w.Name, local.Of(w), local.Counts(w), whole.Of(w))
+		}
+	}
+}

@@ -49,7 +49,7 @@ func (s *Survey) Nodes(ctx context.Context, selected func(node string) bool) (*s
 func Count(t *state.Table, node string) map[string]int {
 	out := map[string]int{api.ProtectionEnforced: 0, api.ProtectionOpen: 0, api.ProtectionUnconfirmed: 0, api.ProtectionNone: 0}
 	for _, w := range t.State.View.Workloads {
-		if t.Counts(w) && (node == api.AllNodes || node == state.NodeOf(t.State.View, w)) {
+		if (node == api.AllNodes || node == state.NodeOf(t.State.View, w)) && t.Counts(w) {
 			out[t.Of(w).Status]++
 		}
 	}
@@ -61,7 +61,7 @@ func (s *Survey) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_workload_protection", "Workloads of this node, by protection status: enforced, open (no policy selects it, or its mode "+
 			"blocks nothing), unconfirmed (the desired rules are not active yet), unprotected (no rules).", func(out telemetry.Emit) {
-			table := state.NewTable(s.desired.Snapshot(), map[string]state.Report{s.node: s.local()})
+			table := state.NewLocalTable(s.desired.Snapshot(), s.local())
 			for status, n := range Count(table, s.node) {
 				out(float64(n), status)
 			}

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -91,7 +90,7 @@ func (t *Tracker) Follow(ctx context.Context, ns *firewall.Namespace, spec firew
 func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firewall.Spec) {
 	cfg := firewall.AnswersConfig{Namespace: t.scope.Record().NetNS, Interfaces: spec.Interfaces, Closed: spec.AnswersClosed, Hear: spec.HearsOnly(),
 		HostResolvers: spec.HostResolvers, Of: ns}
-	if t.reader != nil && (!spec.Hears() || !reflect.DeepEqual(t.reader.cfg, cfg)) {
+	if t.reader != nil && (!spec.Hears() || !sameSource(t.reader.cfg, cfg)) {
 		t.stopReader()
 	}
 	if t.reader != nil {
@@ -128,6 +127,12 @@ func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firew
 			t.scope.Log().Error("DNS response reader stopped", "err", err)
 		}
 	}()
+}
+
+// sameSource compares the fields that listen sets. It runs for every change of the rules.
+func sameSource(a, b firewall.AnswersConfig) bool {
+	return a.Namespace == b.Namespace && a.Closed == b.Closed && a.Hear == b.Hear && a.Of == b.Of &&
+		slices.EqualFunc(a.Interfaces, b.Interfaces, firewall.Interface.Equal) && slices.Equal(a.HostResolvers, b.HostResolvers)
 }
 
 // stopReader stops reading responses. Clients retry the queries whose responses were still queued.
