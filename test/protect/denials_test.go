@@ -110,3 +110,19 @@ func TestRemedies(t *testing.T) {
 	out = s.run(4, "bulkhead protect other/tool --accept traffic", "it has no connections")
 	s.run(0, s.printed(out, "run:")+" --yes", "1 of 1")
 }
+
+// TestTrialCallsNeedDecision verifies that the accepted calls of a trial get rules at both ends while it still runs, also
+// for a service without a policy of its own, and that the other calls end with it.
+func TestTrialCallsNeedDecision(t *testing.T) {
+	s := newShop(t, "enforce", pod("job"))
+	s.enforce("shop/web shop/api shop/db")
+	s.run(0, protectShop+" --close --yes")
+	s.run(0, "bulkhead protect shop/job --trial 1h --yes")
+	s.expect("job db 80 allow", "job api 80 allow")
+	s.await("bulkhead review", "shop/db TCP/80", "shop/api TCP/80", "only a rule that expires allowed it")
+	s.await(protectShop+" --yes", "to accept the 2 that passed: bulkhead review accept shop/job")
+	s.run(0, "bulkhead review accept shop/job shop/db TCP/80")
+	s.await(protectShop+" --yes", "accepted: shop/job → shop/db TCP/80")
+	s.run(0, "bulkhead policy delete --yes $(bulkhead policy get -o name | grep trial)")
+	s.expect("job db 80 allow", "job api 80 deny")
+}
