@@ -72,6 +72,8 @@ func newNeighbourhood(t *testing.T) *neighbourhood {
 	}
 	for i, n := range h.nodes {
 		n.must(lan.RouteAdd(&netlink.Route{Dst: network(netip.PrefixFrom(n.v4(0), 24)), Gw: h.addr(i).AsSlice()}))
+		// Otherwise the bridge takes the lowest MAC of its ports, and a new neighbour outdates the ARP entries of the others.
+		n.in(n.name, "ip", "link", "set", "br0", "address", "02:00:00:00:00:01")
 		subject := n.routed(fmt.Sprintf("subject-%d", i))
 		request := subject.request("ADD")
 		request.Resolvers = []string{h.hosts[i].String()}

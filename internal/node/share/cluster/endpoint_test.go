@@ -125,3 +125,19 @@ func FuzzDecodeEndpoint(f *testing.F) {
 		}
 	})
 }
+
+// A receiver distinguishes a workload without resolvers from one whose node does not report them.
+func TestEndpointResolvers(t *testing.T) {
+	for _, resolvers := range [][]netip.Addr{nil, {}, {netip.MustParseAddr("169.254.20.10"), netip.MustParseAddr("fd00::53")}} {
+		w := someEndpoint()
+		w.Local = false // nil is then encoded as by an earlier version
+		w.Resolvers = resolvers
+		raw, err := encodeEndpoint(&w)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got, err := decodeEndpoint("node-2", "c1", raw); err != nil || !reflect.DeepEqual(got.Resolvers, resolvers) {
+			t.Errorf("%#v, %v; want %#v", got.Resolvers, err, resolvers)
+		}
+	}
+}
