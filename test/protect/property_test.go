@@ -39,10 +39,7 @@ func TestNoUnseenPermission(t *testing.T) {
 		return x
 	}
 	justified := map[call]bool{{"web", "api", 80}: true, {"api", "db", 80}: true}
-	var made []call
-	connect := func() {
-		c := calls[random.IntN(len(calls))]
-		made = append(made, c)
+	connect := func(c call) {
 		justified[c] = justified[c] || explain(c).Policy == "allow"
 		probe := lab.Probe{Client: "shop/" + c.client + "-1", Server: "shop/" + c.server + "-1", Port: lab.Port{Number: c.port}}
 		if _, err := s.Probe(t.Context(), []lab.Probe{probe}); err != nil {
@@ -50,22 +47,21 @@ func TestNoUnseenPermission(t *testing.T) {
 		}
 		s.await("bulkhead flows", fmt.Sprint(c.port))
 	}
-	connect()
-	for range 16 {
-		service := "shop/" + services[random.IntN(len(services))]
-		switch random.IntN(5) {
-		case 0:
-			connect()
-		case 1:
+	s.enforce("-n shop")
+	for range 20 {
+		c := calls[random.IntN(len(calls))]
+		switch mode := []string{"", "switch", "learn", "alert", "alert"}[random.IntN(5)]; mode {
+		case "":
+			connect(c)
+		case "switch":
 			s.run(0, "bulkhead mode --all learn")
-			connect()
+			connect(c)
 			s.run(0, "bulkhead mode --lift --yes")
-		case 2:
-			s.run(0, "bulkhead mode --yes "+service+" "+[]string{"learn", "alert"}[random.IntN(2)])
-			connect()
 		default:
-			c := made[random.IntN(len(made))]
-			decision := []string{"accept", "accept", "refuse"}[random.IntN(3)]
+			s.run(0, fmt.Sprintf("bulkhead mode --yes shop/%s %s && bulkhead mode --yes shop/%s %[2]s", c.client, mode, c.server))
+			connect(c)
+		}
+		if decision := []string{"", "accept", "accept", "refuse", "refuse"}[random.IntN(5)]; decision != "" {
 			_, code := s.try(fmt.Sprintf("bulkhead review %s shop/%s shop/%s TCP/%d", decision, c.client, c.server, c.port))
 			justified[c] = justified[c] || code == 0 && decision == "accept"
 		}
