@@ -86,3 +86,32 @@ func TestAllowOpensNoMore(t *testing.T) {
 		}
 	}
 }
+
+// A rule for a failed Job without labels covers its next run. It gets a native policy, because the server's NetworkPolicy
+// cannot select the Job.
+func TestAllowFailedJob(t *testing.T) {
+	ix := identity.NewIndex("")
+	ix.Upsert(identity.Workload{ID: "db", Namespace: "shop", Name: "db-1", Labels: identity.Labels{"app": "db"},
+		Addrs: []netip.Addr{netip.MustParseAddr("10.0.0.2")}, Source: identity.SourceInventory})
+	ix.Upsert(identity.Workload{ID: "job", Namespace: "shop", Name: "backup-29800980-x7k2p", Source: identity.SourceInventory,
+		Labels: identity.Labels{"job-name": "backup-29800980", "controller-uid": "0b5c7a52-91de-4c3f-8e6a-000000000001"}})
+	list, err := policy.Parse("p.yaml", []byte("apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\n"+
+		"metadata: {name: db, namespace: shop}\nspec:\n  podSelector: {matchLabels: {app: db}}\n  policyTypes: [Ingress]\n"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	set, err := policy.NewSet(list...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	view := ix.View()
+	c := alertChange{index: ix, view: view, set: set, state: &desired.Snapshot{View: view, Policies: &desired.Policies{Set: set}}, id: "abc"}
+	denied := alert.Edge{Server: "shop/db", Protocol: identity.TCP, Port: 5432, Verdict: policy.Deny}
+	c.edge(&alert.Alert{Client: alert.Party{Service: "shop/backup"}}, denied, true)
+	if len(c.parts) != 1 || c.parts[0].to.Kind != policy.KindPolicy {
+		t.Fatalf("rules for %+v, want them in a new Policy", c.parts)
+	}
+	if got := c.parts[0].rules[0].Peers[0].PodSelector.MatchLabels; len(got) != 1 || got[identity.ServiceLabel] != "backup" {
+		t.Errorf("the peer selects %v", got)
+	}
+}
