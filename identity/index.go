@@ -77,25 +77,34 @@ type spaceName struct{ space, name string }
 
 // record is a workload as one source reported it.
 type record struct {
-	reported    *Workload // the workload as its source reported it; immutable
-	sequence    uint64
-	claims      []addrClaim
-	superseded  bool      // a stronger source has reported the same pod at some time, so this record's claims are ignored
-	hidden      bool      // a stronger source currently reports the same pod
-	forceChange bool      // the next view must list the workload as changed, even if it is equal
-	published   *Workload // the reported workload, completed from weaker sources; immutable
+	reported     *Workload // the workload as its source reported it; immutable
+	sequence     uint64
+	claims       []addrClaim
+	superseded   bool      // a stronger source has reported the same pod at some time, so this record's claims are ignored
+	hidden       bool      // a stronger source currently reports the same pod
+	forceChange  bool      // the next view must list the workload as changed, even if it is equal
+	hasResolvers bool      // the source reported resolvers; see ownResolvers
+	published    *Workload // the reported workload, completed from weaker sources; immutable
 
-	// The namespace labels and resolvers that the source reported are kept here, because reported may
-	// point to the same object as published, which has the effective ones.
+	// namespaceLabels are the namespace labels that the source reported. They are kept here because
+	// reported may point to the same object as published, which has the effective labels.
 	namespaceLabels Labels
-	resolvers       []netip.Addr
+}
+
+// ownResolvers returns the resolvers that the source reported. If it reported none, r.reported may have those of another
+// record. A flag instead of a second slice keeps a record at 64 bytes.
+func (r *record) ownResolvers() []netip.Addr {
+	if !r.hasResolvers {
+		return nil
+	}
+	return r.reported.Resolvers
 }
 
 // lastReported reports whether w equals the workload that the source reported last.
 func (r *record) lastReported(w *Workload) bool {
 	last := *r.reported
 	last.NamespaceLabels = r.namespaceLabels
-	last.Resolvers = r.resolvers
+	last.Resolvers = r.ownResolvers()
 	return last.same(w)
 }
 
@@ -180,7 +189,7 @@ func (ix *Index) Upsert(w Workload) bool {
 	before := r.reported
 	r.reported = &w
 	r.namespaceLabels = w.NamespaceLabels
-	r.resolvers = w.Resolvers
+	r.hasResolvers = w.Resolvers != nil
 	touched := ix.updateClaimsLocked(r, before)
 	group := spaceName{w.Namespace, w.Name}
 	ix.groups[group] = append(ix.groups[group], r)

@@ -100,12 +100,12 @@ func (u resolverUsers) update(changes []Change, before []netip.Addr) []netip.Add
 // reportedResolversLocked returns the resolvers of a record. A Pod object has none, so it takes them from the report of
 // the pod's node.
 func (ix *Index) reportedResolversLocked(r *record) []netip.Addr {
-	if r.resolvers != nil || r.reported.Source != SourceKube {
-		return r.resolvers
+	if r.hasResolvers || r.reported.Source != SourceKube {
+		return r.ownResolvers()
 	}
 	for _, o := range ix.groups[spaceName{r.reported.Namespace, r.reported.Name}] {
-		if o.reported.Source == SourceGossip && o.resolvers != nil && ix.samePod(r, o) {
-			return o.resolvers
+		if o.reported.Source == SourceGossip && o.hasResolvers && ix.samePod(r, o) {
+			return o.ownResolvers()
 		}
 	}
 	return nil
