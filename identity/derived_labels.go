@@ -41,7 +41,7 @@ func (w *Workload) Label(key string) (value string, has bool) {
 	case ServiceLabel:
 		return LabelValue(w.Service.Name), w.Service.Name != ""
 	case ServiceAccountLabel:
-		return LabelValue(w.ServiceAccount), w.ServiceAccount != ""
+		return LabelValue(w.ServiceAccount.String()), w.ServiceAccount != Account{}
 	}
 	value, has = w.Labels[key]
 	return value, has

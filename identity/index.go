@@ -244,7 +244,6 @@ func (ix *Index) normalLocked(w Workload) Workload {
 	}
 	w.Namespace, w.Node = intern(w.Namespace), intern(w.Node)
 	w.Service = Service{intern(w.Service.Namespace), intern(w.Service.Name)}
-	w.ServiceAccount = intern(w.ServiceAccount)
 	w.Labels = ix.interned.labelsOf(w.Labels)
 	w.NamespaceLabels = ix.interned.labelsOf(w.NamespaceLabels)
 	w.Ports = ix.interned.portsOf(w.Ports)

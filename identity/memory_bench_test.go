@@ -19,7 +19,7 @@ func BenchmarkMemory(b *testing.B) {
 			ix.Upsert(Workload{
 				ID: fmt.Sprintf("node-%04d/%064x", id/each, id), Namespace: "shop", Name: fmt.Sprintf("%s-6f8d9c5b7-%05x", service, id),
 				Node: fmt.Sprintf("node-%04d", id/each), Service: Service{Namespace: "shop", Name: service}, Source: SourceGossip,
-				ServiceAccount:  service,
+				ServiceAccount:  AccountNamed(service),
 				Labels:          Labels{"app.kubernetes.io/name": service, "app.kubernetes.io/part-of": "shop", "pod-template-hash": "6f8d9c5b7"},
 				NamespaceLabels: Labels{"kubernetes.io/metadata.name": "shop", "team": "checkout"},
 				Addrs:           []netip.Addr{netip.AddrFrom4([4]byte{10, byte(id >> 16), byte(id >> 8), byte(id)})},

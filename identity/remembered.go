@@ -26,7 +26,7 @@ type Remembered struct {
 	Labels    Labels    `json:"labels,omitempty"` // the labels that all its workloads share
 	Last      time.Time `json:"last"`             // approximately when a workload was last reported
 
-	ServiceAccount string `json:"serviceAccount,omitempty"` // of its latest workload that had one
+	ServiceAccount Account `json:"serviceAccount,omitzero"` // of its latest workload that had one
 
 	Varying     []string  `json:"varying,omitempty"`    // the sorted keys of the labels that differed between its workloads
 	LabelsSince time.Time `json:"labelsSince,omitzero"` // the start of the workload that last changed Labels

@@ -43,7 +43,7 @@ type Workload struct {
 	Labels          Labels
 	NamespaceLabels Labels // always holds kubernetes.io/metadata.name
 	Service         Service
-	ServiceAccount  string       `json:",omitempty"` // of a pod; empty if unknown
+	ServiceAccount  Account      `json:",omitzero"` // of a pod; zero if unknown
 	Addrs           []netip.Addr // never IPv4-mapped, and without zones; empty once the workload has ended
 	Ports           []ContainerPort
 	HostPorts       []HostPort `json:",omitempty"`

@@ -75,7 +75,7 @@ func (inv *Inventory) finish() {
 			inv.Namespaces[ns] = namespaceLabels(ns, nil)
 		}
 		w := workload(&inv.Pods[i], inv.Namespaces[ns])
-		w.ServiceAccount = cmp.Or(w.ServiceAccount, defaultServiceAccount)
+		w.ServiceAccount = cmp.Or(w.ServiceAccount, identity.AccountNamed(defaultServiceAccount))
 		inv.Workloads = append(inv.Workloads, w)
 	}
 }
@@ -116,7 +116,7 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		Labels:          identity.Labels(p.Labels),
 		NamespaceLabels: ns,
 		Service:         identity.ServiceOfPod(p.Namespace, p.Name, owner(p), identity.Labels(p.Labels), nil),
-		ServiceAccount:  cmp.Or(p.Spec.ServiceAccountName, p.Spec.DeprecatedServiceAccount),
+		ServiceAccount:  identity.AccountNamed(cmp.Or(p.Spec.ServiceAccountName, p.Spec.DeprecatedServiceAccount)),
 		HostNetwork:     p.Spec.HostNetwork,
 		Operated:        isOperator(owner(p).Kind),
 		Unready:         slices.ContainsFunc(p.Status.Conditions, notReady),

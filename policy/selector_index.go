@@ -245,7 +245,7 @@ func (l *links) eachSelectorPeer(w *identity.Workload, do func(link)) {
 		withLabel(k, v)
 	}
 	withLabel(identity.ServiceLabel, identity.LabelValue(w.Service.Name))
-	withLabel(identity.ServiceAccountLabel, identity.LabelValue(w.ServiceAccount))
+	withLabel(identity.ServiceAccountLabel, identity.LabelValue(w.ServiceAccount.String()))
 	for k, v := range w.NamespaceLabels {
 		each(l.byNamespace[spaceLink{k, v}])
 	}

@@ -67,8 +67,9 @@ func (l *orderedRules) standIns(e *identity.EmptyPort) []identity.Backend {
 		for _, set := range labels {
 			service := identity.Service{Namespace: s.Namespace, Name: cmp.Or(set[identity.ServiceLabel], s.Name)}
 			out = append(out, identity.Backend{Port: port.Port, Workload: &identity.Workload{
-				ID: "stand-in", Namespace: s.Namespace, Name: s.Name, Service: service, ServiceAccount: set[identity.ServiceAccountLabel],
-				Labels: set, NamespaceLabels: e.NamespaceLabels, Ports: []identity.ContainerPort{port},
+				ID: "stand-in", Namespace: s.Namespace, Name: s.Name, Service: service,
+				ServiceAccount: identity.AccountNamed(set[identity.ServiceAccountLabel]),
+				Labels:         set, NamespaceLabels: e.NamespaceLabels, Ports: []identity.ContainerPort{port},
 			}})
 		}
 	}

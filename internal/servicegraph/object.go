@@ -119,8 +119,8 @@ type Service struct {
 	Name            string                   `json:"name"`
 	Mode            policy.Mode              `json:"mode"`
 	Replicas        int                      `json:"replicas"`
-	Labels          identity.Labels          `json:"labels,omitempty"`         // that its present and past workloads share
-	ServiceAccount  string                   `json:"serviceAccount,omitempty"` // of its latest workload
+	Labels          identity.Labels          `json:"labels,omitempty"`        // that its present and past workloads share
+	ServiceAccount  identity.Account         `json:"serviceAccount,omitzero"` // of its latest workload
 	NamespaceLabels identity.Labels          `json:"namespaceLabels,omitempty"`
 	Profile         *flow.Profile            `json:"profile,omitempty"`
 	Listening       []identity.ContainerPort `json:"listening,omitempty"`
@@ -137,7 +137,7 @@ type Workload struct {
 	Name           string                   `json:"name"`
 	Node           string                   `json:"node,omitempty"`
 	Labels         identity.Labels          `json:"labels,omitempty"`
-	ServiceAccount string                   `json:"serviceAccount,omitempty"`
+	ServiceAccount identity.Account         `json:"serviceAccount,omitzero"`
 	Addrs          []netip.Addr             `json:"addrs,omitempty"`
 	Ports          []identity.ContainerPort `json:"ports,omitempty"`
 	Since          time.Time                `json:"since,omitzero"`

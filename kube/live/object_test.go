@@ -11,7 +11,7 @@ func TestServiceAccount(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if o.Pod.ServiceAccount != want {
+			if o.Pod.ServiceAccount.String() != want {
 				t.Errorf("%s from %s: got %q, want %q", spec, source, o.Pod.ServiceAccount, want)
 			}
 			data = o.Data

@@ -181,7 +181,7 @@ func standIns(set *policy.Set, view *identity.View) (out []identity.Workload) {
 		if view.Remembered(service) == nil {
 			out = append(out, identity.Workload{
 				ID: standInPrefix + p.Key().String(), Namespace: p.Namespace, Name: service.Name, Service: service,
-				Labels: labels, ServiceAccount: labels[identity.ServiceAccountLabel],
+				Labels: labels, ServiceAccount: identity.AccountNamed(labels[identity.ServiceAccountLabel]),
 			})
 		}
 	}

@@ -240,7 +240,7 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 	}
 	if r.Service != "" && !listed {
 		me.Service = identity.Service{Namespace: r.Namespace, Name: r.Service}
-		me.ServiceAccount = r.ServiceAccount
+		me.ServiceAccount = identity.AccountNamed(r.ServiceAccount)
 	} else if len(r.Labels) > 0 || !listed {
 		me.Service = identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.Labels, w.dp.cfg.LabelOrder)
 	}

@@ -26,7 +26,7 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 		row := api.Workload{
 			ID: w.ID, Namespace: w.Namespace, Name: w.Name, Service: w.Service.String(), Node: w.Node, Local: w.Local,
 			Protection: table.Of(w), Mode: table.DesiredMode(w).String(), Labels: w.Labels, Since: w.Since, Addrs: []string{}, Isolated: []string{},
-			NamespaceLabels: w.NamespaceLabels, HostNetwork: w.HostNetwork, Operated: w.Operated, ServiceAccount: w.ServiceAccount,
+			NamespaceLabels: w.NamespaceLabels, HostNetwork: w.HostNetwork, Operated: w.Operated, ServiceAccount: w.ServiceAccount.String(),
 		}
 		for _, p := range w.Ports {
 			row.Ports = append(row.Ports, strings.TrimPrefix(fmt.Sprintf("%s=%s/%d", p.Name, p.Protocol, p.Port), "="))

@@ -61,7 +61,7 @@ var endpointCodec = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 4, MaxArrayElement
 // encodeEndpoint encodes a local workload.
 func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 	e := endpoint{Namespace: w.Namespace, Name: w.Name, Service: w.Service.Name, Labels: w.Labels, Owned: true, Operated: w.Operated}
-	e.Account = w.ServiceAccount
+	e.Account = w.ServiceAccount.String()
 	for k, v := range w.NamespaceLabels {
 		if k != spaceName {
 			if e.Space == nil {
@@ -111,7 +111,7 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 	w := identity.Workload{
 		ID: endpointID(owner, key), Namespace: e.Namespace, Name: e.Name, Node: owner, Labels: e.Labels, Source: identity.SourceGossip, Operated: e.Operated,
 	}
-	w.ServiceAccount = e.Account
+	w.ServiceAccount = identity.AccountNamed(e.Account)
 	if e.Service != "" && e.Owned {
 		w.Service = identity.Service{Namespace: e.Namespace, Name: e.Service}
 	}

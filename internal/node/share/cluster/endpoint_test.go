@@ -22,7 +22,7 @@ func someEndpoint() identity.Workload {
 // TestEndpoint: what another node reads is what this one wrote, less what means something here only.
 func TestEndpoint(t *testing.T) {
 	w := someEndpoint()
-	w.ServiceAccount = "web"
+	w.ServiceAccount = identity.AccountNamed("web")
 	raw, err := encodeEndpoint(&w)
 	if err != nil {
 		t.Fatal(err)

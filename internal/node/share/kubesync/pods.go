@@ -97,7 +97,7 @@ func (k *API) keepLabels(pod string) {
 			r.Labels = nil
 			r.RuntimeLabels = maps.Clone(me.Labels)
 			r.Service = me.Service.Name
-			r.ServiceAccount = me.ServiceAccount
+			r.ServiceAccount = me.ServiceAccount.String()
 		}
 		return me != nil
 	})
