@@ -25,7 +25,7 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, c
 	if !g.watched {
 		g.watched = true
 		w.tamper.AlertMissingRules(g.ns, spec, w.dp.left.heartbeat)
-		defer w.startHolderAndWatch(g, spec)() // finish before the rules are reported as active
+		defer w.startHolderAndWatch(g).Wait() // finish before the rules are reported as active
 	}
 	if spec.Redirected != g.redirected { // only an open namespace shows its NAT rules
 		spec.Redirected = g.redirected

@@ -11,8 +11,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/partial"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // nsHandle has the resources of a namespace. Only the goroutine of the workload uses it.
@@ -77,26 +75,16 @@ func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 
 // startHolderAndWatch returns the socket to the holder and starts the watch, concurrently with the first rules. Both must
 // finish before the container starts.
-//
-// While a namespace is watched, the kernel builds a message for each element that it adds, which costs more than adding
-// it. The watch of a container that has not started therefore follows large rules.
-func (w *workload) startHolderAndWatch(g *nsHandle, spec firewall.Spec) (finish func()) {
-	watch := func() {
+func (w *workload) startHolderAndWatch(g *nsHandle) *sync.WaitGroup {
+	var tasks sync.WaitGroup
+	tasks.Go(w.dp.holder.give(w.cookie, g.ns))
+	tasks.Go(func() {
 		// The rules are enforced even without a watch, and the sweep still detects changes.
 		if err := w.tamper.Watch(g.ns); err != nil {
 			w.log.Error("namespace not watched", "err", err)
 		}
-	}
-	var tasks sync.WaitGroup
-	tasks.Go(w.dp.holder.give(w.cookie, g.ns))
-	if w.wasRunning() || spec.Mode == policy.Learn || partial.Entries(spec.Sides) <= largeUpdate {
-		tasks.Go(watch)
-		return tasks.Wait
-	}
-	return func() {
-		tasks.Go(watch)
-		tasks.Wait()
-	}
+	})
+	return &tasks
 }
 
 // release closes the namespace, or removes its rules.
