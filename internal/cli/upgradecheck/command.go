@@ -26,7 +26,7 @@ type report struct {
 func Command(env *cli.Env) *cobra.Command {
 	return &cobra.Command{
 		Use:   "upgrade-check",
-		Short: "List the recorded connections that an upgrade to v0.5.0 would deny",
+		Short: "Show the recorded connections that an upgrade to v0.5.0 would deny",
 		Long: `List the recorded connections that an upgrade to v0.5.0 would deny, whatever the modes are. Run it while the
 daemons still have the earlier version. It finds connections that pass only because an address is the resolver or
 the gateway of another workload. Resolvers are checked on all nodes, gateways only on the node where it runs.
