@@ -31,12 +31,13 @@ func TestStopsAllPods(t *testing.T) {
 }
 
 func TestRestartsArePrintedTogether(t *testing.T) {
-	f := &facts{}
+	f := &facts{workloads: []api.Workload{
+		{Name: "a-1", Service: "default/a"},
+		{Name: "b-1", Service: "default/b"},
+		{Name: "c-1", Service: "default/c"},
+		{Name: "c-2", Service: "default/c"},
+	}}
 	report := &Report{}
-	for _, w := range []api.Workload{{Name: "a-1", Service: "default/a"}, {Name: "b-1", Service: "default/b"},
-		{Name: "c-1", Service: "default/c"}, {Name: "c-2", Service: "default/c"}} {
-		f.workloads = append(f.workloads, w)
-	}
 	for _, name := range []string{"default/a", "default/b", "default/c"} {
 		f.modes = append(f.modes, api.ServiceMode{Service: name})
 		blocker := Blocker{Risk: riskStart, Reason: "its start was not seen", Commands: f.restart(name, false)}
