@@ -3,6 +3,7 @@ package flow
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -108,8 +109,7 @@ func (s *suggester) askShared(svc identity.Service) (out []question) {
 	return out
 }
 
-// addResolver opens a resolver to every pod. It must have answered a query, because any pod can name any address as
-// its resolver.
+// addResolver opens a shared resolver to every pod, if it has answered a query.
 func (s *suggester) addResolver(set needSet, svc identity.Service) {
 	dns := s.resolverPorts(svc)
 	queries := slices.DeleteFunc(slices.Clone(s.in[svc]), func(e *Edge) bool { return !slices.Contains(dns, portOf(e)) })
@@ -118,19 +118,29 @@ func (s *suggester) addResolver(set needSet, svc identity.Service) {
 	}
 }
 
-// resolverPorts returns the ports on which a service answers the cluster's DNS queries.
+// sharedResolvers returns the addresses of the configured resolvers and of the cluster's DNS Service. It omits those
+// that only workloads name, because any pod can name any address as its resolver.
+func sharedResolvers(view *identity.View, unconfigured []netip.Addr) []netip.Addr {
+	out := slices.DeleteFunc(slices.Clone(view.Resolvers), func(a netip.Addr) bool { return slices.Contains(unconfigured, a) })
+	for i := range view.Services {
+		if s := &view.Services[i]; s.IsClusterDNS() {
+			out = append(out, s.Addrs...)
+		}
+	}
+	return out
+}
+
+// resolverPorts returns the ports on which a service answers the queries to the shared resolvers.
 func (s *suggester) resolverPorts(svc identity.Service) (out []ports) {
 	for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP} {
-		for _, a := range s.view.KnownResolvers() {
-			for _, b := range s.view.Backends(identity.VIPKey{Addr: a, Protocol: protocol, Port: 53}) {
+		for _, a := range s.resolvers {
+			for _, b := range s.view.Backends(identity.VIPKey{Addr: a, Protocol: protocol, Port: identity.DNSPort}) {
 				if b.Workload.Service == svc {
 					out = append(out, ports{protocol, b.Port})
 				}
 			}
-		}
-		for _, w := range s.members[svc] {
-			if s.resolves(w) {
-				out = append(out, ports{protocol, 53})
+			if slices.ContainsFunc(s.members[svc], func(w *identity.Workload) bool { return slices.Contains(w.Addrs, a) }) {
+				out = append(out, ports{protocol, identity.DNSPort})
 			}
 		}
 	}

@@ -117,11 +117,6 @@ func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 		slices.ContainsFunc(s.members[e.Server.Service], func(w *identity.Workload) bool { return slices.ContainsFunc(w.Addrs, isOwn) })
 }
 
-// resolves reports whether one of a workload's own addresses is that of a resolver.
-func (s *suggester) resolves(w *identity.Workload) bool {
-	return slices.ContainsFunc(w.Addrs, s.view.IsKnownResolver)
-}
-
 // resolversOf returns the resolvers of a service's workloads, or all known ones if none runs.
 func (s *suggester) resolversOf(svc identity.Service) (out []netip.Addr) {
 	if len(s.members[svc]) == 0 {

@@ -9,6 +9,14 @@ import (
 // DNSPort is the port of resolvers (RFC 1035).
 const DNSPort = 53
 
+// dnsServices are the names that distributions give to a cluster's DNS Service.
+var dnsServices = []string{"kube-system/kube-dns", "kube-system/coredns", "kube-system/rke2-coredns-rke2-coredns", "openshift-dns/dns-default"}
+
+// IsClusterDNS reports whether s is the cluster's DNS Service.
+func (s *KubeService) IsClusterDNS() bool {
+	return slices.Contains(dnsServices, s.Namespace+"/"+s.Name)
+}
+
 // ResolversOf returns the sorted resolvers of a workload: its own and the configured ones. A nil workload has only the
 // configured ones. The caller must not modify the result.
 //

@@ -2,13 +2,9 @@ package kube
 
 import (
 	"fmt"
-	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
-
-// dnsServices are the usual names of a cluster's DNS Service.
-var dnsServices = []string{"kube-system/kube-dns", "kube-system/coredns", "kube-system/rke2-coredns-rke2-coredns", "openshift-dns/dns-default"}
 
 // View completes the inventory and returns its identities, without a running cluster. It uses the defaults of
 // Kubernetes: a node may reach its own pods, and DNS needs a policy like other traffic.
@@ -25,7 +21,7 @@ func (inv *Inventory) View() (*identity.View, error) {
 	ix.SetNodes(inv.Nodes)
 	ix.SetServices(inv.Services)
 	for i := range inv.Services {
-		if s := &inv.Services[i]; slices.Contains(dnsServices, s.Namespace+"/"+s.Name) {
+		if s := &inv.Services[i]; s.IsClusterDNS() {
 			ix.SetResolvers(s.Addrs)
 		}
 	}

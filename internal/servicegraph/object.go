@@ -165,4 +165,6 @@ type Settings struct {
 	PodBlocks []netip.Prefix `json:"podBlocks,omitempty"`
 	NoNode    bool           `json:"noNode,omitempty"`
 	NoDNS     bool           `json:"noDNS,omitempty"`
+
+	UnconfiguredResolvers []netip.Addr `json:"unconfiguredResolvers,omitempty"` // those of Resolvers that only workloads name
 }

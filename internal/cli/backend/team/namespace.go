@@ -31,6 +31,7 @@ type namespace struct {
 	edges     []flow.Edge // sorted
 	unseen    []declared.Dependency
 	alerts    []alert.Alert
+	settings  servicegraph.Settings // of the newest graph
 
 	policies []policy.Policy
 	states   map[policy.Key]policyState
@@ -42,6 +43,7 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 	n := &namespace{name: name, now: now, services: map[identity.Service]*servicegraph.Service{}, observers: map[string]bool{},
 		published: map[flow.Key]*servicegraph.Edge{}, states: map[policy.Key]policyState{}}
 	for _, g := range graphs {
+		n.settings = g.Settings
 		for i := range g.Edges {
 			n.published[g.Edges[i].Observed.Key] = &g.Edges[i]
 		}

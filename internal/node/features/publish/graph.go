@@ -71,10 +71,19 @@ type parts struct {
 	addresses []netip.Addr
 }
 
+func settingsOf(v *identity.View) servicegraph.Settings {
+	out := servicegraph.Settings{Resolvers: v.KnownResolvers(), PodBlocks: v.PodBlocks, NoNode: v.NoNode, NoDNS: v.NoDNS}
+	for _, a := range out.Resolvers {
+		if !slices.Contains(v.Resolvers, a) {
+			out.UnconfiguredResolvers = append(out.UnconfiguredResolvers, a)
+		}
+	}
+	return out
+}
+
 func (s *snapshot) assemble(svc identity.Service, edges []*edge) *servicegraph.Graph {
 	v := s.View
-	g := &servicegraph.Graph{Service: svc.Name, Mode: s.modes.Of(svc), Heartbeat: s.heartbeat,
-		Settings: servicegraph.Settings{Resolvers: v.KnownResolvers(), PodBlocks: v.PodBlocks, NoNode: v.NoNode, NoDNS: v.NoDNS}}
+	g := &servicegraph.Graph{Service: svc.Name, Mode: s.modes.Of(svc), Heartbeat: s.heartbeat, Settings: settingsOf(v)}
 	p := parts{snapshot: s, services: map[identity.Service][]*identity.Workload{svc: nil}, called: map[string]bool{}, nodes: map[string]bool{}}
 	p.addTracks(svc)
 	for _, e := range edges {
