@@ -15,12 +15,9 @@ func explain(k flow.Key) string {
 	return fmt.Sprintf("bulkhead explain %s %s %s/%d", quote.Shell(k.Client.String()), quote.Shell(k.Server.String()), strings.ToLower(k.Protocol.String()), k.Port)
 }
 
-// allowAdvice returns advice on how to allow a connection at the end that denies it. The advice
+// fixOf returns the addition to a policy that allows a connection at the end that isolates it. The text
 // contains a YAML rule if one line is enough, and otherwise the explain command.
-func allowAdvice(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) string {
-	if side.Rule != "" {
-		return fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", side.Rule, explain(k))
-	}
+func fixOf(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) string {
 	peer, end, word, svc := c.Client, k.Client, "from", k.Server.Service
 	if dir == policy.Egress {
 		peer, end, word, svc = c.Server, k.Server, "to", k.Client.Service
@@ -34,9 +31,9 @@ func allowAdvice(c *Case, k flow.Key, dir policy.Direction, side policy.SideDeci
 	}
 	selector := peerYAML(peer, end, svc.Namespace)
 	if selector == "" || !k.Protocol.HasPorts() {
-		return "if this is expected, allow it in " + where + "; details: " + explain(k)
+		return "allow it in " + where + "; details: " + explain(k)
 	}
-	return fmt.Sprintf("if this is expected, add to %s of %s: - {%s: [%s], ports: [{protocol: %s, port: %d}]}",
+	return fmt.Sprintf("add to %s of %s: - {%s: [%s], ports: [{protocol: %s, port: %d}]}",
 		dir, where, word, selector, k.Protocol, k.Port)
 }
 

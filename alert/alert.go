@@ -81,6 +81,7 @@ type Alert struct {
 	Breaks   string            `json:"breaks,omitempty"`   // violated policy or baseline: "policy default/cartservice", "baseline default/cartservice"
 	Violated string            `json:"violated,omitempty"` // name of the first policy or the baseline in breaks: "default/cartservice"
 	Advice   string            `json:"advice,omitempty"`   // recommended action
+	Fix      string            `json:"fix,omitempty"`      // denied: the addition to a policy that allows the first connection, if one does
 	Count    uint64            `json:"count"`              // number of events, at least 1
 	First    time.Time         `json:"first"`              // time of the first event
 	Last     time.Time         `json:"last"`               // time of the last event
@@ -96,6 +97,7 @@ type Alert struct {
 	why    string // distinguishes alerts of the same kind for rate limiting
 	known  bool   // the edge is in the baselines; copied to [Edge.Known]
 	until  string // the change that denied the connection; copied to [Edge.Until]
+	change string // the same without the command that undoes it; copied to [Edge.Change]
 	repeat bool   // only adds to the count of an event that was already reported; never starts a new alert
 
 	evidence float64 // evidence that the client is scanning, as a log-likelihood ratio; see [ScanTest]
@@ -144,6 +146,7 @@ type Edge struct {
 
 	AppProtocol string `json:"appProtocol,omitempty"` // application protocol: "TLS", "PostgreSQL"
 	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
+	Change      string `json:"change,omitempty"`      // that change without the command; the same on all nodes
 
 	Clients []netip.Addr `json:"clients,omitempty"` // the first outside clients
 

@@ -33,6 +33,7 @@ type Case struct {
 	NewHost    bool          // the client may call any host but rarely calls a new one, and the server is a new one
 	Process    *flow.Process // the process that opened the connection; nil if not looked up
 	Until      string        // the policy or mode change that denied the connection, and the command that undoes it
+	Change     string        // that change without the command
 	Worked     time.Time     // when the edge was first seen, if earlier connections on it were answered; otherwise zero
 	Answered   bool          // the server accepted this connection
 	Repeat     bool          // the record only adds to the count of an event that was already reported; it never starts a new alert

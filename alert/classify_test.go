@@ -314,14 +314,14 @@ func TestOneLine(t *testing.T) {
 	s.modes["shop/db"] = policy.Enforce
 	c := s.seen(policy.Ingress, evil, db, identity.TCP, 22, policy.Deny)
 	a := denied(&c)
-	a.Time, a.Node, a.Reason, a.Advice = morning, "node-a", "…", "…"
+	a.Time, a.Node, a.Reason, a.Advice, a.Fix = morning, "node-a", "…", "…", "…"
 	data, err := json.Marshal(a)
 	if err != nil {
 		t.Fatal(err)
 	}
 	want := `{"time":"2026-03-02T08:00:00Z","kind":"denied","severity":"medium",` +
 		`"client":{"service":"shop/evil","workload":"shop/evil-1","ip":"10.1.0.13"},"server":{"service":"shop/db","workload":"shop/db-1","ip":"10.1.0.11"},` +
-		`"protocol":"TCP","port":22,"verdict":"deny","reason":"…","breaks":"policy shop/db","violated":"shop/db","advice":"…",` +
+		`"protocol":"TCP","port":22,"verdict":"deny","reason":"…","breaks":"policy shop/db","violated":"shop/db","advice":"…","fix":"…",` +
 		`"count":1,"first":"2026-03-02T08:00:00Z","last":"2026-03-02T08:00:00Z","node":"node-a"}`
 	if string(data) != want {
 		t.Errorf("got\n%s\nwant\n%s", data, want)

@@ -168,7 +168,11 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	}
 	h := &remoteAlert{*s, f.Now()}
 	a := &h.Alert
-	a.Node, a.ID, a.Reason, a.Advice = node, a.ownID(), quote.Text(a.Reason), quote.Text(a.Advice)
+	a.Node = node
+	a.ID = a.ownID()
+	a.Reason = quote.Text(a.Reason)
+	a.Advice = quote.Text(a.Advice)
+	a.Fix = quote.Text(a.Fix)
 	for i := range a.Details.Edges {
 		if e := &a.Details.Edges[i]; i < len(s.By) {
 			e.by = s.By[i]

@@ -96,7 +96,8 @@ func (a Alert) overflow(after int) Alert {
 // edgeOf returns the connection of an alert.
 func edgeOf(a *Alert) Edge {
 	e := Edge{Server: a.Server.Service, Name: a.Server.Name, Protocol: a.Protocol, Port: a.Port, Verdict: a.Verdict,
-		Count: a.Count, First: a.First, Last: a.Last, Reason: a.Reason, Known: a.known, Until: a.until, Process: a.Client.Process}
+		Count: a.Count, First: a.First, Last: a.Last, Reason: a.Reason, Known: a.known, Until: a.until, Change: a.change,
+		Process: a.Client.Process}
 	if e.Server == "world" && a.Server.Addr.IsValid() {
 		e.Server = a.Server.Addr.String()
 	}

@@ -12,3 +12,18 @@ func legacyViolated(breaks string) string {
 	}
 	return strings.TrimSuffix(words[1], ",")
 }
+
+// legacyFix derives [Alert.Fix] from advice such as "if this is expected, add to ingress of policy shop/db: …".
+func legacyFix(advice string) string {
+	fix, found := strings.CutPrefix(advice, "if this is expected, ")
+	if found && (strings.HasPrefix(fix, "add") || strings.HasPrefix(fix, "allow")) {
+		return fix
+	}
+	return ""
+}
+
+// legacyChange derives [Edge.Change] from [Edge.Until].
+func legacyChange(until string) string {
+	change, _, _ := strings.Cut(until, ToUndo)
+	return change
+}

@@ -88,7 +88,10 @@ func (d *Details) join(e Edge) {
 	// Both ends may report the same connections, so the higher count applies.
 	is.Count = max(is.Count, e.Count, is.by[0]+max(is.by[policy.Egress], is.by[policy.Ingress]))
 	is.First, is.Last, is.Verdict = ordered.Earlier(is.First, e.First), ordered.Later(is.Last, e.Last), max(is.Verdict, e.Verdict)
-	is.AppProtocol, is.Until = cmp.Or(is.AppProtocol, e.AppProtocol), cmp.Or(e.Until, is.Until)
+	is.AppProtocol = cmp.Or(is.AppProtocol, e.AppProtocol)
+	if e.Until != "" {
+		is.Until, is.Change = e.Until, e.Change
+	}
 	is.Process = preferRunning(is.Process, e.Process)
 	is.addClients(e.Clients)
 }

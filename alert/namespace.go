@@ -21,7 +21,8 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 		if !own(client) && !own(e.Server) {
 			continue
 		}
-		if e.Until = ""; foreign(client) || foreign(e.Server) {
+		e.Until, e.Change = "", ""
+		if foreign(client) || foreign(e.Server) {
 			e.Reason = ""
 		}
 		if !own(client) {

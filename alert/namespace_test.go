@@ -12,13 +12,14 @@ import (
 
 func TestSeenFrom(t *testing.T) {
 	denied := func(client, breaks, reason string, servers ...string) Alert {
-		a := Alert{Kind: DeniedBy, Verdict: policy.Deny, Protocol: identity.TCP, Port: 80, Breaks: breaks, Reason: reason, Advice: "secret",
+		a := Alert{Kind: DeniedBy, Verdict: policy.Deny, Protocol: identity.TCP, Port: 80, Breaks: breaks, Reason: reason, Advice: "secret", Fix: "secret",
 			Client: Party{Service: client, Process: &flow.Process{Command: reason}}, Server: Party{Service: servers[0]}, Details: &Details{}}
 		if strings.HasPrefix(client, "shop/") {
 			a.Client.Process = nil
 		}
 		for _, s := range servers {
-			a.Details.Edges = append(a.Details.Edges, Edge{Server: s, Protocol: identity.TCP, Port: 80, Reason: reason, Until: "secret", Process: a.Client.Process})
+			a.Details.Edges = append(a.Details.Edges, Edge{Server: s, Protocol: identity.TCP, Port: 80, Reason: reason, Until: "secret",
+				Change: "secret", Process: a.Client.Process})
 		}
 		return a
 	}

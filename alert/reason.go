@@ -51,7 +51,7 @@ func connection(c *Case) (Alert, flow.Key) {
 	a := Alert{
 		Client: partyOf(c.Client, k.Client), Server: partyOf(c.Server, k.Server),
 		Protocol: k.Protocol, Port: k.Port, Verdict: c.Outcome(), Count: max(r.Count, 1), First: r.Time, Last: r.Time,
-		known: c.Known, until: c.Until, repeat: c.Repeat,
+		known: c.Known, until: c.Until, change: c.Change, repeat: c.Repeat,
 	}
 	a.Client.Process = c.Process
 	if v := versionOf(c.Client.Workload); v != "" {
@@ -125,7 +125,12 @@ func denied(c *Case) Alert {
 	if side.Severity != "" {
 		a.Severity = Severity(side.Severity)
 	}
-	a.Advice = allowAdvice(c, k, dir, side)
+	if side.Rule != "" {
+		a.Advice = fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", side.Rule, explain(k))
+		return a
+	}
+	a.Fix = fixOf(c, k, dir, side)
+	a.Advice = "if this is expected, " + a.Fix
 	return a
 }
 

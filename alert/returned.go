@@ -1,9 +1,9 @@
 package alert
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -29,11 +29,19 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 				e.Passed, r.dirty = f.Now(), true
 				f.markStaleLocked()
 			case !is && !e.Passed.IsZero():
-				e.Passed, e.Until, e.closed, r.dirty = time.Time{}, "", true, true // a later change denies the edge again
+				e.denyAgain() // by a later change
+				e.closed = true
+				r.dirty = true
 				f.markStaleLocked()
 			}
 		}
 	}
+}
+
+// denyAgain forgets that an edge was allowed, and the change that denied it before that.
+func (e *Edge) denyAgain() {
+	e.Passed = time.Time{}
+	e.Until, e.Change = "", ""
 }
 
 // reconsider reports whether an edge passes. One with outside clients does if all of them do.
@@ -89,7 +97,8 @@ func (r *entry) noteDeniedAgain(a *Alert, now time.Time) {
 		return
 	}
 	if e := &r.Alert.Details.Edges[i]; e.closed || !e.Passed.IsZero() && at.After(e.Passed) {
-		e.Passed, e.closed, e.Until = time.Time{}, false, ""
+		e.denyAgain()
+		e.closed = false
 		if r.deniedAgain.IsZero() {
 			r.deniedAgain = now
 		}
@@ -102,21 +111,20 @@ const ToUndo = " (to undo it"
 
 // latestChange returns the latest change that denies edges of the alert, and the number of those
 // edges.
-func (d *Details) latestChange() (n int, change string) {
+func (d *Details) latestChange() (n int, until string) {
+	var latest Edge
 	for _, e := range d.Edges {
 		switch {
 		case e.Until == "" || !e.Passed.IsZero(): // unrelated to a change, or allowed again
-		case change != "" && e.BeganBy() == (Edge{Until: change}).BeganBy():
+		case n > 0 && e.BeganBy() == latest.BeganBy():
 			n++
 		default:
-			n, change = 1, e.Until
+			latest = e
+			n = 1
 		}
 	}
-	return n, change
+	return n, latest.Until
 }
 
 // BeganBy returns the change in Until, without the command that undoes it.
-func (e Edge) BeganBy() string {
-	change, _, _ := strings.Cut(e.Until, ToUndo)
-	return change
-}
+func (e Edge) BeganBy() string { return cmp.Or(e.Change, legacyChange(e.Until)) }

@@ -55,7 +55,7 @@ func (a *Alert) remedies() string {
 	if a.Details.Cause != "" {
 		block = ""
 	}
-	rule, isRule := strings.CutPrefix(a.Advice, "if this is expected, ")
+	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
 	switch n := len(a.Details.current()); {
 	case n > maxPinned:
 		return "to check them, and allow the expected ones: bulkhead alerts show " + a.ID
@@ -63,8 +63,8 @@ func (a *Alert) remedies() string {
 		return "if these are expected: " + allow + block
 	case len(a.Details.Edges) > 1, n == 1 && len(a.Details.Edges[0].Clients) > 1:
 		return "if this is expected: " + allow + block
-	case isRule && (strings.HasPrefix(rule, "add") || strings.HasPrefix(rule, "allow")):
-		return "if this is expected: " + allow + ", or " + rule
+	case fix != "":
+		return "if this is expected: " + allow + ", or " + fix
 	}
 	return a.Advice
 }

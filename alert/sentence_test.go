@@ -76,6 +76,11 @@ func TestAdviceBeginsWithTheCommand(t *testing.T) {
 	if got, want := a.forDelivery().Advice, "if this is expected: bulkhead alerts allow jwvnch, or add to ingress of policy shop/db: …"; got != want {
 		t.Errorf("advice %q, want %q", got, want)
 	}
+	a.Advice = "in other words"
+	a.Fix = "extend policy shop/db"
+	if got, want := a.forDelivery().Advice, "if this is expected: bulkhead alerts allow jwvnch, or extend policy shop/db"; got != want {
+		t.Errorf("advice %q, want %q", got, want)
+	}
 	for _, kind := range []Kind{Shadow, NewDestination} { // the allow command does not support these kinds
 		a := Alert{Kind: kind, ID: "jwvnch", Advice: "if this is expected, allow it in the shadow", Details: &Details{Edges: make([]Edge, 2)}}
 		if got := a.forDelivery().Advice; got != a.Advice {

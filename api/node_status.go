@@ -11,6 +11,7 @@ type NodeStatus struct {
 	Workloads           int           `json:"workloads"`
 	Policies            int           `json:"policies"`
 	Warnings            []string      `json:"warnings,omitempty"`
+	WarningDetails      []Warning     `json:"warningDetails,omitempty"`
 	PolicyErrors        []string      `json:"policyErrors,omitempty"`
 	Unchained           string        `json:"unchained,omitempty"`
 	Unprotected         []Unprotected `json:"unprotected,omitempty"`
@@ -24,6 +25,7 @@ type NodeStatus struct {
 // OfNode converts the status of one node.
 func (s Status) OfNode() NodeStatus {
 	return NodeStatus{Node: s.Node, Version: s.Version, Kernel: s.Kernel, Started: s.Started, Workloads: s.Workloads, Policies: s.Policies,
-		Warnings: s.Warnings, PolicyErrors: s.PolicyErrors, Unchained: s.Unchained, Unprotected: s.Unprotected, Degraded: s.Degraded,
+		Warnings: s.Warnings, WarningDetails: s.WarningDetails, PolicyErrors: s.PolicyErrors,
+		Unchained: s.Unchained, Unprotected: s.Unprotected, Degraded: s.Degraded,
 		ClockUnsynchronized: s.ClockUnsynchronized, Emergency: s.Emergency, Kubernetes: s.Kubernetes, OtherEngines: s.OtherEngines}
 }

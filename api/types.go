@@ -101,6 +101,8 @@ type Status struct {
 	Unprotected  []Unprotected  `json:"unprotected,omitempty"`  // containers that ran without rules at the last check
 	Role         string         `json:"role,omitempty"`         // of the caller: viewer, operator or root
 
+	WarningDetails []Warning `json:"warningDetails,omitempty"` // describes Warnings; absent before v0.5.0
+
 	CNIPluginMissing bool `json:"cniPluginMissing,omitempty"` // none of CNIBinDirs has bulkhead-cni
 
 	Time                time.Time      `json:"time,omitzero"`                 // by the clock of the node
@@ -160,6 +162,8 @@ type Workload struct {
 
 	Engine  string `json:"engine,omitempty"`  // "docker", or empty
 	Restart string `json:"restart,omitempty"` // for Docker: the command that restarts it and the containers that share its network
+
+	UnguardedCause string `json:"unguardedCause,omitempty"` // Unguarded, in a text that workloads can share
 }
 
 // Front is a Kubernetes Service in the namespace of the workloads that it selects.

@@ -13,6 +13,8 @@ import (
 type Limitation struct {
 	Text      string // a sentence for users
 	Unguarded string // the interface, if the limitation is only that it has no guard on the node
+	Cause     string // for an interface: Text, in a form that workloads can share
+	Machine   bool   // ingress policy has no effect on a virtual machine
 }
 
 // Limitations returns the protections that the workload lacks. Those that the kernel lacks apply to all workloads; see
@@ -39,7 +41,8 @@ func (ns *Namespace) limitationsOf(ifc Interface) []Limitation {
 	const bypass = "a process with CAP_NET_RAW can bypass its policy and forge source addresses"
 	subject := "interface " + ifc.Name + " "
 	if !ruleset.HasGuard(ifc) {
-		return []Limitation{{Text: subject + "has no Ethernet address and therefore no guard: " + bypass, Unguarded: ifc.Name}}
+		text := subject + "has no Ethernet address and therefore no guard: " + bypass
+		return []Limitation{{Text: text, Cause: text, Unguarded: ifc.Name}}
 	}
 	if ifc.Host != "" {
 		return nil
@@ -48,10 +51,11 @@ func (ns *Namespace) limitationsOf(ifc Interface) []Limitation {
 	if ns.features.noNetdev {
 		effect = "it has no guard on this kernel, so " + bypass
 	}
-	out := []Limitation{{Text: subject + cmp.Or(ifc.Unseen, "has no end on the host") + ": " + effect, Unguarded: ifc.Name}}
+	describe := func(unseen string) string { return subject + cmp.Or(unseen, "has no end on the host") + ": " + effect }
+	out := []Limitation{{Text: describe(ifc.Unseen), Cause: describe(cmp.Or(ifc.UnseenCause, ifc.Unseen)), Unguarded: ifc.Name}}
 	if ifc.Machine {
 		const problem = "belongs to a virtual machine and has no end on the host that sees its frames: ingress policy has no effect"
-		out = append(out, Limitation{Text: subject + problem})
+		out = append(out, Limitation{Text: subject + problem, Cause: subject + problem, Machine: true})
 	}
 	return out
 }

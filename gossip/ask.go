@@ -3,7 +3,6 @@ package gossip
 import (
 	"context"
 	"fmt"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
@@ -23,7 +22,28 @@ type response struct {
 	_     struct{} `cbor:",toarray"`
 	ID    uint64
 	Error string
-	Body  []byte
+	Body  []byte // with an Error: its errorCode in one byte, which releases up to v0.4.0 omit and ignore
+}
+
+// errorCode is the reason why a request failed.
+type errorCode byte
+
+const (
+	codeFailed          errorCode = iota // the handler failed, or the node is busy
+	codeUnknownQuestion                  // the node has no handler
+)
+
+// failure returns the response to a request that failed.
+func failure(id uint64, code errorCode, text string) *response {
+	return &response{ID: id, Error: text, Body: []byte{byte(code)}}
+}
+
+// code returns the reason of a response with an error.
+func (a *response) code() errorCode {
+	if len(a.Body) == 0 {
+		return legacyCode(a.Error)
+	}
+	return errorCode(a.Body[0])
 }
 
 func (q *request) check() error  { return checkText("question", q.What, maxName) }
@@ -64,7 +84,7 @@ func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]by
 	case err := <-failed:
 		return nil, fmt.Errorf("gossip: ask node %q: %w: %w", node, ErrUnreachable, err)
 	case a := <-responses:
-		if strings.HasPrefix(a.Error, ErrUnknownQuestion.Error()) {
+		if a.Error != "" && a.code() == codeUnknownQuestion {
 			return nil, fmt.Errorf("gossip: node %q answers: %w: %q", node, ErrUnknownQuestion, what)
 		}
 		if a.Error != "" {
@@ -88,22 +108,27 @@ func (g *Cluster) onRequest(ctx context.Context, f frame) error {
 	select {
 	case g.requestSlots <- struct{}{}:
 	default:
-		g.reply(f.from, encode(msgResponse, &response{ID: q.ID, Error: "busy: too many questions at a time"}))
+		g.reply(f.from, encode(msgResponse, failure(q.ID, codeFailed, "busy: too many questions at a time")))
 		return nil
 	}
 	g.run(ctx, func(ctx context.Context) {
 		defer func() { <-g.requestSlots }()
-		a := response{ID: q.ID}
-		if handle := g.handlers[q.What]; handle == nil {
-			a.Error = fmt.Sprintf("%v: %q", ErrUnknownQuestion, q.What)
-		} else if body, err := handle(ctx, f.from, q.Body); err != nil {
-			a.Error = err.Error()
-		} else {
-			a.Body = body
-		}
-		g.reply(f.from, encode(msgResponse, &a))
+		g.reply(f.from, encode(msgResponse, g.respond(ctx, f.from, q)))
 	})
 	return nil
+}
+
+// respond calls the handler of a request.
+func (g *Cluster) respond(ctx context.Context, from string, q *request) *response {
+	handle := g.handlers[q.What]
+	if handle == nil {
+		return failure(q.ID, codeUnknownQuestion, fmt.Sprintf("%v: %q", ErrUnknownQuestion, q.What))
+	}
+	body, err := handle(ctx, from, q.Body)
+	if err != nil {
+		return failure(q.ID, codeFailed, err.Error())
+	}
+	return &response{ID: q.ID, Body: body}
 }
 
 func (g *Cluster) onResponse(f frame) error {

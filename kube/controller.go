@@ -2,7 +2,6 @@ package kube
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strconv"
@@ -12,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
 // maxReplicas limits the pods that are created from the templates of all controllers.
@@ -43,8 +43,9 @@ type controller struct {
 	} `json:"status"`
 
 	kind  string
-	place string // file:line, for messages
-	other bool   // the kind is not built into Kubernetes, as for an Argo Rollout or a DeploymentConfig
+	file  string
+	line  int
+	other bool // the kind is not built into Kubernetes, as for an Argo Rollout or a DeploymentConfig
 }
 
 type podSpec struct {
@@ -61,7 +62,7 @@ func hasPodTemplate(o object) bool {
 
 func (l *loader) controller(o object) error {
 	_, own := controllerKinds[o.kind]
-	c := controller{kind: o.kind, place: fmt.Sprintf("%s:%d", o.file, o.line(o.node)), other: !own}
+	c := controller{kind: o.kind, file: o.file, line: o.line(o.node), other: !own}
 	if err := l.decodeNamed(o, &c); err != nil {
 		return err
 	}
@@ -103,7 +104,8 @@ func (inv *Inventory) makePods() error {
 		}
 		pods := c.pods(inv.nodesFor(&c))
 		if len(made)+len(pods) > maxReplicas || c.replicas() > maxReplicas {
-			return fmt.Errorf("%s: %s %s/%s: more than %d pods with those of others", c.place, c.kind, c.Namespace, c.Name, maxReplicas)
+			return manifest.Errorf(c.file, c.line, 0, "%s %s/%s: more than %d pods with those of others",
+				c.kind, c.Namespace, c.Name, maxReplicas)
 		}
 		for _, p := range pods {
 			if !exists["Pod "+p.Namespace+"/"+p.Name] {

@@ -42,7 +42,7 @@ func objects(file string, data []byte) ([]object, error) {
 	for _, d := range manifest.Split(text) {
 		root, err := d.Root()
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s:%w", file, err))
+			errs = append(errs, manifest.InFile(file, err))
 		}
 		if root == nil {
 			continue
@@ -126,7 +126,7 @@ func fieldOrInherited(n *yaml.Node, key, inherited string) string {
 func (o object) line(n *yaml.Node) int { return o.doc.Line - 1 + max(n.Line, 1) }
 
 func (o object) errorf(n *yaml.Node, format string, args ...any) error {
-	return fmt.Errorf("%s:%d: %w", o.file, o.line(n), fmt.Errorf(format, args...))
+	return manifest.Errorf(o.file, o.line(n), 0, format, args...)
 }
 
 // document returns the object as text.

@@ -223,7 +223,7 @@ func (l *loader) decode(o object, into any) error {
 	manifest.Settle(o.node, l.plain)
 	var tree any
 	if err := o.node.Decode(&tree); err != nil {
-		return fmt.Errorf("%s:%w", o.file, o.doc.Place(err))
+		return manifest.InFile(o.file, o.doc.Place(err))
 	}
 	data, err := json.Marshal(tree)
 	if err != nil {

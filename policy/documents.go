@@ -42,7 +42,7 @@ func (f *file) errors() error {
 			all = append(all, fmt.Errorf("%s: and %d more errors", f.name, len(f.bad)-i))
 			break
 		}
-		all = append(all, fmt.Errorf("%s:%d:%d: %s", f.name, p.line, p.column, p.what))
+		all = append(all, manifest.Errorf(f.name, p.line, p.column, "%s", p.what))
 	}
 	return errors.Join(all...)
 }

@@ -50,7 +50,7 @@ func ParseWithDuplicates(name string, data []byte) ([]Policy, error) {
 func (f *file) parse(data []byte) ([]Policy, error) {
 	name := f.name
 	if len(data) > maxFile {
-		return nil, fmt.Errorf("%s:1:1: %d bytes exceed the limit of %d; nothing was read", name, len(data), maxFile)
+		return nil, manifest.Errorf(name, 1, 1, "%d bytes exceed the limit of %d; nothing was read", len(data), maxFile)
 	}
 	text, err := manifest.Text(name, data)
 	if err != nil {

@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"fmt"
 	"reflect"
-	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
 // reencodedMark marks the text of a policy that was re-encoded because it could not be extracted from its list. The line numbers
@@ -23,7 +24,7 @@ func (p *Policy) At(path string) string { return p.Positions().At(path) }
 // keep them.
 func (p *Policy) Positions() *Positions {
 	ps := &Positions{source: p.Source}
-	file, first, ok := cutSource(p.Source)
+	file, first, ok := manifest.CutSource(p.Source)
 	if !ok || strings.HasPrefix(p.Text, reencodedMark) {
 		return ps
 	}
@@ -71,16 +72,6 @@ func inDocument(places map[string]string, path string) string {
 		head = head[:max(strings.LastIndexAny(head, ".["), 0)]
 	}
 	return path
-}
-
-// cutSource splits a position such as "shop.yaml:14" into file and line.
-func cutSource(source string) (file string, line int, ok bool) {
-	i := strings.LastIndexByte(source, ':')
-	if i < 0 {
-		return "", 0, false
-	}
-	line, err := strconv.Atoi(source[i+1:])
-	return source[:i], line, err == nil
 }
 
 // itemText returns the text of one list item. It extracts the original lines from the file if they parse to the same

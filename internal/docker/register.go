@@ -28,7 +28,23 @@ var previousLine = regexp.MustCompile(`(?m)^# Previous default-runtime: (.*)$`)
 const registrationRisk = `containers that name the runtime "bulkhead" do not start without its entry in %s, ` +
 	"so tools that write that file must keep it"
 
-var errSnap = fmt.Errorf("%w, because a snap cannot call bulkhead-cni; install Docker from a package", ErrUnsupported)
+// unsupportedError is [ErrUnsupported] with its cause, and the remedy if there is one.
+type unsupportedError struct{ cause, remedy string }
+
+func (e *unsupportedError) problem() string {
+	return fmt.Sprintf("%v, because %s", ErrUnsupported, e.cause)
+}
+
+func (e *unsupportedError) Unwrap() error { return ErrUnsupported }
+
+func (e *unsupportedError) Error() string {
+	if e.remedy == "" {
+		return e.problem()
+	}
+	return e.problem() + "; " + e.remedy
+}
+
+var errSnap = &unsupportedError{cause: "a snap cannot call bulkhead-cni", remedy: "install Docker from a package"}
 
 // scriptFile is the path of the registered script, which lies beside daemon.json.
 func scriptFile(settingsFile string) string {
@@ -66,11 +82,11 @@ func (h *host) checkRegistrable() error {
 	}
 	for _, name := range []string{"--default-runtime", "--add-runtime"} {
 		if h.flag(name) != "" { // dockerd does not start if a setting is in both places
-			return fmt.Errorf("%w, because dockerd has the flag %s; move it to %s", ErrUnsupported, name, h.settingsFile())
+			return &unsupportedError{cause: "dockerd has the flag " + name, remedy: "move it to " + h.settingsFile()}
 		}
 	}
 	if name, command := h.ownRuntime(); command == nil || name == runtimeName || strings.Contains(name, "\n") {
-		return fmt.Errorf("%w, because the default runtime %q has no path in %s", ErrUnsupported, name, h.settingsFile())
+		return &unsupportedError{cause: fmt.Sprintf("the default runtime %q has no path in %s", name, h.settingsFile())}
 	}
 	return nil
 }

@@ -3,9 +3,9 @@ package docker
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
-	"strings"
 )
 
 // Level is the severity of a [Finding].
@@ -71,12 +71,12 @@ func (h *host) bypassed() Finding {
 	obstacle := h.obstacle()
 	_, command := h.ownRuntime()
 	usable := obstacle == "" && !h.isSnap() && command != nil && !h.Installed() // as far as can be told without the wrapper
-	if err := h.checkRegistrable(); err != nil && !usable {
-		cause, remedy, _ := strings.Cut(err.Error(), "; ")
+	var unsupported *unsupportedError
+	if errors.As(h.checkRegistrable(), &unsupported) && !usable {
 		if h.Installed() {
-			return Finding{Failure, cause, remedy}
+			return Finding{Failure, unsupported.problem(), unsupported.remedy}
 		}
-		return Finding{Warning, cause, remedy}
+		return Finding{Warning, unsupported.problem(), unsupported.remedy}
 	}
 	switch {
 	case h.settings.defaultRuntime() == runtimeName && h.active.DefaultRuntime != runtimeName:

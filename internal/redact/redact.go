@@ -19,7 +19,8 @@ var plainKeys = []string{"mode", "kind", "severity", "verdict", "protocol", "ver
 	"technique", "cause", "runtime", "isolated", "from", "onDeny"}
 
 // sentenceKeys are the fields that contain messages with embedded names.
-var sentenceKeys = []string{"text", "reason", "advice", "error", "warnings", "policyErrors", "unguarded", "waits", "missing", "wrong", "expiring"}
+var sentenceKeys = []string{"text", "reason", "advice", "error", "warnings", "policyErrors", "unguarded", "waits", "missing", "wrong", "expiring",
+	"fix", "unguardedCause"}
 
 var (
 	// word is a part of a sentence that may be a name.

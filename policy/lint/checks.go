@@ -1,12 +1,11 @@
 package lint
 
 import (
+	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -202,17 +201,16 @@ func didYouMean(word string, known []string) string {
 	return ""
 }
 
-// syntaxPlace matches the position at the start of a parser's message.
-var syntaxPlace = regexp.MustCompile(`^(\d+)(?::(\d+))?: `)
-
-// Syntax converts a parser's error, "name:line:column: cause" with an optional column, to a finding.
+// Syntax converts a parser's error in a file to a finding at the same position.
 func Syntax(file string, err error) Finding {
 	f := Finding{Check: checkSyntax, Severity: Error, File: file, Message: err.Error()}
-	text, ok := strings.CutPrefix(err.Error(), file+":")
-	if m := syntaxPlace.FindStringSubmatch(text); ok && m != nil {
-		f.Line, _ = strconv.Atoi(m[1])
-		f.Column, _ = strconv.Atoi(m[2])
-		f.Column, f.Message = max(f.Column, 1), text[len(m[0]):]
+	var at *manifest.FileError
+	if !errors.As(err, &at) {
+		at = legacyPosition(file, err)
+	}
+	if at != nil && at.File == file {
+		f.Line, f.Column = at.Line, max(at.Column, 1)
+		f.Message = at.Err.Error()
 	}
 	return f
 }

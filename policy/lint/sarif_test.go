@@ -3,11 +3,13 @@ package lint_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"os"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
 
@@ -44,6 +46,10 @@ func TestReport(t *testing.T) {
 
 // A parser error becomes a finding at the same position.
 func TestSyntax(t *testing.T) {
+	_, err := policy.Parse("x.yaml", []byte("a: b\n\x00"))
+	if f := lint.Syntax("x.yaml", fmt.Errorf("in other words: %w", err)); f.Line != 2 || f.Column != 1 {
+		t.Errorf("got %s, want it at 2:1", f)
+	}
 	for text, want := range map[string]string{
 		"x.yaml:14:9: port 70000: out of range":                 "x.yaml:14:9: error: port 70000: out of range (syntax)",
 		"x.yaml: and 3 more errors":                             "x.yaml: error: x.yaml: and 3 more errors (syntax)",

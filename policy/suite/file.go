@@ -132,7 +132,7 @@ func Parse(name string, data []byte) ([]File, error) {
 	for _, d := range manifest.Split(text) {
 		root, err := d.Root()
 		if err != nil {
-			r.errs = append(r.errs, fmt.Errorf("%s:%w", name, err))
+			r.errs = append(r.errs, manifest.InFile(name, err))
 		}
 		if root == nil || root.Kind != yaml.MappingNode {
 			continue
@@ -167,7 +167,7 @@ func (r *reader) place(n *yaml.Node) string {
 
 func (r *reader) bad(n *yaml.Node, format string, args ...any) {
 	if len(r.errs) < maxErrors {
-		r.errs = append(r.errs, fmt.Errorf("%s: %s", r.place(n), fmt.Sprintf(format, args...)))
+		r.errs = append(r.errs, manifest.Errorf(r.name, r.before+n.Line, n.Column, "%s", fmt.Sprintf(format, args...)))
 	} else if len(r.errs) == maxErrors {
 		r.errs = append(r.errs, fmt.Errorf("%s: and more errors", r.name))
 	}

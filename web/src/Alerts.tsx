@@ -3,6 +3,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { send, type Alert, type AlertChange } from './api';
 import { Change } from './Change';
+import { legacyChange } from './legacy';
 import type { Live } from './live';
 import { Act, Panel, Told } from './Panel';
 import type { Actions } from './navigation';
@@ -81,7 +82,7 @@ function changesBehind(alerts: Alert[]): Map<string, { began: string; ids: Set<s
   for (const a of alerts)
     for (const e of a.details?.edges ?? []) {
       if (!e.until || e.passed) continue;
-      const change = e.until.split(' (to undo it')[0]!;
+      const change = e.change ?? legacyChange(e.until);
       const is = out.get(change) ?? { began: '', ids: new Set() };
       if (e.verdict === 'deny') is.began = 'Cut off by';
       is.began ||= 'Let through, and reported since';

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -152,10 +151,10 @@ func (d *doctor) node(s api.NodeStatus) {
 		}
 	}
 	for _, w := range warnings {
-		if w == s.Unchained {
-			d.report(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w)
-		} else if !apirow.IsInterfaceWarning(w) || strings.Contains(w, "virtual machine") { // the others are in Degraded
-			d.report(checkWarn, "protection", "", "%s", w)
+		if w.Text == s.Unchained {
+			d.report(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w.Text)
+		} else if w.Kind != api.WarningInterface { // those are in Degraded
+			d.report(checkWarn, "protection", "", "%s", w.Text)
 		}
 	}
 	for _, e := range s.PolicyErrors {
@@ -180,10 +179,10 @@ func (d *doctor) unsynchronizedClock() {
 }
 
 // kernel reports the result of the daemon's feature probes, and returns the warnings that have another cause.
-func (d *doctor) kernel(s api.NodeStatus) (others []string) {
-	for _, w := range s.Warnings {
-		if strings.HasPrefix(w, "this kernel") {
-			d.report(checkWarn, "kernel", "", "%s", w)
+func (d *doctor) kernel(s api.NodeStatus) (others []api.Warning) {
+	for _, w := range apirow.WarningsOf(s) {
+		if w.Kind == api.WarningKernel {
+			d.report(checkWarn, "kernel", "", "%s", w.Text)
 		} else {
 			others = append(others, w)
 		}
@@ -206,7 +205,7 @@ func (d *doctor) workloads(degraded []api.Workload) {
 func (d *doctor) unguarded(degraded []api.Workload) {
 	byCause := map[string][]string{}
 	for _, w := range degraded {
-		if cause := apirow.Cause(w.Unguarded); w.Error == "" {
+		if cause := apirow.UnguardedCause(&w); w.Error == "" {
 			byCause[cause] = append(byCause[cause], w.Namespace+"/"+w.Name)
 		}
 	}

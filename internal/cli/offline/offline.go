@@ -3,12 +3,12 @@ package offline
 
 import (
 	"errors"
-	"fmt"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
@@ -52,7 +52,7 @@ func parse(files []api.File) (*Input, error) {
 	for _, f := range files {
 		data, _, err := sign.Orders([]byte(f.Data))
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s:1: %w", f.Name, err))
+			errs = append(errs, manifest.Errorf(f.Name, 1, 0, "%w", err))
 			continue
 		}
 		if looksLikeExport(data) {
@@ -94,7 +94,7 @@ func parse(files []api.File) (*Input, error) {
 func Policies(f api.File) ([]policy.Policy, error) {
 	data, _, err := sign.Orders([]byte(f.Data))
 	if err != nil {
-		return nil, fmt.Errorf("%s:1: %w", f.Name, err)
+		return nil, manifest.Errorf(f.Name, 1, 0, "%w", err)
 	}
 	return policy.ParseWithDuplicates(f.Name, data)
 }
@@ -103,27 +103,27 @@ func Policies(f api.File) ([]policy.Policy, error) {
 func join(errs []error) error {
 	seen := map[string]bool{}
 	var out []error
-	for _, text := range Messages(errors.Join(errs...)) {
-		if !seen[text] {
+	for _, err := range Errors(errors.Join(errs...)) {
+		if text := err.Error(); !seen[text] {
 			seen[text] = true
-			out = append(out, errors.New(text))
+			out = append(out, err)
 		}
 	}
 	return errors.Join(out...)
 }
 
-// Messages returns the individual messages of a joined error.
-func Messages(err error) []string {
+// Errors returns the individual errors of a joined error.
+func Errors(err error) []error {
 	if err == nil {
 		return nil
 	}
 	joined, ok := err.(interface{ Unwrap() []error })
 	if !ok {
-		return []string{err.Error()}
+		return []error{err}
 	}
-	var all []string
+	var all []error
 	for _, e := range joined.Unwrap() {
-		all = append(all, Messages(e)...)
+		all = append(all, Errors(e)...)
 	}
 	return all
 }

@@ -2,7 +2,6 @@ package offline
 
 import (
 	"errors"
-	"fmt"
 	"reflect"
 	"regexp"
 	"slices"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/migrate"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 )
@@ -53,7 +53,8 @@ func deduplicate(all []policy.Policy) (unique []policy.Policy, duplicates []lint
 		case reflect.DeepEqual(content(first), content(p)):
 			duplicates = append(duplicates, lint.Duplicate(p, first.Source))
 		default:
-			errs = append(errs, fmt.Errorf("%s: %s is defined already at %s, with different content", p.Source, p.Key(), first.Source))
+			file, line, _ := manifest.CutSource(p.Source)
+			errs = append(errs, manifest.Errorf(file, line, 0, "%s is defined already at %s, with different content", p.Key(), first.Source))
 		}
 	}
 	return unique, duplicates, errors.Join(errs...)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -72,7 +73,8 @@ func RejectListing(name string, data []byte) error {
 	if !looksLikeExport(data) || yaml.Unmarshal(data, &rows) != nil || len(rows) == 0 || rows[0].YAML == "" {
 		return nil
 	}
-	return fmt.Errorf("%s:1: this is a policy listing, not a policy file; to export the policies, run: for p in $(bulkhead policy get -o name); do echo ---; bulkhead policy get $p; done", name)
+	return manifest.Errorf(name, 1, 0, "this is a policy listing, not a policy file; to export the policies, run: "+
+		"for p in $(bulkhead policy get -o name); do echo ---; bulkhead policy get $p; done")
 }
 
 // importWorkloads converts a workload list to Namespace, Pod and Service objects and adds them to in.
@@ -84,15 +86,15 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 		}
 		var objects []metav1.TypeMeta
 		if yaml.Unmarshal(data, &objects) == nil && len(objects) > 0 && objects[0].APIVersion != "" {
-			return fmt.Errorf("%s:1: a bare list of Kubernetes objects; wrap it in {apiVersion: v1, kind: List, items: [...]}", name)
+			return manifest.Errorf(name, 1, 0, "a bare list of Kubernetes objects; wrap it in {apiVersion: v1, kind: List, items: [...]}")
 		}
-		return fmt.Errorf("%s:1: neither a Kubernetes object nor the output of `bulkhead workloads -o json`: %w", name, err)
+		return manifest.Errorf(name, 1, 0, "neither a Kubernetes object nor the output of `bulkhead workloads -o json`: %w", err)
 	}
 	var items []any
 	added := map[string]bool{}
 	for i, w := range list {
 		if w.Namespace == "" || w.Name == "" {
-			return fmt.Errorf("%s:1: workload %d: want namespace and name", name, i)
+			return manifest.Errorf(name, 1, 0, "workload %d: want namespace and name", i)
 		}
 		if len(w.NamespaceLabels) > 0 {
 			ns := corev1.Namespace{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}}
@@ -101,7 +103,7 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 		}
 		pod, err := podOf(&w)
 		if err != nil {
-			return fmt.Errorf("%s:1: workload %d: %w", name, i, err)
+			return manifest.Errorf(name, 1, 0, "workload %d: %w", i, err)
 		}
 		items = append(items, pod)
 		for _, f := range w.Fronts {
@@ -109,7 +111,7 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 				added[key] = true
 				s, err := serviceOf(w.Namespace, &f)
 				if err != nil {
-					return fmt.Errorf("%s:1: Service %s: %w", name, key, err)
+					return manifest.Errorf(name, 1, 0, "Service %s: %w", key, err)
 				}
 				items = append(items, s)
 			}

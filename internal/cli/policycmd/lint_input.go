@@ -3,7 +3,6 @@ package policycmd
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/migrate"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/lint"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
@@ -76,21 +76,19 @@ func (a *app) lintFiles(f *lintFlags, o lint.Options) (found []lint.Finding, pol
 	return found, off.Set.Len() + len(off.Set.Shadows()), err
 }
 
-// atLine matches a message that starts with a position in a file.
-var atLine = regexp.MustCompile(`^(.+?):\d+(:\d+)?: `)
-
 // syntaxFindings converts errors in the content of files to findings, and returns the other errors.
 func syntaxFindings(err error) ([]lint.Finding, error) {
 	var found []lint.Finding
 	var rest []error
-	for _, text := range offline.Messages(err) {
-		switch m := atLine.FindStringSubmatch(text); {
-		case m != nil:
-			found = append(found, lint.Syntax(m[1], errors.New(text)))
+	for _, err := range offline.Errors(err) {
+		var at *manifest.FileError
+		switch {
+		case errors.As(err, &at):
+			found = append(found, lint.Syntax(at.File, err))
 		case len(found) > 0: // such as "and 5 more errors"
-			found = append(found, lint.Syntax(found[len(found)-1].File, errors.New(text)))
+			found = append(found, lint.Syntax(found[len(found)-1].File, err))
 		default:
-			rest = append(rest, errors.New(text))
+			rest = append(rest, err)
 		}
 	}
 	return found, errors.Join(rest...)

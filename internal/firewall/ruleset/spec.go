@@ -30,6 +30,8 @@ type Interface struct {
 	Gateways  []netip.Addr     // addresses of the bridge, for Detour ToBridge
 	Unseen    string           // why the node cannot see the frames of this veth, if it cannot; Host is then empty
 	Machine   bool             // a virtual machine receives the frames, which bypass the namespace's hooks
+
+	UnseenCause string // Unseen, in a text that workloads can share
 }
 
 // Spec has all inputs of a workload's ruleset. Equal specs compile to equal rulesets.

@@ -3,7 +3,6 @@ package manifest
 import (
 	"bytes"
 	"errors"
-	"fmt"
 	"unicode/utf8"
 
 	"golang.org/x/text/encoding/unicode"
@@ -25,24 +24,25 @@ var wrongDownloads = map[string]string{
 // concatenated, replaces lone carriage returns, and rewrites the escapes that only JSON has. Line numbers are
 // preserved, and so are columns except after a removed mark.
 //
-// It returns an error of the form "name:line:column: cause" for binary data or a legacy code page.
+// It returns a *[FileError] for binary data or a legacy code page.
 func Text(name string, data []byte) ([]byte, error) {
 	data, err := decode(data)
 	if err != nil {
-		return nil, fmt.Errorf("%s:1:1: %w", name, err)
+		return nil, Errorf(name, 1, 1, "%w", err)
 	}
 	if i := firstInvalidByte(data); i >= 0 {
 		line := 1 + bytes.Count(data[:i], []byte{'\n'})
 		column := 1 + utf8.RuneCount(data[bytes.LastIndexByte(data[:i], '\n')+1:i])
 		if data[i] == 0 {
-			return nil, fmt.Errorf("%s:%d:%d: a zero byte: the file is binary or partly UTF-16; save it as UTF-8", name, line, column)
+			return nil, Errorf(name, line, column, "a zero byte: the file is binary or partly UTF-16; save it as UTF-8")
 		}
-		return nil, fmt.Errorf("%s:%d:%d: byte 0x%02x is not valid UTF-8: the file is in a legacy code page such as Windows-1252; save it as UTF-8", name, line, column, data[i])
+		return nil, Errorf(name, line, column,
+			"byte 0x%02x is not valid UTF-8: the file is in a legacy code page such as Windows-1252; save it as UTF-8", data[i])
 	}
 	data = withoutBOMs(data)
 	for begins, what := range wrongDownloads {
 		if bytes.HasPrefix(data, []byte(begins)) {
-			return nil, fmt.Errorf("%s:1:1: %s", name, what)
+			return nil, Errorf(name, 1, 1, "%s", what)
 		}
 	}
 	data = replaceLoneCRs(data)

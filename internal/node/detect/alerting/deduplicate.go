@@ -37,7 +37,9 @@ func (am *Manager) Report(c alert.Case, conn policy.Connection) {
 		return
 	}
 	if c.Record.Event == flow.Denied || c.Record.Event == flow.NewConnection {
-		c.Until = am.passedUntil(&c, conn)
+		if change := am.causeOf(&c, conn); change != nil {
+			c.Until, c.Change = change.until(), change.name
+		}
 	}
 	am.alerts.Report(c)
 }

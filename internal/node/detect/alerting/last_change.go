@@ -28,7 +28,8 @@ type lastChange struct {
 	before       evaluated
 	began, ended time.Time              // equal, unless several changes in the Kubernetes API count as one
 	objects      string                 // the sort of objects that changed in the Kubernetes API; empty for a generation
-	name         string                 // includes the command that undoes the change
+	name         string                 // the same on all nodes
+	undo         string                 // how to undo the change on this node, starting with a separator; empty if a rollback cannot
 	alertIDs     func() map[string]bool // as of its first use
 }
 
@@ -39,7 +40,7 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	}
 	now, older := am.now(), am.recentChanges()
 	c := lastChange{before: evaluated{policies: p.Before, modes: p.ModesBefore}, began: now, alertIDs: sync.OnceValue(am.alertIDs)}
-	c.objects, c.name = am.describeChange(p, now)
+	c.objects, c.name, c.undo = am.describeChange(p, now)
 	if c.objects != "" && len(older) > 0 && older[0].objects == c.objects && now.Sub(older[0].began) < oneChange {
 		c, older = *older[0], older[1:]
 	}
@@ -48,20 +49,32 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	am.lastChanges.Store(&list)
 }
 
-// describeChange returns the fields objects and name of a [lastChange].
-func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name string) {
-	at, g := now.Local().Format("Jan _2 15:04"), p.Change.Generation
+// describeChange returns the fields objects, name and undo of a [lastChange].
+func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name, undo string) {
+	at := now.Local().Format("Jan _2 15:04")
+	g := p.Change.Generation
 	switch node, written := p.Written(); {
 	case g == nil && len(p.Diff) == 0:
-		return "labels", "a change of mode labels in the Kubernetes API, " + at + alert.ToUndo + ", restore the label or annotation)"
+		return "labels", "a change of mode labels in the Kubernetes API, " + at, ", restore the label or annotation"
 	case g == nil:
-		return "policies", "a change of policies in the Kubernetes API, " + at + alert.ToUndo + ": kubectl bulkhead policy rollback, with a number from kubectl bulkhead policy history)"
+		undo = ": kubectl bulkhead policy rollback, with a number from kubectl bulkhead policy history"
+		return "policies", "a change of policies in the Kubernetes API, " + at, undo
 	case p.Cause == desired.CauseFiles: // a rollback does not change files
-		return "", fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at)
+		return "", fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at), ""
 	case node != "": // each node numbers its generations separately
-		return "", fmt.Sprintf("a change made on %s, %s%s and what came after, on %s: bulkhead policy rollback %d)", node, written.Local().Format("Jan _2 15:04:05"), alert.ToUndo, am.cfg.Node, g.Number-1)
+		undo = fmt.Sprintf(" and what came after, on %s: bulkhead policy rollback %d", am.cfg.Node, g.Number-1)
+		return "", fmt.Sprintf("a change made on %s, %s", node, written.Local().Format("Jan _2 15:04:05")), undo
 	}
-	return "", fmt.Sprintf("generation %d of %s, %s%s and what came after: bulkhead policy rollback %d)", g.Number, am.cfg.Node, at, alert.ToUndo, g.Number-1)
+	undo = fmt.Sprintf(" and what came after: bulkhead policy rollback %d", g.Number-1)
+	return "", fmt.Sprintf("generation %d of %s, %s", g.Number, am.cfg.Node, at), undo
+}
+
+// until returns the text of [alert.Edge.Until].
+func (c *lastChange) until() string {
+	if c.undo == "" {
+		return c.name
+	}
+	return c.name + alert.ToUndo + c.undo + ")"
 }
 
 // recentChanges returns the remembered changes, newest first.
@@ -84,22 +97,22 @@ func (am *Manager) forgetChanges() {
 	}
 }
 
-// passedUntil names the recent change that began to deny an edge that was seen working before.
-func (am *Manager) passedUntil(c *alert.Case, conn policy.Connection) string {
+// causeOf returns the recent change that began to deny an edge that was seen working before, or nil.
+func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 	changes, is := am.recentChanges(), desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
 	if len(changes) == 0 || is == policy.Allow || c.Worked.IsZero() || changes[0].blocked(c.Decision) {
-		return ""
+		return nil
 	}
 	current := am.desired.Snapshot().WithoutQuarantines()
 	if current.Outcome(conn) != is { // a quarantine denies it
-		return ""
+		return nil
 	}
 	for _, change := range changes {
 		if !c.Worked.After(change.ended) && change.before.restoredIn(current).Outcome(conn) > is {
-			return change.name
+			return change
 		}
 	}
-	return ""
+	return nil
 }
 
 // blocked reports whether "alerts block" denies a connection. Rolling that back would readmit an attacker.

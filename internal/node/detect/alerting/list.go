@@ -29,13 +29,13 @@ func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 
 // undoHere rewrites rollback advice from other nodes for this node, because each node numbers its own generations.
 func (c *lastChange) undoHere(list []alert.Alert) {
-	change := alert.Edge{Until: c.name}.BeganBy()
+	until := c.until()
 	for i := range list {
 		a := &list[i]
 		for j := range a.Details.Edges {
-			if e := &a.Details.Edges[j]; e.Until != "" && e.BeganBy() == change {
-				a.Advice = strings.ReplaceAll(a.Advice, e.Until, c.name)
-				e.Until = c.name
+			if e := &a.Details.Edges[j]; e.Until != "" && e.BeganBy() == c.name {
+				a.Advice = strings.ReplaceAll(a.Advice, e.Until, until)
+				e.Until = until
 			}
 		}
 	}

@@ -51,6 +51,9 @@ func TestOutageOrIntruder(t *testing.T) {
 		if a.Kind != alert.DeniedBy || strings.Contains(a.Advice, "policy rollback") != worked || (a.Severity != alert.Low) != worked {
 			t.Errorf("worked %t: %s %s, advice %q", worked, a.Severity, a.Kind, a.Advice)
 		}
+		if e := a.Details.Edges[0]; worked && e.Until != e.Change+" (to undo it and what came after: bulkhead policy rollback 0)" {
+			t.Errorf("change %q, until %q", e.Change, e.Until)
+		}
 	}
 }
 

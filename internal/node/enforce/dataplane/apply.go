@@ -3,7 +3,6 @@ package dataplane
 import (
 	"context"
 	"errors"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -86,9 +85,5 @@ func (w *workload) setActive(g *nsHandle, spec firewall.Spec) {
 	w.state.applied = w.dp.now()
 	w.mu.Unlock()
 	w.legacy.applied(g)
-	var texts []string
-	for _, l := range g.ns.Limitations() {
-		texts = append(texts, l.Text)
-	}
-	w.scope.WarnIf("interfaces", len(texts) > 0, "%s: %s", w, strings.Join(texts, "; "))
+	w.scope.SetWarning("interfaces", limitationWarning(w.String(), g.ns.Limitations()))
 }

@@ -21,7 +21,7 @@ func (dp *Manager) CheckKernel() error {
 		return errors.Join(err, os.WriteFile(file, []byte(err.Error()+"\n"), 0o644))
 	}
 	for _, text := range warnings {
-		dp.health.Warn("kernel: "+text, text)
+		dp.health.SetWarning("kernel: "+text, api.Warning{Text: text, Kind: api.WarningKernel})
 	}
 	return errors.Join(err, os.RemoveAll(file))
 }

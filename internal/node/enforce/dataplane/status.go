@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -34,7 +35,9 @@ func (w *workload) Describe(row *api.Workload) {
 	row.Guarded = len(r.Interfaces) > 0 && tamper.Guarded(r.Interfaces)
 	for _, ifc := range active.Spec.Interfaces {
 		if ifc.Unseen != "" {
-			row.Guarded, row.Unguarded = false, "interface "+ifc.Name+" "+ifc.Unseen
+			row.Guarded = false
+			row.Unguarded = "interface " + ifc.Name + " " + ifc.Unseen
+			row.UnguardedCause = "interface " + ifc.Name + " " + ifc.UnseenCause
 		}
 	}
 	sides := active.Spec.Sides
@@ -45,6 +48,28 @@ func (w *workload) Describe(row *api.Workload) {
 	} else if !active.Valid {
 		row.Error = "not active yet"
 	}
+}
+
+// limitationWarning returns one warning for all limitations of a workload, or the zero value. It has a kind only if
+// all of them concern interfaces.
+func limitationWarning(workload string, list []firewall.Limitation) api.Warning {
+	if len(list) == 0 {
+		return api.Warning{}
+	}
+	var texts, causes []string
+	kind := api.WarningInterface
+	for _, l := range list {
+		texts = append(texts, l.Text)
+		causes = append(causes, l.Cause)
+		if l.Machine {
+			kind = api.WarningMachine
+		}
+	}
+	text := workload + ": " + strings.Join(texts, "; ")
+	if slices.Contains(causes, "") {
+		return api.Warning{Text: text}
+	}
+	return api.Warning{Text: text, Kind: kind, Workload: workload, Reason: strings.Join(causes, "; ")}
 }
 
 // The ways in which a workload is protected.

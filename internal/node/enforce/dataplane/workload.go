@@ -266,7 +266,8 @@ func (w *workload) interfaces() ([]firewall.Interface, error) {
 			Machine: slices.Contains(bypassed, p.Index) || located && p.Index == 0} // index 0: moved to a nested namespace
 		if i.HostIndex != 0 {
 			at := w.dp.host.RedirectOf(i.HostIndex)
-			ifc.Detour, ifc.Unseen, ifc.Gateways = at.Detour, at.Unseen, at.Gateways
+			ifc.Detour, ifc.Gateways = at.Detour, at.Gateways
+			ifc.Unseen, ifc.UnseenCause = at.Unseen, at.UnseenCause
 			if at.Unseen != "" {
 				ifc.Host, ifc.HostIndex = "", 0
 			}

@@ -1,7 +1,6 @@
 package hostnet
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 
@@ -11,19 +10,19 @@ import (
 )
 
 // sharedHooks chooses the inet or bridge hooks for a veth whose netdev hooks cannot be used for the given reason.
-func sharedHooks(veth *netlink.LinkAttrs, reason string) (tcRedirect, error) {
+func sharedHooks(veth *netlink.LinkAttrs, reason obstacle) (tcRedirect, error) {
 	if veth.MasterIndex == 0 {
 		return tcRedirect{Detour: firewall.ToRouting}, nil
 	}
-	unguarded := func(cause string) (tcRedirect, error) {
-		return tcRedirect{Unseen: fmt.Sprintf("is not guarded on the node: %s, and %s", reason, cause)}, nil
+	unseen := func(cause string) (tcRedirect, error) {
+		return unguarded(veth, func(hostEnd string) string { return reason(hostEnd) + ", and " + cause }), nil
 	}
 	master, err := netlink.LinkByIndex(veth.MasterIndex)
 	if err != nil || master.Type() != "bridge" {
-		return unguarded(veth.Name + " is neither routed nor on a Linux bridge")
+		return unseen(veth.Name + " is neither routed nor on a Linux bridge")
 	}
 	if !firewall.ToBridge.Supported() {
-		return unguarded("the bridge family (CONFIG_NF_TABLES_BRIDGE) is missing")
+		return unseen("the bridge family (CONFIG_NF_TABLES_BRIDGE) is missing")
 	}
 	out := tcRedirect{Detour: firewall.ToBridge}
 	addrs, err := firewall.NodeAddrs()

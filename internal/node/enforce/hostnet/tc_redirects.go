@@ -18,8 +18,22 @@ import (
 // tcRedirect describes at which hook the frames of a host interface can be filtered, or why they cannot.
 type tcRedirect struct {
 	firewall.Detour
-	Unseen   string
-	Gateways []netip.Addr
+	Unseen      string
+	UnseenCause string // see [firewall.Interface]
+	Gateways    []netip.Addr
+}
+
+// obstacle describes why hooks cannot be used, given a name for the host's end of the veth.
+type obstacle func(hostEnd string) string
+
+func takenBy(taker string) obstacle {
+	return func(hostEnd string) string { return taker + " on " + hostEnd + " takes its frames before the guard" }
+}
+
+// unguarded describes a veth whose frames the node cannot filter.
+func unguarded(veth *netlink.LinkAttrs, reason obstacle) tcRedirect {
+	const problem = "is not guarded on the node: "
+	return tcRedirect{Unseen: problem + reason(veth.Name), UnseenCause: problem + reason("the host's end")}
 }
 
 // tcRedirects caches redirects by ifindex. Traffic control runs before nftables, so a redirect bypasses the guard.
@@ -55,9 +69,7 @@ func findRedirect(index int) (tcRedirect, error) {
 		return tcRedirect{}, err
 	}
 	a := link.Attrs()
-	unseen := func(format string, args ...any) (tcRedirect, error) {
-		return tcRedirect{Unseen: fmt.Sprintf("is not guarded on the node: %s on %s takes its frames before the guard", fmt.Sprintf(format, args...), a.Name)}, nil
-	}
+	unseen := func(taker string) (tcRedirect, error) { return unguarded(a, takenBy(taker)), nil }
 	if a.Xdp != nil && a.Xdp.Attached {
 		return unseen("an XDP program")
 	}
@@ -87,9 +99,9 @@ func findRedirect(index int) (tcRedirect, error) {
 	}
 	switch {
 	case shaped:
-		return sharedHooks(a, "a tc redirect on "+a.Name+" takes its frames before the guard")
+		return sharedHooks(a, takenBy("a tc redirect"))
 	case !firewall.NoDetour.Supported():
-		return sharedHooks(a, "the kernel lacks the netdev hooks")
+		return sharedHooks(a, func(string) string { return "the kernel lacks the netdev hooks" })
 	}
 	return tcRedirect{}, nil
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 // Alerter receives the alerts that components raise. Send must not block.
@@ -24,14 +25,14 @@ type Status struct {
 
 	mu       sync.Mutex
 	started  time.Time
-	errors   map[string][]string // rejected input, by source
-	warnings map[string]string   // reasons for reduced protection, by key
-	blocks   map[string]string   // reasons why a running daemon is not ready, by key
+	errors   map[string][]string    // rejected input, by source
+	warnings map[string]api.Warning // reasons for reduced protection, by key
+	blocks   map[string]string      // reasons why a running daemon is not ready, by key
 }
 
 // New returns the status of a daemon that is not ready yet.
 func New(log *slog.Logger) *Status {
-	h := &Status{log: log, errors: map[string][]string{}, warnings: map[string]string{}, blocks: map[string]string{}}
+	h := &Status{log: log, errors: map[string][]string{}, warnings: map[string]api.Warning{}, blocks: map[string]string{}}
 	h.SetUnready("the daemon is starting: it is applying the rules of existing workloads")
 	return h
 }
@@ -70,7 +71,7 @@ func (h *Status) Block(key, why string) {
 }
 
 // Problems returns the current warnings and errors, sorted by key.
-func (h *Status) Problems() (warnings, errs []string) {
+func (h *Status) Problems() (warnings []api.Warning, errs []string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	for _, key := range slices.Sorted(maps.Keys(h.warnings)) {
@@ -100,17 +101,20 @@ func (h *Status) SetErrors(about string, errs []error) {
 }
 
 // Warn sets or, with an empty text, clears a warning of status, and logs it when it is new.
-func (h *Status) Warn(about, text string) {
+func (h *Status) Warn(about, text string) { h.SetWarning(about, api.Warning{Text: text}) }
+
+// SetWarning is like Warn, for a warning that has a kind.
+func (h *Status) SetWarning(about string, w api.Warning) {
 	h.mu.Lock()
 	before := h.warnings[about]
-	if text == "" {
+	if w.Text == "" {
 		delete(h.warnings, about)
 	} else {
-		h.warnings[about] = text
+		h.warnings[about] = w
 	}
 	h.mu.Unlock()
-	if text != "" && text != before {
-		h.log.Warn("protection reduced", "reason", text)
+	if w.Text != "" && w.Text != before.Text {
+		h.log.Warn("protection reduced", "reason", w.Text)
 	}
 }
 

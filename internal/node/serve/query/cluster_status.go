@@ -46,9 +46,10 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	surveyed.Wait()
 	out.Protection = protection.Count(table, scope.Node)
 	ofCluster := slices.Concat(clockWarnings(offsets), enforcedNowhere(q.Desired.Snapshot()))
-	out.Warnings = slices.Concat(apirow.GroupWarnings(out.Warnings), ofCluster)
+	out.SetWarnings(append(apirow.GroupWarnings(apirow.WarningsOf(out.OfNode())), apirow.PlainWarnings(ofCluster)...))
 	if i := slices.IndexFunc(out.Nodes, func(n api.NodeStatus) bool { return n.Node == q.Config.Node }); i >= 0 { // doctor reads these
 		out.Nodes[i].Warnings = slices.Concat(out.Nodes[i].Warnings, ofCluster)
+		out.Nodes[i].WarningDetails = slices.Concat(out.Nodes[i].WarningDetails, apirow.PlainWarnings(ofCluster))
 	}
 	if c, called := server.CallerOf(ctx); called {
 		out.Role = c.Role.String()
@@ -95,7 +96,7 @@ func mergeStatus(self string, nodes []api.Status) api.Status {
 			out.Unprotected = append(out.Unprotected, u)
 		}
 	}
-	out.Warnings = mergeLines(nodes, func(s api.Status) []string { return s.Warnings })
+	out.SetWarnings(mergeWarnings(nodes))
 	out.PolicyErrors = mergeLines(nodes, func(s api.Status) []string { return s.PolicyErrors })
 	out.Expiring = mergeLines(nodes, func(s api.Status) []string { return s.Expiring })
 	if out.Kubernetes != nil {
@@ -107,7 +108,25 @@ func mergeStatus(self string, nodes []api.Status) api.Status {
 	return out
 }
 
-// mergeLines lists each distinct line once. A line that not all nodes report starts with the names of those that do.
+// mergeWarnings is [mergeLines] for warnings with their details.
+func mergeWarnings(nodes []api.Status) (out []api.Warning) {
+	listed := map[string]bool{}
+	for _, s := range nodes {
+		for _, w := range apirow.WarningsOf(s.OfNode()) {
+			if !listed[w.Text] {
+				listed[w.Text] = true
+				out = append(out, w)
+			}
+		}
+	}
+	for i, line := range mergeLines(nodes, func(s api.Status) []string { return s.Warnings }) {
+		out[i].Text = line
+	}
+	return out
+}
+
+// mergeLines lists each distinct line once, in order of appearance. A line that not all nodes report starts with the
+// names of those that do.
 func mergeLines(nodes []api.Status, linesOf func(api.Status) []string) []string {
 	var lines []string
 	reporters := map[string][]string{}

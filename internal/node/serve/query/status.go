@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -43,7 +44,8 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	}
 	s.Counters.Denied, s.Counters.WouldDeny = q.Observer.Denials()
 	s.Counters.Alerts = q.Pipeline.Stats().Sent
-	s.Warnings, s.PolicyErrors = q.Health.Problems()
+	lasting, errs := q.Health.Problems()
+	s.PolicyErrors = errs
 	if text := q.Attach.ResolverWarning(); text != "" {
 		s.Warnings = append(s.Warnings, text)
 	}
@@ -61,6 +63,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Warnings = append(s.Warnings, state.At(view).OrphanedPolicies(q.Now())...)
 	lost := slices.Sorted(maps.Values(m.LostModes(view)))
 	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
+	s.SetWarnings(append(lasting, apirow.PlainWarnings(s.Warnings)...))
 	s.Unprotected = q.Attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.Attach.Chain()
 	plugins := q.Attach.PluginDirs(ctx)

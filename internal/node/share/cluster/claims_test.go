@@ -3,6 +3,7 @@ package cluster
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"strings"
@@ -101,7 +102,7 @@ func TestClaimsOfALiar(t *testing.T) {
 	wait.For(t, "people are told", func() error {
 		c.checkMembers()
 		warnings, _ := c.health.Problems()
-		if text := strings.Join(warnings, "\n"); !strings.Contains(text, `10.4.1.7 is in the range 10.4.1.0/24 of node "honest"`) {
+		if text := fmt.Sprint(warnings); !strings.Contains(text, `10.4.1.7 is in the range 10.4.1.0/24 of node "honest"`) {
 			return &isError{text}
 		}
 		return nil

@@ -9,6 +9,7 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
@@ -77,12 +78,15 @@ func (s Scope) Log() *slog.Logger { return s.Workload.Log() }
 func (s Scope) Identity() *identity.Workload { return s.Index.View().Workload(s.ID()) }
 
 // Warn sets a status warning about the workload, or clears it if text is empty.
-func (s Scope) Warn(topic, text string) {
+func (s Scope) Warn(topic, text string) { s.SetWarning(topic, api.Warning{Text: text}) }
+
+// SetWarning is like Warn, for a warning that has a kind.
+func (s Scope) SetWarning(topic string, w api.Warning) {
 	key := topic + " " + s.ID()
-	if text != "" {
+	if w.Text != "" {
 		s.warned.Store(key, nil)
 	}
-	s.Health.Warn(key, text)
+	s.Health.SetWarning(key, w)
 }
 
 // WarnIf is [health.Status.WarnIf] for a warning about the workload.

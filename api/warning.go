@@ -1,0 +1,25 @@
+package api
+
+// The kinds of a [Warning]. Other warnings have none.
+const (
+	WarningKernel    = "kernel"          // the kernel lacks a feature
+	WarningInterface = "interface"       // an interface of a workload has no guard on the node
+	WarningMachine   = "virtual-machine" // the same, and ingress policy has no effect because a virtual machine uses it
+)
+
+// Warning describes one of the warnings of a status.
+type Warning struct {
+	Text     string `json:"text"`               // as in the list of warnings
+	Kind     string `json:"kind,omitempty"`     // kernel, interface or virtual-machine; empty for other warnings
+	Workload string `json:"workload,omitempty"` // interface, virtual-machine: "namespace/name"; the first one if several have the same reason
+	Reason   string `json:"reason,omitempty"`   // interface, virtual-machine: the problem, in a text that workloads can share
+}
+
+// SetWarnings replaces the warnings and their details.
+func (s *Status) SetWarnings(list []Warning) {
+	s.WarningDetails = list
+	s.Warnings = nil
+	for _, w := range list {
+		s.Warnings = append(s.Warnings, w.Text)
+	}
+}
