@@ -77,7 +77,12 @@ func deployStore(w *workstation) {
 	if err != nil {
 		w.t.Fatal(err)
 	}
-	image, err := exec.Command(root+"/test/kube/image.sh", "localhost/traefik:1", `["/traefik"]`, traefik+"=/traefik").Output()
+	args := []string{"localhost/traefik:1", `["/traefik"]`, traefik + "=/traefik"}
+	loaders, _ := filepath.Glob("/lib*/ld-linux*") // a position-independent build needs one, even without libraries
+	for _, path := range loaders {
+		args = append(args, path+"="+path)
+	}
+	image, err := exec.Command(root+"/test/kube/image.sh", args...).Output()
 	if err != nil {
 		w.t.Fatal(err)
 	}

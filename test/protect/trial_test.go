@@ -53,7 +53,7 @@ func TestTrial(t *testing.T) {
 	if err := s.StartDaemon(t.Context(), s.Nodes[0].Name); err != nil {
 		t.Fatal(err)
 	}
-	s.await("bulkhead explain shop/web shop/db TCP/80", "deny")
+	s.await("bulkhead explain shop/web shop/db TCP/80 >/dev/null; echo exit code $?", "exit code 3")
 	wait.Until(t, "the end of the trial", func() bool {
 		out, code := s.try("bulkhead status")
 		return code == 0 && !strings.Contains(out, "trial")
