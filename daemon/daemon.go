@@ -1,6 +1,8 @@
 // Package daemon is bulkheadd: it starts and stops the components in internal/node and serves their API. State that
 // must survive a crash is stored before it is applied. Rules stay in the kernel when the daemon stops, and the next
 // daemon takes them over.
+//
+// The types that other programs use are aliases of types in the components.
 package daemon
 
 import (

@@ -18,4 +18,10 @@
 // counted, and reported as an [Alarm].
 //
 // The package treats values as bytes, and knows nothing about policies or nftables.
+//
+// The full state exchange of memberlist is not used, because it would grow with the cluster.
+//
+// A wrong clock affects only the keys that it wrote (clock.go). Timestamps follow the wall clock and exceed that of the
+// key's previous write. A clock for all keys would stay ahead on every node, and the side of a partition with more
+// writes would win.
 package gossip

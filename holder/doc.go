@@ -8,4 +8,6 @@
 // The holder does nothing else, so it rarely needs a restart, even for an upgrade. Its protocol uses datagrams on a
 // Unix socket (SOCK_SEQPACKET). The requests are "keep NAME" with a descriptor, "drop NAME" and "list". The response is
 // "ok" or "error TEXT"; for "list", it is preceded by "item NAME" with a descriptor for each socket.
+//
+// The descriptor store of systemd could replace the holder, but only under systemd.
 package holder

@@ -18,4 +18,9 @@
 //   - A named port is resolved at the server, even if the peer is a block.
 //   - A peer for all pods of all namespaces includes the cluster's pod ranges.
 //   - The world is defined by [identity.View.InWorld].
+//
+// Workloads with the same rules share one compiled result (pool.go). Its selectors are resolved and updated once per
+// node, for a replica without addresses. Each workload differs from it only at its own addresses and those of its
+// Services. A rule for all pods uses the pod ranges where they are known, so the pods in them are not visited and take
+// no entries.
 package policy

@@ -13,4 +13,7 @@
 //
 // The package changes nothing in a runtime and reads no images. A missing runtime is not an error. Docker, Podman and
 // nerdctl include the labels of the image, so users of an untrusted image should set the relevant labels explicitly.
+//
+// Running containers are found through CRI, because the result cache of libcni lacks the namespace path in containerd
+// 1.x.
 package runtimes

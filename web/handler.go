@@ -1,7 +1,3 @@
-// Package web embeds and serves the service map and authenticates its browser sessions.
-//
-// The page speaks the daemon's API. A [Page] passes it on to the daemon's unix socket: whoever opened the page may
-// do what the socket lets them do. [Shared] is for a daemon that is told to serve people over the network.
 package web
 
 import (

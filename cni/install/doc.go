@@ -15,4 +15,7 @@
 // and the redirects from bandwidth. istio-cni and linkerd-cni also move themselves to the end whenever the file
 // changes. The installer accepts that: the daemon detects their later changes, and two installers that both insisted
 // would rewrite the file forever.
+//
+// The list is edited as text. Decoding and encoding would lose the key order, large numbers and formatting that an
+// uninstallation must restore. A separate list would have to follow every change of the main plugin's.
 package install

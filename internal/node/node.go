@@ -1,6 +1,9 @@
 // Package node wires the components of the daemon, which are its subpackages. Each component owns its state, locks
 // and metrics. It calls the components created before it directly, and later ones only through its hooks (hooks.go).
 // Package daemon starts and stops them.
+//
+// A component's constructor receives the shared services (package env). Hooks are synchronous, so that an ADD or --wait
+// returns only when the work is done.
 package node
 
 import (

@@ -7,4 +7,6 @@
 // documents too (see [Order]).
 //
 // The package keeps no state; the cluster stores the serials.
+//
+// A policy carries its own signature, because that of a node would not help if the node is compromised.
 package sign

@@ -1,5 +1,8 @@
 // Package clusterconn is how `kubectl bulkhead` reaches a cluster: kubeconfig loading, a REST client with
 // the user's credentials, and a transport to a daemon's API through pods/exec.
+//
+// The transport uses pods/exec because port forwarding would need a TCP listener that every process on the node could
+// reach. An aggregated API server could block discovery and namespace deletion when it fails.
 package clusterconn
 
 import (

@@ -2,8 +2,10 @@
 //
 // It keeps no state and adds no operation to the daemon. Each run reads the facts through the API (facts.go), derives
 // the stage and the blockers of every service (assess.go), lists the open denials (denials.go), asks what the evidence
-// cannot decide (questions.go), and takes the next step for the services without blockers (steps.go), by applying it (run.go) or by writing it
-// to files (files.go).
+// cannot decide (questions.go), and takes the next step for the services without blockers (steps.go), by applying it
+// (run.go) or by writing it to files (files.go).
+//
+// Because it has no state, a run can be interrupted or mixed with other commands.
 package protect
 
 import (

@@ -10,4 +10,8 @@
 //
 // The tables stay active while no daemon runs. The next Filter inherits their rules, and keeps those of an address or
 // a port until a workload claims it or [Filter.Prune] discards it.
+//
+// The tables are separate so that a node pays only for the hooks that it needs. They share the rule fragments and the
+// phases of a workload's ruleset. Denied backends are dropped after DNAT, using the node's connection tracking so that
+// replies never match; the Service proxy needs it anyway.
 package nodefilter

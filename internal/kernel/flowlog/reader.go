@@ -1,5 +1,10 @@
 // Package flowlog turns the NFLOG messages ([Reader]) and set counters ([Meter]) of a network namespace into flow
 // records.
+//
+// A record needs a matching set element. Root in a container can log with any prefix, and could read a secret one from
+// the ruleset, but cannot change an owned table. If the daemon is over 45 seconds late, the element may have expired,
+// and a record is accepted unless its log carried foreign messages before. To recover lost messages, the sets are also
+// read every 10 s, or every 45 s while the log is silent.
 package flowlog
 
 import (

@@ -1,5 +1,7 @@
 // Package nft models nftables tables, prints them, computes their differences, and writes and reads them over
 // netlink. It knows nothing about policies or the layout of the rules of Bulkhead.
+//
+// The kernel needs about 3 µs to load each expression, so rules avoid repeated tests (optimize.go).
 package nft
 
 import (

@@ -1,5 +1,8 @@
 // Package nswatch subscribes to the kernel events of network namespaces and reports changes that Bulkhead did not
 // make.
+//
+// A canary table reveals a flush. "nft flush ruleset" skips owned tables without an event. It deletes the unowned table
+// bulkhead-tripwire, and that event names the process.
 package nswatch
 
 import (

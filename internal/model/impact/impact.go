@@ -1,6 +1,8 @@
 // Package impact evaluates learned edges against policies and modes. [Of] is the preview of a change for the daemon's
 // API, the admission webhook, the users who only see ServiceGraphs, and recordings in files; [Graph] is the service
 // graph. The package does no I/O.
+//
+// A preview works on a snapshot and takes no lock that a change needs.
 package impact
 
 import (

@@ -1,7 +1,3 @@
-// Package state decides verdicts and modes. A [State] combines policies, modes, quarantines and identities; the daemon,
-// previews and the command line all evaluate connections through it, so that they agree.
-//
-// The package does no I/O. Its values are immutable: methods that change one return a copy.
 package state
 
 import (

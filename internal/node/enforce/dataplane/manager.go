@@ -1,9 +1,3 @@
-// Package dataplane applies the desired state to the network namespace of each local workload and reports what the
-// kernel sees there. The [Manager] owns the table of workloads. Each workload has one goroutine, the only writer
-// of its rules (reconcile.go). Other components see it as a read-only [Workload].
-//
-// The subpackages logguard, usage, names, tamper and probes observe a workload. Each owns its state and implements
-// [monitor.Monitor]; monitors.go connects them.
 package dataplane
 
 import (

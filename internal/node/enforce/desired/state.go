@@ -1,6 +1,12 @@
 // Package desired owns the desired state of a node: policies, modes and quarantines. Readers take an immutable
 // [Snapshot]. Every change is a [Plan], which is committed to the store in one transaction before it is applied
 // (commit.go).
+//
+// The deadline of a change that awaits confirmation counts from boot; after a reboot the wall clock applies.
+//
+// The emergency switch is applied from memory without the change lock, pushed over TCP, and stored afterwards. In a
+// cluster it is one replicated key, which covers the mode records that are older. For earlier releases, each covered
+// record is rewritten as a mask that they read as removed and that still contains its value (switch_records.go).
 package desired
 
 import (

@@ -1,5 +1,8 @@
 // Package protection asks the nodes which rules are active, and combines their answers with the desired state. Every
 // output that calls a workload protected uses the resulting [state.Table].
+//
+// Each node reports the mode and a hash of the policies from which each workload's rules were compiled. A workload is
+// enforced only if that report matches the desired state.
 package protection
 
 import (

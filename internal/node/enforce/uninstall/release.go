@@ -1,4 +1,8 @@
 // Package uninstall removes rules and state from a node while no daemon is running.
+//
+// In Kubernetes, the holder's pod does this (bulkheadd cleanup), because the daemon may be restarting or failing during
+// a removal. The removal also revokes the RBAC permissions, so the deletion of the DaemonSet arrives on a watch that is
+// already open. Missing permissions alone trigger nothing.
 package uninstall
 
 import (

@@ -1,5 +1,3 @@
-// Package publish lets the elected daemon write the edges of each service to a ServiceGraph object in the service's
-// namespace. Teams read these objects under ordinary RBAC, and a new leader restores lost edges from them.
 package publish
 
 import (

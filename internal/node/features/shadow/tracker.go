@@ -1,5 +1,8 @@
 // Package shadow counts how often each policy rule matches, collects evidence of what shadow policies would deny,
 // and promotes shadows that have enough of it.
+//
+// In the Kubernetes API, a shadow is a second object. If the daemons kept enforcing the previous version of an object
+// that became a shadow, that version would be neither in Git nor on a new node.
 package shadow
 
 import (

@@ -1,5 +1,8 @@
 // Package fanout calls a function on the nodes of the cluster and reports which nodes did not answer. A component
 // registers a [Call] with the [Hub]; package cluster provides the transport.
+//
+// Queries go to the nodes because flows, counters and audit logs change too often to gossip. The caller selects nodes
+// with a request header, so routes keep their types and older daemons ignore it.
 package fanout
 
 import (

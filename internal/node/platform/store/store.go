@@ -1,6 +1,12 @@
 // Package store persists the state of the daemon in one bbolt file. It owns the bucket names, the record formats and
 // their migrations. [Store] and the record types are public through aliases in package daemon, so helpers that only
 // the daemon needs are functions rather than methods.
+//
+// Changes are written, not lists. Background writers flush at the same instants, four times a second, and share a
+// transaction. The policy history has reverse changes, and each text once by its hash.
+//
+// The gossip state is a snapshot and a journal of increments. A new snapshot replaces the journal when that has reached
+// its size, and at each start and stop, because earlier releases read only the snapshot.
 package store
 
 import (

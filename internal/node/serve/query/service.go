@@ -1,5 +1,9 @@
 // Package query serves the API calls that combine several components: status, explanations, traces, the graph,
 // previews, and changes that are checked against a preview. It has no state of its own.
+//
+// A preview keeps no plan, because the editor requests one while the user types. Its token is a hash of the change and
+// of the edges that it breaks. Applying recomputes the change, in about 0.1 ms for each policy, and fails if the hash
+// differs.
 package query
 
 import (

@@ -1,5 +1,8 @@
 // Package webhook serves the admission webhook that previews changes to policies, mode labels and routes as kubectl
 // warnings. It allows every request.
+//
+// The API server authenticates with a token in the path. It presents a client certificate only if its operator
+// configures one, which managed clusters do not allow.
 package webhook
 
 import (

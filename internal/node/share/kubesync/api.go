@@ -1,5 +1,12 @@
 // Package kubesync feeds Kubernetes objects into the identity index and the desired state. [API] watches an API
 // server, and [Inventory] reads manifests from inventoryDir.
+//
+// Nodes both watch the API and gossip. Only the API knows the pods of nodes without a daemon, and either source is
+// enough while the other is slow or down. For remote pods, only identity data such as names, labels, addresses and
+// ports is kept.
+//
+// Pods are applied while their list is read, because a decoded list would be the peak of the daemon's memory. Only a
+// complete list removes any.
 package kubesync
 
 import (

@@ -1,0 +1,11 @@
+// Package web embeds and serves the service map and authenticates its browser sessions.
+//
+// The page speaks the daemon's API. A [Page] passes it on to the daemon's unix socket: whoever opened the page may
+// do what the socket lets them do. [Shared] is for a daemon that is told to serve people over the network.
+//
+// "bulkhead ui" serves the page instead of the daemon, so the kernel identifies the caller and nodes need no additional
+// port.
+//
+// The page has its own layout (src/layout.ts), which takes 2 s for 500 services and 5,000 edges without a GPU. For the
+// same graph, Cytoscape.js needs 7.7 s, sigma.js 3.6 s, and dagre and elkjs more than two minutes.
+package web
