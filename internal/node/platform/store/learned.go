@@ -32,7 +32,11 @@ func PutObserved(s *Store, o Observed) error {
 }
 
 func putEdges(tx *bbolt.Tx, o *Observed) error {
-	edges, baseline := tx.Bucket(bucketEdges), tx.Bucket(bucketBaseline)
+	baseline := tx.Bucket(bucketBaseline)
+	edges := tx.Bucket(bucketEdges)
+	// Edges arrive in runs of adjacent keys, which leaves the first part of a split page as it is. With the default of 0.5,
+	// that part is only two edges of 700 bytes, a third of a page.
+	edges.FillPercent = 0.9
 	for _, k := range o.Removed {
 		if err := edges.Delete([]byte(k.ID())); err != nil {
 			return err
