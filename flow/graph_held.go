@@ -34,7 +34,7 @@ func (g *Graph) Answered(k Key) bool {
 	return n != nil && n.AtServer.Allowed > 0
 }
 
-// SetHeld replaces the set of held edges. It returns the newly held edges that have no decision.
+// SetHeld replaces the set of held edges. It returns the edges that have become suspicious and have no decision.
 func (g *Graph) SetHeld(held map[Key]string) (news []Edge) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -43,10 +43,10 @@ func (g *Graph) SetHeld(held map[Key]string) (news []Edge) {
 		if reason == n.Held {
 			continue
 		}
-		before := n.Held
+		before := n.Suspicious()
 		n.Held = reason
 		g.markDirtyLocked(n)
-		if before == "" && n.Waits() {
+		if !before && n.Suspicious() && n.Waits() {
 			news = append(news, n.clone())
 		}
 	}

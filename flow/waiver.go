@@ -1,5 +1,7 @@
 package flow
 
+import "slices"
+
 // Waiver is the reason why a connection passed although no lasting rule allows it. Such a connection is a request, not
 // evidence: only a decision turns it into a rule.
 type Waiver string
@@ -13,6 +15,9 @@ const (
 	ByTemporaryRule Waiver = "temporary-rule" // only a rule that expires allows it
 	ByOneOff        Waiver = "one-off"        // its client was started by hand, for one use
 )
+
+// waivers lists all values, including the zero value.
+var waivers = []Waiver{"", ByAlertMode, ByLearnMode, BySwitch, ByMissingRules, ByTemporaryRule, ByOneOff}
 
 // Reason explains in one sentence why a connection with the waiver needs a decision.
 func (w Waiver) Reason() string {
@@ -39,6 +44,12 @@ func (r *Record) isRequest() bool { return r.Waiver != "" || r.Stopped() }
 // Requested reports whether the edge has a connection that no lasting rule allowed, whether or not it passed.
 func (e *Edge) Requested() bool {
 	return e.Denied()+e.WouldDeny()+e.AtClient.Waived+e.AtServer.Waived > 0
+}
+
+// Suspicious reports whether the edge is held because it looks like an attack, and not merely because it had a waiver.
+// The hold may stem from another waiver than the edge's latest, such as one that another node reported.
+func (e *Edge) Suspicious() bool {
+	return e.Held != "" && !slices.ContainsFunc(waivers, func(w Waiver) bool { return e.Held == w.Reason() })
 }
 
 // waived reports whether one end has seen the edge pass, and only with waivers.

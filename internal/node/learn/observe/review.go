@@ -38,7 +38,7 @@ type review struct {
 	probes   []flow.Probe
 	next     time.Time
 
-	unreported []flow.Edge // held, and not alerted yet
+	unreported []flow.Edge // suspicious, and not alerted yet
 	reported   []flow.Probe
 	reportAt   time.Time // when to alert about them; zero if there are none
 
@@ -132,7 +132,7 @@ func (ob *Observer) nameLate() {
 	}
 }
 
-// alertHeldLocked raises one alert for each local workload that is learning and has newly held edges.
+// alertHeldLocked raises one alert for each local workload that is learning and has newly suspicious edges.
 func (ob *Observer) alertHeldLocked() {
 	rv, m := &ob.review, ob.desired.Snapshot().Modes
 	newlyHeld, later := ob.stillHeld(rv.unreported)

@@ -64,9 +64,8 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 
 // outlivedPolicy reports whether an edge is in review only because of a policy that no longer isolates its ends.
 func outlivedPolicy(e *flow.Edge, d policy.Decision) bool {
-	suspicious := e.Held != "" && e.Held != e.Waiver.Reason()
 	wasDenied := e.Requested() && e.Waiver != flow.ByOneOff && e.Waiver != flow.ByTemporaryRule
-	return wasDenied && !suspicious && d.Verdict == policy.Allow && !allowedByRule(d)
+	return wasDenied && !e.Suspicious() && d.Verdict == policy.Allow && !allowedByRule(d)
 }
 
 // requestReason says what policy did with the connections of an edge.
