@@ -100,6 +100,8 @@ type Alert struct {
 	change string // the same without the command that undoes it; copied to [Edge.Change]
 	repeat bool   // only adds to the count of an event that was already reported; never starts a new alert
 
+	closedPort bool // the server is a workload that does not listen on the port
+
 	evidence float64 // evidence that the client is scanning, as a log-likelihood ratio; see [ScanTest]
 }
 
@@ -115,10 +117,11 @@ type Details struct {
 
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
 	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet
+	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
 	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
 
-	// the client's own alert ID; set if ID is that of an incident that another service started
+	// the alert's own ID; set if ID is that of an incident that another service or an earlier alert started
 	ClientID string `json:"clientID,omitempty"`
 }
 

@@ -170,6 +170,9 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	a := &h.Alert
 	a.Node = node
 	a.ID = a.ownID()
+	if !isID(a.Details.Scan) {
+		a.Details.Scan = ""
+	}
 	a.Reason = quote.Text(a.Reason)
 	a.Advice = quote.Text(a.Advice)
 	a.Fix = quote.Text(a.Fix)

@@ -96,6 +96,10 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	if episode := f.episodeLocked(&a, now); episode != "" {
 		a = a.inEpisode(episode)
 	}
+	if scan := f.scanLocked(&a); scan != "" {
+		a = a.clone()
+		a.Details.Scan = scan
+	}
 	a.ID = a.ownID()
 	a.Technique = techniqueOf(&a)
 	key := keyOf(&a)
@@ -202,7 +206,7 @@ func (r *entry) add(a Alert, from policy.Direction) {
 	if now.First.IsZero() {
 		*now = a
 		now.Count = 0
-		now.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode}
+		now.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan}
 	}
 	d := now.Details
 	now.mergeEvent(&a)

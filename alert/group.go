@@ -64,11 +64,19 @@ func keyOf(a *Alert) string {
 	return hashOf(strings.Join(parts, "\n"), 24)
 }
 
-// idEncoding is lower-case base32 without the letters that look like digits.
-var idEncoding = base32.NewEncoding("0123456789abcdefghjkmnpqrstvwxyz").WithPadding(base32.NoPadding)
+const (
+	// idAlphabet is lower-case base32 without the letters that look like digits.
+	idAlphabet = "0123456789abcdefghjkmnpqrstvwxyz"
+	idLength   = 6
+)
+
+var idEncoding = base32.NewEncoding(idAlphabet).WithPadding(base32.NoPadding)
 
 // idOf returns the short ID of an actor.
-func idOf(actor string) string { return hashOf(actor, 6) }
+func idOf(actor string) string { return hashOf(actor, idLength) }
+
+// isID reports whether text has the form of an ID.
+func isID(text string) bool { return len(text) == idLength && strings.Trim(text, idAlphabet) == "" }
 
 // ownID returns the ID of an alert that is not part of an incident.
 func (a *Alert) ownID() string {

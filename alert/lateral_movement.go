@@ -154,6 +154,9 @@ func (a *Alert) incident(origins map[string]origin) string {
 	if a.Details != nil && a.Details.Cause != "" {
 		return id // an outage alert is never part of an incident
 	}
+	if a.Details != nil {
+		id = cmp.Or(a.Details.Scan, id)
+	}
 	for range maxChain {
 		o, part := origins[service]
 		if !part || a.First.Before(o.since) {

@@ -193,6 +193,7 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 	if s == nil {
 		return a
 	}
+	a.closedPort = c.Server.Workload != nil
 	s.last = j.Now()
 	s.count += a.Count
 	s.verdict = max(s.verdict, a.Verdict)

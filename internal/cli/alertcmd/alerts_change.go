@@ -43,6 +43,7 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}
 			if list, err := a.alertsWith(cmd, req.ID); err == nil && len(req.Servers) == 0 {
+				list = slices.DeleteFunc(list, func(al alert.Alert) bool { return allow && al.NeedsOwnID(req.ID) })
 				req.Servers = subjectsOf(list) // the final mark must not accept events that arrive meanwhile
 			}
 			plan, err := a.Client().AlertChange(cmd.Context(), req)

@@ -39,6 +39,15 @@ func (am *Manager) Select(id string, subjects []string) ([]alert.Alert, error) {
 	return list, nil
 }
 
+// SelectToAllow is like Select, but without subjects it omits the later steps of a possible scan.
+func (am *Manager) SelectToAllow(id string, subjects []string) ([]alert.Alert, error) {
+	list, err := am.Select(id, subjects)
+	if len(subjects) == 0 {
+		list = slices.DeleteFunc(list, func(a alert.Alert) bool { return a.NeedsOwnID(id) })
+	}
+	return list, err
+}
+
 func subjectsOf(list []alert.Alert) (out []string) {
 	for i := range list {
 		out = append(out, list[i].Subjects()...)

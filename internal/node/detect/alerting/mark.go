@@ -18,7 +18,11 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	if m.Ack {
 		am.Reevaluate() // an acknowledgement often follows the change that allowed the alert
 	}
-	list, err := am.Select(m.ID, m.Servers)
+	selectAlerts := am.Select
+	if m.Learn {
+		selectAlerts = am.SelectToAllow
+	}
+	list, err := selectAlerts(m.ID, m.Servers)
 	if err != nil {
 		return api.AlertMarked{}, err
 	}

@@ -24,7 +24,11 @@ import (
 
 // AlertChange computes the rules that would allow or deny the connections of an alert. It changes nothing.
 func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
-	list, err := q.Alerting.Select(r.ID, r.Servers)
+	selectAlerts := q.Alerting.Select
+	if r.Allow {
+		selectAlerts = q.Alerting.SelectToAllow
+	}
+	list, err := selectAlerts(r.ID, r.Servers)
 	if err != nil {
 		return api.AlertChange{}, err
 	}

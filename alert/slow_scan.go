@@ -1,0 +1,37 @@
+package alert
+
+import "cmp"
+
+// Each step of a slow scan is an episode, and the first ones are sent before the scan is recognized. Episodes that begin
+// with a port where nothing listens are therefore one incident, with the ID of the first. Each keeps its own ID for
+// "bulkhead alerts allow".
+
+// scanLocked returns the ID of the possible scan that an alert about a connection is part of, or "".
+func (f *Folder) scanLocked(a *Alert) string {
+	if !a.allowable() || a.Details.Cause != "" {
+		return ""
+	}
+	open := ""
+	for _, o := range f.connectionAlertsLocked(actor(a)) {
+		if o.Details.Episode == a.Details.Episode {
+			return o.Details.Scan
+		}
+		if !o.settled() && a.Last.Sub(o.grown()) < f.Quiet {
+			open = cmp.Or(open, o.Details.Scan)
+		}
+	}
+	if !a.closedPort {
+		return ""
+	}
+	return cmp.Or(open, a.ownID())
+}
+
+// NeedsOwnID reports whether the alert is a later step of a possible scan and id is not its own ID. Allowing id must not
+// cover such an alert unless its connections are named, because the user may have seen only the first step.
+func (a *Alert) NeedsOwnID(id string) bool {
+	d := a.Details
+	if d == nil || d.Scan == "" || d.ClientID == "" {
+		return false
+	}
+	return d.ClientID != d.Scan && d.ClientID != id
+}
