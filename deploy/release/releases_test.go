@@ -94,7 +94,7 @@ func deployStore(w *workstation) {
 	w.run("kubectl apply -f traefik.yaml; helm install store store -n staging --create-namespace --wait")
 	w.run("kubectl -n ingress rollout status deployment/traefik --timeout=180s")
 	w.visit("staging.example", "served by web")
-	w.await("kubectl bulkhead -A graph", "→ staging/web TCP/8080", "→ staging/api TCP/8080", "→ staging/db TCP/8080", "→ kube-apiserver")
+	w.await("kubectl bulkhead -A graph", "→ staging/web TCP/8080", "→ staging/api TCP/8080", "→ staging/db TCP/8080", "→ default/kubernetes TCP/443")
 }
 
 // visit waits until the ingress controller serves a host through the node port of node1.
