@@ -111,15 +111,6 @@ func TestSelectorOfTwins(t *testing.T) {
 	}
 }
 
-func selectorText(t *testing.T, s metav1.LabelSelector) string {
-	t.Helper()
-	x, err := metav1.LabelSelectorAsSelector(&s)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return x.String()
-}
-
 // TestSelectorsHold checks on random clusters that an exact selector matches precisely the pods of
 // its service.
 func TestSelectorsHold(t *testing.T) {

@@ -341,3 +341,12 @@ func TestPortableLabels(t *testing.T) {
 		t.Errorf("the Job is selected by %s", got)
 	}
 }
+
+func selectorText(t *testing.T, s metav1.LabelSelector) string {
+	t.Helper()
+	x, err := metav1.LabelSelectorAsSelector(&s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return x.String()
+}

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/containernetworking/cni/libcni"
@@ -39,7 +40,7 @@ func TestMain(m *testing.M) {
 type node struct {
 	t      *testing.T
 	root   string
-	status api.Status // of its daemon
+	status atomic.Pointer[api.Status] // of its daemon
 }
 
 const (
@@ -56,6 +57,7 @@ func newNode(t *testing.T, files ...string) *node {
 	}
 	t.Cleanup(func() { os.RemoveAll(root) })
 	n := &node{t: t, root: root}
+	n.status.Store(&api.Status{})
 	if os.Geteuid() == 0 { // in memory: a disk takes long to say that it has a program
 		n.must(unix.Mount("tmpfs", root, "tmpfs", 0, ""))
 		t.Cleanup(func() { n.must(unix.Unmount(root, unix.MNT_DETACH)) })
@@ -90,7 +92,7 @@ func (n *node) daemon(without ...api.Unprotected) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST "+api.PathCNI, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
 	mux.HandleFunc("GET "+api.PathUnprotected, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(without) })
-	mux.HandleFunc("GET "+api.PathStatus, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(n.status) })
+	mux.HandleFunc("GET "+api.PathStatus, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(n.status.Load()) })
 	s := &http.Server{Handler: mux}
 	done := make(chan error, 1)
 	go func() { done <- s.Serve(l) }()

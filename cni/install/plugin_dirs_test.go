@@ -27,7 +27,7 @@ func TestBinDirMustBeTheRuntimes(t *testing.T) {
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			n := newNode(t, append(tt.files, podsFile, flannel)...)
-			n.status = api.Status{CNIConfDir: lists, CNIBinDirs: tt.reported}
+			n.status.Store(&api.Status{CNIConfDir: lists, CNIBinDirs: tt.reported})
 			n.daemon()
 			before, args := n.files(), []string{"install", "--conf-dir", lists, "--bin-dir", plugins}
 			if tt.refusal == "" {
@@ -52,17 +52,18 @@ func TestUnconfirmedBinDirIsAWarning(t *testing.T) {
 // An upgrade of K3s before October 2024 moves its plugins. Pods start again once the chain does not name the plugin.
 func TestPluginDirectoryMoves(t *testing.T) {
 	n := newNode(t, podsFile, flannel)
-	n.status = api.Status{CNIConfDir: lists, CNIBinDirs: []string{plugins}}
+	n.status.Store(&api.Status{CNIConfDir: lists, CNIBinDirs: []string{plugins}})
 	n.daemon()
 	args := []string{"install", "--conf-dir", lists, "--bin-dir", plugins}
 	n.want(exitOK, "", args...)
-	n.status = api.Status{CNIConfDir: lists, CNIBinDirs: []string{"/new/bin"}, CNIPluginMissing: true}
+	n.status.Store(&api.Status{CNIConfDir: lists, CNIBinDirs: []string{"/new/bin"}, CNIPluginMissing: true})
 	n.want(exitError, "does not find bulkhead-cni in /new/bin", args...)
 	n.wantChain("flannel")
-	n.status.CNIBinDirs = []string{plugins} // a link that leads elsewhere than the installer's mount
+	// The directory is a link that leads elsewhere than the installer's mount.
+	n.status.Store(&api.Status{CNIConfDir: lists, CNIBinDirs: []string{plugins}, CNIPluginMissing: true})
 	n.want(exitError, "stays out of the chain", args...)
 	n.wantChain("flannel")
-	n.status.CNIPluginMissing = false
+	n.status.Store(&api.Status{CNIConfDir: lists, CNIBinDirs: []string{plugins}})
 	n.want(exitOK, "", args...)
 	n.wantChain("flannel", pluginName)
 }
