@@ -136,10 +136,20 @@ func releaseWithHook(w *workstation) {
 	out := w.await(w.printed(trial, "next:"), "staging/migrate → staging/db TCP/8080", "staging/api → staging/cache TCP/8080")
 	w.run(w.printed(out, "to accept the 2 that passed:")+" && kubectl bulkhead protect -n staging --yes", "add the accepted connections")
 
-	w.run(w.printed(trial, "undo:") + " --wait") // instead of waiting for its end
+	endTrial(w, trial)
 	w.run("helm upgrade -n staging " + secondRelease)
 	w.awaitTraffic("staging", "api", "cache", true)
 }
+
+// endTrial ends a trial early, with the command that its start has printed.
+func endTrial(w *workstation, out string) {
+	w.run(w.printed(out, "undo:"))
+	w.await("kubectl bulkhead status | grep -c '^trial' | sed 's/^/trials: /'", "trials: 0")
+	awaitConfirmed(w)
+}
+
+// awaitConfirmed waits until every node has applied the policies that the queried one knows.
+func awaitConfirmed(w *workstation) { w.await("kubectl bulkhead status", " 0 unconfirmed") }
 
 // runRestore opens a Job's calls once, and keeps none.
 func runRestore(w *workstation) {
@@ -147,7 +157,7 @@ func runRestore(w *workstation) {
 	w.write("restore.yaml", fmt.Sprintf(restoreJob, fetch("staging", "db")))
 	w.run("kubectl apply -f restore.yaml; kubectl -n staging wait --for=condition=Complete job/restore --timeout=120s")
 	w.run("kubectl bulkhead status", "staging/restore may make new calls")
-	w.run(w.printed(trial, "undo:") + " --wait")
+	endTrial(w, trial)
 	w.exits(3, "kubectl bulkhead explain staging/restore staging/db TCP/8080", "deny")
 }
 
@@ -170,6 +180,8 @@ func failWithoutPreparation(w *workstation) {
 	if alerts := strings.Fields(w.run("kubectl bulkhead -A alerts --kind denied -o name")); len(alerts) != 1 {
 		w.t.Errorf("one wrong call raised the alerts %q", alerts)
 	}
-	w.run(w.printed(out, "run:") + " --yes --wait")
+	w.run(w.printed(out, "run:") + " --yes")
+	w.await("kubectl bulkhead explain staging/web staging/db TCP/8080 >/dev/null && echo allowed", "allowed")
+	awaitConfirmed(w)
 	w.run("kubectl -n staging exec deployment/web -- /bin/sh -c '"+fetch("staging", "db")+"'", "served by db")
 }
