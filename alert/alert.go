@@ -151,10 +151,10 @@ type Edge struct {
 	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
 	Change      string `json:"change,omitempty"`      // that change without the command; the same on all nodes
 
-	Clients []netip.Addr `json:"clients,omitempty"` // the first outside clients
+	Clients Addresses `json:"clients,omitempty"` // the first outside clients
 
-	admitted []netip.Addr // those of Clients that are allowed by now
-	closed   bool         // the edge was allowed for a while and is denied again, but no connection has been denied yet
+	admitted Addresses // those of Clients that are allowed by now
+	closed   bool      // the edge was allowed for a while and is denied again, but no connection has been denied yet
 
 	by [3]uint64 // connection counts, indexed by the policy.Direction of the reporting end (0 if unknown)
 }

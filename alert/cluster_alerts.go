@@ -65,7 +65,7 @@ func sharedStateOf(r *entry) sharedState {
 	s := sharedState{count: a.Count, edges: len(d.Edges), waits: !r.due.IsZero(), severity: a.Severity, last: a.Last, sent: r.Sent,
 		acked: d.Acked, muted: d.Muted, responses: len(d.Responses), with: r.With, evidenceGrowth: r.evidenceGrowth, frames: len(d.Frames)}
 	for _, e := range d.Edges {
-		s.clients += len(e.Clients)
+		s.clients += len(e.Clients.List())
 		if !e.Passed.IsZero() {
 			s.passed++
 		}
@@ -144,7 +144,7 @@ func (r *entry) shared() Shared {
 	}
 	for i := range d.Edges {
 		d.Edges[i].Reason = ""
-		d.Edges[i].Clients = d.Edges[i].Clients[:min(len(d.Edges[i].Clients), max(1, maxOutsideClients/len(d.Edges)))]
+		d.Edges[i].Clients = d.Edges[i].Clients.first(max(1, maxOutsideClients/len(d.Edges)))
 		s.By = append(s.By, d.Edges[i].by)
 	}
 	return s

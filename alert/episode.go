@@ -36,8 +36,8 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 		return ""
 	case latest.Details.Muted.After(now), a.Last.Sub(latest.grown()) < episodeGap && !latest.settled():
 		return latest.Details.Episode
-	case len(e.Clients) > 0:
-		return e.subject(serverName(e)) + " " + clientSubject(e.Clients[0])
+	case e.Clients != "":
+		return e.subject(serverName(e)) + " " + clientSubject(e.Clients.List()[0])
 	}
 	return e.subject(serverName(e))
 }
@@ -64,7 +64,7 @@ func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
 
 // continues reports whether e is a further event of o. A new outside client does not continue a connection that is allowed by now.
 func (e Edge) continues(o Edge) bool {
-	newClient := len(e.Clients) > 0 && len(o.Clients) > 0 && !slices.Contains(o.Clients, e.Clients[0])
+	newClient := e.Clients != "" && o.Clients != "" && !slices.Contains(o.Clients.List(), e.Clients.List()[0])
 	return e.same(o) && (o.Passed.IsZero() || !newClient)
 }
 

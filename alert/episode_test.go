@@ -81,10 +81,10 @@ func TestOutsideClientsAreNamed(t *testing.T) {
 	d.deny(client(2), 80)
 	expect("2 outside hosts (198.51.100.1, 198.51.100.2) tried 1 port of shop/db", "from:198.51.100.1")
 	only := d.List()[0].Only("shop/db", "from:198.51.100.2")
-	if edges := only.Details.Edges; len(edges) != 1 || !slices.Equal(edges[0].Clients, []netip.Addr{client(2).Addr}) {
+	if edges := only.Details.Edges; len(edges) != 1 || !slices.Equal(edges[0].Clients.List(), []netip.Addr{client(2).Addr}) {
 		t.Errorf("the edges of the second client: %+v", edges)
 	}
-	d.Reconsider(func(_ *Alert, e Edge) bool { return e.Clients[0] == client(1).Addr })
+	d.Reconsider(func(_ *Alert, e Edge) bool { return e.Clients.List()[0] == client(1).Addr })
 	expect("198.51.100.2 tried", "from:198.51.100.2")
 	for n := range byte(100) {
 		d.deny(client(3+n), 80)

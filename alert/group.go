@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"encoding/base32"
 	"fmt"
-	"net/netip"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -110,7 +109,7 @@ func edgeOf(a *Alert) Edge {
 		e.Server = a.Server.Addr.String()
 	}
 	if a.Client.Service == "world" && a.Client.Addr.IsValid() {
-		e.Clients = []netip.Addr{a.Client.Addr}
+		e.Clients = addressesOf(a.Client.Addr)
 	}
 	return e
 }

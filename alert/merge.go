@@ -93,7 +93,7 @@ func (d *Details) join(e Edge) {
 		is.Until, is.Change = e.Until, e.Change
 	}
 	is.Process = preferRunning(is.Process, e.Process)
-	is.addClients(e.Clients)
+	is.addClients(e.Clients.List())
 }
 
 // mayBeRollout reports whether an alert is about new connections of the kind that a rollout causes.

@@ -17,37 +17,40 @@ const clientPrefix = "from:"
 
 func clientSubject(a netip.Addr) string { return clientPrefix + a.String() }
 
-// addClients adds outside clients to the edge. It does not modify the list that the edge had, which copies share.
+// addClients adds outside clients to the edge.
 func (e *Edge) addClients(clients []netip.Addr) {
+	list := e.Clients.List()
 	for _, a := range clients {
-		if !slices.Contains(e.Clients, a) && len(e.Clients) < maxOutsideClients {
-			e.Clients = append(slices.Clip(e.Clients), a)
+		if !slices.Contains(list, a) && len(list) < maxOutsideClients {
+			list = append(list, a)
 		}
 	}
+	e.Clients = addressesOf(list...)
 }
 
 // deniedClients returns the outside clients that are still denied, or all of them if none is.
 func (e Edge) deniedClients() []netip.Addr {
-	denied := slices.DeleteFunc(slices.Clone(e.Clients), func(a netip.Addr) bool { return slices.Contains(e.admitted, a) })
+	admitted := e.admitted.List()
+	denied := slices.DeleteFunc(e.Clients.List(), func(a netip.Addr) bool { return slices.Contains(admitted, a) })
 	if len(denied) == 0 {
-		return e.Clients
+		return e.Clients.List()
 	}
 	return denied
 }
 
 // from returns the edge of one of its outside clients.
 func (e Edge) from(client netip.Addr) Edge {
-	e.Clients = []netip.Addr{client}
+	e.Clients = addressesOf(client)
 	return e
 }
 
 // byClient returns an edge for each outside client that the subjects name. If they name none, it returns one for the first.
 func (e Edge) byClient(subjects []string) (out []Edge) {
 	if !slices.ContainsFunc(subjects, isClientSubject) {
-		e.Clients = e.Clients[:min(1, len(e.Clients))]
+		e.Clients = e.Clients.first(1)
 		return []Edge{e}
 	}
-	for _, a := range e.Clients {
+	for _, a := range e.Clients.List() {
 		if slices.Contains(subjects, clientSubject(a)) {
 			out = append(out, e.from(a))
 		}
@@ -62,7 +65,7 @@ func outsideClients(edges []Edge) string {
 	var names []string
 	full := false
 	for _, e := range edges {
-		full = full || len(e.Clients) >= maxOutsideClients
+		full = full || len(e.Clients.List()) >= maxOutsideClients
 		for _, a := range e.deniedClients() {
 			if !slices.Contains(names, a.String()) {
 				names = append(names, a.String())

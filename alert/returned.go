@@ -46,21 +46,21 @@ func (e *Edge) denyAgain() {
 
 // reconsider reports whether an edge passes. One with outside clients does if all of them do.
 func (e *Edge) reconsider(a *Alert, passes func(*Alert, Edge) bool) bool {
-	if len(e.Clients) < 2 {
+	if len(e.Clients.List()) < 2 {
 		return passes(a, *e)
 	}
 	var admitted []netip.Addr
-	for _, client := range e.Clients {
+	for _, client := range e.Clients.List() {
 		one := e.from(client)
-		if slices.Contains(e.admitted, client) {
+		if slices.Contains(e.admitted.List(), client) {
 			one.Passed = e.Last // passes treats an edge that has passed before differently
 		}
 		if passes(a, one) {
 			admitted = append(admitted, client)
 		}
 	}
-	e.admitted = admitted
-	return len(admitted) == len(e.Clients)
+	e.admitted = addressesOf(admitted...)
+	return len(admitted) == len(e.Clients.List())
 }
 
 // causeLocked returns the policy or mode change that blocked the connection of an alert, or "".

@@ -26,7 +26,7 @@ func (a Alert) clone() Alert {
 func (a Alert) forDelivery() Alert {
 	a = a.clone()
 	current := a.Details.current()
-	if a.isConnection() && (len(current) > 1 || len(current) == 1 && len(current[0].Clients) > 1) {
+	if a.isConnection() && (len(current) > 1 || len(current) == 1 && len(current[0].Clients.List()) > 1) {
 		a.Reason = summaryReason(&a)
 	} else if a.isConnection() && len(a.Details.Edges) > 1 {
 		a.Reason = cmp.Or(current[0].Reason, a.Reason)
@@ -61,7 +61,7 @@ func (a *Alert) remedies() string {
 		return "to check them, and allow the expected ones: bulkhead alerts show " + a.ID
 	case n > 1:
 		return "if these are expected: " + allow + block
-	case len(a.Details.Edges) > 1, n == 1 && len(a.Details.Edges[0].Clients) > 1:
+	case len(a.Details.Edges) > 1, n == 1 && len(a.Details.Edges[0].Clients.List()) > 1:
 		return "if this is expected: " + allow + block
 	case fix != "":
 		return "if this is expected: " + allow + ", or " + fix

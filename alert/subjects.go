@@ -28,7 +28,7 @@ func (a *Alert) Subjects() (out []string) {
 		for _, e := range a.Details.current() {
 			add(e.subject(serverName(e)))
 		}
-		if edges := a.Details.current(); len(edges) > 0 && len(edges[0].Clients) > 0 {
+		if edges := a.Details.current(); len(edges) > 0 && edges[0].Clients != "" {
 			add(clientSubject(edges[0].deniedClients()[0]))
 		}
 	}

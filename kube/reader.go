@@ -4,14 +4,17 @@ package kube
 type Reader struct {
 	// Namespace is that of the workloads and Services that name none. Empty means "default".
 	Namespace string
-	// Other, if set, receives the objects that the Reader would skip, and reports whether it has read them.
-	Other func(group, kind string, decode func(into any) error) (read bool, err error)
 
 	l *loader
 }
 
 // NewReader returns an empty Reader.
 func NewReader() *Reader { return &Reader{l: newLoader()} }
+
+// OnOther sets a function that receives the objects that the Reader would skip, and reports whether it has read them.
+func (r *Reader) OnOther(take func(group, kind string, decode func(into any) error) (read bool, err error)) {
+	r.l.other = take
+}
 
 // Holds reports which documents for other packages a file contains. A document with a misspelled
 // kind counts too, so that those packages can reject it.
@@ -24,7 +27,6 @@ type Holds struct {
 func (r *Reader) Add(name string, data []byte) Holds {
 	r.l.holds = Holds{}
 	r.l.defaultNamespace = r.Namespace
-	r.l.other = r.Other
 	r.l.add(name, data)
 	return r.l.holds
 }

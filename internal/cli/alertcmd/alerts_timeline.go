@@ -61,7 +61,7 @@ func eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 		if open && !e.Passed.IsZero() {
 			continue
 		}
-		client := cmp.Or(e.Client, strings.Join(cli.Names(e.Clients, netip.Addr.String), ","), al.Client.Service)
+		client := cmp.Or(e.Client, strings.Join(cli.Names(e.Clients.List(), netip.Addr.String), ","), al.Client.Service)
 		key := fmt.Sprintln(client, e.Server, e.Protocol, e.Port)
 		if al.Kind == alert.LateralMovement && seen[key] {
 			continue

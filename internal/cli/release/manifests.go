@@ -39,9 +39,9 @@ func Read(files []api.File, namespace string) (*Manifests, error) {
 	m := &Manifests{configMaps: map[identity.Service]map[string]string{}}
 	reader := kube.NewReader()
 	reader.Namespace = cmp.Or(namespace, corev1.NamespaceDefault)
-	reader.Other = func(group, kind string, decode func(any) error) (bool, error) {
+	reader.OnOther(func(group, kind string, decode func(any) error) (bool, error) {
 		return m.takeObject(group, kind, reader.Namespace, decode)
-	}
+	})
 	var errs []error
 	for _, f := range files {
 		taken, err := m.takeFile(f, namespace)

@@ -67,8 +67,8 @@ func ConnectionOf(client, server identity.Peer, e alert.Edge) policy.Connection 
 // ClientOf returns the name by which the client of an alert's edge can be resolved. Of several outside clients, that is
 // the first.
 func ClientOf(a *alert.Alert, e alert.Edge) string {
-	if len(e.Clients) > 0 {
-		return e.Clients[0].String()
+	if e.Clients != "" {
+		return e.Clients.List()[0].String()
 	}
 	if a.Client.Service == "world" && a.Client.Addr.IsValid() {
 		return a.Client.Addr.String()
