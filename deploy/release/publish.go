@@ -118,13 +118,13 @@ func uploadChart(repo name.Repository, archive []byte, r release) (remote.Taggab
 	if err != nil {
 		return nil, err
 	}
-	return &chartManifest{
+	return chartManifest{v1.Manifest{
 		SchemaVersion: 2,
 		MediaType:     types.OCIManifestSchema1,
 		Config:        *config,
 		Layers:        []v1.Descriptor{*content},
 		Annotations:   map[string]string{"org.opencontainers.image.source": r.homepage()},
-	}, nil
+	}}, nil
 }
 
 func uploadBlob(repo name.Repository, blob v1.Layer) (*v1.Descriptor, error) {
@@ -135,7 +135,10 @@ func uploadBlob(repo name.Repository, blob v1.Layer) (*v1.Descriptor, error) {
 }
 
 // chartManifest is a manifest whose blobs are already in the registry.
-type chartManifest v1.Manifest
+type chartManifest struct{ manifest v1.Manifest }
 
 // RawManifest implements [remote.Taggable].
-func (m *chartManifest) RawManifest() ([]byte, error) { return json.Marshal(m) }
+func (m chartManifest) RawManifest() ([]byte, error) { return json.Marshal(m.manifest) }
+
+// MediaType sets the content type of the upload, which Helm requires to be that of OCI.
+func (m chartManifest) MediaType() (types.MediaType, error) { return m.manifest.MediaType, nil }

@@ -15,6 +15,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/name"
 	"github.com/google/go-containerregistry/pkg/registry"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 	"github.com/google/go-containerregistry/pkg/v1/validate"
 	"helm.sh/helm/v3/pkg/chart/loader"
 )
@@ -58,6 +59,9 @@ func TestPublish(t *testing.T) {
 		host, image.Digest, chart.Digest)
 	if out != want {
 		t.Errorf("output:\n%swant:\n%s", out, want)
+	}
+	if chart.MediaType != types.OCIManifestSchema1 {
+		t.Errorf("the chart is served as %s", chart.MediaType)
 	}
 	if index, err := image.ImageIndex(); err != nil {
 		t.Error(err)
