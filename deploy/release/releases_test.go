@@ -60,12 +60,19 @@ func TestProtectReleases(t *testing.T) {
 	} {
 		if !t.Run(step.name, func(t *testing.T) {
 			step.change(w.in(t))
-			w.in(t).run(`kubectl bulkhead -A alerts -o wide; test -z "$(kubectl bulkhead -A alerts --kind denied -o name)"`)
+			if alerts := denialAlerts(w.in(t)); len(alerts) > 0 {
+				t.Errorf("calls were denied:\n%s", w.in(t).run("kubectl bulkhead -A alerts -o wide"))
+			}
 		}) {
 			return
 		}
 	}
 	t.Run("unprepared", func(t *testing.T) { failWithoutPreparation(w.in(t)) })
+}
+
+// denialAlerts returns the IDs of the alerts about denials in the namespaces of this test.
+func denialAlerts(w *workstation) []string {
+	return strings.Fields(w.run("for n in ingress staging blog production; do kubectl bulkhead -n $n alerts --kind denied -o name; done | sort -u"))
 }
 
 func deployStore(w *workstation) {
@@ -177,7 +184,7 @@ func failWithoutPreparation(w *workstation) {
 	w.run("kubectl bulkhead protect -n staging --trial 30m api --yes")
 	w.awaitTraffic("staging", "web", "db", false)
 	out := w.await("kubectl bulkhead protect staging/web", "denied  staging/web → staging/db TCP/8080")
-	if alerts := strings.Fields(w.run("kubectl bulkhead -A alerts --kind denied -o name")); len(alerts) != 1 {
+	if alerts := denialAlerts(w); len(alerts) != 1 {
 		w.t.Errorf("one wrong call raised the alerts %q", alerts)
 	}
 	w.run(w.printed(out, "run:") + " --yes")
