@@ -165,7 +165,10 @@ func runRestore(w *workstation) {
 	w.run("kubectl apply -f restore.yaml; kubectl -n staging wait --for=condition=Complete job/restore --timeout=120s")
 	w.run("kubectl bulkhead status", "staging/restore may make new calls")
 	endTrial(w, trial)
-	w.exits(3, "kubectl bulkhead explain staging/restore staging/db TCP/8080", "deny")
+	w.await("kubectl bulkhead protect -n staging --yes", "staging/restore → staging/db TCP/8080")
+	if policies := w.run("kubectl get bhp -A -o yaml"); strings.Contains(policies, "restore") {
+		w.t.Error("a call of the trial was kept without a decision")
+	}
 }
 
 // addEnvironment protects production from its first pod with the policies of staging.
