@@ -1,6 +1,8 @@
 package observe
 
 import (
+	"slices"
+
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -36,14 +38,23 @@ func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) 
 }
 
 // isOneOff reports whether a workload, which may be nil, was started by hand: by "kubectl run" without a port, by
-// "docker compose run", without a name, or without an owner under the labels of a service that has one.
+// "docker compose run" beside a running service, without a name, or without an owner under the labels of a service
+// that has one.
 func (ob *Observer) isOneOff(w *identity.Workload) bool {
 	if w == nil || w.Ownership == identity.ByOwner {
 		return false
 	}
 	pod := w.Labels["run"] == w.Name && len(w.Ports) == 0 || ob.index.IsStray(w)
-	container := w.Labels["com.docker.compose.oneoff"] == "True" || w.Labels[identity.UnnamedLabel] != ""
+	container := w.Labels[identity.UnnamedLabel] != "" || isComposeRun(w) && hasOrdinaryContainer(ob.index.View(), w.Service)
 	return pod || container
+}
+
+func isComposeRun(w *identity.Workload) bool { return w.Labels["com.docker.compose.oneoff"] == "True" }
+
+// hasOrdinaryContainer reports whether a service has a container that "docker compose run" did not start. A service
+// without one is a job, for which that command is the normal way to run.
+func hasOrdinaryContainer(view *identity.View, service identity.Service) bool {
+	return slices.ContainsFunc(view.In(service.Namespace), func(w *identity.Workload) bool { return w.Service == service && !isComposeRun(w) })
 }
 
 // egressIsCertain reports whether the reporting end can tell that the client's policy denies a call. The server's end

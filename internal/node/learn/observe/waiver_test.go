@@ -156,18 +156,22 @@ func TestRequestsDoNotWidenEdges(t *testing.T) {
 }
 
 func TestOneOffClientIsHeld(t *testing.T) {
+	app := identity.Service{Namespace: "shop", Name: "app"}
+	composeRun := identity.Labels{"com.docker.compose.oneoff": "True"}
 	for _, tt := range []struct {
 		name     string
 		workload identity.Workload
 		held     bool
 	}{
 		{"kubectl run", identity.Workload{Labels: identity.Labels{"run": "debug"}}, true},
-		{"docker compose run", identity.Workload{Labels: identity.Labels{"com.docker.compose.oneoff": "True"}}, true},
+		{"docker compose run beside a service", identity.Workload{Service: app, Labels: composeRun}, true},
+		{"docker compose run of a job", identity.Workload{Service: identity.Service{Namespace: "shop", Name: "job"}, Labels: composeRun}, false},
 		{"docker run", identity.Workload{Labels: identity.Labels{identity.UnnamedLabel: "busybox"}}, true},
 		{"a server", identity.Workload{Labels: identity.Labels{"run": "debug"}, Ports: []identity.ContainerPort{{Port: 80}}}, false},
 		{"a controller's pod", identity.Workload{Labels: identity.Labels{"run": "debug"}, Ownership: identity.ByOwner}, false},
 	} {
 		s := newScene(t)
+		s.Index.Upsert(identity.Workload{ID: "app", Namespace: "shop", Name: "app-1", Service: app, Addrs: []netip.Addr{netip.MustParseAddr("10.88.0.10")}})
 		w := tt.workload
 		w.ID = "debug"
 		w.Namespace = "shop"
