@@ -39,7 +39,7 @@ func TestHostDockerKeepsRunning(t *testing.T) {
 	e.bootBroken()
 	e.sh("apt-get purge -qq bulkhead")
 	e.allRun("a purge while the daemon is down")
-	e.sh("docker restart gateway")
+	e.sh("docker restart gateway; docker rm -f sidecar") // at a boot, Docker itself may start it before the container that it joins
 	e.reboot()
 	e.allRun("a reboot without Bulkhead")
 }
