@@ -100,19 +100,22 @@ BUILD_BASELINE = $(if $(BASELINE),scripts/build-release.sh '$(BASELINE)' $(BASEL
 
 bench: ## CPU ratios against no rules, in the same interleaved run; BASELINE=COMMIT compares with that build (root)
 	@scripts/need.sh bench
+	@mkdir -p .cache
 	@$(MAKE) --no-print-directory -s tools
 	@$(BUILD_BASELINE)
-	@BULKHEAD_BIN=$(BIN) go run ./test/bench $(if $(BASELINE),-baseline $(BASELINE_BIN),-plot docs/images/rules-cost.png)
+	@BULKHEAD_BIN=$(BIN) go run ./test/bench $(if $(BASELINE),-baseline $(BASELINE_BIN),-plot .cache/rules-cost.png)
 
-bench-policy: ## cost of adding one workload, by number of workloads and policies: table, docs/images/policy-cost.svg
+bench-policy: ## cost of adding one workload, by number of workloads and policies: table, .cache/policy-cost.svg
 	@scripts/need.sh build
-	@go test -run '^$$' -bench BenchmarkChange -benchtime 300ms ./policy | go run ./test/bench/curves docs/images/policy-cost.svg
+	@mkdir -p .cache
+	@go test -run '^$$' -bench BenchmarkChange -benchtime 300ms ./policy | go run ./test/bench/curves .cache/policy-cost.svg
 
 bench-cluster: ## how long a change takes to reach all nodes: real ones with loss, then many simulated (root)
 	@scripts/need.sh test
+	@mkdir -p .cache
 	@$(MAKE) --no-print-directory -s tools
 	@BULKHEAD_BIN=$(BIN) go run ./test/cluster/measure
-	@go run ./test/bench/swarm -nodes 10,30,100,300,1000 -loss 0,5,20 -plot docs/images/cluster-spread.svg
+	@go run ./test/bench/swarm -nodes 10,30,100,300,1000 -loss 0,5,20 -plot .cache/cluster-spread.svg
 	@go run ./test/bench/swarm -nodes 10000 -loss 0 -changes 30
 	@go test -run '^$$' -bench 'ColdStart|EndpointMemory' -benchtime 1x ./gossip ./internal/node/share/cluster | grep -E '/op|/endpoint'
 

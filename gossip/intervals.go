@@ -2,7 +2,7 @@ package gossip
 
 import "time"
 
-// These constants set how fast changes spread. See docs/reference/performance.md for their cost.
+// These constants set how fast changes spread. `make bench-cluster` measures their cost.
 const (
 	// Interval is how often a node sends its queued broadcasts.
 	Interval = 50 * time.Millisecond
