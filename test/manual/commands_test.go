@@ -68,6 +68,8 @@ var (
 	block  = regexp.MustCompile("(?m)^ *```(.*)\n((?:.*\n)*?) *```$")
 	inline = regexp.MustCompile("`((?:bulkhead|bulkheadd|bulkhead-cni|bulkhead-lab|make|go test|go run|helm|kubectl|systemctl|apt|ctr|skopeo) [^`\n]+)`")
 	config = regexp.MustCompile(`^(alerts|cluster|kubernetes|podBlocks|responses|sinks):`)
+
+	assignment = regexp.MustCompile(`\w+=("[^"]*"|\S*)`) // of a variable of make
 )
 
 // commands returns the commands of a page: the lines of blocks marked sh, those after a "$" in blocks marked console,
@@ -118,8 +120,8 @@ func TestCommands(t *testing.T) {
 
 func isElsewhere(t *testing.T, command string) bool {
 	if argv := strings.Fields(command); argv[0] == "make" {
-		for _, target := range argv[1:] {
-			if !strings.Contains(target, "=") && !contains(t, "Makefile", "\n"+target+":") {
+		for _, target := range strings.Fields(assignment.ReplaceAllString(command, ""))[1:] {
+			if !contains(t, "Makefile", "\n"+target+":") {
 				t.Errorf("%s: the Makefile has no target %s", command, target)
 			}
 		}

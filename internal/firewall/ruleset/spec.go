@@ -94,7 +94,8 @@ func (spec Spec) Equal(o Spec) bool {
 
 // Equal reports whether two interfaces have equal fields.
 func (i Interface) Equal(o Interface) bool {
-	return i.Name == o.Name && i.Host == o.Host && i.HostIndex == o.HostIndex && i.Detour == o.Detour && i.Unseen == o.Unseen &&
+	return i.Name == o.Name && i.Host == o.Host && i.HostIndex == o.HostIndex && i.Detour == o.Detour &&
+		i.Unseen == o.Unseen && i.UnseenCause == o.UnseenCause &&
 		i.Machine == o.Machine && slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addrs, o.Addrs) && slices.Equal(i.Others, o.Others) &&
 		slices.Equal(i.Gateways, o.Gateways)
 }
