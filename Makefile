@@ -86,7 +86,8 @@ test-system: ## the tests that need a Kubernetes cluster, a systemd host or a br
 	@mkdir -p .cache
 	@failed=; \
 	go run $(GOTESTSUM) --jsonfile .cache/test-ui.json --raw-command -- scripts/test.sh norace ./test/ui || failed=1; \
-	go run $(GOTESTSUM) --jsonfile .cache/test-cluster.json --raw-command --ignore-non-json-output-lines -- test/kube/chart.sh -json || failed=1; \
+	go run $(GOTESTSUM) --jsonfile .cache/test-cluster.json --raw-command --ignore-non-json-output-lines -- \
+	  sh -c 'test/kube/chart.sh -json 2>&1' || failed=1; \
 	[ -z "$$failed" ]
 	@scripts/noskips.sh .cache/test-ui.json .cache/test-cluster.json
 

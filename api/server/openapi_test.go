@@ -156,6 +156,7 @@ func (d *description) schema(t reflect.Type) any {
 	known := map[reflect.Type]*jsonschema.Schema{
 		reflect.TypeFor[netip.Addr]():        {Type: "string"},
 		reflect.TypeFor[time.Time]():         {Type: "string", Format: "date-time"},
+		reflect.TypeFor[alert.Addresses]():   {Types: []string{"null", "array"}, Items: &jsonschema.Schema{Type: "string"}},
 		reflect.TypeFor[identity.Protocol](): {Type: "string"},
 		reflect.TypeFor[policy.Verdict]():    {Type: "string", Enum: []any{"allow", "alert", "deny"}},
 		reflect.TypeFor[json.RawMessage]():   {},
