@@ -18,9 +18,15 @@ func explain(k flow.Key) string {
 // fixOf returns the addition to a policy that allows a connection at the end that isolates it. The text
 // contains a YAML rule if one line is enough, and otherwise the explain command.
 func fixOf(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) string {
-	peer, end, word, svc := c.Client, k.Client, "from", k.Server.Service
+	peer := c.Client
+	end := k.Client
+	word := "from"
+	svc := k.Server.Service
 	if dir == policy.Egress {
-		peer, end, word, svc = c.Server, k.Server, "to", k.Client.Service
+		peer = c.Server
+		end = k.Server
+		word = "to"
+		svc = k.Client.Service
 		if len(c.Backends) > 0 {
 			peer = identity.Peer{Kind: identity.Pod, Workload: c.Backends[0].Workload}
 		}

@@ -73,7 +73,9 @@ func regularity(at []int64) (median time.Duration, score float64) {
 		between = append(between, float64(t-at[i]))
 	}
 	slices.Sort(between)
-	q1, q2, q3 := quantile(between, 0.25), quantile(between, 0.5), quantile(between, 0.75)
+	q1 := quantile(between, 0.25)
+	q2 := quantile(between, 0.5)
+	q3 := quantile(between, 0.75)
 	skew := 0.0
 	if q3-q1 >= minSpread.Seconds() && q2 != q1 && q2 != q3 {
 		skew = (q1 + q3 - 2*q2) / (q3 - q1)
@@ -98,7 +100,10 @@ func quantile(values []float64, share float64) float64 {
 // Beacon returns the alert for regular calls to an outside host. c is the latest call.
 func Beacon(c *Case, calls int, interval time.Duration) Alert {
 	a, k := connection(c)
-	a.Kind, a.Severity, a.Verdict, a.cause = Beaconing, High, c.Record.Verdict, "calls "+k.String()
+	a.Kind = Beaconing
+	a.Severity = High
+	a.Verdict = c.Record.Verdict
+	a.cause = "calls " + k.String()
 	a.Reason = quote.Text(fmt.Sprintf("%s connects to %s about every %s (%d times so far), which resembles command-and-control traffic; %s did not do this during learning",
 		a.Client.name(), a.target(k), interval, calls, k.Client))
 	a.Advice = "identify the program; if this is expected (telemetry, a licence check), name that host in a rule: bulkhead policy generate --service " + quote.Shell(k.Client.String())

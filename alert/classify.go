@@ -125,7 +125,8 @@ func (c *Case) Outcome() policy.Verdict {
 }
 
 func (j *Judge) finish(a Alert) *Alert {
-	a.Node, a.Count = j.Node, max(a.Count, 1)
+	a.Node = j.Node
+	a.Count = max(a.Count, 1)
 	a.Reason = quote.Text(a.Reason) // names and labels are untrusted
 	if a.Time.IsZero() {
 		a.Time = a.Last
@@ -149,6 +150,7 @@ func (j *Judge) defaultsLocked() {
 	setDefault(&j.Addresses, 256)
 	j.Scan.defaults()
 	if j.suspects == nil {
-		j.suspects, j.elsewhere = make(map[suspectKey]*suspect), make(map[string]map[string]remoteEvidence)
+		j.suspects = make(map[suspectKey]*suspect)
+		j.elsewhere = make(map[string]map[string]remoteEvidence)
 	}
 }

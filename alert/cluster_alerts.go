@@ -79,7 +79,8 @@ func (t sharedState) needsSharing(now sharedState) bool {
 	if now.count >= 2*t.count || now.last.Sub(t.last) >= reshareEvery {
 		return true
 	}
-	now.count, now.last = t.count, t.last
+	now.count = t.count
+	now.last = t.last
 	return now != t
 }
 
@@ -195,7 +196,9 @@ func (r *entry) adoptAckAndMute(d *Details) {
 		r.ack(d.Acked)
 	}
 	if d.Muted.After(r.Alert.Details.Muted) {
-		r.Alert.Details.Muted, r.due, r.dirty = d.Muted, time.Time{}, true
+		r.Alert.Details.Muted = d.Muted
+		r.due = time.Time{}
+		r.dirty = true
 	}
 }
 
@@ -207,7 +210,10 @@ func (f *Folder) leaveToOtherNodeLocked(r *entry, now time.Time) bool {
 	}
 	edges := r.Alert.Details.Edges
 	covered := make([]bool, len(edges))
-	sent, times, with, wait := false, 0, r.With, time.Time{}
+	sent := false
+	times := 0
+	with := r.With
+	wait := time.Time{}
 	for node, h := range f.remote[r.Key] {
 		if h.Waits && node < f.Node {
 			wait = ordered.Later(wait, h.at.Add(claimTimeout))
@@ -215,7 +221,9 @@ func (f *Folder) leaveToOtherNodeLocked(r *entry, now time.Time) bool {
 		if h.Sent.IsZero() || r.Alert.Severity.rank() > h.Worst.rank() || r.Alert.Last.Sub(h.Alert.Last) >= f.Quiet || h.Sent.Before(r.deniedAgain) {
 			continue
 		}
-		sent, times, with = true, max(times, h.Times), cmp.Or(with, h.With)
+		sent = true
+		times = max(times, h.Times)
+		with = cmp.Or(with, h.With)
 		for i, e := range edges {
 			covered[i] = covered[i] || slices.ContainsFunc(h.Alert.Details.Edges[:min(h.Edges, len(h.Alert.Details.Edges))], e.same)
 		}
@@ -223,7 +231,12 @@ func (f *Folder) leaveToOtherNodeLocked(r *entry, now time.Time) bool {
 	all := !slices.Contains(covered, false)
 	switch {
 	case sent && (all || r.Sent.IsZero()):
-		r.Sent, r.Worst, r.Times, r.due, r.deniedAgain, r.dirty = now, r.Alert.Severity, max(r.Times, times, 1), time.Time{}, time.Time{}, true
+		r.Sent = now
+		r.Worst = r.Alert.Severity
+		r.Times = max(r.Times, times, 1)
+		r.due = time.Time{}
+		r.deniedAgain = time.Time{}
+		r.dirty = true
 		f.markStaleLocked()
 		r.With = with
 		if r.Edges = len(edges); !all { // schedule an update for the edges that the other node did not send
@@ -247,7 +260,8 @@ func (f *Folder) copyRemoteEdgesLocked(r *entry) {
 	for _, h := range f.remote[r.Key] {
 		for _, e := range h.Alert.Details.Edges {
 			if d := r.Alert.Details; !slices.ContainsFunc(d.Edges, e.same) && len(d.Edges) < maxEdges {
-				e.Count, e.by = 0, [3]uint64{}
+				e.Count = 0
+				e.by = [3]uint64{}
 				d.Edges = append(d.Edges, e)
 			}
 		}

@@ -192,7 +192,9 @@ func (f *Folder) absorbIntoScanLocked(scan *Alert) {
 		}
 		d := r.Alert.Details
 		d.Edges = slices.DeleteFunc(d.Edges, func(e Edge) bool { return slices.ContainsFunc(scan.Details.Edges, e.same) })
-		r.Edges, r.Alert.Count, r.dirty = min(r.Edges, len(d.Edges)), d.count(), true
+		r.Edges = min(r.Edges, len(d.Edges))
+		r.Alert.Count = d.count()
+		r.dirty = true
 		if len(d.Edges) == 0 {
 			f.removeLocked(key)
 		}
@@ -218,9 +220,13 @@ func (r *entry) add(a Alert, from policy.Direction) {
 		for _, e := range a.Details.Edges {
 			d.join(e)
 		}
-		now.Count, now.Reason = uint64(len(d.Edges)), a.Reason
+		now.Count = uint64(len(d.Edges))
+		now.Reason = a.Reason
 	case a.Kind == PortScan: // a already has the totals of the scan
-		now.Ports, now.Count, now.Reason, d.Edges = a.Ports, a.Count, a.Reason, a.Details.Edges
+		now.Ports = a.Ports
+		now.Count = a.Count
+		now.Reason = a.Reason
+		d.Edges = a.Details.Edges
 	default:
 		now.Count += a.Count
 		now.Reason, now.Server, now.Protocol, now.Port = a.Reason, a.Server, a.Protocol, a.Port // these fields describe the latest event
@@ -283,7 +289,8 @@ func (f *Folder) Flush() []Alert {
 	now := f.Now()
 	for _, r := range f.entries {
 		if r.Sent.IsZero() && !r.Alert.Details.Muted.After(now) {
-			r.due, f.next = now, now
+			r.due = now
+			f.next = now
 		}
 	}
 	return f.dueLocked(now)
@@ -310,10 +317,15 @@ func (f *Folder) dueLocked(now time.Time) (out []Alert) {
 
 // markSentLocked records that an alert was sent in its current state.
 func (f *Folder) markSentLocked(r *entry, now time.Time) {
-	r.due, r.deniedAgain, r.dirty = time.Time{}, time.Time{}, true
+	r.due = time.Time{}
+	r.deniedAgain = time.Time{}
+	r.dirty = true
 	f.markStaleLocked()
 	r.Alert.Time = now
-	r.Sent, r.Worst, r.Edges, r.Times = now, r.Alert.Severity, len(r.Alert.Details.Edges), r.Times+1
+	r.Sent = now
+	r.Worst = r.Alert.Severity
+	r.Edges = len(r.Alert.Details.Edges)
+	r.Times = r.Times + 1
 }
 
 func byLast(a, b Alert) int {
@@ -332,8 +344,10 @@ func (f *Folder) lock() {
 		f.Now = time.Now
 	}
 	if f.entries == nil {
-		f.entries, f.bursts = make(map[string]*entry), make(map[burstKey]*burst)
-		f.remote, f.lastShared = make(map[string]map[string]*remoteAlert), make(map[string]sharedState)
+		f.entries = make(map[string]*entry)
+		f.bursts = make(map[burstKey]*burst)
+		f.remote = make(map[string]map[string]*remoteAlert)
+		f.lastShared = make(map[string]sharedState)
 		f.news = make(chan struct{}, 1)
 	}
 }

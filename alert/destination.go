@@ -40,7 +40,8 @@ func (t DestinationTest) Odd(met []uint64) bool {
 // allows.
 func newDestination(c *Case) Alert {
 	a, k := connection(c)
-	a.Kind, a.Severity = NewDestination, Medium
+	a.Kind = NewDestination
+	a.Severity = Medium
 	a.Reason = fmt.Sprintf("%s called %s for the first time; %s may call any external host (%s) but rarely calls a new one",
 		a.Client.name(), a.target(k), k.Client, c.Decision.Egress.Rule)
 	a.Advice = "narrow that rule to the hosts that the service needs: bulkhead policy generate --service " + quote.Shell(k.Client.String())

@@ -44,7 +44,8 @@ func (w *File) open() error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("open alert log %s: %w", w.path, err), f.Close())
 	}
-	w.f, w.size = f, size
+	w.f = f
+	w.size = size
 	var last [1]byte
 	if size > 0 {
 		if _, err := f.ReadAt(last[:], size-1); err == nil && last[0] != '\n' {

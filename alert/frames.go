@@ -100,9 +100,11 @@ func (d *Details) addFrame(f Frame) {
 	if i := slices.IndexFunc(d.Frames, same); i >= 0 {
 		known := &d.Frames[i]
 		if f.Last.After(known.Last) {
-			known.Last, known.Destination = f.Last, f.Destination
+			known.Last = f.Last
+			known.Destination = f.Destination
 		}
-		known.First, known.Count = ordered.Earlier(known.First, f.First), known.Count+f.Count
+		known.First = ordered.Earlier(known.First, f.First)
+		known.Count = known.Count + f.Count
 		return
 	}
 	if len(d.Frames) >= maxFrames {
@@ -116,7 +118,8 @@ func (d *Details) addFrame(f Frame) {
 
 // describeFrame adds the frame, the guard's verdict and advice to a spoof alert.
 func (a *Alert) describeFrame(c *Case, own bool) {
-	f, owner := frameOf(c, a.Server.Service, own), c.Client
+	f := frameOf(c, a.Server.Service, own)
+	owner := c.Client
 	if !linkMaintenance(f) {
 		a.Details = &Details{Frames: []Frame{f}}
 	}

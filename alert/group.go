@@ -95,8 +95,11 @@ func hashOf(text string, length int) string {
 func (a Alert) overflow(after int) Alert {
 	a.Reason += fmt.Sprintf("; more than %d distinct events of this kind occurred within a minute, so further ones are only counted", after)
 	a.cause = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why)
-	a.Breaks, a.Violated = "", ""
-	a.Server, a.Protocol, a.Port = Party{}, 0, 0
+	a.Breaks = ""
+	a.Violated = ""
+	a.Server = Party{}
+	a.Protocol = 0
+	a.Port = 0
 	return a
 }
 
@@ -135,7 +138,8 @@ func (f *Folder) Speaks(client, server string, protocol identity.Protocol, port 
 		}
 		for i := range r.Alert.Details.Edges {
 			if e := &r.Alert.Details.Edges[i]; e.Server == server && e.Protocol == protocol && e.Port == port && e.AppProtocol == "" {
-				e.AppProtocol, r.dirty = name, true
+				e.AppProtocol = name
+				r.dirty = true
 			}
 		}
 	}

@@ -55,13 +55,15 @@ func (j *Judge) Chain(c Case, a *Alert) *Alert {
 	j.Lateral.defaults()
 	at := c.Record.Time
 	e := edgeOf(a)
-	path, from := []Edge{e}, a.Client
+	path := []Edge{e}
+	from := a.Client
 	var found *Alert
 	if w := c.Client.Workload; w != nil && c.Client.Kind == identity.Pod {
 		in := j.reached[w.ID]
 		if in != nil && !at.Before(in.at) && at.Sub(in.at) <= j.Lateral.Within && in.at.Sub(w.Since) >= j.Lateral.Settled && len(in.path) < maxChain {
 			e.Client, e.Reason = a.Client.Service, fmt.Sprintf("%s called %s", a.Client.name(), targetName(e))
-			path, from = append(slices.Clone(in.path), e), in.from
+			path = append(slices.Clone(in.path), e)
+			from = in.from
 			found = j.finish(lateral(from, path, a))
 		}
 	}
@@ -150,7 +152,8 @@ func (f *Folder) originsLocked() map[string]origin {
 
 // incident returns the ID of the incident that an alert belongs to, or its own ID.
 func (a *Alert) incident(origins map[string]origin) string {
-	id, service := a.ownID(), a.Client.Service
+	id := a.ownID()
+	service := a.Client.Service
 	if a.Details != nil && a.Details.Cause != "" {
 		return id // an outage alert is never part of an incident
 	}
@@ -162,7 +165,8 @@ func (a *Alert) incident(origins map[string]origin) string {
 		if !part || a.First.Before(o.since) {
 			break
 		}
-		id, service = o.id, o.service
+		id = o.id
+		service = o.service
 	}
 	return id
 }
@@ -187,7 +191,9 @@ func (f *Folder) markCoveredLocked(chain *Alert, now time.Time) {
 		case r.Sent.IsZero():
 			f.markSentLocked(r, now)
 		default:
-			r.Edges, r.due, r.dirty = len(edges), time.Time{}, true
+			r.Edges = len(edges)
+			r.due = time.Time{}
+			r.dirty = true
 		}
 	}
 }

@@ -13,12 +13,15 @@ import (
 
 // mergeEvent merges a duplicate into the alert, except for counts and edges.
 func (a *Alert) mergeEvent(o *Alert) {
-	a.First, a.Last = ordered.Earlier(a.First, o.First), ordered.Later(a.Last, o.Last)
+	a.First = ordered.Earlier(a.First, o.First)
+	a.Last = ordered.Later(a.Last, o.Last)
 	a.Verdict = max(a.Verdict, o.Verdict) // if some connections passed and others were stopped, report that they passed
 	if o.Severity.rank() > a.Severity.rank() {
 		a.Severity = o.Severity
-		a.Kind, a.Technique = o.Kind, o.Technique
-		a.Breaks, a.Violated = o.Breaks, o.Violated
+		a.Kind = o.Kind
+		a.Technique = o.Technique
+		a.Breaks = o.Breaks
+		a.Violated = o.Violated
 	}
 	d := a.Details
 	for _, w := range append([]string{o.Client.Workload}, o.Details.Workloads...) {
@@ -52,7 +55,8 @@ func (a *Alert) join(o *Alert) {
 	}
 	a.Time = ordered.Later(a.Time, o.Time)
 	d := a.Details
-	d.Acked, d.Muted = ordered.Later(d.Acked, o.Details.Acked), ordered.Later(d.Muted, o.Details.Muted)
+	d.Acked = ordered.Later(d.Acked, o.Details.Acked)
+	d.Muted = ordered.Later(d.Muted, o.Details.Muted)
 	for _, e := range o.Details.Edges {
 		d.join(e)
 	}
@@ -64,7 +68,8 @@ func (a *Alert) join(o *Alert) {
 	case a.Kind == LateralMovement:
 		a.Count = uint64(len(d.Edges))
 	case a.Kind == PortScan: // both ends may have reported the scan, so the counts are not added
-		a.Ports, a.Count = max(a.Ports, o.Ports, len(d.Edges)), max(a.Count, o.Count, uint64(len(d.Edges)))
+		a.Ports = max(a.Ports, o.Ports, len(d.Edges))
+		a.Count = max(a.Count, o.Count, uint64(len(d.Edges)))
 	default:
 		a.Count += o.Count
 	}
@@ -87,10 +92,13 @@ func (d *Details) join(e Edge) {
 	}
 	// Both ends may report the same connections, so the higher count applies.
 	is.Count = max(is.Count, e.Count, is.by[0]+max(is.by[policy.Egress], is.by[policy.Ingress]))
-	is.First, is.Last, is.Verdict = ordered.Earlier(is.First, e.First), ordered.Later(is.Last, e.Last), max(is.Verdict, e.Verdict)
+	is.First = ordered.Earlier(is.First, e.First)
+	is.Last = ordered.Later(is.Last, e.Last)
+	is.Verdict = max(is.Verdict, e.Verdict)
 	is.AppProtocol = cmp.Or(is.AppProtocol, e.AppProtocol)
 	if e.Until != "" {
-		is.Until, is.Change = e.Until, e.Change
+		is.Until = e.Until
+		is.Change = e.Change
 	}
 	is.Process = preferRunning(is.Process, e.Process)
 	is.addClients(e.Clients.List())
@@ -197,7 +205,8 @@ func finalize(a Alert, origins map[string]origin) Alert {
 func (f *Folder) List() []Alert {
 	f.lock()
 	defer f.mu.Unlock()
-	leads, origins := f.leadsLocked(), f.originsLocked()
+	leads := f.leadsLocked()
+	origins := f.originsLocked()
 	out := make([]Alert, 0, len(leads))
 	for lead, keys := range leads {
 		if slices.ContainsFunc(keys, f.wasSentLocked) {

@@ -21,7 +21,9 @@ func (t ProtocolTest) Odd(was flow.Application) bool {
 // Mismatch returns the alert for a connection whose protocol differs from that of its edge.
 func Mismatch(c *Case, was, now string) Alert {
 	a, k := connection(c)
-	a.Kind, a.Severity, a.cause = ProtocolMismatch, High, "protocol of "+k.String()
+	a.Kind = ProtocolMismatch
+	a.Severity = High
+	a.cause = "protocol of " + k.String()
 	a.Reason = fmt.Sprintf("%s uses %s with %s, where %s previously always used %s", a.Client.name(), now, a.target(k), k.Client, was)
 	a.Advice = fmt.Sprintf("identify the program; if the service was replaced intentionally: bulkhead alerts ack %s", quote.Shell(idOf(actor(&a))))
 	return a

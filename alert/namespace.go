@@ -15,13 +15,15 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 	out := Alert{Time: a.Time, Kind: a.Kind, Severity: a.Severity, Client: a.Client, Server: a.Server, Protocol: a.Protocol, Port: a.Port,
 		Verdict: a.Verdict, Count: a.Count, First: a.First, Last: a.Last, Node: a.Node, ID: a.ID, Technique: a.Technique, Details: &Details{}}
 	details := cmp.Or(a.Details, &Details{})
-	out.Details.Acked, out.Details.Muted = details.Acked, details.Muted
+	out.Details.Acked = details.Acked
+	out.Details.Muted = details.Muted
 	for _, e := range details.Edges {
 		client := cmp.Or(e.Client, a.Client.Service)
 		if !own(client) && !own(e.Server) {
 			continue
 		}
-		e.Until, e.Change = "", ""
+		e.Until = ""
+		e.Change = ""
 		if foreign(client) || foreign(e.Server) {
 			e.Reason = ""
 		}
@@ -39,7 +41,10 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 			return Alert{}, false
 		}
 		e := edges[i]
-		out.Server, out.Protocol, out.Port, out.Count = Party{Service: e.Server}, e.Protocol, e.Port, e.Count
+		out.Server = Party{Service: e.Server}
+		out.Protocol = e.Protocol
+		out.Port = e.Port
+		out.Count = e.Count
 	}
 
 	// Keep the reason only if it reveals nothing about other namespaces: it may quote any policy of either end, and any
@@ -51,7 +56,8 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 	switch {
 	case details.ClientID == "" && (single || internal):
 		out.Reason = a.Reason
-		out.Breaks, out.Violated = a.Breaks, a.Violated
+		out.Breaks = a.Breaks
+		out.Violated = a.Violated
 	case a.isConnection() || a.Kind == PortScan:
 		out.Reason = TitleOf(&out)
 	default:

@@ -47,7 +47,8 @@ func (p Party) name() string {
 
 // connection returns an alert with the fields that all alerts about a connection share.
 func connection(c *Case) (Alert, flow.Key) {
-	k, r := keyOfCase(c), &c.Record
+	k := keyOfCase(c)
+	r := &c.Record
 	a := Alert{
 		Client: partyOf(c.Client, k.Client), Server: partyOf(c.Server, k.Server),
 		Protocol: k.Protocol, Port: k.Port, Verdict: c.Outcome(), Count: max(r.Count, 1), First: r.Time, Last: r.Time,
@@ -86,7 +87,8 @@ func (a *Alert) target(k flow.Key) string {
 // denied returns the alert for a connection that policy denies.
 func denied(c *Case) Alert {
 	a, k := connection(c)
-	a.Kind, a.Verdict = DeniedBy, min(a.Verdict, c.Record.Verdict)
+	a.Kind = DeniedBy
+	a.Verdict = min(a.Verdict, c.Record.Verdict)
 	if c.Record.Event == flow.Denied {
 		a.Verdict = policy.Deny
 	}
@@ -106,7 +108,8 @@ func denied(c *Case) Alert {
 	}
 	dir, side := denyingSide(c)
 	if c.Expired != "" && !flow.IsMetadata(k.Server) {
-		a.Severity, a.Server.Name = Low, c.Expired
+		a.Severity = Low
+		a.Server.Name = c.Expired
 		a.Reason = fmt.Sprintf("%s tried %s and %s: policy allows that name, but not this address, because the DNS response expired or arrived while the daemon was down",
 			a.Client.name(), a.target(k), end)
 		a.Advice = "make the program resolve the name again before connecting; it caches DNS responses beyond their TTL"
@@ -173,7 +176,8 @@ func violation(side policy.SideDecision) (text, name string) {
 // newEdge returns the alert for a connection that no policy denies and that a baseline lacks.
 func newEdge(c *Case) Alert {
 	a, k := connection(c)
-	a.Kind, a.Severity = NewEdge, Medium
+	a.Kind = NewEdge
+	a.Severity = Medium
 	if flow.IsMetadata(k.Server) {
 		a.Severity = High
 	}
@@ -192,7 +196,9 @@ func newEdge(c *Case) Alert {
 // lateReply returns the alert for a UDP reply that came too late, or from a port or address that received no request.
 // It omits the destination port, which is an ephemeral port of the client.
 func lateReply(c *Case, a Alert) Alert {
-	a.Severity, a.Protocol, a.Port = Low, 0, 0
+	a.Severity = Low
+	a.Protocol = 0
+	a.Port = 0
 	port := flow.PortName(c.Record.Protocol, c.Record.ClientPort)
 	end := "was dropped"
 	if a.Verdict != policy.Deny {
@@ -250,7 +256,8 @@ var neighbourMessages = map[uint16]string{
 
 // spoof returns the alert for a frame with a foreign source, or one that only a router may send.
 func spoof(c *Case) Alert {
-	a, r := frameAlert(Spoof, c), &c.Record
+	a := frameAlert(Spoof, c)
+	r := &c.Record
 	own := c.Workload != nil && slices.Contains(c.Workload.Addrs, r.Client) || c.OwnMAC && r.Client.IsLinkLocalUnicast()
 	mac := "MAC " + net.HardwareAddr(r.SourceMAC[:]).String()
 	message := ""
@@ -282,7 +289,8 @@ func spoof(c *Case) Alert {
 
 // rawSocket returns the alert for a frame that bypassed the rules in the namespace.
 func rawSocket(c *Case) Alert {
-	a, r := frameAlert(RawSocket, c), &c.Record
+	a := frameAlert(RawSocket, c)
+	r := &c.Record
 	to := ""
 	if r.Server.IsValid() {
 		to = " to " + c.Server.String()

@@ -26,7 +26,8 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 			e := &r.Alert.Details.Edges[i]
 			switch is := e.reconsider(&r.Alert, passes); {
 			case is && e.Passed.IsZero():
-				e.Passed, r.dirty = f.Now(), true
+				e.Passed = f.Now()
+				r.dirty = true
 				f.markStaleLocked()
 			case !is && !e.Passed.IsZero():
 				e.denyAgain() // by a later change
@@ -41,7 +42,8 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 // denyAgain forgets that an edge was allowed, and the change that denied it before that.
 func (e *Edge) denyAgain() {
 	e.Passed = time.Time{}
-	e.Until, e.Change = "", ""
+	e.Until = ""
+	e.Change = ""
 }
 
 // reconsider reports whether an edge passes. One with outside clients does if all of them do.
@@ -77,7 +79,8 @@ func (f *Folder) causeLocked(a *Alert) (cause string) {
 	latest := a.Last.Add(-f.Quiet)
 	for _, r := range f.entries {
 		if o := &r.Alert; o.Details.Cause != "" && o.Last.After(latest) && actor(o) == actor(a) && slices.ContainsFunc(o.Details.Edges, e.same) {
-			cause, latest = o.Details.Cause, o.Last
+			cause = o.Details.Cause
+			latest = o.Last
 		}
 	}
 	return cause

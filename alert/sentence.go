@@ -17,7 +17,9 @@ const maxNamed = 4
 // clone returns a copy that shares no mutable state with a.
 func (a Alert) clone() Alert {
 	d := *a.Details
-	d.Workloads, d.Edges, d.Frames = slices.Clone(d.Workloads), slices.Clone(d.Edges), slices.Clone(d.Frames)
+	d.Workloads = slices.Clone(d.Workloads)
+	d.Edges = slices.Clone(d.Edges)
+	d.Frames = slices.Clone(d.Frames)
 	a.Details = &d
 	return a
 }
@@ -51,7 +53,8 @@ func (a Alert) forDelivery() Alert {
 // remedies returns the advice for the edges of an alert. For an outage, it does not suggest
 // blocking the traffic.
 func (a *Alert) remedies() string {
-	allow, block := "bulkhead alerts allow "+a.ID, "; if not: bulkhead alerts block "+a.ID
+	allow := "bulkhead alerts allow " + a.ID
+	block := "; if not: bulkhead alerts block " + a.ID
 	if a.Details.Cause != "" {
 		block = ""
 	}
@@ -81,9 +84,11 @@ func (d *Details) current() []Edge {
 // summaryReason returns the reason of an alert with several edges or clients, such as "shop/web 2.4 wants
 // 3 new edges since 14:02 UTC: shop/db on TCP/5432, …; all were stopped".
 func summaryReason(a *Alert) string {
-	d, edges := a.Details, a.Details.current()
+	d := a.Details
+	edges := a.Details.current()
 	var names []string
-	stopped, known := 0, false
+	stopped := 0
+	known := false
 	for _, e := range edges {
 		name := flow.PortName(e.Protocol, e.Port)
 		if a.Client.Service != "world" {

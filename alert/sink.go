@@ -170,6 +170,7 @@ func (d *Dispatcher) reportError(err error) {
 	if d.onError == nil || err.Error() == d.lastError && now.Sub(d.errorAt) < time.Minute {
 		return
 	}
-	d.lastError, d.errorAt = err.Error(), now
+	d.lastError = err.Error()
+	d.errorAt = now
 	d.onError(err)
 }

@@ -63,7 +63,11 @@ func (f *Folder) AckIf(id string, is func(*Alert) bool) int {
 }
 
 func (r *entry) ack(at time.Time) {
-	r.Alert.Details.Acked, r.Edges, r.due, r.deniedAgain, r.dirty = at, len(r.Alert.Details.Edges), time.Time{}, time.Time{}, true
+	r.Alert.Details.Acked = at
+	r.Edges = len(r.Alert.Details.Edges)
+	r.due = time.Time{}
+	r.deniedAgain = time.Time{}
+	r.dirty = true
 }
 
 // Mute suppresses all alerts with the given ID until the given time. It returns the number of such
@@ -111,9 +115,11 @@ func (f *Folder) adoptLocked(id string, origins map[string]origin) {
 			r := f.newEntryLocked(key, f.Now())
 			r.Record = h.Record
 			r.Alert = h.Alert.clone()
-			r.Alert.Count, r.Alert.Details.More = 0, 0
+			r.Alert.Count = 0
+			r.Alert.Details.More = 0
 			for i := range r.Alert.Details.Edges {
-				r.Alert.Details.Edges[i].Count, r.Alert.Details.Edges[i].by = 0, [3]uint64{}
+				r.Alert.Details.Edges[i].Count = 0
+				r.Alert.Details.Edges[i].by = [3]uint64{}
 			}
 		}
 	}

@@ -86,13 +86,16 @@ func changeSubject(change string) string { return "change:" + hashOf(change, 6) 
 // pinCommands adds the current subjects as arguments to the commands in the advice. If there are too many to list, the
 // advice refers to the command that shows them.
 func (a *Alert) pinCommands() {
-	subjects, args := a.Subjects(), a.ID
+	subjects := a.Subjects()
+	args := a.ID
 	for _, s := range subjects {
 		args += " " + quote.Shell(s)
 	}
-	allow, block := "alerts allow "+args, "alerts block "+args
+	allow := "alerts allow " + args
+	block := "alerts block " + args
 	if len(subjects) > maxPinned {
-		allow, block = "alerts show "+a.ID, "alerts show "+a.ID
+		allow = "alerts show " + a.ID
+		block = "alerts show " + a.ID
 	}
 	a.Advice = strings.NewReplacer("alerts allow "+a.ID, allow, "alerts block "+a.ID, block).Replace(a.Advice)
 }

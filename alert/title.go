@@ -13,9 +13,12 @@ import (
 
 // TitleOf returns a short summary of an alert, such as "shop/web → shop/db TCP/5432: stopped".
 func TitleOf(a *Alert) string {
-	who, edges, current := a.Client.Service, 0, []Edge(nil)
+	who := a.Client.Service
+	edges := 0
+	current := []Edge(nil)
 	if d := a.Details; d != nil {
-		who, current = strings.TrimSpace(who+" "+d.Version), d.current()
+		who = strings.TrimSpace(who + " " + d.Version)
+		current = d.current()
 		edges = len(current)
 	}
 	became := "let through"

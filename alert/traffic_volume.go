@@ -114,7 +114,9 @@ func (s Sent) Alert(node string) Alert {
 		peers = append(peers, fmt.Sprintf("%s %s/%d", serverName(e), e.Protocol, e.Port))
 	}
 	if len(peers) > 0 {
-		a.Server, a.Protocol, a.Port = Party{Service: s.Peers[0].Server}, s.Peers[0].Protocol, s.Peers[0].Port
+		a.Server = Party{Service: s.Peers[0].Server}
+		a.Protocol = s.Peers[0].Protocol
+		a.Port = s.Peers[0].Port
 		a.Reason += "; its peers were " + strings.Join(peers, ", ")
 	}
 	a.Advice = "find out what " + a.Client.name() + " sent; it may be a backup, a migration or data exfiltration"

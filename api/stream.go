@@ -85,7 +85,9 @@ func readEvents(r io.Reader, fn func(name string, data []byte) error) error {
 					return err
 				}
 			}
-			name, data, seen = "", nil, false
+			name = ""
+			data = nil
+			seen = false
 			continue
 		}
 		field, value, _ := bytes.Cut(line, []byte(":"))
@@ -100,7 +102,8 @@ func readEvents(r io.Reader, fn func(name string, data []byte) error) error {
 			if len(data)+len(value) > maxEvent {
 				return fmt.Errorf("an event of more than %d bytes", maxEvent)
 			}
-			data, seen = append(data, value...), true
+			data = append(data, value...)
+			seen = true
 		}
 	}
 	if err := sc.Err(); err != nil {

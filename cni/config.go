@@ -144,7 +144,8 @@ func (c *Config) SetSocket(s string) error {
 	case len(s) > maxSocketPath:
 		return fmt.Errorf("%q: %d bytes, at most %d", s, len(s), maxSocketPath)
 	}
-	c.Socket, c.PendingDir = s, PendingDir(s)
+	c.Socket = s
+	c.PendingDir = PendingDir(s)
 	return nil
 }
 
@@ -191,7 +192,8 @@ func (p *keyParser) runtimeConfig(c *Config) {
 		p.errs = append(p.errs, typeError("runtimeConfig", err))
 		return
 	}
-	c.RuntimeConfig, c.Resolvers = raw, rc.DNS.Servers
+	c.RuntimeConfig = raw
+	c.Resolvers = rc.DNS.Servers
 }
 
 func (p *keyParser) labels(c *Config) {

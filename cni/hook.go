@@ -97,7 +97,8 @@ const hookInterface = "all"
 // HookStart attaches all interfaces of a container that has not started yet, and returns when its rules are active. The
 // failure policy applies as it does in [Add].
 func HookStart(c *Config, req api.CNIRequest) error {
-	req.Command, req.IfName = "ADD", hookInterface
+	req.Command = "ADD"
+	req.IfName = hookInterface
 	switch {
 	case !rootless():
 	case c.Open:

@@ -63,7 +63,8 @@ func InstallHook(dir, program string, c *Config) (string, error) {
 		return "", fmt.Errorf("the hook's program %s: want the absolute path of a program", program)
 	}
 	e := hookEntry{Version: "1.0.0", Stages: []string{"createRuntime", "poststop"}}
-	e.Hook.Path, e.Hook.Args = program, append([]string{"bulkhead-cni", "hook"}, c.hookFlags()...)
+	e.Hook.Path = program
+	e.Hook.Args = append([]string{"bulkhead-cni", "hook"}, c.hookFlags()...)
 	e.When.Annotations = podmanContainers
 	data, err := json.MarshalIndent(e, "", "  ")
 	if err != nil {

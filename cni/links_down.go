@@ -70,7 +70,8 @@ func hostEnds(path string) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		name, inTarget := "", false
+		name := ""
+		inTarget := false
 		for _, a := range attrs {
 			switch a.Attr.Type {
 			case unix.IFLA_IFNAME:

@@ -144,7 +144,8 @@ func Del(args *skel.CmdArgs) error {
 	if id, err := namespaceAt(args.Netns); err == nil && isHost(id) {
 		// A runtime may tear down a pod in the host's namespace. Do not send that path to the daemon, and disable
 		// skel's namespace check, which would fail the call.
-		args.Netns, args.NetnsOverride = "", "1"
+		args.Netns = ""
+		args.NetnsOverride = "1"
 	}
 	req := request("DEL", args, c)
 	report(addPrevResult(&req, args, c))

@@ -147,7 +147,8 @@ func assignHosts(all []*types100.Interface, at map[int]int, found []api.CNIInter
 			}
 		}
 		if host >= 0 {
-			taken[host], found[k].Host = true, all[host].Name
+			taken[host] = true
+			found[k].Host = all[host].Name
 		}
 	}
 }

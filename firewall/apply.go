@@ -26,10 +26,13 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
 	if spec, f := ruleset.SpecOf(want), &ns.features; (f.noQueue && !spec.NoQueue || f.noCut && !spec.NoCut) && spec.Enforces() {
-		spec.NoQueue, spec.NoCut = spec.NoQueue || f.noQueue, spec.NoCut || f.noCut
+		spec.NoQueue = spec.NoQueue || f.noQueue
+		spec.NoCut = spec.NoCut || f.noCut
 		want = Compile(spec)
 	}
-	total, before, certain := 0, ns.applied, !ns.dirty
+	total := 0
+	before := ns.applied
+	certain := !ns.dirty
 	if before != nil && certain && !ns.closed {
 		ns.standby.prepare(ns.have, want)
 	}
@@ -51,7 +54,8 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 			ns.syncStandby()
 			return total, nil
 		}
-		ns.dirty, certain = true, false
+		ns.dirty = true
+		certain = false
 		ns.standby.invalidate()
 		if nft.Retry(err) && try < nft.ApplyTries || nft.Stale(err) && try == 1 {
 			continue
@@ -86,7 +90,8 @@ func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 		if err != nil {
 			return total, err
 		}
-		ns.have, ns.dirty = ns.asLoaded(step), false
+		ns.have = ns.asLoaded(step)
+		ns.dirty = false
 	}
 	return total, nil
 }
@@ -254,7 +259,8 @@ func (ns *Namespace) commitAt(p Place, changes []Change) error {
 // commitInitial creates the first tables of a workload that has no connections. Their order does not matter, so both
 // namespaces are written concurrently.
 func (ns *Namespace) commitInitial(changes []Change) error {
-	inside, guards := ns.transaction(InWorkload, changes), ns.transaction(AtNode, changes)
+	inside := ns.transaction(InWorkload, changes)
+	guards := ns.transaction(AtNode, changes)
 	defer inside.Empty()
 	defer guards.Empty()
 	done := make(chan error, 1)

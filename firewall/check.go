@@ -80,7 +80,8 @@ func (ns *Namespace) check(trust time.Duration) error {
 	if ns.applied == nil {
 		return nil
 	}
-	what, began := ns.freedTableNames(), time.Now()
+	what := ns.freedTableNames()
+	began := time.Now()
 	now, err := ns.verificationState(ns.applied)
 	if err != nil {
 		return fmt.Errorf("check rules: %w", err)
@@ -107,7 +108,8 @@ func (ns *Namespace) check(trust time.Duration) error {
 		}
 	}
 	if len(what) == 0 {
-		ns.verified, ns.intactAt = now, began
+		ns.verified = now
+		ns.intactAt = began
 		return nil
 	}
 	ns.dirty = true
@@ -130,7 +132,8 @@ func (ns *Namespace) freedTableNames() (what []string) {
 // others match the applied ruleset. The result have is nil if no table was read, and lost describes the tables that
 // another process owns.
 func (ns *Namespace) readUnverified(applied *Ruleset, now *[2]verified, trust time.Duration) (have *Ruleset, lost []string, err error) {
-	have, trusted := &Ruleset{}, true
+	have = &Ruleset{}
+	trusted := true
 	for _, t := range applied.Tables {
 		before := ns.verified[t.Place]
 		if !ns.dirty && before.applied == ns.applied && before.foreignWrites == now[t.Place].foreignWrites && time.Since(before.at) < trust {

@@ -59,7 +59,8 @@ func (c *connectedPeers) recordSeen(seen map[flowlog.UsageKey]flowlog.UsageCount
 			c.lastSeen[k.Addr] = now
 		}
 	}
-	c.read, c.seen = now, len(seen)
+	c.read = now
+	c.seen = len(seen)
 	c.known = c.known && len(c.lastSeen) <= connectedPeersSize
 }
 

@@ -31,7 +31,8 @@ func OpenAnswers(cfg AnswersConfig) (*Answers, error) {
 	gate := dnsgate.Config{Namespace: cfg.Namespace, Node: cfg.Node, Interfaces: cfg.Interfaces, Closed: cfg.Closed, LogOnly: cfg.Hear,
 		HostResolvers: cfg.HostResolvers}
 	if cfg.Of != nil {
-		gate.ResetWatchdog, gate.Queried = cfg.Of.resetWatchdog, cfg.Of.queried
+		gate.ResetWatchdog = cfg.Of.resetWatchdog
+		gate.Queried = cfg.Of.queried
 	}
 	return dnsgate.Open(gate)
 }
@@ -62,8 +63,10 @@ func (ns *Namespace) queried(q netip.AddrPort) bool {
 	p.Port(53)
 	p.Port(q.Port())
 	p.Done()
-	t, clients := ns.ownTable(), "clients"+ruleset.Family{V6: q.Addr().Is6()}.Digit()
-	request, local := p.Keys(false)[0], portOf(ruleset.Access{Peer: q.Addr(), Proto: identity.UDP, Port: q.Port()}.Element())
+	t := ns.ownTable()
+	clients := "clients" + ruleset.Family{V6: q.Addr().Is6()}.Digit()
+	request := p.Keys(false)[0]
+	local := portOf(ruleset.Access{Peer: q.Addr(), Proto: identity.UDP, Port: q.Port()}.Element())
 	contains := func(set string, e Element) bool {
 		found, _ := ns.workloadSock.HasElement(t, set, e)
 		return found

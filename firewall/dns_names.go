@@ -80,7 +80,8 @@ func (ns *Namespace) Learn(list []Learned) error {
 		return ns.refillNames()
 	}
 	if err != nil {
-		ns.dirty, ns.namesCurrent = true, false
+		ns.dirty = true
+		ns.namesCurrent = false
 	}
 	return err
 }

@@ -120,14 +120,19 @@ func (ns *Namespace) reportEnded(ended []sockdiag.Socket, listening map[uint16]b
 	}
 	counts := map[flow.Record]uint64{}
 	for _, s := range ended {
-		dir, client, server := policy.Egress, s.Local, s.Remote
+		dir := policy.Egress
+		client := s.Local
+		server := s.Remote
 		if listening[s.Local.Port()] {
-			dir, client, server = policy.Ingress, s.Remote, s.Local
+			dir = policy.Ingress
+			client = s.Remote
+			server = s.Local
 		}
 		counts[flow.Record{Event: flow.Denied, Direction: dir, Client: client.Addr(), Server: server.Addr(), Protocol: identity.TCP, Port: server.Port()}]++
 	}
 	for r, n := range counts {
-		r.Time, r.Count = time.Now(), n
+		r.Time = time.Now()
+		r.Count = n
 		ns.onEnded(r)
 	}
 }

@@ -23,9 +23,17 @@ func (ns *Namespace) checkInterfaces(want *Ruleset) error {
 		if !ruleset.HasGuard(ifc) {
 			continue
 		}
-		file, where, name, place, family := ns.node, "the node", ifc.Host, AtNode, ruleset.GuardFamily(ifc)
+		file := ns.node
+		where := "the node"
+		name := ifc.Host
+		place := AtNode
+		family := ruleset.GuardFamily(ifc)
 		if ifc.Host == "" {
-			file, where, name, place, family = ns.file, ns.path, ifc.Name, InWorkload, FamilyNetdev
+			file = ns.file
+			where = ns.path
+			name = ifc.Name
+			place = InWorkload
+			family = FamilyNetdev
 		}
 		if ruleset.FindTable(ns.have, &Table{Place: place, Family: family, Name: GuardPrefix + name}) != nil && !ns.dirty {
 			continue

@@ -123,6 +123,8 @@ func (f *features) supports(d Detour) bool {
 // batch begins a transaction in the encoding that this kernel supports.
 func (f *features) batch() *nft.Batch {
 	b := nft.NewBatch()
-	b.Compat, b.Destroys, b.Resizes = f.compat, f.destroys, f.resizes
+	b.Compat = f.compat
+	b.Destroys = f.destroys
+	b.Resizes = f.resizes
 	return b
 }

@@ -130,7 +130,8 @@ func (p *prober) probeHooks() {
 	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookIngress, Device: "lo"}):
 		feature = "the netdev family (CONFIG_NF_TABLES_NETDEV, CONFIG_NETFILTER_INGRESS)"
 	case !p.hasHook(FamilyNetdev, Hook{Number: nft.HookEgress, Device: "lo"}):
-		feature, p.ingressOnly = "the egress hook (CONFIG_NETFILTER_EGRESS)", true
+		feature = "the egress hook (CONFIG_NETFILTER_EGRESS)"
+		p.ingressOnly = true
 	default:
 		return // the few workloads that need the bridge family get their own warning
 	}
@@ -177,7 +178,8 @@ func (p *prober) probeSockets() {
 		_, err = d.TCP()
 	}
 	if !p.works(err) || nft.SimulatedWithout("diag") {
-		p.noDiag, p.noCut = true, true
+		p.noDiag = true
+		p.noCut = true
 		p.warn("module inet_diag or tcp_diag (CONFIG_INET_DIAG)", "alerts name no process, and "+stayOpen)
 		return
 	}

@@ -185,7 +185,8 @@ func (ns *Namespace) read(like *Ruleset) error {
 			have.Tables = append(have.Tables, got)
 		}
 	}
-	ns.have, ns.dirty = have, false
+	ns.have = have
+	ns.dirty = false
 	return nil
 }
 

@@ -81,7 +81,8 @@ func nodeLink(attributes []byte) (l NodeLink) {
 		case kind == unix.IFLA_IFNAME:
 			l.Name = nft.CString(v)
 		case kind == unix.IFLA_STATS64 && len(v) >= sentAt+8:
-			l.Received, l.Sent = binary.NativeEndian.Uint64(v[receivedAt:]), binary.NativeEndian.Uint64(v[sentAt:])
+			l.Received = binary.NativeEndian.Uint64(v[receivedAt:])
+			l.Sent = binary.NativeEndian.Uint64(v[sentAt:])
 		case kind == unix.IFLA_XDP:
 			l.XDP = watch.XDP(v) != 0
 		case kind == unix.IFLA_MASTER && len(v) == 4:

@@ -48,7 +48,8 @@ func (ns *Namespace) Redirects() (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		r.generation, r.nat = generation, found
+		r.generation = generation
+		r.nat = found
 	}
 	if r.nat {
 		return true, nil
@@ -97,7 +98,8 @@ func translates(s *nft.Socket) (found bool, err error) {
 // LegacyNAT reports whether the namespace has a nat table of iptables-legacy, whose creation raises no event. It
 // takes microseconds and does not wait for Apply.
 func (ns *Namespace) LegacyNAT() (bool, error) {
-	r, expected := &ns.natCache, len(legacyTables)
+	r := &ns.natCache
+	expected := len(legacyTables)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {

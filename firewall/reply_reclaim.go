@@ -43,7 +43,8 @@ func (ns *Namespace) ReclaimReplies() error {
 // reclaimPorts rebuilds the reply set's elements for overflowed ports from the open sockets. The per-port fallback
 // elements let all responses pass during the rebuild, and afterward if a step fails.
 func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
-	served, fallback := t.Set("served"+s.Digit()), t.Set(s.ServedPorts())
+	served := t.Set("served" + s.Digit())
+	fallback := t.Set(s.ServedPorts())
 	ports, _, err := ns.established(t, fallback)
 	if err != nil || len(ports) == 0 {
 		return err
@@ -53,7 +54,8 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 		return err
 	}
 	ports = slices.DeleteFunc(ports, func(e Element) bool { return !sockets.Listening[binary.BigEndian.Uint16([]byte(e.Key[4:]))] })
-	open, maxElements := connectedTo(s, ports, sockets), int(served.Size)*3/4
+	open := connectedTo(s, ports, sockets)
+	maxElements := int(served.Size) * 3 / 4
 	if len(ports) == 0 || len(open) > maxElements {
 		return nil
 	}

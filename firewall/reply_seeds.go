@@ -21,7 +21,8 @@ func (ns *Namespace) ownTable() *Table {
 // copyRequests returns the changes that copy a reply set and its fallbacks to a guard. The source is the table of the
 // interface's virtual machine if there is one, and otherwise the table in the namespace.
 func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
-	served, ports := guard.Set(name), guard.Set(nftnames.PortsPrefix+name)
+	served := guard.Set(name)
+	ports := guard.Set(nftnames.PortsPrefix + name)
 	from := ns.ownTable()
 	if guest := ruleset.FindTable(ns.have, &Table{Place: AtNode, Family: guard.Family, Name: guard.Name + ruleset.MachineSuffix}); guest != nil && guest.Set(name) != nil {
 		from = guest
@@ -51,9 +52,13 @@ func (ns *Namespace) rebuilt(deletions []Change, r *ruleset.Permissions) (out []
 			return nil, err
 		}
 		all = slices.DeleteFunc(all, func(e Element) bool { return !r.Covers(c.Set, e) })
-		c.Op, c.Elements = AddElements, nil
-		flush, datagrams, connections := c, c, c
-		flush.Op, connections.Timeout = FlushSet, ruleset.ReplyAllowedTime
+		c.Op = AddElements
+		c.Elements = nil
+		flush := c
+		datagrams := c
+		connections := c
+		flush.Op = FlushSet
+		connections.Timeout = ruleset.ReplyAllowedTime
 		for _, e := range all[:min(len(all), int(c.Set.Size))] {
 			if p := ruleset.ReadAccess(c.Set, e).Proto; p == identity.TCP || p == identity.SCTP {
 				connections.Elements = append(connections.Elements, e)
@@ -73,7 +78,8 @@ func byPort(seeds []Change) []Change {
 	for i := range out {
 		c := &out[i]
 		c.Name = nftnames.PortsPrefix + strings.TrimPrefix(c.Name, nftnames.PortsPrefix)
-		c.Set, c.Elements = c.Table.Set(c.Name), portsOf(c.Elements)
+		c.Set = c.Table.Set(c.Name)
+		c.Elements = portsOf(c.Elements)
 	}
 	return out
 }

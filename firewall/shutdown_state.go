@@ -20,7 +20,8 @@ func (ns *Namespace) Left() string {
 
 // digest hashes the transaction that would create a ruleset.
 func (ns *Namespace) digest(rs *Ruleset) string {
-	b, sum := ns.features.batch(), sha256.New()
+	b := ns.features.batch()
+	sum := sha256.New()
 	for _, c := range Diff(nil, rs) {
 		b.Buf = b.Buf[:0]
 		nft.EncodeChange(c, b, ns.features.flags(c.Table.Place))

@@ -42,7 +42,8 @@ func SentMost(path string) (most Sending, found bool, err error) {
 	defer d.Close()
 	err = d.Transfers(func(t sockdiag.Transfer) {
 		if t.Sent > most.Bytes {
-			most, found = Sending{t.Local, t.Remote, t.Sent}, true
+			most = Sending{t.Local, t.Remote, t.Sent}
+			found = true
 		}
 	})
 	return most, found, err

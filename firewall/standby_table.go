@@ -21,7 +21,8 @@ func standbyName(t *Table) *Table {
 // standbyTable returns the copy of t.
 func standbyTable(t *Table) *Table {
 	out := standbyName(t)
-	out.Counters, out.Sets = t.Counters, t.Sets
+	out.Counters = t.Counters
+	out.Sets = t.Sets
 	for _, c := range t.Chains {
 		out.Chains = append(out.Chains, standbyChain(c))
 	}
@@ -85,7 +86,8 @@ func copyElements(s *nft.Socket, from, to *Table, selected func(*Set) bool) (cha
 }
 
 func elementsByLifetime(s *nft.Socket, t *Table, set *Set) (map[time.Duration][]Element, error) {
-	out, n := map[time.Duration][]Element{}, uint32(0)
+	out := map[time.Duration][]Element{}
+	n := uint32(0)
 	_, err := s.DumpElements(t, set.Name, "table "+t.Name+": ", func(at []byte) {
 		if e := nft.ReadElement(at); len(e.Key) == set.Key.Size() && n < set.Size {
 			left := nft.ReadTimeLeft(at).Truncate(time.Second) + time.Second

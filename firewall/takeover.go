@@ -77,7 +77,8 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 	}
 	if ns.fallback[like.Name] == "" {
 		ns.noteTableName(like, like.Name+"-"+randomName())
-		takeover.Beside, takeover.Reason = like.Family.String()+" "+ns.fallback[like.Name], reclaimErr.Error()
+		takeover.Beside = like.Family.String() + " " + ns.fallback[like.Name]
+		takeover.Reason = reclaimErr.Error()
 		ns.takeovers = append(ns.takeovers, takeover)
 	}
 	other := *like

@@ -118,7 +118,8 @@ func (ns *Namespace) stale(tables []*Table, r func() *ruleset.Permissions, revoc
 	var some [2][]permissionKey // elements of the set "served" to look up, indexed by Place
 	for _, t := range tables {
 		for _, s := range t.Sets {
-			client, v6 := strings.HasPrefix(s.Name, "clients"), strings.HasSuffix(s.Name, "6")
+			client := strings.HasPrefix(s.Name, "clients")
+			v6 := strings.HasSuffix(s.Name, "6")
 			switch {
 			case !client && !strings.HasPrefix(s.Name, "served"):
 				continue
@@ -256,7 +257,8 @@ func (ns *Namespace) seeds(spec Spec, ingress func() *ruleset.SidePermissions, c
 
 // tablesToSeed returns the tables whose reply sets need initial elements, and a filter for the TCP connections to record.
 func tablesToSeed(ingress func() *ruleset.SidePermissions, changes []Change) (tables []*Table, needsRecord func(sockdiag.Socket) bool) {
-	removedEgress, all := map[ruleset.Access]bool{}, false
+	removedEgress := map[ruleset.Access]bool{}
+	all := false
 	for _, c := range changes {
 		guard := ruleset.IsGuardTable(c.Table)
 		needed := guard && (c.Op == AddRules && c.Name == "sender" || addsEgressDenials(c)) ||
@@ -282,7 +284,8 @@ func acceptedKeys(spec Spec, sockets sockdiag.Sockets, selected func(sockdiag.So
 	ingress := ruleset.NewSidePermissions(spec.Sides.Ingress)
 	var p [2]ruleset.KeyBuilder
 	for _, s := range sockets.Open {
-		peer, port := s.Remote.Addr(), s.Local.Port()
+		peer := s.Remote.Addr()
+		port := s.Local.Port()
 		if !selected(s) || !sockets.Listening[port] || !ingress.AllowsWidely(ruleset.Access{Peer: peer, Proto: identity.TCP, Port: port}) {
 			continue
 		}

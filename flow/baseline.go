@@ -154,7 +154,8 @@ func (b *Baseline) addLocked(k Key, how How, at time.Time, byClient, byServer bo
 		e.At = at
 	}
 	if took || earlier {
-		e.ByClient, e.ByServer = e.ByClient || byClient, e.ByServer || byServer
+		e.ByClient = e.ByClient || byClient
+		e.ByServer = e.ByServer || byServer
 		b.dirty[k] = struct{}{}
 	}
 	return took

@@ -94,7 +94,10 @@ func (n *Names) SetPatterns(patterns []string) {
 	if slices.Equal(patterns, n.patterns) {
 		return
 	}
-	n.patterns, n.costs, n.filled, n.entries = patterns, map[string]int{}, map[string]int{}, 0
+	n.patterns = patterns
+	n.costs = map[string]int{}
+	n.filled = map[string]int{}
+	n.entries = 0
 	for _, pattern := range slices.Compact(slices.Clone(patterns)) {
 		for _, other := range patterns {
 			if policy.MatchesName(other, pattern) {
@@ -138,7 +141,8 @@ func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []ne
 	n.learnTargetsLocked(&a, referrers, now)
 	var touched []netip.Addr
 	for i, name := range slices.Concat(referrers, a.Names) {
-		pattern, depth := n.patternLocked(name), i-len(referrers)
+		pattern := n.patternLocked(name)
+		depth := i - len(referrers)
 		for _, x := range a.Addrs {
 			switch {
 			case depth > x.Owner || depth != 0 && pattern == "":

@@ -211,7 +211,8 @@ func (r *answerRecordSet) resolve(asked string) Answer {
 			break
 		}
 		at[next.to] = last + 1
-		out.Names, ttls = append(out.Names, next.to), append(ttls, min(ttls[last], next.ttl))
+		out.Names = append(out.Names, next.to)
+		ttls = append(ttls, min(ttls[last], next.ttl))
 	}
 	for _, a := range r.addrs {
 		if i, ok := at[a.owner]; ok {

@@ -257,7 +257,9 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	e.VIPs.merge(o.VIPs, lim.VIPs)
 	e.Names.merge(o.Names, lim.Names)
 	e.Times = append(e.Times[:len(e.Times):len(e.Times)], o.Times...).first()
-	e.Early, e.Adopted, e.Activity = e.Early || o.Early, e.Adopted || o.Adopted, max(e.Activity, o.Activity)
+	e.Early = e.Early || o.Early
+	e.Adopted = e.Adopted || o.Adopted
+	e.Activity = max(e.Activity, o.Activity)
 	e.Held = cmp.Or(e.Held, o.Held)
 	if o.Decision.At.After(e.Decision.At) {
 		e.Decision = o.Decision

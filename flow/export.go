@@ -37,7 +37,9 @@ type ExportHeader struct {
 // Export writes a header and the edges. It includes everything that [Review] needs: attempts at
 // closed ports, reasons for holding and decisions.
 func Export(w io.Writer, h ExportHeader, edges []Edge) error {
-	h.Format, h.Version, h.Edges = exportFormat, exportVersion, len(edges)
+	h.Format = exportFormat
+	h.Version = exportVersion
+	h.Edges = len(edges)
 	out := json.NewEncoder(w)
 	if err := out.Encode(h); err != nil {
 		return err
@@ -112,9 +114,11 @@ func (g *Graph) Import(edges []Edge) (added, refused int) {
 		if isNew {
 			added++
 		}
-		client, server := n.AtClient.larger(e.AtClient), n.AtServer.larger(e.AtServer)
+		client := n.AtClient.larger(e.AtClient)
+		server := n.AtServer.larger(e.AtServer)
 		n.absorb(&e, g.lim)
-		n.AtClient, n.AtServer = client, server
+		n.AtClient = client
+		n.AtServer = server
 		g.markDirtyLocked(n)
 	}
 	g.news++

@@ -175,7 +175,8 @@ func hasDirection(r *Record) bool {
 func (g *Graph) observeVIP(r *Record, key Key, client, server identity.Peer, backends []identity.Backend) (Sighting, bool) {
 	via := dialled(r, server)
 	var first Sighting
-	ok, n := false, 0
+	ok := false
+	n := 0
 	for i, b := range backends {
 		if b.Workload == nil || slices.ContainsFunc(backends[:i], func(o identity.Backend) bool { return sameTarget(o, b) }) {
 			continue
@@ -184,7 +185,8 @@ func (g *Graph) observeVIP(r *Record, key Key, client, server identity.Peer, bac
 			g.stats.Backends++
 			continue
 		}
-		key.Server, key.Port = EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload}), b.Port
+		key.Server = EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload})
+		key.Port = b.Port
 		s, folded := g.recordLocked(r, key, client, identity.Peer{}, via)
 		switch {
 		case n == 1:
@@ -233,14 +235,16 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 		}
 	}
 	s.Application = n.Application
-	wasAllowed, was := n.Allowed(), n.shape()
+	wasAllowed := n.Allowed()
+	was := n.shape()
 	n.count(r)
 	if r.Event != Usage {
 		n.noteDetails(r, client, server, via, g.lim)
 	} else {
 		n.Last = ordered.Later(n.Last, r.Time)
 	}
-	s.New, s.First = s.New || !wasAllowed && n.Allowed(), n.First
+	s.New = s.New || !wasAllowed && n.Allowed()
+	s.First = n.First
 	if is := n.shape(); is != was {
 		g.news++
 		if is.unanswered && !was.unanswered {
@@ -319,7 +323,8 @@ func (e *Edge) noteDetails(r *Record, client, server identity.Peer, via Dialled,
 	if w := client.Workload; w != nil && client.Kind == identity.Pod {
 		e.Clients.note(Member{w.Namespace, w.Name}, r.Time, lim.Workloads)
 		if !w.Since.IsZero() && r.Time.Sub(w.Since) < startupPeriod {
-			e.Early, e.Adopted = e.Early || !w.Adopted, e.Adopted || w.Adopted
+			e.Early = e.Early || !w.Adopted
+			e.Adopted = e.Adopted || w.Adopted
 		}
 	}
 	if w := server.Workload; w != nil && server.Kind == identity.Pod {

@@ -50,7 +50,8 @@ func (o *Occasions) setBack(now time.Time) (changed bool) {
 	latest := now.UnixNano() / int64(occasion)
 	for i, n := range *o {
 		if n > latest {
-			(*o)[i], changed = latest, true
+			(*o)[i] = latest
+			changed = true
 		}
 	}
 	*o = o.first()

@@ -33,11 +33,13 @@ func (n Naming) Of(e *Edge) []Edge {
 		return nil
 	}
 	to := *e
-	to.Client, to.Server = n.end(e.Client, e), n.end(e.Server, e)
+	to.Client = n.end(e.Client, e)
+	to.Server = n.end(e.Server, e)
 	var out []Edge
 	for _, t := range n.backends(e) {
 		out = append(out, to)
-		out[len(out)-1].Server, out[len(out)-1].Port = t.server, t.port
+		out[len(out)-1].Server = t.server
+		out[len(out)-1].Port = t.port
 	}
 	if out == nil && to.Key != e.Key {
 		return []Edge{to}
@@ -51,7 +53,8 @@ func (n Naming) All(edges []Edge) []Edge {
 	kept := 0
 	for i := range edges {
 		if to := n.Of(&edges[i]); to != nil {
-			out, kept = append(append(out, edges[kept:i]...), to...), i+1
+			out = append(append(out, edges[kept:i]...), to...)
+			kept = i + 1
 		}
 	}
 	if kept == 0 {

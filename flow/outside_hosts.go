@@ -94,7 +94,8 @@ func (g *Graph) mergeGroupLocked(wide Key, grp *hostGroup) *graphEntry {
 			return nil
 		}
 	}
-	grp.keys, grp.folded = nil, true
+	grp.keys = nil
+	grp.folded = true
 	for i := range old {
 		sum.absorb(&old[i], g.lim)
 		g.markDirtyLocked(sum)
@@ -166,7 +167,8 @@ func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server ide
 	for i, k := range keys {
 		record := *r
 		if at, _ := g.placeLocked(k); repeated && g.edges[at] == nil {
-			record.Event, record.Verdict = NewConnection, policy.Allow
+			record.Event = NewConnection
+			record.Verdict = policy.Allow
 		}
 		s, folded := g.recordLocked(&record, k, client, server, Dialled{})
 		switch ok = ok || folded; {
@@ -188,7 +190,8 @@ func (g *Graph) observeDeniedNames(r Record, addr Key, allowed []Key, denied [][
 	if r.Event == Usage && r.Count == 0 {
 		return
 	}
-	r.Event, r.Verdict = NewConnection, policy.Alert
+	r.Event = NewConnection
+	r.Verdict = policy.Alert
 	for _, names := range denied[:min(len(denied), maxHostNames)] {
 		k := addr
 		k.Server = hostOf(names)

@@ -81,7 +81,8 @@ func poolsOf(edges []*Edge) (out []Pool) {
 			n++
 		}
 		if first, last := int(brief[0].Port), int(brief[n-1].Port); n >= minPoolPorts && last-first >= n-1 {
-			k, span := brief[0].Key, poolAround(brief[0].Protocol, first, last, n)
+			k := brief[0].Key
+			span := poolAround(brief[0].Protocol, first, last, n)
 			k.Port = 0
 			out = append(out, Pool{k, span.first, span.last})
 		}
@@ -93,7 +94,8 @@ func poolsOf(edges []*Edge) (out []Pool) {
 // poolAround estimates a pool from n observed ports between first and last. It rounds both ends, so
 // that further observations rarely change them.
 func poolAround(protocol identity.Protocol, first, last, n int) portRange {
-	margin, floor := poolMargin*(last-first)/(n-1), firstUnprivileged
+	margin := poolMargin * (last - first) / (n - 1)
+	floor := firstUnprivileged
 	if first >= ephemeralFirst {
 		floor = ephemeralFirst
 	}
@@ -111,7 +113,9 @@ type transferPool struct {
 // of its closed ports. Their ports do not count towards a scan.
 func (r *reviewer) findTransfers(edges []Edge) {
 	for _, p := range Pools(edges, func(e *Edge) bool { return e.Count() > 0 }) {
-		t, control, probed := &transferPool{Pool: p}, false, false
+		t := &transferPool{Pool: p}
+		control := false
+		probed := false
 		var members []Key
 		for _, e := range r.byClient[p.Client] {
 			switch {
@@ -121,7 +125,8 @@ func (r *reviewer) findTransfers(edges []Edge) {
 			case !p.Contains(e.Key):
 				control = true
 			case countsAsScan(e):
-				members, t.accepted = append(members, e.Key), t.accepted || e.Decision.Accepted
+				members = append(members, e.Key)
+				t.accepted = t.accepted || e.Decision.Accepted
 			}
 		}
 		if len(members) < scanPorts || !control || probed {

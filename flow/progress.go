@@ -53,7 +53,8 @@ type Progress struct {
 // ProgressOf returns the learning progress of all services together, and of each one, sorted. started has an entry for
 // each running service, which is true if one of its workloads was observed from its first packet.
 func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) (all Progress, each []Progress) {
-	total, of := &sample{}, map[identity.Service]*sample{}
+	total := &sample{}
+	of := map[identity.Service]*sample{}
 	total.StartSeen = true
 	for i := range edges {
 		e := &edges[i]
@@ -195,7 +196,8 @@ func (s *sample) unseen(now time.Time) float64 {
 	var few, late weight
 	parts := 0.0
 	for i, w := range s.few {
-		few.sum, few.squares = few.sum+w.sum, few.squares+w.squares
+		few.sum = few.sum + w.sum
+		few.squares = few.squares + w.squares
 		parts += 1 / float64(i+1)
 	}
 	half := s.Since.Add(now.Sub(s.Since) / 2)

@@ -18,8 +18,10 @@ func (e *Edge) Rename(heirs Heirs) []Edge {
 	for _, client := range partsOf(e.Client, e.Clients, 0, heirs) {
 		for _, server := range partsOf(e.Server, e.Servers, e.Port, heirs) {
 			c := e.clone()
-			c.Client, c.Clients = client.end, client.members
-			c.Server, c.Servers = server.end, server.members
+			c.Client = client.end
+			c.Clients = client.members
+			c.Server = server.end
+			c.Servers = server.members
 			c.Labelled = false
 			out = append(out, c)
 		}

@@ -10,12 +10,15 @@ import (
 // outside host that another replica has looked up, and replaces servers in a node's network by the API server or any
 // node. The result may contain a key more than once, and shares its slices with edges.
 func Resolve(edges []Edge, v *identity.View) []Edge {
-	out, names := slices.Clone(Naming{View: v}.All(edges)), hostNames(edges)
+	out := slices.Clone(Naming{View: v}.All(edges))
+	names := hostNames(edges)
 	for i := range out {
 		e := &out[i]
 		switch named := names[e.Key]; {
 		case named != nil:
-			e.Server, e.Names, e.Addrs = named.Server, named.Names, named.Addrs
+			e.Server = named.Server
+			e.Names = named.Names
+			e.Addrs = named.Addrs
 		case isAPIServer(v, target{e.Server, e.Protocol, e.Port}):
 			e.Server = apiServer
 		case e.Server.Kind == identity.Pod && usesHostNetwork(v, e.Server.Service):

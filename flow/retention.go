@@ -35,7 +35,8 @@ func (g *Graph) Forget(match func(*Edge) bool) map[Key]bool {
 // makeRoomLocked evicts the least recently used stale edges if adding k would exceed a limit. Edges
 // with a decision are kept.
 func (g *Graph) makeRoomLocked(k Key, now time.Time) {
-	account, limit := accountOf(k), g.lim.Edges
+	account := accountOf(k)
+	limit := g.lim.Edges
 	own := g.clients[account] >= g.lim.PerClient
 	if !own && len(g.edges) < limit || g.lastFailedEviction[own].Sub(now).Abs() < evictPause {
 		return
@@ -68,9 +69,11 @@ func (g *Graph) Saturated() bool {
 // Merge adds another copy of the same edge. It keeps the larger value of each count, so merging is
 // idempotent.
 func (e *Edge) Merge(o *Edge) {
-	client, server := e.AtClient.larger(o.AtClient), e.AtServer.larger(o.AtServer)
+	client := e.AtClient.larger(o.AtClient)
+	server := e.AtServer.larger(o.AtServer)
 	e.merge(o, Limits{}.withDefaults())
-	e.AtClient, e.AtServer = client, server
+	e.AtClient = client
+	e.AtServer = server
 }
 
 // Forget removes the known edges that match, and returns their keys.

@@ -188,7 +188,8 @@ func (r *reviewer) directCall(e *Edge) string {
 // otherNamespace returns the reason to hold a client's first call into a namespace, if it comes long after the client
 // was first seen.
 func (r *reviewer) otherNamespace(e *Edge) string {
-	from, to := e.Client.Service.Namespace, e.Server.Service.Namespace
+	from := e.Client.Service.Namespace
+	to := e.Server.Service.Namespace
 	late := r.clientAge(e)
 	if from == to || late < settledAge || len(r.callers[e.Server]) >= platformClients || r.calledBefore(e, func(o *Edge) bool {
 		return o.Server.Kind == identity.Pod && o.Server.Service.Namespace == to

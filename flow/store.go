@@ -78,7 +78,8 @@ func (g *Graph) Restore(edges []Edge) {
 func (g *Graph) restoreLocked(e *Edge) *graphEntry {
 	n, at := g.entryLocked(e.Key, e.isRequest())
 	if !e.Decision.At.IsZero() { // a decision covers only its own host
-		n, at = g.edges[e.Key], e.Key
+		n = g.edges[e.Key]
+		at = e.Key
 	}
 	if n == nil {
 		if n, _ = g.createLocked(at, e.isRequest()); n == nil {
@@ -99,7 +100,8 @@ type endJSON struct {
 func (e End) MarshalJSON() ([]byte, error) {
 	j := endJSON{Kind: e.Kind.String(), Name: e.Name, Addr: e.Addr}
 	if e.Kind == identity.Pod {
-		j.Namespace, j.Name = e.Service.Namespace, e.Service.Name
+		j.Namespace = e.Service.Namespace
+		j.Name = e.Service.Name
 	}
 	return json.Marshal(j)
 }
@@ -118,7 +120,8 @@ func (e *End) UnmarshalJSON(data []byte) error {
 	case identity.Pod:
 		e.Service = identity.Service{Namespace: j.Namespace, Name: j.Name}
 	case identity.World:
-		e.Name, e.Addr = j.Name, j.Addr.Unmap().WithZone("")
+		e.Name = j.Name
+		e.Addr = j.Addr.Unmap().WithZone("")
 	case identity.Network, identity.VIP:
 		e.Name = j.Name
 	}

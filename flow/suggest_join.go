@@ -18,7 +18,8 @@ const minJoinedPeers = 3
 // the first. A policy that records answers or an open question stays on its own.
 func joinPolicies(list []Suggestion) []Suggestion {
 	var out []Suggestion
-	at, values := map[string]int{}, map[string][]string{}
+	at := map[string]int{}
+	values := map[string][]string{}
 	for _, x := range list {
 		key, value := oneLabel(&x.Policy.Spec.PodSelector)
 		text := rulesText(x.Policy)
@@ -84,7 +85,8 @@ func joinPeers(peers []policy.Peer) []policy.Peer {
 			out = append(out, group...)
 			continue
 		}
-		key, values := "", make([]string, len(group))
+		key := ""
+		values := make([]string, len(group))
 		for i, p := range group {
 			key, values[i] = oneLabel(p.PodSelector)
 		}

@@ -45,7 +45,8 @@ func (k Key) AnyNode() Key {
 func (s *suggester) nodeGroups(svc identity.Service, dir policy.Direction) map[ports]End {
 	out := map[ports]End{}
 	for _, e := range s.edgesOf(svc, dir) {
-		end, p := peerEnd(e, dir), ports{e.Protocol, e.Port}
+		end := peerEnd(e, dir)
+		p := ports{e.Protocol, e.Port}
 		name, isNode := end.NodeName()
 		if _, control := s.view.Nodes[name].Labels[controlPlaneLabel]; isNode && control {
 			out[p] = cmp.Or(out[p], controlPlane)
@@ -58,10 +59,12 @@ func (s *suggester) nodeGroups(svc identity.Service, dir policy.Direction) map[p
 
 // nodePeer returns the policy peers for anyNode, controlPlane or apiServer, and a remark as namedPeer does.
 func (s *suggester) nodePeer(end End, dir policy.Direction) ([]policy.Peer, string) {
-	peer, name := policy.Peer{NodeSelector: &metav1.LabelSelector{}}, "all nodes"
+	peer := policy.Peer{NodeSelector: &metav1.LabelSelector{}}
+	name := "all nodes"
 	switch end {
 	case apiServer:
-		peer, name = policy.Peer{APIServer: true}, "the API server"
+		peer = policy.Peer{APIServer: true}
+		name = "the API server"
 	case controlPlane:
 		name = "the control plane nodes"
 		peer.NodeSelector.MatchExpressions = []metav1.LabelSelectorRequirement{{Key: controlPlaneLabel, Operator: metav1.LabelSelectorOpExists}}

@@ -75,7 +75,8 @@ func (s *suggester) servicePeer(svc identity.Service, n need) ([]policy.Peer, st
 	}
 	selector, exact := s.selectorOf(peer)
 	if len(n.selector) > 0 {
-		selector, exact = metav1.LabelSelector{MatchLabels: n.selector}, true
+		selector = metav1.LabelSelector{MatchLabels: n.selector}
+		exact = true
 	}
 	if !exact && len(selector.MatchLabels) == 0 {
 		return nil, missingLabel(peer)

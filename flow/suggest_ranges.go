@@ -97,7 +97,8 @@ func isEphemeral(port uint16) bool { return ephemeralFirst <= port && port <= ep
 
 // repeatedPorts returns the ephemeral ports that were used in more than one run of their server.
 func repeatedPorts(edges []*Edge, v *identity.View) map[target]bool {
-	out, first := map[target]bool{}, map[target]Member{}
+	out := map[target]bool{}
+	first := map[target]Member{}
 	for _, e := range edges {
 		t := target{e.Server, e.Protocol, e.Port}
 		if !isEphemeral(e.Port) {

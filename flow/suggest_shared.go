@@ -34,7 +34,9 @@ type servicePort struct {
 // servers. Both must also have a peer in another namespace, so that the database and the front end of one application
 // do not qualify. A server also qualifies if several namespaces call it.
 func (s *suggester) findShared() {
-	callers, calls, elsewhere := map[servicePort]set{}, map[identity.Service]set{}, map[identity.Service]bool{}
+	callers := map[servicePort]set{}
+	calls := map[identity.Service]set{}
+	elsewhere := map[identity.Service]bool{}
 	servers := 0
 	for svc, edges := range s.in {
 		if s.resolverPorts(svc) != nil {
@@ -45,8 +47,10 @@ func (s *suggester) findShared() {
 			client := e.Client.Service
 			if e.Client.Kind == identity.Pod && client != svc {
 				d := servicePort{svc, ports{e.Protocol, e.Port}}
-				callers[d], calls[client] = callers[d].with(client), calls[client].with(svc)
-				called, elsewhere[client] = true, elsewhere[client] || client.Namespace != svc.Namespace
+				callers[d] = callers[d].with(client)
+				calls[client] = calls[client].with(svc)
+				called = true
+				elsewhere[client] = elsewhere[client] || client.Namespace != svc.Namespace
 			}
 		}
 		if called {

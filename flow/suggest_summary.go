@@ -140,12 +140,15 @@ func (s *suggester) excess(list []Suggestion) string {
 		client identity.Service
 		servicePort
 	}
-	seen, spaces, servicePorts := map[call]bool{}, map[[2]string]bool{}, map[servicePort]bool{}
+	seen := map[call]bool{}
+	spaces := map[[2]string]bool{}
+	servicePorts := map[servicePort]bool{}
 	for svc, edges := range s.in {
 		for _, e := range edges {
 			if e.Client.Kind == identity.Pod {
 				d := servicePort{svc, ports{e.Protocol, e.Port}}
-				seen[call{e.Client.Service, d}], servicePorts[d] = true, true
+				seen[call{e.Client.Service, d}] = true
+				servicePorts[d] = true
 				spaces[[2]string{e.Client.Service.Namespace, svc.Namespace}] = true
 			}
 		}
@@ -172,7 +175,8 @@ func (s *suggester) excess(list []Suggestion) string {
 	if err != nil {
 		return "Allowed beyond what was seen: not known, " + err.Error()
 	}
-	beyond, byHand := 0, 0
+	beyond := 0
+	byHand := 0
 	for d := range servicePorts {
 		server, ok := one[d.service]
 		if !ok || slices.Contains(s.resolverPorts(d.service), d.ports) {

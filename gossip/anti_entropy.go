@@ -93,7 +93,8 @@ func (s *State) onWant(w *want) ([][]byte, error) {
 		}
 		if size += len(r.Value) + len(r.Key); size > maxBatchBytes && len(batch.List) > 0 {
 			out = append(out, encode(msgRecords, &batch))
-			batch, size = records{}, len(r.Value)
+			batch = records{}
+			size = len(r.Value)
 		}
 		batch.List = append(batch.List, r)
 	}

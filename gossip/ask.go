@@ -58,7 +58,8 @@ var ErrUnknownQuestion = rpc.ErrUnknownMethod
 // Ask sends a request to another node and waits for the response until ctx ends. The error wraps [ErrUnreachable],
 // [ErrUnknownQuestion] or the error of ctx, or has the text of the handler's error.
 func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]byte, error) {
-	to, list := g.member(node), g.list.Load()
+	to := g.member(node)
+	list := g.list.Load()
 	if to == nil || list == nil {
 		return nil, fmt.Errorf("gossip: ask node %q: %w: no living member", node, ErrUnreachable)
 	}

@@ -153,7 +153,8 @@ func (c *Claims) drop(n *claimant, x *claim) {
 		if c.byAddr[a] == x {
 			delete(c.byAddr, a)
 			if len(rest) > 0 {
-				c.byAddr[a], rest = rest[0], rest[1:]
+				c.byAddr[a] = rest[0]
+				rest = rest[1:]
 			}
 		}
 		if len(rest) > 0 {
@@ -305,7 +306,8 @@ func (c *Claims) grantedAddrs(x *claim) (out []netip.Addr, first *Dispute) {
 		case d == nil && first != nil:
 			out = append(out, a)
 		case d != nil && first == nil:
-			first, out = d, slices.Clone(x.addrs[:i])
+			first = d
+			out = slices.Clone(x.addrs[:i])
 		}
 	}
 	if first == nil {

@@ -169,17 +169,27 @@ func (g *Cluster) run(ctx context.Context, task func(context.Context)) {
 // memberlistConfig returns the configuration of memberlist, except for the advertised address.
 func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 	c := memberlist.DefaultLANConfig()
-	c.Name, c.Label = g.config.Node, g.config.Label
-	c.BindAddr, c.BindPort = g.config.Bind.Addr().String(), int(g.config.Bind.Port())
+	c.Name = g.config.Node
+	c.Label = g.config.Label
+	c.BindAddr = g.config.Bind.Addr().String()
+	c.BindPort = int(g.config.Bind.Port())
 	c.AdvertisePort = c.BindPort
 	c.EnableCompression = false // the compression tables cost more than they save on small packets
-	c.GossipInterval, c.GossipNodes, c.RetransmitMult = Interval, Fanout, Full
+	c.GossipInterval = Interval
+	c.GossipNodes = Fanout
+	c.RetransmitMult = Full
 	// memberlist requires every node to support the protocol version that any other announces. Each node therefore
 	// announces the lowest version, and sends each receiver only messages up to the highest version that it supports.
-	c.DelegateProtocolMin, c.DelegateProtocolMax, c.DelegateProtocolVersion = protocolMin, g.config.protocol, protocolMin
+	c.DelegateProtocolMin = protocolMin
+	c.DelegateProtocolMax = g.config.protocol
+	c.DelegateProtocolVersion = protocolMin
 	c.DeadNodeReclaimTime = 30 * time.Second // a node may return at another address, with the same key
-	c.Delegate, c.Events, c.Alive, c.Conflict = g, g, g, g
-	c.Transport, c.Ping = g.config.Transport, &g.probes
+	c.Delegate = g
+	c.Events = g
+	c.Alive = g
+	c.Conflict = g
+	c.Transport = g.config.Transport
+	c.Ping = &g.probes
 	if g.config.gossipToDead > 0 {
 		c.GossipToTheDeadTime = g.config.gossipToDead
 	}
@@ -189,7 +199,8 @@ func (g *Cluster) memberlistConfig() (*memberlist.Config, error) {
 		if err != nil {
 			return nil, fmt.Errorf("key: %w; want 16, 24 or 32 bytes", err)
 		}
-		c.Keyring, g.ring = ring, ring
+		c.Keyring = ring
+		g.ring = ring
 	}
 	return c, nil
 }

@@ -66,7 +66,8 @@ func (g *Cluster) MergeRemoteState(b []byte, _ bool) {
 func (g *Cluster) NodeMeta(limit int) []byte {
 	about := g.ownMeta
 	if g.leaving.Load() {
-		about.Leaving, about.Last = true, g.State.Version(g.config.Node, Endpoints)
+		about.Leaving = true
+		about.Last = g.State.Version(g.config.Node, Endpoints)
 	}
 	return sealMeta(g.config.Node, about, g.config.Key, limit)
 }

@@ -78,7 +78,8 @@ func (b *NodeState) contents(want bucketSet) *Contents {
 // apply updates the copy of another node's state to the version of a delta. It returns [ErrStale], [ErrGap], or
 // [ErrForged] if the signature is invalid or does not cover the entries. On error the state is unchanged.
 func (b *NodeState) apply(d *Delta, key ed25519.PublicKey) ([]Entry, error) {
-	have, to := b.head.Version, d.Head.Version
+	have := b.head.Version
+	to := d.Head.Version
 	switch {
 	case !have.Before(to):
 		return nil, ErrStale
@@ -181,7 +182,8 @@ func differences(was, is []Entry) []Entry {
 			if !bytes.Equal(was[0].Value, is[0].Value) {
 				out = append(out, is[0])
 			}
-			was, is = was[1:], is[1:]
+			was = was[1:]
+			is = is[1:]
 		}
 	}
 	return out

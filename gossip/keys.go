@@ -106,13 +106,15 @@ func (g *Cluster) runKeyCommand(ctx context.Context, o keyCommand) ([]KeyState, 
 		return nil, fmt.Errorf("gossip: keys: %w", ErrNotEncrypted)
 	}
 	members := slices.DeleteFunc(g.Members(), func(m Member) bool { return m.Status == Left })
-	out, errs := make([]KeyState, len(members)), make([]error, len(members))
+	out := make([]KeyState, len(members))
+	errs := make([]error, len(members))
 	rpc.Each(members, func(i int, m Member) {
 		r, err := g.keysMethod().Call(ctx, m.Node, o)
 		out[i] = KeyState{Node: m.Node, Primary: r.Primary, Keys: r.Keys}
 		if err != nil {
 			missing := rpc.AsMissing(m.Node, err)
-			out[i].Error, errs[i] = missing.Reason, missing.Cause
+			out[i].Error = missing.Reason
+			errs[i] = missing.Cause
 		}
 	})
 	return out, errors.Join(errs...)

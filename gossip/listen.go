@@ -47,7 +47,8 @@ func (g *Cluster) listen(ctx context.Context, conf *memberlist.Config) (err erro
 		if !g.config.Advertise.IsValid() && g.config.Bind.Addr().IsUnspecified() {
 			g.log.Info("others reach this node at", "address", at)
 		}
-		conf.AdvertiseAddr, conf.AdvertisePort = at.Addr().String(), int(at.Port())
+		conf.AdvertiseAddr = at.Addr().String()
+		conf.AdvertisePort = int(at.Port())
 	}
 	list, err := memberlist.Create(conf)
 	if err != nil {

@@ -60,7 +60,9 @@ func (g *Cluster) Members() []Member {
 	for name, k := range g.nodes {
 		m := Member{Node: name, Address: k.address(), Status: k.status, Since: k.since, Heard: k.lastMessage, State: g.State.Version(name, Endpoints)}
 		if about, err := readMeta(k.node.Meta); err == nil {
-			m.Program, m.Trust, m.Speaks = about.Version, hex.EncodeToString(about.Trust), int(k.node.DMax)
+			m.Program = about.Version
+			m.Trust = hex.EncodeToString(about.Trust)
+			m.Speaks = int(k.node.DMax)
 		}
 		out = append(out, m)
 	}
@@ -106,7 +108,8 @@ func (g *Cluster) setStatus(n *memberlist.Node, s Status) {
 		if s == Dead {
 			signal(g.memberDied)
 		}
-		k.status, k.since = s, g.config.Now()
+		k.status = s
+		k.since = g.config.Now()
 		g.log.Info("member", "node", n.Name, "is", s, "address", n.Address())
 	}
 	k.node = &copied
@@ -175,7 +178,8 @@ func (g *Cluster) count(name string, k *memberInfo, by int) {
 
 // publishCounts updates the number of live members and their common protocol version.
 func (g *Cluster) publishCounts() {
-	n, common := 1, g.config.protocol
+	n := 1
+	common := g.config.protocol
 	for version, nodes := range g.liveByProtocol {
 		n += nodes
 		common = min(common, version)

@@ -113,7 +113,8 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 	if s.stateBytes+incoming > maxStatesBytes {
 		return false, fmt.Errorf("%s of node %q: %d MiB of node states: %w", h.Kind, h.Owner, s.stateBytes>>20, errFull)
 	}
-	old, size := stateHash(&b.head), b.bytes
+	old := stateHash(&b.head)
+	size := b.bytes
 	changed, err := change(b, key)
 	if errors.Is(err, ErrStale) {
 		return false, nil

@@ -119,7 +119,8 @@ func splitSeed(seed string, port uint16) (string, uint16, error) {
 	}
 	host, text, err := net.SplitHostPort(seed)
 	if err != nil {
-		host, text = strings.Trim(seed, "[]"), strconv.Itoa(int(port))
+		host = strings.Trim(seed, "[]")
+		text = strconv.Itoa(int(port))
 	}
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil || host == "" || strings.ContainsAny(host, " /\t") {

@@ -46,7 +46,8 @@ func (g *Cluster) UDPBlocked() bool {
 
 // Push sends records to a member over TCP, ahead of their broadcast.
 func (g *Cluster) Push(ctx context.Context, node string, list []Record) error {
-	to, members := g.member(node), g.list.Load()
+	to := g.member(node)
+	members := g.list.Load()
 	if to == nil || members == nil {
 		return fmt.Errorf("gossip: push to node %q: %w", node, ErrUnreachable)
 	}

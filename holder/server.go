@@ -166,7 +166,8 @@ func send(conn *net.UnixConn, text string, file *os.File) error {
 
 // receive reads one datagram.
 func receive(conn *net.UnixConn) (string, *os.File, error) {
-	buf, oob := make([]byte, maxMessage), make([]byte, unix.CmsgSpace(4))
+	buf := make([]byte, maxMessage)
+	oob := make([]byte, unix.CmsgSpace(4))
 	n, rights, _, _, err := conn.ReadMsgUnix(buf, oob)
 	if err != nil {
 		return "", nil, err

@@ -89,7 +89,8 @@ func (ix *Index) ownsLocked(r *record, a netip.Addr) bool {
 	if owner == r || owner == nil {
 		return owner == r
 	}
-	mine, owners := r.claim(a), owner.claim(a)
+	mine := r.claim(a)
+	owners := owner.claim(a)
 	if mine == nil || mine.lost || r.superseded || r.hidden || owners == nil || !isolated(r.network(a), owner.network(a)) {
 		return false
 	}
@@ -209,7 +210,8 @@ func fromPodObject(r *record) bool {
 }
 
 func (ix *Index) samePod(a, b *record) bool {
-	x, y := ix.nodeOf(a), ix.nodeOf(b)
+	x := ix.nodeOf(a)
+	y := ix.nodeOf(b)
 	return x == "" || y == "" || x == y
 }
 
@@ -233,7 +235,8 @@ func (ix *Index) completeLocked(r *record) Workload {
 		if len(w.Labels) == 0 && len(d.reported.Labels) > 0 {
 			w.Labels = d.reported.Labels
 			if d.reported.Service != (Service{}) {
-				w.Service, named = d.reported.Service, true
+				w.Service = d.reported.Service
+				named = true
 			}
 		}
 		if len(w.NamespaceLabels) == 0 {

@@ -97,7 +97,9 @@ func (v *View) Since(generation uint64) Delta {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !m.known || m.since != generation {
-		m.since, m.known, m.delta = generation, true, joinSteps(v.changeLog.steps, generation)
+		m.since = generation
+		m.known = true
+		m.delta = joinSteps(v.changeLog.steps, generation)
 	}
 	return m.delta
 }
@@ -111,7 +113,8 @@ func joinSteps(steps []step, from uint64) Delta {
 	if steps = steps[i:]; len(steps) == 1 {
 		return steps[0].Delta
 	}
-	first, last := map[string]Change{}, map[string]Change{}
+	first := map[string]Change{}
+	last := map[string]Change{}
 	var d Delta
 	vips := map[VIPKey]bool{}
 	for _, s := range steps {
@@ -128,8 +131,12 @@ func joinSteps(steps []step, from uint64) Delta {
 			last[id] = c
 		}
 		d.EmptyPorts = append(d.EmptyPorts, s.EmptyPorts...)
-		d.Services, d.Backends, d.Hosts = append(d.Services, s.Services...), append(d.Backends, s.Backends...), append(d.Hosts, s.Hosts...)
-		d.OwnNode, d.World, d.Cluster = d.OwnNode || s.OwnNode, d.World || s.World, d.Cluster || s.Cluster
+		d.Services = append(d.Services, s.Services...)
+		d.Backends = append(d.Backends, s.Backends...)
+		d.Hosts = append(d.Hosts, s.Hosts...)
+		d.OwnNode = d.OwnNode || s.OwnNode
+		d.World = d.World || s.World
+		d.Cluster = d.Cluster || s.Cluster
 		d.Neighbourhoods = d.Neighbourhoods || s.Neighbourhoods
 		for _, key := range s.VIPs {
 			vips[key] = true

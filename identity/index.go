@@ -242,7 +242,8 @@ func (ix *Index) normalLocked(w Workload) Workload {
 	if strings.HasSuffix(w.ID, w.Name) {
 		w.Name = w.ID[len(w.ID)-len(w.Name):]
 	}
-	w.Namespace, w.Node = intern(w.Namespace), intern(w.Node)
+	w.Namespace = intern(w.Namespace)
+	w.Node = intern(w.Node)
 	w.Service = Service{intern(w.Service.Namespace), intern(w.Service.Name)}
 	w.Labels = ix.interned.labelsOf(w.Labels)
 	w.NamespaceLabels = ix.interned.labelsOf(w.NamespaceLabels)

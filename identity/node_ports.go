@@ -65,9 +65,11 @@ func newNodePortTable(services []KubeService) nodePortTable {
 				if p.NodePort == 0 {
 					break
 				}
-				key, target := onAnyNode(VIPKey{a, p.protocol(), p.NodePort}), VIPKey{a, p.protocol(), p.Port}
+				key := onAnyNode(VIPKey{a, p.protocol(), p.NodePort})
+				target := VIPKey{a, p.protocol(), p.Port}
 				if _, taken := t.byPort[key]; !taken {
-					t.byPort[key], t.targets[target] = nodePort{target, s.LocalTraffic}, true
+					t.byPort[key] = nodePort{target, s.LocalTraffic}
+					t.targets[target] = true
 				}
 			}
 		}
@@ -149,7 +151,8 @@ func (v *View) hostPortBackends(node string, key VIPKey) (out []Backend, publish
 		w := x.workload
 		hidden := x.Published && !w.Local // a remote container's addresses may be valid only on its own node, in which case they are not known here
 		if x.listensOn(key.Addr) && (hidden || slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return a.Is4() == key.Addr.Is4() })) {
-			out, published = append(out, Backend{w, x.Target}), published || x.Published
+			out = append(out, Backend{w, x.Target})
+			published = published || x.Published
 		}
 		return true
 	})
@@ -167,7 +170,9 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 		d.Node = nodes[0]
 	}
 	if backends, published := v.hostPortBackends(d.Node, key); len(backends) > 0 {
-		d.Path, d.Service, d.Backends = ViaHostPort, backends[0].Workload.Service.String(), backends
+		d.Path = ViaHostPort
+		d.Service = backends[0].Workload.Service.String()
+		d.Backends = backends
 		d.Remote = d.Remote && !(published && contains(v.hosts[d.Node], key.Addr))
 	} else if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
 		d.Path = ViaNodePort
@@ -223,10 +228,12 @@ func (v *View) PortHosts(client *Workload) []netip.Addr {
 	if len(v.nodePorts.byPort) == 0 && v.hostPorts.Len() == 0 {
 		return nil
 	}
-	out, seen := slices.Clone(v.hosts[v.NodeNameOf(client)]), map[string]bool{}
+	out := slices.Clone(v.hosts[v.NodeNameOf(client)])
+	seen := map[string]bool{}
 	v.eachHostPort(allNodes, 0, 0, func(x hostPort) bool {
 		if node := v.NodeNameOf(x.workload); !seen[node] {
-			seen[node], out = true, append(out, v.hosts[node]...)
+			seen[node] = true
+			out = append(out, v.hosts[node]...)
 		}
 		return true
 	})

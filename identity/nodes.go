@@ -83,7 +83,8 @@ func (v *View) updateNodes(names map[string]bool, before map[string]NodeInfo) (c
 		return nil
 	}
 	t := nodeTable{maps.Clone(v.nodes.addrs), maps.Clone(v.nodes.names), maps.Clone(v.nodes.listed)}
-	hosts, now := maps.Clone(v.hosts), v.hostAddrs(names)
+	hosts := maps.Clone(v.hosts)
+	now := v.hostAddrs(names)
 	for name := range names {
 		t.remove(name, slices.Concat(before[name].Addrs, before[name].Overlay))
 		delete(hosts, name)
@@ -95,7 +96,8 @@ func (v *View) updateNodes(names map[string]bool, before map[string]NodeInfo) (c
 			changed = append(append(changed, v.nodes.addrs[name]...), t.addrs[name]...)
 		}
 	}
-	v.hosts, v.nodes = hosts, t
+	v.hosts = hosts
+	v.nodes = t
 	return changed
 }
 

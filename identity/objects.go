@@ -15,7 +15,8 @@ func (ix *Index) SetServices(services []KubeService) {
 		ix.refused += uint64(len(services) - maxServices)
 		services = services[:maxServices]
 	}
-	clean, sorted := make([]KubeService, len(services)), true
+	clean := make([]KubeService, len(services))
+	sorted := true
 	for i, s := range services {
 		clean[i] = s.normal()
 		sorted = sorted && (i == 0 || compareNames(services[i-1].name(), s.name()) < 0)
@@ -73,8 +74,10 @@ func (ix *Index) SetService(name Service, s *KubeService) {
 
 // normal returns a copy in canonical form.
 func (s KubeService) normal() KubeService {
-	s.Selector, s.Ports = maps.Clone(s.Selector), slices.Clone(s.Ports)
-	s.Addrs, s.ClusterIPs = normalAddrs(s.Addrs), normalAddrs(s.ClusterIPs)
+	s.Selector = maps.Clone(s.Selector)
+	s.Ports = slices.Clone(s.Ports)
+	s.Addrs = normalAddrs(s.Addrs)
+	s.ClusterIPs = normalAddrs(s.ClusterIPs)
 	return s
 }
 

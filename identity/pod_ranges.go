@@ -58,7 +58,8 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 		count(c.After, 1)
 	}
 	for name := range nodes {
-		old, now := r.used[name], usedRange{v.usedBlocks(name, r.pods[name]), r.pods[name]}
+		old := r.used[name]
+		now := usedRange{v.usedBlocks(name, r.pods[name]), r.pods[name]}
 		if len(now.blocks) == 0 {
 			delete(r.used, name)
 			now.pods = 0
@@ -71,7 +72,8 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 	trusted := v.overlayIsKnown()
 	active := (r.covered >= minPodsForRanges || r.active && r.covered >= minPodsForRanges/2) && trusted
 	changed = changed || trusted != r.trusted || active != r.active
-	r.trusted, r.active = trusted, active
+	r.trusted = trusted
+	r.active = active
 	return changed
 }
 

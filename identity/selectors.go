@@ -98,7 +98,8 @@ func (x *Selectors) matching(selector Labels) func(yield func(*labelSet) bool) {
 	first := true
 	for k, v := range selector {
 		if list := x.byLabel[listKey{k, v}]; first || len(list) < len(shortest) {
-			shortest, first = list, false
+			shortest = list
+			first = false
 		}
 	}
 	return func(yield func(*labelSet) bool) {

@@ -106,7 +106,8 @@ func serviceNamed(ns, name string) Service {
 // stable labels are appended. It returns "" if neither its labels nor a number in its name suggest
 // that the workload has replicas.
 func nameFromLabels(pod string, l Labels) string {
-	name, base := "", baseName(pod)
+	name := ""
+	base := baseName(pod)
 	add := func(key string) {
 		v := l[key]
 		switch have, more := "-"+name+"-", "-"+v+"-"; {

@@ -41,7 +41,8 @@ func (v *View) proxiedChanges(before *View, d *Delta) {
 				continue
 			}
 			for _, key := range v.PortsOf(a) {
-				d.VIPs, d.Backends = append(d.VIPs, key), appendBackends(d.Backends, v.serviceBackends(key))
+				d.VIPs = append(d.VIPs, key)
+				d.Backends = appendBackends(d.Backends, v.serviceBackends(key))
 			}
 		}
 	}

@@ -109,7 +109,8 @@ func (v *View) formerBackends(before *View, key VIPKey) []Backend {
 
 // areReplicas reports whether two backends look the same to every selector.
 func areReplicas(a, b Backend) bool {
-	x, y := a.Workload, b.Workload
+	x := a.Workload
+	y := b.Workload
 	if x.HostNetwork || y.HostNetwork { // policies match these by address
 		return a.Port == b.Port && x.ID == y.ID
 	}

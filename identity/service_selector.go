@@ -87,11 +87,13 @@ func (x *Selectors) isOfRun(s Service, value string) bool {
 // ownerLabels returns the labels that distinguish this installation from other installations of the same software. They
 // are part of the selector even if no other installation exists yet.
 func (c *selectorSearch) ownerLabels() map[string]string {
-	out, operated := map[string]string{}, false
+	out := map[string]string{}
+	operated := false
 	for k, val := range c.stable {
 		cluster := clusterKey.MatchString(k)
 		if cluster || slices.Contains(installationLabels, k) && strings.HasPrefix(c.service.Name+"-", val+"-") {
-			out[k], operated = val, operated || cluster
+			out[k] = val
+			operated = operated || cluster
 		}
 	}
 	for k, val := range c.stable {

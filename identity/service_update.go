@@ -41,7 +41,8 @@ func (u *serviceUpdate) add(s *service) {
 	var selected []Change
 	for _, w := range v.candidates(s) {
 		if len(w.Addrs) > 0 && s.Selects(w) {
-			selected, u.backends = append(selected, Change{After: w}), append(u.backends, w)
+			selected = append(selected, Change{After: w})
+			u.backends = append(u.backends, w)
 		}
 	}
 	listChanges{{s.Namespace, s.Name}: selected}.apply(v.served)
@@ -73,12 +74,14 @@ func (v *View) candidates(s *service) []*Workload {
 func (u *serviceUpdate) finish() (keys []VIPKey) {
 	v := u.view
 	u.addrs = normalAddrs(u.addrs)
-	rest, next := v.keys, make([]VIPKey, 0, len(v.keys)+len(u.addrs))
+	rest := v.keys
+	next := make([]VIPKey, 0, len(v.keys)+len(u.addrs))
 	for _, a := range u.addrs {
 		from, to := portRange(rest, a)
 		now := u.updateName(a)
 		keys = append(append(keys, rest[from:to]...), now...)
-		next, rest = append(append(next, rest[:from]...), now...), rest[to:]
+		next = append(append(next, rest[:from]...), now...)
+		rest = rest[to:]
 	}
 	v.keys = append(next, rest...)
 	keys = sortedVIPs(keys)

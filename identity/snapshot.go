@@ -164,7 +164,9 @@ func (w *Workload) ownAddrs() []netip.Addr {
 
 // updateLists applies changes, sorted by ID, to the lists of workloads.
 func (p *snapshot) updateLists(changes []Change) {
-	spaces, labels, hosts := listChanges{}, listChanges{}, listChanges{}
+	spaces := listChanges{}
+	labels := listChanges{}
+	hosts := listChanges{}
 	for _, c := range changes {
 		for _, half := range []Change{{Before: c.Before}, {After: c.After}} {
 			w := half.workload()

@@ -208,7 +208,8 @@ func (v *View) Owned() iter.Seq2[netip.Addr, *Workload] {
 // disjoint blocks. Addresses inside the blocks cost no time.
 func (v *View) OwnedOutside(blocks []netip.Prefix) iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
-		from, more := netip.Addr{}, true
+		from := netip.Addr{}
+		more := true
 		for _, block := range blocks {
 			v.owners.AscendRange(addrOwner{addr: from}, addrOwner{addr: block.Addr()}, func(x addrOwner) bool {
 				more = x.addr == from || yield(x.addr)
@@ -273,7 +274,9 @@ func better(a, b *Workload) bool {
 // On returns the view as another node would see it. addrs are that node's addresses, sorted.
 func (v *View) On(node string, addrs []netip.Addr) *View {
 	out := *v
-	out.Node, out.NodeAddrs, out.changeLog = node, addrs, changeLog{}
+	out.Node = node
+	out.NodeAddrs = addrs
+	out.changeLog = changeLog{}
 	out.proxied = nil
 	out.updateNodes(map[string]bool{v.Node: true, node: true}, v.Nodes)
 	out.cluster = clusterBlocks(&out)

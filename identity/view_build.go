@@ -18,7 +18,8 @@ func (ix *Index) View() *View {
 		return v
 	}
 	v := ix.snapshotLocked(ix.last, ix.pending)
-	ix.last, ix.pending = v, pending{}
+	ix.last = v
+	ix.pending = pending{}
 	ix.view.Store(v)
 	return v
 }
@@ -51,7 +52,9 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	before := last
 	if last == nil {
 		before = emptyView()
-		p.allServices, p.nodeAddrs, p.whole = true, true, true
+		p.allServices = true
+		p.nodeAddrs = true
+		p.whole = true
 		mark(&p.nodes, ix.node)
 		for name := range ix.nodes {
 			p.nodes[name] = true
@@ -63,9 +66,18 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	}
 	v := new(View)
 	*v = *before
-	v.Generation, v.Node, v.registry, v.changeLog = ix.generation, ix.node, ix.registry, changeLog{sinceCache: &sinceCache{}}
-	v.Resolvers, v.Networks, v.PodBlocks, v.NoNode, v.NoDNS = ix.resolvers, ix.networks, ix.podBlocks, ix.noBuiltIn[0], ix.noBuiltIn[1]
-	v.Services, v.servicesSorted, v.Nodes = ix.services, !ix.servicesUnsorted, ix.nodes
+	v.Generation = ix.generation
+	v.Node = ix.node
+	v.registry = ix.registry
+	v.changeLog = changeLog{sinceCache: &sinceCache{}}
+	v.Resolvers = ix.resolvers
+	v.Networks = ix.networks
+	v.PodBlocks = ix.podBlocks
+	v.NoNode = ix.noBuiltIn[0]
+	v.NoDNS = ix.noBuiltIn[1]
+	v.Services = ix.services
+	v.servicesSorted = !ix.servicesUnsorted
+	v.Nodes = ix.nodes
 	v.Partial = ix.partial
 	v.hostNamespace = nil
 	if _, exists := ix.spaces[hostNamespace]; exists {
@@ -81,7 +93,8 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	v.updateHostPorts(d.Changes)
 	d.VIPs = ix.serviceTable.updateBackends(&v.snapshot, d.Changes)
 	if ix.updateServicesLocked(v, p, &d) {
-		v.serviceBlocks, v.nodePorts = serviceRanges(v.Services), newNodePortTable(v.Services)
+		v.serviceBlocks = serviceRanges(v.Services)
+		v.nodePorts = newNodePortTable(v.Services)
 	}
 	d.EmptyPorts = ix.trackEmptyLocked(v, before, d.VIPs)
 	if p.reused || len(ix.reused) > 0 && (p.allServices || len(p.services) > 0) {

@@ -14,17 +14,22 @@ import (
 // by name, or else by service, because their names change. [Inventory.Complete] must have been
 // called on both inventories.
 func (inv *Inventory) As(other *Inventory) (*Inventory, bool) {
-	pods, services := map[string]*identity.Workload{}, map[string]*identity.Workload{}
+	pods := map[string]*identity.Workload{}
+	services := map[string]*identity.Workload{}
 	for i := range other.Workloads {
 		w := &other.Workloads[i]
-		pods[w.Namespace+"/"+w.Name], services[w.Service.String()] = w, w
+		pods[w.Namespace+"/"+w.Name] = w
+		services[w.Service.String()] = w
 	}
 	out := *inv
-	out.Namespaces, out.Workloads, out.Services = maps.Clone(inv.Namespaces), slices.Clone(inv.Workloads), slices.Clone(inv.Services)
+	out.Namespaces = maps.Clone(inv.Namespaces)
+	out.Workloads = slices.Clone(inv.Workloads)
+	out.Services = slices.Clone(inv.Services)
 	differs := false
 	for name, labels := range other.Namespaces {
 		if now, known := inv.Namespaces[name]; known && !maps.Equal(now, labels) {
-			out.Namespaces[name], differs = labels, true
+			out.Namespaces[name] = labels
+			differs = true
 		}
 	}
 	for i := range out.Workloads {
@@ -45,9 +50,11 @@ func (inv *Inventory) As(other *Inventory) (*Inventory, bool) {
 			continue
 		}
 		was := other.Services[at]
-		was.Addrs, was.Endpoints = s.Addrs, s.Endpoints
+		was.Addrs = s.Addrs
+		was.Endpoints = s.Endpoints
 		if !reflect.DeepEqual(was, *s) {
-			*s, differs = was, true
+			*s = was
+			differs = true
 		}
 	}
 	return &out, differs

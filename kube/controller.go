@@ -69,7 +69,8 @@ func (l *loader) controller(o object) error {
 	c.Namespace = cmp.Or(c.Namespace, l.defaultNamespace, corev1.NamespaceDefault)
 	path := "spec.template."
 	if c.kind == "CronJob" {
-		c.Spec.podSpec, path = c.Spec.JobTemplate.Spec, "spec.jobTemplate.spec.template."
+		c.Spec.podSpec = c.Spec.JobTemplate.Spec
+		path = "spec.jobTemplate.spec.template."
 	}
 	pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: c.Namespace, Name: c.Name}, Spec: c.Spec.Template.Spec}
 	if err := checkPod(o, &pod, path); err != nil {
@@ -153,7 +154,8 @@ func (c *controller) pods(nodes []string) []corev1.Pod {
 	var out []corev1.Pod
 	for i := range min(max(n, 1), maxReplicas+1) {
 		p := corev1.Pod{ObjectMeta: *c.Spec.Template.ObjectMeta.DeepCopy(), Spec: c.Spec.Template.Spec}
-		p.Namespace, p.Name = c.Namespace, c.Name+"-"+strconv.Itoa(i)
+		p.Namespace = c.Namespace
+		p.Name = c.Name + "-" + strconv.Itoa(i)
 		yes := true
 		p.OwnerReferences = []metav1.OwnerReference{{Kind: c.kind, Name: c.Name, Controller: &yes}}
 		if p.Labels == nil {

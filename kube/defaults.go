@@ -155,9 +155,11 @@ func (c *completer) assignNodeAddrs() error {
 			hostNetworkAddrs[w.Node] = append(hostNetworkAddrs[w.Node], w.Addrs...)
 		}
 	}
-	a4, a6 := lan4.Addr(), lan6.Addr()
+	a4 := lan4.Addr()
+	a6 := lan6.Addr()
 	for _, name := range slices.Sorted(maps.Keys(c.inv.Nodes)) {
-		a4, a6 = a4.Next(), a6.Next()
+		a4 = a4.Next()
+		a6 = a6.Next()
 		n := c.inv.Nodes[name]
 		if len(n.Addrs) > 0 {
 			continue

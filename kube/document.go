@@ -60,7 +60,8 @@ func (o object) expand(api, kind string, depth int) ([]object, error) {
 	if o.node.Kind != yaml.MappingNode {
 		return nil, o.errorf(o.node, "not a Kubernetes object: want a mapping with apiVersion and kind")
 	}
-	o.api, o.kind = fieldOrInherited(o.node, "apiVersion", api), fieldOrInherited(o.node, "kind", kind)
+	o.api = fieldOrInherited(o.node, "apiVersion", api)
+	o.kind = fieldOrInherited(o.node, "kind", kind)
 	if o.kind == "" {
 		hint := ""
 		for i := 0; i < len(o.node.Content); i += 2 {
@@ -140,7 +141,8 @@ func (o object) document() (Document, error) {
 		if row = strings.TrimSpace(row); !more || row != "" && row != "---" {
 			break
 		}
-		d.Line, d.Text = d.Line+1, rest
+		d.Line = d.Line + 1
+		d.Text = rest
 	}
 	if d.Text == "" {
 		d.Line = o.line(o.node)
@@ -168,7 +170,8 @@ func expandAliases(n *yaml.Node, budget *int) *yaml.Node {
 		return expandAliases(n.Alias, budget)
 	}
 	out := *n
-	out.Anchor, out.Content = "", make([]*yaml.Node, len(n.Content))
+	out.Anchor = ""
+	out.Content = make([]*yaml.Node, len(n.Content))
 	for i, c := range n.Content {
 		out.Content[i] = expandAliases(c, budget)
 	}
@@ -178,7 +181,8 @@ func expandAliases(n *yaml.Node, budget *int) *yaml.Node {
 // name returns namespace/name, or the parts of it that the object has.
 func (o object) name() string {
 	meta := child(o.node, "metadata")
-	ns, name := child(meta, "namespace"), child(meta, "name")
+	ns := child(meta, "namespace")
+	name := child(meta, "name")
 	switch {
 	case name == nil:
 		return "?"

@@ -89,7 +89,8 @@ func (inv *Inventory) addPods(pods []corev1.Pod) {
 	for _, w := range inv.Workloads {
 		had[w.Namespace+"/"+w.Name] = w
 	}
-	inv.Pods, inv.Workloads = append(inv.Pods, pods...), nil
+	inv.Pods = append(inv.Pods, pods...)
+	inv.Workloads = nil
 	inv.finish()
 	for i, w := range inv.Workloads {
 		if old, known := had[w.Namespace+"/"+w.Name]; known {

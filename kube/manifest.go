@@ -116,7 +116,9 @@ func (l *loader) finish() (*Inventory, error) {
 		}
 		l.inv.Services = append(l.inv.Services, s)
 	}
-	l.inv.controllers, l.inv.needsAddr, l.inv.Endpoints = l.controllers, l.needsAddr, l.behind
+	l.inv.controllers = l.controllers
+	l.inv.needsAddr = l.needsAddr
+	l.inv.Endpoints = l.behind
 	l.inv.finish()
 	return l.inv, nil
 }

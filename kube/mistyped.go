@@ -21,9 +21,11 @@ func (o object) typeError(name string, e *json.UnmarshalTypeError) error {
 		node, path = find(o.node, slices.Delete(slices.Clone(steps), i, i+1), "", e.Value)
 	}
 	if node == nil {
-		node, path = o.at(e.Field), e.Field
+		node = o.at(e.Field)
+		path = e.Field
 	}
-	want, hint := e.Type.String(), ""
+	want := e.Type.String()
+	hint := ""
 	switch e.Type.Kind() {
 	case reflect.String:
 		want = "a string"
@@ -85,7 +87,8 @@ func find(n *yaml.Node, steps []string, path, value string) (*yaml.Node, string)
 func hasJSONType(n *yaml.Node, value string) bool {
 	literal := ""
 	if rest, ok := strings.CutPrefix(value, "number "); ok { // a number that is out of range
-		value, literal = "number", rest
+		value = "number"
+		literal = rest
 	}
 	switch n.Kind {
 	case yaml.SequenceNode:

@@ -37,7 +37,9 @@ func nodeOf(n *corev1.Node) (out identity.NodeInfo, invalid []fieldError) {
 		}
 	}
 	slices.SortFunc(out.Addrs, netip.Addr.Compare)
-	out.Overlay, out.Tunnel, out.PodRanges = overlayAddrs(n), tunnelAddrs(n), podRanges(n)
+	out.Overlay = overlayAddrs(n)
+	out.Tunnel = tunnelAddrs(n)
+	out.PodRanges = podRanges(n)
 	return out, invalid
 }
 

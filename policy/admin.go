@@ -75,7 +75,9 @@ func fromAdmin(d *adminDocument) (Policy, *converter) {
 	p.Spec.Tier = AdminTier
 	actions := adminActions
 	if d.Kind == KindBaselineAdminNetworkPolicy {
-		p.Spec.Tier, p.Spec.Priority, actions = BaselineTier, maxPriority, baselineActions
+		p.Spec.Tier = BaselineTier
+		p.Spec.Priority = maxPriority
+		actions = baselineActions
 		if d.Metadata.Name != baselineName && d.Metadata.Name != "" {
 			c.add("metadata.name", "name %q: there is one %s, and its name is %s", shorten(d.Metadata.Name), d.Kind, baselineName)
 		}

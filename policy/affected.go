@@ -41,7 +41,9 @@ func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	if a.all {
 		return a
 	}
-	a.set, a.view, a.empty = s, v, slices.Clone(d.EmptyPorts)
+	a.set = s
+	a.view = v
+	a.empty = slices.Clone(d.EmptyPorts)
 	f := &finder{Affected: a, links: s.linked()}
 	for _, c := range slices.Concat(d.Changes, d.Interim) {
 		f.assumed = f.assumed || c.ChangesResolvers()

@@ -202,10 +202,13 @@ func parseCIDR(text string) (netip.Prefix, error) {
 }
 
 func (c *checker) port(path string, p Port) {
-	low, high := int32(1), int32(65535)
+	low := int32(1)
+	high := int32(65535)
 	what := "port"
 	if p.Protocol.IsICMP() {
-		low, high, what = 0, 255, p.Protocol.String()+" type"
+		low = 0
+		high = 255
+		what = p.Protocol.String() + " type"
 	}
 	switch {
 	case !c.native() && (p.Protocol.IsICMP() || portless(p.Protocol)):

@@ -152,7 +152,8 @@ func (c *converter) subject(p *Policy, s clusterSubject) {
 		p.Spec.NamespaceSelector = s.Namespaces
 		c.places["spec.namespaceSelector"] = "spec.subject.namespaces"
 	case s.Pods != nil:
-		p.Spec.NamespaceSelector, p.Spec.PodSelector = &s.Pods.NamespaceSelector, s.Pods.PodSelector
+		p.Spec.NamespaceSelector = &s.Pods.NamespaceSelector
+		p.Spec.PodSelector = s.Pods.PodSelector
 		c.places["spec.namespaceSelector"] = "spec.subject.pods.namespaceSelector"
 		c.places["spec.podSelector"] = "spec.subject.pods.podSelector"
 	default:
@@ -286,7 +287,8 @@ func (c *converter) numbered(rule *Rule, at, item string, protocol identity.Prot
 }
 
 func (c *converter) ranged(rule *Rule, at, item string, protocol identity.Protocol, r clusterPortRange, path string) {
-	start, end := intstr.FromInt32(r.Start), r.End
+	start := intstr.FromInt32(r.Start)
+	end := r.End
 	c.putPort(rule, at, item, Port{Protocol: protocol, Port: &start, EndPort: &end}, path+".start", path+".end")
 	if r.Start == r.End {
 		c.add(item+"."+path+".end", "a range from %d to itself; want a number", r.Start)

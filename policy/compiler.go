@@ -41,8 +41,10 @@ func compileSide(v *identity.View, w *identity.Workload, l *orderedRules, admitt
 	b.admit(admitted)
 	out := &compiledSide{orderedRules: *l, blocks: have}
 	out.flat, out.Side = resolve(v, b.raw, slices.DeleteFunc(b.names, l.deniesWorldBefore), l.isolated())
-	out.OnDeny, out.DeniedBackends = l.onDeny(), sortDenied(b.deniedBackends)
-	out.flat.allowed, out.flat.denied = nil, nil
+	out.OnDeny = l.onDeny()
+	out.DeniedBackends = sortDenied(b.deniedBackends)
+	out.flat.allowed = nil
+	out.flat.denied = nil
 	out.flat.namesVary = len(b.names) > 0 && l.passesAndDeniesBlocks(have)
 	return out
 }
@@ -51,7 +53,8 @@ func compileSide(v *identity.View, w *identity.Workload, l *orderedRules, admitt
 // immutable.
 func (c *Compiler) Sides(s *Set, v *identity.View, w *identity.Workload) (sides Sides, changed bool) {
 	for i, dir := range []Direction{Egress, Ingress} {
-		old, next := c.sides[i], c.side(i, dir, s, v, w)
+		old := c.sides[i]
+		next := c.side(i, dir, s, v, w)
 		if old == nil || !old.Side.Equal(next.Side) {
 			changed = true
 		} else if next != old {
@@ -59,7 +62,9 @@ func (c *Compiler) Sides(s *Set, v *identity.View, w *identity.Workload) (sides 
 		}
 		c.sides[i] = next
 	}
-	c.set, c.view, c.subject = s, v, w
+	c.set = s
+	c.view = v
+	c.subject = w
 	return Sides{Egress: c.sides[0].Side, Ingress: c.sides[1].Side}, changed
 }
 

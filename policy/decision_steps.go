@@ -10,7 +10,8 @@ func (s *side) explain(q *query, f found) {
 		s.OnDeny = s.orderedRules.onDeny()
 	}
 	if f.builtIn == BuiltInSelf || f.builtIn == BuiltInNode {
-		s.Rule, s.Reason = f.builtIn, builtInReasons[f.builtIn]
+		s.Rule = f.builtIn
+		s.Reason = builtInReasons[f.builtIn]
 		s.step("built-in", nil, "allow", s.Reason)
 		return
 	}
@@ -31,7 +32,8 @@ func (s *side) explain(q *query, f found) {
 	case f.rule != nil:
 		s.explainRule(q, f.rule)
 	case f.builtIn != "":
-		s.Rule, s.Reason = f.builtIn, builtInReasons[f.builtIn]
+		s.Rule = f.builtIn
+		s.Reason = builtInReasons[f.builtIn]
 		s.step("built-in", nil, "allow", s.Reason)
 	case f.allow:
 		s.Reason = fmt.Sprintf("no policy isolates %s of %s/%s, and no rule denies %s on %s", q.dir, q.subject.Namespace, q.subject.Name, otherName(q), portName(q))
@@ -49,12 +51,17 @@ func (s *side) explain(q *query, f found) {
 // explainRule records a decision made by a policy rule, as opposed to a built-in rule or the
 // default.
 func (s *side) explainRule(q *query, r *rule) {
-	s.Rule, s.Severity, s.Note = r.name, r.severity, r.note
-	s.By, s.Index = r.policy.Key(), r.index
-	verb, outcome := "allows", "allow"
+	s.Rule = r.name
+	s.Severity = r.severity
+	s.Note = r.note
+	s.By = r.policy.Key()
+	s.Index = r.index
+	verb := "allows"
+	outcome := "allow"
 	switch r.action {
 	case ActionDeny:
-		verb, outcome = "denies", "deny"
+		verb = "denies"
+		outcome = "deny"
 	case ActionPass:
 		verb = "passes, to the default which allows,"
 	}

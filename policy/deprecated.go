@@ -58,7 +58,8 @@ func Compare(from, to *Set) Difference {
 func (d Difference) Empty() bool { return len(d.Created)+len(d.Changed)+len(d.Removed) == 0 }
 
 func same(a, b *Policy) bool {
-	x, y := &a.Spec, &b.Spec
+	x := &a.Spec
+	y := &b.Spec
 	if !maps.Equal(a.Labels, b.Labels) || !maps.Equal(a.Annotations, b.Annotations) || a.Shadow != b.Shadow ||
 		!reflect.DeepEqual(plainSelector(&x.PodSelector), plainSelector(&y.PodSelector)) ||
 		!reflect.DeepEqual(plainSelector(x.NamespaceSelector), plainSelector(y.NamespaceSelector)) ||

@@ -102,7 +102,8 @@ func (d Decision) Reasons() []string {
 // the ingress policy on the destination pod need to allow the connection. If either side does not allow the connection,
 // it will not happen." (Kubernetes, Network Policies)
 func (s *Set) Evaluate(v *identity.View, c Connection) Decision {
-	c.Client, c.Server = complete(c.Client), complete(c.Server)
+	c.Client = complete(c.Client)
+	c.Server = complete(c.Server)
 	d := Decision{Egress: s.egress(v, c), Ingress: s.ingress(v, c)}
 	d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
 	return d
@@ -110,7 +111,8 @@ func (s *Set) Evaluate(v *identity.View, c Connection) Decision {
 
 // EvaluateSide is like Evaluate, but evaluates only the client's egress or the server's ingress.
 func (s *Set) EvaluateSide(v *identity.View, c Connection, d Direction) SideDecision {
-	c.Client, c.Server = complete(c.Client), complete(c.Server)
+	c.Client = complete(c.Client)
+	c.Server = complete(c.Server)
 	if d == Egress {
 		return s.egress(v, c)
 	}
@@ -189,7 +191,8 @@ type side struct {
 // applies to ingress.
 func (s *Set) newSide(q *query, end identity.Peer) (out side, isOpen bool) {
 	open := func(format string, args ...any) (side, bool) {
-		out.Verdict, out.Reason = Allow, fmt.Sprintf(format, args...)
+		out.Verdict = Allow
+		out.Reason = fmt.Sprintf(format, args...)
 		out.step("default", nil, "allow", out.Reason)
 		return out, true
 	}
@@ -217,7 +220,9 @@ func (s *Set) newSide(q *query, end identity.Peer) (out side, isOpen bool) {
 func (d *SideDecision) step(tier string, r *rule, outcome, text string) {
 	x := Step{Tier: tier, Outcome: outcome, Text: text}
 	if r != nil {
-		x.Policy, x.Rule, x.Source = r.policy.String(), r.name, r.policy.Source
+		x.Policy = r.policy.String()
+		x.Rule = r.name
+		x.Source = r.policy.Source
 	}
 	d.Steps = append(d.Steps, x)
 }
@@ -250,18 +255,21 @@ func (l *orderedRules) decide(q *query, least matchKind) found {
 		f.passed = r
 	}
 	if r := first(l.spaces, q, least); r != nil {
-		f.allow, f.rule = r.action == ActionAllow, r
+		f.allow = r.action == ActionAllow
+		f.rule = r
 		return f
 	}
 	if l.isolated() {
 		if isDNS(q) {
-			f.allow, f.builtIn = true, BuiltInDNS
+			f.allow = true
+			f.builtIn = BuiltInDNS
 		}
 		return f
 	}
 	if r := first(l.baseline, q, least); r != nil {
 		// "Pass … passes evaluation to the next tier": after the last one comes the default, which is open.
-		f.allow, f.rule = r.action != ActionDeny, r
+		f.allow = r.action != ActionDeny
+		f.rule = r
 		return f
 	}
 	f.allow = least == byAddress // the default allows, but counts only as a match by address

@@ -15,7 +15,8 @@ func (d *decoder) fields(n *yaml.Node) []field {
 	var merged []*yaml.Node
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		at, value := n.Content[i], n.Content[i+1]
+		at := n.Content[i]
+		value := n.Content[i+1]
 		if at.ShortTag() == "!!merge" {
 			merged = append(merged, value)
 			continue

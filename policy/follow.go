@@ -13,7 +13,8 @@ func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workloa
 	if s.orderedRules.noPolicy || from.Generation == to.Generation {
 		return s, true
 	}
-	older, newer := from, to
+	older := from
+	newer := to
 	if older.Generation > newer.Generation {
 		older, newer = newer, older
 	}
@@ -97,7 +98,8 @@ func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, add
 	}
 	p := patcher{side: s, view: v, subject: subject, known: map[netip.Addr][]ruleMatch{}}
 	p.have = &lookup{singles: p.singles, blocks: s.blocks.blocks, bits: s.blocks.bits, open: s.blocks.open}
-	entries, denied := patch{}, patch{}
+	entries := patch{}
+	denied := patch{}
 	for _, a := range addrs {
 		allow, deny, ok := p.single(a)
 		if !ok {
@@ -111,7 +113,8 @@ func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, add
 		return s, true
 	}
 	out := *s
-	out.Entries, out.Denied = entries.apply(s.Entries, &last[0]), denied.apply(s.Denied, &last[1])
+	out.Entries = entries.apply(s.Entries, &last[0])
+	out.Denied = denied.apply(s.Denied, &last[1])
 	out.DeniedBackends = backends
 	return &out, true
 }
@@ -151,7 +154,8 @@ func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
 			}
 		}
 		b.nodePorts(p.have, a)
-		raw, p.deniedBackends = b.raw, append(p.deniedBackends, b.deniedBackends...)
+		raw = b.raw
+		p.deniedBackends = append(p.deniedBackends, b.deniedBackends...)
 	}
 	slices.SortFunc(raw, compareMatches)
 	f := p.side.flat

@@ -41,7 +41,8 @@ func (s *Set) Grant(v *identity.View, w *identity.Workload) (out Grant) {
 		if !c.selected(w) {
 			continue
 		}
-		out.Sources, out.Shared = append(out.Sources, c.grant.Sources...), append(out.Shared, c.grant.Shared...)
+		out.Sources = append(out.Sources, c.grant.Sources...)
+		out.Shared = append(out.Shared, c.grant.Shared...)
 		if c.grant.world {
 			out.Sources = append(out.Sources, worldWithoutNodes(v)...)
 		}

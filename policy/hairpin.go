@@ -48,7 +48,8 @@ func (q *query) hairpin() *query {
 	for _, key := range q.view.HairpinPorts(q.subject, q.other.Addr) {
 		if key.Protocol == q.protocol && key.Port == q.port {
 			self := *q
-			self.other, self.service = identity.Peer{Kind: identity.Pod, Addr: key.Addr, Workload: q.subject}, true
+			self.other = identity.Peer{Kind: identity.Pod, Addr: key.Addr, Workload: q.subject}
+			self.service = true
 			return &self
 		}
 	}

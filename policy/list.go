@@ -114,7 +114,8 @@ func appendParts(out []*part, entries []Entry) []*part {
 			p.forms[familyOfAddr(e.Peer.Addr())][e.Form()]++
 			p.lengths.add(e.Peer)
 		}
-		out, entries = append(out, p), entries[n:]
+		out = append(out, p)
+		entries = entries[n:]
 	}
 	return out
 }
@@ -241,11 +242,13 @@ func (l List) Diff(o List) (gone, come []Entry) {
 // differ visits the differing entries of two lists in order, until a callback returns false. It skips shared parts,
 // which both lists reach at the same step because they are sorted.
 func differ(a, b List, onlyA, onlyB func(Entry) bool) {
-	x, y := a.parts, b.parts
+	x := a.parts
+	y := b.parts
 	i, j := 0, 0 // positions in x[0] and y[0]
 	for len(x) > 0 || len(y) > 0 {
 		if i == 0 && j == 0 && len(x) > 0 && len(y) > 0 && x[0] == y[0] {
-			x, y = x[1:], y[1:]
+			x = x[1:]
+			y = y[1:]
 			continue
 		}
 		c := 0
@@ -262,12 +265,14 @@ func differ(a, b List, onlyA, onlyB func(Entry) bool) {
 		}
 		if c <= 0 {
 			if i++; i == len(x[0].entries) {
-				x, i = x[1:], 0
+				x = x[1:]
+				i = 0
 			}
 		}
 		if c >= 0 {
 			if j++; j == len(y[0].entries) {
-				y, j = y[1:], 0
+				y = y[1:]
+				j = 0
 			}
 		}
 	}

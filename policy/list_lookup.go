@@ -52,7 +52,8 @@ func (l List) Cursor() Cursor { return Cursor{list: l} }
 
 // At is like [List.At].
 func (c *Cursor) At(a netip.Addr) []Entry {
-	p, from := identity.Single(a), 0
+	p := identity.Single(a)
+	from := 0
 	near := min(len(c.rest), cursorReach)
 	for from < near && identity.ComparePrefixes(c.rest[from].Peer, p) < 0 {
 		from++

@@ -104,7 +104,8 @@ func (w *plainWriter) flow(n *yaml.Node) {
 		w.write(n.Value)
 		return
 	}
-	isMapping, brackets := n.Kind == yaml.MappingNode, "[]"
+	isMapping := n.Kind == yaml.MappingNode
+	brackets := "[]"
 	if isMapping {
 		brackets = "{}"
 	}

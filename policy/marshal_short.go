@@ -9,7 +9,8 @@ const lineWidth = 110
 // lists of several peers stay in block style.
 func compact(n *yaml.Node, indent int) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i].Value, n.Content[i+1]
+		key := n.Content[i].Value
+		value := n.Content[i+1]
 		switch {
 		case key == "spec":
 			compact(value, indent+2)
@@ -33,7 +34,8 @@ func compactRule(rule *yaml.Node, indent int) {
 		return
 	}
 	for i := 0; i+1 < len(rule.Content); i += 2 {
-		key, value := rule.Content[i].Value, rule.Content[i+1]
+		key := rule.Content[i].Value
+		value := rule.Content[i+1]
 		if key != "from" && key != "to" || !several && oneLine(value, indent+len(key)+2) {
 			oneLine(value, indent+len(key)+2)
 			continue

@@ -161,11 +161,13 @@ func (p *peer) matchName(q *query) matchKind {
 // matches one or more labels. Elsewhere, "*" matches any characters and "?" one character within a label.
 func MatchesName(pattern, name string) bool {
 	for pattern != "*" {
-		i, j := strings.LastIndexByte(pattern, '.'), strings.LastIndexByte(name, '.')
+		i := strings.LastIndexByte(pattern, '.')
+		j := strings.LastIndexByte(name, '.')
 		if ok, _ := path.Match(pattern[i+1:], name[j+1:]); !ok || i < 0 || j < 0 {
 			return ok && i < 0 && j < 0
 		}
-		pattern, name = pattern[:i], name[:j]
+		pattern = pattern[:i]
+		name = name[:j]
 	}
 	return name != ""
 }

@@ -16,14 +16,16 @@ func didYouMean(word string, known []string) string {
 
 // Nearest returns the known word that word is most likely a typo of, or "". It ignores case.
 func Nearest(word string, known []string) string {
-	best, distance := "", 4
+	best := ""
+	distance := 4
 	for _, k := range known {
 		if gap := len(word) - len(k); gap >= distance || -gap >= distance {
 			continue // the lengths alone differ too much
 		}
 		d := editDistance(strings.ToLower(word), strings.ToLower(k))
 		if d < distance && d <= max(1, len(k)/3) {
-			best, distance = k, d
+			best = k
+			distance = d
 		}
 	}
 	return best

@@ -103,7 +103,8 @@ func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
 		f.addAt(d, n, "want a policy, got %s", describe(n))
 		return
 	}
-	version, kind := child(n, "apiVersion"), child(n, "kind")
+	version := child(n, "apiVersion")
+	kind := child(n, "kind")
 	stated := ""
 	if version != nil {
 		stated = version.Value
@@ -222,7 +223,8 @@ func child(n *yaml.Node, key string) *yaml.Node {
 
 func (f *file) list(d *document, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, value := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		value := n.Content[i+1]
 		switch {
 		case key.Value != "items" || value.Kind == yaml.ScalarNode && value.ShortTag() == "!!null":
 		case value.Kind != yaml.SequenceNode:

@@ -74,7 +74,8 @@ func (c *partialPolicy) accept(spec map[string]any) bool {
 	if err != nil || len(list) != 1 {
 		return false
 	}
-	c.spec, c.last = spec, list[0]
+	c.spec = spec
+	c.last = list[0]
 	return true
 }
 

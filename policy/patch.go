@@ -25,7 +25,8 @@ type patch struct {
 // add records the new entries of an address if they differ from the list's.
 func (p *patch) add(l List, a netip.Addr, now []Entry) {
 	if !slices.Equal(l.At(a), now) {
-		p.at, p.put = append(p.at, a), append(p.put, now)
+		p.at = append(p.at, a)
+		p.put = append(p.put, now)
 	}
 }
 
@@ -63,7 +64,8 @@ func (p *patch) apply(l List, last *splices) List {
 		of := &part{}
 		if i >= 0 {
 			out = append(out, l.parts[done:i]...)
-			of, done = l.parts[i], i+1
+			of = l.parts[i]
+			done = i + 1
 		}
 		to := k + 1
 		for to < len(p.at) && (i == len(l.parts)-1 || identity.ComparePrefixes(identity.Single(p.at[to]), l.parts[i].last()) <= 0) {
@@ -79,7 +81,8 @@ func (p *patch) apply(l List, last *splices) List {
 			}
 			x.result = appendParts(nil, entries)
 		}
-		out, *last = append(out, x.result...), append(*last, x)
+		out = append(out, x.result...)
+		*last = append(*last, x)
 	}
 	return listOf(append(out, l.parts[done:]...))
 }

@@ -65,7 +65,9 @@ func (f *resolution) withoutRanges(a netip.Addr, portRanges []portRange) {
 	fresh := defaultRanges(f.open, nil)[0]
 	for i := range portRanges {
 		c := &portRanges[i]
-		c.admin, c.rest, c.scope = fresh.admin, fresh.rest, anywhere
+		c.admin = fresh.admin
+		c.rest = fresh.rest
+		c.scope = anywhere
 	}
 	for bits := range a.BitLen() {
 		prefix, _ := a.Prefix(bits)

@@ -149,7 +149,8 @@ func (c *class) at(v *identity.View) *compiledSide {
 			side = side.with(old.Side)
 		}
 	}
-	c.latest, c.earlier = version{v, side}, version{}
+	c.latest = version{v, side}
+	c.earlier = version{}
 	return side
 }
 
@@ -172,7 +173,8 @@ func (c *class) skip(from, to *identity.View) {
 func (c *class) reset() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.latest, c.earlier = version{}, version{}
+	c.latest = version{}
+	c.earlier = version{}
 }
 
 // specialize derives the side of a workload from that of its class. It returns false if the workload must be compiled

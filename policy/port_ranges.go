@@ -38,11 +38,13 @@ func (c *portRange) applyMatch(p *ruleMatch) {
 	case c.scope == clusterMarker:
 	case p.scope == externalOnly:
 		if c.scope == anywhere {
-			c.clusterAdmin, c.clusterRest = c.admin, c.rest
+			c.clusterAdmin = c.admin
+			c.clusterRest = c.rest
 		}
 		p.improve(&c.admin, &c.rest)
 	case c.scope == externalOnly: // p is a clusterMarker, which cancels the external matches
-		c.admin, c.rest = c.clusterAdmin, c.clusterRest
+		c.admin = c.clusterAdmin
+		c.rest = c.clusterRest
 	}
 	c.scope = max(c.scope, p.scope)
 }
@@ -82,7 +84,8 @@ func (c *portRange) allowed() bool { return c.deciding().action != ActionDeny }
 func defaultRanges(open bool, base *element) []portRange {
 	c := portRange{to: 255, high: 65535, admin: decider{rank: rankLast}, rest: decider{rank: rankLast, action: ActionDeny}}
 	if open {
-		c.rest.action, c.covered = ActionAllow, base
+		c.rest.action = ActionAllow
+		c.covered = base
 	}
 	return []portRange{c}
 }
@@ -126,7 +129,8 @@ func refine(portRanges []portRange, at cuts, out []portRange) []portRange {
 				out = append(out, before)
 			}
 			one := c
-			one.from, one.to = x, x
+			one.from = x
+			one.to = x
 			for len(rest) > 0 && rest[0].protocol == x {
 				out = one.cutAt(rest[0].port, out)
 				rest = rest[1:]

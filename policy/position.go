@@ -37,7 +37,9 @@ func (p *Policy) Positions() *Positions {
 	dec.value(root.Content[0], reflect.ValueOf(r.into).Elem(), "")
 	_, c := r.convert()
 	ps.places = c.places
-	ps.file, ps.first, ps.nodes = file, first-root.Content[0].Line, dec
+	ps.file = file
+	ps.first = first - root.Content[0].Line
+	ps.nodes = dec
 	return ps
 }
 
@@ -127,7 +129,8 @@ const maxIndent = 200
 // cutBraces extracts the flow mapping that starts at a column.
 func cutBraces(lines []string, column int) string {
 	var out strings.Builder
-	depth, quote := 0, byte(0)
+	depth := 0
+	quote := byte(0)
 	for i, l := range lines {
 		start := 0
 		if i == 0 {

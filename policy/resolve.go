@@ -276,10 +276,12 @@ func emitRuns(p netip.Prefix, portRanges []portRange, selected func(portRange) b
 			if p.IsSingleIP() && run.low == run.high && portRanges[j].low == portRanges[j].high && identity.Protocol(run.from).HasPorts() {
 				break
 			}
-			run.to, run.high = portRanges[j].to, portRanges[j].high
+			run.to = portRanges[j].to
+			run.high = portRanges[j].high
 		}
 		if e, ok := run.entry(); ok {
-			e.Peer, e.Rule = p, rule
+			e.Peer = p
+			e.Rule = rule
 			emit(e, portRanges[i:j])
 		}
 		i = j
@@ -303,9 +305,11 @@ func (f *resolution) side(isolated bool) Side {
 	}
 	if !out.Isolated {
 		// An open side lists no allowed entries.
-		entries, out.Names = nil, nil
+		entries = nil
+		out.Names = nil
 	}
-	out.Entries, out.Denied = ListOf(entries...), ListOf(f.denied...)
+	out.Entries = ListOf(entries...)
+	out.Denied = ListOf(f.denied...)
 	return out
 }
 

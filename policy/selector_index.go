@@ -48,8 +48,10 @@ func (s *Set) linked() *links {
 }
 
 func (l *links) build(policies []*compiled) {
-	l.labels, l.byNamespace = map[labelLink][]link{}, map[spaceLink][]link{}
-	l.served, l.blocks = map[string][]link{}, map[netip.Prefix][]link{}
+	l.labels = map[labelLink][]link{}
+	l.byNamespace = map[spaceLink][]link{}
+	l.served = map[string][]link{}
+	l.blocks = map[netip.Prefix][]link{}
 	uses := map[spaceLink]int{} // a peer is indexed by its rarest label
 	var all []link
 	for _, c := range policies {
@@ -221,7 +223,8 @@ func rarest(s *selector, uses map[spaceLink]int) *term {
 			n += uses[spaceLink{t.key, v}]
 		}
 		if best == nil || n < least {
-			best, least = t, n
+			best = t
+			least = n
 		}
 	}
 	return best

@@ -104,7 +104,8 @@ func markTwins(list []*compiled) {
 // withKindInName returns a copy of the policy whose name and rule names include the kind if twin is
 // true, and omit it otherwise.
 func (c *compiled) withKindInName(twin bool) *compiled {
-	p, copied := *c.Policy, *c
+	p := *c.Policy
+	copied := *c
 	p.twin, copied.Policy = twin, &p
 	out := copied.deepCopy()
 	for h := range out.directions {

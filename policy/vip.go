@@ -46,7 +46,8 @@ func (s side) evaluateVIP(q *query, to identity.Destination) SideDecision {
 		}
 		return s.evaluate(q)
 	}
-	best, allowed := &results[0], 0
+	best := &results[0]
+	allowed := 0
 	for i := range results {
 		x := &results[i]
 		if x.allow {
@@ -90,7 +91,8 @@ func (l *orderedRules) backendResults(q *query, to identity.Destination) []backe
 		return out
 	}
 	replica := *q.subject
-	replica.ID, replica.Addrs = "", nil
+	replica.ID = ""
+	replica.Addrs = nil
 	asReplica := *q
 	asReplica.subject = &replica
 	for i, t := range list {
@@ -105,7 +107,9 @@ func (l *orderedRules) backendResults(q *query, to identity.Destination) []backe
 // address itself; see [weakestOwnMatch].
 func (l *orderedRules) backendResult(q *query, named found, backend identity.Peer, port uint16) backendResult {
 	to := *q
-	to.other, to.port, to.service = backend, port, true
+	to.other = backend
+	to.port = port
+	to.service = true
 	f := l.decide(&to, byAddress)
 	deniedByName := f.allow && f.builtIn != BuiltInSelf && named.rule != nil && !named.allow && l.precedes(named.rule, f.rule)
 	if deniedByName || !f.allow && f.rule == nil && named.allow {

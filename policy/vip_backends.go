@@ -25,7 +25,8 @@ func (s *Set) EvaluateBackends(v *identity.View, c Connection, on func(node stri
 // evaluateBackends implements EvaluateBackends. Unless explainEgress is set, each egress side has
 // only its verdict.
 func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View, explainEgress bool) []BackendDecision {
-	c.Client, c.Server = complete(c.Client), complete(c.Server)
+	c.Client = complete(c.Client)
+	c.Server = complete(c.Server)
 	dest := c.Destination(v)
 	if dest.Path == identity.Direct {
 		return nil
@@ -35,14 +36,16 @@ func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node stri
 	client, open := s.newSide(q, c.Client)
 	var results []backendResult
 	if !open && dest.Remote { // egress is evaluated against the remote node, regardless of the backend
-		client.SideDecision, open = client.evaluate(q), true
+		client.SideDecision = client.evaluate(q)
+		open = true
 	} else if !open {
 		results = client.backendResults(q, dest)
 	}
 	list := targets(dest)
 	out := make([]BackendDecision, len(list))
 	for i, t := range list {
-		egress, there := client, v
+		egress := client
+		there := v
 		switch {
 		case open:
 		case explainEgress:
@@ -62,7 +65,8 @@ func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node stri
 
 // connection returns c as the backend's node sees it.
 func (t target) connection(there *identity.View, c Connection, to identity.Destination) Connection {
-	c.Port, c.Server = t.Port, there.Peer(t.addr)
+	c.Port = t.Port
+	c.Server = there.Peer(t.addr)
 	if t.Known() {
 		c.Server = identity.Peer{Kind: identity.Pod, Addr: t.addr, Workload: t.Workload}
 	}
@@ -107,7 +111,8 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 	if !callable && v.EmptyPort(egressQuery(v, c).vipKey()) != nil {
 		return out, false
 	}
-	accepting, reachable := 0, 0
+	accepting := 0
+	reachable := 0
 	for _, b := range backends {
 		in := b.Ingress
 		if in.Verdict == Allow {
@@ -120,13 +125,15 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 			continue
 		}
 		if !known || in.Verdict > out.Verdict || in.Verdict == Allow && in.Isolated && !out.Isolated {
-			out, known = in, true
+			out = in
+			known = true
 		}
 	}
 	if !known {
 		return out, false
 	}
-	out.Backends, out.AllowedBackends = len(backends), reachable
+	out.Backends = len(backends)
+	out.AllowedBackends = reachable
 	service := c.Destination(v).Service
 	if out.Verdict == Allow && accepting < len(backends) {
 		service += fmt.Sprintf(", %d of %d backends allowed", accepting, len(backends))
@@ -138,7 +145,8 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 // EvaluateTranslated decides the egress of a connection to a Service address that the node has
 // already translated to backend. The Service need not select that backend any more.
 func (s *Set) EvaluateTranslated(v *identity.View, c Connection, backend netip.AddrPort) SideDecision {
-	c.Client, c.Server = complete(c.Client), complete(c.Server)
+	c.Client = complete(c.Client)
+	c.Server = complete(c.Server)
 	q := egressQuery(v, c)
 	client, open := s.newSide(q, c.Client)
 	if !open {

@@ -32,7 +32,8 @@ func (l *orderedRules) allowedStandIn(v *identity.View, subject *identity.Worklo
 		return backendResult{}, false
 	}
 	replica := *subject // evaluate a replica of the subject, because the subject may be one of the former backends
-	replica.ID, replica.Addrs = "", nil
+	replica.ID = ""
+	replica.Addrs = nil
 	q := &query{view: v, dir: Egress, subject: &replica, other: v.Peer(e.Key.Addr), protocol: e.Key.Protocol, port: e.Key.Port, emptyService: e.Service}
 	named := l.decide(q, byName)
 	for _, b := range l.standIns(e) {

@@ -120,7 +120,9 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 		return Container{Found: Found{Name: strings.TrimPrefix(i.Name, "/")}, NetworkMode: i.HostConfig.NetworkMode}, false, nil
 	}
 	c = i.describe(e.name, i.NetworkSettings.Ports)
-	c.ID, c.NetNS, c.HostNetwork = i.ID, fmt.Sprintf("/proc/%d/ns/net", i.State.Pid), mode == "host"
+	c.ID = i.ID
+	c.NetNS = fmt.Sprintf("/proc/%d/ns/net", i.State.Pid)
+	c.HostNetwork = mode == "host"
 	c.Addrs = i.addrs()
 	c.Since = i.State.StartedAt
 	if mode == "none" && !connected {

@@ -32,7 +32,9 @@ const maxCached = 1 << 20
 
 // NomadAllocation identifies an allocation by the CNI arguments that Nomad sends. ok is false for other runtimes.
 func NomadAllocation(args map[string]string) (found Found, ok bool) {
-	job, group, id := childJob.ReplaceAllString(args["NOMAD_JOB_ID"], ""), args["NOMAD_GROUP_NAME"], args["NOMAD_ALLOC_ID"]
+	job := childJob.ReplaceAllString(args["NOMAD_JOB_ID"], "")
+	group := args["NOMAD_GROUP_NAME"]
+	id := args["NOMAD_ALLOC_ID"]
 	if job == "" || group == "" || id == "" {
 		return Found{}, false
 	}

@@ -67,7 +67,9 @@ func (p *podmanList) others(ctx context.Context, e engine, known func(id string)
 				list[i].Found = found
 			}
 		}
-		p.stamp, p.asked, p.list = info.ModTime(), time.Now(), list
+		p.stamp = info.ModTime()
+		p.asked = time.Now()
+		p.list = list
 	}
 	return slices.DeleteFunc(slices.Clone(p.list), func(c Container) bool { return known(c.ID) }), nil
 }

@@ -77,7 +77,8 @@ func New(cfg Config) *Sources {
 	}
 	if cfg.Docker != "" {
 		e := engine{"docker", dialer(cfg.Docker)}
-		s.engines, s.docker = append(s.engines, e), &dockerd{engine: e, socket: cfg.Docker, podman: cfg.Podman}
+		s.engines = append(s.engines, e)
+		s.docker = &dockerd{engine: e, socket: cfg.Docker, podman: cfg.Podman}
 	}
 	return s
 }

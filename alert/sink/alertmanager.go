@@ -47,11 +47,13 @@ func (s *alertmanagerSink) Deliver(ctx context.Context, m *Message) error {
 
 func (s *alertmanagerSink) Refresh(ctx context.Context, all []alert.Alert) error {
 	now := time.Now()
-	next, ended := map[string]*firing{}, map[string]*firing{}
+	next := map[string]*firing{}
+	ended := map[string]*firing{}
 	known, became := map[string]bool{}, map[model.LabelValue]bool{} // the label sets and IDs of the current alerts; an alert keeps its ID if its labels change
 	for i := range all {
 		labels := alertOf(&all[i], now).Labels
-		known[labels.String()], became[labels["id"]] = true, true
+		known[labels.String()] = true
+		became[labels["id"]] = true
 	}
 	for key, f := range s.firing { // renew or resolve each firing alert; the next loop may override the result
 		f.EndsAt = now.Add(firesFor)

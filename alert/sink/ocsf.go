@@ -120,10 +120,12 @@ func (m *Message) ocsf() *ocsfFinding {
 		Evidences: m.evidences(),
 	}
 	if m.Verdict == policy.Deny {
-		out.ActionID, out.DispositionID = ocsfDenied, ocsfDenied
+		out.ActionID = ocsfDenied
+		out.DispositionID = ocsfDenied
 	}
 	if m.Update {
-		out.ActivityID, out.TypeUID = ocsfUpdate, ocsfDetection*100+ocsfUpdate
+		out.ActivityID = ocsfUpdate
+		out.TypeUID = ocsfDetection*100 + ocsfUpdate
 	}
 	if m.Node != "" {
 		out.Resources = []ocsfResource{{Name: m.Node, Type: "node"}}

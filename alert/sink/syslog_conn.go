@@ -50,10 +50,12 @@ func dialSyslog(ctx context.Context, cfg *Config) (*syslogConn, error) {
 	if err != nil {
 		return nil, err
 	}
-	network, to := u.Scheme, u.Host
+	network := u.Scheme
+	to := u.Host
 	switch u.Scheme {
 	case "unix":
-		network, to = "unixgram", u.Path
+		network = "unixgram"
+		to = u.Path
 	case "tls":
 		network = "tcp"
 	}
@@ -155,7 +157,8 @@ func (c *syslogConn) writeFrame(ctx context.Context, line string) error {
 			return ctx.Err()
 		case <-time.After(sessionProbation):
 		}
-		c.accepted, frame = true, frame[last:]
+		c.accepted = true
+		frame = frame[last:]
 	}
 	_, err := io.WriteString(c.Conn, frame)
 	return err

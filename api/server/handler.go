@@ -30,7 +30,8 @@ func (s *Server) handler() http.Handler {
 
 // routes has one line for each path and method of the API.
 func (s *Server) routes() *http.ServeMux {
-	b, m := s.backend, http.NewServeMux()
+	b := s.backend
+	m := http.NewServeMux()
 	m.HandleFunc("GET "+api.PathStatus, plain(s, b.Status))
 	m.HandleFunc("GET "+api.PathWorkloads, plain(s, b.Workloads))
 	m.HandleFunc("GET "+api.PathRules, s.rules)
@@ -104,7 +105,8 @@ func (s *Server) exportEdges(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) audit(w http.ResponseWriter, r *http.Request) {
 	q, err := query(r, "limit")
-	limit, list := q.count("limit", &err), []api.AuditEntry(nil)
+	limit := q.count("limit", &err)
+	list := []api.AuditEntry(nil)
 	if err == nil {
 		list, err = s.backend.(AuditBackend).Audit(r.Context(), limit)
 	}
@@ -268,7 +270,8 @@ func (s *Server) flows(w http.ResponseWriter, r *http.Request) {
 
 func (s *Server) alerts(w http.ResponseWriter, r *http.Request) {
 	q, err := query(r, "kind", "limit", "follow")
-	kind, limit := q.Get("kind"), q.count("limit", &err)
+	kind := q.Get("kind")
+	limit := q.count("limit", &err)
 	switch follow := q.flag("follow", &err); {
 	case err != nil:
 		s.fail(w, r, err)

@@ -43,7 +43,9 @@ func peerOf(c net.Conn) (p peer) {
 			p.err = err
 			return
 		}
-		p.uid, p.gid, p.pid = cred.Uid, cred.Gid, cred.Pid
+		p.uid = cred.Uid
+		p.gid = cred.Gid
+		p.pid = cred.Pid
 		p.groups, p.err = peerGroups(fd)
 	})
 	p.err = cmp.Or(ctlErr, p.err)

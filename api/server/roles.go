@@ -124,9 +124,11 @@ func (s *Server) admit(r *http.Request, pattern string) (context.Context, error)
 
 // roleHint explains how to obtain a role.
 func (s *Server) roleHint(r Role) string {
-	gid, key := s.cfg.GID, "group"
+	gid := s.cfg.GID
+	key := "group"
 	if r == Viewer && s.cfg.ViewerGID > 0 {
-		gid, key = s.cfg.ViewerGID, "viewerGroup"
+		gid = s.cfg.ViewerGID
+		key = "viewerGroup"
 	}
 	switch {
 	case r == Runtime:

@@ -22,7 +22,8 @@ Flags:
 func hook(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 	do := ""
 	if len(args) > 0 && (args[0] == "install" || args[0] == "uninstall") {
-		do, args = args[0], args[1:]
+		do = args[0]
+		args = args[1:]
 	}
 	c := cni.DefaultConfig()
 	flags := flag.NewFlagSet("bulkhead-cni hook", flag.ContinueOnError)

@@ -39,7 +39,8 @@ returns when every pod responds on its ports and every policy is active.`,
 			if o.Name, err = w.fresh(); err != nil {
 				return err
 			}
-			o.Dir, o.Progress = w.dir, cmd.ErrOrStderr()
+			o.Dir = w.dir
+			o.Progress = cmd.ErrOrStderr()
 			l, err := lab.Up(cmd.Context(), o)
 			if err != nil {
 				return err

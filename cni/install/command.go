@@ -60,7 +60,8 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	flags.BoolVar(&o.noCopy, "no-copy", false, "install: add no NAME"+copySuffix+", for runtimes that attach pods to every file of the folder (default: the previous choice)")
 	command := ""
 	if len(args) > 0 {
-		command, args = args[0], args[1:]
+		command = args[0]
+		args = args[1:]
 	}
 	if err := flags.Parse(args); err != nil {
 		if errors.Is(err, flag.ErrHelp) {

@@ -76,13 +76,15 @@ func (c *conflist) mainPlugins() (out [][]byte) {
 
 // extends reports whether the list is of the same network as base, and starts with its main plugins.
 func (c *conflist) extends(base *conflist) bool {
-	own, inherited := c.mainPlugins(), base.mainPlugins()
+	own := c.mainPlugins()
+	inherited := base.mainPlugins()
 	return c.name == base.name && len(own) >= len(inherited) && slices.EqualFunc(own[:len(inherited)], inherited, sameJSON)
 }
 
 // rebased returns the text of current, with the plugins that this list adds to old.
 func (c *conflist) rebased(old, current *conflist) []byte {
-	plugins, inherited := current.mainPlugins(), len(old.mainPlugins())
+	plugins := current.mainPlugins()
+	inherited := len(old.mainPlugins())
 	for i, p := range c.plugins {
 		if addsItself(p.kind) || inherited == 0 {
 			plugins = append(plugins, c.element(i))

@@ -112,7 +112,8 @@ func (o Options) installLists(ctx context.Context, h host) (changed int, err err
 			}
 			return h.sourceOf(file) == "" || o.noCopy && err == nil
 		})
-		changed, errs = changed+n, append(errs, err)
+		changed = changed + n
+		errs = append(errs, err)
 	}
 	if len(absent) == len(places) { // a missing network is an error only if no runtime has one
 		errs = append(errs, absent...)

@@ -45,7 +45,9 @@ func (k kept) update(edit func(*Record)) error {
 func (o Options) recordSuccess(k kept) error {
 	return k.update(func(r *Record) {
 		r.Since = cmp.Or(r.Since, time.Now())
-		r.FailurePolicy, r.NoCopy, r.Error = cmp.Or(o.FailurePolicy, r.FailurePolicy), o.noCopy, ""
+		r.FailurePolicy = cmp.Or(o.FailurePolicy, r.FailurePolicy)
+		r.NoCopy = o.noCopy
+		r.Error = ""
 	})
 }
 

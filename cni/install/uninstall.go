@@ -72,7 +72,8 @@ func (o Options) unchainAll(h host, places []folders) (bool, error) {
 		for _, f := range places {
 			o.clean(h, f)
 			n, err := o.unchain(h, f)
-			changed, errs = changed+n, append(errs, err)
+			changed = changed + n
+			errs = append(errs, err)
 		}
 		if err := errors.Join(errs...); err != nil || changed == 0 {
 			return pass > 0, err
@@ -135,7 +136,9 @@ func (o Options) restore(h host, file string, list *conflist) error {
 	was, before, err := k.originalOf(file)
 	how := "as it was before"
 	if err != nil || !k.holds(k.installed(file), list.text) {
-		was, before, how = file, list.without(), "removed bulkhead-cni and kept the changes that other programs made"
+		was = file
+		before = list.without()
+		how = "removed bulkhead-cni and kept the changes that other programs made"
 		if len(list.plugins) == 1 {
 			return fmt.Errorf("%s: bulkhead-cni is the only plugin in it; nothing was changed there: remove the file, which defines no network", file)
 		}

@@ -57,14 +57,16 @@ func (o Options) Watch(ctx context.Context) error {
 	for {
 		o.follow(events) // subscribe first, so that no change during the pass is missed
 		err := o.again(ctx, mine, &repairs)
-		next, change := watchEvery, events.Events
+		next := watchEvery
+		change := events.Events
 		switch {
 		case errors.Is(err, errStoodDown):
 			fmt.Fprintln(o.Out, err)
 			<-ctx.Done()
 			return nil
 		case errors.Is(err, errConflict):
-			next, change = fightPause, nil
+			next = fightPause
+			change = nil
 		case err != nil:
 			next = watchSoon
 		}

@@ -28,7 +28,10 @@ func archive(files []file, at time.Time) []byte {
 		h := &tar.Header{Name: f.name, Mode: f.mode, Size: int64(len(f.data)), ModTime: at.UTC(), Format: tar.FormatPAX}
 		switch {
 		case f.mode == link:
-			h.Typeflag, h.Mode, h.Linkname, h.Size = tar.TypeSymlink, 0o777, string(f.data), 0
+			h.Typeflag = tar.TypeSymlink
+			h.Mode = 0o777
+			h.Linkname = string(f.data)
+			h.Size = 0
 		case strings.HasSuffix(f.name, "/"):
 			h.Typeflag = tar.TypeDir
 		default:

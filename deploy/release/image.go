@@ -98,7 +98,9 @@ func image(programs, arch string, r release) (v1.Image, error) {
 		return nil, err
 	}
 	config = config.DeepCopy()
-	config.OS, config.Architecture, config.Created = "linux", arch, v1.Time{Time: r.date}
+	config.OS = "linux"
+	config.Architecture = arch
+	config.Created = v1.Time{Time: r.date}
 	config.Config = v1.Config{
 		Env: []string{"PATH=/bin"}, Entrypoint: []string{"bulkheadd"},
 		Labels: map[string]string{

@@ -111,12 +111,14 @@ func run(o options) error {
 // buildAll builds the programs. It returns the path of the CLI for each platform, and the folder of all programs for
 // each Linux architecture.
 func buildAll(root, work string, targets []platform) (plugins map[platform]string, builds map[string]string, err error) {
-	plugins, builds = map[platform]string{}, map[string]string{}
+	plugins = map[platform]string{}
+	builds = map[string]string{}
 	for _, p := range targets {
 		dir := filepath.Join(work, p.os+"-"+p.arch)
 		plugins[p] = filepath.Join(dir, p.executable("bulkhead"))
 		if p.os == "linux" {
-			builds[p.arch], err = dir, build(root, p.arch, dir)
+			builds[p.arch] = dir
+			err = build(root, p.arch, dir)
 		} else {
 			err = buildFor(root, p, dir, "bulkhead")
 		}

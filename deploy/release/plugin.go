@@ -46,7 +46,8 @@ func pluginFiles(root string, plugins map[platform]string, r release, files map[
 		if err != nil {
 			return err
 		}
-		bin, name := p.executable("kubectl-bulkhead"), fmt.Sprintf("kubectl-bulkhead_%s_%s_%s.tar.gz", r.tag(), p.os, p.arch)
+		bin := p.executable("kubectl-bulkhead")
+		name := fmt.Sprintf("kubectl-bulkhead_%s_%s_%s.tar.gz", r.tag(), p.os, p.arch)
 		if files[name], err = gzipped(archive([]file{{bin, 0o755, program}, {"LICENSE", 0o644, license}}, r.date)); err != nil {
 			return err
 		}

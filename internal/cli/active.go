@@ -39,7 +39,9 @@ func NodesOf(f *api.PolicyForce) string {
 
 // PrintForce prints on how many nodes and workloads all policies are active, and the exceptions.
 func (env *Env) PrintForce(force api.ClusterForce) {
-	nodes, workloads, of := 0, 0, 0
+	nodes := 0
+	workloads := 0
+	of := 0
 	for _, n := range force.Nodes {
 		if n.InForce {
 			nodes++

@@ -67,9 +67,11 @@ func NewEnv(in io.Reader, out, err io.Writer) *Env {
 // CheckGlobals validates the global flags before cmd runs.
 func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	env.command = cmd.CommandPath()
-	formats, known := []string{"table", "wide", "json", "yaml"}, "table, wide, json or yaml"
+	formats := []string{"table", "wide", "json", "yaml"}
+	known := "table, wide, json or yaml"
 	if also := cmd.Annotations["output"]; also != "" {
-		formats, known = append(formats, also), "table, wide, json, yaml or "+also
+		formats = append(formats, also)
+		known = "table, wide, json, yaml or " + also
 	}
 	if !slices.Contains(formats, env.Output) {
 		return Usage(nil, "output %q: want %s", env.Output, known)

@@ -85,7 +85,8 @@ func Names[T any](list []T, name func(T) string) (names []string) {
 	seen := map[string]bool{"": true}
 	for _, x := range list {
 		if n := name(x); !seen[n] {
-			seen[n], names = true, append(names, n)
+			seen[n] = true
+			names = append(names, n)
 		}
 	}
 	return names

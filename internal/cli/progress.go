@@ -48,11 +48,15 @@ func (env *Env) showProgress(method, path string) (done func()) {
 
 func reportProgress(w io.Writer, activity string, terminal bool, stop <-chan struct{}) {
 	const eraseLine = "\r\x1b[K"
-	every, format := progressInLog, "%s (%v)\n"
+	every := progressInLog
+	format := "%s (%v)\n"
 	if terminal {
-		every, format = progressOnTerminal, eraseLine+"%s (%v)"
+		every = progressOnTerminal
+		format = eraseLine + "%s (%v)"
 	}
-	begin, tick, shown := time.Now(), time.NewTicker(every), false
+	begin := time.Now()
+	tick := time.NewTicker(every)
+	shown := false
 	defer tick.Stop()
 	for {
 		select {

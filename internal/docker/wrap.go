@@ -151,7 +151,8 @@ func readBundle(bundle, id, dataRoot string) (c container, own bool, err error) 
 	if !slices.ContainsFunc(spec.Linux.Namespaces, func(ns namespace) bool { return ns.Type == "network" }) {
 		return c, false, nil // on the host network
 	}
-	dir, resolvConf := filepath.Join(dataRoot, "containers", id), ""
+	dir := filepath.Join(dataRoot, "containers", id)
+	resolvConf := ""
 	for _, m := range spec.Mounts {
 		// The data root may have moved since the installation.
 		if parent := filepath.Dir(m.Source); filepath.Base(parent) == id && filepath.Base(filepath.Dir(parent)) == "containers" {

@@ -321,7 +321,8 @@ func setVerdict(p *Probe, s *probeSocket, o outcome) {
 	case o.err != nil:
 		p.Error = o.err.Error()
 	case o.allowed:
-		p.Verdict, p.Answer = "allow", o.answer
+		p.Verdict = "allow"
+		p.Answer = o.answer
 	case s.foreign && s.proto != identity.TCP:
 		p.Error = fmt.Sprintf("no echo, but another program holds %s port %d there", s.proto, s.server.Port())
 	default:
@@ -346,13 +347,15 @@ func (c *agentClient) close() { c.http.CloseIdleConnections() }
 
 // call sends in (nil: a GET) and reads out.
 func (c *agentClient) call(ctx context.Context, path string, in, out any) error {
-	method, body := http.MethodGet, ""
+	method := http.MethodGet
+	body := ""
 	if in != nil {
 		b, err := json.Marshal(in)
 		if err != nil {
 			return err
 		}
-		method, body = http.MethodPost, string(b)
+		method = http.MethodPost
+		body = string(b)
 	}
 	req, err := http.NewRequestWithContext(ctx, method, "http://agent"+path, strings.NewReader(body))
 	if err != nil {

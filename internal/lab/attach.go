@@ -74,9 +74,11 @@ func (s *State) conflist(n *Node, p *Pod) map[string]any {
 	net := n.Nets[p.Net]
 	var ranges, routes []any
 	for _, a := range p.Addrs {
-		block, gw := net.Block6, net.Gateway6
+		block := net.Block6
+		gw := net.Gateway6
 		if a.Is4() {
-			block, gw = net.Block4, net.Gateway4
+			block = net.Block4
+			gw = net.Gateway4
 		}
 		ranges = append(ranges, []any{map[string]string{"subnet": block.String(), "gateway": gw.String()}})
 		routes = append(routes, map[string]string{"dst": everywhere(a.Is4()).String()})

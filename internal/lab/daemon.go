@@ -92,8 +92,10 @@ func (s *State) inventory(n *Node, inv *kube.Inventory, allPods bool) ([]byte, e
 			if !allPods && !s.inInventory(n, pod) {
 				continue
 			}
-			p.Spec.NodeName, p.UID = pod.Node, ""
-			p.Status.PodIP, p.Status.PodIPs = pod.Addrs[0].String(), nil
+			p.Spec.NodeName = pod.Node
+			p.UID = ""
+			p.Status.PodIP = pod.Addrs[0].String()
+			p.Status.PodIPs = nil
 			for _, a := range pod.Addrs {
 				p.Status.PodIPs = append(p.Status.PodIPs, corev1.PodIP{IP: a.String()})
 			}
@@ -109,7 +111,8 @@ func (s *State) inventory(n *Node, inv *kube.Inventory, allPods bool) ([]byte, e
 
 // startHolder starts a node's socket holder and waits until it listens.
 func (l *Lab) startHolder(ctx context.Context, n *Node) error {
-	name, log := "holder "+n.Name, filepath.Join(n.Dir, "holder.log")
+	name := "holder " + n.Name
+	log := filepath.Join(n.Dir, "holder.log")
 	if err := l.spawn(n.NetNS, name, log, filepath.Join(l.Bin, "bulkheadd"), "holder", "--socket", n.holder()); err != nil {
 		return err
 	}

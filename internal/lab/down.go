@@ -24,7 +24,8 @@ func (l *Lab) Down() error {
 // Down takes a lab down by its name or folder, also one that was never finished or whose state is
 // damaged. One that is not there is no error.
 func Down(name string) error {
-	dir, short := name, filepath.Base(name)
+	dir := name
+	short := filepath.Base(name)
 	if nameOK.MatchString(name) {
 		dir = filepath.Join(root, name)
 	}

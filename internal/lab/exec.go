@@ -124,7 +124,8 @@ func dropTo(as As, caps []int) error {
 	keep := map[int]bool{}
 	var mask uint64
 	for _, c := range caps {
-		keep[c], mask = true, mask|1<<c
+		keep[c] = true
+		mask = mask | 1<<c
 	}
 	for c := range 64 {
 		if keep[c] {
@@ -149,7 +150,8 @@ func dropTo(as As, caps []int) error {
 			return fmt.Errorf("setresuid: %w", e)
 		}
 	}
-	low, high := uint32(mask), uint32(mask>>32)
+	low := uint32(mask)
+	high := uint32(mask >> 32)
 	header := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}
 	data := [2]unix.CapUserData{
 		{Effective: low, Permitted: low, Inheritable: low},
@@ -211,7 +213,8 @@ func (l *Lab) Command(ctx context.Context, where string, as As, argv ...string) 
 func (l *Lab) Exec(ctx context.Context, where string, as As, argv ...string) (string, error) {
 	cmd := l.Command(ctx, where, as, argv...)
 	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
+	cmd.Stdout = &out
+	cmd.Stderr = &out
 	err := cmd.Run()
 	if err != nil {
 		err = fmt.Errorf("%s: %s: %w", where, strings.Join(argv, " "), err)
@@ -223,7 +226,8 @@ func (l *Lab) Exec(ctx context.Context, where string, as As, argv ...string) (st
 // out; nil drops it.
 func (l *Lab) Start(where string, as As, out io.Writer, argv ...string) (*Process, error) {
 	cmd := l.Command(context.Background(), where, as, argv...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("%s: %s: %w", where, strings.Join(argv, " "), err)

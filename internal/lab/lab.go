@@ -122,7 +122,8 @@ func (o Options) plan() (*State, *kube.Inventory, []string, error) {
 		return nil, nil, nil, err
 	}
 	notes, err := plan(s, inv)
-	s.Joined, s.Over6 = !o.Alone && s.Bulkhead && len(s.Nodes) > 1, o.Over6
+	s.Joined = !o.Alone && s.Bulkhead && len(s.Nodes) > 1
+	s.Over6 = o.Over6
 	return s, inv, append(inv.Notes, notes...), err
 }
 
@@ -284,7 +285,10 @@ func (l *Lab) probe(ctx context.Context, path string, probes []Probe) ([]Probe, 
 	}
 	out := append([]Probe(nil), probes...)
 	for i, a := range answers {
-		out[i].Verdict, out[i].Error, out[i].Answer, out[i].LatencyMS = a.Verdict, a.Error, a.Answer, a.LatencyMS
+		out[i].Verdict = a.Verdict
+		out[i].Error = a.Error
+		out[i].Answer = a.Answer
+		out[i].LatencyMS = a.LatencyMS
 	}
 	return out, nil
 }

@@ -113,7 +113,8 @@ func checkAddrs(w *identity.Workload) error {
 func (p *planner) pods() error {
 	s := p.state
 	for i := range p.inv.Workloads {
-		w, kp := &p.inv.Workloads[i], &p.inv.Pods[i]
+		w := &p.inv.Workloads[i]
+		kp := &p.inv.Pods[i]
 		if kp.Status.Phase == corev1.PodSucceeded || kp.Status.Phase == corev1.PodFailed {
 			p.notes = append(p.notes, fmt.Sprintf("pod %s/%s has ended (%s): not started", w.Namespace, w.Name, kp.Status.Phase))
 			continue
@@ -225,7 +226,8 @@ func (p *planner) lanBlocks() (v4, v6 netip.Prefix, err error) {
 			continue
 		}
 		a := p.inv.Nodes[n.Name].Addrs
-		v4, v6 = netip.PrefixFrom(a[0], smallestBlock4).Masked(), netip.PrefixFrom(a[1], smallestBlock6).Masked()
+		v4 = netip.PrefixFrom(a[0], smallestBlock4).Masked()
+		v6 = netip.PrefixFrom(a[1], smallestBlock6).Masked()
 		if subnet.Nth(v4, i+1) != a[0] || subnet.Nth(v6, i+1) != a[1] {
 			return v4, v6, fmt.Errorf("node %s: addresses %v: not number %d of their blocks", n.Name, a, i+1)
 		}

@@ -54,7 +54,8 @@ func routeHostEnd(host netlink.Link, name string, ips []*types100.IPConfig) erro
 	for _, ip := range ips {
 		pod, _ := netip.AddrFromSlice(ip.Address.IP)
 		gateway, _ := netip.AddrFromSlice(ip.Gateway)
-		pod, gateway = pod.Unmap(), gateway.Unmap()
+		pod = pod.Unmap()
+		gateway = gateway.Unmap()
 		address := &netlink.Addr{IPNet: ipNet(gateway, gateway.BitLen()), Flags: unix.IFA_F_NODAD}
 		if pod.Is4() {
 			err = errors.Join(err, netlink.AddrDel(host, address))

@@ -57,7 +57,9 @@ func runProbes(ctx context.Context, shots []*probeSocket, canary *probeSocket, g
 	}
 	// Shots from one namespace in a row: its thread need not change.
 	slices.SortStableFunc(todo, func(a, b int) int { return strings.Compare(shots[a].netns, shots[b].netns) })
-	at, wait, calm := flight, patience, 0
+	at := flight
+	wait := patience
+	calm := 0
 	if glance {
 		wait = patience / 2
 	}
@@ -72,7 +74,8 @@ func runProbes(ctx context.Context, shots []*probeSocket, canary *probeSocket, g
 		late := round > 0 && len(silent) < len(todo)
 		switch {
 		case worst*headroom > wait || late:
-			wait, calm = min(max(wait*2, worst*headroom), longest), 0
+			wait = min(max(wait*2, worst*headroom), longest)
+			calm = 0
 			if late {
 				at = max(at/2, 16)
 			}
@@ -80,7 +83,8 @@ func runProbes(ctx context.Context, shots []*probeSocket, canary *probeSocket, g
 			calm++
 		}
 		if calm == quiet && !glance && wait < patient {
-			wait, calm = patient, quiet-1
+			wait = patient
+			calm = quiet - 1
 		}
 		todo = silent
 	}
@@ -98,7 +102,9 @@ func probeRound(ctx context.Context, shots []*probeSocket, out []outcome, todo [
 			n = triesPerBackend * backends
 		}
 		for range n {
-			copies, all, origin = append(copies, shots[i]), append(all, len(all)), append(origin, i)
+			copies = append(copies, shots[i])
+			all = append(all, len(all))
+			origin = append(origin, i)
 		}
 	}
 	results := make([]outcome, len(copies))
@@ -116,7 +122,8 @@ func (s *probeSocket) during(ctx context.Context, do func()) (worst time.Duratio
 		do()
 		return 0
 	}
-	stop, done := make(chan struct{}), make(chan struct{})
+	stop := make(chan struct{})
+	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for {
@@ -138,7 +145,8 @@ func (s *probeSocket) during(ctx context.Context, do func()) (worst time.Duratio
 
 // probeBatch fires the shots of todo once, so many waiting at a time.
 func probeBatch(ctx context.Context, shots []*probeSocket, out []outcome, todo []int, at int, wait time.Duration) {
-	work, room := make(chan int), make(chan struct{}, at)
+	work := make(chan int)
+	room := make(chan struct{}, at)
 	var opening, waiting sync.WaitGroup
 	for range min(openers, len(todo)) {
 		opening.Add(1)
@@ -183,12 +191,15 @@ func (s *probeSocket) open(inside *string) (net.Conn, error) {
 		}
 		*inside = s.netns
 	}
-	kind, proto := unix.SOCK_STREAM, 0
+	kind := unix.SOCK_STREAM
+	proto := 0
 	switch s.proto {
 	case identity.ICMP:
-		kind, proto = unix.SOCK_DGRAM, unix.IPPROTO_ICMP
+		kind = unix.SOCK_DGRAM
+		proto = unix.IPPROTO_ICMP
 	case identity.ICMPv6:
-		kind, proto = unix.SOCK_DGRAM, unix.IPPROTO_ICMPV6
+		kind = unix.SOCK_DGRAM
+		proto = unix.IPPROTO_ICMPV6
 	case identity.UDP:
 		kind = unix.SOCK_DGRAM
 	case identity.SCTP:

@@ -153,9 +153,11 @@ func exchange(conn net.Conn, msg []byte, deadline time.Time, accept func([]byte)
 // ping sends an echo request through an ICMP socket (icmp(7)): the kernel fills in identifier and
 // checksum and hands back only replies to it.
 func (s *probeSocket) ping(conn net.Conn, token string, deadline time.Time) (string, error) {
-	request, reply := byte(8), byte(0)
+	request := byte(8)
+	reply := byte(0)
 	if s.server.Addr().Is6() {
-		request, reply = 128, 129
+		request = 128
+		reply = 129
 	}
 	msg := append([]byte{request, 0, 0, 0, 0, 0, 0, 0}, token...)
 	binary.BigEndian.PutUint16(msg[6:], 1)

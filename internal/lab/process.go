@@ -141,7 +141,8 @@ func (s *State) start(ns, what, log string, argv ...string) (*exec.Cmd, error) {
 	}
 	defer out.Close()
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Stdout, cmd.Stderr = out, out
+	cmd.Stdout = out
+	cmd.Stderr = out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	run := cmd.Start
 	if ns != "" {

@@ -57,7 +57,8 @@ func sctpChunk(b []byte, v4 bool, chunk byte) (from, to uint16, verify, tag uint
 
 // association sends an INIT through a raw socket and waits for its answer.
 func (s *probeSocket) association(conn net.Conn, deadline time.Time) (string, error) {
-	mine, tag := uint16(32768+rand.IntN(28000)), rand.Uint32()|1
+	mine := uint16(32768 + rand.IntN(28000))
+	tag := rand.Uint32() | 1
 	init := sctpPacket(mine, s.server.Port(), 0, sctpInit, tag)
 	return exchange(conn, init, deadline, func(got []byte) (string, bool) {
 		from, to, verify, _, ok := sctpChunk(got, s.server.Addr().Is4(), sctpInitAck)
@@ -98,9 +99,11 @@ func receiveDestinationIP(conn *net.IPConn, v4 bool) error {
 	if err != nil {
 		return err
 	}
-	level, option := unix.IPPROTO_IPV6, unix.IPV6_RECVPKTINFO
+	level := unix.IPPROTO_IPV6
+	option := unix.IPV6_RECVPKTINFO
 	if v4 {
-		level, option = unix.IPPROTO_IP, unix.IP_PKTINFO
+		level = unix.IPPROTO_IP
+		option = unix.IP_PKTINFO
 	}
 	var set error
 	err = raw.Control(func(fd uintptr) { set = unix.SetsockoptInt(int(fd), level, option, 1) })
@@ -109,7 +112,8 @@ func receiveDestinationIP(conn *net.IPConn, v4 bool) error {
 
 // answer ends when the socket is closed.
 func (e *sctpEcho) answer(conn *net.IPConn, port uint16) {
-	buf, oob := make([]byte, 2048), make([]byte, 128)
+	buf := make([]byte, 2048)
+	oob := make([]byte, 128)
 	for {
 		n, m, _, peer, err := conn.ReadMsgIP(buf, oob)
 		if errors.Is(err, net.ErrClosed) || errors.Is(err, os.ErrClosed) {

@@ -18,9 +18,11 @@ import (
 func natRules(vips []VIP, n *Node, local []netip.Addr) string {
 	var b strings.Builder
 	for _, v4 := range []bool{true, false} {
-		family, typ := "ip", "ipv4_addr"
+		family := "ip"
+		typ := "ipv4_addr"
 		if !v4 {
-			family, typ = "ip6", "ipv6_addr"
+			family = "ip6"
+			typ = "ipv6_addr"
 		}
 		fmt.Fprintf(&b, "table %[1]s services\ndelete table %[1]s services\ntable %[1]s services {\n", family)
 		var keys, empty, selves []string

@@ -39,7 +39,8 @@ func New(connection rest.Interface, timeout time.Duration) *Client {
 func Dial(config *rest.Config) (rest.Interface, error) {
 	scheme := runtime.NewScheme() // only for errors
 	metav1.AddToGroupVersion(scheme, metav1.SchemeGroupVersion)
-	config.NegotiatedSerializer, config.ContentType = serializer.NewCodecFactory(scheme).WithoutConversion(), runtime.ContentTypeJSON
+	config.NegotiatedSerializer = serializer.NewCodecFactory(scheme).WithoutConversion()
+	config.ContentType = runtime.ContentTypeJSON
 	return rest.UnversionedRESTClientFor(config)
 }
 

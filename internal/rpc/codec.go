@@ -19,7 +19,9 @@ var JSON = Codec{json.Marshal, json.Unmarshal}
 // CBOR returns a compact codec that encodes equal values identically. Its decoder applies the given limits, and rejects
 // duplicate keys, tags and indefinite lengths. CBOR panics if the limits are invalid.
 func CBOR(limits cbor.DecOptions) Codec {
-	limits.DupMapKey, limits.IndefLength, limits.TagsMd = cbor.DupMapKeyEnforcedAPF, cbor.IndefLengthForbidden, cbor.TagsForbidden
+	limits.DupMapKey = cbor.DupMapKeyEnforcedAPF
+	limits.IndefLength = cbor.IndefLengthForbidden
+	limits.TagsMd = cbor.TagsForbidden
 	enc, encErr := cbor.CoreDetEncOptions().EncMode()
 	dec, decErr := limits.DecMode()
 	if err := errors.Join(encErr, decErr); err != nil {

@@ -42,7 +42,10 @@ func (c *Config) connect() (rest.Interface, error) {
 	if err != nil {
 		return nil, err
 	}
-	to.UserAgent, to.APIPath, to.QPS, to.Burst = c.Agent, "/", 50, 100
+	to.UserAgent = c.Agent
+	to.APIPath = "/"
+	to.QPS = 50
+	to.Burst = 100
 	return restclient.Dial(to)
 }
 

@@ -17,7 +17,9 @@ func (s *Source) Accept(o *Object, wrong string) error {
 	c := metav1.Condition{Type: ConditionAccepted, Status: metav1.ConditionTrue, Reason: "Valid", Message: "active",
 		ObservedGeneration: o.Generation, LastTransitionTime: metav1.Now()}
 	if wrong != "" {
-		c.Status, c.Reason, c.Message = metav1.ConditionFalse, "Invalid", wrong
+		c.Status = metav1.ConditionFalse
+		c.Reason = "Invalid"
+		c.Message = wrong
 	}
 	return s.patchStatus(context.Background(), Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name},
 		map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})

@@ -38,7 +38,8 @@ func (l *list) DeepCopyObject() runtime.Object { return l }
 
 // list returns a page to the reflector. A streamed list is read to its last page, and returned without items.
 func (f *follower) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Object, err error) {
-	out, streamer := &list{}, f.streamer()
+	out := &list{}
+	streamer := f.streamer()
 	if streamer == nil {
 		out.ListMeta, err = f.page(ctx, o, func(i *item) { out.Items = append(out.Items, i) })
 		return out, err

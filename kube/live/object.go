@@ -219,12 +219,18 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	switch m := t.Metadata.object(); kind {
 	case Pods:
 		p := corev1.Pod{ObjectMeta: m}
-		p.Spec.NodeName, p.Spec.HostNetwork = t.Spec.NodeName, t.Spec.HostNetwork
+		p.Spec.NodeName = t.Spec.NodeName
+		p.Spec.HostNetwork = t.Spec.HostNetwork
 		p.Spec.ServiceAccountName = t.Spec.ServiceAccount
-		p.Spec.Containers, p.Spec.InitContainers = containers(t.Spec.Containers), containers(t.Spec.InitContainers)
-		p.Status.Phase, p.Status.PodIP, p.Status.PodIPs, p.Status.StartTime = t.Status.Phase, t.Status.PodIP, t.Status.PodIPs, t.Status.StartTime
+		p.Spec.Containers = containers(t.Spec.Containers)
+		p.Spec.InitContainers = containers(t.Spec.InitContainers)
+		p.Status.Phase = t.Status.Phase
+		p.Status.PodIP = t.Status.PodIP
+		p.Status.PodIPs = t.Status.PodIPs
+		p.Status.StartTime = t.Status.StartTime
 		o.Pod = kube.Workload(&p, order)
-		o.Pod.ID, o.Pod.Source = "pod:"+o.Key(), identity.SourceKube
+		o.Pod.ID = "pod:" + o.Key()
+		o.Pod.Source = identity.SourceKube
 		o.Pod.Ownership = ownership(&p, o.Pod.Service)
 		o.Pod.Unready = len(t.Status.Conditions) > 0
 	case Namespaces:
@@ -236,8 +242,12 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		o.Made = t.Metadata.Made
 	case Services:
 		s := corev1.Service{ObjectMeta: m}
-		s.Spec.Type, s.Spec.Selector, s.Spec.Ports = t.Spec.Type, t.Spec.Selector, t.Spec.Ports
-		s.Spec.ClusterIP, s.Spec.ClusterIPs, s.Spec.ExternalIPs = t.Spec.ClusterIP, t.Spec.ClusterIPs, t.Spec.ExternalIPs
+		s.Spec.Type = t.Spec.Type
+		s.Spec.Selector = t.Spec.Selector
+		s.Spec.Ports = t.Spec.Ports
+		s.Spec.ClusterIP = t.Spec.ClusterIP
+		s.Spec.ClusterIPs = t.Spec.ClusterIPs
+		s.Spec.ExternalIPs = t.Spec.ExternalIPs
 		s.Spec.ExternalTrafficPolicy = t.Spec.ExternalTrafficPolicy
 		s.Spec.InternalTrafficPolicy = t.Spec.InternalTrafficPolicy
 		s.Spec.SessionAffinity = t.Spec.SessionAffinity
@@ -246,7 +256,8 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		}
 		o.Service, o.Wrong = kube.Service(&s)
 	}
-	t.Metadata.ResourceVersion, t.Metadata.Generation = "", 0
+	t.Metadata.ResourceVersion = ""
+	t.Metadata.Generation = 0
 	t.Metadata.Made = o.Made
 	data, err := json.Marshal(&t)
 	o.Data = data
@@ -268,9 +279,13 @@ func ownership(p *corev1.Pod, service identity.Service) identity.Ownership {
 }
 
 func itemOf(o *Object, m *meta) *item {
-	o.Namespace, o.Name, o.UID = m.Namespace, m.Name, cmp.Or(m.Annotations[staticUID], m.UID)
+	o.Namespace = m.Namespace
+	o.Name = m.Name
+	o.UID = cmp.Or(m.Annotations[staticUID], m.UID)
 	i := &item{object: o}
-	i.Namespace, i.Name, i.ResourceVersion = m.Namespace, m.Name, m.ResourceVersion
+	i.Namespace = m.Namespace
+	i.Name = m.Name
+	i.ResourceVersion = m.ResourceVersion
 	return i
 }
 
@@ -330,10 +345,13 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	o := &Object{Kind: kind, Policy: string(text)}
 	if kind.Native() {
 		status := t.Status
-		o.Generation, o.ResourceVersion, o.Status = t.Metadata.Generation, t.Metadata.ResourceVersion, &status
+		o.Generation = t.Metadata.Generation
+		o.ResourceVersion = t.Metadata.ResourceVersion
+		o.Status = &status
 		for _, c := range status.Conditions {
 			if c.Type == ConditionAccepted && c.ObservedGeneration == o.Generation {
-				o.Accepted, o.Refused = c.Status == metav1.ConditionTrue, c.Status == metav1.ConditionFalse
+				o.Accepted = c.Status == metav1.ConditionTrue
+				o.Refused = c.Status == metav1.ConditionFalse
 			}
 		}
 	}

@@ -150,7 +150,8 @@ func (f *follower) noteContact() {
 // updateReachability records whether the server is reachable, given the result of a request. A
 // refused request counts as reachable; a server error or rejected credentials do not.
 func (s *Source) updateReachability(err error) {
-	status, unauthorized := apierrors.APIStatus(nil), apierrors.IsUnauthorized(err)
+	status := apierrors.APIStatus(nil)
+	unauthorized := apierrors.IsUnauthorized(err)
 	reached := err == nil || errors.As(err, &status) && status.Status().Code < http.StatusInternalServerError && !unauthorized
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -164,7 +165,8 @@ func (s *Source) updateReachability(err error) {
 	if reached != s.reached {
 		s.since = time.Now()
 	}
-	s.reached, s.unauthorized = reached, unauthorized
+	s.reached = reached
+	s.unauthorized = unauthorized
 	switch {
 	case reached:
 		s.retryLocked()

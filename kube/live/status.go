@@ -36,7 +36,8 @@ func (s *Source) WriteStatus(ctx context.Context, o Reference, resourceVersion s
 }
 
 func (s *Source) patchStatus(ctx context.Context, o Reference, body map[string]any) error {
-	p, scope := resources[o.Kind], ""
+	p := resources[o.Kind]
+	scope := ""
 	if o.Namespace != "" {
 		scope = "namespaces/" + o.Namespace
 	}

@@ -12,7 +12,8 @@ import (
 // BackendsNote describes the backends of the Service that c is addressed to, and marks those that policy denies.
 func BackendsNote(view *identity.View, c policy.Connection, backends []policy.BackendDecision) string {
 	to := c.Destination(view)
-	service, path := to.Service, pathNote(c, to)
+	service := to.Service
+	path := pathNote(c, to)
 	if len(backends) == 0 {
 		return fmt.Sprintf("%sservice %s has no known workload behind %s", path, service, portName(c))
 	}
@@ -84,6 +85,7 @@ func representative(view *identity.View, set *policy.Set, c policy.Connection, d
 	i := max(0, slices.IndexFunc(backends, func(b policy.BackendDecision) bool {
 		return b.Egress.Verdict == d.Egress.Verdict && b.Ingress.Verdict == d.Ingress.Verdict
 	}))
-	c.Server, c.Port = backends[i].Server, backends[i].Port
+	c.Server = backends[i].Server
+	c.Port = backends[i].Port
 	return c
 }

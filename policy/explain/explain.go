@@ -115,32 +115,38 @@ func opposite(d policy.Direction) policy.Direction {
 func (a *explainer) rule(p *policy.Policy, i int, decides string) (Rule, bool) {
 	r := p.Rules(a.dir)[i]
 	out := Rule{Rule: name(p, a.dir, i), Action: r.Action.String()}
-	other, port := a.otherName(), portName(a.c)
+	other := a.otherName()
+	port := portName(a.c)
 	expired := a.expired(p, i)
 	switch {
 	case expired && a.ruleMatches(p, r):
-		out.Match, out.Why = Near, verbs[r.Action]+" "+other+" on "+port+", but expired at "+r.Expires.UTC().Format("2006-01-02 15:04 UTC")
+		out.Match = Near
+		out.Why = verbs[r.Action] + " " + other + " on " + port + ", but expired at " + r.Expires.UTC().Format("2006-01-02 15:04 UTC")
 		return out, true
 	case expired:
 		return out, false
 	case a.ruleMatches(p, r):
-		out.Match, out.Why = Matches, verbs[r.Action]+" "+other+" on "+port+", but another rule takes precedence"
+		out.Match = Matches
+		out.Why = verbs[r.Action] + " " + other + " on " + port + ", but another rule takes precedence"
 		if out.Rule == decides {
-			out.Match, out.Why = Decides, verbs[r.Action]+" "+other+" on "+port
+			out.Match = Decides
+			out.Why = verbs[r.Action] + " " + other + " on " + port
 			if !r.Expires.IsZero() {
 				out.Why += " until " + r.Expires.UTC().Format("2006-01-02 15:04 UTC")
 			}
 		}
 		return out, true
 	case a.ruleMatches(p, withoutPorts(r)):
-		out.Match, out.Why = Near, "applies to "+other+", but on "+ports(r)+" only"
+		out.Match = Near
+		out.Why = "applies to " + other + ", but on " + ports(r) + " only"
 		return out, true
 	case a.ruleMatches(p, withoutPeers(r)):
 		why := a.nearPeer(p, r)
 		if why == "" {
 			return out, false
 		}
-		out.Match, out.Why = Near, "applies to "+port+", but "+why
+		out.Match = Near
+		out.Why = "applies to " + port + ", but " + why
 		return out, true
 	}
 	return out, false

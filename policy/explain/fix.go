@@ -247,7 +247,8 @@ func (a *explainer) addPeer(p *policy.Policy) *Fix {
 }
 
 func (a *explainer) addRule(p *policy.Policy) *Fix {
-	peer, port := a.peerOf(p), a.port()
+	peer := a.peerOf(p)
+	port := a.port()
 	r := policy.Rule{Peers: []policy.Peer{peer}, Ports: []policy.Port{port}}
 	out := withRules(*p, a.dir, append(slices.Clone(p.Rules(a.dir)), r))
 	if len(p.Spec.PolicyTypes) == 0 && a.dir == policy.Egress && len(p.Spec.Egress) == 0 || !a.allows(out) {

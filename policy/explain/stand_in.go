@@ -41,17 +41,21 @@ func StandIn(clients, servers int, connect func(client, server int) (policy.Conn
 			all = slices.DeleteFunc(all, func(c policy.Connection) bool { return !other(c) })
 		}
 	}
-	at, worst, denied := 0, policy.Allow, 0
+	at := 0
+	worst := policy.Allow
+	denied := 0
 	for i, c := range all {
 		is := evaluate(c)
 		if is < worst {
-			at, worst = i, is
+			at = i
+			worst = is
 		}
 		if is != policy.Allow {
 			denied++
 		}
 	}
-	pair, compared := NameOf(all[at].Client)+" → "+NameOf(all[at].Server), fmt.Sprintf("%d pairs of workloads", len(all))
+	pair := NameOf(all[at].Client) + " → " + NameOf(all[at].Server)
+	compared := fmt.Sprintf("%d pairs of workloads", len(all))
 	if clients*servers > maxPairs {
 		compared += " that were compared"
 	}
@@ -68,7 +72,8 @@ func StandIn(clients, servers int, connect func(client, server int) (policy.Conn
 // that includes every client and every server.
 func pairs(clients, servers int) func(yield func(client, server int) bool) {
 	return func(yield func(int, int) bool) {
-		a, b := clients, servers
+		a := clients
+		b := servers
 		for b > 0 {
 			a, b = b, a%b
 		}

@@ -22,11 +22,13 @@ func (a *explainer) ruleMatches(p *policy.Policy, r policy.Rule) bool {
 }
 
 func (a *explainer) ruleMatchesOn(p *policy.Policy, dir policy.Direction, r policy.Rule, c policy.Connection) bool {
-	r.Action, r.Expires = policy.ActionAllow, time.Time{}
+	r.Action = policy.ActionAllow
+	r.Expires = time.Time{}
 	alone := policy.Policy{Kind: policy.KindPolicy, Namespace: a.subject.Namespace, Name: "tried"}
 	alone.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress}
 	if p.Spec.Tier != policy.NamespaceTier {
-		alone.Kind, alone.Namespace = policy.KindClusterNetworkPolicy, ""
+		alone.Kind = policy.KindClusterNetworkPolicy
+		alone.Namespace = ""
 		alone.Spec = policy.Spec{Tier: policy.AdminTier, NamespaceSelector: &metav1.LabelSelector{}}
 	}
 	policies := []policy.Policy{withRules(alone, dir, []policy.Rule{r})}
@@ -96,9 +98,11 @@ func (a *explainer) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) stri
 			return fmt.Sprintf("has no namespaceSelector, so it matches only pods in namespace %s, not in %s", a.subject.Namespace, a.otherName())
 		}
 	}
-	other, space := &identity.Workload{}, a.otherName()
+	other := &identity.Workload{}
+	space := a.otherName()
 	if w := a.other().Workload; w != nil {
-		other, space = w, "namespace "+w.Namespace
+		other = w
+		space = "namespace " + w.Namespace
 	}
 	for _, s := range []struct {
 		selector *metav1.LabelSelector

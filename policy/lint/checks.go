@@ -209,7 +209,8 @@ func Syntax(file string, err error) Finding {
 		at = legacyPosition(file, err)
 	}
 	if at != nil && at.File == file {
-		f.Line, f.Column = at.Line, max(at.Column, 1)
+		f.Line = at.Line
+		f.Column = max(at.Column, 1)
 		f.Message = at.Err.Error()
 	}
 	return f

@@ -129,7 +129,8 @@ func (l *linter) dns(p *policy.Policy) {
 	lets := func(protocol identity.Protocol) bool {
 		return l.anyDNSRule(p, func(r *rule) bool { return l.opensDNS(r, protocol) && subject.within(r.subject) })
 	}
-	udp, port := lets(identity.UDP), l.dnsPorts[0]
+	udp := lets(identity.UDP)
+	port := l.dnsPorts[0]
 	if l.view != nil && !udp && l.eachMayQuery(p, subject) {
 		return
 	}

@@ -59,7 +59,8 @@ func (l *linter) recorded(s *policy.Set) {
 		return
 	}
 	for _, c := range l.options.Recorded {
-		client, server := c.Client.Workload, c.Server.Addr
+		client := c.Client.Workload
+		server := c.Server.Addr
 		peer, host := explain.HostPeer(l.view, server, c.Port)
 		if client == nil || !host {
 			continue

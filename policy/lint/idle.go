@@ -20,9 +20,11 @@ func (l *linter) unused(r *rule) {
 		return
 	}
 	u := l.options.Used(r.of, r.dir, r.at)
-	last, what := u.Last, "was last used"
+	last := u.Last
+	what := "was last used"
 	if last.IsZero() {
-		last, what = u.Counted, "was never used since"
+		last = u.Counted
+		what = "was never used since"
 	}
 	if u.Counted.IsZero() || l.options.Now.Sub(last) < l.options.Idle {
 		return

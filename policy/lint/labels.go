@@ -40,7 +40,8 @@ func (c valueSet) and(d valueSet) valueSet {
 	out := valueSet{absent: c.absent && d.absent}
 	switch {
 	case c.inverted && d.inverted:
-		out.inverted, out.values = true, ordered.Union(c.values, d.values)
+		out.inverted = true
+		out.values = ordered.Union(c.values, d.values)
 	case c.inverted:
 		out.values = without(d.values, c.values)
 	case d.inverted:

@@ -117,7 +117,8 @@ func (l *linter) add(p *policy.Policy, path, check, format string, args ...any) 
 // consecutive findings usually belong to the same policy.
 func (l *linter) at(p *policy.Policy, path string) string {
 	if l.placed != p {
-		l.placed, l.places = p, p.Positions()
+		l.placed = p
+		l.places = p.Positions()
 	}
 	return l.places.At(path)
 }
@@ -145,7 +146,8 @@ func (f *Finding) fix(format string, args ...any) *Finding {
 
 // replace sets the value to replace and its replacement.
 func (f *Finding) replace(old, with string) *Finding {
-	f.Old, f.New = old, with
+	f.Old = old
+	f.New = with
 	return f
 }
 

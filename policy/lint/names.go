@@ -52,9 +52,11 @@ func (l *linter) labelTypos() {
 		}
 	})
 	l.everySelector(func(p *policy.Policy, of string, u use) {
-		w, path := word{of, u.key, u.value}, u.path
+		w := word{of, u.key, u.value}
+		path := u.path
 		if key := (word{of: of, key: u.key}); count[key] == 1 {
-			w, path = key, u.keyPath
+			w = key
+			path = u.keyPath
 		}
 		near, ok := typoOf(w, groups[w.group()], count)
 		if count[w] != 1 || !ok {

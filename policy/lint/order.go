@@ -39,7 +39,8 @@ const defaultPriority = 1000
 // Tiers are evaluated in order. The admin and baseline tiers are ordered by priority, name and position. Namespaced
 // policies are ordered by priority, and then Deny before Allow.
 func (b *rule) before(a *rule) bool {
-	x, y := &b.of.Spec, &a.of.Spec
+	x := &b.of.Spec
+	y := &a.of.Spec
 	if x.Tier != y.Tier {
 		return tierOrder(x.Tier) < tierOrder(y.Tier)
 	}
@@ -76,7 +77,8 @@ func (l *linter) order() {
 		linter: l, live: live, gone: map[*rule]bool{}, byAnchor: map[anchor][]*rule{}, byTier: map[policy.Tier]map[policy.Action][]*rule{},
 	}
 	for _, r := range live {
-		a, t := r.anchors()[0], r.of.Spec.Tier
+		a := r.anchors()[0]
+		t := r.of.Spec.Tier
 		o.byAnchor[a] = append(o.byAnchor[a], r)
 		if o.byTier[t] == nil {
 			o.byTier[t] = map[policy.Action][]*rule{}

@@ -39,7 +39,8 @@ func (l *linter) servers(r *rule) (list []*identity.Workload, known bool) {
 
 // port checks one port of a rule.
 func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) {
-	p, path := r.ports[i], r.portPath(i)
+	p := r.ports[i]
+	path := r.portPath(i)
 	switch {
 	case p.name != "" && r.dir == policy.Egress && !slices.ContainsFunc(r.peers, hasNames):
 		l.add(r.of, path+".port", checkNever, "port name %q is resolved against the server's container ports, and these peers are not workloads", p.name).

@@ -141,7 +141,8 @@ func readPort(x policy.Port) ports {
 	case x.Port.Type == intstr.String:
 		out.name = x.Port.StrVal
 	default:
-		out.low, out.high = x.Port.IntVal, x.Port.IntVal
+		out.low = x.Port.IntVal
+		out.high = x.Port.IntVal
 		if x.EndPort != nil {
 			out.high = *x.EndPort
 		}
@@ -245,7 +246,8 @@ func (p ports) within(list []ports) bool {
 				if q.high >= p.high {
 					return true
 				}
-				reach, again = q.high+1, true
+				reach = q.high + 1
+				again = true
 			}
 		}
 	}

@@ -28,7 +28,8 @@ func (l *linter) blank(p *policy.Policy) {
 			label = strings.TrimSuffix(label, "]")
 			l.add(p, path, checkBlank, "label %s has no value, so only an empty value matches", label).fix("write the value, or for any value matchExpressions: [{key: %s, operator: Exists}]", label)
 		default:
-			key, so := path[strings.LastIndexByte(path, '.')+1:], "it limits nothing"
+			key := path[strings.LastIndexByte(path, '.')+1:]
+			so := "it limits nothing"
 			if slices.Contains(withDefault, key) {
 				so = "its default applies"
 			}
@@ -155,7 +156,8 @@ func (l *linter) candidates(p pods) []*identity.Workload {
 	known := false
 	try := func(list []*identity.Workload) {
 		if !known || len(list) < len(fewest) {
-			fewest, known = list, true
+			fewest = list
+			known = true
 		}
 	}
 	if c, ok := p.spaces[nameLabel]; ok && c.single() {
@@ -271,7 +273,8 @@ func (r *rule) peersKey() string {
 }
 
 func (l *linter) podPeer(r *rule, path string, x policy.Peer, p peer) {
-	pods, spaces := path+".podSelector", path+".namespaceSelector"
+	pods := path + ".podSelector"
+	spaces := path + ".namespaceSelector"
 	if l.contradicts(r.of, pods, x.PodSelector) || l.contradicts(r.of, spaces, x.NamespaceSelector) || l.view == nil {
 		return
 	}

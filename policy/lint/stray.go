@@ -47,7 +47,8 @@ func (l *linter) strayPort(r *rule, i int) bool {
 	if i < 0 || i+1 >= len(r.Ports) || (r.Ports[i].Port == nil) == (r.Ports[i+1].Port == nil) {
 		return false
 	}
-	protocol, number := i, i+1
+	protocol := i
+	number := i + 1
 	if r.Ports[i].Port != nil {
 		protocol, number = number, protocol
 	}
@@ -62,9 +63,11 @@ func (l *linter) strayPorts(r *rule) {
 		if !l.strayPort(r, i) {
 			continue
 		}
-		whole, key := r.Ports[i], "port"
+		whole := r.Ports[i]
+		key := "port"
 		if whole.Port != nil {
-			whole, key = r.Ports[i+1], "protocol"
+			whole = r.Ports[i+1]
+			key = "protocol"
 		}
 		l.add(r.of, r.portPath(i+1), checkStray, "two list items: one of them is every port of %s", whole.Protocol).
 			fix(`if protocol and port belong together, remove the "- " before %s`, key)

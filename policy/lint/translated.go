@@ -45,7 +45,9 @@ func (l *linter) exposures() []exposure {
 		protocol identity.Protocol
 		port     uint16
 	}
-	out, count, nodes := []exposure{}, map[port]int{}, l.view.AddrsByNode()
+	out := []exposure{}
+	count := map[port]int{}
+	nodes := l.view.AddrsByNode()
 	add := func(node string, protocol identity.Protocol, number uint16, b identity.Backend) {
 		i := slices.IndexFunc(nodes[node], netip.Addr.IsGlobalUnicast)
 		if p := (port{b.Workload.Service, protocol, number}); i >= 0 && count[p] < 2 {
@@ -85,7 +87,8 @@ func (l *linter) bypass(s *policy.Set, r *rule, client *identity.Workload, expos
 		if d := s.EvaluateSide(l.view, c, policy.Egress); d.Verdict == policy.Allow || d.By != r.of.Key() || d.Index != r.at {
 			continue
 		}
-		c.Server, c.Port = l.view.Peer(e.key.Addr), e.key.Port
+		c.Server = l.view.Peer(e.key.Addr)
+		c.Port = e.key.Port
 		if to := c.Destination(l.view); to.Remote && s.Evaluate(l.view, c).Verdict == policy.Allow {
 			l.add(r.of, r.path(), checkNodePort, "%s still reaches %s at the %s %s/%d of another node, such as %s", client.Service, server, to.Path, c.Protocol, c.Port, to.Node).
 				fix("also deny `remoteNodes: {}` on %s/%d, or restrict the ingress of %s", c.Protocol, c.Port, server)

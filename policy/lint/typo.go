@@ -23,7 +23,8 @@ func (l *linter) learnLabels() {
 	if l.view == nil {
 		return
 	}
-	pods, spaces := map[string]map[string]bool{}, map[string]map[string]bool{}
+	pods := map[string]map[string]bool{}
+	spaces := map[string]map[string]bool{}
 	names := map[string]bool{}
 	for _, w := range l.view.Workloads {
 		collect(pods, w.NativeLabels())

@@ -125,7 +125,8 @@ func (p peer) isWorld() bool {
 // item.
 func (l *linter) eitherOr(r *rule) {
 	for i := 1; i < len(r.Peers); i++ {
-		a, b := r.Peers[i-1], r.Peers[i]
+		a := r.Peers[i-1]
+		b := r.Peers[i]
 		if a.NamespaceSelector != nil && a.PodSelector == nil && b.PodSelector != nil && b.NamespaceSelector == nil {
 			l.add(r.of, r.peerPath(i), checkOr, "two list items: all workloads of %s, and besides them %s of the policy's own namespace", a, b).
 				fix(`if "these pods of these namespaces" is meant, remove the "- " before podSelector`)

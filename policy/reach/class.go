@@ -40,7 +40,8 @@ type sides struct {
 func (v *vocabulary) workloads() []*class {
 	by := map[string]*class{}
 	var order []string
-	behind, was := behindOf(v.view, v.services), behindOf(v.before, v.services)
+	behind := behindOf(v.view, v.services)
+	was := behindOf(v.before, v.services)
 	for _, w := range v.view.Workloads {
 		if w.HostNetwork || len(w.Addrs) == 0 {
 			continue

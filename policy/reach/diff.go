@@ -74,10 +74,12 @@ func (d *differ) compile(c *class) {
 	was := d.before.Workload(w.ID)
 	c.sides[0] = &sides{Sides: d.sets[0].Entries(d.onNodeOf(d.before, was), was)}
 	c.sides[1] = &sides{Sides: d.sets[1].Entries(d.onNodeOf(d.view, w), w)}
-	a, b := c.sides[0], c.sides[1]
+	a := c.sides[0]
+	b := c.sides[1]
 	c.changed = [2]bool{!same(a.Egress, b.Egress), !same(a.Ingress, b.Ingress)}
 	for _, s := range c.sides {
-		s.egress, s.ingress = newTable(s.Egress), newTable(s.Ingress)
+		s.egress = newTable(s.Egress)
+		s.ingress = newTable(s.Ingress)
 	}
 }
 
@@ -118,19 +120,22 @@ func (d *differ) pairs() {
 // betweenWorkloads compares the connectivity between two classes of workloads. Within one class it
 // uses two members, because a workload's traffic with itself is not filtered.
 func (d *differ) betweenWorkloads(c, s *class) {
-	server, pairs := s.members[0], len(c.members)*len(s.members)
+	server := s.members[0]
+	pairs := len(c.members) * len(s.members)
 	if c == s {
 		if len(c.members) < 2 {
 			return
 		}
-		server, pairs = c.members[1], len(c.members)*(len(c.members)-1)
+		server = c.members[1]
+		pairs = len(c.members) * (len(c.members) - 1)
 	}
 	d.totals[[2]string{c.name, s.name}] += pairs
 	if !c.changed[0] && !s.changed[1] {
 		return
 	}
 	client := c.members[0]
-	ca, sa := perFamily(client.Addrs), perFamily(server.Addrs)
+	ca := perFamily(client.Addrs)
+	sa := perFamily(server.Addrs)
 	d.compare(c.name, s.name, pairs, ca, sa, func(set, f int) region { return between(c, s, set, ca[f], sa[f]) }, func(f int) policy.Connection {
 		return policy.Connection{Client: podAt(client, ca[f]), Server: podAt(server, sa[f])}
 	})
@@ -158,7 +163,8 @@ func (d *differ) outwards(c, o *class) {
 		return
 	}
 	w := c.members[0]
-	ca, oa := perFamily(w.Addrs), perFamily(o.addrs)
+	ca := perFamily(w.Addrs)
+	oa := perFamily(o.addrs)
 	d.compare(c.name, name, len(c.members), ca, oa, func(set, f int) region {
 		return c.sides[set].egress.at(oa[f])
 	}, func(f int) policy.Connection {
@@ -177,7 +183,8 @@ func (d *differ) inwards(o, c *class) {
 		return
 	}
 	w := c.members[0]
-	oa, ca := perFamily(o.addrs), perFamily(w.Addrs)
+	oa := perFamily(o.addrs)
+	ca := perFamily(w.Addrs)
 	d.compare(name, c.name, len(c.members), oa, ca, func(set, f int) region {
 		return c.sides[set].ingress.at(oa[f])
 	}, func(f int) policy.Connection {
@@ -205,8 +212,10 @@ func (d *differ) compare(client, server string, pairs int, from, to [2]netip.Add
 			both = false
 			continue
 		}
-		was, will := allows(0, f), allows(1, f)
-		opened[f], closed[f] = will.without(was), was.without(will)
+		was := allows(0, f)
+		will := allows(1, f)
+		opened[f] = will.without(was)
+		closed[f] = was.without(will)
 	}
 	for _, x := range []struct {
 		allowed bool
@@ -262,9 +271,11 @@ func (d *differ) reason(q policy.Connection, allowed bool) (side policy.Directio
 			p.Workload = d.before.Workload(p.Workload.ID)
 		}
 	}
-	was, will := d.judge(d.sets[0], old), d.judge(d.sets[1], q)
+	was := d.judge(d.sets[0], old)
+	will := d.judge(d.sets[1], q)
 	for _, side := range []policy.Direction{policy.Egress, policy.Ingress} {
-		was, will := was.Side(side), will.Side(side)
+		was := was.Side(side)
+		will := will.Side(side)
 		if was.Verdict != will.Verdict && (will.Verdict == policy.Allow) == allowed {
 			return side, will.Rule, will.Reason
 		}
@@ -278,7 +289,8 @@ func (d *differ) asResolver(q policy.Connection) (passes bool) {
 		answers := func(b identity.Backend) bool { return b.Workload == q.Server.Workload && b.Port == q.Port }
 		if slices.Contains(d.view.Resolvers, k.Addr) && k.Protocol == q.Protocol && slices.ContainsFunc(d.view.Backends(k), answers) && !passes {
 			to := q
-			to.Server, to.Port = d.view.Peer(k.Addr), k.Port
+			to.Server = d.view.Peer(k.Addr)
+			to.Port = k.Port
 			passes = d.judge(d.sets[1], to).Verdict == policy.Allow
 		}
 	})
@@ -290,7 +302,8 @@ func (d *differ) names(c *class) {
 	if !c.changed[0] {
 		return
 	}
-	was, will := namesOf(c.sides[0].Egress), namesOf(c.sides[1].Egress)
+	was := namesOf(c.sides[0].Egress)
+	will := namesOf(c.sides[1].Egress)
 	for name := range was {
 		d.name(c, name, was[name].without(will[name]), false, c.sides[1].Egress)
 	}

@@ -60,7 +60,8 @@ func union(spans []span) region {
 func (r region) and(o region) region {
 	var out region
 	for i, j := 0, 0; i < len(r) && j < len(o); {
-		low, high := max(r[i].low, o[j].low), min(r[i].high, o[j].high)
+		low := max(r[i].low, o[j].low)
+		high := min(r[i].high, o[j].high)
 		if low <= high {
 			out = append(out, span{low, high})
 		}
@@ -81,7 +82,8 @@ func (r region) without(o region) region {
 		for j < len(o) && o[j].high < s.low {
 			j++
 		}
-		from, done := s.low, false
+		from := s.low
+		done := false
 		for k := j; k < len(o) && o[k].low <= s.high; k++ {
 			if o[k].low > from {
 				out = append(out, span{from, o[k].low - 1})

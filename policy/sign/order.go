@@ -98,7 +98,8 @@ func (d *Document) Order() (*Order, error) {
 	spec := f.mapping(d.content, "spec")
 	f.only("", d.content, "apiVersion", "kind", "metadata", "spec")
 	f.only("metadata.", meta, "name", "namespace", "annotations", "labels")
-	o.Name, o.Namespace = f.text("metadata.", meta, "name"), f.text("metadata.", meta, "namespace")
+	o.Name = f.text("metadata.", meta, "name")
+	o.Namespace = f.text("metadata.", meta, "namespace")
 	if o.Kind == KindMode {
 		f.only("spec.", spec, "mode")
 		o.Mode = f.text("spec.", spec, "mode")

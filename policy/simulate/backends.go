@@ -12,7 +12,8 @@ import (
 // Through records that the clients called a Service address. It adds the ready backends of the edge's service whose
 // labels differ from those of its Servers, because the next call may reach any of them.
 func (e *Edge) Through(view *identity.View, service netip.AddrPort) {
-	e.Via, e.ViaPort = view.Peer(service.Addr()), service.Port()
+	e.Via = view.Peer(service.Addr())
+	e.ViaPort = service.Port()
 	for _, b := range view.Backends(identity.VIPKey{Addr: service.Addr(), Protocol: e.Protocol, Port: service.Port()}) {
 		w := b.Workload
 		if w.Unready || w.HostNetwork || b.Port != e.Port || w.Service.String() != e.Server {
@@ -30,7 +31,8 @@ func (w *World) otherBackends(e *Edge, q policy.Connection) string {
 	if e.Via.Kind != identity.VIP {
 		return ""
 	}
-	q.Server, q.Port = e.Via, e.ViaPort
+	q.Server = e.Via
+	q.Port = e.ViaPort
 	d := w.Judge(q).Ingress
 	if d.AllowedBackends == 0 {
 		return ""

@@ -29,10 +29,13 @@ type Edge struct {
 // pairs yields the connections that represent the edge. If there are more than maxPairs, it yields
 // a sample that includes every client and every server.
 func (e *Edge) pairs(yield func(policy.Connection) bool) {
-	clients, servers := len(e.Clients), len(e.Servers)
-	n, step := clients*servers, servers
+	clients := len(e.Clients)
+	servers := len(e.Servers)
+	n := clients * servers
+	step := servers
 	if n > maxPairs {
-		n, step = max(clients, servers), 1
+		n = max(clients, servers)
+		step = 1
 	}
 	for i := range n {
 		if !yield(policy.Connection{Client: e.Clients[i/step%clients], Server: e.Servers[i%servers], Protocol: e.Protocol, Port: e.Port, Names: e.Names}) {
@@ -149,16 +152,19 @@ func Compare(from *World, to World, edges []Edge) Report {
 func compare(from, to *World, e *Edge, rules map[string]bool) (worst effect, out Change) {
 	worst = allowed + 1
 	for q := range e.pairs {
-		will, was := to.evaluate(q), evaluation{}
+		will := to.evaluate(q)
+		was := evaluation{}
 		will.note(rules)
 		switch {
 		case from != nil:
 			was = from.evaluate(q)
 		case e.Count > 0: // without an old world, an edge that has passed counts as allowed
-			was.Verdict, was.outcome = policy.Allow, policy.Allow
+			was.Verdict = policy.Allow
+			was.outcome = policy.Allow
 		}
 		if f := effectOf(&was, &will, e.Count > 0); f < worst {
-			worst, out = f, Change{Edge: *e, Who: q, Before: was.Verdict}
+			worst = f
+			out = Change{Edge: *e, Who: q, Before: was.Verdict}
 			out.Side, out.Rule, out.Reason = to.decider(&will, q)
 			if f == breaks || f == denies {
 				out.Reason += to.otherBackends(e, q)
@@ -166,9 +172,13 @@ func compare(from, to *World, e *Edge, rules map[string]bool) (worst effect, out
 			if f == opens && will.Verdict == policy.Allow { // report the reason of the end that used to deny it
 				switch e, i := was.Egress.Verdict, was.Ingress.Verdict; {
 				case e != policy.Allow && i == policy.Allow:
-					out.Side, out.Rule, out.Reason = policy.Egress, will.Egress.Rule, will.Egress.Reason
+					out.Side = policy.Egress
+					out.Rule = will.Egress.Rule
+					out.Reason = will.Egress.Reason
 				case e == policy.Allow && i != policy.Allow:
-					out.Side, out.Rule, out.Reason = policy.Ingress, will.Ingress.Rule, will.Ingress.Reason
+					out.Side = policy.Ingress
+					out.Rule = will.Ingress.Rule
+					out.Reason = will.Ingress.Reason
 				}
 			}
 			if _, _, reason := decider(was.Decision); f == opens && will.Verdict == policy.Deny {
@@ -227,7 +237,8 @@ func (w *World) decider(j *evaluation, q policy.Connection) (policy.Direction, s
 // decider returns the direction, rule and reason of the side that denies. If both sides allow, it prefers a side with a
 // matching rule.
 func decider(d policy.Decision) (policy.Direction, string, string) {
-	e, i := d.Egress, d.Ingress
+	e := d.Egress
+	i := d.Ingress
 	if e.Verdict != policy.Allow || i.Verdict == policy.Allow && i.Rule == "" && e.Rule != "" {
 		return policy.Egress, e.Rule, e.Reason
 	}
@@ -254,7 +265,9 @@ func (w *World) Strictest(e *Edge) (d policy.Decision, outcome policy.Verdict, o
 	for q := range e.pairs {
 		j := w.evaluate(q)
 		if !ok || j.outcome < outcome || j.outcome == outcome && j.Verdict < d.Verdict {
-			d, outcome, ok = j.Decision, j.outcome, true
+			d = j.Decision
+			outcome = j.outcome
+			ok = true
 		}
 	}
 	return d, outcome, ok

@@ -105,7 +105,8 @@ func (m Member) peer(v *identity.View, a netip.Addr) identity.Peer {
 
 // Judge evaluates a connection between two members. from and to are their addresses (see [Family]).
 func (c *Cluster) Judge(set *policy.Set, client, server Member, from, to netip.Addr, protocol identity.Protocol, port uint16) policy.Decision {
-	here, there := c.on(client.Node), c.on(server.Node)
+	here := c.on(client.Node)
+	there := c.on(server.Node)
 	if server.Workload == nil && server.Node == "" {
 		there = here
 	}

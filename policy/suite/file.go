@@ -107,9 +107,11 @@ func ParsePort(s string) (Port, error) {
 		return Port{}, fmt.Errorf("port %q: want PROTOCOL/PORT, for example TCP/80", s)
 	}
 	n, err := strconv.ParseInt(port, 10, 64)
-	low, high := int64(1), int64(65535)
+	low := int64(1)
+	high := int64(65535)
 	if p.IsICMP() {
-		low, high = 0, 255
+		low = 0
+		high = 255
 	}
 	switch {
 	case err != nil && p.HasPorts():
@@ -181,7 +183,8 @@ func (r *reader) fields(n *yaml.Node, known []string, do func(key string, v *yam
 	}
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(n.Content); i += 2 {
-		key, v := n.Content[i], n.Content[i+1]
+		key := n.Content[i]
+		v := n.Content[i+1]
 		switch {
 		case seen[key.Value]:
 			r.bad(key, "%s is given twice", key.Value)

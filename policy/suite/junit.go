@@ -56,7 +56,9 @@ func WriteJUnit(w io.Writer, files []File, results [][]Result) error {
 			}
 			s.Cases = append(s.Cases, c)
 		}
-		all.Tests, all.Failures, all.Errors = all.Tests+s.Tests, all.Failures+s.Failures, all.Errors+s.Errors
+		all.Tests = all.Tests + s.Tests
+		all.Failures = all.Failures + s.Failures
+		all.Errors = all.Errors + s.Errors
 		all.Suites = append(all.Suites, s)
 	}
 	if _, err := io.WriteString(w, xml.Header); err != nil {

@@ -243,9 +243,11 @@ func (p *Probe) readPort(value json.RawMessage) error {
 		}
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
-	low, high := int64(1), int64(65535)
+	low := int64(1)
+	high := int64(65535)
 	if p.Protocol.IsICMP() {
-		low, high = 0, 255
+		low = 0
+		high = 255
 	}
 	switch {
 	case err == nil && (n < low || n > high):

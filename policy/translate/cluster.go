@@ -42,7 +42,8 @@ func (c *conversion) cluster() {
 		out.Spec.Tier = policy.AdminTier
 		c.lose("spec", "a denial of the Admin tier overrules every policy of the namespace", fmt.Sprintf("written in the Admin tier with priority %d", out.Spec.Priority))
 	}
-	out.Spec.Ingress, out.Spec.Egress = c.ordered(policy.Ingress), c.ordered(policy.Egress)
+	out.Spec.Ingress = c.ordered(policy.Ingress)
+	out.Spec.Egress = c.ordered(policy.Egress)
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		if n := len(out.Rules(d)); n > maxItems {
 			c.lose("spec."+d.String(), fmt.Sprintf("%d rules, and a ClusterNetworkPolicy has at most %d", n, maxItems), "nothing was written; split the policy")
@@ -151,7 +152,8 @@ func split(r policy.Rule) []policy.Rule {
 	for peers := range slices.Chunk(r.Peers, maxItems) {
 		for _, p := range ports {
 			part := r
-			part.Peers, part.Ports = peers, p
+			part.Peers = peers
+			part.Ports = p
 			if len(out) > 0 {
 				part.Comment = nil
 			}

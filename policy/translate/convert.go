@@ -92,10 +92,14 @@ func (c *conversion) lose(path, why, nearest string) {
 // renamed returns a copy of the policy with another kind and namespace, and without its source.
 func (c *conversion) renamed(kind, namespace string) policy.Policy {
 	out := *c.of
-	out.Kind, out.Namespace = kind, namespace
-	out.Source, out.Text, out.Warnings = "", "", nil
+	out.Kind = kind
+	out.Namespace = namespace
+	out.Source = ""
+	out.Text = ""
+	out.Warnings = nil
 	out.Annotations = carriedAnnotations(out.Annotations)
-	out.Spec.Ingress, out.Spec.Egress = slices.Clone(out.Spec.Ingress), slices.Clone(out.Spec.Egress)
+	out.Spec.Ingress = slices.Clone(out.Spec.Ingress)
+	out.Spec.Egress = slices.Clone(out.Spec.Egress)
 	return out
 }
 

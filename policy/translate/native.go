@@ -53,7 +53,8 @@ func (c *conversion) namespaces(kind string) {
 		out.Spec.Priority = 1000
 	}
 	out.Spec.Tier = policy.NamespaceTier
-	out.Spec.Ingress, out.Spec.Egress = c.denials(policy.Ingress), c.denials(policy.Egress)
+	out.Spec.Ingress = c.denials(policy.Ingress)
+	out.Spec.Egress = c.denials(policy.Egress)
 	if len(out.Spec.Ingress)+len(out.Spec.Egress) == 0 {
 		return
 	}

@@ -23,7 +23,8 @@ func (c *conversion) networkPolicy() {
 	out := c.renamed(policy.KindNetworkPolicy, p.Namespace)
 	out.Spec.PolicyTypes = types
 	c.removeNativeSettings(&out)
-	out.Spec.Ingress, out.Spec.Egress = c.allowing(policy.Ingress), c.allowing(policy.Egress)
+	out.Spec.Ingress = c.allowing(policy.Ingress)
+	out.Spec.Egress = c.allowing(policy.Egress)
 	c.out = append(c.out, c.withComments(out))
 }
 
@@ -40,7 +41,9 @@ func (c *conversion) removeNativeSettings(out *policy.Policy) {
 		out.Comment = append(out.Comment, s.Reason)
 	}
 	c.loseAnnotatedSettings()
-	s.Priority, s.Severity, s.Reason = 0, "", ""
+	s.Priority = 0
+	s.Severity = ""
+	s.Reason = ""
 }
 
 // loseAnnotatedSettings records the settings that become annotations, which other engines ignore.

@@ -21,9 +21,11 @@ import (
 )
 
 func (a *app) alertChange(allow bool) *cobra.Command {
-	word, short := "block", "Add a policy that denies the connections of an alert"
+	word := "block"
+	short := "Add a policy that denies the connections of an alert"
 	if allow {
-		word, short = "allow", "Add the rules that allow the connections of an alert"
+		word = "allow"
+		short = "Add the rules that allow the connections of an alert"
 	}
 	var paths []string
 	c := changecmd.Change{}

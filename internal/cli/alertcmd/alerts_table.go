@@ -80,9 +80,11 @@ func (a *app) printChanges(all []alert.Alert) {
 				x.what = "let through, and reported since"
 			}
 			if clients[x] == nil {
-				clients[x], undo[x] = map[string]bool{}, e.Until
+				clients[x] = map[string]bool{}
+				undo[x] = e.Until
 			}
-			clients[x][al.ID], undo[x] = true, min(undo[x], e.Until)
+			clients[x][al.ID] = true
+			undo[x] = min(undo[x], e.Until)
 		}
 	}
 	order := func(x, y effect) int { return cmp.Or(cmp.Compare(x.change, y.change), cmp.Compare(x.what, y.what)) }

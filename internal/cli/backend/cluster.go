@@ -109,7 +109,8 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if err != nil {
 		return api.ApplyResult{}, err
 	}
-	result.Warnings, result.Modes = slices.Concat(p.warnings, done.warnings), append(result.Modes, done.cleared.Modes...)
+	result.Warnings = slices.Concat(p.warnings, done.warnings)
+	result.Modes = append(result.Modes, done.cleared.Modes...)
 	if within > 0 && (len(changes) > 0 || done.cleared.Pending != nil) {
 		result.Pending = b.awaitConfirmation(ctx, done, within)
 	}
@@ -226,6 +227,7 @@ func (b *Cluster) propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 // alertChange implements api.PathAlertChange. A Cluster can apply the policies of the Kubernetes API like any others.
 func (b *Cluster) alertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
 	out, err := b.daemon.AlertChange(ctx, r)
-	out.Files, out.Objects = append(out.Files, out.Objects...), nil
+	out.Files = append(out.Files, out.Objects...)
+	out.Objects = nil
 	return out, err
 }

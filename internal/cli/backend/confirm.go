@@ -31,14 +31,16 @@ func processClock() func() history.Moment {
 }
 
 func (b *Cluster) awaitConfirmation(ctx context.Context, done written, within time.Duration) *api.Pending {
-	g, p := history.Generation{Number: uint64(time.Now().Unix()), Who: b.kube.User(ctx)}, &b.pending
+	g := history.Generation{Number: uint64(time.Now().Unix()), Who: b.kube.User(ctx)}
+	p := &b.pending
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, last := range p.log.List {
 		g.Number = max(g.Number, last.Number+1)
 	}
 	p.Set(p.Deadline(&g, within))
-	p.done, p.log.List = done, []history.Generation{g}
+	p.done = done
+	p.log.List = []history.Generation{g}
 	ctx, p.stop = context.WithCancel(context.WithoutCancel(ctx))
 	go p.Run(ctx, b.expire)
 	return p.Row()

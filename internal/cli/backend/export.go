@@ -60,7 +60,8 @@ func (b *Cluster) exportPolicies(ctx context.Context, e *Export) error {
 			o.makeShadow()
 			o.Name = strings.TrimSuffix(o.Name, policy.ShadowSuffix) + policy.ShadowSuffix
 		}
-		e.policies, e.stored = append(e.policies, generated(o)), append(e.stored, p)
+		e.policies = append(e.policies, generated(o))
+		e.stored = append(e.stored, p)
 	}
 	return err
 }
@@ -83,11 +84,13 @@ func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, 
 		case m.Service == allServices && (m.Mode == policy.Learn.String() || scope != ""):
 			e.Warnings = append(e.Warnings, fmt.Sprintf("mode %s of all services is not exported; to remove it: kubectl bulkhead mode --all default", m.Mode))
 		case m.Service == allServices:
-			labels, e.services = append(labels, labelsOfAll(namespaces, m.Mode)...), append(e.services, allServices)
+			labels = append(labels, labelsOfAll(namespaces, m.Mode)...)
+			e.services = append(e.services, allServices)
 			e.Warnings = append(e.Warnings, "for new namespaces, also set the chart value config.defaultMode="+m.Mode)
 		case scope != "" && namespace != scope:
 		case slices.ContainsFunc(namespaces, func(o *object) bool { return o.Name == namespace }):
-			labels, e.services = append(labels, api.ModeLabel{Namespace: namespace, Service: service, Mode: m.Mode}), append(e.services, m.Service)
+			labels = append(labels, api.ModeLabel{Namespace: namespace, Service: service, Mode: m.Mode})
+			e.services = append(e.services, m.Service)
 		default:
 			e.Warnings = append(e.Warnings, fmt.Sprintf("the mode of %s is not exported: its namespace does not exist", m.Service))
 		}
@@ -140,7 +143,8 @@ func (b *Cluster) Release(ctx context.Context, e *Export) (released []string, er
 	remove := api.ApplyRequest{Do: api.DoDelete, Message: "moved to the Kubernetes API"}
 	for _, p := range e.stored {
 		if !slices.Contains(remove.Names, nameOf(p)) {
-			remove.Names, released = append(remove.Names, nameOf(p)), append(released, describe(nameOf(p)))
+			remove.Names = append(remove.Names, nameOf(p))
+			released = append(released, describe(nameOf(p)))
 		}
 	}
 	if len(remove.Names) > 0 {

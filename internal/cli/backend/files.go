@@ -27,7 +27,8 @@ func (d *document) as(f *policy.Policy) *document {
 		d.edited = true
 	}
 	if f.Name != d.Name {
-		d.Name, d.edited = f.Name, true
+		d.Name = f.Name
+		d.edited = true
 	}
 	return d
 }
@@ -45,7 +46,8 @@ func (b *Cluster) parse(files []api.File) ([]*document, error) {
 		if err == nil {
 			more, err = b.split(f)
 		}
-		docs, errs = append(docs, more...), append(errs, err)
+		docs = append(docs, more...)
+		errs = append(errs, err)
 	}
 	if err := errors.Join(errs...); err != nil {
 		return nil, api.Errorf(api.BadRequest, "%v", err)
@@ -116,7 +118,9 @@ func filesOf(docs []*document) ([]api.File, error) {
 			body = string(data)
 		}
 		if len(out) == 0 || out[len(out)-1].Name != d.source.File {
-			out, text, lines = append(out, api.File{Name: d.source.File}), strings.Builder{}, 0
+			out = append(out, api.File{Name: d.source.File})
+			text = strings.Builder{}
+			lines = 0
 		} else {
 			text.WriteString("---\n")
 			lines++

@@ -28,7 +28,8 @@ func (b *Cluster) planModes(ctx context.Context, p *plan, r api.ApplyRequest) (e
 	if r.Mode == "" {
 		return nil
 	}
-	mode, services := r.Mode, r.Services
+	mode := r.Mode
+	services := r.Services
 	if mode == api.ModeDefault {
 		mode = ""
 	} else if _, err := policy.ParseMode(mode); err != nil {
@@ -125,10 +126,13 @@ func (b *Cluster) namespaceEdits(ctx context.Context, labels []api.ModeLabel) ([
 
 // setMode sets the mode of a Namespace, or of one of its services. An empty mode is removed.
 func (o *object) setMode(service, mode string) {
-	o.Labels, o.Annotations = orEmpty(o.Labels), orEmpty(o.Annotations)
-	values, key := o.Labels, kube.ModeLabel
+	o.Labels = orEmpty(o.Labels)
+	o.Annotations = orEmpty(o.Annotations)
+	values := o.Labels
+	key := kube.ModeLabel
 	if service != "" {
-		values, key = o.Annotations, kube.ModeAnnotationPrefix+service
+		values = o.Annotations
+		key = kube.ModeAnnotationPrefix + service
 	}
 	if values[key] = mode; mode == "" {
 		delete(values, key)
@@ -137,7 +141,8 @@ func (o *object) setMode(service, mode string) {
 
 // labelChanges returns the modes that the edit of a Namespace changes, by service, before and after it.
 func labelChanges(e edit) map[string][2]string {
-	before, after := kube.ModeLabels(e.before.Labels, e.before.Annotations), kube.ModeLabels(e.after.Labels, e.after.Annotations)
+	before := kube.ModeLabels(e.before.Labels, e.before.Annotations)
+	after := kube.ModeLabels(e.after.Labels, e.after.Annotations)
 	out := map[string][2]string{}
 	for _, service := range slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after)) {
 		if before[service] != after[service] {

@@ -114,7 +114,8 @@ func (o *object) promoted() *object {
 // applied merges want into the live object, which may be nil, as "kubectl apply" does. It also maintains
 // kubectl's annotation, so that both tools can be used on the same object.
 func applied(live, want *object) *object {
-	out, record := want.manifest(), want.manifest()
+	out := want.manifest()
+	record := want.manifest()
 	if live != nil {
 		var previous object
 		_ = json.Unmarshal([]byte(live.Annotations[lastApplied]), &previous) // it may be absent
@@ -163,7 +164,8 @@ func mergeKeys(live, previous, want map[string]string) map[string]string {
 }
 
 func sameContent(a, b *object) bool {
-	a, b = a.manifest(), b.manifest()
+	a = a.manifest()
+	b = b.manifest()
 	return maps.Equal(a.Labels, b.Labels) && maps.Equal(a.Annotations, b.Annotations) && reflect.DeepEqual(a.Spec, b.Spec)
 }
 

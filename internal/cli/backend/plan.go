@@ -69,7 +69,10 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 // planObjects plans the policies of a request against the live objects.
 func (b *Cluster) planObjects(ctx context.Context, r api.ApplyRequest, docs []*document, o change.Options) (p *plan, err error) {
 	p = &plan{labels: slices.Clone(r.ModeLabels), only: r.Kubernetes && r.Prune}
-	r.Kubernetes, r.Prune, r.Mode, r.ModeLabels = true, r.Prune && !p.only, "", nil
+	r.Kubernetes = true
+	r.Prune = r.Prune && !p.only
+	r.Mode = ""
+	r.ModeLabels = nil
 	if r.Files, err = filesOf(docs); err != nil {
 		return nil, err
 	}
@@ -101,7 +104,9 @@ func (b *Cluster) planObjects(ctx context.Context, r api.ApplyRequest, docs []*d
 
 // load reads the objects that the plan of a request depends on. A plain apply needs none.
 func (b *Cluster) load(ctx context.Context, r *api.ApplyRequest, docs []*document) (map[policy.Key]*object, error) {
-	names, listed, live := slices.Clone(r.Names), map[string]bool{}, map[policy.Key]*object{}
+	names := slices.Clone(r.Names)
+	listed := map[string]bool{}
+	live := map[policy.Key]*object{}
 	for _, d := range docs {
 		if r.Do == api.DoDelete || r.Shadow || d.isShadow() {
 			names = append(names, d.name())
@@ -195,7 +200,8 @@ func (p *plan) request() (api.ApplyRequest, error) {
 		r.Names = append(r.Names, o.name())
 	}
 	if len(p.overrides) > 0 {
-		r.Mode, r.Services = api.ModeDefault, p.overrides
+		r.Mode = api.ModeDefault
+		r.Services = p.overrides
 	}
 	if len(r.Names) > 0 && len(r.Files)+len(r.ModeLabels)+len(r.Services) == 0 {
 		r.Do = api.DoDelete

@@ -76,7 +76,8 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 	}
 	switch {
 	case e.before == nil:
-		r.Method, r.Path = http.MethodPost, e.after.collection()
+		r.Method = http.MethodPost
+		r.Path = e.after.collection()
 	case e.after == nil:
 		options := metav1.DeleteOptions{DryRun: r.Query["dryRun"], Preconditions: &metav1.Preconditions{UID: &e.before.UID}}
 		return e, b.kube.Do(ctx, restclient.Request{Method: http.MethodDelete, Path: r.Path, Body: options}, nil)
@@ -85,7 +86,8 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 		if err != nil {
 			return e, err
 		}
-		r.Patch, r.Body = types.MergePatchType, patch
+		r.Patch = types.MergePatchType
+		r.Body = patch
 	}
 	var stored object
 	err := b.kube.Do(ctx, r, &stored)
@@ -177,7 +179,8 @@ func (b *Cluster) inverse(ctx context.Context, e edit) (edit, error) {
 	if e.before.Kind == "Namespace" {
 		var live object
 		err := b.kube.Get(ctx, e.before.path(), &live)
-		back, now := live.clone(), kube.ModeLabels(live.Labels, live.Annotations)
+		back := live.clone()
+		now := kube.ModeLabels(live.Labels, live.Annotations)
 		for service, c := range labelChanges(e) {
 			if now[service] == c[1] {
 				back.setMode(service, c[0])
@@ -187,7 +190,9 @@ func (b *Cluster) inverse(ctx context.Context, e edit) (edit, error) {
 	}
 	back := e.before.manifest()
 	if back.Annotations = maps.Clone(e.before.Annotations); e.after != nil {
-		back.OwnerReferences, back.Finalizers, back.ResourceVersion = e.after.OwnerReferences, e.after.Finalizers, e.after.ResourceVersion
+		back.OwnerReferences = e.after.OwnerReferences
+		back.Finalizers = e.after.Finalizers
+		back.ResourceVersion = e.after.ResourceVersion
 	}
 	return edit{e.after, back}, nil
 }

@@ -75,7 +75,8 @@ func (b *Cluster) CloseIdleConnections() { (&http.Client{Transport: b.tunnel}).C
 
 // status adds the state of this process's confirmation to the daemon's status.
 func (b *Cluster) status(r *http.Request) (*http.Response, error) {
-	waiting, failed := b.pending.Row(), b.pending.failure()
+	waiting := b.pending.Row()
+	failed := b.pending.failure()
 	resp, err := b.forward(r)
 	if err != nil || resp.StatusCode != http.StatusOK || waiting == nil && failed == nil {
 		return resp, err
@@ -117,7 +118,8 @@ func respond[A any](answer A, err error) (*http.Response, error) {
 		return nil, err
 	}
 	text, isText := any(answer).(string)
-	data, contentType := []byte(text), "text/yaml"
+	data := []byte(text)
+	contentType := "text/yaml"
 	if !isText {
 		contentType = "application/json"
 		if data, err = json.Marshal(answer); err != nil {

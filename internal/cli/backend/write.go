@@ -31,11 +31,14 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 			done.warnings = []string{"the change is stored, but may not be active: " + err.Error()}
 		}
 	}
-	early, first := p, edits
+	early := p
+	first := edits
 	removal := api.ApplyRequest{Mode: api.ModeDefault, Services: p.overrides, Message: r.Message, ConfirmWithin: r.ConfirmWithin}
 	i := slices.IndexFunc(edits, func(e edit) bool { return e.object().Kind != "Namespace" })
 	if i >= 0 && len(p.overrides) > 0 && r.Mode != policy.Enforce.String() && r.Mode != api.ModeDefault {
-		early, first, removal.Wait = &plan{labels: p.labels, overrides: p.overrides}, edits[:i], settleTime.String()
+		early = &plan{labels: p.labels, overrides: p.overrides}
+		first = edits[:i]
+		removal.Wait = settleTime.String()
 		// The deadline of the policies starts later. The overrides must not return while the policies exist.
 		if d, err := time.ParseDuration(r.ConfirmWithin); err == nil && d+3*settleTime <= change.MaxConfirm {
 			removal.ConfirmWithin = (d + 3*settleTime).String()

@@ -146,7 +146,8 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 // promptToKeep asks whether to keep a change that awaits confirmation. Without a terminal, it prints the command that
 // confirms it. If no answer arrives, the change is rolled back.
 func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
-	p, how := *r.Pending, ": bulkhead policy confirm"
+	p := *r.Pending
+	how := ": bulkhead policy confirm"
 	if r.Kubernetes { // in Kubernetes, this process performs the rollback
 		how = " here"
 	}

@@ -57,7 +57,8 @@ without the Kubernetes API, and exits with 3 if a node did not apply it. --lift 
 				if _, err := policy.ParseMode(args[0]); err == nil || args[0] == api.ModeDefault && len(args) == 1 && (a.Kube != nil || a.NamespaceFlag() != "") {
 					return a.setNamespaceMode(cmd, args, &Change{Yes: yes, within: within})
 				}
-				service, args = a.Qualified(args[0]), args[1:]
+				service = a.Qualified(args[0])
+				args = args[1:]
 			}
 			if len(args) > 1 {
 				return cli.Usage(cmd, "--all takes no service, only a mode")
@@ -103,14 +104,17 @@ func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *Change) err
 		if err != nil {
 			return err
 		}
-		c.Request.Mode, c.Request.Services, c.Yes = args[0], services, c.Yes || !mayEnforce(args[0])
+		c.Request.Mode = args[0]
+		c.Request.Services = services
+		c.Yes = c.Yes || !mayEnforce(args[0])
 		return a.run(cmd, c)
 	}
 	label := api.ModeLabel{Namespace: a.NamespaceFlag(), Mode: args[0]}
 	if label.Mode == api.ModeDefault {
 		label.Mode = ""
 	}
-	c.Request.ModeLabels, c.Yes = []api.ModeLabel{label}, c.Yes || !mayEnforce(args[0])
+	c.Request.ModeLabels = []api.ModeLabel{label}
+	c.Yes = c.Yes || !mayEnforce(args[0])
 	return a.run(cmd, c)
 }
 

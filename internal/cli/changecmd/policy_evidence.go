@@ -66,7 +66,8 @@ func seenBy(off *offline.Input, edges []api.Edge) []suite.Seen {
 	for _, e := range edges {
 		p := pair{e.Client, e.Server}
 		x := sum[p]
-		x.Count, x.Clients = x.Count+e.Count, append(x.Clients, e.Clients...)
+		x.Count = x.Count + e.Count
+		x.Clients = append(x.Clients, e.Clients...)
 		if x.First.IsZero() || !e.First.IsZero() && e.First.Before(x.First) {
 			x.First = e.First
 		}

@@ -94,7 +94,9 @@ func (c *Client) newConnection(userAgent string) (*connection, error) {
 	if o := c.options; o.As != "" || len(o.AsGroups) > 0 { // not an override, which the in-cluster configuration ignores
 		config.Impersonate = rest.ImpersonationConfig{UserName: o.As, Groups: o.AsGroups}
 	}
-	config.UserAgent, config.QPS, config.WarningHandler = userAgent, -1, rest.NoWarnings{}
+	config.UserAgent = userAgent
+	config.QPS = -1
+	config.WarningHandler = rest.NoWarnings{}
 	config.Dial = (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext
 	client, err := restclient.Dial(config)
 	return &connection{config, client}, err

@@ -110,7 +110,8 @@ func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		if err == nil {
 			d.mu.Lock()
 			defer d.mu.Unlock()
-			d.pod, d.daemonVersion = &pods[i], t.version
+			d.pod = &pods[i]
+			d.daemonVersion = t.version
 			return t, nil
 		}
 		if api.HasCode(err, api.Denied) || ctx.Err() != nil {

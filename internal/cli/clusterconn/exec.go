@@ -20,7 +20,8 @@ func (c *Client) Exec(ctx context.Context, namespace, pod, container string, com
 	}
 	ctx, cancel := context.WithTimeout(ctx, tunnelTimeout)
 	defer cancel()
-	stdout, stderr := firstBytes{limit: maxStdout}, firstBytes{limit: maxStderr}
+	stdout := firstBytes{limit: maxStdout}
+	stderr := firstBytes{limit: maxStderr}
 	if err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: &stdout, Stderr: &stderr}); err != nil && stderr.String() != "" {
 		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
 	}

@@ -111,7 +111,8 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.
 		return
 	}
 	d.report(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
-	d.confDir, d.clustered = s.CNIConfDir, s.Cluster != nil
+	d.confDir = s.CNIConfDir
+	d.clustered = s.Cluster != nil
 	switch {
 	case len(s.Nodes) > 0:
 		d.nodes(s.Nodes)

@@ -27,7 +27,8 @@ func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
 			d.unsynchronizedClock()
 		}
 	}
-	hook, docker := d.hook(ctx, hooksDir), d.docker(ctx)
+	hook := d.hook(ctx, hooksDir)
+	docker := d.docker(ctx)
 	d.conflist(ctx, confDir, hook || docker)
 }
 

@@ -10,7 +10,9 @@ import (
 // nodes checks each node. A finding appears once, with the names of its nodes unless it applies to all.
 func (d *doctor) nodes(nodes []api.NodeStatus) {
 	type key struct{ state, check, text, do string }
-	index, first, total := map[key]int{}, len(d.findings), 0
+	index := map[key]int{}
+	first := len(d.findings)
+	total := 0
 	var degraded []api.Workload
 	for _, s := range nodes {
 		degraded = append(degraded, s.Degraded...)

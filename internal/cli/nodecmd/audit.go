@@ -66,7 +66,8 @@ func changesText(e api.AuditEntry) string {
 func (a *app) auditLine(cmd *cobra.Command, text string) error {
 	ctx := cmd.Context()
 	if node, line, found := strings.Cut(text, "/"); found {
-		a.Node, text = node, line
+		a.Node = node
+		text = line
 	}
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {

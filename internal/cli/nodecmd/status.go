@@ -33,9 +33,12 @@ func (a *app) printStatus(s api.Status) {
 		modes = append(modes, fmt.Sprintf("%d %s", n, mode))
 	}
 	slices.Sort(modes)
-	c, where, since := s.Counters, "this node", "its daemon"
+	c := s.Counters
+	where := "this node"
+	since := "its daemon"
 	if len(s.Nodes) > 0 {
-		where, since = cli.Plural(len(s.Nodes), "node", "nodes"), "each daemon"
+		where = cli.Plural(len(s.Nodes), "node", "nodes")
+		since = "each daemon"
 	} else if a.Node != "" {
 		where = s.Node
 	}

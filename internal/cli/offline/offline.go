@@ -63,7 +63,8 @@ func parse(files []api.File) (*Input, error) {
 		content := in.Add(f.Name, data)
 		if content.Tests {
 			found, err := suite.Parse(f.Name, data)
-			tests, errs = append(tests, found...), append(errs, err)
+			tests = append(tests, found...)
+			errs = append(errs, err)
 		}
 		if !content.Policies {
 			continue

@@ -98,7 +98,8 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 		}
 		if len(w.NamespaceLabels) > 0 {
 			ns := corev1.Namespace{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}}
-			ns.Name, ns.Labels = w.Namespace, w.NamespaceLabels
+			ns.Name = w.Namespace
+			ns.Labels = w.NamespaceLabels
 			items = append(items, ns)
 		}
 		pod, err := podOf(&w)
@@ -130,7 +131,8 @@ func podOf(w *api.Workload) (*corev1.Pod, error) {
 	p.Namespace = w.Namespace
 	p.Name = w.Name
 	p.Labels = maps.Clone(w.Labels)
-	p.Spec.NodeName, p.Spec.HostNetwork = w.Node, w.HostNetwork
+	p.Spec.NodeName = w.Node
+	p.Spec.HostNetwork = w.HostNetwork
 	p.Spec.ServiceAccountName = w.ServiceAccount
 	keepService(p, w.Service)
 	c := corev1.Container{Name: "workload"}
@@ -161,10 +163,13 @@ func keepService(p *corev1.Pod, listed string) {
 
 func serviceOf(namespace string, f *api.Front) (*corev1.Service, error) {
 	s := &corev1.Service{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}}
-	s.Namespace, s.Name = namespace, f.Name
-	s.Spec.Selector, s.Spec.ClusterIP = f.Selector, corev1.ClusterIPNone
+	s.Namespace = namespace
+	s.Name = f.Name
+	s.Spec.Selector = f.Selector
+	s.Spec.ClusterIP = corev1.ClusterIPNone
 	if len(f.Addrs) > 0 {
-		s.Spec.ClusterIP, s.Spec.ExternalIPs = f.Addrs[0], f.Addrs[1:]
+		s.Spec.ClusterIP = f.Addrs[0]
+		s.Spec.ExternalIPs = f.Addrs[1:]
 	}
 	for _, text := range f.Ports {
 		own, target, _ := strings.Cut(text, " to ")
@@ -182,13 +187,15 @@ func containerPort(text string) (corev1.ContainerPort, error) {
 	var out corev1.ContainerPort
 	rest := text
 	if name, after, named := strings.Cut(text, "="); named {
-		out.Name, rest = name, after
+		out.Name = name
+		rest = after
 	}
 	protocol, number, _ := strings.Cut(rest, "/")
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil {
 		return out, fmt.Errorf("port %q: want NAME=PROTOCOL/NUMBER, for example http=TCP/80", text)
 	}
-	out.Protocol, out.ContainerPort = corev1.Protocol(protocol), int32(n)
+	out.Protocol = corev1.Protocol(protocol)
+	out.ContainerPort = int32(n)
 	return out, nil
 }

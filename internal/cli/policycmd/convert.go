@@ -84,7 +84,8 @@ func (a *app) convert(paths []string, kind string, options migrate.Options, mapp
 	c := converted{Policies: []string{}, Lost: []translate.Loss{}}
 	for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {
 		r := translate.Convert(p, kind)
-		out, c.Lost = append(out, r.Policies...), append(c.Lost, r.Losses...)
+		out = append(out, r.Policies...)
+		c.Lost = append(c.Lost, r.Losses...)
 	}
 	for i := range out {
 		options.Reserved = append(options.Reserved, out[i].Key())

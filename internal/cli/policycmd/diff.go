@@ -111,7 +111,8 @@ func (a *app) diffReach(from, to string, paths []string) error {
 		}
 		before = suite.NewCluster(view)
 	}
-	was, will := off[0].Current(), off[1].Current()
+	was := off[0].Current()
+	will := off[1].Current()
 	d := reach.DiffViews(before.View(), now.View(), was, will, func(set *policy.Set, q policy.Connection) policy.Decision {
 		if set == was {
 			return before.Evaluate(set, q)
@@ -195,7 +196,8 @@ func groupChanges(all []reachChange) (out []reachChange) {
 		}
 		return key{c.Verdict, c.What, c.Family, "", c.Server}, &c.Client
 	}
-	peers, merged := map[key][]string{}, map[key]bool{}
+	peers := map[key][]string{}
+	merged := map[key]bool{}
 	for _, c := range all {
 		if k, peer := split(&c); c.Pairs == c.Of {
 			peers[k] = append(peers[k], *peer)
@@ -206,7 +208,8 @@ func groupChanges(all []reachChange) (out []reachChange) {
 		case c.Pairs < c.Of || len(peers[k]) < minGroupSize:
 			out = append(out, c)
 		case !merged[k]:
-			*peer, merged[k] = count.List(peers[k], maxGroupNames), true
+			*peer = count.List(peers[k], maxGroupNames)
+			merged[k] = true
 			out = append(out, c)
 		}
 	}

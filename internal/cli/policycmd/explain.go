@@ -74,10 +74,12 @@ func explainOffline(off *offline.Input, client, server string, port suite.Port) 
 	}
 	why := explain.Explain(c.View(), set, c.Evaluate, q)
 	d := why.Decision
-	x.Client, x.Server = client, server
+	x.Client = client
+	x.Server = server
 	x.Verdict, x.Policy = d.Verdict.String(), d.Verdict.String()
 	x.OnDeny = d.OnDeny()
-	x.Egress, x.Ingress = explainedSide(d.Egress, why.Egress, q.Client), explainedSide(d.Ingress, why.Ingress, q.Server)
+	x.Egress = explainedSide(d.Egress, why.Egress, q.Client)
+	x.Ingress = explainedSide(d.Ingress, why.Ingress, q.Server)
 	if q.Destination(c.View()).Path != identity.Direct {
 		x.Notes = append(x.Notes, explain.BackendsNote(c.View(), q, c.EvaluateBackends(set, q)))
 	}

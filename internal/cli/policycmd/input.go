@@ -46,7 +46,8 @@ func (a *app) readForEvaluation(paths []string) (*offline.Input, error) {
 // warnDefaultNamespace warns about policies in the default namespace if it has no workloads. Many projects omit
 // the namespace and rely on the -n flag of kubectl or Helm.
 func (a *app) warnDefaultNamespace(off *offline.Input) {
-	view, n := off.Cluster.View(), 0
+	view := off.Cluster.View()
+	n := 0
 	for _, p := range off.Set.Policies() {
 		if p.Namespace == policy.DefaultNamespace {
 			n++

@@ -66,7 +66,8 @@ func (a *app) lintFiles(f *lintFlags, o lint.Options) (found []lint.Finding, pol
 	if len(view.Workloads) == 0 {
 		view = nil
 	}
-	o.Partial, o.Unread = off.Partial, off.Unread()
+	o.Partial = off.Partial
+	o.Unread = off.Unread()
 	found = slices.Concat(found, off.Duplicates, lint.Check(off.Set, view, o))
 	if off.Foreign() > 0 {
 		for _, r := range convertForeign(files, migrate.Options{}) {

@@ -30,7 +30,8 @@ func (a *app) parseRepository(paths []string, files []api.File) (*offline.Input,
 			continue
 		}
 		if rest := a.withoutInvalidObjects(f); rest != f.Data {
-			files[i].Data, skipped = rest, append(skipped, f.Name)
+			files[i].Data = rest
+			skipped = append(skipped, f.Name)
 		}
 	}
 	if len(skipped) == 0 {

@@ -194,12 +194,15 @@ func removalOf(text string) (sign.Order, error) {
 	o.Shadow = shadow
 	switch {
 	case len(parts) == 2:
-		o.Of, o.Name = parts[0], parts[1]
+		o.Of = parts[0]
+		o.Name = parts[1]
 		if o.Of == policy.KindPolicy || o.Of == policy.KindNetworkPolicy {
 			o.Namespace = policy.DefaultNamespace
 		}
 	case len(parts) == 3:
-		o.Of, o.Namespace, o.Name = parts[0], parts[1], parts[2]
+		o.Of = parts[0]
+		o.Namespace = parts[1]
+		o.Name = parts[2]
 	}
 	if o.Of == "" || o.Name == "" {
 		return o, fmt.Errorf("%q: want KIND/NAMESPACE/NAME, or KIND/NAME of a cluster-wide policy", text)

@@ -153,7 +153,8 @@ func (a *app) simulateRecorded(ctx context.Context, paths, inForce []string, flo
 		}
 		addPolicies(active, base.Set)
 	}
-	before, now := &state.State{View: off.Cluster.View(), Modes: state.NewModes(state.Config{Default: policy.Enforce}, nil)}, time.Now()
+	before := &state.State{View: off.Cluster.View(), Modes: state.NewModes(state.Config{Default: policy.Enforce}, nil)}
+	now := time.Now()
 	if before.Policies, err = state.NewPolicies(active, now); err != nil {
 		return simulation{}, cli.BadInput(err)
 	}

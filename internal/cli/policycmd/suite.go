@@ -94,7 +94,8 @@ func writeJUnit(name string, files []suite.File, results [][]suite.Result) error
 
 func (a *app) printTested(files []suite.File, results [][]suite.Result) error {
 	var out []testedFile
-	tests, failed := 0, 0
+	tests := 0
+	failed := 0
 	for i, f := range files {
 		t := testedFile{File: f.Name, Failed: []failedTest{}}
 		for j := range results[i] {

@@ -111,7 +111,8 @@ func (a *app) verify(keys sign.Trust, paths []string) ([]verified, error) {
 func (a *app) printVerified(rows []verified) {
 	var out [][]string
 	for _, r := range rows {
-		verdict, signed := "good", ""
+		verdict := "good"
+		signed := ""
 		if !r.Good {
 			verdict = "bad"
 		}

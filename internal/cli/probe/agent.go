@@ -42,7 +42,8 @@ func Dial(ctx context.Context, list string, out io.Writer) (bool, error) {
 	if err := json.Unmarshal([]byte(list), &calls); err != nil {
 		return false, fmt.Errorf("read the calls: %w", err)
 	}
-	errs, texts := make([]error, len(calls)), make([]string, len(calls))
+	errs := make([]error, len(calls))
+	texts := make([]string, len(calls))
 	var all sync.WaitGroup
 	for i, c := range calls {
 		all.Go(func() {

@@ -122,7 +122,8 @@ func (d *deployment) start(ctx context.Context) error {
 	}
 	d.hostPort = 20000 + rand.Int32N(10000) // below the ranges of node ports and ephemeral ports
 	if err := d.create(ctx, "pods", newServer(d.nodes[0].name, d.image, d.hostPort), nil); err != nil {
-		d.hostPort, d.omitted = 0, append(d.omitted, Omission{"host port", err.Error()})
+		d.hostPort = 0
+		d.omitted = append(d.omitted, Omission{"host port", err.Error()})
 		if err := d.create(ctx, "pods", newServer(d.nodes[0].name, d.image, 0), nil); err != nil {
 			return err
 		}

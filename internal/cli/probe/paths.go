@@ -60,7 +60,8 @@ func (d *deployment) paths() (out []path) {
 	}
 	home := d.nodes[0]
 	for i, node := range d.nodes {
-		client, from := clientPod(i), node.name+" → "
+		client := clientPod(i)
+		from := node.name + " → "
 		both(from+"pod address", direct, client, d.serverAddrs, echoPort)
 		both(from+"cluster IP", clusterIP, client, d.clusterIPs, echoPort)
 		atHome := otherNode
@@ -81,7 +82,8 @@ func (d *deployment) paths() (out []path) {
 		}
 	}
 	last := len(d.nodes) - 1
-	client, from := clientPod(last), d.nodes[last].name+" → "
+	client := clientPod(last)
+	from := d.nodes[last].name + " → "
 	for _, a := range d.serverAddrs {
 		add(from+"large transfer", large, client, "TCP", netip.AddrPortFrom(a, echoPort), largeStream)
 		add(from+"fragments", large, client, "UDP", netip.AddrPortFrom(a, echoPort), largeDatagram)

@@ -151,10 +151,12 @@ func (d *deployment) tryPhases(ctx context.Context, report *Report) error {
 func (d *deployment) try(ctx context.Context, trials []*trial) (err error) {
 	running := slices.DeleteFunc(slices.Clone(trials), func(t *trial) bool { return t.client == "" })
 	// Each round repeats all calls: a success may be left over from the previous phase.
-	began, rounds := time.Now(), 0
+	began := time.Now()
+	rounds := 0
 	_ = poll(ctx, startTimeout, func() bool { // the trials show a timeout
 		d.explain(ctx, running)
-		err, rounds = d.dial(ctx, running), rounds+1
+		err = d.dial(ctx, running)
+		rounds = rounds + 1
 		exhausted := rounds >= settleRounds && time.Since(began) > settleTimeout
 		return err != nil || exhausted || !slices.ContainsFunc(running, func(t *trial) bool { return !t.settled() })
 	})
@@ -175,7 +177,8 @@ func (d *deployment) explain(ctx context.Context, trials []*trial) {
 			r.Protocol = "UDP"
 		}
 		if same := known[r]; same != nil {
-			t.explained, t.unknown = same.explained, same.unknown
+			t.explained = same.explained
+			t.unknown = same.unknown
 			continue
 		}
 		t.explained, t.unknown = d.Daemon.Explain(ctx, r)

@@ -104,7 +104,8 @@ func (r *Report) record(t *trial, cause *Finding) {
 func (r *Report) add(f *Finding, path string) {
 	i := slices.IndexFunc(r.Findings, func(g Finding) bool { return g.State == f.State && g.Text == f.Text })
 	if i < 0 {
-		i, r.Findings = len(r.Findings), append(r.Findings, *f)
+		i = len(r.Findings)
+		r.Findings = append(r.Findings, *f)
 	}
 	if merged := &r.Findings[i]; path != "" && !slices.Contains(merged.Paths, path) {
 		merged.Paths = append(merged.Paths, path)

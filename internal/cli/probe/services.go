@@ -25,7 +25,8 @@ func (d *deployment) createServices(ctx context.Context) error {
 		return err
 	}
 	d.clusterIPs = parseAddrs(s.Spec.ClusterIPs...)
-	d.nodePorts, d.balancers = map[corev1.ServiceExternalTrafficPolicy]int32{}, map[corev1.ServiceExternalTrafficPolicy][]netip.Addr{}
+	d.nodePorts = map[corev1.ServiceExternalTrafficPolicy]int32{}
+	d.balancers = map[corev1.ServiceExternalTrafficPolicy][]netip.Addr{}
 	firstHost := 1 + rand.IntN(250) // concurrent probes should not share an address
 	for i, policy := range trafficPolicies {
 		if err := d.createNodePort(ctx, policy); err != nil {
@@ -51,7 +52,9 @@ func (d *deployment) createNodePort(ctx context.Context, policy corev1.ServiceEx
 // documentation addresses. The Service proxy of each node translates them like those of a real one.
 func (d *deployment) createBalancer(ctx context.Context, policy corev1.ServiceExternalTrafficPolicy, host int) error {
 	s := newService("balancer-"+strings.ToLower(string(policy)), policy)
-	s.Spec.Type, s.Spec.LoadBalancerClass, s.Spec.AllocateLoadBalancerNodePorts = corev1.ServiceTypeLoadBalancer, ptr.To(resolve.ProbeLabel), ptr.To(false)
+	s.Spec.Type = corev1.ServiceTypeLoadBalancer
+	s.Spec.LoadBalancerClass = ptr.To(resolve.ProbeLabel)
+	s.Spec.AllocateLoadBalancerNodePorts = ptr.To(false)
 	if err := d.create(ctx, "services", s, nil); err != nil {
 		return err
 	}
@@ -59,7 +62,8 @@ func (d *deployment) createBalancer(ctx context.Context, policy corev1.ServiceEx
 	var ingress []object
 	for _, a := range parseAddrs(fmt.Sprint("203.0.113.", host), fmt.Sprint("2001:db8:113::", host)) {
 		if hasFamily(d.clusterIPs, a) {
-			addrs, ingress = append(addrs, a), append(ingress, object{"ip": a.String()})
+			addrs = append(addrs, a)
+			ingress = append(ingress, object{"ip": a.String()})
 		}
 	}
 	status := object{"status": object{"loadBalancer": object{"ingress": ingress}}}

@@ -37,7 +37,8 @@ func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
 			return nil, err
 		}
 		if parsed != nil && len(portable.rules) == len(d.rules) {
-			d, fresh = portable, parsed
+			d = portable
+			fresh = parsed
 		} else {
 			live = nil // a NetworkPolicy cannot express them
 		}
@@ -94,7 +95,8 @@ func (f *facts) exclusivePolicy(service string, fresh *policy.Policy) (live *pol
 		}
 		covers := func(d policy.Direction) bool { return parsed.Isolates(d) || !fresh.Isolates(d) }
 		if covers(policy.Ingress) && covers(policy.Egress) && (live == nil || parsed.Key() == fresh.Key()) {
-			live, text = parsed, p.YAML
+			live = parsed
+			text = p.YAML
 		}
 	}
 	return live, text

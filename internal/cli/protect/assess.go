@@ -30,7 +30,8 @@ func assess(f *facts, o *Options) *Report {
 				s.block(o.Accept, b)
 			}
 		} else {
-			s.Blockers, r.Notes = inactive(m), append(r.Notes, f.enforcedNotes(m)...)
+			s.Blockers = inactive(m)
+			r.Notes = append(r.Notes, f.enforcedNotes(m)...)
 			r.Notes = append(r.Notes, f.unseenNotes(m)...)
 		}
 		r.Services = append(r.Services, s)
@@ -66,22 +67,27 @@ func (f *facts) neverRan(service string) bool {
 
 // stage returns the stage of a service, and the next action if nothing blocks it.
 func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
-	own, enforces := len(f.own(m.Service)) > 0, m.Mode == enforceMode
+	own := len(f.own(m.Service)) > 0
+	enforces := m.Mode == enforceMode
 	shadows := f.selecting(m.Service, func(p activePolicy) bool { return p.shadow() && !p.wide })
 	active := f.selecting(m.Service, func(p activePolicy) bool { return !p.shadow() })
-	stage, next := Learning, Try
+	stage := Learning
+	next := Try
 	switch {
 	case enforces && (own || len(m.Isolated) == 2 && len(shadows) == 0):
-		stage, next = Enforced, ""
+		stage = Enforced
+		next = ""
 	case enforces && len(shadows) > 0:
-		stage, next = Shadow, Promote
+		stage = Shadow
+		next = Promote
 	case enforces && (len(active) > 0 || f.team):
 		// Mode alert would suspend the policies that are enforced now, or the user cannot set it.
 		if next = TryShadow; o.Out != "" {
 			next = Promote // the review of the commit takes the place of the shadow
 		}
 	case own && m.Mode == alertMode:
-		stage, next = Alert, Enforce
+		stage = Alert
+		next = Enforce
 	}
 	ended := enforces && m.Workloads == 0 // a job that cannot finish a trial while its connections are denied
 	if (own || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
@@ -126,7 +132,8 @@ func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	if !l.Ready && !l.EnoughTraffic {
 		b := Blocker{Risk: riskTraffic, Reason: "too few connections were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn"}
 		if m.Workloads == 0 {
-			b.Reason, b.Commands = "too few runs were seen; wait for the next ones, or forget the service if it is gone", []string{"bulkhead flows forget " + quote.Shell(m.Service)}
+			b.Reason = "too few runs were seen; wait for the next ones, or forget the service if it is gone"
+			b.Commands = []string{"bulkhead flows forget " + quote.Shell(m.Service)}
 		}
 		out = append(out, b)
 	}

@@ -122,7 +122,8 @@ func (r *run) closingStep(ctx context.Context) (*Step, error) {
 // closingDocument returns the policy that selects the whole namespace, or the project by the label of its engine.
 func (r *run) closingDocument() (document, error) {
 	namespace, project := r.scope()
-	key, selector := policy.Key{Kind: policy.KindPolicy, Namespace: namespace, Name: closingName}, ""
+	key := policy.Key{Kind: policy.KindPolicy, Namespace: namespace, Name: closingName}
+	selector := ""
 	if project != "" {
 		label := r.facts.projectLabel(project)
 		if label == "" {

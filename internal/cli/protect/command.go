@@ -146,7 +146,8 @@ func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) 
 		if len(filter) == 1 { // selectServices has printed the nearest known name
 			return cli.ExitWith(cli.ExitError)
 		}
-		selected, o.Scope = append(selected, filter...), o.Scope+" "+quote.Shell(env.Qualified(name))
+		selected = append(selected, filter...)
+		o.Scope = o.Scope + " " + quote.Shell(env.Qualified(name))
 	}
 	o.Selects = selected.Matches
 	return nil

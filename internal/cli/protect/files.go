@@ -21,7 +21,8 @@ func (r *run) write(step *Step) error {
 	if r.env.PrintsText() {
 		out = r.env.Out
 	}
-	dir, c := r.opts.Out, step.change
+	dir := r.opts.Out
+	c := step.change
 	names, err := policyedit.NewFileNames(dir)
 	if err != nil {
 		return err

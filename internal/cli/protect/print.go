@@ -66,7 +66,8 @@ func (r *run) printBlockers() {
 			}
 			i := slices.IndexFunc(groups, func(g *group) bool { return g.Reason == b.Reason && slices.Equal(g.Commands, b.Commands) })
 			if i < 0 {
-				i, groups = len(groups), append(groups, &group{Blocker: b})
+				i = len(groups)
+				groups = append(groups, &group{Blocker: b})
 			}
 			groups[i].services = append(groups[i].services, s.Name)
 		}
@@ -103,7 +104,8 @@ func (r *run) printEdge(e api.HeldEdge) {
 }
 
 func (r *run) printStep(step *Step) {
-	services, policies := list(step.Services), cli.Plural(len(step.change.docs), "generated policy", "generated policies")
+	services := list(step.Services)
+	policies := cli.Plural(len(step.change.docs), "generated policy", "generated policies")
 	var text string
 	switch step.Action {
 	case Update:
@@ -174,7 +176,8 @@ func (r *run) printRules(step *Step, details bool) {
 
 func (r *run) printConclusion() {
 	r.printNotes()
-	enforced, onTrial := 0, false
+	enforced := 0
+	onTrial := false
 	for _, s := range r.report.Services {
 		if s.protected() {
 			enforced++

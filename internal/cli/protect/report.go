@@ -124,5 +124,6 @@ func (s *Service) block(accept []string, b Blocker) {
 		s.Accepted = append(s.Accepted, b)
 		return
 	}
-	s.Blockers, s.Next = append(s.Blockers, b), ""
+	s.Blockers = append(s.Blockers, b)
+	s.Next = ""
 }

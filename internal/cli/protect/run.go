@@ -235,15 +235,20 @@ func (r *run) deleteShadows(ctx context.Context, step *Step) error {
 func (r *run) advance(step *Step) {
 	for _, s := range r.report.Services {
 		if step.Action == Close {
-			s.Stage, s.Mode, s.Blockers = Enforced, enforceMode, nil
+			s.Stage = Enforced
+			s.Mode = enforceMode
+			s.Blockers = nil
 		} else if slices.Contains(step.Services, s.Name) {
 			switch step.Action {
 			case Try:
-				s.Stage, s.Next = Alert, Enforce
+				s.Stage = Alert
+				s.Next = Enforce
 			case TryShadow:
-				s.Stage, s.Next = Shadow, Promote
+				s.Stage = Shadow
+				s.Next = Promote
 			case Enforce, Promote:
-				s.Stage, s.Next = Enforced, ""
+				s.Stage = Enforced
+				s.Next = ""
 			case Update, Revise:
 				s.Next = map[Stage]Action{Learning: Try, Alert: Enforce}[s.Stage]
 			}

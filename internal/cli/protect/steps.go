@@ -44,7 +44,8 @@ func (c change) request() api.ApplyRequest {
 	if c.namespace != "" {
 		r.ModeLabels = []api.ModeLabel{{Namespace: c.namespace, Mode: c.mode}}
 	} else if len(c.services) > 0 {
-		r.Mode, r.Services = c.mode, c.services
+		r.Mode = c.mode
+		r.Services = c.services
 	}
 	return r
 }
@@ -107,7 +108,8 @@ func (r *run) planStep(ctx context.Context, action Action, docs map[string][]doc
 			return err
 		}
 		if !r.blockHarmed(services, p, action == Enforce || action == Promote || action == Revise) {
-			step.Risks, step.breaks = r.risks(p, action), p.Breaks
+			step.Risks = r.risks(p, action)
+			step.breaks = p.Breaks
 			r.report.Steps = append(r.report.Steps, step)
 			return nil
 		}
@@ -122,7 +124,8 @@ func (r *run) newStep(action Action, docs map[string][]document) (*Step, []*Serv
 		if s.Next != action {
 			continue
 		}
-		services, step.Services = append(services, s), append(step.Services, s.Name)
+		services = append(services, s)
+		step.Services = append(step.Services, s.Name)
 		if c.mode != "" && c.mode != s.Mode && !r.facts.team {
 			c.services = append(c.services, s.Name)
 		}

@@ -30,7 +30,8 @@ Exits with 3 if the connection would be blocked.`,
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
-			req.Client, req.Server = a.Endpoint(args[0]), a.Endpoint(args[1])
+			req.Client = a.Endpoint(args[0])
+			req.Server = a.Endpoint(args[1])
 			x, err := a.Client().Explain(cmd.Context(), req)
 			if err != nil {
 				return err

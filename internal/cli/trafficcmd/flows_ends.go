@@ -40,15 +40,22 @@ func otherEnd(flows []api.Flow, f api.Flow) int {
 
 // joinEnds returns the server's row with both workloads, and with the verdict and rule of the stricter end.
 func joinEnds(a, b api.Flow) api.Flow {
-	client, server := a, b
+	client := a
+	server := b
 	if a.Direction == "ingress" {
-		client, server = b, a
+		client = b
+		server = a
 	}
 	out := server
 	if strictness(client) > strictness(server) {
-		out.Verdict, out.OnDeny, out.Rule, out.Event = client.Verdict, client.OnDeny, client.Rule, client.Event
+		out.Verdict = client.Verdict
+		out.OnDeny = client.OnDeny
+		out.Rule = client.Rule
+		out.Event = client.Event
 	}
-	out.Direction, out.Time, out.Workload = "both", a.Time, client.Workload+","+server.Workload
+	out.Direction = "both"
+	out.Time = a.Time
+	out.Workload = client.Workload + "," + server.Workload
 	if client.Node != server.Node {
 		out.Node = client.Node + "," + server.Node
 	}

@@ -36,9 +36,12 @@ func (a *app) learn() *cobra.Command {
 func (a *app) printLearning(l api.Learning) {
 	var rows [][]string
 	for _, s := range append(l.Services, l.All) {
-		name, state, runs := quote.Text(s.Service), "ready", strconv.Itoa(s.Runs)
+		name := quote.Text(s.Service)
+		state := "ready"
+		runs := strconv.Itoa(s.Runs)
 		if s.Service == "" {
-			name, runs = "(all)", ""
+			name = "(all)"
+			runs = ""
 		}
 		if !s.Ready {
 			state = strings.Join(s.Missing, "; ")

@@ -138,7 +138,9 @@ func (a *app) decide(decision, short string) *cobra.Command {
 				if err != nil {
 					return cli.Usage(cmd, "%v", err)
 				}
-				req.Server, req.Protocol, req.Port = a.Endpoint(args[1]), p.Protocol, p.Port
+				req.Server = a.Endpoint(args[1])
+				req.Protocol = p.Protocol
+				req.Port = p.Port
 			}
 			r, err := a.Client().Decide(cmd.Context(), req)
 			if err != nil {

@@ -63,7 +63,9 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 				if a.WarnMissing(coverage); retry == 2 {
 					return errors.New("the nodes that answer keep changing, so rates cannot be computed; select one with --node")
 				}
-				before, covered, at = now, coverage, time.Now()
+				before = now
+				covered = coverage
+				at = time.Now()
 				if !cli.Sleep(cmd.Context(), a.WatchInterval) {
 					return nil
 				}
@@ -74,7 +76,8 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 			}
 			a.WarnMissing(coverage)
 			rows := busiest(before, now, time.Since(at), selected)
-			before, at = now, time.Now()
+			before = now
+			at = time.Now()
 			if limit > 0 && len(rows) > limit {
 				rows = rows[:limit]
 			}

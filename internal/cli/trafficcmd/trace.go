@@ -33,7 +33,8 @@ server's node does not answer.`,
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
-			req.Client, req.Server = a.Endpoint(args[0]), a.Endpoint(args[1])
+			req.Client = a.Endpoint(args[0])
+			req.Server = a.Endpoint(args[1])
 			t, err := a.Client().Trace(a.Scope(cmd.Context(), nil), req)
 			if err != nil {
 				return err

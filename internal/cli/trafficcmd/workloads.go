@@ -38,7 +38,9 @@ func (a *app) workloads() *cobra.Command {
 func (a *app) printWorkloads(list []api.Workload) {
 	var rows [][]string
 	for _, w := range list {
-		guard, entries, since := "no", strconv.Itoa(w.Entries), cli.Age(w.Since)
+		guard := "no"
+		entries := strconv.Itoa(w.Entries)
+		since := cli.Age(w.Since)
 		switch {
 		case !w.Local:
 			guard, entries, since = "remote", "", "" // only its own node has them

@@ -78,7 +78,10 @@ func (l *Log) old(n int) string { return logfile.Name(l.path, n) }
 
 // Next makes the line that follows the newest one. It is part of the log from Add on.
 func (l *Log) Next(e api.AuditEntry) []byte {
-	e.Line, e.Previous, e.First, e.Hash = l.last.Line+1, l.last.Hash, max(l.last.First, 1), ""
+	e.Line = l.last.Line + 1
+	e.Previous = l.last.Hash
+	e.First = max(l.last.First, 1)
+	e.Hash = ""
 	if info, err := os.Stat(l.path); err == nil && info.Size() >= l.max {
 		// Keep one extra file until Add has written the line that records its removal. If rotation fails, the
 		// current file keeps growing.

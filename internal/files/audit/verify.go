@@ -113,7 +113,8 @@ func (c *chain) follow(f io.Reader) error {
 		case c.hash != "" && e.Previous != c.hash, e.Line < c.next:
 			c.changed(c.next - 1)
 		default:
-			c.next, c.hash = e.Line+1, e.Hash
+			c.next = e.Line + 1
+			c.hash = e.Hash
 		}
 	}
 	return nil

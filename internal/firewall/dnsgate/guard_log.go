@@ -117,7 +117,8 @@ func (g *guardAnswers) all() (list [][]byte) {
 		list = append(list, messages...)
 		delete(g.waiting, k)
 	}
-	g.dgrams, g.bytes = nil, 0
+	g.dgrams = nil
+	g.bytes = 0
 	return list
 }
 

@@ -73,9 +73,11 @@ func (n *Names) Update(list []Learned, now time.Time) (c Changes) {
 		if n.byAddr[l.Addr] = h; len(h.elements) == 0 {
 			delete(n.byAddr, l.Addr)
 		}
-		until, spare := l.Until, ruleset.NameSpare
+		until := l.Until
+		spare := ruleset.NameSpare
 		if until.IsZero() {
-			until, spare = now, ruleset.NameForever
+			until = now
+			spare = ruleset.NameForever
 		}
 		extend := until.Add(spare / 2).After(old.expires)
 		if extend {

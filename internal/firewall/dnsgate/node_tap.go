@@ -136,9 +136,11 @@ func (t *tap) listen(protocol identity.Protocol) error {
 // header in IPv4, and with the transport header in IPv6.
 func responsesFrom(resolver netip.Addr) (out []unix.SockFilter) {
 	const networkHeader = 1<<32 - 0x100000 // SKF_NET_OFF
-	source, program := uint32(12), []bpf.Instruction{bpf.LoadMemShift{}}
+	source := uint32(12)
+	program := []bpf.Instruction{bpf.LoadMemShift{}}
 	if resolver.Is6() {
-		source, program = 8, []bpf.Instruction{bpf.LoadConstant{Dst: bpf.RegX}}
+		source = 8
+		program = []bpf.Instruction{bpf.LoadConstant{Dst: bpf.RegX}}
 	}
 	require := func(load bpf.Instruction, value uint32) {
 		program = append(program, load, bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipTrue: 1}, bpf.RetConstant{})
@@ -188,7 +190,8 @@ func (t *tap) readOne(fd int, protocol identity.Protocol) bool {
 func (t *tap) keepLocked(messages ...[]byte) {
 	now := time.Now()
 	for _, m := range messages {
-		t.kept, t.bytes = append(t.kept, tapped{now, bytes.Clone(m)}), t.bytes+len(m)
+		t.kept = append(t.kept, tapped{now, bytes.Clone(m)})
+		t.bytes = t.bytes + len(m)
 	}
 	for len(t.kept) > 0 && (len(t.kept) > maxLoggedAnswers || t.bytes > maxLoggedBytes || now.Sub(t.kept[0].at) > tapRetention) {
 		t.bytes -= len(t.kept[0].message)

@@ -186,7 +186,8 @@ func (a *Answers) batch(b []byte, learn func(flow.Answer) error) {
 		if m.Kind != nfqPacket || len(m.Body) < nft.GenSize {
 			continue
 		}
-		id, packet := nft.BE32(nft.Find(m.Body[nft.GenSize:], nfqPacketHeader)), nft.Find(m.Body[nft.GenSize:], nfqPayload)
+		id := nft.BE32(nft.Find(m.Body[nft.GenSize:], nfqPacketHeader))
+		packet := nft.Find(m.Body[nft.GenSize:], nfqPayload)
 		a.packets.Add(1)
 		verdict := uint32(nfAccept)
 		if err := a.read(packet, learn); err != nil {
@@ -275,7 +276,8 @@ func (a *Answers) Stats() AnswersStats {
 // Load returns the rate of queued answers since the last call, as a fraction of the rate limit. Only one goroutine
 // may call it.
 func (a *Answers) Load() float64 {
-	since, before := a.loadAt, a.loadPackets
+	since := a.loadAt
+	before := a.loadPackets
 	a.loadAt, a.loadPackets = time.Now(), a.packets.Load()
 	return float64(a.loadPackets-before) / max(a.loadAt.Sub(since).Seconds(), 1) / ruleset.AnswersPerSecond
 }

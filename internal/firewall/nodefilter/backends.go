@@ -69,7 +69,8 @@ func backendTable(canReject bool) *nft.Table {
 // drainingRejectChains returns the chains that reject new connections to draining ports, before destination NAT.
 func drainingRejectChains() []*nft.Chain {
 	pre := &nft.Chain{Name: "prerouting", Hook: &nft.Hook{Number: nft.HookPrerouting, Priority: beforeDestNAT}}
-	c, reject := &nft.Chain{Name: "services"}, rejectChain()
+	c := &nft.Chain{Name: "services"}
+	reject := rejectChain()
 	pre.Add("", ctStateNew(), ruleset.GoTo(c.Name))
 	for _, s := range ruleset.Families {
 		dialed := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
@@ -80,8 +81,10 @@ func drainingRejectChains() []*nft.Chain {
 }
 
 func backendSets(s ruleset.Family) []*nft.Set {
-	a, n := s.AddrPart(), s.Digit()
-	pair, via := nft.Key{a, a, nft.InetProto, nft.InetService}, nft.Key{a, a, nft.InetProto, nft.InetService, a}
+	a := s.AddrPart()
+	n := s.Digit()
+	pair := nft.Key{a, a, nft.InetProto, nft.InetService}
+	via := nft.Key{a, a, nft.InetProto, nft.InetService, a}
 	var out []*nft.Set
 	for _, name := range []string{drainingSet, rejectedSet} {
 		out = append(out, &nft.Set{Name: name + n, Key: pair, Comment: "client . Service . protocol . port"})
@@ -136,13 +139,15 @@ func backendElements(r Egress, client netip.Addr) (out []element) {
 
 // backendRecord decodes a hit in droppedSet or wouldDropSet.
 func backendRecord(h hit) flow.Record {
-	key, n := []byte(h.key), h.set.Key[0].Padded()
+	key := []byte(h.key)
+	n := h.set.Key[0].Padded()
 	r := flow.Record{Time: time.Now(), Count: h.packets, Sensor: flow.InNamespace, Event: flow.Denied, Direction: policy.Egress, Verdict: policy.Deny,
 		Protocol: identity.Protocol(key[2*n]), Port: binary.BigEndian.Uint16(key[2*n+4:])}
 	r.Client, _ = netip.AddrFromSlice(key[:n])
 	r.Server, _ = netip.AddrFromSlice(key[n : 2*n])
 	if strings.HasPrefix(h.set.Name, wouldDropSet) {
-		r.Event, r.Verdict = flow.NewConnection, policy.Alert
+		r.Event = flow.NewConnection
+		r.Verdict = policy.Alert
 	}
 	return r
 }

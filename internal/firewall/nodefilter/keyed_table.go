@@ -54,11 +54,13 @@ func (t *keyedTable[K]) inherit(k kernel, keyOf func(*nft.Set, nft.Element) K) e
 		for _, e := range s.Members {
 			if len(e.Key) == s.Key.Size() {
 				key := keyOf(s, e)
-				t.inherited[key], t.touched[key] = append(t.inherited[key], element{s.Name, e}), true
+				t.inherited[key] = append(t.inherited[key], element{s.Name, e})
+				t.touched[key] = true
 			}
 		}
 	}
-	t.active, t.dirty = true, true
+	t.active = true
+	t.dirty = true
 	_ = t.flush(k) // on failure, t.read retries and reports the error
 	return nil
 }
@@ -89,7 +91,8 @@ func (t *keyedTable[K]) flush(k kernel) error {
 		next := slices.Concat(t.wanted[key], t.inherited[key])
 		slices.SortFunc(next, element.compare)
 		next = slices.Compact(next)
-		before, after = append(before, t.written[key]...), append(after, next...)
+		before = append(before, t.written[key]...)
+		after = append(after, next...)
 		if t.written[key] = next; len(next) == 0 {
 			delete(t.written, key)
 		}

@@ -41,7 +41,8 @@ type pendingPlans struct {
 // tables.
 func (m *masquerade) start(k kernel, workloads map[string]*workload) (err error) {
 	m.flush(k)
-	m.layout, m.counters = nil, nil
+	m.layout = nil
+	m.counters = nil
 	if m.former, err = takeFormerTables(k, MasqueradeTable); err != nil {
 		return fmt.Errorf("filter masqueraded clients: %w", err)
 	}
@@ -63,7 +64,8 @@ func (m *masquerade) start(k kernel, workloads map[string]*workload) (err error)
 
 // put plans the update of a workload that now owns addrs.
 func (m *masquerade) put(w *workload, addrs []netip.Addr) {
-	have, want := w.spec, ruleset.Spec{}
+	have := w.spec
+	want := ruleset.Spec{}
 	if len(addrs) > 0 {
 		want = ruleset.Spec{Mode: w.ingress.Spec.Mode, Sides: policy.Sides{Ingress: w.ingress.Spec.Sides.Ingress}, Interfaces: []ruleset.Interface{{Addrs: addrs}}}
 		for _, e := range w.ingress.Self {
@@ -90,7 +92,8 @@ func (m *masquerade) flush(k kernel) {
 	m.pending = nil
 	for _, changes := range transactionsOf(p.plans) {
 		if err := k.commit(changes...); err != nil {
-			m.layout, p.err = nil, fmt.Errorf("filter masqueraded clients: %w", err)
+			m.layout = nil
+			p.err = fmt.Errorf("filter masqueraded clients: %w", err)
 			return
 		}
 	}

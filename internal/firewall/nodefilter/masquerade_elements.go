@@ -33,7 +33,8 @@ func masqueraded(spec ruleset.Spec) *masqueradedClients {
 		out.addrs[i] = ownKeys(s, spec)
 		var own, pairs []nft.Element
 		for _, a := range out.addrs[i] {
-			own, pairs = append(own, nft.Element{Key: a}), append(pairs, nft.Element{Key: a + a})
+			own = append(own, nft.Element{Key: a})
+			pairs = append(pairs, nft.Element{Key: a + a})
 		}
 		property := func(name string, applies bool, members []nft.Element) {
 			if !applies {

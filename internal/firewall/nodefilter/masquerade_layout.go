@@ -41,7 +41,8 @@ func newMasqueradeLayout(table *nft.Table) *masqueradeLayout {
 // put records the clients of a workload, and returns the changes to the table. A workload without addresses is
 // removed. No two workloads may have the same address.
 func (l *masqueradeLayout) put(id string, next *masqueradedClients) *masqueradePlan {
-	w, p := l.workloads[id], &masqueradePlan{table: l.table}
+	w := l.workloads[id]
+	p := &masqueradePlan{table: l.table}
 	if w == nil {
 		w = &masqueradedWorkload{clients: noMasqueradedClients()}
 	}

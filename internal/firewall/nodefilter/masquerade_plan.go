@@ -97,7 +97,9 @@ func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
 					flush()
 				}
 				own := ruleset.PhasesOf(changes, restricts)
-				shared.More, shared.Rules, shared.Less = append(shared.More, own.More...), append(shared.Rules, own.Rules...), append(shared.Less, own.Less...)
+				shared.More = append(shared.More, own.More...)
+				shared.Rules = append(shared.Rules, own.Rules...)
+				shared.Less = append(shared.Less, own.Less...)
 				for _, a := range p.addrs {
 					addrs[a] = true
 				}

@@ -52,7 +52,8 @@ func masqueradeTable(name string) *nft.Table {
 }
 
 func masqueradeSets(s ruleset.Family) []*nft.Set {
-	a, n := s.AddrPart(), s.Digit()
+	a := s.AddrPart()
+	n := s.Digit()
 	out := clientRecordSets(s)
 	for _, name := range []string{workloadsSet, filteredSet, openSet, alertSet, rejectSet} {
 		out = append(out, &nft.Set{Name: name + n, Key: nft.Key{a}})
@@ -106,9 +107,12 @@ func fromBridge() nft.Clause {
 func rejectChain() *nft.Chain { return ruleset.RejectChain(ruleset.Spec{}, policy.Ingress) }
 
 func masqueradeChains(s ruleset.Family) []*nft.Chain {
-	own, n := s.Key(s.Addr(false)), s.Digit()
+	own := s.Key(s.Addr(false))
+	n := s.Digit()
 	ports := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), ruleset.Port(true, "th")).Refresh(portsSet+n, 0)
-	entry, dispatch, passed := &nft.Chain{Name: "masqueraded" + n}, &nft.Chain{Name: "dispatch" + n}, &nft.Chain{Name: "passed" + n}
+	entry := &nft.Chain{Name: "masqueraded" + n}
+	dispatch := &nft.Chain{Name: "dispatch" + n}
+	passed := &nft.Chain{Name: "passed" + n}
 	entry.Add("", ruleset.JumpTo(dispatch.Name))
 	s.AlwaysRules(entry.Add)
 	if !s.V6 {
@@ -150,12 +154,15 @@ func flowLookup(s ruleset.Family) ruleset.Lookup {
 // clientChain returns the chain that accepts allowed clients and returns to its caller for denied ones. class is the
 // name prefix of a class. It is empty for the workloads without a class, which have no shared sets and no groups.
 func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nft.Chain {
-	own, n := s.Addr(false), policy.Ingress.String()+s.Digit()
+	own := s.Addr(false)
+	n := policy.Ingress.String() + s.Digit()
 	// Each pair has the key for the per-workload sets, followed by the key for the shared sets.
 	flow := [2]ruleset.Lookup{flowLookup(s), s.Key(originalClient(s), ruleset.ProtocolField(), ruleset.Port(false, "th"))}
 	peer := [2]ruleset.Lookup{s.Key(own, originalClient(s)), s.Key(originalClient(s))}
 	typed := [2]ruleset.Lookup{s.Key(own, s.TypeField(), originalClient(s)), s.Key(originalClient(s), s.TypeField())}
-	passed, refused, icmp := ruleset.GoTo("passed"+s.Digit()), ruleset.Return(), ruleset.IsL4(s.ICMP())
+	passed := ruleset.GoTo("passed" + s.Digit())
+	refused := ruleset.Return()
+	icmp := ruleset.IsL4(s.ICMP())
 	c := &nft.Chain{Name: class + "client" + s.Digit()}
 	lookUp := func(keys [2]ruleset.Lookup, set string, then nft.Clause, given ...nft.Clause) {
 		if class != "" {

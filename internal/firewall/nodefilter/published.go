@@ -55,7 +55,8 @@ func publishedTable(canReject bool) *nft.Table {
 	}
 	revoked.Add("", ruleset.Drop())
 	for _, s := range ruleset.Families {
-		n, port := s.Digit(), flowKey(s)[:3]
+		n := s.Digit()
+		port := flowKey(s)[:3]
 		for name, key := range map[string]nft.Key{publishedSet: port, rejectingPortsSet: port, deniedClientSet: flowKey(s), alertedClientSet: flowKey(s)} {
 			t.Sets = append(t.Sets, &nft.Set{Name: name + n, Key: key, Interval: true})
 		}
@@ -77,7 +78,8 @@ func nodePort(s ruleset.Family) ruleset.Lookup {
 func publishedChains(s ruleset.Family, canReject bool) []*nft.Chain {
 	n := s.Digit()
 	request := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), s.Addr(true))
-	client, denied := &nft.Chain{Name: "client" + n}, &nft.Chain{Name: "deny" + n}
+	client := &nft.Chain{Name: "client" + n}
+	denied := &nft.Chain{Name: "deny" + n}
 	client.Add("", request.In(deniedClientSet+n), ruleset.GoTo(denied.Name))
 	client.Add("", ctStateNew(), request.In(alertedClientSet+n), request.Refresh(refusedSet+n, 0), ruleset.Accept())
 	client.Add("", ctStateNew(), request.Refresh(passedSet+n, 0))
@@ -129,7 +131,8 @@ func (f *Filter) bindings(wanted func(slot) bool) map[slot][]binding {
 	out := map[slot][]binding{}
 	for _, w := range slices.SortedFunc(maps.Values(f.workloads.byID), newestFirst) {
 		for _, p := range w.ingress.Published {
-			at, b := p.slot(), binding{p, w, p.addrs()}
+			at := p.slot()
+			b := binding{p, w, p.addrs()}
 			if wanted(at) && b.addrs.IsValid() && !slices.ContainsFunc(out[at], func(o binding) bool { return o.addrs.Overlaps(b.addrs) }) {
 				out[at] = append(out[at], b)
 			}
@@ -171,7 +174,8 @@ func (f *Filter) republish(lists ...[]Port) {
 }
 
 func (b binding) elements() (out []element) {
-	family, spec := ruleset.Family{V6: b.addrs.From().Is6()}, b.w.ingress.Spec
+	family := ruleset.Family{V6: b.addrs.From().Is6()}
+	spec := b.w.ingress.Spec
 	key := func(node, client netip.Addr) string {
 		return ruleset.Access{Peer: node, Proto: b.Protocol, Port: b.Host.Port()}.Element().Key + string(client.AsSlice())
 	}

@@ -81,7 +81,8 @@ func firstAddr(s *nft.Set, e nft.Element) netip.Addr {
 
 // decodeFlow decodes a key of the type flowKey.
 func decodeFlow(key string) flow.Record {
-	b, n := []byte(key), (len(key)-8)/2
+	b := []byte(key)
+	n := (len(key) - 8) / 2
 	r := flow.Record{Protocol: identity.Protocol(b[n]), Port: binary.BigEndian.Uint16(b[n+4:])}
 	r.Server, _ = netip.AddrFromSlice(b[:n])
 	r.Client, _ = netip.AddrFromSlice(b[n+8:])
@@ -93,11 +94,17 @@ func decodeFlow(key string) flow.Record {
 
 // ingressRecord completes the record of a hit in passedSet or refusedSet, as the workload's namespace would report it.
 func (w *workload) ingressRecord(r flow.Record, h hit) flow.Record {
-	r.Time, r.Workload, r.Count = time.Now(), w.id, h.packets
-	r.Sensor, r.Direction, r.Event, r.Verdict = flow.InNamespace, policy.Ingress, flow.NewConnection, policy.Allow
+	r.Time = time.Now()
+	r.Workload = w.id
+	r.Count = h.packets
+	r.Sensor = flow.InNamespace
+	r.Direction = policy.Ingress
+	r.Event = flow.NewConnection
+	r.Verdict = policy.Allow
 	switch refused := strings.HasPrefix(h.set.Name, refusedSet); {
 	case refused && w.ingress.Spec.Mode == policy.Enforce:
-		r.Event, r.Verdict = flow.Denied, policy.Deny
+		r.Event = flow.Denied
+		r.Verdict = policy.Deny
 	case refused:
 		r.Verdict = policy.Alert
 	case h.known:
@@ -122,7 +129,8 @@ func (f *Filter) Read() (records []flow.Record, err error) {
 		f.published.read(f.kernel, func(h hit) {
 			r := decodeFlow(h.key)
 			if b, found := f.bindingOf(r); found {
-				r.Server, r.Port = b.target(r.Client), b.Port.Port
+				r.Server = b.target(r.Client)
+				r.Port = b.Port.Port
 				records = append(records, b.w.ingressRecord(r, h))
 			}
 		}),

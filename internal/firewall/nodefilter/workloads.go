@@ -90,7 +90,9 @@ func (ws *workloads) get(id string) *workload {
 
 // setIngress stores the ingress of w and returns the addresses whose owner may have changed.
 func (ws *workloads) setIngress(w *workload, in Ingress) []netip.Addr {
-	before, since, now := w.ingress.Addrs(), w.ingress.Since, in.Addrs()
+	before := w.ingress.Addrs()
+	since := w.ingress.Since
+	now := in.Addrs()
 	if w.ingress = in; slices.Equal(before, now) && since.Equal(in.Since) {
 		return nil
 	}

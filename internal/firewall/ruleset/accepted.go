@@ -38,7 +38,8 @@ func (w chainBuilder) acceptedRules(add addFunc) {
 	if !w.spec.tracksAccepted() && !w.filtersAccepted() {
 		return
 	}
-	k, set := w.Key(w.peer(), ProtocolField(), Port(w.out(), "tcp")), w.AcceptedSet()
+	k := w.Key(w.peer(), ProtocolField(), Port(w.out(), "tcp"))
+	set := w.AcceptedSet()
 	if w.out() {
 		synAck := tcpFlags("tcp flags syn,ack / syn,ack", tcpSYN|tcpACK, tcpSYN|tcpACK, expr.CmpOpEq)
 		if w.spec.tracksAccepted() {

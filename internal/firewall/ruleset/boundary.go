@@ -106,9 +106,11 @@ func (spec Spec) internal(out bool) nft.Clause {
 	if len(spec.Boundary) == 0 {
 		return OnLoopback(out)
 	}
-	key, name := expr.MetaKeyIIF, "iif"
+	key := expr.MetaKeyIIF
+	name := "iif"
 	if out {
-		key, name = expr.MetaKeyOIF, "oif"
+		key = expr.MetaKeyOIF
+		name = "oif"
 	}
 	var c nft.Clause
 	for _, index := range spec.Boundary {

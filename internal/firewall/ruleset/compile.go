@@ -87,12 +87,14 @@ func (spec Spec) filteredSides() []Side {
 // SideOf returns the entries that the kernel needs for a direction: none if it is not filtered, and only denials if it
 // is not isolated.
 func SideOf(spec Spec, d policy.Direction) Side {
-	out, side := Side{d, &Entries{Dir: d}, &Entries{Dir: d}}, spec.side(d)
+	out := Side{d, &Entries{Dir: d}, &Entries{Dir: d}}
+	side := spec.side(d)
 	if Filters(spec, d) {
 		out.Denied.List = side.Denied
 	}
 	if Isolates(spec, d) {
-		out.Allowed.List, out.Allowed.Except = side.Entries, side.Denied
+		out.Allowed.List = side.Entries
+		out.Allowed.Except = side.Denied
 	}
 	return out
 }
@@ -146,7 +148,8 @@ func (spec Spec) shape() shape {
 	side := func(d policy.Direction) sideShape {
 		out := sideShape{isolates: Isolates(spec, d), denies: spec.denies(d, false), denies6: spec.denies(d, true), rejects: Rejects(spec, d)}
 		if d == policy.Ingress && out.isolates {
-			out.blocks, out.blocks6 = Families[0].hasBlocks(spec.side(d).Entries), Families[1].hasBlocks(spec.side(d).Entries)
+			out.blocks = Families[0].hasBlocks(spec.side(d).Entries)
+			out.blocks6 = Families[1].hasBlocks(spec.side(d).Entries)
 		}
 		return out
 	}

@@ -78,7 +78,8 @@ func (s Family) pair(at PairAt) Lookup { return s.Key(at.peer, at.Protocol, at.P
 
 // notDenied returns the clauses that match a packet unless the direction denies it.
 func (s Family) notDenied(spec Spec, d policy.Direction, at PairAt) []nft.Clause {
-	has, n := spec.denies(d, s.V6), d.String()+s.Digit()
+	has := spec.denies(d, s.V6)
+	n := d.String() + s.Digit()
 	pair := s.pair(at)
 	var out []nft.Clause
 	if has&DeniesPort != 0 {
@@ -95,7 +96,8 @@ func (s Family) notDenied(spec Spec, d policy.Direction, at PairAt) []nft.Clause
 
 // notDeniedICMP is like notDenied, for ICMP messages.
 func (s Family) notDeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []nft.Clause {
-	has, n := spec.denies(d, s.V6), d.String()+s.Digit()
+	has := spec.denies(d, s.V6)
+	n := d.String() + s.Digit()
 	var out []nft.Clause
 	if has&DeniesNets != 0 {
 		out = append(out, s.Key(s.Addr(fromPeer), ProtocolField(), Port(false, "th")).NotIn(n+denyNetsSuffix))
@@ -141,7 +143,8 @@ func (s Family) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.
 	if !Isolates(spec, d) {
 		return nil
 	}
-	n, typ := d.String()+s.Digit(), s.Key(s.Addr(fromPeer), s.TypeField())
+	n := d.String() + s.Digit()
+	typ := s.Key(s.Addr(fromPeer), s.TypeField())
 	given := slices.Clip(append(s.notDeniedICMP(spec, d, fromPeer), L4(s.ICMP(), "")))
 	out := s.groupRules(spec, d, policy.FormTypes, PairAt{s.Addr(fromPeer), ProtocolField(), s.TypeField()}, given, nil)
 	out = append(out, append(given, typ.In(n+"_icmp")))

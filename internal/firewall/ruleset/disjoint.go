@@ -89,7 +89,8 @@ func segments(intervals []interval, bounds func(interval) (lo, hi int)) []segmen
 	var out []segment
 	var active []interval
 	for i := 0; i+1 < len(cuts); i++ {
-		from, to := cuts[i], cuts[i+1]-1
+		from := cuts[i]
+		to := cuts[i+1] - 1
 		active = slices.DeleteFunc(active, func(b interval) bool { _, hi := bounds(b); return hi < from })
 		for len(intervals) > 0 {
 			if lo, _ := bounds(intervals[0]); lo > from {
@@ -168,12 +169,16 @@ func subtract(a, b []span) []span {
 func intervalOf(p netip.Prefix, proto identity.Protocol, from, to uint16) interval {
 	b := interval{span: span{p.Masked().Addr(), netipx.PrefixLastIP(p)}, portLo: from, portHi: to}
 	if proto == identity.AnyProtocol {
-		b.protoHi, b.portLo, b.portHi = 255, 0, 65535
+		b.protoHi = 255
+		b.portLo = 0
+		b.portHi = 65535
 		return b
 	}
-	b.protoLo, b.protoHi = uint8(proto), uint8(proto)
+	b.protoLo = uint8(proto)
+	b.protoHi = uint8(proto)
 	if !proto.HasPorts() {
-		b.portLo, b.portHi = 0, 65535
+		b.portLo = 0
+		b.portHi = 65535
 	}
 	return b
 }

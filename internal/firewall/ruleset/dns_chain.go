@@ -49,7 +49,8 @@ func answersChain(spec Spec) *nft.Chain {
 	wait := GoTo(queueChainName)
 	for _, s := range spec.ruleFamilies() {
 		from := s.Key(s.Addr(true)).In("resolvers" + s.Digit())
-		request, clients := s.Key(s.Addr(true), Port(true, "udp"), Port(false, "udp")), "clients"+s.Digit()
+		request := s.Key(s.Addr(true), Port(true, "udp"), Port(false, "udp"))
+		clients := "clients" + s.Digit()
 		c.Add("", udp(), request.In(clients), from, wait)
 		c.Add("", udp(), request.In(SpillPrefix+clients), from, wait)
 		c.Add("", udp(), portKey(Port(false, "udp")).In(nftnames.PortsPrefix+clients), from, wait)

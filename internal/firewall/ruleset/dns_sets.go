@@ -37,7 +37,9 @@ func AllowsNames(spec Spec) bool {
 func (s Family) nameSets() []*nft.Set {
 	sets := s.entrySets(policy.Egress.String()+s.Digit()+NamesSuffix, nil)
 	for _, set := range sets {
-		set.Source, set.Size, set.Timeout = nil, namesSize, NameSpare
+		set.Source = nil
+		set.Size = namesSize
+		set.Timeout = NameSpare
 	}
 	sets[0].Comment = "learned from DNS answers"
 	return sets

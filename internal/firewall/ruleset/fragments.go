@@ -87,7 +87,9 @@ func moreFragments() nft.Clause {
 // and recorded, and later fragments must match such a record.
 func (g guard) fragmentChains(s Family) []*nft.Chain {
 	name := "pieces" + s.Digit()
-	filter, icmp, first := &nft.Chain{Name: name}, &nft.Chain{Name: name + "_icmp"}, &nft.Chain{Name: name + "_first"}
+	filter := &nft.Chain{Name: name}
+	icmp := &nft.Chain{Name: name + "_icmp"}
+	first := &nft.Chain{Name: name + "_first"}
 	filter.Add("", s.laterFragment(), s.packet().In(name), Accept())
 	family := Family{V6: s.V6, Netdev: s.Netdev}
 	peer := family.Key(family.Addr(false))

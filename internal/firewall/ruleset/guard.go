@@ -42,10 +42,12 @@ func guardTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 	t := &nft.Table{Place: nft.AtNode, Family: GuardFamily(ifc), Name: nftnames.GuardPrefix + ifc.Host,
 		Counters: []string{nftnames.CounterLate, nftnames.CounterRaw, nftnames.CounterSpoofed}}
 	if g.inside {
-		t.Place, t.Name = nft.InWorkload, nftnames.GuardPrefix+ifc.Name
+		t.Place = nft.InWorkload
+		t.Name = nftnames.GuardPrefix + ifc.Name
 	}
 	chains := g.chains()
-	t.Shared, t.Chains = chains, slices.Clone(chains.list)
+	t.Shared = chains
+	t.Chains = slices.Clone(chains.list)
 	if g.filters() {
 		t.Sets = slices.Clone(sets)
 		for _, s := range Families {
@@ -196,7 +198,8 @@ func (g guard) senderChain() *nft.Chain {
 
 // unaddressedRules accept the IPv6 packets that are sent before an address is assigned.
 func (g guard) unaddressedRules(add addFunc) {
-	s, unspecified := Family{V6: true, Netdev: true}, saddrIs(netip.IPv6Unspecified())
+	s := Family{V6: true, Netdev: true}
+	unspecified := saddrIs(netip.IPv6Unspecified())
 	for _, a := range g.addrs(true) {
 		add("duplicate address detection", g.etherType(0x86dd), unspecified, s.ICMPType(neighbourSolicit, neighbourSolicit), ndTarget(a), s.toMulticast(), Accept())
 	}

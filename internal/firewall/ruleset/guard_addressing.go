@@ -38,9 +38,13 @@ func renewalRules(add addFunc) {
 
 // toDHCP matches a client's message to all servers on its network.
 func toDHCP(v6 bool) nft.Clause {
-	to, client, server := netip.AddrFrom4([4]byte{255, 255, 255, 255}), uint16(68), uint16(67)
+	to := netip.AddrFrom4([4]byte{255, 255, 255, 255})
+	client := uint16(68)
+	server := uint16(67)
 	if v6 { // RFC 8415, 7.1
-		to, client, server = netip.MustParseAddr("ff02::1:2"), 546, 547
+		to = netip.MustParseAddr("ff02::1:2")
+		client = 546
+		server = 547
 	}
 	daddr := Family{V6: v6}.Addr(false)
 	return nft.Clause{Text: fmt.Sprintf("%s %s udp sport %d udp dport %d", daddr.Text, to, client, server), Exprs: []expr.Any{
@@ -102,7 +106,8 @@ func (g guard) grantRules(add addFunc, next4 nft.Clause) {
 	if len(g.spec.Sources) == 0 {
 		return
 	}
-	v4, v6 := frameFamilies[0], frameFamilies[1]
+	v4 := frameFamilies[0]
+	v6 := frameFamilies[1]
 	add("", g.etherType(unix.ETH_P_IP), v4.typedPair().In("granted4"), next4)
 	if !g.spec.IPv6Later {
 		granted := v6.typedPair().In("granted6")

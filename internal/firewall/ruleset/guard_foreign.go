@@ -111,8 +111,10 @@ func (g guard) foreignChain(name string) *nft.Chain {
 }
 
 func spoofARPChain() *nft.Chain {
-	c, s := &nft.Chain{Name: "spoof_arp"}, Family{}.known()
-	sender, target := s.Key(rawField("nh", 14, 4)), s.Key(rawField("nh", 24, 4))
+	c := &nft.Chain{Name: "spoof_arp"}
+	s := Family{}.known()
+	sender := s.Key(rawField("nh", 14, 4))
+	target := s.Key(rawField("nh", 24, 4))
 	for _, set := range []string{"protected4", "neighbours4"} {
 		c.Add("forged ARP sender", sender.In(set), GoTo("forged"))
 	}
@@ -122,7 +124,8 @@ func spoofARPChain() *nft.Chain {
 }
 
 func spoof4Chain() *nft.Chain {
-	c, s := &nft.Chain{Name: "spoof4"}, frameFamilies[0]
+	c := &nft.Chain{Name: "spoof4"}
+	s := frameFamilies[0]
 	s.dropProtected(c)
 	c.Add("", s.igmp(), notQuery(), GoTo("foreign"))
 	c.Add("IP options can change the route", s.known().Key(rawField("nh", 0, 1)).IsNot("0x45", []byte{0x45}), GoTo("forged"))
@@ -132,7 +135,8 @@ func spoof4Chain() *nft.Chain {
 }
 
 func spoof6Chain() *nft.Chain {
-	c, s := &nft.Chain{Name: "spoof6"}, frameFamilies[1]
+	c := &nft.Chain{Name: "spoof6"}
+	s := frameFamilies[1]
 	s.dropProtected(c)
 	c.Add("", routingHeader(), GoTo("forged"))
 	// A later fragment has no type: its data must not be taken for neighbour discovery.
@@ -181,7 +185,8 @@ func (g guard) duplicateAddressRules(add addFunc, probe ...nft.Clause) {
 
 // foreignSets returns the sets that spoofChains use.
 func (g guard) foreignSets() (out []*nft.Set) {
-	action, p := g.spec.foreignAction(), g.spec.Protected
+	action := g.spec.foreignAction()
+	p := g.spec.Protected
 	if action == dropForeign {
 		return nil
 	}

@@ -92,9 +92,13 @@ const (
 
 // SharedHook returns the bridge or inet hook that replaces a netdev hook, and the match for this interface's frames.
 func SharedHook(ifc Interface, netdev *nft.Hook) (*nft.Hook, nft.Clause) {
-	hook, key, text := &nft.Hook{Number: nft.HookPrerouting, Priority: beforeAll}, expr.MetaKeyIIF, "iif"
+	hook := &nft.Hook{Number: nft.HookPrerouting, Priority: beforeAll}
+	key := expr.MetaKeyIIF
+	text := "iif"
 	if netdev.Number == nft.HookEgress {
-		hook, key, text = &nft.Hook{Number: nft.HookPostrouting, Priority: afterAll}, expr.MetaKeyOIF, "oif"
+		hook = &nft.Hook{Number: nft.HookPostrouting, Priority: afterAll}
+		key = expr.MetaKeyOIF
+		text = "oif"
 	}
 	hook.Priority += netdev.Priority
 	return hook, nft.Clause{Text: fmt.Sprintf("%s %q", text, ifc.Host),
@@ -105,7 +109,10 @@ func SharedHook(ifc Interface, netdev *nft.Hook) (*nft.Hook, nft.Clause) {
 // bypasses the hooks of its namespace. Every frame is evaluated at the host's end in both directions, because there are
 // no sockets to close.
 func (spec Spec) machineSpec() Spec {
-	spec.machine, spec.Redirected, spec.NoQueue, spec.HostResolvers = true, false, true, nil
+	spec.machine = true
+	spec.Redirected = false
+	spec.NoQueue = true
+	spec.HostResolvers = nil
 	spec.Sides.Egress.OnDeny, spec.Sides.Ingress.OnDeny = policy.OnDenyDefault, policy.OnDenyDefault // the netdev family can reject in only one direction
 	return spec
 }
@@ -114,7 +121,9 @@ func (spec Spec) machineSpec() Spec {
 func machineTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 	spec = spec.machineSpec()
 	t := namespaceTable(spec, sets)
-	t.Place, t.Family, t.Name = nft.AtNode, GuardFamily(ifc), nftnames.GuardPrefix+ifc.Host+MachineSuffix
+	t.Place = nft.AtNode
+	t.Family = GuardFamily(ifc)
+	t.Name = nftnames.GuardPrefix + ifc.Host + MachineSuffix
 	for i, c := range t.Chains {
 		if c.Hook != nil {
 			at := *c

@@ -67,7 +67,8 @@ func (g guard) exactResponseRules(s Family, kinds []response, end nft.Clause, ad
 // recorded.
 func recordedResponseRules(s Family, kinds []response, end nft.Clause, add addFunc) {
 	for _, r := range kinds {
-		k, served := s.pair(s.pairAt(false, true, r.proto)), "served"+s.Digit()
+		k := s.pair(s.pairAt(false, true, r.proto))
+		served := "served" + s.Digit()
 		if r.proto == "udp" { // responses renew the record, because a client that receives a stream may send nothing
 			add("", r.match, k.renew(served), end)
 		} else {

@@ -27,9 +27,11 @@ func packetField(text string, base expr.PayloadBase, offset, length int) Field {
 
 // Addr returns the packet's source or destination address.
 func (s Family) Addr(source bool) Field {
-	offset, length := 16, 4
+	offset := 16
+	length := 4
 	if s.V6 {
-		offset, length = 24, 16
+		offset = 24
+		length = 16
 	}
 	text := s.IP() + " daddr"
 	if source {
@@ -166,7 +168,8 @@ func (k Lookup) Refresh(set string, timeout time.Duration) nft.Clause {
 
 // renew matches a key that is in a dynamic set, and restarts its timeout.
 func (k Lookup) renew(set string) nft.Clause {
-	in, refresh := k.In(set), k.Refresh(set, 0)
+	in := k.In(set)
+	refresh := k.Refresh(set, 0)
 	return nft.Clause{Text: in.Text + " " + refresh.Text, Exprs: append(in.Exprs, refresh.Exprs...)}
 }
 

@@ -152,9 +152,11 @@ func sctpLater(text string) nft.Clause {
 
 // ICMPType matches message types from a to b.
 func (s Family) ICMPType(a, b byte) nft.Clause {
-	names, name := nft.IcmpNames, "icmp"
+	names := nft.IcmpNames
+	name := "icmp"
 	if s.V6 {
-		names, name = nft.Icmpv6Names, "icmpv6"
+		names = nft.Icmpv6Names
+		name = "icmpv6"
 	}
 	c := L4(s.ICMP(), name+" type "+nft.NumberRange(int(a), int(b), names))
 	c.Exprs = append(c.Exprs, payload(expr.PayloadBaseTransportHeader, 0, 1))
@@ -168,9 +170,13 @@ func (s Family) ICMPType(a, b byte) nft.Clause {
 
 // adminProhibited matches the ICMP error for a rejected packet (RFC 1812, 5.2.7.1; RFC 4443, 3.1).
 func (s Family) adminProhibited() nft.Clause {
-	c, code, text := s.ICMPType(3, 3), byte(13), "icmp code admin-prohibited"
+	c := s.ICMPType(3, 3)
+	code := byte(13)
+	text := "icmp code admin-prohibited"
 	if s.V6 {
-		c, code, text = s.ICMPType(1, 1), 1, "icmpv6 code admin-prohibited"
+		c = s.ICMPType(1, 1)
+		code = 1
+		text = "icmpv6 code admin-prohibited"
 	}
 	c.Text += " " + text
 	c.Exprs = append(c.Exprs, payload(expr.PayloadBaseTransportHeader, 1, 1), Equal(code))
@@ -190,9 +196,11 @@ const LoopbackIndex = 1
 
 // OnLoopback matches packets whose output interface, or input interface, is lo.
 func OnLoopback(out bool) nft.Clause {
-	key, text := expr.MetaKeyIIF, `iif "lo"`
+	key := expr.MetaKeyIIF
+	text := `iif "lo"`
 	if out {
-		key, text = expr.MetaKeyOIF, `oif "lo"`
+		key = expr.MetaKeyOIF
+		text = `oif "lo"`
 	}
 	return nft.Clause{Text: text, Exprs: []expr.Any{load(key), Equal(binary.NativeEndian.AppendUint32(nil, LoopbackIndex)...)}}
 }

@@ -38,7 +38,8 @@ func Next(rs *Ruleset, spec Spec) *Ruleset {
 				if is == s {
 					continue
 				}
-				at, made = len(made), append(made, regeneratedSet{s, is})
+				at = len(made)
+				made = append(made, regeneratedSet{s, is})
 			}
 			n.Sets[k] = made[at].is
 		}
@@ -99,7 +100,8 @@ func (spec Spec) sameChains(o Spec) bool {
 		if ifc.Machine {
 			return false
 		}
-		was, is := guard{spec, ifc, ifc.Host == ""}, guard{o, ifc, ifc.Host == ""}
+		was := guard{spec, ifc, ifc.Host == ""}
+		is := guard{o, ifc, ifc.Host == ""}
 		for _, s := range Families { // the rules of a guard compare a few peers directly
 			before, few := was.anyPortPeers(s)
 			now, fewNow := is.anyPortPeers(s)

@@ -18,7 +18,8 @@ func (g PeerGroup) permissionSet(d policy.Direction, form policy.Form) *nft.Set 
 	case policy.FormRange:
 		s.Name += "_ranges"
 	case policy.FormTypes:
-		s.Name, s.Key[1] = s.Name+"_icmp", Family{V6: g.v6()}.icmpKey()[1]
+		s.Name = s.Name + "_icmp"
+		s.Key[1] = Family{V6: g.v6()}.icmpKey()[1]
 	}
 	return s
 }

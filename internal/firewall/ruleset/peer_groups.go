@@ -55,7 +55,8 @@ func TakeCensus(sides []Side) census {
 	if sides[0].Allowed.List.Len()+sides[1].Allowed.List.Len() < MinGroupSize {
 		return nil
 	}
-	c, s := census{}, newSigner(sides)
+	c := census{}
+	s := newSigner(sides)
 	for _, f := range Families {
 		s.eachPeer(f.V6, func(a netip.Addr) { c.count(Signature(s.of(a)), 1) })
 	}
@@ -77,7 +78,9 @@ func (c census) next(was, is []Side) census {
 	if c == nil {
 		return TakeCensus(is)
 	}
-	out, before, now := maps.Clone(c), newSigner(was), newSigner(is)
+	out := maps.Clone(c)
+	before := newSigner(was)
+	now := newSigner(is)
 	for _, a := range changedPeers(was, is, map[any]any{}) {
 		out.count(Signature(before.of(a)), -1)
 		out.count(Signature(now.of(a)), 1)
@@ -143,7 +146,9 @@ func (g *grouping) memberFilter(d policy.Direction) func(policy.Entry) bool {
 	if g == nil {
 		return func(policy.Entry) bool { return false }
 	}
-	s, last, group := newSigner(g.sides), netip.Prefix{}, -1
+	s := newSigner(g.sides)
+	last := netip.Prefix{}
+	group := -1
 	return func(e policy.Entry) bool {
 		if e.Peer != last {
 			if last, group = e.Peer, -1; e.Peer.IsSingleIP() {
@@ -209,7 +214,8 @@ func (m *members) Elements() []nft.Element {
 func (m *members) Changes(to nft.ElementSource, memo map[any]any) (del, add []nft.Element) {
 	want := to.(*members)
 	var removed, additions KeyBuilder
-	before, now := newSigner(m.of.sides), newSigner(want.of.sides)
+	before := newSigner(m.of.sides)
+	now := newSigner(want.of.sides)
 	for _, a := range m.of.changedPeers(want.of, memo) {
 		switch was, is := m.has(before, a), want.has(now, a); {
 		case was && !is:

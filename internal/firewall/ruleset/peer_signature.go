@@ -106,7 +106,9 @@ type signer struct {
 func newSigner(sides []Side) *signer {
 	s := &signer{}
 	for i, side := range sides {
-		s.allowed[i], s.cursors[i], s.denied[i] = side.Allowed.List, side.Allowed.List.Cursor(), entryIndex{list: side.Allowed.Except}
+		s.allowed[i] = side.Allowed.List
+		s.cursors[i] = side.Allowed.List.Cursor()
+		s.denied[i] = entryIndex{list: side.Allowed.Except}
 	}
 	return s
 }
@@ -122,7 +124,8 @@ func (s *signer) of(a netip.Addr) []byte {
 
 // add appends the permissions of a peer in one direction to s.list.
 func (s *signer) add(i int, a netip.Addr) {
-	entries, d := s.cursors[i].At(a), Directions[i]
+	entries := s.cursors[i].At(a)
+	d := Directions[i]
 	if slices.ContainsFunc(entries, func(e policy.Entry) bool { return e.Form() == policy.FormPeer }) {
 		s.list = append(s.list, permission{dir: d, form: policy.FormPeer})
 		return
@@ -150,7 +153,8 @@ func (s *signer) addIntervals(d policy.Direction, form policy.Form, list []inter
 	}
 	for _, b := range list {
 		if form == policy.FormTypes {
-			b.protoLo, b.portHi = uint8(Family{V6: b.lo.Is6()}.ICMP()), min(b.portHi, 255)
+			b.protoLo = uint8(Family{V6: b.lo.Is6()}.ICMP())
+			b.portHi = min(b.portHi, 255)
 			b.protoHi = b.protoLo
 		}
 		b.span = span{}

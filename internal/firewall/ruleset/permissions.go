@@ -122,7 +122,8 @@ func (r *Permissions) AllowSocket(s sockdiag.Socket, listening bool) bool {
 	if peer.IsLoopback() || peer == s.Local.Addr() || r.own[peer] {
 		return true
 	}
-	outgoing, incoming := Access{peer, identity.TCP, s.Remote.Port()}, Access{peer, identity.TCP, s.Local.Port()}
+	outgoing := Access{peer, identity.TCP, s.Remote.Port()}
+	incoming := Access{peer, identity.TCP, s.Local.Port()}
 	if listening {
 		return r.Ingress.Allows(incoming) || r.egress.allowsExplicitly(outgoing)
 	}

@@ -81,7 +81,8 @@ func (s Family) entries(set *nft.Set) (out []policy.Entry) {
 		if !okFrom || !okTo {
 			continue // added by another program
 		}
-		lo, hi := e.Key[size:], end[size:]
+		lo := e.Key[size:]
+		hi := end[size:]
 		switch {
 		case len(set.Key) == 1:
 			add(from, to, policy.Entry{})

@@ -113,9 +113,13 @@ func (g guard) resetRule(s Family, add addFunc) {
 
 // bareReset matches a TCP header without options or data, with the flags RST and ACK and sequence number 0.
 func (s Family) bareReset() nft.Clause {
-	length, offset, bytes := "ip length 40", uint32(2), uint16(40)
+	length := "ip length 40"
+	offset := uint32(2)
+	bytes := uint16(40)
 	if s.V6 {
-		length, offset, bytes = "ip6 length 20", 4, 20
+		length = "ip6 length 20"
+		offset = 4
+		bytes = 20
 	}
 	e := append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, offset, 2), Equal(byte(bytes>>8), byte(bytes)),
 		load(expr.MetaKeyL4PROTO), Equal(byte(identity.TCP)),

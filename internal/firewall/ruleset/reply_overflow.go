@@ -119,7 +119,8 @@ func (w chainBuilder) spillChain() *nft.Chain {
 // no socket for it that could be closed. The exception is a port that overflowed: its connections move to the reply set
 // as soon as they fit, so that the port's record can expire.
 func (s Family) rememberTCP(add addFunc, k Lookup) {
-	served, local := "served"+s.Digit(), portKey(Port(false, "tcp"))
+	served := "served" + s.Digit()
+	local := portKey(Port(false, "tcp"))
 	add("", TCPLater(), k.In(served), k.Refresh(served, ReplyAllowedTime), Accept())
 	add("", TCPLater(), local.NotIn(s.ServedPorts()), Accept())
 	add("", TCPLater(), k.Refresh(served, ReplyAllowedTime), Accept())
@@ -130,7 +131,8 @@ func (s Family) rememberTCP(add addFunc, k Lookup) {
 
 // rememberSCTP records an incoming SCTP packet.
 func (s Family) rememberSCTP(add addFunc, k Lookup) {
-	served, sctp := "served"+s.Digit(), L4(identity.SCTP, "")
+	served := "served" + s.Digit()
+	sctp := L4(identity.SCTP, "")
 	add("", sctp, k.Refresh(served, ReplyAllowedTime))
 	add("", sctp, k.NotIn(served), portKey(Port(false, "sctp")).Refresh(s.ServedPorts(), ReplyAllowedTime))
 }

@@ -95,7 +95,8 @@ func (p *KeyBuilder) Entry(e policy.Entry) {
 // intervals returns all elements of an interval set.
 func (f *source) intervals() []nft.Element {
 	var intervals []interval
-	types, grouped := f.forms[0] == policy.FormTypes, f.omitted()
+	types := f.forms[0] == policy.FormTypes
+	grouped := f.omitted()
 	for e := range f.List.Of(f.addrFamily.V6, f.forms...) {
 		if !grouped(e) {
 			intervals = appendInterval(intervals, e)
@@ -130,7 +131,8 @@ func appendInterval(list []interval, e policy.Entry) []interval {
 		return list
 	case e.EndProtocol != 0:
 		b := intervalOf(e.Peer, identity.AnyProtocol, 0, 65535)
-		b.protoLo, b.protoHi = uint8(e.Protocol), uint8(e.EndProtocol)
+		b.protoLo = uint8(e.Protocol)
+		b.protoHi = uint8(e.EndProtocol)
 		return append(list, b)
 	}
 	return append(list, intervalOf(e.Peer, e.Protocol, e.Port, e.EndPort))
@@ -179,7 +181,8 @@ func (f *source) diff(want *source, some []policy.Entry) (del, add []nft.Element
 		return nil, nil
 	}
 	var removed, additions KeyBuilder
-	omittedBefore, omittedAfter := f.omitted(), want.omitted()
+	omittedBefore := f.omitted()
+	omittedAfter := want.omitted()
 	for _, e := range some {
 		if !f.belongs(e) {
 			continue

@@ -43,7 +43,8 @@ func (p *KeyBuilder) Done() { p.ends = append(p.ends, len(p.Buf)) }
 // Keys returns the collected keys as sorted elements. If interval is set, each pair of keys becomes the start and end
 // of one element.
 func (p *KeyBuilder) Keys(interval bool) []nft.Element {
-	all, at := string(p.Buf), 0
+	all := string(p.Buf)
+	at := 0
 	if len(p.ends) == 0 {
 		return nil
 	}

@@ -18,11 +18,13 @@ func StepsTo(active, want *Ruleset) (steps []*Ruleset) {
 	if want.spec.Mode != policy.Enforce || !slices.ContainsFunc(active.Tables, isolates) {
 		return append(transition(active, want), want)
 	}
-	groups, wanted := GroupsIn(active.Tables...), GroupsIn(want.Tables...)
+	groups := GroupsIn(active.Tables...)
+	wanted := GroupsIn(want.Tables...)
 	// After a restart the active policy may be unknown. In that case the new groups are created in the last step
 	// instead.
 	if both := sortGroups(slices.Concat(groups, wanted)); len(both) > len(groups) && comparablePolicies(active.spec, want.spec) {
-		groups, active = both, regrouped(active.spec, both)
+		groups = both
+		active = regrouped(active.spec, both)
 		steps = append(steps, active)
 	}
 	if slices.Equal(groups, wanted) {
@@ -83,9 +85,11 @@ func mayLeak(a, b policy.Side) bool {
 	// With unchanged permissions, a leak is possible only if a new denial replaces an old one for the same peer,
 	// possibly in another set.
 	removed, added := a.Denied.Diff(b.Denied)
-	peers, blocks := map[netip.Prefix]bool{}, false
+	peers := map[netip.Prefix]bool{}
+	blocks := false
 	for _, e := range removed {
-		peers[e.Peer], blocks = true, blocks || !e.Peer.IsSingleIP()
+		peers[e.Peer] = true
+		blocks = blocks || !e.Peer.IsSingleIP()
 	}
 	return len(removed) > 0 && slices.ContainsFunc(added, func(e policy.Entry) bool { return blocks || !e.Peer.IsSingleIP() || peers[e.Peer] })
 }

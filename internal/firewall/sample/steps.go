@@ -40,11 +40,15 @@ func Step(rnd *rand.Rand, s *policy.Sides) {
 			case 0:
 				e.EndPort += 5
 			case 1:
-				e.Protocol, e.Port, e.EndPort = identity.AnyProtocol, 0, 0
+				e.Protocol = identity.AnyProtocol
+				e.Port = 0
+				e.EndPort = 0
 			case 2:
 				e.Protocol = identity.UDP
 			case 3:
-				e.Protocol, e.Port, e.EndPort = identity.ICMP, 8, 8
+				e.Protocol = identity.ICMP
+				e.Port = 8
+				e.EndPort = 8
 			}
 			put = append(put, e)
 		}

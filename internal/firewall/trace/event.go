@@ -58,7 +58,8 @@ func (p *tracePart) read() ([]traceEvent, error) {
 func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool) {
 	var kind, id uint32
 	var handle uint64
-	verdict, policy := int32(1), int32(1)
+	verdict := int32(1)
+	policy := int32(1)
 	for at, v := range netlink.Attributes(body) {
 		switch at {
 		case nftaTraceTable:
@@ -97,7 +98,8 @@ func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool
 		return e, false
 	}
 	p.known[id] = stage
-	e.stage, e.ours = stage, ours
+	e.stage = stage
+	e.ours = ours
 	e.dropped = kind == traceByRule && verdict == 0 || kind == traceByPolicy && policy == 0 // NF_DROP
 	e.rule = p.rule(e.table, e.chain, handle)
 	e.dropped = e.dropped || strings.HasSuffix(e.rule.Text, ruleset.Discard().Text)

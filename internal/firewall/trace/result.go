@@ -64,12 +64,16 @@ func (t *Trace) summarize(events []traceEvent) Traced {
 func stepOf(path []traceEvent) Step {
 	step := Step{Fate: Passed}
 	use := func(e traceEvent) {
-		step.Table, step.Chain, step.Rule, step.Comment = e.table, e.chain, e.rule.Text, e.rule.Comment
+		step.Table = e.table
+		step.Chain = e.chain
+		step.Rule = e.rule.Text
+		step.Comment = e.rule.Comment
 	}
 	for _, e := range path {
 		switch {
 		case e.dropped:
-			step.Fate, step.Rejected = Dropped, strings.Contains(e.rule.Text, ruleset.RejectText)
+			step.Fate = Dropped
+			step.Rejected = strings.Contains(e.rule.Text, ruleset.RejectText)
 			use(e)
 			return step
 		case e.ours && !bookkeeping(e.chain) && (step.Rule == "" || e.rule.Comment != ruleset.FilteredElsewhere):

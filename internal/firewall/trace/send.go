@@ -26,15 +26,19 @@ type traceSender struct {
 func openTraceSender(ns *os.File, p Probe) (*traceSender, error) {
 	s := &traceSender{fd: -1, probe: p}
 	err := netns.EnterFile(ns, func() error {
-		domain, kind, proto := unix.AF_INET, unix.SOCK_STREAM, unix.IPPROTO_TCP
+		domain := unix.AF_INET
+		kind := unix.SOCK_STREAM
+		proto := unix.IPPROTO_TCP
 		if p.Server.Is6() {
 			domain = unix.AF_INET6
 		}
 		switch {
 		case p.Protocol == identity.UDP:
-			kind, proto = unix.SOCK_DGRAM, unix.IPPROTO_UDP
+			kind = unix.SOCK_DGRAM
+			proto = unix.IPPROTO_UDP
 		case p.Protocol.IsICMP():
-			kind, proto = unix.SOCK_RAW, int(p.Protocol)
+			kind = unix.SOCK_RAW
+			proto = int(p.Protocol)
 		}
 		var err error
 		s.fd, err = unix.Socket(domain, kind|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, proto)

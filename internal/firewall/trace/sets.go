@@ -22,9 +22,11 @@ func (t *Trace) rememberSets() (restore func() error, err error) {
 		if w == nil {
 			continue
 		}
-		d, peer := policy.Egress, t.probe.Server
+		d := policy.Egress
+		peer := t.probe.Server
 		if i == 1 {
-			d, peer = policy.Ingress, t.probe.Client
+			d = policy.Ingress
+			peer = t.probe.Client
 		}
 		at := ruleset.Family{V6: peer.Is6()}
 		if t.probe.Protocol == identity.UDP && d == policy.Ingress {

@@ -57,9 +57,11 @@ func (t *Trace) listen() error {
 	}
 	node := &tracePart{place: cmp.Or(t.from, t.to), at: nft.AtNode, stages: map[string]Stage{}}
 	if t.to != nil {
-		chain, hook := "input", uint32(nft.HookInput)
+		chain := "input"
+		hook := uint32(nft.HookInput)
 		if t.to.redirected() {
-			chain, hook = ruleset.ArrivalChain, nft.HookPrerouting
+			chain = ruleset.ArrivalChain
+			hook = nft.HookPrerouting
 		}
 		parts = append(parts, inside(t.to, chain, hook, AtServer, AtServerGuard))
 	}
@@ -92,7 +94,8 @@ func (t *Trace) match() func(ruleset.Family) []nft.Clause {
 	p := t.probe
 	return func(s ruleset.Family) []nft.Clause {
 		s.V6 = p.Server.Is6()
-		source, dest := s.Key(s.Addr(true)), s.Key(s.Addr(false))
+		source := s.Key(s.Addr(true))
+		dest := s.Key(s.Addr(false))
 		out := []nft.Clause{
 			source.Is(p.Client.String(), p.Client.AsSlice()), dest.Is(p.Server.String(), p.Server.AsSlice()),
 			ruleset.L4(p.Protocol, ""),
@@ -135,8 +138,11 @@ func (p *tracePart) add(t *nft.Table, chain string, hook nft.Hook, stage Stage, 
 // guard adds a chain before an interface's guard, for frames that the client sends or the server receives.
 func (p *tracePart) guard(ifc ruleset.Interface, stage Stage, m func(ruleset.Family) []nft.Clause) {
 	hook := ruleset.GuardHook(ifc, stage == AtClientGuard)
-	hook.Priority, hook.Drop = traceFirst, false
-	family, device, match := ruleset.GuardFamily(ifc), hook.Device, m(ruleset.Family{Netdev: true})
+	hook.Priority = traceFirst
+	hook.Drop = false
+	family := ruleset.GuardFamily(ifc)
+	device := hook.Device
+	match := m(ruleset.Family{Netdev: true})
 	if family != nft.FamilyNetdev {
 		var on nft.Clause
 		hook.Priority = -2 // before the guard and the table of a virtual machine

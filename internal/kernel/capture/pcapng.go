@@ -45,7 +45,8 @@ func fileHeader(name, comment string) []byte {
 // packetBlock returns the block of a whole frame.
 func packetBlock(at time.Time, frame []byte) []byte {
 	var body []byte
-	stamp, size := uint64(at.UnixNano()), uint32(len(frame))
+	stamp := uint64(at.UnixNano())
+	size := uint32(len(frame))
 	for _, field := range []uint32{0, uint32(stamp >> 32), uint32(stamp), size, size} { // 0 is the interface
 		body = order.AppendUint32(body, field)
 	}

@@ -103,9 +103,11 @@ func decodeSides(r *flow.Record, flags byte) {
 	var fromClient, fromServer bool
 	switch r.Protocol {
 	case identity.TCP:
-		fromClient, fromServer = flags&(syn|ack) == syn, flags&(syn|ack) == syn|ack
+		fromClient = flags&(syn|ack) == syn
+		fromServer = flags&(syn|ack) == syn|ack
 	case identity.SCTP:
-		fromClient, fromServer = flags == chunkInit, flags == chunkInitAck
+		fromClient = flags == chunkInit
+		fromServer = flags == chunkInitAck
 	default:
 		return
 	}

@@ -28,7 +28,8 @@ func (h heavyHitters) add(a netip.Addr) {
 func (h heavyHitters) top() (addr netip.Addr, n int) {
 	for a, m := range h {
 		if m > n || m == n && a.Less(addr) {
-			addr, n = a, m
+			addr = a
+			n = m
 		}
 	}
 	return addr, n

@@ -184,7 +184,8 @@ func (m *Meter) Read() (Usage, error) {
 	for try := 1; ; try++ {
 		u, seen, err := m.readOnce()
 		if err == nil {
-			m.last, m.read = seen, true
+			m.last = seen
+			m.read = true
 			m.notifyOwner(u, seen)
 			if now.usage = u; len(seen) > 0 || u.Untracked > 0 {
 				now.at = time.Time{}
@@ -221,7 +222,8 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 		if !size.found {
 			continue
 		}
-		fill, peers := SetFill{Set: set.name, Size: size.limit}, heavyHitters{}
+		fill := SetFill{Set: set.name, Size: size.limit}
+		peers := heavyHitters{}
 		list := m.elements
 		if size.empty { // the usual case for an idle workload
 			list = func(usageSet, func(UsageKey, UsageCount, time.Duration)) error { return nil }
@@ -281,7 +283,8 @@ func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k 
 	if !m.read {
 		return
 	}
-	n, bytes := c.Packets-before.Packets, c.bytes-before.bytes
+	n := c.Packets - before.Packets
+	bytes := c.bytes - before.bytes
 	if !known || c.Packets < before.Packets {
 		// The element is new, or has expired and was added again. Its first packet is the connection that the flow log
 		// reported. A re-added element that exceeds its old count is mistaken for the old one, so the result may be too
@@ -296,7 +299,9 @@ func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k 
 		return
 	}
 	r := m.record(set, k, now)
-	r.Event, r.Count, r.Bytes = flow.Usage, n, bytes
+	r.Event = flow.Usage
+	r.Count = n
+	r.Bytes = bytes
 	if r.Repeat = set.denied; set.denied {
 		u.Denied = append(u.Denied, r)
 		return
@@ -311,12 +316,15 @@ const expiryResolution = 10 * time.Millisecond
 // the packet.
 func (m *Meter) lateRecord(set usageSet, k UsageKey, c UsageCount, at time.Time) flow.Record {
 	r := m.record(set, k, at.Add(-expiryResolution))
-	r.Event, r.Late, r.Count = flow.NewConnection, true, 1
+	r.Event = flow.NewConnection
+	r.Late = true
+	r.Count = 1
 	if set.denied {
 		r.Event = flow.Denied
 	}
 	if r.Protocol != identity.UDP { // UDP elements are refreshed, so their counts may already have been reported
-		r.Count, r.Bytes = c.Packets, c.bytes
+		r.Count = c.Packets
+		r.Bytes = c.bytes
 	}
 	return r
 }

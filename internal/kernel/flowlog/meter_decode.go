@@ -26,7 +26,8 @@ func usageElement(b []byte, family int) (k UsageKey, c UsageCount, ok bool) {
 		case expressions:
 			for _, e := range netlink.Attributes(v) {
 				if one, is := ParseExpression(e); is {
-					c, counted = one, true
+					c = one
+					counted = true
 				}
 			}
 		}
@@ -44,7 +45,8 @@ func usageParseKey(key []byte, family int) (k UsageKey, ok bool) {
 		return k, false
 	}
 	rest := key[len(key)-8:]
-	k.Protocol, k.port = rest[0], binary.BigEndian.Uint16(rest[4:])
+	k.Protocol = rest[0]
+	k.port = binary.BigEndian.Uint16(rest[4:])
 	return k, true
 }
 

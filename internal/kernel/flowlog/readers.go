@@ -105,7 +105,8 @@ func (p *Readers) Remove(r *Reader) {
 	}
 	m.Leave()
 	_ = r.sock.Send(nflog.Release(r.cfg.Group)) // if this fails, the last batch is lost
-	buffer, buf := &decodeBuffer{}, make([]byte, netlink.ReadSize)
+	buffer := &decodeBuffer{}
+	buf := make([]byte, netlink.ReadSize)
 	for range drainReads {
 		b, err := r.sock.Poll(buf)
 		if _, err = p.read(m, buffer, b, err); err != nil {

@@ -52,10 +52,14 @@ func Connect(t testing.TB, path, to string) {
 func Echo(t testing.TB, path string, to netip.Addr) {
 	t.Helper()
 	err := netns.Enter(path, func() error {
-		family, proto, kind := unix.AF_INET, unix.IPPROTO_ICMP, byte(8)
+		family := unix.AF_INET
+		proto := unix.IPPROTO_ICMP
+		kind := byte(8)
 		var sa unix.Sockaddr = &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}
 		if to.Is6() {
-			family, proto, kind = unix.AF_INET6, unix.IPPROTO_ICMPV6, 128
+			family = unix.AF_INET6
+			proto = unix.IPPROTO_ICMPV6
+			kind = 128
 			sa = &unix.SockaddrInet6{Addr: to.As16()}
 		}
 		fd, err := unix.Socket(family, unix.SOCK_RAW, proto)

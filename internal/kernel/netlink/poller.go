@@ -100,7 +100,8 @@ func (p *Poller) Run(ctx context.Context) error {
 	buf := make([]byte, ReadSize) // shared by all sockets
 	var events [pollBatch]unix.EpollEvent
 	for ctx.Err() == nil {
-		n, err := 0, error(nil)
+		n := 0
+		err := error(nil)
 		waited := p.raw.Read(func(fd uintptr) bool {
 			at := time.Since(p.began)
 			if n, err = unix.EpollWait(int(fd), events[:], 0); n == 0 {
@@ -152,7 +153,8 @@ func (s *Polled) readOnce(buf []byte) {
 		return
 	}
 	b, err := s.Listener.Poll(buf)
-	cost, more := 1, true
+	cost := 1
+	more := true
 	if err != unix.EAGAIN {
 		cost, more = s.handle(b, err)
 	}

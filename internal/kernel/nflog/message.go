@@ -49,7 +49,8 @@ func Parse(body []byte) (m Message, ok bool) {
 		return m, false
 	}
 	m.Family = body[0]
-	port, portOut := 0, 0
+	port := 0
+	portOut := 0
 	for kind, v := range netlink.Attributes(body[headerBytes:]) {
 		switch {
 		case kind == attrPacketHeader && len(v) >= 3:
@@ -74,15 +75,18 @@ func Parse(body []byte) (m Message, ok bool) {
 				m.Prefix = v[:n-1]
 			}
 		case kind == attrSequence && len(v) == 4:
-			m.Sequence, m.Numbered = binary.BigEndian.Uint32(v), true
+			m.Sequence = binary.BigEndian.Uint32(v)
+			m.Numbered = true
 		}
 	}
 	if m.Family == unix.AF_BRIDGE {
-		m.InDev, m.OutDev = cmp.Or(port, m.InDev), cmp.Or(portOut, m.OutDev)
+		m.InDev = cmp.Or(port, m.InDev)
+		m.OutDev = cmp.Or(portOut, m.OutDev)
 	}
 	if m.Family == familyNetdev && m.InDev == 0 && m.OutDev != 0 && len(m.Payload) >= ethernetHeader {
 		// A guard on the egress hook inside the namespace logs the frame with its Ethernet header.
-		m.MAC, m.EtherType = m.Payload[6:12], binary.BigEndian.Uint16(m.Payload[12:])
+		m.MAC = m.Payload[6:12]
+		m.EtherType = binary.BigEndian.Uint16(m.Payload[12:])
 		m.Payload = m.Payload[ethernetHeader:]
 	}
 	return m, m.Prefix != nil && m.Payload != nil

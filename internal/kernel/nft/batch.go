@@ -61,13 +61,17 @@ func (b *Batch) reserve(n int) {
 func (b *Batch) Empty() {
 	clear(b.Labels)
 	b.Tables = nil
-	b.Buf, b.Labels, b.ended, b.Writes = b.Buf[:0], b.Labels[:0], false, false
+	b.Buf = b.Buf[:0]
+	b.Labels = b.Labels[:0]
+	b.ended = false
+	b.Writes = false
 	if cap(b.Buf) > keptBytes {
 		if cap(b.Buf) <= pooledBytes {
 			large := b.Buf
 			buffers.Put(&large)
 		}
-		b.Buf, b.Labels = nil, nil
+		b.Buf = nil
+		b.Labels = nil
 	}
 	b.begin()
 }

@@ -109,7 +109,8 @@ func (s *Socket) moveRules(t *Table, from, to *Set) error {
 	if err != nil {
 		return err
 	}
-	b, label := NewBatch(), fmt.Sprintf("table %s %s: use set %s", t.Family, t.Name, to.Name)
+	b := NewBatch()
+	label := fmt.Sprintf("table %s %s: use set %s", t.Family, t.Name, to.Name)
 	err = s.DumpTable(unix.NFT_MSG_GETRULE, t, "table "+t.Name+": rules", func(rule []byte) {
 		exprs, changed := withSet(Find(rule, unix.NFTA_RULE_EXPRESSIONS), from.Name, to.Name)
 		if !changed {

@@ -201,11 +201,14 @@ func DiffElements(have, want []Element) (del, add []Element) {
 		}
 		switch {
 		case c == 0:
-			have, want = have[1:], want[1:]
+			have = have[1:]
+			want = want[1:]
 		case c < 0:
-			del, have = append(del, have[0]), have[1:]
+			del = append(del, have[0])
+			have = have[1:]
 		default:
-			add, want = append(add, want[0]), want[1:]
+			add = append(add, want[0])
+			want = want[1:]
 		}
 	}
 	return append(del, have...), append(add, want...)

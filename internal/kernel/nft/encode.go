@@ -124,7 +124,8 @@ func (c Change) writes() bool {
 // makeSet creates a set with few hash buckets. The kernel allocates all buckets of a set with a size limit immediately:
 // 2 MiB for 65,535 elements, or about 30 MiB for a workload. The limit is therefore added afterward.
 func (b *Batch) makeSet(t *Table, s *Set, label any) {
-	create, id := uint16(unix.NLM_F_CREATE|unix.NLM_F_EXCL), uint32(len(b.Labels))
+	create := uint16(unix.NLM_F_CREATE | unix.NLM_F_EXCL)
+	id := uint32(len(b.Labels))
 	switch {
 	case s.Size == 0 || s.Interval:
 		b.NewSet(t, s, create, id, label)

@@ -127,7 +127,8 @@ func (p Part) text(from, to string) string {
 	case EtherAddr:
 		return net.HardwareAddr(from).String()
 	case InetService:
-		a, b := binary.BigEndian.Uint16([]byte(from)), binary.BigEndian.Uint16([]byte(to))
+		a := binary.BigEndian.Uint16([]byte(from))
+		b := binary.BigEndian.Uint16([]byte(to))
 		return NumberRange(int(a), int(b), nil)
 	case InetProto:
 		return NumberRange(int(from[0]), int(to[0]), ProtocolNames)

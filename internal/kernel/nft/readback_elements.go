@@ -59,7 +59,8 @@ func (s *Socket) readExpiring(t *Table, set *Set, what string) error {
 		if err != nil {
 			return err
 		}
-		known, before := len(all), stored
+		known := len(all)
+		before := stored
 		again := HasDuplicates(set.Members)
 		all = append(all, set.Members...)
 		SortElements(all)
@@ -176,7 +177,8 @@ func (s *Socket) EachExpiring(t *Table, set *Set, f func(key []byte, left time.D
 //
 // Source: nf_tables_getsetelem in net/netfilter/nf_tables_api.c.
 func (s *Socket) QueryElements(n int, query func(i int, a *Attrs) Family, reply func(i int, errno unix.Errno, text string)) error {
-	first, pending := s.Seq+1, 0
+	first := s.Seq + 1
+	pending := 0
 	s.Seq += uint32(n)
 	s.request = s.request[:0]
 	for i := range n {

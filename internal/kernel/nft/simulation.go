@@ -60,7 +60,8 @@ func (s *Socket) simulate(b *Batch) error {
 }
 
 func featuresUsed(m netlink.Message) (used []string) {
-	family, at := Family(m.Body[0]), m.Body[GenSize:]
+	family := Family(m.Body[0])
+	at := m.Body[GenSize:]
 	switch m.Kind - unix.NFNL_SUBSYS_NFTABLES<<8 {
 	case unix.NFT_MSG_NEWTABLE:
 		used = append(used, family.String())

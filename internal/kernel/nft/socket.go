@@ -199,7 +199,8 @@ func (s *Socket) transact(b *Batch) error {
 		case refused == nil || at == first:
 			// Keep the first error, which usually causes the later ones. An error for the whole batch is replaced by
 			// the one that names the message.
-			refused, at = s.Refusal(b.Labels[m.Seq-first], errno, text), m.Seq
+			refused = s.Refusal(b.Labels[m.Seq-first], errno, text)
+			at = m.Seq
 		}
 		return true
 	})
@@ -284,7 +285,8 @@ func (s *Socket) query(kind int, flags uint16, family Family, what string, fill 
 		return fmt.Errorf("%s: read %s: %w", s.Where, what, err)
 	}
 	var failed error
-	complete, interrupted := false, false
+	complete := false
+	interrupted := false
 	err = s.Receive(func(m netlink.Message) bool {
 		if m.Seq != s.Seq {
 			return true
@@ -343,5 +345,6 @@ func OpenNode() (*Socket, error) {
 
 // CommitThrough makes s pass its batches to commit instead of sending them itself. The tables then belong to owner.
 func (s *Socket) CommitThrough(owner *Socket, commit func(*Batch) error) {
-	s.delegate, s.Port = commit, owner.Port
+	s.delegate = commit
+	s.Port = owner.Port
 }

@@ -78,7 +78,8 @@ func SeenSet(dir policy.Direction, family int) string { return dirSet("seen", di
 func DeniedSet(dir policy.Direction, family int) string { return dirSet("denied", dir, family) }
 
 func dirSet(kind string, dir policy.Direction, family int) string {
-	name, digit := kind+"_out", "4"
+	name := kind + "_out"
+	digit := "4"
 	if dir == policy.Ingress {
 		name = kind + "_in"
 	}

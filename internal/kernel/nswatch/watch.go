@@ -237,7 +237,8 @@ func (w *Watch) readRoute(b []byte) {
 
 func (w *Watch) emitChanges(port uint32, list ...watch.Change) {
 	for _, c := range list {
-		c.Time, c.Port = time.Now(), port
+		c.Time = time.Now()
+		c.Port = port
 		w.emit(c)
 	}
 }

@@ -87,7 +87,8 @@ func (d *Conn) query(request []byte, f func(body []byte)) error {
 		return err
 	}
 	list := binary.NativeEndian.Uint16(request[6:])&unix.NLM_F_DUMP != 0
-	refused, complete := unix.Errno(0), !list
+	refused := unix.Errno(0)
+	complete := !list
 	err := netlink.Receive(d.fd, func(m netlink.Message) bool {
 		switch {
 		case m.Seq != d.seq:
@@ -233,7 +234,9 @@ func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint3
 	binary.NativeEndian.PutUint64(id[40:], ^uint64(0)) // matches any cookie
 	err = unix.ENOENT
 	refused := d.query(d.request(unix.SOCK_DIAG_BY_FAMILY, 0, family, protocol, 0, allStates, id[:]), func(b []byte) {
-		uid, inode, err = binary.NativeEndian.Uint32(b[64:]), binary.NativeEndian.Uint32(b[68:]), nil
+		uid = binary.NativeEndian.Uint32(b[64:])
+		inode = binary.NativeEndian.Uint32(b[68:])
+		err = nil
 	})
 	if refused != nil {
 		err = refused

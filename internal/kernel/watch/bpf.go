@@ -114,7 +114,9 @@ func (p *programs) any() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if now := time.Now(); !now.Before(p.rescanAt) {
-		p.last, p.found, p.rescanAt = 0, false, now.Add(10*time.Second)
+		p.last = 0
+		p.found = false
+		p.rescanAt = now.Add(10 * time.Second)
 	}
 	for !p.found {
 		next := struct{ start, next, _ uint32 }{start: p.last}
@@ -122,7 +124,8 @@ func (p *programs) any() bool {
 		if errno == unix.ENOENT {
 			return false
 		}
-		p.last, p.found = next.next, errno != 0 || isTCProgram(next.next)
+		p.last = next.next
+		p.found = errno != 0 || isTCProgram(next.next)
 	}
 	return true
 }

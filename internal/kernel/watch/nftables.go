@@ -200,7 +200,8 @@ func hookText(family byte, nested []byte) string {
 	if nested == nil {
 		return ""
 	}
-	number, priority := nft.BE32(nft.Find(nested, unix.NFTA_HOOK_HOOKNUM)), nft.BE32(nft.Find(nested, unix.NFTA_HOOK_PRIORITY))
+	number := nft.BE32(nft.Find(nested, unix.NFTA_HOOK_HOOKNUM))
+	priority := nft.BE32(nft.Find(nested, unix.NFTA_HOOK_PRIORITY))
 	names := hooks[:]
 	if FamilyName(family) == "netdev" {
 		names = netdevHooks[:]

@@ -94,7 +94,8 @@ func (p *Snapshot) isAutomatic(r routeKey, kind, protocol byte) bool {
 // rule reads struct fib_rule_hdr and its attributes.
 func (p *Snapshot) rule(deleted bool, body []byte) (Change, bool) {
 	const fraPriority, fraTable = 6, 15 // uapi/linux/fib_rules.h
-	priority, table := uint32(0), uint32(body[4])
+	priority := uint32(0)
+	table := uint32(body[4])
 	for kind, v := range netlink.Attributes(body[unix.SizeofRtMsg:]) {
 		switch {
 		case kind == fraPriority && len(v) == 4:

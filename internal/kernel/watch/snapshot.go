@@ -149,7 +149,8 @@ func (p *Snapshot) dump(ns *os.File, n int) (events []Change, err error) {
 	}
 	events = append(events, more...)
 	if !p.initialized {
-		p.initialized, events = true, nil
+		p.initialized = true
+		events = nil
 	}
 	return events, nil
 }
@@ -160,7 +161,8 @@ func (p *Snapshot) noteDumped(m netlink.Message) []Change {
 	if m.Kind != unix.RTM_NEWLINK || len(m.Body) < unix.SizeofIfInfomsg {
 		return p.Note(m.Kind, m.Body)
 	}
-	index, dumpHash := int32(binary.NativeEndian.Uint32(m.Body[4:])), maphash.Bytes(dumpSeed, m.Body)
+	index := int32(binary.NativeEndian.Uint32(m.Body[4:]))
+	dumpHash := maphash.Bytes(dumpSeed, m.Body)
 	if p.links[index].dumpHash == dumpHash {
 		return nil
 	}

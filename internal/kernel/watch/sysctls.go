@@ -68,7 +68,8 @@ func sysctlChange(index int32, name string, was, now any) Change {
 // netconf reads struct netconfmsg and its attributes.
 func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change) {
 	const all, byDefault = -1, -2
-	family, index := "ipv4", int32(byDefault)
+	family := "ipv4"
+	index := int32(byDefault)
 	if body[0] == unix.AF_INET6 {
 		family = "ipv6"
 	}
@@ -89,7 +90,8 @@ func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change)
 	link, known := links[index]
 	name := link.name
 	if index == all {
-		name, known = "all", true
+		name = "all"
+		known = true
 	}
 	for kind, n := range values {
 		key := notifiedKey{body[0], index, kind}
@@ -115,9 +117,17 @@ func (s *sysctls) link(index int32, name string, spec []byte) (out []Change) {
 	now := &[2]linkSysctls{}
 	had := s.links[index]
 	for family, v := range netlink.Attributes(spec) {
-		at, words, prefix, names, shift := 0, uint16(1), "ipv4", linkSysctls4, 1
+		at := 0
+		words := uint16(1)
+		prefix := "ipv4"
+		names := linkSysctls4
+		shift := 1
 		if family == unix.AF_INET6 {
-			at, words, prefix, names, shift = 1, 2, "ipv6", linkSysctls6, 0
+			at = 1
+			words = 2
+			prefix = "ipv6"
+			names = linkSysctls6
+			shift = 0
 		} else if family != unix.AF_INET {
 			continue
 		}
@@ -166,7 +176,8 @@ func (s *sysctls) readAll() (out []Change) {
 		s.all = make([]sysctlText, len(s.files))
 	}
 	for i, fd := range s.files {
-		was, now := s.all[i], readSysctl(fd)
+		was := s.all[i]
+		now := readSysctl(fd)
 		if initialized && now != was && now != (sysctlText{}) {
 			out = append(out, sysctlChange(0, strings.ReplaceAll(sysctlFiles[i], "/", "."), was, now))
 		}

@@ -26,7 +26,8 @@ func Edge(e *flow.Edge) api.Edge {
 	if e.Process != (flow.Process{}) {
 		row.Process = Process(&e.Process)
 	}
-	row.AppProtocol, row.SNI = e.Application.Name, e.Application.ServerName
+	row.AppProtocol = e.Application.Name
+	row.SNI = e.Application.ServerName
 	return row
 }
 

@@ -16,7 +16,8 @@ import (
 // SetLabels replaces the modes that a Namespace declares with values from [kube.ModeLabels]. An invalid value leaves
 // the previous one active, and is described in the error.
 func (p *Plan) SetLabels(namespace string, values map[string]string, o *Options) error {
-	before, next := p.Modes.Labels[namespace], map[string]policy.Mode{}
+	before := p.Modes.Labels[namespace]
+	next := map[string]policy.Mode{}
 	var problems []string
 	for _, service := range slices.Sorted(maps.Keys(values)) {
 		mode, err := policy.ParseMode(values[service])
@@ -35,7 +36,8 @@ func (p *Plan) SetLabels(namespace string, values map[string]string, o *Options)
 		}
 	}
 	if !maps.Equal(before, next) {
-		p.Modes, p.Relabeled = p.Modes.WithLabels(namespace, next), append(p.Relabeled, namespace)
+		p.Modes = p.Modes.WithLabels(namespace, next)
+		p.Relabeled = append(p.Relabeled, namespace)
 	}
 	if len(problems) == 0 {
 		return nil

@@ -39,14 +39,17 @@ func sameRules(a, b *policy.Policy) bool { return withDefaults(a) == withDefault
 
 func withDefaults(f *policy.Policy) string {
 	spec := f.Spec
-	spec.PolicyTypes, spec.Ingress, spec.Egress = nil, slices.Clone(spec.Ingress), slices.Clone(spec.Egress)
+	spec.PolicyTypes = nil
+	spec.Ingress = slices.Clone(spec.Ingress)
+	spec.Egress = slices.Clone(spec.Egress)
 	for _, rules := range [][]policy.Rule{spec.Ingress, spec.Egress} {
 		for i := range rules {
 			ports := slices.Clone(rules[i].Ports)
 			for j := range ports {
 				ports[j].Protocol = cmp.Or(ports[j].Protocol, identity.TCP)
 			}
-			rules[i].Ports, rules[i].Comment = ports, nil
+			rules[i].Ports = ports
+			rules[i].Comment = nil
 		}
 	}
 	text, _ := json.Marshal([]any{spec, f.Isolates(policy.Ingress), f.Isolates(policy.Egress)}) // it was parsed from such a text
@@ -83,7 +86,8 @@ func (p *Plan) ObjectEdits() (policies []api.PolicyEdit, modes []api.ModeEdit) {
 
 func (p *Plan) modeEdits() (out []api.ModeEdit) {
 	for _, namespace := range slices.Compact(slices.Sorted(slices.Values(p.Relabeled))) {
-		before, after := labelValues(p.ModesBefore, namespace), labelValues(p.Modes, namespace)
+		before := labelValues(p.ModesBefore, namespace)
+		after := labelValues(p.Modes, namespace)
 		for service := range before {
 			after[service] += ""
 		}

@@ -85,9 +85,11 @@ func (p *Plan) delete(r *api.ApplyRequest, o *Options) error {
 	} else if r.Shadow {
 		none = "no shadow of it"
 	}
-	names, files := slices.Clone(r.Names), make([]string, len(r.Names))
+	names := slices.Clone(r.Names)
+	files := make([]string, len(r.Names))
 	for _, f := range p.Given {
-		names, files = append(names, api.PolicyName(f.Key())), append(files, f.Source+": ")
+		names = append(names, api.PolicyName(f.Key()))
+		files = append(files, f.Source+": ")
 	}
 	for i, name := range names {
 		key := policy.Key(name)

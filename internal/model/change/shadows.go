@@ -42,7 +42,8 @@ func (p *Plan) promote(r *api.ApplyRequest, o *Options) error {
 			continue
 		}
 		f := p.Before.ByRef[state.PolicyRef{Key: key, Shadow: true}].Policy
-		f.Name, f.Shadow = strings.TrimSuffix(f.Name, policy.ShadowSuffix), false
+		f.Name = strings.TrimSuffix(f.Name, policy.ShadowSuffix)
+		f.Shadow = false
 		p.DeleteObject(key)
 		p.put(f, state.SourceKubernetes)
 	}
@@ -91,7 +92,9 @@ func enforce(p policy.Policy) (policy.Policy, error) {
 	if err != nil || len(list) != 1 || list[0].Shadow || list[0].Key() != p.Key() {
 		return p, fmt.Errorf("%s: it cannot be converted to an active policy (%v); apply it with mode enforce", p.Key(), err)
 	}
-	out.Text, out.Spec, out.Annotations = text, list[0].Spec, list[0].Annotations
+	out.Text = text
+	out.Spec = list[0].Spec
+	out.Annotations = list[0].Annotations
 	return out, nil
 }
 

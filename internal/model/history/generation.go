@@ -102,11 +102,14 @@ func row(g *Generation) api.Generation {
 	out := api.Generation{Number: g.Number, Time: g.Time, Who: g.Who, UID: g.UID, PID: g.PID, Cause: g.Cause, Message: g.Message,
 		State: g.State, Files: g.Files, Modes: len(g.Modes)}
 	for _, c := range g.Changes {
-		what, count := "changed", &out.Changed
+		what := "changed"
+		count := &out.Changed
 		if c.After == nil {
-			what, count = "removed", &out.Removed
+			what = "removed"
+			count = &out.Removed
 		} else if c.Before == nil {
-			what, count = "created", &out.Created
+			what = "created"
+			count = &out.Created
 		}
 		*count++
 		x := api.GenerationChange{Name: c.Slot, What: what, File: cmp.Or(c.After, c.Before, &PolicyState{}).File}

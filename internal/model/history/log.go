@@ -66,7 +66,8 @@ func (l Log) find(n uint64) (*Generation, error) {
 func (l Log) reaches(n uint64) error {
 	var newest, oldest uint64 // states
 	_, err := l.Latest(func(g *Generation) bool {
-		newest, oldest = max(newest, g.Number), g.Number-1
+		newest = max(newest, g.Number)
+		oldest = g.Number - 1
 		return oldest <= n
 	})
 	switch oldest = cmp.Or(l.Since, oldest); {

@@ -29,7 +29,8 @@ type Past struct {
 // revert reverts one generation.
 func (was *Past) revert(g *Generation) error {
 	if was.Modes == nil {
-		was.Modes, was.policies = map[string]*policy.Mode{}, map[state.PolicyRef]*PolicyState{}
+		was.Modes = map[string]*policy.Mode{}
+		was.policies = map[state.PolicyRef]*PolicyState{}
 	}
 	for _, c := range g.Changes {
 		ref, err := state.ParsePolicyRef(c.Slot)
@@ -49,7 +50,8 @@ func (l Log) After(n uint64) (*Past, error) {
 	if err := l.reaches(n); err != nil {
 		return nil, err
 	}
-	was, bad := &Past{Generation: n}, error(nil)
+	was := &Past{Generation: n}
+	bad := error(nil)
 	err := l.Generations(func(g Generation) bool {
 		if g.Number > n {
 			bad = was.revert(&g)
@@ -85,7 +87,8 @@ func (l Log) At(at time.Time) (*Past, error) {
 	var n uint64
 	var oldest time.Time
 	g, err := l.Latest(func(g *Generation) bool {
-		n, oldest = g.Number-1, g.Time
+		n = g.Number - 1
+		oldest = g.Time
 		return !g.Time.After(at)
 	})
 	if err != nil {

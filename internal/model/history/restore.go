@@ -60,7 +60,8 @@ func (l Log) Undo(p *change.Plan, n uint64) error {
 	if err != nil {
 		return err
 	}
-	undo, covered := Generation{Number: n}, map[identity.Service]*policy.Mode{}
+	undo := Generation{Number: n}
+	covered := map[identity.Service]*policy.Mode{}
 	undo.Changes = slices.DeleteFunc(slices.Clone(g.Changes), func(c PolicyChange) bool { return !stillApplies(c, p.Before) })
 	for _, c := range g.Modes {
 		switch s, err := state.ParseKey(c.Service); {

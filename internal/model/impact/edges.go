@@ -20,8 +20,10 @@ func (c *comparison) compareEdges() api.Preview {
 	byName := make(map[string]*flow.Edge, len(c.Edges))
 	for i := range c.Edges {
 		e := c.Resolve(&c.Edges[i])
-		e.Clients, e.Servers = withFreeReplicas(c.before, e.Clients), withFreeReplicas(c.before, e.Servers)
-		seen, byName[uniqueName(&e)] = append(seen, e), &c.Edges[i]
+		e.Clients = withFreeReplicas(c.before, e.Clients)
+		e.Servers = withFreeReplicas(c.before, e.Servers)
+		seen = append(seen, e)
+		byName[uniqueName(&e)] = &c.Edges[i]
 	}
 	now := &c.now
 	if c.PoliciesUnknown {

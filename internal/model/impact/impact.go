@@ -73,12 +73,17 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	if len(actual.Quarantines)+len(actual.Unidentified) > 0 {
 		out, frames = c.compare(&actual)
 	}
-	out.Token, out.Breaks = token, append(out.Breaks, slices.DeleteFunc(frames, c.isForeign)...)
+	out.Token = token
+	out.Breaks = append(out.Breaks, slices.DeleteFunc(frames, c.isForeign)...)
 
-	out.Created, out.Changed, out.Removed, out.Modes = p.Result.Created, p.Result.Changed, p.Result.Removed, p.Result.Modes
+	out.Created = p.Result.Created
+	out.Changed = p.Result.Changed
+	out.Removed = p.Result.Removed
+	out.Modes = p.Result.Modes
 	out.ModeServices = servicesWithNewMode(p)
 	out.Warnings, out.Opened = Unisolated(p)
-	out.Warnings, out.Incomplete = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady()), ev.Gaps
+	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady())
+	out.Incomplete = ev.Gaps
 	if CanDeny(p) {
 		out.Risks = c.risks()
 		out.Enforced = anyService(p, c.namespace, func(s identity.Service) bool { return p.Modes.Of(s) == policy.Enforce })

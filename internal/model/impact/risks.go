@@ -14,7 +14,8 @@ import (
 // risks describes traffic that was never observed and that a change would begin to deny: declared dependencies,
 // servers on another port, and outside hosts at another address. If the change restricts anything, dependencies with an unknown server count too.
 func (c *comparison) risks() []string {
-	out, denies := slices.Clone(c.Unread), c.beginsToDeny
+	out := slices.Clone(c.Unread)
+	denies := c.beginsToDeny
 	restricts := len(c.Result.Created) > 0 || anyService(c.Plan, c.namespace, startsEnforcing(c.Plan))
 	for _, d := range c.Unseen {
 		unknownServer := d.Server == flow.End{}
@@ -34,9 +35,11 @@ func (c *comparison) risks() []string {
 		if !e.Fragile() || !e.Allowed() {
 			continue
 		}
-		moved, why := e, "no DNS lookup was seen, so the rule breaks if the host moves"
+		moved := e
+		why := "no DNS lookup was seen, so the rule breaks if the host moves"
 		if e.Client.Addr.IsValid() {
-			moved.Client.Addr, why = e.Client.Addr.Next(), "the rule breaks if the client gets another address, as load balancers do"
+			moved.Client.Addr = e.Client.Addr.Next()
+			why = "the rule breaks if the client gets another address, as load balancers do"
 		} else {
 			moved.Server.Addr = e.Server.Addr.Next()
 		}

@@ -164,7 +164,8 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		Names: e.NameList(),
 	}
 	if list := e.VIPs.Items; len(list) > 0 && view.IsResolverOf(firstWorkload(out.Clients), list[0].What.Key.Addr) { // rules about network dns count, too
-		out.Servers, out.Port = []identity.Peer{view.Peer(list[0].What.Key.Addr)}, list[0].What.Key.Port
+		out.Servers = []identity.Peer{view.Peer(list[0].What.Key.Addr)}
+		out.Port = list[0].What.Key.Port
 	} else if len(list) > 0 {
 		out.Through(view, netip.AddrPortFrom(list[0].What.Key.Addr, list[0].What.Key.Port))
 	}

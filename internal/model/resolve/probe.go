@@ -16,7 +16,8 @@ const ProbePrefix = "bulkhead-probe-"
 // a node or named network, or it is a DNS query of such a pod within the cluster. The label hides nothing else that
 // involves another namespace, and nothing that involves an unknown host.
 func IsProbeCall(client, server identity.Peer, port uint16) bool {
-	from, to := client.Workload, server.Workload
+	from := client.Workload
+	to := server.Workload
 	switch {
 	case !isProbePod(to):
 		return isProbePod(from) && port == identity.DNSPort && (to != nil || server.Kind == identity.Resolver)

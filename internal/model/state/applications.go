@@ -95,7 +95,8 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 			strictest[r.Program()] = s
 		}
 	}
-	out, checked := map[identity.Service]string{}, map[identity.Service]bool{}
+	out := map[identity.Service]string{}
+	checked := map[identity.Service]bool{}
 	for _, w := range view.Workloads {
 		s := w.Service
 		if checked[s] {

@@ -31,7 +31,8 @@ func (s *State) DecideSide(c policy.Connection, d policy.Direction) policy.SideD
 func (s *State) DecideBackends(c policy.Connection) []policy.BackendDecision {
 	backends := s.Policies.Set.EvaluateBackends(s.View, c, nil)
 	for i, b := range backends {
-		c.Server, c.Port = b.Server, b.Port
+		c.Server = b.Server
+		c.Port = b.Port
 		backends[i].Decision = s.quarantined(s.View, c, b.Decision)
 	}
 	return backends
@@ -40,7 +41,8 @@ func (s *State) DecideBackends(c policy.Connection) []policy.BackendDecision {
 // Outcome returns what happens to a connection under the modes of both ends. A connection to a Service address has
 // the outcome of its most permissive backend.
 func (s *State) Outcome(c policy.Connection) policy.Verdict {
-	client, key := s.ModeOf(c.Client), identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}
+	client := s.ModeOf(c.Client)
+	key := identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port}
 	if c.Server.Workload != nil || len(s.View.Backends(key)) == 0 || s.View.EmptyPort(key) != nil {
 		return Outcome(s.Decide(c), client, s.ModeOf(c.Server))
 	}
@@ -83,9 +85,12 @@ func (s *State) World() simulate.World {
 // view from that node instead. A Resolver peer becomes a resolver of the client.
 func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connection) {
 	c.Server = resolve.OwnResolver(s.View, c.Client.Workload, c.Server)
-	view, node, w := s.View, &c.Client, c.Server.Workload
+	view := s.View
+	node := &c.Client
+	w := c.Server.Workload
 	if c.Server.Kind == identity.Node {
-		node, w = &c.Server, c.Client.Workload
+		node = &c.Server
+		w = c.Client.Workload
 	}
 	switch {
 	case node.Kind != identity.Node || node.Addr.IsValid() || w == nil:

@@ -62,9 +62,11 @@ func (m *Modes) clone() *Modes {
 func (m *Modes) set(s identity.Service, mode *policy.Mode) {
 	switch {
 	case s == All && mode == nil:
-		m.Default, m.DefaultSet = m.cfg.Default, false
+		m.Default = m.cfg.Default
+		m.DefaultSet = false
 	case s == All:
-		m.Default, m.DefaultSet = *mode, true
+		m.Default = *mode
+		m.DefaultSet = true
 	case mode == nil:
 		delete(m.Own, s)
 	default:
@@ -100,7 +102,10 @@ func (m *Modes) With(services []identity.Service, mode policy.Mode) *Modes {
 	}
 	next := m.clone()
 	if services == nil {
-		next.Own, next.Default, next.DefaultSet, next.Switch = nil, mode, true, nil
+		next.Own = nil
+		next.Default = mode
+		next.DefaultSet = true
+		next.Switch = nil
 	}
 	for _, s := range services {
 		next.Own[s] = mode
@@ -112,7 +117,10 @@ func (m *Modes) With(services []identity.Service, mode policy.Mode) *Modes {
 func (m *Modes) Unset(services []identity.Service) *Modes {
 	next := m.clone()
 	if services == nil {
-		next.Own, next.Default, next.DefaultSet, next.Switch = nil, m.cfg.Default, false, nil
+		next.Own = nil
+		next.Default = m.cfg.Default
+		next.DefaultSet = false
+		next.Switch = nil
 	}
 	for _, s := range services {
 		named := func(key identity.Service, _ policy.Mode) bool {

@@ -47,7 +47,8 @@ func ModeEffects(before, after *Modes) (out []ModeEffect) {
 		}
 	}
 	for _, namespace := range sortedKeys(before.Labels, after.Labels) {
-		was, is := before.Labels[namespace], after.Labels[namespace]
+		was := before.Labels[namespace]
+		is := after.Labels[namespace]
 		if !hidden && maps.Equal(was, is) {
 			continue
 		}

@@ -64,6 +64,7 @@ func ParseStored(s PolicyRef, file, text string) (policy.Policy, error) {
 	if err != nil {
 		return policy.Policy{}, fmt.Errorf("%s: %w", s.StoreKey(), err)
 	}
-	list[0].Source, list[0].Shadow = file, s.Shadow
+	list[0].Source = file
+	list[0].Shadow = s.Shadow
 	return list[0], nil
 }

@@ -12,7 +12,8 @@ import (
 
 // Rows describes the policies for the API, in the order of [Policies.Refs]. It leaves out their counters.
 func (snap *Policies) Rows(view *identity.View, now time.Time) []api.Policy {
-	ends, selects := snap.ExpiriesByPolicy(), snap.Selects(view, now)
+	ends := snap.ExpiriesByPolicy()
+	selects := snap.Selects(view, now)
 	out := make([]api.Policy, 0, len(snap.ByRef))
 	for _, ref := range snap.Refs() {
 		p := snap.ByRef[ref]

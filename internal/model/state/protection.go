@@ -73,7 +73,8 @@ type Table struct {
 // NewTable combines the desired state with the reports of nodes, by name.
 func NewTable(desired *State, reports map[string]Report) *Table {
 	s := *desired
-	s.Quarantines, s.withoutRules = Quarantines{}, map[string]bool{}
+	s.Quarantines = Quarantines{}
+	s.withoutRules = map[string]bool{}
 	maps.Copy(s.Quarantines, desired.Quarantines)
 	t := &Table{State: &s, reports: reports, noDaemon: NodesWithoutDaemon(s.View), digest: Digest{}}
 	for _, w := range s.View.Workloads {
@@ -130,7 +131,8 @@ func (t *Table) Of(w *identity.Workload) api.Protection {
 	if why := t.whyNoRules(w); why != "" {
 		return api.Protection{Status: api.ProtectionNone, Reason: why}
 	}
-	mode, set := t.DesiredMode(w), t.State.SetOf(w.ID)
+	mode := t.DesiredMode(w)
+	set := t.State.SetOf(w.ID)
 	digest := t.digest.Of(set, w)
 	switch why := t.whyUnconfirmed(w, mode, digest); {
 	case why != "":
@@ -215,7 +217,8 @@ func (t *Table) Services() map[identity.Service]Service {
 		if !t.Counts(w) {
 			continue
 		}
-		s, p := out[w.Service], t.Of(w)
+		s := out[w.Service]
+		p := t.Of(w)
 		if InDoubt(p) {
 			s.Unconfirmed++
 			p.Reason = w.Name + ": " + p.Reason

@@ -17,7 +17,8 @@ type Quarantines map[string]*policy.Set
 
 // QuarantineSet returns the policies of a quarantine. why appears in alerts and explanations.
 func QuarantineSet(namespace, why string) (*policy.Set, error) {
-	node, dns := policy.Peer{Network: "node"}, policy.Peer{Network: "dns"}
+	node := policy.Peer{Network: "node"}
+	dns := policy.Peer{Network: "dns"}
 	return policy.NewSet(policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: "quarantine", Spec: policy.Spec{
 		Reason:      why,
 		PolicyTypes: []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress},

@@ -63,7 +63,9 @@ func asNative(doc []byte, s subject, widen bool) []byte {
 		Spec struct{ Ingress, Egress []struct{ Action string } }
 	}
 	_, _ = yaml.Unmarshal(doc, &d), yaml.Unmarshal(doc, &rules) // what does not fit stays empty
-	spec, labels, global := d.Spec, s.Spec.PodSelector.MatchLabels, s.Metadata.Namespace == ""
+	spec := d.Spec
+	labels := s.Spec.PodSelector.MatchLabels
+	global := s.Metadata.Namespace == ""
 	selects := spec["podSelector"] != nil || global && spec["namespaceSelector"] != nil
 	switch {
 	case !selects && (!widen || spec["ingress"] == nil && spec["egress"] == nil), widen && global && len(labels) == 0:
@@ -74,9 +76,11 @@ func asNative(doc []byte, s subject, widen bool) []byte {
 	case spec["podSelector"] == nil:
 		spec["podSelector"] = map[string]any{}
 	}
-	kind, metadata := policy.KindGlobalPolicy, map[string]any{"name": "unreadable"}
+	kind := policy.KindGlobalPolicy
+	metadata := map[string]any{"name": "unreadable"}
 	if !global {
-		kind, metadata["namespace"] = policy.KindPolicy, s.Metadata.Namespace
+		kind = policy.KindPolicy
+		metadata["namespace"] = s.Metadata.Namespace
 	} else if spec["namespaceSelector"] == nil {
 		spec["namespaceSelector"] = map[string]any{}
 	}

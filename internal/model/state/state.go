@@ -34,7 +34,8 @@ func (s *State) At(view *identity.View) *State {
 // With returns the state with other policies and modes.
 func (s *State) With(policies *Policies, modes *Modes) *State {
 	next := *s
-	next.Policies, next.Modes = policies, modes
+	next.Policies = policies
+	next.Modes = modes
 	return &next
 }
 
@@ -61,7 +62,8 @@ func (s *State) Lasting() *State {
 // WithoutQuarantines returns the state in which every workload has its policies and the mode of its service.
 func (s *State) WithoutQuarantines() *State {
 	next := *s
-	next.Quarantines, next.Unidentified = nil, nil
+	next.Quarantines = nil
+	next.Unidentified = nil
 	return &next
 }
 

@@ -66,9 +66,12 @@ func (m *Modes) covers(s identity.Service) bool {
 // SwitchedOn returns a copy in which the switch covers every setting except those that are later than it. later may
 // be nil. If nothing changes, it returns the receiver.
 func (m *Modes) SwitchedOn(since time.Time, who string, later func(identity.Service, policy.Mode) bool) *Modes {
-	lifted, next := m.Lifted(), m.clone()
-	next.Own, next.Switch = map[identity.Service]policy.Mode{}, &Switch{since, who, map[identity.Service]policy.Mode{}}
-	next.Default, next.DefaultSet = policy.Learn, true
+	lifted := m.Lifted()
+	next := m.clone()
+	next.Own = map[identity.Service]policy.Mode{}
+	next.Switch = &Switch{since, who, map[identity.Service]policy.Mode{}}
+	next.Default = policy.Learn
+	next.DefaultSet = true
 	if lifted.DefaultSet {
 		next.Switch.Covered[All] = lifted.Default
 	}

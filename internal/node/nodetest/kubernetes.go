@@ -23,7 +23,9 @@ import (
 func Follow(t *testing.T, dir, kubeconfig string, edits ...func(*config.Config)) (n *node.Node, stop func()) {
 	t.Helper()
 	follow := func(cfg *config.Config) {
-		cfg.Node, cfg.DefaultMode, cfg.Kubernetes = "node1", policy.AlertMode, &config.Kubernetes{Kubeconfig: kubeconfig}
+		cfg.Node = "node1"
+		cfg.DefaultMode = policy.AlertMode
+		cfg.Kubernetes = &config.Kubernetes{Kubeconfig: kubeconfig}
 	}
 	n = Open(t, dir, time.Now, slices.Insert(edits, 0, follow)...)
 	stopAll := Run(t, n.Kubernetes.Run, func(ctx context.Context) { _ = routine.Group(ctx, n.PolicyStatus.Run, n.Webhook.Run) }) // neither fails

@@ -29,7 +29,10 @@ func Open(t *testing.T, dir string, now func() time.Time, edits ...func(*config.
 func Create(t *testing.T, dir string, now func() time.Time, edits ...func(*config.Config)) *node.Node {
 	t.Helper()
 	cfg := config.Default()
-	cfg.StateDir, cfg.PolicyDir, cfg.InventoryDir, cfg.AlertLog = dir, filepath.Join(dir, "policies"), "", ""
+	cfg.StateDir = dir
+	cfg.PolicyDir = filepath.Join(dir, "policies")
+	cfg.InventoryDir = ""
+	cfg.AlertLog = ""
 	for _, edit := range edits {
 		edit(&cfg)
 	}

@@ -98,7 +98,8 @@ func (p *Planner) Edits(c Call, reason string) (out []Edit, err error) {
 }
 
 func (p *Planner) edit(c Call, d policy.Direction, reason string) (Edit, error) {
-	subject, other := c.Client, c.Server
+	subject := c.Client
+	other := c.Server
 	if d == policy.Ingress {
 		subject, other = other, subject
 	}

@@ -109,7 +109,8 @@ func (f *aggregator) add(row *api.Edge) error {
 		e.AtServer.Denied += old.AtServer.Denied
 		old.Merge(&e)
 	} else {
-		f.index[e.Key], f.Edges = len(f.Edges), append(f.Edges, e)
+		f.index[e.Key] = len(f.Edges)
+		f.Edges = append(f.Edges, e)
 	}
 	return nil
 }

@@ -50,7 +50,8 @@ func edgeOf(row *api.Edge) (flow.Edge, error) {
 		e.Names.Items = append(e.Names.Items, flow.Seen[flow.DNSName]{What: flow.DNSName(name)})
 	}
 	if addr := e.Server.Addr; addr.IsValid() && len(row.Names) > 0 { // each name of an address has its own edge
-		e.Server, e.Addrs.Items = flow.End{Name: row.Names[0]}, []flow.Seen[netip.Addr]{{What: addr}}
+		e.Server = flow.End{Name: row.Names[0]}
+		e.Addrs.Items = []flow.Seen[netip.Addr]{{What: addr}}
 	}
 	if row.Verdict == api.VerdictHeld {
 		e.Held = "see bulkhead review"

@@ -98,7 +98,8 @@ func calicoTypes(spec value) []policy.Direction {
 		ingress = spec.get("ingress").filled() || !egress
 		if ingress != egress && spec.object.group == calicoCRDGroup {
 			spec.report(Exact, "types is missing and this API group has no defaults, so both directions are isolated, as in Calico")
-			ingress, egress = true, true
+			ingress = true
+			egress = true
 		}
 	}
 	var out []policy.Direction
@@ -119,7 +120,8 @@ func (c *Converter) calicoRule(v value, dir policy.Direction, subjects []term) b
 		return false
 	}
 	r := ruleContext{c, dir, action}
-	local, remote := v.get("source").only(entityFields...), v.get("destination").only(entityFields...)
+	local := v.get("source").only(entityFields...)
+	remote := v.get("destination").only(entityFields...)
 	if dir == policy.Ingress {
 		local, remote = remote, local
 	}
@@ -128,12 +130,14 @@ func (c *Converter) calicoRule(v value, dir policy.Direction, subjects []term) b
 		return false
 	}
 	rule.Peers = r.calicoPeers(remote, calicoFamilies(v))
-	rules, narrowed := r.splitNamedPorts(remote, rule), r.calicoLocal(local, subjects)
+	rules := r.splitNamedPorts(remote, rule)
+	narrowed := r.calicoLocal(local, subjects)
 	if len(rules) == 0 || len(narrowed) == 0 {
 		return false
 	}
 	v.object.effects = append(v.object.effects, effect{dir, action, rule.Ports})
-	priority, all := r.nextPriority(v.object), reflect.DeepEqual(narrowed, subjects)
+	priority := r.nextPriority(v.object)
+	all := reflect.DeepEqual(narrowed, subjects)
 	for _, t := range narrowed {
 		v.object.emit(target{t, priority, all}, dir, rules...)
 	}

@@ -18,7 +18,8 @@ func (c *Converter) reportNodePorts(calico []*object) {
 	origin := map[policy.Key]*object{}
 	for _, o := range c.objects {
 		for _, p := range o.Policies {
-			all, origin[p.Key()] = append(all, p), o
+			all = append(all, p)
+			origin[p.Key()] = o
 		}
 	}
 	view := c.options.Inventory
@@ -36,9 +37,11 @@ func (c *Converter) reportNodePorts(calico []*object) {
 				continue
 			}
 			reported[b.Egress.By] = true
-			status, verb := Stricter, "denies"
+			status := Stricter
+			verb := "denies"
 			if b.Egress.Verdict == policy.Allow {
-				status, verb = Looser, "allows"
+				status = Looser
+				verb = "allows"
 			}
 			o.root.get("spec").get("egress").report(status, "a rule that matches %s %s %s to call %s through port %d of its own node, where Calico evaluates only the backend; exclude that port from the rule, or add a rule for the backend",
 				call.Server.Addr, verb, call.Client, b.Server, call.Port)
@@ -53,7 +56,8 @@ func ownNodeCalls(view *identity.View, ranges []netip.Prefix) (out []policy.Conn
 		service identity.Service
 		node    string
 	}
-	ports, classOf := map[string][]identity.VIPKey{}, map[string]string{}
+	ports := map[string][]identity.VIPKey{}
+	classOf := map[string]string{}
 	for name, node := range view.Nodes {
 		for _, a := range node.Addrs {
 			classOf[name] += fmt.Sprint(slices.DeleteFunc(slices.Clone(ranges), func(p netip.Prefix) bool { return !p.Contains(a) }))

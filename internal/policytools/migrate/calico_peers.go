@@ -190,7 +190,8 @@ func (r ruleContext) calicoNegated(v value, within, except []netip.Prefix) (name
 func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix) (pods, addresses []policy.Peer) {
 	terms := selectedBy(v)
 	pods = r.selectedPods(v, terms)
-	sets, hosts := r.networkSets(v, terms), r.hostEndpoints(terms)
+	sets := r.networkSets(v, terms)
+	hosts := r.hostEndpoints(terms)
 	if r.action == policy.ActionDeny && len(r.groups) == 0 && v.get("selector").filled() {
 		v.get("selector").report(Exact, "matches only pods, because the input has no network sets; if the cluster has any, add them with -f")
 	}

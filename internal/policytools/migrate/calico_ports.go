@@ -14,7 +14,8 @@ import (
 
 // calicoPorts converts a rule's conditions above layer 3. It returns false if the rule must be dropped.
 func (r ruleContext) calicoPorts(rule value) ([]policy.Port, bool) {
-	source, destination := rule.get("source"), rule.get("destination")
+	source := rule.get("source")
+	destination := rule.get("destination")
 	for _, x := range []struct {
 		field value
 		why   string
@@ -34,7 +35,8 @@ func (r ruleContext) calicoPorts(rule value) ([]policy.Port, bool) {
 		protocol = protocolOf(v)
 	}
 	var ports []policy.Port
-	hasPorts, hasTypes := destination.get("ports").filled() || destination.get("notPorts").filled(), rule.get("icmp").filled() || rule.get("notICMP").filled()
+	hasPorts := destination.get("ports").filled() || destination.get("notPorts").filled()
+	hasTypes := rule.get("icmp").filled() || rule.get("notICMP").filled()
 	switch service := destination.get("services"); {
 	case hasTypes && !protocol.IsICMP():
 		rule.invalid("icmp and notICMP need protocol ICMP or ICMPv6")

@@ -130,7 +130,8 @@ func (p *selectorParser) operand(not bool) []term {
 		return terms
 	}
 	r := p.comparison()
-	r.key, r.not = p.key(word), r.not != not
+	r.key = p.key(word)
+	r.not = r.not != not
 	return []term{{r}}
 }
 

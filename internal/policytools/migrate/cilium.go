@@ -33,7 +33,8 @@ func (c *Converter) ciliumSpec(spec value) {
 	}
 	effective := false
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-		allow, deny := spec.get(dir.String()).items(), spec.get(dir.String()+"Deny").items()
+		allow := spec.get(dir.String()).items()
+		deny := spec.get(dir.String() + "Deny").items()
 		defaultDeny := spec.get("enableDefaultDeny").only("ingress", "egress").get(dir.String())
 		isolate := len(allow)+len(deny) > 0
 		if !isolate && (defaultDeny.boolean() || !defaultDeny.present() && spec.get(dir.String()).present()) {
@@ -94,9 +95,11 @@ func ciliumSubject(spec value) (term, bool) {
 
 // ciliumRule returns no rule if the Cilium rule matches nothing.
 func (r ruleContext) ciliumRule(v value) []policy.Rule {
-	prefix, kinds := "from", []string{"Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups"}
+	prefix := "from"
+	kinds := []string{"Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups"}
 	if r.dir == policy.Egress {
-		prefix, kinds = "to", append(kinds, "Services", "FQDNs")
+		prefix = "to"
+		kinds = append(kinds, "Services", "FQDNs")
 	}
 	known := []string{"toPorts", "icmps", "authentication", prefix + "Requires"}
 	var peers []policy.Peer

@@ -105,7 +105,9 @@ func (r ruleContext) forwardingNodes(v value, peers []policy.Peer) []policy.Peer
 
 func (r ruleContext) ciliumCIDRSet(v value) []policy.Peer {
 	v.only("cidr", "except", "cidrGroupRef", "cidrGroupSelector")
-	cidr, ref, selector := v.get("cidr"), v.get("cidrGroupRef"), v.get("cidrGroupSelector")
+	cidr := v.get("cidr")
+	ref := v.get("cidrGroupRef")
+	selector := v.get("cidrGroupSelector")
 	except := prefixes(v.get("except").items()...)
 	switch {
 	case cidr.filled() && !ref.filled() && !selector.filled():
@@ -115,7 +117,8 @@ func (r ruleContext) ciliumCIDRSet(v value) []policy.Peer {
 		return nil
 	}
 	var peers []policy.Peer
-	found, t := false, ciliumSelector(selector)
+	found := false
+	t := ciliumSelector(selector)
 	for _, g := range r.groups {
 		if !isCalico(g.group) && (g.Name == ref.text() || selector.present() && t.matches(g.labels())) {
 			found = true
@@ -130,8 +133,10 @@ func (r ruleContext) ciliumCIDRSet(v value) []policy.Peer {
 
 func (r ruleContext) ciliumServices(v value) []policy.Peer {
 	v.only("k8sService", "k8sServiceSelector")
-	byName, byLabels := v.get("k8sService").only("serviceName", "namespace"), v.get("k8sServiceSelector").only("selector", "namespace")
-	name, namespace := byName.get("serviceName").text(), cmp.Or(byName.get("namespace").text(), byLabels.get("namespace").text())
+	byName := v.get("k8sService").only("serviceName", "namespace")
+	byLabels := v.get("k8sServiceSelector").only("selector", "namespace")
+	name := byName.get("serviceName").text()
+	namespace := cmp.Or(byName.get("namespace").text(), byLabels.get("namespace").text())
 	if (name != "") == byLabels.present() {
 		v.invalid("want either k8sService with a serviceName, or k8sServiceSelector")
 		return nil
@@ -179,7 +184,8 @@ var (
 // ciliumFQDN converts a DNS name. In Cilium, * stays within one label, except in "*" and a leading "**.".
 func ciliumFQDN(v value) []policy.Peer {
 	v.only("matchName", "matchPattern")
-	exact, pattern := v.get("matchName"), v.get("matchPattern")
+	exact := v.get("matchName")
+	pattern := v.get("matchPattern")
 	if exact.filled() == pattern.filled() || strings.Contains(exact.text(), "*") {
 		v.invalid("want either matchName without wildcards, or matchPattern")
 		return nil

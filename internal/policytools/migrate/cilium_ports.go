@@ -13,7 +13,8 @@ import (
 
 // ciliumPorts converts a rule's toPorts and icmps. limited is false if the rule has neither.
 func (r ruleContext) ciliumPorts(rule value) (ports []policy.Port, limited bool) {
-	toPorts, icmps := rule.get("toPorts"), rule.get("icmps")
+	toPorts := rule.get("toPorts")
+	icmps := rule.get("icmps")
 	if toPorts.filled() && icmps.filled() {
 		icmps.report(NotConvertible, "Cilium rejects a rule that combines icmps and toPorts; make them separate rules")
 	}
@@ -68,7 +69,8 @@ func ciliumPort(v value) []policy.Port {
 	if p := v.get("protocol"); p.filled() && !strings.EqualFold(p.scalar(), "ANY") {
 		protocols = []identity.Protocol{protocolOf(p)}
 	}
-	port, end := v.get("port"), v.get("endPort")
+	port := v.get("port")
+	end := v.get("endPort")
 	text := cmp.Or(port.scalar(), "0")
 	var out []policy.Port
 	for _, protocol := range protocols {

@@ -36,9 +36,11 @@ func (o *object) emit(t target, dir policy.Direction, rules ...policy.Rule) {
 		return
 	}
 	spec := &o.document(t).Spec
-	list, policyType := &spec.Ingress, networkingv1.PolicyTypeIngress
+	list := &spec.Ingress
+	policyType := networkingv1.PolicyTypeIngress
 	if dir == policy.Egress {
-		list, policyType = &spec.Egress, networkingv1.PolicyTypeEgress
+		list = &spec.Egress
+		policyType = networkingv1.PolicyTypeEgress
 	}
 	for _, r := range rules {
 		if o.size += conditions(r); o.size > maxConditions {
@@ -80,7 +82,9 @@ func (o *object) document(t target) *policy.Policy {
 		p.Spec.Priority = t.priority
 	}
 	if o.isOwnNamespace(namespaces) && t.priority <= defaultPriority {
-		p.Kind, p.Namespace, p.Spec.NamespaceSelector = policy.KindPolicy, o.Namespace, nil
+		p.Kind = policy.KindPolicy
+		p.Namespace = o.Namespace
+		p.Spec.NamespaceSelector = nil
 	}
 	key, _ := json.Marshal([]any{pods, namespaces, t.priority, t.isolate}) // plain data
 	if i, ok := o.documents[string(key)]; ok {

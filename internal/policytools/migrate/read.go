@@ -50,7 +50,8 @@ func (c *Converter) Add(file string, text []byte) error {
 
 // add reads an object or a list. The items of a typed list inherit apiVersion and kind.
 func (c *Converter) add(file string, doc manifest.Document, n *yaml.Node, apiVersion, kind string) {
-	apiVersion, kind = cmp.Or(child(n, "apiVersion").Value, apiVersion), cmp.Or(child(n, "kind").Value, kind)
+	apiVersion = cmp.Or(child(n, "apiVersion").Value, apiVersion)
+	kind = cmp.Or(child(n, "kind").Value, kind)
 	if item, ok := strings.CutSuffix(kind, "List"); ok {
 		if items := child(n, "items"); items != n {
 			for _, n := range items.Content {

@@ -120,7 +120,8 @@ func (t term) forPods() (term, bool) {
 
 // selectors returns the supported requirements as label selectors.
 func (t term) selectors() (pods, namespaces *metav1.LabelSelector) {
-	pods, namespaces = &metav1.LabelSelector{}, &metav1.LabelSelector{}
+	pods = &metav1.LabelSelector{}
+	namespaces = &metav1.LabelSelector{}
 	for _, r := range t {
 		if r.unsupported() != "" {
 			continue

@@ -56,7 +56,8 @@ func (n *FileNames) Path(key policy.Key) string {
 		if name = key.Namespace + "-" + key.Name + ".yaml"; n.used[name] {
 			name = key.Namespace + "_" + key.Name + ".yaml"
 		}
-		n.of[key], n.used[name] = name, true
+		n.of[key] = name
+		n.used[name] = true
 	}
 	return filepath.Join(n.dir, name)
 }

@@ -56,25 +56,32 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 		return err
 	}
 	windows := bytes.Contains(mine, []byte("\r\n")) // Git on Windows checks files out with CRLF
-	base, mine = unixLines(base), unixLines(mine)
-	next, word := fresh, "wrote"
+	base = unixLines(base)
+	mine = unixLines(mine)
+	next := fresh
+	word := "wrote"
 	switch {
 	case mine == nil && base != nil && bytes.Equal(base, fresh):
-		next, word = nil, "left out (removed by hand)"
+		next = nil
+		word = "left out (removed by hand)"
 	case mine == nil:
 	case bytes.Equal(mine, fresh):
 		word = "unchanged"
 	case base == nil && allowsAll(mine, fresh, key):
-		next, word = mine, "unchanged (edited by hand)"
+		next = mine
+		word = "unchanged (edited by hand)"
 	case base == nil:
-		next, word = mine, "kept (no earlier generated version to merge with; remove the file to regenerate it)"
+		next = mine
+		word = "kept (no earlier generated version to merge with; remove the file to regenerate it)"
 	case bytes.Equal(mine, base):
 		word = "changed"
 	case bytes.Equal(base, fresh):
-		next, word = mine, "unchanged (edited by hand)"
+		next = mine
+		word = "unchanged (edited by hand)"
 	default:
 		if next, word = merge(base, mine, fresh, key), "merged"; next == nil {
-			next, word = mine, "kept (manual edits conflict with the generated changes)"
+			next = mine
+			word = "kept (manual edits conflict with the generated changes)"
 		}
 	}
 	if next != nil && !bytes.Equal(next, mine) {

@@ -23,21 +23,29 @@ func merge(base, mine, fresh []byte, key *policy.Key) []byte {
 
 // mergeLines is a three-way merge. It returns nil on a conflict or if the result is not a valid policy.
 func mergeLines(base, mine, fresh []byte) []byte {
-	b, m, f := lines(base), lines(mine), lines(fresh)
-	inMine, inFresh := commonLines(b, m), commonLines(b, f)
+	b := lines(base)
+	m := lines(mine)
+	f := lines(fresh)
+	inMine := commonLines(b, m)
+	inFresh := commonLines(b, f)
 	if inMine == nil || inFresh == nil {
 		return nil
 	}
 	var out []string
-	i, j, k := 0, 0, 0
+	i := 0
+	j := 0
+	k := 0
 	for s := 0; s <= len(b); s++ {
-		toMine, toFresh := len(m), len(f)
+		toMine := len(m)
+		toFresh := len(f)
 		if s < len(b) {
 			if toMine, toFresh = inMine[s], inFresh[s]; toMine < 0 || toFresh < 0 {
 				continue
 			}
 		}
-		was, here, there := b[i:s], m[j:toMine], f[k:toFresh]
+		was := b[i:s]
+		here := m[j:toMine]
+		there := f[k:toFresh]
 		switch {
 		case slices.Equal(here, was), slices.Equal(here, there):
 			out = append(out, there...)
@@ -51,7 +59,9 @@ func mergeLines(base, mine, fresh []byte) []byte {
 		if s < len(b) {
 			out = append(out, b[s])
 		}
-		i, j, k = s+1, toMine+1, toFresh+1
+		i = s + 1
+		j = toMine + 1
+		k = toFresh + 1
 	}
 	text := []byte(strings.Join(out, ""))
 	if _, err := policy.ParseAmong("merged", text); err != nil {
@@ -88,7 +98,8 @@ func commonLines(a, b []string) []int {
 		switch {
 		case j < len(b) && a[i] == b[j]:
 			out[i] = j
-			i, j = i+1, j+1
+			i = i + 1
+			j = j + 1
 		case j < len(b) && rest[i][j+1] > rest[i+1][j]:
 			j++
 		default:

@@ -58,13 +58,16 @@ func without(list []permission, others ...[]permission) []permission {
 // addLearned appends rules to mine for the permissions that fresh adds to base. It returns nil if fresh has other
 // changes or mine cannot be edited.
 func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
-	was, is, now := find(base, key), find(mine, key), find(fresh, key)
+	was := find(base, key)
+	is := find(mine, key)
+	now := find(fresh, key)
 	if was == nil || is == nil || now == nil || specWithoutRules(was) != specWithoutRules(now) {
 		return nil
 	}
 	text := string(mine)
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		before, after := permissions(was, d), permissions(now, d)
+		before := permissions(was, d)
+		after := permissions(now, d)
 		if len(without(before, after)) > 0 {
 			return nil
 		}
@@ -84,7 +87,8 @@ func allowsAll(mine, fresh []byte, key *policy.Key) bool {
 	if key == nil {
 		return false
 	}
-	is, now := find(mine, *key), find(fresh, *key)
+	is := find(mine, *key)
+	now := find(fresh, *key)
 	return is != nil && now != nil && specWithoutRules(is) == specWithoutRules(now) &&
 		len(without(permissions(now, policy.Ingress), permissions(is, policy.Ingress))) == 0 &&
 		len(without(permissions(now, policy.Egress), permissions(is, policy.Egress))) == 0
@@ -103,7 +107,8 @@ func documentOf(text []byte, key *policy.Key) []byte {
 // specWithoutRules serializes the remaining fields of a policy, such as its selector, for comparison.
 func specWithoutRules(p *policy.Policy) string {
 	spec := p.Spec
-	spec.Ingress, spec.Egress = nil, nil
+	spec.Ingress = nil
+	spec.Egress = nil
 	text, err := json.Marshal(spec)
 	if err != nil {
 		panic(err) // strings and numbers always encode

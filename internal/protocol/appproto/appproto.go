@@ -145,7 +145,9 @@ func kafka(b []byte, byClient bool) bool {
 	if !byClient || len(b) < 14 || int64(binary.BigEndian.Uint32(b)) != int64(len(b)-4) {
 		return false
 	}
-	key, version, name := binary.BigEndian.Uint16(b[4:]), binary.BigEndian.Uint16(b[6:]), int(binary.BigEndian.Uint16(b[12:]))
+	key := binary.BigEndian.Uint16(b[4:])
+	version := binary.BigEndian.Uint16(b[6:])
+	name := int(binary.BigEndian.Uint16(b[12:]))
 	return key < 100 && version < 30 && name > 0 && 14+name <= len(b) &&
 		bytes.IndexFunc(b[14:14+name], func(r rune) bool { return r <= ' ' || r > '~' }) < 0
 }

@@ -60,7 +60,8 @@ func (fs *Fragments) Read(b []byte, now time.Time) (p packet.Packet, ok, pending
 		if len(fs.open) == maxDatagrams {
 			fs.open = slices.Delete(fs.open, 0, 1)
 		}
-		i, fs.open = len(fs.open), append(fs.open, &datagram{datagramID: f.datagramID, began: now})
+		i = len(fs.open)
+		fs.open = append(fs.open, &datagram{datagramID: f.datagramID, began: now})
 	}
 	d := fs.open[i]
 	valid := d.add(f)
@@ -109,7 +110,8 @@ func (d *datagram) packet() packet.Packet {
 	}
 	p := packet.Packet{Src: d.src, Dst: d.dst, Protocol: identity.UDP, Whole: true}
 	if len(b) >= 8 {
-		p.SrcPort, p.DstPort = binary.BigEndian.Uint16(b), binary.BigEndian.Uint16(b[2:])
+		p.SrcPort = binary.BigEndian.Uint16(b)
+		p.DstPort = binary.BigEndian.Uint16(b[2:])
 		p.Payload = b[8:min(len(b), max(8, int(binary.BigEndian.Uint16(b[4:]))))]
 	}
 	return p

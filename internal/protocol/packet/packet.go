@@ -66,7 +66,8 @@ func (p *Packet) ipv4(b []byte) (rest []byte, ok bool) {
 	if len(b) < 20 || b[0]>>4 != 4 {
 		return nil, false
 	}
-	header, total := int(b[0]&15)*4, int(binary.BigEndian.Uint16(b[2:]))
+	header := int(b[0]&15) * 4
+	total := int(binary.BigEndian.Uint16(b[2:]))
 	if total == 0 { // the length does not fit in the field (BIG TCP)
 		total = len(b)
 	}
@@ -77,8 +78,10 @@ func (p *Packet) ipv4(b []byte) (rest []byte, ok bool) {
 	fragment := binary.BigEndian.Uint16(b[6:])
 	p.Fragment = fragment&offset != 0
 	p.First = fragment&more != 0 && !p.Fragment
-	p.Src, p.Dst = netip.AddrFrom4([4]byte(b[12:16])), netip.AddrFrom4([4]byte(b[16:20]))
-	p.Protocol, p.Length = identity.Protocol(b[9]), uint64(total)
+	p.Src = netip.AddrFrom4([4]byte(b[12:16]))
+	p.Dst = netip.AddrFrom4([4]byte(b[16:20]))
+	p.Protocol = identity.Protocol(b[9])
+	p.Length = uint64(total)
 	return b[header:min(total, len(b))], true
 }
 
@@ -88,7 +91,8 @@ func (p *Packet) ipv6(b []byte) (rest []byte, ok bool) {
 	if len(b) < 40 || b[0]>>4 != 6 {
 		return nil, false
 	}
-	p.Src, p.Dst = netip.AddrFrom16([16]byte(b[8:24])), netip.AddrFrom16([16]byte(b[24:40]))
+	p.Src = netip.AddrFrom16([16]byte(b[8:24]))
+	p.Dst = netip.AddrFrom16([16]byte(b[24:40]))
 	p.Protocol = identity.Protocol(b[6])
 	size := int(binary.BigEndian.Uint16(b[4:]))
 	p.Length = 40 + uint64(size)
@@ -144,7 +148,8 @@ func (p *Packet) transport(b []byte, icmp identity.Protocol) bool {
 func (p *Packet) ports(b []byte) bool {
 	switch {
 	case p.Protocol == identity.TCP && len(b) > 13:
-		p.Seq, p.Flags = binary.BigEndian.Uint32(b[4:]), b[13]
+		p.Seq = binary.BigEndian.Uint32(b[4:])
+		p.Flags = b[13]
 		if header := int(b[12]>>4) * 4; header >= 20 && header <= len(b) {
 			p.Payload = b[header:]
 		}
@@ -158,7 +163,8 @@ func (p *Packet) ports(b []byte) bool {
 	default: // truncated, or ICMP of the other address family
 		return false
 	}
-	p.SrcPort, p.DstPort = binary.BigEndian.Uint16(b), binary.BigEndian.Uint16(b[2:])
+	p.SrcPort = binary.BigEndian.Uint16(b)
+	p.DstPort = binary.BigEndian.Uint16(b[2:])
 	p.Third = p.DstPort
 	return true
 }
@@ -168,14 +174,17 @@ func (p *Packet) message(b []byte) bool {
 	if len(b) < 4 || p.Protocol == identity.ICMP && len(b) < 8 {
 		return false
 	}
-	request, reply := byte(8), byte(0)
+	request := byte(8)
+	reply := byte(0)
 	if p.Protocol == identity.ICMPv6 {
-		request, reply = 128, 129
+		request = 128
+		reply = 129
 	}
 	if (b[0] == request || b[0] == reply) && len(b) >= 6 {
 		p.SrcPort = binary.BigEndian.Uint16(b[4:])
 	}
-	p.DstPort, p.Third = uint16(b[0]), binary.BigEndian.Uint16(b)
+	p.DstPort = uint16(b[0])
+	p.Third = binary.BigEndian.Uint16(b)
 	return true
 }
 
@@ -188,6 +197,7 @@ func (p *Packet) arp(b []byte) bool {
 	if b = b[8:]; len(b) < 2*hardware+8 {
 		return false
 	}
-	p.Src, p.Dst = netip.AddrFrom4([4]byte(b[hardware:])), netip.AddrFrom4([4]byte(b[2*hardware+4:]))
+	p.Src = netip.AddrFrom4([4]byte(b[hardware:]))
+	p.Dst = netip.AddrFrom4([4]byte(b[2*hardware+4:]))
 	return true
 }

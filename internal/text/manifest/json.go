@@ -76,9 +76,11 @@ func appendAsYAML(out, text []byte) []byte {
 			r, size := decodeEscape(text[i:])
 			switch {
 			case r == '/':
-				out, spare = append(out, '/'), spare+1
+				out = append(out, '/')
+				spare = spare + 1
 			case size == 12:
-				out, spare = utf8.AppendRune(out, r), spare+11
+				out = utf8.AppendRune(out, r)
+				spare = spare + 11
 			case size == 6 && r == utf8.RuneError: // encoding/json decodes a lone surrogate as U+FFFD
 				out = append(out, `\ufffd`...)
 			default:

@@ -77,7 +77,8 @@ func Settle(n *yaml.Node, plain bool) {
 		if n.Kind != yaml.MappingNode || i%2 == 1 || c.Kind != yaml.ScalarNode {
 			Settle(c, plain)
 		} else if key, ok := Key(c); ok && Tag(c) != "!!str" && !(plain && booleans[c.Value] != "") {
-			c.Tag, c.Value = "!!str", key
+			c.Tag = "!!str"
+			c.Value = key
 		}
 	}
 	if n.Kind != yaml.ScalarNode {
@@ -88,7 +89,8 @@ func Settle(n *yaml.Node, plain bool) {
 		n.Tag = tag
 	case "!!bool":
 		if word := booleans[n.Value]; word != "" && !plain {
-			n.Tag, n.Value = tag, word
+			n.Tag = tag
+			n.Value = word
 		}
 	}
 }

@@ -16,7 +16,8 @@ type Document struct {
 // document.
 func Split(text []byte) []Document {
 	var out []Document
-	start, line := 0, 1
+	start := 0
+	line := 1
 	cut := func(at int) {
 		if at > start {
 			out = append(out, splitJSONValues(Document{text[start:at], line})...)
@@ -86,7 +87,8 @@ func splitJSONValues(d Document) []Document {
 		return []Document{d}
 	}
 	var out []Document
-	start, line := 0, d.Line
+	start := 0
+	line := d.Line
 	for i, end := range ends {
 		if i == len(ends)-1 {
 			end = len(d.Text)

@@ -19,7 +19,8 @@ func Name(name string, known []string) (best string) {
 			distance++
 		}
 		if distance < limit || distance == limit && (best == "" || k < best) {
-			best, limit = k, distance
+			best = k
+			limit = distance
 		}
 	}
 	return best

@@ -24,7 +24,8 @@ func (s *Server) sendsProtobuf(r *http.Request) bool {
 // list serves a collection in one page. It supports a field selector for either the name or the node.
 func (s *Server) list(w http.ResponseWriter, r *http.Request, at target) {
 	s.lock()
-	objects, meta := maps.Clone(s.objects[at.collection]), metav1.ListMeta{ResourceVersion: strconv.Itoa(s.version)}
+	objects := maps.Clone(s.objects[at.collection])
+	meta := metav1.ListMeta{ResourceVersion: strconv.Itoa(s.version)}
 	s.mu.Unlock()
 	selector := r.URL.Query().Get("fieldSelector")
 	var items []object

@@ -47,7 +47,8 @@ func (s *Server) change(kind string, build func() Message, do func(collection, k
 	s.lock()
 	defer s.mu.Unlock()
 	s.version++
-	version, m := strconv.Itoa(s.version), build()
+	version := strconv.Itoa(s.version)
+	m := build()
 	o := object{build: func() Message {
 		m := build()
 		m.SetResourceVersion(version)

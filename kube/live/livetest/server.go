@@ -65,7 +65,9 @@ func (s *Server) Hangup() { s.http.CloseClientConnections() }
 func (s *Server) lock() {
 	s.mu.Lock()
 	if s.objects == nil {
-		s.objects, s.refused, s.more = map[string]map[string]object{}, map[string]int{}, make(chan struct{})
+		s.objects = map[string]map[string]object{}
+		s.refused = map[string]int{}
+		s.more = make(chan struct{})
 	}
 }
 
@@ -173,7 +175,8 @@ func (t target) contains(key string) bool {
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	at := targetOf(r)
 	s.lock()
-	refused, hook := s.refused[at.collection], s.hook
+	refused := s.refused[at.collection]
+	hook := s.hook
 	s.mu.Unlock()
 	w.Header().Set("Content-Type", "application/json")
 	switch get := r.Method == http.MethodGet; {

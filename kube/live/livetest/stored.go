@@ -25,7 +25,8 @@ func (s *Server) serveStored(w http.ResponseWriter, r *http.Request, at target) 
 		DryRun   []string
 	}
 	_ = json.Unmarshal(body, &sent)
-	key, dryRun := at.namespace+"/"+cmp.Or(at.name, sent.Metadata.Name), r.URL.Query().Has("dryRun") || len(sent.DryRun) > 0
+	key := at.namespace + "/" + cmp.Or(at.name, sent.Metadata.Name)
+	dryRun := r.URL.Query().Has("dryRun") || len(sent.DryRun) > 0
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

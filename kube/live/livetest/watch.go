@@ -33,7 +33,8 @@ func (s *Server) notifyLocked(kind watch.EventType, collection, key string, o ob
 func (s *Server) Forget() {
 	s.lock()
 	defer s.mu.Unlock()
-	s.events, s.oldest = nil, s.version+1
+	s.events = nil
+	s.oldest = s.version + 1
 }
 
 // Expire ends the watches of a kind with 410 Gone, so that clients list it again.
@@ -49,7 +50,9 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, at target) {
 	from, _ := strconv.Atoi(r.URL.Query().Get("resourceVersion"))
 	for protobuf := s.sendsProtobuf(r); ; {
 		s.lock()
-		events, oldest, more := s.events, s.oldest, s.more
+		events := s.events
+		oldest := s.oldest
+		more := s.more
 		s.mu.Unlock()
 		if from+1 < oldest {
 			_, _ = w.Write(event{kind: watch.Error}.encode(protobuf))

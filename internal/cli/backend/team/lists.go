@@ -35,7 +35,8 @@ func (n *namespace) graph() api.Graph {
 // flows returns one row for each edge, with the total of the connections that had its current verdict. Single
 // connections are not published.
 func (n *namespace) flows(service, verdict string) []api.Flow {
-	out, world := []api.Flow{}, n.world(n.state)
+	out := []api.Flow{}
+	world := n.world(n.state)
 	for _, e := range n.used() {
 		row := api.Flow{Time: e.Last, Event: "total", Client: e.Client.String(), Server: apirow.EndText(&e, e.Server), Name: e.Server.Name,
 			Protocol: e.Protocol.String(), Port: e.Port, AppProtocol: e.Application.Name, Process: apirow.Edge(&e).Process}
@@ -44,11 +45,14 @@ func (n *namespace) flows(service, verdict string) []api.Flow {
 		}
 		switch now := n.published[e.Key].Verdict; {
 		case e.Denied() > 0 && (now == api.VerdictDeny || e.Passed() == 0):
-			row.Verdict, row.Count = policy.Deny.String(), e.Denied()
+			row.Verdict = policy.Deny.String()
+			row.Count = e.Denied()
 		case e.WouldDeny() > 0 && now == api.VerdictAlert:
-			row.Verdict, row.Count = policy.Alert.String(), e.WouldDeny()
+			row.Verdict = policy.Alert.String()
+			row.Count = e.WouldDeny()
 		default:
-			row.Verdict, row.Count = policy.Allow.String(), e.Passed()
+			row.Verdict = policy.Allow.String()
+			row.Count = e.Passed()
 		}
 		seen := resolve.SeenEdge(n.view, &e)
 		d, _, _ := world.Strictest(&seen)

@@ -124,11 +124,13 @@ func (g *Graphs) loadPolicies(ctx context.Context, n *namespace) (err error) {
 				return err
 			}
 			if p, _, ok := policy.ParseClosed(kind.resource+"/"+n.name+"/"+m.Metadata.Name, text); ok {
-				n.policies, n.states[p.Key()] = append(n.policies, p), status
+				n.policies = append(n.policies, p)
+				n.states[p.Key()] = status
 			}
 		}
 	}
-	byRef, modes := map[state.PolicyRef]state.Policy{}, map[identity.Service]*policy.Mode{}
+	byRef := map[state.PolicyRef]state.Policy{}
+	modes := map[identity.Service]*policy.Mode{}
 	for _, p := range n.policies {
 		byRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes, Applied: n.states[p.Key()].Metadata.CreationTimestamp}
 	}

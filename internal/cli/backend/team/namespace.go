@@ -89,7 +89,9 @@ func (n *namespace) addService(s servicegraph.Service) {
 
 func (n *namespace) newView(graphs []*servicegraph.Graph) *identity.View {
 	index := identity.NewIndex("")
-	fronts, nodes, networks := map[string]identity.KubeService{}, map[string]identity.NodeInfo{}, map[string][]netip.Prefix{}
+	fronts := map[string]identity.KubeService{}
+	nodes := map[string]identity.NodeInfo{}
+	networks := map[string][]netip.Prefix{}
 	for _, g := range graphs {
 		for _, ks := range g.Fronts {
 			fronts[ks.Namespace+"/"+ks.Name] = ks

@@ -32,7 +32,8 @@ func (n *namespace) world(s *state.State) simulate.World {
 	w.Judge = func(c policy.Connection) policy.Decision {
 		d := own(c)
 		if e := edges[keyOf(c)]; e != nil {
-			d.Egress, d.Ingress = n.combine(d.Egress, e.Egress, c.Client), n.combine(d.Ingress, e.Ingress, c.Server)
+			d.Egress = n.combine(d.Egress, e.Egress, c.Client)
+			d.Ingress = n.combine(d.Ingress, e.Ingress, c.Server)
 			d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
 		}
 		return d
@@ -43,7 +44,8 @@ func (n *namespace) world(s *state.State) simulate.World {
 func keyOf(c policy.Connection) flow.Key {
 	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
 	if c.Server.Kind == identity.World && len(c.Names) > 0 { // the host's addresses change
-		key.Server.Name, key.Server.Addr = c.Names[0], netip.Addr{}
+		key.Server.Name = c.Names[0]
+		key.Server.Addr = netip.Addr{}
 	}
 	return key
 }
@@ -68,7 +70,8 @@ func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, en
 	service := flow.EndOf(end).Service
 	switch {
 	case !other.Denied:
-		out.Verdict, out.Reason = policy.Allow, other.Rule+", which administrators manage, allows it"
+		out.Verdict = policy.Allow
+		out.Reason = other.Rule + ", which administrators manage, allows it"
 	case other.Rule != "":
 		out.Reason = other.Rule + ", which administrators manage, denies it"
 	case service.Namespace == n.name:

@@ -21,7 +21,8 @@ func Interface(host string) ruleset.Interface {
 // namespace.
 func detoured(host string, d ruleset.Detour) ruleset.Interface {
 	i := Interface(host)
-	i.Detour, i.HostIndex = d, 2
+	i.Detour = d
+	i.HostIndex = 2
 	return i
 }
 

@@ -30,14 +30,18 @@ func RandomSpec(rnd *rand.Rand, host string) ruleset.Spec {
 			to := from + uint16(rnd.IntN(4))
 			switch {
 			case proto == 0:
-				from, to = 0, 0
+				from = 0
+				to = 0
 			case rnd.IntN(3) == 0:
-				from, to = 0, 65535
+				from = 0
+				to = 65535
 			}
 			p := netip.MustParsePrefix(peer).Masked()
 			e := policy.Entry{Peer: p, Protocol: proto, Port: from, EndPort: to}
 			if rnd.IntN(8) == 0 {
-				e.Port, e.EndPort, e.EndProtocol = 0, 65535, e.Protocol+identity.Protocol(rnd.IntN(80)+1)
+				e.Port = 0
+				e.EndPort = 65535
+				e.EndProtocol = e.Protocol + identity.Protocol(rnd.IntN(80)+1)
 			}
 			if denied {
 				deniedEntries = append(deniedEntries, e)
@@ -45,7 +49,8 @@ func RandomSpec(rnd *rand.Rand, host string) ruleset.Spec {
 				entries = append(entries, e)
 			}
 		}
-		s.Entries, s.Denied = policy.ListOf(entries...), policy.ListOf(deniedEntries...)
+		s.Entries = policy.ListOf(entries...)
+		s.Denied = policy.ListOf(deniedEntries...)
 		return s
 	}
 	return ruleset.Spec{Mode: policy.Mode(rnd.IntN(3)), Sides: policy.Sides{Egress: side(), Ingress: side()}, Interfaces: []ruleset.Interface{Interface(host)}}

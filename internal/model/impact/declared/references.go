@@ -36,7 +36,8 @@ var (
 // References returns the Services that pods name, each once per client. order is the configured label order.
 // Values from Secrets and ConfigMaps are not read.
 func References(pods []corev1.Pod, v *identity.View, order []string) (out []Reference) {
-	services, found := indexServices(v), map[Reference]bool{}
+	services := indexServices(v)
+	found := map[Reference]bool{}
 	for i := range pods {
 		p := &pods[i]
 		if p.Spec.HostNetwork {
@@ -51,7 +52,8 @@ func References(pods []corev1.Pod, v *identity.View, order []string) (out []Refe
 			for _, text := range texts {
 				for _, r := range services.namedIn(text, client) {
 					if !found[r] {
-						found[r], out = true, append(out, r)
+						found[r] = true
+						out = append(out, r)
 					}
 				}
 			}
@@ -81,7 +83,9 @@ func (ix serviceIndex) namedIn(text string, client identity.Service) (out []Refe
 	text = userinfo.ReplaceAllString(text, "//")
 	afterKey := false
 	for _, m := range word.FindAllStringSubmatchIndex(text, -1) {
-		before, host, after := text[:m[0]], text[m[2]:m[3]], text[m[1]:]
+		before := text[:m[0]]
+		host := text[m[2]:m[3]]
+		after := text[m[1]:]
 		inURL := strings.HasSuffix(before, "//")
 		isHost := afterKey || inURL
 		afterKey = hostKey.MatchString(host) && !isHost || afterKey && strings.HasPrefix(after, ",")

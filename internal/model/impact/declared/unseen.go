@@ -82,7 +82,8 @@ func IsManualRun(w *identity.Workload) bool {
 
 // usage indexes edges by their key, and by each end alone. A node's probes are not use.
 func usage(edges []flow.Edge) (used, decided map[flow.Key]bool) {
-	used, decided = map[flow.Key]bool{}, map[flow.Key]bool{}
+	used = map[flow.Key]bool{}
+	decided = map[flow.Key]bool{}
 	for i := range edges {
 		e := &edges[i]
 		if !e.Decision.At.IsZero() {

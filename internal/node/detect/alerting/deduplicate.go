@@ -38,7 +38,8 @@ func (am *Manager) Report(c alert.Case, conn policy.Connection) {
 	}
 	if c.Record.Event == flow.Denied || c.Record.Event == flow.NewConnection {
 		if change := am.causeOf(&c, conn); change != nil {
-			c.Until, c.Change = change.until(), change.name
+			c.Until = change.until()
+			c.Change = change.name
 		}
 	}
 	am.alerts.Report(c)

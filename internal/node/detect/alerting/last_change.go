@@ -38,11 +38,13 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	if am.health.WhyUnready() != "" {
 		return // loading the state at startup is not a change
 	}
-	now, older := am.now(), am.recentChanges()
+	now := am.now()
+	older := am.recentChanges()
 	c := lastChange{before: evaluated{policies: p.Before, modes: p.ModesBefore}, began: now, alertIDs: sync.OnceValue(am.alertIDs)}
 	c.objects, c.name, c.undo = am.describeChange(p, now)
 	if c.objects != "" && len(older) > 0 && older[0].objects == c.objects && now.Sub(older[0].began) < oneChange {
-		c, older = *older[0], older[1:]
+		c = *older[0]
+		older = older[1:]
 	}
 	c.ended = now
 	list := append([]*lastChange{&c}, older[:min(len(older), maxChanges-1)]...)
@@ -99,7 +101,8 @@ func (am *Manager) forgetChanges() {
 
 // causeOf returns the recent change that began to deny an edge that was seen working before, or nil.
 func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
-	changes, is := am.recentChanges(), desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
+	changes := am.recentChanges()
+	is := desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
 	if len(changes) == 0 || is == policy.Allow || c.Worked.IsZero() || changes[0].blocked(c.Decision) {
 		return nil
 	}

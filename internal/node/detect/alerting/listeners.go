@@ -49,7 +49,8 @@ func (l *listeners) on(w *identity.Workload, protocol identity.Protocol, number 
 		return is.ports[procinfo.Port{Protocol: protocol, Number: number}]
 	}
 	if now.Sub(l.since) >= listeningFor {
-		l.served, l.since = map[flow.Key]bool{}, now
+		l.served = map[flow.Key]bool{}
+		l.since = now
 		for _, e := range l.am.observer.Graph.Edges() {
 			if e.Allowed() {
 				l.served[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true

@@ -30,7 +30,8 @@ func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Al
 			text = r.Service + " keeps its mode while the emergency switch is on"
 			return desired.ErrSkip
 		}
-		r.Was, p.Automatic = p.ModesBefore.OwnOf(service), true
+		r.Was = p.ModesBefore.OwnOf(service)
+		p.Automatic = true
 		switch breaks := unrelatedBreaks(a, am.hooks.Preview(p)); {
 		case len(breaks) > 0:
 			text = fmt.Sprintf("%s stays in mode %s: enforce would deny %d connections that were seen, such as %s",

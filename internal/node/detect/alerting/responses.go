@@ -161,7 +161,9 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 		am.recordResponse(r.Alert, r.Kind, fmt.Sprintf("no response: %d are active already", maxActive))
 		return
 	}
-	text, done, err := "", false, error(nil)
+	text := ""
+	done := false
+	err := error(nil)
 	switch r.Do {
 	case config.DoEnforce:
 		text, done, err = am.raiseMode(ctx, &r, a, rule.Preview)

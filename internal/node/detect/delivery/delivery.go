@@ -84,7 +84,8 @@ func (d *Sinks) Send(a alert.Alert) (err error) {
 
 // startSinks starts delivery and returns a function that stops it.
 func (d *Sinks) startSinks() (func(), error) {
-	number, keys := map[string]int{}, []string{}
+	number := map[string]int{}
+	keys := []string{}
 	for _, cfg := range d.cfg.Sinks {
 		out, err := sink.Open(cfg)
 		if err != nil {
@@ -96,7 +97,8 @@ func (d *Sinks) startSinks() (func(), error) {
 		if number[cfg.Kind]++; number[cfg.Kind] > 1 {
 			x.name = fmt.Sprintf("%s-%d", cfg.Kind, number[cfg.Kind])
 		}
-		d.all, keys = append(d.all, x), append(keys, x.key)
+		d.all = append(d.all, x)
+		keys = append(keys, x.key)
 	}
 	var err error
 	if d.queue, err = store.OpenAlertQueue(d.store, keys); err != nil {

@@ -64,10 +64,15 @@ func (x *sender) run(ctx context.Context, stop <-chan struct{}) {
 		more, err := x.deliver(ctx)
 		x.recordResult(err)
 		var wait <-chan time.Time
-		pending, again, tick := x.pending, x.again, refresh.C
+		pending := x.pending
+		again := x.again
+		tick := refresh.C
 		switch pause := requestedPause(err); {
 		case pause > 0:
-			wait, pending, again, tick = time.After(pause+rand.N(sinkRetry)), nil, nil, nil
+			wait = time.After(pause + rand.N(sinkRetry))
+			pending = nil
+			again = nil
+			tick = nil
 		case err != nil:
 			wait = time.After(retry - rand.N(retry/4)) // so that nodes do not retry in step
 			if retry = min(2*retry, sinkRetryMax); !mayDependOnAlert(err) {
@@ -139,7 +144,8 @@ func (x *sender) sendNext(ctx context.Context, after uint64) (uint64, error) {
 	case err != nil:
 		x.lose(err)
 	case a.Severity.AtLeast(x.cfg.Severity):
-		id, f := fmt.Sprintf("%s-%d-%x", x.d.cfg.Node, n, a.Time.UnixMilli()), finding{a.ID, a.Kind}
+		id := fmt.Sprintf("%s-%d-%x", x.d.cfg.Node, n, a.Time.UnixMilli())
+		f := finding{a.ID, a.Kind}
 		switch err := x.Deliver(ctx, &sink.Message{ID: id, Version: version.Release(), Alert: *a, Update: x.sent[f]}); {
 		case errors.Is(err, sink.ErrRejected):
 			x.lose(fmt.Errorf("alert %s: %w", a.ID, err))

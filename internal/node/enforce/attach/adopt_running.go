@@ -28,7 +28,8 @@ type adoption struct {
 func (h *Handler) adoptAll(ctx context.Context, list []adoption) []error {
 	h.adopting.Lock()
 	defer h.adopting.Unlock()
-	errs, plans := make([]error, len(list)), make([]*plan, len(list))
+	errs := make([]error, len(list))
+	plans := make([]*plan, len(list))
 	open := make([][]procinfo.OpenConnection, len(list))
 	for i, a := range list {
 		if plans[i], errs[i] = h.planAdoption(ctx, a); plans[i] == nil {

@@ -99,7 +99,8 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	if p.record, p.ns, err = h.describe(req); err != nil {
 		return nil, err
 	}
-	p.record.StartSeen, p.record.JustStarted = a.startSeen, a.justStarted
+	p.record.StartSeen = a.startSeen
+	p.record.JustStarted = a.justStarted
 	if a.container.Source == "" {
 		p.late = h.identify(ctx, sent, &p.record)
 	} else {
@@ -113,7 +114,8 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 // activate adds the workload of a plan to the dataplane, and waits for its rules and those of its peers.
 func (h *Handler) activate(ctx context.Context, p *plan) error {
 	defer p.ns.Close()
-	req, before := p.req, p.generation
+	req := p.req
+	before := p.generation
 	w, known, err := h.add(p.record)
 	if err != nil {
 		return err

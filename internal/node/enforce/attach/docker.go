@@ -189,7 +189,9 @@ func (h *Handler) adoptDocker(ctx context.Context) (failed map[string]dockerEven
 // inspectQueued inspects the queued containers. It takes the queue a second time, because the peers of a container often
 // start at the same moment.
 func (h *Handler) inspectQueued(ctx context.Context) (found map[string]runtimes.Container, events, failed map[string]dockerEvent) {
-	found, events, failed = map[string]runtimes.Container{}, map[string]dockerEvent{}, map[string]dockerEvent{}
+	found = map[string]runtimes.Container{}
+	events = map[string]dockerEvent{}
+	failed = map[string]dockerEvent{}
 	for range 2 {
 		for id, e := range h.docker.take() {
 			if e.onlyConnected && !h.docker.networkless.has(id) { // SyncNetworks follows the networks of workloads

@@ -16,7 +16,8 @@ import (
 // names none.
 func (a *attachment) complete() (err error) {
 	if c, ok := runtimes.DockerStart(a.RuntimeConfig, a.addrs); ok {
-		a.container, a.Resolvers = c, c.Resolvers
+		a.container = c
+		a.Resolvers = c.Resolvers
 	} else if found, ok := runtimes.NomadAllocation(a.Args); ok {
 		a.container.Found = found
 		a.container.Published = runtimes.PortMappings(a.RuntimeConfig)

@@ -73,7 +73,8 @@ func New(e env.Env, desired *desired.State, dp *dataplane.Manager) *Handler {
 	}
 	h.runtimes = runtimes.New(runtimes.Config{Containerd: h.cfg.Containerd, Podman: h.cfg.Podman, Docker: h.cfg.Docker, CRIO: h.cfg.CRIO})
 	h.runtimes.AddContainerds(otherContainerds(h.cfg.Containerd)...)
-	h.chain, h.rescan = h.newChainMonitor(), make(chan struct{}, 1)
+	h.chain = h.newChainMonitor()
+	h.rescan = make(chan struct{}, 1)
 	h.docker.wake = make(chan struct{}, 1)
 	return h
 }

@@ -21,7 +21,8 @@ func (h *Handler) newChainMonitor() *chain.Monitor {
 		Persists: func(problem string) { h.hooks.Unchained(problem) },
 	}
 	if h.cfg.Kubernetes != nil {
-		m.ConfDir, m.BinDir = h.cfg.Kubernetes.CNIConfDir, h.cfg.Kubernetes.CNIBinDir
+		m.ConfDir = h.cfg.Kubernetes.CNIConfDir
+		m.BinDir = h.cfg.Kubernetes.CNIBinDir
 	}
 	h.health.Block("chain", m.Problem())
 	return m
@@ -36,7 +37,8 @@ func (h *Handler) PluginDirs(ctx context.Context) chain.PluginDirs { return h.ch
 // installedAt returns when Bulkhead was installed in the cluster or on this node, whichever is earlier. It is zero if
 // neither is known.
 func (h *Handler) installedAt(ctx context.Context) time.Time {
-	cluster, node := h.hooks.InstalledAt(ctx), install.ReadRecord(h.cfg.StateDir).Since
+	cluster := h.hooks.InstalledAt(ctx)
+	node := install.ReadRecord(h.cfg.StateDir).Since
 	if cluster.IsZero() || !node.IsZero() && node.Before(cluster) {
 		return node
 	}

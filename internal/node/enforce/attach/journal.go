@@ -29,7 +29,8 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 		defer h.LearnOpen() // once all of them have their identity
 	}
 	for _, p := range list {
-		id, ifname := p.Request.ContainerID, p.Request.IfName
+		id := p.Request.ContainerID
+		ifname := p.Request.IfName
 		err := h.attach(ctx, attachment{CNIRequest: p.Request})
 		switch {
 		case api.HasCode(err, api.BadRequest): // a retry would fail too
@@ -39,7 +40,8 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			continue
 		default:
 			a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(id)}.Alert(h.cfg.Node)
-			a.Severity, a.Breaks = alert.High, ""
+			a.Severity = alert.High
+			a.Breaks = ""
 			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon was unreachable (%s); its rules are active now",
 				a.Client.Workload, p.Time.UTC().Format(time.RFC3339), p.Cause)
 			a.Advice = "set failurePolicy to closed in the conflist, or find out why the daemon was down"

@@ -35,11 +35,13 @@ func (h *Handler) LearnOpen() (gaps []string) {
 // learnOpen reports open connections. They can last for days, and the flow log has only those that began after
 // adoption. A doubtful one counts as use of a known edge, but adds none.
 func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
-	me, w := h.index.View().Workload(id), h.dataplane.Lookup(id)
+	me := h.index.View().Workload(id)
+	w := h.dataplane.Lookup(id)
 	if me == nil || w == nil {
 		return // ended meanwhile
 	}
-	now, mode := h.now(), h.desired.Snapshot().Modes.Of(me.Service)
+	now := h.now()
+	mode := h.desired.Snapshot().Modes.Of(me.Service)
 	for _, c := range list {
 		r := flow.Record{Time: now, Workload: id, Event: flow.NewConnection, Direction: c.Direction, Client: c.Client, Server: c.Server,
 			Protocol: identity.TCP, Port: c.Port, Verdict: policy.Allow, Count: 1, Late: true, Activity: max(c.Exchanges, 1)}
@@ -48,7 +50,8 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 			continue // the peer is gone, and the socket has not noticed
 		case c.Guessed && (w.Record().StartSeen || now.Sub(me.Since) > adoptionWindow),
 			c.Direction == policy.Ingress && w.Active().Spec.Redirected: // the local port is the proxy's
-			r.Event, r.Count = flow.Usage, 0
+			r.Event = flow.Usage
+			r.Count = 0
 		case mode == policy.Learn || !h.denies(me, c, nil):
 		case mode == policy.AlertMode:
 			r.Verdict = policy.Alert
@@ -61,7 +64,8 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 
 // changedOwner reports whether an address has lost its workload while a connection was idle.
 func (h *Handler) changedOwner(a netip.Addr, now time.Time, idle time.Duration) bool {
-	was, is := h.index.Name(a, now.Add(-idle)).Workload, h.index.Name(a, now).Workload
+	was := h.index.Name(a, now.Add(-idle)).Workload
+	is := h.index.Name(a, now).Workload
 	return was != nil && (is == nil || was.Service != is.Service)
 }
 
@@ -78,7 +82,8 @@ func (h *Handler) denies(me *identity.Workload, c procinfo.OpenConnection, expec
 	conn := policy.Connection{Client: peer(c.Client), Server: peer(c.Server), Protocol: identity.TCP, Port: c.Port}
 	own := identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: me}
 	if c.Direction == policy.Egress {
-		conn.Client, conn.Names = own, h.dataplane.NamesOf(me.ID, c.Server)
+		conn.Client = own
+		conn.Names = h.dataplane.NamesOf(me.ID, c.Server)
 		return h.desired.Snapshot().At(view).DecideSide(conn, policy.Egress).Verdict == policy.Deny
 	}
 	own.Addr, conn.Server = c.Server, own

@@ -21,7 +21,8 @@ func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *stor
 	if former != nil { // one more interface, or started again: a runtime's labels never change
 		old := former.Record()
 		if record.RuntimeLabels = old.RuntimeLabels; len(old.RuntimeLabels) > 0 {
-			record.Namespace, record.Name = old.Namespace, old.Name
+			record.Namespace = old.Namespace
+			record.Name = old.Name
 			return false
 		}
 	}

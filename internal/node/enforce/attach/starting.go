@@ -38,9 +38,11 @@ func (h *Handler) WithoutEarlyPackets(next func(string, flow.Record)) func(strin
 			next(id, r)
 			return
 		}
-		pending, early := h.callsUnknownNeighbour, h.isEarlyCall
+		pending := h.callsUnknownNeighbour
+		early := h.isEarlyCall
 		if r.Event == flow.Spoof {
-			pending, early = hasUnannouncedInterface, h.isEarlyFrame
+			pending = hasUnannouncedInterface
+			early = h.isEarlyFrame
 		}
 		pass := func() {
 			if !early(w, r) {

@@ -130,13 +130,15 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 		b.row.Waits = "it can have no rules"
 		return b, true
 	}
-	b.row.Reason, b.row.Restart = "it was started before Bulkhead was installed", h.restartCommand(b.row)
+	b.row.Reason = "it was started before Bulkhead was installed"
+	b.row.Restart = h.restartCommand(b.row)
 	if b.unchained = h.startedAfterInstallation(c, installed); b.unchained {
 		b.row.Reason = notCalled(c.Source)
 	}
 	foreign, err := hostnet.ForeignInterface(c.NetNS)
 	if foreign != "" && isEngineInterface(c, foreign) {
-		foreign, err = "", nil
+		foreign = ""
+		err = nil
 	}
 	if errors.Is(err, hostnet.ErrNotHere) {
 		return b, false
@@ -144,7 +146,8 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 	b.identity = h.identityOf(&b)
 	b.row.Service, b.row.Mode = b.identity.Service.String(), h.desired.Snapshot().Modes.Of(b.identity.Service).String()
 	if err != nil {
-		b.row.Error, b.row.Waits = err.Error(), "it could not be inspected"
+		b.row.Error = err.Error()
+		b.row.Waits = "it could not be inspected"
 		return b, true
 	}
 	if b.open, err = procinfo.OpenConnections(c.NetNS); err != nil {
@@ -193,7 +196,8 @@ func (h *Handler) predictEnds(list []candidate) {
 				}
 			}
 			if len(b.row.Ends) > 0 && b.row.Waits == "" && !b.unchained {
-				b.row.Waits, again = "policy would close some of its connections", true
+				b.row.Waits = "policy would close some of its connections"
+				again = true
 			}
 		}
 	}
@@ -227,7 +231,8 @@ func (h *Handler) identityOf(b *candidate) *identity.Workload {
 // nameOpen formats an open connection for display.
 func (h *Handler) nameOpen(me *identity.Workload, c procinfo.OpenConnection) string {
 	view := h.index.View()
-	client, server := view.Peer(c.Client).String(), view.Peer(c.Server).String()
+	client := view.Peer(c.Client).String()
+	server := view.Peer(c.Server).String()
 	if c.Direction == policy.Egress {
 		client = me.Service.String()
 	} else {

@@ -25,7 +25,8 @@ func (h *Handler) keepUnprotected(rest []candidate) {
 	u := &h.unprotected
 	u.mu.Lock()
 	before := u.exposed
-	u.list, u.exposed = nil, map[string]exposure{}
+	u.list = nil
+	u.exposed = map[string]exposure{}
 	for _, b := range rest {
 		u.list = append(u.list, b.row)
 		if b.row.Mode != policy.Enforce.String() {
@@ -33,7 +34,8 @@ func (h *Handler) keepUnprotected(rest []candidate) {
 		}
 		e := cmp.Or(before[b.ID], exposure{since: time.Now()})
 		if !e.alerted && time.Since(e.since) >= unenforcedGrace {
-			e.alerted, alerts = true, append(alerts, h.unenforcedAlert(b))
+			e.alerted = true
+			alerts = append(alerts, h.unenforcedAlert(b))
 		}
 		u.exposed[b.ID] = e
 	}
@@ -46,7 +48,8 @@ func (h *Handler) keepUnprotected(rest []candidate) {
 func (h *Handler) unenforcedAlert(b candidate) alert.Alert {
 	name := b.row.Namespace + "/" + b.row.Name
 	a := alert.Tampering{Time: h.now(), Workload: b.identity}.Alert(h.cfg.Node)
-	a.Severity, a.Breaks = alert.High, ""
+	a.Severity = alert.High
+	a.Breaks = ""
 	a.Reason = fmt.Sprintf("%s runs without rules although %s enforces: %s; %s", name, b.row.Service, b.row.Reason, cmp.Or(b.row.Error, b.row.Waits))
 	a.Advice = fmt.Sprintf("bulkhead adopt %s, or restart it: %s", name, b.row.Restart)
 	return a
@@ -55,7 +58,8 @@ func (h *Handler) unenforcedAlert(b candidate) alert.Alert {
 // alertUnchained raises an alert for a container that started without the plugin after the installation.
 func (h *Handler) alertUnchained(b *candidate) {
 	a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(b.ID)}.Alert(h.cfg.Node)
-	a.Severity, a.Breaks = alert.High, ""
+	a.Severity = alert.High
+	a.Breaks = ""
 	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
 		a.Client.Workload, b.Since.UTC().Format(time.RFC3339), notCalled(b.Source))
 	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; bulkhead-cni install --watch restores the plugin automatically"

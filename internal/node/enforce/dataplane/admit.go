@@ -149,7 +149,8 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 
 // merged returns the record with the interfaces of another ADD, and whether it changed.
 func (w *workload) merged(more store.Workload) (store.Workload, bool) {
-	r, changed := w.Record(), false
+	r := w.Record()
+	changed := false
 	r.Interfaces = slices.Clone(r.Interfaces)
 	for _, ifc := range more.Interfaces {
 		at := slices.IndexFunc(r.Interfaces, func(i store.Interface) bool { return i.Name == ifc.Name })

@@ -106,7 +106,8 @@ func (dp *Manager) affectedWorkloads(since uint64) []*workload {
 	dp.changes.followed.mu.Lock()
 	defer dp.changes.followed.mu.Unlock()
 	state := dp.desired.Snapshot()
-	view, set := dp.index.View(), state.Policies.Set
+	view := dp.index.View()
+	set := state.Policies.Set
 	since = min(since, dp.changes.followed.generation)
 	touched := dp.changes.affected.since(set, view, since)
 	guards := dp.protector.Affected(view, state, since)
@@ -142,7 +143,9 @@ func (a *affected) since(set *policy.Set, view *identity.View, from uint64) *pol
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.result == nil || a.set != set || a.from != from || a.to != view.Generation {
-		a.set, a.from, a.to = set, from, view.Generation
+		a.set = set
+		a.from = from
+		a.to = view.Generation
 		a.result = set.Affected(view, view.Since(from))
 	}
 	return a.result

@@ -51,7 +51,8 @@ func (w *workload) followForwarding(e firewall.Event) {
 
 // followLayout finds out how the workload uses its interfaces, and updates the rules if that changed.
 func (w *workload) followLayout() {
-	r, runtime := w.Record(), map[int][]netip.Addr{}
+	r := w.Record()
+	runtime := map[int][]netip.Addr{}
 	w.mu.Lock()
 	for _, i := range r.Interfaces {
 		if index := w.places[i.Name].Index; index != 0 {
@@ -120,7 +121,8 @@ func (w *workload) followRewriting(g *nsHandle) {
 		return
 	}
 	if now != g.redirected || g.hookFull {
-		g.redirected, g.hookFull = now, false
+		g.redirected = now
+		g.hookFull = false
 		w.log.Info("NAT changed", "redirected", now)
 		w.schedule("redirect")
 	}

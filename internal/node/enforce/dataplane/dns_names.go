@@ -51,7 +51,8 @@ func (dp *Manager) NamesKnown(client, server identity.Peer) []string {
 
 // OpenName allows an address in the background, as if a DNS response had returned it for the name.
 func (dp *Manager) OpenName(of Workload, name string, addr netip.Addr) {
-	w, answer := of.internal(), flow.Answer{Names: []string{name}, Addrs: []flow.AnswerAddr{{Addr: addr}}}
+	w := of.internal()
+	answer := flow.Answer{Names: []string{name}, Addrs: []flow.AnswerAddr{{Addr: addr}}}
 	dp.Go(func() {
 		if err := w.withNamespace(w.ctx, func(ns *firewall.Namespace) error { return w.names.Allow(ns, answer) }); err != nil {
 			w.log.Warn("address of a name not opened", "name", name, "addr", addr, "err", err)
@@ -72,10 +73,12 @@ func (dp *Manager) routineNames(ctx context.Context) {
 
 // storeNames writes changed names and reports whether that succeeded.
 func (dp *Manager) storeNames() (written int, ok bool) {
-	byID, versions := map[string]store.StoredNames{}, map[*names.Tracker]uint64{}
+	byID := map[string]store.StoredNames{}
+	versions := map[*names.Tracker]uint64{}
 	for _, w := range dp.all() {
 		if list, version, changed := w.names.Unstored(); changed {
-			byID[w.id], versions[w.names] = list, version
+			byID[w.id] = list
+			versions[w.names] = version
 			written += len(list.Names)
 		}
 	}

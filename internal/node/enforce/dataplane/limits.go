@@ -47,7 +47,8 @@ func (w *workload) limitError(entries int) error {
 
 // reportEntries warns while a workload exceeds maxEntries. It alerts when that begins and when the headroom runs out.
 func (w *workload) reportEntries(g *nsHandle, entries int) {
-	level, text := min(max(0, entries-1)/w.dp.cfg.MaxEntries, entriesHeadroom), ""
+	level := min(max(0, entries-1)/w.dp.cfg.MaxEntries, entriesHeadroom)
+	text := ""
 	if level > 0 {
 		text = w.limitError(entries).Error()
 	}

@@ -60,7 +60,8 @@ func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 	}
 	w.dp.holder.closeInherited(w.cookie)
 	ns.OnEnded(func(r flow.Record) { w.dp.hooks.Ended(w.id, r) })
-	g.ns, g.inode = ns, 0
+	g.ns = ns
+	g.inode = 0
 	if err := w.flowLog.Follow(ns, reader); err != nil {
 		g.ns = nil
 		return errors.Join(err, ns.Close())

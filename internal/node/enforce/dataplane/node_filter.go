@@ -33,7 +33,8 @@ func (dp *Manager) openNodeFilter() (err error) {
 func (dp *Manager) routineNodeRules(ctx context.Context) error {
 	tick := aligned.Tick(nodeRulesEvery)
 	written := make(chan struct{}, 1)
-	signal, pause := written, (<-chan time.Time)(nil)
+	signal := written
+	pause := (<-chan time.Time)(nil)
 	stop, err := firewall.HearRules(written, dp.hostGuards)
 	if err != nil {
 		dp.log.Warn("rules that masquerade are noticed a second late", "err", err)
@@ -46,7 +47,8 @@ func (dp *Manager) routineNodeRules(ctx context.Context) error {
 		case <-signal:
 			signal, pause = nil, time.After(nodeRulesEvery/10) // another program may write constantly
 		case <-pause:
-			signal, pause = written, nil
+			signal = written
+			pause = nil
 			continue
 		case <-tick:
 			tick = aligned.Tick(nodeRulesEvery)

@@ -32,10 +32,14 @@ const dueTogether = 64
 
 // routineRounds screens all workloads every second until ctx ends.
 func (dp *Manager) routineRounds(ctx context.Context) error {
-	known, added, present, links := map[*workload]*rounds{}, 0, folders{}, uint64(0)
+	known := map[*workload]*rounds{}
+	added := 0
+	present := folders{}
+	links := uint64(0)
 	return routine.Every(ctx, PresenceEvery, func() {
 		all := dp.all()
-		present.last, present.now = present.now, map[string]time.Time{}
+		present.last = present.now
+		present.now = map[string]time.Time{}
 		before := links
 		links = dp.host.LinkVersion()
 		names := links == 0 || links != before
@@ -71,7 +75,8 @@ func (r *rounds) step(w *workload, present *folders, names bool) {
 	}
 	select {
 	case w.rounds <- r.due:
-		r.due, r.busy = 0, false
+		r.due = 0
+		r.busy = false
 	default: // retry in a second
 		r.busy = true
 	}

@@ -14,7 +14,8 @@ const maxLag = 5 * time.Second
 // ActiveRules describes the active rules of all workloads.
 func (dp *Manager) ActiveRules() state.Report {
 	out := state.Report{Workloads: map[string]state.Rules{}, Starting: dp.health.WhyUnready() != ""}
-	now, digest := dp.desired.Snapshot(), state.Digest{}
+	now := dp.desired.Snapshot()
+	digest := state.Digest{}
 	for _, w := range dp.all() {
 		me := now.View.Workload(w.id)
 		if me == nil {

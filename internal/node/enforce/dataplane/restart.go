@@ -204,7 +204,8 @@ func (dp *Manager) recheck(r store.Workload) store.Workload {
 			dp.log.Warn("interface not found", "workload", r.Namespace+"/"+r.Name, "interface", ifc.Name, "err", err)
 			continue
 		}
-		r.Interfaces[i].Host, r.Interfaces[i].HostIndex = now[0].Host, now[0].HostIndex
+		r.Interfaces[i].Host = now[0].Host
+		r.Interfaces[i].HostIndex = now[0].HostIndex
 	}
 	return r
 }

@@ -30,8 +30,11 @@ func newMetrics() metrics {
 
 // Describe adds the state of the rules to an API row.
 func (w *workload) Describe(row *api.Workload) {
-	r, active := w.Record(), w.Active()
-	row.NetNS, row.StartSeen, row.Applied = r.NetNS, r.StartSeen, active.applied
+	r := w.Record()
+	active := w.Active()
+	row.NetNS = r.NetNS
+	row.StartSeen = r.StartSeen
+	row.Applied = active.applied
 	row.Guarded = len(r.Interfaces) > 0 && tamper.Guarded(r.Interfaces)
 	for _, ifc := range active.Spec.Interfaces {
 		if ifc.Unseen != "" {
@@ -102,7 +105,8 @@ func (dp *Manager) readWorkloads(out telemetry.Emit) {
 			n[state{mode.String(), p}] = 0
 		}
 	}
-	view, m := dp.index.View(), dp.desired.Snapshot().Modes
+	view := dp.index.View()
+	m := dp.desired.Snapshot().Modes
 	for _, w := range dp.all() {
 		if me := view.Workload(w.id); me != nil {
 			n[state{m.Of(me.Service).String(), w.protection()}]++

@@ -62,14 +62,16 @@ type comparison struct {
 
 // sameState reports whether the workload has the same identity, policies and mode, and is not in quarantine.
 func (c comparison) sameState(w *workload, in *inputs) bool {
-	me, set := c.view.Workload(w.id), c.state.Policies.Set
+	me := c.view.Workload(w.id)
+	set := c.state.Policies.Set
 	return me == in.me && !in.quarantined && c.state.SetOf(w.id) == set && set.SameFor(in.set, me) && !sources.Shares(set, c.view, me) &&
 		c.state.ModeOf(resolve.PodPeer(me)) == in.mode && c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)
 }
 
 // samePeers reports whether no identity change since can affect the workload.
 func (c comparison) samePeers(w *workload, in *inputs) bool {
-	since, set := in.generation, c.state.Policies.Set
+	since := in.generation
+	set := c.state.Policies.Set
 	if u := w.untouched.Load(); u != nil && u.from <= since && u.set.SameFor(set, in.me) {
 		since = max(since, u.until.Generation)
 	}

@@ -216,7 +216,8 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 	r := w.Record()
 	switch {
 	case inAPI:
-		r.Labels, listed = nil, true
+		r.Labels = nil
+		listed = true
 	case len(r.Labels) == 0 && !listed:
 		r.Labels = r.RuntimeLabels
 	}
@@ -251,7 +252,9 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 func (w *workload) interfaces() ([]firewall.Interface, error) {
 	var out []firewall.Interface
 	w.mu.Lock()
-	stored, places, bypassed := w.record.Interfaces, w.places, w.layout.Bypassed
+	stored := w.record.Interfaces
+	places := w.places
+	bypassed := w.layout.Bypassed
 	w.mu.Unlock()
 	for _, i := range stored {
 		p, located := places[i.Name]
@@ -266,10 +269,13 @@ func (w *workload) interfaces() ([]firewall.Interface, error) {
 			Machine: slices.Contains(bypassed, p.Index) || located && p.Index == 0} // index 0: moved to a nested namespace
 		if i.HostIndex != 0 {
 			at := w.dp.host.RedirectOf(i.HostIndex)
-			ifc.Detour, ifc.Gateways = at.Detour, at.Gateways
-			ifc.Unseen, ifc.UnseenCause = at.Unseen, at.UnseenCause
+			ifc.Detour = at.Detour
+			ifc.Gateways = at.Gateways
+			ifc.Unseen = at.Unseen
+			ifc.UnseenCause = at.UnseenCause
 			if at.Unseen != "" {
-				ifc.Host, ifc.HostIndex = "", 0
+				ifc.Host = ""
+				ifc.HostIndex = 0
 			}
 		}
 		out = append(out, ifc)

@@ -16,10 +16,12 @@ const maxAuditText = 1 << 20
 func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
 	g := p.Change.Generation
 	e := st.audit.Entry(ctx, g.Cause)
-	e.Generation, e.Message = g.Number, g.Message
+	e.Generation = g.Number
+	e.Message = g.Message
 	switch {
 	case p.Remote:
-		e.From, e.Who = "gossip", p.who
+		e.From = "gossip"
+		e.Who = p.who
 	case g.Cause == CauseFiles:
 		e.From = "files"
 	}

@@ -58,7 +58,8 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 		return api.ApplyResult{}, nil, err
 	}
 	out := p.Result
-	out.Generation, out.Pending = st.Snapshot().Generation, st.PendingRow()
+	out.Generation = st.Snapshot().Generation
+	out.Pending = st.PendingRow()
 	return out, p.Records, nil
 }
 
@@ -109,7 +110,8 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
 	case p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError)):
 		st.hooks.Replicator.Publish(p.Records)
 		st.unstored.Store(&unstoredSwitch{context.WithoutCancel(ctx), p})
-		p.Change.Generation, p.Result.Warnings = nil, append(p.Result.Warnings, notStored(err))
+		p.Change.Generation = nil
+		p.Result.Warnings = append(p.Result.Warnings, notStored(err))
 	default:
 		return 0, err
 	}
@@ -126,7 +128,8 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
 func (st *State) numberGeneration(ctx context.Context, p *Plan) {
 	st.stampSwitch(ctx, p)
 	if g := p.Change.Generation; g != nil {
-		g.Number, g.Who = st.Snapshot().Generation+1, p.who
+		g.Number = st.Snapshot().Generation + 1
+		g.Who = p.who
 		auditing.SetAuthor(ctx, g)
 		if p.confirm > 0 {
 			pending := st.pending.Deadline(g, p.confirm)
@@ -180,7 +183,8 @@ func (st *State) commit(p *Plan) error {
 		return err
 	}
 	if !p.Remote {
-		p.Records, p.Change.Said = drafts, drafts
+		p.Records = drafts
+		p.Change.Said = drafts
 	}
 	if err := st.storePlan(p); err != nil {
 		return storeError{api.Errorf(api.Internal, "%v", err)}
@@ -197,9 +201,11 @@ func (e storeError) Unwrap() error { return e.error }
 // draft returns the records that replicate a plan. The caller holds the publishing lock, which orders them with the
 // emergency switch.
 func (st *State) draft(p *Plan) ([]gossip.Record, error) {
-	before, after := p.ModesBefore, p.Modes
+	before := p.ModesBefore
+	after := p.Modes
 	if !st.current.Load().Modes.Switch.Same(before.Switch) {
-		before, after = st.underSwitch(p, before), st.underSwitch(p, after)
+		before = st.underSwitch(p, before)
+		after = st.underSwitch(p, after)
 	}
 	p.modeWrites = st.replicated().modeWrites(before, after)
 	enforce := policy.Enforce

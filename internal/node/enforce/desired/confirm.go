@@ -21,7 +21,8 @@ func (st *State) moment() history.Moment {
 	m := history.Moment{Wall: st.now()}
 	var ts unix.Timespec
 	if id := store.BootID(); id != "" && unix.ClockGettime(unix.CLOCK_BOOTTIME, &ts) == nil {
-		m.Boot, m.SinceBoot = id, time.Duration(ts.Nano())
+		m.Boot = id
+		m.SinceBoot = time.Duration(ts.Nano())
 	}
 	return m
 }
@@ -98,7 +99,8 @@ func (st *State) tryUndo(pending *store.Pending) error {
 
 // storeUndone stores an undo that is already active, without overwriting what has changed since.
 func (st *State) storeUndone() error {
-	p, now := st.undone, st.current.Load()
+	p := st.undone
+	now := st.current.Load()
 	for _, x := range state.DiffPolicies(p.After.ByRef, now.Policies.ByRef) {
 		delete(p.Change.Put, x.StoreKey())
 		p.Change.Delete = slices.DeleteFunc(p.Change.Delete, func(key string) bool { return key == x.StoreKey() })

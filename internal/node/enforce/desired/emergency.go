@@ -24,9 +24,11 @@ func (st *State) EmergencyRow() *api.Emergency {
 		}
 	}
 	if m.Switch != nil {
-		out.Since, out.Who = m.Switch.Since, m.Switch.Who
+		out.Since = m.Switch.Since
+		out.Who = m.Switch.Who
 	} else if on, _ := st.switchGeneration(); on != nil {
-		out.Since, out.Who = on.Time, on.Who
+		out.Since = on.Time
+		out.Who = on.Who
 	}
 	return out
 }

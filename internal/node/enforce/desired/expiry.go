@@ -48,7 +48,8 @@ func (st *State) expireRules(ctx context.Context) {
 	st.change.Lock()
 	defer st.change.Unlock()
 	snap := st.Snapshot().Policies
-	was, is := snap.Ended(snap.Time), snap.Ended(now)
+	was := snap.Ended(snap.Time)
+	is := snap.Ended(now)
 	if was != is {
 		next, err := snap.At(now)
 		if err != nil {
@@ -72,7 +73,8 @@ func (st *State) expireRules(ctx context.Context) {
 // alertExpired raises alerts for rules that expired since the last check, including while no daemon was running. The
 // caller holds the change lock.
 func (st *State) alertExpired(snap *Policies, now time.Time) {
-	from, to := snap.Ended(time.Unix(0, st.expiryChecked.Load())), snap.Ended(now)
+	from := snap.Ended(time.Unix(0, st.expiryChecked.Load()))
+	to := snap.Ended(now)
 	for i := from; i < to; i++ {
 		e := snap.Expiries[i]
 		if e.Shadow || e.Trial != "" { // a trial is meant to end

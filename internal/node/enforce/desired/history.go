@@ -58,7 +58,8 @@ func (st *State) StateAt(at time.Time) (then *Snapshot, notes []string, err erro
 	if _, err := st.history().Restore(&p.Plan, was); err != nil {
 		return nil, nil, err
 	}
-	notes, later := p.Result.Warnings, 0
+	notes = p.Result.Warnings
+	later := 0
 	for _, h := range p.Wanted {
 		if h.From == store.SourceKubernetes && h.Applied.After(at) {
 			later++
@@ -71,7 +72,8 @@ func (st *State) StateAt(at time.Time) (then *Snapshot, notes []string, err erro
 		return nil, nil, err
 	}
 	then = p.Base().WithoutQuarantines()
-	then.Modes, then.Generation = p.Modes, was.Generation
+	then.Modes = p.Modes
+	then.Generation = was.Generation
 	then.Policies, err = p.After.At(at)
 	return then, notes, err
 }

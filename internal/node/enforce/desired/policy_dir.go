@@ -55,7 +55,8 @@ func (st *State) usePolicyFiles(files lastgood.Files[[]policy.Policy]) error {
 	if err != nil {
 		return fmt.Errorf("policyDir: %w; nothing was changed", err)
 	}
-	p.Wanted, p.Change.Files = byRef, st.fileTexts(files)
+	p.Wanted = byRef
+	p.Change.Files = st.fileTexts(files)
 	if err := p.finish(); err != nil {
 		return fmt.Errorf("policyDir: %w; nothing was changed", err)
 	}

@@ -94,7 +94,8 @@ func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 			return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
 		}
 		if s, ok := p.Change.Put[w.ID.Key]; ok && w.ID.Class == ClassPolicy {
-			s.Time, s.Node = uint64(rec.Time), rec.Node
+			s.Time = uint64(rec.Time)
+			s.Node = rec.Node
 			p.Change.Put[w.ID.Key] = s
 		}
 		if w.ID == SwitchID {
@@ -199,7 +200,8 @@ func (p *Plan) stamp() {
 		}
 		writers[rec.Node] = true
 		if s, ok := p.Change.Put[rec.Key]; ok && rec.Class == ClassPolicy {
-			s.Time, s.Node = uint64(rec.Time), rec.Node
+			s.Time = uint64(rec.Time)
+			s.Node = rec.Node
 			p.Change.Put[rec.Key] = s
 		}
 	}
@@ -217,7 +219,8 @@ func (p *Plan) Written() (node string, at time.Time) {
 		}
 		undated := rec.Time.Time().Unix() == 0 // the switch made it for a default that nobody had set
 		if (rec.Class == ClassPolicy || rec.Class == ClassMode) && !undated && (node == "" || rec.Time.Time().Before(at)) {
-			node, at = rec.Node, rec.Time.Time()
+			node = rec.Node
+			at = rec.Time.Time()
 		}
 	}
 	return node, at

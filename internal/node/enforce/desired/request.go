@@ -104,10 +104,13 @@ func (st *State) planPromote(r api.ApplyRequest, o change.Options) (*Plan, error
 	}
 	// No policy changes yet: the shadows are promoted when they have enough evidence.
 	p = st.newPlan(causePromote)
-	p.AutoPromote, p.Change.Evidence, p.Result.Missing = map[state.PolicyRef]uint64{}, map[string]*store.Evidence{}, missing
+	p.AutoPromote = map[state.PolicyRef]uint64{}
+	p.Change.Evidence = map[string]*store.Evidence{}
+	p.Result.Missing = missing
 	for at, e := range evidence {
 		e.After = r.After
-		p.AutoPromote[at], p.Change.Evidence[at.StoreKey()] = r.After, e
+		p.AutoPromote[at] = r.After
+		p.Change.Evidence[at.StoreKey()] = e
 	}
 	return p, nil
 }

@@ -36,7 +36,8 @@ func (st *State) restoreModes() error {
 		err = errors.Join(err, st.restoreModeLabels(m))
 	}
 	if standard != nil {
-		m.Default, m.DefaultSet = *standard, true
+		m.Default = *standard
+		m.DefaultSet = true
 	}
 	for name, mode := range own {
 		s, bad := identity.ParseService(name)
@@ -59,7 +60,8 @@ func (st *State) restoreModeLabels(m *Modes) error {
 		m.Labels[namespace] = map[string]policy.Mode{}
 		for service, word := range words {
 			mode, bad := store.ParseMode(word)
-			m.Labels[namespace][service], err = mode, errors.Join(err, bad)
+			m.Labels[namespace][service] = mode
+			err = errors.Join(err, bad)
 		}
 	}
 	return err
@@ -83,7 +85,8 @@ func (st *State) storedPolicies() map[store.PolicyRef]Policy {
 		if err != nil {
 			st.noteUnreadable(key, p.Text, err)
 			restored, _, _ = policy.ParseClosed(p.File, []byte(p.Text))
-			restored.Source, restored.Shadow = p.File, s.Shadow
+			restored.Source = p.File
+			restored.Shadow = s.Shadow
 		}
 		if restored.Name != "" && restored.Key() == s.Key {
 			byRef[s] = Policy{Policy: restored, From: store.SourceAPI, Applied: p.Applied}

@@ -13,7 +13,8 @@ type (
 // Snapshot returns the current state with the current identities. It never waits for a change. Take one snapshot for
 // each decision, so that policies and modes belong to the same change.
 func (st *State) Snapshot() *Snapshot {
-	view, current := st.index.View(), st.current.Load()
+	view := st.index.View()
+	current := st.current.Load()
 	next := current.At(view)
 	if next != current {
 		st.current.CompareAndSwap(current, next) // saves later readers the copy
@@ -33,6 +34,8 @@ func (st *State) swapSnapshot(edit func(next *Snapshot)) {
 // installPlan makes the policies, modes and generation of a plan current in one step.
 func (st *State) installPlan(p *Plan) {
 	st.swapSnapshot(func(next *Snapshot) {
-		next.Policies, next.Modes, next.Generation = p.After, st.underSwitch(p, p.Modes), max(next.Generation, p.committed)
+		next.Policies = p.After
+		next.Modes = st.underSwitch(p, p.Modes)
+		next.Generation = max(next.Generation, p.committed)
 	})
 }

@@ -45,7 +45,8 @@ func (st *State) switchOn(ctx context.Context, r api.ApplyRequest) (api.ApplyRes
 	if err := st.storeSwitch(switchStoreWait); err != nil {
 		out.Warnings = append(out.Warnings, notStored(err))
 	}
-	out.Generation, out.Pending = st.current.Load().Generation, st.PendingRow()
+	out.Generation = st.current.Load().Generation
+	out.Pending = st.PendingRow()
 	return out, p.Records, nil
 }
 
@@ -58,7 +59,8 @@ func (st *State) publishSwitch(ctx context.Context, r api.ApplyRequest) (*Plan, 
 		return nil, err
 	}
 	st.stampSwitch(ctx, p)
-	p.Planned, p.Stored = time.Now(), time.Now()
+	p.Planned = time.Now()
+	p.Stored = time.Now()
 	if p.Records, err = st.draft(p); err != nil {
 		return nil, err
 	}
@@ -93,7 +95,11 @@ func (st *State) FollowSwitch(ctx context.Context) {
 	if p.Modes == p.ModesBefore {
 		return
 	}
-	p.Remote, p.Records, p.After, p.Planned, p.Stored = true, []gossip.Record{rec}, p.Before, p.Began, p.Began
+	p.Remote = true
+	p.Records = []gossip.Record{rec}
+	p.After = p.Before
+	p.Planned = p.Began
+	p.Stored = p.Began
 	st.syncWorkloads(ctx, p)
 	_ = st.storeSwitch(0) // the status reports it, and Run retries
 }
@@ -147,8 +153,11 @@ func (st *State) storeModes(m *Modes) error {
 	if st.isStored(m) {
 		return nil
 	}
-	ctx, p, u := context.Background(), st.newPlan(CauseCluster), st.unstored.Load()
-	p.ModesBefore, p.Modes = st.storedModes.Load(), m
+	ctx := context.Background()
+	p := st.newPlan(CauseCluster)
+	u := st.unstored.Load()
+	p.ModesBefore = st.storedModes.Load()
+	p.Modes = m
 	if u != nil && u.plan.Modes.Switch.Same(m.Switch) {
 		ctx = u.caller
 		p.Cause = u.plan.Cause
@@ -156,7 +165,9 @@ func (st *State) storeModes(m *Modes) error {
 		p.Message = u.plan.Message
 		p.Records = u.plan.Records
 	} else if rec, known := st.replicated().get(SwitchID); known {
-		p.Remote, p.who, p.Records = true, rec.Node, []gossip.Record{rec}
+		p.Remote = true
+		p.who = rec.Node
+		p.Records = []gossip.Record{rec}
 	}
 	if err := p.finish(); err != nil {
 		return err
@@ -184,7 +195,9 @@ func (st *State) storePlan(p *Plan) error {
 	if len(c.Modes) == 0 && c.DefaultMode == nil && p.Modes.Switch.Equal(p.ModesBefore.Switch) {
 		return st.store.Commit(*c)
 	}
-	c.Modes, c.DefaultMode, c.Switch = map[string]*policy.Mode{}, nil, &store.Switch{}
+	c.Modes = map[string]*policy.Mode{}
+	c.DefaultMode = nil
+	c.Switch = &store.Switch{}
 	for _, x := range state.DiffModes(st.storedModes.Load(), p.Modes) {
 		if x.Service == state.All {
 			c.DefaultMode = &x.After

@@ -93,7 +93,8 @@ func (r modeRecord) encode(key string) []byte {
 	order := sign.Order{Kind: sign.KindMode, Mode: sign.DefaultMode}
 	order.Namespace, order.Name, _ = strings.Cut(key, "/")
 	if key == AllServices {
-		order.Namespace, order.Name = "", key
+		order.Namespace = ""
+		order.Name = key
 	}
 	switch {
 	case r.masked == 0 && r.automatic:
@@ -167,7 +168,10 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 	}
 	_, on := decodeSwitch(sw)
 	if all, replaced := r.replacement(sw); on && replaced { // that record may be a deletion, which expires
-		on, sw.Time, sw.Node, sw.Value = false, sw.Time+1, all.Node, encodeSwitch(nil)
+		on = false
+		sw.Time = sw.Time + 1
+		sw.Node = all.Node
+		sw.Value = encodeSwitch(nil)
 		out = append(out, sw)
 	}
 	list := slices.DeleteFunc(keys.List(ClassMode), func(rec gossip.Record) bool { return rec.Key == AllServices })
@@ -192,7 +196,8 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 		default:
 			continue
 		}
-		rec.Time, rec.Value = rec.Time+1, m.encode(rec.Key)
+		rec.Time = rec.Time + 1
+		rec.Value = m.encode(rec.Key)
 		out = append(out, rec)
 	}
 	return out

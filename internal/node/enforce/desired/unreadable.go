@@ -31,7 +31,8 @@ func (st *State) dropUnreadable(gone func(key string) bool) bool {
 	}
 	st.swapSnapshot(func(next *Snapshot) {
 		if policies, err := next.Policies.WithoutStandIns(dropped); err == nil { // a subset of valid policies is valid
-			next.Policies, next.Unreadable = policies, kept
+			next.Policies = policies
+			next.Unreadable = kept
 		}
 	})
 	st.reportUnreadable()
@@ -85,7 +86,8 @@ func (p *Plan) deleteUnreadable(names []api.PolicyName) []api.PolicyName {
 		for _, u := range p.unreadable {
 			ref, err := state.ParsePolicyRef(u.Key)
 			if _, loaded := p.Wanted[ref]; err == nil && !loaded && state.MatchesName(ref, n) {
-				p.Change.Delete, p.Result.Removed = append(p.Change.Delete, u.Key), append(p.Result.Removed, ref.String())
+				p.Change.Delete = append(p.Change.Delete, u.Key)
+				p.Result.Removed = append(p.Result.Removed, ref.String())
 				return true
 			}
 		}

@@ -164,7 +164,8 @@ func (hn *Monitor) RefreshAddrs() error {
 		return err
 	}
 	hn.mu.Lock()
-	hn.linkAddrs, hn.proxyAddrs = addrs, proxy
+	hn.linkAddrs = addrs
+	hn.proxyAddrs = proxy
 	hn.mu.Unlock()
 	hn.hooks.AddrsChanged()
 	return nil

@@ -114,7 +114,8 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	teaches := isNew && b.hooks.TeachesItself(pod.Service)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	p, starting := b.profileLocked(pod.Service.String()), e.Time.Sub(pod.Started) < startPhase
+	p := b.profileLocked(pod.Service.String())
+	starting := e.Time.Sub(pod.Started) < startPhase
 	var unknown []string
 	for _, s := range all {
 		if starting && !slices.Contains(p.Changes, s) {
@@ -160,7 +161,8 @@ func (b *Baseline) add(service string, changes []string, local bool) {
 
 // addLocked adds changes to a profile and reports whether all of them fit.
 func (b *Baseline) addLocked(p *Profile, changes []string, local bool) (fit bool) {
-	changed, fit := local && !p.Local, true
+	changed := local && !p.Local
+	fit = true
 	p.Local = p.Local || local
 	for _, s := range changes {
 		switch at, known := slices.BinarySearch(p.Changes, s); {
@@ -168,7 +170,8 @@ func (b *Baseline) addLocked(p *Profile, changes []string, local bool) (fit bool
 		case len(p.Changes) >= maxSetupChanges || len(s) > maxSignature:
 			fit = false
 		default:
-			p.Changes, changed = slices.Insert(p.Changes, at, s), true
+			p.Changes = slices.Insert(p.Changes, at, s)
+			changed = true
 		}
 	}
 	if changed {
@@ -190,13 +193,15 @@ func (b *Baseline) profileLocked(service string) *Profile {
 		p = &Profile{}
 		b.profiles[service] = p
 	}
-	p.Used, b.unstored[service] = b.now(), true
+	p.Used = b.now()
+	b.unstored[service] = true
 	return p
 }
 
 // compareForEviction orders services without learned changes first, and then by last use.
 func (b *Baseline) compareForEviction(x, y string) int {
-	p, q := b.profiles[x], b.profiles[y]
+	p := b.profiles[x]
+	q := b.profiles[y]
 	return cmp.Or(cmp.Compare(min(len(p.Changes), 1), min(len(q.Changes), 1)), p.Used.Compare(q.Used))
 }
 

@@ -19,7 +19,8 @@ var (
 // commandName names a process from the exe, comm and cmdline entries in /proc. It uses the name that ps shows, or the
 // path of the program if that has the same name. For an interpreter it adds the script or module.
 func commandName(exe, comm, cmdline string) string {
-	exe, comm = strings.TrimSuffix(exe, " (deleted)"), strings.TrimSpace(comm)
+	exe = strings.TrimSuffix(exe, " (deleted)")
+	comm = strings.TrimSpace(comm)
 	name := cmp.Or(exe, comm, "?")
 	if !strings.HasPrefix(filepath.Base(name), comm) {
 		name = comm

@@ -52,7 +52,8 @@ func OpenConnections(path string) ([]OpenConnection, error) {
 			listErr = ErrTooMany
 		default:
 			at[c] = len(out)
-			c.Exchanges, c.Idle = a.Exchanges, a.Idle
+			c.Exchanges = a.Exchanges
+			c.Idle = a.Idle
 			out = append(out, c)
 		}
 	})
@@ -63,7 +64,8 @@ func OpenConnections(path string) ([]OpenConnection, error) {
 // shutdown or after accepting a transfer; such a socket looks like a client's, apart from its ports.
 func orient(s sockdiag.Socket, listening map[uint16]bool) OpenConnection {
 	const firstEphemeral = 32768
-	own, peer := s.Local, s.Remote
+	own := s.Local
+	peer := s.Remote
 	if listening[own.Port()] {
 		return OpenConnection{Direction: policy.Ingress, Client: peer.Addr(), Server: own.Addr(), Port: own.Port()}
 	}

@@ -71,6 +71,7 @@ const processLookupPace = 200 * time.Millisecond
 type SenderFinder struct{ last atomic.Int64 } // Unix nanoseconds
 
 func (c *SenderFinder) due() bool {
-	now, last := time.Now().UnixNano(), c.last.Load()
+	now := time.Now().UnixNano()
+	last := c.last.Load()
 	return now-last >= int64(processLookupPace) && c.last.CompareAndSwap(last, now)
 }

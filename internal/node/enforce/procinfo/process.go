@@ -95,7 +95,8 @@ func socketOwner(netns string, inode uint32, end time.Duration) int {
 	if err != nil {
 		return 0
 	}
-	inside, socket := fmt.Sprintf("net:[%d]", st.Ino), fmt.Sprintf("socket:[%d]", inode)
+	inside := fmt.Sprintf("net:[%d]", st.Ino)
+	socket := fmt.Sprintf("socket:[%d]", inode)
 	for _, name := range names { // search the oldest process first, because its children may have inherited the socket
 		pid, err := strconv.Atoi(name)
 		if err != nil {

@@ -47,7 +47,8 @@ func (r *Refusals) NoneSince(path string, kind Refusal, from, to time.Time) bool
 				r.changed[k] = time.Now()
 			}
 		}
-		r.counts, r.read = counts, now
+		r.counts = counts
+		r.read = now
 	}
 	return r.changed[kind].Before(from)
 }
@@ -67,7 +68,8 @@ func readRefusals(path string) (counts [refusalKinds]uint64, err error) {
 	}
 	// snmp alternates lines of names and of values; snmp6 has one name and value on each line.
 	for lines := strings.Split(string(v4), "\n"); len(lines) >= 2; lines = lines[2:] {
-		names, values := strings.Fields(lines[0]), strings.Fields(lines[1])
+		names := strings.Fields(lines[0])
+		values := strings.Fields(lines[1])
 		for i := range min(len(names), len(values)) {
 			add(names[0]+names[i], values[i])
 		}

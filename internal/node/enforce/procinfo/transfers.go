@@ -50,7 +50,8 @@ func (t *Transfers) Close() error { return t.closed.Close() }
 func (t *Transfers) Read(listOpen bool) (out []sockdiag.Transfer, answered []sockdiag.Socket, err error) {
 	add := func(x sockdiag.Transfer) {
 		was := t.counted[x.Cookie()]
-		x.Sent, x.Received = x.Sent-min(was.Sent, x.Sent), x.Received-min(was.Received, x.Received)
+		x.Sent = x.Sent - min(was.Sent, x.Sent)
+		x.Received = x.Received - min(was.Received, x.Received)
 		if x.Sent+x.Received >= minTransfer && !x.Remote.Addr().IsLoopback() {
 			out = append(out, x)
 		}

@@ -130,7 +130,8 @@ func managedNamespaces(cfg config.Config, paths []string) (list []*managedNamesp
 					continue
 				}
 			}
-			c.owner, c.holder = owner, client
+			c.owner = owner
+			c.holder = client
 		}
 	}
 	list = slices.SortedFunc(maps.Values(found), func(a, b *managedNamespace) int { return cmp.Compare(a.name, b.name) })

@@ -119,7 +119,8 @@ func (f *facts) activity(s *live.PolicyStatus, loaded bool) (status metav1.Condi
 func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.ConditionStatus, reason, message string) {
 	var open, overridden []string
 	for _, s := range resolve.SortedServices(f.selects[ref]) {
-		mode, declared := f.modes.Of(s), f.modes.Declared(s)
+		mode := f.modes.Of(s)
+		declared := f.modes.Declared(s)
 		if mode != policy.Enforce {
 			open = append(open, fmt.Sprintf("%s (%s)", s, mode))
 		}

@@ -62,7 +62,8 @@ func (w *Writer) Run(ctx context.Context) error {
 	delay := minDelay
 	for routine.Wait(ctx, aligned.Tick(time.Second)) {
 		if !w.kubernetes.Leading() || !w.kubernetes.Synced() {
-			seen, w.written = nil, nil
+			seen = nil
+			w.written = nil
 			continue
 		}
 		objects, ok := w.kubernetes.NativeObjects()
@@ -77,7 +78,8 @@ func (w *Writer) Run(ctx context.Context) error {
 		if backlog := w.round(ctx, objects); backlog {
 			delay = minDelay
 		}
-		seen, last = state, time.Now()
+		seen = state
+		last = time.Now()
 	}
 	return nil
 }
@@ -122,7 +124,8 @@ func (w *Writer) updates(objects []kubesync.NativeObject, f *facts) []update {
 	for i := range objects {
 		o := &objects[i]
 		written[o.Reference] = w.written[o.Reference]
-		status, stored := f.status(o), o.Status
+		status := f.status(o)
+		stored := o.Status
 		if stored.Shadow != nil && status.Shadow != nil && f.now.Sub(written[o.Reference]) < countsEvery {
 			stored.Shadow = status.Shadow
 		}

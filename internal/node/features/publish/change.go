@@ -30,7 +30,8 @@ func versionOf(g *servicegraph.Graph, raw []byte, at time.Time) version {
 	v := version{content: sha256.Sum256(raw), at: at}
 	shape := fmt.Appendln(nil, g.Mode, g.Omitted > 0, g.Heartbeat)
 	for i := range g.Edges {
-		e, o := &g.Edges[i], &g.Edges[i].Observed
+		e := &g.Edges[i]
+		o := &g.Edges[i].Observed
 		v.denials += o.Denied() + o.WouldDeny()
 		shape = fmt.Appendln(shape, o.ID(), e.Declared, e.Verdict, e.Egress, e.Ingress, o.Allowed(), o.Held != "", o.Decision.At.Unix(),
 			magnitude(o.Passed()), magnitude(o.Denied()), o.WouldDeny() > 0, len(o.VIPs.Items), o.NameList(), len(o.Addrs.Items))
@@ -44,7 +45,8 @@ func versionOf(g *servicegraph.Graph, raw []byte, at time.Time) version {
 			workloads = append(workloads, fmt.Sprint(w.Labels, w.ServiceAccount, w.Ports, w.HostNetwork, w.Unobserved))
 		}
 		slices.Sort(workloads)
-		s.Replicas, s.Workloads = 0, nil
+		s.Replicas = 0
+		s.Workloads = nil
 		shape = fmt.Appendln(append(shape, encode(s)...), slices.Compact(workloads))
 	}
 	v.shape = sha256.Sum256(append(shape, encode([]any{g.Fronts, g.Networks, g.Settings})...))

@@ -88,7 +88,8 @@ func (s *snapshot) assemble(svc identity.Service, edges []*edge) *servicegraph.G
 	p.addTracks(svc)
 	for _, e := range edges {
 		published, peers := s.publishedEdge(e, svc.Namespace)
-		g.Edges, g.Denied = append(g.Edges, published), g.Denied+e.Denied()
+		g.Edges = append(g.Edges, published)
+		g.Denied = g.Denied + e.Denied()
 		p.addEnds(e, peers)
 		if e.declared == "" {
 			g.EdgeCount++
@@ -137,7 +138,8 @@ func (p *parts) addEnds(e *edge, peers []identity.Peer) {
 		case peer.Kind == identity.VIP:
 			p.called[peer.Network] = true
 		case peer.Kind != identity.Node: // that is whichever node runs the other end
-			p.called["default/kubernetes"], p.nodes[p.View.NodeAt(peer.Addr)] = true, true
+			p.called["default/kubernetes"] = true
+			p.nodes[p.View.NodeAt(peer.Addr)] = true
 			p.addresses = append(p.addresses, peer.Addr)
 		}
 	}
@@ -180,7 +182,8 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 	}
 	if profile, known := p.profiles[svc]; known {
 		if out.Profile = &profile; svc.Namespace != namespace {
-			profile.CalledByMost, profile.CallsMost = nil, false
+			profile.CalledByMost = nil
+			profile.CallsMost = false
 			profile.Fronts = slices.DeleteFunc(slices.Clone(profile.Fronts), func(f flow.FrontTracks) bool { return !p.called[f.Service] })
 		}
 	}

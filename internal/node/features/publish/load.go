@@ -22,10 +22,13 @@ func (p *Publisher) load(ctx context.Context) (err error) {
 		return err
 	}
 	p.Cluster.Survey(ctx) // fetches the edges and deletions that this node has missed
-	lacking, namespaces := p.Observer.Lacking(), p.Kubernetes.Namespaces()
-	objects, lost := map[objectKey]*object{}, flow.NewGraph(learned.ClusterLimits)
+	lacking := p.Observer.Lacking()
+	namespaces := p.Kubernetes.Namespaces()
+	objects := map[objectKey]*object{}
+	lost := flow.NewGraph(learned.ClusterLimits)
 	err = p.list(ctx, func(o *servicegraph.Object) {
-		g, m := o.Graph, &o.Metadata
+		g := o.Graph
+		m := &o.Metadata
 		g.Updated = time.Time{}
 		objects[objectKey{m.Namespace, m.Name}] = &object{version: versionOf(&g, encode(&g), o.Graph.Updated), namespaceUID: namespaces[m.Namespace]}
 		lost.Import(p.lostEdges(o, lacking))

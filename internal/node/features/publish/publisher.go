@@ -74,7 +74,8 @@ func (p *Publisher) Run(ctx context.Context) error {
 		}
 		var err error
 		if wait = minInterval; !p.leading() {
-			p.objects, p.survey = nil, nil
+			p.objects = nil
+			p.survey = nil
 		} else if p.Kubernetes.Synced() { // otherwise the objects of unknown namespaces would be deleted
 			wait, err = p.round(ctx)
 		}
@@ -115,12 +116,14 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 // updateSurvey queries all nodes for the facts that gossip does not carry, if that is due.
 func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
 	extent := [3]int{len(p.Observer.Edges()), len(p.Index.Services()), absent}
-	age, least := p.Now().Sub(p.surveyed), max(surveyGap, time.Duration(p.Kubernetes.NodeCount())*surveyPerNode)
+	age := p.Now().Sub(p.surveyed)
+	least := max(surveyGap, time.Duration(p.Kubernetes.NodeCount())*surveyPerNode)
 	if p.survey != nil && (age < least || age < surveyEvery && extent == p.extent && len(p.survey.Gaps) == 0) {
 		return
 	}
 	p.survey, p.surveyed, p.extent = p.Observer.Evidence(ctx), p.Now(), extent
-	p.survey.View, p.survey.Edges = nil, nil
+	p.survey.View = nil
+	p.survey.Edges = nil
 }
 
 // evidence combines the last survey with the current edges and workloads.

@@ -50,7 +50,8 @@ type change struct {
 
 // changes compares the objects with a snapshot, and returns the changes in the order in which to make them.
 func (p *Publisher) changes(s *snapshot) (out []*change) {
-	namespaces, wanted := p.Kubernetes.Namespaces(), map[objectKey]bool{}
+	namespaces := p.Kubernetes.Namespaces()
+	wanted := map[objectKey]bool{}
 	for svc, edges := range s.edges {
 		uid, exists := namespaces[svc.Namespace]
 		if !exists || !slices.ContainsFunc(edges, func(e *edge) bool { return e.declared == "" }) {
@@ -59,8 +60,10 @@ func (p *Publisher) changes(s *snapshot) (out []*change) {
 		c := &change{key: objectKey{svc.Namespace, servicegraph.ObjectName(svc.Name)}, service: svc, namespaceUID: uid}
 		wanted[c.key] = true
 		g, raw := s.graphOf(svc) // not kept: all graphs together can be large
-		old, next := cmp.Or(p.objects[c.key], &object{}), versionOf(g, raw, p.Now())
-		c.since, c.urgent = old.at, old.shape != next.shape || old.namespaceUID != uid
+		old := cmp.Or(p.objects[c.key], &object{})
+		next := versionOf(g, raw, p.Now())
+		c.since = old.at
+		c.urgent = old.shape != next.shape || old.namespaceUID != uid
 		if c.urgent || old.needsRefresh(next) {
 			out = append(out, c)
 		}

@@ -78,7 +78,8 @@ func (c *Counts) Active(ref store.PolicyRef) api.PolicyForce {
 	if _, known := c.texts[ref.StoreKey()]; !known {
 		return out
 	}
-	out.Nodes, out.Workloads = c.same.Nodes, c.same.Workloads
+	out.Nodes = c.same.Nodes
+	out.Workloads = c.same.Workloads
 	for _, n := range c.differ {
 		if !n.lacks[ref.StoreKey()] {
 			out.Nodes++
@@ -137,7 +138,8 @@ func (c *Counts) add(node string, n nodeCounts) {
 
 // textsOf returns the hash of each policy and of all.
 func textsOf(snap *desired.Policies) (map[string]store.Hash, store.Hash) {
-	texts, all := make(map[string]store.Hash, len(snap.ByRef)), sha256.New()
+	texts := make(map[string]store.Hash, len(snap.ByRef))
+	all := sha256.New()
 	for _, ref := range snap.Refs() {
 		text := store.HashOf(snap.ByRef[ref].Text)
 		texts[ref.StoreKey()] = text

@@ -120,7 +120,8 @@ func (s *shadows) add(of []store.PolicyRef, r comparison) []alert.Alert {
 			continue
 		}
 		out = append(out, shadowAlert(at, x, &r))
-		x.alerted, x.sinceAlert = r.time, 0
+		x.alerted = r.time
+		x.sinceAlert = 0
 	}
 	return out
 }
@@ -153,8 +154,10 @@ func (tr *Tracker) evaluateShadows(snap *desired.Policies, view *identity.View, 
 		reason: would.Reason, service: self.Service, since: self.Since,
 		example: peerText(c.Client) + " → " + peerText(c.Server), startSeen: tr.startSeen(self.ID)}
 	for _, a := range tr.shadows.add(of, t) {
-		a.Client, a.Server = party(c.Client), party(c.Server)
-		a.Node, a.Time = tr.cfg.Node, r.Time
+		a.Client = party(c.Client)
+		a.Server = party(c.Server)
+		a.Node = tr.cfg.Node
+		a.Time = r.Time
 		tr.alerts.Send(a)
 	}
 }

@@ -48,7 +48,8 @@ func newEvidence(from store.Evidence) *evidence {
 	for _, p := range from.Phases {
 		e.phases[p.Service] = &p
 	}
-	e.Edges, e.Phases = nil, nil
+	e.Edges = nil
+	e.Phases = nil
 	return e
 }
 

@@ -56,7 +56,8 @@ func (h *hits) follow(snap *desired.Policies, now time.Time) {
 func (h *hits) restore(of map[policy.Key]store.PolicyHits) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.of, h.dirty = make(map[policy.Key]*store.PolicyHits, len(of)), map[policy.Key]bool{}
+	h.of = make(map[policy.Key]*store.PolicyHits, len(of))
+	h.dirty = map[policy.Key]bool{}
 	for key, p := range of {
 		h.of[key] = &p
 	}
@@ -182,7 +183,8 @@ func (tr *Tracker) storeHits(force bool) {
 			of[key] = &c
 		}
 	}
-	h.dirty, h.stored = map[policy.Key]bool{}, tr.now()
+	h.dirty = map[policy.Key]bool{}
+	h.stored = tr.now()
 	h.mu.Unlock()
 	err := tr.store.PutHits(of)
 	tr.health.WarnIf("hits", err != nil, "rule counters are not stored: %v", err)

@@ -25,9 +25,11 @@ func (u *use) add(o *use) {
 			}
 			e = sumEvidence(u.Evidence, e)
 		}
-		u.Evidence, e.Since = e, since
+		u.Evidence = e
+		e.Since = since
 	}
-	u.Selected, u.Started = union(u.Selected, o.Selected...), union(u.Started, o.Started...)
+	u.Selected = union(u.Selected, o.Selected...)
+	u.Started = union(u.Started, o.Started...)
 }
 
 func addHits(sum, o *store.PolicyHits) {
@@ -62,7 +64,9 @@ func sumEvidence(a, b *store.Evidence) *store.Evidence {
 	}
 	for _, p := range b.Phases {
 		if known := sum.phases[p.Service]; known != nil {
-			p.Start, p.Early, p.Steady = p.Start || known.Start, p.Early+known.Early, p.Steady+known.Steady
+			p.Start = p.Start || known.Start
+			p.Early = p.Early + known.Early
+			p.Steady = p.Steady + known.Steady
 		}
 		sum.phases[p.Service] = &p
 	}
@@ -80,7 +84,8 @@ func (e *evidence) addEdge(x store.ShadowEdge) {
 		known.Count += x.Count
 		known.First = ordered.Earlier(known.First, x.First)
 		if x.Last.After(known.Last) {
-			known.Last, known.Reason = x.Last, x.Reason
+			known.Last = x.Last
+			known.Reason = x.Reason
 		}
 		known.Examples = union(known.Examples, x.Examples...)
 		known.Examples = known.Examples[:min(len(known.Examples), maxExamples)]

@@ -98,7 +98,8 @@ func (ex *Exporter) Export(p *desired.Plan, begin time.Time, synced int) {
 	if ex.cfg.Traces == "" {
 		return
 	}
-	all, end := ex.dataplane.Workloads(), time.Now()
+	all := ex.dataplane.Workloads()
+	end := time.Now()
 	t := newPolicyTrace(p)
 	root := t.add(nil, "policy change", p.Began, end, "bulkhead.change.cause", p.Cause, "bulkhead.policy.generation", fmt.Sprint(ex.desired.Snapshot().Generation),
 		"bulkhead.workloads", fmt.Sprintf("%d of %d", synced, len(all)))

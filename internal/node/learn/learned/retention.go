@@ -61,7 +61,8 @@ func (s *Store) Expire() {
 // LongGone returns the services that have had no workload, and none of the edges, for 40 days. The default
 // views omit them; generated policies, previews and exports do not.
 func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
-	gone, before := map[identity.Service]bool{}, s.o.Now().Add(-shownFor)
+	gone := map[identity.Service]bool{}
+	before := s.o.Now().Add(-shownFor)
 	for _, r := range s.o.Index.Services() {
 		gone[r.Service()] = r.Last.Before(before)
 	}
@@ -100,13 +101,15 @@ func (s *Store) removeKnown(match func(flow.Known) bool) {
 // Prune keeps uniquely named jobs from filling the graph, and evicted edges from filling the baseline. It returns
 // the jobs that it has removed, including those without edges.
 func (s *Store) Prune() map[identity.Service]bool {
-	kept, remembered := keptRuns, s.o.Index.Services()
+	kept := keptRuns
+	remembered := s.o.Index.Services()
 	if max(s.Graph.Stats().Edges, s.archive.Len()) >= crowdedEdges {
 		kept = crowdedRuns
 	} else if len(remembered) <= keptRuns {
 		return nil
 	}
-	before, all := s.o.Now().Add(-PruneEvery), s.AllEdges()
+	before := s.o.Now().Add(-PruneEvery)
+	all := s.AllEdges()
 	if s.Graph.Saturated() {
 		s.removeKnown(func(k flow.Known) bool {
 			_, found := all.Edge(k.Key)

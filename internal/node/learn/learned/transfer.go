@@ -12,7 +12,8 @@ import (
 func Abridged(e flow.Edge) flow.Edge {
 	for _, l := range []*flow.Earliest[flow.Member]{&e.Clients, &e.Servers} {
 		if len(l.Items) > resolve.NamedMembers {
-			l.Items, l.More = l.Items[:resolve.NamedMembers], true
+			l.Items = l.Items[:resolve.NamedMembers]
+			l.More = true
 		}
 	}
 	return e

@@ -12,7 +12,8 @@ import (
 
 // HandleEnded records connections that Bulkhead ended. They raise no alert, because they were allowed when they began.
 func (ob *Observer) HandleEnded(id string, r flow.Record) {
-	view, state := ob.index.View(), ob.desired.Snapshot()
+	view := ob.index.View()
+	state := ob.desired.Snapshot()
 	c := alert.Case{Record: r, Workload: view.Workload(id)}
 	c.Client, c.Server = reportingEnd(c.Workload, &r, view.ResolveClient(c.Workload, view.Peer(r.Client)), view.PeerFor(c.Workload, view.Peer(r.Server)))
 	c.Decision = state.At(view).Decide(policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})

@@ -56,7 +56,8 @@ func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, serve
 	default: // it passed while both pods ran
 		return running
 	}
-	*client, *server = c, s
+	*client = c
+	*server = s
 	return retryToEnded
 }
 

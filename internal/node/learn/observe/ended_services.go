@@ -16,7 +16,8 @@ const pruneAfter = 128
 
 // routinePrune removes the state of ended workloads and of uniquely named jobs until ctx ends.
 func (ob *Observer) routinePrune(ctx context.Context) {
-	last, services := time.Now(), 0
+	last := time.Now()
+	services := 0
 	_ = routine.Every(ctx, time.Minute, func() {
 		if time.Since(last) < learned.PruneEvery && len(ob.index.Services()) < services+pruneAfter {
 			return
@@ -25,13 +26,16 @@ func (ob *Observer) routinePrune(ctx context.Context) {
 			ob.forgetServices(jobs)
 		}
 		ob.index.Trim(ob.now())
-		last, services = time.Now(), len(ob.index.Services())
+		last = time.Now()
+		services = len(ob.index.Services())
 	})
 }
 
 // forgetServices removes all state of the jobs that nothing refers to any longer.
 func (ob *Observer) forgetServices(jobs map[identity.Service]bool) {
-	edges, view, used := ob.AllEdges().Edges(), ob.index.View(), map[identity.Service]bool{}
+	edges := ob.AllEdges().Edges()
+	view := ob.index.View()
+	used := map[identity.Service]bool{}
 	for i := range edges {
 		used[edges[i].Client.Service], used[edges[i].Server.Service] = true, true
 	}

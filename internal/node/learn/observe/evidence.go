@@ -77,7 +77,8 @@ func (ob *Observer) Report(ctx context.Context) Report {
 	}
 	services := map[identity.Service]ServiceReport{}
 	for _, w := range ob.dataplane.Workloads() {
-		me, record := view.Workload(w.ID()), w.Record()
+		me := view.Workload(w.ID())
+		record := w.Record()
 		if me == nil {
 			continue
 		}
@@ -95,7 +96,8 @@ func (ob *Observer) Report(ctx context.Context) Report {
 func (r ServiceReport) addTo(services map[identity.Service]ServiceReport) {
 	if o, found := services[r.Service]; found {
 		r.Since = ordered.Earlier(r.Since, o.Since)
-		r.StartSeen, r.Listening = r.StartSeen || o.StartSeen, slices.Concat(r.Listening, o.Listening)
+		r.StartSeen = r.StartSeen || o.StartSeen
+		r.Listening = slices.Concat(r.Listening, o.Listening)
 		slices.SortFunc(r.Listening, func(a, b identity.ContainerPort) int {
 			return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
 		})
@@ -127,13 +129,15 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 		out.add(node, &r)
 		refs = append(refs, r.References...)
 	}
-	out.Gaps, out.Unread = abridged(out.Gaps), abridged(out.Unread)
+	out.Gaps = abridged(out.Gaps)
+	out.Unread = abridged(out.Unread)
 	ob.ReviewNow()
 	graph := ob.AllEdges()
 	if graph != ob.Graph && (graph.Saturated() || len(graph.Full()) > 0) {
 		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
 	}
-	out.View, out.Edges = ob.index.View(), slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
+	out.View = ob.index.View()
+	out.Edges = slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	out.Edges = ob.withoutDeleted(out.Edges)
 	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
 	table := routes.New(routeObjects, out.View, out.Edges)

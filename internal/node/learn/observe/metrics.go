@@ -36,7 +36,8 @@ func (ob *Observer) Collectors() []prometheus.Collector {
 }
 
 func (ob *Observer) count(r *flow.Record) {
-	c, n := &ob.counters, max(r.Count, 1)
+	c := &ob.counters
+	n := max(r.Count, 1)
 	verdict := r.Verdict
 	if r.Event == flow.Denied {
 		verdict = policy.Deny

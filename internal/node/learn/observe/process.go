@@ -35,7 +35,8 @@ func dialled(view *identity.View, r *flow.Record) []flow.Record {
 	view.Fronts(identity.Single(r.Server), func(k identity.VIPKey) {
 		if k.Protocol == r.Protocol && k.Addr.Is4() == r.Server.Is4() && len(out) <= maxFronts {
 			to := *r
-			to.Server, to.Port = k.Addr, k.Port
+			to.Server = k.Addr
+			to.Port = k.Port
 			out = append(out, to)
 		}
 	})

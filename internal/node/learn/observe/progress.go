@@ -20,7 +20,9 @@ func (ob *Observer) Learning(ctx context.Context) (api.Learning, error) {
 }
 
 func (ob *Observer) learning(ev *Evidence) api.Learning {
-	modes, uncalled, unseen := ob.desired.Snapshot().Modes, uncalledPorts(ev), map[identity.Service]int{}
+	modes := ob.desired.Snapshot().Modes
+	uncalled := uncalledPorts(ev)
+	unseen := map[identity.Service]int{}
 	for _, d := range ev.Unseen {
 		if d.Complete() {
 			unseen[d.Client.Service]++
@@ -28,16 +30,19 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 	}
 	all, each := ob.progress(ev)
 	unsettled := flow.UnsettledPorts(ev.Edges, ev.View)
-	out, waiting := api.Learning{All: learningRow(all)}, 0
+	out := api.Learning{All: learningRow(all)}
+	waiting := 0
 	for _, p := range each {
 		row := learningRow(p)
 		row.Service, row.Mode, row.Uncalled = p.Service.String(), modes.Of(p.Service).String(), uncalled[p.Service]
 		if n := unseen[p.Service]; n > 0 {
-			row.Ready, row.Missing = false, append(row.Missing, count.Of(n, "declared dependency was", "declared dependencies were")+" not seen")
+			row.Ready = false
+			row.Missing = append(row.Missing, count.Of(n, "declared dependency was", "declared dependencies were")+" not seen")
 		}
 		for _, e := range unsettled {
 			if server := e.Server.String(); (e.Client.Service == p.Service || e.Server.Service == p.Service) && !slices.Contains(row.Unsettled, server) {
-				row.Ready, row.Unsettled = false, append(row.Unsettled, server)
+				row.Ready = false
+				row.Unsettled = append(row.Unsettled, server)
 				row.Missing = append(row.Missing, fmt.Sprintf("%s of %s may change at its next start: restart it, or declare the port", flow.PortName(e.Protocol, e.Port), server))
 			}
 		}
@@ -47,7 +52,8 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 		out.Services = append(out.Services, row)
 	}
 	if len(each) > 0 { // the busiest services dominate the total, so it does not decide
-		out.All.Ready, out.All.Missing = waiting+len(ev.Gaps) == 0, ev.Gaps
+		out.All.Ready = waiting+len(ev.Gaps) == 0
+		out.All.Missing = ev.Gaps
 	}
 	if waiting > 0 {
 		out.All.Missing = append([]string{fmt.Sprintf("not ready: %d of %s", waiting, count.Of(len(each), "service", "services"))}, ev.Gaps...)
@@ -65,9 +71,11 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 
 // progress returns flow.ProgressOf for the services that are running or have edges.
 func (ob *Observer) progress(ev *Evidence) (all flow.Progress, each []flow.Progress) {
-	started, running := map[identity.Service]bool{}, map[identity.Service]time.Time{}
+	started := map[identity.Service]bool{}
+	running := map[identity.Service]time.Time{}
 	for s, r := range ev.Services {
-		started[s], running[s] = r.StartSeen, r.Since
+		started[s] = r.StartSeen
+		running[s] = r.Since
 	}
 	all, each = flow.ProgressOf(ev.Edges, started, ob.now())
 	gone := ob.LongGone(ev.Edges)
@@ -114,7 +122,8 @@ func learningRow(p flow.Progress) api.ServiceLearning {
 
 // uncalledPorts returns the listening ports of each service that have no edge.
 func uncalledPorts(ev *Evidence) map[identity.Service][]string {
-	called, out := map[flow.Key]bool{}, map[identity.Service][]string{}
+	called := map[flow.Key]bool{}
+	out := map[identity.Service][]string{}
 	for i := range ev.Edges {
 		e := &ev.Edges[i]
 		called[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true

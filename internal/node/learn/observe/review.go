@@ -134,11 +134,14 @@ func (ob *Observer) nameLate() {
 
 // alertHeldLocked raises one alert for each local workload that is learning and has newly suspicious edges.
 func (ob *Observer) alertHeldLocked() {
-	rv, m := &ob.review, ob.desired.Snapshot().Modes
+	rv := &ob.review
+	m := ob.desired.Snapshot().Modes
 	newlyHeld, later := ob.stillHeld(rv.unreported)
 	probes := rv.probes
 	defer func() {
-		rv.unreported, rv.reported, rv.reportAt = later, probes, time.Time{}
+		rv.unreported = later
+		rv.reported = probes
+		rv.reportAt = time.Time{}
 		if len(later) > 0 {
 			rv.reportAt = time.Now().Add(heldBatchDelay)
 		}
@@ -160,7 +163,10 @@ func (ob *Observer) alertHeldLocked() {
 		}
 		a := about(e.Clients.Items[0].What, e.Client.Service)
 		if a.Count++; a.Count == 1 {
-			a.Server, a.Protocol, a.Port, a.First = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}, e.Protocol, e.Port, e.First
+			a.Server = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}
+			a.Protocol = e.Protocol
+			a.Port = e.Port
+			a.First = e.First
 			a.Reason = fmt.Sprintf("%s is held back while learning: %s", e.Key, e.Held)
 		}
 		a.Last = ordered.Later(a.Last, e.Last)
@@ -170,8 +176,11 @@ func (ob *Observer) alertHeldLocked() {
 			continue
 		}
 		a := about(p.Client, p.Service)
-		a.Kind, a.Severity, a.Ports = alert.PortScan, alert.High, p.Ports
-		a.First, a.Last = p.First, p.Last
+		a.Kind = alert.PortScan
+		a.Severity = alert.High
+		a.Ports = p.Ports
+		a.First = p.First
+		a.Last = p.Last
 		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s", p.Client, p.Ports, p.Server)
 	}
 	for _, a := range alerts {

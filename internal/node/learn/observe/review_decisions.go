@@ -58,7 +58,9 @@ func dependencyRow(d declared.Dependency) api.Dependency {
 		row.Client = d.Client.String()
 	}
 	if d.Server.Kind == identity.Pod {
-		row.Server, row.Protocol, row.Port = d.Server.String(), d.Protocol.String(), d.Port
+		row.Server = d.Server.String()
+		row.Protocol = d.Protocol.String()
+		row.Port = d.Port
 	}
 	return row
 }

@@ -62,7 +62,8 @@ func (v *volumes) note(s identity.Service, t alert.VolumeTest, n uint64, now tim
 			v.of = map[string]*alert.Volumes{}
 		}
 		is = &alert.Volumes{}
-		v.of[s.String()], v.dirty = is, true
+		v.of[s.String()] = is
+		v.dirty = true
 	}
 	before := is.Most(now)
 	usual, unusual = is.Note(t, n, now)

@@ -52,7 +52,9 @@ func (w *workedElsewhere) first(cluster EdgeExchange, key flow.Key) (_ time.Time
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if version := cluster.RemoteEdgesVersion(); version != w.version {
-		w.version, w.since, w.refused = version, map[flow.Key]time.Time{}, map[flow.Key]bool{}
+		w.version = version
+		w.since = map[flow.Key]time.Time{}
+		w.refused = map[flow.Key]bool{}
 		for _, e := range cluster.RemoteEdges() {
 			if e.Refused() {
 				w.refused[e.Key] = true

@@ -39,7 +39,9 @@ func (l *Log) Entry(ctx context.Context, action string) *api.AuditEntry {
 		e.From = "ui"
 		return e
 	}
-	e.From, e.UID, e.PID = "api", &c.UID, c.PID
+	e.From = "api"
+	e.UID = &c.UID
+	e.PID = c.PID
 	if comm, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", c.PID)); err == nil {
 		e.Process = strings.TrimSpace(string(comm))
 	}

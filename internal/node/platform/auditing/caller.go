@@ -24,7 +24,8 @@ func SetAuthor(ctx context.Context, g *store.Generation) {
 	if caller.Person != "" {
 		return
 	}
-	g.UID, g.PID = &caller.UID, caller.PID
+	g.UID = &caller.UID
+	g.PID = caller.PID
 	if caller.KubernetesUser == "" {
 		g.Who += fmt.Sprintf(" (pid %d)", caller.PID)
 	}

@@ -32,7 +32,8 @@ func decodeFields(name, prefix string, mapping *yaml.Node, fields map[string]any
 	var errs []error
 	seen := map[string]bool{}
 	for i := 0; i+1 < len(mapping.Content); i += 2 {
-		key, value := mapping.Content[i], mapping.Content[i+1]
+		key := mapping.Content[i]
+		value := mapping.Content[i+1]
 		target, known := fields[key.Value]
 		switch {
 		case !known:

@@ -60,7 +60,8 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 		if c.Kind != "" {
 			return c, []error{at(name, item.Content[i], "%s: %s and %s in one item; use a separate item for each", key, c.Kind, k)}
 		}
-		c.Kind, c.URL = k, *urls[k]
+		c.Kind = k
+		c.URL = *urls[k]
 	}
 	if c.Kind == "" {
 		return c, []error{at(name, item, "%s: want one of %s", key, strings.Join(sink.Kinds, ", "))}

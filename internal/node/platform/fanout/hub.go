@@ -80,7 +80,8 @@ func (h *Hub) nonMembers(members []string) []api.MissingNode {
 	if h.kubernetes == nil {
 		return nil
 	}
-	view, idle := h.kubernetes.View(), map[string]bool{}
+	view := h.kubernetes.View()
+	idle := map[string]bool{}
 	for name := range view.Nodes {
 		idle[name] = true
 	}

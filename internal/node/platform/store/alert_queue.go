@@ -76,7 +76,8 @@ func (q *AlertQueue) Add(a *alert.Alert) error {
 	q.last++
 	q.bytes += len(data)
 	q.unstored[q.last] = data
-	first, bytes := q.first, q.bytes
+	first := q.first
+	bytes := q.bytes
 	err = q.store.update("alert for sinks", func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketUnsent)
 		if err != nil {
@@ -118,7 +119,8 @@ func (q *AlertQueue) Add(a *alert.Alert) error {
 			q.has[s] = first - 1
 		}
 	}
-	q.first, q.bytes = first, bytes
+	q.first = first
+	q.bytes = bytes
 	return nil
 }
 
@@ -171,7 +173,8 @@ func (q *AlertQueue) Done(sink string, n uint64) error {
 			delete(q.unstored, n)
 		}
 	}
-	first, bytes := q.first, q.bytes
+	first := q.first
+	bytes := q.bytes
 	err := q.store.update("what sinks have", func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketUnsent)
 		if err != nil {
@@ -186,7 +189,8 @@ func (q *AlertQueue) Done(sink string, n uint64) error {
 		return putPositions(tx, q.has)
 	})
 	if err == nil {
-		q.first, q.bytes = first, bytes
+		q.first = first
+		q.bytes = bytes
 	}
 	return err
 }

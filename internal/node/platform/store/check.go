@@ -86,7 +86,8 @@ func (c *storeCheck) whole() error {
 	if err != nil {
 		return err
 	}
-	c.pageSize, c.pages = m.pageSize, m.pages
+	c.pageSize = m.pageSize
+	c.pages = m.pages
 	if c.pages < 4 || c.pages*c.pageSize > c.size {
 		return fmt.Errorf("%d bytes, want %d pages of %d", c.size, c.pages, c.pageSize)
 	}
@@ -117,7 +118,8 @@ func (c *storeCheck) meta() (best boltMetaPage, err error) {
 		good := boltOrder.Uint32(raw) == boltMagic && boltOrder.Uint64(raw[boltMeta:]) == sum.Sum64() && m.pageSize >= 1<<9 &&
 			(at == 0 || at == m.pageSize)
 		if good && (!found || m.txid > best.txid) {
-			best, found = m, true
+			best = m
+			found = true
 		}
 	}
 	if !found {
@@ -167,26 +169,33 @@ func (c *storeCheck) tree(id uint64, depth int, low, high []byte) error {
 
 // elements checks the elements of a page, or of a small bucket that is inlined in its parent's page.
 func (c *storeCheck) elements(raw []byte, depth int, low, high []byte) error {
-	flags, count := boltOrder.Uint16(raw[8:]), int(boltOrder.Uint16(raw[10:]))
+	flags := boltOrder.Uint16(raw[8:])
+	count := int(boltOrder.Uint16(raw[10:]))
 	if flags != boltBranch && flags != boltLeaf || flags == boltBranch && count == 0 || boltHeader+count*boltElement > len(raw) {
 		return fmt.Errorf("flags %#x, %d elements", flags, count)
 	}
-	keys, values := make([][]byte, count+1), make([][]byte, count)
+	keys := make([][]byte, count+1)
+	values := make([][]byte, count)
 	children := make([]uint64, count)
 	for i := range count {
 		at := boltHeader + i*boltElement
 		e := raw[at:]
-		from, n, size := uint64(boltOrder.Uint32(e)), uint64(boltOrder.Uint32(e[4:])), uint64(0)
+		from := uint64(boltOrder.Uint32(e))
+		n := uint64(boltOrder.Uint32(e[4:]))
+		size := uint64(0)
 		if flags == boltBranch {
 			children[i] = boltOrder.Uint64(e[8:])
 		} else {
-			from, n, size = uint64(boltOrder.Uint32(e[4:])), uint64(boltOrder.Uint32(e[8:])), uint64(boltOrder.Uint32(e[12:]))
+			from = uint64(boltOrder.Uint32(e[4:]))
+			n = uint64(boltOrder.Uint32(e[8:]))
+			size = uint64(boltOrder.Uint32(e[12:]))
 		}
 		from += uint64(at)
 		if from+n+size > uint64(len(raw)) {
 			return fmt.Errorf("element %d ends outside", i)
 		}
-		keys[i], values[i] = raw[from:from+n], raw[from+n:from+n+size]
+		keys[i] = raw[from : from+n]
+		values[i] = raw[from+n : from+n+size]
 		if i > 0 && string(keys[i-1]) >= string(keys[i]) || string(keys[i]) < string(low) || high != nil && string(keys[i]) >= string(high) {
 			return fmt.Errorf("element %d is not in its order", i)
 		}
@@ -228,9 +237,11 @@ func (c *storeCheck) freelist(id uint64) error {
 	if err != nil {
 		return fmt.Errorf("free pages: %w", err)
 	}
-	count, ids := uint64(boltOrder.Uint16(raw[10:])), raw[boltHeader:]
+	count := uint64(boltOrder.Uint16(raw[10:]))
+	ids := raw[boltHeader:]
 	if count == 0xFFFF { // the count does not fit in its field, and precedes the first element
-		count, ids = boltOrder.Uint64(ids), ids[8:]
+		count = boltOrder.Uint64(ids)
+		ids = ids[8:]
 	}
 	if boltOrder.Uint16(raw[8:]) != boltFreelist || count > uint64(len(ids)/8) {
 		return fmt.Errorf("free pages: flags %#x, %d of them", boltOrder.Uint16(raw[8:]), count)

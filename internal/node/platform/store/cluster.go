@@ -97,7 +97,8 @@ func (s *Store) Snapshot() ([]byte, error) {
 	var increments [][]byte
 	err := s.db.View(func(tx *bbolt.Tx) (err error) {
 		defer release(tx)
-		raw, journal := storedSnapshot(tx), tx.Bucket(bucketJournal)
+		raw := storedSnapshot(tx)
+		journal := tx.Bucket(bucketJournal)
 		if raw == nil {
 			return nil
 		}

@@ -36,7 +36,8 @@ func putFormerOwners(tx *bbolt.Tx, c FormerOwnersChange) error {
 		return err
 	}
 	keyOf := func(t time.Time) string { return t.UTC().Format("20060102T150405.000000000") }
-	cursor, expired := b.Cursor(), keyOf(c.Now.Add(-FormerKept))
+	cursor := b.Cursor()
+	expired := keyOf(c.Now.Add(-FormerKept))
 	var obsolete [][]byte
 	for key, _ := cursor.First(); key != nil && (c.Replace || string(key) < expired); key, _ = cursor.Next() {
 		obsolete = append(obsolete, key)

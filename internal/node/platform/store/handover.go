@@ -53,7 +53,8 @@ func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 	if err != nil || !found {
 		return History{}, err
 	}
-	out, size := History{Texts: map[Hash]string{}}, 0
+	out := History{Texts: map[Hash]string{}}
+	size := 0
 	for _, g := range all {
 		texts, err := s.Texts(kept(&g))
 		raw, encodeErr := json.Marshal(History{[]Generation{g}, texts})

@@ -26,7 +26,8 @@ func Recover(s *Store, dir string, now time.Time, log *slog.Logger) (Recovery, e
 		file := filepath.Join(dir, FileName)
 		aside := file + ".damaged-"
 		if later {
-			aside, err = file+".later-", fmt.Errorf("%s has the format of a later release", file)
+			aside = file + ".later-"
+			err = fmt.Errorf("%s has the format of a later release", file)
 		}
 		aside += now.UTC().Format("20060102T150405.000000")
 		damage = fmt.Sprintf("%v; it was set aside as %s, with the history, learned edges and counters", err, aside)

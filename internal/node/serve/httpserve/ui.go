@@ -105,7 +105,8 @@ func (c *sharedMap) person(r *http.Request) (string, error) {
 	from := "the client certificate's common name"
 	names := []string{r.TLS.VerifiedChains[0][0].Subject.CommonName}
 	if c.IdentityHeader != "" {
-		from, names = "the proxy's header "+c.IdentityHeader, r.Header.Values(c.IdentityHeader)
+		from = "the proxy's header " + c.IdentityHeader
+		names = r.Header.Values(c.IdentityHeader)
 	}
 	if len(names) != 1 || strings.TrimSpace(names[0]) == "" || len(names[0]) > maxPerson {
 		return "", fmt.Errorf("cannot identify the user: want one name of at most %d bytes as %s", maxPerson, from)

@@ -64,11 +64,13 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 // addRules fills in the texts of the policies with the rules of a change added to them.
 func addRules(snap *desired.Policies, change *api.AlertChange) error {
 	for i, r := range change.Rules {
-		files, current := &change.Files, desired.Policy{}
+		files := &change.Files
+		current := desired.Policy{}
 		if r.Direction != "" {
 			current = snap.ByRef[store.PolicyRef{Key: policy.Key{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}}]
 			if current.From != store.SourceAPI {
-				change.Rules[i].HeldBy, files = current.From, &change.Objects
+				change.Rules[i].HeldBy = current.From
+				files = &change.Objects
 				if current.From != store.SourceKubernetes {
 					continue
 				}
@@ -77,7 +79,8 @@ func addRules(snap *desired.Policies, change *api.AlertChange) error {
 		name := strings.ToLower(r.Kind) + "-" + r.Namespace + "-" + r.Name + ".yaml"
 		at := slices.IndexFunc(*files, func(f api.File) bool { return f.Name == name })
 		if at < 0 {
-			at, *files = len(*files), append(*files, api.File{Name: name, Data: current.Text})
+			at = len(*files)
+			*files = append(*files, api.File{Name: name, Data: current.Text})
 		}
 		file := &(*files)[at]
 		if r.Direction == "" {
@@ -142,7 +145,9 @@ func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
 		}
 		return policy.Deny
 	})
-	client, server, decision := conn.Client, conn.Server, c.state.Decide(conn)
+	client := conn.Client
+	server := conn.Server
+	decision := c.state.Decide(conn)
 	switch {
 	case allow && decision.Verdict == policy.Allow && e.Verdict == policy.Allow:
 		c.out.Learn = append(c.out.Learn, name)
@@ -187,7 +192,8 @@ func (c *alertChange) allow(dir policy.Direction, w *identity.Workload, other id
 	for _, p := range c.set.Selecting(w, dir) {
 		suitable := p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy && c.fitsNetworkPolicy(other, e)
 		if suitable && !c.selectsOthers(p, w, dir) && takesRules(p, dir) {
-			to, isNew = *p, false
+			to = *p
+			isNew = false
 			break
 		}
 	}
@@ -276,9 +282,11 @@ func (c *alertChange) finish() (api.AlertChange, error) {
 	for _, p := range c.parts {
 		out := api.AlertRules{PolicyName: api.PolicyName{Kind: string(p.to.Kind), Namespace: p.to.Namespace, Name: p.to.Name}, Source: p.to.Source}
 		only := policy.Policy{Kind: p.to.Kind, Namespace: p.to.Namespace, Name: p.to.Name, Spec: policy.Spec{PodSelector: p.to.Spec.PodSelector}}
-		rules, isolated := &only.Spec.Ingress, networkingv1.PolicyTypeIngress
+		rules := &only.Spec.Ingress
+		isolated := networkingv1.PolicyTypeIngress
 		if p.dir == policy.Egress {
-			rules, isolated = &only.Spec.Egress, networkingv1.PolicyTypeEgress
+			rules = &only.Spec.Egress
+			isolated = networkingv1.PolicyTypeEgress
 		}
 		*rules = p.rules
 		if p.rules[0].Action != policy.ActionDeny {

@@ -34,7 +34,8 @@ func (q *Service) localAudit(ctx context.Context, r auditRequest) ([]api.AuditEn
 	for _, e := range slices.Backward(list) {
 		for i, c := range e.Changes {
 			if budget -= len(c.Before) + len(c.After); budget < 0 && strings.Contains(c.Before+c.After, "\n") {
-				e.Changes[i].Before, e.Changes[i].After = "(omitted)", "(omitted; run the command on node "+q.Config.Node+")"
+				e.Changes[i].Before = "(omitted)"
+				e.Changes[i].After = "(omitted; run the command on node " + q.Config.Node + ")"
 			}
 		}
 	}
@@ -52,7 +53,8 @@ func newest(list []api.AuditEntry, limit int) []api.AuditEntry {
 // Audit returns the newest audit entries of the nodes in scope, oldest first. A change appears once: as recorded by the
 // node where it was made or, if that entry is not available, as this node received it.
 func (q *Service) Audit(ctx context.Context, limit int) ([]api.AuditEntry, error) {
-	own, others := []api.AuditEntry{}, []api.AuditEntry{}
+	own := []api.AuditEntry{}
+	others := []api.AuditEntry{}
 	all := q.Hub.Scope(ctx).Node == api.AllNodes
 	err := q.calls.audit.Scoped(ctx, auditRequest{Limit: limit, Asker: q.Config.Node, Own: all}, func(node string, list []api.AuditEntry) {
 		if node == q.Config.Node || !all {

@@ -41,7 +41,8 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	out := nodes[0]
 	if len(nodes)+len(coverage.Missing) > 1 {
 		out = mergeStatus(q.Config.Node, nodes)
-		out.Edges, out.Missing = len(q.Observer.Edges()), coverage.Missing
+		out.Edges = len(q.Observer.Edges())
+		out.Missing = coverage.Missing
 	}
 	surveyed.Wait()
 	out.Protection = protection.Count(table, scope.Node)
@@ -68,7 +69,8 @@ func clockWarnings(offsets map[string]time.Duration) (out []string) {
 	}
 	reference := nodes[(len(nodes)-1)/2]
 	for _, node := range nodes {
-		d, direction := offsets[node]-offsets[reference], "ahead of"
+		d := offsets[node] - offsets[reference]
+		direction := "ahead of"
 		if d < 0 {
 			direction = "behind"
 		}
@@ -84,13 +86,18 @@ func clockWarnings(offsets map[string]time.Duration) (out []string) {
 func mergeStatus(self string, nodes []api.Status) api.Status {
 	slices.SortFunc(nodes, func(a, b api.Status) int { return cmp.Compare(a.Node, b.Node) })
 	out := nodes[slices.IndexFunc(nodes, func(s api.Status) bool { return s.Node == self })]
-	out.Nodes, out.Workloads, out.Counters, out.Unprotected, out.Degraded = nil, 0, api.Counters{}, nil, nil
+	out.Nodes = nil
+	out.Workloads = 0
+	out.Counters = api.Counters{}
+	out.Unprotected = nil
+	out.Degraded = nil
 	for _, s := range nodes {
 		out.Nodes = append(out.Nodes, s.OfNode())
 		out.Workloads += s.Workloads
 		addCounters(&out.Counters, s.Counters)
 		out.Degraded = append(out.Degraded, s.Degraded...)
-		out.Pending, out.Emergency = cmp.Or(out.Pending, s.Pending), cmp.Or(out.Emergency, s.Emergency)
+		out.Pending = cmp.Or(out.Pending, s.Pending)
+		out.Emergency = cmp.Or(out.Emergency, s.Emergency)
 		for _, u := range s.Unprotected {
 			u.Node = s.Node
 			out.Unprotected = append(out.Unprotected, u)

@@ -45,7 +45,8 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	if err != nil {
 		return x, err
 	}
-	client, server := c.Client, c.Server
+	client := c.Client
+	server := c.Server
 	if note != "" {
 		x.Notes = append(x.Notes, note)
 	}
@@ -60,10 +61,13 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	}
 	why := explain.Explain(view, set, decide, c)
 	decision := why.Decision
-	cm, sm := state.ModeOf(client), state.ModeOf(server)
+	cm := state.ModeOf(client)
+	sm := state.ModeOf(server)
 	x.Verdict, x.Policy = state.Outcome(c).String(), decision.Verdict.String()
-	x.Client, x.Server = client.String(), server.String()
-	x.Egress, x.Ingress = explainSide(decision.Egress, why.Egress, client, cm), explainSide(decision.Ingress, why.Ingress, server, sm)
+	x.Client = client.String()
+	x.Server = server.String()
+	x.Egress = explainSide(decision.Egress, why.Egress, client, cm)
+	x.Ingress = explainSide(decision.Ingress, why.Ingress, server, sm)
 	x.Egress.OnDeny, x.Ingress.OnDeny = desired.DenyAction(q.Config.OnDeny, decision.Egress, policy.Egress, cm), desired.DenyAction(q.Config.OnDeny, decision.Ingress, policy.Ingress, sm)
 	x.OnDeny = cmp.Or(x.Egress.OnDeny, x.Ingress.OnDeny)
 	for side, p := range map[*api.ExplainSide]identity.Peer{&x.Egress: client, &x.Ingress: server} {
@@ -104,7 +108,8 @@ func explainSide(s policy.SideDecision, why explain.Side, p identity.Peer, m pol
 func (q *Service) findEdge(view *identity.View, c policy.Connection) *api.Edge {
 	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
 	if to := c.Destination(view); to.Kind == identity.VIP && len(to.Backends) > 0 {
-		key.Server, key.Port = flow.EndOf(resolve.PodPeer(to.Backends[0].Workload)), to.Backends[0].Port
+		key.Server = flow.EndOf(resolve.PodPeer(to.Backends[0].Workload))
+		key.Port = to.Backends[0].Port
 	} else {
 		key.Server = flow.EndOf(to.Peer)
 	}

@@ -58,7 +58,8 @@ func markHosts(nodes []api.GraphNode, view *identity.View) {
 		if on := hosts[n.Name]; len(on) > 0 && len(on) >= n.Workloads {
 			slices.Sort(on)
 			on = slices.Compact(on)
-			n.HostNetwork, n.Nodes = true, &on
+			n.HostNetwork = true
+			n.Nodes = &on
 		} else if addr, err := netip.ParseAddr(n.Name); err == nil && addr.IsGlobalUnicast() && view.NodeAt(addr) != "" {
 			n.Nodes = &[]string{view.NodeAt(addr)}
 		}
@@ -74,6 +75,7 @@ func (q *Service) GraphAt(_ context.Context, at time.Time) (api.Graph, error) {
 	}
 	out := q.graphOf(q.Observer.Edges(), then)
 	out.Edges = slices.DeleteFunc(out.Edges, func(e api.Edge) bool { return e.First.After(at) })
-	out.Generation, out.Notes = &then.Generation, notes
+	out.Generation = &then.Generation
+	out.Notes = notes
 	return out, nil
 }

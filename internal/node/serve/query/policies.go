@@ -49,7 +49,10 @@ func (q *Service) Policies(ctx context.Context) ([]api.Policy, error) {
 // Modes lists the default mode and the mode of every known service.
 func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	table, _ := q.Protection.All(ctx)
-	m, view, set, active := table.State.Modes, table.State.View, table.State.Policies.Set, table.Services()
+	m := table.State.Modes
+	view := table.State.View
+	set := table.State.Policies.Set
+	active := table.Services()
 	count := map[identity.Service]int{}
 	follow := map[identity.Service]int{} // workloads of other services that have an application's mode
 	isolated := map[identity.Service]map[string]bool{}
@@ -90,7 +93,8 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	for _, s := range resolve.SortedServices(count) {
 		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
 		row.ByCommand = m.Resolve(s).Source >= state.FromApplication
-		row.Application, row.Project = servicename.Alias(view, s), servicename.ProjectOf(view, s)
+		row.Application = servicename.Alias(view, s)
+		row.Project = servicename.ProjectOf(view, s)
 		if cutOff := q.quarantineRows(s); len(cutOff) > 0 {
 			row.Warnings = cutOff
 		} else if m.Of(s) != policy.Learn && !about[s] {

@@ -47,7 +47,9 @@ func (q *Service) Survey(ctx context.Context) *impact.Evidence {
 // Evidence adds this node's current knowledge of the traffic to a copy of a survey, which may be nil.
 func (q *Service) Evidence(survey *impact.Evidence) *impact.Evidence {
 	ev := *cmp.Or(survey, &impact.Evidence{})
-	ev.View, ev.Edges, ev.Frames = q.Index.View(), q.Observer.Edges(), q.droppedFrames
+	ev.View = q.Index.View()
+	ev.Edges = q.Observer.Edges()
+	ev.Frames = q.droppedFrames
 	return &ev
 }
 

@@ -49,7 +49,8 @@ func explainProtection(x *api.Explanation, table *state.Table, c policy.Connecti
 		for _, w := range endsOf(table.State.View, end.peer) {
 			p := table.Of(w)
 			if end.peer.Workload != nil {
-				end.side.Protection, end.side.Mode = p, table.DesiredMode(w).String()
+				end.side.Protection = p
+				end.side.Mode = table.DesiredMode(w).String()
 				denied = denied || p.Status == api.ProtectionEnforced && end.side.Verdict == policy.Deny.String()
 			}
 			if note := fmt.Sprintf("%s is %s: %s", state.RulesKey(w), p.Status, p.Reason); state.InDoubt(p) && state.Runs(w) && len(x.Notes) < maxNotes {

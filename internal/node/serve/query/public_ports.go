@@ -22,7 +22,8 @@ func (q *Service) opensUnusedPort(set *policy.Set, f lint.Finding) bool {
 	if at < 0 || index >= len(all[at].Spec.Ingress) {
 		return true
 	}
-	view, edges := q.Index.View(), q.Observer.Edges()
+	view := q.Index.View()
+	edges := q.Observer.Edges()
 	called := func(port policy.Port) bool {
 		return port.Port != nil && port.EndPort == nil && slices.ContainsFunc(edges, func(e flow.Edge) bool {
 			if e.Client.Kind != identity.World || e.Server.Kind != identity.Pod || int32(e.Port) != port.Port.IntVal {

@@ -24,7 +24,9 @@ const maxDegraded = 250
 // localStatus returns a summary of this node.
 func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, error) {
 	state := q.Desired.Snapshot()
-	snap, view, m := state.Policies, q.Index.View(), state.Modes
+	snap := state.Policies
+	view := q.Index.View()
+	m := state.Modes
 	services := map[identity.Service]bool{}
 	for _, w := range view.Workloads {
 		services[w.Service] = true
@@ -37,7 +39,9 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 		Expiring: append(q.Desired.Expiring(snap), q.quarantineRows(identity.Service{})...),
 		Cluster:  q.Cluster.Summary(), Kubernetes: q.Kubernetes.Status(),
 	}
-	s.Emergency, s.Degraded, s.ClockUnsynchronized = q.Desired.EmergencyRow(), q.degraded(view), q.Cluster != nil && clockUnsynchronized()
+	s.Emergency = q.Desired.EmergencyRow()
+	s.Degraded = q.degraded(view)
+	s.ClockUnsynchronized = q.Cluster != nil && clockUnsynchronized()
 	s.Trials = snap.Trials(q.Desired.ExpiryNow())
 	for service := range services {
 		s.Modes[m.Of(service).String()]++
@@ -101,7 +105,8 @@ func (q *Service) losses(c api.Counters) []string {
 			out = append(out, count.Of(n, one, many))
 		}
 	}
-	g, a := q.Observer.Graph.Stats(), q.Pipeline.Stats()
+	g := q.Observer.Graph.Stats()
+	a := q.Pipeline.Stats()
 	if c.Lost > 0 {
 		out = append(out, count.Of(c.Lost, "flow log message was", "flow log messages were")+" lost: the kernel's buffer was full"+q.Dataplane.TopLogLosses())
 	}

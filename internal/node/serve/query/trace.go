@@ -19,7 +19,8 @@ import (
 // Trace sends one packet from a workload of any node and reports the rules that it met at both ends, next to the
 // prediction of Explain.
 func (q *Service) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, error) {
-	node, note := selectedNode(ctx, q.Config.Node), ""
+	node := selectedNode(ctx, q.Config.Node)
+	note := ""
 	if clients, err := resolve.All(q.Index.View(), r.Client); err == nil && clients[0].Workload != nil {
 		client := clients[max(0, slices.IndexFunc(clients, func(p identity.Peer) bool { return q.nodeOf(p.Workload) == node }))]
 		if node = selectedNode(ctx, q.nodeOf(client.Workload)); len(clients) > 1 {
@@ -69,7 +70,8 @@ func (q *Service) sendTrace(ctx context.Context, out *api.Trace, view *identity.
 	}
 	out.Client, out.ClientIP, out.ClientPort = resolve.EndName(c.Client), c.Client.Addr.String(), port
 	out.Server, out.ServerIP = resolve.EndName(c.Server), c.Server.Addr.String()
-	out.Protocol, out.Port = c.Protocol.String(), c.Port
+	out.Protocol = c.Protocol.String()
+	out.Port = c.Port
 	if traced.Unsent != nil {
 		out.Notes = append(out.Notes, fmt.Sprintf("the packet was not sent: %v", traced.Unsent))
 	}
@@ -120,7 +122,8 @@ func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]strin
 		if c.Protocol == identity.ICMP && v6 || c.Protocol == identity.ICMPv6 && !v6 {
 			continue
 		}
-		client, server := addrOf(c.Client, v6), addrOf(c.Server, v6)
+		client := addrOf(c.Client, v6)
+		server := addrOf(c.Server, v6)
 		if client.IsValid() && server.IsValid() {
 			c.Client.Addr, c.Server.Addr = client, server
 			c.Names = q.Dataplane.NamesKnown(c.Client, c.Server)

@@ -23,7 +23,8 @@ func traceSteps(node string, traced firewall.Traced) []api.TraceStep {
 
 // compareTrace adds to each step what the verdicts of both sides predict, and sets the outcome.
 func compareTrace(out *api.Trace, droppedOnNode bool, egress, ingress policy.Verdict, d policy.Decision) {
-	out.Agrees, out.Outcome = true, api.FateNotReached
+	out.Agrees = true
+	out.Outcome = api.FateNotReached
 	dropped := droppedOnNode
 	for i := range out.Steps {
 		s := &out.Steps[i]
@@ -32,7 +33,8 @@ func compareTrace(out *api.Trace, droppedOnNode bool, egress, ingress policy.Ver
 		}
 		s.Expected, s.Policy = expected(firewall.Stage(i), egress, ingress, d)
 		out.Agrees = out.Agrees && s.Expected == did(s)
-		out.Outcome, dropped = s.Fate, dropped || s.Fate == api.FateDrop
+		out.Outcome = s.Fate
+		dropped = dropped || s.Fate == api.FateDrop
 	}
 	if dropped {
 		out.Outcome = api.FateDrop
@@ -53,10 +55,12 @@ func did(s *api.TraceStep) string {
 // expected returns the predicted result of a stage and the deciding rule. The guards pass the same packets as the
 // namespaces.
 func expected(stage firewall.Stage, egress, ingress policy.Verdict, d policy.Decision) (fate, rule string) {
-	verdict, side := egress, d.Egress
+	verdict := egress
+	side := d.Egress
 	switch stage {
 	case firewall.AtServer:
-		verdict, side = ingress, d.Ingress
+		verdict = ingress
+		side = d.Ingress
 	case firewall.AtClientGuard, firewall.AtServerGuard:
 		verdict = policy.Allow
 	}

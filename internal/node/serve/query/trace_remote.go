@@ -32,7 +32,8 @@ type remoteTrace struct {
 func (q *Service) newRemoteTrace(view *identity.View, c policy.Connection, p firewall.Probe) *remoteTrace {
 	t := &remoteTrace{q: q, expected: dataplane.Expected{Probe: p}}
 	if w := c.Server.Workload; w != nil && !w.HostNetwork && q.nodeOf(w) != q.Config.Node {
-		t.node, t.expected.Workload = w.Node, w.Namespace+"/"+w.Name
+		t.node = w.Node
+		t.expected.Workload = w.Namespace + "/" + w.Name
 	}
 	for _, b := range view.Backends(identity.VIPKey{Addr: p.Server, Protocol: p.Protocol, Port: p.Port}) {
 		if node := q.nodeOf(b.Workload); node != q.Config.Node && !slices.Contains(t.backends, node) {
@@ -88,7 +89,8 @@ func (q *Service) followBackend(ctx context.Context, out *api.Trace, view *ident
 	if i < 0 || out.Outcome != api.FatePass || backends[i].Workload.HostNetwork || backend == c.Client.Addr {
 		return
 	}
-	c.Server, c.Port = view.Peer(backend), backends[i].Port
+	c.Server = view.Peer(backend)
+	c.Port = backends[i].Port
 	var direct api.Trace
 	if err := q.sendTrace(ctx, &direct, view, c); err != nil {
 		out.Notes = append(out.Notes, fmt.Sprintf("the backend's rules were not traced: %v", err))
@@ -99,6 +101,8 @@ func (q *Service) followBackend(ctx context.Context, out *api.Trace, view *ident
 		return
 	}
 	copy(out.Steps[firewall.AtServerGuard:], direct.Steps[firewall.AtServerGuard:])
-	out.Outcome, out.Agrees, out.Missing = direct.Outcome, out.Agrees && direct.Agrees, direct.Missing
+	out.Outcome = direct.Outcome
+	out.Agrees = out.Agrees && direct.Agrees
+	out.Missing = direct.Missing
 	out.Notes = append(out.Notes, "the server's steps are those of a second packet, sent directly to that backend")
 }

@@ -16,7 +16,8 @@ import (
 // Workloads lists all known workloads, with their protection and the active rules of local ones.
 func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 	table, _ := q.Protection.All(ctx)
-	snap, view := table.State.Policies, table.State.View
+	snap := table.State.Policies
+	view := table.State.View
 	services := map[string][]identity.KubeService{}
 	for _, s := range view.Services {
 		services[s.Namespace] = append(services[s.Namespace], s)

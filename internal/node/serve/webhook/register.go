@@ -96,7 +96,8 @@ func (w *Webhook) registerOnce(ctx context.Context) error {
 
 // ensureCredentials returns the credentials of the Secret, after replacing any that are missing, invalid or old.
 func (w *Webhook) ensureCredentials(ctx context.Context, namespace, name string) (*credentials, error) {
-	at, host := path.Join(secrets(namespace), name), name+"."+namespace+".svc"
+	at := path.Join(secrets(namespace), name)
+	host := name + "." + namespace + ".svc"
 	var secret corev1.Secret
 	if err := w.kubernetes.Client().Get(ctx, at, &secret); err != nil {
 		return nil, err

@@ -31,7 +31,8 @@ func (c *Member) routineEnded(ctx context.Context) error {
 	var seen, generation uint64
 	return routine.Every(ctx, endedEvery, func() {
 		if n, g := c.observer.Graph.News(), c.index.Generation(); n != seen || g != generation {
-			seen, generation = n, g
+			seen = n
+			generation = g
 			c.publishEnded()
 		}
 	})

@@ -17,11 +17,13 @@ const maxEndpointLabels = 40 << 10
 // limit makes an endpoint acceptable to every version, since receivers reject one that exceeds a limit. It replaces
 // invalid characters and drops oversized labels, which policies on other nodes then cannot select.
 func (e *endpoint) limit() {
-	e.Namespace, e.Name = cmp.Or(plainText(e.Namespace), "?"), cmp.Or(plainText(e.Name), "?")
+	e.Namespace = cmp.Or(plainText(e.Namespace), "?")
+	e.Name = cmp.Or(plainText(e.Name), "?")
 	e.Service = plainText(e.Service)
 	e.Account = plainText(e.Account)
 	budget := maxEndpointLabels
-	e.Labels, e.Space = limitLabels(e.Labels, &budget), limitLabels(e.Space, &budget)
+	e.Labels = limitLabels(e.Labels, &budget)
+	e.Space = limitLabels(e.Space, &budget)
 	for i := range e.Ports {
 		e.Ports[i].Name = plainText(e.Ports[i].Name)
 	}

@@ -98,7 +98,9 @@ func (c *Member) routineHandover(ctx context.Context) error {
 	return routine.Every(ctx, followEvery, func() {
 		c.archiveDeparted()
 		if now := c.others(gossip.Alive); !slices.Equal(now, members) {
-			members, next, pause = now, time.Time{}, followEvery
+			members = now
+			next = time.Time{}
+			pause = followEvery
 		}
 		if time.Now().After(nextOffer) && c.edges.overflowed.Swap(false) {
 			c.OfferEdges(ctx)
@@ -111,7 +113,8 @@ func (c *Member) routineHandover(ctx context.Context) error {
 		if err := c.syncWith(ctx, node); err != nil {
 			c.log.Debug("edges and history not synchronized", "node", node, "err", err)
 		}
-		next, pause = time.Now().Add(pause), min(2*pause, archiveSyncEvery)
+		next = time.Now().Add(pause)
+		pause = min(2*pause, archiveSyncEvery)
 	})
 }
 

@@ -103,7 +103,8 @@ func (h *hosts) set(owner string, now *host) (addrs map[string]netip.Addr, overl
 		if h.others == nil {
 			h.others = map[string]host{}
 		}
-		h.others[owner], gateways = *now, slices.Concat(gateways, now.gateways)
+		h.others[owner] = *now
+		gateways = slices.Concat(gateways, now.gateways)
 	}
 	addrs = map[string]netip.Addr{}
 	for name, other := range h.others {

@@ -55,7 +55,8 @@ func (c *Member) seed(ids []gossip.ID) error {
 		}
 		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16}
 		if p.Time != 0 {
-			rec.Time, rec.Node = gossip.Timestamp(p.Time), p.Node
+			rec.Time = gossip.Timestamp(p.Time)
+			rec.Node = p.Node
 		}
 		list = append(list, rec)
 	}

@@ -126,7 +126,8 @@ func (c *Member) awaitStart(ctx context.Context, w dataplane.Workload, s *start)
 // peerNodes lists the live nodes with workloads outside learn mode whose rules depend on this workload.
 func (c *Member) peerNodes(w dataplane.Workload, before uint64) []string {
 	state := c.desired.Snapshot()
-	view, m := c.index.View(), state.Modes
+	view := c.index.View()
+	m := state.Modes
 	affected := state.Policies.Set.Affected(view, deltaOf(view, before, w.ID()))
 	alive := map[string]bool{}
 	for _, node := range c.others(gossip.Alive) {

@@ -136,7 +136,9 @@ func (c *Member) queryPositions(ctx context.Context, members []api.ClusterMember
 		m := &members[i]
 		switch {
 		case m.Node == c.cfg.Node:
-			m.Agrees, m.Generation, m.Heard = true, mine.Generation, c.now()
+			m.Agrees = true
+			m.Generation = mine.Generation
+			m.Heard = c.now()
 			return
 		case m.State != string(gossip.Alive):
 			return
@@ -146,8 +148,10 @@ func (c *Member) queryPositions(ctx context.Context, members []api.ClusterMember
 			m.Error = fanout.Missing(m.Node, err).Reason
 			return
 		}
-		m.Behind, m.Ahead = mine.behind(&theirs), theirs.behind(&mine)
-		m.Agrees, m.Generation = theirs.Keys == mine.Keys, theirs.Generation
+		m.Behind = mine.behind(&theirs)
+		m.Ahead = theirs.behind(&mine)
+		m.Agrees = theirs.Keys == mine.Keys
+		m.Generation = theirs.Generation
 	})
 }
 
@@ -170,7 +174,8 @@ func (c *Member) ClusterForce(ctx context.Context) (api.ClusterForce, error) {
 	snap := state.Policies
 	for _, s := range snap.Refs() {
 		if rec, known := c.State.Look(desired.ClassPolicy, s.StoreKey()); known && snap.ByRef[s].From == store.SourceAPI {
-			policyRefs, writes = append(policyRefs, s), append(writes, rec)
+			policyRefs = append(policyRefs, s)
+			writes = append(writes, rec)
 		}
 	}
 	out := api.ClusterForce{Generation: state.Generation, Policies: map[string]api.PolicyForce{}}

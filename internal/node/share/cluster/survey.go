@@ -71,7 +71,9 @@ func (c *Member) Peers() (alive, down []string) {
 	default:
 		return nil, nil // not joined yet
 	}
-	alive, left, retired := c.others(gossip.Alive), c.others(gossip.Left), c.retired()
+	alive = c.others(gossip.Alive)
+	left := c.others(gossip.Left)
+	retired := c.retired()
 	down = slices.DeleteFunc(slices.Concat(c.others(gossip.Dead), c.absentOwners()), func(node string) bool {
 		return slices.Contains(alive, node) || slices.Contains(left, node) || retired(node)
 	})
@@ -122,7 +124,8 @@ func (c *Member) onEdges(ctx context.Context, from string, q edgesRequest) (r ed
 	}
 	c.edges.publish(c.State, math.MaxInt)
 	c.archiveAbsent(q.Absent)
-	r.Version, r.Archive = c.State.Version(c.cfg.Node, gossip.Edges), c.observer.ArchiveSummary()
+	r.Version = c.State.Version(c.cfg.Node, gossip.Edges)
+	r.Archive = c.observer.ArchiveSummary()
 	r.Messages, err = c.State.Receive(from, q.Want)
 	return r, err
 }

@@ -157,7 +157,8 @@ func (k *API) await(ctx context.Context, condition func() bool) bool {
 	defer cancel()
 	for {
 		k.mu.Lock()
-		updated, idle := k.updated, len(k.policies) == 0 && !k.applying
+		updated := k.updated
+		idle := len(k.policies) == 0 && !k.applying
 		k.mu.Unlock()
 		if idle && condition() {
 			return true

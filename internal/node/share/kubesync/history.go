@@ -43,7 +43,8 @@ func (k *API) History(ctx context.Context) api.ObjectHistory {
 	k.await(ctx, func() bool { return true })
 	k.history.mu.Lock()
 	defer k.history.mu.Unlock()
-	out.Since, out.Changes = k.history.since, append(out.Changes, k.history.changes...)
+	out.Since = k.history.since
+	out.Changes = append(out.Changes, k.history.changes...)
 	slices.Reverse(out.Changes)
 	return out
 }
@@ -51,7 +52,8 @@ func (k *API) History(ctx context.Context) api.ObjectHistory {
 // record adds a mirrored plan. A difference that a list reveals has an unknown time and order, so the history restarts.
 func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
 	policies, modes := p.ObjectEdits()
-	keys, size := map[string]bool{}, editOverhead*(len(policies)+len(modes))
+	keys := map[string]bool{}
+	size := editOverhead * (len(policies) + len(modes))
 	for _, e := range policies {
 		keys[policyKey(store.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}})] = true
 		size += len(e.Before)
@@ -64,18 +66,23 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange
 	for key := range keys {
 		if o := objects[key]; o != nil && o.Seen.IsZero() {
-			h.since, h.changes, h.sizes = h.nextNumber(now)-1, nil, nil
+			h.since = h.nextNumber(now) - 1
+			h.changes = nil
+			h.sizes = nil
 			return
 		}
 		continues = continues && !h.edited[key]
 	}
 	if !continues {
-		h.changes, h.sizes = append(h.changes, api.ObjectChange{Number: h.nextNumber(now), Time: now}), append(h.sizes, 0)
+		h.changes = append(h.changes, api.ObjectChange{Number: h.nextNumber(now), Time: now})
+		h.sizes = append(h.sizes, 0)
 		h.edited = map[string]bool{}
 	}
 	latest := len(h.changes) - 1
 	c := &h.changes[latest]
-	c.Policies, c.Modes, h.last = append(c.Policies, policies...), append(c.Modes, modes...), now
+	c.Policies = append(c.Policies, policies...)
+	c.Modes = append(c.Modes, modes...)
+	h.last = now
 	h.sizes[latest] += size
 	for key := range keys {
 		h.edited[key] = true
@@ -97,7 +104,9 @@ func (h *history) trim() {
 		total += size
 	}
 	for len(h.changes) > maxObjectChanges || total > maxObjectHistoryBytes {
-		total, h.since = total-h.sizes[0], h.changes[0].Number
-		h.changes, h.sizes = slices.Delete(h.changes, 0, 1), slices.Delete(h.sizes, 0, 1)
+		total = total - h.sizes[0]
+		h.since = h.changes[0].Number
+		h.changes = slices.Delete(h.changes, 0, 1)
+		h.sizes = slices.Delete(h.sizes, 0, 1)
 	}
 }

@@ -111,7 +111,8 @@ func parseInventory(order []string) func(string, []byte) (*kube.Inventory, error
 
 func mergeInventory(files lastgood.Files[*kube.Inventory]) inventory {
 	out := inventory{pods: map[string]identity.Workload{}, namespaces: map[string]identity.Labels{}, nodes: map[string]identity.NodeInfo{}}
-	services, endpoints := map[string]identity.KubeService{}, map[string][]identity.Endpoint{}
+	services := map[string]identity.KubeService{}
+	endpoints := map[string][]identity.Endpoint{}
 	for _, path := range files.Paths() {
 		inv := files.Good[path].Value
 		for _, w := range inv.Workloads {
@@ -214,7 +215,9 @@ func (in *Inventory) updateIndex() {
 	in.publishing.Lock()
 	defer in.publishing.Unlock()
 	in.mu.Lock()
-	spaces, nodes, services := maps.Clone(in.merged.namespaces), in.nodesLocked(), map[string]identity.KubeService{}
+	spaces := maps.Clone(in.merged.namespaces)
+	nodes := in.nodesLocked()
+	services := map[string]identity.KubeService{}
 	for _, s := range in.merged.services {
 		services[s.Namespace+"/"+s.Name] = s
 	}

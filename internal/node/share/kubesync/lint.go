@@ -56,7 +56,9 @@ func (k *API) lint() {
 		k.log.Error("policies of the Kubernetes API not checked", "err", err)
 		return
 	}
-	view, findings, found := k.index.View(), map[string]string{}, map[string]string{}
+	view := k.index.View()
+	findings := map[string]string{}
+	found := map[string]string{}
 	for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1}) { // rules are not compared
 		key := policyKey(names[f.Policy])
 		if slices.Contains(desired.TypoChecks, f.Check) && found[key] == "" {
@@ -67,8 +69,10 @@ func (k *API) lint() {
 		}
 	}
 	k.mu.Lock()
-	reported, uids := k.findingsReported, maps.Clone(k.uids)
-	k.findings, k.findingsReported = findings, map[string]string{}
+	reported := k.findingsReported
+	uids := maps.Clone(k.uids)
+	k.findings = findings
+	k.findingsReported = map[string]string{}
 	k.mu.Unlock()
 	missing := policies.MissingGroups() // only for Events: the status lists them for all sources
 	for _, s := range names {

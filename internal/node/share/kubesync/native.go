@@ -65,7 +65,8 @@ func (k *API) NativeObjects() (list []NativeObject, ok bool) {
 		return nil, false
 	}
 	for key, o := range k.native {
-		o.Problem, o.Overridden = k.problems[key], k.refused[key] != nil
+		o.Problem = k.problems[key]
+		o.Overridden = k.refused[key] != nil
 		list = append(list, o)
 	}
 	return list, true

@@ -54,7 +54,8 @@ func (k *API) localPod(name string) (uid string, here bool) {
 
 // recordPod updates a pod in the index and reports whether it changed.
 func (k *API) recordPod(o *live.Object) bool {
-	name, here := o.Key(), o.Pod.Node == k.cfg.Node
+	name := o.Key()
+	here := o.Pod.Node == k.cfg.Node
 	uid, wasHere := k.localPod(name)
 	if wasHere && !here {
 		k.keepLabels(name)

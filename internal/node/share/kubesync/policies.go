@@ -71,7 +71,8 @@ func (k *API) routinePolicies(ctx context.Context) {
 		}
 		k.mu.Lock()
 		list := k.policies
-		k.policies, k.applying = map[string]*live.Object{}, true
+		k.policies = map[string]*live.Object{}
+		k.applying = true
 		k.mu.Unlock()
 		p, err := k.desired.Mirror(func(p *desired.Plan) { k.plan(p, list) })
 		if p != nil {
@@ -120,7 +121,8 @@ func (k *API) settle(ctx context.Context, p *desired.Plan, list map[string]*live
 func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
 	was := ofKubernetes(p)
 	for _, key := range slices.Sorted(maps.Keys(list)) {
-		o, old := list[key], was[key]
+		o := list[key]
+		old := was[key]
 		if name, ok := strings.CutPrefix(key, string(live.Namespaces)+"/"); ok {
 			k.planNamespace(p, name, o)
 			continue

@@ -37,14 +37,16 @@ func (p *postedEvents) save(s *store.Store) {
 func (k *API) warnOnce(about live.Reference, reason, message string) error {
 	sum := fnv.New64a()
 	fmt.Fprint(sum, about, reason, message)
-	p, hash := &k.posted, sum.Sum64()
+	p := &k.posted
+	hash := sum.Sum64()
 	if p.previous[hash] {
 		delete(p.previous, hash)
 		return nil
 	}
 	err := k.source.WarnOnce(about, reason, message)
 	if err == nil && !slices.Contains(p.hashes, hash) {
-		p.hashes, p.dirty = append(p.hashes[max(0, len(p.hashes)+1-maxPosted):], hash), true
+		p.hashes = append(p.hashes[max(0, len(p.hashes)+1-maxPosted):], hash)
+		p.dirty = true
 	}
 	return err
 }

@@ -51,7 +51,8 @@ func (in *Inventory) node(name string) *identity.NodeInfo {
 func (in *Inventory) service(name identity.Service) *identity.KubeService {
 	s, known := in.listedService(name)
 	if o := in.kubernetes.object(live.Services, name.Namespace, name.Name); o != nil {
-		s, known = o.Service, true
+		s = o.Service
+		known = true
 	}
 	if !known {
 		return nil

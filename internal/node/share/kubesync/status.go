@@ -30,7 +30,8 @@ func (k *API) Status() *api.Kubernetes {
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	out.Objects[string(live.Pods)], out.Lag = k.index.Count(identity.SourceKube), k.lag.Seconds()
+	out.Objects[string(live.Pods)] = k.index.Count(identity.SourceKube)
+	out.Lag = k.lag.Seconds()
 	for _, o := range k.objects {
 		out.Objects[string(o.Kind)]++
 	}

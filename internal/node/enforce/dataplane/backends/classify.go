@@ -38,7 +38,8 @@ func (e evaluator) classify(open []conntrack.Connection) (draining []identity.VI
 		byPort[key][c.Backend] = append(byPort[key][c.Backend], c)
 	}
 	for key, backends := range byPort {
-		portAllowed, anyAllowed := e.allowsPort(key), false
+		portAllowed := e.allowsPort(key)
+		anyAllowed := false
 		var toDenied []conntrack.Connection
 		for backend, list := range backends {
 			if e.set.EvaluateTranslated(e.view, e.connection(key), backend).Verdict == policy.Allow {
@@ -60,9 +61,11 @@ func (e evaluator) classify(open []conntrack.Connection) (draining []identity.VI
 // isKnownBackend reports whether policy for the address decides connections to the port. That is not so for a pod that
 // this node does not know yet, nor for a port that only address rules can allow, such as one that no known Service has.
 func (e evaluator) isKnownBackend(key identity.VIPKey, a netip.Addr) bool {
-	backends, selects := e.view.Backends(key), false
+	backends := e.view.Backends(key)
+	selects := false
 	if empty := e.view.EmptyPort(key); empty != nil { // a restart forgets the former backends
-		backends, selects = slices.Concat(backends, empty.Former), len(empty.Service.Selector) > 0
+		backends = slices.Concat(backends, empty.Former)
+		selects = len(empty.Service.Selector) > 0
 	}
 	return (selects || len(backends) > 0) && e.view.Owner(a) != nil ||
 		slices.ContainsFunc(backends, func(b identity.Backend) bool { return b.Workload.HostNetwork && slices.Contains(b.Workload.Addrs, a) })

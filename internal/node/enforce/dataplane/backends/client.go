@@ -58,7 +58,10 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	enforcing := spec.Mode == policy.Enforce && egress.Judged()
 	c.hadServices = c.hadServices || len(view.VIPKeys())+len(view.PortHosts(e.client)) > 0
 	c.recheck = enforcing && c.hadServices && !c.unstarted && (c.recheck || !c.enforcing || c.revokes(egress))
-	c.egress, c.enforcing, c.unstarted, c.denied = egress, enforcing, false, nil
+	c.egress = egress
+	c.enforcing = enforcing
+	c.unstarted = false
+	c.denied = nil
 
 	rules := nodefilter.Egress{Clients: sources(spec), AlertOnly: spec.Mode != policy.Enforce, Reject: egress.OnDeny == policy.Reject}
 	if spec.Mode != policy.Learn {
@@ -71,7 +74,8 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	if c.recheck || len(rules.Draining) > 0 && time.Since(c.checkedAt) > drainInterval {
 		if open, err := c.node.list(); err == nil { // otherwise the node has warned
 			rules.Draining, c.denied = e.classify(connectionsOf(open.toServices, rules.Clients))
-			c.recheck, c.checkedAt = len(c.denied) > 0, time.Now()
+			c.recheck = len(c.denied) > 0
+			c.checkedAt = time.Now()
 			c.want(rules)
 		}
 	}
@@ -115,19 +119,23 @@ func (c *Client) Finish(ctx context.Context, ns *firewall.Namespace) {
 	if c.unfinished {
 		inherited := c.node.filter.DropInheritedEgress(func(a netip.Addr) bool { return slices.Contains(c.wanted.Clients, a) })
 		c.node.warnFilter(cmp.Or(c.node.filter.PutEgress(c.id, c.wanted), inherited))
-		c.applied, c.unfinished = c.wanted, false
+		c.applied = c.wanted
+		c.unfinished = false
 	}
 	if len(c.denied) > 0 {
-		c.recheck, c.denied = c.end(ctx, ns, policy.Egress, c.denied) != nil, nil
+		c.recheck = c.end(ctx, ns, policy.Egress, c.denied) != nil
+		c.denied = nil
 	}
 	c.endRevokedClients(ctx, ns)
 }
 
 // end ends and reports connections of the workload in one direction.
 func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direction, list []conntrack.Connection) error {
-	sockets, counts := map[[2]netip.AddrPort]bool{}, map[flow.Record]uint64{}
+	sockets := map[[2]netip.AddrPort]bool{}
+	counts := map[flow.Record]uint64{}
 	for _, x := range list {
-		protocol, socket := identity.Protocol(x.Protocol), [2]netip.AddrPort{x.Client, x.Dialed}
+		protocol := identity.Protocol(x.Protocol)
+		socket := [2]netip.AddrPort{x.Client, x.Dialed}
 		if d == policy.Ingress {
 			socket = [2]netip.AddrPort{x.Backend, x.Source}
 		}
@@ -141,7 +149,8 @@ func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direc
 	err = errors.Join(err, conntrack.Delete(list))
 	c.node.warnConnections(err)
 	for r, n := range counts {
-		r.Time, r.Count = time.Now(), n
+		r.Time = time.Now()
+		r.Count = n
 		c.node.cfg.Ended(c.id, r)
 	}
 	return err

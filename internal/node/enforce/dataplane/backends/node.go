@@ -152,10 +152,12 @@ func (n *Node) list() (listing, error) {
 	if !n.listedAt.Before(requested) {
 		return n.listed, nil
 	}
-	begin, view := time.Now(), n.cfg.Index.View()
+	begin := time.Now()
+	view := n.cfg.Index.View()
 	l := listing{map[netip.Addr][]conntrack.Connection{}, map[netip.Addr][]conntrack.Connection{}}
 	err := conntrack.Translated(func(c conntrack.Connection) {
-		client, server := c.Client.Addr(), c.Backend.Addr()
+		client := c.Client.Addr()
+		server := c.Backend.Addr()
 		if c.Dialed != c.Backend {
 			l.toServices[client] = append(l.toServices[client], c)
 		}
@@ -164,7 +166,8 @@ func (n *Node) list() (listing, error) {
 		}
 	})
 	if n.warnConnections(err); err == nil {
-		n.listed, n.listedAt = l, begin
+		n.listed = l
+		n.listedAt = begin
 	}
 	return l, err
 }

@@ -21,7 +21,8 @@ type server struct {
 
 // Serve applies the workload's ingress policy to the clients that its own rules see as the node.
 func (c *Client) Serve(in nodefilter.Ingress) {
-	s, before := &c.server, c.server.ingress
+	s := &c.server
+	before := c.server.ingress
 	sameSelf := slices.Equal(before.Self, in.Self)
 	if s.applied && sameSelf && before.Spec.Equal(in.Spec) && slices.Equal(before.Published, in.Published) && before.Since.Equal(in.Since) {
 		return
@@ -33,7 +34,9 @@ func (c *Client) Serve(in nodefilter.Ingress) {
 	if err != nil { // the node clears the warning when it has written the rules again
 		c.node.warnFilter(err)
 	}
-	s.ingress, s.applied, s.unstarted = in, err == nil, false
+	s.ingress = in
+	s.applied = err == nil
+	s.unstarted = false
 }
 
 // endRevokedClients ends the masqueraded connections that ingress policy denies. The filter already drops their

@@ -105,7 +105,9 @@ func (l *Log) Follow(ns *firewall.Namespace, r *firewall.Reader) error {
 		return errors.Join(err, r.Close())
 	}
 	ns.LogTo(r)
-	l.closed, l.reported, l.taken = l.node.Count(r), firewall.ReaderStats{}, false
+	l.closed = l.node.Count(r)
+	l.reported = firewall.ReaderStats{}
+	l.taken = false
 	l.reader.Store(r)
 	l.scope.Warn("log", "")
 	return nil

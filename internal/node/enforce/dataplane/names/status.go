@@ -57,7 +57,8 @@ func (t *Tracker) reportErrors() {
 		if n := s.Failed - r.failed; n > 0 && text == "" {
 			text = fmt.Sprintf("%s: names of %d DNS answers could not be applied", t.scope, n)
 		}
-		r.unseen, r.failed = s.Unseen, s.Failed
+		r.unseen = s.Unseen
+		r.failed = s.Failed
 	}
 	refused := t.known.Stats().Refused
 	if text == "" && refused > t.refused {

@@ -11,7 +11,8 @@ import (
 // do built-in ones, and all others are removed. The remaining room goes to denials first, and then to new peers of
 // ports that are already allowed. An open side is isolated only if all its entries fit.
 func Fit(want, active policy.Sides, limit int) policy.Sides {
-	egress, ingress := newPlan(want.Egress, active.Egress, limit), newPlan(want.Ingress, active.Ingress, limit)
+	egress := newPlan(want.Egress, active.Egress, limit)
+	ingress := newPlan(want.Ingress, active.Ingress, limit)
 	budget := max(0, limit-egress.kept()-ingress.kept())
 	plans := []*plan{egress, ingress}
 	slices.SortStableFunc(plans, func(a, b *plan) int { return size(a.want) - size(b.want) })
@@ -66,7 +67,8 @@ func (p *plan) allow(budget int) int {
 }
 
 func portsOf(e policy.Entry) policy.Entry {
-	e.Peer, e.Rule = netip.Prefix{}, ""
+	e.Peer = netip.Prefix{}
+	e.Rule = ""
 	return e
 }
 
@@ -77,7 +79,8 @@ func (p *plan) side() policy.Side {
 	case p.frozen:
 		return unchanged(p.want, p.active)
 	default:
-		out.Entries, out.Denied = policy.ListOf(p.allowed.kept...), policy.ListOf(p.denied.kept...)
+		out.Entries = policy.ListOf(p.allowed.kept...)
+		out.Denied = policy.ListOf(p.denied.kept...)
 	}
 	return out
 }
@@ -116,6 +119,7 @@ func split(want, active policy.List) (s selection) {
 // take keeps up to n waiting entries and returns how many.
 func (s *selection) take(n int) int {
 	n = min(n, len(s.waiting))
-	s.kept, s.waiting = append(s.kept, s.waiting[:n]...), s.waiting[n:]
+	s.kept = append(s.kept, s.waiting[:n]...)
+	s.waiting = s.waiting[n:]
 	return n
 }

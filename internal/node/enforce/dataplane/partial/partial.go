@@ -25,7 +25,8 @@ func Defer(want, active policy.Sides, revoke bool) policy.Sides {
 		case !want.Isolated:
 			return unchanged(want, active)
 		}
-		want.Entries, want.Denied = union(want.Entries, active.Entries), union(want.Denied, active.Denied)
+		want.Entries = union(want.Entries, active.Entries)
+		want.Denied = union(want.Denied, active.Denied)
 		return want
 	}
 	return policy.Sides{Egress: side(want.Egress, active.Egress), Ingress: side(want.Ingress, active.Ingress)}
@@ -44,7 +45,8 @@ func Freeze(want, active policy.Sides, keep func(policy.Direction) bool) policy.
 
 // unchanged returns the active side with the settings that cannot be read back from the kernel.
 func unchanged(want, active policy.Side) policy.Side {
-	active.Names, active.OnDeny = want.Names, want.OnDeny
+	active.Names = want.Names
+	active.OnDeny = want.OnDeny
 	if active.Isolated {
 		active.DeniedBackends = want.DeniedBackends
 	}

@@ -164,7 +164,8 @@ func (in *Inspector) SentFromPort(r *flow.Record) (sent, known bool) {
 		if err != nil {
 			return false, false
 		}
-		a.ports, a.readAt = ports, began
+		a.ports = ports
+		a.readAt = began
 	}
 	return a.ports[r.Port], true
 }
@@ -187,5 +188,6 @@ func (in *Inspector) Forget() {
 func (in *Inspector) Assume(ports map[procinfo.Port]bool, at time.Time) {
 	in.open.mu.Lock()
 	defer in.open.mu.Unlock()
-	in.open.ports, in.open.readAt = ports, at
+	in.open.ports = ports
+	in.open.readAt = at
 }

@@ -25,11 +25,13 @@ func Breaks(view *identity.View, before, after State, alerts []alert.Alert) (row
 	if len(all) == 0 {
 		return nil
 	}
-	now, next := newGuard(view, before), newGuard(view, after)
+	now := newGuard(view, before)
+	next := newGuard(view, after)
 	for _, s := range all {
 		listed := map[string]bool{}
 		for _, f := range s.frames {
-			why, key := next.drops(s.workload, f), fmt.Sprint(f.Source, f.Server)
+			why := next.drops(s.workload, f)
+			key := fmt.Sprint(f.Source, f.Server)
 			if why != "" && !listed[key] && now.drops(s.workload, f) == "" {
 				listed[key] = true
 				rows = append(rows, s.row(f, why))
@@ -40,10 +42,12 @@ func Breaks(view *identity.View, before, after State, alerts []alert.Alert) (row
 }
 
 func (s *sender) row(f alert.Frame, why string) api.PreviewRow {
-	subject, remedy := "frames with source address "+f.Source.String(), "; grant it first: bulkhead alerts allow "+strings.Join(append([]string{s.alert}, subjectsOf(f)...), " ")
+	subject := "frames with source address " + f.Source.String()
+	remedy := "; grant it first: bulkhead alerts allow " + strings.Join(append([]string{s.alert}, subjectsOf(f)...), " ")
 	switch {
 	case f.Kind == alert.OtherFrame:
-		subject, remedy = "frames with a foreign MAC, VLAN tag, EtherType or router message", "; see: bulkhead alerts show "+s.alert
+		subject = "frames with a foreign MAC, VLAN tag, EtherType or router message"
+		remedy = "; see: bulkhead alerts show " + s.alert
 	case f.Many:
 		subject = "frames with outside source addresses such as " + f.Source.String()
 	}

@@ -37,7 +37,8 @@ func senders(view *identity.View, alerts []alert.Alert) (out []*sender) {
 			s = &sender{workload: workloadOf(view, a.Client.Service), alert: a.ID}
 			byService[a.Client.Service] = s
 		}
-		s.frames, s.truncated = append(s.frames, a.Details.Frames...), s.truncated || a.Details.More > 0
+		s.frames = append(s.frames, a.Details.Frames...)
+		s.truncated = s.truncated || a.Details.More > 0
 	}
 	for _, name := range slices.Sorted(maps.Keys(byService)) {
 		if s := byService[name]; s.workload != nil {
@@ -89,7 +90,8 @@ func (s *sender) propose(view *identity.View, active policy.Grant) api.Grant {
 	g := api.Grant{Service: s.workload.Service.String(), Alert: s.alert}
 	missing := slices.DeleteFunc(slices.Clone(s.frames), func(f alert.Frame) bool { return covers(active, f) })
 	g.Subjects = subjectsOf(missing...)
-	many, nodes := slices.ContainsFunc(missing, func(f alert.Frame) bool { return f.Many }), nodeAddrs(view)
+	many := slices.ContainsFunc(missing, func(f alert.Frame) bool { return f.Many })
+	nodes := nodeAddrs(view)
 	for _, f := range missing {
 		_, service := view.VIPNames[f.Source]
 		switch {

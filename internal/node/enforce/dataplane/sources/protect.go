@@ -72,9 +72,11 @@ func (p *Protector) For(view *identity.View, modes Enforcement, w *identity.Work
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if modes != p.modes || p.affectedLocked(view, modes, p.generation) {
-		p.protected, p.large = nil, false
+		p.protected = nil
+		p.large = false
 	}
-	p.modes, p.generation = modes, view.Generation
+	p.modes = modes
+	p.generation = view.Generation
 	sender := expected || p.senders[w.Service]
 	if p.protected == nil && (sender || !p.large) {
 		limit := eagerWorkloads + 1
@@ -131,7 +133,8 @@ func (p *Protector) protect(view *identity.View, enforcing []*identity.Workload)
 		}
 		for _, mac := range p.MACs(w.ID) {
 			if a := subnet.LinkLocal(mac); a.IsValid() {
-				out.MACs, out.Addrs = append(out.MACs, mac), append(out.Addrs, a)
+				out.MACs = append(out.MACs, mac)
+				out.Addrs = append(out.Addrs, a)
 			}
 		}
 	}

@@ -50,7 +50,8 @@ func (s *Identities) Sync(set *policy.Set, index *identity.Index) {
 	}
 	view := index.View()
 	current := set == s.set && !s.affectedLocked(view)
-	s.set, s.generation = set, view.Generation
+	s.set = set
+	s.generation = view.Generation
 	if current {
 		return
 	}

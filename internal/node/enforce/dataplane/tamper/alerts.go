@@ -22,7 +22,8 @@ func (d *Detector) alertEvent(at Attachment, e firewall.Event, harmless bool) {
 		case netsetup.Usual:
 			return
 		case netsetup.Learned:
-			t.Severity, t.Advice = alert.Low, "check that the service is meant to do this; it is in learn mode, so this now counts as usual"
+			t.Severity = alert.Low
+			t.Advice = "check that the service is meant to do this; it is in learn mode, so this now counts as usual"
 		}
 	}
 	if e.PID == 0 && e.Process == "" {
@@ -81,7 +82,8 @@ func (d *Detector) AlertMissingRules(ns *firewall.Namespace, spec firewall.Spec,
 		Advice: "keep the holder running while bulkheadd is down, and check whether a program flushed the ruleset",
 	}
 	if !spec.Enforces() {
-		t.Severity, t.Why = alert.Low, "connections were not recorded, "+possiblySince(since)
+		t.Severity = alert.Low
+		t.Why = "connections were not recorded, " + possiblySince(since)
 	}
 	d.scope.AlertTampering(t)
 }

@@ -35,7 +35,8 @@ func (q *queue) planLocked() {
 	if q.planned || len(q.events) == 0 {
 		return
 	}
-	at, first := q.notBefore, q.events[0]
+	at := q.notBefore
+	first := q.events[0]
 	if due := first.Time.Add(linkWait); first.Came && due.After(at) {
 		at = due
 	}
@@ -51,7 +52,8 @@ func (q *queue) take(now time.Time) []firewall.Event {
 	if q.lost {
 		events = append(events, firewall.Event{Time: now, Kind: firewall.EventBlind, What: "too many events to report"})
 	}
-	q.events, q.lost = nil, false
+	q.events = nil
+	q.lost = false
 	return events
 }
 
@@ -59,9 +61,12 @@ func (q *queue) take(now time.Time) []firewall.Event {
 func (q *queue) finish(deferred []firewall.Event, pause time.Duration) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.events, q.planned, q.notBefore = append(deferred, q.events...), false, time.Now().Add(pause)
+	q.events = append(deferred, q.events...)
+	q.planned = false
+	q.notBefore = time.Now().Add(pause)
 	if len(q.events) > queueLimit {
-		q.events, q.lost = q.events[:queueLimit], true
+		q.events = q.events[:queueLimit]
+		q.lost = true
 	}
 	q.planLocked()
 }

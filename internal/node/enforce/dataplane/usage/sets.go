@@ -38,7 +38,8 @@ func (m *Meter) reportFullSets(sets []firewall.SetFill) {
 	if !reported {
 		client := alert.Party{Service: "world", Addr: sets[0].Most}
 		if owner := view.Owner(client.Addr); owner != nil {
-			client.Service, client.Workload = owner.Service.String(), owner.Namespace+"/"+owner.Name
+			client.Service = owner.Service.String()
+			client.Workload = owner.Namespace + "/" + owner.Name
 		}
 		m.scope.AlertLimit(client, alert.High, policy.Allow, text,
 			"find out what fills them: a scan, or a client of very many peers; they drain within a minute after it ends")

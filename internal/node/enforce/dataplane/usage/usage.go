@@ -119,7 +119,8 @@ func (m *Meter) Read() {
 		case mode == policy.Enforce:
 			r.Event = flow.Denied
 		default: // the other modes use the same set, but let the traffic pass
-			r.Event, r.Verdict = flow.NewConnection, policy.Alert
+			r.Event = flow.NewConnection
+			r.Verdict = policy.Alert
 		}
 		m.sink.Flow(r)
 	}
@@ -127,7 +128,8 @@ func (m *Meter) Read() {
 	if m.began && now > m.overflow {
 		m.sink.Overflow(now - m.overflow)
 	}
-	m.overflow, m.began = now, true
+	m.overflow = now
+	m.began = true
 	sets := u.Sets // a pointer into u would keep its records
 	m.seenFill.Store(&sets)
 	m.reportFullSets(sets)

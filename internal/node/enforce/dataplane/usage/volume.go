@@ -40,7 +40,8 @@ func (m *Meter) readVolume() {
 	if links == nil || !links.At.After(m.sent.at) {
 		return
 	}
-	before, now := m.sent, sent{at: links.At}
+	before := m.sent
+	now := sent{at: links.At}
 	for _, i := range m.scope.Record().Interfaces {
 		now.bytes += links.Of[i.HostIndex].Received
 		now.received += links.Of[i.HostIndex].Sent
@@ -49,7 +50,9 @@ func (m *Meter) readVolume() {
 	if !before.at.IsZero() && now.bytes >= before.bytes {
 		bulk := now.bytes+now.received >= before.bytes+before.received+bulkBytes
 		v := m.readTransfers(bulk)
-		v.From, v.To, v.Sent = before.at, now.at, now.bytes-before.bytes
+		v.From = before.at
+		v.To = now.at
+		v.Sent = now.bytes - before.bytes
 		m.sink.Sent(v)
 	}
 }

@@ -62,7 +62,8 @@ func Read(ns *os.File, runtime map[int][]netip.Addr) (Layout, error) {
 	}
 	for _, index := range r.up {
 		// gVisor removes the addresses. A workload may also just disable IPv6.
-		had, has := runtime[index], r.assigned[index]
+		had := runtime[index]
+		has := r.assigned[index]
 		if len(had) > 0 && len(has) == 0 || slices.ContainsFunc(had, netip.Addr.Is4) && !slices.ContainsFunc(has, netip.Addr.Is4) {
 			r.bypass(index)
 		}

@@ -53,7 +53,8 @@ func New(index *identity.Index, now func() time.Time) *Archive {
 	for i := range a.records {
 		a.records[i] = map[string]*record{}
 	}
-	a.meta.Clock, a.meta.Forgotten = now(), map[string]tombstone{}
+	a.meta.Clock = now()
+	a.meta.Forgotten = map[string]tombstone{}
 	return a
 }
 
@@ -97,11 +98,13 @@ func (a *Archive) putLocked(id string, r *record) {
 	b := bucketOf(id)
 	if old := a.records[b][id]; old != nil {
 		delete(a.records[b], id)
-		a.sums[b], a.size = a.sums[b]^old.sum, a.size-1
+		a.sums[b] = a.sums[b] ^ old.sum
+		a.size = a.size - 1
 	}
 	if r != nil {
 		a.records[b][id] = r
-		a.sums[b], a.size = a.sums[b]^r.sum, a.size+1
+		a.sums[b] = a.sums[b] ^ r.sum
+		a.size = a.size + 1
 	}
 	a.dirty[id] = true
 	a.version++
@@ -172,7 +175,8 @@ func (a *Archive) Saturated() bool { return a.Len() > maxEdges-maxEdges/buckets 
 // by the next call. Calls must not overlap.
 func (a *Archive) Save(write func(map[string][]byte) error) (err error) {
 	a.mu.Lock()
-	dirty, entries := a.dirty, map[string][]byte{}
+	dirty := a.dirty
+	entries := map[string][]byte{}
 	a.dirty = map[string]bool{}
 	for id := range dirty {
 		if id == metaKey {
@@ -200,7 +204,8 @@ func (a *Archive) Restore(entries map[string][]byte) error {
 		var m meta
 		errs = append(errs, json.Unmarshal(raw, &m))
 		a.mu.Lock()
-		a.meta.Clock, a.meta.Hours = cmp.Or(m.Clock, a.meta.Clock), m.Hours
+		a.meta.Clock = cmp.Or(m.Clock, a.meta.Clock)
+		a.meta.Hours = m.Hours
 		maps.Copy(a.meta.Forgotten, m.Forgotten)
 		a.mu.Unlock()
 	}

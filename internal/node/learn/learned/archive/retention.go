@@ -42,7 +42,8 @@ type tombstone struct {
 func (a *Archive) AddHour() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	m, now := &a.meta, a.now()
+	m := &a.meta
+	now := a.now()
 	if m.Clock = m.Clock.Add(2 * time.Hour); m.Clock.After(now) || m.Clock.Before(clockUnset) {
 		m.Clock = now
 	}
@@ -71,11 +72,13 @@ func (a *Archive) Readmit(edges []flow.Edge) bool {
 
 func (a *Archive) mergeMeta(hours int, forgotten map[string]tombstone) {
 	a.mu.Lock()
-	m, changed := &a.meta, false
+	m := &a.meta
+	changed := false
 	m.Hours = min(max(m.Hours, hours), graceHours)
 	for scope, t := range forgotten {
 		if t.At.After(m.Forgotten[scope].At) && t.At.Sub(a.now()) < maxSkew && len(scope) <= maxScope {
-			m.Forgotten[scope], changed = t, true
+			m.Forgotten[scope] = t
+			changed = true
 		}
 	}
 	if excess := len(m.Forgotten) - maxTombstones; excess > 0 {

@@ -87,7 +87,8 @@ func (e *Elector) attempt(ctx context.Context) error {
 	write := restclient.Request{Method: http.MethodPut, Path: leases + "/" + e.Name, Body: &lease}
 	err := e.Client.Get(ctx, write.Path, &lease)
 	if apierrors.IsNotFound(err) {
-		write.Method, write.Path = http.MethodPost, leases
+		write.Method = http.MethodPost
+		write.Path = leases
 		lease.OwnerReferences, err = e.Owners(ctx)
 	}
 	if err == nil && !e.available(&lease) {
@@ -122,10 +123,14 @@ func (e *Elector) available(lease *coordinationv1.Lease) bool {
 
 // claim makes this candidate the holder of a Lease.
 func (e *Elector) claim(lease *coordinationv1.Lease, at time.Time) {
-	now, spec := metav1.NewMicroTime(at), &lease.Spec
+	now := metav1.NewMicroTime(at)
+	spec := &lease.Spec
 	if ptr.Deref(spec.HolderIdentity, "") != e.Identity {
-		spec.HolderIdentity, spec.AcquireTime = &e.Identity, &now
+		spec.HolderIdentity = &e.Identity
+		spec.AcquireTime = &now
 	}
-	spec.RenewTime, spec.LeaseDurationSeconds = &now, ptr.To(int32(term/time.Second))
-	lease.APIVersion, lease.Kind = "coordination.k8s.io/v1", "Lease"
+	spec.RenewTime = &now
+	spec.LeaseDurationSeconds = ptr.To(int32(term / time.Second))
+	lease.APIVersion = "coordination.k8s.io/v1"
+	lease.Kind = "Lease"
 }
