@@ -106,7 +106,9 @@ func (p *Planner) edit(c Call, d policy.Direction, reason string) (Edit, error) 
 	peer := p.peer(other, subject.Namespace)
 	target := p.target(subject, d, identity.UsesDerivedLabel(*peer.PodSelector))
 	rules := []policy.Rule{{
-		Peers: []policy.Peer{peer}, Ports: []policy.Port{policy.PortNumber(c.Protocol, c.Port)}, Comment: []string{quote.Text(reason)},
+		Peers:   []policy.Peer{peer},
+		Ports:   []policy.Port{policy.PortNumber(c.Protocol, c.Port)},
+		Comment: []string{quote.Text(reason)},
 	}}
 	if d == policy.Ingress {
 		target.Spec.PolicyTypes = []networkingv1.PolicyType{networkingv1.PolicyTypeIngress}
@@ -148,7 +150,7 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 // target returns, without rules, a policy that selects only the service of w, or else a new one.
 func (p *Planner) target(w *identity.Workload, d policy.Direction, nativeOnly bool) policy.Policy {
 	for _, own := range p.Set.Selecting(w, d) {
-		suitable := own.Kind == policy.KindPolicy || own.Kind == policy.KindNetworkPolicy && !nativeOnly
+		suitable := own.Kind == policy.KindPolicy || (own.Kind == policy.KindNetworkPolicy && !nativeOnly)
 		if suitable && p.editable(own, d) && !p.selectsOthers(own, w) {
 			spec := policy.Spec{PodSelector: own.Spec.PodSelector}
 			return policy.Policy{Kind: own.Kind, Namespace: own.Namespace, Name: own.Name, Spec: spec}
@@ -157,10 +159,14 @@ func (p *Planner) target(w *identity.Workload, d policy.Direction, nativeOnly bo
 	selector := p.selector(w)
 	name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(w.Service.Name), "-")+"-"+d.String(), "-")
 	out := policy.Policy{Kind: policy.KindPolicy, Namespace: w.Namespace, Name: name, Spec: policy.Spec{PodSelector: selector}}
-	for n := 2; slices.ContainsFunc(p.Set.Policies(), func(other *policy.Policy) bool { return other.Key() == out.Key() }); n++ {
+	for n := 2; p.exists(out.Key()); n++ {
 		out.Name = name + "-" + strconv.Itoa(n)
 	}
 	return out
+}
+
+func (p *Planner) exists(key policy.Key) bool {
+	return slices.ContainsFunc(p.Set.Policies(), func(other *policy.Policy) bool { return other.Key() == key })
 }
 
 // editable is false for a policy in flow style, into which no line can be inserted.
@@ -172,14 +178,20 @@ func (p *Planner) editable(own *policy.Policy, d policy.Direction) bool {
 
 func (p *Planner) selectsOthers(own *policy.Policy, w *identity.Workload) bool {
 	selector, err := metav1.LabelSelectorAsSelector(&own.Spec.PodSelector)
-	return err != nil || SelectsAll(own) || slices.ContainsFunc(p.View.In(w.Namespace), func(other *identity.Workload) bool {
+	if err != nil || SelectsAll(own) {
+		return true
+	}
+	return slices.ContainsFunc(p.View.In(w.Namespace), func(other *identity.Workload) bool {
 		return other.Service != w.Service && selector.Matches(labels.Set(own.PodLabels(other)))
 	})
 }
 
 // SelectsAll reports whether a policy is for whole namespaces or a whole project, and thus for no particular service.
 func SelectsAll(p *policy.Policy) bool {
+	if p.Namespace == "" {
+		return true
+	}
 	s := p.Spec.PodSelector
 	ofProject := len(s.MatchLabels) == 1 && servicename.Project(s.MatchLabels) != ""
-	return p.Namespace == "" || len(s.MatchExpressions) == 0 && (len(s.MatchLabels) == 0 || ofProject)
+	return len(s.MatchExpressions) == 0 && (len(s.MatchLabels) == 0 || ofProject)
 }

@@ -48,28 +48,36 @@ type aggregator struct {
 // addJSON adds a graph, a flow or a list of flows.
 func (f *aggregator) addJSON(raw json.RawMessage) error {
 	if raw[0] == '[' {
-		var flows []api.Flow
-		if err := json.Unmarshal(raw, &flows); err != nil {
-			return err
-		}
-		for i := range flows {
-			if err := f.addFlow(&flows[i]); err != nil {
-				return fmt.Errorf("flow %d: %w", i, err)
-			}
-		}
-		return nil
+		return f.addFlowList(raw)
 	}
-	var shape map[string]json.RawMessage
-	if err := json.Unmarshal(raw, &shape); err != nil {
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(raw, &fields); err != nil {
 		return err
 	}
-	if _, isGraph := shape["edges"]; !isGraph {
-		var one api.Flow
-		if err := json.Unmarshal(raw, &one); err != nil {
-			return err
-		}
-		return f.addFlow(&one)
+	if _, isGraph := fields["edges"]; isGraph {
+		return f.addGraph(raw)
 	}
+	var single api.Flow
+	if err := json.Unmarshal(raw, &single); err != nil {
+		return err
+	}
+	return f.addFlow(&single)
+}
+
+func (f *aggregator) addFlowList(raw json.RawMessage) error {
+	var flows []api.Flow
+	if err := json.Unmarshal(raw, &flows); err != nil {
+		return err
+	}
+	for i := range flows {
+		if err := f.addFlow(&flows[i]); err != nil {
+			return fmt.Errorf("flow %d: %w", i, err)
+		}
+	}
+	return nil
+}
+
+func (f *aggregator) addGraph(raw json.RawMessage) error {
 	var g api.Graph
 	if err := json.Unmarshal(raw, &g); err != nil {
 		return err
@@ -88,12 +96,21 @@ func (f *aggregator) addFlow(x *api.Flow) error {
 	if x.Event != "" && x.Event != "birth" && x.Event != "denied" {
 		return nil // spoofed and raw frames are not connections
 	}
-	e := api.Edge{Client: x.Client, Server: x.Server, Protocol: x.Protocol, Port: x.Port, First: x.Time, Last: x.Time, Count: max(x.Count, 1)}
+	e := api.Edge{
+		Client:   x.Client,
+		Server:   x.Server,
+		Protocol: x.Protocol,
+		Port:     x.Port,
+		First:    x.Time,
+		Last:     x.Time,
+		Count:    max(x.Count, 1),
+	}
 	if x.Name != "" {
 		e.Names = []string{x.Name}
 	}
 	if x.Verdict == "deny" {
-		e.Count, e.Denied = 0, e.Count
+		e.Denied = e.Count
+		e.Count = 0
 	}
 	return f.add(&e)
 }

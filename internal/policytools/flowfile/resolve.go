@@ -39,12 +39,16 @@ func edgeOf(row *api.Edge) (flow.Edge, error) {
 		return flow.Edge{}, errors.New("want a port")
 	}
 	e := flow.Edge{
-		Key:   flow.Key{Client: endOf(row.Client), Server: endOf(row.Server), Protocol: protocol, Port: row.Port},
-		First: row.First, Last: row.Last, AtServer: flow.Tally{Allowed: row.Count, Denied: row.Denied},
-		Clients: members(row.Clients), Servers: members(row.Servers),
+		Key:      flow.Key{Client: endOf(row.Client), Server: endOf(row.Server), Protocol: protocol, Port: row.Port},
+		First:    row.First,
+		Last:     row.Last,
+		AtServer: flow.Tally{Allowed: row.Count, Denied: row.Denied},
+		Clients:  members(row.Clients),
+		Servers:  members(row.Servers),
 	}
 	if vip, err := netip.ParseAddrPort(row.VIP); err == nil {
-		e.VIPs.Items = []flow.Seen[flow.Dialled]{{What: flow.Dialled{Key: identity.VIPKey{Addr: vip.Addr(), Protocol: protocol, Port: vip.Port()}}}}
+		key := identity.VIPKey{Addr: vip.Addr(), Protocol: protocol, Port: vip.Port()}
+		e.VIPs.Items = []flow.Seen[flow.Dialled]{{What: flow.Dialled{Key: key}}}
 	}
 	for _, name := range row.Names {
 		e.Names.Items = append(e.Names.Items, flow.Seen[flow.DNSName]{What: flow.DNSName(name)})
@@ -92,8 +96,8 @@ func find(c *suite.Cluster, name string, otherEnd []identity.Peer) (out []identi
 			others = append(others, suite.Member{Workload: p.Workload, Node: p.Workload.Node, Addrs: []netip.Addr{p.Addr}})
 		}
 	}
-	found, _ := c.Find(name, others) // an end without peers is reported as unknown
-	for _, m := range found {
+	matches, _ := c.Find(name, others) // an end without peers is reported as unknown
+	for _, m := range matches {
 		if len(others) > 0 {
 			if _, a, ok := suite.Family(others[0], m); ok {
 				m.Addrs = []netip.Addr{a}

@@ -29,10 +29,11 @@ func (c *Converter) convertCalico(o *object) {
 		for _, v := range spec.get(dir.String()).items() {
 			isolated = c.calicoRule(v, dir, subjects) || isolated
 		}
+		if isolated {
+			continue
+		}
 		for _, t := range subjects {
-			if !isolated {
-				o.emit(target{t, firstSlot(o) / 2, true}, dir)
-			}
+			o.emit(target{subject: t, priority: firstSlot(o) / 2, isolate: true}, dir)
 		}
 	}
 }
@@ -43,7 +44,7 @@ func narrow(terms []term, v value, field string) []term {
 	if !v.filled() {
 		return terms
 	}
-	more, err := parseSelector(v.text(), field == "namespaceSelector", field == "notSelector")
+	more, err := parseSelector(v.text(), selectorOptions{namespaces: field == "namespaceSelector", negate: field == "notSelector"})
 	if err == nil {
 		more, err = both(terms, more)
 	}
@@ -137,11 +138,11 @@ func (c *Converter) calicoRule(v value, dir policy.Direction, subjects []term) b
 	}
 	v.object.effects = append(v.object.effects, effect{dir, action, rule.Ports})
 	priority := r.nextPriority(v.object)
-	all := reflect.DeepEqual(narrowed, subjects)
+	coversAll := reflect.DeepEqual(narrowed, subjects)
 	for _, t := range narrowed {
-		v.object.emit(target{t, priority, all}, dir, rules...)
+		v.object.emit(target{subject: t, priority: priority, isolate: coversAll}, dir, rules...)
 	}
-	return all
+	return coversAll
 }
 
 func (c *Converter) calicoAction(v value) (action policy.Action, decides bool) {
@@ -164,8 +165,8 @@ func (c *Converter) calicoAction(v value) (action policy.Action, decides bool) {
 // destination of an ingress rule or the source of an egress rule.
 func (r ruleContext) calicoLocal(v value, subjects []term) []term {
 	partial := slices.ContainsFunc(prefixes(v.get("nets").items()...), func(p netip.Prefix) bool { return p.Bits() > 0 })
-	if (partial || v.get("notNets").filled() || v.get("services").filled() || v.get("domains").filled()) &&
-		!r.ignore(v, ownAddress) {
+	testsAddress := partial || v.get("notNets").filled() || v.get("services").filled() || v.get("domains").filled()
+	if testsAddress && !r.ignore(v, ownAddress) {
 		return nil
 	}
 	if sets := r.localSets(v); r.mayBePods(sets) {
@@ -176,7 +177,11 @@ func (r ruleContext) calicoLocal(v value, subjects []term) []term {
 	}
 	var out []term
 	for _, t := range entityTerms(subjects, v) {
-		if t, ok := t.forPods(); ok && (t.unsupported() == "" || r.ignore(v, t.unsupported())) {
+		t, ok := t.forPods()
+		if !ok {
+			continue
+		}
+		if why := t.unsupported(); why == "" || r.ignore(v, why) {
 			out = append(out, t)
 		}
 	}
@@ -188,10 +193,15 @@ const ownAddress = "conditions on the selected pod's own address are not support
 // localSets returns the members of the network sets that affect the selectors of a rule's local end.
 func (c *Converter) localSets(v value) []netip.Prefix {
 	switch {
-	case !hasSelectors(v) || v.get("selector").text() == "all()" && !v.get("notSelector").filled() && !v.get("namespaceSelector").filled():
+	case !hasSelectors(v) || selectsAllEndpoints(v):
 		return nil
 	case negatesAddresses(v):
 		return c.addressesOf(v, negatedBy(v.get("notSelector")))
 	}
 	return c.addressesOf(v, selectedBy(v))
+}
+
+// selectsAllEndpoints reports whether a source or destination has the selector all(), and no other that narrows it.
+func selectsAllEndpoints(v value) bool {
+	return v.get("selector").text() == "all()" && !v.get("notSelector").filled() && !v.get("namespaceSelector").filled()
 }

@@ -30,23 +30,35 @@ func (c *Converter) reportNodePorts(calico []*object) {
 	reported := map[policy.Key]bool{}
 	for _, call := range ownNodeCalls(view, rangesOf(all)) {
 		for _, b := range set.EvaluateBackends(view, call, nil) {
-			direct := policy.Connection{Client: call.Client, Server: b.Server, Protocol: call.Protocol, Port: b.Port}
-			o := origin[b.Egress.By]
-			if !slices.Contains(calico, o) || reported[b.Egress.By] || b.Server.Workload == call.Client.Workload || b.Ingress.Verdict != policy.Allow ||
-				b.Egress.Verdict == set.EvaluateSide(view, direct, policy.Egress).Verdict {
-				continue
+			key := b.Egress.By
+			if slices.Contains(calico, origin[key]) && !reported[key] && differsFromDirectCall(set, view, call, b) {
+				reported[key] = true
+				reportNodePort(origin[key], call, b)
 			}
-			reported[b.Egress.By] = true
-			status := Stricter
-			verb := "denies"
-			if b.Egress.Verdict == policy.Allow {
-				status = Looser
-				verb = "allows"
-			}
-			o.root.get("spec").get("egress").report(status, "a rule that matches %s %s %s to call %s through port %d of its own node, where Calico evaluates only the backend; exclude that port from the rule, or add a rule for the backend",
-				call.Server.Addr, verb, call.Client, b.Server, call.Port)
 		}
 	}
+}
+
+// differsFromDirectCall reports whether a call through a node's port gets another verdict than a direct call to the
+// backend would.
+func differsFromDirectCall(set *policy.Set, view *identity.View, call policy.Connection, b policy.BackendDecision) bool {
+	if b.Server.Workload == call.Client.Workload || b.Ingress.Verdict != policy.Allow {
+		return false
+	}
+	direct := policy.Connection{Client: call.Client, Server: b.Server, Protocol: call.Protocol, Port: b.Port}
+	return b.Egress.Verdict != set.EvaluateSide(view, direct, policy.Egress).Verdict
+}
+
+func reportNodePort(o *object, call policy.Connection, b policy.BackendDecision) {
+	status := Stricter
+	verb := "denies"
+	if b.Egress.Verdict == policy.Allow {
+		status = Looser
+		verb = "allows"
+	}
+	const format = "a rule that matches %s %s %s to call %s through port %d of its own node, " +
+		"where Calico evaluates only the backend; exclude that port from the rule, or add a rule for the backend"
+	o.root.get("spec").get("egress").report(status, format, call.Server.Addr, verb, call.Client, b.Server, call.Port)
 }
 
 // ownNodeCalls lists the calls of pods to the node ports and host ports of their nodes. One pod stands for all of its
@@ -60,7 +72,8 @@ func ownNodeCalls(view *identity.View, ranges []netip.Prefix) (out []policy.Conn
 	classOf := map[string]string{}
 	for name, node := range view.Nodes {
 		for _, a := range node.Addrs {
-			classOf[name] += fmt.Sprint(slices.DeleteFunc(slices.Clone(ranges), func(p netip.Prefix) bool { return !p.Contains(a) }))
+			containing := slices.DeleteFunc(slices.Clone(ranges), func(p netip.Prefix) bool { return !p.Contains(a) })
+			classOf[name] += fmt.Sprint(containing)
 			for _, key := range view.NodePortsAt(a) {
 				ports[name] = append(ports[name], key)
 				classOf[name] += fmt.Sprint(key.Protocol, key.Port)
@@ -69,12 +82,18 @@ func ownNodeCalls(view *identity.View, ranges []netip.Prefix) (out []policy.Conn
 	}
 	seen := map[class]bool{}
 	for _, w := range view.Workloads {
-		if w.HostNetwork || len(w.Addrs) == 0 || seen[class{w.Service, classOf[w.Node]}] {
+		podClass := class{w.Service, classOf[w.Node]}
+		if w.HostNetwork || len(w.Addrs) == 0 || seen[podClass] {
 			continue
 		}
-		seen[class{w.Service, classOf[w.Node]}] = true
+		seen[podClass] = true
 		for _, key := range ports[w.Node] {
-			out = append(out, policy.Connection{Client: identity.Peer{Kind: identity.Pod, Workload: w}, Server: view.Peer(key.Addr), Protocol: key.Protocol, Port: key.Port})
+			out = append(out, policy.Connection{
+				Client:   identity.Peer{Kind: identity.Pod, Workload: w},
+				Server:   view.Peer(key.Addr),
+				Protocol: key.Protocol,
+				Port:     key.Port,
+			})
 		}
 	}
 	return out
@@ -87,7 +106,8 @@ func rangesOf(policies []policy.Policy) (out []netip.Prefix) {
 		for _, r := range p.Spec.Egress {
 			for _, peer := range r.Peers {
 				if peer.IPBlock != nil {
-					cidrs = append(append(cidrs, peer.IPBlock.CIDR), peer.IPBlock.Except...)
+					cidrs = append(cidrs, peer.IPBlock.CIDR)
+					cidrs = append(cidrs, peer.IPBlock.Except...)
 				}
 			}
 		}

@@ -39,14 +39,20 @@ func inOtherTier(o *object) bool {
 	return isCalico(o.group) && cmp.Or(o.root.get("spec").get("tier").text(), "default") != "default"
 }
 
-// calicoPass returns the action that replaces Pass, which leaves the decision to the following tiers.
-func (c *Converter) calicoPass(v value) policy.Action {
+// hasOtherTiers reports whether the input has policies of another tier, which may decide after Pass.
+func (c *Converter) hasOtherTiers() bool {
 	enforcesOtherTier := func(o *object) bool { return !strings.HasPrefix(o.Kind, "Staged") && inOtherTier(o) }
 	isBaseline := func(o *object) bool { return o.root.get("spec").get("tier").text() == "Baseline" }
+	return slices.ContainsFunc(c.objects, enforcesOtherTier) ||
+		slices.ContainsFunc(c.context["ClusterNetworkPolicy"], isBaseline) ||
+		len(c.context["BaselineAdminNetworkPolicy"]) > 0
+}
+
+// calicoPass returns the action that replaces Pass, which leaves the decision to the following tiers.
+func (c *Converter) calicoPass(v value) policy.Action {
 	const why = "the input has policies of another tier, which may decide after Pass"
 	switch {
-	case !slices.ContainsFunc(c.objects, enforcesOtherTier) && !slices.ContainsFunc(c.context["ClusterNetworkPolicy"], isBaseline) &&
-		len(c.context["BaselineAdminNetworkPolicy"]) == 0:
+	case !c.hasOtherTiers():
 		v.report(Exact, "converted to Allow, assuming that no tier or Baseline policy follows: the namespace's profile then allows everything")
 	case c.options.AllowLooser:
 		v.report(Looser, "%s; converted to Allow", why)
@@ -79,20 +85,25 @@ const anyNamespace = "*"
 // nextPriority returns the lowest priority that places a rule after all earlier rules for the same pods.
 func (r ruleContext) nextPriority(o *object) int32 {
 	used := r.order
-	slot := max(firstSlot(o), used[orderKey{r.dir, ""}], used[orderKey{r.dir, cmp.Or(o.Namespace, anyNamespace)}])
+	lastGlobal := used[orderKey{r.dir, ""}]
+	lastInScope := used[orderKey{r.dir, cmp.Or(o.Namespace, anyNamespace)}]
+	slot := max(firstSlot(o), lastGlobal, lastInScope)
+	deny := r.action == policy.ActionDeny
 	early := orderOf(o) < kubernetesOrder // the rule must precede NetworkPolicies
-	if orderOf(o) == kubernetesOrder && r.action == policy.ActionDeny {
-		if early = r.precedesKubernetes(o); !early {
+	if orderOf(o) == kubernetesOrder && deny {
+		early = r.precedesKubernetes(o)
+		if !early {
 			slot = max(slot, 2*defaultPriority+1)
 		}
 	}
-	if (slot%2 == 0) != (r.action == policy.ActionDeny) {
+	if isDenySlot := slot%2 == 0; isDenySlot != deny {
 		slot++
 	}
 	used[orderKey{r.dir, o.Namespace}] = slot
 	used[orderKey{r.dir, anyNamespace}] = max(slot, used[orderKey{r.dir, anyNamespace}])
 	if slot/2 > defaultPriority && early {
-		o.root.get("spec").get("order").report(NotConvertible, "Allow and Deny alternate too often to fit before NetworkPolicies; use lower orders")
+		o.root.get("spec").get("order").report(NotConvertible,
+			"Allow and Deny alternate too often to fit before NetworkPolicies; use lower orders")
 	}
 	return slot / 2
 }

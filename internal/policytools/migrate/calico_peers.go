@@ -10,7 +10,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-var entityFields = []string{"nets", "notNets", "selector", "notSelector", "namespaceSelector", "ports", "notPorts", "serviceAccounts", "services", "domains"}
+var entityFields = []string{
+	"nets", "notNets", "selector", "notSelector", "namespaceSelector", "ports", "notPorts", "serviceAccounts", "services", "domains",
+}
 
 // calicoFamilies returns the address families that a rule applies to. Any list of nets, even a negated
 // one, limits the rule to the families in that list.
@@ -62,7 +64,7 @@ func narrowByAccount(terms []term, v value) []term {
 	if !v.filled() {
 		return terms
 	}
-	more, err := parseSelector(v.text(), false, false)
+	more, err := parseSelector(v.text(), selectorOptions{})
 	for i, t := range more {
 		more[i] = term{{key: serviceAccountKey, op: opExists}}
 		for _, r := range t {
@@ -109,8 +111,8 @@ func (r ruleContext) calicoPeers(v value, within []netip.Prefix) []policy.Peer {
 	default:
 		return blockPeers(within, except, false)
 	}
-	if len(named) > 0 && (len(except) > 0 || !slices.Equal(within, identity.Everything)) &&
-		!r.ignore(v, "pods cannot be selected by both label and address or IP version") {
+	limitsAddresses := len(except) > 0 || !slices.Equal(within, identity.Everything)
+	if len(named) > 0 && limitsAddresses && !r.ignore(v, "pods cannot be selected by both label and address or IP version") {
 		named = nil
 	}
 	return append(named, addresses...)
@@ -179,7 +181,8 @@ func (r ruleContext) calicoNegated(v value, within, except []netip.Prefix) (name
 	case r.selectsNoPod(terms):
 		not.report(Exact, "converted to addresses, assuming that it matches no pod, as in the input; the members of network sets were copied")
 		return nil, blockPeers(within, slices.Concat(except, excluded), false)
-	case !r.ignore(not, "excludes addresses that may be in the cluster, and pods cannot be selected by both label and address; if it matches no pod, add the pods with -f"):
+	case !r.ignore(not, "excludes addresses that may be in the cluster, and pods cannot be selected by both label and address; "+
+		"if it matches no pod, add the pods with -f"):
 		return nil, blockPeers(within, slices.Concat(except, excluded), true)
 	}
 	return append(r.selectedPods(v, selectedBy(v)), notPods(excluded)...), nil
@@ -200,9 +203,10 @@ func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix) (pod
 	}
 	for _, h := range hosts {
 		v.report(Exact, "the current addresses of matching HostEndpoints were copied; consider a nodes peer")
-		addresses = append(addresses, blockPeers(intersect(prefixes(h.root.get("spec").get("expectedIPs").items()...), within), except, false)...)
+		addresses = append(addresses, blockPeers(intersect(expectedIPs(h), within), except, false)...)
 	}
-	if len(sets)+len(hosts) == 0 && (slices.ContainsFunc(terms, selectsNodes) || strings.Contains(v.get("namespaceSelector").text(), "global(")) {
+	wantsHosts := slices.ContainsFunc(terms, selectsNodes) || strings.Contains(v.get("namespaceSelector").text(), "global(")
+	if wantsHosts && len(sets) == 0 && len(hosts) == 0 {
 		addresses = r.unknownPeer(v, "no matching GlobalNetworkSet or HostEndpoint is in the input; add them with -f")
 	}
 	return pods, addresses
@@ -210,7 +214,7 @@ func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix) (pod
 
 // negatedBy returns the alternatives of a notSelector without its negation.
 func negatedBy(v value) []term {
-	terms, err := parseSelector(v.text(), false, false)
+	terms, err := parseSelector(v.text(), selectorOptions{})
 	if err != nil {
 		v.invalid("%s", err)
 	}
@@ -223,9 +227,14 @@ func (c *Converter) addressesOf(v value, terms []term) (out []netip.Prefix) {
 		out = append(out, g.members...)
 	}
 	for _, h := range c.hostEndpoints(terms) {
-		out = append(out, prefixes(h.root.get("spec").get("expectedIPs").items()...)...)
+		out = append(out, expectedIPs(h)...)
 	}
 	return out
+}
+
+// expectedIPs returns the addresses of a HostEndpoint.
+func expectedIPs(host *object) []netip.Prefix {
+	return prefixes(host.root.get("spec").get("expectedIPs").items()...)
 }
 
 func matchesAny(terms []term, labels map[string]string) bool {

@@ -12,11 +12,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// calicoPorts converts a rule's conditions above layer 3. It returns false if the rule must be dropped.
-func (r ruleContext) calicoPorts(rule value) ([]policy.Port, bool) {
+// ignoreUnsupported reports a rule's unsupported conditions above layer 3. It returns false if the rule must be dropped.
+func (r ruleContext) ignoreUnsupported(rule value) bool {
 	source := rule.get("source")
-	destination := rule.get("destination")
-	for _, x := range []struct {
+	unsupported := []struct {
 		field value
 		why   string
 	}{
@@ -25,11 +24,21 @@ func (r ruleContext) calicoPorts(rule value) ([]policy.Port, bool) {
 		{source.get("notPorts"), "source ports are not supported"},
 		{rule.get("notProtocol"), "notProtocol is not supported"},
 		{rule.get("icmp").only("type", "code").get("code"), "ICMP codes are not supported"},
-	} {
-		if x.field.filled() && !r.ignore(x.field, x.why) {
-			return nil, false
+	}
+	for _, condition := range unsupported {
+		if condition.field.filled() && !r.ignore(condition.field, condition.why) {
+			return false
 		}
 	}
+	return true
+}
+
+// calicoPorts converts a rule's conditions above layer 3. It returns false if the rule must be dropped.
+func (r ruleContext) calicoPorts(rule value) ([]policy.Port, bool) {
+	if !r.ignoreUnsupported(rule) {
+		return nil, false
+	}
+	destination := rule.get("destination")
 	protocol := identity.AnyProtocol
 	if v := rule.get("protocol"); v.filled() {
 		protocol = protocolOf(v)
@@ -40,7 +49,7 @@ func (r ruleContext) calicoPorts(rule value) ([]policy.Port, bool) {
 	switch service := destination.get("services"); {
 	case hasTypes && !protocol.IsICMP():
 		rule.invalid("icmp and notICMP need protocol ICMP or ICMPv6")
-	case hasPorts && !protocol.HasPorts() && (protocol != identity.AnyProtocol || !hasOnlyPortNames(destination)):
+	case hasPorts && !acceptsPorts(protocol, destination):
 		rule.invalid("ports need protocol TCP, UDP or SCTP")
 	case hasPorts && service.filled():
 		service.invalid("cannot be combined with ports")
@@ -108,7 +117,8 @@ func parsePorts(list value) (spans []span, names []string) {
 func (r ruleContext) calicoPortList(v value, protocol identity.Protocol) []policy.Port {
 	spans, names := parsePorts(v.get("ports"))
 	holes, notNames := parsePorts(v.get("notPorts"))
-	if (len(notNames) > 0 || len(names) > 0 && len(holes) > 0) && !r.ignore(v.get("notPorts"), "notPorts cannot be combined with named ports") {
+	negatesWithNames := len(notNames) > 0 || (len(names) > 0 && len(holes) > 0)
+	if negatesWithNames && !r.ignore(v.get("notPorts"), "notPorts cannot be combined with named ports") {
 		return nil
 	}
 	if len(spans)+len(names) == 0 {
@@ -128,15 +138,24 @@ func (r ruleContext) calicoPortList(v value, protocol identity.Protocol) []polic
 	return out
 }
 
-func hasOnlyPortNames(v value) bool {
-	spans, _ := parsePorts(v.get("ports"))
-	return len(spans) == 0 && !v.get("notPorts").filled()
+// acceptsPorts reports whether a destination's ports are valid for a protocol. Named ports need no protocol.
+func acceptsPorts(protocol identity.Protocol, destination value) bool {
+	if protocol != identity.AnyProtocol {
+		return protocol.HasPorts()
+	}
+	spans, _ := parsePorts(destination.get("ports"))
+	return len(spans) == 0 && !destination.get("notPorts").filled()
 }
 
 func (c *Converter) isHostPortName(name string) bool {
-	return slices.ContainsFunc(c.context["HostEndpoint"], func(h *object) bool {
-		return slices.ContainsFunc(h.root.get("spec").get("ports").items(), func(port value) bool { return port.get("name").text() == name })
-	})
+	for _, host := range c.context["HostEndpoint"] {
+		for _, port := range host.root.get("spec").get("ports").items() {
+			if port.get("name").text() == name {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // splitNamedPorts returns a rule as one or two rules, or none if it matches nothing. Calico looks up a named port only in
@@ -145,10 +164,12 @@ func (r ruleContext) splitNamedPorts(remote value, rule policy.Rule) []policy.Ru
 	isName := func(p policy.Port) bool { return p.Port != nil && p.Port.Type == intstr.String }
 	isAddress := func(p policy.Peer) bool { return p.IPBlock != nil || p.AddressGroup != "" }
 	rules := []policy.Rule{rule}
-	if r.dir == policy.Egress && hasSelectors(remote) && !negatesAddresses(remote) && slices.ContainsFunc(rule.Ports, isName) {
+	selectsServers := r.dir == policy.Egress && hasSelectors(remote) && !negatesAddresses(remote)
+	if selectsServers && slices.ContainsFunc(rule.Ports, isName) {
 		rules[0].Peers = slices.DeleteFunc(slices.Clone(rule.Peers), isAddress)
 		rule.Peers = slices.DeleteFunc(rule.Peers, func(p policy.Peer) bool { return !isAddress(p) })
-		if rule.Ports = slices.DeleteFunc(slices.Clone(rule.Ports), isName); len(rule.Ports) > 0 {
+		rule.Ports = slices.DeleteFunc(slices.Clone(rule.Ports), isName)
+		if len(rule.Ports) > 0 {
 			rules = append(rules, rule)
 		}
 	}
@@ -165,7 +186,10 @@ func (r ruleContext) calicoICMP(rule value, protocol identity.Protocol) []policy
 		spans = typeOf(v)
 	}
 	not := rule.get("notICMP").only("type", "code")
-	if code := not.get("code"); !not.filled() || code.present() && r.ignore(code, "ICMP codes are not supported") {
+	if !not.filled() {
+		return subtract(protocol, spans, nil)
+	}
+	if code := not.get("code"); code.present() && r.ignore(code, "ICMP codes are not supported") {
 		return subtract(protocol, spans, nil)
 	}
 	return subtract(protocol, spans, typeOf(not))
@@ -203,22 +227,31 @@ func (r ruleContext) targetPorts(v value, service *object, target policy.Port) [
 		return out
 	}
 	onHost, others := r.backends(service)
-	if len(onHost) == 0 || len(others) > 0 && !r.ignore(v, "a named target port cannot be resolved for pods of both the host network and the pod network") {
+	if len(onHost) == 0 {
 		return out
 	}
+	if len(others) > 0 && !r.ignore(v, "a named target port cannot be resolved for pods of both the host network and the pod network") {
+		return out
+	}
+	for _, n := range containerPorts(onHost, target.Port.StrVal) {
+		out = append(out, portRange(target.Protocol, n, n))
+	}
+	return out
+}
+
+// containerPorts returns the distinct numbers that a port name has in the pods, sorted.
+func containerPorts(pods []*object, name string) []int {
 	var numbers []int
-	for _, pod := range onHost {
+	for _, pod := range pods {
 		for _, container := range pod.root.get("spec").get("containers").items() {
 			for _, port := range container.get("ports").items() {
-				if number := port.get("containerPort"); port.get("name").text() == target.Port.StrVal {
+				if port.get("name").text() == name {
+					number := port.get("containerPort")
 					numbers = append(numbers, number.number(number.scalar(), math.MaxUint16))
 				}
 			}
 		}
 	}
 	slices.Sort(numbers)
-	for _, n := range slices.Compact(numbers) {
-		out = append(out, portRange(target.Protocol, n, n))
-	}
-	return out
+	return slices.Compact(numbers)
 }

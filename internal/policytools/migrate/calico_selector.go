@@ -31,16 +31,21 @@ type selectorParser struct {
 	err        error
 }
 
-// parseSelector returns the alternatives of a selector, or of its negation. An empty selector matches everything.
-func parseSelector(text string, namespaces, not bool) ([]term, error) {
+type selectorOptions struct {
+	namespaces bool // the selector is a namespaceSelector
+	negate     bool // return the alternatives of its negation
+}
+
+// parseSelector returns the alternatives of a selector. An empty selector matches everything.
+func parseSelector(text string, opts selectorOptions) ([]term, error) {
 	if len(text) > maxSelectorLength {
 		return nil, fmt.Errorf("longer than %d bytes", maxSelectorLength)
 	}
-	p := &selectorParser{rest: strings.TrimSpace(text), namespaces: namespaces}
+	p := &selectorParser{rest: strings.TrimSpace(text), namespaces: opts.namespaces}
 	if p.rest == "" {
-		return constant(!not), nil
+		return constant(!opts.negate), nil
 	}
-	terms := p.disjunction(not)
+	terms := p.disjunction(opts.negate)
 	if p.rest != "" {
 		p.want("&& or ||")
 	}
@@ -50,6 +55,7 @@ func parseSelector(text string, namespaces, not bool) ([]term, error) {
 	return terms, nil
 }
 
+// constant returns the alternatives that match everything, or those that match nothing.
 func constant(matches bool) []term {
 	if matches {
 		return []term{nil}
@@ -83,14 +89,27 @@ func requirements(terms []term) (n int) {
 
 // either returns the alternatives of a disjunction. It merges values of one label.
 func either(a, b []term) ([]term, error) {
-	simple := func(t []term) bool { return len(t) == 1 && len(t[0]) == 1 && t[0][0].op == opIn && !t[0][0].not }
-	switch {
-	case simple(a) && simple(b) && a[0][0].key == b[0][0].key:
-		return []term{{{key: a[0][0].key, op: opIn, values: slices.Concat(a[0][0].values, b[0][0].values)}}}, nil
-	case len(a)+len(b) > maxAlternatives:
+	if isSingleIn(a) && isSingleIn(b) {
+		left := a[0][0]
+		right := b[0][0]
+		if left.key == right.key {
+			merged := requirement{key: left.key, op: opIn, values: slices.Concat(left.values, right.values)}
+			return []term{{merged}}, nil
+		}
+	}
+	if len(a)+len(b) > maxAlternatives {
 		return nil, errAlternatives
 	}
 	return slices.Concat(a, b), nil
+}
+
+// isSingleIn reports whether the alternatives consist of one requirement, which lists the permitted values of a label.
+func isSingleIn(terms []term) bool {
+	if len(terms) != 1 || len(terms[0]) != 1 {
+		return false
+	}
+	r := terms[0][0]
+	return r.op == opIn && !r.not
 }
 
 func (p *selectorParser) disjunction(not bool) []term { return p.sequence("||", not, p.conjunction) }
@@ -98,7 +117,7 @@ func (p *selectorParser) conjunction(not bool) []term { return p.sequence("&&", 
 
 func (p *selectorParser) sequence(op string, not bool, next func(bool) []term) []term {
 	combine := either
-	if (op == "&&") != not {
+	if (op == "&&") != not { // negation swaps the operators
 		combine = both
 	}
 	terms := next(not)
@@ -115,7 +134,8 @@ func (p *selectorParser) operand(not bool) []term {
 		not = !not
 	}
 	if p.accept("(") {
-		if p.depth++; p.depth > maxSelectorDepth {
+		p.depth++
+		if p.depth > maxSelectorDepth {
 			p.err = fmt.Errorf("parentheses are nested more than %d deep", maxSelectorDepth)
 		}
 		terms := p.disjunction(not)
@@ -140,7 +160,10 @@ func (p *selectorParser) function(name string, not bool) []term {
 	case name == "has":
 		return []term{{{key: p.key(p.label()), op: opExists, not: not}}}
 	case p.namespaces: // all() is everything in a namespace, and global() everything else
-		return []term{{{key: namespaceName, op: opExists, not: not != (name == "global")}}}
+		if name == "global" {
+			not = !not
+		}
+		return []term{{{key: namespaceName, op: opExists, not: not}}}
 	case name == "global":
 		p.err = errors.New("global() is valid only in a namespaceSelector")
 	}
@@ -171,7 +194,8 @@ func (p *selectorParser) set() []string {
 	var values []string
 	p.expect("{")
 	for !p.accept("}") {
-		if values = append(values, p.quoted()); !p.accept(",") {
+		values = append(values, p.quoted())
+		if !p.accept(",") {
 			p.expect("}")
 			break
 		}
@@ -233,10 +257,10 @@ func (p *selectorParser) expect(token string) {
 	}
 }
 
-func (p *selectorParser) want(what string) {
+func (p *selectorParser) want(expected string) {
 	where := "at the end"
 	if p.rest != "" {
 		where = fmt.Sprintf("before %.30q", p.rest)
 	}
-	p.err = cmp.Or(p.err, fmt.Errorf("want %s %s", what, where))
+	p.err = cmp.Or(p.err, fmt.Errorf("want %s %s", expected, where))
 }

@@ -17,7 +17,7 @@ var (
 
 func TestSelector(t *testing.T) {
 	for text, want := range selectorCases {
-		if terms, err := parseSelector(text, false, false); err != nil || matchesAny(terms, testLabels) != want {
+		if terms, err := parseSelector(text, selectorOptions{}); err != nil || matchesAny(terms, testLabels) != want {
 			t.Errorf("%s: got %v, %v; want match = %v", text, terms, err, want)
 		}
 	}
@@ -31,7 +31,7 @@ func TestSelector(t *testing.T) {
 		strings.Repeat("!", 20000): "longer than",
 		strings.Repeat("(has(a) || has(b)) && ", 40) + "all()": "more than 256 alternatives",
 	} {
-		if _, err := parseSelector(text, false, false); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := parseSelector(text, selectorOptions{}); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: got %v, want %s", text, err, want)
 		}
 	}
@@ -43,8 +43,8 @@ func FuzzSelector(f *testing.F) {
 		f.Add(text, false)
 	}
 	f.Fuzz(func(t *testing.T, text string, namespaces bool) {
-		terms, err := parseSelector(text, namespaces, false)
-		negated, negatedErr := parseSelector(text, namespaces, true)
+		terms, err := parseSelector(text, selectorOptions{namespaces: namespaces})
+		negated, negatedErr := parseSelector(text, selectorOptions{namespaces: namespaces, negate: true})
 		if err == nil && negatedErr == nil && matchesAny(terms, testLabels) == matchesAny(negated, testLabels) {
 			t.Errorf("%q and its negation agree", text)
 		}

@@ -66,7 +66,10 @@ func reportTies(sorted []*object) {
 // contradict reports whether one list may allow a connection that the other denies.
 func contradict(a, b []effect) bool {
 	return anyPair(a, b, func(x, y effect) bool {
-		return x.dir == y.dir && x.action != y.action && (len(x.ports) == 0 || len(y.ports) == 0 || anyPair(x.ports, y.ports, mayOverlap))
+		if x.dir != y.dir || x.action == y.action {
+			return false
+		}
+		return len(x.ports) == 0 || len(y.ports) == 0 || anyPair(x.ports, y.ports, mayOverlap)
 	})
 }
 
@@ -74,7 +77,8 @@ func mayOverlap(a, b policy.Port) bool {
 	if a.Protocol != b.Protocol {
 		return false
 	}
-	if a.Port == nil || b.Port == nil || a.Port.Type == intstr.String || b.Port.Type == intstr.String {
+	isNumeric := func(p policy.Port) bool { return p.Port != nil && p.Port.Type != intstr.String }
+	if !isNumeric(a) || !isNumeric(b) {
 		return true
 	}
 	last := func(p policy.Port) int32 {
@@ -94,7 +98,14 @@ func mayShareAPod(a, b []term) bool {
 }
 
 func anyPair[T any](a, b []T, match func(x, y T) bool) bool {
-	return slices.ContainsFunc(a, func(x T) bool { return slices.ContainsFunc(b, func(y T) bool { return match(x, y) }) })
+	for _, x := range a {
+		for _, y := range b {
+			if match(x, y) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // precedesKubernetes reports whether a Deny that has the order of Kubernetes NetworkPolicies is placed before them.
@@ -103,7 +114,8 @@ func (r ruleContext) precedesKubernetes(o *object) bool {
 	const advice = "denied before all of them; set order to 999 or 1001"
 	v := o.root.get("spec").get("order")
 	if len(r.context["NetworkPolicy"]) == 0 {
-		v.report(Stricter, "Kubernetes NetworkPolicies have this order too, so their names and the version of Calico decide whether they precede a Deny; %s", advice)
+		v.report(Stricter, "Kubernetes NetworkPolicies have this order too, "+
+			"so their names and the version of Calico decide whether they precede a Deny; %s", advice)
 		return true
 	}
 	var earlier, later *object

@@ -26,34 +26,42 @@ func (c *Converter) convertCilium(o *object) {
 // ciliumSpec converts one Cilium rule set. All output has the default priority, at which Deny rules
 // precede Allow rules and NetworkPolicies, as in Cilium.
 func (c *Converter) ciliumSpec(spec value) {
-	spec.only("endpointSelector", "nodeSelector", "ingress", "ingressDeny", "egress", "egressDeny", "enableDefaultDeny", "description", "labels", "log")
+	spec.only("endpointSelector", "nodeSelector", "ingress", "ingressDeny", "egress", "egressDeny",
+		"enableDefaultDeny", "description", "labels", "log")
 	subject, ok := ciliumSubject(spec)
 	if !ok {
 		return
 	}
-	effective := false
-	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-		allow := spec.get(dir.String()).items()
-		deny := spec.get(dir.String() + "Deny").items()
-		defaultDeny := spec.get("enableDefaultDeny").only("ingress", "egress").get(dir.String())
-		isolate := len(allow)+len(deny) > 0
-		if !isolate && (defaultDeny.boolean() || !defaultDeny.present() && spec.get(dir.String()).present()) {
-			spec.report(Exact, "has no %s rules, so that direction is not isolated, as in Cilium; to isolate it, write %s: [{}]", dir, dir)
-		}
-		isolate = isolate && (!defaultDeny.present() || defaultDeny.boolean())
-		var rules []policy.Rule
-		for _, v := range deny {
-			rules = append(rules, ruleContext{c, dir, policy.ActionDeny}.ciliumRule(v)...)
-		}
-		for _, v := range allow {
-			rules = append(rules, ruleContext{c, dir, policy.ActionAllow}.ciliumRule(v)...)
-		}
-		spec.object.emit(target{subject, defaultPriority, isolate}, dir, rules...)
-		effective = effective || isolate || len(rules) > 0
-	}
-	if !effective {
+	hasIngress := c.ciliumDirection(spec, subject, policy.Ingress)
+	hasEgress := c.ciliumDirection(spec, subject, policy.Egress)
+	if !hasIngress && !hasEgress {
 		spec.report(Exact, "has no effective rules and isolates nothing, so nothing was written for it")
 	}
+}
+
+// ciliumDirection converts the rules of one direction and reports whether they have any effect.
+func (c *Converter) ciliumDirection(spec value, subject term, dir policy.Direction) bool {
+	allow := spec.get(dir.String()).items()
+	deny := spec.get(dir.String() + "Deny").items()
+	hasRules := len(allow)+len(deny) > 0
+	defaultDeny := spec.get("enableDefaultDeny").only("ingress", "egress").get(dir.String())
+	wantsIsolation := hasRules || spec.get(dir.String()).present()
+	if defaultDeny.present() {
+		wantsIsolation = defaultDeny.boolean()
+	}
+	if wantsIsolation && !hasRules {
+		spec.report(Exact, "has no %s rules, so that direction is not isolated, as in Cilium; to isolate it, write %s: [{}]", dir, dir)
+	}
+	var rules []policy.Rule
+	for _, v := range deny {
+		rules = append(rules, ruleContext{c, dir, policy.ActionDeny}.ciliumRule(v)...)
+	}
+	for _, v := range allow {
+		rules = append(rules, ruleContext{c, dir, policy.ActionAllow}.ciliumRule(v)...)
+	}
+	isolate := wantsIsolation && hasRules
+	spec.object.emit(target{subject: subject, priority: defaultPriority, isolate: isolate}, dir, rules...)
+	return isolate || len(rules) > 0
 }
 
 // selectedNamespace returns the only namespace that a Cilium policy's endpointSelector names, or "".
@@ -93,8 +101,15 @@ func ciliumSubject(spec value) (term, bool) {
 	return subjects[0], true
 }
 
-// ciliumRule returns no rule if the Cilium rule matches nothing.
-func (r ruleContext) ciliumRule(v value) []policy.Rule {
+// ciliumRemote is the remote end of a Cilium rule.
+type ciliumRemote struct {
+	peers          []policy.Peer
+	lists          []string // the fields that have items, such as "toEntities"
+	selectsNothing bool     // a list is explicitly empty
+}
+
+// ciliumRemote converts the peer lists of a rule, and reports the rule's unknown fields.
+func (r ruleContext) ciliumRemote(v value) ciliumRemote {
 	prefix := "from"
 	kinds := []string{"Endpoints", "Entities", "CIDR", "CIDRSet", "Nodes", "Groups"}
 	if r.dir == policy.Egress {
@@ -102,35 +117,44 @@ func (r ruleContext) ciliumRule(v value) []policy.Rule {
 		kinds = append(kinds, "Services", "FQDNs")
 	}
 	known := []string{"toPorts", "icmps", "authentication", prefix + "Requires"}
-	var peers []policy.Peer
-	var used []string
-	empty := false
+	var remote ciliumRemote
 	for _, kind := range kinds {
 		known = append(known, prefix+kind)
 		list := v.get(prefix + kind)
 		for _, item := range list.items() {
-			peers = append(peers, r.ciliumPeers(kind, item)...)
+			remote.peers = append(remote.peers, r.ciliumPeers(kind, item)...)
 		}
 		if list.filled() {
-			used = append(used, prefix+kind)
+			remote.lists = append(remote.lists, prefix+kind)
 		} else if list.present() && kind != "Groups" && kind != "Services" && kind != "FQDNs" {
-			empty = true // an explicitly empty list of the other kinds selects nothing
+			remote.selectsNothing = true // an explicitly empty list of the other kinds selects nothing
 		}
 	}
 	v.only(known...)
-	if len(used) > 1 {
-		v.report(NotConvertible, "Cilium rejects a rule that combines %s; make them separate rules", strings.Join(used, " and "))
+	if len(remote.lists) > 1 {
+		v.report(NotConvertible, "Cilium rejects a rule that combines %s; make them separate rules", strings.Join(remote.lists, " and "))
 	}
 	if requires := v.get(prefix + "Requires"); requires.filled() {
 		requires.report(NotConvertible, "restricts other policies as well; add its labels to their selectors")
 	}
+	return remote
+}
+
+// ciliumRule returns no rule if the Cilium rule matches nothing.
+func (r ruleContext) ciliumRule(v value) []policy.Rule {
+	remote := r.ciliumRemote(v)
+	peers := remote.peers
 	ports, limited := r.ciliumPorts(v)
-	if len(used) == 0 && limited { // only ports: all peers. Neither ports nor peers: nothing
+	if len(remote.lists) == 0 && limited { // only ports: all peers. Neither ports nor peers: nothing
 		peers = everyone()
 	}
 	auth := v.get("authentication").only("mode")
-	if empty || len(peers) == 0 || limited && len(ports) == 0 ||
-		auth.filled() && auth.get("mode").text() != "disabled" && !r.ignore(auth, "mutual authentication is not supported") {
+	noPortLeft := limited && len(ports) == 0
+	if remote.selectsNothing || len(peers) == 0 || noPortLeft {
+		return nil
+	}
+	authenticates := auth.filled() && auth.get("mode").text() != "disabled"
+	if authenticates && !r.ignore(auth, "mutual authentication is not supported") {
 		return nil
 	}
 	return []policy.Rule{{Action: r.action, Peers: append(peers, r.forwardingNodes(v, peers)...), Ports: ports}}

@@ -39,7 +39,8 @@ func (r ruleContext) ciliumPeers(kind string, v value) []policy.Peer {
 }
 
 func (r ruleContext) ciliumEntity(v value, name string) []policy.Peer {
-	if r.action == policy.ActionDeny && r.dir == policy.Ingress && (name == "host" || name == "cluster" || name == "all") {
+	includesOwnNode := name == "host" || name == "cluster" || name == "all"
+	if includesOwnNode && r.action == policy.ActionDeny && r.dir == policy.Ingress {
 		v.report(Exact, "denies the pod's own node only if the daemon runs with allowNode: false")
 	}
 	switch name {
@@ -83,10 +84,14 @@ func (r ruleContext) forwardingNodes(v value, peers []policy.Peer) []policy.Peer
 		return p.External && p.IPBlock != nil && strings.HasSuffix(p.IPBlock.CIDR, "/0")
 	}
 	isAllNodes := func(p policy.Peer) bool { return p.NodeSelector != nil && p.NodeSelector.Size() == 0 }
-	if r.dir != policy.Ingress || !slices.ContainsFunc(peers, isWorld) || slices.ContainsFunc(peers, isAllNodes) || simplify(peers) == nil {
+	if r.dir != policy.Ingress || !slices.ContainsFunc(peers, isWorld) {
 		return nil
 	}
-	const why = "an outside client that another node forwards (a NodePort or load balancer with externalTrafficPolicy: Cluster) is world in Cilium, but remoteNodes here"
+	if slices.ContainsFunc(peers, isAllNodes) || simplify(peers) == nil { // the rule matches the nodes already
+		return nil
+	}
+	const why = "an outside client that another node forwards (a NodePort or load balancer with externalTrafficPolicy: Cluster) " +
+		"is world in Cilium, but remoteNodes here"
 	nodes := []policy.Peer{{NodeSelector: &metav1.LabelSelector{}, Remote: true}}
 	switch deny := r.action == policy.ActionDeny; {
 	case deny && r.options.AllowLooser:
@@ -120,7 +125,10 @@ func (r ruleContext) ciliumCIDRSet(v value) []policy.Peer {
 	found := false
 	t := ciliumSelector(selector)
 	for _, g := range r.groups {
-		if !isCalico(g.group) && (g.Name == ref.text() || selector.present() && t.matches(g.labels())) {
+		if isCalico(g.group) {
+			continue
+		}
+		if g.Name == ref.text() || (selector.present() && t.matches(g.labels())) {
 			found = true
 			peers = append(peers, r.groupPeers(v, g, identity.Everything, except)...)
 		}
@@ -147,7 +155,9 @@ func (r ruleContext) ciliumServices(v value) []policy.Peer {
 	var peers []policy.Peer
 	t := ciliumSelector(byLabels.get("selector"))
 	for _, s := range r.context["Service"] {
-		if (namespace == "" || s.Namespace == namespace) && (name == "" || s.Name == name) && t.matches(s.labels()) {
+		namespaceMatches := namespace == "" || s.Namespace == namespace
+		nameMatches := name == "" || s.Name == name
+		if namespaceMatches && nameMatches && t.matches(s.labels()) {
 			peers = append(peers, r.ciliumService(v, s.Namespace, s.Name)...)
 		}
 	}
@@ -190,7 +200,8 @@ func ciliumFQDN(v value) []policy.Peer {
 		v.invalid("want either matchName without wildcards, or matchPattern")
 		return nil
 	}
-	if v = pattern; exact.filled() {
+	v = pattern
+	if exact.filled() {
 		v = exact
 	}
 	name := strings.TrimSuffix(strings.ToLower(strings.TrimSpace(v.text())), ".")

@@ -25,7 +25,8 @@ func (r ruleContext) ciliumPorts(rule value) (ports []policy.Port, limited bool)
 		}
 		keep := r.ciliumLayer7(v)
 		for _, port := range v.get("ports").items() {
-			if converted := ciliumPort(port); keep {
+			converted := ciliumPort(port) // reports invalid ports, even if they are not kept
+			if keep {
 				ports = append(ports, converted...)
 			}
 		}
@@ -84,7 +85,9 @@ func ciliumPort(v value) []policy.Port {
 		case portName.MatchString(text):
 			out = append(out, policy.PortName(protocol, strings.ToLower(text)))
 		default:
-			out = append(out, portRange(protocol, port.number(text, math.MaxUint16), end.number(cmp.Or(end.scalar(), "0"), math.MaxUint16)))
+			low := port.number(text, math.MaxUint16)
+			high := end.number(cmp.Or(end.scalar(), "0"), math.MaxUint16)
+			out = append(out, portRange(protocol, low, high))
 		}
 	}
 	return out

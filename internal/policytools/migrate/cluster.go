@@ -10,8 +10,11 @@ import (
 
 // privateRanges are the ranges from which clusters usually take the addresses of pods and nodes.
 var privateRanges = []netip.Prefix{
-	netip.MustParsePrefix("10.0.0.0/8"), netip.MustParsePrefix("100.64.0.0/10"), netip.MustParsePrefix("172.16.0.0/12"),
-	netip.MustParsePrefix("192.168.0.0/16"), netip.MustParsePrefix("fc00::/7"),
+	netip.MustParsePrefix("10.0.0.0/8"),
+	netip.MustParsePrefix("100.64.0.0/10"),
+	netip.MustParsePrefix("172.16.0.0/12"),
+	netip.MustParsePrefix("192.168.0.0/16"),
+	netip.MustParsePrefix("fc00::/7"),
 }
 
 func overlap(a, b []netip.Prefix) bool { return anyPair(a, b, netip.Prefix.Overlaps) }
@@ -81,12 +84,20 @@ func (c *Converter) mayBeInCluster(cidrs []netip.Prefix) bool {
 
 // selectsNoPod reports whether the input has pods and the terms match none of them.
 func (c *Converter) selectsNoPod(terms []term) bool {
-	return len(c.context["Pod"]) > 0 && !slices.ContainsFunc(c.context["Pod"], func(pod *object) bool {
-		labels, known := c.endpointLabels(pod)
-		labels[orchestratorKey] = "k8s"
-		return !isOnHostNetwork(pod) && slices.ContainsFunc(terms, func(t term) bool {
-			return t.matches(labels) || t.unsupported() != "" || !known && t.dependsOnNamespaceLabels(labels)
-		})
+	pods := c.context["Pod"]
+	return len(pods) > 0 && !slices.ContainsFunc(pods, func(pod *object) bool { return c.maySelect(terms, pod) })
+}
+
+// maySelect reports whether a term matches a pod on the pod network, or cannot be evaluated for it.
+func (c *Converter) maySelect(terms []term, pod *object) bool {
+	labels, namespaceKnown := c.endpointLabels(pod)
+	labels[orchestratorKey] = "k8s"
+	if isOnHostNetwork(pod) {
+		return false
+	}
+	return slices.ContainsFunc(terms, func(t term) bool {
+		undecidable := t.unsupported() != "" || (!namespaceKnown && t.dependsOnNamespaceLabels(labels))
+		return undecidable || t.matches(labels)
 	})
 }
 

@@ -47,20 +47,28 @@ func New(options Options) *Converter {
 
 // IsForeign reports whether a kind is a network policy or address group that Bulkhead does not read directly.
 func IsForeign(group, kind string) bool {
-	return isGroup(group, kind) || strings.HasSuffix(kind, "NetworkPolicy") && strings.Contains(group, ".") && !policy.IsPolicy(group+"/v1", kind)
+	if isGroup(group, kind) {
+		return true
+	}
+	return strings.HasSuffix(kind, "NetworkPolicy") && strings.Contains(group, ".") && !policy.IsPolicy(group+"/v1", kind)
 }
 
 // Reads reports whether a kind of another engine is converted, or describes the cluster to the converter.
 func Reads(group, kind string) bool {
-	return IsForeign(group, kind) || isCalico(group) && (kind == "HostEndpoint" || kind == "IPPool")
+	describesCluster := isCalico(group) && (kind == "HostEndpoint" || kind == "IPPool")
+	return describesCluster || IsForeign(group, kind)
 }
 
 func isCalico(group string) bool {
 	return group == "projectcalico.org" || group == calicoCRDGroup
 }
 
+// isGroup reports whether a kind of an API group is a named set of addresses.
 func isGroup(group, kind string) bool {
-	return group == "cilium.io" && kind == "CiliumCIDRGroup" || isCalico(group) && (kind == "NetworkSet" || kind == "GlobalNetworkSet")
+	if isCalico(group) {
+		return kind == "NetworkSet" || kind == "GlobalNetworkSet"
+	}
+	return group == "cilium.io" && kind == "CiliumCIDRGroup"
 }
 
 // Convert returns a result for each foreign object that was added, in input order. Call it once.

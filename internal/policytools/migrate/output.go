@@ -32,7 +32,8 @@ type target struct {
 
 // emit adds rules to the target's document and, if the target isolates, isolates the direction.
 func (o *object) emit(t target, dir policy.Direction, rules ...policy.Rule) {
-	if !t.isolate && len(rules) == 0 || o.Status >= NotConvertible {
+	hasEffect := t.isolate || len(rules) > 0
+	if !hasEffect || o.Status >= NotConvertible {
 		return
 	}
 	spec := &o.document(t).Spec
@@ -43,7 +44,8 @@ func (o *object) emit(t target, dir policy.Direction, rules ...policy.Rule) {
 		policyType = networkingv1.PolicyTypeEgress
 	}
 	for _, r := range rules {
-		if o.size += conditions(r); o.size > maxConditions {
+		o.size += conditions(r)
+		if o.size > maxConditions {
 			o.root.report(NotConvertible, "expands to more than %d conditions; use fewer alternatives in its selectors, or split it", maxConditions)
 			return
 		}
@@ -59,14 +61,7 @@ func (o *object) emit(t target, dir policy.Direction, rules ...policy.Rule) {
 func conditions(r policy.Rule) int {
 	n := len(r.Peers) + len(r.Ports)
 	for _, p := range r.Peers {
-		for _, s := range []*metav1.LabelSelector{p.PodSelector, p.NamespaceSelector} {
-			if s != nil {
-				n += len(s.MatchLabels)
-				for _, e := range s.MatchExpressions {
-					n += max(len(e.Values), 1)
-				}
-			}
-		}
+		n += selectorConditions(p.PodSelector) + selectorConditions(p.NamespaceSelector)
 		if p.IPBlock != nil {
 			n += len(p.IPBlock.Except)
 		}
@@ -74,10 +69,24 @@ func conditions(r policy.Rule) int {
 	return n
 }
 
+func selectorConditions(s *metav1.LabelSelector) int {
+	if s == nil {
+		return 0
+	}
+	n := len(s.MatchLabels)
+	for _, e := range s.MatchExpressions {
+		n += max(len(e.Values), 1)
+	}
+	return n
+}
+
 // document finds or creates the target's document.
 func (o *object) document(t target) *policy.Policy {
 	pods, namespaces := t.subject.selectors()
-	p := policy.Policy{Kind: policy.KindGlobalPolicy, Spec: policy.Spec{PodSelector: *pods, NamespaceSelector: namespaces, NoIsolation: !t.isolate}}
+	p := policy.Policy{
+		Kind: policy.KindGlobalPolicy,
+		Spec: policy.Spec{PodSelector: *pods, NamespaceSelector: namespaces, NoIsolation: !t.isolate},
+	}
 	if t.priority != defaultPriority {
 		p.Spec.Priority = t.priority
 	}
@@ -91,7 +100,8 @@ func (o *object) document(t target) *policy.Policy {
 		return &o.Policies[i]
 	}
 	o.documents[string(key)] = len(o.Policies)
-	if o.Policies = append(o.Policies, p); len(o.Policies) > maxDocuments {
+	o.Policies = append(o.Policies, p)
+	if len(o.Policies) > maxDocuments {
 		o.root.report(NotConvertible, "needs more than %d policies; split it", maxDocuments)
 	}
 	return &o.Policies[len(o.Policies)-1]
@@ -123,7 +133,8 @@ func simplify(peers []policy.Peer) []policy.Peer {
 // portRange returns the ports or ICMP types from low to high.
 func portRange(protocol identity.Protocol, low, high int) policy.Port {
 	p := policy.PortNumber(protocol, uint16(low))
-	if end := int32(high); high > low {
+	if high > low {
+		end := int32(high)
 		p.EndPort = &end
 	}
 	return p

@@ -61,18 +61,35 @@ func (c *Converter) add(file string, doc manifest.Document, n *yaml.Node, apiVer
 		return
 	}
 	group, _, _ := strings.Cut(apiVersion, "/")
-	o := &object{Result: Result{Kind: kind}, group: group, file: file, offset: doc.Line - 1, documents: map[string]int{}}
+	o := &object{
+		Result:    Result{Kind: kind},
+		group:     group,
+		file:      file,
+		offset:    doc.Line - 1,
+		documents: map[string]int{},
+	}
 	switch {
 	case IsForeign(group, kind):
 		c.objects = append(c.objects, o)
-	case apiVersion == "v1" && slices.Contains([]string{"Service", "Namespace", "Pod", "Node"}, kind),
-		Reads(group, kind), group == kubernetesGroup && kind == "NetworkPolicy",
-		group == "policy."+kubernetesGroup:
+	case isContext(apiVersion, group, kind):
 		c.context[kind] = append(c.context[kind], o)
 	default:
 		return
 	}
 	o.decode(doc, n)
+}
+
+// isContext reports whether the conversion of policies may depend on objects of a kind.
+func isContext(apiVersion, group, kind string) bool {
+	switch {
+	case apiVersion == "v1":
+		return slices.Contains([]string{"Service", "Namespace", "Pod", "Node"}, kind)
+	case group == kubernetesGroup:
+		return kind == "NetworkPolicy"
+	case group == "policy."+kubernetesGroup:
+		return true
+	}
+	return Reads(group, kind)
 }
 
 func (o *object) decode(doc manifest.Document, n *yaml.Node) {
@@ -88,7 +105,8 @@ func (o *object) decode(doc manifest.Document, n *yaml.Node) {
 		meta.invalid("name is missing")
 	}
 	o.calico = calicoMetadataOf(o)
-	if !slices.Contains([]string{"CiliumNetworkPolicy", "NetworkPolicy", "NetworkSet", "Service", "Pod"}, o.Kind) {
+	namespacedKinds := []string{"CiliumNetworkPolicy", "NetworkPolicy", "NetworkSet", "Service", "Pod"}
+	if !slices.Contains(namespacedKinds, o.Kind) {
 		return
 	}
 	if o.Namespace = meta.get("namespace").text(); o.Namespace == "" {

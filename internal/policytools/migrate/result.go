@@ -64,8 +64,9 @@ const maxReasons = 100
 
 func (v value) report(status Status, format string, args ...any) {
 	o := v.object
-	r := Reason{v.source(), v.path, status, fmt.Sprintf(format, args...)}
-	if status > o.Status || len(o.Reasons) < maxReasons && !slices.Contains(o.Reasons, r) {
+	r := Reason{Source: v.source(), Field: v.path, Status: status, Text: fmt.Sprintf(format, args...)}
+	worsens := status > o.Status
+	if worsens || (len(o.Reasons) < maxReasons && !slices.Contains(o.Reasons, r)) {
 		o.Reasons = append(o.Reasons, r)
 	}
 	o.Status = max(o.Status, status)

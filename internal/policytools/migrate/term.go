@@ -54,6 +54,14 @@ func (r requirement) matches(labels map[string]string) bool {
 	return ok != r.not
 }
 
+// fixesValue reports whether the requirement permits exactly one value of its label.
+func (r requirement) fixesValue() bool { return r.op == opIn && !r.not && len(r.values) == 1 }
+
+// everyPodHas reports whether a label is set on all pods.
+func everyPodHas(key string) bool {
+	return key == namespaceName || key == serviceAccountKey || key == clusterKey
+}
+
 // unsupported explains why a label selector cannot express the requirement, or returns "".
 func (r requirement) unsupported() string {
 	switch {
@@ -94,7 +102,7 @@ func (t term) forPods() (term, bool) {
 	fixed := map[string]string{} // labels that can have only one value
 	var out term
 	for _, r := range t {
-		if _, seen := fixed[r.key]; !seen && r.op == opIn && !r.not && len(r.values) == 1 && r.key != orchestratorKey {
+		if _, seen := fixed[r.key]; !seen && r.fixesValue() && r.key != orchestratorKey {
 			fixed[r.key] = r.values[0]
 			out = append(out, r)
 		}
@@ -103,11 +111,11 @@ func (t term) forPods() (term, bool) {
 	for _, r := range t {
 		_, known := fixed[r.key]
 		switch {
-		case known || r.op == opIn && len(r.values) == 0:
+		case known, r.op == opIn && len(r.values) == 0:
 			if !r.matches(fixed) {
 				return nil, false
 			}
-		case r.op == opExists && (r.key == namespaceName || r.key == serviceAccountKey || r.key == clusterKey):
+		case r.op == opExists && everyPodHas(r.key):
 			if r.not {
 				return nil, false
 			}
@@ -135,7 +143,7 @@ func (t term) selectors() (pods, namespaces *metav1.LabelSelector) {
 			key = identity.ServiceAccountLabel
 			r.values = labelValues(r.values)
 		}
-		if _, taken := s.MatchLabels[key]; !taken && r.op == opIn && !r.not && len(r.values) == 1 {
+		if _, taken := s.MatchLabels[key]; !taken && r.fixesValue() {
 			metav1.AddLabelToSelector(s, key, r.values[0])
 			continue
 		}
@@ -171,7 +179,10 @@ func (o *object) isOwnNamespace(s *metav1.LabelSelector) bool {
 // podPeers returns the peer, if any, for the pods that a term matches.
 func (r ruleContext) podPeers(v value, t term) []policy.Peer {
 	t, ok := t.forPods()
-	if why := t.unsupported(); !ok || why != "" && !r.ignore(v, why) {
+	if !ok {
+		return nil
+	}
+	if why := t.unsupported(); why != "" && !r.ignore(v, why) {
 		return nil
 	}
 	pods, namespaces := t.selectors()

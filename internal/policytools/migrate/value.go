@@ -59,13 +59,18 @@ func (v value) filled() bool {
 }
 
 func (v value) get(key string) value {
-	return value{v.object, v.fields()[key], child(v.node, key), strings.TrimPrefix(v.path+"."+key, ".")}
+	return value{
+		object: v.object,
+		data:   v.fields()[key],
+		node:   child(v.node, key),
+		path:   strings.TrimPrefix(v.path+"."+key, "."),
+	}
 }
 
 func (v value) items() []value {
 	var out []value
 	for i, data := range as[[]any](v, "a list") {
-		item := value{v.object, data, v.node, fmt.Sprintf("%s[%d]", v.path, i)}
+		item := value{object: v.object, data: data, node: v.node, path: fmt.Sprintf("%s[%d]", v.path, i)}
 		if v.node.Kind == yaml.SequenceNode && i < len(v.node.Content) {
 			item.node = v.node.Content[i]
 		}
@@ -108,11 +113,11 @@ func (v value) scalar() string {
 	return as[string](v, "a string or an integer")
 }
 
-// number parses text, which is v or a part of it, as an integer from 0 to most.
-func (v value) number(text string, most int) int {
+// number parses text, which is v or a part of it, as an integer from 0 to limit.
+func (v value) number(text string, limit int) int {
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 0 || n > most {
-		v.invalid("%q: want a number from 0 to %d", text, most)
+	if err != nil || n < 0 || n > limit {
+		v.invalid("%q: want a number from 0 to %d", text, limit)
 		return 0
 	}
 	return n

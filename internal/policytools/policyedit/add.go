@@ -32,27 +32,35 @@ func Add(text, kind, namespace, name, direction, rules string) (string, error) {
 		if len(doc.Content) == 0 || !isPolicy(doc.Content[0], kind, namespace, name) {
 			continue
 		}
-		spec := manifest.Value(doc.Content[0], "spec")
-		if spec == nil || spec.Kind != yaml.MappingNode || spec.Style&yaml.FlowStyle != 0 {
-			return "", fmt.Errorf("%s %s/%s: spec is not in YAML block style; add the rule by hand", kind, namespace, name)
-		}
-		line, indent, err := insertionPoint(spec, direction)
+		edited, err := addToSpec(text, manifest.Value(doc.Content[0], "spec"), direction, rules)
 		if err != nil {
 			return "", fmt.Errorf("%s %s/%s: %w", kind, namespace, name, err)
 		}
-		key, list := manifest.Field(spec, direction)
-		if list != nil && len(list.Content) == 0 { // "egress: []"
-			text = cutLine(text, key.Line, key.Column-1+len(direction)+1)
-		}
-		if list == nil {
-			rules = direction + ":\n" + rules
-		}
-		rules = indented(rules, indent)
-		if strings.Contains(text, "\r\n") {
-			rules = strings.ReplaceAll(rules, "\n", "\r\n")
-		}
-		return insert(text, line, rules), nil
+		return edited, nil
 	}
+}
+
+// addToSpec inserts rules into text at the position of spec, which was parsed from text.
+func addToSpec(text string, spec *yaml.Node, direction, rules string) (string, error) {
+	if spec == nil || spec.Kind != yaml.MappingNode || spec.Style&yaml.FlowStyle != 0 {
+		return "", errors.New("spec is not in YAML block style; add the rule by hand")
+	}
+	line, indent, err := insertionPoint(spec, direction)
+	if err != nil {
+		return "", err
+	}
+	key, list := manifest.Field(spec, direction)
+	if list == nil {
+		rules = direction + ":\n" + rules
+	} else if len(list.Content) == 0 { // "egress: []"
+		afterColon := key.Column - 1 + len(direction+":")
+		text = cutLine(text, key.Line, afterColon)
+	}
+	rules = indented(rules, indent)
+	if strings.Contains(text, "\r\n") {
+		rules = strings.ReplaceAll(rules, "\n", "\r\n")
+	}
+	return insert(text, line, rules), nil
 }
 
 func isPolicy(doc *yaml.Node, kind, namespace, name string) bool {
@@ -66,11 +74,11 @@ func isPolicy(doc *yaml.Node, kind, namespace, name string) bool {
 	if meta == nil {
 		return false
 	}
-	in := value(meta, "namespace")
-	if in == "" && namespace != "" {
-		in = "default"
+	docNamespace := value(meta, "namespace")
+	if docNamespace == "" && namespace != "" {
+		docNamespace = "default"
 	}
-	return value(doc, "kind") == kind && value(meta, "name") == name && in == namespace
+	return value(doc, "kind") == kind && value(meta, "name") == name && docNamespace == namespace
 }
 
 // insertionPoint returns the line after which the rules are inserted, and their indentation.
@@ -99,10 +107,12 @@ func lastLine(n *yaml.Node) int {
 	return line
 }
 
-func cutLine(text string, line, at int) string {
+// cutLine shortens a line, counted from 1, to at most length bytes and its line ending.
+func cutLine(text string, line, length int) string {
 	lines := strings.SplitAfter(text, "\n")
-	l := strings.TrimRight(lines[line-1], "\r\n")
-	lines[line-1] = l[:min(at, len(l))] + strings.TrimPrefix(lines[line-1], l)
+	content := strings.TrimRight(lines[line-1], "\r\n")
+	ending := lines[line-1][len(content):]
+	lines[line-1] = content[:min(length, len(content))] + ending
 	return strings.Join(lines, "")
 }
 
@@ -114,11 +124,11 @@ func indented(text string, indent int) string {
 	return b.String()
 }
 
-// insert puts text after a line.
-func insert(text string, after int, what string) string {
+// insert puts addition after a line of text.
+func insert(text string, after int, addition string) string {
 	if !strings.HasSuffix(text, "\n") {
 		text += "\n"
 	}
 	lines := strings.SplitAfter(text, "\n")
-	return strings.Join(lines[:after], "") + what + strings.Join(lines[after:], "")
+	return strings.Join(lines[:after], "") + addition + strings.Join(lines[after:], "")
 }

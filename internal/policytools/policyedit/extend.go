@@ -9,16 +9,17 @@ import (
 // Extend adds rules to the policy key in text, so that it has every permission of the first policy in generated. It
 // removes nothing, and does not change a direction that the policy does not isolate.
 func Extend(text string, key policy.Key, generated string) (string, error) {
-	is := find([]byte(text), key)
+	current := find([]byte(text), key)
 	fresh, err := policy.ParseAmong("generated", []byte(generated))
-	if is == nil || len(fresh) == 0 {
+	if current == nil || len(fresh) == 0 {
 		return "", errors.Join(err, ErrNotFound)
 	}
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		if !is.Isolates(d) {
+		if !current.Isolates(d) {
 			continue
 		}
-		if text, err = addPermissions(text, *is, d, without(permissions(&fresh[0], d), permissions(is, d))); err != nil {
+		missing := without(permissions(&fresh[0], d), permissions(current, d))
+		if text, err = addPermissions(text, *current, d, missing); err != nil {
 			return "", err
 		}
 	}

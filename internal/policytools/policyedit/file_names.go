@@ -14,16 +14,16 @@ import (
 // FileNames assigns a file to each policy: the file that already contains it, otherwise NAMESPACE-NAME.yaml, or
 // NAMESPACE_NAME.yaml on a collision. Kubernetes names cannot contain an underscore.
 type FileNames struct {
-	dir  string
-	of   map[policy.Key]string // policies of the folder
-	used map[string]bool
+	dir    string
+	fileOf map[policy.Key]string // base names
+	used   map[string]bool
 
 	Policies []*policy.Policy // in the folder
 }
 
 // NewFileNames indexes the policies in dir, which need not exist.
 func NewFileNames(dir string) (*FileNames, error) {
-	n := &FileNames{dir: dir, of: map[policy.Key]string{}, used: map[string]bool{}}
+	n := &FileNames{dir: dir, fileOf: map[policy.Key]string{}, used: map[string]bool{}}
 	files, err := manifest.Folder(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return n, nil
@@ -39,10 +39,10 @@ func NewFileNames(dir string) (*FileNames, error) {
 		}
 		list, err := policy.ParseAmong(f, data)
 		if err != nil {
-			continue // it is left alone
+			continue // the file is not overwritten
 		}
 		for _, p := range list {
-			n.of[p.Key()] = filepath.Base(f)
+			n.fileOf[p.Key()] = filepath.Base(f)
 			n.Policies = append(n.Policies, &p)
 		}
 	}
@@ -51,12 +51,13 @@ func NewFileNames(dir string) (*FileNames, error) {
 
 // Path returns the file for a policy.
 func (n *FileNames) Path(key policy.Key) string {
-	name, there := n.of[key]
-	if !there {
-		if name = key.Namespace + "-" + key.Name + ".yaml"; n.used[name] {
+	name, assigned := n.fileOf[key]
+	if !assigned {
+		name = key.Namespace + "-" + key.Name + ".yaml"
+		if n.used[name] {
 			name = key.Namespace + "_" + key.Name + ".yaml"
 		}
-		n.of[key] = name
+		n.fileOf[key] = name
 		n.used[name] = true
 	}
 	return filepath.Join(n.dir, name)

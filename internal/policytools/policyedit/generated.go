@@ -33,7 +33,8 @@ func renameBases(dir string) error {
 		return nil
 	}
 	for _, e := range entries {
-		if path := filepath.Join(dir, e.Name()); !e.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(path)) {
+		path := filepath.Join(dir, e.Name())
+		if !e.IsDir() && slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(path)) {
 			err = errors.Join(err, os.Rename(path, path+baseSuffix))
 		}
 	}
@@ -43,11 +44,11 @@ func renameBases(dir string) error {
 // WriteGenerated writes fresh to path, preserving manual edits, and prints the outcome and a diff to out. name
 // identifies the merge base even if the file was renamed. key is nil if the file is not a policy.
 func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []byte) error {
-	last := filepath.Join(filepath.Dir(path), generatedFolder, name+baseSuffix)
-	if err := renameBases(filepath.Dir(last)); err != nil {
+	basePath := filepath.Join(filepath.Dir(path), generatedFolder, name+baseSuffix)
+	if err := renameBases(filepath.Dir(basePath)); err != nil {
 		return err
 	}
-	base, err := ReadIfExists(last)
+	base, err := ReadIfExists(basePath)
 	if err != nil {
 		return err
 	}
@@ -58,53 +59,60 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 	windows := bytes.Contains(mine, []byte("\r\n")) // Git on Windows checks files out with CRLF
 	base = unixLines(base)
 	mine = unixLines(mine)
-	next := fresh
-	word := "wrote"
-	switch {
-	case mine == nil && base != nil && bytes.Equal(base, fresh):
-		next = nil
-		word = "left out (removed by hand)"
-	case mine == nil:
-	case bytes.Equal(mine, fresh):
-		word = "unchanged"
-	case base == nil && allowsAll(mine, fresh, key):
-		next = mine
-		word = "unchanged (edited by hand)"
-	case base == nil:
-		next = mine
-		word = "kept (no earlier generated version to merge with; remove the file to regenerate it)"
-	case bytes.Equal(mine, base):
-		word = "changed"
-	case bytes.Equal(base, fresh):
-		next = mine
-		word = "unchanged (edited by hand)"
-	default:
-		if next, word = merge(base, mine, fresh, key), "merged"; next == nil {
-			next = mine
-			word = "kept (manual edits conflict with the generated changes)"
-		}
-	}
-	if next != nil && !bytes.Equal(next, mine) {
-		text := next
+	result := reconcile(base, mine, fresh, key)
+	if result.text != nil && !bytes.Equal(result.text, mine) {
+		text := result.text
 		if windows {
-			text = bytes.ReplaceAll(next, []byte("\n"), []byte("\r\n"))
+			text = bytes.ReplaceAll(text, []byte("\n"), []byte("\r\n"))
 		}
 		if err := WriteFile(path, text); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(out, "%s  %s\n", word, quote.Text(path))
-	kept := strings.HasPrefix(word, "kept")
+	fmt.Fprintf(out, "%s  %s\n", result.label, quote.Text(path))
 	switch {
-	case kept:
+	case result.unmerged:
 		printDiff(out, path, documentOf(mine, key), fresh)
 	case mine != nil:
-		printDiff(out, path, mine, next)
+		printDiff(out, path, mine, result.text)
 	}
-	if kept || bytes.Equal(base, fresh) {
+	if result.unmerged || bytes.Equal(base, fresh) {
 		return nil
 	}
-	return WriteFile(last, fresh)
+	return WriteFile(basePath, fresh)
+}
+
+// outcome is the result of reconciling a file with its newly generated version.
+type outcome struct {
+	text     []byte // the new content; nil if the file stays absent
+	label    string // printed before the path
+	unmerged bool   // the generated changes were not applied
+}
+
+// reconcile decides the content of a file from its last generated version (base), its current content (mine) and its
+// newly generated version (fresh). base and mine are nil if they do not exist.
+func reconcile(base, mine, fresh []byte, key *policy.Key) outcome {
+	switch {
+	case mine == nil && base != nil && bytes.Equal(base, fresh):
+		return outcome{label: "left out (removed by hand)"}
+	case mine == nil:
+		return outcome{text: fresh, label: "wrote"}
+	case bytes.Equal(mine, fresh):
+		return outcome{text: fresh, label: "unchanged"}
+	case base == nil && allowsAll(mine, fresh, key):
+		return outcome{text: mine, label: "unchanged (edited by hand)"}
+	case base == nil:
+		const label = "kept (no earlier generated version to merge with; remove the file to regenerate it)"
+		return outcome{text: mine, label: label, unmerged: true}
+	case bytes.Equal(mine, base):
+		return outcome{text: fresh, label: "changed"}
+	case bytes.Equal(base, fresh):
+		return outcome{text: mine, label: "unchanged (edited by hand)"}
+	}
+	if merged := merge(base, mine, fresh, key); merged != nil {
+		return outcome{text: merged, label: "merged"}
+	}
+	return outcome{text: mine, label: "kept (manual edits conflict with the generated changes)", unmerged: true}
 }
 
 func printDiff(out io.Writer, path string, from, to []byte) {

@@ -13,7 +13,8 @@ func merge(base, mine, fresh []byte, key *policy.Key) []byte {
 	if key == nil {
 		return mergeLines(base, mine, fresh)
 	}
-	if list, err := policy.ParseAmong("mine", mine); err == nil && len(list) == 1 { // otherwise the lines of another policy may be mistaken for this one's
+	// In a file with several policies, the lines of another policy may be mistaken for this one's.
+	if list, err := policy.ParseAmong("mine", mine); err == nil && len(list) == 1 {
 		if text := mergeLines(base, mine, fresh); text != nil {
 			return text
 		}
@@ -23,51 +24,53 @@ func merge(base, mine, fresh []byte, key *policy.Key) []byte {
 
 // mergeLines is a three-way merge. It returns nil on a conflict or if the result is not a valid policy.
 func mergeLines(base, mine, fresh []byte) []byte {
-	b := lines(base)
-	m := lines(mine)
-	f := lines(fresh)
-	inMine := commonLines(b, m)
-	inFresh := commonLines(b, f)
+	baseLines := lines(base)
+	myLines := lines(mine)
+	freshLines := lines(fresh)
+	inMine := commonLines(baseLines, myLines)
+	inFresh := commonLines(baseLines, freshLines)
 	if inMine == nil || inFresh == nil {
 		return nil
 	}
+	// The lines that all three versions share divide them into chunks, which are merged separately.
 	var out []string
-	i := 0
-	j := 0
-	k := 0
-	for s := 0; s <= len(b); s++ {
-		toMine := len(m)
-		toFresh := len(f)
-		if s < len(b) {
-			if toMine, toFresh = inMine[s], inFresh[s]; toMine < 0 || toFresh < 0 {
-				continue
-			}
+	var baseStart, myStart, freshStart int
+	for i, line := range baseLines {
+		if inMine[i] < 0 || inFresh[i] < 0 {
+			continue
 		}
-		was := b[i:s]
-		here := m[j:toMine]
-		there := f[k:toFresh]
-		switch {
-		case slices.Equal(here, was), slices.Equal(here, there):
-			out = append(out, there...)
-		case slices.Equal(there, was):
-			out = append(out, here...)
-		case len(was) == 0: // both added something
-			out = append(append(out, here...), there...)
-		default:
+		chunk, ok := mergeChunk(baseLines[baseStart:i], myLines[myStart:inMine[i]], freshLines[freshStart:inFresh[i]])
+		if !ok {
 			return nil
 		}
-		if s < len(b) {
-			out = append(out, b[s])
-		}
-		i = s + 1
-		j = toMine + 1
-		k = toFresh + 1
+		out = append(out, chunk...)
+		out = append(out, line)
+		baseStart = i + 1
+		myStart = inMine[i] + 1
+		freshStart = inFresh[i] + 1
 	}
-	text := []byte(strings.Join(out, ""))
+	last, ok := mergeChunk(baseLines[baseStart:], myLines[myStart:], freshLines[freshStart:])
+	if !ok {
+		return nil
+	}
+	text := []byte(strings.Join(append(out, last...), ""))
 	if _, err := policy.ParseAmong("merged", text); err != nil {
 		return nil
 	}
 	return text
+}
+
+// mergeChunk merges the three versions of a run of lines. It returns false on a conflict.
+func mergeChunk(base, mine, fresh []string) ([]string, bool) {
+	switch {
+	case slices.Equal(mine, base), slices.Equal(mine, fresh):
+		return fresh, true
+	case slices.Equal(fresh, base):
+		return mine, true
+	case len(base) == 0: // both added lines
+		return slices.Concat(mine, fresh), true
+	}
+	return nil, false
 }
 
 func lines(text []byte) []string { return slices.Collect(strings.Lines(string(text))) }
@@ -81,15 +84,15 @@ func commonLines(a, b []string) []int {
 	if len(a)*len(b) > maxCompared {
 		return nil
 	}
-	rest := make([][]int32, len(a)+1) // how many lines a[i:] and b[j:] have in common
-	rest[len(a)] = make([]int32, len(b)+1)
+	common := make([][]int32, len(a)+1) // how many lines a[i:] and b[j:] have in common
+	common[len(a)] = make([]int32, len(b)+1)
 	for i := len(a) - 1; i >= 0; i-- {
-		rest[i] = make([]int32, len(b)+1)
+		common[i] = make([]int32, len(b)+1)
 		for j := len(b) - 1; j >= 0; j-- {
 			if a[i] == b[j] {
-				rest[i][j] = rest[i+1][j+1] + 1
+				common[i][j] = common[i+1][j+1] + 1
 			} else {
-				rest[i][j] = max(rest[i+1][j], rest[i][j+1])
+				common[i][j] = max(common[i+1][j], common[i][j+1])
 			}
 		}
 	}
@@ -98,9 +101,9 @@ func commonLines(a, b []string) []int {
 		switch {
 		case j < len(b) && a[i] == b[j]:
 			out[i] = j
-			i = i + 1
-			j = j + 1
-		case j < len(b) && rest[i][j+1] > rest[i+1][j]:
+			i++
+			j++
+		case j < len(b) && common[i][j+1] > common[i+1][j]:
 			j++
 		default:
 			out[i] = -1

@@ -58,21 +58,25 @@ func without(list []permission, others ...[]permission) []permission {
 // addLearned appends rules to mine for the permissions that fresh adds to base. It returns nil if fresh has other
 // changes or mine cannot be edited.
 func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
-	was := find(base, key)
-	is := find(mine, key)
-	now := find(fresh, key)
-	if was == nil || is == nil || now == nil || specWithoutRules(was) != specWithoutRules(now) {
+	basePolicy := find(base, key)
+	myPolicy := find(mine, key)
+	freshPolicy := find(fresh, key)
+	if basePolicy == nil || myPolicy == nil || freshPolicy == nil {
+		return nil
+	}
+	if specWithoutRules(basePolicy) != specWithoutRules(freshPolicy) {
 		return nil
 	}
 	text := string(mine)
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		before := permissions(was, d)
-		after := permissions(now, d)
+		before := permissions(basePolicy, d)
+		after := permissions(freshPolicy, d)
 		if len(without(before, after)) > 0 {
 			return nil
 		}
+		missing := without(after, before, permissions(myPolicy, d))
 		var err error
-		if text, err = addPermissions(text, *now, d, without(after, before, permissions(is, d))); err != nil {
+		if text, err = addPermissions(text, *freshPolicy, d, missing); err != nil {
 			return nil
 		}
 	}
@@ -87,11 +91,17 @@ func allowsAll(mine, fresh []byte, key *policy.Key) bool {
 	if key == nil {
 		return false
 	}
-	is := find(mine, *key)
-	now := find(fresh, *key)
-	return is != nil && now != nil && specWithoutRules(is) == specWithoutRules(now) &&
-		len(without(permissions(now, policy.Ingress), permissions(is, policy.Ingress))) == 0 &&
-		len(without(permissions(now, policy.Egress), permissions(is, policy.Egress))) == 0
+	myPolicy := find(mine, *key)
+	freshPolicy := find(fresh, *key)
+	if myPolicy == nil || freshPolicy == nil || specWithoutRules(myPolicy) != specWithoutRules(freshPolicy) {
+		return false
+	}
+	for _, d := range directions {
+		if missing := without(permissions(freshPolicy, d), permissions(myPolicy, d)); len(missing) > 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // documentOf returns the YAML document of a policy, or the whole text if the policy is not found.
@@ -119,7 +129,10 @@ func specWithoutRules(p *policy.Policy) string {
 // find returns one policy of text, or nil if it is missing or the text is invalid.
 func find(text []byte, key policy.Key) *policy.Policy {
 	list, err := policy.ParseAmong("generated", text)
-	if i := slices.IndexFunc(list, func(p policy.Policy) bool { return p.Key() == key }); err == nil && i >= 0 {
+	if err != nil {
+		return nil
+	}
+	if i := slices.IndexFunc(list, func(p policy.Policy) bool { return p.Key() == key }); i >= 0 {
 		return &list[i]
 	}
 	return nil
@@ -136,13 +149,13 @@ func rulesOf(p policy.Policy, d policy.Direction, add []permission) (string, err
 
 // rulesByPeer returns one rule for each peer of the permissions.
 func rulesByPeer(list []permission) (rules []policy.Rule) {
-	at := map[string]int{}
+	ruleIndex := map[string]int{}
 	for _, x := range list {
 		peer := permission{peer: x.peer}.key()
-		i, known := at[peer]
+		i, known := ruleIndex[peer]
 		if !known {
 			i = len(rules)
-			at[peer] = i
+			ruleIndex[peer] = i
 			rules = append(rules, policy.Rule{})
 			if x.peer != nil {
 				rules[i].Peers = []policy.Peer{*x.peer}

@@ -25,7 +25,9 @@ type Permission struct {
 // In reports whether a list has the same permission.
 func (x Permission) In(list []Permission) bool {
 	key := permission{x.Peer, x.Port}.key()
-	return slices.ContainsFunc(list, func(o Permission) bool { return o.Direction == x.Direction && permission{o.Peer, o.Port}.key() == key })
+	return slices.ContainsFunc(list, func(o Permission) bool {
+		return o.Direction == x.Direction && permission{o.Peer, o.Port}.key() == key
+	})
 }
 
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
@@ -85,10 +87,12 @@ func (r Revision) edit(text []byte, p *policy.Policy) ([]byte, error) {
 	}
 	root := doc.Content[0]
 	if r.Name != "" {
-		child(child(root, "metadata", yaml.MappingNode), "name", yaml.ScalarNode).SetString(r.Name)
+		metadata := child(root, "metadata", yaml.MappingNode)
+		child(metadata, "name", yaml.ScalarNode).SetString(r.Name)
 	}
 	for _, name := range slices.Sorted(maps.Keys(r.Annotations)) {
-		annotations := child(child(root, "metadata", yaml.MappingNode), "annotations", yaml.MappingNode)
+		metadata := child(root, "metadata", yaml.MappingNode)
+		annotations := child(metadata, "annotations", yaml.MappingNode)
 		child(annotations, name, yaml.ScalarNode).SetString(r.Annotations[name])
 	}
 	for _, d := range directions {
@@ -123,16 +127,16 @@ func (r Revision) editRules(spec *yaml.Node, p *policy.Policy, d policy.Directio
 	var nodes []*yaml.Node
 	for i, rule := range p.Rules(d) {
 		all := permissions(withRules(*p, d, []policy.Rule{rule}), d)
-		left := without(all, remove)
-		if len(left) == len(all) {
+		remaining := without(all, remove)
+		if len(remaining) == len(all) {
 			nodes = append(nodes, list.Content[i])
 			continue
 		}
-		rest, err := ruleNodes(*p, d, rule, left)
+		replacements, err := ruleNodes(*p, d, rule, remaining)
 		if err != nil {
 			return err
 		}
-		nodes = append(nodes, rest...)
+		nodes = append(nodes, replacements...)
 	}
 	added, err := ruleNodes(*p, d, policy.Rule{}, add)
 	list.Content = append(nodes, added...)
@@ -141,11 +145,12 @@ func (r Revision) editRules(spec *yaml.Node, p *policy.Policy, d policy.Directio
 }
 
 // verify rejects a result that is invalid, or that has lost the isolation that a removed rule implied.
-func (r Revision) verify(text []byte, was *policy.Policy) error {
+func (r Revision) verify(text []byte, before *policy.Policy) error {
 	key := r.Key
 	key.Name = cmp.Or(r.Name, key.Name)
-	is := find(text, key)
-	if is == nil || slices.ContainsFunc(directions, func(d policy.Direction) bool { return is.Isolates(d) != was.Isolates(d) }) {
+	after := find(text, key)
+	isolationChanged := func(d policy.Direction) bool { return after.Isolates(d) != before.Isolates(d) }
+	if after == nil || slices.ContainsFunc(directions, isolationChanged) {
 		return errors.New("the result would be invalid or isolate other directions; edit it by hand")
 	}
 	return nil
@@ -172,16 +177,16 @@ func withRules(p policy.Policy, d policy.Direction, rules []policy.Rule) *policy
 	return &p
 }
 
-// ruleNodes returns one rule for each peer of the permissions. They inherit the expiry and the alert fields of like.
-func ruleNodes(p policy.Policy, d policy.Direction, like policy.Rule, list []permission) ([]*yaml.Node, error) {
+// ruleNodes returns one rule for each peer of the permissions. They inherit the expiry and the alert fields of template.
+func ruleNodes(p policy.Policy, d policy.Direction, template policy.Rule, list []permission) ([]*yaml.Node, error) {
 	if len(list) == 0 {
 		return nil, nil
 	}
 	rules := rulesByPeer(list)
 	for i := range rules {
-		rules[i].Expires = like.Expires
-		rules[i].Severity = like.Severity
-		rules[i].Reason = like.Reason
+		rules[i].Expires = template.Expires
+		rules[i].Severity = template.Severity
+		rules[i].Reason = template.Reason
 	}
 	text, err := policy.MarshalShort(*withRules(p, d, rules))
 	if err != nil {

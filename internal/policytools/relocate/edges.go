@@ -27,19 +27,24 @@ func (m Map) Edges(edges []flow.Edge, describe func(identity.Service) *identity.
 		}
 		return ""
 	}
-	found := newPlaces()
+	input := newPlaces()
 	for i := range edges {
 		for _, end := range []flow.End{edges[i].Client, edges[i].Server} {
 			if end.Kind == identity.Pod {
-				found.add(end.Service.Namespace, projectOf(end.Service))
+				input.add(end.Service.Namespace, projectOf(end.Service))
 			}
 		}
 	}
-	names, err := m.resolve(found)
+	names, err := m.resolve(input)
 	if err != nil || len(names.namespaces)+len(names.projects) == 0 {
 		return Learned{Edges: edges}, err
 	}
-	x := edgeMapper{mapper: names, describe: describe, projectOf: projectOf, services: map[identity.Service]bool{}}
+	x := edgeMapper{
+		mapper:    names,
+		describe:  describe,
+		projectOf: projectOf,
+		services:  map[identity.Service]bool{},
+	}
 	x.out.Targets = slices.Compact(slices.Sorted(maps.Values(m)))
 	for _, e := range edges {
 		x.add(e)
@@ -61,21 +66,24 @@ func (x *edgeMapper) add(e flow.Edge) {
 	}
 	client := x.end(e.Client)
 	server := x.end(e.Server)
-	if client == e.Client && server == e.Server {
+	clientMoved := client != e.Client
+	serverMoved := server != e.Server
+	if !clientMoved && !serverMoved {
 		return
 	}
-	shared := client == e.Client && client.Kind == identity.Pod || server == e.Server && server.Kind == identity.Pod
-	if client != e.Client {
+	sharedClient := !clientMoved && client.Kind == identity.Pod
+	sharedServer := !serverMoved && server.Kind == identity.Pod
+	if clientMoved {
 		e.Clients = flow.Earliest[flow.Member]{More: e.Clients.More}
 	}
-	if server != e.Server {
+	if serverMoved {
 		e.Servers = flow.Earliest[flow.Member]{More: e.Servers.More}
 		e.VIPs = flow.Earliest[flow.Dialled]{}
 	}
 	e.Client = client
 	e.Server = server
 	x.out.Edges = append(x.out.Edges, e)
-	if shared && e.Allowed() {
+	if (sharedClient || sharedServer) && e.Allowed() {
 		x.out.Shared = append(x.out.Shared, e.Key)
 	}
 }
@@ -85,6 +93,7 @@ func (x *edgeMapper) inTarget(end flow.End) bool {
 		(slices.Contains(x.out.Targets, end.Service.Namespace) || slices.Contains(x.out.Targets, x.projectOf(end.Service)))
 }
 
+// end maps one end of an edge, and records a new service in the output.
 func (x *edgeMapper) end(end flow.End) flow.End {
 	if namespace, name, _ := strings.Cut(end.Name, "/"); end.Kind == identity.VIP && x.namespaces[namespace] != "" {
 		end.Name = x.namespaces[namespace] + "/" + name

@@ -21,17 +21,18 @@ var directions = []policy.Direction{policy.Ingress, policy.Egress}
 // applying the result reverts no later edit of it. If the source is implicit, the list is one application, and its
 // cluster-wide objects are kept. The notes name what cannot be mapped.
 func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string, err error) {
-	found := newPlaces()
+	input := newPlaces()
 	for _, p := range list {
 		if p.Namespace != "" {
-			found.add(p.Namespace, servicename.Project(p.Spec.PodSelector.MatchLabels))
+			input.add(p.Namespace, servicename.Project(p.Spec.PodSelector.MatchLabels))
 		}
 	}
-	names, err := m.resolve(found)
+	names, err := m.resolve(input)
 	if err != nil {
 		return nil, nil, err
 	}
-	x := policyMapper{mapper: names, suffix: "-" + objectName(slices.Min(slices.Collect(maps.Values(m))))}
+	firstTarget := slices.Min(slices.Collect(maps.Values(m)))
+	x := policyMapper{mapper: names, suffix: "-" + objectName(firstTarget)}
 	for _, p := range list {
 		if moved, ok := x.moved(p); ok {
 			out = append(out, moved)
@@ -58,8 +59,8 @@ func objectName(name string) string { return strings.ToLower(strings.ReplaceAll(
 // moved returns the policy of the target, if p selects workloads of the source.
 func (x *policyMapper) moved(p policy.Policy) (policy.Policy, bool) {
 	out := p
-	out.Spec.PodSelector = *x.pods(&p.Spec.PodSelector)
-	out.Spec.NamespaceSelector = x.spaces(p.Spec.NamespaceSelector)
+	out.Spec.PodSelector = *x.podSelector(&p.Spec.PodSelector)
+	out.Spec.NamespaceSelector = x.namespaceSelector(p.Spec.NamespaceSelector)
 	if to := x.namespaces[p.Namespace]; to != "" {
 		out.Namespace = to
 	} else if reflect.DeepEqual(out.Spec, p.Spec) {
@@ -68,21 +69,36 @@ func (x *policyMapper) moved(p policy.Policy) (policy.Policy, bool) {
 		out.Name = x.renamed(p.Name)
 	}
 	for _, d := range directions {
-		rules := slices.Clone(p.Rules(d))
-		for i, r := range rules {
-			rules[i].Peers = nil
-			for _, peer := range r.Peers {
-				mapped := x.peer(peer)
-				if d == policy.Ingress && r.Action == policy.ActionAllow {
-					mapped = x.withoutSource(mapped)
-				}
-				rules[i].Peers = append(rules[i].Peers, mapped)
-			}
-		}
-		setRules(&out, d, rules)
+		setRules(&out, d, x.movedRules(p.Rules(d), d))
 	}
 	x.noteLabels(&p)
 	return out, true
+}
+
+// movedRules returns a copy of rules with their peers mapped. Ingress rules no longer admit the source.
+func (x *policyMapper) movedRules(rules []policy.Rule, d policy.Direction) []policy.Rule {
+	out := slices.Clone(rules)
+	for i, r := range rules {
+		out[i].Peers = nil
+		for _, peer := range r.Peers {
+			mapped := x.peer(peer)
+			if d == policy.Ingress && r.Action == policy.ActionAllow {
+				mapped = x.withoutSource(mapped)
+			}
+			out[i].Peers = append(out[i].Peers, mapped)
+		}
+	}
+	return out
+}
+
+// changedPeers returns the mapped form of the peers that name the source.
+func (x *policyMapper) changedPeers(peers []policy.Peer) (out []policy.Peer) {
+	for _, peer := range peers {
+		if mapped := x.peer(peer); !reflect.DeepEqual(mapped, peer) {
+			out = append(out, mapped)
+		}
+	}
+	return out
 }
 
 func (x *policyMapper) renamed(name string) string {
@@ -101,15 +117,10 @@ func (x *policyMapper) supplement(p policy.Policy) (policy.Policy, bool) {
 	out.Spec.PolicyTypes = nil
 	for _, d := range directions {
 		var rules []policy.Rule
+		rulesApply := p.Isolates(d) || p.Kind != policy.KindNetworkPolicy
 		for _, r := range p.Rules(d) {
-			peers := r.Peers
-			r.Peers = nil
-			for _, peer := range peers {
-				if mapped := x.peer(peer); !reflect.DeepEqual(mapped, peer) {
-					r.Peers = append(r.Peers, mapped)
-				}
-			}
-			if len(r.Peers) > 0 && (p.Isolates(d) || p.Kind != policy.KindNetworkPolicy) {
+			r.Peers = x.changedPeers(r.Peers)
+			if rulesApply && len(r.Peers) > 0 {
 				rules = append(rules, r)
 			}
 		}

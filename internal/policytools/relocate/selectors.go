@@ -16,17 +16,19 @@ import (
 const composeProject = "com.docker.compose.project"
 
 func (m *mapper) peer(p policy.Peer) policy.Peer {
-	p.PodSelector = m.pods(p.PodSelector)
-	p.NamespaceSelector = m.spaces(p.NamespaceSelector)
+	p.PodSelector = m.podSelector(p.PodSelector)
+	p.NamespaceSelector = m.namespaceSelector(p.NamespaceSelector)
 	if s := p.Service; s != nil {
 		p.Service = &policy.ServiceRef{Name: s.Name, Namespace: cmp.Or(m.namespaces[s.Namespace], s.Namespace)}
 	}
 	return p
 }
 
-func (m *mapper) pods(s *metav1.LabelSelector) *metav1.LabelSelector { return mapValues(s, m.label) }
+func (m *mapper) podSelector(s *metav1.LabelSelector) *metav1.LabelSelector {
+	return mapValues(s, m.label)
+}
 
-func (m *mapper) spaces(s *metav1.LabelSelector) *metav1.LabelSelector {
+func (m *mapper) namespaceSelector(s *metav1.LabelSelector) *metav1.LabelSelector {
 	return mapValues(s, func(key, value string) string {
 		if key == corev1.LabelMetadataName {
 			return cmp.Or(m.namespaces[value], value)
@@ -35,7 +37,7 @@ func (m *mapper) spaces(s *metav1.LabelSelector) *metav1.LabelSelector {
 	})
 }
 
-// mapValues returns a copy of a selector that requires the mapped values. What it excluded stays excluded.
+// mapValues returns a copy of a selector that requires the mapped values. Excluded values are not mapped.
 func mapValues(s *metav1.LabelSelector, mapped func(key, value string) string) *metav1.LabelSelector {
 	if s == nil {
 		return nil
@@ -69,15 +71,25 @@ func (m *mapper) withoutSource(p policy.Peer) policy.Peer {
 
 func excluding(s *metav1.LabelSelector, key string, sources Map) *metav1.LabelSelector {
 	out := cmp.Or(s.DeepCopy(), &metav1.LabelSelector{})
-	out.MatchExpressions = append(out.MatchExpressions,
-		metav1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpNotIn, Values: slices.Sorted(maps.Keys(sources))})
+	out.MatchExpressions = append(out.MatchExpressions, metav1.LabelSelectorRequirement{
+		Key:      key,
+		Operator: metav1.LabelSelectorOpNotIn,
+		Values:   slices.Sorted(maps.Keys(sources)),
+	})
 	return out
 }
 
 // mentions reports whether a selector has a key that satisfies a condition.
 func mentions(s *metav1.LabelSelector, wanted func(key string) bool) bool {
-	return s != nil && (slices.ContainsFunc(slices.Collect(maps.Keys(s.MatchLabels)), wanted) ||
-		slices.ContainsFunc(s.MatchExpressions, func(e metav1.LabelSelectorRequirement) bool { return wanted(e.Key) }))
+	if s == nil {
+		return false
+	}
+	for key := range s.MatchLabels {
+		if wanted(key) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.MatchExpressions, func(e metav1.LabelSelectorRequirement) bool { return wanted(e.Key) })
 }
 
 // limits is like mentions, but counts only the requirements that list the permitted values.
