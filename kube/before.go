@@ -14,48 +14,66 @@ import (
 // by name, or else by service, because their names change. [Inventory.Complete] must have been
 // called on both inventories.
 func (inv *Inventory) As(other *Inventory) (*Inventory, bool) {
-	pods := map[string]*identity.Workload{}
-	services := map[string]*identity.Workload{}
-	for i := range other.Workloads {
-		w := &other.Workloads[i]
-		pods[w.Namespace+"/"+w.Name] = w
-		services[w.Service.String()] = w
-	}
 	out := *inv
 	out.Namespaces = maps.Clone(inv.Namespaces)
 	out.Workloads = slices.Clone(inv.Workloads)
 	out.Services = slices.Clone(inv.Services)
-	differs := false
+	namespacesDiffer := out.takeNamespaces(other)
+	workloadsDiffer := out.takeWorkloads(other)
+	servicesDiffer := out.takeServices(other)
+	return &out, namespacesDiffer || workloadsDiffer || servicesDiffer
+}
+
+func (inv *Inventory) takeNamespaces(other *Inventory) (changed bool) {
 	for name, labels := range other.Namespaces {
-		if now, known := inv.Namespaces[name]; known && !maps.Equal(now, labels) {
-			out.Namespaces[name] = labels
-			differs = true
+		if current, known := inv.Namespaces[name]; known && !maps.Equal(current, labels) {
+			inv.Namespaces[name] = labels
+			changed = true
 		}
 	}
-	for i := range out.Workloads {
-		w := &out.Workloads[i]
-		was := cmp.Or(pods[w.Namespace+"/"+w.Name], services[w.Service.String()])
-		if was != nil && !(maps.Equal(was.Labels, w.Labels) && was.ServiceAccount == w.ServiceAccount && slices.Equal(was.Ports, w.Ports)) {
-			w.Labels = was.Labels
-			w.ServiceAccount = was.ServiceAccount
-			w.Ports = was.Ports
-			differs = true
-		}
-		w.NamespaceLabels = out.Namespaces[w.Namespace]
+	return changed
+}
+
+func (inv *Inventory) takeWorkloads(other *Inventory) (changed bool) {
+	byName := map[string]*identity.Workload{}
+	byService := map[string]*identity.Workload{}
+	for i := range other.Workloads {
+		w := &other.Workloads[i]
+		byName[w.Namespace+"/"+w.Name] = w
+		byService[w.Service.String()] = w
 	}
-	for i := range out.Services {
-		s := &out.Services[i]
-		at := slices.IndexFunc(other.Services, func(o identity.KubeService) bool { return o.Namespace == s.Namespace && o.Name == s.Name })
-		if at < 0 {
+	for i := range inv.Workloads {
+		w := &inv.Workloads[i]
+		w.NamespaceLabels = inv.Namespaces[w.Namespace]
+		match := cmp.Or(byName[w.Namespace+"/"+w.Name], byService[w.Service.String()])
+		if match == nil {
 			continue
 		}
-		was := other.Services[at]
-		was.Addrs = s.Addrs
-		was.Endpoints = s.Endpoints
-		if !reflect.DeepEqual(was, *s) {
-			*s = was
-			differs = true
+		if !maps.Equal(match.Labels, w.Labels) || match.ServiceAccount != w.ServiceAccount || !slices.Equal(match.Ports, w.Ports) {
+			w.Labels = match.Labels
+			w.ServiceAccount = match.ServiceAccount
+			w.Ports = match.Ports
+			changed = true
 		}
 	}
-	return &out, differs
+	return changed
+}
+
+func (inv *Inventory) takeServices(other *Inventory) (changed bool) {
+	for i := range inv.Services {
+		s := &inv.Services[i]
+		sameName := func(o identity.KubeService) bool { return o.Namespace == s.Namespace && o.Name == s.Name }
+		index := slices.IndexFunc(other.Services, sameName)
+		if index < 0 {
+			continue
+		}
+		match := other.Services[index]
+		match.Addrs = s.Addrs
+		match.Endpoints = s.Endpoints
+		if !reflect.DeepEqual(match, *s) {
+			*s = match
+			changed = true
+		}
+	}
+	return changed
 }

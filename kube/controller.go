@@ -42,10 +42,10 @@ type controller struct {
 		CompletionTime *metav1.Time `json:"completionTime"` // Job
 	} `json:"status"`
 
-	kind  string
-	file  string
-	line  int
-	other bool // the kind is not built into Kubernetes, as for an Argo Rollout or a DeploymentConfig
+	kind   string
+	file   string
+	line   int
+	custom bool // the kind is not built into Kubernetes, as for an Argo Rollout or a DeploymentConfig
 }
 
 type podSpec struct {
@@ -61,8 +61,8 @@ func hasPodTemplate(o object) bool {
 }
 
 func (l *loader) controller(o object) error {
-	_, own := controllerKinds[o.kind]
-	c := controller{kind: o.kind, file: o.file, line: o.line(o.node), other: !own}
+	_, builtIn := controllerKinds[o.kind]
+	c := controller{kind: o.kind, file: o.file, line: o.line(o.node), custom: !builtIn}
 	if err := l.decodeNamed(o, &c); err != nil {
 		return err
 	}
@@ -86,21 +86,14 @@ func (l *loader) controller(o object) error {
 func (inv *Inventory) makePods() error {
 	controllers := inv.controllers
 	inv.controllers = nil
-	exists := map[string]bool{} // existing pods, their owners and their services
-	for i := range inv.Pods {
-		p := &inv.Pods[i]
-		if len(p.OwnerReferences) > 0 {
-			exists[inv.Workloads[i].Service.String()] = true
-		}
-		exists["Pod "+p.Namespace+"/"+p.Name] = true
-		for _, ref := range p.OwnerReferences {
-			exists[ref.Kind+" "+p.Namespace+"/"+ref.Name] = true
-		}
-	}
+	exists := inv.existingNames()
 	var made []corev1.Pod
 	for _, key := range slices.Sorted(maps.Keys(controllers)) {
 		c := controllers[key]
-		if exists[key] || exists[c.Namespace+"/"+c.Name] || c.ownedBy(controllers) || c.other && inv.hasPodWith(c.Namespace, c.Spec.Template.Labels) {
+		if exists[key] || exists[c.Namespace+"/"+c.Name] || c.ownedBy(controllers) {
+			continue
+		}
+		if c.custom && inv.hasPodWith(c.Namespace, c.Spec.Template.Labels) {
 			continue
 		}
 		pods := c.pods(inv.nodesFor(&c))
@@ -116,6 +109,23 @@ func (inv *Inventory) makePods() error {
 	}
 	inv.addPods(made)
 	return nil
+}
+
+// existingNames returns the pods and their owners as "Kind namespace/name", and the services of pods that have an owner
+// as "namespace/name".
+func (inv *Inventory) existingNames() map[string]bool {
+	exists := map[string]bool{}
+	for i := range inv.Pods {
+		p := &inv.Pods[i]
+		if len(p.OwnerReferences) > 0 {
+			exists[inv.Workloads[i].Service.String()] = true
+		}
+		exists["Pod "+p.Namespace+"/"+p.Name] = true
+		for _, ref := range p.OwnerReferences {
+			exists[ref.Kind+" "+p.Namespace+"/"+ref.Name] = true
+		}
+	}
+	return exists
 }
 
 // hasPodWith reports whether a pod has these labels. It is used for custom controllers, whose pods
@@ -151,26 +161,12 @@ func (c *controller) pods(nodes []string) []corev1.Pod {
 		n = len(nodes)
 	}
 	ended := n == 0 || c.Status.CompletionTime != nil
+	count := min(max(n, 1), maxReplicas+1) // one above the limit, so that the caller reports it
 	var out []corev1.Pod
-	for i := range min(max(n, 1), maxReplicas+1) {
-		p := corev1.Pod{ObjectMeta: *c.Spec.Template.ObjectMeta.DeepCopy(), Spec: c.Spec.Template.Spec}
-		p.Namespace = c.Namespace
-		p.Name = c.Name + "-" + strconv.Itoa(i)
-		yes := true
-		p.OwnerReferences = []metav1.OwnerReference{{Kind: c.kind, Name: c.Name, Controller: &yes}}
-		if p.Labels == nil {
-			p.Labels = map[string]string{}
-		}
-		switch c.kind { // Kubernetes adds these labels, and policies can select them
-		case "StatefulSet":
-			p.Labels["statefulset.kubernetes.io/pod-name"] = p.Name
-			p.Labels["apps.kubernetes.io/pod-index"] = strconv.Itoa(i)
-		case "Job":
-			p.Labels["batch.kubernetes.io/job-name"], p.Labels["job-name"] = c.Name, c.Name
-		case "DaemonSet":
-			if n > 0 {
-				p.Spec.NodeName = nodes[i]
-			}
+	for i := range count {
+		p := c.pod(i)
+		if c.kind == "DaemonSet" && n > 0 {
+			p.Spec.NodeName = nodes[i]
 		}
 		if ended {
 			p.Status.Phase = corev1.PodSucceeded
@@ -178,6 +174,27 @@ func (c *controller) pods(nodes []string) []corev1.Pod {
 		out = append(out, p)
 	}
 	return out
+}
+
+// pod creates the replica with an index from the controller's template.
+func (c *controller) pod(index int) corev1.Pod {
+	p := corev1.Pod{ObjectMeta: *c.Spec.Template.ObjectMeta.DeepCopy(), Spec: c.Spec.Template.Spec}
+	p.Namespace = c.Namespace
+	p.Name = c.Name + "-" + strconv.Itoa(index)
+	isController := true
+	p.OwnerReferences = []metav1.OwnerReference{{Kind: c.kind, Name: c.Name, Controller: &isController}}
+	if p.Labels == nil {
+		p.Labels = map[string]string{}
+	}
+	switch c.kind { // Kubernetes adds these labels, and policies can select them
+	case "StatefulSet":
+		p.Labels["statefulset.kubernetes.io/pod-name"] = p.Name
+		p.Labels["apps.kubernetes.io/pod-index"] = strconv.Itoa(index)
+	case "Job":
+		p.Labels["batch.kubernetes.io/job-name"] = c.Name
+		p.Labels["job-name"] = c.Name
+	}
+	return p
 }
 
 // nodesFor lists the nodes that run the pods of a DaemonSet. If no node is known, it returns one empty name.
@@ -194,16 +211,24 @@ func (inv *Inventory) nodesFor(c *controller) []string {
 	if len(known) == 0 {
 		return []string{""}
 	}
-	selector := identity.Labels(c.Spec.Template.Spec.NodeSelector)
 	var out []string
 	for _, name := range slices.Sorted(maps.Keys(known)) {
-		fits := true
-		for k, v := range selector {
-			fits = fits && (known[name].Labels[k] == v || len(known[name].Labels) == 0)
-		}
-		if fits {
+		if mayRunOn(c.Spec.Template.Spec.NodeSelector, known[name]) {
 			out = append(out, name)
 		}
 	}
 	return out
+}
+
+// mayRunOn reports whether a node matches a node selector. A node without labels matches every selector.
+func mayRunOn(selector map[string]string, node identity.NodeInfo) bool {
+	if len(node.Labels) == 0 {
+		return true
+	}
+	for key, value := range selector {
+		if node.Labels[key] != value {
+			return false
+		}
+	}
+	return true
 }

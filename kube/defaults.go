@@ -29,8 +29,10 @@ var (
 	serviceBlock6 = netip.MustParsePrefix("fd00:96::/112")
 )
 
-// maxBlocks limits the search for a free block.
-const maxBlocks = 4096
+const (
+	maxBlocks           = 4096   // limits the search for a free block
+	maxAssignedServices = 60_000 // fit into a block of Service addresses
+)
 
 // Complete adds what a running cluster would have and the files lack: the pods of Deployments and other controllers, a
 // node for every pod, and an IPv4 and an IPv6 address for every node, running pod and Service without one.
@@ -68,7 +70,7 @@ func (c *completer) assignServiceAddrs() error {
 	}
 	v4, ok4 := subnet.Free(serviceBlock4, maxBlocks, c.owner)
 	v6, ok6 := subnet.Free(serviceBlock6, maxBlocks, c.owner)
-	if !ok4 || !ok6 || len(c.inv.needsAddr) > 60_000 {
+	if !ok4 || !ok6 || len(c.inv.needsAddr) > maxAssignedServices {
 		return fmt.Errorf("services: no free block for %d of them from %s and %s on", len(c.inv.needsAddr), serviceBlock4, serviceBlock6)
 	}
 	n := 1
@@ -108,7 +110,8 @@ func (c *completer) removePodAddrs() {
 		}
 	}
 	for name, n := range c.inv.Nodes {
-		if n.Addrs = slices.DeleteFunc(slices.Clone(n.Addrs), func(a netip.Addr) bool { return ofPod[a] }); len(n.Addrs) > 0 {
+		n.Addrs = slices.DeleteFunc(slices.Clone(n.Addrs), func(a netip.Addr) bool { return ofPod[a] })
+		if len(n.Addrs) > 0 {
 			c.inv.Nodes[name] = n
 		}
 	}
@@ -164,7 +167,8 @@ func (c *completer) assignNodeAddrs() error {
 		if len(n.Addrs) > 0 {
 			continue
 		}
-		if n.Addrs = ordered.Addrs(hostNetworkAddrs[name]); len(n.Addrs) == 0 {
+		n.Addrs = ordered.Addrs(hostNetworkAddrs[name])
+		if len(n.Addrs) == 0 {
 			n.Addrs = []netip.Addr{a4, a6}
 		}
 		c.inv.Nodes[name] = n
@@ -194,11 +198,7 @@ func (c *completer) assignPodAddrs() error {
 		if len(pods) == 0 {
 			continue
 		}
-		length := nodeBlock4.Bits()
-		for 1<<(32-length) < len(pods)+3 { // the first address, the last one and the gateway are reserved
-			length--
-		}
-		start := netip.PrefixFrom(subnet.Nth(podBlock4, (i+1)<<(32-nodeBlock4.Bits())), length).Masked()
+		start := podBlockOf(i, len(pods))
 		v4, ok4 := subnet.Free(start, maxBlocks, c.owner)
 		v6, ok6 := subnet.Free(podBlock6, maxBlocks, c.owner)
 		if !ok4 || !ok6 {
@@ -214,6 +214,18 @@ func (c *completer) assignPodAddrs() error {
 		}
 	}
 	return nil
+}
+
+// podBlockOf returns the preferred IPv4 block of the node with an index: its own /24, enlarged until the pods fit.
+func podBlockOf(nodeIndex, pods int) netip.Prefix {
+	const reserved = 3 // the first address, the last one and the gateway
+	length := nodeBlock4.Bits()
+	blockSize := 1 << (32 - length)
+	first := subnet.Nth(podBlock4, (nodeIndex+1)*blockSize)
+	for 1<<(32-length) < pods+reserved {
+		length--
+	}
+	return netip.PrefixFrom(first, length).Masked()
 }
 
 // onePerFamily returns the first address of each family.

@@ -20,8 +20,11 @@ func Foreign(data []byte) bool {
 	if !json.Valid(data) {
 		return false
 	}
+	if data[0] != '{' {
+		return true
+	}
 	var o struct {
 		Kind json.RawMessage `json:"kind"`
 	}
-	return data[0] != '{' || json.Unmarshal(data, &o) == nil && o.Kind == nil
+	return json.Unmarshal(data, &o) == nil && o.Kind == nil
 }

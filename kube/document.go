@@ -63,18 +63,15 @@ func (o object) expand(api, kind string, depth int) ([]object, error) {
 	o.api = fieldOrInherited(o.node, "apiVersion", api)
 	o.kind = fieldOrInherited(o.node, "kind", kind)
 	if o.kind == "" {
-		hint := ""
-		for i := 0; i < len(o.node.Content); i += 2 {
-			if key := o.node.Content[i].Value; key != "kind" && strings.EqualFold(key, "kind") {
-				hint = "; write kind for " + key
-			}
-		}
-		return nil, o.errorf(o.node, "kind: missing; want a Kubernetes object%s", hint)
+		return nil, o.errorf(o.node, "kind: missing; want a Kubernetes object%s", o.kindHint())
 	}
 	items := child(o.node, "items")
-	item, isList := strings.CutSuffix(o.kind, "List")
-	if !isList || items == nil {
-		return []object{o}, o.mistypedItems(isList)
+	itemKind, isList := strings.CutSuffix(o.kind, "List")
+	if !isList {
+		return []object{o}, nil
+	}
+	if items == nil {
+		return []object{o}, o.mistypedItems()
 	}
 	if depth == maxListDepth {
 		return nil, o.errorf(o.node, "lists nested deeper than %d", maxListDepth)
@@ -86,22 +83,33 @@ func (o object) expand(api, kind string, depth int) ([]object, error) {
 		return nil, o.errorf(items, "items: want a list")
 	}
 	itemAPI := o.api
-	if item == "" {
+	if itemKind == "" {
 		itemAPI = ""
 	}
 	var out []object
 	var errs []error
 	for _, n := range items.Content {
-		list, err := object{file: o.file, doc: o.doc, node: n, item: true}.expand(itemAPI, item, depth+1)
+		item := object{file: o.file, doc: o.doc, node: n, item: true}
+		list, err := item.expand(itemAPI, itemKind, depth+1)
 		out = append(out, list...)
 		errs = append(errs, err)
 	}
 	return out, errors.Join(errs...)
 }
 
+// kindHint returns advice for an object whose key "kind" is in the wrong case, or "".
+func (o object) kindHint() (hint string) {
+	for i := 0; i < len(o.node.Content); i += 2 {
+		if key := o.node.Content[i].Value; key != "kind" && strings.EqualFold(key, "kind") {
+			hint = "; write kind for " + key
+		}
+	}
+	return hint
+}
+
 // mistypedItems returns an error for a misspelled key such as "Items", which would make the list seem empty.
-func (o object) mistypedItems(isList bool) error {
-	for i := 0; isList && i < len(o.node.Content); i += 2 {
+func (o object) mistypedItems() error {
+	for i := 0; i < len(o.node.Content); i += 2 {
 		if key := o.node.Content[i]; policy.Nearest(key.Value, []string{"items"}) != "" {
 			return o.errorf(key, "%s without items; write items for %s", o.kind, key.Value)
 		}
@@ -138,10 +146,10 @@ func (o object) document() (Document, error) {
 	}
 	for { // skip leading separators, so that the text begins at d.Line
 		row, rest, more := strings.Cut(d.Text, "\n")
-		if row = strings.TrimSpace(row); !more || row != "" && row != "---" {
+		if row = strings.TrimSpace(row); !more || (row != "" && row != "---") {
 			break
 		}
-		d.Line = d.Line + 1
+		d.Line++
 		d.Text = rest
 	}
 	if d.Text == "" {
@@ -163,7 +171,8 @@ func (o object) document() (Document, error) {
 // expandAliases returns a copy of a tree with its aliases expanded, because their anchors may be in
 // other items of the list. It decrements *budget for each node and stops when *budget is negative.
 func expandAliases(n *yaml.Node, budget *int) *yaml.Node {
-	if *budget--; *budget < 0 {
+	*budget--
+	if *budget < 0 {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
 	}
 	if n.Kind == yaml.AliasNode {
@@ -205,7 +214,8 @@ func child(n *yaml.Node, key string) *yaml.Node {
 // line.
 func (o object) at(path string) *yaml.Node {
 	n := o.node
-	for _, step := range strings.FieldsFunc(path, func(r rune) bool { return r == '.' || r == '[' || r == ']' }) {
+	isSeparator := func(r rune) bool { return r == '.' || r == '[' || r == ']' }
+	for _, step := range strings.FieldsFunc(path, isSeparator) {
 		next := child(n, step)
 		if i, err := strconv.Atoi(step); err == nil && n.Kind == yaml.SequenceNode && i < len(n.Content) {
 			next = n.Content[i]

@@ -47,8 +47,8 @@ func (l *loader) endpoints(o object) error {
 	key := e.Namespace + "/" + name
 	list, invalid := e.list()
 	for _, x := range list {
-		if !slices.Contains(l.behind[key], x) {
-			l.behind[key] = append(l.behind[key], x)
+		if !slices.Contains(l.backends[key], x) {
+			l.backends[key] = append(l.backends[key], x)
 		}
 	}
 	return o.fieldErrors(e.Namespace+"/"+e.Name, invalid)

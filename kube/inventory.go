@@ -2,7 +2,6 @@ package kube
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -85,15 +84,15 @@ func (inv *Inventory) addPods(pods []corev1.Pod) {
 	if len(pods) == 0 {
 		return
 	}
-	had := map[string]identity.Workload{}
+	existing := map[string]identity.Workload{}
 	for _, w := range inv.Workloads {
-		had[w.Namespace+"/"+w.Name] = w
+		existing[w.Namespace+"/"+w.Name] = w
 	}
 	inv.Pods = append(inv.Pods, pods...)
 	inv.Workloads = nil
 	inv.finish()
 	for i, w := range inv.Workloads {
-		if old, known := had[w.Namespace+"/"+w.Name]; known {
+		if old, known := existing[w.Namespace+"/"+w.Name]; known {
 			inv.Workloads[i] = old
 		}
 	}
@@ -103,87 +102,5 @@ func namespaceLabels(name string, l map[string]string) identity.Labels {
 	out := identity.Labels{}
 	maps.Copy(out, l)
 	out[namespaceNameLabel] = name
-	return out
-}
-
-// workload returns the identity of a validated pod. A terminated pod gets no address, because the address in its status
-// may already belong to another pod.
-func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
-	w := identity.Workload{
-		ID:              "inventory:" + p.Namespace + "/" + p.Name,
-		Namespace:       p.Namespace,
-		Name:            p.Name,
-		Node:            p.Spec.NodeName,
-		Labels:          identity.Labels(p.Labels),
-		NamespaceLabels: ns,
-		Service:         identity.ServiceOfPod(p.Namespace, p.Name, owner(p), identity.Labels(p.Labels), nil),
-		ServiceAccount:  identity.AccountNamed(cmp.Or(p.Spec.ServiceAccountName, p.Spec.DeprecatedServiceAccount)),
-		HostNetwork:     p.Spec.HostNetwork,
-		Operated:        isOperator(owner(p).Kind),
-		Unready:         slices.ContainsFunc(p.Status.Conditions, notReady),
-		Source:          identity.SourceInventory,
-	}
-	w.Ports, w.HostPorts = containerPorts(p)
-	if w.Labels == nil {
-		w.Labels = identity.Labels{}
-	}
-	if p.Status.StartTime != nil {
-		w.Since = p.Status.StartTime.Time
-	}
-	if p.Status.Phase != corev1.PodSucceeded && p.Status.Phase != corev1.PodFailed {
-		w.Addrs = podAddrs(p)
-	}
-	return w
-}
-
-func notReady(c corev1.PodCondition) bool {
-	return c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue
-}
-
-// containerPorts lists the ports of containers and sidecars (init containers with restartPolicy Always). Other init
-// containers end before the pod serves.
-func containerPorts(p *corev1.Pod) (out []identity.ContainerPort, onHost []identity.HostPort) {
-	all := slices.Clone(p.Spec.Containers)
-	for _, c := range p.Spec.InitContainers {
-		if c.RestartPolicy != nil && *c.RestartPolicy == corev1.ContainerRestartPolicyAlways {
-			all = append(all, c)
-		}
-	}
-	for _, c := range all {
-		for _, port := range c.Ports {
-			proto, err := protocol(port.Protocol)
-			if err != nil {
-				continue // validation has already reported the error
-			}
-			out = append(out, identity.ContainerPort{Name: port.Name, Protocol: proto, Port: uint16(port.ContainerPort)})
-			if checkPort(port.HostPort) == nil && !p.Spec.HostNetwork {
-				addr, _ := parseAddr(port.HostIP) // the zero address means all addresses
-				onHost = append(onHost, identity.HostPort{Addr: addr, Protocol: proto, Port: uint16(port.HostPort), Target: uint16(port.ContainerPort)})
-			}
-		}
-	}
-	return out, onHost
-}
-
-func protocol(p corev1.Protocol) (identity.Protocol, error) {
-	switch p {
-	case "", corev1.ProtocolTCP:
-		return identity.TCP, nil
-	case corev1.ProtocolUDP:
-		return identity.UDP, nil
-	case corev1.ProtocolSCTP:
-		return identity.SCTP, nil
-	}
-	return 0, fmt.Errorf("protocol %q: want TCP, UDP or SCTP", p)
-}
-
-// owner returns the controller of a pod, or else its first owner, or the zero value.
-func owner(p *corev1.Pod) identity.Owner {
-	var out identity.Owner
-	for i, ref := range p.OwnerReferences {
-		if i == 0 || ref.Controller != nil && *ref.Controller {
-			out = identity.Owner{Kind: ref.Kind, Name: ref.Name}
-		}
-	}
 	return out
 }

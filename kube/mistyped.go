@@ -15,15 +15,7 @@ import (
 // typeError returns the error for a value of the wrong type. It locates the value in the tree,
 // because the JSON decoder reports neither its line nor its list indexes.
 func (o object) typeError(name string, e *json.UnmarshalTypeError) error {
-	steps := strings.Split(e.Field, ".")
-	node, path := find(o.node, steps, "", e.Value)
-	for i := 0; i < len(steps) && node == nil; i++ { // retry without each step in turn, because one may be the name of an embedded Go type
-		node, path = find(o.node, slices.Delete(slices.Clone(steps), i, i+1), "", e.Value)
-	}
-	if node == nil {
-		node = o.at(e.Field)
-		path = e.Field
-	}
+	node, path := o.locate(e)
 	want := e.Type.String()
 	hint := ""
 	switch e.Type.Kind() {
@@ -47,7 +39,23 @@ func (o object) typeError(name string, e *json.UnmarshalTypeError) error {
 	case reflect.Struct, reflect.Map:
 		want = "a mapping"
 	}
-	return o.errorf(node, "%s %s: %s: %s where Kubernetes has %s%s", o.kind, name, path, article(e.Value), want, hint)
+	return o.errorf(node, "%s %s: %s: %s where Kubernetes has %s%s", o.kind, name, path, describeJSONType(e.Value), want, hint)
+}
+
+// locate returns the node of a type error and its path.
+func (o object) locate(e *json.UnmarshalTypeError) (*yaml.Node, string) {
+	steps := strings.Split(e.Field, ".")
+	if node, path := find(o.node, steps, "", e.Value); node != nil {
+		return node, path
+	}
+	// Retry without each step in turn, because one may be the name of an embedded Go type.
+	for i := range steps {
+		shorter := slices.Delete(slices.Clone(steps), i, i+1)
+		if node, path := find(o.node, shorter, "", e.Value); node != nil {
+			return node, path
+		}
+	}
+	return o.at(e.Field), e.Field
 }
 
 // find returns the first node that matches steps, a field path without list indexes, and has the JSON type named by
@@ -107,7 +115,7 @@ func hasJSONType(n *yaml.Node, value string) bool {
 	return false
 }
 
-func article(value string) string {
+func describeJSONType(value string) string {
 	switch value {
 	case "array":
 		return "a list"

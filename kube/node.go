@@ -54,7 +54,11 @@ var overlayAnnotations = []string{
 
 // IsOverlayAnnotation reports whether [Node] reads the annotation.
 func IsOverlayAnnotation(key string) bool {
-	return slices.Contains(overlayAnnotations, key) || slices.Contains([]string{ovnSubnets, ovnJoinAddrs, ovnJoinAddr, flannelBackend}, key)
+	switch key {
+	case ovnSubnets, ovnJoinAddrs, ovnJoinAddr, flannelBackend:
+		return true
+	}
+	return slices.Contains(overlayAnnotations, key)
 }
 
 // overlayAddrs returns the source addresses that a node uses to reach pods on other nodes: those in

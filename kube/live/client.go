@@ -32,21 +32,21 @@ const requestTimeout = 10 * time.Second
 
 // connect returns a REST client for the API server. It sends no request.
 func (c *Config) connect() (rest.Interface, error) {
-	var to *rest.Config
+	var config *rest.Config
 	var err error
 	if c.InCluster {
-		to, err = rest.InClusterConfig()
+		config, err = rest.InClusterConfig()
 	} else {
-		to, err = clientcmd.BuildConfigFromFlags("", c.Kubeconfig)
+		config, err = clientcmd.BuildConfigFromFlags("", c.Kubeconfig)
 	}
 	if err != nil {
 		return nil, err
 	}
-	to.UserAgent = c.Agent
-	to.APIPath = "/"
-	to.QPS = 50
-	to.Burst = 100
-	return restclient.Dial(to)
+	config.UserAgent = c.Agent
+	config.APIPath = "/"
+	config.QPS = 50
+	config.Burst = 100
+	return restclient.Dial(config)
 }
 
 // open sends the list or watch request of a reflector and returns the body of the response.
@@ -56,16 +56,21 @@ func (f *follower) open(ctx context.Context, o metav1.ListOptions, watching bool
 		return nil, err
 	}
 	q := url.Values{
-		"resourceVersion": {o.ResourceVersion}, "resourceVersionMatch": {string(o.ResourceVersionMatch)},
-		"continue": {o.Continue}, "labelSelector": {f.resource.selector},
+		"resourceVersion":      {o.ResourceVersion},
+		"resourceVersionMatch": {string(o.ResourceVersionMatch)},
+		"continue":             {o.Continue},
+		"labelSelector":        {f.resource.selector},
 	}
 	if o.Limit > 0 {
 		q.Set("limit", strconv.FormatInt(o.Limit, 10))
 	}
 	if watching {
-		q["watch"], q["allowWatchBookmarks"], q["timeoutSeconds"] = []string{"true"}, []string{"true"}, []string{strconv.FormatInt(*o.TimeoutSeconds, 10)}
+		q.Set("watch", "true")
+		q.Set("allowWatchBookmarks", "true")
+		q.Set("timeoutSeconds", strconv.FormatInt(*o.TimeoutSeconds, 10))
 	}
-	return f.client.Stream(ctx, restclient.Request{Path: f.resource.path(version) + "/" + string(f.kind), Query: q, Accept: f.kind.accept()})
+	path := f.resource.path(version) + "/" + string(f.kind)
+	return f.client.Stream(ctx, restclient.Request{Path: path, Query: q, Accept: f.kind.accept()})
 }
 
 // events decodes the response to a watch request.
@@ -127,5 +132,6 @@ func (f *follower) watch(ctx context.Context, o metav1.ListOptions) (watch.Inter
 	if err != nil {
 		return nil, err
 	}
-	return watch.NewStreamWatcherWithLogger(klog.FromContext(ctx), &events{f: f, body: body, r: bufio.NewReader(body)}, reporter{}), nil
+	decoder := &events{f: f, body: body, r: bufio.NewReader(body)}
+	return watch.NewStreamWatcherWithLogger(klog.FromContext(ctx), decoder, reporter{}), nil
 }

@@ -24,37 +24,52 @@ const policyGroup = "policy.networking.k8s.io"
 // It returns a NotFound error if the kind is not defined, and NotAcceptable if it is served only in unsupported
 // versions.
 func (f *follower) version(ctx context.Context) (string, error) {
-	known := f.resource.versions
+	supported := f.resource.versions
 	if !f.resource.custom || f.kind == Policies { // every installation has permission to list Policies
-		return known[0], nil
+		return supported[0], nil
 	}
-	var group metav1.APIGroup
-	if err := f.client.Get(ctx, "/apis/"+f.resource.group, &group); err != nil {
+	served, err := f.servedVersions(ctx)
+	if err != nil {
 		return "", err
-	}
-	var served []string
-	for _, v := range group.Versions {
-		var list metav1.APIResourceList
-		if err := f.client.Get(ctx, f.resource.path(v.Version), &list); apierrors.IsNotFound(err) {
-			continue
-		} else if err != nil {
-			return "", err
-		}
-		// An empty resource list does not prove that the kind is absent, so let the list request
-		// decide.
-		inconclusive := len(list.APIResources) == 0 && slices.Contains(known, v.Version)
-		if inconclusive || slices.ContainsFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Name == string(f.kind) }) {
-			served = append(served, v.Version)
-		}
 	}
 	if len(served) == 0 {
 		return "", apierrors.NewNotFound(schema.GroupResource{Group: f.resource.group, Resource: string(f.kind)}, "")
 	}
-	if i := slices.IndexFunc(known, func(v string) bool { return slices.Contains(served, v) }); i >= 0 {
-		return known[i], nil
+	for _, version := range supported {
+		if slices.Contains(served, version) {
+			return version, nil
+		}
 	}
-	return "", &apierrors.StatusError{ErrStatus: metav1.Status{Code: http.StatusNotAcceptable, Reason: metav1.StatusReasonNotAcceptable,
-		Message: fmt.Sprintf("not enforced: the server has versions %q, and this release supports %q; upgrade Bulkhead", served, known)}}
+	return "", &apierrors.StatusError{ErrStatus: metav1.Status{
+		Code:    http.StatusNotAcceptable,
+		Reason:  metav1.StatusReasonNotAcceptable,
+		Message: fmt.Sprintf("not enforced: the server has versions %q, and this release supports %q; upgrade Bulkhead", served, supported),
+	}}
+}
+
+// servedVersions returns the versions of the API group that have the follower's kind.
+func (f *follower) servedVersions(ctx context.Context) (served []string, err error) {
+	var group metav1.APIGroup
+	if err := f.client.Get(ctx, "/apis/"+f.resource.group, &group); err != nil {
+		return nil, err
+	}
+	isKind := func(r metav1.APIResource) bool { return r.Name == string(f.kind) }
+	for _, v := range group.Versions {
+		var list metav1.APIResourceList
+		err := f.client.Get(ctx, f.resource.path(v.Version), &list)
+		if apierrors.IsNotFound(err) {
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		// An empty resource list does not prove that the kind is absent, so let the list request decide.
+		inconclusive := len(list.APIResources) == 0 && slices.Contains(f.resource.versions, v.Version)
+		if inconclusive || slices.ContainsFunc(list.APIResources, isKind) {
+			served = append(served, v.Version)
+		}
+	}
+	return served, nil
 }
 
 var errDefined = errors.New("the kind is defined")

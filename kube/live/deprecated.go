@@ -14,15 +14,22 @@ import (
 //
 // Deprecated: use WriteStatus.
 func (s *Source) Accept(o *Object, wrong string) error {
-	c := metav1.Condition{Type: ConditionAccepted, Status: metav1.ConditionTrue, Reason: "Valid", Message: "active",
-		ObservedGeneration: o.Generation, LastTransitionTime: metav1.Now()}
+	c := metav1.Condition{
+		Type:               ConditionAccepted,
+		Status:             metav1.ConditionTrue,
+		Reason:             "Valid",
+		Message:            "active",
+		ObservedGeneration: o.Generation,
+		LastTransitionTime: metav1.Now(),
+	}
 	if wrong != "" {
 		c.Status = metav1.ConditionFalse
 		c.Reason = "Invalid"
 		c.Message = wrong
 	}
-	return s.patchStatus(context.Background(), Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name},
-		map[string]any{"status": map[string]any{"conditions": []metav1.Condition{c}}})
+	ref := Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}
+	status := map[string]any{"conditions": []metav1.Condition{c}}
+	return s.patchStatus(context.Background(), ref, map[string]any{"status": status})
 }
 
 // WatchObject calls handle with an object as soon as it exists, and after each change. It returns the first error of

@@ -30,27 +30,35 @@ type Reference struct {
 }
 
 func (r Reference) object() *corev1.ObjectReference {
-	p := resources[r.Kind]
-	return &corev1.ObjectReference{Kind: p.kind, APIVersion: (metav1.GroupVersion{Group: p.group, Version: p.versions[0]}).String(),
-		Namespace: r.Namespace, Name: r.Name, UID: types.UID(r.UID)}
+	resource := resources[r.Kind]
+	version := metav1.GroupVersion{Group: resource.group, Version: resource.versions[0]}
+	return &corev1.ObjectReference{
+		Kind:       resource.kind,
+		APIVersion: version.String(),
+		Namespace:  r.Namespace,
+		Name:       r.Name,
+		UID:        types.UID(r.UID),
+	}
 }
 
 // Recorder writes Events about the pods of this node. client-go aggregates similar ones and limits their rate for each
 // object: a burst of 25, then one every five minutes.
 type Recorder struct {
-	events record.EventRecorder
-	all    record.EventBroadcaster
+	events      record.EventRecorder
+	broadcaster record.EventBroadcaster
 }
 
 // Recorder starts a Recorder, which runs until it is closed.
 func (s *Source) Recorder(node string) *Recorder {
-	b := record.NewBroadcaster(record.WithContext(klog.NewContext(context.Background(), klog.New(nil))))
-	b.StartRecordingToSink(&eventSink{s})
-	return &Recorder{b.NewRecorder(runtime.NewScheme(), corev1.EventSource{Component: component, Host: node}), b}
+	withoutLog := klog.NewContext(context.Background(), klog.New(nil))
+	broadcaster := record.NewBroadcaster(record.WithContext(withoutLog))
+	broadcaster.StartRecordingToSink(&eventSink{s})
+	events := broadcaster.NewRecorder(runtime.NewScheme(), corev1.EventSource{Component: component, Host: node})
+	return &Recorder{events: events, broadcaster: broadcaster}
 }
 
 // Close stops the Recorder. Queued Events are lost.
-func (r *Recorder) Close() { r.all.Shutdown() }
+func (r *Recorder) Close() { r.broadcaster.Shutdown() }
 
 // Warn queues a warning about an object. It does not block.
 func (r *Recorder) Warn(about Reference, reason, message string) {
@@ -72,7 +80,8 @@ type eventSink struct{ *Source }
 
 func (s *eventSink) send(r restclient.Request) (*corev1.Event, error) {
 	out := &corev1.Event{}
-	if err := s.noteWrite("events", "create and patch", s.client.Do(context.Background(), r, out)); err != nil {
+	err := s.client.Do(context.Background(), r, out)
+	if err := s.noteWrite("events", "create and patch", err); err != nil {
 		return nil, err
 	}
 	return out, nil
@@ -90,7 +99,8 @@ func (s *eventSink) Update(e *corev1.Event) (*corev1.Event, error) {
 
 // Patch implements record.EventSink.
 func (s *eventSink) Patch(e *corev1.Event, patch []byte) (*corev1.Event, error) {
-	return s.send(restclient.Request{Patch: types.StrategicMergePatchType, Path: eventsOf(e) + "/" + e.Name, Body: json.RawMessage(patch)})
+	path := eventsOf(e) + "/" + e.Name
+	return s.send(restclient.Request{Patch: types.StrategicMergePatchType, Path: path, Body: json.RawMessage(patch)})
 }
 
 func eventsOf(e *corev1.Event) string { return "/api/v1/namespaces/" + e.Namespace + "/events" }
@@ -99,15 +109,22 @@ func eventsOf(e *corev1.Event) string { return "/api/v1/namespaces/" + e.Namespa
 // content, so the API server keeps only the first.
 func (s *Source) WarnOnce(about Reference, reason, message string) error {
 	ref := about.object()
-	space := cmp.Or(ref.Namespace, metav1.NamespaceDefault)
+	namespace := cmp.Or(ref.Namespace, metav1.NamespaceDefault)
 	sum := fnv.New64a()
 	fmt.Fprint(sum, ref.UID, reason, message)
 	now := metav1.Now()
 	e := &corev1.Event{
-		TypeMeta:       metav1.TypeMeta{APIVersion: "v1", Kind: "Event"},
-		ObjectMeta:     metav1.ObjectMeta{Namespace: space, Name: fmt.Sprintf("%s.%x", ref.Name, sum.Sum64())},
-		InvolvedObject: *ref, Type: corev1.EventTypeWarning, Reason: reason, Message: shorten(message),
-		FirstTimestamp: now, LastTimestamp: now, Count: 1, Source: corev1.EventSource{Component: component}, ReportingController: component,
+		TypeMeta:            metav1.TypeMeta{APIVersion: "v1", Kind: "Event"},
+		ObjectMeta:          metav1.ObjectMeta{Namespace: namespace, Name: fmt.Sprintf("%s.%x", ref.Name, sum.Sum64())},
+		InvolvedObject:      *ref,
+		Type:                corev1.EventTypeWarning,
+		Reason:              reason,
+		Message:             shorten(message),
+		FirstTimestamp:      now,
+		LastTimestamp:       now,
+		Count:               1,
+		Source:              corev1.EventSource{Component: component},
+		ReportingController: component,
 	}
 	_, err := (&eventSink{s}).Create(e)
 	if apierrors.IsAlreadyExists(err) {

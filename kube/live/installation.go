@@ -39,15 +39,17 @@ func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func()
 		Spec     corev1.NodeSpec
 	}
 	err := restclient.WatchObject(ctx, s.client, "/api/v1/nodes", node, func(n *taintedNode) error {
-		rest := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool { return t.Key == key })
-		if len(rest) == len(n.Spec.Taints) {
+		remaining := slices.DeleteFunc(slices.Clone(n.Spec.Taints), func(t corev1.Taint) bool { return t.Key == key })
+		if len(remaining) == len(n.Spec.Taints) {
 			return nil
 		}
 		if !ready() {
 			return io.EOF
 		}
 		s.log.Info("removing startup taint", "node", node, "taint", key)
-		return ignoreConflict(s.client.PatchField(ctx, "/api/v1/nodes/"+node, types.MergePatchType, n.Metadata.ResourceVersion, "spec", map[string]any{"taints": rest}))
+		spec := map[string]any{"taints": remaining}
+		err := s.client.PatchField(ctx, "/api/v1/nodes/"+node, types.MergePatchType, n.Metadata.ResourceVersion, "spec", spec)
+		return ignoreConflict(err)
 	})
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -63,14 +65,18 @@ func (r *Removal) FillSecret(ctx context.Context, name, key string, value []byte
 		Data     map[string][]byte
 	}
 	secrets := "/api/v1/namespaces/" + r.namespace + "/secrets"
-	for logged := ""; ctx.Err() == nil; {
-		err := restclient.WatchObject(ctx, r.client, secrets, name, func(s *secret) error {
-			if len(s.Data[key]) > 0 {
-				value = s.Data[key] // remember the value, to restore it if a deployment tool empties the Secret
-				return nil
-			}
-			return ignoreConflict(r.client.PatchField(ctx, secrets+"/"+name, types.MergePatchType, s.Metadata.ResourceVersion, "data", map[string]any{key: value}))
-		})
+	fill := func(s *secret) error {
+		if len(s.Data[key]) > 0 {
+			value = s.Data[key] // remember the value, to restore it if a deployment tool empties the Secret
+			return nil
+		}
+		data := map[string]any{key: value}
+		err := r.client.PatchField(ctx, secrets+"/"+name, types.MergePatchType, s.Metadata.ResourceVersion, "data", data)
+		return ignoreConflict(err)
+	}
+	logged := ""
+	for ctx.Err() == nil {
+		err := restclient.WatchObject(ctx, r.client, secrets, name, fill)
 		if !errors.Is(err, io.EOF) && ctx.Err() == nil && errorText(err) != logged {
 			logged = errorText(err)
 			r.log.Warn("cannot fill Secret; daemons do not start while it is empty", "secret", name, "err", logged)

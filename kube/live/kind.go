@@ -40,21 +40,30 @@ type resource struct {
 }
 
 var resources = map[Kind]resource{
-	Namespaces: {"", []string{"v1"}, "Namespace", "", false},
-	Nodes:      {"", []string{"v1"}, "Node", "", false},
-	Services:   {"", []string{"v1"}, "Service", "", false},
-	// The backends of a Service with a selector are derived from pod labels, so the slices that Kubernetes creates for
-	// it are not needed.
-	EndpointSlices:         {"discovery.k8s.io", []string{"v1"}, "EndpointSlice", "endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io", false},
-	Pods:                   {"", []string{"v1"}, "Pod", "", false},
-	NetworkPolicies:        {"networking.k8s.io", []string{"v1"}, "NetworkPolicy", "", false},
-	ClusterNetworkPolicies: {policyGroup, []string{"v1beta1", "v1alpha2"}, "ClusterNetworkPolicy", "", true},
-	Policies:               {nativeGroup, []string{"v1alpha1"}, "Policy", "", true},
+	Namespaces: {versions: []string{"v1"}, kind: "Namespace"},
+	Nodes:      {versions: []string{"v1"}, kind: "Node"},
+	Services:   {versions: []string{"v1"}, kind: "Service"},
+	Pods:       {versions: []string{"v1"}, kind: "Pod"},
+	EndpointSlices: {
+		group:    "discovery.k8s.io",
+		versions: []string{"v1"},
+		kind:     "EndpointSlice",
+		// The backends of a Service with a selector are derived from pod labels, so the slices that Kubernetes creates
+		// for it are not needed.
+		selector: "endpointslice.kubernetes.io/managed-by!=endpointslice-controller.k8s.io",
+	},
+	NetworkPolicies: {group: "networking.k8s.io", versions: []string{"v1"}, kind: "NetworkPolicy"},
 
-	globalPolicies:               {nativeGroup, []string{"v1alpha1"}, "GlobalPolicy", "", true},
-	addressGroups:                {nativeGroup, []string{"v1alpha1"}, "AddressGroup", "", true},
-	adminNetworkPolicies:         {policyGroup, []string{"v1alpha1"}, "AdminNetworkPolicy", "", true},
-	baselineAdminNetworkPolicies: {policyGroup, []string{"v1alpha1"}, "BaselineAdminNetworkPolicy", "", true},
+	ClusterNetworkPolicies:       customResource(policyGroup, "ClusterNetworkPolicy", "v1beta1", "v1alpha2"),
+	adminNetworkPolicies:         customResource(policyGroup, "AdminNetworkPolicy", "v1alpha1"),
+	baselineAdminNetworkPolicies: customResource(policyGroup, "BaselineAdminNetworkPolicy", "v1alpha1"),
+	Policies:                     customResource(nativeGroup, "Policy", "v1alpha1"),
+	globalPolicies:               customResource(nativeGroup, "GlobalPolicy", "v1alpha1"),
+	addressGroups:                customResource(nativeGroup, "AddressGroup", "v1alpha1"),
+}
+
+func customResource(group, kind string, versions ...string) resource {
+	return resource{group: group, versions: versions, kind: kind, custom: true}
 }
 
 // String returns the name in the form that kubectl accepts, such as "networkpolicies.networking.k8s.io".

@@ -48,15 +48,27 @@ func (f *follower) list(ctx context.Context, o metav1.ListOptions) (_ runtime.Ob
 		return nil, err
 	}
 	f.size = 0
-	return out, streamer.ReplacePods(func(put func(*Object)) error {
-		for {
-			out.ListMeta, err = f.page(ctx, o, func(i *item) { f.size++; put(i.object) })
-			if err != nil || out.Continue == "" {
-				return err
-			}
-			o.Continue, o.ResourceVersion, o.ResourceVersionMatch = out.Continue, "", "" // the continue token includes the resource version
-		}
+	err = streamer.ReplacePods(func(put func(*Object)) (err error) {
+		out.ListMeta, err = f.allPages(ctx, o, func(i *item) {
+			f.size++
+			put(i.object)
+		})
+		return err
 	})
+	return out, err
+}
+
+// allPages reads a list to its end, and returns the metadata of its last page.
+func (f *follower) allPages(ctx context.Context, o metav1.ListOptions, put func(*item)) (metav1.ListMeta, error) {
+	for {
+		meta, err := f.page(ctx, o, put)
+		if err != nil || meta.Continue == "" {
+			return meta, err
+		}
+		o.Continue = meta.Continue
+		o.ResourceVersion = "" // the continue token includes the resource version
+		o.ResourceVersionMatch = ""
+	}
 }
 
 // page requests one page of a list and decodes it one object at a time, because the pod list of a large cluster can be

@@ -42,10 +42,13 @@ func (s *Source) CronJobPods(ctx context.Context) (out []corev1.Pod, err error) 
 			return err
 		}
 		template := job.Spec.JobTemplate.Spec.Template
-		out = append(out, corev1.Pod{Spec: template.Spec, ObjectMeta: metav1.ObjectMeta{
-			Namespace: job.Metadata.Namespace, Name: job.Metadata.Name, Labels: template.Labels,
+		metadata := metav1.ObjectMeta{
+			Namespace:       job.Metadata.Namespace,
+			Name:            job.Metadata.Name,
+			Labels:          template.Labels,
 			OwnerReferences: []metav1.OwnerReference{{Kind: "CronJob", Name: job.Metadata.Name}},
-		}})
+		}
+		out = append(out, corev1.Pod{ObjectMeta: metadata, Spec: template.Spec})
 		return nil
 	})
 	return out, err
@@ -53,7 +56,8 @@ func (s *Source) CronJobPods(ctx context.Context) (out []corev1.Pod, err error) 
 
 // listOnce lists objects from the API server's cache. A kind that the server does not have is an empty list.
 func (s *Source) listOnce(ctx context.Context, path, fieldSelector string, each itemReader) error {
-	body, err := s.client.Stream(ctx, restclient.Request{Path: path, Query: url.Values{"resourceVersion": {"0"}, "fieldSelector": {fieldSelector}}})
+	query := url.Values{"resourceVersion": {"0"}, "fieldSelector": {fieldSelector}}
+	body, err := s.client.Stream(ctx, restclient.Request{Path: path, Query: query})
 	if apierrors.IsNotFound(err) {
 		return nil
 	}

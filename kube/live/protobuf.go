@@ -50,27 +50,28 @@ func (f *follower) protobufList(r *bufio.Reader, put func(*item)) (meta metav1.L
 	if _, err := r.Discard(len(protobufMagic)); err != nil {
 		return meta, err
 	}
-	found := false
 	var buffer bytes.Buffer
+	readListField := func(number uint64, value *io.LimitedReader) error {
+		data, err := readObjectBytes(value, value.N, &buffer)
+		switch {
+		case err != nil:
+			return err
+		case number == fieldListMeta:
+			return meta.Unmarshal(data)
+		case number == fieldItems:
+			return f.protobufItem(data, put)
+		}
+		return nil
+	}
+	hasList := false
 	err = eachField(r, func(number uint64, value *io.LimitedReader) error {
 		if number != fieldRaw {
 			return nil
 		}
-		found = true
-		return eachField(bufio.NewReader(value), func(number uint64, value *io.LimitedReader) error {
-			data, err := readObjectBytes(value, value.N, &buffer)
-			switch {
-			case err != nil:
-				return err
-			case number == fieldListMeta:
-				return meta.Unmarshal(data)
-			case number == fieldItems:
-				return f.protobufItem(data, put)
-			}
-			return nil
-		})
+		hasList = true
+		return eachField(bufio.NewReader(value), readListField)
 	})
-	if err == nil && !found {
+	if err == nil && !hasList {
 		err = io.ErrUnexpectedEOF
 	}
 	return meta, err
@@ -99,11 +100,13 @@ func eachField(r *bufio.Reader, visit func(number uint64, value *io.LimitedReade
 		if err := errors.Join(err, sizeErr); err != nil {
 			return err
 		}
-		if tag&7 != wireBytes || int64(size) < 0 {
+		number := tag >> 3
+		wireType := tag & 7
+		if wireType != wireBytes || int64(size) < 0 {
 			return fmt.Errorf("response of the API server: unexpected protobuf tag %#x with length %d", tag, size)
 		}
 		value := &io.LimitedReader{R: r, N: int64(size)}
-		if err := visit(tag>>3, value); err != nil {
+		if err := visit(number, value); err != nil {
 			return err
 		}
 		if _, err := io.CopyN(io.Discard, value, value.N); err != nil {

@@ -42,7 +42,13 @@ type Removal struct {
 // NewRemoval returns a Removal for a DaemonSet. It sends no request before Run.
 func NewRemoval(c Config, namespace, name string, log *slog.Logger) (*Removal, error) {
 	connection, err := c.connect()
-	return &Removal{client: restclient.New(connection, requestTimeout), namespace: namespace, name: name, log: log, followed: make(chan struct{})}, err
+	return &Removal{
+		client:    restclient.New(connection, requestTimeout),
+		namespace: namespace,
+		name:      name,
+		log:       log,
+		followed:  make(chan struct{}),
+	}, err
 }
 
 // Followed returns a channel that is closed once the DaemonSet is being watched.
@@ -53,17 +59,18 @@ func (r *Removal) Followed() <-chan struct{} { return r.followed }
 func (r *Removal) Run(ctx context.Context) {
 	logged := ""
 	for ctx.Err() == nil {
-		failed := time.After(removalPause)
+		pause := time.After(removalPause)
 		text := ""
 		if err := r.follow(ctx); err != nil {
 			text = errorText(err)
 		}
 		if text != "" && text != logged && ctx.Err() == nil {
-			r.log.Warn("DaemonSet not followed: if it is deleted now, this node may keep its rules", "daemonset", r.namespace+"/"+r.name, "err", text)
+			r.log.Warn("DaemonSet not followed: if it is deleted now, this node may keep its rules",
+				"daemonset", r.namespace+"/"+r.name, "err", text)
 		}
 		logged = text
 		select {
-		case <-failed:
+		case <-pause:
 		case <-ctx.Done():
 		}
 	}
@@ -77,21 +84,22 @@ func (r *Removal) daemonSets() string {
 // version 0, which the server answers immediately. Without a version, the server waits until its cache has caught up
 // with etcd, and fails after three seconds.
 func (r *Removal) follow(ctx context.Context) error {
-	var now struct {
+	var current struct {
 		Metadata metav1.ListMeta                `json:"metadata"`
 		Items    []metav1.PartialObjectMetadata `json:"items"`
 	}
 	query := url.Values{"resourceVersion": {"0"}, "fieldSelector": {"metadata.name=" + r.name}}
-	if err := r.client.Do(ctx, restclient.Request{Path: r.daemonSets(), Query: query}, &now); err != nil {
+	if err := r.client.Do(ctx, restclient.Request{Path: r.daemonSets(), Query: query}, &current); err != nil {
 		return err
 	}
-	r.setDeleted(len(now.Items) == 0 || now.Items[0].DeletionTimestamp != nil)
-	stream, err := r.client.Watch(ctx, r.daemonSets(), r.name, now.Metadata.ResourceVersion)
+	r.setDeleted(len(current.Items) == 0 || current.Items[0].DeletionTimestamp != nil)
+	stream, err := r.client.Watch(ctx, r.daemonSets(), r.name, current.Metadata.ResourceVersion)
 	if err != nil {
 		return err
 	}
 	r.once.Do(func() { close(r.followed) })
-	_ = restclient.Events(stream, func(o *metav1.PartialObjectMetadata, deleted bool) error { // the error only says why the watch ended
+	// The error only says why the watch ended.
+	_ = restclient.Events(stream, func(o *metav1.PartialObjectMetadata, deleted bool) error {
 		r.setDeleted(deleted || o.DeletionTimestamp != nil)
 		return nil
 	})
@@ -148,24 +156,28 @@ func (r *Removal) namespaceDeleted(ctx context.Context) bool {
 // error. If a deletion was seen, Removed retries for half a minute, because a busy server responds
 // late.
 func (r *Removal) Removed(ctx context.Context) (bool, error) {
-	for try, responses := 1, 0; ; try++ {
-		a := r.query(ctx)
+	responses := 0
+	for try := 1; ; try++ {
+		result := r.query(ctx)
 		r.mu.Lock()
-		r.deleted = r.deleted || a == gone
+		r.deleted = r.deleted || result == gone
 		deleted := r.deleted
 		r.mu.Unlock()
-		switch {
-		case a == present:
+		switch result {
+		case present:
 			return false, nil
-		case a == unreachable && (try == removalTries || try == 2 && !deleted):
-			return false, errors.New("the API server does not say")
-		case a != unreachable && responses == 1:
+		case unreachable:
+			if try == removalTries || (try == 2 && !deleted) {
+				return false, errors.New("the API server does not say")
+			}
+		case gone, refused:
+			responses++
+		}
+		if responses == 2 {
 			if !deleted {
 				return false, errors.New("the API server refuses to say")
 			}
 			return true, nil
-		case a != unreachable:
-			responses++
 		}
 		select {
 		case <-time.After(removalPause):

@@ -20,8 +20,9 @@ const spreadPerObject = 200 * time.Microsecond
 // repeated. A restarted API server expires the watches of all nodes together, and without this
 // delay they would all list within a second.
 func spreadList(ctx context.Context, size int) error {
+	longest := min(time.Duration(size)*spreadPerObject, retrySpread-1)
 	select {
-	case <-time.After(rand.N(1 + min(time.Duration(size)*spreadPerObject, retrySpread-1))):
+	case <-time.After(rand.N(longest + 1)):
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -74,7 +75,8 @@ func (t *retryTimer) Reset(d time.Duration) bool {
 func (s *Source) shortenBackoff(d time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if d /= 3; s.reached && time.Since(s.since) < 3*retrySpread {
+	d /= 3
+	if s.reached && time.Since(s.since) < 3*retrySpread {
 		d = min(d, rand.N(retrySpread))
 	}
 	return d

@@ -20,7 +20,7 @@ import (
 type permissions struct {
 	mu      sync.Mutex
 	missing map[string]string
-	asked   time.Time // when the missing ones were last checked
+	checked time.Time // when the missing ones were last checked
 }
 
 // permissionsEvery is the interval at which missing permissions are checked again, because the next write may not happen for
@@ -32,25 +32,32 @@ const permissionsEvery = 15 * time.Second
 func (s *Source) CheckRights(ctx context.Context) {
 	s.writes.mu.Lock()
 	missing := slices.Sorted(maps.Keys(s.writes.missing))
-	due := len(missing) > 0 && time.Since(s.writes.asked) >= permissionsEvery
+	due := len(missing) > 0 && time.Since(s.writes.checked) >= permissionsEvery
 	if due {
-		s.writes.asked = time.Now()
+		s.writes.checked = time.Now()
 	}
 	s.writes.mu.Unlock()
-	for _, of := range missing {
-		if due && s.mayWrite(ctx, of) {
-			_ = s.noteWrite(of, "", nil)
-			s.log.Info("Kubernetes API refuses no more", "kind", of)
+	if !due {
+		return
+	}
+	for _, resource := range missing {
+		if s.mayWrite(ctx, resource) {
+			_ = s.noteWrite(resource, "", nil)
+			s.log.Info("Kubernetes API refuses no more", "kind", resource)
 		}
 	}
 }
 
 // mayWrite reports whether the daemon may patch a resource, such as "events" or "policies.bulkhead.dev/status".
-func (s *Source) mayWrite(ctx context.Context, of string) bool {
-	of, part, _ := strings.Cut(of, "/")
-	resource, group, _ := strings.Cut(of, ".")
-	review := map[string]any{"apiVersion": "authorization.k8s.io/v1", "kind": "SelfSubjectAccessReview", "spec": map[string]any{
-		"resourceAttributes": map[string]string{"group": group, "resource": resource, "subresource": part, "verb": "patch"}}}
+func (s *Source) mayWrite(ctx context.Context, name string) bool {
+	qualified, subresource, _ := strings.Cut(name, "/")
+	resource, group, _ := strings.Cut(qualified, ".")
+	attributes := map[string]string{"group": group, "resource": resource, "subresource": subresource, "verb": "patch"}
+	review := map[string]any{
+		"apiVersion": "authorization.k8s.io/v1",
+		"kind":       "SelfSubjectAccessReview",
+		"spec":       map[string]any{"resourceAttributes": attributes},
+	}
 	var response struct{ Status struct{ Allowed bool } }
 	r := restclient.Request{Method: http.MethodPost, Path: "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews", Body: review}
 	return s.client.Do(ctx, r, &response) == nil && response.Status.Allowed

@@ -144,7 +144,7 @@ func TestMissingRight(t *testing.T) {
 		t.Error("the right is taken for given")
 	}
 	server.Refuse("Event", 0)
-	s.writes.asked = time.Time{}
+	s.writes.checked = time.Time{}
 	if s.CheckRights(t.Context()); len(s.Status().Missing) > 0 {
 		t.Errorf("with the right, while nothing is written: %q", s.Status().Missing)
 	}

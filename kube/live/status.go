@@ -32,15 +32,17 @@ type ShadowCounts struct {
 // WriteStatus replaces the status of an object. It fails with a conflict if the object no longer
 // has the given resource version.
 func (s *Source) WriteStatus(ctx context.Context, o Reference, resourceVersion string, status PolicyStatus) error {
-	return s.patchStatus(ctx, o, map[string]any{"metadata": map[string]string{"resourceVersion": resourceVersion}, "status": status})
+	metadata := map[string]string{"resourceVersion": resourceVersion}
+	return s.patchStatus(ctx, o, map[string]any{"metadata": metadata, "status": status})
 }
 
 func (s *Source) patchStatus(ctx context.Context, o Reference, body map[string]any) error {
-	p := resources[o.Kind]
+	resource := resources[o.Kind]
 	scope := ""
 	if o.Namespace != "" {
 		scope = "namespaces/" + o.Namespace
 	}
-	err := s.client.Do(ctx, restclient.Request{Path: path.Join(p.path(p.versions[0]), scope, string(o.Kind), o.Name, "status"), Patch: types.MergePatchType, Body: body}, nil)
+	statusPath := path.Join(resource.path(resource.versions[0]), scope, string(o.Kind), o.Name, "status")
+	err := s.client.Do(ctx, restclient.Request{Path: statusPath, Patch: types.MergePatchType, Body: body}, nil)
 	return s.noteWrite(o.Kind.String()+"/status", "patch", err)
 }

@@ -30,7 +30,9 @@ func (s *Server) list(w http.ResponseWriter, r *http.Request, at target) {
 	selector := r.URL.Query().Get("fieldSelector")
 	var items []object
 	for _, key := range slices.Sorted(maps.Keys(objects)) {
-		if o := objects[key]; at.contains(key) && (selector == "" || selector == "spec.nodeName="+o.node || selector == "metadata.name="+path.Base(key)) {
+		o := objects[key]
+		selected := selector == "" || selector == "spec.nodeName="+o.node || selector == "metadata.name="+path.Base(key)
+		if selected && at.contains(key) {
 			items = append(items, o)
 		}
 	}

@@ -42,7 +42,9 @@ type Server struct {
 // Start serves on a listener, or on loopback if l is nil, until Stop or the end of the test. After Stop, the server can
 // start again with the same objects.
 func (s *Server) Start(t *testing.T, l net.Listener) (url string) {
-	s.ended, s.once, s.http = make(chan struct{}), sync.Once{}, httptest.NewUnstartedServer(s)
+	s.ended = make(chan struct{})
+	s.once = sync.Once{}
+	s.http = httptest.NewUnstartedServer(s)
 	if l != nil {
 		_ = s.http.Listener.Close()
 		s.http.Listener = l
@@ -73,18 +75,36 @@ func (s *Server) lock() {
 
 // collections maps kinds to their paths.
 var collections = map[string]string{
-	"Namespace": "/api/v1/namespaces", "Node": "/api/v1/nodes", "Service": "/api/v1/services", "Pod": "/api/v1/pods",
-	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices", "NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
-	"ClusterNetworkPolicy": "/apis/policy.networking.k8s.io/v1alpha2/clusternetworkpolicies", "Policy": "/apis/bulkhead.dev/v1alpha1/policies",
-	"Ingress": "/apis/networking.k8s.io/v1/ingresses", "IngressClass": "/apis/networking.k8s.io/v1/ingressclasses",
-	"Gateway": "/apis/gateway.networking.k8s.io/v1/gateways", "HTTPRoute": "/apis/gateway.networking.k8s.io/v1/httproutes",
-	"Event": "/api/v1/events", "Secret": "/api/v1/secrets", "CronJob": "/apis/batch/v1/cronjobs",
-	"DaemonSet": "/apis/apps/v1/daemonsets", "ClusterRoleBinding": "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
-	"Lease": "/apis/coordination.k8s.io/v1/leases", "ServiceGraph": nativeGroup + "/v1alpha1/servicegraphs",
-	"APIService": "/apis/apiregistration.k8s.io/v1/apiservices", "CustomResourceDefinition": "/apis/apiextensions.k8s.io/v1/customresourcedefinitions",
+	"Event":     "/api/v1/events",
+	"Namespace": "/api/v1/namespaces",
+	"Node":      "/api/v1/nodes",
+	"Pod":       "/api/v1/pods",
+	"Secret":    "/api/v1/secrets",
+	"Service":   "/api/v1/services",
+
+	"CronJob":       "/apis/batch/v1/cronjobs",
+	"DaemonSet":     "/apis/apps/v1/daemonsets",
+	"EndpointSlice": "/apis/discovery.k8s.io/v1/endpointslices",
+	"Gateway":       "/apis/gateway.networking.k8s.io/v1/gateways",
+	"HTTPRoute":     "/apis/gateway.networking.k8s.io/v1/httproutes",
+	"Ingress":       "/apis/networking.k8s.io/v1/ingresses",
+	"IngressClass":  "/apis/networking.k8s.io/v1/ingressclasses",
+	"Lease":         "/apis/coordination.k8s.io/v1/leases",
+	"NetworkPolicy": "/apis/networking.k8s.io/v1/networkpolicies",
+
+	"APIService":                     "/apis/apiregistration.k8s.io/v1/apiservices",
+	"ClusterRoleBinding":             "/apis/rbac.authorization.k8s.io/v1/clusterrolebindings",
+	"CustomResourceDefinition":       definitions,
 	"ValidatingWebhookConfiguration": "/apis/admissionregistration.k8s.io/v1/validatingwebhookconfigurations",
-	"GlobalPolicy":                   nativeGroup + "/v1alpha1/globalpolicies", "AddressGroup": nativeGroup + "/v1alpha1/addressgroups",
-	"AdminNetworkPolicy": policyGroup + "/v1alpha1/adminnetworkpolicies", "BaselineAdminNetworkPolicy": policyGroup + "/v1alpha1/baselineadminnetworkpolicies",
+
+	"AdminNetworkPolicy":         policyGroup + "/v1alpha1/adminnetworkpolicies",
+	"BaselineAdminNetworkPolicy": policyGroup + "/v1alpha1/baselineadminnetworkpolicies",
+	"ClusterNetworkPolicy":       policyGroup + "/v1alpha2/clusternetworkpolicies",
+
+	"AddressGroup": nativeGroup + "/v1alpha1/addressgroups",
+	"GlobalPolicy": nativeGroup + "/v1alpha1/globalpolicies",
+	"Policy":       nativeGroup + "/v1alpha1/policies",
+	"ServiceGraph": nativeGroup + "/v1alpha1/servicegraphs",
 }
 
 // Apply creates or replaces the objects of YAML documents.
@@ -161,7 +181,7 @@ var objectPath = regexp.MustCompile(`^(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/
 
 func targetOf(r *http.Request) target {
 	if m := objectPath.FindStringSubmatch(r.URL.Path); m != nil {
-		return target{m[1] + m[3], m[2], m[4]}
+		return target{collection: m[1] + m[3], namespace: m[2], name: m[4]}
 	}
 	return target{}
 }

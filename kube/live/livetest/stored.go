@@ -33,20 +33,23 @@ func (s *Server) serveStored(w http.ResponseWriter, r *http.Request, at target) 
 	old := s.objects[at.collection][key].json()
 	_ = json.Unmarshal(old, &stored)
 	patchType := types.PatchType(r.Header.Get("Content-Type"))
+	mayCreate := r.Method == http.MethodPost || patchType == types.ApplyPatchType
+	staleUpdate := r.Method == http.MethodPut && sent.Metadata != stored.Metadata
 	switch {
-	case old == nil && r.Method != http.MethodPost && patchType != types.ApplyPatchType:
+	case old == nil && !mayCreate:
 		Fail(w, http.StatusNotFound, key+": Not Found")
 	case r.Method == http.MethodGet, r.Method == http.MethodDelete && dryRun:
 		_, _ = w.Write(old)
 	case r.Method == http.MethodDelete:
 		s.removeLocked(at.collection, key, parseObject(s.versionedLocked(old)))
-	case old != nil && (r.Method == http.MethodPost || r.Method == http.MethodPut && sent.Metadata != stored.Metadata):
+	case old != nil && (r.Method == http.MethodPost || staleUpdate):
 		Fail(w, http.StatusConflict, key+" was changed")
 	default:
 		if patchType == types.MergePatchType {
 			body, _ = jsonpatch.MergePatch(old, body)
 		}
-		if body = s.versionedLocked(withDefaults(body)); !dryRun {
+		body = s.versionedLocked(withDefaults(body))
+		if !dryRun {
 			s.storeLocked(at.collection, key, parseObject(body))
 		}
 		_, _ = w.Write(body)

@@ -20,7 +20,13 @@ type event struct {
 	object
 }
 
-var expired = metav1.Status{TypeMeta: metav1.TypeMeta{Kind: "Status"}, Status: metav1.StatusFailure, Reason: metav1.StatusReasonExpired, Code: http.StatusGone, Message: "too old"}
+var expired = metav1.Status{
+	TypeMeta: metav1.TypeMeta{Kind: "Status"},
+	Status:   metav1.StatusFailure,
+	Reason:   metav1.StatusReasonExpired,
+	Code:     http.StatusGone,
+	Message:  "too old",
+}
 
 func (s *Server) notifyLocked(kind watch.EventType, collection, key string, o object) {
 	s.events = append(s.events, event{kind, s.version, collection, key, o})
@@ -48,7 +54,8 @@ func (s *Server) Expire(kind string) {
 // watch serves the events of a collection. It ignores selectors.
 func (s *Server) watch(w http.ResponseWriter, r *http.Request, at target) {
 	from, _ := strconv.Atoi(r.URL.Query().Get("resourceVersion"))
-	for protobuf := s.sendsProtobuf(r); ; {
+	protobuf := s.sendsProtobuf(r)
+	for {
 		s.lock()
 		events := s.events
 		oldest := s.oldest
@@ -58,8 +65,10 @@ func (s *Server) watch(w http.ResponseWriter, r *http.Request, at target) {
 			_, _ = w.Write(event{kind: watch.Error}.encode(protobuf))
 			return
 		}
-		for _, e := range events[sort.Search(len(events), func(i int) bool { return events[i].version > from }):] {
-			if from = e.version; e.collection == at.collection && (e.kind == watch.Error || at.contains(e.key)) {
+		firstNew := sort.Search(len(events), func(i int) bool { return events[i].version > from })
+		for _, e := range events[firstNew:] {
+			from = e.version
+			if e.collection == at.collection && (e.kind == watch.Error || at.contains(e.key)) {
 				_, _ = w.Write(e.encode(protobuf))
 			}
 		}

@@ -1,0 +1,176 @@
+package kube
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// maxNotes limits Inventory.Notes, because a cluster dump can have thousands of skipped objects.
+const maxNotes = 100
+
+// loader collects the objects of several files.
+type loader struct {
+	inv       *Inventory
+	pods      map[string]corev1.Pod
+	services  map[string]identity.KubeService
+	backends  map[string][]identity.Endpoint // endpoints by Service
+	needsAddr map[string]bool                // Services to which a cluster would assign an address
+	seen      map[string]string              // the file:line of each object, by kind and name
+	errs      []error
+	holds     Holds // document types found in the current file
+	plain     bool  // see [manifest.Settle]
+
+	controllers map[string]controller // by kind, namespace and name
+
+	defaultNamespace string // see [Reader]
+	other            func(group, kind string, decode func(any) error) (bool, error)
+}
+
+func newLoader() *loader {
+	return &loader{
+		inv:       &Inventory{Namespaces: map[string]identity.Labels{}, Nodes: map[string]identity.NodeInfo{}},
+		pods:      map[string]corev1.Pod{},
+		services:  map[string]identity.KubeService{},
+		backends:  map[string][]identity.Endpoint{},
+		needsAddr: map[string]bool{},
+
+		controllers: map[string]controller{},
+		seen:        map[string]string{},
+	}
+}
+
+func (l *loader) finish() (*Inventory, error) {
+	if err := errors.Join(l.errs...); err != nil {
+		return nil, err
+	}
+	l.inv.Pods = slices.AppendSeq(l.inv.Pods, maps.Values(l.pods))
+	for name, s := range l.services {
+		if len(s.Selector) == 0 {
+			s.Endpoints = l.backends[name]
+		}
+		l.inv.Services = append(l.inv.Services, s)
+	}
+	l.inv.controllers = l.controllers
+	l.inv.needsAddr = l.needsAddr
+	l.inv.Endpoints = l.backends
+	l.inv.finish()
+	return l.inv, nil
+}
+
+func (l *loader) add(file string, data []byte) {
+	list, err := objects(file, data)
+	if err != nil {
+		l.errs = append(l.errs, err)
+	}
+	for _, o := range list {
+		if err := l.take(o); err != nil {
+			l.errs = append(l.errs, err)
+		}
+	}
+}
+
+// take adds an object to the inventory, according to its kind.
+func (l *loader) take(o object) error {
+	group, _, hasGroup := strings.Cut(o.api, "/")
+	if !hasGroup {
+		group = ""
+	}
+	controllerGroup, isController := controllerKinds[o.kind]
+	switch {
+	case isController && controllerGroup == group:
+		return l.controller(o)
+	case o.kind == "Endpoints" && group == "", o.kind == "EndpointSlice" && group == "discovery.k8s.io":
+		return l.endpoints(o)
+	case !hasGroup && o.kind == "Namespace":
+		return l.namespace(o)
+	case !hasGroup && o.kind == "Pod":
+		return l.pod(o)
+	case !hasGroup && o.kind == "Service":
+		return l.service(o)
+	case !hasGroup && o.kind == "Node":
+		return l.node(o)
+	case isSuite(o.kind):
+		l.holds.Tests = true
+		return nil
+	case policy.IsPolicy(o.api, o.kind):
+		l.holds.Policies = true
+		d, err := o.document()
+		l.inv.Policies = append(l.inv.Policies, d)
+		return err
+	case hasPodTemplate(o) && l.controller(o) == nil: // an object that does not decode as a controller is skipped
+		return nil
+	}
+	if l.other != nil {
+		decode := func(into any) error { return l.decode(o, into) }
+		if read, err := l.other(group, o.kind, decode); read {
+			return err
+		}
+	}
+	l.unread(o, group)
+	return nil
+}
+
+// maxUnread limits Inventory.Unread.
+const maxUnread = 100
+
+// unread counts a skipped object under its kind.
+func (l *loader) unread(o object, group string) {
+	l.note(o, "not read")
+	i := slices.IndexFunc(l.inv.Unread, func(u Unread) bool { return u.Group == group && u.Kind == o.kind })
+	switch {
+	case i >= 0:
+		l.inv.Unread[i].Count++
+	case len(l.inv.Unread) < maxUnread:
+		isPolicy := otherEngine.MatchString(o.kind) && strings.Contains(group, ".")
+		l.inv.Unread = append(l.inv.Unread, Unread{Group: group, Kind: o.kind, Count: 1, Policy: isPolicy})
+	}
+}
+
+// otherEngine matches the kinds that other engines use for policies.
+var otherEngine = regexp.MustCompile(`Policy$|Policies$|PolicySet$`)
+
+// suiteKind is the kind of the tests that package policy/suite reads.
+const suiteKind = "PolicyTest"
+
+// isSuite reports whether a kind is suiteKind or a typo of it.
+func isSuite(kind string) bool {
+	return kind != "PolicyList" && policy.Nearest(kind, []string{suiteKind}) != ""
+}
+
+func (l *loader) note(o object, text string) {
+	if len(l.inv.Notes) == maxNotes {
+		l.inv.Notes = append(l.inv.Notes, "more notes were left out")
+	}
+	if len(l.inv.Notes) > maxNotes {
+		return
+	}
+	l.inv.Notes = append(l.inv.Notes, fmt.Sprintf("%s:%d: %s %s: %s", o.file, o.line(o.node), o.kind, o.name(), text))
+}
+
+// noteDuplicate records an object's position, and adds a note if the object occurred before.
+func (l *loader) noteDuplicate(o object, name string) {
+	key := o.kind + " " + name
+	if first, ok := l.seen[key]; ok {
+		l.note(o, "replaces the one of "+first)
+	}
+	l.seen[key] = fmt.Sprintf("%s:%d", o.file, o.line(o.node))
+}
+
+func (l *loader) namespace(o object) error {
+	var ns corev1.Namespace
+	if err := l.decodeNamed(o, &ns); err != nil {
+		return err
+	}
+	l.noteDuplicate(o, ns.Name)
+	l.inv.Namespaces[ns.Name] = namespaceLabels(ns.Name, ns.Labels)
+	return nil
+}
