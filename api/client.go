@@ -1,24 +1,15 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net"
 	"net/http"
 	"net/url"
 	"strconv"
-	"syscall"
 	"time"
-)
-
-const (
-	maxAnswer = 256 << 20 // bytes of a response; a graph of 10,000 services is far smaller
-	maxError  = 1 << 20   // bytes of an error's body
 )
 
 // Client calls a bulkheadd over its Unix socket. It is safe for concurrent use, and keeps idle connections until Close.
@@ -28,13 +19,14 @@ const (
 type Client struct {
 	socket string
 	http   *http.Client
-	each   *func(answer any)
-	during *func(method, path string) (done func())
+	// The hooks are pointers, so that Client stays comparable.
+	each   *func(result any)                        // see Each
+	during *func(method, path string) (done func()) // see During
 }
 
 // Each sets a function that receives a pointer to each decoded response and event before the caller does, for example
 // to sanitize untrusted text. Call it before all other methods.
-func (c *Client) Each(f func(answer any)) { c.each = &f }
+func (c *Client) Each(f func(result any)) { c.each = &f }
 
 // During sets a function that is called before each request other than a stream, for example to show progress. Its
 // result is called when the request ends. Call it before all other methods.
@@ -47,9 +39,9 @@ func (c *Client) begin(method, path string) (done func()) {
 	return (*c.during)(method, path)
 }
 
-func (c *Client) received(answer any) {
+func (c *Client) received(result any) {
 	if c.each != nil {
-		(*c.each)(answer)
+		(*c.each)(result)
 	}
 }
 
@@ -57,13 +49,14 @@ func (c *Client) received(answer any) {
 // first call.
 func NewClient(socket string) *Client {
 	socket = cmp.Or(socket, DefaultSocket)
-	var d net.Dialer
-	return &Client{socket: socket, http: &http.Client{Transport: &http.Transport{
+	var dialer net.Dialer
+	transport := &http.Transport{
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return d.DialContext(ctx, "unix", socket)
+			return dialer.DialContext(ctx, "unix", socket)
 		},
 		DisableCompression: true,
-	}}}
+	}
+	return NewClientWithTransport(socket, transport)
 }
 
 // NewClientWithTransport returns a client that reaches a daemon through transport. The name stands for the socket in
@@ -208,123 +201,4 @@ func (c *Client) Explain(ctx context.Context, r ExplainRequest) (Explanation, er
 // CNI passes a command of the CNI plugin to the daemon. Only root and the daemon's own user may call it.
 func (c *Client) CNI(ctx context.Context, r CNIRequest) error {
 	return c.do(ctx, http.MethodPost, PathCNI, nil, r, nil)
-}
-
-func get[T any](ctx context.Context, c *Client, path string, q url.Values) (answer T, err error) {
-	err = c.do(ctx, http.MethodGet, path, q, nil, &answer)
-	return answer, err
-}
-
-func send[T any](ctx context.Context, c *Client, method, path string, body any) (answer T, err error) {
-	err = c.do(ctx, method, path, nil, body, &answer)
-	return answer, err
-}
-
-// do sends a request and decodes the response into answer. Both body and answer may be nil.
-func (c *Client) do(ctx context.Context, method, path string, q url.Values, body, answer any) error {
-	defer c.begin(method, path)()
-	resp, err := c.open(ctx, method, path, q, body)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	if answer == nil {
-		return nil
-	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, maxAnswer)).Decode(answer); err != nil {
-		return c.wrap(method, path, fmt.Errorf("decode the response: %w", err))
-	}
-	c.received(answer)
-	return nil
-}
-
-func (c *Client) text(ctx context.Context, path string, q url.Values) (string, error) {
-	defer c.begin(http.MethodGet, path)()
-	resp, err := c.open(ctx, http.MethodGet, path, q, nil)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	b, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer))
-	if err != nil {
-		return "", c.wrap(http.MethodGet, path, err)
-	}
-	return string(b), nil
-}
-
-// open sends a request and returns the response if it is 2xx. The caller closes its body.
-func (c *Client) open(ctx context.Context, method, path string, q url.Values, body any) (*http.Response, error) {
-	var r io.Reader
-	if body != nil {
-		b, err := json.Marshal(body)
-		if err != nil {
-			return nil, c.wrap(method, path, err)
-		}
-		r = bytes.NewReader(b)
-	}
-	u := url.URL{Scheme: "http", Host: "bulkhead", Path: path, RawQuery: q.Encode()}
-	req, err := http.NewRequestWithContext(ctx, method, u.String(), r)
-	if err != nil {
-		return nil, c.wrap(method, path, err)
-	}
-	if body != nil {
-		req.Header.Set("Content-Type", "application/json")
-	}
-	sendScope(req)
-	resp, err := c.http.Do(req)
-	if err != nil {
-		if e := (*Error)(nil); errors.As(err, &e) {
-			return nil, e
-		}
-		if d := dialError(c.socket, err); d != nil && ctx.Err() == nil {
-			return nil, d
-		}
-		var u *url.Error
-		if errors.As(err, &u) {
-			err = u.Err // the text of url.Error repeats the method and a placeholder URL
-		}
-		return nil, c.wrap(method, path, err)
-	}
-	if resp.StatusCode/100 == 2 {
-		c.receiveCoverage(ctx, []byte(resp.Header.Get(HeaderCoverage)))
-		return resp, nil
-	}
-	defer resp.Body.Close()
-	return nil, readError(resp)
-}
-
-// readError converts a response that is not 2xx into an *Error, even if its body is not one.
-func readError(resp *http.Response) *Error {
-	e := &Error{}
-	b, _ := io.ReadAll(io.LimitReader(resp.Body, maxError))
-	if err := json.Unmarshal(b, e); err != nil || e.Message == "" {
-		*e = Error{Code: Internal, Message: "the daemon answered " + resp.Status, Details: string(bytes.TrimSpace(b))}
-	}
-	e.Status = resp.StatusCode
-	return e
-}
-
-func (c *Client) wrap(method, path string, err error) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) {
-		err = fmt.Errorf("the daemon closed the connection before its response was complete (%w); it may have restarted or run out of memory, so check its log and try again", err)
-	}
-	return fmt.Errorf("%s %s at %s: %w", method, path, c.socket, err)
-}
-
-// values builds a query from pairs of keys and values, omitting empty values.
-func values(pairs ...string) url.Values {
-	q := url.Values{}
-	for i := 0; i < len(pairs); i += 2 {
-		if pairs[i+1] != "" {
-			q.Set(pairs[i], pairs[i+1])
-		}
-	}
-	return q
-}
-
-func number(n int) string {
-	if n == 0 {
-		return ""
-	}
-	return strconv.Itoa(n)
 }

@@ -24,8 +24,22 @@ type NodeStatus struct {
 
 // OfNode converts the status of one node.
 func (s Status) OfNode() NodeStatus {
-	return NodeStatus{Node: s.Node, Version: s.Version, Kernel: s.Kernel, Started: s.Started, Workloads: s.Workloads, Policies: s.Policies,
-		Warnings: s.Warnings, WarningDetails: s.WarningDetails, PolicyErrors: s.PolicyErrors,
-		Unchained: s.Unchained, Unprotected: s.Unprotected, Degraded: s.Degraded,
-		ClockUnsynchronized: s.ClockUnsynchronized, Emergency: s.Emergency, Kubernetes: s.Kubernetes, OtherEngines: s.OtherEngines}
+	return NodeStatus{
+		Node:                s.Node,
+		Version:             s.Version,
+		Kernel:              s.Kernel,
+		Started:             s.Started,
+		Workloads:           s.Workloads,
+		Policies:            s.Policies,
+		Warnings:            s.Warnings,
+		WarningDetails:      s.WarningDetails,
+		PolicyErrors:        s.PolicyErrors,
+		Unchained:           s.Unchained,
+		Unprotected:         s.Unprotected,
+		Degraded:            s.Degraded,
+		ClockUnsynchronized: s.ClockUnsynchronized,
+		Emergency:           s.Emergency,
+		Kubernetes:          s.Kubernetes,
+		OtherEngines:        s.OtherEngines,
+	}
 }

@@ -55,7 +55,8 @@ func (c Coverage) Gaps() []string {
 
 // Equal reports whether two responses cover the same nodes.
 func (c Coverage) Equal(o Coverage) bool {
-	return c.Answered == o.Answered && slices.EqualFunc(c.Missing, o.Missing, func(a, b MissingNode) bool { return a.Node == b.Node })
+	sameNode := func(a, b MissingNode) bool { return a.Node == b.Node }
+	return c.Answered == o.Answered && slices.EqualFunc(c.Missing, o.Missing, sameNode)
 }
 
 // SortMissing orders the missing nodes by name.

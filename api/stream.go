@@ -76,18 +76,18 @@ func readEvents(r io.Reader, fn func(name string, data []byte) error) error {
 	sc.Buffer(make([]byte, 0, 4096), maxEvent)
 	var name string
 	var data []byte
-	var seen bool
+	var hasData bool
 	for sc.Scan() {
 		line := sc.Bytes()
 		if len(line) == 0 {
-			if seen {
+			if hasData {
 				if err := fn(name, data); err != nil {
 					return err
 				}
 			}
 			name = ""
 			data = nil
-			seen = false
+			hasData = false
 			continue
 		}
 		field, value, _ := bytes.Cut(line, []byte(":"))
@@ -96,14 +96,14 @@ func readEvents(r io.Reader, fn func(name string, data []byte) error) error {
 		case "event":
 			name = string(value)
 		case "data":
-			if seen {
+			if hasData {
 				data = append(data, '\n')
 			}
 			if len(data)+len(value) > maxEvent {
 				return fmt.Errorf("an event of more than %d bytes", maxEvent)
 			}
 			data = append(data, value...)
-			seen = true
+			hasData = true
 		}
 	}
 	if err := sc.Err(); err != nil {

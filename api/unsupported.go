@@ -14,7 +14,8 @@ func UnsupportedFile(socket string) string { return socket + ".unsupported" }
 func (e *DialError) Unsupported() string {
 	socket := e.Socket
 	if target, err := os.Readlink(socket); err == nil { // filepath.EvalSymlinks needs the socket to exist
-		if socket = target; !filepath.IsAbs(target) {
+		socket = target
+		if !filepath.IsAbs(target) {
 			socket = filepath.Join(filepath.Dir(e.Socket), target)
 		}
 	}

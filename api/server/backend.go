@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"encoding/json"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
@@ -76,6 +77,38 @@ type LearningBackend interface {
 	Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error)
 	ExportEdges(ctx context.Context) (string, error)
 	ImportEdges(ctx context.Context, r api.ImportRequest) (api.ImportResult, error)
+}
+
+// historian is a Backend that can return the graph of an earlier time. It is separate because other programs implement
+// Backend.
+type historian interface {
+	GraphAt(ctx context.Context, at time.Time) (api.Graph, error)
+}
+
+// openGenerator is a Backend that can leave directions without traffic open. It is separate because other programs
+// implement Backend.
+type openGenerator interface {
+	GenerateOpen(ctx context.Context, namespace, service, format string) (string, error)
+}
+
+// optionGenerator is a Backend that supports all options of generation.
+type optionGenerator interface {
+	GenerateWith(ctx context.Context, r api.GenerateRequest) (string, error)
+}
+
+// proposer is a Backend that gives the reasons for generated rules.
+type proposer interface {
+	Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error)
+}
+
+// objectHistorian is a Backend that remembers changes in the Kubernetes API.
+type objectHistorian interface {
+	ObjectHistory(ctx context.Context) (api.ObjectHistory, error)
+}
+
+// edgeForgetter is a Backend that can remove learned edges.
+type edgeForgetter interface {
+	ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.ForgetResult, error)
 }
 
 // The client has the same methods as a backend.

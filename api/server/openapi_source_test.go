@@ -90,7 +90,7 @@ func (c *source) declarations(f *ast.File) {
 	}
 }
 
-// route reads m.HandleFunc("GET "+api.PathStatus, plain(s, b.Status)), and the same with a method of the server
+// route reads m.HandleFunc("GET "+api.PathStatus, serveGet(s, b.Status)), and the same with a method of the server
 // in the second place.
 func (c *source) route(call *ast.CallExpr) {
 	pattern, ok := call.Args[0].(*ast.BinaryExpr)
@@ -99,7 +99,7 @@ func (c *source) route(call *ast.CallExpr) {
 	}
 	r := route{method: strings.TrimSpace(unquote(pattern.X)), path: c.constants[nameOf(pattern.Y)]}
 	switch handler := call.Args[1].(type) {
-	case *ast.CallExpr: // plain, posted
+	case *ast.CallExpr: // serveGet, serveJSON
 		r.call = nameOf(handler.Args[len(handler.Args)-1])
 	case *ast.SelectorExpr: // s.flows serves Flows
 		r.call = strings.ToUpper(handler.Sel.Name[:1]) + handler.Sel.Name[1:]
@@ -111,13 +111,13 @@ func (c *source) route(call *ast.CallExpr) {
 	c.routes = append(c.routes, r)
 }
 
-// parameters are those that a handler hands to query.
+// parameters are those that a handler hands to parseQuery.
 func parameters(body *ast.BlockStmt) (out []string) {
 	if body == nil {
 		return nil
 	}
 	ast.Inspect(body, func(n ast.Node) bool {
-		if call, ok := n.(*ast.CallExpr); ok && nameOf(call.Fun) == "query" {
+		if call, ok := n.(*ast.CallExpr); ok && nameOf(call.Fun) == "parseQuery" {
 			for _, a := range call.Args[1:] {
 				out = append(out, unquote(a))
 			}

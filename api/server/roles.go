@@ -111,12 +111,14 @@ func (s *Server) admit(r *http.Request, pattern string) (context.Context, error)
 	if !ok || p.err != nil {
 		return nil, api.Errorf(api.Denied, "cannot identify the caller: %v", p.err)
 	}
-	has := s.roleOf(&p)
-	if has < needs {
-		return nil, api.Errorf(api.Denied, "%s %s needs the role %v, uid %d has %v; %s", r.Method, r.URL.Path, needs, p.uid, has, s.roleHint(needs))
+	role := s.roleOf(&p)
+	if role < needs {
+		return nil, api.Errorf(api.Denied, "%s %s needs the role %v, uid %d has %v; %s",
+			r.Method, r.URL.Path, needs, p.uid, role, s.roleHint(needs))
 	}
-	c := Caller{UID: p.uid, PID: p.pid, Role: has, Agent: r.UserAgent()}
-	if name, err := url.PathUnescape(r.Header.Get(api.HeaderUser)); err == nil && has == Runtime && len(name) <= maxUserName {
+	c := Caller{UID: p.uid, PID: p.pid, Role: role, Agent: r.UserAgent()}
+	name, err := url.PathUnescape(r.Header.Get(api.HeaderUser))
+	if err == nil && role == Runtime && len(name) <= maxUserName {
 		c.KubernetesUser = name
 	}
 	return context.WithValue(r.Context(), callerKey{}, c), nil

@@ -70,13 +70,13 @@ func Open(cfg Config, b Backend) (*Server, error) {
 	if err := os.MkdirAll(filepath.Dir(cfg.Socket), 0o755); err != nil {
 		return nil, fmt.Errorf("own %s: %w", cfg.Socket, err)
 	}
-	lk, err := lock(cfg.Socket)
+	lockFile, err := lock(cfg.Socket)
 	if err != nil {
 		return nil, err
 	}
-	l, err := listen(cfg.Socket, cfg.GID)
+	listener, err := listen(cfg.Socket, cfg.GID)
 	if err != nil {
-		unlock(lk)
+		unlock(lockFile)
 		return nil, err
 	}
 	if cfg.ViewerGID > 0 {
@@ -85,7 +85,11 @@ func Open(cfg Config, b Backend) (*Server, error) {
 		}
 	}
 	s := &Server{
-		backend: b, cfg: cfg, log: cfg.Log, lock: lk, listener: l,
+		backend:  b,
+		cfg:      cfg,
+		log:      cfg.Log,
+		lock:     lockFile,
+		listener: listener,
 		streams:  make(chan struct{}, cfg.MaxStreams),
 		bodies:   semaphore.NewWeighted(cfg.MaxBody),
 		stopping: make(chan struct{}),
@@ -114,29 +118,30 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-func positiveOr[T ~int | ~int64](v, otherwise T) T { return cmp.Or(max(v, 0), otherwise) }
+func positiveOr[T ~int | ~int64](v, otherwise T) T {
+	if v > 0 {
+		return v
+	}
+	return otherwise
+}
 
 // Run serves until ctx ends. It then ends the streams, waits up to 5 s for other calls, and releases the socket. It
 // returns an error only if serving or closing fails.
 func (s *Server) Run(ctx context.Context) error {
 	served := make(chan error, 1)
 	go func() { served <- s.http.Serve(s.listener) }() // ends with Close below
-	var err error
 	select {
 	case <-ctx.Done():
-	case err = <-served:
-		served = nil
-		if errors.Is(err, http.ErrServerClosed) {
-			err = nil // Close was called
-		} else {
-			err = fmt.Errorf("serve %s: %w", s.cfg.Socket, err)
-		}
-	}
-	err = cmp.Or(err, s.Close())
-	if served != nil {
+		err := s.Close()
 		<-served
+		return err
+	case err := <-served:
+		closeErr := s.Close()
+		if errors.Is(err, http.ErrServerClosed) { // Close was called elsewhere
+			return closeErr
+		}
+		return fmt.Errorf("serve %s: %w", s.cfg.Socket, err)
 	}
-	return err
 }
 
 // Close stops the server and releases the socket, even if Run was never called. It may be called more than once.

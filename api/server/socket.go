@@ -61,16 +61,24 @@ func lock(socket string) (*os.File, error) {
 			return nil, fmt.Errorf("own %s: lock %s: %w", socket, path, err)
 		}
 		// The previous owner removes the file before unlocking it, so the locked file may be unlinked.
-		if ours, err := f.Stat(); err == nil {
-			if now, err := os.Stat(path); err == nil && os.SameFile(ours, now) {
-				// Errors are ignored, because a full disk must not keep the daemon from starting.
-				f.Truncate(0)
-				fmt.Fprintf(f, "%d\n", os.Getpid())
-				return f, nil
-			}
+		if isFileAt(f, path) {
+			// Errors are ignored, because a full disk must not keep the daemon from starting.
+			f.Truncate(0)
+			fmt.Fprintf(f, "%d\n", os.Getpid())
+			return f, nil
 		}
 		f.Close()
 	}
+}
+
+// isFileAt reports whether path still names an open file.
+func isFileAt(f *os.File, path string) bool {
+	opened, err := f.Stat()
+	if err != nil {
+		return false
+	}
+	current, err := os.Stat(path)
+	return err == nil && os.SameFile(opened, current)
 }
 
 // listen creates the socket, replacing one that a dead daemon left. It sets the mode and group before the socket gets
@@ -105,18 +113,23 @@ func listen(socket string, gid int) (*net.UnixListener, error) {
 
 // admitGroup lets one more group connect, as setfacl -m g:GID:rw would (acl(5), linux/posix_acl_xattr.h).
 func admitGroup(socket string, gid uint32) error {
-	const readWrite, noID = 6, ^uint32(0)
-	acl := binary.LittleEndian.AppendUint32(nil, 2) // version
-	for _, e := range []struct {
+	const (
+		version   = 2
+		readWrite = 6
+		noID      = ^uint32(0)
+	)
+	entries := []struct {
 		tag, perm uint16
 		id        uint32
 	}{
 		{0x01, readWrite, noID}, // owner
 		{0x04, readWrite, noID}, // its group
-		{0x08, readWrite, gid},
+		{0x08, readWrite, gid},  // the additional group
 		{0x10, readWrite, noID}, // mask
 		{0x20, 0, noID},         // others
-	} {
+	}
+	acl := binary.LittleEndian.AppendUint32(nil, version)
+	for _, e := range entries {
 		acl = binary.LittleEndian.AppendUint16(acl, e.tag)
 		acl = binary.LittleEndian.AppendUint16(acl, e.perm)
 		acl = binary.LittleEndian.AppendUint32(acl, e.id)

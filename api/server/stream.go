@@ -54,7 +54,8 @@ func stream[T any](s *Server, w http.ResponseWriter, r *http.Request, run func(c
 	if err := ew.start(); err != nil {
 		return
 	}
-	ew.end(follow(s, ctx, &ew, queue, coverage, done))
+	cause := follow(s, ctx, &ew, queue, coverage, done)
+	ew.end(cause)
 }
 
 // follow moves items from the queue to the reader until the stream ends, and returns why.
