@@ -79,28 +79,35 @@ func (a *explainer) side(d policy.SideDecision) Side {
 	var out Side
 	about := a.set.About(a.subject, a.dir)
 	for _, p := range about {
-		at := p.Positions()
+		positions := p.Positions()
 		for i := range p.Rules(a.dir) {
 			if r, ok := a.rule(p, i, d.Rule); ok {
-				r.Source = at.At(path(a.dir, i))
+				r.Source = positions.At(path(a.dir, i))
 				out.Rules = append(out.Rules, r)
 			}
 		}
 	}
 	if d.Verdict != policy.Allow {
-		for _, p := range a.set.Policies() {
-			if !slices.Contains(about, p) {
-				out.Rules = append(out.Rules, a.nearSubject(p)...)
-			}
-		}
-		for _, p := range a.set.About(a.subject, opposite(a.dir)) {
-			out.Rules = append(out.Rules, a.wrongDirection(p)...)
-		}
+		out.Rules = append(out.Rules, a.misplacedRules(about)...)
 		out.Fix = a.fix(d)
 	}
 	rank := map[string]int{Decides: 0, Matches: 1, Near: 2}
 	slices.SortStableFunc(out.Rules, func(x, y Rule) int { return rank[x.Match] - rank[y.Match] })
 	out.Rules = out.Rules[:min(len(out.Rules), maxRules)]
+	return out
+}
+
+// misplacedRules finds rules that would allow the connection with another pod selector or in the other direction.
+// applicable are the policies that apply to this end.
+func (a *explainer) misplacedRules(applicable []*policy.Policy) (out []Rule) {
+	for _, p := range a.set.Policies() {
+		if !slices.Contains(applicable, p) {
+			out = append(out, a.nearSubject(p)...)
+		}
+	}
+	for _, p := range a.set.About(a.subject, opposite(a.dir)) {
+		out = append(out, a.wrongDirection(p)...)
+	}
 	return out
 }
 
@@ -112,44 +119,42 @@ func opposite(d policy.Direction) policy.Direction {
 }
 
 // rule returns the relation of a rule to the connection, or false if there is none.
-func (a *explainer) rule(p *policy.Policy, i int, decides string) (Rule, bool) {
+func (a *explainer) rule(p *policy.Policy, i int, decidingRule string) (Rule, bool) {
 	r := p.Rules(a.dir)[i]
-	out := Rule{Rule: name(p, a.dir, i), Action: r.Action.String()}
+	out := Rule{Rule: name(p, a.dir, i), Action: r.Action.String(), Match: Near}
 	other := a.otherName()
 	port := portName(a.c)
+	effect := verbs[r.Action] + " " + other + " on " + port
 	expired := a.expired(p, i)
+	matches := a.ruleMatches(p, r)
 	switch {
-	case expired && a.ruleMatches(p, r):
-		out.Match = Near
-		out.Why = verbs[r.Action] + " " + other + " on " + port + ", but expired at " + r.Expires.UTC().Format("2006-01-02 15:04 UTC")
-		return out, true
+	case expired && matches:
+		out.Why = effect + ", but expired at " + r.Expires.UTC().Format(expiryLayout)
 	case expired:
-		return out, false
-	case a.ruleMatches(p, r):
-		out.Match = Matches
-		out.Why = verbs[r.Action] + " " + other + " on " + port + ", but another rule takes precedence"
-		if out.Rule == decides {
-			out.Match = Decides
-			out.Why = verbs[r.Action] + " " + other + " on " + port
-			if !r.Expires.IsZero() {
-				out.Why += " until " + r.Expires.UTC().Format("2006-01-02 15:04 UTC")
-			}
+		return Rule{}, false
+	case matches && out.Rule == decidingRule:
+		out.Match = Decides
+		out.Why = effect
+		if !r.Expires.IsZero() {
+			out.Why += " until " + r.Expires.UTC().Format(expiryLayout)
 		}
-		return out, true
+	case matches:
+		out.Match = Matches
+		out.Why = effect + ", but another rule takes precedence"
 	case a.ruleMatches(p, withoutPorts(r)):
-		out.Match = Near
 		out.Why = "applies to " + other + ", but on " + ports(r) + " only"
-		return out, true
 	case a.ruleMatches(p, withoutPeers(r)):
 		why := a.nearPeer(p, r)
 		if why == "" {
-			return out, false
+			return Rule{}, false
 		}
-		out.Match = Near
 		out.Why = "applies to " + port + ", but " + why
-		return out, true
+	default:
+		return Rule{}, false
 	}
-	return out, false
+	return out, true
 }
+
+const expiryLayout = "2006-01-02 15:04 UTC"
 
 var verbs = map[policy.Action]string{policy.ActionAllow: "allows", policy.ActionDeny: "denies", policy.ActionPass: "passes on"}

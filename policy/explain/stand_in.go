@@ -19,65 +19,71 @@ const maxPairs = 4096
 //
 // There must be at least one client and one server. connect builds the connection of a pair. If it
 // fails for all pairs, StandIn returns its first error.
-func StandIn(clients, servers int, connect func(client, server int) (policy.Connection, error), evaluate func(policy.Connection) policy.Verdict) (policy.Connection, string, error) {
+func StandIn(
+	clients, servers int,
+	connect func(client, server int) (policy.Connection, error),
+	evaluate func(policy.Connection) policy.Verdict,
+) (policy.Connection, string, error) {
 	var all []policy.Connection
-	var failed error
+	var firstErr error
 	for client, server := range pairs(clients, servers) {
 		c, err := connect(client, server)
-		if failed = cmp.Or(failed, err); err == nil {
-			all = append(all, c)
+		if err != nil {
+			firstErr = cmp.Or(firstErr, err)
+			continue
 		}
+		all = append(all, c)
 	}
 	if len(all) == 0 {
-		return policy.Connection{}, "", failed
+		return policy.Connection{}, "", firstErr
 	}
-	for _, other := range []func(policy.Connection) bool{
-		func(c policy.Connection) bool {
-			return c.Server.Workload == nil || c.Server.Workload != c.Client.Workload
-		},
-		listens,
-	} {
-		if slices.ContainsFunc(all, other) {
-			all = slices.DeleteFunc(all, func(c policy.Connection) bool { return !other(c) })
-		}
-	}
-	at := 0
-	worst := policy.Allow
-	denied := 0
-	for i, c := range all {
-		is := evaluate(c)
-		if is < worst {
-			at = i
-			worst = is
-		}
-		if is != policy.Allow {
-			denied++
-		}
-	}
-	pair := NameOf(all[at].Client) + " → " + NameOf(all[at].Server)
+	all = prefer(all, hasDistinctEnds)
+	all = prefer(all, listens)
+	chosen, denied := strictest(all, evaluate)
+	pair := NameOf(chosen.Client) + " → " + NameOf(chosen.Server)
 	compared := fmt.Sprintf("%d pairs of workloads", len(all))
 	if clients*servers > maxPairs {
 		compared += " that were compared"
 	}
 	switch {
 	case len(all) == 1:
-		return all[at], "", nil
+		return chosen, "", nil
 	case denied > 0 && denied < len(all):
-		return all[at], fmt.Sprintf("%d of %s are denied; this is %s", denied, compared, pair), nil
+		return chosen, fmt.Sprintf("%d of %s are denied; this is %s", denied, compared, pair), nil
 	}
-	return all[at], fmt.Sprintf("%s represents %s with the same verdict", pair, compared), nil
+	return chosen, fmt.Sprintf("%s represents %s with the same verdict", pair, compared), nil
+}
+
+// prefer returns the connections that satisfy a condition, or all if none does.
+func prefer(all []policy.Connection, condition func(policy.Connection) bool) []policy.Connection {
+	if !slices.ContainsFunc(all, condition) {
+		return all
+	}
+	return slices.DeleteFunc(all, func(c policy.Connection) bool { return !condition(c) })
+}
+
+// strictest returns the first connection with the lowest verdict, and the number of connections that are not allowed.
+func strictest(all []policy.Connection, evaluate func(policy.Connection) policy.Verdict) (chosen policy.Connection, denied int) {
+	chosen = all[0]
+	lowest := policy.Allow
+	for _, c := range all {
+		verdict := evaluate(c)
+		if verdict < lowest {
+			chosen = c
+			lowest = verdict
+		}
+		if verdict != policy.Allow {
+			denied++
+		}
+	}
+	return chosen, denied
 }
 
 // pairs yields all pairs of client and server indexes. If there are too many, it yields a sample
 // that includes every client and every server.
 func pairs(clients, servers int) func(yield func(client, server int) bool) {
 	return func(yield func(int, int) bool) {
-		a := clients
-		b := servers
-		for b > 0 {
-			a, b = b, a%b
-		}
-		round := clients / a * servers // after this many steps both indexes are back at the first pair
+		round := clients / gcd(clients, servers) * servers // after this many steps both indexes are back at the first pair
 		for i := range min(clients*servers, maxPairs) {
 			if !yield(i%clients, (i+i/round)%servers) {
 				return
@@ -86,9 +92,25 @@ func pairs(clients, servers int) func(yield func(client, server int) bool) {
 	}
 }
 
+func gcd(a, b int) int {
+	for b > 0 {
+		a, b = b, a%b
+	}
+	return a
+}
+
+func hasDistinctEnds(c policy.Connection) bool {
+	return c.Server.Workload == nil || c.Server.Workload != c.Client.Workload
+}
+
+// listens reports whether the server declares the port. A port without a protocol is a TCP port.
 func listens(c policy.Connection) bool {
-	return c.Server.Workload != nil && slices.ContainsFunc(c.Server.Workload.Ports, func(p identity.ContainerPort) bool {
-		return p.Port == c.Port && (p.Protocol == c.Protocol || p.Protocol == identity.AnyProtocol && c.Protocol == identity.TCP)
+	if c.Server.Workload == nil {
+		return false
+	}
+	return slices.ContainsFunc(c.Server.Workload.Ports, func(p identity.ContainerPort) bool {
+		defaultsToTCP := p.Protocol == identity.AnyProtocol && c.Protocol == identity.TCP
+		return p.Port == c.Port && (p.Protocol == c.Protocol || defaultsToTCP)
 	})
 }
 

@@ -60,66 +60,74 @@ func withoutPeers(r policy.Rule) policy.Rule {
 // no peer comes close.
 func (a *explainer) nearPeer(p *policy.Policy, r policy.Rule) string {
 	for _, peer := range r.Peers {
-		if why := a.peer(p, r, peer); why != "" {
+		if why := a.peerMismatch(p, r, peer); why != "" {
 			return why
 		}
 	}
 	return ""
 }
 
-func (a *explainer) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
-	with := func(x policy.Peer) bool {
-		r.Peers = []policy.Peer{x}
+// peerMismatch is nearPeer for one peer of the rule.
+func (a *explainer) peerMismatch(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
+	matchesWith := func(modified policy.Peer) bool {
+		r.Peers = []policy.Peer{modified}
 		return a.ruleMatches(p, r)
 	}
-	if peer.External && with(policy.Peer{IPBlock: peer.IPBlock, AddressGroup: peer.AddressGroup}) {
+	if peer.External && matchesWith(policy.Peer{IPBlock: peer.IPBlock, AddressGroup: peer.AddressGroup}) {
 		return fmt.Sprintf("matches only external addresses, and %s is in the cluster", a.otherName())
 	}
-	if _, host := HostPeer(a.view, a.other().Addr, a.c.Port); host && peer.Network == policy.NetworkWorld && a.dir == policy.Egress {
+	_, isHost := HostPeer(a.view, a.other().Addr, a.c.Port)
+	switch {
+	case isHost && peer.Network == policy.NetworkWorld && a.dir == policy.Egress:
 		return "allowing egress to the world excludes nodes and the API server"
+	case peer.IPBlock != nil:
+		return a.blockMismatch(peer.IPBlock, matchesWith)
+	case peer.PodSelector != nil || peer.NamespaceSelector != nil:
+		return a.selectorMismatch(p, peer, matchesWith)
 	}
-	if b := peer.IPBlock; b != nil {
-		for _, except := range b.Except {
-			x := *b
-			x.Except = slices.DeleteFunc(slices.Clone(b.Except), func(e string) bool { return e == except })
-			if with(policy.Peer{IPBlock: &x}) {
-				return fmt.Sprintf("except %s of %s takes %s out", except, b.CIDR, a.otherName())
-			}
+	return ""
+}
+
+// blockMismatch names the exception without which a block would match, or returns "".
+func (a *explainer) blockMismatch(block *networkingv1.IPBlock, matchesWith func(policy.Peer) bool) string {
+	for _, except := range block.Except {
+		wider := *block
+		wider.Except = slices.DeleteFunc(slices.Clone(block.Except), func(e string) bool { return e == except })
+		if matchesWith(policy.Peer{IPBlock: &wider}) {
+			return fmt.Sprintf("except %s of %s takes %s out", except, block.CIDR, a.otherName())
 		}
-		return ""
 	}
-	if peer.PodSelector == nil && peer.NamespaceSelector == nil {
-		return ""
-	}
+	return ""
+}
+
+// selectorMismatch names the one condition without which the selectors of a peer would match, or returns "".
+func (a *explainer) selectorMismatch(p *policy.Policy, peer policy.Peer, matchesWith func(policy.Peer) bool) string {
 	if peer.NamespaceSelector == nil {
-		x := peer
-		x.NamespaceSelector = &metav1.LabelSelector{}
-		if with(x) {
-			return fmt.Sprintf("has no namespaceSelector, so it matches only pods in namespace %s, not in %s", a.subject.Namespace, a.otherName())
+		wider := peer
+		wider.NamespaceSelector = &metav1.LabelSelector{}
+		if matchesWith(wider) {
+			return fmt.Sprintf("has no namespaceSelector, so it matches only pods in namespace %s, not in %s",
+				a.subject.Namespace, a.otherName())
 		}
 	}
 	other := &identity.Workload{}
-	space := a.otherName()
+	namespace := a.otherName()
 	if w := a.other().Workload; w != nil {
 		other = w
-		space = "namespace " + w.Namespace
+		namespace = "namespace " + w.Namespace
 	}
-	for _, s := range []struct {
-		selector *metav1.LabelSelector
-		set      func(*policy.Peer, *metav1.LabelSelector)
-		label    string
-		whose    string
-		labels   identity.Labels
-	}{
-		{peer.PodSelector, func(x *policy.Peer, l *metav1.LabelSelector) { x.PodSelector = l }, "label", a.otherName(), p.PodLabels(other)},
-		{peer.NamespaceSelector, func(x *policy.Peer, l *metav1.LabelSelector) { x.NamespaceSelector = l }, "namespace label", space, other.NamespaceLabels},
-	} {
-		for _, less := range withoutOneTerm(s.selector) {
-			x := peer
-			s.set(&x, less.selector)
-			if with(x) {
-				return fmt.Sprintf("requires %s %s, but %s has %s", s.label, less.asked, s.whose, has(s.labels, less.key))
-			}
+	for _, v := range withoutOneTerm(peer.PodSelector) {
+		wider := peer
+		wider.PodSelector = v.selector
+		if matchesWith(wider) {
+			return fmt.Sprintf("requires label %s, but %s has %s", v.term, a.otherName(), labelText(p.PodLabels(other), v.key))
+		}
+	}
+	for _, v := range withoutOneTerm(peer.NamespaceSelector) {
+		wider := peer
+		wider.NamespaceSelector = v.selector
+		if matchesWith(wider) {
+			return fmt.Sprintf("requires namespace label %s, but %s has %s", v.term, namespace, labelText(other.NamespaceLabels, v.key))
 		}
 	}
 	return ""
@@ -128,8 +136,8 @@ func (a *explainer) peer(p *policy.Policy, r policy.Rule, peer policy.Peer) stri
 // variant is a selector with one term removed.
 type variant struct {
 	selector *metav1.LabelSelector
-	key      string
-	asked    string
+	key      string // of the removed term
+	term     string // the removed term, formatted
 }
 
 func withoutOneTerm(s *metav1.LabelSelector) []variant {
@@ -138,20 +146,20 @@ func withoutOneTerm(s *metav1.LabelSelector) []variant {
 	}
 	var out []variant
 	for _, k := range slices.Sorted(maps.Keys(s.MatchLabels)) {
-		less := s.DeepCopy()
-		delete(less.MatchLabels, k)
-		out = append(out, variant{less, k, k + "=" + s.MatchLabels[k]})
+		wider := s.DeepCopy()
+		delete(wider.MatchLabels, k)
+		out = append(out, variant{wider, k, k + "=" + s.MatchLabels[k]})
 	}
 	for i, e := range s.MatchExpressions {
-		less := s.DeepCopy()
-		less.MatchExpressions = append(less.MatchExpressions[:i:i], less.MatchExpressions[i+1:]...)
-		one := metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{e}}
-		out = append(out, variant{less, e.Key, metav1.FormatLabelSelector(&one)})
+		wider := s.DeepCopy()
+		wider.MatchExpressions = slices.Delete(wider.MatchExpressions, i, i+1)
+		removed := metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{e}}
+		out = append(out, variant{wider, e.Key, metav1.FormatLabelSelector(&removed)})
 	}
 	return out
 }
 
-func has(l identity.Labels, key string) string {
+func labelText(l identity.Labels, key string) string {
 	if value, ok := l[key]; ok {
 		return key + "=" + value
 	}
@@ -164,14 +172,15 @@ func (a *explainer) nearSubject(p *policy.Policy) []Rule {
 	if p.Spec.Tier != policy.NamespaceTier || p.Namespace != a.subject.Namespace {
 		return nil
 	}
-	for _, less := range withoutOneTerm(&p.Spec.PodSelector) {
-		if !selects(less.selector, p.PodLabels(a.subject)) {
+	for _, wider := range withoutOneTerm(&p.Spec.PodSelector) {
+		if !selects(wider.selector, p.PodLabels(a.subject)) {
 			continue
 		}
 		for i, r := range p.Rules(a.dir) {
 			if r.Action == policy.ActionAllow && a.ruleMatches(p, r) {
-				return []Rule{{Rule: name(p, a.dir, i), Source: p.At(path(a.dir, i)), Action: r.Action.String(), Match: Near,
-					Why: fmt.Sprintf("would allow it, but its policy selects %s, and %s/%s has %s", less.asked, a.subject.Namespace, a.subject.Name, has(p.PodLabels(a.subject), less.key))}}
+				why := fmt.Sprintf("would allow it, but its policy selects %s, and %s/%s has %s",
+					wider.term, a.subject.Namespace, a.subject.Name, labelText(p.PodLabels(a.subject), wider.key))
+				return []Rule{nearMiss(p, a.dir, i, why)}
 			}
 		}
 	}
@@ -181,16 +190,27 @@ func (a *explainer) nearSubject(p *policy.Policy) []Rule {
 // wrongDirection finds a rule that would allow the connection if it were written for the other
 // direction.
 func (a *explainer) wrongDirection(p *policy.Policy) []Rule {
-	back := a.c
-	back.Client, back.Server = a.c.Server, a.c.Client
+	reversed := a.c
+	reversed.Client = a.c.Server
+	reversed.Server = a.c.Client
 	d := opposite(a.dir)
 	for i, r := range p.Rules(d) {
-		if r.Action == policy.ActionAllow && len(r.Peers) > 0 && a.ruleMatchesOn(p, d, r, back) {
-			return []Rule{{Rule: name(p, d, i), Source: p.At(path(d, i)), Action: r.Action.String(), Match: Near,
-				Why: fmt.Sprintf("allows the other direction: it is %s, and this is %s of %s/%s", d, a.dir, a.subject.Namespace, a.subject.Name)}}
+		if r.Action == policy.ActionAllow && len(r.Peers) > 0 && a.ruleMatchesOn(p, d, r, reversed) {
+			why := fmt.Sprintf("allows the other direction: it is %s, and this is %s of %s/%s", d, a.dir, a.subject.Namespace, a.subject.Name)
+			return []Rule{nearMiss(p, d, i, why)}
 		}
 	}
 	return nil
+}
+
+func nearMiss(p *policy.Policy, d policy.Direction, i int, why string) Rule {
+	return Rule{
+		Rule:   name(p, d, i),
+		Source: p.At(path(d, i)),
+		Action: p.Rules(d)[i].Action.String(),
+		Match:  Near,
+		Why:    why,
+	}
 }
 
 func name(p *policy.Policy, d policy.Direction, i int) string {

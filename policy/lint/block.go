@@ -22,7 +22,7 @@ func (l *linter) block(r *rule, path string, x policy.Peer, p peer) {
 		l.hostBits(r, fmt.Sprintf("%s.except[%d]", path, i), e)
 	}
 	if len(p.ranges) == 0 {
-		l.add(r.of, path+".except", checkExcept, "the exceptions cover all of %s; the peer matches nothing", x.IPBlock.CIDR).
+		l.add(r.owner, path+".except", checkExcept, "the exceptions cover all of %s; the peer matches nothing", x.IPBlock.CIDR).
 			fix("remove the exception that is too wide, or the peer")
 		return
 	}
@@ -34,7 +34,7 @@ func (l *linter) block(r *rule, path string, x policy.Peer, p peer) {
 
 func (l *linter) hostBits(r *rule, path, text string) {
 	if p, err := netip.ParsePrefix(text); err == nil && p != p.Masked() {
-		l.add(r.of, path, checkHostBits, "%s has host bits set; it is read as %s", text, p.Masked()).
+		l.add(r.owner, path, checkHostBits, "%s has host bits set; it is read as %s", text, p.Masked()).
 			fix("write %s, or %s for a single address", p.Masked(), identity.Single(p.Addr())).replace(text, p.Masked().String())
 	}
 }
@@ -45,12 +45,12 @@ func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 		return
 	}
 	if w := l.view.Owner(block.Addr()); block.IsSingleIP() && w != nil {
-		l.add(r.of, path, checkPodBlock, "%s is the address of pod %s/%s, which changes when it restarts", block.Addr(), w.Namespace, w.Name).
+		l.add(r.owner, path, checkPodBlock, "%s is the address of pod %s/%s, which changes when it restarts", block.Addr(), w.Namespace, w.Name).
 			fix("select it by its labels")
 		return
 	}
 	if block.Bits() > 0 && covered(block, identity.Union(l.view.PodBlocks)) {
-		l.add(r.of, path, checkPodBlock, "%s is in the cluster's pod CIDRs, where addresses are reassigned", block).
+		l.add(r.owner, path, checkPodBlock, "%s is in the cluster's pod CIDRs, where addresses are reassigned", block).
 			fix("select the pods by labels")
 		return
 	}
@@ -58,7 +58,7 @@ func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 		return
 	}
 	if w := l.firstIn(block); w != nil {
-		l.add(r.of, path, checkPodBlock, "%s contains pods, such as %s/%s, and pod addresses are reassigned", block, w.Namespace, w.Name).
+		l.add(r.owner, path, checkPodBlock, "%s contains pods, such as %s/%s, and pod addresses are reassigned", block, w.Namespace, w.Name).
 			fix("select the pods by labels")
 	}
 }
@@ -71,7 +71,7 @@ func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 	a := block.Addr()
 	if !block.IsSingleIP() {
 		if l.view.VIPNames[a.Next()] == "default/kubernetes" && l.firstIn(block) == nil {
-			l.add(r.of, path, checkServiceBlock, "%s is the cluster's Service range; connections to a Service are evaluated against its backends", block).
+			l.add(r.owner, path, checkServiceBlock, "%s is the cluster's Service range; connections to a Service are evaluated against its backends", block).
 				fix("select the workloads by labels, on their own ports")
 		}
 		return
@@ -79,26 +79,32 @@ func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 	if l.view.Peer(a).Kind != identity.VIP { // a Service's external address may also be a node's address
 		return
 	}
-	var pods, others []string
-	for _, key := range l.view.PortsOf(a) {
+	pods, others := l.backendTargets(a)
+	const format = "%s is the address of Service %s; connections to it are evaluated against its backends"
+	switch {
+	case len(pods) > 0:
+		l.add(r.owner, path, checkServiceBlock, format, a, l.view.VIPNames[a]).fix("select them by labels, on %s", firstFew(pods))
+	case len(others) > 0:
+		l.add(r.owner, path, checkServiceBlock, format, a, l.view.VIPNames[a]).fix("write %s", firstFew(others))
+	}
+}
+
+// backendTargets describes the backends of a Service address: the ports of those that labels can select, and the
+// addresses and ports of the others.
+func (l *linter) backendTargets(service netip.Addr) (pods, others []string) {
+	for _, key := range l.view.PortsOf(service) {
 		for _, b := range l.view.Backends(key) {
 			port := fmt.Sprintf("%s/%d", key.Protocol, b.Port)
 			if w := b.Workload; w.HostNetwork || len(w.Labels) == 0 {
-				for _, own := range w.Addrs {
-					others = append(others, fmt.Sprintf("%s on %s", identity.Single(own), port))
+				for _, addr := range w.Addrs {
+					others = append(others, fmt.Sprintf("%s on %s", identity.Single(addr), port))
 				}
 			} else if !slices.Contains(pods, port) {
 				pods = append(pods, port)
 			}
 		}
 	}
-	const what = "%s is the address of Service %s; connections to it are evaluated against its backends"
-	switch {
-	case len(pods) > 0:
-		l.add(r.of, path, checkServiceBlock, what, a, l.view.VIPNames[a]).fix("select them by labels, on %s", firstFew(pods))
-	case len(others) > 0:
-		l.add(r.of, path, checkServiceBlock, what, a, l.view.VIPNames[a]).fix("write %s", firstFew(others))
-	}
+	return pods, others
 }
 
 // smallBlock returns the minimum prefix length of a block that is probably meant to select the pods
@@ -121,18 +127,22 @@ func (l *linter) firstIn(block netip.Prefix) *identity.Workload {
 	return first
 }
 
-var metadataServer = netip.MustParseAddr("169.254.169.254")
+var (
+	metadataServer = netip.MustParseAddr("169.254.169.254")
+	httpPort       = singlePort(identity.TCP, 80)
+)
 
 // metadata reports an egress block for all addresses that does not exclude the cloud's metadata
 // server.
 func (l *linter) metadata(r *rule, path string, block netip.Prefix, p peer) {
-	http := ports{protocol: identity.TCP, low: 80, high: 80}
-	if r.dir != policy.Egress || r.Action != policy.ActionAllow || block.Bits() != 0 || !http.within(r.ports) ||
-		!slices.ContainsFunc(p.ranges, func(x netip.Prefix) bool { return x.Contains(metadataServer) }) {
+	if r.dir != policy.Egress || r.Action != policy.ActionAllow || block.Bits() != 0 {
 		return
 	}
-	f := l.add(r.of, path, checkMetadata, "%s reaches the cloud's metadata server %s, which hands out the node's credentials", block, metadataServer)
-	if r.of.Native() {
+	if !httpPort.within(r.ports) || !p.contains(metadataServer) {
+		return
+	}
+	f := l.add(r.owner, path, checkMetadata, "%s reaches the cloud's metadata server %s, which hands out the node's credentials", block, metadataServer)
+	if r.owner.Native() {
 		f.fix("use network: world, which leaves it out, or add except: [%s/32]", metadataServer)
 	} else {
 		f.fix("add except: [%s/32]", metadataServer)
@@ -144,7 +154,7 @@ func (l *linter) noResolver(r *rule, path, name string) {
 	if l.view == nil || len(l.view.KnownResolvers()) > 0 {
 		return
 	}
-	l.add(r.of, path+".dnsName", checkNoResolver, "no resolver is known, so %s may never be allowed", name).
+	l.add(r.owner, path+".dnsName", checkNoResolver, "no resolver is known, so %s may never be allowed", name).
 		fix("add the resolver's Service to the inventory, or check that bulkhead status lists the workload's resolvers; if it does not, set resolvers in the daemon's configuration")
 }
 
@@ -153,7 +163,7 @@ func (l *linter) clusterName(r *rule, path, name string) {
 	if !strings.HasSuffix(name, ".svc.cluster.local") {
 		return
 	}
-	f := l.add(r.of, path+".dnsName", checkClusterName, "%s is a cluster-internal name", name)
+	f := l.add(r.owner, path+".dnsName", checkClusterName, "%s is a cluster-internal name", name)
 	if parts := strings.Split(name, "."); len(parts) == 5 && parts[0] != "*" {
 		f.fix("write service: {name: %s, namespace: %s}", parts[0], parts[1])
 	} else {
@@ -168,20 +178,24 @@ func (l *linter) redundantItems(r *rule) {
 			continue
 		}
 		// Of two equal items, the later one is reported.
-		j := r.covering(r.peers[i], func(j int) bool { return j < i || j > i && !r.peers[j].within(r.peers[i]) })
+		takesPrecedence := func(j int) bool { return j < i || (j > i && !r.peers[j].within(r.peers[i])) }
+		j := r.covering(r.peers[i], takesPrecedence)
 		if j >= 0 {
-			l.add(r.of, r.peerPath(i), checkRedundant, "%s is covered by item %d of the same list, %s", r.Peers[i], j, r.Peers[j]).
+			l.add(r.owner, r.peerPath(i), checkRedundant, "%s is covered by item %d of the same list, %s", r.Peers[i], j, r.Peers[j]).
 				fix("remove it").as(Note)
 		}
 	}
 	for i := range r.Ports {
 		others := slices.Delete(slices.Clone(r.ports), i, i+1)
-		twin := slices.Index(r.ports, r.ports[i])
-		if r.ports[i].within(others) && twin == i && slices.Contains(r.ports[i+1:], r.ports[i]) {
+		if !r.ports[i].within(others) {
+			continue
+		}
+		isFirstCopy := slices.Index(r.ports, r.ports[i]) == i
+		if isFirstCopy && slices.Contains(r.ports[i+1:], r.ports[i]) {
 			continue // the later duplicate is reported
 		}
-		if r.ports[i].within(others) && !l.strayPort(r, i-1) && !l.strayPort(r, i) {
-			l.add(r.of, r.portPath(i), checkRedundant, "%s is covered by other items of the same list", r.Ports[i]).
+		if !l.strayPort(r, i-1) && !l.strayPort(r, i) {
+			l.add(r.owner, r.portPath(i), checkRedundant, "%s is covered by other items of the same list", r.Ports[i]).
 				fix("remove it").as(Note)
 		}
 	}

@@ -9,8 +9,7 @@ import (
 
 // intersects reports whether b admits at least one of r's peers on one of r's ports.
 func (r *rule) intersects(b *rule) bool {
-	return slices.ContainsFunc(r.ports, func(p ports) bool { return slices.ContainsFunc(b.ports, func(q ports) bool { return !p.disjoint(q) }) }) &&
-		slices.ContainsFunc(r.peers, b.admits)
+	return anyPortOverlaps(r.ports, b.ports) && slices.ContainsFunc(r.peers, b.admits)
 }
 
 // cover selects rules from by that together match every peer and port of r. It prefers rules that
@@ -20,23 +19,23 @@ func cover(r *rule, by []*rule) (used []*rule, all bool) {
 	slices.SortStableFunc(by, func(a, b *rule) int {
 		return cmp.Or(ordered.CompareBool(r.coveredBy(b), r.coveredBy(a)), a.index-b.index)
 	})
-	open := map[cell]bool{}
+	uncovered := map[cell]bool{}
 	for i := range r.peers {
 		for j := range r.ports {
-			open[cell{i, j}] = true
+			uncovered[cell{i, j}] = true
 		}
 	}
 	for _, b := range by {
-		had := len(open)
-		for c := range open {
+		before := len(uncovered)
+		for c := range uncovered {
 			if b.admits(r.peers[c.peer]) && r.ports[c.port].within(b.ports) {
-				delete(open, c)
+				delete(uncovered, c)
 			}
 		}
-		if len(open) < had {
+		if len(uncovered) < before {
 			used = append(used, b)
 		}
-		if len(open) == 0 {
+		if len(uncovered) == 0 {
 			return used, true
 		}
 	}

@@ -7,8 +7,8 @@ import (
 
 // derivedLabels reports derived labels in the kinds of policy that do not see them.
 func (l *linter) derivedLabels() {
-	l.everySelector(func(p *policy.Policy, of string, u use) {
-		if of == "workloads" && identity.IsDerivedLabel(u.key) && !p.Native() {
+	l.everySelector(func(p *policy.Policy, scope string, u use) {
+		if scope == "workloads" && identity.IsDerivedLabel(u.key) && !p.Native() {
 			l.add(p, u.keyPath, checkDerived, "a %s does not see the derived label %s, only a pod's own label with that key", p.Kind, u.key).
 				fix("use a %s, or select a label of the pod template", policy.KindPolicy)
 		}

@@ -1,7 +1,6 @@
 package lint
 
 import (
-	"net/netip"
 	"slices"
 	"strings"
 
@@ -15,37 +14,43 @@ var dnsPorts = []int32{53, 5353, 8053}
 
 // onlyDNS reports whether the rule allows only ports of resolvers.
 func (r *rule) onlyDNS() bool {
-	return !slices.ContainsFunc(r.ports, func(p ports) bool {
-		return p.name != "" || p.every || p.low != p.high || !slices.Contains(dnsPorts, p.low) || p.protocol != identity.UDP && p.protocol != identity.TCP
-	})
+	return !slices.ContainsFunc(r.ports, func(p ports) bool { return !p.isDNS() })
+}
+
+// isDNS reports whether p is a single UDP or TCP port of dnsPorts.
+func (p ports) isDNS() bool {
+	single := !p.every && p.name == "" && p.low == p.high
+	udpOrTCP := p.protocol == identity.UDP || p.protocol == identity.TCP
+	return single && udpOrTCP && slices.Contains(dnsPorts, p.low)
 }
 
 // reachDNS reports whether in includes a resolver port for the protocol.
 func (l *linter) reachDNS(protocol identity.Protocol, in []ports) bool {
-	return slices.ContainsFunc(l.dnsPorts, func(n int32) bool { return ports{protocol: protocol, low: n, high: n}.within(in) })
+	return slices.ContainsFunc(l.dnsPorts, func(n int32) bool { return singlePort(protocol, n).within(in) })
 }
 
 // opensDNS reports whether a rule may be meant to allow DNS over a protocol: it names the port, or allows all ports of
 // peers that may include a resolver.
 func (l *linter) opensDNS(r *rule, protocol identity.Protocol) bool {
-	if r.dir != policy.Egress || r.Action != policy.ActionAllow || r.of.Spec.Tier == policy.BaselineTier {
+	if r.dir != policy.Egress || r.Action != policy.ActionAllow || r.tier() == policy.BaselineTier {
 		return false
 	}
-	if slices.ContainsFunc(r.ports, func(p ports) bool {
-		return p.protocol == protocol && strings.Contains(p.name, "dns")
-	}) {
+	namesDNS := func(p ports) bool { return p.protocol == protocol && strings.Contains(p.name, "dns") }
+	if slices.ContainsFunc(r.ports, namesDNS) {
 		return true
 	}
 	if !l.reachDNS(protocol, r.ports) {
 		return false
 	}
-	narrow := slices.ContainsFunc(r.ports, func(p ports) bool { return !p.every && p.high-p.low < 100 && l.reachDNS(protocol, []ports{p}) })
-	return narrow || slices.ContainsFunc(r.peers, l.mayResolve)
+	narrowRange := func(p ports) bool { return !p.every && p.high-p.low < 100 && l.reachDNS(protocol, []ports{p}) }
+	return slices.ContainsFunc(r.ports, narrowRange) || slices.ContainsFunc(r.peers, l.mayResolve)
 }
 
 // clusterDNS is an example workload with the conventional labels of the cluster's resolvers.
 var clusterDNS = &identity.Workload{
-	Namespace: "kube-system", Labels: identity.Labels{"k8s-app": "kube-dns"}, NamespaceLabels: identity.Labels{nameLabel: "kube-system"},
+	Namespace:       "kube-system",
+	Labels:          identity.Labels{"k8s-app": "kube-dns"},
+	NamespaceLabels: identity.Labels{nameLabel: "kube-system"},
 }
 
 func (l *linter) mayResolve(p peer) bool {
@@ -60,49 +65,56 @@ func (l *linter) mayResolve(p peer) bool {
 		if p.narrowed {
 			return false
 		}
-		return p.isWorld() || l.view != nil && slices.ContainsFunc(l.view.KnownResolvers(), func(a netip.Addr) bool {
-			return slices.ContainsFunc(p.ranges, func(x netip.Prefix) bool { return x.Contains(a) })
-		})
+		return p.isWorld() || (l.view != nil && slices.ContainsFunc(l.view.KnownResolvers(), p.contains))
 	}
 	return false
 }
 
 // dnsRules indexes the rules that allow DNS queries.
 type dnsRules struct {
-	of      map[*policy.Policy][]*rule
-	spaces  map[string][]*rule // by namespace
-	cluster []*rule            // rules of cluster-wide policies
+	byPolicy    map[*policy.Policy][]*rule
+	byNamespace map[string][]*rule
+	cluster     []*rule // rules of cluster-wide policies
 }
 
+// learnDNS finds the resolvers, their ports and the rules that allow DNS.
 func (l *linter) learnDNS() {
 	l.dnsPorts = dnsPorts
 	if l.view != nil {
-		var known []int32
-		for _, a := range l.view.KnownResolvers() {
-			for _, b := range l.view.Backends(identity.VIPKey{Addr: a, Protocol: identity.UDP, Port: 53}) {
-				known = append(known, int32(b.Port))
-			}
-		}
-		if slices.Sort(known); len(known) > 0 {
-			l.dnsPorts = slices.Compact(known)
-		}
-		l.resolvers = slices.DeleteFunc(slices.Clone(l.view.Workloads), func(w *identity.Workload) bool {
-			return !slices.ContainsFunc(w.Ports, func(c identity.ContainerPort) bool {
-				return c.Protocol == identity.UDP && (c.Port == 53 || slices.Contains(known, int32(c.Port)))
-			})
-		})
+		l.learnResolvers()
 	}
-	l.dnsRules = dnsRules{of: map[*policy.Policy][]*rule{}, spaces: map[string][]*rule{}}
+	l.dnsRules = dnsRules{byPolicy: map[*policy.Policy][]*rule{}, byNamespace: map[string][]*rule{}}
 	for _, r := range l.rules {
 		switch {
 		case !l.opensDNS(r, identity.UDP) && !l.opensDNS(r, identity.TCP):
 			continue
-		case clusterWide(r.of):
+		case clusterWide(r.owner):
 			l.dnsRules.cluster = append(l.dnsRules.cluster, r)
 		default:
-			l.dnsRules.spaces[r.of.Namespace] = append(l.dnsRules.spaces[r.of.Namespace], r)
+			l.dnsRules.byNamespace[r.owner.Namespace] = append(l.dnsRules.byNamespace[r.owner.Namespace], r)
 		}
-		l.dnsRules.of[r.of] = append(l.dnsRules.of[r.of], r)
+		l.dnsRules.byPolicy[r.owner] = append(l.dnsRules.byPolicy[r.owner], r)
+	}
+}
+
+func (l *linter) learnResolvers() {
+	var backendPorts []int32
+	for _, a := range l.view.KnownResolvers() {
+		for _, b := range l.view.Backends(identity.VIPKey{Addr: a, Protocol: identity.UDP, Port: 53}) {
+			backendPorts = append(backendPorts, int32(b.Port))
+		}
+	}
+	if len(backendPorts) > 0 {
+		slices.Sort(backendPorts)
+		l.dnsPorts = slices.Compact(backendPorts)
+	}
+	servesDNS := func(c identity.ContainerPort) bool {
+		return c.Protocol == identity.UDP && (c.Port == 53 || slices.Contains(backendPorts, int32(c.Port)))
+	}
+	for _, w := range l.view.Workloads {
+		if slices.ContainsFunc(w.Ports, servesDNS) {
+			l.resolvers = append(l.resolvers, w)
+		}
 	}
 }
 
@@ -110,9 +122,9 @@ func (l *linter) learnDNS() {
 // workloads. It tries the policy's own rules first, and returns true once the comparison limit is
 // reached.
 func (l *linter) anyDNSRule(p *policy.Policy, test func(*rule) bool) bool {
-	for _, list := range [][]*rule{l.dnsRules.of[p], l.dnsRules.cluster, l.dnsRules.spaces[p.Namespace]} {
+	for _, list := range [][]*rule{l.dnsRules.byPolicy[p], l.dnsRules.cluster, l.dnsRules.byNamespace[p.Namespace]} {
 		for _, r := range list {
-			if l.pairs++; l.pairs > l.options.Bound || isRelevant(r.of, p) && test(r) {
+			if !l.countPair() || (isRelevant(r.owner, p) && test(r)) {
 				return true
 			}
 		}
@@ -126,52 +138,59 @@ func (l *linter) dns(p *policy.Policy) {
 		return
 	}
 	subject := subjectOf(p)
-	lets := func(protocol identity.Protocol) bool {
+	allowed := func(protocol identity.Protocol) bool {
 		return l.anyDNSRule(p, func(r *rule) bool { return l.opensDNS(r, protocol) && subject.within(r.subject) })
 	}
-	udp := lets(identity.UDP)
-	port := l.dnsPorts[0]
-	if l.view != nil && !udp && l.eachMayQuery(p, subject) {
+	if !allowed(identity.UDP) {
+		if l.view == nil || !l.eachMayQuery(p, subject) {
+			l.reportNoDNS(p)
+		}
 		return
 	}
-	switch {
-	case !udp:
-		f := l.add(p, "spec.egress", checkDNS, "egress is isolated and no rule lets the workloads query a resolver (UDP and TCP port %d)", port)
-		if p.Native() {
-			daemon := "Bulkhead's own allowDNS, on by default, does the same"
-			if l.view != nil && l.options.Strict && l.view.NoDNS {
-				daemon = "allowDNS is false in this daemon's configuration"
-			}
-			f.fix("add - {to: [{network: dns}], ports: [{protocol: UDP, port: %d}, {protocol: TCP, port: %d}]}; %s", port, port, daemon)
-			if l.view == nil || !l.options.Strict || !l.view.NoDNS {
-				f.as(Note)
-			}
-		} else {
-			f.fix("add an egress rule with ports: [{protocol: UDP, port: %d}, {protocol: TCP, port: %d}]", port, port)
-			if l.view != nil && l.options.Strict && !l.view.NoDNS { // the built-in rule allows DNS
-				f.as(Note)
-			}
+	if !allowed(identity.TCP) {
+		port := l.dnsPorts[0]
+		l.add(p, "spec.egress", checkDNSTCP, "DNS is allowed over UDP only; large responses need TCP").
+			fix("add {protocol: TCP, port: %d} beside UDP/%d", port, port)
+	}
+}
+
+// reportNoDNS reports a policy that does not allow DNS. It is only a note if the daemon's built-in rule does.
+func (l *linter) reportNoDNS(p *policy.Policy) {
+	port := l.dnsPorts[0]
+	configKnown := l.view != nil && l.options.Strict
+	f := l.add(p, "spec.egress", checkDNS, "egress is isolated and no rule lets the workloads query a resolver (UDP and TCP port %d)", port)
+	if !p.Native() {
+		f.fix("add an egress rule with ports: [{protocol: UDP, port: %d}, {protocol: TCP, port: %d}]", port, port)
+		if configKnown && !l.view.NoDNS {
+			f.as(Note)
 		}
-	case !lets(identity.TCP):
-		l.add(p, "spec.egress", checkDNSTCP, "DNS is allowed over UDP only; large responses need TCP").fix("add {protocol: TCP, port: %d} beside UDP/%d", port, port)
+		return
+	}
+	const nativeFix = "add - {to: [{network: dns}], ports: [{protocol: UDP, port: %d}, {protocol: TCP, port: %d}]}; %s"
+	if configKnown && l.view.NoDNS {
+		f.fix(nativeFix, port, port, "allowDNS is false in this daemon's configuration")
+	} else {
+		f.fix(nativeFix, port, port, "Bulkhead's own allowDNS, on by default, does the same").as(Note)
 	}
 }
 
 // deniesDNS reports a Deny rule that includes the cluster's resolvers, unless it denies everything.
 func (l *linter) deniesDNS(r *rule) {
-	asked := ports{protocol: identity.UDP, low: l.dnsPorts[0], high: l.dnsPorts[0]}
-	if r.dir != policy.Egress || r.Action != policy.ActionDeny || !asked.within(r.ports) || len(r.Peers)+len(r.Ports) == 0 {
+	if r.dir != policy.Egress || r.Action != policy.ActionDeny {
 		return
 	}
-	if !slices.ContainsFunc(r.peers, func(p peer) bool {
-		return (p.kind != policy.PeerNetwork || p.name != policy.NetworkWorld) && p.kind != policy.PeerService && l.mayResolve(p)
-	}) {
+	deniesEverything := len(r.Peers) == 0 && len(r.Ports) == 0
+	if deniesEverything || !singlePort(identity.UDP, l.dnsPorts[0]).within(r.ports) {
 		return
 	}
-	if !l.anyDNSRule(r.of, func(first *rule) bool {
-		return first.before(r) && l.opensDNS(first, identity.UDP) && r.subject.within(first.subject)
-	}) {
-		l.add(r.of, r.path(), checkDNSDenied, "the rule also denies queries to the cluster's resolvers, so name resolution fails").
+	includesResolver := func(p peer) bool {
+		return !p.isNetwork(policy.NetworkWorld) && p.kind != policy.PeerService && l.mayResolve(p)
+	}
+	allowsEarlier := func(other *rule) bool {
+		return other.before(r) && l.opensDNS(other, identity.UDP) && r.subject.within(other.subject)
+	}
+	if slices.ContainsFunc(r.peers, includesResolver) && !l.anyDNSRule(r.owner, allowsEarlier) {
+		l.add(r.owner, r.path(), checkDNSDenied, "the rule also denies queries to the cluster's resolvers, so name resolution fails").
 			fix("allow UDP and TCP port %d to them in a rule with higher precedence, or remove them from its peers", l.dnsPorts[0])
 	}
 }
@@ -199,11 +218,11 @@ func calledByName(x policy.Peer) bool {
 
 // eachMayQuery reports whether some rule allows DNS for each selected workload.
 func (l *linter) eachMayQuery(p *policy.Policy, subject pods) bool {
-	found, _ := l.matching(subject)
-	for _, w := range found {
+	selected, _ := l.matching(subject)
+	for _, w := range selected {
 		if !l.anyDNSRule(p, func(r *rule) bool { return l.opensDNS(r, identity.UDP) && r.subject.match(w) }) {
 			return false
 		}
 	}
-	return len(found) > 0
+	return len(selected) > 0
 }

@@ -93,8 +93,16 @@ func Worst(findings []Finding) (Severity, bool) {
 // sortFindings orders by position and then by descending severity, and removes duplicates.
 func sortFindings(list []Finding) []Finding {
 	slices.SortStableFunc(list, func(a, b Finding) int {
-		return cmp.Or(strings.Compare(a.File, b.File), a.Line-b.Line, a.Column-b.Column, int(b.Severity)-int(a.Severity),
-			strings.Compare(a.Policy, b.Policy), strings.Compare(a.Path, b.Path), strings.Compare(a.Check, b.Check), strings.Compare(a.Message, b.Message))
+		return cmp.Or(
+			strings.Compare(a.File, b.File),
+			a.Line-b.Line,
+			a.Column-b.Column,
+			int(b.Severity)-int(a.Severity),
+			strings.Compare(a.Policy, b.Policy),
+			strings.Compare(a.Path, b.Path),
+			strings.Compare(a.Check, b.Check),
+			strings.Compare(a.Message, b.Message),
+		)
 	})
 	return slices.Compact(list)
 }
@@ -105,12 +113,13 @@ func splitPlace(place string) (file string, line, column int) {
 	if !ok {
 		return place, 0, 0
 	}
-	if file, before, two := cutLast(rest); two {
-		return file, before, last
+	if file, line, ok := cutLast(rest); ok {
+		return file, line, last
 	}
 	return rest, last, 1
 }
 
+// cutLast splits a number from the end of "text:number".
 func cutLast(s string) (string, int, bool) {
 	i := strings.LastIndexByte(s, ':')
 	if i < 0 {

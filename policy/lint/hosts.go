@@ -14,7 +14,7 @@ func (l *linter) addressGroup(r *rule, path, name string) {
 	if slices.Contains(l.groups, name) {
 		return
 	}
-	f := l.add(r.of, path+".addressGroup", checkGroup, "AddressGroup %s does not exist, so the peer matches nothing", name).fix("add the AddressGroup")
+	f := l.add(r.owner, path+".addressGroup", checkGroup, "AddressGroup %s does not exist, so the peer matches nothing", name).fix("add the AddressGroup")
 	if near := policy.Nearest(name, l.groups); near != "" {
 		f.fix("write %s", near).replace(name, near)
 	}
@@ -23,10 +23,11 @@ func (l *linter) addressGroup(r *rule, path, name string) {
 // serviceEndpoints reports a Service that has neither a selector nor endpoints, such as an ExternalName.
 func (l *linter) serviceEndpoints(r *rule, path, name string) {
 	namespace, short, _ := strings.Cut(name, "/")
-	if slices.ContainsFunc(l.view.Services, func(s identity.KubeService) bool {
+	isEmpty := func(s identity.KubeService) bool {
 		return s.Name == short && s.Namespace == namespace && len(s.Selector)+len(s.Endpoints) == 0
-	}) {
-		l.add(r.of, path+".service", checkNobody, "Service %s has no selector and no known endpoints", name).
+	}
+	if slices.ContainsFunc(l.view.Services, isEmpty) {
+		l.add(r.owner, path+".service", checkNobody, "Service %s has no selector and no known endpoints", name).
 			fix("add its EndpointSlice to the inventory, or use dnsName for an ExternalName Service")
 	}
 }
@@ -35,15 +36,19 @@ func (l *linter) serviceEndpoints(r *rule, path, name string) {
 // on which the API server listens.
 func (l *linter) apiServerPort(r *rule, p ports, path string) bool {
 	const servicePort = 443
-	other := func(x peer) bool {
-		return x.kind != policy.PeerAPIServer && (x.kind != policy.PeerService || x.name != "default/kubernetes")
+	if l.view == nil || r.dir != policy.Egress || p.low != servicePort {
+		return false
 	}
-	if l.view == nil || r.dir != policy.Egress || p.low != servicePort || slices.ContainsFunc(r.peers, other) {
+	isOtherPeer := func(x peer) bool {
+		isAPIService := x.kind == policy.PeerService && x.name == "default/kubernetes"
+		return x.kind != policy.PeerAPIServer && !isAPIService
+	}
+	if slices.ContainsFunc(r.peers, isOtherPeer) {
 		return false
 	}
 	for _, e := range l.view.APIServer() {
-		if own := (ports{protocol: e.Protocol, low: int32(e.Port), high: int32(e.Port)}); !own.within(r.ports) {
-			f := l.add(r.of, path, checkServicePort, "%d is the port of Service default/kubernetes; the API server listens on %d", p.low, e.Port)
+		if !singlePort(e.Protocol, int32(e.Port)).within(r.ports) {
+			f := l.add(r.owner, path, checkServicePort, "%d is the port of Service default/kubernetes; the API server listens on %d", p.low, e.Port)
 			f.Service = "default/kubernetes"
 			f.fix("write port: %d", e.Port).replace(fmt.Sprint(p.low), fmt.Sprint(e.Port))
 			return true
@@ -76,7 +81,7 @@ func (l *linter) recorded(s *policy.Set) {
 		for _, r := range l.rules {
 			i := slices.IndexFunc(r.Peers, func(x policy.Peer) bool { return x.Network == policy.NetworkWorld })
 			if i >= 0 && r.peers[i].narrowed && r.subject.match(client) && readPort(port).within(r.ports) {
-				l.add(r.of, r.peerPath(i), checkWorld, "the recorded edge %s → %s %s is denied: world excludes nodes and the API server", client.Service, l.view.Peer(server), port).
+				l.add(r.owner, r.peerPath(i), checkWorld, "the recorded edge %s → %s %s is denied: world excludes nodes and the API server", client.Service, l.view.Peer(server), port).
 					fix("add an egress rule to {%s} on %s", fix, port)
 			}
 		}
@@ -86,5 +91,8 @@ func (l *linter) recorded(s *policy.Set) {
 // selectsHosts reports whether a peer selects the namespace by which OpenShift's policies select
 // the nodes.
 func (l *linter) selectsHosts(r *rule, p peer) bool {
-	return l.view != nil && l.view.HostNamespace() != nil && r.dir == policy.Ingress && p.pods.own.matchesAll() && p.pods.spaces.matches(l.view.HostNamespace())
+	if l.view == nil || l.view.HostNamespace() == nil || r.dir != policy.Ingress {
+		return false
+	}
+	return p.pods.own.matchesAll() && p.pods.namespaces.matches(l.view.HostNamespace())
 }

@@ -16,24 +16,25 @@ const defaultIdle = 30 * 24 * time.Hour
 
 // unused reports rules that have not been used recently.
 func (l *linter) unused(r *rule) {
-	if l.options.Used == nil || l.options.Now.IsZero() || r.of.Shadow {
+	if l.options.Used == nil || l.options.Now.IsZero() || r.owner.Shadow {
 		return
 	}
-	u := l.options.Used(r.of, r.dir, r.at)
+	u := l.options.Used(r.owner, r.dir, r.position)
 	last := u.Last
-	what := "was last used"
+	usage := "was last used"
 	if last.IsZero() {
 		last = u.Counted
-		what = "was never used since"
+		usage = "was never used since"
 	}
-	if u.Counted.IsZero() || l.options.Now.Sub(last) < l.options.Idle {
+	idle := l.options.Now.Sub(last)
+	if u.Counted.IsZero() || idle < l.options.Idle {
 		return
 	}
 	if u.Node != "" {
-		l.add(r.of, r.path(), checkIdle, "on node %s, the rule %s %s, %s ago", u.Node, what, day(last), inDays(l.options.Now.Sub(last))).
+		l.add(r.owner, r.path(), checkIdle, "on node %s, the rule %s %s, %s ago", u.Node, usage, day(last), inDays(idle)).
 			fix("other nodes may use it; check again without --node")
 		return
 	}
-	l.add(r.of, r.path(), checkIdle, "the rule %s %s, %s ago", what, day(last), inDays(l.options.Now.Sub(last))).
+	l.add(r.owner, r.path(), checkIdle, "the rule %s %s, %s ago", usage, day(last), inDays(idle)).
 		fix("remove it, or set expires if it covers rare traffic")
 }

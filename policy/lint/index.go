@@ -75,17 +75,7 @@ type owned struct {
 // podsIn lists the pods with an address in the block, sorted by address.
 func (l *linter) podsIn(block netip.Prefix) []owned {
 	if l.owned == nil {
-		l.owned = []owned{}
-		for _, w := range l.view.Workloads {
-			for _, a := range w.Addrs {
-				if !w.HostNetwork {
-					l.owned = append(l.owned, owned{a, w})
-				}
-			}
-		}
-		slices.SortFunc(l.owned, func(a, b owned) int {
-			return cmp.Or(a.addr.Compare(b.addr), strings.Compare(a.pod.Namespace+"/"+a.pod.Name, b.pod.Namespace+"/"+b.pod.Name))
-		})
+		l.owned = podAddresses(l.view)
 	}
 	from, _ := slices.BinarySearchFunc(l.owned, block.Masked().Addr(), func(o owned, a netip.Addr) int { return o.addr.Compare(a) })
 	to := from
@@ -93,4 +83,21 @@ func (l *linter) podsIn(block netip.Prefix) []owned {
 		to++
 	}
 	return l.owned[from:to]
+}
+
+// podAddresses lists the addresses of the pods on the pod network, sorted. The result is never nil.
+func podAddresses(view *identity.View) []owned {
+	out := []owned{}
+	for _, w := range view.Workloads {
+		if w.HostNetwork {
+			continue
+		}
+		for _, a := range w.Addrs {
+			out = append(out, owned{a, w})
+		}
+	}
+	slices.SortFunc(out, func(a, b owned) int {
+		return cmp.Or(a.addr.Compare(b.addr), strings.Compare(a.pod.Namespace+"/"+a.pod.Name, b.pod.Namespace+"/"+b.pod.Name))
+	})
+	return out
 }

@@ -32,8 +32,10 @@ func (l *linter) discountMissing() {
 	if len(l.options.Unread) == 0 || l.view == nil {
 		return
 	}
-	for i := range l.found {
-		if f := &l.found[i]; slices.Contains(absenceChecks, f.Check) || f.Check == checkTypo && !oneLetter(f.Old, f.New) {
+	for i := range l.findings {
+		f := &l.findings[i]
+		doubtfulTypo := f.Check == checkTypo && !oneLetter(f.Old, f.New)
+		if doubtfulTypo || slices.Contains(absenceChecks, f.Check) {
 			f.as(Note).Message += fmt.Sprintf(" (the inventory may be incomplete; not read: %s)", firstFew(l.options.Unread))
 		}
 	}

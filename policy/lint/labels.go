@@ -111,7 +111,7 @@ func (l labels) add(key string, c valueSet) {
 	l[key] = c
 }
 
-func (l labels) of(key string) valueSet {
+func (l labels) valuesOf(key string) valueSet {
 	if c, ok := l[key]; ok {
 		return c
 	}
@@ -150,7 +150,7 @@ func (l labels) contradiction() string {
 // within reports whether m matches every workload that l matches.
 func (l labels) within(m labels) bool {
 	for k, c := range m {
-		if !l.of(k).within(c) {
+		if !l.valuesOf(k).within(c) {
 			return false
 		}
 	}
@@ -160,7 +160,7 @@ func (l labels) within(m labels) bool {
 // disjoint reports whether no workload can be admitted by both.
 func (l labels) disjoint(m labels) bool {
 	for k, c := range m {
-		if l.of(k).and(c).empty() {
+		if l.valuesOf(k).and(c).empty() {
 			return true
 		}
 	}
@@ -179,8 +179,8 @@ func (l labels) matchesAll() bool {
 
 // pods selects workloads by their labels and those of their namespaces.
 type pods struct {
-	spaces labels
-	own    labels
+	namespaces labels
+	own        labels
 }
 
 // inNamespace returns a selector for the pods in one namespace that match own.
@@ -194,10 +194,10 @@ func (p pods) match(w *identity.Workload) bool {
 
 // matchWherever is like match, but also matches host-network workloads.
 func (p pods) matchWherever(w *identity.Workload) bool {
-	return p.spaces.matches(spaceLabels(w)) && p.own.matchesPod(w)
+	return p.namespaces.matches(namespaceLabels(w)) && p.own.matchesPod(w)
 }
 
-func spaceLabels(w *identity.Workload) identity.Labels {
+func namespaceLabels(w *identity.Workload) identity.Labels {
 	if w.NamespaceLabels[nameLabel] != "" {
 		return w.NamespaceLabels
 	}
@@ -206,8 +206,10 @@ func spaceLabels(w *identity.Workload) identity.Labels {
 	return out
 }
 
-func (p pods) within(q pods) bool { return p.spaces.within(q.spaces) && p.own.within(q.own) }
+func (p pods) within(q pods) bool { return p.namespaces.within(q.namespaces) && p.own.within(q.own) }
 
-func (p pods) disjoint(q pods) bool { return p.spaces.disjoint(q.spaces) || p.own.disjoint(q.own) }
+func (p pods) disjoint(q pods) bool {
+	return p.namespaces.disjoint(q.namespaces) || p.own.disjoint(q.own)
+}
 
-func (p pods) never() bool { return p.spaces.contradiction() != "" || p.own.contradiction() != "" }
+func (p pods) never() bool { return p.namespaces.contradiction() != "" || p.own.contradiction() != "" }

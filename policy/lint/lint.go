@@ -14,13 +14,16 @@ import (
 
 // Options configure [Check].
 type Options struct {
-	Now     time.Time                                                // the current time; if zero, the checks of expiry and use are skipped
-	Soon    time.Duration                                            // how long before its expiry a rule is reported; default 14 days
-	Bound   int                                                      // maximum number of rule pairs to compare; default 5,000,000
-	Used    func(p *policy.Policy, d policy.Direction, rule int) Use // returns when a rule was last used; may be nil
-	Idle    time.Duration                                            // how long a rule may be unused before it is reported; default 30 days
-	Partial bool                                                     // the view has only some namespaces, and the others are not checked
-	Strict  bool                                                     // the view includes a daemon's configuration, so its networks and NoDNS are authoritative
+	Now   time.Time     // the current time; if zero, the checks of expiry and use are skipped
+	Soon  time.Duration // how long before its expiry a rule is reported; default 14 days
+	Bound int           // maximum number of rule pairs to compare; default 5,000,000
+
+	// Used returns when a rule was last used. It may be nil.
+	Used func(p *policy.Policy, d policy.Direction, rule int) Use
+
+	Idle    time.Duration // how long a rule may be unused before it is reported; default 30 days
+	Partial bool          // the view has only some namespaces, and the others are not checked
+	Strict  bool          // the view includes a daemon's configuration, so its networks and NoDNS are authoritative
 
 	// Unread names objects or files that may define workloads missing from the view. Findings about
 	// missing workloads are then notes.
@@ -41,20 +44,9 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	o.Soon = cmp.Or(o.Soon, defaultSoon)
 	o.Idle = cmp.Or(o.Idle, defaultIdle)
 	o.Bound = cmp.Or(o.Bound, defaultBound)
-	l := &linter{view: v, options: o, hints: map[string]string{}, meant: map[[2]string]string{}}
+	l := &linter{view: v, options: o, hints: map[string]string{}, suggestions: map[[2]string]string{}}
 	for _, p := range slices.Concat(s.Policies(), s.Shadows()) {
-		if p.Kind == policy.KindAddressGroup {
-			l.groups = append(l.groups, p.Name)
-			continue
-		}
-		l.policies = append(l.policies, p)
-		for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-			for i := range p.Rules(d) {
-				r := readRule(p, d, i)
-				r.index = len(l.rules)
-				l.rules = append(l.rules, r)
-			}
-		}
+		l.load(p)
 	}
 	if v != nil {
 		l.past = v.Past(o.Now)
@@ -74,7 +66,7 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	l.recorded(s)
 	l.nodePortBypass(s)
 	l.discountMissing()
-	return sortFindings(l.found)
+	return sortFindings(l.findings)
 }
 
 // linter holds the state of one call of Check.
@@ -88,17 +80,39 @@ type linter struct {
 	known    vocabulary
 	dnsRules dnsRules
 	pairs    int // number of rule pairs compared so far
-	found    []Finding
+	findings []Finding
 
-	dnsPorts  []int32              // ports on which resolvers listen
-	resolvers []*identity.Workload // workloads that listen on a resolver port
-	owned     []owned              // see podsIn
-	hints     map[string]string    // see hint
-	meant     map[[2]string]string // see nearest
-	compared  int                  // number of values that nearest has searched
+	dnsPorts    []int32              // ports on which resolvers listen
+	resolvers   []*identity.Workload // workloads that listen on a resolver port
+	owned       []owned              // see podsIn
+	hints       map[string]string    // see hint
+	suggestions map[[2]string]string // see nearest
+	compared    int                  // number of values that nearest has searched
 
 	placed *policy.Policy // the policy whose positions are cached in places
 	places *policy.Positions
+}
+
+// load adds a policy and its rules, or the name of an AddressGroup.
+func (l *linter) load(p *policy.Policy) {
+	if p.Kind == policy.KindAddressGroup {
+		l.groups = append(l.groups, p.Name)
+		return
+	}
+	l.policies = append(l.policies, p)
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		for i := range p.Rules(d) {
+			r := readRule(p, d, i)
+			r.index = len(l.rules)
+			l.rules = append(l.rules, r)
+		}
+	}
+}
+
+// countPair counts the comparison of two rules, and reports whether it is within the limit.
+func (l *linter) countPair() bool {
+	l.pairs++
+	return l.pairs <= l.options.Bound
 }
 
 // add records a finding at a path of a policy, unless the policy ignores the check.
@@ -109,8 +123,8 @@ func (l *linter) add(p *policy.Policy, path, check, format string, args ...any) 
 	if check != checkIgnore && ignores(p, check) {
 		return &f
 	}
-	l.found = append(l.found, f)
-	return &l.found[len(l.found)-1]
+	l.findings = append(l.findings, f)
+	return &l.findings[len(l.findings)-1]
 }
 
 // at returns the position of a field. It caches the positions of the last policy, because
@@ -206,9 +220,9 @@ func (l *linter) expiry(r *rule) {
 	path := r.path() + ".expires"
 	switch left := r.Expires.Sub(l.options.Now); {
 	case left <= 0:
-		l.add(r.of, path, checkExpired, "the rule expired on %s and has no effect", day(r.Expires)).fix("remove it, or give it a later date")
+		l.add(r.owner, path, checkExpired, "the rule expired on %s and has no effect", day(r.Expires)).fix("remove it, or give it a later date")
 	case left < l.options.Soon:
-		l.add(r.of, path, checkExpires, "the rule expires on %s, in %s", day(r.Expires), inDays(left)).fix("give it a later date if it is still needed")
+		l.add(r.owner, path, checkExpires, "the rule expires on %s, in %s", day(r.Expires), inDays(left)).fix("give it a later date if it is still needed")
 	}
 }
 

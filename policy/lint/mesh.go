@@ -12,18 +12,24 @@ func (l *linter) mesh(p *policy.Policy) {
 	if l.view == nil || !p.Isolates(policy.Ingress) || len(p.Spec.Ingress) == 0 {
 		return
 	}
-	found, _ := l.matching(subjectOf(p))
-	tunnel := ports{protocol: identity.TCP, low: meshPort, high: meshPort}
-	for _, w := range found {
-		if !inMesh(w) || slices.ContainsFunc(l.rules, func(r *rule) bool {
-			return r.dir == policy.Ingress && r.Action == policy.ActionAllow && tunnel.within(r.ports) && r.subject.match(w)
-		}) {
+	selected, _ := l.matching(subjectOf(p))
+	for _, w := range selected {
+		if !inMesh(w) || l.allowsTunnel(w) {
 			continue
 		}
 		l.add(p, "spec.ingress", checkMesh, "%s/%s is in an ambient mesh, whose connections arrive on TCP %d, and no rule allows that port", w.Namespace, w.Name, meshPort).
 			fix("add an ingress rule for {protocol: TCP, port: %d} from the mesh's members", meshPort)
 		return
 	}
+}
+
+// allowsTunnel reports whether any rule allows ingress to a workload on meshPort.
+func (l *linter) allowsTunnel(w *identity.Workload) bool {
+	tunnel := singlePort(identity.TCP, meshPort)
+	return slices.ContainsFunc(l.rules, func(r *rule) bool {
+		allowsIngress := r.dir == policy.Ingress && r.Action == policy.ActionAllow
+		return allowsIngress && tunnel.within(r.ports) && r.subject.match(w)
+	})
 }
 
 // meshPort is the port of HBONE, Istio's tunnel between members of an ambient mesh.
@@ -34,5 +40,5 @@ func inMesh(w *identity.Workload) bool {
 	if own := w.Labels[label]; own != "" {
 		return own == "ambient"
 	}
-	return spaceLabels(w)[label] == "ambient"
+	return namespaceLabels(w)[label] == "ambient"
 }

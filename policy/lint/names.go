@@ -14,7 +14,9 @@ const maxWords = 2000
 
 // word is a label key or label value that occurs in a policy.
 type word struct {
-	of, key, value string // of is "workloads" or "namespaces"; if value is empty, the word is the key
+	scope string // "workloads" or "namespaces"
+	key   string
+	value string // if it is empty, the word is the key
 }
 
 func (w word) text() string {
@@ -27,9 +29,9 @@ func (w word) text() string {
 // group returns a map key shared by all words that w could be confused with.
 func (w word) group() word {
 	if w.value == "" {
-		return word{of: w.of}
+		return word{scope: w.scope}
 	}
-	return word{of: w.of, key: w.key, value: "*"}
+	return word{scope: w.scope, key: w.key, value: "*"}
 }
 
 // labelTypos compares the labels of policies when there is no inventory. It notes a label that is used once and differs by
@@ -41,20 +43,22 @@ func (l *linter) labelTypos() {
 	count := map[word]int{}
 	groups := map[word][]word{}
 	learn := func(w word) {
-		if count[w]++; count[w] == 1 {
+		count[w]++
+		if count[w] == 1 {
 			groups[w.group()] = append(groups[w.group()], w)
 		}
 	}
-	l.everySelector(func(_ *policy.Policy, of string, u use) {
-		learn(word{of: of, key: u.key})
+	l.everySelector(func(_ *policy.Policy, scope string, u use) {
+		learn(word{scope: scope, key: u.key})
 		if u.value != "" {
-			learn(word{of, u.key, u.value})
+			learn(word{scope, u.key, u.value})
 		}
 	})
-	l.everySelector(func(p *policy.Policy, of string, u use) {
-		w := word{of, u.key, u.value}
+	l.everySelector(func(p *policy.Policy, scope string, u use) {
+		w := word{scope, u.key, u.value}
 		path := u.path
-		if key := (word{of: of, key: u.key}); count[key] == 1 {
+		key := word{scope: scope, key: u.key}
+		if count[key] == 1 {
 			w = key
 			path = u.keyPath
 		}
@@ -62,7 +66,7 @@ func (l *linter) labelTypos() {
 		if count[w] != 1 || !ok {
 			return
 		}
-		l.add(p, path, checkTypo, "label %s of %s is used here only; %s is used %d times", w.name(), of, near.name(), count[near]).
+		l.add(p, path, checkTypo, "label %s of %s is used here only; %s is used %d times", w.name(), scope, near.name(), count[near]).
 			fix("write %s if it is meant", near.text()).replace(w.text(), near.text()).as(Note)
 	})
 }
@@ -87,10 +91,10 @@ func typoOf(w word, among []word, count map[word]int) (word, bool) {
 }
 
 // everySelector calls visit for every key and value of every selector.
-func (l *linter) everySelector(visit func(p *policy.Policy, of string, u use)) {
-	each := func(p *policy.Policy, of, path string, s *metav1.LabelSelector) {
+func (l *linter) everySelector(visit func(p *policy.Policy, scope string, u use)) {
+	each := func(p *policy.Policy, scope, path string, s *metav1.LabelSelector) {
 		for _, u := range uses(path, s) {
-			visit(p, of, u)
+			visit(p, scope, u)
 		}
 	}
 	for _, p := range l.policies {
@@ -99,8 +103,8 @@ func (l *linter) everySelector(visit func(p *policy.Policy, of string, u use)) {
 	}
 	for _, r := range l.rules {
 		for i, x := range r.Peers {
-			each(r.of, "workloads", r.peerPath(i)+".podSelector", x.PodSelector)
-			each(r.of, "namespaces", r.peerPath(i)+".namespaceSelector", x.NamespaceSelector)
+			each(r.owner, "workloads", r.peerPath(i)+".podSelector", x.PodSelector)
+			each(r.owner, "namespaces", r.peerPath(i)+".namespaceSelector", x.NamespaceSelector)
 		}
 	}
 }

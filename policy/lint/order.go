@@ -26,59 +26,60 @@ func isRelevant(q, p *policy.Policy) bool {
 
 // priority returns the priority of the rule's policy, or the default.
 func (r *rule) priority() int32 {
-	if r.of.Spec.Priority == 0 && !tiered(r.of) {
+	if r.owner.Spec.Priority == 0 && !tiered(r.owner) {
 		return defaultPriority
 	}
-	return r.of.Spec.Priority
+	return r.owner.Spec.Priority
 }
 
 const defaultPriority = 1000
 
-// before reports whether b is always evaluated before a.
+// before reports whether r is always evaluated before other.
 //
 // Tiers are evaluated in order. The admin and baseline tiers are ordered by priority, name and position. Namespaced
 // policies are ordered by priority, and then Deny before Allow.
-func (b *rule) before(a *rule) bool {
-	x := &b.of.Spec
-	y := &a.of.Spec
-	if x.Tier != y.Tier {
-		return tierOrder(x.Tier) < tierOrder(y.Tier)
+func (r *rule) before(other *rule) bool {
+	switch {
+	case r.tier() != other.tier():
+		return tierOrder[r.tier()] < tierOrder[other.tier()]
+	case r.priority() != other.priority():
+		return r.priority() < other.priority()
+	case r.tier() == policy.NamespaceTier:
+		return r.Action == policy.ActionDeny && other.Action != policy.ActionDeny
+	case r.owner != other.owner:
+		return r.owner.Name < other.owner.Name
 	}
-	if p, q := b.priority(), a.priority(); p != q {
-		return p < q
-	}
-	if x.Tier == policy.NamespaceTier {
-		return b.Action == policy.ActionDeny && a.Action != policy.ActionDeny
-	}
-	if b.of != a.of {
-		return b.of.Name < a.of.Name
-	}
-	return b.at < a.at
+	return r.position < other.position
 }
 
-func tierOrder(t policy.Tier) int {
-	return map[policy.Tier]int{policy.AdminTier: 0, policy.NamespaceTier: 1, policy.BaselineTier: 2}[t]
-}
+func (r *rule) tier() policy.Tier { return r.owner.Spec.Tier }
+
+var tierOrder = map[policy.Tier]int{policy.AdminTier: 0, policy.NamespaceTier: 1, policy.BaselineTier: 2}
 
 // anchor is a namespace name and a label that a rule's subject requires. A rule can be covered only
 // by rules with the same anchor or with none.
 type anchor struct {
 	dir        policy.Direction
-	space      string // empty if no single namespace is required
+	namespace  string // empty if no single namespace is required
 	key, value string // empty if no single label value is required
 }
 
 // order finds shadowed, redundant and contradictory rules.
 func (l *linter) order() {
 	live := slices.DeleteFunc(slices.Clone(l.rules), func(r *rule) bool {
-		return !l.options.Now.IsZero() && r.expired(l.options.Now) || r.subject.never() || l.isIneffective(r)
+		expired := !l.options.Now.IsZero() && r.expired(l.options.Now)
+		return expired || r.subject.never() || l.isIneffective(r)
 	})
 	o := &ordering{
-		linter: l, live: live, gone: map[*rule]bool{}, byAnchor: map[anchor][]*rule{}, byTier: map[policy.Tier]map[policy.Action][]*rule{},
+		linter:      l,
+		live:        live,
+		ineffective: map[*rule]bool{},
+		byAnchor:    map[anchor][]*rule{},
+		byTier:      map[policy.Tier]map[policy.Action][]*rule{},
 	}
 	for _, r := range live {
 		a := r.anchors()[0]
-		t := r.of.Spec.Tier
+		t := r.tier()
 		o.byAnchor[a] = append(o.byAnchor[a], r)
 		if o.byTier[t] == nil {
 			o.byTier[t] = map[policy.Action][]*rule{}
@@ -90,21 +91,21 @@ func (l *linter) order() {
 	}
 	o.collisions()
 	if o.pairs > o.options.Bound && len(live) > 0 {
-		l.add(live[0].of, "", checkTooMany, "%d rules are too many to compare pairwise; shadowed and redundant ones may be missing", len(live)).
+		l.add(live[0].owner, "", checkTooMany, "%d rules are too many to compare pairwise; shadowed and redundant ones may be missing", len(live)).
 			fix("lint one namespace at a time")
 	}
 }
 
 // isIneffective reports whether the rule has no effect because policyTypes omits its direction.
 func (l *linter) isIneffective(r *rule) bool {
-	return !tiered(r.of) && len(r.of.Spec.PolicyTypes) > 0 && !slices.Contains(r.of.Spec.PolicyTypes, typeOf(r.dir))
+	return !tiered(r.owner) && len(r.owner.Spec.PolicyTypes) > 0 && !slices.Contains(r.owner.Spec.PolicyTypes, typeOf(r.dir))
 }
 
 // anchors lists the anchors of the rules that may cover r, starting with its own.
 func (r *rule) anchors() []anchor {
-	spaces := []string{""}
-	if c, ok := r.subject.spaces[nameLabel]; ok && c.single() {
-		spaces = []string{c.values[0], ""}
+	namespaces := []string{""}
+	if c, ok := r.subject.namespaces[nameLabel]; ok && c.single() {
+		namespaces = []string{c.values[0], ""}
 	}
 	var keys []string
 	for k, c := range r.subject.own {
@@ -114,11 +115,11 @@ func (r *rule) anchors() []anchor {
 	}
 	slices.Sort(keys)
 	var out []anchor
-	for _, space := range spaces {
+	for _, namespace := range namespaces {
 		for _, k := range keys {
-			out = append(out, anchor{r.dir, space, k, r.subject.own[k].values[0]})
+			out = append(out, anchor{r.dir, namespace, k, r.subject.own[k].values[0]})
 		}
-		out = append(out, anchor{dir: r.dir, space: space})
+		out = append(out, anchor{dir: r.dir, namespace: namespace})
 	}
 	return out
 }
@@ -126,20 +127,23 @@ func (r *rule) anchors() []anchor {
 // ordering holds the state of one call of linter.order.
 type ordering struct {
 	*linter
-	live     []*rule
-	byAnchor map[anchor][]*rule
-	byTier   map[policy.Tier]map[policy.Action][]*rule
-	gone     map[*rule]bool // rules that were reported as ineffective, and therefore no longer cover others
+	live        []*rule
+	byAnchor    map[anchor][]*rule
+	byTier      map[policy.Tier]map[policy.Action][]*rule
+	ineffective map[*rule]bool // rules that were reported as ineffective, and therefore no longer cover others
 }
 
 // candidates calls visit for every rule that may cover r.
 func (o *ordering) candidates(r *rule, visit func(*rule)) {
 	for _, a := range r.anchors() {
 		for _, b := range o.byAnchor[a] {
-			if o.pairs++; o.pairs > o.options.Bound {
+			if !o.countPair() {
 				return
 			}
-			if b != r && !o.gone[b] && b.Action != policy.ActionPass && isRelevant(b.of, r.of) && b.outlives(r) && r.intersects(b) && r.subject.within(b.subject) {
+			if b == r || o.ineffective[b] || b.Action == policy.ActionPass {
+				continue
+			}
+			if isRelevant(b.owner, r.owner) && b.outlives(r) && r.intersects(b) && r.subject.within(b.subject) {
 				visit(b)
 			}
 		}
@@ -155,23 +159,33 @@ func (o *ordering) checkRule(r *rule) {
 	o.candidates(r, func(b *rule) {
 		switch {
 		case b.before(r):
-			if b.of.Spec.Tier == r.of.Spec.Tier || b.of.Spec.Tier == policy.AdminTier && !o.mayBePassed(b, r) {
+			if b.tier() == r.tier() || (b.tier() == policy.AdminTier && !o.mayBePassed(b, r)) {
 				before = append(before, b)
 			}
-		case b.Action == r.Action && b.of.Spec.Tier == r.of.Spec.Tier && !(r.coveredBy(b) && b.coveredBy(r) && b.index > r.index) && !o.between(r, b):
+		case o.canReplace(b, r):
 			same = append(same, b)
 		}
 	})
 	if used, all := cover(r, before); all {
-		o.gone[r] = true
+		o.ineffective[r] = true
 		o.reportShadowed(r, used)
 		return
 	}
 	same = slices.DeleteFunc(append(same, before...), func(b *rule) bool { return b.Action != r.Action })
 	if used, all := cover(r, same); all {
-		o.gone[r] = true
+		o.ineffective[r] = true
 		o.redundant(r, used)
 	}
+}
+
+// canReplace reports whether b, which is not evaluated before r, would give r's traffic the same verdict without r. Of
+// two equivalent rules, only the earlier one can replace the other.
+func (o *ordering) canReplace(b, r *rule) bool {
+	if b.Action != r.Action || b.tier() != r.tier() {
+		return false
+	}
+	isLaterCopy := b.index > r.index && r.coveredBy(b) && b.coveredBy(r)
+	return !isLaterCopy && !o.between(r, b)
 }
 
 // reportShadowed reports a rule that earlier rules shadow.
@@ -181,27 +195,25 @@ func (o *ordering) reportShadowed(r *rule, by []*rule) {
 		o.redundant(r, by)
 		return
 	}
-	equal := first.of.Spec.Tier == r.of.Spec.Tier && first.priority() == r.priority() && first.coveredBy(r)
-	if equal && len(by) == 1 && first.of.Spec.Tier == policy.NamespaceTier {
-		o.add(r.of, r.path(), checkContradiction, "it allows exactly what %s denies at the same priority; the denial wins", first).
+	equal := first.tier() == r.tier() && first.priority() == r.priority() && first.coveredBy(r)
+	if equal && len(by) == 1 && first.tier() == policy.NamespaceTier {
+		o.add(r.owner, r.path(), checkContradiction, "it allows exactly what %s denies at the same priority; the denial wins", first).
 			fix("remove one of them, or give one policy a lower priority number")
 		return
 	}
-	f := o.add(r.of, r.path(), checkShadowed, "it never takes effect: everything that it %s is %s earlier by %s", verb(r.Action), done(first.Action), names(by))
-	if r.of.Spec.Tier == first.of.Spec.Tier {
+	f := o.add(r.owner, r.path(), checkShadowed, "it never takes effect: everything that it %s is %s earlier by %s", verbs[r.Action], participles[first.Action], names(by))
+	if r.tier() == first.tier() {
 		f.fix("remove it, or raise its precedence")
 	} else {
-		f.fix("remove it, or have the %s tier pass it on", first.of.Spec.Tier)
+		f.fix("remove it, or have the %s tier pass it on", first.tier())
 	}
 }
 
-func verb(a policy.Action) string {
-	return map[policy.Action]string{policy.ActionAllow: "allows", policy.ActionDeny: "denies", policy.ActionPass: "passes on"}[a]
-}
-
-func done(a policy.Action) string {
-	return map[policy.Action]string{policy.ActionAllow: "allowed", policy.ActionDeny: "denied", policy.ActionPass: "passed on"}[a]
-}
+// The words for actions in messages.
+var (
+	verbs       = map[policy.Action]string{policy.ActionAllow: "allows", policy.ActionDeny: "denies", policy.ActionPass: "passes on"}
+	participles = map[policy.Action]string{policy.ActionAllow: "allowed", policy.ActionDeny: "denied", policy.ActionPass: "passed on"}
+)
 
 // names formats the first few rules or ports for a message, such as "TCP/80, UDP/53".
 func names[T fmt.Stringer](list []T) string {
@@ -213,9 +225,9 @@ func names[T fmt.Stringer](list []T) string {
 }
 
 func (o *ordering) redundant(r *rule, by []*rule) {
-	f := o.add(r.of, r.path(), checkRedundant, "everything that it %s is %s already by %s", verb(r.Action), done(r.Action), names(by))
+	f := o.add(r.owner, r.path(), checkRedundant, "everything that it %s is %s already by %s", verbs[r.Action], participles[r.Action], names(by))
 	f.fix("remove it, unless the others may be removed first")
-	if slices.ContainsFunc(by, func(b *rule) bool { return b.of != r.of }) {
+	if slices.ContainsFunc(by, func(b *rule) bool { return b.owner != r.owner }) {
 		f.as(Note)
 	}
 }
@@ -228,10 +240,10 @@ func (o *ordering) mayBePassed(b, r *rule) bool {
 // between reports whether a rule with a different action, evaluated between r and b, may match traffic of r. If so, b
 // does not make r redundant.
 func (o *ordering) between(r, b *rule) bool {
-	if r.of.Spec.Tier == policy.NamespaceTier && r.priority() == b.priority() {
+	if r.tier() == policy.NamespaceTier && r.priority() == b.priority() {
 		return false
 	}
-	for action, list := range o.byTier[r.of.Spec.Tier] {
+	for action, list := range o.byTier[r.tier()] {
 		if action != r.Action && o.overlaps(r, list, func(x *rule) bool { return !x.before(r) && x.before(b) }) {
 			return true
 		}
@@ -243,7 +255,7 @@ func (o *ordering) between(r, b *rule) bool {
 // reached it returns true, which suppresses the finding.
 func (o *ordering) overlaps(r *rule, list []*rule, counts func(*rule) bool) bool {
 	for _, x := range list {
-		if o.pairs++; o.pairs > o.options.Bound {
+		if !o.countPair() {
 			return true
 		}
 		if counts(x) && !x.disjoint(r) {
@@ -261,8 +273,8 @@ func (o *ordering) collisions() {
 	}
 	groups := map[level][]*rule{}
 	for _, r := range o.live {
-		if r.of.Spec.Tier != policy.NamespaceTier {
-			k := level{r.of.Spec.Tier, r.of.Spec.Priority}
+		if r.tier() != policy.NamespaceTier {
+			k := level{r.tier(), r.owner.Spec.Priority}
 			groups[k] = append(groups[k], r)
 		}
 	}
@@ -270,15 +282,18 @@ func (o *ordering) collisions() {
 	for _, list := range groups {
 		for i, a := range list {
 			for _, b := range list[:i] {
-				if o.pairs++; o.pairs > o.options.Bound {
+				if !o.countPair() {
 					return
 				}
-				pair := [2]*policy.Policy{a.of, b.of}
-				if a.of == b.of || reported[pair] || a.Action == b.Action || !isRelevant(b.of, a.of) || a.disjoint(b) {
+				pair := [2]*policy.Policy{a.owner, b.owner}
+				if a.owner == b.owner || reported[pair] {
+					continue
+				}
+				if a.Action == b.Action || !isRelevant(b.owner, a.owner) || a.disjoint(b) {
 					continue
 				}
 				reported[pair] = true
-				o.add(a.of, "spec.priority", checkCollision, "%s and %s have the same priority %d and different verdicts; they are evaluated in order of name", a, b, a.of.Spec.Priority).
+				o.add(a.owner, "spec.priority", checkCollision, "%s and %s have the same priority %d and different verdicts; they are evaluated in order of name", a, b, a.owner.Spec.Priority).
 					fix("give one of them another priority")
 			}
 		}

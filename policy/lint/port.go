@@ -25,11 +25,11 @@ func (l *linter) servers(r *rule) (list []*identity.Workload, known bool) {
 	for _, p := range r.peers {
 		switch p.kind {
 		case policy.PeerPods:
-			found, _ := l.matching(p.pods)
-			list = append(list, found...)
+			matches, _ := l.matching(p.pods)
+			list = append(list, matches...)
 		case policy.PeerService:
-			space, name, _ := strings.Cut(p.name, "/")
-			list = append(list, l.view.Behind(space, name)...)
+			namespace, name, _ := strings.Cut(p.name, "/")
+			list = append(list, l.view.Behind(namespace, name)...)
 		default:
 			return nil, false
 		}
@@ -43,10 +43,10 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 	path := r.portPath(i)
 	switch {
 	case p.name != "" && r.dir == policy.Egress && !slices.ContainsFunc(r.peers, hasNames):
-		l.add(r.of, path+".port", checkNever, "port name %q is resolved against the server's container ports, and these peers are not workloads", p.name).
+		l.add(r.owner, path+".port", checkNever, "port name %q is resolved against the server's container ports, and these peers are not workloads", p.name).
 			fix("write the port's number")
 	case p.protocol.IsICMP() && l.otherFamily(r, p.protocol):
-		l.add(r.of, path+".protocol", checkNever, "%s does not apply to these peers, which are all in the other address family", p.protocol).
+		l.add(r.owner, path+".protocol", checkNever, "%s does not apply to these peers, which are all in the other address family", p.protocol).
 			fix("write %s", otherICMP(p.protocol)).replace(p.protocol.String(), otherICMP(p.protocol).String())
 	case l.apiServerPort(r, p, path+".port"):
 	case !known || len(servers) == 0:
@@ -75,44 +75,61 @@ func otherICMP(p identity.Protocol) identity.Protocol {
 	return identity.ICMP
 }
 
-func (l *linter) otherFamily(r *rule, p identity.Protocol) bool {
-	return !slices.ContainsFunc(r.peers, func(x peer) bool {
-		return x.kind != policy.PeerIPBlock || slices.ContainsFunc(x.ranges, func(b netip.Prefix) bool { return b.Addr().Is4() == (p == identity.ICMP) })
-	})
+// otherFamily reports whether all peers are blocks outside the address family of an ICMP version.
+func (l *linter) otherFamily(r *rule, icmp identity.Protocol) bool {
+	wantIPv4 := icmp == identity.ICMP
+	inFamily := func(block netip.Prefix) bool { return block.Addr().Is4() == wantIPv4 }
+	for _, p := range r.peers {
+		if p.kind != policy.PeerIPBlock || slices.ContainsFunc(p.ranges, inFamily) {
+			return false
+		}
+	}
+	return true
 }
 
+var portProtocols = []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP}
+
+// namesForAllProtocols reports whether the rule has a port name for each protocol. ClusterNetworkPolicy and Calico can
+// name a port without a protocol, which is read in this way.
+func (r *rule) namesForAllProtocols(name string) bool {
+	for _, protocol := range portProtocols {
+		if !slices.ContainsFunc(r.ports, func(p ports) bool { return p.name == name && p.protocol == protocol }) {
+			return false
+		}
+	}
+	return true
+}
+
+// portName reports a port name that no server declares.
 func (l *linter) portName(r *rule, p ports, path string, servers []*identity.Workload) {
-	// ClusterNetworkPolicy and Calico can name a port without a protocol, which becomes one port for each protocol.
-	protocols := []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP}
-	anyProtocol := !slices.ContainsFunc(protocols, func(protocol identity.Protocol) bool {
-		return !slices.ContainsFunc(r.ports, func(q ports) bool { return q.name == p.name && q.protocol == protocol })
-	})
+	anyProtocol := r.namesForAllProtocols(p.name)
 	if anyProtocol && p.protocol != identity.TCP {
 		return
 	}
 	var names []string
-	others := map[identity.Protocol]bool{}
+	otherProtocols := map[identity.Protocol]bool{}
 	for _, w := range servers {
 		for _, c := range w.Ports {
+			protocolMatches := anyProtocol || c.Protocol == p.protocol
 			switch {
-			case c.Name == p.name && (anyProtocol || c.Protocol == p.protocol):
+			case c.Name == p.name && protocolMatches:
 				return
 			case c.Name == p.name:
-				others[c.Protocol] = true
-			case (anyProtocol || c.Protocol == p.protocol) && c.Name != "" && !slices.Contains(names, c.Name):
+				otherProtocols[c.Protocol] = true
+			case protocolMatches && c.Name != "" && !slices.Contains(names, c.Name):
 				names = append(names, c.Name)
 			}
 		}
 	}
 	slices.Sort(names)
-	what := p.protocol.String() + " port"
+	noun := p.protocol.String() + " port"
 	if anyProtocol {
-		what = "port"
+		noun = "port"
 	}
-	f := l.add(r.of, path, checkPortName, "no matching workload has a %s named %q", what, p.name)
+	f := l.add(r.owner, path, checkPortName, "no matching workload has a %s named %q", noun, p.name)
 	near := policy.Nearest(p.name, names)
-	for _, protocol := range protocols {
-		if others[protocol] {
+	for _, protocol := range portProtocols {
+		if otherProtocols[protocol] {
 			f.fix("%q is a %s port there: write protocol: %s", p.name, protocol, protocol)
 			return
 		}
@@ -132,8 +149,9 @@ func (l *linter) servicePort(r *rule, x policy.Port, p ports, path string, serve
 	if x.Port == nil || x.Port.Type != intstr.Int || x.EndPort != nil || !p.protocol.HasPorts() {
 		return
 	}
+	isPort := func(c identity.ContainerPort) bool { return c.Protocol == p.protocol && int32(c.Port) == p.low }
 	for _, w := range servers {
-		if slices.ContainsFunc(w.Ports, func(c identity.ContainerPort) bool { return c.Protocol == p.protocol && int32(c.Port) == p.low }) {
+		if slices.ContainsFunc(w.Ports, isPort) {
 			return
 		}
 	}
@@ -141,18 +159,12 @@ func (l *linter) servicePort(r *rule, x policy.Port, p ports, path string, serve
 		if key.Protocol != p.protocol || int32(key.Port) != p.low {
 			continue
 		}
-		var targets []string
-		for _, b := range l.view.Backends(key) {
-			if t := fmt.Sprint(b.Port); slices.Contains(servers, b.Workload) && int32(b.Port) != p.low && !slices.Contains(targets, t) {
-				targets = append(targets, t)
-			}
-		}
+		targets := l.otherTargetPorts(key, servers)
 		if len(targets) == 0 {
 			continue
 		}
-		slices.Sort(targets)
 		service := l.view.ServiceAt(key)
-		f := l.add(r.of, path, checkServicePort, "%d is the port of Service %s; its pods listen on %s", p.low, service, strings.Join(targets, ", "))
+		f := l.add(r.owner, path, checkServicePort, "%d is the port of Service %s; its pods listen on %s", p.low, service, strings.Join(targets, ", "))
 		f.Service = service
 		f.fix("write port: %s", targets[0])
 		if len(targets) == 1 {
@@ -160,4 +172,15 @@ func (l *linter) servicePort(r *rule, x policy.Port, p ports, path string, serve
 		}
 		return
 	}
+}
+
+// otherTargetPorts lists the ports on which servers back a Service port, except for that port's own number.
+func (l *linter) otherTargetPorts(key identity.VIPKey, servers []*identity.Workload) (targets []string) {
+	for _, b := range l.view.Backends(key) {
+		if b.Port != key.Port && slices.Contains(servers, b.Workload) {
+			targets = append(targets, fmt.Sprint(b.Port))
+		}
+	}
+	slices.Sort(targets)
+	return slices.Compact(targets)
 }

@@ -114,8 +114,11 @@ func Report(findings []Finding, version string) Log {
 	run.Tool.Driver = sarifDriver{Name: "bulkhead policy lint", Version: version, InformationURI: homepage}
 	for _, k := range kinds {
 		run.Tool.Driver.Rules = append(run.Tool.Driver.Rules, sarifRule{
-			ID: k.ID, ShortDescription: sarifText{k.Title}, FullDescription: sarifText{k.Why},
-			DefaultConfiguration: sarifConfig{k.Severity}, HelpURI: homepage + "/blob/main/docs/reference/lint.md#" + k.ID,
+			ID:                   k.ID,
+			ShortDescription:     sarifText{k.Title},
+			FullDescription:      sarifText{k.Why},
+			DefaultConfiguration: sarifConfig{k.Severity},
+			HelpURI:              homepage + "/blob/main/docs/reference/lint.md#" + k.ID,
 		})
 	}
 	for _, f := range findings {
@@ -126,28 +129,33 @@ func Report(findings []Finding, version string) Log {
 
 func result(f Finding) sarifResult {
 	r := sarifResult{
-		RuleID: f.Check, Level: f.Severity, Message: sarifText{f.text() + "."},
+		RuleID:       f.Check,
+		Level:        f.Severity,
+		Message:      sarifText{f.text() + "."},
 		RuleIndex:    slices.IndexFunc(kinds, func(k Kind) bool { return k.ID == f.Check }),
 		Fingerprints: map[string]string{"bulkhead/v1": fingerprint(f)},
 	}
-	var at sarifLocation
+	var location sarifLocation
 	if f.Policy != "" {
-		at.Logical = []sarifLogical{{f.Policy}}
+		location.Logical = []sarifLogical{{f.Policy}}
 	}
 	if f.File != "" && f.File != "-" {
-		at.Physical = &sarifPhysical{Artifact: sarifArtifact{uri(f.File)}}
+		location.Physical = &sarifPhysical{Artifact: sarifArtifact{uri(f.File)}}
 		if f.Line > 0 {
-			at.Physical.Region = &sarifRegion{StartLine: f.Line, StartColumn: max(f.Column, 1)}
+			location.Physical.Region = &sarifRegion{StartLine: f.Line, StartColumn: max(f.Column, 1)}
 		}
 	}
-	if at.Physical != nil || at.Logical != nil {
-		r.Locations = []sarifLocation{at}
+	if location.Physical != nil || location.Logical != nil {
+		r.Locations = []sarifLocation{location}
 	}
-	if f.New != "" && at.Physical != nil && f.Line > 0 {
+	if f.New != "" && location.Physical != nil && f.Line > 0 {
 		place := sarifRegion{StartLine: f.Line, StartColumn: max(f.Column, 1)}
 		place.EndColumn = place.StartColumn + len([]rune(f.Old))
-		at.Physical.Region.EndColumn = place.EndColumn
-		r.Fixes = []sarifFix{{sarifText{cmp.Or(f.Fix, "write "+f.New)}, []sarifChange{{at.Physical.Artifact, []sarifReplacement{{place, sarifText{f.New}}}}}}}
+		location.Physical.Region.EndColumn = place.EndColumn
+		replacement := sarifReplacement{Deleted: place, Inserted: sarifText{f.New}}
+		change := sarifChange{Artifact: location.Physical.Artifact, Replacements: []sarifReplacement{replacement}}
+		description := sarifText{cmp.Or(f.Fix, "write "+f.New)}
+		r.Fixes = []sarifFix{{Description: description, Changes: []sarifChange{change}}}
 	}
 	return r
 }

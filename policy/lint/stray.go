@@ -12,16 +12,19 @@ import (
 // strayRule reports an ingress rule that has only ports and is adjacent to one that has only peers. It returns true if
 // it added a finding. It ignores egress rules and peers that select whole namespaces, where that pattern is common.
 func (l *linter) strayRule(r *rule) bool {
-	rules := r.of.Rules(r.dir)
-	for _, i := range []int{r.at - 1, r.at + 1} {
-		if r.dir == policy.Egress || i < 0 || i >= len(rules) || !areHalves(rules[i], r.Rule) {
+	if r.dir == policy.Egress {
+		return false
+	}
+	rules := r.owner.Rules(r.dir)
+	for _, i := range []int{r.position - 1, r.position + 1} {
+		if i < 0 || i >= len(rules) || !areHalves(rules[i], r.Rule) {
 			continue
 		}
 		key := "ports"
-		if i > r.at {
+		if i > r.position {
 			key = "from"
 		}
-		l.add(r.of, r.path(), checkStray, "two rules: this one opens %s from any peer, the other every port from its peers", names(r.Ports)).
+		l.add(r.owner, r.path(), checkStray, "two rules: this one opens %s from any peer, the other every port from its peers", names(r.Ports)).
 			fix(`if these peers and ports belong together, remove the "- " before %s`, key)
 		return true
 	}
@@ -34,12 +37,18 @@ func areHalves(peers, ports policy.Rule) bool {
 	bare := func(r policy.Rule) bool {
 		return r.Action == policy.ActionAllow && r.Name == "" && r.Reason == "" && r.Expires.IsZero()
 	}
-	whole := func(p policy.Peer) bool {
-		return p.PodSelector != nil && readLabels(p.PodSelector).matchesAll() && p.NamespaceSelector == nil ||
-			p.NamespaceSelector != nil && readLabels(p.NamespaceSelector).matchesAll()
+	onlyPeers := bare(peers) && len(peers.Peers) > 0 && len(peers.Ports) == 0
+	onlyPorts := bare(ports) && len(ports.Peers) == 0 && len(ports.Ports) > 0
+	return onlyPeers && onlyPorts && !slices.ContainsFunc(peers.Peers, isWholeNamespace)
+}
+
+// isWholeNamespace reports whether a peer selects all pods of the policy's namespace, or has a selector for all
+// namespaces.
+func isWholeNamespace(p policy.Peer) bool {
+	if p.NamespaceSelector != nil {
+		return readLabels(p.NamespaceSelector).matchesAll()
 	}
-	return bare(peers) && bare(ports) && len(peers.Peers) > 0 && len(peers.Ports) == 0 && len(ports.Peers) == 0 && len(ports.Ports) > 0 &&
-		!slices.ContainsFunc(peers.Peers, whole)
+	return p.PodSelector != nil && readLabels(p.PodSelector).matchesAll()
 }
 
 // strayPort reports whether port i and the next one are a protocol and a number that belong together.
@@ -55,7 +64,7 @@ func (l *linter) strayPort(r *rule, i int) bool {
 	if p := r.ports[protocol].protocol; !p.HasPorts() && !p.IsICMP() {
 		return false
 	}
-	return l.isExplicit(r.of, r.portPath(protocol), "protocol") && !l.isExplicit(r.of, r.portPath(number), "protocol")
+	return l.isExplicit(r.owner, r.portPath(protocol), "protocol") && !l.isExplicit(r.owner, r.portPath(number), "protocol")
 }
 
 func (l *linter) strayPorts(r *rule) {
@@ -69,7 +78,7 @@ func (l *linter) strayPorts(r *rule) {
 			whole = r.Ports[i+1]
 			key = "protocol"
 		}
-		l.add(r.of, r.portPath(i+1), checkStray, "two list items: one of them is every port of %s", whole.Protocol).
+		l.add(r.owner, r.portPath(i+1), checkStray, "two list items: one of them is every port of %s", whole.Protocol).
 			fix(`if protocol and port belong together, remove the "- " before %s`, key)
 	}
 }

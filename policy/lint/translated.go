@@ -50,7 +50,8 @@ func (l *linter) exposures() []exposure {
 	nodes := l.view.AddrsByNode()
 	add := func(node string, protocol identity.Protocol, number uint16, b identity.Backend) {
 		i := slices.IndexFunc(nodes[node], netip.Addr.IsGlobalUnicast)
-		if p := (port{b.Workload.Service, protocol, number}); i >= 0 && count[p] < 2 {
+		p := port{b.Workload.Service, protocol, number}
+		if i >= 0 && count[p] < 2 {
 			count[p]++
 			out = append(out, exposure{identity.VIPKey{Addr: nodes[node][i], Protocol: protocol, Port: number}, b})
 		}
@@ -83,14 +84,21 @@ func (l *linter) exposures() []exposure {
 func (l *linter) bypass(s *policy.Set, r *rule, client *identity.Workload, exposed []exposure) {
 	for _, e := range exposed {
 		server := identity.Peer{Kind: identity.Pod, Workload: e.backend.Workload}
-		c := policy.Connection{Client: identity.Peer{Kind: identity.Pod, Workload: client}, Server: server, Protocol: e.key.Protocol, Port: e.backend.Port}
-		if d := s.EvaluateSide(l.view, c, policy.Egress); d.Verdict == policy.Allow || d.By != r.of.Key() || d.Index != r.at {
+		c := policy.Connection{
+			Client:   identity.Peer{Kind: identity.Pod, Workload: client},
+			Server:   server,
+			Protocol: e.key.Protocol,
+			Port:     e.backend.Port,
+		}
+		d := s.EvaluateSide(l.view, c, policy.Egress)
+		deniedByRule := d.Verdict != policy.Allow && d.By == r.owner.Key() && d.Index == r.position
+		if !deniedByRule {
 			continue
 		}
 		c.Server = l.view.Peer(e.key.Addr)
 		c.Port = e.key.Port
 		if to := c.Destination(l.view); to.Remote && s.Evaluate(l.view, c).Verdict == policy.Allow {
-			l.add(r.of, r.path(), checkNodePort, "%s still reaches %s at the %s %s/%d of another node, such as %s", client.Service, server, to.Path, c.Protocol, c.Port, to.Node).
+			l.add(r.owner, r.path(), checkNodePort, "%s still reaches %s at the %s %s/%d of another node, such as %s", client.Service, server, to.Path, c.Protocol, c.Port, to.Node).
 				fix("also deny `remoteNodes: {}` on %s/%d, or restrict the ingress of %s", c.Protocol, c.Port, server)
 			return
 		}
@@ -110,12 +118,18 @@ func (l *linter) metadataRedirect(r *rule, path string, block netip.Prefix) {
 		return
 	}
 	for _, other := range l.rules {
-		if other.of == r.of && other.dir == r.dir && other.Action == r.Action && slices.ContainsFunc(other.peers, func(p peer) bool {
-			return p.kind == policy.PeerNetwork && p.name == policy.NetworkMetadata || p.kind == policy.PeerIPBlock && covered(gkeMetadata, p.ranges)
-		}) && (ports{protocol: identity.TCP, low: 80, high: 80}).within(other.ports) {
+		sibling := other.owner == r.owner && other.dir == r.dir && other.Action == r.Action
+		if sibling && slices.ContainsFunc(other.peers, includesGKEMetadata) && httpPort.within(other.ports) {
 			return
 		}
 	}
-	l.add(r.of, path, checkTranslated, "GKE redirects metadata requests to %s after they have left the pod, so this peer does not match them", block.Addr()).
+	l.add(r.owner, path, checkTranslated, "GKE redirects metadata requests to %s after they have left the pod, so this peer does not match them", block.Addr()).
 		fix("add a rule for %s on TCP/80, and on TCP/8080 if this rule has port 987", gkeMetadata)
+}
+
+func includesGKEMetadata(p peer) bool {
+	if p.kind == policy.PeerIPBlock {
+		return covered(gkeMetadata, p.ranges)
+	}
+	return p.isNetwork(policy.NetworkMetadata)
 }

@@ -13,10 +13,10 @@ import (
 
 // vocabulary holds the labels, namespaces and Services of the inventory.
 type vocabulary struct {
-	pods       map[string][]string // values of each workload label
-	spaces     map[string][]string // values of each namespace label
-	namespaces []string
-	services   []string // "shop/cart"
+	pods            map[string][]string // values of each workload label
+	namespaceLabels map[string][]string // values of each namespace label
+	namespaces      []string
+	services        []string // "shop/cart"
 }
 
 func (l *linter) learnLabels() {
@@ -24,16 +24,16 @@ func (l *linter) learnLabels() {
 		return
 	}
 	pods := map[string]map[string]bool{}
-	spaces := map[string]map[string]bool{}
+	namespaces := map[string]map[string]bool{}
 	names := map[string]bool{}
 	for _, w := range l.view.Workloads {
 		collect(pods, w.NativeLabels())
 		if !names[w.Namespace] {
 			names[w.Namespace] = true
-			collect(spaces, spaceLabels(w))
+			collect(namespaces, namespaceLabels(w))
 		}
 	}
-	l.known = vocabulary{pods: flat(pods), spaces: flat(spaces), namespaces: slices.Sorted(maps.Keys(names))}
+	l.known = vocabulary{pods: flat(pods), namespaceLabels: flat(namespaces), namespaces: slices.Sorted(maps.Keys(names))}
 	services := map[string]bool{}
 	for _, name := range l.view.VIPNames {
 		services[name] = true
@@ -126,14 +126,16 @@ const maxNear = 10_000_000
 
 // nearest returns the known value that u.value is most likely a typo of, or "".
 func (l *linter) nearest(u use, values []string) string {
-	if near, known := l.meant[[2]string{u.key, u.value}]; known {
+	label := [2]string{u.key, u.value}
+	if near, known := l.suggestions[label]; known {
 		return near
 	}
-	if l.compared += len(values); l.compared > maxNear {
+	l.compared += len(values)
+	if l.compared > maxNear {
 		return ""
 	}
 	near := policy.Nearest(u.value, values)
-	l.meant[[2]string{u.key, u.value}] = near
+	l.suggestions[label] = near
 	return near
 }
 
@@ -142,7 +144,7 @@ func (l *linter) nearest(u use, values []string) string {
 func (l *linter) checkExclusions(p *policy.Policy, path string, s *metav1.LabelSelector) {
 	known := l.known.pods
 	if strings.HasSuffix(path, "namespaceSelector") {
-		known = l.known.spaces
+		known = l.known.namespaceLabels
 	}
 	for _, u := range uses(path, s) {
 		if u.excludes {

@@ -1,6 +1,7 @@
 package lint
 
 import (
+	"math"
 	"slices"
 	"strings"
 
@@ -69,18 +70,8 @@ func (l *linter) width(r *rule) {
 	if r.Action != policy.ActionAllow {
 		return
 	}
-	way := r.peersKey()
 	if len(r.Peers) == 0 {
-		if r.allPorts() {
-			f := l.add(r.of, r.path(), checkWide, "the rule allows everything %s any peer, inside and outside of the cluster", way).
-				fix("specify the ports, and the peers under %s", way)
-			if r.dir == policy.Egress && !tiered(r.of) && !l.overridesEgress(r) {
-				f.as(Note) // this equals not isolating egress, and many charts do it by default
-			}
-		} else if !r.onlyDNS() && !l.strayRule(r) {
-			l.add(r.of, r.path(), checkEverybody, "the rule opens %s %s any peer, inside and outside of the cluster", names(r.Ports), way).
-				fix("list the peers under %s, unless the port is meant to be public", way)
-		}
+		l.withoutPeers(r)
 		return
 	}
 	if !r.allPorts() {
@@ -89,11 +80,26 @@ func (l *linter) width(r *rule) {
 	for i, p := range r.peers {
 		switch {
 		case p.isWorld():
-			l.add(r.of, r.peerPath(i), checkWide, "%s on every port", r.Peers[i]).fix("name the ports, or the blocks that are meant")
-		case p.kind == policy.PeerPods && !p.narrowed && p.pods.spaces.matchesAll() && p.pods.own.matchesAll():
-			l.add(r.of, r.peerPath(i), checkWholeCluster, "every workload of every namespace on every port").
+			l.add(r.owner, r.peerPath(i), checkWide, "%s on every port", r.Peers[i]).fix("name the ports, or the blocks that are meant")
+		case p.kind == policy.PeerPods && !p.narrowed && p.pods.namespaces.matchesAll() && p.pods.own.matchesAll():
+			l.add(r.owner, r.peerPath(i), checkWholeCluster, "every workload of every namespace on every port").
 				fix("name the namespaces, or the ports, if not all are meant")
 		}
+	}
+}
+
+// withoutPeers reports an Allow rule that has no peers, and so admits every address.
+func (l *linter) withoutPeers(r *rule) {
+	key := r.peersKey()
+	if r.allPorts() {
+		f := l.add(r.owner, r.path(), checkWide, "the rule allows everything %s any peer, inside and outside of the cluster", key).
+			fix("specify the ports, and the peers under %s", key)
+		if r.dir == policy.Egress && !tiered(r.owner) && !l.overridesEgress(r) {
+			f.as(Note) // this equals not isolating egress, and many charts do it by default
+		}
+	} else if !r.onlyDNS() && !l.strayRule(r) {
+		l.add(r.owner, r.path(), checkEverybody, "the rule opens %s %s any peer, inside and outside of the cluster", names(r.Ports), key).
+			fix("list the peers under %s, unless the port is meant to be public", key)
 	}
 }
 
@@ -101,8 +107,12 @@ func (l *linter) width(r *rule) {
 func (l *linter) overridesEgress(r *rule) bool {
 	allowsAll := func(x policy.Rule) bool { return x.Action == policy.ActionAllow && len(x.Peers)+len(x.Ports) == 0 }
 	return slices.ContainsFunc(l.policies, func(p *policy.Policy) bool {
-		return p != r.of && (p.Namespace == r.of.Namespace || clusterWide(p) || clusterWide(r.of)) &&
-			p.Isolates(policy.Egress) && !slices.ContainsFunc(p.Spec.Egress, allowsAll) && !subjectOf(p).disjoint(r.subject)
+		sharesNamespace := p.Namespace == r.owner.Namespace || clusterWide(p) || clusterWide(r.owner)
+		if p == r.owner || !sharesNamespace {
+			return false
+		}
+		restricts := p.Isolates(policy.Egress) && !slices.ContainsFunc(p.Spec.Egress, allowsAll)
+		return restricts && !subjectOf(p).disjoint(r.subject)
 	})
 }
 
@@ -112,11 +122,11 @@ func (p peer) isWorld() bool {
 	case policy.PeerNetwork:
 		return p.name == policy.NetworkWorld
 	case policy.PeerIPBlock: // the block covers at least half of its address family
-		sum := 0.0
+		share := 0.0
 		for _, x := range p.ranges {
-			sum += 1 / float64(uint64(1)<<min(x.Bits(), 62))
+			share += math.Ldexp(1, -min(x.Bits(), 62)) // a prefix of n bits is 2^-n of its family
 		}
-		return sum >= 0.5
+		return share >= 0.5
 	}
 	return false
 }
@@ -127,8 +137,10 @@ func (l *linter) eitherOr(r *rule) {
 	for i := 1; i < len(r.Peers); i++ {
 		a := r.Peers[i-1]
 		b := r.Peers[i]
-		if a.NamespaceSelector != nil && a.PodSelector == nil && b.PodSelector != nil && b.NamespaceSelector == nil {
-			l.add(r.of, r.peerPath(i), checkOr, "two list items: all workloads of %s, and besides them %s of the policy's own namespace", a, b).
+		onlyNamespaces := a.NamespaceSelector != nil && a.PodSelector == nil
+		onlyPods := b.PodSelector != nil && b.NamespaceSelector == nil
+		if onlyNamespaces && onlyPods {
+			l.add(r.owner, r.peerPath(i), checkOr, "two list items: all workloads of %s, and besides them %s of the policy's own namespace", a, b).
 				fix(`if "these pods of these namespaces" is meant, remove the "- " before podSelector`)
 		}
 	}

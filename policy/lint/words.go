@@ -23,19 +23,20 @@ func oneLetter(a, b string) bool {
 	for i < len(a) && a[i] == b[i] {
 		i++
 	}
-	var odd string
+	var differing string
 	switch {
-	case len(a) < len(b):
-		if a[i:] != b[i+1:] || i == len(a) && b[i] == 's' {
+	case len(a) < len(b): // inserted
+		plural := i == len(a) && b[i] == 's'
+		if plural || a[i:] != b[i+1:] {
 			return false
 		}
-		odd = b[i : i+1]
-	case a[i+1:] == b[i+1:]:
-		odd = a[i:i+1] + b[i:i+1]
-	case i+1 < len(a) && a[i] == b[i+1] && a[i+1] == b[i] && a[i+2:] == b[i+2:]:
-		odd = a[i : i+2]
+		differing = b[i : i+1]
+	case a[i+1:] == b[i+1:]: // changed
+		differing = a[i:i+1] + b[i:i+1]
+	case i+1 < len(a) && a[i] == b[i+1] && a[i+1] == b[i] && a[i+2:] == b[i+2:]: // swapped
+		differing = a[i : i+2]
 	default:
 		return false
 	}
-	return !strings.ContainsFunc(odd, func(r rune) bool { return !unicode.IsLetter(r) && r != '-' && r != '_' })
+	return !strings.ContainsFunc(differing, func(r rune) bool { return !unicode.IsLetter(r) && r != '-' && r != '_' })
 }

@@ -27,7 +27,8 @@ type class struct {
 	addrs   []netip.Addr         // addresses of the first member; at most one per family is used
 	node    string               // the node name, if the class is a node
 	sides   [2]*sides            // the compiled policy under each of the two sets
-	changed [2]bool              // whether egress and ingress, respectively, differ between the sets
+	// These report whether a side differs between the sets.
+	egressChanged, ingressChanged bool
 }
 
 // sides is the compiled policy of a class's first member.
@@ -38,27 +39,25 @@ type sides struct {
 
 // workloads groups workloads into classes. It skips host-network workloads and those without an address.
 func (v *vocabulary) workloads() []*class {
-	by := map[string]*class{}
-	var order []string
-	behind := behindOf(v.view, v.services)
-	was := behindOf(v.before, v.services)
+	var out []*class
+	bySignature := map[string]*class{}
+	services := behindOf(v.view, v.services)
+	servicesBefore := behindOf(v.before, v.services)
 	for _, w := range v.view.Workloads {
 		if w.HostNetwork || len(w.Addrs) == 0 {
 			continue
 		}
-		key := v.signature(w, behind)
+		key := v.signature(w, services)
 		if v.before != v.view {
-			key += v.signature(v.before.Workload(w.ID), was)
+			key += v.signature(v.before.Workload(w.ID), servicesBefore)
 		}
-		if by[key] == nil {
-			by[key] = &class{name: w.Service.String(), addrs: w.Addrs}
-			order = append(order, key)
+		c := bySignature[key]
+		if c == nil {
+			c = &class{name: w.Service.String(), addrs: w.Addrs}
+			bySignature[key] = c
+			out = append(out, c)
 		}
-		by[key].members = append(by[key].members, w)
-	}
-	out := make([]*class, len(order))
-	for i, key := range order {
-		out[i] = by[key]
+		c.members = append(c.members, w)
 	}
 	return out
 }
@@ -94,7 +93,7 @@ func (v *vocabulary) signature(w *identity.Workload, behind map[*identity.Worklo
 		b.WriteByte(';')
 	}
 	write(v.podKeys, w.Labels)
-	write(v.spaceKeys, w.NamespaceLabels)
+	write(v.namespaceKeys, w.NamespaceLabels)
 	var ports []string
 	for _, p := range w.Ports {
 		if v.ports[p.Name] {
@@ -138,9 +137,8 @@ func (v *vocabulary) others() []*class {
 	return append(out, v.cells()...)
 }
 
-// cells returns a class for each block, represented by an unowned address that is in no smaller block. Blocks without
-// such an address are omitted.
-func (v *vocabulary) cells() []*class {
+// ownedAddrs returns the addresses of workloads, Services, the API server, nodes and resolvers, sorted.
+func (v *vocabulary) ownedAddrs() []netip.Prefix {
 	owned := make([]netip.Prefix, 0, len(v.view.Workloads)+len(v.view.VIPNames))
 	for a := range v.view.Owned() {
 		owned = append(owned, identity.Single(a))
@@ -158,6 +156,13 @@ func (v *vocabulary) cells() []*class {
 		owned = append(owned, identity.Single(a))
 	}
 	slices.SortFunc(owned, identity.ComparePrefixes)
+	return owned
+}
+
+// cells returns a class for each block, represented by an unowned address that is in no smaller block. Blocks without
+// such an address are omitted.
+func (v *vocabulary) cells() []*class {
+	owned := v.ownedAddrs()
 	world := map[netip.Prefix]bool{}
 	if v.world {
 		for _, p := range v.view.World() {
@@ -171,19 +176,19 @@ func (v *vocabulary) cells() []*class {
 		for j := i + 1; j < len(blocks) && p.Overlaps(blocks[j]); j++ {
 			holes = append(holes, blocks[j])
 		}
-		inner := len(holes) > 0
+		hasSmallerBlocks := len(holes) > 0
 		holes = identity.Union(append(holes, within(owned, p)...))
-		left := identity.Subtract(p, holes)
-		if len(left) == 0 {
+		free := identity.Subtract(p, holes)
+		if len(free) == 0 {
 			continue
 		}
-		c := &class{name: p.String(), addrs: []netip.Addr{hostIn(left)}}
+		c := &class{name: p.String(), addrs: []netip.Addr{hostIn(free)}}
 		switch {
 		case world[p], p.Bits() == 0 && !v.world:
 			c.name = World
 		case p.Bits() == 0:
 			c.name = "unassigned addresses"
-		case inner:
+		case hasSmallerBlocks:
 			c.name += " (the rest)"
 		}
 		if p.Bits() == 0 && len(out) > 0 && out[0].name == c.name {

@@ -1,14 +1,9 @@
 package reach
 
 import (
-	"cmp"
-	"fmt"
 	"net/netip"
-	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -21,7 +16,9 @@ type Change struct {
 	Rule           string // the rule of the second set that causes the change; empty for the default verdict
 	Reason         string
 	Side           policy.Direction // the side that causes the difference
-	Pairs, Of      int              // the number of affected workload pairs, and of all pairs; if the other end is not a workload, they count workloads
+	// Pairs is the number of affected workload pairs, and Of that of all pairs. If the other end is not a workload, they
+	// count workloads.
+	Pairs, Of int
 
 	Example policy.Connection // an affected connection
 }
@@ -39,11 +36,23 @@ const maxChanges = 100_000
 // DiffViews compares the connectivity that two sets allow among workloads, nodes and other addresses. before and after
 // must have the same workloads by ID and address; labels, ports and Services may differ. judge only supplies the
 // reasons. Changes are sorted by client and server, with denials first.
-func DiffViews(before, after *identity.View, from, to *policy.Set, judge func(*policy.Set, policy.Connection) policy.Decision) Difference {
+func DiffViews(
+	before, after *identity.View,
+	from, to *policy.Set,
+	judge func(*policy.Set, policy.Connection) policy.Decision,
+) Difference {
 	v := newVocabulary(after, from, to)
 	v.before = before
-	d := &differ{view: after, before: before, sets: [2]*policy.Set{from, to}, judge: judge, workloads: v.workloads(), others: v.others(),
-		rows: map[rowKey]*Change{}, totals: map[[2]string]int{}}
+	d := &differ{
+		view:      after,
+		before:    before,
+		sets:      [2]*policy.Set{oldSet: from, newSet: to},
+		judge:     judge,
+		workloads: v.workloads(),
+		others:    v.others(),
+		rows:      map[rowKey]*Change{},
+		totals:    map[[2]string]int{},
+	}
 	for _, c := range d.workloads {
 		d.compile(c)
 	}
@@ -51,6 +60,13 @@ func DiffViews(before, after *identity.View, from, to *policy.Set, judge func(*p
 	return d.result()
 }
 
+// The indexes of the two sets, in differ.sets and class.sides.
+const (
+	oldSet = iota
+	newSet
+)
+
+// differ holds the state of one call of DiffViews.
 type differ struct {
 	view      *identity.View
 	before    *identity.View // the view for the first set
@@ -65,18 +81,20 @@ type differ struct {
 }
 
 type rowKey struct {
-	client, server, what, family string
-	allowed                      bool
+	client, server string
+	traffic        string // see Change.What
+	family         string
+	allowed        bool
 }
 
 func (d *differ) compile(c *class) {
 	w := c.members[0]
-	was := d.before.Workload(w.ID)
-	c.sides[0] = &sides{Sides: d.sets[0].Entries(d.onNodeOf(d.before, was), was)}
-	c.sides[1] = &sides{Sides: d.sets[1].Entries(d.onNodeOf(d.view, w), w)}
-	a := c.sides[0]
-	b := c.sides[1]
-	c.changed = [2]bool{!same(a.Egress, b.Egress), !same(a.Ingress, b.Ingress)}
+	previous := d.before.Workload(w.ID)
+	before := d.sets[oldSet].Entries(d.onNodeOf(d.before, previous), previous)
+	after := d.sets[newSet].Entries(d.onNodeOf(d.view, w), w)
+	c.sides = [2]*sides{oldSet: {Sides: before}, newSet: {Sides: after}}
+	c.egressChanged = !same(before.Egress, after.Egress)
+	c.ingressChanged = !same(before.Ingress, after.Ingress)
 	for _, s := range c.sides {
 		s.egress = newTable(s.Egress)
 		s.ingress = newTable(s.Ingress)
@@ -130,14 +148,22 @@ func (d *differ) betweenWorkloads(c, s *class) {
 		pairs = len(c.members) * (len(c.members) - 1)
 	}
 	d.totals[[2]string{c.name, s.name}] += pairs
-	if !c.changed[0] && !s.changed[1] {
+	if !c.egressChanged && !s.ingressChanged {
 		return
 	}
 	client := c.members[0]
-	ca := perFamily(client.Addrs)
-	sa := perFamily(server.Addrs)
-	d.compare(c.name, s.name, pairs, ca, sa, func(set, f int) region { return between(c, s, set, ca[f], sa[f]) }, func(f int) policy.Connection {
-		return policy.Connection{Client: podAt(client, ca[f]), Server: podAt(server, sa[f])}
+	from := perFamily(client.Addrs)
+	to := perFamily(server.Addrs)
+	d.compare(link{
+		client: c.name,
+		server: s.name,
+		pairs:  pairs,
+		from:   from,
+		to:     to,
+		allows: func(set, f int) region { return between(c, s, set, from[f], to[f]) },
+		example: func(f int) policy.Connection {
+			return policy.Connection{Client: podAt(client, from[f]), Server: podAt(server, to[f])}
+		},
 	})
 }
 
@@ -159,16 +185,22 @@ func podAt(w *identity.Workload, a netip.Addr) identity.Peer {
 func (d *differ) outwards(c, o *class) {
 	name := o.nameFor(c.members[0])
 	d.totals[[2]string{c.name, name}] += len(c.members)
-	if !c.changed[0] {
+	if !c.egressChanged {
 		return
 	}
 	w := c.members[0]
-	ca := perFamily(w.Addrs)
-	oa := perFamily(o.addrs)
-	d.compare(c.name, name, len(c.members), ca, oa, func(set, f int) region {
-		return c.sides[set].egress.at(oa[f])
-	}, func(f int) policy.Connection {
-		return policy.Connection{Client: podAt(w, ca[f]), Server: d.view.Peer(oa[f])}
+	from := perFamily(w.Addrs)
+	to := perFamily(o.addrs)
+	d.compare(link{
+		client: c.name,
+		server: name,
+		pairs:  len(c.members),
+		from:   from,
+		to:     to,
+		allows: func(set, f int) region { return c.sides[set].egress.at(to[f]) },
+		example: func(f int) policy.Connection {
+			return policy.Connection{Client: podAt(w, from[f]), Server: d.view.Peer(to[f])}
+		},
 	})
 }
 
@@ -179,16 +211,22 @@ func (d *differ) inwards(o, c *class) {
 	}
 	name := o.nameFor(c.members[0])
 	d.totals[[2]string{name, c.name}] += len(c.members)
-	if !c.changed[1] {
+	if !c.ingressChanged {
 		return
 	}
 	w := c.members[0]
-	oa := perFamily(o.addrs)
-	ca := perFamily(w.Addrs)
-	d.compare(name, c.name, len(c.members), oa, ca, func(set, f int) region {
-		return c.sides[set].ingress.at(oa[f])
-	}, func(f int) policy.Connection {
-		return policy.Connection{Client: d.view.Peer(oa[f]), Server: podAt(w, ca[f])}
+	from := perFamily(o.addrs)
+	to := perFamily(w.Addrs)
+	d.compare(link{
+		client: name,
+		server: c.name,
+		pairs:  len(c.members),
+		from:   from,
+		to:     to,
+		allows: func(set, f int) region { return c.sides[set].ingress.at(from[f]) },
+		example: func(f int) policy.Connection {
+			return policy.Connection{Client: d.view.Peer(from[f]), Server: podAt(w, to[f])}
+		},
 	})
 }
 
@@ -198,168 +236,4 @@ func (c *class) nameFor(w *identity.Workload) string {
 		return OwnNode
 	}
 	return c.name
-}
-
-var families = [2]string{"IPv4", "IPv6"}
-
-// compare records the differences between the traffic that the two sets allow, for each address family that both ends
-// have.
-func (d *differ) compare(client, server string, pairs int, from, to [2]netip.Addr, allows func(set, family int) region, ask func(family int) policy.Connection) {
-	var opened, closed [2]region
-	both := true
-	for f := range families {
-		if !from[f].IsValid() || !to[f].IsValid() {
-			both = false
-			continue
-		}
-		was := allows(0, f)
-		will := allows(1, f)
-		opened[f] = will.without(was)
-		closed[f] = was.without(will)
-	}
-	for _, x := range []struct {
-		allowed bool
-		regions [2]region
-	}{{false, closed}, {true, opened}} {
-		switch {
-		case len(x.regions[0])+len(x.regions[1]) == 0:
-		case both && sameInBothFamilies(x.regions):
-			d.add(rowKey{client, server, union(slices.Concat(x.regions[0], x.regions[1])).String(), "", x.allowed}, pairs, x.regions[0], 0, ask)
-		default:
-			for f, r := range x.regions {
-				family := ""
-				if both {
-					family = families[f]
-				}
-				if len(r) > 0 {
-					d.add(rowKey{client, server, r.String(), family, x.allowed}, pairs, r, f, ask)
-				}
-			}
-		}
-	}
-}
-
-// sameInBothFamilies reports whether both families have the same region, apart from ICMP.
-func sameInBothFamilies(r [2]region) bool {
-	return r[0].without(icmp4).equal(r[1].without(icmp6)) && len(r[0].and(icmp4)) == len(r[1].and(icmp6))
-}
-
-func (d *differ) add(key rowKey, pairs int, r region, f int, ask func(int) policy.Connection) {
-	if row := d.rows[key]; row != nil {
-		row.Pairs += pairs
-		return
-	}
-	if len(d.rows) >= maxChanges {
-		d.cut = true
-		return
-	}
-	q := ask(f)
-	q.Protocol, q.Port = r.sample()
-	c := &Change{Client: key.client, Server: key.server, Allowed: key.allowed, What: key.what, Family: key.family, Pairs: pairs, Example: q}
-	c.Side, c.Rule, c.Reason = d.reason(q, key.allowed)
-	if !key.allowed && d.asResolver(q) {
-		c.Reason += "; as a resolver, through its Service, it stays allowed"
-	}
-	d.rows[key] = c
-}
-
-// reason returns the second set's reason at the side whose verdict changed.
-func (d *differ) reason(q policy.Connection, allowed bool) (side policy.Direction, rule, reason string) {
-	old := q
-	for _, p := range []*identity.Peer{&old.Client, &old.Server} {
-		if p.Workload != nil {
-			p.Workload = d.before.Workload(p.Workload.ID)
-		}
-	}
-	was := d.judge(d.sets[0], old)
-	will := d.judge(d.sets[1], q)
-	for _, side := range []policy.Direction{policy.Egress, policy.Ingress} {
-		was := was.Side(side)
-		will := will.Side(side)
-		if was.Verdict != will.Verdict && (will.Verdict == policy.Allow) == allowed {
-			return side, will.Rule, will.Reason
-		}
-	}
-	return policy.Egress, "", ""
-}
-
-// asResolver reports whether the second set allows queries that reach the server through a resolver's address.
-func (d *differ) asResolver(q policy.Connection) (passes bool) {
-	d.view.Fronts(identity.Single(q.Server.Addr), func(k identity.VIPKey) {
-		answers := func(b identity.Backend) bool { return b.Workload == q.Server.Workload && b.Port == q.Port }
-		if slices.Contains(d.view.Resolvers, k.Addr) && k.Protocol == q.Protocol && slices.ContainsFunc(d.view.Backends(k), answers) && !passes {
-			to := q
-			to.Server = d.view.Peer(k.Addr)
-			to.Port = k.Port
-			passes = d.judge(d.sets[1], to).Verdict == policy.Allow
-		}
-	})
-	return passes
-}
-
-// names compares the DNS names that a class may reach.
-func (d *differ) names(c *class) {
-	if !c.changed[0] {
-		return
-	}
-	was := namesOf(c.sides[0].Egress)
-	will := namesOf(c.sides[1].Egress)
-	for name := range was {
-		d.name(c, name, was[name].without(will[name]), false, c.sides[1].Egress)
-	}
-	for name := range will {
-		d.name(c, name, will[name].without(was[name]), true, c.sides[1].Egress)
-	}
-}
-
-func namesOf(s policy.Side) map[string]region {
-	out := map[string]region{}
-	for _, n := range s.Names {
-		e := policy.Entry{Protocol: n.Protocol, Port: n.Port, EndPort: n.EndPort}
-		out[n.Name] = append(out[n.Name], spanOf(e))
-	}
-	for name, spans := range out {
-		out[name] = union(spans)
-	}
-	return out
-}
-
-func (d *differ) name(c *class, name string, r region, allowed bool, side policy.Side) {
-	if len(r) == 0 {
-		return
-	}
-	server := "name " + name
-	key := rowKey{c.name, server, r.String(), "", allowed}
-	row := d.rows[key]
-	if row == nil {
-		row = &Change{Client: c.name, Server: server, Allowed: allowed, What: key.what, Side: policy.Egress, Reason: "no rule names it any more"}
-		for _, n := range side.Names {
-			if allowed && n.Name == name {
-				row.Rule, row.Reason = n.Rule, fmt.Sprintf("%s allows %s", n.Rule, name)
-			}
-		}
-		d.rows[key] = row
-	}
-	row.Pairs += len(c.members)
-	d.totals[[2]string{c.name, server}] = 0 // result fills in the total, which is the number of workloads of the service
-}
-
-func (d *differ) result() Difference {
-	out := Difference{Classes: len(d.workloads), Cut: d.cut}
-	members := map[string]int{}
-	for _, c := range d.workloads {
-		members[c.name] += len(c.members)
-	}
-	for _, row := range d.rows {
-		row.Of = d.totals[[2]string{row.Client, row.Server}]
-		if row.Of == 0 {
-			row.Of = members[row.Client]
-		}
-		out.Changes = append(out.Changes, *row)
-	}
-	slices.SortFunc(out.Changes, func(a, b Change) int {
-		return cmp.Or(strings.Compare(a.Client, b.Client), strings.Compare(a.Server, b.Server), ordered.CompareBool(a.Allowed, b.Allowed),
-			strings.Compare(a.What, b.What), strings.Compare(a.Family, b.Family))
-	})
-	return out
 }

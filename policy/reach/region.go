@@ -139,11 +139,11 @@ func (r region) String() string {
 	if len(r) == 0 {
 		return "nothing"
 	}
-	switch rest := everything.without(withBothICMP(r)); {
-	case len(rest) == 0:
+	switch complement := everything.without(withBothICMP(r)); {
+	case len(complement) == 0:
 		return "everything"
-	case len(r.names()) > len(rest.names())+1:
-		return "everything but " + rest.list()
+	case len(r.names()) > len(complement.names())+1:
+		return "everything but " + complement.list()
 	}
 	return r.list()
 }
@@ -151,10 +151,8 @@ func (r region) String() string {
 // withBothICMP adds the other family's ICMP to a region that contains all ICMP of one family,
 // because a packet never carries the ICMP version of the other family.
 func withBothICMP(r region) region {
-	for _, x := range [][2]region{{icmp4, icmp6}, {icmp6, icmp4}} {
-		if r.and(x[0]).equal(x[0]) {
-			r = union(slices.Concat(r, x[1]))
-		}
+	if r.and(icmp4).equal(icmp4) || r.and(icmp6).equal(icmp6) {
+		return union(slices.Concat(r, icmp4, icmp6))
 	}
 	return r
 }
@@ -170,21 +168,18 @@ func (r region) list() string {
 // names returns the ranges of each named protocol, followed by the other protocols.
 func (r region) names() []string {
 	var out []string
-	rest := r
+	unnamed := r
 	for _, p := range protocols {
-		of := region{{at(p, 0), at(p, 65535)}}
-		for _, s := range r.and(of) {
+		whole := region{{at(p, 0), at(p, 65535)}}
+		for _, s := range r.and(whole) {
 			out = append(out, rangeName(p, s.low.port(), s.high.port()))
 		}
-		rest = rest.without(of)
+		unnamed = unnamed.without(whole)
 	}
 	others := map[identity.Protocol]bool{}
-	for _, s := range rest {
-		for p := s.low.protocol(); ; p++ {
-			others[p] = true
-			if p == s.high.protocol() {
-				break
-			}
+	for _, s := range unnamed {
+		for p := int(s.low.protocol()); p <= int(s.high.protocol()); p++ {
+			others[identity.Protocol(p)] = true
 		}
 	}
 	if len(others) > 3 {

@@ -17,7 +17,7 @@ type table struct {
 // lookup finds the entries for an address, with one search for each prefix length.
 type lookup struct {
 	spans map[netip.Prefix][]span
-	bits  [2][]int // by family
+	bits  [2][]int // the prefix lengths in use, by family
 }
 
 func newTable(s policy.Side) *table {
@@ -28,8 +28,9 @@ func newLookup(entries policy.List) lookup {
 	l := lookup{spans: make(map[netip.Prefix][]span, entries.Len())}
 	for e := range entries.All() {
 		l.spans[e.Peer] = append(l.spans[e.Peer], spanOf(e))
-		if f, b := family(e.Peer.Addr()), e.Peer.Bits(); !slices.Contains(l.bits[f], b) {
-			l.bits[f] = append(l.bits[f], b)
+		f := family(e.Peer.Addr())
+		if !slices.Contains(l.bits[f], e.Peer.Bits()) {
+			l.bits[f] = append(l.bits[f], e.Peer.Bits())
 		}
 	}
 	return l
@@ -69,14 +70,16 @@ func (t *table) at(a netip.Addr) region {
 
 // same reports whether two sides allow and deny the same traffic, ignoring rule names.
 func same(a, b policy.Side) bool {
-	entry := func(x, y policy.Entry) bool {
-		x.Rule, y.Rule = "", ""
+	sameEntry := func(x, y policy.Entry) bool {
+		x.Rule = y.Rule
 		return x == y
 	}
-	name := func(x, y policy.NameEntry) bool {
-		x.Rule, y.Rule = "", ""
+	sameName := func(x, y policy.NameEntry) bool {
+		x.Rule = y.Rule
 		return x == y
 	}
-	return a.Isolated == b.Isolated && slices.EqualFunc(a.Entries.Slice(), b.Entries.Slice(), entry) &&
-		slices.EqualFunc(a.Denied.Slice(), b.Denied.Slice(), entry) && slices.EqualFunc(a.Names, b.Names, name)
+	return a.Isolated == b.Isolated &&
+		slices.EqualFunc(a.Entries.Slice(), b.Entries.Slice(), sameEntry) &&
+		slices.EqualFunc(a.Denied.Slice(), b.Denied.Slice(), sameEntry) &&
+		slices.EqualFunc(a.Names, b.Names, sameName)
 }

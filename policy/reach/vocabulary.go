@@ -17,25 +17,32 @@ import (
 // vocabulary holds the attributes by which the policy sets distinguish peers: label keys, port
 // names, Services and blocks.
 type vocabulary struct {
-	view      *identity.View
-	before    *identity.View // the view for the first set, in which workloads may have different labels
-	podKeys   map[string]bool
-	spaceKeys map[string]bool
-	ports     map[string]bool
-	services  map[policy.ServiceRef]bool
-	blocks    map[netip.Prefix]bool
-	world     bool // blocks includes the ranges of the network "world"
-	bits      [2][]int
+	view          *identity.View
+	before        *identity.View // the view for the first set, in which workloads may have different labels
+	podKeys       map[string]bool
+	namespaceKeys map[string]bool
+	ports         map[string]bool
+	services      map[policy.ServiceRef]bool
+	blocks        map[netip.Prefix]bool
+	world         bool     // blocks includes the ranges of the network "world"
+	bits          [2][]int // the prefix lengths of blocks, by family, longest first
 }
 
 func newVocabulary(view *identity.View, sets ...*policy.Set) *vocabulary {
-	v := &vocabulary{view: view, before: view, podKeys: map[string]bool{}, spaceKeys: map[string]bool{}, ports: map[string]bool{},
-		services: map[policy.ServiceRef]bool{}, blocks: map[netip.Prefix]bool{}}
+	v := &vocabulary{
+		view:          view,
+		before:        view,
+		podKeys:       map[string]bool{},
+		namespaceKeys: map[string]bool{},
+		ports:         map[string]bool{},
+		services:      map[policy.ServiceRef]bool{},
+		blocks:        map[netip.Prefix]bool{},
+	}
 	for _, set := range sets {
 		for _, p := range set.Policies() {
 			v.cidrs(p.Spec.CIDRs)
 			v.selector(&p.Spec.PodSelector, v.podKeys)
-			v.selector(p.Spec.NamespaceSelector, v.spaceKeys)
+			v.selector(p.Spec.NamespaceSelector, v.namespaceKeys)
 			for _, r := range slices.Concat(p.Spec.Ingress, p.Spec.Egress) {
 				v.rule(p, r)
 			}
@@ -63,7 +70,7 @@ func (v *vocabulary) rule(p *policy.Policy, r policy.Rule) {
 	}
 	for _, peer := range r.Peers {
 		v.selector(peer.PodSelector, v.podKeys)
-		v.selector(peer.NamespaceSelector, v.spaceKeys)
+		v.selector(peer.NamespaceSelector, v.namespaceKeys)
 		if peer.NamespaceSelector != nil || peer.External {
 			v.add(v.view.Cluster()) // a selector for all pods also matches the pod CIDRs
 			v.add(v.view.PodRanges())

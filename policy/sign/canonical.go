@@ -43,11 +43,11 @@ const maxDepth = 64
 
 // Document is a parsed YAML document that can be signed or verified.
 type Document struct {
-	text    []byte
-	root    *yaml.Node
-	content map[string]any // the parts that the signature covers
-	kind    string
-	notes   map[string]any // all annotations, including unsigned ones
+	text        []byte
+	root        *yaml.Node
+	content     map[string]any // the parts that the signature covers
+	kind        string
+	annotations map[string]any // all annotations, including unsigned ones
 }
 
 // ErrEmpty is returned for an empty document.
@@ -91,7 +91,7 @@ func (d *Document) strip() error {
 	meta, ok := d.content["metadata"].(map[string]any)
 	if !ok {
 		if strings.HasSuffix(d.kind, "List") {
-			return d.isList()
+			return d.listError()
 		}
 		return errors.New("metadata is missing")
 	}
@@ -101,15 +101,15 @@ func (d *Document) strip() error {
 	if slices.Contains(namespaced, d.kind) && meta["namespace"] == nil {
 		meta["namespace"] = policy.DefaultNamespace
 	}
-	notes, ok := meta["annotations"].(map[string]any)
+	annotations, ok := meta["annotations"].(map[string]any)
 	if meta["annotations"] != nil && !ok {
 		return errors.New("metadata.annotations: want a mapping")
 	}
-	d.notes = maps.Clone(notes)
+	d.annotations = maps.Clone(annotations)
 	for _, key := range notSignedAnnotations {
-		delete(notes, key)
+		delete(annotations, key)
 	}
-	if len(notes) == 0 {
+	if len(annotations) == 0 {
 		delete(meta, "annotations")
 	}
 	return nil
@@ -117,7 +117,7 @@ func (d *Document) strip() error {
 
 // annotation returns the value of an annotation, or "".
 func (d *Document) annotation(key string) string {
-	text, _ := d.notes[key].(string)
+	text, _ := d.annotations[key].(string)
 	return text
 }
 
@@ -185,7 +185,7 @@ func mapping(n *yaml.Node, depth int) (any, error) {
 		if key.Kind != yaml.ScalarNode || key.ShortTag() != "!!str" {
 			return nil, fmt.Errorf("line %d: keys of a signed document must be strings", key.Line)
 		}
-		if _, twice := out[key.Value]; twice {
+		if _, repeated := out[key.Value]; repeated {
 			return nil, fmt.Errorf("line %d: %q is given twice", key.Line, key.Value)
 		}
 		v, err := jsonValue(n.Content[i+1], depth+1)

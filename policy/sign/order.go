@@ -67,7 +67,8 @@ type Written struct {
 // numbers preserved. It includes unreadable documents, so that the policy parser reports them.
 func Orders(text []byte) (rest []byte, orders []Written, err error) {
 	has := func(word string) bool { return bytes.Contains(text, []byte(word)) }
-	if !has(policy.NativeVersion) || !has(KindRemoval) && !has(KindMode) {
+	mayHaveOrders := has(policy.NativeVersion) && (has(KindRemoval) || has(KindMode))
+	if !mayHaveOrders {
 		return text, nil, nil
 	}
 	for _, part := range policy.Split(text) {
@@ -82,18 +83,20 @@ func Orders(text []byte) (rest []byte, orders []Written, err error) {
 			continue
 		}
 		orders = append(orders, Written{*o, part})
-		rest = append(rest, bytes.Repeat([]byte("\n"), bytes.Count(part, []byte("\n")))...)
+		lines := bytes.Count(part, []byte("\n"))
+		rest = append(rest, strings.Repeat("\n", lines)...)
 	}
 	return rest, orders, nil
 }
 
 // Order returns the document as an order, or nil if it is of another kind. Unknown fields are errors.
 func (d *Document) Order() (*Order, error) {
-	if d.content["apiVersion"] != policy.NativeVersion || d.kind != KindRemoval && d.kind != KindMode {
+	isOrder := d.kind == KindRemoval || d.kind == KindMode
+	if !isOrder || d.content["apiVersion"] != policy.NativeVersion {
 		return nil, nil
 	}
 	o := &Order{Kind: d.kind}
-	f := fields{of: d.kind}
+	f := fields{kind: d.kind}
 	meta := f.mapping(d.content, "metadata")
 	spec := f.mapping(d.content, "spec")
 	f.only("", d.content, "apiVersion", "kind", "metadata", "spec")
@@ -104,38 +107,38 @@ func (d *Document) Order() (*Order, error) {
 		f.only("spec.", spec, "mode")
 		o.Mode = f.text("spec.", spec, "mode")
 		if _, err := policy.ParseMode(o.Mode); err != nil && o.Mode != DefaultMode {
-			f.bad("spec.mode %q: want learn, alert, enforce or %s", o.Mode, DefaultMode)
+			f.fail("spec.mode %q: want learn, alert, enforce or %s", o.Mode, DefaultMode)
 		}
 	} else {
 		f.only("spec.", spec, "kind", "shadow")
 		o.Of = f.text("spec.", spec, "kind")
 		o.Shadow, _ = spec["shadow"].(bool)
 		if o.Of == "" {
-			f.bad("spec.kind: want the kind of the policy to remove")
+			f.fail("spec.kind: want the kind of the policy to remove")
 		}
 	}
 	if o.Name == "" {
-		f.bad("metadata.name: missing")
+		f.fail("metadata.name: missing")
 	}
 	return o, f.err
 }
 
 // fields reads the fields of an order and keeps the first error.
 type fields struct {
-	of  string
-	err error
+	kind string // of the order, for messages
+	err  error
 }
 
-func (f *fields) bad(format string, args ...any) {
+func (f *fields) fail(format string, args ...any) {
 	if f.err == nil {
-		f.err = fmt.Errorf("%s: %s", f.of, fmt.Sprintf(format, args...))
+		f.err = fmt.Errorf("%s: %s", f.kind, fmt.Sprintf(format, args...))
 	}
 }
 
 func (f *fields) mapping(in map[string]any, key string) map[string]any {
 	m, ok := in[key].(map[string]any)
 	if !ok {
-		f.bad("%s: want a mapping", key)
+		f.fail("%s: want a mapping", key)
 	}
 	return m
 }
@@ -143,7 +146,7 @@ func (f *fields) mapping(in map[string]any, key string) map[string]any {
 func (f *fields) text(path string, in map[string]any, key string) string {
 	s, ok := in[key].(string)
 	if in[key] != nil && !ok {
-		f.bad("%s%s: want a string", path, key)
+		f.fail("%s%s: want a string", path, key)
 	}
 	return s
 }
@@ -151,7 +154,7 @@ func (f *fields) text(path string, in map[string]any, key string) string {
 func (f *fields) only(path string, in map[string]any, known ...string) {
 	for key := range in {
 		if !slices.Contains(known, key) {
-			f.bad("%s%.40s: unknown field; valid fields are %s", path, key, strings.Join(known, ", "))
+			f.fail("%s%.40s: unknown field; valid fields are %s", path, key, strings.Join(known, ", "))
 		}
 	}
 }

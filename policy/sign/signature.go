@@ -19,8 +19,8 @@ type Signature struct {
 }
 
 const (
-	format    = "v1"
-	timeShape = "2006-01-02T15:04:05.000Z07:00"
+	format     = "v1"
+	timeLayout = "2006-01-02T15:04:05.000Z07:00"
 )
 
 // Errors that verification returns.
@@ -34,7 +34,8 @@ var (
 func (s Signature) Serial() uint64 { return uint64(max(s.At.UnixMilli(), 0)) }
 
 func (s Signature) String() string {
-	return strings.Join([]string{format, s.Key, s.At.UTC().Format(timeShape), base64.RawURLEncoding.EncodeToString(s.bytes)}, ",")
+	encoded := base64.RawURLEncoding.EncodeToString(s.bytes)
+	return strings.Join([]string{format, s.Key, s.At.UTC().Format(timeLayout), encoded}, ",")
 }
 
 // Signature parses the document's annotation without verifying it. Errors: [ErrUnsigned], [ErrForged].
@@ -47,10 +48,10 @@ func (d *Document) Signature() (Signature, error) {
 	if len(parts) != 4 || parts[0] != format {
 		return Signature{}, fmt.Errorf("annotation %s: want %s,KEY,TIME,SIGNATURE: %w", Annotation, format, ErrForged)
 	}
-	at, err := time.Parse(timeShape, parts[2])
+	at, err := time.Parse(timeLayout, parts[2])
 	// Accept only the canonical time format, so that one signature cannot have two serials.
-	if err != nil || at.UTC().Format(timeShape) != parts[2] {
-		return Signature{}, fmt.Errorf("annotation %s: time %q: want %s: %w", Annotation, parts[2], timeShape, ErrForged)
+	if err != nil || at.UTC().Format(timeLayout) != parts[2] {
+		return Signature{}, fmt.Errorf("annotation %s: time %q: want %s: %w", Annotation, parts[2], timeLayout, ErrForged)
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(parts[3])
 	if err != nil || len(raw) != ed25519.SignatureSize {

@@ -96,7 +96,7 @@ func (d *Document) verify(s Signature, key ed25519.PublicKey) error {
 		return err
 	}
 	if !ed25519.Verify(key, b, s.bytes) {
-		return fmt.Errorf("key %s, %s: %w", s.Key, s.At.Format(timeShape), ErrForged)
+		return fmt.Errorf("key %s, %s: %w", s.Key, s.At.Format(timeLayout), ErrForged)
 	}
 	return nil
 }

@@ -45,7 +45,7 @@ func Text(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 		return nil, false, err
 	}
 	if strings.HasSuffix(d.kind, "List") {
-		return nil, false, d.isList()
+		return nil, false, d.listError()
 	}
 	public := key.Public().(ed25519.PublicKey)
 	s := Signature{Key: Fingerprint(public), At: now.UTC().Truncate(time.Millisecond), Cluster: d.annotation(ClusterAnnotation)}
@@ -63,6 +63,12 @@ func Text(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 		return nil, false, err
 	}
 	s.bytes = ed25519.Sign(key, b)
+	out, err := d.withSignature(s, public)
+	return out, err == nil, err
+}
+
+// withSignature returns the text with the annotation, written in the least invasive way whose result verifies.
+func (d *Document) withSignature(s Signature, public ed25519.PublicKey) ([]byte, error) {
 	trust := TrustIn(public)
 	for _, write := range []func(Signature) ([]byte, error){d.insert, d.rewrite} {
 		out, err := write(s)
@@ -70,13 +76,13 @@ func Text(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 			continue
 		}
 		if _, err := trust.Verify(out); err == nil {
-			return out, true, nil
+			return out, nil
 		}
 	}
-	return nil, false, errors.New("the signature cannot be written into metadata.annotations; write the document as plain YAML in block style")
+	return nil, errors.New("the signature cannot be written into metadata.annotations; write the document as plain YAML in block style")
 }
 
-func (d *Document) isList() error {
+func (d *Document) listError() error {
 	return fmt.Errorf("a %s: sign its items as separate documents", d.kind)
 }
 
@@ -90,23 +96,23 @@ func (d *Document) insert(s Signature) ([]byte, error) {
 	if meta == nil || meta.Style&yaml.FlowStyle != 0 || len(meta.Content) == 0 {
 		return nil, errLayout
 	}
-	notesKey, notes := manifest.Field(meta, "annotations")
-	if notes == nil {
+	annotationsKey, annotations := manifest.Field(meta, "annotations")
+	if annotations == nil {
 		name, _ := manifest.Field(meta, "name")
 		if name == nil || name.Line > len(lines) {
 			return nil, errLayout
 		}
-		at := strings.Repeat(" ", name.Column-1)
-		return splice(lines, name.Line, 0, at+"annotations:", at+"  "+line), nil
+		indent := strings.Repeat(" ", name.Column-1)
+		return splice(lines, name.Line, 0, indent+"annotations:", indent+"  "+line), nil
 	}
-	if notes.Style&yaml.FlowStyle != 0 || len(notes.Content) == 0 {
+	if annotations.Style&yaml.FlowStyle != 0 || len(annotations.Content) == 0 {
 		return nil, errLayout
 	}
-	at := strings.Repeat(" ", notes.Content[0].Column-1)
-	if old, _ := manifest.Field(notes, Annotation); old != nil {
-		return splice(lines, old.Line-1, 1, at+line), nil
+	indent := strings.Repeat(" ", annotations.Content[0].Column-1)
+	if old, _ := manifest.Field(annotations, Annotation); old != nil {
+		return splice(lines, old.Line-1, 1, indent+line), nil
 	}
-	return splice(lines, notesKey.Line, 0, at+line), nil
+	return splice(lines, annotationsKey.Line, 0, indent+line), nil
 }
 
 // splice keeps the first n lines, replaces the following replaced lines with fresh, and keeps the
@@ -132,15 +138,15 @@ func (d *Document) rewrite(s Signature) ([]byte, error) {
 	if meta == nil {
 		return nil, errLayout
 	}
-	notes := manifest.Value(meta, "annotations")
-	if notes == nil || notes.Kind != yaml.MappingNode {
-		notes = &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Style: meta.Style}
-		meta.Content = append(meta.Content, text("annotations"), notes)
+	annotations := manifest.Value(meta, "annotations")
+	if annotations == nil || annotations.Kind != yaml.MappingNode {
+		annotations = &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map", Style: meta.Style}
+		meta.Content = append(meta.Content, text("annotations"), annotations)
 	}
-	if old := manifest.Value(notes, Annotation); old != nil {
+	if old := manifest.Value(annotations, Annotation); old != nil {
 		*old = *text(s.String())
 	} else {
-		notes.Content = append(notes.Content, text(Annotation), text(s.String()))
+		annotations.Content = append(annotations.Content, text(Annotation), text(s.String()))
 	}
 	var b bytes.Buffer
 	e := yaml.NewEncoder(&b)

@@ -19,7 +19,8 @@ func (e *Edge) Through(view *identity.View, service netip.AddrPort) {
 		if w.Unready || w.HostNetwork || b.Port != e.Port || w.Service.String() != e.Server {
 			continue
 		}
-		if !slices.ContainsFunc(e.Servers, func(p identity.Peer) bool { return p.Workload != nil && p.Workload.SameLabels(w) }) {
+		sameLabels := func(p identity.Peer) bool { return p.Workload != nil && p.Workload.SameLabels(w) }
+		if !slices.ContainsFunc(e.Servers, sameLabels) {
 			e.Servers = append(slices.Clip(e.Servers), identity.Peer{Kind: identity.Pod, Addr: w.Addrs[0], Workload: w})
 		}
 	}

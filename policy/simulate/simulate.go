@@ -32,13 +32,20 @@ func (e *Edge) pairs(yield func(policy.Connection) bool) {
 	clients := len(e.Clients)
 	servers := len(e.Servers)
 	n := clients * servers
-	step := servers
+	perClient := servers // consecutive connections with the same client
 	if n > maxPairs {
 		n = max(clients, servers)
-		step = 1
+		perClient = 1
 	}
 	for i := range n {
-		if !yield(policy.Connection{Client: e.Clients[i/step%clients], Server: e.Servers[i%servers], Protocol: e.Protocol, Port: e.Port, Names: e.Names}) {
+		c := policy.Connection{
+			Client:   e.Clients[(i/perClient)%clients],
+			Server:   e.Servers[i%servers],
+			Protocol: e.Protocol,
+			Port:     e.Port,
+			Names:    e.Names,
+		}
+		if !yield(c) {
 			return
 		}
 	}
@@ -124,14 +131,14 @@ func Compare(from *World, to World, edges []Edge) Report {
 			continue
 		}
 		rules := map[string]bool{}
-		f, c := compare(from, &to, e, rules)
+		result, c := compare(from, &to, e, rules)
 		for rule := range rules {
 			if u := uses.by[rule]; u != nil {
 				u.Edges++
 				u.Connections += e.Count
 			}
 		}
-		switch f {
+		switch result {
 		case breaks:
 			out.Breaks = append(out.Breaks, c)
 		case denies:
@@ -152,56 +159,63 @@ func Compare(from *World, to World, edges []Edge) Report {
 func compare(from, to *World, e *Edge, rules map[string]bool) (worst effect, out Change) {
 	worst = allowed + 1
 	for q := range e.pairs {
-		will := to.evaluate(q)
-		was := evaluation{}
-		will.note(rules)
+		after := to.evaluate(q)
+		before := evaluation{}
+		after.addRulesTo(rules)
 		switch {
 		case from != nil:
-			was = from.evaluate(q)
+			before = from.evaluate(q)
 		case e.Count > 0: // without an old world, an edge that has passed counts as allowed
-			was.Verdict = policy.Allow
-			was.outcome = policy.Allow
+			before.Verdict = policy.Allow
+			before.outcome = policy.Allow
 		}
-		if f := effectOf(&was, &will, e.Count > 0); f < worst {
-			worst = f
-			out = Change{Edge: *e, Who: q, Before: was.Verdict}
-			out.Side, out.Rule, out.Reason = to.decider(&will, q)
-			if f == breaks || f == denies {
+		if result := effectOf(&before, &after, e.Count > 0); result < worst {
+			worst = result
+			out = Change{Edge: *e, Who: q, Before: before.Verdict}
+			out.Side, out.Rule, out.Reason = to.decider(&after, q)
+			switch result {
+			case breaks, denies:
 				out.Reason += to.otherBackends(e, q)
-			}
-			if f == opens && will.Verdict == policy.Allow { // report the reason of the end that used to deny it
-				switch e, i := was.Egress.Verdict, was.Ingress.Verdict; {
-				case e != policy.Allow && i == policy.Allow:
-					out.Side = policy.Egress
-					out.Rule = will.Egress.Rule
-					out.Reason = will.Egress.Reason
-				case e == policy.Allow && i != policy.Allow:
-					out.Side = policy.Ingress
-					out.Rule = will.Ingress.Rule
-					out.Reason = will.Ingress.Reason
-				}
-			}
-			if _, _, reason := decider(was.Decision); f == opens && will.Verdict == policy.Deny {
-				out.Reason = "the mode lets it pass; policy still denies it"
-			} else if f == opens && reason != "" {
-				out.Reason += "; denied until now: " + reason
+			case opens:
+				out.explainOpening(before.Decision, after.Decision)
 			}
 		}
 	}
 	return worst, out
 }
 
-func effectOf(was, will *evaluation, passed bool) effect {
+// explainOpening adjusts the side, rule and reason of an edge that opens.
+func (c *Change) explainOpening(before, after policy.Decision) {
+	if after.Verdict == policy.Deny {
+		c.Reason = "the mode lets it pass; policy still denies it"
+		return
+	}
+	egressDenied := before.Egress.Verdict != policy.Allow
+	ingressDenied := before.Ingress.Verdict != policy.Allow
+	if after.Verdict == policy.Allow && egressDenied != ingressDenied { // report the end that used to deny it
+		c.Side = policy.Ingress
+		if egressDenied {
+			c.Side = policy.Egress
+		}
+		c.Rule = after.Side(c.Side).Rule
+		c.Reason = after.Side(c.Side).Reason
+	}
+	if _, _, reason := decider(before); reason != "" {
+		c.Reason += "; denied until now: " + reason
+	}
+}
+
+func effectOf(before, after *evaluation, passed bool) effect {
 	switch {
-	case passed && was.outcome != policy.Deny && will.outcome == policy.Deny:
+	case passed && before.outcome != policy.Deny && after.outcome == policy.Deny:
 		return breaks
-	case was.outcome == policy.Deny && will.outcome != policy.Deny:
+	case before.outcome == policy.Deny && after.outcome != policy.Deny:
 		return opens
-	case passed && will.outcome != policy.Deny && will.Verdict == policy.Deny:
+	case passed && after.outcome != policy.Deny && after.Verdict == policy.Deny:
 		return denies
-	case was.Verdict == policy.Deny && will.Verdict == policy.Allow:
+	case before.Verdict == policy.Deny && after.Verdict == policy.Allow:
 		return opens
-	case will.outcome == policy.Deny:
+	case after.outcome == policy.Deny:
 		return denied
 	}
 	return allowed
@@ -223,11 +237,12 @@ func (w *World) evaluate(q policy.Connection) evaluation {
 
 // decider returns the direction, rule and reason of the side that decides a connection. If the packets are dropped, it
 // is the side that drops them, taking modes into account.
-func (w *World) decider(j *evaluation, q policy.Connection) (policy.Direction, string, string) {
-	d := j.Decision
-	if j.outcome == policy.Deny && w.Outcome != nil {
-		alone := d
-		if alone.Ingress.Verdict = policy.Allow; w.Outcome(alone, q) != policy.Deny {
+func (w *World) decider(result *evaluation, q policy.Connection) (policy.Direction, string, string) {
+	d := result.Decision
+	if result.outcome == policy.Deny && w.Outcome != nil {
+		egressOnly := d
+		egressOnly.Ingress.Verdict = policy.Allow
+		if w.Outcome(egressOnly, q) != policy.Deny {
 			d.Egress.Verdict = policy.Allow // the client's mode lets the connection pass
 		}
 	}
@@ -237,17 +252,16 @@ func (w *World) decider(j *evaluation, q policy.Connection) (policy.Direction, s
 // decider returns the direction, rule and reason of the side that denies. If both sides allow, it prefers a side with a
 // matching rule.
 func decider(d policy.Decision) (policy.Direction, string, string) {
-	e := d.Egress
-	i := d.Ingress
-	if e.Verdict != policy.Allow || i.Verdict == policy.Allow && i.Rule == "" && e.Rule != "" {
-		return policy.Egress, e.Rule, e.Reason
+	onlyEgressHasRule := d.Ingress.Verdict == policy.Allow && d.Ingress.Rule == "" && d.Egress.Rule != ""
+	if d.Egress.Verdict != policy.Allow || onlyEgressHasRule {
+		return policy.Egress, d.Egress.Rule, d.Egress.Reason
 	}
-	return policy.Ingress, i.Rule, i.Reason
+	return policy.Ingress, d.Ingress.Rule, d.Ingress.Reason
 }
 
-// note records the deciding and Pass rules of both sides.
-func (j *evaluation) note(rules map[string]bool) {
-	for _, s := range []policy.SideDecision{j.Egress, j.Ingress} {
+// addRulesTo records the deciding and Pass rules of both sides.
+func (result *evaluation) addRulesTo(rules map[string]bool) {
+	for _, s := range []policy.SideDecision{result.Egress, result.Ingress} {
 		if s.Rule != "" {
 			rules[s.Rule] = true
 		}
@@ -263,10 +277,11 @@ func (j *evaluation) note(rules map[string]bool) {
 // an end has no known peer.
 func (w *World) Strictest(e *Edge) (d policy.Decision, outcome policy.Verdict, ok bool) {
 	for q := range e.pairs {
-		j := w.evaluate(q)
-		if !ok || j.outcome < outcome || j.outcome == outcome && j.Verdict < d.Verdict {
-			d = j.Decision
-			outcome = j.outcome
+		result := w.evaluate(q)
+		stricter := result.outcome < outcome || (result.outcome == outcome && result.Verdict < d.Verdict)
+		if !ok || stricter {
+			d = result.Decision
+			outcome = result.outcome
 			ok = true
 		}
 	}

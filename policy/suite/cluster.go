@@ -27,10 +27,14 @@ type Cluster struct {
 // node.
 func NewCluster(view *identity.View) *Cluster {
 	c := &Cluster{
-		view: view, nodes: map[string][]netip.Addr{},
-		views: map[string]*identity.View{}, nodeOf: map[netip.Addr]string{},
-		pods: map[string]*identity.Workload{}, bare: map[string]*identity.Workload{},
-		services: map[identity.Service][]*identity.Workload{}, vips: map[string][]netip.Addr{},
+		view:     view,
+		nodes:    map[string][]netip.Addr{},
+		views:    map[string]*identity.View{},
+		nodeOf:   map[netip.Addr]string{},
+		pods:     map[string]*identity.Workload{},
+		bare:     map[string]*identity.Workload{},
+		services: map[identity.Service][]*identity.Workload{},
+		vips:     map[string][]netip.Addr{},
 	}
 	for name := range view.Nodes {
 		c.nodes[name] = view.NodeOf(&identity.Workload{Node: name})
@@ -104,16 +108,18 @@ func (m Member) peer(v *identity.View, a netip.Addr) identity.Peer {
 }
 
 // Judge evaluates a connection between two members. from and to are their addresses (see [Family]).
-func (c *Cluster) Judge(set *policy.Set, client, server Member, from, to netip.Addr, protocol identity.Protocol, port uint16) policy.Decision {
-	here := c.on(client.Node)
-	there := c.on(server.Node)
+func (c *Cluster) Judge(
+	set *policy.Set, client, server Member, from, to netip.Addr, protocol identity.Protocol, port uint16,
+) policy.Decision {
+	clientView := c.on(client.Node)
+	serverView := c.on(server.Node)
 	if server.Workload == nil && server.Node == "" {
-		there = here
+		serverView = clientView
 	}
 	if client.Workload == nil && client.Node == "" {
-		here = there
+		clientView = serverView
 	}
-	return c.evaluate(set, here, there, func(v *identity.View) policy.Connection {
+	return c.evaluate(set, clientView, serverView, func(v *identity.View) policy.Connection {
 		return policy.Connection{Client: client.peer(v, from), Server: server.peer(v, to), Protocol: protocol, Port: port}
 	})
 }
@@ -138,7 +144,9 @@ func (c *Cluster) Nodes() []string { return slices.Sorted(maps.Keys(c.nodes)) }
 
 // Evaluate is like [policy.Set.Evaluate], but evaluates each end in the view of its node.
 func (c *Cluster) Evaluate(set *policy.Set, q policy.Connection) policy.Decision {
-	return c.evaluate(set, c.on(c.nodeOfPeer(q.Client)), c.on(c.nodeOfPeer(q.Server)), func(*identity.View) policy.Connection { return q })
+	clientView := c.on(c.nodeOfPeer(q.Client))
+	serverView := c.on(c.nodeOfPeer(q.Server))
+	return c.evaluate(set, clientView, serverView, func(*identity.View) policy.Connection { return q })
 }
 
 // EvaluateBackends is like [policy.Set.EvaluateBackends], but evaluates the client and each backend
@@ -148,12 +156,14 @@ func (c *Cluster) EvaluateBackends(set *policy.Set, q policy.Connection) []polic
 }
 
 // evaluate evaluates each end in the view of its node. q returns the connection as seen in a view.
-func (c *Cluster) evaluate(set *policy.Set, here, there *identity.View, q func(*identity.View) policy.Connection) policy.Decision {
-	ingress, known := set.BehindService(here, q(here), c.on)
+func (c *Cluster) evaluate(
+	set *policy.Set, clientView, serverView *identity.View, q func(*identity.View) policy.Connection,
+) policy.Decision {
+	ingress, known := set.BehindService(clientView, q(clientView), c.on)
 	if !known {
-		ingress = set.EvaluateSide(there, q(there), policy.Ingress)
+		ingress = set.EvaluateSide(serverView, q(serverView), policy.Ingress)
 	}
-	d := policy.Decision{Egress: set.EvaluateSide(here, q(here), policy.Egress), Ingress: ingress}
+	d := policy.Decision{Egress: set.EvaluateSide(clientView, q(clientView), policy.Egress), Ingress: ingress}
 	d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
 	return d
 }

@@ -44,8 +44,11 @@ func (c *Cluster) probeEnd(name string, p *Probe) (Member, error) {
 	if len(workloads) == 0 {
 		workloads = servicename.Workloads(c.view, name)
 	}
-	if addrs := c.vips[name]; len(addrs) > 0 && (len(workloads) == 0 || name == p.Server && c.hasPort(addrs[0], p)) {
-		return Member{Addrs: addrs[:1], VIP: true}, nil
+	if addrs := c.vips[name]; len(addrs) > 0 {
+		callsService := name == p.Server && c.hasPort(addrs[0], p)
+		if callsService || len(workloads) == 0 {
+			return Member{Addrs: addrs[:1], VIP: true}, nil
+		}
 	}
 	if len(workloads) > 0 {
 		return c.workload(workloads[0])
@@ -123,7 +126,7 @@ var worldAddrs = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustPars
 // For an unknown name it returns ErrUnknown, with the nearest known one.
 func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 	if a, err := netip.ParseAddr(name); err == nil {
-		return one(c.address(a))
+		return asList(c.address(a))
 	}
 	if service, isVIP := strings.CutPrefix(name, "vip:"); isVIP {
 		return c.vip(service)
@@ -138,14 +141,19 @@ func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 	}
 	name, _ = identity.NodeName(name)
 	if addrs, ok := c.nodes[name]; ok {
-		return one(c.node(name, addrs))
+		return asList(c.node(name, addrs))
 	}
+	return c.findInNamespace(name)
+}
+
+// findInNamespace resolves the forms of [Cluster.Find] that begin with a namespace.
+func (c *Cluster) findInNamespace(name string) ([]Member, error) {
 	namespace, rest, found := strings.Cut(name, "/")
 	if !found || namespace == "" || rest == "" {
 		return nil, unknownf("%q: want namespace/name, an address, node or world%s", name, c.hint(name))
 	}
 	if w := c.pods[name]; w != nil {
-		return one(c.workload(w))
+		return asList(c.workload(w))
 	}
 	if strings.Contains(rest, "=") {
 		return c.labelled(namespace, rest)
@@ -176,7 +184,7 @@ func (c *Cluster) apiServer() ([]Member, error) {
 	return out, nil
 }
 
-func one(m Member, err error) ([]Member, error) {
+func asList(m Member, err error) ([]Member, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -235,7 +243,8 @@ func (c *Cluster) labelled(namespace, selector string) ([]Member, error) {
 
 // hint returns a "did you mean" suggestion with the most similar known name, or "".
 func (c *Cluster) hint(name string) string {
-	known := slices.AppendSeq(slices.AppendSeq(c.Nodes(), maps.Keys(c.pods)), maps.Keys(c.vips))
+	known := slices.AppendSeq(c.Nodes(), maps.Keys(c.pods))
+	known = slices.AppendSeq(known, maps.Keys(c.vips))
 	for s := range c.services {
 		known = append(known, s.String())
 	}

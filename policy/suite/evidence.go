@@ -1,12 +1,10 @@
 package suite
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -38,7 +36,14 @@ const maxNamesPerTest = 64
 // port, and the world. Only passing tests are kept. leftOut explains the others, such as a rule
 // that selects more than was observed. The result does not depend on the order of the edges.
 func FromEvidence(name string, seen []Seen, c *Cluster, set *policy.Set) (f File, leftOut []string) {
-	e := &evidence{c: c, set: set, ports: map[string]map[Port]bool{}, from: map[string]map[Port]map[string]bool{}, to: map[string]map[string]map[Port]bool{}, because: map[[2]string]string{}}
+	e := &evidence{
+		c:       c,
+		set:     set,
+		ports:   map[string]map[Port]bool{},
+		from:    map[string]map[Port]map[string]bool{},
+		to:      map[string]map[string]map[Port]bool{},
+		because: map[[2]string]string{},
+	}
 	f.Name = name
 	for s := range c.services {
 		e.services = append(e.services, s.String())
@@ -70,13 +75,14 @@ type evidence struct {
 
 func (e *evidence) note(x Seen) {
 	p := Port{Protocol: x.Protocol, Number: x.Port}
-	put(e.ports, x.Server)[p] = true
-	put(put(e.from, x.Server), p)[x.Client] = true
-	put(put(e.to, x.Client), x.Server)[p] = true
+	inner(e.ports, x.Server)[p] = true
+	inner(inner(e.from, x.Server), p)[x.Client] = true
+	inner(inner(e.to, x.Client), x.Server)[p] = true
 	e.because[[2]string{x.Client, x.Server}] = x.Because
 }
 
-func put[K, L comparable, V any](m map[K]map[L]V, k K) map[L]V {
+// inner returns the inner map of a key, and creates it if necessary.
+func inner[K, L comparable, V any](m map[K]map[L]V, k K) map[L]V {
 	if m[k] == nil {
 		m[k] = map[L]V{}
 	}
@@ -87,7 +93,8 @@ func put[K, L comparable, V any](m map[K]map[L]V, k K) map[L]V {
 func (e *evidence) allowed() {
 	for _, client := range slices.Sorted(maps.Keys(e.to)) {
 		for _, server := range slices.Sorted(maps.Keys(e.to[client])) {
-			e.add(policy.Allow, []string{client}, server, sortedPorts(e.to[client][server]), cmp.Or(e.because[[2]string{client, server}], becauseSeen))
+			because := cmp.Or(e.because[[2]string{client, server}], becauseSeen)
+			e.add(policy.Allow, []string{client}, server, sortedPorts(e.to[client][server]), because)
 		}
 	}
 }
@@ -120,7 +127,8 @@ func (e *evidence) ingress(service string) {
 		clients := e.from[service][port]
 		var others []string
 		for _, s := range append([]string{NameWorld}, e.services...) {
-			if !clients[s] && s != service && !(s == NameWorld && hasAddress(clients)) {
+			observed := clients[s] || (s == NameWorld && hasAddress(clients))
+			if !observed && s != service {
 				others = append(others, s)
 			}
 		}
@@ -191,64 +199,10 @@ func (e *evidence) add(expect policy.Verdict, clients []string, server string, p
 				e.leftOut = append(e.leftOut, fmt.Sprintf("%s: %s", r.Test, r.Headline()))
 			}
 		}
-		if clients = passing; len(clients) == 0 {
+		if len(passing) == 0 {
 			return
 		}
+		clients = passing
 	}
 	e.tests = append(e.tests, Test{Clients: clients, Servers: []string{server}, Ports: ports, Expect: expect, Because: because})
-}
-
-// Marshal returns the file as YAML, preceded by the given comment lines. The output is deterministic.
-func (f *File) Marshal(comment []string) []byte {
-	var b bytes.Buffer
-	for _, line := range comment {
-		fmt.Fprintf(&b, "# %s\n", strings.NewReplacer("\n", " ", "\r", " ").Replace(line))
-	}
-	fmt.Fprintf(&b, "apiVersion: %s\nkind: %s\nmetadata:\n  name: %s\ntests:\n", Version, Kind, quoted(f.Name))
-	if len(f.Tests) == 0 {
-		b.Truncate(b.Len() - 1)
-		b.WriteString(" []\n")
-	}
-	for _, t := range f.Tests {
-		lead := "- "
-		write := func(key, value string) {
-			fmt.Fprintf(&b, "%s%s: %s\n", lead, key, value)
-			lead = "  "
-		}
-		if t.Name != "" {
-			write("name", quoted(t.Name))
-		}
-		write("client", listed(t.Clients))
-		write("server", listed(t.Servers))
-		write("port", listed(t.portNames()))
-		write("expect", t.Expect.String())
-		if t.Because != "" {
-			write("because", quoted(t.Because))
-		}
-	}
-	return b.Bytes()
-}
-
-func listed(list []string) string {
-	if len(list) == 1 {
-		return quoted(list[0])
-	}
-	out := make([]string, len(list))
-	for i, s := range list {
-		out[i] = quoted(s)
-	}
-	return "[" + strings.Join(out, ", ") + "]"
-}
-
-// quoted quotes a string unless YAML reads it back unchanged.
-func quoted(s string) string {
-	for _, r := range s {
-		if !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("/-._ ", r)) {
-			return strconv.Quote(s)
-		}
-	}
-	if !strings.Contains(s, "/") && !strings.Contains(s, " ") && s != NameWorld && s != NameNode || strings.TrimSpace(s) != s || strings.HasPrefix(s, "-") {
-		return strconv.Quote(s) // YAML could read it as a number, a date or a keyword
-	}
-	return s
 }

@@ -56,9 +56,9 @@ func WriteJUnit(w io.Writer, files []File, results [][]Result) error {
 			}
 			s.Cases = append(s.Cases, c)
 		}
-		all.Tests = all.Tests + s.Tests
-		all.Failures = all.Failures + s.Failures
-		all.Errors = all.Errors + s.Errors
+		all.Tests += s.Tests
+		all.Failures += s.Failures
+		all.Errors += s.Errors
 		all.Suites = append(all.Suites, s)
 	}
 	if _, err := io.WriteString(w, xml.Header); err != nil {
@@ -89,7 +89,8 @@ func caseOf(suite string, r *Result) junitCase {
 // xmlSafe removes the characters that XML 1.0 cannot represent.
 func xmlSafe(s string) string {
 	return strings.Map(func(r rune) rune {
-		if r < 0x20 && r != '\n' && r != '\t' || r == 0xfffe || r == 0xffff {
+		isControl := r < 0x20 && r != '\n' && r != '\t'
+		if isControl || r == 0xfffe || r == 0xffff {
 			return -1
 		}
 		return r

@@ -5,14 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Probe is one connection in probes.json. Its ends are "namespace/pod", an address, a node's name or a Service.
@@ -68,7 +66,8 @@ func ParseProbes(name string, data []byte) ([]Probe, error) {
 		}
 		place := r.place(r.dec.InputOffset() - int64(len(raw)))
 		p, err := parseProbe(raw)
-		if p.place = place; err != nil {
+		p.place = place
+		if err != nil {
 			errs = append(errs, fmt.Errorf("%s: probe %d: %w", place, len(out), err))
 		}
 		if len(errs) >= maxProbeErrors {
@@ -111,8 +110,9 @@ func (r *probeReader) errorf(offset int64, format string, args ...any) error {
 
 func (r *probeReader) syntax(err error) error {
 	offset := int64(len(r.data))
-	if e := (*json.SyntaxError)(nil); errors.As(err, &e) {
-		offset = max(e.Offset-1, 0)
+	var syntaxErr *json.SyntaxError
+	if errors.As(err, &syntaxErr) {
+		offset = max(syntaxErr.Offset-1, 0)
 	} else {
 		err = errors.New("the file ends within the array of probes")
 	}
@@ -143,18 +143,9 @@ func parseProbe(raw json.RawMessage) (Probe, error) {
 		if slices.Contains(answerKeys, key) {
 			continue
 		}
-		quoted, err := json.Marshal(key)
-		if err != nil {
+		if err := p.keepField(key, value); err != nil {
 			return p, err
 		}
-		if slices.ContainsFunc(p.fields, func(f field) bool { return f.key == string(quoted) }) {
-			return p, fmt.Errorf("%s is given twice", key)
-		}
-		var tight bytes.Buffer
-		if err := json.Compact(&tight, value); err != nil {
-			return p, err
-		}
-		p.fields = append(p.fields, field{string(quoted), tight.Bytes()})
 		switch key {
 		case "client":
 			err = text(value, &p.Client)
@@ -181,6 +172,27 @@ func parseProbe(raw json.RawMessage) (Probe, error) {
 	return p, nil
 }
 
+// keepField stores a field for the output. It rejects a repeated key.
+func (p *Probe) keepField(key string, value json.RawMessage) error {
+	quotedKey, err := json.Marshal(key)
+	if err != nil {
+		return err
+	}
+	if p.hasField(string(quotedKey)) {
+		return fmt.Errorf("%s is given twice", key)
+	}
+	var compact bytes.Buffer
+	if err := json.Compact(&compact, value); err != nil {
+		return err
+	}
+	p.fields = append(p.fields, field{string(quotedKey), compact.Bytes()})
+	return nil
+}
+
+func (p *Probe) hasField(quotedKey string) bool {
+	return slices.ContainsFunc(p.fields, func(f field) bool { return f.key == quotedKey })
+}
+
 func text(value json.RawMessage, into *string) error {
 	if err := json.Unmarshal(value, into); err != nil {
 		return fmt.Errorf("%s: want a string", value)
@@ -193,6 +205,10 @@ func (p *Probe) readProtocol(value json.RawMessage) error {
 	if err := text(value, &s); err != nil || s == "" {
 		return err
 	}
+	return p.setProtocol(s)
+}
+
+func (p *Probe) setProtocol(s string) error {
 	protocol, err := identity.ParseProtocol(s)
 	switch {
 	case err != nil:
@@ -203,12 +219,6 @@ func (p *Probe) readProtocol(value json.RawMessage) error {
 	p.Protocol = protocol
 	return nil
 }
-
-// Echo requests of ICMP (RFC 792) and ICMPv6 (RFC 4443).
-const (
-	echo4 = 8
-	echo6 = 128
-)
 
 // readPort accepts 80, "80" and "http", as well as the forms used in test files, "TCP/80" and "TCP/http". The port is
 // optional for an ICMP probe.
@@ -228,33 +238,27 @@ func (p *Probe) readPort(value json.RawMessage) error {
 		return errors.New("missing; want a number from 1 to 65535 or a name")
 	}
 	s := string(value)
-	if value[0] == '"' {
+	isString := value[0] == '"'
+	if isString {
 		if err := text(value, &s); err != nil {
 			return err
 		}
 	}
-	if before, rest, both := strings.Cut(s, "/"); both && before != "" {
-		quoted, _ := json.Marshal(before) // cannot fail for a string
-		given := slices.ContainsFunc(p.fields, func(f field) bool { return f.key == `"protocol"` })
-		if was := p.Protocol; p.readProtocol(quoted) == nil {
-			if s = rest; given && was != p.Protocol {
-				return fmt.Errorf("%s: conflicts with protocol %s", value, was)
-			}
+	declared := p.Protocol
+	if protocol, port, ok := strings.Cut(s, "/"); ok && protocol != "" && p.setProtocol(protocol) == nil {
+		if p.Protocol != declared && p.hasField(`"protocol"`) {
+			return fmt.Errorf("%s: conflicts with protocol %s", value, declared)
 		}
+		s = port
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
-	low := int64(1)
-	high := int64(65535)
-	if p.Protocol.IsICMP() {
-		low = 0
-		high = 255
-	}
+	low, high := numberRange(p.Protocol)
 	switch {
 	case err == nil && (n < low || n > high):
 		return fmt.Errorf("%s: out of range %d-%d", s, low, high)
 	case err == nil:
 		p.Port = uint16(n)
-	case p.Protocol.IsICMP() || value[0] != '"' || s == "":
+	case p.Protocol.IsICMP() || !isString || s == "":
 		return fmt.Errorf("%s: want a number from %d to %d or a name", value, low, high)
 	default:
 		p.PortName = s
@@ -262,113 +266,5 @@ func (p *Probe) readPort(value json.RawMessage) error {
 	return nil
 }
 
-// Answer is the result of a probe.
-type Answer struct {
-	Decision policy.Decision
-	// Err is set if there is no verdict: a name is unknown (ErrUnknown), the ends share no address family, or the
-	// server lacks the named port.
-	Err error
-}
-
-// Ask evaluates a probe.
-func (c *Cluster) Ask(set *policy.Set, p *Probe) Answer {
-	d, err := c.ask(set, p)
-	return Answer{d, err}
-}
-
 // Place returns the position of the probe in its file, such as "probes.json:14".
 func (p *Probe) Place() string { return p.place }
-
-func (c *Cluster) ask(set *policy.Set, p *Probe) (policy.Decision, error) {
-	var none policy.Decision
-	client, err := c.probeEnd(p.Client, p)
-	if err != nil {
-		return none, fmt.Errorf("client: %w", err)
-	}
-	server, err := c.probeEnd(p.Server, p)
-	if a, bad := netip.ParseAddr(p.Server); bad == nil && a.Unmap().IsLoopback() && !client.VIP {
-		server, err = client, nil // a loopback address is the client itself
-	}
-	if err != nil {
-		return none, fmt.Errorf("server: %w", err)
-	}
-	if client.VIP {
-		return none, fmt.Errorf("client: %s: a Service address cannot be a client", p.Client)
-	}
-	from, to, ok := Family(client, server)
-	if !ok {
-		return none, errors.New("client and server have no address family in common")
-	}
-	protocol, port := forFamily(p.Protocol, p.Port, to)
-	if p.PortName != "" {
-		if port = c.portNamed(server, to, p.PortName, protocol); port == 0 {
-			return none, fmt.Errorf("port %s: %s has no %s port of that name", p.PortName, p.Server, protocol)
-		}
-	}
-	return c.Judge(set, client, server, from, to, protocol, port), nil
-}
-
-// forFamily converts ICMP to the version for the destination's address family, translating the type
-// of an echo request. Other protocols are unchanged.
-func forFamily(protocol identity.Protocol, port uint16, to netip.Addr) (identity.Protocol, uint16) {
-	switch {
-	case !protocol.IsICMP():
-		return protocol, port
-	case to.Is4() && protocol == identity.ICMPv6 && port == echo6:
-		return identity.ICMP, echo4
-	case to.Is4():
-		return identity.ICMP, port
-	case protocol == identity.ICMP && port == echo4:
-		return identity.ICMPv6, echo6
-	}
-	return identity.ICMPv6, port
-}
-
-// portNamed resolves a named port at the server, or returns 0.
-func (c *Cluster) portNamed(server Member, to netip.Addr, name string, protocol identity.Protocol) uint16 {
-	if w := server.Workload; w != nil {
-		return w.PortNamed(name, protocol)
-	}
-	for i := range c.view.Services {
-		s := &c.view.Services[i]
-		if !slices.Contains(s.Addrs, to) {
-			continue
-		}
-		for _, p := range s.Ports {
-			if p.Name == name && (p.Protocol == protocol || p.Protocol == identity.AnyProtocol && protocol == identity.TCP) {
-				return p.Port
-			}
-		}
-	}
-	return 0
-}
-
-// AppendJSON writes the probe followed by its answer: egress, ingress and verdict ("allow" or "deny"), onDeny if a
-// policy sets it ("reject" or "drop"), and the reasons or an error.
-func (a Answer) AppendJSON(b []byte, p *Probe) ([]byte, error) {
-	b = append(b, '{')
-	for _, f := range p.fields {
-		b = append(append(b, f.key...), ':')
-		b = append(append(b, f.value...), ',')
-	}
-	if a.Err != nil {
-		return appendText(append(b, `"error":`...), a.Err.Error(), '}')
-	}
-	b = append(append(b, `"egress":"`...), a.Decision.Egress.Verdict.String()...)
-	b = append(append(b, `","ingress":"`...), a.Decision.Ingress.Verdict.String()...)
-	b = append(append(b, `","verdict":"`...), a.Decision.Verdict.String()...)
-	if o := a.Decision.OnDeny(); o != "" {
-		b = append(append(b, `","onDeny":"`...), o...)
-	}
-	return appendText(append(b, `","reasons":`...), a.Decision.Reasons(), '}')
-}
-
-func appendText(b []byte, v any, end byte) ([]byte, error) {
-	var buf bytes.Buffer
-	e := json.NewEncoder(&buf)
-	e.SetEscapeHTML(false)
-	if err := e.Encode(v); err != nil {
-		return b, err
-	}
-	return append(append(b, bytes.TrimSuffix(buf.Bytes(), []byte{'\n'})...), end), nil
-}

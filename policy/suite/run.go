@@ -94,7 +94,9 @@ func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 // application's workloads.
 func (c *Cluster) EndsOn(client, server string, port Port) (from, to []Member, err error) {
 	probe := Probe{Protocol: port.Protocol, Port: port.Number, PortName: port.Name}
-	if vips := c.vips[server]; len(vips) > 0 && client != NameNode && c.hasPort(vips[0], &probe) && len(servicename.Workloads(c.view, server)) > 0 {
+	vips := c.vips[server]
+	exposesPort := len(vips) > 0 && c.hasPort(vips[0], &probe)
+	if exposesPort && client != NameNode && len(servicename.Workloads(c.view, server)) > 0 {
 		server = "vip:" + server
 	}
 	return c.Ends(client, server)
@@ -112,7 +114,8 @@ func (r *Result) port(c *Cluster, set *policy.Set, from, to []Member, port Port)
 			if err != nil {
 				return err
 			}
-			if tried += n; r.Tried > maxPairs {
+			tried += n
+			if r.Tried > maxPairs {
 				return fmt.Errorf("more than %d connections; name fewer workloads", maxPairs)
 			}
 		}
@@ -129,7 +132,7 @@ func (r *Result) pair(c *Cluster, set *policy.Set, client, server *Member, port 
 	n := 0
 	for _, v4 := range []bool{true, false} {
 		from, to, ok := Family(ofFamily(client, v4), ofFamily(server, v4))
-		if !ok || port.Protocol == identity.ICMPv6 && v4 {
+		if !ok || (v4 && port.Protocol == identity.ICMPv6) {
 			continue
 		}
 		protocol, number, err := c.resolvePort(*server, to, port)
@@ -145,9 +148,15 @@ func (r *Result) pair(c *Cluster, set *policy.Set, client, server *Member, port 
 		if d.Verdict == r.Expect {
 			continue
 		}
-		if r.Failed++; len(r.Failures) < maxFailures {
-			r.Failures = append(r.Failures, Failure{Client: client.String(), Server: server.String(), Addrs: [2]netip.Addr{from, to},
-				Port: Port{Protocol: protocol, Number: number, Name: ""}, Decision: d})
+		r.Failed++
+		if len(r.Failures) < maxFailures {
+			r.Failures = append(r.Failures, Failure{
+				Client:   client.String(),
+				Server:   server.String(),
+				Addrs:    [2]netip.Addr{from, to},
+				Port:     Port{Protocol: protocol, Number: number},
+				Decision: d,
+			})
 		}
 	}
 	return n, nil
@@ -196,5 +205,10 @@ func (c *Cluster) Connection(client, server Member, port Port) (policy.Connectio
 	if err != nil {
 		return policy.Connection{}, err
 	}
-	return policy.Connection{Client: client.peer(c.on(client.Node), from), Server: server.peer(c.on(server.Node), to), Protocol: protocol, Port: number}, nil
+	return policy.Connection{
+		Client:   client.peer(c.on(client.Node), from),
+		Server:   server.peer(c.on(server.Node), to),
+		Protocol: protocol,
+		Port:     number,
+	}, nil
 }

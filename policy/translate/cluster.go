@@ -21,7 +21,7 @@ const maxItems = 25
 // An isolating policy goes into the Baseline tier, with a final rule that denies the rest. Both change the order of
 // evaluation, which is reported as a loss.
 func (c *conversion) cluster() {
-	p := c.of
+	p := c.source
 	out := c.renamed(policy.KindClusterNetworkPolicy, "")
 	out.Name = p.Namespace + "." + p.Name
 	c.loseAnnotatedSettings()
@@ -32,8 +32,11 @@ func (c *conversion) cluster() {
 		out.Comment = append(out.Comment, p.Spec.Reason)
 	}
 	out.Spec = policy.Spec{
-		PodSelector: p.Spec.PodSelector, NamespaceSelector: byName(p.Namespace), Tier: policy.BaselineTier, Priority: cmp.Or(p.Spec.Priority, networkPolicyPriority),
-		OnDeny: p.Spec.OnDeny,
+		PodSelector:       p.Spec.PodSelector,
+		NamespaceSelector: byName(p.Namespace),
+		Tier:              policy.BaselineTier,
+		Priority:          cmp.Or(p.Spec.Priority, networkPolicyPriority),
+		OnDeny:            p.Spec.OnDeny,
 	}
 	isolating := len(explicitTypes(p)) > 0
 	if isolating {
@@ -63,7 +66,7 @@ func byName(namespace string) *metav1.LabelSelector {
 // isolated.
 func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 	var denied, allowed []policy.Rule
-	for i, r := range c.of.Rules(d) {
+	for i, r := range c.source.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		if !r.Expires.IsZero() && r.Action == policy.ActionAllow {
 			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
@@ -84,7 +87,7 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 		}
 	}
 	out := slices.Concat(denied, allowed)
-	if c.of.Isolates(d) {
+	if c.source.Isolates(d) {
 		out = append(out, c.denyRest(d))
 	}
 	return out
@@ -110,9 +113,9 @@ func (c *conversion) clusterRule(path string, d policy.Direction, r policy.Rule)
 	if r.Reason != "" {
 		out.Comment = append(out.Comment, r.Reason)
 	}
-	var ok, fits bool
-	out.Peers, ok = c.peers(path, d, r.Peers, c.clusterPeer)
-	out.Ports, fits = c.ports(path, r.Ports)
+	var peersLeft, portsLeft bool
+	out.Peers, peersLeft = c.peers(path, d, r.Peers, c.clusterPeer)
+	out.Ports, portsLeft = c.ports(path, r.Ports)
 	if len(r.Peers) == 0 {
 		out.Peers = everyPod()
 		if d == policy.Ingress {
@@ -122,7 +125,7 @@ func (c *conversion) clusterRule(path string, d policy.Direction, r policy.Rule)
 		}
 	}
 	out.Ports = c.everyProtocol(path, out.Ports)
-	return out, ok && fits
+	return out, peersLeft && portsLeft
 }
 
 // everyProtocol repeats a named port for each protocol, because ClusterNetworkPolicy names ports without one.
@@ -145,7 +148,8 @@ func (c *conversion) everyProtocol(path string, in []policy.Port) []policy.Port 
 func split(r policy.Rule) []policy.Rule {
 	// Each peer counts as one item, although one item could hold several blocks.
 	var out []policy.Rule
-	ports := slices.Collect(slices.Chunk(r.Ports, maxItems/3*3))
+	const portsPerRule = maxItems / 3 * 3 // a multiple of the three entries that a named port has
+	ports := slices.Collect(slices.Chunk(r.Ports, portsPerRule))
 	if len(ports) == 0 {
 		ports = [][]policy.Port{nil}
 	}
@@ -169,7 +173,7 @@ func (c *conversion) clusterPeer(path string, d policy.Direction, x policy.Peer)
 	switch x.Kind() {
 	case policy.PeerPods:
 		if x.NamespaceSelector == nil {
-			x.NamespaceSelector = byName(c.of.Namespace)
+			x.NamespaceSelector = byName(c.source.Namespace)
 		}
 		return []policy.Peer{x}
 	case policy.PeerIPBlock:

@@ -46,14 +46,15 @@ var Targets = map[string]string{
 
 // Convert converts a policy to one of the kinds in [Targets]. A policy of that kind is returned unchanged.
 func Convert(p *policy.Policy, kind string) Result {
-	c := &conversion{of: p, comments: readComments(p.Text)}
+	c := &conversion{source: p, comments: readComments(p.Text)}
 	nativeOnly := p.Kind == policy.KindGlobalPolicy || p.Kind == policy.KindAddressGroup
+	seesOtherLabels := p.Native() != (kind == policy.KindPolicy)
 	switch {
 	case p.Kind == kind, nativeOnly && kind == policy.KindPolicy:
 		c.out = append(c.out, c.withComments(*p))
 	case nativeOnly:
 		c.lose("kind", fmt.Sprintf("%s has no equivalent of %s", kind, p.Kind), "nothing was written")
-	case p.Native() != (kind == policy.KindPolicy) && len(derivedLabelPaths(p)) > 0:
+	case seesOtherLabels && len(derivedLabelPaths(p)) > 0:
 		c.loseDerivedLabels(kind)
 	case p.Spec.NoIsolation:
 		c.lose("spec.isolate", kind+" has no namespaced rules that do not isolate", "nothing was written")
@@ -75,23 +76,30 @@ func clusterWide(p *policy.Policy) bool { return p.Namespace == "" }
 
 // conversion holds the state of one call of Convert.
 type conversion struct {
-	of       *policy.Policy
+	source   *policy.Policy
 	comments comments
 	out      []policy.Policy
 	losses   []Loss
 	places   *policy.Positions
 }
 
+// lose records a [Loss] at a field path.
 func (c *conversion) lose(path, why, nearest string) {
 	if c.places == nil {
-		c.places = c.of.Positions()
+		c.places = c.source.Positions()
 	}
-	c.losses = append(c.losses, Loss{Place: c.places.At(path), Policy: c.of.Key().String(), Path: path, Why: why, Nearest: nearest})
+	c.losses = append(c.losses, Loss{
+		Place:   c.places.At(path),
+		Policy:  c.source.Key().String(),
+		Path:    path,
+		Why:     why,
+		Nearest: nearest,
+	})
 }
 
 // renamed returns a copy of the policy with another kind and namespace, and without its source.
 func (c *conversion) renamed(kind, namespace string) policy.Policy {
-	out := *c.of
+	out := *c.source
 	out.Kind = kind
 	out.Namespace = namespace
 	out.Source = ""
@@ -168,11 +176,14 @@ func readComments(text string) comments {
 	return out
 }
 
+// lines returns the text of a YAML comment, without empty lines and editor directives.
 func lines(comment string) []string {
 	var out []string
-	for _, l := range strings.Split(comment, "\n") {
-		if l = strings.TrimPrefix(strings.TrimPrefix(l, "#"), " "); strings.TrimSpace(l) != "" && !strings.HasPrefix(l, "yaml-language-server:") {
-			out = append(out, l)
+	for _, line := range strings.Split(comment, "\n") {
+		line = strings.TrimPrefix(line, "#")
+		line = strings.TrimPrefix(line, " ")
+		if strings.TrimSpace(line) != "" && !strings.HasPrefix(line, "yaml-language-server:") {
+			out = append(out, line)
 		}
 	}
 	return out
@@ -183,7 +194,7 @@ func lines(comment string) []string {
 func (c *conversion) withComments(p policy.Policy) policy.Policy {
 	p.Comment = append(slices.Clone(c.comments.head), p.Comment...)
 	eachRule(&p, func(d policy.Direction, i int, path string, r policy.Rule) {
-		if len(p.Rules(d)) == len(c.of.Rules(d)) && len(r.Comment) == 0 {
+		if len(p.Rules(d)) == len(c.source.Rules(d)) && len(r.Comment) == 0 {
 			p.Rules(d)[i].Comment = c.comments.rules[path]
 		}
 	})

@@ -24,8 +24,8 @@ func derivedLabelPaths(p *policy.Policy) (out []string) {
 
 // loseDerivedLabels records the selectors that would select other pods in the target kind.
 func (c *conversion) loseDerivedLabels(kind string) {
-	for _, path := range derivedLabelPaths(c.of) {
-		c.lose(path, fmt.Sprintf("a %s and a %s see different labels: only the native kinds see derived ones", c.of.Kind, kind),
+	for _, path := range derivedLabelPaths(c.source) {
+		c.lose(path, fmt.Sprintf("a %s and a %s see different labels: only the native kinds see derived ones", c.source.Kind, kind),
 			"nothing was written; add a label to the pod template and select that")
 	}
 }

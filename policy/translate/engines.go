@@ -125,6 +125,9 @@ func (e Engine) Ask(uses []Use) (trouble []Verdict, unknown []Field) {
 
 // nativeStatement states that all other engines ignore the native kind.
 var nativeStatement = Statement{
-	State: Ignored, Note: "no other engine reads " + policy.NativeVersion + "; convert it first",
-	Source: "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/policy-tools.md#convert", Title: "Bulkhead documentation, convert", AsOf: "2026-11",
+	State:  Ignored,
+	Note:   "no other engine reads " + policy.NativeVersion + "; convert it first",
+	Source: "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/policy-tools.md#convert",
+	Title:  "Bulkhead documentation, convert",
+	AsOf:   "2026-11",
 }

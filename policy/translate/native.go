@@ -30,7 +30,7 @@ const nameLabel = "kubernetes.io/metadata.name"
 // namespaces converts a cluster-wide policy to policies in the namespaces that it names. Only Deny rules have an
 // equivalent there: Accept rules would isolate, and Pass has no next tier.
 func (c *conversion) namespaces(kind string) {
-	p := c.of
+	p := c.source
 	names := namesOf(p)
 	if names == nil {
 		c.lose("spec.subject", fmt.Sprintf("a %s applies to one namespace; this subject selects namespaces by their labels", kind),
@@ -42,16 +42,14 @@ func (c *conversion) namespaces(kind string) {
 			"nothing was written; an isolating NetworkPolicy in each namespace is the closest equivalent")
 		return
 	}
+	out := c.renamed(kind, "")
 	if p.Spec.Tier == policy.BaselineTier {
+		out.Spec.Priority = networkPolicyPriority
 		c.lose("spec.tier", "namespace policies are evaluated before the Baseline tier, not after it", "written with priority 1000, after all others of the namespace")
 	} else {
 		c.lose("spec.tier", "namespace policies are evaluated after the Admin tier, which can override them", "written with its own priority, before most others of the namespace")
 	}
-	out := c.renamed(kind, "")
 	out.Spec.NamespaceSelector = nil
-	if p.Spec.Tier == policy.BaselineTier {
-		out.Spec.Priority = 1000
-	}
 	out.Spec.Tier = policy.NamespaceTier
 	out.Spec.Ingress = c.denials(policy.Ingress)
 	out.Spec.Egress = c.denials(policy.Egress)
@@ -68,14 +66,16 @@ func (c *conversion) namespaces(kind string) {
 // namesOf lists the namespaces that a subject selects by name, or nil if it uses other labels.
 func namesOf(p *policy.Policy) []string {
 	s := p.Spec.NamespaceSelector
-	if s == nil {
+	if s == nil || len(s.MatchLabels)+len(s.MatchExpressions) != 1 {
 		return nil
 	}
-	switch {
-	case len(s.MatchLabels) == 1 && len(s.MatchExpressions) == 0 && s.MatchLabels[nameLabel] != "":
-		return []string{s.MatchLabels[nameLabel]}
-	case len(s.MatchLabels) == 0 && len(s.MatchExpressions) == 1 && s.MatchExpressions[0].Key == nameLabel && s.MatchExpressions[0].Operator == "In":
-		return slices.Clone(s.MatchExpressions[0].Values)
+	if name := s.MatchLabels[nameLabel]; name != "" {
+		return []string{name}
+	}
+	for _, e := range s.MatchExpressions {
+		if e.Key == nameLabel && e.Operator == "In" {
+			return slices.Clone(e.Values)
+		}
 	}
 	return nil
 }
@@ -84,7 +84,7 @@ func namesOf(p *policy.Policy) []string {
 // Pass rule, because they may deny more than before.
 func (c *conversion) denials(d policy.Direction) []policy.Rule {
 	var out []policy.Rule
-	for i, r := range c.of.Rules(d) {
+	for i, r := range c.source.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		if r.Action != policy.ActionDeny {
 			c.lose(path+".action", fmt.Sprintf("a native allow rule isolates the workload, but this rule (%s) does not", r.Action),

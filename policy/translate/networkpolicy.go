@@ -14,7 +14,7 @@ import (
 // networkPolicy converts a native policy to a NetworkPolicy. It omits what cannot be expressed, but never leaves an
 // empty list of peers or ports, which would match everything.
 func (c *conversion) networkPolicy() {
-	p := c.of
+	p := c.source
 	types := explicitTypes(p)
 	if len(types) == 0 {
 		c.lose("spec", "a NetworkPolicy cannot deny without isolating", "nothing was written; remove the denied traffic from the policies that allow it")
@@ -48,10 +48,10 @@ func (c *conversion) removeNativeSettings(out *policy.Policy) {
 
 // loseAnnotatedSettings records the settings that become annotations, which other engines ignore.
 func (c *conversion) loseAnnotatedSettings() {
-	if c.of.Shadow {
+	if c.source.Shadow {
 		c.lose("spec.mode", "only Bulkhead reads annotation "+policy.ModeAnnotation+"; every other engine would enforce the policy", "written as that annotation")
 	}
-	if c.of.Spec.OnDeny != policy.OnDenyDefault {
+	if c.source.Spec.OnDeny != policy.OnDenyDefault {
 		c.lose("spec.onDeny", "only Bulkhead reads annotation "+policy.OnDenyAnnotation+"; other engines drop denied packets", "written as that annotation")
 	}
 }
@@ -59,9 +59,10 @@ func (c *conversion) loseAnnotatedSettings() {
 // networkPolicyPriority is the priority of every NetworkPolicy, and the default for the native kind.
 const networkPolicyPriority = 1000
 
+// allowing converts the rules of a direction to NetworkPolicy rules, which only allow.
 func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 	var out []policy.Rule
-	for i, r := range c.of.Rules(d) {
+	for i, r := range c.source.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		switch {
 		case r.Action == policy.ActionDeny:
@@ -71,9 +72,9 @@ func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 			c.lose(path+".expires", "a NetworkPolicy rule cannot expire", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
 			continue
 		}
-		peers, ok := c.peers(path, d, r.Peers, c.plainPeer)
-		ports, fits := c.ports(path, r.Ports)
-		if !ok || !fits {
+		peers, peersLeft := c.peers(path, d, r.Peers, c.plainPeer)
+		ports, portsLeft := c.ports(path, r.Ports)
+		if !peersLeft || !portsLeft {
 			continue
 		}
 		if r.Severity != "" {
@@ -91,10 +92,13 @@ func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 	return out
 }
 
+// peerConverter converts the peer at a field path to any number of peers of the target kind.
+type peerConverter func(path string, d policy.Direction, x policy.Peer) []policy.Peer
+
 // peers converts each peer. ok is false if there were peers and none is left.
-func (c *conversion) peers(path string, d policy.Direction, in []policy.Peer, one func(string, policy.Direction, policy.Peer) []policy.Peer) (out []policy.Peer, ok bool) {
+func (c *conversion) peers(path string, d policy.Direction, in []policy.Peer, convert peerConverter) (out []policy.Peer, ok bool) {
 	for i, x := range in {
-		out = append(out, one(peerPath(path, d, i), d, x)...)
+		out = append(out, convert(peerPath(path, d, i), d, x)...)
 	}
 	return out, len(in) == 0 || len(out) > 0
 }

@@ -58,7 +58,7 @@ const manyPorts = 24
 
 // Uses lists the fields that a policy uses, each with the position of its first occurrence.
 func Uses(p *policy.Policy) []Use {
-	u := &uses{of: p, seen: map[Field]bool{}, places: p.Positions()}
+	u := &uses{source: p, seen: map[Field]bool{}, places: p.Positions()}
 	switch p.Kind {
 	case policy.KindPolicy, policy.KindGlobalPolicy, policy.KindAddressGroup:
 		u.add(FieldNative, "kind")
@@ -78,10 +78,9 @@ func Uses(p *policy.Policy) []Use {
 	if p.Isolates(policy.Egress) || len(p.Spec.Egress) > 0 {
 		u.add(FieldEgress, "spec.egress")
 	}
-	families := map[bool]bool{}
 	eachRule(p, func(d policy.Direction, _ int, path string, r policy.Rule) {
 		for i, x := range r.Peers {
-			u.peer(peerPath(path, d, i), x, families)
+			u.peer(peerPath(path, d, i), x)
 		}
 		for i, x := range r.Ports {
 			u.port(fmt.Sprintf("%s.ports[%d]", path, i), x)
@@ -93,17 +92,20 @@ func Uses(p *policy.Policy) []Use {
 	return u.list
 }
 
+// uses holds the state of one call of Uses.
 type uses struct {
-	of     *policy.Policy
+	source *policy.Policy
 	seen   map[Field]bool
 	places *policy.Positions
 	list   []Use
+
+	hasIPv4 bool // an IPv4 block was seen
 }
 
 func (u *uses) add(f Field, path string) {
 	if !u.seen[f] {
 		u.seen[f] = true
-		u.list = append(u.list, Use{Field: f, Place: u.places.At(path), Policy: u.of.Key().String(), Path: path})
+		u.list = append(u.list, Use{Field: f, Place: u.places.At(path), Policy: u.source.Key().String(), Path: path})
 	}
 }
 
@@ -118,7 +120,7 @@ func (u *uses) selector(path string, s *metav1.LabelSelector) {
 	}
 }
 
-func (u *uses) peer(path string, x policy.Peer, families map[bool]bool) {
+func (u *uses) peer(path string, x policy.Peer) {
 	u.selector(path+".podSelector", x.PodSelector)
 	u.selector(path+".namespaceSelector", x.NamespaceSelector)
 	//exhaustive:enforce
@@ -129,11 +131,12 @@ func (u *uses) peer(path string, x policy.Peer, families map[bool]bool) {
 			u.add(FieldExcept, path+".ipBlock.except")
 		}
 		if p, err := netip.ParsePrefix(x.IPBlock.CIDR); err == nil {
-			families[p.Addr().Is6()] = true
 			if p.Addr().Is6() {
 				u.add(FieldIPv6, path+".ipBlock.cidr")
+			} else {
+				u.hasIPv4 = true
 			}
-			if len(families) == 2 {
+			if u.hasIPv4 && u.seen[FieldIPv6] {
 				u.add(FieldDualStack, path+".ipBlock.cidr")
 			}
 		}
@@ -142,7 +145,7 @@ func (u *uses) peer(path string, x policy.Peer, families map[bool]bool) {
 	case policy.PeerNodes:
 		u.add(FieldNodes, path+".nodes")
 	case policy.PeerPods:
-		if x.PodSelector != nil && x.NamespaceSelector != nil && !clusterWide(u.of) {
+		if x.PodSelector != nil && x.NamespaceSelector != nil && !clusterWide(u.source) {
 			u.add(FieldCombinedSelector, path)
 		}
 	case policy.PeerNetwork, policy.PeerService, policy.PeerAPIServer, policy.PeerAddressGroup, policy.PeerNone: // not in upstream kinds
