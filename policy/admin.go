@@ -73,9 +73,11 @@ func fromAdmin(d *adminDocument) (Policy, *converter) {
 	c := &converter{places: map[string]string{}}
 	p := c.clusterPolicy(d.Kind, &d.Metadata)
 	p.Spec.Tier = AdminTier
+	tierName := "Admin"
 	actions := adminActions
 	if d.Kind == KindBaselineAdminNetworkPolicy {
 		p.Spec.Tier = BaselineTier
+		tierName = "Baseline"
 		p.Spec.Priority = maxPriority
 		actions = baselineActions
 		if d.Metadata.Name != baselineName && d.Metadata.Name != "" {
@@ -87,54 +89,51 @@ func fromAdmin(d *adminDocument) (Policy, *converter) {
 	} else {
 		p.Spec.Priority = c.requiredPriority(d.Spec.Priority)
 	}
-	p.Warnings = append(p.Warnings, fmt.Sprintf("%s is the older kind; it is read as a %s of tier %s with priority %d; bulkhead policy convert --to clusternetworkpolicy writes that",
-		d.Kind, KindClusterNetworkPolicy, map[Tier]string{AdminTier: "Admin", BaselineTier: "Baseline"}[p.Spec.Tier], p.Spec.Priority))
+	const warning = "%s is the older kind; it is read as a %s of tier %s with priority %d; " +
+		"bulkhead policy convert --to clusternetworkpolicy writes that"
+	p.Warnings = append(p.Warnings, fmt.Sprintf(warning, d.Kind, KindClusterNetworkPolicy, tierName, p.Spec.Priority))
 	c.subject(&p, d.Spec.Subject)
 	c.items("spec.ingress", "ingress rules", len(d.Spec.Ingress), 0, maxAdminItems)
 	c.items("spec.egress", "egress rules", len(d.Spec.Egress), 0, maxAdminItems)
 	for i, r := range d.Spec.Ingress {
-		at := fmt.Sprintf("spec.ingress[%d]", i)
-		rule := Rule{Name: r.Name, Action: c.action(at+".action", r.Action, actions)}
-		c.items(at+".from", "peers", len(r.From), 1, maxAdminItems)
-		for j, x := range r.From {
-			c.peer(&rule, at, "from", j, clusterEgressPeer{Namespaces: x.Namespaces, Pods: x.Pods}, "namespaces or pods")
-		}
-		c.adminPorts(&rule, at, r.Ports)
+		rulePath := fmt.Sprintf("spec.ingress[%d]", i)
+		rule := Rule{Name: r.Name, Action: c.action(rulePath+".action", r.Action, actions)}
+		c.ingressPeers(&rule, rulePath, r.From, maxAdminItems)
+		c.adminPorts(&rule, rulePath, r.Ports)
 		p.Spec.Ingress = append(p.Spec.Ingress, rule)
 	}
 	for i, r := range d.Spec.Egress {
-		at := fmt.Sprintf("spec.egress[%d]", i)
-		rule := Rule{Name: r.Name, Action: c.action(at+".action", r.Action, actions)}
-		c.items(at+".to", "peers", len(r.To), 1, maxAdminItems)
-		for j, x := range r.To {
-			c.peer(&rule, at, "to", j, x, "namespaces, pods, nodes, networks or domainNames")
-		}
-		c.adminPorts(&rule, at, r.Ports)
+		rulePath := fmt.Sprintf("spec.egress[%d]", i)
+		rule := Rule{Name: r.Name, Action: c.action(rulePath+".action", r.Action, actions)}
+		c.egressPeers(&rule, rulePath, r.To, maxAdminItems)
+		c.adminPorts(&rule, rulePath, r.Ports)
 		p.Spec.Egress = append(p.Spec.Egress, rule)
 	}
 	return p, c
 }
 
-func (c *converter) adminPorts(rule *Rule, at string, in []adminPort) {
-	c.items(at+".ports", "ports", len(in), 0, maxAdminItems)
+func (c *converter) adminPorts(rule *Rule, rulePath string, in []adminPort) {
+	c.items(rulePath+".ports", "ports", len(in), 0, maxAdminItems)
 	for i, x := range in {
-		item := fmt.Sprintf("%s.ports[%d]", at, i)
+		itemPath := fmt.Sprintf("%s.ports[%d]", rulePath, i)
 		set := 0
 		if n := x.PortNumber; n != nil {
 			set++
 			number := intstr.FromInt32(n.Port)
-			c.putPort(rule, at, item, Port{Protocol: c.adminProtocol(item+".portNumber", n.Protocol), Port: &number}, "portNumber.port", "portNumber.port")
+			protocol := c.adminProtocol(itemPath+".portNumber", n.Protocol)
+			c.putPort(rule, rulePath, itemPath, Port{Protocol: protocol, Port: &number}, "portNumber.port", "portNumber.port")
 		}
 		if r := x.PortRange; r != nil {
 			set++
-			c.ranged(rule, at, item, c.adminProtocol(item+".portRange", r.Protocol), clusterPortRange{r.Start, r.End}, "portRange")
+			protocol := c.adminProtocol(itemPath+".portRange", r.Protocol)
+			c.ranged(rule, rulePath, itemPath, protocol, clusterPortRange{r.Start, r.End}, "portRange")
 		}
 		if x.NamedPort != "" {
 			set++
-			c.namedPorts(rule, at, item, x.NamedPort, "namedPort")
+			c.namedPorts(rule, rulePath, itemPath, x.NamedPort, "namedPort")
 		}
 		if set != 1 {
-			c.add(item, "%d kinds of port in one; want exactly one of portNumber, portRange or namedPort", set)
+			c.add(itemPath, "%d kinds of port in one; want exactly one of portNumber, portRange or namedPort", set)
 		}
 	}
 }

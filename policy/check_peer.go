@@ -11,11 +11,14 @@ import (
 
 // forms lists the kinds of peer that the policy's kind supports in a direction.
 func (c *checker) forms(d Direction) []string {
+	native := []string{
+		"podSelector", "namespaceSelector", "ipBlock", "network", "service", "nodes", "remoteNodes", "apiServer", "addressGroup",
+	}
 	switch {
 	case c.native() && d == Egress:
-		return []string{"podSelector", "namespaceSelector", "ipBlock", "network", "service", "nodes", "remoteNodes", "apiServer", "addressGroup", "dnsName"}
+		return append(native, "dnsName")
 	case c.native():
-		return []string{"podSelector", "namespaceSelector", "ipBlock", "network", "service", "nodes", "remoteNodes", "apiServer", "addressGroup"}
+		return native
 	case c.cluster() && d == Egress:
 		return []string{"namespaces", "pods", "nodes", "networks", "domainNames"}
 	case c.cluster():
@@ -28,26 +31,28 @@ func (c *checker) forms(d Direction) []string {
 // is set then neither of the other fields can be." The same applies to the other forms.
 func (c *checker) peer(path string, d Direction, r Rule, p Peer) {
 	var set []string // the forms that are set; both selectors count as one
-	for _, form := range []struct {
-		name  string
-		is    bool
-		known bool
+	clusterNodes := c.cluster() && d == Egress && !p.Remote
+	forms := []struct {
+		name      string
+		present   bool
+		supported bool
 	}{
 		{"podSelector", p.PodSelector != nil || p.NamespaceSelector != nil, true},
 		{"ipBlock", p.IPBlock != nil, !c.cluster() || d == Egress},
 		{"network", p.Network != "", c.native()},
 		{"service", p.Service != nil, c.native()},
 		{"dnsName", p.DNSName != "", d == Egress && c.kind != KindNetworkPolicy},
-		{p.nodesField(), p.NodeSelector != nil, c.native() || d == Egress && c.cluster() && !p.Remote},
+		{p.nodesField(), p.NodeSelector != nil, c.native() || clusterNodes},
 		{"apiServer", p.APIServer, c.native()},
 		{"addressGroup", p.AddressGroup != "", c.native()},
-	} {
-		if !form.is {
+	}
+	for _, form := range forms {
+		if !form.present {
 			continue
 		}
 		if len(set) > 0 {
-			c.add(path+"."+form.name, "%s cannot be combined with %s in one peer; use two list items", form.name, beside(set[0]))
-		} else if !form.known {
+			c.add(path+"."+form.name, "%s cannot be combined with %s in one peer; use two list items", form.name, describeForm(set[0]))
+		} else if !form.supported {
 			c.add(path+"."+form.name, "%s: %s of a %s has no such peers", form.name, d, c.kind)
 		}
 		set = append(set, form.name)
@@ -66,13 +71,14 @@ func (p Peer) nodesField() string {
 	return "nodes"
 }
 
-func beside(form string) string {
+func describeForm(form string) string {
 	if form == "podSelector" {
 		return "a selector"
 	}
 	return form
 }
 
+// peerParts checks the value of each field that a peer sets.
 func (c *checker) peerParts(path string, r Rule, p Peer) {
 	if p.PodSelector != nil {
 		c.selector(path+".podSelector", p.PodSelector)
@@ -88,7 +94,8 @@ func (c *checker) peerParts(path string, r Rule, p Peer) {
 			c.add(path+".addressGroup", "addressGroup %q: %s", shorten(p.AddressGroup), firstMessage(m))
 		}
 	}
-	if p.External && (!c.native() || p.IPBlock == nil && p.AddressGroup == "") {
+	mayBeExternal := c.native() && (p.IPBlock != nil || p.AddressGroup != "")
+	if p.External && !mayBeExternal {
 		c.add(path+".external", "external applies only to an ipBlock or addressGroup in a native policy")
 	}
 	if p.Network != "" {
@@ -134,6 +141,10 @@ const (
 
 func (c *checker) dnsName(path string, r Rule, name string) {
 	glob := strings.ContainsAny(strings.TrimPrefix(name, "*."), "*?")
+	example := name
+	if glob {
+		example = wildcardsAsLetters.Replace(name)
+	}
 	switch {
 	case len(name) > maxDNSName:
 		c.add(path, "DNS name of %d characters; want at most %d", len(name), maxDNSName)
@@ -141,7 +152,7 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 		c.add(path, "DNS name %q: * may only replace whole leading labels: *.example.com", shorten(name))
 	case strings.Contains(name, "**"):
 		c.add(path, "DNS name %q: ** is not a wildcard; a leading *. matches one or more labels", shorten(name))
-	case glob && !dnsNamePattern.MatchString(wildcardsAsLetters.Replace(name)), !glob && !dnsNamePattern.MatchString(name):
+	case !dnsNamePattern.MatchString(example):
 		c.add(path, "DNS name %q: want for example api.example.com or *.example.com", shorten(name))
 	case r.Action != ActionAllow:
 		// The API says: "DomainNames is only supported for Accept rules." A denial would also
@@ -159,7 +170,7 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 // HostBitWarnings returns the part of [Policy.Warnings] that is about CIDRs with host bits.
 func (p *Policy) HostBitWarnings() []string {
 	var out []string
-	see := func(path, text string) {
+	checkCIDR := func(path, text string) {
 		if cidr, err := netip.ParsePrefix(text); err == nil && cidr != cidr.Masked() {
 			out = append(out, fmt.Sprintf("%s: %s has host bits set; it is read as %s", path, text, cidr.Masked()))
 		}
@@ -171,9 +182,9 @@ func (p *Policy) HostBitWarnings() []string {
 					continue
 				}
 				path := fmt.Sprintf("%s[%d] peer %d", d, i, j)
-				see(path, x.IPBlock.CIDR)
+				checkCIDR(path, x.IPBlock.CIDR)
 				for _, e := range x.IPBlock.Except {
-					see(path, e)
+					checkCIDR(path, e)
 				}
 			}
 		}

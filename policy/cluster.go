@@ -3,11 +3,7 @@ package policy
 import (
 	"fmt"
 
-	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/intstr"
-
-	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 // clusterDocument is a ClusterNetworkPolicy of policy.networking.k8s.io/v1alpha2 or v1beta1, which are identical. The
@@ -109,23 +105,17 @@ func fromCluster(d *clusterDocument) (Policy, *converter) {
 	c.items("spec.ingress", "ingress rules", len(d.Spec.Ingress), 0, maxClusterItems)
 	c.items("spec.egress", "egress rules", len(d.Spec.Egress), 0, maxClusterItems)
 	for i, r := range d.Spec.Ingress {
-		at := fmt.Sprintf("spec.ingress[%d]", i)
-		rule := Rule{Name: r.Name, Action: c.action(at+".action", r.Action, clusterActions)}
-		c.items(at+".from", "peers", len(r.From), 1, maxClusterItems)
-		for j, x := range r.From {
-			c.peer(&rule, at, "from", j, clusterEgressPeer{Namespaces: x.Namespaces, Pods: x.Pods}, "namespaces or pods")
-		}
-		c.protocols(&rule, at, r.Protocols)
+		rulePath := fmt.Sprintf("spec.ingress[%d]", i)
+		rule := Rule{Name: r.Name, Action: c.action(rulePath+".action", r.Action, clusterActions)}
+		c.ingressPeers(&rule, rulePath, r.From, maxClusterItems)
+		c.protocols(&rule, rulePath, r.Protocols)
 		p.Spec.Ingress = append(p.Spec.Ingress, rule)
 	}
 	for i, r := range d.Spec.Egress {
-		at := fmt.Sprintf("spec.egress[%d]", i)
-		rule := Rule{Name: r.Name, Action: c.action(at+".action", r.Action, clusterActions)}
-		c.items(at+".to", "peers", len(r.To), 1, maxClusterItems)
-		for j, x := range r.To {
-			c.peer(&rule, at, "to", j, x, "namespaces, pods, nodes, networks or domainNames")
-		}
-		c.protocols(&rule, at, r.Protocols)
+		rulePath := fmt.Sprintf("spec.egress[%d]", i)
+		rule := Rule{Name: r.Name, Action: c.action(rulePath+".action", r.Action, clusterActions)}
+		c.egressPeers(&rule, rulePath, r.To, maxClusterItems)
+		c.protocols(&rule, rulePath, r.Protocols)
 		p.Spec.Egress = append(p.Spec.Egress, rule)
 	}
 	return p, c
@@ -134,9 +124,13 @@ func fromCluster(d *clusterDocument) (Policy, *converter) {
 // clusterPolicy fills in the fields that all cluster-wide kinds share.
 func (c *converter) clusterPolicy(kind string, meta *metav1.ObjectMeta) Policy {
 	return Policy{
-		Kind: kind, Namespace: meta.Namespace, Name: meta.Name, Labels: meta.Labels, Annotations: meta.Annotations,
-		Spec:   Spec{OnDeny: c.onDenyAnnotation(meta.Annotations)},
-		Shadow: c.mode("metadata.annotations["+ModeAnnotation+"]", meta.Annotations[ModeAnnotation]),
+		Kind:        kind,
+		Namespace:   meta.Namespace,
+		Name:        meta.Name,
+		Labels:      meta.Labels,
+		Annotations: meta.Annotations,
+		Spec:        Spec{OnDeny: c.onDenyAnnotation(meta.Annotations)},
+		Shadow:      c.mode("metadata.annotations["+ModeAnnotation+"]", meta.Annotations[ModeAnnotation]),
 	}
 }
 
@@ -169,128 +163,12 @@ func (c *converter) requiredPriority(priority *int32) int32 {
 	return *priority
 }
 
-func (c *converter) items(path, what string, n, low, high int) {
+// items checks that the length n of a list is between low and high.
+func (c *converter) items(path, noun string, n, low, high int) {
 	switch {
 	case n < low:
-		c.add(path, "no %s; want at least one", what)
+		c.add(path, "no %s; want at least one", noun)
 	case n > high:
-		c.add(path, "%d %s; want at most %d", n, what, high)
-	}
-}
-
-// addPeer adds a peer to the rule and records its path in the document.
-func (c *converter) addPeer(rule *Rule, at, list string, item string, x Peer, field, place string) {
-	one := fmt.Sprintf("%s.%s[%d]", at, list, len(rule.Peers))
-	rule.Peers = append(rule.Peers, x)
-	c.places[one] = item
-	if field != "" {
-		c.places[one+"."+field] = item + "." + place
-	}
-}
-
-// peer converts one peer. The API requires: "Exactly one of the fields must be set for a given peer".
-func (c *converter) peer(rule *Rule, at, list string, j int, x clusterEgressPeer, want string) {
-	item := fmt.Sprintf("%s.%s[%d]", at, list, j)
-	set := 0
-	for _, is := range []bool{x.Namespaces != nil, x.Pods != nil, x.Nodes != nil, x.Networks != nil, x.DomainNames != nil} {
-		if is {
-			set++
-		}
-	}
-	if set != 1 {
-		c.add(item, "%d kinds of peer in one; want exactly one of %s", set, want)
-		return
-	}
-	switch {
-	case x.Namespaces != nil:
-		c.addPeer(rule, at, list, item, Peer{NamespaceSelector: x.Namespaces}, "namespaceSelector", "namespaces")
-	case x.Pods != nil:
-		one := fmt.Sprintf("%s.%s[%d]", at, list, len(rule.Peers))
-		c.addPeer(rule, at, list, item, Peer{NamespaceSelector: &x.Pods.NamespaceSelector, PodSelector: &x.Pods.PodSelector}, "podSelector", "pods.podSelector")
-		c.places[one+".namespaceSelector"] = item + ".pods.namespaceSelector"
-	case x.Nodes != nil:
-		c.addPeer(rule, at, list, item, Peer{NodeSelector: x.Nodes}, "nodes", "nodes")
-	case x.Networks != nil:
-		c.items(item+".networks", "networks", len(x.Networks), 1, maxClusterItems)
-		for k, cidr := range x.Networks {
-			one := fmt.Sprintf("%s.%s[%d]", at, list, len(rule.Peers))
-			c.addPeer(rule, at, list, item, Peer{IPBlock: &networkingv1.IPBlock{CIDR: cidr}}, "ipBlock", fmt.Sprintf("networks[%d]", k))
-			c.places[one+".ipBlock.cidr"] = fmt.Sprintf("%s.networks[%d]", item, k)
-		}
-	default:
-		c.items(item+".domainNames", "domain names", len(x.DomainNames), 1, maxClusterItems)
-		for k, name := range x.DomainNames {
-			c.addPeer(rule, at, list, item, Peer{DNSName: name}, "dnsName", fmt.Sprintf("domainNames[%d]", k))
-		}
-	}
-}
-
-func (c *converter) putPort(rule *Rule, at, item string, x Port, number, last string) {
-	one := fmt.Sprintf("%s.ports[%d]", at, len(rule.Ports))
-	rule.Ports = append(rule.Ports, x)
-	c.places[one] = item
-	c.places[one+".port"] = item + "." + number
-	c.places[one+".endPort"] = item + "." + last
-	c.places[one+".protocol"] = item
-}
-
-func (c *converter) protocols(rule *Rule, at string, in []clusterProtocol) {
-	if in != nil {
-		c.items(at+".protocols", "protocols", len(in), 1, maxClusterItems)
-	}
-	for i, x := range in {
-		item := fmt.Sprintf("%s.protocols[%d]", at, i)
-		set := 0
-		for name, ports := range map[identity.Protocol]*clusterPorts{identity.TCP: x.TCP, identity.UDP: x.UDP, identity.SCTP: x.SCTP} {
-			if ports != nil {
-				set++
-				c.numbered(rule, at, item, name, ports)
-			}
-		}
-		if x.DestinationNamedPort != "" {
-			set++
-			c.namedPorts(rule, at, item, x.DestinationNamedPort, "destinationNamedPort")
-		}
-		if set != 1 {
-			c.add(item, "%d kinds of protocol in one; want exactly one of tcp, udp, sctp or destinationNamedPort", set)
-		}
-	}
-}
-
-// namedPorts adds a named port once for each protocol, because the name does not specify one.
-func (c *converter) namedPorts(rule *Rule, at, item, name, field string) {
-	for _, protocol := range kubernetesProtocols {
-		c.putPort(rule, at, item, PortName(protocol, name), field, field)
-	}
-}
-
-// clusterProtocolField maps each protocol to its field name in the API.
-var clusterProtocolField = map[identity.Protocol]string{identity.TCP: "tcp", identity.UDP: "udp", identity.SCTP: "sctp"}
-
-// numbered converts a port number or range. The API requires: "You must specify either Port or Range" and "Start port
-// must be less than End port".
-func (c *converter) numbered(rule *Rule, at, item string, protocol identity.Protocol, ports *clusterPorts) {
-	field := clusterProtocolField[protocol]
-	path := item + "." + field
-	port := ports.DestinationPort
-	switch {
-	case port == nil:
-		c.add(path, "%s: {} is empty; want a destinationPort, or for all ports range: {start: 1, end: 65535}", field)
-	case (port.Number == nil) == (port.Range == nil):
-		c.add(path+".destinationPort", "want one of number or range")
-	case port.Number != nil:
-		n := intstr.FromInt32(*port.Number)
-		c.putPort(rule, at, item, Port{Protocol: protocol, Port: &n}, field+".destinationPort.number", field+".destinationPort.number")
-	default:
-		c.ranged(rule, at, item, protocol, *port.Range, field+".destinationPort.range")
-	}
-}
-
-func (c *converter) ranged(rule *Rule, at, item string, protocol identity.Protocol, r clusterPortRange, path string) {
-	start := intstr.FromInt32(r.Start)
-	end := r.End
-	c.putPort(rule, at, item, Port{Protocol: protocol, Port: &start, EndPort: &end}, path+".start", path+".end")
-	if r.Start == r.End {
-		c.add(item+"."+path+".end", "a range from %d to itself; want a number", r.Start)
+		c.add(path, "%d %s; want at most %d", n, noun, high)
 	}
 }

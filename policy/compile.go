@@ -32,18 +32,18 @@ type sideRules struct {
 }
 
 type rule struct {
-	policy   *compiled
-	dir      Direction
-	index    int
-	name     string // "shop/cart ingress[0]"
-	who      string // a description of its peers
-	what     string // a description of its ports
-	action   Action
-	expires  time.Time
-	peers    []peer // if empty, the rule matches all peers
-	ports    []ports
-	severity string
-	note     string
+	policy    *compiled
+	dir       Direction
+	index     int
+	name      string // "shop/cart ingress[0]"
+	peersText string // a description of its peers
+	portsText string // a description of its ports
+	action    Action
+	expires   time.Time
+	peers     []peer // if empty, the rule matches all peers
+	ports     []ports
+	severity  string
+	note      string
 }
 
 // peer is a compiled Peer. Its kind determines which fields are set.
@@ -98,17 +98,17 @@ func compileChecked(p *Policy) *compiled {
 	}
 	c.members = parseCIDRs(p.Spec.CIDRs)
 	for _, d := range []Direction{Egress, Ingress} {
-		h := &sideRules{isolates: p.Isolates(d)}
+		side := &sideRules{isolates: p.Isolates(d)}
 		for i, r := range p.Rules(d) {
-			h.rules = append(h.rules, compileRule(c, d, i, r))
+			side.rules = append(side.rules, compileRule(c, d, i, r))
 		}
 		if !p.appliesTo(d) {
 			continue
 		}
 		if d == Ingress {
-			c.ingress = h
+			c.ingress = side
 		} else {
-			c.egress = h
+			c.egress = side
 		}
 	}
 	return c
@@ -116,14 +116,23 @@ func compileChecked(p *Policy) *compiled {
 
 func compileRule(c *compiled, d Direction, i int, r Rule) rule {
 	out := rule{
-		policy: c, dir: d, index: i, name: c.ruleName(d, i), who: describeAll(r.Peers), what: describeAll(r.Ports),
-		action: r.Action, expires: r.Expires, severity: cmp.Or(r.Severity, c.Spec.Severity), note: cmp.Or(r.Reason, c.Spec.Reason),
+		policy:    c,
+		dir:       d,
+		index:     i,
+		name:      c.ruleName(d, i),
+		peersText: describeAll(r.Peers),
+		portsText: describeAll(r.Ports),
+		action:    r.Action,
+		expires:   r.Expires,
+		severity:  cmp.Or(r.Severity, c.Spec.Severity),
+		note:      cmp.Or(r.Reason, c.Spec.Reason),
 	}
+	allowsEgress := d == Egress && r.Action == ActionAllow
 	for _, x := range r.Peers {
 		p := compilePeer(c.Policy, x)
 		// Only an egress Allow excludes nodes from the world: external clients can arrive with a
 		// node's source address, and a Deny must keep covering nodes.
-		p.external = x.External || x.Network == NetworkWorld && d == Egress && r.Action == ActionAllow
+		p.external = x.External || (allowsEgress && x.Network == NetworkWorld)
 		out.peers = append(out.peers, p)
 	}
 	for _, x := range r.Ports {

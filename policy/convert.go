@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -43,9 +44,10 @@ func (c *converter) mode(path, word string) (shadow bool) {
 func (c *converter) action(path, word string, known []actionName) Action {
 	names := make([]string, len(known))
 	for i, k := range known {
-		if names[i] = k.name; k.name == word {
+		if k.name == word {
 			return k.action
 		}
+		names[i] = k.name
 	}
 	c.add(path, "%s", wantOneOf("action", word, names))
 	return ActionAllow
@@ -55,28 +57,37 @@ func (c *converter) action(path, word string, known []actionName) Action {
 var sameActions = [][]string{{"Allow", "Accept", "Permit"}, {"Deny", "Drop", "Reject", "Block"}}
 
 // wantOneOf returns the error text for a value that is not one of the known ones.
-func wantOneOf(what, word string, known []string) string {
+func wantOneOf(field, word string, known []string) string {
 	if word == "" {
-		return fmt.Sprintf("%s is missing; want %s", what, list(known))
+		return fmt.Sprintf("%s is missing; want %s", field, list(known))
 	}
-	hint := didYouMean(word, known)
+	hint := cmp.Or(didYouMean(word, known), synonymHint(word, known))
+	return fmt.Sprintf("%s %q: want %s%s", field, shorten(word), list(known), hint)
+}
+
+// synonymHint names the known action that means the same as word, or returns "".
+func synonymHint(word string, known []string) string {
 	for _, group := range sameActions {
 		for _, k := range known {
-			if hint == "" && slices.Contains(group, k) && slices.Contains(group, word) {
-				hint = fmt.Sprintf("; here it is %s", k)
+			if slices.Contains(group, k) && slices.Contains(group, word) {
+				return fmt.Sprintf("; here it is %s", k)
 			}
 		}
 	}
-	return fmt.Sprintf("%s %q: want %s%s", what, shorten(word), list(known), hint)
+	return ""
 }
 
 // fromKubernetes converts a decoded NetworkPolicy to a Policy.
 func fromKubernetes(d *networkingv1.NetworkPolicy) (Policy, *converter) {
 	c := &converter{}
 	p := Policy{
-		Kind: KindNetworkPolicy, Namespace: d.Namespace, Name: d.Name, Labels: d.Labels, Annotations: d.Annotations,
-		Spec:   Spec{PodSelector: d.Spec.PodSelector, PolicyTypes: d.Spec.PolicyTypes},
-		Shadow: c.mode("metadata.annotations["+ModeAnnotation+"]", d.Annotations[ModeAnnotation]),
+		Kind:        KindNetworkPolicy,
+		Namespace:   d.Namespace,
+		Name:        d.Name,
+		Labels:      d.Labels,
+		Annotations: d.Annotations,
+		Spec:        Spec{PodSelector: d.Spec.PodSelector, PolicyTypes: d.Spec.PolicyTypes},
+		Shadow:      c.mode("metadata.annotations["+ModeAnnotation+"]", d.Annotations[ModeAnnotation]),
 	}
 	p.Spec.OnDeny = c.onDenyAnnotation(d.Annotations)
 	for i, r := range d.Spec.Ingress {
@@ -112,7 +123,8 @@ func (c *converter) protocol(path string, name *string, known []identity.Protoco
 	}
 	names := make([]string, len(known))
 	for i, p := range known {
-		if names[i] = p.String(); names[i] == *name {
+		names[i] = p.String()
+		if names[i] == *name {
 			return p
 		}
 	}

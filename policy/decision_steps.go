@@ -48,6 +48,35 @@ func (s *side) explain(q *query, f found) {
 	}
 }
 
+func (s *side) explainBuiltIn(name string) {
+	s.Rule = name
+	s.Reason = builtInReasons[name]
+	s.step("built-in", nil, "allow", s.Reason)
+}
+
+// explainEarlierTiers records the steps before the decision: the result of the admin tier, and the isolating policies.
+func (s *side) explainEarlierTiers(q *query, f found) {
+	decidedByAdmin := f.rule != nil && f.rule.policy.Spec.Tier == AdminTier
+	if f.passed != nil {
+		text := fmt.Sprintf("%s passes %s on %s on to the namespaced policies", f.passed.name, otherName(q), portName(q))
+		s.step("admin", f.passed, "pass", text)
+	} else if !decidedByAdmin && len(s.admin) > 0 {
+		s.step("admin", nil, "no match", fmt.Sprintf("none of %d rules matches", len(s.admin)))
+	}
+	if decidedByAdmin {
+		return
+	}
+	for _, c := range s.isolators {
+		s.Steps = append(s.Steps, Step{
+			Tier:    "namespace",
+			Policy:  c.String(),
+			Source:  c.Source,
+			Outcome: "isolate",
+			Text:    fmt.Sprintf("%s isolates %s: traffic is denied unless a rule allows it", c, q.dir),
+		})
+	}
+}
+
 // explainRule records a decision made by a policy rule, as opposed to a built-in rule or the
 // default.
 func (s *side) explainRule(q *query, r *rule) {

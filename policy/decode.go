@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"reflect"
@@ -63,7 +62,8 @@ func (d *decoder) node(path string) *yaml.Node {
 
 // value decodes n into v, which must be settable.
 func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
-	if d.visited++; d.visited > maxNodes {
+	d.visited++
+	if d.visited > maxNodes {
 		if d.visited == maxNodes+1 {
 			d.add(n, "more than %d values with all aliases expanded; nothing of the document is used", maxNodes)
 		}
@@ -75,8 +75,9 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 		d.nodes[path] = n
 		return
 	}
-	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
-		if strings.HasPrefix(path, "spec.") && path != "spec.ingress" && path != "spec.egress" { // a blank rule list is harmless: it allows nothing
+	if isNull(n) {
+		isRuleList := path == "spec.ingress" || path == "spec.egress" // a blank one is harmless: it allows nothing
+		if strings.HasPrefix(path, "spec.") && !isRuleList {
 			d.blank = append(d.blank, path)
 		}
 		return // treat the key as omitted
@@ -107,6 +108,8 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 	}
 }
 
+func isNull(n *yaml.Node) bool { return n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" }
+
 func (d *decoder) scalar(n *yaml.Node, v reflect.Value) {
 	if n.Kind != yaml.ScalarNode {
 		d.add(n, "want %s, got %s", kindOf(v), describe(n))
@@ -121,7 +124,11 @@ func (d *decoder) scalar(n *yaml.Node, v reflect.Value) {
 		}
 		v.SetString(n.Value)
 	case reflect.Bool, reflect.Int, reflect.Int32, reflect.Int64:
-		if tag != "!!int" && v.Kind() != reflect.Bool || tag != "!!bool" && v.Kind() == reflect.Bool {
+		wantTag := "!!int"
+		if v.Kind() == reflect.Bool {
+			wantTag = "!!bool"
+		}
+		if tag != wantTag {
 			d.add(n, "want %s, got %s", kindOf(v), describe(n))
 			return
 		}
@@ -175,20 +182,7 @@ func (d *decoder) unmarshalJSON(n *yaml.Node, v json.Unmarshaler) {
 
 func (d *decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 	if n.Kind != yaml.SequenceNode {
-		hint := `; each item of a list starts with "- "`
-		if n.Kind != yaml.MappingNode {
-			hint = "; write [" + shorten(n.Value) + "]"
-			if item := v.Type().Elem(); item.Kind() == reflect.Struct {
-				fields := map[string]reflect.Value{}
-				jsonFields(reflect.New(item).Elem(), fields)
-				hint = "; write [" + cmp.Or(suggestMapping(n, sortedKeys(fields)), "{...}") + "]"
-			}
-		}
-		got := describe(n)
-		if got == unrendered {
-			hint = ""
-		}
-		d.add(n, "want a list, got %s%s", got, hint)
+		d.add(n, "want a list, got %s%s", describe(n), listHint(n, v.Type().Elem()))
 		return
 	}
 	out := reflect.MakeSlice(v.Type(), 0, 0)
@@ -196,7 +190,7 @@ func (d *decoder) sequence(n *yaml.Node, v reflect.Value, path string) {
 		if d.visited > maxNodes {
 			return
 		}
-		if item.Kind == yaml.ScalarNode && item.ShortTag() == "!!null" {
+		if isNull(item) {
 			d.add(item, "the list item is empty; write {} if an empty one is meant, or remove it")
 			continue
 		}
@@ -248,10 +242,11 @@ func (d *decoder) structure(n *yaml.Node, v reflect.Value, path string) {
 func jsonFields(v reflect.Value, out map[string]reflect.Value) {
 	t := v.Type()
 	for i := range t.NumField() {
-		name, options, _ := strings.Cut(t.Field(i).Tag.Get("json"), ",")
+		f := t.Field(i)
+		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
 		switch {
-		case name == "-" || !t.Field(i).IsExported() && !t.Field(i).Anonymous:
-		case name == "" && (options == "inline" || t.Field(i).Anonymous):
+		case name == "-", !f.IsExported() && !f.Anonymous:
+		case name == "" && (options == "inline" || f.Anonymous):
 			jsonFields(v.Field(i), out)
 		case name != "":
 			out[name] = v.Field(i)

@@ -14,45 +14,50 @@ import (
 // denialReason explains a default denial and names the nearest rule: one that allows the peer on
 // other ports, or else one that allows the port for other peers.
 func (s side) denialReason(q *query) (reason, nearest string) {
-	end := fmt.Sprintf("%s/%s", q.subject.Namespace, q.subject.Name)
-	var peerFits, portFits *rule
-	rules := 0
-	for _, r := range s.spaces {
-		if r.action != ActionAllow {
-			continue
-		}
-		rules++
-		if peerFits == nil && r.matchPeers(q) != noMatch {
-			peerFits = r
-		}
-		if portFits == nil && len(r.ports) > 0 && r.matchPorts(q) {
-			portFits = r
-		}
-	}
-	isolated := fmt.Sprintf("%s of %s is isolated by %s", q.dir, end, count.List(s.Policies, maxNamed))
-	to := "from"
+	isolated := fmt.Sprintf("%s of %s/%s is isolated by %s", q.dir, q.subject.Namespace, q.subject.Name, count.List(s.Policies, maxNamed))
+	fromOrTo := "from"
 	if q.dir == Egress {
-		to = "to"
+		fromOrTo = "to"
 	}
-	for _, c := range s.isolators {
-		for _, r := range c.sideRules(q.dir).ended {
-			if r.action == ActionAllow && r.match(q) != noMatch {
-				return fmt.Sprintf("%s, and %s, which allowed %s %s %s, expired at %s",
-					isolated, r.name, portName(q), to, otherName(q), r.expires.UTC().Format("2006-01-02 15:04 UTC")), r.name
+	traffic := portName(q) + " " + fromOrTo + " " + otherName(q)
+	if r := s.expiredAllow(q); r != nil {
+		expiry := r.expires.UTC().Format("2006-01-02 15:04 UTC")
+		return fmt.Sprintf("%s, and %s, which allowed %s, expired at %s", isolated, r.name, traffic, expiry), r.name
+	}
+	reason = isolated + ", and no rule allows " + traffic
+	if r := s.firstAllow(func(r *rule) bool { return r.matchPeers(q) != noMatch }); r != nil {
+		return fmt.Sprintf("%s; nearest: %s allows %s only", reason, r.name, r.portsText), r.name
+	}
+	if r := s.firstAllow(func(r *rule) bool { return len(r.ports) > 0 && r.matchPorts(q) }); r != nil {
+		return fmt.Sprintf("%s; nearest: %s allows it %s %s only", reason, r.name, fromOrTo, r.peersText), r.name
+	}
+	if s.firstAllow(func(*rule) bool { return true }) == nil {
+		return fmt.Sprintf("%s, which has no %s rule: nothing is allowed", isolated, q.dir), ""
+	}
+	return reason, ""
+}
+
+// firstAllow returns the first Allow rule of the namespace tier that satisfies a condition, or nil.
+func (l *orderedRules) firstAllow(condition func(*rule) bool) *rule {
+	for _, r := range l.spaces {
+		if r.action == ActionAllow && condition(r) {
+			return r
+		}
+	}
+	return nil
+}
+
+// expiredAllow returns an expired rule of an isolating policy that would allow the query, or nil.
+func (l *orderedRules) expiredAllow(q *query) *rule {
+	for _, c := range l.isolators {
+		expired := c.sideRules(q.dir).ended
+		for i := range expired {
+			if r := &expired[i]; r.action == ActionAllow && r.match(q) != noMatch {
+				return r
 			}
 		}
 	}
-	switch {
-	case peerFits != nil:
-		return fmt.Sprintf("%s, and no rule allows %s %s %s; nearest: %s allows %s only",
-			isolated, portName(q), to, otherName(q), peerFits.name, peerFits.what), peerFits.name
-	case portFits != nil:
-		return fmt.Sprintf("%s, and no rule allows %s %s %s; nearest: %s allows it %s %s only",
-			isolated, portName(q), to, otherName(q), portFits.name, to, portFits.who), portFits.name
-	case rules == 0:
-		return fmt.Sprintf("%s, which has no %s rule: nothing is allowed", isolated, q.dir), ""
-	}
-	return fmt.Sprintf("%s, and no rule allows %s %s %s", isolated, portName(q), to, otherName(q)), ""
+	return nil
 }
 
 // maxNamed limits the list items that a message names.

@@ -58,13 +58,8 @@ func Compare(from, to *Set) Difference {
 func (d Difference) Empty() bool { return len(d.Created)+len(d.Changed)+len(d.Removed) == 0 }
 
 func same(a, b *Policy) bool {
-	x := &a.Spec
-	y := &b.Spec
-	if !maps.Equal(a.Labels, b.Labels) || !maps.Equal(a.Annotations, b.Annotations) || a.Shadow != b.Shadow ||
-		!reflect.DeepEqual(plainSelector(&x.PodSelector), plainSelector(&y.PodSelector)) ||
-		!reflect.DeepEqual(plainSelector(x.NamespaceSelector), plainSelector(y.NamespaceSelector)) ||
-		x.NoIsolation != y.NoIsolation || !slices.Equal(parseCIDRs(x.CIDRs), parseCIDRs(y.CIDRs)) ||
-		x.Tier != y.Tier || x.Severity != y.Severity || x.Reason != y.Reason || x.OnDeny != y.OnDeny || statedPriority(a) != statedPriority(b) {
+	sameMetadata := maps.Equal(a.Labels, b.Labels) && maps.Equal(a.Annotations, b.Annotations) && a.Shadow == b.Shadow
+	if !sameMetadata || !sameSettings(&a.Spec, &b.Spec) || statedPriority(a) != statedPriority(b) {
 		return false
 	}
 	for _, d := range []Direction{Egress, Ingress} {
@@ -75,9 +70,28 @@ func same(a, b *Policy) bool {
 	return true
 }
 
+// sameSettings compares two specs, apart from their priority, policyTypes and rules.
+func sameSettings(a, b *Spec) bool {
+	return reflect.DeepEqual(plainSelector(&a.PodSelector), plainSelector(&b.PodSelector)) &&
+		reflect.DeepEqual(plainSelector(a.NamespaceSelector), plainSelector(b.NamespaceSelector)) &&
+		slices.Equal(parseCIDRs(a.CIDRs), parseCIDRs(b.CIDRs)) &&
+		a.NoIsolation == b.NoIsolation &&
+		a.Tier == b.Tier &&
+		a.Severity == b.Severity &&
+		a.Reason == b.Reason &&
+		a.OnDeny == b.OnDeny
+}
+
 func sameRule(a, b Rule) bool {
-	return a.Name == b.Name && a.Action == b.Action && a.Expires.Equal(b.Expires) && a.Severity == b.Severity && a.Reason == b.Reason && slices.EqualFunc(a.Peers, b.Peers, func(x, y Peer) bool { return reflect.DeepEqual(plainPeer(x), plainPeer(y)) }) &&
-		slices.EqualFunc(a.Ports, b.Ports, func(x, y Port) bool { return compilePort(x) == compilePort(y) })
+	samePeer := func(x, y Peer) bool { return reflect.DeepEqual(plainPeer(x), plainPeer(y)) }
+	samePort := func(x, y Port) bool { return compilePort(x) == compilePort(y) }
+	return a.Name == b.Name &&
+		a.Action == b.Action &&
+		a.Expires.Equal(b.Expires) &&
+		a.Severity == b.Severity &&
+		a.Reason == b.Reason &&
+		slices.EqualFunc(a.Peers, b.Peers, samePeer) &&
+		slices.EqualFunc(a.Ports, b.Ports, samePort)
 }
 
 // plainPeer returns a peer in canonical form.
@@ -98,8 +112,10 @@ func plainPeer(p Peer) any {
 	if p.Service != nil {
 		service = *p.Service
 	}
-	return []any{p.Remote, p.APIServer, p.AddressGroup, p.External,
-		p.Network, block, service, p.DNSName, plainSelector(p.PodSelector), plainSelector(p.NamespaceSelector), plainSelector(p.NodeSelector)}
+	return []any{
+		p.Remote, p.APIServer, p.AddressGroup, p.External, p.Network, block, service, p.DNSName,
+		plainSelector(p.PodSelector), plainSelector(p.NamespaceSelector), plainSelector(p.NodeSelector),
+	}
 }
 
 // plainSelector returns a selector's sorted terms. A nil selector differs from an empty one.

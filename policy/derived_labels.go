@@ -31,12 +31,18 @@ func compilePodSelector(p *Policy, s *metav1.LabelSelector) *selector {
 // matchesPod reports whether a pod selector matches a workload.
 func (s *selector) matchesPod(w *identity.Workload) bool {
 	for i := range s.terms {
-		t := &s.terms[i]
-		if t.derived && !t.admits(w.Label(t.key)) || !t.derived && !t.matches(w.Labels) {
+		if !s.terms[i].matchesPod(w) {
 			return false
 		}
 	}
 	return true
+}
+
+func (t *term) matchesPod(w *identity.Workload) bool {
+	if t.derived {
+		return t.admits(w.Label(t.key))
+	}
+	return t.matches(w.Labels)
 }
 
 // candidates returns a superset of the workloads that the term matches. ok is false if the view has no index for it.

@@ -33,16 +33,12 @@ func (f *resolution) removeShadowedNames(raw []ruleMatch) {
 		if passes {
 			return false // a Pass rule may exempt some addresses from the denial
 		}
-		dead := 0
-		for _, everything := range identity.Everything {
-			if slices.ContainsFunc(raw, func(p ruleMatch) bool {
-				return p.peer == everything && p.scope == anywhere && p.action == ActionDeny && p.before(n.precedence) &&
-					(p.protocol == identity.AnyProtocol || p.protocol == n.Protocol && p.low <= n.Port && n.EndPort <= p.high)
-			}) {
-				dead++
+		for _, family := range identity.Everything {
+			if !slices.ContainsFunc(raw, func(m ruleMatch) bool { return m.peer == family && m.shadows(n) }) {
+				return false
 			}
 		}
-		return dead == len(identity.Everything)
+		return true
 	})
 	for _, n := range f.names {
 		if !slices.Contains(f.places, n.precedence.position()) {
@@ -51,16 +47,28 @@ func (f *resolution) removeShadowedNames(raw []ruleMatch) {
 	}
 }
 
+// shadows reports whether p is an unconditional denial that precedes a name and covers all of its ports.
+func (p *ruleMatch) shadows(n nameMatch) bool {
+	if p.scope != anywhere || p.action != ActionDeny || !p.before(n.precedence) {
+		return false
+	}
+	return p.covers(n.Protocol, n.Port) && p.covers(n.Protocol, n.EndPort)
+}
+
 // deniesWorldBefore reports whether a rule that precedes a name denies the world on all of its ports. The name can then
 // allow nothing, because it only matches addresses of the world.
 func (l *orderedRules) deniesWorldBefore(n nameMatch) (denied bool) {
 	covers := func(x ports) bool {
 		return x.name == "" && x.protocol == n.Protocol && x.low <= n.Port && n.EndPort <= x.high
 	}
+	isWholeWorld := func(p peer) bool { return p.isWorld() && !p.external }
 	l.each(func(r *rule, admin bool, rank int32) {
-		denied = denied || r.action == ActionDeny && precedence{rank: rank, admin: admin}.before(n.precedence) &&
-			slices.ContainsFunc(r.peers, func(p peer) bool { return p.isWorld() && !p.external }) &&
-			(len(r.ports) == 0 || slices.ContainsFunc(r.ports, covers))
+		position := precedence{rank: rank, admin: admin}
+		if denied || r.action != ActionDeny || !position.before(n.precedence) {
+			return
+		}
+		coversPorts := len(r.ports) == 0 || slices.ContainsFunc(r.ports, covers)
+		denied = coversPorts && slices.ContainsFunc(r.peers, isWholeWorld)
 	})
 	return denied && !l.passes()
 }
@@ -91,19 +99,22 @@ func (f *resolution) overridesNames(c *portRange) bool {
 // name rules. A name may then still allow an address in the block, so the range must not be added
 // to Denied.
 func (f *resolution) deniedAfterNames(portRanges []portRange) bool {
-	return len(f.names) > 0 && slices.ContainsFunc(portRanges, func(c portRange) bool { return f.needsDenyEntry(c) && !f.overridesNames(&c) })
+	deniedLater := func(c portRange) bool { return f.needsDenyEntry(c) && !f.overridesNames(&c) }
+	return len(f.names) > 0 && slices.ContainsFunc(portRanges, deniedLater)
 }
 
 // namesMayAllow reports whether a name may allow any of the denied ranges.
 func (f *resolution) namesMayAllow(portRanges []portRange) bool {
-	return len(f.names) > 0 && slices.ContainsFunc(portRanges, func(c portRange) bool { return !c.allowed() && !f.overridesNames(&c) })
+	deniedLater := func(c portRange) bool { return !c.allowed() && !f.overridesNames(&c) }
+	return len(f.names) > 0 && slices.ContainsFunc(portRanges, deniedLater)
 }
 
 // blockedNames records the port ranges of a block that are denied before a name rule applies, so that resolved names
 // cannot allow them. The enclosing block must not allow these ranges. Addresses in the block that are allowed again
 // become holes; see reopen.
 func (f *resolution) blockedNames(p netip.Prefix, portRanges []portRange) {
-	emitRuns(p, portRanges, func(c portRange) bool { return f.needsDenyEntry(c) && slices.ContainsFunc(f.names, c.overlaps) }, func(e Entry, part []portRange) {
+	blocksName := func(c portRange) bool { return f.needsDenyEntry(c) && slices.ContainsFunc(f.names, c.overlaps) }
+	emitRuns(p, portRanges, blocksName, func(e Entry, part []portRange) {
 		x := &element{Entry: e}
 		f.blocked = append(f.blocked, x)
 		for i := range part {
@@ -114,16 +125,24 @@ func (f *resolution) blockedNames(p netip.Prefix, portRanges []portRange) {
 
 // overlaps reports whether a name is allowed on any port of the range.
 func (c *portRange) overlaps(n nameMatch) bool {
-	p := uint8(n.Protocol)
-	return n.Protocol == identity.AnyProtocol || c.from <= p && p <= c.to && c.low <= n.EndPort && n.Port <= c.high
+	if n.Protocol == identity.AnyProtocol {
+		return true
+	}
+	hasProtocol := c.from <= uint8(n.Protocol) && uint8(n.Protocol) <= c.to
+	return hasProtocol && c.low <= n.EndPort && n.Port <= c.high
 }
 
 // reopen cuts p out of the enclosing elements that blockedNames recorded, for the ranges in which p
 // is allowed or a name may allow it.
-func (f *resolution) reopen(p netip.Prefix, portRanges []portRange, byName bool) {
+func (f *resolution) reopen(p netip.Prefix, portRanges []portRange, namesApply bool) {
 	for i := range portRanges {
-		e := portRanges[i].blocked
-		if e == nil || !portRanges[i].allowed() && (!byName || f.overridesNames(&portRanges[i])) {
+		c := &portRanges[i]
+		e := c.blocked
+		if e == nil {
+			continue
+		}
+		mayBeAllowed := c.allowed() || (namesApply && !f.overridesNames(c))
+		if !mayBeAllowed {
 			continue
 		}
 		f.addHole(e, p)
@@ -141,7 +160,13 @@ func nameEntries(names []nameMatch) []NameEntry {
 		out = append(out, n.NameEntry)
 	}
 	slices.SortFunc(out, func(a, b NameEntry) int {
-		return cmp.Or(strings.Compare(a.Name, b.Name), int(a.Protocol)-int(b.Protocol), int(a.Port)-int(b.Port), int(a.EndPort)-int(b.EndPort), strings.Compare(a.Rule, b.Rule))
+		return cmp.Or(
+			strings.Compare(a.Name, b.Name),
+			int(a.Protocol)-int(b.Protocol),
+			int(a.Port)-int(b.Port),
+			int(a.EndPort)-int(b.EndPort),
+			strings.Compare(a.Rule, b.Rule),
+		)
 	})
 	return slices.CompactFunc(out, func(a, b NameEntry) bool {
 		a.Rule = b.Rule
@@ -151,5 +176,6 @@ func nameEntries(names []nameMatch) []NameEntry {
 
 // passesAndDeniesBlocks reports whether [resolution.removeShadowedNames] can depend on the peers of a Pass rule.
 func (l *orderedRules) passesAndDeniesBlocks(have *lookup) bool {
-	return l.passes() && slices.ContainsFunc(have.blocks[identity.Everything[0]], func(m ruleMatch) bool { return m.action == ActionDeny })
+	denies := func(m ruleMatch) bool { return m.action == ActionDeny }
+	return l.passes() && slices.ContainsFunc(have.blocks[identity.Everything[0]], denies)
 }

@@ -54,12 +54,15 @@ type ruleMatch struct {
 	peer      netip.Prefix
 	protocol  identity.Protocol // AnyProtocol matches every protocol and port
 	low, high uint16
-	how       matchKind
+	kind      matchKind
 	precedence
 }
 
 func (p *ruleMatch) covers(protocol identity.Protocol, port uint16) bool {
-	return p.protocol == identity.AnyProtocol || p.protocol == protocol && p.low <= port && port <= p.high
+	if p.protocol == identity.AnyProtocol {
+		return true
+	}
+	return p.protocol == protocol && p.low <= port && port <= p.high
 }
 
 // builder collects the matches of one side.
@@ -83,12 +86,19 @@ type nameMatch struct {
 	precedence
 }
 
-func (b *builder) add(p netip.Prefix, ports ports, how matchKind) {
+func (b *builder) add(p netip.Prefix, ports ports, kind matchKind) {
 	if b.only.IsValid() && (!p.IsSingleIP() || p.Addr() != b.only) {
 		return
 	}
 	if sameFamily(ports.protocol, p.Addr()) {
-		b.raw = append(b.raw, ruleMatch{p, ports.protocol, ports.low, ports.high, how, b.at})
+		b.raw = append(b.raw, ruleMatch{
+			peer:       p,
+			protocol:   ports.protocol,
+			low:        ports.low,
+			high:       ports.high,
+			kind:       kind,
+			precedence: b.at,
+		})
 	}
 }
 
@@ -187,7 +197,8 @@ func (b *builder) name(pattern string, r *rule) {
 	}
 	for _, x := range r.ports {
 		if x.name == "" {
-			b.names = append(b.names, nameMatch{NameEntry{pattern, x.protocol, x.low, x.high, r.name}, b.at})
+			entry := NameEntry{Name: pattern, Protocol: x.protocol, Port: x.low, EndPort: x.high, Rule: r.name}
+			b.names = append(b.names, nameMatch{entry, b.at})
 		}
 	}
 }
@@ -265,32 +276,32 @@ func (b *builder) addresses(addrs []netip.Addr, r *rule) {
 }
 
 // single adds one address with the rule's ports. w is its owner, or nil.
-func (b *builder) single(a netip.Addr, w *identity.Workload, r *rule, how matchKind) {
+func (b *builder) single(a netip.Addr, w *identity.Workload, r *rule, kind matchKind) {
 	p := identity.Single(a)
 	if len(r.ports) == 0 {
-		b.add(p, everyPort, how)
+		b.add(p, everyPort, kind)
 	}
 	for _, x := range r.ports {
 		if x.name == "" {
-			b.add(p, x, how)
+			b.add(p, x, kind)
 			continue
 		}
 		server := b.subject
 		if b.dir == Egress {
 			server = w
 		}
-		b.namedPort(p, server, x, how)
+		b.namedPort(p, server, x, kind)
 	}
 }
 
 // namedPort adds the port numbers that the server declares under the name of x.
-func (b *builder) namedPort(p netip.Prefix, server *identity.Workload, x ports, how matchKind) {
+func (b *builder) namedPort(p netip.Prefix, server *identity.Workload, x ports, kind matchKind) {
 	if server == nil || server.HostNetwork {
 		return
 	}
 	for _, c := range server.Ports {
 		if c.Name == x.name && c.Protocol == x.protocol {
-			b.add(p, ports{protocol: x.protocol, low: c.Port, high: c.Port}, how)
+			b.add(p, ports{protocol: x.protocol, low: c.Port, high: c.Port}, kind)
 		}
 	}
 }
@@ -303,9 +314,13 @@ func (b *builder) blocks(blocks []netip.Prefix, r *rule) {
 		listed = containing(blocks, b.only)
 	}
 	b.blockPorts(listed, r)
-	if !r.byPortName() || len(blocks) == 0 {
-		return
+	if r.byPortName() && len(blocks) > 0 {
+		b.namedPortsIn(blocks, r)
 	}
+}
+
+// namedPortsIn adds the rule's named ports for each workload in the blocks.
+func (b *builder) namedPortsIn(blocks []netip.Prefix, r *rule) {
 	all := b.view.Workloads
 	if b.only.IsValid() {
 		all = b.owner()

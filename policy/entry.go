@@ -104,7 +104,10 @@ func (e Entry) Covers(p identity.Protocol, port uint16) bool {
 
 // Exact reports whether the entry fits in a hash set: one address with one port or with all protocols.
 func (e Entry) Exact() bool {
-	return e.Peer.IsSingleIP() && e.EndProtocol == 0 && (e.Protocol == identity.AnyProtocol || e.Protocol.HasPorts() && e.Port == e.EndPort)
+	if !e.Peer.IsSingleIP() || e.EndProtocol != 0 {
+		return false
+	}
+	return e.Protocol == identity.AnyProtocol || (e.Protocol.HasPorts() && e.Port == e.EndPort)
 }
 
 // NameEntry allows the addresses that the workload's resolvers return for a DNS name, for as long
@@ -134,7 +137,11 @@ type Side struct {
 
 // Equal reports whether two sides are identical, including the names of their rules.
 func (s Side) Equal(o Side) bool {
-	return s.Isolated == o.Isolated && s.OnDeny == o.OnDeny && s.Entries.Equal(o.Entries) && s.Denied.Equal(o.Denied) && slices.Equal(s.Names, o.Names) &&
+	return s.Isolated == o.Isolated &&
+		s.OnDeny == o.OnDeny &&
+		s.Entries.Equal(o.Entries) &&
+		s.Denied.Equal(o.Denied) &&
+		slices.Equal(s.Names, o.Names) &&
 		slices.Equal(s.DeniedBackends, o.DeniedBackends)
 }
 

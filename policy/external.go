@@ -93,12 +93,14 @@ func (b *builder) markCluster() {
 	v := b.view
 	b.at = precedence{scope: clusterMarker}
 	for _, block := range v.PodBlocks {
-		if slices.ContainsFunc(b.external, func(p *peer) bool { return slices.ContainsFunc(p.prefixes, block.Overlaps) }) {
+		overlaps := func(p *peer) bool { return slices.ContainsFunc(p.prefixes, block.Overlaps) }
+		if slices.ContainsFunc(b.external, overlaps) {
 			b.add(block, everyPort, byName)
 		}
 	}
 	mark := func(a netip.Addr) {
-		if !inBlocks(v.PodBlocks, a) && slices.ContainsFunc(b.external, func(p *peer) bool { return inSorted(p.externalBlocks(v), a) }) {
+		contains := func(p *peer) bool { return inSorted(p.externalBlocks(v), a) }
+		if !inBlocks(v.PodBlocks, a) && slices.ContainsFunc(b.external, contains) {
 			b.add(identity.Single(a), everyPort, byName)
 		}
 	}

@@ -66,6 +66,7 @@ func keyAt(at *yaml.Node, text string) *yaml.Node {
 // maxMerges limits the nesting of merge keys.
 const maxMerges = 8
 
+// merge appends to out the fields of a merged mapping, or list of mappings, that were not seen yet.
 func (d *decoder) merge(m *yaml.Node, seen map[string]bool, out *[]field, depth int) {
 	at := m
 	if m.Kind == yaml.AliasNode {
@@ -83,7 +84,8 @@ func (d *decoder) merge(m *yaml.Node, seen map[string]bool, out *[]field, depth 
 	default:
 		for i := 0; i+1 < len(m.Content); i += 2 {
 			key := m.Content[i]
-			if d.visited++; d.visited > maxNodes {
+			d.visited++
+			if d.visited > maxNodes {
 				return
 			}
 			if key.Kind == yaml.ScalarNode && key.ShortTag() == "!!merge" {

@@ -53,8 +53,8 @@ func (sp *GroupSplit) Place(v *identity.View, w *identity.Workload, nodeSees fun
 	p := placer{split: sp, view: v, subject: w}
 	p.egress = sp.set.orderedRules(w, Egress)
 	p.ingress = sp.set.orderedRules(w, Ingress)
-	shared := p.addDenials(&p.egress) && p.addDenials(&p.ingress) &&
-		!slices.ContainsFunc(p.denials, func(d SharedDenial) bool { return !nodeSees(d.Direction) })
+	unseen := func(d SharedDenial) bool { return !nodeSees(d.Direction) }
+	shared := p.addDenials(&p.egress) && p.addDenials(&p.ingress) && !slices.ContainsFunc(p.denials, unseen)
 	out := Placement{Set: sp.set, Copies: p.copies(&p.egress, shared) + p.copies(&p.ingress, shared)}
 	if shared {
 		out.Set = sp.rest
@@ -72,6 +72,7 @@ type placer struct {
 	denials         []SharedDenial
 }
 
+// copies counts one direction's part of [Placement.Copies].
 func (p *placer) copies(l *orderedRules, shared bool) (n int) {
 	l.each(func(r *rule, _ bool, _ int32) {
 		for _, x := range r.peers {
@@ -114,7 +115,7 @@ func (p *placer) deciding(earlier []*rule, admins int) (out []*rule, ok bool) {
 	for i, r := range earlier {
 		hasName := slices.ContainsFunc(r.peers, func(x peer) bool { return x.kind == PeerDNSName })
 		switch {
-		case r.action == ActionDeny || !hasName && len(p.blocksOf(r)) == 0:
+		case r.action == ActionDeny, !hasName && len(p.blocksOf(r)) == 0:
 		case r.action == ActionPass && i < admins && laterTier:
 			passed = true
 		case hasName, passed && i < admins: // a Pass rule makes exceptions to this exception
@@ -126,11 +127,13 @@ func (p *placer) deciding(earlier []*rule, admins int) (out []*rule, ok bool) {
 	return out, true
 }
 
+// addDenial adds the denial of a group by a rule, and reports whether its lists are within maxExceptions.
 func (p *placer) addDenial(r *rule, g *splitGroup, earlier []*rule) bool {
 	d := SharedDenial{Direction: r.dir, Group: g.shared, Ports: p.entries(identity.Everything, r)}
 	d.Except = append(p.entriesOf(earlier, g.shared), p.entries(g.late, &rule{})...)
 	if r.dir == Egress && p.ingress.isolated() {
-		allowing := slices.DeleteFunc(slices.Concat(p.ingress.admin, p.ingress.spaces), func(r *rule) bool { return r.action != ActionAllow })
+		allowing := slices.Concat(p.ingress.admin, p.ingress.spaces)
+		allowing = slices.DeleteFunc(allowing, func(r *rule) bool { return r.action != ActionAllow })
 		d.Answered = p.entriesOf(allowing, g.shared)
 	} else {
 		d.Answered = p.entries(identity.Everything, &rule{})

@@ -114,7 +114,9 @@ func overlapping(sorted []netip.Prefix, p netip.Prefix) []netip.Prefix {
 // overlappingAny returns those of the sorted, disjoint prefixes that overlap any of the others, in order.
 func overlappingAny(sorted []netip.Prefix, others iter.Seq[netip.Prefix]) (out []netip.Prefix) {
 	for p := range others {
-		if n := len(out); n == 0 || out[n-1].Bits() > p.Bits() || !out[n-1].Overlaps(p) {
+		last := len(out) - 1
+		insideLast := last >= 0 && out[last].Bits() <= p.Bits() && out[last].Overlaps(p)
+		if !insideLast {
 			out = append(out, overlapping(sorted, p)...)
 		}
 	}

@@ -20,8 +20,9 @@ func (s *Set) DeniedToItself(v *identity.View, w *identity.Workload) []Entry {
 	l := s.orderedRules(w, Ingress)
 	var out []Entry
 	check := func(a netip.Addr, protocol identity.Protocol, port uint16) {
-		f := l.decideSelf(&query{view: v, dir: Ingress, subject: w, protocol: protocol, port: port, service: true,
-			other: identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}}, byAddress)
+		self := identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}
+		q := &query{view: v, dir: Ingress, subject: w, other: self, protocol: protocol, port: port, service: true}
+		f := l.decideSelf(q, byAddress)
 		e := Entry{Peer: identity.Single(a), Protocol: protocol, Port: port, EndPort: port}
 		if !f.allow && !slices.Contains(out, e) {
 			out = append(out, e)
@@ -63,7 +64,8 @@ func (b *builder) hairpins(l *orderedRules) {
 			continue
 		}
 		for _, key := range b.view.HairpinPorts(b.subject, source) {
-			q := &query{view: b.view, dir: Ingress, subject: b.subject, other: identity.Peer{Addr: source}, protocol: key.Protocol, port: key.Port}
+			client := identity.Peer{Addr: source}
+			q := &query{view: b.view, dir: Ingress, subject: b.subject, other: client, protocol: key.Protocol, port: key.Port}
 			b.override(q.vipKey(), rankDecided, l.decide(q.hairpin(), byAddress).decided())
 		}
 	}

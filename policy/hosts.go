@@ -61,7 +61,8 @@ func matchAPIServer(q *query) matchKind {
 // matches only the endpoint's port, because its host usually runs other servers, such as a kubelet.
 func (p *peer) matchEndpoint(q *query) bool {
 	return slices.ContainsFunc(q.view.Endpoints(p.service.Namespace, p.service.Name), func(e identity.Endpoint) bool {
-		return e.Addr == q.other.Addr && (q.dir == Ingress || e.Protocol == q.protocol && e.Port == q.port)
+		samePort := e.Protocol == q.protocol && e.Port == q.port
+		return e.Addr == q.other.Addr && (q.dir == Ingress || samePort)
 	})
 }
 

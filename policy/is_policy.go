@@ -20,8 +20,8 @@ var policyGroups = []string{nativeGroup, "networking.k8s.io", ClusterGroup}
 func IsPolicy(apiVersion, kind string) bool {
 	group, _, hasGroup := strings.Cut(apiVersion, "/")
 	// No real kind has non-ASCII letters, so such a kind is a typo.
-	foreign := strings.ContainsFunc(kind, func(r rune) bool { return r > unicode.MaxASCII })
-	switch near := foreign || Nearest(kind, kinds) != ""; {
+	nonASCII := strings.ContainsFunc(kind, func(r rune) bool { return r > unicode.MaxASCII })
+	switch near := nonASCII || Nearest(kind, kinds) != ""; {
 	case !hasGroup: // the core group, or the group is missing
 		return near
 	case group == nativeGroup:
@@ -37,6 +37,8 @@ func IsPolicy(apiVersion, kind string) bool {
 // engine. Groups without a dot and those under k8s.io belong to Kubernetes, which has no other
 // policies of these kinds.
 func isMistypedGroup(group string) bool {
-	return !strings.Contains(group, ".") || strings.HasSuffix(group, ".k8s.io") || strings.HasSuffix(strings.ToLower(group), ".kubernetes.io") ||
-		slices.ContainsFunc(policyGroups, func(g string) bool { return editDistance(group, g) <= 2 })
+	ofKubernetes := !strings.Contains(group, ".") ||
+		strings.HasSuffix(group, ".k8s.io") ||
+		strings.HasSuffix(strings.ToLower(group), ".kubernetes.io")
+	return ofKubernetes || slices.ContainsFunc(policyGroups, func(g string) bool { return editDistance(group, g) <= 2 })
 }

@@ -212,8 +212,10 @@ func clusterScoped(kind string) bool {
 
 // neverIsolates reports whether the policy's rules apply without a default deny.
 func (p *Policy) neverIsolates() bool {
-	return p.Spec.Tier != NamespaceTier || p.Spec.NoIsolation || p.Kind == KindAddressGroup ||
-		len(p.Spec.PolicyTypes) == 0 && p.onlyDenies()
+	if p.Spec.Tier != NamespaceTier || p.Spec.NoIsolation || p.Kind == KindAddressGroup {
+		return true
+	}
+	return len(p.Spec.PolicyTypes) == 0 && p.onlyDenies()
 }
 
 // Isolates reports whether the policy isolates its workloads in a direction.
@@ -230,9 +232,10 @@ func (p *Policy) Isolates(d Direction) bool {
 		return false
 	case len(p.Spec.PolicyTypes) == 0:
 		return d == Ingress || len(p.Spec.Egress) > 0
+	case d == Ingress:
+		return slices.Contains(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress)
 	}
-	return d == Ingress && slices.Contains(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress) ||
-		d == Egress && slices.Contains(p.Spec.PolicyTypes, networkingv1.PolicyTypeEgress)
+	return d == Egress && slices.Contains(p.Spec.PolicyTypes, networkingv1.PolicyTypeEgress)
 }
 
 // onlyDenies reports whether the policy has rules and all of them deny.
@@ -252,7 +255,7 @@ func (p *Policy) Denies(d Direction) bool {
 
 // appliesTo reports whether the policy isolates a direction, or has rules for it that apply without isolation.
 func (p *Policy) appliesTo(d Direction) bool {
-	return p.Isolates(d) || len(p.Rules(d)) > 0 && p.neverIsolates()
+	return p.Isolates(d) || (len(p.Rules(d)) > 0 && p.neverIsolates())
 }
 
 // Rules returns the rules of one direction.

@@ -66,7 +66,7 @@ func (e Entry) Form() Form {
 		return FormPort
 	case e.EndProtocol != 0 || !e.Protocol.IsICMP():
 		return FormRange
-	case e.Protocol == identity.ICMP && e.Peer.Addr().Is4() || e.Protocol == identity.ICMPv6 && e.Peer.Addr().Is6():
+	case e.Protocol == identity.ICMP && e.Peer.Addr().Is4(), e.Protocol == identity.ICMPv6 && e.Peer.Addr().Is6():
 		return FormTypes
 	}
 	return FormNothing
@@ -105,7 +105,9 @@ func appendParts(out []*part, entries []Entry) []*part {
 	for len(entries) > 0 {
 		n := len(entries)
 		if n > maxPartSize {
-			for n = partSize; n < len(entries) && entries[n].Peer == entries[n-1].Peer; n++ {
+			n = partSize
+			for n < len(entries) && entries[n].Peer == entries[n-1].Peer { // keep the entries of a peer together
+				n++
 			}
 		}
 		p := &part{entries: entries[:n:n]}
@@ -207,73 +209,9 @@ func (p *part) last() netip.Prefix { return p.entries[len(p.entries)-1].Peer }
 // rangeOf returns the range of sorted entries that have exactly this peer.
 func rangeOf(entries []Entry, p netip.Prefix) (from, to int) {
 	from, _ = slices.BinarySearchFunc(entries, p, func(e Entry, p netip.Prefix) int { return identity.ComparePrefixes(e.Peer, p) })
-	for to = from; to < len(entries) && entries[to].Peer == p; to++ {
+	to = from
+	for to < len(entries) && entries[to].Peer == p {
+		to++
 	}
 	return from, to
-}
-
-// Same reports whether two lists share their storage.
-func (l List) Same(o List) bool {
-	return l.n == o.n && (l.n == 0 || &l.parts[0] == &o.parts[0])
-}
-
-// Equal reports whether two lists have the same entries, including the names of their rules.
-func (l List) Equal(o List) bool {
-	same := l.n == o.n
-	if same && !l.Same(o) {
-		differ(l, o, func(Entry) bool { same = false; return false }, func(Entry) bool { same = false; return false })
-	}
-	return same
-}
-
-// DiffersByMore reports whether more than n entries are in only one of the two lists.
-func (l List) DiffersByMore(o List, n int) bool {
-	count := func(Entry) bool { n--; return n >= 0 }
-	differ(l, o, count, count)
-	return n < 0
-}
-
-// Diff returns the entries that are only in l, and those that are only in o.
-func (l List) Diff(o List) (gone, come []Entry) {
-	differ(l, o, func(e Entry) bool { gone = append(gone, e); return true }, func(e Entry) bool { come = append(come, e); return true })
-	return gone, come
-}
-
-// differ visits the differing entries of two lists in order, until a callback returns false. It skips shared parts,
-// which both lists reach at the same step because they are sorted.
-func differ(a, b List, onlyA, onlyB func(Entry) bool) {
-	x := a.parts
-	y := b.parts
-	i, j := 0, 0 // positions in x[0] and y[0]
-	for len(x) > 0 || len(y) > 0 {
-		if i == 0 && j == 0 && len(x) > 0 && len(y) > 0 && x[0] == y[0] {
-			x = x[1:]
-			y = y[1:]
-			continue
-		}
-		c := 0
-		switch {
-		case len(x) == 0:
-			c = 1
-		case len(y) == 0:
-			c = -1
-		case x[0].entries[i] != y[0].entries[j]:
-			c = compareEntries(x[0].entries[i], y[0].entries[j])
-		}
-		if c < 0 && !onlyA(x[0].entries[i]) || c > 0 && !onlyB(y[0].entries[j]) {
-			return
-		}
-		if c <= 0 {
-			if i++; i == len(x[0].entries) {
-				x = x[1:]
-				i = 0
-			}
-		}
-		if c >= 0 {
-			if j++; j == len(y[0].entries) {
-				y = y[1:]
-				j = 0
-			}
-		}
-	}
 }

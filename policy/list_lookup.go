@@ -22,7 +22,7 @@ func (l *lengths) add(p netip.Prefix) {
 func (l List) Around(a netip.Addr) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
 		for word, rest := range l.lengths {
-			for ; rest != 0; rest &= rest - 1 {
+			for ; rest != 0; rest &= rest - 1 { // clears the lowest bit
 				block, err := a.Prefix(64*word + bits.TrailingZeros64(rest))
 				if err != nil || block.IsSingleIP() {
 					return
@@ -58,7 +58,8 @@ func (c *Cursor) At(a netip.Addr) []Entry {
 	for from < near && identity.ComparePrefixes(c.rest[from].Peer, p) < 0 {
 		from++
 	}
-	if from == near || from == 0 && c.rest[0].Peer != p {
+	beyondReach := from == near
+	if beyondReach || (from == 0 && c.rest[0].Peer != p) { // or p may precede the cursor
 		i := c.list.partIndex(p)
 		if i == len(c.list.parts) {
 			return nil

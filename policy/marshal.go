@@ -5,8 +5,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"slices"
-	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -66,18 +64,23 @@ func unwritable(p *Policy) []problem {
 	if p.Kind == KindAdminNetworkPolicy || p.Kind == KindBaselineAdminNetworkPolicy {
 		c.add("kind", "%s can be read but not written; convert it to a %s", p.Kind, KindClusterNetworkPolicy)
 	}
-	if !p.Native() {
-		if s.Severity != "" || s.Reason != "" || p.Kind == KindNetworkPolicy && statedPriority(p) != defaultPriority {
-			c.add("spec", "severity, reason and priority: not valid in a %s", p.Kind)
-		}
-		for _, d := range []Direction{Ingress, Egress} {
-			for i, r := range p.Rules(d) {
-				if r.Severity != "" || r.Reason != "" || !r.Expires.IsZero() || p.Kind == KindNetworkPolicy && r.Name != "" {
-					c.add(fmt.Sprintf("spec.%s[%d]", d, i), "name, expires, severity and reason: not valid in a rule of a %s", p.Kind)
-				}
-				if isCluster(p.Kind) {
-					c.clusterRule(fmt.Sprintf("spec.%s[%d]", d, i), r)
-				}
+	if p.Native() {
+		return c.bad
+	}
+	isNetworkPolicy := p.Kind == KindNetworkPolicy
+	hasPriority := isNetworkPolicy && statedPriority(p) != defaultPriority
+	if s.Severity != "" || s.Reason != "" || hasPriority {
+		c.add("spec", "severity, reason and priority: not valid in a %s", p.Kind)
+	}
+	for _, d := range []Direction{Ingress, Egress} {
+		for i, r := range p.Rules(d) {
+			path := fmt.Sprintf("spec.%s[%d]", d, i)
+			hasNativeField := r.Severity != "" || r.Reason != "" || !r.Expires.IsZero()
+			if hasNativeField || (isNetworkPolicy && r.Name != "") {
+				c.add(path, "name, expires, severity and reason: not valid in a rule of a %s", p.Kind)
+			}
+			if isCluster(p.Kind) {
+				c.clusterRule(path, r)
 			}
 		}
 	}
@@ -94,17 +97,16 @@ func annotationsOf(p *Policy) map[string]string {
 	if out == nil {
 		out = map[string]string{}
 	}
-	say := func(key, word string) {
-		if word != "" {
-			out[key] = word
-		} else {
-			delete(out, key)
-		}
+	if p.Shadow {
+		out[ModeAnnotation] = ModeShadow
+	} else if out[ModeAnnotation] == ModeShadow {
+		delete(out, ModeAnnotation)
 	}
-	if p.Shadow != (out[ModeAnnotation] == ModeShadow) {
-		say(ModeAnnotation, map[bool]string{true: ModeShadow}[p.Shadow])
+	if p.Spec.OnDeny != OnDenyDefault {
+		out[OnDenyAnnotation] = p.Spec.OnDeny.String()
+	} else {
+		delete(out, OnDenyAnnotation)
 	}
-	say(OnDenyAnnotation, p.Spec.OnDeny.String())
 	return out
 }
 
@@ -164,85 +166,6 @@ func MarshalAll(policies []Policy) ([]byte, error) {
 		out.Write(text)
 	}
 	return out.Bytes(), nil
-}
-
-func render(doc *yaml.Node, comment []string) (text []byte, err error) {
-	text, plain := plainYAML(doc)
-	if !plain {
-		text, err = libraryYAML(doc)
-	}
-	if c := commentOf(comment); c != "" && err == nil {
-		text = append([]byte(c+"\n"), text...)
-	}
-	return text, err
-}
-
-func libraryYAML(doc *yaml.Node) ([]byte, error) {
-	var out bytes.Buffer
-	enc := yaml.NewEncoder(&out)
-	enc.SetIndent(2)
-	enc.CompactSeqIndent()
-	if err := enc.Encode(doc); err != nil {
-		return nil, err
-	}
-	if err := enc.Close(); err != nil {
-		return nil, err
-	}
-	return out.Bytes(), nil
-}
-
-// commentOf formats lines as a YAML comment. An embedded line break starts a new comment line, so
-// that no text can escape from the comment.
-func commentOf(lines []string) string {
-	var out []string
-	for _, l := range lines {
-		for _, part := range strings.FieldsFunc(l, isBreak) {
-			out = append(out, "# "+strings.ToValidUTF8(part, "?"))
-		}
-	}
-	return strings.Join(out, "\n")
-}
-
-// isBreak reports whether r is a line break in any YAML version, or a control character that YAML refuses.
-func isBreak(r rune) bool {
-	return r < ' ' && r != '\t' || r >= 0x7f && r <= 0x9f || r == 0x2028 || r == 0x2029 || r == 0xfeff || r >= 0xfffe && r <= 0xffff
-}
-
-// mappingNode is a YAML mapping under construction.
-type mappingNode struct{ *yaml.Node }
-
-func mapping() mappingNode { return mappingNode{&yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}} }
-func sequence() *yaml.Node { return &yaml.Node{Kind: yaml.SequenceNode, Tag: "!!seq"} }
-
-// sequenceOf returns a YAML sequence with one node for each item.
-func sequenceOf[T any](items []T, node func(T) *yaml.Node) *yaml.Node {
-	out := sequence()
-	for _, x := range items {
-		out.Content = append(out.Content, node(x))
-	}
-	return out
-}
-
-func (m mappingNode) put(key string, value *yaml.Node) {
-	m.Content = append(m.Content, str(key), value)
-}
-
-// putWord adds a string field unless its value is empty.
-func (m mappingNode) putWord(key, word string) {
-	if word != "" {
-		m.put(key, str(word))
-	}
-}
-
-func (m mappingNode) putMap(key string, values map[string]string) {
-	if len(values) == 0 {
-		return
-	}
-	inner := mapping()
-	for _, k := range sortedKeys(values) {
-		inner.put(k, str(values[k]))
-	}
-	m.put(key, inner.Node)
 }
 
 // putRules adds a list of rules. It omits an empty list, which has the same meaning.
@@ -363,28 +286,4 @@ func selectorNode(s *metav1.LabelSelector) *yaml.Node {
 		n.Style = yaml.FlowStyle
 	}
 	return n.Node
-}
-
-// yamlKeywords are the words that YAML 1.1 does not read as strings.
-var yamlKeywords = []string{"y", "n", "yes", "no", "on", "off", "true", "false", "null"}
-
-// str returns a string node, quoted if any YAML version would read it as another type.
-func str(s string) *yaml.Node {
-	isKeyword := func(word string) bool { return len(word) == len(s) && strings.EqualFold(word, s) }
-	if isPlain(s) && s[0] > '9' && !slices.ContainsFunc(yamlKeywords, isKeyword) { // fast path: Encode runs an emitter and a parser
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
-	}
-	n := &yaml.Node{}
-	if err := n.Encode(s); err != nil {
-		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s, Style: yaml.DoubleQuotedStyle}
-	}
-	return n
-}
-
-func boolean(b bool) *yaml.Node {
-	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!bool", Value: fmt.Sprint(b)}
-}
-
-func integer(i int32) *yaml.Node {
-	return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!int", Value: fmt.Sprint(i)}
 }

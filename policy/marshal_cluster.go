@@ -15,7 +15,9 @@ func (c *checker) clusterRule(path string, r Rule) {
 		c.add(path, "no peers: a rule of a %s names at least one", c.kind)
 	}
 	for i, x := range r.Peers {
-		if x.PodSelector != nil && x.NamespaceSelector == nil || x.IPBlock != nil && len(x.IPBlock.Except) > 0 {
+		lacksNamespaces := x.PodSelector != nil && x.NamespaceSelector == nil
+		hasExceptions := x.IPBlock != nil && len(x.IPBlock.Except) > 0
+		if lacksNamespaces || hasExceptions {
 			c.add(fmt.Sprintf("%s peer %d", path, i), "a podSelector without namespaceSelector, or a block with exceptions: not valid in a %s", c.kind)
 		}
 	}
@@ -40,14 +42,14 @@ func clusterNode(p *Policy) mappingNode {
 	}
 	spec.put("priority", integer(p.Spec.Priority))
 	subject := mapping()
-	spaces := selectorNode(cmp.Or(p.Spec.NamespaceSelector, &metav1.LabelSelector{}))
+	namespaces := selectorNode(cmp.Or(p.Spec.NamespaceSelector, &metav1.LabelSelector{}))
 	if len(p.Spec.PodSelector.MatchLabels)+len(p.Spec.PodSelector.MatchExpressions) > 0 {
 		pods := mapping()
-		pods.put("namespaceSelector", spaces)
+		pods.put("namespaceSelector", namespaces)
 		pods.put("podSelector", selectorNode(&p.Spec.PodSelector))
 		subject.put("pods", pods.Node)
 	} else {
-		subject.put("namespaces", spaces)
+		subject.put("namespaces", namespaces)
 	}
 	spec.put("subject", subject.Node)
 	spec.putClusterRules("ingress", "from", p.Spec.Ingress)
@@ -133,21 +135,29 @@ func groupNames(in []Port) (out []Port, lone int) {
 			out = append(out, x)
 			continue
 		}
-		n := len(kubernetesProtocols)
-		whole := i+n <= len(in)
-		for j := 0; whole && j < n; j++ {
-			y := in[i+j]
-			whole = y.Port != nil && y.Port.Type == intstr.String && y.Port.StrVal == x.Port.StrVal && y.Protocol == kubernetesProtocols[j]
-		}
-		if !whole && lone < 0 {
+		if startsWithAllProtocols(in[i:], x.Port.StrVal) {
+			i += len(kubernetesProtocols) - 1
+		} else if lone < 0 {
 			lone = i
-		}
-		if whole {
-			i += n - 1
 		}
 		out = append(out, Port{Port: x.Port})
 	}
 	return out, lone
+}
+
+// startsWithAllProtocols reports whether a list begins with a named port for each of kubernetesProtocols, in order.
+func startsWithAllProtocols(list []Port, name string) bool {
+	if len(list) < len(kubernetesProtocols) {
+		return false
+	}
+	for i, protocol := range kubernetesProtocols {
+		x := list[i]
+		named := x.Port != nil && x.Port.Type == intstr.String
+		if !named || x.Port.StrVal != name || x.Protocol != protocol {
+			return false
+		}
+	}
+	return true
 }
 
 func clusterProtocolNode(x Port) *yaml.Node {

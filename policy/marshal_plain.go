@@ -29,7 +29,8 @@ func isBlock(n *yaml.Node) bool { return len(n.Content) > 0 && n.Style != yaml.F
 // isPlain reports whether s consists only of characters that have no special meaning in YAML.
 func isPlain(s string) bool {
 	for i, c := range []byte(s) {
-		if !isAlphanumeric(c) && (i == 0 || c != '-' && c != '_' && c != '.' && c != '/') {
+		isSeparator := c == '-' || c == '_' || c == '.' || c == '/'
+		if !isAlphanumeric(c) && (i == 0 || !isSeparator) {
 			return false
 		}
 	}
@@ -37,7 +38,7 @@ func isPlain(s string) bool {
 }
 
 func isAlphanumeric(c byte) bool {
-	return 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9'
+	return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
 }
 
 func (w *plainWriter) write(s string) { w.out = append(w.out, s...) }

@@ -24,26 +24,36 @@ func compact(n *yaml.Node, indent int) {
 	}
 }
 
+// compactRule puts a rule on one line if it has several fields and at most one peer, and otherwise each of its parts.
 func compactRule(rule *yaml.Node, indent int) {
-	several := false
+	severalPeers := false
 	for i := 0; i+1 < len(rule.Content); i += 2 {
-		key := rule.Content[i].Value
-		several = several || (key == "from" || key == "to") && len(rule.Content[i+1].Content) > 1
+		if isPeersKey(rule.Content[i].Value) && len(rule.Content[i+1].Content) > 1 {
+			severalPeers = true
+		}
 	}
-	if !several && len(rule.Content) > 2 && oneLine(rule, indent) {
+	if !severalPeers && len(rule.Content) > 2 && oneLine(rule, indent) {
 		return
 	}
 	for i := 0; i+1 < len(rule.Content); i += 2 {
 		key := rule.Content[i].Value
 		value := rule.Content[i+1]
-		if key != "from" && key != "to" || !several && oneLine(value, indent+len(key)+2) {
-			oneLine(value, indent+len(key)+2)
-			continue
+		column := indent + len(key+": ")
+		if !isPeersKey(key) {
+			oneLine(value, column)
+		} else if severalPeers || !oneLine(value, column) {
+			compactPeers(value, indent+2)
 		}
-		for _, peer := range value.Content {
-			if !oneLine(peer, indent+2) {
-				compact(peer, indent+2)
-			}
+	}
+}
+
+func isPeersKey(key string) bool { return key == "from" || key == "to" }
+
+// compactPeers puts each peer of a list on one line, or else each of its fields.
+func compactPeers(list *yaml.Node, indent int) {
+	for _, peer := range list.Content {
+		if !oneLine(peer, indent) {
+			compact(peer, indent)
 		}
 	}
 }

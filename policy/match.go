@@ -151,7 +151,9 @@ func (p *peer) match(q *query) matchKind {
 // A wildcard matches "one or more subdomains (labels)", but not the domain itself. Names never
 // match pods or other addresses outside the world.
 func (p *peer) matchName(q *query) matchKind {
-	if a := q.other.Addr; a.IsValid() && !q.service && q.view.VIPNames[a] == "" && !q.view.InWorld(a) {
+	a := q.other.Addr
+	direct := a.IsValid() && !q.service && q.view.VIPNames[a] == ""
+	if direct && !q.view.InWorld(a) {
 		return noMatch
 	}
 	return matchIf(slices.ContainsFunc(q.names, func(name string) bool { return MatchesName(p.dnsName, name) }), byAddress)
@@ -163,8 +165,11 @@ func MatchesName(pattern, name string) bool {
 	for pattern != "*" {
 		i := strings.LastIndexByte(pattern, '.')
 		j := strings.LastIndexByte(name, '.')
-		if ok, _ := path.Match(pattern[i+1:], name[j+1:]); !ok || i < 0 || j < 0 {
-			return ok && i < 0 && j < 0
+		if ok, _ := path.Match(pattern[i+1:], name[j+1:]); !ok { // the last labels
+			return false
+		}
+		if i < 0 || j < 0 {
+			return i < 0 && j < 0
 		}
 		pattern = pattern[:i]
 		name = name[:j]
@@ -193,7 +198,10 @@ func (p *peer) matchService(q *query) matchKind {
 // matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the
 // pods matching podSelector in the policy's own namespace."
 func (p *peer) matchPod(q *query) matchKind {
-	if p.selected(q.subject, q.other.Workload) || p.selectsHosts(q.view, q.dir) && len(q.view.NodesAt(q.other.Addr)) > 0 {
+	if p.selected(q.subject, q.other.Workload) {
+		return byName
+	}
+	if p.selectsHosts(q.view, q.dir) && len(q.view.NodesAt(q.other.Addr)) > 0 {
 		return byName
 	}
 	return matchIf(p.wholeCluster() && inPodRange(q.view, q.other.Addr), byAddress)
@@ -207,7 +215,10 @@ func (p *peer) namespace(subject *identity.Workload) string { return cmp.Or(p.ow
 func (p *peer) followsSubject() bool { return p.kind == PeerPods && p.spaces == nil && p.own == "" }
 
 func (p *peer) selected(subject, w *identity.Workload) bool {
-	if w == nil || w.HostNetwork || p.pods != nil && !p.pods.matchesPod(w) {
+	if w == nil || w.HostNetwork {
+		return false
+	}
+	if p.pods != nil && !p.pods.matchesPod(w) {
 		return false
 	}
 	if p.spaces == nil {
@@ -262,65 +273,4 @@ func isResolver(q *query) bool {
 
 func inBlocks(blocks []netip.Prefix, a netip.Addr) bool {
 	return slices.ContainsFunc(blocks, func(p netip.Prefix) bool { return p.Contains(a) })
-}
-
-// The names of the built-in rules, in [SideDecision] and [Entry].
-const (
-	BuiltInNode = "built-in node" // the node may connect to its workloads
-	BuiltInDNS  = "built-in dns"  // workloads may query their resolvers on UDP and TCP port 53
-	BuiltInSelf = "built-in self" // a workload may connect to its own addresses
-)
-
-const dnsPort = identity.DNSPort
-
-// alwaysAllowed returns the matching built-in rule that no policy can override, or "".
-//
-// "Traffic is allowed to a pod if … OR if the traffic source is the pod's local node".
-func alwaysAllowed(q *query) string {
-	switch {
-	case q.other.Workload != nil && q.other.Workload.ID == q.subject.ID,
-		q.other.Addr.IsValid() && slices.Contains(q.subject.Addrs, q.other.Addr):
-		return BuiltInSelf
-	case q.dir == Ingress && !q.view.NoNode && (fromNode(q) || slices.Contains(q.view.ProxySources(q.subject), q.other.Addr)):
-		return BuiltInNode
-	}
-	return ""
-}
-
-// isDNS reports whether the built-in rule for DNS matches.
-func isDNS(q *query) bool {
-	return q.dir == Egress && !q.view.NoDNS && (q.protocol == identity.UDP || q.protocol == identity.TCP) &&
-		(q.port == dnsPort && isResolver(q) || behindResolver(q))
-}
-
-// behindResolver reports whether the other end is a backend of a resolver's Service, at its target port. Socket load
-// balancers send queries directly there.
-func behindResolver(q *query) bool {
-	return q.other.Workload != nil && slices.ContainsFunc(resolverPorts(q.view, q.subject, q.protocol), func(r resolverPort) bool {
-		return r.addr == q.other.Addr && r.port == q.port
-	})
-}
-
-// resolverPort is the address and port of a backend of a resolver's Service.
-type resolverPort struct {
-	addr netip.Addr
-	port uint16
-}
-
-func resolverPorts(v *identity.View, client *identity.Workload, protocol identity.Protocol) (out []resolverPort) {
-	for _, r := range v.ResolversOf(client) {
-		key := identity.VIPKey{Addr: r, Protocol: protocol, Port: dnsPort}
-		if !slices.Contains(v.PortsOf(r), key) {
-			continue
-		}
-		for _, b := range v.Backends(key) {
-			if b.Workload.HostNetwork {
-				continue
-			}
-			for _, a := range addrsInFamily(b.Workload, r) {
-				out = append(out, resolverPort{a, b.Port})
-			}
-		}
-	}
-	return out
 }

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net/netip"
@@ -45,14 +46,28 @@ func suggestMapping(n *yaml.Node, known []string) string {
 	return ""
 }
 
+// listHint suggests a correction for a value that should be a list of items.
+func listHint(n *yaml.Node, item reflect.Type) string {
+	switch {
+	case describe(n) == unrendered:
+		return ""
+	case n.Kind == yaml.MappingNode:
+		return `; each item of a list starts with "- "`
+	case item.Kind() == reflect.Struct:
+		example := cmp.Or(suggestMapping(n, sortedKeys(fieldTypes(item))), "{...}")
+		return "; write [" + example + "]"
+	}
+	return "; write [" + shorten(n.Value) + "]"
+}
+
 // mappingHint suggests a correction for a value that should be a mapping.
 func mappingHint(n *yaml.Node, t reflect.Type, path string, known []string) string {
 	if hint := missingSpaceHint(n); hint != "" {
 		return hint
 	}
-	switch only := suggestMapping(n, known); {
-	case only != "":
-		return "; write " + only
+	switch example := suggestMapping(n, known); {
+	case example != "":
+		return "; write " + example
 	case t != reflect.TypeFor[metav1.LabelSelector]() || n.Kind != yaml.ScalarNode:
 		return "; valid fields are " + strings.Join(known, ", ")
 	case strings.HasSuffix(path, "namespaceSelector") && len(validation.IsDNS1123Label(n.Value)) == 0:
@@ -94,11 +109,11 @@ func (d *decoder) unknownFieldHint(f field, t reflect.Type, path string, known [
 		return "; it belongs below " + list(parents)
 	}
 	for i := len(d.levels) - 2; i >= 0; i-- {
-		if l := d.levels[i]; has(l.fields, f.key.Value) {
+		if l := d.levels[i]; hasField(l.fields, f.key.Value) {
 			return fmt.Sprintf("; it belongs beside %q, with the same indentation", l.key)
 		}
 	}
-	if native := typeAt(NativeType(), path); native != nil && native != t && has(native, f.key.Value) {
+	if native := typeAt(NativeType(), path); native != nil && native != t && hasField(native, f.key.Value) {
 		return fmt.Sprintf("; only a %s of %s has it", KindPolicy, NativeVersion)
 	}
 	if len(known) <= 12 {
@@ -118,7 +133,7 @@ func parentsOf(t reflect.Type, name string) []string {
 				inner := plainStruct(fieldTypes(t)[key])
 				switch {
 				case inner == nil:
-				case has(inner, name):
+				case hasField(inner, name):
 					found = append(found, fmt.Sprintf("%q", key))
 				default:
 					next = append(next, inner)
@@ -138,14 +153,15 @@ func typeAt(t reflect.Type, path string) reflect.Type {
 	for part := range strings.SplitSeq(path, ".") {
 		name, _, _ := strings.Cut(part, "[")
 		inner, ok := fieldTypes(t)[name]
-		if t = plainStruct(inner); !ok || t == nil {
+		t = plainStruct(inner)
+		if !ok || t == nil {
 			return nil
 		}
 	}
 	return t
 }
 
-func has(t reflect.Type, name string) bool {
+func hasField(t reflect.Type, name string) bool {
 	_, ok := fieldTypes(t)[name]
 	return ok
 }

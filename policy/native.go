@@ -196,10 +196,13 @@ type actionName struct {
 func fromNative(kind string, meta *nativeMeta, spec *nativeSpec) (Policy, *converter) {
 	c := &converter{}
 	p := Policy{
-		Kind: kind, Namespace: meta.Namespace, Name: meta.Name,
-		Labels: meta.Labels, Annotations: meta.Annotations,
-		Spec:   Spec{PodSelector: spec.PodSelector, PolicyTypes: spec.PolicyTypes, Severity: spec.Severity, Reason: spec.Reason},
-		Shadow: c.mode("spec.mode", spec.Mode),
+		Kind:        kind,
+		Namespace:   meta.Namespace,
+		Name:        meta.Name,
+		Labels:      meta.Labels,
+		Annotations: meta.Annotations,
+		Spec:        Spec{PodSelector: spec.PodSelector, PolicyTypes: spec.PolicyTypes, Severity: spec.Severity, Reason: spec.Reason},
+		Shadow:      c.mode("spec.mode", spec.Mode),
 	}
 	p.Spec.NoIsolation = spec.Isolate != nil && !*spec.Isolate
 	p.Spec.OnDeny = c.onDeny("spec.onDeny", spec.OnDeny)
@@ -210,7 +213,8 @@ func fromNative(kind string, meta *nativeMeta, spec *nativeSpec) (Policy, *conve
 		c.add("metadata.annotations["+ModeAnnotation+"]", "%s is for other kinds; a %s has spec.mode", ModeAnnotation, kind)
 	}
 	if spec.Priority != nil {
-		if p.Spec.Priority = *spec.Priority; p.Spec.Priority < 1 {
+		p.Spec.Priority = *spec.Priority
+		if p.Spec.Priority < 1 {
 			low, high := priorityRange(kind)
 			c.add("spec.priority", "priority %d: out of range %d-%d", p.Spec.Priority, low, high)
 		}
@@ -240,13 +244,21 @@ func fromNative(kind string, meta *nativeMeta, spec *nativeSpec) (Policy, *conve
 
 func (c *converter) nativePeer(kind, at string, x *nativePeer) Peer {
 	p := Peer{
-		PodSelector: x.PodSelector, NamespaceSelector: x.NamespaceSelector, IPBlock: x.IPBlock, Network: x.Network, Service: x.Service,
-		NodeSelector: cmp.Or(x.RemoteNodes, x.Nodes), Remote: x.RemoteNodes != nil, APIServer: x.APIServer != nil,
-		AddressGroup: x.AddressGroup, External: x.External,
+		PodSelector:       x.PodSelector,
+		NamespaceSelector: x.NamespaceSelector,
+		IPBlock:           x.IPBlock,
+		Network:           x.Network,
+		Service:           x.Service,
+		NodeSelector:      cmp.Or(x.RemoteNodes, x.Nodes),
+		Remote:            x.RemoteNodes != nil,
+		APIServer:         x.APIServer != nil,
+		AddressGroup:      x.AddressGroup,
+		External:          x.External,
 	}
 	if x.SameNamespace != nil {
 		p.PodSelector = cmp.Or(x.PodSelector, &metav1.LabelSelector{})
 	}
+	onlyPodSelector := x.PodSelector != nil && x.NamespaceSelector == nil && x.SameNamespace == nil
 	switch {
 	case x.APIServer != nil && !*x.APIServer:
 		c.add(at+".apiServer", "apiServer cannot be false; remove the peer")
@@ -256,7 +268,7 @@ func (c *converter) nativePeer(kind, at string, x *nativePeer) Peer {
 		c.add(at+".remoteNodes", "remoteNodes cannot be combined with nodes; make them two list items")
 	case x.SameNamespace != nil && x.NamespaceSelector != nil:
 		c.add(at+".sameNamespace", "sameNamespace cannot be combined with namespaceSelector; make them two list items")
-	case kind == KindGlobalPolicy && x.PodSelector != nil && x.NamespaceSelector == nil && x.SameNamespace == nil:
+	case kind == KindGlobalPolicy && onlyPodSelector:
 		c.add(at+".podSelector", "podSelector alone is ambiguous in a %s; add sameNamespace: true, or namespaceSelector: {} for all namespaces", kind)
 	}
 	return p

@@ -17,7 +17,7 @@ func didYouMean(word string, known []string) string {
 // Nearest returns the known word that word is most likely a typo of, or "". It ignores case.
 func Nearest(word string, known []string) string {
 	best := ""
-	distance := 4
+	distance := 4 // a suggestion must be closer than this
 	for _, k := range known {
 		if gap := len(word) - len(k); gap >= distance || -gap >= distance {
 			continue // the lengths alone differ too much
@@ -34,10 +34,11 @@ func Nearest(word string, known []string) string {
 // editDistance returns the optimal string alignment distance. Words that are longer than any field name count as
 // distant.
 func editDistance(a, b string) int {
-	if len(a) > 40 || len(b) > 40 {
-		return 40
+	const maxLength = 40
+	if len(a) > maxLength || len(b) > maxLength {
+		return maxLength
 	}
-	var rows [41][41]int
+	var rows [maxLength + 1][maxLength + 1]int // the distance between a[:i] and b[:j]
 	for i := 0; i <= len(a); i++ {
 		for j := 0; j <= len(b); j++ {
 			if i == 0 || j == 0 {
@@ -49,7 +50,8 @@ func editDistance(a, b string) int {
 				cost++
 			}
 			rows[i][j] = min(cost, rows[i-1][j]+1, rows[i][j-1]+1)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
+			swapped := i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1]
+			if swapped {
 				rows[i][j] = min(rows[i][j], rows[i-2][j-2]+1)
 			}
 		}

@@ -21,7 +21,9 @@ func (b *builder) nodePorts(have *lookup, a netip.Addr) {
 		}
 		direct := have.decide(a, key.Protocol, key.Port, byAddress)
 		best := b.backends(have, key, to, direct)
-		if best.allow != direct.allow || !best.allow && best.byRule && !direct.byRule { // an explicit denial needs an entry even if the verdict is the same, to override DNS name rules
+		// An explicit denial needs an entry even if the verdict is the same, to override DNS name rules.
+		newlyExplicit := !best.allow && best.byRule && !direct.byRule
+		if best.allow != direct.allow || newlyExplicit {
 			b.addPort(key, to.Service, best)
 		}
 	}
@@ -40,18 +42,21 @@ func behindNodePort(v *identity.View, w *identity.Workload) bool {
 // including those of the Services in front of them.
 func changesNodePorts(d identity.Delta, addrs []netip.Addr, v *identity.View) bool {
 	hasHostPorts := func(w *identity.Workload) bool { return w != nil && len(w.HostPorts) > 0 }
-	return slices.ContainsFunc(d.Changes, func(c identity.Change) bool { return hasHostPorts(c.Before) || hasHostPorts(c.After) }) ||
+	changesHostPorts := func(c identity.Change) bool { return hasHostPorts(c.Before) || hasHostPorts(c.After) }
+	exposed := func(a netip.Addr) bool {
+		return hasHostPorts(v.Owner(a)) || slices.ContainsFunc(v.PortsOf(a), v.HasNodePort)
+	}
+	return slices.ContainsFunc(d.Changes, changesHostPorts) ||
 		slices.ContainsFunc(d.Backends, hasHostPorts) ||
-		slices.ContainsFunc(addrs, func(a netip.Addr) bool {
-			return hasHostPorts(v.Owner(a)) || slices.ContainsFunc(v.PortsOf(a), v.HasNodePort)
-		})
+		slices.ContainsFunc(addrs, exposed)
 }
 
 // hostPorts marks the clients whose egress depends on the host ports of a changed workload.
 func (f *finder) hostPorts(w *identity.Workload) {
+	published := func(p identity.HostPort) bool { return p.Published }
 	switch {
 	case w == nil || len(w.HostPorts) == 0:
-	case f.view.IsHere(w) || f.view.HasPublishedPorts() || slices.ContainsFunc(w.HostPorts, func(p identity.HostPort) bool { return p.Published }):
+	case f.view.IsHere(w) || f.view.HasPublishedPorts() || slices.ContainsFunc(w.HostPorts, published):
 		f.egress = true
 	default:
 		f.nodes = true

@@ -27,14 +27,14 @@ type orderedRules struct {
 
 func (s *Set) orderedRules(w *identity.Workload, d Direction) orderedRules {
 	l := orderedRules{dir: d}
-	mine := s.selecting(w, d)
-	for _, c := range mine {
+	selecting := s.selecting(w, d)
+	for _, c := range selecting {
 		if c.sideRules(d).isolates {
 			l.isolators = append(l.isolators, c)
 		}
 	}
 	l.admin = rulesOf(s.cluster(AdminTier, w, d), d)
-	l.spaces = denyFirst(mine, d)
+	l.spaces = denyFirst(selecting, d)
 	if !l.isolated() {
 		l.baseline = rulesOf(s.cluster(BaselineTier, w, d), d)
 	}
@@ -48,9 +48,9 @@ func (l *orderedRules) isolated() bool { return len(l.isolators) > 0 }
 func rulesOf(policies []*compiled, d Direction) []*rule {
 	var out []*rule
 	for _, c := range policies {
-		h := c.sideRules(d)
-		for i := range h.rules {
-			out = append(out, &h.rules[i])
+		side := c.sideRules(d)
+		for i := range side.rules {
+			out = append(out, &side.rules[i])
 		}
 	}
 	return out
@@ -75,17 +75,17 @@ const (
 	rankLast     = 1 << 30
 )
 
-// each calls do for every rule with its rank. The admin tier is ranked separately, because a Pass rule skips the rest
+// each calls visit for every rule with its rank. The admin tier is ranked separately, because a Pass rule skips the rest
 // of that tier.
-func (l *orderedRules) each(do func(r *rule, admin bool, rank int32)) {
+func (l *orderedRules) each(visit func(r *rule, admin bool, rank int32)) {
 	for i, r := range l.admin {
-		do(r, true, int32(i))
+		visit(r, true, int32(i))
 	}
 	for i, r := range l.spaces {
-		do(r, false, int32(i))
+		visit(r, false, int32(i))
 	}
 	for i, r := range l.baseline {
-		do(r, false, int32(len(l.spaces)+i))
+		visit(r, false, int32(len(l.spaces)+i))
 	}
 }
 

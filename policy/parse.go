@@ -96,7 +96,7 @@ type fileError struct {
 // object reads one API object: a policy or a list of policies. text returns the object's source text, and is called
 // only for a policy.
 func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
-	if n.Kind == yaml.ScalarNode && n.ShortTag() == "!!null" {
+	if isNull(n) {
 		return
 	}
 	if n.Kind != yaml.MappingNode {
@@ -105,9 +105,9 @@ func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
 	}
 	version := child(n, "apiVersion")
 	kind := child(n, "kind")
-	stated := ""
+	apiVersion := ""
 	if version != nil {
-		stated = version.Value
+		apiVersion = version.Value
 	}
 	switch {
 	case f.among && kind == nil && version == nil:
@@ -115,8 +115,8 @@ func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
 		f.addAt(d, n, "kind is missing; want %s", list(kinds))
 	case isList(kind.Value, version), f.among && strings.HasSuffix(kind.Value, "List") && hasItems(n):
 		f.list(d, n)
-	case f.among && !IsPolicy(stated, kind.Value):
-	case !slices.Contains(versionsOf(kind.Value), stated) || !slices.Contains(kinds, kind.Value):
+	case f.among && !IsPolicy(apiVersion, kind.Value):
+	case !slices.Contains(versionsOf(kind.Value), apiVersion) || !slices.Contains(kinds, kind.Value):
 		f.mistyped(d, n, kind, version)
 	default:
 		own, err := text()
@@ -130,85 +130,23 @@ func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
 
 // mistyped reports an invalid kind or apiVersion, and the object's other errors under the most likely kind.
 func (f *file) mistyped(d *document, n, kind, version *yaml.Node) {
-	meant := kind.Value
-	if !slices.Contains(kinds, meant) {
-		f.addAt(d, kind, "kind %q: want one of %s%s", shorten(meant), list(kinds), didYouMean(meant, kinds))
-		if meant = Nearest(meant, kinds); meant == "" {
+	likelyKind := kind.Value
+	if !slices.Contains(kinds, likelyKind) {
+		f.addAt(d, kind, "kind %q: want one of %s%s", shorten(likelyKind), list(kinds), didYouMean(likelyKind, kinds))
+		likelyKind = Nearest(likelyKind, kinds)
+		if likelyKind == "" {
 			return
 		}
 	}
-	want := versionsOf(meant)
+	want := versionsOf(likelyKind)
 	if version == nil || version.Value == "" {
 		f.addAt(d, n, "apiVersion is missing; want %s", list(want))
 		return
 	}
 	if !slices.Contains(want, version.Value) {
-		f.addAt(d, version, "apiVersion %q of a %s: want %s%s", shorten(version.Value), meant, list(want), didYouMean(version.Value, want))
+		f.addAt(d, version, "apiVersion %q of a %s: want %s%s", shorten(version.Value), likelyKind, list(want), didYouMean(version.Value, want))
 	}
-	f.policy(d, n, "", targetOf(meant))
-}
-
-// hasItems reports whether an object has a list of items. A list of an unknown version may contain
-// policies too.
-func hasItems(n *yaml.Node) bool {
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		if n.Content[i].Value == "items" {
-			return n.Content[i+1].Kind == yaml.SequenceNode
-		}
-	}
-	return false
-}
-
-// kinds lists the supported kinds.
-var kinds = []string{KindNetworkPolicy, KindPolicy, KindClusterNetworkPolicy, KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy, KindGlobalPolicy, KindAddressGroup}
-
-// versionsOf lists the apiVersions of a kind. Marshal writes the first.
-func versionsOf(kind string) []string {
-	switch kind {
-	case KindPolicy, KindGlobalPolicy, KindAddressGroup:
-		return []string{NativeVersion}
-	case KindClusterNetworkPolicy:
-		return []string{ClusterGroup + "/v1alpha2", ClusterGroup + "/v1beta1"}
-	case KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy:
-		return []string{ClusterGroup + "/v1alpha1"}
-	}
-	return []string{KubernetesVersion}
-}
-
-// isList reports whether the object is a list of policies or a generic List.
-func isList(kind string, version *yaml.Node) bool {
-	item, ok := strings.CutSuffix(kind, "List")
-	if !ok || version == nil {
-		return false
-	}
-	return item == "" && version.Value == "v1" || slices.Contains(kinds, item) && slices.Contains(versionsOf(item), version.Value)
-}
-
-// documentTarget is the value into which a document is decoded, with its conversion to a Policy.
-type documentTarget struct {
-	into    any
-	convert func() (Policy, *converter)
-}
-
-func targetFor[D any](convert func(*D) (Policy, *converter)) documentTarget {
-	doc := new(D)
-	return documentTarget{doc, func() (Policy, *converter) { return convert(doc) }}
-}
-
-func targetOf(kind string) documentTarget {
-	switch kind {
-	case KindPolicy:
-		return targetFor(func(d *nativeDocument) (Policy, *converter) { return fromNative(kind, &d.Metadata, &d.Spec) })
-	case KindGlobalPolicy:
-		return targetFor(fromGlobal)
-	case KindAddressGroup:
-		return targetFor(fromGroup)
-	case KindClusterNetworkPolicy:
-		return targetFor(fromCluster)
-	case KindAdminNetworkPolicy, KindBaselineAdminNetworkPolicy:
-		return targetFor(fromAdmin)
-	}
-	return targetFor(fromKubernetes)
+	f.policy(d, n, "", targetOf(likelyKind))
 }
 
 // child returns the value of a scalar field of a mapping, or nil.
@@ -219,46 +157,6 @@ func child(n *yaml.Node, key string) *yaml.Node {
 		}
 	}
 	return nil
-}
-
-func (f *file) list(d *document, n *yaml.Node) {
-	for i := 0; i+1 < len(n.Content); i += 2 {
-		key := n.Content[i]
-		value := n.Content[i+1]
-		switch {
-		case key.Value != "items" || value.Kind == yaml.ScalarNode && value.ShortTag() == "!!null":
-		case value.Kind != yaml.SequenceNode:
-			f.addAt(d, value, "items: want a list, got %s", describe(value))
-		default:
-			for j, item := range value.Content {
-				if f.visited > maxFileNodes {
-					return
-				}
-				inherit(item, n)
-				if k := child(item, "kind"); k != nil && strings.HasSuffix(k.Value, "List") {
-					f.addAt(d, k, "kind %s: a list within a list", shorten(k.Value))
-					continue
-				}
-				f.object(d, item, func() (string, error) { return itemText(d, value, j) })
-			}
-		}
-	}
-}
-
-// inherit copies the kind and apiVersion of a typed list, such as NetworkPolicyList, into an item that omits them.
-func inherit(item, list *yaml.Node) {
-	kind, _ := strings.CutSuffix(child(list, "kind").Value, "List") // isList has checked that the field exists
-	if item.Kind != yaml.MappingNode || kind == "" {
-		return
-	}
-	for _, f := range [][2]string{{"kind", kind}, {"apiVersion", child(list, "apiVersion").Value}} {
-		if child(item, f[0]) == nil {
-			item.Content = append([]*yaml.Node{
-				{Kind: yaml.ScalarNode, Tag: "!!str", Value: f[0], Line: item.Line, Column: item.Column},
-				{Kind: yaml.ScalarNode, Tag: "!!str", Value: f[1], Line: item.Line, Column: item.Column},
-			}, item.Content...)
-		}
-	}
 }
 
 // policy decodes, converts and checks one policy. It adds the policy or all of its errors to f.
@@ -280,19 +178,15 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r documentTarget) 
 	if f.among {
 		refused = append(refused, refusedByServer(child(n, "apiVersion").Value, &p)...)
 	}
-	for i, b := range append(c.bad, refused...) {
-		path := b.path
-		if i >= len(c.bad) {
-			path = inDocument(c.places, path)
-		}
-		at := dec.node(path)
-		if len(dec.bad) > 0 && hasDecodeError(dec.bad, at) {
-			continue // a consequence of an earlier error
-		}
-		f.addAt(d, at, "%s%s", b.what, placeholderHint(at))
+	for _, b := range c.bad {
+		f.addProblem(d, dec, dec.node(b.path), b)
+	}
+	for _, b := range refused { // their paths refer to the Policy
+		f.addProblem(d, dec, dec.node(inDocument(c.places, b.path)), b)
 	}
 	p.Warnings = append(p.Warnings, p.HostBitWarnings()...)
-	if p.Blank = dec.blank; !clusterScoped(p.Kind) && dec.nodes["spec.podSelector"] == nil {
+	p.Blank = dec.blank
+	if !clusterScoped(p.Kind) && dec.nodes["spec.podSelector"] == nil {
 		p.Blank = append(p.Blank, "spec.podSelector")
 	}
 	p.Source = fmt.Sprintf("%s:%d", f.name, d.Line+n.Line-1)
@@ -300,6 +194,14 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r documentTarget) 
 	f.keep(d, n, p, dec)
 }
 
+// addProblem reports a problem at a node, unless it is a consequence of a decoding error.
+func (f *file) addProblem(d *document, dec *decoder, n *yaml.Node, b problem) {
+	if !hasDecodeError(dec.bad, n) {
+		f.addAt(d, n, "%s%s", b.what, placeholderHint(n))
+	}
+}
+
+// keep adds a policy to the result, unless it is a duplicate or exceeds the limit.
 func (f *file) keep(d *document, n *yaml.Node, p Policy, dec *decoder) {
 	s := policySlot{p.Key(), p.Shadow}
 	if first, twice := f.seen[s]; twice && p.Name != "" && !f.duplicates {

@@ -13,29 +13,30 @@ import (
 // or Pass rule that cannot be parsed denies all peers, unless its only invalid parts are peers or
 // ports that match nothing. If the spec itself has an unknown field, all Allow rules are omitted.
 //
-// wrong is the error from [Parse], or nil if the whole policy is valid. ok is false if the selected
+// parseErr is the error from [Parse], or nil if the whole policy is valid. ok is false if the selected
 // workloads cannot be determined.
-func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
-	list, wrong := Parse(name, data)
-	if wrong == nil && len(list) == 1 {
+func ParseClosed(name string, data []byte) (p Policy, parseErr error, ok bool) {
+	list, parseErr := Parse(name, data)
+	if parseErr == nil && len(list) == 1 {
 		return list[0], nil, true
 	}
-	if wrong == nil {
-		wrong = fmt.Errorf("%s: contains %d policies, want one", name, len(list))
+	if parseErr == nil {
+		parseErr = fmt.Errorf("%s: contains %d policies, want one", name, len(list))
 	}
 	c := partialPolicy{name: name}
 	if yaml.Unmarshal(data, &c.doc) != nil {
-		return Policy{}, wrong, false
+		return Policy{}, parseErr, false
 	}
 	removeGrants(c.doc)
 	spec, isMap := c.doc["spec"].(map[string]any)
 	if !isMap || !c.subject(spec) {
-		return Policy{}, wrong, false
+		return Policy{}, parseErr, false
 	}
 	for key, value := range spec {
-		switch {
-		case slices.Contains([]string{"ingress", "egress"}, key) || c.spec[key] != nil:
-		case !c.try(key, value):
+		if key == "ingress" || key == "egress" || c.spec[key] != nil {
+			continue
+		}
+		if !c.try(key, value) {
 			c.unknown = true
 		}
 	}
@@ -46,10 +47,10 @@ func ParseClosed(name string, data []byte) (p Policy, wrong error, ok bool) {
 		}
 	}
 	if c.deniesAll {
-		wrong = fmt.Errorf("%w; a Deny or Pass rule that cannot be read denies all peers", wrong)
+		parseErr = fmt.Errorf("%w; a Deny or Pass rule that cannot be read denies all peers", parseErr)
 	}
 	c.last.Text = string(data)
-	return c.last, wrong, true
+	return c.last, parseErr, true
 }
 
 // partialPolicy assembles a policy from the valid parts of a document.
@@ -104,7 +105,10 @@ func (c *partialPolicy) subject(spec map[string]any) bool {
 		}
 		return c.accept(subject)
 	}
-	if spec["policyTypes"] != nil && with("policyTypes", spec["policyTypes"]) || spec["isolate"] == false && with("isolate", false) {
+	if spec["policyTypes"] != nil && with("policyTypes", spec["policyTypes"]) {
+		return true
+	}
+	if spec["isolate"] == false && with("isolate", false) {
 		return true
 	}
 	types := []string{"Ingress"}
@@ -118,14 +122,27 @@ func (c *partialPolicy) subject(spec map[string]any) bool {
 func (c *partialPolicy) rule(dir string, r any) {
 	fields, _ := r.(map[string]any)
 	allows := slices.Contains([]any{nil, "Allow", "Accept"}, fields["action"])
-	held, _ := c.spec[dir].([]any)
-	if c.unknown && allows || c.try(dir, append(slices.Clip(held), r)) {
+	if c.unknown && allows {
 		return
 	}
-	if rest := pruned(fields, allows); fields != nil && (rest == nil || c.try(dir, append(slices.Clip(held), rest))) || allows {
+	if c.tryRule(dir, r) {
 		return
 	}
-	c.deniesAll = c.try(dir, append(slices.Clip(held), c.denial(dir))) || c.deniesAll
+	if fields != nil {
+		remaining := pruned(fields, allows)
+		if remaining == nil || c.tryRule(dir, remaining) {
+			return
+		}
+	}
+	if !allows && c.tryRule(dir, c.denial(dir)) {
+		c.deniesAll = true
+	}
+}
+
+// tryRule is like try for one more rule of a direction.
+func (c *partialPolicy) tryRule(dir string, r any) bool {
+	rules, _ := c.spec[dir].([]any)
+	return c.try(dir, append(slices.Clip(rules), r))
 }
 
 // denial returns a rule that denies all peers.

@@ -16,13 +16,18 @@ import (
 // pruned returns a rule without the peers and ports that match nothing, or nil if the rule then matches nothing.
 func pruned(rule map[string]any, allows bool) map[string]any {
 	out := maps.Clone(rule)
-	emptyPeer := func(x any) bool { return !allows && hasOnly(x, "domainNames", "dnsName") || hasInvalidSelector(x) }
-	for key, isEmpty := range map[string]func(any) bool{"from": emptyPeer, "to": emptyPeer, "ports": hasInvalidName, "protocols": hasInvalidName} {
+	emptyPeer := func(x any) bool {
+		deniesName := !allows && hasOnly(x, "domainNames", "dnsName")
+		return deniesName || hasInvalidSelector(x)
+	}
+	matchesNothing := map[string]func(any) bool{"from": emptyPeer, "to": emptyPeer, "ports": hasInvalidName, "protocols": hasInvalidName}
+	for key, isEmpty := range matchesNothing {
 		list, _ := rule[key].([]any)
 		if len(list) == 0 {
 			continue
 		}
-		if list = slices.DeleteFunc(slices.Clone(list), isEmpty); len(list) == 0 {
+		list = slices.DeleteFunc(slices.Clone(list), isEmpty)
+		if len(list) == 0 {
 			return nil
 		}
 		out[key] = list
@@ -45,7 +50,8 @@ func hasInvalidSelector(x any) bool {
 			return true
 		}
 	}
-	return slices.ContainsFunc([]string{"pods", "namespaces", "nodes", "remoteNodes", "podSelector", "namespaceSelector"}, func(key string) bool {
+	selectorKeys := []string{"pods", "namespaces", "nodes", "remoteNodes", "podSelector", "namespaceSelector"}
+	return slices.ContainsFunc(selectorKeys, func(key string) bool {
 		return fields[key] != nil && hasInvalidSelector(fields[key])
 	})
 }

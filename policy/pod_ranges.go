@@ -24,7 +24,7 @@ func isNodeMarker(m ruleMatch) bool { return m.role == nodeMarker }
 
 // inPodRange reports whether a peer that selects all pods matches an address by range, regardless of its owner.
 func inPodRange(v *identity.View, a netip.Addr) bool {
-	return inSorted(v.Cluster(), a) || inSorted(v.PodRanges(), a) && len(v.NodesAt(a)) == 0
+	return inSorted(v.Cluster(), a) || (inSorted(v.PodRanges(), a) && len(v.NodesAt(a)) == 0)
 }
 
 // cluster adds the cluster's blocks and ranges, and the workloads outside them. It does not iterate over the workloads
@@ -40,14 +40,20 @@ func (b *builder) cluster(r *rule) {
 			b.single(a, w, r, byName)
 		}
 		if inSorted(v.PodRanges(), a) && len(v.NodesAt(a)) > 0 {
-			b.raw = append(b.raw, ruleMatch{peer: identity.Single(a), high: 65535, how: byName, precedence: precedence{rank: rankLast, role: nodeMarker}})
+			b.raw = append(b.raw, ruleMatch{
+				peer:       identity.Single(a),
+				high:       65535,
+				kind:       byName,
+				precedence: precedence{rank: rankLast, role: nodeMarker},
+			})
 		}
 	}
 	if b.only.IsValid() {
 		add(b.only)
 		return
 	}
-	for a := range v.OwnedOutside(identity.Union(slices.Concat(v.Cluster(), v.PodRanges()))) {
+	ranges := identity.Union(slices.Concat(v.Cluster(), v.PodRanges()))
+	for a := range v.OwnedOutside(ranges) {
 		add(a)
 	}
 	for _, addrs := range v.AddrsByNode() {

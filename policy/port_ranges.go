@@ -120,38 +120,34 @@ func refine(portRanges []portRange, at cuts, out []portRange) []portRange {
 		for len(at) > 0 && at[0].protocol < c.from {
 			at = at[1:]
 		}
-		rest := at
-		for c.from < c.to && len(rest) > 0 && rest[0].protocol <= c.to {
-			x := rest[0].protocol
-			if x > c.from {
-				before := c
-				before.to = x - 1
-				out = append(out, before)
-			}
-			one := c
-			one.from = x
-			one.to = x
-			for len(rest) > 0 && rest[0].protocol == x {
-				out = one.cutAt(rest[0].port, out)
-				rest = rest[1:]
-			}
-			out = append(out, one)
-			if x == c.to {
-				c.from, c.to = 1, 0 // nothing is left of c
-				break
-			}
-			c.from = x + 1
-		}
-		if c.from > c.to {
-			continue
-		}
-		for len(rest) > 0 && c.from == c.to && rest[0].protocol == c.from {
-			out = c.cutAt(rest[0].port, out)
-			rest = rest[1:]
-		}
-		out = append(out, c)
+		out = c.split(at, out)
 	}
 	return out
+}
+
+// split appends to out the parts of c between the cuts, none of which may precede c's first protocol.
+func (c portRange) split(at cuts, out []portRange) []portRange {
+	for len(at) > 0 && at[0].protocol <= c.to {
+		protocol := at[0].protocol
+		if protocol > c.from {
+			before := c
+			before.to = protocol - 1
+			out = append(out, before)
+		}
+		single := c
+		single.from = protocol
+		single.to = protocol
+		for len(at) > 0 && at[0].protocol == protocol {
+			out = single.cutAt(at[0].port, out)
+			at = at[1:]
+		}
+		out = append(out, single)
+		if protocol == c.to {
+			return out
+		}
+		c.from = protocol + 1
+	}
+	return append(out, c)
 }
 
 // cutAt appends the part of c below port to out, and leaves the rest in c.
@@ -185,7 +181,8 @@ func apply(portRanges []portRange, p *ruleMatch) {
 // firstAt returns the index of the first range that contains or follows a port.
 func firstAt(portRanges []portRange, protocol uint8, port uint16) int {
 	i, _ := slices.BinarySearchFunc(portRanges, 0, func(c portRange, _ int) int {
-		if c.to < protocol || c.to == protocol && c.from == protocol && c.high < port {
+		endsBeforePort := c.from == protocol && c.to == protocol && c.high < port
+		if c.to < protocol || endsBeforePort {
 			return -1
 		}
 		return 1
@@ -203,7 +200,7 @@ func touchedRanges(portRanges []portRange, ruleMatches []ruleMatch, out []portRa
 		}
 		for j := max(next, firstAt(portRanges, uint8(p.protocol), p.low)); j < len(portRanges); j++ {
 			c := &portRanges[j]
-			if c.from > uint8(p.protocol) || c.from == uint8(p.protocol) && c.low > p.high {
+			if c.from > uint8(p.protocol) || (c.from == uint8(p.protocol) && c.low > p.high) {
 				break
 			}
 			out = append(out, *c)
@@ -222,14 +219,17 @@ func (c *portRange) entry() (Entry, bool) {
 		return Entry{Protocol: identity.Protocol(c.from), EndProtocol: identity.Protocol(c.to)}, true
 	}
 	p := identity.Protocol(c.from)
-	return Entry{Protocol: p, Port: c.low, EndPort: c.high}, c.from != 0 && (!p.IsICMP() || c.low <= 255)
+	valid := c.from != 0 && (!p.IsICMP() || c.low <= 255)
+	return Entry{Protocol: p, Port: c.low, EndPort: c.high}, valid
 }
 
 // continuedBy reports whether b directly follows a, so that one entry can cover both.
 func (a *portRange) continuedBy(b *portRange) bool {
-	full := a.low == 0 && a.high == 65535 && b.low == 0 && b.high == 65535
-	if full {
+	if a.allPorts() && b.allPorts() {
 		return int(a.to)+1 == int(b.from)
 	}
-	return a.from == a.to && b.from == b.to && a.from == b.from && int(a.high)+1 == int(b.low)
+	sameProtocol := a.from == a.to && b.from == b.to && a.from == b.from
+	return sameProtocol && int(a.high)+1 == int(b.low)
 }
+
+func (c *portRange) allPorts() bool { return c.low == 0 && c.high == 65535 }

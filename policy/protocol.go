@@ -16,7 +16,10 @@ func hasName(p identity.Protocol) bool { return p.Name() != strconv.Itoa(int(p))
 func (p *nativeProtocol) UnmarshalJSON(data []byte) error {
 	text := string(data)
 	quoted := json.Unmarshal(data, &text) == nil
-	if found, err := identity.ParseProtocol(text); err == nil && (!quoted || hasName(found) && found.Name() == text) {
+	parsed, err := identity.ParseProtocol(text)
+	isExactName := err == nil && hasName(parsed) && parsed.Name() == text
+	if isExactName || (err == nil && !quoted) {
+		*p = nativeProtocol(parsed) && found.Name() == text) {
 		*p = nativeProtocol(found)
 		return nil
 	}

@@ -85,6 +85,7 @@ type block struct {
 	allowedInside netip.Prefix // one prefix inside the block that is allowed, if there is any
 }
 
+// resolve converts matches to a Side. It sorts raw.
 func resolve(v *identity.View, raw []ruleMatch, names []nameMatch, isolated bool) (*resolution, Side) {
 	f := &resolution{open: !isolated, names: names, blocks: map[netip.Prefix]*block{}}
 	for _, p := range identity.Everything {
@@ -94,12 +95,10 @@ func resolve(v *identity.View, raw []ruleMatch, names []nameMatch, isolated bool
 	inner := allowsInside(raw)
 	f.removeShadowedNames(raw)
 	var stack []*block
-	for i := 0; i < len(raw); {
-		j := i
-		for j < len(raw) && raw[j].peer == raw[i].peer {
-			j++
-		}
-		p := raw[i].peer
+	for len(raw) > 0 {
+		own := firstPeerMatches(raw)
+		raw = raw[len(own):]
+		p := own[0].peer
 		for len(stack) > 0 && !stack[len(stack)-1].prefix.Overlaps(p) {
 			stack = stack[:len(stack)-1]
 		}
@@ -108,16 +107,24 @@ func resolve(v *identity.View, raw []ruleMatch, names []nameMatch, isolated bool
 			around = stack[len(stack)-1].portRanges
 		}
 		if p.IsSingleIP() {
-			f.single(p, v.Owner(p.Addr()) != nil, raw[i:j], around)
+			f.single(p, v.Owner(p.Addr()) != nil, own, around)
 		} else {
-			x := &block{prefix: p, allowedInside: inner[p], matches: slices.Clone(raw[i:j])}
-			f.block(x, raw[i:j], around)
+			x := &block{prefix: p, allowedInside: inner[p], matches: slices.Clone(own)}
+			f.block(x, own, around)
 			stack = append(stack, x)
 			f.blocks[p] = x
 		}
-		i = j
 	}
 	return f, f.side(isolated)
+}
+
+// firstPeerMatches returns the leading matches that have the same peer.
+func firstPeerMatches(sorted []ruleMatch) []ruleMatch {
+	n := 1
+	for n < len(sorted) && sorted[n].peer == sorted[0].peer {
+		n++
+	}
+	return sorted[:n]
 }
 
 func familyOfAddr(a netip.Addr) int {
@@ -125,7 +132,13 @@ func familyOfAddr(a netip.Addr) int {
 }
 
 func compareMatches(a, b ruleMatch) int {
-	return cmp.Or(identity.ComparePrefixes(a.peer, b.peer), int(a.protocol)-int(b.protocol), int(a.low)-int(b.low), int(b.high)-int(a.high), cmp.Compare(a.rank, b.rank))
+	return cmp.Or(
+		identity.ComparePrefixes(a.peer, b.peer),
+		int(a.protocol)-int(b.protocol),
+		int(a.low)-int(b.low),
+		int(b.high)-int(a.high),
+		cmp.Compare(a.rank, b.rank),
+	)
 }
 
 // allowsInside maps each block to a prefix inside it that has an Allow or Pass match. It prefers
@@ -164,9 +177,9 @@ func (f *resolution) block(x *block, own []ruleMatch, around []portRange) {
 		apply(portRanges, &own[i])
 	}
 	f.reopen(p, portRanges, true)
-	named := f.deniedAfterNames(portRanges)
-	x.denies = !named && slices.ContainsFunc(portRanges, f.needsDenyEntry)
-	if named || x.allowedInside.IsValid() {
+	namesMayAllow := f.deniedAfterNames(portRanges)
+	x.denies = !namesMayAllow && slices.ContainsFunc(portRanges, f.needsDenyEntry)
+	if namesMayAllow || x.allowedInside.IsValid() {
 		f.punchHoles(p, portRanges)
 		f.blockedNames(p, portRanges)
 	} else {
@@ -196,14 +209,14 @@ func (f *resolution) punchHoles(p netip.Prefix, portRanges []portRange) {
 // for single addresses. A DNS name never allows the address of a workload, so a denied entry is
 // enough for a workload. Other addresses need a hole if a name may still allow them.
 func (f *resolution) single(p netip.Prefix, ofWorkload bool, own []ruleMatch, around []portRange) {
-	some := f.scratch[0][:0]
+	touched := f.scratch[0][:0]
 	if len(f.names) > 0 {
-		some = append(some, around...) // a hole affects all port ranges
+		touched = append(touched, around...) // a hole affects all port ranges
 	} else {
-		some = touchedRanges(around, own, some)
+		touched = touchedRanges(around, own, touched)
 	}
-	portRanges := refine(some, cutsOf(own), f.scratch[1][:0])
-	f.scratch = [2][]portRange{some, portRanges}
+	portRanges := refine(touched, cutsOf(own), f.scratch[1][:0])
+	f.scratch = [2][]portRange{touched, portRanges}
 	if slices.ContainsFunc(own, isNodeMarker) {
 		f.withoutRanges(p.Addr(), portRanges)
 	}
@@ -214,19 +227,17 @@ func (f *resolution) single(p netip.Prefix, ofWorkload bool, own []ruleMatch, ar
 	if !ofWorkload && f.deniedAfterNames(portRanges) {
 		f.punchHoles(p, portRanges)
 	}
-	last := &portRanges[len(portRanges)-1]
-	if everything := own[0].protocol == identity.AnyProtocol; everything && (ofWorkload || !f.namesMayAllow(portRanges)) {
-		uncovered := slices.ContainsFunc(portRanges, func(c portRange) bool { return c.allowed() && c.covered == nil })
-		if last.allowed() && uncovered {
+	allProtocols := own[0].protocol == identity.AnyProtocol
+	if allProtocols && (ofWorkload || !f.namesMayAllow(portRanges)) {
+		last := &portRanges[len(portRanges)-1]
+		whole := Entry{Peer: p, Rule: last.rule()}
+		if last.allowed() && slices.ContainsFunc(portRanges, needsAllowEntry) {
 			// Allow the whole address and deny the exceptions. That fits in hash sets, whereas port ranges would not.
-			e := &element{Entry: Entry{Peer: p, Rule: last.rule()}}
-			f.allowed = append(f.allowed, e)
-			for i := range portRanges {
-				portRanges[i].covered = e
-			}
+			f.addAllowed(whole, portRanges)
 		}
-		if !slices.ContainsFunc(portRanges, func(c portRange) bool { return c.allowed() }) && slices.ContainsFunc(portRanges, f.needsDenyEntry) {
-			f.denied = append(f.denied, Entry{Peer: p, Rule: last.rule()})
+		anyAllowed := slices.ContainsFunc(portRanges, func(c portRange) bool { return c.allowed() })
+		if !anyAllowed && slices.ContainsFunc(portRanges, f.needsDenyEntry) {
+			f.denied = append(f.denied, whole)
 			return
 		}
 	}
@@ -234,10 +245,16 @@ func (f *resolution) single(p netip.Prefix, ofWorkload bool, own []ruleMatch, ar
 	f.allow(p, portRanges)
 }
 
+// needsAllowEntry reports whether policy allows a port range that no entry covers yet.
+func needsAllowEntry(c portRange) bool { return c.allowed() && c.covered == nil }
+
 // needsDenyEntry reports whether policy denies a port range that the entries so far would still
 // allow.
 func (f *resolution) needsDenyEntry(c portRange) bool {
-	return !c.allowed() && !c.denied && c.blocked == nil && (c.covered != nil || f.overridesNames(&c))
+	if c.allowed() || c.denied || c.blocked != nil {
+		return false
+	}
+	return c.covered != nil || f.overridesNames(&c)
 }
 
 // deny adds entries for the ranges that are denied here but allowed by the enclosing block.
@@ -252,13 +269,16 @@ func (f *resolution) deny(p netip.Prefix, portRanges []portRange) {
 
 // allow adds entries for the ranges that are allowed here but not by the enclosing block.
 func (f *resolution) allow(p netip.Prefix, portRanges []portRange) {
-	emitRuns(p, portRanges, func(c portRange) bool { return c.allowed() && c.covered == nil }, func(e Entry, part []portRange) {
-		x := &element{Entry: e}
-		f.allowed = append(f.allowed, x)
-		for i := range part {
-			part[i].covered = x
-		}
-	})
+	emitRuns(p, portRanges, needsAllowEntry, f.addAllowed)
+}
+
+// addAllowed adds an entry, and records it as the one that covers the port ranges.
+func (f *resolution) addAllowed(e Entry, portRanges []portRange) {
+	x := &element{Entry: e}
+	f.allowed = append(f.allowed, x)
+	for i := range portRanges {
+		portRanges[i].covered = x
+	}
 }
 
 // emitRuns emits entries for the selected port ranges, merging adjacent ones of the same rule.
@@ -272,12 +292,17 @@ func emitRuns(p netip.Prefix, portRanges []portRange, selected func(portRange) b
 		run := portRanges[i]
 		rule := run.rule()
 		j := i + 1
-		for ; j < len(portRanges) && selected(portRanges[j]) && run.continuedBy(&portRanges[j]) && portRanges[j].rule() == rule; j++ {
-			if p.IsSingleIP() && run.low == run.high && portRanges[j].low == portRanges[j].high && identity.Protocol(run.from).HasPorts() {
+		for ; j < len(portRanges); j++ {
+			next := &portRanges[j]
+			if !selected(*next) || !run.continuedBy(next) || next.rule() != rule {
 				break
 			}
-			run.to = portRanges[j].to
-			run.high = portRanges[j].high
+			singlePorts := run.low == run.high && next.low == next.high && identity.Protocol(run.from).HasPorts()
+			if singlePorts && p.IsSingleIP() {
+				break
+			}
+			run.to = next.to
+			run.high = next.high
 		}
 		if e, ok := run.entry(); ok {
 			e.Peer = p
@@ -316,6 +341,12 @@ func (f *resolution) side(isolated bool) Side {
 // compareEntries orders entries by peer, protocol, ports and rule. A block precedes the prefixes
 // inside it.
 func compareEntries(a, b Entry) int {
-	return cmp.Or(identity.ComparePrefixes(a.Peer, b.Peer), int(a.Protocol)-int(b.Protocol), int(a.EndProtocol)-int(b.EndProtocol),
-		int(a.Port)-int(b.Port), int(b.EndPort)-int(a.EndPort), strings.Compare(a.Rule, b.Rule))
+	return cmp.Or(
+		identity.ComparePrefixes(a.Peer, b.Peer),
+		int(a.Protocol)-int(b.Protocol),
+		int(a.EndProtocol)-int(b.EndProtocol),
+		int(a.Port)-int(b.Port),
+		int(b.EndPort)-int(a.EndPort),
+		strings.Compare(a.Rule, b.Rule),
+	)
 }

@@ -15,7 +15,7 @@ const maxLinkValues = 16
 // links indexes rules by the workloads and addresses that their peers can match. It is built on first use.
 type links struct {
 	once         sync.Once
-	labels       map[labelLink][]link // peers that require a pod label; an entry without a key holds the peers for all pods of a namespace
+	labels       map[labelLink][]link // peers that require a pod label; without a key, those for all pods of a namespace
 	byNamespace  map[spaceLink][]link // peers that require a namespace label
 	rest         []link               // selector peers that require neither kind of label
 	served       map[string][]link    // Service peers, by the namespace of the Service
@@ -52,15 +52,27 @@ func (l *links) build(policies []*compiled) {
 	l.byNamespace = map[spaceLink][]link{}
 	l.served = map[string][]link{}
 	l.blocks = map[netip.Prefix][]link{}
-	uses := map[spaceLink]int{} // a peer is indexed by its rarest label
 	var all []link
 	for _, c := range policies {
-		for h := range c.directions {
-			for i := range h.rules {
-				all = h.rules[i].links(all)
+		for side := range c.directions {
+			for i := range side.rules {
+				all = side.rules[i].links(all)
 			}
 		}
 	}
+	uses := countLabelUses(all) // a peer is indexed by its rarest label
+	for _, x := range all {
+		l.add(x, uses)
+	}
+	for p := range l.blocks {
+		f := familyOfAddr(p.Addr())
+		l.bits[f] = withLength(l.bits[f], p)
+	}
+}
+
+// countLabelUses counts how often the pod selectors of peers name each label value.
+func countLabelUses(all []link) map[spaceLink]int {
+	uses := map[spaceLink]int{}
 	for _, x := range all {
 		if x.peer == nil || x.peer.kind != PeerPods || x.peer.pods == nil {
 			continue
@@ -72,13 +84,7 @@ func (l *links) build(policies []*compiled) {
 			}
 		}
 	}
-	for _, x := range all {
-		l.add(x, uses)
-	}
-	for p := range l.blocks {
-		f := familyOfAddr(p.Addr())
-		l.bits[f] = withLength(l.bits[f], p)
-	}
+	return uses
 }
 
 func (r *rule) links(out []link) []link {
@@ -230,12 +236,12 @@ func rarest(s *selector, uses map[spaceLink]int) *term {
 	return best
 }
 
-// eachSelectorPeer calls do for every selector peer that may match a workload. It may call do more
+// eachSelectorPeer calls visit for every selector peer that may match a workload. It may call visit more
 // than once for a peer.
-func (l *links) eachSelectorPeer(w *identity.Workload, do func(link)) {
+func (l *links) eachSelectorPeer(w *identity.Workload, visit func(link)) {
 	each := func(list []link) {
 		for _, x := range list {
-			do(x)
+			visit(x)
 		}
 	}
 	each(l.rest)
@@ -254,18 +260,18 @@ func (l *links) eachSelectorPeer(w *identity.Workload, do func(link)) {
 	}
 }
 
-// eachBlockAround calls do for every egress rule with a block that contains an address.
-func (l *links) eachBlockAround(v *identity.View, a netip.Addr, do func(link)) {
+// eachBlockAround calls visit for every egress rule with a block that contains an address.
+func (l *links) eachBlockAround(v *identity.View, a netip.Addr, visit func(link)) {
 	for _, bits := range l.bits[familyOfAddr(a)] {
 		if p, err := a.Prefix(bits); err == nil {
 			for _, x := range l.blocks[p] {
-				do(x)
+				visit(x)
 			}
 		}
 	}
 	for _, x := range l.nets {
 		if x.peer.inNetwork(v, a) {
-			do(x)
+			visit(x)
 		}
 	}
 }

@@ -106,10 +106,11 @@ func markTwins(list []*compiled) {
 func (c *compiled) withKindInName(twin bool) *compiled {
 	p := *c.Policy
 	copied := *c
-	p.twin, copied.Policy = twin, &p
+	p.twin = twin
+	copied.Policy = &p
 	out := copied.deepCopy()
-	for h := range out.directions {
-		for _, list := range [][]rule{h.rules, h.ended} {
+	for side := range out.directions {
+		for _, list := range [][]rule{side.rules, side.ended} {
 			for i := range list {
 				list[i].name = p.ruleName(list[i].dir, list[i].index)
 			}
@@ -133,6 +134,7 @@ func (c *compiled) priority() int32 {
 	return c.Spec.Priority
 }
 
+// place returns the source of a policy as the prefix of a message, or "".
 func place(p *Policy) string {
 	if p.Source == "" {
 		return ""
@@ -140,6 +142,7 @@ func place(p *Policy) string {
 	return p.Source + ": "
 }
 
+// where returns the source of a policy as the suffix of a message, or "".
 func where(p *Policy) string {
 	if p.Source == "" {
 		return ""
@@ -180,11 +183,11 @@ func notReplaced(old, fresh []*compiled) []*compiled {
 // Without returns the set without the policies and shadows that have the given keys. Unknown keys
 // are ignored.
 func (s *Set) Without(keys ...Key) *Set {
-	gone := make(map[Key]bool, len(keys))
+	removed := make(map[Key]bool, len(keys))
 	for _, k := range keys {
-		gone[k] = true
+		removed[k] = true
 	}
-	return newSet(slices.DeleteFunc(slices.Concat(s.policies, s.shadows), func(c *compiled) bool { return gone[c.Key()] }))
+	return newSet(slices.DeleteFunc(slices.Concat(s.policies, s.shadows), func(c *compiled) bool { return removed[c.Key()] }))
 }
 
 // Shadows lists the policies that are evaluated but not enforced, by namespace, name and kind. The caller must not
@@ -194,46 +197,50 @@ func (s *Set) Shadows() []*Policy { return policiesOf(s.shadows) }
 // Promoted returns the set with the shadows of the given keys made active, or all shadows if no key
 // is given. Each replaces the active policy that has its key, or its name without [ShadowSuffix].
 func (s *Set) Promoted(keys ...Key) *Set {
-	meant := make(map[Key]bool, len(keys))
+	requested := make(map[Key]bool, len(keys))
 	for _, k := range keys {
-		meant[k] = true
+		requested[k] = true
 	}
-	var up, rest []*compiled
+	var activated, remaining []*compiled
 	replaced := map[Key]bool{}
 	for _, c := range s.shadows {
-		if len(keys) > 0 && !meant[c.Key()] {
-			rest = append(rest, c)
+		if len(keys) > 0 && !requested[c.Key()] {
+			remaining = append(remaining, c)
 			continue
 		}
 		p := *c.Policy
 		p.Shadow = false
 		promoted := *c
 		promoted.Policy = &p
-		up = append(up, promoted.deepCopy())
+		activated = append(activated, promoted.deepCopy())
 		if key, ok := p.replaces(); ok {
 			replaced[key] = true
 		}
 	}
-	kept := slices.DeleteFunc(notReplaced(s.policies, up), func(c *compiled) bool { return replaced[c.Key()] })
-	return newSet(slices.Concat(up, rest, kept))
+	kept := slices.DeleteFunc(notReplaced(s.policies, activated), func(c *compiled) bool { return replaced[c.Key()] })
+	return newSet(slices.Concat(activated, remaining, kept))
 }
 
 // deepCopy returns a copy of c with its own rules, which point to the copy.
 func (c compiled) deepCopy() *compiled {
 	out := &c
-	for _, h := range []**sideRules{&out.egress, &out.ingress} {
-		if *h == nil {
-			continue
-		}
-		copied := sideRules{isolates: (*h).isolates, rules: slices.Clone((*h).rules), ended: slices.Clone((*h).ended)}
-		for _, list := range [][]rule{copied.rules, copied.ended} {
-			for i := range list {
-				list[i].policy = out
-			}
-		}
-		*h = &copied
-	}
+	out.egress = out.egress.copyFor(out)
+	out.ingress = out.ingress.copyFor(out)
 	return out
+}
+
+// copyFor returns a copy of the rules that belongs to another policy. It returns nil for nil.
+func (s *sideRules) copyFor(owner *compiled) *sideRules {
+	if s == nil {
+		return nil
+	}
+	copied := &sideRules{isolates: s.isolates, rules: slices.Clone(s.rules), ended: slices.Clone(s.ended)}
+	for _, list := range [][]rule{copied.rules, copied.ended} {
+		for i := range list {
+			list[i].policy = owner
+		}
+	}
+	return copied
 }
 
 // Len returns the number of active policies.

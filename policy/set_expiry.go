@@ -15,13 +15,13 @@ func (s *Set) At(t time.Time) *Set {
 		if c.hasRule(expired) {
 			changed = true
 			c = c.deepCopy()
-			for h := range c.directions {
-				for _, r := range h.rules {
+			for side := range c.directions {
+				for _, r := range side.rules {
 					if expired(r) {
-						h.ended = append(h.ended, r)
+						side.ended = append(side.ended, r)
 					}
 				}
-				h.rules = slices.DeleteFunc(h.rules, expired)
+				side.rules = slices.DeleteFunc(side.rules, expired)
 			}
 		}
 		list = append(list, c)
@@ -36,23 +36,28 @@ func (s *Set) At(t time.Time) *Set {
 func (s *Set) Expired(p *Policy, d Direction, index int) bool {
 	for _, c := range slices.Concat(s.policies, s.shadows) {
 		if c.Policy == p {
-			h := c.sideRules(d)
-			return h != nil && slices.ContainsFunc(h.ended, func(r rule) bool { return r.index == index })
+			side := c.sideRules(d)
+			return side != nil && slices.ContainsFunc(side.ended, func(r rule) bool { return r.index == index })
 		}
 	}
 	return false
 }
 
-func (c *compiled) hasRule(so func(rule) bool) bool {
-	return c.egress != nil && slices.ContainsFunc(c.egress.rules, so) || c.ingress != nil && slices.ContainsFunc(c.ingress.rules, so)
+func (c *compiled) hasRule(condition func(rule) bool) bool {
+	for side := range c.directions {
+		if slices.ContainsFunc(side.rules, condition) {
+			return true
+		}
+	}
+	return false
 }
 
 // NextExpiry returns the earliest expiry of a rule after the given time, or false if there is none.
 func (s *Set) NextExpiry(after time.Time) (time.Time, bool) {
 	var next time.Time
 	for _, c := range slices.Concat(s.policies, s.shadows) {
-		for h := range c.directions {
-			for _, r := range h.rules {
+		for side := range c.directions {
+			for _, r := range side.rules {
 				if r.expires.After(after) && (next.IsZero() || r.expires.Before(next)) {
 					next = r.expires
 				}

@@ -72,8 +72,8 @@ func (c *compiled) selected(w *identity.Workload) bool {
 
 // directions yields the rules of each direction that the policy applies to.
 func (c *compiled) directions(yield func(*sideRules) bool) {
-	for _, h := range [...]*sideRules{c.egress, c.ingress} {
-		if h != nil && !yield(h) {
+	for _, side := range [...]*sideRules{c.egress, c.ingress} {
+		if side != nil && !yield(side) {
 			return
 		}
 	}

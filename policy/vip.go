@@ -53,7 +53,8 @@ func (s side) evaluateVIP(q *query, to identity.Destination) SideDecision {
 		if x.allow {
 			allowed++
 		}
-		if !best.allow && (x.allow || best.rule == nil && x.rule != nil) {
+		moreExplicit := best.rule == nil && x.rule != nil
+		if !best.allow && (x.allow || moreExplicit) {
 			best = x
 		}
 	}
@@ -86,21 +87,27 @@ func (l *orderedRules) backendResults(q *query, to identity.Destination) []backe
 	for i, t := range list {
 		out[i] = l.backendResult(q, named, t.peer(q.view), t.Port)
 	}
-	if slices.ContainsFunc(out, func(x backendResult) bool { return x.allow && x.builtIn != BuiltInSelf }) ||
-		!slices.ContainsFunc(out, func(x backendResult) bool { return !x.allow }) {
+	otherAllowed := slices.ContainsFunc(out, func(x backendResult) bool { return x.allow && x.builtIn != BuiltInSelf })
+	if otherAllowed || !slices.ContainsFunc(out, func(x backendResult) bool { return !x.allow }) {
 		return out
 	}
-	replica := *q.subject
-	replica.ID = ""
-	replica.Addrs = nil
+	// Only the client itself is allowed, so it needs an Allow rule like any other client.
 	asReplica := *q
-	asReplica.subject = &replica
+	asReplica.subject = replicaOf(q.subject)
 	for i, t := range list {
 		if out[i].allow {
 			out[i] = l.backendResult(&asReplica, named, t.peer(q.view), t.Port)
 		}
 	}
 	return out
+}
+
+// replicaOf returns a workload that policies treat like w, but that has neither its ID nor its addresses.
+func replicaOf(w *identity.Workload) *identity.Workload {
+	replica := *w
+	replica.ID = ""
+	replica.Addrs = nil
+	return &replica
 }
 
 // backendResult decides the egress to one backend. named is the result of the rules for the Service
@@ -111,8 +118,10 @@ func (l *orderedRules) backendResult(q *query, named found, backend identity.Pee
 	to.port = port
 	to.service = true
 	f := l.decide(&to, byAddress)
-	deniedByName := f.allow && f.builtIn != BuiltInSelf && named.rule != nil && !named.allow && l.precedes(named.rule, f.rule)
-	if deniedByName || !f.allow && f.rule == nil && named.allow {
+	allowedByPolicy := f.allow && f.builtIn != BuiltInSelf
+	deniedByName := allowedByPolicy && named.rule != nil && !named.allow && l.precedes(named.rule, f.rule)
+	deniedByDefault := !f.allow && f.rule == nil
+	if deniedByName || (deniedByDefault && named.allow) {
 		return backendResult{*q, named}
 	}
 	return backendResult{to, f}

@@ -24,7 +24,9 @@ func (s *Set) EvaluateBackends(v *identity.View, c Connection, on func(node stri
 
 // evaluateBackends implements EvaluateBackends. Unless explainEgress is set, each egress side has
 // only its verdict.
-func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node string) *identity.View, explainEgress bool) []BackendDecision {
+func (s *Set) evaluateBackends(
+	v *identity.View, c Connection, on func(node string) *identity.View, explainEgress bool,
+) []BackendDecision {
 	c.Client = complete(c.Client)
 	c.Server = complete(c.Server)
 	dest := c.Destination(v)
@@ -33,45 +35,46 @@ func (s *Set) evaluateBackends(v *identity.View, c Connection, on func(node stri
 	}
 	q := egressQuery(v, c)
 	q.other = dest.Peer
-	client, open := s.newSide(q, c.Client)
+	client, sameForAll := s.newSide(q, c.Client)
 	var results []backendResult
-	if !open && dest.Remote { // egress is evaluated against the remote node, regardless of the backend
+	if !sameForAll && dest.Remote { // egress is evaluated against the remote node, regardless of the backend
 		client.SideDecision = client.evaluate(q)
-		open = true
-	} else if !open {
+		sameForAll = true
+	} else if !sameForAll {
 		results = client.backendResults(q, dest)
 	}
 	list := targets(dest)
 	out := make([]BackendDecision, len(list))
 	for i, t := range list {
 		egress := client
-		there := v
+		backendView := v
 		switch {
-		case open:
+		case sameForAll:
 		case explainEgress:
 			egress.explain(&results[i].query, results[i].found)
 		case results[i].allow:
 			egress.Verdict = Allow
 		}
 		if on != nil {
-			there = on(t.Workload.Node)
+			backendView = on(t.Workload.Node)
 		}
-		to := t.connection(there, c, dest)
-		ingress := s.ingressOf(there, to, true)
-		out[i] = BackendDecision{to.Server, t.Port, Decision{Verdict: min(egress.Verdict, ingress.Verdict), Egress: egress.SideDecision, Ingress: ingress}}
+		to := t.connection(backendView, c, dest)
+		ingress := s.ingressOf(backendView, to, true)
+		decision := Decision{Verdict: min(egress.Verdict, ingress.Verdict), Egress: egress.SideDecision, Ingress: ingress}
+		out[i] = BackendDecision{Server: to.Server, Port: t.Port, Decision: decision}
 	}
 	return out
 }
 
 // connection returns c as the backend's node sees it.
-func (t target) connection(there *identity.View, c Connection, to identity.Destination) Connection {
+func (t target) connection(backendView *identity.View, c Connection, to identity.Destination) Connection {
 	c.Port = t.Port
-	c.Server = there.Peer(t.addr)
+	c.Server = backendView.Peer(t.addr)
 	if t.Known() {
 		c.Server = identity.Peer{Kind: identity.Pod, Addr: t.addr, Workload: t.Workload}
 	}
-	if source := t.source(there, c.Client, to); source.IsValid() || c.Client.Workload == nil {
-		c.Client = there.Peer(source)
+	if source := t.source(backendView, c.Client, to); source.IsValid() || c.Client.Workload == nil {
+		c.Client = backendView.Peer(source)
 	}
 	return c
 }
@@ -124,7 +127,8 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 		if callable && b.Egress.Verdict != Allow {
 			continue
 		}
-		if !known || in.Verdict > out.Verdict || in.Verdict == Allow && in.Isolated && !out.Isolated {
+		moreSpecific := in.Verdict == Allow && in.Isolated && !out.Isolated
+		if !known || in.Verdict > out.Verdict || moreSpecific {
 			out = in
 			known = true
 		}
@@ -150,7 +154,8 @@ func (s *Set) EvaluateTranslated(v *identity.View, c Connection, backend netip.A
 	q := egressQuery(v, c)
 	client, open := s.newSide(q, c.Client)
 	if !open {
-		x := client.backendResult(q, client.decide(q, weakestOwnMatch(c.Destination(v))), v.Peer(backend.Addr()), backend.Port())
+		named := client.decide(q, weakestOwnMatch(c.Destination(v)))
+		x := client.backendResult(q, named, v.Peer(backend.Addr()), backend.Port())
 		client.explain(&x.query, x.found)
 	}
 	return client.SideDecision
@@ -183,8 +188,12 @@ func replaceDenied(list []DeniedBackend, addrs []netip.Addr, now []DeniedBackend
 
 func sortDenied(list []DeniedBackend) []DeniedBackend {
 	slices.SortFunc(list, func(a, b DeniedBackend) int {
-		return cmp.Or(a.Service.Addr.Compare(b.Service.Addr), cmp.Compare(a.Service.Protocol, b.Service.Protocol),
-			cmp.Compare(a.Service.Port, b.Service.Port), a.Backend.Compare(b.Backend))
+		return cmp.Or(
+			a.Service.Addr.Compare(b.Service.Addr),
+			cmp.Compare(a.Service.Protocol, b.Service.Protocol),
+			cmp.Compare(a.Service.Port, b.Service.Port),
+			a.Backend.Compare(b.Backend),
+		)
 	})
 	return slices.Compact(list)
 }

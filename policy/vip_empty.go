@@ -31,13 +31,19 @@ func (l *orderedRules) allowedStandIn(v *identity.View, subject *identity.Worklo
 	if e == nil {
 		return backendResult{}, false
 	}
-	replica := *subject // evaluate a replica of the subject, because the subject may be one of the former backends
-	replica.ID = ""
-	replica.Addrs = nil
-	q := &query{view: v, dir: Egress, subject: &replica, other: v.Peer(e.Key.Addr), protocol: e.Key.Protocol, port: e.Key.Port, emptyService: e.Service}
+	q := &query{
+		view:         v,
+		dir:          Egress,
+		subject:      replicaOf(subject), // the subject itself may be one of the former backends
+		other:        v.Peer(e.Key.Addr),
+		protocol:     e.Key.Protocol,
+		port:         e.Key.Port,
+		emptyService: e.Service,
+	}
 	named := l.decide(q, byName)
 	for _, b := range l.standIns(e) {
-		peer := identity.Peer{Kind: identity.Pod, Workload: b.Workload, Addr: e.Key.Addr} // use the Service's address, so that Deny rules for blocks apply
+		// Use the Service's address, so that Deny rules for blocks apply.
+		peer := identity.Peer{Kind: identity.Pod, Workload: b.Workload, Addr: e.Key.Addr}
 		if addrs := addrsInFamily(b.Workload, e.Key.Addr); len(addrs) > 0 {
 			peer.Addr = addrs[0]
 		}
@@ -66,15 +72,25 @@ func (l *orderedRules) standIns(e *identity.EmptyPort) []identity.Backend {
 	})
 	for _, port := range l.standInPorts(e) {
 		for _, set := range labels {
-			service := identity.Service{Namespace: s.Namespace, Name: cmp.Or(set[identity.ServiceLabel], s.Name)}
-			out = append(out, identity.Backend{Port: port.Port, Workload: &identity.Workload{
-				ID: "stand-in", Namespace: s.Namespace, Name: s.Name, Service: service,
-				ServiceAccount: identity.AccountNamed(set[identity.ServiceAccountLabel]),
-				Labels:         set, NamespaceLabels: e.NamespaceLabels, Ports: []identity.ContainerPort{port},
-			}})
+			out = append(out, identity.Backend{Port: port.Port, Workload: standInPod(e, set, port)})
 		}
 	}
 	return out
+}
+
+// standInPod returns a hypothetical pod behind an empty port.
+func standInPod(e *identity.EmptyPort, labels identity.Labels, port identity.ContainerPort) *identity.Workload {
+	s := e.Service
+	return &identity.Workload{
+		ID:              "stand-in",
+		Namespace:       s.Namespace,
+		Name:            s.Name,
+		Service:         identity.Service{Namespace: s.Namespace, Name: cmp.Or(labels[identity.ServiceLabel], s.Name)},
+		ServiceAccount:  identity.AccountNamed(labels[identity.ServiceAccountLabel]),
+		Labels:          labels,
+		NamespaceLabels: e.NamespaceLabels,
+		Ports:           []identity.ContainerPort{port},
+	}
 }
 
 // standInPorts lists the ways in which a pod might declare the target port. The Service has only its name or only its
@@ -88,8 +104,9 @@ func (l *orderedRules) standInPorts(e *identity.EmptyPort) []identity.ContainerP
 	if len(e.Former) > 0 {
 		return out
 	}
+	specific := func(p peer) bool { return p.service != nil || (p.pods != nil && !p.pods.empty()) }
 	l.each(func(r *rule, _ bool, _ int32) {
-		if !slices.ContainsFunc(r.peers, func(p peer) bool { return p.service != nil || p.pods != nil && !p.pods.empty() }) {
+		if !slices.ContainsFunc(r.peers, specific) {
 			return // a rule for all pods does not indicate which ports these pods use
 		}
 		for _, p := range r.ports {
@@ -114,9 +131,10 @@ func (s *selector) exampleLabels(labels identity.Labels) identity.Labels {
 		return nil
 	}
 	for key, value := range labels {
-		if !slices.ContainsFunc(s.terms, func(t term) bool {
+		requires := func(t term) bool {
 			return t.key == key && t.op == metav1.LabelSelectorOpIn && slices.Contains(t.values, value)
-		}) {
+		}
+		if !slices.ContainsFunc(s.terms, requires) {
 			return nil
 		}
 	}

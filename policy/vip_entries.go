@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
-	"sort"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
@@ -26,7 +25,8 @@ func (b *builder) addServicePorts(have *lookup) {
 
 // port adds the match for a Service port with backends.
 func (b *builder) port(have *lookup, key identity.VIPKey) {
-	if to := b.view.Resolve(b.subject, identity.Peer{Addr: key.Addr}, key.Protocol, key.Port); len(to.Backends) > 0 {
+	to := b.view.Resolve(b.subject, identity.Peer{Addr: key.Addr}, key.Protocol, key.Port)
+	if len(to.Backends) > 0 {
 		b.addPort(key, to.Service, b.backends(have, key, to, decided{}))
 	}
 }
@@ -38,7 +38,7 @@ func (b *builder) backends(have *lookup, key identity.VIPKey, to identity.Destin
 	results := b.decideTargets(have, key, to, list)
 	best := fallback
 	for i, x := range results {
-		if i == 0 || !best.allow && (x.allow || !best.byRule && x.byRule) {
+		if i == 0 || x.outranks(best) {
 			best = x
 		}
 	}
@@ -98,11 +98,11 @@ func (b *builder) admit(keys []identity.VIPKey) {
 
 // isRelevantPort reports whether [builder.relevantPorts] would list a Service port.
 func (b *builder) isRelevantPort(have *lookup, key identity.VIPKey) bool {
-	meets := func(a netip.Addr) bool {
+	hasMatch := func(a netip.Addr) bool {
 		return slices.Contains(b.subject.Addrs, a) || len(have.singles(a)) > 0 || have.inBlock(a)
 	}
-	return meets(key.Addr) || slices.ContainsFunc(b.view.Backends(key), func(x identity.Backend) bool {
-		return slices.ContainsFunc(addrsInFamily(x.Workload, key.Addr), meets)
+	return hasMatch(key.Addr) || slices.ContainsFunc(b.view.Backends(key), func(x identity.Backend) bool {
+		return slices.ContainsFunc(addrsInFamily(x.Workload, key.Addr), hasMatch)
 	})
 }
 
@@ -111,20 +111,20 @@ func (b *builder) isRelevantPort(have *lookup, key identity.VIPKey) bool {
 func (b *builder) relevantPorts() []identity.VIPKey {
 	seen := map[identity.VIPKey]bool{}
 	var out []identity.VIPKey
-	note := func(key identity.VIPKey) {
+	add := func(key identity.VIPKey) {
 		if !seen[key] {
 			seen[key] = true
 			out = append(out, key)
 		}
 	}
 	for _, a := range b.subject.Addrs { // the subject may be a backend
-		b.view.Fronts(identity.Single(a), note)
+		b.view.Fronts(identity.Single(a), add)
 	}
 	last := netip.Prefix{}
 	for i := range b.raw {
 		if p := b.raw[i].peer; p != last {
 			last = p
-			b.view.Fronts(p, note)
+			b.view.Fronts(p, add)
 		}
 	}
 	return out
@@ -149,7 +149,9 @@ func (b *builder) decideTargets(have *lookup, key identity.VIPKey, to identity.D
 	named := have.decide(key.Addr, key.Protocol, key.Port, weakestOwnMatch(to))
 	for i, t := range list {
 		d := have.decide(t.addr, key.Protocol, t.Port, byAddress)
-		if d.allow && named.byRule && !named.allow && named.place < d.place || !d.allow && !d.byRule && named.allow {
+		deniedByName := d.allow && named.byRule && !named.allow && named.place < d.place
+		deniedByDefault := !d.allow && !d.byRule
+		if deniedByName || (deniedByDefault && named.allow) {
 			d = named
 		}
 		out[i] = d
@@ -162,95 +164,4 @@ func (f found) decided() decided {
 		return decided{allow: f.allow, rule: f.rule.name, byRule: true}
 	}
 	return decided{allow: f.allow, rule: f.builtIn}
-}
-
-// lookup indexes matches by address. Its results equal those of [orderedRules.decide].
-type lookup struct {
-	singles func(netip.Addr) []ruleMatch
-	blocks  map[netip.Prefix][]ruleMatch
-	bits    []int // prefix lengths of blocks, both families together, ascending
-	open    bool
-}
-
-type decided struct {
-	allow  bool
-	rule   string // empty for the default
-	byRule bool
-	place  int32 // position in evaluation order; negative in the admin tier
-}
-
-// newLookup indexes the matches of blocks.
-func newLookup(raw []ruleMatch, open bool) *lookup {
-	l := &lookup{blocks: map[netip.Prefix][]ruleMatch{}, open: open}
-	for _, p := range raw {
-		if !p.peer.IsSingleIP() {
-			l.bits = withLength(l.bits, p.peer)
-			l.blocks[p.peer] = append(l.blocks[p.peer], p)
-		}
-	}
-	return l
-}
-
-// withLength adds the length of p to a sorted set of prefix lengths.
-func withLength(bits []int, p netip.Prefix) []int {
-	if i, found := slices.BinarySearch(bits, p.Bits()); !found {
-		return slices.Insert(bits, i, p.Bits())
-	}
-	return bits
-}
-
-// withSingles returns a lookup that also has the matches of single addresses. It sorts raw.
-func (l lookup) withSingles(raw []ruleMatch) *lookup {
-	slices.SortFunc(raw, compareMatches)
-	l.singles = func(a netip.Addr) []ruleMatch {
-		p := identity.Single(a)
-		from := sort.Search(len(raw), func(i int) bool { return identity.ComparePrefixes(raw[i].peer, p) >= 0 })
-		to := from
-		for to < len(raw) && raw[to].peer == p {
-			to++
-		}
-		return raw[from:to]
-	}
-	return &l
-}
-
-// inBlock reports whether any block contains an address.
-func (l *lookup) inBlock(a netip.Addr) bool {
-	for _, bits := range l.bits {
-		if p, err := a.Prefix(bits); err == nil && len(l.blocks[p]) > 0 {
-			return true
-		}
-	}
-	return false
-}
-
-func (l *lookup) decide(a netip.Addr, protocol identity.Protocol, port uint16, least matchKind) decided {
-	c := portRange{rest: decider{rank: rankLast}, admin: decider{rank: rankLast}}
-	singles := l.singles(a)
-	node := slices.ContainsFunc(singles, isNodeMarker)
-	query := func(list []ruleMatch) {
-		for i := range list {
-			if p := &list[i]; p.how >= least && p.covers(protocol, port) && !(node && p.role == ofRange && !p.peer.IsSingleIP()) {
-				c.applyMatch(p)
-			}
-		}
-	}
-	query(singles)
-	for _, bits := range l.bits {
-		if p, err := a.Prefix(bits); err == nil {
-			query(l.blocks[p])
-		}
-	}
-	s := c.deciding()
-	if s.rank == rankLast {
-		return decided{allow: l.open && least == byAddress, place: rankLast}
-	}
-	return decided{s.action != ActionDeny, s.rule, true, placeOf(s == &c.admin, s.rank)}
-}
-
-func placeOf(admin bool, rank int32) int32 {
-	if admin {
-		return rank - rankLast
-	}
-	return rank
 }

@@ -1,0 +1,75 @@
+package policy
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+// The names of the built-in rules, in [SideDecision] and [Entry].
+const (
+	BuiltInNode = "built-in node" // the node may connect to its workloads
+	BuiltInDNS  = "built-in dns"  // workloads may query their resolvers on UDP and TCP port 53
+	BuiltInSelf = "built-in self" // a workload may connect to its own addresses
+)
+
+const dnsPort = identity.DNSPort
+
+// alwaysAllowed returns the matching built-in rule that no policy can override, or "".
+//
+// "Traffic is allowed to a pod if … OR if the traffic source is the pod's local node".
+func alwaysAllowed(q *query) string {
+	switch {
+	case q.other.Workload != nil && q.other.Workload.ID == q.subject.ID,
+		q.other.Addr.IsValid() && slices.Contains(q.subject.Addrs, q.other.Addr):
+		return BuiltInSelf
+	case q.dir != Ingress || q.view.NoNode:
+		return ""
+	case fromNode(q) || slices.Contains(q.view.ProxySources(q.subject), q.other.Addr):
+		return BuiltInNode
+	}
+	return ""
+}
+
+// isDNS reports whether the built-in rule for DNS matches.
+func isDNS(q *query) bool {
+	udpOrTCP := q.protocol == identity.UDP || q.protocol == identity.TCP
+	if q.dir != Egress || q.view.NoDNS || !udpOrTCP {
+		return false
+	}
+	return (q.port == dnsPort && isResolver(q)) || behindResolver(q)
+}
+
+// behindResolver reports whether the other end is a backend of a resolver's Service, at its target port. Socket load
+// balancers send queries directly there.
+func behindResolver(q *query) bool {
+	if q.other.Workload == nil {
+		return false
+	}
+	return slices.Contains(resolverPorts(q.view, q.subject, q.protocol), resolverPort{q.other.Addr, q.port})
+}
+
+// resolverPort is the address and port of a backend of a resolver's Service.
+type resolverPort struct {
+	addr netip.Addr
+	port uint16
+}
+
+func resolverPorts(v *identity.View, client *identity.Workload, protocol identity.Protocol) (out []resolverPort) {
+	for _, r := range v.ResolversOf(client) {
+		key := identity.VIPKey{Addr: r, Protocol: protocol, Port: dnsPort}
+		if !slices.Contains(v.PortsOf(r), key) {
+			continue
+		}
+		for _, b := range v.Backends(key) {
+			if b.Workload.HostNetwork {
+				continue
+			}
+			for _, a := range addrsInFamily(b.Workload, r) {
+				out = append(out, resolverPort{a, b.Port})
+			}
+		}
+	}
+	return out
+}
