@@ -75,7 +75,8 @@ func (e *DialError) advice() string {
 	}
 	switch {
 	case errors.Is(e.Err, os.ErrPermission):
-		return "you have neither the viewer nor the operator role; run as root, or join the viewerGroup or group set in bulkheadd.yaml"
+		return "you have neither the viewer nor the operator role; " +
+			"run as root, or join the viewerGroup or group set in bulkheadd.yaml"
 	case os.Getenv("KUBERNETES_SERVICE_HOST") != "": // in the daemon's own container
 		return "it is starting or stopping; see its log: kubectl logs"
 	case e.Socket == DefaultSocket:

@@ -71,7 +71,8 @@ func (c *completer) assignServiceAddrs() error {
 	v4, ok4 := subnet.Free(serviceBlock4, maxBlocks, c.owner)
 	v6, ok6 := subnet.Free(serviceBlock6, maxBlocks, c.owner)
 	if !ok4 || !ok6 || len(c.inv.needsAddr) > maxAssignedServices {
-		return fmt.Errorf("services: no free block for %d of them from %s and %s on", len(c.inv.needsAddr), serviceBlock4, serviceBlock6)
+		return fmt.Errorf("services: no free block for %d of them from %s and %s on",
+			len(c.inv.needsAddr), serviceBlock4, serviceBlock6)
 	}
 	n := 1
 	for i := range c.inv.Services {

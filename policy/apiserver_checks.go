@@ -20,7 +20,8 @@ func refusedByServer(apiVersion string, p *Policy) []problem {
 		unnamedPorts := slices.ContainsFunc(r.Peers, lacksPortNames)
 		for j, port := range r.Ports {
 			if port.Port != nil && port.Port.Type == intstr.String && unnamedPorts {
-				c.add(fmt.Sprintf("%s.ports[%d].port", at, j), "port name %q: networks, nodes and domain names have no ports with names; write the number", port.Port.StrVal)
+				c.add(fmt.Sprintf("%s.ports[%d].port", at, j),
+					"port name %q: networks, nodes and domain names have no ports with names; write the number", port.Port.StrVal)
 				break // report the name once, although it was expanded to one port per protocol
 			}
 		}

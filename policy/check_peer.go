@@ -51,7 +51,8 @@ func (c *checker) peer(path string, d Direction, r Rule, p Peer) {
 			continue
 		}
 		if len(set) > 0 {
-			c.add(path+"."+form.name, "%s cannot be combined with %s in one peer; use two list items", form.name, describeForm(set[0]))
+			c.add(path+"."+form.name, "%s cannot be combined with %s in one peer; use two list items",
+				form.name, describeForm(set[0]))
 		} else if !form.supported {
 			c.add(path+"."+form.name, "%s: %s of a %s has no such peers", form.name, d, c.kind)
 		}
@@ -157,7 +158,8 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 	case r.Action != ActionAllow:
 		// The API says: "DomainNames is only supported for Accept rules." A denial would also
 		// affect other hosts that share the address.
-		c.add(path, "DNS name %q in a rule that does not allow: names can only be allowed, since others share their addresses", shorten(name))
+		c.add(path, "DNS name %q in a rule that does not allow: names can only be allowed, since others share their addresses",
+			shorten(name))
 	}
 	for _, label := range strings.Split(name, ".") {
 		if len(label) > maxDNSLabel {

@@ -10,33 +10,18 @@ func (s *side) explain(q *query, f found) {
 		s.OnDeny = s.orderedRules.onDeny()
 	}
 	if f.builtIn == BuiltInSelf || f.builtIn == BuiltInNode {
-		s.Rule = f.builtIn
-		s.Reason = builtInReasons[f.builtIn]
-		s.step("built-in", nil, "allow", s.Reason)
+		s.explainBuiltIn(f.builtIn)
 		return
 	}
-	switch {
-	case f.passed != nil:
-		s.step("admin", f.passed, "pass", fmt.Sprintf("%s passes %s on %s on to the namespaced policies", f.passed.name, otherName(q), portName(q)))
-	case f.rule != nil && f.rule.policy.Spec.Tier == AdminTier:
-	case len(s.admin) > 0:
-		s.step("admin", nil, "no match", fmt.Sprintf("none of %d rules matches", len(s.admin)))
-	}
-	if f.rule == nil || f.rule.policy.Spec.Tier != AdminTier {
-		for _, c := range s.isolators {
-			s.Steps = append(s.Steps, Step{Tier: "namespace", Policy: c.String(), Source: c.Source, Outcome: "isolate",
-				Text: fmt.Sprintf("%s isolates %s: traffic is denied unless a rule allows it", c, q.dir)})
-		}
-	}
+	s.explainEarlierTiers(q, f)
 	switch {
 	case f.rule != nil:
 		s.explainRule(q, f.rule)
 	case f.builtIn != "":
-		s.Rule = f.builtIn
-		s.Reason = builtInReasons[f.builtIn]
-		s.step("built-in", nil, "allow", s.Reason)
+		s.explainBuiltIn(f.builtIn)
 	case f.allow:
-		s.Reason = fmt.Sprintf("no policy isolates %s of %s/%s, and no rule denies %s on %s", q.dir, q.subject.Namespace, q.subject.Name, otherName(q), portName(q))
+		s.Reason = fmt.Sprintf("no policy isolates %s of %s/%s, and no rule denies %s on %s",
+			q.dir, q.subject.Namespace, q.subject.Name, otherName(q), portName(q))
 		s.step("default", nil, "allow", s.Reason)
 	default:
 		s.Reason, s.Nearest = s.denialReason(q)

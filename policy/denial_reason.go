@@ -14,7 +14,8 @@ import (
 // denialReason explains a default denial and names the nearest rule: one that allows the peer on
 // other ports, or else one that allows the port for other peers.
 func (s side) denialReason(q *query) (reason, nearest string) {
-	isolated := fmt.Sprintf("%s of %s/%s is isolated by %s", q.dir, q.subject.Namespace, q.subject.Name, count.List(s.Policies, maxNamed))
+	isolated := fmt.Sprintf("%s of %s/%s is isolated by %s",
+		q.dir, q.subject.Namespace, q.subject.Name, count.List(s.Policies, maxNamed))
 	fromOrTo := "from"
 	if q.dir == Egress {
 		fromOrTo = "to"

@@ -175,7 +175,7 @@ func nameEntries(names []nameMatch) []NameEntry {
 }
 
 // passesAndDeniesBlocks reports whether [resolution.removeShadowedNames] can depend on the peers of a Pass rule.
-func (l *orderedRules) passesAndDeniesBlocks(have *lookup) bool {
+func (l *orderedRules) passesAndDeniesBlocks(matches *lookup) bool {
 	denies := func(m ruleMatch) bool { return m.action == ActionDeny }
-	return l.passes() && slices.ContainsFunc(have.blocks[identity.Everything[0]], denies)
+	return l.passes() && slices.ContainsFunc(matches.blocks[identity.Everything[0]], denies)
 }

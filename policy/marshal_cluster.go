@@ -18,12 +18,14 @@ func (c *checker) clusterRule(path string, r Rule) {
 		lacksNamespaces := x.PodSelector != nil && x.NamespaceSelector == nil
 		hasExceptions := x.IPBlock != nil && len(x.IPBlock.Except) > 0
 		if lacksNamespaces || hasExceptions {
-			c.add(fmt.Sprintf("%s peer %d", path, i), "a podSelector without namespaceSelector, or a block with exceptions: not valid in a %s", c.kind)
+			c.add(fmt.Sprintf("%s peer %d", path, i),
+				"a podSelector without namespaceSelector, or a block with exceptions: not valid in a %s", c.kind)
 		}
 	}
 	groups, lone := groupNames(r.Ports)
 	if lone >= 0 {
-		c.add(fmt.Sprintf("%s.ports[%d]", path, lone), "a named port with a protocol: in a %s, named ports match every protocol", c.kind)
+		c.add(fmt.Sprintf("%s.ports[%d]", path, lone), "a named port with a protocol: in a %s, named ports match every protocol",
+			c.kind)
 	}
 	if n := len(groups); n > maxClusterItems {
 		c.add(path, "%d ports; want at most %d", n, maxClusterItems)

@@ -269,7 +269,8 @@ func (c *converter) nativePeer(kind, at string, x *nativePeer) Peer {
 	case x.SameNamespace != nil && x.NamespaceSelector != nil:
 		c.add(at+".sameNamespace", "sameNamespace cannot be combined with namespaceSelector; make them two list items")
 	case kind == KindGlobalPolicy && onlyPodSelector:
-		c.add(at+".podSelector", "podSelector alone is ambiguous in a %s; add sameNamespace: true, or namespaceSelector: {} for all namespaces", kind)
+		c.add(at+".podSelector",
+			"podSelector alone is ambiguous in a %s; add sameNamespace: true, or namespaceSelector: {} for all namespaces", kind)
 	}
 	return p
 }

@@ -12,15 +12,15 @@ import (
 // by their backends depend on this.
 
 // nodePorts adds the matches for the node ports and host ports at an address.
-func (b *builder) nodePorts(have *lookup, a netip.Addr) {
+func (b *builder) nodePorts(matches *lookup, a netip.Addr) {
 	server := b.view.Peer(a)
 	for _, key := range b.view.NodePortsAt(a) {
 		to := b.view.Resolve(b.subject, server, key.Protocol, key.Port)
 		if !decidedByBackends(to) || to.Path == identity.ServiceAddress {
 			continue
 		}
-		direct := have.decide(a, key.Protocol, key.Port, byAddress)
-		best := b.backends(have, key, to, direct)
+		direct := matches.decide(a, key.Protocol, key.Port, byAddress)
+		best := b.backends(matches, key, to, direct)
 		// An explicit denial needs an entry even if the verdict is the same, to override DNS name rules.
 		newlyExplicit := !best.allow && best.byRule && !direct.byRule
 		if best.allow != direct.allow || newlyExplicit {

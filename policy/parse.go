@@ -144,7 +144,8 @@ func (f *file) mistyped(d *document, n, kind, version *yaml.Node) {
 		return
 	}
 	if !slices.Contains(want, version.Value) {
-		f.addAt(d, version, "apiVersion %q of a %s: want %s%s", shorten(version.Value), likelyKind, list(want), didYouMean(version.Value, want))
+		f.addAt(d, version, "apiVersion %q of a %s: want %s%s",
+			shorten(version.Value), likelyKind, list(want), didYouMean(version.Value, want))
 	}
 	f.policy(d, n, "", targetOf(likelyKind))
 }

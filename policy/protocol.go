@@ -19,8 +19,7 @@ func (p *nativeProtocol) UnmarshalJSON(data []byte) error {
 	parsed, err := identity.ParseProtocol(text)
 	isExactName := err == nil && hasName(parsed) && parsed.Name() == text
 	if isExactName || (err == nil && !quoted) {
-		*p = nativeProtocol(parsed) && found.Name() == text) {
-		*p = nativeProtocol(found)
+		*p = nativeProtocol(parsed)
 		return nil
 	}
 	var names []string
@@ -29,5 +28,6 @@ func (p *nativeProtocol) UnmarshalJSON(data []byte) error {
 			names = append(names, known.Name())
 		}
 	}
-	return fmt.Errorf("protocol %q: want TCP, UDP, SCTP, ICMP, ICMPv6, a name such as GRE or ESP, or an unquoted number from 1 to 255%s", shorten(text), didYouMean(text, names))
+	return fmt.Errorf("protocol %q: want TCP, UDP, SCTP, ICMP, ICMPv6, a name such as GRE or ESP, "+
+		"or an unquoted number from 1 to 255%s", shorten(text), didYouMean(text, names))
 }

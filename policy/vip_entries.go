@@ -9,33 +9,33 @@ import (
 )
 
 // addServicePorts adds the matches for Service ports (see vip.go), which precede all rules.
-func (b *builder) addServicePorts(have *lookup) {
+func (b *builder) addServicePorts(matches *lookup) {
 	for _, key := range b.relevantPorts() {
 		if b.view.EmptyPort(key) == nil {
-			b.port(have, key)
+			b.port(matches, key)
 		}
 	}
 	for e := range b.view.EmptyPorts() {
-		b.emptyPort(have, e)
+		b.emptyPort(matches, e)
 	}
 	for _, a := range b.view.PortHosts(b.subject) {
-		b.nodePorts(have, a)
+		b.nodePorts(matches, a)
 	}
 }
 
 // port adds the match for a Service port with backends.
-func (b *builder) port(have *lookup, key identity.VIPKey) {
+func (b *builder) port(matches *lookup, key identity.VIPKey) {
 	to := b.view.Resolve(b.subject, identity.Peer{Addr: key.Addr}, key.Protocol, key.Port)
 	if len(to.Backends) > 0 {
-		b.addPort(key, to.Service, b.backends(have, key, to, decided{}))
+		b.addPort(key, to.Service, b.backends(matches, key, to, decided{}))
 	}
 }
 
 // backends decides a port by its backends, or returns fallback if it has none. If only some
 // backends are allowed, it records the others as denied.
-func (b *builder) backends(have *lookup, key identity.VIPKey, to identity.Destination, fallback decided) decided {
+func (b *builder) backends(matches *lookup, key identity.VIPKey, to identity.Destination, fallback decided) decided {
 	list := targets(to)
-	results := b.decideTargets(have, key, to, list)
+	results := b.decideTargets(matches, key, to, list)
 	best := fallback
 	for i, x := range results {
 		if i == 0 || x.outranks(best) {
@@ -56,19 +56,19 @@ func (b *builder) backends(have *lookup, key identity.VIPKey, to identity.Destin
 }
 
 // emptyPort adds the match for a Service port without ready backends.
-func (b *builder) emptyPort(have *lookup, e *identity.EmptyPort) {
+func (b *builder) emptyPort(matches *lookup, e *identity.EmptyPort) {
 	key := e.Key
 	hasUnready := len(b.view.Backends(key)) > 0
-	if hasUnready && b.isRelevantPort(have, key) {
-		b.port(have, key)
+	if hasUnready && b.isRelevantPort(matches, key) {
+		b.port(matches, key)
 		return
 	}
-	if b.view.Owner(key.Addr) != nil || have.decide(key.Addr, key.Protocol, key.Port, byAddress).allow {
+	if b.view.Owner(key.Addr) != nil || matches.decide(key.Addr, key.Protocol, key.Port, byAddress).allow {
 		return
 	}
 	switch x, ok := b.orderedRules.allowedStandIn(b.view, b.subject, e); {
 	case ok && hasUnready:
-		b.port(have, key)
+		b.port(matches, key)
 	case ok:
 		b.addPort(key, b.view.ServiceAt(key), x.decided())
 	}
@@ -97,9 +97,9 @@ func (b *builder) admit(keys []identity.VIPKey) {
 }
 
 // isRelevantPort reports whether [builder.relevantPorts] would list a Service port.
-func (b *builder) isRelevantPort(have *lookup, key identity.VIPKey) bool {
+func (b *builder) isRelevantPort(matches *lookup, key identity.VIPKey) bool {
 	hasMatch := func(a netip.Addr) bool {
-		return slices.Contains(b.subject.Addrs, a) || len(have.singles(a)) > 0 || have.inBlock(a)
+		return slices.Contains(b.subject.Addrs, a) || len(matches.singles(a)) > 0 || matches.inBlock(a)
 	}
 	return hasMatch(key.Addr) || slices.ContainsFunc(b.view.Backends(key), func(x identity.Backend) bool {
 		return slices.ContainsFunc(addrsInFamily(x.Workload, key.Addr), hasMatch)
@@ -132,7 +132,7 @@ func (b *builder) relevantPorts() []identity.VIPKey {
 
 // decideTargets decides the egress to each target of a port. It is like
 // [orderedRules.backendResults], but uses the lookup instead of scanning the rules.
-func (b *builder) decideTargets(have *lookup, key identity.VIPKey, to identity.Destination, list []target) []decided {
+func (b *builder) decideTargets(matches *lookup, key identity.VIPKey, to identity.Destination, list []target) []decided {
 	out := make([]decided, len(list))
 	// The lookup cannot evaluate the subject itself or a target without an address. For a metadata resolver it holds
 	// only the final result, not the individual matches.
@@ -146,9 +146,9 @@ func (b *builder) decideTargets(have *lookup, key identity.VIPKey, to identity.D
 		}
 		return out
 	}
-	named := have.decide(key.Addr, key.Protocol, key.Port, weakestOwnMatch(to))
+	named := matches.decide(key.Addr, key.Protocol, key.Port, weakestOwnMatch(to))
 	for i, t := range list {
-		d := have.decide(t.addr, key.Protocol, t.Port, byAddress)
+		d := matches.decide(t.addr, key.Protocol, t.Port, byAddress)
 		deniedByName := d.allow && named.byRule && !named.allow && named.place < d.place
 		deniedByDefault := !d.allow && !d.byRule
 		if deniedByName || (deniedByDefault && named.allow) {

@@ -103,7 +103,8 @@ func (s *Server) admit(r *http.Request, pattern string) (context.Context, error)
 	needs := Needs(pattern)
 	if c, known := CallerOf(r.Context()); known {
 		if c.Role < needs {
-			return nil, api.Errorf(api.Denied, "%s %s needs the role %v, and %s has %v", r.Method, r.URL.Path, needs, c.Person, c.Role)
+			return nil, api.Errorf(api.Denied, "%s %s needs the role %v, and %s has %v",
+				r.Method, r.URL.Path, needs, c.Person, c.Role)
 		}
 		return r.Context(), nil
 	}

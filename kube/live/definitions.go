@@ -41,9 +41,10 @@ func (f *follower) version(ctx context.Context) (string, error) {
 		}
 	}
 	return "", &apierrors.StatusError{ErrStatus: metav1.Status{
-		Code:    http.StatusNotAcceptable,
-		Reason:  metav1.StatusReasonNotAcceptable,
-		Message: fmt.Sprintf("not enforced: the server has versions %q, and this release supports %q; upgrade Bulkhead", served, supported),
+		Code:   http.StatusNotAcceptable,
+		Reason: metav1.StatusReasonNotAcceptable,
+		Message: fmt.Sprintf("not enforced: the server has versions %q, and this release supports %q; upgrade Bulkhead",
+			served, supported),
 	}}
 }
 

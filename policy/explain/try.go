@@ -127,7 +127,8 @@ func (a *explainer) selectorMismatch(p *policy.Policy, peer policy.Peer, matches
 		wider := peer
 		wider.NamespaceSelector = v.selector
 		if matchesWith(wider) {
-			return fmt.Sprintf("requires namespace label %s, but %s has %s", v.term, namespace, labelText(other.NamespaceLabels, v.key))
+			return fmt.Sprintf("requires namespace label %s, but %s has %s",
+				v.term, namespace, labelText(other.NamespaceLabels, v.key))
 		}
 	}
 	return ""
@@ -196,7 +197,8 @@ func (a *explainer) wrongDirection(p *policy.Policy) []Rule {
 	d := opposite(a.dir)
 	for i, r := range p.Rules(d) {
 		if r.Action == policy.ActionAllow && len(r.Peers) > 0 && a.ruleMatchesOn(p, d, r, reversed) {
-			why := fmt.Sprintf("allows the other direction: it is %s, and this is %s of %s/%s", d, a.dir, a.subject.Namespace, a.subject.Name)
+			why := fmt.Sprintf("allows the other direction: it is %s, and this is %s of %s/%s",
+				d, a.dir, a.subject.Namespace, a.subject.Name)
 			return []Rule{nearMiss(p, d, i, why)}
 		}
 	}

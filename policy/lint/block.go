@@ -45,7 +45,8 @@ func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 		return
 	}
 	if w := l.view.Owner(block.Addr()); block.IsSingleIP() && w != nil {
-		l.add(r.owner, path, checkPodBlock, "%s is the address of pod %s/%s, which changes when it restarts", block.Addr(), w.Namespace, w.Name).
+		l.add(r.owner, path, checkPodBlock, "%s is the address of pod %s/%s, which changes when it restarts",
+			block.Addr(), w.Namespace, w.Name).
 			fix("select it by its labels")
 		return
 	}
@@ -58,7 +59,8 @@ func (l *linter) podBlock(r *rule, path string, block netip.Prefix, p peer) {
 		return
 	}
 	if w := l.firstIn(block); w != nil {
-		l.add(r.owner, path, checkPodBlock, "%s contains pods, such as %s/%s, and pod addresses are reassigned", block, w.Namespace, w.Name).
+		l.add(r.owner, path, checkPodBlock, "%s contains pods, such as %s/%s, and pod addresses are reassigned",
+			block, w.Namespace, w.Name).
 			fix("select the pods by labels")
 	}
 }
@@ -71,7 +73,8 @@ func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 	a := block.Addr()
 	if !block.IsSingleIP() {
 		if l.view.VIPNames[a.Next()] == "default/kubernetes" && l.firstIn(block) == nil {
-			l.add(r.owner, path, checkServiceBlock, "%s is the cluster's Service range; connections to a Service are evaluated against its backends", block).
+			l.add(r.owner, path, checkServiceBlock,
+				"%s is the cluster's Service range; connections to a Service are evaluated against its backends", block).
 				fix("select the workloads by labels, on their own ports")
 		}
 		return
@@ -141,7 +144,8 @@ func (l *linter) metadata(r *rule, path string, block netip.Prefix, p peer) {
 	if !httpPort.within(r.ports) || !p.contains(metadataServer) {
 		return
 	}
-	f := l.add(r.owner, path, checkMetadata, "%s reaches the cloud's metadata server %s, which hands out the node's credentials", block, metadataServer)
+	f := l.add(r.owner, path, checkMetadata, "%s reaches the cloud's metadata server %s, which hands out the node's credentials",
+		block, metadataServer)
 	if r.owner.Native() {
 		f.fix("use network: world, which leaves it out, or add except: [%s/32]", metadataServer)
 	} else {
@@ -155,7 +159,8 @@ func (l *linter) noResolver(r *rule, path, name string) {
 		return
 	}
 	l.add(r.owner, path+".dnsName", checkNoResolver, "no resolver is known, so %s may never be allowed", name).
-		fix("add the resolver's Service to the inventory, or check that bulkhead status lists the workload's resolvers; if it does not, set resolvers in the daemon's configuration")
+		fix("add the resolver's Service to the inventory, or check that bulkhead status lists the workload's resolvers; " +
+			"if it does not, set resolvers in the daemon's configuration")
 }
 
 // clusterName reports a DNS name peer that is the cluster-internal name of a Service.

@@ -9,7 +9,8 @@ import (
 func (l *linter) derivedLabels() {
 	l.everySelector(func(p *policy.Policy, scope string, u use) {
 		if scope == "workloads" && identity.IsDerivedLabel(u.key) && !p.Native() {
-			l.add(p, u.keyPath, checkDerived, "a %s does not see the derived label %s, only a pod's own label with that key", p.Kind, u.key).
+			l.add(p, u.keyPath, checkDerived, "a %s does not see the derived label %s, only a pod's own label with that key",
+				p.Kind, u.key).
 				fix("use a %s, or select a label of the pod template", policy.KindPolicy)
 		}
 	})

@@ -158,7 +158,8 @@ func (l *linter) dns(p *policy.Policy) {
 func (l *linter) reportNoDNS(p *policy.Policy) {
 	port := l.dnsPorts[0]
 	configKnown := l.view != nil && l.options.Strict
-	f := l.add(p, "spec.egress", checkDNS, "egress is isolated and no rule lets the workloads query a resolver (UDP and TCP port %d)", port)
+	f := l.add(p, "spec.egress", checkDNS, "egress is isolated and no rule lets the workloads query a resolver (UDP and TCP port %d)",
+		port)
 	if !p.Native() {
 		f.fix("add an egress rule with ports: [{protocol: UDP, port: %d}, {protocol: TCP, port: %d}]", port, port)
 		if configKnown && !l.view.NoDNS {

@@ -14,7 +14,8 @@ func (l *linter) addressGroup(r *rule, path, name string) {
 	if slices.Contains(l.groups, name) {
 		return
 	}
-	f := l.add(r.owner, path+".addressGroup", checkGroup, "AddressGroup %s does not exist, so the peer matches nothing", name).fix("add the AddressGroup")
+	f := l.add(r.owner, path+".addressGroup", checkGroup, "AddressGroup %s does not exist, so the peer matches nothing", name).
+		fix("add the AddressGroup")
 	if near := policy.Nearest(name, l.groups); near != "" {
 		f.fix("write %s", near).replace(name, near)
 	}
@@ -48,7 +49,8 @@ func (l *linter) apiServerPort(r *rule, p ports, path string) bool {
 	}
 	for _, e := range l.view.APIServer() {
 		if !singlePort(e.Protocol, int32(e.Port)).within(r.ports) {
-			f := l.add(r.owner, path, checkServicePort, "%d is the port of Service default/kubernetes; the API server listens on %d", p.low, e.Port)
+			f := l.add(r.owner, path, checkServicePort, "%d is the port of Service default/kubernetes; the API server listens on %d",
+				p.low, e.Port)
 			f.Service = "default/kubernetes"
 			f.fix("write port: %d", e.Port).replace(fmt.Sprint(p.low), fmt.Sprint(e.Port))
 			return true
@@ -81,7 +83,9 @@ func (l *linter) recorded(s *policy.Set) {
 		for _, r := range l.rules {
 			i := slices.IndexFunc(r.Peers, func(x policy.Peer) bool { return x.Network == policy.NetworkWorld })
 			if i >= 0 && r.peers[i].narrowed && r.subject.match(client) && readPort(port).within(r.ports) {
-				l.add(r.owner, r.peerPath(i), checkWorld, "the recorded edge %s → %s %s is denied: world excludes nodes and the API server", client.Service, l.view.Peer(server), port).
+				l.add(r.owner, r.peerPath(i), checkWorld,
+					"the recorded edge %s → %s %s is denied: world excludes nodes and the API server",
+					client.Service, l.view.Peer(server), port).
 					fix("add an egress rule to {%s} on %s", fix, port)
 			}
 		}

@@ -14,7 +14,8 @@ func Duplicate(p *policy.Policy, first string) Finding {
 
 // Foreign returns the finding for another engine's policy at source ("file:line").
 func Foreign(key policy.Key, source string) Finding {
-	return findingAt(checkForeign, source, key, key.String()+" belongs to another engine and was not checked", "see bulkhead policy convert")
+	return findingAt(checkForeign, source, key, key.String()+" belongs to another engine and was not checked",
+		"see bulkhead policy convert")
 }
 
 func findingAt(check, source string, key policy.Key, message, fix string) Finding {

@@ -14,7 +14,8 @@ var kinds = []Kind{
 		Severity: Error,
 		Title:    "A selector or rule can never match",
 		Why:      "No workload can satisfy the selector, or no connection can match the rule, regardless of what is deployed.",
-		Fix:      "Remove one of the conflicting terms, use a port number for peers without named ports, or use the ICMP version of the block's address family.",
+		Fix: "Remove one of the conflicting terms, use a port number for peers without named ports, " +
+			"or use the ICMP version of the block's address family.",
 	},
 	{
 		ID:       checkExcept,
@@ -41,8 +42,9 @@ var kinds = []Kind{
 		ID:       checkRedundant,
 		Severity: Warning,
 		Title:    "A rule or item is redundant",
-		Why:      "Other rules already give the same verdict for everything that it matches. Across policies this is only a note, because they may be removed independently.",
-		Fix:      "Remove it, unless the rules that cover it may be removed first.",
+		Why: "Other rules already give the same verdict for everything that it matches. " +
+			"Across policies this is only a note, because they may be removed independently.",
+		Fix: "Remove it, unless the rules that cover it may be removed first.",
 	},
 	{
 		ID:       checkCollision,
@@ -65,7 +67,8 @@ var kinds = []Kind{
 		Needs:    true,
 		Title:    "The policy selects no workloads",
 		Why:      "No known workload carries these labels, so it protects nothing.",
-		Fix:      "Correct the labels; the message lists the existing services. With an empty selector this is only a note, because a policy may be applied before its workloads exist.",
+		Fix: "Correct the labels; the message lists the existing services. " +
+			"With an empty selector this is only a note, because a policy may be applied before its workloads exist.",
 	},
 	{
 		ID:       checkNobody,
@@ -73,7 +76,8 @@ var kinds = []Kind{
 		Needs:    true,
 		Title:    "The peer matches no workloads",
 		Why:      "No known workload carries these labels, so the peer admits nothing.",
-		Fix:      "Correct the labels, or add the namespaceSelector to the same list item: a podSelector alone matches only the policy's own namespace.",
+		Fix: "Correct the labels, or add the namespaceSelector to the same list item: " +
+			"a podSelector alone matches only the policy's own namespace.",
 	},
 	{
 		ID:       checkNoNamespace,
@@ -87,15 +91,17 @@ var kinds = []Kind{
 		ID:       checkTypo,
 		Severity: Warning,
 		Title:    "A label that looks mistyped",
-		Why:      "No workload has the label, but a similar one is in use. Without an inventory this is only a note, based on the labels in the other policies.",
-		Fix:      "Write the label that is in use. In an exclusion (NotIn) a mistyped value excludes nothing.",
+		Why: "No workload has the label, but a similar one is in use. " +
+			"Without an inventory this is only a note, based on the labels in the other policies.",
+		Fix: "Write the label that is in use. In an exclusion (NotIn) a mistyped value excludes nothing.",
 	},
 	{
 		ID:       checkDerived,
 		Severity: Warning,
 		Title:    "A Kubernetes policy selects by a derived label",
-		Why:      "Only Policy and GlobalPolicy see the labels that Bulkhead derives. In other kinds the key refers to a label that any pod can set.",
-		Fix:      "Use a Policy, or select a label of the pod template.",
+		Why: "Only Policy and GlobalPolicy see the labels that Bulkhead derives. " +
+			"In other kinds the key refers to a label that any pod can set.",
+		Fix: "Use a Policy, or select a label of the pod template.",
 	},
 	{
 		ID:       checkHostNetwork,
@@ -110,7 +116,8 @@ var kinds = []Kind{
 		Severity: Warning,
 		Title:    "A network that is not configured",
 		Why:      "The peer matches nothing unless the daemon's configuration defines the network.",
-		Fix:      "Correct the name, or add it to networks in the daemon's configuration. This is only a note if that configuration is unavailable.",
+		Fix: "Correct the name, or add it to networks in the daemon's configuration. " +
+			"This is only a note if that configuration is unavailable.",
 	},
 	{
 		ID:       checkService,
@@ -147,8 +154,9 @@ var kinds = []Kind{
 		ID:       checkBlank,
 		Severity: Warning,
 		Title:    "A key has no value",
-		Why:      "A key without a value counts as omitted, and most omitted keys match everything: an empty port is every port, and a policy without podSelector selects every workload in its namespace.",
-		Fix:      "Set the intended value. To select all workloads, write `podSelector: {}` and omit the other keys.",
+		Why: "A key without a value counts as omitted, and most omitted keys match everything: " +
+			"an empty port is every port, and a policy without podSelector selects every workload in its namespace.",
+		Fix: "Set the intended value. To select all workloads, write `podSelector: {}` and omit the other keys.",
 	},
 	{
 		ID:       checkUnused,
@@ -210,15 +218,17 @@ var kinds = []Kind{
 		ID:       checkStray,
 		Severity: Warning,
 		Title:    "One item written as two",
-		Why:      "An extra `- ` separates the ports from their peers, or a port from its protocol. The result allows more than intended: the port for all peers, and all ports for the listed peers.",
-		Fix:      "Remove the `- `. If you do want two rules, put them in separate policies.",
+		Why: "An extra `- ` separates the ports from their peers, or a port from its protocol. " +
+			"The result allows more than intended: the port for all peers, and all ports for the listed peers.",
+		Fix: "Remove the `- `. If you do want two rules, put them in separate policies.",
 	},
 	{
 		ID:       checkDNS,
 		Severity: Warning,
 		Title:    "DNS is not allowed",
 		Why:      "Egress is isolated and no rule allows DNS, so the workload cannot resolve names.",
-		Fix:      "Allow UDP and TCP port 53, or `network: dns` in the native kind. For native policies and in previews this is only a note, because the daemon allows DNS unless allowDNS is false.",
+		Fix: "Allow UDP and TCP port 53, or `network: dns` in the native kind. " +
+			"For native policies and in previews this is only a note, because the daemon allows DNS unless allowDNS is false.",
 	},
 	{
 		ID:       checkDNSDenied,
@@ -262,8 +272,9 @@ var kinds = []Kind{
 		Severity: Warning,
 		Needs:    true,
 		Title:    "A Deny can be bypassed at a port of another node",
-		Why:      "A connection to a node port or host port of another node is evaluated against that node, not against the pod behind it.",
-		Fix:      "Also deny `remoteNodes: {}` on that port, or restrict the ingress of the pods.",
+		Why: "A connection to a node port or host port of another node is evaluated against that node, " +
+			"not against the pod behind it.",
+		Fix: "Also deny `remoteNodes: {}` on that port, or restrict the ingress of the pods.",
 	},
 	{
 		ID:       checkTranslated,
@@ -285,7 +296,8 @@ var kinds = []Kind{
 		Needs:    true,
 		Title:    "DNS names without a known resolver",
 		Why:      "A name's addresses are allowed when a known resolver returns them, but the inventory contains no resolver.",
-		Fix:      "Add the resolver's Service (kube-system/kube-dns) to the inventory. On a node, set resolvers in the daemon's configuration.",
+		Fix: "Add the resolver's Service (kube-system/kube-dns) to the inventory. " +
+			"On a node, set resolvers in the daemon's configuration.",
 	},
 	{
 		ID:       checkMesh,
@@ -293,7 +305,8 @@ var kinds = []Kind{
 		Needs:    true,
 		Title:    "The mesh's tunnel port is closed",
 		Why:      "In an ambient mesh connections arrive on TCP 15008; a policy that allows only other ports blocks them.",
-		Fix:      "Allow TCP 15008 from the mesh's members; the connection inside the tunnel is evaluated in the workload's own namespace.",
+		Fix: "Allow TCP 15008 from the mesh's members; " +
+			"the connection inside the tunnel is evaluated in the workload's own namespace.",
 	},
 	{
 		ID:       checkExpired,
@@ -314,7 +327,8 @@ var kinds = []Kind{
 		Severity: Note,
 		Title:    "An unused rule",
 		Why:      "Unused permissions only benefit an attacker. This check needs the rule counters of a running daemon.",
-		Fix:      "Remove it, or give it an expiry if it is for something rare. `bulkhead policy lint --used` reports rules that no connection has used for 30 days (--idle).",
+		Fix: "Remove it, or give it an expiry if it is for something rare. " +
+			"`bulkhead policy lint --used` reports rules that no connection has used for 30 days (--idle).",
 	},
 	{
 		ID:       checkConverted,
@@ -328,8 +342,9 @@ var kinds = []Kind{
 		Severity: Warning,
 		Needs:    true,
 		Title:    "Recorded traffic to a node relies on network: world",
-		Why:      "Allowing egress to the world does not open nodes or the API server, so this traffic is denied. The check needs --flows.",
-		Fix:      "Add a rule with `apiServer: true` or `nodes: {}` and the port.",
+		Why: "Allowing egress to the world does not open nodes or the API server, so this traffic is denied. " +
+			"The check needs --flows.",
+		Fix: "Add a rule with `apiServer: true` or `nodes: {}` and the port.",
 	},
 	{
 		ID:       checkDuplicate,

@@ -202,7 +202,8 @@ func (l *linter) rule(r *rule) {
 func (l *linter) ignoreList(p *policy.Policy) {
 	for _, name := range ignored(p) {
 		if name != "all" && !slices.Contains(checkNames(), name) {
-			f := l.add(p, "metadata.annotations["+IgnoreAnnotation+"]", checkIgnore, "%s names check %q, which does not exist", IgnoreAnnotation, name)
+			f := l.add(p, "metadata.annotations["+IgnoreAnnotation+"]", checkIgnore, "%s names check %q, which does not exist",
+				IgnoreAnnotation, name)
 			if near := policy.Nearest(name, checkNames()); near != "" {
 				f.fix("write %s", near)
 			} else {
@@ -220,9 +221,11 @@ func (l *linter) expiry(r *rule) {
 	path := r.path() + ".expires"
 	switch left := r.Expires.Sub(l.options.Now); {
 	case left <= 0:
-		l.add(r.owner, path, checkExpired, "the rule expired on %s and has no effect", day(r.Expires)).fix("remove it, or give it a later date")
+		l.add(r.owner, path, checkExpired, "the rule expired on %s and has no effect", day(r.Expires)).
+			fix("remove it, or give it a later date")
 	case left < l.options.Soon:
-		l.add(r.owner, path, checkExpires, "the rule expires on %s, in %s", day(r.Expires), inDays(left)).fix("give it a later date if it is still needed")
+		l.add(r.owner, path, checkExpires, "the rule expires on %s, in %s", day(r.Expires), inDays(left)).
+			fix("give it a later date if it is still needed")
 	}
 }
 

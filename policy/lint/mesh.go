@@ -17,7 +17,9 @@ func (l *linter) mesh(p *policy.Policy) {
 		if !inMesh(w) || l.allowsTunnel(w) {
 			continue
 		}
-		l.add(p, "spec.ingress", checkMesh, "%s/%s is in an ambient mesh, whose connections arrive on TCP %d, and no rule allows that port", w.Namespace, w.Name, meshPort).
+		l.add(p, "spec.ingress", checkMesh,
+			"%s/%s is in an ambient mesh, whose connections arrive on TCP %d, and no rule allows that port",
+			w.Namespace, w.Name, meshPort).
 			fix("add an ingress rule for {protocol: TCP, port: %d} from the mesh's members", meshPort)
 		return
 	}

@@ -91,7 +91,8 @@ func (l *linter) order() {
 	}
 	o.collisions()
 	if o.pairs > o.options.Bound && len(live) > 0 {
-		l.add(live[0].owner, "", checkTooMany, "%d rules are too many to compare pairwise; shadowed and redundant ones may be missing", len(live)).
+		l.add(live[0].owner, "", checkTooMany,
+			"%d rules are too many to compare pairwise; shadowed and redundant ones may be missing", len(live)).
 			fix("lint one namespace at a time")
 	}
 }
@@ -201,7 +202,8 @@ func (o *ordering) reportShadowed(r *rule, by []*rule) {
 			fix("remove one of them, or give one policy a lower priority number")
 		return
 	}
-	f := o.add(r.owner, r.path(), checkShadowed, "it never takes effect: everything that it %s is %s earlier by %s", verbs[r.Action], participles[first.Action], names(by))
+	f := o.add(r.owner, r.path(), checkShadowed, "it never takes effect: everything that it %s is %s earlier by %s",
+		verbs[r.Action], participles[first.Action], names(by))
 	if r.tier() == first.tier() {
 		f.fix("remove it, or raise its precedence")
 	} else {
@@ -225,7 +227,8 @@ func names[T fmt.Stringer](list []T) string {
 }
 
 func (o *ordering) redundant(r *rule, by []*rule) {
-	f := o.add(r.owner, r.path(), checkRedundant, "everything that it %s is %s already by %s", verbs[r.Action], participles[r.Action], names(by))
+	f := o.add(r.owner, r.path(), checkRedundant, "everything that it %s is %s already by %s",
+		verbs[r.Action], participles[r.Action], names(by))
 	f.fix("remove it, unless the others may be removed first")
 	if slices.ContainsFunc(by, func(b *rule) bool { return b.owner != r.owner }) {
 		f.as(Note)
@@ -293,7 +296,9 @@ func (o *ordering) collisions() {
 					continue
 				}
 				reported[pair] = true
-				o.add(a.owner, "spec.priority", checkCollision, "%s and %s have the same priority %d and different verdicts; they are evaluated in order of name", a, b, a.owner.Spec.Priority).
+				o.add(a.owner, "spec.priority", checkCollision,
+					"%s and %s have the same priority %d and different verdicts; they are evaluated in order of name",
+					a, b, a.owner.Spec.Priority).
 					fix("give one of them another priority")
 			}
 		}

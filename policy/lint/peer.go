@@ -85,7 +85,8 @@ func (l *linter) podPeer(r *rule, path string, x policy.Peer, p peer) {
 	}
 	switch {
 	case hosts > 0:
-		l.add(r.owner, at, checkHostNetwork, "%s matches only workloads in their node's network (%d); they are known by the node's address", x, hosts).
+		l.add(r.owner, at, checkHostNetwork,
+			"%s matches only workloads in their node's network (%d); they are known by the node's address", x, hosts).
 			fix("in a %s use nodes: {} or network: node, elsewhere an ipBlock of the nodes' addresses", policy.KindPolicy)
 	case x.NamespaceSelector == nil && l.outsideView(r.owner):
 	case l.noNamespace(r.owner, namespaces, x.NamespaceSelector, p.pods.namespaces):
@@ -108,7 +109,9 @@ func (l *linter) otherNamespaceHint(x policy.Peer, p *policy.Policy) string {
 	own := readLabels(x.PodSelector)
 	for _, w := range l.candidates(pods{own: own}) {
 		if !w.HostNetwork && own.matchesPod(w) {
-			return fmt.Sprintf(" of namespace %s; namespace %s has some, and a podSelector alone matches only the policy's own namespace: add namespaceSelector: {matchLabels: {%s: %s}} to the same list item",
+			return fmt.Sprintf(" of namespace %s; namespace %s has some, "+
+				"and a podSelector alone matches only the policy's own namespace: "+
+				"add namespaceSelector: {matchLabels: {%s: %s}} to the same list item",
 				p.Namespace, w.Namespace, nameLabel, w.Namespace)
 		}
 	}
@@ -125,7 +128,8 @@ func (l *linter) network(r *rule, path, name string) {
 		return
 	}
 	near := policy.Nearest(name, known)
-	f := l.add(r.owner, path+".network", checkNetwork, "network %q is not built in (%s); the peer matches nothing unless the daemon's configuration defines it",
+	f := l.add(r.owner, path+".network", checkNetwork,
+		"network %q is not built in (%s); the peer matches nothing unless the daemon's configuration defines it",
 		name, strings.Join(builtIn, ", "))
 	switch {
 	case near != "":

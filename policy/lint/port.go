@@ -43,10 +43,12 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 	path := r.portPath(i)
 	switch {
 	case p.name != "" && r.dir == policy.Egress && !slices.ContainsFunc(r.peers, hasNames):
-		l.add(r.owner, path+".port", checkNever, "port name %q is resolved against the server's container ports, and these peers are not workloads", p.name).
+		l.add(r.owner, path+".port", checkNever,
+			"port name %q is resolved against the server's container ports, and these peers are not workloads", p.name).
 			fix("write the port's number")
 	case p.protocol.IsICMP() && l.otherFamily(r, p.protocol):
-		l.add(r.owner, path+".protocol", checkNever, "%s does not apply to these peers, which are all in the other address family", p.protocol).
+		l.add(r.owner, path+".protocol", checkNever, "%s does not apply to these peers, which are all in the other address family",
+			p.protocol).
 			fix("write %s", otherICMP(p.protocol)).replace(p.protocol.String(), otherICMP(p.protocol).String())
 	case l.apiServerPort(r, p, path+".port"):
 	case !known || len(servers) == 0:
@@ -164,7 +166,8 @@ func (l *linter) servicePort(r *rule, x policy.Port, p ports, path string, serve
 			continue
 		}
 		service := l.view.ServiceAt(key)
-		f := l.add(r.owner, path, checkServicePort, "%d is the port of Service %s; its pods listen on %s", p.low, service, strings.Join(targets, ", "))
+		f := l.add(r.owner, path, checkServicePort, "%d is the port of Service %s; its pods listen on %s",
+			p.low, service, strings.Join(targets, ", "))
 		f.Service = service
 		f.fix("write port: %s", targets[0])
 		if len(targets) == 1 {

@@ -22,10 +22,12 @@ func (l *linter) blank(p *policy.Policy) {
 	for _, path := range p.Blank {
 		switch _, label, isLabel := strings.Cut(path, ".matchLabels["); {
 		case path == "spec.podSelector":
-			l.add(p, path, checkBlank, "podSelector is missing: the policy selects every workload%s", namespaceSuffix(p)).fix("add a selector, or write podSelector: {}")
+			l.add(p, path, checkBlank, "podSelector is missing: the policy selects every workload%s", namespaceSuffix(p)).
+				fix("add a selector, or write podSelector: {}")
 		case isLabel:
 			label = strings.TrimSuffix(label, "]")
-			l.add(p, path, checkBlank, "label %s has no value, so only an empty value matches", label).fix("write the value, or for any value matchExpressions: [{key: %s, operator: Exists}]", label)
+			l.add(p, path, checkBlank, "label %s has no value, so only an empty value matches", label).
+				fix("write the value, or for any value matchExpressions: [{key: %s, operator: Exists}]", label)
 		default:
 			key := path[strings.LastIndexByte(path, '.')+1:]
 			effect := "it limits nothing"
@@ -209,7 +211,8 @@ func (l *linter) noNamespace(p *policy.Policy, path string, s *metav1.LabelSelec
 	}
 	if !l.typos(p, path, s, l.known.namespaceLabels) && !l.options.Partial {
 		l.add(p, path, checkNoNamespace, "%s matches no namespace that has workloads", formatSelector(s)).
-			fix("correct the labels; a namespace's name is label %s, and those with workloads are %s", nameLabel, firstFew(l.known.namespaces))
+			fix("correct the labels; a namespace's name is label %s, and those with workloads are %s",
+				nameLabel, firstFew(l.known.namespaces))
 	}
 	return true
 }

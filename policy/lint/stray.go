@@ -24,7 +24,8 @@ func (l *linter) strayRule(r *rule) bool {
 		if i > r.position {
 			key = "from"
 		}
-		l.add(r.owner, r.path(), checkStray, "two rules: this one opens %s from any peer, the other every port from its peers", names(r.Ports)).
+		l.add(r.owner, r.path(), checkStray, "two rules: this one opens %s from any peer, the other every port from its peers",
+			names(r.Ports)).
 			fix(`if these peers and ports belong together, remove the "- " before %s`, key)
 		return true
 	}

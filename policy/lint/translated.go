@@ -98,7 +98,8 @@ func (l *linter) bypass(s *policy.Set, r *rule, client *identity.Workload, expos
 		c.Server = l.view.Peer(e.key.Addr)
 		c.Port = e.key.Port
 		if to := c.Destination(l.view); to.Remote && s.Evaluate(l.view, c).Verdict == policy.Allow {
-			l.add(r.owner, r.path(), checkNodePort, "%s still reaches %s at the %s %s/%d of another node, such as %s", client.Service, server, to.Path, c.Protocol, c.Port, to.Node).
+			l.add(r.owner, r.path(), checkNodePort, "%s still reaches %s at the %s %s/%d of another node, such as %s",
+				client.Service, server, to.Path, c.Protocol, c.Port, to.Node).
 				fix("also deny `remoteNodes: {}` on %s/%d, or restrict the ingress of %s", c.Protocol, c.Port, server)
 			return
 		}
@@ -123,7 +124,8 @@ func (l *linter) metadataRedirect(r *rule, path string, block netip.Prefix) {
 			return
 		}
 	}
-	l.add(r.owner, path, checkTranslated, "GKE redirects metadata requests to %s after they have left the pod, so this peer does not match them", block.Addr()).
+	l.add(r.owner, path, checkTranslated,
+		"GKE redirects metadata requests to %s after they have left the pod, so this peer does not match them", block.Addr()).
 		fix("add a rule for %s on TCP/80, and on TCP/8080 if this rule has port 987", gkeMetadata)
 }
 

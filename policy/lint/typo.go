@@ -107,7 +107,8 @@ func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
 		if near == "" {
 			return false
 		}
-		l.add(p, u.keyPath, checkTypo, "no workload has label %q, but %q is in use", u.key, near).fix("write %s", near).replace(u.key, near)
+		l.add(p, u.keyPath, checkTypo, "no workload has label %q, but %q is in use", u.key, near).
+			fix("write %s", near).replace(u.key, near)
 		return true
 	}
 	if u.value == "" || slices.Contains(values, u.value) {
@@ -117,7 +118,8 @@ func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
 	if near == "" {
 		return false
 	}
-	l.add(p, u.path, checkTypo, "no workload has label %s=%s; %s=%s is in use", u.key, u.value, u.key, near).fix("write %s", near).replace(u.value, near)
+	l.add(p, u.path, checkTypo, "no workload has label %s=%s; %s=%s is in use", u.key, u.value, u.key, near).
+		fix("write %s", near).replace(u.value, near)
 	return true
 }
 

@@ -30,10 +30,12 @@ func (l *linter) types(p *policy.Policy) {
 	allows := slices.ContainsFunc(p.Spec.Egress, func(r policy.Rule) bool { return r.Action != policy.ActionDeny })
 	switch {
 	case allows && len(p.Spec.Ingress) == 0:
-		l.add(p, "spec", checkImplicit, "without policyTypes the policy isolates ingress as well, and without ingress rules denies all of it").
+		l.add(p, "spec", checkImplicit,
+			"without policyTypes the policy isolates ingress as well, and without ingress rules denies all of it").
 			fix("add policyTypes: [Egress], or [Ingress, Egress] if that is meant")
 	case len(p.Spec.Egress) == 0 && writesEgress(p):
-		l.add(p, "spec.egress", checkEmptyEgress, "an empty egress list without policyTypes does not isolate egress: everything may go out").
+		l.add(p, "spec.egress", checkEmptyEgress,
+			"an empty egress list without policyTypes does not isolate egress: everything may go out").
 			fix("add policyTypes: [Ingress, Egress] to deny it, or remove egress")
 	}
 }
@@ -80,7 +82,8 @@ func (l *linter) width(r *rule) {
 	for i, p := range r.peers {
 		switch {
 		case p.isWorld():
-			l.add(r.owner, r.peerPath(i), checkWide, "%s on every port", r.Peers[i]).fix("name the ports, or the blocks that are meant")
+			l.add(r.owner, r.peerPath(i), checkWide, "%s on every port", r.Peers[i]).
+				fix("name the ports, or the blocks that are meant")
 		case p.kind == policy.PeerPods && !p.narrowed && p.pods.namespaces.matchesAll() && p.pods.own.matchesAll():
 			l.add(r.owner, r.peerPath(i), checkWholeCluster, "every workload of every namespace on every port").
 				fix("name the namespaces, or the ports, if not all are meant")
@@ -98,7 +101,8 @@ func (l *linter) withoutPeers(r *rule) {
 			f.as(Note) // this equals not isolating egress, and many charts do it by default
 		}
 	} else if !r.onlyDNS() && !l.strayRule(r) {
-		l.add(r.owner, r.path(), checkEverybody, "the rule opens %s %s any peer, inside and outside of the cluster", names(r.Ports), key).
+		l.add(r.owner, r.path(), checkEverybody, "the rule opens %s %s any peer, inside and outside of the cluster",
+			names(r.Ports), key).
 			fix("list the peers under %s, unless the port is meant to be public", key)
 	}
 }
@@ -140,7 +144,8 @@ func (l *linter) eitherOr(r *rule) {
 		onlyNamespaces := a.NamespaceSelector != nil && a.PodSelector == nil
 		onlyPods := b.PodSelector != nil && b.NamespaceSelector == nil
 		if onlyNamespaces && onlyPods {
-			l.add(r.owner, r.peerPath(i), checkOr, "two list items: all workloads of %s, and besides them %s of the policy's own namespace", a, b).
+			l.add(r.owner, r.peerPath(i), checkOr,
+				"two list items: all workloads of %s, and besides them %s of the policy's own namespace", a, b).
 				fix(`if "these pods of these namespaces" is meant, remove the "- " before podSelector`)
 		}
 	}

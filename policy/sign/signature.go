@@ -55,7 +55,8 @@ func (d *Document) Signature() (Signature, error) {
 	}
 	raw, err := base64.RawURLEncoding.DecodeString(parts[3])
 	if err != nil || len(raw) != ed25519.SignatureSize {
-		return Signature{}, fmt.Errorf("annotation %s: not a signature of %d bytes in base64: %w", Annotation, ed25519.SignatureSize, ErrForged)
+		return Signature{}, fmt.Errorf("annotation %s: not a signature of %d bytes in base64: %w",
+			Annotation, ed25519.SignatureSize, ErrForged)
 	}
 	return Signature{Key: parts[1], At: at.UTC(), Cluster: d.annotation(ClusterAnnotation), bytes: raw}, nil
 }

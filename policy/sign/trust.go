@@ -41,7 +41,8 @@ func TrustIn(keys ...ed25519.PublicKey) Trust {
 func ParsePublic(text string) (ed25519.PublicKey, error) {
 	raw, err := base64.StdEncoding.DecodeString(strings.TrimSpace(text))
 	if err != nil || len(raw) != ed25519.PublicKeySize {
-		return nil, fmt.Errorf("not an ed25519 public key: want %d bytes in base64, from bulkhead policy keygen", ed25519.PublicKeySize)
+		return nil, fmt.Errorf("not an ed25519 public key: want %d bytes in base64, from bulkhead policy keygen",
+			ed25519.PublicKeySize)
 	}
 	return raw, nil
 }

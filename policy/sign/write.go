@@ -79,7 +79,8 @@ func (d *Document) withSignature(s Signature, public ed25519.PublicKey) ([]byte,
 			return out, nil
 		}
 	}
-	return nil, errors.New("the signature cannot be written into metadata.annotations; write the document as plain YAML in block style")
+	return nil, errors.New("the signature cannot be written into metadata.annotations; " +
+		"write the document as plain YAML in block style")
 }
 
 func (d *Document) listError() error {

@@ -89,18 +89,18 @@ func ParseProbes(name string, data []byte) ([]Probe, error) {
 
 // probeReader decodes probes and tracks the current line.
 type probeReader struct {
-	name string
-	data []byte
-	dec  *json.Decoder
-	line int   // line number of the byte at offset at
-	at   int64 // offset up to which lines were counted
+	name    string
+	data    []byte
+	dec     *json.Decoder
+	line    int   // line number of the byte at the offset counted
+	counted int64 // offset up to which lines were counted
 }
 
 // place returns "name:line" for a byte offset. It must be called with ascending offsets.
 func (r *probeReader) place(offset int64) string {
-	offset = min(max(offset, r.at), int64(len(r.data)))
-	r.line += bytes.Count(r.data[r.at:offset], []byte{'\n'})
-	r.at = offset
+	offset = min(max(offset, r.counted), int64(len(r.data)))
+	r.line += bytes.Count(r.data[r.counted:offset], []byte{'\n'})
+	r.counted = offset
 	return fmt.Sprintf("%s:%d", r.name, r.line)
 }
 

@@ -40,16 +40,19 @@ func (c *conversion) cluster() {
 	}
 	isolating := len(explicitTypes(p)) > 0
 	if isolating {
-		c.lose("spec", "namespace policies are additive and take precedence over the Baseline tier; this policy applies only if none of them isolates the pod", "written in the Baseline tier, with a final deny-all rule")
+		c.lose("spec", "namespace policies are additive and take precedence over the Baseline tier; "+
+			"this policy applies only if none of them isolates the pod", "written in the Baseline tier, with a final deny-all rule")
 	} else {
 		out.Spec.Tier = policy.AdminTier
-		c.lose("spec", "a denial of the Admin tier overrules every policy of the namespace", fmt.Sprintf("written in the Admin tier with priority %d", out.Spec.Priority))
+		c.lose("spec", "a denial of the Admin tier overrules every policy of the namespace",
+			fmt.Sprintf("written in the Admin tier with priority %d", out.Spec.Priority))
 	}
 	out.Spec.Ingress = c.ordered(policy.Ingress)
 	out.Spec.Egress = c.ordered(policy.Egress)
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		if n := len(out.Rules(d)); n > maxItems {
-			c.lose("spec."+d.String(), fmt.Sprintf("%d rules, and a ClusterNetworkPolicy has at most %d", n, maxItems), "nothing was written; split the policy")
+			c.lose("spec."+d.String(), fmt.Sprintf("%d rules, and a ClusterNetworkPolicy has at most %d", n, maxItems),
+				"nothing was written; split the policy")
 			return
 		}
 	}
@@ -69,7 +72,8 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 	for i, r := range c.source.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		if !r.Expires.IsZero() && r.Action == policy.ActionAllow {
-			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
+			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire",
+				"the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
 			continue
 		} else if !r.Expires.IsZero() {
 			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire", "the deny rule is written without an expiry")
@@ -97,7 +101,8 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 func (c *conversion) denyRest(d policy.Direction) policy.Rule {
 	rule := policy.Rule{Name: "deny-the-rest", Action: policy.ActionDeny, Peers: everyPod()}
 	if d == policy.Ingress {
-		c.lose("spec.ingress", "a ClusterNetworkPolicy denies ingress from pods only, not from outside of the cluster", "the final deny rule covers all namespaces")
+		c.lose("spec.ingress", "a ClusterNetworkPolicy denies ingress from pods only, not from outside of the cluster",
+			"the final deny rule covers all namespaces")
 		return rule
 	}
 	rule.Peers = append(rule.Peers, blocks("0.0.0.0/0", "::/0")...)
@@ -119,7 +124,8 @@ func (c *conversion) clusterRule(path string, d policy.Direction, r policy.Rule)
 	if len(r.Peers) == 0 {
 		out.Peers = everyPod()
 		if d == policy.Ingress {
-			c.lose(path, "ClusterNetworkPolicy ingress can match only pods, not all sources", "written as every pod of every namespace")
+			c.lose(path, "ClusterNetworkPolicy ingress can match only pods, not all sources",
+				"written as every pod of every namespace")
 		} else {
 			out.Peers = append(out.Peers, blocks("0.0.0.0/0", "::/0")...)
 		}
@@ -136,7 +142,8 @@ func (c *conversion) everyProtocol(path string, in []policy.Port) []policy.Port 
 			out = append(out, x)
 			continue
 		}
-		c.lose(fmt.Sprintf("%s.ports[%d]", path, i), "a ClusterNetworkPolicy's named port matches any protocol", "written without the protocol")
+		c.lose(fmt.Sprintf("%s.ports[%d]", path, i), "a ClusterNetworkPolicy's named port matches any protocol",
+			"written without the protocol")
 		for _, protocol := range []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP} {
 			out = append(out, policy.PortName(protocol, x.Port.StrVal))
 		}

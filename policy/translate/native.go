@@ -11,7 +11,8 @@ import (
 
 // notCarried lists the annotations that a conversion drops, because spec.mode and spec.onDeny
 // replace them or they refer to the original text.
-var notCarried = []string{policy.ModeAnnotation, policy.OnDenyAnnotation, sign.Annotation, "kubectl.kubernetes.io/last-applied-configuration"}
+var notCarried = []string{policy.ModeAnnotation, policy.OnDenyAnnotation, sign.Annotation,
+	"kubectl.kubernetes.io/last-applied-configuration"}
 
 // carriedAnnotations returns the annotations that remain valid in another kind.
 func carriedAnnotations(in map[string]string) map[string]string {
@@ -45,9 +46,11 @@ func (c *conversion) namespaces(kind string) {
 	out := c.renamed(kind, "")
 	if p.Spec.Tier == policy.BaselineTier {
 		out.Spec.Priority = networkPolicyPriority
-		c.lose("spec.tier", "namespace policies are evaluated before the Baseline tier, not after it", "written with priority 1000, after all others of the namespace")
+		c.lose("spec.tier", "namespace policies are evaluated before the Baseline tier, not after it",
+			"written with priority 1000, after all others of the namespace")
 	} else {
-		c.lose("spec.tier", "namespace policies are evaluated after the Admin tier, which can override them", "written with its own priority, before most others of the namespace")
+		c.lose("spec.tier", "namespace policies are evaluated after the Admin tier, which can override them",
+			"written with its own priority, before most others of the namespace")
 	}
 	out.Spec.NamespaceSelector = nil
 	out.Spec.Tier = policy.NamespaceTier

@@ -17,7 +17,8 @@ func (c *conversion) networkPolicy() {
 	p := c.source
 	types := explicitTypes(p)
 	if len(types) == 0 {
-		c.lose("spec", "a NetworkPolicy cannot deny without isolating", "nothing was written; remove the denied traffic from the policies that allow it")
+		c.lose("spec", "a NetworkPolicy cannot deny without isolating",
+			"nothing was written; remove the denied traffic from the policies that allow it")
 		return
 	}
 	out := c.renamed(policy.KindNetworkPolicy, p.Namespace)
@@ -49,10 +50,12 @@ func (c *conversion) removeNativeSettings(out *policy.Policy) {
 // loseAnnotatedSettings records the settings that become annotations, which other engines ignore.
 func (c *conversion) loseAnnotatedSettings() {
 	if c.source.Shadow {
-		c.lose("spec.mode", "only Bulkhead reads annotation "+policy.ModeAnnotation+"; every other engine would enforce the policy", "written as that annotation")
+		c.lose("spec.mode", "only Bulkhead reads annotation "+policy.ModeAnnotation+"; every other engine would enforce the policy",
+			"written as that annotation")
 	}
 	if c.source.Spec.OnDeny != policy.OnDenyDefault {
-		c.lose("spec.onDeny", "only Bulkhead reads annotation "+policy.OnDenyAnnotation+"; other engines drop denied packets", "written as that annotation")
+		c.lose("spec.onDeny", "only Bulkhead reads annotation "+policy.OnDenyAnnotation+"; other engines drop denied packets",
+			"written as that annotation")
 	}
 }
 
@@ -66,10 +69,12 @@ func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
 		switch {
 		case r.Action == policy.ActionDeny:
-			c.lose(path+".action", "NetworkPolicies only allow", "the deny rule is left out; traffic that other rules allow stays allowed")
+			c.lose(path+".action", "NetworkPolicies only allow",
+				"the deny rule is left out; traffic that other rules allow stays allowed")
 			continue
 		case !r.Expires.IsZero():
-			c.lose(path+".expires", "a NetworkPolicy rule cannot expire", "the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
+			c.lose(path+".expires", "a NetworkPolicy rule cannot expire",
+				"the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
 			continue
 		}
 		peers, peersLeft := c.peers(path, d, r.Peers, c.plainPeer)
@@ -135,20 +140,25 @@ func (c *conversion) plainNetwork(path string, d policy.Direction, name string) 
 		return everyPod()
 	case policy.NetworkNode:
 		if d == policy.Ingress {
-			c.lose(path, "a NetworkPolicy cannot select the node", "the peer is left out; the node can always connect to its own pods")
+			c.lose(path, "a NetworkPolicy cannot select the node",
+				"the peer is left out; the node can always connect to its own pods")
 		} else {
-			c.lose(path, "a NetworkPolicy cannot select the node", "the peer is left out; an ipBlock of the nodes' addresses is the closest equivalent")
+			c.lose(path, "a NetworkPolicy cannot select the node",
+				"the peer is left out; an ipBlock of the nodes' addresses is the closest equivalent")
 		}
 	case policy.NetworkDNS:
-		c.lose(path, "a NetworkPolicy cannot select the workload's resolvers", "written as the pods with k8s-app=kube-dns of kube-system")
+		c.lose(path, "a NetworkPolicy cannot select the workload's resolvers",
+			"written as the pods with k8s-app=kube-dns of kube-system")
 		return []policy.Peer{{
 			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{nameLabel: "kube-system"}},
 			PodSelector:       &metav1.LabelSelector{MatchLabels: map[string]string{"k8s-app": "kube-dns"}},
 		}}
 	case policy.NetworkWorld:
-		c.lose(path, "a NetworkPolicy has no peer for everything outside the cluster", "the peer is left out; ipBlock 0.0.0.0/0 with the cluster's own ranges as except is the closest equivalent")
+		c.lose(path, "a NetworkPolicy has no peer for everything outside the cluster",
+			"the peer is left out; ipBlock 0.0.0.0/0 with the cluster's own ranges as except is the closest equivalent")
 	default:
-		c.lose(path, fmt.Sprintf("network %q is defined only in the daemon's configuration", name), "the peer is left out; write ipBlocks of its ranges")
+		c.lose(path, fmt.Sprintf("network %q is defined only in the daemon's configuration", name),
+			"the peer is left out; write ipBlocks of its ranges")
 	}
 	return nil
 }
@@ -165,7 +175,8 @@ func blocks(cidrs ...string) []policy.Peer {
 func (c *conversion) ports(path string, in []policy.Port) (out []policy.Port, ok bool) {
 	for i, x := range in {
 		if x.Protocol != 0 && !x.Protocol.HasPorts() {
-			c.lose(fmt.Sprintf("%s.ports[%d].protocol", path, i), fmt.Sprintf("the target kind does not support protocol %s", x.Protocol.Name()),
+			c.lose(fmt.Sprintf("%s.ports[%d].protocol", path, i),
+				fmt.Sprintf("the target kind does not support protocol %s", x.Protocol.Name()),
 				"the port is left out; ICMP errors related to a connection still pass")
 			continue
 		}

@@ -53,7 +53,8 @@ func (c *Converter) calicoPass(v value) policy.Action {
 	const why = "the input has policies of another tier, which may decide after Pass"
 	switch {
 	case !c.hasOtherTiers():
-		v.report(Exact, "converted to Allow, assuming that no tier or Baseline policy follows: the namespace's profile then allows everything")
+		v.report(Exact,
+			"converted to Allow, assuming that no tier or Baseline policy follows: the namespace's profile then allows everything")
 	case c.options.AllowLooser:
 		v.report(Looser, "%s; converted to Allow", why)
 	default:

@@ -179,7 +179,8 @@ func (r ruleContext) calicoNegated(v value, within, except []netip.Prefix) (name
 	switch {
 	case !r.mayBeInCluster(excluded):
 	case r.selectsNoPod(terms):
-		not.report(Exact, "converted to addresses, assuming that it matches no pod, as in the input; the members of network sets were copied")
+		not.report(Exact,
+			"converted to addresses, assuming that it matches no pod, as in the input; the members of network sets were copied")
 		return nil, blockPeers(within, slices.Concat(except, excluded), false)
 	case !r.ignore(not, "excludes addresses that may be in the cluster, and pods cannot be selected by both label and address; "+
 		"if it matches no pod, add the pods with -f"):
@@ -196,7 +197,8 @@ func (r ruleContext) calicoSelected(v value, within, except []netip.Prefix) (pod
 	sets := r.networkSets(v, terms)
 	hosts := r.hostEndpoints(terms)
 	if r.action == policy.ActionDeny && len(r.groups) == 0 && v.get("selector").filled() {
-		v.get("selector").report(Exact, "matches only pods, because the input has no network sets; if the cluster has any, add them with -f")
+		v.get("selector").report(Exact,
+			"matches only pods, because the input has no network sets; if the cluster has any, add them with -f")
 	}
 	for _, g := range sets {
 		addresses = append(addresses, r.groupPeers(v, g, within, except)...)

@@ -12,7 +12,8 @@ import (
 // Policies of equal order are sorted by a text whose form depends on the version of Calico. The output follows
 // Calico 3.32, and a tie is reported if it can decide a connection and an earlier version breaks it differently.
 
-const versionAdvice = "converted as in Calico 3.32, but 3.30 and earlier can evaluate them in the opposite order; set different orders"
+const versionAdvice = "converted as in Calico 3.32, but 3.30 and earlier can evaluate them in the opposite order; " +
+	"set different orders"
 
 func isKubernetes(o *object) bool { return o.group == kubernetesGroup }
 

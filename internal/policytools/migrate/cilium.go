@@ -11,7 +11,8 @@ func (c *Converter) convertCilium(o *object) {
 	o.root.only("apiVersion", "kind", "metadata", "spec", "specs", "status")
 	for _, v := range o.root.get("status").get("conditions").items() {
 		if v.get("type").text() == "Valid" && v.get("status").text() == "False" {
-			v.report(NotConvertible, "Cilium rejected this policy and does not enforce it: %s; correct or delete it", v.get("message").text())
+			v.report(NotConvertible, "Cilium rejected this policy and does not enforce it: %s; correct or delete it",
+				v.get("message").text())
 		}
 	}
 	specs := o.root.get("specs").items()
@@ -50,7 +51,8 @@ func (c *Converter) ciliumDirection(spec value, subject term, dir policy.Directi
 		wantsIsolation = defaultDeny.boolean()
 	}
 	if wantsIsolation && !hasRules {
-		spec.report(Exact, "has no %s rules, so that direction is not isolated, as in Cilium; to isolate it, write %s: [{}]", dir, dir)
+		spec.report(Exact, "has no %s rules, so that direction is not isolated, as in Cilium; to isolate it, write %s: [{}]",
+			dir, dir)
 	}
 	var rules []policy.Rule
 	for _, v := range deny {
@@ -132,7 +134,8 @@ func (r ruleContext) ciliumRemote(v value) ciliumRemote {
 	}
 	v.only(known...)
 	if len(remote.lists) > 1 {
-		v.report(NotConvertible, "Cilium rejects a rule that combines %s; make them separate rules", strings.Join(remote.lists, " and "))
+		v.report(NotConvertible, "Cilium rejects a rule that combines %s; make them separate rules",
+			strings.Join(remote.lists, " and "))
 	}
 	if requires := v.get(prefix + "Requires"); requires.filled() {
 		requires.report(NotConvertible, "restricts other policies as well; add its labels to their selectors")

@@ -46,7 +46,8 @@ func (o *object) emit(t target, dir policy.Direction, rules ...policy.Rule) {
 	for _, r := range rules {
 		o.size += conditions(r)
 		if o.size > maxConditions {
-			o.root.report(NotConvertible, "expands to more than %d conditions; use fewer alternatives in its selectors, or split it", maxConditions)
+			o.root.report(NotConvertible, "expands to more than %d conditions; use fewer alternatives in its selectors, or split it",
+				maxConditions)
 			return
 		}
 		r.Peers = simplify(r.Peers)

@@ -111,7 +111,8 @@ func (o *object) decode(doc manifest.Document, n *yaml.Node) {
 	}
 	if o.Namespace = meta.get("namespace").text(); o.Namespace == "" {
 		o.Namespace = cmp.Or(selectedNamespace(o.root.get("spec")), policy.DefaultNamespace)
-		meta.report(Exact, "namespace is missing; assuming %s; if Kustomize, Flux or Helm sets it, convert the rendered files", o.Namespace)
+		meta.report(Exact, "namespace is missing; assuming %s; if Kustomize, Flux or Helm sets it, convert the rendered files",
+			o.Namespace)
 	}
 }
 

@@ -155,7 +155,8 @@ func (x *policyMapper) noteLabels(p *policy.Policy) {
 	}
 	for _, s := range selectors {
 		if len(x.namespaces) > 0 && mentions(s, func(key string) bool { return key != corev1.LabelMetadataName }) {
-			x.notes = append(x.notes, p.Key().String()+" selects namespaces by a label, which is not mapped; check that it fits the target")
+			x.notes = append(x.notes,
+				p.Key().String()+" selects namespaces by a label, which is not mapped; check that it fits the target")
 		}
 	}
 }
