@@ -9,6 +9,22 @@ import (
 	"syscall"
 )
 
+// Error is the body of every response that is not 2xx.
+type Error struct {
+	Status  int    `json:"-"`
+	Code    string `json:"code"`              // one of the constants in errors.go
+	Message string `json:"message"`           // a sentence, with file:line:column if applicable
+	Details string `json:"details,omitempty"` // the cause
+	Patch   string `json:"patch,omitempty"`   // from `kubectl bulkhead`: the refused change as YAML, to commit to Git
+}
+
+func (e *Error) Error() string {
+	if e.Details == "" {
+		return e.Message
+	}
+	return e.Message + ": " + e.Details
+}
+
 // Codes of an [Error], and the HTTP status of each.
 const (
 	BadRequest = "bad-request" // 400: the request is invalid; retrying will not help

@@ -125,7 +125,7 @@ func refine(portRanges []portRange, at cuts, out []portRange) []portRange {
 	return out
 }
 
-// split appends to out the parts of c between the cuts, none of which may precede c's first protocol.
+// split appends to out the parts of c between the cuts, which must start at c's first protocol or later.
 func (c portRange) split(at cuts, out []portRange) []portRange {
 	for len(at) > 0 && at[0].protocol <= c.to {
 		protocol := at[0].protocol

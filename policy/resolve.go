@@ -177,9 +177,9 @@ func (f *resolution) block(x *block, own []ruleMatch, around []portRange) {
 		apply(portRanges, &own[i])
 	}
 	f.reopen(p, portRanges, true)
-	namesMayAllow := f.deniedAfterNames(portRanges)
-	x.denies = !namesMayAllow && slices.ContainsFunc(portRanges, f.needsDenyEntry)
-	if namesMayAllow || x.allowedInside.IsValid() {
+	afterNames := f.deniedAfterNames(portRanges)
+	x.denies = !afterNames && slices.ContainsFunc(portRanges, f.needsDenyEntry)
+	if afterNames || x.allowedInside.IsValid() {
 		f.punchHoles(p, portRanges)
 		f.blockedNames(p, portRanges)
 	} else {

@@ -260,8 +260,8 @@ func decider(d policy.Decision) (policy.Direction, string, string) {
 }
 
 // addRulesTo records the deciding and Pass rules of both sides.
-func (result *evaluation) addRulesTo(rules map[string]bool) {
-	for _, s := range []policy.SideDecision{result.Egress, result.Ingress} {
+func (e *evaluation) addRulesTo(rules map[string]bool) {
+	for _, s := range []policy.SideDecision{e.Egress, e.Ingress} {
 		if s.Rule != "" {
 			rules[s.Rule] = true
 		}

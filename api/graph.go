@@ -1,0 +1,103 @@
+package api
+
+import (
+	"time"
+)
+
+// Flow is one row of `bulkhead flows`: a connection, or several aggregated ones.
+type Flow struct {
+	Time        time.Time `json:"time"`
+	Direction   string    `json:"direction"`
+	Workload    string    `json:"workload"`       // namespace/name of the workload that reported
+	Node        string    `json:"node,omitempty"` // of that workload
+	Client      string    `json:"client"`         // service, "node", "dns", network or address
+	ClientIP    string    `json:"clientIP"`
+	Server      string    `json:"server"`
+	ServerIP    string    `json:"serverIP"`
+	Name        string    `json:"serverName,omitempty"` // DNS name under which the client knows the server's address
+	Protocol    string    `json:"protocol"`
+	Port        uint16    `json:"port"`
+	Verdict     string    `json:"verdict"`
+	OnDeny      string    `json:"onDeny,omitempty"` // the action of a denial: "reject" or "drop"
+	Rule        string    `json:"rule,omitempty"`   // the deciding rule
+	Count       uint64    `json:"count"`
+	Event       string    `json:"event"`                 // birth, denied, ended, spoof, raw
+	AppProtocol string    `json:"appProtocol,omitempty"` // the detected application protocol; see Edge
+	Process     *Process  `json:"process,omitempty"`     // of the client, for new, unusual or denied connections
+}
+
+// FlowQuery filters flows. The zero value selects all recent ones.
+type FlowQuery struct {
+	Service string // flows with this service at either end
+	Verdict string // allow, alert or deny
+	Limit   int    // the number of newest flows, or of past flows when following; 0 is the daemon's default
+}
+
+// Graph is the service graph.
+type Graph struct {
+	Nodes []GraphNode `json:"nodes"`
+	Edges []Edge      `json:"edges"`
+
+	Generation *uint64  `json:"generation,omitempty"` // for an earlier time: the generation against which the edges are evaluated
+	Notes      []string `json:"notes,omitempty"`      // for an earlier time: the history that is no longer available
+
+	Missing []MissingNode `json:"missing,omitempty"` // nodes whose recent connections and active rules are unknown
+}
+
+// GraphNode is one service or named peer.
+type GraphNode struct {
+	Name      string `json:"name"`
+	Kind      string `json:"kind"` // service, node, dns, world, network
+	Workloads int    `json:"workloads"`
+	Mode      string `json:"mode,omitempty"`
+
+	Protection Protection `json:"protection,omitzero"` // of a service with running workloads
+
+	HostNetwork bool `json:"hostNetwork,omitempty"` // a service whose connections appear as those of its nodes
+
+	// A pointer keeps GraphNode comparable.
+
+	Nodes *[]string `json:"nodes,omitempty"` // that such a service runs on, or that an external address now belongs to
+}
+
+// Edge aggregates the flows with the same client service, server service, protocol and port.
+type Edge struct {
+	Client   string    `json:"client"`
+	Server   string    `json:"server"`
+	Protocol string    `json:"protocol"`
+	Port     uint16    `json:"port"`
+	First    time.Time `json:"first"`
+	Last     time.Time `json:"last"`
+	Count    uint64    `json:"count"`
+	Bytes    uint64    `json:"bytes"`
+	Denied   uint64    `json:"denied"`
+	Clients  []string  `json:"clients"` // observed workloads, as "namespace/name"; limited
+	Servers  []string  `json:"servers"`
+	VIP      string    `json:"vip,omitempty"`     // the Service address that was called, if any: "10.96.0.7:80"
+	Names    []string  `json:"names,omitempty"`   // DNS names by which clients resolved an external address
+	Process  *Process  `json:"process,omitempty"` // the first known process that opened it
+
+	AppProtocol string `json:"appProtocol,omitempty"` // detected: TLS, HTTP, HTTP/2, gRPC, DNS, Redis, PostgreSQL, MySQL, MongoDB, Kafka, AMQP or SSH
+	SNI         string `json:"sni,omitempty"`         // the TLS server name that the client requested
+
+	// Verdict is the current verdict, as one of the Verdict constants. It is set only in the graph, and is empty if too
+	// little is known about one end.
+	Verdict string `json:"verdict,omitempty"`
+}
+
+// Verdicts of an edge.
+const (
+	VerdictAllow = "allow" // a policy allows it
+	VerdictOpen  = "open"  // it passes, because no policy selects its ends
+	VerdictHeld  = "held"  // it passes, and waits for a decision: see Review
+	VerdictAlert = "alert" // policy denies it, and the modes let it pass
+	VerdictDeny  = "deny"  // it is blocked
+)
+
+// Process describes the process that opened a connection, as far as it is known. Its fields are untrusted text.
+type Process struct {
+	Command string `json:"command,omitempty"` // path of the executable in the container; empty if the process had exited
+	PID     int    `json:"pid,omitempty"`     // on the node
+	User    string `json:"user,omitempty"`
+	Image   string `json:"image,omitempty"`
+}

@@ -1,0 +1,51 @@
+package api
+
+import (
+	"time"
+)
+
+// Workload is one row of `bulkhead workloads`.
+type Workload struct {
+	ID         string            `json:"id"`
+	Namespace  string            `json:"namespace"`
+	Name       string            `json:"name"`
+	Service    string            `json:"service"`
+	Node       string            `json:"node,omitempty"`
+	Local      bool              `json:"local"`
+	Mode       string            `json:"mode"` // as desired; Protection reports whether it is active
+	Protection Protection        `json:"protection,omitzero"`
+	Addrs      []string          `json:"addrs"`
+	Labels     map[string]string `json:"labels"`
+
+	ServiceAccount  string            `json:"serviceAccount,omitempty"`
+	NamespaceLabels map[string]string `json:"namespaceLabels,omitempty"`
+	Ports           []string          `json:"ports,omitempty"` // that its containers declare: "http=TCP/80", "UDP/53"
+	HostNetwork     bool              `json:"hostNetwork,omitempty"`
+	Operated        bool              `json:"operated,omitempty"` // an operator owns the pod directly, and recreates it
+	Fronts          []Front           `json:"fronts,omitempty"`   // Kubernetes Services that select it
+
+	NetNS     string    `json:"netns,omitempty"`
+	Guarded   bool      `json:"guarded"`             // every interface has a guard on its host end
+	Unguarded string    `json:"unguarded,omitempty"` // why it has no guard, if it could have one
+	Isolated  []string  `json:"isolated"`            // "ingress", "egress"
+	Entries   int       `json:"entries"`             // active allowed (peer, protocol, port)
+	Denied    int       `json:"denied,omitempty"`    // active denied (peer, protocol, port)
+	Since     time.Time `json:"since"`
+	StartSeen bool      `json:"startSeen"`       // false: it was already running when the daemon found it
+	Start     *Start    `json:"start,omitempty"` // in a cluster: the nodes that knew it when it started
+	Applied   time.Time `json:"applied"`         // last transaction
+	Error     string    `json:"error,omitempty"`
+
+	Engine  string `json:"engine,omitempty"`  // "docker", or empty
+	Restart string `json:"restart,omitempty"` // for Docker: the command that restarts it and the containers that share its network
+
+	UnguardedCause string `json:"unguardedCause,omitempty"` // Unguarded, in a text that workloads can share
+}
+
+// Front is a Kubernetes Service in the namespace of the workloads that it selects.
+type Front struct {
+	Name     string            `json:"name"`
+	Selector map[string]string `json:"selector"`
+	Addrs    []string          `json:"addrs"`
+	Ports    []string          `json:"ports"` // Service port and target port: "http=TCP/80 to 8080", "TCP/80 to http"
+}
