@@ -61,12 +61,14 @@ func (f *file) items(d *document, list, items *yaml.Node) {
 
 // inherit copies the kind and apiVersion of a typed list, such as NetworkPolicyList, into an item that omits them.
 func inherit(item, list *yaml.Node) {
-	kind, _ := strings.CutSuffix(child(list, "kind").Value, "List") // isList has checked that the field exists
+	kind, _ := strings.CutSuffix(child(list, "kind").Value, "List") // object has checked that the field exists
 	if item.Kind != yaml.MappingNode || kind == "" {
 		return
 	}
 	setDefault(item, "kind", kind)
-	setDefault(item, "apiVersion", child(list, "apiVersion").Value)
+	if version := child(list, "apiVersion"); version != nil {
+		setDefault(item, "apiVersion", version.Value)
+	}
 }
 
 // setDefault inserts a field at the start of a mapping that lacks it.
