@@ -14,7 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 )
 
-// plainKeys are the fields that contain only keywords, numbers or versions. All other fields are redacted.
+// plainKeys are the fields that contain keywords, numbers or versions. All other fields are redacted. Several types may use
+// one key, so a value of more than one word counts as a message.
 var plainKeys = []string{"mode", "kind", "severity", "verdict", "protocol", "version", "commit", "go", "kernel", "state", "direction", "check", "do",
 	"technique", "cause", "runtime", "isolated", "from", "onDeny"}
 
@@ -26,7 +27,7 @@ var (
 	// word is a part of a sentence that may be a name.
 	word = regexp.MustCompile(`[\pL\pN_./:@%*-]+`)
 	// english is a word that a sentence of ours has, or a number.
-	english = regexp.MustCompile(`^(\pL+|[0-9.]+(s|m|h|ms|MiB)?|[0-9]{2}:[0-9]{2}|[0-9]+-[0-9]+)[.:]?$`)
+	english = regexp.MustCompile(`^(\pL+|[0-9.]+(s|m|h|ms|MiB)?|[0-9]{2}(:[0-9]{2})+|[0-9]+-[0-9]+)[.:]?$`)
 )
 
 // Redactor replaces each name with a pseudonym that is consistent and cannot be reversed.
@@ -88,6 +89,8 @@ func (r *Redactor) Redact(key string, v any) any {
 		for k, x := range v {
 			if labels := key == "labels" || key == "namespaceLabels"; labels {
 				out[r.name(k)] = r.Redact("", x)
+			} else if key == "details" && k == "version" { // the value of a label
+				out[k] = r.Redact("", x)
 			} else {
 				out[k] = r.Redact(k, x)
 			}
@@ -100,10 +103,11 @@ func (r *Redactor) Redact(key string, v any) any {
 		}
 		return out
 	case string:
-		if _, err := time.Parse(time.RFC3339Nano, v); err == nil || v == "" || slices.Contains(plainKeys, key) {
+		plain := slices.Contains(plainKeys, key)
+		if _, err := time.Parse(time.RFC3339Nano, v); err == nil || v == "" || plain && !strings.Contains(v, " ") {
 			return v
 		}
-		if slices.Contains(sentenceKeys, key) {
+		if plain || slices.Contains(sentenceKeys, key) {
 			return word.ReplaceAllStringFunc(v, r.inSentence)
 		}
 		return r.name(v)
