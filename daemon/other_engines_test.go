@@ -27,6 +27,10 @@ func TestOtherEngine(t *testing.T) {
 	denying := func(client *pod) []api.OtherEngine {
 		x, err := a.client.Explain(ctx, api.ExplainRequest{Client: "shop/" + client.name, Server: "shop/cart", Protocol: "TCP", Port: 8080})
 		cart.n.must(err)
+		const note = "do not affect it; this connection is denied by NetworkPolicy shop/"
+		if notes := strings.Join(x.Notes, "\n"); strings.Contains(notes, note) != (len(x.OtherEngines) > 0) {
+			t.Errorf("engines %v, notes %q", x.OtherEngines, notes)
+		}
 		return x.OtherEngines
 	}
 	if warned() || len(denying(bad)) > 0 {

@@ -82,7 +82,7 @@ func (q *Service) explainOtherEngines(ctx context.Context, x *api.Explanation, s
 	}
 	x.OtherEngines = q.enginesOn(ctx, func(node string) bool { return nodes[node] })
 	for _, e := range x.OtherEngines {
-		x.Notes = append(x.Notes, fmt.Sprintf("%s; this connection is denied by %s; %s",
+		x.Notes = append(x.Notes, fmt.Sprintf("%s; this connection is denied by NetworkPolicy %s; %s",
 			apirow.OtherEngineText(e), apirow.FirstNames(denying), apirow.OtherEngineRemedy(e)))
 	}
 }

@@ -29,7 +29,7 @@ var signs = []sign{
 	{"kube-router", chain, "KUBE-POD-FW-", "start K3s with --disable-network-policy or kube-router with --run-firewall=false, and restart the node"},
 	{"kindnet", table, "kindnet-network-policies", ""},
 	{"kube-network-policies", table, "kube-network-policies", "delete its DaemonSet"},
-	{"Calico", chain, "cali-FORWARD", ""},
+	{"Calico", chain, "cali-", ""},
 	{"Calico", table, "calico", ""},
 	{"Azure Network Policy Manager", chain, "AZURE-NPM", ""},
 	{"Weave Net", chain, "WEAVE-NPC", ""},
