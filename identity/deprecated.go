@@ -1,8 +1,16 @@
 package identity
 
-import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+import (
+	"net/netip"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+)
 
 // SelectorOf is like [Selectors.Of] for a single service. order lists the preferred labels; nil means [DefaultLabelOrder].
 func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, exact bool) {
 	return v.Selectors(s.Namespace, order).Of(s)
 }
+
+// Neighbourhoods returns [Workload.Neighbourhoods] of all known workloads, sorted. Any workload can add to them, so they
+// must not decide the verdicts of another one.
+func (v *View) Neighbourhoods() []netip.Prefix { return v.around }

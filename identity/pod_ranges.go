@@ -8,9 +8,9 @@ import (
 	"go4.org/netipx"
 )
 
-// The pod ranges of Node objects are treated as part of the cluster only if pods actually have
-// addresses in them. Many network plugins ignore these ranges, and the addresses may then belong to
-// other hosts.
+// The pod ranges of Node objects have two uses. They are no part of the world, which depends only on Node objects and
+// the configuration. And in a large cluster they stand for all pods in rules, but only if pods actually have addresses
+// in them: many network plugins ignore these ranges, and the addresses may then belong to other hosts.
 
 const (
 	// minPodsForRanges is the number of pods in used ranges at which rules switch from single
@@ -24,6 +24,9 @@ const (
 
 // podRanges tracks which nodes use their ranges in the latest view. Only the index uses it, to build the next view.
 type podRanges struct {
+	allocated map[string][]netip.Prefix // by node
+	ignoring  map[string]bool           // nodes whose network plugin assigns addresses from elsewhere
+
 	pods    map[string]int       // number of pods with their own address, by node
 	used    map[string]usedRange // by node
 	covered int                  // total number of pods on the nodes in used
@@ -37,11 +40,16 @@ type usedRange struct {
 }
 
 func newPodRanges() *podRanges {
-	return &podRanges{pods: map[string]int{}, used: map[string]usedRange{}}
+	return &podRanges{
+		allocated: map[string][]netip.Prefix{}, ignoring: map[string]bool{}, pods: map[string]int{}, used: map[string]usedRange{},
+	}
 }
 
 // update applies changed workloads and nodes, and reports whether the result of blocks may differ.
 func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (changed bool) {
+	for name := range nodes {
+		changed = r.updateAllocated(name, v.Nodes[name]) || changed
+	}
 	nodes = maps.Clone(nodes)
 	count := func(w *Workload, by int) {
 		if len(w.ownAddrs()) == 0 {
@@ -77,22 +85,68 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 	return changed
 }
 
-// blocks returns the used ranges, merged and sorted. The second result is nil unless the cluster is large.
-func (r *podRanges) blocks() (used, ifLarge []netip.Prefix) {
-	if !r.trusted {
-		return nil, nil
+// updateAllocated records the ranges of a Node object, and reports whether they changed.
+func (r *podRanges) updateAllocated(name string, n NodeInfo) (changed bool) {
+	blocks := n.narrowRanges()
+	ignores := n.ignoresRanges()
+	changed = !slices.Equal(blocks, r.allocated[name]) || ignores != r.ignoring[name]
+	delete(r.allocated, name)
+	delete(r.ignoring, name)
+	if len(blocks) > 0 {
+		r.allocated[name] = blocks
 	}
-	var b netipx.IPSetBuilder
-	for _, u := range r.used {
-		for _, p := range u.blocks {
-			b.AddPrefix(p)
+	if ignores {
+		r.ignoring[name] = true
+	}
+	return changed
+}
+
+// narrowRanges returns the pod ranges that are small enough to belong to one node.
+func (n NodeInfo) narrowRanges() (out []netip.Prefix) {
+	for _, p := range n.PodRanges {
+		if narrow := p.Bits() >= shortestRange6 || p.Addr().Is4() && p.Bits() >= shortestRange4; narrow && !p.IsSingleIP() {
+			out = append(out, p)
 		}
 	}
-	set, _ := b.IPSet() // only invalid prefixes cause errors
-	if used = set.Prefixes(); r.active {
-		return used, used
+	return out
+}
+
+// ignoresRanges reports whether the node's own addresses in the pod network all lie outside its pod ranges.
+func (n NodeInfo) ignoresRanges() bool {
+	return len(n.PodRanges) > 0 && len(n.Overlay) > 0 && !slices.ContainsFunc(n.Overlay, n.inRanges)
+}
+
+func (n NodeInfo) inRanges(a netip.Addr) bool {
+	return slices.ContainsFunc(n.PodRanges, func(p netip.Prefix) bool { return p.Contains(a) })
+}
+
+// blocks returns the ranges of all nodes, and those in use if the cluster is large. Both are merged and sorted. One node
+// that ignores its ranges stands for all, because a new node gets its ranges before its network plugin starts.
+func (r *podRanges) blocks() (allocated, used []netip.Prefix) {
+	if r.trusted && len(r.ignoring) == 0 {
+		for _, blocks := range r.allocated {
+			allocated = append(allocated, blocks...)
+		}
 	}
-	return used, nil
+	if r.active {
+		for _, u := range r.used {
+			used = append(used, u.blocks...)
+		}
+	}
+	return merged(allocated), merged(used)
+}
+
+// merged returns the fewest sorted prefixes that cover the same addresses, or nil.
+func merged(prefixes []netip.Prefix) []netip.Prefix {
+	if len(prefixes) == 0 {
+		return nil
+	}
+	var b netipx.IPSetBuilder
+	for _, p := range prefixes {
+		b.AddPrefix(p)
+	}
+	set, _ := b.IPSet() // only invalid prefixes cause errors
+	return set.Prefixes()
 }
 
 // PodRanges returns the pod ranges of Node objects that are in use, sorted and disjoint. It returns
@@ -102,9 +156,8 @@ func (v *View) PodRanges() []netip.Prefix { return v.podRanges }
 
 // usedBlocks returns the pod ranges of a node that contain an address of each of its pods.
 func (v *View) usedBlocks(node string, pods int) (out []netip.Prefix) {
-	for _, p := range v.Nodes[node].PodRanges {
-		narrow := p.Bits() >= shortestRange6 || p.Addr().Is4() && p.Bits() >= shortestRange4
-		if pods > 0 && narrow && !p.IsSingleIP() && v.podsIn(p, node) == pods {
+	for _, p := range v.Nodes[node].narrowRanges() {
+		if pods > 0 && v.podsIn(p, node) == pods {
 			out = append(out, p)
 		}
 	}
@@ -130,7 +183,5 @@ func (v *View) podsIn(block netip.Prefix, node string) (n int) {
 // source of forwarded external traffic.
 func (v *View) overlayIsKnown() bool {
 	own := v.Nodes[v.Node]
-	return !slices.ContainsFunc(v.NodeAddrs, func(a netip.Addr) bool {
-		return !slices.Contains(own.Overlay, a) && slices.ContainsFunc(own.PodRanges, func(p netip.Prefix) bool { return p.Contains(a) })
-	})
+	return !slices.ContainsFunc(v.NodeAddrs, func(a netip.Addr) bool { return own.inRanges(a) && !slices.Contains(own.Overlay, a) })
 }

@@ -60,3 +60,36 @@ func TestPodRanges(t *testing.T) {
 		}
 	}
 }
+
+// TestRangesAreNoWorld verifies that only Node objects and the configuration decide whether an unowned address in a pod
+// range belongs to the world.
+func TestRangesAreNoWorld(t *testing.T) {
+	blocks := func(cidr string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(cidr)} }
+	for name, c := range map[string]struct {
+		setup   func(*Index)
+		inWorld bool
+	}{
+		"allocated":        {func(*Index) {}, false},
+		"IPv6 pod blocks":  {func(ix *Index) { ix.SetPodBlocks(blocks("fd00::/48")) }, false},
+		"other pod blocks": {func(ix *Index) { ix.SetPodBlocks(blocks("10.200.0.0/16")) }, true},
+		"node deleted":     {func(ix *Index) { ix.SetNodeInfo("n2", nil) }, true},
+		"plugin with other pool": {func(ix *Index) {
+			ix.SetNodeInfo("n3", &NodeInfo{PodRanges: blocks("10.8.3.0/24"), Overlay: addrs("10.200.0.1")})
+		}, true},
+	} {
+		ix := NewIndex("n1")
+		ix.SetNodeInfo("n2", &NodeInfo{PodRanges: blocks("10.8.2.0/24"), Overlay: addrs("10.8.2.0", "10.8.2.1")})
+		ix.View()
+		c.setup(ix)
+		check := func(when string) {
+			if got := ix.View().InWorld(netip.MustParseAddr("10.8.2.99")); got != c.inWorld {
+				t.Errorf("%s, %s: in the world: %v", name, when, got)
+			}
+		}
+		check("without pods")
+		for _, addr := range []string{"10.8.2.2", "192.0.2.7"} {
+			ix.Upsert(Workload{ID: addr, Namespace: "a", Name: addr, Node: "n2", Addrs: addrs(addr), Source: SourceKube})
+			check("with a pod at " + addr)
+		}
+	}
+}

@@ -47,7 +47,7 @@ func (v *View) Cluster() []netip.Prefix {
 // World returns the sorted, disjoint blocks of the peer "world". They cover everything except:
 //   - loopback, link-local, multicast and reserved addresses,
 //   - the network "metadata" (for IPv6, its whole /64),
-//   - the cluster's pod blocks, and the ranges of Node objects that are in use,
+//   - the cluster's pod blocks, or in an address family without one, the pod ranges of Node objects,
 //   - the range of private cluster IPs,
 //   - this node's own addresses.
 //
@@ -64,7 +64,7 @@ func (v *View) InWorld(a netip.Addr) bool {
 		return false
 	}
 	return inPrefixes(v.world, a) ||
-		len(v.NodesAt(a)) > 0 && inPrefixes(v.usedRanges, a) && !inPrefixes(v.PodBlocks, a) && !contains(v.NodeAddrs, a)
+		len(v.NodesAt(a)) > 0 && inPrefixes(v.nodeRanges, a) && !inPrefixes(v.PodBlocks, a) && !contains(v.NodeAddrs, a)
 }
 
 // inPrefixes reports whether one of the sorted, disjoint prefixes contains an address.
@@ -73,9 +73,14 @@ func inPrefixes(sorted []netip.Prefix, a netip.Addr) bool {
 	return found || i > 0 && sorted[i-1].Contains(a)
 }
 
-// Neighbourhoods returns the /24 or /64 around each known workload, sorted. New workloads are
-// likely to get an address in them.
-func (v *View) Neighbourhoods() []netip.Prefix { return v.around }
+// Neighbourhoods returns the /24 or /64 around each address of the workload. New workloads of its network are likely to
+// get an address in them.
+func (w *Workload) Neighbourhoods() (out []netip.Prefix) {
+	for _, a := range w.ownAddrs() {
+		out = append(out, neighbourhood(a))
+	}
+	return out
+}
 
 // serviceRanges estimates the Service CIDR. For each /16 or /112, it returns the smallest block
 // that contains all private cluster IPs there. Cluster IPs are allocated from one CIDR, so that
@@ -118,7 +123,12 @@ func clusterBlocks(v *View) []netip.Prefix {
 }
 
 func worldBlocks(v *View) []netip.Prefix {
-	holes := slices.Concat(neverWorld, v.PodBlocks, hostPrefixes(v.NodeAddrs), v.usedRanges, v.serviceBlocks)
+	holes := slices.Concat(neverWorld, v.PodBlocks, hostPrefixes(v.NodeAddrs), v.serviceBlocks)
+	for _, p := range v.nodeRanges {
+		if !slices.ContainsFunc(v.PodBlocks, func(b netip.Prefix) bool { return b.Addr().Is4() == p.Addr().Is4() }) {
+			holes = append(holes, p)
+		}
+	}
 	for _, p := range v.Networks[MetadataNetwork] {
 		if p.Addr().Is6() && p.Bits() > 64 {
 			p = netip.PrefixFrom(p.Addr(), 64).Masked() // the cloud's other services are in the same /64

@@ -57,7 +57,7 @@ type View struct {
 
 	endpoints      map[Service][]Endpoint // the endpoints of Services without a selector
 	podRanges      []netip.Prefix         // see PodRanges
-	usedRanges     []netip.Prefix         // like podRanges, but also set in a small cluster
+	nodeRanges     []netip.Prefix         // the pod ranges of all Node objects, unless the network plugin ignores them
 	serviceBlocks  []netip.Prefix         // see serviceRanges
 	nodePorts      nodePortTable
 	stale          []StaleBackend

@@ -163,15 +163,15 @@ func (v *View) updateAddressBlocks(before *View, p pending, ranges *podRanges, d
 	d.Hosts = normalAddrs(v.updateNodes(p.nodes, before.Nodes))
 	d.OwnNode = !slices.Equal(v.hosts[v.Node], before.hosts[v.Node])
 	if ranges.update(v, d.Changes, p.nodes) {
-		v.usedRanges, v.podRanges = ranges.blocks()
+		v.nodeRanges, v.podRanges = ranges.blocks()
 	}
 	if d.Whole || moved {
 		v.nets, v.cluster = longestFirst(v.Networks), clusterBlocks(v)
 	}
 	d.Cluster = !slices.Equal(v.cluster, before.cluster) || !slices.Equal(v.podRanges, before.podRanges)
-	if d.Whole || moved || !slices.Equal(v.usedRanges, before.usedRanges) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
+	if d.Whole || moved || !slices.Equal(v.nodeRanges, before.nodeRanges) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
 		v.world = worldBlocks(v)
-		d.World = !slices.Equal(v.world, before.world) || !slices.Equal(v.usedRanges, before.usedRanges)
+		d.World = !slices.Equal(v.world, before.world) || !slices.Equal(v.nodeRanges, before.nodeRanges)
 	}
 	d.Neighbourhoods = !slices.Equal(v.around, before.around)
 	if d.Whole || d.World {

@@ -134,12 +134,12 @@ func TestWorld(t *testing.T) {
 		{Name: "a", Addrs: addrs("10.96.0.7", "203.0.113.80", "192.168.1.240", "fd96::7"), ClusterIPs: addrs("10.96.0.7", "fd96::7")},
 		{Name: "b", Addrs: addrs("10.96.0.200", "fd96::ff")},
 	})
-	ix.SetNodeInfo("n2", &NodeInfo{Overlay: addrs("10.2.0.0"), PodRanges: []netip.Prefix{netip.MustParsePrefix("10.2.0.0/24")}})
-	ix.Upsert(Workload{ID: "far", Node: "n2", Addrs: addrs("10.2.0.5"), Source: SourceKube})
+	ix.SetNodeInfo("n2", &NodeInfo{Overlay: addrs("fd02::"), PodRanges: []netip.Prefix{netip.MustParsePrefix("fd02::/64")}})
+	ix.Upsert(Workload{ID: "far", Node: "n2", Addrs: addrs("fd02::5"), Source: SourceKube})
 	in := func(s string) bool { return ix.View().InWorld(netip.MustParseAddr(s)) }
 	for s, want := range map[string]bool{
 		"203.0.113.9": true, "203.0.113.80": true, "8.8.8.8": true, "2001:db8::1": true, "192.168.1.11": true, "10.9.9.9": true, "fd01::1": true,
-		"10.0.0.5": false, "10.0.0.99": true, "10.0.0.1": false, "fd00::ffff": true, "10.2.0.99": false, "10.2.0.0": true, "fd00::1:0:0:0:1": true,
+		"10.0.0.5": false, "10.0.0.99": true, "10.0.0.1": false, "fd00::ffff": true, "fd02::99": false, "fd02::": true, "fd00::1:0:0:0:1": true,
 		"10.244.7.7": false, "192.168.1.10": false, "10.96.0.99": false, "10.96.1.1": true, "fd96::99": false,
 		"127.0.0.1": false, "169.254.169.254": false, "224.0.0.1": false, "255.255.255.255": false, "0.0.0.0": false,
 		"::": false, "::1": false, "fe80::1": false, "ff02::1": false, "fd00:ec2::254": false,

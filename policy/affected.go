@@ -91,7 +91,7 @@ func (f *finder) objects(d identity.Delta) {
 		f.markRules(f.wholeCluster)
 	}
 	for _, c := range f.set.grants {
-		if c.grant.world && (d.World || d.Neighbourhoods || len(d.Hosts) > 0) {
+		if c.grant.world && (d.World || f.worldOwners || len(d.Hosts) > 0) {
 			f.cluster = append(f.cluster, selectedBy{compiled: c})
 		}
 	}
@@ -122,7 +122,8 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 type finder struct {
 	*Affected
 	*links
-	endpoints map[netip.Addr][]link // see endpointsAt
+	endpoints   map[netip.Addr][]link // see endpointsAt
+	worldOwners bool                  // a workload took or released an address in the blocks of the world
 }
 
 // markRule marks a rule as affected wherever its policy applies.
@@ -226,6 +227,7 @@ func (f *finder) addresses(w *identity.Workload) {
 		}
 	}
 	for _, a := range w.Addrs {
+		f.worldOwners = f.worldOwners || inSorted(f.view.World(), a)
 		for _, x := range f.external {
 			if inSorted(x.peer.externalBlocks(f.view), a) && !inBlocks(f.view.PodBlocks, a) {
 				f.markRule(x)

@@ -3,8 +3,9 @@ package policy
 import (
 	"fmt"
 	"net/netip"
-	"slices"
 	"strings"
+
+	"go4.org/netipx"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
@@ -44,23 +45,42 @@ func (s *Set) Grant(v *identity.View, w *identity.Workload) (out Grant) {
 		out.Sources = append(out.Sources, c.grant.Sources...)
 		out.Shared = append(out.Shared, c.grant.Shared...)
 		if c.grant.world {
-			out.Sources = append(out.Sources, worldWithoutNodes(v)...)
+			out.Sources = append(out.Sources, grantedWorld(v, w)...)
 		}
 	}
 	return Grant{Sources: identity.Union(out.Sources), Shared: sortedAddrs(out.Shared)}
 }
 
-// worldWithoutNodes returns the world's prefixes without any known node, because workloads trust their node's address.
-// It also excludes the neighbourhoods of workloads, so that a grant never covers a workload that has just started.
-func worldWithoutNodes(v *identity.View) (out []netip.Prefix) {
-	holes := slices.Clone(v.Neighbourhoods())
-	for _, a := range v.NodesWith(func(identity.Labels) bool { return true }) {
-		holes = append(holes, identity.Single(a))
-	}
-	for _, p := range v.World() {
-		out = append(out, identity.Subtract(p, holes)...)
+// GrantedAddrs returns the source addresses that the active policies grant to a workload one by one, not in a block.
+func (s *Set) GrantedAddrs(w *identity.Workload) (out []netip.Addr) {
+	for _, c := range s.grants {
+		for _, p := range c.grant.Sources {
+			if p.IsSingleIP() && w != nil && c.selected(w) {
+				out = append(out, p.Addr())
+			}
+		}
 	}
 	return out
+}
+
+// grantedWorld returns the world without the addresses of nodes and workloads, so that w cannot impersonate them. It also
+// excludes w's own neighbourhoods, where containers may run before they are known.
+func grantedWorld(v *identity.View, w *identity.Workload) []netip.Prefix {
+	var b netipx.IPSetBuilder
+	for _, p := range v.World() {
+		b.AddPrefix(p)
+	}
+	for _, p := range w.Neighbourhoods() {
+		b.RemovePrefix(p)
+	}
+	for _, a := range v.NodesWith(func(identity.Labels) bool { return true }) {
+		b.Remove(a)
+	}
+	for a := range v.OwnedOutside(identity.Union(v.PodBlocks)) {
+		b.Remove(a)
+	}
+	set, _ := b.IPSet() // only invalid prefixes cause errors
+	return set.Prefixes()
 }
 
 // parseGrant parses the grant annotations of a policy. The grant is nil if there are none.

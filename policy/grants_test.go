@@ -50,6 +50,7 @@ func TestGrant(t *testing.T) {
 	index.SetNodes(map[string]identity.NodeInfo{"b": {Addrs: []netip.Addr{addr("192.0.2.2")}}})
 	index.Upsert(identity.Workload{ID: "gateway", Namespace: "shop", Name: "gateway", Labels: identity.Labels{"app": "gateway"}, Addrs: []netip.Addr{addr("10.1.0.2")}})
 	index.Upsert(identity.Workload{ID: "web", Namespace: "shop", Name: "web", Addrs: []netip.Addr{addr("10.1.0.3")}})
+	index.Upsert(identity.Workload{ID: "macvlan", Namespace: "shop", Name: "macvlan", Addrs: []netip.Addr{addr("198.51.100.8")}})
 	view := index.View()
 	for _, tt := range []struct {
 		annotation, workload, source string
@@ -58,6 +59,8 @@ func TestGrant(t *testing.T) {
 		{"world", "gateway", "198.51.100.7", true},
 		{"world", "gateway", "2001:db8::7", true},
 		{"world", "gateway", "10.1.0.3", false},
+		{"world", "gateway", "10.1.0.99", false},
+		{"world", "gateway", "198.51.100.8", false},
 		{"world", "gateway", "192.0.2.2", false},
 		{"world", "web", "198.51.100.7", false},
 		{"world, bulkhead.dev/mode: shadow", "gateway", "198.51.100.7", false},
@@ -83,5 +86,32 @@ func TestGlobalPolicyGrants(t *testing.T) {
 	set, err := NewSet(Policy{Kind: KindGlobalPolicy, Name: "grant", Annotations: map[string]string{SourceAddressesAnnotation: NetworkWorld}})
 	if err != nil || !set.HasGrants() {
 		t.Errorf("a GlobalPolicy grants nothing: %v", err)
+	}
+}
+
+// TestWorldGrantFollowsWorkloads verifies that a new workload's address is withdrawn from a gateway, and that the addresses
+// next to it do not become the gateway's own.
+func TestWorldGrantFollowsWorkloads(t *testing.T) {
+	addr := netip.MustParseAddr
+	set, err := NewSet(Policy{Kind: KindGlobalPolicy, Name: "grant", Annotations: map[string]string{SourceAddressesAnnotation: "world, 192.0.2.9"}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	index := identity.NewIndex("a")
+	index.SetPodBlocks([]netip.Prefix{netip.MustParsePrefix("10.1.0.0/16")})
+	index.Upsert(identity.Workload{ID: "gateway", Namespace: "shop", Name: "gateway", Addrs: []netip.Addr{addr("10.1.0.2")}})
+	for _, tt := range []struct {
+		addr     string
+		affected bool
+	}{{"198.51.100.7", true}, {"198.51.100.9", true}, {"10.1.7.7", false}} {
+		before := index.View()
+		index.Upsert(identity.Workload{ID: tt.addr, Namespace: "other", Name: tt.addr, Addrs: []netip.Addr{addr(tt.addr)}})
+		view := index.View()
+		if got := set.Affected(view, view.Since(before.Generation)).Includes(view.Workload("gateway")); got != tt.affected {
+			t.Errorf("a workload at %s affects the gateway: %v", tt.addr, got)
+		}
+	}
+	if got := set.GrantedAddrs(index.View().Workload("gateway")); !slices.Equal(got, []netip.Addr{addr("192.0.2.9")}) {
+		t.Errorf("single addresses: %v", got)
 	}
 }

@@ -16,6 +16,7 @@ import (
 const (
 	causeResolver = "resolver of another workload"
 	causeGateway  = "gateway that is not the node"
+	causePodRange = "address in the podCIDR of a node"
 )
 
 // finding is a recorded connection that policy denies after the upgrade.
@@ -26,7 +27,8 @@ type finding struct {
 	Port     uint16 `json:"port"`
 	Node     string `json:"node"`
 	Cause    string `json:"cause"`
-	// Certain is false if the record lacks the address, or if the resolvers of the workload are not known.
+	// Certain is false if the record lacks the address, if the resolvers of the workload are not known, or if podBlocks
+	// may override the podCIDR.
 	Certain bool `json:"certain"`
 }
 
@@ -48,15 +50,16 @@ type call struct {
 	peers    []netip.Addr
 	protocol string
 	port     uint16
+	names    []string // under which the client knows the server
 }
 
 // check evaluates the recorded connections of a node with and without the shared permissions. It returns the findings, sorted.
-func (n *node) check(set *policy.Set, view *identity.View, edges []api.Edge, flows []api.Flow) []finding {
-	n.before = view.On(n.name, n.addrs)
-	n.after = view.On(n.name, slices.DeleteFunc(slices.Clone(n.addrs), n.isGateway))
+func (n *node) check(r records) []finding {
+	n.before = r.before.On(n.name, n.addrs)
+	n.after = r.after.On(n.name, slices.DeleteFunc(slices.Clone(n.addrs), n.isGateway))
 	certain := map[finding]bool{}
-	for _, c := range slices.Concat(n.callsOfEdges(edges), n.callsOfFlows(flows)) {
-		found, all := n.closed(set, c)
+	for _, c := range slices.Concat(n.callsOfEdges(r.edges), n.callsOfFlows(r.flows)) {
+		found, all := n.closed(r.set, c)
 		for _, f := range found {
 			certain[f] = certain[f] || all
 		}
@@ -89,7 +92,11 @@ func (n *node) closed(set *policy.Set, c call) (out []finding, certain bool) {
 		if c.dir == policy.Ingress {
 			f.Client, f.Server = f.Server, f.Client
 		}
-		if !n.isGateway(a) || c.dir == policy.Egress && c.port == identity.DNSPort {
+		switch {
+		case n.before.InWorld(a) && !n.after.InWorld(a):
+			f.Cause = causePodRange
+			certain = false
+		case !n.isGateway(a) || c.dir == policy.Egress && c.port == identity.DNSPort:
 			f.Cause = causeResolver
 			certain = certain && own.resolversKnown
 		}
@@ -103,7 +110,9 @@ func (c call) allowed(set *policy.Set, view *identity.View, resolvers []netip.Ad
 	protocol, _ := identity.ParseProtocol(c.protocol) // a daemon wrote it
 	subject := *c.subject
 	subject.Resolvers = append([]netip.Addr{}, ordered.Addrs(resolvers)...)
-	conn := policy.Connection{Client: identity.Peer{Kind: identity.Pod, Workload: &subject}, Server: view.Peer(peer), Protocol: protocol, Port: c.port}
+	conn := policy.Connection{
+		Client: identity.Peer{Kind: identity.Pod, Workload: &subject}, Server: view.Peer(peer), Protocol: protocol, Port: c.port, Names: c.names,
+	}
 	if c.dir == policy.Ingress {
 		conn.Client, conn.Server = conn.Server, conn.Client
 	}
@@ -124,6 +133,9 @@ func (n *node) callsOfFlows(flows []api.Flow) (out []call) {
 			continue
 		}
 		c.peers = []netip.Addr{a}
+		if f.Name != "" {
+			c.names = []string{f.Name}
+		}
 		for w := range n.rules {
 			if c.subject = w; w.Namespace+"/"+w.Name == f.Workload {
 				out = append(out, c)
@@ -144,10 +156,10 @@ func (n *node) callsOfEdges(edges []api.Edge) (out []call) {
 			continue
 		}
 		for _, w := range members[e.Server] {
-			out = append(out, call{w, policy.Ingress, n.addrsOf(e.Client), e.Protocol, e.Port})
+			out = append(out, call{w, policy.Ingress, n.addrsOf(e.Client), e.Protocol, e.Port, nil})
 		}
 		for _, w := range members[e.Client] {
-			c := call{w, policy.Egress, n.addrsOf(e.Server), e.Protocol, e.Port}
+			c := call{w, policy.Egress, n.addrsOf(e.Server), e.Protocol, e.Port, e.Names}
 			if vip, err := netip.ParseAddrPort(e.VIP); err == nil {
 				c.peers = []netip.Addr{vip.Addr()}
 				c.port = vip.Port()
@@ -158,8 +170,11 @@ func (n *node) callsOfEdges(edges []api.Edge) (out []call) {
 	return out
 }
 
-// addrsOf returns the shared addresses that the end of an edge can stand for.
+// addrsOf returns the address that is the end of an edge, or the shared addresses that the end can stand for.
 func (n *node) addrsOf(end string) []netip.Addr {
+	if a, err := netip.ParseAddr(end); err == nil {
+		return []netip.Addr{a}
+	}
 	if end == identity.Node.String() {
 		return n.addrs
 	}

@@ -36,8 +36,9 @@ table netdev bulkhead-veth1 {
 }
 `
 
-const isolated = `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: web, namespace: shop},
-  spec: {podSelector: {}, policyTypes: [Ingress, Egress], ingress: [{ports: [{port: 80}]}]}}`
+const isolated = `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: web, namespace: shop},
+  spec: {podSelector: {}, policyTypes: [Ingress, Egress],
+    ingress: [{ports: [{port: 80}]}, {from: [{network: world}], ports: [{port: 443}]}], egress: [{to: [{dnsName: db.example.com}]}]}}`
 
 func TestCheck(t *testing.T) {
 	rules := parseOldRules(rulesOfWeb)
@@ -57,7 +58,10 @@ func TestCheck(t *testing.T) {
 		index.Upsert(identity.Workload{ID: name, Namespace: "shop", Name: name + "-1", Node: "n1", Source: identity.SourceInventory,
 			Service: identity.Service{Namespace: "shop", Name: name}, Addrs: addrs(fmt.Sprintf("10.88.0.%d", 2+i))})
 	}
-	view := index.View()
+	before, after := viewsOf(index, map[string]identity.NodeInfo{
+		"n1": {PodRanges: []netip.Prefix{netip.MustParsePrefix("10.88.0.0/24")}},
+		"n2": {PodRanges: []netip.Prefix{netip.MustParsePrefix("10.88.2.0/24")}},
+	})
 	flow := func(direction, client, server string, port uint16) []api.Flow {
 		return []api.Flow{{Node: "n1", Workload: "shop/web-1", Direction: direction, ClientIP: client, ServerIP: server, Protocol: "TCP",
 			Port: port, Verdict: "allow"}}
@@ -65,6 +69,8 @@ func TestCheck(t *testing.T) {
 	edge := func(client, server string, port uint16) []api.Edge {
 		return []api.Edge{{Client: client, Server: server, Protocol: "TCP", Port: port, Count: 1}}
 	}
+	byName := flow("egress", "10.88.0.2", "10.88.2.9", 5432)
+	byName[0].Name = "db.example.com"
 	for _, test := range []struct {
 		name  string
 		edges []api.Edge
@@ -81,10 +87,15 @@ func TestCheck(t *testing.T) {
 		{"the router", nil, flow("ingress", "192.0.2.1", "10.88.0.2", 22), []finding{{"192.0.2.1", "shop/web", "TCP", 22, "n1", causeGateway, true}}},
 		{"the router on an open port", edge("node", "shop/web", 80), flow("ingress", "192.0.2.1", "10.88.0.2", 80), nil},
 		{"the node or the router", edge("node", "shop/web", 22), nil, []finding{{"192.0.2.1", "shop/web", "TCP", 22, "n1", causeGateway, false}}},
+		{"an unused range", edge("10.88.2.9", "shop/web", 443), nil, []finding{{"10.88.2.9", "shop/web", "TCP", 443, "n1", causePodRange, false}}},
+		{"a name in an unused range", nil, byName, []finding{{"shop/web", "10.88.2.9", "TCP", 5432, "n1", causePodRange, false}}},
+		{"a used range", edge("10.88.0.9", "shop/web", 443), nil, nil},
+		{"the world", edge("203.0.113.9", "shop/web", 443), nil, nil},
 	} {
-		n := node{name: "n1", rules: map[*identity.Workload]oldRules{view.Workload("web"): rules}, addrs: rules.nodeAddrs,
+		n := node{name: "n1", rules: map[*identity.Workload]oldRules{before.Workload("web"): rules}, addrs: rules.nodeAddrs,
 			gateways: addrs("192.0.2.1"), resolvers: addrs("10.88.0.3", "198.51.100.1", "198.51.100.2", "198.51.100.9")}
-		if diff := cmp.Diff(test.want, n.check(set, view, test.edges, test.flows)); diff != "" {
+		got := n.check(records{set: set, before: before, after: after, edges: test.edges, flows: test.flows})
+		if diff := cmp.Diff(test.want, got); diff != "" {
 			t.Errorf("%s (-want +got):\n%s", test.name, diff)
 		}
 	}

@@ -1,5 +1,6 @@
 // Package upgradecheck implements the command "upgrade-check". It queries daemons before v0.5.0, in which the workloads
-// of a node shared their resolvers and gateways, and finds the recorded connections that passed only because of that.
+// of a node shared their resolvers and gateways and decided whether its pod range belonged to the world. It finds the
+// recorded connections that passed only because of that.
 package upgradecheck
 
 import (
@@ -29,10 +30,12 @@ func Command(env *cli.Env) *cobra.Command {
 		Short: "Show the recorded connections that an upgrade to v0.5.0 would deny",
 		Long: `List the recorded connections that an upgrade to v0.5.0 would deny, whatever the modes are. Run it while the
 daemons still have the earlier version. It finds connections that pass only because an address is the resolver or
-the gateway of another workload. Resolvers are checked on all nodes, gateways only on the node where it runs.
+the gateway of another workload, or because an unused podCIDR counts as "world". Resolvers are checked on all nodes,
+gateways only on the node where it runs, and podCIDRs only through the Kubernetes API.
 
 Recent flows have exact addresses. Older connections are recorded only as "dns" or "node", so they are listed as
-possible if only some of those addresses are affected. Ignore addresses that are in nodeSources.
+possible if only some of those addresses are affected. Ignore addresses that are in nodeSources, and podCIDRs if
+podBlocks is set.
 
 Exit codes: 0 no connection is affected, 1 some are or may be, or a node did not answer.`,
 		Args: cli.NoArgs,
@@ -65,7 +68,7 @@ func run(ctx context.Context, env *cli.Env) (report, error) {
 		} else if err := n.findGateways(ctx, env.Client()); err != nil {
 			return report{}, err
 		}
-		out.Findings = append(out.Findings, n.check(all.set, all.view, all.edges, all.flows)...)
+		out.Findings = append(out.Findings, n.check(all)...)
 	}
 	return out, nil
 }
@@ -86,7 +89,7 @@ func (r report) print(env *cli.Env) {
 			rows = append(rows, []string{f.Client, f.Server, fmt.Sprintf("%s/%d", f.Protocol, f.Port), f.Node, denied, f.Cause})
 		}
 		env.Table("CLIENT SERVER PORT NODE DENIED CAUSE", rows)
-		fmt.Fprintln(env.Out, "to keep a connection, allow its address with an ipBlock, or add it to resolvers or nodeSources in the configuration")
+		fmt.Fprintln(env.Out, "to keep a connection, allow its address with an ipBlock, or set resolvers, nodeSources or podBlocks in the configuration")
 	}
 	if len(r.GatewaysUnchecked) > 0 {
 		fmt.Fprintf(env.Out, "gateways were not checked on %s; if containers there use a router as their gateway, as with macvlan, run this command there\n",

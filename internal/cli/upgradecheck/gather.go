@@ -27,18 +27,25 @@ var corrected = version.MustParseGeneric("v0.5.0")
 type records struct {
 	status api.Status
 	set    *policy.Set
-	view   *identity.View
-	edges  []api.Edge
-	flows  []api.Flow
+	// before and after differ in the pod ranges that are no part of the world.
+	before, after *identity.View
+	edges         []api.Edge
+	flows         []api.Flow
 }
 
 func readRecords(ctx context.Context, env *cli.Env) (r records, err error) {
 	if r.status, err = env.NodesStatus(ctx); err != nil {
 		return r, err
 	}
-	if r.view, err = readView(ctx, env); err != nil {
+	index, err := readIndex(ctx, env)
+	if err != nil {
 		return r, err
 	}
+	nodes, err := readNodeObjects(ctx, env)
+	if err != nil {
+		return r, err
+	}
+	r.before, r.after = viewsOf(index, nodes)
 	policies, err := env.Client().Policies(ctx)
 	if err != nil {
 		return r, err
@@ -60,7 +67,7 @@ func readRecords(ctx context.Context, env *cli.Env) (r records, err error) {
 	return r, err
 }
 
-func readView(ctx context.Context, env *cli.Env) (*identity.View, error) {
+func readIndex(ctx context.Context, env *cli.Env) (*identity.Index, error) {
 	rows, err := env.Client().Workloads(ctx)
 	if err != nil {
 		return nil, err
@@ -78,7 +85,7 @@ func readView(ctx context.Context, env *cli.Env) (*identity.View, error) {
 		w.Service, _ = identity.ParseService(rows[i].Service) // a daemon wrote it
 		index.Upsert(w)
 	}
-	return index.View(), nil
+	return index, nil
 }
 
 // outdatedNodes returns the nodes that answered and do not have the corrections yet.
@@ -98,7 +105,7 @@ func (r records) outdatedNodes() (out []string) {
 // readNode reads the rules of the workloads of a node.
 func (r records) readNode(ctx context.Context, c *api.Client, name string) (*node, error) {
 	n := &node{name: name, rules: map[*identity.Workload]oldRules{}}
-	for _, w := range r.view.Workloads {
+	for _, w := range r.before.Workloads {
 		if w.Node != name || w.HostNetwork || len(w.Addrs) == 0 {
 			continue
 		}

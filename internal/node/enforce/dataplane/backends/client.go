@@ -63,7 +63,9 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	c.unstarted = false
 	c.denied = nil
 
-	rules := nodefilter.Egress{Clients: sources(spec), AlertOnly: spec.Mode != policy.Enforce, Reject: egress.OnDeny == policy.Reject}
+	rules := nodefilter.Egress{
+		Clients: sources(spec, set.GrantedAddrs(e.client)), AlertOnly: spec.Mode != policy.Enforce, Reject: egress.OnDeny == policy.Reject,
+	}
 	if spec.Mode != policy.Learn {
 		rules.Denied = egress.DeniedBackends
 	}
@@ -159,16 +161,16 @@ func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direc
 // Remove removes the rules of a workload that has ended.
 func (c *Client) Remove() { c.node.warnFilter(c.node.filter.Remove(c.id)) }
 
-// sources lists the addresses from which a workload sends. Granted ranges are left out, because other workloads
-// may have addresses in them.
-func sources(spec firewall.Spec) (out []netip.Addr) {
+// sources lists the addresses from which a workload sends. Granted ranges are left out, because other hosts may have
+// addresses in them. That includes a single address that remains of the world between two workloads.
+func sources(spec firewall.Spec, granted []netip.Addr) (out []netip.Addr) {
 	for _, ifc := range spec.Interfaces {
 		for _, a := range ifc.Addrs {
 			out = append(out, identity.Normal(a))
 		}
 	}
 	for _, p := range spec.Sources {
-		if p.IsSingleIP() {
+		if p.IsSingleIP() && slices.Contains(granted, p.Addr()) {
 			out = append(out, p.Addr())
 		}
 	}

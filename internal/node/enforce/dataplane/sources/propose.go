@@ -101,7 +101,7 @@ func (s *sender) propose(view *identity.View, active policy.Grant) api.Grant {
 			g.Notes = append(g.Notes, fmt.Sprintf("%s is an address of the cluster; a grant would allow impersonation and must be written by hand", f.Source))
 		case f.Kind == alert.SharedFrame:
 			g.Shared = append(g.Shared, f.Source.String())
-		case many && contains(view.World(), f.Source) && !contains(view.Neighbourhoods(), f.Source):
+		case many && contains(view.World(), f.Source) && !contains(s.workload.Neighbourhoods(), f.Source):
 			g.Sources = append(g.Sources, policy.NetworkWorld)
 		default:
 			g.Sources = append(g.Sources, f.Source.String())
