@@ -338,6 +338,7 @@ func (e *Edge) noteDetails(r *Record, client, server identity.Peer, via Dialled,
 	}
 	_, toNode := e.Server.NodeName()
 	_, fromNode := e.Client.NodeName()
+	fromNode = fromNode || e.Client.Kind == identity.Node && r.Masqueraded
 	switch {
 	case !r.Client.IsValid():
 	case toNode && !via.Key.Addr.IsValid(), e.Server.Kind == identity.World && !e.Server.Addr.IsValid():

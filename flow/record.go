@@ -50,6 +50,8 @@ type Record struct {
 	Late bool
 	// Unanswered is set if the server's end reports a connection to a port without a listener.
 	Unanswered bool
+	// Masqueraded is set if the server's node replaced the client's address, and made the record with the original one.
+	Masqueraded bool
 	// Repeat is set for a record that counts further occurrences of an event that was already reported.
 	Repeat bool
 	// Activity is nonzero for a record that was made from open sockets. It is the number of

@@ -46,9 +46,6 @@ type Options struct {
 
 	// Profiles must be set if the edges and the view cover only one namespace and its peers.
 	Profiles map[identity.Service]Profile
-	// UnconfiguredResolvers are those of the view's Resolvers that only workloads name. Such a partial view has them,
-	// because it lacks the resolvers of each workload.
-	UnconfiguredResolvers []netip.Addr
 }
 
 // Suggestion is the policy of one service, or of several with the same rules. The last suggestion may have no policy
@@ -135,7 +132,7 @@ func newSuggester(v *identity.View, o Options) *suggester {
 		view: v, Options: o, members: map[identity.Service][]*identity.Workload{}, declared: declaredPorts(v),
 		in: map[identity.Service][]*Edge{}, out: map[identity.Service][]*Edge{},
 		standbyOf: map[identity.Service][]identity.Service{},
-		resolvers: sharedResolvers(v, o.UnconfiguredResolvers),
+		resolvers: sharedResolvers(v),
 		questions: map[identity.Service][]question{}, denied: map[identity.Service]bool{},
 		selectors: selectors{
 			namespaces: map[string]*identity.Selectors{}, own: map[identity.Service]selector{},

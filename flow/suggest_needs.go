@@ -112,7 +112,7 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 			continue
 		}
 		for _, end := range s.peerEnds(e, dir, few) {
-			if _, isNode := end.NodeName(); isNode {
+			if _, isNode := end.NodeName(); isNode || dir == policy.Ingress && s.isOwnNodeCall(e) {
 				end = nodes[portOf(e)]
 			}
 			dynamic := s.dynamic[e]

@@ -73,9 +73,19 @@ func (s *suggester) mayBeForwarded(e *Edge) bool {
 	if e.Client.Kind == identity.Network {
 		return e.Client != apiServer
 	}
+	if s.isOwnNodeCall(e) {
+		return true
+	}
 	return e.Client.Kind == identity.Pod && slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool {
 		return s.external[it.What.Key] || s.isNodePort(it.What.Key)
 	})
+}
+
+// isOwnNodeCall reports whether the server's own node called it through a Service that has a node port. The call comes from
+// another node once the pod moves. Unlike a probe, it is masqueraded, so the edge has the node's address.
+func (s *suggester) isOwnNodeCall(e *Edge) bool {
+	_, behindNodePort := s.forwarded[servicePort{e.Server.Service, portOf(e)}]
+	return behindNodePort && e.Client.Kind == identity.Node && len(e.Addrs.Items) > 0 && !s.ObservedOnly
 }
 
 // isNodePort reports whether a client dialled a node port, and not a Service port with the same number.

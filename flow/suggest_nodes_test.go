@@ -71,3 +71,48 @@ func TestPortlessProtocol(t *testing.T) {
 	h.tcp(10, podAddr(11), 80)
 	allowed(t, parse(t, generate(t, replay(t, h.log, Limits{}).Edges(), h.view, Options{})), h.view, h.log)
 }
+
+// TestOwnNodeCallsNodePort verifies that such a call is allowed from every node, unlike a probe.
+func TestOwnNodeCallsNodePort(t *testing.T) {
+	const otherNode, question = "172.16.0.2", "published:shop/web:TCP/8080"
+	for name, tt := range map[string]struct {
+		probe, localTraffic bool
+		answer              string
+		asked, allowed      bool
+	}{
+		"probe":         {probe: true},
+		"undecided":     {asked: true, allowed: true},
+		"outside":       {answer: "outside", asked: true, allowed: true},
+		"nobody":        {answer: "nobody", asked: true},
+		"local traffic": {localTraffic: true, allowed: true},
+	} {
+		h := newShopHistory()
+		h.ix.SetNodeInfo("node-b", &identity.NodeInfo{Addrs: []netip.Addr{netip.MustParseAddr(otherNode)}})
+		h.ix.SetServices([]identity.KubeService{{
+			Namespace: "shop", Name: "web", Selector: labelsOf("app=web"), Addrs: []netip.Addr{netip.MustParseAddr("10.96.0.8")},
+			Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 80, Target: 8080, NodePort: 30080}}, LocalTraffic: tt.localTraffic,
+		}})
+		h.pod("shop/web-1", "app=web", podAddr(10))
+		h.call(nodeAddr, podAddr(10), identity.TCP, 8080)
+		h.log[0].record.Masqueraded = !tt.probe
+		p := h.propose(t, Options{Answers: map[string]string{question: tt.answer}})
+		c := policy.Connection{Protocol: identity.TCP, Port: 8080}
+		c.Client = h.view.Peer(netip.MustParseAddr(otherNode))
+		c.Server = h.view.Peer(netip.MustParseAddr(podAddr(10)))
+		asked := len(p.Questions) == 1 && p.Questions[0].ID == question
+		if allowed := parse(t, p.YAML).Evaluate(h.view, c).Verdict == policy.Allow; asked != tt.asked || allowed != tt.allowed {
+			t.Errorf("%s: asked %v, allowed from another node %v:\n%s", name, asked, allowed, p.YAML)
+		}
+	}
+}
+
+// TestClientNextToAnotherWorkload verifies that a container on the LAN does not suppress the question about LAN clients.
+func TestClientNextToAnotherWorkload(t *testing.T) {
+	h := newShopHistory()
+	h.pod("shop/web-1", "app=web", podAddr(10))
+	h.pod("other/macvlan-1", "app=macvlan", "192.168.1.53")
+	h.call("192.168.1.7", podAddr(10), identity.TCP, 8080)
+	if p := h.propose(t, Options{}); len(p.Questions) != 1 {
+		t.Errorf("questions: %+v", p.Questions)
+	}
+}

@@ -22,7 +22,7 @@ const maxListedAddresses = 8
 func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool) []End {
 	end := peerEnd(e, dir)
 	switch {
-	case end.Kind != identity.World || s.outsideWorld(end):
+	case end.Kind != identity.World || s.mayBeWorkload(e, dir):
 		return []End{end}
 	case dir == policy.Ingress:
 		s.noteUnrecorded(e)
@@ -87,7 +87,7 @@ func (s *suggester) secondNames() (out []string) {
 func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(*Edge) bool {
 	n := map[ports]int{}
 	for _, e := range s.edgesOf(svc, dir) {
-		if end := peerEnd(e, dir); end.Kind == identity.World && !s.outsideWorld(end) && len(e.NameList()) == 0 {
+		if end := peerEnd(e, dir); end.Kind == identity.World && !s.mayBeWorkload(e, dir) && len(e.NameList()) == 0 {
 			n[ports{e.Protocol, e.Port}]++
 			if !end.Addr.IsValid() {
 				n[ports{e.Protocol, e.Port}] += maxListedAddresses
@@ -97,10 +97,18 @@ func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(
 	return func(e *Edge) bool { return n[ports{e.Protocol, e.Port}] <= maxListedAddresses }
 }
 
-// outsideWorld reports whether an address that belongs to no known peer is also excluded from the
-// network "world". Only a rule for the address itself can then allow it.
-func (s *suggester) outsideWorld(e End) bool {
-	return e.Addr.IsValid() && (!s.view.InWorld(e.Addr) || slices.ContainsFunc(s.view.Neighbourhoods(), func(p netip.Prefix) bool { return p.Contains(e.Addr) }))
+// mayBeWorkload reports whether the peer of an edge is an address that is excluded from the network "world", or lies next
+// to a workload of the edge's own service. It gets a rule for the address itself.
+func (s *suggester) mayBeWorkload(e *Edge, dir policy.Direction) bool {
+	a := peerEnd(e, dir).Addr
+	own := e.Server.Service
+	if dir == policy.Egress {
+		own = e.Client.Service
+	}
+	isNear := func(w *identity.Workload) bool {
+		return slices.ContainsFunc(w.Neighbourhoods(), func(p netip.Prefix) bool { return p.Contains(a) })
+	}
+	return a.IsValid() && (!s.view.InWorld(a) || slices.ContainsFunc(s.members[own], isNear))
 }
 
 // carrierNAT is the address space for carrier-grade NAT (RFC 6598), which is not public.

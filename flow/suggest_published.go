@@ -26,7 +26,7 @@ func (s *suggester) isPublished(e *Edge) bool {
 }
 
 func (s *suggester) isFromOutside(e *Edge) bool {
-	return e.Client.Kind == identity.World && !s.outsideWorld(e.Client)
+	return e.Client.Kind == identity.World && !s.mayBeWorkload(e, policy.Ingress)
 }
 
 func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question {

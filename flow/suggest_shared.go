@@ -124,8 +124,8 @@ func (s *suggester) addResolver(set needSet, svc identity.Service) {
 
 // sharedResolvers returns the addresses of the configured resolvers and of the cluster's DNS Service. It omits those
 // that only workloads name, because any pod can name any address as its resolver.
-func sharedResolvers(view *identity.View, unconfigured []netip.Addr) []netip.Addr {
-	out := slices.DeleteFunc(slices.Clone(view.Resolvers), func(a netip.Addr) bool { return slices.Contains(unconfigured, a) })
+func sharedResolvers(view *identity.View) []netip.Addr {
+	out := slices.Clone(view.Resolvers)
 	for i := range view.Services {
 		if s := &view.Services[i]; s.IsClusterDNS() {
 			out = append(out, s.Addrs...)

@@ -103,7 +103,7 @@ func (s *suggester) edgesOf(svc identity.Service, dir policy.Direction) []*Edge 
 // local node.
 func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 	if dir == policy.Ingress {
-		return e.Client.Kind == identity.Node && !s.view.NoNode
+		return e.Client.Kind == identity.Node && !s.view.NoNode && !s.isOwnNodeCall(e)
 	}
 	if s.view.NoDNS || e.Port != 53 || e.Protocol != identity.UDP && e.Protocol != identity.TCP {
 		return false
@@ -117,13 +117,19 @@ func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 		slices.ContainsFunc(s.members[e.Server.Service], func(w *identity.Workload) bool { return slices.ContainsFunc(w.Addrs, isOwn) })
 }
 
-// resolversOf returns the resolvers of a service's workloads, or all known ones if none runs.
+// resolversOf returns the resolvers of a service's workloads, or of its last one if none runs. Where those are not known,
+// it assumes the shared ones.
 func (s *suggester) resolversOf(svc identity.Service) (out []netip.Addr) {
-	if len(s.members[svc]) == 0 {
-		return s.view.KnownResolvers()
+	members := s.members[svc]
+	if len(members) == 0 {
+		members = []*identity.Workload{s.view.StandIn(svc)}
 	}
-	for _, w := range s.members[svc] {
-		out = append(out, s.view.ResolversOf(w)...)
+	for _, w := range members {
+		if w != nil && w.ResolversKnown() {
+			out = append(out, s.view.ResolversOf(w)...)
+		} else {
+			out = append(out, s.resolvers...)
+		}
 	}
 	return out
 }

@@ -3,6 +3,7 @@ package identity
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -26,7 +27,8 @@ type Remembered struct {
 	Labels    Labels    `json:"labels,omitempty"` // the labels that all its workloads share
 	Last      time.Time `json:"last"`             // approximately when a workload was last reported
 
-	ServiceAccount Account `json:"serviceAccount,omitzero"` // of its latest workload that had one
+	ServiceAccount Account      `json:"serviceAccount,omitzero"` // of its latest workload that had one
+	Resolvers      []netip.Addr `json:"resolvers,omitempty"`     // of its latest workload that had any; nil if they are not known
 
 	Varying     []string  `json:"varying,omitempty"`    // the sorted keys of the labels that differed between its workloads
 	LabelsSince time.Time `json:"labelsSince,omitzero"` // the start of the workload that last changed Labels
@@ -105,6 +107,9 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 	}
 	next.learnLabels(w.Workload, w.before, now)
 	next.ServiceAccount = cmp.Or(w.ServiceAccount, next.ServiceAccount)
+	if len(w.Resolvers) > 0 {
+		next.Resolvers = w.Resolvers
+	}
 	next.Successor = cmp.Or(w.successor, next.Successor)
 	next.Runs = w.isRun()
 	if old == nil || !next.sameFacts(old) || now.Sub(old.Last) >= rememberEvery {
@@ -115,7 +120,7 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 }
 
 func (r *Remembered) sameFacts(o *Remembered) bool {
-	return r.ServiceAccount == o.ServiceAccount && r.Successor == o.Successor && r.Runs == o.Runs &&
+	return r.ServiceAccount == o.ServiceAccount && r.Successor == o.Successor && r.Runs == o.Runs && slices.Equal(r.Resolvers, o.Resolvers) &&
 		r.LabelsSince.Equal(o.LabelsSince) && slices.Equal(r.Varying, o.Varying) && maps.Equal(r.Labels, o.Labels)
 }
 
@@ -295,7 +300,7 @@ func (v *View) StandIn(s Service) *Workload {
 func (r *Remembered) standIn() *Workload {
 	return &Workload{
 		ID: "stand-in:" + r.Service().String(), Namespace: r.Namespace, Name: r.Name,
-		Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.Labels,
+		Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.Labels, Resolvers: r.Resolvers,
 	}
 }
 

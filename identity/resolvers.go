@@ -42,8 +42,8 @@ func (v *View) IsResolverOf(w *Workload, a netip.Addr) bool {
 	return contains(v.Resolvers, a) || contains(w.ownResolvers(), a)
 }
 
-// ResolversKnown reports whether the workload's node has reported its resolvers. That is not so if the workload has
-// ended, or if its node runs no daemon or one before v0.5.0.
+// ResolversKnown reports whether the workload's node has reported its resolvers. That is not so if its node runs no
+// daemon or one before v0.5.0.
 func (w *Workload) ResolversKnown() bool { return w.Local || w.Resolvers != nil }
 
 // KnownResolvers returns the sorted addresses that are a resolver of any workload. Any workload can add to them, so

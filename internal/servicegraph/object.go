@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -124,6 +125,7 @@ type Service struct {
 	NamespaceLabels identity.Labels          `json:"namespaceLabels,omitempty"`
 	Profile         *flow.Profile            `json:"profile,omitempty"`
 	Listening       []identity.ContainerPort `json:"listening,omitempty"`
+	Resolvers       []netip.Addr             `json:"resolvers,omitempty"` // of its latest workload; only in its own namespace
 	Workloads       []Workload               `json:"workloads,omitempty"`
 }
 
@@ -140,6 +142,7 @@ type Workload struct {
 	ServiceAccount identity.Account         `json:"serviceAccount,omitzero"`
 	Addrs          []netip.Addr             `json:"addrs,omitempty"`
 	Ports          []identity.ContainerPort `json:"ports,omitempty"`
+	Resolvers      []netip.Addr             `json:"resolvers,omitzero"` // only in its own namespace
 	Since          time.Time                `json:"since,omitzero"`
 	HostNetwork    bool                     `json:"hostNetwork,omitempty"`
 	Operated       bool                     `json:"operated,omitempty"`
@@ -166,5 +169,11 @@ type Settings struct {
 	NoNode    bool           `json:"noNode,omitempty"`
 	NoDNS     bool           `json:"noDNS,omitempty"`
 
-	UnconfiguredResolvers []netip.Addr `json:"unconfiguredResolvers,omitempty"` // those of Resolvers that only workloads name
+	// UnconfiguredResolvers are those of Resolvers that only workloads name. Readers before v0.5.0 need them there.
+	UnconfiguredResolvers []netip.Addr `json:"unconfiguredResolvers,omitempty"`
+}
+
+// ConfiguredResolvers returns the resolvers that every workload has.
+func (s *Settings) ConfiguredResolvers() []netip.Addr {
+	return slices.DeleteFunc(slices.Clone(s.Resolvers), func(a netip.Addr) bool { return slices.Contains(s.UnconfiguredResolvers, a) })
 }

@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/tcptest"
 )
 
-// forwardedServices publishes site through a node port and a load balancer, and admin through a node port.
+// forwardedServices publishes site through a node port and a load balancer, and the others through a node port.
 const forwardedServices = `---
 {apiVersion: v1, kind: Service, metadata: {name: site, namespace: shop}, status: {loadBalancer: {ingress: [{ip: 192.0.2.80}]}},
  spec: {type: LoadBalancer, clusterIPs: [10.96.0.8], selector: {app: site}, ports: [{port: 80, nodePort: 30080}]}}
@@ -24,13 +24,16 @@ const forwardedServices = `---
 ---
 {apiVersion: v1, kind: Service, metadata: {name: api, namespace: shop},
  spec: {type: NodePort, clusterIPs: [10.96.0.10], selector: {app: api}, ports: [{port: 80, nodePort: 30082}]}}
+---
+{apiVersion: v1, kind: Service, metadata: {name: registry, namespace: shop},
+ spec: {type: NodePort, clusterIPs: [10.96.0.11], selector: {app: registry}, ports: [{port: 80, nodePort: 30083}]}}
 `
 
 // placed returns a lab with two nodes. nodes has the number of the node for each of site, admin, api, near, far,
-// inner and stranger.
+// inner, stranger and registry.
 func placed(t *testing.T, nodes, mode, policies string) *shop {
 	manifests := forwardedServices + "---\n" + policies
-	for i, name := range []string{"site", "admin", "api", "near", "far", "inner", "stranger"} {
+	for i, name := range []string{"site", "admin", "api", "near", "far", "inner", "stranger", "registry"} {
 		manifests += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {name: %s-1, namespace: shop, labels: {app: %[1]s}}, "+
 			"spec: {nodeName: n%c, containers: [{name: c, ports: [{containerPort: 80}]}]}}\n", name, nodes[i])
 	}
@@ -75,17 +78,20 @@ func TestRescheduling(t *testing.T) {
 		{"shop/far-1", "n1:30080"},        // at another node, which forwards it
 		{"shop/inner-1", "192.0.2.80:80"}, // through the load balancer's address
 		{"shop/inner-1", "10.96.0.9:80"},  // through a cluster IP
+		{"n1", "n1:30083"},                // from the node of the pod, which needs no rule there
 		{visitor, "n2:30081"},             // to a pod on another node; the answer below denies it
 	}
 	var policies string
 	learned := t.Run("learn", func(t *testing.T) {
-		s := placed(t, "2111221", "learn", "")
+		s := placed(t, "21112211", "learn", "")
 		for _, c := range calls {
 			if !s.reaches(c[0], c[1]) {
 				t.Fatalf("%s does not reach %s without policies", c[0], c[1])
 			}
 		}
-		for _, edge := range []string{"node:n1 shop/site", "node:n2 shop/admin", "shop/near shop/api", "shop/far node:n1", "shop/inner shop/admin"} {
+		for _, edge := range []string{
+			"node:n1 shop/site", "node:n2 shop/admin", "shop/near shop/api", "shop/far node:n1", "shop/inner shop/admin", "node shop/registry",
+		} {
 			client, server, _ := strings.Cut(edge, " ")
 			s.await(`bulkhead graph -o json | tr -d ' \n'`, fmt.Sprintf(`"client":%q,"server":%q`, client, server))
 		}
@@ -102,7 +108,7 @@ func TestRescheduling(t *testing.T) {
 	if !learned {
 		return
 	}
-	for _, nodes := range []string{"1222112", "1111112", "2222221"} {
+	for _, nodes := range []string{"12221122", "11111121", "22222212"} {
 		t.Run(nodes, func(t *testing.T) {
 			s := placed(t, nodes, "enforce", policies)
 			denied := [][2]string{calls[len(calls)-1], {visitor, "n1:30081"}, {"shop/stranger-1", "10.96.0.8:80"}}

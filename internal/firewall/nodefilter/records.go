@@ -118,8 +118,9 @@ func (w *workload) ingressRecord(r flow.Record, h hit) flow.Record {
 func (f *Filter) Read() (records []flow.Record, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	addClient := func(h hit) {
+	addClient := func(h hit, masqueraded bool) {
 		r := decodeFlow(h.key)
+		r.Masqueraded = masqueraded
 		if w := f.workloads.owner(r.Server); w != nil {
 			records = append(records, w.ingressRecord(r, h))
 		}
@@ -134,8 +135,8 @@ func (f *Filter) Read() (records []flow.Record, err error) {
 				records = append(records, b.w.ingressRecord(r, h))
 			}
 		}),
-		f.masquerade.read(f.kernel, addClient),
-		f.groups.read(f.kernel, addClient))
+		f.masquerade.read(f.kernel, func(h hit) { addClient(h, true) }),
+		f.groups.read(f.kernel, func(h hit) { addClient(h, false) }))
 	return records, err
 }
 
@@ -144,5 +145,5 @@ func (f *Filter) Read() (records []flow.Record, err error) {
 func (f *Filter) Hides(r flow.Record) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.masquerade.hides(f.kernel, r) || f.proxied(r)
+	return !r.Masqueraded && (f.masquerade.hides(f.kernel, r) || f.proxied(r))
 }

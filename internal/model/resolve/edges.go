@@ -97,6 +97,11 @@ func distinctLabels(peers []identity.Peer) (out []identity.Peer) {
 
 // ServersOf is [ClientsOf] for the server of an edge.
 func ServersOf(view *identity.View, e *flow.Edge) []identity.Peer {
+	if e.Server.Kind == identity.Resolver {
+		if own := view.ResolversOf(firstWorkload(ClientsOf(view, e))); len(own) > 0 {
+			return addrPeers(identity.Peer{Kind: identity.Resolver}, own)
+		}
+	}
 	if e.Server.Kind == identity.Node && e.Port == identity.DNSPort {
 		clients := ClientsOf(view, e)
 		if p, runs := NodeResolver(view, firstWorkload(clients)); runs {

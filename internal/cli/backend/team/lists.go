@@ -132,7 +132,6 @@ func (g *Graphs) Propose(ctx context.Context, r api.ProposalRequest) (api.Propos
 		Namespace: n.name, Service: r.Service, Format: flow.Format(r.Format), Nodes: n.observers, Now: n.now,
 		OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly, Active: n.state.Policies.Set, Answers: r.Answers,
 		Listening: map[identity.Service][]identity.ContainerPort{}, Profiles: map[identity.Service]flow.Profile{},
-		UnconfiguredResolvers: n.settings.UnconfiguredResolvers,
 	}
 	for id, s := range n.services {
 		if o.Listening[id] = s.Listening; s.Profile != nil {

@@ -31,7 +31,6 @@ type namespace struct {
 	edges     []flow.Edge // sorted
 	unseen    []declared.Dependency
 	alerts    []alert.Alert
-	settings  servicegraph.Settings // of the newest graph
 
 	policies []policy.Policy
 	states   map[policy.Key]policyState
@@ -43,7 +42,6 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 	n := &namespace{name: name, now: now, services: map[identity.Service]*servicegraph.Service{}, observers: map[string]bool{},
 		published: map[flow.Key]*servicegraph.Edge{}, states: map[policy.Key]policyState{}}
 	for _, g := range graphs {
-		n.settings = g.Settings
 		for i := range g.Edges {
 			n.published[g.Edges[i].Observed.Key] = &g.Edges[i]
 		}
@@ -102,7 +100,7 @@ func (n *namespace) newView(graphs []*servicegraph.Graph) *identity.View {
 		for _, network := range g.Networks {
 			networks[network.Name] = network.Prefixes
 		}
-		index.SetResolvers(g.Settings.Resolvers)
+		index.SetResolvers(g.Settings.ConfiguredResolvers())
 		index.SetPodBlocks(g.Settings.PodBlocks)
 		index.SetBuiltIns(!g.Settings.NoNode, !g.Settings.NoDNS)
 	}
@@ -125,14 +123,16 @@ var anyNode = netip.MustParseAddr("127.0.0.1")
 
 func (n *namespace) addWorkloads(index *identity.Index, s *servicegraph.Service) {
 	if s.Labels != nil {
-		index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, ServiceAccount: s.ServiceAccount, Labels: s.Labels, Last: n.now})
+		index.Hear(identity.Remembered{
+			Namespace: s.Namespace, Name: s.Name, ServiceAccount: s.ServiceAccount, Labels: s.Labels, Resolvers: s.Resolvers, Last: n.now,
+		})
 	}
 	for _, w := range s.Workloads {
 		n.observers[w.Node] = !w.Unobserved
 		index.Upsert(identity.Workload{
 			ID: s.Namespace + "/" + w.Name, Namespace: s.Namespace, Name: w.Name, Service: s.ID(), Node: w.Node, Labels: w.Labels,
 			NamespaceLabels: s.NamespaceLabels, Addrs: w.Addrs, Ports: w.Ports, HostNetwork: w.HostNetwork, Operated: w.Operated,
-			ServiceAccount: w.ServiceAccount, Unready: w.Unready, Since: w.Since, Source: identity.SourceKube,
+			ServiceAccount: w.ServiceAccount, Resolvers: w.Resolvers, Unready: w.Unready, Since: w.Since, Source: identity.SourceKube,
 		})
 	}
 }

@@ -189,14 +189,18 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 	}
 	if svc.Namespace == namespace {
 		out.Listening = p.Services[svc].Listening
+		out.Resolvers = p.resolversOf(p.View.StandIn(svc))
 	}
 	for i, w := range slices.Concat(p.services[svc], p.members[svc]) {
 		next := servicegraph.Workload{Name: w.Name, Node: w.Node, Labels: w.Labels, Addrs: w.Addrs, Ports: w.Ports, Since: w.Since,
 			HostNetwork: w.HostNetwork, Operated: w.Operated, Unready: w.Unready, Unobserved: !p.View.IsHere(w) && !p.observers[w.Node]}
 		next.ServiceAccount = w.ServiceAccount
+		if svc.Namespace == namespace {
+			next.Resolvers = p.resolversOf(w)
+		}
 		represents := func(o servicegraph.Workload) bool {
 			return o.Name == w.Name || i >= len(p.services[svc]) && o.Unobserved == next.Unobserved && o.Unready == w.Unready &&
-				o.ServiceAccount == w.ServiceAccount && maps.Equal(o.Labels, w.Labels)
+				o.ServiceAccount == w.ServiceAccount && slices.Equal(o.Resolvers, next.Resolvers) && maps.Equal(o.Labels, w.Labels)
 		}
 		isStandIn := p.View.Workload(w.ID) == nil
 		if len(out.Workloads) < maxLabelSets && !isStandIn && !slices.ContainsFunc(out.Workloads, represents) {
@@ -204,6 +208,12 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 		}
 	}
 	return out
+}
+
+// resolversOf returns the resolvers with which the daemons evaluate a workload. The result is not nil, which would mean
+// that they are not known.
+func (p *parts) resolversOf(w *identity.Workload) []netip.Addr {
+	return append([]netip.Addr{}, p.View.ResolversOf(w)...)
 }
 
 // encode returns nothing for a value that has no JSON form, which only a time after the year 9999 causes.

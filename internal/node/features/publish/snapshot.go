@@ -34,6 +34,13 @@ type snapshot struct {
 	fronts   map[identity.Service][]*identity.KubeService
 	named    map[string]*identity.KubeService
 	profiles map[identity.Service]flow.Profile
+
+	nodePorts map[nodePort][]identity.Service // the services behind each
+}
+
+type nodePort struct {
+	protocol identity.Protocol
+	port     uint16
 }
 
 // edge is a learned edge or a declared dependency.
@@ -58,6 +65,7 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 		imposed:   state.At(ev.View).WithoutQuarantines().WithSet(state.Policies.Set.Without(namespaced...)).World(),
 		edges:     map[identity.Service][]*edge{}, alerts: map[string][]*alert.Alert{}, members: map[identity.Service][]*identity.Workload{},
 		fronts: map[identity.Service][]*identity.KubeService{}, named: map[string]*identity.KubeService{},
+		nodePorts: map[nodePort][]identity.Service{},
 	}
 	s.indexWorkloads()
 	s.indexEdges()
@@ -81,8 +89,17 @@ func (s *snapshot) indexWorkloads() {
 		s.named[ks.Namespace+"/"+ks.Name] = ks
 		for _, w := range s.View.Behind(ks.Namespace, ks.Name) {
 			if !slices.Contains(s.fronts[w.Service], ks) {
-				s.fronts[w.Service] = append(s.fronts[w.Service], ks)
+				s.addFront(w.Service, ks)
 			}
+		}
+	}
+}
+
+func (s *snapshot) addFront(svc identity.Service, ks *identity.KubeService) {
+	s.fronts[svc] = append(s.fronts[svc], ks)
+	for _, p := range ks.Ports {
+		if key := (nodePort{cmp.Or(p.Protocol, identity.TCP), p.NodePort}); p.NodePort != 0 {
+			s.nodePorts[key] = append(s.nodePorts[key], svc)
 		}
 	}
 }
@@ -103,11 +120,23 @@ func (s *snapshot) indexEdges() {
 func (s *snapshot) addEdge(e *edge) {
 	for _, r := range append(flow.Resolve([]flow.Edge{*e.Edge}, s.View), *e.Edge) {
 		for _, end := range []flow.End{r.Client, r.Server} {
-			if end.Kind == identity.Pod && !slices.Contains(e.services, end.Service) {
-				e.services = append(e.services, end.Service)
-				s.edges[end.Service] = append(s.edges[end.Service], e)
+			if end.Kind == identity.Pod {
+				s.addEdgeOf(end.Service, e)
 			}
 		}
+	}
+	if _, toNode := e.Server.NodeName(); toNode && e.Client.Kind == identity.Pod {
+		// The backends of a node port see this client once it runs on the node that it calls.
+		for _, svc := range s.nodePorts[nodePort{e.Protocol, e.Port}] {
+			s.addEdgeOf(svc, e)
+		}
+	}
+}
+
+func (s *snapshot) addEdgeOf(svc identity.Service, e *edge) {
+	if !slices.Contains(e.services, svc) {
+		e.services = append(e.services, svc)
+		s.edges[svc] = append(s.edges[svc], e)
 	}
 }
 

@@ -3,6 +3,7 @@ package publish_test
 import (
 	"fmt"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -229,4 +231,59 @@ func TestTeamAnswersQuestions(t *testing.T) {
 	answered := check(api.ProposalRequest{Namespace: "shop", Answers: map[string]string{published: "outside"}}, "outside")
 	c.applyPolicies(answered.YAML)
 	check(api.ProposalRequest{Namespace: "shop"}, "outside")
+}
+
+// TestTeamKnowsOwnResolvers verifies that a preview allows lookups only at a workload's own resolver, also after it has ended.
+func TestTeamKnowsOwnResolvers(t *testing.T) {
+	c := newCluster(t)
+	for service, resolver := range map[string]string{"shop/web": "198.51.100.1", "shop/job": "198.51.100.2", "secret/secret": "198.51.100.3"} {
+		c.pod(service)
+		w := *c.Index.View().Workload(service)
+		w.Resolvers = []netip.Addr{netip.MustParseAddr(resolver)}
+		c.Index.Upsert(w)
+	}
+	for _, client := range []string{"shop/web", "shop/job"} {
+		for _, server := range []string{"198.51.100.1", "198.51.100.2", "198.51.100.3"} {
+			c.connect(client, server, 53, policy.Allow)
+		}
+	}
+	c.Index.Withdraw("shop/job", identity.SourceCNI)
+	c.publish()
+	request := previewRequest(shopPolicy("closed", "{podSelector: {}, policyTypes: [Egress]}"))
+	want := []string{"shop/job 198.51.100.1", "shop/job 198.51.100.3", "shop/web 198.51.100.2", "shop/web 198.51.100.3"}
+	check := func(p api.Preview, err error) {
+		t.Helper()
+		var got []string
+		for _, r := range p.Breaks {
+			got = append(got, r.Client+" "+r.Server)
+		}
+		if slices.Sort(got); err != nil || !slices.Equal(got, want) || len(p.Unknown) > 0 {
+			t.Errorf("breaks %v, unknown %v, error %v", got, p.Unknown, err)
+		}
+	}
+	check(c.Query.Preview(t.Context(), request))
+	check(c.team("shop").Preview(t.Context(), request))
+}
+
+// TestTeamInfersNodePortClients verifies that a server admits the pod that called its node port on another node.
+func TestTeamInfersNodePortClients(t *testing.T) {
+	c := newCluster(t)
+	c.server.Apply(t, `{kind: Service, metadata: {namespace: shop, name: web},
+  spec: {type: NodePort, clusterIP: 10.96.0.21, selector: {app: web}, ports: [{port: 8080, nodePort: 30080}]}}`)
+	c.await(func() bool {
+		return c.Index.View().KubeService(identity.Service{Namespace: "shop", Name: "web"}) != nil
+	})
+	c.pod("shop/web")
+	c.pod("billing/worker")
+	c.connect("billing/worker", "192.0.2.2", 30080, policy.Allow)
+	c.connect("192.0.2.2", "shop/web", 8080, policy.Allow)
+	c.publish()
+	request := api.ProposalRequest{Namespace: "shop"}
+	want, err := c.Query.Propose(t.Context(), request)
+	c.check(err)
+	got, err := c.team("shop").Propose(t.Context(), request)
+	c.check(err)
+	if !strings.Contains(want.YAML, "app: worker") || !strings.Contains(got.YAML, "app: worker") {
+		t.Errorf("daemon:\n%s\nteam:\n%s", want.YAML, got.YAML)
+	}
 }

@@ -42,11 +42,13 @@ func (ob *Observer) servicesOf(edges []flow.Edge) *[]identity.Remembered {
 				continue
 			}
 			listed[s] = true
-			text, _ := json.Marshal(r) // strings and times always encode
+			exported := *r
+			exported.Resolvers = nil          // another cluster has its own
+			text, _ := json.Marshal(exported) // strings and times always encode
 			if size += len(text) + 1; size > maxExportedServices {
 				return &out
 			}
-			out = append(out, *r)
+			out = append(out, exported)
 		}
 	}
 	return &out

@@ -44,6 +44,7 @@ func (c *Member) publishEnded() {
 	for _, r := range c.endedServices(maxEnded) {
 		value, err := encodeEndpoint(&identity.Workload{
 			Namespace: r.Namespace, Name: r.Name, Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.PortableLabels(),
+			Resolvers: r.Resolvers,
 		})
 		if err == nil {
 			now[endedKey+r.Service().String()] = value
@@ -121,5 +122,6 @@ func (c *Member) receiveEnded(owner, key string) {
 	}
 	c.index.Hear(identity.Remembered{
 		Namespace: w.Service.Namespace, Name: w.Service.Name, ServiceAccount: w.ServiceAccount, Labels: w.Labels, Last: c.now(),
+		Resolvers: w.Resolvers,
 	})
 }
