@@ -36,7 +36,9 @@ func ToFile(ctx context.Context, index int, path, comment string, bytes int64) (
 	if _, err := f.Write(fileHeader(link.Name, comment)); err != nil {
 		return 0, fmt.Errorf("capture: write %s: %w", path, err)
 	}
-	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })()
+	interruptRead := func() { _ = c.SetReadDeadline(time.Unix(1, 0)) }
+	stop := context.AfterFunc(ctx, interruptRead)
+	defer stop()
 	buf := make([]byte, maxFrame)
 	for written := int64(0); written < bytes; frames++ {
 		n, _, err := c.ReadFrom(buf)

@@ -2,6 +2,7 @@ package capture
 
 import (
 	"encoding/binary"
+	"math"
 	"time"
 )
 
@@ -31,14 +32,19 @@ var order = binary.LittleEndian
 // fileHeader returns the blocks that start a capture of one Ethernet interface.
 func fileHeader(name, comment string) []byte {
 	section := order.AppendUint32(nil, byteOrderMagic)
-	section = order.AppendUint16(order.AppendUint16(section, 1), 0) // version 1.0
-	section = order.AppendUint64(section, ^uint64(0))               // unknown length
-	section = appendOption(appendOption(section, optionApplication, "bulkheadd"), optionEnd, "")
+	section = order.AppendUint16(section, 1)          // major version
+	section = order.AppendUint16(section, 0)          // minor version
+	section = order.AppendUint64(section, ^uint64(0)) // unknown length
+	section = appendOption(section, optionApplication, "bulkheadd")
+	section = appendOption(section, optionEnd, "")
 
-	link := order.AppendUint16(order.AppendUint16(nil, linkTypeEthernet), 0)
+	link := order.AppendUint16(nil, linkTypeEthernet)
+	link = order.AppendUint16(link, 0) // reserved
 	link = order.AppendUint32(link, maxFrame)
-	link = appendOption(appendOption(link, optionName, name), optionComment, comment)
-	link = appendOption(appendOption(link, optionResolution, nanoseconds), optionEnd, "")
+	link = appendOption(link, optionName, name)
+	link = appendOption(link, optionComment, comment)
+	link = appendOption(link, optionResolution, nanoseconds)
+	link = appendOption(link, optionEnd, "")
 	return append(block(sectionHeaderBlock, section), block(interfaceBlock, link)...)
 }
 
@@ -53,15 +59,21 @@ func packetBlock(at time.Time, frame []byte) []byte {
 	return block(enhancedPacketBlock, pad(append(body, frame...)))
 }
 
+// block frames a body with its type, and with the total size at both ends.
 func block(kind uint32, body []byte) []byte {
 	size := uint32(len(body) + 12)
-	head := order.AppendUint32(order.AppendUint32(make([]byte, 0, size), kind), size)
-	return order.AppendUint32(append(head, body...), size)
+	b := make([]byte, 0, size)
+	b = order.AppendUint32(b, kind)
+	b = order.AppendUint32(b, size)
+	b = append(b, body...)
+	return order.AppendUint32(b, size)
 }
 
 func appendOption(b []byte, code uint16, value string) []byte {
-	value = value[:min(len(value), 1<<16-1)]
-	return pad(append(order.AppendUint16(order.AppendUint16(b, code), uint16(len(value))), value...))
+	value = value[:min(len(value), math.MaxUint16)]
+	b = order.AppendUint16(b, code)
+	b = order.AppendUint16(b, uint16(len(value)))
+	return pad(append(b, value...))
 }
 
 // pad extends b to a multiple of 32 bits.

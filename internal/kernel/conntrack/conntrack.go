@@ -22,12 +22,34 @@ const (
 
 	headerSize = 4 // struct nfgenmsg
 
-	attrOriginal, attrReply, attrProtoInfo, attrID, attrZone = 1, 2, 4, 12, 18 // enum ctattr_type
-	tupleIP, tupleProto                                      = 1, 2            // enum ctattr_tuple
-	ipSource4, ipDest4, ipSource6, ipDest6                   = 1, 2, 3, 4      // enum ctattr_ip
-	protoNumber, protoSourcePort, protoDestPort              = 1, 2, 3         // enum ctattr_l4proto
-	infoTCP, infoTCPState                                    = 1, 1            // enum ctattr_protoinfo, ctattr_protoinfo_tcp
-	tcpTimeWait, tcpClose                                    = 7, 8            // enum tcp_conntrack
+	// enum ctattr_type
+	attrOriginal  = 1
+	attrReply     = 2
+	attrProtoInfo = 4
+	attrID        = 12
+	attrZone      = 18
+
+	// enum ctattr_tuple
+	tupleIP    = 1
+	tupleProto = 2
+
+	// enum ctattr_ip
+	ipSource4 = 1
+	ipDest4   = 2
+	ipSource6 = 3
+	ipDest6   = 4
+
+	// enum ctattr_l4proto
+	protoNumber     = 1
+	protoSourcePort = 2
+	protoDestPort   = 3
+
+	infoTCP      = 1 // enum ctattr_protoinfo
+	infoTCPState = 1 // enum ctattr_protoinfo_tcp
+
+	// enum tcp_conntrack
+	tcpTimeWait = 7
+	tcpClose    = 8
 )
 
 // Connection is an open connection.
@@ -77,22 +99,28 @@ func Delete(list []Connection) error {
 	}
 	defer unix.Close(fd)
 	for i, c := range list {
-		err := netlink.Send(fd, netlink.AppendMessage(nil, msgDelete, unix.NLM_F_REQUEST|unix.NLM_F_ACK, uint32(i), []byte(c.key)))
-		var errno unix.Errno
-		if err == nil {
-			err = netlink.Receive(fd, func(m netlink.Message) bool {
-				errno, _ = m.Errno()
-				return false
-			})
-		}
-		if errno != 0 {
-			err = errno
-		}
-		if err != nil && !errors.Is(err, unix.ENOENT) {
+		if err := deleteEntry(fd, uint32(i), c); err != nil && !errors.Is(err, unix.ENOENT) {
 			return fmt.Errorf("delete tracked connection from %s to %s: %w", c.Client, c.Dialed, err)
 		}
 	}
 	return nil
+}
+
+// deleteEntry sends one deletion and reads the kernel's response.
+func deleteEntry(fd int, seq uint32, c Connection) error {
+	request := netlink.AppendMessage(nil, msgDelete, unix.NLM_F_REQUEST|unix.NLM_F_ACK, seq, []byte(c.key))
+	if err := netlink.Send(fd, request); err != nil {
+		return err
+	}
+	var errno unix.Errno
+	err := netlink.Receive(fd, func(m netlink.Message) bool {
+		errno, _ = m.Errno()
+		return false
+	})
+	if errno != 0 {
+		return errno
+	}
+	return err
 }
 
 func open() (int, error) {
@@ -112,10 +140,8 @@ func decode(body []byte, wanted func(Connection) bool) (c Connection, ok bool) {
 	original := nft.Find(attrs, attrOriginal)
 	c.Protocol, c.Client, c.Dialed = decodeTuple(original)
 	_, c.Backend, c.Source = decodeTuple(nft.Find(attrs, attrReply))
-	if !wanted(c) || !c.Client.IsValid() || !c.Dialed.IsValid() || !c.Backend.IsValid() {
-		return c, false
-	}
-	if state := nft.Find(nft.Find(nft.Find(attrs, attrProtoInfo), infoTCP), infoTCPState); len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose) {
+	hasPorts := c.Client.IsValid() && c.Dialed.IsValid() && c.Backend.IsValid()
+	if !wanted(c) || !hasPorts || isClosedTCP(attrs) {
 		return c, false
 	}
 	key := netlink.AppendAttribute([]byte{body[0], 0, 0, 0}, attrOriginal|unix.NLA_F_NESTED, original)
@@ -126,6 +152,13 @@ func decode(body []byte, wanted func(Connection) bool) (c Connection, ok bool) {
 	}
 	c.key = string(key)
 	return c, true
+}
+
+// isClosedTCP reports whether the attributes of an entry describe a TCP connection that has ended.
+func isClosedTCP(attrs []byte) bool {
+	tcpInfo := nft.Find(nft.Find(attrs, attrProtoInfo), infoTCP)
+	state := nft.Find(tcpInfo, infoTCPState)
+	return len(state) == 1 && (state[0] == tcpTimeWait || state[0] == tcpClose)
 }
 
 // decodeTuple parses one direction of an entry. The addresses are invalid for a protocol without ports.

@@ -77,10 +77,19 @@ func decodeRecord(m *nflog.Message, r *flow.Record) (LogKey, decodeOutcome) {
 		return key, decodeMalformed // a malformed packet must not be learned
 	}
 	*r = flow.Record{
-		Time: r.Time, Workload: r.Workload,
-		Sensor: o.sensor, Event: o.event, Direction: o.direction, Verdict: o.verdict,
-		Client: p.Src, Server: p.Dst, Protocol: p.Protocol, ClientPort: p.SrcPort, Port: p.DstPort,
-		Count: 1, Bytes: p.Length,
+		Time:       r.Time,
+		Workload:   r.Workload,
+		Sensor:     o.sensor,
+		Event:      o.event,
+		Direction:  o.direction,
+		Verdict:    o.verdict,
+		Client:     p.Src,
+		Server:     p.Dst,
+		Protocol:   p.Protocol,
+		ClientPort: p.SrcPort,
+		Port:       p.DstPort,
+		Count:      1,
+		Bytes:      p.Length,
 	}
 	if o.sensor == flow.AtGuard {
 		r.EtherType = etherType
@@ -116,7 +125,7 @@ func decodeSides(r *flow.Record, flags byte) {
 	case fromServer:
 		r.Client, r.Server = r.Server, r.Client
 		r.ClientPort, r.Port = r.Port, r.ClientPort
-		r.Direction = policy.Egress + policy.Ingress - r.Direction
+		r.Direction = policy.Egress + policy.Ingress - r.Direction // the opposite direction
 	default:
 		r.Direction = 0
 	}

@@ -18,19 +18,21 @@ func (h heavyHitters) add(a netip.Addr) {
 		return
 	}
 	for b := range h {
-		if h[b]--; h[b] == 0 {
+		h[b]--
+		if h[b] == 0 {
 			delete(h, b)
 		}
 	}
 }
 
 // top returns the address with the highest count, and that count.
-func (h heavyHitters) top() (addr netip.Addr, n int) {
-	for a, m := range h {
-		if m > n || m == n && a.Less(addr) {
+func (h heavyHitters) top() (addr netip.Addr, highest int) {
+	for a, count := range h {
+		winsTie := count == highest && a.Less(addr)
+		if count > highest || winsTie {
 			addr = a
-			n = m
+			highest = count
 		}
 	}
-	return addr, n
+	return addr, highest
 }

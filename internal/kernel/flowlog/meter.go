@@ -79,9 +79,16 @@ type emptyResult struct {
 // element, so one whose log message was lost is still found.
 const emptyResultTime = nftnames.SeenTime - 15*time.Second
 
+// validAt reports whether the cached result still applies in the state now.
 func (q *emptyResult) validAt(now *emptyResult) bool {
-	return !q.at.IsZero() && now.reader != nil && now.reader == q.reader && now.log == q.log &&
-		(now.at.Sub(q.at) < emptyResultTime || now.passed != 0 && now.passed == q.passed)
+	if q.at.IsZero() || now.reader == nil {
+		return false
+	}
+	if now.reader != q.reader || now.log != q.log {
+		return false
+	}
+	noTraffic := now.passed != 0 && now.passed == q.passed
+	return noTraffic || now.at.Sub(q.at) < emptyResultTime
 }
 
 // usageSet describes a seen or denied set.
@@ -101,6 +108,7 @@ type UsageKey struct {
 	set      uint8
 }
 
+// UsageCount has the counters of an element, and the time at which it expires.
 type UsageCount struct {
 	Packets, bytes uint64
 	expires        int64 // Unix nanoseconds
@@ -146,19 +154,30 @@ func OpenMeter(cfg MeterOptions) (*Meter, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := &Meter{cfg: cfg, sock: sock, read: cfg.Of != nil && cfg.Of.Fresh}
+	tableIsNew := cfg.Of != nil && cfg.Of.Fresh
+	return &Meter{cfg: cfg, sock: sock, sets: usageSets(), read: tableIsNew}, nil
+}
+
+// usageSets lists the seen sets and then the denied sets, each by direction and family.
+func usageSets() (sets []usageSet) {
 	for _, denied := range []bool{false, true} {
 		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
 			for _, family := range []int{4, 6} {
-				s := usageSet{name: nftnames.SeenSet(dir, family), index: uint8(len(m.sets)), dir: dir, family: family, denied: denied}
+				s := usageSet{
+					name:   nftnames.SeenSet(dir, family),
+					index:  uint8(len(sets)),
+					dir:    dir,
+					family: family,
+					denied: denied,
+				}
 				if denied {
 					s.name = nftnames.DeniedSet(dir, family)
 				}
-				m.sets = append(m.sets, s)
+				sets = append(sets, s)
 			}
 		}
 	}
-	return m, nil
+	return sets
 }
 
 // Close releases the namespace.
@@ -187,7 +206,8 @@ func (m *Meter) Read() (Usage, error) {
 			m.last = seen
 			m.read = true
 			m.notifyOwner(u, seen)
-			if now.usage = u; len(seen) > 0 || u.Untracked > 0 {
+			now.usage = u
+			if len(seen) > 0 || u.Untracked > 0 {
 				now.at = time.Time{}
 			}
 			m.emptyResult = now
@@ -224,11 +244,7 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 		}
 		fill := SetFill{Set: set.name, Size: size.limit}
 		peers := heavyHitters{}
-		list := m.elements
-		if size.empty { // the usual case for an idle workload
-			list = func(usageSet, func(UsageKey, UsageCount, time.Duration)) error { return nil }
-		}
-		err = list(set, func(k UsageKey, c UsageCount, left time.Duration) {
+		visit := func(k UsageKey, c UsageCount, left time.Duration) {
 			fill.Elements++
 			peers.add(k.Addr)
 			if _, counted := seen[k]; counted {
@@ -236,9 +252,11 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 			}
 			c.expires = now.Add(left).UnixNano()
 			m.account(&u, seen, set, k, c, now, left)
-		})
-		if err != nil {
-			return u, nil, err
+		}
+		if !size.empty { // the sets of an idle workload are usually empty
+			if err := m.elements(set, visit); err != nil {
+				return u, nil, err
+			}
 		}
 		m.carryOver(seen, set, now)
 		fill.Most, fill.OfMost = peers.top()
@@ -254,7 +272,10 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 // be counted again at the next Read. Repeating the dump would not help, because packets keep changing the set.
 func (m *Meter) carryOver(seen map[UsageKey]UsageCount, set usageSet, now time.Time) {
 	for k, c := range m.last {
-		if _, counted := seen[k]; !counted && k.set == set.index && c.expires > now.UnixNano() && len(seen) < meterElements {
+		if k.set != set.index || c.expires <= now.UnixNano() {
+			continue
+		}
+		if _, counted := seen[k]; !counted && len(seen) < meterElements {
 			seen[k] = c
 		}
 	}
@@ -302,7 +323,8 @@ func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k 
 	r.Event = flow.Usage
 	r.Count = n
 	r.Bytes = bytes
-	if r.Repeat = set.denied; set.denied {
+	r.Repeat = set.denied
+	if set.denied {
 		u.Denied = append(u.Denied, r)
 		return
 	}
@@ -332,8 +354,15 @@ func (m *Meter) lateRecord(set usageSet, k UsageKey, c UsageCount, at time.Time)
 // record returns a record for the peer of an element.
 func (m *Meter) record(set usageSet, k UsageKey, at time.Time) flow.Record {
 	r := flow.Record{
-		Time: at, Workload: m.cfg.Workload, Sensor: flow.InNamespace, Direction: set.dir, Verdict: policy.Allow,
-		Client: m.own(set.family), Server: k.Addr, Protocol: identity.Protocol(k.Protocol), Port: usagePort(k),
+		Time:      at,
+		Workload:  m.cfg.Workload,
+		Sensor:    flow.InNamespace,
+		Direction: set.dir,
+		Verdict:   policy.Allow,
+		Client:    m.own(set.family),
+		Server:    k.Addr,
+		Protocol:  identity.Protocol(k.Protocol),
+		Port:      usagePort(k),
 	}
 	if set.dir == policy.Ingress {
 		r.Client, r.Server = r.Server, r.Client
@@ -369,8 +398,13 @@ func (m *Meter) own(family int) netip.Addr {
 }
 
 func usageOrder(a, b flow.Record) int {
-	return cmp.Or(cmp.Compare(a.Direction, b.Direction), a.Client.Compare(b.Client), a.Server.Compare(b.Server),
-		cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+	return cmp.Or(
+		cmp.Compare(a.Direction, b.Direction),
+		a.Client.Compare(b.Client),
+		a.Server.Compare(b.Server),
+		cmp.Compare(a.Protocol, b.Protocol),
+		cmp.Compare(a.Port, b.Port),
+	)
 }
 
 // usageSize has the limit of a set, and whether it is known to be empty. Linux reports element counts since 6.16.
@@ -382,16 +416,14 @@ type usageSize struct {
 // sizes reads the sizes of all sets, in the order of m.sets.
 func (m *Meter) sizes() ([]usageSize, error) {
 	out := make([]usageSize, len(m.sets))
-	err := m.sock.Dump(unix.NFT_MSG_GETSET, nft.FamilyINet, "sets", func(a *nft.Attrs) { a.Name(unix.NFTA_SET_TABLE, m.table) },
-		func(_ nft.Family, at []byte) {
-			name := nft.CText(nft.Find(at, unix.NFTA_SET_NAME))
-			i := slices.IndexFunc(m.sets, func(s usageSet) bool { return s.name == string(name) })
-			if i < 0 {
-				return
-			}
-			count := nft.Find(at, nft.NftaSetCount)
-			out[i] = usageSize{int(nft.BE32(nft.Find(nft.Find(at, unix.NFTA_SET_DESC), unix.NFTA_SET_DESC_SIZE))), len(count) == 4 && nft.BE32(count) == 0, true}
-		})
+	selectTable := func(a *nft.Attrs) { a.Name(unix.NFTA_SET_TABLE, m.table) }
+	err := m.sock.Dump(unix.NFT_MSG_GETSET, nft.FamilyINet, "sets", selectTable, func(_ nft.Family, attrs []byte) {
+		name := nft.CText(nft.Find(attrs, unix.NFTA_SET_NAME))
+		i := slices.IndexFunc(m.sets, func(s usageSet) bool { return s.name == string(name) })
+		if i >= 0 {
+			out[i] = parseSetSize(attrs)
+		}
+	})
 	if errors.Is(err, unix.ENOENT) { // there is no table
 		err = nil
 	}
@@ -400,10 +432,11 @@ func (m *Meter) sizes() ([]usageSize, error) {
 
 // elements calls f for each element of a set.
 func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, left time.Duration)) error {
-	_, err := m.sock.DumpElements(&nft.Table{Family: nft.FamilyINet, Name: m.table}, set.name, "", func(at []byte) {
-		if k, c, ok := usageElement(at, set.family); ok {
+	table := &nft.Table{Family: nft.FamilyINet, Name: m.table}
+	_, err := m.sock.DumpElements(table, set.name, "", func(attrs []byte) {
+		if k, c, ok := usageElement(attrs, set.family); ok {
 			k.set = set.index
-			f(k, c, nft.ReadTimeLeft(at))
+			f(k, c, nft.ReadTimeLeft(attrs))
 		}
 	})
 	return err
@@ -411,10 +444,13 @@ func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, left tim
 
 // counters reads the named counters of the table.
 func (m *Meter) counters(out map[string]uint64) error {
-	return m.sock.DumpTable(unix.NFT_MSG_GETOBJ, &nft.Table{Family: nft.FamilyINet, Name: m.table}, "counters", func(at []byte) {
-		if nft.BE32(nft.Find(at, unix.NFTA_OBJ_TYPE)) == unix.NFT_OBJECT_COUNTER {
-			out[nft.CString(nft.Find(at, unix.NFTA_OBJ_NAME))] = parseCounter(nft.Find(at, unix.NFTA_OBJ_DATA)).Packets
+	table := &nft.Table{Family: nft.FamilyINet, Name: m.table}
+	return m.sock.DumpTable(unix.NFT_MSG_GETOBJ, table, "counters", func(attrs []byte) {
+		if nft.BE32(nft.Find(attrs, unix.NFTA_OBJ_TYPE)) != unix.NFT_OBJECT_COUNTER {
+			return
 		}
+		name := nft.CString(nft.Find(attrs, unix.NFTA_OBJ_NAME))
+		out[name] = parseCounter(nft.Find(attrs, unix.NFTA_OBJ_DATA)).Packets
 	})
 }
 

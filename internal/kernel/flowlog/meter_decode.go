@@ -25,8 +25,8 @@ func usageElement(b []byte, family int) (k UsageKey, c UsageCount, ok bool) {
 			c, counted = ParseExpression(v)
 		case expressions:
 			for _, e := range netlink.Attributes(v) {
-				if one, is := ParseExpression(e); is {
-					c = one
+				if count, isCounter := ParseExpression(e); isCounter {
+					c = count
 					counted = true
 				}
 			}
@@ -44,17 +44,32 @@ func usageParseKey(key []byte, family int) (k UsageKey, ok bool) {
 	default:
 		return k, false
 	}
-	rest := key[len(key)-8:]
-	k.Protocol = rest[0]
-	k.port = binary.BigEndian.Uint16(rest[4:])
+	protocolAndPort := key[len(key)-8:]
+	k.Protocol = protocolAndPort[0]
+	k.port = binary.BigEndian.Uint16(protocolAndPort[4:])
 	return k, true
 }
 
 // ParseExpression decodes an expression of an element and reports whether it is a counter.
 func ParseExpression(b []byte) (c UsageCount, counter bool) {
-	return parseCounter(nft.Find(b, unix.NFTA_EXPR_DATA)), nft.CString(nft.Find(b, unix.NFTA_EXPR_NAME)) == "counter"
+	name := nft.CString(nft.Find(b, unix.NFTA_EXPR_NAME))
+	return parseCounter(nft.Find(b, unix.NFTA_EXPR_DATA)), name == "counter"
 }
 
 func parseCounter(b []byte) UsageCount {
-	return UsageCount{Packets: nft.BE64(nft.Find(b, unix.NFTA_COUNTER_PACKETS)), bytes: nft.BE64(nft.Find(b, unix.NFTA_COUNTER_BYTES))}
+	return UsageCount{
+		Packets: nft.BE64(nft.Find(b, unix.NFTA_COUNTER_PACKETS)),
+		bytes:   nft.BE64(nft.Find(b, unix.NFTA_COUNTER_BYTES)),
+	}
+}
+
+// parseSetSize decodes the limit and the element count in the attributes of a set.
+func parseSetSize(attrs []byte) usageSize {
+	description := nft.Find(attrs, unix.NFTA_SET_DESC)
+	count := nft.Find(attrs, nft.NftaSetCount)
+	return usageSize{
+		limit: int(nft.BE32(nft.Find(description, unix.NFTA_SET_DESC_SIZE))),
+		empty: len(count) == 4 && nft.BE32(count) == 0,
+		found: true,
+	}
 }

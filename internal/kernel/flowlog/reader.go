@@ -89,7 +89,13 @@ func NewReader(cfg ReaderConfig) (*Reader, error) {
 	if err != nil {
 		return nil, fmt.Errorf("flow log: %w", err)
 	}
-	group := nflog.Group{Number: cfg.Group, Snap: nftnames.LogSnapLen, Messages: logBatchMessages, Bytes: logBatch, Wait: logWait}
+	group := nflog.Group{
+		Number:   cfg.Group,
+		Snap:     nftnames.LogSnapLen,
+		Messages: logBatchMessages,
+		Bytes:    logBatch,
+		Wait:     logWait,
+	}
 	if err = group.Take(sock); err != nil {
 		_ = sock.Close()
 		hint := ""
@@ -134,9 +140,14 @@ func (r *Reader) RunGuards(ctx context.Context, f func(rec flow.Record, ifindex 
 // Stats returns the counters. It is safe for concurrent use, also after Close.
 func (r *Reader) Stats() ReaderStats {
 	return ReaderStats{
-		Records: r.records.Load(), Lost: r.lost.Load(), Overruns: r.overruns.Load(),
-		Malformed: r.malformed.Load(), Foreign: r.foreign.Load(), Forged: r.forged.Load(),
-		Doubtful: r.doubtful.Load(), Held: r.held.Load(),
+		Records:   r.records.Load(),
+		Lost:      r.lost.Load(),
+		Overruns:  r.overruns.Load(),
+		Malformed: r.malformed.Load(),
+		Foreign:   r.foreign.Load(),
+		Forged:    r.forged.Load(),
+		Doubtful:  r.doubtful.Load(),
+		Held:      r.held.Load(),
 	}
 }
 

@@ -39,7 +39,8 @@ func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flo
 	}
 	for i := range buffer.entries {
 		e := &buffer.entries[i]
-		if r.confirm != nil && e.key.Peer.IsValid() && !e.confirmed && !r.admitUnconfirmed(e, now, buffer.lag) {
+		unconfirmed := r.confirm != nil && e.key.Peer.IsValid() && !e.confirmed
+		if unconfirmed && !r.admitUnconfirmed(e, now, buffer.lag) {
 			continue
 		}
 		r.records.Add(1)
@@ -52,13 +53,18 @@ func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flo
 // long lag the element may have expired, so the record is accepted unless this log has carried forged or foreign
 // messages before.
 func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration) bool {
-	switch {
-	case r.cfg.Probe != nil && r.cfg.Probe(&e.record):
-	case lag >= lateAfter && r.forged.Load()+r.foreign.Load() == 0:
-		return true
-	case lag >= lateAfter:
-		r.doubtful.Add(1)
-	case !e.key.denied || now.UnixNano()-r.emptied.Load() >= int64(emptiedWait+lag):
+	if r.cfg.Probe != nil && r.cfg.Probe(&e.record) {
+		return false
+	}
+	if lag >= lateAfter {
+		trusted := r.forged.Load()+r.foreign.Load() == 0
+		if !trusted {
+			r.doubtful.Add(1)
+		}
+		return trusted
+	}
+	justFlushed := e.key.denied && now.UnixNano()-r.emptied.Load() < int64(emptiedWait+lag)
+	if !justFlushed {
 		r.forged.Add(1)
 	}
 	return false

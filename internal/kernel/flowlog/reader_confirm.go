@@ -35,13 +35,20 @@ func (o decodeOrigin) key(p *packet.Packet) LogKey {
 	if o.sensor == flow.AtGuard || !p.Whole {
 		return LogKey{}
 	}
-	k := LogKey{Peer: p.Dst, Dir: o.direction, denied: o.verdict != policy.Allow, protocol: uint8(p.Protocol), part: p.Third}
+	k := LogKey{
+		Peer:     p.Dst,
+		Dir:      o.direction,
+		denied:   o.verdict != policy.Allow,
+		protocol: uint8(p.Protocol),
+		part:     p.Third,
+	}
 	if o.direction == policy.Ingress {
 		k.Peer = p.Src
 	}
 	return k
 }
 
+// Set returns the name of the set that has the element.
 func (k LogKey) Set() string {
 	family := 4
 	if k.Peer.Is6() {
@@ -84,18 +91,22 @@ func (c *confirmer) close() error {
 
 // confirm marks the entries whose element exists. It returns an error if any reply is lost.
 func (c *confirmer) confirm(entries []logEntry) error {
-	return c.sock.QueryElements(len(entries), func(i int, a *nft.Attrs) nft.Family {
+	query := func(i int, a *nft.Attrs) nft.Family {
 		k := entries[i].key
 		if !k.Peer.IsValid() {
 			return 0
 		}
-		var b [24]byte
+		var b [24]byte // address, protocol and port, each padded to four bytes
 		n := copy(b[:], k.Peer.AsSlice())
 		b[n] = k.protocol
 		binary.BigEndian.PutUint16(b[n+4:], k.part)
 		a.Element(c.tableName(), k.Set(), nft.Element{Key: string(b[:n+8])})
 		return nft.FamilyINet
-	}, func(i int, errno unix.Errno, _ string) {
-		entries[i].confirmed = entries[i].confirmed || errno == 0
-	})
+	}
+	reply := func(i int, errno unix.Errno, _ string) {
+		if errno == 0 {
+			entries[i].confirmed = true
+		}
+	}
+	return c.sock.QueryElements(len(entries), query, reply)
 }

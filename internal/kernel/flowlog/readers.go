@@ -42,9 +42,9 @@ type Readers struct {
 // member is a log with its callbacks.
 type member struct {
 	*netlink.Polled
-	reader *Reader
-	f      func(flow.Record)
-	ended  func(error)
+	reader   *Reader
+	onRecord func(flow.Record)
+	ended    func(error)
 }
 
 // NewReaders returns a Readers without logs.
@@ -59,7 +59,7 @@ func NewReaders() (*Readers, error) {
 // Add makes Run call f for each record of r, and ended once if its socket fails. The caller must not call r.Run. f must
 // not block for long, because all logs wait meanwhile.
 func (p *Readers) Add(r *Reader, f func(flow.Record), ended func(error)) (err error) {
-	m := &member{reader: r, f: f, ended: ended}
+	m := &member{reader: r, onRecord: f, ended: ended}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed {
@@ -74,7 +74,7 @@ func (p *Readers) Add(r *Reader, f func(flow.Record), ended func(error)) (err er
 }
 
 // handleRead processes the result of one read.
-func (p *Readers) handleRead(m *member, b []byte, err error) (messages int, on bool) {
+func (p *Readers) handleRead(m *member, b []byte, err error) (messages int, keepReading bool) {
 	if messages, err = p.read(m, p.buffer, b, err); err == nil {
 		return messages, true
 	}
@@ -84,6 +84,7 @@ func (p *Readers) handleRead(m *member, b []byte, err error) (messages int, on b
 	return 0, false
 }
 
+// read delivers the records in b, or counts the overrun that err reports. It returns any other error.
 func (p *Readers) read(m *member, buffer *decodeBuffer, b []byte, err error) (messages int, _ error) {
 	if errors.Is(err, unix.ENOBUFS) {
 		m.reader.overruns.Add(1) // the next sequence number shows how many were lost
@@ -93,7 +94,7 @@ func (p *Readers) read(m *member, buffer *decodeBuffer, b []byte, err error) (me
 		return 0, err
 	}
 	buffer.lag = p.poll.Lag()
-	return m.reader.batch(buffer, b, time.Now(), func(r flow.Record, _ int) { m.f(r) }), nil
+	return m.reader.batch(buffer, b, time.Now(), func(r flow.Record, _ int) { m.onRecord(r) }), nil
 }
 
 // Remove drains a log and stops reading it. Its callbacks are not called after Remove returns. The caller closes the
@@ -115,6 +116,7 @@ func (p *Readers) Remove(r *Reader) {
 	}
 }
 
+// forget removes a log from the members and returns it, or nil if it was already removed.
 func (p *Readers) forget(r *Reader) *member {
 	p.mu.Lock()
 	defer p.mu.Unlock()

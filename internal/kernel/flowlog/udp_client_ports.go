@@ -22,8 +22,8 @@ func ClientPorts(path string) (uint16, error) {
 		return err
 	})
 	first, _, _ := strings.Cut(string(text), "\t")
-	n, notNumber := strconv.ParseUint(first, 10, 16)
-	if err := errors.Join(err, notNumber); err != nil {
+	n, parseErr := strconv.ParseUint(first, 10, 16)
+	if err := errors.Join(err, parseErr); err != nil {
 		return 0, fmt.Errorf("ports of clients in %s: %w", path, err)
 	}
 	return uint16(n), nil
@@ -40,13 +40,15 @@ func (r *Reader) Asking() (map[uint16]bool, error) {
 	out := map[uint16]bool{}
 	for family, addr := range map[string]nft.Part{"4": nft.IPv4Addr, "6": nft.IPv6Addr} {
 		set := &nft.Set{Name: "clients" + family, Dynamic: true}
-		if err := sock.ReadElements(&nft.Table{Family: nft.FamilyINet, Name: table}, set, "table "+table); err != nil && !errors.Is(err, unix.ENOENT) {
+		err := sock.ReadElements(&nft.Table{Family: nft.FamilyINet, Name: table}, set, "table "+table)
+		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}
-		own := addr.Padded() + nft.InetService.Padded()
+		portOffset := addr.Padded() + nft.InetService.Padded() // after the peer's address and port
 		for _, e := range set.Members {
-			if len(e.Key) >= own+2 { // a shorter element was added by another program
-				out[binary.BigEndian.Uint16([]byte(e.Key[own:]))] = true
+			if len(e.Key) >= portOffset+2 { // a shorter element was added by another program
+				port := binary.BigEndian.Uint16([]byte(e.Key[portOffset:]))
+				out[port] = true
 			}
 		}
 	}

@@ -70,9 +70,10 @@ func Load(t testing.TB, path, ruleset string) {
 func Counters(t testing.TB, path string) uint64 {
 	t.Helper()
 	var sum uint64
-	for i, m := range regexp.MustCompile(`counter packets (\d+)`).FindAllStringSubmatch(In(t, path, "nft", "list", "ruleset"), -1) {
+	ruleset := In(t, path, "nft", "list", "ruleset")
+	for i, m := range regexp.MustCompile(`counter packets (\d+)`).FindAllStringSubmatch(ruleset, -1) {
 		n, _ := strconv.ParseUint(m[1], 10, 64)
-		if i == 0 {
+		if i == 0 { // the rule for TCP
 			n *= 2
 		}
 		sum += n

@@ -83,10 +83,12 @@ func Forge(path string, protocol int, port, groups uint32, kind uint16, body []b
 			return err
 		}
 		defer unix.Close(fd)
-		return unix.Sendto(fd, netlink.AppendMessage(nil, kind, 0, 0, body), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Pid: port, Groups: groups})
+		to := &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Pid: port, Groups: groups}
+		return unix.Sendto(fd, netlink.AppendMessage(nil, kind, 0, 0, body), 0, to)
 	})
 }
 
+// Record is a flow record with the index of the interface on which it was logged.
 type Record struct {
 	flow.Record
 	Ifindex int

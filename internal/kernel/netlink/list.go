@@ -8,7 +8,13 @@ import (
 
 // Links is the body of an RTM_GETLINK request that omits statistics, which the kernel would have to sum over all
 // processors. Older kernels omit only the IPv6 statistics; newer ones omit the byte counters too.
-var Links = AppendAttribute(make([]byte, unix.SizeofIfInfomsg), unix.IFLA_EXT_MASK, binary.NativeEndian.AppendUint32(nil, 1<<3)) // RTEXT_FILTER_SKIP_STATS
+var Links = linksRequest()
+
+func linksRequest() []byte {
+	const skipStats = 1 << 3 // RTEXT_FILTER_SKIP_STATS
+	header := make([]byte, unix.SizeofIfInfomsg)
+	return AppendAttribute(header, unix.IFLA_EXT_MASK, binary.NativeEndian.AppendUint32(nil, skipStats))
+}
 
 // List sends an rtnetlink dump request on a dedicated socket and reads the result. It never blocks, because the kernel
 // produces the list as it is read. It returns EINTR if the list changed meanwhile.
@@ -17,7 +23,8 @@ func List(fd int, kind uint16, body []byte, seq uint32, f func(Message)) error {
 	if err := Send(fd, req); err != nil {
 		return err
 	}
-	changed, end := false, unix.EINTR // EINTR is returned if the end of the list is lost
+	changed := false
+	errno := unix.EINTR // EINTR is returned if the end of the list is lost
 	err := Receive(fd, func(m Message) bool {
 		if m.Seq != seq {
 			return true
@@ -25,10 +32,10 @@ func List(fd int, kind uint16, body []byte, seq uint32, f func(Message)) error {
 		changed = changed || m.Flags&unix.NLM_F_DUMP_INTR != 0
 		switch m.Kind {
 		case unix.NLMSG_ERROR:
-			end, _ = m.Errno()
+			errno, _ = m.Errno()
 		case unix.NLMSG_DONE:
 			if !changed {
-				end = 0
+				errno = 0
 			}
 		default:
 			f(m)
@@ -39,8 +46,8 @@ func List(fd int, kind uint16, body []byte, seq uint32, f func(Message)) error {
 	if err != nil && err != unix.EAGAIN {
 		return err
 	}
-	if end != 0 {
-		return end
+	if errno != 0 {
+		return errno
 	}
 	return nil
 }

@@ -46,20 +46,29 @@ func Listen(path string, protocol, buffer int) (*Listener, error) {
 	}
 	s := &Listener{conn: conn}
 	s.readOnce = func(fd uintptr) { s.data, s.err = read(int(fd), s.readBuf) }
-	s.tryRead = func(fd uintptr) bool { s.readOnce(fd); return s.err != unix.EAGAIN }
-	if s.raw, err = conn.SyscallConn(); err == nil {
-		// Connecting to the kernel makes unicast from other sockets fail, so they cannot fill the buffer
-		// (netlink_getsockbyportid in net/netlink/af_netlink.c).
-		err = s.Control(func(fd int) error { return unix.Connect(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}) })
+	s.tryRead = func(fd uintptr) bool {
+		s.readOnce(fd)
+		return s.err != unix.EAGAIN
 	}
-	if err == nil {
-		err = conn.SetReadBuffer(buffer)
-	}
-	if err != nil {
+	if err := s.setUp(buffer); err != nil {
 		_ = conn.Close()
 		return nil, fmt.Errorf("set up netlink socket in %s: %w", netns.Name(path), err)
 	}
 	return s, nil
+}
+
+// setUp connects the socket to the kernel and sets the size of its receive buffer.
+func (s *Listener) setUp(buffer int) (err error) {
+	if s.raw, err = s.conn.SyscallConn(); err != nil {
+		return err
+	}
+	// Connecting to the kernel makes unicast from other sockets fail, so they cannot fill the buffer
+	// (netlink_getsockbyportid in net/netlink/af_netlink.c).
+	kernel := &unix.SockaddrNetlink{Family: unix.AF_NETLINK}
+	if err := s.Control(func(fd int) error { return unix.Connect(fd, kernel) }); err != nil {
+		return err
+	}
+	return s.conn.SetReadBuffer(buffer)
 }
 
 // dial opens a netlink connection in the namespace at path, or in the caller's if path is empty.
@@ -110,7 +119,9 @@ func (s *Listener) Send(message []byte) error {
 func (s *Listener) Run(ctx context.Context, buf []byte, f func(b []byte, lost error)) error {
 	resume := func() { _ = s.conn.SetReadDeadline(time.Time{}) }
 	resume()
-	defer context.AfterFunc(ctx, func() { _ = s.conn.SetReadDeadline(time.Unix(1, 0)) })()
+	interruptRead := func() { _ = s.conn.SetReadDeadline(time.Unix(1, 0)) }
+	stop := context.AfterFunc(ctx, interruptRead)
+	defer stop()
 	for {
 		b, err := s.Receive(buf)
 		switch {

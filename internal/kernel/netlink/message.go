@@ -54,9 +54,15 @@ func Messages(b []byte) iter.Seq[Message] {
 			if !yield(m) {
 				return
 			}
-			b = b[min((n+3)&^3, len(b)):]
+			b = skipPadded(b, n)
 		}
 	}
+}
+
+// skipPadded returns the bytes after the first n and their padding to a multiple of four, which may be missing at the end.
+func skipPadded(b []byte, n int) []byte {
+	padded := (n + 3) &^ 3
+	return b[min(padded, len(b)):]
 }
 
 // Attributes iterates over the types and values of netlink attributes without copying them. It stops at a truncated
@@ -74,7 +80,7 @@ func Attributes(b []byte) iter.Seq2[uint16, []byte] {
 			if !yield(kind&^flags, b[unix.SizeofNlAttr:n]) {
 				return
 			}
-			b = b[min((n+3)&^3, len(b)):]
+			b = skipPadded(b, n)
 		}
 	}
 }
@@ -133,7 +139,10 @@ func Send(fd int, b []byte) error {
 }
 
 // readBuffers pools read buffers, which are too large to keep one for each socket.
-var readBuffers = sync.Pool{New: func() any { b := make([]byte, 1<<16); return &b }}
+var readBuffers = sync.Pool{New: func() any {
+	b := make([]byte, 1<<16)
+	return &b
+}}
 
 // Receive calls f for each waiting message until f returns false. It returns EAGAIN after the last one, and ENOBUFS if
 // some were lost.

@@ -36,7 +36,7 @@ type Poller struct {
 	drained atomic.Int64 // the last time at which no socket had a message, in nanoseconds since began
 
 	mu    sync.Mutex
-	last  int32
+	last  int32             // the latest ID that was assigned
 	socks map[int32]*Polled // keyed by their ID in the epoll set
 }
 
@@ -59,6 +59,7 @@ type Polled struct {
 // of the work for the rate limit, and whether to continue reading.
 type Take func(b []byte, err error) (cost int, more bool)
 
+// NewPoller returns a poller without sockets. rate and burst limit the cost that each socket may cause; see [Take].
 func NewPoller(rate, burst float64) (*Poller, error) {
 	fd, err := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
 	if err != nil {
@@ -67,7 +68,13 @@ func NewPoller(rate, burst float64) (*Poller, error) {
 	if err := unix.SetNonblock(fd, true); err != nil { // so that os.NewFile gives it to the runtime's poller
 		return nil, errors.Join(fmt.Errorf("make epoll set: %w", err), unix.Close(fd))
 	}
-	p := &Poller{file: os.NewFile(uintptr(fd), "epoll set"), rate: rate, burst: burst, began: time.Now(), socks: map[int32]*Polled{}}
+	p := &Poller{
+		file:  os.NewFile(uintptr(fd), "epoll set"),
+		rate:  rate,
+		burst: burst,
+		began: time.Now(),
+		socks: map[int32]*Polled{},
+	}
 	if p.raw, err = p.file.SyscallConn(); err != nil {
 		return nil, errors.Join(fmt.Errorf("make epoll set: %w", err), p.file.Close())
 	}
@@ -96,20 +103,14 @@ func (p *Poller) Lag() time.Duration { return time.Since(p.began) - time.Duratio
 // Run reads until ctx ends or Close is called, and then returns nil.
 func (p *Poller) Run(ctx context.Context) error {
 	_ = p.file.SetReadDeadline(time.Now().Add(pollIdle))
-	defer context.AfterFunc(ctx, func() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) })()
+	interruptWait := func() { _ = p.file.SetReadDeadline(time.Unix(1, 0)) }
+	stop := context.AfterFunc(ctx, interruptWait)
+	defer stop()
 	buf := make([]byte, ReadSize) // shared by all sockets
 	var events [pollBatch]unix.EpollEvent
 	for ctx.Err() == nil {
-		n := 0
-		err := error(nil)
-		waited := p.raw.Read(func(fd uintptr) bool {
-			at := time.Since(p.began)
-			if n, err = unix.EpollWait(int(fd), events[:], 0); n == 0 {
-				p.drained.Store(int64(at))
-			}
-			return n != 0 // n is -1 after an error, which also ends the wait
-		})
-		switch err = errors.Join(waited, err); {
+		ready, err := p.wait(events[:])
+		switch {
 		case err == nil, errors.Is(err, unix.EINTR):
 		case errors.Is(err, os.ErrDeadlineExceeded): // idle, or ctx has ended
 			_ = p.file.SetReadDeadline(time.Now().Add(pollIdle))
@@ -118,7 +119,7 @@ func (p *Poller) Run(ctx context.Context) error {
 		default:
 			return fmt.Errorf("wait for sockets: %w", err)
 		}
-		for _, e := range events[:max(n, 0)] {
+		for _, e := range ready {
 			p.mu.Lock()
 			s := p.socks[e.Fd]
 			p.mu.Unlock()
@@ -128,6 +129,21 @@ func (p *Poller) Run(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// wait blocks until a socket has a message or the read deadline passes. It returns the part of events that it filled.
+func (p *Poller) wait(events []unix.EpollEvent) ([]unix.EpollEvent, error) {
+	var n int
+	var epollErr error
+	waitErr := p.raw.Read(func(fd uintptr) bool {
+		at := time.Since(p.began)
+		n, epollErr = unix.EpollWait(int(fd), events, 0)
+		if n == 0 {
+			p.drained.Store(int64(at))
+		}
+		return n != 0 // n is -1 after an error, which also ends the wait
+	})
+	return events[:max(n, 0)], errors.Join(waitErr, epollErr)
 }
 
 // Close ends Run. It does not close the sockets.
@@ -163,7 +179,8 @@ func (s *Polled) readOnce(buf []byte) {
 		return
 	}
 	now := time.Now()
-	s.budget = min(s.budget+now.Sub(s.refilled).Seconds()*s.poller.rate, s.poller.burst) - float64(max(cost, 1))
+	refill := now.Sub(s.refilled).Seconds() * s.poller.rate
+	s.budget = min(s.budget+refill, s.poller.burst) - float64(max(cost, 1))
 	s.refilled = now
 	if s.budget > 0 || s.arm(unix.EPOLL_CTL_DEL) != nil {
 		return

@@ -14,13 +14,16 @@ const (
 	configKind = unix.NFNL_SUBSYS_ULOG<<8 | 1
 
 	configCommand = 1 // __u8: bind or unbind
-	configMode    = 2 // __be32: bytes to copy; __u8: mode (2 for packets); padding
+	configMode    = 2 // __be32: bytes to copy; __u8: mode; padding
 	configBuffer  = 3 // __be32: maximum bytes in a batch
 	configTimeout = 4 // __be32: maximum delay in hundredths of a second
 	configBatch   = 5 // __be32: maximum messages in a batch
-	configFlags   = 6 // __be16: 1 enables sequence numbers
+	configFlags   = 6 // __be16
 
-	commandBind, commandUnbind = 1, 2
+	commandBind    = 1
+	commandUnbind  = 2
+	modeCopyPacket = 2
+	flagSequence   = 1 // enables sequence numbers
 )
 
 // Group is the configuration of an NFLOG group.
@@ -37,20 +40,23 @@ type Group struct {
 //
 // Source: net/netfilter/nfnetlink_log.c.
 func (g Group) Take(s *netlink.Listener) error {
-	be := func(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
+	be32 := func(n uint32) []byte { return binary.BigEndian.AppendUint32(nil, n) }
 	b := g.config(configCommand, []byte{commandBind})
-	b = netlink.AppendAttribute(b, configMode, append(be(g.Snap), 2, 0))
-	for kind, n := range map[uint16]uint32{configBuffer: g.Bytes, configTimeout: g.Wait, configBatch: g.Messages} {
+	b = netlink.AppendAttribute(b, configMode, append(be32(g.Snap), modeCopyPacket, 0))
+	batching := map[uint16]uint32{configBuffer: g.Bytes, configTimeout: g.Wait, configBatch: g.Messages}
+	for kind, n := range batching {
 		if n != 0 {
-			b = netlink.AppendAttribute(b, kind, be(n))
+			b = netlink.AppendAttribute(b, kind, be32(n))
 		}
 	}
-	return s.Execute(configKind, netlink.AppendAttribute(b, configFlags, []byte{0, 1}))
+	b = netlink.AppendAttribute(b, configFlags, []byte{0, flagSequence})
+	return s.Execute(configKind, b)
 }
 
 // Release returns the message that flushes a group's pending batch and unbinds it.
 func Release(group uint16) []byte {
-	return netlink.AppendMessage(nil, configKind, unix.NLM_F_REQUEST, 0, Group{Number: group}.config(configCommand, []byte{commandUnbind}))
+	unbind := Group{Number: group}.config(configCommand, []byte{commandUnbind})
+	return netlink.AppendMessage(nil, configKind, unix.NLM_F_REQUEST, 0, unbind)
 }
 
 // config returns the start of a configuration message for the group: struct nfgenmsg and one attribute.

@@ -49,20 +49,21 @@ func Parse(body []byte) (m Message, ok bool) {
 		return m, false
 	}
 	m.Family = body[0]
-	port := 0
-	portOut := 0
+	var portIn, portOut int // bridge ports
 	for kind, v := range netlink.Attributes(body[headerBytes:]) {
 		switch {
 		case kind == attrPacketHeader && len(v) >= 3:
 			m.EtherType = binary.BigEndian.Uint16(v)
 		case kind == attrTimestamp && len(v) == 16:
-			m.Time = time.Unix(int64(binary.BigEndian.Uint64(v)), int64(binary.BigEndian.Uint64(v[8:]))*1000)
+			seconds := int64(binary.BigEndian.Uint64(v))
+			microseconds := int64(binary.BigEndian.Uint64(v[8:]))
+			m.Time = time.Unix(seconds, microseconds*1000)
 		case kind == attrInDev && len(v) == 4:
 			m.InDev = int(binary.BigEndian.Uint32(v))
 		case kind == attrOutDev && len(v) == 4:
 			m.OutDev = int(binary.BigEndian.Uint32(v))
 		case kind == attrPortIn && len(v) == 4:
-			port = int(binary.BigEndian.Uint32(v))
+			portIn = int(binary.BigEndian.Uint32(v))
 		case kind == attrPortOut && len(v) == 4:
 			portOut = int(binary.BigEndian.Uint32(v))
 		case kind == attrHardwareAddr && len(v) == 12 && binary.BigEndian.Uint16(v) == 6:
@@ -80,10 +81,11 @@ func Parse(body []byte) (m Message, ok bool) {
 		}
 	}
 	if m.Family == unix.AF_BRIDGE {
-		m.InDev = cmp.Or(port, m.InDev)
+		m.InDev = cmp.Or(portIn, m.InDev)
 		m.OutDev = cmp.Or(portOut, m.OutDev)
 	}
-	if m.Family == familyNetdev && m.InDev == 0 && m.OutDev != 0 && len(m.Payload) >= ethernetHeader {
+	netdevEgress := m.Family == familyNetdev && m.InDev == 0 && m.OutDev != 0
+	if netdevEgress && len(m.Payload) >= ethernetHeader {
 		// A guard on the egress hook inside the namespace logs the frame with its Ethernet header.
 		m.MAC = m.Payload[6:12]
 		m.EtherType = binary.BigEndian.Uint16(m.Payload[12:])

@@ -11,6 +11,7 @@ import (
 // Attrs builds netlink attributes in place. Numbers are big-endian, as nf_tables requires.
 type Attrs []byte
 
+// Nested is the flag in the type of an attribute that contains other attributes (NLA_F_NESTED).
 const Nested = 0x8000
 
 func (a *Attrs) Bytes(kind uint16, v []byte) { *a = netlink.AppendAttribute(*a, kind, v) }
@@ -63,6 +64,7 @@ func Find(list []byte, kind uint16) []byte {
 	return nil
 }
 
+// BE32 decodes a big-endian number. It returns zero if b is too short, as for a missing attribute.
 func BE32(b []byte) uint32 {
 	if len(b) < 4 {
 		return 0
@@ -70,6 +72,7 @@ func BE32(b []byte) uint32 {
 	return binary.BigEndian.Uint32(b)
 }
 
+// BE64 is like [BE32], for 64 bits.
 func BE64(b []byte) uint64 {
 	if len(b) < 8 {
 		return 0

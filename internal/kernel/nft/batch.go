@@ -17,7 +17,7 @@ type Batch struct {
 
 	Destroys bool // the kernel supports a deletion that succeeds even if the element has already expired
 	Resizes  bool // the kernel can change the size limit of a set
-	ended    bool
+	ended    bool // the end marker has been appended
 	Writes   bool // the batch is certain to change the ruleset
 }
 
@@ -106,11 +106,11 @@ func (b *Batch) message(kind, flags uint16, family Family, label any, fill func(
 
 // AppendHeader appends struct nlmsghdr and struct nfgenmsg. The caller fills in the length and sequence number.
 func AppendHeader(b []byte, kind, flags uint16, family uint8) []byte {
-	b = binary.NativeEndian.AppendUint32(b, 0)
+	b = binary.NativeEndian.AppendUint32(b, 0) // length
 	b = binary.NativeEndian.AppendUint16(b, kind)
 	b = binary.NativeEndian.AppendUint16(b, flags)
-	b = binary.NativeEndian.AppendUint32(b, 0)
-	b = binary.NativeEndian.AppendUint32(b, 0)
+	b = binary.NativeEndian.AppendUint32(b, 0) // sequence number
+	b = binary.NativeEndian.AppendUint32(b, 0) // port
 	resource := uint16(0)
 	if kind == unix.NFNL_MSG_BATCH_BEGIN || kind == unix.NFNL_MSG_BATCH_END {
 		resource = unix.NFNL_SUBSYS_NFTABLES
@@ -122,6 +122,10 @@ func AppendHeader(b []byte, kind, flags uint16, family uint8) []byte {
 const (
 	HeaderSize = unix.SizeofNlMsghdr
 	GenSize    = 4 // struct nfgenmsg: family, version, and two bytes defined by the subsystem
+
+	// Offsets in struct nlmsghdr.
+	flagsOffset = 6
+	seqOffset   = 8
 )
 
 // finish ends the batch and numbers its messages. It requests an acknowledgment for the last message before the end
@@ -132,13 +136,15 @@ func (b *Batch) finish(seq uint32) uint32 {
 		b.ended = true
 	}
 	last := uint32(len(b.Labels) - 2)
-	for i, at := uint32(0), 0; at < len(b.Buf); i++ {
-		binary.NativeEndian.PutUint32(b.Buf[at+8:], seq+i)
+	offset := 0
+	for i := uint32(0); offset < len(b.Buf); i++ {
+		header := b.Buf[offset:]
+		binary.NativeEndian.PutUint32(header[seqOffset:], seq+i)
 		if i == last {
-			flags := binary.NativeEndian.Uint16(b.Buf[at+6:])
-			binary.NativeEndian.PutUint16(b.Buf[at+6:], flags|unix.NLM_F_ACK)
+			flags := binary.NativeEndian.Uint16(header[flagsOffset:])
+			binary.NativeEndian.PutUint16(header[flagsOffset:], flags|unix.NLM_F_ACK)
 		}
-		at += int(binary.NativeEndian.Uint32(b.Buf[at:]))
+		offset += int(binary.NativeEndian.Uint32(header)) // the length of the message
 	}
 	return last
 }

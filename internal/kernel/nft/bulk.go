@@ -31,8 +31,7 @@ type BulkChange struct {
 // other changes. They must be committed after the rest, so the caller must not rely on atomicity across sets.
 func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange) {
 	for _, c := range changes {
-		if c.Op == DeleteElements && c.Table.Place == place && len(c.Elements) >= minBulkDeletion && c.Set.Interval && !FilledAtRuntime(c.Set) &&
-			!slices.ContainsFunc(bulk, func(b BulkChange) bool { return b.sameSet(c) }) {
+		if c.isBulkDeletion(place) && indexOfSet(bulk, c) < 0 {
 			bulk = append(bulk, BulkChange{table: c.Table, set: c.Set})
 		}
 	}
@@ -40,7 +39,8 @@ func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange)
 		return changes, nil
 	}
 	for _, c := range changes {
-		switch i := slices.IndexFunc(bulk, func(b BulkChange) bool { return b.sameSet(c) }); {
+		i := indexOfSet(bulk, c)
+		switch {
 		case i >= 0 && c.Op == DeleteElements:
 			bulk[i].del = append(bulk[i].del, c.Elements...)
 		case i >= 0 && c.Op == AddElements:
@@ -49,9 +49,23 @@ func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange)
 			rest = append(rest, c)
 		}
 	}
-	return rest, slices.DeleteFunc(bulk, func(b BulkChange) bool {
+	setIsDeleted := func(b BulkChange) bool {
 		return slices.ContainsFunc(rest, func(c Change) bool { return c.Op == DeleteSet && b.sameSet(c) })
-	})
+	}
+	return rest, slices.DeleteFunc(bulk, setIsDeleted)
+}
+
+// isBulkDeletion reports whether the change deletes many elements of a static interval set in the namespace place.
+func (c Change) isBulkDeletion(place Place) bool {
+	if c.Op != DeleteElements || c.Table.Place != place {
+		return false
+	}
+	return len(c.Elements) >= minBulkDeletion && c.Set.Interval && !FilledAtRuntime(c.Set)
+}
+
+// indexOfSet returns the index of the bulk change that affects the same set as c, or -1.
+func indexOfSet(bulk []BulkChange, c Change) int {
+	return slices.IndexFunc(bulk, func(b BulkChange) bool { return b.sameSet(c) })
 }
 
 func (b BulkChange) sameSet(c Change) bool { return c.Name == b.set.Name && c.Table.SameAs(b.table) }
@@ -82,13 +96,18 @@ func (s *Socket) commitBulk(c BulkChange) error {
 	s.IgnoreInterrupted = true // only the caller writes to this table
 	next := *c.set
 	next.Source = nil
-	if err := s.ReadElements(&Table{Family: c.table.Family, Name: c.table.Name}, &next, "table "+c.table.Name); err != nil {
+	table := &Table{Family: c.table.Family, Name: c.table.Name}
+	if err := s.ReadElements(table, &next, "table "+c.table.Name); err != nil {
 		return err
 	}
 	SortElements(c.del)
 	kept, _ := DiffElements(next.Members, c.del)
-	if n := len(kept) + len(c.add); n*n > deletionCost*len(c.del)*len(next.Members) {
-		return s.CommitChanges(0, Change{Op: DeleteElements, Table: c.table, Name: c.set.Name, Set: c.set, Elements: c.del},
+	newSize := len(kept) + len(c.add)
+	costToReplace := newSize * newSize
+	costToDelete := deletionCost * len(c.del) * len(next.Members)
+	if costToReplace > costToDelete {
+		return s.CommitChanges(0,
+			Change{Op: DeleteElements, Table: c.table, Name: c.set.Name, Set: c.set, Elements: c.del},
 			Change{Op: AddElements, Table: c.table, Name: c.set.Name, Set: c.set, Elements: c.add})
 	}
 	// Sets cannot be renamed, so the rules move to a temporary one and back.
@@ -105,10 +124,13 @@ func (s *Socket) commitBulk(c BulkChange) error {
 // step is a separate transaction, because the elements of an interval set become visible later than rules of the same
 // transaction.
 func (s *Socket) moveRules(t *Table, from, to *Set) error {
-	err := s.CommitChanges(0, Change{Op: AddSet, Table: t, Name: to.Name, Set: to}, Change{Op: AddElements, Table: t, Name: to.Name, Set: to, Elements: to.Members})
+	err := s.CommitChanges(0,
+		Change{Op: AddSet, Table: t, Name: to.Name, Set: to},
+		Change{Op: AddElements, Table: t, Name: to.Name, Set: to, Elements: to.Members})
 	if err != nil {
 		return err
 	}
+	unchanged := []uint16{unix.NFTA_RULE_TABLE, unix.NFTA_RULE_CHAIN, unix.NFTA_RULE_HANDLE, unix.NFTA_RULE_USERDATA}
 	b := NewBatch()
 	label := fmt.Sprintf("table %s %s: use set %s", t.Family, t.Name, to.Name)
 	err = s.DumpTable(unix.NFT_MSG_GETRULE, t, "table "+t.Name+": rules", func(rule []byte) {
@@ -117,7 +139,7 @@ func (s *Socket) moveRules(t *Table, from, to *Set) error {
 			return
 		}
 		b.Add(unix.NFT_MSG_NEWRULE, unix.NLM_F_REPLACE, t.Family, label, func(a *Attrs) {
-			for _, kind := range []uint16{unix.NFTA_RULE_TABLE, unix.NFTA_RULE_CHAIN, unix.NFTA_RULE_HANDLE, unix.NFTA_RULE_USERDATA} {
+			for _, kind := range unchanged {
 				if v := Find(rule, kind); v != nil {
 					a.Bytes(kind, v)
 				}
@@ -138,7 +160,8 @@ func (s *Socket) moveRules(t *Table, from, to *Set) error {
 func withSet(exprs []byte, from, to string) (out Attrs, changed bool) {
 	for _, e := range netlink.Attributes(exprs) {
 		data := Find(e, unix.NFTA_EXPR_DATA)
-		if CString(Find(e, unix.NFTA_EXPR_NAME)) != "lookup" || CString(Find(data, unix.NFTA_LOOKUP_SET)) != from {
+		isLookup := CString(Find(e, unix.NFTA_EXPR_NAME)) == "lookup"
+		if !isLookup || CString(Find(data, unix.NFTA_LOOKUP_SET)) != from {
 			out.Bytes(unix.NFTA_LIST_ELEM|Nested, e)
 			continue
 		}

@@ -32,19 +32,21 @@ func (c *CanonScratch) Canonical(exprs []byte) []byte {
 	out := c.out[:0]
 	for _, elem := range netlink.Attributes(exprs) {
 		name := CText(Find(elem, unix.NFTA_EXPR_NAME))
-		known := forms[string(name)]
+		form := forms[string(name)]
 		out = append(append(out, name...), '[')
 		from := len(out)
 		parts := c.parts[:0]
 		for kind, data := range netlink.Attributes(Find(elem, unix.NFTA_EXPR_DATA)) {
 			at := len(out)
-			out = append(strconv.AppendUint(append(out, ' '), uint64(kind), 10), '=')
+			out = append(out, ' ')
+			out = strconv.AppendUint(out, uint64(kind), 10)
+			out = append(out, '=')
 			switch {
-			case slices.Contains(known.omitted, kind):
+			case slices.Contains(form.omitted, kind):
 				out = out[:at]
-			case slices.Contains(known.names, kind):
+			case slices.Contains(form.names, kind):
 				out = strconv.AppendQuote(out, CString(data))
-			case slices.Contains(known.nested, kind):
+			case slices.Contains(form.nested, kind):
 				out = canonicalData(out, data)
 			case len(data) <= 8 && zero(data):
 				out = out[:at]
@@ -71,7 +73,8 @@ var ruleSeed = maphash.MakeSeed()
 func Identify(exprs, comment []byte) uint64 {
 	scratch := canonPool.Get().(*CanonScratch)
 	defer canonPool.Put(scratch)
-	scratch.out = append(append(scratch.Canonical(exprs), 0), comment...)
+	scratch.out = append(scratch.Canonical(exprs), 0)
+	scratch.out = append(scratch.out, comment...)
 	return maphash.Bytes(ruleSeed, scratch.out)
 }
 
@@ -85,11 +88,11 @@ var canonPool = sync.Pool{New: func() any { return new(CanonScratch) }}
 
 // sort orders the parts of out that start at from.
 func (c *CanonScratch) sort(out []byte, from int, parts [][2]int) []byte {
-	less := func(a, b [2]int) int { return bytes.Compare(out[a[0]:a[1]], out[b[0]:b[1]]) }
-	if slices.IsSortedFunc(parts, less) {
+	byContent := func(a, b [2]int) int { return bytes.Compare(out[a[0]:a[1]], out[b[0]:b[1]]) }
+	if slices.IsSortedFunc(parts, byContent) {
 		return out
 	}
-	slices.SortFunc(parts, less)
+	slices.SortFunc(parts, byContent)
 	c.sorted = c.sorted[:0]
 	for _, p := range parts {
 		c.sorted = append(c.sorted, out[p[0]:p[1]]...)
@@ -100,8 +103,10 @@ func (c *CanonScratch) sort(out []byte, from int, parts [][2]int) []byte {
 // canonicalData appends the canonical form of an NFTA_DATA_* attribute: a value, or a verdict with its target chain.
 func canonicalData(out, data []byte) []byte {
 	if v := Find(data, unix.NFTA_DATA_VERDICT); v != nil {
-		out = hex.AppendEncode(append(out, "verdict "...), Find(v, unix.NFTA_VERDICT_CODE))
-		return strconv.AppendQuote(append(out, ' '), CString(Find(v, unix.NFTA_VERDICT_CHAIN)))
+		out = append(out, "verdict "...)
+		out = hex.AppendEncode(out, Find(v, unix.NFTA_VERDICT_CODE))
+		out = append(out, ' ')
+		return strconv.AppendQuote(out, CString(Find(v, unix.NFTA_VERDICT_CHAIN)))
 	}
 	return hex.AppendEncode(out, Find(data, unix.NFTA_DATA_VALUE))
 }

@@ -17,6 +17,8 @@ const (
 	nftaSetExpr       = 17
 	nftaSetExprs      = 18
 	NftaSetCount      = 20
+	nftaSetDescConcat = 2
+	nftaSetFieldLen   = 1
 
 	setEval   = 0x20 // NFT_SET_EVAL: packets may add elements
 	setConcat = 0x80 // NFT_SET_CONCAT
@@ -143,9 +145,10 @@ func (b *Batch) makeSet(t *Table, s *Set, label any) {
 // shrink adds an element to a new set and deletes it, because the kernel shrinks a hash table only when an element is
 // removed (automatic_shrinking in lib/rhashtable.c).
 func (b *Batch) shrink(t *Table, s *Set, label any) {
-	one := []Element{{Key: string(make([]byte, s.Key.Size()))}}
-	b.elements(t, s, unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, one, 0, label)
-	b.elements(t, s, unix.NFT_MSG_DELSETELEM, 0, one, 0, label)
+	zeroKey := make([]byte, s.Key.Size())
+	placeholder := []Element{{Key: string(zeroKey)}}
+	b.elements(t, s, unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, placeholder, 0, label)
+	b.elements(t, s, unix.NFT_MSG_DELSETELEM, 0, placeholder, 0, label)
 }
 
 // NewTable creates a table, or takes over an existing one that has no owner.
@@ -215,7 +218,6 @@ func (s *Set) describe(a *Attrs) {
 	if len(s.Key) < 2 {
 		return
 	}
-	const nftaSetDescConcat, nftaSetFieldLen = 2, 1
 	a.Nest(nftaSetDescConcat, func() {
 		for _, p := range s.Key {
 			a.Nest(unix.NFTA_LIST_ELEM, func() { a.U32(nftaSetFieldLen, uint32(parts[p].size)) })
@@ -225,7 +227,9 @@ func (s *Set) describe(a *Attrs) {
 
 // Comment encodes a comment as nft does: type, length and null-terminated text.
 func Comment(kind byte, text string) []byte {
-	return append(append([]byte{kind, byte(len(text) + 1)}, text...), 0)
+	b := []byte{kind, byte(len(text) + 1)}
+	b = append(b, text...)
+	return append(b, 0)
 }
 
 // elements appends elements, split into messages within the kernel's limits.
@@ -249,22 +253,25 @@ func (b *Batch) elements(t *Table, s *Set, kind int, flags uint16, list []Elemen
 
 // verdicts adds elements to a verdict map, one message for each.
 func (b *Batch) verdicts(c Change) {
-	code := int32(unix.NFT_GOTO)
 	for _, e := range c.Elements {
 		b.Add(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, c.Table.Family, c, func(a *Attrs) {
-			verdict := func() {
-				a.U32(unix.NFTA_VERDICT_CODE, uint32(code))
-				a.Name(unix.NFTA_VERDICT_CHAIN, c.Chain.Name)
-			}
 			a.ElementsOf(c.Table.Name, c.Set.Name)
-			a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() {
-				a.Nest(unix.NFTA_LIST_ELEM, func() {
-					a.Nest(unix.NFTA_SET_ELEM_KEY, func() { a.text(unix.NFTA_DATA_VALUE, e.Key) })
-					a.Nest(unix.NFTA_SET_ELEM_DATA, func() { a.Nest(unix.NFTA_DATA_VERDICT, verdict) })
-				})
-			})
+			a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { encodeGotoElement(a, e, c.Chain) })
 		})
 	}
+}
+
+// encodeGotoElement appends an element of a verdict map whose verdict is to go to a chain.
+func encodeGotoElement(a *Attrs, e Element, target *Chain) {
+	code := int32(unix.NFT_GOTO)
+	verdict := func() {
+		a.U32(unix.NFTA_VERDICT_CODE, uint32(code))
+		a.Name(unix.NFTA_VERDICT_CHAIN, target.Name)
+	}
+	a.Nest(unix.NFTA_LIST_ELEM, func() {
+		a.Nest(unix.NFTA_SET_ELEM_KEY, func() { a.text(unix.NFTA_DATA_VALUE, e.Key) })
+		a.Nest(unix.NFTA_SET_ELEM_DATA, func() { a.Nest(unix.NFTA_DATA_VERDICT, verdict) })
+	})
 }
 
 func encodeElement(a *Attrs, e Element, timeout time.Duration) {

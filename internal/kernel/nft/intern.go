@@ -10,7 +10,7 @@ import (
 type Interner[K comparable, V any] struct {
 	Mu      sync.Mutex
 	Of      map[K]weak.Pointer[V]
-	sweepAt int
+	sweepAt int // the size of Of at which the entries of collected values are removed
 }
 
 // find returns the value for a key, or nil if there is none or it has been collected.
@@ -20,6 +20,7 @@ func (s *Interner[K, V]) find(k K) *V {
 	return s.Of[k].Value()
 }
 
+// Get returns the value for a key. If there is none, it calls build with the lock held and keeps the result.
 func (s *Interner[K, V]) Get(k K, build func() *V) *V {
 	s.Mu.Lock()
 	defer s.Mu.Unlock()

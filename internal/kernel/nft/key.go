@@ -45,6 +45,7 @@ var parts = [...]struct {
 // Key is the type of a set's key: one part, or several that are looked up together.
 type Key []Part
 
+// Padded returns the length of the part in a key, in bytes: a multiple of four, except for EtherAddr.
 func (p Part) Padded() int {
 	if p == EtherAddr {
 		return parts[p].size
@@ -70,6 +71,7 @@ func (k Key) number() uint32 {
 	return n
 }
 
+// keyOfNumber is the inverse of [Key.number]. It omits parts of an unknown type.
 func keyOfNumber(n uint32) Key {
 	var k Key
 	for ; n != 0; n >>= 6 {
@@ -140,6 +142,7 @@ func (p Part) text(from, to string) string {
 	return "?"
 }
 
+// NumberRange prints the range from a to b. A single number is replaced by its name if it has one.
 func NumberRange(a, b int, names map[int]string) string {
 	if a != b {
 		return strconv.Itoa(a) + "-" + strconv.Itoa(b)

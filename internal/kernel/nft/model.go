@@ -104,6 +104,14 @@ type Hook struct {
 	Drop     bool   // the policy is drop instead of accept
 }
 
+// sameHook compares the hooks of two chains. The hook of a regular chain is nil.
+func sameHook(a, b *Hook) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
+
 // Rule is one rule. Text is how nft prints it. A foreign rule that was read from the kernel has only an ID.
 type Rule struct {
 	Text    string
@@ -118,9 +126,15 @@ type Rule struct {
 	compatID uint64
 }
 
+// Same reports whether two rules are equal, or one is the other's encoding for older kernels.
 func (r *Rule) Same(o *Rule) bool {
-	return r == o || r.ID == o.ID || r.compatID != 0 && r.compatID == o.ID || o.compatID != 0 && o.compatID == r.ID
+	if r == o {
+		return true
+	}
+	return r.ID == o.ID || r.hasCompatID(o.ID) || o.hasCompatID(r.ID)
 }
+
+func (r *Rule) hasCompatID(id uint64) bool { return r.compatID != 0 && r.compatID == id }
 
 func (e Element) Compare(o Element) int {
 	if c := strings.Compare(e.Key, o.Key); c != 0 {
@@ -163,6 +177,7 @@ func (t *Table) Chain(name string) *Chain {
 	return nil
 }
 
+// SameAs reports whether two tables have the same namespace, family and name.
 func (t *Table) SameAs(o *Table) bool {
 	return t.Place == o.Place && t.Family == o.Family && t.Name == o.Name
 }

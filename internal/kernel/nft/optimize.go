@@ -33,14 +33,14 @@ func optimize(exprs []expr.Any) []expr.Any {
 		default:
 			out = append(out, load, want)
 		}
-		i++
+		i++ // the comparison was handled together with its load
 	}
 	return out
 }
 
 // hasComparison reports whether exprs already contains the comparison.
 func hasComparison(exprs []expr.Any, load *expr.Meta, want *expr.Cmp) bool {
-	for i := range exprs[min(1, len(exprs)):] {
+	for i := range len(exprs) - 1 {
 		if reflect.DeepEqual(exprs[i], load) && reflect.DeepEqual(exprs[i+1], want) {
 			return true
 		}
@@ -50,15 +50,24 @@ func hasComparison(exprs []expr.Any, load *expr.Meta, want *expr.Cmp) bool {
 
 // compare appends the comparison of a field, or merges it into the previous one.
 func compare(exprs []expr.Any, load *expr.Payload, want *expr.Cmp) []expr.Any {
-	if n := len(exprs); n >= 2 {
-		before, ok := exprs[n-2].(*expr.Payload)
-		value, same := exprs[n-1].(*expr.Cmp)
-		if ok && same && value.Op == expr.CmpOpEq && before.Base == load.Base && before.Offset+before.Len == load.Offset &&
-			before.Len+load.Len <= widestCompare {
-			both := *before
-			both.Len += load.Len
-			return append(exprs[:n-2], &both, &expr.Cmp{Op: expr.CmpOpEq, Register: value.Register, Data: slices.Concat(value.Data, want.Data)})
-		}
+	n := len(exprs)
+	if n < 2 {
+		return append(exprs, load, want)
 	}
-	return append(exprs, load, want)
+	prevLoad, isLoad := exprs[n-2].(*expr.Payload)
+	prevWant, isCmp := exprs[n-1].(*expr.Cmp)
+	followsFieldMatch := isLoad && isCmp && prevWant.Op == expr.CmpOpEq
+	if !followsFieldMatch || !canMerge(prevLoad, load) {
+		return append(exprs, load, want)
+	}
+	mergedLoad := *prevLoad
+	mergedLoad.Len += load.Len
+	mergedWant := &expr.Cmp{Op: expr.CmpOpEq, Register: prevWant.Register, Data: slices.Concat(prevWant.Data, want.Data)}
+	return append(exprs[:n-2], &mergedLoad, mergedWant)
+}
+
+// canMerge reports whether the second field directly follows the first, and both fit in one comparison.
+func canMerge(first, second *expr.Payload) bool {
+	adjacent := first.Base == second.Base && first.Offset+first.Len == second.Offset
+	return adjacent && first.Len+second.Len <= widestCompare
 }

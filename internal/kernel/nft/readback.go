@@ -20,25 +20,28 @@ type tableState struct {
 //
 // Source: nf_tables_getgen in net/netfilter/nf_tables_api.c.
 func (s *Socket) Generation() (n uint32, err error) {
-	_, err = s.Get(unix.NFT_MSG_GETGEN, 0, "generation", nil, func(_ Family, at []byte) { n = BE32(Find(at, unix.NFTA_GEN_ID)) })
+	_, err = s.Get(unix.NFT_MSG_GETGEN, 0, "generation", nil, func(_ Family, attrs []byte) {
+		n = BE32(Find(attrs, unix.NFTA_GEN_ID))
+	})
 	return n, err
 }
 
 // EachTable calls f with the family, name and owner's port of each table in a family, or in all families if family is
 // zero. The port is zero for a table without an owner.
 func (s *Socket) EachTable(family Family, f func(family Family, name string, owner uint32)) error {
-	return s.Dump(unix.NFT_MSG_GETTABLE, family, "tables", nil, func(family Family, at []byte) {
-		f(family, CString(Find(at, unix.NFTA_TABLE_NAME)), BE32(Find(at, nftaTableOwner)))
+	return s.Dump(unix.NFT_MSG_GETTABLE, family, "tables", nil, func(family Family, attrs []byte) {
+		f(family, CString(Find(attrs, unix.NFTA_TABLE_NAME)), BE32(Find(attrs, nftaTableOwner)))
 	})
 }
 
 // DumpTable calls f with the attributes of each object of one kind in a table. For some kinds the kernel ignores the
 // table in the request, so the objects of other tables are skipped here.
-func (s *Socket) DumpTable(kind int, t *Table, what string, f func(at []byte)) error {
+func (s *Socket) DumpTable(kind int, t *Table, label string, f func(attrs []byte)) error {
 	const tableAttr = 1 // NFTA_OBJ_TABLE, NFTA_SET_TABLE, NFTA_CHAIN_TABLE and NFTA_RULE_TABLE
-	return s.Dump(kind, t.Family, what, func(a *Attrs) { a.Name(tableAttr, t.Name) }, func(family Family, at []byte) {
-		if family == t.Family && string(CText(Find(at, tableAttr))) == t.Name {
-			f(at)
+	selectTable := func(a *Attrs) { a.Name(tableAttr, t.Name) }
+	return s.Dump(kind, t.Family, label, selectTable, func(family Family, attrs []byte) {
+		if family == t.Family && string(CText(Find(attrs, tableAttr))) == t.Name {
+			f(attrs)
 		}
 	})
 }
@@ -46,12 +49,12 @@ func (s *Socket) DumpTable(kind int, t *Table, what string, f func(at []byte)) e
 // ReadHead reads the flags and owner of a table. It returns nil if the table does not exist.
 func (s *Socket) ReadHead(like *Table) (*tableState, error) {
 	st := &tableState{Table: &Table{Place: like.Place, Family: like.Family, Name: like.Name}}
-	found, err := s.Get(unix.NFT_MSG_GETTABLE, like.Family, fmt.Sprintf("table %s %s", like.Family, like.Name),
-		func(a *Attrs) { a.Name(unix.NFTA_TABLE_NAME, like.Name) },
-		func(_ Family, at []byte) {
-			st.Flags = BE32(Find(at, unix.NFTA_TABLE_FLAGS))
-			st.Owner = BE32(Find(at, nftaTableOwner))
-		})
+	label := fmt.Sprintf("table %s %s", like.Family, like.Name)
+	selectTable := func(a *Attrs) { a.Name(unix.NFTA_TABLE_NAME, like.Name) }
+	found, err := s.Get(unix.NFT_MSG_GETTABLE, like.Family, label, selectTable, func(_ Family, attrs []byte) {
+		st.Flags = BE32(Find(attrs, unix.NFTA_TABLE_FLAGS))
+		st.Owner = BE32(Find(attrs, nftaTableOwner))
+	})
 	if err != nil || !found {
 		return nil, err
 	}
@@ -71,15 +74,17 @@ func (s *Socket) ReadTable(like *Table) (*tableState, error) {
 // readBody reads the contents of a table after ReadHead.
 func (s *Socket) readBody(st *tableState, like *Table) error {
 	t := st.Table
-	what := fmt.Sprintf("table %s %s", t.Family, t.Name)
-	s.IgnoreInterrupted = st.Owner == s.Port || t.Place == AtNode // on the node, the guards of other workloads change all the time
+	label := fmt.Sprintf("table %s %s", t.Family, t.Name)
+	// On the node, the guards of other workloads change all the time.
+	s.IgnoreInterrupted = st.Owner == s.Port || t.Place == AtNode
 	defer func() { s.IgnoreInterrupted = false }()
 	steps := []func(*Table, string) error{s.readCounters, s.readSets, s.readChains, s.readRules}
 	if t.Place == AtNode && len(like.Chains) > 0 {
-		steps = append(steps[:2], s.readRules, func(t *Table, what string) error { return s.readChainsOf(t, like, what) })
+		readChainsByName := func(t *Table, label string) error { return s.readChainsOf(t, like, label) }
+		steps = []func(*Table, string) error{s.readCounters, s.readSets, s.readRules, readChainsByName}
 	}
 	for _, read := range steps {
-		if err := read(t, what); err != nil {
+		if err := read(t, label); err != nil {
 			return err
 		}
 	}
@@ -87,24 +92,24 @@ func (s *Socket) readBody(st *tableState, like *Table) error {
 	return nil
 }
 
-func (s *Socket) readCounters(t *Table, what string) error {
-	return s.DumpTable(unix.NFT_MSG_GETOBJ, t, what+": counters", func(at []byte) {
+func (s *Socket) readCounters(t *Table, label string) error {
+	return s.DumpTable(unix.NFT_MSG_GETOBJ, t, label+": counters", func(attrs []byte) {
 		if t.tooLarge(len(t.Counters)) {
 			return
 		}
-		if BE32(Find(at, unix.NFTA_OBJ_TYPE)) != unix.NFT_OBJECT_COUNTER {
+		if BE32(Find(attrs, unix.NFTA_OBJ_TYPE)) != unix.NFT_OBJECT_COUNTER {
 			t.Foreign = "it holds an object that is not ours"
 		}
-		t.Counters = append(t.Counters, CString(Find(at, unix.NFTA_OBJ_NAME)))
+		t.Counters = append(t.Counters, CString(Find(attrs, unix.NFTA_OBJ_NAME)))
 	})
 }
 
-func (s *Socket) readSets(t *Table, what string) error {
-	err := s.DumpTable(unix.NFT_MSG_GETSET, t, what+": sets", func(at []byte) {
+func (s *Socket) readSets(t *Table, label string) error {
+	err := s.DumpTable(unix.NFT_MSG_GETSET, t, label+": sets", func(attrs []byte) {
 		if t.tooLarge(len(t.Sets)) {
 			return
 		}
-		set, ok := ReadSet(at)
+		set, ok := ReadSet(attrs)
 		if !ok {
 			t.Foreign = "set " + set.Name + " is not ours"
 		}
@@ -117,7 +122,7 @@ func (s *Socket) readSets(t *Table, what string) error {
 		if FilledAtRuntime(set) {
 			continue
 		}
-		if err := s.ReadElements(t, set, what); err != nil {
+		if err := s.ReadElements(t, set, label); err != nil {
 			return err
 		}
 	}
@@ -125,41 +130,46 @@ func (s *Socket) readSets(t *Table, what string) error {
 }
 
 // ReadSet decodes the definition of a set. ok is false if Bulkhead never creates such a set.
-func ReadSet(at []byte) (set *Set, ok bool) {
-	flags := BE32(Find(at, unix.NFTA_SET_FLAGS))
+func ReadSet(attrs []byte) (set *Set, ok bool) {
+	flags := BE32(Find(attrs, unix.NFTA_SET_FLAGS))
 	set = &Set{
-		Name:     CString(Find(at, unix.NFTA_SET_NAME)),
-		Key:      keyOfNumber(BE32(Find(at, unix.NFTA_SET_KEY_TYPE))),
+		Name:     CString(Find(attrs, unix.NFTA_SET_NAME)),
+		Key:      keyOfNumber(BE32(Find(attrs, unix.NFTA_SET_KEY_TYPE))),
 		Interval: flags&unix.NFT_SET_INTERVAL != 0,
 		Dynamic:  flags&setEval != 0,
-		Size:     BE32(Find(Find(at, unix.NFTA_SET_DESC), unix.NFTA_SET_DESC_SIZE)),
-		Timeout:  time.Duration(BE64(Find(at, unix.NFTA_SET_TIMEOUT))) * time.Millisecond,
-		Comment:  string(ReadComment(Find(at, unix.NFTA_SET_USERDATA), udataSetComment)),
+		Size:     BE32(Find(Find(attrs, unix.NFTA_SET_DESC), unix.NFTA_SET_DESC_SIZE)),
+		Timeout:  time.Duration(BE64(Find(attrs, unix.NFTA_SET_TIMEOUT))) * time.Millisecond,
+		Comment:  string(ReadComment(Find(attrs, unix.NFTA_SET_USERDATA), udataSetComment)),
 	}
-	if e := Find(at, nftaSetExpr); e != nil {
+	if e := Find(attrs, nftaSetExpr); e != nil {
 		set.Counted = CString(Find(e, unix.NFTA_EXPR_NAME)) == "counter"
 		ok = set.Counted
 	} else {
-		ok = Find(at, nftaSetExprs) == nil
+		ok = Find(attrs, nftaSetExprs) == nil
 	}
-	return set, ok && flags == set.flags() && int(BE32(Find(at, unix.NFTA_SET_KEY_LEN))) == set.Key.Size()
+	keySize := int(BE32(Find(attrs, unix.NFTA_SET_KEY_LEN)))
+	return set, ok && flags == set.flags() && keySize == set.Key.Size()
 }
 
 // ReadComment finds a comment in user data, which is a list of type, length and value.
 func ReadComment(data []byte, kind byte) []byte {
-	for len(data) >= 2 && len(data) >= 2+int(data[1]) {
-		if data[0] == kind {
-			return CText(data[2 : 2+int(data[1])])
+	for len(data) >= 2 {
+		end := 2 + int(data[1])
+		if end > len(data) {
+			break
 		}
-		data = data[2+int(data[1]):]
+		if data[0] == kind {
+			return CText(data[2:end])
+		}
+		data = data[end:]
 	}
 	return nil
 }
 
-func (s *Socket) readChains(t *Table, what string) error {
-	return s.DumpTable(unix.NFT_MSG_GETCHAIN, t, what+": chains", func(at []byte) {
+func (s *Socket) readChains(t *Table, label string) error {
+	return s.DumpTable(unix.NFT_MSG_GETCHAIN, t, label+": chains", func(attrs []byte) {
 		if !t.tooLarge(len(t.Chains)) {
-			t.Chains = append(t.Chains, t.readChain(at))
+			t.Chains = append(t.Chains, t.readChain(attrs))
 		}
 	})
 }
@@ -167,7 +177,7 @@ func (s *Socket) readChains(t *Table, what string) error {
 // readChainsOf reads chains individually by name: those that the rules read so far belong to, and those of the table
 // like. A dump would make the kernel walk the chains of all tables, and a node has a table for each workload. An empty
 // foreign chain is therefore not detected.
-func (s *Socket) readChainsOf(t, like *Table, what string) error {
+func (s *Socket) readChainsOf(t, like *Table, label string) error {
 	for _, c := range like.Chains {
 		if t.Chain(c.Name) == nil {
 			t.Chains = append(t.Chains, &Chain{Name: c.Name})
@@ -175,7 +185,7 @@ func (s *Socket) readChainsOf(t, like *Table, what string) error {
 	}
 	present := t.Chains[:0]
 	for _, c := range t.Chains {
-		found, err := s.readHook(t, c, what)
+		found, err := s.readHook(t, c, label)
 		if err != nil {
 			return err
 		}
@@ -188,20 +198,23 @@ func (s *Socket) readChainsOf(t, like *Table, what string) error {
 }
 
 // readHook reads the hook of a named chain. found is false if the chain does not exist.
-func (s *Socket) readHook(t *Table, c *Chain, what string) (found bool, err error) {
-	return s.Get(unix.NFT_MSG_GETCHAIN, t.Family, what+": chain "+c.Name, func(a *Attrs) {
+func (s *Socket) readHook(t *Table, c *Chain, label string) (found bool, err error) {
+	selectChain := func(a *Attrs) {
 		a.Name(unix.NFTA_CHAIN_TABLE, t.Name)
 		a.Name(unix.NFTA_CHAIN_NAME, c.Name)
-	}, func(_ Family, at []byte) { c.Hook = t.readChain(at).Hook })
+	}
+	return s.Get(unix.NFT_MSG_GETCHAIN, t.Family, label+": chain "+c.Name, selectChain, func(_ Family, attrs []byte) {
+		c.Hook = t.readChain(attrs).Hook
+	})
 }
 
 // readChain reads a chain without its rules.
-func (t *Table) readChain(at []byte) *Chain {
-	c := &Chain{Name: CString(Find(at, unix.NFTA_CHAIN_NAME))}
-	if h := Find(at, unix.NFTA_CHAIN_HOOK); h != nil {
+func (t *Table) readChain(attrs []byte) *Chain {
+	c := &Chain{Name: CString(Find(attrs, unix.NFTA_CHAIN_NAME))}
+	if h := Find(attrs, unix.NFTA_CHAIN_HOOK); h != nil {
 		c.Hook = ReadHook(h)
-		c.Hook.Drop = BE32(Find(at, unix.NFTA_CHAIN_POLICY)) == 0
-		if string(CText(Find(at, unix.NFTA_CHAIN_TYPE))) != "filter" {
+		c.Hook.Drop = BE32(Find(attrs, unix.NFTA_CHAIN_POLICY)) == 0
+		if string(CText(Find(attrs, unix.NFTA_CHAIN_TYPE))) != "filter" {
 			t.Foreign = "chain " + c.Name + " is not ours"
 		}
 	}
@@ -210,36 +223,39 @@ func (t *Table) readChain(at []byte) *Chain {
 
 // ReadHook decodes the hook of a base chain. If the chain has several devices or its device was deleted, Device is
 // empty, so the hook never equals one of Bulkhead's.
-func ReadHook(at []byte) *Hook {
-	h := &Hook{Number: BE32(Find(at, unix.NFTA_HOOK_HOOKNUM)), Priority: int32(BE32(Find(at, unix.NFTA_HOOK_PRIORITY)))}
+func ReadHook(attrs []byte) *Hook {
+	h := &Hook{Number: BE32(Find(attrs, unix.NFTA_HOOK_HOOKNUM)), Priority: int32(BE32(Find(attrs, unix.NFTA_HOOK_PRIORITY)))}
 	const nftaHookDevs = 4
 	devices := 0
-	for _, dev := range netlink.Attributes(Find(at, nftaHookDevs)) {
+	for _, dev := range netlink.Attributes(Find(attrs, nftaHookDevs)) {
 		devices++
 		h.Device = CString(dev)
 	}
 	if devices > 1 {
 		h.Device = ""
 	}
-	if dev := Find(at, unix.NFTA_HOOK_DEV); dev != nil && devices == 0 {
+	if dev := Find(attrs, unix.NFTA_HOOK_DEV); dev != nil && devices == 0 {
 		h.Device = CString(dev)
 	}
 	return h
 }
 
-func (s *Socket) readRules(t *Table, what string) error {
-	return s.DumpTable(unix.NFT_MSG_GETRULE, t, what+": rules", func(at []byte) {
-		name := CText(Find(at, unix.NFTA_RULE_CHAIN))
+func (s *Socket) readRules(t *Table, label string) error {
+	return s.DumpTable(unix.NFT_MSG_GETRULE, t, label+": rules", func(attrs []byte) {
+		name := CText(Find(attrs, unix.NFTA_RULE_CHAIN))
 		c := t.Chain(string(name))
-		if c == nil && t.tooLarge(len(t.Chains)) || c != nil && t.tooLarge(len(c.Rules)) {
-			return
-		}
 		if c == nil { // the chains are not read yet, or this one was created since
+			if t.tooLarge(len(t.Chains)) {
+				return
+			}
 			c = &Chain{Name: string(name)}
 			t.Chains = append(t.Chains, c)
 		}
-		comment := ReadComment(Find(at, unix.NFTA_RULE_USERDATA), UdataRuleComment)
-		id := Identify(Find(at, unix.NFTA_RULE_EXPRESSIONS), comment)
+		if t.tooLarge(len(c.Rules)) {
+			return
+		}
+		comment := ReadComment(Find(attrs, unix.NFTA_RULE_USERDATA), UdataRuleComment)
+		id := Identify(Find(attrs, unix.NFTA_RULE_EXPRESSIONS), comment)
 		r := rules.find(id)
 		if r == nil {
 			r = &Rule{ID: id}

@@ -23,13 +23,13 @@ const resizeTries = 11
 // dump without duplicates is therefore complete; otherwise it is repeated until two consecutive dumps are equal.
 //
 // Source: nft_rhash_walk in net/netfilter/nft_set_hash.c.
-func (s *Socket) ReadElements(t *Table, set *Set, what string) error {
+func (s *Socket) ReadElements(t *Table, set *Set, label string) error {
 	if FilledAtRuntime(set) {
-		return s.readExpiring(t, set, what)
+		return s.readExpiring(t, set, label)
 	}
 	var before []Element
 	for try := range resizeTries {
-		if _, err := s.ListElements(t, set, what); err != nil {
+		if _, err := s.ListElements(t, set, label); err != nil {
 			return err
 		}
 		if !HasDuplicates(set.Members) || slices.Equal(set.Members, before) {
@@ -38,7 +38,7 @@ func (s *Socket) ReadElements(t *Table, set *Set, what string) error {
 		before = set.Members
 		time.Sleep(time.Millisecond << try)
 	}
-	return fmt.Errorf("%s: read %s: elements of set %s: %w", s.Where, what, set.Name, ErrAgain)
+	return fmt.Errorf("%s: read %s: elements of set %s: %w", s.Where, label, set.Name, ErrAgain)
 }
 
 // expiringTries limits how often a dynamic set is read, because an attacker can keep changing it.
@@ -51,30 +51,30 @@ const singleMessage = 3 << 10
 // readExpiring reads a set whose elements expire. The kernel removes expired elements once a second. If it does so between
 // two messages of a dump, the dump silently skips as many other elements, which may be all the remaining ones. A large
 // dump is therefore repeated until it yields nothing new while the set does not shrink. The result is the union of all.
-func (s *Socket) readExpiring(t *Table, set *Set, what string) error {
+func (s *Socket) readExpiring(t *Table, set *Set, label string) error {
 	var all []Element
 	stored := 0
 	for try := range expiringTries {
-		size, err := s.ListElements(t, set, what)
+		size, err := s.ListElements(t, set, label)
 		if err != nil {
 			return err
 		}
 		known := len(all)
-		before := stored
-		again := HasDuplicates(set.Members)
+		storedBefore := stored
+		repeated := HasDuplicates(set.Members)
 		all = append(all, set.Members...)
 		SortElements(all)
 		all = slices.Compact(all)
 		if size < singleMessage {
 			break
 		}
-		if stored, err = s.storedElements(t, set, what); err != nil {
+		if stored, err = s.storedElements(t, set, label); err != nil {
 			return err
 		}
-		if !again && len(all) == known && stored >= before {
+		if !repeated && len(all) == known && stored >= storedBefore {
 			break
 		}
-		time.Sleep(time.Millisecond<<try - time.Millisecond)
+		time.Sleep(time.Millisecond<<try - time.Millisecond) // 0, 1, 3, 7, ... ms
 	}
 	set.Members = all
 	return nil
@@ -82,17 +82,20 @@ func (s *Socket) readExpiring(t *Table, set *Set, what string) error {
 
 // storedElements counts the elements of a set, including expired ones that the kernel has not removed yet. It returns
 // zero before Linux 6.16.
-func (s *Socket) storedElements(t *Table, set *Set, what string) (n int, err error) {
-	_, err = s.Get(unix.NFT_MSG_GETSET, t.Family, what+": set "+set.Name, func(a *Attrs) {
+func (s *Socket) storedElements(t *Table, set *Set, label string) (n int, err error) {
+	selectSet := func(a *Attrs) {
 		a.Name(unix.NFTA_SET_TABLE, t.Name)
 		a.Name(unix.NFTA_SET_NAME, set.Name)
-	}, func(_ Family, at []byte) { n = int(BE32(Find(at, NftaSetCount))) })
+	}
+	_, err = s.Get(unix.NFT_MSG_GETSET, t.Family, label+": set "+set.Name, selectSet, func(_ Family, at []byte) {
+		n = int(BE32(Find(at, NftaSetCount)))
+	})
 	return n, err
 }
 
 // HasDuplicates reports whether a sorted list has an element twice.
 func HasDuplicates(list []Element) bool {
-	for i := range list[min(1, len(list)):] {
+	for i := range len(list) - 1 {
 		if list[i] == list[i+1] {
 			return true
 		}
@@ -117,9 +120,9 @@ func (t *Table) tooLarge(parts int) bool {
 }
 
 // ListElements reads the elements of a set once, sorts them, and returns the size of the dump in bytes.
-func (s *Socket) ListElements(t *Table, set *Set, what string) (size int, err error) {
+func (s *Socket) ListElements(t *Table, set *Set, label string) (size int, err error) {
 	set.Members = nil
-	size, err = s.DumpElements(t, set.Name, what+": ", func(at []byte) {
+	size, err = s.DumpElements(t, set.Name, label+": ", func(at []byte) {
 		if len(set.Members) < MostElements {
 			set.Members = append(set.Members, ReadElement(at))
 		} else {
@@ -133,7 +136,8 @@ func (s *Socket) ListElements(t *Table, set *Set, what string) (size int, err er
 // DumpElements calls f with the attributes of each element of a set, and returns the size of the dump in bytes. In
 // errors, prefix precedes the description of the set.
 func (s *Socket) DumpElements(t *Table, set, prefix string, f func(at []byte)) (size int, err error) {
-	err = s.Dump(unix.NFT_MSG_GETSETELEM, t.Family, prefix+"elements of set "+set, func(a *Attrs) { a.ElementsOf(t.Name, set) }, func(_ Family, at []byte) {
+	selectSet := func(a *Attrs) { a.ElementsOf(t.Name, set) }
+	err = s.Dump(unix.NFT_MSG_GETSETELEM, t.Family, prefix+"elements of set "+set, selectSet, func(_ Family, at []byte) {
 		size += len(at)
 		for _, e := range netlink.Attributes(Find(at, unix.NFTA_SET_ELEM_LIST_ELEMENTS)) {
 			f(e)
@@ -147,7 +151,8 @@ func ReadElement(at []byte) Element {
 	if BE32(Find(at, unix.NFTA_SET_ELEM_FLAGS))&elemCatchall != 0 {
 		return Catchall
 	}
-	return Element{Key: string(ReadKey(at)), End: string(Find(Find(at, nftaSetElemKeyEnd), unix.NFTA_DATA_VALUE))}
+	end := Find(Find(at, nftaSetElemKeyEnd), unix.NFTA_DATA_VALUE)
+	return Element{Key: string(ReadKey(at)), End: string(end)}
 }
 
 // ReadKey returns the key in the attributes of an element.
@@ -190,7 +195,7 @@ func (s *Socket) QueryElements(n int, query func(i int, a *Attrs) Family, reply 
 			continue
 		}
 		binary.NativeEndian.PutUint32(s.request[at:], uint32(len(s.request)-at))
-		binary.NativeEndian.PutUint32(s.request[at+8:], first+uint32(i))
+		binary.NativeEndian.PutUint32(s.request[at+seqOffset:], first+uint32(i))
 		s.request[at+HeaderSize] = byte(family)
 		pending++
 	}
@@ -203,7 +208,7 @@ func (s *Socket) QueryElements(n int, query func(i int, a *Attrs) Family, reply 
 	}
 	err := s.Receive(func(m netlink.Message) bool {
 		switch i := m.Seq - first; {
-		case i >= uint32(n):
+		case i >= uint32(n): // the response to another request
 		case m.Kind == unix.NFNL_SUBSYS_NFTABLES<<8|unix.NFT_MSG_NEWSETELEM:
 			reply(int(i), 0, "")
 			pending--
@@ -222,5 +227,6 @@ func (s *Socket) QueryElements(n int, query func(i int, a *Attrs) Family, reply 
 
 // HasElement reports whether a set has an element. A missing table or set has none.
 func (s *Socket) HasElement(t *Table, set string, e Element) (bool, error) {
-	return s.Get(unix.NFT_MSG_GETSETELEM, t.Family, "element of set "+set, func(a *Attrs) { a.Element(t.Name, set, e) }, func(Family, []byte) {})
+	selectElement := func(a *Attrs) { a.Element(t.Name, set, e) }
+	return s.Get(unix.NFT_MSG_GETSETELEM, t.Family, "element of set "+set, selectElement, func(Family, []byte) {})
 }

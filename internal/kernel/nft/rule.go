@@ -58,12 +58,14 @@ func NewRule(comment string, clauses ...Clause) *Rule {
 		// The rule is long-lived, so its buffers are cloned to drop their spare capacity.
 		r := &Rule{Text: strings.Join(text, " "), Comment: comment, Sets: sets, Wire: bytes.Clone(wire), ID: id}
 		if compat != nil {
-			r.compat, r.compatID = bytes.Clone(compat), Identify(compat, []byte(comment))
+			r.compat = bytes.Clone(compat)
+			r.compatID = Identify(compat, []byte(comment))
 		}
 		return r
 	})
 }
 
+// marshal encodes an expression. text is the text of its rule, for the panic message.
 func marshal(e expr.Any, text []string) []byte {
 	if ct, ok := e.(*expr.Ct); ok && (ct.Key >= CtSourceIP || ct.Key == expr.CtKeyPROTODST) {
 		return marshalCt(ct)

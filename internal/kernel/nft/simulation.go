@@ -22,6 +22,7 @@ var simulatedFeatures = []string{
 	"cookie", "diag", "destroy", // outside nftables: only the probe's result changes
 }
 
+// DisabledFeatures returns the features that [SimulationVariable] lists.
 func DisabledFeatures() []string {
 	list := os.Getenv(SimulationVariable)
 	if list == "" {
@@ -32,6 +33,7 @@ func DisabledFeatures() []string {
 
 func SimulatedWithout(feature string) bool { return slices.Contains(DisabledFeatures(), feature) }
 
+// CheckSimulation returns an error if [SimulationVariable] lists an unknown feature.
 func CheckSimulation() error {
 	for _, name := range DisabledFeatures() {
 		if !slices.Contains(simulatedFeatures, name) {
@@ -59,23 +61,24 @@ func (s *Socket) simulate(b *Batch) error {
 	return nil
 }
 
+// featuresUsed returns the names of the families, table flags, hooks and expressions that a message needs.
 func featuresUsed(m netlink.Message) (used []string) {
 	family := Family(m.Body[0])
-	at := m.Body[GenSize:]
+	attrs := m.Body[GenSize:]
 	switch m.Kind - unix.NFNL_SUBSYS_NFTABLES<<8 {
 	case unix.NFT_MSG_NEWTABLE:
 		used = append(used, family.String())
 		for flag, name := range map[uint32]string{TableOwner: "owner", TablePersist: "persist"} {
-			if BE32(Find(at, unix.NFTA_TABLE_FLAGS))&flag != 0 {
+			if BE32(Find(attrs, unix.NFTA_TABLE_FLAGS))&flag != 0 {
 				used = append(used, name)
 			}
 		}
 	case unix.NFT_MSG_NEWCHAIN:
-		if family == FamilyNetdev && ReadHook(Find(at, unix.NFTA_CHAIN_HOOK)).Number == HookEgress {
+		if family == FamilyNetdev && ReadHook(Find(attrs, unix.NFTA_CHAIN_HOOK)).Number == HookEgress {
 			used = append(used, "egress")
 		}
 	case unix.NFT_MSG_NEWRULE:
-		for _, e := range netlink.Attributes(Find(at, unix.NFTA_RULE_EXPRESSIONS)) {
+		for _, e := range netlink.Attributes(Find(attrs, unix.NFTA_RULE_EXPRESSIONS)) {
 			name := CString(Find(e, unix.NFTA_EXPR_NAME))
 			if name == "target" { // NFQUEUE is the only one
 				name = "queue"

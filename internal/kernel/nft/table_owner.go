@@ -19,7 +19,8 @@ type OwnedError struct {
 }
 
 func (e *OwnedError) Error() string {
-	return fmt.Sprintf("%s: table %s %s: %v (netlink port %d); stop the other bulkheadd, or find who holds it: rules there cannot be changed",
+	return fmt.Sprintf("%s: table %s %s: %v (netlink port %d); "+
+		"stop the other bulkheadd, or find who holds it: rules there cannot be changed",
 		e.where, e.table.Family, e.table.Name, ErrOwned, e.Port)
 }
 
@@ -101,9 +102,9 @@ func (s *Socket) hooksAttached(t *Table) (bool, error) {
 		if c.Hook == nil || c.Hook.Device == "" {
 			continue
 		}
-		now := &Chain{Name: c.Name}
-		found, err := s.readHook(t, now, "table "+t.Name)
-		if err != nil || !found || now.Hook == nil || *now.Hook != *c.Hook {
+		current := &Chain{Name: c.Name}
+		found, err := s.readHook(t, current, "table "+t.Name)
+		if err != nil || !found || !sameHook(current.Hook, c.Hook) {
 			return false, err
 		}
 	}

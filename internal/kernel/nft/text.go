@@ -17,12 +17,12 @@ func (t *Table) String() string {
 
 func (t *Table) Print(b *strings.Builder) {
 	fmt.Fprintf(b, "table %s %s {\n", t.Family, t.Name)
-	blank := false
-	sep := func() {
-		if blank {
+	first := true
+	sep := func() { // writes a blank line between objects
+		if !first {
 			b.WriteByte('\n')
 		}
-		blank = true
+		first = false
 	}
 	for _, name := range t.Counters {
 		sep()
@@ -100,34 +100,52 @@ func (c *Chain) print(b *strings.Builder) {
 	b.WriteString("\t}\n")
 }
 
+// The names of the hooks in the inet and bridge families, and in the netdev family.
+var (
+	hookNames = map[uint32]string{
+		HookPrerouting:  "prerouting",
+		HookInput:       "input",
+		HookForward:     "forward",
+		HookOutput:      "output",
+		HookPostrouting: "postrouting",
+	}
+	netdevHookNames = map[uint32]string{HookIngress: "ingress", HookEgress: "egress"}
+)
+
 // String prints the hook as nft does.
 func (h *Hook) String() string {
-	names := map[uint32]string{HookPrerouting: "prerouting", HookInput: "input", HookForward: "forward", HookOutput: "output", HookPostrouting: "postrouting"}
-	dev := ""
+	hook := hookNames[h.Number]
 	if h.Device != "" {
-		names = map[uint32]string{HookIngress: "ingress", HookEgress: "egress"}
-		dev = fmt.Sprintf(" device %q", h.Device)
+		hook = fmt.Sprintf("%s device %q", netdevHookNames[h.Number], h.Device)
 	}
 	policy := "accept"
 	if h.Drop {
 		policy = "drop"
 	}
-	prio := "filter"
-	if h.Priority < -10 || h.Priority > 10 {
-		prio = strconv.Itoa(int(h.Priority))
-	} else if h.Priority != 0 {
-		prio = fmt.Sprintf("filter %c %d", "+-"[h.Priority>>31&1], max(h.Priority, -h.Priority))
+	return fmt.Sprintf("type filter hook %s priority %s; policy %s;", hook, priorityText(h.Priority), policy)
+}
+
+// priorityText prints a priority as nft does: relative to the name "filter" if it is within 10 of it.
+func priorityText(priority int32) string {
+	switch {
+	case priority < -10 || priority > 10:
+		return strconv.Itoa(int(priority))
+	case priority < 0:
+		return fmt.Sprintf("filter - %d", -priority)
+	case priority > 0:
+		return fmt.Sprintf("filter + %d", priority)
 	}
-	return fmt.Sprintf("type filter hook %s%s priority %s; policy %s;", names[h.Number], dev, prio, policy)
+	return "filter"
 }
 
 // SpanText prints a duration as nft does: 3m, 1d, 1m30s.
 func SpanText(d time.Duration) string {
 	var b strings.Builder
-	for _, u := range []struct {
+	units := []struct {
 		size time.Duration
 		name string
-	}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}} {
+	}{{24 * time.Hour, "d"}, {time.Hour, "h"}, {time.Minute, "m"}, {time.Second, "s"}}
+	for _, u := range units {
 		if n := d / u.size; n > 0 {
 			fmt.Fprintf(&b, "%d%s", n, u.name)
 			d -= n * u.size

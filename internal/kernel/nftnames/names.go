@@ -78,15 +78,14 @@ func SeenSet(dir policy.Direction, family int) string { return dirSet("seen", di
 func DeniedSet(dir policy.Direction, family int) string { return dirSet("denied", dir, family) }
 
 func dirSet(kind string, dir policy.Direction, family int) string {
-	name := kind + "_out"
-	digit := "4"
+	direction := "_out"
 	if dir == policy.Ingress {
-		name = kind + "_in"
+		direction = "_in"
 	}
 	if family == 6 {
-		digit = "6"
+		return kind + direction + "6"
 	}
-	return name + digit
+	return kind + direction + "4"
 }
 
 // SeenTime is [SeenTimeout] as a duration.

@@ -52,8 +52,12 @@ func (w *Watch) createCanary(now time.Time) {
 	w.canaryCreated = now
 	err := w.canary.create()
 	if err != nil && !w.canaryFailed {
-		w.emit(watch.Change{Time: now, Kind: watch.Nftables, Table: canaryName,
-			What: "the canary table cannot be created, a flush would not be noticed: " + err.Error()})
+		w.emit(watch.Change{
+			Time:  now,
+			Kind:  watch.Nftables,
+			Table: canaryName,
+			What:  "the canary table cannot be created, a flush would not be noticed: " + err.Error(),
+		})
 	}
 	w.canaryFailed = err != nil
 }

@@ -111,10 +111,12 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 	w.canary = &canary{sock: sock}
 	w.mu.Lock() // no event is reported before the first snapshot
 	defer w.mu.Unlock()
-	if w.nft, err = w.subscribe(p, unix.NETLINK_NETFILTER, []int{WatchGroupNftables}, w.readNftables, w.ownPorts()...); err != nil {
+	w.nft, err = w.subscribe(p, unix.NETLINK_NETFILTER, []int{WatchGroupNftables}, w.readNftables, w.ownPorts()...)
+	if err != nil {
 		return err
 	}
-	if w.route, err = w.subscribe(p, unix.NETLINK_ROUTE, watchGroupsRoute, w.readRoute); err != nil {
+	w.route, err = w.subscribe(p, unix.NETLINK_ROUTE, watchGroupsRoute, w.readRoute)
+	if err != nil {
 		return err
 	}
 	if _, err = w.snapshot.Look(w.file); err != nil {
@@ -125,8 +127,13 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 		return err
 	}
 	if w.cfg.Adopted && !present {
-		w.emit(watch.Change{Time: time.Now(), Kind: watch.Nftables, Table: canaryName, Flushed: true,
-			What: "the ruleset was flushed, or " + canaryName + " deleted while the daemon was not watching"})
+		w.emit(watch.Change{
+			Time:    time.Now(),
+			Kind:    watch.Nftables,
+			Table:   canaryName,
+			Flushed: true,
+			What:    "the ruleset was flushed, or " + canaryName + " deleted while the daemon was not watching",
+		})
 	}
 	if w.cfg.Exclusive != nil {
 		// Avoid overlapping transactions: while one waits for another in its namespace, the kernel starts none in any
@@ -215,6 +222,7 @@ func (w *Watch) Look() error {
 	return w.emitResult(w.snapshot.Glance(w.file))
 }
 
+// emitResult reports the changes that a reading of the snapshot found, and returns its error.
 func (w *Watch) emitResult(list []watch.Change, err error) error {
 	w.emitChanges(0, list...)
 	if err != nil {
@@ -249,10 +257,13 @@ func (w *Watch) emit(e watch.Change) {
 	}
 }
 
-// reportLoss reports that events were lost.
-func (w *Watch) reportLoss(of string) {
-	w.emit(watch.Change{Time: time.Now(), Kind: watch.Blind,
-		What: "changes of " + of + " came faster than they could be read; some are not known"})
+// reportLoss reports that events about a subject, such as "the ruleset", were lost.
+func (w *Watch) reportLoss(subject string) {
+	w.emit(watch.Change{
+		Time: time.Now(),
+		Kind: watch.Blind,
+		What: "changes of " + subject + " came faster than they could be read; some are not known",
+	})
 }
 
 // Remove deletes the canary table, to leave the namespace as it was found.

@@ -19,20 +19,26 @@ type Activity struct {
 
 // Established calls f for each established TCP connection.
 func (d *Conn) Established(f func(Socket, Activity)) error {
-	const (
-		established = 1 // TCP_ESTABLISHED
-		// Offsets in struct tcp_info (uapi/linux/tcp.h).
-		lastDataRecv, lastAckRecv, dataSegsIn, dataSegsOut = 52, 56, 152, 156
+	return d.dump("connections", unix.IPPROTO_TCP, withTCPInfo, 1<<tcpEstablished, func(body []byte) {
+		f(readSocket(body), readActivity(body))
+	})
+}
+
+// readActivity decodes the struct tcp_info of a socket. It returns the zero value if there is none.
+func readActivity(body []byte) (a Activity) {
+	const ( // offsets in struct tcp_info (uapi/linux/tcp.h)
+		lastDataRecv = 52
+		lastAckRecv  = 56
+		dataSegsIn   = 152
+		dataSegsOut  = 156
 	)
-	read := func(body []byte) {
-		var a Activity
-		for kind, v := range netlink.Attributes(body[diagMessage:]) {
-			if kind == diagInfo && len(v) >= dataSegsOut+4 {
-				at := func(offset int) uint32 { return binary.NativeEndian.Uint32(v[offset:]) }
-				a = Activity{uint64(min(at(dataSegsIn), at(dataSegsOut))), time.Duration(min(at(lastDataRecv), at(lastAckRecv))) * time.Millisecond}
-			}
+	for kind, info := range netlink.Attributes(body[diagMessage:]) {
+		if kind != diagInfo || len(info) < dataSegsOut+4 {
+			continue
 		}
-		f(readSocket(body), a)
+		field := func(offset int) uint32 { return binary.NativeEndian.Uint32(info[offset:]) }
+		a.Exchanges = uint64(min(field(dataSegsIn), field(dataSegsOut)))
+		a.Idle = time.Duration(min(field(lastDataRecv), field(lastAckRecv))) * time.Millisecond
 	}
-	return d.dump("connections", unix.IPPROTO_TCP, 1<<(diagInfo-1), 1<<established, read)
+	return a
 }

@@ -61,15 +61,17 @@ type Sockets struct {
 
 // TCP states (include/net/tcp_states.h), as bits of a mask.
 const (
-	tcpTimeWait = 6
-	tcpClose    = 7
-	tcpListen   = 10
-	allStates   = 0xfff &^ (1<<tcpTimeWait | 1<<tcpClose)
+	tcpEstablished = 1
+	tcpTimeWait    = 6
+	tcpClose       = 7
+	tcpListen      = 10
+	allStates      = 0xfff &^ (1<<tcpTimeWait | 1<<tcpClose)
 
 	listTCP     = 18 // TCPDIAG_GETSOCK
 	sockDestroy = 21
 
 	diagMessage = 72 // struct inet_diag_msg
+	sockIDSize  = 48 // struct inet_diag_sockid
 )
 
 // request encodes a netlink header and struct inet_diag_req_v2 (uapi/linux/inet_diag.h). extensions selects additional
@@ -86,9 +88,9 @@ func (d *Conn) query(request []byte, f func(body []byte)) error {
 	if err := netlink.Send(d.fd, request); err != nil {
 		return err
 	}
-	list := binary.NativeEndian.Uint16(request[6:])&unix.NLM_F_DUMP != 0
-	refused := unix.Errno(0)
-	complete := !list
+	flags := binary.NativeEndian.Uint16(request[6:])
+	complete := flags&unix.NLM_F_DUMP == 0 // only a dump has an end marker
+	var refused unix.Errno
 	err := netlink.Receive(d.fd, func(m netlink.Message) bool {
 		switch {
 		case m.Seq != d.seq:
@@ -115,11 +117,13 @@ func (d *Conn) query(request []byte, f func(body []byte)) error {
 	return nil
 }
 
-// dump calls f for each IPv4 and IPv6 socket of a protocol that is in one of the states. what describes them in errors.
-func (d *Conn) dump(what string, protocol, extensions uint8, states uint32, f func(body []byte)) error {
+// dump calls f for each IPv4 and IPv6 socket of a protocol that is in one of the states. label describes them in errors.
+func (d *Conn) dump(label string, protocol, extensions uint8, states uint32, f func(body []byte)) error {
 	for _, family := range []uint8{unix.AF_INET, unix.AF_INET6} {
-		if err := d.query(d.request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, family, protocol, extensions, states, make([]byte, 48)), f); err != nil {
-			return fmt.Errorf("%s: list %s: %w", d.where, what, err)
+		anySocket := make([]byte, sockIDSize)
+		request := d.request(unix.SOCK_DIAG_BY_FAMILY, unix.NLM_F_DUMP, family, protocol, extensions, states, anySocket)
+		if err := d.query(request, f); err != nil {
+			return fmt.Errorf("%s: list %s: %w", d.where, label, err)
 		}
 	}
 	return nil
@@ -129,10 +133,12 @@ func (d *Conn) dump(what string, protocol, extensions uint8, states uint32, f fu
 // families in one request, because the kernel walks the connections of the whole machine for each.
 func (d *Conn) TCP() (Sockets, error) {
 	d.seq++
-	b := binary.NativeEndian.AppendUint32(make([]byte, 4+48, 60), allStates)
+	const statesOffset = 4 + sockIDSize
+	body := make([]byte, statesOffset+8) // all other fields are zero
+	binary.NativeEndian.PutUint32(body[statesOffset:], allStates)
+	request := netlink.AppendMessage(nil, listTCP, unix.NLM_F_DUMP|unix.NLM_F_REQUEST, d.seq, body)
 	out := Sockets{Listening: map[uint16]bool{}}
-	err := d.query(netlink.AppendMessage(nil, listTCP, unix.NLM_F_DUMP|unix.NLM_F_REQUEST, d.seq, append(b, 0, 0, 0, 0)), out.add)
-	if err != nil {
+	if err := d.query(request, out.add); err != nil {
 		return out, fmt.Errorf("%s: list sockets: %w", d.where, err)
 	}
 	return out, nil
@@ -177,7 +183,7 @@ func (d *Conn) Destroy(list []Socket) (n int, err error) {
 		return 0, err
 	}
 	failed := make([]bool, len(list))
-	lost := netlink.Receive(d.fd, func(m netlink.Message) bool {
+	receiveErr := netlink.Receive(d.fd, func(m netlink.Message) bool {
 		i := int(m.Seq - first)
 		if i < 0 || i >= len(list) || m.Kind != unix.NLMSG_ERROR {
 			return true
@@ -190,8 +196,8 @@ func (d *Conn) Destroy(list []Socket) (n int, err error) {
 		}
 		return true
 	})
-	if lost != unix.EAGAIN { // EAGAIN follows the last message
-		err = errors.Join(err, lost)
+	if receiveErr != unix.EAGAIN { // EAGAIN follows the last message
+		err = errors.Join(err, receiveErr)
 	}
 	for i := range list {
 		if !failed[i] {
@@ -232,14 +238,15 @@ func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint3
 	copy(id[4:20], own.Addr().AsSlice())
 	copy(id[20:36], peer.Addr().AsSlice())
 	binary.NativeEndian.PutUint64(id[40:], ^uint64(0)) // matches any cookie
-	err = unix.ENOENT
-	refused := d.query(d.request(unix.SOCK_DIAG_BY_FAMILY, 0, family, protocol, 0, allStates, id[:]), func(b []byte) {
+	request := d.request(unix.SOCK_DIAG_BY_FAMILY, 0, family, protocol, 0, allStates, id[:])
+	exists := false
+	err = d.query(request, func(b []byte) {
 		uid = binary.NativeEndian.Uint32(b[64:])
 		inode = binary.NativeEndian.Uint32(b[68:])
-		err = nil
+		exists = true
 	})
-	if refused != nil {
-		err = refused
+	if err == nil && !exists {
+		err = unix.ENOENT
 	}
 	return inode, uid, err
 }

@@ -19,22 +19,30 @@ type Transfer struct {
 func (s Socket) Cookie() uint64 { return binary.NativeEndian.Uint64(s.id[40:]) }
 
 const (
-	diagInfo = 2 // INET_DIAG_INFO
+	diagInfo    = 2                   // INET_DIAG_INFO
+	withTCPInfo = 1 << (diagInfo - 1) // the extension that requests this attribute
 
-	ackedAt, receivedAt = 120, 128 // offsets in struct tcp_info (uapi/linux/tcp.h)
+	// Offsets in struct tcp_info (uapi/linux/tcp.h).
+	ackedAt    = 120
+	receivedAt = 128
 )
 
 func readTransfer(body []byte, f func(Transfer)) {
 	for kind, v := range netlink.Attributes(body[diagMessage:]) {
 		if kind == diagInfo && len(v) >= receivedAt+8 {
-			f(Transfer{readSocket(body), binary.NativeEndian.Uint64(v[ackedAt:]), binary.NativeEndian.Uint64(v[receivedAt:])})
+			f(Transfer{
+				Socket:   readSocket(body),
+				Sent:     binary.NativeEndian.Uint64(v[ackedAt:]),
+				Received: binary.NativeEndian.Uint64(v[receivedAt:]),
+			})
 		}
 	}
 }
 
 // Transfers calls f for each open TCP connection.
 func (d *Conn) Transfers(f func(Transfer)) error {
-	return d.dump("connections", unix.IPPROTO_TCP, 1<<(diagInfo-1), allStates&^(1<<tcpListen), func(body []byte) { readTransfer(body, f) })
+	const notListening = allStates &^ (1 << tcpListen)
+	return d.dump("connections", unix.IPPROTO_TCP, withTCPInfo, notListening, func(body []byte) { readTransfer(body, f) })
 }
 
 // WatchClosed starts or stops the notifications that Closed reads. While they are on, closing a socket in the

@@ -32,7 +32,12 @@ var programHooks = []struct {
 	name   string
 	attach uint32
 	kind   string // the type of interface that has the hook; empty for all
-}{{"tcx ingress", tcxIngress, ""}, {"tcx egress", tcxEgress, ""}, {"netkit primary", netkitPrimary, "netkit"}, {"netkit peer", netkitPeer, "netkit"}}
+}{
+	{"tcx ingress", tcxIngress, ""},
+	{"tcx egress", tcxEgress, ""},
+	{"netkit primary", netkitPrimary, "netkit"},
+	{"netkit peer", netkitPeer, "netkit"},
+}
 
 // programHook is one hook of one interface.
 type programHook struct {
@@ -50,30 +55,9 @@ func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 		p.programs = nil
 		return nil, nil
 	}
-	now := make(map[programHook][]uint32)
-	err = netns.EnterFile(ns, func() error {
-		for index, link := range p.links {
-			for _, h := range programHooks {
-				if h.kind != "" && h.kind != link.kind {
-					continue
-				}
-				ids, err := attachedPrograms(index, h.attach)
-				switch {
-				case errors.Is(err, unix.ENODEV): // the interface was just deleted
-				case err != nil:
-					return err
-				case len(ids) > 0:
-					now[programHook{index, h.attach}] = ids
-				}
-				for _, id := range ids {
-					if !slices.Contains(p.programs[programHook{index, h.attach}], id) {
-						d := Detail{Action: BPFAttached, Name: h.name, Number: id, Link: link.String()}
-						out = append(out, d.change(Traffic, index))
-					}
-				}
-			}
-		}
-		return nil
+	err = netns.EnterFile(ns, func() (err error) {
+		out, err = p.readPrograms()
+		return err
 	})
 	if errors.Is(err, unix.EINVAL) || errors.Is(err, unix.ENOSYS) {
 		p.noPrograms = true // this kernel has no such hooks
@@ -82,7 +66,35 @@ func (p *Snapshot) programsIn(ns *os.File) (out []Change, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("list BPF programs: %w", err)
 	}
-	p.programs = now
+	return out, nil
+}
+
+// readPrograms updates p.programs from the namespace of the calling thread, and returns a change for each new program.
+func (p *Snapshot) readPrograms() (out []Change, err error) {
+	current := make(map[programHook][]uint32)
+	for index, link := range p.links {
+		for _, h := range programHooks {
+			if h.kind != "" && h.kind != link.kind {
+				continue
+			}
+			hook := programHook{index, h.attach}
+			ids, err := attachedPrograms(index, h.attach)
+			switch {
+			case errors.Is(err, unix.ENODEV): // the interface was just deleted
+			case err != nil:
+				return nil, err
+			case len(ids) > 0:
+				current[hook] = ids
+			}
+			for _, id := range ids {
+				if !slices.Contains(p.programs[hook], id) {
+					d := Detail{Action: BPFAttached, Name: h.name, Number: id, Link: link.String()}
+					out = append(out, d.change(Traffic, index))
+				}
+			}
+		}
+	}
+	p.programs = current
 	return out, nil
 }
 

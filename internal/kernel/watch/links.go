@@ -18,8 +18,8 @@ type linkState struct {
 	name, kind string
 	mac        string // the raw bytes of the address
 	loopback   bool
-	master     int32 // the bridge or bond that it is a port of
-	program    uint32
+	master     int32  // the bridge or bond that it is a port of
+	program    uint32 // the ID of its XDP program, or zero
 	dumpHash   uint64 // hash of its message in the last dump; zero after an event
 }
 
@@ -32,72 +32,96 @@ type linkAddress struct {
 //
 // Source: uapi/linux/if_link.h.
 func XDP(nested []byte) (id uint32) {
-	const attached, anyProgram, driver, generic, hardware = 2, 4, 5, 6, 7
+	const (
+		attached   = 2
+		anyProgram = 4
+		driver     = 5
+		generic    = 6
+		hardware   = 7
+	)
 	for kind, v := range netlink.Attributes(nested) {
-		switch {
-		case kind == attached && len(v) > 0 && v[0] != 0 && id == 0:
-			id = 1 // attached, but the ID is not known
-		case (kind == anyProgram || kind == driver || kind == generic || kind == hardware) && len(v) == 4:
-			id = binary.NativeEndian.Uint32(v)
+		switch kind {
+		case attached:
+			if id == 0 && len(v) > 0 && v[0] != 0 {
+				id = 1 // attached, but the ID is not known
+			}
+		case anyProgram, driver, generic, hardware:
+			if len(v) == 4 {
+				id = binary.NativeEndian.Uint32(v)
+			}
 		}
 	}
 	return id
 }
 
-// link reads struct ifinfomsg and its attributes.
-func (p *Snapshot) link(deleted bool, body []byte) (out []Change) {
-	index := int32(binary.NativeEndian.Uint32(body[4:]))
-	now := linkState{loopback: binary.NativeEndian.Uint32(body[8:])&unix.IFF_LOOPBACK != 0}
-	var conf []byte
+// parseLink decodes struct ifinfomsg and its attributes. spec is IFLA_AF_SPEC, which has the sysctls of the interface.
+func parseLink(body []byte) (index int32, link linkState, spec []byte) {
+	index = int32(binary.NativeEndian.Uint32(body[4:]))
+	link.loopback = binary.NativeEndian.Uint32(body[8:])&unix.IFF_LOOPBACK != 0
 	for kind, v := range netlink.Attributes(body[unix.SizeofIfInfomsg:]) {
 		switch kind {
 		case unix.IFLA_IFNAME:
-			now.name = netlink.Text(v)
+			link.name = netlink.Text(v)
 		case unix.IFLA_ADDRESS:
-			now.mac = string(v)
+			link.mac = string(v)
 		case unix.IFLA_MASTER:
 			if len(v) == 4 {
-				now.master = int32(binary.NativeEndian.Uint32(v))
+				link.master = int32(binary.NativeEndian.Uint32(v))
 			}
 		case unix.IFLA_XDP:
-			now.program = XDP(v)
+			link.program = XDP(v)
 		case unix.IFLA_AF_SPEC:
-			conf = v
+			spec = v
 		case unix.IFLA_LINKINFO:
-			now.kind = netlink.Text(nft.Find(v, unix.IFLA_INFO_KIND))
+			link.kind = netlink.Text(nft.Find(v, unix.IFLA_INFO_KIND))
 		}
 	}
+	return index, link, spec
+}
+
+// link processes a message about an interface and returns the changes.
+func (p *Snapshot) link(deleted bool, body []byte) (out []Change) {
+	index, now, spec := parseLink(body)
 	was, known := p.links[index]
-	report := func(d Detail) { out = append(out, d.change(Link, index)) }
 	if deleted {
 		p.forget(index)
 		if known {
-			report(Detail{Action: LinkGone, Link: now.String()})
+			out = append(out, Detail{Action: LinkGone, Link: now.String()}.change(Link, index))
 		}
 		return out
 	}
-	if !known {
-		report(Detail{Action: LinkAdded, Link: now.String()})
-		out[0].Came = true
+	if known {
+		out = p.linkChanges(index, was, now)
 	} else {
-		if was.name != now.name {
-			report(Detail{Action: LinkRenamed, Link: was.name, To: now.name})
-		}
-		if was.mac != now.mac {
-			report(Detail{Action: MACChanged, Link: now.name, From: net.HardwareAddr(was.mac).String(), To: net.HardwareAddr(now.mac).String()})
-			out[len(out)-1].MAC = net.HardwareAddr(now.mac).String()
-		}
-		if was.master != now.master && now.master != 0 {
-			report(Detail{Action: LinkEnslaved, Link: now.name, To: p.name(now.master)})
-		}
+		added := Detail{Action: LinkAdded, Link: now.String()}.change(Link, index)
+		added.Came = true
+		out = append(out, added)
 	}
 	if was.program != now.program && now.program != 0 {
-		report(Detail{Action: XDPAttached, Link: now.name})
+		out = append(out, Detail{Action: XDPAttached, Link: now.name}.change(Link, index))
 	}
 	if known || len(p.links) < maxLinks {
 		p.links[index] = now
 	}
-	return append(out, p.sysctls.link(index, now.name, conf)...)
+	return append(out, p.sysctls.link(index, now.name, spec)...)
+}
+
+// linkChanges returns the changes of the name, the MAC address and the master of a known interface.
+func (p *Snapshot) linkChanges(index int32, was, now linkState) (out []Change) {
+	if was.name != now.name {
+		out = append(out, Detail{Action: LinkRenamed, Link: was.name, To: now.name}.change(Link, index))
+	}
+	if was.mac != now.mac {
+		from := net.HardwareAddr(was.mac).String()
+		to := net.HardwareAddr(now.mac).String()
+		c := Detail{Action: MACChanged, Link: now.name, From: from, To: to}.change(Link, index)
+		c.MAC = to
+		out = append(out, c)
+	}
+	if was.master != now.master && now.master != 0 {
+		out = append(out, Detail{Action: LinkEnslaved, Link: now.name, To: p.name(now.master)}.change(Link, index))
+	}
+	return out
 }
 
 // forget removes the state of a deleted interface, because its index may be reused.
@@ -127,7 +151,10 @@ func (k linkState) String() string {
 // address reads struct ifaddrmsg and its attributes.
 func (p *Snapshot) address(deleted bool, body []byte) (Change, bool) {
 	addr := netlink.Address(body[unix.SizeofIfAddrmsg:])
-	a := linkAddress{int32(binary.NativeEndian.Uint32(body[4:])), netip.PrefixFrom(addr, int(body[1]))}
+	a := linkAddress{
+		link:   int32(binary.NativeEndian.Uint32(body[4:])),
+		prefix: netip.PrefixFrom(addr, int(body[1])),
+	}
 	if deleted {
 		delete(p.addresses, a)
 		return Change{}, false
@@ -142,7 +169,8 @@ func (p *Snapshot) address(deleted bool, body []byte) (Change, bool) {
 	if !known { // the interface is beyond maxLinks
 		link.name = fmt.Sprintf("number %d", a.link)
 	}
-	if link.loopback && addr.IsLoopback() || addr == subnet.LinkLocal(net.HardwareAddr(link.mac)) {
+	isLoopback := link.loopback && addr.IsLoopback()
+	if isLoopback || addr == subnet.LinkLocal(net.HardwareAddr(link.mac)) {
 		return Change{}, false // the kernel adds these automatically
 	}
 	c := Detail{Action: AddressAdded, Prefix: a.prefix, Link: link.String()}.change(Address, a.link)

@@ -68,13 +68,20 @@ func (t *Transactions) Read(m netlink.Message) (c Change, foreign bool) {
 
 // verbs describes the messages that report a change.
 var verbs = map[uint16]struct{ noun, verb string }{
-	unix.NFT_MSG_NEWTABLE: {"table", "added"}, unix.NFT_MSG_DELTABLE: {"table", "deleted"},
-	unix.NFT_MSG_NEWCHAIN: {"chain", "added"}, unix.NFT_MSG_DELCHAIN: {"chain", "deleted"},
-	unix.NFT_MSG_NEWRULE: {"rule", "added"}, unix.NFT_MSG_DELRULE: {"rule", "deleted"},
-	unix.NFT_MSG_NEWSET: {"set", "added"}, unix.NFT_MSG_DELSET: {"set", "deleted"},
-	unix.NFT_MSG_NEWSETELEM: {"element", "added"}, unix.NFT_MSG_DELSETELEM: {"element", "deleted"},
-	unix.NFT_MSG_NEWOBJ: {"object", "added"}, unix.NFT_MSG_DELOBJ: {"object", "deleted"},
-	unix.NFT_MSG_NEWFLOWTABLE: {"flowtable", "added"}, unix.NFT_MSG_DELFLOWTABLE: {"flowtable", "deleted"},
+	unix.NFT_MSG_NEWTABLE:     {"table", "added"},
+	unix.NFT_MSG_DELTABLE:     {"table", "deleted"},
+	unix.NFT_MSG_NEWCHAIN:     {"chain", "added"},
+	unix.NFT_MSG_DELCHAIN:     {"chain", "deleted"},
+	unix.NFT_MSG_NEWRULE:      {"rule", "added"},
+	unix.NFT_MSG_DELRULE:      {"rule", "deleted"},
+	unix.NFT_MSG_NEWSET:       {"set", "added"},
+	unix.NFT_MSG_DELSET:       {"set", "deleted"},
+	unix.NFT_MSG_NEWSETELEM:   {"element", "added"},
+	unix.NFT_MSG_DELSETELEM:   {"element", "deleted"},
+	unix.NFT_MSG_NEWOBJ:       {"object", "added"},
+	unix.NFT_MSG_DELOBJ:       {"object", "deleted"},
+	unix.NFT_MSG_NEWFLOWTABLE: {"flowtable", "added"},
+	unix.NFT_MSG_DELFLOWTABLE: {"flowtable", "deleted"},
 }
 
 // FamilyName returns nft's name for a table family.
@@ -88,19 +95,19 @@ func (c *transaction) note(m netlink.Message, canary string) {
 	if !ok {
 		return
 	}
-	var at [8][]byte // the attributes that are read: 1 to 7
+	var attrs [8][]byte // by type; only types 1 to 7 are read
 	for kind, data := range netlink.Attributes(m.Body[headerSize:]) {
-		if int(kind) < len(at) {
-			at[kind] = data
+		if int(kind) < len(attrs) {
+			attrs[kind] = data
 		}
 	}
-	table := FamilyName(m.Body[0]) + " " + netlink.Text(at[1]) // NFTA_*_TABLE and NFTA_TABLE_NAME are 1
+	table := FamilyName(m.Body[0]) + " " + netlink.Text(attrs[1]) // NFTA_*_TABLE and NFTA_TABLE_NAME are 1
 	name := ""
 	switch v.noun {
 	case "chain":
-		name = netlink.Text(at[unix.NFTA_CHAIN_NAME])
+		name = netlink.Text(attrs[unix.NFTA_CHAIN_NAME])
 	case "rule", "set", "element", "object", "flowtable": // NFTA_RULE_CHAIN, NFTA_*_NAME
-		name = netlink.Text(at[2])
+		name = netlink.Text(attrs[2])
 	}
 	if len(c.tables) <= maxTables && !slices.Contains(c.tables, table) {
 		c.tables = append(c.tables, table)
@@ -113,33 +120,37 @@ func (c *transaction) note(m netlink.Message, canary string) {
 		c.change.Flushed = true
 		return
 	}
-	p := phrase{noun: v.noun, of: table + " " + name, verb: v.verb}
+	object := table + " " + name
 	switch v.noun {
 	case "table":
-		p.of = table
+		object = table
 	case "chain":
-		p.of += hookText(m.Body[0], at[unix.NFTA_CHAIN_HOOK])
+		object += hookText(m.Body[0], attrs[unix.NFTA_CHAIN_HOOK])
 	case "rule":
-		p.of = "chain " + p.of
+		object = "chain " + object
 	case "element":
-		p.of = "set " + p.of
+		object = "set " + object
 	}
-	c.addPhrase(p)
+	c.addPhrase(phrase{noun: v.noun, object: object, verb: v.verb})
 }
 
 // phrase describes a change of one object, or of several in the same chain or set.
-type phrase struct{ noun, of, verb string }
+type phrase struct {
+	noun   string // the kind of object
+	object string // its name; for a rule or an element, the chain or set that contains it
+	verb   string
+}
 
 func (p phrase) text(n int) string {
 	switch {
 	case p.noun != "rule" && p.noun != "element":
-		return fmt.Sprintf("%s %s was %s", p.noun, p.of, p.verb)
+		return fmt.Sprintf("%s %s was %s", p.noun, p.object, p.verb)
 	case n > 1:
-		return fmt.Sprintf("%d %ss of %s were %s", n, p.noun, p.of, p.verb)
+		return fmt.Sprintf("%d %ss of %s were %s", n, p.noun, p.object, p.verb)
 	case p.noun == "element":
-		return fmt.Sprintf("an element of %s was %s", p.of, p.verb)
+		return fmt.Sprintf("an element of %s was %s", p.object, p.verb)
 	}
-	return fmt.Sprintf("a rule of %s was %s", p.of, p.verb)
+	return fmt.Sprintf("a rule of %s was %s", p.object, p.verb)
 }
 
 // addPhrase adds a phrase, or counts a repetition of the previous one.

@@ -9,6 +9,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
+// Offsets in struct rtmsg (uapi/linux/rtnetlink.h). struct fib_rule_hdr has its table at the same offset.
+const (
+	rtmFamily   = 0
+	rtmDstLen   = 1
+	rtmTable    = 4
+	rtmProtocol = 5
+	rtmType     = 7
+	rtmFlags    = 8
+)
+
 // routeKey has the parts of a route that determine where it leads.
 type routeKey struct {
 	table uint32
@@ -20,16 +30,38 @@ type routeKey struct {
 // route reads struct rtmsg and its attributes. It omits routes that result from an address, because the address is
 // reported.
 func (p *Snapshot) route(deleted bool, body []byte) (Change, bool) {
-	if body[0] != unix.AF_INET && body[0] != unix.AF_INET6 {
+	if body[rtmFamily] != unix.AF_INET && body[rtmFamily] != unix.AF_INET6 {
 		return Change{}, false
 	}
-	const flagsAt, cloned = 8, 0x200 // RTM_F_CLONED: a cache entry
-	if binary.NativeEndian.Uint32(body[flagsAt:])&cloned != 0 {
+	if binary.NativeEndian.Uint32(body[rtmFlags:])&unix.RTM_F_CLONED != 0 { // a cache entry
 		return Change{}, false
 	}
-	r := routeKey{table: uint32(body[4])}
+	r := parseRoute(body)
+	if deleted {
+		delete(p.routes, r)
+		return Change{}, false
+	}
+	if _, known := p.routes[r]; known || p.isAutomatic(r, body[rtmType], body[rtmProtocol]) {
+		return Change{}, false
+	}
+	if len(p.routes) < maxRoutes {
+		p.routes[r] = struct{}{}
+	}
+	d := Detail{Action: RouteAdded, Prefix: r.to, Via: r.via}
+	if r.link != 0 {
+		d.Link = p.name(r.link)
+	}
+	if r.table != unix.RT_TABLE_MAIN && r.table != unix.RT_TABLE_LOCAL {
+		d.Table = r.table
+	}
+	return d.change(Route, r.link), true
+}
+
+// parseRoute decodes the message of an IPv4 or IPv6 route.
+func parseRoute(body []byte) routeKey {
+	r := routeKey{table: uint32(body[rtmTable])}
 	to := netip.IPv4Unspecified()
-	if body[0] == unix.AF_INET6 {
+	if body[rtmFamily] == unix.AF_INET6 {
 		to = netip.IPv6Unspecified()
 	}
 	for kind, v := range netlink.Attributes(body[unix.SizeofRtMsg:]) {
@@ -46,25 +78,8 @@ func (p *Snapshot) route(deleted bool, body []byte) (Change, bool) {
 			r.table = binary.NativeEndian.Uint32(v)
 		}
 	}
-	r.to = netip.PrefixFrom(to, int(body[1]))
-	if deleted {
-		delete(p.routes, r)
-		return Change{}, false
-	}
-	if _, known := p.routes[r]; known || p.isAutomatic(r, body[7], body[5]) {
-		return Change{}, false
-	}
-	if len(p.routes) < maxRoutes {
-		p.routes[r] = struct{}{}
-	}
-	d := Detail{Action: RouteAdded, Prefix: r.to, Via: r.via}
-	if r.link != 0 {
-		d.Link = p.name(r.link)
-	}
-	if r.table != unix.RT_TABLE_MAIN && r.table != unix.RT_TABLE_LOCAL {
-		d.Table = r.table
-	}
-	return d.change(Route, r.link), true
+	r.to = netip.PrefixFrom(to, int(body[rtmDstLen]))
+	return r
 }
 
 // isAutomatic reports whether a route is automatic: to a local address or its network, to multicast or link-local
@@ -80,7 +95,9 @@ func (p *Snapshot) isAutomatic(r routeKey, kind, protocol byte) bool {
 	if protocol == unix.RTPROT_KERNEL && r.to.Bits() > 0 {
 		return true // the kernel added the route for a new address, which is reported next
 	}
-	if r.to.Addr().IsMulticast() || r.to.Addr().IsLinkLocalUnicast() && r.to.Addr().Is6() {
+	dst := r.to.Addr()
+	linkLocal6 := dst.Is6() && dst.IsLinkLocalUnicast()
+	if dst.IsMulticast() || linkLocal6 {
 		return true
 	}
 	for a := range p.addresses {
@@ -93,14 +110,13 @@ func (p *Snapshot) isAutomatic(r routeKey, kind, protocol byte) bool {
 
 // rule reads struct fib_rule_hdr and its attributes.
 func (p *Snapshot) rule(deleted bool, body []byte) (Change, bool) {
-	const fraPriority, fraTable = 6, 15 // uapi/linux/fib_rules.h
-	priority := uint32(0)
-	table := uint32(body[4])
+	var priority uint32
+	table := uint32(body[rtmTable])
 	for kind, v := range netlink.Attributes(body[unix.SizeofRtMsg:]) {
 		switch {
-		case kind == fraPriority && len(v) == 4:
+		case kind == unix.FRA_PRIORITY && len(v) == 4:
 			priority = binary.NativeEndian.Uint32(v)
-		case kind == fraTable && len(v) == 4:
+		case kind == unix.FRA_TABLE && len(v) == 4:
 			table = binary.NativeEndian.Uint32(v)
 		}
 	}

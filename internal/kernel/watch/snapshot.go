@@ -56,7 +56,9 @@ type Change struct {
 	Came    bool       // for links: the interface is new in the namespace
 	Addr    netip.Addr // for addresses: the address that was added
 	MAC     string     // for links: the new MAC address, if it changed
-	Port    uint32     // the netlink port of the request (not for nftables), by default the sender's PID in its namespace; 0 for the kernel or if unknown
+	// Port is the netlink port of the request, by default the sender's PID in its namespace. It is 0 for nftables, for
+	// the kernel, or if unknown.
+	Port uint32
 }
 
 // tries limits the attempts of a dump that is interrupted by concurrent changes.
@@ -82,8 +84,15 @@ type Snapshot struct {
 }
 
 func NewSnapshot() *Snapshot {
-	return &Snapshot{links: map[int32]linkState{}, addresses: map[linkAddress]struct{}{}, routes: map[routeKey]struct{}{},
-		rules: map[string]struct{}{}, qdiscs: map[qdisc]struct{}{}, sysctls: newSysctls(), dumpSocket: -1}
+	return &Snapshot{
+		links:      map[int32]linkState{},
+		addresses:  map[linkAddress]struct{}{},
+		routes:     map[routeKey]struct{}{},
+		rules:      map[string]struct{}{},
+		qdiscs:     map[qdisc]struct{}{},
+		sysctls:    newSysctls(),
+		dumpSocket: -1,
+	}
 }
 
 // snapshotDumps are the dump requests of a snapshot. Later ones rely on the results of earlier ones.
@@ -139,15 +148,16 @@ func (p *Snapshot) dump(ns *os.File, n int) (events []Change, err error) {
 				break
 			}
 		}
-		if err != nil && !errors.Is(err, unix.EOPNOTSUPP) && !errors.Is(err, unix.EAFNOSUPPORT) {
+		unsupported := errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT)
+		if err != nil && !unsupported {
 			return events, fmt.Errorf("list interfaces, addresses and routes: %w", err)
 		}
 	}
-	more, err := p.programsIn(ns)
+	attached, err := p.programsIn(ns)
 	if err != nil {
 		return events, err
 	}
-	events = append(events, more...)
+	events = append(events, attached...)
 	if !p.initialized {
 		p.initialized = true
 		events = nil
@@ -186,7 +196,7 @@ func (p *Snapshot) Close() {
 
 // Note processes one rtnetlink message and returns the changes to report, usually none.
 func (p *Snapshot) Note(kind uint16, body []byte) []Change {
-	one := func(e Change, report bool) []Change {
+	asList := func(e Change, report bool) []Change {
 		if !report {
 			return nil
 		}
@@ -199,19 +209,19 @@ func (p *Snapshot) Note(kind uint16, body []byte) []Change {
 		}
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:
 		if len(body) >= unix.SizeofIfAddrmsg {
-			return one(p.address(kind == unix.RTM_DELADDR, body))
+			return asList(p.address(kind == unix.RTM_DELADDR, body))
 		}
 	case unix.RTM_NEWROUTE, unix.RTM_DELROUTE:
 		if len(body) >= unix.SizeofRtMsg {
-			return one(p.route(kind == unix.RTM_DELROUTE, body))
+			return asList(p.route(kind == unix.RTM_DELROUTE, body))
 		}
 	case unix.RTM_NEWRULE, unix.RTM_DELRULE:
 		if len(body) >= unix.SizeofRtMsg {
-			return one(p.rule(kind == unix.RTM_DELRULE, body))
+			return asList(p.rule(kind == unix.RTM_DELRULE, body))
 		}
 	case unix.RTM_NEWQDISC, unix.RTM_DELQDISC, unix.RTM_NEWTFILTER:
 		if len(body) >= sizeofTcMsg {
-			return one(p.traffic(kind, body))
+			return asList(p.traffic(kind, body))
 		}
 	case unix.RTM_NEWNETCONF:
 		if len(body) >= 4 {

@@ -10,10 +10,21 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// netconfForwarding is NETCONFA_FORWARDING (uapi/linux/netconf.h).
-const netconfForwarding = 2
+// Attributes of RTM_NEWNETCONF, and the special values of the interface index (uapi/linux/netconf.h).
+const (
+	netconfIfindex             = 1
+	netconfForwarding          = 2
+	netconfRPFilter            = 3
+	netconfMulticastForwarding = 4
+	netconfProxy               = 5
+	netconfBroadcastForwarding = 8
+
+	netconfIndexAll     = -1
+	netconfIndexDefault = -2
+)
 
 // The sysctls that affect where packets may come from or go to. Only forwarding, reverse path filtering and proxying
 // raise an event (RTM_NEWNETCONF). The other values of an interface are part of every link dump, and those of the whole
@@ -27,7 +38,13 @@ var (
 	linkSysctls6 = map[int]string{3: "accept_ra", 4: "accept_redirects", 5: "autoconf", 17: "accept_ra_defrtr", 18: "accept_ra_pinfo",
 		24: "accept_source_route", 44: "seg6_enabled", 51: "rpl_seg_enabled"}
 	// These raise events (uapi/linux/netconf.h).
-	notifiedSysctls = map[uint16]string{netconfForwarding: "forwarding", 3: "rp_filter", 4: "mc_forwarding", 5: "proxy", 8: "bc_forwarding"}
+	notifiedSysctls = map[uint16]string{
+		netconfForwarding:          "forwarding",
+		netconfRPFilter:            "rp_filter",
+		netconfMulticastForwarding: "mc_forwarding",
+		netconfProxy:               "proxy_arp", // proxy_ndp for IPv6
+		netconfBroadcastForwarding: "bc_forwarding",
+	}
 
 	sysctlFiles = []string{
 		"ipv4/conf/all/accept_redirects", "ipv4/conf/all/secure_redirects", "ipv4/conf/all/send_redirects",
@@ -41,16 +58,16 @@ var (
 // sysctls has the last known values.
 type sysctls struct {
 	notified map[notifiedKey]int32
-	links    map[int32]*[2]linkSysctls
-	all      []sysctlText // the values of sysctlFiles
-	files    []int        // descriptors of sysctlFiles, -1 for those that this kernel lacks; nil until they are open
+	links    map[int32]*[2]linkSysctls // by interface index: IPv4 and IPv6
+	all      []sysctlText              // the values of sysctlFiles
+	files    []int                     // descriptors of sysctlFiles, -1 for those that this kernel lacks; nil until they are open
 }
 
 // notifiedKey identifies a value that raises events, by family, interface (or all, or default) and attribute.
 type notifiedKey struct {
-	family byte
-	link   int32
-	which  uint16
+	family    byte
+	link      int32
+	attribute uint16
 }
 
 // linkSysctls are an interface's values of one family, in the order of the kernel.
@@ -65,89 +82,113 @@ func sysctlChange(index int32, name string, was, now any) Change {
 	return d.change(Sysctl, max(index, 0))
 }
 
-// netconf reads struct netconfmsg and its attributes.
-func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change) {
-	const all, byDefault = -1, -2
-	family := "ipv4"
-	index := int32(byDefault)
-	if body[0] == unix.AF_INET6 {
-		family = "ipv6"
-	}
-	values := map[uint16]int32{}
+// parseNetconf decodes struct netconfmsg and its attributes: the interface index, and the values of notifiedSysctls.
+func parseNetconf(body []byte) (index int32, values map[uint16]int32) {
+	index = netconfIndexDefault
+	values = map[uint16]int32{}
 	for kind, v := range netlink.Attributes(body[4:]) {
 		if len(v) != 4 {
 			continue
 		}
-		if n := int32(binary.NativeEndian.Uint32(v)); kind == 1 {
+		n := int32(binary.NativeEndian.Uint32(v))
+		if kind == netconfIfindex {
 			index = n
 		} else if notifiedSysctls[kind] != "" {
 			values[kind] = n
 		}
 	}
-	if index == byDefault { // a default affects only future interfaces, which are reported when they are added
+	return index, values
+}
+
+// netconf processes an RTM_NEWNETCONF message and returns the changes.
+func (s *sysctls) netconf(body []byte, links map[int32]linkState) (out []Change) {
+	family := body[0]
+	index, values := parseNetconf(body)
+	if index == netconfIndexDefault { // a default affects only future interfaces, which are reported when they are added
 		return nil
 	}
 	link, known := links[index]
 	name := link.name
-	if index == all {
+	if index == netconfIndexAll {
 		name = "all"
 		known = true
 	}
-	for kind, n := range values {
-		key := notifiedKey{body[0], index, kind}
+	for kind, now := range values {
+		key := notifiedKey{family, index, kind}
 		was, had := s.notified[key]
 		if known || had {
-			s.notified[key] = n
+			s.notified[key] = now
 		}
-		if had && was != n {
-			what := notifiedSysctls[kind]
-			if what == "proxy" {
-				what = map[string]string{"ipv4": "proxy_arp", "ipv6": "proxy_ndp"}[family]
-			}
-			c := sysctlChange(index, family+".conf."+name+"."+what, was, n)
-			c.Detail.Forwarding = kind == netconfForwarding
-			out = append(out, c)
+		if !had || was == now {
+			continue
 		}
+		setting := notifiedSysctls[kind]
+		if kind == netconfProxy && family == unix.AF_INET6 {
+			setting = "proxy_ndp"
+		}
+		c := sysctlChange(index, linkSysctlName(family, name, setting), was, now)
+		c.Detail.Forwarding = kind == netconfForwarding
+		out = append(out, c)
 	}
 	return out
 }
 
+// linkSysctlName returns the name of an interface's sysctl below net, such as ipv4.conf.eth0.rp_filter.
+func linkSysctlName(family byte, link, setting string) string {
+	if family == unix.AF_INET6 {
+		return "ipv6.conf." + link + "." + setting
+	}
+	return "ipv4.conf." + link + "." + setting
+}
+
+// confLayout describes the array of one family's values in IFLA_AF_SPEC.
+type confLayout struct {
+	slot        int            // the index of the family in sysctls.links
+	attribute   uint16         // the attribute that has the array
+	names       map[int]string // by the number of the sysctl
+	firstNumber int            // the number of the sysctl at index 0
+}
+
+var confLayouts = map[uint16]confLayout{
+	unix.AF_INET:  {slot: 0, attribute: unix.IFLA_INET_CONF, names: linkSysctls4, firstNumber: 1},
+	unix.AF_INET6: {slot: 1, attribute: unix.IFLA_INET6_CONF, names: linkSysctls6, firstNumber: 0},
+}
+
+// parse reads the array from the attributes of the family, and returns the number of values.
+func (values *linkSysctls) parse(attrs []byte, layout confLayout) int {
+	array := nft.Find(attrs, layout.attribute)
+	n := min(len(array)/4, len(values))
+	for i := range n {
+		values[i] = int32(binary.NativeEndian.Uint32(array[4*i:]))
+	}
+	return n
+}
+
 // link reads IFLA_AF_SPEC: the values of one interface, of both families.
 func (s *sysctls) link(index int32, name string, spec []byte) (out []Change) {
-	now := &[2]linkSysctls{}
-	had := s.links[index]
-	for family, v := range netlink.Attributes(spec) {
-		at := 0
-		words := uint16(1)
-		prefix := "ipv4"
-		names := linkSysctls4
-		shift := 1
-		if family == unix.AF_INET6 {
-			at = 1
-			words = 2
-			prefix = "ipv6"
-			names = linkSysctls6
-			shift = 0
-		} else if family != unix.AF_INET {
+	current := &[2]linkSysctls{}
+	previous := s.links[index]
+	for family, attrs := range netlink.Attributes(spec) {
+		layout, ok := confLayouts[family]
+		if !ok {
 			continue
 		}
-		for kind, v := range netlink.Attributes(v) {
-			if kind != words {
-				continue
-			}
-			for i := 0; i < len(now[at]) && len(v) >= 4; i, v = i+1, v[4:] {
-				now[at][i] = int32(binary.NativeEndian.Uint32(v))
-				what := names[i+shift]
-				_, notified := s.notified[notifiedKey{byte(family), index, 3}]
-				if what == "" || had == nil || had[at][i] == now[at][i] || notified && (what == "rp_filter" || what == "proxy_arp") {
-					continue
-				}
-				out = append(out, sysctlChange(index, prefix+".conf."+name+"."+what, had[at][i], now[at][i]))
+		n := current[layout.slot].parse(attrs, layout)
+		if previous == nil {
+			continue
+		}
+		_, hasEvents := s.notified[notifiedKey{byte(family), index, netconfRPFilter}]
+		for i, now := range current[layout.slot][:n] {
+			was := previous[layout.slot][i]
+			setting := layout.names[layout.firstNumber+i]
+			reportedByEvent := hasEvents && (setting == "rp_filter" || setting == "proxy_arp")
+			if setting != "" && was != now && !reportedByEvent {
+				out = append(out, sysctlChange(index, linkSysctlName(byte(family), name, setting), was, now))
 			}
 		}
 	}
-	if had != nil || len(s.links) < maxLinks {
-		s.links[index] = now
+	if previous != nil || len(s.links) < maxLinks {
+		s.links[index] = current
 	}
 	return out
 }
