@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// patience is the timeout of a call. The holder does no slow work.
-const patience = 5 * time.Second
+// callTimeout is the timeout of a call. The holder does no slow work.
+const callTimeout = 5 * time.Second
 
 // Client calls a holder. It is safe for concurrent use.
 type Client struct {
@@ -70,7 +70,7 @@ func (c *Client) List() (map[string]*os.File, error) { return c.call("list", nil
 func (c *Client) call(request string, file *os.File) (map[string]*os.File, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for again := false; ; again = true {
+	for retried := false; ; retried = true {
 		if c.conn == nil {
 			if err := c.dial(); err != nil {
 				return nil, err
@@ -83,7 +83,7 @@ func (c *Client) call(request string, file *os.File) (map[string]*os.File, error
 		}
 		_ = c.conn.Close()
 		c.conn = nil
-		if again {
+		if retried {
 			return nil, fmt.Errorf("holder: %s: %w", request, err)
 		}
 	}
@@ -95,31 +95,39 @@ type refusal string
 func (r refusal) Error() string { return "holder: " + string(r) }
 
 func (c *Client) request(request string, file *os.File) (map[string]*os.File, error) {
-	if err := c.conn.SetDeadline(time.Now().Add(patience)); err != nil {
+	if err := c.conn.SetDeadline(time.Now().Add(callTimeout)); err != nil {
 		return nil, err
 	}
 	if err := send(c.conn, request, file); err != nil {
 		return nil, err
 	}
 	items := map[string]*os.File{}
-	for {
-		text, got, err := receive(c.conn)
-		verb, rest, _ := strings.Cut(text, " ")
-		switch {
-		case err != nil:
-		case verb == "ok":
-			return items, nil
-		case verb == "item" && got != nil && items[rest] == nil:
-			items[rest] = got
-			continue
-		case verb == "error":
-			err = refusal(rest)
-		default:
-			err = fmt.Errorf("answer %q", text)
-		}
+	if err := c.readResponse(items); err != nil {
 		for _, f := range items {
 			_ = f.Close()
 		}
 		return nil, err
+	}
+	return items, nil
+}
+
+// readResponse reads up to the final "ok" or "error", and adds the sockets that precede it to items.
+func (c *Client) readResponse(items map[string]*os.File) error {
+	for {
+		text, socket, err := receive(c.conn)
+		if err != nil {
+			return err
+		}
+		verb, arg, _ := strings.Cut(text, " ")
+		switch {
+		case verb == "ok":
+			return nil
+		case verb == "item" && socket != nil && items[arg] == nil:
+			items[arg] = socket
+		case verb == "error":
+			return refusal(arg)
+		default:
+			return fmt.Errorf("answer %q", text)
+		}
 	}
 }

@@ -76,7 +76,8 @@ func (h *Holder) Run(ctx context.Context) error {
 		}
 		// A connection that arrives during shutdown must be closed too: that is how its client learns of the exit.
 		routines.Go(func() {
-			defer context.AfterFunc(serving, func() { _ = conn.Close() })()
+			cancelClose := context.AfterFunc(serving, func() { _ = conn.Close() })
+			defer cancelClose()
 			defer conn.Close()
 			h.serve(conn)
 		})
@@ -100,7 +101,7 @@ func (h *Holder) serve(conn *net.UnixConn) {
 			return
 		}
 		verb, name, _ := strings.Cut(text, " ")
-		if err = h.obey(conn, verb, name, file); err != nil {
+		if err = h.handle(conn, verb, name, file); err != nil {
 			h.log.Warn("refused", "request", text, "err", err)
 			err = send(conn, "error "+err.Error(), nil)
 		} else {
@@ -112,7 +113,7 @@ func (h *Holder) serve(conn *net.UnixConn) {
 	}
 }
 
-func (h *Holder) obey(conn *net.UnixConn, verb, name string, file *os.File) error {
+func (h *Holder) handle(conn *net.UnixConn, verb, name string, file *os.File) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if verb != "keep" && file != nil {
@@ -143,7 +144,8 @@ func (h *Holder) keep(name string, file *os.File) error {
 		return fmt.Errorf("keep %q without a descriptor", name)
 	}
 	old, had := h.held[name]
-	if name == "" || len(name) > maxName || !had && len(h.held) >= maxFiles {
+	full := !had && len(h.held) >= maxFiles
+	if name == "" || len(name) > maxName || full {
 		_ = file.Close()
 		return fmt.Errorf("keep %q: want a name of 1 to %d bytes, and at most %d of them", name, maxName, maxFiles)
 	}
@@ -168,7 +170,7 @@ func send(conn *net.UnixConn, text string, file *os.File) error {
 func receive(conn *net.UnixConn) (string, *os.File, error) {
 	buf := make([]byte, maxMessage)
 	oob := make([]byte, unix.CmsgSpace(4))
-	n, rights, _, _, err := conn.ReadMsgUnix(buf, oob)
+	n, oobSize, _, _, err := conn.ReadMsgUnix(buf, oob)
 	if err != nil {
 		return "", nil, err
 	}
@@ -176,10 +178,10 @@ func receive(conn *net.UnixConn) (string, *os.File, error) {
 		return "", nil, net.ErrClosed
 	}
 	text := string(buf[:n])
-	if rights == 0 {
+	if oobSize == 0 {
 		return text, nil, nil
 	}
-	messages, err := unix.ParseSocketControlMessage(oob[:rights])
+	messages, err := unix.ParseSocketControlMessage(oob[:oobSize])
 	if err != nil || len(messages) != 1 {
 		return "", nil, fmt.Errorf("control message: %w", errors.Join(err, unix.EPROTO))
 	}

@@ -22,13 +22,17 @@ func Succeed(ctx context.Context, path string, log *slog.Logger) (*Holder, error
 		if err != nil {
 			h, err := Listen(path, log)
 			if err == nil {
-				h.held, copies.held = copies.held, nil
-			} else if len(copies.held) > 0 { // the previous holder is slow or still exiting; giving up would lose the sockets
-				log.Warn("cannot take over yet", "err", err)
-				time.Sleep(copyEvery)
-				continue
+				h.held = copies.held
+				copies.held = nil
+				return h, nil
 			}
-			return h, err
+			if len(copies.held) == 0 {
+				return nil, err
+			}
+			// The previous holder is slow or still exiting. Giving up would lose the sockets.
+			log.Warn("cannot take over yet", "err", err)
+			time.Sleep(copyEvery)
+			continue
 		}
 		if len(copies.held) == 0 && len(sockets) > 0 {
 			log.Info("waiting for the previous holder to exit", "count", len(sockets))
