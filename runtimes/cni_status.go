@@ -28,6 +28,17 @@ func (s *Sources) LoadedCNI(ctx context.Context) *LoadedCNI {
 	return nil
 }
 
+// cniConfigResult is the relevant part of ConfigResult in github.com/containerd/go-cni.
+type cniConfigResult struct {
+	PluginConfDir string
+	PluginDirs    []string
+	Networks      []struct {
+		Config struct {
+			Plugins []struct{ Network struct{ Type string } }
+		}
+	}
+}
+
 func (r podRuntime) loadedCNI(ctx context.Context) *LoadedCNI {
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()
@@ -37,16 +48,12 @@ func (r podRuntime) loadedCNI(ctx context.Context) *LoadedCNI {
 	}
 	defer conn.Close()
 	status, err := cri.NewRuntimeServiceClient(conn).Status(ctx, &cri.StatusRequest{Verbose: true})
-	var config struct { // ConfigResult of github.com/containerd/go-cni
-		PluginConfDir string
-		PluginDirs    []string
-		Networks      []struct {
-			Config struct {
-				Plugins []struct{ Network struct{ Type string } }
-			}
-		}
+	if err != nil {
+		return nil
 	}
-	if err != nil || json.Unmarshal([]byte(status.GetInfo()["cniconfig"]), &config) != nil || config.PluginConfDir == "" {
+	var config cniConfigResult
+	err = json.Unmarshal([]byte(status.GetInfo()["cniconfig"]), &config)
+	if err != nil || config.PluginConfDir == "" {
 		return nil
 	}
 	loaded := &LoadedCNI{Dir: config.PluginConfDir, BinDirs: config.PluginDirs}

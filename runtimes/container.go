@@ -74,8 +74,8 @@ func (r podRuntime) pods(ctx context.Context, known func(id string) bool) ([]Con
 	}
 	defer conn.Close()
 	client := cri.NewRuntimeServiceClient(conn)
-	list, err := client.ListPodSandbox(ctx, &cri.ListPodSandboxRequest{Filter: &cri.PodSandboxFilter{
-		State: &cri.PodSandboxStateValue{State: cri.PodSandboxState_SANDBOX_READY}}})
+	ready := &cri.PodSandboxStateValue{State: cri.PodSandboxState_SANDBOX_READY}
+	list, err := client.ListPodSandbox(ctx, &cri.ListPodSandboxRequest{Filter: &cri.PodSandboxFilter{State: ready}})
 	switch {
 	case status.Code(err) == codes.Unimplemented: // a containerd that only serves Docker
 		return nil, nil
@@ -88,17 +88,10 @@ func (r podRuntime) pods(ctx context.Context, known func(id string) bool) ([]Con
 		if known(pod.GetId()) {
 			continue
 		}
-		c := Container{ID: pod.GetId(), Since: time.Unix(0, pod.GetCreatedAt()), Found: Found{Labels: ofContainer(pod.GetLabels()),
-			Namespace: pod.GetMetadata().GetNamespace(), Name: pod.GetMetadata().GetName(), Source: r.name}}
-		answer, err := client.PodSandboxStatus(ctx, &cri.PodSandboxStatusRequest{PodSandboxId: c.ID, Verbose: true})
+		c := r.describe(pod)
+		err := readPodNetwork(ctx, client, &c)
 		if status.Code(err) == codes.NotFound {
 			continue // it ended meanwhile
-		}
-		if err == nil {
-			c.HostNetwork = answer.GetStatus().GetLinux().GetNamespaces().GetOptions().GetNetwork() == cri.NamespaceMode_NODE
-			if !c.HostNetwork {
-				c.NetNS, err = namespaceOfPod(answer.GetInfo()["info"])
-			}
 		}
 		if err != nil {
 			errs = append(errs, fmt.Errorf("pod %s/%s: %w", c.Namespace, c.Name, err))
@@ -109,9 +102,37 @@ func (r podRuntime) pods(ctx context.Context, known func(id string) bool) ([]Con
 	return out, errors.Join(errs...)
 }
 
+// describe converts a listed pod, which has no information about its network.
+func (r podRuntime) describe(pod *cri.PodSandbox) Container {
+	return Container{
+		ID:    pod.GetId(),
+		Since: time.Unix(0, pod.GetCreatedAt()),
+		Found: Found{
+			Labels:    ofContainer(pod.GetLabels()),
+			Namespace: pod.GetMetadata().GetNamespace(),
+			Name:      pod.GetMetadata().GetName(),
+			Source:    r.name,
+		},
+	}
+}
+
+// readPodNetwork sets HostNetwork or NetNS from the status of a pod.
+func readPodNetwork(ctx context.Context, client cri.RuntimeServiceClient, c *Container) error {
+	response, err := client.PodSandboxStatus(ctx, &cri.PodSandboxStatusRequest{PodSandboxId: c.ID, Verbose: true})
+	if err != nil {
+		return err
+	}
+	options := response.GetStatus().GetLinux().GetNamespaces().GetOptions()
+	c.HostNetwork = options.GetNetwork() == cri.NamespaceMode_NODE
+	if !c.HostNetwork {
+		c.NetNS, err = namespaceOfPod(response.GetInfo()["info"])
+	}
+	return err
+}
+
 // namespaceOfPod returns the path of a pod's network namespace from the verbose status of containerd or CRI-O.
 func namespaceOfPod(info string) (string, error) {
-	var more struct {
+	var sandbox struct {
 		PID         int `json:"pid"`
 		RuntimeSpec struct {
 			Linux struct {
@@ -119,16 +140,16 @@ func namespaceOfPod(info string) (string, error) {
 			}
 		}
 	}
-	if err := json.Unmarshal([]byte(info), &more); err != nil {
+	if err := json.Unmarshal([]byte(info), &sandbox); err != nil {
 		return "", fmt.Errorf("its status has no readable info: %w", err)
 	}
-	for _, ns := range more.RuntimeSpec.Linux.Namespaces {
+	for _, ns := range sandbox.RuntimeSpec.Linux.Namespaces {
 		if ns.Type == "network" && ns.Path != "" {
 			return ns.Path, nil
 		}
 	}
-	if more.PID > 0 {
-		return fmt.Sprintf("/proc/%d/ns/net", more.PID), nil
+	if sandbox.PID > 0 {
+		return fmt.Sprintf("/proc/%d/ns/net", sandbox.PID), nil
 	}
 	return "", errors.New("its status names no network namespace")
 }

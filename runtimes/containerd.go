@@ -76,10 +76,10 @@ func (c containerd) ask(ctx context.Context, id string) (Found, bool, error) {
 // dial connects to a runtime. It returns nil if nothing listens on the socket.
 func dial(ctx context.Context, socket string) (*grpc.ClientConn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", socket)
+	if notThere(err) {
+		return nil, nil
+	}
 	if err != nil {
-		if notThere(err) {
-			err = nil
-		}
 		return nil, err
 	}
 	_ = conn.Close() // this connection only checks the socket, because gRPC hides dial errors
@@ -132,7 +132,11 @@ type podConfig struct {
 // the pause image.
 func describe(labels map[string]string, extension *anypb.Any) (Found, error) {
 	if extension == nil {
-		return Found{Labels: ofContainer(labels), Namespace: labels[podNamespace], Name: cmp.Or(labels[podName], labels[nerdctlName])}, nil
+		return Found{
+			Labels:    ofContainer(labels),
+			Namespace: labels[podNamespace],
+			Name:      cmp.Or(labels[podName], labels[nerdctlName]),
+		}, nil
 	}
 	var pod podConfig
 	if err := json.Unmarshal(extension.GetValue(), &pod); err != nil {

@@ -51,7 +51,7 @@ func (m portMap) withProxied(addrs []netip.Addr) portMap {
 		}
 		text, _ := os.ReadFile("/proc/" + p.Name() + "/cmdline") // empty if the process has ended
 		args := strings.Split(string(text), "\x00")
-		flag := func(name string) string { return args[(slices.Index(args, name)+1)%len(args)] }
+		flag := func(name string) string { return flagValue(args, name) }
 		if to, err := netip.ParseAddr(flag("-container-ip")); err != nil || !slices.Contains(addrs, to) {
 			continue
 		}
@@ -61,6 +61,16 @@ func (m portMap) withProxied(addrs []netip.Addr) portMap {
 		}
 	}
 	return out
+}
+
+// flagValue returns the argument after a flag. If there is none, it returns the name of the program, which is not a
+// valid address or port.
+func flagValue(args []string, flag string) string {
+	i := slices.Index(args, flag)
+	if i < 0 || i+1 == len(args) {
+		return args[0]
+	}
+	return args[i+1]
 }
 
 // list returns the bindings in a stable order. It omits those whose host port Docker has yet to choose.
@@ -81,12 +91,21 @@ func (m portMap) list() (out []PublishedPort) {
 				addrs = []netip.Addr{a.Unmap().WithZone("")}
 			}
 			for _, a := range addrs {
-				out = append(out, PublishedPort{netip.AddrPortFrom(a, uint16(hostPort)), cmp.Or(protocol, "tcp"), uint16(port)})
+				out = append(out, PublishedPort{
+					Host:     netip.AddrPortFrom(a, uint16(hostPort)),
+					Protocol: cmp.Or(protocol, "tcp"),
+					Port:     uint16(port),
+				})
 			}
 		}
 	}
 	slices.SortFunc(out, func(a, b PublishedPort) int {
-		return cmp.Or(cmp.Compare(a.Host.Port(), b.Host.Port()), a.Host.Compare(b.Host), strings.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+		return cmp.Or(
+			cmp.Compare(a.Host.Port(), b.Host.Port()),
+			a.Host.Compare(b.Host),
+			strings.Compare(a.Protocol, b.Protocol),
+			cmp.Compare(a.Port, b.Port),
+		)
 	})
 	out = slices.Compact(out)
 	return out[:min(len(out), maxPublished)]

@@ -37,7 +37,12 @@ func (i inspected) resolvers() (servers []string, onHost []netip.Addr) {
 		own := allNameServers(text) // on loopback
 		servers = texts(own[:min(len(own), 1)])
 	}
-	for _, m := range hostServer.FindAllStringSubmatch(list, maxNameServers) {
+	return servers, resolversOnHost(list)
+}
+
+// resolversOnHost returns the servers that Docker's ExtServers list marks with host(), and the node's own, sorted.
+func resolversOnHost(extServers string) (onHost []netip.Addr) {
+	for _, m := range hostServer.FindAllStringSubmatch(extServers, maxNameServers) {
 		onHost = append(onHost, allNameServers("nameserver "+m[1])...)
 	}
 	for _, file := range hostResolvConfs {
@@ -45,7 +50,7 @@ func (i inspected) resolvers() (servers []string, onHost []netip.Addr) {
 		onHost = append(onHost, allNameServers(string(text))...)
 	}
 	slices.SortFunc(onHost, netip.Addr.Compare)
-	return servers, slices.Compact(onHost)
+	return slices.Compact(onHost)
 }
 
 var hostServer = regexp.MustCompile(`host\((\S+?)\)`)

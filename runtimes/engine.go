@@ -113,11 +113,15 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 	mode, _, _ := strings.Cut(i.HostConfig.NetworkMode, ":")
 	unmanaged := e.name == "docker" && i.Config.Labels[podName] == "" && time.Since(i.State.StartedAt) > unmanagedWait
 	connected := len(i.addrs()) > 0 // a container keeps the mode "none" when it is connected later
+	withoutNetwork := mode == "none" && !connected
+	sharesNetwork := mode == "container" || mode == "ns"
 	switch {
 	case !i.State.Running || i.State.Pid == 0:
 		return Container{}, false, nil
-	case mode == "container" || mode == "ns" || mode == "none" && !connected && !unmanaged:
-		return Container{Found: Found{Name: strings.TrimPrefix(i.Name, "/")}, NetworkMode: i.HostConfig.NetworkMode}, false, nil
+	case sharesNetwork, withoutNetwork && !unmanaged:
+		c.Name = strings.TrimPrefix(i.Name, "/")
+		c.NetworkMode = i.HostConfig.NetworkMode
+		return c, false, nil
 	}
 	c = i.describe(e.name, i.NetworkSettings.Ports)
 	c.ID = i.ID
@@ -125,7 +129,7 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 	c.HostNetwork = mode == "host"
 	c.Addrs = i.addrs()
 	c.Since = i.State.StartedAt
-	if mode == "none" && !connected {
+	if withoutNetwork {
 		c.NetworkMode = mode
 	}
 	return c, true, nil
@@ -133,9 +137,16 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 
 // describe returns the facts that are known before the container starts.
 func (i *inspected) describe(engine string, ports portMap) Container {
-	c := Container{Found: Found{Labels: ofContainer(i.Config.Labels), Name: strings.TrimPrefix(i.Name, "/"), Source: engine}, Published: ports.list()}
-	c.NomadLabels = i.nomadLabels()
-	c.UnnamedImage = i.unnamedImage()
+	c := Container{
+		Found: Found{
+			Labels:       ofContainer(i.Config.Labels),
+			Name:         strings.TrimPrefix(i.Name, "/"),
+			Source:       engine,
+			NomadLabels:  i.nomadLabels(),
+			UnnamedImage: i.unnamedImage(),
+		},
+		Published: ports.list(),
+	}
 	c.Resolvers, c.HostResolvers = i.resolvers()
 	return c
 }
@@ -206,13 +217,8 @@ const (
 
 // follow reports the running containers, calls ready, and then reports each [Change] of a container. It returns
 // when ctx ends or the engine stops.
-func (e engine) follow(ctx context.Context, ready func(), tell func(id string, c Change)) error {
-	changes := map[string]Change{"start": Starts, "die": Ends, "connect": Connects}
-	filters, err := json.Marshal(map[string][]string{"type": {"container", "network"}, "event": slices.Collect(maps.Keys(changes))})
-	if err != nil {
-		return err
-	}
-	events, err := e.open(ctx, "/events?"+url.Values{"filters": {string(filters)}}.Encode()) // subscribe first, so that no start is missed
+func (e engine) follow(ctx context.Context, ready func(), notify func(id string, c Change)) error {
+	events, err := e.subscribe(ctx) // first, so that no start is missed
 	if events == nil || err != nil {
 		return err
 	}
@@ -222,25 +228,46 @@ func (e engine) follow(ctx context.Context, ready func(), tell func(id string, c
 		return err
 	}
 	for _, id := range ids {
-		tell(id, Runs)
+		notify(id, Runs)
 	}
 	ready()
+	return e.readChanges(events, notify)
+}
+
+// changeByAction has the actions of the events that are followed.
+var changeByAction = map[string]Change{"start": Starts, "die": Ends, "connect": Connects}
+
+// subscribe opens the stream of events. It returns nil for status 404.
+func (e engine) subscribe(ctx context.Context) (io.ReadCloser, error) {
+	filters, err := json.Marshal(map[string][]string{
+		"type":  {"container", "network"},
+		"event": slices.Collect(maps.Keys(changeByAction)),
+	})
+	if err != nil {
+		return nil, err
+	}
+	query := url.Values{"filters": {string(filters)}}
+	return e.open(ctx, "/events?"+query.Encode())
+}
+
+// readChanges calls notify for each event of a container, until the stream ends.
+func (e engine) readChanges(events io.Reader, notify func(id string, c Change)) error {
 	lines := bufio.NewScanner(events)
 	lines.Buffer(nil, maxEvents)
 	for lines.Scan() {
-		var one struct {
+		var ev struct {
 			event
 			Action string
 		}
-		if err := json.Unmarshal(lines.Bytes(), &one); err != nil {
+		if err := json.Unmarshal(lines.Bytes(), &ev); err != nil {
 			return fmt.Errorf("%s: events: %w", e.name, err)
 		}
-		id := one.Actor.ID
-		if one.Type == "network" {
-			id = one.Actor.Attributes["container"]
+		id := ev.Actor.ID
+		if ev.Type == "network" {
+			id = ev.Actor.Attributes["container"]
 		}
-		if change, known := changes[one.Action]; known && id != "" {
-			tell(id, change)
+		if change, known := changeByAction[ev.Action]; known && id != "" {
+			notify(id, change)
 		}
 	}
 	return lines.Err()

@@ -29,13 +29,15 @@ func Image(id string) string {
 	if id == "" || strings.ContainsAny(id, `/*?[]\.`) {
 		return ""
 	}
-	for _, place := range imageRecords {
-		files, _ := filepath.Glob(strings.Replace(place.file, "ID", id, 1)) // the pattern is valid
+	for _, record := range imageRecords {
+		files, _ := filepath.Glob(strings.Replace(record.file, "ID", id, 1)) // the pattern is valid
 		for _, file := range files {
-			if data, err := readPlain(file, maxRecord); err == nil {
-				if name := place.read(data, id); name != "" {
-					return name
-				}
+			data, err := readPlain(file, maxRecord)
+			if err != nil {
+				continue
+			}
+			if name := record.read(data, id); name != "" {
+				return name
 			}
 		}
 	}
@@ -61,16 +63,17 @@ func storage(data []byte, id string) string {
 	var list []struct{ ID, Metadata string }
 	_ = json.Unmarshal(data, &list)
 	for _, c := range list {
-		var about struct {
+		var metadata struct {
 			Image string `json:"image-name"`
 		}
-		if c.ID == id && json.Unmarshal([]byte(c.Metadata), &about) == nil {
-			return about.Image
+		if c.ID == id && json.Unmarshal([]byte(c.Metadata), &metadata) == nil {
+			return metadata.Image
 		}
 	}
 	return ""
 }
 
+// docker reads Docker's record of a container.
 func docker(data []byte, _ string) string {
 	var record struct{ Config struct{ Image string } }
 	_ = json.Unmarshal(data, &record)

@@ -29,8 +29,9 @@ var bookkeeping = []string{"io.cri-containerd.", "io.kubernetes.", "io.container
 func ofContainer(labels map[string]string) map[string]string {
 	var kept []string
 	for key, value := range labels {
-		own := slices.ContainsFunc(bookkeeping, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
-		if !own && key != "" && len(key) <= maxLabelKey && len(value) <= maxLabelValue {
+		internal := slices.ContainsFunc(bookkeeping, func(prefix string) bool { return strings.HasPrefix(key, prefix) })
+		fits := len(key) <= maxLabelKey && len(value) <= maxLabelValue
+		if key != "" && fits && !internal {
 			kept = append(kept, key)
 		}
 	}

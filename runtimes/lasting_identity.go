@@ -32,7 +32,8 @@ func (i *inspected) unnamedImage() string {
 // imageName returns the last part of an image's repository, without its tag or digest.
 func imageName(reference string) string {
 	name, _, _ := strings.Cut(reference, "@")
-	name, _, _ = strings.Cut(name[strings.LastIndexByte(name, '/')+1:], ":")
+	lastPart := name[strings.LastIndexByte(name, '/')+1:]
+	name, _, _ = strings.Cut(lastPart, ":")
 	return name
 }
 

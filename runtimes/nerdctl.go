@@ -53,48 +53,78 @@ func (c containerd) nerdctl(ctx context.Context, known func(id string) bool) ([]
 	return out, errors.Join(errs...)
 }
 
+// nerdctlIn lists the running containers of one containerd namespace whose ID is not known.
 func nerdctlIn(ctx context.Context, cc grpc.ClientConnInterface, namespace string, known func(id string) bool) ([]Container, error) {
 	ctx = metadata.AppendToOutgoingContext(ctx, "containerd-namespace", namespace)
-	list, err := containers.NewContainersClient(cc).List(ctx, &containers.ListContainersRequest{Filters: []string{`labels."` + nerdctlNetworks + `"`}})
+	request := &containers.ListContainersRequest{Filters: []string{`labels."` + nerdctlNetworks + `"`}}
+	list, err := containers.NewContainersClient(cc).List(ctx, request)
 	if err != nil {
 		return nil, err
 	}
-	unknown := slices.DeleteFunc(list.GetContainers(), func(c *containers.Container) bool { return known(namespace + "-" + c.GetID()) })
+	isKnown := func(c *containers.Container) bool { return known(namespace + "-" + c.GetID()) }
+	unknown := slices.DeleteFunc(list.GetContainers(), isKnown)
 	if len(unknown) == 0 {
 		return nil, nil
 	}
-	running, err := tasks.NewTasksClient(cc).List(ctx, &tasks.ListTasksRequest{})
+	taskList, err := tasks.NewTasksClient(cc).List(ctx, &tasks.ListTasksRequest{})
 	if err != nil {
 		return nil, err
 	}
 	var out []Container
 	for _, c := range unknown {
-		at := slices.IndexFunc(running.GetTasks(), func(t *task.Process) bool { return t.GetID() == c.GetID() && t.GetStatus() == task.Status_RUNNING })
-		var networks []string
-		if at < 0 || json.Unmarshal([]byte(c.GetLabels()[nerdctlNetworks]), &networks) != nil || len(networks) == 0 ||
-			networks[0] == "none" || strings.HasPrefix(networks[0], "container:") {
-			continue // it has no network of its own
+		process := runningTask(taskList.GetTasks(), c.GetID())
+		network, ok := nerdctlNetwork(c.GetLabels())
+		if process == nil || !ok {
+			continue
 		}
 		found, err := describe(c.GetLabels(), nil)
 		if err != nil {
 			return nil, err
 		}
 		found.Source = "nerdctl"
-		out = append(out, Container{Found: found, ID: namespace + "-" + c.GetID(), NetNS: fmt.Sprintf("/proc/%d/ns/net", running.GetTasks()[at].GetPid()),
-			HostNetwork: networks[0] == "host", Since: c.GetCreatedAt().AsTime()})
+		out = append(out, Container{
+			Found:       found,
+			ID:          namespace + "-" + c.GetID(),
+			NetNS:       fmt.Sprintf("/proc/%d/ns/net", process.GetPid()),
+			HostNetwork: network == "host",
+			Since:       c.GetCreatedAt().AsTime(),
+		})
 	}
 	return out, nil
 }
 
+// runningTask returns the task of a container if it is running, or nil.
+func runningTask(list []*task.Process, id string) *task.Process {
+	for _, t := range list {
+		if t.GetID() == id && t.GetStatus() == task.Status_RUNNING {
+			return t
+		}
+	}
+	return nil
+}
+
+// nerdctlNetwork returns the first network in a container's labels. ok is false if it has none, or shares that of another
+// container.
+func nerdctlNetwork(labels map[string]string) (network string, ok bool) {
+	var networks []string
+	if err := json.Unmarshal([]byte(labels[nerdctlNetworks]), &networks); err != nil || len(networks) == 0 {
+		return "", false
+	}
+	network = networks[0]
+	return network, network != "none" && !strings.HasPrefix(network, "container:")
+}
+
 // nerdctlResolvConf returns the possible paths of the resolv.conf of a container with the ID "namespace-id".
 func nerdctlResolvConf(id string) (places []string) {
-	at := strings.LastIndexByte(id, '-')
-	if at < 0 {
+	dash := strings.LastIndexByte(id, '-')
+	if dash < 0 {
 		return nil
 	}
+	namespace := id[:dash]
+	container := id[dash+1:]
 	roots, _ := os.ReadDir(nerdctlRoot) // most hosts have no such directory
 	for _, r := range roots {
-		places = append(places, filepath.Join(nerdctlRoot, r.Name(), "containers", id[:at], id[at+1:], "resolv.conf"))
+		places = append(places, filepath.Join(nerdctlRoot, r.Name(), "containers", namespace, container, "resolv.conf"))
 	}
 	return places
 }

@@ -38,8 +38,14 @@ func NomadAllocation(args map[string]string) (found Found, ok bool) {
 	if job == "" || group == "" || id == "" {
 		return Found{}, false
 	}
-	labels := ofContainer(map[string]string{"com.hashicorp.nomad.job_name": job, "com.hashicorp.nomad.task_group_name": group})
-	return Found{Labels: labels, Namespace: args["NOMAD_NAMESPACE"], Name: group + "-" + id[:min(len(id), 8)], Source: "nomad"}, true
+	labels := map[string]string{"com.hashicorp.nomad.job_name": job, "com.hashicorp.nomad.task_group_name": group}
+	shortID := id[:min(len(id), 8)]
+	return Found{
+		Labels:    ofContainer(labels),
+		Namespace: args["NOMAD_NAMESPACE"],
+		Name:      group + "-" + shortID,
+		Source:    "nomad",
+	}, true
 }
 
 // PortMappings returns the host ports in the runtimeConfig of a CNI request.
@@ -91,7 +97,10 @@ func readAllocation(file, id string) (c Container, ok bool) {
 		args[arg[0]] = arg[1]
 	}
 	info, err := os.Stat(file)
-	if _, gone := os.Stat(cached.NetNS); err != nil || gone != nil { // files outlive a reboot
+	if err != nil {
+		return c, false
+	}
+	if _, err := os.Stat(cached.NetNS); err != nil { // cache files outlive a reboot
 		return c, false
 	}
 	c = Container{ID: id, NetNS: cached.NetNS, Since: info.ModTime(), Resolvers: texts(HostResolvers())}
@@ -118,12 +127,22 @@ func nomadResolvConfs(id string) (out []string) {
 	return out
 }
 
+// nomadInUse reports whether libcni's cache exists, and either Nomad is installed or the cache has an allocation.
+func nomadInUse() bool {
+	files, err := os.ReadDir(cniResults)
+	if err != nil {
+		return false
+	}
+	if _, err := os.Stat(nomadConfig); err == nil {
+		return true
+	}
+	return slices.ContainsFunc(files, func(f os.DirEntry) bool { return allocationFile.MatchString(f.Name()) })
+}
+
 // WatchNomad reports allocations that get or lose their network until ctx ends. It returns immediately if the host
 // shows no sign of Nomad.
 func WatchNomad(ctx context.Context, notify func(id string, c Change)) error {
-	files, err := os.ReadDir(cniResults)
-	_, unconfigured := os.Stat(nomadConfig)
-	if err != nil || unconfigured != nil && !slices.ContainsFunc(files, func(f os.DirEntry) bool { return allocationFile.MatchString(f.Name()) }) {
+	if !nomadInUse() {
 		return nil
 	}
 	watcher, err := fsnotify.NewWatcher()

@@ -20,7 +20,7 @@ const startWait = 20 * time.Second
 type podmanList struct {
 	mu    sync.Mutex
 	stamp time.Time // modification time of netnsDir at the last query
-	asked time.Time
+	asked time.Time // time of the last query
 	list  []Container
 }
 
@@ -29,17 +29,10 @@ func (s *Sources) engineContainers(ctx context.Context, known func(id string) bo
 	var out []Container
 	var errs []error
 	for _, e := range s.engines {
-		ask := e.others
 		if e.name == "docker" && s.docker.absent() {
 			continue
-		} else if e.name == "podman" {
-			ask = func(ctx context.Context, known func(id string) bool) ([]Container, error) {
-				return s.podman.others(ctx, e, known)
-			}
 		}
-		ctx, cancel := context.WithTimeout(ctx, listWait)
-		list, err := ask(ctx, known)
-		cancel()
+		list, err := s.listEngine(ctx, e, known)
 		out = append(out, list...)
 		if !notThere(err) {
 			errs = append(errs, err)
@@ -48,6 +41,17 @@ func (s *Sources) engineContainers(ctx context.Context, known func(id string) bo
 	return out, errors.Join(errs...)
 }
 
+// listEngine lists the running containers of one engine whose ID is not known.
+func (s *Sources) listEngine(ctx context.Context, e engine, known func(id string) bool) ([]Container, error) {
+	ctx, cancel := context.WithTimeout(ctx, listWait)
+	defer cancel()
+	if e.name == "podman" {
+		return s.podman.others(ctx, e, known)
+	}
+	return e.others(ctx, known)
+}
+
+// others is like [engine.others], but queries Podman only if the cached list may be outdated.
 func (p *podmanList) others(ctx context.Context, e engine, known func(id string) bool) ([]Container, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -55,8 +59,10 @@ func (p *podmanList) others(ctx context.Context, e engine, known func(id string)
 	if err != nil {
 		return nil, nil // Podman has not created a network since the node booted
 	}
-	due := info.ModTime().Add(startWait)
-	if !info.ModTime().Equal(p.stamp) || p.asked.Before(due) && time.Now().After(due) {
+	namespacesChanged := !info.ModTime().Equal(p.stamp)
+	recheckAt := info.ModTime().Add(startWait)
+	recheckDue := p.asked.Before(recheckAt) && time.Now().After(recheckAt)
+	if namespacesChanged || recheckDue {
 		list, err := e.others(ctx, known)
 		if err != nil {
 			return nil, err

@@ -51,20 +51,21 @@ const infraSuffix = "-infra"
 
 // ask returns the name and labels that a container was created with. An infra container gets those of its pod.
 func (p podman) ask(ctx context.Context, id string) (Found, bool, error) {
-	about, known, err := p.first(ctx, "container", id)
+	attributes, known, err := p.first(ctx, "container", id)
 	if !known || err != nil {
 		return Found{}, false, err
 	}
-	name := about["name"]
-	if pod := about["podId"]; strings.HasSuffix(name, infraSuffix) && strings.HasPrefix(pod, strings.TrimSuffix(name, infraSuffix)) {
-		if of, known, err := p.first(ctx, "pod", pod); err == nil && known {
-			name = of["name"]
+	name := attributes["name"]
+	podID := attributes["podId"]
+	if idPrefix, isInfra := strings.CutSuffix(name, infraSuffix); isInfra && strings.HasPrefix(podID, idPrefix) {
+		if pod, known, err := p.first(ctx, "pod", podID); err == nil && known {
+			name = pod["name"]
 		}
 	}
 	for _, key := range podmanOwn {
-		delete(about, key)
+		delete(attributes, key)
 	}
-	return Found{Labels: ofContainer(about), Name: name}, true, nil
+	return Found{Labels: ofContainer(attributes), Name: name}, true, nil
 }
 
 // first returns the attributes of the first event of a container or pod. It searches the whole log, because a container
@@ -108,7 +109,8 @@ type event struct {
 // readEvents finds the first event of a container or pod. It compares the ID, because Podman's filter also matches
 // names and prefixes.
 func readEvents(r io.Reader, kind, id string) (attributes map[string]string, known bool, err error) {
-	for dec := json.NewDecoder(io.LimitReader(r, maxEvents)); ; {
+	dec := json.NewDecoder(io.LimitReader(r, maxEvents))
+	for {
 		var e event
 		err := dec.Decode(&e)
 		if errors.Is(err, io.EOF) {

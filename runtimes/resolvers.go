@@ -19,8 +19,13 @@ const maxNameServers = 3
 
 // The directories in which containerd, CRI-O and Podman keep the resolv.conf of a container.
 var (
-	containerdRoots = []string{"/var/lib/containerd", "/var/lib/rancher/k3s/agent/containerd", "/var/lib/rancher/rke2/agent/containerd",
-		"/var/lib/k0s/containerd", "/var/snap/microk8s/common/var/lib/containerd"}
+	containerdRoots = []string{
+		"/var/lib/containerd",
+		"/var/lib/rancher/k3s/agent/containerd",
+		"/var/lib/rancher/rke2/agent/containerd",
+		"/var/lib/k0s/containerd",
+		"/var/snap/microk8s/common/var/lib/containerd",
+	}
 	containersStorage = "/run/containers/storage"
 )
 
@@ -30,17 +35,17 @@ func Resolvers(id string) ([]netip.Addr, bool) {
 	if id == "" || strings.Contains(id, "/") || strings.HasPrefix(id, ".") {
 		return nil, false
 	}
-	places := append(nerdctlResolvConf(id), nomadResolvConfs(id)...)
+	paths := append(nerdctlResolvConf(id), nomadResolvConfs(id)...)
 	for _, root := range containerdRoots {
-		places = append(places, filepath.Join(root, "io.containerd.grpc.v1.cri/sandboxes", id, "resolv.conf"))
+		paths = append(paths, filepath.Join(root, "io.containerd.grpc.v1.cri/sandboxes", id, "resolv.conf"))
 	}
 	drivers, _ := os.ReadDir(containersStorage) // most hosts have no such directory
 	for _, d := range drivers {
 		if strings.HasSuffix(d.Name(), "-containers") {
-			places = append(places, filepath.Join(containersStorage, d.Name(), id, "userdata/resolv.conf"))
+			paths = append(paths, filepath.Join(containersStorage, d.Name(), id, "userdata/resolv.conf"))
 		}
 	}
-	for _, file := range places {
+	for _, file := range paths {
 		if text, err := readPlain(file, maxResolvConf); err == nil && len(text) > 0 {
 			return nameServers(string(text)), true
 		}
@@ -49,7 +54,7 @@ func Resolvers(id string) ([]netip.Addr, bool) {
 }
 
 // readPlain reads a limited number of bytes from a regular file. It rejects links and pipes.
-func readPlain(file string, most int64) ([]byte, error) {
+func readPlain(file string, limit int64) ([]byte, error) {
 	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
 	if err != nil {
 		return nil, err
@@ -58,7 +63,7 @@ func readPlain(file string, most int64) ([]byte, error) {
 	if info, err := f.Stat(); err != nil || !info.Mode().IsRegular() {
 		return nil, os.ErrInvalid
 	}
-	return io.ReadAll(io.LimitReader(f, most))
+	return io.ReadAll(io.LimitReader(f, limit))
 }
 
 // nameServers returns the first servers of a resolv.conf(5), without those on loopback, which need no rule.

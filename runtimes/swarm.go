@@ -16,7 +16,8 @@ func (s *Sources) SwarmVIPServices(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, listWait)
 	defer cancel()
 	var networks []struct{ ID string }
-	if _, err := s.docker.get(ctx, "/networks?"+url.Values{"filters": {`{"driver":["overlay"]}`}}.Encode(), &networks); err != nil {
+	overlays := url.Values{"filters": {`{"driver":["overlay"]}`}}
+	if _, err := s.docker.get(ctx, "/networks?"+overlays.Encode(), &networks); err != nil {
 		return nil, err
 	}
 	var names []string
