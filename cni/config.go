@@ -126,12 +126,12 @@ func (p *keyParser) str(key string, v *string) bool {
 }
 
 // set passes the string value of a key to a setter and records its error.
-func (p *keyParser) set(key string, to func(string) error) {
+func (p *keyParser) set(key string, setter func(string) error) {
 	var s string
 	if !p.str(key, &s) {
 		return
 	}
-	if err := to(s); err != nil {
+	if err := setter(s); err != nil {
 		p.errorf("%s %w", key, err)
 	}
 }
@@ -151,7 +151,8 @@ func (c *Config) SetSocket(s string) error {
 
 // SetFailurePolicy accepts "closed" or "open".
 func (c *Config) SetFailurePolicy(s string) error {
-	if c.Open = s == "open"; !c.Open && s != "closed" {
+	c.Open = s == "open"
+	if s != "open" && s != "closed" {
 		return fmt.Errorf("%q: want closed or open", s)
 	}
 	return nil
@@ -159,14 +160,14 @@ func (c *Config) SetFailurePolicy(s string) error {
 
 // SetTimeout accepts a Go duration.
 func (c *Config) SetTimeout(s string) error {
-	switch d, err := time.ParseDuration(s); {
+	d, err := time.ParseDuration(s)
+	switch {
 	case err != nil:
 		return fmt.Errorf(`%q: want a duration such as "10s"`, s)
 	case d <= 0 || d > maxTimeout:
 		return fmt.Errorf("%q: out of range, more than 0 and at most %v", s, maxTimeout)
-	default:
-		c.Timeout = d
 	}
+	c.Timeout = d
 	return nil
 }
 

@@ -58,7 +58,9 @@ func addError(err error, c *Config, pod bool) *types.Error {
 	e := daemonError("ADD", err, c)
 	var dial *api.DialError
 	if pod && errors.As(err, &dial) {
-		e.Details = fmt.Sprintf("dial %s: %v; see why its pod does not run on this node: kubectl get pod -A -o wide -l app.kubernetes.io/name=bulkhead. If Bulkhead was removed, run on the node: bulkhead-cni uninstall", dial.Socket, dial.Err)
+		e.Details = fmt.Sprintf("dial %s: %v; see why its pod does not run on this node: "+
+			"kubectl get pod -A -o wide -l app.kubernetes.io/name=bulkhead. "+
+			"If Bulkhead was removed, run on the node: bulkhead-cni uninstall", dial.Socket, dial.Err)
 	}
 	return e
 }

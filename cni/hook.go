@@ -51,8 +51,8 @@ func (s hookState) network() (path string, own bool, err error) {
 		// Podman creates the network before the container, unless the container has a user namespace. The user
 		// namespace must own the network namespace, so the network is then created after this hook and before the first
 		// process.
-		_, late := c.namespace("user")
-		return fmt.Sprintf("/proc/%d/ns/net", s.PID), late, nil
+		_, hasUserNamespace := c.namespace("user")
+		return fmt.Sprintf("/proc/%d/ns/net", s.PID), hasUserNamespace, nil
 	}
 	return path, private && !strings.HasPrefix(path, "/proc/"), nil
 }
@@ -79,7 +79,7 @@ func Hook(stdin io.Reader, c *Config) error {
 	if state.PID == 0 {
 		// The container has ended. If another program created its namespace, that namespace may still exist, and keeps
 		// its rules.
-		if _, gone := namespaceAt(path); own && gone != nil {
+		if _, err := namespaceAt(path); own && err != nil {
 			HookEnd(c, state.ID)
 		}
 		return nil
@@ -99,20 +99,19 @@ const hookInterface = "all"
 func HookStart(c *Config, req api.CNIRequest) error {
 	req.Command = "ADD"
 	req.IfName = hookInterface
-	switch {
-	case !rootless():
-	case c.Open:
+	if rootless() {
+		if !c.Open {
+			return fmt.Errorf("%s; %s", rootlessReason, rootlessAdvice)
+		}
 		fmt.Fprintf(os.Stderr, "bulkhead-cni: %s runs without rules: %s\n", req.ContainerID, rootlessReason)
 		return nil
-	default:
-		return fmt.Errorf("%s; %s", rootlessReason, rootlessAdvice)
 	}
 	if e := checkNetNS(req.NetNS); e != nil {
 		return e
 	}
 	err := add(c, req)
-	var known *types.Error
-	if err == nil || errors.As(err, &known) {
+	var cniErr *types.Error
+	if err == nil || errors.As(err, &cniErr) {
 		return err
 	}
 	return daemonError("ADD", err, c)
@@ -120,7 +119,8 @@ func HookStart(c *Config, req api.CNIRequest) error {
 
 const (
 	rootlessReason = "Bulkhead cannot access the network of rootless containers"
-	rootlessAdvice = "run the container as root, or let this user's containers start without rules: hooks_dir = [] below [engine] in ~/.config/containers/containers.conf"
+	rootlessAdvice = "run the container as root, or let this user's containers start without rules: " +
+		"hooks_dir = [] below [engine] in ~/.config/containers/containers.conf"
 )
 
 // rootless reports whether the caller runs in a user namespace in which the node's root is not mapped.
@@ -131,8 +131,9 @@ func rootless() bool {
 
 // HookEnd notifies the daemon that a container has ended. Errors are only printed.
 func HookEnd(c *Config, id string) {
-	err := errors.Join(Journal{Dir: c.PendingDir}.Remove(id, hookInterface), callWithTimeout(c, api.CNIRequest{Command: "DEL", ContainerID: id}))
-	if err != nil {
+	journalErr := Journal{Dir: c.PendingDir}.Remove(id, hookInterface)
+	daemonErr := callWithTimeout(c, api.CNIRequest{Command: "DEL", ContainerID: id})
+	if err := errors.Join(journalErr, daemonErr); err != nil {
 		fmt.Fprintf(os.Stderr, "bulkhead-cni: end of %s: %v\n", id, err)
 	}
 }

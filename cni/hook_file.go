@@ -23,8 +23,12 @@ const HookFile = "bulkhead.json"
 
 // ContainerdSockets are the sockets of containerd, K3s and RKE2, k0s, and MicroK8s. If one exists, containerd may call
 // CNI plugins.
-var ContainerdSockets = []string{"/run/containerd/containerd.sock", "/run/k3s/containerd/containerd.sock", "/run/k0s/containerd.sock",
-	"/var/snap/microk8s/common/run/containerd.sock"}
+var ContainerdSockets = []string{
+	"/run/containerd/containerd.sock",
+	"/run/k3s/containerd/containerd.sock",
+	"/run/k0s/containerd.sock",
+	"/var/snap/microk8s/common/run/containerd.sock",
+}
 
 // PodmanBackend returns Podman's network backend: "cni" calls the plugin, and "netavark" needs the hook. It is empty
 // without Podman.
@@ -57,9 +61,12 @@ type hookEntry struct {
 // InstallHook makes Podman call program, an absolute path, for each container that it starts from now on. It returns
 // the file that it wrote in the hooks directory dir.
 func InstallHook(dir, program string, c *Config) (string, error) {
-	if info, err := os.Stat(program); err != nil {
+	info, err := os.Stat(program)
+	if err != nil {
 		return "", fmt.Errorf("the hook's program: %w; containers would start without rules", err)
-	} else if !filepath.IsAbs(program) || !info.Mode().IsRegular() || info.Mode()&0o111 == 0 {
+	}
+	executable := info.Mode().IsRegular() && info.Mode()&0o111 != 0
+	if !filepath.IsAbs(program) || !executable {
 		return "", fmt.Errorf("the hook's program %s: want the absolute path of a program", program)
 	}
 	e := hookEntry{Version: "1.0.0", Stages: []string{"createRuntime", "poststop"}}

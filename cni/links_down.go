@@ -101,17 +101,7 @@ func namespaceNumber(path string) (int32, error) {
 		return -1, err
 	}
 	defer unix.Close(s)
-	const generic = 4 // struct rtgenmsg, padded
-	order := binary.NativeEndian
-	query := make([]byte, unix.SizeofNlMsghdr+generic+unix.SizeofRtAttr+4)
-	order.PutUint32(query, uint32(len(query)))
-	order.PutUint16(query[4:], unix.RTM_GETNSID)
-	order.PutUint16(query[6:], unix.NLM_F_REQUEST)
-	attr := query[unix.SizeofNlMsghdr+generic:]
-	order.PutUint16(attr, uint16(len(attr)))
-	order.PutUint16(attr[2:], unix.NETNSA_FD)
-	order.PutUint32(attr[unix.SizeofRtAttr:], uint32(ns))
-	if err := unix.Sendto(s, query, 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
+	if err := unix.Sendto(s, nsidRequest(ns), 0, &unix.SockaddrNetlink{Family: unix.AF_NETLINK}); err != nil {
 		return -1, err
 	}
 	reply := make([]byte, 4096)
@@ -119,14 +109,43 @@ func namespaceNumber(path string) (int32, error) {
 	if err != nil {
 		return -1, err
 	}
-	body := reply[min(n, unix.SizeofNlMsghdr):n]
-	switch kind := order.Uint16(reply[4:]); {
+	kind := binary.NativeEndian.Uint16(reply[4:])
+	return parseNSID(kind, reply[min(n, unix.SizeofNlMsghdr):n])
+}
+
+// The body of an RTM_GETNSID request, and of its response, is struct rtgenmsg and an attribute of 32 bits.
+const (
+	rtgenmsgSize = 4 // with padding
+	nsidBodySize = rtgenmsgSize + unix.SizeofRtAttr + 4
+)
+
+// nsidRequest returns the RTM_GETNSID message for the descriptor of a namespace.
+func nsidRequest(ns int) []byte {
+	order := binary.NativeEndian
+	request := make([]byte, unix.SizeofNlMsghdr+nsidBodySize)
+	order.PutUint32(request, uint32(len(request)))
+	order.PutUint16(request[4:], unix.RTM_GETNSID)
+	order.PutUint16(request[6:], unix.NLM_F_REQUEST)
+	attr := request[unix.SizeofNlMsghdr+rtgenmsgSize:]
+	order.PutUint16(attr, uint16(len(attr)))
+	order.PutUint16(attr[2:], unix.NETNSA_FD)
+	order.PutUint32(attr[unix.SizeofRtAttr:], uint32(ns))
+	return request
+}
+
+// parseNSID returns the ID or the error in the kernel's response, given its message type and body.
+func parseNSID(kind uint16, body []byte) (int32, error) {
+	order := binary.NativeEndian
+	switch {
 	case kind == unix.NLMSG_ERROR && len(body) >= 4:
 		return -1, unix.Errno(-int32(order.Uint32(body)))
-	case kind != unix.RTM_NEWNSID || len(body) < generic+unix.SizeofRtAttr+4 || order.Uint16(body[generic+2:]) != unix.NETNSA_NSID:
-		return -1, errors.New("the kernel's response has no status code")
+	case kind == unix.RTM_NEWNSID && len(body) >= nsidBodySize:
+		attr := body[rtgenmsgSize:]
+		if order.Uint16(attr[2:]) == unix.NETNSA_NSID {
+			return int32(order.Uint32(attr[unix.SizeofRtAttr:])), nil
+		}
 	}
-	return int32(order.Uint32(body[generic+unix.SizeofRtAttr:])), nil
+	return -1, errors.New("the kernel's response has no status code")
 }
 
 // takeDown clears IFF_UP (netdevice(7)).

@@ -56,8 +56,10 @@ func checkNetNS(path string) *types.Error {
 	if !filepath.IsAbs(path) {
 		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %q: want an absolute path", path)
 	}
-	if clean := filepath.Clean(path); strings.HasPrefix(clean, "/proc/self/") || strings.HasPrefix(clean, "/proc/thread-self/") {
-		return fail(types.ErrInvalidNetNS, nil, "CNI_NETNS %s: depends on the calling process; use the path of a mounted namespace or /proc/PID/ns/net", path)
+	clean := filepath.Clean(path)
+	if strings.HasPrefix(clean, "/proc/self/") || strings.HasPrefix(clean, "/proc/thread-self/") {
+		return fail(types.ErrInvalidNetNS, nil,
+			"CNI_NETNS %s: depends on the calling process; use the path of a mounted namespace or /proc/PID/ns/net", path)
 	}
 	id, err := namespaceAt(path)
 	if err != nil {

@@ -39,8 +39,8 @@ func Add(args *skel.CmdArgs) error {
 		return fail(types.ErrInvalidNetworkConfig, err, "network %q: prevResult cannot be passed on", c.Network)
 	}
 	if err := add(c, req); err != nil {
-		if open := linksDown(args.Netns, req.Interfaces); open != nil {
-			fmt.Fprintf(os.Stderr, "bulkhead-cni: ADD %s/%s failed: %v\n", args.ContainerID, args.IfName, open)
+		if downErr := linksDown(args.Netns, req.Interfaces); downErr != nil {
+			fmt.Fprintf(os.Stderr, "bulkhead-cni: ADD %s/%s failed: %v\n", args.ContainerID, args.IfName, downErr)
 		}
 		var e *types.Error
 		if errors.As(err, &e) {
@@ -66,17 +66,25 @@ func add(c *Config, req api.CNIRequest) error {
 	}
 	wait := restartWait
 	if req.Args["K8S_POD_NAME"] != "" {
-		if wait = kubeletWait; c.Timeout == defaultTimeout {
+		wait = kubeletWait
+		if c.Timeout == defaultTimeout {
 			c.Timeout = wait // a starting daemon responds once it is ready
 		}
 	}
-	for last := time.Now().Add(wait); ; time.Sleep(retryInterval) {
+	deadline := time.Now().Add(wait)
+	for {
 		err := callWithTimeout(c, req)
-		var apiErr *api.Error
-		if err == nil || errors.As(err, &apiErr) || errors.Is(err, context.DeadlineExceeded) || time.Now().After(last) {
+		if responded(err) || errors.Is(err, context.DeadlineExceeded) || time.Now().After(deadline) {
 			return err
 		}
+		time.Sleep(retryInterval)
 	}
+}
+
+// responded reports whether a call got a response from the daemon, even if that is an error.
+func responded(err error) bool {
+	var apiErr *api.Error
+	return err == nil || errors.As(err, &apiErr)
 }
 
 // Limits on how long ADD waits for a restarting daemon. restartWait is short, because a systemd service restarts within
@@ -103,7 +111,8 @@ func startWithoutRules(ctx context.Context, c *Config, req api.CNIRequest, cause
 	}
 	err = call(ctx, c, req)
 	if isUnavailable(err) {
-		fmt.Fprintf(os.Stderr, "bulkhead-cni: %s/%s runs without rules until bulkheadd adopts it: %v\n", req.ContainerID, req.IfName, cause)
+		fmt.Fprintf(os.Stderr, "bulkhead-cni: %s/%s runs without rules until bulkheadd adopts it: %v\n",
+			req.ContainerID, req.IfName, cause)
 		return nil
 	}
 	return errors.Join(err, j.Remove(req.ContainerID, req.IfName))
@@ -162,7 +171,8 @@ func GC(args *skel.CmdArgs) error {
 	}
 	if !c.ValidSet {
 		return fail(types.ErrInvalidNetworkConfig, nil,
-			"network %q: no cni.dev/valid-attachments; nothing was cleaned, because only an explicit empty list means that no attachment is valid", c.Network)
+			"network %q: no cni.dev/valid-attachments; nothing was cleaned, "+
+				"because only an explicit empty list means that no attachment is valid", c.Network)
 	}
 	req := request("GC", args, c)
 	req.Valid = make([]api.CNIAttachment, len(c.Valid))
@@ -187,8 +197,9 @@ func Status(args *skel.CmdArgs) error {
 	}
 	err := callStatus(c, request("STATUS", args, c))
 	if c.Open && isUnavailable(err) {
-		if full := (Journal{Dir: c.PendingDir}).Room(); full != nil {
-			return fail(codeUnavailable, fmt.Errorf("%w; %w", err, full), "%s, and its journal is full or not writable", unavailableSentence(err, c.Timeout))
+		if journalErr := (Journal{Dir: c.PendingDir}).Room(); journalErr != nil {
+			return fail(codeUnavailable, fmt.Errorf("%w; %w", err, journalErr),
+				"%s, and its journal is full or not writable", unavailableSentence(err, c.Timeout))
 		}
 		return nil
 	}
@@ -224,8 +235,15 @@ func attachment(command string, args *skel.CmdArgs) (*Config, api.CNIRequest, *t
 func request(command string, args *skel.CmdArgs, c *Config) api.CNIRequest {
 	cniArgs, _ := ParseArgs(args.Args) // attachment rejects invalid arguments; DEL continues without them
 	return api.CNIRequest{
-		Command: command, ContainerID: args.ContainerID, NetNS: args.Netns, IfName: args.IfName,
-		Args: cniArgs, Network: c.Network, RuntimeConfig: c.RuntimeConfig, Labels: c.Labels, Resolvers: c.Resolvers,
+		Command:       command,
+		ContainerID:   args.ContainerID,
+		NetNS:         args.Netns,
+		IfName:        args.IfName,
+		Args:          cniArgs,
+		Network:       c.Network,
+		RuntimeConfig: c.RuntimeConfig,
+		Labels:        c.Labels,
+		Resolvers:     c.Resolvers,
 	}
 }
 
@@ -258,8 +276,7 @@ func callStatus(c *Config, req api.CNIRequest) error {
 	var lastErr error
 	for {
 		err := call(ctx, c, req)
-		var apiErr *api.Error
-		if err == nil || errors.As(err, &apiErr) || c.Open {
+		if responded(err) || c.Open {
 			return err
 		}
 		if lastErr == nil || !errors.Is(err, context.DeadlineExceeded) {

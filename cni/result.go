@@ -79,78 +79,83 @@ func interfaces(raw json.RawMessage, version, netns, ifName string) ([]api.CNIIn
 	if err != nil {
 		return nil, nil, fmt.Errorf("prevResult: %w", err)
 	}
-	var found []api.CNIInterface
-	at := map[int]int{} // index in the result → index in found
+	var inContainer []api.CNIInterface
+	position := map[int]int{} // index in the result → index in inContainer
 	for i, f := range result.Interfaces {
 		if f.Sandbox == "" || !sameNamespace(f.Sandbox, netns) {
 			continue
 		}
-		at[i] = len(found)
-		found = append(found, api.CNIInterface{Name: f.Name, MAC: f.Mac})
+		position[i] = len(inContainer)
+		inContainer = append(inContainer, api.CNIInterface{Name: f.Name, MAC: f.Mac})
 	}
-	assignHosts(result.Interfaces, at, found)
-	if len(found) == 0 {
-		found = []api.CNIInterface{{Name: ifName, Host: onlyHost(result.Interfaces)}}
+	assignHosts(result.Interfaces, position, inContainer)
+	if len(inContainer) == 0 {
+		inContainer = []api.CNIInterface{{Name: ifName, Host: onlyHost(result.Interfaces)}}
 	}
-	if err := assignAddrs(result, at, found, ifName); err != nil {
+	if err := assignAddrs(result, position, inContainer, ifName); err != nil {
 		return nil, nil, err
 	}
-	return found, result.DNS.Nameservers, nil
+	return inContainer, result.DNS.Nameservers, nil
 }
 
-func assignAddrs(result *types100.Result, at map[int]int, found []api.CNIInterface, ifName string) error {
+// assignAddrs adds each address of the result to the container's interface that has it. position maps an index in the
+// result to one in inContainer.
+func assignAddrs(result *types100.Result, position map[int]int, inContainer []api.CNIInterface, ifName string) error {
+	named := slices.IndexFunc(inContainer, func(f api.CNIInterface) bool { return f.Name == ifName })
+	defaultOwner := &inContainer[max(named, 0)]
 	for i, ip := range result.IPs {
 		if ip.Address.IP == nil {
 			return fmt.Errorf("prevResult: ips[%d]: no address", i)
 		}
-		owner := max(0, slices.IndexFunc(found, func(f api.CNIInterface) bool { return f.Name == ifName }))
+		owner := defaultOwner
 		if ip.Interface != nil {
 			n := *ip.Interface
 			if n < 0 || n >= len(result.Interfaces) {
 				return fmt.Errorf("prevResult: ips[%d].interface %d: there are %d interfaces", i, n, len(result.Interfaces))
 			}
-			k, ours := at[n]
-			if !ours && len(at) > 0 {
+			if k, ok := position[n]; ok {
+				owner = &inContainer[k]
+			} else if len(position) > 0 {
 				continue // an address of the host's end
-			} else if ours {
-				owner = k
 			}
 		}
-		found[owner].Addrs = append(found[owner].Addrs, ip.Address.String())
+		owner.Addrs = append(owner.Addrs, ip.Address.String())
 		if ip.Gateway != nil {
-			found[owner].Gateways = append(found[owner].Gateways, ip.Gateway.String())
+			owner.Gateways = append(owner.Gateways, ip.Gateway.String())
 		}
 	}
 	return nil
 }
 
 // assignHosts pairs each interface of the container with the nearest unpaired interface of the host.
-func assignHosts(all []*types100.Interface, at map[int]int, found []api.CNIInterface) {
-	taken := map[int]bool{}
-	free := func(i int) bool {
-		return i >= 0 && i < len(all) && all[i].Sandbox == "" && !taken[i]
-	}
+func assignHosts(all []*types100.Interface, position map[int]int, inContainer []api.CNIInterface) {
+	paired := map[int]bool{}
 	for i := range all {
-		k, ours := at[i]
-		if !ours {
+		k, ok := position[i]
+		if !ok {
 			continue
 		}
-		host := -1
-		for d := i - 1; d >= 0 && host < 0; d-- {
-			if free(d) {
-				host = d
-			}
-		}
-		for d := i + 1; d < len(all) && host < 0; d++ {
-			if free(d) {
-				host = d
-			}
-		}
-		if host >= 0 {
-			taken[host] = true
-			found[k].Host = all[host].Name
+		if host := nearestHost(all, i, paired); host >= 0 {
+			paired[host] = true
+			inContainer[k].Host = all[host].Name
 		}
 	}
+}
+
+// nearestHost returns the index of the last unpaired host interface before all[i], or else of the first after it, or -1.
+func nearestHost(all []*types100.Interface, i int, paired map[int]bool) int {
+	available := func(j int) bool { return all[j].Sandbox == "" && !paired[j] }
+	for j := i - 1; j >= 0; j-- {
+		if available(j) {
+			return j
+		}
+	}
+	for j := i + 1; j < len(all); j++ {
+		if available(j) {
+			return j
+		}
+	}
+	return -1
 }
 
 // onlyHost returns the name of the host's interface if the result lists no other, as Calico's does.

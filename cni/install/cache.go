@@ -24,28 +24,39 @@ type Attachment struct {
 func (h host) attachments() (out []Attachment) {
 	for _, file := range h.glob(filepath.Join(resultsDir, "*")) {
 		text, err := h.read(file)
-		var e struct {
-			ContainerID string      `json:"containerId"`
-			IfName      string      `json:"ifName"`
-			Config      []byte      `json:"config"`
-			Args        [][2]string `json:"cniArgs"`
-		}
-		if err != nil || json.Unmarshal(text, &e) != nil || !bytes.Contains(e.Config, []byte(`"`+pluginName+`"`)) {
+		var e cacheEntry
+		if err != nil || json.Unmarshal(text, &e) != nil {
 			continue // written by an old libcni, or already removed
 		}
-		if bytes.Contains(e.Config, []byte(`"nerdctlID"`)) {
-			continue // nerdctl uses the current list for DEL
+		chained := bytes.Contains(e.Config, []byte(`"`+pluginName+`"`))
+		ofNerdctl := bytes.Contains(e.Config, []byte(`"nerdctlID"`)) // nerdctl uses the current list for DEL
+		if chained && !ofNerdctl {
+			out = append(out, Attachment{ContainerID: e.ContainerID, IfName: e.IfName, Name: e.name()})
 		}
-		args := map[string]string{}
-		for _, a := range e.Args {
-			args[a[0]] = a[1]
-		}
-		a := Attachment{e.ContainerID, e.IfName, e.ContainerID}
-		if pod := args["K8S_POD_NAME"]; pod != "" {
-			a.Name = strings.TrimPrefix(args["K8S_POD_NAMESPACE"]+"/"+pod, "/") // Podman sets no Kubernetes namespace
-		}
-		out = append(out, a)
 	}
-	slices.SortFunc(out, func(a, b Attachment) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.IfName, b.IfName)) })
+	slices.SortFunc(out, func(a, b Attachment) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.IfName, b.IfName))
+	})
 	return out
+}
+
+// cacheEntry is the relevant part of a file in resultsDir.
+type cacheEntry struct {
+	ContainerID string      `json:"containerId"`
+	IfName      string      `json:"ifName"`
+	Config      []byte      `json:"config"`
+	Args        [][2]string `json:"cniArgs"`
+}
+
+// name returns the value of [Attachment.Name].
+func (e cacheEntry) name() string {
+	args := map[string]string{}
+	for _, arg := range e.Args {
+		args[arg[0]] = arg[1]
+	}
+	pod := args["K8S_POD_NAME"]
+	if pod == "" {
+		return e.ContainerID
+	}
+	return strings.TrimPrefix(args["K8S_POD_NAMESPACE"]+"/"+pod, "/") // Podman sets no Kubernetes namespace
 }

@@ -30,34 +30,17 @@ Flags:
 
 // Exit codes.
 const (
-	exitOK    = 0
-	exitError = 1
-	exitUsage = 2
-	exitNot   = 3 // status found a problem
+	exitOK      = 0
+	exitError   = 1
+	exitUsage   = 2
+	exitProblem = 3 // status found a problem
 )
 
 // Main runs the installer's commands and returns the exit code.
 func Main(args []string, stdout, stderr io.Writer) int {
 	o := Options{Out: stdout}
 	watch := false
-	flags := flag.NewFlagSet("bulkhead-cni", flag.ContinueOnError)
-	flags.SetOutput(stderr)
-	flags.Usage = func() {
-		fmt.Fprint(stderr, usage)
-		flags.PrintDefaults()
-	}
-	flags.StringVar(&o.Root, "root", "", "`folder` at which the node's file system is mounted; prefixed to all other paths")
-	flags.StringVar(&o.ConfDir, "conf-dir", "", "`folder` of the CNI configuration (default: from the containerd or CRI-O configuration, else "+defaultConfDir+")")
-	flags.StringVar(&o.BinDir, "bin-dir", "", "`folder` of the CNI plugins (default: from the runtime's configuration, else the first that exists of "+strings.Join(defaultBinDirs, ", ")+")")
-	flags.StringVar(&o.StateDir, "state-dir", "/var/lib/bulkhead", "the daemon's state `folder`, where the original configuration is backed up")
-	flags.StringVar(&o.Socket, "socket", api.DefaultSocket, "the daemon's `socket`")
-	flags.StringVar(&o.FailurePolicy, "failure-policy", "", "install: `closed` or open: whether new containers start while the daemon is down (default: the previous choice, else closed)")
-	flags.BoolVar(&o.All, "all", false, "all networks in the folder (default: the pod network and nerdctl's networks, or all if Podman uses CNI)")
-	flags.BoolVar(&o.DryRun, "dry-run", false, "print the changes without making them")
-	flags.DurationVar(&o.Wait, "wait", 0, "install: how long to wait for a network and for the daemon")
-	flags.BoolVar(&watch, "watch", false, "install: keep running, and add the plugin again whenever the configuration is rewritten")
-	flags.BoolVar(&o.upgrade, "upgrade", false, "install: update Docker's runtime wrapper, but do not add it (implied by --watch)")
-	flags.BoolVar(&o.noCopy, "no-copy", false, "install: add no NAME"+copySuffix+", for runtimes that attach pods to every file of the folder (default: the previous choice)")
+	flags := o.flagSet(&watch, stderr)
 	command := ""
 	if len(args) > 0 {
 		command = args[0]
@@ -89,7 +72,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	case "status":
 		good := false
 		if good, err = o.Status(ctx); err == nil && !good {
-			return exitNot
+			return exitProblem
 		}
 	case "help", "--help", "-h":
 		flags.Usage()
@@ -104,16 +87,53 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	return exitOK
 }
 
+// flagSet returns the flags of all commands, which set the fields of o and *watch.
+func (o *Options) flagSet(watch *bool, stderr io.Writer) *flag.FlagSet {
+	flags := flag.NewFlagSet("bulkhead-cni", flag.ContinueOnError)
+	flags.SetOutput(stderr)
+	flags.Usage = func() {
+		fmt.Fprint(stderr, usage)
+		flags.PrintDefaults()
+	}
+	flags.StringVar(&o.Root, "root", "", "`folder` at which the node's file system is mounted; prefixed to all other paths")
+	flags.StringVar(&o.ConfDir, "conf-dir", "",
+		"`folder` of the CNI configuration (default: from the containerd or CRI-O configuration, else "+defaultConfDir+")")
+	flags.StringVar(&o.BinDir, "bin-dir", "",
+		"`folder` of the CNI plugins (default: from the runtime's configuration, else the first that exists of "+
+			strings.Join(defaultBinDirs, ", ")+")")
+	flags.StringVar(&o.StateDir, "state-dir", "/var/lib/bulkhead",
+		"the daemon's state `folder`, where the original configuration is backed up")
+	flags.StringVar(&o.Socket, "socket", api.DefaultSocket, "the daemon's `socket`")
+	flags.StringVar(&o.FailurePolicy, "failure-policy", "",
+		"install: `closed` or open: whether new containers start while the daemon is down (default: the previous choice, else closed)")
+	flags.BoolVar(&o.All, "all", false,
+		"all networks in the folder (default: the pod network and nerdctl's networks, or all if Podman uses CNI)")
+	flags.BoolVar(&o.DryRun, "dry-run", false, "print the changes without making them")
+	flags.DurationVar(&o.Wait, "wait", 0, "install: how long to wait for a network and for the daemon")
+	flags.BoolVar(watch, "watch", false, "install: keep running, and add the plugin again whenever the configuration is rewritten")
+	flags.BoolVar(&o.upgrade, "upgrade", false, "install: update Docker's runtime wrapper, but do not add it (implied by --watch)")
+	flags.BoolVar(&o.noCopy, "no-copy", false,
+		"install: add no NAME"+copySuffix+", for runtimes that attach pods to every file of the folder (default: the previous choice)")
+	return flags
+}
+
 // check validates the flags and arguments.
-func (o Options) check(rest []string, watch bool) error {
-	for name, path := range map[string]string{"root": o.Root, "conf-dir": o.ConfDir, "bin-dir": o.BinDir, "state-dir": o.StateDir, "socket": o.Socket} {
+func (o Options) check(operands []string, watch bool) error {
+	paths := map[string]string{
+		"root":      o.Root,
+		"conf-dir":  o.ConfDir,
+		"bin-dir":   o.BinDir,
+		"state-dir": o.StateDir,
+		"socket":    o.Socket,
+	}
+	for name, path := range paths {
 		if path != "" && !filepath.IsAbs(path) {
 			return fmt.Errorf("--%s %q: want an absolute path", name, path)
 		}
 	}
 	switch {
-	case len(rest) > 0:
-		return fmt.Errorf("%q: unexpected; it takes flags only", rest[0])
+	case len(operands) > 0:
+		return fmt.Errorf("%q: unexpected; it takes flags only", operands[0])
 	case o.StateDir == "" || o.Socket == "":
 		return errors.New("--state-dir and --socket: want a path")
 	case o.FailurePolicy != "" && o.FailurePolicy != "open" && o.FailurePolicy != "closed":

@@ -15,11 +15,11 @@ const pluginName = "bulkhead-cni"
 // conflist is the text of a plugin list, with the positions of its elements. Edits only cut and insert text, which
 // preserves unknown fields, their order and the formatting.
 type conflist struct {
-	text    []byte
-	name    string // of the network
-	version string
-	several bool // the list has the field cniVersions
-	plugins []element
+	text        []byte
+	name        string // of the network
+	version     string
+	hasVersions bool // the list has the field cniVersions
+	plugins     []element
 }
 
 // element is one plugin's section: text[start:end].
@@ -30,53 +30,68 @@ type element struct {
 
 // parseConflist parses a list as the runtimes do. Errors include the line and column.
 func parseConflist(text []byte) (*conflist, error) {
-	c := &conflist{text: text}
-	at := func(offset int, err error) error {
-		before := text[:min(max(offset-1, 0), len(text))]
-		return fmt.Errorf("%d:%d: %w", 1+bytes.Count(before, []byte("\n")), len(before)-bytes.LastIndexByte(before, '\n'), err)
-	}
 	var syntax *json.SyntaxError
 	if err := json.Unmarshal(text, &json.RawMessage{}); errors.As(err, &syntax) {
 		if int(syntax.Offset) >= len(text) {
 			err = errors.New("it ends too early")
 		}
-		return nil, at(int(syntax.Offset), err)
+		return nil, withPosition(err, text, int(syntax.Offset))
 	}
+	c := &conflist{text: text}
 	d := json.NewDecoder(bytes.NewReader(text))
-	fail := func(err error) error { return at(int(d.InputOffset()), err) }
-	if t, err := d.Token(); err != nil {
-		return nil, fail(err)
-	} else if t != json.Delim('{') {
-		return nil, fail(errors.New("not a JSON object"))
-	}
-	seen := false
-	for d.More() {
-		key, err := d.Token()
-		switch {
-		case err != nil:
-		case key == "plugins" && seen:
-			err = errors.New("plugins is given twice")
-		case key == "plugins":
-			seen = true
-			err = c.readPlugins(d)
-		case key == "name":
-			err = d.Decode(&c.name)
-		case key == "cniVersion":
-			err = d.Decode(&c.version)
-		case key == "cniVersions":
-			c.several = true
-			err = d.Decode(&json.RawMessage{})
-		default:
-			err = d.Decode(&json.RawMessage{})
-		}
-		if err != nil {
-			return nil, fail(err)
-		}
+	if err := c.readFields(d); err != nil {
+		return nil, withPosition(err, text, int(d.InputOffset()))
 	}
 	if len(c.plugins) == 0 {
 		return nil, errors.New(" it names no plugins")
 	}
 	return c, nil
+}
+
+// withPosition prefixes an error with the line and column of the last byte before offset.
+func withPosition(err error, text []byte, offset int) error {
+	index := min(max(offset-1, 0), len(text))
+	before := text[:index]
+	line := 1 + bytes.Count(before, []byte("\n"))
+	column := index - bytes.LastIndexByte(before, '\n')
+	return fmt.Errorf("%d:%d: %w", line, column, err)
+}
+
+// readFields reads the top-level object of the list.
+func (c *conflist) readFields(d *json.Decoder) error {
+	if t, err := d.Token(); err != nil {
+		return err
+	} else if t != json.Delim('{') {
+		return errors.New("not a JSON object")
+	}
+	hasPlugins := false
+	for d.More() {
+		key, err := d.Token()
+		if err != nil {
+			return err
+		}
+		switch key {
+		case "plugins":
+			if hasPlugins {
+				return errors.New("plugins is given twice")
+			}
+			hasPlugins = true
+			err = c.readPlugins(d)
+		case "name":
+			err = d.Decode(&c.name)
+		case "cniVersion":
+			err = d.Decode(&c.version)
+		case "cniVersions":
+			c.hasVersions = true
+			err = d.Decode(&json.RawMessage{})
+		default:
+			err = d.Decode(&json.RawMessage{})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *conflist) readPlugins(d *json.Decoder) error {
@@ -128,8 +143,10 @@ func (c *conflist) kinds() string {
 // with returns the list's text with an element appended, formatted like the previous one.
 func (c *conflist) with(e section) []byte {
 	last := c.plugins[len(c.plugins)-1]
-	gap := c.text[len(bytes.TrimRight(c.text[:last.start], " \t\r\n")):last.start]
-	return splice(c.text, last.end, last.end, slices.Concat([]byte(","), gap, e.like(c.text[last.start:last.end])))
+	gapStart := len(bytes.TrimRight(c.text[:last.start], " \t\r\n"))
+	gap := c.text[gapStart:last.start] // the white space before the last element
+	added := slices.Concat([]byte(","), gap, e.like(c.text[last.start:last.end]))
+	return splice(c.text, last.end, last.end, added)
 }
 
 // without returns the list's text without this plugin's elements.
@@ -162,11 +179,13 @@ func listOf(text []byte) (*conflist, error) {
 		return nil, fmt.Errorf(" %w", err)
 	}
 	if single.Type == "" || single.Plugins != nil {
-		return nil, errors.New(" no configuration of a single plugin, which is what a runtime looks for in it; a list is read from a file that ends in .conflist")
+		return nil, errors.New(" no configuration of a single plugin, which is what a runtime looks for in it; " +
+			"a list is read from a file that ends in .conflist")
 	}
 	var out bytes.Buffer
-	quoted := func(s string) []byte { b, _ := json.Marshal(s); return b } // a string always marshals
-	fmt.Fprintf(&out, "{\n  \"cniVersion\": %s,\n  \"name\": %s,\n  \"plugins\": [\n    ", quoted(single.CNIVersion), quoted(single.Name))
+	version, _ := json.Marshal(single.CNIVersion) // a string always marshals
+	name, _ := json.Marshal(single.Name)
+	fmt.Fprintf(&out, "{\n  \"cniVersion\": %s,\n  \"name\": %s,\n  \"plugins\": [\n    ", version, name)
 	out.Write(bytes.ReplaceAll(bytes.TrimSpace(text), []byte("\n"), []byte("\n    ")))
 	out.WriteString("\n  ]\n}\n")
 	return parseConflist(out.Bytes())
@@ -184,23 +203,27 @@ type section struct {
 func (e section) like(other []byte) []byte {
 	var out bytes.Buffer
 	j := json.NewEncoder(&out)
-	if first, last := bytes.IndexByte(other, '\n'), bytes.LastIndexByte(other, '\n'); first >= 0 {
-		indent := func(line []byte) string { return string(line[:len(line)-len(bytes.TrimLeft(line, " \t"))]) }
-		prefix := indent(other[last+1:])
-		j.SetIndent(prefix, strings.TrimPrefix(indent(other[first+1:]), prefix))
+	if lines := strings.Split(string(other), "\n"); len(lines) > 1 {
+		braceIndent := indentation(lines[len(lines)-1])
+		fieldIndent := indentation(lines[1])
+		j.SetIndent(braceIndent, strings.TrimPrefix(fieldIndent, braceIndent))
 	}
 	_ = j.Encode(e) // strings and booleans always encode
 	return bytes.TrimSpace(out.Bytes())
 }
 
+// indentation returns the spaces and tabs at the start of a line.
+func indentation(line string) string { return strings.TrimSuffix(line, strings.TrimLeft(line, " \t")) }
+
 // hasSettings reports whether this plugin's element already has the values that are set in e.
 func (c *conflist) hasSettings(e section) bool {
-	var has section
-	if json.Unmarshal(c.element(c.ours()), &has) != nil {
+	var current section
+	if json.Unmarshal(c.element(c.ours()), &current) != nil {
 		return false
 	}
-	return (e.Socket == "" || e.Socket == has.Socket) && (e.FailurePolicy == "" || e.FailurePolicy == has.FailurePolicy) &&
-		e.Capabilities[portMappings] == has.Capabilities[portMappings]
+	hasSocket := e.Socket == "" || e.Socket == current.Socket
+	hasPolicy := e.FailurePolicy == "" || e.FailurePolicy == current.FailurePolicy
+	return hasSocket && hasPolicy && e.Capabilities[portMappings] == current.Capabilities[portMappings]
 }
 
 // portMappings is the capability through which Nomad passes the host ports of an allocation.

@@ -58,10 +58,12 @@ func sameMainPlugin(a, b *conflist) bool { return sameJSON(a.element(0), b.eleme
 // usually static, so they get a mirror only after they were rewritten once. Beside Istio there is none, because its
 // removal would restart istio-cni.
 func (o Options) wantsMirror(h host, n network) bool {
-	if !o.watching || o.noCopy || o.All || o.FailurePolicy == "open" || !isList(n.file) || isOfNerdctl(n.file) || n.list.isThinMultus() {
+	switch {
+	case !o.watching, o.noCopy, o.All, o.FailurePolicy == "open": // excluded by the options
 		return false
-	}
-	if n.conf == nomadConfDir || h.hasIstio(n.folders) {
+	case !isList(n.file), isOfNerdctl(n.file), n.list.isThinMultus(), n.conf == nomadConfDir: // excluded by the kind of network
+		return false
+	case h.hasIstio(n.folders):
 		return false
 	}
 	rewritten := n.list.ours() < 0 && h.there(h.kept(o.StateDir).installed(n.file))

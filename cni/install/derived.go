@@ -19,8 +19,12 @@ func (h host) isDerived(n network) bool {
 			return false
 		}
 		base, err := h.readList(file)
-		return err == nil && base.name == n.list.name && base.plugins[0].kind == n.list.plugins[0].kind &&
-			slices.ContainsFunc(n.list.plugins, func(p element) bool { return p.kind != pluginName && !base.has(p.kind) })
+		if err != nil {
+			return false
+		}
+		sameNetwork := base.name == n.list.name && base.plugins[0].kind == n.list.plugins[0].kind
+		isAdded := func(p element) bool { return p.kind != pluginName && !base.has(p.kind) }
+		return sameNetwork && slices.ContainsFunc(n.list.plugins, isAdded)
 	})
 }
 
@@ -32,8 +36,12 @@ func (h host) updateDerived(f folders) error {
 		source := h.sourceOf(file)
 		old, oldErr := h.readList(file)
 		current, err := h.readList(source)
-		if oldErr != nil || err != nil || !isList(source) && sameMainPlugin(old, current) || slices.EqualFunc(old.mainPlugins(), current.mainPlugins(), sameJSON) {
+		if oldErr != nil || err != nil {
 			continue
+		}
+		sameSinglePlugin := !isList(source) && sameMainPlugin(old, current)
+		if sameSinglePlugin || slices.EqualFunc(old.mainPlugins(), current.mainPlugins(), sameJSON) {
+			continue // the copy is up to date
 		}
 		derived := h.listsExtending(f, file, old)
 		if len(derived) == 0 {
@@ -52,7 +60,10 @@ func (h host) updateDerived(f folders) error {
 func (h host) listsExtending(f folders, file string, base *conflist) map[string]*conflist {
 	out := map[string]*conflist{}
 	for _, other := range h.networkFiles(f) {
-		if list, err := h.readList(other); err == nil && other < file && isList(other) && !isCopy(other) && list.extends(base) {
+		if other >= file || !isList(other) || isCopy(other) {
+			continue
+		}
+		if list, err := h.readList(other); err == nil && list.extends(base) {
 			out[other] = list
 		}
 	}
@@ -92,7 +103,9 @@ func (c *conflist) rebased(old, current *conflist) []byte {
 			inherited--
 		}
 	}
-	return splice(current.text, current.plugins[0].start, current.plugins[len(current.plugins)-1].end, bytes.Join(plugins, []byte(", ")))
+	first := current.plugins[0]
+	last := current.plugins[len(current.plugins)-1]
+	return splice(current.text, first.start, last.end, bytes.Join(plugins, []byte(", ")))
 }
 
 // sameJSON reports whether two texts are valid and equal, ignoring formatting.

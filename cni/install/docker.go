@@ -34,34 +34,36 @@ func (o Options) dockerInstaller(d *docker.Daemon) docker.Installer {
 
 // withDocker installs Docker's runtime wrapper, and merges the outcome with that of the other runtimes. A host with
 // Docker needs no CNI network.
-func (o Options) withDocker(ctx context.Context, h host, changed int, others error) (int, error) {
+func (o Options) withDocker(ctx context.Context, h host, changed int, othersErr error) (int, error) {
 	d := o.dockerd()
 	if d == nil {
-		return changed, others
+		return changed, othersErr
 	}
-	withoutCNI := errors.Is(others, errNoNetwork) || errors.Is(others, fs.ErrNotExist) && !h.there(defaultBinDirs...)
-	if (o.upgrade || o.watching) && !d.Installed() { // it changes how containers start, so only the user adds it
+	noPluginDir := errors.Is(othersErr, fs.ErrNotExist) && !h.there(defaultBinDirs...)
+	withoutCNI := noPluginDir || errors.Is(othersErr, errNoNetwork)
+	automatic := o.upgrade || o.watching
+	if automatic && !d.Installed() { // it changes how containers start, so only the user adds it
 		if o.upgrade {
 			fmt.Fprintln(o.Out, "Docker was not changed; to filter the first packets of its containers, run: bulkhead-cni install")
 		}
 		if o.upgrade && withoutCNI {
 			return changed, nil
 		}
-		return changed, others
+		return changed, othersErr
 	}
 	o.FailurePolicy = cmp.Or(o.FailurePolicy, h.kept(o.StateDir).record().FailurePolicy)
 	c := cni.DefaultConfig()
 	c.Open = o.FailurePolicy == "open"
 	program, err := os.Executable()
 	if err = errors.Join(err, c.SetSocket(o.Socket)); err != nil {
-		return changed, errors.Join(others, err)
+		return changed, errors.Join(othersErr, err)
 	}
-	did, err := o.dockerInstaller(d).Install(ctx, program, c, func() error { return o.daemonAnswers(ctx, h) })
-	if did {
+	dockerChanged, err := o.dockerInstaller(d).Install(ctx, program, c, func() error { return o.daemonAnswers(ctx, h) })
+	if dockerChanged {
 		changed++
 	}
 	switch {
-	case errors.Is(err, docker.ErrUnsupported) && others == nil: // Docker is unsupported, but another runtime was set up
+	case errors.Is(err, docker.ErrUnsupported) && othersErr == nil: // Docker is unsupported, but another runtime was set up
 		if !o.watching {
 			fmt.Fprintln(o.Out, err)
 		}
@@ -69,7 +71,7 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, others err
 	case withoutCNI: // only the result for Docker matters
 		return changed, err
 	}
-	return changed, cmp.Or(others, err)
+	return changed, cmp.Or(othersErr, err)
 }
 
 // uninstallDocker removes Docker's runtime wrapper.
@@ -81,7 +83,7 @@ func (o Options) uninstallDocker() error {
 }
 
 // dockerStatus prints the state of Docker's runtime wrapper, and reports whether dockerd is running.
-func (o Options) dockerStatus(ctx context.Context, say func(bool, string, string, ...any)) bool {
+func (o Options) dockerStatus(ctx context.Context, report *statusReport) bool {
 	d := o.dockerd()
 	if d == nil {
 		return false
@@ -90,7 +92,7 @@ func (o Options) dockerStatus(ctx context.Context, say func(bool, string, string
 		if f.Remedy != "" {
 			f.Text += ": " + f.Remedy
 		}
-		say(f.Level == docker.OK, "docker", "%s", f.Text)
+		report.line(f.Level == docker.OK, "docker", "%s", f.Text)
 	}
 	return true
 }

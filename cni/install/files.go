@@ -34,11 +34,11 @@ func (h host) entry(path string) (string, error) {
 
 // read reads a file of the node.
 func (h host) read(path string) ([]byte, error) {
-	at, err := h.at(path)
+	local, err := h.at(path)
 	if err != nil {
 		return nil, err
 	}
-	text, err := os.ReadFile(at)
+	text, err := os.ReadFile(local)
 	return text, named(err, path)
 }
 
@@ -72,18 +72,20 @@ func (h host) copyOwnership(like string, f *os.File) error {
 	if like == "" {
 		return nil
 	}
-	at, err := h.at(like)
+	local, err := h.at(like)
 	if err != nil {
 		return err
 	}
 	var st unix.Stat_t
-	if err := unix.Stat(at, &st); err != nil {
+	if err := unix.Stat(local, &st); err != nil {
 		return &fs.PathError{Op: "stat", Path: like, Err: err}
 	}
-	if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil { // Chmod comes first, because after Chown it would need CAP_FOWNER
+	// Chmod comes first, because after Chown it would need CAP_FOWNER.
+	if err := f.Chmod(fs.FileMode(st.Mode & 0o777)); err != nil {
 		return err
 	}
-	if err := f.Chown(int(st.Uid), int(st.Gid)); !errors.Is(err, fs.ErrPermission) { // tolerate running as root without CAP_CHOWN
+	// Tolerate running as root without CAP_CHOWN.
+	if err := f.Chown(int(st.Uid), int(st.Gid)); !errors.Is(err, fs.ErrPermission) {
 		return err
 	}
 	return nil
@@ -91,9 +93,9 @@ func (h host) copyOwnership(like string, f *os.File) error {
 
 // remove removes a file of the node. A missing file is not an error.
 func (h host) remove(path string) error {
-	at, err := h.entry(path)
+	local, err := h.entry(path)
 	if err == nil {
-		err = os.Remove(at)
+		err = os.Remove(local)
 	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -131,21 +133,23 @@ func (o Options) clean(h host, f folders) {
 
 // holds reports whether a file of the node has this content. It reads in pieces, because the file may be a program.
 func (h host) holds(path string, data []byte) bool {
-	at, err := h.at(path)
+	local, err := h.at(path)
 	if err != nil {
 		return false
 	}
-	f, err := os.Open(at)
+	f, err := os.Open(local)
 	if err != nil {
 		return false
 	}
 	defer f.Close()
-	for piece := make([]byte, 32<<10); ; {
+	piece := make([]byte, 32<<10)
+	for {
 		n, err := f.Read(piece)
 		if !bytes.HasPrefix(data, piece[:n]) {
 			return false
 		}
-		if data = data[n:]; err != nil {
+		data = data[n:]
+		if err != nil {
 			return err == io.EOF && len(data) == 0
 		}
 	}

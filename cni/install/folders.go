@@ -65,10 +65,10 @@ func (h host) findFolders(confDir, binDir string) ([]folders, error) {
 		if binDir != "" {
 			f.bins = []string{binDir}
 		} else if len(f.bins) == 0 {
-			there := slices.IndexFunc(defaultBinDirs, func(dir string) bool { return h.there(dir) })
-			f.bins = []string{defaultBinDirs[max(there, 0)]}
+			f.bins = []string{h.firstExisting(defaultBinDirs)}
 		}
-		if f.nerdctl = binDir; binDir == "" {
+		f.nerdctl = binDir
+		if binDir == "" {
 			f.nerdctl = h.nerdctlPlugins()
 		}
 		if !slices.ContainsFunc(out, func(o folders) bool { return o.conf == f.conf }) {
@@ -104,7 +104,17 @@ func (h host) nerdctlPlugins() string {
 		return c.Path
 	}
 	dirs := []string{"/opt/cni/bin", "/usr/local/libexec/cni", "/usr/local/lib/cni", "/usr/libexec/cni", "/usr/lib/cni"}
-	return dirs[max(slices.IndexFunc(dirs, func(dir string) bool { return h.there(dir) }), 0)]
+	return h.firstExisting(dirs)
+}
+
+// firstExisting returns the first directory that exists, or dirs[0] if none does.
+func (h host) firstExisting(dirs []string) string {
+	for _, dir := range dirs {
+		if h.there(dir) {
+			return dir
+		}
+	}
+	return dirs[0]
 }
 
 // cniSection has containerd's CNI settings. The section's name depends on the version of the configuration.
@@ -125,8 +135,8 @@ func (h host) containerdFolders(file string) (folders, error) {
 		if !filepath.IsAbs(pattern) {
 			pattern = filepath.Join(filepath.Dir(file), pattern)
 		}
-		for _, more := range h.glob(pattern) {
-			if part, _, err := h.containerdFile(more); err == nil { // containerd would not start with an invalid import
+		for _, imported := range h.glob(pattern) {
+			if part, _, err := h.containerdFile(imported); err == nil { // containerd would not start with an invalid import
 				out = out.or(part)
 			}
 		}
@@ -170,20 +180,24 @@ func (f folders) or(o folders) folders {
 	return f
 }
 
+// crioConfig is the relevant part of a configuration file of CRI-O.
+type crioConfig struct {
+	CRIO struct {
+		Network struct {
+			Dir     string   `toml:"network_dir"`
+			Plugins []string `toml:"plugin_dirs"`
+			Default string   `toml:"cni_default_network"`
+		}
+	}
+}
+
+// crioFolders returns the directories of CRI-O, or nil if it has no configuration file.
 func (h host) crioFolders() ([]folders, error) {
 	var out folders
-	there := false
+	configured := false
 	for _, pattern := range crioFiles {
 		for _, file := range h.glob(pattern) {
-			var c struct {
-				CRIO struct {
-					Network struct {
-						Dir     string   `toml:"network_dir"`
-						Plugins []string `toml:"plugin_dirs"`
-						Default string   `toml:"cni_default_network"`
-					}
-				}
-			}
+			var c crioConfig
 			text, err := h.read(file)
 			if err == nil {
 				err = toml.Unmarshal(text, &c)
@@ -191,12 +205,12 @@ func (h host) crioFolders() ([]folders, error) {
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w; name the folders yourself: --conf-dir, --bin-dir", file, err)
 			}
-			there = true
+			configured = true
 			n := c.CRIO.Network
 			out = out.or(folders{conf: strings.TrimSuffix(n.Dir, "/"), bins: n.Plugins, network: n.Default})
 		}
 	}
-	if !there {
+	if !configured {
 		return nil, nil
 	}
 	return []folders{out}, nil

@@ -25,7 +25,8 @@ func (h host) gaps(stateDir string) (out []string) {
 		case err != nil:
 			out = append(out, fmt.Sprintf("%s:%v; its network's containers cannot start until it is fixed", file, err))
 		case list.ours() < 0:
-			out = append(out, file+": bulkhead-cni was taken out of the chain, so new containers start without rules; run bulkhead-cni install, with --watch where that happens again")
+			out = append(out, file+": bulkhead-cni was taken out of the chain, so new containers start without rules; "+
+				"run bulkhead-cni install, with --watch where that happens again")
 		}
 	}
 	return out

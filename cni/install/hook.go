@@ -42,8 +42,11 @@ func (o Options) hook(ctx context.Context, h host) (changed int, err error) {
 		return 0, nil
 	}
 	o.FailurePolicy = cmp.Or(o.FailurePolicy, h.kept(o.StateDir).record().FailurePolicy)
-	if err := o.daemonAnswers(ctx, h); err != nil && !(h.there(hookFile) && o.FailurePolicy == "open") {
-		return 0, err
+	if err := o.daemonAnswers(ctx, h); err != nil {
+		opensExistingHook := h.there(hookFile) && o.FailurePolicy == "open"
+		if !opensExistingHook {
+			return 0, err
+		}
 	}
 	c := cni.DefaultConfig()
 	c.Open = o.FailurePolicy == "open"
@@ -70,18 +73,19 @@ func InstallHook(out io.Writer, dir, program string, c *cni.Config) (err error) 
 	}
 	fmt.Fprintf(out, "wrote %s: Podman calls %s for each container that it starts from now on\n", file, program)
 	if !c.Open {
-		fmt.Fprintln(out, "rootless containers will no longer start, because Bulkhead cannot access their network; --failure-policy open allows them")
+		fmt.Fprintln(out, "rootless containers will no longer start, because Bulkhead cannot access their network; "+
+			"--failure-policy open allows them")
 	}
 	return nil
 }
 
 // RemoveHook undoes InstallHook.
 func RemoveHook(out io.Writer, dir string) error {
-	was, err := cni.RemoveHook(dir)
+	removed, err := cni.RemoveHook(dir)
 	if err != nil {
 		return err
 	}
-	if was {
+	if removed {
 		fmt.Fprintf(out, "removed the hook from %s\n", dir)
 	} else {
 		fmt.Fprintf(out, "no hook of Bulkhead in %s\n", dir)

@@ -51,7 +51,8 @@ func (o Options) Install(ctx context.Context) error {
 	defer release()
 	o = o.withPodman(ctx)
 	changed, err := o.install(ctx)
-	for deadline := time.Now().Add(o.Wait); missing(err) && time.Now().Before(deadline) && ctx.Err() == nil; {
+	deadline := time.Now().Add(o.Wait)
+	for missing(err) && time.Now().Before(deadline) && ctx.Err() == nil {
 		select {
 		case <-time.After(min(watchSoon, time.Until(deadline))):
 		case <-ctx.Done():
@@ -106,13 +107,15 @@ func (o Options) installLists(ctx context.Context, h host) (changed int, err err
 			errs = append(errs, err)
 		}
 		// Copies are removed last, after the plugin was added to the list that runtimes will load instead.
+		chained := err == nil
 		_, err = o.removeCopies(h, f, func(file string) bool {
 			if h.holds(file, nil) { // a placeholder: it keeps the runtime from loading a network until that is chained
-				return err == nil
+				return chained
 			}
-			return h.sourceOf(file) == "" || o.noCopy && err == nil
+			unwanted := o.noCopy && chained
+			return unwanted || h.sourceOf(file) == ""
 		})
-		changed = changed + n
+		changed += n
 		errs = append(errs, err)
 	}
 	if len(absent) == len(places) { // a missing network is an error only if no runtime has one
@@ -137,11 +140,15 @@ func (o Options) installIn(ctx context.Context, h host, f folders) (changed int,
 		err = fmt.Errorf("%w; nothing was changed there", err)
 	}
 	for _, n := range networks {
-		did, chainErr := o.installNetwork(ctx, h, n)
-		if did {
+		listChanged, chainErr := o.installNetwork(ctx, h, n)
+		if listChanged {
 			changed++
 		}
-		if chainErr != nil && (err == nil || !strings.Contains(err.Error(), chainErr.Error())) { // all lists of a directory fail with the same error
+		if chainErr == nil {
+			continue
+		}
+		// All lists of a directory may fail with the same error, which is reported once.
+		if err == nil || !strings.Contains(err.Error(), chainErr.Error()) {
 			err = errors.Join(err, chainErr)
 		}
 	}
@@ -156,54 +163,38 @@ func (o Options) installIn(ctx context.Context, h host, f folders) (changed int,
 func (o Options) installNetwork(ctx context.Context, h host, n network) (bool, error) {
 	k := h.kept(o.StateDir)
 	o.FailurePolicy = cmp.Or(o.FailurePolicy, k.failurePolicyOf(n))
-	mirrored := o.wantsMirror(h, n) || isList(n.file) && h.there(copyOf(n.file))
+	mirror := copyOf(n.file)
+	hasMirror := isList(n.file) && h.there(mirror)
+	mirrored := hasMirror || o.wantsMirror(h, n)
 	changed, err := o.chain(ctx, h, n)
-	if err == nil && mirrored && h.isDerived(n) {
-		return changed, o.removeCopy(h, n.folders, copyOf(n.file))
+	switch {
+	case err != nil || !mirrored:
+		return changed, err
+	case h.isDerived(n):
+		return changed, o.removeCopy(h, n.folders, mirror)
+	case o.DryRun:
+		return changed, nil
 	}
-	if err == nil && mirrored && !o.DryRun {
-		file := copyOf(n.file)
-		changed = changed || h.there(k.mirrored(file)) && !h.there(file) // another program had removed the plugin
-		err = k.mirror(n.file)
-	}
-	return changed, err
+	mirrorLost := h.there(k.mirrored(mirror)) && !h.there(mirror) // another program had removed the plugin
+	return changed || mirrorLost, k.mirror(n.file)
 }
 
 // chain puts the plugin into one list, and reports whether that changed it.
 func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
-	program, err := ownProgram()
+	programs, err := o.installProgram(ctx, h, n)
 	if err != nil {
-		return false, err
-	}
-	in := n.list.ours() >= 0
-	if !in && !h.there(copyOf(n.file)) { // if a copy exists, containers already depend on the daemon
-		if err := o.daemonAnswers(ctx, h); err != nil {
-			return false, err
-		}
-		if err := o.checkBinDir(ctx, h, n); err != nil {
-			return false, err
-		}
-	}
-	var copies []string
-	for _, bins := range n.programs {
-		bin, err := o.copyProgram(h, bins, program)
-		if err != nil {
-			return false, err
-		}
-		copies = append(copies, bin)
-	}
-	if err := o.checkPluginFound(ctx, h, n); err != nil {
 		return false, err
 	}
 	section := o.section()
 	if h.mayServeNomad(n) {
 		section.Capabilities[portMappings] = true
 	}
-	if in && n.list.hasSettings(section) && bytes.Equal(unchainDelegates(n.list.text), n.list.text) {
+	chained := n.list.ours() >= 0
+	if chained && n.list.hasSettings(section) && bytes.Equal(unchainDelegates(n.list.text), n.list.text) {
 		return false, nil
 	}
 	list := n.list
-	if in {
+	if chained {
 		if list, err = parseConflist(list.without()); err != nil {
 			return false, fmt.Errorf("%s: without our element: %w; nothing was changed there", n.file, err)
 		}
@@ -219,8 +210,34 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 	if err := o.putList(h, n, after); err != nil {
 		return false, err
 	}
-	fmt.Fprintf(o.Out, "%s: bulkhead-cni is now last in the chain of network %q, after %s; the program is %s\n", n.to, list.name, list.kinds(), strings.Join(copies, " and "))
+	fmt.Fprintf(o.Out, "%s: bulkhead-cni is now last in the chain of network %q, after %s; the program is %s\n",
+		n.to, list.name, list.kinds(), strings.Join(programs, " and "))
 	return true, nil
+}
+
+// installProgram copies the plugin for each runtime that reads a network, and returns the paths of the copies. It fails
+// if containers could not start with the plugin in the chain.
+func (o Options) installProgram(ctx context.Context, h host, n network) (paths []string, err error) {
+	program, err := ownProgram()
+	if err != nil {
+		return nil, err
+	}
+	if n.list.ours() < 0 && !h.there(copyOf(n.file)) { // if the list has a copy, containers already depend on the daemon
+		if err := o.daemonAnswers(ctx, h); err != nil {
+			return nil, err
+		}
+		if err := o.checkBinDir(ctx, h, n); err != nil {
+			return nil, err
+		}
+	}
+	for _, bins := range n.programs {
+		path, err := o.copyProgram(h, bins, program)
+		if err != nil {
+			return nil, err
+		}
+		paths = append(paths, path)
+	}
+	return paths, o.checkPluginFound(ctx, h, n)
 }
 
 // putList backs up a list and replaces it. A single plugin's file is removed last, so that the runtime always finds a
@@ -239,7 +256,11 @@ func (o Options) putList(h host, n network, after []byte) error {
 }
 
 func (o Options) section() section {
-	s := section{Type: pluginName, FailurePolicy: o.FailurePolicy, Capabilities: map[string]bool{"io.kubernetes.cri.pod-annotations": true, "dns": true}}
+	s := section{
+		Type:          pluginName,
+		FailurePolicy: o.FailurePolicy,
+		Capabilities:  map[string]bool{"io.kubernetes.cri.pod-annotations": true, "dns": true},
+	}
 	if o.Socket != api.DefaultSocket {
 		s.Socket = o.Socket
 	}
@@ -258,23 +279,30 @@ func (o Options) copyProgram(h host, bins []string, program []byte) (string, err
 			}
 			return file, nil
 		}
-		mark, err := h.lockMark(dir, 0) // hold the lock, so that a concurrent DEL cannot remove the new copy
-		if errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-		if err == nil && !h.holds(file, program) {
-			err = h.replace(file, program, 0o755, "", runs)
-		}
-		if err == nil {
-			err = h.remove(filepath.Join(dir, leavingMark))
-		}
-		_ = mark.Close()
+		err := h.writeProgram(dir, program)
 		if err == nil {
 			return file, nil
 		}
 		errs = append(errs, err)
 	}
 	return "", errors.Join(errs...)
+}
+
+// writeProgram puts the plugin into a directory, and removes the mark of an earlier uninstallation.
+func (h host) writeProgram(dir string, program []byte) error {
+	mark, err := h.lockMark(dir, 0) // hold the lock, so that a concurrent DEL cannot remove the new copy
+	if err == nil {
+		defer mark.Close()
+	} else if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	file := filepath.Join(dir, pluginName)
+	if !h.holds(file, program) {
+		if err := h.replace(file, program, 0o755, "", runs); err != nil {
+			return err
+		}
+	}
+	return h.remove(filepath.Join(dir, leavingMark))
 }
 
 // runs verifies that a file can be executed as a plugin.
@@ -306,7 +334,8 @@ func (o Options) daemonAnswers(ctx context.Context, h host) error {
 
 // isRefusal reports whether the daemon cannot run on this kernel, or is running but does not accept containers.
 func isRefusal(err error) bool {
-	if dial := (*api.DialError)(nil); errors.As(err, &dial) {
+	var dial *api.DialError
+	if errors.As(err, &dial) {
 		return dial.Unsupported() != ""
 	}
 	var response *api.Error
@@ -332,7 +361,8 @@ func (o Options) askDaemon(ctx context.Context, h host) error {
 type noDaemonError struct{ error }
 
 func (e *noDaemonError) Error() string {
-	return fmt.Sprintf("bulkheadd does not accept containers yet, so none would start with the plugin in the chain: %v; nothing was changed", e.error)
+	return fmt.Sprintf("bulkheadd does not accept containers yet, so none would start with the plugin in the chain: "+
+		"%v; nothing was changed", e.error)
 }
 
 func (e *noDaemonError) Unwrap() error { return e.error }

@@ -44,7 +44,7 @@ func TestInstall(t *testing.T) {
 			if diff := cmp.Diff(before, n.files()); diff != "" {
 				t.Errorf("a dry run changed something: %s", diff)
 			}
-			n.want(exitNot, "is not in it", "status")
+			n.want(exitProblem, "is not in it", "status")
 			n.want(exitOK, "bulkhead-cni is now last", "install")
 			chain := n.works()
 			if chain[len(chain)-1] != pluginName {
@@ -87,11 +87,11 @@ func TestChangedSince(t *testing.T) {
 func TestHook(t *testing.T) {
 	n := newNode(t, lists+"87-podman-bridge.conflist", main)
 	n.daemon()
-	n.want(exitNot, "is not in it: bulkhead-cni install", "status")
+	n.want(exitProblem, "is not in it: bulkhead-cni install", "status")
 	n.write(hookFile, "{}")
 	n.want(exitOK, "not in use", "status")
 	n.write(cni.ContainerdSockets[0], "")
-	n.want(exitNot, "is not in it", "status")
+	n.want(exitProblem, "is not in it", "status")
 }
 
 // TestPodmanWithCNI: each network of its folder counts, also where somebody names the folder of plugins.
@@ -325,12 +325,12 @@ func TestStatus(t *testing.T) {
 	n.daemon(api.Unprotected{Namespace: "shop", Name: "db-0", Reason: "it was started before Bulkhead was installed", Restart: "kubectl delete pod --namespace shop db-0"},
 		api.Unprotected{Namespace: "kube-system", Name: "proxy", HostNetwork: true})
 	n.want(exitOK, "", "install")
-	out := n.want(exitNot, "no rules   shop/db-0: it was started before Bulkhead was installed; bulkhead adopt shop/db-0, or restart it: kubectl delete pod --namespace shop db-0", "status")
+	out := n.want(exitProblem, "no rules   shop/db-0: it was started before Bulkhead was installed; bulkhead adopt shop/db-0, or restart it: kubectl delete pod --namespace shop db-0", "status")
 	if !strings.Contains(out, "host net   kube-system/proxy") {
 		t.Error(out)
 	}
 	n.must(os.Remove(n.root + plugins + pluginName))
-	n.want(exitNot, "no container can start", "status")
+	n.want(exitProblem, "no container can start", "status")
 	n.want(exitOK, "", "install")
 	n.works()
 }

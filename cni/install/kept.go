@@ -41,11 +41,12 @@ func (k kept) put(n network, after []byte) error {
 	if err := k.write(k.original(n.file), n.text); err != nil {
 		return err
 	}
-	for _, was := range formerNames(n.to) { // backups of earlier installations
-		if was != n.file {
-			if err := k.remove(k.original(was)); err != nil {
-				return err
-			}
+	for _, name := range formerNames(n.to) { // backups of earlier installations
+		if name == n.file {
+			continue
+		}
+		if err := k.remove(k.original(name)); err != nil {
+			return err
 		}
 	}
 	return k.write(k.installed(n.to), after)
@@ -57,7 +58,8 @@ func (k kept) lists() (out []string) {
 	if err != nil {
 		return nil
 	}
-	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error { // a missing directory means that nothing was installed
+	// A missing directory means that nothing was installed.
+	_ = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() {
 			out = append(out, strings.TrimPrefix(path, root))
 		}
@@ -94,10 +96,10 @@ func formerNames(list string) []string {
 }
 
 // originalOf returns the name and content of the file that a chained list replaced.
-func (k kept) originalOf(list string) (was string, text []byte, err error) {
-	for _, was := range formerNames(list) {
-		if text, err := k.read(k.original(was)); err == nil {
-			return was, text, nil
+func (k kept) originalOf(list string) (name string, text []byte, err error) {
+	for _, name := range formerNames(list) {
+		if text, err := k.read(k.original(name)); err == nil {
+			return name, text, nil
 		}
 	}
 	return "", nil, fs.ErrNotExist

@@ -48,14 +48,15 @@ func (h host) lockMark(dir string, flags int) (*os.File, error) {
 // unanswered returns the attachments whose DEL is not recorded in the marker file. libcni's cache is not sufficient: it
 // keeps an entry until the DEL of the whole chain has ended, so each of several concurrent DELs would see the others as
 // pending.
-func unanswered(of []Attachment, mark *os.File) ([]Attachment, error) {
+func unanswered(attachments []Attachment, mark *os.File) ([]Attachment, error) {
 	text, err := io.ReadAll(io.NewSectionReader(mark, 0, math.MaxInt64))
-	answered := strings.Split(string(text), "\n")
-	return slices.DeleteFunc(of, func(a Attachment) bool { return slices.Contains(answered, a.ContainerID+" "+a.IfName) }), err
+	lines := strings.Split(string(text), "\n")
+	recorded := func(a Attachment) bool { return slices.Contains(lines, a.ContainerID+" "+a.IfName) }
+	return slices.DeleteFunc(attachments, recorded), err
 }
 
-// removeUnused removes the plugin from a directory. If the DEL of some attachments may still call the plugin after
-// running DELs had the time of wait to end, it keeps the plugin, leaves a marker file and returns those attachments.
+// removeUnused removes the plugin from a directory. It first waits for running DELs to end. If the DEL of some
+// attachments may still call the plugin, it keeps the plugin, leaves a marker file and returns those attachments.
 func (h host) removeUnused(dir string, wait time.Duration) (left []Attachment, err error) {
 	file := filepath.Join(dir, pluginName)
 	remove := func() error { return errors.Join(h.remove(file), h.remove(filepath.Join(dir, leavingMark))) }
@@ -69,8 +70,11 @@ func (h host) removeUnused(dir string, wait time.Duration) (left []Attachment, e
 	defer mark.Close()
 	time.Sleep(wait)
 	left, err = unanswered(h.attachments(), mark)
-	if err != nil || len(left) > 0 && h.there(file) { // otherwise the last DEL has already removed the plugin
+	if err != nil {
 		return left, err
+	}
+	if len(left) > 0 && h.there(file) { // if the plugin is missing, the last DEL has already removed it
+		return left, nil
 	}
 	return nil, remove()
 }
@@ -101,7 +105,10 @@ func lastDel(containerID, ifName string) {
 	if _, err := fmt.Fprintln(mark, containerID, ifName); err != nil {
 		return
 	}
-	if left, err := unanswered(h.attachments(), mark); err == nil && len(left) == 0 && os.Remove(self) == nil {
+	if left, err := unanswered(h.attachments(), mark); err != nil || len(left) > 0 {
+		return
+	}
+	if err := os.Remove(self); err == nil {
 		_ = os.Remove(mark.Name())
 	}
 }

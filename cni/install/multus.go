@@ -36,9 +36,9 @@ func (h host) redirectReferences(f folders, file, source string) error {
 	if source == "" {
 		return nil
 	}
-	_, err := h.editAll(f, func(text []byte) []byte {
-		return bytes.ReplaceAll(text, []byte("/"+filepath.Base(file)), []byte("/"+filepath.Base(source)))
-	})
+	from := []byte("/" + filepath.Base(file))
+	to := []byte("/" + filepath.Base(source))
+	_, err := h.editAll(f, func(text []byte) []byte { return bytes.ReplaceAll(text, from, to) })
 	return err
 }
 

@@ -39,20 +39,22 @@ const nerdctlLists = "nerdctl-*.conflist"
 func (o Options) networks(h host, f folders) ([]network, error) {
 	var out []network
 	var errs []error
-	pods := false // whether the pod network has been found
+	havePodNetwork := false
 	for _, file := range h.networkFiles(f) {
-		copied := h.there(copyOf(file))
-		if isCopy(file) || copied && h.sourceOf(copyOf(file)) != file {
+		hasCopy := h.there(copyOf(file))
+		copyHasOtherSource := hasCopy && h.sourceOf(copyOf(file)) != file
+		if isCopy(file) || copyHasOtherSource {
 			continue
 		}
-		always := o.All || f.conf == nomadConfDir || isOfNerdctl(file) || copied
-		if pods && !always {
+		chosenPerContainer := o.All || f.conf == nomadConfDir || isOfNerdctl(file)
+		included := chosenPerContainer || hasCopy // even if it is not the pod network
+		if havePodNetwork && !included {
 			continue
 		}
 		n, err := o.readNetwork(h, f, file)
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s:%w", file, err))
-			if pods {
+			if havePodNetwork {
 				continue
 			}
 			return nil, errors.Join(errs...)
@@ -60,14 +62,10 @@ func (o Options) networks(h host, f folders) ([]network, error) {
 		if !slices.ContainsFunc(n.list.plugins, func(p element) bool { return p.kind != "loopback" }) {
 			continue // the file is not a separate network
 		}
-		forPods := !pods && (f.network == "" || f.network == n.list.name)
-		if isOfNerdctl(file) {
-			n.programs = [][]string{{f.nerdctl}}
-		}
-		if !isOfNerdctl(file) || forPods && !slices.Contains(f.bins, f.nerdctl) && h.there(f.bins...) {
-			n.programs = append(n.programs, f.bins)
-		}
-		if pods = pods || forPods; forPods || always {
+		forPods := !havePodNetwork && (f.network == "" || f.network == n.list.name)
+		havePodNetwork = havePodNetwork || forPods
+		if forPods || included {
+			n.programs = h.pluginDirs(n, forPods)
 			out = append(out, n)
 		}
 	}
@@ -75,6 +73,19 @@ func (o Options) networks(h host, f folders) ([]network, error) {
 		return nil, fmt.Errorf("%s: %w", f.conf, errNoNetwork)
 	}
 	return out, errors.Join(errs...)
+}
+
+// pluginDirs returns the plugin directories of each runtime that reads a network. A list of nerdctl is also read by
+// the pods' runtime if it is the pod network.
+func (h host) pluginDirs(n network, forPods bool) [][]string {
+	if !isOfNerdctl(n.file) {
+		return [][]string{n.bins}
+	}
+	dirs := [][]string{{n.nerdctl}}
+	if forPods && !slices.Contains(n.bins, n.nerdctl) && h.there(n.bins...) {
+		dirs = append(dirs, n.bins)
+	}
+	return dirs
 }
 
 // networkFiles lists the files that runtimes load, in their order.
@@ -97,9 +108,12 @@ func isOfNerdctl(file string) bool {
 // subfolders lists the folders in a folder of the node.
 func (h host) subfolders(dir string) []string {
 	return slices.DeleteFunc(h.glob(filepath.Join(dir, "*")), func(path string) bool {
-		at, err := h.at(path)
-		info, missing := os.Stat(at)
-		return err != nil || missing != nil || !info.IsDir()
+		local, err := h.at(path)
+		if err != nil {
+			return true
+		}
+		info, err := os.Stat(local)
+		return err != nil || !info.IsDir()
 	})
 }
 
@@ -116,9 +130,10 @@ func (o Options) readNetwork(h host, f folders, file string) (n network, err err
 	if err != nil {
 		return n, err
 	}
-	if v := n.list.version; !slices.Contains(cni.Versions.SupportedVersions(), v) && !n.list.several {
+	supported := cni.Versions.SupportedVersions()
+	if !slices.Contains(supported, n.list.version) && !n.list.hasVersions {
 		err = fmt.Errorf(" cniVersion %q: want one of %s; older ones pass no prevResult",
-			v, strings.Join(cni.Versions.SupportedVersions(), ", "))
+			n.list.version, strings.Join(supported, ", "))
 	}
 	return n, err
 }
@@ -133,7 +148,8 @@ func (o Options) listFor(h host, file string, single *conflist) (string, *confli
 		return copyOf(file), single
 	}
 	to := strings.TrimSuffix(file, filepath.Ext(file)) + endings[0]
-	if was, _, _ := h.kept(o.StateDir).originalOf(to); h.there(to) && was != file { // the file belongs to another program
+	original, _, _ := h.kept(o.StateDir).originalOf(to)
+	if h.there(to) && original != file { // that list belongs to another program
 		to = file + endings[0]
 	}
 	return to, single

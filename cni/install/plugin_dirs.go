@@ -19,22 +19,23 @@ func (o Options) checkBinDir(ctx context.Context, h host, n network) error {
 		return nil
 	}
 	isBinDir := func(dir string) bool { return h.sameDir(dir, o.BinDir) }
-	known := o.runtimeStatus(ctx, h, n).CNIBinDirs
-	if len(known) == 0 {
+	runtimeDirs := o.runtimeStatus(ctx, h, n).CNIBinDirs
+	if len(runtimeDirs) == 0 {
 		hasPlugin := func(p element) bool { return p.kind != pluginName && h.there(filepath.Join(o.BinDir, p.kind)) }
-		installed := !h.kept(o.StateDir).record().Since.IsZero() // so it is known to work, and must also chain new networks
+		// After a successful installation the directory is known to work, and new networks must be chained too.
+		installed := !h.kept(o.StateDir).record().Since.IsZero()
 		if installed || slices.ContainsFunc(n.list.plugins, hasPlugin) {
 			return nil
 		}
-		known = h.configuredBinDirs(n.conf)
+		runtimeDirs = h.configuredBinDirs(n.conf)
 	}
 	switch {
-	case len(known) == 0:
+	case len(runtimeDirs) == 0:
 		fmt.Fprintf(o.Out, "warning: %s has none of the plugins of %s (%s); if the runtime looks elsewhere, no container will start\n",
 			filepath.Clean(o.BinDir), n.file, n.list.kinds())
-	case !slices.ContainsFunc(known, isBinDir):
+	case !slices.ContainsFunc(runtimeDirs, isBinDir):
 		return fmt.Errorf("the runtime would not find bulkhead-cni in %s: the runtime uses %s; nothing was changed; %s",
-			filepath.Clean(o.BinDir), strings.Join(known, " and "), correctBinDir)
+			filepath.Clean(o.BinDir), strings.Join(runtimeDirs, " and "), correctBinDir)
 	}
 	return nil
 }

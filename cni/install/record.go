@@ -31,7 +31,8 @@ func (k kept) record() (r Record) {
 func (k kept) update(edit func(*Record)) error {
 	r := k.record()
 	before := r
-	if edit(&r); r == before {
+	edit(&r)
+	if r == before {
 		return nil
 	}
 	text, err := json.Marshal(r)

@@ -29,11 +29,12 @@ var istioWait = 5 * time.Second
 // hasIstio reports whether istio-cni is installed. Its program is there before it chooses a file, and stays while the
 // main plugin rewrites the list.
 func (h host) hasIstio(f folders) bool {
-	return slices.ContainsFunc(f.bins, func(dir string) bool { return h.there(filepath.Join(dir, istioPlugin)) }) ||
-		slices.ContainsFunc(h.networkFiles(f), func(file string) bool {
-			list, err := h.readList(file)
-			return err == nil && list.has(istioPlugin)
-		})
+	hasProgram := func(dir string) bool { return h.there(filepath.Join(dir, istioPlugin)) }
+	hasPlugin := func(file string) bool {
+		list, err := h.readList(file)
+		return err == nil && list.has(istioPlugin)
+	}
+	return slices.ContainsFunc(f.bins, hasProgram) || slices.ContainsFunc(h.networkFiles(f), hasPlugin)
 }
 
 // releaseName makes istio-cni give up the name of a removed copy.
@@ -58,8 +59,9 @@ func (o Options) releaseName(h host, file string) error {
 // interrupted [Options.releaseName].
 func (h host) removeRemainsOfCopies(f folders) error {
 	dirs := slices.DeleteFunc(h.subfolders(f.conf), func(dir string) bool { return !isCopy(dir) })
+	renamed := h.glob(filepath.Join(f.conf, "*"+copySuffix+setAside))
 	var errs []error
-	for _, file := range append(dirs, h.glob(filepath.Join(f.conf, "*"+copySuffix+setAside))...) {
+	for _, file := range append(dirs, renamed...) {
 		errs = append(errs, h.remove(file))
 	}
 	return errors.Join(errs...)

@@ -4,11 +4,29 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
+
+// statusReport prints the lines of the status command, and records whether any of them is a problem.
+type statusReport struct {
+	out        io.Writer
+	hasProblem bool
+}
+
+func (r *statusReport) line(ok bool, label, format string, args ...any) {
+	r.hasProblem = r.hasProblem || !ok
+	fmt.Fprintf(r.out, "%-10s %s\n", label, quote.Text(fmt.Sprintf(format, args...)))
+}
+
+func (r *statusReport) ok(label, format string, args ...any) { r.line(true, label, format, args...) }
+
+func (r *statusReport) problem(label, format string, args ...any) {
+	r.line(false, label, format, args...)
+}
 
 // Status prints where the plugin is chained, whether its daemon answers, and which containers run without rules. It
 // reports whether it found no problem. An error means that it could not check.
@@ -19,45 +37,48 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	good = true
-	say := func(fine bool, head, format string, args ...any) {
-		good = good && fine
-		fmt.Fprintf(o.Out, "%-10s %s\n", head, quote.Text(fmt.Sprintf(format, args...)))
-	}
-	hook := h.there(hookFile)
-	if hook {
-		say(true, "hook", "%s: Podman calls bulkhead-cni for each container", hookFile)
+	report := &statusReport{out: o.Out}
+	hasHook := h.there(hookFile)
+	if hasHook {
+		report.ok("hook", "%s: Podman calls bulkhead-cni for each container", hookFile)
 	} else if o.podman == "netavark" {
-		say(false, "hook", "Podman does not use CNI here, and the hook is missing: bulkhead-cni install")
+		report.problem("hook", "Podman does not use CNI here, and the hook is missing: bulkhead-cni install")
 	}
-	docker := o.dockerStatus(ctx, say)
+	hasDocker := o.dockerStatus(ctx, report)
 	for _, f := range places {
 		networks, err := o.networks(h, f)
-		if err != nil && !(docker && errors.Is(err, errNoNetwork)) {
-			say(false, "chain", "%v", err)
+		onlyDocker := hasDocker && errors.Is(err, errNoNetwork)
+		if err != nil && !onlyDocker {
+			report.problem("chain", "%v", err)
 		}
 		for _, n := range networks {
-			if hook && n.list.ours() < 0 && !h.runsPods() {
-				say(true, "chain", "%s (network %q): not in use, because only Podman runs here", n.file, n.list.name)
-				continue
-			}
-			if docker && n.list.ours() < 0 && !h.there(n.bins...) {
-				say(true, "chain", "%s (network %q): not in use, because no CNI plugins are installed", n.file, n.list.name)
-				continue
-			}
-			if n.list.ours() < 0 {
-				say(false, "chain", "%s (network %q): %s; bulkhead-cni is not in it: bulkhead-cni install", n.file, n.list.name, n.list.kinds())
-				continue
-			}
-			say(true, "chain", "%s (network %q): %s", n.file, n.list.name, n.list.kinds())
-			for _, bins := range n.programs {
-				o.statusOfProgram(h, bins, say)
+			title := fmt.Sprintf("%s (network %q)", n.file, n.list.name)
+			switch {
+			case n.list.ours() >= 0:
+				report.ok("chain", "%s: %s", title, n.list.kinds())
+				for _, bins := range n.programs {
+					o.statusOfProgram(h, bins, report)
+				}
+			case hasHook && !h.runsPods():
+				report.ok("chain", "%s: not in use, because only Podman runs here", title)
+			case hasDocker && !h.there(n.bins...):
+				report.ok("chain", "%s: not in use, because no CNI plugins are installed", title)
+			default:
+				report.problem("chain", "%s: %s; bulkhead-cni is not in it: bulkhead-cni install", title, n.list.kinds())
 			}
 		}
 	}
+	if err := o.statusOfDaemon(ctx, h, report); err != nil {
+		return false, err
+	}
+	return !report.hasProblem, nil
+}
+
+// statusOfDaemon prints whether the daemon responds, and the containers that it reports as unprotected.
+func (o Options) statusOfDaemon(ctx context.Context, h host, report *statusReport) error {
 	socket, err := h.at(o.Socket)
 	if err != nil {
-		return false, err
+		return err
 	}
 	client := api.NewClient(socket)
 	defer client.Close()
@@ -65,23 +86,24 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	defer cancel()
 	list, err := client.Unprotected(ctx)
 	if err != nil {
-		say(false, "daemon", "%v", err)
-		return good, nil
+		report.problem("daemon", "%v", err)
+		return nil
 	}
-	say(true, "daemon", "answers on %s", o.Socket)
+	report.ok("daemon", "answers on %s", o.Socket)
 	for _, u := range list {
+		name := u.Namespace + "/" + u.Name
 		if u.HostNetwork {
-			say(true, "host net", "%s/%s: on the host network, which is not filtered", u.Namespace, u.Name)
+			report.ok("host net", "%s: on the host network, which is not filtered", name)
 			continue
 		}
-		say(false, "no rules", "%s/%s: %s; bulkhead adopt %s/%s, or restart it: %s", u.Namespace, u.Name, u.Reason, u.Namespace, u.Name, u.Restart)
+		report.problem("no rules", "%s: %s; bulkhead adopt %s, or restart it: %s", name, u.Reason, name, u.Restart)
 	}
-	return good, nil
+	return nil
 }
 
 // statusOfProgram prints whether the plugin is in the runtime's plugin directories, and whether it matches the running
 // executable.
-func (o Options) statusOfProgram(h host, bins []string, say func(bool, string, string, ...any)) {
+func (o Options) statusOfProgram(h host, bins []string, report *statusReport) {
 	program, err := ownProgram()
 	for _, dir := range bins {
 		file := filepath.Join(dir, pluginName)
@@ -89,11 +111,12 @@ func (o Options) statusOfProgram(h host, bins []string, say func(bool, string, s
 			continue
 		}
 		if err == nil && h.holds(file, program) {
-			say(true, "plugin", "%s", file)
+			report.ok("plugin", "%s", file)
 		} else {
-			say(true, "plugin", "%s, which is a different version: bulkhead-cni install", file)
+			report.ok("plugin", "%s, which is a different version: bulkhead-cni install", file)
 		}
 		return
 	}
-	say(false, "plugin", "not in %v: no container can start; bulkhead-cni install", errors.Join(err, fmt.Errorf("%q", bins)))
+	searched := errors.Join(err, fmt.Errorf("%q", bins))
+	report.problem("plugin", "not in %v: no container can start; bulkhead-cni install", searched)
 }

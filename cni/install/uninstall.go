@@ -56,11 +56,17 @@ func (o Options) Uninstall() error {
 	if err := errors.Join(errs...); err != nil || o.DryRun {
 		return err
 	}
-	at, err := h.at(h.kept(o.StateDir).dir)
-	if err == nil {
-		err = errors.Join(os.RemoveAll(at), os.RemoveAll(filepath.Join(filepath.Dir(at), lockFile)))
+	return o.removeState(h)
+}
+
+// removeState removes the backups, the record and the lock file.
+func (o Options) removeState(h host) error {
+	dir, err := h.at(h.kept(o.StateDir).dir)
+	if err != nil {
+		return err
 	}
-	return err
+	lock := filepath.Join(filepath.Dir(dir), lockFile)
+	return errors.Join(os.RemoveAll(dir), os.RemoveAll(lock))
 }
 
 // unchainAll removes the plugin from all directories, and reports whether it was in any. It returns when runtimes have
@@ -72,7 +78,7 @@ func (o Options) unchainAll(h host, places []folders) (bool, error) {
 		for _, f := range places {
 			o.clean(h, f)
 			n, err := o.unchain(h, f)
-			changed = changed + n
+			changed += n
 			errs = append(errs, err)
 		}
 		if err := errors.Join(errs...); err != nil || changed == 0 {
@@ -80,7 +86,8 @@ func (o Options) unchainAll(h host, places []folders) (bool, error) {
 		}
 		time.Sleep(reloadWait)
 	}
-	return true, errors.New("another program keeps adding bulkhead-cni to the chain, so the plugin stays; remove it from that program's configuration, and uninstall again")
+	return true, errors.New("another program keeps adding bulkhead-cni to the chain, so the plugin stays; " +
+		"remove it from that program's configuration, and uninstall again")
 }
 
 // unchain removes every reference to the plugin from a directory, and returns the number of files that it changed.
@@ -106,7 +113,9 @@ func (o Options) unchain(h host, f folders) (changed int, err error) {
 // lists come last, so that they are not derived again from a chained one.
 func (o Options) unchainLists(h host, f folders) (changed int, err error) {
 	var errs []error
-	for _, file := range slices.Backward(append(h.networkFiles(f), h.glob(filepath.Join(f.conf, "*"+setAside))...)) {
+	files := h.networkFiles(f)
+	renamed := h.glob(filepath.Join(f.conf, "*"+setAside))
+	for _, file := range slices.Backward(append(files, renamed...)) {
 		if name := strings.TrimSuffix(file, setAside); !isList(name) || isCopy(name) {
 			continue
 		}
@@ -117,7 +126,8 @@ func (o Options) unchainLists(h host, f folders) (changed int, err error) {
 		}
 		list, err := parseConflist(text)
 		if err != nil {
-			errs = append(errs, fmt.Errorf("%s:%w; nothing was changed there: take the element %q out by hand", file, err, pluginName))
+			err = fmt.Errorf("%s:%w; nothing was changed there: take the element %q out by hand", file, err, pluginName)
+			errs = append(errs, err)
 			continue
 		}
 		if list.ours() >= 0 {
@@ -133,31 +143,32 @@ func (o Options) unchainLists(h host, f folders) (changed int, err error) {
 // restore replaces a list by its original, or removes the plugin's element if the list has changed.
 func (o Options) restore(h host, file string, list *conflist) error {
 	k := h.kept(o.StateDir)
-	was, before, err := k.originalOf(file)
-	how := "as it was before"
+	target, text, err := k.originalOf(file)
+	outcome := "as it was before"
 	if err != nil || !k.holds(k.installed(file), list.text) {
-		was = file
-		before = list.without()
-		how = "removed bulkhead-cni and kept the changes that other programs made"
 		if len(list.plugins) == 1 {
-			return fmt.Errorf("%s: bulkhead-cni is the only plugin in it; nothing was changed there: remove the file, which defines no network", file)
+			return fmt.Errorf("%s: bulkhead-cni is the only plugin in it; nothing was changed there: "+
+				"remove the file, which defines no network", file)
 		}
+		target = file
+		text = list.without()
+		outcome = "removed bulkhead-cni and kept the changes that other programs made"
 	}
 	if o.DryRun {
-		fmt.Fprintf(o.Out, "%s", diff.Diff(file, list.text, was, before))
+		fmt.Fprintf(o.Out, "%s", diff.Diff(file, list.text, target, text))
 		return nil
 	}
-	if was == file || !h.there(was) { // do not overwrite a newer file that the main plugin has written
-		if err := h.replace(was, before, 0o644, file, nil); err != nil {
+	if target == file || !h.there(target) { // do not overwrite a newer file that the main plugin has written
+		if err := h.replace(target, text, 0o644, file, nil); err != nil {
 			return err
 		}
 	}
-	if was != file {
+	if target != file {
 		if err := h.remove(file); err != nil {
 			return err
 		}
 	}
-	fmt.Fprintf(o.Out, "%s: %s\n", was, how)
+	fmt.Fprintf(o.Out, "%s: %s\n", target, outcome)
 	return nil
 }
 
@@ -168,30 +179,37 @@ func (o Options) removeProgram(h host, bins []string, wait time.Duration) error 
 		if !h.there(file, filepath.Join(dir, leavingMark)) {
 			continue
 		}
-		if !o.DryRun {
-			left, err := h.removeUnused(dir, wait)
-			switch {
-			case err != nil:
-				return err
-			case len(left) == 0:
-				fmt.Fprintf(o.Out, "%s: removed\n", file)
-			default:
-				fmt.Fprintf(o.Out, "%s stays because the runtime calls it when these containers stop or restart; it removes itself after the last one: %s\n",
-					file, names(left))
-			}
-		} else if left := h.attachments(); h.remembersChains() && len(left) > 0 {
-			fmt.Fprintf(o.Out, "%s would stay until these have ended: %s\n", file, names(left))
-		} else {
-			fmt.Fprintf(o.Out, "would remove %s\n", file)
+		if o.DryRun {
+			o.previewRemoval(h, file)
+			continue
+		}
+		left, err := h.removeUnused(dir, wait)
+		switch {
+		case err != nil:
+			return err
+		case len(left) == 0:
+			fmt.Fprintf(o.Out, "%s: removed\n", file)
+		default:
+			fmt.Fprintf(o.Out, "%s stays because the runtime calls it when these containers stop or restart; "+
+				"it removes itself after the last one: %s\n", file, names(left))
 		}
 	}
 	return nil
 }
 
+// previewRemoval prints whether the plugin at file would be removed.
+func (o Options) previewRemoval(h host, file string) {
+	if left := h.attachments(); h.remembersChains() && len(left) > 0 {
+		fmt.Fprintf(o.Out, "%s would stay until these have ended: %s\n", file, names(left))
+		return
+	}
+	fmt.Fprintf(o.Out, "would remove %s\n", file)
+}
+
 // names joins the workload names of sorted attachments.
-func names(of []Attachment) string {
+func names(attachments []Attachment) string {
 	var out []string
-	for _, a := range of {
+	for _, a := range attachments {
 		out = append(out, a.Name)
 	}
 	return strings.Join(slices.Compact(out), ", ")

@@ -44,7 +44,7 @@ func (o Options) Watch(ctx context.Context) error {
 	}
 	o = o.withPodman(ctx)
 	o.watching = true
-	mine, err := o.beginWatch()
+	ownFile, err := o.beginWatch()
 	if err != nil {
 		return err
 	}
@@ -56,7 +56,7 @@ func (o Options) Watch(ctx context.Context) error {
 	var repairs conflicts
 	for {
 		o.follow(events) // subscribe first, so that no change during the pass is missed
-		err := o.again(ctx, mine, &repairs)
+		err := o.installPass(ctx, ownFile, &repairs)
 		next := watchEvery
 		change := events.Events
 		switch {
@@ -99,14 +99,16 @@ func (o Options) awaitDaemon(ctx context.Context, report func(error)) bool {
 	}
 }
 
-var errConflict = fmt.Errorf("another program keeps removing bulkhead-cni from the chain, as Cilium does unless cni.exclusive is false; pausing for %v", fightPause)
+var errConflict = fmt.Errorf("another program keeps removing bulkhead-cni from the chain, "+
+	"as Cilium does unless cni.exclusive is false; pausing for %v", fightPause)
 
 // conflicts are the times of recent repairs of the chain.
 type conflicts []time.Time
 
 // add records a repair, and returns errConflict if there were too many within a minute.
 func (c *conflicts) add() error {
-	*c = append(slices.DeleteFunc(*c, func(t time.Time) bool { return time.Since(t) > time.Minute }), time.Now())
+	recent := slices.DeleteFunc(*c, func(t time.Time) bool { return time.Since(t) > time.Minute })
+	*c = append(recent, time.Now())
 	if len(*c) < maxFights {
 		return nil
 	}
@@ -143,10 +145,12 @@ var errStoodDown = errors.New("the plugin was uninstalled or another watcher has
 
 // watchFile returns the path of the file that identifies the active watch.
 func (o Options) watchFile() (string, error) {
-	dir, err := (host{o.Root}).at((host{}).kept(o.StateDir).dir)
+	h := host{o.Root}
+	dir, err := h.at(h.kept(o.StateDir).dir)
 	return filepath.Join(dir, "watch"), err
 }
 
+// beginWatch makes this watch the active one by replacing the watch file, and returns the identity of the new file.
 func (o Options) beginWatch() (os.FileInfo, error) {
 	release, err := o.lock()
 	if err != nil {
@@ -157,15 +161,17 @@ func (o Options) beginWatch() (os.FileInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := errors.Join(os.MkdirAll(filepath.Dir(file), 0o700), atomicfile.Options{NoSync: true}.Write(file, nil, 0o600)); err != nil {
+	dirErr := os.MkdirAll(filepath.Dir(file), 0o700)
+	writeErr := atomicfile.Options{NoSync: true}.Write(file, nil, 0o600)
+	if err := errors.Join(dirErr, writeErr); err != nil {
 		return nil, err
 	}
 	return os.Stat(file)
 }
 
-// again runs one installation pass, or returns errStoodDown if this watch is no longer the active one. It records a
+// installPass runs one installation pass, or returns errStoodDown if this watch is no longer the active one. It records a
 // failure for the daemon to report.
-func (o Options) again(ctx context.Context, mine os.FileInfo, repairs *conflicts) error {
+func (o Options) installPass(ctx context.Context, ownFile os.FileInfo, repairs *conflicts) error {
 	release, err := o.lock()
 	if err != nil {
 		return err
@@ -175,14 +181,15 @@ func (o Options) again(ctx context.Context, mine os.FileInfo, repairs *conflicts
 	if err != nil {
 		return err
 	}
-	if now, err := os.Stat(file); err != nil || !os.SameFile(now, mine) || !now.ModTime().Equal(mine.ModTime()) {
+	if now, err := os.Stat(file); err != nil || !os.SameFile(now, ownFile) || !now.ModTime().Equal(ownFile.ModTime()) {
 		return errStoodDown
 	}
 	k := host{o.Root}.kept(o.StateDir)
 	k.forgetGone()
 	before := len(k.lists())
 	changed, err := o.install(ctx)
-	if changed > max(len(k.lists())-before, 0) { // chaining a new network does not count as a repair
+	newNetworks := max(len(k.lists())-before, 0)
+	if changed > newNetworks { // chaining a new network does not count as a repair
 		err = errors.Join(err, repairs.add())
 	}
 	if err != nil && ctx.Err() == nil {
