@@ -80,7 +80,8 @@ func (a *Answers) openLog(namespace string, groups ...uint16) (*guardAnswers, er
 	}
 	for _, group := range groups {
 		if err := (nflog.Group{Number: group, Snap: snap, Messages: 1}).Take(sock); err != nil {
-			return nil, errors.Join(fmt.Errorf("take NFLOG group %d in %s: %w; another program reads it", group, netns.Name(namespace), err), sock.Close())
+			err = fmt.Errorf("take NFLOG group %d in %s: %w; another program reads it", group, netns.Name(namespace), err)
+			return nil, errors.Join(err, sock.Close())
 		}
 	}
 	return &guardAnswers{sock: sock, buf: make([]byte, snap+guardHeaders), waiting: map[netip.AddrPort][][]byte{}}, nil
@@ -90,22 +91,28 @@ func (a *Answers) openLog(namespace string, groups ...uint16) (*guardAnswers, er
 func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 	g.drain()
 	if p.Protocol != identity.TCP {
-		for i, d := range g.dgrams {
-			if d.from == dnspacket.Client(p) && bytes.Equal(d.payload, p.Payload) {
-				g.dgrams = append(g.dgrams[:i], g.dgrams[i+1:]...)
-				g.bytes -= len(d.payload)
-				if d.learned {
-					return nil, true
-				}
-				return [][]byte{d.payload}, true
-			}
-		}
-		return nil, false
+		return g.takeDatagram(p)
 	}
-	k := dnspacket.Client(p)
-	list, seen = g.waiting[k]
-	delete(g.waiting, k)
+	conn := dnspacket.Client(p)
+	list, seen = g.waiting[conn]
+	delete(g.waiting, conn)
 	return list, seen || g.streams.Follows(p) || len(p.Payload) == 0
+}
+
+// takeDatagram removes the logged copy of a queued datagram, and returns its message unless it was already learned.
+func (g *guardAnswers) takeDatagram(p packet.Packet) (list [][]byte, seen bool) {
+	for i, d := range g.dgrams {
+		if d.from != dnspacket.Client(p) || !bytes.Equal(d.payload, p.Payload) {
+			continue
+		}
+		g.dgrams = append(g.dgrams[:i], g.dgrams[i+1:]...)
+		g.bytes -= len(d.payload)
+		if d.learned {
+			return nil, true
+		}
+		return [][]byte{d.payload}, true
+	}
+	return nil, false
 }
 
 // all removes and returns all complete messages.
@@ -148,12 +155,16 @@ func (g *guardAnswers) batch(b []byte) {
 	}
 }
 
+// keep buffers a logged packet, and discards the oldest messages beyond the limits.
 func (g *guardAnswers) keep(p packet.Packet) {
 	if p.Protocol == identity.TCP {
-		k := dnspacket.Client(p)
-		if list := g.streams.Take(p); len(list) > 0 && (len(g.waiting) < dnspacket.Max || g.waiting[k] != nil) {
-			g.waiting[k] = append(g.waiting[k], list...)
-			g.waiting[k] = g.waiting[k][max(0, len(g.waiting[k])-maxStreamMessages):]
+		conn := dnspacket.Client(p)
+		completed := g.streams.Take(p)
+		hasRoom := len(g.waiting) < dnspacket.Max || g.waiting[conn] != nil
+		if len(completed) > 0 && hasRoom {
+			list := append(g.waiting[conn], completed...)
+			excess := max(0, len(list)-maxStreamMessages)
+			g.waiting[conn] = list[excess:]
 		}
 		return
 	}

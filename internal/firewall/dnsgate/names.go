@@ -32,8 +32,8 @@ func (n *Names) Addrs() []netip.Addr {
 
 // Entries returns the permissions that an address has because of its names.
 func (n *Names) Entries(a netip.Addr) []policy.Entry {
-	if h := n.byAddr[a]; h != nil {
-		return h.entries
+	if state := n.byAddr[a]; state != nil {
+		return state.entries
 	}
 	return nil
 }
@@ -44,6 +44,9 @@ type address struct {
 	elements map[string][]nft.Element // keyed by the name of the set
 	expires  time.Time                // when its elements expire
 }
+
+// timeout returns the time until the elements expire, which is at least a second.
+func (a *address) timeout(now time.Time) time.Duration { return max(a.expires.Sub(now), time.Second) }
 
 // Change is a change to one DNS name set, independent of the table.
 type Change struct {
@@ -69,8 +72,9 @@ func (n *Names) Update(list []Learned, now time.Time) (c Changes) {
 		if old == nil {
 			old = &address{}
 		}
-		h := &address{l.Entries, ruleset.NameElements(l.Addr, l.Entries), old.expires}
-		if n.byAddr[l.Addr] = h; len(h.elements) == 0 {
+		state := &address{entries: l.Entries, elements: ruleset.NameElements(l.Addr, l.Entries), expires: old.expires}
+		n.byAddr[l.Addr] = state
+		if len(state.elements) == 0 {
 			delete(n.byAddr, l.Addr)
 		}
 		until := l.Until
@@ -81,41 +85,47 @@ func (n *Names) Update(list []Learned, now time.Time) (c Changes) {
 		}
 		extend := until.Add(spare / 2).After(old.expires)
 		if extend {
-			h.expires = until.Add(spare)
+			state.expires = until.Add(spare)
 		}
-		c.add(old, h, extend, max(h.expires.Sub(now), time.Second))
+		c.add(old, state, extend, state.timeout(now))
 	}
 	return c
 }
 
 // add appends the changes for one address. To extend the timeout of an element, it is deleted and added in the same
 // transaction.
-func (c *Changes) add(old, now *address, extend bool, timeout time.Duration) {
-	sets := slices.Collect(maps.Keys(old.elements))
-	sets = append(sets, slices.Collect(maps.Keys(now.elements))...)
+func (c *Changes) add(before, after *address, extend bool, timeout time.Duration) {
+	sets := slices.Collect(maps.Keys(before.elements))
+	sets = slices.AppendSeq(sets, maps.Keys(after.elements))
 	slices.Sort(sets)
 	for _, set := range slices.Compact(sets) {
-		removed, added := nft.DiffElements(old.elements[set], now.elements[set])
+		wanted := after.elements[set]
+		removed, added := nft.DiffElements(before.elements[set], wanted)
 		c.Shrinks = c.Shrinks || len(removed) > 0
-		del := func(list *[]Change, e []nft.Element) {
-			if len(e) > 0 {
-				*list = append(*list, Change{op: nft.DeleteElements, set: set, list: e})
-			}
-		}
-		if strings.Contains(set, "_nets") || strings.Contains(set, "_icmp") {
-			del(&c.More, removed) // delete these first, because the new intervals may overlap them
+		hasIntervals := strings.Contains(set, "_nets") || strings.Contains(set, "_icmp")
+		if hasIntervals {
+			c.More = appendDeletion(c.More, set, removed) // delete these first, because the new intervals may overlap them
 		} else {
-			del(&c.Less, removed)
+			c.Less = appendDeletion(c.Less, set, removed)
 		}
 		if extend {
-			stay := slices.DeleteFunc(slices.Clone(now.elements[set]), func(e nft.Element) bool { return slices.Contains(added, e) })
-			del(&c.More, stay)
-			added = now.elements[set]
+			isNew := func(e nft.Element) bool { return slices.Contains(added, e) }
+			unchanged := slices.DeleteFunc(slices.Clone(wanted), isNew)
+			c.More = appendDeletion(c.More, set, unchanged)
+			added = wanted
 		}
 		if len(added) > 0 {
-			c.More = append(c.More, Change{nft.AddElements, set, added, timeout})
+			c.More = append(c.More, Change{op: nft.AddElements, set: set, list: added, timeout: timeout})
 		}
 	}
+}
+
+// appendDeletion appends the deletion of some elements from a set, unless there are none.
+func appendDeletion(changes []Change, set string, elements []nft.Element) []Change {
+	if len(elements) == 0 {
+		return changes
+	}
+	return append(changes, Change{op: nft.DeleteElements, set: set, list: elements})
 }
 
 // InTables returns the changes for each table that has the sets.
@@ -142,10 +152,10 @@ func (n *Names) Fill(tables []*nft.Table, flush bool) []nft.Change {
 				out = append(out, nft.Change{Op: nft.FlushSet, Table: t, Name: s.Name, Set: s})
 			}
 		}
-		for _, h := range n.byAddr {
+		for _, state := range n.byAddr {
 			var list []Change
-			for set, elements := range h.elements {
-				list = append(list, Change{nft.AddElements, set, elements, max(h.expires.Sub(now), time.Second)})
+			for set, elements := range state.elements {
+				list = append(list, Change{nft.AddElements, set, elements, state.timeout(now)})
 			}
 			out = append(out, InTables([]*nft.Table{t}, list)...)
 		}

@@ -79,7 +79,8 @@ func openTap(key tapKey) (*tap, error) {
 func (t *tap) release() error {
 	taps.Lock()
 	defer taps.Unlock()
-	if t.users--; t.users > 0 {
+	t.users--
+	if t.users > 0 {
 		return nil
 	}
 	delete(taps.open, t.key)
@@ -96,14 +97,18 @@ func (t *tap) close() (err error) {
 
 // start opens the sockets and reads them until they are closed.
 func (t *tap) start() error {
+	namespace := cmp.Or(t.key.node, netns.OwnPath)
 	for _, protocol := range tapProtocols {
-		if err := netns.Enter(cmp.Or(t.key.node, netns.OwnPath), func() error { return t.listen(protocol) }); err != nil {
+		if err := netns.Enter(namespace, func() error { return t.listen(protocol) }); err != nil {
 			return err
 		}
 	}
 	for i, raw := range t.raw {
 		t.reading.Go(func() {
-			_ = raw.Read(func(fd uintptr) bool { t.drain(int(fd), tapProtocols[i]); return false })
+			_ = raw.Read(func(fd uintptr) bool {
+				t.drain(int(fd), tapProtocols[i])
+				return false // wait for the next packet
+			})
 		})
 	}
 	return nil
@@ -125,19 +130,20 @@ func (t *tap) listen(protocol identity.Protocol) error {
 	}
 	t.raw = append(t.raw, raw)
 	filter := responsesFrom(t.key.resolver)
-	closed := raw.Control(func(fd uintptr) {
-		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, guardBuffer) // ignore errors: the default size also works
-		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]})
+	program := &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}
+	controlErr := raw.Control(func(fd uintptr) {
+		_ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUFFORCE, guardBuffer) // the default size also works
+		err = unix.SetsockoptSockFprog(int(fd), unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, program)
 	})
-	return errors.Join(closed, err)
+	return errors.Join(controlErr, err)
 }
 
 // responsesFrom returns a socket filter for packets from port 53 of a resolver. Those of a raw socket begin with the IP
 // header in IPv4, and with the transport header in IPv6.
 func responsesFrom(resolver netip.Addr) (out []unix.SockFilter) {
-	const networkHeader = 1<<32 - 0x100000 // SKF_NET_OFF
-	source := uint32(12)
-	program := []bpf.Instruction{bpf.LoadMemShift{}}
+	const networkHeader = 1<<32 - 0x100000           // SKF_NET_OFF
+	source := uint32(12)                             // the offset of the source address in the IP header
+	program := []bpf.Instruction{bpf.LoadMemShift{}} // sets register X to the offset of the transport header
 	if resolver.Is6() {
 		source = 8
 		program = []bpf.Instruction{bpf.LoadConstant{Dst: bpf.RegX}}
@@ -163,6 +169,7 @@ func (t *tap) drain(fd int, protocol identity.Protocol) {
 	}
 }
 
+// readOne records one packet. It returns false if the socket has none.
 func (t *tap) readOne(fd int, protocol identity.Protocol) bool {
 	const ipv6Header = 40
 	t.mu.Lock()
@@ -174,8 +181,9 @@ func (t *tap) readOne(fd int, protocol identity.Protocol) bool {
 	b := t.buf[ipv6Header:][:n]
 	if from, ok := from.(*unix.SockaddrInet6); ok { // the kernel has removed the header
 		b = t.buf[:ipv6Header+n]
-		b[0], b[6] = 6<<4, byte(protocol)
-		copy(b[8:], from.Addr[:])
+		b[0] = 6 << 4             // version
+		b[6] = byte(protocol)     // next header
+		copy(b[8:], from.Addr[:]) // source address
 	}
 	switch p := packet.ReadIP(b); {
 	case p.Src != t.key.resolver || p.SrcPort != 53: // it arrived before the filter was attached
@@ -187,15 +195,22 @@ func (t *tap) readOne(fd int, protocol identity.Protocol) bool {
 	return true
 }
 
+// keepLocked records messages, and discards the oldest ones that have expired or exceed the limits.
 func (t *tap) keepLocked(messages ...[]byte) {
 	now := time.Now()
 	for _, m := range messages {
 		t.kept = append(t.kept, tapped{now, bytes.Clone(m)})
-		t.bytes = t.bytes + len(m)
+		t.bytes += len(m)
 	}
-	for len(t.kept) > 0 && (len(t.kept) > maxLoggedAnswers || t.bytes > maxLoggedBytes || now.Sub(t.kept[0].at) > tapRetention) {
-		t.bytes -= len(t.kept[0].message)
-		t.kept[0], t.kept = tapped{}, t.kept[1:]
+	for len(t.kept) > 0 {
+		oldest := t.kept[0]
+		overLimit := len(t.kept) > maxLoggedAnswers || t.bytes > maxLoggedBytes
+		if !overLimit && now.Sub(oldest.at) <= tapRetention {
+			return
+		}
+		t.bytes -= len(oldest.message)
+		t.kept[0] = tapped{} // releases the message
+		t.kept = t.kept[1:]
 	}
 }
 
@@ -210,9 +225,10 @@ func (t *tap) originals(forwarded []byte) (out [][]byte) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.keepLocked()
+	t.keepLocked() // discards the expired messages
+	id := forwarded[:2]
 	for _, k := range t.kept {
-		if bytes.HasPrefix(k.message, forwarded[:2]) {
+		if bytes.HasPrefix(k.message, id) {
 			if queried, _ := flow.Asked(k.message); queried == name {
 				out = append(out, k.message)
 			}

@@ -77,7 +77,7 @@ type Answers struct {
 	embedded  *embedded     // nil without Config.HostResolvers
 	streams   dnspacket.Streams
 	fragments dnspacket.Fragments
-	verdict   []byte
+	verdict   []byte     // the message that sendVerdict fills in
 	mu        sync.Mutex // serializes learning, and protects guards, embedded, streams and fragments
 
 	loadAt      time.Time // time of the last call to Load
@@ -109,7 +109,8 @@ func Open(cfg Config) (*Answers, error) {
 	if err == nil && !cfg.LogOnly {
 		err = a.openQueue()
 	}
-	if err == nil && cfg.LogOnly && a.guards == nil && a.embedded == nil {
+	hasLog := a.guards != nil || a.embedded != nil
+	if err == nil && cfg.LogOnly && !hasLog {
 		err = fmt.Errorf("an interface in %s has no guard that reports DNS responses", cfg.Namespace)
 	}
 	if err != nil {
@@ -124,9 +125,11 @@ func (a *Answers) openQueue() (err error) {
 	}
 	a.buf = make([]byte, answerBytes)
 	if err = a.sock.Execute(nfqConfig, nfqBind()); err != nil {
-		return fmt.Errorf("take queue %d in %s: %w; another program reads it, or CAP_NET_ADMIN is missing", ruleset.AnswerQueue, a.cfg.Namespace, err)
+		return fmt.Errorf("take queue %d in %s: %w; another program reads it, or CAP_NET_ADMIN is missing",
+			ruleset.AnswerQueue, a.cfg.Namespace, err)
 	}
-	a.verdict = netlink.AppendMessage(nil, nfqVerdict, unix.NLM_F_REQUEST, 0, netlink.AppendAttribute(nfqHeader(), nfqVerdictHead, make([]byte, 8)))
+	body := netlink.AppendAttribute(nfqHeader(), nfqVerdictHead, make([]byte, 8))
+	a.verdict = netlink.AppendMessage(nil, nfqVerdict, unix.NLM_F_REQUEST, 0, body)
 	return nil
 }
 
@@ -170,10 +173,16 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 		read(a.sock, a.buf, func(b []byte) { a.batch(b, learn) })
 	}
 	if g := a.guards; a.cfg.LogOnly && g != nil {
-		read(g.sock, g.buf, func(b []byte) { g.batch(b); a.learnLogged(g.all(), learn) })
+		read(g.sock, g.buf, func(b []byte) {
+			g.batch(b)
+			a.learnLogged(g.all(), learn)
+		})
 	}
 	if e := a.embedded; a.cfg.LogOnly && e != nil {
-		read(e.log.sock, e.log.buf, func(b []byte) { e.log.batch(b); a.learnLogged(e.originals(), learn) })
+		read(e.log.sock, e.log.buf, func(b []byte) {
+			e.log.batch(b)
+			a.learnLogged(e.originals(), learn)
+		})
 	}
 	if err := readers.Wait(); err != nil {
 		return fmt.Errorf("DNS answers: read: %w", err)
@@ -219,8 +228,8 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 		if name, ok := flow.Asked(message); ok && a.Asked != nil {
 			a.Asked(name)
 		}
-		answer, bad := flow.ReadAnswer(message)
-		if bad != nil {
+		answer, parseErr := flow.ReadAnswer(message)
+		if parseErr != nil {
 			a.malformed.Add(1)
 		}
 		if len(answer.Addrs)+len(answer.Targets) > 0 {
@@ -268,18 +277,26 @@ func (a *Answers) sendVerdict(id, verdict uint32) {
 // Stats returns the counters. It may be called from any goroutine, also after Close.
 func (a *Answers) Stats() AnswersStats {
 	return AnswersStats{
-		Packets: a.packets.Load(), Messages: a.messages.Load(), Malformed: a.malformed.Load(), Unseen: a.unseen.Load(),
-		Failed: a.failed.Load(), Overruns: a.overruns.Load(), Unanswered: a.unanswered.Load(),
+		Packets:    a.packets.Load(),
+		Messages:   a.messages.Load(),
+		Malformed:  a.malformed.Load(),
+		Unseen:     a.unseen.Load(),
+		Failed:     a.failed.Load(),
+		Overruns:   a.overruns.Load(),
+		Unanswered: a.unanswered.Load(),
 	}
 }
 
 // Load returns the rate of queued answers since the last call, as a fraction of the rate limit. Only one goroutine
 // may call it.
 func (a *Answers) Load() float64 {
-	since := a.loadAt
-	before := a.loadPackets
-	a.loadAt, a.loadPackets = time.Now(), a.packets.Load()
-	return float64(a.loadPackets-before) / max(a.loadAt.Sub(since).Seconds(), 1) / ruleset.AnswersPerSecond
+	now := time.Now()
+	packets := a.packets.Load()
+	seconds := max(now.Sub(a.loadAt).Seconds(), 1)
+	rate := float64(packets-a.loadPackets) / seconds
+	a.loadAt = now
+	a.loadPackets = packets
+	return rate / ruleset.AnswersPerSecond
 }
 
 // Close unbinds the queue and ends Run. The kernel drops queued responses, and their clients retry.

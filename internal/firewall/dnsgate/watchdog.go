@@ -45,7 +45,11 @@ func (a *Answers) startFollowUp(ctx context.Context, learn func(flow.Answer) err
 			}
 		}
 	})
-	return progress, func() { cancel(); running.Wait() }
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	return progress, stop
 }
 
 // learnBypassed learns the answers that were logged and that the queue has not delivered.
@@ -66,10 +70,14 @@ func (a *Answers) learnBypassed(learn func(flow.Answer) error) {
 	var messages [][]byte
 	for i := range g.dgrams {
 		// Keep the datagram in the list, because it may still be waiting in the queue.
-		if d := &g.dgrams[i]; !d.checked {
-			if d.checked, d.learned = true, a.cfg.Queried(d.from); d.learned {
-				messages = append(messages, d.payload)
-			}
+		d := &g.dgrams[i]
+		if d.checked {
+			continue
+		}
+		d.checked = true
+		d.learned = a.cfg.Queried(d.from)
+		if d.learned {
+			messages = append(messages, d.payload)
 		}
 	}
 	for _, list := range g.waiting {

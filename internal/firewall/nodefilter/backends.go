@@ -15,7 +15,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// BackendTable is the name of the table for Service backends. It cannot collide with a guard, because no interface name is that long.
+// BackendTable is the name of the table for Service backends. It cannot collide with a guard, because no interface name
+// is that long.
 const BackendTable = nftnames.GuardPrefix + "service-backends"
 
 // Priorities of the backend table.
@@ -41,16 +42,17 @@ const (
 func backendTable(canReject bool) *nft.Table {
 	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: BackendTable}
 	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: BeforeSourceNAT}}
-	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Priority: AfterIPVS}} // backends on the node itself
+	// The input hook is for backends on the node itself.
+	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Priority: AfterIPVS}}
 	c := &nft.Chain{Name: "backends"}
 	post.Add("", ctStateNew(), ruleset.GoTo(c.Name))
 	input.Add("", ctStateNew(), ruleset.GoTo(c.Name))
 	for _, s := range ruleset.Families {
 		t.Sets = append(t.Sets, backendSets(s)...)
 		n := s.Digit()
-		dialed := s.Key(s.Addr(true), dialedAddr(s), ruleset.ProtocolField(), dialedPort())
-		reached := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
-		via := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), dialedAddr(s))
+		dialed := s.Key(s.SrcAddr(), dialedAddr(s), ruleset.ProtocolField(), dialedPort())
+		reached := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
+		via := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), dialedAddr(s))
 		// Recording and dropping are separate rules, because a failed insertion into a full set aborts the rule.
 		c.Add("", via.In(deniedBackendSet+n), reached.Refresh(droppedSet+n, 0))
 		c.Add("", via.In(deniedBackendSet+n), ruleset.Drop())
@@ -73,7 +75,7 @@ func drainingRejectChains() []*nft.Chain {
 	reject := rejectChain()
 	pre.Add("", ctStateNew(), ruleset.GoTo(c.Name))
 	for _, s := range ruleset.Families {
-		dialed := s.Key(s.Addr(true), s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
+		dialed := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
 		c.Add("", dialed.In(rejectedSet+s.Digit()), dialed.Refresh(droppedSet+s.Digit(), 0))
 		c.Add("", dialed.In(rejectedSet+s.Digit()), ruleset.GoTo(reject.Name))
 	}
@@ -118,8 +120,10 @@ func backendElements(r Egress, client netip.Addr) (out []element) {
 		if client.Is6() != server.Addr().Is6() {
 			return
 		}
-		key := string(client.AsSlice()) + ruleset.Access{Peer: server.Addr(), Proto: protocol, Port: server.Port()}.Element().Key
-		out = append(out, element{set + ruleset.Family{V6: client.Is6()}.Digit(), nft.Element{Key: key + string(service.AsSlice())}})
+		access := ruleset.Access{Peer: server.Addr(), Proto: protocol, Port: server.Port()}
+		key := string(client.AsSlice()) + access.Element().Key + string(service.AsSlice())
+		family := ruleset.Family{V6: client.Is6()}
+		out = append(out, element{set + family.Digit(), nft.Element{Key: key}})
 	}
 	set := deniedBackendSet
 	if r.AlertOnly {
@@ -139,12 +143,21 @@ func backendElements(r Egress, client netip.Addr) (out []element) {
 
 // backendRecord decodes a hit in droppedSet or wouldDropSet.
 func backendRecord(h hit) flow.Record {
-	key := []byte(h.key)
-	n := h.set.Key[0].Padded()
-	r := flow.Record{Time: time.Now(), Count: h.packets, Sensor: flow.InNamespace, Event: flow.Denied, Direction: policy.Egress, Verdict: policy.Deny,
-		Protocol: identity.Protocol(key[2*n]), Port: binary.BigEndian.Uint16(key[2*n+4:])}
-	r.Client, _ = netip.AddrFromSlice(key[:n])
-	r.Server, _ = netip.AddrFromSlice(key[n : 2*n])
+	key := []byte(h.key) // client . server . protocol . port
+	addrSize := h.set.Key[0].Padded()
+	protocolAndPort := key[2*addrSize:]
+	r := flow.Record{
+		Time:      time.Now(),
+		Count:     h.packets,
+		Sensor:    flow.InNamespace,
+		Event:     flow.Denied,
+		Direction: policy.Egress,
+		Verdict:   policy.Deny,
+		Protocol:  identity.Protocol(protocolAndPort[0]),
+		Port:      binary.BigEndian.Uint16(protocolAndPort[4:]),
+	}
+	r.Client, _ = netip.AddrFromSlice(key[:addrSize])
+	r.Server, _ = netip.AddrFromSlice(key[addrSize : 2*addrSize])
 	if strings.HasPrefix(h.set.Name, wouldDropSet) {
 		r.Event = flow.NewConnection
 		r.Verdict = policy.Alert

@@ -16,13 +16,17 @@ const (
 	statusSourceNAT  = 1 << 4
 	statusDestNAT    = 1 << 5
 
-	directionOriginal, directionReply = 0, 1
+	directionOriginal = 0
+	directionReply    = 1
 )
 
 // ctBit matches tracked packets whose state or status has a bit.
 func ctBit(text string, key expr.CtKey, bit uint32) nft.Clause {
-	return nft.Clause{Text: text, Exprs: []expr.Any{&expr.Ct{Key: key, Register: 1},
-		ruleset.Mask(binary.NativeEndian.AppendUint32(nil, bit)...), ruleset.Unequal(0, 0, 0, 0)}}
+	mask := binary.NativeEndian.AppendUint32(nil, bit)
+	return nft.Clause{
+		Text:  text,
+		Exprs: []expr.Any{&expr.Ct{Key: key, Register: 1}, ruleset.Mask(mask...), ruleset.Unequal(0, 0, 0, 0)},
+	}
 }
 
 // ctStateNew matches the packets of a connection until the first reply.
@@ -37,7 +41,10 @@ func ctSourceNAT() nft.Clause { return ctBit("ct status snat", expr.CtKeySTATUS,
 func ctDestNAT() nft.Clause { return ctBit("ct status dnat", expr.CtKeySTATUS, statusDestNAT) }
 
 func ctDirection(name string, direction byte) nft.Clause {
-	return nft.Clause{Text: "ct direction " + name, Exprs: []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}, ruleset.Equal(direction)}}
+	return nft.Clause{
+		Text:  "ct direction " + name,
+		Exprs: []expr.Any{&expr.Ct{Key: expr.CtKeyDIRECTION, Register: 1}, ruleset.Equal(direction)},
+	}
 }
 
 func ctOriginal() nft.Clause { return ctDirection("original", directionOriginal) }
@@ -46,7 +53,11 @@ func ctReply() nft.Clause { return ctDirection("reply", directionReply) }
 
 // ctField returns a field of the connection's original direction. size is its length in a key.
 func ctField(text string, size int, key expr.CtKey) ruleset.Field {
-	return ruleset.Field{Text: "ct original " + text, Size: size, Load: func(r uint32) expr.Any { return &expr.Ct{Key: key, Register: r} }}
+	return ruleset.Field{
+		Text: "ct original " + text,
+		Size: size,
+		Load: func(r uint32) expr.Any { return &expr.Ct{Key: key, Register: r} },
+	}
 }
 
 // originalClient is the source address before translation.

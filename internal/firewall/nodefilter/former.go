@@ -25,7 +25,8 @@ type formerTable struct {
 func takeFormerTables(k kernel, prefix string) (tables []formerTable, err error) {
 	err = k.EachTable(nft.FamilyINet, func(f nft.Family, name string, _ uint32) {
 		if f == nft.FamilyINet && strings.HasPrefix(name, prefix) {
-			tables = append(tables, formerTable{&nft.Table{Place: nft.AtNode, Family: f, Name: name}, map[netip.Addr][]*nft.Set{}})
+			table := &nft.Table{Place: nft.AtNode, Family: f, Name: name}
+			tables = append(tables, formerTable{table: table, addrs: map[netip.Addr][]*nft.Set{}})
 		}
 	})
 	for _, t := range tables {
@@ -36,6 +37,7 @@ func takeFormerTables(k kernel, prefix string) (tables []formerTable, err error)
 	return tables, err
 }
 
+// take takes ownership of the table and reads its addresses.
 func (t formerTable) take(k kernel) error {
 	if err := k.commit(nft.Change{Op: nft.CreateTable, Table: t.table}); err != nil {
 		return err
@@ -67,7 +69,14 @@ func (t formerTable) release(k kernel, match func(netip.Addr) bool) (deleted boo
 		}
 		released = append(released, a)
 		for _, s := range sets {
-			changes = append(changes, nft.Change{Op: nft.DeleteElements, Table: t.table, Name: s.Name, Set: s, Elements: []nft.Element{{Key: string(a.AsSlice())}}})
+			elements := []nft.Element{{Key: string(a.AsSlice())}}
+			changes = append(changes, nft.Change{
+				Op:       nft.DeleteElements,
+				Table:    t.table,
+				Name:     s.Name,
+				Set:      s,
+				Elements: elements,
+			})
 		}
 	}
 	// If an element is missing, another program has deleted or changed the table, and it is of no more use.
@@ -87,19 +96,22 @@ func (t formerTable) release(k kernel, match func(netip.Addr) bool) (deleted boo
 }
 
 // releaseFormer removes the matching addresses from tables, and returns those that still exist.
-func releaseFormer(k kernel, tables []formerTable, match func(netip.Addr) bool) (rest []formerTable, err error) {
-	rest = slices.DeleteFunc(tables, func(t formerTable) bool {
-		deleted, failed := t.release(k, match)
-		err = errors.Join(err, failed)
+func releaseFormer(k kernel, tables []formerTable, match func(netip.Addr) bool) (remaining []formerTable, err error) {
+	remaining = slices.DeleteFunc(tables, func(t formerTable) bool {
+		deleted, releaseErr := t.release(k, match)
+		err = errors.Join(err, releaseErr)
 		return deleted
 	})
-	return rest, err
+	return remaining, err
 }
 
 // freeName returns the first name with a prefix that is not in use.
 func freeName(prefix string, former []formerTable) string {
+	inUse := func(name string) bool {
+		return slices.ContainsFunc(former, func(t formerTable) bool { return t.table.Name == name })
+	}
 	name := prefix
-	for n := 2; slices.ContainsFunc(former, func(t formerTable) bool { return t.table.Name == name }); n++ {
+	for n := 2; inUse(name); n++ {
 		name = fmt.Sprintf("%s-%d", prefix, n)
 	}
 	return name

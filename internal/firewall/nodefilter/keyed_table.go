@@ -35,7 +35,14 @@ func (e element) compare(o element) int {
 }
 
 func newKeyedTable[K comparable](purpose string, t *nft.Table) keyedTable[K] {
-	return keyedTable[K]{purpose: purpose, table: t, wanted: map[K][]element{}, inherited: map[K][]element{}, written: map[K][]element{}, touched: map[K]bool{}}
+	return keyedTable[K]{
+		purpose:   purpose,
+		table:     t,
+		wanted:    map[K][]element{},
+		inherited: map[K][]element{},
+		written:   map[K][]element{},
+		touched:   map[K]bool{},
+	}
 }
 
 // inherit reads the elements of a previous daemon. They stay until dropInherited.
@@ -67,7 +74,9 @@ func (t *keyedTable[K]) inherit(k kernel, keyOf func(*nft.Set, nft.Element) K) e
 
 // put sets the wanted elements of a key.
 func (t *keyedTable[K]) put(key K, elements []element) {
-	if t.wanted[key], t.touched[key] = elements, true; len(elements) == 0 {
+	t.touched[key] = true
+	t.wanted[key] = elements
+	if len(elements) == 0 {
 		delete(t.wanted, key)
 	}
 }
@@ -93,15 +102,24 @@ func (t *keyedTable[K]) flush(k kernel) error {
 		next = slices.Compact(next)
 		before = append(before, t.written[key]...)
 		after = append(after, next...)
-		if t.written[key] = next; len(next) == 0 {
+		t.written[key] = next
+		if len(next) == 0 {
 			delete(t.written, key)
 		}
 	}
 	clear(t.touched)
-	if !t.dirty && (slices.Equal(before, after) || t.active && k.commit(diff(t.with(before), t.with(after))...) == nil) {
+	switch {
+	case t.dirty:
+		return t.repair(k)
+	case slices.Equal(before, after):
 		return nil
+	case !t.active:
+		return t.repair(k)
 	}
-	return t.repair(k)
+	if err := k.commit(diff(t.with(before), t.with(after))...); err != nil {
+		return t.repair(k)
+	}
+	return nil
 }
 
 // with returns a copy of the table that contains the given elements.
@@ -125,7 +143,8 @@ func (t *keyedTable[K]) with(elements []element) *nft.Table {
 func (t *keyedTable[K]) repair(k kernel) error {
 	var want *nft.Table
 	if len(t.written) > 0 {
-		want = t.with(slices.Concat(slices.Collect(maps.Values(t.written))...))
+		lists := slices.Collect(maps.Values(t.written))
+		want = t.with(slices.Concat(lists...))
 	}
 	have, err := k.TakeOver(t.table, k.flags, false)
 	if err == nil {
@@ -135,7 +154,8 @@ func (t *keyedTable[K]) repair(k kernel) error {
 		}
 		err = k.commit(append(changes, diff(have, want)...)...)
 	}
-	if t.dirty = err != nil; t.dirty {
+	t.dirty = err != nil
+	if err != nil {
 		return fmt.Errorf("%s: %w", t.purpose, err)
 	}
 	t.active = want != nil
@@ -148,7 +168,8 @@ func (t *keyedTable[K]) read(k kernel, f func(hit)) (err error) {
 	if t.active && !t.dirty {
 		err = t.counters.read(k, t.table, f)
 	}
-	if t.dirty || errors.Is(err, unix.ENOENT) || t.active && len(t.written) == 0 {
+	unneeded := t.active && len(t.written) == 0
+	if t.dirty || unneeded || errors.Is(err, unix.ENOENT) {
 		t.counters = nil
 		return t.repair(k)
 	}

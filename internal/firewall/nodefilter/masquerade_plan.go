@@ -38,8 +38,9 @@ func (p *masqueradePlan) elements(step planStep, op nft.Op, set *nft.Set, list .
 	if len(list) == 0 {
 		return
 	}
-	if i := slices.IndexFunc(p.steps[step], func(c nft.Change) bool { return c.Op == op && c.Set == set }); i >= 0 {
-		p.steps[step][i].Elements = append(p.steps[step][i].Elements, list...)
+	planned := p.steps[step]
+	if i := slices.IndexFunc(planned, func(c nft.Change) bool { return c.Op == op && c.Set == set }); i >= 0 {
+		planned[i].Elements = append(planned[i].Elements, list...)
 		return
 	}
 	p.add(step, nft.Change{Op: op, Name: set.Name, Set: set, Elements: slices.Clip(list)})
@@ -78,11 +79,11 @@ func (p *masqueradePlan) sorted(step planStep) []nft.Change {
 // transactionsOf returns the transactions for consecutive plans. Adjacent stepApply steps are merged into the same
 // transactions if they affect different addresses.
 func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
-	var shared ruleset.Phases
+	var merged ruleset.Phases
 	addrs := map[string]bool{} // the workload addresses that the merged phases affect
 	flush := func() {
-		out = append(out, shared.More, shared.Rules, shared.Less)
-		shared = ruleset.Phases{}
+		out = append(out, merged.More, merged.Rules, merged.Less)
+		merged = ruleset.Phases{}
 		clear(addrs)
 	}
 	for _, p := range plans {
@@ -97,9 +98,9 @@ func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
 					flush()
 				}
 				own := ruleset.PhasesOf(changes, restricts)
-				shared.More = append(shared.More, own.More...)
-				shared.Rules = append(shared.Rules, own.Rules...)
-				shared.Less = append(shared.Less, own.Less...)
+				merged.More = append(merged.More, own.More...)
+				merged.Rules = append(merged.Rules, own.Rules...)
+				merged.Less = append(merged.Less, own.Less...)
 				for _, a := range p.addrs {
 					addrs[a] = true
 				}

@@ -37,7 +37,11 @@ const portsSet = "ports"
 
 // restricts reports whether adding elements to a set can only deny more traffic.
 func restricts(set string) bool {
-	return ruleset.IsDenySet(set) || slices.Contains([]string{workloadsSet, filteredSet, rejectSet}, strings.TrimRight(set, "46"))
+	switch strings.TrimRight(set, "46") {
+	case workloadsSet, filteredSet, rejectSet:
+		return true
+	}
+	return ruleset.IsDenySet(set)
 }
 
 // masqueradeTable returns the table without elements and without the chains that attach it to hooks.
@@ -58,16 +62,25 @@ func masqueradeSets(s ruleset.Family) []*nft.Set {
 	for _, name := range []string{workloadsSet, filteredSet, openSet, alertSet, rejectSet} {
 		out = append(out, &nft.Set{Name: name + n, Key: nft.Key{a}})
 	}
-	return append(out, &nft.Set{Name: itselfSet + n, Key: nft.Key{a, a}}, &nft.Set{Name: classMap + n, Key: nft.Key{a}, Verdicts: true},
-		&nft.Set{Name: portsSet + n, Key: nft.Key{a, nft.InetProto, nft.InetService, nft.InetService}, Dynamic: true, Size: nftnames.SeenSize,
-			Timeout: nftnames.SeenTime, Comment: "workload . protocol . port . client's port, as the workload sees it"})
+	return append(out,
+		&nft.Set{Name: itselfSet + n, Key: nft.Key{a, a}},
+		&nft.Set{Name: classMap + n, Key: nft.Key{a}, Verdicts: true},
+		&nft.Set{
+			Name:    portsSet + n,
+			Key:     nft.Key{a, nft.InetProto, nft.InetService, nft.InetService},
+			Dynamic: true,
+			Size:    nftnames.SeenSize,
+			Timeout: nftnames.SeenTime,
+			Comment: "workload . protocol . port . client's port, as the workload sees it",
+		})
 }
 
 // postroutingChains attach the table to its hook.
 func postroutingChains() []*nft.Chain {
 	post := &nft.Chain{Name: "postrouting", Hook: &nft.Hook{Number: nft.HookPostrouting, Priority: ruleset.BehindNAT}}
 	c := &nft.Chain{Name: "masqueraded"}
-	post.Add("", ctSourceNAT(), ctOriginal(), ruleset.GoTo(c.Name)) // an untracked packet fails both matches, so they must be in one rule for it to pass
+	// An untracked packet fails both matches, so they must be in one rule for it to pass.
+	post.Add("", ctSourceNAT(), ctOriginal(), ruleset.GoTo(c.Name))
 	for _, s := range ruleset.Families {
 		c.Add("", s.IsFamily(), ruleset.GoTo(c.Name+s.Digit()))
 	}
@@ -82,7 +95,7 @@ func rejectChains() []*nft.Chain {
 	out := []*nft.Chain{forward, rejectChain()}
 	for _, s := range ruleset.Families {
 		c := &nft.Chain{Name: "translated" + s.Digit()}
-		forward.Add("", ctStateNew(), ctDestNAT(), s.Key(s.Addr(false)).In(rejectSet+s.Digit()), ruleset.GoTo(c.Name))
+		forward.Add("", ctStateNew(), ctDestNAT(), s.Key(s.DstAddr()).In(rejectSet+s.Digit()), ruleset.GoTo(c.Name))
 		// With br_netfilter, a reset sent to a bridge port keeps the translated address, so the client ignores it
 		// (unlike a reset from the workload). Such a client gets an ICMP error instead, and only after postrouting has
 		// dropped its first SYN.
@@ -99,17 +112,23 @@ func rejectChains() []*nft.Chain {
 
 // fromBridge matches packets that came in through a bridge.
 func fromBridge() nft.Clause {
-	const inputKind = 26 // NFT_META_IIFKIND
-	return nft.Clause{Text: `meta iifkind "bridge"`, Exprs: []expr.Any{&expr.Meta{Key: inputKind, Register: 1}, ruleset.Equal(append([]byte("bridge"), make([]byte, unix.IFNAMSIZ-len("bridge"))...)...)}}
+	const inputKind = 26                // NFT_META_IIFKIND
+	kind := make([]byte, unix.IFNAMSIZ) // padded with null bytes
+	copy(kind, "bridge")
+	return nft.Clause{
+		Text:  `meta iifkind "bridge"`,
+		Exprs: []expr.Any{&expr.Meta{Key: inputKind, Register: 1}, ruleset.Equal(kind...)},
+	}
 }
 
 // rejectChain returns a chain that rejects packets in the same way as a workload's own rules.
 func rejectChain() *nft.Chain { return ruleset.RejectChain(ruleset.Spec{}, policy.Ingress) }
 
 func masqueradeChains(s ruleset.Family) []*nft.Chain {
-	own := s.Key(s.Addr(false))
+	own := s.Key(s.DstAddr())
 	n := s.Digit()
-	ports := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), ruleset.Port(true, "th")).Refresh(portsSet+n, 0)
+	connection := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), ruleset.SrcPort("th"))
+	recordPorts := connection.Refresh(portsSet+n, 0)
 	entry := &nft.Chain{Name: "masqueraded" + n}
 	dispatch := &nft.Chain{Name: "dispatch" + n}
 	passed := &nft.Chain{Name: "passed" + n}
@@ -120,13 +139,13 @@ func masqueradeChains(s ruleset.Family) []*nft.Chain {
 	}
 	record(entry, s, refusedSet)
 	entry.Add("", own.NotIn(alertSet+n), ruleset.Drop())
-	entry.Add("", ports)
+	entry.Add("", recordPorts)
 
 	dispatch.Add("", own.Dispatch(classMap+n))
 	dispatch.Add("", own.In(workloadsSet+n), ruleset.GoTo("client"+n))
 	dispatch.Add("not to a workload", ruleset.Accept())
 
-	passed.Add("", ctStateNew(), ctSourceNAT(), ports)
+	passed.Add("", ctStateNew(), ctSourceNAT(), recordPorts)
 	record(passed, s, passedSet, ctStateNew(), ctSourceNAT())
 	passed.Add("", ruleset.Accept())
 	return []*nft.Chain{entry, dispatch, clientChain(s, "", nil), passed}
@@ -134,41 +153,53 @@ func masqueradeChains(s ruleset.Family) []*nft.Chain {
 
 // loopbackClient matches IPv4 connections that the node opened to one of its ports on 127.0.0.0/8.
 func loopbackClient(s ruleset.Family) nft.Clause {
-	return nft.Clause{Text: "iif 0 ct original ip saddr 127.0.0.0/8", Exprs: []expr.Any{
-		&expr.Meta{Key: expr.MetaKeyIIF, Register: 1}, ruleset.Equal(0, 0, 0, 0), originalClient(s).Load(1),
-		ruleset.Mask(0xff, 0, 0, 0), ruleset.Equal(127, 0, 0, 0)}}
+	return nft.Clause{
+		Text: "iif 0 ct original ip saddr 127.0.0.0/8",
+		Exprs: []expr.Any{
+			&expr.Meta{Key: expr.MetaKeyIIF, Register: 1}, ruleset.Equal(0, 0, 0, 0),
+			originalClient(s).Load(1), ruleset.Mask(0xff, 0, 0, 0), ruleset.Equal(127, 0, 0, 0),
+		},
+	}
 }
 
 // record adds the rules that count a packet in a set. For ICMP, the type and code take the place of the port.
 func record(c *nft.Chain, s ruleset.Family, set string, given ...nft.Clause) {
-	message := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(true, "th"), originalClient(s))
-	c.Add("", slices.Concat(given, []nft.Clause{ruleset.IsNotL4(s.ICMP()), flowLookup(s).Refresh(set+s.Digit(), 0)})...)
-	c.Add("", slices.Concat(given, []nft.Clause{ruleset.IsL4(s.ICMP()), message.Refresh(set+s.Digit(), 0)})...)
+	message := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.SrcPort("th"), originalClient(s))
+	addRule(c, given, ruleset.IsNotL4(s.ICMP()), flowLookup(s).Refresh(set+s.Digit(), 0))
+	addRule(c, given, ruleset.IsL4(s.ICMP()), message.Refresh(set+s.Digit(), 0))
+}
+
+// addRule adds a rule without a comment that starts with the clauses in given.
+func addRule(c *nft.Chain, given []nft.Clause, clauses ...nft.Clause) {
+	c.Add("", slices.Concat(given, clauses)...)
 }
 
 // flowLookup is the key of a connection: workload . protocol . port . client.
 func flowLookup(s ruleset.Family) ruleset.Lookup {
-	return s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), originalClient(s))
+	return s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), originalClient(s))
 }
+
+// clientKeys has the two forms of a key: for the per-workload sets, and for the shared sets of a class.
+type clientKeys struct{ perWorkload, shared ruleset.Lookup }
 
 // clientChain returns the chain that accepts allowed clients and returns to its caller for denied ones. class is the
 // name prefix of a class. It is empty for the workloads without a class, which have no shared sets and no groups.
 func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nft.Chain {
-	own := s.Addr(false)
+	own := s.DstAddr()
 	n := policy.Ingress.String() + s.Digit()
-	// Each pair has the key for the per-workload sets, followed by the key for the shared sets.
-	flow := [2]ruleset.Lookup{flowLookup(s), s.Key(originalClient(s), ruleset.ProtocolField(), ruleset.Port(false, "th"))}
-	peer := [2]ruleset.Lookup{s.Key(own, originalClient(s)), s.Key(originalClient(s))}
-	typed := [2]ruleset.Lookup{s.Key(own, s.TypeField(), originalClient(s)), s.Key(originalClient(s), s.TypeField())}
+	client := originalClient(s)
+	flow := clientKeys{perWorkload: flowLookup(s), shared: s.Key(client, ruleset.ProtocolField(), ruleset.DstPort("th"))}
+	peer := clientKeys{perWorkload: s.Key(own, client), shared: s.Key(client)}
+	typed := clientKeys{perWorkload: s.Key(own, s.TypeField(), client), shared: s.Key(client, s.TypeField())}
 	passed := ruleset.GoTo("passed" + s.Digit())
 	refused := ruleset.Return()
 	icmp := ruleset.IsL4(s.ICMP())
 	c := &nft.Chain{Name: class + "client" + s.Digit()}
-	lookUp := func(keys [2]ruleset.Lookup, set string, then nft.Clause, given ...nft.Clause) {
+	lookUp := func(keys clientKeys, set string, then nft.Clause, given ...nft.Clause) {
 		if class != "" {
-			c.Add("", slices.Concat(given, []nft.Clause{keys[1].In(class + sharedPrefix + set), then})...)
+			addRule(c, given, keys.shared.In(class+sharedPrefix+set), then)
 		}
-		c.Add("", slices.Concat(given, []nft.Clause{keys[0].In(class + set), then})...)
+		addRule(c, given, keys.perWorkload.In(class+set), then)
 	}
 	wide := func(set string, then nft.Clause) {
 		lookUp(peer, set+"_any", then)
@@ -176,18 +207,21 @@ func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nf
 		lookUp(typed, set+"_icmp", then, icmp)
 	}
 	grouped := func(form policy.Form, port ruleset.Field, given ...nft.Clause) {
-		s.GroupConditions(prefixed(class, groups), policy.Ingress, form, ruleset.PairAt{Protocol: ruleset.ProtocolField(), Port: port}, func(g ruleset.PeerGroup, conditions []nft.Clause) {
+		at := ruleset.PairAt{Protocol: ruleset.ProtocolField(), Port: port}
+		s.GroupConditions(prefixed(class, groups), policy.Ingress, form, at, func(g ruleset.PeerGroup, conditions []nft.Clause) {
 			lookUp(peer, strings.TrimPrefix(g.Name, class), passed, append(given, conditions...)...)
 		})
 	}
+
+	// The order is: exact permissions, denials, and then wide permissions.
 	c.Add("", s.Key(own).NotIn(filteredSet+s.Digit()), passed)
-	grouped(policy.FormPort, ruleset.Port(false, "th"))
+	grouped(policy.FormPort, ruleset.DstPort("th"))
 	lookUp(flow, n, passed)
 	lookUp(flow, n+ruleset.DenySuffix, refused)
-	c.Add("", peer[0].In(itselfSet+s.Digit()), passed)
+	c.Add("", peer.perWorkload.In(itselfSet+s.Digit()), passed)
 	wide(n+ruleset.DenySuffix, refused)
 	grouped(policy.FormPeer, ruleset.Field{})
-	grouped(policy.FormRange, ruleset.Port(false, "th"))
+	grouped(policy.FormRange, ruleset.DstPort("th"))
 	grouped(policy.FormTypes, s.TypeField(), icmp)
 	wide(n, passed)
 	c.Add("", s.Key(own).In(openSet+s.Digit()), passed)

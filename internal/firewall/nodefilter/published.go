@@ -57,13 +57,15 @@ func publishedTable(canReject bool) *nft.Table {
 	for _, s := range ruleset.Families {
 		n := s.Digit()
 		port := flowKey(s)[:3]
-		for name, key := range map[string]nft.Key{publishedSet: port, rejectingPortsSet: port, deniedClientSet: flowKey(s), alertedClientSet: flowKey(s)} {
-			t.Sets = append(t.Sets, &nft.Set{Name: name + n, Key: key, Interval: true})
-		}
+		t.Sets = append(t.Sets,
+			&nft.Set{Name: publishedSet + n, Key: port, Interval: true},
+			&nft.Set{Name: rejectingPortsSet + n, Key: port, Interval: true},
+			&nft.Set{Name: deniedClientSet + n, Key: flowKey(s), Interval: true},
+			&nft.Set{Name: alertedClientSet + n, Key: flowKey(s), Interval: true})
 		t.Sets = append(t.Sets, clientRecordSets(s)...)
 		t.Chains = append(t.Chains, publishedChains(s, canReject)...)
 		input.Add("", nodePort(s).In(publishedSet+n), ruleset.GoTo("client"+n))
-		response := s.Key(s.Addr(true), ruleset.ProtocolField(), ruleset.Port(true, "th"), s.Addr(false))
+		response := s.Key(s.SrcAddr(), ruleset.ProtocolField(), ruleset.SrcPort("th"), s.DstAddr())
 		output.Add("", ctReply(), response.In(deniedClientSet+n), ruleset.GoTo(revoked.Name))
 	}
 	t.Chains = append(t.Chains, input, output, revoked)
@@ -72,12 +74,12 @@ func publishedTable(canReject bool) *nft.Table {
 }
 
 func nodePort(s ruleset.Family) ruleset.Lookup {
-	return s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"))
+	return s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
 }
 
 func publishedChains(s ruleset.Family, canReject bool) []*nft.Chain {
 	n := s.Digit()
-	request := s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), s.Addr(true))
+	request := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), s.SrcAddr())
 	client := &nft.Chain{Name: "client" + n}
 	denied := &nft.Chain{Name: "deny" + n}
 	client.Add("", request.In(deniedClientSet+n), ruleset.GoTo(denied.Name))
@@ -103,9 +105,14 @@ func (p Port) slot() slot {
 	return slot{identity.Normal(p.Host.Addr()).Is6(), p.Protocol, p.Host.Port()}
 }
 
+// slotOf returns the port in the key of an element.
 func slotOf(s *nft.Set, e nft.Element) slot {
-	rest := []byte(e.Key[s.Key[0].Padded():])
-	return slot{s.Key[0] == nft.IPv6Addr, identity.Protocol(rest[0]), binary.BigEndian.Uint16(rest[4:])}
+	protocolAndPort := []byte(e.Key[s.Key[0].Padded():])
+	return slot{
+		v6:       s.Key[0] == nft.IPv6Addr,
+		protocol: identity.Protocol(protocolAndPort[0]),
+		port:     binary.BigEndian.Uint16(protocolAndPort[4:]),
+	}
 }
 
 // addrs returns the node's addresses on which the port is published.
@@ -133,7 +140,8 @@ func (f *Filter) bindings(wanted func(slot) bool) map[slot][]binding {
 		for _, p := range w.ingress.Published {
 			at := p.slot()
 			b := binding{p, w, p.addrs()}
-			if wanted(at) && b.addrs.IsValid() && !slices.ContainsFunc(out[at], func(o binding) bool { return o.addrs.Overlaps(b.addrs) }) {
+			overlaps := func(o binding) bool { return o.addrs.Overlaps(b.addrs) }
+			if wanted(at) && b.addrs.IsValid() && !slices.ContainsFunc(out[at], overlaps) {
 				out[at] = append(out[at], b)
 			}
 		}
@@ -144,7 +152,8 @@ func (f *Filter) bindings(wanted func(slot) bool) map[slot][]binding {
 // bindingOf returns the published port that a connection to the node reached.
 func (f *Filter) bindingOf(r flow.Record) (binding, bool) {
 	at := slot{r.Server.Is6(), r.Protocol, r.Port}
-	for _, b := range f.bindings(func(s slot) bool { return s == at })[at] {
+	bindings := f.bindings(func(s slot) bool { return s == at })
+	for _, b := range bindings[at] {
 		if b.addrs.Contains(r.Server) {
 			return b, true
 		}
@@ -177,10 +186,12 @@ func (b binding) elements() (out []element) {
 	family := ruleset.Family{V6: b.addrs.From().Is6()}
 	spec := b.w.ingress.Spec
 	key := func(node, client netip.Addr) string {
-		return ruleset.Access{Peer: node, Proto: b.Protocol, Port: b.Host.Port()}.Element().Key + string(client.AsSlice())
+		access := ruleset.Access{Peer: node, Proto: b.Protocol, Port: b.Host.Port()}
+		return access.Element().Key + string(client.AsSlice())
 	}
 	add := func(set string, clients netipx.IPRange) {
-		out = append(out, element{set + family.Digit(), nft.Element{Key: key(b.addrs.From(), clients.From()), End: key(b.addrs.To(), clients.To())}})
+		e := nft.Element{Key: key(b.addrs.From(), clients.From()), End: key(b.addrs.To(), clients.To())}
+		out = append(out, element{set + family.Digit(), e})
 	}
 	add(publishedSet, netipx.IPRange{})
 	if ruleset.Rejects(spec, policy.Ingress) {
@@ -232,7 +243,11 @@ func (b binding) deniedClients() []netipx.IPRange {
 // target returns an address of the workload, of the client's family if it has one.
 func (b binding) target(client netip.Addr) (target netip.Addr) {
 	for _, a := range b.w.ingress.Addrs() {
-		if !a.IsLinkLocalUnicast() && (!target.IsValid() || target.Is6() != client.Is6() && a.Is6() == client.Is6()) {
+		if a.IsLinkLocalUnicast() {
+			continue
+		}
+		betterFamily := target.Is6() != client.Is6() && a.Is6() == client.Is6()
+		if !target.IsValid() || betterFamily {
 			target = a
 		}
 	}
@@ -243,19 +258,20 @@ func (b binding) target(client netip.Addr) (target netip.Addr) {
 // own connection cannot be distinguished from others that the node opens at the same time.
 func (f *Filter) proxied(r flow.Record) (found bool) {
 	w := f.workloads.owner(r.Server)
-	if w == nil || !slices.ContainsFunc(w.ingress.Published, func(p Port) bool { return p.Protocol == r.Protocol && p.Port == r.Port }) {
+	leadsToServer := func(p Port) bool { return p.Protocol == r.Protocol && p.Port == r.Port }
+	if w == nil || !slices.ContainsFunc(w.ingress.Published, leadsToServer) {
 		return false
 	}
 	for _, s := range f.published.table.Sets {
-		if !s.Counted || strings.HasPrefix(s.Name, refusedSet) && w.ingress.Spec.Mode == policy.Enforce {
+		dropped := strings.HasPrefix(s.Name, refusedSet) && w.ingress.Spec.Mode == policy.Enforce
+		if !s.Counted || dropped {
 			continue
 		}
 		// After an error the connection is reported as the node's.
 		_ = f.kernel.eachElement(f.published.table, s, func(key string, _ uint64) {
 			c := decodeFlow(key)
-			found = found || c.Protocol == r.Protocol && slices.ContainsFunc(w.ingress.Published, func(p Port) bool {
-				return p.Protocol == c.Protocol && p.Host.Port() == c.Port && p.Port == r.Port
-			})
+			reached := func(p Port) bool { return leadsToServer(p) && p.Protocol == c.Protocol && p.Host.Port() == c.Port }
+			found = found || slices.ContainsFunc(w.ingress.Published, reached)
 		})
 	}
 	return found

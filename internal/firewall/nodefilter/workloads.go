@@ -35,9 +35,11 @@ func (in Ingress) Addrs() (addrs []netip.Addr) {
 // Allows reports whether ingress policy allows a connection from a client, whatever the mode is.
 func (in Ingress) Allows(client netip.Addr, protocol identity.Protocol, port uint16) bool {
 	if client.IsLoopback() || slices.Contains(in.Addrs(), client) {
-		return !slices.ContainsFunc(in.Self, func(e policy.Entry) bool { return e.Peer.Contains(client) && e.Covers(protocol, port) })
+		denies := func(e policy.Entry) bool { return e.Peer.Contains(client) && e.Covers(protocol, port) }
+		return !slices.ContainsFunc(in.Self, denies)
 	}
-	return ruleset.NewSidePermissions(in.Spec.Sides.Ingress).Allows(ruleset.Access{Peer: client, Proto: protocol, Port: port})
+	permissions := ruleset.NewSidePermissions(in.Spec.Sides.Ingress)
+	return permissions.Allows(ruleset.Access{Peer: client, Proto: protocol, Port: port})
 }
 
 // Egress describes a workload in its role as a client of Services.
@@ -93,7 +95,8 @@ func (ws *workloads) setIngress(w *workload, in Ingress) []netip.Addr {
 	before := w.ingress.Addrs()
 	since := w.ingress.Since
 	now := in.Addrs()
-	if w.ingress = in; slices.Equal(before, now) && since.Equal(in.Since) {
+	w.ingress = in
+	if slices.Equal(before, now) && since.Equal(in.Since) {
 		return nil
 	}
 	moveBetweenLists(ws.claims, w, before, now)
@@ -121,7 +124,8 @@ func (ws *workloads) setEgress(w *workload, rules []Egress) []netip.Addr {
 // moveBetweenLists removes w from the list of each address in from, and adds it to the list of each address in to.
 func moveBetweenLists(lists map[netip.Addr][]*workload, w *workload, from, to []netip.Addr) {
 	for _, a := range from {
-		if lists[a] = slices.DeleteFunc(lists[a], func(o *workload) bool { return o == w }); len(lists[a]) == 0 {
+		lists[a] = slices.DeleteFunc(lists[a], func(o *workload) bool { return o == w })
+		if len(lists[a]) == 0 {
 			delete(lists, a)
 		}
 	}

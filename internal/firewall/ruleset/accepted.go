@@ -28,8 +28,14 @@ func (spec Spec) blocksRevoked() bool { return spec.NoCut && !spec.Redirected }
 func (s Family) AcceptedSet() string { return "accepted" + s.Digit() }
 
 func (s Family) acceptedSet() *nft.Set {
-	return &nft.Set{Name: s.AcceptedSet(), Key: s.FlowKey(), Dynamic: true, Size: nftnames.ReplyAllowedSize, Timeout: ReplyAllowedTime,
-		Comment: "peer . protocol . own port: opened by the peer"}
+	return &nft.Set{
+		Name:    s.AcceptedSet(),
+		Key:     s.FlowKey(),
+		Dynamic: true,
+		Size:    nftnames.ReplyAllowedSize,
+		Timeout: ReplyAllowedTime,
+		Comment: "peer . protocol . own port: opened by the peer",
+	}
 }
 
 // acceptedRules add the rules that maintain the set of accepted connections and filter those connections. They must
@@ -54,8 +60,10 @@ func (w chainBuilder) acceptedRules(add addFunc) {
 	}
 }
 
+// filtersAccepted reports whether ingress policy applies to every segment of the connections in the accepted set.
 func (w chainBuilder) filtersAccepted() bool {
-	return (w.spec.tracksAccepted() || w.spec.blocksRevoked()) && w.requestAllowed(w.spec, policy.Ingress) != nil
+	hasSet := w.spec.tracksAccepted() || w.spec.blocksRevoked()
+	return hasSet && w.requestAllowed(w.spec, policy.Ingress) != nil
 }
 
 // acceptedChain denies the segments of an accepted connection that ingress policy no longer allows.

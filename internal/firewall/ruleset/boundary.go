@@ -3,6 +3,7 @@ package ruleset
 import (
 	"encoding/binary"
 	"fmt"
+	"strings"
 
 	"github.com/google/nftables/expr"
 
@@ -91,7 +92,7 @@ func (spec Spec) connectChains(bases ...*nft.Chain) (out []*nft.Chain) {
 		c.Add("", spec.internal(true), Accept())
 		c.Add("", s.loopback(), Accept())
 		addEach(w.exactRequests(), Accept(), c.Add)
-		addEach(w.wide(spec, w.dir, w.pairAt(false, false, "th")), Accept(), c.Add)
+		addEach(w.wide(spec, w.dir, w.sentRequest("th")), Accept(), c.Add)
 		w.logOnce(c.Add, w.fromClient("th"), policy.Deny, w.denyVerdict())
 		for _, base := range bases {
 			base.Add("", s.IsFamily(), TCPOpens(), GoTo(c.Name))
@@ -115,9 +116,10 @@ func (spec Spec) internal(out bool) nft.Clause {
 	var c nft.Clause
 	for _, index := range spec.Boundary {
 		c.Text += fmt.Sprintf(" %s != %d", name, index)
-		c.Exprs = append(c.Exprs, load(key), Unequal(binary.NativeEndian.AppendUint32(nil, uint32(index))...))
+		value := binary.NativeEndian.AppendUint32(nil, uint32(index))
+		c.Exprs = append(c.Exprs, load(key), Unequal(value...))
 	}
-	c.Text = c.Text[1:]
+	c.Text = strings.TrimPrefix(c.Text, " ")
 	return c
 }
 

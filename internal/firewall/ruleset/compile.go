@@ -14,6 +14,12 @@ import (
 // Families lists both address families for the rules of an inet table.
 var Families = []Family{{V6: false}, {V6: true}}
 
+// Values for the parameters that select an address family, which are named v6.
+const (
+	ipv4 = false
+	ipv6 = true
+)
+
 // Compile returns a workload's ruleset: the table in its namespace, and a guard for each interface. Equal specs compile
 // to equal rulesets.
 func Compile(spec Spec) *Ruleset {
@@ -54,7 +60,8 @@ func IsGuarded(spec Spec) bool {
 	if spec.machine {
 		return false // the daemon cannot close a virtual machine's connections
 	}
-	return len(spec.Interfaces) > 0 && !slices.ContainsFunc(spec.Interfaces, func(ifc Interface) bool { return !GuardedOnNode(ifc) })
+	unguarded := func(ifc Interface) bool { return !GuardedOnNode(ifc) }
+	return len(spec.Interfaces) > 0 && !slices.ContainsFunc(spec.Interfaces, unguarded)
 }
 
 // Filters reports whether policy is evaluated for a direction. That is so in alert and enforce mode if the side is
@@ -87,7 +94,7 @@ func (spec Spec) filteredSides() []Side {
 // SideOf returns the entries that the kernel needs for a direction: none if it is not filtered, and only denials if it
 // is not isolated.
 func SideOf(spec Spec, d policy.Direction) Side {
-	out := Side{d, &Entries{Dir: d}, &Entries{Dir: d}}
+	out := Side{Dir: d, Allowed: &Entries{Dir: d}, Denied: &Entries{Dir: d}}
 	side := spec.side(d)
 	if Filters(spec, d) {
 		out.Denied.List = side.Denied
@@ -101,7 +108,12 @@ func SideOf(spec Spec, d policy.Direction) Side {
 
 // namespaceTable returns the inet table in the workload's namespace.
 func namespaceTable(spec Spec, sets []*nft.Set) *nft.Table {
-	t := &nft.Table{Place: nft.InWorkload, Family: nft.FamilyINet, Name: nftnames.TableName, Counters: []string{nftnames.CounterOverflow, nftnames.CounterStray}}
+	t := &nft.Table{
+		Place:    nft.InWorkload,
+		Family:   nft.FamilyINet,
+		Name:     nftnames.TableName,
+		Counters: []string{nftnames.CounterOverflow, nftnames.CounterStray},
+	}
 	t.Sets = slices.Clone(sets)
 	for _, s := range Families {
 		t.Sets = append(t.Sets, s.DynamicSets()...)
@@ -144,44 +156,63 @@ type sideShape struct {
 	blocks, blocks6 bool // the interval set for IPv4, or for IPv6, has elements
 }
 
-func (spec Spec) shape() shape {
-	side := func(d policy.Direction) sideShape {
-		out := sideShape{isolates: Isolates(spec, d), denies: spec.denies(d, false), denies6: spec.denies(d, true), rejects: Rejects(spec, d)}
-		if d == policy.Ingress && out.isolates {
-			out.blocks = Families[0].hasBlocks(spec.side(d).Entries)
-			out.blocks6 = Families[1].hasBlocks(spec.side(d).Entries)
-		}
-		return out
+func (spec Spec) sideShape(d policy.Direction) sideShape {
+	out := sideShape{
+		isolates: Isolates(spec, d),
+		denies:   spec.denies(d, ipv4),
+		denies6:  spec.denies(d, ipv6),
+		rejects:  Rejects(spec, d),
 	}
+	if d == policy.Ingress && out.isolates {
+		out.blocks = Families[0].hasBlocks(spec.side(d).Entries)
+		out.blocks6 = Families[1].hasBlocks(spec.side(d).Entries)
+	}
+	return out
+}
+
+func (spec Spec) shape() shape {
 	groups := ""
 	for _, g := range spec.groups {
 		groups += g.Name
 	}
-	return shape{groups: groups, mode: spec.Mode, egress: side(policy.Egress), ingress: side(policy.Ingress), guarded: IsGuarded(spec),
-		atBoundary: spec.atBoundary(), machine: spec.machine, tracksAccepted: spec.tracksAccepted(), blocksRevoked: spec.blocksRevoked(), embedded: spec.readsEmbedded(),
-		names: AllowsNames(spec), queuesDNS: spec.queuesDNS(), closed: spec.AnswersClosed, noQueue: spec.NoQueue, watchdog: spec.AnswersWatchdog, ipv6Later: spec.IPv6Later}
+	return shape{
+		groups:         groups,
+		mode:           spec.Mode,
+		egress:         spec.sideShape(policy.Egress),
+		ingress:        spec.sideShape(policy.Ingress),
+		guarded:        IsGuarded(spec),
+		atBoundary:     spec.atBoundary(),
+		machine:        spec.machine,
+		tracksAccepted: spec.tracksAccepted(),
+		blocksRevoked:  spec.blocksRevoked(),
+		embedded:       spec.readsEmbedded(),
+		names:          AllowsNames(spec),
+		queuesDNS:      spec.queuesDNS(),
+		closed:         spec.AnswersClosed,
+		noQueue:        spec.NoQueue,
+		watchdog:       spec.AnswersWatchdog,
+		ipv6Later:      spec.IPv6Later,
+	}
 }
 
-// shapes is the maximum number of shapes whose chains are cached. Chains for other shapes are rebuilt each time.
-const shapes = 512
+// maxShapes is the maximum number of shapes whose chains are cached. Chains for other shapes are rebuilt each time.
+const maxShapes = 512
 
-var chains struct {
+var chainCache = struct {
 	sync.Mutex
-	of map[shape][]*nft.Chain
-}
+	byShape map[shape][]*nft.Chain
+}{byShape: map[shape][]*nft.Chain{}}
 
+// chains returns the cached chains of the shape, or else the sorted result of build.
 func (s shape) chains(build func() []*nft.Chain) []*nft.Chain {
-	chains.Lock()
-	defer chains.Unlock()
-	if c, ok := chains.of[s]; ok {
+	chainCache.Lock()
+	defer chainCache.Unlock()
+	if c, ok := chainCache.byShape[s]; ok {
 		return c
 	}
 	c := nft.SortChains(build())
-	if chains.of == nil {
-		chains.of = map[shape][]*nft.Chain{}
-	}
-	if len(chains.of) < shapes {
-		chains.of[s] = c
+	if len(chainCache.byShape) < maxShapes {
+		chainCache.byShape[s] = c
 	}
 	return c
 }
@@ -225,31 +256,15 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 	for _, s := range spec.ruleFamilies() {
 		chainBuilder{Family: s, spec: spec, dir: d}.acceptedRules(c.Add)
 	}
-	local := !spec.machine && !spec.atBoundary() // the chain sees loopback traffic
 	if spec.newConnectionsOnly(d) {
 		c.Add("evaluated at SYN", TCPLater(), Accept())
 	}
 	if spec.machine {
-		c.Add("", nft.Clause{Text: "meta protocol arp", Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), Equal(0x08, 0x06)}}, Accept())
+		arp := nft.Clause{Text: "meta protocol arp", Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), Equal(0x08, 0x06)}}
+		c.Add("", arp, Accept())
 	}
 	for _, s := range spec.ruleFamilies() {
-		w := chainBuilder{Family: s, spec: spec, dir: d}
-		w.udpCacheRules(c.Add)
-		if !s.V6 && local {
-			c.Add("", OnLoopback(d == policy.Egress), Accept())
-		}
-		if d == policy.Egress && local {
-			// When a service mesh redirects a packet to its proxy, the destination is already a loopback address here,
-			// but the output interface is not lo yet.
-			c.Add("", s.loopback(), Accept())
-		}
-		if d == policy.Ingress && s.V6 || !local {
-			if d == policy.Ingress && spec.queuesDNS() { // queue later fragments too: any of them may complete a DNS response
-				c.Add("", append(s.answerFragment(), JumpTo(queueChainName))...)
-			}
-			c.Add("decided by the first fragment", s.laterFragment(), Accept())
-		}
-		c.Add("", s.IsFamily(), GoTo(w.first()))
+		chainBuilder{Family: s, spec: spec, dir: d}.dispatchRules(c.Add)
 	}
 	switch {
 	case spec.Mode != policy.Enforce && (spec.machine || spec.IPv6Later):
@@ -258,6 +273,29 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 		c.Add("", Drop())
 	}
 	return c
+}
+
+// dispatchRules add the rules of a base chain for one family. They accept cached UDP flows, loopback traffic and later
+// fragments, and send all other packets to the family's first chain.
+func (w chainBuilder) dispatchRules(add addFunc) {
+	seesLoopback := !w.spec.machine && !w.spec.atBoundary()
+	w.udpCacheRules(add)
+	if seesLoopback && !w.V6 {
+		add("", OnLoopback(w.out()), Accept())
+	}
+	if seesLoopback && w.out() {
+		// When a service mesh redirects a packet to its proxy, the destination is already a loopback address here,
+		// but the output interface is not lo yet.
+		add("", w.loopback(), Accept())
+	}
+	incoming6 := !w.out() && w.V6 // IPv6 is reassembled after the input hook
+	if incoming6 || !seesLoopback {
+		if !w.out() && w.spec.queuesDNS() { // queue later fragments too: any of them may complete a DNS response
+			add("", append(w.answerFragment(), JumpTo(queueChainName))...)
+		}
+		add("decided by the first fragment", w.laterFragment(), Accept())
+	}
+	add("", w.IsFamily(), GoTo(w.first()))
 }
 
 // newConnectionsOnly reports whether TCP segments other than SYN pass without evaluation. The namespace evaluates them

@@ -41,18 +41,25 @@ func (spec Spec) denies(d policy.Direction, v6 bool) denies {
 	if !Filters(spec, d) {
 		return 0
 	}
-	var out denies
-	l := spec.side(d).Denied
-	if l.Len() == 0 {
+	denied := spec.side(d).Denied
+	if denied.Len() == 0 {
 		return 0
 	}
-	for form, has := range map[policy.Form]denies{policy.FormPort: DeniesPort, policy.FormPeer: DeniesPeer,
-		policy.FormBlock: DeniesNets, policy.FormRange: DeniesNets, policy.FormTypes: DeniesTypes} {
-		if l.Has(v6, form) > 0 {
-			out |= has
+	var out denies
+	for form, kind := range deniesByForm {
+		if denied.Has(v6, form) > 0 {
+			out |= kind
 		}
 	}
 	return out
+}
+
+var deniesByForm = map[policy.Form]denies{
+	policy.FormPort:  DeniesPort,
+	policy.FormPeer:  DeniesPeer,
+	policy.FormBlock: DeniesNets,
+	policy.FormRange: DeniesNets,
+	policy.FormTypes: DeniesTypes,
 }
 
 // DenySets returns the deny sets of a direction for the given kinds.
@@ -72,6 +79,20 @@ type PairAt struct{ peer, Protocol, Port Field }
 // the client. See [Port] for proto.
 func (s Family) pairAt(fromPeer, fromServer bool, proto string) PairAt {
 	return PairAt{s.Addr(fromPeer), ProtocolField(), Port(fromServer, proto)}
+}
+
+// The four cases of [Family.pairAt], as the workload sees them. It is the client of sent requests and received responses.
+func (s Family) sentRequest(proto string) PairAt {
+	return PairAt{s.DstAddr(), ProtocolField(), DstPort(proto)}
+}
+func (s Family) receivedRequest(proto string) PairAt {
+	return PairAt{s.SrcAddr(), ProtocolField(), DstPort(proto)}
+}
+func (s Family) sentResponse(proto string) PairAt {
+	return PairAt{s.DstAddr(), ProtocolField(), SrcPort(proto)}
+}
+func (s Family) receivedResponse(proto string) PairAt {
+	return PairAt{s.SrcAddr(), ProtocolField(), SrcPort(proto)}
 }
 
 func (s Family) pair(at PairAt) Lookup { return s.Key(at.peer, at.Protocol, at.Port) }
@@ -100,7 +121,7 @@ func (s Family) notDeniedICMP(spec Spec, d policy.Direction, fromPeer bool) []nf
 	n := d.String() + s.Digit()
 	var out []nft.Clause
 	if has&DeniesNets != 0 {
-		out = append(out, s.Key(s.Addr(fromPeer), ProtocolField(), Port(false, "th")).NotIn(n+denyNetsSuffix))
+		out = append(out, s.Key(s.Addr(fromPeer), ProtocolField(), DstPort("th")).NotIn(n+denyNetsSuffix))
 	}
 	if has&DeniesPeer != 0 {
 		out = append(out, s.Key(s.Addr(fromPeer)).NotIn(n+denyPeerSuffix))
@@ -132,13 +153,15 @@ func (s Family) wideICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.C
 	if !Isolates(spec, d) {
 		return [][]nft.Clause{notDenied}
 	}
-	out := append(s.anyPort(spec, d, s.Addr(fromPeer), notDenied), s.ranges(spec, d, s.pairAt(fromPeer, false, "th"), notDenied)...)
+	at := s.pairAt(fromPeer, false, "th")
+	out := append(s.anyPort(spec, d, at.peer, notDenied), s.ranges(spec, d, at, notDenied)...)
 	if d == policy.Egress && AllowsNames(spec) {
 		out = append(s.wideNamesICMP(spec, fromPeer), out...)
 	}
 	return out
 }
 
+// typesICMP returns the rules that match the permissions of a direction for specific ICMP types.
 func (s Family) typesICMP(spec Spec, d policy.Direction, fromPeer bool) [][]nft.Clause {
 	if !Isolates(spec, d) {
 		return nil

@@ -19,45 +19,49 @@ type interval struct {
 	portLo, portHi   uint16
 }
 
+func (b interval) protocols() (lo, hi int) { return int(b.protoLo), int(b.protoHi) }
+
+func (b interval) ports() (lo, hi int) { return int(b.portLo), int(b.portHi) }
+
 // disjoint returns non-overlapping intervals with the same coverage. The kernel rejects overlapping elements, or
 // accepts them and then cannot delete them. Wider intervals absorb narrower ones, so the size of the result depends on
 // the number of blocks and not on their nesting.
 //
 // Each interval must cover either every port or a single protocol.
 func disjoint(intervals []interval) []interval {
-	var every []span
-	var full []interval // every port of some protocols
-	byProto := map[uint8][]interval{}
+	var everything []span               // every protocol and port
+	var allPorts []interval             // every port of some protocols
+	somePorts := map[uint8][]interval{} // by protocol
 	for _, b := range intervals {
 		switch {
 		case b.portLo != 0 || b.portHi != 65535:
-			byProto[b.protoLo] = append(byProto[b.protoLo], b)
+			somePorts[b.protoLo] = append(somePorts[b.protoLo], b)
 		case b.protoLo == 0 && b.protoHi == 255:
-			every = append(every, b.span)
+			everything = append(everything, b.span)
 		default:
-			full = append(full, b)
+			allPorts = append(allPorts, b)
 		}
 	}
-	every = union(every)
+	everything = union(everything)
 	var out []interval
-	for _, s := range every {
+	for _, s := range everything {
 		out = append(out, interval{s, 0, 255, 0, 65535})
 	}
-	protocols := segments(full, func(b interval) (int, int) { return int(b.protoLo), int(b.protoHi) })
+	protocols := segments(allPorts, interval.protocols)
 	for _, seg := range protocols {
-		for _, s := range subtract(seg.spans, every) {
+		for _, s := range subtract(seg.spans, everything) {
 			out = append(out, interval{s, uint8(seg.lo), uint8(seg.hi), 0, 65535})
 		}
 	}
-	for proto, list := range byProto {
-		taken := every
+	for proto, list := range somePorts {
+		covered := everything // the addresses that already have all ports of this protocol
 		for _, seg := range protocols {
 			if seg.lo <= int(proto) && int(proto) <= seg.hi {
-				taken = union(slices.Concat(taken, seg.spans))
+				covered = union(slices.Concat(covered, seg.spans))
 			}
 		}
-		for _, seg := range segments(list, func(b interval) (int, int) { return int(b.portLo), int(b.portHi) }) {
-			for _, s := range subtract(seg.spans, taken) {
+		for _, seg := range segments(list, interval.ports) {
+			for _, s := range subtract(seg.spans, covered) {
 				out = append(out, interval{s, proto, proto, uint16(seg.lo), uint16(seg.hi)})
 			}
 		}
@@ -91,7 +95,10 @@ func segments(intervals []interval, bounds func(interval) (lo, hi int)) []segmen
 	for i := 0; i+1 < len(cuts); i++ {
 		from := cuts[i]
 		to := cuts[i+1] - 1
-		active = slices.DeleteFunc(active, func(b interval) bool { _, hi := bounds(b); return hi < from })
+		active = slices.DeleteFunc(active, func(b interval) bool {
+			_, hi := bounds(b)
+			return hi < from
+		})
 		for len(intervals) > 0 {
 			if lo, _ := bounds(intervals[0]); lo > from {
 				break
@@ -122,19 +129,21 @@ func union(spans []span) []span {
 	slices.SortFunc(spans, func(a, b span) int { return a.lo.Compare(b.lo) })
 	out := spans[:0]
 	for _, s := range spans {
-		if n := len(out); n > 0 {
-			last := &out[n-1]
-			// Next is invalid for the highest address.
-			if next := last.hi.Next(); !next.IsValid() || s.lo.Compare(next) <= 0 {
-				if s.hi.Compare(last.hi) > 0 {
-					last.hi = s.hi
-				}
-				continue
-			}
+		if len(out) == 0 || !out[len(out)-1].reaches(s.lo) {
+			out = append(out, s)
+			continue
 		}
-		out = append(out, s)
+		if last := &out[len(out)-1]; s.hi.Compare(last.hi) > 0 {
+			last.hi = s.hi
+		}
 	}
 	return out
+}
+
+// reaches reports whether no address lies between the end of the span and a.
+func (s span) reaches(a netip.Addr) bool {
+	next := s.hi.Next() // invalid for the highest address
+	return !next.IsValid() || a.Compare(next) <= 0
 }
 
 // subtract returns the parts of a that are not in b. Both must be results of union.
@@ -144,7 +153,7 @@ func subtract(a, b []span) []span {
 		for len(b) > 0 && b[0].hi.Compare(s.lo) < 0 {
 			b = b[1:]
 		}
-		rest := true
+		hasRemainder := true
 		for _, t := range b {
 			if t.lo.Compare(s.hi) > 0 {
 				break
@@ -153,12 +162,12 @@ func subtract(a, b []span) []span {
 				out = append(out, span{s.lo, t.lo.Prev()})
 			}
 			if t.hi.Compare(s.hi) >= 0 {
-				rest = false
+				hasRemainder = false
 				break
 			}
 			s.lo = t.hi.Next()
 		}
-		if rest {
+		if hasRemainder {
 			out = append(out, s)
 		}
 	}

@@ -28,7 +28,8 @@ const (
 // queuesDNS reports whether DNS responses are queued. If policy has DNS names they are queued in every mode, so that the
 // addresses are already known when the mode changes.
 func (spec Spec) queuesDNS() bool {
-	return len(spec.Sides.Egress.Names) > 0 && len(spec.Resolvers)+len(spec.HostResolvers) > 0 && !spec.NoQueue
+	hasResolvers := len(spec.Resolvers)+len(spec.HostResolvers) > 0
+	return len(spec.Sides.Egress.Names) > 0 && hasResolvers && !spec.NoQueue
 }
 
 // Hears reports whether DNS responses are read, from the queue or from the guards' log.
@@ -37,7 +38,11 @@ func (spec Spec) Hears() bool { return spec.queuesDNS() || spec.HearsOnly() }
 // HearsOnly reports whether DNS responses are read from the guards' log without being delayed.
 func (spec Spec) HearsOnly() bool {
 	wanted := spec.Hear || len(spec.Sides.Egress.Names) > 0
-	return wanted && !spec.queuesDNS() && (len(spec.Resolvers) > 0 && IsGuarded(spec) || len(spec.HostResolvers) > 0)
+	if !wanted || spec.queuesDNS() {
+		return false
+	}
+	loggedByGuards := len(spec.Resolvers) > 0 && IsGuarded(spec)
+	return loggedByGuards || len(spec.HostResolvers) > 0
 }
 
 // answersChain queues the responses of the workload's resolvers. A packet that returns from the queue is accepted, so
@@ -48,33 +53,44 @@ func answersChain(spec Spec) *nft.Chain {
 	c.Add("", OnLoopback(false), Accept())
 	wait := GoTo(queueChainName)
 	for _, s := range spec.ruleFamilies() {
-		from := s.Key(s.Addr(true)).In("resolvers" + s.Digit())
-		request := s.Key(s.Addr(true), Port(true, "udp"), Port(false, "udp"))
+		from := s.Key(s.SrcAddr()).In("resolvers" + s.Digit())
+		request := s.Key(s.SrcAddr(), SrcPort("udp"), DstPort("udp"))
 		clients := "clients" + s.Digit()
 		c.Add("", udp(), request.In(clients), from, wait)
 		c.Add("", udp(), request.In(SpillPrefix+clients), from, wait)
-		c.Add("", udp(), portKey(Port(false, "udp")).In(nftnames.PortsPrefix+clients), from, wait)
+		c.Add("", udp(), portKey(DstPort("udp")).In(nftnames.PortsPrefix+clients), from, wait)
 		if spec.newConnectionsOnly(policy.Ingress) {
 			c.Add("", TCPLater(), from, wait)
 		} else {
-			addEach(s.exact(spec, policy.Egress, s.pairAt(true, true, "tcp"), TCPLater(), from), wait, c.Add)
+			addEach(s.exact(spec, policy.Egress, s.receivedResponse("tcp"), TCPLater(), from), wait, c.Add)
 		}
 	}
 	return c
 }
 
 // fromPort53 matches the source port 53 without checking the protocol.
-func fromPort53() nft.Clause {
-	return nft.Clause{Text: "th sport 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Equal(0, 53)}}
+func fromPort53() nft.Clause { return sourcePort53("th") }
+
+// sourcePort53 matches the source port 53. See [Port] for proto.
+func sourcePort53(proto string) nft.Clause {
+	return nft.Clause{
+		Text:  proto + " sport 53",
+		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Equal(0, 53)},
+	}
 }
 
 // Queue passes a packet to the daemon. Without a reader the packet is accepted, or dropped if AnswersClosed is set.
 func Queue(spec Spec) nft.Clause {
 	if spec.AnswersClosed {
-		return nft.Clause{Text: fmt.Sprintf("queue to %d", AnswerQueue), Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1}}}
+		return nft.Clause{
+			Text:  fmt.Sprintf("queue to %d", AnswerQueue),
+			Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1}},
+		}
 	}
-	return nft.Clause{Text: fmt.Sprintf("queue flags bypass to %d", AnswerQueue),
-		Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1, Flag: expr.QueueFlagBypass}}}
+	return nft.Clause{
+		Text:  fmt.Sprintf("queue flags bypass to %d", AnswerQueue),
+		Exprs: []expr.Any{&expr.Queue{Num: AnswerQueue, Total: 1, Flag: expr.QueueFlagBypass}},
+	}
 }
 
 // answerLogChain logs DNS responses on their way to the workload, at a point where the container cannot forge them. The
@@ -82,10 +98,9 @@ func Queue(spec Spec) nft.Clause {
 func (g guard) answerLogChain() *nft.Chain {
 	c := &nft.Chain{Name: "answers", Records: true}
 	for _, s := range g.ruleFamilies() {
-		from := s.Key(s.Addr(true)).In("resolvers" + s.Digit())
+		from := s.Key(s.SrcAddr()).In("resolvers" + s.Digit())
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
-			name := nft.ProtocolNames[int(p)]
-			sport := nft.Clause{Text: name + " sport 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Equal(0, 53)}}
+			sport := sourcePort53(nft.ProtocolNames[int(p)])
 			c.Add("", L4(p, ""), sport, from, g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc)))
 		}
 	}
@@ -101,7 +116,7 @@ func (g guard) answerFragmentRules(c *nft.Chain) {
 
 // answerFragment matches a later fragment that may belong to a DNS response.
 func (s Family) answerFragment() []nft.Clause {
-	return []nft.Clause{IsL4(identity.UDP), s.laterFragment(), s.Key(s.Addr(true)).In("resolvers" + s.Digit())}
+	return []nft.Clause{IsL4(identity.UDP), s.laterFragment(), s.Key(s.SrcAddr()).In("resolvers" + s.Digit())}
 }
 
 func (spec Spec) answerLimit() nft.Clause {
@@ -139,7 +154,14 @@ func watchdogSets() []*nft.Set {
 	const size = 64 // there are two keys, but expired elements count until they are collected
 	k := nft.Key{nft.InetProto}
 	return []*nft.Set{
-		{Name: PendingSet, Key: k, Dynamic: true, Size: size, Timeout: NameForever, Comment: "the daemon has not confirmed the last DNS answers"},
+		{
+			Name:    PendingSet,
+			Key:     k,
+			Dynamic: true,
+			Size:    size,
+			Timeout: NameForever,
+			Comment: "the daemon has not confirmed the last DNS answers",
+		},
 		{Name: timerSet, Key: k, Dynamic: true, Size: size, Timeout: watchdogTime, Comment: "DNS answers wait for the daemon"},
 	}
 }
@@ -173,8 +195,9 @@ func (spec Spec) readsEmbedded() bool { return len(spec.HostResolvers) > 0 && sp
 
 // jumpToEmbedded adds the rule that sends the responses of [EmbeddedResolver] from the input chain to embeddedChain.
 func (spec Spec) jumpToEmbedded(input *nft.Chain) {
-	if s := (Family{}); spec.readsEmbedded() {
-		from := s.Key(s.Addr(true)).Is(EmbeddedResolver.String(), EmbeddedResolver.AsSlice())
+	if spec.readsEmbedded() {
+		s := Family{V6: false}
+		from := s.Key(s.SrcAddr()).Is(EmbeddedResolver.String(), EmbeddedResolver.AsSlice())
 		input.Add("", OnLoopback(false), from, fromPort53(), JumpTo(embeddedChainName))
 	}
 }

@@ -33,9 +33,12 @@ func AllowsNames(spec Spec) bool {
 	return Isolates(spec, policy.Egress) && len(spec.Sides.Egress.Names) > 0
 }
 
+// nameSet returns the name of a family's DNS name set for exact keys, which is the prefix of the other three.
+func (s Family) nameSet() string { return policy.Egress.String() + s.Digit() + NamesSuffix }
+
 // nameSets returns the empty DNS name sets of a family.
 func (s Family) nameSets() []*nft.Set {
-	sets := s.entrySets(policy.Egress.String()+s.Digit()+NamesSuffix, nil)
+	sets := s.entrySets(s.nameSet(), nil)
 	for _, set := range sets {
 		set.Source = nil
 		set.Size = namesSize
@@ -47,7 +50,7 @@ func (s Family) nameSets() []*nft.Set {
 
 // wideNames returns the rules that [Family.wide] adds for permissions by DNS name.
 func (s Family) wideNames(at PairAt, notDenied []nft.Clause) [][]nft.Clause {
-	n := policy.Egress.String() + s.Digit() + NamesSuffix
+	n := s.nameSet()
 	return [][]nft.Clause{
 		append([]nft.Clause{s.pair(at).In(n)}, notDenied...),
 		append([]nft.Clause{s.Key(at.peer).In(n + "_any")}, notDenied...),
@@ -57,11 +60,11 @@ func (s Family) wideNames(at PairAt, notDenied []nft.Clause) [][]nft.Clause {
 
 // wideNamesICMP is like wideNames, for ICMP messages.
 func (s Family) wideNamesICMP(spec Spec, fromPeer bool) [][]nft.Clause {
-	n := policy.Egress.String() + s.Digit() + NamesSuffix
+	n := s.nameSet()
 	notDenied := s.notDeniedICMP(spec, policy.Egress, fromPeer)
 	return [][]nft.Clause{
 		append([]nft.Clause{s.Key(s.Addr(fromPeer)).In(n + "_any")}, notDenied...),
-		append([]nft.Clause{s.Key(s.Addr(fromPeer), ProtocolField(), Port(false, "th")).In(n + "_nets")}, notDenied...),
+		append([]nft.Clause{s.Key(s.Addr(fromPeer), ProtocolField(), DstPort("th")).In(n + "_nets")}, notDenied...),
 	}
 }
 
@@ -69,7 +72,7 @@ func (s Family) wideNamesICMP(spec Spec, fromPeer bool) [][]nft.Clause {
 func NameElements(a netip.Addr, entries []policy.Entry) map[string][]nft.Element {
 	s := Family{V6: a.Is6()}
 	out := map[string][]nft.Element{}
-	for _, set := range s.entrySets(policy.Egress.String()+s.Digit()+NamesSuffix, &Entries{List: policy.ListOf(entries...)}) {
+	for _, set := range s.entrySets(s.nameSet(), &Entries{List: policy.ListOf(entries...)}) {
 		if list := set.Elements(); len(list) > 0 {
 			out[set.Name] = list
 		}

@@ -33,54 +33,70 @@ func (s Family) fragments() *nft.Set {
 	if s.V6 {
 		k = nft.Key{nft.IPv6Addr, nft.FragmentID}
 	}
-	return &nft.Set{Name: "pieces" + s.Digit(), Key: k, Dynamic: true, Size: fragmentsSize, Timeout: FragmentsTime,
-		Comment: "peer . packet: later fragments may follow"}
+	return &nft.Set{
+		Name:    "pieces" + s.Digit(),
+		Key:     k,
+		Dynamic: true,
+		Size:    fragmentsSize,
+		Timeout: FragmentsTime,
+		Comment: "peer . packet: later fragments may follow",
+	}
 }
 
 // fragmentPeers returns the fallback for a full set of fragments. It records only the peer of each packet.
 func (s Family) fragmentPeers() *nft.Set {
-	return &nft.Set{Name: SpillPrefix + "pieces" + s.Digit(), Key: nft.Key{s.AddrPart()}, Dynamic: true, Size: spillSize, Timeout: FragmentsTime,
-		Comment: "peers of packets that did not fit in pieces" + s.Digit()}
+	return &nft.Set{
+		Name:    SpillPrefix + "pieces" + s.Digit(),
+		Key:     nft.Key{s.AddrPart()},
+		Dynamic: true,
+		Size:    spillSize,
+		Timeout: FragmentsTime,
+		Comment: "peers of packets that did not fit in pieces" + s.Digit(),
+	}
 }
 
 // packet returns the key that the fragments of one packet share.
 func (s Family) packet() Lookup {
 	s.familyKnown = false // with a known family, nft would not print the name of the identification field
 	if s.V6 {
-		return s.Key(s.Addr(false), fragmentField("frag id", 4, 4))
+		return s.Key(s.DstAddr(), fragmentField("frag id", 4, 4))
 	}
-	return s.Key(s.Addr(false), ProtocolField(), packetField("ip id", expr.PayloadBaseNetworkHeader, 4, 2))
+	return s.Key(s.DstAddr(), ProtocolField(), packetField("ip id", expr.PayloadBaseNetworkHeader, 4, 2))
 }
 
 // fragmentField is a field of IPv6's fragment header.
 func fragmentField(text string, offset, length uint32) Field {
-	return Field{text, 4, func(r uint32) expr.Any {
+	loadField := func(r uint32) expr.Any {
 		return &expr.Exthdr{DestRegister: r, Type: unix.IPPROTO_FRAGMENT, Offset: offset, Len: length, Op: expr.ExthdrOpIpv6}
-	}}
+	}
+	return Field{Text: text, Size: 4, Load: loadField}
 }
 
 // inFragments matches every IPv4 fragment. It omits the family check because every frame is tested; see [Family.known].
 func inFragments() nft.Clause {
-	return nft.Clause{Text: "@nh,48,16 & 0x3fff != 0x0", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
-		Mask(0x3f, 0xff), Unequal(0, 0)}}
+	return nft.Clause{
+		Text:  "@nh,48,16 & 0x3fff != 0x0",
+		Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2), Mask(0x3f, 0xff), Unequal(0, 0)},
+	}
 }
 
 // laterFragment matches the fragments after the first, which carry no transport header.
 func (s Family) laterFragment() nft.Clause {
 	if s.V6 {
-		return nft.Clause{Text: "frag frag-off != 0", Exprs: []expr.Any{
-			fragmentField("", 2, 2).Load(1),
-			Mask(0xff, 0xf8), Unequal(0, 0)}}
+		return nft.Clause{
+			Text:  "frag frag-off != 0",
+			Exprs: []expr.Any{fragmentField("", 2, 2).Load(1), Mask(0xff, 0xf8), Unequal(0, 0)},
+		}
 	}
-	return nft.Clause{Text: "ip frag-off & 8191 != 0", Exprs: append(s.family("").Exprs,
-		payload(expr.PayloadBaseNetworkHeader, 6, 2),
-		Mask(0x1f, 0xff), Unequal(0, 0))}
+	return nft.Clause{
+		Text:  "ip frag-off & 8191 != 0",
+		Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 6, 2), Mask(0x1f, 0xff), Unequal(0, 0)),
+	}
 }
 
 // moreFragments matches all IPv6 fragments except the last of each packet.
 func moreFragments() nft.Clause {
-	return nft.Clause{Text: "frag more-fragments 1", Exprs: []expr.Any{fragmentField("", 3, 1).Load(1),
-		Mask(1), Equal(1)}}
+	return nft.Clause{Text: "frag more-fragments 1", Exprs: []expr.Any{fragmentField("", 3, 1).Load(1), Mask(1), Equal(1)}}
 }
 
 // fragmentChains returns the chains that filter outgoing fragments. First fragments are evaluated like whole packets
@@ -92,7 +108,7 @@ func (g guard) fragmentChains(s Family) []*nft.Chain {
 	first := &nft.Chain{Name: name + "_first"}
 	filter.Add("", s.laterFragment(), s.packet().In(name), Accept())
 	family := Family{V6: s.V6, Netdev: s.Netdev}
-	peer := family.Key(family.Addr(false))
+	peer := family.Key(family.DstAddr())
 	filter.Add("", s.laterFragment(), peer.In(SpillPrefix+name), Accept())
 	filter.Add("", s.laterFragment(), GoTo("raw"))
 	g.pairRules(s, filter, GoTo(first.Name))
@@ -109,8 +125,13 @@ func (g guard) fragmentChains(s Family) []*nft.Chain {
 // fragment header directly follows the IPv6 header. An earlier clause must have matched the family.
 func (s Family) noLaterFragment() nft.Clause {
 	if s.V6 {
-		return nft.Clause{Text: "ip6 nexthdr != ipv6-frag", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), Unequal(unix.IPPROTO_FRAGMENT)}}
+		return nft.Clause{
+			Text:  "ip6 nexthdr != ipv6-frag",
+			Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), Unequal(unix.IPPROTO_FRAGMENT)},
+		}
 	}
-	return nft.Clause{Text: "ip frag-off & 8191 == 0", Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2),
-		Mask(0x1f, 0xff), Equal(0, 0)}}
+	return nft.Clause{
+		Text:  "ip frag-off & 8191 == 0",
+		Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 2), Mask(0x1f, 0xff), Equal(0, 0)},
+	}
 }

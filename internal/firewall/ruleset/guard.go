@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/google/nftables/expr"
+	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
@@ -33,14 +34,18 @@ const guardLogs = 10
 type guard struct {
 	spec   Spec
 	ifc    Interface
-	inside bool
+	inside bool // the table is in the workload's namespace
 }
 
 // guardTable returns the guard of one interface.
 func guardTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
-	g := guard{spec, ifc, ifc.Host == ""}
-	t := &nft.Table{Place: nft.AtNode, Family: GuardFamily(ifc), Name: nftnames.GuardPrefix + ifc.Host,
-		Counters: []string{nftnames.CounterLate, nftnames.CounterRaw, nftnames.CounterSpoofed}}
+	g := guard{spec: spec, ifc: ifc, inside: ifc.Host == ""}
+	t := &nft.Table{
+		Place:    nft.AtNode,
+		Family:   GuardFamily(ifc),
+		Name:     nftnames.GuardPrefix + ifc.Host,
+		Counters: []string{nftnames.CounterLate, nftnames.CounterRaw, nftnames.CounterSpoofed},
+	}
 	if g.inside {
 		t.Place = nft.InWorkload
 		t.Name = nftnames.GuardPrefix + ifc.Name
@@ -105,7 +110,8 @@ func (g guard) policyChains() []*nft.Chain {
 		out := []*nft.Chain{rawChain()}
 		for _, s := range g.ruleFamilies() {
 			s = s.known() // only one family reaches each of these chains
-			out = append(out, g.pairChain(s), g.messageChain(s), g.quotedChain(s), g.servedChain(s), g.rememberChain(s), g.pingedChain(s))
+			out = append(out, g.pairChain(s), g.messageChain(s), g.quotedChain(s))
+			out = append(out, g.servedChain(s), g.rememberChain(s), g.pingedChain(s))
 			out = append(out, g.fallback(s, "pair"+s.Digit(), Accept()).chains()...)
 			out = append(out, g.fragmentChains(s)...)
 			if g.widePeersAreSingle(s) {
@@ -127,7 +133,7 @@ func (g guard) hook(sent bool) *nft.Hook {
 	h := g.ifc.hook(sent)
 	if g.inside {
 		h.Device = g.ifc.Name
-		h.Number = nft.HookIngress + nft.HookEgress - h.Number
+		h.Number = nft.HookIngress + nft.HookEgress - h.Number // the opposite hook
 	}
 	return h
 }
@@ -167,25 +173,25 @@ func (g guard) senderChain() *nft.Chain {
 	}
 	g.tagRules(c.Add)
 	// Nearly every frame is an IP packet from the workload's address, so these short rules come first.
-	for _, a := range g.senders(false) {
-		c.Add(g.from(a), g.ownFrame(0x0800, a), next)
+	for _, a := range g.senders(ipv4) {
+		c.Add(g.from(a), g.ownFrame(unix.ETH_P_IP, a), next)
 	}
 	if g.spec.IPv6Later {
-		ipv6 := g.etherType(0x86dd)
-		ipv6.Text = cmp.Or(ipv6.Text, "ether type ip6")
+		isIPv6 := g.etherType(unix.ETH_P_IPV6)
+		isIPv6.Text = cmp.Or(isIPv6.Text, "ether type ip6")
 		verdict := Drop()
 		if g.spec.foreignAction() == passForeign {
 			verdict = Accept()
 		}
-		c.Add("IPv6 rules follow later", ipv6, verdict)
+		c.Add("IPv6 rules follow later", isIPv6, verdict)
 	} else {
-		for _, a := range g.senders(true) {
-			c.Add(g.from(a), g.ownFrame(0x86dd, a), GoTo("sent6"))
+		for _, a := range g.senders(ipv6) {
+			c.Add(g.from(a), g.ownFrame(unix.ETH_P_IPV6, a), GoTo("sent6"))
 		}
 	}
 	c.Add("", g.otherMAC(), GoTo("spoof"))
-	for _, a := range g.senders(false) {
-		c.Add("", g.etherType(0x0806), arpFrom(g.ifc.MAC, a), Accept())
+	for _, a := range g.senders(ipv4) {
+		c.Add("", g.etherType(unix.ETH_P_ARP), arpFrom(g.ifc.MAC, a), Accept())
 	}
 	g.addressingRules(c.Add)
 	if !g.spec.IPv6Later {
@@ -199,13 +205,15 @@ func (g guard) senderChain() *nft.Chain {
 // unaddressedRules accept the IPv6 packets that are sent before an address is assigned.
 func (g guard) unaddressedRules(add addFunc) {
 	s := Family{V6: true, Netdev: true}
+	isIPv6 := g.etherType(unix.ETH_P_IPV6)
 	unspecified := saddrIs(netip.IPv6Unspecified())
-	for _, a := range g.addrs(true) {
-		add("duplicate address detection", g.etherType(0x86dd), unspecified, s.ICMPType(neighbourSolicit, neighbourSolicit), ndTarget(a), s.toMulticast(), Accept())
+	solicitation := s.ICMPType(neighbourSolicit, neighbourSolicit)
+	for _, a := range g.addrs(ipv6) {
+		add("duplicate address detection", isIPv6, unspecified, solicitation, ndTarget(a), s.toMulticast(), Accept())
 	}
-	add("", g.etherType(0x86dd), unspecified, s.ICMPType(mldReport, mldReport), s.toMulticast(), Accept())
-	add("", g.etherType(0x86dd), unspecified, s.ICMPType(mld2Report, mld2Report), s.toMulticast(), Accept())
-	g.duplicateAddressRules(add, g.etherType(0x86dd), unspecified, s.ICMPType(neighbourSolicit, neighbourSolicit), s.toMulticast())
+	add("", isIPv6, unspecified, s.ICMPType(mldReport, mldReport), s.toMulticast(), Accept())
+	add("", isIPv6, unspecified, s.ICMPType(mld2Report, mld2Report), s.toMulticast(), Accept())
+	g.duplicateAddressRules(add, isIPv6, unspecified, solicitation, s.toMulticast())
 }
 
 // otherMAC matches frames whose sender is not the interface's own MAC.
@@ -222,16 +230,19 @@ func isEthernet() []expr.Any { return []expr.Any{load(expr.MetaKeyIIFTYPE), Equa
 
 // hexText formats the comparison of an unnamed field as nft does.
 func hexText(field string, value []byte) string {
-	return field + " 0x" + cmp.Or(strings.TrimLeft(hex.EncodeToString(value), "0"), "0")
+	digits := strings.TrimLeft(hex.EncodeToString(value), "0")
+	return field + " 0x" + cmp.Or(digits, "0")
 }
 
 // etherType matches the EtherType in the frame itself. The kernel's protocol field would hide a VLAN tag, and a raw
 // socket can set it to a different value.
 func (g guard) etherType(n uint16) nft.Clause {
-	typ := []expr.Any{payload(expr.PayloadBaseLLHeader, 12, 2), Equal(byte(n>>8), byte(n))}
+	typ := []expr.Any{payload(expr.PayloadBaseLLHeader, 12, 2), equal16(n)}
 	if g.inside {
-		return nft.Clause{Text: fmt.Sprintf("@ll,96,16 %#x", n),
-			Exprs: append(typ, load(expr.MetaKeyPROTOCOL), Equal(byte(n>>8), byte(n)))}
+		return nft.Clause{
+			Text:  fmt.Sprintf("@ll,96,16 %#x", n),
+			Exprs: append(typ, load(expr.MetaKeyPROTOCOL), equal16(n)),
+		}
 	}
 	return nft.Clause{Text: "", Exprs: append(isEthernet(), typ...)}
 }
@@ -249,7 +260,10 @@ func (g guard) from(a netip.Addr) string {
 // EtherType are adjacent, so one load reads both. See also etherType.
 func (g guard) ownFrame(n uint16, a netip.Addr) nft.Clause {
 	want := append(slices.Clone([]byte(g.ifc.MAC)), byte(n>>8), byte(n))
-	c := nft.Clause{Text: hexText("@ll,48,64", want), Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 8), Equal(want...)}}
+	c := nft.Clause{
+		Text:  hexText("@ll,48,64", want),
+		Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 8), Equal(want...)},
+	}
 	from := saddrIs(a)
 	if g.ifc.Detour == ToBridge {
 		// In the bridge family, nft knows the Ethernet header and omits the implied type.
@@ -257,27 +271,35 @@ func (g guard) ownFrame(n uint16, a netip.Addr) nft.Clause {
 	}
 	if g.inside {
 		// A raw socket can declare one protocol to the kernel and write another into the frame.
-		c.Exprs = append(c.Exprs, load(expr.MetaKeyPROTOCOL), Equal(byte(n>>8), byte(n)))
+		c.Exprs = append(c.Exprs, load(expr.MetaKeyPROTOCOL), equal16(n))
 	} else {
 		// Without a separate match of the protocol, nft prints the address by its offset; see [Family.known].
 		s := Family{V6: a.Is6()}
-		from.Text = hexText(s.known().Addr(true).Text, a.AsSlice())
+		from.Text = hexText(s.known().SrcAddr().Text, a.AsSlice())
 	}
 	return nft.Clause{Text: c.Text + " " + from.Text, Exprs: append(c.Exprs, from.Exprs...)}
 }
 
 // saddrIs matches one source address. The family must have been matched before.
 func saddrIs(a netip.Addr) nft.Clause {
-	saddr := Family{V6: !a.Is4()}.Addr(true)
+	saddr := Family{V6: !a.Is4()}.SrcAddr()
 	return nft.Clause{Text: saddr.Text + " " + a.String(), Exprs: []expr.Any{saddr.Load(1), Equal(a.AsSlice()...)}}
 }
 
 // arpFrom matches ARP for IPv4 on Ethernet (RFC 826) whose sender is the workload.
 func arpFrom(mac net.HardwareAddr, a netip.Addr) nft.Clause {
 	at := func(offset, length uint32) expr.Any { return payload(expr.PayloadBaseNetworkHeader, offset, length) }
-	return nft.Clause{Text: "arp htype 1 arp ptype ip arp hlen 6 arp plen 4 arp saddr ether " + mac.String() + " arp saddr ip " + a.String(),
-		Exprs: []expr.Any{at(0, 2), Equal(0, 1), at(2, 2), Equal(8, 0), at(4, 1), Equal(6), at(5, 1), Equal(4),
-			at(8, 6), Equal(mac...), at(14, 4), Equal(a.AsSlice()...)}}
+	return nft.Clause{
+		Text: "arp htype 1 arp ptype ip arp hlen 6 arp plen 4 arp saddr ether " + mac.String() + " arp saddr ip " + a.String(),
+		Exprs: []expr.Any{
+			at(0, 2), Equal(0, 1), // htype
+			at(2, 2), Equal(8, 0), // ptype
+			at(4, 1), Equal(6), // hlen
+			at(5, 1), Equal(4), // plen
+			at(8, 6), Equal(mac...), // saddr ether
+			at(14, 4), Equal(a.AsSlice()...), // saddr ip
+		},
+	}
 }
 
 // rawChain returns the chain that logs and drops the frames that bypassed the rules in the namespace. TCP resets are

@@ -19,21 +19,24 @@ import (
 // unaddressedRules for IPv6.
 func (g guard) addressingRules(add addFunc) {
 	unspecified := netip.IPv4Unspecified()
-	for _, a := range g.addrs(false) {
-		add("ARP probe", g.etherType(0x0806), arpFrom(g.ifc.MAC, unspecified), arpTarget(a), Accept())
+	for _, a := range g.addrs(ipv4) {
+		add("ARP probe", g.etherType(unix.ETH_P_ARP), arpFrom(g.ifc.MAC, unspecified), arpTarget(a), Accept())
 	}
-	add("DHCP", g.etherType(0x0800), saddrIs(unspecified), toDHCP(false), Accept())
+	add("DHCP", g.etherType(unix.ETH_P_IP), saddrIs(unspecified), toDHCP(ipv4), Accept())
 }
 
 // arpTarget matches the target address of an ARP packet.
 func arpTarget(a netip.Addr) nft.Clause {
-	return nft.Clause{Text: "arp daddr ip " + a.String(), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 24, 4), Equal(a.AsSlice()...)}}
+	return nft.Clause{
+		Text:  "arp daddr ip " + a.String(),
+		Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 24, 4), Equal(a.AsSlice()...)},
+	}
 }
 
 // renewalRules accept the DHCP broadcasts that a client sends if its server does not respond to a renewal.
 func renewalRules(add addFunc) {
-	add("DHCP", Family{Netdev: true}.family(""), toDHCP(false), Accept())
-	add("DHCPv6", Family{V6: true, Netdev: true}.family(""), toDHCP(true), Accept())
+	add("DHCP", Family{Netdev: true}.family(""), toDHCP(ipv4), Accept())
+	add("DHCPv6", Family{V6: true, Netdev: true}.family(""), toDHCP(ipv6), Accept())
 }
 
 // toDHCP matches a client's message to all servers on its network.
@@ -46,10 +49,16 @@ func toDHCP(v6 bool) nft.Clause {
 		client = 546
 		server = 547
 	}
-	daddr := Family{V6: v6}.Addr(false)
-	return nft.Clause{Text: fmt.Sprintf("%s %s udp sport %d udp dport %d", daddr.Text, to, client, server), Exprs: []expr.Any{
-		daddr.Load(1), Equal(to.AsSlice()...), load(expr.MetaKeyL4PROTO), Equal(byte(identity.UDP)),
-		Port(true, "udp").Load(1), Equal(byte(client>>8), byte(client)), Port(false, "udp").Load(1), Equal(byte(server>>8), byte(server))}}
+	daddr := Family{V6: v6}.DstAddr()
+	return nft.Clause{
+		Text: fmt.Sprintf("%s %s udp sport %d udp dport %d", daddr.Text, to, client, server),
+		Exprs: []expr.Any{
+			daddr.Load(1), Equal(to.AsSlice()...),
+			load(expr.MetaKeyL4PROTO), Equal(byte(identity.UDP)),
+			SrcPort("udp").Load(1), equal16(client),
+			DstPort("udp").Load(1), equal16(server),
+		},
+	}
 }
 
 // OverlooksTags reports whether the kernel skips a VLAN tag if one load covers both the source MAC and the EtherType,
@@ -60,10 +69,10 @@ var OverlooksTags = sync.OnceValue(func() bool {
 })
 
 func releaseOverlooksTags(release string) bool {
-	patch, of65 := strings.CutPrefix(release, "6.5.")
+	patch, is65 := strings.CutPrefix(release, "6.5.")
 	n := 0
 	_, err := fmt.Sscanf(patch, "%d", &n)
-	return of65 && err == nil && n <= 6
+	return is65 && err == nil && n <= 6
 }
 
 // tagRules catch tagged frames on kernels where ownFrame would match them.
@@ -71,8 +80,8 @@ func (g guard) tagRules(add addFunc) {
 	if !OverlooksTags() {
 		return
 	}
-	add("VLAN tag", g.etherType(0x8100), GoTo("spoof"))
-	add("VLAN tag", g.etherType(0x88a8), GoTo("spoof"))
+	add("VLAN tag", g.etherType(unix.ETH_P_8021Q), GoTo("spoof"))
+	add("VLAN tag", g.etherType(unix.ETH_P_8021AD), GoTo("spoof"))
 }
 
 // grantedSet returns the set of additional source addresses that an operator granted. Its key also has the destination,
@@ -97,7 +106,12 @@ func (s Family) grantedSet(spec Spec) *nft.Set {
 		p.Addr(netipx.PrefixLastIP(all))
 		p.Done()
 	}
-	return &nft.Set{Name: "granted" + s.Digit(), Key: nft.Key{s.AddrPart(), s.AddrPart()}, Interval: true, Members: p.Keys(true)}
+	return &nft.Set{
+		Name:     "granted" + s.Digit(),
+		Key:      nft.Key{s.AddrPart(), s.AddrPart()},
+		Interval: true,
+		Members:  p.Keys(true),
+	}
 }
 
 // grantRules add the rules that treat packets from granted addresses as the workload's own. They must follow the check
@@ -111,12 +125,13 @@ func (g guard) grantRules(add addFunc, next4 nft.Clause) {
 	add("", g.etherType(unix.ETH_P_IP), v4.typedPair().In("granted4"), next4)
 	if !g.spec.IPv6Later {
 		granted := v6.typedPair().In("granted6")
-		add("a solicitation would claim the granted address", g.etherType(unix.ETH_P_IPV6), granted, v6.ICMPType(routerSolicit, neighbourSolicit), GoTo("spoof"))
+		solicitation := v6.ICMPType(routerSolicit, neighbourSolicit)
+		add("a solicitation would claim the granted address", g.etherType(unix.ETH_P_IPV6), granted, solicitation, GoTo("spoof"))
 		add("", g.etherType(unix.ETH_P_IPV6), granted, GoTo("sent6"))
 	}
 }
 
-func (s Family) addrPair() Lookup { return s.Key(s.Addr(true), s.Addr(false)) }
+func (s Family) addrPair() Lookup { return s.Key(s.SrcAddr(), s.DstAddr()) }
 
 // typedPair returns the same key as addrPair, for a rule that has already matched the EtherType.
-func (s Family) typedPair() Lookup { return s.known().Key(s.Addr(true), s.Addr(false)) }
+func (s Family) typedPair() Lookup { return s.known().Key(s.SrcAddr(), s.DstAddr()) }

@@ -59,15 +59,25 @@ func (g guard) machineWithBridgeNAT(t *nft.Table) *nft.Table {
 // allowBackendResponses accepts a UDP response whose two ports match a request, if egress policy allows its sender.
 func (g guard) allowBackendResponses(t *nft.Table) {
 	const pending = "pending_udp"
-	t.Sets = append(t.Sets, &nft.Set{Name: pending, Key: nft.Key{nft.InetService, nft.InetService}, Dynamic: true, Size: nftnames.UDPPendingSize, Timeout: udpResponseTime})
+	t.Sets = append(t.Sets, &nft.Set{
+		Name:    pending,
+		Key:     nft.Key{nft.InetService, nft.InetService},
+		Dynamic: true,
+		Size:    nftnames.UDPPendingSize,
+		Timeout: udpResponseTime,
+	})
 	for _, s := range g.ruleFamilies() {
 		out := chainBuilder{Family: s, spec: g.spec, dir: policy.Egress}
-		ports := func(response bool) Lookup { return s.Key(Port(response, "udp"), Port(!response, "udp")) }
+		// Both keys are server's port . client's port.
+		requestPorts := s.Key(DstPort("udp"), SrcPort("udp"))
+		responsePorts := s.Key(SrcPort("udp"), DstPort("udp"))
 		var requests, responses nft.Chain
-		requests.Add("", udp(), out.fromServer("udp").NotIn("served"+s.Digit()), ports(false).Refresh(pending, 0))
-		sender := s.pairAt(true, true, "udp")
-		for _, match := range append(s.wide(g.spec, policy.Egress, sender), s.exact(g.spec, policy.Egress, sender)...) {
-			responses.Add("from a backend", slices.Concat([]nft.Clause{udp(), ports(true).renew(pending)}, match, []nft.Clause{Accept()})...)
+		requests.Add("", udp(), out.fromServer("udp").NotIn("served"+s.Digit()), requestPorts.Refresh(pending, 0))
+		sender := s.receivedResponse("udp")
+		permissions := append(s.wide(g.spec, policy.Egress, sender), s.exact(g.spec, policy.Egress, sender)...)
+		isResponse := []nft.Clause{udp(), responsePorts.renew(pending)}
+		for _, allowed := range permissions {
+			responses.Add("from a backend", slices.Concat(isResponse, allowed, []nft.Clause{Accept()})...)
 		}
 		prepend(t, out.name("_udp"), requests.Rules)
 		prepend(t, "input", responses.Rules)
@@ -78,26 +88,38 @@ func (g guard) allowBackendResponses(t *nft.Table) {
 // allowMasqueradedReplies lets the workload reply to the bridge's addresses from ports that received a request.
 // in and out name the chains for packets to and from the workload.
 func (g guard) allowMasqueradedReplies(t *nft.Table, in, out string) {
-	const tcpPorts, udpPorts, allPorts = "requested_tcp", "requested_udp", 1 << 16
+	const (
+		tcpPorts = "requested_tcp"
+		udpPorts = "requested_udp"
+		allPorts = 1 << 16
+	)
 	for name, timeout := range map[string]time.Duration{tcpPorts: ReplyAllowedTime, udpPorts: udpResponseTime} {
-		t.Sets = append(t.Sets, &nft.Set{Name: name, Key: nft.Key{nft.InetService}, Dynamic: true, Size: allPorts, Timeout: timeout})
+		t.Sets = append(t.Sets, &nft.Set{
+			Name:    name,
+			Key:     nft.Key{nft.InetService},
+			Dynamic: true,
+			Size:    allPorts,
+			Timeout: timeout,
+		})
 	}
-	portKey := func(source bool, proto string) Lookup { return Family{}.known().Key(Port(source, proto)) }
+	key := Family{}.known().Key
+	tcpSource := key(SrcPort("tcp"))
+	udpSource := key(SrcPort("udp"))
 	var requests, replies nft.Chain
-	requests.Add("", TCPOpens(), portKey(false, "tcp").addTo(tcpPorts, SynTime))
-	notDNS := portKey(true, "udp").IsNot("53", []byte{0, 53})
-	requests.Add("", udp(), notDNS, portKey(false, "udp").Refresh(udpPorts, 0))
+	requests.Add("", TCPOpens(), key(DstPort("tcp")).addTo(tcpPorts, SynTime))
+	notDNS := udpSource.IsNot("53", []byte{0, 53})
+	requests.Add("", udp(), notDNS, key(DstPort("udp")).Refresh(udpPorts, 0))
 	for _, s := range g.ruleFamilies() {
 		first := inFragments()
 		if s.V6 {
 			first = moreFragments()
 		}
 		for _, to := range s.toEach(g.ifc.Gateways) {
-			replies.Add("masqueraded", to, TCPLater(), portKey(true, "tcp").In(tcpPorts), portKey(true, "tcp").Refresh(tcpPorts, 0), Accept())
+			replies.Add("masqueraded", to, TCPLater(), tcpSource.In(tcpPorts), tcpSource.Refresh(tcpPorts, 0), Accept())
 			if t.Set(s.fragments().Name) != nil {
-				replies.Add("masqueraded", to, first, udp(), portKey(true, "udp").In(udpPorts), s.packet().Refresh(s.fragments().Name, 0))
+				replies.Add("masqueraded", to, first, udp(), udpSource.In(udpPorts), s.packet().Refresh(s.fragments().Name, 0))
 			}
-			replies.Add("masqueraded", to, udp(), portKey(true, "udp").renew(udpPorts), Accept())
+			replies.Add("masqueraded", to, udp(), udpSource.renew(udpPorts), Accept())
 			replies.Add("masqueraded", to, sctpLater("meta l4proto sctp @th,96,8 != 0x1"), Accept())
 		}
 	}
@@ -128,7 +150,7 @@ func (g guard) bridgedDNSTable() *nft.Table {
 func (s Family) toEach(addrs []netip.Addr) (out []nft.Clause) {
 	for _, a := range addrs {
 		if a.Is6() == s.V6 {
-			out = append(out, s.Key(s.Addr(false)).Is(a.String(), a.AsSlice()))
+			out = append(out, s.Key(s.DstAddr()).Is(a.String(), a.AsSlice()))
 		}
 	}
 	return out

@@ -30,10 +30,17 @@ type guardChains struct{ list []*nft.Chain }
 var guards nft.Interner[guardShape, guardChains]
 
 func (g guard) shape() guardShape {
-	out := guardShape{shape: g.spec.shape(), logsDNS: g.logsDNS(), name: g.ifc.Name, host: g.ifc.Host,
-		hostIndex: g.ifc.HostIndex, detour: g.ifc.Detour, mac: string(g.ifc.MAC)}
-	out.foreign = g.spec.foreignAction()
-	out.granted = len(g.spec.Sources) > 0
+	out := guardShape{
+		shape:     g.spec.shape(),
+		logsDNS:   g.logsDNS(),
+		name:      g.ifc.Name,
+		host:      g.ifc.Host,
+		hostIndex: g.ifc.HostIndex,
+		detour:    g.ifc.Detour,
+		mac:       string(g.ifc.MAC),
+		foreign:   g.spec.foreignAction(),
+		granted:   len(g.spec.Sources) > 0,
+	}
 	for _, a := range slices.Concat(g.ifc.Addrs, g.spec.Shared) {
 		out.addrs += a.String() + " "
 	}

@@ -39,7 +39,9 @@ func (p *Protected) Equal(o *Protected) bool {
 	if p == o || p == nil || o == nil {
 		return p == o
 	}
-	return slices.Equal(p.Addrs, o.Addrs) && slices.Equal(p.Nodes, o.Nodes) && slices.Equal(p.Neighbours, o.Neighbours) &&
+	return slices.Equal(p.Addrs, o.Addrs) &&
+		slices.Equal(p.Nodes, o.Nodes) &&
+		slices.Equal(p.Neighbours, o.Neighbours) &&
 		slices.EqualFunc(p.MACs, o.MACs, func(a, b net.HardwareAddr) bool { return bytes.Equal(a, b) })
 }
 
@@ -75,8 +77,8 @@ func (g guard) spoofChains() []*nft.Chain {
 		return []*nft.Chain{g.foreignChain("spoof")}
 	}
 	c := &nft.Chain{Name: "spoof"}
-	c.Add("from an enforcing workload", macKey(6).In("protected_macs"), GoTo("forged"))
-	c.Add("to an enforcing workload", macKey(0).In("protected_macs"), GoTo("forged"))
+	c.Add("from an enforcing workload", macKey(sourceMAC).In("protected_macs"), GoTo("forged"))
+	c.Add("to an enforcing workload", macKey(destinationMAC).In("protected_macs"), GoTo("forged"))
 	c.Add("", g.carries(unix.ETH_P_ARP, "arp"), GoTo("spoof_arp"))
 	c.Add("", g.carries(unix.ETH_P_IP, "ip"), GoTo("spoof4"))
 	c.Add("", g.carries(unix.ETH_P_IPV6, "ip6"), GoTo("spoof6"))
@@ -143,7 +145,7 @@ func spoof6Chain() *nft.Chain {
 	c.Add("", s.laterFragment(), toGroupMAC(), GoTo("forged"))
 	discovery := s.ICMPType(neighbourSolicit, neighbourAdvert)
 	c.Add("", discovery, ndTargetKey().In("protected6"), GoTo("forged"))
-	c.Add("", discovery, s.Key(s.Addr(true)).In("neighbours6"), GoTo("forged"))
+	c.Add("", discovery, s.Key(s.SrcAddr()).In("neighbours6"), GoTo("forged"))
 	c.Add("", s.ICMPType(neighbourAdvert, neighbourAdvert), ndTargetKey().In("neighbours6"), GoTo("forged"))
 	for _, types := range []nft.Clause{discovery, s.ICMPType(mldReport, mldDone), s.ICMPType(mld2Report, mld2Report)} {
 		c.Add("", types, GoTo("foreign"))
@@ -155,12 +157,12 @@ func spoof6Chain() *nft.Chain {
 }
 
 func (s Family) dropProtected(c *nft.Chain) {
-	c.Add("", s.Key(s.Addr(true)).In("protected"+s.Digit()), GoTo("forged"))
-	c.Add("", s.Key(s.Addr(false)).In("protected"+s.Digit()), GoTo("forged"))
+	c.Add("", s.Key(s.SrcAddr()).In("protected"+s.Digit()), GoTo("forged"))
+	c.Add("", s.Key(s.DstAddr()).In("protected"+s.Digit()), GoTo("forged"))
 }
 
 func (s Family) dropToNodes(c *nft.Chain) {
-	toNode := s.Key(s.Addr(false)).In("nodes" + s.Digit())
+	toNode := s.Key(s.DstAddr()).In("nodes" + s.Digit())
 	c.Add("", toNode, TCPLater(), GoTo("foreign"))
 	c.Add("", toNode, GoTo("forged"))
 }
@@ -191,15 +193,23 @@ func (g guard) foreignSets() (out []*nft.Set) {
 		return nil
 	}
 	for _, s := range Families {
-		out = append(out, &nft.Set{Name: "foreign" + s.Digit(), Key: nft.Key{s.AddrPart(), s.AddrPart()}, Dynamic: true,
-			Size: foreignPairs, Timeout: nftnames.SeenTime, Comment: "source . destination: logged"})
+		out = append(out, &nft.Set{
+			Name:    "foreign" + s.Digit(),
+			Key:     nft.Key{s.AddrPart(), s.AddrPart()},
+			Dynamic: true,
+			Size:    foreignPairs,
+			Timeout: nftnames.SeenTime,
+			Comment: "source . destination: logged",
+		})
 	}
 	if action == passForeign {
 		return out
 	}
 	for _, s := range Families {
 		own := g.senders(s.V6) // an isolated network may use the same addresses
-		out = append(out, s.addrSet("protected", p.Addrs, own), s.addrSet("nodes", p.Nodes, nil),
+		out = append(out,
+			s.addrSet("protected", p.Addrs, own),
+			s.addrSet("nodes", p.Nodes, nil),
 			s.addrSet("neighbours", slices.Concat(p.Neighbours, p.Nodes), own))
 	}
 	var macs KeyBuilder
@@ -214,7 +224,7 @@ func (g guard) foreignSets() (out []*nft.Set) {
 
 // carries matches the protocol of a frame's payload. On the node that is the protocol after one VLAN tag.
 func (g guard) carries(protocol uint16, name string) nft.Clause {
-	c := nft.Clause{Text: "meta protocol " + name, Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), Equal(byte(protocol>>8), byte(protocol))}}
+	c := nft.Clause{Text: "meta protocol " + name, Exprs: []expr.Any{load(expr.MetaKeyPROTOCOL), equal16(protocol)}}
 	if g.inside {
 		typ := g.etherType(protocol)
 		return nft.Clause{Text: typ.Text + " " + c.Text, Exprs: typ.Exprs}
@@ -224,15 +234,28 @@ func (g guard) carries(protocol uint16, name string) nft.Clause {
 
 // rawField is a field that nft prints by its position.
 func rawField(header string, offset, length int) Field {
-	bases := map[string]expr.PayloadBase{"ll": expr.PayloadBaseLLHeader, "nh": expr.PayloadBaseNetworkHeader, "th": expr.PayloadBaseTransportHeader}
+	bases := map[string]expr.PayloadBase{
+		"ll": expr.PayloadBaseLLHeader,
+		"nh": expr.PayloadBaseNetworkHeader,
+		"th": expr.PayloadBaseTransportHeader,
+	}
 	return packetField(bits(header, offset, length), bases[header], offset, length)
 }
+
+// Offsets in the Ethernet header, for macKey.
+const (
+	destinationMAC = 0
+	sourceMAC      = 6
+)
 
 func macKey(offset int) Lookup { return Family{}.known().Key(rawField("ll", offset, 6)) }
 
 func ndTargetKey() Lookup { return Family{}.known().Key(rawField("th", 8, 16)) }
 
+// toGroupMAC matches frames to a multicast or broadcast MAC address.
 func toGroupMAC() nft.Clause {
-	return nft.Clause{Text: "@ll,0,8 & 0x1 == 0x1", Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 1),
-		Mask(1), Equal(1)}}
+	return nft.Clause{
+		Text:  "@ll,0,8 & 0x1 == 0x1",
+		Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 1), Mask(1), Equal(1)},
+	}
 }

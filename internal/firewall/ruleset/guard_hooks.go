@@ -69,12 +69,12 @@ func (ifc Interface) moveHook(chains []*nft.Chain) []*nft.Chain {
 			out = append(out, c)
 			continue
 		}
-		hook, on := SharedHook(ifc, c.Hook)
+		hook, onInterface := SharedHook(ifc, c.Hook)
 		base := &nft.Chain{Name: FromChain, Hook: hook, Records: c.Records}
 		if hook.Number == nft.HookPostrouting {
 			base.Name = ToChain
 		}
-		base.Add("", on, GoTo(c.Name))
+		base.Add("", onInterface, GoTo(c.Name))
 		rules := c.Rules
 		if c.Hook.Drop {
 			rules = append(slices.Clip(rules), nft.NewRule("", Drop()))
@@ -101,8 +101,8 @@ func SharedHook(ifc Interface, netdev *nft.Hook) (*nft.Hook, nft.Clause) {
 		text = "oif"
 	}
 	hook.Priority += netdev.Priority
-	return hook, nft.Clause{Text: fmt.Sprintf("%s %q", text, ifc.Host),
-		Exprs: []expr.Any{load(key), Equal(binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))...)}}
+	index := binary.NativeEndian.AppendUint32(nil, uint32(ifc.HostIndex))
+	return hook, nft.Clause{Text: fmt.Sprintf("%s %q", text, ifc.Host), Exprs: []expr.Any{load(key), Equal(index...)}}
 }
 
 // machineSpec adapts a spec to a virtual machine, which receives frames from traffic control (as with Kata) and
@@ -113,7 +113,9 @@ func (spec Spec) machineSpec() Spec {
 	spec.Redirected = false
 	spec.NoQueue = true
 	spec.HostResolvers = nil
-	spec.Sides.Egress.OnDeny, spec.Sides.Ingress.OnDeny = policy.OnDenyDefault, policy.OnDenyDefault // the netdev family can reject in only one direction
+	// The netdev family can reject in only one direction.
+	spec.Sides.Egress.OnDeny = policy.OnDenyDefault
+	spec.Sides.Ingress.OnDeny = policy.OnDenyDefault
 	return spec
 }
 
@@ -126,10 +128,11 @@ func machineTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 	t.Name = nftnames.GuardPrefix + ifc.Host + MachineSuffix
 	for i, c := range t.Chains {
 		if c.Hook != nil {
-			at := *c
-			at.Hook = ifc.hook(c.Name == "output")
-			at.Hook.Drop, at.Hook.Priority = true, -1 // before the guard, which would report denied packets as raw frames
-			t.Chains[i] = &at
+			moved := *c
+			moved.Hook = ifc.hook(c.Name == "output")
+			moved.Hook.Drop = true
+			moved.Hook.Priority = -1 // before the guard, which would report denied packets as raw frames
+			t.Chains[i] = &moved
 		}
 	}
 	t.Chains = ifc.moveHook(t.Chains)
@@ -176,11 +179,19 @@ func (g guard) linkLocalTables() []*nft.Table {
 		return nil
 	}
 	c := &nft.Chain{Name: LinkLocalChain, Hook: &nft.Hook{Device: g.ifc.Host, Number: nft.HookIngress}}
-	reserved := nft.Clause{Text: "@ll,0,40 0x180c20000", Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 5), Equal(0x01, 0x80, 0xc2, 0, 0)}}
+	reserved := nft.Clause{
+		Text:  "@ll,0,40 0x180c20000",
+		Exprs: []expr.Any{payload(expr.PayloadBaseLLHeader, 0, 5), Equal(0x01, 0x80, 0xc2, 0, 0)},
+	}
 	if action == dropForeign {
 		c.Add("", reserved, Drop())
 	} else {
 		c.Add("", reserved, g.otherMAC(), Drop())
 	}
-	return []*nft.Table{{Place: nft.AtNode, Family: nft.FamilyNetdev, Name: nftnames.GuardPrefix + g.ifc.Host, Chains: []*nft.Chain{c}}}
+	return []*nft.Table{{
+		Place:  nft.AtNode,
+		Family: nft.FamilyNetdev,
+		Name:   nftnames.GuardPrefix + g.ifc.Host,
+		Chains: []*nft.Chain{c},
+	}}
 }

@@ -49,11 +49,13 @@ func (g guard) neighbourChain() *nft.Chain {
 		c.Add("", s.laterFragment(), GoTo("pieces6"))
 	}
 	c.Add("", IsNotL4(identity.ICMPv6), next)
-	c.Add("", s.ICMPType(neighbourSolicit, neighbourSolicit), s.payloadLength(24), Accept())
-	c.Add("", s.ICMPType(neighbourSolicit, neighbourSolicit), s.payloadLength(32), linkLayer(sourceLinkLayer, g.ifc.MAC), Accept())
-	for _, a := range g.addrs(true) {
-		c.Add("", s.ICMPType(neighbourAdvert, neighbourAdvert), ndTarget(a), s.payloadLength(24), Accept())
-		c.Add("", s.ICMPType(neighbourAdvert, neighbourAdvert), ndTarget(a), s.payloadLength(32), linkLayer(targetLinkLayer, g.ifc.MAC), Accept())
+	solicitation := s.ICMPType(neighbourSolicit, neighbourSolicit)
+	advertisement := s.ICMPType(neighbourAdvert, neighbourAdvert)
+	c.Add("", solicitation, s.payloadLength(24), Accept())
+	c.Add("", solicitation, s.payloadLength(32), linkLayer(sourceLinkLayer, g.ifc.MAC), Accept())
+	for _, a := range g.addrs(ipv6) {
+		c.Add("", advertisement, ndTarget(a), s.payloadLength(24), Accept())
+		c.Add("", advertisement, ndTarget(a), s.payloadLength(32), linkLayer(targetLinkLayer, g.ifc.MAC), Accept())
 	}
 	c.Add("", s.ICMPType(mldReport, routerSolicit), s.toMulticast(), Accept())
 	c.Add("", s.ICMPType(mld2Report, mld2Report), s.toMulticast(), Accept())
@@ -71,31 +73,51 @@ func (g guard) neighbourChain() *nft.Chain {
 // nextHeader matches packets whose transport header immediately follows the IPv6 header. It omits the family check
 // because every frame is tested, so nft prints an offset instead of "ip6 nexthdr".
 func nextHeader(p identity.Protocol) nft.Clause {
-	return nft.Clause{Text: fmt.Sprintf("@nh,48,8 %#x", byte(p)), Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), Equal(byte(p))}}
+	return nft.Clause{
+		Text:  fmt.Sprintf("@nh,48,8 %#x", byte(p)),
+		Exprs: []expr.Any{payload(expr.PayloadBaseNetworkHeader, 6, 1), Equal(byte(p))},
+	}
 }
 
 // routingHeader matches packets with a routing header (RFC 8200, 4.4), which can reach hosts other than their
 // destination.
 func routingHeader() nft.Clause {
-	return nft.Clause{Text: "exthdr rt exists", Exprs: []expr.Any{
-		&expr.Exthdr{DestRegister: 1, Type: unix.IPPROTO_ROUTING, Offset: 0, Len: 1, Flags: unix.NFT_EXTHDR_F_PRESENT, Op: expr.ExthdrOpIpv6},
-		Equal(1)}}
+	present := &expr.Exthdr{
+		DestRegister: 1,
+		Type:         unix.IPPROTO_ROUTING,
+		Offset:       0,
+		Len:          1,
+		Flags:        unix.NFT_EXTHDR_F_PRESENT,
+		Op:           expr.ExthdrOpIpv6,
+	}
+	return nft.Clause{Text: "exthdr rt exists", Exprs: []expr.Any{present, Equal(1)}}
 }
 
 // payloadLength matches an IPv6 payload length. A neighbor discovery message has 24 bytes without options and 32 with a
 // link-layer address (RFC 4861, 4.3, 4.4). A longer one could carry a second, conflicting option.
 func (s Family) payloadLength(n uint16) nft.Clause {
-	return nft.Clause{Text: fmt.Sprintf("ip6 length %d", n),
-		Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 4, 2), Equal(byte(n>>8), byte(n)))}
+	return nft.Clause{
+		Text:  fmt.Sprintf("ip6 length %d", n),
+		Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 4, 2), equal16(n)),
+	}
 }
 
 // linkLayer matches a first option of the given type that holds the MAC.
 func linkLayer(option byte, mac net.HardwareAddr) nft.Clause {
-	want := append(append([]byte{option, 1}, mac...), make([]byte, 6)...)[:8]
-	return nft.Clause{Text: fmt.Sprintf("@th,192,64 %#x", binary.BigEndian.Uint64(want)), Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 24, 8), Equal(want...)}}
+	want := make([]byte, 8)
+	want[0] = option
+	want[1] = 1 // the length, in units of 8 bytes
+	copy(want[2:], mac)
+	return nft.Clause{
+		Text:  fmt.Sprintf("@th,192,64 %#x", binary.BigEndian.Uint64(want)),
+		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 24, 8), Equal(want...)},
+	}
 }
 
 // toMulticast matches packets to a multicast address.
 func (s Family) toMulticast() nft.Clause {
-	return nft.Clause{Text: "ip6 daddr ff00::/8", Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 24, 1), Equal(0xff))}
+	return nft.Clause{
+		Text:  "ip6 daddr ff00::/8",
+		Exprs: append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, 24, 1), Equal(0xff)),
+	}
 }

@@ -27,8 +27,10 @@ func (g guard) pairChain(s Family) *nft.Chain {
 
 // looksLikeResponse matches packets whose source port is below clientPorts and whose destination port is not.
 func looksLikeResponse() nft.Clause {
-	return nft.Clause{Text: "@th,0,32 & 0x80008000 == 0x8000", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 4),
-		Mask(0x80, 0, 0x80, 0), Equal(0, 0, 0x80, 0)}}
+	return nft.Clause{
+		Text:  "@th,0,32 & 0x80008000 == 0x8000",
+		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 4), Mask(0x80, 0, 0x80, 0), Equal(0, 0, 0x80, 0)},
+	}
 }
 
 // likelyResponseRules duplicate some of pairRules, so that most responses skip the lookup of egress permissions. The
@@ -59,7 +61,7 @@ func responses() []response {
 // packet's source port.
 func (g guard) exactResponseRules(s Family, kinds []response, end nft.Clause, add addFunc) {
 	for _, r := range kinds {
-		addEach(s.exact(g.spec, policy.Ingress, s.pairAt(false, true, r.proto), r.match), end, add)
+		addEach(s.exact(g.spec, policy.Ingress, s.sentResponse(r.proto), r.match), end, add)
 	}
 }
 
@@ -67,7 +69,7 @@ func (g guard) exactResponseRules(s Family, kinds []response, end nft.Clause, ad
 // recorded.
 func recordedResponseRules(s Family, kinds []response, end nft.Clause, add addFunc) {
 	for _, r := range kinds {
-		k := s.pair(s.pairAt(false, true, r.proto))
+		k := s.pair(s.sentResponse(r.proto))
 		served := "served" + s.Digit()
 		if r.proto == "udp" { // responses renew the record, because a client that receives a stream may send nothing
 			add("", r.match, k.renew(served), end)
@@ -79,13 +81,13 @@ func recordedResponseRules(s Family, kinds []response, end nft.Clause, add addFu
 
 // pairRules add the rules that apply the verdict end to allowed packets. ICMP continues in a separate chain.
 func (g guard) pairRules(s Family, c *nft.Chain, end nft.Clause) {
-	addEach(s.exact(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
+	addEach(s.exact(g.spec, policy.Egress, s.sentRequest("th")), end, c.Add)
 	g.exactResponseRules(s, responses(), end, c.Add)
 	recordedResponseRules(s, responses(), end, c.Add)
 	c.Add("", IsL4(s.ICMP()), GoTo(c.Name+"_icmp"))
-	addEach(s.wide(g.spec, policy.Egress, s.pairAt(false, false, "th")), end, c.Add)
+	addEach(s.wide(g.spec, policy.Egress, s.sentRequest("th")), end, c.Add)
 	for _, r := range responses() {
-		c.Add("", r.match, portKey(Port(true, r.proto)).In(s.ServedPorts()), g.fallback(s, c.Name, end).verdict())
+		c.Add("", r.match, portKey(SrcPort(r.proto)).In(s.ServedPorts()), g.fallback(s, c.Name, end).verdict())
 	}
 }
 
@@ -102,7 +104,8 @@ func (g guard) messageChain(s Family) *nft.Chain {
 
 func (g guard) messageRules(s Family, c *nft.Chain, end nft.Clause) {
 	_, reply := s.EchoTypes()
-	c.Add("", s.ICMPType(reply, reply), s.Key(s.Addr(false), ProtocolField(), s.EchoID()).In("served"+s.Digit()), end)
+	echo := s.Key(s.DstAddr(), ProtocolField(), s.EchoID())
+	c.Add("", s.ICMPType(reply, reply), echo.In("served"+s.Digit()), end)
 	c.Add("", s.ICMPType(reply, reply), portKey(s.EchoID()).In(s.ServedPorts()), end)
 	addEach(s.typesICMP(g.spec, policy.Egress, false), end, c.Add)
 	addEach(s.wideICMP(g.spec, policy.Egress, false), end, c.Add)
@@ -140,7 +143,7 @@ func (g guard) servedChain(s Family) *nft.Chain {
 	c := g.servedRules(s, Accept())
 	if g.widePeersAreSingle(s) {
 		c = &nft.Chain{Name: c.Name, Records: true}
-		addEach(s.anyPort(g.spec, policy.Ingress, s.Addr(true), nil), GoTo("asked"+s.Digit()), c.Add)
+		addEach(s.anyPort(g.spec, policy.Ingress, s.SrcAddr(), nil), GoTo("asked"+s.Digit()), c.Add)
 		c.Rules = append(c.Rules, g.recordPing(s))
 	}
 	c.Remembering = g.servedRules(s, GoTo("remember"+s.Digit()))
@@ -188,11 +191,12 @@ func (g guard) skipRecordRules(s Family) []*nft.Rule {
 		clauses[0].Text = "" // nft omits a family that a later field implies
 	}
 	for _, a := range peers {
-		clauses = append(clauses, s.known().Key(s.Addr(true)).IsNot(a.String(), a.AsSlice()))
+		clauses = append(clauses, s.known().Key(s.SrcAddr()).IsNot(a.String(), a.AsSlice()))
 	}
 	clauses = append(clauses, IsNotL4(s.ICMP()))
 	if g.logsDNS() {
-		clauses = append(clauses, nft.Clause{Text: "th sport != 53", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 2), Unequal(0, 53)}}, s.noLaterFragment())
+		notDNS := s.known().Key(SrcPort("th")).IsNot("53", []byte{0, 53})
+		clauses = append(clauses, notDNS, s.noLaterFragment())
 	}
 	return []*nft.Rule{nft.NewRule("needs no reply state or logging", append(clauses, Accept())...)}
 }
@@ -200,22 +204,26 @@ func (g guard) skipRecordRules(s Family) []*nft.Rule {
 // recordPing returns the rule that sends echo requests to pingedChain.
 func (g guard) recordPing(s Family) *nft.Rule {
 	request, _ := s.EchoTypes()
-	return nft.NewRule("", append(s.notDeniedICMP(g.spec, policy.Ingress, true), s.ICMPType(request, request), GoTo("pinged"+s.Digit()))...)
+	notDenied := s.notDeniedICMP(g.spec, policy.Ingress, true)
+	return nft.NewRule("", append(notDenied, s.ICMPType(request, request), GoTo("pinged"+s.Digit()))...)
 }
 
 // pingedChain records an echo request, so that its reply may leave.
 func (g guard) pingedChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pinged" + s.Digit(), Records: true}
 	request, _ := s.EchoTypes()
-	c.Add("", s.ICMPType(request, request), s.Key(s.Addr(true), ProtocolField(), s.EchoID()).Refresh("served"+s.Digit(), 0), Accept())
+	echo := s.Key(s.SrcAddr(), ProtocolField(), s.EchoID())
+	c.Add("", s.ICMPType(request, request), echo.Refresh("served"+s.Digit(), 0), Accept())
 	c.Add("", s.ICMPType(request, request), portKey(s.EchoID()).Refresh(s.ServedPorts(), 0), Accept())
 	return c
 }
 
+// servedRules returns a chain that sends requests with a wide permission to rememberChain. exact is the verdict for
+// requests with an exact permission.
 func (g guard) servedRules(s Family, exact nft.Clause) *nft.Chain {
 	c := &nft.Chain{Name: "served" + s.Digit(), Records: true}
-	addEach(s.exact(g.spec, policy.Ingress, s.pairAt(true, false, "th")), exact, c.Add)
-	addEach(s.exact(g.spec, policy.Egress, s.pairAt(true, true, "th")), Accept(), commented("response from a server", c.Add))
+	addEach(s.exact(g.spec, policy.Ingress, s.receivedRequest("th")), exact, c.Add)
+	addEach(s.exact(g.spec, policy.Egress, s.receivedResponse("th")), Accept(), commented("response from a server", c.Add))
 	c.Rules = append(c.Rules, g.recordPing(s))
 	if !Isolates(g.spec, policy.Egress) {
 		// No record is needed if egress policy allows the peer's port anyway.
@@ -223,20 +231,21 @@ func (g guard) servedRules(s Family, exact nft.Clause) *nft.Chain {
 		if g.spec.denies(policy.Egress, s.V6)&(DeniesPort|DeniesNets) == 0 {
 			dgram = IsL4(identity.UDP) // match the protocol explicitly, because no later clause implies it
 		}
-		r := append([]nft.Clause{dgram}, s.notDenied(g.spec, policy.Egress, s.pairAt(true, true, "udp"))...)
+		r := append([]nft.Clause{dgram}, s.notDenied(g.spec, policy.Egress, s.receivedResponse("udp"))...)
 		c.Add("response from a server", append(r, Accept())...)
 	}
-	addEach(s.wide(g.spec, policy.Ingress, s.pairAt(true, false, "th")), GoTo("remember"+s.Digit()), c.Add)
+	addEach(s.wide(g.spec, policy.Ingress, s.receivedRequest("th")), GoTo("remember"+s.Digit()), c.Add)
 	g.refusedRule(s, c.Add)
 	return c
 }
 
+// rememberChain records a request in the reply set, or its local port if that set is full.
 func (g guard) rememberChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "remember" + s.Digit(), Records: true}
-	key := func(proto string) Lookup { return s.Key(s.Addr(true), ProtocolField(), Port(false, proto)) }
+	key := func(proto string) Lookup { return s.Key(s.SrcAddr(), ProtocolField(), DstPort(proto)) }
 	c.Add("", udp(), key("udp").Refresh("served"+s.Digit(), 0), Accept())
 	s.rememberTCP(c.Add, key("tcp"))
-	c.Add("", udp(), portKey(Port(false, "udp")).Refresh(s.ServedPorts(), 0))
+	c.Add("", udp(), portKey(DstPort("udp")).Refresh(s.ServedPorts(), 0))
 	s.rememberSCTP(c.Add, key("sctp"))
 	return c
 }

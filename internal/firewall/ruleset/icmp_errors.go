@@ -11,23 +11,25 @@ import (
 // forged error can end or slow a connection. A workload is not a router, so the guard passes only errors about packets
 // that the peer was allowed to send to it.
 
-// quote returns the fields of the packet that an error quotes.
-func (s Family) quote() (version, daddr, protocol, sport, dport Field) {
+// quotedFields are the fields of the packet that an error quotes.
+type quotedFields struct{ version, daddr, protocol, sport, dport Field }
+
+func (s Family) quote() quotedFields {
 	at := func(offset, length int) Field {
-		offset += 8
+		offset += 8 // the ICMP header
 		return packetField(bits("th", offset, length), expr.PayloadBaseTransportHeader, offset, length)
 	}
 	if s.V6 {
-		return at(0, 1), at(24, 16), at(6, 1), at(40, 2), at(42, 2)
+		return quotedFields{version: at(0, 1), daddr: at(24, 16), protocol: at(6, 1), sport: at(40, 2), dport: at(42, 2)}
 	}
 	// These offsets assume an IPv4 header without options.
-	return at(0, 1), at(16, 4), at(9, 1), at(20, 2), at(22, 2)
+	return quotedFields{version: at(0, 1), daddr: at(16, 4), protocol: at(9, 1), sport: at(20, 2), dport: at(22, 2)}
 }
 
 // errorChain passes errors about packets to the workload's own addresses, including its rejections.
 func (g guard) errorChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pair" + s.Digit() + "_errors"}
-	_, daddr, _, _, _ := s.quote()
+	daddr := s.quote().daddr
 	for _, a := range g.addrs(s.V6) {
 		own := nft.Clause{Text: hexText(daddr.Text, a.AsSlice()), Exprs: []expr.Any{daddr.Load(1), Equal(a.AsSlice()...)}}
 		if Rejects(g.spec, policy.Ingress) {
@@ -41,14 +43,15 @@ func (g guard) errorChain(s Family) *nft.Chain {
 // quotedChain accepts an error if the quoted packet is an allowed request or response.
 func (g guard) quotedChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pair" + s.Digit() + "_quoted"}
-	version, _, protocol, sport, dport := s.quote()
+	quoted := s.quote()
 	if !s.V6 {
-		c.Add("the quoted packet has IP options", nft.Clause{Text: version.Text + " != 0x45", Exprs: []expr.Any{version.Load(1), Unequal(0x45)}}, Drop())
+		hasOptions := s.known().Key(quoted.version).IsNot("0x45", []byte{0x45})
+		c.Add("the quoted packet has IP options", hasOptions, Drop())
 	}
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		at := PairAt{s.Addr(false), protocol, dport}
+		at := PairAt{s.DstAddr(), quoted.protocol, quoted.dport}
 		if d == policy.Egress {
-			at.Port = sport
+			at.Port = quoted.sport
 		}
 		addEach(s.exact(g.spec, d, at), Accept(), c.Add)
 		addEach(s.wide(g.spec, d, at), Accept(), c.Add)

@@ -20,9 +20,11 @@ type Field struct {
 }
 
 func packetField(text string, base expr.PayloadBase, offset, length int) Field {
-	return Field{text, (length + 3) &^ 3, func(r uint32) expr.Any {
+	loadField := func(r uint32) expr.Any {
 		return &expr.Payload{DestRegister: r, Base: base, Offset: uint32(offset), Len: uint32(length)}
-	}}
+	}
+	padded := (length + 3) &^ 3
+	return Field{Text: text, Size: padded, Load: loadField}
 }
 
 // Addr returns the packet's source or destination address.
@@ -44,6 +46,12 @@ func (s Family) Addr(source bool) Field {
 	return packetField(text, expr.PayloadBaseNetworkHeader, offset, length)
 }
 
+// SrcAddr returns the packet's source address.
+func (s Family) SrcAddr() Field { return s.Addr(true) }
+
+// DstAddr returns the packet's destination address.
+func (s Family) DstAddr() Field { return s.Addr(false) }
+
 // Port returns the source or destination port of the transport header. proto is the name of the protocol if the rule
 // has matched one, and "th" otherwise.
 func Port(source bool, proto string) Field {
@@ -52,6 +60,12 @@ func Port(source bool, proto string) Field {
 	}
 	return packetField(proto+" dport", expr.PayloadBaseTransportHeader, 2, 2)
 }
+
+// SrcPort returns the source port. See [Port] for proto.
+func SrcPort(proto string) Field { return Port(true, proto) }
+
+// DstPort returns the destination port. See [Port] for proto.
+func DstPort(proto string) Field { return Port(false, proto) }
 
 // EchoID is the identifier that an echo request and its reply share.
 func (s Family) EchoID() Field {
@@ -72,9 +86,8 @@ func (s Family) TypeField() Field {
 
 // ProtocolField is the transport protocol.
 func ProtocolField() Field {
-	return Field{"meta l4proto", 4, func(r uint32) expr.Any {
-		return &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r}
-	}}
+	loadField := func(r uint32) expr.Any { return &expr.Meta{Key: expr.MetaKeyL4PROTO, Register: r} }
+	return Field{Text: "meta l4proto", Size: 4, Load: loadField}
 }
 
 // Lookup loads the fields of a key into consecutive registers.
@@ -152,7 +165,8 @@ func (k Lookup) NotIn(set string) nft.Clause {
 // Dispatch looks up the key in a verdict map and goes to the resulting chain. If the key is absent, evaluation
 // continues with the next rule.
 func (k Lookup) Dispatch(set string) nft.Clause {
-	return k.then(k.text+" vmap @"+set, &expr.Lookup{SourceRegister: 1, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set})
+	lookup := &expr.Lookup{SourceRegister: 1, DestRegister: unix.NFT_REG_VERDICT, IsDestRegSet: true, SetName: set}
+	return k.then(k.text+" vmap @"+set, lookup)
 }
 
 // addTo adds the key to a dynamic set without restarting the timeout of an existing element. Like Refresh, it counts

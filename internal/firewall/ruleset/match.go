@@ -54,6 +54,9 @@ func load(key expr.MetaKey) *expr.Meta { return &expr.Meta{Key: key, Register: 1
 // Equal matches if the first register has this value.
 func Equal(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpEq, Register: 1, Data: data} }
 
+// equal16 matches if the first register has a 16-bit number in network byte order.
+func equal16(n uint16) *expr.Cmp { return Equal(byte(n>>8), byte(n)) }
+
 // Unequal matches if the first register has another value.
 func Unequal(data ...byte) *expr.Cmp { return &expr.Cmp{Op: expr.CmpOpNeq, Register: 1, Data: data} }
 
@@ -113,7 +116,10 @@ func toClient() nft.Clause {
 
 // IsNotL4 matches packets of any transport protocol except p.
 func IsNotL4(p identity.Protocol) nft.Clause {
-	return nft.Clause{Text: "meta l4proto != " + nft.ProtocolNames[int(p)], Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Unequal(byte(p))}}
+	return nft.Clause{
+		Text:  "meta l4proto != " + nft.ProtocolNames[int(p)],
+		Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Unequal(byte(p))},
+	}
 }
 
 // Bits of the TCP header's flags.
@@ -124,10 +130,13 @@ const (
 )
 
 func tcpFlags(text string, mask, value byte, op expr.CmpOp) nft.Clause {
-	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Equal(byte(identity.TCP)),
-		payload(expr.PayloadBaseTransportHeader, 13, 1),
-		Mask(mask),
-		&expr.Cmp{Op: op, Register: 1, Data: []byte{value}}}}
+	return nft.Clause{
+		Text: text,
+		Exprs: []expr.Any{
+			load(expr.MetaKeyL4PROTO), Equal(byte(identity.TCP)),
+			payload(expr.PayloadBaseTransportHeader, 13, 1), Mask(mask), &expr.Cmp{Op: op, Register: 1, Data: []byte{value}},
+		},
+	}
 }
 
 // TCPOpens matches the first segment of a connection, and TCPLater all others. Neither matches a later fragment or a
@@ -146,8 +155,13 @@ func TCPReset() nft.Clause { return tcpFlags("tcp flags rst", tcpRST, 0, expr.Cm
 // sctpLater matches SCTP packets whose first chunk is not INIT, which is never bundled with others (RFC 9260, 6.10).
 // The caller provides the text, because what nft prints depends on the clauses that follow.
 func sctpLater(text string) nft.Clause {
-	return nft.Clause{Text: text, Exprs: []expr.Any{load(expr.MetaKeyL4PROTO), Equal(byte(identity.SCTP)),
-		payload(expr.PayloadBaseTransportHeader, 12, 1), Unequal(1)}}
+	return nft.Clause{
+		Text: text,
+		Exprs: []expr.Any{
+			load(expr.MetaKeyL4PROTO), Equal(byte(identity.SCTP)),
+			payload(expr.PayloadBaseTransportHeader, 12, 1), Unequal(1),
+		},
+	}
 }
 
 // ICMPType matches message types from a to b.
@@ -186,8 +200,10 @@ func (s Family) adminProhibited() nft.Clause {
 // ndTarget matches the target of a neighbour solicitation or advertisement (RFC 4861, 4.3, 4.4).
 func ndTarget(a netip.Addr) nft.Clause {
 	b := a.As16()
-	return nft.Clause{Text: fmt.Sprintf("@th,64,128 0x%x", b[:]),
-		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 8, 16), Equal(b[:]...)}}
+	return nft.Clause{
+		Text:  fmt.Sprintf("@th,64,128 0x%x", b[:]),
+		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 8, 16), Equal(b[:]...)},
+	}
 }
 
 // LoopbackIndex is the index of lo in every network namespace (LOOPBACK_IFINDEX in include/net/flow.h). Rules use the
@@ -202,17 +218,17 @@ func OnLoopback(out bool) nft.Clause {
 		key = expr.MetaKeyOIF
 		text = `oif "lo"`
 	}
-	return nft.Clause{Text: text, Exprs: []expr.Any{load(key), Equal(binary.NativeEndian.AppendUint32(nil, LoopbackIndex)...)}}
+	index := binary.NativeEndian.AppendUint32(nil, LoopbackIndex)
+	return nft.Clause{Text: text, Exprs: []expr.Any{load(key), Equal(index...)}}
 }
 
 // loopback matches packets to a loopback address.
 func (s Family) loopback() nft.Clause {
 	if s.V6 {
-		one := netip.IPv6Loopback().As16()
-		return s.Key(s.Addr(false)).Is("::1", one[:])
+		return s.Key(s.DstAddr()).Is("::1", netip.IPv6Loopback().AsSlice())
 	}
-	net := packetField("ip daddr", expr.PayloadBaseNetworkHeader, 16, 1)
-	return s.Key(net).Is("127.0.0.0/8", []byte{127})
+	firstByte := packetField("ip daddr", expr.PayloadBaseNetworkHeader, 16, 1)
+	return s.Key(firstByte).Is("127.0.0.0/8", []byte{127})
 }
 
 // Accept ends the evaluation of a base chain and passes the packet.
@@ -236,8 +252,10 @@ func verdict(text string, kind expr.VerdictKind, chain string) nft.Clause {
 
 // Count increments a named counter.
 func Count(counter string) nft.Clause {
-	return nft.Clause{Text: fmt.Sprintf("counter name %q", counter),
-		Exprs: []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: counter}}}
+	return nft.Clause{
+		Text:  fmt.Sprintf("counter name %q", counter),
+		Exprs: []expr.Any{&expr.Objref{Type: unix.NFT_OBJECT_COUNTER, Name: counter}},
+	}
 }
 
 // AtMost matches up to a number of packets per second, with bursts of twice as many.
@@ -247,8 +265,9 @@ func AtMost(perSecond uint64) nft.Clause { return limit("rate", perSecond, false
 func moreThan(perSecond uint64) nft.Clause { return limit("rate over", perSecond, true) }
 
 func limit(text string, perSecond uint64, over bool) nft.Clause {
-	return nft.Clause{Text: fmt.Sprintf("limit %s %d/second burst %d packets", text, perSecond, 2*perSecond),
-		Exprs: []expr.Any{&expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Unit: expr.LimitTimeSecond, Burst: uint32(2 * perSecond), Over: over}}}
+	burst := 2 * perSecond
+	e := &expr.Limit{Type: expr.LimitTypePkts, Rate: perSecond, Unit: expr.LimitTimeSecond, Burst: uint32(burst), Over: over}
+	return nft.Clause{Text: fmt.Sprintf("limit %s %d/second burst %d packets", text, perSecond, burst), Exprs: []expr.Any{e}}
 }
 
 // LogTo sends the beginning of the packet to the flow log.
@@ -259,6 +278,8 @@ func LogTo(prefix string) nft.Clause {
 // logToGroup sends the first snapLen bytes of the packet to an NFLOG group.
 func logToGroup(prefix string, group uint16, snapLen uint32) nft.Clause {
 	const attrs = 1<<unix.NFTA_LOG_GROUP | 1<<unix.NFTA_LOG_PREFIX | 1<<unix.NFTA_LOG_SNAPLEN
-	return nft.Clause{Text: fmt.Sprintf("log prefix %q group %d snaplen %d", prefix, group, snapLen),
-		Exprs: []expr.Any{&expr.Log{Key: attrs, Group: group, Snaplen: snapLen, Data: []byte(prefix)}}}
+	return nft.Clause{
+		Text:  fmt.Sprintf("log prefix %q group %d snaplen %d", prefix, group, snapLen),
+		Exprs: []expr.Any{&expr.Log{Key: attrs, Group: group, Snaplen: snapLen, Data: []byte(prefix)}},
+	}
 }

@@ -27,8 +27,11 @@ func (w chainBuilder) multicastRules(add addFunc) {
 		add("group membership", s.igmp(), Accept())
 	}
 	if !w.out() && !w.spec.machine {
-		notUnicast := nft.Clause{Text: "meta pkttype != host", Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), Unequal(unix.PACKET_HOST)}}
-		add("looped-back multicast or broadcast", notUnicast, s.Key(s.Addr(true)).In("own"+s.Digit()), Accept())
+		notUnicast := nft.Clause{
+			Text:  "meta pkttype != host",
+			Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), Unequal(unix.PACKET_HOST)},
+		}
+		add("looped-back multicast or broadcast", notUnicast, s.Key(s.SrcAddr()).In("own"+s.Digit()), Accept())
 	}
 }
 
@@ -55,17 +58,23 @@ func (s Family) addrSet(name string, addrs, except []netip.Addr) *nft.Set {
 
 // igmp matches IGMP messages that are sent to a group and cannot leave the link.
 func (s Family) igmp() nft.Clause {
-	return nft.Clause{Text: "ip ttl 1 ip protocol igmp ip daddr 224.0.0.0/4", Exprs: slices.Concat(s.family("").Exprs,
-		[]expr.Any{payload(expr.PayloadBaseNetworkHeader, 8, 2), Equal(1, unix.IPPROTO_IGMP),
-			payload(expr.PayloadBaseNetworkHeader, 16, 4),
-			Mask(0xf0, 0, 0, 0), Equal(224, 0, 0, 0)})}
+	exprs := append(s.family("").Exprs,
+		payload(expr.PayloadBaseNetworkHeader, 8, 2), Equal(1, unix.IPPROTO_IGMP),
+		payload(expr.PayloadBaseNetworkHeader, 16, 4), Mask(0xf0, 0, 0, 0), Equal(224, 0, 0, 0))
+	return nft.Clause{Text: "ip ttl 1 ip protocol igmp ip daddr 224.0.0.0/4", Exprs: exprs}
 }
 
 // notQuery excludes IGMP queries: a bridge forwards all groups to the port of a querier.
 func notQuery() nft.Clause {
-	return nft.Clause{Text: "igmp type != membership-query", Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 1), Unequal(igmpQuery)}}
+	return nft.Clause{
+		Text:  "igmp type != membership-query",
+		Exprs: []expr.Any{payload(expr.PayloadBaseTransportHeader, 0, 1), Unequal(igmpQuery)},
+	}
 }
 
 func multicastFrame() nft.Clause {
-	return nft.Clause{Text: "meta pkttype multicast", Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), Equal(unix.PACKET_MULTICAST)}}
+	return nft.Clause{
+		Text:  "meta pkttype multicast",
+		Exprs: []expr.Any{load(expr.MetaKeyPKTTYPE), Equal(unix.PACKET_MULTICAST)},
+	}
 }

@@ -23,8 +23,10 @@ type chainBuilder struct {
 	beforePostrouting bool // the chain runs before postrouting, where it can still reject; see connectChains
 }
 
+// out reports whether the chains are for outgoing packets.
 func (w chainBuilder) out() bool { return w.dir == policy.Egress }
 
+// name returns the name of one of the chains, such as out4_seen.
 func (w chainBuilder) name(suffix string) string {
 	if w.out() {
 		return "out" + w.Digit() + suffix
@@ -42,9 +44,12 @@ func (w chainBuilder) filters() bool { return Filters(w.spec, w.dir) }
 
 func (w chainBuilder) enforces() bool { return w.spec.Mode == policy.Enforce }
 
+// requestAt returns the fields of a client's packet that travels in this direction.
+func (w chainBuilder) requestAt() PairAt { return PairAt{w.peer(), ProtocolField(), DstPort("th")} }
+
 // exactRequests returns the rules that match a client's packets that have an exact permission in this direction.
 func (w chainBuilder) exactRequests() [][]nft.Clause {
-	return w.exact(w.spec, w.dir, w.pairAt(!w.out(), false, "th"))
+	return w.exact(w.spec, w.dir, w.requestAt())
 }
 
 // exactResponses returns the rules that match a server's packets whose request has an exact permission in the opposite
@@ -62,16 +67,16 @@ func (w chainBuilder) peer() Field { return w.Addr(!w.out()) }
 
 // fromClient returns the key of a packet from client to server: peer . protocol . server port.
 func (w chainBuilder) fromClient(proto string) Lookup {
-	return w.Key(w.peer(), ProtocolField(), Port(false, proto))
+	return w.Key(w.peer(), ProtocolField(), DstPort(proto))
 }
 
 // fromServer returns the key of a packet from server to client. It equals the key of the request.
 func (w chainBuilder) fromServer(proto string) Lookup {
-	return w.Key(w.peer(), ProtocolField(), Port(true, proto))
+	return w.Key(w.peer(), ProtocolField(), SrcPort(proto))
 }
 
 // messageKey returns the key of an ICMP message, in which the type and code take the place of the port.
-func (w chainBuilder) messageKey() Lookup { return w.Key(w.peer(), ProtocolField(), Port(true, "th")) }
+func (w chainBuilder) messageKey() Lookup { return w.Key(w.peer(), ProtocolField(), SrcPort("th")) }
 
 // echoKey returns the key that an echo request and its reply share.
 func (w chainBuilder) echoKey() Lookup { return w.Key(w.peer(), ProtocolField(), w.EchoID()) }
@@ -134,7 +139,7 @@ func (w chainBuilder) policyChain() *nft.Chain {
 	if !w.out() && w.spec.recordsTCP() {
 		wide = w.name("_wide")
 	}
-	addEach(w.wide(w.spec, w.dir, w.pairAt(!w.out(), false, "th")), GoTo(wide), c.Add)
+	addEach(w.wide(w.spec, w.dir, w.requestAt()), GoTo(wide), c.Add)
 	w.udpFallbackRules(c.Add)
 	w.denyRules(c.Add)
 	return c
@@ -167,8 +172,16 @@ func (w chainBuilder) logOnce(add addFunc, k Lookup, outcome policy.Verdict, end
 
 // logPrefixes has the prefixes of the flow log, by direction and verdict.
 var logPrefixes = map[policy.Direction]map[policy.Verdict]string{
-	policy.Egress:  {policy.Allow: nftnames.PrefixOutAllow, policy.Alert: nftnames.PrefixOutAlert, policy.Deny: nftnames.PrefixOutDeny},
-	policy.Ingress: {policy.Allow: nftnames.PrefixInAllow, policy.Alert: nftnames.PrefixInAlert, policy.Deny: nftnames.PrefixInDeny},
+	policy.Egress: {
+		policy.Allow: nftnames.PrefixOutAllow,
+		policy.Alert: nftnames.PrefixOutAlert,
+		policy.Deny:  nftnames.PrefixOutDeny,
+	},
+	policy.Ingress: {
+		policy.Allow: nftnames.PrefixInAllow,
+		policy.Alert: nftnames.PrefixInAlert,
+		policy.Deny:  nftnames.PrefixInDeny,
+	},
 }
 
 func (w chainBuilder) log(outcome policy.Verdict) nft.Clause {
@@ -218,8 +231,8 @@ func (w chainBuilder) icmpChain() *nft.Chain {
 func (s Family) AlwaysRules(add addFunc) {
 	if s.V6 {
 		add("ICMP errors", s.ICMPType(1, 4), Accept())
-		add("MLD and ND", s.ICMPType(130, 137), Accept())
-		add("", s.ICMPType(143, 143), Accept())
+		add("MLD and ND", s.ICMPType(mldQuery, redirectMessage), Accept())
+		add("", s.ICMPType(mld2Report, mld2Report), Accept())
 		return
 	}
 	add("", s.ICMPType(3, 3), Accept())
@@ -242,11 +255,11 @@ func (w chainBuilder) pairChain() *nft.Chain {
 	addEach(w.exactResponses("th"), Accept(), c.Add)
 	if w.out() {
 		c.Add("", w.fromServer("th").In("served"+w.Digit()), Accept())
-		addEach(w.wide(w.spec, w.dir, w.pairAt(false, false, "th")), Accept(), c.Add)
-		c.Add("", portKey(Port(true, "th")).In(w.ServedPorts()), w.fallback().verdict())
+		addEach(w.wide(w.spec, w.dir, w.sentRequest("th")), Accept(), c.Add)
+		c.Add("", portKey(SrcPort("th")).In(w.ServedPorts()), w.fallback().verdict())
 	} else {
-		addEach(w.wide(w.spec, w.dir, w.pairAt(true, false, "th")), GoTo(w.name("_wide")), c.Add)
-		addEach(w.wide(w.spec, policy.Egress, w.pairAt(true, true, "th")), Accept(), c.Add)
+		addEach(w.wide(w.spec, w.dir, w.receivedRequest("th")), GoTo(w.name("_wide")), c.Add)
+		addEach(w.wide(w.spec, policy.Egress, w.receivedResponse("th")), Accept(), c.Add)
 	}
 	c.Add("", Count(nftnames.CounterStray), Drop())
 	return c

@@ -11,14 +11,18 @@ import (
 // permissionSet returns the set for a group's permissions of one direction and form, without elements. There is no
 // such set for FormPeer.
 func (g PeerGroup) permissionSet(d policy.Direction, form policy.Form) *nft.Set {
-	s := &nft.Set{Name: g.Name + "_" + d.String(), Key: nft.Key{nft.InetProto, nft.InetService}, Interval: form != policy.FormPort}
+	s := &nft.Set{
+		Name:     g.Name + "_" + d.String(),
+		Key:      nft.Key{nft.InetProto, nft.InetService},
+		Interval: form != policy.FormPort,
+	}
 	switch form {
 	case policy.FormPeer:
 		return nil
 	case policy.FormRange:
 		s.Name += "_ranges"
 	case policy.FormTypes:
-		s.Name = s.Name + "_icmp"
+		s.Name += "_icmp"
 		s.Key[1] = Family{V6: g.v6()}.icmpKey()[1]
 	}
 	return s
@@ -34,14 +38,16 @@ func (g PeerGroup) PermissionSets() (out []*nft.Set) {
 			}
 			var keys KeyBuilder
 			for p := range g.permissions(d) {
-				if p.form == form {
-					keys.permission(form, p.protoLo, p.portLo)
-					if s.Interval {
-						keys.permission(form, p.protoHi, p.portHi)
-					}
+				if p.form != form {
+					continue
+				}
+				keys.permission(form, p.protoLo, p.portLo)
+				if s.Interval {
+					keys.permission(form, p.protoHi, p.portHi)
 				}
 			}
-			s.Members, out = keys.Keys(s.Interval), append(out, s)
+			s.Members = keys.Keys(s.Interval)
+			out = append(out, s)
 		}
 	}
 	return out
@@ -49,7 +55,8 @@ func (g PeerGroup) PermissionSets() (out []*nft.Set) {
 
 // permission packs protocol . port, or protocol . type.
 func (p *KeyBuilder) permission(form policy.Form, proto uint8, port uint16) {
-	if p.Proto(proto); form == policy.FormTypes {
+	p.Proto(proto)
+	if form == policy.FormTypes {
 		p.Proto(uint8(port))
 	} else {
 		p.Port(port)
@@ -76,7 +83,8 @@ func (s Family) GroupConditions(groups []PeerGroup, d policy.Direction, form pol
 // clauses before and ends with the clauses after.
 func (s Family) groupRules(spec Spec, d policy.Direction, form policy.Form, at PairAt, before, after []nft.Clause) (out [][]nft.Clause) {
 	s.GroupConditions(spec.groups, d, form, at, func(g PeerGroup, conditions []nft.Clause) {
-		out = append(out, slices.Concat(before, []nft.Clause{s.Key(at.peer).In(g.Name)}, conditions, after))
+		isMember := s.Key(at.peer).In(g.Name)
+		out = append(out, slices.Concat(before, []nft.Clause{isMember}, conditions, after))
 	})
 	return out
 }
@@ -124,23 +132,30 @@ func GroupsIn(tables ...*nft.Table) (out []PeerGroup) {
 func readGroup(t *nft.Table, members *nft.Set) []PeerGroup {
 	v6 := members.Key[0] == nft.IPv6Addr
 	like := PeerGroup{newSignature(v6, nil), members.Name}
-	var choices [2][2][]permission // candidates by direction: the permissions in the sets, or all ports
-	for i, d := range Directions {
-		choices[i][1] = []permission{{dir: d, form: policy.FormPeer}}
-		for _, form := range peerForms {
-			if s := like.permissionSet(d, form); s != nil && t.Set(s.Name) != nil {
-				choices[i][0] = append(choices[i][0], readPermissions(t.Set(s.Name), d, form)...)
-			}
-		}
-	}
-	for _, egress := range choices[0] {
-		for _, ingress := range choices[1] {
-			if g := newPeerGroup(newSignature(v6, slices.Concat(egress, ingress))); g.Name == members.Name {
+	egressCandidates := like.candidates(t, policy.Egress)
+	ingressCandidates := like.candidates(t, policy.Ingress)
+	for _, egress := range egressCandidates {
+		for _, ingress := range ingressCandidates {
+			signature := newSignature(v6, slices.Concat(egress, ingress))
+			if g := newPeerGroup(signature); g.Name == members.Name {
 				return []PeerGroup{g}
 			}
 		}
 	}
 	return nil
+}
+
+// candidates returns the two lists of permissions that a group in a table may have in a direction: those in its sets,
+// or all ports.
+func (g PeerGroup) candidates(t *nft.Table, d policy.Direction) [2][]permission {
+	var inSets []permission
+	for _, form := range peerForms {
+		if s := g.permissionSet(d, form); s != nil && t.Set(s.Name) != nil {
+			inSets = append(inSets, readPermissions(t.Set(s.Name), d, form)...)
+		}
+	}
+	allPorts := []permission{{dir: d, form: policy.FormPeer}}
+	return [2][]permission{inSets, allPorts}
 }
 
 func readPermissions(s *nft.Set, d policy.Direction, form policy.Form) (out []permission) {
@@ -155,7 +170,8 @@ func readPermissions(s *nft.Set, d policy.Direction, form policy.Form) (out []pe
 			e.End = e.Key
 		}
 		if len(e.Key) == PortKeySize && len(e.End) == PortKeySize {
-			out = append(out, permission{d, form, interval{span{}, e.Key[0], e.End[0], port(e.Key), port(e.End)}})
+			ports := interval{protoLo: e.Key[0], protoHi: e.End[0], portLo: port(e.Key), portHi: port(e.End)}
+			out = append(out, permission{d, form, ports})
 		}
 	}
 	return out

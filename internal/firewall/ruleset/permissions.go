@@ -43,8 +43,8 @@ type SidePermissions struct {
 
 // entryIndex looks up the entries that apply to a peer.
 type entryIndex struct {
-	list policy.List
-	more func(netip.Addr) []policy.Entry // entries by DNS name; may be nil
+	list   policy.List
+	byName func(netip.Addr) []policy.Entry // entries by DNS name; may be nil
 }
 
 // Access is a peer with a protocol and a server port, or an ICMP type.
@@ -56,9 +56,13 @@ type Access struct {
 
 // NewPermissions returns the permissions of a spec. byName returns the egress entries that DNS names give an address.
 func NewPermissions(spec Spec, byName func(netip.Addr) []policy.Entry) *Permissions {
-	r := &Permissions{NewSidePermissions(spec.Sides.Egress), NewSidePermissions(spec.Sides.Ingress), map[netip.Addr]bool{}}
+	r := &Permissions{
+		egress:  NewSidePermissions(spec.Sides.Egress),
+		Ingress: NewSidePermissions(spec.Sides.Ingress),
+		own:     map[netip.Addr]bool{},
+	}
 	if AllowsNames(spec) {
-		r.egress.more = byName
+		r.egress.byName = byName
 	}
 	for _, ifc := range spec.Interfaces {
 		for _, a := range ifc.Addrs {
@@ -70,7 +74,11 @@ func NewPermissions(spec Spec, byName func(netip.Addr) []policy.Entry) *Permissi
 
 // NewSidePermissions returns the permissions of a side. It ignores permissions by DNS name.
 func NewSidePermissions(side policy.Side) *SidePermissions {
-	return &SidePermissions{!side.Isolated, entryIndex{list: side.Entries}, entryIndex{list: side.Denied}}
+	return &SidePermissions{
+		open:       !side.Isolated,
+		entryIndex: entryIndex{list: side.Entries},
+		denied:     entryIndex{list: side.Denied},
+	}
 }
 
 // Allows reports whether the side is open or has a matching entry, and has no matching denial.
@@ -105,7 +113,7 @@ func (n *entryIndex) any(peer netip.Addr, match func(policy.Entry) bool) bool {
 	if slices.ContainsFunc(n.list.At(peer), match) {
 		return true
 	}
-	if n.more != nil && slices.ContainsFunc(n.more(peer), match) {
+	if n.byName != nil && slices.ContainsFunc(n.byName(peer), match) {
 		return true
 	}
 	for e := range n.list.Around(peer) {
@@ -135,9 +143,9 @@ func (r *Permissions) AllowSocket(s sockdiag.Socket, listening bool) bool {
 func (r *Permissions) AllowReply(k Access) bool {
 	switch k.Proto {
 	case identity.ICMP:
-		k.Port = 8
+		k.Port = 8 // echo request
 	case identity.ICMPv6:
-		k.Port = 128
+		k.Port = 128 // echo request
 	default:
 		return r.Ingress.Allows(k)
 	}
@@ -155,9 +163,9 @@ func ReadAccess(s *nft.Set, e nft.Element) Access {
 	if len(s.Key) == 1 {
 		return Access{Peer: addr}
 	}
-	rest := []byte(e.Key[n:])
+	afterAddr := []byte(e.Key[n:])
 	if s.Key[1] == nft.InetService {
-		return Access{addr, identity.UDP, binary.BigEndian.Uint16(rest)}
+		return Access{addr, identity.UDP, binary.BigEndian.Uint16(afterAddr)}
 	}
-	return Access{addr, identity.Protocol(rest[0]), binary.BigEndian.Uint16(rest[4:])}
+	return Access{addr, identity.Protocol(afterAddr[0]), binary.BigEndian.Uint16(afterAddr[4:])}
 }

@@ -16,7 +16,11 @@ import (
 // table in the workload's namespace. It does nothing if neither have nor want denies anything, or if no variant of
 // want's spec matches.
 func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
-	if inside == nil || inside.Foreign != "" || !tableDenies(inside) && want.spec.Sides.Egress.Denied.Len()+want.spec.Sides.Ingress.Denied.Len() == 0 {
+	if inside == nil || inside.Foreign != "" {
+		return
+	}
+	wantDenies := want.spec.Sides.Egress.Denied.Len()+want.spec.Sides.Ingress.Denied.Len() > 0
+	if !wantDenies && !tableDenies(inside) {
 		return
 	}
 	spec := want.spec
@@ -54,14 +58,17 @@ func ReadSide(t *nft.Table, d policy.Direction, like policy.Side) policy.Side {
 	}
 	return policy.Side{
 		Isolated: t.Set(d.String()+"4") != nil, // an open side has no sets of permissions
-		Entries:  policy.ListOf(entries...), Denied: policy.ListOf(denied...), Names: like.Names, OnDeny: like.OnDeny,
+		Entries:  policy.ListOf(entries...),
+		Denied:   policy.ListOf(denied...),
+		Names:    like.Names,
+		OnDeny:   like.OnDeny,
 	}
 }
 
 // entries converts the elements of a set to entries. The container may have replaced the set while it had no owner, so
 // a set of another type counts as empty.
 func (s Family) entries(set *nft.Set) (out []policy.Entry) {
-	if set == nil || set.Dynamic || !slices.ContainsFunc([]nft.Key{{s.AddrPart()}, s.FlowKey(), s.icmpKey()}, func(k nft.Key) bool { return slices.Equal(k, set.Key) }) {
+	if set == nil || set.Dynamic || !s.isEntryKey(set.Key) {
 		return nil
 	}
 	size := set.Key[0].Padded()
@@ -89,10 +96,21 @@ func (s Family) entries(set *nft.Set) (out []policy.Entry) {
 		case len(set.Key) == len(s.icmpKey()):
 			add(from, to, policy.Entry{Protocol: s.ICMP(), Port: uint16(lo[0]), EndPort: uint16(hi[0])})
 		default:
-			add(from, to, interval{span{}, lo[0], hi[0], binary.BigEndian.Uint16([]byte(lo[4:])), binary.BigEndian.Uint16([]byte(hi[4:]))}.entry())
+			ports := interval{
+				protoLo: lo[0],
+				protoHi: hi[0],
+				portLo:  binary.BigEndian.Uint16([]byte(lo[4:])),
+				portHi:  binary.BigEndian.Uint16([]byte(hi[4:])),
+			}
+			add(from, to, ports.entry())
 		}
 	}
 	return out
+}
+
+// isEntryKey reports whether one of the sets of [Family.entrySets] has this type of key.
+func (s Family) isEntryKey(k nft.Key) bool {
+	return slices.Equal(k, nft.Key{s.AddrPart()}) || slices.Equal(k, s.FlowKey()) || slices.Equal(k, s.icmpKey())
 }
 
 // entry returns the protocols and ports of an interval, without a peer.

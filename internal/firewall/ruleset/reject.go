@@ -90,14 +90,21 @@ func (g guard) expectsResets() bool {
 
 // refused returns the set of incoming connections that policy denies.
 func (s Family) refused() *nft.Set {
-	return &nft.Set{Name: "refused" + s.Digit(), Key: nft.Key{s.AddrPart(), nft.InetService, nft.InetService}, Dynamic: true,
-		Size: refusedSize, Timeout: refusedTime, Comment: "peer . peer's port . own port: may be reset, once"}
+	return &nft.Set{
+		Name:    "refused" + s.Digit(),
+		Key:     nft.Key{s.AddrPart(), nft.InetService, nft.InetService},
+		Dynamic: true,
+		Size:    refusedSize,
+		Timeout: refusedTime,
+		Comment: "peer . peer's port . own port: may be reset, once",
+	}
 }
 
 // refusedRule records a denied SYN on its way to the workload.
 func (g guard) refusedRule(s Family, add addFunc) {
 	if g.expectsResets() {
-		add("record the denied SYN to allow its reset", TCPOpens(), s.Key(s.Addr(true), Port(true, "tcp"), Port(false, "tcp")).addTo("refused"+s.Digit(), 0))
+		k := s.Key(s.SrcAddr(), SrcPort("tcp"), DstPort("tcp"))
+		add("record the denied SYN to allow its reset", TCPOpens(), k.addTo("refused"+s.Digit(), 0))
 	}
 }
 
@@ -106,7 +113,7 @@ func (g guard) refusedRule(s Family, add addFunc) {
 func (g guard) resetRule(s Family, add addFunc) {
 	if g.expectsResets() {
 		s.familyKnown = false // bareReset matches the family
-		k := s.Key(s.Addr(false), Port(false, "tcp"), Port(true, "tcp"))
+		k := s.Key(s.DstAddr(), DstPort("tcp"), SrcPort("tcp"))
 		add("reset for a denied SYN", s.bareReset(), k.In("refused"+s.Digit()), k.deleteFrom("refused"+s.Digit()), Accept())
 	}
 }
@@ -121,7 +128,8 @@ func (s Family) bareReset() nft.Clause {
 		offset = 4
 		bytes = 20
 	}
-	e := append(s.family("").Exprs, payload(expr.PayloadBaseNetworkHeader, offset, 2), Equal(byte(bytes>>8), byte(bytes)),
+	e := append(s.family("").Exprs,
+		payload(expr.PayloadBaseNetworkHeader, offset, 2), equal16(bytes),
 		load(expr.MetaKeyL4PROTO), Equal(byte(identity.TCP)),
 		payload(expr.PayloadBaseTransportHeader, 4, 4), Equal(0, 0, 0, 0),
 		payload(expr.PayloadBaseTransportHeader, 13, 1), Equal(tcpRST|tcpACK))
@@ -137,13 +145,17 @@ const discardQueue = AnswerQueue + 1
 
 // Discard drops an outgoing packet without an error for its sender.
 func Discard() nft.Clause {
-	return nft.Clause{Text: fmt.Sprintf("queue to %d", discardQueue), Exprs: []expr.Any{&expr.Queue{Num: discardQueue, Total: 1}}}
+	return nft.Clause{
+		Text:  fmt.Sprintf("queue to %d", discardQueue),
+		Exprs: []expr.Any{&expr.Queue{Num: discardQueue, Total: 1}},
+	}
 }
 
 // discards reports whether the denied datagrams and ICMP messages of this direction are dropped silently. TCP needs no
 // such rule, because it treats the error as a loss.
 func (w chainBuilder) discards() bool {
-	return w.out() && w.enforces() && w.filters() && !w.spec.NoQueue && !Rejects(w.spec, w.dir)
+	deniesEgress := w.out() && w.enforces() && w.filters()
+	return deniesEgress && !w.spec.NoQueue && !Rejects(w.spec, w.dir)
 }
 
 // discardRules log and discard a denied packet. The last rule is for the standby copy, which has no queue.

@@ -32,17 +32,29 @@ const (
 	portsSize = 2 * 4 << 16
 )
 
-// SpillSet returns the set that records UDP requests when the reply set of is full.
-func SpillSet(of *nft.Set) *nft.Set {
-	return &nft.Set{Name: SpillPrefix + of.Name, Key: of.Key, Dynamic: true, Size: spillSize, Timeout: spillTime,
-		Comment: "UDP requests that did not fit in " + of.Name}
+// SpillSet returns the set that records UDP requests when a reply set is full.
+func SpillSet(replies *nft.Set) *nft.Set {
+	return &nft.Set{
+		Name:    SpillPrefix + replies.Name,
+		Key:     replies.Key,
+		Dynamic: true,
+		Size:    spillSize,
+		Timeout: spillTime,
+		Comment: "UDP requests that did not fit in " + replies.Name,
+	}
 }
 
-// LocalPortsSet returns the set that records only the local ports of requests when the reply set of, and its spill set,
-// are full.
-func LocalPortsSet(of *nft.Set) *nft.Set {
-	return &nft.Set{Name: nftnames.PortsPrefix + of.Name, Key: nft.Key{nft.InetProto, nft.InetService}, Dynamic: true, Size: portsSize, Timeout: udpResponseTime,
-		Comment: "local ports of requests that did not fit in " + of.Name}
+// LocalPortsSet returns the set that records only the local ports of requests when a reply set and its spill set are
+// full.
+func LocalPortsSet(replies *nft.Set) *nft.Set {
+	return &nft.Set{
+		Name:    nftnames.PortsPrefix + replies.Name,
+		Key:     nft.Key{nft.InetProto, nft.InetService},
+		Dynamic: true,
+		Size:    portsSize,
+		Timeout: udpResponseTime,
+		Comment: "local ports of requests that did not fit in " + replies.Name,
+	}
 }
 
 // ServedPorts returns the name of the set of local ports whose requests did not fit in the set "served".
@@ -54,7 +66,10 @@ func portKey(local Field) Lookup { return Family{}.known().Key(ProtocolField(), 
 // requestAllowed returns the conditions under which policy allows the request, in direction d, to which a packet
 // responds. It returns nil if all requests are allowed.
 func (s Family) requestAllowed(spec Spec, d policy.Direction) [][]nft.Clause {
-	if spec.Mode != policy.Enforce || !Isolates(spec, d) && spec.denies(d, s.V6) == 0 {
+	if spec.Mode != policy.Enforce {
+		return nil
+	}
+	if !Isolates(spec, d) && spec.denies(d, s.V6) == 0 {
 		return nil
 	}
 	at := s.pairAt(d == policy.Egress, true, "th")
@@ -88,12 +103,13 @@ func (f fallbackCheck) chains() []*nft.Chain {
 }
 
 func (w chainBuilder) fallback() fallbackCheck {
-	return fallbackCheck{w.name("_fallback"), w.known().requestAllowed(w.spec, w.opposite().dir), Accept()}
+	allowed := w.known().requestAllowed(w.spec, w.opposite().dir)
+	return fallbackCheck{name: w.name("_fallback"), allowed: allowed, pass: Accept()}
 }
 
 // fallback returns the policy check for one of the guard's chains.
 func (g guard) fallback(s Family, chain string, pass nft.Clause) fallbackCheck {
-	return fallbackCheck{chain + "_fallback", s.requestAllowed(g.spec, policy.Ingress), pass}
+	return fallbackCheck{name: chain + "_fallback", allowed: s.requestAllowed(g.spec, policy.Ingress), pass: pass}
 }
 
 // udpFallbackRules accept responses to UDP requests that did not fit in the reply set.
@@ -120,7 +136,7 @@ func (w chainBuilder) spillChain() *nft.Chain {
 // as soon as they fit, so that the port's record can expire.
 func (s Family) rememberTCP(add addFunc, k Lookup) {
 	served := "served" + s.Digit()
-	local := portKey(Port(false, "tcp"))
+	local := portKey(DstPort("tcp"))
 	add("", TCPLater(), k.In(served), k.Refresh(served, ReplyAllowedTime), Accept())
 	add("", TCPLater(), local.NotIn(s.ServedPorts()), Accept())
 	add("", TCPLater(), k.Refresh(served, ReplyAllowedTime), Accept())
@@ -134,5 +150,5 @@ func (s Family) rememberSCTP(add addFunc, k Lookup) {
 	served := "served" + s.Digit()
 	sctp := L4(identity.SCTP, "")
 	add("", sctp, k.Refresh(served, ReplyAllowedTime))
-	add("", sctp, k.NotIn(served), portKey(Port(false, "sctp")).Refresh(s.ServedPorts(), ReplyAllowedTime))
+	add("", sctp, k.NotIn(served), portKey(DstPort("sctp")).Refresh(s.ServedPorts(), ReplyAllowedTime))
 }

@@ -29,12 +29,26 @@ func RevokedBy(changes []nft.Change) (r Revocation) {
 		case c.Op == nft.AddSet, c.Op == nft.AddCounter:
 		case c.Op != nft.AddElements && c.Op != nft.DeleteElements:
 			r.All = true
-		case IsDenySet(c.Name) != (c.Op == nft.AddElements):
-		case strings.HasPrefix(c.Name, policy.Egress.String()), strings.HasPrefix(c.Name, policy.Ingress.String()), strings.HasPrefix(c.Name, GroupPrefix):
+		case tightens(c) && isPolicySet(c.Name):
 			r.addRevoked(c)
 		}
 	}
 	return r
+}
+
+// tightens reports whether a change of elements adds denials or deletes permissions.
+func tightens(c nft.Change) bool {
+	if IsDenySet(c.Name) {
+		return c.Op == nft.AddElements
+	}
+	return c.Op == nft.DeleteElements
+}
+
+// isPolicySet reports whether a set has the permissions or denials of a direction, or belongs to a peer group.
+func isPolicySet(name string) bool {
+	return strings.HasPrefix(name, policy.Egress.String()) ||
+		strings.HasPrefix(name, policy.Ingress.String()) ||
+		strings.HasPrefix(name, GroupPrefix)
 }
 
 func (r *Revocation) addRevoked(c nft.Change) {
@@ -45,12 +59,15 @@ func (r *Revocation) addRevoked(c nft.Change) {
 	known := false
 	for i, into := range []*[]Access{&r.Egress, &r.Ingress} {
 		for k := range changedAccesses(c, Directions[i]) {
-			if known = true; !slices.Contains(*into, k) { // avoid duplicates: the guards' sets have the same elements
+			known = true
+			if !slices.Contains(*into, k) { // avoid duplicates: the guards' sets have the same elements
 				*into = append(*into, k)
 			}
 		}
 	}
-	r.All = r.All || !known || len(r.Egress)+len(r.Ingress) > 4*maxSingleElements
+	if !known || len(r.Egress)+len(r.Ingress) > 4*maxSingleElements {
+		r.All = true
+	}
 }
 
 // changedAccesses iterates over the peers and ports in direction d that the elements of a change stand for. It yields
@@ -104,8 +121,8 @@ func (r Revocation) Any() bool { return r.All || len(r.Egress)+len(r.Ingress) > 
 
 // Affects reports whether any permission for the protocol is revoked, in either direction.
 func (r Revocation) Affects(proto identity.Protocol) bool {
-	is := func(k Access) bool { return k.Includes(proto) }
-	return r.All || slices.ContainsFunc(r.Egress, is) || slices.ContainsFunc(r.Ingress, is)
+	includes := func(k Access) bool { return k.Includes(proto) }
+	return r.All || slices.ContainsFunc(r.Egress, includes) || slices.ContainsFunc(r.Ingress, includes)
 }
 
 // Element returns the access as the key peer . protocol . port.

@@ -52,7 +52,8 @@ func Diff(have, want *Ruleset) []nft.Change {
 		tables = have.Tables
 	}
 	// A connection that passed with an alert must be logged again when new rules drop it.
-	return nft.Diff(tables, want.Tables, func(s *nft.Set) bool { return s.Dynamic && s.Size == nftnames.DeniedSize })
+	isDeniedSet := func(s *nft.Set) bool { return s.Dynamic && s.Size == nftnames.DeniedSize }
+	return nft.Diff(tables, want.Tables, isDeniedSet)
 }
 
 // WithTables returns a copy of a ruleset that has other tables.

@@ -45,7 +45,7 @@ func (w chainBuilder) udpChain() *nft.Chain {
 	} else {
 		// Cache only flows that are in the served set. Cached datagrams refresh no record, so a fallback record would
 		// expire together with the cache entry.
-		c.Add("", k.In("served"+w.Digit()), w.Key(w.peer(), Port(false, "th")).Refresh(w.udpCache(), 0))
+		c.Add("", k.In("served"+w.Digit()), w.Key(w.peer(), DstPort("th")).Refresh(w.udpCache(), 0))
 	}
 	c.Add("", k.Refresh(w.seen(), 0), w.recordRequest("th"), Accept())
 	c.Add("", JumpTo(w.name("_spill")))
@@ -61,8 +61,9 @@ func (w chainBuilder) pingChain() *nft.Chain {
 	}
 	request, reply := w.EchoTypes()
 	c.Add("", w.ICMPType(reply, reply), Accept())
-	c.Add("", w.ICMPType(request, request), w.echoKey().Refresh("served"+w.Digit(), 0))
-	c.Add("", w.ICMPType(request, request), w.echoKey().NotIn("served"+w.Digit()), portKey(w.EchoID()).Refresh(w.ServedPorts(), 0))
+	isRequest := w.ICMPType(request, request)
+	c.Add("", isRequest, w.echoKey().Refresh("served"+w.Digit(), 0))
+	c.Add("", isRequest, w.echoKey().NotIn("served"+w.Digit()), portKey(w.EchoID()).Refresh(w.ServedPorts(), 0))
 	w.logOnce(c.Add, w.messageKey(), policy.Allow, Accept())
 	return c
 }

@@ -17,7 +17,7 @@ const PortKeySize = 8
 // KeyBuilder collects keys in one buffer, so that ten thousand of them cost a few allocations.
 type KeyBuilder struct {
 	Buf  []byte
-	ends []int
+	ends []int // the offset in Buf at which each key ends
 }
 
 // Addr appends an address.
@@ -43,19 +43,19 @@ func (p *KeyBuilder) Done() { p.ends = append(p.ends, len(p.Buf)) }
 // Keys returns the collected keys as sorted elements. If interval is set, each pair of keys becomes the start and end
 // of one element.
 func (p *KeyBuilder) Keys(interval bool) []nft.Element {
-	all := string(p.Buf)
-	at := 0
 	if len(p.ends) == 0 {
 		return nil
 	}
+	all := string(p.Buf)
 	out := make([]nft.Element, 0, len(p.ends))
+	start := 0
 	for i := 0; i < len(p.ends); i++ {
-		e := nft.Element{Key: all[at:p.ends[i]]}
-		at = p.ends[i]
+		e := nft.Element{Key: all[start:p.ends[i]]}
+		start = p.ends[i]
 		if interval {
 			i++
-			e.End = all[at:p.ends[i]]
-			at = p.ends[i]
+			e.End = all[start:p.ends[i]]
+			start = p.ends[i]
 		}
 		out = append(out, e)
 	}
@@ -74,7 +74,13 @@ func (s Family) hasBlocks(l policy.List) bool {
 // icmpInterval returns the interval of an ICMP entry, with the types in the port fields. An entry for all types gets
 // the full port range, 0 to 65535.
 func icmpInterval(e policy.Entry) interval {
-	b := interval{span: span{e.Peer.Masked().Addr(), netipx.PrefixLastIP(e.Peer)}, protoLo: 1, protoHi: 1, portLo: e.Port, portHi: e.EndPort}
+	b := interval{
+		span:    span{e.Peer.Masked().Addr(), netipx.PrefixLastIP(e.Peer)},
+		protoLo: 1,
+		protoHi: 1,
+		portLo:  e.Port,
+		portHi:  e.EndPort,
+	}
 	if b.portLo == 0 && b.portHi >= 255 {
 		b.portHi = 65535
 	}
@@ -143,24 +149,73 @@ func (s Family) entrySets(n string, w *Entries) []*nft.Set {
 
 // replyAllowed returns the set that records incoming requests for their responses.
 func (s Family) replyAllowed() *nft.Set {
-	return &nft.Set{Name: "served" + s.Digit(), Key: s.FlowKey(), Dynamic: true, Size: nftnames.ReplyAllowedSize, Timeout: udpResponseTime,
-		Comment: "peer . protocol . own port: may be answered"}
+	return &nft.Set{
+		Name:    "served" + s.Digit(),
+		Key:     s.FlowKey(),
+		Dynamic: true,
+		Size:    nftnames.ReplyAllowedSize,
+		Timeout: udpResponseTime,
+		Comment: "peer . protocol . own port: may be answered",
+	}
 }
 
 // DynamicSets returns the dynamic sets of a namespace and family.
 func (s Family) DynamicSets() []*nft.Set {
 	var out []*nft.Set
 	for _, d := range []policy.Direction{policy.Egress, policy.Ingress} {
-		out = append(out,
-			&nft.Set{Name: nftnames.SeenSet(d, s.Version()), Key: s.FlowKey(), Dynamic: true, Size: nftnames.SeenSize, Timeout: nftnames.SeenTime, Counted: true},
-			&nft.Set{Name: nftnames.DeniedSet(d, s.Version()), Key: s.FlowKey(), Dynamic: true, Size: nftnames.DeniedSize, Timeout: deniedTime, Counted: true})
+		seen := &nft.Set{
+			Name:    nftnames.SeenSet(d, s.Version()),
+			Key:     s.FlowKey(),
+			Dynamic: true,
+			Size:    nftnames.SeenSize,
+			Timeout: nftnames.SeenTime,
+			Counted: true,
+		}
+		denied := &nft.Set{
+			Name:    nftnames.DeniedSet(d, s.Version()),
+			Key:     s.FlowKey(),
+			Dynamic: true,
+			Size:    nftnames.DeniedSize,
+			Timeout: deniedTime,
+			Counted: true,
+		}
+		out = append(out, seen, denied)
 	}
-	served := s.replyAllowed()
-	clients := &nft.Set{Name: "clients" + s.Digit(), Key: nft.Key{s.AddrPart(), nft.InetService, nft.InetService}, Dynamic: true, Size: nftnames.UDPPendingSize,
-		Timeout: udpResponseTime, Comment: "peer . peer's port . own port: may answer"}
-	return append(out, served, SpillSet(served), LocalPortsSet(served), clients, SpillSet(clients), LocalPortsSet(clients),
-		&nft.Set{Name: UDPCacheOut + s.Digit(), Key: nft.Key{s.AddrPart(), nft.InetService, nft.InetService}, Dynamic: true, Size: nftnames.UDPCacheSize,
-			Timeout: udpCacheTime, Comment: "peer . peer's port . own port: datagrams that were let out"},
-		&nft.Set{Name: UDPCacheIn + s.Digit(), Key: nft.Key{s.AddrPart(), nft.InetService}, Dynamic: true, Size: nftnames.UDPCacheSize,
-			Timeout: udpCacheTime, Comment: "peer . own port: datagrams that were let in"})
+	for _, replies := range []*nft.Set{s.replyAllowed(), s.pendingRequests()} {
+		out = append(out, replies, SpillSet(replies), LocalPortsSet(replies))
+	}
+	return append(out, s.udpCaches()...)
+}
+
+// pendingRequests returns the set that records outgoing UDP requests for their responses.
+func (s Family) pendingRequests() *nft.Set {
+	return &nft.Set{
+		Name:    "clients" + s.Digit(),
+		Key:     nft.Key{s.AddrPart(), nft.InetService, nft.InetService},
+		Dynamic: true,
+		Size:    nftnames.UDPPendingSize,
+		Timeout: udpResponseTime,
+		Comment: "peer . peer's port . own port: may answer",
+	}
+}
+
+// udpCaches returns the sets of the recently allowed UDP flows of both directions.
+func (s Family) udpCaches() []*nft.Set {
+	out := &nft.Set{
+		Name:    UDPCacheOut + s.Digit(),
+		Key:     nft.Key{s.AddrPart(), nft.InetService, nft.InetService},
+		Dynamic: true,
+		Size:    nftnames.UDPCacheSize,
+		Timeout: udpCacheTime,
+		Comment: "peer . peer's port . own port: datagrams that were let out",
+	}
+	in := &nft.Set{
+		Name:    UDPCacheIn + s.Digit(),
+		Key:     nft.Key{s.AddrPart(), nft.InetService},
+		Dynamic: true,
+		Size:    nftnames.UDPCacheSize,
+		Timeout: udpCacheTime,
+		Comment: "peer . own port: datagrams that were let in",
+	}
+	return []*nft.Set{out, in}
 }

@@ -10,7 +10,8 @@ import (
 
 // OwnsAddr reports whether an address is one of the workload's on its runtime interfaces.
 func OwnsAddr(spec Spec, a netip.Addr) bool {
-	return slices.Contains(spec.Shared, a) || slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return slices.Contains(i.Addrs, a) })
+	hasAddr := func(i Interface) bool { return slices.Contains(i.Addrs, a) }
+	return slices.Contains(spec.Shared, a) || slices.ContainsFunc(spec.Interfaces, hasAddr)
 }
 
 // SocketsComplete reports whether every connection to a listening port has a socket with that port in the namespace.
@@ -84,19 +85,37 @@ type Spec struct {
 
 // Equal reports whether two specs have equal fields, and thus compile to equal rulesets.
 func (spec Spec) Equal(o Spec) bool {
-	return spec.Mode == o.Mode && spec.Redirected == o.Redirected && spec.Hear == o.Hear && spec.NoQueue == o.NoQueue && spec.NoCut == o.NoCut &&
-		spec.IPv6Later == o.IPv6Later && spec.machine == o.machine && spec.AnswersClosed == o.AnswersClosed &&
-		spec.AnswersWatchdog == o.AnswersWatchdog && slices.Equal(spec.HostResolvers, o.HostResolvers) &&
-		slices.Equal(spec.Resolvers, o.Resolvers) && slices.EqualFunc(spec.Interfaces, o.Interfaces, Interface.Equal) &&
-		slices.Equal(spec.Boundary, o.Boundary) && slices.Equal(spec.Sources, o.Sources) && slices.Equal(spec.Shared, o.Shared) &&
-		spec.Protected.Equal(o.Protected) && spec.Sides.Equal(o.Sides)
+	return spec.Mode == o.Mode &&
+		spec.Redirected == o.Redirected &&
+		spec.Hear == o.Hear &&
+		spec.NoQueue == o.NoQueue &&
+		spec.NoCut == o.NoCut &&
+		spec.IPv6Later == o.IPv6Later &&
+		spec.machine == o.machine &&
+		spec.AnswersClosed == o.AnswersClosed &&
+		spec.AnswersWatchdog == o.AnswersWatchdog &&
+		slices.Equal(spec.HostResolvers, o.HostResolvers) &&
+		slices.Equal(spec.Resolvers, o.Resolvers) &&
+		slices.EqualFunc(spec.Interfaces, o.Interfaces, Interface.Equal) &&
+		slices.Equal(spec.Boundary, o.Boundary) &&
+		slices.Equal(spec.Sources, o.Sources) &&
+		slices.Equal(spec.Shared, o.Shared) &&
+		spec.Protected.Equal(o.Protected) &&
+		spec.Sides.Equal(o.Sides)
 }
 
 // Equal reports whether two interfaces have equal fields.
 func (i Interface) Equal(o Interface) bool {
-	return i.Name == o.Name && i.Host == o.Host && i.HostIndex == o.HostIndex && i.Detour == o.Detour &&
-		i.Unseen == o.Unseen && i.UnseenCause == o.UnseenCause &&
-		i.Machine == o.Machine && slices.Equal(i.MAC, o.MAC) && slices.Equal(i.Addrs, o.Addrs) && slices.Equal(i.Others, o.Others) &&
+	return i.Name == o.Name &&
+		i.Host == o.Host &&
+		i.HostIndex == o.HostIndex &&
+		i.Detour == o.Detour &&
+		i.Unseen == o.Unseen &&
+		i.UnseenCause == o.UnseenCause &&
+		i.Machine == o.Machine &&
+		slices.Equal(i.MAC, o.MAC) &&
+		slices.Equal(i.Addrs, o.Addrs) &&
+		slices.Equal(i.Others, o.Others) &&
 		slices.Equal(i.Gateways, o.Gateways)
 }
 

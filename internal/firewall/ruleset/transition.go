@@ -22,7 +22,8 @@ func StepsTo(active, want *Ruleset) (steps []*Ruleset) {
 	wanted := GroupsIn(want.Tables...)
 	// After a restart the active policy may be unknown. In that case the new groups are created in the last step
 	// instead.
-	if both := sortGroups(slices.Concat(groups, wanted)); len(both) > len(groups) && comparablePolicies(active.spec, want.spec) {
+	both := sortGroups(slices.Concat(groups, wanted))
+	if len(both) > len(groups) && comparablePolicies(active.spec, want.spec) {
 		groups = both
 		active = regrouped(active.spec, both)
 		steps = append(steps, active)
@@ -58,16 +59,23 @@ func transition(active, want *Ruleset) (steps []*Ruleset) {
 // block is allowed before the denial within it is added. The denials of both policies are therefore applied first. Then
 // the permissions change, and the old denials are removed last.
 func Transition(have, want Spec) []Spec {
-	if !comparablePolicies(have, want) || !mayLeak(have.Sides.Egress, want.Sides.Egress) && !mayLeak(have.Sides.Ingress, want.Sides.Ingress) {
+	if !comparablePolicies(have, want) {
 		return nil
 	}
-	for _, pair := range [][2]*policy.Side{{&have.Sides.Egress, &want.Sides.Egress}, {&have.Sides.Ingress, &want.Sides.Ingress}} {
-		if a, b := pair[0], pair[1]; denialsDiffer(*a, *b) {
-			a.Denied = unionOf(a.Denied, b.Denied)
-			b.Denied = a.Denied
-		}
+	if !mayLeak(have.Sides.Egress, want.Sides.Egress) && !mayLeak(have.Sides.Ingress, want.Sides.Ingress) {
+		return nil
 	}
+	mergeDenials(&have.Sides.Egress, &want.Sides.Egress)
+	mergeDenials(&have.Sides.Ingress, &want.Sides.Ingress)
 	return []Spec{have, want}
+}
+
+// mergeDenials gives both sides the union of their denials, if both are filtered.
+func mergeDenials(a, b *policy.Side) {
+	if denialsDiffer(*a, *b) {
+		a.Denied = unionOf(a.Denied, b.Denied)
+		b.Denied = a.Denied
+	}
 }
 
 func denialsDiffer(a, b policy.Side) bool {
@@ -85,19 +93,25 @@ func mayLeak(a, b policy.Side) bool {
 	// With unchanged permissions, a leak is possible only if a new denial replaces an old one for the same peer,
 	// possibly in another set.
 	removed, added := a.Denied.Diff(b.Denied)
-	peers := map[netip.Prefix]bool{}
-	blocks := false
-	for _, e := range removed {
-		peers[e.Peer] = true
-		blocks = blocks || !e.Peer.IsSingleIP()
+	if len(removed) == 0 {
+		return false
 	}
-	return len(removed) > 0 && slices.ContainsFunc(added, func(e policy.Entry) bool { return blocks || !e.Peer.IsSingleIP() || peers[e.Peer] })
+	removedPeers := map[netip.Prefix]bool{}
+	for _, e := range removed {
+		removedPeers[e.Peer] = true
+	}
+	removesBlock := slices.ContainsFunc(removed, isBlock)
+	mayReplace := func(e policy.Entry) bool { return removesBlock || isBlock(e) || removedPeers[e.Peer] }
+	return slices.ContainsFunc(added, mayReplace)
 }
+
+// isBlock reports whether the peer of an entry is more than one address.
+func isBlock(e policy.Entry) bool { return !e.Peer.IsSingleIP() }
 
 // unionOf returns the entries of both lists. If b adds only a few addresses, the result shares the rest with a.
 func unionOf(a, b policy.List) policy.List {
 	_, added := a.Diff(b)
-	if len(added) > maxSingleElements || slices.ContainsFunc(added, func(e policy.Entry) bool { return !e.Peer.IsSingleIP() }) {
+	if len(added) > maxSingleElements || slices.ContainsFunc(added, isBlock) {
 		return policy.ListOf(append(a.Slice(), added...)...)
 	}
 	for _, e := range added {
@@ -108,7 +122,9 @@ func unionOf(a, b policy.List) policy.List {
 
 // WithEntry adds an entry for a single address to a list.
 func WithEntry(l policy.List, e policy.Entry) policy.List {
-	return l.With(e.Peer.Addr(), append(slices.Clone(l.At(e.Peer.Addr())), e)...)
+	peer := e.Peer.Addr()
+	existing := slices.Clone(l.At(peer))
+	return l.With(peer, append(existing, e)...)
 }
 
 // Phases are the transactions of a change, in an order that loses no packet that is allowed before and after.
@@ -125,31 +141,42 @@ type Phases struct {
 
 // PhasesOf orders changes. restricts reports whether the elements of a set take permissions away.
 func PhasesOf(changes []nft.Change, restricts func(set string) bool) (p Phases) {
-	has := func(t *nft.Table, set string, ops ...nft.Op) bool {
-		return slices.ContainsFunc(changes, func(c nft.Change) bool {
-			return slices.Contains(ops, c.Op) && c.Table.SameAs(t) && (set == "" || c.Name == set)
-		})
-	}
 	for _, c := range changes {
-		// New intervals may overlap the old ones, so both changes need one transaction.
-		mixed := c.Op == nft.DeleteElements && c.Set.Interval && has(c.Table, c.Name, nft.AddElements)
+		// New intervals may overlap the old ones, so a deletion must be in the same transaction as the addition.
+		replacesIntervals := c.Op == nft.DeleteElements && c.Set.Interval && addsElements(changes, c.Table, c.Name)
+		withAdditions := c.Op == nft.AddElements || replacesIntervals
+		isVerdictMap := c.Set != nil && c.Set.Verdicts
+		onlyRecords := c.Chain != nil && c.Chain.Records && c.Op != nft.DeleteChain
 		switch {
-		case has(c.Table, "", nft.DeleteTable, nft.CreateTable), c.Set != nil && c.Set.Verdicts:
+		case createsOrDeletes(changes, c.Table), isVerdictMap:
 			p.Rules = append(p.Rules, c)
-		case restricts(c.Name) && (c.Op == nft.AddElements || mixed):
+		case restricts(c.Name) && withAdditions:
 			p.Less = append(p.Less, c)
 		case restricts(c.Name) && c.Op == nft.DeleteElements:
 			p.More = append(p.More, c)
-		case c.Op == nft.AddCounter || c.Op == nft.AddSet || c.Op == nft.AddElements || mixed,
-			c.Chain != nil && c.Chain.Records && c.Op != nft.DeleteChain:
+		case c.Op == nft.AddCounter, c.Op == nft.AddSet, withAdditions, onlyRecords:
 			p.More = append(p.More, c)
-		case c.Op == nft.DeleteElements || c.Op == nft.DeleteSet || c.Op == nft.DeleteCounter:
+		case c.Op == nft.DeleteElements, c.Op == nft.DeleteSet, c.Op == nft.DeleteCounter:
 			p.Less = append(p.Less, c)
 		default:
 			p.Rules = append(p.Rules, c)
 		}
 	}
 	return p
+}
+
+// addsElements reports whether one of the changes adds elements to a set.
+func addsElements(changes []nft.Change, t *nft.Table, set string) bool {
+	return slices.ContainsFunc(changes, func(c nft.Change) bool {
+		return c.Op == nft.AddElements && c.Table.SameAs(t) && c.Name == set
+	})
+}
+
+// createsOrDeletes reports whether one of the changes creates or deletes a table.
+func createsOrDeletes(changes []nft.Change, t *nft.Table) bool {
+	return slices.ContainsFunc(changes, func(c nft.Change) bool {
+		return (c.Op == nft.DeleteTable || c.Op == nft.CreateTable) && c.Table.SameAs(t)
+	})
 }
 
 // InPhases orders the changes to a workload's own table and those to its guards separately.
@@ -168,8 +195,9 @@ func InPhases(changes []nft.Change) (rules, guards Phases) {
 // Loosens reports whether a guard stops filtering frames by policy. Such a guard must be updated before the rules in
 // the namespace.
 func Loosens(have, want *Ruleset) bool {
+	filters := func(t *nft.Table) bool { return t != nil && t.Chain("raw") != nil }
 	for _, t := range have.Tables {
-		if w := FindTable(want, t); t.Chain("raw") != nil && (w == nil || w.Chain("raw") == nil) {
+		if filters(t) && !filters(FindTable(want, t)) {
 			return true
 		}
 	}

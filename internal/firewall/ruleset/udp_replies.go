@@ -21,7 +21,7 @@ func (w chainBuilder) responseRules(add addFunc) {
 	addEach(w.exactResponses("sctp", later), Accept(), add)
 	if w.out() {
 		add("", later, w.fromServer("sctp").In("served"+w.Digit()), Accept())
-		add("", later, portKey(Port(true, "sctp")).In(w.ServedPorts()), w.fallback().verdict())
+		add("", later, portKey(SrcPort("sctp")).In(w.ServedPorts()), w.fallback().verdict())
 	}
 }
 
@@ -46,7 +46,7 @@ const clientPorts = 1 << 15
 // set is tried first. Other datagrams are evaluated and then cached.
 func (w chainBuilder) udpCacheRules(add addFunc) {
 	if w.out() {
-		add("response", toClient(), w.Key(w.peer(), Port(true, "udp")).In(w.opposite().udpCache()), Accept())
+		add("response", toClient(), w.Key(w.peer(), SrcPort("udp")).In(w.opposite().udpCache()), Accept())
 		add("cached request", udp(), w.flow("udp").In(w.udpCache()), Accept())
 		return
 	}
@@ -54,7 +54,7 @@ func (w chainBuilder) udpCacheRules(add addFunc) {
 	// does not time out.
 	add("response", toClient(), w.flow("udp").In(w.opposite().udpCache()), Accept())
 	add("response", toClient(), w.flow("udp").renew("clients"+w.Digit()), Accept())
-	add("cached request", udp(), w.Key(w.peer(), Port(false, "udp")).In(w.udpCache()), Accept())
+	add("cached request", udp(), w.Key(w.peer(), DstPort("udp")).In(w.udpCache()), Accept())
 }
 
 // requestKey returns the key and the reply set that record a UDP request of this direction.

@@ -39,7 +39,8 @@ func Many(n int) []policy.Entry {
 		if i%4 == 3 {
 			a = netip.AddrFrom16([16]byte{0: 0xfd, 1: 0x11, 14: byte(i >> 8), 15: byte(i)})
 		}
-		out[i] = policy.Entry{Peer: netip.PrefixFrom(a, a.BitLen()), Protocol: identity.TCP, Port: uint16(8080 + i>>16), EndPort: uint16(8080 + i>>16)}
+		port := uint16(8080 + i>>16)
+		out[i] = policy.Entry{Peer: netip.PrefixFrom(a, a.BitLen()), Protocol: identity.TCP, Port: port, EndPort: port}
 	}
 	return out
 }
@@ -47,21 +48,27 @@ func Many(n int) []policy.Entry {
 // Shop returns sides that put elements in every permission set.
 func Shop() policy.Sides {
 	return policy.Sides{
-		Egress: policy.Side{Isolated: true, Entries: policy.ListOf(
-			Entry("10.1.0.8", identity.TCP, 6379, 6379),
-			Entry("10.1.0.53", identity.UDP, 53, 53),
-			Entry("fd00:1::53", identity.UDP, 53, 53),
-			Entry("203.0.113.0/24", identity.TCP, 443, 443),
-			Entry("203.0.113.0/25", identity.AnyProtocol, 0, 0),
-			Entry("10.1.0.8", identity.ICMP, 8, 8),
-			Entry("fd00:1::8", identity.ICMPv6, 128, 128),
-		)},
-		Ingress: policy.Side{Isolated: true, Entries: policy.ListOf(
-			Entry("10.1.0.1", identity.AnyProtocol, 0, 0),
-			Entry("10.1.0.7", identity.TCP, 8080, 8080),
-			Entry("fd00:1::7", identity.TCP, 8080, 8080),
-			Entry("10.1.0.0/24", identity.TCP, 9000, 9100),
-		)},
+		Egress: policy.Side{
+			Isolated: true,
+			Entries: policy.ListOf(
+				Entry("10.1.0.8", identity.TCP, 6379, 6379),
+				Entry("10.1.0.53", identity.UDP, 53, 53),
+				Entry("fd00:1::53", identity.UDP, 53, 53),
+				Entry("203.0.113.0/24", identity.TCP, 443, 443),
+				Entry("203.0.113.0/25", identity.AnyProtocol, 0, 0),
+				Entry("10.1.0.8", identity.ICMP, 8, 8),
+				Entry("fd00:1::8", identity.ICMPv6, 128, 128),
+			),
+		},
+		Ingress: policy.Side{
+			Isolated: true,
+			Entries: policy.ListOf(
+				Entry("10.1.0.1", identity.AnyProtocol, 0, 0),
+				Entry("10.1.0.7", identity.TCP, 8080, 8080),
+				Entry("fd00:1::7", identity.TCP, 8080, 8080),
+				Entry("10.1.0.0/24", identity.TCP, 9000, 9100),
+			),
+		},
 	}
 }
 
@@ -106,6 +113,7 @@ func WithDenials(s policy.Sides) policy.Sides {
 
 // Rejecting makes both sides reject denied connections.
 func Rejecting(s policy.Sides) policy.Sides {
-	s.Egress.OnDeny, s.Ingress.OnDeny = policy.Reject, policy.Reject
+	s.Egress.OnDeny = policy.Reject
+	s.Ingress.OnDeny = policy.Reject
 	return s
 }

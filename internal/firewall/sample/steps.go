@@ -15,7 +15,8 @@ func BeforeSteps() policy.Sides {
 	for i, side := range []*policy.Side{&s.Egress, &s.Ingress} {
 		entries := []policy.Entry{Entry("10.9.0.0/16", identity.TCP, 80, 90), Entry("10.0.0.64/26", identity.UDP, 53, 53)}
 		for k := range 700 {
-			entries = append(entries, policy.Entry{Peer: identity.Single(netip.AddrFrom4([4]byte{10, 0, byte(k >> 8), byte(k)})), Protocol: identity.TCP, Port: 80, EndPort: 80})
+			a := netip.AddrFrom4([4]byte{10, 0, byte(k >> 8), byte(k)})
+			entries = append(entries, policy.Entry{Peer: identity.Single(a), Protocol: identity.TCP, Port: 80, EndPort: 80})
 		}
 		*side = policy.Side{Isolated: true, Entries: policy.ListOf(entries...)}
 		if i == 0 {
@@ -35,8 +36,14 @@ func Step(rnd *rand.Rand, s *policy.Sides) {
 		}
 		var put []policy.Entry
 		for range rnd.IntN(3) {
-			e := policy.Entry{Peer: identity.Single(a), Protocol: identity.TCP, Port: uint16(80 + rnd.IntN(3)), Rule: fmt.Sprint(rnd.IntN(2))}
-			switch e.EndPort = e.Port; rnd.IntN(12) {
+			e := policy.Entry{
+				Peer:     identity.Single(a),
+				Protocol: identity.TCP,
+				Port:     uint16(80 + rnd.IntN(3)),
+				Rule:     fmt.Sprint(rnd.IntN(2)),
+			}
+			e.EndPort = e.Port
+			switch rnd.IntN(12) {
 			case 0:
 				e.EndPort += 5
 			case 1:
@@ -66,6 +73,7 @@ func Step(rnd *rand.Rand, s *policy.Sides) {
 
 // Unshared returns a copy of a side that shares no memory with it.
 func Unshared(s policy.Side) policy.Side {
-	s.Entries, s.Denied = policy.ListOf(s.Entries.Slice()...), policy.ListOf(s.Denied.Slice()...)
+	s.Entries = policy.ListOf(s.Entries.Slice()...)
+	s.Denied = policy.ListOf(s.Denied.Slice()...)
 	return s
 }

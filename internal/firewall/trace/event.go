@@ -29,6 +29,12 @@ const (
 	traceByRule   = 3
 )
 
+// Verdicts, from uapi/linux/netfilter.h.
+const (
+	nfDrop   = 0
+	nfAccept = 1
+)
+
 // traceEvent is a rule that the probe matched, or a chain's policy.
 type traceEvent struct {
 	stage   Stage
@@ -54,55 +60,81 @@ func (p *tracePart) read() ([]traceEvent, error) {
 	return out, err
 }
 
-// event decodes one message. An event in another program's table keeps the packet's previous stage.
-func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool) {
-	var kind, id uint32
-	var handle uint64
-	verdict := int32(1)
-	policy := int32(1)
-	for at, v := range netlink.Attributes(body) {
-		switch at {
+// traceMessage has the attributes of a trace message that an event is derived from.
+type traceMessage struct {
+	traceEvent        // only table, chain and dest are set
+	kind       uint32 // traceByPolicy, traceByRule or another type
+	id         uint32 // identifies the packet
+	handle     uint64 // identifies the rule
+	verdict    int32  // of the rule
+	policy     int32  // of the chain
+}
+
+func parseTraceMessage(family nft.Family, body []byte) traceMessage {
+	m := traceMessage{verdict: nfAccept, policy: nfAccept}
+	for attr, v := range netlink.Attributes(body) {
+		switch attr {
 		case nftaTraceTable:
-			e.table = watch.FamilyName(byte(family)) + " " + netlink.Text(v)
+			m.table = watch.FamilyName(byte(family)) + " " + netlink.Text(v)
 		case nftaTraceChain:
-			e.chain = netlink.Text(v)
+			m.chain = netlink.Text(v)
 		case nftaTraceHandle:
-			handle = nft.BE64(v)
+			m.handle = nft.BE64(v)
 		case nftaTraceType:
-			kind = nft.BE32(v)
+			m.kind = nft.BE32(v)
 		case nftaTraceID:
-			id = nft.BE32(v)
+			m.id = nft.BE32(v)
 		case nftaTraceNetworkHeader:
-			e.dest = destination(v)
+			m.dest = destination(v)
 		case nftaTracePolicy:
-			policy = int32(nft.BE32(v))
+			m.policy = int32(nft.BE32(v))
 		case nftaTraceVerdict:
 			if code := nft.Find(v, unix.NFTA_VERDICT_CODE); code != nil {
-				verdict = int32(nft.BE32(code))
+				m.verdict = int32(nft.BE32(code))
 			}
 		}
 	}
-	stage, ours := p.stages[e.table]
-	if p.at == nft.AtNode && ours && (e.chain == ruleset.FromChain || e.chain == ruleset.ToChain) {
+	return m
+}
+
+// drops reports whether the rule or the policy dropped the packet.
+func (m traceMessage) drops() bool {
+	switch m.kind {
+	case traceByRule:
+		return m.verdict == nfDrop
+	case traceByPolicy:
+		return m.policy == nfDrop
+	}
+	return false
+}
+
+// event decodes one message. An event in another program's table keeps the packet's previous stage.
+func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool) {
+	m := parseTraceMessage(family, body)
+	e = m.traceEvent
+	tableStage, ours := p.stages[m.table]
+	sharedHook := m.chain == ruleset.FromChain || m.chain == ruleset.ToChain
+	if p.at == nft.AtNode && ours && sharedHook {
 		return e, false // these chains see the packets of all interfaces
 	}
-	last, known := p.known[id]
-	if ownStage, is := p.stages[e.table+" "+e.chain]; is && kind == traceByRule {
-		stage, known = ownStage, true // this is the rule that turned tracing on
-	} else if !ours && p.at == nft.AtNode {
-		stage = onNode
-	} else if !ours {
-		stage = last
-	}
-	if !known {
+	previousStage, isProbe := p.known[m.id]
+	chainStage, inTraceChain := p.stages[m.table+" "+m.chain]
+	switch {
+	case inTraceChain && m.kind == traceByRule: // this is the rule that turned tracing on
+		e.stage = chainStage
+	case !isProbe:
 		return e, false
+	case ours:
+		e.stage = tableStage
+	case p.at == nft.AtNode:
+		e.stage = onNode
+	default:
+		e.stage = previousStage
 	}
-	p.known[id] = stage
-	e.stage = stage
+	p.known[m.id] = e.stage
 	e.ours = ours
-	e.dropped = kind == traceByRule && verdict == 0 || kind == traceByPolicy && policy == 0 // NF_DROP
-	e.rule = p.rule(e.table, e.chain, handle)
-	e.dropped = e.dropped || strings.HasSuffix(e.rule.Text, ruleset.Discard().Text)
+	e.rule = p.rule(m.table, m.chain, m.handle)
+	e.dropped = m.drops() || strings.HasSuffix(e.rule.Text, ruleset.Discard().Text)
 	return e, true
 }
 
@@ -124,10 +156,11 @@ func (p *tracePart) rule(table, chain string, handle uint64) nft.Rule {
 			continue
 		}
 		for _, t := range p.filtering {
-			if t.Family.String()+" "+t.Name == table {
-				if c := t.Chain(chain); c != nil && i < len(c.Rules) {
-					return *c.Rules[i]
-				}
+			if t.Family.String()+" "+t.Name != table {
+				continue
+			}
+			if c := t.Chain(chain); c != nil && i < len(c.Rules) {
+				return *c.Rules[i]
 			}
 		}
 	}

@@ -31,7 +31,8 @@ func (t *Trace) decided(events []traceEvent) (time.Duration, bool) {
 func (t *Trace) summarize(events []traceEvent) Traced {
 	var out Traced
 	if t.to == nil {
-		out.Steps[AtServerGuard].Fate, out.Steps[AtServer].Fate = NotHere, NotHere
+		out.Steps[AtServerGuard].Fate = NotHere
+		out.Steps[AtServer].Fate = NotHere
 	}
 	var path [onNode + 1][]traceEvent
 	for _, e := range events {
@@ -70,13 +71,15 @@ func stepOf(path []traceEvent) Step {
 		step.Comment = e.rule.Comment
 	}
 	for _, e := range path {
+		// A rule that defers to another chain does not replace the rule that decided.
+		defers := step.Rule != "" && e.rule.Comment == ruleset.FilteredElsewhere
 		switch {
 		case e.dropped:
 			step.Fate = Dropped
 			step.Rejected = strings.Contains(e.rule.Text, ruleset.RejectText)
 			use(e)
 			return step
-		case e.ours && !bookkeeping(e.chain) && (step.Rule == "" || e.rule.Comment != ruleset.FilteredElsewhere):
+		case e.ours && !bookkeeping(e.chain) && !defers:
 			use(e)
 			step.Alerted = alerted(e.rule)
 		}
@@ -92,5 +95,6 @@ func bookkeeping(chain string) bool {
 
 // alerted reports whether a rule accepts packets that enforce mode would deny.
 func alerted(r nft.Rule) bool {
-	return strings.HasSuffix(r.Text, "_alert") || strings.Contains(r.Text, "@denied_") && strings.HasSuffix(r.Text, " accept")
+	acceptsDenied := strings.Contains(r.Text, "@denied_") && strings.HasSuffix(r.Text, " accept")
+	return acceptsDenied || strings.HasSuffix(r.Text, "_alert")
 }

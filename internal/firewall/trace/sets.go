@@ -17,30 +17,27 @@ import (
 // rememberSets records whether the seen and denied sets already have the probe's key. restore deletes the elements that
 // the probe added, so that the next real connection is logged.
 func (t *Trace) rememberSets() (restore func() error, err error) {
+	ends := []struct {
+		workload *Workload
+		dir      policy.Direction
+		peer     netip.Addr
+	}{
+		{t.from, policy.Egress, t.probe.Server},
+		{t.to, policy.Ingress, t.probe.Client},
+	}
 	var undo []func() error
-	for i, w := range []*Workload{t.from, t.to} {
+	for _, end := range ends {
+		w := end.workload
 		if w == nil {
 			continue
 		}
-		d := policy.Egress
-		peer := t.probe.Server
-		if i == 1 {
-			d = policy.Ingress
-			peer = t.probe.Client
-		}
-		at := ruleset.Family{V6: peer.Is6()}
-		if t.probe.Protocol == identity.UDP && d == policy.Ingress {
-			// Remove the flow from the cache, so that the probe is evaluated.
-			var p ruleset.KeyBuilder
-			p.Addr(peer)
-			p.Port(t.probe.Port)
-			p.Done()
-			if err := w.deleteElement(&nft.Set{Name: ruleset.UDPCacheIn + at.Digit(), Key: nft.Key{at.AddrPart(), nft.InetService}}, p.Keys(false)[0]); err != nil {
+		if t.probe.Protocol == identity.UDP && end.dir == policy.Ingress {
+			if err := w.forgetUDPFlow(end.peer, t.probe.Port); err != nil {
 				return nil, err
 			}
 		}
-		for _, s := range probeSets(at, d) {
-			e := t.probeElement(peer)
+		for _, s := range probeSets(ruleset.Family{V6: end.peer.Is6()}, end.dir) {
+			e := t.probeElement(end.peer)
 			present, err := w.hasElement(s, e)
 			if err != nil {
 				return nil, err
@@ -59,9 +56,22 @@ func (t *Trace) rememberSets() (restore func() error, err error) {
 	}, nil
 }
 
+// forgetUDPFlow removes an incoming flow from the workload's cache, so that a probe is evaluated.
+func (w *Workload) forgetUDPFlow(client netip.Addr, port uint16) error {
+	family := ruleset.Family{V6: client.Is6()}
+	cache := &nft.Set{Name: ruleset.UDPCacheIn + family.Digit(), Key: nft.Key{family.AddrPart(), nft.InetService}}
+	var key ruleset.KeyBuilder
+	key.Addr(client)
+	key.Port(port)
+	return w.deleteElement(cache, nft.Element{Key: string(key.Buf)})
+}
+
 // probeSets returns the sets that deduplicate log messages.
 func probeSets(s ruleset.Family, d policy.Direction) []*nft.Set {
-	return []*nft.Set{{Name: nftnames.SeenSet(d, s.Version()), Key: s.FlowKey()}, {Name: nftnames.DeniedSet(d, s.Version()), Key: s.FlowKey()}}
+	return []*nft.Set{
+		{Name: nftnames.SeenSet(d, s.Version()), Key: s.FlowKey()},
+		{Name: nftnames.DeniedSet(d, s.Version()), Key: s.FlowKey()},
+	}
 }
 
 // probeElement returns the probe's key in the seen and denied sets.
@@ -85,9 +95,8 @@ func (w *Workload) hasElement(s *nft.Set, e nft.Element) (present bool, err erro
 
 // deleteElement deletes an element from a set of the workload's own table, if it is present.
 func (w *Workload) deleteElement(s *nft.Set, e nft.Element) error {
-	err := w.Use(nft.InWorkload, func(sock *nft.Socket, _ *os.File) error {
-		return sock.CommitChanges(0, nft.Change{Op: nft.DeleteElements, Table: w.Own, Name: s.Name, Set: s, Elements: []nft.Element{e}})
-	})
+	deletion := nft.Change{Op: nft.DeleteElements, Table: w.Own, Name: s.Name, Set: s, Elements: []nft.Element{e}}
+	err := w.Use(nft.InWorkload, func(sock *nft.Socket, _ *os.File) error { return sock.CommitChanges(0, deletion) })
 	if errors.Is(err, unix.ENOENT) {
 		return nil
 	}

@@ -26,7 +26,7 @@ const (
 
 // tracePart is the part of a trace in one network namespace: its tables, and the socket that receives its events.
 type tracePart struct {
-	place     *Workload
+	workload  *Workload // provides the socket of the namespace
 	at        nft.Place
 	stages    map[string]Stage // maps the table and chain names in events to stages
 	created   bool             // the tables exist
@@ -39,23 +39,10 @@ type tracePart struct {
 
 // listen creates the tables and subscribes to events in the namespaces of the client, the server and the node.
 func (t *Trace) listen() error {
-	m := t.match()
-	inside := func(w *Workload, chain string, hook uint32, stage, guard Stage) *tracePart {
-		p := &tracePart{place: w, at: nft.InWorkload, stages: map[string]Stage{}, filtering: w.tables(nft.InWorkload)}
-		inet := &nft.Table{Family: nft.FamilyINet, Name: TraceTable}
-		p.add(inet, chain, nft.Hook{Number: hook, Priority: traceFirst}, stage, m(ruleset.Family{V6: t.probe.Server.Is6()}))
-		for _, ifc := range w.Interfaces {
-			if ifc.Host == "" && ruleset.HasGuard(ifc) && !w.NoNetdev {
-				p.guard(ifc, guard, m)
-			}
-		}
-		return p
-	}
 	var parts []*tracePart
 	if t.from != nil {
-		parts = append(parts, inside(t.from, "output", nft.HookOutput, AtClient, AtClientGuard))
+		parts = append(parts, t.workloadPart(t.from, "output", nft.HookOutput, AtClient, AtClientGuard))
 	}
-	node := &tracePart{place: cmp.Or(t.from, t.to), at: nft.AtNode, stages: map[string]Stage{}}
 	if t.to != nil {
 		chain := "input"
 		hook := uint32(nft.HookInput)
@@ -63,19 +50,11 @@ func (t *Trace) listen() error {
 			chain = ruleset.ArrivalChain
 			hook = nft.HookPrerouting
 		}
-		parts = append(parts, inside(t.to, chain, hook, AtServer, AtServerGuard))
+		parts = append(parts, t.workloadPart(t.to, chain, hook, AtServer, AtServerGuard))
 	}
-	for i, w := range []*Workload{t.from, t.to} {
-		if w == nil {
-			continue
-		}
-		node.filtering = append(node.filtering, w.tables(nft.AtNode)...)
-		for _, ifc := range w.Interfaces {
-			if ruleset.GuardedOnNode(ifc) {
-				node.guard(ifc, []Stage{AtClientGuard, AtServerGuard}[i], m)
-			}
-		}
-	}
+	node := &tracePart{workload: cmp.Or(t.from, t.to), at: nft.AtNode, stages: map[string]Stage{}}
+	t.addNodeGuards(node, t.from, AtClientGuard)
+	t.addNodeGuards(node, t.to, AtServerGuard)
 	if len(node.tables) > 0 {
 		t.followTranslation(node)
 		parts = append(parts, node)
@@ -89,67 +68,103 @@ func (t *Trace) listen() error {
 	return nil
 }
 
-// match returns a function that builds the clauses that match only the probe.
-func (t *Trace) match() func(ruleset.Family) []nft.Clause {
-	p := t.probe
-	return func(s ruleset.Family) []nft.Clause {
-		s.V6 = p.Server.Is6()
-		source := s.Key(s.Addr(true))
-		dest := s.Key(s.Addr(false))
-		out := []nft.Clause{
-			source.Is(p.Client.String(), p.Client.AsSlice()), dest.Is(p.Server.String(), p.Server.AsSlice()),
-			ruleset.L4(p.Protocol, ""),
+// workloadPart returns the part in a workload's namespace. It traces the probe from an inet hook on, and at the guards
+// that are inside the namespace.
+func (t *Trace) workloadPart(w *Workload, chain string, hook uint32, stage, guardStage Stage) *tracePart {
+	p := &tracePart{workload: w, at: nft.InWorkload, stages: map[string]Stage{}, filtering: w.tables(nft.InWorkload)}
+	inet := &nft.Table{Family: nft.FamilyINet, Name: TraceTable}
+	p.add(inet, chain, nft.Hook{Number: hook, Priority: traceFirst}, stage, t.match(ruleset.Family{}))
+	for _, ifc := range w.Interfaces {
+		if ifc.Host == "" && ruleset.HasGuard(ifc) && !w.NoNetdev {
+			p.guard(ifc, guardStage, t.match(ruleset.Family{Netdev: true}))
 		}
-		number := func(f ruleset.Field, n uint16) nft.Clause {
-			return s.Key(f).Is(fmt.Sprint(n), binary.BigEndian.AppendUint16(nil, n))
-		}
-		if p.Protocol.IsICMP() {
-			request, _ := s.EchoTypes()
-			return append(out, s.ICMPType(request, request), number(s.EchoID(), t.ClientPort))
-		}
-		if p.Protocol == identity.UDP {
-			return append(out, number(ruleset.Port(true, "udp"), t.ClientPort), number(ruleset.Port(false, "udp"), p.Port))
-		}
-		// Only the SYN is evaluated by policy.
-		return append(out, number(ruleset.Port(true, "tcp"), t.ClientPort), number(ruleset.Port(false, "tcp"), p.Port), ruleset.TCPOpens())
 	}
+	return p
+}
+
+// addNodeGuards makes the node's part trace the probe at the guards of a workload, which may be nil.
+func (t *Trace) addNodeGuards(node *tracePart, w *Workload, stage Stage) {
+	if w == nil {
+		return
+	}
+	node.filtering = append(node.filtering, w.tables(nft.AtNode)...)
+	for _, ifc := range w.Interfaces {
+		if ruleset.GuardedOnNode(ifc) {
+			node.guard(ifc, stage, t.match(ruleset.Family{Netdev: true}))
+		}
+	}
+}
+
+// match returns the clauses that match only the probe. s selects the kind of table; the probe determines the address
+// family.
+func (t *Trace) match(s ruleset.Family) []nft.Clause {
+	p := t.probe
+	s.V6 = p.Server.Is6()
+	out := []nft.Clause{
+		s.Key(s.SrcAddr()).Is(p.Client.String(), p.Client.AsSlice()),
+		s.Key(s.DstAddr()).Is(p.Server.String(), p.Server.AsSlice()),
+		ruleset.L4(p.Protocol, ""),
+	}
+	if p.Protocol.IsICMP() {
+		request, _ := s.EchoTypes()
+		return append(out, s.ICMPType(request, request), fieldIs(s, s.EchoID(), t.ClientPort))
+	}
+	if p.Protocol == identity.UDP {
+		return append(out, fieldIs(s, ruleset.SrcPort("udp"), t.ClientPort), fieldIs(s, ruleset.DstPort("udp"), p.Port))
+	}
+	out = append(out, fieldIs(s, ruleset.SrcPort("tcp"), t.ClientPort), fieldIs(s, ruleset.DstPort("tcp"), p.Port))
+	return append(out, ruleset.TCPOpens()) // only the SYN is evaluated by policy
+}
+
+// fieldIs matches the value of a 16-bit field.
+func fieldIs(s ruleset.Family, f ruleset.Field, n uint16) nft.Clause {
+	return s.Key(f).Is(fmt.Sprint(n), binary.BigEndian.AppendUint16(nil, n))
 }
 
 // traceOn turns tracing on for the packet.
 func traceOn() nft.Clause {
-	return nft.Clause{Text: "meta nftrace set 1", Exprs: []expr.Any{
-		&expr.Immediate{Register: 1, Data: []byte{1}},
-		&expr.Meta{Key: expr.MetaKeyNFTRACE, SourceRegister: true, Register: 1},
-	}}
+	return nft.Clause{
+		Text: "meta nftrace set 1",
+		Exprs: []expr.Any{
+			&expr.Immediate{Register: 1, Data: []byte{1}},
+			&expr.Meta{Key: expr.MetaKeyNFTRACE, SourceRegister: true, Register: 1},
+		},
+	}
 }
 
+// add adds a base chain to a table that turns tracing on for the matching packets.
 func (p *tracePart) add(t *nft.Table, chain string, hook nft.Hook, stage Stage, match []nft.Clause) {
 	t.Place = p.at
 	p.stages[t.Family.String()+" "+t.Name+" "+chain] = stage
 	if len(t.Chains) == 0 {
 		p.tables = append(p.tables, t)
 	}
-	t.Chains = append(t.Chains, &nft.Chain{Name: chain, Hook: &hook, Rules: []*nft.Rule{nft.NewRule("", append(match, traceOn())...)}})
+	c := &nft.Chain{Name: chain, Hook: &hook}
+	c.Add("", append(match, traceOn())...)
+	t.Chains = append(t.Chains, c)
 	if t.Family == nft.FamilyINet && p.at == nft.InWorkload {
 		p.stages["inet "+nftnames.TableName] = stage
 	}
 }
 
 // guard adds a chain before an interface's guard, for frames that the client sends or the server receives.
-func (p *tracePart) guard(ifc ruleset.Interface, stage Stage, m func(ruleset.Family) []nft.Clause) {
+func (p *tracePart) guard(ifc ruleset.Interface, stage Stage, match []nft.Clause) {
 	hook := ruleset.GuardHook(ifc, stage == AtClientGuard)
 	hook.Priority = traceFirst
 	hook.Drop = false
 	family := ruleset.GuardFamily(ifc)
 	device := hook.Device
-	match := m(ruleset.Family{Netdev: true})
 	if family != nft.FamilyNetdev {
-		var on nft.Clause
+		var onInterface nft.Clause
 		hook.Priority = -2 // before the guard and the table of a virtual machine
-		hook, on = ruleset.SharedHook(ifc, hook)
-		match = append(match, on)
+		hook, onInterface = ruleset.SharedHook(ifc, hook)
+		match = append(match, onInterface)
 	}
-	p.add(p.table(family), fmt.Sprintf("%s_%s", []string{"", "sent", "came"}[stage], device), *hook, stage, match)
+	chain := "came_" + device
+	if stage == AtClientGuard {
+		chain = "sent_" + device
+	}
+	p.add(p.table(family), chain, *hook, stage, match)
 	p.stages[family.String()+" "+nftnames.GuardPrefix+device] = stage
 }
 
@@ -172,22 +187,26 @@ func (t *Trace) followTranslation(node *tracePart) {
 	}
 	s := ruleset.Family{V6: p.Server.Is6()}
 	match := []nft.Clause{
-		s.Key(s.Addr(true)).Is(p.Client.String(), p.Client.AsSlice()), s.Key(s.Addr(false)).IsNot(p.Server.String(), p.Server.AsSlice()),
-		ruleset.L4(p.Protocol, ""), s.Key(ruleset.Port(true, "th")).Is(fmt.Sprint(t.ClientPort), binary.BigEndian.AppendUint16(nil, t.ClientPort)),
+		s.Key(s.SrcAddr()).Is(p.Client.String(), p.Client.AsSlice()),
+		s.Key(s.DstAddr()).IsNot(p.Server.String(), p.Server.AsSlice()),
+		ruleset.L4(p.Protocol, ""),
+		fieldIs(s, ruleset.SrcPort("th"), t.ClientPort),
 	}
-	node.add(node.table(nft.FamilyINet), "translated_out", nft.Hook{Number: nft.HookPostrouting, Priority: nodefilter.BeforeSourceNAT - 1}, onNode, match)
-	node.add(node.table(nft.FamilyINet), "translated_in", nft.Hook{Number: nft.HookInput, Priority: nodefilter.AfterIPVS - 1}, onNode, match)
+	postrouting := nft.Hook{Number: nft.HookPostrouting, Priority: nodefilter.BeforeSourceNAT - 1}
+	input := nft.Hook{Number: nft.HookInput, Priority: nodefilter.AfterIPVS - 1}
+	node.add(node.table(nft.FamilyINet), "translated_out", postrouting, onNode, match)
+	node.add(node.table(nft.FamilyINet), "translated_in", input, onNode, match)
 }
 
 // open creates the tables through the socket that owns the workload's rules, so that a Watch does not report them and
 // the kernel deletes them when that socket is closed.
 func (p *tracePart) open() error {
 	p.known = map[uint32]Stage{}
-	return p.place.Use(p.at, func(own *nft.Socket, file *os.File) error {
+	return p.workload.Use(p.at, func(own *nft.Socket, file *os.File) error {
 		if err := p.subscribe(file, own.Where); err != nil {
 			return err
 		}
-		flags := p.place.TableFlags &^ nft.TablePersist
+		flags := p.workload.TableFlags &^ nft.TablePersist
 		if flags == 0 { // without table ownership, a crashed daemon may have left its tables
 			for _, t := range p.tables {
 				_ = own.CommitChanges(0, nft.Change{Op: nft.DeleteTable, Table: t}) // usually there is none
@@ -238,11 +257,11 @@ func (p *tracePart) close() error {
 	if !p.created {
 		return err
 	}
-	gone := p.place.Use(p.at, func(own *nft.Socket, _ *os.File) error {
+	deleteErr := p.workload.Use(p.at, func(own *nft.Socket, _ *os.File) error {
 		return own.CommitChanges(0, nft.Diff(p.tables, nil, nil)...)
 	})
-	if errors.Is(gone, os.ErrClosed) || errors.Is(gone, unix.ENOENT) {
-		gone = nil
+	if errors.Is(deleteErr, os.ErrClosed) || errors.Is(deleteErr, unix.ENOENT) {
+		deleteErr = nil
 	}
-	return errors.Join(err, gone)
+	return errors.Join(err, deleteErr)
 }

@@ -139,14 +139,13 @@ func Open(from, to *Workload, p Probe) (*Trace, error) {
 
 func (t *Trace) check() error {
 	p := t.probe
+	icmp := ruleset.Family{V6: p.Server.Is6()}.ICMP()
 	switch {
 	case !p.Client.IsValid() || !p.Server.IsValid() || p.Client.Is6() != p.Server.Is6():
 		return fmt.Errorf("from %s to %s: want two addresses of one family", p.Client, p.Server)
 	case t.from == t.to || p.Client == p.Server:
 		return errors.New("client and server are the same workload; its traffic to itself is never filtered")
-	case p.Protocol == (ruleset.Family{V6: p.Server.Is6()}).ICMP():
-	case p.Protocol == identity.TCP || p.Protocol == identity.UDP:
-	default:
+	case p.Protocol != identity.TCP && p.Protocol != identity.UDP && p.Protocol != icmp:
 		return fmt.Errorf("%s: a probe is TCP, UDP or an echo request of the addresses' family", p.Protocol)
 	}
 	return nil

@@ -1,4 +1,5 @@
-// Package rulesettest has the specs that the tests of package ruleset compile and that those of package firewall load into the kernel.
+// Package rulesettest has the specs that the tests of package ruleset compile and that those of package firewall load
+// into the kernel.
 package rulesettest
 
 import (
@@ -13,8 +14,12 @@ import (
 
 // Interface returns the interface of a workload whose host end has the given name. An empty name means no guard.
 func Interface(host string) ruleset.Interface {
-	return ruleset.Interface{Name: "eth0", Host: host, MAC: net.HardwareAddr{2, 0, 0, 0, 0, 9},
-		Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.9"), netip.MustParseAddr("fd00:1::9")}}
+	return ruleset.Interface{
+		Name:  "eth0",
+		Host:  host,
+		MAC:   net.HardwareAddr{2, 0, 0, 0, 0, 9},
+		Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.9"), netip.MustParseAddr("fd00:1::9")},
+	}
 }
 
 // detoured returns an interface whose guard uses the hooks of d. Its host end has index 2, the first after lo in a new
@@ -50,8 +55,19 @@ var Goldens = []struct {
 	Name string
 	Spec ruleset.Spec
 }{
-	{"learn", ruleset.Spec{Mode: policy.Learn, Protected: &ruleset.Protected{}, Sides: sample.Shop(), Interfaces: []ruleset.Interface{Interface("host0")}}},
-	{"learn-at-first", ruleset.Spec{Mode: policy.Learn, Sides: sample.Shop(), Interfaces: []ruleset.Interface{Interface("host0")}, Hear: true, IPv6Later: true}},
+	{"learn", ruleset.Spec{
+		Mode:       policy.Learn,
+		Protected:  &ruleset.Protected{},
+		Sides:      sample.Shop(),
+		Interfaces: []ruleset.Interface{Interface("host0")},
+	}},
+	{"learn-at-first", ruleset.Spec{
+		Mode:       policy.Learn,
+		Sides:      sample.Shop(),
+		Interfaces: []ruleset.Interface{Interface("host0")},
+		Hear:       true,
+		IPv6Later:  true,
+	}},
 	{"alert", ruleset.Spec{Mode: policy.AlertMode, Sides: sample.Shop(), Interfaces: []ruleset.Interface{Interface("host0")}}},
 	{"enforce", enforced(sample.Shop(), "host0")},
 	{"enforce-unguarded", enforced(sample.Shop(), "")},
@@ -64,19 +80,57 @@ var Goldens = []struct {
 	{"deny-open-unguarded", enforced(sample.WithDenials(policy.Sides{}), "")},
 	{"names", WithNames(enforced(sample.Shop(), "host0"))},
 	{"names-deny-unguarded", WithNames(enforced(sample.WithDenials(sample.Shop()), ""))},
-	{"names-learn", WithNames(ruleset.Spec{Mode: policy.Learn, Sides: sample.Shop(), Interfaces: []ruleset.Interface{Interface("host0")}})},
+	{"names-learn", WithNames(ruleset.Spec{
+		Mode:       policy.Learn,
+		Sides:      sample.Shop(),
+		Interfaces: []ruleset.Interface{Interface("host0")},
+	})},
 	{"reject", enforced(sample.Rejecting(sample.Shop()), "host0")},
 	{"reject-unguarded", enforced(sample.Rejecting(sample.WithDenials(policy.Sides{})), "")},
-	{"redirected", ruleset.Spec{Mode: policy.Enforce, Sides: sample.Shop(), Interfaces: []ruleset.Interface{Interface("host0")}, Redirected: true}},
-	{"gateway", ruleset.Spec{Mode: policy.Enforce, Sides: sample.Rejecting(sample.Shop()), Interfaces: []ruleset.Interface{Interface("host0")}, Boundary: []int{77},
-		Sources: []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24"), netip.MustParsePrefix("2001:db8::/32")},
-		Shared:  []netip.Addr{netip.MustParseAddr("10.1.0.200")}}},
-	{"learn-beside-enforce", ruleset.Spec{Mode: policy.Learn, Interfaces: []ruleset.Interface{Interface("host0")}, Protected: &ruleset.Protected{
-		Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.8"), netip.MustParseAddr("fd00:1::8")}, MACs: []net.HardwareAddr{{2, 0, 0, 0, 0, 8}},
-		Nodes: []netip.Addr{netip.MustParseAddr("10.1.0.1")}, Neighbours: []netip.Addr{netip.MustParseAddr("10.1.0.7")}}}},
-	{"enforce-exact", ruleset.Spec{Mode: policy.Enforce, Sides: sample.ShopExact(), Interfaces: []ruleset.Interface{Interface("host0")},
-		Resolvers: []netip.Addr{netip.MustParseAddr("10.1.0.53")}, Hear: true}},
-	{"detour-bridge", ruleset.Spec{Mode: policy.Enforce, Sides: sample.Shop(), Interfaces: []ruleset.Interface{detoured("host0", ruleset.ToBridge)}}},
-	{"machine", ruleset.Spec{Mode: policy.Enforce, Sides: sample.Shop(), Interfaces: []ruleset.Interface{machineInterface("host0")}}},
-	{"deny-open-alert", ruleset.Spec{Mode: policy.AlertMode, Sides: sample.WithDenials(policy.Sides{}), Interfaces: []ruleset.Interface{Interface("host0")}}},
+	{"redirected", ruleset.Spec{
+		Mode:       policy.Enforce,
+		Sides:      sample.Shop(),
+		Interfaces: []ruleset.Interface{Interface("host0")},
+		Redirected: true,
+	}},
+	{"gateway", ruleset.Spec{
+		Mode:       policy.Enforce,
+		Sides:      sample.Rejecting(sample.Shop()),
+		Interfaces: []ruleset.Interface{Interface("host0")},
+		Boundary:   []int{77},
+		Sources:    []netip.Prefix{netip.MustParsePrefix("198.51.100.0/24"), netip.MustParsePrefix("2001:db8::/32")},
+		Shared:     []netip.Addr{netip.MustParseAddr("10.1.0.200")},
+	}},
+	{"learn-beside-enforce", ruleset.Spec{
+		Mode:       policy.Learn,
+		Interfaces: []ruleset.Interface{Interface("host0")},
+		Protected: &ruleset.Protected{
+			Addrs:      []netip.Addr{netip.MustParseAddr("10.1.0.8"), netip.MustParseAddr("fd00:1::8")},
+			MACs:       []net.HardwareAddr{{2, 0, 0, 0, 0, 8}},
+			Nodes:      []netip.Addr{netip.MustParseAddr("10.1.0.1")},
+			Neighbours: []netip.Addr{netip.MustParseAddr("10.1.0.7")},
+		},
+	}},
+	{"enforce-exact", ruleset.Spec{
+		Mode:       policy.Enforce,
+		Sides:      sample.ShopExact(),
+		Interfaces: []ruleset.Interface{Interface("host0")},
+		Resolvers:  []netip.Addr{netip.MustParseAddr("10.1.0.53")},
+		Hear:       true,
+	}},
+	{"detour-bridge", ruleset.Spec{
+		Mode:       policy.Enforce,
+		Sides:      sample.Shop(),
+		Interfaces: []ruleset.Interface{detoured("host0", ruleset.ToBridge)},
+	}},
+	{"machine", ruleset.Spec{
+		Mode:       policy.Enforce,
+		Sides:      sample.Shop(),
+		Interfaces: []ruleset.Interface{machineInterface("host0")},
+	}},
+	{"deny-open-alert", ruleset.Spec{
+		Mode:       policy.AlertMode,
+		Sides:      sample.WithDenials(policy.Sides{}),
+		Interfaces: []ruleset.Interface{Interface("host0")},
+	}},
 }
