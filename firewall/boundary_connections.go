@@ -13,8 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
-// crossingBoundary removes from a list the connections that are routed through an internal interface, such as a tunnel, because
-// policy does not apply to them. A connection whose route is unknown stays in the list.
+// crossingBoundary removes from a list the connections that are routed through an internal interface, such as a
+// tunnel, because policy does not apply to them. A connection whose route is unknown stays in the list.
 func (ns *Namespace) crossingBoundary(spec Spec, sockets []sockdiag.Socket) []sockdiag.Socket {
 	bridged := slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return i.Machine })
 	if len(spec.Boundary) == 0 || len(sockets) == 0 {
@@ -29,7 +29,8 @@ func (ns *Namespace) crossingBoundary(spec Spec, sockets []sockdiag.Socket) []so
 		if bridged && ruleset.OwnsAddr(spec, s.Local.Addr()) {
 			return false // the route shows the bridge, not the interface behind it
 		}
-		routes, err := h.RouteGetWithOptions(s.Remote.Addr().AsSlice(), &netlink.RouteGetOptions{SrcAddr: s.Local.Addr().AsSlice()})
+		fromLocal := &netlink.RouteGetOptions{SrcAddr: s.Local.Addr().AsSlice()}
+		routes, err := h.RouteGetWithOptions(s.Remote.Addr().AsSlice(), fromLocal)
 		return err == nil && len(routes) > 0 && !slices.Contains(spec.Boundary, routes[0].LinkIndex)
 	})
 }
@@ -46,16 +47,18 @@ func (ns *Namespace) addTranslated(spec Spec, sockets *sockdiag.Sockets) {
 		return
 	}
 	defer h.Close()
-	end := func(ip net.IP, port uint16) netip.AddrPort {
+	addrPort := func(ip net.IP, port uint16) netip.AddrPort {
 		a, _ := netip.AddrFromSlice(ip)
 		return netip.AddrPortFrom(a.Unmap(), port)
 	}
 	for _, family := range []netlink.InetFamily{unix.AF_INET, unix.AF_INET6} {
 		flows, _ := h.ConntrackTableList(netlink.ConntrackTable, family) // an interrupted dump returns partial results
 		for _, f := range flows {
-			local := end(f.Forward.DstIP, f.Forward.DstPort)
-			if f.Forward.Protocol == unix.IPPROTO_TCP && ruleset.OwnsAddr(spec, local.Addr()) && local != end(f.Reverse.SrcIP, f.Reverse.SrcPort) {
-				sockets.Open = append(sockets.Open, sockdiag.Socket{Local: local, Remote: end(f.Forward.SrcIP, f.Forward.SrcPort)})
+			local := addrPort(f.Forward.DstIP, f.Forward.DstPort)
+			translated := local != addrPort(f.Reverse.SrcIP, f.Reverse.SrcPort)
+			if f.Forward.Protocol == unix.IPPROTO_TCP && translated && ruleset.OwnsAddr(spec, local.Addr()) {
+				remote := addrPort(f.Forward.SrcIP, f.Forward.SrcPort)
+				sockets.Open = append(sockets.Open, sockdiag.Socket{Local: local, Remote: remote})
 				sockets.Listening[local.Port()] = true
 			}
 		}

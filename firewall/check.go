@@ -2,7 +2,6 @@ package firewall
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -65,7 +64,11 @@ func (ns *Namespace) verificationState(applied *Ruleset) (now [2]verified, err e
 // keepVerified keeps the tables marked as verified after a successful change from ruleset before to ruleset now.
 func (ns *Namespace) keepVerified(before, now *Ruleset) {
 	for p := range ns.verified {
-		if s := &ns.verified[p]; s.applied != nil && (s.applied == before || before == nil) {
+		s := &ns.verified[p]
+		if s.applied == nil {
+			continue
+		}
+		if before == nil || s.applied == before {
 			s.applied = now
 		}
 	}
@@ -80,7 +83,7 @@ func (ns *Namespace) check(trust time.Duration) error {
 	if ns.applied == nil {
 		return nil
 	}
-	what := ns.freedTableNames()
+	repairs := ns.freedTableNames()
 	began := time.Now()
 	now, err := ns.verificationState(ns.applied)
 	if err != nil {
@@ -95,37 +98,54 @@ func (ns *Namespace) check(trust time.Duration) error {
 	if err != nil {
 		return fmt.Errorf("check rules: %w", err)
 	}
-	if what = append(what, lost...); have == nil {
-		if len(what) == 0 {
+	repairs = append(repairs, lost...)
+	if have == nil {
+		if len(repairs) == 0 {
 			ns.intactAt = began
 			return nil
 		}
 		have = applied
 	}
 	for _, c := range Diff(have, applied) {
-		if !slices.Contains([]Op{FlushSet, FlushChain}, c.Op) || c.Op == FlushChain && len(c.Chain.Rules) == 0 {
-			what = append(what, c.String())
+		if !accompaniesOtherChange(c) {
+			repairs = append(repairs, c.String())
 		}
 	}
-	if len(what) == 0 {
+	if len(repairs) == 0 {
 		ns.verified = now
 		ns.intactAt = began
 		return nil
 	}
 	ns.dirty = true
-	return &Drift{Where: ns.path, What: what, Since: ns.intactAt}
+	return &Drift{Where: ns.path, What: repairs, Since: ns.intactAt}
+}
+
+// accompaniesOtherChange reports whether a change is a flush that only results from another change of the same diff.
+func accompaniesOtherChange(c Change) bool {
+	switch c.Op {
+	case FlushSet:
+		return true
+	case FlushChain:
+		return len(c.Chain.Rules) > 0
+	}
+	return false
 }
 
 // freedTableNames describes the tables that use a fallback name although their regular name is available again.
-func (ns *Namespace) freedTableNames() (what []string) {
+func (ns *Namespace) freedTableNames() (repairs []string) {
 	for name := range ns.fallback {
 		for _, t := range ns.applied.Tables {
-			if port, err := ownerOf(ns.workloadSock, t); t.Name == name && t.Place == InWorkload && err == nil && (port == 0 || port == ns.workloadSock.Port) {
-				what = append(what, fmt.Sprintf("table %s %s is free again: use it", t.Family, t.Name))
+			if t.Name != name || t.Place != InWorkload {
+				continue
+			}
+			port, err := ownerOf(ns.workloadSock, t)
+			free := port == 0 || port == ns.workloadSock.Port
+			if err == nil && free {
+				repairs = append(repairs, fmt.Sprintf("table %s %s is free again: use it", t.Family, t.Name))
 			}
 		}
 	}
-	return what
+	return repairs
 }
 
 // readUnverified reads the tables that were not verified recently or may have been changed since, and assumes that the
@@ -133,15 +153,16 @@ func (ns *Namespace) freedTableNames() (what []string) {
 // another process owns.
 func (ns *Namespace) readUnverified(applied *Ruleset, now *[2]verified, trust time.Duration) (have *Ruleset, lost []string, err error) {
 	have = &Ruleset{}
-	trusted := true
+	allTrusted := true
 	for _, t := range applied.Tables {
 		before := ns.verified[t.Place]
-		if !ns.dirty && before.applied == ns.applied && before.foreignWrites == now[t.Place].foreignWrites && time.Since(before.at) < trust {
+		unchanged := before.applied == ns.applied && before.foreignWrites == now[t.Place].foreignWrites
+		if !ns.dirty && unchanged && time.Since(before.at) < trust {
 			have.Tables = append(have.Tables, t)
 			now[t.Place].at = before.at
 			continue
 		}
-		trusted = false
+		allTrusted = false
 		s := ns.socket(t.Place)
 		st, err := s.ReadTable(t)
 		if err != nil {
@@ -155,7 +176,7 @@ func (ns *Namespace) readUnverified(applied *Ruleset, now *[2]verified, trust ti
 		}
 		have.Tables = append(have.Tables, st.Checked(ns.features.flags(t.Place)))
 	}
-	if trusted {
+	if allTrusted {
 		return nil, lost, nil
 	}
 	return have, lost, nil

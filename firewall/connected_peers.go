@@ -22,7 +22,7 @@ import (
 // It combines the latest socket list with the seen sets. Their elements expire after a minute, and a [Meter] reads them
 // several times in that period.
 type connectedPeers struct {
-	known    bool
+	known    bool                     // lastSeen is complete
 	lastSeen map[netip.Addr]time.Time // when each peer last appeared in a seen set or a socket list
 	read     time.Time                // when the seen sets were last read
 	seen     int                      // elements of the seen sets at that reading
@@ -67,7 +67,8 @@ func (c *connectedPeers) recordSeen(seen map[flowlog.UsageKey]flowlog.UsageCount
 // recordSockets records the peers of a list of sockets.
 func (c *connectedPeers) recordSockets(open []sockdiag.Socket) {
 	now := time.Now()
-	if c.known = now.Sub(c.read) < connectedPeersGap; !c.known {
+	c.known = now.Sub(c.read) < connectedPeersGap
+	if !c.known {
 		return
 	}
 	maps.DeleteFunc(c.lastSeen, func(_ netip.Addr, at time.Time) bool { return at.Before(c.read) })
@@ -82,37 +83,52 @@ func (c *connectedPeers) recordSockets(open []sockdiag.Socket) {
 // noneConnected reports whether it is certain that no open connection depends on a revoked permission.
 func (ns *Namespace) noneConnected(spec Spec, revocation ruleset.Revocation) bool {
 	c := &ns.connectedPeers
-	if revocation.All || spec.Redirected || !c.known || time.Since(c.read) >= connectedPeersGap {
+	upToDate := c.known && time.Since(c.read) < connectedPeersGap
+	if revocation.All || spec.Redirected || !upToDate {
 		return false
 	}
-	t := ruleset.FindTable(ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: cmp.Or(ns.fallback[TableName], TableName)})
-	var since []permissionKey
-	peers := map[*Set][]netip.Addr{} // peers whose permissions were revoked for all ports, by seen set
-	for i, accesses := range [][]ruleset.Access{revocation.Egress, revocation.Ingress} {
-		for _, k := range accesses {
+	name := cmp.Or(ns.fallback[TableName], TableName)
+	t := ruleset.FindTable(ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: name})
+	// A peer that connected since the last reading is in a seen set.
+	var exact []permissionKey             // revoked ports, whose keys can be looked up
+	wholePeers := map[*Set][]netip.Addr{} // peers whose permissions were revoked for all ports, by seen set
+	revoked := []struct {
+		dir      policy.Direction
+		accesses []ruleset.Access
+	}{{policy.Egress, revocation.Egress}, {policy.Ingress, revocation.Ingress}}
+	for _, side := range revoked {
+		for _, k := range side.accesses {
 			if !k.Includes(identity.TCP) {
 				continue
 			}
 			if _, connected := c.lastSeen[k.Peer]; connected || t == nil {
 				return false
 			}
-			s := t.Set(flowlog.LogKey{Peer: k.Peer, Dir: []policy.Direction{policy.Egress, policy.Ingress}[i]}.Set())
-			if s == nil || k.WholePeer() && c.seen > connectedPeersScan {
+			s := t.Set(flowlog.LogKey{Peer: k.Peer, Dir: side.dir}.Set())
+			switch {
+			case s == nil:
 				return false
-			}
-			if k.WholePeer() {
-				peers[s] = append(peers[s], k.Peer)
-			} else {
-				since = append(since, permissionKey{t, s, k})
+			case !k.WholePeer():
+				exact = append(exact, permissionKey{t, s, k})
+			case c.seen > connectedPeersScan:
+				return false
+			default:
+				wholePeers[s] = append(wholePeers[s], k.Peer)
 			}
 		}
 	}
-	for s, list := range peers {
-		seen, err := ns.dynamicElements(t, s)
-		if err != nil || slices.ContainsFunc(seen, func(e Element) bool { return slices.Contains(list, ruleset.ReadAccess(s, e).Peer) }) {
+	for s, peers := range wholePeers {
+		if ns.mayHavePeer(t, s, peers) {
 			return false
 		}
 	}
-	found, err := hasElements(ns.workloadSock, since)
+	found, err := hasElements(ns.workloadSock, exact)
 	return err == nil && len(found) == 0
+}
+
+// mayHavePeer reports whether a seen set has an element for one of the peers, or cannot be read.
+func (ns *Namespace) mayHavePeer(t *Table, s *Set, peers []netip.Addr) bool {
+	elements, err := ns.dynamicElements(t, s)
+	isOfPeer := func(e Element) bool { return slices.Contains(peers, ruleset.ReadAccess(s, e).Peer) }
+	return err != nil || slices.ContainsFunc(elements, isOfPeer)
 }

@@ -28,8 +28,14 @@ type AnswersConfig struct {
 // OpenAnswers binds the queue of a namespace. From then on, responses wait for [Answers.Run]. It fails with EPERM if
 // another process reads the queue.
 func OpenAnswers(cfg AnswersConfig) (*Answers, error) {
-	gate := dnsgate.Config{Namespace: cfg.Namespace, Node: cfg.Node, Interfaces: cfg.Interfaces, Closed: cfg.Closed, LogOnly: cfg.Hear,
-		HostResolvers: cfg.HostResolvers}
+	gate := dnsgate.Config{
+		Namespace:     cfg.Namespace,
+		Node:          cfg.Node,
+		Interfaces:    cfg.Interfaces,
+		Closed:        cfg.Closed,
+		LogOnly:       cfg.Hear,
+		HostResolvers: cfg.HostResolvers,
+	}
 	if cfg.Of != nil {
 		gate.ResetWatchdog = cfg.Of.resetWatchdog
 		gate.Queried = cfg.Of.queried
@@ -58,18 +64,18 @@ func (ns *Namespace) queried(q netip.AddrPort) bool {
 	if ns.closed {
 		return false
 	}
-	var p ruleset.KeyBuilder
-	p.Addr(q.Addr())
-	p.Port(53)
-	p.Port(q.Port())
-	p.Done()
+	var key ruleset.KeyBuilder
+	key.Addr(q.Addr())
+	key.Port(53)
+	key.Port(q.Port())
+	request := Element{Key: string(key.Buf)}
 	t := ns.ownTable()
 	clients := "clients" + ruleset.Family{V6: q.Addr().Is6()}.Digit()
-	request := p.Keys(false)[0]
 	local := portOf(ruleset.Access{Peer: q.Addr(), Proto: identity.UDP, Port: q.Port()}.Element())
 	contains := func(set string, e Element) bool {
 		found, _ := ns.workloadSock.HasElement(t, set, e)
 		return found
 	}
-	return contains(clients, request) || contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, local)
+	return contains(clients, request) ||
+		contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, local)
 }

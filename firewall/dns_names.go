@@ -59,7 +59,8 @@ func (ns *Namespace) InUse() (map[netip.Addr]bool, error) {
 func (ns *Namespace) Learn(list []Learned) error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if len(list) == 0 && (ns.applied == nil || !ruleset.AllowsNames(ruleset.SpecOf(ns.applied))) {
+	allowsNames := ns.applied != nil && ruleset.AllowsNames(ruleset.SpecOf(ns.applied))
+	if len(list) == 0 && !allowsNames {
 		return nil
 	}
 	if err := ns.ready(); err != nil {
@@ -67,7 +68,7 @@ func (ns *Namespace) Learn(list []Learned) error {
 	}
 	defer ns.syncStandby()
 	c := ns.names.Update(list, time.Now())
-	if ns.applied == nil || !ruleset.AllowsNames(ruleset.SpecOf(ns.applied)) || ns.dirty {
+	if !allowsNames || ns.dirty {
 		ns.namesCurrent = false
 		return nil // the next Apply writes them
 	}
@@ -107,21 +108,25 @@ func (ns *Namespace) nameTables() (guards, inside []*Table) {
 	return guards, inside
 }
 
+// changeNames writes changes of the DNS name sets. The guards are extended first and restricted last, so that the resets
+// of revoked connections can leave.
 func (ns *Namespace) changeNames(c dnsgate.Changes) error {
 	guards, inside := ns.nameTables()
-	if err := ns.commitAll(dnsgate.InTables(guards, c.More), dnsgate.InTables(inside, c.More), dnsgate.InTables(inside, c.Less)); err != nil {
+	err := ns.commitAll(dnsgate.InTables(guards, c.More), dnsgate.InTables(inside, c.More), dnsgate.InTables(inside, c.Less))
+	if err != nil {
 		return err
 	}
-	revokes := c.Shrinks && ruleset.SpecOf(ns.applied).Mode == policy.Enforce
+	spec := ruleset.SpecOf(ns.applied)
+	revokes := c.Shrinks && spec.Mode == policy.Enforce
 	if revokes {
-		if err := ns.revoke(ruleset.SpecOf(ns.applied), inside, ruleset.Revocation{All: true}); err != nil {
+		if err := ns.revoke(spec, inside, ruleset.Revocation{All: true}); err != nil {
 			return err
 		}
 	}
 	if err := ns.commit(dnsgate.InTables(guards, c.Less)); err != nil || !revokes {
 		return err
 	}
-	return ns.deleteRevokedRecords(guards, ruleset.SpecOf(ns.applied), ruleset.Revocation{All: true})
+	return ns.deleteRevokedRecords(guards, spec, ruleset.Revocation{All: true})
 }
 
 // refillNames replaces the contents of the DNS name sets, in one transaction per network namespace.

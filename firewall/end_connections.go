@@ -31,7 +31,7 @@ func (ns *Namespace) Cut(ctx context.Context, spec Spec) (int, error) {
 }
 
 func (ns *Namespace) cut(ctx context.Context, spec Spec, revocation ruleset.Revocation) (int, error) {
-	if ns.features.noCut || !revocation.Affects(identity.TCP) || spec.Mode != policy.Enforce || !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
+	if ns.features.noCut || !revocation.Affects(identity.TCP) || !spec.Enforces() {
 		return 0, nil
 	}
 	// This shortcut needs a guard, which drops revoked connections even if one is missed.
@@ -58,21 +58,30 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, revocation ruleset.Revo
 
 // revoked returns the connections that spec does not allow. It reuses the memory of sockets.Open.
 func (ns *Namespace) revoked(spec Spec, sockets sockdiag.Sockets) []sockdiag.Socket {
-	allowed := ns.permissions(spec)
-	return ns.crossingBoundary(spec, slices.DeleteFunc(sockets.Open, func(s sockdiag.Socket) bool {
-		server := sockets.Listening[s.Local.Port()]
-		return allowed.AllowSocket(s, server) || server && spec.Redirected && allowed.Ingress.AllowsPeer(s.Remote.Addr())
-	}))
+	permissions := ns.permissions(spec)
+	allowed := func(s sockdiag.Socket) bool {
+		listening := sockets.Listening[s.Local.Port()]
+		if permissions.AllowSocket(s, listening) {
+			return true
+		}
+		portUnknown := listening && spec.Redirected
+		return portUnknown && permissions.Ingress.AllowsPeer(s.Remote.Addr())
+	}
+	return ns.crossingBoundary(spec, slices.DeleteFunc(sockets.Open, allowed))
 }
 
 // block replaces cut on kernels that cannot close connections. It adds the revoked incoming connections to the set of
 // accepted connections, whose segments the rules evaluate. Revoked outgoing connections need no record, because the
 // egress rules drop them.
 func (ns *Namespace) block(spec Spec, tables []*Table, revocation ruleset.Revocation) error {
-	i := slices.IndexFunc(tables, func(t *Table) bool { return t.Place == InWorkload && t.Family == FamilyINet })
-	if !ns.features.noCut || i < 0 || spec.Redirected || !revocation.Affects(identity.TCP) || !ruleset.Filters(spec, policy.Ingress) {
+	if !ns.features.noCut || spec.Redirected {
 		return nil
 	}
+	i := slices.IndexFunc(tables, func(t *Table) bool { return t.Place == InWorkload && t.Family == FamilyINet })
+	if i < 0 || !revocation.Affects(identity.TCP) || !ruleset.Filters(spec, policy.Ingress) {
+		return nil
+	}
+	own := tables[i]
 	sockets, err := ns.sockets()
 	if err != nil {
 		return err
@@ -80,14 +89,15 @@ func (ns *Namespace) block(spec Spec, tables []*Table, revocation ruleset.Revoca
 	elements := map[*Set][]Element{}
 	for _, s := range ns.revoked(spec, sockets) {
 		k := ruleset.Access{Peer: s.Remote.Addr(), Proto: identity.TCP, Port: s.Local.Port()}
-		if set := tables[i].Set(ruleset.Family{V6: k.Peer.Is6()}.AcceptedSet()); set != nil && sockets.Listening[k.Port] {
+		set := own.Set(ruleset.Family{V6: k.Peer.Is6()}.AcceptedSet())
+		if set != nil && sockets.Listening[k.Port] {
 			elements[set] = append(elements[set], k.Element())
 		}
 	}
 	var changes []Change
 	for set, list := range elements {
 		nft.SortElements(list)
-		changes = append(changes, Change{Op: AddElements, Table: tables[i], Name: set.Name, Set: set, Elements: slices.Compact(list)})
+		changes = append(changes, Change{Op: AddElements, Table: own, Name: set.Name, Set: set, Elements: slices.Compact(list)})
 	}
 	return ns.commit(changes)
 }
@@ -128,7 +138,15 @@ func (ns *Namespace) reportEnded(ended []sockdiag.Socket, listening map[uint16]b
 			client = s.Remote
 			server = s.Local
 		}
-		counts[flow.Record{Event: flow.Denied, Direction: dir, Client: client.Addr(), Server: server.Addr(), Protocol: identity.TCP, Port: server.Port()}]++
+		r := flow.Record{
+			Event:     flow.Denied,
+			Direction: dir,
+			Client:    client.Addr(),
+			Server:    server.Addr(),
+			Protocol:  identity.TCP,
+			Port:      server.Port(),
+		}
+		counts[r]++
 	}
 	for r, n := range counts {
 		r.Time = time.Now()
@@ -161,8 +179,11 @@ func (ns *Namespace) EndDenied(ctx context.Context, denies func(d policy.Directi
 	})
 }
 
+// socketMatcher selects connections. listens is true if the local port has a listener.
+type socketMatcher func(s sockdiag.Socket, listens bool) bool
+
 // endMatching closes the matching TCP connections, and returns them with the ports that have a listener.
-func (ns *Namespace) endMatching(ctx context.Context, match func(s sockdiag.Socket, listens bool) bool) ([]sockdiag.Socket, map[uint16]bool, error) {
+func (ns *Namespace) endMatching(ctx context.Context, match socketMatcher) ([]sockdiag.Socket, map[uint16]bool, error) {
 	if ns.features.noCut {
 		return nil, nil, nil
 	}
@@ -175,19 +196,19 @@ func (ns *Namespace) endMatching(ctx context.Context, match func(s sockdiag.Sock
 	if err != nil {
 		return nil, nil, err
 	}
-	matching := slices.DeleteFunc(sockets.Open, func(s sockdiag.Socket) bool { return !match(s, sockets.Listening[s.Local.Port()]) })
-	ended, err := ns.destroy(ctx, d, matching)
+	staysOpen := func(s sockdiag.Socket) bool { return !match(s, sockets.Listening[s.Local.Port()]) }
+	ended, err := ns.destroy(ctx, d, slices.DeleteFunc(sockets.Open, staysOpen))
 	return ended, sockets.Listening, err
 }
 
 // destroy closes the listed sockets and returns those that it closed, even after an error.
 func (ns *Namespace) destroy(ctx context.Context, d *sockdiag.Conn, list []sockdiag.Socket) (ended []sockdiag.Socket, err error) {
-	for some := range slices.Chunk(list, sockdiag.AtOnce) {
+	for chunk := range slices.Chunk(list, sockdiag.AtOnce) {
 		if ctx.Err() != nil {
 			return ended, ctx.Err()
 		}
-		n, err := d.Destroy(some)
-		ended = append(ended, some[:n]...)
+		n, err := d.Destroy(chunk)
+		ended = append(ended, chunk[:n]...)
 		if err != nil {
 			return ended, fmt.Errorf("network namespace %s: end connections: %w; they stay open until one side closes them", ns.path, err)
 		}

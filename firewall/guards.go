@@ -97,6 +97,7 @@ func (g *Guards) commit(b *nft.Batch) error {
 	}
 	g.busy = true
 	for len(g.waiting) > 0 {
+		// Yield until no more changes arrive.
 		for n := 0; n < len(g.waiting); {
 			n = len(g.waiting)
 			g.mu.Unlock()

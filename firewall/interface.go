@@ -23,33 +23,40 @@ func (ns *Namespace) checkInterfaces(want *Ruleset) error {
 		if !ruleset.HasGuard(ifc) {
 			continue
 		}
-		file := ns.node
-		where := "the node"
-		name := ifc.Host
-		place := AtNode
-		family := ruleset.GuardFamily(ifc)
-		if ifc.Host == "" {
-			file = ns.file
-			where = ns.path
-			name = ifc.Name
-			place = InWorkload
-			family = FamilyNetdev
-		}
-		if ruleset.FindTable(ns.have, &Table{Place: place, Family: family, Name: GuardPrefix + name}) != nil && !ns.dirty {
-			continue
-		}
-		var index uint32
-		err := netns.EnterFile(file, func() (err error) {
-			index, err = interfaceIndex(name)
+		if err := ns.checkInterface(ifc); err != nil {
 			return err
-		})
-		if err != nil {
-			return fmt.Errorf("guard of interface %s of %s: interface %s in %s: %w", ifc.Name, ns.path, name, where, err)
 		}
-		if ifc.Host != "" && ifc.HostIndex != 0 && int(index) != ifc.HostIndex {
-			return fmt.Errorf("guard of interface %s of %s: interface %s of the node has index %d, not %d: %w; it was replaced by another of that name",
-				ifc.Name, ns.path, name, index, ifc.HostIndex, ErrNoInterface)
-		}
+	}
+	return nil
+}
+
+// checkInterface verifies the device of an interface's guard, unless that guard is already active.
+func (ns *Namespace) checkInterface(ifc Interface) error {
+	file := ns.node
+	where := "the node"
+	name := ifc.Host
+	place := AtNode
+	if ifc.Host == "" {
+		file = ns.file
+		where = ns.path
+		name = ifc.Name
+		place = InWorkload
+	}
+	guard := &Table{Place: place, Family: ruleset.GuardFamily(ifc), Name: GuardPrefix + name}
+	if ruleset.FindTable(ns.have, guard) != nil && !ns.dirty {
+		return nil
+	}
+	var index uint32
+	err := netns.EnterFile(file, func() (err error) {
+		index, err = interfaceIndex(name)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("guard of interface %s of %s: interface %s in %s: %w", ifc.Name, ns.path, name, where, err)
+	}
+	if ifc.Host != "" && ifc.HostIndex != 0 && int(index) != ifc.HostIndex {
+		return fmt.Errorf("guard of interface %s of %s: interface %s of the node has index %d, not %d: %w; "+
+			"it was replaced by another of that name", ifc.Name, ns.path, name, index, ifc.HostIndex, ErrNoInterface)
 	}
 	return nil
 }

@@ -1,7 +1,6 @@
 package firewall
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"sync"
@@ -25,7 +24,10 @@ func NoReject() bool { return probedFeatures().noReject }
 func probedFeatures() features {
 	kernel.Lock()
 	defer kernel.Unlock()
-	return *cmp.Or(kernel.known, &features{})
+	if kernel.known == nil {
+		return features{}
+	}
+	return *kernel.known
 }
 
 // ErrUnsupported means that the kernel lacks a feature without which policy cannot be enforced.
@@ -102,6 +104,7 @@ func (f *features) loadable(rs *Ruleset) *Ruleset {
 	return ruleset.WithTables(rs, slices.DeleteFunc(slices.Clone(rs.Tables), f.omits))
 }
 
+// omits reports whether a table is left out on this kernel.
 func (f *features) omits(t *Table) bool {
 	if len(t.Chains) == 1 && t.Chains[0].Name == ruleset.LinkLocalChain {
 		return !f.ingressOnly // otherwise the ingress hook is also missing, or is bypassed by traffic control
@@ -116,8 +119,15 @@ func init() {
 	}
 }
 
+// supports reports whether the kernel has the hooks of a detour.
 func (f *features) supports(d Detour) bool {
-	return !(d == NoDetour && f.noNetdev || d == ToBridge && f.noBridge)
+	switch d {
+	case NoDetour:
+		return !f.noNetdev
+	case ToBridge:
+		return !f.noBridge
+	}
+	return true
 }
 
 // batch begins a transaction in the encoding that this kernel supports.

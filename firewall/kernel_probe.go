@@ -137,7 +137,8 @@ func (p *prober) probeHooks() {
 	}
 	p.noNetdev = true
 	if p.noBridge {
-		p.warn(feature+" and the bridge family (CONFIG_NF_TABLES_BRIDGE)", "guards use the slower inet hooks, and only routed veth interfaces have one")
+		p.warn(feature+" and the bridge family (CONFIG_NF_TABLES_BRIDGE)",
+			"guards use the slower inet hooks, and only routed veth interfaces have one")
 	} else {
 		p.warn(feature, "guards use the slower inet and bridge hooks, and only veth interfaces have one")
 	}
@@ -147,25 +148,39 @@ func (p *prober) probeHooks() {
 func (p *prober) probeSets() {
 	set := &Set{Name: "set", Key: Key{IPv4Addr}, Dynamic: true, Timeout: time.Second, Size: 2}
 	t := &Table{Family: FamilyINet, Sets: []*Set{set}}
+	deleteMissing := Change{Op: DeleteElements, Table: t, Name: set.Name, Set: set, Elements: []Element{{Key: "none"}}}
 	p.destroys = true
-	p.destroys = p.works(p.load(t, 0, Change{Op: DeleteElements, Table: t, Name: set.Name, Set: set, Elements: []Element{{Key: "none"}}}))
+	p.destroys = p.works(p.load(t, 0, deleteMissing))
 
 	// Older kernels either reject the new size or ignore it.
 	p.resizes = true
-	if p.resizes = p.load(t, 0) == nil; p.resizes {
-		st, err := p.sock.ReadTable(t)
-		p.resizes = p.works(err) && st != nil && len(st.Table.Sets) == 1 && st.Table.Sets[0].Size == set.Size
+	p.resizes = p.load(t, 0) == nil && p.hasSetSize(t, set.Size)
+}
+
+// hasSetSize reports whether the kernel has the given size limit for the only set of a table.
+func (p *prober) hasSetSize(t *Table, size uint32) bool {
+	st, err := p.sock.ReadTable(t)
+	if !p.works(err) || st == nil {
+		return false
 	}
+	return len(st.Table.Sets) == 1 && st.Table.Sets[0].Size == size
 }
 
 func (p *prober) probeVerdicts() {
-	p.compat = !p.hasRule(ruleset.Queue(Spec{}))
-	if p.noQueue = p.compat && !p.hasRule(ruleset.Queue(Spec{})) || !p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage); p.noQueue {
+	queue := ruleset.Queue(Spec{})
+	canQueue := p.hasRule(queue)
+	if !canQueue {
+		p.compat = true // the same rule is now encoded with the NFQUEUE target
+		canQueue = p.hasRule(queue)
+	}
+	p.noQueue = !canQueue || !p.hasSubsystem(unix.NFNL_SUBSYS_QUEUE, queueConfigMessage)
+	if p.noQueue {
 		p.warn("module nft_queue or nfnetlink_queue (CONFIG_NFT_QUEUE, CONFIG_NETFILTER_NETLINK_QUEUE)",
 			"DNS responses cannot be delayed, so the first packet to an address that is allowed by name may be dropped, "+
 				"and sending a denied datagram fails with EPERM")
 	}
-	if p.noReject = !p.hasChain(FamilyINet, ruleset.RejectChain(Spec{}, policy.Egress)); p.noReject {
+	p.noReject = !p.hasChain(FamilyINet, ruleset.RejectChain(Spec{}, policy.Egress))
+	if p.noReject {
 		p.warn("module nft_reject_inet (CONFIG_NFT_REJECT)", "denied connections time out even where policy says reject")
 	}
 }
@@ -184,7 +199,8 @@ func (p *prober) probeSockets() {
 		return
 	}
 	_, err = d.Destroy([]sockdiag.Socket{{Family: unix.AF_INET}})
-	if p.noCut = errors.Is(err, unix.EOPNOTSUPP) || nft.SimulatedWithout("destroy"); p.noCut {
+	p.noCut = errors.Is(err, unix.EOPNOTSUPP) || nft.SimulatedWithout("destroy")
+	if p.noCut {
 		p.warn("CONFIG_INET_DIAG_DESTROY", stayOpen)
 	}
 }

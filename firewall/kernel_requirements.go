@@ -17,28 +17,33 @@ import (
 )
 
 func unsupported(missing ...string) error {
-	return fmt.Errorf("%w: it lacks %s; install the missing modules or boot another kernel", ErrUnsupported, strings.Join(missing, ", and "))
+	list := strings.Join(missing, ", and ")
+	return fmt.Errorf("%w: it lacks %s; install the missing modules or boot another kernel", ErrUnsupported, list)
 }
 
 // missingRequirements lists the missing features that have no fallback, each with its purpose.
 func (p *prober) missingRequirements() (missing []string) {
-	need := func(present bool, feature string) bool {
-		if !present {
-			missing = append(missing, feature)
-		}
-		return present
+	lacks := func(feature string) { missing = append(missing, feature) }
+	if _, err := netns.CookieFile(p.ns); !p.works(err) || nft.SimulatedWithout("cookie") {
+		lacks("network namespace cookies (SO_NETNS_COOKIE, Linux 5.14), needed to identify containers")
 	}
-	_, err := netns.CookieFile(p.ns)
-	need(p.works(err) && !nft.SimulatedWithout("cookie"), "network namespace cookies (SO_NETNS_COOKIE, Linux 5.14), needed to identify containers")
-	if !need(p.hasHook(FamilyINet, Hook{Number: nft.HookInput}), "module nf_tables (CONFIG_NF_TABLES, CONFIG_NF_TABLES_INET), needed for all rules") {
+	if !p.hasHook(FamilyINet, Hook{Number: nft.HookInput}) {
+		lacks("module nf_tables (CONFIG_NF_TABLES, CONFIG_NF_TABLES_INET), needed for all rules")
 		return missing
 	}
-	if need(p.hasSubsystem(unix.NFNL_SUBSYS_ULOG, logConfigMessage), "module nfnetlink_log (CONFIG_NETFILTER_NETLINK_LOG), needed to record connections") {
-		need(p.hasRule(ruleset.LogTo(PrefixRaw)), "module nft_log (CONFIG_NFT_LOG), needed to record connections")
+	if !p.hasSubsystem(unix.NFNL_SUBSYS_ULOG, logConfigMessage) {
+		lacks("module nfnetlink_log (CONFIG_NETFILTER_NETLINK_LOG), needed to record connections")
+	} else if !p.hasRule(ruleset.LogTo(PrefixRaw)) {
+		lacks("module nft_log (CONFIG_NFT_LOG), needed to record connections")
 	}
-	need(p.hasRule(ruleset.AtMost(1)), "module nft_limit (CONFIG_NFT_LIMIT), needed to limit the rate of logging")
-	if need(p.works(p.load(&Table{Family: FamilyINet, Counters: []string{CounterRaw}}, 0)), "module nft_counter (CONFIG_NFT_COUNTER), needed to count packets") {
-		need(p.hasRule(ruleset.Count(CounterRaw), CounterRaw), "module nft_objref (CONFIG_NFT_OBJREF), needed to count dropped packets")
+	if !p.hasRule(ruleset.AtMost(1)) {
+		lacks("module nft_limit (CONFIG_NFT_LIMIT), needed to limit the rate of logging")
+	}
+	withCounter := &Table{Family: FamilyINet, Counters: []string{CounterRaw}}
+	if !p.works(p.load(withCounter, 0)) {
+		lacks("module nft_counter (CONFIG_NFT_COUNTER), needed to count packets")
+	} else if !p.hasRule(ruleset.Count(CounterRaw), CounterRaw) {
+		lacks("module nft_objref (CONFIG_NFT_OBJREF), needed to count dropped packets")
 	}
 	return missing
 }
@@ -55,7 +60,8 @@ func (p *prober) hasSubsystem(subsystem, message uint16) bool {
 	body := netlink.AppendAttribute(make([]byte, nft.GenSize), command, []byte{bind, 0, 0, 0})
 	p.sock.Seq++
 	p.sock.Drain()
-	if !p.works(p.sock.Send(netlink.AppendMessage(nil, subsystem<<8|message, unix.NLM_F_REQUEST, p.sock.Seq, body))) {
+	request := netlink.AppendMessage(nil, subsystem<<8|message, unix.NLM_F_REQUEST, p.sock.Seq, body)
+	if !p.works(p.sock.Send(request)) {
 		return false
 	}
 	var refusal error
@@ -75,12 +81,24 @@ func (p *prober) loadRulesets() error {
 		policy.Entry{Peer: netip.MustParsePrefix("192.0.2.2/32"), Protocol: identity.TCP, Port: 80, EndPort: 80},
 		policy.Entry{Peer: netip.MustParsePrefix("2001:db8:1::/48"), Protocol: identity.UDP, Port: 1, EndPort: 1023})
 	side := policy.Side{Isolated: true, Entries: peers}
-	spec := Spec{Mode: policy.Enforce, Sides: policy.Sides{Egress: side, Ingress: side},
-		NoQueue: p.noQueue, Hear: true, Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.53")}}
+	spec := Spec{
+		Mode:      policy.Enforce,
+		Sides:     policy.Sides{Egress: side, Ingress: side},
+		NoQueue:   p.noQueue,
+		Hear:      true,
+		Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.53")},
+	}
 	for _, d := range []Detour{NoDetour, ToBridge, ToRouting} {
-		if p.supports(d) && (d == NoDetour || p.noNetdev) {
-			spec.Interfaces = append(spec.Interfaces, Interface{Name: "eth0", Host: "lo", HostIndex: ruleset.LoopbackIndex, Detour: d,
-				MAC: net.HardwareAddr{2, 0, 0, 0, 0, 1}, Addrs: []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")}})
+		ordinary := d == NoDetour || p.noNetdev
+		if ordinary && p.supports(d) {
+			spec.Interfaces = append(spec.Interfaces, Interface{
+				Name:      "eth0",
+				Host:      "lo",
+				HostIndex: ruleset.LoopbackIndex,
+				Detour:    d,
+				MAC:       net.HardwareAddr{2, 0, 0, 0, 0, 1},
+				Addrs:     []netip.Addr{netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("2001:db8::1")},
+			})
 		}
 	}
 	for _, t := range p.loadable(Compile(spec)).Tables {

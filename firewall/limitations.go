@@ -52,7 +52,8 @@ func (ns *Namespace) limitationsOf(ifc Interface) []Limitation {
 		effect = "it has no guard on this kernel, so " + bypass
 	}
 	describe := func(unseen string) string { return subject + cmp.Or(unseen, "has no end on the host") + ": " + effect }
-	out := []Limitation{{Text: describe(ifc.Unseen), Cause: describe(cmp.Or(ifc.UnseenCause, ifc.Unseen)), Unguarded: ifc.Name}}
+	cause := cmp.Or(ifc.UnseenCause, ifc.Unseen)
+	out := []Limitation{{Text: describe(ifc.Unseen), Cause: describe(cause), Unguarded: ifc.Name}}
 	if ifc.Machine {
 		const problem = "belongs to a virtual machine and has no end on the host that sees its frames: ingress policy has no effect"
 		out = append(out, Limitation{Text: subject + problem, Cause: subject + problem, Machine: true})

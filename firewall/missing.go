@@ -51,7 +51,8 @@ func (g *Guards) Deleted() (hosts []string, err error) {
 		return nil, err
 	}
 	for name := range absent {
-		hosts = append(hosts, strings.TrimSuffix(strings.TrimPrefix(name, GuardPrefix), ruleset.MachineSuffix))
+		host := strings.TrimPrefix(name, GuardPrefix)
+		hosts = append(hosts, strings.TrimSuffix(host, ruleset.MachineSuffix))
 	}
 	if len(hosts) == 0 {
 		g.completeAt = writes

@@ -122,7 +122,8 @@ func (ns *Namespace) open(cfg Config) (err error) {
 		ns.guards = cfg.Guards
 	}
 	if cfg.Want != nil && cfg.Left != "" && cfg.Left == ns.digest(ns.asLoaded(cfg.Want)) {
-		ns.trusted = [2]bool{InWorkload: ns.kept && ns.features.tableFlags&nft.TableOwner != 0, AtNode: cfg.Untouched}
+		ns.trusted[InWorkload] = ns.kept && ns.features.tableFlags&nft.TableOwner != 0
+		ns.trusted[AtNode] = cfg.Untouched
 	}
 	defer func() { ns.trusted = [2]bool{} }()
 	return ns.takeTables(cfg)
@@ -140,16 +141,7 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		if err == nil {
 			ns.verified, err = ns.verificationState(like)
 		}
-		for p := range ns.verified { // spreads the sweeps of the workloads over time
-			ns.verified[p].at = ns.verified[p].at.Add(-rand.N(sweepTrust / 2))
-		}
-		switch {
-		case !ns.trusted[AtNode]:
-		case cfg.Guards != nil:
-			ns.verified[AtNode].foreignWrites = 0 // writes by other processes are counted since the Guards was created
-		default:
-			ns.verified[AtNode] = verified{} // other processes may write during the start, so the first sweep must read the tables
-		}
+		ns.scheduleFirstSweep()
 		cfg.Guards.setInUse(like, true)
 		if err == nil {
 			err = ns.read(&Ruleset{Tables: slices.Concat(like.Tables, leftover)})
@@ -161,6 +153,21 @@ func (ns *Namespace) takeTables(cfg Config) error {
 		if !nft.Retry(err) || try == nft.ApplyTries {
 			return err
 		}
+	}
+}
+
+// scheduleFirstSweep adjusts the initial verification state, which decides when a sweep first reads the tables.
+func (ns *Namespace) scheduleFirstSweep() {
+	for p := range ns.verified { // spreads the sweeps of the workloads over time
+		ns.verified[p].at = ns.verified[p].at.Add(-rand.N(sweepTrust / 2))
+	}
+	if !ns.trusted[AtNode] {
+		return
+	}
+	if ns.guards != nil {
+		ns.verified[AtNode].foreignWrites = 0 // writes by other processes are counted since the Guards was created
+	} else {
+		ns.verified[AtNode] = verified{} // other processes may write during the start, so the first sweep must read the tables
 	}
 }
 

@@ -26,9 +26,11 @@ type NodeLink struct {
 // NodeLinks lists the interfaces of the caller's namespace by ifindex.
 func NodeLinks() (map[int]NodeLink, error) {
 	out := map[int]NodeLink{}
-	err := nodeList(unix.RTM_GETLINK, make([]byte, unix.SizeofIfInfomsg), func() { clear(out) }, func(m netlink.Message) {
+	reset := func() { clear(out) }
+	err := nodeList(unix.RTM_GETLINK, make([]byte, unix.SizeofIfInfomsg), reset, func(m netlink.Message) {
 		if m.Kind == unix.RTM_NEWLINK && len(m.Body) >= unix.SizeofIfInfomsg {
-			out[int(int32(binary.NativeEndian.Uint32(m.Body[4:])))] = nodeLink(m.Body[unix.SizeofIfInfomsg:])
+			index := int32(binary.NativeEndian.Uint32(m.Body[4:]))
+			out[int(index)] = nodeLink(m.Body[unix.SizeofIfInfomsg:])
 		}
 	})
 	return out, err
@@ -43,7 +45,8 @@ type NodeAddr struct {
 // NodeAddrs lists the addresses of the caller's namespace.
 func NodeAddrs() ([]NodeAddr, error) {
 	var out []NodeAddr
-	err := nodeList(unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), func() { out = nil }, func(m netlink.Message) {
+	reset := func() { out = nil }
+	err := nodeList(unix.RTM_GETADDR, make([]byte, unix.SizeofIfAddrmsg), reset, func(m netlink.Message) {
 		if m.Kind != unix.RTM_NEWADDR || len(m.Body) < unix.SizeofIfAddrmsg {
 			return
 		}
@@ -54,8 +57,9 @@ func NodeAddrs() ([]NodeAddr, error) {
 	return out, err
 }
 
-// nodeList dumps an rtnetlink list. It retries if the list changes meanwhile, which is normal on a busy node.
-func nodeList(kind uint16, body []byte, begin func(), each func(netlink.Message)) error {
+// nodeList dumps an rtnetlink list. It retries if the list changes meanwhile, which is normal on a busy node. It calls
+// reset before each attempt.
+func nodeList(kind uint16, body []byte, reset func(), each func(netlink.Message)) error {
 	const tries = 50
 	fd, err := netlink.Open(unix.NETLINK_ROUTE)
 	if err != nil {
@@ -63,7 +67,7 @@ func nodeList(kind uint16, body []byte, begin func(), each func(netlink.Message)
 	}
 	defer unix.Close(fd)
 	for try := uint32(1); ; try++ {
-		begin()
+		reset()
 		if err = netlink.List(fd, kind, body, try, each); err == nil {
 			return nil
 		}

@@ -38,7 +38,9 @@ func orphans(s *nft.Socket, keep map[string]bool) (out []orphan, err error) {
 	err = s.EachTable(0, func(f Family, name string, owner uint32) {
 		host, ours := strings.CutPrefix(name, GuardPrefix)
 		host = strings.TrimSuffix(host, ruleset.MachineSuffix)
-		if ours && slices.Contains(ruleset.GuardFamilies, f) && !keep[host] && (owner == 0 || owner == s.Port) {
+		isGuard := ours && slices.Contains(ruleset.GuardFamilies, f)
+		deletable := owner == 0 || owner == s.Port
+		if isGuard && deletable && !keep[host] {
 			out = append(out, orphan{host, &Table{Place: AtNode, Family: f, Name: name}})
 		}
 	})
@@ -50,7 +52,8 @@ func removeOrphans(list []orphan, commit func(*nft.Batch) error) ([]string, erro
 	var errs []error
 	for _, o := range list {
 		// Each gets its own transaction, because another process may have taken or deleted one since.
-		if err := commit(nft.NewBatch().Encode(0, Change{Op: DeleteTable, Table: o.table})); err == nil {
+		deletion := nft.NewBatch().Encode(0, Change{Op: DeleteTable, Table: o.table})
+		if err := commit(deletion); err == nil {
 			removed = append(removed, o.host)
 		} else if !errors.Is(err, unix.ENOENT) {
 			errs = append(errs, err)

@@ -35,7 +35,9 @@ func Tap(ctx context.Context, host int, r *flow.Record, f func(payload []byte, b
 		return fmt.Errorf("read packets of interface %d: %w", host, err)
 	}
 	defer c.Close()
-	defer context.AfterFunc(ctx, func() { _ = c.SetReadDeadline(time.Unix(1, 0)) })()
+	interruptRead := func() { _ = c.SetReadDeadline(time.Unix(1, 0)) }
+	stop := context.AfterFunc(ctx, interruptRead)
+	defer stop()
 	buf := make([]byte, tapBytes)
 	for range tapPackets {
 		n, _, err := c.ReadFrom(buf)
@@ -47,7 +49,9 @@ func Tap(ctx context.Context, host int, r *flow.Record, f func(payload []byte, b
 		}
 		p := headers.ReadIP(buf[:n])
 		byClient := p.Src == r.Client && p.Dst == r.Server
-		if len(p.Payload) > 0 && (byClient || p.Src == r.Server && p.Dst == r.Client) && f(p.Payload, byClient) {
+		byServer := p.Src == r.Server && p.Dst == r.Client
+		relevant := byClient || byServer
+		if relevant && len(p.Payload) > 0 && f(p.Payload, byClient) {
 			return nil
 		}
 	}
@@ -60,12 +64,14 @@ func tapFilter(protocol, port uint32) []bpf.Instruction {
 	p := []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtProto},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IP, SkipTrue: 6},
+		// IPv4
 		bpf.LoadAbsolute{Off: 9, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protocol, SkipTrue: drop},
 		bpf.LoadAbsolute{Off: 6, Size: 2},
 		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0x3fff, SkipTrue: drop}, // fragments
 		bpf.LoadMemShift{Off: 0},
 		bpf.Jump{Skip: 4},
+		// IPv6
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IPV6, SkipTrue: drop},
 		bpf.LoadAbsolute{Off: 6, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protocol, SkipTrue: drop},
@@ -77,6 +83,7 @@ func tapFilter(protocol, port uint32) []bpf.Instruction {
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: port, SkipTrue: drop},
 	}
 	if protocol == uint32(identity.TCP) {
+		// Add the length of the TCP header to X, and require the packet to be longer.
 		p = append(p,
 			bpf.LoadIndirect{Off: 12, Size: 1},
 			bpf.ALUOpConstant{Op: bpf.ALUOpShiftRight, Val: 2},
@@ -88,15 +95,15 @@ func tapFilter(protocol, port uint32) []bpf.Instruction {
 	}
 	p = append(p, bpf.RetConstant{Val: tapBytes}, bpf.RetConstant{Val: 0})
 	for i := range p {
-		to := uint8(len(p) - i - 2)
+		toLast := uint8(len(p) - i - 2) // the number of instructions between this one and the last, which drops
 		switch j := p[i].(type) {
 		case bpf.JumpIf:
 			if j.SkipTrue == drop {
-				j.SkipTrue = to
+				j.SkipTrue = toLast
 				p[i] = j
 			}
 		case bpf.JumpIfX:
-			j.SkipTrue = to
+			j.SkipTrue = toLast
 			p[i] = j
 		}
 	}

@@ -58,7 +58,12 @@ func (o *Watcher) Close() error { return o.events.Close() }
 
 // Watch starts to report changes in a namespace. The existing state raises no events.
 func (o *Watcher) Watch(cfg WatchConfig) (*Watch, error) {
-	options := nswatch.Options{Namespace: cfg.Namespace, Adopted: cfg.Adopted, Report: cfg.Tell, LayoutChanged: cfg.LayoutChanged}
+	options := nswatch.Options{
+		Namespace:     cfg.Namespace,
+		Adopted:       cfg.Adopted,
+		Report:        cfg.Tell,
+		LayoutChanged: cfg.LayoutChanged,
+	}
 	if ns := cfg.Own; ns != nil {
 		options.OwnPort = ns.workloadSock.Port
 		options.Exclusive = func(f func()) {

@@ -62,36 +62,49 @@ const maxSourceChains = 8
 
 // translates reports whether nftables has a chain for destination NAT or a rule for source NAT.
 func translates(s *nft.Socket) (found bool, err error) {
-	type chain struct {
-		family      Family
-		table, name string
-	}
-	var source []chain
-	err = s.Dump(unix.NFT_MSG_GETCHAIN, 0, "chains", nil, func(f Family, at []byte) {
-		hook := nft.Find(at, unix.NFTA_CHAIN_HOOK)
-		if found || hook == nil || nft.CString(nft.Find(at, unix.NFTA_CHAIN_TYPE)) != "nat" {
+	var sourceChains []natChain
+	err = s.Dump(unix.NFT_MSG_GETCHAIN, 0, "chains", nil, func(f Family, attrs []byte) {
+		hook := nft.Find(attrs, unix.NFTA_CHAIN_HOOK)
+		if found || hook == nil || nft.CString(nft.Find(attrs, unix.NFTA_CHAIN_TYPE)) != "nat" {
 			return
 		}
 		switch nft.BE32(nft.Find(hook, unix.NFTA_HOOK_HOOKNUM)) {
 		case nft.HookPrerouting:
 			found = true
 		case nft.HookPostrouting:
-			source = append(source, chain{f, nft.CString(nft.Find(at, unix.NFTA_CHAIN_TABLE)), nft.CString(nft.Find(at, unix.NFTA_CHAIN_NAME))})
-			found = len(source) > maxSourceChains
+			sourceChains = append(sourceChains, natChain{
+				family: f,
+				table:  nft.CString(nft.Find(attrs, unix.NFTA_CHAIN_TABLE)),
+				name:   nft.CString(nft.Find(attrs, unix.NFTA_CHAIN_NAME)),
+			})
+			found = len(sourceChains) > maxSourceChains
 		}
 	})
-	for _, c := range source {
+	for _, c := range sourceChains {
 		if found || err != nil {
 			break
 		}
-		err = s.Dump(unix.NFT_MSG_GETRULE, c.family, "source NAT rules", func(a *nft.Attrs) {
-			a.Name(unix.NFTA_RULE_TABLE, c.table)
-			a.Name(unix.NFTA_RULE_CHAIN, c.name)
-		}, func(_ Family, at []byte) {
-			// Ordinary containers of Docker have such rules for its resolver.
-			found = found || !bytes.Contains(nft.Find(at, unix.NFTA_RULE_EXPRESSIONS), ruleset.EmbeddedResolver.AsSlice())
-		})
+		found, err = c.hasRules(s)
 	}
+	return found, err
+}
+
+// natChain identifies a chain for source NAT.
+type natChain struct {
+	family      Family
+	table, name string
+}
+
+// hasRules reports whether the chain has rules other than those for Docker's resolver, which ordinary containers have.
+func (c natChain) hasRules(s *nft.Socket) (found bool, err error) {
+	selectChain := func(a *nft.Attrs) {
+		a.Name(unix.NFTA_RULE_TABLE, c.table)
+		a.Name(unix.NFTA_RULE_CHAIN, c.name)
+	}
+	err = s.Dump(unix.NFT_MSG_GETRULE, c.family, "source NAT rules", selectChain, func(_ Family, attrs []byte) {
+		exprs := nft.Find(attrs, unix.NFTA_RULE_EXPRESSIONS)
+		found = found || !bytes.Contains(exprs, ruleset.EmbeddedResolver.AsSlice())
+	})
 	return found, err
 }
 
@@ -99,36 +112,14 @@ func translates(s *nft.Socket) (found bool, err error) {
 // takes microseconds and does not wait for Apply.
 func (ns *Namespace) LegacyNAT() (bool, error) {
 	r := &ns.natCache
-	expected := len(legacyTables)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closed {
 		return false, os.ErrClosed
 	}
-	if len(r.legacy) < expected {
-		expected = 0
-		for _, name := range legacyTables { // these files exist in all namespaces or in none
-			if _, err := os.Stat(name); err == nil {
-				expected++
-			}
-		}
-	}
-	if len(r.legacy) < expected {
+	if r.lacksFilesLocked() {
 		r.closeFilesLocked()
-		err := netns.EnterFile(ns.file, func() error {
-			for _, name := range legacyTables {
-				f, err := os.Open(name)
-				if errors.Is(err, os.ErrNotExist) {
-					continue
-				}
-				if err != nil {
-					return err
-				}
-				r.legacy = append(r.legacy, f)
-			}
-			return nil
-		})
-		if err != nil {
+		if err := netns.EnterFile(ns.file, r.openFilesLocked); err != nil {
 			return false, err
 		}
 	}
@@ -143,6 +134,35 @@ func (ns *Namespace) LegacyNAT() (bool, error) {
 		}
 	}
 	return false, nil
+}
+
+// lacksFilesLocked reports whether more of the legacyTables exist than are open.
+func (r *natCache) lacksFilesLocked() bool {
+	if len(r.legacy) >= len(legacyTables) {
+		return false
+	}
+	existing := 0
+	for _, name := range legacyTables { // these files exist in all namespaces or in none
+		if _, err := os.Stat(name); err == nil {
+			existing++
+		}
+	}
+	return len(r.legacy) < existing
+}
+
+// openFilesLocked opens the legacyTables that exist, in the namespace of the calling thread.
+func (r *natCache) openFilesLocked() error {
+	for _, name := range legacyTables {
+		f, err := os.Open(name)
+		if errors.Is(err, os.ErrNotExist) {
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		r.legacy = append(r.legacy, f)
+	}
+	return nil
 }
 
 func (r *natCache) close() {

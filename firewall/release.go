@@ -22,7 +22,9 @@ func Release(ns, owner *os.File) (tables int, err error) {
 	defer s.Close()
 	b := nft.NewBatch()
 	err = s.EachTable(0, func(f Family, name string, _ uint32) {
-		if (f == FamilyINet || f == FamilyNetdev) && (name == TableName || strings.HasPrefix(name, GuardPrefix)) {
+		ourFamily := f == FamilyINet || f == FamilyNetdev
+		ourName := name == TableName || strings.HasPrefix(name, GuardPrefix)
+		if ourFamily && ourName {
 			nft.EncodeChange(Change{Op: DeleteTable, Table: &Table{Family: f, Name: name}}, b, 0)
 			tables++
 		}

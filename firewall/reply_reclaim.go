@@ -23,16 +23,21 @@ import (
 func (ns *Namespace) ReclaimReplies() error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if err := ns.ready(); err != nil || ns.applied == nil || ns.dirty || !ruleset.SocketsComplete(ruleset.SpecOf(ns.applied)) {
+	if err := ns.ready(); err != nil {
 		return err
+	}
+	if ns.applied == nil || ns.dirty || !ruleset.SocketsComplete(ruleset.SpecOf(ns.applied)) {
+		return nil
 	}
 	for _, t := range ns.have.Tables {
 		for _, s := range ruleset.Families {
 			if t.Set(s.ServedPorts()) == nil {
 				continue
 			}
+			err := ns.reclaimPorts(t, s)
 			// If packets changed the set meanwhile, the fallback stays until the next call.
-			if err := ns.reclaimPorts(t, s); err != nil && !errors.Is(err, unix.ENFILE) && !nft.Stale(err) && !nft.Retry(err) {
+			transient := errors.Is(err, unix.ENFILE) || nft.Stale(err) || nft.Retry(err)
+			if err != nil && !transient {
 				return fmt.Errorf("reclaim reply set: %w", err)
 			}
 		}
@@ -53,7 +58,10 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 	if err != nil {
 		return err
 	}
-	ports = slices.DeleteFunc(ports, func(e Element) bool { return !sockets.Listening[binary.BigEndian.Uint16([]byte(e.Key[4:]))] })
+	ports = slices.DeleteFunc(ports, func(e Element) bool {
+		port := binary.BigEndian.Uint16([]byte(e.Key[4:])) // after the protocol
+		return !sockets.Listening[port]
+	})
 	open := connectedTo(s, ports, sockets)
 	maxElements := int(served.Size) * 3 / 4
 	if len(ports) == 0 || len(open) > maxElements {
@@ -63,7 +71,8 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 	if err != nil {
 		return err
 	}
-	closed := slices.DeleteFunc(clients, func(e Element) bool { return !hasElement(ports, portOf(e)) || hasElement(open, e) })
+	stays := func(e Element) bool { return !hasElement(ports, portOf(e)) || hasElement(open, e) }
+	closed := slices.DeleteFunc(clients, stays)
 	if len(closed) > 0 {
 		err = ns.commit([]Change{{Op: DeleteElements, Table: t, Name: served.Name, Set: served, Elements: closed}})
 	}
@@ -74,10 +83,12 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 	if sockets, err = ns.sockets(); err != nil {
 		return err
 	}
+	open = connectedTo(s, ports, sockets)
 	return ns.commit([]Change{
-		{Op: AddElements, Table: t, Name: served.Name, Set: served, Elements: connectedTo(s, ports, sockets), Timeout: ruleset.ReplyAllowedTime},
+		{Op: AddElements, Table: t, Name: served.Name, Set: served, Elements: open, Timeout: ruleset.ReplyAllowedTime},
 		{Op: DeleteElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports},
-		{Op: AddElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports, Timeout: ruleset.SynTime}, // for handshakes in progress
+		// The fallback stays a little longer, for handshakes in progress.
+		{Op: AddElements, Table: t, Name: fallback.Name, Set: fallback, Elements: ports, Timeout: ruleset.SynTime},
 	})
 }
 
@@ -86,7 +97,8 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, err error) {
 	err = ns.socket(t.Place).EachExpiring(t, s, func(key []byte, left time.Duration) {
 		total++
-		if left > ruleset.SynTime && identity.Protocol(key[len(key)-ruleset.PortKeySize]) == identity.TCP {
+		protocol := identity.Protocol(key[len(key)-ruleset.PortKeySize])
+		if left > ruleset.SynTime && protocol == identity.TCP {
 			list = append(list, Element{Key: string(key)})
 		}
 	})
@@ -98,7 +110,8 @@ func (ns *Namespace) established(t *Table, s *Set) (list []Element, total int, e
 func connectedTo(s ruleset.Family, ports []Element, sockets sockdiag.Sockets) (list []Element) {
 	for _, c := range sockets.Open {
 		peer := c.Remote.Addr()
-		if e := (ruleset.Access{Peer: peer, Proto: identity.TCP, Port: c.Local.Port()}).Element(); peer.Is6() == s.V6 && hasElement(ports, portOf(e)) {
+		e := ruleset.Access{Peer: peer, Proto: identity.TCP, Port: c.Local.Port()}.Element()
+		if peer.Is6() == s.V6 && hasElement(ports, portOf(e)) {
 			list = append(list, e)
 		}
 	}

@@ -15,7 +15,8 @@ import (
 
 // ownTable identifies the table in the workload's namespace.
 func (ns *Namespace) ownTable() *Table {
-	return ns.asLoaded(&Ruleset{Tables: []*Table{{Place: InWorkload, Family: FamilyINet, Name: TableName}}}).Tables[0]
+	regular := &Table{Place: InWorkload, Family: FamilyINet, Name: TableName}
+	return ns.asLoaded(&Ruleset{Tables: []*Table{regular}}).Tables[0]
 }
 
 // copyRequests returns the changes that copy a reply set and its fallbacks to a guard. The source is the table of the
@@ -24,7 +25,8 @@ func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 	served := guard.Set(name)
 	ports := guard.Set(nftnames.PortsPrefix + name)
 	from := ns.ownTable()
-	if guest := ruleset.FindTable(ns.have, &Table{Place: AtNode, Family: guard.Family, Name: guard.Name + ruleset.MachineSuffix}); guest != nil && guest.Set(name) != nil {
+	guest := ruleset.FindTable(ns.have, &Table{Place: AtNode, Family: guard.Family, Name: guard.Name + ruleset.MachineSuffix})
+	if guest != nil && guest.Set(name) != nil {
 		from = guest
 	}
 	exact, err := ns.dynamicElements(from, served)
@@ -52,13 +54,9 @@ func (ns *Namespace) rebuilt(deletions []Change, r *ruleset.Permissions) (out []
 			return nil, err
 		}
 		all = slices.DeleteFunc(all, func(e Element) bool { return !r.Covers(c.Set, e) })
-		c.Op = AddElements
-		c.Elements = nil
-		flush := c
-		datagrams := c
-		connections := c
-		flush.Op = FlushSet
-		connections.Timeout = ruleset.ReplyAllowedTime
+		flush := Change{Op: FlushSet, Table: c.Table, Name: c.Name, Set: c.Set}
+		datagrams := Change{Op: AddElements, Table: c.Table, Name: c.Name, Set: c.Set}
+		connections := Change{Op: AddElements, Table: c.Table, Name: c.Name, Set: c.Set, Timeout: ruleset.ReplyAllowedTime}
 		for _, e := range all[:min(len(all), int(c.Set.Size))] {
 			if p := ruleset.ReadAccess(c.Set, e).Proto; p == identity.TCP || p == identity.SCTP {
 				connections.Elements = append(connections.Elements, e)

@@ -31,25 +31,38 @@ func (ns *Namespace) Fill() ([]SetFill, error) {
 	return out, nil
 }
 
+// readFill returns the fill level of a table's dynamic sets that have no counters.
 func readFill(s *nft.Socket, t *Table) (out []SetFill, err error) {
 	s.IgnoreInterrupted = true // changes to other workloads' guards interrupt the dump
 	defer func() { s.IgnoreInterrupted = false }()
-	counts := map[string]int{}
-	err = s.Dump(unix.NFT_MSG_GETSET, t.Family, "sets", func(a *nft.Attrs) { a.Name(unix.NFTA_SET_TABLE, t.Name) },
-		func(_ Family, at []byte) {
-			if count := nft.Find(at, nft.NftaSetCount); count != nil {
-				counts[nft.CString(nft.Find(at, unix.NFTA_SET_NAME))] = int(nft.BE32(count))
-			}
-		})
+	counts, err := elementCounts(s, t)
+	if err != nil {
+		return nil, err
+	}
 	for _, set := range t.Sets {
-		if err != nil || !set.Dynamic || set.Counted {
+		if !set.Dynamic || set.Counted {
 			continue
 		}
 		n := counts[set.Name]
-		if len(counts) == 0 { // the kernel reports no counts before Linux 6.16
-			err = s.EachExpiring(t, set, func([]byte, time.Duration) { n++ })
+		if len(counts) == 0 {
+			if err := s.EachExpiring(t, set, func([]byte, time.Duration) { n++ }); err != nil {
+				return nil, err
+			}
 		}
 		out = append(out, SetFill{Set: set.Name, Elements: n, Size: int(set.Size)})
 	}
-	return out, err
+	return out, nil
+}
+
+// elementCounts returns the number of elements in each set of a table. The kernel reports none before Linux 6.16.
+func elementCounts(s *nft.Socket, t *Table) (map[string]int, error) {
+	counts := map[string]int{}
+	selectTable := func(a *nft.Attrs) { a.Name(unix.NFTA_SET_TABLE, t.Name) }
+	err := s.Dump(unix.NFT_MSG_GETSET, t.Family, "sets", selectTable, func(_ Family, attrs []byte) {
+		if count := nft.Find(attrs, nft.NftaSetCount); count != nil {
+			name := nft.CString(nft.Find(attrs, unix.NFTA_SET_NAME))
+			counts[name] = int(nft.BE32(count))
+		}
+	})
+	return counts, err
 }

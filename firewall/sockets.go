@@ -20,7 +20,9 @@ func SocketOf(path string, r *flow.Record) (inode, uid uint32, err error) {
 		return 0, 0, err
 	}
 	defer d.Close()
-	inode, uid, err = d.Owner(uint8(r.Protocol), netip.AddrPortFrom(r.Client, r.ClientPort), netip.AddrPortFrom(r.Server, r.Port))
+	client := netip.AddrPortFrom(r.Client, r.ClientPort)
+	server := netip.AddrPortFrom(r.Server, r.Port)
+	inode, uid, err = d.Owner(uint8(r.Protocol), client, server)
 	if err != nil {
 		return 0, 0, fmt.Errorf("%s: socket of %s port %d: %w", path, r.Client, r.ClientPort, err)
 	}
@@ -52,7 +54,7 @@ func SentMost(path string) (most Sending, found bool, err error) {
 // unconnected reports whether the namespace has no TCP socket, as is the case before its first process starts. It reads
 // the kernel's counters, because listing sockets would walk those of the whole machine.
 func (ns *Namespace) unconnected() bool {
-	none := true
+	inUse := false
 	err := netns.EnterFile(ns.file, func() error {
 		for _, file := range []string{"sockstat", "sockstat6"} {
 			text, err := os.ReadFile("/proc/thread-self/net/" + file)
@@ -61,10 +63,12 @@ func (ns *Namespace) unconnected() bool {
 			}
 			for line := range strings.Lines(string(text)) {
 				f := strings.Fields(line) // TCP: inuse 0 orphan 0 …
-				none = none && !(len(f) > 2 && strings.HasPrefix(f[0], "TCP") && f[2] != "0")
+				if len(f) > 2 && strings.HasPrefix(f[0], "TCP") && f[2] != "0" {
+					inUse = true
+				}
 			}
 		}
 		return nil
 	})
-	return none && err == nil
+	return err == nil && !inUse
 }

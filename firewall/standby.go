@@ -72,10 +72,12 @@ func (s *standby) remove() error {
 	return s.err
 }
 
+// moveTo reconciles the copies with the originals unless they are already in the given state.
 func (s *standby) moveTo(state standbyState, originals []*Table) {
 	for try := 0; s.state != state && try < nft.ApplyTries; try++ {
 		s.state = standbyUnknown
-		if s.err = s.reconcile(originals); s.err == nil {
+		s.err = s.reconcile(originals)
+		if s.err == nil {
 			s.state = state
 		}
 	}
@@ -126,10 +128,13 @@ func (s *standby) reconcileTable(original, want *Table) error {
 		if err != nil {
 			return err
 		}
-		if err = s.commit(slices.Concat(changes, state)); errors.Is(err, unix.ENFILE) && len(changes) > 0 {
+		err = s.commit(slices.Concat(changes, state))
+		full := errors.Is(err, unix.ENFILE)
+		if full && len(changes) > 0 {
 			// The copy is full of elements that the original lacks. Delete it, so that it is created again.
 			return errors.Join(err, s.commit([]Change{{Op: DeleteTable, Table: want}}))
-		} else if err != nil && !errors.Is(err, unix.ENFILE) {
+		}
+		if err != nil && !full {
 			return err
 		}
 		if len(changes) == 0 {
@@ -167,11 +172,12 @@ func (s *standby) inherit(changes []Change) (state []Change) {
 	if s == nil || s.state != standbyUnknown {
 		return nil
 	}
+	isReplyState := func(set *Set) bool { return set.Dynamic && holdsState(set) }
 	for _, c := range changes {
 		if c.Op == CreateTable && s.covers(c.Table) {
 			// Ignore errors: losing the state drops some replies, but must not prevent the rules from being restored.
-			some, _ := copyElements(s.sock, standbyName(c.Table), c.Table, func(set *Set) bool { return set.Dynamic && holdsState(set) })
-			state = append(state, some...)
+			copied, _ := copyElements(s.sock, standbyName(c.Table), c.Table, isReplyState)
+			state = append(state, copied...)
 		}
 	}
 	return state
@@ -186,8 +192,11 @@ func (s *standby) copyOf(t *Table) *Table {
 		return nil
 	}
 	st, err := s.sock.ReadTable(standbyName(t))
-	if err != nil || st == nil || st.Flags != 0 ||
-		!slices.ContainsFunc(st.Table.Chains, func(c *Chain) bool { return c.Hook != nil && len(c.Rules) > 0 }) {
+	if err != nil || st == nil || st.Flags != 0 {
+		return nil
+	}
+	filters := func(c *Chain) bool { return c.Hook != nil && len(c.Rules) > 0 }
+	if !slices.ContainsFunc(st.Table.Chains, filters) {
 		return nil
 	}
 	return st.Table
@@ -201,7 +210,8 @@ func (s *standby) warnings() []string {
 	if s == nil || s.err == nil {
 		return nil
 	}
-	return []string{fmt.Sprintf("the standby copy of its rules is out of date, so do not stop bulkheadd and the holder together: %v", s.err)}
+	const format = "the standby copy of its rules is out of date, so do not stop bulkheadd and the holder together: %v"
+	return []string{fmt.Sprintf(format, s.err)}
 }
 
 // syncStandby updates the standby copies unless the state of the originals is unknown.

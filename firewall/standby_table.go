@@ -79,7 +79,14 @@ func copyElements(s *nft.Socket, from, to *Table, selected func(*Set) bool) (cha
 			return nil, err
 		}
 		for lifetime, list := range byLifetime {
-			changes = append(changes, Change{Op: AddElements, Table: to, Name: set.Name, Set: set, Elements: list, Timeout: lifetime})
+			changes = append(changes, Change{
+				Op:       AddElements,
+				Table:    to,
+				Name:     set.Name,
+				Set:      set,
+				Elements: list,
+				Timeout:  lifetime,
+			})
 		}
 	}
 	return changes, nil

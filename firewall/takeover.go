@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/rand"
 	"encoding/hex"
@@ -114,6 +115,13 @@ func randomName() string {
 	return hex.EncodeToString(b[:])
 }
 
+// isFallbackName reports whether name is the regular name of a table, followed by a result of randomName.
+func isFallbackName(name, regular string) bool {
+	suffix, ok := strings.CutPrefix(name, regular+"-")
+	_, err := hex.DecodeString(suffix)
+	return ok && err == nil && len(suffix) == 16
+}
+
 // asLoaded returns the ruleset as it is loaded into the kernel: without unsupported tables, and with the fallback names
 // of tables that another process owns.
 func (ns *Namespace) asLoaded(rs *Ruleset) *Ruleset {
@@ -141,16 +149,15 @@ func (ns *Namespace) leftoverTables(like *Ruleset) (out []*Table, err error) {
 		if t.Place != InWorkload {
 			// A virtual machine may have stopped while no daemon was running. Its table would keep an old policy
 			// active.
-			guest := &Table{Place: AtNode, Family: t.Family, Name: strings.TrimSuffix(t.Name, ruleset.MachineSuffix) + ruleset.MachineSuffix, Stray: true}
+			guardName := strings.TrimSuffix(t.Name, ruleset.MachineSuffix)
+			guest := &Table{Place: AtNode, Family: t.Family, Name: guardName + ruleset.MachineSuffix, Stray: true}
 			if ruleset.FindTable(like, guest) == nil {
 				out = append(out, guest)
 			}
 			continue
 		}
 		err = ns.workloadSock.EachTable(t.Family, func(f Family, name string, owner uint32) {
-			end, ours := strings.CutPrefix(name, t.Name+"-")
-			_, err := hex.DecodeString(end)
-			if ours && err == nil && len(end) == 16 && f == t.Family && owner == 0 {
+			if isFallbackName(name, t.Name) && f == t.Family && owner == 0 {
 				out = append(out, &Table{Place: InWorkload, Family: f, Name: name, Stray: true})
 			}
 		})
@@ -217,7 +224,7 @@ func (ns *Namespace) socketOf(port uint32) (*nft.Socket, foreignOwner, error) {
 	if err != nil {
 		return nil, foreignOwner{}, err
 	}
-	why := errNoHolder
+	lastErr := errNoHolder
 	fds, err := filepath.Glob("/proc/[0-9]*/fd/[0-9]*")
 	if err != nil {
 		return nil, foreignOwner{}, err
@@ -226,21 +233,21 @@ func (ns *Namespace) socketOf(port uint32) (*nft.Socket, foreignOwner, error) {
 		if link, err := os.Readlink(path); err != nil || link != "socket:["+inode+"]" {
 			continue
 		}
-		parts := strings.Split(path, "/")
-		pid, _ := strconv.Atoi(parts[2])
-		fd, _ := strconv.Atoi(parts[4])
-		name, _ := os.ReadFile("/proc/" + parts[2] + "/comm")
-		process := foreignOwner{pid, netlink.Text([]byte(strings.TrimSpace(string(name))))}
-		if where, err := os.Readlink("/proc/" + parts[2] + "/ns/net"); err == nil && where == node {
+		procDir := filepath.Dir(filepath.Dir(path)) // /proc/PID
+		pid, _ := strconv.Atoi(filepath.Base(procDir))
+		fd, _ := strconv.Atoi(filepath.Base(path))
+		name, _ := os.ReadFile(procDir + "/comm")
+		process := foreignOwner{pid: pid, name: netlink.Text(bytes.TrimSpace(name))}
+		if namespace, err := os.Readlink(procDir + "/ns/net"); err == nil && namespace == node {
 			return nil, process, errOnNode
 		}
 		s, err := ns.copySocket(pid, fd, port)
 		if err == nil {
 			return s, process, nil
 		}
-		why = fmt.Errorf("the socket of %s (pid %d) cannot be copied: %w", process.name, pid, err)
+		lastErr = fmt.Errorf("the socket of %s (pid %d) cannot be copied: %w", process.name, pid, err)
 	}
-	return nil, foreignOwner{}, why
+	return nil, foreignOwner{}, lastErr
 }
 
 // socketInode returns the inode of the netfilter socket with the given port in the workload's namespace.
@@ -249,10 +256,12 @@ func (ns *Namespace) socketInode(port uint32) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	for line := range strings.Lines(string(list)) { // sk Eth Pid Groups Rmem Wmem Dump Locks Drops Inode
-		at := strings.Fields(line)
-		if len(at) == 10 && at[1] == strconv.Itoa(unix.NETLINK_NETFILTER) && at[2] == strconv.FormatUint(uint64(port), 10) {
-			return at[9], nil
+	wantProtocol := strconv.Itoa(unix.NETLINK_NETFILTER)
+	wantPort := strconv.FormatUint(uint64(port), 10)
+	for line := range strings.Lines(string(list)) {
+		columns := strings.Fields(line) // sk Eth Pid Groups Rmem Wmem Dump Locks Drops Inode
+		if len(columns) == 10 && columns[1] == wantProtocol && columns[2] == wantPort {
+			return columns[9], nil
 		}
 	}
 	return "", errNoHolder
@@ -278,7 +287,8 @@ func (ns *Namespace) copySocket(pid, fd int, port uint32) (*nft.Socket, error) {
 	if err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	if own, err := unix.GetsockoptUint64(ns.workloadSock.FD, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE); err != nil || own != theirs {
+	own, err := unix.GetsockoptUint64(ns.workloadSock.FD, unix.SOL_SOCKET, unix.SO_NETNS_COOKIE)
+	if err != nil || own != theirs {
 		return nil, errors.Join(errors.New("it belongs to another namespace"), err, s.Close())
 	}
 	if err := s.Prepare(); err != nil {
