@@ -45,18 +45,20 @@ func recreateFindings(level Level, problem string, list, all []container) (out [
 
 // recreateCommand returns the command that replaces a container, for Compose without the services.
 func (c container) recreateCommand() string {
-	l := c.Config.Labels
-	if service := l[swarmLabel]; service != "" {
+	labels := c.Config.Labels
+	if service := labels[swarmLabel]; service != "" {
 		return "docker service update --force " + quote.Shell(service)
 	}
-	dir := l[workingDirLabel]
-	configs, configsExist := fileFlags("-f", dir, l[configFilesLabel])
-	envs, envsExist := fileFlags("--env-file", dir, l[envFilesLabel])
-	if l[projectLabel] == "" || l[serviceLabel] == "" || l[oneOffLabel] == "True" || configs == "" || !configsExist || !envsExist {
+	dir := labels[workingDirLabel]
+	configs, configsExist := fileFlags("-f", dir, labels[configFilesLabel])
+	envs, envsExist := fileFlags("--env-file", dir, labels[envFilesLabel])
+	isService := labels[projectLabel] != "" && labels[serviceLabel] != "" && labels[oneOffLabel] != "True"
+	hasFiles := configs != "" && configsExist && envsExist
+	if !isService || !hasFiles {
 		return recreateByHand
 	}
 	return fmt.Sprintf("docker compose -p %s --project-directory %s%s%s up -d --force-recreate --no-deps",
-		quote.Shell(l[projectLabel]), quote.Shell(dir), envs, configs)
+		quote.Shell(labels[projectLabel]), quote.Shell(dir), envs, configs)
 }
 
 // fileFlags returns a flag for each file of a label, and whether all of them exist. They do not if Compose read its
@@ -81,13 +83,15 @@ func composeServices(group, all []container) string {
 	replicas := map[string]int{}
 	selected := map[string]bool{}
 	for _, c := range all {
-		l := c.Config.Labels
-		if l[projectLabel] != project || l[oneOffLabel] == "True" {
+		labels := c.Config.Labels
+		if labels[projectLabel] != project || labels[oneOffLabel] == "True" {
 			continue
 		}
-		replicas[l[serviceLabel]]++
-		if slices.ContainsFunc(group, func(g container) bool { return g.ID == c.ID || c.State.Running && c.needs(g) }) {
-			selected[l[serviceLabel]] = true
+		replicas[labels[serviceLabel]]++
+		inGroup := slices.ContainsFunc(group, func(g container) bool { return g.ID == c.ID })
+		dependsOnGroup := c.State.Running && slices.ContainsFunc(group, c.needs)
+		if inGroup || dependsOnGroup {
+			selected[labels[serviceLabel]] = true
 		}
 	}
 	var flags, services string

@@ -54,7 +54,8 @@ func parseSettings(text []byte) (settings, error) {
 }
 
 func errorLine(text []byte, err error) int {
-	if syntax := (*json.SyntaxError)(nil); errors.As(err, &syntax) {
+	var syntax *json.SyntaxError
+	if errors.As(err, &syntax) {
 		text = text[:min(int(syntax.Offset), len(text))]
 	}
 	return 1 + bytes.Count(text, []byte("\n"))
@@ -81,9 +82,11 @@ func (s settings) defaultRuntime() string {
 
 // setDefaultRuntime sets the default runtime. An empty name removes the key.
 func (s settings) setDefaultRuntime(name string) {
-	if s["default-runtime"] = name; name == "" {
+	if name == "" {
 		delete(s, "default-runtime")
+		return
 	}
+	s["default-runtime"] = name
 }
 
 func (s settings) runtimes() map[string]any {
@@ -104,7 +107,8 @@ func (s settings) unregister() {
 	if !s.registered() {
 		return
 	}
-	if delete(s.runtimes(), runtimeName); len(s.runtimes()) == 0 {
+	delete(s.runtimes(), runtimeName)
+	if len(s.runtimes()) == 0 {
 		delete(s, "runtimes")
 	}
 }
@@ -135,14 +139,14 @@ func writeSettings(file string, text []byte) error {
 	if target, err := filepath.EvalSymlinks(file); err == nil {
 		file = target
 	}
-	keep := func(f *os.File) error {
+	keepOwnership := func(f *os.File) error {
 		var st unix.Stat_t
 		if unix.Stat(file, &st) != nil {
 			return nil
 		}
 		return errors.Join(f.Chmod(fs.FileMode(st.Mode&0o777)), f.Chown(int(st.Uid), int(st.Gid)))
 	}
-	return atomicfile.Options{Prepare: keep}.Write(file, text, 0o644)
+	return atomicfile.Options{Prepare: keepOwnership}.Write(file, text, 0o644)
 }
 
 func remove(file string) error {
