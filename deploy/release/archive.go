@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// file is a file of an archive, a folder where its name ends in a slash, or a [link].
+// file is an entry of an archive: a regular file, a folder if its name ends in a slash, or a [link].
 type file struct {
-	name string // without a slash at its beginning
+	name string // without a leading slash
 	mode int64
 	data []byte
 }
@@ -19,13 +19,13 @@ type file struct {
 // link is the mode of a symbolic link, whose data is its target.
 const link = -1
 
-// archive writes a tar that depends on nothing but what it is given.
-func archive(files []file, at time.Time) []byte {
+// archive returns a reproducible tar archive, in which all files have the given modification time.
+func archive(files []file, modTime time.Time) []byte {
 	slices.SortFunc(files, func(a, b file) int { return strings.Compare(a.name, b.name) })
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	for _, f := range files {
-		h := &tar.Header{Name: f.name, Mode: f.mode, Size: int64(len(f.data)), ModTime: at.UTC(), Format: tar.FormatPAX}
+		h := &tar.Header{Name: f.name, Mode: f.mode, Size: int64(len(f.data)), ModTime: modTime.UTC(), Format: tar.FormatPAX}
 		switch {
 		case f.mode == link:
 			h.Typeflag = tar.TypeSymlink
@@ -37,7 +37,7 @@ func archive(files []file, at time.Time) []byte {
 		default:
 			h.Typeflag = tar.TypeReg
 		}
-		_ = w.WriteHeader(h) // a buffer takes all
+		_ = w.WriteHeader(h) // writing to a buffer cannot fail
 		if h.Size > 0 {
 			_, _ = w.Write(f.data)
 		}
@@ -55,6 +55,6 @@ func gzipped(data []byte) ([]byte, error) {
 	if _, err := w.Write(data); err != nil {
 		return nil, err
 	}
-	err = w.Close() // writes the rest
+	err = w.Close() // flushes the remaining data
 	return out.Bytes(), err
 }

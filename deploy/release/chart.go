@@ -16,14 +16,14 @@ import (
 	"helm.sh/helm/v3/pkg/releaseutil"
 )
 
-// Namespace is where the manifests put the daemons, and the docs the chart.
+// Namespace is the namespace of the daemons in the manifests, and of the chart in the documentation.
 const Namespace = "bulkhead-system"
 
-// kubeVersion is the oldest that takes the manifests without Helm.
+// kubeVersion is the oldest version of Kubernetes that accepts the plain manifests.
 const kubeVersion = "v1.30.0"
 
-// chartArchive is the chart of a folder as `helm package` makes it, but with the release's version, image and
-// time, so that the same commit gives the same bytes.
+// chartArchive packages the chart in a folder as `helm package` does, but with the release's version, image and
+// time, so that the result is reproducible.
 func chartArchive(dir string, r release) ([]byte, error) {
 	var files []file
 	err := filepath.WalkDir(dir, func(name string, d fs.DirEntry, err error) error {
@@ -34,15 +34,15 @@ func chartArchive(dir string, r release) ([]byte, error) {
 		if err != nil {
 			return err
 		}
-		inside, err := filepath.Rel(dir, name)
-		if inside == "Chart.yaml" {
-			data = bytes.Replace(data, []byte("\nversion: 0.0.0\nappVersion: dev\n"),
-				fmt.Appendf(nil, "\nversion: %s\nappVersion: %s\n", strings.TrimPrefix(r.version, "v"), r.tag()), 1)
-		}
-		if inside == "values.yaml" {
+		relative, err := filepath.Rel(dir, name)
+		switch relative {
+		case "Chart.yaml":
+			versions := fmt.Appendf(nil, "\nversion: %s\nappVersion: %s\n", strings.TrimPrefix(r.version, "v"), r.tag())
+			data = bytes.Replace(data, []byte("\nversion: 0.0.0\nappVersion: dev\n"), versions, 1)
+		case "values.yaml":
 			data = bytes.Replace(data, []byte(" "+repository+"\n"), []byte(" "+r.imageRepository()+"\n"), 1)
 		}
-		files = append(files, file{path.Join("bulkhead", filepath.ToSlash(inside)), 0o644, data})
+		files = append(files, file{path.Join("bulkhead", filepath.ToSlash(relative)), 0o644, data})
 		return err
 	})
 	if err != nil {
@@ -51,12 +51,13 @@ func chartArchive(dir string, r release) ([]byte, error) {
 	return gzipped(archive(files, r.date))
 }
 
-// render gives the chart's objects for a version of Kubernetes as `helm template` prints them, in the order of
-// installation. Notes for people are left out.
+// render returns the chart's objects for a version of Kubernetes as `helm template` prints them, in the order of
+// installation. It omits the chart's notes.
 func render(c *chart.Chart, values map[string]any, version string) (string, error) {
 	caps := *chartutil.DefaultCapabilities
 	caps.KubeVersion.Version = version
-	all, err := chartutil.ToRenderValues(c, values, chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace, IsInstall: true}, &caps)
+	installation := chartutil.ReleaseOptions{Name: "bulkhead", Namespace: Namespace, IsInstall: true}
+	all, err := chartutil.ToRenderValues(c, values, installation, &caps)
 	if err != nil {
 		return "", err
 	}
@@ -80,7 +81,7 @@ func render(c *chart.Chart, values map[string]any, version string) (string, erro
 	return out.String(), nil
 }
 
-// plainHead and plainValues make manifests for people without Helm.
+// plainHead starts the manifests for clusters without Helm.
 const plainHead = `# Bulkhead for a cluster without Helm: kubectl apply -f. Made from the chart in deploy/helm.
 ---
 apiVersion: v1
@@ -91,7 +92,7 @@ metadata:
     pod-security.kubernetes.io/enforce: privileged # the daemon works in the node's namespaces
 `
 
-// plain gives the chart's objects with its default values, without what only Helm reads. The nodes generate the gossip
+// plain returns the chart's objects with its default values, without Helm's labels. The nodes generate the gossip
 // key.
 func plain(c *chart.Chart) (string, error) {
 	text, err := render(c, map[string]any{"crds": map[string]any{"keep": false}}, kubeVersion)

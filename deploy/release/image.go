@@ -26,7 +26,8 @@ func imageIndex(builds map[string]string, r release) (v1.ImageIndex, error) {
 		if err != nil {
 			return nil, err
 		}
-		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}})
+		descriptor := v1.Descriptor{Platform: &v1.Platform{OS: "linux", Architecture: arch}}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: img, Descriptor: descriptor})
 	}
 	return index, nil
 }
@@ -46,7 +47,10 @@ func imageArchive(builds map[string]string, r release) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := map[string]string{"org.opencontainers.image.ref.name": r.tag(), "io.containerd.image.name": r.imageRepository() + ":" + r.tag()}
+	names := map[string]string{
+		"org.opencontainers.image.ref.name": r.tag(),
+		"io.containerd.image.name":          r.imageRepository() + ":" + r.tag(),
+	}
 	if err := p.AppendIndex(index, layout.WithAnnotations(names)); err != nil {
 		return nil, err
 	}
@@ -62,8 +66,9 @@ func imageArchive(builds map[string]string, r release) ([]byte, error) {
 	return archive(files, r.date), err
 }
 
-// image holds our programs, the authorities that webhooks' certificates are checked with, and no system.
-func image(programs, arch string, r release) (v1.Image, error) {
+// imageLayer returns the only layer of the image. It has our programs and the CA certificates for webhooks, but no
+// operating system.
+func imageLayer(programs string, r release) (v1.Layer, error) {
 	bom, err := sbom(programs, r)
 	if err != nil {
 		return nil, err
@@ -73,7 +78,7 @@ func image(programs, arch string, r release) (v1.Image, error) {
 		{"usr/share/doc/bulkhead/sbom.cdx.json", 0o644, bom},
 		{"tmp/", 0o1777, nil},
 		{"run/", 0o755, nil},
-		{"var/run", link, []byte("../run")}, // where runtimes say that namespaces lie
+		{"var/run", link, []byte("../run")}, // runtimes report the paths of namespaces below /var/run
 	}
 	for _, name := range []string{"bulkhead", "bulkheadd", "bulkhead-cni"} {
 		data, err := os.ReadFile(filepath.Join(programs, name))
@@ -83,13 +88,19 @@ func image(programs, arch string, r release) (v1.Image, error) {
 		files = append(files, file{"bin/" + name, 0o755, data})
 	}
 	data := archive(files, r.date)
-	layer, err := tarball.LayerFromOpener(func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil },
-		tarball.WithMediaType(types.OCILayer))
+	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(data)), nil }
+	return tarball.LayerFromOpener(open, tarball.WithMediaType(types.OCILayer))
+}
+
+// image returns the image of one architecture. programs is the folder of its programs.
+func image(programs, arch string, r release) (v1.Image, error) {
+	layer, err := imageLayer(programs, r)
 	if err != nil {
 		return nil, err
 	}
 	img := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
-	img, err = mutate.Append(img, mutate.Addendum{Layer: layer, History: v1.History{Created: v1.Time{Time: r.date}, CreatedBy: "bulkhead release"}})
+	history := v1.History{Created: v1.Time{Time: r.date}, CreatedBy: "bulkhead release"}
+	img, err = mutate.Append(img, mutate.Addendum{Layer: layer, History: history})
 	if err != nil {
 		return nil, err
 	}
@@ -102,10 +113,12 @@ func image(programs, arch string, r release) (v1.Image, error) {
 	config.Architecture = arch
 	config.Created = v1.Time{Time: r.date}
 	config.Config = v1.Config{
-		Env: []string{"PATH=/bin"}, Entrypoint: []string{"bulkheadd"},
+		Env:        []string{"PATH=/bin"},
+		Entrypoint: []string{"bulkheadd"},
 		Labels: map[string]string{
-			"org.opencontainers.image.title": "bulkhead", "org.opencontainers.image.version": r.version,
-			"org.opencontainers.image.source": r.homepage(), "org.opencontainers.image.licenses": "Apache-2.0",
+			"org.opencontainers.image.title":   "bulkhead",
+			"org.opencontainers.image.version": r.version,
+			"org.opencontainers.image.source":  r.homepage(), "org.opencontainers.image.licenses": "Apache-2.0",
 		},
 	}
 	return mutate.ConfigFile(img, config)

@@ -74,7 +74,7 @@ func run(o options) error {
 		return err
 	}
 	defer os.RemoveAll(work)
-	// What is committed is released, and Go stamps the commit into programs of a clone, not of a git worktree.
+	// Build from a clone: only committed files are released, and Go does not stamp the commit in a git worktree.
 	root := filepath.Join(work, "source")
 	if text, err := exec.Command("git", "clone", "-q", "--shared", o.root, root).CombinedOutput(); err != nil {
 		return fmt.Errorf("git clone %s: %w: %s", o.root, err, text)
@@ -145,12 +145,13 @@ func chartFiles(root string, r release, files map[string][]byte) error {
 	return err
 }
 
-// imageFiles adds the image and the list of what is in it.
+// imageFiles adds the image and its SBOM.
 func imageFiles(builds map[string]string, r release, files map[string][]byte) error {
 	if len(builds) == 0 {
 		return nil
 	}
-	bom, err := sbom(builds[slices.Sorted(maps.Keys(builds))[0]], r)
+	firstArch := slices.Sorted(maps.Keys(builds))[0]
+	bom, err := sbom(builds[firstArch], r)
 	if err != nil {
 		return err
 	}
@@ -186,13 +187,13 @@ func write(out string, files map[string][]byte) error {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	var sums []string
-	for name, data := range files {
+	var sums []byte
+	for _, name := range slices.Sorted(maps.Keys(files)) {
+		data := files[name]
 		if err := os.WriteFile(filepath.Join(out, name), data, 0o644); err != nil {
 			return err
 		}
-		sums = append(sums, fmt.Sprintf("%x  %s\n", sha256.Sum256(data), name))
+		sums = fmt.Appendf(sums, "%x  %s\n", sha256.Sum256(data), name)
 	}
-	slices.SortFunc(sums, func(a, b string) int { return strings.Compare(a[64:], b[64:]) })
-	return os.WriteFile(filepath.Join(out, "SHA256SUMS"), []byte(strings.Join(sums, "")), 0o644)
+	return os.WriteFile(filepath.Join(out, "SHA256SUMS"), sums, 0o644)
 }

@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// helped are the programs whose help texts, as docs/reference/commands.md has them, are their manual pages.
-var helped = map[string]string{
+// summaries describes the programs whose manual pages are made from their help texts in docs/reference/commands.md.
+var summaries = map[string]string{
 	"bulkheadd":    "Bulkhead's daemon on a node",
 	"bulkhead-cni": "Bulkhead's CNI plugin and its installation",
 	"bulkhead-lab": "a cluster on one machine to try Bulkhead",
@@ -20,17 +20,17 @@ func helpPages(root, dir string, r release) error {
 	if err != nil {
 		return err
 	}
-	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n", "\n\\&") // no line starts with a request of troff's
+	escape := strings.NewReplacer(`\`, `\e`, "-", `\-`, "\n", "\n\\&") // \& keeps a line from being read as a troff request
 	for _, section := range strings.Split(string(text), "\n### ")[1:] {
 		command, rest, _ := strings.Cut(section, "\n```text\n")
 		help, _, _ := strings.Cut(rest, "\n```")
 		program, _, _ := strings.Cut(command, " ")
-		if helped[program] == "" {
+		if summaries[program] == "" {
 			continue
 		}
 		page := strings.ReplaceAll(command, " ", "-")
 		roff := fmt.Sprintf(".TH %q 1 %q Bulkhead\n.SH NAME\n%s \\- %s\n.SH DESCRIPTION\n.nf\n\\&%s\n.fi\n",
-			strings.ToUpper(page), r.date.Format("Jan 2006"), escape.Replace(page), helped[program], escape.Replace(help))
+			strings.ToUpper(page), r.date.Format("Jan 2006"), escape.Replace(page), summaries[program], escape.Replace(help))
 		if err := os.WriteFile(filepath.Join(dir, page+".1"), []byte(roff), 0o644); err != nil {
 			return err
 		}

@@ -14,16 +14,15 @@ import (
 	_ "github.com/goreleaser/nfpm/v2/rpm"
 )
 
-// formats are the packages that are made, with what lies elsewhere in their distributions.
+// formats lists the package formats, with the paths that differ between their distributions.
 var formats = map[string]struct{ zsh, license string }{
 	"deb": {"/usr/share/zsh/vendor-completions/_bulkhead", "/usr/share/doc/bulkhead/copyright"},
 	"rpm": {"/usr/share/zsh/site-functions/_bulkhead", "/usr/share/licenses/bulkhead/LICENSE"},
 }
 
-// shared makes what packages of every architecture hold: manual pages, completions, units. It returns them by
-// the place where they go.
+// shared builds the files that are the same for every architecture in dir: manual pages, completions and systemd units.
+// It returns the paths of the pages and units, by their destination in a package.
 func shared(root, dir string, r release) (map[string]string, error) {
-	places := map[string]string{}
 	man := filepath.Join(dir, "man")
 	if err := os.MkdirAll(man, 0o755); err != nil {
 		return nil, err
@@ -43,35 +42,53 @@ func shared(root, dir string, r release) (map[string]string, error) {
 	if err := completions(program, dir); err != nil {
 		return nil, err
 	}
-	pages, err := filepath.Glob(filepath.Join(man, "*.1"))
+	places := map[string]string{}
+	if err := compressPages(man, places); err != nil {
+		return nil, err
+	}
+	return places, copyUnits(root, dir, places)
+}
+
+// compressPages compresses the manual pages in a folder, and adds the results to places.
+func compressPages(dir string, places map[string]string) error {
+	pages, err := filepath.Glob(filepath.Join(dir, "*.1"))
+	if err != nil {
+		return err
+	}
 	for _, page := range pages {
-		places["/usr/share/man/man1/"+filepath.Base(page)+".gz"] = page + ".gz"
 		text, err := os.ReadFile(page)
 		if err != nil {
-			return nil, err
+			return err
 		}
-		if text, err = gzipped(text); err == nil {
-			err = os.WriteFile(page+".gz", text, 0o644)
-		}
+		compressed, err := gzipped(text)
 		if err != nil {
-			return nil, err
+			return err
 		}
+		if err := os.WriteFile(page+".gz", compressed, 0o644); err != nil {
+			return err
+		}
+		places["/usr/share/man/man1/"+filepath.Base(page)+".gz"] = page + ".gz"
 	}
+	return nil
+}
+
+// copyUnits copies the systemd units to dir with the program paths of a package, and adds them to places.
+func copyUnits(root, dir string, places map[string]string) error {
 	for _, name := range []string{"bulkheadd.service", "bulkhead-holder.service", "bulkhead-cni.service"} {
 		unit, err := os.ReadFile(filepath.Join(root, "deploy/systemd", name))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		unit = bytes.ReplaceAll(unit, []byte("/usr/local/bin/"), []byte("/usr/bin/"))
 		if err := os.WriteFile(filepath.Join(dir, name), unit, 0o644); err != nil {
-			return nil, err
+			return err
 		}
 		places["/usr/lib/systemd/system/"+name] = filepath.Join(dir, name)
 	}
-	return places, err
+	return nil
 }
 
-// completions asks the program for what shells complete.
+// completions writes the program's completion script for each shell into dir.
 func completions(program, dir string) error {
 	for _, shell := range []string{"bash", "zsh", "fish"} {
 		text, err := exec.Command(program, "completion", shell).Output()
@@ -85,11 +102,12 @@ func completions(program, dir string) error {
 	return nil
 }
 
-// pack makes one package of the programs of a folder and the shared files.
+// pack builds one package from the programs in the folder built and the results of [shared] in the folder common.
 func pack(format, arch, root, built, common string, places map[string]string, r release) ([]byte, error) {
 	var contents files.Contents
 	add := func(place, source string, mode os.FileMode) {
-		contents = append(contents, &files.Content{Source: source, Destination: place, FileInfo: &files.ContentFileInfo{Mode: mode, MTime: r.date}})
+		info := &files.ContentFileInfo{Mode: mode, MTime: r.date}
+		contents = append(contents, &files.Content{Source: source, Destination: place, FileInfo: info})
 	}
 	for _, p := range programs {
 		add("/usr/bin/"+p, filepath.Join(built, p), 0o755)
@@ -102,21 +120,12 @@ func pack(format, arch, root, built, common string, places map[string]string, r 
 	add(formats[format].zsh, filepath.Join(common, "completion.zsh"), 0o644)
 	add(formats[format].license, filepath.Join(root, "LICENSE"), 0o644)
 	// An rpm removes only those folders that it names. The first two are for our hook.
-	for _, dir := range []string{"/usr/share/containers/oci", "/usr/share/containers/oci/hooks.d", filepath.Dir(formats[format].license)} {
-		contents = append(contents, &files.Content{Type: files.TypeDir, Destination: dir, FileInfo: &files.ContentFileInfo{Mode: 0o755, MTime: r.date}})
+	dirs := []string{"/usr/share/containers/oci", "/usr/share/containers/oci/hooks.d", filepath.Dir(formats[format].license)}
+	for _, dir := range dirs {
+		info := &files.ContentFileInfo{Mode: 0o755, MTime: r.date}
+		contents = append(contents, &files.Content{Type: files.TypeDir, Destination: dir, FileInfo: info})
 	}
-	script := func(name string) string { return filepath.Join(root, "deploy/package", name+".sh") }
-	info := nfpm.WithDefaults(&nfpm.Info{
-		Name: "bulkhead", Arch: arch, Platform: "linux", Version: strings.TrimPrefix(r.version, "v"), Release: "1",
-		Section: "net", Maintainer: "The Bulkhead authors <bulkhead@bulkhead.dev>", Homepage: r.homepage(), License: "Apache-2.0",
-		Description: "Micro-segmentation firewall for containers\nLearns which service talks to which, writes it down as policy, and enforces that\nas nftables rules inside each container's network namespace.",
-		MTime:       r.date, DisableGlobbing: true,
-		Overridables: nfpm.Overridables{
-			Contents: contents, Recommends: []string{"nftables"}, Suggests: []string{"podman", "containernetworking-plugins"},
-			Scripts: nfpm.Scripts{PreInstall: script("preinstall"), PostInstall: script("postinstall"), PreRemove: script("preremove"), PostRemove: script("postremove")},
-			RPM:     nfpm.RPM{BuildHost: "bulkhead.dev", Compression: "zstd", Summary: "Micro-segmentation firewall for containers"},
-		},
-	})
+	info := packageInfo(root, arch, contents, r)
 	if err := nfpm.PrepareForPackager(info, format); err != nil {
 		return nil, err
 	}
@@ -127,4 +136,41 @@ func pack(format, arch, root, built, common string, places map[string]string, r 
 	var out bytes.Buffer
 	err = packager.Package(info, &out)
 	return out.Bytes(), err
+}
+
+// packageInfo returns the metadata of a package with the given contents.
+func packageInfo(root, arch string, contents files.Contents, r release) *nfpm.Info {
+	script := func(name string) string { return filepath.Join(root, "deploy/package", name+".sh") }
+	return nfpm.WithDefaults(&nfpm.Info{
+		Name:       "bulkhead",
+		Arch:       arch,
+		Platform:   "linux",
+		Version:    strings.TrimPrefix(r.version, "v"),
+		Release:    "1",
+		Section:    "net",
+		Maintainer: "The Bulkhead authors <bulkhead@bulkhead.dev>",
+		Homepage:   r.homepage(),
+		License:    "Apache-2.0",
+		Description: "Micro-segmentation firewall for containers\n" +
+			"Learns which service talks to which, writes it down as policy, and enforces that\n" +
+			"as nftables rules inside each container's network namespace.",
+		MTime:           r.date,
+		DisableGlobbing: true,
+		Overridables: nfpm.Overridables{
+			Contents:   contents,
+			Recommends: []string{"nftables"},
+			Suggests:   []string{"podman", "containernetworking-plugins"},
+			Scripts: nfpm.Scripts{
+				PreInstall:  script("preinstall"),
+				PostInstall: script("postinstall"),
+				PreRemove:   script("preremove"),
+				PostRemove:  script("postremove"),
+			},
+			RPM: nfpm.RPM{
+				BuildHost:   "bulkhead.dev",
+				Compression: "zstd",
+				Summary:     "Micro-segmentation firewall for containers",
+			},
+		},
+	})
 }

@@ -48,7 +48,8 @@ func pluginFiles(root string, plugins map[platform]string, r release, files map[
 		}
 		bin := p.executable("kubectl-bulkhead")
 		name := fmt.Sprintf("kubectl-bulkhead_%s_%s_%s.tar.gz", r.tag(), p.os, p.arch)
-		if files[name], err = gzipped(archive([]file{{bin, 0o755, program}, {"LICENSE", 0o644, license}}, r.date)); err != nil {
+		contents := []file{{bin, 0o755, program}, {"LICENSE", 0o644, license}}
+		if files[name], err = gzipped(archive(contents, r.date)); err != nil {
 			return err
 		}
 		manifest = fmt.Appendf(manifest, krewPlatform, p.os, p.arch, r.homepage(), r.tag(), name, sha256.Sum256(files[name]), bin)

@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// programs are what is released, for each architecture.
+// programs lists the programs that are released for each Linux architecture.
 var programs = []string{"bulkhead", "bulkheadd", "bulkhead-cni", "bulkhead-lab"}
 
-// build makes the programs of one architecture in a folder. They are the same wherever the checkout
-// lies; Go stamps version, commit and time into them.
+// build builds the programs of one architecture into a folder. They do not depend on the path of the checkout. Go stamps
+// the version, commit and time into them.
 func build(root, arch, dir string) error {
 	return buildFor(root, platform{"linux", arch}, dir, programs...)
 }
@@ -31,7 +31,8 @@ func buildFor(root string, p platform, dir string, names ...string) error {
 func goTool(root string, p platform, args ...string) error {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = root
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOFLAGS=-trimpath -tags=grpcnotrace") // as in the Makefile
+	// The same settings as in the Makefile.
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOFLAGS=-trimpath -tags=grpcnotrace")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go %s for %s: %w: %s", args[0], p, err, out)
 	}

@@ -52,7 +52,8 @@ func publish(out io.Writer, builds map[string]string, chart []byte, r release) e
 		return err
 	}
 	// Helm writes the + of a version as _ in a tag.
-	chartTag, err := name.NewTag(r.chartRepository() + ":" + strings.ReplaceAll(strings.TrimPrefix(r.version, "v"), "+", "_"))
+	chartVersion := strings.ReplaceAll(strings.TrimPrefix(r.version, "v"), "+", "_")
+	chartTag, err := name.NewTag(r.chartRepository() + ":" + chartVersion)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,7 @@ import (
 	cdx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// sbom lists the modules that are linked into the programs of a folder, by what Go wrote into them.
+// sbom lists the modules that are linked into the programs of a folder, according to their build information.
 func sbom(dir string, r release) ([]byte, error) {
 	versions := map[string]string{}
 	for _, p := range programs {
