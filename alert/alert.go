@@ -100,6 +100,8 @@ type Alert struct {
 	change string // the same without the command that undoes it; copied to [Edge.Change]
 	repeat bool   // only adds to the count of an event that was already reported; never starts a new alert
 
+	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
+
 	closedPort bool // the server is a workload that does not listen on the port
 
 	evidence float64 // evidence that the client is scanning, as a log-likelihood ratio; see [ScanTest]

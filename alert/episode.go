@@ -2,7 +2,6 @@ package alert
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -89,9 +88,9 @@ func (a *Alert) settled() bool {
 
 // inEpisode returns a copy of the alert that belongs to an episode.
 func (a Alert) inEpisode(episode string) Alert {
-	first := a.ownID()
+	r := a.firstRemedy(a.ownID())
 	a = a.clone()
 	a.Details.Episode = episode
-	a.Advice = strings.ReplaceAll(a.Advice, " "+first, " "+a.ownID())
+	a.setRemedy(r) // the episode has its own ID
 	return a
 }

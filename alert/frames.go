@@ -1,7 +1,6 @@
 package alert
 
 import (
-	"fmt"
 	"net/netip"
 	"slices"
 	"time"
@@ -139,6 +138,6 @@ func (a *Alert) describeFrame(c *Case, own bool) {
 	}
 	a.Advice = "find out what runs in " + a.Client.name() + "; dropping CAP_NET_RAW and CAP_NET_ADMIN prevents such frames"
 	if f.Kind != OtherFrame && !impersonates {
-		a.Advice = fmt.Sprintf("if it is a gateway or has a floating address: bulkhead alerts allow %s; otherwise %s", idOf(actor(a)), a.Advice)
+		a.setRemedy(remedy{intro: "if it is a gateway or has a floating address: ", allow: true, outro: "; otherwise " + a.Advice})
 	}
 }

@@ -2,7 +2,15 @@ package alert
 
 import "strings"
 
-// This file parses the text of alerts that releases up to v0.4.0 stored or sent, which lack the typed fields.
+// This file parses the text of alerts that lack the typed fields: those that releases up to v0.4.0 stored or sent, and the
+// advice of any stored or shared alert.
+
+// legacyRemedy derives the remedy from the advice of an alert with the given ID. Advice without a command is kept as it is.
+func legacyRemedy(advice, id string) remedy {
+	intro, outro, allow := strings.Cut(advice, "bulkhead alerts allow "+id)
+	outro, block := strings.CutPrefix(outro, "; if not: bulkhead alerts block "+id)
+	return remedy{intro: intro, allow: allow, block: block, outro: outro}
+}
 
 // legacyViolated derives [Alert.Violated] from texts such as "policy shop/db" and "rule shop/db ingress[0]".
 func legacyViolated(breaks string) string {

@@ -202,16 +202,27 @@ func finalize(a Alert, origins map[string]origin) Alert {
 }
 
 // List returns the retained alerts of all nodes, the newest last.
-func (f *Folder) List() []Alert {
+func (f *Folder) List() []Alert { return f.ListWithChanges(nil) }
+
+// ListWithChanges is like List, but describes changes in this node's terms, because each node numbers its own generations.
+// untilByChange maps an [Edge.Change] to the [Edge.Until] to use for it.
+func (f *Folder) ListWithChanges(untilByChange map[string]string) []Alert {
 	f.lock()
 	defer f.mu.Unlock()
 	leads := f.leadsLocked()
 	origins := f.originsLocked()
 	out := make([]Alert, 0, len(leads))
 	for lead, keys := range leads {
-		if slices.ContainsFunc(keys, f.wasSentLocked) {
-			out = append(out, finalize(f.mergedLocked(leads, lead), origins))
+		if !slices.ContainsFunc(keys, f.wasSentLocked) {
+			continue
 		}
+		a := f.mergedLocked(leads, lead)
+		for i, e := range a.Details.Edges {
+			if until, known := untilByChange[e.BeganBy()]; known && e.Until != "" {
+				a.Details.Edges[i].Until = until
+			}
+		}
+		out = append(out, finalize(a, origins))
 	}
 	slices.SortFunc(out, byLast)
 	return out

@@ -189,7 +189,7 @@ func newEdge(c *Case) Alert {
 		a.Reason = fmt.Sprintf("%s called %s, which no workload of %s did while %s was learning; no policy denies it and it was let through",
 			a.Client.name(), a.target(k), k.Client, c.Baseline)
 	}
-	a.Advice = fmt.Sprintf("if this is expected: bulkhead alerts allow %[1]s; if not: bulkhead alerts block %[1]s", a.ownID())
+	a.setRemedy(remedy{intro: "if this is expected: ", allow: true, block: true})
 	return a
 }
 

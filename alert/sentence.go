@@ -27,49 +27,26 @@ func (a Alert) clone() Alert {
 // forDelivery returns the alert as it is sent, with a reason and advice that cover all of its edges.
 func (a Alert) forDelivery() Alert {
 	a = a.clone()
-	current := a.Details.current()
-	if a.isConnection() && (len(current) > 1 || len(current) == 1 && len(current[0].Clients.List()) > 1) {
-		a.Reason = summaryReason(&a)
-	} else if a.isConnection() && len(a.Details.Edges) > 1 {
-		a.Reason = cmp.Or(current[0].Reason, a.Reason)
+	if a.isConnection() {
+		current := a.Details.current()
+		switch {
+		case aggregatesSeveral(current):
+			a.Reason = summaryReason(&a)
+		case len(a.Details.Edges) > 1:
+			a.Reason = cmp.Or(current[0].Reason, a.Reason)
+		}
 	}
-	if a.allowable() {
-		a.Advice = a.remedies()
-	}
-	began := "passed until"
-	if a.Verdict != policy.Deny { // the connection is only reported, not blocked
-		began = "reported since"
-	}
-	if n, change := a.Details.latestChange(); n > 0 && n == len(current) {
-		a.Advice = fmt.Sprintf("%s %s; %s", began, change, a.Advice)
-	} else if n > 0 {
-		a.Advice = fmt.Sprintf("%d of them %s %s; %s", n, began, change, a.Advice)
-	}
-	a.pinCommands()
+	a.Advice = a.currentAdvice()
 	a.Title = TitleOf(&a)
 	return a
 }
 
-// remedies returns the advice for the edges of an alert. For an outage, it does not suggest
-// blocking the traffic.
-func (a *Alert) remedies() string {
-	allow := "bulkhead alerts allow " + a.ID
-	block := "; if not: bulkhead alerts block " + a.ID
-	if a.Details.Cause != "" {
-		block = ""
+// aggregatesSeveral reports whether there are several edges, or one edge with several outside clients.
+func aggregatesSeveral(edges []Edge) bool {
+	if len(edges) == 1 {
+		return len(edges[0].Clients.List()) > 1
 	}
-	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
-	switch n := len(a.Details.current()); {
-	case n > maxPinned:
-		return "to check them, and allow the expected ones: bulkhead alerts show " + a.ID
-	case n > 1:
-		return "if these are expected: " + allow + block
-	case len(a.Details.Edges) > 1, n == 1 && len(a.Details.Edges[0].Clients.List()) > 1:
-		return "if this is expected: " + allow + block
-	case fix != "":
-		return "if this is expected: " + allow + ", or " + fix
-	}
-	return a.Advice
+	return len(edges) > 1
 }
 
 // current returns the edges that are still not allowed. If all edges are allowed by now, it returns

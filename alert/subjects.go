@@ -3,14 +3,7 @@ package alert
 import (
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
-
-// maxPinned limits the subjects that a suggested command lists. It equals the maximum number of
-// edges that an alert's reason names.
-const maxPinned = maxNamed + 1
 
 // Subjects lists the parts of an alert that "bulkhead alerts allow" can still allow: connections ("shop/db:TCP/5432"),
 // their first outside client ("from:198.51.100.7"), source addresses ("source:10.0.0.9") and changes of the network setup
@@ -82,20 +75,3 @@ func (f Frame) subject() string {
 }
 
 func changeSubject(change string) string { return "change:" + hashOf(change, 6) }
-
-// pinCommands adds the current subjects as arguments to the commands in the advice. If there are too many to list, the
-// advice refers to the command that shows them.
-func (a *Alert) pinCommands() {
-	subjects := a.Subjects()
-	args := a.ID
-	for _, s := range subjects {
-		args += " " + quote.Shell(s)
-	}
-	allow := "alerts allow " + args
-	block := "alerts block " + args
-	if len(subjects) > maxPinned {
-		allow = "alerts show " + a.ID
-		block = "alerts show " + a.ID
-	}
-	a.Advice = strings.NewReplacer("alerts allow "+a.ID, allow, "alerts block "+a.ID, block).Replace(a.Advice)
-}

@@ -58,7 +58,7 @@ func (t Tampering) Alert(node string) Alert {
 	a.Advice = cmp.Or(t.Advice, "find out what runs "+where+" with CAP_NET_ADMIN, and drop that capability")
 	if len(t.Changes) > 0 {
 		a.Details = &Details{Changes: t.Changes}
-		a.Advice += "; if the service is meant to do this: bulkhead alerts allow " + idOf(actor(&a))
+		a.setRemedy(remedy{intro: a.Advice + "; if the service is meant to do this: ", allow: true})
 	}
 	a.Severity = cmp.Or(t.Severity, a.Severity)
 	return a

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
@@ -16,29 +15,17 @@ func ofKind(kind string) func(*alert.Alert) bool {
 
 // alertsOf lists the newest alerts of a kind. An empty kind matches all, and a zero limit means no limit.
 func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
+	untilByChange := map[string]string{}
+	for _, c := range am.recentChanges() {
+		untilByChange[c.name] = c.until()
+	}
 	keep := ofKind(kind)
-	list := slices.DeleteFunc(am.alerts.List.List(), func(a alert.Alert) bool { return !keep(&a) })
+	list := am.alerts.List.ListWithChanges(untilByChange)
+	list = slices.DeleteFunc(list, func(a alert.Alert) bool { return !keep(&a) })
 	if limit > 0 && limit < len(list) {
 		list = list[len(list)-limit:]
 	}
-	for _, c := range am.recentChanges() {
-		c.undoHere(list)
-	}
 	return list
-}
-
-// undoHere rewrites rollback advice from other nodes for this node, because each node numbers its own generations.
-func (c *lastChange) undoHere(list []alert.Alert) {
-	until := c.until()
-	for i := range list {
-		a := &list[i]
-		for j := range a.Details.Edges {
-			if e := &a.Details.Edges[j]; e.Until != "" && e.BeganBy() == c.name {
-				a.Advice = strings.ReplaceAll(a.Advice, e.Until, until)
-				e.Until = until
-			}
-		}
-	}
 }
 
 // Alerts returns the retained alerts as JSON, newest last.

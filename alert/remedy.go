@@ -1,0 +1,99 @@
+package alert
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// maxPinned limits the subjects that a suggested command lists. It equals the maximum number of
+// edges that an alert's reason names.
+const maxPinned = maxNamed + 1
+
+// remedy is the typed form of [Alert.Advice]. Its commands have no arguments yet, because the ID and the subjects of an
+// alert change while events are aggregated.
+type remedy struct {
+	intro string // the text before the commands
+	allow bool   // suggest "bulkhead alerts allow"
+	block bool   // suggest "bulkhead alerts block" as the alternative
+	outro string // the text after the commands
+}
+
+// format returns the advice. Its commands name the subjects, so that they do not affect events that are added to the alert
+// later. If there are too many subjects to list, the advice refers to the command that shows them.
+func (r remedy) format(id string, subjects []string) string {
+	command := func(verb string) string {
+		if len(subjects) > maxPinned {
+			return "bulkhead alerts show " + id
+		}
+		text := "bulkhead alerts " + verb + " " + id
+		for _, subject := range subjects {
+			text += " " + quote.Shell(subject)
+		}
+		return text
+	}
+	text := r.intro
+	if r.allow {
+		text += command("allow")
+	}
+	if r.block {
+		text += "; if not: " + command("block")
+	}
+	return text + r.outro
+}
+
+// setRemedy sets the advice of an alert that is not yet deduplicated.
+func (a *Alert) setRemedy(r remedy) {
+	a.remedy = r
+	a.Advice = r.format(a.ownID(), nil)
+}
+
+// firstRemedy returns the remedy for the first event of the alert, whose ID is id.
+func (a *Alert) firstRemedy(id string) remedy {
+	if a.remedy != (remedy{}) {
+		return a.remedy
+	}
+	return legacyRemedy(a.Advice, id)
+}
+
+// currentRemedy returns the remedy that covers all edges of the alert. For an outage, it does not suggest blocking the
+// traffic.
+func (a *Alert) currentRemedy() remedy {
+	if !a.allowable() {
+		return a.firstRemedy(a.ID)
+	}
+	edges := a.Details.Edges
+	current := len(a.Details.current())
+	outage := a.Details.Cause != ""
+	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
+	switch {
+	case current > maxPinned:
+		return remedy{intro: "to check them, and allow the expected ones: bulkhead alerts show " + a.ID}
+	case current > 1:
+		return remedy{intro: "if these are expected: ", allow: true, block: !outage}
+	case aggregatesSeveral(edges):
+		return remedy{intro: "if this is expected: ", allow: true, block: !outage}
+	case fix != "":
+		return remedy{intro: "if this is expected: ", allow: true, outro: ", or " + fix}
+	}
+	return a.firstRemedy(a.ID)
+}
+
+// currentAdvice returns the advice for delivery. It begins with the change that denied the connections, if there is one.
+func (a *Alert) currentAdvice() string {
+	advice := a.currentRemedy().format(a.ID, a.Subjects())
+	affected, change := a.Details.latestChange()
+	if affected == 0 {
+		return advice
+	}
+	began := "passed until"
+	if a.Verdict != policy.Deny { // the connection is only reported, not blocked
+		began = "reported since"
+	}
+	if affected == len(a.Details.current()) {
+		return fmt.Sprintf("%s %s; %s", began, change, advice)
+	}
+	return fmt.Sprintf("%d of them %s %s; %s", affected, began, change, advice)
+}

@@ -1,0 +1,44 @@
+package alert
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// A stored or shared alert has only the text of its advice, and must suggest the same commands as the original.
+func TestRemedySurvivesEncoding(t *testing.T) {
+	for _, want := range []remedy{
+		{intro: "find out what runs there"},
+		{intro: "if this is expected: ", allow: true, block: true},
+		{intro: "if it is a gateway: ", allow: true, outro: "; otherwise find out what runs there"},
+	} {
+		if got := legacyRemedy(want.format("jwvnch", nil), "jwvnch"); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+	}
+}
+
+func TestListDescribesChangesLocally(t *testing.T) {
+	const change = "a change made on n1"
+	const remote = change + ToUndo + ", on n1: bulkhead policy rollback 6)"
+	const local = change + ToUndo + ", on n2: bulkhead policy rollback 9)"
+	f := newTestFolder()
+	denial := sample("shop/web", "shop/db", 5432)
+	denial.change = change
+	denial.until = remote
+	f.see(time.Minute, denial)
+
+	for _, tt := range []struct {
+		list []Alert
+		want string
+	}{
+		{f.ListWithChanges(map[string]string{change: local}), local},
+		{f.List(), remote},
+	} {
+		a := tt.list[0]
+		if until := a.Details.Edges[0].Until; until != tt.want || !strings.HasPrefix(a.Advice, "passed until "+tt.want+"; ") {
+			t.Errorf("until %q, advice %q; want both to name %q", until, a.Advice, tt.want)
+		}
+	}
+}
