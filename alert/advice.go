@@ -12,7 +12,9 @@ import (
 
 // explain returns the "bulkhead explain" command for an edge.
 func explain(k flow.Key) string {
-	return fmt.Sprintf("bulkhead explain %s %s %s/%d", quote.Shell(k.Client.String()), quote.Shell(k.Server.String()), strings.ToLower(k.Protocol.String()), k.Port)
+	client := quote.Shell(k.Client.String())
+	server := quote.Shell(k.Server.String())
+	return fmt.Sprintf("bulkhead explain %s %s %s/%d", client, server, strings.ToLower(k.Protocol.String()), k.Port)
 }
 
 // fixOf returns the addition to a policy that allows a connection at the end that isolates it. The text
@@ -20,12 +22,12 @@ func explain(k flow.Key) string {
 func fixOf(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) string {
 	peer := c.Client
 	end := k.Client
-	word := "from"
+	peersKey := "from"
 	svc := k.Server.Service
 	if dir == policy.Egress {
 		peer = c.Server
 		end = k.Server
-		word = "to"
+		peersKey = "to"
 		svc = k.Client.Service
 		if len(c.Backends) > 0 {
 			peer = identity.Peer{Kind: identity.Pod, Workload: c.Backends[0].Workload}
@@ -40,7 +42,7 @@ func fixOf(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) 
 		return "allow it in " + where + "; details: " + explain(k)
 	}
 	return fmt.Sprintf("add to %s of %s: - {%s: [%s], ports: [{protocol: %s, port: %d}]}",
-		dir, where, word, selector, k.Protocol, k.Port)
+		dir, where, peersKey, selector, k.Protocol, k.Port)
 }
 
 // peerYAML returns the YAML peer that selects e in a policy of the given namespace, or "" if there

@@ -34,7 +34,10 @@ const (
 )
 
 // Kinds lists all kinds.
-var Kinds = []Kind{NewEdge, DeniedBy, PortScan, DNSTunnel, NewDestination, ProtocolMismatch, LateralMovement, Beaconing, Volume, Spoof, RawSocket, Tamper, Shadow, Expired, Bound, Cluster, State}
+var Kinds = []Kind{
+	NewEdge, DeniedBy, PortScan, DNSTunnel, NewDestination, ProtocolMismatch, LateralMovement, Beaconing, Volume,
+	Spoof, RawSocket, Tamper, Shadow, Expired, Bound, Cluster, State,
+}
 
 // Severity orders alerts.
 type Severity string

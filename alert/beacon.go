@@ -68,23 +68,26 @@ func (c *Calls) Note(t BeaconTest, at time.Time) (interval time.Duration, odd bo
 
 // regularity returns the median interval between the given Unix times, and their RITA time score.
 func regularity(at []int64) (median time.Duration, score float64) {
-	var between []float64
-	for i, t := range at[1:] {
-		between = append(between, float64(t-at[i]))
+	var intervals []float64
+	for i := 1; i < len(at); i++ {
+		intervals = append(intervals, float64(at[i]-at[i-1]))
 	}
-	slices.Sort(between)
-	q1 := quantile(between, 0.25)
-	q2 := quantile(between, 0.5)
-	q3 := quantile(between, 0.75)
+	slices.Sort(intervals)
+	q1 := quantile(intervals, 0.25)
+	q2 := quantile(intervals, 0.5)
+	q3 := quantile(intervals, 0.75)
 	skew := 0.0
 	if q3-q1 >= minSpread.Seconds() && q2 != q1 && q2 != q3 {
 		skew = (q1 + q3 - 2*q2) / (q3 - q1)
 	}
-	for i, b := range between {
-		between[i] = math.Abs(b - q2)
+	deviations := make([]float64, len(intervals))
+	for i, interval := range intervals {
+		deviations[i] = math.Abs(interval - q2)
 	}
-	slices.Sort(between)
-	return time.Duration(q2 * float64(time.Second)), (1 - math.Abs(skew) + max(0, 1-quantile(between, 0.5)/q2)) / 2
+	slices.Sort(deviations)
+	symmetry := 1 - math.Abs(skew)
+	closeness := max(0, 1-quantile(deviations, 0.5)/q2)
+	return time.Duration(q2 * float64(time.Second)), (symmetry + closeness) / 2
 }
 
 // quantile returns the interpolated quantile of sorted values.
@@ -104,8 +107,10 @@ func Beacon(c *Case, calls int, interval time.Duration) Alert {
 	a.Severity = High
 	a.Verdict = c.Record.Verdict
 	a.cause = "calls " + k.String()
-	a.Reason = quote.Text(fmt.Sprintf("%s connects to %s about every %s (%d times so far), which resembles command-and-control traffic; %s did not do this during learning",
-		a.Client.name(), a.target(k), interval, calls, k.Client))
-	a.Advice = "identify the program; if this is expected (telemetry, a licence check), name that host in a rule: bulkhead policy generate --service " + quote.Shell(k.Client.String())
+	reason := fmt.Sprintf("%s connects to %s about every %s (%d times so far), which resembles command-and-control traffic; "+
+		"%s did not do this during learning", a.Client.name(), a.target(k), interval, calls, k.Client)
+	a.Reason = quote.Text(reason)
+	a.Advice = "identify the program; if this is expected (telemetry, a licence check), name that host in a rule: " +
+		"bulkhead policy generate --service " + quote.Shell(k.Client.String())
 	return a
 }

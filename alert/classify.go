@@ -90,13 +90,16 @@ func (j *Judge) Judge(c Case) *Alert {
 			return a
 		}
 		return j.attemptLocked(&c, a)
-	case r.Event == flow.NewConnection && !c.Known && c.Outcome() == policy.Allow && !c.allowed():
+	case r.Event != flow.NewConnection:
+		return nil
+	case c.Outcome() != policy.Allow:
+		return nil // the end that denies the connection reports it
+	case !c.Known && !c.allowed():
 		return j.attemptLocked(&c, j.finish(newEdge(&c)))
-	case r.Event == flow.NewConnection && c.NewHost && c.Outcome() == policy.Allow:
+	case c.NewHost:
 		return j.finish(newDestination(&c))
-	case r.Event == flow.NewConnection && c.Outcome() == policy.Allow: // if either end denies the connection, that end reports it
-		j.succeedLocked(&c)
 	}
+	j.succeedLocked(&c)
 	return nil
 }
 
@@ -115,7 +118,9 @@ func (c *Case) allowed() bool {
 	if c.Client.Kind == identity.Node || c.Server.Kind == identity.Resolver {
 		return d.Verdict == policy.Allow
 	}
-	return d.Verdict == policy.Allow && (d.Egress.Isolated || d.Egress.Rule != "" || d.Ingress.Isolated || d.Ingress.Rule != "")
+	egressCovered := d.Egress.Isolated || d.Egress.Rule != ""
+	ingressCovered := d.Ingress.Isolated || d.Ingress.Rule != ""
+	return d.Verdict == policy.Allow && (egressCovered || ingressCovered)
 }
 
 // Outcome returns the strictest of the kernel's verdict and those of both ends. A baseline may learn the connection

@@ -19,14 +19,24 @@ type Misconduct struct {
 
 // Alert returns the alert for the action.
 func (m Misconduct) Alert(node string) Alert {
-	a := Alert{Kind: Cluster, Severity: Critical, Time: m.Time, First: m.Time, Last: m.Time, Count: max(m.Count, 1), Node: node,
-		Client: Party{Service: "node"}, Verdict: policy.Deny}
+	a := Alert{
+		Kind:     Cluster,
+		Severity: Critical,
+		Time:     m.Time,
+		First:    m.Time,
+		Last:     m.Time,
+		Count:    max(m.Count, 1),
+		Node:     node,
+		Client:   Party{Service: "node"},
+		Verdict:  policy.Deny,
+	}
 	from := "an unknown cluster member"
 	if m.Other != "" {
 		from = fmt.Sprintf("node %q", m.Other)
 	}
 	a.Reason = fmt.Sprintf("from %s: %s; refused, nothing was changed", from, m.What)
-	a.Advice = "treat that node as compromised: investigate it, rotate the cluster key without it (bulkhead cluster keys), then run bulkhead cluster forget"
+	a.Advice = "treat that node as compromised: investigate it, " +
+		"rotate the cluster key without it (bulkhead cluster keys), then run bulkhead cluster forget"
 	if m.Mistaken {
 		a.Severity = High
 		a.Advice = "compare the configuration of the named nodes; if it is correct, treat the claiming node as compromised"

@@ -62,8 +62,20 @@ type sharedState struct {
 func sharedStateOf(r *entry) sharedState {
 	a := &r.Alert
 	d := a.Details
-	s := sharedState{count: a.Count, edges: len(d.Edges), waits: !r.due.IsZero(), severity: a.Severity, last: a.Last, sent: r.Sent,
-		acked: d.Acked, muted: d.Muted, responses: len(d.Responses), with: r.With, evidenceGrowth: r.evidenceGrowth, frames: len(d.Frames)}
+	s := sharedState{
+		count:          a.Count,
+		edges:          len(d.Edges),
+		waits:          !r.due.IsZero(),
+		severity:       a.Severity,
+		last:           a.Last,
+		sent:           r.Sent,
+		acked:          d.Acked,
+		muted:          d.Muted,
+		responses:      len(d.Responses),
+		with:           r.With,
+		evidenceGrowth: r.evidenceGrowth,
+		frames:         len(d.Frames),
+	}
 	for _, e := range d.Edges {
 		s.clients += len(e.Clients.List())
 		if !e.Passed.IsZero() {
@@ -119,9 +131,10 @@ func (f *Folder) News() (changed []Shared, gone []string) {
 	keep := map[string]bool{}
 	for _, r := range list[:min(len(list), maxShared)] {
 		keep[r.Key] = true
-		was, known := f.lastShared[r.Key]
-		if is := sharedStateOf(r); !known || was.needsSharing(is) {
-			f.lastShared[r.Key] = is
+		previous, known := f.lastShared[r.Key]
+		current := sharedStateOf(r)
+		if !known || previous.needsSharing(current) {
+			f.lastShared[r.Key] = current
 			changed = append(changed, r.shared())
 		}
 	}
@@ -141,7 +154,9 @@ func (r *entry) shared() Shared {
 	s.Alert = s.Alert.clone()
 	d := s.Alert.Details
 	if more := len(d.Edges) - maxSharedEdges; more > 0 {
-		d.Edges, d.More, s.Edges = d.Edges[:maxSharedEdges], d.More+more, min(s.Edges, maxSharedEdges)
+		d.Edges = d.Edges[:maxSharedEdges]
+		d.More += more
+		s.Edges = min(s.Edges, maxSharedEdges)
 	}
 	for i := range d.Edges {
 		d.Edges[i].Reason = ""
@@ -155,8 +170,9 @@ func (r *entry) shared() Shared {
 func (f *Folder) Hear(node, key string, s *Shared) {
 	f.lock()
 	defer f.mu.Unlock()
-	if s == nil || s.Alert.Details == nil || s.Alert.Client.Service == "" || len(s.Alert.Details.Edges) > maxEdges || len(s.Alert.Details.Frames) > maxFrames {
-		if delete(f.remote[key], node); len(f.remote[key]) == 0 {
+	if s == nil || !s.valid() {
+		delete(f.remote[key], node)
+		if len(f.remote[key]) == 0 {
 			delete(f.remote, key)
 		}
 		return
@@ -167,8 +183,26 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 		}
 		f.remote[key] = map[string]*remoteAlert{}
 	}
-	h := &remoteAlert{*s, f.Now()}
-	a := &h.Alert
+	remote := newRemoteAlert(node, s, f.Now())
+	f.remote[key][node] = remote
+	if r := f.entries[key]; r != nil {
+		r.adoptAckAndMute(remote.Alert.Details)
+	}
+}
+
+// valid reports whether a received alert is complete and within the limits.
+func (s *Shared) valid() bool {
+	d := s.Alert.Details
+	if d == nil || s.Alert.Client.Service == "" {
+		return false
+	}
+	return len(d.Edges) <= maxEdges && len(d.Frames) <= maxFrames
+}
+
+// newRemoteAlert sanitizes an alert of another node, and restores the counts by reporting end.
+func newRemoteAlert(node string, s *Shared, now time.Time) *remoteAlert {
+	remote := &remoteAlert{Shared: *s, at: now}
+	a := &remote.Alert
 	a.Node = node
 	a.ID = a.ownID()
 	if !isID(a.Details.Scan) {
@@ -178,16 +212,14 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	a.Advice = quote.Text(a.Advice)
 	a.Fix = quote.Text(a.Fix)
 	for i := range a.Details.Edges {
-		if e := &a.Details.Edges[i]; i < len(s.By) {
+		e := &a.Details.Edges[i]
+		if i < len(s.By) {
 			e.by = s.By[i]
 		} else {
 			e.by[0] = e.Count
 		}
 	}
-	f.remote[key][node] = h
-	if r := f.entries[key]; r != nil {
-		r.adoptAckAndMute(a.Details)
-	}
+	return remote
 }
 
 // adoptAckAndMute copies a newer acknowledgement or mute from another node's alert.
@@ -208,47 +240,69 @@ func (f *Folder) leaveToOtherNodeLocked(r *entry, now time.Time) bool {
 	if r.Alert.Severity.AtLeast(High) {
 		return false
 	}
-	edges := r.Alert.Details.Edges
-	covered := make([]bool, len(edges))
-	sent := false
-	times := 0
-	with := r.With
-	wait := time.Time{}
-	for node, h := range f.remote[r.Key] {
-		if h.Waits && node < f.Node {
-			wait = ordered.Later(wait, h.at.Add(claimTimeout))
+	var senders []*remoteAlert
+	var waitUntil time.Time
+	for node, remote := range f.remote[r.Key] {
+		if remote.Waits && node < f.Node {
+			waitUntil = ordered.Later(waitUntil, remote.at.Add(claimTimeout))
 		}
-		if h.Sent.IsZero() || r.Alert.Severity.rank() > h.Worst.rank() || r.Alert.Last.Sub(h.Alert.Last) >= f.Quiet || h.Sent.Before(r.deniedAgain) {
-			continue
-		}
-		sent = true
-		times = max(times, h.Times)
-		with = cmp.Or(with, h.With)
-		for i, e := range edges {
-			covered[i] = covered[i] || slices.ContainsFunc(h.Alert.Details.Edges[:min(h.Edges, len(h.Alert.Details.Edges))], e.same)
+		if remote.wasSentFor(r, f.Quiet) {
+			senders = append(senders, remote)
 		}
 	}
-	all := !slices.Contains(covered, false)
+	allSent := sentAllEdges(senders, r.Alert.Details.Edges)
 	switch {
-	case sent && (all || r.Sent.IsZero()):
-		r.Sent = now
-		r.Worst = r.Alert.Severity
-		r.Times = max(r.Times, times, 1)
-		r.due = time.Time{}
-		r.deniedAgain = time.Time{}
-		r.dirty = true
-		f.markStaleLocked()
-		r.With = with
-		if r.Edges = len(edges); !all { // schedule an update for the edges that the other node did not send
+	case len(senders) > 0 && (allSent || r.Sent.IsZero()):
+		f.markSentByOthersLocked(r, senders, now)
+		if !allSent { // schedule an update for the edges that the other nodes did not send
 			r.Edges--
 			r.updateDue(now, f)
 		}
 		return true
-	case wait.After(now):
-		r.due = wait
+	case waitUntil.After(now):
+		r.due = waitUntil
 		return true
 	}
 	return false
+}
+
+// wasSentFor reports whether the other node's notification is recent and severe enough to replace that of r.
+func (remote *remoteAlert) wasSentFor(r *entry, quiet time.Duration) bool {
+	if remote.Sent.IsZero() || remote.Sent.Before(r.deniedAgain) {
+		return false
+	}
+	return remote.Worst.AtLeast(r.Alert.Severity) && r.Alert.Last.Sub(remote.Alert.Last) < quiet
+}
+
+// sentAllEdges reports whether each edge was in the notification of some sender.
+func sentAllEdges(senders []*remoteAlert, edges []Edge) bool {
+	var sent []Edge
+	for _, remote := range senders {
+		known := remote.Alert.Details.Edges
+		sent = append(sent, known[:min(remote.Edges, len(known))]...)
+	}
+	for _, e := range edges {
+		if !slices.ContainsFunc(sent, e.same) {
+			return false
+		}
+	}
+	return true
+}
+
+// markSentByOthersLocked records that other nodes have sent an alert.
+func (f *Folder) markSentByOthersLocked(r *entry, senders []*remoteAlert, now time.Time) {
+	r.Times = max(r.Times, 1)
+	for _, remote := range senders {
+		r.Times = max(r.Times, remote.Times)
+		r.With = cmp.Or(r.With, remote.With)
+	}
+	r.Sent = now
+	r.Worst = r.Alert.Severity
+	r.Edges = len(r.Alert.Details.Edges)
+	r.due = time.Time{}
+	r.deniedAgain = time.Time{}
+	r.dirty = true
+	f.markStaleLocked()
 }
 
 // copyRemoteEdgesLocked copies the edges that other nodes saw into r, with zero counts. This node's
@@ -257,8 +311,8 @@ func (f *Folder) copyRemoteEdgesLocked(r *entry) {
 	if !r.Alert.isConnection() {
 		return
 	}
-	for _, h := range f.remote[r.Key] {
-		for _, e := range h.Alert.Details.Edges {
+	for _, remote := range f.remote[r.Key] {
+		for _, e := range remote.Alert.Details.Edges {
 			if d := r.Alert.Details; !slices.ContainsFunc(d.Edges, e.same) && len(d.Edges) < maxEdges {
 				e.Count = 0
 				e.by = [3]uint64{}

@@ -85,29 +85,17 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	f.lock()
 	defer f.mu.Unlock()
 	now := f.Now()
-	a.Count = max(a.Count, 1)
-	if a.Details == nil {
-		a.Details = &Details{}
-	}
-	if cause := f.causeLocked(&a); cause != "" {
-		a = a.clone()
-		a.Details.Cause = cause
-	}
-	if episode := f.episodeLocked(&a, now); episode != "" {
-		a = a.inEpisode(episode)
-	}
-	if scan := f.scanLocked(&a); scan != "" {
-		a = a.clone()
-		a.Details.Scan = scan
-	}
-	a.ID = a.ownID()
-	a.Technique = techniqueOf(&a)
+	a = f.identifyLocked(a, now)
 	key := keyOf(&a)
 	r := f.entries[key]
-	if a.repeat && a.Details.Cause == "" && (r == nil || !slices.ContainsFunc(r.Alert.Details.Edges, edgeOf(&a).same)) {
-		return f.dueLocked(now)
+	if a.repeat && a.Details.Cause == "" {
+		reported := r != nil && slices.ContainsFunc(r.Alert.Details.Edges, edgeOf(&a).same)
+		if !reported {
+			return f.dueLocked(now)
+		}
 	}
-	if r != nil && !r.Sent.IsZero() && a.Last.Sub(r.Alert.Last) >= f.Quiet && !r.Alert.Details.Muted.After(now) {
+	recursAfterQuiet := r != nil && !r.Sent.IsZero() && a.Last.Sub(r.Alert.Last) >= f.Quiet
+	if recursAfterQuiet && !r.muted(now) {
 		f.removeLocked(key)
 		r = nil
 	}
@@ -133,11 +121,43 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	return f.dueLocked(now)
 }
 
+// identifyLocked returns a new alert with its cause, episode, scan, ID and technique.
+func (f *Folder) identifyLocked(a Alert, now time.Time) Alert {
+	a.Count = max(a.Count, 1)
+	if a.Details == nil {
+		a.Details = &Details{}
+	}
+	if cause := f.causeLocked(&a); cause != "" {
+		a = a.clone()
+		a.Details.Cause = cause
+	}
+	if episode := f.episodeLocked(&a, now); episode != "" {
+		a = a.inEpisode(episode)
+	}
+	if scan := f.scanLocked(&a); scan != "" {
+		a = a.clone()
+		a.Details.Scan = scan
+	}
+	a.ID = a.ownID()
+	a.Technique = techniqueOf(&a)
+	return a
+}
+
+func (r *entry) muted(now time.Time) bool { return r.Alert.Details.Muted.After(now) }
+
 // scheduleLocked sets the due time of an alert and updates the folder's earliest due time.
 func (f *Folder) scheduleLocked(r *entry, now time.Time) {
 	r.updateDue(now, f)
-	if !r.due.IsZero() && (f.next.IsZero() || r.due.Before(f.next)) {
-		f.next = r.due
+	f.noteDueLocked(r.due)
+}
+
+// noteDueLocked updates the folder's earliest due time. A zero time is ignored.
+func (f *Folder) noteDueLocked(due time.Time) {
+	if due.IsZero() {
+		return
+	}
+	if f.next.IsZero() || due.Before(f.next) {
+		f.next = due
 	}
 }
 
@@ -171,14 +191,14 @@ func (f *Folder) exceedsBurstLocked(a *Alert, now time.Time) bool {
 	if a.isConnection() {
 		return false
 	}
-	sort := burstKey{a.Kind, actor(a), a.Severity, a.why}
-	b := f.bursts[sort]
+	similar := burstKey{a.Kind, actor(a), a.Severity, a.why}
+	b := f.bursts[similar]
 	if b == nil || now.Sub(b.began) >= time.Minute {
 		if b == nil && len(f.bursts) >= f.Keys {
 			clear(f.bursts)
 		}
 		b = &burst{began: now}
-		f.bursts[sort] = b
+		f.bursts[similar] = b
 	}
 	b.n++
 	return b.n > f.Different
@@ -204,67 +224,98 @@ func (f *Folder) absorbIntoScanLocked(scan *Alert) {
 // add merges an event into the alert.
 func (r *entry) add(a Alert, from policy.Direction) {
 	r.dirty = true
-	now := &r.Alert
-	if now.First.IsZero() {
-		*now = a
-		now.Count = 0
-		now.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan}
+	total := &r.Alert
+	if total.First.IsZero() {
+		*total = a
+		total.Count = 0
+		total.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan}
 	}
-	d := now.Details
-	now.mergeEvent(&a)
+	d := total.Details
+	total.mergeEvent(&a)
 	switch {
 	case a.isConnection():
 		d.countEdge(edgeOf(&a), from)
-		now.Count = d.count()
+		total.Count = d.count()
 	case a.Kind == LateralMovement: // the latest reason has the longest chain
 		for _, e := range a.Details.Edges {
 			d.join(e)
 		}
-		now.Count = uint64(len(d.Edges))
-		now.Reason = a.Reason
+		total.Count = uint64(len(d.Edges))
+		total.Reason = a.Reason
 	case a.Kind == PortScan: // a already has the totals of the scan
-		now.Ports = a.Ports
-		now.Count = a.Count
-		now.Reason = a.Reason
+		total.Ports = a.Ports
+		total.Count = a.Count
+		total.Reason = a.Reason
 		d.Edges = a.Details.Edges
 	default:
-		now.Count += a.Count
-		now.Reason, now.Server, now.Protocol, now.Port = a.Reason, a.Server, a.Protocol, a.Port // these fields describe the latest event
+		total.Count += a.Count
+		// These fields describe the latest event.
+		total.Reason = a.Reason
+		total.Server = a.Server
+		total.Protocol = a.Protocol
+		total.Port = a.Port
 	}
 }
 
 // updateDue sets the time at which the alert is sent next.
 func (r *entry) updateDue(now time.Time, f *Folder) {
-	d := r.Alert.Details
-	waits := r.Alert.isConnection() || r.Alert.Kind == PortScan && len(d.Edges) > 0 // a scan that only other nodes saw gets no further edges, so it need not wait
+	a := &r.Alert
+	sent := !r.Sent.IsZero()
+	settled := now.Add(f.Settle)
+	reportsEdges := a.isConnection() || a.Kind == LateralMovement
 	switch {
-	case !r.Sent.IsZero() && !r.deniedAgain.IsZero():
-		r.due = ordered.Earlier(now.Add(f.Settle), r.deniedAgain.Add(2*f.Settle))
-	case r.Sent.IsZero() && !waits, !r.Sent.IsZero() && r.Alert.Severity.rank() > r.Worst.rank():
+	case !sent && r.waitsForEdges():
+		r.due = ordered.Earlier(settled, r.began.Add(2*f.Settle))
+	case !sent:
 		r.due = now
-	case r.Sent.IsZero():
-		r.due = ordered.Earlier(now.Add(f.Settle), r.began.Add(2*f.Settle))
-	case (r.Alert.isConnection() || r.Alert.Kind == LateralMovement) && len(d.Edges) > r.Edges:
-		due := ordered.Later(now.Add(f.Settle), r.Sent.Add(f.Window<<min(r.Times-1, 8)))
-		if r.hasNewTarget() {
-			due = ordered.Earlier(due, ordered.Later(now.Add(f.Settle), r.Sent.Add(f.Settle<<min(r.Times, 8))))
-		}
-		if r.due.IsZero() || due.Before(r.due) {
+	case !r.deniedAgain.IsZero():
+		r.due = ordered.Earlier(settled, r.deniedAgain.Add(2*f.Settle))
+	case a.Severity.rank() > r.Worst.rank():
+		r.due = now
+	case reportsEdges && len(a.Details.Edges) > r.Edges:
+		due := ordered.Later(settled, r.Sent.Add(r.updateBackoff(f)))
+		if r.due.IsZero() || due.Before(r.due) { // repeats never postpone a scheduled update
 			r.due = due
-		} // repeats never postpone a scheduled update
+		}
 	}
 	if !r.due.IsZero() {
-		r.due = ordered.Later(r.due, d.Muted)
+		r.due = ordered.Later(r.due, a.Details.Muted)
 	}
+}
+
+// waitsForEdges reports whether the first notification is delayed to collect further edges. A scan that only other nodes
+// saw gets no further edges, so it need not wait.
+func (r *entry) waitsForEdges() bool {
+	if r.Alert.Kind == PortScan {
+		return len(r.Alert.Details.Edges) > 0
+	}
+	return r.Alert.isConnection()
+}
+
+// updateBackoff returns the minimum time between the last notification and one that adds edges. It doubles with each
+// notification, and is shorter for a new server.
+func (r *entry) updateBackoff(f *Folder) time.Duration {
+	const maxDoublings = 8
+	backoff := f.Window << min(r.Times-1, maxDoublings)
+	if r.hasNewTarget() {
+		return min(backoff, f.Settle<<min(r.Times, maxDoublings))
+	}
+	return backoff
 }
 
 // hasNewTarget reports whether the client has tried a server that no notification has mentioned
 // yet.
 func (r *entry) hasNewTarget() bool {
+	if r.Alert.Kind == NewDestination {
+		return false
+	}
 	edges := r.Alert.Details.Edges
-	return r.Alert.Kind != NewDestination && slices.ContainsFunc(edges[r.Edges:], func(e Edge) bool {
-		return !slices.ContainsFunc(edges[:r.Edges], func(sent Edge) bool { return sent.Server == e.Server })
-	})
+	for _, unsent := range edges[r.Edges:] {
+		if !slices.ContainsFunc(edges[:r.Edges], func(sent Edge) bool { return sent.Server == unsent.Server }) {
+			return true
+		}
+	}
+	return false
 }
 
 // hasScheduled reports whether any alert is scheduled to be sent.
@@ -288,7 +339,7 @@ func (f *Folder) Flush() []Alert {
 	defer f.mu.Unlock()
 	now := f.Now()
 	for _, r := range f.entries {
-		if r.Sent.IsZero() && !r.Alert.Details.Muted.After(now) {
+		if r.Sent.IsZero() && !r.muted(now) {
 			r.due = now
 			f.next = now
 		}
@@ -307,9 +358,7 @@ func (f *Folder) dueLocked(now time.Time) (out []Alert) {
 		}
 	}
 	for _, r := range f.entries {
-		if !r.due.IsZero() && (f.next.IsZero() || r.due.Before(f.next)) {
-			f.next = r.due
-		}
+		f.noteDueLocked(r.due)
 	}
 	slices.SortFunc(out, byLast)
 	return out
@@ -325,7 +374,7 @@ func (f *Folder) markSentLocked(r *entry, now time.Time) {
 	r.Sent = now
 	r.Worst = r.Alert.Severity
 	r.Edges = len(r.Alert.Details.Edges)
-	r.Times = r.Times + 1
+	r.Times++
 }
 
 func byLast(a, b Alert) int {

@@ -61,7 +61,7 @@ func (r *Ring) Send(a Alert) error {
 
 func (r *Ring) keepLocked(a Alert) {
 	for i := 1; i <= len(r.buf); i++ {
-		if old := &r.buf[(r.next-i+len(r.buf))%len(r.buf)]; updates(&a, old) {
+		if old := r.newestLocked(i); updates(&a, old) {
 			*old = a
 			return
 		}
@@ -74,6 +74,9 @@ func (r *Ring) keepLocked(a Alert) {
 	r.buf[r.next] = a
 	r.next = (r.next + 1) % r.max
 }
+
+// newestLocked returns the nth newest alert, counting from 1.
+func (r *Ring) newestLocked(n int) *Alert { return &r.buf[(r.next-n+len(r.buf))%len(r.buf)] }
 
 // updates reports whether a is the same alert as old, with a higher count.
 func updates(a, old *Alert) bool {
@@ -94,7 +97,7 @@ func (r *Ring) Last(n int, want func(*Alert) bool) []Alert {
 func (r *Ring) lastLocked(n int, want func(*Alert) bool) []Alert {
 	var out []Alert
 	for i := 1; i <= len(r.buf) && (n <= 0 || len(out) < n); i++ {
-		a := &r.buf[(r.next-i+len(r.buf))%len(r.buf)]
+		a := r.newestLocked(i)
 		if want == nil || want(a) {
 			out = append(out, *a)
 		}

@@ -24,10 +24,10 @@ func (t *DestinationTest) defaults() {
 }
 
 // Odd reports whether a new host is suspicious, given the number of earlier connections to each outside host.
-func (t DestinationTest) Odd(met []uint64) bool {
+func (t DestinationTest) Odd(connections []uint64) bool {
 	t.defaults()
 	var all, once uint64
-	for _, n := range met {
+	for _, n := range connections {
 		all += n
 		if n == 1 {
 			once++

@@ -26,14 +26,16 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 		if slices.ContainsFunc(o.Details.Edges, e.continues) {
 			return o.Details.Episode
 		}
-		if latest == nil || o.grown().After(latest.grown()) {
+		if latest == nil || o.lastGrowth().After(latest.lastGrowth()) {
 			latest = o
 		}
 	}
-	switch {
-	case latest == nil:
+	if latest == nil {
 		return ""
-	case latest.Details.Muted.After(now), a.Last.Sub(latest.grown()) < episodeGap && !latest.settled():
+	}
+	growing := a.Last.Sub(latest.lastGrowth()) < episodeGap && !latest.settled()
+	switch {
+	case growing || latest.Details.Muted.After(now):
 		return latest.Details.Episode
 	case e.Clients != "":
 		return e.subject(serverName(e)) + " " + clientSubject(e.Clients.List()[0])
@@ -52,8 +54,8 @@ func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
 		add(&r.Alert)
 	}
 	for _, nodes := range f.remote {
-		for _, h := range nodes {
-			add(&h.Alert)
+		for _, remote := range nodes {
+			add(&remote.Alert)
 		}
 	}
 	// If nodes have put a connection into different episodes, its events go to the earliest one.
@@ -67,8 +69,8 @@ func (e Edge) continues(o Edge) bool {
 	return e.same(o) && (o.Passed.IsZero() || !newClient)
 }
 
-// grown returns when the latest connection joined the alert.
-func (a *Alert) grown() time.Time {
+// lastGrowth returns when the latest connection joined the alert.
+func (a *Alert) lastGrowth() time.Time {
 	if a.Details.More > 0 {
 		return a.Last
 	}
@@ -83,7 +85,8 @@ func (a *Alert) grown() time.Time {
 func (a *Alert) settled() bool {
 	edges := a.Details.Edges
 	allowed := len(edges) > 0 && !slices.ContainsFunc(edges, func(e Edge) bool { return e.Passed.IsZero() })
-	return allowed || !a.Details.Acked.IsZero() && !a.Time.After(a.Details.Acked)
+	acknowledged := !a.Details.Acked.IsZero() && !a.Time.After(a.Details.Acked)
+	return allowed || acknowledged
 }
 
 // inEpisode returns a copy of the alert that belongs to an episode.

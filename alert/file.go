@@ -76,10 +76,10 @@ func (w *File) Send(a Alert) error {
 // reopenIfMoved reopens the file if it was moved or removed, for example by logrotate.
 func (w *File) reopenIfMoved() error {
 	if w.f != nil {
-		there, err := os.Stat(w.path)
-		here, err2 := w.f.Stat()
-		if err == nil && err2 == nil && os.SameFile(there, here) {
-			w.size = here.Size()
+		atPath, pathErr := os.Stat(w.path)
+		opened, openedErr := w.f.Stat()
+		if pathErr == nil && openedErr == nil && os.SameFile(atPath, opened) {
+			w.size = opened.Size()
 			return nil
 		}
 		w.Close()

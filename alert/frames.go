@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -52,15 +53,52 @@ const (
 	maxOutsideSources = 8
 )
 
+// EtherTypes.
+const (
+	etherIPv4 = 0x0800
+	etherARP  = 0x0806
+	etherVLAN = 0x8100
+	etherIPv6 = 0x86dd
+	etherQinQ = 0x88a8
+)
+
+// ICMPv6 types of neighbour discovery (RFC 4861) and multicast listener discovery (RFC 2710, RFC 3810).
+const (
+	listenerQuery          = 130
+	listenerReport         = 131
+	listenerDone           = 132
+	routerSolicitation     = 133
+	routerAdvertisement    = 134
+	neighbourSolicitation  = 135
+	neighbourAdvertisement = 136
+	redirect               = 137
+	listenerReportV2       = 143
+)
+
+// isICMPv6 reports whether a record is an ICMPv6 message of one of the types.
+func isICMPv6(r *flow.Record, types ...uint16) bool {
+	return r.Protocol == identity.ICMPv6 && slices.Contains(types, r.Port)
+}
+
 // frameOf returns the Frame for a case. own is true if the source address belongs to the sender.
 func frameOf(c *Case, server string, own bool) Frame {
 	r := &c.Record
-	f := Frame{Kind: ForwardedFrame, Source: r.Client, Destination: r.Server, Server: server, Protocol: r.Protocol, Port: r.Port,
-		Count: max(r.Count, 1), First: r.Time, Last: r.Time, outside: c.Client.Kind == identity.World}
-	icmp6 := func(types ...uint16) bool { return r.Protocol == identity.ICMPv6 && slices.Contains(types, r.Port) }
-	resolves := r.EtherType == 0x0806 || icmp6(135, 136)
+	f := Frame{
+		Kind:        ForwardedFrame,
+		Source:      r.Client,
+		Destination: r.Server,
+		Server:      server,
+		Protocol:    r.Protocol,
+		Port:        r.Port,
+		Count:       max(r.Count, 1),
+		First:       r.Time,
+		Last:        r.Time,
+		outside:     c.Client.Kind == identity.World,
+	}
+	resolves := r.EtherType == etherARP || isICMPv6(r, neighbourSolicitation, neighbourAdvertisement)
+	foreignAddr := !own && r.Client.IsValid() && !r.Client.IsUnspecified()
 	switch {
-	case own || !c.OwnMAC || !r.Client.IsValid() || r.Client.IsUnspecified() || icmp6(134, 137):
+	case !foreignAddr || !c.OwnMAC || isICMPv6(r, routerAdvertisement, redirect):
 		f.Kind = OtherFrame
 	case resolves || c.Configured:
 		f.Kind = SharedFrame
@@ -78,14 +116,26 @@ func frameOf(c *Case, server string, own bool) Frame {
 // nested VM: IGMP, MLD, a router solicitation or duplicate address detection. Dropping it breaks nothing.
 func linkMaintenance(f Frame) bool {
 	const igmp = 2
-	probe := f.Port == 135 && f.Source.IsUnspecified()
-	return f.Kind == OtherFrame && (f.Protocol == igmp || f.Protocol == identity.ICMPv6 && (probe || slices.Contains([]uint16{131, 132, 133, 143}, f.Port)))
+	if f.Kind != OtherFrame {
+		return false
+	}
+	if f.Protocol != identity.ICMPv6 {
+		return f.Protocol == igmp
+	}
+	switch f.Port {
+	case listenerReport, listenerDone, listenerReportV2, routerSolicitation:
+		return true
+	case neighbourSolicitation:
+		return f.Source.IsUnspecified() // duplicate address detection
+	}
+	return false
 }
 
 // addFrame merges f into a matching entry of d.Frames, or adds an entry.
 func (d *Details) addFrame(f Frame) {
 	same := func(o Frame) bool {
-		return o.Kind == f.Kind && o.Server == f.Server && o.Many == f.Many && (f.Many || o.Source == f.Source)
+		sameSource := o.Many == f.Many && (f.Many || o.Source == f.Source)
+		return sameSource && o.Kind == f.Kind && o.Server == f.Server
 	}
 	if f.Kind == ForwardedFrame && f.outside && !slices.ContainsFunc(d.Frames, same) {
 		others := map[netip.Addr]bool{}
@@ -103,7 +153,7 @@ func (d *Details) addFrame(f Frame) {
 			known.Destination = f.Destination
 		}
 		known.First = ordered.Earlier(known.First, f.First)
-		known.Count = known.Count + f.Count
+		known.Count += f.Count
 		return
 	}
 	if len(d.Frames) >= maxFrames {
@@ -122,10 +172,12 @@ func (a *Alert) describeFrame(c *Case, own bool) {
 	if !linkMaintenance(f) {
 		a.Details = &Details{Frames: []Frame{f}}
 	}
-	known := !own && f.Source.IsValid() && owner.Kind != identity.World && owner.Workload != c.Workload
+	foreignAddr := !own && f.Source.IsValid()
+	known := foreignAddr && owner.Kind != identity.World && owner.Workload != c.Workload
 	impersonates := known && (owner.Kind == identity.Pod || owner.Kind == identity.Node)
 	if c.Record.Verdict == policy.Alert {
-		a.Verdict, a.cause = policy.Alert, a.cause+", passed" // if such frames are dropped later, that is a separate alert
+		a.Verdict = policy.Alert
+		a.cause += ", passed" // if such frames are dropped later, that is a separate alert
 		a.Reason += "; it passed, and mode enforce would drop it"
 		if !impersonates {
 			a.Severity = Medium
@@ -138,6 +190,10 @@ func (a *Alert) describeFrame(c *Case, own bool) {
 	}
 	a.Advice = "find out what runs in " + a.Client.name() + "; dropping CAP_NET_RAW and CAP_NET_ADMIN prevents such frames"
 	if f.Kind != OtherFrame && !impersonates {
-		a.setRemedy(remedy{intro: "if it is a gateway or has a floating address: ", allow: true, outro: "; otherwise " + a.Advice})
+		a.setRemedy(remedy{
+			intro: "if it is a gateway or has a floating address: ",
+			allow: true,
+			outro: "; otherwise " + a.Advice,
+		})
 	}
 }

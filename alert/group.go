@@ -52,7 +52,7 @@ func keyOf(a *Alert) string {
 		case a.Server.Service == "world":
 			parts = append(parts, "world", a.Protocol.String(), fmt.Sprint(a.Port))
 		}
-	case a.Kind == PortScan:
+	case a.Kind == PortScan: // one alert per client
 	case a.Kind == Shadow:
 		parts = append(parts, a.Breaks)
 	case a.Kind == Bound:
@@ -105,9 +105,21 @@ func (a Alert) overflow(after int) Alert {
 
 // edgeOf returns the connection of an alert.
 func edgeOf(a *Alert) Edge {
-	e := Edge{Server: a.Server.Service, Name: a.Server.Name, Protocol: a.Protocol, Port: a.Port, Verdict: a.Verdict,
-		Count: a.Count, First: a.First, Last: a.Last, Reason: a.Reason, Known: a.known, Until: a.until, Change: a.change,
-		Process: a.Client.Process}
+	e := Edge{
+		Server:   a.Server.Service,
+		Name:     a.Server.Name,
+		Protocol: a.Protocol,
+		Port:     a.Port,
+		Verdict:  a.Verdict,
+		Count:    a.Count,
+		First:    a.First,
+		Last:     a.Last,
+		Reason:   a.Reason,
+		Known:    a.known,
+		Until:    a.until,
+		Change:   a.change,
+		Process:  a.Client.Process,
+	}
 	if e.Server == "world" && a.Server.Addr.IsValid() {
 		e.Server = a.Server.Addr.String()
 	}
@@ -119,7 +131,11 @@ func edgeOf(a *Alert) Edge {
 
 // same reports whether two edges have the same client, server and port. Addresses with the same name are one server.
 func (e Edge) same(o Edge) bool {
-	return e.Client == o.Client && e.Protocol == o.Protocol && e.Port == o.Port && (e.Server == o.Server || e.Name != "" && e.Name == o.Name)
+	if e.Client != o.Client || e.Protocol != o.Protocol || e.Port != o.Port {
+		return false
+	}
+	sameName := e.Name != "" && e.Name == o.Name
+	return sameName || e.Server == o.Server
 }
 
 // countEdge adds the connections of e, which the given end reported.
@@ -137,7 +153,9 @@ func (f *Folder) Speaks(client, server string, protocol identity.Protocol, port 
 			continue
 		}
 		for i := range r.Alert.Details.Edges {
-			if e := &r.Alert.Details.Edges[i]; e.Server == server && e.Protocol == protocol && e.Port == port && e.AppProtocol == "" {
+			e := &r.Alert.Details.Edges[i]
+			matches := e.Server == server && e.Protocol == protocol && e.Port == port
+			if matches && e.AppProtocol == "" {
 				e.AppProtocol = name
 				r.dirty = true
 			}

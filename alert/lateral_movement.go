@@ -46,34 +46,55 @@ type arrival struct {
 // Chain returns a lateral-movement alert if the client of alert a was recently the server of
 // another suspicious connection. Otherwise it returns nil.
 func (j *Judge) Chain(c Case, a *Alert) *Alert {
-	if a == nil || !a.isConnection() || c.Repeat || c.Answer || c.Client.Kind == identity.Node || c.Server.Kind == identity.Node ||
-		c.Record.Time.Sub(c.Sighting.First) > newEdgeWindow {
+	if a == nil || !a.isConnection() || !c.mayBeChainStep() {
 		return nil
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.Lateral.defaults()
-	at := c.Record.Time
-	e := edgeOf(a)
-	path := []Edge{e}
-	from := a.Client
-	var found *Alert
-	if w := c.Client.Workload; w != nil && c.Client.Kind == identity.Pod {
-		in := j.reached[w.ID]
-		if in != nil && !at.Before(in.at) && at.Sub(in.at) <= j.Lateral.Within && in.at.Sub(w.Since) >= j.Lateral.Settled && len(in.path) < maxChain {
-			e.Client, e.Reason = a.Client.Service, fmt.Sprintf("%s called %s", a.Client.name(), targetName(e))
-			path = append(slices.Clone(in.path), e)
-			from = in.from
-			found = j.finish(lateral(from, path, a))
-		}
+	step := edgeOf(a)
+	step.Reason = fmt.Sprintf("%s called %s", a.Client.name(), targetName(step))
+	next := &arrival{at: c.Record.Time, from: a.Client, path: []Edge{step}}
+	var chain *Alert
+	if previous := j.previousStepLocked(&c); previous != nil {
+		step.Client = a.Client.Service
+		next.from = previous.from
+		next.path = append(slices.Clone(previous.path), step)
+		chain = j.finish(lateral(next.from, next.path, a))
 	}
-	if s := c.Server.Workload; s != nil && c.Server.Kind == identity.Pod && a.Verdict != policy.Deny {
-		if len(path) == 1 {
-			path[0].Reason = fmt.Sprintf("%s called %s", a.Client.name(), targetName(e))
-		}
-		j.reachLocked(s.ID, &arrival{at, from, path})
+	if server := c.Server.Workload; server != nil && c.Server.Kind == identity.Pod && a.Verdict != policy.Deny {
+		j.reachLocked(server.ID, next)
 	}
-	return found
+	return chain
+}
+
+// mayBeChainStep reports whether a case is a connection on a new edge that does not involve the node.
+func (c *Case) mayBeChainStep() bool {
+	if c.Repeat || c.Answer {
+		return false
+	}
+	if c.Client.Kind == identity.Node || c.Server.Kind == identity.Node {
+		return false
+	}
+	return c.Record.Time.Sub(c.Sighting.First) <= newEdgeWindow
+}
+
+// previousStepLocked returns the connection to the client of c that may have caused c, or nil.
+func (j *Judge) previousStepLocked(c *Case) *arrival {
+	client := c.Client.Workload
+	if client == nil || c.Client.Kind != identity.Pod {
+		return nil
+	}
+	in := j.reached[client.ID]
+	if in == nil || len(in.path) >= maxChain {
+		return nil
+	}
+	delay := c.Record.Time.Sub(in.at)
+	clientAge := in.at.Sub(client.Since)
+	if delay < 0 || delay > j.Lateral.Within || clientAge < j.Lateral.Settled {
+		return nil
+	}
+	return in
 }
 
 // reachLocked records how a workload was reached, and evicts expired records if there are too many.
@@ -86,23 +107,36 @@ func (j *Judge) reachLocked(workload string, in *arrival) {
 		}
 	}
 	old := j.reached[workload]
-	switch {
-	case old == nil && len(j.reached) >= j.Clients:
-	case old != nil && in.at.Sub(old.at) <= j.Lateral.Within && len(old.path) >= len(in.path): // keep the existing chain: this is probably the other end's report of the same connection
-	default:
-		if j.reached == nil {
-			j.reached = map[string]*arrival{}
-		}
-		j.reached[workload] = in
+	if old == nil && len(j.reached) >= j.Clients {
+		return
 	}
+	if old != nil && in.at.Sub(old.at) <= j.Lateral.Within && len(old.path) >= len(in.path) {
+		return // keep the existing chain: this is probably the other end's report of the same connection
+	}
+	if j.reached == nil {
+		j.reached = map[string]*arrival{}
+	}
+	j.reached[workload] = in
 }
 
 func targetName(e Edge) string { return serverName(e) + " on " + flow.PortName(e.Protocol, e.Port) }
 
 // lateral returns the alert for a chain. a is the alert for its last connection.
 func lateral(from Party, path []Edge, a *Alert) Alert {
-	out := Alert{Kind: LateralMovement, Severity: High, Client: from, Server: Party{Service: path[0].Server}, Protocol: path[0].Protocol, Port: path[0].Port,
-		Verdict: a.Verdict, Count: 1, First: path[0].First, Last: a.Last, cause: "chain", Details: &Details{Edges: path}}
+	out := Alert{
+		Kind:     LateralMovement,
+		Severity: High,
+		Client:   from,
+		Server:   Party{Service: path[0].Server},
+		Protocol: path[0].Protocol,
+		Port:     path[0].Port,
+		Verdict:  a.Verdict,
+		Count:    1,
+		First:    path[0].First,
+		Last:     a.Last,
+		cause:    "chain",
+		Details:  &Details{Edges: path},
+	}
 	var steps []string
 	for i, e := range path {
 		step := e.Reason
@@ -134,8 +168,11 @@ func (f *Folder) originsLocked() map[string]origin {
 			return
 		}
 		for _, e := range a.Details.Edges {
-			if was, known := out[e.Client]; e.Client != "" && e.Client != a.Client.Service && (!known || a.First.Before(was.since)) {
-				out[e.Client] = origin{idOf(actor(a)), a.Client.Service, a.First}
+			if e.Client == "" || e.Client == a.Client.Service {
+				continue
+			}
+			if earliest, known := out[e.Client]; !known || a.First.Before(earliest.since) {
+				out[e.Client] = origin{id: idOf(actor(a)), service: a.Client.Service, since: a.First}
 			}
 		}
 	}
@@ -143,8 +180,8 @@ func (f *Folder) originsLocked() map[string]origin {
 		add(&r.Alert)
 	}
 	for _, nodes := range f.remote {
-		for _, h := range nodes {
-			add(&h.Alert)
+		for _, remote := range nodes {
+			add(&remote.Alert)
 		}
 	}
 	return out
@@ -180,11 +217,7 @@ func (f *Folder) markCoveredLocked(chain *Alert, now time.Time) {
 			continue
 		}
 		missing := slices.ContainsFunc(edges[r.Edges:], func(e Edge) bool {
-			return !slices.ContainsFunc(chain.Details.Edges, func(o Edge) bool {
-				client := cmp.Or(o.Client, chain.Client.Service)
-				o.Client = ""
-				return client == r.Alert.Client.Service && o.same(e)
-			})
+			return !chain.hasStep(r.Alert.Client.Service, e)
 		})
 		switch {
 		case missing:
@@ -196,4 +229,16 @@ func (f *Folder) markCoveredLocked(chain *Alert, now time.Time) {
 			r.dirty = true
 		}
 	}
+}
+
+// hasStep reports whether the chain of a lateral-movement alert includes an edge of the client.
+func (a *Alert) hasStep(client string, e Edge) bool {
+	for _, step := range a.Details.Edges {
+		stepClient := cmp.Or(step.Client, a.Client.Service)
+		step.Client = "" // e does not name its client
+		if stepClient == client && step.same(e) {
+			return true
+		}
+	}
+	return false
 }

@@ -41,7 +41,8 @@ func (a *Alert) mergeEvent(o *Alert) {
 
 // preferRunning returns first, or second if first had exited before it was looked up.
 func preferRunning(first, second *flow.Process) *flow.Process {
-	if second == nil || first != nil && first.Command != "" {
+	running := first != nil && first.Command != ""
+	if running || second == nil {
 		return first
 	}
 	return second
@@ -86,22 +87,27 @@ func (d *Details) join(e Edge) {
 		}
 		return
 	}
-	is := &d.Edges[i]
-	for end := range is.by {
-		is.by[end] += e.by[end]
+	d.Edges[i].merge(e)
+}
+
+// merge adds the connections of o, which is the same edge.
+func (e *Edge) merge(o Edge) {
+	for end := range e.by {
+		e.by[end] += o.by[end]
 	}
 	// Both ends may report the same connections, so the higher count applies.
-	is.Count = max(is.Count, e.Count, is.by[0]+max(is.by[policy.Egress], is.by[policy.Ingress]))
-	is.First = ordered.Earlier(is.First, e.First)
-	is.Last = ordered.Later(is.Last, e.Last)
-	is.Verdict = max(is.Verdict, e.Verdict)
-	is.AppProtocol = cmp.Or(is.AppProtocol, e.AppProtocol)
-	if e.Until != "" {
-		is.Until = e.Until
-		is.Change = e.Change
+	reported := e.by[0] + max(e.by[policy.Egress], e.by[policy.Ingress])
+	e.Count = max(e.Count, o.Count, reported)
+	e.First = ordered.Earlier(e.First, o.First)
+	e.Last = ordered.Later(e.Last, o.Last)
+	e.Verdict = max(e.Verdict, o.Verdict)
+	e.AppProtocol = cmp.Or(e.AppProtocol, o.AppProtocol)
+	if o.Until != "" {
+		e.Until = o.Until
+		e.Change = o.Change
 	}
-	is.Process = preferRunning(is.Process, e.Process)
-	is.addClients(e.Clients.List())
+	e.Process = preferRunning(e.Process, o.Process)
+	e.addClients(o.Clients.List())
 }
 
 // mayBeRollout reports whether an alert is about new connections of the kind that a rollout causes.
@@ -115,12 +121,14 @@ func (f *Folder) sendLocked(r *entry, now time.Time) Alert {
 	all := []*entry{r}
 	if r.Alert.mayBeRollout() {
 		for _, c := range f.entries {
-			if c != r && c.Alert.ID == r.Alert.ID && c.Alert.mayBeRollout() && !c.due.IsZero() && !c.Alert.Details.Muted.After(now) {
+			related := c != r && c.Alert.ID == r.Alert.ID && c.Alert.mayBeRollout()
+			if related && !c.due.IsZero() && !c.muted(now) {
 				all = append(all, c)
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b *entry) int { // the first alert becomes the lead: prefer one that was already sent, then sort by key so that all nodes agree
+	// The first alert becomes the lead: prefer one that was already sent, then sort by key so that all nodes agree.
+	slices.SortFunc(all, func(a, b *entry) int {
 		return cmp.Or(ordered.CompareBool(a.Sent.IsZero(), b.Sent.IsZero()), cmp.Compare(a.Key, b.Key))
 	})
 	lead := f.leadLocked(all[0].Key, all[0].With)
@@ -159,7 +167,8 @@ func (f *Folder) leadsLocked() map[string][]string {
 	}
 	for key, nodes := range f.remote {
 		if f.entries[key] == nil {
-			add(key, nodes[slices.Min(slices.Collect(maps.Keys(nodes)))].With)
+			firstNode := slices.Min(slices.Collect(maps.Keys(nodes)))
+			add(key, nodes[firstNode].With)
 		}
 	}
 	return out
@@ -169,7 +178,9 @@ func (f *Folder) leadsLocked() map[string][]string {
 // nodes.
 func (f *Folder) mergedLocked(leads map[string][]string, lead string) (out Alert) {
 	keys := leads[lead]
-	slices.SortFunc(keys, func(a, b string) int { return cmp.Or(ordered.CompareBool(a != lead, b != lead), cmp.Compare(a, b)) })
+	slices.SortFunc(keys, func(a, b string) int { // the lead comes first
+		return cmp.Or(ordered.CompareBool(a != lead, b != lead), cmp.Compare(a, b))
+	})
 	add := func(a Alert) {
 		if out.Details == nil {
 			out = a.clone()
@@ -196,7 +207,8 @@ func finalize(a Alert, origins map[string]origin) Alert {
 		a.Details.Acked = time.Time{}
 	}
 	if id := a.incident(origins); id != a.ID {
-		a.ID, a.Details.ClientID = id, a.ID
+		a.Details.ClientID = a.ID
+		a.ID = id
 	}
 	return a
 }
@@ -232,8 +244,8 @@ func (f *Folder) wasSentLocked(key string) bool {
 	if r := f.entries[key]; r != nil && !r.Sent.IsZero() {
 		return true
 	}
-	for _, h := range f.remote[key] {
-		if !h.Sent.IsZero() {
+	for _, remote := range f.remote[key] {
+		if !remote.Sent.IsZero() {
 			return true
 		}
 	}

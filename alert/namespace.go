@@ -10,33 +10,33 @@ import (
 // alert does not concern that namespace. It omits connections between other namespaces, their
 // processes and policies, and advice for administrators.
 func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
-	own := func(service string) bool { return strings.HasPrefix(service, namespace+"/") }
-	foreign := func(service string) bool { return strings.Contains(service, "/") && !own(service) }
-	out := Alert{Time: a.Time, Kind: a.Kind, Severity: a.Severity, Client: a.Client, Server: a.Server, Protocol: a.Protocol, Port: a.Port,
-		Verdict: a.Verdict, Count: a.Count, First: a.First, Last: a.Last, Node: a.Node, ID: a.ID, Technique: a.Technique, Details: &Details{}}
+	ns := audience(namespace)
 	details := cmp.Or(a.Details, &Details{})
-	out.Details.Acked = details.Acked
-	out.Details.Muted = details.Muted
-	for _, e := range details.Edges {
-		client := cmp.Or(e.Client, a.Client.Service)
-		if !own(client) && !own(e.Server) {
-			continue
-		}
-		e.Until = ""
-		e.Change = ""
-		if foreign(client) || foreign(e.Server) {
-			e.Reason = ""
-		}
-		if !own(client) {
-			e.Process = nil
-		}
-		out.Details.Edges = append(out.Details.Edges, e)
+	edges := ns.visibleEdges(a.Client.Service, details.Edges)
+	out := Alert{
+		Time:      a.Time,
+		Kind:      a.Kind,
+		Severity:  a.Severity,
+		Client:    a.Client,
+		Server:    a.Server,
+		Protocol:  a.Protocol,
+		Port:      a.Port,
+		Verdict:   a.Verdict,
+		Count:     a.Count,
+		First:     a.First,
+		Last:      a.Last,
+		Node:      a.Node,
+		ID:        a.ID,
+		Technique: a.Technique,
+		Details:   &Details{Edges: edges, Acked: details.Acked, Muted: details.Muted},
 	}
-	edges := out.Details.Edges
-	if own(a.Client.Service) {
+	if ns.owns(a.Client.Service) {
 		out.Ports = a.Ports
-	} else if out.Client.Process = nil; !own(a.Server.Service) {
-		i := slices.IndexFunc(edges, func(e Edge) bool { return own(e.Server) })
+	} else {
+		out.Client.Process = nil
+	}
+	if !ns.owns(a.Client.Service) && !ns.owns(a.Server.Service) {
+		i := slices.IndexFunc(edges, func(e Edge) bool { return ns.owns(e.Server) })
 		if i < 0 {
 			return Alert{}, false
 		}
@@ -46,15 +46,8 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 		out.Port = e.Port
 		out.Count = e.Count
 	}
-
-	// Keep the reason only if it reveals nothing about other namespaces: it may quote any policy of either end, and any
-	// edge of the alert.
-	violated := cmp.Or(a.Violated, legacyViolated(a.Breaks))
-	single := a.isConnection() && len(details.Edges) <= 1 && own(violated)
-	internal := own(a.Client.Service) && !foreign(a.Server.Service) && a.Kind != PortScan && len(edges) == len(details.Edges) &&
-		!slices.ContainsFunc(edges, func(e Edge) bool { return foreign(e.Client) || foreign(e.Server) })
 	switch {
-	case details.ClientID == "" && (single || internal):
+	case ns.maySeeReason(a, details, edges):
 		out.Reason = a.Reason
 		out.Breaks = a.Breaks
 		out.Violated = a.Violated
@@ -65,4 +58,52 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 	}
 	out.Title = TitleOf(&out)
 	return out, true
+}
+
+// audience is the namespace whose users read an alert.
+type audience string
+
+// owns reports whether a service or policy is in the namespace.
+func (ns audience) owns(name string) bool { return strings.HasPrefix(name, string(ns)+"/") }
+
+// isForeign reports whether a service is in another namespace.
+func (ns audience) isForeign(service string) bool {
+	return strings.Contains(service, "/") && !ns.owns(service)
+}
+
+// visibleEdges returns the edges that involve the namespace, without their details about other namespaces.
+func (ns audience) visibleEdges(alertClient string, edges []Edge) (visible []Edge) {
+	for _, e := range edges {
+		client := cmp.Or(e.Client, alertClient)
+		if !ns.owns(client) && !ns.owns(e.Server) {
+			continue
+		}
+		e.Until = ""
+		e.Change = ""
+		if ns.isForeign(client) || ns.isForeign(e.Server) {
+			e.Reason = ""
+		}
+		if !ns.owns(client) {
+			e.Process = nil
+		}
+		visible = append(visible, e)
+	}
+	return visible
+}
+
+// maySeeReason reports whether the reason of an alert reveals nothing about other namespaces. A reason may quote any policy
+// of either end, and any edge of the alert.
+func (ns audience) maySeeReason(a *Alert, details *Details, visible []Edge) bool {
+	if details.ClientID != "" {
+		return false
+	}
+	violated := cmp.Or(a.Violated, legacyViolated(a.Breaks))
+	if a.isConnection() && len(details.Edges) <= 1 && ns.owns(violated) {
+		return true
+	}
+	if a.Kind == PortScan || !ns.owns(a.Client.Service) || ns.isForeign(a.Server.Service) {
+		return false
+	}
+	hasForeignEnd := func(e Edge) bool { return ns.isForeign(e.Client) || ns.isForeign(e.Server) }
+	return len(visible) == len(details.Edges) && !slices.ContainsFunc(visible, hasForeignEnd)
 }

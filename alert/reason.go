@@ -50,9 +50,18 @@ func connection(c *Case) (Alert, flow.Key) {
 	k := keyOfCase(c)
 	r := &c.Record
 	a := Alert{
-		Client: partyOf(c.Client, k.Client), Server: partyOf(c.Server, k.Server),
-		Protocol: k.Protocol, Port: k.Port, Verdict: c.Outcome(), Count: max(r.Count, 1), First: r.Time, Last: r.Time,
-		known: c.Known, until: c.Until, change: c.Change, repeat: c.Repeat,
+		Client:   partyOf(c.Client, k.Client),
+		Server:   partyOf(c.Server, k.Server),
+		Protocol: k.Protocol,
+		Port:     k.Port,
+		Verdict:  c.Outcome(),
+		Count:    max(r.Count, 1),
+		First:    r.Time,
+		Last:     r.Time,
+		known:    c.Known,
+		until:    c.Until,
+		change:   c.Change,
+		repeat:   c.Repeat,
 	}
 	a.Client.Process = c.Process
 	if v := versionOf(c.Client.Workload); v != "" {
@@ -102,26 +111,33 @@ func denied(c *Case) Alert {
 	if flow.IsMetadata(k.Server) {
 		a.Severity = High
 	}
-	end := "was stopped"
+	a.explainDenial(c, k)
+	return a
+}
+
+// explainDenial sets the reason and advice of a denial, and adjusts its severity to the cause.
+func (a *Alert) explainDenial(c *Case, k flow.Key) {
+	outcome := "was stopped"
 	if a.Verdict == policy.Alert {
-		end = "was let through by mode alert"
+		outcome = "was let through by mode alert"
 	}
-	dir, side := denyingSide(c)
+	attempt := func() string { return fmt.Sprintf("%s tried %s and %s", a.Client.name(), a.target(k), outcome) }
 	if c.Expired != "" && !flow.IsMetadata(k.Server) {
 		a.Severity = Low
 		a.Server.Name = c.Expired
-		a.Reason = fmt.Sprintf("%s tried %s and %s: policy allows that name, but not this address, because the DNS response expired or arrived while the daemon was down",
-			a.Client.name(), a.target(k), end)
+		a.Reason = attempt() + ": policy allows that name, but not this address, " +
+			"because the DNS response expired or arrived while the daemon was down"
 		a.Advice = "make the program resolve the name again before connecting; it caches DNS responses beyond their TTL"
-		return a
+		return
 	}
+	dir, side := denyingSide(c)
 	if dir == 0 {
-		a.Reason = fmt.Sprintf("%s tried %s and %s by rules that have since changed; the current policies allow it", a.Client.name(), a.target(k), end)
+		a.Reason = attempt() + " by rules that have since changed; the current policies allow it"
 		a.Advice = "no action is needed unless it continues; in that case, run: " + explain(k)
-		return a
+		return
 	}
 	a.Breaks, a.Violated = violation(side)
-	a.Reason = fmt.Sprintf("%s tried %s and %s: %s", a.Client.name(), a.target(k), end, side.Reason)
+	a.Reason = attempt() + ": " + side.Reason
 	if side.Note != "" && !strings.Contains(side.Reason, side.Note) {
 		a.Reason += "; policy note: " + side.Note
 	}
@@ -130,21 +146,22 @@ func denied(c *Case) Alert {
 	}
 	if side.Rule != "" {
 		a.Advice = fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", side.Rule, explain(k))
-		return a
+		return
 	}
 	a.Fix = fixOf(c, k, dir, side)
 	a.Advice = "if this is expected, " + a.Fix
-	return a
 }
 
 // denyingSide returns the end whose policies deny a connection, or zero if neither does. If both
 // do, it returns the client's end, which a packet passes first.
 func denyingSide(c *Case) (policy.Direction, policy.SideDecision) {
 	d := c.Decision
+	egress := d.Egress.Under(c.ClientMode)
+	ingress := d.Ingress.Under(c.ServerMode)
 	switch {
-	case d.Egress.Under(c.ClientMode) != policy.Allow && d.Egress.Under(c.ClientMode) <= d.Ingress.Under(c.ServerMode):
+	case egress != policy.Allow && egress <= ingress:
 		return policy.Egress, d.Egress
-	case d.Ingress.Under(c.ServerMode) != policy.Allow:
+	case ingress != policy.Allow:
 		return policy.Ingress, d.Ingress
 	}
 	return 0, policy.SideDecision{}
@@ -206,8 +223,10 @@ func lateReply(c *Case, a Alert) Alert {
 	}
 	if c.Elsewhere {
 		a.cause = "answers from where nobody asked"
-		a.Reason = fmt.Sprintf("%s replied to %s from %s, which had received no request; the reply %s", a.Client.name(), a.Server.name(), port, end)
-		a.Advice = "if the client needs it (TFTP, SSDP, some games and voice), allow UDP ports 32768 to 60999 from that server: in the client's ingress, and in the server's egress"
+		a.Reason = fmt.Sprintf("%s replied to %s from %s, which had received no request; the reply %s",
+			a.Client.name(), a.Server.name(), port, end)
+		a.Advice = "if the client needs it (TFTP, SSDP, some games and voice), allow UDP ports 32768 to 60999 from that server: " +
+			"in the client's ingress, and in the server's egress"
 		return a
 	}
 	a.cause = "answers from " + port
@@ -221,8 +240,17 @@ func lateReply(c *Case, a Alert) Alert {
 // the workload whose guard reported the frame, because the frame's source may be forged.
 func frameAlert(kind Kind, c *Case) Alert {
 	r := &c.Record
-	a := Alert{Kind: kind, Severity: High, Client: partyOf(c.Client, flow.EndOf(c.Client)), Protocol: r.Protocol, Port: r.Port,
-		Verdict: policy.Deny, Count: max(r.Count, 1), First: r.Time, Last: r.Time}
+	a := Alert{
+		Kind:     kind,
+		Severity: High,
+		Client:   partyOf(c.Client, flow.EndOf(c.Client)),
+		Protocol: r.Protocol,
+		Port:     r.Port,
+		Verdict:  policy.Deny,
+		Count:    max(r.Count, 1),
+		First:    r.Time,
+		Last:     r.Time,
+	}
 	if c.Workload != nil {
 		a.Client = workloadParty(c.Workload)
 	}
@@ -245,46 +273,54 @@ func workloadParty(w *identity.Workload) Party {
 
 // neighbourMessages describes the ICMPv6 messages (RFC 4861, RFC 2710, RFC 3810) that a workload must not send.
 var neighbourMessages = map[uint16]string{
-	130: "a multicast listener query, which only routers send",
-	133: "a router solicitation that is not addressed to all routers",
-	134: "a router advertisement, which would make it its neighbours' router",
-	135: "a neighbour solicitation with a MAC that is not its own",
-	136: "a neighbour advertisement for an address or a MAC that is not its own",
-	137: "a redirect, which would divert its neighbours' packets",
-	143: "a multicast listener report to a single host",
+	listenerQuery:          "a multicast listener query, which only routers send",
+	routerSolicitation:     "a router solicitation that is not addressed to all routers",
+	routerAdvertisement:    "a router advertisement, which would make it its neighbours' router",
+	neighbourSolicitation:  "a neighbour solicitation with a MAC that is not its own",
+	neighbourAdvertisement: "a neighbour advertisement for an address or a MAC that is not its own",
+	redirect:               "a redirect, which would divert its neighbours' packets",
+	listenerReportV2:       "a multicast listener report to a single host",
 }
 
 // spoof returns the alert for a frame with a foreign source, or one that only a router may send.
 func spoof(c *Case) Alert {
 	a := frameAlert(Spoof, c)
 	r := &c.Record
-	own := c.Workload != nil && slices.Contains(c.Workload.Addrs, r.Client) || c.OwnMAC && r.Client.IsLinkLocalUnicast()
-	mac := "MAC " + net.HardwareAddr(r.SourceMAC[:]).String()
+	assigned := c.Workload != nil && slices.Contains(c.Workload.Addrs, r.Client)
+	ownLinkLocal := c.OwnMAC && r.Client.IsLinkLocalUnicast()
+	own := assigned || ownLinkLocal
 	message := ""
 	if r.Protocol == identity.ICMPv6 {
 		message = neighbourMessages[r.Port]
 	}
-	switch {
-	case message != "" && (own || r.Port == 134 || r.Port == 137):
-		a.Reason = fmt.Sprintf("%s sent %s", a.Client.name(), message)
-	case !r.Client.IsValid() && c.OwnMAC:
-		a.Reason = fmt.Sprintf("%s sent %s; only IP and ARP may leave a workload", a.Client.name(), frame(r))
-	case !r.Client.IsValid():
-		a.Reason = fmt.Sprintf("%s sent %s with sender %s, which is not its own", a.Client.name(), frame(r), mac)
-	case own && c.OwnMAC && r.EtherType == 0x86dd:
-		a.Reason = fmt.Sprintf("%s sent an IPv6 frame with a routing header, which hides its real destination", a.Client.name())
-	case own && c.OwnMAC:
-		a.Reason = fmt.Sprintf("%s sent %s that announces a different MAC for its address", a.Client.name(), frame(r))
-	case own:
-		a.Reason = fmt.Sprintf("%s sent %s with sender %s, which is not its own", a.Client.name(), frame(r), mac)
-	case c.OwnMAC:
-		a.Reason = fmt.Sprintf("%s sent %s with sender address %s, which is not its own", a.Client.name(), frame(r), r.Client)
-	default:
-		a.Reason = fmt.Sprintf("%s sent %s with sender %s and address %s, neither of which is its own", a.Client.name(), frame(r), mac, r.Client)
+	explainedByType := (own && message != "") || isICMPv6(r, routerAdvertisement, redirect)
+	sent := message
+	if !explainedByType {
+		sent = describeForgery(c, own)
 	}
+	a.Reason = a.Client.name() + " sent " + sent
 	a.cause = cmp.Or(message, "sender") // one alert for all forged senders
 	a.describeFrame(c, own)
 	return a
+}
+
+// describeForgery describes a frame and its forged part. own is true if the source address belongs to the sender.
+func describeForgery(c *Case, own bool) string {
+	r := &c.Record
+	mac := "MAC " + net.HardwareAddr(r.SourceMAC[:]).String()
+	switch {
+	case !c.OwnMAC && (own || !r.Client.IsValid()):
+		return fmt.Sprintf("%s with sender %s, which is not its own", frame(r), mac)
+	case !c.OwnMAC:
+		return fmt.Sprintf("%s with sender %s and address %s, neither of which is its own", frame(r), mac, r.Client)
+	case !r.Client.IsValid():
+		return frame(r) + "; only IP and ARP may leave a workload"
+	case !own:
+		return fmt.Sprintf("%s with sender address %s, which is not its own", frame(r), r.Client)
+	case r.EtherType == etherIPv6:
+		return "an IPv6 frame with a routing header, which hides its real destination"
+	}
+	return frame(r) + " that announces a different MAC for its address"
 }
 
 // rawSocket returns the alert for a frame that bypassed the rules in the namespace.
@@ -299,8 +335,8 @@ func rawSocket(c *Case) Alert {
 		}
 	}
 	a.cause = "past the rules" // one alert for all destinations
-	a.Reason = fmt.Sprintf("%s sent %s%s past the rules of its own namespace, probably through a raw socket (AF_PACKET, AF_XDP); the guard dropped it",
-		a.Client.name(), frame(r), to)
+	a.Reason = fmt.Sprintf("%s sent %s%s past the rules of its own namespace, probably through a raw socket (AF_PACKET, AF_XDP); "+
+		"the guard dropped it", a.Client.name(), frame(r), to)
 	a.Advice = "find out what runs in " + a.Client.name() + "; consider dropping CAP_NET_RAW"
 	return a
 }
@@ -310,13 +346,13 @@ func frame(r *flow.Record) string {
 	switch r.EtherType {
 	case 0:
 		return "a frame"
-	case 0x0800:
+	case etherIPv4:
 		return "an IPv4 frame"
-	case 0x86dd:
+	case etherIPv6:
 		return "an IPv6 frame"
-	case 0x0806:
+	case etherARP:
 		return "an ARP frame"
-	case 0x8100, 0x88a8:
+	case etherVLAN, etherQinQ:
 		return "a VLAN-tagged frame"
 	}
 	return fmt.Sprintf("a frame of ethertype %#04x", r.EtherType)

@@ -24,12 +24,13 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 		}
 		for i := range r.Alert.Details.Edges {
 			e := &r.Alert.Details.Edges[i]
-			switch is := e.reconsider(&r.Alert, passes); {
-			case is && e.Passed.IsZero():
+			allowed := e.reconsider(&r.Alert, passes)
+			switch {
+			case allowed && e.Passed.IsZero():
 				e.Passed = f.Now()
 				r.dirty = true
 				f.markStaleLocked()
-			case !is && !e.Passed.IsZero():
+			case !allowed && !e.Passed.IsZero():
 				e.denyAgain() // by a later change
 				e.closed = true
 				r.dirty = true
@@ -78,7 +79,9 @@ func (f *Folder) causeLocked(a *Alert) (cause string) {
 	}
 	latest := a.Last.Add(-f.Quiet)
 	for _, r := range f.entries {
-		if o := &r.Alert; o.Details.Cause != "" && o.Last.After(latest) && actor(o) == actor(a) && slices.ContainsFunc(o.Details.Edges, e.same) {
+		o := &r.Alert
+		newerOutage := o.Details.Cause != "" && o.Last.After(latest)
+		if newerOutage && actor(o) == actor(a) && slices.ContainsFunc(o.Details.Edges, e.same) {
 			cause = o.Details.Cause
 			latest = o.Last
 		}
@@ -99,7 +102,9 @@ func (r *entry) noteDeniedAgain(a *Alert, now time.Time) {
 	if i < 0 {
 		return
 	}
-	if e := &r.Alert.Details.Edges[i]; e.closed || !e.Passed.IsZero() && at.After(e.Passed) {
+	e := &r.Alert.Details.Edges[i]
+	deniedAfterPassing := !e.Passed.IsZero() && at.After(e.Passed)
+	if e.closed || deniedAfterPassing {
 		e.denyAgain()
 		e.closed = false
 		if r.deniedAgain.IsZero() {

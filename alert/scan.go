@@ -67,7 +67,7 @@ type suspectKey struct {
 
 // suspect is a client that has tried a closed port.
 type suspect struct {
-	walk     float64
+	walk     float64             // position of the random walk, as a log-likelihood ratio
 	own      float64             // the part of walk that comes from attempts that only this node observes
 	targets  map[uint64]struct{} // hashes of the targets that it tried
 	closed   []Edge              // the first closed ports that it tried, up to maxEdges
@@ -133,7 +133,8 @@ func (j *Judge) suspectLocked(c *Case, create bool) *suspect {
 		j.forgetLocked()
 	}
 	isAddr := k.end.Kind == identity.World
-	if len(j.suspects) >= j.Clients || isAddr && j.world >= j.Addresses {
+	tooManyAddrs := isAddr && j.world >= j.Addresses
+	if len(j.suspects) >= j.Clients || tooManyAddrs {
 		return nil
 	}
 	s = &suspect{targets: map[uint64]struct{}{}, first: c.Record.Time}
@@ -169,8 +170,10 @@ func (j *Judge) succeedLocked(c *Case) {
 		return
 	}
 	s.own += j.Scan.success()
-	if s.walk += j.Scan.success(); s.walk <= j.Scan.benignThreshold() {
-		s.walk, s.own = 0, 0 // benign; the test starts over
+	s.walk += j.Scan.success()
+	if s.walk <= j.Scan.benignThreshold() { // the test starts over
+		s.walk = 0
+		s.own = 0
 	}
 }
 
@@ -218,7 +221,10 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 // scanLocked returns the alert for a client's scan, or nil if the evidence is insufficient.
 func (j *Judge) scanLocked(s *suspect) *Alert {
 	elsewhere, nodes := j.elsewhereLocked(s.latest.source())
-	if s.scanning = s.scanning || max(s.walk, s.own+elsewhere) >= j.Scan.scanThreshold(); !s.scanning {
+	if max(s.walk, s.own+elsewhere) >= j.Scan.scanThreshold() {
+		s.scanning = true
+	}
+	if !s.scanning {
 		return nil
 	}
 	a := s.alert(&s.latest, nodes)
@@ -228,8 +234,18 @@ func (j *Judge) scanLocked(s *suspect) *Alert {
 
 // alert describes a scan. nodes are the other nodes that saw part of it.
 func (s *suspect) alert(a *Alert, nodes []string) Alert {
-	out := Alert{Kind: PortScan, Severity: High, Client: a.Client, Server: a.Server, Verdict: s.verdict,
-		Count: s.count, First: ordered.Earlier(s.first, a.First), Last: a.Last, Ports: s.ports, Details: &Details{Edges: slices.Clone(s.closed)}}
+	out := Alert{
+		Kind:     PortScan,
+		Severity: High,
+		Client:   a.Client,
+		Server:   a.Server,
+		Verdict:  s.verdict,
+		Count:    s.count,
+		First:    ordered.Earlier(s.first, a.First),
+		Last:     a.Last,
+		Ports:    s.ports,
+		Details:  &Details{Edges: slices.Clone(s.closed)},
+	}
 	var servers, ports []string
 	for _, e := range s.closed {
 		if !slices.Contains(servers, e.Server) {
@@ -239,20 +255,20 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 			ports = append(ports, port)
 		}
 	}
-	what := fmt.Sprintf("%d ports of %s", s.ports, servers[0])
+	targets := fmt.Sprintf("%d ports of %s", s.ports, servers[0])
 	switch {
 	case s.ports == 1:
-		what = ports[0] + " of " + servers[0]
+		targets = ports[0] + " of " + servers[0]
 	case len(servers) > 1 && len(ports) == 1:
-		what = fmt.Sprintf("%s of %d workloads", ports[0], s.ports)
+		targets = fmt.Sprintf("%s of %d workloads", ports[0], s.ports)
 	case len(servers) > 1:
-		what = fmt.Sprintf("%d ports of %d services", s.ports, len(servers))
+		targets = fmt.Sprintf("%d ports of %d services", s.ports, len(servers))
 	}
 	if len(servers) > 1 {
 		out.Server = Party{Service: severalServers}
 	}
 	took := max(out.Last.Sub(out.First).Round(time.Second), time.Second)
-	out.Reason = fmt.Sprintf("%s tried %s in %s, where nothing listens", a.Client.name(), what, took)
+	out.Reason = fmt.Sprintf("%s tried %s in %s, where nothing listens", a.Client.name(), targets, took)
 	if len(nodes) > 0 {
 		out.Reason += "; it also scanned " + strings.Join(nodes, ", ")
 	}

@@ -40,7 +40,8 @@ func (j *Judge) Hear(node string, evidence map[string]float64) (scans []*Alert) 
 			}
 			j.elsewhere[source] = map[string]remoteEvidence{}
 		}
-		j.elsewhere[source][node] = remoteEvidence{min(max(amount, 0), j.Scan.scanThreshold()), j.Now()}
+		amount = min(max(amount, 0), j.Scan.scanThreshold())
+		j.elsewhere[source][node] = remoteEvidence{evidence: amount, at: j.Now()}
 		for _, s := range j.suspects {
 			if s.scanning || s.latest.source() != source {
 				continue
@@ -67,13 +68,15 @@ func (j *Judge) elsewhereLocked(source string) (sum float64, nodes []string) {
 
 // seenElsewhere reports whether a connection went to another node, which counts it too.
 func (c *Case) seenElsewhere() bool {
-	return c.Record.Direction == policy.Egress && c.Record.Verdict != policy.Deny && c.Server.Workload != nil && !c.Server.Workload.Local
+	leftClient := c.Record.Direction == policy.Egress && c.Record.Verdict != policy.Deny
+	return leftClient && c.Server.Workload != nil && !c.Server.Workload.Local
 }
 
 // noteEvidence records the evidence that a's client is scanning, if it exceeds the stored value.
 func (r *entry) noteEvidence(a *Alert) {
-	was, known := r.evidence[a.source()]
-	if a.evidence <= was || !known && len(r.evidence) >= maxWorkloads {
+	stored, known := r.evidence[a.source()]
+	noRoom := !known && len(r.evidence) >= maxWorkloads
+	if a.evidence <= stored || noRoom {
 		return
 	}
 	if r.evidence == nil {

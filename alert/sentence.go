@@ -52,8 +52,9 @@ func aggregatesSeveral(edges []Edge) bool {
 // current returns the edges that are still not allowed. If all edges are allowed by now, it returns
 // all of them.
 func (d *Details) current() []Edge {
-	if out := slices.DeleteFunc(slices.Clone(d.Edges), func(e Edge) bool { return !e.Passed.IsZero() }); len(out) > 0 {
-		return out
+	denied := slices.DeleteFunc(slices.Clone(d.Edges), func(e Edge) bool { return !e.Passed.IsZero() })
+	if len(denied) > 0 {
+		return denied
 	}
 	return d.Edges
 }
@@ -61,51 +62,61 @@ func (d *Details) current() []Edge {
 // summaryReason returns the reason of an alert with several edges or clients, such as "shop/web 2.4 wants
 // 3 new edges since 14:02 UTC: shop/db on TCP/5432, …; all were stopped".
 func summaryReason(a *Alert) string {
-	d := a.Details
 	edges := a.Details.current()
+	list := listEdges(a, edges)
+	since := a.First.Local().Format("15:04 MST")
+	client := strings.TrimSpace(a.Client.Service + " " + a.Details.Version)
+	outcome := summaryOutcome(a, edges)
+	switch {
+	case a.Kind == NewDestination:
+		return fmt.Sprintf("%s, which rarely calls a new external host, has called %d since %s: %s; a broad rule allows them",
+			client, len(edges), since, list)
+	case a.Client.Service == "world":
+		ports := count.Of(len(edges), "port", "ports")
+		return fmt.Sprintf("%s tried %s of %s since %s: %s; %s", outsideClients(edges), ports, a.Server.Service, since, list, outcome)
+	case slices.ContainsFunc(edges, func(e Edge) bool { return e.Known }):
+		return fmt.Sprintf("%s uses %d edges that policy denies since %s: %s; %s", client, len(edges), since, list, outcome)
+	}
+	return fmt.Sprintf("%s wants %d new edges since %s: %s; %s", client, len(edges), since, list, outcome)
+}
+
+// listEdges names the first edges of an alert, such as "shop/db on TCP/5432 and shop/cache on TCP/6379".
+func listEdges(a *Alert, edges []Edge) string {
 	var names []string
-	stopped := 0
-	known := false
 	for _, e := range edges {
 		name := flow.PortName(e.Protocol, e.Port)
 		if a.Client.Service != "world" {
 			name = fmt.Sprintf("%s on %s", serverName(e), name)
 		}
 		names = append(names, name)
-		known = known || e.Known
-		if e.Verdict == policy.Deny {
-			stopped++
-		}
 	}
 	if more := len(names) - maxNamed; more > 1 {
 		names = append(names[:maxNamed], fmt.Sprintf("%d more", more))
 	}
-	list := names[len(names)-1]
-	if len(names) > 1 {
-		list = strings.Join(names[:len(names)-1], ", ") + " and " + list
+	last := len(names) - 1
+	if last == 0 {
+		return names[0]
 	}
-	since := a.First.Local().Format("15:04 MST")
-	who := strings.TrimSpace(a.Client.Service + " " + d.Version)
-	if a.Kind == NewDestination {
-		return fmt.Sprintf("%s, which rarely calls a new external host, has called %d since %s: %s; a broad rule allows them", who, len(edges), since, list)
+	return strings.Join(names[:last], ", ") + " and " + names[last]
+}
+
+// summaryOutcome describes how many edges of an alert were stopped.
+func summaryOutcome(a *Alert, edges []Edge) string {
+	stopped := 0
+	for _, e := range edges {
+		if e.Verdict == policy.Deny {
+			stopped++
+		}
 	}
-	became := "all were stopped"
 	switch {
 	case stopped == 0 && a.Verdict == policy.Alert:
-		became = "all were let through by mode alert"
+		return "all were let through by mode alert"
 	case stopped == 0:
-		became = "no policy denies them and they were let through"
+		return "no policy denies them and they were let through"
 	case stopped < len(edges):
-		became = fmt.Sprintf("%d of them were stopped", stopped)
+		return fmt.Sprintf("%d of them were stopped", stopped)
 	}
-	switch {
-	case a.Client.Service == "world":
-		ports := count.Of(len(edges), "port", "ports")
-		return fmt.Sprintf("%s tried %s of %s since %s: %s; %s", outsideClients(edges), ports, a.Server.Service, since, list, became)
-	case known:
-		return fmt.Sprintf("%s uses %d edges that policy denies since %s: %s; %s", who, len(edges), since, list, became)
-	}
-	return fmt.Sprintf("%s wants %d new edges since %s: %s; %s", who, len(edges), since, list, became)
+	return "all were stopped"
 }
 
 func serverName(e Edge) string { return cmp.Or(e.Name, e.Server) }

@@ -98,15 +98,16 @@ func (d *Dispatcher) Run(ctx context.Context) {
 	for {
 		select {
 		case it := <-d.queue:
-			d.take(it)
+			d.process(it)
 			if every == idleEvery && d.folder.hasScheduled() {
 				every = dueEvery
 				tick = aligned.Tick(every)
 			}
 		case <-tick:
 			d.Work()
-			if every = dueEvery; !d.folder.hasScheduled() {
-				every = idleEvery
+			every = idleEvery
+			if d.folder.hasScheduled() {
+				every = dueEvery
 			}
 			tick = aligned.Tick(every)
 		case <-ctx.Done():
@@ -124,7 +125,7 @@ func (d *Dispatcher) Work() {
 	d.emit(d.folder.Due())
 }
 
-func (d *Dispatcher) take(it item) {
+func (d *Dispatcher) process(it item) {
 	if it.c == nil {
 		d.emit(d.folder.Add(*it.a, 0))
 		return
@@ -146,7 +147,7 @@ func (d *Dispatcher) processQueue() {
 	for {
 		select {
 		case it := <-d.queue:
-			d.take(it)
+			d.process(it)
 		default:
 			return
 		}
@@ -167,7 +168,8 @@ func (d *Dispatcher) emit(list []Alert) {
 
 func (d *Dispatcher) reportError(err error) {
 	now := time.Now()
-	if d.onError == nil || err.Error() == d.lastError && now.Sub(d.errorAt) < time.Minute {
+	repeated := err.Error() == d.lastError && now.Sub(d.errorAt) < time.Minute
+	if d.onError == nil || repeated {
 		return
 	}
 	d.lastError = err.Error()

@@ -16,7 +16,7 @@ func (f *Folder) scanLocked(a *Alert) string {
 		if o.Details.Episode == a.Details.Episode {
 			return o.Details.Scan
 		}
-		if !o.settled() && a.Last.Sub(o.grown()) < f.Quiet {
+		if !o.settled() && a.Last.Sub(o.lastGrowth()) < f.Quiet {
 			open = cmp.Or(open, o.Details.Scan)
 		}
 	}

@@ -49,14 +49,14 @@ func (f *Folder) Restore(list []Record) {
 func (f *Folder) Ack(id string) int { return f.AckIf(id, func(*Alert) bool { return true }) }
 
 // AckIf is like Ack, but acknowledges only the alerts that match the predicate.
-func (f *Folder) AckIf(id string, is func(*Alert) bool) int {
+func (f *Folder) AckIf(id string, matches func(*Alert) bool) int {
 	return f.mark(id, func(r *entry) {
-		if !is(&r.Alert) {
+		if !matches(&r.Alert) {
 			return
 		}
 		at := ordered.Later(f.Now(), r.Alert.Time)
-		for _, h := range f.remote[r.Key] {
-			at = ordered.Later(at, h.Alert.Time) // another node's clock may be ahead
+		for _, remote := range f.remote[r.Key] {
+			at = ordered.Later(at, remote.Alert.Time) // another node's clock may be ahead
 		}
 		r.ack(at)
 	})
@@ -73,29 +73,41 @@ func (r *entry) ack(at time.Time) {
 // Mute suppresses all alerts with the given ID until the given time. It returns the number of such
 // alerts.
 func (f *Folder) Mute(id string, until time.Time) int {
-	return f.mark(id, func(r *entry) { r.Alert.Details.Muted, r.due = until, time.Time{} })
+	return f.mark(id, func(r *entry) {
+		r.Alert.Details.Muted = until
+		r.due = time.Time{}
+	})
 }
 
 // maxResponses is the number of most recent responses that an alert keeps.
 const maxResponses = 16
 
 // Respond records a response in the alerts with the given ID and kind.
-func (f *Folder) Respond(id string, kind Kind, r Response) {
-	f.mark(id, func(is *entry) {
-		if d := is.Alert.Details; is.Alert.Kind == kind {
-			d.Responses = append(slices.Clone(d.Responses[max(0, len(d.Responses)+1-maxResponses):]), r)
+func (f *Folder) Respond(id string, kind Kind, response Response) {
+	f.mark(id, func(r *entry) {
+		if r.Alert.Kind != kind {
+			return
 		}
+		d := r.Alert.Details
+		excess := max(0, len(d.Responses)+1-maxResponses)
+		d.Responses = append(slices.Clone(d.Responses[excess:]), response)
 	})
 }
 
-func (f *Folder) mark(id string, do func(*entry)) (n int) {
+// hasID reports whether id is the ID of the alert or of its incident.
+func (a *Alert) hasID(id string, origins map[string]origin) bool {
+	return a.ID == id || a.incident(origins) == id
+}
+
+// mark calls update for each alert with the given ID, and returns their number.
+func (f *Folder) mark(id string, update func(*entry)) (n int) {
 	f.lock()
 	defer f.mu.Unlock()
 	origins := f.originsLocked()
 	f.adoptLocked(id, origins)
 	for _, r := range f.entries {
-		if r.Alert.ID == id || r.Alert.incident(origins) == id {
-			do(r)
+		if r.Alert.hasID(id, origins) {
+			update(r)
 			r.dirty = true
 			f.markStaleLocked()
 			n++
@@ -108,13 +120,13 @@ func (f *Folder) mark(id string, do func(*entry)) (n int) {
 // they can be acknowledged or muted here.
 func (f *Folder) adoptLocked(id string, origins map[string]origin) {
 	for key, nodes := range f.remote {
-		for _, h := range nodes {
-			if h.Alert.ID != id && h.Alert.incident(origins) != id || f.entries[key] != nil {
+		for _, remote := range nodes {
+			if !remote.Alert.hasID(id, origins) || f.entries[key] != nil {
 				continue
 			}
 			r := f.newEntryLocked(key, f.Now())
-			r.Record = h.Record
-			r.Alert = h.Alert.clone()
+			r.Record = remote.Record
+			r.Alert = remote.Alert.clone()
 			r.Alert.Count = 0
 			r.Alert.Details.More = 0
 			for i := range r.Alert.Details.Edges {

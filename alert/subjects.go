@@ -42,21 +42,21 @@ func (a *Alert) Only(subjects ...string) Alert {
 	if a.Details == nil {
 		return *a
 	}
+	named := func(subject string) bool { return subject != "" && slices.Contains(subjects, subject) }
+	// Subjects that name only clients select those clients on every edge.
+	onlyClients := len(subjects) > 0 && !slices.ContainsFunc(subjects, func(s string) bool { return !isClientSubject(s) })
 	out := a.clone()
-	omitted := func(names ...string) bool {
-		return !slices.ContainsFunc(names, func(name string) bool { return name != "" && slices.Contains(subjects, name) })
-	}
 	d := out.Details
 	d.Edges = nil
-	onlyClients := !slices.ContainsFunc(subjects, func(s string) bool { return !isClientSubject(s) })
 	for _, e := range a.Details.Edges {
-		named := len(subjects) > 0 && onlyClients || !omitted(e.Server, e.Name, e.subject(e.Server), e.subject(serverName(e)))
-		if a.allowable() && named {
+		names := []string{e.Server, e.Name, e.subject(e.Server), e.subject(serverName(e))}
+		selected := onlyClients || slices.ContainsFunc(names, named)
+		if a.allowable() && selected {
 			d.Edges = append(d.Edges, e.byClient(subjects)...)
 		}
 	}
-	d.Frames = slices.DeleteFunc(d.Frames, func(f Frame) bool { return omitted(f.subject()) })
-	d.Changes = slices.DeleteFunc(slices.Clone(d.Changes), func(change string) bool { return omitted(changeSubject(change)) })
+	d.Frames = slices.DeleteFunc(d.Frames, func(f Frame) bool { return !named(f.subject()) })
+	d.Changes = slices.DeleteFunc(slices.Clone(d.Changes), func(change string) bool { return !named(changeSubject(change)) })
 	return out
 }
 

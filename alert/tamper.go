@@ -28,8 +28,17 @@ type Tampering struct {
 
 // Alert returns the alert for the change.
 func (t Tampering) Alert(node string) Alert {
-	a := Alert{Kind: Tamper, Severity: Critical, Time: t.Time, First: t.Time, Last: t.Time, Count: 1, Node: node,
-		Client: Party{Service: "node"}, Verdict: policy.Allow}
+	a := Alert{
+		Kind:     Tamper,
+		Severity: Critical,
+		Time:     t.Time,
+		First:    t.Time,
+		Last:     t.Time,
+		Count:    1,
+		Node:     node,
+		Client:   Party{Service: "node"},
+		Verdict:  policy.Allow,
+	}
 	where := "on the node"
 	if w := t.Workload; w != nil {
 		a.Client = workloadParty(w)

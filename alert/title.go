@@ -13,20 +13,20 @@ import (
 
 // TitleOf returns a short summary of an alert, such as "shop/web → shop/db TCP/5432: stopped".
 func TitleOf(a *Alert) string {
-	who := a.Client.Service
+	client := a.Client.Service
 	edges := 0
-	current := []Edge(nil)
+	var current []Edge
 	if d := a.Details; d != nil {
-		who = strings.TrimSpace(who + " " + d.Version)
+		client = strings.TrimSpace(client + " " + d.Version)
 		current = d.current()
 		edges = len(current)
 	}
-	became := "let through"
+	outcome := "let through"
 	if a.Verdict == policy.Deny {
-		became = "stopped"
+		outcome = "stopped"
 	}
 	if edges > 0 && !current[0].Passed.IsZero() {
-		became += ", passes now"
+		outcome += ", passes now"
 	}
 	port := ""
 	if a.Protocol != identity.AnyProtocol {
@@ -34,20 +34,21 @@ func TitleOf(a *Alert) string {
 	}
 	switch {
 	case a.Kind == PortScan && a.Ports > 0:
-		return fmt.Sprintf("%s scans %s of %s", who, count.Of(a.Ports, "port", "ports"), a.Server.Service)
+		return fmt.Sprintf("%s scans %s of %s", client, count.Of(a.Ports, "port", "ports"), a.Server.Service)
 	case a.Kind == PortScan:
-		return fmt.Sprintf("%s scans %s of %s", who, port, a.Server.Service)
+		return fmt.Sprintf("%s scans %s of %s", client, port, a.Server.Service)
 	case !a.isConnection():
 		return a.Reason
 	case edges > 1 && a.Client.Service == "world":
-		return fmt.Sprintf("outside → %s, %d ports: %s", a.Server.Service, edges, became)
+		return fmt.Sprintf("outside → %s, %d ports: %s", a.Server.Service, edges, outcome)
 	case edges > 1 && slices.ContainsFunc(current, func(e Edge) bool { return e.Known || e.Until != "" }):
-		return fmt.Sprintf("%s uses %d edges that policy denies: %s", who, edges, became)
+		return fmt.Sprintf("%s uses %d edges that policy denies: %s", client, edges, outcome)
 	case edges > 1:
-		return fmt.Sprintf("%s wants %d new edges: %s", who, edges, became)
+		return fmt.Sprintf("%s wants %d new edges: %s", client, edges, outcome)
 	}
 	if edges == 1 && len(a.Details.Edges) > 1 { // the alert's own fields describe its first edge
-		return fmt.Sprintf("%s → %s %s: %s", who, serverName(current[0]), flow.PortName(current[0].Protocol, current[0].Port), became)
+		e := current[0]
+		return fmt.Sprintf("%s → %s %s: %s", client, serverName(e), flow.PortName(e.Protocol, e.Port), outcome)
 	}
 	server := a.Server.Service
 	if a.Server.Name != "" {
@@ -55,5 +56,5 @@ func TitleOf(a *Alert) string {
 	} else if server == "world" {
 		server = a.Server.Addr.String()
 	}
-	return fmt.Sprintf("%s → %s %s: %s", who, server, port, became)
+	return fmt.Sprintf("%s → %s %s: %s", client, server, port, outcome)
 }

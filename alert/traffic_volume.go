@@ -31,7 +31,7 @@ type Volumes struct {
 	Since time.Time `json:"since"`
 	Days  [7]Day    `json:"days"`
 
-	recent [2]interval // the last two intervals, which may belong to one burst
+	previous, current interval // the last two intervals, which may belong to one burst
 }
 
 // burstGap is the longest time between the ends of two intervals of the same burst. The first
@@ -69,16 +69,18 @@ func (v *Volumes) Note(t VolumeTest, sent uint64, now time.Time) (usual uint64, 
 	if v.Since.IsZero() {
 		v.Since = now
 	}
-	if r := &v.recent; !r[1].end.Equal(now) {
-		v.keep(r[0])
-		r[0], r[1] = r[1], interval{end: now}
-		if now.Sub(r[0].end) > burstGap {
-			v.keep(r[0])
+	if !v.current.end.Equal(now) {
+		v.keep(v.previous)
+		v.previous = v.current
+		v.current = interval{end: now}
+		if now.Sub(v.previous.end) > burstGap {
+			v.keep(v.previous)
 		}
 	}
-	v.recent[1].most = max(v.recent[1].most, sent)
+	v.current.most = max(v.current.most, sent)
 	usual = v.Most(now)
-	return usual, now.Sub(v.Since) >= volumeAfter && float64(sent) >= t.MiB*(1<<20) && float64(sent) >= t.Factor*float64(usual)
+	threshold := max(t.MiB*(1<<20), t.Factor*float64(usual))
+	return usual, now.Sub(v.Since) >= volumeAfter && float64(sent) >= threshold
 }
 
 // keep adds an interval to the history.
@@ -105,8 +107,18 @@ type Sent struct {
 
 // Alert returns the alert for the volume.
 func (s Sent) Alert(node string) Alert {
-	a := Alert{Kind: Volume, Severity: Medium, Client: workloadParty(s.Workload), Verdict: policy.Allow, Count: 1,
-		Time: s.Time, First: s.Time.Add(-s.Span), Last: s.Time, Node: node, cause: "volume"}
+	a := Alert{
+		Kind:     Volume,
+		Severity: Medium,
+		Client:   workloadParty(s.Workload),
+		Verdict:  policy.Allow,
+		Count:    1,
+		Time:     s.Time,
+		First:    s.Time.Add(-s.Span),
+		Last:     s.Time,
+		Node:     node,
+		cause:    "volume",
+	}
 	a.Reason = fmt.Sprintf("%s sent %s in %s; the most that %s sent in an equal interval during the last week is %s",
 		a.Client.name(), size(s.Bytes), s.Span.Round(time.Second), a.Client.Service, size(s.Usual))
 	var peers []string

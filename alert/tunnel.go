@@ -69,17 +69,20 @@ func local(name string) bool {
 func (q *Questions) Ask(name string, w *identity.Workload, now time.Time) *Alert {
 	q.Test.defaults()
 	domain, err := publicsuffix.EffectiveTLDPlusOne(name)
-	if err != nil || len(domain) >= len(name) || local(name) || slices.Contains(q.Test.Ignore, domain) {
+	if err != nil || len(domain) >= len(name) {
+		return nil
+	}
+	if local(name) || slices.Contains(q.Test.Ignore, domain) {
 		return nil
 	}
 	d := q.domain(domain, now)
-	below := name[:len(name)-len(domain)-1]
-	id := maphash.String(seed, below)
+	subdomain := name[:len(name)-len(domain)-1]
+	id := maphash.String(seed, subdomain)
 	if _, known := d.names[id]; known || len(d.names) >= maxNames {
 		return nil
 	}
 	d.names[id] = struct{}{}
-	for _, c := range []byte(below) {
+	for _, c := range []byte(subdomain) {
 		d.letters[c]++
 		d.total++
 	}
@@ -88,15 +91,26 @@ func (q *Questions) Ask(name string, w *identity.Workload, now time.Time) *Alert
 		return nil
 	}
 	d.next = 2 * leaked
-	a := Alert{Kind: DNSTunnel, Severity: High, Server: Party{Service: "dns", Name: domain}, Verdict: policy.Allow,
-		Time: now, First: d.since, Last: now, Count: uint64(len(d.names)), cause: "names under " + domain}
+	a := Alert{
+		Kind:     DNSTunnel,
+		Severity: High,
+		Server:   Party{Service: "dns", Name: domain},
+		Verdict:  policy.Allow,
+		Time:     now,
+		First:    d.since,
+		Last:     now,
+		Count:    uint64(len(d.names)),
+		cause:    "names under " + domain,
+	}
 	a.Client = workloadParty(w)
 	a.Reason = fmt.Sprintf("%s queried %d names under %s, which can carry %.1f KiB to that domain's name server; the last was %s",
 		a.Client.name(), len(d.names), domain, leaked/1024, name)
-	a.Advice = "find out what runs in " + a.Client.name() + "; if these queries are expected, list the domain under alerts.dnsTunnel.ignore in the daemon's configuration"
+	a.Advice = "find out what runs in " + a.Client.name() + "; if these queries are expected, " +
+		"list the domain under alerts.dnsTunnel.ignore in the daemon's configuration"
 	return &a
 }
 
+// domain returns the current record of a domain. At the limit, a new one replaces the record with the fewest characters.
 func (q *Questions) domain(domain string, now time.Time) *domainNames {
 	d := q.domains[domain]
 	if d != nil && now.Sub(d.since) < tunnelSpan {

@@ -47,49 +47,66 @@ func (s *alertmanagerSink) Deliver(ctx context.Context, m *Message) error {
 
 func (s *alertmanagerSink) Refresh(ctx context.Context, all []alert.Alert) error {
 	now := time.Now()
-	next := map[string]*firing{}
-	ended := map[string]*firing{}
-	known, became := map[string]bool{}, map[model.LabelValue]bool{} // the label sets and IDs of the current alerts; an alert keeps its ID if its labels change
-	for i := range all {
-		labels := alertOf(&all[i], now).Labels
-		known[labels.String()] = true
-		became[labels["id"]] = true
-	}
-	for key, f := range s.firing { // renew or resolve each firing alert; the next loop may override the result
-		f.EndsAt = now.Add(firesFor)
-		if next[key] = f; !f.until.After(now) || !known[key] && became[f.Labels["id"]] {
-			f.EndsAt = now
-			ended[key] = f
-			delete(next, key)
-		}
-	}
+	next, ended := s.renewOrResolve(all, now)
 	for i := range all {
 		a := &all[i]
 		f := &firing{Alert: alertOf(a, now)}
 		key := f.Labels.String()
-		was := s.firing[key]
+		previous := s.firing[key]
 		switch {
-		case a.Details != nil && (!a.Details.Acked.IsZero() || a.Details.Muted.After(now)): // acknowledged or muted
-			if was != nil {
-				was.EndsAt = now
-				ended[key] = was
+		case silenced(a, now):
+			if previous != nil {
+				previous.EndsAt = now
+				ended[key] = previous
 				delete(next, key)
 			}
 		case now.Sub(a.Last) < activeFor:
-			if was != nil {
-				f.until = was.until
+			if previous != nil {
+				f.until = previous.until
 			}
 			next[key] = f
 			delete(ended, key)
 		}
 	}
-	for part := range slices.Chunk(slices.AppendSeq(slices.Collect(maps.Values(ended)), maps.Values(next)), maxPost) {
+	updates := slices.Collect(maps.Values(ended))
+	updates = slices.AppendSeq(updates, maps.Values(next))
+	for part := range slices.Chunk(updates, maxPost) {
 		if err := s.send(ctx, part); err != nil {
 			return err // the next Refresh sends everything again
 		}
 	}
 	s.firing = next
 	return nil
+}
+
+// renewOrResolve divides the firing alerts into those that continue and those that have expired or changed their labels.
+func (s *alertmanagerSink) renewOrResolve(all []alert.Alert, now time.Time) (renewed, resolved map[string]*firing) {
+	labelSets := map[string]bool{}
+	ids := map[model.LabelValue]bool{} // an alert keeps its ID if its labels change
+	for i := range all {
+		labels := alertOf(&all[i], now).Labels
+		labelSets[labels.String()] = true
+		ids[labels["id"]] = true
+	}
+	renewed = map[string]*firing{}
+	resolved = map[string]*firing{}
+	for key, f := range s.firing {
+		relabelled := !labelSets[key] && ids[f.Labels["id"]]
+		if relabelled || !f.until.After(now) {
+			f.EndsAt = now
+			resolved[key] = f
+		} else {
+			f.EndsAt = now.Add(firesFor)
+			renewed[key] = f
+		}
+	}
+	return renewed, resolved
+}
+
+// silenced reports whether an alert is acknowledged or muted.
+func silenced(a *alert.Alert, now time.Time) bool {
+	d := a.Details
+	return d != nil && (!d.Acked.IsZero() || d.Muted.After(now))
 }
 
 func (s *alertmanagerSink) send(ctx context.Context, list []*firing) error {
@@ -102,7 +119,12 @@ func (s *alertmanagerSink) send(ctx context.Context, list []*firing) error {
 }
 
 // levels maps severities to the values that Alertmanager routes customarily match.
-var levels = map[alert.Severity]string{alert.Low: "info", alert.Medium: "warning", alert.High: "warning", alert.Critical: "critical"}
+var levels = map[alert.Severity]string{
+	alert.Low:      "info",
+	alert.Medium:   "warning",
+	alert.High:     "warning",
+	alert.Critical: "critical",
+}
 
 // namespaceOf returns the namespace of the client, or else of the server.
 func namespaceOf(a *alert.Alert) string {
@@ -121,16 +143,27 @@ func alertOf(a *alert.Alert, now time.Time) model.Alert {
 	for _, word := range strings.Split(string(a.Kind), "-") {
 		name += strings.ToUpper(word[:1]) + word[1:]
 	}
-	labels := model.LabelSet{"alertname": model.LabelValue("Bulkhead" + name), "severity": model.LabelValue(a.Severity), "id": model.LabelValue(a.ID)}
-	for label, value := range map[model.LabelName]string{
-		"service": a.Client.Service, "technique": a.Technique, "namespace": namespaceOf(a), "level": levels[a.Severity],
-	} {
+	labels := model.LabelSet{
+		"alertname": model.LabelValue("Bulkhead" + name),
+		"severity":  model.LabelValue(a.Severity),
+		"id":        model.LabelValue(a.ID),
+	}
+	optional := map[model.LabelName]string{
+		"service":   a.Client.Service,
+		"technique": a.Technique,
+		"namespace": namespaceOf(a),
+		"level":     levels[a.Severity],
+	}
+	for label, value := range optional {
 		if value != "" {
 			labels[label] = model.LabelValue(strings.ToValidUTF8(value, "�"))
 		}
 	}
-	notes := model.LabelSet{"summary": model.LabelValue(strings.ToValidUTF8(a.Reason, "�")), "node": model.LabelValue(a.Node),
-		"runbook_url": "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/alerts.md#kinds"}
+	notes := model.LabelSet{
+		"summary":     model.LabelValue(strings.ToValidUTF8(a.Reason, "�")),
+		"node":        model.LabelValue(a.Node),
+		"runbook_url": "https://github.com/bulkhead-firewall/bulkhead/blob/main/docs/reference/alerts.md#kinds",
+	}
 	if a.Advice != "" {
 		notes["description"] = model.LabelValue(strings.ToValidUTF8(a.Advice, "�"))
 	}

@@ -50,6 +50,7 @@ func (m *Message) title() string { return cmp.Or(m.Title, string(m.Kind)) }
 var slackEscaper = strings.NewReplacer("&", "&amp;", "<", "&lt;", ">", "&gt;")
 
 func (m *Message) slackText() string {
-	return slackEscaper.Replace(fmt.Sprintf("[%s] %s\n%s\nAlert %s (%s) on node %s",
-		m.Severity, m.title(), strings.TrimSpace(m.Reason+"\n"+m.Advice), m.Alert.ID, m.Kind, m.Node))
+	body := strings.TrimSpace(m.Reason + "\n" + m.Advice)
+	text := fmt.Sprintf("[%s] %s\n%s\nAlert %s (%s) on node %s", m.Severity, m.title(), body, m.Alert.ID, m.Kind, m.Node)
+	return slackEscaper.Replace(text)
 }

@@ -61,7 +61,7 @@ func (p *poster) target() (string, error) {
 			return "", err
 		}
 		to = string(bytes.TrimSpace(text))
-		if u, err := url.Parse(to); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Hostname() == "" {
+		if !isHTTPURL(to) {
 			return "", fmt.Errorf("%s: want one URL that begins with http:// or https://", file.Path)
 		}
 	}
@@ -71,18 +71,39 @@ func (p *poster) target() (string, error) {
 	return to, nil
 }
 
+func isHTTPURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Hostname() == "" {
+		return false
+	}
+	return u.Scheme == "http" || u.Scheme == "https"
+}
+
+// httpClient returns a client that does not follow redirects, because they may change the request, and send it to a URL
+// that was not configured.
+func (c *Config) httpClient() (*http.Client, error) {
+	tlsConfig, err := c.tls()
+	if err != nil {
+		return nil, err
+	}
+	transport := http.DefaultTransport.(*http.Transport).Clone()
+	transport.TLSClientConfig = tlsConfig
+	return &http.Client{
+		Transport:     transport,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}, nil
+}
+
 // post sends a request and returns the body of the response.
 func (p *poster) post(ctx context.Context, contentType string, body []byte, header http.Header) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
 	defer cancel()
 	if p.client == nil {
-		transport := http.DefaultTransport.(*http.Transport).Clone()
-		var err error
-		if transport.TLSClientConfig, err = p.cfg.tls(); err != nil {
+		client, err := p.cfg.httpClient()
+		if err != nil {
 			return nil, err
 		}
-		// Do not follow redirects: they may change the request, and send it to a URL that was not configured.
-		p.client = &http.Client{Transport: transport, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+		p.client = client
 	}
 	to, err := p.target()
 	if err != nil {

@@ -110,13 +110,32 @@ type ocsfRemediation struct {
 
 func (m *Message) ocsf() *ocsfFinding {
 	out := &ocsfFinding{
-		ActivityID: ocsfCreate, CategoryUID: ocsfFindings, ClassUID: ocsfDetection, TypeUID: ocsfDetection*100 + ocsfCreate,
-		SeverityID: ocsfSeverities[m.Severity], StatusID: ocsfNew, ActionID: ocsfAllowed, DispositionID: ocsfAllowed,
-		Time: m.Time.UnixMilli(), StartTime: m.First.UnixMilli(), EndTime: m.Last.UnixMilli(), Count: m.Count, Message: m.Reason,
-		Metadata: ocsfMetadata{Version: ocsfVersion, UID: m.ID, Profiles: []string{"security_control"},
-			Product: ocsfProduct{"Bulkhead", "Bulkhead", m.Version}},
-		FindingInfo: ocsfInfo{UID: m.Alert.ID + "/" + string(m.Kind), Title: m.title(), Types: []string{string(m.Kind)},
-			FirstSeen: m.First.UnixMilli(), LastSeen: m.Last.UnixMilli()},
+		ActivityID:    ocsfCreate,
+		CategoryUID:   ocsfFindings,
+		ClassUID:      ocsfDetection,
+		TypeUID:       ocsfDetection*100 + ocsfCreate,
+		SeverityID:    ocsfSeverities[m.Severity],
+		StatusID:      ocsfNew,
+		ActionID:      ocsfAllowed,
+		DispositionID: ocsfAllowed,
+		Time:          m.Time.UnixMilli(),
+		StartTime:     m.First.UnixMilli(),
+		EndTime:       m.Last.UnixMilli(),
+		Count:         m.Count,
+		Message:       m.Reason,
+		Metadata: ocsfMetadata{
+			Version:  ocsfVersion,
+			UID:      m.ID,
+			Profiles: []string{"security_control"},
+			Product:  ocsfProduct{"Bulkhead", "Bulkhead", m.Version},
+		},
+		FindingInfo: ocsfInfo{
+			UID:       m.Alert.ID + "/" + string(m.Kind),
+			Title:     m.title(),
+			Types:     []string{string(m.Kind)},
+			FirstSeen: m.First.UnixMilli(),
+			LastSeen:  m.Last.UnixMilli(),
+		},
 		Evidences: m.evidences(),
 	}
 	if m.Verdict == policy.Deny {

@@ -18,8 +18,10 @@ import (
 type otlpSink struct{ poster }
 
 var otlpSeverities = map[alert.Severity]logs.SeverityNumber{
-	alert.Low: logs.SeverityNumber_SEVERITY_NUMBER_INFO, alert.Medium: logs.SeverityNumber_SEVERITY_NUMBER_WARN,
-	alert.High: logs.SeverityNumber_SEVERITY_NUMBER_ERROR, alert.Critical: logs.SeverityNumber_SEVERITY_NUMBER_FATAL,
+	alert.Low:      logs.SeverityNumber_SEVERITY_NUMBER_INFO,
+	alert.Medium:   logs.SeverityNumber_SEVERITY_NUMBER_WARN,
+	alert.High:     logs.SeverityNumber_SEVERITY_NUMBER_ERROR,
+	alert.Critical: logs.SeverityNumber_SEVERITY_NUMBER_FATAL,
 }
 
 func (s *otlpSink) Deliver(ctx context.Context, m *Message) error {
@@ -41,22 +43,39 @@ func (s *otlpSink) Deliver(ctx context.Context, m *Message) error {
 // otlp converts an alert to a log record. Attribute names follow the OpenTelemetry semantic conventions where possible.
 func (m *Message) otlp() *collector.ExportLogsServiceRequest {
 	record := &logs.LogRecord{
-		TimeUnixNano: uint64(m.Last.UnixNano()), ObservedTimeUnixNano: uint64(m.Time.UnixNano()),
-		SeverityNumber: otlpSeverities[m.Severity], SeverityText: string(m.Severity),
-		EventName: "bulkhead.alert", Body: text(m.Reason),
-		Attributes: attributes("log.record.uid", m.ID, "bulkhead.alert.id", m.Alert.ID, "bulkhead.alert.kind", string(m.Kind),
-			"bulkhead.alert.verdict", m.Verdict.String(), "bulkhead.alert.advice", m.Advice, "bulkhead.alert.breaks", m.Breaks,
-			"bulkhead.client.service", m.Client.Service, "bulkhead.client.workload", m.Client.Workload, "source.address", address(&m.Client),
-			"bulkhead.server.service", m.Server.Service, "bulkhead.server.workload", m.Server.Workload, "destination.address", address(&m.Server),
-			"network.transport", transport(&m.Alert), "threat.technique.id", m.Technique),
+		TimeUnixNano:         uint64(m.Last.UnixNano()),
+		ObservedTimeUnixNano: uint64(m.Time.UnixNano()),
+		SeverityNumber:       otlpSeverities[m.Severity],
+		SeverityText:         string(m.Severity),
+		EventName:            "bulkhead.alert",
+		Body:                 text(m.Reason),
+		Attributes: attributes(
+			"log.record.uid", m.ID,
+			"bulkhead.alert.id", m.Alert.ID,
+			"bulkhead.alert.kind", string(m.Kind),
+			"bulkhead.alert.verdict", m.Verdict.String(),
+			"bulkhead.alert.advice", m.Advice,
+			"bulkhead.alert.breaks", m.Breaks,
+			"bulkhead.client.service", m.Client.Service,
+			"bulkhead.client.workload", m.Client.Workload,
+			"source.address", address(&m.Client),
+			"bulkhead.server.service", m.Server.Service,
+			"bulkhead.server.workload", m.Server.Workload,
+			"destination.address", address(&m.Server),
+			"network.transport", transport(&m.Alert),
+			"threat.technique.id", m.Technique,
+		),
 	}
 	record.Attributes = append(record.Attributes, number("bulkhead.alert.count", int64(m.Count)))
 	if m.Port != 0 {
 		record.Attributes = append(record.Attributes, number("destination.port", int64(m.Port)))
 	}
 	return &collector.ExportLogsServiceRequest{ResourceLogs: []*logs.ResourceLogs{{
-		Resource:  &resource.Resource{Attributes: attributes("service.name", "bulkheadd", "service.version", m.Version, "host.name", m.Node)},
-		ScopeLogs: []*logs.ScopeLogs{{Scope: &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/alert"}, LogRecords: []*logs.LogRecord{record}}},
+		Resource: &resource.Resource{Attributes: attributes("service.name", "bulkheadd", "service.version", m.Version, "host.name", m.Node)},
+		ScopeLogs: []*logs.ScopeLogs{{
+			Scope:      &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/alert"},
+			LogRecords: []*logs.LogRecord{record},
+		}},
 	}}}
 }
 

@@ -71,11 +71,23 @@ type Config struct {
 
 // schemes lists the URL schemes that each kind of sink supports.
 var schemes = map[string][]string{
-	Syslog: {"unix", "udp", "tcp", "tls"}, Webhook: {"http", "https"}, Alertmanager: {"http", "https"}, OTLP: {"http", "https"},
+	Syslog:       {"unix", "udp", "tcp", "tls"},
+	Webhook:      {"http", "https"},
+	Alertmanager: {"http", "https"},
+	OTLP:         {"http", "https"},
 }
 
 // Check calls bad for each invalid value, with its configuration key.
 func (c *Config) Check(bad func(key, format string, args ...any)) {
+	c.checkURL(bad)
+	c.checkEncoding(bad)
+	if !slices.Contains(alert.Severities, c.Severity) {
+		bad("severity", "%q: want low, medium, high or critical", c.Severity)
+	}
+	c.checkFiles(bad)
+}
+
+func (c *Config) checkURL(bad func(key, format string, args ...any)) {
 	u, err := url.Parse(c.URL)
 	switch {
 	case err != nil:
@@ -86,25 +98,31 @@ func (c *Config) Check(bad func(key, format string, args ...any)) {
 		}
 	case !slices.Contains(schemes[c.Kind], u.Scheme):
 		bad(c.Kind, "want a URL that begins with %s://", strings.Join(schemes[c.Kind], "://, "))
-	case u.Scheme == "unix" && (u.Host != "" || !filepath.IsAbs(u.Path)):
-		bad(c.Kind, "want unix:// and an absolute path, such as unix:///dev/log")
-	case u.Scheme != "unix" && u.Hostname() == "":
+	case u.Scheme == "unix":
+		if u.Host != "" || !filepath.IsAbs(u.Path) {
+			bad(c.Kind, "want unix:// and an absolute path, such as unix:///dev/log")
+		}
+	case u.Hostname() == "":
 		bad(c.Kind, "no host")
-	case c.Kind == Syslog && u.Scheme != "unix" && (u.Port() == "" || u.Path != ""):
+	case c.Kind == Syslog && (u.Port() == "" || u.Path != ""):
 		bad(c.Kind, "want %s://host:port", u.Scheme)
 	}
-	c.checkEncoding(bad)
-	if !slices.Contains(alert.Severities, c.Severity) {
-		bad("severity", "%q: want low, medium, high or critical", c.Severity)
-	}
-	for _, f := range []struct {
+}
+
+func (c *Config) checkFiles(bad func(key, format string, args ...any)) {
+	httpKinds := []string{Webhook, Alertmanager, OTLP}
+	files := []struct {
 		key, path string
-		kinds     []string
+		kinds     []string // the kinds of sinks that use the file
 	}{
-		{"secretFile", c.SecretFile, []string{Webhook}}, {"tokenFile", c.TokenFile, []string{Webhook, Alertmanager, OTLP}},
-		{"headersFile", c.HeadersFile, []string{Webhook, Alertmanager, OTLP}},
-		{"caFile", c.CAFile, Kinds}, {"certFile", c.CertFile, Kinds}, {"keyFile", c.KeyFile, Kinds},
-	} {
+		{"secretFile", c.SecretFile, []string{Webhook}},
+		{"tokenFile", c.TokenFile, httpKinds},
+		{"headersFile", c.HeadersFile, httpKinds},
+		{"caFile", c.CAFile, Kinds},
+		{"certFile", c.CertFile, Kinds},
+		{"keyFile", c.KeyFile, Kinds},
+	}
+	for _, f := range files {
 		switch {
 		case f.path == "":
 		case !slices.Contains(f.kinds, c.Kind):
@@ -122,7 +140,7 @@ func (c *Config) checkEncoding(bad func(key, format string, args ...any)) {
 	switch {
 	case !slices.Contains(Formats, c.Format):
 		bad("format", "%q: want %s", c.Format, strings.Join(Formats, ", "))
-	case c.Format != FormatAlert && c.Kind != Webhook && (c.Kind != Syslog || c.Format == FormatSlack):
+	case !c.supportsFormat():
 		bad("format", "not supported for %s", c.Kind)
 	}
 	switch {
@@ -132,6 +150,16 @@ func (c *Config) checkEncoding(bad func(key, format string, args ...any)) {
 	case !strings.HasPrefix(c.URL, "tcp:") && !strings.HasPrefix(c.URL, "tls:"):
 		bad("framing", "supported only for syslog over tcp:// and tls://")
 	}
+}
+
+func (c *Config) supportsFormat() bool {
+	switch c.Kind {
+	case Webhook:
+		return true
+	case Syslog:
+		return c.Format != FormatSlack
+	}
+	return c.Format == FormatAlert
 }
 
 // Host returns the host or path of the sink's URL, without the parts that may be secret.

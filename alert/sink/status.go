@@ -32,8 +32,11 @@ func checkStatus(r *http.Response, body []byte) error {
 	if r.StatusCode/100 == 2 {
 		return nil
 	}
-	err := &StatusError{Code: r.StatusCode, RetryAfter: retryAfter(r.Header.Get("Retry-After"), time.Now()),
-		text: quote.Text(r.Status) + ": " + quote.Text(string(body[:min(len(body), maxQuoted)]))}
+	err := &StatusError{
+		Code:       r.StatusCode,
+		RetryAfter: retryAfter(r.Header.Get("Retry-After"), time.Now()),
+		text:       quote.Text(r.Status) + ": " + quote.Text(string(body[:min(len(body), maxQuoted)])),
+	}
 	switch r.StatusCode {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		return fmt.Errorf("%w: %w", ErrRejected, err)

@@ -121,19 +121,19 @@ func (c *syslogConn) send(ctx context.Context, line string) error {
 	tick := time.NewTicker(ackEvery)
 	defer tick.Stop()
 	for {
-		waits, err := c.unacknowledged()
-		if err != nil || waits == 0 {
+		pending, err := c.unacknowledged()
+		if err != nil || pending == 0 {
 			return err
 		}
 		select {
 		case <-tick.C:
 		case <-c.gone:
-			if waits, err := c.unacknowledged(); err != nil || waits > 0 {
+			if pending, err := c.unacknowledged(); err != nil || pending > 0 {
 				return errHungUp
 			}
 			return nil
 		case <-ctx.Done():
-			return fmt.Errorf("%d bytes are not acknowledged: %w", waits, ctx.Err())
+			return fmt.Errorf("%d bytes are not acknowledged: %w", pending, ctx.Err())
 		}
 	}
 }
@@ -146,7 +146,8 @@ func (c *syslogConn) writeFrame(ctx context.Context, line string) error {
 	if !c.newline {
 		frame = fmt.Sprintf("%d %s", len(line), line)
 	}
-	if last := len(frame) - 1; !c.accepted {
+	if !c.accepted {
+		last := len(frame) - 1
 		if _, err := io.WriteString(c.Conn, frame[:last]); err != nil {
 			return err
 		}
@@ -177,8 +178,11 @@ func (c *syslogConn) refused() error {
 
 // unacknowledged returns the number of bytes that the receiving host has not acknowledged.
 func (c *syslogConn) unacknowledged() (n int, err error) {
-	if control := c.tcp.Control(func(fd uintptr) { n, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ) }); control != nil {
-		return 0, control
+	controlErr := c.tcp.Control(func(fd uintptr) {
+		n, err = unix.IoctlGetInt(int(fd), unix.SIOCOUTQ)
+	})
+	if controlErr != nil {
+		return 0, controlErr
 	}
 	return n, err
 }

@@ -20,7 +20,8 @@ func (w *webhookSink) Deliver(ctx context.Context, m *Message) error {
 		return fmt.Errorf("%w: %w", ErrRejected, err)
 	}
 	header := http.Header{}
-	id, now := strings.ReplaceAll(m.ID, ".", "_"), time.Now() // dots separate the signed fields
+	id := strings.ReplaceAll(m.ID, ".", "_") // dots separate the signed fields
+	now := time.Now()
 	header.Set(standardwebhooks.HeaderWebhookID, id)
 	header.Set(standardwebhooks.HeaderWebhookTimestamp, fmt.Sprint(now.Unix()))
 	if w.cfg.SecretFile != "" {
@@ -41,11 +42,13 @@ func (w *webhookSink) sign(id string, now time.Time, body []byte) (string, error
 		return "", err
 	}
 	var signatures []string
-	for text := range strings.SplitSeq(strings.TrimSpace(strings.ReplaceAll(string(secret), "\r", "")), "\n\n") {
+	keys := strings.TrimSpace(strings.ReplaceAll(string(secret), "\r", ""))
+	for text := range strings.SplitSeq(keys, "\n\n") {
 		text = strings.TrimSpace(text)
 		key, err := standardwebhooks.NewWebhook(text)
 		if err != nil || text == "" {
-			return "", fmt.Errorf("%s: want keys in base64, separated by one empty line; create one with: openssl rand -base64 32", w.cfg.SecretFile)
+			return "", fmt.Errorf("%s: want keys in base64, separated by one empty line; create one with: openssl rand -base64 32",
+				w.cfg.SecretFile)
 		}
 		signature, err := key.Sign(id, now, body)
 		if err != nil {
