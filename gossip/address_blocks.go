@@ -39,7 +39,8 @@ func DecodeBlocks(value []byte) ([]netip.Prefix, error) {
 	var out []netip.Prefix
 	for _, t := range text {
 		p, err := netip.ParsePrefix(t)
-		if err != nil || p != p.Masked() || p.Addr().Is4In6() || p.String() != t {
+		canonical := p == p.Masked() && !p.Addr().Is4In6() && p.String() == t
+		if err != nil || !canonical {
 			return nil, fmt.Errorf("pod range %.60q: %w", t, errMalformed)
 		}
 		out = append(out, p)

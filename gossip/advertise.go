@@ -10,7 +10,10 @@ import (
 )
 
 // These documentation addresses (RFC 5737, RFC 3849) are used only to look up the default routes.
-var routeProbe4, routeProbe6 = netip.MustParseAddrPort("192.0.2.1:9"), netip.MustParseAddrPort("[2001:db8::1]:9")
+var (
+	routeProbe4 = netip.MustParseAddrPort("192.0.2.1:9")
+	routeProbe6 = netip.MustParseAddrPort("[2001:db8::1]:9")
+)
 
 // hasOnlyIPv6 reports whether the node is configured to listen on all IPv4 addresses but has only IPv6.
 func hasOnlyIPv6(bind netip.Addr) bool {

@@ -80,7 +80,9 @@ func (a *alarms) allow(node string, kind AlarmKind, now time.Time) (more int, al
 		r.more++
 		return 0, false
 	}
-	more, r.more, r.at = r.more, 0, now
+	more = r.more
+	r.more = 0
+	r.at = now
 	return more, true
 }
 
@@ -95,13 +97,13 @@ func (g *Cluster) refuse(from string, err error) {
 	g.alarm(from, kind, err.Error())
 }
 
-func (g *Cluster) alarm(node string, kind AlarmKind, what string) {
+func (g *Cluster) alarm(node string, kind AlarmKind, reason string) {
 	more, allow := g.alarms.allow(node, kind, g.config.Now())
 	if !allow {
 		return
 	}
-	g.log.Warn("a member of the cluster was refused", "node", node, "reason", kind, "err", what, "count", more+1)
+	g.log.Warn("a member of the cluster was refused", "node", node, "reason", kind, "err", reason, "count", more+1)
 	if g.config.Alarm != nil {
-		g.config.Alarm(Alarm{Node: node, Kind: kind, What: what, More: more})
+		g.config.Alarm(Alarm{Node: node, Kind: kind, What: reason, More: more})
 	}
 }

@@ -45,9 +45,9 @@ func (s *State) vector(isResponse bool) *vector {
 
 func (s *State) onVector(v *vector) ([][]byte, error) {
 	var h heads
-	for id, b := range s.states {
+	for id, ns := range s.states {
 		if i := partOfOwner(id.owner); v.NodeStates[i] != s.stateParts[i] {
-			h.NodeStates = append(h.NodeStates, headOf(&b.head))
+			h.NodeStates = append(h.NodeStates, headOf(&ns.head))
 		}
 	}
 	for id, r := range s.replicated.records {
@@ -67,41 +67,55 @@ func (s *State) onVector(v *vector) ([][]byte, error) {
 
 // onWant responds with the requested records, in batches, and with the buckets of node states that differ.
 func (s *State) onWant(w *want) ([][]byte, error) {
-	var out [][]byte
-	for _, x := range w.NodeStates {
-		b := s.states[stateID{x.Owner, x.Kind}]
-		if b == nil || !x.Have.Before(b.head.Version) {
-			continue
+	return append(s.wantedContents(w.NodeStates), s.wantedRecords(w.Keys)...), nil
+}
+
+// wantedContents returns a message for each node state of which this node has a newer version.
+func (s *State) wantedContents(requests []wantState) (messages [][]byte) {
+	for _, request := range requests {
+		ns := s.states[stateID{request.Owner, request.Kind}]
+		if ns != nil && request.Have.Before(ns.head.Version) {
+			contents := ns.contents(ns.differingBuckets(request.Hashes))
+			messages = append(messages, encode(msgContents, contents))
 		}
-		differ := allBuckets
-		if len(x.Hashes) == buckets {
-			differ = 0
-			for i, h := range b.shortHashes() {
-				if h != x.Hashes[i] {
-					differ.add(i)
-				}
-			}
-		}
-		out = append(out, encode(msgContents, b.contents(differ)))
 	}
+	return messages
+}
+
+// differingBuckets returns the buckets that differ from another node's short hashes, or all if it sent none.
+func (ns *NodeState) differingBuckets(theirs []uint64) (differ bucketSet) {
+	if len(theirs) != buckets {
+		return allBuckets
+	}
+	for i, h := range ns.shortHashes() {
+		if h != theirs[i] {
+			differ.add(i)
+		}
+	}
+	return differ
+}
+
+// wantedRecords returns the existing records in messages of about maxBatchBytes.
+func (s *State) wantedRecords(ids []ID) (messages [][]byte) {
 	var batch records
 	size := 0
-	for _, id := range w.Keys {
-		r, had := s.replicated.records[id]
-		if !had {
+	for _, id := range ids {
+		r, exists := s.replicated.records[id]
+		if !exists {
 			continue
 		}
-		if size += len(r.Value) + len(r.Key); size > maxBatchBytes && len(batch.List) > 0 {
-			out = append(out, encode(msgRecords, &batch))
+		size += len(r.Value) + len(r.Key)
+		if size > maxBatchBytes && len(batch.List) > 0 {
+			messages = append(messages, encode(msgRecords, &batch))
 			batch = records{}
 			size = len(r.Value)
 		}
 		batch.List = append(batch.List, r)
 	}
 	if len(batch.List) > 0 {
-		out = append(out, encode(msgRecords, &batch))
+		messages = append(messages, encode(msgRecords, &batch))
 	}
-	return out, nil
+	return messages
 }
 
 // Request returns a message to which another node's [State.Receive] responds with the parts of a node state that

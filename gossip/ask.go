@@ -39,15 +39,15 @@ func failure(id uint64, code errorCode, text string) *response {
 }
 
 // code returns the reason of a response with an error.
-func (a *response) code() errorCode {
-	if len(a.Body) == 0 {
-		return legacyCode(a.Error)
+func (resp *response) code() errorCode {
+	if len(resp.Body) == 0 {
+		return legacyCode(resp.Error)
 	}
-	return errorCode(a.Body[0])
+	return errorCode(resp.Body[0])
 }
 
-func (q *request) check() error  { return checkText("question", q.What, maxName) }
-func (a *response) check() error { return nil }
+func (req *request) check() error   { return checkText("question", req.What, maxName) }
+func (resp *response) check() error { return nil }
 
 // ErrUnreachable reports that a node is not a member or cannot be reached.
 var ErrUnreachable = rpc.ErrUnreachable
@@ -57,7 +57,7 @@ var ErrUnknownQuestion = rpc.ErrUnknownMethod
 
 // Ask sends a request to another node and waits for the response until ctx ends. The error wraps [ErrUnreachable],
 // [ErrUnknownQuestion] or the error of ctx, or has the text of the handler's error.
-func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]byte, error) {
+func (g *Cluster) Ask(ctx context.Context, node, method string, body []byte) ([]byte, error) {
 	to := g.member(node)
 	list := g.list.Load()
 	if to == nil || list == nil {
@@ -76,7 +76,8 @@ func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]by
 	failed := make(chan error, 1)
 	if ctx.Err() == nil {
 		go func() { // SendReliable takes no context; it ends with memberlist's TCP timeout
-			if err := list.SendReliable(to, g.frame(encode(msgRequest, &request{ID: id, What: what, Body: body}))); err != nil {
+			message := encode(msgRequest, &request{ID: id, What: method, Body: body})
+			if err := list.SendReliable(to, g.frame(message)); err != nil {
 				failed <- err
 			}
 		}()
@@ -84,16 +85,16 @@ func (g *Cluster) Ask(ctx context.Context, node, what string, body []byte) ([]by
 	select {
 	case err := <-failed:
 		return nil, fmt.Errorf("gossip: ask node %q: %w: %w", node, ErrUnreachable, err)
-	case a := <-responses:
-		if a.Error != "" && a.code() == codeUnknownQuestion {
-			return nil, fmt.Errorf("gossip: node %q answers: %w: %q", node, ErrUnknownQuestion, what)
+	case resp := <-responses:
+		if resp.Error != "" && resp.code() == codeUnknownQuestion {
+			return nil, fmt.Errorf("gossip: node %q answers: %w: %q", node, ErrUnknownQuestion, method)
 		}
-		if a.Error != "" {
-			return nil, fmt.Errorf("gossip: node %q answers: %s", node, a.Error)
+		if resp.Error != "" {
+			return nil, fmt.Errorf("gossip: node %q answers: %s", node, resp.Error)
 		}
-		return a.Body, nil
+		return resp.Body, nil
 	case <-ctx.Done():
-		return nil, fmt.Errorf("gossip: ask node %q for %s: %w", node, what, ctx.Err())
+		return nil, fmt.Errorf("gossip: ask node %q for %s: %w", node, method, ctx.Err())
 	}
 }
 
@@ -102,47 +103,48 @@ const maxConcurrentRequests = 64
 
 // onRequest serves a request in a new goroutine.
 func (g *Cluster) onRequest(ctx context.Context, f frame) error {
-	q, err := decode[request](f.message)
+	req, err := decode[request](f.message)
 	if err != nil {
 		return fmt.Errorf("gossip: from node %q: %w", f.from, err)
 	}
 	select {
 	case g.requestSlots <- struct{}{}:
 	default:
-		g.reply(f.from, encode(msgResponse, failure(q.ID, codeFailed, "busy: too many questions at a time")))
+		busy := failure(req.ID, codeFailed, "busy: too many questions at a time")
+		g.reply(f.from, encode(msgResponse, busy))
 		return nil
 	}
 	g.run(ctx, func(ctx context.Context) {
 		defer func() { <-g.requestSlots }()
-		g.reply(f.from, encode(msgResponse, g.respond(ctx, f.from, q)))
+		g.reply(f.from, encode(msgResponse, g.respond(ctx, f.from, req)))
 	})
 	return nil
 }
 
 // respond calls the handler of a request.
-func (g *Cluster) respond(ctx context.Context, from string, q *request) *response {
-	handle := g.handlers[q.What]
+func (g *Cluster) respond(ctx context.Context, from string, req *request) *response {
+	handle := g.handlers[req.What]
 	if handle == nil {
-		return failure(q.ID, codeUnknownQuestion, fmt.Sprintf("%v: %q", ErrUnknownQuestion, q.What))
+		return failure(req.ID, codeUnknownQuestion, fmt.Sprintf("%v: %q", ErrUnknownQuestion, req.What))
 	}
-	body, err := handle(ctx, from, q.Body)
+	body, err := handle(ctx, from, req.Body)
 	if err != nil {
-		return failure(q.ID, codeFailed, err.Error())
+		return failure(req.ID, codeFailed, err.Error())
 	}
-	return &response{ID: q.ID, Body: body}
+	return &response{ID: req.ID, Body: body}
 }
 
 func (g *Cluster) onResponse(f frame) error {
-	a, err := decode[response](f.message)
+	resp, err := decode[response](f.message)
 	if err != nil {
 		return fmt.Errorf("gossip: from node %q: %w", f.from, err)
 	}
 	g.mu.Lock()
-	responses := g.waiting[a.ID]
-	delete(g.waiting, a.ID)
+	responses := g.waiting[resp.ID]
+	delete(g.waiting, resp.ID)
 	g.mu.Unlock()
 	if responses != nil {
-		responses <- a
+		responses <- resp
 	}
 	return nil
 }

@@ -96,8 +96,16 @@ type Dispute struct {
 
 // NewClaims returns empty claims for the node named self.
 func NewClaims(self string) *Claims {
-	return &Claims{self: self, claimants: map[string]*claimant{}, byAddr: map[netip.Addr]*claim{}, more: map[netip.Addr][]*claim{},
-		blocks: map[netip.Prefix][]*block{}, lengths: map[prefixLength]int{}, stale: map[Ref]struct{}{}, disputed: map[Ref]Dispute{}}
+	return &Claims{
+		self:      self,
+		claimants: map[string]*claimant{},
+		byAddr:    map[netip.Addr]*claim{},
+		more:      map[netip.Addr][]*claim{},
+		blocks:    map[netip.Prefix][]*block{},
+		lengths:   map[prefixLength]int{},
+		stale:     map[Ref]struct{}{},
+		disputed:  map[Ref]Dispute{},
+	}
 }
 
 func (c *Claims) claimant(node string) *claimant {
@@ -123,42 +131,42 @@ func (c *Claims) Set(node, key string, addrs []netip.Addr, identity string) erro
 	if len(addrs) == 0 {
 		return nil
 	}
-	x := &claim{Ref: Ref{node, key}, identity: unique.Make(identity), addrs: slices.Clone(addrs)}
+	cl := &claim{Ref: Ref{node, key}, identity: unique.Make(identity), addrs: slices.Clone(addrs)}
 	var err error
 	if n.addrs+len(addrs) > maxClaimed {
 		err = fmt.Errorf("workload %q: node %q claims more than %d addresses: %w", key, node, maxClaimed, errFull)
-		x.addrs = x.addrs[:max(maxClaimed-n.addrs, 0)]
+		cl.addrs = cl.addrs[:max(maxClaimed-n.addrs, 0)]
 	}
-	n.addrs += len(x.addrs)
-	n.claims[key] = x
-	for _, a := range x.addrs {
+	n.addrs += len(cl.addrs)
+	n.claims[key] = cl
+	for _, a := range cl.addrs {
 		if c.byAddr[a] == nil {
-			c.byAddr[a] = x
+			c.byAddr[a] = cl
 		} else {
-			c.more[a] = append(c.more[a], x)
+			c.more[a] = append(c.more[a], cl)
 		}
 		c.touch(a)
 	}
-	c.stale[x.Ref] = struct{}{}
+	c.stale[cl.Ref] = struct{}{}
 	return err
 }
 
-func (c *Claims) drop(n *claimant, x *claim) {
-	delete(n.claims, x.Key)
-	delete(c.disputed, x.Ref)
-	n.addrs -= len(x.addrs)
-	for _, a := range x.addrs {
+func (c *Claims) drop(n *claimant, cl *claim) {
+	delete(n.claims, cl.Key)
+	delete(c.disputed, cl.Ref)
+	n.addrs -= len(cl.addrs)
+	for _, a := range cl.addrs {
 		c.touch(a)
-		rest := slices.DeleteFunc(c.more[a], func(y *claim) bool { return y == x })
-		if c.byAddr[a] == x {
+		others := slices.DeleteFunc(c.more[a], func(other *claim) bool { return other == cl })
+		if c.byAddr[a] == cl {
 			delete(c.byAddr, a)
-			if len(rest) > 0 {
-				c.byAddr[a] = rest[0]
-				rest = rest[1:]
+			if len(others) > 0 {
+				c.byAddr[a] = others[0]
+				others = others[1:]
 			}
 		}
-		if len(rest) > 0 {
-			c.more[a] = rest
+		if len(others) > 0 {
+			c.more[a] = others
 		} else {
 			delete(c.more, a)
 		}
@@ -168,11 +176,11 @@ func (c *Claims) drop(n *claimant, x *claim) {
 // claiming iterates over the claims of an address.
 func (c *Claims) claiming(a netip.Addr) iter.Seq[*claim] {
 	return func(yield func(*claim) bool) {
-		if x := c.byAddr[a]; x == nil || !yield(x) {
+		if cl := c.byAddr[a]; cl == nil || !yield(cl) {
 			return
 		}
-		for _, x := range c.more[a] {
-			if !yield(x) {
+		for _, cl := range c.more[a] {
+			if !yield(cl) {
 				return
 			}
 		}
@@ -181,19 +189,22 @@ func (c *Claims) claiming(a netip.Addr) iter.Seq[*claim] {
 
 // touch marks the claims of an address as stale.
 func (c *Claims) touch(a netip.Addr) {
-	for x := range c.claiming(a) {
-		c.stale[x.Ref] = struct{}{}
+	for cl := range c.claiming(a) {
+		c.stale[cl.Ref] = struct{}{}
 	}
 }
 
 // Alive records whether a node is a live member. Nodes are initially alive.
 func (c *Claims) Alive(node string, alive bool) {
-	if n := c.claimants[node]; n != nil && n.dead == alive {
-		n.dead = !alive
-		for _, x := range n.claims {
-			for _, a := range x.addrs {
-				c.touch(a)
-			}
+	n := c.claimants[node]
+	dead := !alive
+	if n == nil || n.dead == dead {
+		return
+	}
+	n.dead = dead
+	for _, cl := range n.claims {
+		for _, a := range cl.addrs {
+			c.touch(a)
 		}
 	}
 }
@@ -205,8 +216,8 @@ func (c *Claims) Forget(node string) {
 		return
 	}
 	c.SetBlocks(node, nil, time.Time{})
-	for _, x := range slices.Collect(maps.Values(n.claims)) {
-		c.drop(n, x)
+	for _, cl := range slices.Collect(maps.Values(n.claims)) {
+		c.drop(n, cl)
 	}
 	delete(c.claimants, node)
 }
@@ -242,7 +253,8 @@ func (c *Claims) addBlock(b *block) *block {
 	for _, list := range c.blocks {
 		for _, o := range list {
 			if o.node != b.node && o.span.Overlaps(b.span) {
-				o.overlaps, b.overlaps = append(o.overlaps, b), append(b.overlaps, o)
+				o.overlaps = append(o.overlaps, b)
+				b.overlaps = append(b.overlaps, o)
 			}
 		}
 	}
@@ -252,17 +264,18 @@ func (c *Claims) addBlock(b *block) *block {
 }
 
 func (c *Claims) dropBlock(b *block) {
-	not := func(gone *block) func(*block) bool { return func(o *block) bool { return o == gone } }
+	isDropped := func(o *block) bool { return o == b }
 	for _, o := range b.overlaps {
-		o.overlaps = slices.DeleteFunc(o.overlaps, not(b))
+		o.overlaps = slices.DeleteFunc(o.overlaps, isDropped)
 	}
-	if rest := slices.DeleteFunc(c.blocks[b.span], not(b)); len(rest) > 0 {
-		c.blocks[b.span] = rest
-	} else {
+	c.blocks[b.span] = slices.DeleteFunc(c.blocks[b.span], isDropped)
+	if len(c.blocks[b.span]) == 0 {
 		delete(c.blocks, b.span)
 	}
-	if c.lengths[lengthOf(b.span)]--; c.lengths[lengthOf(b.span)] == 0 {
-		delete(c.lengths, lengthOf(b.span))
+	length := lengthOf(b.span)
+	c.lengths[length]--
+	if c.lengths[length] == 0 {
+		delete(c.lengths, length)
 	}
 }
 
@@ -300,50 +313,64 @@ func (c *Claims) Held(r Ref) []netip.Addr {
 
 // grantedAddrs returns the granted addresses of a claim, and the dispute of the first address that is not granted. In the usual
 // case that all are granted, it returns the claim's own slice.
-func (c *Claims) grantedAddrs(x *claim) (out []netip.Addr, first *Dispute) {
-	for i, a := range x.addrs {
-		switch d := c.disputeOf(x, a); {
+func (c *Claims) grantedAddrs(cl *claim) (out []netip.Addr, first *Dispute) {
+	for i, a := range cl.addrs {
+		switch d := c.disputeOf(cl, a); {
 		case d == nil && first != nil:
 			out = append(out, a)
 		case d != nil && first == nil:
 			first = d
-			out = slices.Clone(x.addrs[:i])
+			out = slices.Clone(cl.addrs[:i])
 		}
 	}
 	if first == nil {
-		return x.addrs, nil
+		return cl.addrs, nil
 	}
 	return out, first
 }
 
 // disputeOf returns the reason why an address is not granted, or nil if it is.
-func (c *Claims) disputeOf(x *claim, a netip.Addr) *Dispute {
-	dispute := func(other string, passing bool, format string, args ...any) *Dispute {
-		return &Dispute{Node: x.Node, Key: x.Key, Other: other, Passing: passing, What: a.String() + " " + fmt.Sprintf(format, args...)}
-	}
-	if x.Node == c.self {
+func (c *Claims) disputeOf(cl *claim, a netip.Addr) *Dispute {
+	if cl.Node == c.self {
 		return nil
 	}
-	if foreign, ok := c.checkRanges(x.Node, a); !ok && foreign != nil {
-		return dispute(foreign.node, false, "is in the range %s of node %q", foreign.span, foreign.node)
-	} else if !ok {
-		return dispute("", false, "is in none of the ranges that the node may use")
-	}
-	n := c.claimants[x.Node]
-	for y := range c.claiming(a) {
-		switch {
-		case y.Node == x.Node, y.identity == x.identity && y.Node != c.self:
-		case y.Node == c.self:
-			return dispute(y.Node, true, "is a workload's of this node")
-		case c.claimants[y.Node].dead && !n.dead:
-		default:
-			if _, ok := c.checkRanges(y.Node, a); !ok {
-				continue // the other node's claim is invalid
-			}
-			return dispute(y.Node, true, "is claimed by node %q too, for another workload: it has no owner until one claim is withdrawn", y.Node)
+	if foreign, ok := c.checkRanges(cl.Node, a); !ok {
+		if foreign == nil {
+			return cl.dispute(a, "", "is in none of the ranges that the node may use")
 		}
+		return cl.dispute(a, foreign.node, fmt.Sprintf("is in the range %s of node %q", foreign.span, foreign.node))
+	}
+	for rival := range c.claiming(a) {
+		var reason string
+		switch {
+		case rival.Node == c.self:
+			reason = "is a workload's of this node"
+		case c.competes(rival, cl, a):
+			reason = fmt.Sprintf("is claimed by node %q too, for another workload: it has no owner until one claim is withdrawn", rival.Node)
+		default:
+			continue
+		}
+		d := cl.dispute(a, rival.Node, reason)
+		d.Passing = true
+		return d
 	}
 	return nil
+}
+
+// competes reports whether the claim of a third node keeps x from getting an address.
+func (c *Claims) competes(rival, cl *claim, a netip.Addr) bool {
+	if rival.Node == cl.Node || rival.identity == cl.identity {
+		return false
+	}
+	if c.claimants[rival.Node].dead && !c.claimants[cl.Node].dead {
+		return false
+	}
+	_, valid := c.checkRanges(rival.Node, a)
+	return valid
+}
+
+func (cl *claim) dispute(a netip.Addr, other, reason string) *Dispute {
+	return &Dispute{Node: cl.Node, Key: cl.Key, Other: other, What: a.String() + " " + reason}
 }
 
 // TakeChanged returns the workloads whose granted addresses have changed since its last call, sorted.
@@ -351,8 +378,8 @@ func (c *Claims) TakeChanged() []Ref {
 	if c.rangesChanged {
 		c.rangesChanged = false
 		for _, n := range c.claimants {
-			for _, x := range n.claims {
-				c.stale[x.Ref] = struct{}{}
+			for _, cl := range n.claims {
+				c.stale[cl.Ref] = struct{}{}
 			}
 		}
 	}
@@ -362,14 +389,15 @@ func (c *Claims) TakeChanged() []Ref {
 		if n == nil || n.claims[r.Key] == nil {
 			continue
 		}
-		x := n.claims[r.Key]
-		granted, dispute := c.grantedAddrs(x)
-		if !slices.Equal(granted, x.granted) {
-			x.granted = granted
+		cl := n.claims[r.Key]
+		granted, dispute := c.grantedAddrs(cl)
+		if !slices.Equal(granted, cl.granted) {
+			cl.granted = granted
 			out = append(out, r)
 		}
+		delete(c.disputed, r)
 		// A dispute of a dead node is not listed, because it needs no action from an operator.
-		if delete(c.disputed, r); dispute != nil && !n.dead && len(c.disputed) < maxDisputes {
+		if dispute != nil && !n.dead && len(c.disputed) < maxDisputes {
 			c.disputed[r] = *dispute
 		}
 	}
@@ -384,18 +412,21 @@ const maxDisputes = 1000
 // Disputes lists the claims that were not granted at the last [Claims.TakeChanged], ranges first. It has at most one
 // address for each workload.
 func (c *Claims) Disputes() []Dispute {
-	var out []Dispute
-	for _, node := range slices.Sorted(maps.Keys(c.claimants)) {
+	var ranges []Dispute
+	for _, node := range c.Nodes() {
 		for _, b := range c.claimants[node].blocks {
-			if !b.wins() {
-				out = append(out, Dispute{Node: node, Other: b.overlaps[0].node, What: fmt.Sprintf("range %s overlaps %s of node %q", b.span, b.overlaps[0].span, b.overlaps[0].node)})
+			if b.wins() {
+				continue
 			}
+			other := b.overlaps[0]
+			reason := fmt.Sprintf("range %s overlaps %s of node %q", b.span, other.span, other.node)
+			ranges = append(ranges, Dispute{Node: node, Other: other.node, What: reason})
 		}
 	}
-	checkRanges := len(out)
-	out = append(out, slices.Collect(maps.Values(c.disputed))...)
-	slices.SortFunc(out[checkRanges:], func(a, b Dispute) int { return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Key, b.Key)) })
-	return out
+	addrs := slices.SortedFunc(maps.Values(c.disputed), func(a, b Dispute) int {
+		return cmp.Or(cmp.Compare(a.Node, b.Node), cmp.Compare(a.Key, b.Key))
+	})
+	return append(ranges, addrs...)
 }
 
 // Nodes lists the nodes that have claims, sorted.

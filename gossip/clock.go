@@ -11,14 +11,17 @@ import (
 // earlier write to a key, its own write gets a later timestamp, regardless of the clocks of both nodes.
 type Timestamp uint64
 
+// counterBits is the width of the logical part of a timestamp.
+const counterBits = 16
+
 // Time returns the physical part of the timestamp.
-func (t Timestamp) Time() time.Time { return time.UnixMilli(int64(t >> 16)) }
+func (t Timestamp) Time() time.Time { return time.UnixMilli(int64(t >> counterBits)) }
 
 func (t Timestamp) String() string {
 	return fmt.Sprintf("%s+%d", t.Time().UTC().Format(time.RFC3339), t&0xffff)
 }
 
-func timestampAt(t time.Time) Timestamp { return Timestamp(max(t.UnixMilli(), 0)) << 16 }
+func timestampAt(t time.Time) Timestamp { return Timestamp(max(t.UnixMilli(), 0)) << counterBits }
 
 // maxAhead is how far a timestamp may be ahead of this node's clock. Clocks can be hours off in practice, but a
 // timestamp that is a year ahead is an attempt to override all future writes.
@@ -55,10 +58,10 @@ func (c *clock) next(after Timestamp) Timestamp {
 	// The given timestamp comes from a clock that is far ahead. If each write only incremented it, the node with more
 	// writes would win instead of the node with the later write. The low 32 bits, which span about a minute, therefore
 	// carry the real time.
-	const low = 1<<32 - 1
-	t := after&^low | Timestamp(now.UnixMilli())&low
-	if t+1<<16 <= after {
-		t += low + 1
+	const lowBits = 1<<32 - 1
+	t := (after &^ lowBits) | (Timestamp(now.UnixMilli()) & lowBits)
+	if t+(1<<counterBits) <= after {
+		t += lowBits + 1
 	}
 	return max(t, after+1)
 }

@@ -122,20 +122,13 @@ func Join(ctx context.Context, c Config) (*Cluster, error) {
 	if c.protocol == 0 {
 		c.protocol = protocolMax
 	}
-	g := &Cluster{config: c, log: c.Log, inbox: make(chan frame, maxInbox), outbox: make(chan outgoing, maxOutbox), nodes: map[string]*memberInfo{}, liveByProtocol: map[uint8]int{},
-		waiting: map[uint64]chan *response{}, requestSlots: make(chan struct{}, maxConcurrentRequests),
-		memberDied: make(chan struct{}, 1), listenDone: make(chan struct{}), alarms: alarms{raised: map[Alarm]*repeats{}}}
-	g.ownMeta = meta{Key: c.Key.Public().(ed25519.PublicKey), Version: c.Version, Trust: c.Trust}
-	g.commonProtocol.Store(int32(c.protocol))
-	g.handlers = map[string]Handler{"keys": g.keysMethod().Handle}
-	maps.Copy(g.handlers, c.Handlers)
-	g.queue = NewQueue(func() int { return int(g.alive.Load()) })
-	g.State = NewState(StateConfig{Node: c.Node, Key: c.Key, Now: c.Now, Broadcast: g.broadcast, Check: c.Check})
-	g.State.orphaned = c.Orphaned
+	g := newCluster(c)
 	if c.Stored != nil {
-		if err := g.State.Restore(c.Stored); errors.Is(err, errMalformed) {
+		err := g.State.Restore(c.Stored)
+		if errors.Is(err, errMalformed) {
 			return nil, err
-		} else if err != nil {
+		}
+		if err != nil {
 			c.Log.Warn("part of the stored cluster state is not usable and will be fetched again", "err", err)
 		}
 	}
@@ -159,6 +152,31 @@ func Join(ctx context.Context, c Config) (*Cluster, error) {
 	}
 	g.startNetworkTasks(ctx)
 	return g, nil
+}
+
+// newCluster returns a cluster with an empty state and no running tasks.
+func newCluster(c Config) *Cluster {
+	g := &Cluster{
+		config:         c,
+		log:            c.Log,
+		inbox:          make(chan frame, maxInbox),
+		outbox:         make(chan outgoing, maxOutbox),
+		nodes:          map[string]*memberInfo{},
+		liveByProtocol: map[uint8]int{},
+		waiting:        map[uint64]chan *response{},
+		requestSlots:   make(chan struct{}, maxConcurrentRequests),
+		memberDied:     make(chan struct{}, 1),
+		listenDone:     make(chan struct{}),
+		alarms:         alarms{raised: map[Alarm]*repeats{}},
+	}
+	g.ownMeta = meta{Key: c.Key.Public().(ed25519.PublicKey), Version: c.Version, Trust: c.Trust}
+	g.commonProtocol.Store(int32(c.protocol))
+	g.handlers = map[string]Handler{"keys": g.keysMethod().Handle}
+	maps.Copy(g.handlers, c.Handlers)
+	g.queue = NewQueue(func() int { return int(g.alive.Load()) })
+	g.State = NewState(StateConfig{Node: c.Node, Key: c.Key, Now: c.Now, Broadcast: g.broadcast, Check: c.Check})
+	g.State.orphaned = c.Orphaned
+	return g
 }
 
 // run starts a task that Close waits for.

@@ -24,7 +24,7 @@ func (s *State) admit(rec *Record) (bool, error) {
 
 // merge stores a record if it is allowed and beats the current one.
 func (s *State) merge(rec *Record) (bool, error) {
-	if old, had := s.replicated.records[rec.ID()]; had && rec.Time == old.Time && rec.Node == old.Node && (rec.Value == nil) == (old.Value == nil) && bytes.Equal(rec.Value, old.Value) {
+	if old, had := s.replicated.records[rec.ID()]; had && rec.sameWrite(&old) {
 		return false, nil // each record arrives several times, but is checked once
 	}
 	rec.rank = 0
@@ -41,6 +41,14 @@ func (s *State) merge(rec *Record) (bool, error) {
 		s.unsaved.addRecord(rec.ID())
 	}
 	return changed, err
+}
+
+// sameWrite reports whether two records of a key are the same write. A deletion differs from an empty value.
+func (r *Record) sameWrite(other *Record) bool {
+	if r.Time != other.Time || r.Node != other.Node {
+		return false
+	}
+	return (r.Value == nil) == (other.Value == nil) && bytes.Equal(r.Value, other.Value)
 }
 
 func (r *Record) head() recordHead {

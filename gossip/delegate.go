@@ -23,6 +23,7 @@ func (f frame) kind() byte {
 	return f.message[0]
 }
 
+// frame prefixes a message with the length of this node's name, and the name.
 func (g *Cluster) frame(message []byte) []byte {
 	out := make([]byte, 0, 1+len(g.config.Node)+len(message))
 	out = append(out, byte(len(g.config.Node)))
@@ -34,8 +35,8 @@ func readFrame(b []byte) (frame, error) {
 	if len(b) < 1 || len(b) < 1+int(b[0]) {
 		return frame{}, fmt.Errorf("gossip: frame of %d bytes ends within its sender's name: %w", len(b), errMalformed)
 	}
-	n := 1 + int(b[0])
-	return frame{string(b[1:n]), append([]byte(nil), b[n:]...)}, nil
+	nameEnd := 1 + int(b[0])
+	return frame{from: string(b[1:nameEnd]), message: append([]byte(nil), b[nameEnd:]...)}, nil
 }
 
 // NotifyMsg is called by memberlist with a message of another node.
@@ -64,12 +65,12 @@ func (g *Cluster) MergeRemoteState(b []byte, _ bool) {
 
 // NodeMeta is called by memberlist.
 func (g *Cluster) NodeMeta(limit int) []byte {
-	about := g.ownMeta
+	m := g.ownMeta
 	if g.leaving.Load() {
-		about.Leaving = true
-		about.Last = g.State.Version(g.config.Node, Endpoints)
+		m.Leaving = true
+		m.Last = g.State.Version(g.config.Node, Endpoints)
 	}
-	return sealMeta(g.config.Node, about, g.config.Key, limit)
+	return sealMeta(g.config.Node, m, g.config.Key, limit)
 }
 
 // NotifyAlive is called by memberlist, under its lock, before it accepts a member. The member's metadata must be signed
@@ -92,7 +93,8 @@ func (g *Cluster) admitMember(n *memberlist.Node) error {
 		return err
 	}
 	if n.Name == g.config.Node {
-		if !g.config.Key.Public().(ed25519.PublicKey).Equal(ed25519.PublicKey(m.Key)) {
+		ownKey := g.config.Key.Public().(ed25519.PublicKey)
+		if !ownKey.Equal(ed25519.PublicKey(m.Key)) {
 			return fmt.Errorf("it goes by this node's name and shows another key: %w", errImpostor)
 		}
 		return nil
@@ -106,5 +108,8 @@ func (g *Cluster) admitMember(n *memberlist.Node) error {
 // NotifyConflict is called by memberlist when a node is announced at two addresses. NotifyAlive has verified that both
 // have the same key, so a node was probably copied together with its state.
 func (g *Cluster) NotifyConflict(have, other *memberlist.Node) {
-	g.alarm(have.Name, AlarmNameClash, fmt.Sprintf("node %q is at %s and is also announced at %s, with the same key; if it did not just move, its state folder was copied: give the copy its own name and state", have.Name, have.Address(), other.Address()))
+	reason := fmt.Sprintf("node %q is at %s and is also announced at %s, with the same key; "+
+		"if it did not just move, its state folder was copied: give the copy its own name and state",
+		have.Name, have.Address(), other.Address())
+	g.alarm(have.Name, AlarmNameClash, reason)
 }

@@ -28,31 +28,32 @@ type Contents struct {
 
 // delta returns the latest change and those since a time, as far as they fit into limit bytes. It returns nil if not
 // even the latest fits.
-func (b *NodeState) delta(limit int, since time.Time) *Delta {
-	d := &Delta{Head: b.head, From: b.head.Version.Seq}
-	size := headSize + len(b.head.Owner)
+func (ns *NodeState) delta(limit int, since time.Time) *Delta {
+	d := &Delta{Head: ns.head, From: ns.head.Version.Seq}
+	size := headSize + len(ns.head.Owner)
 	seen := map[string]bool{}
-	for i := len(b.recent) - 1; i >= 0; i-- {
-		c := b.recent[i]
-		if c.seq != b.head.Version.Seq && c.at.Before(since) {
+	for i := len(ns.recent) - 1; i >= 0; i-- {
+		c := ns.recent[i]
+		if c.seq != ns.head.Version.Seq && c.at.Before(since) {
 			break
 		}
 		if !seen[c.key] {
-			value, _ := b.Get(c.key)
-			if size += len(c.key) + len(value) + entryOverhead; size > limit {
+			value, _ := ns.Get(c.key)
+			size += len(c.key) + len(value) + entryOverhead
+			if size > limit {
 				break
 			}
 			seen[c.key] = true
 			d.Entries = append(d.Entries, Entry{Key: c.key, Value: value})
 		}
 		// Lower From only when all changes with this sequence number are included.
-		if i == 0 || b.recent[i-1].seq != c.seq {
+		if i == 0 || ns.recent[i-1].seq != c.seq {
 			d.From = c.seq - 1
 		}
 	}
 	// The delta may also have some entries of an earlier sequence number. They are harmless, because their values are
 	// current.
-	if d.From == b.head.Version.Seq {
+	if d.From == ns.head.Version.Seq {
 		return nil
 	}
 	return d
@@ -65,9 +66,9 @@ const (
 )
 
 // contents returns the selected buckets.
-func (b *NodeState) contents(want bucketSet) *Contents {
-	c := &Contents{Head: b.head, Buckets: uint16(want)}
-	for i, list := range b.entries {
+func (ns *NodeState) contents(want bucketSet) *Contents {
+	c := &Contents{Head: ns.head, Buckets: uint16(want)}
+	for i, list := range ns.entries {
 		if want.has(i) {
 			c.Entries = append(c.Entries, list...)
 		}
@@ -77,8 +78,8 @@ func (b *NodeState) contents(want bucketSet) *Contents {
 
 // apply updates the copy of another node's state to the version of a delta. It returns [ErrStale], [ErrGap], or
 // [ErrForged] if the signature is invalid or does not cover the entries. On error the state is unchanged.
-func (b *NodeState) apply(d *Delta, key ed25519.PublicKey) ([]Entry, error) {
-	have := b.head.Version
+func (ns *NodeState) apply(d *Delta, key ed25519.PublicKey) ([]Entry, error) {
+	have := ns.head.Version
 	to := d.Head.Version
 	switch {
 	case !have.Before(to):
@@ -89,35 +90,35 @@ func (b *NodeState) apply(d *Delta, key ed25519.PublicKey) ([]Entry, error) {
 	if err := d.Head.verify(key); err != nil {
 		return nil, err
 	}
-	next := b.copyFor(touchedBy(d.Entries))
+	touched := touchedBy(d.Entries)
+	next := ns.copyFor(touched)
 	for _, e := range d.Entries {
 		next.put(e.Key, e.Value)
 	}
-	return b.commit(next, &d.Head, touchedBy(d.Entries), ErrForged)
+	return ns.commit(next, &d.Head, touched, ErrForged)
 }
 
 // replace is like apply for contents. It replaces the included buckets; the others must already be current.
-func (b *NodeState) replace(c *Contents, key ed25519.PublicKey) ([]Entry, error) {
-	if !b.head.Version.Before(c.Head.Version) {
+func (ns *NodeState) replace(c *Contents, key ed25519.PublicKey) ([]Entry, error) {
+	if !ns.head.Version.Before(c.Head.Version) {
 		return nil, ErrStale
 	}
 	if err := c.Head.verify(key); err != nil {
 		return nil, err
 	}
 	replaced := bucketSet(c.Buckets)
-	next := b.copyFor(0)
+	next := ns.copyFor(0)
 	for i := range next.entries {
 		if replaced.has(i) {
 			next.head.Count -= uint32(len(next.entries[i]))
-			for _, e := range next.entries[i] {
-				next.bytes -= len(e.Key) + len(e.Value)
-			}
+			next.bytes -= sizeOf(next.entries[i])
 			next.entries[i] = nil
 		}
 	}
 	for _, e := range c.Entries {
 		if !replaced.has(bucketOf(e.Key)) || e.Value == nil {
-			return nil, fmt.Errorf("%s of node %q: entry %q does not belong to the buckets sent: %w", c.Head.Kind, c.Head.Owner, e.Key, ErrForged)
+			return nil, fmt.Errorf("%s of node %q: entry %q does not belong to the buckets sent: %w",
+				c.Head.Kind, c.Head.Owner, e.Key, ErrForged)
 		}
 		next.put(e.Key, e.Value)
 	}
@@ -126,7 +127,7 @@ func (b *NodeState) replace(c *Contents, key ed25519.PublicKey) ([]Entry, error)
 	if replaced == allBuckets {
 		mismatch = ErrForged
 	}
-	return b.commit(next, &c.Head, replaced, mismatch)
+	return ns.commit(next, &c.Head, replaced, mismatch)
 }
 
 func touchedBy(entries []Entry) (s bucketSet) {
@@ -137,8 +138,8 @@ func touchedBy(entries []Entry) (s bucketSet) {
 }
 
 // copyFor returns a copy that shares all buckets except those in write.
-func (b *NodeState) copyFor(write bucketSet) *NodeState {
-	next := &NodeState{head: b.head, entries: b.entries, hashes: b.hashes, bytes: b.bytes}
+func (ns *NodeState) copyFor(write bucketSet) *NodeState {
+	next := &NodeState{head: ns.head, entries: ns.entries, hashes: ns.hashes, bytes: ns.bytes}
 	for i := range next.entries {
 		if write.has(i) {
 			next.entries[i] = slices.Clone(next.entries[i])
@@ -149,7 +150,7 @@ func (b *NodeState) copyFor(write bucketSet) *NodeState {
 
 // commit replaces the state with next and returns the changed entries. If next does not match head, it returns an error
 // that wraps mismatch.
-func (b *NodeState) commit(next *NodeState, head *Head, touched bucketSet, mismatch error) ([]Entry, error) {
+func (ns *NodeState) commit(next *NodeState, head *Head, touched bucketSet, mismatch error) ([]Entry, error) {
 	next.rehash(touched)
 	if next.head.Root != head.Root || next.head.Count != head.Count {
 		return nil, fmt.Errorf("%s of node %q at %d/%d: entries are not those that the node signed: %w",
@@ -158,44 +159,44 @@ func (b *NodeState) commit(next *NodeState, head *Head, touched bucketSet, misma
 	var changed []Entry
 	for i := range next.entries {
 		if touched.has(i) {
-			changed = append(changed, differences(b.entries[i], next.entries[i])...)
+			changed = append(changed, differences(ns.entries[i], next.entries[i])...)
 			next.entries[i] = slices.Clone(next.entries[i]) // releases the spare capacity
 		}
 	}
 	next.head = *head
-	*b = *next
+	*ns = *next
 	return changed, nil
 }
 
 // differences returns the changes that turn one sorted list into another.
-func differences(was, is []Entry) []Entry {
+func differences(before, after []Entry) []Entry {
 	var out []Entry
-	for len(was) > 0 || len(is) > 0 {
-		switch c := compareFirst(was, is); {
+	for len(before) > 0 || len(after) > 0 {
+		switch c := compareFirst(before, after); {
 		case c < 0:
-			out = append(out, Entry{Key: was[0].Key})
-			was = was[1:]
+			out = append(out, Entry{Key: before[0].Key})
+			before = before[1:]
 		case c > 0:
-			out = append(out, is[0])
-			is = is[1:]
+			out = append(out, after[0])
+			after = after[1:]
 		default:
-			if !bytes.Equal(was[0].Value, is[0].Value) {
-				out = append(out, is[0])
+			if !bytes.Equal(before[0].Value, after[0].Value) {
+				out = append(out, after[0])
 			}
-			was = was[1:]
-			is = is[1:]
+			before = before[1:]
+			after = after[1:]
 		}
 	}
 	return out
 }
 
 // compareFirst compares the first keys of two lists. An empty list sorts last.
-func compareFirst(a, b []Entry) int {
+func compareFirst(x, y []Entry) int {
 	switch {
-	case len(a) == 0:
+	case len(x) == 0:
 		return 1
-	case len(b) == 0:
+	case len(y) == 0:
 		return -1
 	}
-	return strings.Compare(a[0].Key, b[0].Key)
+	return strings.Compare(x[0].Key, y[0].Key)
 }

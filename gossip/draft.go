@@ -73,10 +73,10 @@ func (s *State) Look(class, key string) (Record, bool) {
 func (s *State) Latest(kind Kind) ([]byte, Version) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.states[stateID{s.self, kind}]
-	d := b.delta(maxBroadcastBytes, s.clock.now().Add(-repeatWindow))
+	ns := s.states[stateID{s.self, kind}]
+	d := ns.delta(maxBroadcastBytes, s.clock.now().Add(-repeatWindow))
 	if d == nil {
-		return nil, b.head.Version
+		return nil, ns.head.Version
 	}
-	return encode(msgDelta, d), b.head.Version
+	return encode(msgDelta, d), ns.head.Version
 }

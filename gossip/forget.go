@@ -18,7 +18,7 @@ var ErrForgotten = errors.New("the cluster has forgotten it")
 // of [ClassForget].
 func (g *Cluster) Forget(node string) {
 	g.mu.Lock()
-	if k := g.nodes[node]; k != nil && k.status != Alive {
+	if info := g.nodes[node]; info != nil && info.status != Alive {
 		delete(g.nodes, node)
 	}
 	g.mu.Unlock()

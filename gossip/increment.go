@@ -94,13 +94,13 @@ func (s *State) Increment() ([]byte, error) {
 
 // changesOf returns the current values of some entries. The head of a removed node state has no signature.
 func (s *State) changesOf(id stateID, keys map[string]bool) Delta {
-	b := s.states[id]
-	if b == nil {
+	ns := s.states[id]
+	if ns == nil {
 		return Delta{Head: Head{Owner: id.owner, Kind: id.kind}}
 	}
-	d := Delta{Head: b.head}
+	d := Delta{Head: ns.head}
 	for key := range keys {
-		value, _ := b.Get(key)
+		value, _ := ns.Get(key)
 		d.Entries = append(d.Entries, Entry{Key: key, Value: value})
 	}
 	return d
@@ -116,7 +116,12 @@ func Merge(checkpoint []byte, increments [][]byte) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	m := merger{pins: map[string][]byte{}, heads: map[stateID]Head{}, entries: map[stateID]map[string][]byte{}, records: map[ID]Record{}}
+	m := merger{
+		pins:    map[string][]byte{},
+		heads:   map[stateID]Head{},
+		entries: map[stateID]map[string][]byte{},
+		records: map[ID]Record{},
+	}
 	first := increment{Pins: base.Pins, Records: base.Records}
 	for _, c := range base.NodeStates {
 		first.States = append(first.States, Delta{Head: c.Head, Entries: c.Entries})
@@ -151,7 +156,8 @@ func (m *merger) apply(in *increment) {
 			delete(m.entries, id)
 			continue
 		}
-		if m.heads[id] = d.Head; m.entries[id] == nil {
+		m.heads[id] = d.Head
+		if m.entries[id] == nil {
 			m.entries[id] = make(map[string][]byte, len(d.Entries))
 		}
 		for _, e := range d.Entries {

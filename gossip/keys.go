@@ -64,18 +64,20 @@ func (g *Cluster) InstallKey(ctx context.Context, key []byte) ([]KeyState, error
 // UseKey makes all members encrypt with the key that has the given fingerprint. It fails if a member lacks the key or
 // cannot be reached.
 func (g *Cluster) UseKey(ctx context.Context, fingerprint string) ([]KeyState, error) {
-	now, err := g.Keys(ctx)
+	keyrings, err := g.Keys(ctx)
 	if err != nil {
-		return now, fmt.Errorf("gossip: key %s is not used, since not all nodes are reachable: %w; bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
+		return keyrings, fmt.Errorf("gossip: key %s is not used, since not all nodes are reachable: %w; "+
+			"bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
 	}
 	var lacking []string
-	for _, s := range now {
+	for _, s := range keyrings {
 		if !slices.Contains(s.Keys, fingerprint) {
 			lacking = append(lacking, s.Node)
 		}
 	}
 	if len(lacking) > 0 {
-		return now, fmt.Errorf("gossip: key %s is not used: %s would not understand; install it there first", fingerprint, strings.Join(lacking, ", "))
+		return keyrings, fmt.Errorf("gossip: key %s is not used: %s would not understand; install it there first",
+			fingerprint, strings.Join(lacking, ", "))
 	}
 	return g.runKeyCommand(ctx, keyCommand{Do: "use", Name: fingerprint})
 }
@@ -83,25 +85,27 @@ func (g *Cluster) UseKey(ctx context.Context, fingerprint string) ([]KeyState, e
 // RemoveKey removes the key that has the given fingerprint from all members. It fails if a member encrypts with it or
 // cannot be reached, or if no member has it.
 func (g *Cluster) RemoveKey(ctx context.Context, fingerprint string) ([]KeyState, error) {
-	now, err := g.Keys(ctx)
+	keyrings, err := g.Keys(ctx)
 	if err != nil {
-		return now, fmt.Errorf("gossip: key %s is not removed, since not all nodes are reachable: %w; bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
+		return keyrings, fmt.Errorf("gossip: key %s is not removed, since not all nodes are reachable: %w; "+
+			"bring them back, or forget them: bulkhead cluster forget", fingerprint, err)
 	}
 	known := false
-	for _, s := range now {
+	for _, s := range keyrings {
 		known = known || slices.Contains(s.Keys, fingerprint)
 		if s.Primary == fingerprint {
-			return now, fmt.Errorf("gossip: key %s is not removed: node %s encrypts with it; use another first", fingerprint, s.Node)
+			return keyrings, fmt.Errorf("gossip: key %s is not removed: node %s encrypts with it; use another first",
+				fingerprint, s.Node)
 		}
 	}
 	if !known {
-		return now, fmt.Errorf("gossip: key %s is not removed: no node has it", fingerprint)
+		return keyrings, fmt.Errorf("gossip: key %s is not removed: no node has it", fingerprint)
 	}
 	return g.runKeyCommand(ctx, keyCommand{Do: "remove", Name: fingerprint})
 }
 
 // runKeyCommand sends a keyring command to all members concurrently and collects their responses.
-func (g *Cluster) runKeyCommand(ctx context.Context, o keyCommand) ([]KeyState, error) {
+func (g *Cluster) runKeyCommand(ctx context.Context, cmd keyCommand) ([]KeyState, error) {
 	if g.ring == nil {
 		return nil, fmt.Errorf("gossip: keys: %w", ErrNotEncrypted)
 	}
@@ -109,7 +113,7 @@ func (g *Cluster) runKeyCommand(ctx context.Context, o keyCommand) ([]KeyState, 
 	out := make([]KeyState, len(members))
 	errs := make([]error, len(members))
 	rpc.Each(members, func(i int, m Member) {
-		r, err := g.keysMethod().Call(ctx, m.Node, o)
+		r, err := g.keysMethod().Call(ctx, m.Node, cmd)
 		out[i] = KeyState{Node: m.Node, Primary: r.Primary, Keys: r.Keys}
 		if err != nil {
 			missing := rpc.AsMissing(m.Node, err)
@@ -126,15 +130,15 @@ func (g *Cluster) keysMethod() rpc.Method[keyCommand, keyReport] {
 }
 
 // onKeys applies a keyring command on this node.
-func (g *Cluster) onKeys(_ context.Context, from string, o keyCommand) (r keyReport, err error) {
+func (g *Cluster) onKeys(_ context.Context, from string, cmd keyCommand) (r keyReport, err error) {
 	if g.ring == nil {
 		return r, ErrNotEncrypted
 	}
-	if o.Do != "list" {
-		if err := g.changeKeys(&o); err != nil {
+	if cmd.Do != "list" {
+		if err := g.changeKeys(&cmd); err != nil {
 			return r, err
 		}
-		g.log.Info("key", "order", o.Do, "key", o.Name, "from", from)
+		g.log.Info("key", "order", cmd.Do, "key", cmd.Name, "from", from)
 	}
 	r.Primary = Fingerprint(g.ring.GetPrimaryKey())
 	for _, k := range g.ring.GetKeys() {
@@ -145,38 +149,44 @@ func (g *Cluster) onKeys(_ context.Context, from string, o keyCommand) (r keyRep
 }
 
 // changeKeys changes the keyring and stores it. Repeating a command is not an error.
-func (g *Cluster) changeKeys(o *keyCommand) error {
+func (g *Cluster) changeKeys(cmd *keyCommand) error {
 	g.keys.Lock()
 	defer g.keys.Unlock()
-	if o.Do == "install" {
-		o.Name = Fingerprint(o.Key)
+	if cmd.Do == "install" {
+		cmd.Name = Fingerprint(cmd.Key)
 	}
-	key := g.keyNamed(o.Name)
-	var err error
-	switch {
-	case o.Do == "install" && len(g.ring.GetKeys()) >= maxKeys:
-		err = fmt.Errorf("there are %d already; remove one first", maxKeys)
-	case o.Do == "install":
-		err = g.ring.AddKey(o.Key)
-	case o.Do == "use" && key == nil:
-		err = errors.New("not installed")
-	case o.Do == "use":
-		err = g.ring.UseKey(key)
-	case o.Do == "remove" && key != nil:
-		err = g.ring.RemoveKey(key)
-	case o.Do != "remove":
-		err = fmt.Errorf("no such order about keys: %.20q", o.Do)
-	}
-	if err != nil {
-		return fmt.Errorf("key %.20s: %w", o.Name, err)
+	if err := g.applyKeyCommand(cmd); err != nil {
+		return fmt.Errorf("key %.20s: %w", cmd.Name, err)
 	}
 	if g.config.KeysChanged == nil {
 		return nil
 	}
 	if err := g.config.KeysChanged(g.ring.GetKeys()); err != nil {
-		return fmt.Errorf("key %.20s: done, and not stored: %w", o.Name, err)
+		return fmt.Errorf("key %.20s: done, and not stored: %w", cmd.Name, err)
 	}
 	return nil
+}
+
+func (g *Cluster) applyKeyCommand(cmd *keyCommand) error {
+	key := g.keyNamed(cmd.Name)
+	switch cmd.Do {
+	case "install":
+		if len(g.ring.GetKeys()) >= maxKeys {
+			return fmt.Errorf("there are %d already; remove one first", maxKeys)
+		}
+		return g.ring.AddKey(cmd.Key)
+	case "use":
+		if key == nil {
+			return errors.New("not installed")
+		}
+		return g.ring.UseKey(key)
+	case "remove":
+		if key == nil {
+			return nil
+		}
+		return g.ring.RemoveKey(key)
+	}
+	return fmt.Errorf("no such order about keys: %.20q", cmd.Do)
 }
 
 // maxKeys limits the keyring, because decryption may try every key.

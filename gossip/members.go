@@ -44,9 +44,9 @@ type memberInfo struct {
 }
 
 // address returns the zero value for a node that is known only from the stored state.
-func (k *memberInfo) address() netip.AddrPort {
-	a, _ := netip.AddrFromSlice(k.node.Addr)
-	return netip.AddrPortFrom(a.Unmap(), k.node.Port)
+func (info *memberInfo) address() netip.AddrPort {
+	a, _ := netip.AddrFromSlice(info.node.Addr)
+	return netip.AddrPortFrom(a.Unmap(), info.node.Port)
 }
 
 // maxNodes limits the known nodes, including dead ones.
@@ -57,12 +57,19 @@ func (g *Cluster) Members() []Member {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	var out []Member
-	for name, k := range g.nodes {
-		m := Member{Node: name, Address: k.address(), Status: k.status, Since: k.since, Heard: k.lastMessage, State: g.State.Version(name, Endpoints)}
-		if about, err := readMeta(k.node.Meta); err == nil {
-			m.Program = about.Version
-			m.Trust = hex.EncodeToString(about.Trust)
-			m.Speaks = int(k.node.DMax)
+	for name, info := range g.nodes {
+		m := Member{
+			Node:    name,
+			Address: info.address(),
+			Status:  info.status,
+			Since:   info.since,
+			Heard:   info.lastMessage,
+			State:   g.State.Version(name, Endpoints),
+		}
+		if metadata, err := readMeta(info.node.Meta); err == nil {
+			m.Program = metadata.Version
+			m.Trust = hex.EncodeToString(metadata.Trust)
+			m.Speaks = int(info.node.DMax)
 		}
 		out = append(out, m)
 	}
@@ -80,7 +87,8 @@ func (g *Cluster) NotifyUpdate(n *memberlist.Node) { g.setStatus(n, Alive) }
 func (g *Cluster) NotifyLeave(n *memberlist.Node) {
 	g.ticks.wake() // memberlist broadcasts it
 	// memberlist does not distinguish leaving from dying.
-	if m, err := readMeta(n.Meta); err == nil && m.Leaving && !m.Last.Before(g.State.Version(n.Name, Endpoints)) {
+	m, err := readMeta(n.Meta)
+	if err == nil && m.Leaving && !m.Last.Before(g.State.Version(n.Name, Endpoints)) {
 		g.setStatus(n, Left)
 		g.State.Forget(n.Name)
 		return
@@ -92,28 +100,28 @@ func (g *Cluster) setStatus(n *memberlist.Node, s Status) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	copied := *n
-	k := g.nodes[n.Name]
-	if k == nil {
-		k = &memberInfo{}
-		g.nodes[n.Name] = k
+	info := g.nodes[n.Name]
+	if info == nil {
+		info = &memberInfo{}
+		g.nodes[n.Name] = info
 	}
-	g.count(n.Name, k, -1)
+	g.count(n.Name, info, -1)
 	if s == Alive && n.Name != g.config.Node {
-		k.meta = copied.Meta
+		info.meta = copied.Meta
 	}
-	if k.status != s {
+	if info.status != s {
 		if s == Alive && g.alive.Load() <= 1 { // this is the first other member, so no probe could have succeeded yet
 			g.probes.reset()
 		}
 		if s == Dead {
 			signal(g.memberDied)
 		}
-		k.status = s
-		k.since = g.config.Now()
+		info.status = s
+		info.since = g.config.Now()
 		g.log.Info("member", "node", n.Name, "is", s, "address", n.Address())
 	}
-	k.node = &copied
-	g.count(n.Name, k, 1)
+	info.node = &copied
+	g.count(n.Name, info, 1)
 	g.publishCounts()
 }
 
@@ -121,8 +129,8 @@ func (g *Cluster) setStatus(n *memberlist.Node, s Status) {
 func (g *Cluster) noteMessage(node string) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if k := g.nodes[node]; k != nil {
-		k.lastMessage = g.config.Now()
+	if info := g.nodes[node]; info != nil {
+		info.lastMessage = g.config.Now()
 	}
 }
 
@@ -131,9 +139,11 @@ func (g *Cluster) reap() {
 	g.State.Expire()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for name, k := range g.nodes {
-		gone := g.config.Now().Sub(k.since)
-		if k.status == Left && gone > time.Minute || k.status == Dead && gone > deadForgotten {
+	for name, info := range g.nodes {
+		gone := g.config.Now().Sub(info.since)
+		leftLongAgo := info.status == Left && gone > time.Minute
+		diedLongAgo := info.status == Dead && gone > deadForgotten
+		if leftLongAgo || diedLongAgo {
 			delete(g.nodes, name)
 			g.State.Forget(name)
 		}
@@ -144,8 +154,8 @@ func (g *Cluster) reap() {
 func (g *Cluster) member(node string) *memberlist.Node {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if k := g.nodes[node]; k != nil && k.status == Alive {
-		return k.node
+	if info := g.nodes[node]; info != nil && info.status == Alive {
+		return info.node
 	}
 	return nil
 }
@@ -156,10 +166,11 @@ func (g *Cluster) randomMember() *memberlist.Node {
 	defer g.mu.Unlock()
 	var chosen *memberlist.Node
 	n := 0
-	for name, k := range g.nodes {
-		if name != g.config.Node && k.status == Alive {
-			if n++; rand.IntN(n) == 0 {
-				chosen = k.node
+	for name, info := range g.nodes {
+		if name != g.config.Node && info.status == Alive {
+			n++
+			if rand.IntN(n) == 0 { // reservoir sampling
+				chosen = info.node
 			}
 		}
 	}
@@ -167,12 +178,14 @@ func (g *Cluster) randomMember() *memberlist.Node {
 }
 
 // count adds a live node to the counts by protocol version, or subtracts it.
-func (g *Cluster) count(name string, k *memberInfo, by int) {
-	if name == g.config.Node || k.status != Alive {
+func (g *Cluster) count(name string, info *memberInfo, delta int) {
+	if name == g.config.Node || info.status != Alive {
 		return
 	}
-	if g.liveByProtocol[k.node.DMax] += by; g.liveByProtocol[k.node.DMax] == 0 {
-		delete(g.liveByProtocol, k.node.DMax)
+	version := info.node.DMax
+	g.liveByProtocol[version] += delta
+	if g.liveByProtocol[version] == 0 {
+		delete(g.liveByProtocol, version)
 	}
 }
 
@@ -204,8 +217,8 @@ func (g *Cluster) addRestoredMembers() {
 func (g *Cluster) knowsMeta(node string, b []byte) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	k := g.nodes[node]
-	return k != nil && len(k.meta) > 0 && bytes.Equal(k.meta, b)
+	info := g.nodes[node]
+	return info != nil && len(info.meta) > 0 && bytes.Equal(info.meta, b)
 }
 
 // makeRoom makes room for one more node by removing the one that has been gone longest. It fails if all are alive.
@@ -216,8 +229,11 @@ func (g *Cluster) makeRoom(node string) error {
 		return nil
 	}
 	longest := ""
-	for name, k := range g.nodes {
-		if k.status != Alive && (longest == "" || k.since.Before(g.nodes[longest].since)) {
+	for name, info := range g.nodes {
+		if info.status == Alive {
+			continue
+		}
+		if longest == "" || info.since.Before(g.nodes[longest].since) {
 			longest = name
 		}
 	}

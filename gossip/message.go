@@ -96,7 +96,12 @@ const (
 )
 
 // codec encodes messages. It rejects unknown fields.
-var codec = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 8, MaxArrayElements: maxStateEntries, MaxMapPairs: 64, ExtraReturnErrors: cbor.ExtraDecErrorUnknownField})
+var codec = rpc.CBOR(cbor.DecOptions{
+	MaxNestedLevels:   8,
+	MaxArrayElements:  maxStateEntries,
+	MaxMapPairs:       64,
+	ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
+})
 
 // encode returns a message of one of the types above.
 func encode(kind byte, body any) []byte { return append([]byte{kind}, mustMarshal(body)...) }
@@ -144,20 +149,24 @@ func (v *vector) check() error {
 
 func (h *heads) check() error {
 	var errs []error
-	for i := range h.NodeStates {
-		errs = append(errs, checkNodeState(h.NodeStates[i].Owner, h.NodeStates[i].Kind))
+	for _, state := range h.NodeStates {
+		errs = append(errs, checkNodeState(state.Owner, state.Kind))
 	}
-	for i := range h.Keys {
-		errs = append(errs, checkText("key", h.Keys[i].Key, maxKey), checkText("class", h.Keys[i].Class, maxName), checkText("node", h.Keys[i].Node, maxName))
+	for _, rec := range h.Keys {
+		errs = append(errs,
+			checkText("key", rec.Key, maxKey),
+			checkText("class", rec.Class, maxName),
+			checkText("node", rec.Node, maxName),
+		)
 	}
 	return errors.Join(errs...)
 }
 
 func (w *want) check() error {
 	var errs []error
-	for i := range w.NodeStates {
-		errs = append(errs, checkNodeState(w.NodeStates[i].Owner, w.NodeStates[i].Kind))
-		if n := len(w.NodeStates[i].Hashes); n != 0 && n != buckets {
+	for _, state := range w.NodeStates {
+		errs = append(errs, checkNodeState(state.Owner, state.Kind))
+		if n := len(state.Hashes); n != 0 && n != buckets {
 			errs = append(errs, fmt.Errorf("%d buckets, want %d", n, buckets))
 		}
 	}
@@ -182,9 +191,9 @@ func checkNodeState(owner string, kind Kind) error {
 	return checkText("node", owner, maxName)
 }
 
-func checkText(what, text string, limit int) error {
+func checkText(field, text string, limit int) error {
 	if text == "" || len(text) > limit {
-		return fmt.Errorf("a %s of %d bytes, want 1 to %d", what, len(text), limit)
+		return fmt.Errorf("a %s of %d bytes, want 1 to %d", field, len(text), limit)
 	}
 	return nil
 }

@@ -38,6 +38,7 @@ const maxProgram = 64
 // lenient ignores the fields that a later version has added.
 var lenient = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 4, MaxArrayElements: 64, MaxMapPairs: 64})
 
+// signedMeta returns the bytes that the signature of a node's metadata covers.
 func signedMeta(node string, body []byte) []byte {
 	return append([]byte("bulkhead member 1\x00"+node+"\x00"), body...)
 }
@@ -47,11 +48,12 @@ func sealMeta(node string, m meta, key ed25519.PrivateKey, limit int) []byte {
 	m.Version = m.Version[:min(len(m.Version), maxProgram)]
 	for {
 		body := mustMarshal(&m)
-		out := mustMarshal(&signedBody{Body: body, Sign: ed25519.Sign(key, signedMeta(node, body))})
+		signature := ed25519.Sign(key, signedMeta(node, body))
+		out := mustMarshal(&signedBody{Body: body, Sign: signature})
 		if len(out) <= limit || m.Version == "" {
 			return out
 		}
-		m.Version = ""
+		m.Version = "" // try again without it
 	}
 }
 
@@ -69,7 +71,8 @@ func readMeta(b []byte) (meta, error) {
 		return m, fmt.Errorf("node metadata: version %q: %w", m.Version, errMalformed)
 	}
 	if len(m.Key) != ed25519.PublicKeySize || len(m.Trust) > 64 || len(m.Version) > maxProgram {
-		return m, fmt.Errorf("node metadata: a key of %d bytes, trust of %d, version of %d: %w", len(m.Key), len(m.Trust), len(m.Version), errMalformed)
+		return m, fmt.Errorf("node metadata: a key of %d bytes, trust of %d, version of %d: %w",
+			len(m.Key), len(m.Trust), len(m.Version), errMalformed)
 	}
 	return m, nil
 }

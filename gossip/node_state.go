@@ -43,7 +43,10 @@ type Version struct {
 
 // Before reports whether v is older than w.
 func (v Version) Before(w Version) bool {
-	return v.Epoch < w.Epoch || v.Epoch == w.Epoch && v.Seq < w.Seq
+	if v.Epoch != w.Epoch {
+		return v.Epoch < w.Epoch
+	}
+	return v.Seq < w.Seq
 }
 
 // Head describes one version of a node state, and is signed by its owner.
@@ -57,6 +60,7 @@ type Head struct {
 	Sign    []byte // ed25519 over all of the above
 }
 
+// signed returns the bytes that the signature covers.
 func (h *Head) signed() []byte {
 	b := []byte("bulkhead book 1\x00")
 	b = append(b, byte(h.Kind))
@@ -70,7 +74,8 @@ func (h *Head) signed() []byte {
 // verify returns an error unless the head was signed with the key.
 func (h *Head) verify(key ed25519.PublicKey) error {
 	if len(key) != ed25519.PublicKeySize || !ed25519.Verify(key, h.signed(), h.Sign) {
-		return fmt.Errorf("%s of node %q at %d/%d: signature is not the node's: %w", h.Kind, h.Owner, h.Version.Epoch, h.Version.Seq, ErrForged)
+		return fmt.Errorf("%s of node %q at %d/%d: signature is not the node's: %w",
+			h.Kind, h.Owner, h.Version.Epoch, h.Version.Seq, ErrForged)
 	}
 	return nil
 }
@@ -113,22 +118,22 @@ type change struct {
 const maxRecent = 64
 
 func newNodeState(owner string, kind Kind, epoch uint64) *NodeState {
-	b := &NodeState{head: Head{Owner: owner, Kind: kind, Version: Version{Epoch: epoch}}}
-	for i := range b.hashes {
-		b.hashes[i] = emptyBucket
+	ns := &NodeState{head: Head{Owner: owner, Kind: kind, Version: Version{Epoch: epoch}}}
+	for i := range ns.hashes {
+		ns.hashes[i] = emptyBucket
 	}
-	b.head.Root = rootOf(&b.hashes)
-	return b
+	ns.head.Root = rootOf(&ns.hashes)
+	return ns
 }
 
 var emptyBucket = hashBucket(nil)
 
 // Len returns the number of entries.
-func (b *NodeState) Len() int { return int(b.head.Count) }
+func (ns *NodeState) Len() int { return int(ns.head.Count) }
 
 // Get returns the value of an entry. The caller must not modify it.
-func (b *NodeState) Get(key string) ([]byte, bool) {
-	list := b.entries[bucketOf(key)]
+func (ns *NodeState) Get(key string) ([]byte, bool) {
+	list := ns.entries[bucketOf(key)]
 	if i, ok := findEntry(list, key); ok {
 		return list[i].Value, true
 	}
@@ -140,8 +145,8 @@ func findEntry(list []Entry, key string) (int, bool) {
 }
 
 // Entries returns all entries, sorted by key. The caller must not modify their values.
-func (b *NodeState) Entries() []Entry {
-	out := slices.Concat(b.entries[:]...)
+func (ns *NodeState) Entries() []Entry {
+	out := slices.Concat(ns.entries[:]...)
 	slices.SortFunc(out, func(x, y Entry) int { return strings.Compare(x.Key, y.Key) })
 	return out
 }
@@ -155,35 +160,38 @@ func bucketOf(key string) int {
 
 // put sets an entry, or deletes it if value is nil, and reports whether anything changed. It updates neither the
 // version nor the hashes.
-func (b *NodeState) put(key string, value []byte) bool {
-	list := &b.entries[bucketOf(key)]
-	i, had := findEntry(*list, key)
+func (ns *NodeState) put(key string, value []byte) bool {
+	bucket := bucketOf(key)
+	list := ns.entries[bucket]
+	i, exists := findEntry(list, key)
 	switch {
-	case value == nil && !had, value != nil && had && bytes.Equal((*list)[i].Value, value):
+	case value == nil && !exists:
 		return false
 	case value == nil:
-		b.bytes -= len(key) + len((*list)[i].Value)
-		*list = slices.Delete(*list, i, i+1)
-		b.head.Count--
-	case had:
-		b.bytes += len(value) - len((*list)[i].Value)
-		(*list)[i].Value = value
+		ns.bytes -= len(key) + len(list[i].Value)
+		ns.entries[bucket] = slices.Delete(list, i, i+1)
+		ns.head.Count--
+	case !exists:
+		ns.bytes += len(key) + len(value)
+		ns.entries[bucket] = slices.Insert(list, i, Entry{Key: key, Value: value})
+		ns.head.Count++
+	case bytes.Equal(list[i].Value, value):
+		return false
 	default:
-		b.bytes += len(key) + len(value)
-		*list = slices.Insert(*list, i, Entry{Key: key, Value: value})
-		b.head.Count++
+		ns.bytes += len(value) - len(list[i].Value)
+		list[i].Value = value
 	}
 	return true
 }
 
 // rehash brings the hashes of some buckets up to date.
-func (b *NodeState) rehash(touched bucketSet) {
-	for i := range b.hashes {
+func (ns *NodeState) rehash(touched bucketSet) {
+	for i := range ns.hashes {
 		if touched.has(i) {
-			b.hashes[i] = hashBucket(b.entries[i])
+			ns.hashes[i] = hashBucket(ns.entries[i])
 		}
 	}
-	b.head.Root = rootOf(&b.hashes)
+	ns.head.Root = rootOf(&ns.hashes)
 }
 
 // bucketSet is a set of bucket numbers.
@@ -194,6 +202,8 @@ const allBuckets = ^bucketSet(0)
 func (s bucketSet) has(i int) bool     { return s>>i&1 == 1 }
 func (s *bucketSet) add(i int)         { *s |= 1 << i }
 func (s *bucketSet) addKey(key string) { s.add(bucketOf(key)) }
+
+// rootOf returns the hash of the buckets' hashes.
 func rootOf(h *[buckets]Hash) (out Hash) {
 	s := sha256.New()
 	for i := range h {
@@ -219,23 +229,23 @@ func hashBucket(entries []Entry) (out Hash) {
 
 // write changes the owner's entries, and signs the result as a new version. A nil value deletes an entry. It reports
 // whether anything changed.
-func (b *NodeState) write(entries []Entry, key ed25519.PrivateKey, now time.Time) bool {
+func (ns *NodeState) write(entries []Entry, key ed25519.PrivateKey, now time.Time) bool {
 	var touched bucketSet
-	seq := b.head.Version.Seq + 1
+	seq := ns.head.Version.Seq + 1
 	for _, e := range entries {
-		if b.put(e.Key, e.Value) {
+		if ns.put(e.Key, e.Value) {
 			touched.addKey(e.Key)
-			b.recent = append(b.recent, change{seq, e.Key, now})
+			ns.recent = append(ns.recent, change{seq, e.Key, now})
 		}
 	}
 	if touched == 0 {
 		return false
 	}
-	b.recent = b.recent[max(0, len(b.recent)-maxRecent):]
-	b.head.Version.Seq = seq
-	b.rehash(touched)
-	b.seal(key)
+	ns.recent = ns.recent[max(0, len(ns.recent)-maxRecent):]
+	ns.head.Version.Seq = seq
+	ns.rehash(touched)
+	ns.seal(key)
 	return true
 }
 
-func (b *NodeState) seal(key ed25519.PrivateKey) { b.head.Sign = ed25519.Sign(key, b.head.signed()) }
+func (ns *NodeState) seal(key ed25519.PrivateKey) { ns.head.Sign = ed25519.Sign(key, ns.head.signed()) }

@@ -11,7 +11,7 @@ import (
 // few times (lazy push, as in Plumtree: Leitão et al., "Epidemic Broadcast Trees", 2007).
 type Queue struct {
 	full, brief memberlist.TransmitLimitedQueue
-	waiting     atomic.Int64
+	waiting     atomic.Int64 // the length of brief
 }
 
 // maxQueue limits each list. The most transmitted messages are dropped first, and anti-entropy repairs the loss.
@@ -19,15 +19,20 @@ const maxQueue = 4096
 
 // NewQueue returns an empty queue. nodes returns the current size of the cluster.
 func NewQueue(nodes func() int) *Queue {
+	// memberlist multiplies log10 of the cluster size, rounded up, by RetransmitMult.
+	const (
+		sizeForOnce  = 9
+		sizeForTwice = 99
+		busyQueue    = 96 // queued announcements
+	)
 	q := &Queue{}
-	// memberlist multiplies log10 of the size, rounded up, by RetransmitMult.
-	q.full = memberlist.TransmitLimitedQueue{NumNodes: func() int { return 9 }, RetransmitMult: Full}
+	q.full = memberlist.TransmitLimitedQueue{RetransmitMult: Full, NumNodes: func() int { return sizeForOnce }}
 	q.brief = memberlist.TransmitLimitedQueue{RetransmitMult: Brief, NumNodes: func() int {
 		// Limit the announcements in a large or busy cluster. The few nodes that miss them catch up by anti-entropy.
-		if n := min(nodes(), 99); q.waiting.Load() < 96 {
-			return n
+		if q.waiting.Load() >= busyQueue {
+			return sizeForOnce
 		}
-		return 9
+		return min(nodes(), sizeForTwice)
 	}}
 	return q
 }

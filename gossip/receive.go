@@ -73,7 +73,8 @@ var errNoMember = errors.New("not a member")
 // onDelta applies a change and forwards the message unmodified. Its owner has included earlier changes, which other
 // nodes may have missed.
 func (s *State) onDelta(d *Delta, raw []byte) ([][]byte, error) {
-	accepted, err := s.update(&d.Head, sizeOf(d.Entries), func(b *NodeState, key ed25519.PublicKey) ([]Entry, error) { return b.apply(d, key) })
+	apply := func(ns *NodeState, key ed25519.PublicKey) ([]Entry, error) { return ns.apply(d, key) }
+	accepted, err := s.update(&d.Head, sizeOf(d.Entries), apply)
 	if accepted {
 		s.outbox(stateName(&d.Head), slices.Clone(raw), announcementOf(&d.Head))
 	}
@@ -84,10 +85,12 @@ func (s *State) onDelta(d *Delta, raw []byte) ([][]byte, error) {
 }
 
 func (s *State) onContents(c *Contents) ([][]byte, error) {
-	accepted, err := s.update(&c.Head, sizeOf(c.Entries), func(b *NodeState, key ed25519.PublicKey) ([]Entry, error) { return b.replace(c, key) })
+	replace := func(ns *NodeState, key ed25519.PublicKey) ([]Entry, error) { return ns.replace(c, key) }
+	accepted, err := s.update(&c.Head, sizeOf(c.Entries), replace)
 	id := stateID{c.Head.Owner, c.Head.Kind}
 	if errors.Is(err, ErrGap) {
-		return [][]byte{encode(msgWant, &want{NodeStates: []wantState{{Owner: id.owner, Kind: id.kind}}})}, nil
+		wholeState := &want{NodeStates: []wantState{{Owner: id.owner, Kind: id.kind}}}
+		return [][]byte{encode(msgWant, wholeState)}, nil
 	}
 	if _, announced := s.fetching[id]; announced && accepted {
 		delete(s.fetching, id)
@@ -106,16 +109,16 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 		return false, s.onOwnState(h)
 	}
 	id := stateID{h.Owner, h.Kind}
-	b, had := s.states[id]
+	ns, had := s.states[id]
 	if !had {
-		b = newNodeState(h.Owner, h.Kind, 0)
+		ns = newNodeState(h.Owner, h.Kind, 0)
 	}
 	if s.stateBytes+incoming > maxStatesBytes {
 		return false, fmt.Errorf("%s of node %q: %d MiB of node states: %w", h.Kind, h.Owner, s.stateBytes>>20, errFull)
 	}
-	old := stateHash(&b.head)
-	size := b.bytes
-	changed, err := change(b, key)
+	oldHash := stateHash(&ns.head)
+	oldSize := ns.bytes
+	changed, err := change(ns, key)
 	if errors.Is(err, ErrStale) {
 		return false, nil
 	}
@@ -124,12 +127,12 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 	}
 	part := partOfOwner(h.Owner)
 	if had {
-		s.stateParts[part] ^= old
+		s.stateParts[part] ^= oldHash
 	}
-	s.states[id] = b
+	s.states[id] = ns
 	s.unsaved.addState(id, changed)
-	s.stateBytes += b.bytes - size
-	s.stateParts[part] ^= stateHash(&b.head)
+	s.stateBytes += ns.bytes - oldSize
+	s.stateParts[part] ^= stateHash(&ns.head)
 	for _, e := range changed {
 		s.changes.entry(h.Owner, h.Kind, e.Key)
 	}
@@ -139,37 +142,37 @@ func (s *State) update(h *Head, incoming int, change func(*NodeState, ed25519.Pu
 // onOwnState handles a copy of this node's own state that another node has sent. If that copy is newer, this node was
 // restored from an old backup, and it starts a new epoch to supersede the copy.
 func (s *State) onOwnState(h *Head) error {
-	b := s.states[stateID{s.self, h.Kind}]
-	if !b.head.Version.Before(h.Version) {
+	ns := s.states[stateID{s.self, h.Kind}]
+	if !ns.head.Version.Before(h.Version) {
 		return nil
 	}
 	if err := h.verify(s.pins[s.self]); err != nil {
 		return err
 	}
-	s.toggleState(b)
-	b.head.Version = Version{Epoch: max(h.Version.Epoch+1, uint64(s.clock.now().UnixMilli()))}
-	b.recent = nil
+	s.toggleState(ns)
+	ns.head.Version = Version{Epoch: max(h.Version.Epoch+1, uint64(s.clock.now().UnixMilli()))}
+	ns.recent = nil
 	s.unsaved.addState(stateID{s.self, h.Kind}, nil)
-	b.seal(s.key)
-	s.toggleState(b)
-	s.announceState(b)
+	ns.seal(s.key)
+	s.toggleState(ns)
+	s.announceState(ns)
 	return nil
 }
 
 // wanted returns a request for the parts of a node state that this node lacks.
 func (s *State) wanted(owner string, kind Kind) wantState {
 	w := wantState{Owner: owner, Kind: kind}
-	if b := s.states[stateID{owner, kind}]; b != nil {
-		w.Have = b.head.Version
-		w.Hashes = b.shortHashes()
+	if ns := s.states[stateID{owner, kind}]; ns != nil {
+		w.Have = ns.head.Version
+		w.Hashes = ns.shortHashes()
 	}
 	return w
 }
 
-func (b *NodeState) shortHashes() []uint64 {
+func (ns *NodeState) shortHashes() []uint64 {
 	out := make([]uint64, buckets)
-	for i := range b.hashes {
-		out[i] = binary.BigEndian.Uint64(b.hashes[i][:])
+	for i := range ns.hashes {
+		out[i] = binary.BigEndian.Uint64(ns.hashes[i][:])
 	}
 	return out
 }
@@ -224,11 +227,11 @@ func (s *State) onAnnounce(h *heads) ([][]byte, error) {
 	if len(s.fetching) > maxFetching {
 		clear(s.fetching) // the announced data never arrived
 	}
-	for _, x := range h.NodeStates {
-		s.fetching[stateID{x.Owner, x.Kind}] = struct{}{}
+	for _, head := range h.NodeStates {
+		s.fetching[stateID{head.Owner, head.Kind}] = struct{}{}
 	}
-	for _, x := range h.Keys {
-		s.fetching[ID{Class: x.Class, Key: x.Key}] = struct{}{}
+	for _, head := range h.Keys {
+		s.fetching[ID{Class: head.Class, Key: head.Key}] = struct{}{}
 	}
 	return out, nil
 }
@@ -239,19 +242,20 @@ func (s *State) onHeads(h *heads) ([][]byte, error) { return s.fetch(*h), nil }
 // fetch returns a request for the heads that are newer than the local ones.
 func (s *State) fetch(h heads) [][]byte {
 	var w want
-	for _, x := range h.NodeStates {
-		b := s.states[stateID{x.Owner, x.Kind}]
-		_, member := s.pins[x.Owner]
-		if member && (b == nil || b.head.Version.Before(x.Version)) {
-			w.NodeStates = append(w.NodeStates, s.wanted(x.Owner, x.Kind))
+	for _, head := range h.NodeStates {
+		ns := s.states[stateID{head.Owner, head.Kind}]
+		_, member := s.pins[head.Owner]
+		newer := ns == nil || ns.head.Version.Before(head.Version)
+		if member && newer {
+			w.NodeStates = append(w.NodeStates, s.wanted(head.Owner, head.Kind))
 		}
 	}
-	for _, x := range h.Keys {
-		mine, had := s.replicated.records[ID{Class: x.Class, Key: x.Key}]
+	for _, head := range h.Keys {
+		mine, had := s.replicated.records[ID{Class: head.Class, Key: head.Key}]
 		// Heads carry no value, so two writes with the same time and node count as equal.
-		theirs := Record{Time: x.Time, Node: x.Node, Value: mine.Value, rank: x.Rank}
+		theirs := Record{Time: head.Time, Node: head.Node, Value: mine.Value, rank: head.Rank}
 		if !had || theirs.beats(&mine) {
-			w.Keys = append(w.Keys, ID{Class: x.Class, Key: x.Key})
+			w.Keys = append(w.Keys, ID{Class: head.Class, Key: head.Key})
 		}
 	}
 	if len(w.NodeStates)+len(w.Keys) == 0 {
@@ -261,8 +265,8 @@ func (s *State) fetch(h heads) [][]byte {
 }
 
 // announceVersion broadcasts that a node state has changes to fetch.
-func (s *State) announceVersion(b *NodeState) {
-	s.outbox(stateName(&b.head), announcementOf(&b.head), nil)
+func (s *State) announceVersion(ns *NodeState) {
+	s.outbox(stateName(&ns.head), announcementOf(&ns.head), nil)
 }
 
 // announcementOf returns the announcement of a version of a node state.

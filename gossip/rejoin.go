@@ -66,13 +66,13 @@ func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 	defer g.mu.Unlock()
 	members := map[netip.AddrPort]bool{}
 	var out []netip.AddrPort
-	for name, k := range g.nodes {
-		switch at := k.address(); {
-		case !at.IsValid():
-		case name == g.config.Node, k.status == Alive:
-			members[at] = true
-		case k.status == Dead:
-			out = append(out, at)
+	for name, info := range g.nodes {
+		switch addr := info.address(); {
+		case !addr.IsValid():
+		case name == g.config.Node, info.status == Alive:
+			members[addr] = true
+		case info.status == Dead:
+			out = append(out, addr)
 		}
 	}
 	for _, s := range seeds {
@@ -89,27 +89,27 @@ func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 func resolveSeeds(ctx context.Context, list []string, port uint16) ([]netip.AddrPort, error) {
 	ctx, cancel := context.WithTimeout(ctx, resolveTimeout)
 	defer cancel()
-	names, failed := readSeeds(list)
+	names, lastErr := readSeeds(list)
 	var out []netip.AddrPort
 	for _, name := range names {
-		host, at, err := splitSeed(name, port)
+		host, seedPort, err := splitSeed(name, port)
 		if err != nil {
-			failed = err
+			lastErr = err
 			continue
 		}
 		if a, err := netip.ParseAddr(host); err == nil {
-			out = append(out, netip.AddrPortFrom(a.Unmap(), at))
+			out = append(out, netip.AddrPortFrom(a.Unmap(), seedPort))
 			continue
 		}
 		addrs, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 		if err != nil {
-			failed = fmt.Errorf("gossip: seed %q: %w", name, err)
+			lastErr = fmt.Errorf("gossip: seed %q: %w", name, err)
 		}
 		for _, a := range addrs {
-			out = append(out, netip.AddrPortFrom(a.Unmap(), at))
+			out = append(out, netip.AddrPortFrom(a.Unmap(), seedPort))
 		}
 	}
-	return out[:min(len(out), maxSeeds)], failed
+	return out[:min(len(out), maxSeeds)], lastErr
 }
 
 // splitSeed reads "host", "host:port", an IPv6 address, or one in brackets with a port.
@@ -133,7 +133,7 @@ func splitSeed(seed string, port uint16) (string, uint16, error) {
 // error.
 func readSeeds(list []string) ([]string, error) {
 	var out []string
-	var failed error
+	var lastErr error
 	for _, s := range list {
 		path, isFile := strings.CutPrefix(s, "file:")
 		if !isFile {
@@ -142,7 +142,7 @@ func readSeeds(list []string) ([]string, error) {
 		}
 		text, err := os.ReadFile(path)
 		if err != nil {
-			failed = fmt.Errorf("gossip: seeds: %w", err)
+			lastErr = fmt.Errorf("gossip: seeds: %w", err)
 			continue
 		}
 		for line := range strings.Lines(string(text)) {
@@ -152,5 +152,5 @@ func readSeeds(list []string) ([]string, error) {
 			}
 		}
 	}
-	return out, failed
+	return out, lastErr
 }

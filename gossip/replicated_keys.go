@@ -36,8 +36,14 @@ func (r *Record) ID() ID { return ID{Class: r.Class, Key: r.Key} }
 // never beats a new one, whatever its timestamp. Then the later time wins, and then the greater node name. The value
 // breaks any remaining tie.
 func (r *Record) beats(other *Record) bool {
-	return cmp.Or(cmp.Compare(r.rank, other.rank), cmp.Compare(r.Time, other.Time), cmp.Compare(r.Node, other.Node),
-		cmp.Compare(len(r.Value), len(other.Value)), slices.Compare(r.Value, other.Value)) > 0
+	order := cmp.Or(
+		cmp.Compare(r.rank, other.rank),
+		cmp.Compare(r.Time, other.Time),
+		cmp.Compare(r.Node, other.Node),
+		cmp.Compare(len(r.Value), len(other.Value)),
+		slices.Compare(r.Value, other.Value),
+	)
+	return order > 0
 }
 
 // hash covers all fields that are sent.
@@ -96,6 +102,7 @@ func partOf(id ID) int {
 	return int((s ^ s>>16) % parts)
 }
 
+// toggle adds a record to the hash of its part, or removes it.
 func (r *ReplicatedKeys) toggle(rec *Record) {
 	h := rec.hash()
 	r.hashes[partOf(rec.ID())] ^= binary.BigEndian.Uint64(h[:])
@@ -109,7 +116,9 @@ func (r *ReplicatedKeys) put(rec Record) (bool, error) {
 		return false, nil
 	}
 	bytes := r.bytes + len(rec.Value) - len(old.Value)
-	if !had && len(r.records) >= maxRecords || bytes > maxRecordBytes && len(rec.Value) > len(old.Value) {
+	tooMany := !had && len(r.records) >= maxRecords
+	tooLarge := bytes > maxRecordBytes && len(rec.Value) > len(old.Value)
+	if tooMany || tooLarge {
 		return false, fmt.Errorf("%s %q: %w (%d records, %d MiB)", rec.Class, rec.Key, errFull, len(r.records), r.bytes>>20)
 	}
 	if had {

@@ -24,7 +24,12 @@ type snapshot struct {
 const snapshotFormat = 1
 
 // storedCodec decodes stored state, which has a key for each node and more records than a message may have.
-var storedCodec = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 8, MaxArrayElements: 2 * maxRecords, MaxMapPairs: 2 * maxRecords, ExtraReturnErrors: cbor.ExtraDecErrorUnknownField})
+var storedCodec = rpc.CBOR(cbor.DecOptions{
+	MaxNestedLevels:   8,
+	MaxArrayElements:  2 * maxRecords,
+	MaxMapPairs:       2 * maxRecords,
+	ExtraReturnErrors: cbor.ExtraDecErrorUnknownField,
+})
 
 func decodeSnapshot(data []byte) (*snapshot, error) {
 	var in snapshot
@@ -49,8 +54,8 @@ func (s *State) snapshotLocked() ([]byte, error) {
 	for node, key := range s.pins {
 		out.Pins[node] = key
 	}
-	for _, b := range s.states {
-		out.NodeStates = append(out.NodeStates, *b.contents(allBuckets))
+	for _, ns := range s.states {
+		out.NodeStates = append(out.NodeStates, *ns.contents(allBuckets))
 	}
 	out.Records = slices.Collect(maps.Values(s.replicated.records))
 	return codec.Marshal(&out)
@@ -106,8 +111,8 @@ func (s *State) restoreState(c *Contents) error {
 	if err != nil {
 		return err
 	}
-	b := newNodeState(c.Head.Owner, c.Head.Kind, 0)
-	changed, err := b.replace(c, key)
+	ns := newNodeState(c.Head.Owner, c.Head.Kind, 0)
+	changed, err := ns.replace(c, key)
 	if err != nil {
 		return err
 	}
@@ -118,9 +123,9 @@ func (s *State) restoreState(c *Contents) error {
 		}
 	}
 	if c.Head.Owner != s.self {
-		s.stateBytes += b.bytes
+		s.stateBytes += ns.bytes
 	}
-	s.setState(b)
+	s.setState(ns)
 	for _, e := range changed {
 		s.changes.entry(c.Head.Owner, c.Head.Kind, e.Key)
 	}

@@ -53,16 +53,22 @@ type StateConfig struct {
 // NewState returns the state of a node that knows only itself.
 func NewState(c StateConfig) *State {
 	s := &State{
-		self: c.Node, key: c.Key, clock: clock{now: c.Now},
-		states: map[stateID]*NodeState{}, replicated: newReplicated(), pins: map[string]ed25519.PublicKey{},
-		fetching: map[any]struct{}{},
-		changes:  newChanges(), outbox: c.Broadcast, check: c.Check,
+		self:       c.Node,
+		key:        c.Key,
+		clock:      clock{now: c.Now},
+		states:     map[stateID]*NodeState{},
+		replicated: newReplicated(),
+		pins:       map[string]ed25519.PublicKey{},
+		fetching:   map[any]struct{}{},
+		changes:    newChanges(),
+		outbox:     c.Broadcast,
+		check:      c.Check,
 	}
 	s.pins[c.Node] = c.Key.Public().(ed25519.PublicKey)
 	for _, k := range []Kind{Endpoints, Edges} {
-		b := newNodeState(c.Node, k, uint64(c.Now().UnixMilli()))
-		b.seal(c.Key)
-		s.setState(b)
+		ns := newNodeState(c.Node, k, uint64(c.Now().UnixMilli()))
+		ns.seal(c.Key)
+		s.setState(ns)
 	}
 	return s
 }
@@ -78,22 +84,23 @@ func (s *State) Write(kind Kind, entries ...Entry) (bool, error) {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.states[stateID{s.self, kind}]
-	if more := sizeOf(entries); b.Len()+len(entries) > maxStateEntries || b.bytes+more > maxStateBytes {
+	ns := s.states[stateID{s.self, kind}]
+	more := sizeOf(entries)
+	if ns.Len()+len(entries) > maxStateEntries || ns.bytes+more > maxStateBytes {
 		return false, fmt.Errorf("gossip: write %s: %d entries (%d KiB) and %d more (%d KiB): at most %d entries and %d KiB",
-			kind, b.Len(), b.bytes>>10, len(entries), more>>10, maxStateEntries, maxStateBytes>>10)
+			kind, ns.Len(), ns.bytes>>10, len(entries), more>>10, maxStateEntries, maxStateBytes>>10)
 	}
-	return s.writeOwn(b, entries), nil
+	return s.writeOwn(ns, entries), nil
 }
 
 // writeOwn changes one of this node's own states and broadcasts the change. It reports whether there was one.
-func (s *State) writeOwn(b *NodeState, entries []Entry) bool {
-	s.toggleState(b)
-	written := b.write(entries, s.key, s.clock.now())
-	s.toggleState(b)
+func (s *State) writeOwn(ns *NodeState, entries []Entry) bool {
+	s.toggleState(ns)
+	written := ns.write(entries, s.key, s.clock.now())
+	s.toggleState(ns)
 	if written {
-		s.unsaved.addState(stateID{s.self, b.head.Kind}, entries)
-		s.announceState(b)
+		s.unsaved.addState(stateID{s.self, ns.head.Kind}, entries)
+		s.announceState(ns)
 	}
 	return written
 }
@@ -110,13 +117,16 @@ func sizeOf(entries []Entry) (n int) {
 func (s *State) Set(class, key string, value []byte) (Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	rec := Record{Class: class, Key: key, Time: s.clock.next(s.replicated.records[ID{Class: class, Key: key}].Time), Node: s.self, Value: value}
+	old := s.replicated.records[ID{Class: class, Key: key}]
+	rec := Record{Class: class, Key: key, Time: s.clock.next(old.Time), Node: s.self, Value: value}
 	if err := rec.check(); err != nil {
 		return Record{}, fmt.Errorf("gossip: set: %w", err)
 	}
-	if news, err := s.admit(&rec); err != nil {
+	changed, err := s.admit(&rec)
+	if err != nil {
 		return Record{}, fmt.Errorf("gossip: set: %w", err)
-	} else if !news {
+	}
+	if !changed {
 		return Record{}, fmt.Errorf("gossip: set: %s %q: %w", class, key, ErrOutranked)
 	}
 	s.announceRecord(&rec)
@@ -127,20 +137,20 @@ func (s *State) Set(class, key string, value []byte) (Record, error) {
 func (s *State) clear(kind Kind) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	b := s.states[stateID{s.self, kind}]
-	gone := b.Entries()
-	for i := range gone {
-		gone[i].Value = nil
+	ns := s.states[stateID{s.self, kind}]
+	deletions := ns.Entries()
+	for i := range deletions {
+		deletions[i].Value = nil
 	}
-	s.writeOwn(b, gone)
+	s.writeOwn(ns, deletions)
 }
 
 // Entries returns the entries of a node state, sorted by key. The caller must not modify their values.
 func (s *State) Entries(owner string, kind Kind) []Entry {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b := s.states[stateID{owner, kind}]; b != nil {
-		return b.Entries()
+	if ns := s.states[stateID{owner, kind}]; ns != nil {
+		return ns.Entries()
 	}
 	return nil
 }
@@ -149,8 +159,8 @@ func (s *State) Entries(owner string, kind Kind) []Entry {
 func (s *State) Version(owner string, kind Kind) Version {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b := s.states[stateID{owner, kind}]; b != nil {
-		return b.head.Version
+	if ns := s.states[stateID{owner, kind}]; ns != nil {
+		return ns.head.Version
 	}
 	return Version{}
 }
@@ -191,7 +201,8 @@ func (s *State) Pin(node string, key ed25519.PublicKey) error {
 	defer s.mu.Unlock()
 	if have, ok := s.pins[node]; ok {
 		if !have.Equal(key) {
-			return fmt.Errorf("gossip: node %q presents a different key: %w; if it was reinstalled, forget the node first: bulkhead cluster forget %s", node, errImpostor, node)
+			return fmt.Errorf("gossip: node %q presents a different key: %w; "+
+				"if it was reinstalled, forget the node first: bulkhead cluster forget %s", node, errImpostor, node)
 		}
 		return nil
 	}
@@ -212,14 +223,14 @@ func (s *State) Forget(node string) {
 	s.unsaved.addPin(node)
 	for _, k := range []Kind{Endpoints, Edges} {
 		id := stateID{node, k}
-		b := s.states[id]
-		if b == nil {
+		ns := s.states[id]
+		if ns == nil {
 			continue
 		}
-		s.toggleState(b)
-		s.stateBytes -= b.bytes
+		s.toggleState(ns)
+		s.stateBytes -= ns.bytes
 		delete(s.states, id)
-		entries := b.Entries()
+		entries := ns.Entries()
 		s.unsaved.addState(id, entries)
 		for _, e := range entries {
 			s.changes.entry(node, k, e.Key)
@@ -242,18 +253,23 @@ func (s *State) Expire() int {
 }
 
 // setState stores a node state and adds it to the hashes.
-func (s *State) setState(b *NodeState) {
-	s.states[stateID{b.head.Owner, b.head.Kind}] = b
-	s.toggleState(b)
+func (s *State) setState(ns *NodeState) {
+	s.states[stateID{ns.head.Owner, ns.head.Kind}] = ns
+	s.toggleState(ns)
 }
 
 // toggleState adds the version of a node state to the hashes, or removes it.
-func (s *State) toggleState(b *NodeState) {
-	s.stateParts[partOfOwner(b.head.Owner)] ^= stateHash(&b.head)
+func (s *State) toggleState(ns *NodeState) {
+	s.stateParts[partOfOwner(ns.head.Owner)] ^= stateHash(&ns.head)
 }
 
 func stateHash(h *Head) uint64 {
-	rec := Record{Class: h.Kind.String(), Key: h.Owner, Time: Timestamp(h.Version.Epoch), Value: binary.BigEndian.AppendUint64(h.Root[:], h.Version.Seq)}
+	rec := Record{
+		Class: h.Kind.String(),
+		Key:   h.Owner,
+		Time:  Timestamp(h.Version.Epoch),
+		Value: binary.BigEndian.AppendUint64(h.Root[:], h.Version.Seq),
+	}
 	sum := rec.hash()
 	return binary.BigEndian.Uint64(sum[:])
 }
@@ -262,12 +278,12 @@ func partOfOwner(owner string) int { return partOf(ID{Key: owner}) }
 
 // announceState broadcasts the latest changes of a node state, or only an announcement if they do not fit into a
 // packet.
-func (s *State) announceState(b *NodeState) {
-	if d := b.delta(maxBroadcastBytes, s.clock.now().Add(-repeatWindow)); d != nil {
-		s.outbox(stateName(&b.head), encode(msgDelta, d), announcementOf(&b.head))
+func (s *State) announceState(ns *NodeState) {
+	if d := ns.delta(maxBroadcastBytes, s.clock.now().Add(-repeatWindow)); d != nil {
+		s.outbox(stateName(&ns.head), encode(msgDelta, d), announcementOf(&ns.head))
 		return
 	}
-	s.announceVersion(b)
+	s.announceVersion(ns)
 }
 
 func stateName(h *Head) string { return "state " + h.Kind.String() + " " + h.Owner }
@@ -276,10 +292,10 @@ func headOf(h *Head) stateHead { return stateHead{Owner: h.Owner, Kind: h.Kind, 
 
 func (s *State) announceRecord(r *Record) {
 	name := strings.Join([]string{"record", r.Class, r.Key}, " ")
-	news := encode(msgAnnounce, &heads{Keys: []recordHead{r.head()}})
+	announcement := encode(msgAnnounce, &heads{Keys: []recordHead{r.head()}})
 	if m := encode(msgWrite, &records{List: []Record{*r}}); len(m) <= maxBroadcastBytes {
-		s.outbox(name, m, news)
+		s.outbox(name, m, announcement)
 		return
 	}
-	s.outbox(name, news, nil)
+	s.outbox(name, announcement, nil)
 }

@@ -36,8 +36,10 @@ func (g *Cluster) UDPBlocked() bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for name, k := range g.nodes { // require a recent TCP message, because a member that is down also fails its probes
-		if name != g.config.Node && k.status == Alive && g.config.Now().Sub(k.lastMessage) < time.Since(*last)-udpSilence/2 {
+	// Require a TCP message from well after the last answered probe, because a member that is down also fails its probes.
+	maxAge := time.Since(*last) - udpSilence/2
+	for name, info := range g.nodes {
+		if name != g.config.Node && info.status == Alive && g.config.Now().Sub(info.lastMessage) < maxAge {
 			return true
 		}
 	}
@@ -55,7 +57,8 @@ func (g *Cluster) Push(ctx context.Context, node string, list []Record) error {
 	go func() { // SendReliable takes no context; it ends with memberlist's TCP timeout
 		defer close(sent)
 		for batch := range slices.Chunk(list, pushBatch) {
-			if err := members.SendReliable(to, g.frame(encode(msgRecords, &records{List: batch}))); err != nil {
+			message := encode(msgRecords, &records{List: batch})
+			if err := members.SendReliable(to, g.frame(message)); err != nil {
 				sent <- fmt.Errorf("gossip: push to node %q: %w: %w", node, ErrUnreachable, err)
 				return
 			}

@@ -14,7 +14,11 @@ type ticks struct {
 
 // newTicks computes the size limit as (*memberlist.Memberlist).gossip does.
 func newTicks(c *memberlist.Config, done <-chan struct{}) ticks {
-	const compound, label, encryption = 2, 2, 29
+	const ( // overheads, in bytes
+		compound   = 2
+		label      = 2
+		encryption = 29
+	)
 	limit := c.UDPBufferSize - compound
 	if c.Label != "" {
 		limit -= label + len(c.Label)
