@@ -87,7 +87,7 @@ func (b *Baseline) Locked(s identity.Service) (since time.Time, locked bool) {
 	return since, locked
 }
 
-// Hold sets the edges that await a decision (see [Review]). They count as unknown even if they were learned.
+// Hold sets the edges that await a decision (see [Holds]). They count as unknown even if they were learned.
 func (b *Baseline) Hold(held map[Key]string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()

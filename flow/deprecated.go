@@ -40,3 +40,34 @@ func Render(list []Suggestion) ([]byte, error) {
 	p, err := Propose(list)
 	return []byte(p.YAML), err
 }
+
+// Review is like [Holds], but returns only the reason of each hold.
+//
+// Deprecated: use Holds.
+func Review(edges []Edge, v *identity.View) (held map[Key]string, probes []Probe) {
+	holds, probes := Holds(edges, v)
+	held = make(map[Key]string, len(holds))
+	for k, hold := range holds {
+		held[k] = hold.Reason
+	}
+	return held, probes
+}
+
+// Reviews is like [Review] without a view, and returns only the held edges.
+//
+// Deprecated: use [Holds].
+func Reviews(edges []Edge) map[Key]string {
+	held, _ := Review(edges, nil)
+	return held
+}
+
+// SetHeld is like [Graph.SetHolds], but takes only the reason of each hold.
+//
+// Deprecated: use SetHolds.
+func (g *Graph) SetHeld(held map[Key]string) (news []Edge) {
+	holds := make(map[Key]Hold, len(held))
+	for k, reason := range held {
+		holds[k] = legacyHold(reason)
+	}
+	return g.SetHolds(holds)
+}

@@ -34,7 +34,7 @@ type ExportHeader struct {
 	Services *[]identity.Remembered `json:"services,omitempty"`
 }
 
-// Export writes a header and the edges. It includes everything that [Review] needs: attempts at
+// Export writes a header and the edges. It includes everything that [Holds] needs: attempts at
 // closed ports, reasons for holding and decisions.
 func Export(w io.Writer, h ExportHeader, edges []Edge) error {
 	h.Format = exportFormat

@@ -6,7 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// shape summarizes the properties of an edge that Review depends on, except for times. Repeated
+// shape summarizes the properties of an edge that [Holds] depends on, except for times. Repeated
 // traffic does not change them.
 type shape struct {
 	clients, vips, names        int
@@ -19,7 +19,7 @@ func (e *Edge) shape() shape {
 		e.Clients.More, e.Early || e.Adopted, e.Count() > 0, e.Unanswered(), e.waived(), e.Requested()}
 }
 
-// News returns a counter that increases whenever the result of [Review] may have changed.
+// News returns a counter that increases whenever the result of [Holds] may have changed.
 func (g *Graph) News() uint64 {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -34,17 +34,17 @@ func (g *Graph) Answered(k Key) bool {
 	return n != nil && n.AtServer.Allowed > 0
 }
 
-// SetHeld replaces the set of held edges. It returns the edges that have become suspicious and have no decision.
-func (g *Graph) SetHeld(held map[Key]string) (news []Edge) {
+// SetHolds replaces the set of held edges. It returns the edges that have become suspicious and have no decision.
+func (g *Graph) SetHolds(holds map[Key]Hold) (news []Edge) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for k, n := range g.edges {
-		reason := held[k]
-		if reason == n.Held {
+		hold := holds[k]
+		if hold == n.Hold() {
 			continue
 		}
 		before := n.Suspicious()
-		n.Held = reason
+		n.SetHold(hold)
 		g.markDirtyLocked(n)
 		if !before && n.Suspicious() && n.Waits() {
 			news = append(news, n.clone())

@@ -230,7 +230,7 @@ func (g *Graph) renameLocked(addr, name Key) {
 	if old = g.edges[addr]; old == nil {
 		return // adding the named edge has merged the address's group
 	}
-	old.Held = "" // it is reviewed again under its name
+	old.SetHold(Hold{}) // it is reviewed again under its name
 	n.absorb(&old.Edge, g.lim)
 	grp := g.groupLocked(groupKeyOf(addr))
 	grp.keys = slices.DeleteFunc(grp.keys, func(k Key) bool { return k == addr })

@@ -47,7 +47,7 @@ func (e Edge) withoutHosts() *Edge {
 	e.Key = e.Key.Wide()
 	e.Addrs = Earliest[netip.Addr]{}
 	e.Names = Earliest[DNSName]{}
-	e.Held = ""
+	e.SetHold(Hold{})
 	e.Decision = Decision{}
 	return &e
 }

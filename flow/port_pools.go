@@ -48,7 +48,7 @@ func (p Pool) Contains(k Key) bool {
 	return k == p.Key && p.First <= port && port <= p.Last
 }
 
-// Reason returns the reason that [Review] gives for holding the edges of a large pool.
+// Reason returns the reason that [Holds] gives for holding the edges of a large pool.
 func (p Pool) Reason() string {
 	return fmt.Sprintf("%s used many ports of %s briefly, as data transfers do; one decision covers them all, and accepting allows about %s-%d",
 		p.Client, p.Server, PortName(p.Protocol, p.First), p.Last)

@@ -57,7 +57,7 @@ type Probe struct {
 	Last    time.Time
 }
 
-// Review returns the edges that need a user's decision, each with a reason, and the workloads that are probing. An
+// Holds returns the edges that need a user's decision, each with a reason, and the workloads that are probing. An
 // attack during learning must not become policy, but legitimate rare traffic must. No edge is therefore held only for
 // being rare or late: each rule needs several signs, such as how the server was called and what else the client did.
 //
@@ -65,13 +65,13 @@ type Probe struct {
 //
 // The result depends only on the edges and the view, not on their order. v may be nil. Decisions matter only within a
 // [Pool]; see [Edge.Allowed].
-func Review(edges []Edge, v *identity.View) (held map[Key]string, probes []Probe) {
+func Holds(edges []Edge, v *identity.View) (held map[Key]Hold, probes []Probe) {
 	r := newReviewer(edges, v)
-	held = make(map[Key]string)
+	held = make(map[Key]Hold)
 	for i := range edges {
 		e := &edges[i]
-		if reason := r.reason(e); reason != "" {
-			held[e.Key] = reason
+		if hold := r.hold(e); hold.Reason != "" {
+			held[e.Key] = hold
 		}
 	}
 	for _, p := range r.probes {
@@ -81,25 +81,21 @@ func Review(edges []Edge, v *identity.View) (held map[Key]string, probes []Probe
 	return held, probes
 }
 
-// Reviews is like [Review] without a view, and returns only the held edges.
-func Reviews(edges []Edge) map[Key]string {
-	held, _ := Review(edges, nil)
-	return held
-}
-
-// reason returns the reason to hold an edge, or "".
-func (r *reviewer) reason(e *Edge) string {
+// hold returns the reason to hold an edge, or the zero value.
+func (r *reviewer) hold(e *Edge) Hold {
 	if reason := reviewAddr(e.Server); reason != "" || e.Count() == 0 {
-		return reason
+		return Hold{Reason: reason}
 	}
-	suspicion := r.suspicion(e)
-	if t := r.transfers[e.Key]; suspicion != "" || t != nil && t.accepted {
-		return suspicion
+	if suspicion := r.suspicion(e); suspicion != "" {
+		return Hold{Reason: suspicion}
+	}
+	if t := r.transfers[e.Key]; t != nil && t.accepted {
+		return Hold{}
 	}
 	if e.waived() {
-		return e.Waiver.Reason()
+		return Hold{Reason: e.Waiver.Reason(), OnlyWaived: true}
 	}
-	return e.Held
+	return e.Hold()
 }
 
 // suspicion returns why an edge that passed looks like an attack, or "". It applies the rules in order, starting with

@@ -206,8 +206,27 @@ type edgeJSON struct {
 
 // EncodeEdge returns the value to store under [Key.ID].
 func EncodeEdge(e Edge) ([]byte, error) {
-	return json.Marshal(edgeJSON{e.Key.json(e.Labelled), e.First, e.Last, e.AtClient, e.AtServer, e.Clients, e.Servers, e.VIPs, e.Names,
-		e.Times, e.Early, e.Adopted, e.Activity, e.Held, e.Decision, e.Addrs, e.Process, e.Application, e.Waiver})
+	return json.Marshal(edgeJSON{
+		keyJSON:     e.Key.json(e.Labelled),
+		First:       e.First,
+		Last:        e.Last,
+		AtClient:    e.AtClient,
+		AtServer:    e.AtServer,
+		Clients:     e.Clients,
+		Servers:     e.Servers,
+		VIPs:        e.VIPs,
+		Names:       e.Names,
+		Times:       e.Times,
+		Early:       e.Early,
+		Adopted:     e.Adopted,
+		Activity:    e.Activity,
+		Held:        e.Held,
+		Decision:    e.Decision,
+		Addrs:       e.Addrs,
+		Process:     e.Process,
+		Application: e.Application,
+		Waiver:      e.Waiver,
+	})
 }
 
 // DecodeEdge parses the output of [EncodeEdge].
@@ -225,6 +244,27 @@ func DecodeEdge(data []byte) (Edge, error) {
 	j.VIPs.sort()
 	j.Names.sort()
 	j.Addrs.sort()
-	return Edge{k, j.First, j.Last, j.AtClient, j.AtServer, j.Clients, j.Servers, j.VIPs, j.Names,
-		j.Times, j.Early, j.Adopted, j.Activity, j.Held, j.Decision, j.Addrs, j.Process, j.Application, j.Waiver, !j.Owned}, nil
+	e := Edge{
+		Key:         k,
+		First:       j.First,
+		Last:        j.Last,
+		AtClient:    j.AtClient,
+		AtServer:    j.AtServer,
+		Clients:     j.Clients,
+		Servers:     j.Servers,
+		VIPs:        j.VIPs,
+		Names:       j.Names,
+		Times:       j.Times,
+		Early:       j.Early,
+		Adopted:     j.Adopted,
+		Activity:    j.Activity,
+		Decision:    j.Decision,
+		Addrs:       j.Addrs,
+		Process:     j.Process,
+		Application: j.Application,
+		Waiver:      j.Waiver,
+		Labelled:    !j.Owned,
+	}
+	e.SetHold(legacyHold(j.Held))
+	return e, nil
 }

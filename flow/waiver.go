@@ -1,7 +1,5 @@
 package flow
 
-import "slices"
-
 // Waiver is the reason why a connection passed although no lasting rule allows it. Such a connection is a request, not
 // evidence: only a decision turns it into a rule.
 type Waiver string
@@ -15,9 +13,6 @@ const (
 	ByTemporaryRule Waiver = "temporary-rule" // only a rule that expires allows it
 	ByOneOff        Waiver = "one-off"        // its client was started by hand, for one use
 )
-
-// waivers lists all values, including the zero value.
-var waivers = []Waiver{"", ByAlertMode, ByLearnMode, BySwitch, ByMissingRules, ByTemporaryRule, ByOneOff}
 
 // Reason explains in one sentence why a connection with the waiver needs a decision.
 func (w Waiver) Reason() string {
@@ -46,12 +41,6 @@ func (e *Edge) Requested() bool {
 	return e.Denied()+e.WouldDeny()+e.AtClient.Waived+e.AtServer.Waived > 0
 }
 
-// Suspicious reports whether the edge is held because it looks like an attack, and not merely because it had a waiver.
-// The hold may stem from another waiver than the edge's latest, such as one that another node reported.
-func (e *Edge) Suspicious() bool {
-	return e.Held != "" && !slices.ContainsFunc(waivers, func(w Waiver) bool { return e.Held == w.Reason() })
-}
-
 // waived reports whether one end has seen the edge pass, and only with waivers.
 func (e *Edge) waived() bool { return e.AtClient.onlyWaived() || e.AtServer.onlyWaived() }
 
@@ -59,5 +48,8 @@ func (t Tally) onlyWaived() bool { return t.Waived > 0 && t.Waived >= t.Allowed 
 
 // isRequest reports whether the edge has a decision, or consists of requests only.
 func (e *Edge) isRequest() bool {
-	return !e.Decision.At.IsZero() || e.Requested() && (e.Count() == 0 || e.waived())
+	if !e.Decision.At.IsZero() {
+		return true
+	}
+	return e.Requested() && (e.Count() == 0 || e.waived())
 }

@@ -25,3 +25,23 @@ func TestOnlySuspiciousHoldsAreNews(t *testing.T) {
 		}
 	}
 }
+
+// The stored form has only the reason of a hold. The sentence is spelled out because existing stores contain it.
+func TestHoldSurvivesEncoding(t *testing.T) {
+	for _, want := range []Hold{
+		{},
+		{Reason: "scan-like"},
+		{Reason: "policy denies it, and mode alert let it pass", OnlyWaived: true},
+	} {
+		e := Edge{Key: Key{Protocol: identity.TCP, Port: 80}, Waiver: ByLearnMode}
+		e.SetHold(want)
+		data, err := EncodeEdge(e)
+		if err != nil {
+			t.Fatal(err)
+		}
+		decoded, err := DecodeEdge(data)
+		if err != nil || decoded.Hold() != want {
+			t.Errorf("got %+v (%v), want %+v", decoded.Hold(), err, want)
+		}
+	}
+}

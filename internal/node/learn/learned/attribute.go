@@ -27,7 +27,7 @@ func (s *Store) attributeLocal() {
 		to := n.Of(e)
 		if e.Server.Kind != identity.Pod { // a hold that was about an unknown address no longer applies
 			for i := range to {
-				to[i].Held = ""
+				to[i].SetHold(flow.Hold{})
 			}
 		}
 		moved = append(moved, to...)

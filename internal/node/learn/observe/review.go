@@ -28,15 +28,15 @@ const heldBatchDelay = 700 * time.Millisecond
 // heldServerWait is how long a newly held edge waits for the node of its server, which may report it as denied.
 const heldServerWait = 2*EdgeShareInterval + time.Second/2
 
-// review holds the latest result of flow.Review.
+// review holds the latest result of flow.Holds.
 type review struct {
 	mu       sync.Mutex
-	ready    bool // a review has run since the daemon started, so later results are new
-	seen     uint64
+	ready    bool   // a review has run since the daemon started, so later results are new
+	seen     uint64 // see [flow.Graph.News]
 	remote   string // the versions of the other nodes' edges
 	policies *desired.Policies
 	probes   []flow.Probe
-	next     time.Time
+	next     time.Time // the earliest time of the next periodic review
 
 	unreported []flow.Edge // suspicious, and not alerted yet
 	reported   []flow.Probe
@@ -81,30 +81,17 @@ func (ob *Observer) reviewLocked() {
 	began := time.Now()
 	ob.Refresh()
 	ob.nameLate()
-	edges := ob.AllEdges().Edges()
-	view := ob.index.View()
-	held, probes := flow.Review(edges, view)
-	for i := range edges {
-		if e := &edges[i]; held[e.Key] != "" && e.Requested() && ob.hasRule(view, e) {
-			delete(held, e.Key) // allowing a denied edge counts as a decision
-		}
-	}
-	newlyHeld := ob.Graph.SetHeld(held)
-	masked := make(map[flow.Key]string, len(held))
-	for i := range edges {
-		e := &edges[i]
-		if e.Held = held[e.Key]; e.Count() > 0 && !e.Allowed() || e.Unanswered() {
-			masked[e.Key] = "held"
-		}
-	}
-	ob.Baseline.Hold(masked)
-	ob.history.Store(ob.history.Load().next(edges, ob.now()))
+	newlyHeld, probes := ob.updateHolds()
 	ob.health.Warn("edges", strings.Join(ob.CapacityGaps(), "; "))
-	if !rv.ready {
+	if rv.ready {
+		rv.unreported = append(rv.unreported, newlyHeld...)
+		hasNews := len(rv.unreported) > 0 || len(probes) > len(rv.reported)
+		if hasNews && rv.reportAt.IsZero() {
+			rv.reportAt = time.Now().Add(heldBatchDelay)
+			ob.markDirty()
+		}
+	} else {
 		rv.reported = probes // a previous daemon has reported these
-	} else if rv.unreported = append(rv.unreported, newlyHeld...); rv.reportAt.IsZero() && (len(rv.unreported) > 0 || len(probes) > len(rv.reported)) {
-		rv.reportAt = time.Now().Add(heldBatchDelay)
-		ob.markDirty()
 	}
 	rv.ready = true
 	rv.seen = seen
@@ -112,6 +99,32 @@ func (ob *Observer) reviewLocked() {
 	rv.policies = policies
 	rv.probes = probes
 	rv.next = time.Now().Add(reviewShare * time.Since(began))
+}
+
+// updateHolds reviews the edges of the cluster, and applies the result to the graph, the baseline and the history.
+func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
+	edges := ob.AllEdges().Edges()
+	view := ob.index.View()
+	holds, probes := flow.Holds(edges, view)
+	for i := range edges {
+		e := &edges[i]
+		if _, held := holds[e.Key]; held && e.Requested() && ob.hasRule(view, e) {
+			delete(holds, e.Key) // allowing a denied edge counts as a decision
+		}
+	}
+	newlyHeld = ob.Graph.SetHolds(holds)
+	masked := make(map[flow.Key]string, len(holds))
+	for i := range edges {
+		e := &edges[i]
+		e.SetHold(holds[e.Key])
+		withheld := e.Count() > 0 && !e.Allowed()
+		if withheld || e.Unanswered() {
+			masked[e.Key] = "held"
+		}
+	}
+	ob.Baseline.Hold(masked)
+	ob.history.Store(ob.history.Load().next(edges, ob.now()))
+	return newlyHeld, probes
 }
 
 // nameLate names external hosts whose DNS response was processed after the connection.
