@@ -18,21 +18,24 @@ var listOrder = []string{api.BasisWider, api.BasisAccepted, api.BasisInferred, a
 // left out peers and ports. With details, every rule gets a line, followed by its evidence.
 func Describe(rules []api.ProposedRule, details bool) (lines []string, abridged bool) {
 	for _, basis := range listOrder {
-		of := slices.DeleteFunc(slices.Clone(rules), func(r api.ProposedRule) bool { return r.Basis != basis })
+		selected := slices.DeleteFunc(slices.Clone(rules), func(r api.ProposedRule) bool { return r.Basis != basis })
 		switch {
 		case details:
-			for _, r := range of {
-				lines = append(append(lines, basis+": "+Line(r)), evidence(r)...)
+			for _, r := range selected {
+				lines = append(lines, basis+": "+Line(r))
+				lines = append(lines, evidence(r)...)
 			}
 		case basis == api.BasisWider || basis == api.BasisAccepted:
-			for _, r := range of {
+			for _, r := range selected {
 				if line := basis + ": " + Line(r); !slices.Contains(lines, line) { // both ends may have a rule for one connection
 					lines = append(lines, line)
 				}
 			}
 		case basis != api.BasisObserved:
-			lines = append(lines, grouped(of)...)
-			abridged = abridged || basis == api.BasisInferred && len(of) > 0
+			lines = append(lines, grouped(selected)...)
+			if basis == api.BasisInferred && len(selected) > 0 {
+				abridged = true
+			}
 		}
 	}
 	return lines, abridged
@@ -70,15 +73,16 @@ func evidence(r api.ProposedRule) (lines []string) {
 
 // grouped returns one line for each reason of rules with the same basis.
 func grouped(rules []api.ProposedRule) (lines []string) {
-	var first []api.ProposedRule
+	var firstOfGroup []api.ProposedRule
 	services := map[string][]string{}
 	for _, r := range rules {
-		if services[groupOf(r)] == nil {
-			first = append(first, r)
+		group := groupOf(r)
+		if services[group] == nil {
+			firstOfGroup = append(firstOfGroup, r)
 		}
-		services[groupOf(r)] = append(services[groupOf(r)], r.Service)
+		services[group] = append(services[group], r.Service)
 	}
-	for _, r := range first {
+	for _, r := range firstOfGroup {
 		names := strings.Join(ordered.Union(services[groupOf(r)]), ", ")
 		if r.Basis == api.BasisClosed {
 			names = r.Direction + " of " + names

@@ -60,16 +60,24 @@ func (h *Heartbeat) Lease(name string) *coordinationv1.Lease {
 	namespace, name, _ := strings.Cut(name, "/")
 	return &coordinationv1.Lease{
 		TypeMeta: metav1.TypeMeta{APIVersion: "coordination.k8s.io/v1", Kind: "Lease"},
-		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name,
-			Annotations: map[string]string{incompleteKey: strconv.FormatBool(h.Incomplete), pendingKey: strings.Join(h.pending, " ")}},
-		Spec: coordinationv1.LeaseSpec{RenewTime: ptr.To(metav1.NewMicroTime(h.At)), LeaseDurationSeconds: ptr.To(int32(h.ValidFor / time.Second))},
+		ObjectMeta: metav1.ObjectMeta{
+			Namespace:   namespace,
+			Name:        name,
+			Annotations: map[string]string{incompleteKey: strconv.FormatBool(h.Incomplete), pendingKey: strings.Join(h.pending, " ")},
+		},
+		Spec: coordinationv1.LeaseSpec{
+			RenewTime:            ptr.To(metav1.NewMicroTime(h.At)),
+			LeaseDurationSeconds: ptr.To(int32(h.ValidFor / time.Second)),
+		},
 	}
 }
 
 // HeartbeatOf is the inverse of [Heartbeat.Lease].
 func HeartbeatOf(l *coordinationv1.Lease) Heartbeat {
 	return Heartbeat{
-		At: ptr.Deref(l.Spec.RenewTime, metav1.MicroTime{}).Time, ValidFor: time.Duration(ptr.Deref(l.Spec.LeaseDurationSeconds, 0)) * time.Second,
-		Incomplete: l.Annotations[incompleteKey] != "false", pending: strings.Fields(l.Annotations[pendingKey]),
+		At:         ptr.Deref(l.Spec.RenewTime, metav1.MicroTime{}).Time,
+		ValidFor:   time.Duration(ptr.Deref(l.Spec.LeaseDurationSeconds, 0)) * time.Second,
+		Incomplete: l.Annotations[incompleteKey] != "false",
+		pending:    strings.Fields(l.Annotations[pendingKey]),
 	}
 }

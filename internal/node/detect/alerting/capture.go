@@ -14,14 +14,15 @@ import (
 )
 
 const (
-	// maxCapture limits one file of packets, in bytes, and maxCaptures how many are kept: the newest.
-	maxCapture  = 64 << 20
+	// maxCapture limits one file of packets, in bytes.
+	maxCapture = 64 << 20
+	// maxCaptures is the number of most recent files that are kept.
 	maxCaptures = 16
 )
 
 // capture writes the traffic of a workload to a file in stateDir/captures.
-func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool) (string, bool, error) {
-	host := 0
+func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool) (text string, started bool, err error) {
+	host := 0 // index of the first interface on the host
 	for _, i := range w.Record().Interfaces {
 		host = cmp.Or(host, i.HostIndex)
 	}
@@ -29,7 +30,8 @@ func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool
 		return "", false, fmt.Errorf("%s has no interface with an end on the host", w)
 	}
 	dir := filepath.Join(am.cfg.StateDir, "captures")
-	path := filepath.Join(dir, fmt.Sprintf("%s-%s-%.12s.pcapng", r.Began.UTC().Format("20060102T150405Z"), r.Alert, filepath.Base(w.ID())))
+	began := r.Began.UTC().Format("20060102T150405Z")
+	path := filepath.Join(dir, fmt.Sprintf("%s-%s-%.12s.pcapng", began, r.Alert, filepath.Base(w.ID())))
 	if preview {
 		return fmt.Sprintf("packets of %s would go to %s", w, path), false, nil
 	}
@@ -57,7 +59,8 @@ func makeRoom(dir string) error {
 		return err
 	}
 	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return !strings.HasSuffix(e.Name(), ".pcapng") })
-	for _, e := range list[:max(0, len(list)+1-maxCaptures)] { // ReadDir sorts by name
+	excess := max(0, len(list)+1-maxCaptures)
+	for _, e := range list[:excess] { // ReadDir sorts by name
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return err
 		}

@@ -6,7 +6,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"slices"
 )
 
 // alertsKept limits the alerts that the API lists.
@@ -26,9 +25,16 @@ func NewPipeline(node string) *Pipeline {
 
 // connectPipeline creates the dispatcher.
 func (am *Manager) connectPipeline() {
-	classifier := &alert.Judge{Node: am.cfg.Node, Scan: am.cfg.Alerts.Scan, Lateral: am.cfg.Alerts.LateralMovement, Listens: (&listeners{am: am}).on}
+	ports := &listeners{am: am}
+	classifier := &alert.Judge{
+		Node:    am.cfg.Node,
+		Scan:    am.cfg.Alerts.Scan,
+		Lateral: am.cfg.Alerts.LateralMovement,
+		Listens: ports.on,
+	}
 	sinks := append([]alert.Sink{&am.alertFollowers, am.sent, am.delivery}, am.hooks.Sinks...)
-	am.alerts.Dispatcher = alert.NewDispatcher(classifier, am.alerts.List, func(err error) { am.log.Error("alert not written", "err", err) }, sinks...)
+	logError := func(err error) { am.log.Error("alert not written", "err", err) }
+	am.alerts.Dispatcher = alert.NewDispatcher(classifier, am.alerts.List, logError, sinks...)
 }
 
 // Report queues a connection for classification, naming the policy change that began to deny it, if any.
@@ -52,10 +58,13 @@ func (am *Manager) ProtocolDetected(k flow.Key, protocol string) {
 
 // isProbeCall reports whether a connection belongs to doctor --probe, which causes denials on purpose.
 func isProbeCall(c *alert.Case) bool {
-	if len(c.Backends) > 0 {
-		return !slices.ContainsFunc(c.Backends, func(b identity.Backend) bool {
-			return !resolve.IsProbeCall(c.Client, identity.Peer{Workload: b.Workload}, c.Record.Port)
-		})
+	if len(c.Backends) == 0 {
+		return resolve.IsProbeCall(c.Client, c.Server, c.Record.Port)
 	}
-	return resolve.IsProbeCall(c.Client, c.Server, c.Record.Port)
+	for _, b := range c.Backends {
+		if !resolve.IsProbeCall(c.Client, identity.Peer{Workload: b.Workload}, c.Record.Port) {
+			return false
+		}
+	}
+	return true
 }

@@ -29,8 +29,9 @@ func (am *Manager) Select(id string, subjects []string) ([]alert.Alert, error) {
 		return list, nil
 	}
 	for _, s := range subjects {
-		if !slices.ContainsFunc(list, func(a alert.Alert) bool { only := a.Only(s); return len(only.Subjects()) > 0 }) {
-			return nil, api.Errorf(api.NotFound, "alert %s has no connection to %s; it has: %s", id, s, cmp.Or(strings.Join(subjectsOf(list), ", "), "none"))
+		if !hasSubject(list, s) {
+			available := cmp.Or(strings.Join(subjectsOf(list), ", "), "none")
+			return nil, api.Errorf(api.NotFound, "alert %s has no connection to %s; it has: %s", id, s, available)
 		}
 	}
 	for i := range list {
@@ -46,6 +47,14 @@ func (am *Manager) SelectToAllow(id string, subjects []string) ([]alert.Alert, e
 		list = slices.DeleteFunc(list, func(a alert.Alert) bool { return a.NeedsOwnID(id) })
 	}
 	return list, err
+}
+
+// hasSubject reports whether a subject selects a part of some alert.
+func hasSubject(list []alert.Alert, subject string) bool {
+	return slices.ContainsFunc(list, func(a alert.Alert) bool {
+		selected := a.Only(subject)
+		return len(selected.Subjects()) > 0
+	})
 }
 
 func subjectsOf(list []alert.Alert) (out []string) {
@@ -80,7 +89,8 @@ func ClientOf(a *alert.Alert, e alert.Edge) string {
 // to its workloads. port is 0 for the client.
 func Peers(view *identity.View, name string, port uint16) ([]identity.Peer, error) {
 	list, err := resolve.Servers(view, name, port)
-	if s, bad := identity.ParseService(name); bad == nil && (err != nil || list[0].Kind == identity.VIP) {
+	s, parseErr := identity.ParseService(name)
+	if parseErr == nil && (err != nil || list[0].Kind == identity.VIP) {
 		if w := view.StandIn(s); w != nil { // a finished job, or a service that is scaled to zero
 			return []identity.Peer{resolve.PodPeer(w)}, nil
 		}
@@ -95,29 +105,43 @@ func Peers(view *identity.View, name string, port uint16) ([]identity.Peer, erro
 
 // EdgesOf returns the connections of an alert, if it has any.
 func EdgesOf(a *alert.Alert) []alert.Edge {
-	if a.Details == nil || a.Kind != alert.DeniedBy && a.Kind != alert.NewEdge {
+	aboutConnections := a.Kind == alert.DeniedBy || a.Kind == alert.NewEdge
+	if a.Details == nil || !aboutConnections {
 		return nil
 	}
 	return a.Details.Edges
 }
 
 // edgeOfAlert finds the learned edge that an alert names. For an external host it falls back to the aggregate edge.
-func edgeOfAlert(known []flow.Edge, a *alert.Alert, e alert.Edge) (found *flow.Edge) {
+func edgeOfAlert(known []flow.Edge, a *alert.Alert, e alert.Edge) *flow.Edge {
+	var anyHost flow.End
+	var aggregate *flow.Edge
 	for i := range known {
-		x := &known[i]
-		server := x.Server.String()
+		learned := &known[i]
+		if learned.Protocol != e.Protocol || learned.Port != e.Port {
+			continue
+		}
 		switch {
-		case x.Protocol != e.Protocol || x.Port != e.Port:
-		case x.Client == flow.End{} && a.Client.Service == "world" && server == e.Server:
-			found = x
-		case x.Client.String() != ClientOf(a, e):
-		case server == e.Server, e.Name != "" && server == e.Name:
-			return x
-		case x.Server.Kind == identity.World && slices.ContainsFunc(x.Addrs.Items, func(s flow.Seen[netip.Addr]) bool { return s.What.String() == e.Server }):
-			return x // its DNS name was learned later
-		case x.Server == flow.End{Kind: identity.World}:
-			found = x
+		case learned.Client == anyHost && a.Client.Service == "world" && learned.Server.String() == e.Server:
+			aggregate = learned
+		case learned.Client.String() != ClientOf(a, e):
+			continue
+		case sameServer(learned, e):
+			return learned
+		case learned.Server == anyHost:
+			aggregate = learned
 		}
 	}
-	return found
+	return aggregate
+}
+
+// sameServer reports whether a learned edge has the server of an alert's edge. The learned edge may have got its DNS name
+// after the alert.
+func sameServer(learned *flow.Edge, e alert.Edge) bool {
+	server := learned.Server.String()
+	if server == e.Server || (e.Name != "" && server == e.Name) {
+		return true
+	}
+	isServerAddr := func(s flow.Seen[netip.Addr]) bool { return s.What.String() == e.Server }
+	return learned.Server.Kind == identity.World && slices.ContainsFunc(learned.Addrs.Items, isServerAddr)
 }

@@ -40,9 +40,13 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	}
 	now := am.now()
 	older := am.recentChanges()
-	c := lastChange{before: evaluated{policies: p.Before, modes: p.ModesBefore}, began: now, alertIDs: sync.OnceValue(am.alertIDs)}
+	c := lastChange{
+		before:   evaluated{policies: p.Before, modes: p.ModesBefore},
+		began:    now,
+		alertIDs: sync.OnceValue(am.alertIDs),
+	}
 	c.objects, c.name, c.undo = am.describeChange(p, now)
-	if c.objects != "" && len(older) > 0 && older[0].objects == c.objects && now.Sub(older[0].began) < oneChange {
+	if len(older) > 0 && c.continues(older[0]) {
 		c = *older[0]
 		older = older[1:]
 	}
@@ -51,11 +55,17 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	am.lastChanges.Store(&list)
 }
 
+// continues reports whether a change in the Kubernetes API counts as part of the previous one.
+func (c *lastChange) continues(previous *lastChange) bool {
+	return c.objects != "" && c.objects == previous.objects && c.began.Sub(previous.began) < oneChange
+}
+
 // describeChange returns the fields objects, name and undo of a [lastChange].
 func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name, undo string) {
 	at := now.Local().Format("Jan _2 15:04")
 	g := p.Change.Generation
-	switch node, written := p.Written(); {
+	node, written := p.Written()
+	switch {
 	case g == nil && len(p.Diff) == 0:
 		return "labels", "a change of mode labels in the Kubernetes API, " + at, ", restore the label or annotation"
 	case g == nil:
@@ -93,25 +103,29 @@ func (am *Manager) forgetChanges() {
 	if list == nil {
 		return
 	}
-	if i := slices.IndexFunc(*list, func(c *lastChange) bool { return am.now().Sub(c.ended) > changeRemembered }); i >= 0 {
-		rest := slices.Clone((*list)[:i])
-		am.lastChanges.CompareAndSwap(list, &rest)
+	expired := func(c *lastChange) bool { return am.now().Sub(c.ended) > changeRemembered }
+	if i := slices.IndexFunc(*list, expired); i >= 0 {
+		recent := slices.Clone((*list)[:i])
+		am.lastChanges.CompareAndSwap(list, &recent)
 	}
 }
 
 // causeOf returns the recent change that began to deny an edge that was seen working before, or nil.
 func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 	changes := am.recentChanges()
-	is := desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
-	if len(changes) == 0 || is == policy.Allow || c.Worked.IsZero() || changes[0].blocked(c.Decision) {
+	outcome := desired.Outcome(c.Decision, c.ClientMode, c.ServerMode)
+	if outcome == policy.Allow || c.Worked.IsZero() {
+		return nil
+	}
+	if len(changes) == 0 || changes[0].blocked(c.Decision) {
 		return nil
 	}
 	current := am.desired.Snapshot().WithoutQuarantines()
-	if current.Outcome(conn) != is { // a quarantine denies it
+	if current.Outcome(conn) != outcome { // a quarantine denies it
 		return nil
 	}
 	for _, change := range changes {
-		if !c.Worked.After(change.ended) && change.before.restoredIn(current).Outcome(conn) > is {
+		if !c.Worked.After(change.ended) && change.before.restoredIn(current).Outcome(conn) > outcome {
 			return change
 		}
 	}
@@ -123,7 +137,8 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 func (c *lastChange) blocked(d policy.Decision) bool {
 	return slices.ContainsFunc([]policy.SideDecision{d.Egress, d.Ingress}, func(side policy.SideDecision) bool {
 		id, prefixed := strings.CutPrefix(side.By.Name, BlockPrefix)
-		return side.Verdict != policy.Allow && side.Rule != "" && prefixed && c.alertIDs()[id]
+		deniedByRule := side.Verdict != policy.Allow && side.Rule != ""
+		return deniedByRule && prefixed && c.alertIDs()[id]
 	})
 }
 
@@ -131,7 +146,8 @@ func (c *lastChange) blocked(d policy.Decision) bool {
 func (am *Manager) alertIDs() map[string]bool {
 	ids := map[string]bool{}
 	for _, a := range am.alerts.List.List() {
-		ids[a.ID], ids[a.Details.ClientID] = true, true
+		ids[a.ID] = true
+		ids[a.Details.ClientID] = true
 	}
 	return ids
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
 )
 
-func ofKind(kind string) func(*alert.Alert) bool {
-	return func(a *alert.Alert) bool { return kind == "" || string(a.Kind) == kind }
+func ofKind(kind string) func(alert.Alert) bool {
+	return func(a alert.Alert) bool { return kind == "" || string(a.Kind) == kind }
 }
 
 // alertsOf lists the newest alerts of a kind. An empty kind matches all, and a zero limit means no limit.
@@ -21,7 +21,7 @@ func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 	}
 	keep := ofKind(kind)
 	list := am.alerts.List.ListWithChanges(untilByChange)
-	list = slices.DeleteFunc(list, func(a alert.Alert) bool { return !keep(&a) })
+	list = slices.DeleteFunc(list, func(a alert.Alert) bool { return !keep(a) })
 	if limit > 0 && limit < len(list) {
 		list = list[len(list)-limit:]
 	}
@@ -58,8 +58,7 @@ func (am *Manager) FollowAlerts(ctx context.Context, kind string, limit int, sen
 		}
 		return am.alertsOf(kind, limit)
 	}
-	keep := ofKind(kind)
-	return am.alertFollowers.Follow(ctx, past, func(a alert.Alert) bool { return keep(&a) }, func(a alert.Alert) error {
+	return am.alertFollowers.Follow(ctx, past, ofKind(kind), func(a alert.Alert) error {
 		raw, err := json.Marshal(a)
 		if err != nil {
 			return err

@@ -6,11 +6,15 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 )
 
 // listeningFor is how long a list of listening ports is cached; a scan needs it for every port that it tries.
 const listeningFor = 5 * time.Second
+
+// maxCached is the number of workloads above which the cache is emptied.
+const maxCached = 1024
 
 // listeners caches the ports on which workloads listen. Only the goroutine of the dispatcher uses it.
 type listeners struct {
@@ -32,30 +36,44 @@ func (l *listeners) on(w *identity.Workload, protocol identity.Protocol, number 
 		return true
 	}
 	now := l.am.now()
-	here := l.am.dataplane.Lookup(w.ID)
-	if here != nil && protocol != identity.SCTP {
-		is, known := l.cache[w.ID]
-		if !known || now.Sub(is.at) >= listeningFor {
-			ports, err := procinfo.OpenPorts(here.Record().NetNS)
-			if err != nil {
-				return true // the workload has ended, so assume that the port was open
-			}
-			if len(l.cache) > 1024 || l.cache == nil {
-				l.cache = map[string]cachedPorts{}
-			}
-			is = cachedPorts{now, ports}
-			l.cache[w.ID] = is
+	if local := l.am.dataplane.Lookup(w.ID); local != nil && protocol != identity.SCTP {
+		ports, err := l.openPorts(w.ID, local, now)
+		if err != nil {
+			return true // the workload has ended, so assume that the port was open
 		}
-		return is.ports[procinfo.Port{Protocol: protocol, Number: number}]
+		return ports[procinfo.Port{Protocol: protocol, Number: number}]
 	}
-	if now.Sub(l.since) >= listeningFor {
-		l.served = map[flow.Key]bool{}
-		l.since = now
-		for _, e := range l.am.observer.Graph.Edges() {
-			if e.Allowed() {
-				l.served[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true
-			}
+	server := flow.EndOf(identity.Peer{Kind: identity.Pod, Workload: w})
+	return l.servedPorts(now)[flow.Key{Server: server, Protocol: protocol, Port: number}]
+}
+
+// openPorts returns the listening ports of a local workload.
+func (l *listeners) openPorts(id string, w dataplane.Workload, now time.Time) (map[procinfo.Port]bool, error) {
+	if cached, known := l.cache[id]; known && now.Sub(cached.at) < listeningFor {
+		return cached.ports, nil
+	}
+	ports, err := procinfo.OpenPorts(w.Record().NetNS)
+	if err != nil {
+		return nil, err
+	}
+	if len(l.cache) > maxCached || l.cache == nil {
+		l.cache = map[string]cachedPorts{}
+	}
+	l.cache[id] = cachedPorts{at: now, ports: ports}
+	return ports, nil
+}
+
+// servedPorts returns the servers and ports of the allowed edges.
+func (l *listeners) servedPorts(now time.Time) map[flow.Key]bool {
+	if now.Sub(l.since) < listeningFor {
+		return l.served
+	}
+	l.served = map[flow.Key]bool{}
+	l.since = now
+	for _, e := range l.am.observer.Graph.Edges() {
+		if e.Allowed() {
+			l.served[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true
 		}
 	}
-	return l.served[flow.Key{Server: flow.EndOf(identity.Peer{Kind: identity.Pod, Workload: w}), Protocol: protocol, Port: number}]
+	return l.served
 }

@@ -55,11 +55,23 @@ type Hooks struct {
 }
 
 // New creates the Manager. Call Connect before using it.
-func New(e env.Env, alerts *Pipeline, sinks *delivery.Sinks, desired *desired.State, setup *netsetup.Baseline, dp *dataplane.Manager, observer *observe.Observer) *Manager {
+func New(e env.Env, alerts *Pipeline, sinks *delivery.Sinks, desired *desired.State, setup *netsetup.Baseline,
+	dp *dataplane.Manager, observer *observe.Observer) *Manager {
 	return &Manager{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, alerts: alerts, health: e.Health,
-		audit: e.Audit, delivery: sinks, desired: desired, setup: setup, dataplane: dp, observer: observer,
-		sent: newSentCounter(),
+		cfg:       e.Config,
+		log:       e.Log,
+		now:       e.Now,
+		store:     e.Store,
+		index:     e.Index,
+		alerts:    alerts,
+		health:    e.Health,
+		audit:     e.Audit,
+		delivery:  sinks,
+		desired:   desired,
+		setup:     setup,
+		dataplane: dp,
+		observer:  observer,
+		sent:      newSentCounter(),
 	}
 }
 

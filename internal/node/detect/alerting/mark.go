@@ -35,7 +35,8 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	if m.Mute != nil {
 		am.alerts.List.Mute(m.ID, *m.Mute)
 	}
-	if m.Ack = m.Ack && am.coversAll(m); m.Ack {
+	m.Ack = m.Ack && am.coversAll(m)
+	if m.Ack {
 		am.alerts.List.Ack(m.ID)
 	}
 	am.delivery.Refresh()
@@ -63,12 +64,29 @@ func markText(m api.AlertMark) string {
 
 // coversAll reports whether a mark leaves no subject of its alerts open.
 func (am *Manager) coversAll(m api.AlertMark) bool {
+	if len(m.Servers) == 0 {
+		return true
+	}
 	all, _ := am.Select(m.ID, nil)
-	return len(m.Servers) == 0 || !slices.ContainsFunc(all, func(a alert.Alert) bool {
-		only := a.Only(m.Servers...)
-		open := slices.ContainsFunc(EdgesOf(&a), func(e alert.Edge) bool { return e.Passed.IsZero() })
-		return (open || len(EdgesOf(&a)) == 0) && slices.ContainsFunc(a.Subjects(), func(s string) bool { return !slices.Contains(only.Subjects(), s) })
-	})
+	for _, a := range all {
+		if passesNow(&a) {
+			continue
+		}
+		selected := a.Only(m.Servers...)
+		covered := selected.Subjects()
+		for _, subject := range a.Subjects() {
+			if !slices.Contains(covered, subject) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// passesNow reports whether an alert has connections, and all of them are allowed by now.
+func passesNow(a *alert.Alert) bool {
+	edges := EdgesOf(a)
+	return len(edges) > 0 && !slices.ContainsFunc(edges, func(e alert.Edge) bool { return e.Passed.IsZero() })
 }
 
 // learnAlerts accepts the changes and edges of alerts, so that baselines and generated policies include them.
@@ -80,8 +98,8 @@ func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert) {
 			am.setup.Accept(a.Client.Service, a.Details.Changes)
 		}
 		for _, e := range EdgesOf(&a) {
-			if is := edgeOfAlert(known, &a, e); is != nil && am.acceptable(is, e) {
-				accepted = append(accepted, is.Key)
+			if learned := edgeOfAlert(known, &a, e); learned != nil && am.acceptable(learned, e) {
+				accepted = append(accepted, learned.Key)
 			}
 		}
 	}
@@ -91,8 +109,11 @@ func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert) {
 // acceptable reports whether accepting a learned edge generates a rule for the alert's connection and no broader one.
 func (am *Manager) acceptable(learned *flow.Edge, e alert.Edge) bool {
 	for _, end := range []flow.End{learned.Client, learned.Server} {
-		if e.Verdict != policy.Allow && end == (flow.End{}) || end.Addr.IsValid() && am.index.LastOwner(end.Addr, e.Last) != nil {
-			return false
+		if e.Verdict != policy.Allow && end == (flow.End{}) {
+			return false // the edge stands for any outside host
+		}
+		if end.Addr.IsValid() && am.index.LastOwner(end.Addr, e.Last) != nil {
+			return false // the address belonged to a workload
 		}
 	}
 	return true
@@ -108,13 +129,18 @@ func (am *Manager) AckDecided(client string) {
 	}
 	for _, a := range am.alerts.List.List() {
 		if a.Kind == alert.NewEdge && a.Client.Service == client && a.Details.Acked.IsZero() {
-			am.alerts.List.AckIf(a.ID, func(a *alert.Alert) bool {
-				return a.Kind == alert.NewEdge && !slices.ContainsFunc(a.Details.Edges, func(e alert.Edge) bool {
-					is := edgeOfAlert(known, a, e)
-					return is == nil || is.Decision.At.IsZero()
-				})
-			})
+			am.alerts.List.AckIf(a.ID, func(a *alert.Alert) bool { return a.Kind == alert.NewEdge && allDecided(known, a) })
 		}
 	}
 	am.delivery.Refresh()
+}
+
+// allDecided reports whether every edge of an alert has a review decision.
+func allDecided(known []flow.Edge, a *alert.Alert) bool {
+	for _, e := range a.Details.Edges {
+		if learned := edgeOfAlert(known, a, e); learned == nil || learned.Decision.At.IsZero() {
+			return false
+		}
+	}
+	return true
 }

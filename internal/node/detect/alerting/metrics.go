@@ -13,8 +13,8 @@ func (am *Manager) Collectors() []prometheus.Collector { return []prometheus.Col
 type sentCounter struct{ *prometheus.CounterVec }
 
 func newSentCounter() sentCounter {
-	c := sentCounter{prometheus.NewCounterVec(prometheus.CounterOpts{Name: "bulkhead_alerts_total",
-		Help: "Alerts sent, excluding deduplicated repeats."}, []string{"kind", "severity"})}
+	opts := prometheus.CounterOpts{Name: "bulkhead_alerts_total", Help: "Alerts sent, excluding deduplicated repeats."}
+	c := sentCounter{prometheus.NewCounterVec(opts, []string{"kind", "severity"})}
 	for _, kind := range alert.Kinds { // a series that starts at 1 shows no increase
 		for _, severity := range alert.Severities {
 			c.WithLabelValues(string(kind), string(severity))

@@ -73,8 +73,11 @@ func (am *Manager) restoreResponses() {
 		am.log.Error("responses are forgotten", "err", fmt.Errorf("read responses: %w", err))
 	}
 	for _, r := range am.responses.active {
+		if r.Do != config.DoQuarantine {
+			continue
+		}
 		service, _ := identity.ParseService(r.Service)
-		if set, err := state.QuarantineSet(service.Namespace, quarantineReason(r.Alert, r.Until)); r.Do == config.DoQuarantine && err == nil {
+		if set, err := state.QuarantineSet(service.Namespace, quarantineReason(r.Alert, r.Until)); err == nil {
 			am.desired.Quarantine(r.Workload, set)
 		}
 	}

@@ -32,27 +32,31 @@ func (e *evaluated) restoredIn(current *state.State) *state.State {
 
 // Reevaluate marks the connections in alerts that pass after a change of policies, modes or quarantines.
 func (am *Manager) Reevaluate() {
-	is := am.desired.Snapshot()
-	current := &evaluated{is.Policies, is.Modes, is.Quarantines}
+	after := am.desired.Snapshot()
+	current := &evaluated{policies: after.Policies, modes: after.Modes, quarantines: after.Quarantines}
 	previous := am.evaluatedWith.Swap(current)
 	if previous == nil || previous.equal(current) {
 		return
 	}
-	was := previous.restoredIn(is)
-	view := is.View
+	before := previous.restoredIn(after)
 	am.alerts.List.Reconsider(func(a *alert.Alert, e alert.Edge) bool {
-		clients, err1 := Peers(view, ClientOf(a, e), 0)
-		servers, err2 := Peers(view, e.Server, e.Port)
-		if err1 != nil || err2 != nil {
-			return false
-		}
-		c, _, err := explain.StandIn(1, min(len(servers), maxServersEvaluated), func(_, i int) (policy.Connection, error) {
-			return ConnectionOf(clients[0], servers[i], e), nil
-		}, is.Outcome)
-		if err != nil {
+		conn, known := representative(after, a, e)
+		if !known || after.Outcome(conn) <= e.Verdict {
 			return false
 		}
 		// A connection that policy also allowed before had another cause, such as a late reply or an expired name.
-		return is.Outcome(c) > e.Verdict && (!e.Passed.IsZero() || was.Outcome(c) <= e.Verdict)
+		return !e.Passed.IsZero() || before.Outcome(conn) <= e.Verdict
 	})
+}
+
+// representative returns the connection between current peers that stands for an edge of an alert.
+func representative(s *state.State, a *alert.Alert, e alert.Edge) (conn policy.Connection, known bool) {
+	clients, clientErr := Peers(s.View, ClientOf(a, e), 0)
+	servers, serverErr := Peers(s.View, e.Server, e.Port)
+	if clientErr != nil || serverErr != nil {
+		return policy.Connection{}, false
+	}
+	toServer := func(_, i int) (policy.Connection, error) { return ConnectionOf(clients[0], servers[i], e), nil }
+	conn, _, err := explain.StandIn(1, min(len(servers), maxServersEvaluated), toServer, s.Outcome)
+	return conn, err == nil
 }

@@ -15,16 +15,20 @@ import (
 )
 
 // raiseMode switches a service to enforce, unless that would break learned edges other than those of the alert.
-func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Alert, preview bool) (string, bool, error) {
+func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Alert, preview bool) (text string, started bool, err error) {
 	service, err := identity.ParseService(r.Service)
 	if err != nil {
 		return "", false, err
 	}
-	text := r.Service + " is in mode enforce already"
+	text = r.Service + " is in mode enforce already"
 	if am.desired.Snapshot().Modes.Of(service) == policy.Enforce {
 		return text, false, nil
 	}
-	request := api.ApplyRequest{Mode: policy.Enforce.String(), Services: []string{r.Service}, Message: "response to alert " + r.Alert}
+	request := api.ApplyRequest{
+		Mode:     policy.Enforce.String(),
+		Services: []string{r.Service},
+		Message:  "response to alert " + r.Alert,
+	}
 	_, _, err = am.desired.Apply(ctx, request, func(p *desired.Plan) error {
 		if p.ModesBefore.Emergency() {
 			text = r.Service + " keeps its mode while the emergency switch is on"
@@ -52,9 +56,9 @@ func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Al
 // unrelatedBreaks names the edges that a change would break and that the alert is not about.
 func unrelatedBreaks(a *alert.Alert, preview api.Preview) (breaks []string) {
 	for _, b := range preview.Breaks {
-		if !slices.ContainsFunc(a.Details.Edges, func(e alert.Edge) bool {
-			return b.Client == a.Client.Service && b.Port == e.Port && (b.Server == e.Server || b.Server == e.Name)
-		}) {
+		sameTarget := func(e alert.Edge) bool { return b.Port == e.Port && (b.Server == e.Server || b.Server == e.Name) }
+		related := b.Client == a.Client.Service && slices.ContainsFunc(a.Details.Edges, sameTarget)
+		if !related {
 			breaks = append(breaks, apirow.NameOfRow(&b.Edge))
 		}
 	}

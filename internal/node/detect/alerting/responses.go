@@ -23,13 +23,15 @@ const (
 	respondWithin = time.Minute
 	// maxActive limits the responses that are active at the same time.
 	maxActive = 32
+	// maxSeen is the number of remembered responses above which they are forgotten.
+	maxSeen = 1024
 )
 
 // responses is the state of automatic responses. Only their goroutine uses it.
 type responses struct {
 	active []activeResponse
 	seen   map[string]time.Time // when each response ended or was previewed, by key and by target
-	stored string
+	stored string               // active, as it was last stored
 }
 
 // activeResponse is the stored form of an active response.
@@ -53,6 +55,18 @@ func (r *activeResponse) key() string {
 // target identifies the response whatever its alert.
 func (r *activeResponse) target() string {
 	return strings.Join([]string{r.Do, r.Service, r.Workload}, "\n")
+}
+
+// expired reports whether the time of the response is over. Setting the clock back must not extend it.
+func (r *activeResponse) expired(now time.Time) bool {
+	left := r.Until.Sub(now)
+	return left <= 0 || left > config.MaxResponse
+}
+
+// acknowledgedIn reports whether a is the alert of the response, and was acknowledged after the response began.
+func (r *activeResponse) acknowledgedIn(a alert.Alert) bool {
+	same := a.ID == r.Alert || a.Details.ClientID == r.Alert // the alert may have become part of an incident
+	return same && a.Details.Acked.After(r.Began)
 }
 
 // RunResponses starts and ends automatic responses until ctx ends.
@@ -85,10 +99,7 @@ func (am *Manager) RunResponses(ctx context.Context) error {
 func (am *Manager) endResponses(ctx context.Context, list []alert.Alert) {
 	now := am.now()
 	am.responses.active = slices.DeleteFunc(am.responses.active, func(r activeResponse) bool {
-		acked := slices.ContainsFunc(list, func(a alert.Alert) bool {
-			return (a.ID == r.Alert || a.Details.ClientID == r.Alert) && a.Details.Acked.After(r.Began) // the alert may have become part of an incident
-		})
-		if left := r.Until.Sub(now); left > 0 && left <= config.MaxResponse && !acked { // setting the clock back must not extend a response
+		if !r.expired(now) && !slices.ContainsFunc(list, r.acknowledgedIn) {
 			return false
 		}
 		text, err := am.endResponse(ctx, &r)
@@ -96,7 +107,8 @@ func (am *Manager) endResponses(ctx context.Context, list []alert.Alert) {
 			am.log.Error("response not ended", "alert", r.Alert, "response", r.Do, "err", err) // the next round retries
 			return false
 		}
-		am.responses.seen[r.key()], am.responses.seen[r.target()] = now, now
+		am.responses.seen[r.key()] = now
+		am.responses.seen[r.target()] = now
 		am.recordResponse(r.Alert, r.Kind, text)
 		return true
 	})
@@ -119,7 +131,10 @@ func (am *Manager) endResponse(ctx context.Context, r *activeResponse) (string, 
 // respond applies a rule to each local workload of an alert.
 func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.Alert) {
 	now := am.now()
-	if now.Sub(a.Last) > respondWithin || !a.Details.Acked.IsZero() || a.Details.Muted.After(now) || a.Node != am.cfg.Node && am.desired.Signing.Verifies() {
+	if now.Sub(a.Last) > respondWithin || !a.Details.Acked.IsZero() || a.Details.Muted.After(now) {
+		return
+	}
+	if a.Node != am.cfg.Node && am.desired.Signing.Verifies() {
 		return // if changes must be signed, the alerts of other nodes must not trigger any either
 	}
 	service, err := identity.ParseService(a.Client.Service)
@@ -128,7 +143,8 @@ func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.
 	}
 	r := activeResponse{Alert: a.ID, Kind: a.Kind, Do: rule.Do, Service: service.String(), Began: now, Until: now.Add(rule.For)}
 	if rule.Do == config.DoEnforce {
-		if slices.ContainsFunc(am.dataplane.Workloads(), func(w dataplane.Workload) bool { return am.dataplane.ServiceOf(w) == service }) {
+		ofService := func(w dataplane.Workload) bool { return am.dataplane.ServiceOf(w) == service }
+		if slices.ContainsFunc(am.dataplane.Workloads(), ofService) {
 			am.beginResponse(ctx, rule, r, a, nil)
 		}
 		return
@@ -147,13 +163,13 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 	if slices.ContainsFunc(am.responses.active, func(x activeResponse) bool { return x.target() == r.target() }) {
 		return
 	}
-	if ended, before := am.responses.seen[r.target()]; before && !a.Last.After(ended) {
+	if ended, seen := am.responses.seen[r.target()]; seen && !a.Last.After(ended) {
 		return // otherwise the denials that a response causes would start the next one
 	}
-	if ended, before := am.responses.seen[key]; before && (rule.Preview || !a.Last.After(ended)) {
+	if ended, seen := am.responses.seen[key]; seen && (rule.Preview || !a.Last.After(ended)) {
 		return
 	}
-	if len(am.responses.seen) > 1024 {
+	if len(am.responses.seen) > maxSeen {
 		clear(am.responses.seen)
 	}
 	am.responses.seen[key] = r.Began.Add(config.MaxResponse) // report a failed response only once
@@ -161,16 +177,16 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 		am.recordResponse(r.Alert, r.Kind, fmt.Sprintf("no response: %d are active already", maxActive))
 		return
 	}
-	text := ""
-	done := false
-	err := error(nil)
+	var text string
+	var started bool
+	var err error
 	switch r.Do {
 	case config.DoEnforce:
-		text, done, err = am.raiseMode(ctx, &r, a, rule.Preview)
+		text, started, err = am.raiseMode(ctx, &r, a, rule.Preview)
 	case config.DoQuarantine:
-		text, done, err = am.quarantineWorkload(&r, w, rule.Preview)
+		text, started, err = am.quarantineWorkload(&r, w, rule.Preview)
 	case config.DoCapture:
-		text, done, err = am.capture(&r, w, rule.Preview)
+		text, started, err = am.capture(&r, w, rule.Preview)
 	}
 	if err != nil {
 		text = fmt.Sprintf("response %s failed: %v", r.Do, err)
@@ -178,7 +194,7 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 	if rule.Preview {
 		text = "preview: " + text
 	}
-	if done {
+	if started {
 		am.responses.seen[key] = r.Until
 		am.responses.active = append(am.responses.active, r)
 		text += fmt.Sprintf(" until %s; bulkhead alerts ack %s ends it", r.Until.Local().Format("Jan _2 15:04:05"), r.Alert)
@@ -192,7 +208,7 @@ func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {
 }
 
 // quarantineWorkload puts a workload in quarantine.
-func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, preview bool) (string, bool, error) {
+func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, preview bool) (text string, started bool, err error) {
 	if preview {
 		return fmt.Sprintf("%s would reach its node and resolvers only", w), false, nil
 	}
@@ -206,7 +222,8 @@ func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, p
 
 // quarantineReason returns the text for alerts and explanations.
 func quarantineReason(alert string, until time.Time) string {
-	return fmt.Sprintf("it is in quarantine until %s for alert %s; bulkhead alerts ack %s ends that", until.Local().Format("Jan _2 15:04 MST"), alert, alert)
+	return fmt.Sprintf("it is in quarantine until %s for alert %s; bulkhead alerts ack %s ends that",
+		until.Local().Format("Jan _2 15:04 MST"), alert, alert)
 }
 
 // setQuarantine replaces the policies of a workload with set, or restores them if set is nil.

@@ -43,7 +43,10 @@ type Hooks struct {
 // New creates the Sinks. Call Connect before using it.
 func New(e env.Env) *Sinks {
 	return &Sinks{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store,
+		cfg:   e.Config,
+		log:   e.Log,
+		now:   e.Now,
+		store: e.Store,
 	}
 }
 
@@ -61,7 +64,8 @@ func (d *Sinks) Open() (stop func(), err error) {
 		if err != nil {
 			return nil, err
 		}
-		d.file, closeFile = file, func() { _ = file.Close() }
+		d.file = file
+		closeFile = func() { _ = file.Close() }
 	}
 	if len(d.cfg.Sinks) == 0 {
 		return closeFile, nil
@@ -71,7 +75,10 @@ func (d *Sinks) Open() (stop func(), err error) {
 		closeFile()
 		return nil, err
 	}
-	return func() { stopSenders(); closeFile() }, nil
+	return func() {
+		stopSenders()
+		closeFile()
+	}, nil
 }
 
 // Send writes an alert to the alert log and queues it for the sinks.
@@ -84,21 +91,19 @@ func (d *Sinks) Send(a alert.Alert) (err error) {
 
 // startSinks starts delivery and returns a function that stops it.
 func (d *Sinks) startSinks() (func(), error) {
-	number := map[string]int{}
+	perKind := map[string]int{}
 	keys := []string{}
 	for _, cfg := range d.cfg.Sinks {
-		out, err := sink.Open(cfg)
+		s, err := d.newSender(cfg)
 		if err != nil {
 			return nil, err
 		}
-		sum := sha256.Sum256([]byte(cfg.Kind + " " + cfg.URL))
-		x := &sender{Sink: out, d: d, cfg: cfg, name: cfg.Kind, key: hex.EncodeToString(sum[:8]), pending: make(chan struct{}, 1), again: make(chan struct{}, 1),
-			sent: map[finding]bool{}, overtaking: overtaking{done: map[uint64]bool{}}}
-		if number[cfg.Kind]++; number[cfg.Kind] > 1 {
-			x.name = fmt.Sprintf("%s-%d", cfg.Kind, number[cfg.Kind])
+		perKind[cfg.Kind]++
+		if perKind[cfg.Kind] > 1 {
+			s.name = fmt.Sprintf("%s-%d", cfg.Kind, perKind[cfg.Kind])
 		}
-		d.all = append(d.all, x)
-		keys = append(keys, x.key)
+		d.all = append(d.all, s)
+		keys = append(keys, s.key)
 	}
 	var err error
 	if d.queue, err = store.OpenAlertQueue(d.store, keys); err != nil {
@@ -107,8 +112,8 @@ func (d *Sinks) startSinks() (func(), error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	stop := make(chan struct{})
 	var running sync.WaitGroup
-	for _, x := range d.all {
-		running.Go(func() { x.run(ctx, stop) })
+	for _, s := range d.all {
+		running.Go(func() { s.run(ctx, stop) })
 	}
 	return func() {
 		close(stop)
@@ -116,6 +121,25 @@ func (d *Sinks) startSinks() (func(), error) {
 		running.Wait()
 		limit.Stop()
 		cancel()
+	}, nil
+}
+
+func (d *Sinks) newSender(cfg sink.Config) (*sender, error) {
+	out, err := sink.Open(cfg)
+	if err != nil {
+		return nil, err
+	}
+	sum := sha256.Sum256([]byte(cfg.Kind + " " + cfg.URL))
+	return &sender{
+		Sink:       out,
+		d:          d,
+		cfg:        cfg,
+		name:       cfg.Kind,
+		key:        hex.EncodeToString(sum[:8]),
+		pending:    make(chan struct{}, 1),
+		again:      make(chan struct{}, 1),
+		sent:       map[finding]bool{},
+		overtaking: overtaking{done: map[uint64]bool{}},
 	}, nil
 }
 
@@ -127,36 +151,38 @@ func (d *Sinks) enqueue(a alert.Alert) error {
 	if err := d.queue.Add(&a); err != nil {
 		return err
 	}
-	for _, x := range d.all {
-		routine.Wake(x.pending)
+	for _, s := range d.all {
+		routine.Wake(s.pending)
 	}
 	return nil
 }
 
 // Refresh resends the current alerts to sinks that need it, after an acknowledgement or a mute.
 func (d *Sinks) Refresh() {
-	for _, x := range d.all {
-		routine.Wake(x.again)
+	for _, s := range d.all {
+		routine.Wake(s.again)
 	}
 }
 
 // Warnings returns the delivery problems for the status.
 func (d *Sinks) Warnings() (out []string) {
-	for _, x := range d.all {
-		waits, lost := x.backlog()
-		where := x.cfg.Kind + " " + x.cfg.Host()
-		if f := x.failure.Load(); f != nil {
+	for _, s := range d.all {
+		queued, lost := s.backlog()
+		receiver := s.cfg.Kind + " " + s.cfg.Host()
+		if f := s.failure.Load(); f != nil {
 			out = append(out, fmt.Sprintf("%s cannot be delivered to %s since %s: %v; they are queued on disk",
-				count.Of(waits, "alert", "alerts"), where, f.since.Format("15:04 MST"), f.err))
+				count.Of(queued, "alert", "alerts"), receiver, f.since.Format("15:04 MST"), f.err))
 		}
-		if err := x.refreshErr.Load(); err != nil {
-			out = append(out, fmt.Sprintf("ongoing alerts cannot be refreshed at %s, which may resolve them: %v", where, *err))
+		if err := s.refreshErr.Load(); err != nil {
+			out = append(out, fmt.Sprintf("ongoing alerts cannot be refreshed at %s, which may resolve them: %v", receiver, *err))
 		}
 		if lost > 0 {
-			out = append(out, fmt.Sprintf("%s lost for %s: the queue on disk was full", count.Of(lost, "alert was", "alerts were"), where))
+			out = append(out, fmt.Sprintf("%s lost for %s: the queue on disk was full",
+				count.Of(lost, "alert was", "alerts were"), receiver))
 		}
-		if n := x.rejected.Load(); n > 0 {
-			out = append(out, fmt.Sprintf("%s rejected by %s; see the daemon's log", count.Of(n, "alert was", "alerts were"), where))
+		if n := s.rejected.Load(); n > 0 {
+			out = append(out, fmt.Sprintf("%s rejected by %s; see the daemon's log",
+				count.Of(n, "alert was", "alerts were"), receiver))
 		}
 	}
 	return out

@@ -14,28 +14,29 @@ func (d *Sinks) Collectors() []prometheus.Collector {
 			d.readQueued, "sink"),
 		telemetry.Counter("bulkhead_sink_delivered_alerts_total", "Alerts that a sink has accepted.",
 			d.readDelivered, "sink"),
-		telemetry.Counter("bulkhead_sink_lost_alerts_total", "Alerts that a sink will never receive: the queue on disk was full (overflow), or the sink refused them (rejected).",
+		telemetry.Counter("bulkhead_sink_lost_alerts_total",
+			"Alerts that a sink will never receive: the queue on disk was full (overflow), or the sink refused them (rejected).",
 			d.readUndelivered, "sink", "reason"),
 	}
 }
 
 func (d *Sinks) readQueued(out telemetry.Emit) {
-	for _, x := range d.all {
-		waits, _ := x.backlog()
-		out(float64(waits), x.name)
+	for _, s := range d.all {
+		queued, _ := s.backlog()
+		out(float64(queued), s.name)
 	}
 }
 
 func (d *Sinks) readDelivered(out telemetry.Emit) {
-	for _, x := range d.all {
-		out(float64(x.delivered.Load()), x.name)
+	for _, s := range d.all {
+		out(float64(s.delivered.Load()), s.name)
 	}
 }
 
 func (d *Sinks) readUndelivered(out telemetry.Emit) {
-	for _, x := range d.all {
-		_, lost := x.backlog()
-		out(float64(lost), x.name, "overflow")
-		out(float64(x.rejected.Load()), x.name, "rejected")
+	for _, s := range d.all {
+		_, lost := s.backlog()
+		out(float64(lost), s.name, "overflow")
+		out(float64(s.rejected.Load()), s.name, "rejected")
 	}
 }

@@ -38,28 +38,35 @@ func (o *overtaking) forget(n uint64) {
 // web application firewall blocked it.
 func mayDependOnAlert(err error) bool {
 	var status *sink.StatusError
-	return errors.As(err, &status) && status.RetryAfter == 0 &&
-		(status.Code == http.StatusInternalServerError || status.Code == http.StatusForbidden)
+	if !errors.As(err, &status) || status.RetryAfter != 0 {
+		return false
+	}
+	return status.Code == http.StatusInternalServerError || status.Code == http.StatusForbidden
 }
 
 // overtake sends the alerts behind one that failed repeatedly. It returns nil if it gives that alert up, which it
 // never does while the receiver fails on all alerts.
-func (x *sender) overtake(ctx context.Context, head uint64, cause error) error {
-	o := &x.overtaking
+func (s *sender) overtake(ctx context.Context, head uint64, cause error) error {
+	o := &s.overtaking
 	if o.head != head {
 		o.forget(head)
-		o.head, o.delivered, o.attempts, o.cursor = head, x.delivered.Load(), 0, head
+		o.head = head
+		o.cursor = head
+		o.delivered = s.delivered.Load()
+		o.attempts = 0
 		return cause // a single failure keeps the order
 	}
-	if x.delivered.Load() > o.delivered {
-		if o.attempts++; o.attempts == maxAttempts {
-			x.lose(cause)
+	if s.delivered.Load() > o.delivered {
+		o.attempts++
+		if o.attempts == maxAttempts {
+			s.lose(cause)
 			return nil
 		}
 	}
 	for failed := 0; failed < maxFailedProbes; {
-		n, err := x.sendNext(ctx, o.cursor)
-		switch o.cursor = max(n, head); {
+		n, err := s.sendNext(ctx, o.cursor)
+		o.cursor = max(n, head)
+		switch {
 		case n == 0:
 			return cause
 		case err == nil:
@@ -75,7 +82,7 @@ func (x *sender) overtake(ctx context.Context, head uint64, cause error) error {
 }
 
 // backlog returns how many alerts wait for the sink, and how many did not fit in the queue.
-func (x *sender) backlog() (waiting, lost uint64) {
-	waiting, lost = x.d.queue.Backlog(x.key)
-	return waiting - min(waiting, x.overtaking.count.Load()), lost
+func (s *sender) backlog() (waiting, lost uint64) {
+	waiting, lost = s.d.queue.Backlog(s.key)
+	return waiting - min(waiting, s.overtaking.count.Load()), lost
 }

@@ -44,8 +44,20 @@ func probe(ctx context.Context, c sink.Config, node string) error {
 	}
 	defer s.Close()
 	now := time.Now()
-	return s.Deliver(ctx, &sink.Message{ID: fmt.Sprintf("%s-test-%x", node, now.UnixMilli()), Version: version.Release(), Alert: alert.Alert{
-		ID: "test", Kind: "test", Severity: c.Severity, Verdict: policy.Allow, Time: now, First: now, Last: now, Count: 1, Node: node,
-		Client: alert.Party{Service: "node"}, Title: "Bulkhead test alert", Reason: "bulkheadd test-sinks sent this alert; no action is needed",
-	}})
+	a := alert.Alert{
+		ID:       "test",
+		Kind:     "test",
+		Severity: c.Severity,
+		Verdict:  policy.Allow,
+		Time:     now,
+		First:    now,
+		Last:     now,
+		Count:    1,
+		Node:     node,
+		Client:   alert.Party{Service: "node"},
+		Title:    "Bulkhead test alert",
+		Reason:   "bulkheadd test-sinks sent this alert; no action is needed",
+	}
+	id := fmt.Sprintf("%s-test-%x", node, now.UnixMilli())
+	return s.Deliver(ctx, &sink.Message{ID: id, Version: version.Release(), Alert: a})
 }

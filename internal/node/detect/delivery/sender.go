@@ -55,17 +55,18 @@ type failure struct {
 }
 
 // run delivers until ctx ends, or stop is closed and the queue is empty or the receiver is down.
-func (x *sender) run(ctx context.Context, stop <-chan struct{}) {
-	defer x.Close()
+func (s *sender) run(ctx context.Context, stop <-chan struct{}) {
+	defer s.Close()
 	refresh := time.NewTicker(refreshEvery)
 	defer refresh.Stop()
 	retry := sinkRetry
 	for {
-		more, err := x.deliver(ctx)
-		x.recordResult(err)
+		more, err := s.deliver(ctx)
+		s.recordResult(err)
+		// A channel that is nil does not end the wait below.
 		var wait <-chan time.Time
-		pending := x.pending
-		again := x.again
+		pending := s.pending
+		again := s.again
 		tick := refresh.C
 		switch pause := requestedPause(err); {
 		case pause > 0:
@@ -75,7 +76,8 @@ func (x *sender) run(ctx context.Context, stop <-chan struct{}) {
 			tick = nil
 		case err != nil:
 			wait = time.After(retry - rand.N(retry/4)) // so that nodes do not retry in step
-			if retry = min(2*retry, sinkRetryMax); !mayDependOnAlert(err) {
+			retry = min(2*retry, sinkRetryMax)
+			if !mayDependOnAlert(err) {
 				pending = nil
 			}
 		case more:
@@ -86,12 +88,12 @@ func (x *sender) run(ctx context.Context, stop <-chan struct{}) {
 		case <-pending:
 		case <-wait:
 		case <-again:
-			x.refresh(ctx)
+			s.refresh(ctx)
 		case <-tick:
-			x.refresh(ctx)
+			s.refresh(ctx)
 		case <-stop:
 			if err == nil {
-				x.drain(ctx)
+				s.drain(ctx)
 			}
 			return
 		}
@@ -99,9 +101,9 @@ func (x *sender) run(ctx context.Context, stop <-chan struct{}) {
 }
 
 // drain delivers the alerts that are still queued.
-func (x *sender) drain(ctx context.Context) {
+func (s *sender) drain(ctx context.Context) {
 	for {
-		if more, err := x.deliver(ctx); err != nil || !more {
+		if more, err := s.deliver(ctx); err != nil || !more {
 			return
 		}
 	}
@@ -117,87 +119,95 @@ func requestedPause(err error) time.Duration {
 }
 
 // deliver sends the oldest queued alert, and reports whether there was one.
-func (x *sender) deliver(ctx context.Context) (bool, error) {
-	n, err := x.sendNext(ctx, 0)
+func (s *sender) deliver(ctx context.Context) (bool, error) {
+	n, err := s.sendNext(ctx, 0)
 	if n == 0 {
 		return false, nil
 	}
 	if mayDependOnAlert(err) {
-		err = x.overtake(ctx, n, err)
+		err = s.overtake(ctx, n, err)
 	}
 	if err != nil {
 		return true, err
 	}
-	x.overtaking.forget(n)
-	if err := x.d.queue.Done(x.key, n); err != nil {
-		x.d.log.Error("a restart sends an alert again", "sink", x.name, "err", err)
+	s.overtaking.forget(n)
+	if err := s.d.queue.Done(s.key, n); err != nil {
+		s.d.log.Error("a restart sends an alert again", "sink", s.name, "err", err)
 	}
 	return true, nil
 }
 
 // sendNext sends the first queued alert after a number and returns its number, or 0 if there is none. It returns an
 // error only if the alert must be sent again.
-func (x *sender) sendNext(ctx context.Context, after uint64) (uint64, error) {
-	n, a, err := x.d.queue.Next(x.key, after)
+func (s *sender) sendNext(ctx context.Context, after uint64) (uint64, error) {
+	n, a, err := s.d.queue.Next(s.key, after)
 	switch {
-	case n == 0 || x.overtaking.done[n]:
+	case n == 0 || s.overtaking.done[n]:
 	case err != nil:
-		x.lose(err)
-	case a.Severity.AtLeast(x.cfg.Severity):
-		id := fmt.Sprintf("%s-%d-%x", x.d.cfg.Node, n, a.Time.UnixMilli())
-		f := finding{a.ID, a.Kind}
-		switch err := x.Deliver(ctx, &sink.Message{ID: id, Version: version.Release(), Alert: *a, Update: x.sent[f]}); {
-		case errors.Is(err, sink.ErrRejected):
-			x.lose(fmt.Errorf("alert %s: %w", a.ID, err))
-		case err != nil:
-			return n, err
-		default:
-			x.delivered.Add(1)
-			if len(x.sent) >= maxSent {
-				clear(x.sent)
-			}
-			x.sent[f] = true
-		}
+		s.lose(err)
+	case a.Severity.AtLeast(s.cfg.Severity):
+		return n, s.send(ctx, n, a)
 	}
 	return n, nil
 }
 
+// send delivers the alert that has number n in the queue. It returns an error only if the alert must be sent again.
+func (s *sender) send(ctx context.Context, n uint64, a *alert.Alert) error {
+	id := fmt.Sprintf("%s-%d-%x", s.d.cfg.Node, n, a.Time.UnixMilli())
+	f := finding{a.ID, a.Kind}
+	err := s.Deliver(ctx, &sink.Message{ID: id, Version: version.Release(), Alert: *a, Update: s.sent[f]})
+	if errors.Is(err, sink.ErrRejected) {
+		s.lose(fmt.Errorf("alert %s: %w", a.ID, err))
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	s.delivered.Add(1)
+	if len(s.sent) >= maxSent {
+		clear(s.sent)
+	}
+	s.sent[f] = true
+	return nil
+}
+
 // lose counts an alert that the sink will never receive.
-func (x *sender) lose(err error) {
-	x.rejected.Add(1)
-	x.d.log.Error("alert lost", "sink", x.name, "err", err)
+func (s *sender) lose(err error) {
+	s.rejected.Add(1)
+	s.d.log.Error("alert lost", "sink", s.name, "err", err)
 }
 
 // refresh resends this node's current alerts if the sink needs it.
-func (x *sender) refresh(ctx context.Context) {
-	r, wants := x.Sink.(sink.Refresher)
+func (s *sender) refresh(ctx context.Context) {
+	r, wants := s.Sink.(sink.Refresher)
 	if !wants {
 		return
 	}
 	var list []alert.Alert
-	for _, a := range x.d.hooks.Alerts() {
-		if a.Severity.AtLeast(x.cfg.Severity) && (a.Node == x.d.cfg.Node || x.sent[finding{a.ID, a.Kind}]) {
+	for _, a := range s.d.hooks.Alerts() {
+		responsible := a.Node == s.d.cfg.Node || s.sent[finding{a.ID, a.Kind}]
+		if responsible && a.Severity.AtLeast(s.cfg.Severity) {
 			list = append(list, a)
 		}
 	}
 	if err := r.Refresh(ctx, list); err == nil {
-		x.refreshErr.Store(nil)
-	} else if x.refreshErr.Swap(&err) == nil {
-		x.d.log.Warn("alerts not refreshed", "sink", x.name, "err", err)
+		s.refreshErr.Store(nil)
+	} else if s.refreshErr.Swap(&err) == nil {
+		s.d.log.Warn("alerts not refreshed", "sink", s.name, "err", err)
 	}
 }
 
 // recordResult records and logs when the receiver starts or stops failing.
-func (x *sender) recordResult(err error) {
-	was := x.failure.Load()
+func (s *sender) recordResult(err error) {
+	previous := s.failure.Load()
 	switch {
-	case err == nil && was != nil:
-		x.failure.Store(nil)
-		x.d.log.Info("alerts are delivered again", "sink", x.name)
-	case err != nil && was == nil:
-		x.failure.Store(&failure{x.d.now(), err})
-		x.d.log.Warn("alerts wait on disk", "sink", x.name, "err", err)
+	case err == nil && previous != nil:
+		s.failure.Store(nil)
+		s.d.log.Info("alerts are delivered again", "sink", s.name)
+	case err != nil && previous == nil:
+		s.failure.Store(&failure{s.d.now(), err})
+		s.d.log.Warn("alerts wait on disk", "sink", s.name, "err", err)
 	case err != nil:
-		x.failure.Store(&failure{was.since, err})
+		s.failure.Store(&failure{previous.since, err})
 	}
 }

@@ -25,8 +25,8 @@ type Beacons struct {
 	Config *config.Config
 	Graph  *flow.Graph
 
-	mu sync.Mutex
-	of map[beaconKey]*alert.Calls
+	mu    sync.Mutex
+	calls map[beaconKey]*alert.Calls
 }
 
 type beaconKey struct {
@@ -35,11 +35,12 @@ type beaconKey struct {
 }
 
 // Detect implements [observe.Detector]. Denied calls are ignored.
-func (b *Beacons) Detect(e *observe.Event) (found observe.Findings) {
+func (b *Beacons) Detect(e *observe.Event) (findings observe.Findings) {
 	r := &e.Record
 	timed := (e.Kind == flow.NewConnection || e.Kind == flow.Usage) && !r.Late && !r.Repeat
-	if !timed || !callsOutside(e) || r.Verdict == policy.Deny || e.Workload == nil {
-		return found
+	passedOutside := callsOutside(e) && r.Verdict != policy.Deny
+	if !timed || !passedOutside || e.Workload == nil {
+		return findings
 	}
 	watch := e.Unfamiliar && e.ClientMode != policy.Learn && allowsAnyHost(e)
 	if interval, regular := b.note(beaconKey{e.Workload.ID, e.Sighting.Key}, r.Time, watch); regular {
@@ -47,39 +48,39 @@ func (b *Beacons) Detect(e *observe.Event) (found observe.Findings) {
 		c := e.Case()
 		a := alert.Beacon(&c, int(edge.Count()), interval)
 		a.Node = b.Config.Node
-		found.Alerts = append(found.Alerts, a)
+		findings.Alerts = append(findings.Alerts, a)
 	}
-	return found
+	return findings
 }
 
 // note records a call. If watch is set, an unknown host is tracked from now on.
 func (b *Beacons) note(k beaconKey, at time.Time, watch bool) (interval time.Duration, unusual bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	calls := b.of[k]
+	calls := b.calls[k]
 	if calls == nil {
 		if !watch || !b.makeRoomLocked(at) {
 			return 0, false
 		}
 		calls = &alert.Calls{}
-		b.of[k] = calls
+		b.calls[k] = calls
 	}
 	return calls.Note(b.Config.Alerts.Beacon, at)
 }
 
 func (b *Beacons) makeRoomLocked(now time.Time) bool {
-	if b.of == nil {
-		b.of = map[beaconKey]*alert.Calls{}
+	if b.calls == nil {
+		b.calls = map[beaconKey]*alert.Calls{}
 	}
-	if len(b.of) >= maxBeacons {
-		maps.DeleteFunc(b.of, func(_ beaconKey, calls *alert.Calls) bool { return now.Sub(calls.Last()) > beaconForgotten })
+	if len(b.calls) >= maxBeacons {
+		maps.DeleteFunc(b.calls, func(_ beaconKey, calls *alert.Calls) bool { return now.Sub(calls.Last()) > beaconForgotten })
 	}
-	return len(b.of) < maxBeacons
+	return len(b.calls) < maxBeacons
 }
 
 // Forget removes the timings of a workload that has ended.
 func (b *Beacons) Forget(workload string) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	maps.DeleteFunc(b.of, func(k beaconKey, _ *alert.Calls) bool { return k.workload == workload })
+	maps.DeleteFunc(b.calls, func(k beaconKey, _ *alert.Calls) bool { return k.workload == workload })
 }

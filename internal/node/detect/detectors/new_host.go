@@ -16,9 +16,12 @@ type NewHost struct {
 
 // Detect implements [observe.Detector].
 func (d NewHost) Detect(e *observe.Event) observe.Findings {
-	first := e.Kind == flow.NewConnection && e.Sighting.New && !e.Sighting.Folded && callsOutside(e)
+	newEdge := e.Kind == flow.NewConnection && e.Sighting.New && !e.Sighting.Folded
+	if !newEdge || !callsOutside(e) || e.ClientMode == policy.Learn {
+		return observe.Findings{}
+	}
 	byRule := e.Record.Verdict == policy.Allow && e.Decision.Verdict == policy.Allow && e.Decision.Egress.Isolated
-	return observe.Findings{NewHost: first && byRule && e.ClientMode != policy.Learn && allowsAnyHost(e) && d.isRare(e.Sighting.Key)}
+	return observe.Findings{NewHost: byRule && allowsAnyHost(e) && d.isRare(e.Sighting.Key)}
 }
 
 // isRare reports whether the client of an edge rarely calls a new host.

@@ -72,7 +72,8 @@ func (t *taps) end(k flow.Key) {
 // the alert.
 func (d *Protocols) Detect(e *observe.Event) observe.Findings {
 	known := e.Sighting.Application
-	if !carriesPayload(e) || known.Name == "" && known.Seen >= tapTries {
+	givenUp := known.Name == "" && known.Seen >= tapTries
+	if !carriesPayload(e) || givenUp {
 		return observe.Findings{}
 	}
 	span := tapNew
@@ -97,17 +98,18 @@ func carriesPayload(e *observe.Event) bool {
 	r := &e.Record
 	reached := e.Kind == flow.NewConnection && r.Verdict != policy.Deny && !r.Unanswered && e.EndsRunning()
 	hasEdge := !e.Sighting.Refused && e.Sighting.Key.Protocol == r.Protocol
-	return reached && hasEdge && !r.Late && (r.Protocol == identity.TCP || r.Protocol == identity.UDP)
+	tcpOrUDP := r.Protocol == identity.TCP || r.Protocol == identity.UDP
+	return reached && hasEdge && tcpOrUDP && !r.Late
 }
 
 // hostEndOf returns the host interface that a connection crosses: the client's if it is local, otherwise the
 // server's. It returns zero if there is none.
 func (d *Protocols) hostEndOf(c *alert.Case) (dataplane.Workload, int) {
 	w := d.Dataplane.OfPeer(c.Client)
-	own := c.Record.Client
+	workloadAddr := c.Record.Client
 	if w == nil {
 		w = d.Dataplane.OfPeer(c.Server)
-		own = c.Record.Server
+		workloadAddr = c.Record.Server
 	} else if c.Record.Direction != policy.Egress {
 		return nil, 0
 	}
@@ -115,7 +117,7 @@ func (d *Protocols) hostEndOf(c *alert.Case) (dataplane.Workload, int) {
 		return nil, 0
 	}
 	for _, i := range w.Record().Interfaces {
-		if i.HostIndex != 0 && slices.Contains(store.AddrsOf([]store.Interface{i}), own) {
+		if i.HostIndex != 0 && slices.Contains(store.AddrsOf([]store.Interface{i}), workloadAddr) {
 			return w, i.HostIndex
 		}
 	}
@@ -124,23 +126,24 @@ func (d *Protocols) hostEndOf(c *alert.Case) (dataplane.Workload, int) {
 
 // read reads packets until one identifies the protocol, and raises an alert if the edge used another before.
 func (d *Protocols) read(ctx context.Context, host int, c *alert.Case) {
-	var is appproto.Protocol
+	var detected appproto.Protocol
 	err := firewall.Tap(ctx, host, &c.Record, func(payload []byte, byClient bool) bool {
 		if p := appproto.Of(payload, byClient); p.Name != "" {
-			is = p
+			detected = p
 		}
 		// Later packets may identify HTTP/2 and TLS more precisely.
-		return is.Name != "" && is.Name != "HTTP/2" && (is.Name != "TLS" || is.ServerName != "")
+		provisional := detected.Name == "HTTP/2" || (detected.Name == "TLS" && detected.ServerName == "")
+		return detected.Name != "" && !provisional
 	})
 	if err != nil {
 		d.Env.Log.Debug("protocol not read", "edge", c.Sighting.Key.String(), "err", err)
 	}
-	now := flow.Application{Name: is.Name, ServerName: procinfo.ShortText(is.ServerName)}
+	current := flow.Application{Name: detected.Name, ServerName: procinfo.ShortText(detected.ServerName)}
 	for _, k := range append([]flow.Key{c.Sighting.Key}, c.Sighting.More...) {
-		was := d.Observer.Speaks(k, now)
-		d.Detected(k, now.Name)
-		if !appproto.Same(was.Name, now.Name) && d.Env.Config.Alerts.ProtocolMismatch.Odd(was) {
-			a := alert.Mismatch(c, was.Name, now.Name)
+		previous := d.Observer.Speaks(k, current)
+		d.Detected(k, current.Name)
+		if !appproto.Same(previous.Name, current.Name) && d.Env.Config.Alerts.ProtocolMismatch.Odd(previous) {
+			a := alert.Mismatch(c, previous.Name, current.Name)
 			a.Time = d.Env.Now()
 			a.Node = d.Env.Config.Node
 			d.Env.Alerts.Send(a)

@@ -43,7 +43,12 @@ type Store struct {
 
 // New returns an empty Store.
 func New(o Options) *Store {
-	return &Store{Graph: flow.NewGraph(flow.Limits{}), Baseline: flow.NewBaseline(flow.Limits{}), o: o, archive: archive.New(o.Index, o.Now)}
+	return &Store{
+		Graph:    flow.NewGraph(flow.Limits{}),
+		Baseline: flow.NewBaseline(flow.Limits{}),
+		o:        o,
+		archive:  archive.New(o.Index, o.Now),
+	}
 }
 
 // Load reads the stored edges. The daemon can work without them, so errors are only logged.
@@ -107,7 +112,8 @@ func (s *Store) Merge(edges []flow.Edge) (changed bool) {
 func (s *Store) updateArchive(update func()) (changed bool) {
 	before := s.archive.Version()
 	update()
-	if changed = s.archive.Version() != before; changed {
+	changed = s.archive.Version() != before
+	if changed {
 		s.o.Changed()
 	}
 	return changed

@@ -62,15 +62,18 @@ func (s *Store) Expire() {
 // views omit them; generated policies, previews and exports do not.
 func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
 	gone := map[identity.Service]bool{}
-	before := s.o.Now().Add(-shownFor)
+	cutoff := s.o.Now().Add(-shownFor)
 	for _, r := range s.o.Index.Services() {
-		gone[r.Service()] = r.Last.Before(before)
+		gone[r.Service()] = r.Last.Before(cutoff)
 	}
 	for i := range edges {
 		e := &edges[i]
 		for _, end := range []flow.End{e.Client, e.Server} {
-			if old, seen := gone[end.Service]; end.Kind == identity.Pod && !e.Last.IsZero() {
-				gone[end.Service] = (old || !seen) && e.Last.Before(before)
+			if end.Kind != identity.Pod || e.Last.IsZero() {
+				continue
+			}
+			if goneSoFar, known := gone[end.Service]; goneSoFar || !known {
+				gone[end.Service] = e.Last.Before(cutoff)
 			}
 		}
 	}
@@ -79,7 +82,7 @@ func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
 			delete(gone, w.Service)
 		}
 	}
-	maps.DeleteFunc(gone, func(_ identity.Service, old bool) bool { return !old })
+	maps.DeleteFunc(gone, func(_ identity.Service, isGone bool) bool { return !isGone })
 	return gone
 }
 
@@ -108,14 +111,14 @@ func (s *Store) Prune() map[identity.Service]bool {
 	} else if len(remembered) <= keptRuns {
 		return nil
 	}
-	before := s.o.Now().Add(-PruneEvery)
+	cutoff := s.o.Now().Add(-PruneEvery)
 	all := s.AllEdges()
 	if s.Graph.Saturated() {
 		s.removeKnown(func(k flow.Known) bool {
 			_, found := all.Edge(k.Key)
 			_, fromNode := k.Client.NodeName()
 			_, toNode := k.Server.NodeName()
-			return !found && !fromNode && !toNode && k.At.Before(before)
+			return !found && !fromNode && !toNode && k.At.Before(cutoff)
 		})
 	}
 	jobs := archive.OneOffs(all.Edges(), remembered, s.o.Index.View(), kept)
@@ -134,7 +137,8 @@ func (s *Store) CapacityGaps() (out []string) {
 		out = append(out, "the graph is full, so edges are dropped"+ForgetHint)
 	}
 	if full := s.Graph.Full(); len(full) > 0 {
-		out = append(out, fmt.Sprintf("%s has reached the limit of edges for one client, so its new edges are dropped%s", full[0], ForgetHint))
+		out = append(out, fmt.Sprintf("%s has reached the limit of edges for one client, so its new edges are dropped%s",
+			full[0], ForgetHint))
 	}
 	return out
 }

@@ -29,7 +29,8 @@ func (s *Store) Accepts(e *flow.Edge) bool {
 func (s *Store) Lacking() func(*flow.Edge) bool {
 	known := s.AllEdges()
 	return func(e *flow.Edge) bool {
-		have, found := known.Edge(e.Key)
-		return s.Accepts(e) && (!found || e.First.Before(have.First) || e.Decision.At.After(have.Decision.At))
+		current, found := known.Edge(e.Key)
+		lacking := !found || e.First.Before(current.First) || e.Decision.At.After(current.Decision.At)
+		return lacking && s.Accepts(e)
 	}
 }

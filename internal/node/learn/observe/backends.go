@@ -15,7 +15,9 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 	view := ob.index.View()
 	state := ob.desired.Snapshot()
 	c := alert.Case{Record: r, Workload: view.Workload(id)}
-	c.Client, c.Server = reportingEnd(c.Workload, &r, view.ResolveClient(c.Workload, view.Peer(r.Client)), view.PeerFor(c.Workload, view.Peer(r.Server)))
+	client := view.ResolveClient(c.Workload, view.Peer(r.Client))
+	server := view.PeerFor(c.Workload, view.Peer(r.Server))
+	c.Client, c.Server = reportingEnd(c.Workload, &r, client, server)
 	c.Decision = state.At(view).Decide(policy.Connection{Client: c.Client, Server: c.Server, Protocol: r.Protocol, Port: r.Port})
 	c.Client, _ = ob.formerOwner(c.Client, &r)
 	c.Server, _ = ob.formerOwner(c.Server, &r)
@@ -29,9 +31,10 @@ func (ob *Observer) HandleEnded(id string, r flow.Record) {
 // likelyBackends narrows the backends of a call to a Service to those that are ready and that it can have passed to, so
 // that no edge is learned for the others. A call that reaches a denied backend has a record of its own.
 func (ob *Observer) likelyBackends(c *Call) []identity.Backend {
-	if !slices.ContainsFunc(c.Backends, func(b identity.Backend) bool {
+	hasOtherEdge := func(b identity.Backend) bool {
 		return b.Workload.Service != c.Backends[0].Workload.Service || b.Port != c.Backends[0].Port
-	}) {
+	}
+	if !slices.ContainsFunc(c.Backends, hasOtherEdge) {
 		return c.Backends // they all share one edge
 	}
 	state := ob.desired.Snapshot().At(c.view)
@@ -43,9 +46,10 @@ func (ob *Observer) likelyBackends(c *Call) []identity.Backend {
 	return exceptUnlessAll(ready, func(b identity.Backend) bool { return denied[b.Workload] })
 }
 
+// exceptUnlessAll returns the backends for which drop is false, or all of them if none would remain.
 func exceptUnlessAll(list []identity.Backend, drop func(identity.Backend) bool) []identity.Backend {
-	if rest := slices.DeleteFunc(slices.Clone(list), drop); len(rest) > 0 {
-		return rest
+	if kept := slices.DeleteFunc(slices.Clone(list), drop); len(kept) > 0 {
+		return kept
 	}
 	return list
 }

@@ -26,38 +26,47 @@ const (
 //
 // It replaces the peers by the former owners, unless policy denies the connection for them too.
 func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, server *identity.Peer) endsState {
-	c, clientEnded := ob.formerOwner(*client, r)
-	s, serverEnded := ob.formerOwner(*server, r)
-	if clientEnded && r.Event != flow.Usage && !r.Repeat && !r.Late && ob.isSilent(r.Client, r.Time) {
-		c, clientEnded = *client, false // a new packet came from there, so the address has another owner
+	formerClient, clientEnded := ob.formerOwner(*client, r)
+	formerServer, serverEnded := ob.formerOwner(*server, r)
+	newPacket := r.Event != flow.Usage && !r.Repeat && !r.Late
+	if clientEnded && newPacket && ob.isSilent(r.Client, r.Time) {
+		// A new packet came from there, so the address has another owner.
+		formerClient = *client
+		clientEnded = false
 	}
-	key := flow.Key{Client: flow.EndOf(c), Server: flow.EndOf(s), Protocol: r.Protocol, Port: r.Port}
-	switch {
-	case !clientEnded && !serverEnded || r.Activity > 0 || r.Event == flow.Spoof || r.Event == flow.Raw:
+	if !clientEnded && !serverEnded {
 		return running
+	}
+	if r.Activity > 0 || isFrame(r) {
+		return running
+	}
+	clientReplaced := formerClient != *client
+	serverReplaced := formerServer != *server
+	key := flow.Key{Client: flow.EndOf(formerClient), Server: flow.EndOf(formerServer), Protocol: r.Protocol, Port: r.Port}
+	switch {
 	case r.Stopped():
-		conn := policy.Connection{Client: c, Server: s, Protocol: r.Protocol, Port: r.Port}
+		conn := policy.Connection{Client: formerClient, Server: formerServer, Protocol: r.Protocol, Port: r.Port}
 		if ob.desired.Snapshot().At(view).Decide(conn).Verdict == policy.Allow {
 			break
 		}
-		if c != *client || s != *server {
+		if clientReplaced || serverReplaced {
 			return deniedToEnded
 		}
 		// Repeats are counted over an interval, in which the pod ended. They belong to it only if the first packet did.
-		if e, _ := ob.Graph.Edge(key); r.Repeat && e.Denied()+e.WouldDeny() == 0 {
-			break
+		e, _ := ob.Graph.Edge(key)
+		if deniedBefore := e.Denied()+e.WouldDeny() > 0; !r.Repeat || deniedBefore {
+			return running
 		}
-		return running
-	case s != *server:
-	case c != *client: // a packet came from there, so it may have a new owner that is not known yet
+	case serverReplaced: // always a retry
+	case clientReplaced: // a packet came from there, so it may have a new owner that is not known yet
 		if _, known := ob.Graph.Edge(key); !known {
 			return running
 		}
 	default: // it passed while both pods ran
 		return running
 	}
-	*client = c
-	*server = s
+	*client = formerClient
+	*server = formerServer
 	return retryToEnded
 }
 
@@ -99,7 +108,8 @@ func (f formerStored) next(index *identity.Index, now time.Time) (store.FormerOw
 	}
 	all, version := index.FormerOwners(since)
 	slices.SortStableFunc(all, func(a, b identity.FormerOwner) int { return a.Until.Compare(b.Until) })
-	older, _ := slices.BinarySearchFunc(all, now.Add(-formerAlways), func(o identity.FormerOwner, t time.Time) int { return o.Until.Compare(t) })
+	compareUntil := func(o identity.FormerOwner, t time.Time) int { return o.Until.Compare(t) }
+	older, _ := slices.BinarySearchFunc(all, now.Add(-formerAlways), compareUntil)
 	all = all[max(older-formerOlder, 0):]
 	return store.FormerOwnersChange{Added: all, Now: now, Replace: true}, formerStored{version, max(len(all), formerOlder)}
 }

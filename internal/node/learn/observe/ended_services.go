@@ -33,11 +33,27 @@ func (ob *Observer) routinePrune(ctx context.Context) {
 
 // forgetServices removes all state of the jobs that nothing refers to any longer.
 func (ob *Observer) forgetServices(jobs map[identity.Service]bool) {
+	used := ob.usedServices(jobs)
+	gone := slices.Collect(maps.Keys(jobs))
+	gone = slices.DeleteFunc(gone, func(s identity.Service) bool { return used[s] })
+	ob.index.Forget(gone)
+	ob.setup.Forget(gone)
+
+	// This includes the services that the index has evicted at its limit.
+	unknown := func(s identity.Service) bool { return !used[s] && ob.index.Remembered(s) == nil }
+	ob.Baseline.ForgetServices(unknown)
+	ob.volumes.forget(unknown)
+	ob.markDirty()
+}
+
+// usedServices returns the services that have an edge, a mode or a workload, and the jobs that a Kubernetes Service needs.
+func (ob *Observer) usedServices(jobs map[identity.Service]bool) map[identity.Service]bool {
 	edges := ob.AllEdges().Edges()
 	view := ob.index.View()
 	used := map[identity.Service]bool{}
 	for i := range edges {
-		used[edges[i].Client.Service], used[edges[i].Server.Service] = true, true
+		used[edges[i].Client.Service] = true
+		used[edges[i].Server.Service] = true
 	}
 	for s := range ob.desired.Snapshot().Modes.Own {
 		used[s] = true
@@ -53,15 +69,7 @@ func (ob *Observer) forgetServices(jobs map[identity.Service]bool) {
 	for _, s := range lastBackends(view, jobs) {
 		used[s] = true
 	}
-	gone := slices.DeleteFunc(slices.Collect(maps.Keys(jobs)), func(s identity.Service) bool { return used[s] })
-	ob.index.Forget(gone)
-	ob.setup.Forget(gone)
-
-	// This includes the services that the index has evicted at its limit.
-	unknown := func(s identity.Service) bool { return !used[s] && ob.index.Remembered(s) == nil }
-	ob.Baseline.ForgetServices(unknown)
-	ob.volumes.forget(unknown)
-	ob.markDirty()
+	return used
 }
 
 // lastBackends returns, for each Kubernetes Service, the most recent of the jobs that it selects. Its labels decide who
@@ -90,9 +98,9 @@ func lastBackends(view *identity.View, jobs map[identity.Service]bool) (out []id
 func (v *volumes) forget(gone func(identity.Service) bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	for name := range v.of {
+	for name := range v.byService {
 		if s, err := identity.ParseService(name); err == nil && gone(s) {
-			delete(v.of, name)
+			delete(v.byService, name)
 			v.dirty = true
 		}
 	}

@@ -77,12 +77,12 @@ func (ob *Observer) Report(ctx context.Context) Report {
 	}
 	services := map[identity.Service]ServiceReport{}
 	for _, w := range ob.dataplane.Workloads() {
-		me := view.Workload(w.ID())
+		workload := view.Workload(w.ID())
 		record := w.Record()
-		if me == nil {
+		if workload == nil {
 			continue
 		}
-		r := ServiceReport{Service: me.Service, Since: record.Since, StartSeen: !me.Adopted}
+		r := ServiceReport{Service: workload.Service, Since: record.Since, StartSeen: !workload.Adopted}
 		ports, _ := w.Listening() // LearnOpen has reported a namespace that cannot be read
 		for _, p := range ports {
 			r.Listening = append(r.Listening, identity.ContainerPort{Protocol: p.Protocol, Port: p.Number})
@@ -139,7 +139,8 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	out.View = ob.index.View()
 	out.Edges = slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	out.Edges = ob.withoutDeleted(out.Edges)
-	out.Unseen = declared.AddAPIServer(declared.Unseen(out.Edges, out.View, refs, jobs), out.Edges, out.View, webhooks)
+	out.Unseen = declared.Unseen(out.Edges, out.View, refs, jobs)
+	out.Unseen = declared.AddAPIServer(out.Unseen, out.Edges, out.View, webhooks)
 	table := routes.New(routeObjects, out.View, out.Edges)
 	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, table.Routes())
 	out.RouteParents = table.Parents()
@@ -153,7 +154,10 @@ func addNonMembers(reports map[string]Report, view *identity.View) {
 	noDaemon := state.NodesWithoutDaemon(view)
 	for _, w := range view.Workloads {
 		_, reported := reports[w.Node]
-		if _, exists := view.Nodes[w.Node]; exists && !reported && noDaemon[w.Node] == "" && w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0 {
+		_, exists := view.Nodes[w.Node]
+		lacksReport := exists && !reported && noDaemon[w.Node] == ""
+		onPodNetwork := w.Source == identity.SourceKube && !w.HostNetwork && len(w.Addrs) > 0
+		if lacksReport && onPodNetwork {
 			reports[w.Node] = Report{Gaps: []string{"it runs pods but is not a gossip member, so its connections are unknown"}}
 		}
 	}
@@ -179,8 +183,13 @@ func (ob *Observer) rememberAccepted(edges []flow.Edge, jobs []identity.Workload
 	}
 	for _, w := range jobs {
 		if accepted[w.Service] {
-			ob.index.Hear(identity.Remembered{Namespace: w.Namespace, Name: w.Service.Name, Labels: w.Labels, Last: ob.now(),
-				ServiceAccount: w.ServiceAccount})
+			ob.index.Hear(identity.Remembered{
+				Namespace:      w.Namespace,
+				Name:           w.Service.Name,
+				Labels:         w.Labels,
+				Last:           ob.now(),
+				ServiceAccount: w.ServiceAccount,
+			})
 		}
 	}
 }

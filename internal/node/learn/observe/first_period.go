@@ -44,7 +44,8 @@ func (h *history) next(edges []flow.Edge, now time.Time) *history {
 	for i := range edges {
 		e := &edges[i]
 		if e.Allowed() || e.Decision.Accepted {
-			out.edges[edgeHash(e.Key)] = out.edges[edgeHash(e.Key)] || e.Decision.Accepted
+			hash := edgeHash(e.Key)
+			out.edges[hash] = out.edges[hash] || e.Decision.Accepted
 		}
 		for _, end := range []flow.End{e.Client, e.Server} {
 			if end.Kind != identity.Pod || e.First.IsZero() {
@@ -54,7 +55,10 @@ func (h *history) next(edges []flow.Edge, now time.Time) *history {
 			if s.since.IsZero() || e.First.Before(s.since) {
 				s.since = e.First
 			}
-			if s.adopted = s.adopted || end == e.Client && e.Adopted; end == e.Client && e.Early {
+			if end == e.Client && e.Adopted {
+				s.adopted = true
+			}
+			if end == e.Client && e.Early {
 				s.startSeen = cmp.Or(h.services[end.Service].startSeen, now)
 			}
 			out.services[end.Service] = s
@@ -88,8 +92,11 @@ func (ob *Observer) isUsual(c *Call, k flow.Key, lackedBy identity.Service) bool
 		return false
 	}
 	_, aggregated := h.edges[edgeHash(k.Wide())]
+	if allowed || aggregated {
+		return true
+	}
 	isNew := func(end flow.End) bool { return end.Kind == identity.Pod && ob.IsNew(end.Service) }
-	return allowed || aggregated || isNew(k.Client) || isNew(k.Server) || h.isFirstStart(c.Client.Workload, c.Record.Time)
+	return isNew(k.Client) || isNew(k.Server) || h.isFirstStart(c.Client.Workload, c.Record.Time)
 }
 
 // isFirstStart reports whether a pod is starting, and is the first of an adopted service whose start is observed.
@@ -105,5 +112,8 @@ func (h *history) isFirstStart(w *identity.Workload, at time.Time) bool {
 // learns reports whether a service is learning, by its mode or because it is new and in mode alert.
 func (ob *Observer) learns(s identity.Service) bool {
 	mode := ob.desired.Snapshot().Modes.Of(s)
-	return mode == policy.Learn || mode == policy.AlertMode && !ob.Baseline.Taught(s) && ob.IsNew(s)
+	if mode == policy.AlertMode {
+		return !ob.Baseline.Taught(s) && ob.IsNew(s)
+	}
+	return mode == policy.Learn
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
@@ -33,14 +34,30 @@ func (ob *Observer) matches(q api.FlowQuery) func(api.Flow) bool {
 	}
 }
 
+// eventNames has the values of [api.Flow.Event].
+var eventNames = [...]string{
+	flow.NewConnection: "birth",
+	flow.Denied:        "denied",
+	flow.Spoof:         "spoof",
+	flow.Raw:           "raw",
+	flow.Usage:         "usage",
+}
+
 // flowRow converts a case for `bulkhead flows`.
 func flowRow(c *alert.Case) api.Flow {
 	r := &c.Record
 	row := api.Flow{
-		Time: r.Time, Workload: r.Workload,
-		Client: c.Client.String(), ClientIP: addrText(c.Client), Server: c.Server.String(), ServerIP: addrText(c.Server),
-		Protocol: r.Protocol.String(), Port: r.Port, Verdict: r.Verdict.String(), Count: r.Count,
-		Event: [...]string{"", "birth", "denied", "spoof", "raw", "usage"}[r.Event],
+		Time:     r.Time,
+		Workload: r.Workload,
+		Client:   c.Client.String(),
+		ClientIP: addrText(c.Client),
+		Server:   c.Server.String(),
+		ServerIP: addrText(c.Server),
+		Protocol: r.Protocol.String(),
+		Port:     r.Port,
+		Verdict:  r.Verdict.String(),
+		Count:    r.Count,
+		Event:    eventNames[r.Event],
 	}
 	if r.Direction == policy.Egress || r.Direction == policy.Ingress {
 		row.Direction = r.Direction.String()

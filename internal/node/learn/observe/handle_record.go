@@ -49,7 +49,7 @@ type Ruling struct {
 	Waiver   flow.Waiver     // why the connection passed, if no lasting rule allows it
 }
 
-// Lesson is what the graph and the baselines make of a call.
+// Lesson is the result of adding a call to the graph and the baselines.
 type Lesson struct {
 	Sighting flow.Sighting
 	// Kind is the event of the record. It is NewConnection for usage that is the first by a further name of a known host.
@@ -106,6 +106,9 @@ func (c *Call) key() flow.Key {
 
 // opens reports whether an event is the first packet of a connection, allowed or not.
 func opens(kind flow.Event) bool { return kind == flow.NewConnection || kind == flow.Denied }
+
+// isFrame reports whether a record is about a frame that the guard caught, and not about a connection.
+func isFrame(r *flow.Record) bool { return r.Event == flow.Spoof || r.Event == flow.Raw }
 
 // outcome returns the strictest of the kernel's verdict and those of both ends under their modes.
 func outcome(c *Call, r *Ruling, l *Lesson) policy.Verdict {

@@ -44,7 +44,8 @@ func (ob *Observer) reportCase(c *alert.Case, conn policy.Connection) {
 // connections, Deny rules and metadata addresses are always reported.
 func (ob *Observer) mayBeAdvisedRun(c *alert.Case) bool {
 	w := c.Client.Workload
-	if w == nil || c.Record.Event != flow.NewConnection || c.Outcome() == policy.Deny || !declared.IsManualRun(w) {
+	passed := c.Record.Event == flow.NewConnection && c.Outcome() != policy.Deny
+	if w == nil || !passed || !declared.IsManualRun(w) {
 		return false
 	}
 	byRule := func(s policy.SideDecision) bool { return s.Verdict != policy.Allow && s.Rule != "" }
@@ -52,8 +53,9 @@ func (ob *Observer) mayBeAdvisedRun(c *alert.Case) bool {
 		return false
 	}
 	since := ob.history.Load().services[w.Service].since
-	first := since.IsZero() || since.After(w.Since.Add(-startPeriod))
-	return first && !flow.IsMetadata(c.Sighting.Key.Server) && (c.Answered || c.Server.Kind != identity.Pod)
+	firstRun := since.IsZero() || since.After(w.Since.Add(-startPeriod))
+	refused := c.Server.Kind == identity.Pod && !c.Answered
+	return firstRun && !refused && !flow.IsMetadata(c.Sighting.Key.Server)
 }
 
 // routineManualRuns reports the queued connections, until ctx ends, unless the pod's namespace has a CronJob of its name
@@ -66,11 +68,18 @@ func (ob *Observer) routineManualRuns(ctx context.Context) {
 		case run := <-ob.manualRuns:
 			w := run.c.Client.Workload
 			jobs, _, _ := ob.hooks.Manifests.CronJobs(ctx) // without the list, the connection is reported
-			if !slices.ContainsFunc(jobs, func(job identity.Workload) bool {
-				return job.Service == w.Service && labels.SelectorFromValidatedSet(labels.Set(job.Labels)).Matches(labels.Set(w.Labels))
-			}) {
+			if !slices.ContainsFunc(jobs, func(job identity.Workload) bool { return isRunOf(w, &job) }) {
 				ob.hooks.Report(run.c, run.conn)
 			}
 		}
 	}
+}
+
+// isRunOf reports whether a pod has the name and the labels of a CronJob's template.
+func isRunOf(pod, job *identity.Workload) bool {
+	if job.Service != pod.Service {
+		return false
+	}
+	template := labels.SelectorFromValidatedSet(labels.Set(job.Labels))
+	return template.Matches(labels.Set(pod.Labels))
 }

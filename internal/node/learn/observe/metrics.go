@@ -27,10 +27,12 @@ func (ob *Observer) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_graph_edges", "Edges of the service graph.",
 			telemetry.Single(func() int { return ob.Graph.Stats().Edges })),
-		telemetry.Counter("bulkhead_connections_total", "New connections and denied attempts; one between two workloads counts at each end. "+
-			"Verdict alert: policy would deny it, but the mode lets it pass.",
+		telemetry.Counter("bulkhead_connections_total",
+			"New connections and denied attempts; one between two workloads counts at each end. "+
+				"Verdict alert: policy would deny it, but the mode lets it pass.",
 			ob.readConnections, "direction", "verdict"),
-		telemetry.Counter("bulkhead_guard_drops_total", "Frames that guards dropped: a forged source (spoof), or a bypass of the rules of the workload (raw).",
+		telemetry.Counter("bulkhead_guard_drops_total",
+			"Frames that guards dropped: a forged source (spoof), or a bypass of the rules of the workload (raw).",
 			ob.readGuardDrops, "reason"),
 	}
 }
@@ -59,9 +61,10 @@ func (ob *Observer) count(r *flow.Record) {
 }
 
 func (ob *Observer) readConnections(out telemetry.Emit) {
-	for at, direction := range [...]string{0: "unknown", policy.Egress: "egress", policy.Ingress: "ingress"} {
+	directions := [...]string{0: "unknown", policy.Egress: "egress", policy.Ingress: "ingress"}
+	for i, direction := range directions {
 		for _, v := range []policy.Verdict{policy.Deny, policy.Alert, policy.Allow} {
-			out(float64(ob.counters.connections[at][v].Load()), direction, v.String())
+			out(float64(ob.counters.connections[i][v].Load()), direction, v.String())
 		}
 	}
 }

@@ -12,8 +12,11 @@ import (
 // name for a workload of the service, or have been restored already.
 func (ob *Observer) openMissed(c *alert.Case) bool {
 	w := ob.dataplane.OfPeer(c.Client)
-	if w == nil || c.Server.Kind != identity.World || flow.IsMetadata(c.Sighting.Key.Server) ||
-		!c.Client.Workload.Since.Before(ob.health.StartTime()) || ob.now().Sub(ob.health.StartTime()) > flow.NameFloor {
+	if w == nil || c.Server.Kind != identity.World || flow.IsMetadata(c.Sighting.Key.Server) {
+		return false
+	}
+	daemonStart := ob.health.StartTime()
+	if !c.Client.Workload.Since.Before(daemonStart) || ob.now().Sub(daemonStart) > flow.NameFloor {
 		return false
 	}
 	if c.Expired == "" {

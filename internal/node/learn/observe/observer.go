@@ -110,13 +110,30 @@ type EdgeExchange interface {
 // New creates the Observer. Call Connect before using it.
 func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *dataplane.Manager) *Observer {
 	ob := &Observer{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, alerts: e.Alerts, health: e.Health,
-		audit: e.Audit, desired: desired, setup: setup, dataplane: dp,
-		dirty: routine.NewFlusher(), manualRuns: make(chan manualRun, maxManualRuns),
+		cfg:        e.Config,
+		log:        e.Log,
+		now:        e.Now,
+		store:      e.Store,
+		index:      e.Index,
+		alerts:     e.Alerts,
+		health:     e.Health,
+		audit:      e.Audit,
+		desired:    desired,
+		setup:      setup,
+		dataplane:  dp,
+		dirty:      routine.NewFlusher(),
+		manualRuns: make(chan manualRun, maxManualRuns),
 	}
-	ob.Store = learned.New(learned.Options{Log: e.Log, Now: e.Now, Disk: e.Store, Index: e.Index, LabelOrder: e.Config.LabelOrder,
-		Remote: func() []flow.Edge { return ob.hooks.Cluster.RemoteEdges() }, Changed: ob.markDirty,
-		Learning: func(s identity.Service) bool { return ob.desired.Snapshot().Modes.Of(s) == policy.Learn }})
+	ob.Store = learned.New(learned.Options{
+		Log:        e.Log,
+		Now:        e.Now,
+		Disk:       e.Store,
+		Index:      e.Index,
+		LabelOrder: e.Config.LabelOrder,
+		Remote:     func() []flow.Edge { return ob.hooks.Cluster.RemoteEdges() },
+		Changed:    ob.markDirty,
+		Learning:   func(s identity.Service) bool { return ob.desired.Snapshot().Modes.Of(s) == policy.Learn },
+	})
 	ob.history.Store(&history{})
 	return ob
 }
@@ -138,8 +155,8 @@ func (ob *Observer) Run(ctx context.Context) {
 
 // WorkloadChanged updates the baseline of a local workload that was added or changed, or stores that it is gone.
 func (ob *Observer) WorkloadChanged(id string) {
-	if me := ob.index.View().Workload(id); me != nil {
-		ob.FollowMode(me.Service)
+	if w := ob.index.View().Workload(id); w != nil {
+		ob.FollowMode(w.Service)
 	} else {
 		ob.routineSent.swap(id, 0)
 		ob.markDirty()
@@ -180,8 +197,8 @@ func (ob *Observer) LockBaselines() {
 // FollowClock adjusts learned timestamps if the clock was set back since the last call.
 func (ob *Observer) FollowClock() {
 	now := ob.now()
-	if was := time.Unix(0, ob.clock); now.Before(was) {
-		ob.log.Warn("the clock was set back", "from", was, "to", now)
+	if previous := time.Unix(0, ob.clock); now.Before(previous) {
+		ob.log.Warn("the clock was set back", "from", previous, "to", now)
 		ob.index.SetBack(now)
 		ob.Graph.SetBack(now)
 		ob.udpRequests.forget()

@@ -10,10 +10,14 @@ import (
 // immediately because many processes are short-lived.
 func (ob *Observer) findProcess(c *Call, l *Lesson) *flow.Process {
 	r := &c.Record
-	hasSocket := r.Sensor == flow.InNamespace && r.ClientPort != 0 && (r.Protocol == identity.TCP || r.Protocol == identity.UDP)
+	tcpOrUDP := r.Protocol == identity.TCP || r.Protocol == identity.UDP
+	hasSocket := tcpOrUDP && r.Sensor == flow.InNamespace && r.ClientPort != 0
 	unusual := l.Sighting.New || l.Unfamiliar || l.Kind == flow.Denied || r.Verdict != policy.Allow
+	if r.Late || r.Repeat || !hasSocket || !unusual {
+		return nil
+	}
 	w := ob.dataplane.OfPeer(c.Client)
-	if r.Late || r.Repeat || !hasSocket || !unusual || w == nil {
+	if w == nil {
 		return nil
 	}
 	process := ob.processes.Of(w.Record().NetNS, dialled(c.view, r))

@@ -28,22 +28,22 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 			unseen[d.Client.Service]++
 		}
 	}
-	all, each := ob.progress(ev)
+	total, services := ob.progress(ev)
 	unsettled := flow.UnsettledPorts(ev.Edges, ev.View)
-	out := api.Learning{All: learningRow(all)}
+	out := api.Learning{All: learningRow(total)}
 	waiting := 0
-	for _, p := range each {
+	for _, p := range services {
 		row := learningRow(p)
-		row.Service, row.Mode, row.Uncalled = p.Service.String(), modes.Of(p.Service).String(), uncalled[p.Service]
+		row.Service = p.Service.String()
+		row.Mode = modes.Of(p.Service).String()
+		row.Uncalled = uncalled[p.Service]
 		if n := unseen[p.Service]; n > 0 {
 			row.Ready = false
 			row.Missing = append(row.Missing, count.Of(n, "declared dependency was", "declared dependencies were")+" not seen")
 		}
 		for _, e := range unsettled {
-			if server := e.Server.String(); (e.Client.Service == p.Service || e.Server.Service == p.Service) && !slices.Contains(row.Unsettled, server) {
-				row.Ready = false
-				row.Unsettled = append(row.Unsettled, server)
-				row.Missing = append(row.Missing, fmt.Sprintf("%s of %s may change at its next start: restart it, or declare the port", flow.PortName(e.Protocol, e.Port), server))
+			if e.Client.Service == p.Service || e.Server.Service == p.Service {
+				addUnsettled(&row, e.Server.String(), flow.PortName(e.Protocol, e.Port))
 			}
 		}
 		if !row.Ready {
@@ -51,15 +51,16 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 		}
 		out.Services = append(out.Services, row)
 	}
-	if len(each) > 0 { // the busiest services dominate the total, so it does not decide
+	if len(services) > 0 { // the busiest services dominate the total, so it does not decide
 		out.All.Ready = waiting+len(ev.Gaps) == 0
 		out.All.Missing = ev.Gaps
 	}
 	if waiting > 0 {
-		out.All.Missing = append([]string{fmt.Sprintf("not ready: %d of %s", waiting, count.Of(len(each), "service", "services"))}, ev.Gaps...)
+		notReady := fmt.Sprintf("not ready: %d of %s", waiting, count.Of(len(services), "service", "services"))
+		out.All.Missing = append([]string{notReady}, ev.Gaps...)
 	}
 	switch {
-	case all.Held+len(unseen) > 0:
+	case total.Held+len(unseen) > 0:
 		out.Next = "bulkhead review"
 	case out.All.Ready:
 		out.Next = "bulkhead policy generate --out policies/"
@@ -69,31 +70,58 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 	return out
 }
 
+// addUnsettled records that a port of a server may change. It names only the first such port of each server.
+func addUnsettled(row *api.ServiceLearning, server, port string) {
+	if slices.Contains(row.Unsettled, server) {
+		return
+	}
+	row.Ready = false
+	row.Unsettled = append(row.Unsettled, server)
+	row.Missing = append(row.Missing, fmt.Sprintf("%s of %s may change at its next start: restart it, or declare the port",
+		port, server))
+}
+
 // progress returns flow.ProgressOf for the services that are running or have edges.
-func (ob *Observer) progress(ev *Evidence) (all flow.Progress, each []flow.Progress) {
+func (ob *Observer) progress(ev *Evidence) (total flow.Progress, services []flow.Progress) {
 	started := map[identity.Service]bool{}
 	running := map[identity.Service]time.Time{}
 	for s, r := range ev.Services {
 		started[s] = r.StartSeen
 		running[s] = r.Since
 	}
-	all, each = flow.ProgressOf(ev.Edges, started, ob.now())
+	total, services = flow.ProgressOf(ev.Edges, started, ob.now())
 	gone := ob.LongGone(ev.Edges)
-	each = slices.DeleteFunc(each, func(p flow.Progress) bool { return gone[p.Service] })
-	for _, p := range each {
+	services = slices.DeleteFunc(services, func(p flow.Progress) bool { return gone[p.Service] })
+	for _, p := range services {
 		delete(running, p.Service)
 	}
 	for s, since := range running {
 		quiet := ob.now().Sub(since) >= flow.QuietEnough
-		each = append(each, flow.Progress{Service: s, Since: since, StartSeen: started[s], Unseen: 1, EnoughTraffic: quiet, Ready: started[s] && quiet})
+		services = append(services, flow.Progress{
+			Service:       s,
+			Since:         since,
+			StartSeen:     started[s],
+			Unseen:        1,
+			EnoughTraffic: quiet,
+			Ready:         started[s] && quiet,
+		})
 	}
-	slices.SortFunc(each, func(a, b flow.Progress) int { return resolve.CompareServices(a.Service, b.Service) })
-	return all, each
+	slices.SortFunc(services, func(a, b flow.Progress) int { return resolve.CompareServices(a.Service, b.Service) })
+	return total, services
 }
 
 func learningRow(p flow.Progress) api.ServiceLearning {
-	out := api.ServiceLearning{Edges: p.Edges, Once: p.Once, Connections: p.Calls, Runs: p.Runs, StartSeen: p.StartSeen, Held: p.Held,
-		Unseen: p.Unseen, EnoughTraffic: p.EnoughTraffic, Ready: p.Ready && p.Held == 0}
+	out := api.ServiceLearning{
+		Edges:         p.Edges,
+		Once:          p.Once,
+		Connections:   p.Calls,
+		Runs:          p.Runs,
+		StartSeen:     p.StartSeen,
+		Held:          p.Held,
+		Unseen:        p.Unseen,
+		EnoughTraffic: p.EnoughTraffic,
+		Ready:         p.Ready && p.Held == 0,
+	}
 	if !p.Since.IsZero() {
 		out.Since = &p.Since
 	}
@@ -102,13 +130,14 @@ func learningRow(p flow.Progress) api.ServiceLearning {
 	}
 	missing := func(format string, args ...any) { out.Missing = append(out.Missing, fmt.Sprintf(format, args...)) }
 	switch percent := math.Ceil(100 * p.Unseen); {
-	case !p.Ready && p.Calls == 0:
+	case p.Ready:
+	case p.Calls == 0:
 		missing("no connection was seen")
-	case !p.Ready && percent > 1 && p.Once == 0:
+	case percent > 1 && p.Once == 0:
 		missing("only %s seen", count.Of(p.Calls, "connection was", "connections were"))
-	case !p.Ready && percent > 1:
+	case percent > 1:
 		missing("up to %.0f %% of calls may be new", percent)
-	case !p.Ready && p.StartSeen:
+	case p.StartSeen:
 		missing("not observed long enough")
 	}
 	if !p.StartSeen {

@@ -9,6 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+const dnsPort = 53
+
 // decide evaluates policy once for all later stages.
 func (ob *Observer) decide(c *Call) Ruling {
 	state := ob.desired.Snapshot().At(c.view)
@@ -18,7 +20,8 @@ func (ob *Observer) decide(c *Call) Ruling {
 
 // waiver returns why a connection passed the reporting end although no lasting rule allows it.
 func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) flow.Waiver {
-	if c.Record.Event != flow.Usage && (c.Record.Event != flow.NewConnection || c.Record.Verdict == policy.Deny) {
+	opened := c.Record.Event == flow.NewConnection && c.Record.Verdict != policy.Deny
+	if !opened && c.Record.Event != flow.Usage {
 		return ""
 	}
 	switch {
@@ -31,7 +34,8 @@ func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) 
 	if lasting != state && d.Verdict == policy.Allow && lasting.Decide(c.Connection()).Verdict != policy.Allow {
 		return flow.ByTemporaryRule
 	}
-	if ob.isOneOff(c.Client.Workload) && c.Record.Port != 53 && !d.Egress.Isolated && !d.Ingress.Isolated {
+	isolated := d.Egress.Isolated || d.Ingress.Isolated
+	if !isolated && c.Record.Port != dnsPort && ob.isOneOff(c.Client.Workload) {
 		return flow.ByOneOff
 	}
 	return ""
@@ -44,9 +48,12 @@ func (ob *Observer) isOneOff(w *identity.Workload) bool {
 	if w == nil || w.Ownership == identity.ByOwner {
 		return false
 	}
-	pod := w.Labels["run"] == w.Name && len(w.Ports) == 0 || ob.index.IsStray(w)
-	container := w.Labels[identity.UnnamedLabel] != "" || isComposeRun(w) && hasOrdinaryContainer(ob.index.View(), w.Service)
-	return pod || container
+	kubectlRun := w.Labels["run"] == w.Name && len(w.Ports) == 0
+	unnamed := w.Labels[identity.UnnamedLabel] != ""
+	if kubectlRun || unnamed || ob.index.IsStray(w) {
+		return true
+	}
+	return isComposeRun(w) && hasOrdinaryContainer(ob.index.View(), w.Service)
 }
 
 func isComposeRun(w *identity.Workload) bool { return w.Labels["com.docker.compose.oneoff"] == "True" }
@@ -54,7 +61,9 @@ func isComposeRun(w *identity.Workload) bool { return w.Labels["com.docker.compo
 // hasOrdinaryContainer reports whether a service has a container that "docker compose run" did not start. A service
 // without one is a job, for which that command is the normal way to run.
 func hasOrdinaryContainer(view *identity.View, service identity.Service) bool {
-	return slices.ContainsFunc(view.In(service.Namespace), func(w *identity.Workload) bool { return w.Service == service && !isComposeRun(w) })
+	return slices.ContainsFunc(view.In(service.Namespace), func(w *identity.Workload) bool {
+		return w.Service == service && !isComposeRun(w)
+	})
 }
 
 // egressIsCertain reports whether the reporting end can tell that the client's policy denies a call. The server's end
@@ -63,7 +72,7 @@ func (ob *Observer) egressIsCertain(state *desired.Snapshot, c *Call) bool {
 	if c.Record.Direction == policy.Egress {
 		return true
 	}
-	return c.Record.Port != 53 && (state.ModeOf(c.Client) != policy.Enforce || !ob.hasRules(c.Client))
+	return c.Record.Port != dnsPort && (state.ModeOf(c.Client) != policy.Enforce || !ob.hasRules(c.Client))
 }
 
 // hasRules reports whether a peer is a workload of this node or of another that runs a daemon.
@@ -95,7 +104,7 @@ func waiverOfMode(state *desired.Snapshot, mode policy.Mode) flow.Waiver {
 // evaluate decides a connection at both ends, and a frame that the guard dropped only at the reporting end.
 func evaluate(state *desired.Snapshot, c *Call) (out policy.Decision) {
 	switch r := &c.Record; {
-	case r.Event != flow.Spoof && r.Event != flow.Raw:
+	case !isFrame(r):
 		return state.Decide(c.Connection())
 	case r.Direction == policy.Egress:
 		out.Egress = state.DecideSide(c.Connection(), r.Direction)

@@ -50,7 +50,10 @@ func (ob *Observer) identify(id string, r flow.Record) Call {
 
 // unanswered reports whether an incoming connection found no listener, unless its edge was answered before.
 func (ob *Observer) unanswered(c *Call) bool {
-	return c.Record.Direction == policy.Ingress && c.reporter != nil && !ob.Graph.Answered(c.key()) && c.reporter.Unanswered(&c.Record)
+	if c.Record.Direction != policy.Ingress || c.reporter == nil {
+		return false
+	}
+	return !ob.Graph.Answered(c.key()) && c.reporter.Unanswered(&c.Record)
 }
 
 // reportingEnd puts the workload that reported a record at its end, whatever address the packet claims.

@@ -35,7 +35,13 @@ func (ob *Observer) learn(c *Call, r *Ruling) Lesson {
 
 // isEvidence reports whether a call belongs in the graph. Calls with ended pods and replies do not.
 func (c *Call) isEvidence() bool {
-	return c.ends == running && (c.reply == notReply || c.reply == possibleReply && c.Record.Unanswered)
+	if c.ends != running {
+		return false
+	}
+	if c.reply == possibleReply {
+		return c.Record.Unanswered
+	}
+	return c.reply == notReply
 }
 
 // addToGraph adds a call to its edges, and reports whether it counts there.
@@ -61,11 +67,12 @@ func splitLookups(c *Call, state *desired.Snapshot) (allowed, denied [][]string)
 		return all, nil
 	}
 	conn := c.Connection()
-	for _, conn.Names = range all {
+	for _, names := range all {
+		conn.Names = names
 		if state.Lasting().DecideSide(conn, policy.Egress).Verdict == policy.Allow {
-			allowed = append(allowed, conn.Names)
+			allowed = append(allowed, names)
 		} else {
-			denied = append(denied, conn.Names)
+			denied = append(denied, names)
 		}
 	}
 	if len(allowed) == 0 {
@@ -94,7 +101,8 @@ func modeOfEnd(state *desired.Snapshot, end flow.End, p identity.Peer) policy.Mo
 // lacks the edge, if that makes the connection unusual.
 func (ob *Observer) updateBaselines(c *Call, l Lesson, outcome policy.Verdict) (lackedBy identity.Service, unfamiliar bool) {
 	r := &c.Record
-	if l.Kind == flow.NewConnection && !l.Sighting.Refused && !r.Unanswered && outcome == policy.Allow {
+	worked := l.Kind == flow.NewConnection && !r.Unanswered && outcome == policy.Allow
+	if worked && !l.Sighting.Refused {
 		ob.Learn(l.Sighting, r.Time)
 	}
 	lackedBy, known := ob.Baseline.Knows(l.Sighting)
@@ -115,7 +123,9 @@ func (ob *Observer) knownByAddress(r *flow.Record, seen flow.Sighting) bool {
 }
 
 func byAddress(end flow.End, a netip.Addr) flow.End {
-	if _, isNode := end.NodeName(); isNode || end.Kind == identity.Network && end.Name == identity.APIServerName {
+	_, isNode := end.NodeName()
+	isAPIServer := end.Kind == identity.Network && end.Name == identity.APIServerName
+	if isNode || isAPIServer {
 		return flow.End{Addr: a}
 	}
 	return end

@@ -11,20 +11,20 @@ import (
 )
 
 // report passes an event on to the counters, to alerting and to the list of flows.
-func (ob *Observer) report(e *Event, found Findings) {
+func (ob *Observer) report(e *Event, findings Findings) {
 	if e.counted {
 		ob.hooks.Counted(e.observation())
 	}
 	if e.Record.Event != flow.Usage && e.ends != retryToEnded {
 		ob.count(&e.Record)
 	}
-	for _, a := range found.Alerts {
+	for _, a := range findings.Alerts {
 		ob.alerts.Send(a)
 	}
 	if e.Kind == flow.Usage {
 		return
 	}
-	c := ob.caseOf(e, found)
+	c := ob.caseOf(e, findings)
 	if !ob.openMissed(&c) && e.ends != retryToEnded && !refusedByProxy(e.view, &c) {
 		ob.reportCase(&c, e.Connection())
 	}
@@ -45,16 +45,33 @@ func (e *Event) observation() Observation {
 	if e.State.SetOf(e.id) != e.State.Policies.Set {
 		decision = evaluate(e.State.WithoutQuarantines(), &e.Call)
 	}
-	return Observation{Policies: e.State.Policies, View: e.view, Workload: e.Workload, Record: e.Record,
-		Connection: e.Connection(), Edge: e.Sighting.Key, Decision: decision.Side(e.Record.Direction)}
+	return Observation{
+		Policies:   e.State.Policies,
+		View:       e.view,
+		Workload:   e.Workload,
+		Record:     e.Record,
+		Connection: e.Connection(),
+		Edge:       e.Sighting.Key,
+		Decision:   decision.Side(e.Record.Direction),
+	}
 }
 
 // Case describes an event for the text of an alert.
 func (e *Event) Case() alert.Case {
 	c := alert.Case{
-		Record: e.Record, Workload: e.Workload, Client: e.Client, Server: e.Server, Names: e.names, Backends: e.Backends,
-		Sighting: e.Sighting, ClientMode: e.ClientMode, ServerMode: e.ServerMode, Process: e.Process, Repeat: e.Record.Repeat,
-		Known: !e.Unfamiliar && e.ends != deniedToEnded, Baseline: e.LackedBy,
+		Record:     e.Record,
+		Workload:   e.Workload,
+		Client:     e.Client,
+		Server:     e.Server,
+		Names:      e.names,
+		Backends:   e.Backends,
+		Sighting:   e.Sighting,
+		ClientMode: e.ClientMode,
+		ServerMode: e.ServerMode,
+		Process:    e.Process,
+		Repeat:     e.Record.Repeat,
+		Known:      !e.Unfamiliar && e.ends != deniedToEnded,
+		Baseline:   e.LackedBy,
 	}
 	c.Record.Event = e.Kind
 	if opens(e.Kind) {
@@ -67,9 +84,9 @@ func (e *Event) Case() alert.Case {
 }
 
 // caseOf returns the case of an event with the context that is needed to classify it.
-func (ob *Observer) caseOf(e *Event, found Findings) alert.Case {
+func (ob *Observer) caseOf(e *Event, findings Findings) alert.Case {
 	c := e.Case()
-	c.NewHost = found.NewHost
+	c.NewHost = findings.NewHost
 	c.Answer = e.reply == lateReply || e.reply == strayReply
 	c.Elsewhere = e.reply == strayReply
 	if e.Kind == flow.Spoof {
@@ -98,7 +115,8 @@ func (ob *Observer) isReplyToKnownEdge(r *flow.Record, client, server identity.P
 	if r.Protocol != identity.UDP || r.ClientPort == 0 {
 		return false
 	}
-	e, known := ob.Graph.Edge(flow.Key{Client: flow.EndOf(server), Server: flow.EndOf(client), Protocol: r.Protocol, Port: r.ClientPort})
+	reverse := flow.Key{Client: flow.EndOf(server), Server: flow.EndOf(client), Protocol: r.Protocol, Port: r.ClientPort}
+	e, known := ob.Graph.Edge(reverse)
 	return known && e.Allowed()
 }
 

@@ -16,8 +16,8 @@ const maxRetries = 1024
 // retries has the recent calls to addresses of ended pods. If one is answered after all, a host that is no workload has
 // taken the address over.
 type retries struct {
-	mu sync.Mutex
-	of map[retry]flow.Record
+	mu      sync.Mutex
+	records map[retry]flow.Record
 }
 
 // retry is a TCP connection of a local workload.
@@ -29,18 +29,24 @@ type retry struct {
 
 // noteRetry remembers a call that was taken for a retry, unless the ended pod itself may still answer it.
 func (ob *Observer) noteRetry(id string, r *flow.Record) {
+	outgoingTCP := r.Direction == policy.Egress && r.Protocol == identity.TCP && r.Event == flow.NewConnection
+	if !outgoingTCP || r.ClientPort == 0 {
+		return
+	}
 	w := ob.index.LastOwner(r.Server, r.Time)
-	if w == nil || r.Direction != policy.Egress || r.Protocol != identity.TCP || r.Event != flow.NewConnection || r.ClientPort == 0 ||
-		!w.Local && !ob.isSilent(r.Server, r.Time) {
+	if w == nil {
+		return
+	}
+	if mayStillAnswer := !w.Local && !ob.isSilent(r.Server, r.Time); mayStillAnswer {
 		return
 	}
 	q := &ob.retries
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if q.of == nil || len(q.of) >= maxRetries {
-		q.of = map[retry]flow.Record{} // the kernel logs a call again after a minute
+	if q.records == nil || len(q.records) >= maxRetries {
+		q.records = map[retry]flow.Record{} // the kernel logs a call again after a minute
 	}
-	q.of[retry{id, r.ClientPort, netip.AddrPortFrom(r.Server, r.Port)}] = *r
+	q.records[retry{id, r.ClientPort, netip.AddrPortFrom(r.Server, r.Port)}] = *r
 }
 
 // learnAnswered processes the retries again that are among a workload's answered connections.
@@ -48,8 +54,8 @@ func (ob *Observer) learnAnswered(id string, answered []sockdiag.Socket) {
 	for _, s := range answered {
 		k := retry{id, s.Local.Port(), netip.AddrPortFrom(s.Remote.Addr().Unmap(), s.Remote.Port())}
 		ob.retries.mu.Lock()
-		r, found := ob.retries.of[k]
-		delete(ob.retries.of, k)
+		r, found := ob.retries.records[k]
+		delete(ob.retries.records, k)
 		ob.retries.mu.Unlock()
 		if found {
 			r.Activity = 1

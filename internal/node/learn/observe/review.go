@@ -148,47 +148,13 @@ func (ob *Observer) nameLate() {
 // alertHeldLocked raises one alert for each local workload that is learning and has newly suspicious edges.
 func (ob *Observer) alertHeldLocked() {
 	rv := &ob.review
-	m := ob.desired.Snapshot().Modes
 	newlyHeld, later := ob.stillHeld(rv.unreported)
-	probes := rv.probes
-	defer func() {
-		rv.unreported = later
-		rv.reported = probes
-		rv.reportAt = time.Time{}
-		if len(later) > 0 {
-			rv.reportAt = time.Now().Add(heldBatchDelay)
-		}
-	}()
-	alerts := map[flow.Member]*alert.Alert{}
-	about := func(client flow.Member, service identity.Service) *alert.Alert {
-		if alerts[client] == nil {
-			alerts[client] = &alert.Alert{Kind: alert.NewEdge, Severity: alert.Medium, Node: ob.cfg.Node, Verdict: policy.Allow, Time: ob.now(),
-				Client: alert.Party{Service: service.String(), Workload: client.String()},
-				Advice: "accept or refuse the held connections: bulkhead review --service " + service.String()}
-		}
-		return alerts[client]
-	}
-	for i := range newlyHeld {
-		e := &newlyHeld[i]
-		if e.Client.Kind != identity.Pod || e.AtClient.Heard == 0 || len(e.Clients.Items) == 0 || !ob.learns(e.Client.Service) ||
-			m.Of(e.Client.Service) != policy.Learn && ob.hasRule(ob.index.View(), e) {
-			continue
-		}
-		a := about(e.Clients.Items[0].What, e.Client.Service)
-		if a.Count++; a.Count == 1 {
-			a.Server = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}
-			a.Protocol = e.Protocol
-			a.Port = e.Port
-			a.First = e.First
-			a.Reason = fmt.Sprintf("%s is held back while learning: %s", e.Key, e.Held)
-		}
-		a.Last = ordered.Later(a.Last, e.Last)
-	}
-	for _, p := range probes {
+	alerts := ob.heldAlerts(newlyHeld)
+	for _, p := range rv.probes {
 		if rv.probed(p) || !ob.learns(p.Service) || ob.dataplane.Find(p.Client.String()) == nil {
 			continue
 		}
-		a := about(p.Client, p.Service)
+		a := ob.alertFor(alerts, p.Client, p.Service)
 		a.Kind = alert.PortScan
 		a.Severity = alert.High
 		a.Ports = p.Ports
@@ -197,14 +163,69 @@ func (ob *Observer) alertHeldLocked() {
 		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s", p.Client, p.Ports, p.Server)
 	}
 	for _, a := range alerts {
-		if held := a.Count; a.Kind == alert.PortScan && held > 0 {
+		switch held := a.Count; {
+		case a.Kind == alert.PortScan && held > 0:
 			a.Reason += fmt.Sprintf("; %d other connections from that time are held back", held)
-		} else if held > 1 {
+		case held > 1:
 			a.Reason += fmt.Sprintf("; %d more like it", held-1)
 		}
 		a.Count = max(a.Count, 1)
 		ob.alerts.Send(*a)
 	}
+	rv.unreported = later
+	rv.reported = rv.probes
+	rv.reportAt = time.Time{}
+	if len(later) > 0 {
+		rv.reportAt = time.Now().Add(heldBatchDelay)
+	}
+}
+
+// heldAlerts returns an alert for each client workload. It describes the first of its held edges, and counts all.
+func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
+	alerts := map[flow.Member]*alert.Alert{}
+	for i := range held {
+		e := &held[i]
+		if !ob.needsHeldAlert(e) {
+			continue
+		}
+		a := ob.alertFor(alerts, e.Clients.Items[0].What, e.Client.Service)
+		if a.Count == 0 {
+			a.Server = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}
+			a.Protocol = e.Protocol
+			a.Port = e.Port
+			a.First = e.First
+			a.Reason = fmt.Sprintf("%s is held back while learning: %s", e.Key, e.Held)
+		}
+		a.Count++
+		a.Last = ordered.Later(a.Last, e.Last)
+	}
+	return alerts
+}
+
+// needsHeldAlert reports whether the client of a held edge is a local workload that is learning. Outside mode learn, an edge
+// that a rule allows needs no alert.
+func (ob *Observer) needsHeldAlert(e *flow.Edge) bool {
+	localClient := e.Client.Kind == identity.Pod && e.AtClient.Heard != 0 && len(e.Clients.Items) > 0
+	if !localClient || !ob.learns(e.Client.Service) {
+		return false
+	}
+	return ob.desired.Snapshot().Modes.Of(e.Client.Service) == policy.Learn || !ob.hasRule(ob.index.View(), e)
+}
+
+// alertFor returns the alert of a client workload, after adding it to alerts if it has none.
+func (ob *Observer) alertFor(alerts map[flow.Member]*alert.Alert, client flow.Member, service identity.Service) *alert.Alert {
+	if alerts[client] == nil {
+		alerts[client] = &alert.Alert{
+			Kind:     alert.NewEdge,
+			Severity: alert.Medium,
+			Node:     ob.cfg.Node,
+			Verdict:  policy.Allow,
+			Time:     ob.now(),
+			Client:   alert.Party{Service: service.String(), Workload: client.String()},
+			Advice:   "accept or refuse the held connections: bulkhead review --service " + service.String(),
+		}
+	}
+	return alerts[client]
 }
 
 // stillHeld drops edges that are no longer held and defers those that the node of the server has not reported.
@@ -212,17 +233,20 @@ func (ob *Observer) stillHeld(list []flow.Edge) (held, later []flow.Edge) {
 	if len(list) == 0 {
 		return nil, nil
 	}
-	now := map[flow.Key]*flow.Edge{}
+	byKey := map[flow.Key]*flow.Edge{}
 	edges := ob.AllEdges().Edges()
 	for i := range edges {
-		now[edges[i].Key] = &edges[i]
+		byKey[edges[i].Key] = &edges[i]
 	}
 	for _, e := range list {
-		switch is := now[e.Key]; {
-		case is == nil || !is.Waits():
-		case is.Server.Kind == identity.Pod && is.AtServer == (flow.Tally{}) && ob.now().Sub(e.First) < heldServerWait:
+		current := byKey[e.Key]
+		if current == nil || !current.Waits() {
+			continue
+		}
+		serverSilent := current.Server.Kind == identity.Pod && current.AtServer == (flow.Tally{})
+		if serverSilent && ob.now().Sub(e.First) < heldServerWait {
 			later = append(later, e)
-		default:
+		} else {
 			held = append(held, e)
 		}
 	}

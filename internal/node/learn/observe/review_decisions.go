@@ -46,8 +46,14 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 	ob.review.mu.Lock()
 	defer ob.review.mu.Unlock()
 	for _, p := range ob.review.probes {
-		out.Probes = append(out.Probes, api.Probe{Workload: p.Client.String(), Service: p.Service.String(), Server: p.Server.String(),
-			Ports: p.Ports, First: p.First, Last: p.Last})
+		out.Probes = append(out.Probes, api.Probe{
+			Workload: p.Client.String(),
+			Service:  p.Service.String(),
+			Server:   p.Server.String(),
+			Ports:    p.Ports,
+			First:    p.First,
+			Last:     p.Last,
+		})
 	}
 	return out, nil
 }
@@ -67,29 +73,39 @@ func dependencyRow(d declared.Dependency) api.Dependency {
 
 // decidable returns the edges that a request decides. Only held edges can be selected by their client alone.
 func (ob *Observer) decidable(ev *Evidence, r api.ReviewRequest) (out []flow.Edge) {
-	named := func(e *flow.Edge) bool {
-		return e.Client.String() == r.Client && e.Protocol.String() == r.Protocol && e.Port == r.Port &&
-			(e.Server.String() == r.Server || apirow.EndText(e, e.Server) == r.Server || slices.Index(e.NameList(), r.Server) == 0)
-	}
 	pools := ev.heldPools()
 	wanted := map[flow.Pool]bool{}
 	for _, e := range ev.Edges {
-		if p, pooled := pools[e.Key]; pooled && named(&e) {
+		if p, pooled := pools[e.Key]; pooled && namesEdge(r, &e) {
 			wanted[p] = true
 		}
 	}
 	for _, e := range ev.Edges {
 		ofClient := e.Waits() && r.Server == "" && e.Client.String() == r.Client
-		if ofClient || wanted[pools[e.Key]] || named(&e) && ob.isDecidable(ev, &e) {
+		named := namesEdge(r, &e) && ob.isDecidable(ev, &e)
+		if ofClient || wanted[pools[e.Key]] || named {
 			out = append(out, e)
 		}
 	}
 	for _, d := range ev.Unseen {
-		if e := (flow.Edge{Key: d.Key, Held: d.Reason}); d.Complete() && named(&e) {
+		e := flow.Edge{Key: d.Key, Held: d.Reason}
+		if d.Complete() && namesEdge(r, &e) {
 			out = append(out, e)
 		}
 	}
 	return out
+}
+
+// namesEdge reports whether a request names the client, server, protocol and port of an edge.
+func namesEdge(r api.ReviewRequest, e *flow.Edge) bool {
+	if e.Client.String() != r.Client || e.Protocol.String() != r.Protocol || e.Port != r.Port {
+		return false
+	}
+	if e.Server.String() == r.Server || apirow.EndText(e, e.Server) == r.Server {
+		return true
+	}
+	names := e.NameList()
+	return len(names) > 0 && names[0] == r.Server
 }
 
 // heldPools returns the pool of each held edge that is decided together with the other ports of that pool.
@@ -111,8 +127,10 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	if r.Decision != "accept" && r.Decision != "refuse" {
 		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)
 	}
-	if r.Client == "" || r.Server == "" && (r.Protocol != "" || r.Port != 0) {
-		return api.Review{}, api.Errorf(api.BadRequest, "want only a client, to select all of its held edges, or client, server, protocol and port")
+	portWithoutServer := r.Server == "" && (r.Protocol != "" || r.Port != 0)
+	if r.Client == "" || portWithoutServer {
+		return api.Review{}, api.Errorf(api.BadRequest,
+			"want only a client, to select all of its held edges, or client, server, protocol and port")
 	}
 	decision := ob.decision(ctx, r.Decision == "accept")
 	out := api.Review{Held: []api.HeldEdge{}}
@@ -126,14 +144,18 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		e.Decision = decision
 		after := ob.reviewRow(ev, &e)
 		out.Held = append(out.Held, after)
-		changes = append(changes, api.AuditChange{Name: e.Key.String(), Before: cmp.Or(before.State, stateHeld), After: after.State})
+		changes = append(changes, api.AuditChange{
+			Name:   e.Key.String(),
+			Before: cmp.Or(before.State, stateHeld),
+			After:  after.State,
+		})
 	}
 	if len(out.Held) == 0 {
-		what := "no edge of " + r.Client
+		missing := "no edge of " + r.Client
 		if r.Server != "" {
-			what = fmt.Sprintf("no edge %s → %s %s/%d", r.Client, r.Server, r.Protocol, r.Port)
+			missing = fmt.Sprintf("no edge %s → %s %s/%d", r.Client, r.Server, r.Protocol, r.Port)
 		}
-		return out, api.Errorf(api.NotFound, "%s is held; see: bulkhead review", what)
+		return out, api.Errorf(api.NotFound, "%s is held; see: bulkhead review", missing)
 	}
 	ob.ReviewNow()
 	ob.hooks.Decided(r.Client)
@@ -152,9 +174,9 @@ func (ob *Observer) decision(ctx context.Context, accepted bool) flow.Decision {
 
 // Accept records that the user has allowed edges.
 func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
-	yes := ob.decision(ctx, true)
+	decision := ob.decision(ctx, true)
 	for _, k := range keys {
-		ob.recordDecision(k, yes)
+		ob.recordDecision(k, decision)
 	}
 	ob.ReviewNow()
 	ob.markDirty()

@@ -68,14 +68,15 @@ func outlivedPolicy(e *flow.Edge, d policy.Decision) bool {
 	return wasDenied && !e.Suspicious() && d.Verdict == policy.Allow && !allowedByRule(d)
 }
 
-// requestReason says what policy did with the connections of an edge.
+// requestReason describes how policy treated the connections of an edge.
 func requestReason(e *flow.Edge, d policy.Decision) string {
+	alwaysPassed := e.Passed() > 0 && e.Denied() == 0
 	switch {
 	case !e.Requested():
 		return "its alert was allowed"
 	case e.Alerted() && e.Server.Kind == identity.World && e.Server.Name != "":
 		return "policy denies this name; it passed in mode alert, or because an allowed name has the same address"
-	case e.Passed() > 0 && e.Denied() == 0 || e.Alerted():
+	case alwaysPassed || e.Alerted():
 		return cmp.Or(e.Waiver, flow.ByAlertMode).Reason()
 	case d.Egress.Verdict != policy.Allow && d.Egress.Reason != "":
 		return d.Egress.Reason
@@ -121,8 +122,11 @@ func (ob *Observer) AcceptedWithoutRule(ev *Evidence, service string) (out []flo
 
 // isDecidable reports whether review lists an edge, or policy denies it although it was learned.
 func (ob *Observer) isDecidable(ev *Evidence, e *flow.Edge) bool {
+	if ob.reviewRow(ev, e).State != "" {
+		return true
+	}
 	d, known := ob.lastingDecision(ev.View, e)
-	return ob.reviewRow(ev, e).State != "" || known && d.Verdict != policy.Allow
+	return known && d.Verdict != policy.Allow
 }
 
 // isFutile reports whether a denied edge would reach no server even if it were allowed.
@@ -131,7 +135,10 @@ func (ob *Observer) isFutile(ev *Evidence, e *flow.Edge) bool {
 		return ob.index.LastOwner(e.Server.Addr, e.Last) != nil
 	}
 	server, running := ev.Services[e.Server.Service]
-	if e.Server.Kind != identity.Pod || !running || !e.Protocol.HasPorts() || e.Passed() > 0 || len(e.VIPs.Items) > 0 {
+	if e.Server.Kind != identity.Pod || !running || !e.Protocol.HasPorts() {
+		return false
+	}
+	if e.Passed() > 0 || len(e.VIPs.Items) > 0 {
 		return false
 	}
 	return !slices.Contains(server.Listening, identity.ContainerPort{Protocol: e.Protocol, Port: e.Port})

@@ -12,7 +12,8 @@ import (
 // address that the client dialed.
 func (ob *Observer) meantFor(view *identity.View, r *flow.Record, client, server identity.Peer) (_ identity.Peer, misdirected bool) {
 	w := view.FormerBackend(r.Server, r.Protocol, r.Port)
-	if w == nil || r.Event == flow.Spoof || r.Event == flow.Raw || r.Direction == policy.Egress && r.Verdict == policy.Allow {
+	allowedAtClient := r.Direction == policy.Egress && r.Verdict == policy.Allow
+	if w == nil || isFrame(r) || allowedAtClient {
 		return server, false
 	}
 	calls := func(p identity.Peer) bool {

@@ -39,10 +39,10 @@ const (
 
 // classifyReply classifies a datagram as a request or a reply. Equal ports indicate peers.
 func (ob *Observer) classifyReply(r *flow.Record, client, server identity.Peer) replyKind {
-	if r.Protocol != identity.UDP || r.Direction == 0 || r.Event == flow.Spoof || r.Event == flow.Raw {
+	if r.Protocol != identity.UDP || r.Direction == 0 || isFrame(r) {
 		return notReply
 	}
-	asked := ob.dataplane.OfPeer(server)
+	receiver := ob.dataplane.OfPeer(server)
 	if r.Port < ob.dataplane.ClientPorts(server) {
 		ob.udpRequests.note(r)
 		return notReply
@@ -54,8 +54,8 @@ func (ob *Observer) classifyReply(r *flow.Record, client, server identity.Peer) 
 		return lateReply
 	case ob.udpRequests.answeredBy(r):
 		return strayReply
-	case asked != nil:
-		sent, known := asked.SentFromPort(r)
+	case receiver != nil:
+		sent, known := receiver.SentFromPort(r)
 		if !known {
 			return possibleReply
 		}
@@ -66,7 +66,7 @@ func (ob *Observer) classifyReply(r *flow.Record, client, server identity.Peer) 
 		return possibleReply
 	}
 	fromServer := r.ClientPort != 0 && r.ClientPort < ob.dataplane.ClientPorts(client)
-	if fromServer && (justAttached(asked, r) || justAttached(ob.dataplane.OfPeer(client), r)) {
+	if fromServer && (justAttached(receiver, r) || justAttached(ob.dataplane.OfPeer(client), r)) {
 		return possibleReply // the request may have passed before there were rules
 	}
 	return notReply
@@ -83,8 +83,14 @@ func justAttached(w dataplane.Workload, r *flow.Record) bool {
 func (q *udpRequests) answeredBy(r *flow.Record) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for _, k := range []udpRequest{{r.Server, r.Client, 0}, {r.Server, netip.Addr{}, r.Port}, {r.Server, anyHost, r.ClientPort}} {
-		if at, asked := q.last[k]; asked && r.Time.Sub(at) < dataplane.UDPReplyWindow {
+	// The receiver of a reply was the client of the request.
+	requests := []udpRequest{
+		{client: r.Server, server: r.Client},
+		{client: r.Server, port: r.Port},
+		{client: r.Server, server: anyHost, port: r.ClientPort},
+	}
+	for _, k := range requests {
+		if at, sent := q.last[k]; sent && r.Time.Sub(at) < dataplane.UDPReplyWindow {
 			return true
 		}
 	}
@@ -101,12 +107,12 @@ func (q *udpRequests) note(r *flow.Record) {
 	if q.last == nil || len(q.last) >= maxUDPRequests {
 		q.last = map[udpRequest]time.Time{} // a scan fills the map, and replies arrive within moments anyway
 	}
-	q.last[udpRequest{r.Client, r.Server, 0}] = r.Time
+	q.last[udpRequest{client: r.Client, server: r.Server}] = r.Time
 	if r.ClientPort != 0 {
-		q.last[udpRequest{r.Client, netip.Addr{}, r.ClientPort}] = r.Time
+		q.last[udpRequest{client: r.Client, port: r.ClientPort}] = r.Time
 	}
 	if r.Server.IsMulticast() || r.Server == netip.AddrFrom4([4]byte{255, 255, 255, 255}) {
-		q.last[udpRequest{r.Client, anyHost, r.Port}] = r.Time
+		q.last[udpRequest{client: r.Client, server: anyHost, port: r.Port}] = r.Time
 	}
 }
 
@@ -119,5 +125,7 @@ func (q *udpRequests) forget() {
 
 // declares reports whether a peer is a workload with that port among its own.
 func declares(p identity.Peer, protocol identity.Protocol, port uint16) bool {
-	return p.Workload != nil && slices.ContainsFunc(p.Workload.Ports, func(x identity.ContainerPort) bool { return x.Protocol == protocol && x.Port == port })
+	return p.Workload != nil && slices.ContainsFunc(p.Workload.Ports, func(x identity.ContainerPort) bool {
+		return x.Protocol == protocol && x.Port == port
+	})
 }

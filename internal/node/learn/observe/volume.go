@@ -22,22 +22,23 @@ const maxVolumes = 10_000
 
 // volumes has the usual traffic volume of each service.
 type volumes struct {
-	mu    sync.Mutex
-	of    map[string]*alert.Volumes // by service
-	dirty bool
+	mu        sync.Mutex
+	byService map[string]*alert.Volumes // by service
+	dirty     bool
 }
 
 // recentPeers lists the recent peers of a workload, or only the open connection that sent at least half of the bytes.
-func (ob *Observer) recentPeers(w dataplane.Workload, me *identity.Workload, bytes uint64, since time.Time) (out []alert.Edge) {
+func (ob *Observer) recentPeers(w dataplane.Workload, workload *identity.Workload, bytes uint64, since time.Time) (out []alert.Edge) {
 	if s, found, err := firewall.SentMost(w.Record().NetNS); err == nil && found && s.Bytes >= bytes/2 {
 		peer := ob.index.Name(s.Remote.Addr(), time.Time{})
 		// The kernel does not record which end opened the connection, but the server usually has the lower port.
 		port := min(s.Remote.Port(), s.Local.Port())
 		return []alert.Edge{{Server: peer.String(), Protocol: identity.TCP, Port: port}}
 	}
-	self := flow.End{Kind: identity.Pod, Service: me.Service}
+	self := flow.End{Kind: identity.Pod, Service: workload.Service}
 	edges := slices.DeleteFunc(ob.Graph.Edges(), func(e flow.Edge) bool {
-		return e.Client != self && e.Server != self || e.Last.Before(since.Add(-dataplane.UsageEvery))
+		unrelated := e.Client != self && e.Server != self
+		return unrelated || e.Last.Before(since.Add(-dataplane.UsageEvery))
 	})
 	slices.SortFunc(edges, func(a, b flow.Edge) int { return cmp.Compare(b.Last.UnixNano(), a.Last.UnixNano()) })
 	for _, e := range edges {
@@ -53,21 +54,23 @@ func (ob *Observer) recentPeers(w dataplane.Workload, me *identity.Workload, byt
 func (v *volumes) note(s identity.Service, t alert.VolumeTest, n uint64, now time.Time) (usual uint64, unusual bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	is := v.of[s.String()]
-	if is == nil {
-		if len(v.of) >= maxVolumes {
+	history := v.byService[s.String()]
+	if history == nil {
+		if len(v.byService) >= maxVolumes {
 			return 0, false
 		}
-		if v.of == nil {
-			v.of = map[string]*alert.Volumes{}
+		if v.byService == nil {
+			v.byService = map[string]*alert.Volumes{}
 		}
-		is = &alert.Volumes{}
-		v.of[s.String()] = is
+		history = &alert.Volumes{}
+		v.byService[s.String()] = history
 		v.dirty = true
 	}
-	before := is.Most(now)
-	usual, unusual = is.Note(t, n, now)
-	v.dirty = v.dirty || is.Most(now) > before+before/10
+	before := history.Most(now)
+	usual, unusual = history.Note(t, n, now)
+	if history.Most(now) > before+before/10 { // smaller increases are not worth a write
+		v.dirty = true
+	}
 	return usual, unusual
 }
 
@@ -75,7 +78,7 @@ func (v *volumes) note(s identity.Service, t alert.VolumeTest, n uint64, now tim
 func (ob *Observer) storeVolumes() {
 	ob.volumes.mu.Lock()
 	dirty := ob.volumes.dirty
-	raw, err := json.Marshal(ob.volumes.of)
+	raw, err := json.Marshal(ob.volumes.byService)
 	ob.volumes.dirty = false
 	ob.volumes.mu.Unlock()
 	if !dirty {
@@ -90,7 +93,7 @@ func (ob *Observer) storeVolumes() {
 }
 
 func (ob *Observer) restoreVolumes() {
-	err := store.ReadValue(ob.store, store.Volumes, &ob.volumes.of)
+	err := store.ReadValue(ob.store, store.Volumes, &ob.volumes.byService)
 	if err != nil {
 		ob.log.Error("traffic volumes not restored", "err", fmt.Errorf("read volumes: %w", err))
 	}
@@ -98,19 +101,26 @@ func (ob *Observer) restoreVolumes() {
 
 // Sent records how much a workload sent in an interval and raises an alert if that is unusual for its service.
 func (ob *Observer) Sent(w dataplane.Workload, v dataplane.Volume) {
-	me := ob.index.View().Workload(w.ID())
-	if me == nil {
+	workload := ob.index.View().Workload(w.ID())
+	if workload == nil {
 		return
 	}
-	ob.learnAnswered(me.ID, v.Answered)
-	expected := ob.addTransfers(me, v)
+	ob.learnAnswered(workload.ID, v.Answered)
+	expected := ob.addTransfers(workload, v)
 	if v.From.IsZero() {
 		return
 	}
-	usual, unusual := ob.volumes.note(me.Service, ob.cfg.Alerts.Volume, v.Sent, v.To)
-	if !unusual || expected >= v.Sent/2 || ob.desired.Snapshot().Modes.Of(me.Service) == policy.Learn {
+	usual, unusual := ob.volumes.note(workload.Service, ob.cfg.Alerts.Volume, v.Sent, v.To)
+	if !unusual || expected >= v.Sent/2 || ob.desired.Snapshot().Modes.Of(workload.Service) == policy.Learn {
 		return
 	}
-	s := alert.Sent{Time: ob.now(), Span: v.To.Sub(v.From), Workload: me, Bytes: v.Sent, Usual: usual, Peers: ob.recentPeers(w, me, v.Sent, v.From)}
+	s := alert.Sent{
+		Time:     ob.now(),
+		Span:     v.To.Sub(v.From),
+		Workload: workload,
+		Bytes:    v.Sent,
+		Usual:    usual,
+		Peers:    ob.recentPeers(w, workload, v.Sent, v.From),
+	}
 	ob.alerts.Send(s.Alert(ob.cfg.Node))
 }

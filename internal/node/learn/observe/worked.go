@@ -22,10 +22,11 @@ func (ob *Observer) worked(c *alert.Case) time.Time {
 	}
 	first, refused := ob.workedElsewhere.first(ob.hooks.Cluster, key)
 	e, known := ob.Graph.Edge(key)
-	if e.Refused() || refused && !e.Decision.Accepted {
+	if e.Refused() || (refused && !e.Decision.Accepted) {
 		return time.Time{}
 	}
-	if known && passedBefore(&e, c) && (first.IsZero() || e.First.Before(first)) {
+	earlierHere := first.IsZero() || e.First.Before(first)
+	if known && earlierHere && passedBefore(&e, c) {
 		first = e.First
 	}
 	return first
@@ -48,25 +49,31 @@ type workedElsewhere struct {
 	refused map[flow.Key]bool
 }
 
+// first returns when an edge first worked on another node, and whether it was refused there.
 func (w *workedElsewhere) first(cluster EdgeExchange, key flow.Key) (_ time.Time, refused bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if version := cluster.RemoteEdgesVersion(); version != w.version {
 		w.version = version
-		w.since = map[flow.Key]time.Time{}
-		w.refused = map[flow.Key]bool{}
-		for _, e := range cluster.RemoteEdges() {
-			if e.Refused() {
-				w.refused[e.Key] = true
-			}
-			// Only the node of a server pod knows whether it answered.
-			if e.Passed() == 0 || e.Server.Kind == identity.Pod && e.AtServer.Heard == 0 {
-				continue
-			}
-			if at, known := w.since[e.Key]; !known || e.First.Before(at) {
-				w.since[e.Key] = e.First
-			}
-		}
+		w.indexLocked(cluster.RemoteEdges())
 	}
 	return w.since[key], w.refused[key]
+}
+
+func (w *workedElsewhere) indexLocked(edges []flow.Edge) {
+	w.since = map[flow.Key]time.Time{}
+	w.refused = map[flow.Key]bool{}
+	for _, e := range edges {
+		if e.Refused() {
+			w.refused[e.Key] = true
+		}
+		// Only the node of a server pod knows whether it answered.
+		unconfirmed := e.Server.Kind == identity.Pod && e.AtServer.Heard == 0
+		if e.Passed() == 0 || unconfirmed {
+			continue
+		}
+		if at, known := w.since[e.Key]; !known || e.First.Before(at) {
+			w.since[e.Key] = e.First
+		}
+	}
 }

@@ -78,7 +78,12 @@ func (a *Archive) merge(r *record) {
 	}
 	for i, end := range []flow.End{r.edge.Client, r.edge.Server} {
 		if end.Kind == identity.Pod && len(r.labels[i]) > 0 {
-			a.index.Hear(identity.Remembered{Namespace: end.Service.Namespace, Name: end.Service.Name, Labels: r.labels[i], Last: r.edge.Last})
+			a.index.Hear(identity.Remembered{
+				Namespace: end.Service.Namespace,
+				Name:      end.Service.Name,
+				Labels:    r.labels[i],
+				Last:      r.edge.Last,
+			})
 		}
 	}
 	id := r.edge.ID()
@@ -98,27 +103,28 @@ func (a *Archive) putLocked(id string, r *record) {
 	b := bucketOf(id)
 	if old := a.records[b][id]; old != nil {
 		delete(a.records[b], id)
-		a.sums[b] = a.sums[b] ^ old.sum
-		a.size = a.size - 1
+		a.sums[b] ^= old.sum
+		a.size--
 	}
 	if r != nil {
 		a.records[b][id] = r
-		a.sums[b] = a.sums[b] ^ r.sum
-		a.size = a.size + 1
+		a.sums[b] ^= r.sum
+		a.size++
 	}
 	a.dirty[id] = true
 	a.version++
 }
 
+// evictLocked removes a batch of the least recently used edges. Edges with a review decision are removed last.
 func (a *Archive) evictLocked() {
-	used := func(r *record) int64 {
+	lastUse := func(r *record) int64 {
 		if !r.edge.Decision.At.IsZero() {
 			return math.MaxInt64
 		}
 		return r.edge.Last.Unix()
 	}
 	all := a.allLocked()
-	slices.SortFunc(all, func(x, y *record) int { return cmp.Or(cmp.Compare(used(x), used(y)), cmp.Compare(x.sum, y.sum)) })
+	slices.SortFunc(all, func(x, y *record) int { return cmp.Or(cmp.Compare(lastUse(x), lastUse(y)), cmp.Compare(x.sum, y.sum)) })
 	for _, r := range all[:maxEdges/buckets] {
 		a.putLocked(r.edge.ID(), nil)
 	}

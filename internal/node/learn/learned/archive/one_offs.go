@@ -12,10 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-const (
-	// oneRun is the longest time between the first and the last connection of a service that ran only once.
-	oneRun = 6 * time.Hour
-)
+// oneRun is the longest time between the first and the last connection of a service that ran only once.
+const oneRun = 6 * time.Hour
 
 // generatedPart matches the words of a name that contain a digit or no vowel.
 var generatedPart = regexp.MustCompile(`[[:alnum:]]*[0-9][[:alnum:]]*|\b[b-df-hj-np-tv-z]{5,}\b`)
@@ -24,22 +22,14 @@ var generatedPart = regexp.MustCompile(`[[:alnum:]]*[0-9][[:alnum:]]*|\b[b-df-hj
 // pattern of their name with at least keptRuns later ones. A yearly job has a name of its own, and is not among them,
 // and neither is a CronJob after its first run. A remembered service without edges counts as having run once.
 func OneOffs(edges []flow.Edge, remembered []*identity.Remembered, v *identity.View, keptRuns int) map[identity.Service]bool {
-	type span struct{ first, last int64 }
-	spans := map[identity.Service]span{}
-	for i := range edges {
-		e := &edges[i]
-		for _, end := range []flow.End{e.Client, e.Server} {
-			if end.Kind == identity.Pod {
-				s := cmp.Or(spans[end.Service], span{math.MaxInt64, math.MinInt64})
-				spans[end.Service] = span{min(s.first, e.First.Unix()), max(s.last, e.Last.Unix())}
-			}
-		}
-	}
+	spans := activeSpans(edges)
 	for _, r := range remembered {
-		if _, connected := spans[r.Service()]; isScheduled(r) {
+		_, connected := spans[r.Service()]
+		switch {
+		case isScheduled(r):
 			delete(spans, r.Service())
-		} else if !connected {
-			spans[r.Service()] = span{r.Last.Unix(), r.Last.Unix()}
+		case !connected:
+			spans[r.Service()] = span{first: r.Last.Unix(), last: r.Last.Unix()}
 		}
 	}
 	for _, w := range v.Workloads {
@@ -52,11 +42,12 @@ func OneOffs(edges []flow.Edge, remembered []*identity.Remembered, v *identity.V
 			families[pattern] = append(families[pattern], svc)
 		}
 	}
+	newestFirst := func(a, b identity.Service) int {
+		return cmp.Or(cmp.Compare(spans[b].last, spans[a].last), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	}
 	out := map[identity.Service]bool{}
 	for _, runs := range families {
-		slices.SortFunc(runs, func(a, b identity.Service) int {
-			return cmp.Or(cmp.Compare(spans[b].last, spans[a].last), cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
-		})
+		slices.SortFunc(runs, newestFirst)
 		for _, svc := range runs[min(len(runs), keptRuns):] {
 			out[svc] = true
 		}
@@ -64,22 +55,40 @@ func OneOffs(edges []flow.Edge, remembered []*identity.Remembered, v *identity.V
 	return out
 }
 
+// span has the times of the first and the last connection of a service, in Unix seconds.
+type span struct{ first, last int64 }
+
+func activeSpans(edges []flow.Edge) map[identity.Service]span {
+	spans := map[identity.Service]span{}
+	for i := range edges {
+		e := &edges[i]
+		for _, end := range []flow.End{e.Client, e.Server} {
+			if end.Kind == identity.Pod {
+				s := cmp.Or(spans[end.Service], span{first: math.MaxInt64, last: math.MinInt64})
+				spans[end.Service] = span{first: min(s.first, e.First.Unix()), last: max(s.last, e.Last.Unix())}
+			}
+		}
+	}
+	return spans
+}
+
 // isScheduled reports whether a service has the labels of one run of a CronJob, whose Jobs are named by the minute.
 // The manual run that review advises counts too.
 func isScheduled(r *identity.Remembered) bool {
-	minute, found := strings.CutPrefix(cmp.Or(r.Labels["batch.kubernetes.io/job-name"], r.Labels["job-name"]), r.Name+"-")
-	return found && (minute == "manual" || len(minute) >= 8 && strings.Trim(minute, "0123456789") == "")
+	job := cmp.Or(r.Labels["batch.kubernetes.io/job-name"], r.Labels["job-name"])
+	suffix, found := strings.CutPrefix(job, r.Name+"-")
+	isMinute := len(suffix) >= 8 && strings.Trim(suffix, "0123456789") == ""
+	return found && (isMinute || suffix == "manual")
 }
 
 // Superseded returns a function that matches the edges of removed nodes for which an existing node has the same
 // edge. Under an autoscaler they would otherwise accumulate with every node.
 func Superseded(edges []flow.Edge, v *identity.View) func(*flow.Edge) bool {
-	removed := func(e *flow.Edge) bool {
-		return slices.ContainsFunc([]flow.End{e.Client, e.Server}, func(end flow.End) bool {
-			name, isNode := end.NodeName()
-			return isNode && len(v.AddrsByNode()[name]) == 0
-		})
+	isRemovedNode := func(end flow.End) bool {
+		name, isNode := end.NodeName()
+		return isNode && len(v.AddrsByNode()[name]) == 0
 	}
+	removed := func(e *flow.Edge) bool { return isRemovedNode(e.Client) || isRemovedNode(e.Server) }
 	current := map[flow.Key]bool{}
 	for i := range edges {
 		if e := &edges[i]; e.AnyNode() != e.Key && e.Allowed() && !removed(e) {

@@ -39,16 +39,21 @@ func mergeRecords(id string, old, r *record) *record {
 			}
 		}
 	}
-	// The sum covers what affects policy and retention. Counts and times are coarse, so that more of the same
-	// traffic causes no transfer.
-	e := &out.edge
-	text := fmt.Appendln(nil, id, e.Last.Unix()/(24*60*60), e.Held != "", e.Decision.At.UnixNano(), e.Early, len(e.VIPs.Items),
-		len(out.labels[0]) > 0, len(out.labels[1]) > 0, bits.Len64(e.Activity))
+	out.sum = out.checksum(id)
+	return out
+}
+
+// checksum covers the fields that affect policy and retention. Counts and times are coarse, so that more of the same
+// traffic causes no transfer.
+func (r *record) checksum(id string) uint64 {
+	e := &r.edge
+	lastDay := e.Last.Unix() / (24 * 60 * 60)
+	text := fmt.Appendln(nil, id, lastDay, e.Held != "", e.Decision.At.UnixNano(), e.Early, len(e.VIPs.Items),
+		len(r.labels[0]) > 0, len(r.labels[1]) > 0, bits.Len64(e.Activity))
 	for _, t := range []flow.Tally{e.AtClient, e.AtServer} {
 		text = fmt.Appendln(text, bits.Len64(t.Allowed), t.Denied > 0, t.WouldDeny > 0, t.Unanswered > 0)
 	}
-	out.sum = hash(text)
-	return out
+	return hash(text)
 }
 
 func hash(text []byte) uint64 {

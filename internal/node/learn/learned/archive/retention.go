@@ -44,7 +44,8 @@ func (a *Archive) AddHour() {
 	defer a.mu.Unlock()
 	m := &a.meta
 	now := a.now()
-	if m.Clock = m.Clock.Add(2 * time.Hour); m.Clock.After(now) || m.Clock.Before(clockUnset) {
+	m.Clock = m.Clock.Add(2 * time.Hour)
+	if m.Clock.After(now) || m.Clock.Before(clockUnset) {
 		m.Clock = now
 	}
 	m.Hours = min(m.Hours+1, graceHours)
@@ -62,7 +63,8 @@ func (a *Archive) Readmit(edges []flow.Edge) bool {
 	a.mu.Lock()
 	for i := range edges {
 		for _, scope := range a.forgottenLocked(&edges[i]) {
-			revoked[scope] = tombstone{At: a.meta.Forgotten[scope].At.Add(1), Revoked: true}
+			justAfter := a.meta.Forgotten[scope].At.Add(time.Nanosecond)
+			revoked[scope] = tombstone{At: justAfter, Revoked: true}
 		}
 	}
 	a.mu.Unlock()
@@ -70,6 +72,7 @@ func (a *Archive) Readmit(edges []flow.Edge) bool {
 	return len(revoked) > 0
 }
 
+// mergeMeta merges hours of operation and tombstones, and removes the edges that new tombstones make obsolete.
 func (a *Archive) mergeMeta(hours int, forgotten map[string]tombstone) {
 	a.mu.Lock()
 	m := &a.meta
@@ -82,7 +85,9 @@ func (a *Archive) mergeMeta(hours int, forgotten map[string]tombstone) {
 		}
 	}
 	if excess := len(m.Forgotten) - maxTombstones; excess > 0 {
-		byAge := slices.SortedFunc(maps.Keys(m.Forgotten), func(x, y string) int { return m.Forgotten[x].At.Compare(m.Forgotten[y].At) })
+		byAge := slices.SortedFunc(maps.Keys(m.Forgotten), func(x, y string) int {
+			return m.Forgotten[x].At.Compare(m.Forgotten[y].At)
+		})
 		for _, scope := range byAge[:excess] {
 			delete(m.Forgotten, scope)
 		}
@@ -102,7 +107,8 @@ func (a *Archive) mergeMeta(hours int, forgotten map[string]tombstone) {
 func (a *Archive) Obsolete(e *flow.Edge) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	expired := a.meta.Hours >= graceHours && e.Decision.At.IsZero() && e.Last.After(clockUnset) && a.meta.Clock.Sub(e.Last) > retention
+	unused := e.Last.After(clockUnset) && a.meta.Clock.Sub(e.Last) > retention
+	expired := unused && a.meta.Hours >= graceHours && e.Decision.At.IsZero()
 	return expired || len(a.forgottenLocked(e)) > 0
 }
 
@@ -113,7 +119,8 @@ func (a *Archive) forgottenLocked(e *flow.Edge) []string {
 	}
 	return slices.DeleteFunc(Scopes(e.Key), func(scope string) bool {
 		t, found := a.meta.Forgotten[scope]
-		return !found || t.Revoked || e.Last.After(t.At) || e.Decision.At.After(t.At)
+		usedSince := e.Last.After(t.At) || e.Decision.At.After(t.At)
+		return !found || t.Revoked || usedSince
 	})
 }
 

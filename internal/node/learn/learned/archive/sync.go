@@ -65,7 +65,8 @@ func (a *Archive) Serve(request []byte) (lines []byte, err error) {
 	a.mu.Unlock()
 	for _, r := range records {
 		if raw := r.encode(); raw != nil {
-			lines = append(append(lines, raw...), '\n')
+			lines = append(lines, raw...)
+			lines = append(lines, '\n')
 		}
 	}
 	return lines, nil
