@@ -14,24 +14,29 @@ const maxApplicationSeen = 100
 // Speaks records the application protocol of an edge and returns the previous value. same reports
 // whether two names may denote the same protocol. If it returns false, the edge keeps its previous
 // protocol.
-func (g *Graph) Speaks(k Key, now Application, same func(a, b string) bool) (was Application) {
+func (g *Graph) Speaks(k Key, detected Application, same func(a, b string) bool) (previous Application) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	n := g.findLocked(k)
 	if n == nil {
-		return was
+		return Application{}
 	}
-	was = n.Application
-	if was.Name == "" && now.Name != "" {
-		was.Seen = 0
+	previous = n.Application
+	known := previous.Name != ""
+	if !known && detected.Name != "" {
+		previous.Seen = 0 // it counted failed detections
 	}
-	if was.Name != "" && (now.Name == "" || !same(was.Name, now.Name)) || was.Seen >= maxApplicationSeen {
-		return was
+	if known && (detected.Name == "" || !same(previous.Name, detected.Name)) {
+		return previous
 	}
-	if now.Seen = was.Seen + 1; was.Name != "" && now.Name == "TLS" && now.ServerName == "" {
-		now.Name, now.ServerName = was.Name, was.ServerName // keep the earlier result, which is more specific
+	if previous.Seen >= maxApplicationSeen {
+		return previous
 	}
-	n.Application = now
+	if known && detected.Name == "TLS" && detected.ServerName == "" {
+		detected = previous // the earlier result is more specific
+	}
+	detected.Seen = previous.Seen + 1
+	n.Application = detected
 	g.markDirtyLocked(n)
-	return was
+	return previous
 }

@@ -103,11 +103,17 @@ func (b *Baseline) Learn(s Sighting, at time.Time) bool {
 	if s.Folded {
 		k = k.Wide()
 	}
-	took := b.addLocked(k, Learned, at, b.openLocked(k.Client), b.openLocked(k.Server))
+	added := b.learnLocked(k, at)
 	for _, k := range s.More {
-		took = b.addLocked(k, Learned, at, b.openLocked(k.Client), b.openLocked(k.Server)) || took
+		if b.learnLocked(k, at) {
+			added = true
+		}
 	}
-	return took
+	return added
+}
+
+func (b *Baseline) learnLocked(k Key, at time.Time) bool {
+	return b.addLocked(Known{Key: k, How: Learned, At: at, ByClient: b.openLocked(k.Client), ByServer: b.openLocked(k.Server)})
 }
 
 // Accept adds an edge to the baselines of both of its services, even if they are locked. It reports
@@ -115,7 +121,13 @@ func (b *Baseline) Learn(s Sighting, at time.Time) bool {
 func (b *Baseline) Accept(k Key, at time.Time) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.addLocked(k, Accepted, at, k.Client.Kind == identity.Pod, k.Server.Kind == identity.Pod)
+	return b.addLocked(Known{
+		Key:      k,
+		How:      Accepted,
+		At:       at,
+		ByClient: k.Client.Kind == identity.Pod,
+		ByServer: k.Server.Kind == identity.Pod,
+	})
 }
 
 func (b *Baseline) openLocked(e End) bool {
@@ -126,11 +138,12 @@ func (b *Baseline) openLocked(e End) bool {
 	return !locked
 }
 
-func (b *Baseline) addLocked(k Key, how How, at time.Time, byClient, byServer bool) bool {
-	if !byClient && !byServer {
+// addLocked merges an edge into the baselines, and reports whether it is new to one of them. It ignores Labelled.
+func (b *Baseline) addLocked(edge Known) bool {
+	if !edge.ByClient && !edge.ByServer {
 		return false
 	}
-	k = k.AnyNode()
+	k := edge.Key.AnyNode()
 	e := b.known[k]
 	if e == nil {
 		account := accountOf(k)
@@ -138,66 +151,74 @@ func (b *Baseline) addLocked(k Key, how How, at time.Time, byClient, byServer bo
 			b.refused++
 			return false
 		}
-		e = &Known{Key: k, How: how, At: at}
+		e = &Known{Key: k, How: edge.How, At: edge.At}
 		b.known[k] = e
 		b.clients[account]++
 	}
-	if byClient {
+	if edge.ByClient {
 		b.taught[k.Client.Service] = struct{}{}
 	}
-	if byServer {
+	if edge.ByServer {
 		b.taught[k.Server.Service] = struct{}{}
 	}
-	took := byClient && !e.ByClient || byServer && !e.ByServer
-	earlier := at.Before(e.At)
+	newToClient := edge.ByClient && !e.ByClient
+	newToServer := edge.ByServer && !e.ByServer
+	earlier := edge.At.Before(e.At)
 	if earlier {
-		e.At = at
+		e.At = edge.At
 	}
-	if took || earlier {
-		e.ByClient = e.ByClient || byClient
-		e.ByServer = e.ByServer || byServer
+	if newToClient || newToServer || earlier {
+		e.ByClient = e.ByClient || edge.ByClient
+		e.ByServer = e.ByServer || edge.ByServer
 		b.dirty[k] = struct{}{}
 	}
-	return took
+	return newToClient || newToServer
 }
 
 // Knows reports whether the edges of a sighting are in every locked baseline that applies to them.
 // If not, it returns the service whose baseline lacks one, checking the server first.
-func (b *Baseline) Knows(s Sighting) (breaks identity.Service, known bool) {
+func (b *Baseline) Knows(s Sighting) (lackedBy identity.Service, known bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	breaks, known = b.knowsLocked(s.Key)
+	lackedBy, known = b.knowsLocked(s.Key)
 	for i := 0; known && i < len(s.More); i++ {
-		breaks, known = b.knowsLocked(s.More[i])
+		lackedBy, known = b.knowsLocked(s.More[i])
 	}
-	return breaks, known
+	return lackedBy, known
 }
 
 func (b *Baseline) knowsLocked(k Key) (identity.Service, bool) {
-	has := func(of func(*Known) bool) bool {
-		// The baseline may have the outside address itself, or the edge into which many addresses were merged.
-		for _, k := range [2]Key{k.AnyNode(), k.Wide()} {
-			if e := b.known[k]; e != nil && of(e) && b.held[k] == "" {
-				return true
-			}
-		}
-		return false
-	}
-	if _, locked := b.locked[k.Server.Service]; locked && k.Server.Kind == identity.Pod &&
-		!has(func(e *Known) bool { return e.ByServer }) {
+	if b.checksLocked(k.Server) && !b.hasLocked(k, func(e *Known) bool { return e.ByServer }) {
 		return k.Server.Service, false
 	}
-	if _, locked := b.locked[k.Client.Service]; locked && k.Client.Kind == identity.Pod &&
-		!has(func(e *Known) bool { return e.ByClient }) {
+	if b.checksLocked(k.Client) && !b.hasLocked(k, func(e *Known) bool { return e.ByClient }) {
 		return k.Client.Service, false
 	}
 	return identity.Service{}, true
 }
 
+// checksLocked reports whether an end is a service whose baseline is locked.
+func (b *Baseline) checksLocked(e End) bool { return e.Kind == identity.Pod && !b.openLocked(e) }
+
+// hasLocked reports whether an edge is known, is not held, and satisfies match.
+func (b *Baseline) hasLocked(k Key, match func(*Known) bool) bool {
+	// The baseline may have the outside address itself, or the edge into which many addresses were merged.
+	for _, k := range [2]Key{k.AnyNode(), k.Wide()} {
+		if e := b.known[k]; e != nil && match(e) && b.held[k] == "" {
+			return true
+		}
+	}
+	return false
+}
+
 // Of returns the baseline of one service, sorted by Key.
 func (b *Baseline) Of(s identity.Service) []Known {
-	me := End{Kind: identity.Pod, Service: s}
-	return b.list(func(e *Known) bool { return e.Client == me && e.ByClient || e.Server == me && e.ByServer })
+	end := End{Kind: identity.Pod, Service: s}
+	return b.list(func(e *Known) bool {
+		asClient := e.Client == end && e.ByClient
+		asServer := e.Server == end && e.ByServer
+		return asClient || asServer
+	})
 }
 
 // All returns every known edge, sorted by Key.

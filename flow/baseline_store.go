@@ -37,7 +37,7 @@ func (b *Baseline) Restore(list []Known) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range list {
-		if b.addLocked(e.Key, e.How, e.At, e.ByClient, e.ByServer) {
+		if b.addLocked(e) {
 			b.known[e.Key.AnyNode()].Labelled = e.Labelled
 		}
 		delete(b.dirty, e.Key)
@@ -68,5 +68,5 @@ func DecodeKnown(data []byte) (Known, error) {
 	if err != nil {
 		return Known{}, fmt.Errorf("stored baseline: %w", err)
 	}
-	return Known{k, j.How, j.At, j.ByClient, j.ByServer, !j.Owned}, nil
+	return Known{Key: k, How: j.How, At: j.At, ByClient: j.ByClient, ByServer: j.ByServer, Labelled: !j.Owned}, nil
 }

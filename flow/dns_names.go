@@ -81,8 +81,13 @@ type nameSpan struct {
 func NewNames(lim NameLimits) *Names {
 	lim.Total = cmp.Or(lim.Total, maxNameEntries)
 	lim.PerPattern = cmp.Or(lim.PerPattern, maxPatternPairs)
-	return &Names{lim: lim, pairs: map[namePair]*nameSpan{}, byAddr: map[netip.Addr][]*nameSpan{},
-		lastAnswer: map[string][]*nameSpan{}, filled: map[string]int{}}
+	return &Names{
+		lim:        lim,
+		pairs:      map[namePair]*nameSpan{},
+		byAddr:     map[netip.Addr][]*nameSpan{},
+		lastAnswer: map[string][]*nameSpan{},
+		filled:     map[string]int{},
+	}
 }
 
 // SetPatterns sets the names and wildcards that policy allows. Pass one element for each policy
@@ -119,7 +124,13 @@ func (n *Names) SetPatterns(patterns []string) {
 func (n *Names) patternLocked(name string) string {
 	best := ""
 	for _, p := range n.patterns {
-		if policy.MatchesName(p, name) && (p == name || len(p) > len(best) && best != name) {
+		if !policy.MatchesName(p, name) {
+			continue
+		}
+		if p == name {
+			return p
+		}
+		if len(p) > len(best) {
 			best = p
 		}
 	}
@@ -142,18 +153,28 @@ func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []ne
 	var touched []netip.Addr
 	for i, name := range slices.Concat(referrers, a.Names) {
 		pattern := n.patternLocked(name)
-		depth := i - len(referrers)
-		for _, x := range a.Addrs {
-			switch {
-			case depth > x.Owner || depth != 0 && pattern == "":
-			case x.Addr.IsValid() && (opens == nil || opens(x.Addr)):
-				query := queryOf(a.Names[0], x.Addr, a.hints)
-				touched = append(touched, n.addLocked(namePair{name, x.Addr}, pattern, query, now.Add(clampTTL(x.TTL)))...)
-				if p := n.pairs[namePair{name, x.Addr}]; p != nil && depth == 0 && x.Owner < len(a.Names) {
-					p.aliases = a.Names[1 : x.Owner+1]
+		depth := i - len(referrers) // the position in the CNAME chain; negative for a referrer
+		queried := depth == 0
+		if !queried && pattern == "" {
+			continue
+		}
+		for _, record := range a.Addrs {
+			if depth > record.Owner {
+				continue
+			}
+			allowed := record.Addr.IsValid() && (opens == nil || opens(record.Addr))
+			if !allowed {
+				if queried {
+					n.stats.Outside++
 				}
-			case depth == 0:
-				n.stats.Outside++
+				continue
+			}
+			key := namePair{name, record.Addr}
+			query := queryOf(a.Names[0], record.Addr, a.hints)
+			ttlEnd := now.Add(clampTTL(record.TTL))
+			touched = append(touched, n.addLocked(key, pattern, query, ttlEnd)...)
+			if p := n.pairs[key]; p != nil && queried && record.Owner < len(a.Names) {
+				p.aliases = a.Names[1 : record.Owner+1]
 			}
 		}
 	}
@@ -220,20 +241,23 @@ func (n *Names) Addrs() []netip.Addr {
 func (n *Names) Openings(a netip.Addr, entries []policy.NameEntry) (out []policy.Entry, until time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	type what struct {
-		protocol    identity.Protocol
-		first, last uint16
-	}
-	have := map[what]bool{}
+	added := map[portRange]bool{}
 	for _, p := range n.byAddr[a] {
 		for _, e := range entries {
 			if !policy.MatchesName(e.Name, p.name) {
 				continue
 			}
 			until = ordered.Later(until, p.until)
-			if w := (what{e.Protocol, e.Port, e.EndPort}); !have[w] {
-				have[w] = true
-				out = append(out, policy.Entry{Peer: identity.Single(a), Protocol: e.Protocol, Port: e.Port, EndPort: e.EndPort, Rule: e.Rule})
+			span := portRange{e.Protocol, e.Port, e.EndPort}
+			if !added[span] {
+				added[span] = true
+				out = append(out, policy.Entry{
+					Peer:     identity.Single(a),
+					Protocol: e.Protocol,
+					Port:     e.Port,
+					EndPort:  e.EndPort,
+					Rule:     e.Rule,
+				})
 			}
 		}
 	}

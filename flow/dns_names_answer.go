@@ -3,6 +3,7 @@ package flow
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net/netip"
 	"strings"
 	"time"
@@ -49,7 +50,7 @@ func ReadAnswer(message []byte) (Answer, error) {
 	if !head.Response || head.OpCode != 0 || head.RCode != dnsmessage.RCodeSuccess {
 		return Answer{}, nil
 	}
-	asked, err := p.Question()
+	question, err := p.Question()
 	if err != nil {
 		return Answer{}, fmt.Errorf("DNS question: %w", err)
 	}
@@ -57,14 +58,14 @@ func ReadAnswer(message []byte) (Answer, error) {
 	if _, err := p.Question(); !errors.Is(err, dnsmessage.ErrSectionDone) {
 		return Answer{}, errors.New("DNS question: more than one")
 	}
-	name, ok := hostName(asked.Name)
-	if !ok || asked.Class != dnsmessage.ClassINET {
+	name, ok := hostName(question.Name)
+	if !ok || question.Class != dnsmessage.ClassINET {
 		return Answer{}, nil
 	}
 	r := answerRecordSet{aliases: map[string]alias{}}
 	err = r.read(&p)
 	a := r.resolve(name)
-	a.hints = asked.Type == dnsmessage.TypeSVCB || asked.Type == dnsmessage.TypeHTTPS
+	a.hints = question.Type == dnsmessage.TypeSVCB || question.Type == dnsmessage.TypeHTTPS
 	return a, err
 }
 
@@ -140,11 +141,15 @@ func (r *answerRecordSet) record(p *dnsmessage.Parser, head dnsmessage.ResourceH
 	switch head.Type {
 	case dnsmessage.TypeA:
 		a, err := p.AResource()
-		r.add(owner, netip.AddrFrom4(a.A), ttl, err)
+		if err == nil {
+			r.add(owner, netip.AddrFrom4(a.A), ttl)
+		}
 		return err
 	case dnsmessage.TypeAAAA:
 		a, err := p.AAAAResource()
-		r.add(owner, netip.AddrFrom16(a.AAAA).Unmap(), ttl, err)
+		if err == nil {
+			r.add(owner, netip.AddrFrom16(a.AAAA).Unmap(), ttl)
+		}
 		return err
 	case dnsmessage.TypeCNAME:
 		c, err := p.CNAMEResource()
@@ -154,18 +159,22 @@ func (r *answerRecordSet) record(p *dnsmessage.Parser, head dnsmessage.ResourceH
 		return err
 	case dnsmessage.TypeSVCB:
 		s, err := p.SVCBResource()
-		r.addServiceBinding(owner, &s, ttl, err)
+		if err == nil {
+			r.addServiceBinding(owner, &s, ttl)
+		}
 		return err
 	case dnsmessage.TypeHTTPS:
 		s, err := p.HTTPSResource()
-		r.addServiceBinding(owner, &s.SVCBResource, ttl, err)
+		if err == nil {
+			r.addServiceBinding(owner, &s.SVCBResource, ttl)
+		}
 		return err
 	}
 	return p.SkipAnswer()
 }
 
-func (r *answerRecordSet) add(owner string, a netip.Addr, ttl time.Duration, err error) {
-	if err == nil && len(r.addrs) < answerAddrs {
+func (r *answerRecordSet) add(owner string, a netip.Addr, ttl time.Duration) {
+	if len(r.addrs) < answerAddrs {
 		r.addrs = append(r.addrs, ownedAddr{owner, a, ttl})
 	}
 }
@@ -173,20 +182,17 @@ func (r *answerRecordSet) add(owner string, a netip.Addr, ttl time.Duration, err
 // addServiceBinding adds the address hints and the target of an SVCB or HTTPS record. Hints count
 // as addresses of the record's owner, never of its target, because the author of a record has no
 // authority over another name.
-func (r *answerRecordSet) addServiceBinding(owner string, s *dnsmessage.SVCBResource, ttl time.Duration, err error) {
-	if err != nil {
-		return
-	}
+func (r *answerRecordSet) addServiceBinding(owner string, s *dnsmessage.SVCBResource, ttl time.Duration) {
 	if to, ok := hostName(s.Target); ok && to != owner && len(r.targets) < answerChain { // the target "." means the owner itself
 		r.targets = append(r.targets, ownedTarget{owner, alias{to, ttl}})
 	}
 	v4, _ := s.GetParam(dnsmessage.SVCParamIPv4Hint)
 	for ; len(v4) >= 4; v4 = v4[4:] {
-		r.add(owner, netip.AddrFrom4([4]byte(v4)), ttl, nil)
+		r.add(owner, netip.AddrFrom4([4]byte(v4)), ttl)
 	}
 	v6, _ := s.GetParam(dnsmessage.SVCParamIPv6Hint)
 	for ; len(v6) >= 16; v6 = v6[16:] {
-		r.add(owner, netip.AddrFrom16([16]byte(v6)).Unmap(), ttl, nil)
+		r.add(owner, netip.AddrFrom16([16]byte(v6)).Unmap(), ttl)
 	}
 }
 
@@ -200,27 +206,27 @@ func answerTTL(seconds uint32) time.Duration {
 }
 
 // resolve follows the aliases from the queried name and collects their addresses.
-func (r *answerRecordSet) resolve(asked string) Answer {
-	out := Answer{Names: []string{asked}}
-	at := map[string]int{asked: 0}
-	ttls := []time.Duration{1<<63 - 1} // the minimum TTL along the chain up to each name
+func (r *answerRecordSet) resolve(queried string) Answer {
+	out := Answer{Names: []string{queried}}
+	position := map[string]int{queried: 0}
+	ttls := []time.Duration{math.MaxInt64} // the minimum TTL along the chain up to each name
 	for len(out.Names) <= answerChain {
 		last := len(out.Names) - 1
 		next, ok := r.aliases[out.Names[last]]
-		if _, seen := at[next.to]; !ok || seen {
+		if _, seen := position[next.to]; !ok || seen {
 			break
 		}
-		at[next.to] = last + 1
+		position[next.to] = last + 1
 		out.Names = append(out.Names, next.to)
 		ttls = append(ttls, min(ttls[last], next.ttl))
 	}
 	for _, a := range r.addrs {
-		if i, ok := at[a.owner]; ok {
+		if i, ok := position[a.owner]; ok {
 			out.Addrs = append(out.Addrs, AnswerAddr{a.addr, i, min(ttls[i], a.ttl)})
 		}
 	}
 	for _, t := range r.targets {
-		if i, ok := at[t.owner]; ok {
+		if i, ok := position[t.owner]; ok {
 			out.Targets = append(out.Targets, AnswerTarget{t.to, i, min(ttls[i], t.ttl)})
 		}
 	}

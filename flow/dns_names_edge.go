@@ -16,11 +16,12 @@ func (n DNSName) Compare(o DNSName) int { return strings.Compare(string(n), stri
 // NameList returns the DNS names and aliases that led to the server, starting with the server's own name. It is empty
 // for an edge that merges many hosts, because no name applies to all of them.
 func (e *Edge) NameList() (out []string) {
-	if e.Server.Kind != identity.World && e.Server.Kind != identity.Network || e.Server == (End{}) {
+	outside := e.Server.Kind == identity.World || e.Server.Kind == identity.Network
+	if !outside || e.Server == (End{}) {
 		return nil
 	}
-	for _, it := range e.Names.Items {
-		if name := string(it.What); name == e.Server.Name {
+	for _, seen := range e.Names.Items {
+		if name := string(seen.What); name == e.Server.Name {
 			out = slices.Insert(out, 0, name)
 		} else {
 			out = append(out, name)

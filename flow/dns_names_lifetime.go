@@ -31,11 +31,15 @@ func clampTTL(d time.Duration) time.Duration { return min(max(d, NameFloor), Nam
 // setQueryLocked makes a pair part of the latest answer to a query. An empty query marks the pair
 // as replaced.
 func (n *Names) setQueryLocked(p *nameSpan, query string) {
-	if p.query == query || p.query != "" && strings.HasPrefix(query, hintsQuery) {
+	if p.query == query {
 		return
 	}
+	if p.query != "" && strings.HasPrefix(query, hintsQuery) {
+		return // a hint does not take a pair from another answer
+	}
 	removeSpan(n.lastAnswer, p.query, p)
-	if p.query = query; query != "" {
+	p.query = query
+	if query != "" {
 		n.lastAnswer[query] = append(n.lastAnswer[query], p)
 	}
 	n.version++
@@ -74,11 +78,11 @@ func (n *Names) Use(a netip.Addr, now time.Time) {
 // program that has cached an address for long may also be idle for long.
 func (n *Names) useLocked(p *nameSpan, now time.Time) bool {
 	p.lastUse = n.clock
-	pause := clampTTL(now.Sub(p.ttlEnd))
-	if now.Before(p.ttlEnd) || p.until.Sub(now) > pause*3/4 { // small extensions are not worth storing
+	extension := clampTTL(now.Sub(p.ttlEnd))
+	if now.Before(p.ttlEnd) || p.until.Sub(now) > extension*3/4 { // small extensions are not worth storing
 		return false
 	}
-	p.until = now.Add(pause)
+	p.until = now.Add(extension)
 	n.version++
 	return true
 }
@@ -104,7 +108,8 @@ func (n *Names) Sweep(inUse func(netip.Addr) bool, now time.Time) []netip.Addr {
 	n.clock++
 	var touched []netip.Addr
 	for _, p := range n.pairs {
-		if p.used = inUse(p.addr); p.used {
+		p.used = inUse(p.addr)
+		if p.used {
 			if n.useLocked(p, now) {
 				touched = append(touched, p.addr)
 			}

@@ -53,7 +53,8 @@ func (n *Names) makeRoomLocked(pattern string) (evicted []netip.Addr, fits bool)
 		case n.entries+n.costLocked(pattern) <= n.lim.Total:
 			return evicted, true
 		default:
-			if gone = n.evictLocked(""); gone == nil && pattern != "" {
+			gone = n.evictLocked("")
+			if gone == nil && pattern != "" {
 				gone = n.evictLocked(n.largestLocked())
 			}
 		}
@@ -86,7 +87,8 @@ func (n *Names) evictLocked(pattern string) (evicted []netip.Addr) {
 		}
 	}
 	slices.SortFunc(idle, func(a, b *nameSpan) int { return cmp.Compare(a.lastUse, b.lastUse) })
-	for _, p := range idle[:min(len(idle), max(1, len(idle)/evictionShare))] {
+	batch := max(1, len(idle)/evictionShare)
+	for _, p := range idle[:min(len(idle), batch)] {
 		n.removeLocked(p)
 		n.noteExpiredLocked(p)
 		n.stats.Evicted++
@@ -122,7 +124,8 @@ func (n *Names) removeLocked(p *nameSpan) {
 	delete(n.pairs, p.namePair)
 	removeSpan(n.byAddr, p.addr, p)
 	removeSpan(n.lastAnswer, p.query, p)
-	if n.filled[p.pattern]--; n.filled[p.pattern] == 0 {
+	n.filled[p.pattern]--
+	if n.filled[p.pattern] == 0 {
 		delete(n.filled, p.pattern)
 	}
 	n.entries -= n.costLocked(p.pattern)

@@ -60,7 +60,8 @@ func (n *Names) Restore(list []KnownName, now time.Time) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	// The order of expiry approximates the order of use.
-	for _, k := range slices.SortedFunc(slices.Values(list), func(a, b KnownName) int { return a.Until.Compare(b.Until) }) {
+	byExpiry := slices.SortedFunc(slices.Values(list), func(a, b KnownName) int { return a.Until.Compare(b.Until) })
+	for _, k := range byExpiry {
 		if !k.Addr.IsValid() || n.entries >= n.lim.Total || n.pairs[namePair{k.Name, k.Addr}] != nil {
 			continue
 		}
@@ -68,7 +69,10 @@ func (n *Names) Restore(list []KnownName, now time.Time) {
 		until := ordered.Earlier(k.Until, now.Add(NameCeiling))
 		p := n.putLocked(namePair{k.Name, k.Addr}, n.patternLocked(k.Name))
 		n.clock++
-		p.until, p.ttlEnd, p.lastUse, p.used = until, until, n.clock, k.Used
+		p.until = until
+		p.ttlEnd = until
+		p.lastUse = n.clock
+		p.used = k.Used
 		if !k.TTLEnd.IsZero() && k.TTLEnd.Before(until) {
 			p.ttlEnd = k.TTLEnd
 		}

@@ -40,9 +40,7 @@ func (n *Names) learnTargetsLocked(a *Answer, referrers []string, now time.Time)
 			continue
 		}
 		if _, known := n.targets[t.Name]; !known && len(n.targets) >= maxTargets {
-			delete(n.targets, slices.MinFunc(slices.Collect(maps.Keys(n.targets)), func(a, b string) int {
-				return cmp.Compare(n.targets[a].learned, n.targets[b].learned)
-			}))
+			delete(n.targets, n.oldestTargetLocked())
 		}
 		if n.targets == nil {
 			n.targets = map[string]nameTarget{}
@@ -55,8 +53,13 @@ func (n *Names) learnTargetsLocked(a *Answer, referrers []string, now time.Time)
 				}
 			}
 		}
-		n.targets[t.Name] = nameTarget{from, now.Add(clampTTL(t.TTL)), n.clock}
+		n.targets[t.Name] = nameTarget{from: from, until: now.Add(clampTTL(t.TTL)), learned: n.clock}
 	}
+}
+
+func (n *Names) oldestTargetLocked() string {
+	names := slices.Collect(maps.Keys(n.targets))
+	return slices.MinFunc(names, func(a, b string) int { return cmp.Compare(n.targets[a].learned, n.targets[b].learned) })
 }
 
 // referrersLocked returns the names that match a pattern and have name as their SVCB or HTTPS

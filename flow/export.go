@@ -74,7 +74,8 @@ func ReadExport(file string, data []byte) (h ExportHeader, edges []Edge, err err
 				return fail("not a Bulkhead flow export; create one with: bulkhead flows export")
 			}
 			if h.Version > exportVersion {
-				return fail("version %d of the format, written by bulkhead %s on node %s; this program knows 1 to %d, use the newer one", h.Version, h.Program, h.Node, exportVersion)
+				return fail("version %d of the format, written by bulkhead %s on node %s; this program knows 1 to %d, use the newer one",
+					h.Version, h.Program, h.Node, exportVersion)
 			}
 		default:
 			e, err := DecodeEdge(line)
@@ -104,7 +105,9 @@ func (g *Graph) Import(edges []Edge) (added, refused int) {
 	defer g.mu.Unlock()
 	for i := range edges {
 		e := edges[i].clone()
-		e.AtClient.Heard, e.AtServer.Heard = 0, 0 // this node did not observe it
+		// This node did not observe the edge.
+		e.AtClient.Heard = 0
+		e.AtServer.Heard = 0
 		isNew := g.edges[e.Key] == nil
 		n := g.restoreLocked(&e)
 		if n == nil {
@@ -127,6 +130,13 @@ func (g *Graph) Import(edges []Edge) (added, refused int) {
 
 // larger returns the maximum of each count.
 func (t Tally) larger(o Tally) Tally {
-	return Tally{Allowed: max(t.Allowed, o.Allowed), Denied: max(t.Denied, o.Denied), WouldDeny: max(t.WouldDeny, o.WouldDeny),
-		Waived: max(t.Waived, o.Waived), Unanswered: max(t.Unanswered, o.Unanswered), Bytes: max(t.Bytes, o.Bytes), Heard: max(t.Heard, o.Heard)}
+	return Tally{
+		Allowed:    max(t.Allowed, o.Allowed),
+		Denied:     max(t.Denied, o.Denied),
+		WouldDeny:  max(t.WouldDeny, o.WouldDeny),
+		Waived:     max(t.Waived, o.Waived),
+		Unanswered: max(t.Unanswered, o.Unanswered),
+		Bytes:      max(t.Bytes, o.Bytes),
+		Heard:      max(t.Heard, o.Heard),
+	}
 }

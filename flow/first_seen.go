@@ -60,34 +60,34 @@ type Earliest[T interface {
 }
 
 // note records a sighting and reports whether the list changed. It allocates only when it adds a value.
-func (l *Earliest[T]) note(what T, at time.Time, limit int) bool {
+func (l *Earliest[T]) note(value T, at time.Time, limit int) bool {
 	for i := range l.Items {
-		if it := &l.Items[i]; it.What == what {
-			if !at.Before(it.At) {
+		if item := &l.Items[i]; item.What == value {
+			if !at.Before(item.At) {
 				return false
 			}
-			it.At = at
+			item.At = at
 			l.sort()
 			return true
 		}
 	}
 	if len(l.Items) >= limit {
 		last := l.Items[len(l.Items)-1]
-		had := l.More
+		hadMore := l.More
 		l.More = true
-		if compareSeen(Seen[T]{what, at}, last) >= 0 {
-			return !had
+		if compareSeen(Seen[T]{value, at}, last) >= 0 {
+			return !hadMore
 		}
 		l.Items = l.Items[:len(l.Items)-1]
 	}
-	l.Items = append(l.Items, Seen[T]{what, at})
+	l.Items = append(l.Items, Seen[T]{value, at})
 	l.sort()
 	return true
 }
 
 func (l *Earliest[T]) merge(o Earliest[T], limit int) {
-	for _, it := range o.Items {
-		l.note(it.What, it.At, limit)
+	for _, item := range o.Items {
+		l.note(item.What, item.At, limit)
 	}
 	l.More = l.More || o.More
 }

@@ -9,14 +9,23 @@ import (
 // shape summarizes the properties of an edge that [Holds] depends on, except for times. Repeated
 // traffic does not change them.
 type shape struct {
-	clients, vips, names        int
-	more, early, ok, unanswered bool
-	waived, requested           bool
+	clients, vips, names             int
+	more, early, allowed, unanswered bool
+	waived, requested                bool
 }
 
 func (e *Edge) shape() shape {
-	return shape{len(e.Clients.Items), len(e.VIPs.Items), len(e.Names.Items),
-		e.Clients.More, e.Early || e.Adopted, e.Count() > 0, e.Unanswered(), e.waived(), e.Requested()}
+	return shape{
+		clients:    len(e.Clients.Items),
+		vips:       len(e.VIPs.Items),
+		names:      len(e.Names.Items),
+		more:       e.Clients.More,
+		early:      e.Early || e.Adopted,
+		allowed:    e.Count() > 0,
+		unanswered: e.Unanswered(),
+		waived:     e.waived(),
+		requested:  e.Requested(),
+	}
 }
 
 // News returns a counter that increases whenever the result of [Holds] may have changed.
@@ -101,7 +110,8 @@ func (g *Graph) forgetClosedLocked(account End) {
 			break
 		}
 	}
-	if g.closed[account] = list; len(list) == 0 {
+	g.closed[account] = list
+	if len(list) == 0 {
 		delete(g.closed, account)
 	}
 }

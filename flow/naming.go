@@ -37,9 +37,10 @@ func (n Naming) Of(e *Edge) []Edge {
 	to.Server = n.end(e.Server, e)
 	var out []Edge
 	for _, t := range n.backends(e) {
-		out = append(out, to)
-		out[len(out)-1].Server = t.server
-		out[len(out)-1].Port = t.port
+		toBackend := to
+		toBackend.Server = t.server
+		toBackend.Port = t.port
+		out = append(out, toBackend)
 	}
 	if out == nil && to.Key != e.Key {
 		return []Edge{to}
@@ -50,17 +51,18 @@ func (n Naming) Of(e *Edge) []Edge {
 // All applies Of to each edge. It copies the list only if an edge changes.
 func (n Naming) All(edges []Edge) []Edge {
 	var out []Edge
-	kept := 0
+	next := 0 // the first edge that is not in out yet
 	for i := range edges {
 		if to := n.Of(&edges[i]); to != nil {
-			out = append(append(out, edges[kept:i]...), to...)
-			kept = i + 1
+			out = append(out, edges[next:i]...)
+			out = append(out, to...)
+			next = i + 1
 		}
 	}
-	if kept == 0 {
+	if next == 0 {
 		return edges
 	}
-	return append(out, edges[kept:]...)
+	return append(out, edges[next:]...)
 }
 
 // end returns the identity of an end of e that was recorded only as an address. It returns other
@@ -86,10 +88,15 @@ func (n Naming) Owner(a netip.Addr, e *Edge) identity.Peer {
 		if p := n.History.NameWithin(a, e.First, latest); p.Kind == identity.Pod && p.Workload.Since.Before(latest) {
 			return p
 		}
-	} else if p := n.View.Peer(a); p.Kind == identity.Pod && (p.Workload.Adopted || e.Last.IsZero() || p.Workload.Since.Before(e.Last.Add(identityDelay))) {
+	} else if p := n.View.Peer(a); p.Kind == identity.Pod && mayHaveUsed(p.Workload, e) {
 		return p
 	}
 	return identity.Peer{}
+}
+
+// mayHaveUsed reports whether a workload may have been running before the last use of an edge.
+func mayHaveUsed(w *identity.Workload, e *Edge) bool {
+	return w.Adopted || e.Last.IsZero() || w.Since.Before(e.Last.Add(identityDelay))
 }
 
 // hostAt returns the end for an address that belongs to no workload: a node, the API server or an
@@ -109,16 +116,9 @@ func (n Naming) backends(e *Edge) (out []target) {
 	if e.Server.Kind != identity.VIP {
 		return nil
 	}
-	for _, it := range e.VIPs.Items {
-		for _, b := range n.View.Backends(it.What.Key) {
-			t := target{EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload}), e.Protocol, b.Port}
-			if !b.Known() { // an endpoint of a Service without selector
-				if p := n.View.Peer(b.Workload.Addrs[0]); p.Kind == identity.Pod {
-					t.server = EndOf(p)
-				} else {
-					t.server = hostAt(n.View, b.Workload.Addrs[0])
-				}
-			}
+	for _, vip := range e.VIPs.Items {
+		for _, b := range n.View.Backends(vip.What.Key) {
+			t := target{n.backendEnd(b), e.Protocol, b.Port}
 			if n.History != nil && (t.server.Kind != identity.Pod || usesHostNetwork(n.View, t.server.Service)) {
 				return nil
 			}
@@ -128,4 +128,15 @@ func (n Naming) backends(e *Edge) (out []target) {
 		}
 	}
 	return out
+}
+
+func (n Naming) backendEnd(b identity.Backend) End {
+	if b.Known() {
+		return EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload})
+	}
+	addr := b.Workload.Addrs[0] // an endpoint of a Service without selector
+	if p := n.View.Peer(addr); p.Kind == identity.Pod {
+		return EndOf(p)
+	}
+	return hostAt(n.View, addr)
 }

@@ -25,7 +25,7 @@ type groupKey struct {
 func isWorld(k Key) bool { return k.Client.Kind == identity.World || k.Server.Kind == identity.World }
 
 func groupKeyOf(k Key) groupKey {
-	return groupKey{k.Wide(), k.Server.Kind == identity.World && k.Server.Name != ""}
+	return groupKey{wide: k.Wide(), named: k.Server.Kind == identity.World && k.Server.Name != ""}
 }
 
 // placeLocked returns the key under which an edge is kept. Outside hosts beyond the limit, and all clients from the
@@ -35,7 +35,9 @@ func (g *Graph) placeLocked(k Key) (at Key, folded bool) {
 		return k, false
 	}
 	grp := g.world[groupKeyOf(k)]
-	if grp != nil && grp.folded || k.Client.Kind == identity.World && isPublic(k.Client.Addr) {
+	merged := grp != nil && grp.folded
+	fromInternet := k.Client.Kind == identity.World && isPublic(k.Client.Addr)
+	if merged || fromInternet {
 		return k.Wide(), true
 	}
 	return k, false
@@ -88,19 +90,19 @@ func (g *Graph) mergeGroupLocked(wide Key, grp *hostGroup) *graphEntry {
 	if len(old) > 0 {
 		g.stats.Folded++
 	}
-	sum := g.edges[wide]
-	if sum == nil {
-		if sum = g.insertLocked(wide); sum == nil {
+	aggregate := g.edges[wide]
+	if aggregate == nil {
+		if aggregate = g.insertLocked(wide); aggregate == nil {
 			return nil
 		}
 	}
 	grp.keys = nil
 	grp.folded = true
 	for i := range old {
-		sum.absorb(&old[i], g.lim)
-		g.markDirtyLocked(sum)
+		aggregate.absorb(&old[i], g.lim)
+		g.markDirtyLocked(aggregate)
 	}
-	return sum
+	return aggregate
 }
 
 // namedLocked returns one key for each DNS name of the outside address in addr. If lookups has no
@@ -112,16 +114,20 @@ func (g *Graph) namedLocked(addr Key, lookups [][]string) (out []Key) {
 	}
 	k := addr
 	for _, names := range lookups {
-		if k.Server = hostOf(names); k.Server.Name != "" && len(out) < maxHostNames && !slices.Contains(out, k) {
+		k.Server = hostOf(names)
+		if k.Server.Name != "" && len(out) < maxHostNames && !slices.Contains(out, k) {
 			out = append(out, k)
 		}
 	}
-	if grp := g.world[groupKey{addr.Wide(), true}]; len(out) == 0 && grp != nil {
-		for _, k := range grp.keys {
-			had := slices.ContainsFunc(g.edges[k].Addrs.Items, func(it Seen[netip.Addr]) bool { return it.What == addr.Server.Addr })
-			if had && (out == nil || k.Compare(out[0]) < 0) {
-				out = []Key{k}
-			}
+	grp := g.world[groupKey{wide: addr.Wide(), named: true}]
+	if len(out) > 0 || grp == nil {
+		return out
+	}
+	isAddr := func(seen Seen[netip.Addr]) bool { return seen.What == addr.Server.Addr }
+	for _, k := range grp.keys {
+		used := slices.ContainsFunc(g.edges[k].Addrs.Items, isAddr)
+		if used && (out == nil || k.Compare(out[0]) < 0) {
+			out = []Key{k}
 		}
 	}
 	return out
@@ -163,15 +169,17 @@ func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server ide
 	g.renameLocked(addr, keys[0])
 	// The kernel logs each address and port only once a minute, so a call by a second name may appear only in the
 	// counters.
-	repeated := r.Event == Usage && r.Count > 0 && slices.ContainsFunc(keys, func(k Key) bool { return g.edges[k] != nil && g.edges[k].Allowed() })
+	isAllowed := func(k Key) bool { return g.edges[k] != nil && g.edges[k].Allowed() }
+	repeated := r.Event == Usage && r.Count > 0 && slices.ContainsFunc(keys, isAllowed)
 	for i, k := range keys {
 		record := *r
 		if at, _ := g.placeLocked(k); repeated && g.edges[at] == nil {
 			record.Event = NewConnection
 			record.Verdict = policy.Allow
 		}
-		s, folded := g.recordLocked(&record, k, client, server, Dialled{})
-		switch ok = ok || folded; {
+		s, counted := g.recordLocked(&record, k, client, server, Dialled{})
+		ok = ok || counted
+		switch {
 		case i == 0:
 			first = s
 		case s.New && !first.New: // put the new name first, because an alert describes the first key
@@ -227,7 +235,8 @@ func (g *Graph) renameLocked(addr, name Key) {
 			return
 		}
 	}
-	if old = g.edges[addr]; old == nil {
+	old = g.edges[addr]
+	if old == nil {
 		return // adding the named edge has merged the address's group
 	}
 	old.SetHold(Hold{}) // it is reviewed again under its name
@@ -276,7 +285,8 @@ func (g *Graph) forgetLocked(k Key) {
 	g.removeLocked(k)
 	id := groupKeyOf(k)
 	if grp := g.world[id]; grp != nil {
-		if grp.keys = slices.DeleteFunc(grp.keys, func(o Key) bool { return o == k }); len(grp.keys) == 0 {
+		grp.keys = slices.DeleteFunc(grp.keys, func(o Key) bool { return o == k })
+		if len(grp.keys) == 0 {
 			delete(g.world, id)
 		}
 	}

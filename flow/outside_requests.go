@@ -1,8 +1,6 @@
 package flow
 
-import (
-	"net/netip"
-)
+import "net/netip"
 
 // A request with an outside host, or a decision on one, is kept apart from the host's group. In the group it would add
 // its address to an allowed edge, or cause the group to be merged into an edge with the whole internet.
@@ -36,13 +34,14 @@ func (g *Graph) releaseLocked(n *graphEntry) {
 		return
 	}
 	id := groupKeyOf(n.Key)
-	if g.requests[id]--; g.requests[id] == 0 {
+	g.requests[id]--
+	if g.requests[id] == 0 {
 		delete(g.requests, id)
 	}
 }
 
-// withoutHosts returns a request as the edge of many outside hosts records it: counted, but not named, because rules are
-// generated for the hosts that such an edge names.
+// withoutHosts prepares a request to be merged into the aggregate edge of many outside hosts. It keeps the counts but not
+// the addresses and names, because rules are generated for the hosts that such an edge names.
 func (e Edge) withoutHosts() *Edge {
 	e.Key = e.Key.Wide()
 	e.Addrs = Earliest[netip.Addr]{}

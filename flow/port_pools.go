@@ -59,8 +59,7 @@ func (p Pool) Reason() string {
 func dynamicByPair(edges []*Edge) map[Key][]*Edge {
 	out := map[Key][]*Edge{}
 	for _, e := range edges {
-		specific := e.Server.Kind == identity.Pod || e.Server.Kind == identity.Network || e.Server.Kind == identity.World && e.Server != End{}
-		if specific && e.Protocol.HasPorts() && e.Port >= firstUnprivileged && len(e.VIPs.Items) == 0 {
+		if mayBeDynamic(e) {
 			k := e.Key
 			k.Port = 0
 			out[k] = append(out[k], e)
@@ -72,15 +71,31 @@ func dynamicByPair(edges []*Edge) map[Key][]*Edge {
 	return out
 }
 
+// mayBeDynamic reports whether an edge goes directly to an unprivileged port of a specific server.
+func mayBeDynamic(e *Edge) bool {
+	if !e.Protocol.HasPorts() || e.Port < firstUnprivileged || len(e.VIPs.Items) > 0 {
+		return false
+	}
+	if e.Server.Kind == identity.World {
+		return e.Server != End{}
+	}
+	return e.Server.Kind == identity.Pod || e.Server.Kind == identity.Network
+}
+
+// inOnePool reports whether two ports, in ascending order, are close enough to belong to the same pool.
+func inOnePool(lower, higher uint16) bool { return higher-lower <= poolGap || lower >= ephemeralFirst }
+
 // poolsOf finds the pools in one of the lists that dynamicByPair returns.
 func poolsOf(edges []*Edge) (out []Pool) {
 	brief := slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.times() > maxRareUses })
 	for len(brief) > 0 {
 		n := 1
-		for n < len(brief) && (brief[n].Port-brief[n-1].Port <= poolGap || brief[n-1].Port >= ephemeralFirst) {
+		for n < len(brief) && inOnePool(brief[n-1].Port, brief[n].Port) {
 			n++
 		}
-		if first, last := int(brief[0].Port), int(brief[n-1].Port); n >= minPoolPorts && last-first >= n-1 {
+		first := int(brief[0].Port)
+		last := int(brief[n-1].Port)
+		if n >= minPoolPorts && last-first >= n-1 {
 			k := brief[0].Key
 			span := poolAround(brief[0].Protocol, first, last, n)
 			k.Port = 0
@@ -100,7 +115,9 @@ func poolAround(protocol identity.Protocol, first, last, n int) portRange {
 		floor = ephemeralFirst
 	}
 	const step = 50
-	return portRange{protocol, uint16(max((first-margin)/step*step, floor)), uint16(min((last+margin+step-1)/step*step, math.MaxUint16))}
+	roundedDown := (first - margin) / step * step
+	roundedUp := (last + margin + step - 1) / step * step
+	return portRange{protocol: protocol, first: uint16(max(roundedDown, floor)), last: uint16(min(roundedUp, math.MaxUint16))}
 }
 
 // transferPool is a pool that is too large to be learned without review.

@@ -54,7 +54,7 @@ type Progress struct {
 // each running service, which is true if one of its workloads was observed from its first packet.
 func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) (all Progress, each []Progress) {
 	total := &sample{}
-	of := map[identity.Service]*sample{}
+	samples := map[identity.Service]*sample{}
 	total.StartSeen = true
 	for i := range edges {
 		e := &edges[i]
@@ -66,19 +66,20 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 			if end.Kind != identity.Pod {
 				continue
 			}
-			s := of[end.Service]
+			s := samples[end.Service]
 			if s == nil {
 				s = &sample{}
 				s.Service = end.Service
-				of[end.Service] = s
+				samples[end.Service] = s
 			}
 			s.add(e, now, end == e.Server)
 			s.noteEnd(e, end)
 		}
 	}
-	for _, s := range of {
+	for _, s := range samples {
 		fromStart, running := started[s.Service]
-		s.StartSeen = s.started || fromStart || !running && !s.calls
+		noStartToSee := !running && !s.calls
+		s.StartSeen = s.started || fromStart || noStartToSee
 		s.repeats = !running && s.calls && !s.varies
 		each = append(each, s.finish(now))
 		total.StartSeen = total.StartSeen && s.StartSeen
@@ -92,22 +93,27 @@ type sample struct {
 	Progress
 	uses  uint64              // connections, and exchanges on long-lived ones
 	few   [maxRareUses]weight // connections per use of the edges that were used once, twice, and so on
-	fresh []fresh
+	fresh []fresh             // one entry for each edge that counts
 	runs  map[Member]bool
 
-	calls, started bool // calls: the service has outgoing edges; started: it used one of them while starting
-	varies         bool // the service is a server, or has an edge that was used by fewer than enoughRuns runs
-	repeats        bool // the service is a job that is not running now, and whose runs all used the same edges
+	calls   bool // the service has outgoing edges
+	started bool // it used one of them while starting
+	varies  bool // the service is a server, or has an edge that was used by fewer than enoughRuns runs
+	repeats bool // the service is a job that is not running now, and whose runs all used the same edges
 }
 
 // weight holds the sum, and the sum of squares, of the edges' connections per use.
 type weight struct{ sum, squares float64 }
 
-func (w *weight) add(calls float64) { w.sum, w.squares = w.sum+calls, w.squares+calls*calls }
+func (w *weight) add(calls float64) {
+	w.sum += calls
+	w.squares += calls * calls
+}
 
 // upperBound returns the sum plus z standard deviations.
 func (w weight) upperBound(z float64) float64 { return w.sum + z*math.Sqrt(w.squares+1) }
 
+// fresh has the time at which an edge was first seen, and its connections per use.
 type fresh struct {
 	first time.Time
 	calls float64
@@ -126,7 +132,8 @@ func (s *sample) add(e *Edge, now time.Time, serves bool) {
 		s.Held++
 	}
 	calls := e.Count() + e.WouldDeny()
-	if e.Client.Kind == identity.Node || e.Port == 53 && !serves {
+	dnsQuery := e.Port == 53 && !serves
+	if e.Client.Kind == identity.Node || dnsQuery {
 		return
 	}
 	s.Calls += calls
@@ -143,12 +150,12 @@ func (s *sample) add(e *Edge, now time.Time, serves bool) {
 	if e.Early && times == 1 {
 		return // start-only edges are covered by StartSeen
 	}
-	each := 1.0
+	callsPerUse := 1.0
 	if times <= maxRareUses {
-		each = float64(calls) / float64(times)
-		s.few[times-1].add(each)
+		callsPerUse = float64(calls) / float64(times)
+		s.few[times-1].add(callsPerUse)
 	}
-	s.fresh = append(s.fresh, fresh{e.First, each})
+	s.fresh = append(s.fresh, fresh{first: e.First, calls: callsPerUse})
 }
 
 // times returns the number of intervals in which an edge was used, at most maxRareUses+1. For edges of earlier versions it
@@ -166,17 +173,20 @@ func (s *sample) noteEnd(e *Edge, end End) {
 	list := e.Servers
 	if end == e.Client {
 		list = e.Clients
-		s.calls = s.calls || e.Count() > 0 && e.Port != 53
+		if e.Count() > 0 && e.Port != 53 {
+			s.calls = true
+		}
 		s.started = s.started || e.Early
 	}
-	if e.Client.Kind != identity.Node && (end != e.Client || len(e.Clients.Items) < enoughRuns || e.times() < enoughRuns) {
+	repeatedCall := end == e.Client && len(e.Clients.Items) >= enoughRuns && e.times() >= enoughRuns
+	if e.Client.Kind != identity.Node && !repeatedCall {
 		s.varies = true
 	}
 	if s.runs == nil {
 		s.runs = map[Member]bool{}
 	}
-	for _, it := range list.Items {
-		s.runs[it.What] = true
+	for _, member := range list.Items {
+		s.runs[member.What] = true
 	}
 }
 
@@ -186,7 +196,9 @@ func (s *sample) finish(now time.Time) Progress {
 	if s.uses > 0 {
 		s.Unseen = min(1, s.unseen(now)/float64(s.uses))
 	}
-	s.EnoughTraffic = (s.Unseen <= maxUnseen || s.repeats || now.Sub(s.LastNew) >= QuietEnough) && !s.Since.IsZero() && now.Sub(s.Since) >= minObserved
+	settled := s.Unseen <= maxUnseen || s.repeats || now.Sub(s.LastNew) >= QuietEnough
+	observedLongEnough := !s.Since.IsZero() && now.Sub(s.Since) >= minObserved
+	s.EnoughTraffic = settled && observedLongEnough
 	s.Ready = s.EnoughTraffic && s.StartSeen
 	return s.Progress
 }
@@ -196,8 +208,8 @@ func (s *sample) unseen(now time.Time) float64 {
 	var few, late weight
 	parts := 0.0
 	for i, w := range s.few {
-		few.sum = few.sum + w.sum
-		few.squares = few.squares + w.squares
+		few.sum += w.sum
+		few.squares += w.squares
 		parts += 1 / float64(i+1)
 	}
 	half := s.Since.Add(now.Sub(s.Since) / 2)
@@ -206,5 +218,8 @@ func (s *sample) unseen(now time.Time) float64 {
 			late.add(f.calls)
 		}
 	}
-	return max(s.few[0].upperBound(1.5), few.upperBound(2)/parts, 2*late.upperBound(0.5))
+	fromSingleUses := s.few[0].upperBound(1.5)
+	fromRareUses := few.upperBound(2) / parts
+	fromSecondHalf := 2 * late.upperBound(0.5)
+	return max(fromSingleUses, fromRareUses, fromSecondHalf)
 }

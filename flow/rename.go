@@ -40,7 +40,7 @@ func partsOf(e End, members Earliest[Member], port uint16, heirs Heirs) []part {
 		return []part{{e, members}}
 	}
 	var out []part
-	of := func(s identity.Service) *part {
+	partFor := func(s identity.Service) *part {
 		i := slices.IndexFunc(out, func(p part) bool { return p.end.Service == s })
 		if i < 0 {
 			i = len(out)
@@ -48,15 +48,15 @@ func partsOf(e End, members Earliest[Member], port uint16, heirs Heirs) []part {
 		}
 		return &out[i]
 	}
-	for _, it := range members.Items {
-		for _, s := range heirs(e.Service, &it.What, port) {
-			p := of(s)
-			p.members.Items = append(p.members.Items, it)
+	for _, member := range members.Items {
+		for _, s := range heirs(e.Service, &member.What, port) {
+			p := partFor(s)
+			p.members.Items = append(p.members.Items, member)
 		}
 	}
 	if len(out) == 0 || members.More {
 		for _, s := range heirs(e.Service, nil, port) {
-			of(s).members.More = members.More
+			partFor(s).members.More = members.More
 		}
 	}
 	return out
@@ -74,7 +74,8 @@ func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 			moved[k] = nil
 		}
 	}
-	slices.SortFunc(old, func(a, b Edge) int { return a.Key.Compare(b.Key) }) // so that the same edges are dropped if a limit is reached
+	// So that the same edges are dropped if a limit is reached.
+	slices.SortFunc(old, func(a, b Edge) int { return a.Key.Compare(b.Key) })
 	for i := range old {
 		g.forgetLocked(old[i].Key)
 	}
@@ -112,7 +113,9 @@ func (b *Baseline) Rename(moved map[Key][]Key, heirs Heirs) {
 		b.known[e.Key].Labelled = false
 		b.dirty[e.Key] = struct{}{}
 		for _, k := range keys {
-			b.addLocked(k, e.How, e.At, e.ByClient, e.ByServer)
+			renamed := e
+			renamed.Key = k
+			b.addLocked(renamed)
 		}
 	}
 }

@@ -38,7 +38,8 @@ func hostNames(edges []Edge) map[Key]*Edge {
 		}
 		for _, a := range e.Addrs.Items {
 			k := e.Key
-			if k.Server = (End{Addr: a.What}); out[k] == nil || e.Server.Name < out[k].Server.Name {
+			k.Server = End{Addr: a.What}
+			if out[k] == nil || e.Server.Name < out[k].Server.Name {
 				out[k] = e
 			}
 		}
@@ -48,7 +49,8 @@ func hostNames(edges []Edge) map[Key]*Edge {
 
 // usesHostNetwork reports whether a service runs only in its nodes' network, where no pod selector matches it.
 func usesHostNetwork(v *identity.View, s identity.Service) bool {
-	return v.Remembered(s) == nil && slices.ContainsFunc(v.In(s.Namespace), func(w *identity.Workload) bool { return w.HostNetwork && w.Service == s })
+	inHostNetwork := func(w *identity.Workload) bool { return w.HostNetwork && w.Service == s }
+	return v.Remembered(s) == nil && slices.ContainsFunc(v.In(s.Namespace), inHostNetwork)
 }
 
 // isAPIServer reports whether a port of a node is the API server's.
@@ -66,5 +68,6 @@ func (e *Edge) Fragile() bool {
 		return e.Client.Addr.IsGlobalUnicast() && !isPublic(e.Client.Addr)
 	}
 	a := e.Server.Addr
-	return e.Server.Kind == identity.World && a.IsGlobalUnicast() && !metadata[a] && len(e.Names.Items) == 0 && e.Port != 53
+	outsideHost := e.Server.Kind == identity.World && a.IsGlobalUnicast() && !metadata[a]
+	return outsideHost && len(e.Names.Items) == 0 && e.Port != 53
 }

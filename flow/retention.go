@@ -37,21 +37,27 @@ func (g *Graph) Forget(match func(*Edge) bool) map[Key]bool {
 func (g *Graph) makeRoomLocked(k Key, now time.Time) {
 	account := accountOf(k)
 	limit := g.lim.Edges
-	own := g.clients[account] >= g.lim.PerClient
-	if !own && len(g.edges) < limit || g.lastFailedEviction[own].Sub(now).Abs() < evictPause {
+	accountFull := g.clients[account] >= g.lim.PerClient
+	if !accountFull && len(g.edges) < limit {
 		return
 	}
-	if own {
+	if g.lastFailedEviction[accountFull].Sub(now).Abs() < evictPause {
+		return
+	}
+	if accountFull {
 		limit = g.lim.PerClient
 	}
 	var stale []*graphEntry
 	for _, n := range g.edges {
-		if (!own || accountOf(n.Key) == account) && n.Decision.At.IsZero() && n.Last.After(minValidTime) && now.Sub(n.Last) > evictAfter {
+		if accountFull && accountOf(n.Key) != account {
+			continue
+		}
+		if n.Decision.At.IsZero() && n.Last.After(minValidTime) && now.Sub(n.Last) > evictAfter {
 			stale = append(stale, n)
 		}
 	}
 	if len(stale) == 0 {
-		g.lastFailedEviction[own] = now
+		g.lastFailedEviction[accountFull] = now
 	}
 	slices.SortFunc(stale, func(a, b *graphEntry) int { return a.Last.Compare(b.Last) })
 	for _, n := range stale[:min(len(stale), 1+limit/evictShare)] {
@@ -87,8 +93,10 @@ func (b *Baseline) Forget(match func(Known) bool) (removed []Key) {
 		removed = append(removed, k)
 		delete(b.known, k)
 		delete(b.dirty, k)
-		if b.clients[accountOf(k)]--; b.clients[accountOf(k)] == 0 {
-			delete(b.clients, accountOf(k))
+		account := accountOf(k)
+		b.clients[account]--
+		if b.clients[account] == 0 {
+			delete(b.clients, account)
 		}
 	}
 	return removed

@@ -145,40 +145,56 @@ func (r *reviewer) scanned(e *Edge) int {
 // port. A client that has watched the API server since it started gets such addresses from there, whenever a route or
 // a target is added.
 func (r *reviewer) followsEndpoints(e *Edge) bool {
-	return r.habits[e.Client].controller && len(e.VIPs.Items) == 0 && r.behindService[target{e.Server, e.Protocol, e.Port}]
+	return r.habits[e.Client].controller && r.bypassesService(e)
+}
+
+// bypassesService reports whether an edge goes directly to a port that is behind a Service.
+func (r *reviewer) bypassesService(e *Edge) bool {
+	return len(e.VIPs.Items) == 0 && r.behindService[target{e.Server, e.Protocol, e.Port}]
+}
+
+// prefersServices reports whether a client normally calls pods through their Services. For a client with no habit either
+// way, the habit of all clients applies.
+func (r *reviewer) prefersServices(client End) bool {
+	h := r.habits[client]
+	if h.viaService == 0 && h.bare == 0 {
+		return r.all.viaService > r.all.bare
+	}
+	return h.viaService >= h.bare
 }
 
 // probing returns the probe that an edge belongs to. It returns nil if the edge predates the probe or another workload
 // uses it too.
 func (r *reviewer) probing(e *Edge) *Probe {
-	var found *Probe
-	for _, it := range e.Clients.Items {
-		p := r.probes[it.What]
+	var probe *Probe
+	for _, client := range e.Clients.Items {
+		p := r.probes[client.What]
 		if p == nil || e.First.Before(p.First.Add(-probeLead)) {
 			return nil
 		}
-		found = cmp.Or(found, p)
+		probe = cmp.Or(probe, p)
 	}
 	if e.Clients.More {
 		return nil
 	}
-	return found
+	return probe
 }
 
 // directCall returns the reason to hold a call that bypasses a Service and goes to a pod's own
 // address, from a client that normally uses Services. Programs find such addresses by listing pods
 // or by scanning.
 func (r *reviewer) directCall(e *Edge) string {
-	// Only the client's end sees which address was dialled. Clustered servers redirect their clients to a member.
-	if e.AtClient.Allowed == 0 || r.clustered[e.Server] && r.viaService[pair{e.Client, e.Server}] {
+	if e.AtClient.Allowed == 0 {
+		return "" // only the client's end sees which address was dialled
+	}
+	if r.clustered[e.Server] && r.viaService[pair{e.Client, e.Server}] {
+		return "" // clustered servers redirect their clients to a member
+	}
+	if !r.bypassesService(e) || !r.prefersServices(e.Client) {
 		return ""
 	}
-	h := r.habits[e.Client]
-	if len(e.VIPs.Items) > 0 || !r.behindService[target{e.Server, e.Protocol, e.Port}] || h.bare > h.viaService ||
-		h.viaService == 0 && r.all.viaService <= r.all.bare {
-		return ""
-	}
-	return fmt.Sprintf("one workload of %s called a pod of %s directly by its address, although it normally uses Services", e.Client, e.Server)
+	return fmt.Sprintf("one workload of %s called a pod of %s directly by its address, although it normally uses Services",
+		e.Client, e.Server)
 }
 
 // otherNamespace returns the reason to hold a client's first call into a namespace, if it comes long after the client
@@ -186,20 +202,23 @@ func (r *reviewer) directCall(e *Edge) string {
 func (r *reviewer) otherNamespace(e *Edge) string {
 	from := e.Client.Service.Namespace
 	to := e.Server.Service.Namespace
-	late := r.clientAge(e)
-	if from == to || late < settledAge || len(r.callers[e.Server]) >= platformClients || r.calledBefore(e, func(o *Edge) bool {
-		return o.Server.Kind == identity.Pod && o.Server.Service.Namespace == to
-	}) {
+	age := r.clientAge(e)
+	if from == to || age < settledAge || len(r.callers[e.Server]) >= platformClients {
 		return ""
 	}
-	return fmt.Sprintf("the first call of %s into namespace %s, after %s without one", e.Client, to, span(late))
+	sameNamespace := func(o *Edge) bool { return o.Server.Kind == identity.Pod && o.Server.Service.Namespace == to }
+	if r.calledBefore(e, sameNamespace) {
+		return ""
+	}
+	return fmt.Sprintf("the first call of %s into namespace %s, after %s without one", e.Client, to, span(age))
 }
 
 // unnamedHost returns the reason to hold a call to an outside address without a DNS lookup, from a client that normally
 // resolves names.
 func (r *reviewer) unnamedHost(e *Edge) string {
 	h := r.habits[e.Client]
-	if len(e.Names.Items) > 0 || h.unnamed || !r.named || !h.resolves {
+	normallyResolves := r.named && h.resolves && !h.unnamed
+	if len(e.Names.Items) > 0 || !normallyResolves {
 		return ""
 	}
 	return fmt.Sprintf("one workload of %s called an external host by its address, although it normally resolves names first", e.Client)
@@ -208,11 +227,11 @@ func (r *reviewer) unnamedHost(e *Edge) string {
 // firstOutside returns the reason to hold a client's first call to an outside host, if it comes long after the client
 // was first seen.
 func (r *reviewer) firstOutside(e *Edge) string {
-	late := r.clientAge(e)
-	if late < settledAge || r.calledBefore(e, func(o *Edge) bool { return o.Server.Kind == identity.World }) {
+	age := r.clientAge(e)
+	if age < settledAge || r.calledBefore(e, func(o *Edge) bool { return o.Server.Kind == identity.World }) {
 		return ""
 	}
-	return fmt.Sprintf("the first call of %s to an external host, after %s without one", e.Client, span(late))
+	return fmt.Sprintf("the first call of %s to an external host, after %s without one", e.Client, span(age))
 }
 
 // clientAge returns how long the client had been observed when the edge was first seen.
@@ -231,6 +250,7 @@ func (r *reviewer) calledBefore(e *Edge, like func(*Edge) bool) bool {
 	})
 }
 
+// span describes a duration of an hour or more in words.
 func span(d time.Duration) string {
 	switch hours := int(d / time.Hour); {
 	case hours >= 48:
@@ -243,12 +263,12 @@ func span(d time.Duration) string {
 	return "an hour"
 }
 
+// reviewAddr returns the reason to hold every call to a server's address, or "".
 func reviewAddr(server End) string {
-	switch a := server.Addr; {
+	switch {
 	case IsMetadata(server):
 		return "cloud metadata address, which provides credentials to any client"
-	case server.Kind != identity.World || !a.IsValid():
-	case a.IsLinkLocalUnicast():
+	case server.Kind == identity.World && server.Addr.IsLinkLocalUnicast():
 		return "link-local address that belongs to no known resolver or node"
 	}
 	return ""
@@ -256,5 +276,8 @@ func reviewAddr(server End) string {
 
 // IsMetadata reports whether an end is a cloud metadata server, by network name or by address.
 func IsMetadata(e End) bool {
-	return e.Kind == identity.Network && e.Name == identity.MetadataNetwork || e.Kind == identity.World && metadata[e.Addr]
+	if e.Kind == identity.Network {
+		return e.Name == identity.MetadataNetwork
+	}
+	return e.Kind == identity.World && metadata[e.Addr]
 }

@@ -12,11 +12,11 @@ import (
 type reviewer struct {
 	byClient      map[End][]*Edge
 	callers       map[End]map[string]bool // namespaces that call a server
-	ports         map[pair]int
-	unconfirmed   map[pair]int      // those of ports that only the client's end has reported
-	sendsUDP      map[pair]bool     // the client sends UDP requests to the server
-	behindService map[target]bool   // ports that are behind a Service
-	since         map[End]time.Time // when a service was first seen, at either end
+	ports         map[pair]int            // number of called ports that can be part of a scan
+	unconfirmed   map[pair]int            // those of ports that only the client's end has reported
+	sendsUDP      map[pair]bool           // the client sends UDP requests to the server
+	behindService map[target]bool         // ports that are behind a Service
+	since         map[End]time.Time       // when a service was first seen, at either end
 	habits        map[End]habits
 	all           habits // the habits of all clients together
 	named         bool   // at least one edge to an outside host has a DNS name
@@ -48,52 +48,25 @@ type habits struct {
 
 func newReviewer(edges []Edge, v *identity.View) *reviewer {
 	r := &reviewer{
-		byClient: map[End][]*Edge{}, callers: map[End]map[string]bool{}, ports: map[pair]int{}, unconfirmed: map[pair]int{},
-		sendsUDP: map[pair]bool{}, behindService: map[target]bool{}, since: map[End]time.Time{}, habits: map[End]habits{},
-		probes: map[Member]*Probe{}, relations: relationsOf(edges), clustered: map[End]bool{}, viaService: map[pair]bool{},
-		transfers: map[Key]*transferPool{},
+		byClient:      map[End][]*Edge{},
+		callers:       map[End]map[string]bool{},
+		ports:         map[pair]int{},
+		unconfirmed:   map[pair]int{},
+		sendsUDP:      map[pair]bool{},
+		behindService: map[target]bool{},
+		since:         map[End]time.Time{},
+		habits:        map[End]habits{},
+		probes:        map[Member]*Probe{},
+		relations:     relationsOf(edges),
+		clustered:     map[End]bool{},
+		viaService:    map[pair]bool{},
+		transfers:     map[Key]*transferPool{},
 	}
 	if v != nil {
-		for _, w := range v.Workloads {
-			if w.IsStateful() {
-				r.clustered[End{Kind: identity.Pod, Service: w.Service}] = true
-			}
-		}
-		for _, k := range v.VIPKeys() {
-			for _, b := range v.Backends(k) {
-				r.behindService[target{EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload}), k.Protocol, b.Port}] = true
-			}
-		}
+		r.indexView(v)
 	}
 	for i := range edges {
-		e := &edges[i]
-		for _, end := range []End{e.Client, e.Server} {
-			if at, seen := r.since[end]; e.First.After(minValidTime) && (!seen || e.First.Before(at)) {
-				r.since[end] = e.First
-			}
-		}
-		if e.Client.Kind == identity.Pod {
-			r.byClient[e.Client] = append(r.byClient[e.Client], e)
-		}
-		if e.Count() > 0 && !e.Protocol.IsICMP() {
-			if countsAsScan(e) {
-				r.ports[pair{e.Client, e.Server}]++
-			}
-			if e.AtServer.Allowed == 0 {
-				r.unconfirmed[pair{e.Client, e.Server}]++
-			}
-			if len(e.VIPs.Items) > 0 {
-				r.viaService[pair{e.Client, e.Server}] = true
-			}
-			r.sendsUDP[pair{e.Client, e.Server}] = r.sendsUDP[pair{e.Client, e.Server}] || e.Protocol == identity.UDP
-		}
-		if e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod && e.Count() > 0 {
-			if r.callers[e.Server] == nil {
-				r.callers[e.Server] = map[string]bool{}
-			}
-			r.callers[e.Server][e.Client.Service.Namespace] = true
-		}
-		r.named = r.named || e.Server.Kind == identity.World && len(e.Names.Items) > 0
+		r.indexEdge(&edges[i])
 	}
 	for client, list := range r.byClient {
 		h := r.habitsOf(list)
@@ -104,6 +77,66 @@ func newReviewer(edges []Edge, v *identity.View) *reviewer {
 	}
 	r.findTransfers(edges)
 	return r
+}
+
+// indexView records the stateful sets, and the ports behind Services.
+func (r *reviewer) indexView(v *identity.View) {
+	for _, w := range v.Workloads {
+		if w.IsStateful() {
+			r.clustered[End{Kind: identity.Pod, Service: w.Service}] = true
+		}
+	}
+	for _, k := range v.VIPKeys() {
+		for _, b := range v.Backends(k) {
+			server := EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload})
+			r.behindService[target{server, k.Protocol, b.Port}] = true
+		}
+	}
+}
+
+func (r *reviewer) indexEdge(e *Edge) {
+	if e.First.After(minValidTime) {
+		for _, end := range []End{e.Client, e.Server} {
+			if at, seen := r.since[end]; !seen || e.First.Before(at) {
+				r.since[end] = e.First
+			}
+		}
+	}
+	if e.Client.Kind == identity.Pod {
+		r.byClient[e.Client] = append(r.byClient[e.Client], e)
+	}
+	if e.Server.Kind == identity.World && len(e.Names.Items) > 0 {
+		r.named = true
+	}
+	if e.Count() == 0 {
+		return
+	}
+	if e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod {
+		if r.callers[e.Server] == nil {
+			r.callers[e.Server] = map[string]bool{}
+		}
+		r.callers[e.Server][e.Client.Service.Namespace] = true
+	}
+	if !e.Protocol.IsICMP() {
+		r.indexPort(e)
+	}
+}
+
+// indexPort records how the client of an allowed edge uses the ports of its server.
+func (r *reviewer) indexPort(e *Edge) {
+	p := pair{e.Client, e.Server}
+	if countsAsScan(e) {
+		r.ports[p]++
+	}
+	if e.AtServer.Allowed == 0 {
+		r.unconfirmed[p]++
+	}
+	if len(e.VIPs.Items) > 0 {
+		r.viaService[p] = true
+	}
+	if e.Protocol == identity.UDP {
+		r.sendsUDP[p] = true
+	}
 }
 
 // countsAsScan reports whether an edge can be part of a scan. Answered calls to ephemeral ports
@@ -126,8 +159,11 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 		case e.Port == 53:
 			h.resolves = true
 		case e.Server.Kind == identity.World:
-			h.resolves = h.resolves || len(e.Names.Items) > 0
-			h.unnamed = h.unnamed || habit && len(e.Names.Items) == 0
+			if len(e.Names.Items) > 0 {
+				h.resolves = true
+			} else if habit {
+				h.unnamed = true
+			}
 		case len(e.VIPs.Items) > 0:
 			h.viaService++
 		case habit && e.AtClient.Allowed > 0 && r.behindService[target{e.Server, e.Protocol, e.Port}]:
@@ -138,30 +174,39 @@ func (r *reviewer) habitsOf(list []*Edge) (h habits) {
 }
 
 func callsAPIServer(e *Edge) bool {
-	viaService := slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return it.What.Name == "default/kubernetes" })
-	return viaService || e.Server == End{Kind: identity.Network, Name: identity.APIServerName}
+	return e.dialledAs("default/kubernetes") || e.Server == apiServer
 }
 
 // findProbes finds the workloads of one client that tried many closed ports in a short time.
 func (r *reviewer) findProbes(client identity.Service, list []*Edge) {
-	type try struct {
+	type attempt struct {
 		at     time.Time
 		server End
 	}
-	tries := map[Member][]try{}
+	byWorkload := map[Member][]attempt{}
 	for _, e := range list {
 		// A datagram to a UDP client of this service may be a late reply instead of a probe.
-		if e.Unanswered() && !(e.Protocol == identity.UDP && r.sendsUDP[pair{e.Server, e.Client}]) {
-			for _, it := range e.Clients.Items {
-				tries[it.What] = append(tries[it.What], try{it.At, e.Server})
-			}
+		mayBeReply := e.Protocol == identity.UDP && r.sendsUDP[pair{e.Server, e.Client}]
+		if !e.Unanswered() || mayBeReply {
+			continue
+		}
+		for _, seen := range e.Clients.Items {
+			byWorkload[seen.What] = append(byWorkload[seen.What], attempt{at: seen.At, server: e.Server})
 		}
 	}
-	for who, of := range tries {
-		slices.SortFunc(of, func(a, b try) int { return cmp.Or(a.at.Compare(b.at), a.server.Compare(b.server)) })
-		for i := probePorts - 1; i < len(of); i++ {
-			if first := of[i-probePorts+1]; of[i].at.Sub(first.at) <= probeWindow {
-				r.probes[who] = &Probe{Client: who, Service: client, Server: first.server, Ports: len(of), First: first.at, Last: of[len(of)-1].at}
+	for workload, attempts := range byWorkload {
+		slices.SortFunc(attempts, func(a, b attempt) int { return cmp.Or(a.at.Compare(b.at), a.server.Compare(b.server)) })
+		for i := 0; i+probePorts <= len(attempts); i++ {
+			first := attempts[i]
+			if attempts[i+probePorts-1].at.Sub(first.at) <= probeWindow {
+				r.probes[workload] = &Probe{
+					Client:  workload,
+					Service: client,
+					Server:  first.server,
+					Ports:   len(attempts),
+					First:   first.at,
+					Last:    attempts[len(attempts)-1].at,
+				}
 				break
 			}
 		}

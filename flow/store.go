@@ -167,8 +167,14 @@ var idEscaper = strings.NewReplacer("%", "%25", "|", "%7C", ">", "%3E")
 // ID returns a stable, unique string to use as the edge's key in a store. IDs sort by client.
 func (k Key) ID() string {
 	end := func(e End) string {
-		return strings.Join([]string{e.Kind.String(), idEscaper.Replace(e.Service.Namespace),
-			idEscaper.Replace(e.Service.Name), idEscaper.Replace(e.Name), addrText(e.Addr)}, "|")
+		parts := []string{
+			e.Kind.String(),
+			idEscaper.Replace(e.Service.Namespace),
+			idEscaper.Replace(e.Service.Name),
+			idEscaper.Replace(e.Name),
+			addrText(e.Addr),
+		}
+		return strings.Join(parts, "|")
 	}
 	return fmt.Sprintf("%s>%s>%d/%d", end(k.Client), end(k.Server), k.Protocol, k.Port)
 }

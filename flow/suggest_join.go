@@ -18,27 +18,28 @@ const minJoinedPeers = 3
 // the first. A policy that records answers or an open question stays on its own.
 func joinPolicies(list []Suggestion) []Suggestion {
 	var out []Suggestion
-	at := map[string]int{}
+	position := map[string]int{} // the position in out, by namespace, label and rules
 	values := map[string][]string{}
-	for _, x := range list {
-		key, value := oneLabel(&x.Policy.Spec.PodSelector)
-		text := rulesText(x.Policy)
-		if key == "" || text == "" || len(x.Policy.Annotations)+len(x.Policy.Comment) > 0 {
-			out = append(out, x)
+	for _, suggestion := range list {
+		key, value := oneLabel(&suggestion.Policy.Spec.PodSelector)
+		text := rulesText(suggestion.Policy)
+		if key == "" || text == "" || len(suggestion.Policy.Annotations)+len(suggestion.Policy.Comment) > 0 {
+			out = append(out, suggestion)
 			continue
 		}
-		id := x.Policy.Namespace + " " + key + "\n" + text
-		if values[id] = append(values[id], value); len(values[id]) == 1 {
-			at[id] = len(out)
-			out = append(out, x)
+		id := suggestion.Policy.Namespace + " " + key + "\n" + text
+		values[id] = append(values[id], value)
+		if len(values[id]) == 1 {
+			position[id] = len(out)
+			out = append(out, suggestion)
 			continue
 		}
-		first := &out[at[id]]
-		first.Rules = append(first.Rules, x.Rules...)
-		first.Questions = append(first.Questions, x.Questions...)
-		first.joined = append(first.joined, x.Service)
+		first := &out[position[id]]
+		first.Rules = append(first.Rules, suggestion.Rules...)
+		first.Questions = append(first.Questions, suggestion.Questions...)
+		first.joined = append(first.joined, suggestion.Service)
 	}
-	for id, i := range at {
+	for id, i := range position {
 		if spec := &out[i].Policy.Spec; len(values[id]) > 1 {
 			key, _ := oneLabel(&spec.PodSelector)
 			spec.PodSelector = oneOf(key, values[id])
@@ -63,7 +64,7 @@ func rulesText(p *policy.Policy) string {
 func joinPeers(peers []policy.Peer) []policy.Peer {
 	type likeness struct{ label, namespace string }
 	var groups [][]policy.Peer
-	at := map[likeness]int{}
+	position := map[likeness]int{}
 	for _, p := range peers {
 		var id likeness
 		if p.PodSelector != nil {
@@ -72,11 +73,11 @@ func joinPeers(peers []policy.Peer) []policy.Peer {
 		if p.NamespaceSelector != nil {
 			_, id.namespace = oneLabel(p.NamespaceSelector)
 		}
-		if i, found := at[id]; found && id.label != "" {
+		if i, found := position[id]; found && id.label != "" {
 			groups[i] = append(groups[i], p)
 			continue
 		}
-		at[id] = len(groups)
+		position[id] = len(groups)
 		groups = append(groups, []policy.Peer{p})
 	}
 	out := slices.Grow([]policy.Peer(nil), len(peers))
@@ -106,7 +107,9 @@ func oneLabel(s *metav1.LabelSelector) (key, value string) {
 	return "", ""
 }
 
+// oneOf returns a selector for any of the values of a label.
 func oneOf(key string, values []string) metav1.LabelSelector {
 	slices.Sort(values)
-	return metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: key, Operator: metav1.LabelSelectorOpIn, Values: slices.Compact(values)}}}
+	in := metav1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpIn, Values: slices.Compact(values)}
+	return metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{in}}
 }

@@ -19,8 +19,11 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 	if s.ObservedOnly || !s.isStateful(svc) {
 		return nil
 	}
-	n := need{peer: End{Kind: identity.Pod, Service: svc}, selector: s.selectorsIn(svc.Namespace).Cluster(svc),
-		reason: inferred("members", "members of a stateful set reach each other.")}
+	n := need{
+		peer:     End{Kind: identity.Pod, Service: svc},
+		selector: s.selectorsIn(svc.Namespace).Cluster(svc),
+		reason:   inferred("members", "members of a stateful set reach each other."),
+	}
 	all := map[ports]bool{}
 	maps.Copy(all, s.declared[svc])
 	for _, p := range s.Listening[svc] {
@@ -28,7 +31,7 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 	}
 	dynamic := n
 	for _, p := range slices.SortedFunc(maps.Keys(all), ports.compare) {
-		if p.protocol == identity.TCP && p.port >= ephemeralFirst && p.port <= ephemeralLast && !s.declared[svc][p] {
+		if p.protocol == identity.TCP && isEphemeral(p.port) && !s.declared[svc][p] {
 			dynamic.span = portRange{p.protocol, ephemeralFirst, ephemeralLast}
 		} else {
 			n.ports = append(n.ports, p)
@@ -46,17 +49,22 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 
 // withoutMembers omits the needs that the rules between members make redundant.
 func (s *suggester) withoutMembers(needs, members []need) []need {
-	covers := func(m, n *need) bool {
-		if n.peer.Service.Namespace != m.peer.Service.Namespace || n.selector != nil || n.span != m.span {
-			return false
-		}
-		own, _ := s.selectorOf(n.peer.Service)
-		isMember := n.peer == m.peer || len(m.selector) > 0 && includes(own.MatchLabels, m.selector)
-		return isMember && !slices.ContainsFunc(n.ports, func(p ports) bool { return !slices.Contains(m.ports, p) })
-	}
 	return slices.DeleteFunc(slices.Clone(needs), func(n need) bool {
-		return slices.ContainsFunc(members, func(m need) bool { return covers(&m, &n) })
+		return slices.ContainsFunc(members, func(member need) bool { return s.memberRuleCovers(&member, &n) })
 	})
+}
+
+// memberRuleCovers reports whether a need between members includes the peer and all ports of n.
+func (s *suggester) memberRuleCovers(member, n *need) bool {
+	if n.peer.Service.Namespace != member.peer.Service.Namespace || n.selector != nil || n.span != member.span {
+		return false
+	}
+	own, _ := s.selectorOf(n.peer.Service)
+	selected := len(member.selector) > 0 && includes(own.MatchLabels, member.selector)
+	if n.peer != member.peer && !selected {
+		return false
+	}
+	return !slices.ContainsFunc(n.ports, func(p ports) bool { return !slices.Contains(member.ports, p) })
 }
 
 // declaredPorts returns the container ports of each service, and the target ports of the Services in front of it.

@@ -3,7 +3,10 @@ package flow
 import "github.com/bulkhead-firewall/bulkhead/identity"
 
 // Nomad draws the ports of each allocation from this range (the defaults of min_dynamic_port and max_dynamic_port).
-const nomadFirst, nomadLast = 20000, 32000
+const (
+	nomadFirst = 20000
+	nomadLast  = 32000
+)
 
 var portPerAllocation = inferred("nomad-port",
 	"Nomad picks a new port for each allocation; map it to a fixed one with `to`, unless it is static.")
@@ -35,7 +38,8 @@ func scheduledPorts(edges []*Edge, v *identity.View) (out []*Edge) {
 	}
 	for _, e := range edges {
 		service := e.Server.Service
-		if scheduled[group{service, e.Protocol}] && inRange(e.Port) && !mappedTo[service][e.Port] && len(e.Servers.Items) <= 1 {
+		chosen := scheduled[group{service, e.Protocol}] && inRange(e.Port) && !mappedTo[service][e.Port]
+		if chosen && len(e.Servers.Items) <= 1 {
 			out = append(out, e)
 		}
 	}

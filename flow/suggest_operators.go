@@ -19,20 +19,28 @@ const managedByLabel = "app.kubernetes.io/managed-by"
 // uses for the current ones. An operator is a client of the API server that calls stateful pods
 // whose labels name it. Each instance still gets its own policy.
 func (s *suggester) operatorNeeds(svc identity.Service, dir policy.Direction, observed []need) (out []need) {
-	if s.ObservedOnly || dir != policy.Egress || !slices.ContainsFunc(s.out[svc], func(e *Edge) bool { return e.Server == apiServer }) {
+	toAPIServer := func(e *Edge) bool { return e.Server == apiServer }
+	if s.ObservedOnly || dir != policy.Egress || !slices.ContainsFunc(s.out[svc], toAPIServer) {
 		return nil
 	}
 	for _, n := range observed {
 		instance := n.peer.Service
-		if n.peer.Kind != identity.Pod || instance == svc || len(n.ports) == 0 || n.reason != (reason{}) || !s.isStateful(instance) {
+		otherService := n.peer.Kind == identity.Pod && instance != svc
+		plainPorts := len(n.ports) > 0 && n.reason == (reason{})
+		if !otherService || !plainPorts || !s.isStateful(instance) {
 			continue
 		}
 		peer := policy.Peer{PodSelector: s.managedBy(instance, svc)}
 		if instance.Namespace != svc.Namespace {
 			peer.NamespaceSelector = &metav1.LabelSelector{}
 		}
-		next := need{peer: n.peer, explicit: &peer, ports: n.ports, edges: n.edges,
-			reason: inferred("operator", "an operator reaches the instances that it creates later.")}
+		next := need{
+			peer:     n.peer,
+			explicit: &peer,
+			ports:    n.ports,
+			edges:    n.edges,
+			reason:   inferred("operator", "an operator reaches the instances that it creates later."),
+		}
 		same := func(o need) bool {
 			return reflect.DeepEqual(o.explicit, next.explicit) && slices.Equal(o.ports, next.ports)
 		}
@@ -45,20 +53,26 @@ func (s *suggester) operatorNeeds(svc identity.Service, dir policy.Direction, ob
 
 // managedBy returns a selector for all instances of an operator, or nil if the labels of this instance do not name it.
 func (s *suggester) managedBy(instance, operator identity.Service) *metav1.LabelSelector {
-	namedAs := func(name string) bool {
-		return strings.Contains("-"+operator.Name+"-", "-"+name+"-") || slices.ContainsFunc(s.members[operator], func(w *identity.Workload) bool {
-			return w.Application().Name == name
-		})
-	}
-	if manager := s.members[instance][0].Labels[managedByLabel]; manager != "" && namedAs(manager) {
+	if manager := s.members[instance][0].Labels[managedByLabel]; manager != "" && s.isNamed(operator, manager) {
 		return &metav1.LabelSelector{MatchLabels: map[string]string{managedByLabel: manager}}
 	}
-	for _, key := range slices.Sorted(maps.Keys(s.selectorsIn(instance.Namespace).Cluster(instance))) {
+	clusterLabels := s.selectorsIn(instance.Namespace).Cluster(instance)
+	for _, key := range slices.Sorted(maps.Keys(clusterLabels)) {
 		// The key of a cluster label has the operator's domain, as in "db.example.io/cluster".
 		domain, _, qualified := strings.Cut(key, "/")
-		if parts := strings.Split(domain, "."); qualified && len(parts) > 1 && namedAs(parts[len(parts)-2]) {
-			return &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{{Key: key, Operator: metav1.LabelSelectorOpExists}}}
+		parts := strings.Split(domain, ".")
+		if qualified && len(parts) > 1 && s.isNamed(operator, parts[len(parts)-2]) {
+			exists := metav1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpExists}
+			return &metav1.LabelSelector{MatchExpressions: []metav1.LabelSelectorRequirement{exists}}
 		}
 	}
 	return nil
+}
+
+// isNamed reports whether name is a hyphen-separated part of a service's name, or the application of one of its workloads.
+func (s *suggester) isNamed(svc identity.Service, name string) bool {
+	if strings.Contains("-"+svc.Name+"-", "-"+name+"-") {
+		return true
+	}
+	return slices.ContainsFunc(s.members[svc], func(w *identity.Workload) bool { return w.Application().Name == name })
 }

@@ -62,7 +62,7 @@ func Profiles(edges []Edge, v *identity.View, labelOrder []string) map[identity.
 			p.Track = g.Selector
 		}
 		for _, e := range s.in[svc] {
-			if s.servers[servicePort{svc, ports{e.Protocol, e.Port}}] {
+			if s.servers[servicePort{svc, portOf(e)}] {
 				p.CalledByMost = append(p.CalledByMost, PortName(e.Protocol, e.Port))
 			}
 		}
@@ -86,21 +86,23 @@ func (s *suggester) useProfiles() {
 	s.sharedServices = sharedServices{servers: map[servicePort]bool{}, clients: map[identity.Service]bool{}}
 	clear(s.tracks)
 	clear(s.behind)
-	groups := map[[2]string]*trackGroup{}
+	type groupID struct{ namespace, selector string }
+	groups := map[groupID]*trackGroup{}
 	join := func(svc identity.Service, selector identity.Labels) *trackGroup {
-		key := [2]string{svc.Namespace, fmt.Sprint(selector)}
+		key := groupID{svc.Namespace, fmt.Sprint(selector)}
 		if groups[key] == nil {
-			groups[key] = &trackGroup{Tracks: identity.Tracks{Selector: selector}, id: key[1]}
+			groups[key] = &trackGroup{Tracks: identity.Tracks{Selector: selector}, id: key.selector}
 		}
 		groups[key].Services = append(groups[key].Services, svc)
 		return groups[key]
 	}
-	for _, svc := range slices.SortedFunc(maps.Keys(s.Profiles), func(a, b identity.Service) int { return strings.Compare(a.Name, b.Name) }) {
+	byName := func(a, b identity.Service) int { return strings.Compare(a.Name, b.Name) }
+	for _, svc := range slices.SortedFunc(maps.Keys(s.Profiles), byName) {
 		p := s.Profiles[svc]
 		s.own[svc] = p.selector(svc)
 		s.clients[svc] = p.CallsMost
 		for _, e := range s.in[svc] {
-			s.servers[servicePort{svc, ports{e.Protocol, e.Port}}] = slices.Contains(p.CalledByMost, PortName(e.Protocol, e.Port))
+			s.servers[servicePort{svc, portOf(e)}] = slices.Contains(p.CalledByMost, PortName(e.Protocol, e.Port))
 		}
 		if s.ObservedOnly {
 			continue

@@ -58,7 +58,7 @@ func (s *suggester) questionsOf(svc identity.Service) []question {
 				q.assumed = ""
 				q.choices = slices.DeleteFunc(q.choices, func(c choice) bool { return len(c.needs) > 0 })
 			}
-			for _, answer := range []string{s.recorded[q.id], s.Answers[q.id]} {
+			for _, answer := range []string{s.recorded[q.id], s.Answers[q.id]} { // a new answer overrides a recorded one
 				if q.choice(answer) != nil {
 					q.answer = answer
 				}
@@ -114,9 +114,9 @@ func (s *suggester) deniesByAnswer(svc identity.Service, dir policy.Direction) b
 
 // noteQuestions adds the questions about a service to its suggestion, and records their answers in its policy. An
 // earlier answer stays recorded even if its evidence has expired, so that the question is not asked twice.
-func (s *suggester) noteQuestions(x *Suggestion) {
-	answers := s.recorded.Of(x.Service.String())
-	for _, q := range s.questionsOf(x.Service) {
+func (s *suggester) noteQuestions(suggestion *Suggestion) {
+	answers := s.recorded.Of(suggestion.Service.String())
+	for _, q := range s.questionsOf(suggestion.Service) {
 		if q.answer != "" {
 			answers[q.id] = q.answer
 		}
@@ -126,21 +126,30 @@ func (s *suggester) noteQuestions(x *Suggestion) {
 			}
 			continue
 		}
-		row := q.row(x.Service)
+		row := q.row(suggestion.Service)
 		if row.Open() && row.Required {
-			x.Policy.Comment = append(x.Policy.Comment, clean("Undecided: "+row.Text), clean("Generate again with "+proposal.Flag(row)))
+			suggestion.Policy.Comment = append(suggestion.Policy.Comment,
+				clean("Undecided: "+row.Text),
+				clean("Generate again with "+proposal.Flag(row)),
+			)
 		}
-		x.Questions = append(x.Questions, row)
+		suggestion.Questions = append(suggestion.Questions, row)
 	}
 	if len(answers) > 0 {
-		x.Policy.Annotations = map[string]string{proposal.Annotation: answers.AnnotationValue(x.Service.Namespace)}
+		suggestion.Policy.Annotations = map[string]string{proposal.Annotation: answers.AnnotationValue(suggestion.Service.Namespace)}
 	}
 }
 
 func (q *question) row(svc identity.Service) api.Question {
 	out := api.Question{
-		ID: q.id, Service: svc.String(), Direction: q.dir.String(), Text: q.text, Evidence: connections(q.edges),
-		Required: q.required, Answer: q.answer, Assumed: q.assumed,
+		ID:        q.id,
+		Service:   svc.String(),
+		Direction: q.dir.String(),
+		Text:      q.text,
+		Evidence:  connections(q.edges),
+		Required:  q.required,
+		Answer:    q.answer,
+		Assumed:   q.assumed,
 	}
 	for _, c := range q.choices {
 		out.Choices = append(out.Choices, api.Choice{Name: c.name, Effect: c.effect, Denies: c.denies()})

@@ -10,7 +10,8 @@ import (
 const (
 	// Linux picks a port from this range for a listener that binds to port 0 (the default of
 	// net.ipv4.ip_local_port_range).
-	ephemeralFirst, ephemeralLast = 32768, 60999
+	ephemeralFirst = 32768
+	ephemeralLast  = 60999
 	// firstUnprivileged is the lowest port that an inferred range may include.
 	firstUnprivileged = 1024
 )
@@ -68,9 +69,11 @@ func UnsettledPorts(edges []Edge, v *identity.View) []*Edge {
 // classifyPorts finds servers that open a port per transfer, as in passive FTP and RTP, or let the
 // kernel choose one at each start, as Erlang nodes and Java RMI do. Declared ports are assumed to
 // be fixed.
-func classifyPorts(edges []*Edge, v *identity.View, declared map[identity.Service]map[ports]bool) (dynamic map[*Edge]dynamicPort, unsettled []*Edge) {
+func classifyPorts(
+	edges []*Edge, v *identity.View, declared map[identity.Service]map[ports]bool,
+) (dynamic map[*Edge]dynamicPort, unsettled []*Edge) {
 	dynamic = map[*Edge]dynamicPort{}
-	undeclared := slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return declared[e.Server.Service][ports{e.Protocol, e.Port}] })
+	undeclared := slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return declared[e.Server.Service][portOf(e)] })
 	fixed := repeatedPorts(undeclared, v)
 	for _, list := range dynamicByPair(undeclared) {
 		pools := poolsOf(list)
@@ -78,7 +81,10 @@ func classifyPorts(edges []*Edge, v *identity.View, declared map[identity.Servic
 		for _, e := range list {
 			if i := slices.IndexFunc(pools, func(p Pool) bool { return p.Contains(e.Key) }); i >= 0 {
 				dynamic[e] = dynamicPort{portRange{e.Protocol, pools[i].First, pools[i].Last}, portPerTransfer}
-			} else if e.Client.Kind == identity.Pod && len(e.Servers.Items) == 1 && isEphemeral(e.Port) && !fixed[target{e.Server, e.Protocol, e.Port}] {
+				continue
+			}
+			oneRun := len(e.Servers.Items) == 1 && !fixed[target{e.Server, e.Protocol, e.Port}]
+			if e.Client.Kind == identity.Pod && isEphemeral(e.Port) && oneRun {
 				ephemeral = append(ephemeral, e)
 			}
 		}
@@ -104,16 +110,23 @@ func repeatedPorts(edges []*Edge, v *identity.View) map[target]bool {
 		if !isEphemeral(e.Port) {
 			continue
 		}
-		for _, it := range e.Servers.Items {
+		for _, server := range e.Servers.Items {
 			if _, seen := first[t]; !seen {
-				first[t] = it.What
+				first[t] = server.What
 			}
-			w := v.Find(it.What.Namespace, it.What.Name) // a member of a StatefulSet keeps its name
-			restarted := w != nil && !w.Adopted && w.Since.After(e.First.Add(time.Second)) && e.Last.After(w.Since)
-			out[t] = out[t] || restarted || first[t] != it.What
+			w := v.Find(server.What.Namespace, server.What.Name) // a member of a StatefulSet keeps its name
+			out[t] = out[t] || restartedDuring(w, e) || first[t] != server.What
 		}
 	}
 	return out
+}
+
+// restartedDuring reports whether a workload, which may be nil, started between the first and the last use of an edge.
+func restartedDuring(w *identity.Workload, e *Edge) bool {
+	if w == nil || w.Adopted {
+		return false
+	}
+	return w.Since.After(e.First.Add(time.Second)) && e.Last.After(w.Since)
 }
 
 // portChanged reports whether the edges of one client show that the server changed its port: they

@@ -26,6 +26,10 @@ func inferred(name, text string) reason {
 	return reason{basis: api.BasisInferred, name: name, text: text}
 }
 
+func inferredWithoutComment(name, text string) reason {
+	return reason{basis: api.BasisInferred, name: name, text: text, uncommented: true}
+}
+
 func wider(name, text string) reason { return reason{basis: api.BasisWider, name: name, text: text} }
 
 // remark returns a reason that only explains how observed traffic is written.
@@ -33,17 +37,20 @@ func remark(text string) reason { return reason{text: text} }
 
 // The reasons without a comment.
 var (
-	releaseTracks = reason{api.BasisInferred, "tracks", "a peer behind a Service includes its future release tracks.", true}
-	nodeGroup     = reason{api.BasisInferred, "nodes", "a node stands for all nodes of its role, because nodes are replaced.", true}
-	longAnswers   = reason{api.BasisInferred, "dns-over-tcp", "a truncated DNS response is requested again over TCP.", true}
+	releaseTracks = inferredWithoutComment("tracks", "a peer behind a Service includes its future release tracks.")
+	nodeGroup     = inferredWithoutComment("nodes", "a node stands for all nodes of its role, because nodes are replaced.")
+	longAnswers   = inferredWithoutComment("dns-over-tcp", "a truncated DNS response is requested again over TCP.")
 )
+
+// hasMark reports whether the text is written after simulate.InferredMark.
+func (r reason) hasMark() bool { return r.basis == api.BasisInferred || r.basis == api.BasisAccepted }
 
 // comment returns the line above the rule, or "".
 func (r reason) comment() string {
 	switch {
 	case r.uncommented:
 		return ""
-	case r.basis == api.BasisInferred || r.basis == api.BasisAccepted:
+	case r.hasMark():
 		return simulate.InferredMark + r.text
 	}
 	return clean(r.text)
@@ -69,7 +76,7 @@ func (r reason) and(o reason) reason {
 
 // sentence returns the text as a sentence of its own. That of an inferred reason continues simulate.InferredMark.
 func (r reason) sentence() string {
-	if r.text == "" || r.basis != api.BasisInferred && r.basis != api.BasisAccepted {
+	if r.text == "" || !r.hasMark() {
 		return r.text
 	}
 	return strings.ToUpper(r.text[:1]) + r.text[1:]
@@ -79,8 +86,15 @@ func (r reason) sentence() string {
 func (n *need) describe(svc identity.Service, dir policy.Direction, ofPeer reason) (out []api.ProposedRule) {
 	add := func(why reason, portNames []string, edges []*Edge) {
 		out = append(out, api.ProposedRule{
-			Service: svc.String(), Direction: dir.String(), Basis: why.basis, Reason: why.name, Text: why.sentence(),
-			Peer: n.peerName(), Ports: portNames, Evidence: connections(edges), Question: n.question,
+			Service:   svc.String(),
+			Direction: dir.String(),
+			Basis:     why.basis,
+			Reason:    why.name,
+			Text:      why.sentence(),
+			Peer:      n.peerName(),
+			Ports:     portNames,
+			Evidence:  connections(edges),
+			Question:  n.question,
 		})
 	}
 	why := n.reason.and(ofPeer)
@@ -95,9 +109,11 @@ func (n *need) describe(svc identity.Service, dir policy.Direction, ofPeer reaso
 		part.ports = append(part.ports, p)
 		part.edges = append(part.edges, edges...)
 	}
-	for _, why := range []reason{{basis: api.BasisObserved, text: why.text}, {basis: api.BasisAccepted, text: why.text}, longAnswers} {
-		if part := byBasis[why.basis]; len(part.ports) > 0 {
-			add(why, part.portNames(), part.edges)
+	observed := reason{basis: api.BasisObserved, text: why.text}
+	accepted := reason{basis: api.BasisAccepted, text: why.text}
+	for _, r := range []reason{observed, accepted, longAnswers} {
+		if part := byBasis[r.basis]; len(part.ports) > 0 {
+			add(r, part.portNames(), part.edges)
 		}
 	}
 	return out
@@ -121,21 +137,35 @@ func (s *suggester) describeClosed(svc identity.Service, dir policy.Direction) a
 		text = "No client was seen, so the first one will be denied."
 	}
 	return api.ProposedRule{
-		Service: svc.String(), Direction: dir.String(), Basis: api.BasisClosed, Reason: "silent", Text: text, Watched: s.observedFor(svc),
+		Service:   svc.String(),
+		Direction: dir.String(),
+		Basis:     api.BasisClosed,
+		Reason:    "silent",
+		Text:      text,
+		Watched:   s.observedFor(svc),
 	}
 }
 
 // describeOpen returns the proposed rule for a direction that the policy does not isolate.
 func describeOpen(svc identity.Service, dir policy.Direction) api.ProposedRule {
 	return api.ProposedRule{
-		Service: svc.String(), Direction: dir.String(), Basis: api.BasisWider, Reason: api.ReasonOpen, Peer: "every peer",
-		Text: "This direction stays open, because it may have traffic that was not observed or cannot be expressed.",
+		Service:   svc.String(),
+		Direction: dir.String(),
+		Basis:     api.BasisWider,
+		Reason:    api.ReasonOpen,
+		Peer:      "every peer",
+		Text:      "This direction stays open, because it may have traffic that was not observed or cannot be expressed.",
 	}
 }
 
 func connections(edges []*Edge) (out []api.Connection) {
 	for _, e := range edges {
-		out = append(out, api.Connection{Client: e.Client.String(), Server: e.Server.String(), Protocol: e.Protocol.String(), Port: e.Port})
+		out = append(out, api.Connection{
+			Client:   e.Client.String(),
+			Server:   e.Server.String(),
+			Protocol: e.Protocol.String(),
+			Port:     e.Port,
+		})
 	}
 	return slices.Compact(out)
 }
@@ -148,7 +178,8 @@ func (n *need) peerName() string {
 	case n.explicit != nil:
 		return "pods with " + metav1.FormatLabelSelector(n.explicit.PodSelector)
 	case len(n.selector) > 0:
-		return "pods with " + metav1.FormatLabelSelector(&metav1.LabelSelector{MatchLabels: n.selector}) + " in " + n.peer.Service.Namespace
+		selector := &metav1.LabelSelector{MatchLabels: n.selector}
+		return "pods with " + metav1.FormatLabelSelector(selector) + " in " + n.peer.Service.Namespace
 	case n.peer == everyPod:
 		return "every pod"
 	case n.peer == End{}:

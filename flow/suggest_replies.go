@@ -10,29 +10,46 @@ import (
 // hasTrackedReplies reports whether the firewall allows replies without a rule.
 func (p ports) hasTrackedReplies() bool { return p.protocol.HasPorts() || p.protocol.IsICMP() }
 
+func hasUntrackedReplies(e *Edge) bool { return !portOf(e).hasTrackedReplies() }
+
 // replyNeeds returns the needs that allow replies in protocols without ports, for traffic that was
-// observed only in the opposite direction.
+// observed only in the opposite direction. observed has the needs of direction dir.
 func (s *suggester) replyNeeds(svc identity.Service, dir policy.Direction, observed []need) (out []need) {
 	opposite := policy.Egress
 	if dir == policy.Egress {
 		opposite = policy.Ingress
 	}
-	untracked := func(e *Edge) bool { return !ports{protocol: e.Protocol}.hasTrackedReplies() }
-	if s.ObservedOnly || !slices.ContainsFunc(s.edgesOf(svc, opposite), untracked) {
+	if s.ObservedOnly || !slices.ContainsFunc(s.edgesOf(svc, opposite), hasUntrackedReplies) {
 		return nil
 	}
-	for _, n := range s.needs(svc, opposite) {
-		for _, peer := range n.responders() {
-			missing := slices.DeleteFunc(slices.Clone(n.ports), func(p ports) bool {
-				return p.hasTrackedReplies() || slices.ContainsFunc(observed, func(o need) bool { return o.peer == peer && slices.Contains(o.ports, p) })
-			})
-			if len(missing) > 0 {
-				out = append(out, need{peer: peer, selector: n.selector, vips: n.vips, ports: missing, edges: n.edges,
-					reason: inferred("replies", "a protocol without ports needs a rule for its replies.")})
+	for _, request := range s.needs(svc, opposite) {
+		for _, peer := range request.responders() {
+			missing := deniedReplies(request.ports, peer, observed)
+			if len(missing) == 0 {
+				continue
 			}
+			out = append(out, need{
+				peer:     peer,
+				selector: request.selector,
+				vips:     request.vips,
+				ports:    missing,
+				edges:    request.edges,
+				reason:   inferred("replies", "a protocol without ports needs a rule for its replies."),
+			})
 		}
 	}
 	return out
+}
+
+// deniedReplies returns the requested protocols whose replies neither the firewall nor an observed need allows for a peer.
+func deniedReplies(requested []ports, peer End, observed []need) (denied []ports) {
+	for _, p := range requested {
+		allowsReply := func(n need) bool { return n.peer == peer && slices.Contains(n.ports, p) }
+		if !p.hasTrackedReplies() && !slices.ContainsFunc(observed, allowsReply) {
+			denied = append(denied, p)
+		}
+	}
+	return denied
 }
 
 // responders returns the peers that reply to the traffic of n. Outside hosts are limited to their

@@ -29,7 +29,11 @@ func (s *suggester) askScraper(svc identity.Service) []question {
 		targets = targets.with(e.Server.Service)
 	}
 	slices.SortFunc(q.edges, func(a, b *Edge) int { return a.Key.Compare(b.Key) })
-	onPorts := need{peer: everyPod, ports: used, reason: wider("scraper", "It is a scraper, so it may call every pod on these ports.")}
+	onPorts := need{
+		peer:   everyPod,
+		ports:  used,
+		reason: wider("scraper", "It is a scraper, so it may call every pod on these ports."),
+	}
 	anyPort := need{peer: everyPod, reason: wider("scraper", "It calls most services, so it may call every pod.")}
 	q.text = fmt.Sprintf("May %s call future workloads, as a scraper does? It calls %d services.", svc, len(targets))
 	q.choices = []choice{
@@ -43,5 +47,8 @@ func (s *suggester) askScraper(svc identity.Service) []question {
 // isPodCall reports whether an egress rule for every pod would replace the rule of an edge.
 func (s *suggester) isPodCall(e *Edge) bool {
 	_, isDynamic := s.dynamic[e]
-	return e.Server.Kind == identity.Pod && !s.builtIn(e, policy.Egress) && s.canExpress(e) && !isDynamic
+	if e.Server.Kind != identity.Pod || isDynamic {
+		return false
+	}
+	return !s.builtIn(e, policy.Egress) && s.canExpress(e)
 }

@@ -31,10 +31,13 @@ func (s *suggester) summary(list []Suggestion) []string {
 			out = append(out, fmt.Sprintf(format, list))
 		}
 	}
-	add("Fragile, allowed by address: %s. If the client uses a name, restart it and generate again.", strings.Join(slices.Compact(s.fragile), ", "))
+	add("Fragile, allowed by address: %s. If the client uses a name, restart it and generate again.",
+		strings.Join(slices.Compact(s.fragile), ", "))
 	add("Fragile, clients allowed by address: %s. If they can move, allow their subnet.", firstOf(s.movable))
-	add("Check these names; each had only addresses that were in use under another name, so a lookup alone may have added it: %s.", strings.Join(s.secondNames(), ", "))
-	add("Fragile, the port may change at the server's next start: %s. Declare it if it is fixed; otherwise restart the server and generate again.", firstOf(s.unsettled))
+	add("Check these names; each had only addresses that were in use under another name, so a lookup alone may have added it: %s.",
+		strings.Join(s.secondNames(), ", "))
+	add("Fragile, the port may change at the server's next start: %s. "+
+		"Declare it if it is fixed; otherwise restart the server and generate again.", firstOf(s.unsettled))
 	if s.held > 0 {
 		out = append(out, fmt.Sprintf("Held for review and not allowed: %d, see bulkhead review.", s.held))
 	}
@@ -59,13 +62,14 @@ func (s *suggester) summary(list []Suggestion) []string {
 func decisions(list []Suggestion) (out []string) {
 	var wide []string
 	closed := map[string][]string{}
-	for _, x := range list {
-		for _, q := range x.Questions {
+	for _, suggestion := range list {
+		for _, q := range suggestion.Questions {
 			if q.Open() {
-				out = append(out, fmt.Sprintf("Question: %s Only those are allowed until you generate with %s", q.Text, proposal.Flag(q)))
+				out = append(out, fmt.Sprintf("Question: %s Only those are allowed until you generate with %s",
+					q.Text, proposal.Flag(q)))
 			}
 		}
-		for _, r := range x.Rules {
+		for _, r := range suggestion.Rules {
 			if r.Basis == api.BasisClosed {
 				closed[r.Direction] = append(closed[r.Direction], fmt.Sprintf("%s (watched %s)", r.Service, r.Watched))
 			} else if r.Basis == api.BasisWider && r.Reason != api.ReasonOpen {
@@ -89,8 +93,8 @@ func firstOf(names []string) string {
 }
 
 func inferredRules(list []Suggestion) (n int) {
-	for _, x := range list {
-		for _, r := range slices.Concat(x.Policy.Spec.Ingress, x.Policy.Spec.Egress) {
+	for _, suggestion := range list {
+		for _, r := range slices.Concat(suggestion.Policy.Spec.Ingress, suggestion.Policy.Spec.Egress) {
 			if len(r.Comment) > 0 && strings.HasPrefix(r.Comment[0], simulate.InferredMark) {
 				n++
 			}
@@ -103,7 +107,10 @@ func inferredRules(list []Suggestion) (n int) {
 func (s *suggester) observedFor(svc identity.Service) string {
 	var since time.Time
 	note := func(t time.Time) {
-		if !t.IsZero() && (since.IsZero() || t.Before(since)) {
+		if t.IsZero() {
+			return
+		}
+		if since.IsZero() || t.Before(since) {
 			since = t
 		}
 	}
@@ -136,64 +143,100 @@ const maxExcessPairs = 100_000
 // gives the same figure for simple per-namespace policies that admit the namespace's own pods and all namespaces that
 // were seen to call it.
 func (s *suggester) excess(list []Suggestion) string {
-	type call struct {
-		client identity.Service
-		servicePort
-	}
-	seen := map[call]bool{}
-	spaces := map[[2]string]bool{}
-	servicePorts := map[servicePort]bool{}
-	for svc, edges := range s.in {
-		for _, e := range edges {
-			if e.Client.Kind == identity.Pod {
-				d := servicePort{svc, ports{e.Protocol, e.Port}}
-				seen[call{e.Client.Service, d}] = true
-				servicePorts[d] = true
-				spaces[[2]string{e.Client.Service.Namespace, svc.Namespace}] = true
-			}
-		}
-	}
-	one := map[identity.Service]identity.Peer{}
-	for svc, members := range s.members {
-		for _, w := range members {
-			if len(w.Addrs) > 0 {
-				one[svc] = identity.Peer{Kind: identity.Pod, Addr: w.Addrs[0], Workload: w}
-			}
-			for _, p := range w.Ports {
-				servicePorts[servicePort{svc, ports{cmp.Or(p.Protocol, identity.TCP), p.Port}}] = true
-			}
-		}
-	}
-	if len(s.members)*len(servicePorts) > maxExcessPairs {
+	seen := s.seenCalls()
+	targets := s.servedPorts(seen)
+	if len(s.members)*len(targets) > maxExcessPairs {
 		return fmt.Sprintf("Allowed beyond what was seen: not counted for %d services.", len(s.members))
 	}
-	var all []policy.Policy
-	for _, x := range list {
-		all = append(all, *x.Policy)
+	var policies []policy.Policy
+	for _, suggestion := range list {
+		policies = append(policies, *suggestion.Policy)
 	}
-	set, err := policy.NewSet(all...)
+	set, err := policy.NewSet(policies...)
 	if err != nil {
 		return "Allowed beyond what was seen: not known, " + err.Error()
 	}
-	beyond := 0
-	byHand := 0
-	for d := range servicePorts {
-		server, ok := one[d.service]
-		if !ok || slices.Contains(s.resolverPorts(d.service), d.ports) {
+	namespaceCalls := map[namespacePair]bool{}
+	for call := range seen {
+		namespaceCalls[call.namespaces()] = true
+	}
+	peers := s.samplePeers()
+	allowed := 0
+	allowedPerNamespace := 0
+	for to := range targets {
+		server, ok := peers[to.service]
+		if !ok || slices.Contains(s.resolverPorts(to.service), to.ports) {
 			continue // DNS is open to all
 		}
-		for svc, client := range one {
-			if svc == d.service || seen[call{svc, d}] {
+		for svc, client := range peers {
+			call := serviceCall{client: svc, to: to}
+			if svc == to.service || seen[call] {
 				continue
 			}
-			c := policy.Connection{Client: client, Server: server, Protocol: d.protocol, Port: d.port}
+			c := policy.Connection{Client: client, Server: server, Protocol: to.protocol, Port: to.port}
 			if set.Evaluate(s.view, c).Verdict == policy.Allow {
-				beyond++
+				allowed++
 			}
-			if svc.Namespace == d.service.Namespace || spaces[[2]string{svc.Namespace, d.service.Namespace}] {
-				byHand++
+			if svc.Namespace == to.service.Namespace || namespaceCalls[call.namespaces()] {
+				allowedPerNamespace++
 			}
 		}
 	}
-	return fmt.Sprintf("Seen between services: %d edges. Allowed beyond these: %d; one policy for each namespace would allow %d.", len(seen), beyond, byHand)
+	return fmt.Sprintf("Seen between services: %d edges. Allowed beyond these: %d; one policy for each namespace would allow %d.",
+		len(seen), allowed, allowedPerNamespace)
+}
+
+// serviceCall is a call from one service to a port of another.
+type serviceCall struct {
+	client identity.Service
+	to     servicePort
+}
+
+type namespacePair struct{ client, server string }
+
+func (c serviceCall) namespaces() namespacePair {
+	return namespacePair{client: c.client.Namespace, server: c.to.service.Namespace}
+}
+
+// seenCalls returns the observed calls between services.
+func (s *suggester) seenCalls() map[serviceCall]bool {
+	seen := map[serviceCall]bool{}
+	for svc, edges := range s.in {
+		for _, e := range edges {
+			if e.Client.Kind == identity.Pod {
+				seen[serviceCall{client: e.Client.Service, to: servicePort{svc, portOf(e)}}] = true
+			}
+		}
+	}
+	return seen
+}
+
+// servedPorts returns the ports that are called or declared.
+func (s *suggester) servedPorts(seen map[serviceCall]bool) map[servicePort]bool {
+	served := map[servicePort]bool{}
+	for call := range seen {
+		served[call.to] = true
+	}
+	for svc, members := range s.members {
+		for _, w := range members {
+			for _, p := range w.Ports {
+				declared := ports{cmp.Or(p.Protocol, identity.TCP), p.Port}
+				served[servicePort{svc, declared}] = true
+			}
+		}
+	}
+	return served
+}
+
+// samplePeers returns one workload with an address for each service.
+func (s *suggester) samplePeers() map[identity.Service]identity.Peer {
+	peers := map[identity.Service]identity.Peer{}
+	for svc, members := range s.members {
+		for _, w := range members {
+			if len(w.Addrs) > 0 {
+				peers[svc] = identity.Peer{Kind: identity.Pod, Addr: w.Addrs[0], Workload: w}
+			}
+		}
+	}
+	return peers
 }

@@ -1,10 +1,8 @@
 package flow
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -27,13 +25,11 @@ func (s *suggester) findTracks() {
 			continue
 		}
 		g.id = fmt.Sprint(g.Selector)
-		idle := slices.ContainsFunc(g.Services, func(svc identity.Service) bool {
-			return !slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return e.dialledAs(name) })
-		})
 		if g.Versions || !g.Widened {
 			s.behind[name] = g
 		}
-		if !g.Versions && idle || slices.ContainsFunc(g.Services, s.isStateful) {
+		interchangeable := g.Versions || s.allCalledThrough(g.Services, name)
+		if !interchangeable || slices.ContainsFunc(g.Services, s.isStateful) {
 			continue
 		}
 		for _, svc := range g.Services {
@@ -45,8 +41,26 @@ func (s *suggester) findTracks() {
 	}
 }
 
+// allCalledThrough reports whether each of the services has received calls through a Kubernetes Service.
+func (s *suggester) allCalledThrough(services []identity.Service, front string) bool {
+	for _, svc := range services {
+		if !slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return e.dialledAs(front) }) {
+			return false
+		}
+	}
+	return true
+}
+
+// precedes orders groups by the size of their selectors, so that the most general one comes first.
+func (g *trackGroup) precedes(o *trackGroup) bool {
+	if len(g.Selector) != len(o.Selector) {
+		return len(g.Selector) < len(o.Selector)
+	}
+	return g.id < o.id
+}
+
 func (e *Edge) dialledAs(service string) bool {
-	return slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return it.What.Name == service })
+	return slices.ContainsFunc(e.VIPs.Items, func(vip Seen[Dialled]) bool { return vip.What.Name == service })
 }
 
 // prepareStandbys makes the tracks that a Service does not currently select inherit the edges of those that it does.
@@ -80,9 +94,12 @@ func (s *suggester) isStandby(svc identity.Service) bool {
 // already covers its future tracks.
 func (s *suggester) groupOf(e *Edge, peer identity.Service, dir policy.Direction) *trackGroup {
 	g := s.tracks[peer]
-	for _, it := range e.VIPs.Items {
-		if via := s.behind[it.What.Name]; dir == policy.Egress && via != nil && slices.Contains(via.Services, peer) &&
-			(g == nil || cmp.Or(len(via.Selector)-len(g.Selector), strings.Compare(via.id, g.id)) < 0) {
+	for _, vip := range e.VIPs.Items {
+		via := s.behind[vip.What.Name]
+		if dir != policy.Egress || via == nil || !slices.Contains(via.Services, peer) {
+			continue
+		}
+		if g == nil || via.precedes(g) {
 			g = via
 		}
 	}
