@@ -25,7 +25,8 @@ func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
 	}
 	var touched []netip.Addr
 	for _, a := range r.claimed() {
-		if r.reported.HostNetwork || restated || !slices.Contains(r.reported.Addrs, a) || r.network(a) != before.Networks[a] {
+		unchanged := slices.Contains(r.reported.Addrs, a) && r.network(a) == before.Networks[a]
+		if r.reported.HostNetwork || restated || !unchanged {
 			ix.passOnLocked(r, a)
 			ix.unclaimLocked(r, a)
 			touched = append(touched, a)
@@ -51,7 +52,7 @@ func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
 func (ix *Index) acquiredLocked(r *record, before *Workload, a netip.Addr) time.Time {
 	since := r.reported.Since
 	added := before.ID != "" && !slices.Contains(before.Addrs, a)
-	if since.IsZero() || added && since.Before(ix.now()) {
+	if since.IsZero() || (added && since.Before(ix.now())) {
 		return ix.now()
 	}
 	return since
@@ -73,7 +74,8 @@ func (ix *Index) resolveConflictsLocked(r *record, a netip.Addr) {
 		}
 	}
 	for _, t := range ix.past.of(a) {
-		if !t.restored && t.workload.Source >= r.reported.Source && t.from.After(mine.since) && !isolated(r.network(a), t.network) {
+		outranks := t.workload.Source >= r.reported.Source && t.from.After(mine.since)
+		if outranks && !t.restored && !isolated(r.network(a), t.network) {
 			mine.lost = true
 		}
 	}
@@ -86,17 +88,33 @@ func isolated(a, b string) bool { return a != "" && b != "" && a != b }
 // ownsLocked reports whether a record owns an address, possibly only within its own network.
 func (ix *Index) ownsLocked(r *record, a netip.Addr) bool {
 	owner := ix.owners[a].record
-	if owner == r || owner == nil {
-		return owner == r
+	if owner == r {
+		return true
 	}
-	mine := r.claim(a)
-	owners := owner.claim(a)
-	if mine == nil || mine.lost || r.superseded || r.hidden || owners == nil || !isolated(r.network(a), owner.network(a)) {
+	if owner == nil || owner.claim(a) == nil {
 		return false
 	}
-	return !slices.ContainsFunc(ix.claims[a], func(o *record) bool {
-		return o != r && !o.superseded && !o.hidden && !o.claim(a).lost && !isolated(r.network(a), o.network(a)) && stronger(o, r, a)
-	})
+	if !r.mayOwn(a) || !isolated(r.network(a), owner.network(a)) {
+		return false
+	}
+	for _, rival := range ix.claims[a] {
+		if rival == r || isolated(r.network(a), rival.network(a)) {
+			continue
+		}
+		if rival.mayOwn(a) && stronger(rival, r, a) {
+			return false
+		}
+	}
+	return true
+}
+
+// mayOwn reports whether a record is current and has a claim to an address that it has not lost.
+func (r *record) mayOwn(a netip.Addr) bool {
+	if r.superseded || r.hidden {
+		return false
+	}
+	claim := r.claim(a)
+	return claim != nil && !claim.lost
 }
 
 func (ix *Index) unclaimLocked(r *record, a netip.Addr) {
@@ -106,7 +124,8 @@ func (ix *Index) unclaimLocked(r *record, a netip.Addr) {
 
 // removeRecord removes r from the list m[key] in place, and deletes the list if it is then empty.
 func removeRecord[K comparable](m map[K][]*record, key K, r *record) {
-	if m[key] = slices.DeleteFunc(m[key], func(o *record) bool { return o == r }); len(m[key]) == 0 {
+	m[key] = slices.DeleteFunc(m[key], func(o *record) bool { return o == r })
+	if len(m[key]) == 0 {
 		delete(m, key)
 	}
 }
@@ -116,7 +135,7 @@ func removeRecord[K comparable](m map[K][]*record, key K, r *record) {
 func (ix *Index) ownerLocked(a netip.Addr, contradicted []*record) *record {
 	var best *record
 	for _, r := range ix.claims[a] {
-		if r.superseded || r.hidden || r.claim(a).lost || slices.Contains(contradicted, r) {
+		if !r.mayOwn(a) || slices.Contains(contradicted, r) {
 			continue
 		}
 		if best == nil || stronger(r, best, a) {
@@ -126,12 +145,15 @@ func (ix *Index) ownerLocked(a netip.Addr, contradicted []*record) *record {
 	return best
 }
 
+// stronger reports whether r's claim to an address takes precedence over o's.
 func stronger(r, o *record, a netip.Addr) bool {
 	if r.reported.Source != o.reported.Source {
 		return r.reported.Source > o.reported.Source
 	}
-	if s, t := r.claim(a).since, o.claim(a).since; !s.Equal(t) {
-		return s.After(t)
+	mine := r.claim(a).since
+	theirs := o.claim(a).since
+	if !mine.Equal(theirs) {
+		return mine.After(theirs)
 	}
 	return r.sequence > o.sequence
 }
@@ -144,26 +166,12 @@ func (ix *Index) updateOwnersLocked(addrs []netip.Addr) {
 	for _, a := range slices.Compact(addrs) {
 		old, had := ix.owners[a]
 		next := ix.ownerLocked(a, ix.followLiveReportLocked(a))
-		if claims := ix.claims[a]; len(claims) > 1 { // other claimants may own the address within their own networks
-			for _, r := range claims {
-				stale[r] = true
-				// Lookups of the address may have a different result now, even though this workload
-				// is unchanged.
-				r.forceChange = r.forceChange || slices.ContainsFunc(claims, func(o *record) bool { return isolated(r.network(a), o.network(a)) })
-			}
-		}
+		ix.markClaimantsLocked(a, stale)
 		if had && next == old.record {
 			continue
 		}
 		if had {
-			until := ix.now()
-			if next != nil {
-				if since := next.claim(a).since; since.Before(until) && since.After(old.from) {
-					until = since
-				}
-			}
-			ix.past.add(a, ownership{workload: old.workload, from: old.from, until: until, network: old.workload.Networks[a]})
-			delete(ix.owners, a)
+			ix.endOwnershipLocked(a, old, next)
 			stale[old.record] = true
 		}
 		if next != nil {
@@ -177,6 +185,34 @@ func (ix *Index) updateOwnersLocked(addrs []netip.Addr) {
 	}
 }
 
+// markClaimantsLocked adds the records to stale that contest an address, because they may own it within their own networks.
+func (ix *Index) markClaimantsLocked(a netip.Addr, stale map[*record]bool) {
+	claims := ix.claims[a]
+	if len(claims) < 2 {
+		return
+	}
+	for _, r := range claims {
+		stale[r] = true
+		inOtherNetwork := func(o *record) bool { return isolated(r.network(a), o.network(a)) }
+		if !r.forceChange && slices.ContainsFunc(claims, inOtherNetwork) {
+			// Lookups of the address may have a different result now, even though this workload is unchanged.
+			r.forceChange = true
+		}
+	}
+}
+
+// endOwnershipLocked moves the owner of an address to the history. next is its successor, or nil.
+func (ix *Index) endOwnershipLocked(a netip.Addr, old currentOwner, next *record) {
+	until := ix.now()
+	if next != nil {
+		if since := next.claim(a).since; since.Before(until) && since.After(old.from) {
+			until = since
+		}
+	}
+	ix.past.add(a, ownership{workload: old.workload, from: old.from, until: until, network: old.workload.Networks[a]})
+	delete(ix.owners, a)
+}
+
 // mergeLocked merges the records of one namespace/name that describe the same pod, and publishes them. It returns the
 // addresses whose owner may have changed.
 func (ix *Index) mergeLocked(name spaceName) []netip.Addr {
@@ -186,12 +222,12 @@ func (ix *Index) mergeLocked(name spaceName) []netip.Addr {
 	})
 	var touched []netip.Addr
 	for i, r := range group {
-		was := r.hidden
+		wasHidden := r.hidden
 		r.hidden = fromPodObject(r) && slices.ContainsFunc(group[:i], func(o *record) bool {
 			return o.reported.Source > r.reported.Source && ix.samePod(o, r)
 		})
 		r.superseded = r.superseded || r.hidden
-		if r.hidden != was {
+		if r.hidden != wasHidden {
 			touched = append(touched, r.claimed()...)
 		} else if r.reported.Source == SourceGossip { // it is a live report only while the pod has an object
 			touched = append(touched, ix.contestedLocked(r)...)
@@ -209,6 +245,7 @@ func fromPodObject(r *record) bool {
 	return r.reported.Source == SourceInventory || r.reported.Source == SourceKube
 }
 
+// samePod reports whether two records with the same name may be on the same node.
 func (ix *Index) samePod(a, b *record) bool {
 	x := ix.nodeOf(a)
 	y := ix.nodeOf(b)
@@ -228,31 +265,32 @@ func (ix *Index) completeLocked(r *record) Workload {
 	w.NamespaceLabels = r.namespaceLabels
 	w.Resolvers = ix.reportedResolversLocked(r)
 	named := w.Service != (Service{})
-	for _, d := range ix.groups[spaceName{w.Namespace, w.Name}] {
-		if d == r || !fromPodObject(d) || d.reported.Source >= r.reported.Source || !ix.samePod(r, d) {
+	for _, weaker := range ix.groups[spaceName{w.Namespace, w.Name}] {
+		weakerObject := fromPodObject(weaker) && weaker.reported.Source < r.reported.Source
+		if !weakerObject || !ix.samePod(r, weaker) {
 			continue
 		}
-		if len(w.Labels) == 0 && len(d.reported.Labels) > 0 {
-			w.Labels = d.reported.Labels
-			if d.reported.Service != (Service{}) {
-				w.Service = d.reported.Service
+		if len(w.Labels) == 0 && len(weaker.reported.Labels) > 0 {
+			w.Labels = weaker.reported.Labels
+			if weaker.reported.Service != (Service{}) {
+				w.Service = weaker.reported.Service
 				named = true
 			}
 		}
 		if len(w.NamespaceLabels) == 0 {
-			w.NamespaceLabels = d.namespaceLabels
+			w.NamespaceLabels = weaker.namespaceLabels
 		}
-		w.ServiceAccount = cmp.Or(w.ServiceAccount, d.reported.ServiceAccount)
-		w.Operated = w.Operated || d.reported.Operated
-		w.Ownership = max(w.Ownership, d.reported.Ownership)
-		w.Unready = w.Unready || d.reported.Unready
+		w.ServiceAccount = cmp.Or(w.ServiceAccount, weaker.reported.ServiceAccount)
+		w.Operated = w.Operated || weaker.reported.Operated
+		w.Ownership = max(w.Ownership, weaker.reported.Ownership)
+		w.Unready = w.Unready || weaker.reported.Unready
 		if len(w.Ports) == 0 {
-			w.Ports = d.reported.Ports
+			w.Ports = weaker.reported.Ports
 		}
 		if len(w.HostPorts) == 0 {
-			w.HostPorts = d.reported.HostPorts
+			w.HostPorts = weaker.reported.HostPorts
 		}
-		w.Node = cmp.Or(w.Node, d.reported.Node)
+		w.Node = cmp.Or(w.Node, weaker.reported.Node)
 	}
 	if !named {
 		w.Service = ServiceOfPod(w.Namespace, w.Name, Owner{}, w.Labels, nil)
@@ -289,6 +327,7 @@ func (ix *Index) publishLocked(r *record) {
 		published := w // the copy keeps w from escaping to the heap if nothing changed
 		r.published = &published
 	}
+	// If publishing changed nothing else, the reported and the published version share one copy.
 	w.NamespaceLabels = r.reported.NamespaceLabels
 	w.Resolvers = r.reported.Resolvers
 	if w.same(r.reported) {

@@ -71,16 +71,30 @@ const maxLabelValue = 63
 // LabelValue returns the value of a derived label for the name of a service or service account. That is the name itself
 // if it is a valid label value. Otherwise it is the valid beginning of the name, followed by a hash of the whole.
 func LabelValue(name string) string {
-	valid := 0
-	for valid < len(name) && (isAlphanumeric(name[valid]) || valid > 0 && strings.IndexByte("-_.", name[valid]) >= 0) {
-		valid++
+	if name == "" {
+		return ""
 	}
-	if name == "" || valid == len(name) && valid <= maxLabelValue && isAlphanumeric(name[valid-1]) {
+	valid := validPrefixLen(name)
+	if valid == len(name) && valid <= maxLabelValue && isAlphanumeric(name[valid-1]) {
 		return name
 	}
 	sum := sha256.Sum256([]byte(name))
 	suffix := fmt.Sprintf("-%x", sum[:6])
-	return strings.TrimPrefix(name[:min(valid, maxLabelValue-len(suffix))]+suffix, "-")
+	prefix := name[:min(valid, maxLabelValue-len(suffix))]
+	return strings.TrimPrefix(prefix+suffix, "-")
+}
+
+// validPrefixLen returns the number of leading bytes of a name that a label value may begin with.
+func validPrefixLen(name string) int {
+	for i := range len(name) {
+		if isAlphanumeric(name[i]) {
+			continue
+		}
+		if i == 0 || strings.IndexByte("-_.", name[i]) < 0 {
+			return i
+		}
+	}
+	return len(name)
 }
 
 func isAlphanumeric(c byte) bool {

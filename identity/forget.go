@@ -45,7 +45,8 @@ func (m *registry) forget(services []Service, living map[Service]bool) {
 
 func (m *registry) deleteLocked(s Service) {
 	m.unindexTemplateLocked(m.spaces[s.Namespace][s.Name])
-	if delete(m.spaces[s.Namespace], s.Name); len(m.spaces[s.Namespace]) == 0 {
+	delete(m.spaces[s.Namespace], s.Name)
+	if len(m.spaces[s.Namespace]) == 0 {
 		delete(m.spaces, s.Namespace)
 	}
 	m.dirty[s] = true
@@ -58,8 +59,9 @@ func (h *history) expire(before time.Time) {
 	if h.added <= minFormer {
 		return
 	}
+	expired := func(o ownership) bool { return o.until.Before(before) && o.serial+minFormer <= h.added }
 	h.order = slices.DeleteFunc(h.order[h.head:], func(a netip.Addr) bool {
-		h.former[a] = slices.DeleteFunc(h.former[a], func(o ownership) bool { return o.until.Before(before) && o.serial+minFormer <= h.added })
+		h.former[a] = slices.DeleteFunc(h.former[a], expired)
 		if len(h.former[a]) > 0 {
 			return false
 		}

@@ -34,7 +34,7 @@ func (v *View) HairpinPorts(w *Workload, source netip.Addr) (out []VIPKey) {
 		v.Fronts(Single(a), func(key VIPKey) {
 			backends := v.serviceBackends(key)
 			for _, id := range []string{w.ID, endpointID + a.String()} {
-				if i, found := slices.BinarySearchFunc(backends, id, func(b Backend, id string) int { return compareID(b.Workload, id) }); found {
+				if i, found := slices.BinarySearchFunc(backends, id, compareBackendID); found {
 					out = append(out, VIPKey{a, key.Protocol, backends[i].Port})
 				}
 			}
@@ -42,3 +42,5 @@ func (v *View) HairpinPorts(w *Workload, source netip.Addr) (out []VIPKey) {
 	}
 	return sortedVIPs(out)
 }
+
+func compareBackendID(b Backend, id string) int { return compareID(b.Workload, id) }

@@ -85,7 +85,8 @@ func (ix *Index) SetBack(now time.Time) {
 	}
 	for _, list := range ix.past.former {
 		for i := range list {
-			list[i].from, list[i].until = earlier(list[i].from, now), earlier(list[i].until, now)
+			list[i].from = earlier(list[i].from, now)
+			list[i].until = earlier(list[i].until, now)
 		}
 	}
 	for _, r := range ix.records {
@@ -114,7 +115,7 @@ func (h *history) add(a netip.Addr, t ownership) {
 		h.order = append(h.order, a)
 	}
 	if len(list) == maxFormer {
-		list = append(list[:0:0], list[1:]...)
+		list = slices.Clone(list[1:])
 	}
 	h.former[a] = append(list, t)
 	for len(h.former) > maxPast {
@@ -122,7 +123,7 @@ func (h *history) add(a netip.Addr, t ownership) {
 		h.head++
 	}
 	if h.head > maxPast {
-		h.order = append(h.order[:0:0], h.order[h.head:]...)
+		h.order = slices.Clone(h.order[h.head:])
 		h.head = 0
 	}
 }
@@ -185,24 +186,29 @@ func (ix *Index) LastOwner(addr netip.Addr, at time.Time) *Workload {
 	return nil
 }
 
+// ownerAtLocked returns the workload that had an address at a time, or nil. See [Index.Name] for the exceptions.
 func (ix *Index) ownerAtLocked(addr netip.Addr, at time.Time) *Workload {
-	now, owned := ix.owners[addr]
-	if owned && (at.IsZero() || !at.Before(now.from)) {
-		return now.workload
-	}
+	current, owned := ix.owners[addr]
 	if at.IsZero() {
-		return nil
+		return current.workload
+	}
+	if owned && !at.Before(current.from) {
+		return current.workload
 	}
 	former := ix.past.of(addr)
-	for i := len(former) - 1; i >= 0; i-- {
-		if t := former[i]; !at.Before(t.from) && at.Before(t.until) {
+	if len(former) == 0 {
+		return current.workload
+	}
+	for _, t := range slices.Backward(former) {
+		if !at.Before(t.from) && at.Before(t.until) {
 			return t.workload
 		}
 	}
-	if owned && (len(former) == 0 || now.workload.Source < SourceCNI && at.Before(ix.past.restored) && !at.Before(former[len(former)-1].until)) {
-		return now.workload
+	beforeRestart := !at.Before(former[len(former)-1].until) && at.Before(ix.past.restored)
+	if owned && beforeRestart && current.workload.Source < SourceCNI {
+		return current.workload
 	}
-	if len(former) > 0 && len(former) < maxFormer && at.Before(former[0].from) {
+	if len(former) < maxFormer && at.Before(former[0].from) {
 		return former[0].workload
 	}
 	return nil

@@ -70,6 +70,7 @@ func (in *interned) addrsOf(addrs []netip.Addr) []netip.Addr {
 	return keep(in.addrs, in.key, func() []netip.Addr { return slices.Clip(normalAddrs(addrs)) })
 }
 
+// keep returns the value for a key, after adding the result of clone if there is none.
 func keep[T any](known map[string]T, key []byte, clone func() T) T {
 	if v, ok := known[string(key)]; ok {
 		return v

@@ -12,8 +12,12 @@ func (ix *Index) KeptService(w *Workload) Service {
 		if former == w.Service {
 			continue
 		}
+		r := ix.registry.of(former)
+		if r == nil {
+			continue
+		}
 		// A service without labels has that name only because the workload's labels were not known yet.
-		if r := ix.registry.of(former); r == nil || len(r.Labels) == 0 && len(w.Labels) > 0 {
+		if len(r.Labels) == 0 && len(w.Labels) > 0 {
 			continue
 		}
 		if serviceNamed(w.Namespace, lastingName(w.Name, owner, w.Labels)) == w.Service {
@@ -27,9 +31,11 @@ func (ix *Index) KeptService(w *Workload) Service {
 // controllers identify them without one, and a custom controller's name is the beginning of its pods' names.
 func possibleOwners(w *Workload) []Owner {
 	var out []Owner
-	for i := range len(w.Name) + 1 {
-		if w.Operated && i > 0 && (i == len(w.Name) || w.Name[i] == '-') {
-			out = append(out, Owner{Name: w.Name[:i]})
+	if w.Operated {
+		for end := 1; end <= len(w.Name); end++ {
+			if end == len(w.Name) || w.Name[end] == '-' {
+				out = append(out, Owner{Name: w.Name[:end]})
+			}
 		}
 	}
 	return append(out, Owner{})

@@ -56,7 +56,10 @@ func (ix *Index) contestedLocked(r *record) (out []netip.Addr) {
 func (ix *Index) liveReportLocked(a netip.Addr) *record {
 	var latest *record
 	for _, r := range ix.claims[a] {
-		if r.reported.Source != SourceGossip || !ix.liveNodes[r.reported.Node] || latest != nil && !stronger(r, latest, a) {
+		if r.reported.Source != SourceGossip || !ix.liveNodes[r.reported.Node] {
+			continue
+		}
+		if latest != nil && !stronger(r, latest, a) {
 			continue
 		}
 		isObject := func(o *record) bool { return o.reported.Source == SourceKube && o.reported.Node == r.reported.Node }
@@ -92,7 +95,8 @@ func (ix *Index) followLiveReportLocked(a netip.Addr) (contradicted []*record) {
 // passOnLocked restores the other Pod objects' claims to an address that a Pod object exchanged for another one. The
 // pod has not ended, so its claim was the outdated one.
 func (ix *Index) passOnLocked(r *record, a netip.Addr) {
-	if r.reported.Source != SourceKube || len(r.reported.Addrs) == 0 || slices.Contains(r.reported.Addrs, a) || r.claim(a).lost {
+	exchanged := len(r.reported.Addrs) > 0 && !slices.Contains(r.reported.Addrs, a)
+	if r.reported.Source != SourceKube || !exchanged || r.claim(a).lost {
 		return
 	}
 	for _, o := range ix.claims[a] {

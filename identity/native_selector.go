@@ -51,7 +51,10 @@ func (x *Selectors) Doubt(s Service) string {
 		return fmt.Sprintf("its containers have no name, so it stands for every unnamed container of image %s; "+
 			"start them with --name, or with the label %s=NAME", image, ServiceNameLabel)
 	}
-	if _, ok := c.nativeLabels(); !c.hasDoubtfulName() || ok && !c.hasOtherRun() {
+	if !c.hasDoubtfulName() {
+		return ""
+	}
+	if _, byLabels := c.nativeLabels(); byLabels && !c.hasOtherRun() {
 		return ""
 	}
 	stem, last := cutLastPart(s.Name)
@@ -63,7 +66,8 @@ func (x *Selectors) Doubt(s Service) string {
 func (c *selectorSearch) hasDoubtfulName() bool {
 	_, last := cutLastPart(c.service.Name)
 	facts := c.facts[c.service]
-	return mayBeRandom(last) && !facts.controlled && facts.successor == "" && !facts.keys[ServiceNameLabel]
+	nameLasts := facts.controlled || facts.successor != "" || facts.keys[ServiceNameLabel]
+	return !nameLasts && mayBeRandom(last)
 }
 
 func mayBeRandom(part string) bool {
@@ -88,24 +92,29 @@ func (c *selectorSearch) differsInRandomPart(other Service) bool {
 	if c.facts[c.service].controlled || c.facts[other].controlled {
 		return false
 	}
-	ownStem, own := cutLastPart(c.service.Name)
-	otherStem, its := cutLastPart(other.Name)
+	ownStem, ownPart := cutLastPart(c.service.Name)
+	otherStem, otherPart := cutLastPart(other.Name)
 	switch {
 	case ownStem == other.Name:
-		return mayBeRandom(own) && c.facts[other].runs
+		return mayBeRandom(ownPart) && c.facts[other].runs
 	case otherStem == c.service.Name:
-		return mayBeRandom(its) && c.facts[c.service].runs
+		return mayBeRandom(otherPart) && c.facts[c.service].runs
+	case ownStem != otherStem || len(ownPart) != len(otherPart):
+		return false
+	case !mayBeRandom(ownPart) && !mayBeRandom(otherPart):
+		return false
 	}
-	const numbered = 3 // parts that begin alike, such as shard1 and shard2, are not random
-	return ownStem == otherStem && len(own) == len(its) && (mayBeRandom(own) || mayBeRandom(its)) && own[:numbered] != its[:numbered]
+	const prefixLen = 3 // parts that begin alike, such as shard1 and shard2, are not random
+	return ownPart[:prefixLen] != otherPart[:prefixLen]
 }
 
 // mayBeRenamed reports whether one of two long-running services may have replaced the other: at most one runs, and their
 // templates have the same labels.
 func (c *selectorSearch) mayBeRenamed(other Service) bool {
 	own := c.facts[c.service]
-	its := c.facts[other]
-	if !own.controlled || !its.controlled || own.runs || its.runs || own.running && its.running {
+	theirs := c.facts[other]
+	bothRunning := own.running && theirs.running
+	if !own.isLongRunning() || !theirs.isLongRunning() || bothRunning {
 		return false
 	}
 	return maps.Equal(c.templateLabels(c.service), c.templateLabels(other))
@@ -116,3 +125,5 @@ func (x *Selectors) templateLabels(s Service) Labels {
 	maps.DeleteFunc(out, func(key, value string) bool { return !isCandidate(key, value) })
 	return out
 }
+
+func (f serviceFacts) isLongRunning() bool { return f.controlled && !f.runs }

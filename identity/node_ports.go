@@ -52,7 +52,7 @@ func onAnyNode(key VIPKey) VIPKey {
 }
 
 func newNodePortTable(services []KubeService) nodePortTable {
-	t := nodePortTable{map[VIPKey]nodePort{}, map[VIPKey]bool{}, map[netip.Addr]bool{}}
+	t := nodePortTable{byPort: map[VIPKey]nodePort{}, targets: map[VIPKey]bool{}, internalLocal: map[netip.Addr]bool{}}
 	for i := range services {
 		s := &services[i]
 		for _, a := range s.clusterIPs() {
@@ -61,10 +61,10 @@ func newNodePortTable(services []KubeService) nodePortTable {
 			}
 		}
 		for _, p := range s.Ports {
+			if p.NodePort == 0 {
+				continue
+			}
 			for _, a := range s.clusterIPs() {
-				if p.NodePort == 0 {
-					break
-				}
 				key := onAnyNode(VIPKey{a, p.protocol(), p.NodePort})
 				target := VIPKey{a, p.protocol(), p.Port}
 				if _, taken := t.byPort[key]; !taken {
@@ -101,8 +101,14 @@ const allNodes = "\x00"
 
 func newHostPortTree() *btree.BTreeG[hostPort] {
 	return btree.NewG(degree, func(a, b hostPort) bool {
-		return cmp.Or(strings.Compare(a.node, b.node), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port),
-			strings.Compare(a.workload.ID, b.workload.ID), a.Addr.Compare(b.Addr)) < 0
+		order := cmp.Or(
+			strings.Compare(a.node, b.node),
+			cmp.Compare(a.Protocol, b.Protocol),
+			cmp.Compare(a.Port, b.Port),
+			strings.Compare(a.workload.ID, b.workload.ID),
+			a.Addr.Compare(b.Addr),
+		)
+		return order < 0
 	})
 }
 
@@ -149,14 +155,20 @@ func (v *View) hostPortBackends(node string, key VIPKey) (out []Backend, publish
 			return false
 		}
 		w := x.workload
-		hidden := x.Published && !w.Local // a remote container's addresses may be valid only on its own node, in which case they are not known here
-		if x.listensOn(key.Addr) && (hidden || slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return a.Is4() == key.Addr.Is4() })) {
+		// A remote container's addresses may be valid only on its own node, in which case they are not known here.
+		hidden := x.Published && !w.Local
+		if x.listensOn(key.Addr) && (hidden || w.hasFamily(key.Addr.Is4())) {
 			out = append(out, Backend{w, x.Target})
 			published = published || x.Published
 		}
 		return true
 	})
 	return slices.Compact(out), published
+}
+
+// hasFamily reports whether the workload has an IPv4 address or, if is4 is false, an IPv6 address.
+func (w *Workload) hasFamily(is4 bool) bool {
+	return slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return a.Is4() == is4 })
 }
 
 // resolveNodePort resolves a node port or a host port.
@@ -166,21 +178,25 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 		return d, false
 	}
 	d.Node = v.NodeNameOf(client)
-	if d.Remote = !contains(v.hosts[d.Node], key.Addr); d.Remote {
+	d.Remote = !contains(v.hosts[d.Node], key.Addr)
+	if d.Remote {
 		d.Node = nodes[0]
 	}
 	if backends, published := v.hostPortBackends(d.Node, key); len(backends) > 0 {
 		d.Path = ViaHostPort
 		d.Service = backends[0].Workload.Service.String()
 		d.Backends = backends
-		d.Remote = d.Remote && !(published && contains(v.hosts[d.Node], key.Addr))
+		if d.Remote && published && contains(v.hosts[d.Node], key.Addr) {
+			d.Remote = false // see HostPort.Published
+		}
 	} else if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
 		d.Path = ViaNodePort
 		d.Service = v.ServiceAt(p.target)
 		d.Backends = v.serviceBackends(p.target)
 		// kube-proxy exempts the node's own pods from externalTrafficPolicy Local, and also the node, which it masquerades.
 		external := d.Remote || client == nil
-		d.Masquerades = !p.local || !external && client.HostNetwork
+		fromOwnNode := !external && client.HostNetwork
+		d.Masquerades = !p.local || fromOwnNode
 		if p.local && external {
 			d.Backends = v.backendsOn(d.Node, d.Backends)
 		}
@@ -242,6 +258,9 @@ func (v *View) PortHosts(client *Workload) []netip.Addr {
 
 // HasPublishedPorts reports whether any workload has a published port.
 func (v *View) HasPublishedPorts() (found bool) {
-	v.eachHostPort(allNodes, 0, 0, func(hostPort) bool { found = true; return false })
+	v.eachHostPort(allNodes, 0, 0, func(hostPort) bool {
+		found = true
+		return false
+	})
 	return found
 }

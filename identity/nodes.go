@@ -31,7 +31,7 @@ type nodeTable struct {
 func (v *View) changedNodes(set *map[string]bool, changes []Change) {
 	for _, c := range changes {
 		for _, w := range []*Workload{c.Before, c.After} {
-			if w != nil && w.HostNetwork && (w.Node != "" || w.Local) {
+			if w != nil && w.HostNetwork && w.hasKnownNode() {
 				mark(set, v.hostOf(w))
 			}
 			for _, a := range w.ownAddrs() {
@@ -42,6 +42,8 @@ func (v *View) changedNodes(set *map[string]bool, changes []Change) {
 		}
 	}
 }
+
+func (w *Workload) hasKnownNode() bool { return w.Node != "" || w.Local }
 
 func (v *View) hostOf(w *Workload) string {
 	if w.Local {
@@ -66,7 +68,10 @@ func (v *View) hostAddrs(names map[string]bool) map[string][]netip.Addr {
 	inferred := map[string][]netip.Addr{}
 	for _, w := range v.hostNetwork {
 		name := v.hostOf(w)
-		if names[name] && (w.Node != "" || w.Local) && (w.Source != SourceKube || len(hosts[name]) == 0) {
+		if !names[name] || !w.hasKnownNode() {
+			continue
+		}
+		if w.Source != SourceKube || len(hosts[name]) == 0 {
 			inferred[name] = append(inferred[name], w.Addrs...)
 		}
 	}
@@ -82,18 +87,20 @@ func (v *View) updateNodes(names map[string]bool, before map[string]NodeInfo) (c
 	if len(names) == 0 {
 		return nil
 	}
-	t := nodeTable{maps.Clone(v.nodes.addrs), maps.Clone(v.nodes.names), maps.Clone(v.nodes.listed)}
+	t := nodeTable{addrs: maps.Clone(v.nodes.addrs), names: maps.Clone(v.nodes.names), listed: maps.Clone(v.nodes.listed)}
 	hosts := maps.Clone(v.hosts)
-	now := v.hostAddrs(names)
+	current := v.hostAddrs(names)
 	for name := range names {
 		t.remove(name, slices.Concat(before[name].Addrs, before[name].Overlay))
 		delete(hosts, name)
-		if addrs, known := now[name]; known {
+		if addrs, known := current[name]; known {
 			hosts[name] = normalAddrs(addrs)
 			t.add(v, name, hosts[name])
 		}
-		if !slices.Equal(hosts[name], v.hosts[name]) || !slices.Equal(t.addrs[name], v.nodes.addrs[name]) || !maps.Equal(before[name].Labels, v.Nodes[name].Labels) {
-			changed = append(append(changed, v.nodes.addrs[name]...), t.addrs[name]...)
+		sameAddrs := slices.Equal(hosts[name], v.hosts[name]) && slices.Equal(t.addrs[name], v.nodes.addrs[name])
+		if !sameAddrs || !maps.Equal(before[name].Labels, v.Nodes[name].Labels) {
+			changed = append(changed, v.nodes.addrs[name]...)
+			changed = append(changed, t.addrs[name]...)
 		}
 	}
 	v.hosts = hosts

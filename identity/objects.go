@@ -30,17 +30,21 @@ func (ix *Index) setServicesLocked(list []KubeService, sorted bool) {
 		return
 	}
 	if sorted && !ix.servicesUnsorted {
-		for _, pair := range [][2][]KubeService{{old, list}, {list, old}} {
-			for _, s := range pair[0] {
-				if i, found := findService(pair[1], s.name()); !found || !reflect.DeepEqual(s, pair[1][i]) {
-					mark(&ix.pending.services, s.name())
-				}
-			}
-		}
+		ix.markDifferingLocked(old, list)
+		ix.markDifferingLocked(list, old)
 	} else {
 		ix.pending.allServices = true
 	}
 	ix.servicesUnsorted = !sorted
+}
+
+// markDifferingLocked marks the Services of list as pending that are missing or different in other, which is sorted.
+func (ix *Index) markDifferingLocked(list, other []KubeService) {
+	for _, s := range list {
+		if i, found := findService(other, s.name()); !found || !reflect.DeepEqual(s, other[i]) {
+			mark(&ix.pending.services, s.name())
+		}
+	}
 }
 
 // SetService adds or replaces one Service, or removes it if s is nil. It sorts the Services by namespace and name.
@@ -50,11 +54,12 @@ func (ix *Index) SetService(name Service, s *KubeService) {
 	if ix.servicesUnsorted {
 		list := slices.Clone(ix.services)
 		slices.SortStableFunc(list, func(a, b KubeService) int { return compareNames(a.name(), b.name()) })
-		ix.setServicesLocked(slices.CompactFunc(list, func(a, b KubeService) bool { return a.name() == b.name() }), true)
+		list = slices.CompactFunc(list, func(a, b KubeService) bool { return a.name() == b.name() })
+		ix.setServicesLocked(list, true)
 	}
-	var now []KubeService
+	var replacement []KubeService
 	if s != nil {
-		now = append(now, s.normal())
+		replacement = append(replacement, s.normal())
 	}
 	from, found := findService(ix.services, name)
 	to := from
@@ -62,11 +67,11 @@ func (ix *Index) SetService(name Service, s *KubeService) {
 		to++
 	}
 	switch {
-	case slices.EqualFunc(ix.services[from:to], now, func(a, b KubeService) bool { return reflect.DeepEqual(a, b) }):
+	case slices.EqualFunc(ix.services[from:to], replacement, func(a, b KubeService) bool { return reflect.DeepEqual(a, b) }):
 	case !found && len(ix.services) >= maxServices:
 		ix.refused++
 	default:
-		ix.services = slices.Concat(ix.services[:from], now, ix.services[to:])
+		ix.services = slices.Concat(ix.services[:from], replacement, ix.services[to:])
 		mark(&ix.pending.services, name)
 		ix.changedLocked()
 	}
@@ -105,10 +110,18 @@ func (ix *Index) SetNodeInfo(name string, n *NodeInfo) {
 func (ix *Index) setNodeLocked(name string, n *NodeInfo) {
 	old, known := ix.nodes[name]
 	if n != nil {
-		n = &NodeInfo{Labels: maps.Clone(n.Labels), Addrs: normalAddrs(n.Addrs), Overlay: normalAddrs(n.Overlay), Tunnel: normalAddrs(n.Tunnel),
-			PodRanges: normalPrefixes(n.PodRanges)}
+		n = &NodeInfo{
+			Labels:    maps.Clone(n.Labels),
+			Addrs:     normalAddrs(n.Addrs),
+			Overlay:   normalAddrs(n.Overlay),
+			Tunnel:    normalAddrs(n.Tunnel),
+			PodRanges: normalPrefixes(n.PodRanges),
+		}
 	}
-	if n == nil && !known || n != nil && known && reflect.DeepEqual(old, *n) {
+	if n == nil && !known {
+		return
+	}
+	if n != nil && known && reflect.DeepEqual(old, *n) {
 		return
 	}
 	if len(ix.pending.nodes) == 0 { // copy on write: the last view shares this map

@@ -15,12 +15,21 @@ var (
 	// The name of a CronJob's Job ends in the scheduled minute. Other Jobs end in a number, a
 	// random string or a hash.
 	cronSuffix = regexp.MustCompile(`-[0-9]{8,10}$`)
-	runSuffix  = regexp.MustCompile(`-([0-9]{1,14}|[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9a-f]{7,40}|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12})$`)
+	runSuffix  = regexp.MustCompile(`-([0-9]{1,14}|[bcdfghjklmnpqrstvwxz2456789]{5,10}|[0-9a-f]{7,40}|` + uuidPattern + `)$`)
 )
+
+const uuidPattern = `[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`
 
 // realWords are parts of real names that look like random suffixes.
 var realWords = map[string]bool{
-	"-https": true, "-http2": true, "-html5": true, "-mssql": true, "-pgsql": true, "-mqtts": true, "-smtps": true, "-snmpd": true,
+	"-https": true,
+	"-http2": true,
+	"-html5": true,
+	"-mssql": true,
+	"-pgsql": true,
+	"-mqtts": true,
+	"-smtps": true,
+	"-snmpd": true,
 }
 
 // maxGenerated is the length, in bytes, to which an owner's name is truncated in the names of its
@@ -73,11 +82,15 @@ func ownerFromLabels(name string, l Labels) string {
 		return service
 	}
 	for _, tool := range []string{"com.docker.compose", "io.podman.compose"} {
-		if project, service := l[tool+".project"], l[tool+".service"]; project != "" && service != "" {
+		project := l[tool+".project"]
+		service := l[tool+".service"]
+		if project != "" && service != "" {
 			return projectService(project, service, l)
 		}
 	}
-	if job, group := l["com.hashicorp.nomad.job_name"], l["com.hashicorp.nomad.task_group_name"]; job != "" && group != "" {
+	job := l["com.hashicorp.nomad.job_name"]
+	group := l["com.hashicorp.nomad.task_group_name"]
+	if job != "" && group != "" {
 		return projectService(job, group, l)
 	}
 	if unit, ok := strings.CutSuffix(l["PODMAN_SYSTEMD_UNIT"], ".service"); ok {

@@ -13,7 +13,9 @@ type Program struct {
 func (r *Remembered) Program() Program {
 	p := Program{application: r.Application()}
 	for _, key := range slices.Concat(installationLabels, partLabels) {
-		if value := r.Labels[key]; value != "" && !trackLabel(key, value) && (value != r.Name || slices.Contains(partLabels, key)) {
+		value := r.Labels[key]
+		namesService := value == r.Name && !slices.Contains(partLabels, key)
+		if value != "" && !namesService && !trackLabel(key, value) {
 			p.qualifiers += key + "=" + value + ","
 		}
 	}

@@ -47,7 +47,16 @@ func (p Protocol) String() string {
 
 // portlessNames are the names that policies accept for protocols that are not filtered by port.
 var portlessNames = map[Protocol]string{
-	2: "IGMP", 4: "IPIP", 47: "GRE", 50: "ESP", 51: "AH", 89: "OSPF", 103: "PIM", 112: "VRRP", 115: "L2TP", 136: "UDPLite",
+	2:   "IGMP",
+	4:   "IPIP",
+	47:  "GRE",
+	50:  "ESP",
+	51:  "AH",
+	89:  "OSPF",
+	103: "PIM",
+	112: "VRRP",
+	115: "L2TP",
+	136: "UDPLite",
 }
 
 // Name is like String, but also names common protocols without ports, such as GRE. Stored and

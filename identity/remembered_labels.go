@@ -31,7 +31,10 @@ func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
 	}
 	var added, varying []string
 	for key, value := range r.Labels {
-		if own, has := w.Labels[key]; has && own != value || !has && !isOlder {
+		own, has := w.Labels[key]
+		differs := has && own != value
+		removed := !has && !isOlder
+		if differs || removed {
 			varying = append(varying, key)
 		}
 	}
@@ -92,16 +95,16 @@ func (r *Remembered) PortableLabels() Labels {
 
 // areRenamed reports whether new labels lack a key that named the application or its installation, or have nothing in
 // common with the old ones.
-func areRenamed(old, now Labels) bool {
+func areRenamed(old, current Labels) bool {
 	for _, keys := range [][]string{DefaultLabelOrder, installationLabels} {
 		for _, key := range keys {
-			if old[key] != "" && now[key] == "" {
+			if old[key] != "" && current[key] == "" {
 				return true
 			}
 		}
 	}
 	for key, value := range old {
-		if own, has := now[key]; has && own == value {
+		if own, has := current[key]; has && own == value {
 			return false
 		}
 	}

@@ -20,25 +20,25 @@ func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16)
 		}
 	}
 	return func(s Service, pod string, port uint16) []Service {
-		now, runs := pods[spaceName{s.Namespace, pod}]
+		current, running := pods[spaceName{s.Namespace, pod}]
 		switch {
-		case runs && now.Name != "":
-			return []Service{now}
+		case running && current.Name != "":
+			return []Service{current}
 		case len(order) > 0:
 			return []Service{s}
 		case pod != "":
 			return []Service{v.heirOf(s, pod)}
 		}
-		var all, called []Service
+		var all, declaringPort []Service
 		for _, w := range parts[s] {
 			all = append(all, w.Service)
 			if slices.ContainsFunc(w.Ports, func(p ContainerPort) bool { return p.Port == port }) {
-				called = append(called, w.Service)
+				declaringPort = append(declaringPort, w.Service)
 			}
 		}
 		switch {
-		case len(called) > 0:
-			return called
+		case len(declaringPort) > 0:
+			return declaringPort
 		case len(all) > 0:
 			return all
 		}

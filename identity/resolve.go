@@ -43,10 +43,12 @@ type Destination struct {
 func (v *View) Resolve(client *Workload, server Peer, protocol Protocol, port uint16) Destination {
 	server = v.PeerFor(client, server)
 	key := VIPKey{Normal(server.Addr), protocol, port}
-	if w := server.Workload; w != nil && !w.HostNetwork || !key.Addr.IsValid() || v.Owner(key.Addr) != nil {
+	isPod := server.Workload != nil && !server.Workload.HostNetwork
+	if isPod || !key.Addr.IsValid() || v.Owner(key.Addr) != nil {
 		return Destination{Peer: server}
 	}
-	if _, ofService := v.VIPNames[key.Addr]; ofService && (len(v.NodesAt(key.Addr)) == 0 || v.isServicePort(key)) {
+	_, ofService := v.VIPNames[key.Addr]
+	if ofService && (len(v.NodesAt(key.Addr)) == 0 || v.isServicePort(key)) {
 		return v.resolveService(client, key)
 	}
 	if d, found := v.resolveNodePort(client, key); found {
@@ -64,7 +66,12 @@ func (v *View) Resolve(client *Workload, server Peer, protocol Protocol, port ui
 // resolveService resolves a port of a Service address.
 func (v *View) resolveService(client *Workload, key VIPKey) Destination {
 	name := v.ServiceAt(key)
-	d := Destination{Peer: Peer{Kind: VIP, Addr: key.Addr, Network: name}, Path: ServiceAddress, Service: name, Backends: v.serviceBackends(key)}
+	d := Destination{
+		Peer:     Peer{Kind: VIP, Addr: key.Addr, Network: name},
+		Path:     ServiceAddress,
+		Service:  name,
+		Backends: v.serviceBackends(key),
+	}
 	if client != nil && v.nodePorts.internalLocal[key.Addr] {
 		// Without a backend on its node the proxy drops the connection. Policy is then evaluated for all backends, so
 		// that the attempt does not count as a denial.
@@ -91,12 +98,17 @@ func (v *View) ResolveClient(server *Workload, client Peer) Peer {
 	switch a := client.Addr; {
 	case client.Workload != nil || !a.IsValid():
 		return client
-	case server != nil && (slices.Contains(v.ProxySources(server), a) || len(v.HairpinPorts(server, a)) > 0):
+	case server != nil && v.isSubstitutedSource(server, a):
 		return Peer{Kind: Node, Addr: a}
 	case client.Kind == Resolver, client.Kind == VIP, client.Network == MetadataNetwork:
 		return v.outside(a, MetadataNetwork)
 	}
 	return client
+}
+
+// isSubstitutedSource reports whether the Service proxy may use an address as the source of connections to a workload.
+func (v *View) isSubstitutedSource(server *Workload, a netip.Addr) bool {
+	return slices.Contains(v.ProxySources(server), a) || len(v.HairpinPorts(server, a)) > 0
 }
 
 // unowned classifies an address that no workload owns, regardless of the port and of the client.

@@ -16,7 +16,7 @@ var (
 	// generatedPart matches a part of a name that is a random suffix of Kubernetes, a timestamp or long counter, a hash, or
 	// random letters with digits in several places.
 	generatedPart = regexp.MustCompile(`^([bcdfghjklmnpqrstvwxz2456789]{5}|[0-9]{5,}|[0-9a-f]{7,}|[a-z]*([0-9]+[a-z]+)+[0-9]+[a-z]*)$`)
-	uuidPart      = regexp.MustCompile(`-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}`)
+	uuidPart      = regexp.MustCompile(`-` + uuidPattern)
 	// versionSuffix matches a version or a date of at least three numbers.
 	versionSuffix = regexp.MustCompile(`-v?[0-9]+([-.t][0-9]+){2,}$`)
 	runKey        = regexp.MustCompile(`(?i)(^|[^a-z])(run|execution)[-_.]?u?id$`)
@@ -99,8 +99,11 @@ func hasLastingOwner(pod string, owner Owner, l Labels) bool {
 	case "Deployment", "ReplicaSet", "ReplicationController", "StatefulSet", "DaemonSet", "CronJob", "Node":
 		return true
 	}
-	if hasControllerLabels(l) || owner.Name != "" && strip(ordinalSuffix, pod) == owner.Name && pod != owner.Name {
+	if hasControllerLabels(l) {
 		return true
+	}
+	if owner.Name != "" && pod != owner.Name && strip(ordinalSuffix, pod) == owner.Name {
+		return true // a numbered member of its owner
 	}
 	for key := range l {
 		if strings.Contains(key, "/") && clusterKey.MatchString(key) { // a member of a cluster that an operator manages
@@ -165,9 +168,10 @@ func withoutRunID(name string, l Labels) string {
 
 // withoutGeneratedParts removes the generated parts of a name, except for the first part.
 func withoutGeneratedParts(name string) string {
-	parts := strings.Split(strip(versionSuffix, uuidPart.ReplaceAllString(name, "")), "-")
-	rest := slices.DeleteFunc(parts[1:], isGenerated)
-	return cmp.Or(strings.Join(parts[:1+len(rest)], "-"), name)
+	stripped := strip(versionSuffix, uuidPart.ReplaceAllString(name, ""))
+	parts := strings.Split(stripped, "-")
+	kept := append(parts[:1], slices.DeleteFunc(parts[1:], isGenerated)...)
+	return cmp.Or(strings.Join(kept, "-"), name)
 }
 
 // cutLastPart splits a name at its last hyphen. last is empty if the name has only one part.

@@ -16,7 +16,7 @@ type Selectors struct {
 	facts     map[Service]serviceFacts
 }
 
-// serviceFacts is what the present and past workloads of a service reveal, apart from the values of their labels.
+// serviceFacts has the properties of the present and past workloads of a service, apart from the values of their labels.
 type serviceFacts struct {
 	keys       map[string]bool // of the labels that any of them had
 	varying    []string        // see Remembered.Varying
@@ -29,6 +29,9 @@ type serviceFacts struct {
 func (f serviceFacts) isJob() bool {
 	return f.keys["job-name"] || f.keys["batch.kubernetes.io/job-name"]
 }
+
+// isPlainJob reports whether the service is a Job, and no controller of long-running workloads has managed it.
+func (f serviceFacts) isPlainJob() bool { return f.isJob() && !f.controlled }
 
 // labelSet holds either the labels of a service's running workloads or the labels shared by all its past workloads.
 type labelSet struct {
@@ -46,7 +49,10 @@ func (v *View) Selectors(namespace string, order []string) *Selectors {
 	x.facts = map[Service]serviceFacts{}
 	for _, w := range v.In(namespace) {
 		sets := x.byService[w.Service]
-		if !w.HostNetwork && (len(sets) == 0 || !maps.Equal(sets[len(sets)-1].labels, w.Labels)) {
+		if w.HostNetwork {
+			continue
+		}
+		if len(sets) == 0 || !maps.Equal(sets[len(sets)-1].labels, w.Labels) {
 			x.add(&labelSet{service: w.Service, labels: w.Labels})
 		}
 	}
@@ -64,7 +70,7 @@ func (x *Selectors) remember(r *Remembered) {
 	facts := x.facts[r.Service()]
 	facts.varying = r.Varying
 	facts.successor = r.Successor
-	facts.runs = r.Runs || facts.isJob() && !facts.controlled
+	facts.runs = r.Runs || facts.isPlainJob()
 	x.facts[r.Service()] = facts
 }
 
@@ -132,9 +138,13 @@ func (x *Selectors) shared(s Service) (shared Labels) {
 func (x *Selectors) Cluster(s Service) Labels {
 	out := Labels{}
 	for k, v := range x.shared(s) {
+		if !clusterKey.MatchString(k) || !selectable(v) {
+			continue
+		}
 		// A key without a domain, as in "cluster: prod", may name the Kubernetes cluster, so its value must equal the
 		// whole service name.
-		if clusterKey.MatchString(k) && selectable(v) && (v == s.Name || strings.Contains(k, "/") && strings.HasPrefix(s.Name, v+"-")) {
+		namesPrefix := strings.Contains(k, "/") && strings.HasPrefix(s.Name, v+"-")
+		if v == s.Name || namesPrefix {
 			out[k] = v
 		}
 	}

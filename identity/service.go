@@ -109,24 +109,21 @@ func nameFromLabels(pod string, l Labels) string {
 	name := ""
 	base := baseName(pod)
 	add := func(key string) {
-		v := l[key]
-		switch have, more := "-"+name+"-", "-"+v+"-"; {
-		case !selectable(v), v == pod && v != base, strings.Contains(have, more):
-		case name == "", strings.Contains(more, have):
-			name = v
-		default:
-			name += "-" + v
+		value := l[key]
+		namesReplica := value == pod && value != base
+		if selectable(value) && !namesReplica {
+			name = withPart(name, value)
 		}
 	}
-	first := slices.IndexFunc(DefaultLabelOrder, func(k string) bool { return selectable(l[k]) && !ofImage(k, l) })
+	application := slices.IndexFunc(DefaultLabelOrder, func(k string) bool { return selectable(l[k]) && !ofImage(k, l) })
 	switch {
-	case first >= 0:
+	case application >= 0:
 		for _, key := range installationLabels {
 			if !isVolatile(key, l[key]) {
 				add(key)
 			}
 		}
-		add(DefaultLabelOrder[first])
+		add(DefaultLabelOrder[application])
 		for _, key := range partLabels {
 			add(key)
 		}
@@ -146,6 +143,17 @@ func nameFromLabels(pod string, l Labels) string {
 		}
 	}
 	return name
+}
+
+// withPart appends a part to a name. If one of the two already contains the other, it returns the longer one.
+func withPart(name, part string) string {
+	switch {
+	case hasParts(name, part):
+		return name
+	case name == "" || hasParts(part, name):
+		return part
+	}
+	return name + "-" + part
 }
 
 // baseName returns a workload's name without the number or random suffix of a replica.

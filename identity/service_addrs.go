@@ -35,9 +35,9 @@ func (ix *Index) splitNodeAddrsLocked() (own, proxied []netip.Addr) {
 // proxiedChanges records in d the Service ports whose address was added to or removed from the
 // node's interfaces.
 func (v *View) proxiedChanges(before *View, d *Delta) {
-	for _, pair := range [][2][]netip.Addr{{before.proxied, v.proxied}, {v.proxied, before.proxied}} {
-		for _, a := range pair[0] {
-			if contains(pair[1], a) {
+	recordMissing := func(addrs, other []netip.Addr) {
+		for _, a := range addrs {
+			if contains(other, a) {
 				continue
 			}
 			for _, key := range v.PortsOf(a) {
@@ -46,6 +46,8 @@ func (v *View) proxiedChanges(before *View, d *Delta) {
 			}
 		}
 	}
+	recordMissing(before.proxied, v.proxied)
+	recordMissing(v.proxied, before.proxied)
 	d.VIPs = sortedVIPs(d.VIPs)
 }
 

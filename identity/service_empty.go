@@ -74,8 +74,14 @@ func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*Em
 		if s == nil || slices.ContainsFunc(v.serviceBackends(key), func(b Backend) bool { return !b.Workload.Unready }) {
 			continue
 		}
-		e := &EmptyPort{Key: key, Service: &s.KubeService, Port: port, Former: former, Remembered: ix.registry.selectedBy(&s.KubeService),
-			NamespaceLabels: ix.namespaceLabels(s.Namespace, nil)}
+		e := &EmptyPort{
+			Key:             key,
+			Service:         &s.KubeService,
+			Port:            port,
+			Former:          former,
+			Remembered:      ix.registry.selectedBy(&s.KubeService),
+			NamespaceLabels: ix.namespaceLabels(s.Namespace, nil),
+		}
 		v.empty.ReplaceOrInsert(emptyItem{key, e})
 		e.eachFormer(func(f front) { v.formerFronts.ReplaceOrInsert(f) })
 		changed = append(changed, e)

@@ -52,13 +52,16 @@ func (x *Selectors) newSearch(s Service) *selectorSearch {
 // isInName reports whether a label is part of a service's name, as version=v2 is of reviews-v2, and shard=0 of db-shard0.
 func isInName(key, value, service string) bool {
 	value = strings.ReplaceAll(value, ".", "-")
-	return hasParts(service, value) || hasParts(service, key[strings.LastIndexByte(key, '/')+1:]+value)
+	unqualifiedKey := key[strings.LastIndexByte(key, '/')+1:]
+	return hasParts(service, value) || hasParts(service, unqualifiedKey+value)
 }
 
 // isCandidate reports whether a label can be part of a selector at all.
 func isCandidate(key, value string) bool {
-	return !perWorkload[key] && !isPlacement(key) && !IsDerivedLabel(key) &&
-		len(validation.IsQualifiedName(key)) == 0 && len(validation.IsValidLabelValue(value)) == 0
+	if perWorkload[key] || isPlacement(key) || IsDerivedLabel(key) {
+		return false
+	}
+	return len(validation.IsQualifiedName(key)) == 0 && len(validation.IsValidLabelValue(value)) == 0
 }
 
 // stableLabels returns the labels of a service that identify no version, role, member, run or node.
@@ -68,7 +71,10 @@ func (x *Selectors) stableLabels(s Service) Labels {
 	for key, value := range shared {
 		namesMember := value != s.Name && baseName(value) == s.Name
 		volatile := isVolatile(key, value) || ofImage(key, shared) || runtimeRole(key, value) || namesMember
-		if isCandidate(key, value) && !x.isOfRun(s, value) && (!volatile || slices.Contains(x.order, key)) {
+		if volatile && !slices.Contains(x.order, key) {
+			continue
+		}
+		if isCandidate(key, value) && !x.isOfRun(s, value) {
 			out[key] = value
 		}
 	}
@@ -91,7 +97,8 @@ func (c *selectorSearch) ownerLabels() map[string]string {
 	operated := false
 	for k, val := range c.stable {
 		cluster := clusterKey.MatchString(k)
-		if cluster || slices.Contains(installationLabels, k) && strings.HasPrefix(c.service.Name+"-", val+"-") {
+		installation := slices.Contains(installationLabels, k) && strings.HasPrefix(c.service.Name+"-", val+"-")
+		if cluster || installation {
 			out[k] = val
 			operated = operated || cluster
 		}
@@ -123,11 +130,13 @@ func (c *selectorSearch) byStableLabels() (Labels, bool) {
 		named[component] = c.service.Name // without an installation label, the name alone also matches other charts of this software
 	}
 	for _, key := range c.keysWithName() {
-		if named[key] = c.service.Name; c.isUnique(named) {
+		named[key] = c.service.Name
+		if c.isUnique(named) {
 			return named, true
 		}
 	}
-	if named = c.namingLabels(); c.isUnique(named) {
+	named = c.namingLabels()
+	if c.isUnique(named) {
 		return named, true
 	}
 	if c.isUnique(c.stable) {
@@ -158,7 +167,7 @@ func (c *selectorSearch) keysWithName() []string {
 // namingLabels returns the labels that name the service, its application, its installation and its component.
 func (c *selectorSearch) namingLabels() Labels {
 	keys := slices.Concat(c.keysWithName(), installationLabels, partLabels, composeLabels)
-	if at := slices.IndexFunc(c.order, func(key string) bool { _, has := c.stable[key]; return has }); at >= 0 {
+	if at := slices.IndexFunc(c.order, c.stable.hasKey); at >= 0 {
 		keys = append(keys, c.order[at]) // one application label is enough
 	}
 	named := c.ownerLabels()
@@ -171,8 +180,11 @@ func (c *selectorSearch) namingLabels() Labels {
 }
 
 // composeLabels are the labels by which Compose and Nomad distinguish services.
-var composeLabels = []string{"com.docker.compose.project", "com.docker.compose.service", "io.podman.compose.project", "io.podman.compose.service",
-	"com.hashicorp.nomad.job_name", "com.hashicorp.nomad.task_group_name"}
+var composeLabels = []string{
+	"com.docker.compose.project", "com.docker.compose.service",
+	"io.podman.compose.project", "io.podman.compose.service",
+	"com.hashicorp.nomad.job_name", "com.hashicorp.nomad.task_group_name",
+}
 
 // isUnique reports whether no other service has these labels.
 func (c *selectorSearch) isUnique(labels map[string]string) bool {
@@ -191,6 +203,11 @@ func (c *selectorSearch) excludes(set *labelSet) bool {
 	return other != c.service && !c.mayBeRenamed(other) && !c.mayBeOtherRun(other)
 }
 
+func (l Labels) hasKey(key string) bool {
+	_, has := l[key]
+	return has
+}
+
 func (l Labels) hasAll(want map[string]string) bool {
 	for k, val := range want {
 		if have, ok := l[k]; !ok || have != val {
@@ -206,10 +223,11 @@ func (c *selectorSearch) minimize(labels, named map[string]string) map[string]st
 	out := maps.Clone(labels)
 	for _, key := range append(sortedKeys(c.version), sortedKeys(c.stable)...) {
 		val, has := out[key]
-		if _, names := named[key]; !has || names {
+		if _, required := named[key]; !has || required {
 			continue
 		}
-		if delete(out, key); !c.isUnique(out) {
+		delete(out, key)
+		if !c.isUnique(out) {
 			out[key] = val
 		}
 	}
@@ -225,7 +243,7 @@ func (c *selectorSearch) withExclusions(labels map[string]string) (metav1.LabelS
 	}
 	var keys []string
 	for set := range c.matching(labels) {
-		if !c.excludes(set) || slices.ContainsFunc(keys, func(key string) bool { _, has := set.labels[key]; return has }) {
+		if !c.excludes(set) || slices.ContainsFunc(keys, set.labels.hasKey) {
 			continue
 		}
 		key := c.keyOnlyIn(set)
@@ -234,7 +252,8 @@ func (c *selectorSearch) withExclusions(labels map[string]string) (metav1.LabelS
 		}
 		if !slices.Contains(keys, key) {
 			keys = append(keys, key)
-			sel.MatchExpressions = append(sel.MatchExpressions, metav1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpDoesNotExist})
+			absent := metav1.LabelSelectorRequirement{Key: key, Operator: metav1.LabelSelectorOpDoesNotExist}
+			sel.MatchExpressions = append(sel.MatchExpressions, absent)
 		}
 	}
 	return sel, true
@@ -248,7 +267,7 @@ func (c *selectorSearch) keyOnlyIn(set *labelSet) string {
 			return key
 		}
 	}
-	if its := c.facts[set.service]; its.keys["job-name"] && !its.controlled && !own.isJob() {
+	if other := c.facts[set.service]; other.keys["job-name"] && !other.controlled && !own.isJob() {
 		return "job-name"
 	}
 	return ""

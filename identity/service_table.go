@@ -11,8 +11,10 @@ import (
 // serviceTable indexes the Services of the latest view. Only the index uses it, to build the next view.
 type serviceTable struct {
 	byName  map[Service][]*service
-	byLabel map[label][]*service      // Services, indexed by one label of their selector
-	byAddr  map[netip.Addr][]*service // Services by address; the first one gives the address its name, and the first that declares a port owns that port
+	byLabel map[label][]*service // Services, indexed by one label of their selector
+	// byAddr has the Services of each address. The first one gives the address its name, and the first that declares a port
+	// owns that port.
+	byAddr map[netip.Addr][]*service
 }
 
 // service is a Service in a serviceTable.
@@ -28,7 +30,7 @@ type servicePort struct {
 type label struct{ space, key, value string }
 
 func newServiceTable() *serviceTable {
-	return &serviceTable{map[Service][]*service{}, map[label][]*service{}, map[netip.Addr][]*service{}}
+	return &serviceTable{byName: map[Service][]*service{}, byLabel: map[label][]*service{}, byAddr: map[netip.Addr][]*service{}}
 }
 
 func (s *KubeService) name() Service { return Service{s.Namespace, s.Name} }
@@ -43,6 +45,7 @@ func findService(sorted []KubeService, name Service) (int, bool) {
 	return slices.BinarySearchFunc(sorted, name, func(s KubeService, name Service) int { return compareNames(s.name(), name) })
 }
 
+// label returns the term of the selector under which the Service is indexed.
 func (s *service) label() label {
 	k := slices.Min(slices.Collect(maps.Keys(s.Selector)))
 	return label{s.Namespace, k, s.Selector[k]}
@@ -75,7 +78,8 @@ func (t *serviceTable) remove(s *service) {
 
 // removeFrom removes a value from a list in a map, without modifying the list.
 func removeFrom[K, V comparable](m map[K][]V, key K, value V) {
-	if m[key] = slices.DeleteFunc(slices.Clone(m[key]), func(v V) bool { return v == value }); len(m[key]) == 0 {
+	m[key] = slices.DeleteFunc(slices.Clone(m[key]), func(v V) bool { return v == value })
+	if len(m[key]) == 0 {
 		delete(m, key)
 	}
 }

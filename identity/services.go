@@ -25,7 +25,13 @@ func (s KubeService) endpoints(port servicePort) []Backend {
 
 // standIn returns the workload that represents an endpoint.
 func (s KubeService) standIn(e Endpoint) *Workload {
-	return &Workload{ID: endpointID + e.Addr.String(), Namespace: s.Namespace, Name: e.Addr.String(), Addrs: []netip.Addr{e.Addr}, HostNetwork: true}
+	return &Workload{
+		ID:          endpointID + e.Addr.String(),
+		Namespace:   s.Namespace,
+		Name:        e.Addr.String(),
+		Addrs:       []netip.Addr{e.Addr},
+		HostNetwork: true,
+	}
 }
 
 // Known reports whether the backend is a workload rather than an endpoint address.
@@ -35,16 +41,16 @@ func (b Backend) Known() bool { return !strings.HasPrefix(b.Workload.ID, endpoin
 // returns the ports whose backends changed, sorted.
 func (t *serviceTable) updateBackends(into *snapshot, changes []Change) (out []VIPKey) {
 	touched := map[*service]bool{}
-	by := listChanges{}
+	byService := listChanges{}
 	for _, c := range changes {
 		for _, half := range []Change{{Before: c.Before}, {After: c.After}} {
 			for _, s := range t.selecting(half.workload()) {
 				touched[s] = true
-				by.note(listKey{s.Namespace, s.Name}, half)
+				byService.note(listKey{s.Namespace, s.Name}, half)
 			}
 		}
 	}
-	by.apply(into.served)
+	byService.apply(into.served)
 	for s := range touched {
 		for _, port := range t.ports(s) {
 			if into.setBackends(port.key, t.backends(into, s, port)) {
@@ -87,8 +93,8 @@ func (p *snapshot) setBackends(key VIPKey, backends []Backend) bool {
 			}
 		}
 	})
-	eachMissing(backends, old.backends, func(come Backend) {
-		for _, a := range come.Workload.Addrs {
+	eachMissing(backends, old.backends, func(added Backend) {
+		for _, a := range added.Workload.Addrs {
 			if a.Is4() == key.Addr.Is4() {
 				p.fronts.ReplaceOrInsert(front{a, key})
 			}
@@ -123,7 +129,7 @@ func (p ServicePort) protocol() Protocol {
 func (p ServicePort) backends(selected []*Workload, is4 bool) []Backend {
 	var out []Backend
 	for _, w := range selected {
-		if !slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return a.Is4() == is4 }) {
+		if !w.hasFamily(is4) {
 			continue
 		}
 		port := p.Target
@@ -143,7 +149,8 @@ func (p ServicePort) backends(selected []*Workload, is4 bool) []Backend {
 // PortNamed returns the number of a named container port, or 0.
 func (w *Workload) PortNamed(name string, p Protocol) uint16 {
 	for _, c := range w.Ports {
-		if c.Name == name && (c.Protocol == p || c.Protocol == AnyProtocol && p == TCP) {
+		byDefault := c.Protocol == AnyProtocol && p == TCP
+		if c.Name == name && (c.Protocol == p || byDefault) {
 			return c.Port
 		}
 	}

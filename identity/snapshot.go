@@ -21,7 +21,7 @@ type snapshot struct {
 	labels      *btree.BTreeG[workloadList] // workloads by label and value
 	served      *btree.BTreeG[workloadList] // the workloads that each Service selects, by namespace and name of the Service
 	vips        *btree.BTreeG[portBackends] // the workloads behind every port of every Service
-	fronts      *btree.BTreeG[front]
+	fronts      *btree.BTreeG[front]        // the Service ports, by their own and their backends' addresses
 	former      *btree.BTreeG[portBackends] // the backends that have left each port
 	empty       *btree.BTreeG[emptyItem]    // the ports without ready backends
 
@@ -46,12 +46,19 @@ type front struct {
 }
 
 func newSnapshot() snapshot {
-	byListKey := func(a, b workloadList) bool { return a.name < b.name || a.name == b.name && a.value < b.value }
+	byListKey := func(a, b workloadList) bool {
+		if a.name != b.name {
+			return a.name < b.name
+		}
+		return a.value < b.value
+	}
 	return snapshot{
 		owners: btree.NewG(degree, func(a, b addrOwner) bool { return a.addr.Less(b.addr) }),
 		local: btree.NewG(degree, func(a, b addrOwner) bool {
-			c := a.addr.Compare(b.addr)
-			return c < 0 || c == 0 && a.workload.ID < b.workload.ID
+			if c := a.addr.Compare(b.addr); c != 0 {
+				return c < 0
+			}
+			return a.workload.ID < b.workload.ID
 		}),
 		spaces: btree.NewG(degree, byListKey),
 		labels: btree.NewG(degree, byListKey),
@@ -86,9 +93,19 @@ func eachFront(tree *btree.BTreeG[front], p netip.Prefix, do func(VIPKey)) {
 // clone returns a copy-on-write copy.
 func (p snapshot) clone() snapshot {
 	return snapshot{
-		hostNetwork: p.hostNetwork, owners: p.owners.Clone(), local: p.local.Clone(), shared: p.shared, spaces: p.spaces.Clone(), labels: p.labels.Clone(),
-		served: p.served.Clone(), vips: p.vips.Clone(), fronts: p.fronts.Clone(), former: p.former.Clone(), empty: p.empty.Clone(),
-		formerFronts: p.formerFronts.Clone(), hostPorts: p.hostPorts.Clone(),
+		hostNetwork:  p.hostNetwork,
+		owners:       p.owners.Clone(),
+		local:        p.local.Clone(),
+		shared:       p.shared,
+		spaces:       p.spaces.Clone(),
+		labels:       p.labels.Clone(),
+		served:       p.served.Clone(),
+		vips:         p.vips.Clone(),
+		fronts:       p.fronts.Clone(),
+		former:       p.former.Clone(),
+		empty:        p.empty.Clone(),
+		formerFronts: p.formerFronts.Clone(),
+		hostPorts:    p.hostPorts.Clone(),
 	}
 }
 

@@ -79,7 +79,9 @@ func (ix *Index) predecessorsLocked(a netip.Addr) (out []*Workload) {
 		return nil
 	}
 	for _, t := range ix.past.of(a) {
-		if w := t.workload; owner.name() != (spaceName{w.Namespace, w.Name}) && ix.now().Sub(t.until) < staleFor {
+		w := t.workload
+		otherPod := owner.name() != spaceName{w.Namespace, w.Name}
+		if otherPod && ix.now().Sub(t.until) < staleFor {
 			out = append(out, w)
 		}
 	}
@@ -95,7 +97,7 @@ func (ix *Index) updateStaleLocked(v *View, d *Delta) {
 			v.stale = ix.serviceTable.appendStale(v.stale, a, former, v.Owner(a))
 		}
 	}
-	count := map[StaleBackend]int{}
+	count := map[StaleBackend]int{} // not zero for those that were added or removed
 	for _, s := range before {
 		count[s]--
 	}

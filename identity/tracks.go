@@ -31,13 +31,14 @@ func (x *Selectors) Tracks(selector Labels) Tracks {
 	}
 	matched := map[Service]bool{}
 	for set := range x.matching(t.Selector) {
-		if facts := x.facts[set.service]; facts.isJob() && !facts.controlled {
+		if x.facts[set.service].isPlainJob() {
 			return Tracks{}
 		}
 		matched[set.service] = true
 	}
 	var first Labels
-	for _, s := range slices.SortedFunc(maps.Keys(matched), func(a, b Service) int { return strings.Compare(a.Name, b.Name) }) {
+	byName := func(a, b Service) int { return strings.Compare(a.Name, b.Name) }
+	for _, s := range slices.SortedFunc(maps.Keys(matched), byName) {
 		labels := x.shared(s)
 		if labels.hasAll(t.Selector) {
 			t.Services = append(t.Services, s)

@@ -67,7 +67,8 @@ type Workload struct {
 // NodeInfo is the relevant part of a Node object.
 type NodeInfo struct {
 	Labels Labels
-	Addrs  []netip.Addr // the node's addresses; a workload that owns one takes precedence, because some clouds list pod addresses here
+	// Addrs are the node's addresses. A workload that owns one takes precedence, because some clouds list pod addresses here.
+	Addrs []netip.Addr
 	// Overlay lists the node's addresses in the pod network. They may be inferred, so a workload
 	// that owns one takes precedence.
 	Overlay []netip.Addr
@@ -79,12 +80,28 @@ type NodeInfo struct {
 
 // same reports whether two workloads are equal in all fields.
 func (w *Workload) same(o *Workload) bool {
-	return w.ID == o.ID && w.Namespace == o.Namespace && w.Name == o.Name && w.Node == o.Node && w.Service == o.Service &&
+	return w.ID == o.ID &&
+		w.Namespace == o.Namespace &&
+		w.Name == o.Name &&
+		w.Node == o.Node &&
+		w.Service == o.Service &&
 		w.ServiceAccount == o.ServiceAccount &&
-		w.HostNetwork == o.HostNetwork && w.Local == o.Local && w.Source == o.Source && w.Since.Equal(o.Since) &&
-		w.Adopted == o.Adopted && w.Operated == o.Operated && w.Ownership == o.Ownership && w.Unready == o.Unready && slices.Equal(w.Addrs, o.Addrs) && slices.Equal(w.Ports, o.Ports) &&
-		slices.Equal(w.Resolvers, o.Resolvers) && w.ResolversKnown() == o.ResolversKnown() &&
-		slices.Equal(w.HostPorts, o.HostPorts) && maps.Equal(w.Networks, o.Networks) && maps.Equal(w.Labels, o.Labels) && maps.Equal(w.NamespaceLabels, o.NamespaceLabels)
+		w.HostNetwork == o.HostNetwork &&
+		w.Local == o.Local &&
+		w.Source == o.Source &&
+		w.Since.Equal(o.Since) &&
+		w.Adopted == o.Adopted &&
+		w.Operated == o.Operated &&
+		w.Ownership == o.Ownership &&
+		w.Unready == o.Unready &&
+		slices.Equal(w.Addrs, o.Addrs) &&
+		slices.Equal(w.Ports, o.Ports) &&
+		slices.Equal(w.Resolvers, o.Resolvers) &&
+		w.ResolversKnown() == o.ResolversKnown() &&
+		slices.Equal(w.HostPorts, o.HostPorts) &&
+		maps.Equal(w.Networks, o.Networks) &&
+		maps.Equal(w.Labels, o.Labels) &&
+		maps.Equal(w.NamespaceLabels, o.NamespaceLabels)
 }
 
 // PeerKind classifies the other end of a flow. The zero value is the least trusted.

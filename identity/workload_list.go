@@ -51,12 +51,13 @@ func (l workloadList) with(changes []Change) workloadList {
 	default:
 		changes = slices.Concat(changes, l.pending.changes)
 		slices.SortStableFunc(changes, compareChanges)
-		changes = slices.CompactFunc(changes, func(a, b Change) bool { return a.id() == b.id() }) // keep the later change of each workload
+		// Keep the later change of each workload.
+		changes = slices.CompactFunc(changes, func(a, b Change) bool { return a.id() == b.id() })
 	}
 	if len(l.base) < longList || len(changes) > maxPending {
 		return workloadList{listKey: l.listKey, base: merge(l.base, changes)}
 	}
-	return workloadList{l.listKey, l.base, &pendingChanges{changes: changes}}
+	return workloadList{listKey: l.listKey, base: l.base, pending: &pendingChanges{changes: changes}}
 }
 
 // listChanges are the changes of each list, sorted by ID.
@@ -77,7 +78,8 @@ func (r listChanges) apply(lists *btree.BTreeG[workloadList]) {
 	for key, changes := range r {
 		list, _ := lists.Get(workloadList{listKey: key})
 		list.listKey = key
-		if list = list.with(changes); len(list.base) == 0 {
+		list = list.with(changes)
+		if len(list.base) == 0 {
 			lists.Delete(list)
 		} else {
 			lists.ReplaceOrInsert(list)
@@ -94,7 +96,8 @@ func merge(list []*Workload, changes []Change) []*Workload {
 	for _, c := range changes {
 		at, found := slices.BinarySearchFunc(list, c.id(), compareID)
 		out = append(out, list[:at]...)
-		if list = list[at:]; found {
+		list = list[at:]
+		if found {
 			list = list[1:]
 		}
 		if c.After != nil {
