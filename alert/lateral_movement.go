@@ -150,7 +150,8 @@ func lateral(from Party, path []Edge, a *Alert) Alert {
 		end = "all of these connections are new; the last was stopped"
 	}
 	out.Reason = strings.Join(steps, ", ") + ": " + end
-	out.Advice = "find out what runs in " + a.Client.name() + " and what triggered these connections; if they belong to a new feature, allow them"
+	out.Advice = "find out what runs in " + a.Client.name() + " and what triggered these connections; " +
+		"if they belong to a new feature, allow them"
 	return out
 }
 

@@ -203,8 +203,8 @@ func newEdge(c *Case) Alert {
 	a.Reason = fmt.Sprintf("%s called %s, which %s never did during learning; no policy denies it and it was let through",
 		a.Client.name(), a.target(k), k.Client)
 	if k.Client.Kind != identity.Pod || c.Baseline != k.Client.Service {
-		a.Reason = fmt.Sprintf("%s called %s, which no workload of %s did while %s was learning; no policy denies it and it was let through",
-			a.Client.name(), a.target(k), k.Client, c.Baseline)
+		a.Reason = fmt.Sprintf("%s called %s, which no workload of %s did while %s was learning; "+
+			"no policy denies it and it was let through", a.Client.name(), a.target(k), k.Client, c.Baseline)
 	}
 	a.setRemedy(remedy{intro: "if this is expected: ", allow: true, block: true})
 	return a

@@ -272,7 +272,8 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 	if len(nodes) > 0 {
 		out.Reason += "; it also scanned " + strings.Join(nodes, ", ")
 	}
-	out.Advice = "find out what runs in " + a.Client.name() + "; to list its attempts: bulkhead flows --service " + quote.Shell(a.Client.Service)
+	out.Advice = "find out what runs in " + a.Client.name() + "; to list its attempts: " +
+		"bulkhead flows --service " + quote.Shell(a.Client.Service)
 	return out
 }
 

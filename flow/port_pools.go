@@ -50,7 +50,8 @@ func (p Pool) Contains(k Key) bool {
 
 // Reason returns the reason that [Holds] gives for holding the edges of a large pool.
 func (p Pool) Reason() string {
-	return fmt.Sprintf("%s used many ports of %s briefly, as data transfers do; one decision covers them all, and accepting allows about %s-%d",
+	return fmt.Sprintf("%s used many ports of %s briefly, as data transfers do; "+
+		"one decision covers them all, and accepting allows about %s-%d",
 		p.Client, p.Server, PortName(p.Protocol, p.First), p.Last)
 }
 

@@ -74,7 +74,7 @@ func (g *Graph) Rename(heirs Heirs) map[Key][]Key {
 			moved[k] = nil
 		}
 	}
-	// So that the same edges are dropped if a limit is reached.
+	// Sort them, so that the same edges are dropped if a limit is reached.
 	slices.SortFunc(old, func(a, b Edge) int { return a.Key.Compare(b.Key) })
 	for i := range old {
 		g.forgetLocked(old[i].Key)

@@ -36,9 +36,10 @@ func (s *suggester) askScraper(svc identity.Service) []question {
 	}
 	anyPort := need{peer: everyPod, reason: wider("scraper", "It calls most services, so it may call every pod.")}
 	q.text = fmt.Sprintf("May %s call future workloads, as a scraper does? It calls %d services.", svc, len(targets))
+	portList := count.List(onPorts.portNames(), 10)
 	q.choices = []choice{
 		{name: "observed", effect: "only these services"},
-		{name: "ports", effect: "every pod that admits it, on " + count.List(onPorts.portNames(), 10), replaces: true, needs: []need{onPorts}},
+		{name: "ports", effect: "every pod that admits it, on " + portList, replaces: true, needs: []need{onPorts}},
 		{name: "all", effect: "every pod that admits it, on all ports", replaces: true, needs: []need{anyPort}},
 	}
 	return []question{q}

@@ -346,7 +346,8 @@ func (c *Claims) disputeOf(cl *claim, a netip.Addr) *Dispute {
 		case rival.Node == c.self:
 			reason = "is a workload's of this node"
 		case c.competes(rival, cl, a):
-			reason = fmt.Sprintf("is claimed by node %q too, for another workload: it has no owner until one claim is withdrawn", rival.Node)
+			reason = fmt.Sprintf("is claimed by node %q too, for another workload: "+
+				"it has no owner until one claim is withdrawn", rival.Node)
 		default:
 			continue
 		}

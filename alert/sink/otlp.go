@@ -71,7 +71,11 @@ func (m *Message) otlp() *collector.ExportLogsServiceRequest {
 		record.Attributes = append(record.Attributes, number("destination.port", int64(m.Port)))
 	}
 	return &collector.ExportLogsServiceRequest{ResourceLogs: []*logs.ResourceLogs{{
-		Resource: &resource.Resource{Attributes: attributes("service.name", "bulkheadd", "service.version", m.Version, "host.name", m.Node)},
+		Resource: &resource.Resource{Attributes: attributes(
+			"service.name", "bulkheadd",
+			"service.version", m.Version,
+			"host.name", m.Node,
+		)},
 		ScopeLogs: []*logs.ScopeLogs{{
 			Scope:      &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/alert"},
 			LogRecords: []*logs.LogRecord{record},
