@@ -190,10 +190,16 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	}
 }
 
-// valid reports whether a received alert is complete and within the limits.
+// valid reports whether a received alert is complete, consistent and within the limits.
 func (s *Shared) valid() bool {
 	d := s.Alert.Details
 	if d == nil || s.Alert.Client.Service == "" {
+		return false
+	}
+	if s.Edges < 0 || s.Times < 0 {
+		return false
+	}
+	if s.Times == 0 && !s.Sent.IsZero() {
 		return false
 	}
 	return len(d.Edges) <= maxEdges && len(d.Frames) <= maxFrames
