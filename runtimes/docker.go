@@ -70,7 +70,11 @@ func DockerStart(runtimeConfig []byte, addrs func() []netip.Addr) (c Container, 
 	if sent.Docker.HostConfig.PublishAllPorts || ports.leavesChoice() {
 		ports = ports.withProxied(addrs())
 	}
-	return sent.Docker.describe("docker", ports), true
+	c = sent.Docker.describe("docker", ports)
+	if sent.Docker.HostConfig.NetworkMode == "none" && len(addrs()) == 0 {
+		c.NetworkMode = "none"
+	}
+	return c, true
 }
 
 // Addresses returns the addresses that Podman or Docker assigned to a container, and whether either knows it.

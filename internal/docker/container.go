@@ -113,6 +113,13 @@ func (c container) hasNetwork() bool {
 	return true
 }
 
+// mayBeConnected reports whether a container without a network can get one from "docker network connect". That excludes
+// the containers that hold the namespace of a pod or a Nomad allocation, which is attached under its own name.
+func (c container) mayBeConnected() bool {
+	orchestrated := c.Config.Labels["io.kubernetes.pod.name"] != "" || c.Config.Labels["com.hashicorp.nomad.alloc_id"] != ""
+	return c.HostConfig.NetworkMode == "none" && !c.Config.NetworkDisabled && !orchestrated
+}
+
 // restarts reports whether the container's restart policy is in effect. It is not before the first successful start.
 func (c container) restarts() bool {
 	policy := c.HostConfig.RestartPolicy.Name

@@ -79,8 +79,8 @@ type info struct {
 	Runtimes                                     map[string]any // as in daemon.json
 }
 
-func (d *Daemon) info(ctx context.Context) (i info, err error) {
-	resp, err := request(ctx, defaultSocket, http.MethodGet, "/info")
+func queryInfo(ctx context.Context, socket string) (i info, err error) {
+	resp, err := request(ctx, socket, http.MethodGet, "/info")
 	if err != nil {
 		return i, fmt.Errorf("query dockerd: %w", err)
 	}
@@ -130,7 +130,7 @@ func (d *Daemon) reload(ctx context.Context, active info, loaded func(info) bool
 	ctx, cancel := context.WithTimeout(ctx, reloadWait)
 	defer cancel()
 	for {
-		if i, err := d.info(ctx); err == nil && loaded(i) {
+		if i, err := queryInfo(ctx, defaultSocket); err == nil && loaded(i) {
 			return nil
 		}
 		select {

@@ -32,7 +32,7 @@ func (d *Daemon) inspect(ctx context.Context) (h *host, err error) {
 	if h.original, h.settings, err = readSettings(d.settingsFile()); err != nil {
 		return nil, err
 	}
-	if h.active, err = d.info(ctx); err != nil {
+	if h.active, err = queryInfo(ctx, defaultSocket); err != nil {
 		return nil, err
 	}
 	h.execRoot = cmp.Or(h.option("exec-root"), defaultExecRoot)

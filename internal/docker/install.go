@@ -109,17 +109,19 @@ func (in Installer) startRefused(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, refusedWait)
 	defer cancel()
+	printed := "" // the last error
 	for ; hasRefused(in.Socket) && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
 		started, err := StartRefused(ctx, defaultSocket, in.Socket)
 		for _, name := range started {
-			fmt.Fprintf(in.Out, "started the container %s, which was refused while bulkheadd was down\n", name)
+			fmt.Fprintf(in.Out, "started the container %s, whose restart Bulkhead had refused\n", name)
 		}
-		if err != nil {
-			fmt.Fprintln(in.Out, err)
+		if err != nil && err.Error() != printed {
+			printed = err.Error()
+			fmt.Fprintln(in.Out, printed)
 		}
 	}
 	if ctx.Err() != nil {
-		fmt.Fprintln(in.Out, "some containers that were refused while bulkheadd was down may not run; see: docker ps -a")
+		fmt.Fprintln(in.Out, "some containers whose restart Bulkhead had refused may not run; see: docker ps -a")
 	}
 }
 

@@ -9,13 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 )
 
 // Docker does not repeat a start that failed, whatever the restart policy. The wrapper therefore leaves a note for each
-// container that it refused only because bulkheadd was down. The note is named by the container's ID, and holds the path
-// of its directory. A container that is in Docker's restart loop also stays in it; see [ErrRestartLater].
+// container that it refused only because bulkheadd was down or bulkhead-cni crashed. A note is an empty file that is named
+// by the container's ID, so that the script can write it too. Its modification time is that of the last refusal. While
+// bulkheadd is down, a container that is in Docker's restart loop also stays in it; see [ErrRestartLater].
 
 // backoffWait is how long after a refusal Docker's restart loop is left to itself. Its delay grows to a minute.
 const backoffWait = 10 * time.Second
@@ -23,12 +22,12 @@ const backoffWait = 10 * time.Second
 // refusedDir returns the directory of the notes, which lies beside the daemon's socket.
 func refusedDir(socket string) string { return socket + ".refused" }
 
-func noteRefused(socket, containerDir string) error {
+func noteRefused(socket, id string) error {
 	dir := refusedDir(socket)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(dir), 0o755), os.MkdirAll(dir, 0o700)); err != nil {
 		return err
 	}
-	return atomicfile.Options{NoSync: true}.Write(filepath.Join(dir, filepath.Base(containerDir)), []byte(containerDir), 0o600)
+	return os.WriteFile(filepath.Join(dir, id), nil, 0o600)
 }
 
 func hasRefused(socket string) bool {
@@ -36,24 +35,37 @@ func hasRefused(socket string) bool {
 	return len(notes) > 0
 }
 
-// StartRefused starts the containers that Docker would have restarted if the bulkheadd at socket had been available,
-// and returns their names. Call it again later: it keeps the note of a container whose fate is still open.
+// StartRefused starts the refused containers whose restart policy is in effect, and returns their names. socket is that of
+// bulkheadd. Call it again later: it keeps the note of a container whose fate is still open.
 func StartRefused(ctx context.Context, dockerSocket, socket string) (started []string, err error) {
 	notes, _ := os.ReadDir(refusedDir(socket)) // it exists only after a refusal
+	if len(notes) == 0 {
+		return nil, nil
+	}
+	active, err := queryInfo(ctx, dockerSocket)
+	if err != nil {
+		return nil, err
+	}
 	r := restarter{socket: dockerSocket}
 	for _, note := range notes {
 		file := filepath.Join(refusedDir(socket), note.Name())
-		before, statErr := os.Stat(file)
-		dir, err := readFile(file, maxScript)
-		if statErr != nil || err != nil || filepath.Base(string(dir)) != note.Name() { // it is being written
-			continue
-		}
-		done := r.resume(ctx, string(dir), before.ModTime())
-		if after, err := os.Stat(file); done && err == nil && after.ModTime().Equal(before.ModTime()) { // unless it was refused again
+		refused := modified(file)
+		done := r.resume(ctx, filepath.Join(active.DockerRootDir, "containers", note.Name()), refused)
+		refusedAgain := !modified(file).Equal(refused)
+		if done && !refusedAgain {
 			r.errs = append(r.errs, remove(file))
 		}
 	}
 	return r.started, errors.Join(r.errs...)
+}
+
+// modified returns the modification time of a file, or zero if it is missing.
+func modified(file string) time.Time {
+	info, err := os.Stat(file)
+	if err != nil {
+		return time.Time{}
+	}
+	return info.ModTime()
 }
 
 // restarter starts containers through Docker's API, and collects the results.

@@ -48,11 +48,14 @@ fi
 `
 
 // refuseAfterCrash applies the failure policy closed. Releases before v0.4.0 exit with 2, as a crashed Go program does,
-// but they lack the command and print their help.
+// but they lack the command and print their help. The last argument is the container's ID, which names the note for
+// [StartRefused].
 const refuseAfterCrash = `# bulkhead-cni crashed, unless it is a release without this command.
       if grep -q docker-runtime {program} || ! {program} help >/dev/null 2>&1; then
         for arg; do shift; [ "$arg" != start ] || arg=kill; set -- "$@" "$arg"; done
         {runtime} "$@" KILL
+        umask 022
+        mkdir -p -m 700 {refused} && touch {refused}/"$arg"
         exit 1
       fi`
 
@@ -72,9 +75,12 @@ func (c call) text(runtime, docker string) string {
 		policy = "open"
 		crashed = ":"
 	}
+	command := shellWords(c.program, "docker-runtime",
+		"--socket", c.config.Socket, "--failure-policy", policy, "--data-root", c.dataRoot, "--")
 	return strings.NewReplacer(
 		"{program}", quote.Script(c.program),
-		"{call}", shellWords(c.program, "docker-runtime", "--socket", c.config.Socket, "--failure-policy", policy, "--data-root", c.dataRoot, "--"),
+		"{call}", command,
+		"{refused}", quote.Script(refusedDir(c.config.Socket)),
 		"{docker}", quote.Script(docker),
 		"{runtime}", runtime,
 	).Replace(strings.Replace(callBlock, "{crashed}", crashed, 1) + "exec {runtime} \"$@\"\n")

@@ -68,6 +68,7 @@ func TestWrapper(t *testing.T) {
 		t.Run(tt.name, func(t *testing.T) {
 			config := cni.DefaultConfig()
 			config.Open = tt.open
+			config.Socket = filepath.Join(t.TempDir(), "it's missing", "api.sock")
 			h := newTestHost(t, config)
 			if tt.program != "" {
 				write(t, h.program, "#!/bin/sh\n"+tt.program)
@@ -78,6 +79,9 @@ func TestWrapper(t *testing.T) {
 			}
 			if out, ok := h.run(wrapperFile, tt.args); out != want || ok != (tt.refusal == "") {
 				t.Errorf("got %q, success %v; want %q", out, ok, want)
+			}
+			if _, err := os.Stat(filepath.Join(refusedDir(config.Socket), "id")); (err == nil) != (tt.refusal == killed) {
+				t.Errorf("the note for a later start: %v", err)
 			}
 		})
 	}

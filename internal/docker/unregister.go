@@ -132,9 +132,9 @@ func (in Installer) pluginsNeedScript(b backup) bool {
 // release makes dockerd stop using the script for new containers. It returns why the script is still needed, or "".
 func (in Installer) release(ctx context.Context, b backup, s settings) string {
 	if in.Daemon != nil {
-		active, err := in.Daemon.info(ctx)
+		active, err := queryInfo(ctx, defaultSocket)
 		if err == nil && active.DefaultRuntime == runtimeName {
-			err = in.Daemon.resetDefault(ctx, active, s)
+			err = in.resetDefault(ctx, active, s)
 		}
 		if err != nil {
 			return "new containers still get this runtime: " + err.Error()
@@ -154,18 +154,24 @@ func (in Installer) release(ctx context.Context, b backup, s settings) string {
 	return ""
 }
 
-// resetDefault has dockerd load s. A reload ignores a missing key, so the file names the default runtime meanwhile.
-func (d *Daemon) resetDefault(ctx context.Context, active info, s settings) error {
+// resetDefault has dockerd load s. Nothing but a reload or a restart changes its default runtime, and until then each new
+// container names the script and depends on its entry. A reload ignores a missing key, so the file names the default
+// runtime meanwhile.
+func (in Installer) resetDefault(ctx context.Context, active info, s settings) error {
 	if !active.reloadsSafely() {
 		return errNeedsRestart
 	}
 	previous := s.defaultRuntime()
 	defer s.setDefaultRuntime(previous)
 	s.setDefaultRuntime(cmp.Or(previous, "runc"))
-	if err := writeSettings(d.settingsFile(), s.text()); err != nil {
+	if err := writeSettings(in.Daemon.settingsFile(), s.text()); err != nil {
 		return err
 	}
-	return d.reload(ctx, active, func(i info) bool { return i.DefaultRuntime != runtimeName })
+	if err := in.Daemon.reload(ctx, active, func(i info) bool { return i.DefaultRuntime != runtimeName }); err != nil {
+		return err
+	}
+	fmt.Fprintf(in.Out, "reloaded dockerd, so that new containers no longer depend on the runtime %q\n", runtimeName)
+	return nil
 }
 
 // usersOfScript returns the containers that name the registered script as their runtime.

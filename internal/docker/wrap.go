@@ -115,14 +115,34 @@ func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
 	switch {
 	case err != nil && c.Open:
 		return nil // the daemon adopts it when Docker reports its start
-	case err != nil || !own:
+	case err != nil || !own && !found.mayBeConnected():
 		return err
 	}
 	details, err := json.Marshal(map[string]container{"docker": found})
 	if err != nil {
 		return err
 	}
-	err = cni.HookStart(c, api.CNIRequest{ContainerID: rt.id, NetNS: fmt.Sprintf("/proc/%d/ns/net", state.PID), RuntimeConfig: details})
+	req := api.CNIRequest{ContainerID: rt.id, NetNS: fmt.Sprintf("/proc/%d/ns/net", state.PID), RuntimeConfig: details}
+	if !own {
+		offer(c, req)
+		return nil
+	}
+	return prepareRetry(c, found, cni.HookStart(c, req))
+}
+
+// offer lets the daemon apply rules to a container that has no network yet. The container starts in any case, because it
+// has nothing to filter. If the call fails, the daemon adopts it when Docker connects it.
+func offer(c *cni.Config, req api.CNIRequest) {
+	ctx, cancel := context.WithTimeout(context.Background(), c.Timeout)
+	defer cancel()
+	client := api.NewClient(c.Socket)
+	defer client.Close()
+	req.Command = "ADD"
+	_ = client.CNI(ctx, req)
+}
+
+// prepareRetry arranges another start of a container if err means that the daemon is down. It returns the start's error.
+func prepareRetry(c *cni.Config, found container, err error) error {
 	if e := (*types.Error)(nil); !errors.As(err, &e) || e.Code != types.ErrTryAgainLater {
 		return err
 	}
@@ -130,7 +150,7 @@ func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
 		err = errors.Join(err, ErrRestartLater)
 	}
 	if found.restarts() {
-		err = errors.Join(err, noteRefused(c.Socket, found.dir))
+		err = errors.Join(err, noteRefused(c.Socket, found.ID))
 	}
 	return err
 }

@@ -38,7 +38,9 @@ func (d *docker) startDocker() {
 		flags = append([]string{"--oom-score-adjust", "0"}, flags...)
 	}
 	flags = append(strings.Fields(os.Getenv("DOCKERD_FLAGS")), flags...)
-	d.process = d.spawn("dockerd", append([]string{"dockerd", "--host", "unix://" + d.path("docker.sock"), "--pidfile", d.path("docker.pid"), "--data-root", d.path("docker"),
+	path := "PATH=/usr/local/sbin:" + os.Getenv("PATH") // it begins like that of systemd
+	d.process = d.spawn("dockerd", append([]string{"env", path, "dockerd",
+		"--host", "unix://" + d.path("docker.sock"), "--pidfile", d.path("docker.pid"), "--data-root", d.path("docker"),
 		"--bip", "10.99.0.1/24", "--default-address-pool", "base=10.98.0.0/16,size=24", "--cgroup-parent", "/" + d.cgroup(), "--live-restore"},
 		flags...)...)
 	d.awaitReady(d.process, func() error {
@@ -118,6 +120,7 @@ func TestDockerWrapper(t *testing.T) {
 	d.docker("restart", "-t", "0", "older")
 	d.wantStartSeen("older")
 	d.firstPackets(t)
+	d.firstPacketsAfterConnect(t)
 	d.hostResolver(t)
 	d.earlyCall(t)
 	d.projects(t)
@@ -196,6 +199,7 @@ func (d *docker) withoutDaemon(t *testing.T) {
 		t.Errorf("failure policy closed: %v: %s", err, out)
 	}
 	d.docker("run", "--rm", "--network", "host", "bb:1", "/bin/true")
+	d.docker("run", "--rm", "--network", "none", "--label", "app=bad", "bb:1", "/bin/true")
 	d.startDaemon()
 	d.docker("start", "meanwhile")
 	d.wantWorkload("default/meanwhile", "default/meanwhile", map[string]string{"bulkhead.dev/container": "meanwhile"})

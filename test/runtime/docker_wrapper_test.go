@@ -39,9 +39,33 @@ func (d *docker) bulkhead(args ...string) (string, bool) {
 	return out, err == nil
 }
 
-// connectedLater checks a container that was created without a network.
+// firstPacketsAfterConnect checks that policy applies to the first connections of containers that started without a network.
+func (d *docker) firstPacketsAfterConnect(t *testing.T) {
+	const calls = "for i in $(seq 20000); do echo $0 | nc -w 1 192.0.2.1 9999 2>/dev/null & usleep 10000; done"
+	for _, app := range []string{"bad", "good"} {
+		name := "unplugged-" + app
+		d.docker("run", "-d", "--name", name, "--network", "none", "--label", "app="+app, "bb:1", "/bin/sh", "-c", calls, name)
+		d.wantStartSeen(name)
+		if s, err := d.api.Status(t.Context()); err != nil || len(s.Degraded) > 0 {
+			t.Errorf("degraded workloads: %+v, %v", s.Degraded, err)
+		}
+		d.docker("network", "disconnect", "none", name)
+		d.docker("network", "connect", "shop", name)
+		d.wantNetworks("default/"+name, "10.98.")
+	}
+	d.wantSilence("unplugged-bad", "unplugged-good")
+	d.docker("rm", "-f", "unplugged-bad", "unplugged-good")
+	if received := d.world.received("unplugged-bad"); received > 0 {
+		t.Errorf("%d denied connections were delivered", received)
+	}
+}
+
+// connectedLater checks a container that was created without a network, and to which no policy applies.
 func (d *docker) connectedLater(t *testing.T) {
 	d.docker("run", "-d", "--name", "later", "--network", "none", "bb:1", "/bin/sleep", "1000")
+	if w, err := d.workload("default/later"); w != nil || err != nil {
+		t.Errorf("it is a workload without a network: %+v, %v", w, err)
+	}
 	d.docker("network", "disconnect", "none", "later")
 	d.docker("network", "connect", "shop", "later")
 	d.wantRules("later")
@@ -78,6 +102,7 @@ func TestDockerRestartPolicy(t *testing.T) {
 	})
 
 	d.crashesWithoutDaemon(t)
+	d.pluginCrashes(t)
 
 	d.stopDaemon()
 	d.restartDocker()
@@ -113,6 +138,30 @@ func (d *docker) crashesWithoutDaemon(t *testing.T) {
 	}
 	d.wantStates("running running exited", names...)
 	d.docker(append([]string{"rm", "-f"}, names...)...)
+}
+
+// pluginCrashes checks a container that exits while bulkhead-cni crashes: its program does not run without rules, and it
+// comes back after the repair.
+func (d *docker) pluginCrashes(t *testing.T) {
+	install := d.pluginArgs("install")
+	original := install[0]
+	install[0] = d.path("bulkhead-cni")
+	d.run("cp", original, install[0])
+	d.run(install...)
+	d.docker("run", "-d", "--stop-signal", "KILL", "--name", "refused", "--restart", "always", "bb:1", "/bin/sh", "-c", "echo ran; sleep 1000")
+	d.eventually("the output of the container", func() error { return d.wantOutput("refused", "ran") })
+
+	d.run("install", d.write("crash", "#!/bin/sh\nexit 2"), install[0])
+	d.run("sh", "-c", "kill -KILL $0", d.docker("inspect", "-f", "{{.State.Pid}}", "refused"))
+	d.wantStates("exited", "refused")
+	if err := d.wantOutput("refused", "ran"); err != nil {
+		t.Error(err)
+	}
+	d.run("install", original, d.path("repaired"))
+	d.run("mv", d.path("repaired"), install[0])
+	d.eventually("the second run", func() error { return d.wantOutput("refused", "ran\nran") })
+	d.wantStartSeen("refused")
+	d.docker("rm", "-f", "refused")
 }
 
 func (d *docker) wantOutput(name, want string) error {

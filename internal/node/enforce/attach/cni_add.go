@@ -66,6 +66,7 @@ type plan struct {
 	generation uint64        // of the identity index, before the workload was in it
 	late       bool          // no runtime knows its labels yet
 	unresolved time.Duration // how long its runtime may take to write its resolvers; zero if it has
+	postponed  bool          // see [Handler.canPostpone]
 }
 
 // attach adds a workload, or another interface of one. It returns when the rules are active and local peers know it.
@@ -74,6 +75,9 @@ func (h *Handler) attach(ctx context.Context, a attachment) error {
 	p, err := h.prepare(ctx, a)
 	if err != nil {
 		return err
+	}
+	if p.postponed {
+		return p.ns.Close()
 	}
 	p.generation = h.index.Generation() // identifying may have taken seconds
 	return h.activate(ctx, p)
@@ -108,6 +112,7 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	}
 	describeByEngine(&p.record, a.container)
 	p.unresolved = findResolvers(&p.record, a.container.Source)
+	p.postponed = a.startSeen && h.canPostpone(a.container, p.record)
 	return p, nil
 }
 

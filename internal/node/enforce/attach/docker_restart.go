@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/docker"
@@ -13,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
-// networkless has the running containers of Docker that have no network of their own. They are no workloads, but one
-// may be connected later, or be cut off by the restart of another. It has at most maxDockerQueue entries.
+// networkless has the running containers of Docker that have no network of their own. One may be connected later, or be
+// cut off by the restart of another. It has at most maxDockerQueue entries.
 type networkless struct {
 	mu   sync.Mutex
 	byID map[string]runtimes.Container
@@ -74,7 +75,11 @@ func (h *Handler) Describe(row *api.Workload) {
 	}
 }
 
-// routineRefused starts the containers that Docker could not restart while the daemon was down, until ctx ends.
+// refusedPause delays the next attempt after a refused container did not start, as when bulkhead-cni keeps crashing.
+const refusedPause = 10 * time.Second
+
+// routineRefused starts the containers that Docker could not restart because the daemon was down or bulkhead-cni crashed,
+// until ctx ends.
 func (h *Handler) routineRefused(ctx context.Context) error {
 	return routine.Every(ctx, dockerEvery, func() {
 		if !h.docker.isConnected() || h.dataplane.Ready() != nil {
@@ -82,10 +87,11 @@ func (h *Handler) routineRefused(ctx context.Context) error {
 		}
 		started, err := docker.StartRefused(ctx, h.cfg.Docker, h.cfg.Socket)
 		for _, name := range started {
-			h.log.Info("container started", "workload", name, "reason", "its restart was refused while the daemon was down")
+			h.log.Info("container started", "workload", name, "reason", "its restart had been refused")
 		}
 		if err != nil {
 			h.log.Error("refused container not started", "err", err)
+			routine.Sleep(ctx, refusedPause)
 		}
 	})
 }

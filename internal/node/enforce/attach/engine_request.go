@@ -5,10 +5,12 @@ import (
 	"net/netip"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
@@ -39,6 +41,19 @@ func (a *attachment) complete() (err error) {
 	}
 	a.Interfaces, err = hostnet.EngineInterfaces(a.NetNS, assigned)
 	return err
+}
+
+// canPostpone reports whether a starting container needs no rules until Docker connects it to a network. Docker reports
+// that only afterwards, so a container with an enforced policy gets its rules now; they cover any later interface.
+// Others do not become workloads, because most of them never get a network.
+func (h *Handler) canPostpone(c runtimes.Container, r store.Workload) bool {
+	if c.NetworkMode != "none" {
+		return false
+	}
+	me := h.identityOf(&candidate{Container: c, row: api.Unprotected{Namespace: r.Namespace, Name: r.Name}})
+	snap := h.desired.Snapshot()
+	selected := len(snap.Policies.Set.About(me, policy.Ingress)) > 0 || len(snap.Policies.Set.About(me, policy.Egress)) > 0
+	return !selected || snap.Modes.Of(me.Service) != policy.Enforce
 }
 
 // addrs returns the addresses of the container, or none if it has ended.

@@ -35,7 +35,7 @@ func (w *workload) Describe(row *api.Workload) {
 	row.NetNS = r.NetNS
 	row.StartSeen = r.StartSeen
 	row.Applied = active.applied
-	row.Guarded = len(r.Interfaces) > 0 && tamper.Guarded(r.Interfaces)
+	row.Guarded = tamper.Guarded(r.Interfaces)
 	for _, ifc := range active.Spec.Interfaces {
 		if ifc.Unseen != "" {
 			row.Guarded = false
