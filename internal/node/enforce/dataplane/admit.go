@@ -153,6 +153,10 @@ func (w *workload) merged(more store.Workload) (store.Workload, bool) {
 	changed := false
 	r.Interfaces = slices.Clone(r.Interfaces)
 	for _, ifc := range more.Interfaces {
+		if at := slices.IndexFunc(r.Interfaces, func(i store.Interface) bool { return isEarlierName(i, ifc) }); at >= 0 {
+			r.Interfaces = slices.Delete(r.Interfaces, at, at+1)
+			changed = true
+		}
 		at := slices.IndexFunc(r.Interfaces, func(i store.Interface) bool { return i.Name == ifc.Name })
 		switch {
 		case at < 0:
@@ -170,6 +174,13 @@ func (w *workload) merged(more store.Workload) (store.Workload, bool) {
 	r.Gateways = ordered.Addrs(r.Gateways, more.Gateways)
 	r.Resolvers = ordered.Addrs(r.Resolvers, more.Resolvers)
 	return r, true
+}
+
+// isEarlierName reports whether an interface was discovered before the runtime renamed it to the announced one. Both would
+// get a guard on the same host end.
+func isEarlierName(discovered, announced store.Interface) bool {
+	sameLink := discovered.HostIndex != 0 && discovered.HostIndex == announced.HostIndex
+	return discovered.Found && sameLink && discovered.Name != announced.Name
 }
 
 // without returns the record without one interface, and whether an announced interface remains.
