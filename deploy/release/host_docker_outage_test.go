@@ -24,6 +24,7 @@ func TestHostDockerKeepsRunning(t *testing.T) {
 	e.sh("! journalctl -u docker | grep 'reload configuration'")
 
 	e.sh(writeSettings + "; systemctl restart docker")
+	e.startIfTriedTooEarly("sidecar")
 	e.allRun("a rewrite of daemon.json", "before", "after", "gateway")
 
 	// An upgrade moves runc.
@@ -39,8 +40,9 @@ func TestHostDockerKeepsRunning(t *testing.T) {
 	e.bootBroken()
 	e.sh("apt-get purge -qq bulkhead")
 	e.allRun("a purge while the daemon is down")
-	e.sh("docker restart gateway; docker rm -f sidecar") // at a boot, Docker itself may start it before the container that it joins
+	e.sh("docker restart gateway")
 	e.reboot()
+	e.startIfTriedTooEarly("sidecar")
 	e.allRun("a reboot without Bulkhead")
 }
 
@@ -78,6 +80,16 @@ const hostGateway = "--add-host host:host-gateway"
 
 func runSleeper(name string, flags ...string) string {
 	return "docker run -d --restart always --stop-signal KILL --name " + name + " " + strings.Join(flags, " ") + " estate sleep 1d\n"
+}
+
+// startIfTriedTooEarly starts a container that joins the network of another, if dockerd has tried it before that one. Up to
+// version 28 dockerd starts both concurrently, so this happens without Bulkhead too.
+func (e estate) startIfTriedTooEarly(name string) {
+	e.t.Helper()
+	e.sh(`version=$(docker version -f '{{.Server.Version}}')
+		if [ "${version%%.*}" -le 28 ] && docker inspect -f '{{.State.Error}}' ` + name + ` | grep 'cannot join network'; then
+			docker start ` + name + `
+		fi`)
 }
 
 // allRun waits until every container runs, and checks that the named ones have waited for their rules.
