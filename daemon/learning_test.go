@@ -147,3 +147,31 @@ func TestUnsettledPort(t *testing.T) {
 		}
 	}
 }
+
+// TestJournalLearnsMasqueradedClient checks that a connection which the node masqueraded before its server had rules is
+// learned from its real client.
+func TestJournalLearnsMasqueradedClient(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	web := n.pod("web-1")
+	cart := n.pod("cart-1")
+	for _, p := range []*pod{web, cart} {
+		n.must(cni.Journal{Dir: filepath.Join(n.dir, "pending")}.Add(cni.Pending{Time: time.Now(), Request: p.request("ADD")}))
+	}
+	n.in(n.name, "sysctl", "-qw", "net.ipv4.ip_forward=1")
+	n.in(n.name, "nft", fmt.Sprintf(`table ip portmap {
+		chain in { type nat hook prerouting priority dstnat; tcp dport 20080 dnat to %s:8080; }
+		chain out { type nat hook postrouting priority srcnat; ct status dnat masquerade; }
+	}`, cart.v4))
+	cart.serve(8080)
+	conn, err := web.dial(n.v4(1), 20080)
+	n.must(err)
+	defer conn.Close()
+	d := n.start()
+	eventually(t, "the edge", func() error { return d.sees("shop/web shop/cart TCP/8080") })
+	for edge := range d.edges() {
+		if strings.HasSuffix(edge, " shop/cart TCP/8080") && !strings.HasPrefix(edge, "shop/web ") {
+			t.Errorf("another client: %s", edge)
+		}
+	}
+}

@@ -40,6 +40,7 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 	if me == nil || w == nil {
 		return // ended meanwhile
 	}
+	list = h.withOriginalClients(w, list)
 	now := h.now()
 	mode := h.desired.Snapshot().Modes.Of(me.Service)
 	for _, c := range list {
