@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
@@ -71,8 +70,6 @@ func (b *Cluster) planObjects(ctx context.Context, r api.ApplyRequest, docs []*d
 	p = &plan{labels: slices.Clone(r.ModeLabels), only: r.Kubernetes && r.Prune}
 	r.Kubernetes = true
 	r.Prune = r.Prune && !p.only
-	r.Mode = ""
-	r.ModeLabels = nil
 	if r.Files, err = filesOf(docs); err != nil {
 		return nil, err
 	}
@@ -80,18 +77,19 @@ func (b *Cluster) planObjects(ctx context.Context, r api.ApplyRequest, docs []*d
 	if err != nil {
 		return nil, err
 	}
-	planned := change.New(stateOf(live), time.Now())
-	if err := planned.Request(&r, o); err != nil {
+	existing := withoutRules(live)
+	given, wanted, err := change.EditPolicies(existing, &r, o)
+	if err != nil {
 		return nil, err
 	}
-	for i, f := range planned.Given {
-		if r.Do == api.DoApply {
-			p.puts = append(p.puts, docs[i].as(&f))
+	if r.Do == api.DoApply {
+		for i := range given {
+			p.puts = append(p.puts, docs[i].as(&given[i]))
 		}
 	}
-	for _, x := range state.DiffPolicies(planned.Before.ByRef, planned.Wanted) {
-		_, staysActive := planned.Wanted[state.PolicyRef{Key: x.Key}]
-		_, staysShadow := planned.Wanted[state.PolicyRef{Key: x.Key, Shadow: true}]
+	for _, x := range state.DiffPolicies(existing, wanted) {
+		_, staysActive := wanted[state.PolicyRef{Key: x.Key}]
+		_, staysShadow := wanted[state.PolicyRef{Key: x.Key, Shadow: true}]
 		if !staysActive && !staysShadow {
 			p.deletes = append(p.deletes, live[x.Key])
 		}
@@ -115,51 +113,60 @@ func (b *Cluster) load(ctx context.Context, r *api.ApplyRequest, docs []*documen
 			continue
 		}
 		list, err := b.list(ctx, d.object)
-		if listed[d.collection()] = true; err != nil {
+		if err != nil {
 			return nil, err
 		}
+		listed[d.collection()] = true
 		for _, o := range list {
 			live[policy.Key(o.name())] = o
 		}
 	}
-	for _, name := range names {
-		if name.Name += policy.ShadowSuffix; r.Do == api.DoDelete {
+	if r.Do == api.DoDelete { // a deletion includes the shadows
+		for _, name := range slices.Clone(names) {
+			name.Name += policy.ShadowSuffix
 			names = append(names, name)
 		}
 	}
 	for _, name := range names {
-		if o, err := b.find(ctx, name); err != nil {
+		o, err := b.find(ctx, name)
+		if err != nil {
 			return nil, err
-		} else if o != nil {
+		}
+		if o != nil {
 			live[policy.Key(name)] = o
 		}
 	}
 	return live, nil
 }
 
-// stateOf returns a state with the names of objects. Their rules are left out, so that invalid objects can be changed;
-// a daemon evaluates the preview, and the API server reports which writes change nothing.
-func stateOf(live map[policy.Key]*object) *state.State {
-	policies := &state.Policies{ByRef: map[state.PolicyRef]state.Policy{}}
+// withoutRules returns the objects as policies that have only a name, so that invalid objects can be changed. A daemon
+// evaluates the preview, and the API server reports which writes change nothing.
+func withoutRules(live map[policy.Key]*object) map[state.PolicyRef]state.Policy {
+	policies := map[state.PolicyRef]state.Policy{}
 	for key, o := range live {
 		p := policy.Policy{Kind: key.Kind, Namespace: key.Namespace, Name: key.Name, Shadow: o.isShadow()}
-		policies.ByRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes}
+		policies[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes}
 	}
-	return &state.State{Policies: policies}
+	return policies
 }
 
 // checkEvidence returns an error unless the evidence of the nodes supports a promotion.
 func checkEvidence(r api.ApplyRequest, known []api.Policy) error {
 	if r.After > 0 {
-		return api.Errorf(api.BadRequest, "daemons cannot write to the Kubernetes API, so they cannot promote its shadows later; omit --after")
+		return api.Errorf(api.BadRequest,
+			"daemons cannot write to the Kubernetes API, so they cannot promote its shadows later; omit --after")
+	}
+	if r.Now {
+		return nil
 	}
 	for _, name := range r.Names {
-		switch i := slices.IndexFunc(known, func(p api.Policy) bool { return nameOf(p) == name }); {
-		case r.Now:
-		case i < 0 || known[i].Shadow == nil:
+		i := slices.IndexFunc(known, func(p api.Policy) bool { return nameOf(p) == name })
+		if i < 0 || known[i].Shadow == nil {
 			return api.Errorf(api.Conflict, "%s has no evidence; to promote it anyway, use --now", describe(name))
-		case len(known[i].Shadow.Missing) > 0:
-			return api.Errorf(api.Conflict, "%s is not ready: %s; to promote it anyway, use --now", describe(name), strings.Join(known[i].Shadow.Missing, "; "))
+		}
+		if missing := known[i].Shadow.Missing; len(missing) > 0 {
+			return api.Errorf(api.Conflict, "%s is not ready: %s; to promote it anyway, use --now",
+				describe(name), strings.Join(missing, "; "))
 		}
 	}
 	return nil
@@ -181,7 +188,8 @@ func storedByNodes(names []api.PolicyName, known []api.Policy) (bool, error) {
 	}
 	i := slices.IndexFunc(names, func(n api.PolicyName) bool { return stored[n] })
 	if i >= 0 && slices.ContainsFunc(names, func(n api.PolicyName) bool { return !stored[n] }) {
-		return false, api.Errorf(api.Conflict, "%s is stored by the nodes, unlike other policies of this change; change it separately, or move it to the Kubernetes API first: kubectl bulkhead export --help", describe(names[i]))
+		return false, api.Errorf(api.Conflict, "%s is stored by the nodes, unlike other policies of this change; "+
+			"change it separately, or move it to the Kubernetes API first: kubectl bulkhead export --help", describe(names[i]))
 	}
 	return i >= 0, nil
 }

@@ -1,6 +1,7 @@
 package change
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -45,26 +46,45 @@ func LikeGiven(ref state.PolicyRef, given []policy.Policy) bool {
 // InNamespace returns the scope of a namespace. It has no limit if that is empty or the request goes beyond it.
 func InNamespace(namespace string) Scope {
 	return func(ref state.PolicyRef, given []policy.Policy) bool {
-		return namespace == "" || ref.Namespace == namespace || slices.ContainsFunc(given, func(f policy.Policy) bool { return f.Namespace != namespace })
+		outside := func(f policy.Policy) bool { return f.Namespace != namespace }
+		return namespace == "" || ref.Namespace == namespace || slices.ContainsFunc(given, outside)
 	}
 }
 
 // Request adds an apply, a delete or a promotion to the plan. Rollbacks need a history, and the evidence for a
 // promotion needs the nodes, so both are up to the caller. Errors are of type *api.Error.
-func (p *Plan) Request(r *api.ApplyRequest, o Options) (err error) {
+func (p *Plan) Request(r *api.ApplyRequest, o Options) error {
+	if err := p.editPolicies(r, &o); err != nil {
+		return err
+	}
+	if r.Do == api.DoApply {
+		return p.setModes(r, &o)
+	}
+	return nil
+}
+
+// EditPolicies is like [Plan.Request] for a caller that has no state, only the policies that the request depends on. It
+// ignores the request's modes. It returns the policies in the request's files, and all policies after the request.
+func EditPolicies(existing map[state.PolicyRef]state.Policy, r *api.ApplyRequest, o Options) (
+	given []policy.Policy, wanted map[state.PolicyRef]state.Policy, err error) {
+	p := Plan{Before: &state.Policies{ByRef: existing}, Wanted: map[state.PolicyRef]state.Policy{}}
+	maps.Copy(p.Wanted, existing)
+	err = p.editPolicies(r, &o)
+	return p.Given, p.Wanted, err
+}
+
+// editPolicies sets Given and edits Wanted. Of the state before the change, it uses only the policies.
+func (p *Plan) editPolicies(r *api.ApplyRequest, o *Options) (err error) {
 	if p.Given, err = parseFiles(r.Files, r.Shadow); err != nil {
 		return badRequest("%v", err)
 	}
 	switch r.Do {
 	case api.DoApply:
-		if err := p.apply(r, &o); err != nil {
-			return err
-		}
-		return p.setModes(r, &o)
+		return p.apply(r, o)
 	case api.DoDelete:
-		return p.delete(r, &o)
+		return p.delete(r, o)
 	case api.DoPromote:
-		return p.promote(r, &o)
+		return p.promote(r, o)
 	}
 	return badRequest("do %q: want nothing, %s, %s, %s or %s", r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoLift)
 }
@@ -76,21 +96,26 @@ func Check(r *api.ApplyRequest, preview bool) error {
 			return badRequest("a file's name of %d bytes, limit %d", len(f.Name), maxFileName)
 		}
 	}
+	applies := r.Do == api.DoApply
+	takesFiles := applies || r.Do == api.DoDelete
+	rejectsNames := (applies && !r.Kubernetes) || r.Do == api.DoRollback || r.Do == api.DoLift
+	selectsByFiles := len(r.Files) > 0 && r.Services == nil
 	switch {
 	case !preview && (r.Kubernetes || len(r.ModeLabels) > 0):
 		return badRequest("kubernetes and modeLabels are valid only in a preview; change objects of the Kubernetes API with kubectl")
-	case r.Kubernetes && r.Do != api.DoApply && r.Do != api.DoDelete:
+	case r.Kubernetes && !takesFiles:
 		return badRequest("kubernetes is valid only with apply and delete")
-	case len(r.ModeLabels) > 0 && r.Do != api.DoApply:
+	case len(r.ModeLabels) > 0 && !applies:
 		return badRequest("modeLabels are valid only with apply")
 	case !validWait(r.Wait):
 		return badRequest("wait %q: want a duration of up to %v, such as 30s", r.Wait, maxWait)
 	case len(r.Message) > MaxMessage:
 		return badRequest("message of %d bytes, limit %d", len(r.Message), MaxMessage)
-	case r.Do != api.DoApply && (r.Prune || r.Mode != "" || len(r.Services) > 0):
+	case !applies && (r.Prune || r.Mode != "" || len(r.Services) > 0):
 		return badRequest("prune, mode and services are valid only with apply")
-	case r.Mode != "" && len(r.Services) == 0 && (len(r.Files) == 0 || r.Services != nil):
-		return badRequest("mode %s of no service; name services (* is all), or give files and no services for those that the files select", r.Mode)
+	case r.Mode != "" && len(r.Services) == 0 && !selectsByFiles:
+		return badRequest("mode %s of no service; name services (* is all), "+
+			"or give files and no services for those that the files select", r.Mode)
 	case r.Do != api.DoPromote && (r.After > 0 || r.Now):
 		return badRequest("after and now are valid only with promote")
 	case r.After > 0 && r.Now:
@@ -99,9 +124,9 @@ func Check(r *api.ApplyRequest, preview bool) error {
 		return badRequest("generation, pending and keepFiles are valid only with rollback")
 	case r.Generation != nil && r.Pending != 0:
 		return badRequest("generation cannot be combined with pending")
-	case (r.Do == api.DoApply && !r.Kubernetes || r.Do == api.DoRollback || r.Do == api.DoLift) && len(r.Names) > 0:
+	case rejectsNames && len(r.Names) > 0:
 		return badRequest("names are valid only with delete and promote")
-	case r.Do != api.DoApply && r.Do != api.DoDelete && len(r.Files) > 0:
+	case !takesFiles && len(r.Files) > 0:
 		return badRequest("files are valid only with apply and delete")
 	case (r.Do == api.DoDelete || r.Do == api.DoPromote) && len(r.Files)+len(r.Names) == 0:
 		return badRequest("%s requires at least one policy", r.Do)
@@ -111,8 +136,11 @@ func Check(r *api.ApplyRequest, preview bool) error {
 
 // ConfirmWithin returns the time in which a request must be confirmed, or 0.
 func ConfirmWithin(r *api.ApplyRequest) (time.Duration, error) {
+	if r.ConfirmWithin == "" {
+		return 0, nil
+	}
 	span, err := time.ParseDuration(r.ConfirmWithin)
-	if r.ConfirmWithin != "" && (err != nil || span < minConfirm || span > MaxConfirm) {
+	if err != nil || span < minConfirm || span > MaxConfirm {
 		return 0, badRequest("confirmWithin %q: want a duration of %v to %v, such as 60s", r.ConfirmWithin, minConfirm, MaxConfirm)
 	}
 	return span, nil
@@ -120,6 +148,9 @@ func ConfirmWithin(r *api.ApplyRequest) (time.Duration, error) {
 
 // validWait reports whether the wait of a request is empty or a valid duration.
 func validWait(span string) bool {
+	if span == "" {
+		return true
+	}
 	d, err := time.ParseDuration(span)
-	return span == "" || err == nil && d > 0 && d <= maxWait
+	return err == nil && d > 0 && d <= maxWait
 }
