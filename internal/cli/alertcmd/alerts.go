@@ -88,17 +88,32 @@ func parseSince(text string, now time.Time) (time.Time, error) {
 
 // matches reports whether an alert passes the filter.
 func (f *alertFilter) matches(al *alert.Alert) bool {
-	if d := al.Details; d != nil && !f.all && (!d.Acked.IsZero() || d.Muted.After(time.Now())) {
+	if !f.all && isSilenced(al) {
 		return false
 	}
-	about := f.selected.Matches(al.Client.Service) || f.selected.Matches(al.Server.Service) ||
-		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.selected.Matches(e.Server) })
-	return about && f.inNamespace(al) && !al.Last.Before(f.from) && rankOf(*al) >= slices.Index(severities, f.severity)
+	recent := !al.Last.Before(f.from)
+	severe := rankOf(*al) >= slices.Index(severities, f.severity)
+	return f.involvesService(al) && f.inNamespace(al) && recent && severe
+}
+
+// isSilenced reports whether an alert is acknowledged or muted.
+func isSilenced(al *alert.Alert) bool {
+	d := al.Details
+	return d != nil && (!d.Acked.IsZero() || d.Muted.After(time.Now()))
+}
+
+func (f *alertFilter) involvesService(al *alert.Alert) bool {
+	if f.selected.Matches(al.Client.Service) || f.selected.Matches(al.Server.Service) {
+		return true
+	}
+	return al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.selected.Matches(e.Server) })
 }
 
 func (f *alertFilter) inNamespace(al *alert.Alert) bool {
-	return f.in(al.Client.Service, al.Client.Workload, al.Server.Service, al.Server.Workload) ||
-		al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.in(e.Server) })
+	if f.in(al.Client.Service, al.Client.Workload, al.Server.Service, al.Server.Workload) {
+		return true
+	}
+	return al.Details != nil && slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return f.in(e.Server) })
 }
 
 func (a *app) alerts() *cobra.Command {
@@ -167,7 +182,8 @@ func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) error {
 			return err
 		}
 		return a.PrintNext(al, func() string {
-			return fmt.Sprintf("%s  %s  %s  %s  %s", cli.Date(al.Time), al.ID, a.Colorize(string(al.Severity)), al.Kind, quote.Text(al.Reason))
+			severity := a.Colorize(string(al.Severity))
+			return fmt.Sprintf("%s  %s  %s  %s  %s", cli.Date(al.Time), al.ID, severity, al.Kind, quote.Text(al.Reason))
 		})
 	})
 }

@@ -43,34 +43,7 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 		Args:              someArgs("an alert ID is required"),
 		ValidArgsFunction: a.completeAlert,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}
-			if list, err := a.alertsWith(cmd, req.ID); err == nil && len(req.Servers) == 0 {
-				list = slices.DeleteFunc(list, func(al alert.Alert) bool { return allow && al.NeedsOwnID(req.ID) })
-				req.Servers = subjectsOf(list) // the final mark must not accept events that arrive meanwhile
-			}
-			plan, err := a.Client().AlertChange(cmd.Context(), req)
-			if len(args) == 1 && len(req.Servers) > 0 && api.HasCode(err, api.NotFound) { // an older daemon knows only servers
-				req.Servers = nil
-				plan, err = a.Client().AlertChange(cmd.Context(), req)
-			}
-			if err != nil {
-				return err
-			}
-			if a.Output == "table" {
-				a.printAdditions(plan)
-			}
-			if c.DryRun {
-				return a.Print(plan, func() {})
-			}
-			if len(plan.Rules)+len(plan.Learn) == 0 {
-				return cli.Refused("nothing to change")
-			}
-			if !c.Yes {
-				if plan, err = a.confirmRules(cmd, req, plan); err != nil {
-					return err
-				}
-			}
-			return a.applyAlertChange(cmd, &c, plan, req, paths)
+			return a.runAlertChange(cmd, &c, api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}, paths)
 		},
 	}
 	cmd.Flags().StringArrayVarP(&paths, "filename", "f", nil, "policy file or directory to update as well; may be repeated")
@@ -78,12 +51,52 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 	return cmd
 }
 
+// runAlertChange shows the rules for an alert, asks for confirmation, and applies them.
+func (a *app) runAlertChange(cmd *cobra.Command, c *changecmd.Change, req api.AlertChangeRequest, paths []string) error {
+	plan, err := a.planAlertChange(cmd, &req)
+	if err != nil {
+		return err
+	}
+	if a.Output == "table" {
+		a.printAdditions(plan)
+	}
+	if c.DryRun {
+		return a.Print(plan, func() {})
+	}
+	if len(plan.Rules)+len(plan.Learn) == 0 {
+		return cli.Refused("nothing to change")
+	}
+	if !c.Yes {
+		if plan, err = a.confirmRules(cmd, req, plan); err != nil {
+			return err
+		}
+	}
+	return a.applyAlertChange(cmd, c, plan, req, paths)
+}
+
+// planAlertChange fetches the rules for a request. If the user named no servers, it limits req to the alert's current
+// subjects, because the final acknowledgment must not accept events that arrive meanwhile.
+func (a *app) planAlertChange(cmd *cobra.Command, req *api.AlertChangeRequest) (api.AlertChange, error) {
+	userNamedServers := len(req.Servers) > 0
+	if list, err := a.alertsWith(cmd, req.ID); err == nil && !userNamedServers {
+		list = slices.DeleteFunc(list, func(al alert.Alert) bool { return req.Allow && al.NeedsOwnID(req.ID) })
+		req.Servers = subjectsOf(list)
+	}
+	plan, err := a.Client().AlertChange(cmd.Context(), *req)
+	if !userNamedServers && len(req.Servers) > 0 && api.HasCode(err, api.NotFound) { // an older daemon knows only servers
+		req.Servers = nil
+		return a.Client().AlertChange(cmd.Context(), *req)
+	}
+	return plan, err
+}
+
 // completeAlert completes an alert ID, and after it the servers of that alert.
 func (a *app) completeAlert(cmd *cobra.Command, args []string, typed string) ([]string, cobra.ShellCompDirective) {
 	if len(args) == 0 {
 		return a.OneOf(a.alertIDs)(cmd, args, typed)
 	}
-	return a.OneOf(func(ctx context.Context) []string { return a.alertServers(ctx, args[0]) })(cmd, args, typed)
+	servers := func(ctx context.Context) []string { return a.alertServers(ctx, args[0]) }
+	return a.OneOf(servers)(cmd, args, typed)
 }
 
 func (a *app) alertServers(ctx context.Context, id string) (servers []string) {
@@ -126,11 +139,11 @@ func (a *app) printAdditions(plan api.AlertChange) {
 // confirmRules asks for confirmation and then fetches the policies again, because they may have changed since they were
 // shown.
 func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown api.AlertChange) (api.AlertChange, error) {
-	what := "this adds rules to " + cli.Plural(len(shown.Rules), "policy", "policies")
+	effect := "this adds rules to " + cli.Plural(len(shown.Rules), "policy", "policies")
 	if len(shown.Rules) == 0 {
-		what = "this adds the connections to the baseline"
+		effect = "this adds the connections to the baseline"
 	}
-	if err := a.Confirm(what); err != nil {
+	if err := a.Confirm(effect); err != nil {
 		return shown, err
 	}
 	plan, err := a.Client().AlertChange(cmd.Context(), req)
@@ -141,44 +154,58 @@ func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown
 }
 
 // applyAlertChange applies the rules, and writes them to the user's files.
-func (a *app) applyAlertChange(cmd *cobra.Command, c *changecmd.Change, plan api.AlertChange, of api.AlertChangeRequest, paths []string) error {
+func (a *app) applyAlertChange(cmd *cobra.Command, c *changecmd.Change, plan api.AlertChange, req api.AlertChangeRequest,
+	paths []string) error {
 	files, err := a.ReadFiles(paths)
 	if err != nil {
 		return err
 	}
-	written, err := addRules(files, plan.Rules, a.Kube != nil)
+	edited, err := addRules(files, plan.Rules, a.Kube != nil)
 	if err != nil {
 		return err
 	}
-	live, err := a.applyRules(cmd, c, plan, of.ID, len(files) > 0)
+	live, err := a.applyRules(cmd, c, plan, req.ID, len(files) > 0)
 	if err != nil {
 		return err
 	}
-	for i, f := range written {
-		if f.Data != files[i].Data {
-			if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil && live {
-				return fmt.Errorf("the rules are active, but your file was not updated: %w", err)
-			} else if err != nil {
-				return err
-			}
-			fmt.Fprintf(a.Err, "written  %s\n", f.Name)
+	if err := a.writeEdited(files, edited); err != nil {
+		if live {
+			return fmt.Errorf("the rules are active, but your file was not updated: %w", err)
 		}
+		return err
 	}
 	if !live {
 		fmt.Fprintln(a.Err, "the cluster is unchanged until you commit or apply your files")
 	}
-	_, err = a.Client().MarkAlert(cmd.Context(), api.AlertMark{ID: of.ID, Ack: true, Learn: of.Allow, Servers: of.Servers, Message: c.Request.Message})
+	mark := api.AlertMark{ID: req.ID, Ack: true, Learn: req.Allow, Servers: req.Servers, Message: c.Request.Message}
+	_, err = a.Client().MarkAlert(cmd.Context(), mark)
 	return err
+}
+
+// writeEdited writes each edited file that differs from the original with the same index.
+func (a *app) writeEdited(originals, edited []api.File) error {
+	for i, f := range edited {
+		if f.Data == originals[i].Data {
+			continue
+		}
+		if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.Err, "written  %s\n", f.Name)
+	}
+	return nil
 }
 
 // applyRules applies the changed policies. live is false if some are Kubernetes objects that only the user's files can
 // change.
 func (a *app) applyRules(cmd *cobra.Command, c *changecmd.Change, plan api.AlertChange, id string, hasFiles bool) (live bool, err error) {
-	if c.Request.Files = plan.Files; len(plan.Files) > 0 {
+	c.Request.Files = plan.Files
+	if len(plan.Files) > 0 {
 		c.Request.Message = cmp.Or(c.Request.Message, "alert "+id)
 		err = c.Run(cmd, a.Env)
 	}
-	if refusal := (*api.Error)(nil); hasFiles && errors.As(err, &refusal) && refusal.Patch != "" {
+	var refusal *api.Error
+	if hasFiles && errors.As(err, &refusal) && refusal.Patch != "" {
 		return false, nil
 	}
 	return len(plan.Objects) == 0, err
@@ -202,13 +229,17 @@ func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]a
 		switch {
 		case err != nil:
 			return nil, err
-		case found || r.HeldBy == "" || writesObjects && r.HeldBy == "kubernetes" && len(files) == 0:
+		case found || r.HeldBy == "":
+			// The policy has no file that is left to update.
+		case r.HeldBy == "kubernetes" && len(files) == 0 && writesObjects:
+			// The plugin updates the object itself.
 		case r.HeldBy == "kubernetes" && len(files) > 0:
 			return nil, fmt.Errorf("%s %s/%s is in none of the given files; nothing was changed", r.Kind, r.Namespace, r.Name)
 		case strings.HasPrefix(r.HeldBy, "/"):
 			return nil, fmt.Errorf("%s %s/%s is managed by a file; pass it with -f %s", r.Kind, r.Namespace, r.Name, r.HeldBy)
 		default:
-			return nil, fmt.Errorf("%s %s/%s is managed by %s; pass its manifest with -f, or use: kubectl bulkhead alerts allow", r.Kind, r.Namespace, r.Name, r.HeldBy)
+			return nil, fmt.Errorf("%s %s/%s is managed by %s; pass its manifest with -f, or use: kubectl bulkhead alerts allow",
+				r.Kind, r.Namespace, r.Name, r.HeldBy)
 		}
 	}
 	return out, nil

@@ -12,22 +12,22 @@ import (
 )
 
 func (a *app) alertAck() *cobra.Command {
-	var why string
+	var message string
 	cmd := &cobra.Command{
 		Use:               "ack ID...",
 		Short:             "Acknowledge alerts, so that they are sent again only if they escalate",
 		Args:              someAlerts,
 		ValidArgsFunction: a.OneOf(a.alertIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.mark(cmd, args, api.AlertMark{Ack: true, Message: why}, "acknowledged")
+			return a.mark(cmd, args, api.AlertMark{Ack: true, Message: message}, "acknowledged")
 		},
 	}
-	cmd.Flags().StringVarP(&why, "message", "m", "", "reason to record in the audit log")
+	cmd.Flags().StringVarP(&message, "message", "m", "", "reason to record in the audit log")
 	return cmd
 }
 
 func (a *app) alertMute() *cobra.Command {
-	var until, why string
+	var until, message string
 	cmd := &cobra.Command{
 		Use:               "mute ID... --until TIME",
 		Short:             "Mute alerts until a given time",
@@ -38,11 +38,11 @@ func (a *app) alertMute() *cobra.Command {
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
-			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: why}, "muted until "+cli.Date(t))
+			return a.mark(cmd, args, api.AlertMark{Mute: &t, Message: message}, "muted until "+cli.Date(t))
 		},
 	}
 	cmd.Flags().StringVar(&until, "until", "", "end of the mute: a duration (8h), a date (2026-12-18) or a time (2026-12-18T14:00:00Z)")
-	cmd.Flags().StringVarP(&why, "message", "m", "", "reason to record in the audit log")
+	cmd.Flags().StringVarP(&message, "message", "m", "", "reason to record in the audit log")
 	return cmd
 }
 
@@ -71,7 +71,7 @@ func someArgs(message string) cobra.PositionalArgs {
 var someAlerts = someArgs("at least one alert ID is required")
 
 // mark applies one action to each of the alerts. An unknown alert does not prevent it for the others.
-func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, what string) error {
+func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, outcome string) error {
 	var errs []error
 	for _, id := range ids {
 		m.ID = id
@@ -80,7 +80,7 @@ func (a *app) mark(cmd *cobra.Command, ids []string, m api.AlertMark, what strin
 			errs = append(errs, err)
 			continue
 		}
-		done := what
+		done := outcome
 		if r.Alerts > 1 {
 			done += fmt.Sprintf(", all %d alerts with this ID", r.Alerts)
 		}

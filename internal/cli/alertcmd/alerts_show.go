@@ -6,14 +6,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 func (a *app) alertShow() *cobra.Command {
@@ -38,47 +37,56 @@ func (a *app) alertsWith(cmd *cobra.Command, id string) ([]alert.Alert, error) {
 	if err != nil {
 		return nil, err
 	}
-	all = slices.DeleteFunc(all, func(al alert.Alert) bool { return al.ID != id && (al.Details == nil || al.Details.ClientID != id) })
+	all = slices.DeleteFunc(all, func(al alert.Alert) bool {
+		isClientID := al.Details != nil && al.Details.ClientID == id
+		return al.ID != id && !isClientID
+	})
 	if len(all) == 0 {
 		return nil, fmt.Errorf("alert %s: not known; list alerts with: bulkhead alerts --all", quote.Text(id))
 	}
 	return all, nil
 }
 
+// printIncident prints the alerts that share an ID, their timeline, and the rules that would allow them.
 func (a *app) printIncident(cmd *cobra.Command, list []alert.Alert) {
-	w := a.Out
-	for i, al := range list {
+	for i := range list {
 		if i > 0 {
-			fmt.Fprintln(w)
+			fmt.Fprintln(a.Out)
 		}
-		fmt.Fprintf(w, "%s  %s  %s\n%s\n", al.ID, a.Colorize(string(al.Severity)), al.Kind, quote.Text(al.Reason))
-		if d := al.Details; d != nil {
-			if len(d.Workloads) > 0 {
-				fmt.Fprintf(w, "by         %s\n", quote.Text(strings.Join(d.Workloads, ", ")))
-			}
-			if !d.Acked.IsZero() {
-				fmt.Fprintf(w, "acked      %s\n", cli.Date(d.Acked))
-			}
-			for _, r := range d.Responses {
-				fmt.Fprintf(w, "response   %s  %s\n", cli.Date(r.Time), quote.Text(r.Text))
-			}
-			if d.Muted.After(time.Now()) {
-				fmt.Fprintf(w, "muted      until %s\n", cli.Date(d.Muted))
-			}
-		}
-		fmt.Fprintf(w, "seen       %s, %s to %s, on %s\n", cli.Plural(int(al.Count), "time", "times"), cli.Date(al.First), cli.Date(al.Last), al.Node)
-		for _, p := range processesOf(&al) {
-			fmt.Fprintf(w, "process    %s\n", quote.Text(p))
-		}
-		if al.Technique != "" {
-			fmt.Fprintf(w, "technique  https://attack.mitre.org/techniques/%s\n", strings.ReplaceAll(al.Technique, ".", "/"))
-		}
-		if al.Advice != "" {
-			fmt.Fprintf(w, "do         %s\n", quote.Text(al.Advice))
-		}
+		a.printAlert(&list[i])
 	}
 	a.printTimeline(list)
 	a.printRules(cmd, list[0].ID, subjectsOf(list))
+}
+
+func (a *app) printAlert(al *alert.Alert) {
+	w := a.Out
+	fmt.Fprintf(w, "%s  %s  %s\n%s\n", al.ID, a.Colorize(string(al.Severity)), al.Kind, quote.Text(al.Reason))
+	if d := al.Details; d != nil {
+		if len(d.Workloads) > 0 {
+			fmt.Fprintf(w, "by         %s\n", quote.Text(strings.Join(d.Workloads, ", ")))
+		}
+		if !d.Acked.IsZero() {
+			fmt.Fprintf(w, "acked      %s\n", cli.Date(d.Acked))
+		}
+		for _, r := range d.Responses {
+			fmt.Fprintf(w, "response   %s  %s\n", cli.Date(r.Time), quote.Text(r.Text))
+		}
+		if d.Muted.After(time.Now()) {
+			fmt.Fprintf(w, "muted      until %s\n", cli.Date(d.Muted))
+		}
+	}
+	times := cli.Plural(int(al.Count), "time", "times")
+	fmt.Fprintf(w, "seen       %s, %s to %s, on %s\n", times, cli.Date(al.First), cli.Date(al.Last), al.Node)
+	for _, p := range processesOf(al) {
+		fmt.Fprintf(w, "process    %s\n", quote.Text(p))
+	}
+	if al.Technique != "" {
+		fmt.Fprintf(w, "technique  https://attack.mitre.org/techniques/%s\n", strings.ReplaceAll(al.Technique, ".", "/"))
+	}
+	if al.Advice != "" {
+		fmt.Fprintf(w, "do         %s\n", quote.Text(al.Advice))
+	}
 }
 
 // processesOf returns the distinct processes that opened the connections of an alert.
@@ -103,10 +111,11 @@ func (a *app) printRules(cmd *cobra.Command, id string, subjects []string) {
 	if err != nil || len(change.Rules) == 0 {
 		return
 	}
+	args := id
 	for _, s := range subjects {
-		id += " " + quote.Shell(s)
+		args += " " + quote.Shell(s)
 	}
-	fmt.Fprintf(a.Out, "\nbulkhead alerts allow %s would add\n", quote.Text(id))
+	fmt.Fprintf(a.Out, "\nbulkhead alerts allow %s would add\n", quote.Text(args))
 	a.printAdditions(change)
 }
 

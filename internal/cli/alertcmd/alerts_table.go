@@ -19,54 +19,67 @@ const (
 	minTitleWidth     = 40
 )
 
-// printAlerts prints one row per client, with its worst alert, and a second row if its latest alert is of another kind.
-// In wide format it prints a row for each alert.
+// printAlerts prints one or two rows per client. In wide format it prints a row for each alert.
 func (a *app) printAlerts(all []alert.Alert) {
-	var rows [][]string
 	if a.Output == "wide" {
-		for _, al := range all {
-			rows = append(rows, []string{al.ID, cli.Date(al.First), cli.Date(al.Last), string(al.Severity), string(al.Kind), nameParty(al.Client),
-				nameParty(al.Server), alertPort(al), al.Verdict.String(), strconv.FormatUint(al.Count, 10), al.Node, quote.Text(al.Reason)})
-		}
-		a.Table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT NODE WHY", rows)
+		a.printAlertsWide(all)
 		return
 	}
+	var rows [][]string
 	for _, list := range incidents(all) {
-		worst := list[0]
-		for _, al := range list[1:] {
-			if rankOf(al) >= rankOf(worst) { // among equals prefer the latest, which describes the current state
-				worst = al
-			}
-		}
-		shown := []alert.Alert{worst}
-		if last := list[len(list)-1]; last.Kind != worst.Kind {
-			shown = append(shown, last)
-		} else {
-			shown[0].Last = last.Last
-		}
+		shown := representatives(list)
+		hidden := len(list) - len(shown)
 		for i, al := range shown {
 			more := ""
-			if rest := len(list) - len(shown); i == 0 && rest > 0 {
-				more = fmt.Sprintf(" (+%d)", rest)
+			if i == 0 && hidden > 0 {
+				more = fmt.Sprintf(" (+%d)", hidden)
 			}
-			text := quote.Text(alert.TitleOf(&al))
+			title := quote.Text(alert.TitleOf(&al))
 			if columns := cli.TerminalWidth(a.Out); columns > 0 {
-				text = shortened(text, max(columns-otherColumnsWidth, minTitleWidth)-len(more))
+				title = shortened(title, max(columns-otherColumnsWidth, minTitleWidth)-len(more))
 			}
-			rows = append(rows, []string{al.ID, al.Last.Local().Format("Jan _2 15:04"), string(al.Severity), text + more})
+			rows = append(rows, []string{al.ID, al.Last.Local().Format("Jan _2 15:04"), string(al.Severity), title + more})
 		}
 	}
 	a.Table("ID LAST SEVERITY ALERT", rows)
 	a.printChanges(all)
 }
 
+func (a *app) printAlertsWide(all []alert.Alert) {
+	var rows [][]string
+	for _, al := range all {
+		rows = append(rows, []string{
+			al.ID, cli.Date(al.First), cli.Date(al.Last), string(al.Severity), string(al.Kind),
+			nameParty(al.Client), nameParty(al.Server), alertPort(al),
+			al.Verdict.String(), strconv.FormatUint(al.Count, 10), al.Node, quote.Text(al.Reason),
+		})
+	}
+	a.Table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT NODE WHY", rows)
+}
+
+// representatives returns the worst alert of an incident, and also the latest one if that is of another kind.
+func representatives(list []alert.Alert) []alert.Alert {
+	worst := list[0]
+	for _, al := range list[1:] {
+		if rankOf(al) >= rankOf(worst) { // among equals prefer the latest, which describes the current state
+			worst = al
+		}
+	}
+	latest := list[len(list)-1]
+	if latest.Kind != worst.Kind {
+		return []alert.Alert{worst, latest}
+	}
+	worst.Last = latest.Last
+	return []alert.Alert{worst}
+}
+
 // printChanges names the policy changes that caused alerts. Many alerts may have one cause.
 func (a *app) printChanges(all []alert.Alert) {
 	type effect struct {
-		what, change string // change omits the undo command, which differs by node
+		outcome, change string // change omits the undo command, which differs by node
 	}
 	undo := map[effect]string{}
-	clients := map[effect]map[string]bool{} // IDs
+	clients := map[effect]map[string]bool{} // sets of alert IDs
 	for _, al := range all {
 		if al.Details == nil {
 			continue
@@ -77,7 +90,7 @@ func (a *app) printChanges(all []alert.Alert) {
 			}
 			x := effect{"cut off by", e.BeganBy()}
 			if e.Verdict != policy.Deny {
-				x.what = "let through, and reported since"
+				x.outcome = "let through, and reported since"
 			}
 			if clients[x] == nil {
 				clients[x] = map[string]bool{}
@@ -87,9 +100,11 @@ func (a *app) printChanges(all []alert.Alert) {
 			undo[x] = min(undo[x], e.Until)
 		}
 	}
-	order := func(x, y effect) int { return cmp.Or(cmp.Compare(x.change, y.change), cmp.Compare(x.what, y.what)) }
+	order := func(x, y effect) int {
+		return cmp.Or(cmp.Compare(x.change, y.change), cmp.Compare(x.outcome, y.outcome))
+	}
 	for _, x := range slices.SortedFunc(maps.Keys(clients), order) {
-		fmt.Fprintf(a.Out, "%s %s: %s\n", x.what, quote.Text(undo[x]), cli.Plural(len(clients[x]), "client", "clients"))
+		fmt.Fprintf(a.Out, "%s %s: %s\n", x.outcome, quote.Text(undo[x]), cli.Plural(len(clients[x]), "client", "clients"))
 	}
 }
 

@@ -26,23 +26,26 @@ type event struct {
 func (a *app) printTimeline(list []alert.Alert) {
 	var events []event
 	seen := map[string]bool{}
-	for _, chains := range []bool{false, true} { // lateral movement comes last, because it repeats the connections of other alerts
-		for _, al := range list {
-			if chains == (al.Kind == alert.LateralMovement) {
-				events = append(events, eventsOf(&al, seen)...)
-			}
+	for _, al := range list {
+		if al.Kind != alert.LateralMovement {
+			events = append(events, eventsOf(&al, seen)...)
+		}
+	}
+	for _, al := range list { // lateral movement comes last, because it repeats the connections of other alerts
+		if al.Kind == alert.LateralMovement {
+			events = append(events, eventsOf(&al, seen)...)
 		}
 	}
 	slices.SortStableFunc(events, func(a, b event) int { return a.at.Compare(b.at) })
-	several := slices.ContainsFunc(events, func(e event) bool { return e.client != list[0].Client.Service })
+	showClients := slices.ContainsFunc(events, func(e event) bool { return e.client != list[0].Client.Service })
 	header := "FIRST KIND SERVER PORT VERDICT COUNT"
-	if several {
+	if showClients {
 		header = "FIRST KIND CLIENT SERVER PORT VERDICT COUNT"
 	}
 	var rows [][]string
 	for _, e := range events {
 		row := []string{cli.Date(e.at), string(e.kind)}
-		if several {
+		if showClients {
 			row = append(row, quote.Text(e.client))
 		}
 		rows = append(rows, append(row, e.cells...))
@@ -54,14 +57,16 @@ func (a *app) printTimeline(list []alert.Alert) {
 // eventsOf returns the events of an alert that are not in seen.
 func eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 	if al.Details == nil || len(al.Details.Edges) == 0 {
-		return []event{{al.First, al.Client.Service, []string{nameParty(al.Server), alertPort(*al), al.Verdict.String(), fmt.Sprint(al.Count)}, al.Kind}}
+		cells := []string{nameParty(al.Server), alertPort(*al), al.Verdict.String(), fmt.Sprint(al.Count)}
+		return []event{{at: al.First, client: al.Client.Service, cells: cells, kind: al.Kind}}
 	}
-	open := slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return e.Passed.IsZero() })
+	anyUnresolved := slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return e.Passed.IsZero() })
 	for _, e := range al.Details.Edges {
-		if open && !e.Passed.IsZero() {
+		if anyUnresolved && !e.Passed.IsZero() {
 			continue
 		}
-		client := cmp.Or(e.Client, strings.Join(cli.Names(e.Clients.List(), netip.Addr.String), ","), al.Client.Service)
+		addrs := cli.Names(e.Clients.List(), netip.Addr.String)
+		client := cmp.Or(e.Client, strings.Join(addrs, ","), al.Client.Service)
 		key := fmt.Sprintln(client, e.Server, e.Protocol, e.Port)
 		if al.Kind == alert.LateralMovement && seen[key] {
 			continue
@@ -71,7 +76,9 @@ func eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 		if e.Name != "" {
 			server += " (" + e.Name + ")"
 		}
-		out = append(out, event{e.First, client, []string{quote.Text(server), cli.PortWithApp(e.Protocol.String(), e.Port, e.AppProtocol), e.Verdict.String(), fmt.Sprint(e.Count)}, al.Kind})
+		port := cli.PortWithApp(e.Protocol.String(), e.Port, e.AppProtocol)
+		cells := []string{quote.Text(server), port, e.Verdict.String(), fmt.Sprint(e.Count)}
+		out = append(out, event{at: e.First, client: client, cells: cells, kind: al.Kind})
 	}
 	return out
 }
