@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/http"
@@ -123,16 +122,25 @@ func (b *Cluster) checkRequest(ctx context.Context, r api.ApplyRequest, p *plan)
 		return 0, err
 	}
 	if r.Wait != "" {
-		return 0, api.Errorf(api.BadRequest, "--wait does not apply to Kubernetes objects; to see on how many nodes a policy is active, run: kubectl get bhp")
+		return 0, api.Errorf(api.BadRequest, "--wait does not apply to Kubernetes objects; "+
+			"to see on how many nodes a policy is active, run: kubectl get bhp")
 	}
-	if within, err = change.ConfirmWithin(&r); within > 0 && !b.options.Attended {
-		return 0, api.Errorf(api.BadRequest, "--confirm-within needs a terminal and table output: daemons cannot write to the Kubernetes API, so this command must stay to roll the change back")
+	within, err = change.ConfirmWithin(&r)
+	if err != nil {
+		return 0, err
 	}
-	if err != nil || r.Token == "" {
-		return within, err
+	if within > 0 && !b.options.Attended {
+		return 0, api.Errorf(api.BadRequest, "--confirm-within needs a terminal and table output: "+
+			"daemons cannot write to the Kubernetes API, so this command must stay to roll the change back")
+	}
+	if r.Token == "" {
+		return within, nil
 	}
 	preview, err := b.previewPlan(ctx, p)
-	return within, cmp.Or(err, change.CheckToken(r.Token, preview.Token))
+	if err != nil {
+		return 0, err
+	}
+	return within, change.CheckToken(r.Token, preview.Token)
 }
 
 // edits reads the live objects. Deletions follow the other policies, so that no allowed connection is denied in
@@ -203,16 +211,18 @@ func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	if err != nil {
 		return api.ServiceMode{}, err
 	}
-	is := api.ServiceMode{Service: want.Service, Mode: want.Mode}
+	actual := api.ServiceMode{Service: want.Service, Mode: want.Mode}
 	rows, _ := b.daemon.Modes(ctx) // the change itself succeeded
-	if i := slices.IndexFunc(rows, func(m api.ServiceMode) bool { return m.Service == want.Service }); i >= 0 && want.Service != allServices {
-		is = rows[i]
+	i := slices.IndexFunc(rows, func(m api.ServiceMode) bool { return m.Service == want.Service })
+	if i >= 0 && want.Service != allServices {
+		actual = rows[i]
 	}
-	if is.Mode != want.Mode && want.Mode != api.ModeDefault {
-		is.Warnings = append(is.Warnings, fmt.Sprintf("the annotation is %s, but another setting overrides it; see: kubectl bulkhead status", want.Mode))
+	if actual.Mode != want.Mode && want.Mode != api.ModeDefault {
+		warning := fmt.Sprintf("the annotation is %s, but another setting overrides it; see: kubectl bulkhead status", want.Mode)
+		actual.Warnings = append(actual.Warnings, warning)
 	}
-	is.Warnings = append(is.Warnings, result.Warnings...)
-	return is, nil
+	actual.Warnings = append(actual.Warnings, result.Warnings...)
+	return actual, nil
 }
 
 // propose implements api.PathProposal.

@@ -1,7 +1,6 @@
 package backend
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -53,6 +52,7 @@ func (p *pending) settleLocked(state string) {
 	p.stop()
 }
 
+// expire rolls back a change unless it has been confirmed or declined in the meantime.
 func (b *Cluster) expire(change *history.Pending) {
 	p := &b.pending
 	p.mu.Lock()
@@ -80,19 +80,27 @@ func (p *pending) failure() error {
 
 // isAbout reports whether the number in a request, which may be 0, means a change of this process and not of a daemon.
 func (p *pending) isAbout(number uint64) bool {
-	return number >= history.FirstObjectChange || number == 0 && p.Get() != nil
+	if number == 0 {
+		return p.Get() != nil
+	}
+	return number >= history.FirstObjectChange
 }
 
+// decline rolls back the change that awaits confirmation, at the user's request.
 func (b *Cluster) decline(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
 	p := &b.pending
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if change, err := p.Declined(&r, history.Log{Storage: &p.log}); change == nil {
-		return api.ApplyResult{}, cmp.Or(err, error(api.Errorf(api.Conflict, "the unconfirmed change was rolled back already")))
+	change, err := p.Declined(&r, history.Log{Storage: &p.log})
+	if err != nil {
+		return api.ApplyResult{}, err
+	}
+	if change == nil {
+		return api.ApplyResult{}, api.Errorf(api.Conflict, "the unconfirmed change was rolled back already")
 	}
 	var back []edit
 	for _, e := range slices.Concat(p.done.first, p.done.last) {
-		back = append(back, edit{e.after, e.before})
+		back = append(back, edit{before: e.after, after: e.before})
 	}
 	defer p.settleLocked(history.StateRolledBack)
 	return resultOf(back, back), b.takeBack(ctx, p.done)

@@ -43,18 +43,24 @@ func (b *Cluster) Export(ctx context.Context) (*Export, error) {
 
 func (b *Cluster) exportPolicies(ctx context.Context, e *Export) error {
 	all, err := b.daemon.Policies(ctx)
+	if err != nil {
+		return err
+	}
 	scope := b.options.Scope()
 	for _, p := range all {
-		if p.Source != state.SourceAPI || scope != "" && p.Namespace != scope {
+		inScope := scope == "" || p.Namespace == scope
+		if p.Source != state.SourceAPI || !inScope {
 			continue
 		}
+		name := describe(nameOf(p))
 		o, err := decode(p.YAML)
 		if err != nil {
-			return fmt.Errorf("%s: %w", describe(nameOf(p)), err)
+			return fmt.Errorf("%s: %w", name, err)
 		}
-		if o.Namespace = p.Namespace; p.Mode == policy.ModeShadow {
+		o.Namespace = p.Namespace
+		if p.Mode == policy.ModeShadow {
 			if o.Kind == policy.KindAddressGroup {
-				e.Warnings = append(e.Warnings, fmt.Sprintf("the shadow of %s is not exported: the Kubernetes API cannot have both", describe(nameOf(p))))
+				e.warnf("the shadow of %s is not exported: the Kubernetes API cannot have both", name)
 				continue
 			}
 			o.makeShadow()
@@ -63,7 +69,11 @@ func (b *Cluster) exportPolicies(ctx context.Context, e *Export) error {
 		e.policies = append(e.policies, generated(o))
 		e.stored = append(e.stored, p)
 	}
-	return err
+	return nil
+}
+
+func (e *Export) warnf(format string, args ...any) {
+	e.Warnings = append(e.Warnings, fmt.Sprintf(format, args...))
 }
 
 func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, error) {
@@ -82,17 +92,17 @@ func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, 
 		switch {
 		case !m.ByCommand:
 		case m.Service == allServices && (m.Mode == policy.Learn.String() || scope != ""):
-			e.Warnings = append(e.Warnings, fmt.Sprintf("mode %s of all services is not exported; to remove it: kubectl bulkhead mode --all default", m.Mode))
+			e.warnf("mode %s of all services is not exported; to remove it: kubectl bulkhead mode --all default", m.Mode)
 		case m.Service == allServices:
 			labels = append(labels, labelsOfAll(namespaces, m.Mode)...)
 			e.services = append(e.services, allServices)
-			e.Warnings = append(e.Warnings, "for new namespaces, also set the chart value config.defaultMode="+m.Mode)
+			e.warnf("for new namespaces, also set the chart value config.defaultMode=%s", m.Mode)
 		case scope != "" && namespace != scope:
 		case slices.ContainsFunc(namespaces, func(o *object) bool { return o.Name == namespace }):
 			labels = append(labels, api.ModeLabel{Namespace: namespace, Service: service, Mode: m.Mode})
 			e.services = append(e.services, m.Service)
 		default:
-			e.Warnings = append(e.Warnings, fmt.Sprintf("the mode of %s is not exported: its namespace does not exist", m.Service))
+			e.warnf("the mode of %s is not exported: its namespace does not exist", m.Service)
 		}
 	}
 	return labels, nil
@@ -153,7 +163,8 @@ func (b *Cluster) Release(ctx context.Context, e *Export) (released []string, er
 		}
 	}
 	if len(e.services) > 0 {
-		if _, err := b.daemon.Apply(ctx, api.ApplyRequest{Mode: api.ModeDefault, Services: e.services, Message: remove.Message}); err != nil {
+		unset := api.ApplyRequest{Mode: api.ModeDefault, Services: e.services, Message: remove.Message}
+		if _, err := b.daemon.Apply(ctx, unset); err != nil {
 			return released, err
 		}
 	}
@@ -166,21 +177,25 @@ func (b *Cluster) Release(ctx context.Context, e *Export) (released []string, er
 // checkNodes fails if a node may lack the objects, because it would then have neither copy.
 func (b *Cluster) checkNodes(ctx context.Context) error {
 	var behind []string
-	status, err := b.daemon.Status(api.WithScope(ctx, api.Scope{Node: api.AllNodes, Report: func(c api.Coverage) { behind = c.Gaps() }}))
+	scope := api.Scope{Node: api.AllNodes, Report: func(c api.Coverage) { behind = c.Gaps() }}
+	status, err := b.daemon.Status(api.WithScope(ctx, scope))
 	for _, n := range status.Nodes {
 		if k := n.Kubernetes; k == nil || !k.Reached || !k.Synced {
 			behind = append(behind, n.Node)
 		}
 	}
 	if err == nil && len(behind) > 0 {
-		err = api.Errorf(api.Conflict, "node %s may not have the objects yet; nothing was changed; see: kubectl bulkhead status", behind[0])
+		err = api.Errorf(api.Conflict,
+			"node %s may not have the objects yet; nothing was changed; see: kubectl bulkhead status", behind[0])
 	}
 	return err
 }
 
+// checkExported fails unless the cluster has every exported object, apart from the API server's defaults.
 func (b *Cluster) checkExported(ctx context.Context, e *Export) error {
 	differs := func(o *object) error {
-		return api.Errorf(api.Conflict, "%s is missing or differs from the export; nothing was changed; apply the output of: kubectl bulkhead export", o)
+		return api.Errorf(api.Conflict,
+			"%s is missing or differs from the export; nothing was changed; apply the output of: kubectl bulkhead export", o)
 	}
 	for _, ns := range e.namespaces {
 		if !sameContent(ns.before, ns.after) {

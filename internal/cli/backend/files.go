@@ -55,6 +55,7 @@ func (b *Cluster) parse(files []api.File) ([]*document, error) {
 	return docs, nil
 }
 
+// split returns the policies of a file as documents, each in the namespace to which it will be written.
 func (b *Cluster) split(f api.File) ([]*document, error) {
 	in := kube.NewReader()
 	in.Add(f.Name, []byte(f.Data))
@@ -125,7 +126,8 @@ func filesOf(docs []*document) ([]api.File, error) {
 			text.WriteString("---\n")
 			lines++
 		}
-		body = strings.Repeat("\n", max(d.source.Line-1-lines, 0)) + strings.TrimSuffix(body, "\n") + "\n"
+		padding := strings.Repeat("\n", max(d.source.Line-1-lines, 0))
+		body = padding + strings.TrimSuffix(body, "\n") + "\n"
 		text.WriteString(body)
 		lines += strings.Count(body, "\n")
 		out[len(out)-1].Data = text.String()

@@ -20,9 +20,21 @@ var controllers = []struct {
 	keys     []string // of labels or annotations that track the whole object; the value names the application
 	managers []string // field managers
 }{
-	{"Argo CD", []string{"argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"}, []string{"argocd-controller", "argocd-application-controller"}},
-	{"Flux", []string{"kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"}, []string{"kustomize-controller"}},
-	{"Helm", []string{"meta.helm.sh/release-name"}, []string{"helm"}},
+	{
+		name:     "Argo CD",
+		keys:     []string{"argocd.argoproj.io/tracking-id", "argocd.argoproj.io/instance"},
+		managers: []string{"argocd-controller", "argocd-application-controller"},
+	},
+	{
+		name:     "Flux",
+		keys:     []string{"kustomize.toolkit.fluxcd.io/name", "helm.toolkit.fluxcd.io/name"},
+		managers: []string{"kustomize-controller"},
+	},
+	{
+		name:     "Helm",
+		keys:     []string{"meta.helm.sh/release-name"},
+		managers: []string{"helm"},
+	},
 }
 
 // managedBy returns the tool that would revert an edit or conflict with it, or "".
@@ -38,9 +50,10 @@ func managedBy(e edit) string {
 		ownsEdit := slices.ContainsFunc(o.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
 			return slices.Contains(c.managers, f.Manager) && (o.Kind != "Namespace" || ownsChangedMode(f, e))
 		})
+		isHelmNamespace := c.name == "Helm" && o.Kind == "Namespace"
 		for _, key := range c.keys {
 			application, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":")
-			if application != "" && (ownsEdit || c.name != "Helm" || o.Kind != "Namespace") {
+			if application != "" && (ownsEdit || !isHelmNamespace) {
 				return fmt.Sprintf("%s (%q)", c.name, application)
 			}
 		}
@@ -78,7 +91,8 @@ func checkManaged(edits []edit) error {
 		}
 		patches = append(patches, text)
 	}
-	refusal := api.Errorf(api.Conflict, "%s is managed by %s, which would revert a live edit; nothing was changed; commit the patch to your repository",
+	refusal := api.Errorf(api.Conflict,
+		"%s is managed by %s, which would revert a live edit; nothing was changed; commit the patch to your repository",
 		edits[i].before, managedBy(edits[i]))
 	refusal.Patch = strings.Join(patches, "---\n")
 	return refusal
@@ -101,29 +115,41 @@ func (e edit) patch() (string, error) {
 	if meta == nil {
 		meta = map[string]any{}
 	}
-	if meta["name"] = e.before.Name; e.before.Namespace != "" {
+	meta["name"] = e.before.Name
+	if e.before.Namespace != "" {
 		meta["namespace"] = e.before.Namespace
 	}
-	fields["apiVersion"], fields["kind"], fields["metadata"] = e.before.APIVersion, e.before.Kind, meta
+	fields["apiVersion"] = e.before.APIVersion
+	fields["kind"] = e.before.Kind
+	fields["metadata"] = meta
 	data, err := yaml.Marshal(fields)
 	return string(data), err
 }
 
 // mergePatch returns the JSON merge patch (RFC 7386) that turns one object into another.
-func mergePatch(from, to *object) (patch map[string]any, err error) {
-	var texts [2][]byte
-	for i, o := range []*object{from, to} {
-		// With the maps always present, the patch removes single keys and never a whole map.
-		meta := map[string]any{"labels": orEmpty(o.Labels), "annotations": orEmpty(o.Annotations)}
-		if texts[i], err = json.Marshal(map[string]any{"metadata": meta, "spec": o.Spec}); err != nil {
-			return nil, err
-		}
-	}
-	data, err := jsonpatch.CreateMergePatch(texts[0], texts[1])
+func mergePatch(from, to *object) (map[string]any, error) {
+	original, err := patchableJSON(from)
 	if err != nil {
 		return nil, err
 	}
-	return patch, json.Unmarshal(data, &patch)
+	modified, err := patchableJSON(to)
+	if err != nil {
+		return nil, err
+	}
+	data, err := jsonpatch.CreateMergePatch(original, modified)
+	if err != nil {
+		return nil, err
+	}
+	var patch map[string]any
+	err = json.Unmarshal(data, &patch)
+	return patch, err
+}
+
+// patchableJSON encodes the fields that an edit can change. The maps are always present, so that a patch removes single
+// keys and never a whole map.
+func patchableJSON(o *object) ([]byte, error) {
+	meta := map[string]any{"labels": orEmpty(o.Labels), "annotations": orEmpty(o.Annotations)}
+	return json.Marshal(map[string]any{"metadata": meta, "spec": o.Spec})
 }
 
 func orEmpty(m map[string]string) map[string]string {

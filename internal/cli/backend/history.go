@@ -45,43 +45,49 @@ func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Genera
 // planRollback restores objects to their state after a change, or before the latest one. It returns nil if the
 // rollback is about a generation of the daemon.
 func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, error) {
-	if r.Pending != 0 || r.Generation != nil && *r.Generation < history.FirstObjectChange {
+	numbered := r.Generation != nil
+	if r.Pending != 0 || (numbered && *r.Generation < history.FirstObjectChange) {
 		return nil, nil
 	}
 	objects, err := b.objectHistory(ctx)
 	if err != nil {
 		return nil, err
 	}
-	own, err := b.newestGeneration(ctx)
-	if err != nil || r.Generation == nil && history.GenerationIsLatest(own, objects) {
-		return nil, err
-	}
-	was, err := objects.Rollback(r.Generation)
+	newest, err := b.newestGeneration(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if len(own) > 0 && uint64(own[0].Time.Unix()) > was.Generation && r.Generation != nil {
-		was.Warnings = append(was.Warnings, fmt.Sprintf("the nodes store the later generation %d, which stays; see: kubectl bulkhead policy history", own[0].Number))
+	if !numbered && history.GenerationIsLatest(newest, objects) {
+		return nil, nil
 	}
-	return b.planPast(ctx, objects, was)
+	past, err := objects.Rollback(r.Generation)
+	if err != nil {
+		return nil, err
+	}
+	if numbered && len(newest) > 0 && uint64(newest[0].Time.Unix()) > past.Generation {
+		past.Warnings = append(past.Warnings, fmt.Sprintf(
+			"the nodes store the later generation %d, which stays; see: kubectl bulkhead policy history", newest[0].Number))
+	}
+	return b.planPast(ctx, objects, past)
 }
 
 // newestGeneration returns the daemon's newest generation, unless it changed nothing in the selected namespace.
 func (b *Cluster) newestGeneration(ctx context.Context) ([]api.Generation, error) {
-	own, err := b.daemon.History(ctx, 1)
-	if err != nil || len(own) == 0 || b.options.Scope() == "" {
-		return own, err
+	newest, err := b.daemon.History(ctx, 1)
+	if err != nil || len(newest) == 0 || b.options.Scope() == "" {
+		return newest, err
 	}
-	g, err := b.daemon.Generation(ctx, own[0].Number)
-	if !slices.ContainsFunc(g.Changes, func(c api.GenerationChange) bool { return strings.Contains(c.Name, " "+b.options.Scope()+"/") }) {
+	g, err := b.daemon.Generation(ctx, newest[0].Number)
+	inScope := func(c api.GenerationChange) bool { return strings.Contains(c.Name, " "+b.options.Scope()+"/") }
+	if !slices.ContainsFunc(g.Changes, inScope) {
 		return nil, err
 	}
-	return own, err
+	return newest, err
 }
 
 // planPast gives objects an earlier state.
-func (b *Cluster) planPast(ctx context.Context, objects history.Log, was *history.Past) (*plan, error) {
-	r, err := objects.Request(was)
+func (b *Cluster) planPast(ctx context.Context, objects history.Log, past *history.Past) (*plan, error) {
+	r, err := objects.Request(past)
 	if err != nil {
 		return nil, err
 	}
@@ -96,6 +102,6 @@ func (b *Cluster) planPast(ctx context.Context, objects history.Log, was *histor
 		}
 		p.puts = append(p.puts, generated(o))
 	}
-	p.warnings = was.Warnings
+	p.warnings = past.Warnings
 	return p, nil
 }

@@ -99,7 +99,8 @@ func (b *Cluster) planAllModes(ctx context.Context, p *plan, mode string) error 
 			p.labels = append(p.labels, api.ModeLabel{Namespace: ns.Name, Service: service})
 		}
 	}
-	p.warnings = append(p.warnings, "kube-system and namespaces without services are not labeled; new namespaces use the chart's config.defaultMode")
+	p.warnings = append(p.warnings,
+		"kube-system and namespaces without services are not labeled; new namespaces use the chart's config.defaultMode")
 	return err
 }
 
@@ -134,19 +135,25 @@ func (o *object) setMode(service, mode string) {
 		values = o.Annotations
 		key = kube.ModeAnnotationPrefix + service
 	}
-	if values[key] = mode; mode == "" {
+	if mode == "" {
 		delete(values, key)
+	} else {
+		values[key] = mode
 	}
 }
 
-// labelChanges returns the modes that the edit of a Namespace changes, by service, before and after it.
-func labelChanges(e edit) map[string][2]string {
+// labelChange is the value of a mode label or annotation before and after an edit. It is empty where the key is absent.
+type labelChange struct{ before, after string }
+
+// labelChanges returns the modes that the edit of a Namespace changes, by service.
+func labelChanges(e edit) map[string]labelChange {
 	before := kube.ModeLabels(e.before.Labels, e.before.Annotations)
 	after := kube.ModeLabels(e.after.Labels, e.after.Annotations)
-	out := map[string][2]string{}
-	for _, service := range slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after)) {
+	services := slices.AppendSeq(slices.Collect(maps.Keys(before)), maps.Keys(after))
+	out := map[string]labelChange{}
+	for _, service := range services {
 		if before[service] != after[service] {
-			out[service] = [2]string{before[service], after[service]}
+			out[service] = labelChange{before[service], after[service]}
 		}
 	}
 	return out
@@ -156,7 +163,9 @@ func labelChanges(e edit) map[string][2]string {
 func beginsToEnforce(e edit) bool {
 	enforce := policy.Enforce.String()
 	for _, c := range labelChanges(e) {
-		if c[0] != enforce && cmp.Or(c[1], e.after.Labels[kube.ModeLabel], enforce) == enforce {
+		declared := cmp.Or(c.after, e.after.Labels[kube.ModeLabel])
+		mayEnforce := declared == enforce || declared == "" // the configured mode is not known here
+		if c.before != enforce && mayEnforce {
 			return true
 		}
 	}
@@ -170,7 +179,7 @@ func modeChanges(e edit) (out []string) {
 		if service == "" {
 			subject = "namespace " + e.after.Name
 		}
-		out = append(out, subject+": "+cmp.Or(c[0], api.ModeDefault)+" → "+cmp.Or(c[1], api.ModeDefault))
+		out = append(out, subject+": "+cmp.Or(c.before, api.ModeDefault)+" → "+cmp.Or(c.after, api.ModeDefault))
 	}
 	slices.Sort(out)
 	return out

@@ -91,7 +91,8 @@ func (o *object) hasModeField() bool {
 }
 
 func (o *object) isShadow() bool {
-	return o.Annotations[policy.ModeAnnotation] == policy.ModeShadow || o.hasModeField() && o.Spec["mode"] == policy.ModeShadow
+	byField := o.hasModeField() && o.Spec["mode"] == policy.ModeShadow
+	return byField || o.Annotations[policy.ModeAnnotation] == policy.ModeShadow
 }
 
 func (o *object) makeShadow() {
@@ -173,3 +174,5 @@ func sameContent(a, b *object) bool {
 type edit struct{ before, after *object }
 
 func (e edit) object() *object { return cmp.Or(e.after, e.before) }
+
+func (e edit) isUpdate() bool { return e.before != nil && e.after != nil }

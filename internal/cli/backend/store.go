@@ -70,7 +70,12 @@ func namespaceObject(name string) *object {
 
 // send performs one edit and returns it with the stored object. It fails if the object has changed since it was read.
 func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
-	r := restclient.Request{Method: http.MethodPut, Path: e.object().path(), Query: url.Values{"fieldManager": {fieldManager}}, Body: e.after}
+	r := restclient.Request{
+		Method: http.MethodPut,
+		Path:   e.object().path(),
+		Query:  url.Values{"fieldManager": {fieldManager}},
+		Body:   e.after,
+	}
 	if dryRun {
 		r.Query.Set("dryRun", metav1.DryRunAll)
 	}
@@ -99,9 +104,10 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 
 // write is like send, but it repeats an update that only conflicts with a new status, which the daemons write.
 func (b *Cluster) write(ctx context.Context, e edit, dryRun bool) (edit, error) {
+	const maxAttempts = 5
 	for attempt := 1; ; attempt++ {
 		done, err := b.send(ctx, e, dryRun)
-		if !api.HasCode(err, api.Conflict) || e.before == nil || e.after == nil || attempt == 5 {
+		if !api.HasCode(err, api.Conflict) || !e.isUpdate() || attempt == maxAttempts {
 			return done, err
 		}
 		live, err := b.get(ctx, e.before)
@@ -120,7 +126,7 @@ func (b *Cluster) write(ctx context.Context, e edit, dryRun bool) (edit, error) 
 func (b *Cluster) check(ctx context.Context, edits []edit) ([]edit, error) {
 	var changes []edit
 	for _, e := range edits {
-		if e.before != nil && e.after != nil && sameContent(e.before, e.after) {
+		if e.isUpdate() && sameContent(e.before, e.after) {
 			continue
 		}
 		if managedBy(e) != "" { // the user may have no write access
@@ -131,7 +137,7 @@ func (b *Cluster) check(ctx context.Context, edits []edit) ([]edit, error) {
 		if err != nil {
 			return nil, err
 		}
-		if e.before == nil || e.after == nil || !sameContent(e.before, result.after) { // with the server's defaults
+		if !e.isUpdate() || !sameContent(e.before, result.after) { // with the server's defaults
 			changes = append(changes, e)
 		}
 	}
@@ -182,14 +188,15 @@ func (b *Cluster) inverse(ctx context.Context, e edit) (edit, error) {
 		back := live.clone()
 		now := kube.ModeLabels(live.Labels, live.Annotations)
 		for service, c := range labelChanges(e) {
-			if now[service] == c[1] {
-				back.setMode(service, c[0])
+			if now[service] == c.after {
+				back.setMode(service, c.before)
 			}
 		}
 		return edit{&live, back}, err
 	}
 	back := e.before.manifest()
-	if back.Annotations = maps.Clone(e.before.Annotations); e.after != nil {
+	back.Annotations = maps.Clone(e.before.Annotations)
+	if e.after != nil {
 		back.OwnerReferences = e.after.OwnerReferences
 		back.Finalizers = e.after.Finalizers
 		back.ResourceVersion = e.after.ResourceVersion
@@ -197,6 +204,7 @@ func (b *Cluster) inverse(ctx context.Context, e edit) (edit, error) {
 	return edit{e.after, back}, nil
 }
 
+// withSuffix extends the message of an API error, unless the error carries a patch.
 func withSuffix(err error, suffix string) error {
 	var e *api.Error
 	if !errors.As(err, &e) || e.Patch != "" {

@@ -36,11 +36,13 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	case "POST " + api.PathAlertChange:
 		return serve(r, b.alertChange)
 	case "GET " + api.PathHistory:
-		if number, _ := strconv.ParseUint(r.URL.Query().Get("generation"), 10, 64); number >= history.FirstObjectChange {
-			return respond(b.objectChange(r.Context(), number))
-		}
-		if limit, _ := strconv.Atoi(r.URL.Query().Get("limit")); !r.URL.Query().Has("generation") {
+		q := r.URL.Query()
+		if !q.Has("generation") {
+			limit, _ := strconv.Atoi(q.Get("limit"))
 			return respond(b.history(r.Context(), limit))
+		}
+		if number, _ := strconv.ParseUint(q.Get("generation"), 10, 64); number >= history.FirstObjectChange {
+			return respond(b.objectChange(r.Context(), number))
 		}
 	case "GET " + api.PathStatus:
 		return b.status(r)
@@ -55,8 +57,14 @@ func (b *Cluster) forward(r *http.Request) (*http.Response, error) {
 		if !api.HasCode(err, api.Denied) {
 			return resp, err
 		}
-		o := &b.options
-		b.graphs.Store(&team.Graphs{Kube: b.kube.Client, Denied: err, Namespace: o.Scope, DaemonNamespace: o.DaemonNamespace, Warn: o.Warn, Now: o.Now})
+		b.graphs.Store(&team.Graphs{
+			Kube:            b.kube.Client,
+			Denied:          err,
+			Namespace:       b.options.Scope,
+			DaemonNamespace: b.options.DaemonNamespace,
+			Warn:            b.options.Warn,
+			Now:             b.options.Now,
+		})
 	}
 	resp, err := respond(b.graphs.Load().Answer(r))
 	if err == nil {
@@ -78,7 +86,8 @@ func (b *Cluster) status(r *http.Request) (*http.Response, error) {
 	waiting := b.pending.Row()
 	failed := b.pending.failure()
 	resp, err := b.forward(r)
-	if err != nil || resp.StatusCode != http.StatusOK || waiting == nil && failed == nil {
+	nothingToAdd := waiting == nil && failed == nil
+	if err != nil || resp.StatusCode != http.StatusOK || nothingToAdd {
 		return resp, err
 	}
 	defer resp.Body.Close()
@@ -98,6 +107,7 @@ func (b *Cluster) status(r *http.Request) (*http.Response, error) {
 	return out, err
 }
 
+// serve decodes the JSON body of a request, passes it to call, and encodes the result.
 func serve[Q, A any](r *http.Request, call func(context.Context, Q) (A, error)) (*http.Response, error) {
 	if r.Body == nil {
 		return nil, api.Errorf(api.BadRequest, "%s %s: no body", r.Method, r.URL.Path)
@@ -112,7 +122,8 @@ func serve[Q, A any](r *http.Request, call func(context.Context, Q) (A, error)) 
 	return respond(call(r.Context(), request))
 }
 
-// respond returns an error as that of the transport. The API client and the map pass an *api.Error on unchanged.
+// respond encodes a result as a response: a string as YAML, any other value as JSON. It returns an error as a transport
+// error, because the API client and the map pass an *api.Error on unchanged.
 func respond[A any](answer A, err error) (*http.Response, error) {
 	if err != nil {
 		return nil, err

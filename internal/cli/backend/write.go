@@ -31,30 +31,32 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 			done.warnings = []string{"the change is stored, but may not be active: " + err.Error()}
 		}
 	}
-	early := p
-	first := edits
+	firstPlan := p
+	firstEdits := edits
 	removal := api.ApplyRequest{Mode: api.ModeDefault, Services: p.overrides, Message: r.Message, ConfirmWithin: r.ConfirmWithin}
-	i := slices.IndexFunc(edits, func(e edit) bool { return e.object().Kind != "Namespace" })
-	if i >= 0 && len(p.overrides) > 0 && r.Mode != policy.Enforce.String() && r.Mode != api.ModeDefault {
-		early = &plan{labels: p.labels, overrides: p.overrides}
-		first = edits[:i]
+
+	firstPolicy := slices.IndexFunc(edits, func(e edit) bool { return e.object().Kind != "Namespace" })
+	mayEnforce := r.Mode == policy.Enforce.String() || r.Mode == api.ModeDefault
+	policiesLast := firstPolicy >= 0 && len(p.overrides) > 0 && !mayEnforce
+	if policiesLast {
+		firstPlan = &plan{labels: p.labels, overrides: p.overrides}
+		firstEdits = edits[:firstPolicy]
 		removal.Wait = settleTime.String()
-		// The deadline of the policies starts later. The overrides must not return while the policies exist.
-		if d, err := time.ParseDuration(r.ConfirmWithin); err == nil && d+3*settleTime <= change.MaxConfirm {
-			removal.ConfirmWithin = (d + 3*settleTime).String()
-		}
+		removal.ConfirmWithin = extendDeadline(r.ConfirmWithin)
 	}
-	if done.first, err = b.commit(ctx, first); err != nil {
+
+	if done.first, err = b.commit(ctx, firstEdits); err != nil {
 		return done, err
 	}
-	if settle(early); len(p.overrides) > 0 {
+	settle(firstPlan)
+	if len(p.overrides) > 0 {
 		done.cleared, err = b.daemon.Apply(ctx, removal)
 	}
 	if r.ConfirmWithin == "" {
 		done.cleared.Pending = nil // it belongs to another client
 	}
-	if err == nil && early != p {
-		if done.last, err = b.commit(ctx, edits[i:]); err == nil {
+	if err == nil && policiesLast {
+		if done.last, err = b.commit(ctx, edits[firstPolicy:]); err == nil {
 			settle(p)
 		}
 	}
@@ -62,6 +64,17 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 		err = errors.Join(err, b.takeBack(ctx, done))
 	}
 	return done, err
+}
+
+// extendDeadline returns the time for confirming a removal of overrides that precedes the policies. The deadline of the
+// policies starts later, and the overrides must not return while the policies exist.
+func extendDeadline(confirmWithin string) string {
+	const margin = 3 * settleTime
+	d, err := time.ParseDuration(confirmWithin)
+	if err != nil || d+margin > change.MaxConfirm {
+		return confirmWithin
+	}
+	return (d + margin).String()
 }
 
 // takeBack reverts a change, even if ctx has ended.
@@ -82,7 +95,8 @@ func (b *Cluster) undoGeneration(ctx context.Context, n uint64) error {
 	if err == nil && (len(own) == 0 || own[0].Number != n) {
 		err = errors.New("there is a later change")
 	}
-	if before := n - 1; err == nil {
+	if err == nil {
+		before := n - 1
 		_, err = b.daemon.Apply(ctx, api.ApplyRequest{Do: api.DoRollback, Generation: &before})
 	}
 	if err != nil {
@@ -118,5 +132,6 @@ func (b *Cluster) hasSeen(ctx context.Context, p *plan) (bool, error) {
 	if err == nil && len(p.overrides) > 0 {
 		without, err = b.previewPlan(ctx, &plan{overrides: p.overrides})
 	}
-	return len(with.Created)+len(with.Changed)+len(with.Removed) == 0 && slices.Equal(with.Modes, without.Modes), err
+	samePolicies := len(with.Created)+len(with.Changed)+len(with.Removed) == 0
+	return samePolicies && slices.Equal(with.Modes, without.Modes), err
 }

@@ -31,7 +31,8 @@ func (g *Graphs) load(ctx context.Context, name string) (*namespace, error) {
 	items, err := g.list(ctx, servicegraph.Collection(name))
 	switch {
 	case api.HasCode(err, api.Denied):
-		return nil, g.refuse(fmt.Sprintf("to see only namespace %s, ask for its role view, which includes list on servicegraphs.bulkhead.dev", name))
+		return nil, g.refuse(fmt.Sprintf(
+			"to see only namespace %s, ask for its role view, which includes list on servicegraphs.bulkhead.dev", name))
 	case api.HasCode(err, api.NotFound):
 		return nil, g.refuse("this installation publishes no service graphs to namespaces; it needs a newer chart")
 	case err != nil:
@@ -53,7 +54,10 @@ func (g *Graphs) load(ctx context.Context, name string) (*namespace, error) {
 	}
 	n := newNamespace(name, graphs, g.Now())
 	n.gaps = slices.Concat(g.checkHeartbeat(ctx, heartbeat, name), gaps, n.gaps)
-	return n, g.loadPolicies(ctx, n)
+	if err := g.loadPolicies(ctx, n); err != nil {
+		return nil, err
+	}
+	return n, n.buildState()
 }
 
 // checkHeartbeat returns the reasons why the objects of a namespace may lack connections.
@@ -65,7 +69,8 @@ func (g *Graphs) checkHeartbeat(ctx context.Context, name, namespace string) (ga
 	}
 	beat := servicegraph.HeartbeatOf(&lease)
 	if age := g.Now().Sub(beat.At); age > beat.ValidFor {
-		return []string{fmt.Sprintf("the published connections are stale: no daemon has updated them for %v%s", age.Round(time.Second), remedy)}
+		age = age.Round(time.Second)
+		return []string{fmt.Sprintf("the published connections are stale: no daemon has updated them for %v%s", age, remedy)}
 	}
 	if beat.Pending(namespace) {
 		gaps = append(gaps, "recent changes in namespace "+namespace+" are not published yet; try again in a minute")
@@ -103,7 +108,7 @@ type policyState struct {
 }
 
 // loadPolicies reads the policies of a namespace as the daemons do: invalid parts allow nothing.
-func (g *Graphs) loadPolicies(ctx context.Context, n *namespace) (err error) {
+func (g *Graphs) loadPolicies(ctx context.Context, n *namespace) error {
 	for _, kind := range []struct{ apiVersion, name, resource string }{
 		{servicegraph.APIVersion, policy.KindPolicy, "policies"},
 		{"networking.k8s.io/v1", policy.KindNetworkPolicy, "networkpolicies"},
@@ -129,11 +134,17 @@ func (g *Graphs) loadPolicies(ctx context.Context, n *namespace) (err error) {
 			}
 		}
 	}
+	return nil
+}
+
+// buildState sets n.state from the loaded policies and the published modes.
+func (n *namespace) buildState() (err error) {
 	byRef := map[state.PolicyRef]state.Policy{}
-	modes := map[identity.Service]*policy.Mode{}
 	for _, p := range n.policies {
-		byRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes, Applied: n.states[p.Key()].Metadata.CreationTimestamp}
+		created := n.states[p.Key()].Metadata.CreationTimestamp
+		byRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes, Applied: created}
 	}
+	modes := map[identity.Service]*policy.Mode{}
 	for id, s := range n.services {
 		modes[id] = &s.Mode
 	}

@@ -19,7 +19,8 @@ const dryRunHint = "; for the daemons' own preview, run: kubectl apply --dry-run
 // Preview previews a request for the policies of one namespace, as the daemons would.
 func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
 	if r.Mode != "" || len(r.ModeLabels) > 0 {
-		return api.Preview{}, api.Errorf(api.Denied, "only cluster administrators change modes; to see what mode enforce would deny, run: kubectl bulkhead policy simulate -f FILE")
+		return api.Preview{}, api.Errorf(api.Denied, "only cluster administrators change modes; "+
+			"to see what mode enforce would deny, run: kubectl bulkhead policy simulate -f FILE")
 	}
 	if r.Do != api.DoApply && r.Do != api.DoDelete {
 		return api.Preview{}, g.Denied
@@ -43,7 +44,9 @@ func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 	gaps := slices.Concat(n.gaps, addressGroups(slices.Concat(n.policies, p.Given)))
 	out := impact.Of(&p, &impact.Evidence{View: n.view, Edges: n.used(), Unseen: n.unseen, Gaps: gaps, World: n.world}, n.name)
 	out.Risks = append(out.Risks, n.disagreements()...)
-	out.Enforced = out.Enforced || len(n.own()) == 0 && impact.CanDeny(&p) // without graphs, the mode is unknown
+	if len(n.own()) == 0 && impact.CanDeny(&p) { // without graphs, the mode is unknown
+		out.Enforced = true
+	}
 	return out, nil
 }
 
@@ -60,8 +63,10 @@ func (g *Graphs) namespaceOf(r *api.ApplyRequest) (name string, err error) {
 		}
 	}
 	for _, n := range names {
-		if name = cmp.Or(name, n.Namespace); n.Namespace == "" || n.Namespace != name {
-			return "", g.refuse(fmt.Sprintf("without them, a preview covers the policies of one namespace, so it cannot include %s", policy.Key(n)))
+		name = cmp.Or(name, n.Namespace)
+		if n.Namespace == "" || n.Namespace != name {
+			return "", g.refuse(fmt.Sprintf(
+				"without them, a preview covers the policies of one namespace, so it cannot include %s", policy.Key(n)))
 		}
 	}
 	return name, nil
@@ -73,7 +78,8 @@ func addressGroups(policies []policy.Policy) (out []string) {
 		for _, r := range slices.Concat(p.Spec.Ingress, p.Spec.Egress) {
 			for _, peer := range r.Peers {
 				if peer.AddressGroup != "" && !p.Shadow {
-					out = append(out, fmt.Sprintf("%s uses AddressGroup %s, whose addresses are not published%s", p.Key(), peer.AddressGroup, dryRunHint))
+					out = append(out, fmt.Sprintf("%s uses AddressGroup %s, whose addresses are not published%s",
+						p.Key(), peer.AddressGroup, dryRunHint))
 				}
 			}
 		}
@@ -88,13 +94,15 @@ func (n *namespace) disagreements() []string {
 	denies := func(verdict string) bool { return verdict == api.VerdictDeny || verdict == api.VerdictAlert }
 	var edges []string
 	for _, e := range n.used() {
-		if published := n.published[e.Key].Verdict; published != "" && denies(published) != denies(impact.Verdict(&now, n.view, &e)) {
+		published := n.published[e.Key].Verdict
+		if published != "" && denies(published) != denies(impact.Verdict(&now, n.view, &e)) {
 			edges = append(edges, e.Key.String())
 		}
 	}
 	if len(edges) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("the daemons published another verdict for %s (%s): a policy changed in the last seconds, or the verdict depends on facts that are not published%s",
+	return []string{fmt.Sprintf("the daemons published another verdict for %s (%s): "+
+		"a policy changed in the last seconds, or the verdict depends on facts that are not published%s",
 		count.Of(len(edges), "edge", "edges"), apirow.FirstNames(edges), dryRunHint)}
 }

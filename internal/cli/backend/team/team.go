@@ -15,16 +15,16 @@ import (
 // Graphs reads the published objects.
 type Graphs struct {
 	Kube            *restclient.Client // its errors are of type *api.Error
-	Denied          error              // why the daemons are out of reach
+	Denied          error              // why the user may not reach the daemons
 	Namespace       func() string      // that the command is limited to; empty: none
 	DaemonNamespace string             // empty: the chart's usual one
 	Warn            func(format string, args ...any)
 	Now             func() time.Time
 }
 
-// refuse returns the error of RBAC with an addition.
-func (g *Graphs) refuse(addition string) error {
-	return api.Errorf(api.Denied, "%v; %s", g.Denied, addition)
+// refuse returns the RBAC error followed by advice. In the advice, "them" refers to the daemons.
+func (g *Graphs) refuse(advice string) error {
+	return api.Errorf(api.Denied, "%v; %s", g.Denied, advice)
 }
 
 // Answer returns the response to a query of the daemon's API: text, or a value to encode as JSON.
@@ -32,11 +32,12 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 	q := r.URL.Query()
 	limit, _ := strconv.Atoi(q.Get("limit"))
 	scope, scoped := api.ScopeOf(r.Context())
+	oneNode := scope.Node != "" && scope.Node != api.AllNodes
 	var list func(*namespace) any
 	switch route := r.Method + " " + r.URL.Path; {
 	case q.Has("follow"):
 		return nil, g.refuse("without them, use --watch instead of --follow")
-	case q.Has("at") || scope.Node != "" && scope.Node != api.AllNodes:
+	case q.Has("at") || oneNode:
 		return nil, g.refuse("without them, the answer cannot be limited to a node or a time")
 	case route == "GET "+api.PathGenerate:
 		return g.generate(r.Context(), q)
@@ -53,7 +54,8 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 	case route == "GET "+api.PathClusterForce: // policy get omits its column of nodes
 		return nil, api.Errorf(api.NotFound, "%v", g.refuse("to see on how many nodes a policy is active, run: kubectl get bhp"))
 	default:
-		return nil, g.refuse("in a namespace of your own, these commands work without them: graph, flows, alerts, and policy generate, simulate, diff, apply, get, shadow and delete")
+		return nil, g.refuse("in a namespace of your own, these commands work without them: " +
+			"graph, flows, alerts, and policy generate, simulate, diff, apply, get, shadow and delete")
 	}
 	n, err := g.load(r.Context(), g.Namespace())
 	if err != nil {

@@ -50,19 +50,20 @@ func keyOf(c policy.Connection) flow.Key {
 	return key
 }
 
-// combine follows the order of the tiers. Priorities are not published, so within the namespace tier a Deny rule wins.
+// combine merges the decision of the namespace's own policies for one end with the published decision of all others.
+// It follows the order of the tiers. Priorities are not published, so within the namespace tier a Deny rule wins.
 func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, end identity.Peer) policy.SideDecision {
-	ruled := own.By != policy.Key{}
+	ownRuleMatched := own.By != policy.Key{}
 	switch other.Tier {
 	case "":
 		return own
-	case policy.AdminTier.String():
+	case policy.AdminTier.String(): // it precedes the policies of the namespace
 	case policy.NamespaceTier.String():
-		if ruled && !other.Denied {
+		if ownRuleMatched && !other.Denied {
 			return own
 		}
 	default:
-		if ruled || own.Isolated {
+		if ownRuleMatched || own.Isolated {
 			return own
 		}
 	}
