@@ -2,7 +2,6 @@ package changecmd
 
 import (
 	"bufio"
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -46,7 +45,44 @@ func (c *Change) Run(cmd *cobra.Command, env *cli.Env) error { return (&app{env}
 
 // run performs the change.
 func (a *app) run(cmd *cobra.Command, c *Change) error {
-	if c.within < 0 || c.within > 0 && (c.within < time.Second || c.within > 24*time.Hour) {
+	if err := c.setDurations(cmd); err != nil {
+		return err
+	}
+	var preview api.Preview
+	var err error
+	if !c.urgent {
+		preview, err = a.Client().Preview(cmd.Context(), c.Request)
+	}
+	if err != nil && (c.DryRun || !c.Yes) { // with --yes, a failed preview must not block an urgent change
+		return err
+	}
+	if c.DryRun {
+		return a.Print(preview, func() { a.PrintPreview(preview) })
+	}
+	cli.PrintCaveats(a.Err, preview.Risks, preview.Incomplete)
+	if !c.Yes {
+		a.warn(preview.Warnings)
+		if err := a.confirmHarm(preview, c.removals); err != nil {
+			return err
+		}
+		c.Request.Token = preview.Token
+	}
+	result, err := a.Client().Apply(cmd.Context(), c.Request)
+	if err != nil {
+		return err
+	}
+	printed := preview.Warnings
+	if c.Yes { // there was no prompt, so print the warnings that the result does not include
+		printed = slices.DeleteFunc(printed, func(w string) bool { return slices.Contains(result.Warnings, w) })
+		a.warnRows("breaks", preview.Breaks)
+		a.warn(printed)
+	}
+	return a.finish(cmd, result, printed)
+}
+
+// setDurations validates --confirm-within and --wait, and copies them to the request.
+func (c *Change) setDurations(cmd *cobra.Command) error {
+	if c.within != 0 && (c.within < time.Second || c.within > 24*time.Hour) {
 		return cli.Usage(cmd, "--confirm-within %v: want 1s to 24h", c.within)
 	}
 	if c.wait < 0 || c.wait > 10*time.Minute {
@@ -58,44 +94,26 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	if c.within > 0 {
 		c.Request.ConfirmWithin = c.within.String()
 	}
-	var p api.Preview
-	var err error
-	if !c.urgent {
-		p, err = a.Client().Preview(cmd.Context(), c.Request)
-	}
-	if err != nil && (c.DryRun || !c.Yes) { // with --yes, a failed preview must not block an urgent change
-		return err
-	}
-	if c.DryRun {
-		return a.Print(p, func() { a.PrintPreview(p) })
-	}
-	cli.PrintCaveats(a.Err, p.Risks, p.Incomplete)
-	if !c.Yes {
-		a.warn(p.Warnings)
-		if err := a.confirmHarm(p, c.removals); err != nil {
-			return err
-		}
-		c.Request.Token = p.Token
-	}
-	r, err := a.Client().Apply(cmd.Context(), c.Request)
-	if err != nil {
-		return err
-	}
-	printed := p.Warnings
-	if c.Yes { // there was no prompt, so print the warnings that the result does not include
-		printed = slices.DeleteFunc(printed, func(w string) bool { return slices.Contains(r.Warnings, w) })
-		a.warnRows("breaks", p.Breaks)
-		a.warn(printed)
-	}
-	err = a.Print(r, func() {
+	return nil
+}
+
+// finish reports an applied change, without the warnings that were already printed. It then prompts for confirmation if
+// that is required, and checks that the change is active.
+func (a *app) finish(cmd *cobra.Command, r api.ApplyResult, printed []string) error {
+	err := a.Print(r, func() {
 		r.Warnings = slices.DeleteFunc(r.Warnings, func(w string) bool { return slices.Contains(printed, w) })
 		a.printApplied(r)
 		a.PrintActive(r)
 	})
-	if err == nil && r.Pending != nil {
-		err = a.promptToKeep(cmd, r)
+	if err != nil {
+		return err
 	}
-	if err := cmp.Or(err, cli.CheckActive(r)); err != nil {
+	if r.Pending != nil {
+		if err := a.promptToKeep(cmd, r); err != nil {
+			return err
+		}
+	}
+	if err := cli.CheckActive(r); err != nil {
 		return err
 	}
 	return a.reportFailedWorkloads(cmd.Context())
@@ -114,7 +132,9 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 		p.Opened = nil
 	}
 	blind := p.Enforced && len(p.Incomplete) > 0
-	if len(p.Breaks)+len(p.Opened) == 0 && !blind && !(removals && len(p.Removed) > 0) {
+	removes := removals && len(p.Removed) > 0
+	harmful := len(p.Breaks)+len(p.Opened) > 0 || blind || removes
+	if !harmful {
 		if fresh, text := cli.Denials(p.Denies); text != "" {
 			a.warnRows("denies", fresh)
 			fmt.Fprintf(a.Err, "nothing breaks now; %s\n", text)
@@ -147,12 +167,12 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 // confirms it. If no answer arrives, the change is rolled back.
 func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
 	p := *r.Pending
-	how := ": bulkhead policy confirm"
+	where := ": bulkhead policy confirm"
 	if r.Kubernetes { // in Kubernetes, this process performs the rollback
-		how = " here"
+		where = " here"
 	}
 	left := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed%s\n", p.Generation, left, how)
+	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed%s\n", p.Generation, left, where)
 	if !a.Interactive || a.Output != "table" {
 		return nil
 	}
@@ -184,7 +204,8 @@ func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
 		if r.Kubernetes {
 			return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
 		}
-		return cli.Refused("generation %d will be rolled back at %s unless you run: bulkhead policy confirm", p.Generation, cli.Clock(p.Deadline))
+		return cli.Refused("generation %d will be rolled back at %s unless you run: bulkhead policy confirm",
+			p.Generation, cli.Clock(p.Deadline))
 	}
 }
 
@@ -198,8 +219,8 @@ func (a *app) confirmGeneration(cmd *cobra.Command, n uint64) error {
 
 // warnRows lists denied edges on stderr, so that the output of -o json stays valid.
 func (a *app) warnRows(verb string, rows []api.PreviewRow) {
-	on := cli.Env{Out: a.Err, Color: a.Color && cli.IsTerminal(a.Err)}
-	on.PrintRows(verb, rows)
+	stderr := cli.Env{Out: a.Err, Color: a.Color && cli.IsTerminal(a.Err)}
+	stderr.PrintRows(verb, rows)
 }
 
 func (a *app) printApplied(r api.ApplyResult) {

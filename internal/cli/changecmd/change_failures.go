@@ -24,8 +24,9 @@ func (a *app) reportFailedWorkloads(ctx context.Context) error {
 	if len(failed) == 0 {
 		return nil
 	}
+	example := cli.WorkloadName(failed[0]) + ": " + failed[0].Error
 	text := fmt.Sprintf("the change is stored but not active in %s; %s; see bulkhead doctor",
-		cli.Plural(len(failed), "workload", "workloads"), quote.Text(failed[0].Namespace+"/"+failed[0].Name+": "+failed[0].Error))
+		cli.Plural(len(failed), "workload", "workloads"), quote.Text(example))
 	if len(failed) == status.Workloads {
 		return errors.New(text)
 	}

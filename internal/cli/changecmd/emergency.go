@@ -22,14 +22,14 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	is := api.ServiceMode{Service: "*", Mode: "learn", Workloads: r.Workloads, Warnings: r.Warnings, Nodes: r.Nodes}
-	for _, n := range is.Nodes {
+	mode := api.ServiceMode{Service: "*", Mode: "learn", Workloads: r.Workloads, Warnings: r.Warnings, Nodes: r.Nodes}
+	for _, n := range mode.Nodes {
 		if n.InForce {
-			is.Workloads += n.Workloads
+			mode.Workloads += n.Workloads
 		}
 	}
-	err = a.Print(is, func() {
-		a.printMode(is)
+	err = a.Print(mode, func() {
+		a.printMode(mode)
 		fmt.Fprintf(a.Out, "the emergency switch overrides all declared modes until you run: %s\n", cli.LiftCommand)
 		a.PrintActive(r)
 	})
@@ -37,9 +37,20 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 		return err
 	}
 	if missed := cli.Laggards(r.Nodes); len(missed) > 0 {
-		return cli.Refused("the emergency switch did not reach %s, where traffic may still be blocked; run this command there", cli.NodeNames(missed))
+		return cli.Refused("the emergency switch did not reach %s, where traffic may still be blocked; run this command there",
+			cli.NodeNames(missed))
 	}
 	return a.reportFailedWorkloads(cmd.Context())
+}
+
+// liftSwitch turns the emergency switch off.
+func (a *app) liftSwitch(cmd *cobra.Command, f modeFlags) error {
+	c := Change{Request: api.ApplyRequest{Do: api.DoLift}, Yes: f.yes, within: f.within, wait: switchWait}
+	if err := a.run(cmd, &c); err != nil {
+		return err
+	}
+	a.printWaived(cmd.Context())
+	return nil
 }
 
 // printWaived points to the denied connections that the switch let pass. The switch is lifted by then, so an error

@@ -15,9 +15,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// modeFlags are the flags of the command "mode".
+type modeFlags struct {
+	all    bool
+	lift   bool
+	yes    bool
+	within time.Duration
+}
+
 func (a *app) mode() *cobra.Command {
-	var all, yes, lift bool
-	var within time.Duration
+	var f modeFlags
 	cmd := a.Listing(&cobra.Command{
 		Use:   "mode [SERVICE | --namespace NAMESPACE | --all] [learn|alert|enforce|default]",
 		Short: "Show or set the enforcement mode of a service: learn, alert, enforce",
@@ -39,56 +46,67 @@ without the Kubernetes API, and exits with 3 if a node did not apply it. --lift 
 		Args:              cli.ArgCount("at most two: SERVICE and a mode", 0, 1, 2),
 		ValidArgsFunction: a.completeMode,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if lift {
-				if len(args) > 0 || a.Watch {
-					return cli.Usage(cmd, "--lift takes no service, mode or --watch")
-				}
-				err := a.run(cmd, &Change{Request: api.ApplyRequest{Do: api.DoLift}, Yes: yes, within: within, wait: switchWait})
-				if err == nil {
-					a.printWaived(cmd.Context())
-				}
-				return err
-			}
-			service := "*"
-			if all && len(args) > 0 && a.NamespaceFlag() != "" {
-				return cli.Usage(cmd, "--all sets the mode in every namespace; omit it to set that of namespace %s", a.NamespaceFlag())
-			}
-			if !all && len(args) > 0 {
-				if _, err := policy.ParseMode(args[0]); err == nil || args[0] == api.ModeDefault && len(args) == 1 && (a.Kube != nil || a.NamespaceFlag() != "") {
-					return a.setNamespaceMode(cmd, args, &Change{Yes: yes, within: within})
-				}
-				service = a.Qualified(args[0])
-				args = args[1:]
-			}
-			if len(args) > 1 {
-				return cli.Usage(cmd, "--all takes no service, only a mode")
-			}
-			if len(args) == 0 {
-				return a.listModes(cmd, service)
-			}
-			if a.Watch {
-				return cli.Usage(cmd, "--watch only applies to listing; omit it to set a mode")
-			}
-			if err := cli.CheckMode(cmd, args[0]); err != nil && args[0] != api.ModeDefault {
-				return err
-			}
-			if service == "*" && args[0] == policy.Learn.String() {
-				if within == 0 {
-					return a.emergencySwitch(cmd)
-				}
-				return a.run(cmd, &Change{Request: api.ApplyRequest{Mode: args[0], Services: []string{service}}, urgent: true, Yes: true, within: within, wait: switchWait})
-			}
-			if within != 0 {
-				return a.run(cmd, &Change{Request: api.ApplyRequest{Mode: args[0], Services: []string{service}}, Yes: yes || !mayEnforce(args[0]), within: within})
-			}
-			return a.setMode(cmd, api.ServiceMode{Service: service, Mode: args[0]}, yes)
+			return a.runMode(cmd, args, f)
 		},
 	})
-	cmd.Flags().BoolVar(&all, "all", false, "all current and future services")
-	cmd.Flags().BoolVar(&lift, "lift", false, "turn the emergency switch off and restore the modes from before")
-	cmd.Flags().DurationVar(&within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt before enforcing")
+	cmd.Flags().BoolVar(&f.all, "all", false, "all current and future services")
+	cmd.Flags().BoolVar(&f.lift, "lift", false, "turn the emergency switch off and restore the modes from before")
+	cmd.Flags().DurationVar(&f.within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
+	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not prompt before enforcing")
 	return cmd
+}
+
+// runMode selects the form of the command from its arguments and flags.
+func (a *app) runMode(cmd *cobra.Command, args []string, f modeFlags) error {
+	switch {
+	case f.lift && (len(args) > 0 || a.Watch):
+		return cli.Usage(cmd, "--lift takes no service, mode or --watch")
+	case f.lift:
+		return a.liftSwitch(cmd, f)
+	case len(args) == 0:
+		return a.listModes(cmd, "*")
+	case f.all && a.NamespaceFlag() != "":
+		return cli.Usage(cmd, "--all sets the mode in every namespace; omit it to set that of namespace %s", a.NamespaceFlag())
+	case f.all && len(args) > 1:
+		return cli.Usage(cmd, "--all takes no service, only a mode")
+	case f.all:
+		return a.setServiceMode(cmd, "*", args[0], f)
+	case a.startsWithMode(args):
+		return a.setNamespaceMode(cmd, args, &Change{Yes: f.yes, within: f.within})
+	case len(args) == 1:
+		return a.listModes(cmd, a.Qualified(args[0]))
+	}
+	return a.setServiceMode(cmd, a.Qualified(args[0]), args[1], f)
+}
+
+// startsWithMode reports whether the first argument is a mode and not the name of a service. "default" can be either.
+func (a *app) startsWithMode(args []string) bool {
+	if _, err := policy.ParseMode(args[0]); err == nil {
+		return true
+	}
+	hasNamespaces := a.Kube != nil || a.NamespaceFlag() != ""
+	return args[0] == api.ModeDefault && len(args) == 1 && hasNamespaces
+}
+
+// setServiceMode sets the mode of one service, or of all if service is "*".
+func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFlags) error {
+	if a.Watch {
+		return cli.Usage(cmd, "--watch only applies to listing; omit it to set a mode")
+	}
+	if err := cli.CheckMode(cmd, mode); err != nil && mode != api.ModeDefault {
+		return err
+	}
+	request := api.ApplyRequest{Mode: mode, Services: []string{service}}
+	emergency := service == "*" && mode == policy.Learn.String()
+	switch {
+	case emergency && f.within == 0:
+		return a.emergencySwitch(cmd)
+	case emergency:
+		return a.run(cmd, &Change{Request: request, urgent: true, Yes: true, within: f.within, wait: switchWait})
+	case f.within != 0:
+		return a.run(cmd, &Change{Request: request, Yes: f.yes || !mayEnforce(mode), within: f.within})
+	}
+	return a.setMode(cmd, api.ServiceMode{Service: service, Mode: mode}, f.yes)
 }
 
 // setNamespaceMode sets or removes the mode label of the namespace of --namespace. A host has no such labels, so there
@@ -139,7 +157,8 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	return cli.PrintList(a.Env, kept, kept, cli.ServiceName, func() {
 		var rows [][]string
 		for _, m := range kept {
-			rows = append(rows, []string{cmp.Or(cli.ServiceName(m), "(new services)"), m.Mode, strings.Join(m.Isolated, ","), strconv.Itoa(m.Workloads), strings.Join(m.Warnings, "; ")})
+			name := cmp.Or(cli.ServiceName(m), "(new services)")
+			rows = append(rows, []string{name, m.Mode, strings.Join(m.Isolated, ","), strconv.Itoa(m.Workloads), strings.Join(m.Warnings, "; ")})
 		}
 		a.Table("SERVICE MODE ISOLATED WORKLOADS WARNING", rows)
 	})
@@ -167,23 +186,23 @@ func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error 
 		}
 		want.Token = p.Token
 	}
-	is, err := a.Client().SetMode(cmd.Context(), want)
+	actual, err := a.Client().SetMode(cmd.Context(), want)
 	if err != nil {
 		return err
 	}
-	if err := a.Print(is, func() { a.printMode(is) }); err != nil {
+	if err := a.Print(actual, func() { a.printMode(actual) }); err != nil {
 		return err
 	}
 	return a.reportFailedWorkloads(cmd.Context())
 }
 
-func (a *app) printMode(is api.ServiceMode) {
-	for _, w := range is.Warnings {
+func (a *app) printMode(m api.ServiceMode) {
+	for _, w := range m.Warnings {
 		fmt.Fprintf(a.Out, "warning  %s\n", w)
 	}
-	where := cli.Plural(is.Workloads, "workload", "workloads")
-	if is.Unconfirmed > 0 {
-		where = fmt.Sprintf("%d of %s", max(is.Workloads-is.Unconfirmed, 0), where)
+	workloads := cli.Plural(m.Workloads, "workload", "workloads")
+	if m.Unconfirmed > 0 {
+		workloads = fmt.Sprintf("%d of %s", max(m.Workloads-m.Unconfirmed, 0), workloads)
 	}
-	fmt.Fprintf(a.Out, "%s: %s, active in %s\n", cmp.Or(cli.ServiceName(is), "all services"), a.Colorize(is.Mode), where)
+	fmt.Fprintf(a.Out, "%s: %s, active in %s\n", cmp.Or(cli.ServiceName(m), "all services"), a.Colorize(m.Mode), workloads)
 }

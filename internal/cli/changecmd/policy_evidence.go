@@ -33,13 +33,19 @@ func (a *app) evidence(ctx context.Context, policies string) (tests, workloads [
 	if workloads, err = json.MarshalIndent(stableFields(list), "", "  "); err != nil {
 		return nil, nil, err
 	}
-	off, err := offline.Parse([]api.File{{Name: "generated policies", Data: policies}, {Name: "workloads", Data: string(workloads)}})
+	input, err := offline.Parse([]api.File{
+		{Name: "generated policies", Data: policies},
+		{Name: "workloads", Data: string(workloads)},
+	})
 	if err != nil {
 		return nil, nil, err
 	}
-	set := off.Current()
-	f, leftOut := suite.FromEvidence("evidence", seenBy(off, g.Edges), off.Cluster, set)
-	comment := []string{"Generated from observed traffic: observed connections must be allowed, all others denied.", "Run these tests with: bulkhead policy test"}
+	set := input.Current()
+	f, leftOut := suite.FromEvidence("evidence", seenBy(input, g.Edges), input.Cluster, set)
+	comment := []string{
+		"Generated from observed traffic: observed connections must be allowed, all others denied.",
+		"Run these tests with: bulkhead policy test",
+	}
 	for _, line := range leftOut {
 		comment = append(comment, "Left out: "+line)
 	}
@@ -52,7 +58,8 @@ func stableFields(list []api.Workload) []api.Workload {
 	for i, w := range list {
 		out[i] = api.Workload{
 			ID: w.ID, Namespace: w.Namespace, Name: w.Name, Service: w.Service, Node: w.Node, Addrs: w.Addrs, Labels: w.Labels,
-			NamespaceLabels: w.NamespaceLabels, Ports: w.Ports, HostNetwork: w.HostNetwork, Fronts: w.Fronts, ServiceAccount: w.ServiceAccount,
+			NamespaceLabels: w.NamespaceLabels, Ports: w.Ports, HostNetwork: w.HostNetwork, Fronts: w.Fronts,
+			ServiceAccount: w.ServiceAccount,
 		}
 	}
 	return out
@@ -60,26 +67,30 @@ func stableFields(list []api.Workload) []api.Workload {
 
 // seenBy lists the allowed edges that the policies were generated from. It omits edges with the node and for DNS, which
 // need no policy, and edges of services that no longer have a workload.
-func seenBy(off *offline.Input, edges []api.Edge) []suite.Seen {
+func seenBy(input *offline.Input, edges []api.Edge) []suite.Seen {
 	type pair struct{ client, server string }
-	sum := map[pair]api.Edge{}
+	totals := map[pair]api.Edge{} // over all ports
 	for _, e := range edges {
 		p := pair{e.Client, e.Server}
-		x := sum[p]
-		x.Count = x.Count + e.Count
-		x.Clients = append(x.Clients, e.Clients...)
-		if x.First.IsZero() || !e.First.IsZero() && e.First.Before(x.First) {
-			x.First = e.First
+		total := totals[p]
+		total.Count += e.Count
+		total.Clients = append(total.Clients, e.Clients...)
+		earlier := !e.First.IsZero() && e.First.Before(total.First)
+		if total.First.IsZero() || earlier {
+			total.First = e.First
 		}
-		sum[p] = x
+		totals[p] = total
 	}
 	var out []suite.Seen
 	for _, e := range edges {
 		protocol, err := identity.ParseProtocol(e.Protocol)
-		if err != nil || e.Count == 0 || e.Port == 53 || !isTestable(off, e.Client) || !isTestable(off, e.Server) {
+		if err != nil || e.Count == 0 || e.Port == 53 {
 			continue
 		}
-		out = append(out, suite.Seen{Client: e.Client, Server: e.Server, Protocol: protocol, Port: e.Port, Because: because(sum[pair{e.Client, e.Server}])})
+		if isTestable(input, e.Client) && isTestable(input, e.Server) {
+			reason := because(totals[pair{e.Client, e.Server}])
+			out = append(out, suite.Seen{Client: e.Client, Server: e.Server, Protocol: protocol, Port: e.Port, Because: reason})
+		}
 	}
 	return out
 }
@@ -90,11 +101,11 @@ func because(e api.Edge) string {
 	if e.First.IsZero() {
 		return ""
 	}
-	many := uint64(1)
-	for e.Count/many >= 10 {
-		many *= 10
+	magnitude := uint64(1)
+	for e.Count/magnitude >= 10 {
+		magnitude *= 10
 	}
-	text := fmt.Sprintf("seen %d+ times since %s", many, e.First.UTC().Format(time.DateOnly))
+	text := fmt.Sprintf("seen %d+ times since %s", magnitude, e.First.UTC().Format(time.DateOnly))
 	if len(e.Clients) > 0 {
 		text += ", first by " + slices.Min(e.Clients)
 	}
@@ -102,11 +113,11 @@ func because(e api.Edge) string {
 }
 
 // isTestable reports whether a test can name an end of an edge.
-func isTestable(off *offline.Input, end string) bool {
+func isTestable(input *offline.Input, end string) bool {
 	if end == "node" || end == "dns" {
 		return false
 	}
-	_, err := off.Cluster.Find(end, nil)
+	_, err := input.Cluster.Find(end, nil)
 	return err == nil
 }
 
@@ -118,7 +129,8 @@ func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
 	if err := policyedit.WriteGenerated(a.Out, file, filepath.Base(file), nil, tests); err != nil {
 		return err
 	}
-	inventory := filepath.Join(filepath.Dir(file), "inventory.json") // a snapshot of the running workloads, which is never edited by hand
+	// The inventory is a snapshot of the running workloads, which is never edited by hand.
+	inventory := filepath.Join(filepath.Dir(file), "inventory.json")
 	word := "wrote"
 	switch old, err := policyedit.ReadIfExists(inventory); {
 	case err != nil:

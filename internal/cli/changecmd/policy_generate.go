@@ -67,7 +67,8 @@ inventory.json in the same directory. Without --out, the tests are printed after
 
 func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	service := g.service
-	if g.namespace = a.NamespaceFlag(); service == "" {
+	g.namespace = a.NamespaceFlag()
+	if service == "" {
 		g.namespace = a.Namespace()
 	}
 	switch {
@@ -89,24 +90,28 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	if err != nil {
 		return err
 	}
-	var tests, workloads []byte
-	if g.evidence != "" {
-		if tests, workloads, err = a.evidence(cmd.Context(), text); err != nil {
-			return err
-		}
+	if g.evidence == "" {
+		return a.outputPolicies(g.dir, text)
 	}
-	if g.dir != "" {
-		err = a.writePolicies(g.dir, text)
-	} else {
-		if g.evidence == besidePolicies {
-			text = strings.TrimSuffix(text, "\n") + "\n---\n" + string(tests)
-		}
-		err = a.printPolicies(text)
+	tests, workloads, err := a.evidence(cmd.Context(), text)
+	if err != nil {
+		return err
 	}
-	if err != nil || g.evidence == "" || g.dir == "" && g.evidence == besidePolicies {
+	if g.dir == "" && g.evidence == besidePolicies {
+		return a.printPolicies(strings.TrimSuffix(text, "\n") + "\n---\n" + string(tests))
+	}
+	if err := a.outputPolicies(g.dir, text); err != nil {
 		return err
 	}
 	return a.writeEvidence(g.evidence, g.dir, tests, workloads)
+}
+
+// outputPolicies writes policies to a directory, or prints them if dir is empty.
+func (a *app) outputPolicies(dir, text string) error {
+	if dir == "" {
+		return a.printPolicies(text)
+	}
+	return a.writePolicies(dir, text)
 }
 
 // propose returns the generated policies as YAML, and warns of the required questions that have no answer.
@@ -121,25 +126,30 @@ func (a *app) propose(ctx context.Context, g *generateOptions, service string, g
 	}
 	maps.Copy(answers, given)
 	p, err := a.Client().Propose(ctx, api.ProposalRequest{
-		Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly, Answers: answers,
+		Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly,
+		Answers: answers,
 	})
 	if api.HasCode(err, api.NotFound) && len(answers) == 0 { // a daemon before v0.5.0
 		return a.Client().GenerateWith(ctx, api.GenerateRequest{
 			Namespace: g.namespace, Service: service, Format: g.format, OpenSilent: g.openSilent, ObservedOnly: g.observedOnly,
 		})
-	} else if err != nil {
+	}
+	if err != nil {
 		return "", err
 	}
 	unasked, err := given.Check(p.Questions)
 	for _, id := range unasked {
 		a.Warn("the answer to %s has no effect: there is no such question", quote.Text(id))
 	}
+	if err != nil || g.dir != "" { // with --out, the printed summary has the open questions
+		return p.YAML, err
+	}
 	for _, q := range p.Questions {
-		if q.Open() && q.Required && g.dir == "" && err == nil { // with --out, the summary is printed
+		if q.Open() && q.Required {
 			a.Warn("%s Only those are allowed until you generate with %s", q.Text, proposal.Flag(q))
 		}
 	}
-	return p.YAML, err
+	return p.YAML, nil
 }
 
 // printPolicies prints the YAML unchanged, including comments. As JSON, it prints a list of documents.
@@ -200,7 +210,8 @@ func keyOf(doc string) (*policy.Key, error) {
 		key.Namespace = namespace
 	}
 	if !documentName.MatchString(key.Name) || !documentName.MatchString(key.Namespace) {
-		return nil, fmt.Errorf("write policies: %q in namespace %q is not a valid file name; omit --out to print the policy", key.Name, key.Namespace)
+		return nil, fmt.Errorf("write policies: %q in namespace %q is not a valid file name; omit --out to print the policy",
+			key.Name, key.Namespace)
 	}
 	return key, nil
 }

@@ -21,7 +21,8 @@ func (a *app) policyGet() *cobra.Command {
 		Args:              cli.ArgCount("at most one: [KIND/][NAMESPACE/]NAME", 0, 1),
 		ValidArgsFunction: a.OneOf(a.PolicyNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			all, err := a.policies(cmd.Context(), stats || len(args) == 0 || !a.PrintsText())
+			withCounts := stats || len(args) == 0 || !a.PrintsText()
+			all, err := a.policies(cmd.Context(), withCounts)
 			if err != nil {
 				return err
 			}
@@ -95,31 +96,46 @@ func refOf(p api.Policy) string { return p.Kind + "/" + cli.PolicyName(p) }
 // findPolicy finds [KIND/][NAMESPACE/]NAME. A bare name is searched in all namespaces and must be unique. An active
 // policy is preferred to its shadow.
 func findPolicy(all []api.Policy, name string) (api.Policy, error) {
-	parts := strings.Split(name, "/")
-	var found []api.Policy
+	var matches []api.Policy
 	for _, p := range all {
-		full := strings.Split(refOf(p), "/")
-		if len(parts) > len(full) {
+		if !hasName(p, name) {
 			continue
 		}
-		if tail := strings.Join(full[len(full)-len(parts):], "/"); !strings.EqualFold(name, tail) && !(p.Mode == "shadow" && strings.EqualFold(name+policy.ShadowSuffix, tail)) {
-			continue
-		}
-		same := slices.IndexFunc(found, func(o api.Policy) bool {
-			return o.Kind == p.Kind && o.Namespace == p.Namespace && strings.TrimSuffix(o.Name, policy.ShadowSuffix) == strings.TrimSuffix(p.Name, policy.ShadowSuffix)
-		})
+		i := slices.IndexFunc(matches, func(other api.Policy) bool { return samePolicy(other, p) })
 		switch {
-		case same < 0:
-			found = append(found, p)
-		case found[same].Mode == "shadow":
-			found[same] = p
+		case i < 0:
+			matches = append(matches, p)
+		case matches[i].Mode == "shadow":
+			matches[i] = p
 		}
 	}
-	switch len(found) {
+	switch len(matches) {
 	case 1:
-		return found[0], nil
+		return matches[0], nil
 	case 0:
 		return api.Policy{}, fmt.Errorf("policy %s: not active; list policies with: bulkhead policy get", name)
 	}
-	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, strings.Join(cli.Names(found, refOf), " or "))
+	candidates := strings.Join(cli.Names(matches, refOf), " or ")
+	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, candidates)
+}
+
+// hasName reports whether KIND/NAMESPACE/NAME of a policy ends with the parts of name. A shadow also matches without
+// its suffix.
+func hasName(p api.Policy, name string) bool {
+	parts := strings.Split(refOf(p), "/")
+	given := strings.Count(name, "/") + 1
+	if given > len(parts) {
+		return false
+	}
+	tail := strings.Join(parts[len(parts)-given:], "/")
+	if strings.EqualFold(name, tail) {
+		return true
+	}
+	return p.Mode == "shadow" && strings.EqualFold(name+policy.ShadowSuffix, tail)
+}
+
+// samePolicy reports whether a and b are the same policy, or a policy and its shadow.
+func samePolicy(a, b api.Policy) bool {
+	sameName := strings.TrimSuffix(a.Name, policy.ShadowSuffix) == strings.TrimSuffix(b.Name, policy.ShadowSuffix)
+	return a.Kind == b.Kind && a.Namespace == b.Namespace && sameName
 }

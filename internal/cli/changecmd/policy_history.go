@@ -32,18 +32,25 @@ func (a *app) policyHistory() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return cli.PrintList(a.Env, list, list, func(g api.Generation) string { return strconv.FormatUint(g.Number, 10) }, func() {
-				var rows [][]string
-				for _, g := range list {
-					rows = append(rows, []string{strconv.FormatUint(g.Number, 10), cli.Age(g.Time), g.Cause, strconv.Itoa(g.Created), strconv.Itoa(g.Changed),
-						strconv.Itoa(g.Removed), strconv.Itoa(g.Modes), g.State, g.Who, g.Message})
-				}
-				a.Table("GENERATION AGE CAUSE CREATED CHANGED REMOVED MODES STATE WHO MESSAGE", rows)
-			})
+			return cli.PrintList(a.Env, list, list, generationName, func() { a.listGenerations(list) })
 		},
 	})
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of recent changes")
 	return cmd
+}
+
+func generationName(g api.Generation) string { return strconv.FormatUint(g.Number, 10) }
+
+func (a *app) listGenerations(list []api.Generation) {
+	var rows [][]string
+	for _, g := range list {
+		rows = append(rows, []string{
+			generationName(g), cli.Age(g.Time), g.Cause,
+			strconv.Itoa(g.Created), strconv.Itoa(g.Changed), strconv.Itoa(g.Removed), strconv.Itoa(g.Modes),
+			g.State, g.Who, g.Message,
+		})
+	}
+	a.Table("GENERATION AGE CAUSE CREATED CHANGED REMOVED MODES STATE WHO MESSAGE", rows)
 }
 
 func (a *app) printGeneration(g api.Generation) {

@@ -27,7 +27,7 @@ Otherwise the command reports the unmet conditions. With --after N, the shadow i
 once it is ready, with N as the connection threshold. With --now, it is promoted without these checks.`,
 		ValidArgsFunction: a.OneOf(a.ShadowNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 2 && !strings.Contains(args[0], "/") && strings.HasSuffix(strings.ToLower(args[0]), "policy") {
+			if len(args) == 2 && isKind(args[0]) { // KIND NAME instead of KIND/NAME
 				args = []string{args[0] + "/" + args[1]}
 			}
 			if len(args) == 0 {
@@ -52,6 +52,11 @@ once it is ready, with N as the connection threshold. With --now, it is promoted
 	return cmd
 }
 
+// isKind reports whether an argument looks like the kind of a policy.
+func isKind(arg string) bool {
+	return !strings.Contains(arg, "/") && strings.HasSuffix(strings.ToLower(arg), "policy")
+}
+
 // schedulePromotion has the daemon promote shadows once there is enough evidence.
 func (a *app) schedulePromotion(cmd *cobra.Command, req api.ApplyRequest) error {
 	r, err := a.Client().Apply(cmd.Context(), req)
@@ -61,7 +66,8 @@ func (a *app) schedulePromotion(cmd *cobra.Command, req api.ApplyRequest) error 
 	return a.Print(r, func() {
 		for _, n := range req.Names {
 			name := strings.TrimPrefix(n.Namespace+"/"+n.Name, "/")
-			fmt.Fprintf(a.Out, "armed    %s %s: will be promoted once %s would pass and none would be denied\n", n.Kind, name, count.Of(req.After, "connection", "connections"))
+			fmt.Fprintf(a.Out, "armed    %s %s: will be promoted once %s would pass and none would be denied\n",
+				n.Kind, name, count.Of(req.After, "connection", "connections"))
 		}
 		for _, m := range r.Missing {
 			fmt.Fprintf(a.Out, "missing  %s\n", m)

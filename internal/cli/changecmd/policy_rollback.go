@@ -57,7 +57,8 @@ func (a *app) checkLatestChange(ctx context.Context) error {
 	if err != nil || history.GenerationIsLatest(own, history.OfObjects(objects, "")) {
 		return err
 	}
-	return cli.Refused("the latest change was made in the Kubernetes API; name a generation, or revert it with: kubectl bulkhead policy rollback")
+	return cli.Refused("the latest change was made in the Kubernetes API; " +
+		"name a generation, or revert it with: kubectl bulkhead policy rollback")
 }
 
 func (a *app) policyConfirm() *cobra.Command {

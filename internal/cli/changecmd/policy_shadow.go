@@ -60,14 +60,19 @@ func (a *app) printShadow(p api.Policy) {
 	s := p.Shadow
 	fmt.Fprintf(a.Out, "%s %s, a shadow for %s\n", p.Kind, cli.PolicyName(p), cli.Age(s.Since))
 	for _, row := range []struct {
-		n    uint64
-		what string
-	}{{s.Passed, "would pass"}, {s.Denied, "would be denied"}, {s.Opened, "are denied now and would pass"}, {s.Refused, "are denied now and would stay denied"}} {
+		n       uint64
+		outcome string
+	}{
+		{s.Passed, "would pass"},
+		{s.Denied, "would be denied"},
+		{s.Opened, "are denied now and would pass"},
+		{s.Refused, "are denied now and would stay denied"},
+	} {
 		word := "connections"
 		if row.n == 1 {
 			word = "connection"
 		}
-		fmt.Fprintf(a.Out, "%8d %s %s\n", row.n, word, row.what)
+		fmt.Fprintf(a.Out, "%8d %s %s\n", row.n, word, row.outcome)
 	}
 	for _, e := range s.Edges {
 		fmt.Fprintf(a.Out, "would %s  %s → %s %s  x%d, first %s ago, last %s ago: %s\n", a.Colorize(e.Verdict), e.Client, e.Server,
