@@ -31,11 +31,11 @@ A running node cannot be removed; stop its bulkheadd first.`,
 				return err
 			}
 			return a.Print(r, func() {
-				what := "is forgotten"
+				outcome := "is forgotten"
 				if undo {
-					what = "may rejoin"
+					outcome = "may rejoin"
 				}
-				fmt.Fprintf(a.Out, "node %s %s\n", args[0], what)
+				fmt.Fprintf(a.Out, "node %s %s\n", args[0], outcome)
 			})
 		},
 	}

@@ -59,7 +59,7 @@ func (a *app) keysGenerate() *cobra.Command {
 // keysStep returns a command for one key operation. fill copies the command's argument into the request, and is nil if
 // there is no argument.
 func (a *app) keysStep(use, short string, fill func(a *app, o *api.KeyOrder, arg string) error) *cobra.Command {
-	do, arg, _ := strings.Cut(use, " ")
+	operation, arg, _ := strings.Cut(use, " ")
 	args := cli.NoArgs
 	if fill != nil {
 		args = cli.ArgCount(arg, 1)
@@ -69,7 +69,7 @@ func (a *app) keysStep(use, short string, fill func(a *app, o *api.KeyOrder, arg
 		Short: short,
 		Args:  args,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o := api.KeyOrder{Do: do}
+			o := api.KeyOrder{Do: operation}
 			if fill != nil {
 				if err := fill(a, &o, args[0]); err != nil {
 					return err
@@ -108,8 +108,8 @@ func readNewKey(a *app, o *api.KeyOrder, arg string) error {
 func (a *app) printKeys(r api.KeyReport) {
 	var rows [][]string
 	for _, n := range r.Nodes {
-		also := slices.DeleteFunc(n.Keys, func(k string) bool { return k == n.Primary })
-		rows = append(rows, []string{n.Node, n.Primary, strings.Join(also, ","), n.Error})
+		secondary := slices.DeleteFunc(n.Keys, func(k string) bool { return k == n.Primary })
+		rows = append(rows, []string{n.Node, n.Primary, strings.Join(secondary, ","), n.Error})
 	}
 	a.Table("NODE ENCRYPTS DECRYPTS-TOO ERROR", rows)
 }

@@ -26,11 +26,11 @@ The node rejoins when bulkheadd starts again.`,
 				return err
 			}
 			return a.Print(r, func() {
-				what := "leaves the cluster when bulkheadd is stopped; stop it now"
+				outcome := "leaves the cluster when bulkheadd is stopped; stop it now"
 				if undo {
-					what = "stays"
+					outcome = "stays"
 				}
-				fmt.Fprintf(a.Out, "node %s %s\n", r.Node, what)
+				fmt.Fprintf(a.Out, "node %s %s\n", r.Node, outcome)
 			})
 		},
 	}

@@ -45,10 +45,12 @@ func (a *app) printCluster(s api.ClusterStatus) {
 	fmt.Fprintf(a.Out, "cluster    %s, %s, %s\n", s.Name, strings.Join(parts, ", "), key)
 	fmt.Fprintf(a.Out, "this node  %s, signs with %s, state %.8s\n", s.Node, s.Fingerprint, s.Registers)
 	if v := s.Convergence; v != nil {
-		fmt.Fprintf(a.Out, "changes    active on other nodes after %s (p50), %s (p99), %d acknowledgements missed\n", cli.Millis(v.P50), cli.Millis(v.P99), v.Missed)
+		fmt.Fprintf(a.Out, "changes    active on other nodes after %s (p50), %s (p99), %d acknowledgements missed\n",
+			cli.Millis(v.P50), cli.Millis(v.P99), v.Missed)
 	}
 	if n := s.Counters; n.Starts > 0 {
-		text := fmt.Sprintf("%s, %d before all peer nodes had received them", cli.Plural(int(n.Starts), "workload", "workloads"), n.Unheard)
+		text := fmt.Sprintf("%s, %d before all peer nodes had received them",
+			cli.Plural(int(n.Starts), "workload", "workloads"), n.Unheard)
 		if v := s.StartWait; v != nil {
 			text += fmt.Sprintf("; the others after %s (p50), %s (p99)", cli.Millis(v.P50), cli.Millis(v.P99))
 		}
@@ -60,9 +62,16 @@ func (a *app) printCluster(s api.ClusterStatus) {
 	for _, text := range s.Refused {
 		fmt.Fprintf(a.Out, "refused    %s\n", text)
 	}
+	a.printMembers(s)
+}
+
+func (a *app) printMembers(s api.ClusterStatus) {
 	var rows [][]string
 	for _, m := range s.Members {
-		rows = append(rows, []string{m.Node, m.State, cli.Age(m.Since), cmp.Or(m.Address, "-"), cli.Age(m.Heard), strconv.Itoa(m.Workloads), lag(&m, s.Node), m.Fingerprint, m.Program})
+		rows = append(rows, []string{
+			m.Node, m.State, cli.Age(m.Since), cmp.Or(m.Address, "-"), cli.Age(m.Heard),
+			strconv.Itoa(m.Workloads), lag(&m, s.Node), m.Fingerprint, m.Program,
+		})
 	}
 	a.Table("NODE STATE SINCE ADDRESS HEARD WORKLOADS LAG KEY VERSION", rows)
 }
