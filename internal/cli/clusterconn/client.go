@@ -76,14 +76,16 @@ func New(o Options, userAgent string) *Client {
 		}
 		return conn, nil
 	})
-	c.Client = &restclient.Client{Timeout: requestTimeout, Explain: c.explain, Connect: func() (rest.Interface, error) {
-		conn, err := c.connect()
-		if err != nil {
-			return nil, err
-		}
-		return conn.rest, nil
-	}}
+	c.Client = &restclient.Client{Timeout: requestTimeout, Explain: c.explain, Connect: c.restInterface}
 	return c
+}
+
+func (c *Client) restInterface() (rest.Interface, error) {
+	conn, err := c.connect()
+	if err != nil {
+		return nil, err
+	}
+	return conn.rest, nil
 }
 
 func (c *Client) newConnection(userAgent string) (*connection, error) {
@@ -95,7 +97,7 @@ func (c *Client) newConnection(userAgent string) (*connection, error) {
 		config.Impersonate = rest.ImpersonationConfig{UserName: o.As, Groups: o.AsGroups}
 	}
 	config.UserAgent = userAgent
-	config.QPS = -1
+	config.QPS = -1 // no client-side rate limit
 	config.WarningHandler = rest.NoWarnings{}
 	config.Dial = (&net.Dialer{Timeout: dialTimeout, KeepAlive: 30 * time.Second}).DialContext
 	client, err := restclient.Dial(config)
@@ -121,7 +123,8 @@ func (c *Client) User(ctx context.Context) string {
 			Status struct{ UserInfo struct{ Username string } }
 		}
 		body := map[string]string{"apiVersion": version, "kind": "SelfSubjectReview"}
-		if c.Do(ctx, restclient.Request{Method: "POST", Path: "/apis/" + version + "/selfsubjectreviews", Body: body}, &review) == nil {
+		request := restclient.Request{Method: "POST", Path: "/apis/" + version + "/selfsubjectreviews", Body: body}
+		if c.Do(ctx, request, &review) == nil {
 			return review.Status.UserInfo.Username
 		}
 	}

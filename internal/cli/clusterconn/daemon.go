@@ -91,6 +91,7 @@ func (d *Daemon) checkSkew(resp *http.Response) (*http.Response, error) {
 	return resp, nil
 }
 
+// dial opens a tunnel to the daemon that answered last, or else to the first of a few others that answers.
 func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	d.mu.Lock()
 	last := d.pod
@@ -104,7 +105,7 @@ func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	var first error
+	var firstErr error
 	for i := range pods[:min(len(pods), maxAttempts)] {
 		t, err := d.client.openTunnel(ctx, &pods[i], d.version)
 		if err == nil {
@@ -117,9 +118,9 @@ func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		if api.HasCode(err, api.Denied) || ctx.Err() != nil {
 			return nil, err
 		}
-		if first == nil {
-			first = err
+		if firstErr == nil {
+			firstErr = err
 		}
 	}
-	return nil, first
+	return nil, firstErr
 }

@@ -27,10 +27,12 @@ func (c *Client) explain(ctx context.Context, err error) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case !errors.As(err, &status):
-		if u := (*url.Error)(nil); errors.As(err, &u) {
-			err = u.Err // its own text repeats the URL
+		var urlErr *url.Error
+		if errors.As(err, &urlErr) {
+			err = urlErr.Err // its own text repeats the URL
 		}
-		return api.Errorf(api.NotReady, "cannot reach the Kubernetes API server at %s: %v; check your network and the context: kubectl config current-context", conn.config.Host, err)
+		return api.Errorf(api.NotReady, "cannot reach the Kubernetes API server at %s: %v; "+
+			"check your network and the context: kubectl config current-context", conn.config.Host, err)
 	case apierrors.IsUnauthorized(err):
 		return api.Errorf(api.NotReady, "the Kubernetes API server at %s rejected your credentials; log in again", conn.config.Host)
 	case apierrors.IsForbidden(err):

@@ -14,7 +14,8 @@ import (
 
 // Exec runs a command in a container and returns the beginning of its output, even if it fails.
 func (c *Client) Exec(ctx context.Context, namespace, pod, container string, command ...string) ([]byte, error) {
-	executor, err := c.executor(namespace, pod, url.Values{"container": {container}, "command": command, "stdout": {"true"}, "stderr": {"true"}})
+	query := url.Values{"container": {container}, "command": command, "stdout": {"true"}, "stderr": {"true"}}
+	executor, err := c.executor(namespace, pod, query)
 	if err != nil {
 		return nil, configError(err)
 	}
@@ -22,7 +23,8 @@ func (c *Client) Exec(ctx context.Context, namespace, pod, container string, com
 	defer cancel()
 	stdout := firstBytes{limit: maxStdout}
 	stderr := firstBytes{limit: maxStderr}
-	if err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: &stdout, Stderr: &stderr}); err != nil && stderr.String() != "" {
+	err = executor.StreamWithContext(ctx, remotecommand.StreamOptions{Stdout: &stdout, Stderr: &stderr})
+	if err != nil && stderr.String() != "" {
 		err = fmt.Errorf("%w: %s", err, strings.TrimSpace(stderr.String()))
 	}
 	return bytes.TrimSpace([]byte(stdout.String())), err
@@ -52,5 +54,5 @@ func (c *Client) DaemonOn(ctx context.Context, node string) (runs, ready bool, e
 	if err != nil || pods[0].Spec.NodeName != node {
 		return false, false, err
 	}
-	return true, rank(&pods[0]) == 0, nil
+	return true, isReady(&pods[0]), nil
 }

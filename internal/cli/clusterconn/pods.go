@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
@@ -30,7 +31,8 @@ const maxListed = "50"
 func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, error) {
 	namespace := cmp.Or(c.options.DaemonNamespace, defaultNamespace)
 	pods, err := c.listDaemons(ctx, namespace, "")
-	if c.options.DaemonNamespace == "" && len(pods) == 0 && (err == nil || api.HasCode(err, api.Denied)) {
+	mayBeElsewhere := len(pods) == 0 && (err == nil || api.HasCode(err, api.Denied))
+	if mayBeElsewhere && c.options.DaemonNamespace == "" {
 		if other := c.boundNamespace(ctx); other != "" && other != namespace {
 			namespace = other
 			pods, err = c.listDaemons(ctx, namespace, "")
@@ -40,16 +42,21 @@ func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, err
 		return nil, withRBACHint(err, namespace)
 	}
 	if len(pods) == 0 {
-		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon found in namespace %s; install the chart, or check --context and --bulkhead-namespace", namespace)
+		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon found in namespace %s; "+
+			"install the chart, or check --context and --bulkhead-namespace", namespace)
 	}
 	slices.SortFunc(pods, func(a, b corev1.Pod) int {
-		return cmp.Or(cmp.Compare(rank(&a), rank(&b)), cmp.Compare(a.Spec.NodeName, b.Spec.NodeName))
+		return cmp.Or(ordered.CompareBool(!isReady(&a), !isReady(&b)), cmp.Compare(a.Spec.NodeName, b.Spec.NodeName))
 	})
 	if node != "" {
 		preferred, _ := c.listDaemons(ctx, namespace, "spec.nodeName="+node) // another daemon reports an unknown node
-		pods = append(preferred, slices.DeleteFunc(pods, func(p corev1.Pod) bool { return len(preferred) > 0 && p.Spec.NodeName == node })...)
+		if len(preferred) > 0 {
+			others := slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.Spec.NodeName == node })
+			pods = append(preferred, others...)
+		}
 	}
-	if pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return !running(&p) }); len(pods) == 0 {
+	pods = slices.DeleteFunc(pods, func(p corev1.Pod) bool { return !running(&p) })
+	if len(pods) == 0 {
 		return nil, api.Errorf(api.NotReady, "no Bulkhead daemon is running; see: kubectl -n %s get pods", namespace)
 	}
 	return pods, nil
@@ -75,16 +82,14 @@ func withRBACHint(err error, namespace string) error {
 	if !api.HasCode(err, api.Denied) {
 		return err
 	}
-	return api.Errorf(api.Denied, "%v; to reach the Bulkhead daemons, ask a cluster administrator for list on pods and for get and create on pods/exec in namespace %s", err, namespace)
+	return api.Errorf(api.Denied, "%v; to reach the Bulkhead daemons, "+
+		"ask a cluster administrator for list on pods and for get and create on pods/exec in namespace %s", err, namespace)
 }
 
-// rank is 0 for a pod that is ready and not terminating, and otherwise 1.
-func rank(p *corev1.Pod) int {
+// isReady reports whether a pod is ready and not terminating.
+func isReady(p *corev1.Pod) bool {
 	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
-	if p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, ready) {
-		return 0
-	}
-	return 1
+	return p.DeletionTimestamp == nil && slices.ContainsFunc(p.Status.Conditions, ready)
 }
 
 func running(p *corev1.Pod) bool {

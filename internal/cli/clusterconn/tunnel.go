@@ -75,19 +75,21 @@ func (t *tunnel) Close() error {
 // openTunnel connects to the daemon in a pod. ctx only limits the setup.
 func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion string) (*tunnel, error) {
 	executor, err := c.executor(pod.Namespace, pod.Name, url.Values{
-		"container": {daemonContainer}, "command": {"bulkhead", TunnelCommand}, "stdin": {"true"}, "stdout": {"true"}, "stderr": {"true"},
+		"container": {daemonContainer},
+		"command":   {"bulkhead", TunnelCommand},
+		"stdin":     {"true"}, "stdout": {"true"}, "stderr": {"true"},
 	})
 	if err != nil {
 		return nil, configError(err)
 	}
 	near, far := net.Pipe()
-	life, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	streamCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	t := &tunnel{Conn: near, reader: bufio.NewReader(near), cancel: cancel}
 	ended := make(chan error, 1)
 	go func() { // ends when the tunnel is closed or the command exits
 		stderr := firstBytes{limit: maxStderr}
-		err := executor.StreamWithContext(life, remotecommand.StreamOptions{Stdin: far, Stdout: far, Stderr: &stderr})
-		if life.Err() == nil {
+		err := executor.StreamWithContext(streamCtx, remotecommand.StreamOptions{Stdin: far, Stdout: far, Stderr: &stderr})
+		if streamCtx.Err() == nil {
 			ended <- c.tunnelError(ctx, pod, err, stderr.String(), pluginVersion)
 		}
 		far.Close()
@@ -98,7 +100,8 @@ func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion 
 	stop := context.AfterFunc(setup, func() { t.Close() })
 	line, err := t.reader.ReadSlice('\n')
 	if !stop() {
-		return nil, api.Errorf(api.NotReady, "the daemon on node %s did not answer within %v; see: kubectl describe node %[1]s", pod.Spec.NodeName, tunnelTimeout)
+		return nil, api.Errorf(api.NotReady, "the daemon on node %s did not answer within %v; see: kubectl describe node %[1]s",
+			pod.Spec.NodeName, tunnelTimeout)
 	}
 	var hello greeting
 	if errors.Is(err, io.EOF) {
@@ -120,7 +123,8 @@ func (c *Client) executor(namespace, pod string, query url.Values) (remotecomman
 	if err != nil {
 		return nil, err
 	}
-	req, err := c.Build(restclient.Request{Method: "POST", Path: "/api/v1/namespaces/" + namespace + "/pods/" + pod + "/exec", Query: query})
+	path := "/api/v1/namespaces/" + namespace + "/pods/" + pod + "/exec"
+	req, err := c.Build(restclient.Request{Method: "POST", Path: path, Query: query})
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +153,8 @@ func (c *Client) tunnelError(ctx context.Context, pod *corev1.Pod, err error, st
 	case err == nil:
 		err = io.ErrUnexpectedEOF
 	}
-	return api.Errorf(api.NotReady, "cannot reach the daemon on node %s (pod %s/%s): %v", pod.Spec.NodeName, pod.Namespace, pod.Name, err)
+	return api.Errorf(api.NotReady, "cannot reach the daemon on node %s (pod %s/%s): %v",
+		pod.Spec.NodeName, pod.Namespace, pod.Name, err)
 }
 
 func versionMismatch(pod *corev1.Pod, daemonVersion, pluginVersion string) error {
@@ -158,7 +163,8 @@ func versionMismatch(pod *corev1.Pod, daemonVersion, pluginVersion string) error
 			daemonVersion = "image " + c.Image
 		}
 	}
-	return api.Errorf(api.NotReady, "version mismatch: this plugin (%s) cannot use the daemon on node %s (%s); install the plugin and the chart from the same release",
+	return api.Errorf(api.NotReady, "version mismatch: this plugin (%s) cannot use the daemon on node %s (%s); "+
+		"install the plugin and the chart from the same release",
 		pluginVersion, pod.Spec.NodeName, daemonVersion)
 }
 
