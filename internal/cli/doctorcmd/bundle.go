@@ -111,7 +111,8 @@ func writeBundle(w io.Writer, parts []bundlePart) error {
 		if err != nil {
 			return err
 		}
-		if err := archive.WriteHeader(&tar.Header{Name: "bulkhead-support/" + p.name + ".json", Mode: 0o600, Size: int64(len(data)), ModTime: time.Now()}); err != nil {
+		header := &tar.Header{Name: "bulkhead-support/" + p.name + ".json", Mode: 0o600, Size: int64(len(data)), ModTime: time.Now()}
+		if err := archive.WriteHeader(header); err != nil {
 			return err
 		}
 		if _, err := archive.Write(data); err != nil {

@@ -1,7 +1,6 @@
 package doctorcmd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -43,8 +42,9 @@ type doctor struct {
 	clustered bool   // the daemon is a member of a cluster
 }
 
-func (d *doctor) report(state, check, do, format string, args ...any) {
-	d.findings = append(d.findings, finding{State: state, Check: check, Text: fmt.Sprintf(format, args...), Do: do})
+// report adds a finding. The remedy, which may be empty, comes before the format of the finding's text.
+func (d *doctor) report(state, check, remedy, format string, args ...any) {
+	d.findings = append(d.findings, finding{State: state, Check: check, Text: fmt.Sprintf(format, args...), Do: remedy})
 }
 
 func (a *app) doctor() *cobra.Command {
@@ -66,17 +66,7 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 			if withPackets || len(probeNodes) > 0 {
 				return a.probe(cmd, probeNodes)
 			}
-			d := &doctor{}
-			if a.Node != "" {
-				own, err := a.Client().Status(cmd.Context())
-				d.elsewhere = err == nil && own.Node != a.Node
-			}
-			d.daemon(cmd.Context(), a.Client(), a.NodesStatus)
-			if a.Lab == "" && a.Kube == nil && !d.elsewhere { // the runtimes of this machine are irrelevant for a lab, a cluster or another node
-				d.host(cmd.Context(), confDir, hooksDir)
-			}
-			failed := slices.ContainsFunc(d.findings, func(f finding) bool { return f.State == checkFail })
-			return cmp.Or(a.Print(d.findings, func() { a.printChecks(d.findings) }), cli.ExitIf(failed, cli.ExitError))
+			return a.runChecks(cmd.Context(), confDir, hooksDir)
 		},
 	}
 	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` of the runtime's CNI configuration")
@@ -84,6 +74,25 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 	cmd.Flags().BoolVar(&withPackets, "probe", false, "verify a Kubernetes installation with real packets, in a temporary namespace")
 	cmd.Flags().StringSliceVar(&probeNodes, "probe-nodes", nil, "probe these `nodes`; the first gets the server (default: two that run a daemon)")
 	return a.NodeFlag(cmd)
+}
+
+// runChecks runs doctor without --probe.
+func (a *app) runChecks(ctx context.Context, confDir, hooksDir string) error {
+	d := &doctor{}
+	if a.Node != "" {
+		own, err := a.Client().Status(ctx)
+		d.elsewhere = err == nil && own.Node != a.Node
+	}
+	d.daemon(ctx, a.Client(), a.NodesStatus)
+	// The runtimes of this machine are irrelevant for a lab, a cluster or another node.
+	if a.Lab == "" && a.Kube == nil && !d.elsewhere {
+		d.host(ctx, confDir, hooksDir)
+	}
+	if err := a.Print(d.findings, func() { a.printChecks(d.findings) }); err != nil {
+		return err
+	}
+	failed := slices.ContainsFunc(d.findings, func(f finding) bool { return f.State == checkFail })
+	return cli.ExitIf(failed, cli.ExitError)
 }
 
 func (a *app) printChecks(list []finding) {
@@ -98,16 +107,8 @@ func (a *app) printChecks(list []finding) {
 // daemon runs all checks that query the daemon.
 func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.Context) (api.Status, error)) {
 	s, err := status(ctx)
-	if dial := (*api.DialError)(nil); errors.As(err, &dial) && dial.Unsupported() != "" {
-		d.report(checkFail, "kernel", "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall", "%s", dial.Unsupported())
-		return
-	}
-	if api.HasCode(err, api.NotReady) || api.HasCode(err, api.Denied) || err != nil && d.elsewhere { // the message includes the remedy
-		d.report(checkFail, "daemon", "", "%v", err)
-		return
-	}
 	if err != nil {
-		d.report(checkFail, "daemon", "systemctl status bulkheadd; journalctl -u bulkheadd -n 50", "%v", err)
+		d.unreachable(err)
 		return
 	}
 	d.report(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
@@ -122,6 +123,20 @@ func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.
 		d.localNode(ctx, c, s)
 	}
 	d.cluster(s.Cluster, s.Missing)
+}
+
+// unreachable reports why the daemon's status is not available.
+func (d *doctor) unreachable(err error) {
+	var dial *api.DialError
+	switch {
+	case errors.As(err, &dial) && dial.Unsupported() != "":
+		const remedy = "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall"
+		d.report(checkFail, "kernel", remedy, "%s", dial.Unsupported())
+	case api.HasCode(err, api.NotReady), api.HasCode(err, api.Denied), d.elsewhere: // the message includes the remedy
+		d.report(checkFail, "daemon", "", "%v", err)
+	default:
+		d.report(checkFail, "daemon", "systemctl status bulkheadd; journalctl -u bulkheadd -n 50", "%v", err)
+	}
 }
 
 // localNode reads the workloads from the workload list, which daemons of every version provide.
@@ -142,7 +157,8 @@ func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
 // node checks the status of one node.
 func (d *doctor) node(s api.NodeStatus) {
 	if s.Emergency != nil { // without the author, which differs between nodes
-		d.report(checkWarn, "emergency", "when the cause is fixed: "+cli.LiftCommand, "%s", cli.EmergencyText(&api.Emergency{Exceptions: s.Emergency.Exceptions}))
+		text := cli.EmergencyText(&api.Emergency{Exceptions: s.Emergency.Exceptions})
+		d.report(checkWarn, "emergency", "when the cause is fixed: "+cli.LiftCommand, "%s", text)
 	}
 	warnings := d.kernel(s)
 	d.workloads(s.Degraded)
@@ -163,7 +179,8 @@ func (d *doctor) node(s api.NodeStatus) {
 	}
 	if k := s.Kubernetes; k != nil {
 		if !k.Reached {
-			d.report(checkFail, "kubernetes", "the active policies are unchanged; check that this node can reach the API server", "%s does not answer: %s", k.Server, k.Error)
+			d.report(checkFail, "kubernetes", "the active policies are unchanged; check that this node can reach the API server",
+				"%s does not answer: %s", k.Server, k.Error)
 		}
 		for _, w := range k.Wrong {
 			d.report(checkWarn, "kubernetes", "", "%s", w)
@@ -176,7 +193,8 @@ func (d *doctor) node(s api.NodeStatus) {
 }
 
 func (d *doctor) unsynchronizedClock() {
-	d.report(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony", "not synchronized: concurrent changes are ordered by their timestamps")
+	d.report(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony",
+		"not synchronized: concurrent changes are ordered by their timestamps")
 }
 
 // kernel reports the result of the daemon's feature probes, and returns the warnings that have another cause.
@@ -197,7 +215,8 @@ func (d *doctor) kernel(s api.NodeStatus) (others []api.Warning) {
 func (d *doctor) workloads(degraded []api.Workload) {
 	for _, w := range degraded {
 		if w.Error != "" {
-			d.report(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically", "%s/%s has rules that do not match policy: %s", w.Namespace, w.Name, w.Error)
+			d.report(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically",
+				"%s/%s has rules that do not match policy: %s", w.Namespace, w.Name, w.Error)
 		}
 	}
 }
@@ -217,9 +236,12 @@ func (d *doctor) unguarded(degraded []api.Workload) {
 			subject = fmt.Sprintf("%d workloads, such as %s, have", len(names), slices.Min(names))
 		}
 		if cause == "" {
-			d.report(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there", "%s an interface without a guard outside of it", subject)
+			d.report(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there",
+				"%s an interface without a guard outside of it", subject)
 		} else {
-			d.report(checkWarn, "workloads", "policy is still enforced inside; so that no process can bypass it, drop CAP_NET_RAW and CAP_NET_ADMIN there", "%s no guard: %s", subject, cause)
+			d.report(checkWarn, "workloads",
+				"policy is still enforced inside; so that no process can bypass it, drop CAP_NET_RAW and CAP_NET_ADMIN there",
+				"%s no guard: %s", subject, cause)
 		}
 	}
 }

@@ -23,7 +23,8 @@ var podRuntimes = append([]string{"/run/crio/crio.sock"}, cni.ContainerdSockets.
 func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
 	// The systemd unit does not let the daemon read the state of the clock.
 	if d.clustered && !slices.ContainsFunc(d.findings, func(f finding) bool { return f.Check == "clock" }) {
-		if state, err := unix.Adjtimex(&unix.Timex{}); err == nil && state == unix.TIME_ERROR { // without mode flags, Adjtimex only reads
+		state, err := unix.Adjtimex(&unix.Timex{}) // without mode flags, Adjtimex only reads
+		if err == nil && state == unix.TIME_ERROR {
 			d.unsynchronizedClock()
 		}
 	}
@@ -37,11 +38,12 @@ func (d *doctor) hook(ctx context.Context, dir string) bool {
 	file := filepath.Join(dir, cni.HookFile)
 	data, err := os.ReadFile(file)
 	if os.IsNotExist(err) {
-		without := cni.PodmanBackend(ctx) == "netavark"
-		if without {
-			d.report(checkFail, "hook", "bulkhead-cni install", "Podman uses no CNI here, and Bulkhead's hook is missing: its containers start without rules")
+		needsHook := cni.PodmanBackend(ctx) == "netavark"
+		if needsHook {
+			d.report(checkFail, "hook", "bulkhead-cni install",
+				"Podman uses no CNI here, and Bulkhead's hook is missing: its containers start without rules")
 		}
-		return without
+		return needsHook
 	}
 	var entry struct{ Hook struct{ Path string } }
 	if err == nil {
@@ -65,9 +67,10 @@ func exists(path string) bool {
 
 // conflist checks that the runtimes call the plugin. With a hook, Podman reads no plugin list.
 func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
-	where := dir
+	shownDir := dir
 	if dir == defaultConfDir {
-		dir, where = d.confDir, cmp.Or(d.confDir, dir) // if empty, the runtimes' configuration decides
+		dir = d.confDir // if empty, the runtimes' configuration decides
+		shownDir = cmp.Or(d.confDir, defaultConfDir)
 	}
 	chains, err := install.Chains(ctx, dir)
 	if err != nil {
@@ -79,12 +82,13 @@ func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
 			d.report(checkOK, "cni", "", "%s chains bulkhead-cni", c.File)
 		case hook && !slices.ContainsFunc(podRuntimes, exists): // Debian's Podman installs a list that no runtime uses
 		case hook:
-			d.report(checkWarn, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers of containerd and CRI-O get no rules", c.File)
+			d.report(checkWarn, "cni", "bulkhead-cni install",
+				"%s does not name bulkhead-cni: new containers of containerd and CRI-O get no rules", c.File)
 		default:
 			d.report(checkFail, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers get no rules", c.File)
 		}
 	}
 	if len(chains) == 0 && err == nil && !hook {
-		d.report(checkWarn, "cni", "start Docker, or set --cni-conf-dir", "no CNI configuration in %s", where)
+		d.report(checkWarn, "cni", "start Docker, or set --cni-conf-dir", "no CNI configuration in %s", shownDir)
 	}
 }

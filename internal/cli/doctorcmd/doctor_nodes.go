@@ -16,10 +16,10 @@ func (d *doctor) nodes(nodes []api.NodeStatus) {
 	var degraded []api.Workload
 	for _, s := range nodes {
 		degraded = append(degraded, s.Degraded...)
-		var one doctor
-		one.node(s)
+		var single doctor
+		single.node(s)
 		total += s.Workloads
-		for _, f := range one.findings {
+		for _, f := range single.findings {
 			k := key{f.State, f.Check, f.Text, f.Do}
 			if _, known := index[k]; !known {
 				index[k] = len(d.findings)
@@ -34,7 +34,8 @@ func (d *doctor) nodes(nodes []api.NodeStatus) {
 			f.Text = cli.NodeNames(f.Nodes) + ": " + f.Text
 		}
 	}
-	if d.unguarded(degraded); len(degraded) == 0 && !slices.ContainsFunc(nodes, lacksRules) {
+	d.unguarded(degraded)
+	if len(degraded) == 0 && !slices.ContainsFunc(nodes, lacksRules) {
 		d.healthyWorkloads(total)
 	}
 }

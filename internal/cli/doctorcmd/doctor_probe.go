@@ -29,12 +29,16 @@ func (a *app) probe(cmd *cobra.Command, nodes []string) error {
 	cli.Closing.Lock() // the first signal leaves time to remove the namespace
 	defer cli.Closing.Unlock()
 	report, err := probe.Run(cmd.Context(), probe.Options{
-		Cluster: a.Kube, Daemon: a.Client(), Nodes: nodes, Progress: func(step string) { fmt.Fprintln(a.Err, step) },
+		Cluster:  a.Kube,
+		Daemon:   a.Client(),
+		Nodes:    nodes,
+		Progress: func(step string) { fmt.Fprintln(a.Err, step) },
 	})
 	if report == nil {
 		return err
 	}
-	return cmp.Or(a.Print(report, func() { a.printProbe(report) }), err, cli.ExitIf(report.Failed(), cli.ExitError))
+	printErr := a.Print(report, func() { a.printProbe(report) })
+	return cmp.Or(printErr, err, cli.ExitIf(report.Failed(), cli.ExitError))
 }
 
 func (a *app) printProbe(r *probe.Report) {
@@ -54,7 +58,8 @@ func (a *app) printProbe(r *probe.Report) {
 		list = append(list, finding{State: f.State, Check: "probe", Text: f.Text, Do: f.Do})
 	}
 	if len(r.Findings) == 0 {
-		list = append(list, finding{State: checkOK, Check: "probe", Text: fmt.Sprintf("all %d paths obey policy and agree with explain", len(r.Paths))})
+		text := fmt.Sprintf("all %d paths obey policy and agree with explain", len(r.Paths))
+		list = append(list, finding{State: checkOK, Check: "probe", Text: text})
 	}
 	a.printChecks(list)
 }
