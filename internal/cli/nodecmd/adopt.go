@@ -1,7 +1,7 @@
 package nodecmd
 
 import (
-	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,28 +34,23 @@ CONTAINER is namespace/name or a container ID prefix.`,
 			if r.All && len(args) > 0 {
 				return cli.Usage(cmd, "--all cannot be combined with container names")
 			}
-			lists := !r.All && len(args) == 0
-			if !lists && a.Watch {
+			adopts := r.All || len(args) > 0
+			if adopts && a.Watch {
 				return cli.Usage(cmd, "--watch only applies to listing; omit it to adopt containers")
 			}
-			found, err := a.Client().Unprotected(cmd.Context())
+			unprotected, err := a.Client().Unprotected(cmd.Context())
 			if err != nil {
 				return err
 			}
-			if lists {
-				return cli.PrintList(a.Env, found, found, func(u api.Unprotected) string { return u.Namespace + "/" + u.Name }, func() { a.listUnprotected(found) })
+			if !adopts {
+				return cli.PrintList(a.Env, unprotected, unprotected, containerName, func() { a.listUnprotected(unprotected) })
 			}
-			if ends := closedBy(found, r); len(ends) > 0 && !yes {
-				if err := a.Confirm(fmt.Sprintf("This closes %s that policy denies: %s", cli.Plural(len(ends), "open connection", "open connections"), strings.Join(ends, ", "))); err != nil {
+			if closed := closedBy(unprotected, r); len(closed) > 0 && !yes {
+				if err := a.confirmClosing(closed); err != nil {
 					return err
 				}
 			}
-			done, err := a.Client().Adopt(cmd.Context(), r)
-			if err != nil {
-				return err
-			}
-			failed := a.PrintsText() && slices.ContainsFunc(done, func(u api.Unprotected) bool { return u.Error != "" })
-			return cmp.Or(a.Print(done, func() { a.printAdopted(done) }), cli.ExitIf(failed, cli.ExitError))
+			return a.adoptContainers(cmd.Context(), r)
 		},
 	})
 	cmd.Flags().BoolVar(&r.All, "all", false, "adopt all containers that can be protected")
@@ -63,11 +58,30 @@ CONTAINER is namespace/name or a container ID prefix.`,
 	return cmd
 }
 
+func containerName(u api.Unprotected) string { return u.Namespace + "/" + u.Name }
+
+func (a *app) confirmClosing(connections []string) error {
+	number := cli.Plural(len(connections), "open connection", "open connections")
+	return a.Confirm(fmt.Sprintf("This closes %s that policy denies: %s", number, strings.Join(connections, ", ")))
+}
+
+func (a *app) adoptContainers(ctx context.Context, r api.AdoptRequest) error {
+	results, err := a.Client().Adopt(ctx, r)
+	if err != nil {
+		return err
+	}
+	if err := a.Print(results, func() { a.printAdopted(results) }); err != nil {
+		return err
+	}
+	failed := slices.ContainsFunc(results, func(u api.Unprotected) bool { return u.Error != "" })
+	return cli.ExitIf(failed && a.PrintsText(), cli.ExitError)
+}
+
 // closedBy lists the connections that an adoption would close.
-func closedBy(found []api.Unprotected, r api.AdoptRequest) (ends []string) {
-	for _, u := range found {
+func closedBy(unprotected []api.Unprotected, r api.AdoptRequest) (ends []string) {
+	for _, u := range unprotected {
 		named := slices.ContainsFunc(r.Containers, func(name string) bool {
-			return name == u.Namespace+"/"+u.Name || strings.HasPrefix(u.ID, name)
+			return name == containerName(u) || strings.HasPrefix(u.ID, name)
 		})
 		if r.All || named {
 			ends = append(ends, u.Ends...)
@@ -76,13 +90,13 @@ func closedBy(found []api.Unprotected, r api.AdoptRequest) (ends []string) {
 	return ends
 }
 
-func (a *app) listUnprotected(found []api.Unprotected) {
-	if len(found) == 0 {
+func (a *app) listUnprotected(unprotected []api.Unprotected) {
+	if len(unprotected) == 0 {
 		fmt.Fprintln(a.Out, "all containers on this node have rules")
 		return
 	}
 	var rows [][]string
-	for _, u := range found {
+	for _, u := range unprotected {
 		ends := fmt.Sprintf("%d of %d", len(u.Ends), u.Open)
 		if len(u.Ends) > 0 {
 			ends += ": " + strings.Join(u.Ends, ", ")
@@ -90,11 +104,11 @@ func (a *app) listUnprotected(found []api.Unprotected) {
 		if u.HostNetwork {
 			ends = ""
 		}
-		why := u.Reason
+		reason := u.Reason
 		if u.Waits != "" {
-			why += "; " + u.Waits
+			reason += "; " + u.Waits
 		}
-		rows = append(rows, []string{u.Namespace + "/" + u.Name, u.Service, u.Mode, cli.Age(u.Since), ends, why})
+		rows = append(rows, []string{containerName(u), u.Service, u.Mode, cli.Age(u.Since), ends, reason})
 	}
 	a.Table("CONTAINER SERVICE MODE AGE WOULD-END WHY", rows)
 }
@@ -117,14 +131,19 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 	var host []string
 	named := 0
 	for _, u := range list {
-		name := u.Namespace + "/" + u.Name
+		name := containerName(u)
 		if u.HostNetwork {
 			host = append(host, name)
 			continue
 		}
-		if named++; named <= maxNamed && u.Node != "" {
-			fmt.Fprintf(a.Out, "no rules   %s on %s: %s; there, run bulkhead adopt %s, or restart it: %s\n", name, u.Node, u.Reason, name, u.Restart)
-		} else if named <= maxNamed {
+		named++
+		if named > maxNamed {
+			continue
+		}
+		if u.Node != "" {
+			fmt.Fprintf(a.Out, "no rules   %s on %s: %s; there, run bulkhead adopt %s, or restart it: %s\n",
+				name, u.Node, u.Reason, name, u.Restart)
+		} else {
 			fmt.Fprintf(a.Out, "no rules   %s: %s; bulkhead adopt %s, or restart it: %s\n", name, u.Reason, name, u.Restart)
 		}
 	}

@@ -27,29 +27,34 @@ its own lines. With a line, show the state before and after that change.`,
 			if len(args) == 1 {
 				return a.auditLine(cmd, args[0])
 			}
-			list, coverage, err := cli.Gather(cmd.Context(), a.Env, func(ctx context.Context) ([]api.AuditEntry, error) { return a.Client().Audit(ctx, limit) })
-			if err != nil {
-				return err
-			}
-			a.WarnMissing(coverage)
-			name := func(e api.AuditEntry) string {
-				if coverage.Answered > 1 {
-					return fmt.Sprintf("%s/%d", e.Node, e.Line)
-				}
-				return strconv.FormatUint(e.Line, 10)
-			}
-			return cli.PrintList(a.Env, list, list, name, func() {
-				var rows [][]string
-				for _, e := range list {
-					rows = append(rows, []string{name(e), cli.Date(e.Time), e.From, e.Who, e.Action, changesText(e)})
-				}
-				a.Table("LINE TIME FROM WHO ACTION CHANGED", rows)
-			})
+			return a.listAudit(cmd.Context(), limit)
 		},
 	})
 	cmd.Flags().IntVar(&limit, "limit", 100, "maximum number of recent entries (0 for all)")
 	cmd.AddCommand(a.auditVerify())
 	return a.NodeFlag(cmd)
+}
+
+func (a *app) listAudit(ctx context.Context, limit int) error {
+	fetch := func(ctx context.Context) ([]api.AuditEntry, error) { return a.Client().Audit(ctx, limit) }
+	list, coverage, err := cli.Gather(ctx, a.Env, fetch)
+	if err != nil {
+		return err
+	}
+	a.WarnMissing(coverage)
+	name := func(e api.AuditEntry) string {
+		if coverage.Answered > 1 {
+			return fmt.Sprintf("%s/%d", e.Node, e.Line)
+		}
+		return strconv.FormatUint(e.Line, 10)
+	}
+	return cli.PrintList(a.Env, list, list, name, func() {
+		var rows [][]string
+		for _, e := range list {
+			rows = append(rows, []string{name(e), cli.Date(e.Time), e.From, e.Who, e.Action, changesText(e)})
+		}
+		a.Table("LINE TIME FROM WHO ACTION CHANGED", rows)
+	})
 }
 
 // changesText summarizes the changes of an entry, as in "Policy shop/web and 2 more".
@@ -89,11 +94,12 @@ func (a *app) auditLine(cmd *cobra.Command, text string) error {
 }
 
 func (a *app) printAuditLine(e api.AuditEntry) {
-	who := e.Who
+	author := e.Who
 	if e.UID != nil {
-		who += fmt.Sprintf(" (uid %d, %s, pid %d)", *e.UID, e.Process, e.PID)
+		author += fmt.Sprintf(" (uid %d, %s, pid %d)", *e.UID, e.Process, e.PID)
 	}
-	fmt.Fprintf(a.Out, "line %d  %s by %s, from %s on %s at %s\n", e.Line, e.Action, who, e.From, e.Node, e.Time.Local().Format("2006-01-02 15:04:05"))
+	fmt.Fprintf(a.Out, "line %d  %s by %s, from %s on %s at %s\n",
+		e.Line, e.Action, author, e.From, e.Node, e.Time.Local().Format("2006-01-02 15:04:05"))
 	if e.Generation > 0 {
 		fmt.Fprintf(a.Out, "generation  %d\n", e.Generation)
 	}
@@ -105,7 +111,8 @@ func (a *app) printAuditLine(e api.AuditEntry) {
 			fmt.Fprintf(a.Out, "%s: %s → %s\n", quote.Text(c.Name), orNone(c.Before), orNone(c.After))
 			continue
 		}
-		for line := range strings.Lines(string(diff.Diff(c.Name+" before", []byte(c.Before), c.Name+" after", []byte(c.After)))) {
+		patch := diff.Diff(c.Name+" before", []byte(c.Before), c.Name+" after", []byte(c.After))
+		for line := range strings.Lines(string(patch)) {
 			if !strings.HasPrefix(line, "diff ") {
 				fmt.Fprintln(a.Out, quote.Text(strings.TrimSuffix(line, "\n")))
 			}
@@ -130,11 +137,11 @@ line was changed or is missing, the command reports the first such line and exit
 				return err
 			}
 			a.WarnMissing(coverage)
-			what := fmt.Sprintf("audit log, lines %d to %d", r.First, r.Last)
+			subject := fmt.Sprintf("audit log, lines %d to %d", r.First, r.Last)
 			if coverage.Answered > 1 {
-				what = fmt.Sprintf("audit logs of %d nodes", coverage.Answered)
+				subject = fmt.Sprintf("audit logs of %d nodes", coverage.Answered)
 			}
-			err = a.Print(r, func() { fmt.Fprintf(a.Out, "%s: %s\n", what, cmp.Or(r.Fault, "unchanged")) })
+			err = a.Print(r, func() { fmt.Fprintf(a.Out, "%s: %s\n", subject, cmp.Or(r.Fault, "unchanged")) })
 			return cmp.Or(err, cli.ExitIf(r.Fault != "", cli.ExitError))
 		},
 	})

@@ -28,42 +28,15 @@ func (a *app) status() *cobra.Command {
 }
 
 func (a *app) printStatus(s api.Status) {
-	var modes []string
-	for mode, n := range s.Modes {
-		modes = append(modes, fmt.Sprintf("%d %s", n, mode))
-	}
-	slices.Sort(modes)
-	c := s.Counters
-	where := "this node"
-	since := "its daemon"
-	if len(s.Nodes) > 0 {
-		where = cli.Plural(len(s.Nodes), "node", "nodes")
-		since = "each daemon"
-	} else if a.Node != "" {
-		where = s.Node
-	}
 	if s.Emergency != nil {
 		fmt.Fprintf(a.Out, "EMERGENCY  %s; to lift it: %s\n", cli.EmergencyText(s.Emergency), cli.LiftCommand)
 	}
-	fmt.Fprintf(a.Out, "daemon     bulkheadd %s on %s, pid %d, up %s, kernel %s\n", s.Version, s.Node, s.PID, cli.Age(s.Started), s.Kernel)
+	fmt.Fprintf(a.Out, "daemon     bulkheadd %s on %s, pid %d, up %s, kernel %s\n",
+		s.Version, s.Node, s.PID, cli.Age(s.Started), s.Kernel)
 	if s.Role != "" {
 		fmt.Fprintf(a.Out, "your role  %s\n", s.Role)
 	}
-	shadows := ""
-	if s.Shadows > 0 {
-		shadows = ", " + cli.Plural(s.Shadows, "shadow", "shadows")
-	}
-	fmt.Fprintf(a.Out, "workloads  %d on %s\n", s.Workloads, where)
-	if p := s.Protection; p != nil {
-		fmt.Fprintf(a.Out, "protection %d enforced, %d open, %d unconfirmed, %d unprotected\n",
-			p[api.ProtectionEnforced], p[api.ProtectionOpen], p[api.ProtectionUnconfirmed], p[api.ProtectionNone])
-	}
-	if len(modes) > 0 {
-		fmt.Fprintf(a.Out, "services   %d: %s\n", s.Services, strings.Join(modes, ", "))
-	}
-	fmt.Fprintf(a.Out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
-	fmt.Fprintf(a.Out, "graph      %s seen on %s\n", cli.Plural(s.Edges, "edge", "edges"), where)
-	fmt.Fprintf(a.Out, "verdicts   %d denied, %d would be denied in mode enforce, %s sent; on %s, since %s started\n", c.Denied, c.WouldDeny, count.Of(c.Alerts, "alert", "alerts"), where, since)
+	a.printTotals(s)
 	if m := s.Cluster; m != nil {
 		dead := ""
 		if len(m.Dead) > 0 {
@@ -73,21 +46,60 @@ func (a *app) printStatus(s api.Status) {
 	}
 	a.printNodes(s)
 	a.printKubernetes(s.Kubernetes)
-	if p := s.Pending; p != nil {
-		fmt.Fprintf(a.Out, "pending    generation %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n", p.Generation, p.Who, p.Seconds)
-	}
-	for _, t := range s.Trials {
-		fmt.Fprintf(a.Out, "trial      %s may make new calls until %s (%s)\n", t.Service, cli.Date(t.Until), cli.Until(&t.Until))
-	}
-	for _, e := range s.Expiring {
-		fmt.Fprintf(a.Out, "expires    %s\n", e)
-	}
+	a.printDeadlines(s)
 	a.printUnprotected(s.Unprotected)
 	for _, w := range s.Warnings {
 		fmt.Fprintf(a.Out, "warning    %s\n", w)
 	}
 	for _, e := range s.PolicyErrors {
 		fmt.Fprintf(a.Out, "refused    %s\n", e)
+	}
+}
+
+// printTotals prints the numbers of workloads, services, policies, edges and verdicts.
+func (a *app) printTotals(s api.Status) {
+	nodes := "this node"
+	daemons := "its daemon"
+	if len(s.Nodes) > 0 {
+		nodes = cli.Plural(len(s.Nodes), "node", "nodes")
+		daemons = "each daemon"
+	} else if a.Node != "" {
+		nodes = s.Node
+	}
+	fmt.Fprintf(a.Out, "workloads  %d on %s\n", s.Workloads, nodes)
+	if p := s.Protection; p != nil {
+		fmt.Fprintf(a.Out, "protection %d enforced, %d open, %d unconfirmed, %d unprotected\n",
+			p[api.ProtectionEnforced], p[api.ProtectionOpen], p[api.ProtectionUnconfirmed], p[api.ProtectionNone])
+	}
+	var modes []string
+	for mode, n := range s.Modes {
+		modes = append(modes, fmt.Sprintf("%d %s", n, mode))
+	}
+	slices.Sort(modes)
+	if len(modes) > 0 {
+		fmt.Fprintf(a.Out, "services   %d: %s\n", s.Services, strings.Join(modes, ", "))
+	}
+	shadows := ""
+	if s.Shadows > 0 {
+		shadows = ", " + cli.Plural(s.Shadows, "shadow", "shadows")
+	}
+	fmt.Fprintf(a.Out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
+	fmt.Fprintf(a.Out, "graph      %s seen on %s\n", cli.Plural(s.Edges, "edge", "edges"), nodes)
+	fmt.Fprintf(a.Out, "verdicts   %d denied, %d would be denied in mode enforce, %s sent; on %s, since %s started\n",
+		s.Counters.Denied, s.Counters.WouldDeny, count.Of(s.Counters.Alerts, "alert", "alerts"), nodes, daemons)
+}
+
+// printDeadlines prints the unconfirmed change, the trials and the rules that expire.
+func (a *app) printDeadlines(s api.Status) {
+	if p := s.Pending; p != nil {
+		fmt.Fprintf(a.Out, "pending    generation %d by %s is rolled back in %.0fs unless confirmed: bulkhead policy confirm\n",
+			p.Generation, p.Who, p.Seconds)
+	}
+	for _, t := range s.Trials {
+		fmt.Fprintf(a.Out, "trial      %s may make new calls until %s (%s)\n", t.Service, cli.Date(t.Until), cli.Until(&t.Until))
+	}
+	for _, e := range s.Expiring {
+		fmt.Fprintf(a.Out, "expires    %s\n", e)
 	}
 }
 
@@ -111,7 +123,11 @@ func (a *app) printNodes(s api.Status) {
 			notes = append(notes, "emergency switch off")
 		}
 		if len(notes) > 0 || len(s.Nodes) <= listedNodes || a.Output == "wide" {
-			facts := []string{"up " + cli.Age(n.Started), cli.Plural(n.Policies, "policy", "policies"), cli.Plural(n.Workloads, "workload", "workloads")}
+			facts := []string{
+				"up " + cli.Age(n.Started),
+				cli.Plural(n.Policies, "policy", "policies"),
+				cli.Plural(n.Workloads, "workload", "workloads"),
+			}
 			fmt.Fprintf(a.Out, "node       %s: %s\n", n.Node, strings.Join(append(facts, notes...), ", "))
 		}
 	}

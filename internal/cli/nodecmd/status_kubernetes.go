@@ -7,6 +7,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
+// policyResources are the API resources that count as policies.
+var policyResources = []string{
+	"networkpolicies", "clusternetworkpolicies", "adminnetworkpolicies", "baselineadminnetworkpolicies", "policies", "globalpolicies",
+}
+
 // printKubernetes prints the state of the connection to the API server.
 func (a *app) printKubernetes(k *api.Kubernetes) {
 	if k == nil {
@@ -18,10 +23,16 @@ func (a *app) printKubernetes(k *api.Kubernetes) {
 	} else if !k.Synced {
 		state += ", initial sync not complete"
 	}
-	o := k.Objects
-	fmt.Fprintf(a.Out, "kubernetes %s %s: %s, %s, %s, %s, %s\n", k.Server, state, cli.Plural(o["pods"], "pod", "pods"),
-		cli.Plural(o["namespaces"], "namespace", "namespaces"), cli.Plural(o["nodes"], "node", "nodes"), cli.Plural(o["services"], "Service", "Services"),
-		cli.Plural(o["networkpolicies"]+o["clusternetworkpolicies"]+o["adminnetworkpolicies"]+o["baselineadminnetworkpolicies"]+o["policies"]+o["globalpolicies"], "policy", "policies"))
+	policies := 0
+	for _, resource := range policyResources {
+		policies += k.Objects[resource]
+	}
+	fmt.Fprintf(a.Out, "kubernetes %s %s: %s, %s, %s, %s, %s\n", k.Server, state,
+		cli.Plural(k.Objects["pods"], "pod", "pods"),
+		cli.Plural(k.Objects["namespaces"], "namespace", "namespaces"),
+		cli.Plural(k.Objects["nodes"], "node", "nodes"),
+		cli.Plural(k.Objects["services"], "Service", "Services"),
+		cli.Plural(policies, "policy", "policies"))
 	if k.Lag > 0 {
 		fmt.Fprintf(a.Out, "           the latest policy was active after %.0f ms\n", k.Lag*1000)
 	}

@@ -57,9 +57,10 @@ func (a *app) serveUI(ctx context.Context, port uint16, open bool) error {
 	}
 	link := "http://" + l.Addr().String() + page.Link()
 	fmt.Fprintf(a.Out, "open this link; it works once: %s\n", link)
-	if at := strings.Fields(os.Getenv("SSH_CONNECTION")); len(at) == 4 {
+	// SSH_CONNECTION has the client's address and port, and then the server's.
+	if fields := strings.Fields(os.Getenv("SSH_CONNECTION")); len(fields) == 4 {
 		port := l.Addr().(*net.TCPAddr).Port
-		fmt.Fprintf(a.Out, "for remote access, first run: ssh -N -L %d:127.0.0.1:%d %s\n", port, port, at[2])
+		fmt.Fprintf(a.Out, "for remote access, first run: ssh -N -L %d:127.0.0.1:%d %s\n", port, port, fields[2])
 	}
 	if open {
 		if err := browser(ctx, link).Start(); err != nil {
