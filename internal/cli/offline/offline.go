@@ -88,7 +88,15 @@ func parse(files []api.File) (*Input, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Input{Set: set, Cluster: suite.NewCluster(view), Tests: tests, Partial: partial, Inventory: inv, CronJobs: cronJobs, Duplicates: duplicates}, conflicts
+	return &Input{
+		Set:        set,
+		Cluster:    suite.NewCluster(view),
+		Tests:      tests,
+		Partial:    partial,
+		Inventory:  inv,
+		CronJobs:   cronJobs,
+		Duplicates: duplicates,
+	}, conflicts
 }
 
 // Policies parses the policies of one file, and ignores its other objects and its signed orders.

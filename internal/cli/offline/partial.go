@@ -21,18 +21,20 @@ func ParseValid(files []api.File) (*Input, error) {
 	if in != nil {
 		return in, err
 	}
+	var valid []api.File
 	var skipped []string
-	in, rest := parse(slices.DeleteFunc(slices.Clone(files), func(f api.File) bool {
-		one, _ := parse([]api.File{f})
-		if one == nil {
+	for _, f := range files {
+		if alone, _ := parse([]api.File{f}); alone != nil {
+			valid = append(valid, f)
+		} else {
 			skipped = append(skipped, f.Name)
 		}
-		return one == nil
-	}))
+	}
+	in, validErr := parse(valid)
 	if in != nil {
 		in.Skipped = skipped
 	}
-	return in, join([]error{err, rest})
+	return in, join([]error{err, validErr})
 }
 
 // deduplicate keeps the first policy of each key. A later one is a finding if it is identical, and otherwise an error.
@@ -54,7 +56,8 @@ func deduplicate(all []policy.Policy) (unique []policy.Policy, duplicates []lint
 			duplicates = append(duplicates, lint.Duplicate(p, first.Source))
 		default:
 			file, line, _ := manifest.CutSource(p.Source)
-			errs = append(errs, manifest.Errorf(file, line, 0, "%s is defined already at %s, with different content", p.Key(), first.Source))
+			errs = append(errs, manifest.Errorf(file, line, 0, "%s is defined already at %s, with different content",
+				p.Key(), first.Source))
 		}
 	}
 	return unique, duplicates, errors.Join(errs...)
@@ -72,14 +75,18 @@ func (o *Input) Foreign() int {
 }
 
 // configurationKind matches custom resources that configure something and create no pods.
-var configurationKind = regexp.MustCompile(`(Monitor|Rule|Route|Secret|SecretStore|Certificate|Issuer|Class|Binding|Repository|Middleware|VirtualService)$`)
+var configurationKind = regexp.MustCompile(
+	`(Monitor|Rule|Route|Secret|SecretStore|Certificate|Issuer|Class|Binding|Repository|Middleware|VirtualService)$`)
 
 // Unread names the skipped files and the kinds of custom resources, from which operators may create pods.
 func (o *Input) Unread() []string {
 	out := slices.Clone(o.Skipped)
 	for _, u := range o.Inventory.Unread {
-		custom := strings.Contains(u.Group, ".") && !strings.HasSuffix(u.Group, ".k8s.io") || u.Kind == "Gateway"
-		if custom && !u.Policy && !migrate.IsForeign(u.Group, u.Kind) && !configurationKind.MatchString(u.Kind) {
+		if u.Policy || migrate.IsForeign(u.Group, u.Kind) || configurationKind.MatchString(u.Kind) {
+			continue
+		}
+		custom := strings.Contains(u.Group, ".") && !strings.HasSuffix(u.Group, ".k8s.io")
+		if custom || u.Kind == "Gateway" {
 			out = append(out, u.Kind)
 		}
 	}

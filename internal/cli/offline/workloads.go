@@ -70,7 +70,8 @@ func Identities(list []api.Workload) (workloads []identity.Workload, services []
 // describes policies but is not a policy file.
 func RejectListing(name string, data []byte) error {
 	var rows []api.Policy
-	if !looksLikeExport(data) || yaml.Unmarshal(data, &rows) != nil || len(rows) == 0 || rows[0].YAML == "" {
+	isList := looksLikeExport(data) && yaml.Unmarshal(data, &rows) == nil
+	if !isList || len(rows) == 0 || rows[0].YAML == "" {
 		return nil
 	}
 	return manifest.Errorf(name, 1, 0, "this is a policy listing, not a policy file; to export the policies, run: "+
@@ -81,14 +82,7 @@ func RejectListing(name string, data []byte) error {
 func importWorkloads(in *kube.Reader, name string, data []byte) error {
 	var list []api.Workload
 	if err := yaml.UnmarshalStrict(data, &list); err != nil {
-		if err := RejectListing(name, data); err != nil {
-			return err
-		}
-		var objects []metav1.TypeMeta
-		if yaml.Unmarshal(data, &objects) == nil && len(objects) > 0 && objects[0].APIVersion != "" {
-			return manifest.Errorf(name, 1, 0, "a bare list of Kubernetes objects; wrap it in {apiVersion: v1, kind: List, items: [...]}")
-		}
-		return manifest.Errorf(name, 1, 0, "neither a Kubernetes object nor the output of `bulkhead workloads -o json`: %w", err)
+		return otherListError(name, data, err)
 	}
 	var items []any
 	added := map[string]bool{}
@@ -108,14 +102,16 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 		}
 		items = append(items, pod)
 		for _, f := range w.Fronts {
-			if key := w.Namespace + "/" + f.Name; !added[key] {
-				added[key] = true
-				s, err := serviceOf(w.Namespace, &f)
-				if err != nil {
-					return manifest.Errorf(name, 1, 0, "Service %s: %w", key, err)
-				}
-				items = append(items, s)
+			key := w.Namespace + "/" + f.Name
+			if added[key] {
+				continue
 			}
+			added[key] = true
+			s, err := serviceOf(w.Namespace, &f)
+			if err != nil {
+				return manifest.Errorf(name, 1, 0, "Service %s: %w", key, err)
+			}
+			items = append(items, s)
 		}
 	}
 	text, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
@@ -124,6 +120,18 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 	}
 	in.Add(name, text)
 	return nil
+}
+
+// otherListError returns the error for a list that cannot be decoded as workloads.
+func otherListError(name string, data []byte, decodeErr error) error {
+	if err := RejectListing(name, data); err != nil {
+		return err
+	}
+	var objects []metav1.TypeMeta
+	if yaml.Unmarshal(data, &objects) == nil && len(objects) > 0 && objects[0].APIVersion != "" {
+		return manifest.Errorf(name, 1, 0, "a bare list of Kubernetes objects; wrap it in {apiVersion: v1, kind: List, items: [...]}")
+	}
+	return manifest.Errorf(name, 1, 0, "neither a Kubernetes object nor the output of `bulkhead workloads -o json`: %w", decodeErr)
 }
 
 func podOf(w *api.Workload) (*corev1.Pod, error) {
@@ -177,7 +185,12 @@ func serviceOf(namespace string, f *api.Front) (*corev1.Service, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Name: port.Name, Protocol: port.Protocol, Port: port.ContainerPort, TargetPort: intstr.Parse(target)})
+		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{
+			Name:       port.Name,
+			Protocol:   port.Protocol,
+			Port:       port.ContainerPort,
+			TargetPort: intstr.Parse(target),
+		})
 	}
 	return s, nil
 }
@@ -185,12 +198,12 @@ func serviceOf(namespace string, f *api.Front) (*corev1.Service, error) {
 // containerPort reads "TCP/80" and "http=TCP/80".
 func containerPort(text string) (corev1.ContainerPort, error) {
 	var out corev1.ContainerPort
-	rest := text
+	unnamed := text
 	if name, after, named := strings.Cut(text, "="); named {
 		out.Name = name
-		rest = after
+		unnamed = after
 	}
-	protocol, number, _ := strings.Cut(rest, "/")
+	protocol, number, _ := strings.Cut(unnamed, "/")
 	n, err := strconv.ParseUint(number, 10, 16)
 	if err != nil {
 		return out, fmt.Errorf("port %q: want NAME=PROTOCOL/NUMBER, for example http=TCP/80", text)
