@@ -13,8 +13,9 @@ type app struct{ *cli.Env }
 // AddFileCommands adds the commands that check and sign policy files to cmd.
 func AddFileCommands(cmd *cobra.Command, env *cli.Env) {
 	a := &app{env}
-	cli.Group(cmd, "Check files, without a daemon:", a.policyLint(), a.policyTest(), a.policyDiff(), a.policyExplain(), a.policyVerdicts(), a.policyEngines(),
-		a.policyConvert(), a.policySchema())
+	cli.Group(cmd, "Check files, without a daemon:",
+		a.policyLint(), a.policyTest(), a.policyDiff(), a.policyExplain(),
+		a.policyVerdicts(), a.policyEngines(), a.policyConvert(), a.policySchema())
 	cli.Group(cmd, "Sign:", a.policyKeygen(), a.policySign(), a.policyVerify())
 }
 

@@ -9,7 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/migrate"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/relocate"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -46,8 +48,9 @@ convertible or invalid. Unsupported conditions make a policy stricter, unless --
 the source as a peer gets a second policy for the target. If the files have only one, --namespace names the target.
 
 Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or no policies.`,
-		Example: "  bulkhead policy convert -R -f cilium/ > policies.yaml\n  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
-		Args:    cli.NoArgs,
+		Example: "  bulkhead policy convert -R -f cilium/ > policies.yaml\n" +
+			"  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
+		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			kind, ok := translate.Targets[to]
 			if !ok {
@@ -66,8 +69,10 @@ Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or
 	}
 	a.RequiredFilesFlag(cmd, &paths)
 	cmd.Flags().StringVar(&to, "to", "native", "target kind: "+strings.Join(names, ", "))
-	cmd.Flags().BoolVar(&options.AllowLooser, "allow-looser", false, "approximate unsupported Cilium and Calico conditions by allowing more instead of less")
-	cmd.Flags().StringArrayVar(&ingress, "ingress-pods", nil, "pods that replace Cilium's ingress entity, as NAMESPACE/KEY=VALUE[,...]; may be repeated")
+	cmd.Flags().BoolVar(&options.AllowLooser, "allow-looser", false,
+		"approximate unsupported Cilium and Calico conditions by allowing more instead of less")
+	cmd.Flags().StringArrayVar(&ingress, "ingress-pods", nil,
+		"pods that replace Cilium's ingress entity, as NAMESPACE/KEY=VALUE[,...]; may be repeated")
 	cli.MapFlag(cmd, &pairs)
 	cli.Complete(cmd, "to", names...)
 	return cmd
@@ -75,29 +80,15 @@ Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or
 
 func (a *app) convert(paths []string, kind string, options migrate.Options, mapping relocate.Map) error {
 	files, readErr := a.ReadFiles(paths)
-	off, err := a.parseRepository(paths, files)
+	input, err := a.parseRepository(paths, files)
 	invalid := errors.Join(readErr, err)
-	if off == nil {
+	if input == nil {
 		return cli.BadInput(invalid)
 	}
-	var out []policy.Policy
-	c := converted{Policies: []string{}, Lost: []translate.Loss{}}
-	for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {
-		r := translate.Convert(p, kind)
-		out = append(out, r.Policies...)
-		c.Lost = append(c.Lost, r.Losses...)
-	}
-	for i := range out {
-		options.Reserved = append(options.Reserved, out[i].Key())
-	}
-	options.Inventory = off.Cluster.View()
-	c.Objects = convertForeign(files, options)
-	for _, r := range c.Objects {
-		out = append(out, r.Policies...)
-	}
-	slices.SortStableFunc(out, groupsFirst)
-	off.Inventory.Unread = slices.DeleteFunc(off.Inventory.Unread, func(u kube.Unread) bool { return migrate.Reads(u.Group, u.Kind) })
-	a.reportIgnored(off)
+	out, c := convertAll(input, files, kind, options)
+	wasConverted := func(u kube.Unread) bool { return migrate.Reads(u.Group, u.Kind) }
+	input.Inventory.Unread = slices.DeleteFunc(input.Inventory.Unread, wasConverted)
+	a.reportIgnored(input)
 	switch {
 	case len(c.Objects) > 0 && kind != policy.KindPolicy:
 		return cli.BadInput(fmt.Errorf("%s: %s can be converted only with --to native", c.Objects[0].Source, c.Objects[0].Key()))
@@ -105,7 +96,7 @@ func (a *app) convert(paths []string, kind string, options migrate.Options, mapp
 	case invalid != nil:
 		return cli.BadInput(invalid)
 	default:
-		if err := needPolicies(off, paths); err != nil {
+		if err := needPolicies(input, paths); err != nil {
 			return err
 		}
 	}
@@ -116,6 +107,27 @@ func (a *app) convert(paths []string, kind string, options migrate.Options, mapp
 		return err
 	}
 	return c.outcome(kind, invalid)
+}
+
+// convertAll converts the parsed policies, and then the policies of other engines in the files.
+func convertAll(input *offline.Input, files []api.File, kind string, options migrate.Options) ([]policy.Policy, converted) {
+	var out []policy.Policy
+	c := converted{Policies: []string{}, Lost: []translate.Loss{}}
+	for _, p := range slices.Concat(input.Set.Policies(), input.Set.Shadows()) {
+		r := translate.Convert(p, kind)
+		out = append(out, r.Policies...)
+		c.Lost = append(c.Lost, r.Losses...)
+	}
+	for i := range out {
+		options.Reserved = append(options.Reserved, out[i].Key())
+	}
+	options.Inventory = input.Cluster.View()
+	c.Objects = convertForeign(files, options)
+	for _, r := range c.Objects {
+		out = append(out, r.Policies...)
+	}
+	slices.SortStableFunc(out, groupsFirst)
+	return out, c
 }
 
 // relocated maps policies to other namespaces or projects, if a mapping is given.

@@ -36,7 +36,8 @@ func parsePods(values []string) ([]policy.Peer, error) {
 		if err != nil || namespace == "" || !strings.Contains(selector, "=") {
 			return nil, fmt.Errorf("%q: want NAMESPACE/KEY=VALUE, such as gateway/app=envoy", text)
 		}
-		out = append(out, policy.Peer{PodSelector: pods, NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}}})
+		namespaces := &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: namespace}}
+		out = append(out, policy.Peer{PodSelector: pods, NamespaceSelector: namespaces})
 	}
 	return out, nil
 }

@@ -80,61 +80,90 @@ type reachChange struct {
 	Example []string `json:"example,omitempty"` // client, server and port of one connection
 }
 
+// diffReach compares the connectivity under the policies of from and to. The files at paths apply to both.
 func (a *app) diffReach(from, to string, paths []string) error {
 	common, err := a.ReadFiles(paths)
 	if err != nil {
 		return cli.BadInput(err)
 	}
-	var off [2]*offline.Input
-	for i, side := range []string{from, to} {
-		a.StdinArgs = []string{"- " + to, from + " -"}[i]
-		files, err := a.ReadFiles(cli.SplitPaths(side))
-		if err != nil {
-			return cli.BadInput(err)
-		}
-		if off[i], err = offline.Parse(slices.Concat(common, files)); err != nil {
-			return cli.BadInput(err)
-		}
+	before, err := a.readSide(common, from, "- "+to)
+	if err != nil {
+		return cli.BadInput(err)
 	}
-	a.reportIgnored(off[1])
-	a.warnDefaultNamespace(off[1])
-	// Evaluate both sets on the new workloads, but give the old policies the labels that the workloads had before.
-	now := off[1].Cluster
-	if len(now.View().Workloads) == 0 {
+	after, err := a.readSide(common, to, from+" -")
+	if err != nil {
+		return cli.BadInput(err)
+	}
+	a.reportIgnored(after)
+	a.warnDefaultNamespace(after)
+	if len(after.Cluster.View().Workloads) == 0 {
 		return cli.BadInput(fmt.Errorf("policy diff: %s contains no workloads; pass an inventory with -f", to))
 	}
-	before := now
-	if inv, differs := off[1].Inventory.As(off[0].Inventory); differs {
-		view, err := inv.View()
-		if err != nil {
-			return cli.BadInput(err)
-		}
-		before = suite.NewCluster(view)
-	}
-	was := off[0].Current()
-	will := off[1].Current()
-	d := reach.DiffViews(before.View(), now.View(), was, will, func(set *policy.Set, q policy.Connection) policy.Decision {
-		if set == was {
-			return before.Evaluate(set, q)
-		}
-		return now.Evaluate(set, q)
-	})
-	out := reachDiff{Changes: []reachChange{}, Cut: d.Cut}
-	for _, c := range d.Changes {
-		out.Changes = append(out.Changes, newReachChange(&c))
+	out, err := compareReach(before, after)
+	if err != nil {
+		return cli.BadInput(err)
 	}
 	a.Sanitize(&out)
 	if err := a.Print(out, func() { a.printReach(out) }); err != nil {
 		return err
 	}
-	if n := max(off[0].Foreign(), off[1].Foreign()); n > 0 {
-		return fmt.Errorf("policy diff: incomplete: skipped %s of other engines; run bulkhead policy convert first", cli.Plural(n, "object", "objects"))
+	if n := max(before.Foreign(), after.Foreign()); n > 0 {
+		return fmt.Errorf("policy diff: incomplete: skipped %s of other engines; run bulkhead policy convert first",
+			cli.Plural(n, "object", "objects"))
 	}
 	return cli.ExitIf(len(out.Changes) > 0, cli.ExitError)
 }
 
+// readSide parses the common files together with those of FROM or TO. stdinArgs is for hints; see cli.Env.StdinArgs.
+func (a *app) readSide(common []api.File, side, stdinArgs string) (*offline.Input, error) {
+	a.StdinArgs = stdinArgs
+	files, err := a.ReadFiles(cli.SplitPaths(side))
+	if err != nil {
+		return nil, err
+	}
+	return offline.Parse(slices.Concat(common, files))
+}
+
+// compareReach evaluates both sets of policies on the new workloads, but gives the old policies the labels that the
+// workloads had before.
+func compareReach(before, after *offline.Input) (reachDiff, error) {
+	oldCluster := after.Cluster
+	if inv, differs := after.Inventory.As(before.Inventory); differs {
+		view, err := inv.View()
+		if err != nil {
+			return reachDiff{}, err
+		}
+		oldCluster = suite.NewCluster(view)
+	}
+	oldSet := before.Current()
+	newSet := after.Current()
+	evaluate := func(set *policy.Set, q policy.Connection) policy.Decision {
+		if set == oldSet {
+			return oldCluster.Evaluate(set, q)
+		}
+		return after.Cluster.Evaluate(set, q)
+	}
+	d := reach.DiffViews(oldCluster.View(), after.Cluster.View(), oldSet, newSet, evaluate)
+	out := reachDiff{Changes: []reachChange{}, Cut: d.Cut}
+	for _, c := range d.Changes {
+		out.Changes = append(out.Changes, newReachChange(&c))
+	}
+	return out, nil
+}
+
 func newReachChange(c *reach.Change) reachChange {
-	out := reachChange{Client: c.Client, Server: c.Server, Verdict: "deny", What: c.What, Family: c.Family, Rule: c.Rule, Reason: c.Reason, Side: c.Side.String(), Pairs: c.Pairs, Of: c.Of}
+	out := reachChange{
+		Client:  c.Client,
+		Server:  c.Server,
+		Verdict: "deny",
+		What:    c.What,
+		Family:  c.Family,
+		Rule:    c.Rule,
+		Reason:  c.Reason,
+		Side:    c.Side.String(),
+		Pairs:   c.Pairs,
+		Of:      c.Of,
+	}
 	if c.Allowed {
 		out.Verdict = "allow"
 	}
@@ -188,7 +217,7 @@ func (a *app) printReach(d reachDiff) {
 // groupChanges merges equal changes of one server or one client into one line, because isolating a service changes its
 // connectivity with every other.
 func groupChanges(all []reachChange) (out []reachChange) {
-	type key struct{ verdict, what, family, client, server string }
+	type key struct{ verdict, ports, family, client, server string }
 	// split returns the key of a change, which has the deciding end, and the field with the other end.
 	split := func(c *reachChange) (key, *string) {
 		if c.Side == policy.Egress.String() {

@@ -42,16 +42,9 @@ Exit codes: 0 success, 1 an engine named with --engine ignores or rejects a fiel
 					return cli.Usage(cmd, "--engine %q: want one of %s", name, strings.Join(names, ", "))
 				}
 			}
-			off, err := a.readOffline(paths)
+			uses, err := a.readUses(paths)
 			if err != nil {
 				return err
-			}
-			if err := needPolicies(off, paths); err != nil {
-				a.Warn("%v", err)
-			}
-			var uses []translate.Use
-			for _, p := range slices.Concat(off.Set.Policies(), off.Set.Shadows()) {
-				uses = append(uses, translate.Uses(p)...)
 			}
 			reports, bad := checkEngines(selected, uses)
 			a.Sanitize(&reports)
@@ -68,6 +61,22 @@ Exit codes: 0 success, 1 an engine named with --engine ignores or rejects a fiel
 	cmd.Flags().StringSliceVar(&only, "engine", nil, "only these engines: "+strings.Join(names, ", "))
 	cli.Complete(cmd, "engine", names...)
 	return cmd
+}
+
+// readUses returns the fields that the policies in the files use.
+func (a *app) readUses(paths []string) ([]translate.Use, error) {
+	input, err := a.readOffline(paths)
+	if err != nil {
+		return nil, err
+	}
+	if err := needPolicies(input, paths); err != nil {
+		a.Warn("%v", err)
+	}
+	var uses []translate.Use
+	for _, p := range slices.Concat(input.Set.Policies(), input.Set.Shadows()) {
+		uses = append(uses, translate.Uses(p)...)
+	}
+	return uses, nil
 }
 
 // checkEngines returns a report for each engine, and counts the fields that are ignored or refused.
@@ -99,7 +108,8 @@ func (a *app) printEngines(reports []engineReport) {
 			if vs := v.Versions(); vs != "" {
 				state += ", " + vs
 			}
-			fmt.Fprintf(a.Out, "  %s: %s: %s: %s\n    as of %s: %s <%s>\n", cmp.Or(v.Place, v.Use.Policy), v.Field, state, v.Note, v.AsOf, v.Title, v.Source)
+			fmt.Fprintf(a.Out, "  %s: %s: %s: %s\n    as of %s: %s <%s>\n",
+				cmp.Or(v.Place, v.Use.Policy), v.Field, state, v.Note, v.AsOf, v.Title, v.Source)
 		}
 		switch {
 		case len(r.Unknown) > 0:

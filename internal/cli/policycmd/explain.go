@@ -33,11 +33,11 @@ observed traffic into account, use "bulkhead explain". Exits with 3 if the verdi
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
-			off, err := a.readForEvaluation(paths)
+			input, err := a.readForEvaluation(paths)
 			if err != nil {
 				return err
 			}
-			x, err := explainOffline(off, a.Endpoint(args[0]), a.Endpoint(args[1]), port)
+			x, err := explainOffline(input, a.Endpoint(args[0]), a.Endpoint(args[1]), port)
 			if err != nil {
 				return cli.BadInput(err)
 			}
@@ -49,16 +49,17 @@ observed traffic into account, use "bulkhead explain". Exits with 3 if the verdi
 	return cmd
 }
 
-func explainOffline(off *offline.Input, client, server string, port suite.Port) (api.Explanation, error) {
+func explainOffline(input *offline.Input, client, server string, port suite.Port) (api.Explanation, error) {
 	var x api.Explanation
-	c := off.Cluster
-	from, to, err := c.EndsOn(client, server, port)
+	cluster := input.Cluster
+	from, to, err := cluster.EndsOn(client, server, port)
 	if err != nil {
 		return x, err
 	}
-	set := off.Current()
-	q, note, err := explain.StandIn(len(from), len(to), func(i, j int) (policy.Connection, error) { return c.Connection(from[i], to[j], port) },
-		func(q policy.Connection) policy.Verdict { return c.Evaluate(set, q).Verdict })
+	set := input.Current()
+	connection := func(i, j int) (policy.Connection, error) { return cluster.Connection(from[i], to[j], port) }
+	verdict := func(q policy.Connection) policy.Verdict { return cluster.Evaluate(set, q).Verdict }
+	q, note, err := explain.StandIn(len(from), len(to), connection, verdict)
 	if err != nil {
 		return x, fmt.Errorf("%s → %s %s: %w", client, server, port, err)
 	}
@@ -66,28 +67,29 @@ func explainOffline(off *offline.Input, client, server string, port suite.Port) 
 		x.Notes = append(x.Notes, note)
 	}
 	if port.Name != "" {
-		whose := server
+		owner := server
 		if q.Server.Workload != nil {
-			whose = explain.NameOf(q.Server)
+			owner = explain.NameOf(q.Server)
 		}
-		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", port.Name, whose, cli.PortOf(q.Protocol.String(), q.Port)))
+		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", port.Name, owner, cli.PortOf(q.Protocol.String(), q.Port)))
 	}
-	why := explain.Explain(c.View(), set, c.Evaluate, q)
-	d := why.Decision
+	detail := explain.Explain(cluster.View(), set, cluster.Evaluate, q)
+	d := detail.Decision
 	x.Client = client
 	x.Server = server
-	x.Verdict, x.Policy = d.Verdict.String(), d.Verdict.String()
+	x.Verdict = d.Verdict.String()
+	x.Policy = x.Verdict // files have no modes that could change it
 	x.OnDeny = d.OnDeny()
-	x.Egress = explainedSide(d.Egress, why.Egress, q.Client)
-	x.Ingress = explainedSide(d.Ingress, why.Ingress, q.Server)
-	if q.Destination(c.View()).Path != identity.Direct {
-		x.Notes = append(x.Notes, explain.BackendsNote(c.View(), q, c.EvaluateBackends(set, q)))
+	x.Egress = explainedSide(d.Egress, detail.Egress, q.Client)
+	x.Ingress = explainedSide(d.Ingress, detail.Ingress, q.Server)
+	if q.Destination(cluster.View()).Path != identity.Direct {
+		x.Notes = append(x.Notes, explain.BackendsNote(cluster.View(), q, cluster.EvaluateBackends(set, q)))
 	}
 	return x, nil
 }
 
-func explainedSide(s policy.SideDecision, why explain.Side, p identity.Peer) api.ExplainSide {
-	out := apirow.ExplainSide(s, why, p)
+func explainedSide(s policy.SideDecision, detail explain.Side, p identity.Peer) api.ExplainSide {
+	out := apirow.ExplainSide(s, detail, p)
 	out.OnDeny = s.OnDeny.Verb()
 	return out
 }

@@ -19,42 +19,43 @@ func (a *app) readOffline(paths []string) (*offline.Input, error) {
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
-	off, err := offline.Parse(files)
+	input, err := offline.Parse(files)
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
-	a.reportIgnored(off)
-	return off, nil
+	a.reportIgnored(input)
+	return input, nil
 }
 
-func (a *app) reportIgnored(off *offline.Input) {
-	a.ReportSkipped(off.Inventory)
-	for _, f := range off.Duplicates {
+func (a *app) reportIgnored(input *offline.Input) {
+	a.ReportSkipped(input.Inventory)
+	for _, f := range input.Duplicates {
 		fmt.Fprintln(a.Err, quote.Text(f.String()))
 	}
 }
 
 // readForEvaluation is [app.readOffline] for commands that evaluate connections.
 func (a *app) readForEvaluation(paths []string) (*offline.Input, error) {
-	off, err := a.readOffline(paths)
+	input, err := a.readOffline(paths)
 	if err == nil {
-		a.warnDefaultNamespace(off)
+		a.warnDefaultNamespace(input)
 	}
-	return off, err
+	return input, err
 }
 
 // warnDefaultNamespace warns about policies in the default namespace if it has no workloads. Many projects omit
 // the namespace and rely on the -n flag of kubectl or Helm.
-func (a *app) warnDefaultNamespace(off *offline.Input) {
-	view := off.Cluster.View()
+func (a *app) warnDefaultNamespace(input *offline.Input) {
+	view := input.Cluster.View()
 	n := 0
-	for _, p := range off.Set.Policies() {
+	for _, p := range input.Set.Policies() {
 		if p.Namespace == policy.DefaultNamespace {
 			n++
 		}
 	}
 	if n > 0 && len(view.Workloads) > 0 && len(view.In(policy.DefaultNamespace)) == 0 {
-		fmt.Fprintf(a.Err, "bulkhead: %s in namespace default, which has no known workloads; set metadata.namespace\n", cli.Plural(n, "policy is", "policies are"))
+		fmt.Fprintf(a.Err, "bulkhead: %s in namespace default, which has no known workloads; set metadata.namespace\n",
+			cli.Plural(n, "policy is", "policies are"))
 	}
 }
 

@@ -1,7 +1,6 @@
 package policycmd
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -19,11 +18,11 @@ type lintFlags struct {
 	config, flows  string
 	used           bool
 	idle           time.Duration
+	failOn         string
 }
 
 func (a *app) policyLint() *cobra.Command {
 	var f lintFlags
-	failOn := lint.Warning.String()
 	cmd := &cobra.Command{
 		Use:   "lint -f FILE | --used",
 		Short: "Check policies for mistakes, without a daemon",
@@ -40,39 +39,13 @@ without -f, it lints the active policies. To suppress checks, use --disable or -
 Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or an unreadable file.`,
 		Example: "  bulkhead policy lint -f policies/ -f cluster.yaml\n  bulkhead policy lint -f policies/ -o sarif > lint.sarif",
 		Args:    cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if !f.used && a.Node != "" {
-				return cli.Usage(cmd, "--node requires --used")
-			}
-			if err := cli.NeedFiles(cmd, f.paths); err != nil && !f.used {
-				return err
-			}
-			least, err := parseFailOn(failOn)
-			if err != nil {
-				return cli.Usage(cmd, "--fail-on %v", err)
-			}
-			disabled, err := a.disabledChecks(f.disable, f.config)
-			if err != nil {
-				return cli.BadInput(err)
-			}
-			found, policies, lintErr := a.lint(cmd.Context(), &f)
-			found = slices.DeleteFunc(found, func(x lint.Finding) bool { return slices.Contains(disabled, x.Check) })
-			if lintErr != nil && len(found) == 0 {
-				return lintErr
-			}
-			if err := cmp.Or(a.printFindings(found, policies), lintErr); err != nil {
-				return err
-			}
-			if worst, any := lint.Worst(found); any && worst >= least {
-				return fmt.Errorf("policy lint: %s", countFindings(found))
-			}
-			return nil
-		},
+		RunE:    func(cmd *cobra.Command, _ []string) error { return a.runLint(cmd, &f) },
 	}
 	a.FilesFlag(cmd, &f.paths)
 	cmd.Flags().BoolVar(&f.used, "used", false, "query the daemon for unused rules")
 	cmd.Flags().DurationVar(&f.idle, "idle", 30*24*time.Hour, "with --used, report rules that have been unused for this long")
-	cmd.Flags().StringVar(&failOn, "fail-on", failOn, "minimum severity that causes exit code 1: note, warning, error or never")
+	cmd.Flags().StringVar(&f.failOn, "fail-on", lint.Warning.String(),
+		"minimum severity that causes exit code 1: note, warning, error or never")
 	cmd.Flags().StringSliceVar(&f.disable, "disable", nil, "checks to disable; may be repeated")
 	cmd.Flags().StringVar(&f.config, "config", "", "file that lists checks under \"disable\" (default: "+lintConfig+", if it exists)")
 	cmd.Flags().StringVar(&f.flows, "flows", "", "recorded edges to check, as printed by \"bulkhead graph -o json\"")
@@ -80,6 +53,38 @@ Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or 
 	cli.Complete(cmd, "fail-on", "note", "warning", "error", "never")
 	cli.AddOutputFormat(cmd, "sarif")
 	return a.NodeFlag(cmd)
+}
+
+func (a *app) runLint(cmd *cobra.Command, f *lintFlags) error {
+	if !f.used && a.Node != "" {
+		return cli.Usage(cmd, "--node requires --used")
+	}
+	if err := cli.NeedFiles(cmd, f.paths); err != nil && !f.used {
+		return err
+	}
+	threshold, err := parseFailOn(f.failOn)
+	if err != nil {
+		return cli.Usage(cmd, "--fail-on %v", err)
+	}
+	disabled, err := a.disabledChecks(f.disable, f.config)
+	if err != nil {
+		return cli.BadInput(err)
+	}
+	findings, policies, lintErr := a.lint(cmd.Context(), f)
+	findings = slices.DeleteFunc(findings, func(x lint.Finding) bool { return slices.Contains(disabled, x.Check) })
+	if lintErr != nil && len(findings) == 0 {
+		return lintErr
+	}
+	if err := a.printFindings(findings, policies); err != nil {
+		return err
+	}
+	if lintErr != nil {
+		return lintErr
+	}
+	if worst, ok := lint.Worst(findings); ok && worst >= threshold {
+		return fmt.Errorf("policy lint: %s", countFindings(findings))
+	}
+	return nil
 }
 
 // never is higher than every severity.
@@ -96,33 +101,33 @@ func parseFailOn(word string) (lint.Severity, error) {
 	return s, nil
 }
 
-func (a *app) printFindings(found []lint.Finding, policies int) error {
-	if found == nil {
-		found = []lint.Finding{}
+func (a *app) printFindings(findings []lint.Finding, policies int) error {
+	if findings == nil {
+		findings = []lint.Finding{}
 	}
 	if a.Output == "sarif" {
 		e := json.NewEncoder(a.Out)
 		e.SetIndent("", "  ")
 		e.SetEscapeHTML(false)
-		return e.Encode(lint.Report(found, cli.ReadBuild().String()))
+		return e.Encode(lint.Report(findings, cli.ReadBuild().String()))
 	}
-	a.Sanitize(&found)
-	return a.Print(found, func() {
-		for _, f := range found {
+	a.Sanitize(&findings)
+	return a.Print(findings, func() {
+		for _, f := range findings {
 			fmt.Fprintln(a.Out, f)
 		}
-		if len(found) == 0 {
+		if len(findings) == 0 {
 			fmt.Fprintf(a.Out, "%s, no problems found\n", cli.Plural(policies, "policy", "policies"))
 		}
 	})
 }
 
 // countFindings returns a text such as "1 error, 2 warnings".
-func countFindings(found []lint.Finding) string {
+func countFindings(findings []lint.Finding) string {
 	var parts []string
 	for _, s := range []lint.Severity{lint.Error, lint.Warning, lint.Note} {
 		n := 0
-		for _, f := range found {
+		for _, f := range findings {
 			if f.Severity == s {
 				n++
 			}

@@ -19,7 +19,7 @@ import (
 )
 
 // lint checks the files, or without files the daemon's policies. It can return both findings and an error.
-func (a *app) lint(ctx context.Context, f *lintFlags) (found []lint.Finding, policies int, err error) {
+func (a *app) lint(ctx context.Context, f *lintFlags) (findings []lint.Finding, policies int, err error) {
 	o := lint.Options{Now: time.Now(), Idle: f.idle}
 	var active []api.Policy
 	if f.used {
@@ -43,56 +43,56 @@ func (a *app) lint(ctx context.Context, f *lintFlags) (found []lint.Finding, pol
 	return lint.Check(set, nil, o), set.Len(), nil
 }
 
-func (a *app) lintFiles(f *lintFlags, o lint.Options) (found []lint.Finding, policies int, err error) {
+func (a *app) lintFiles(f *lintFlags, o lint.Options) (findings []lint.Finding, policies int, err error) {
 	files, readErr := a.ReadFiles(f.paths)
-	off, parseErr := a.parseRepository(f.paths, files)
-	found, err = syntaxFindings(readErr)
-	more, otherErr := syntaxFindings(parseErr)
-	found = append(found, more...)
-	if err = errors.Join(err, otherErr); err != nil {
+	input, parseErr := a.parseRepository(f.paths, files)
+	readFindings, readErr := syntaxFindings(readErr)
+	parseFindings, parseErr := syntaxFindings(parseErr)
+	findings = append(readFindings, parseFindings...)
+	if err = errors.Join(readErr, parseErr); err != nil {
 		err = cli.BadInput(err)
 	}
-	if off == nil {
-		return found, 0, err
+	if input == nil {
+		return findings, 0, err
 	}
-	a.ReportSkipped(off.Inventory)
-	if err == nil && len(found) == 0 {
-		err = needPolicies(off, f.paths)
+	a.ReportSkipped(input.Inventory)
+	if err == nil && len(findings) == 0 {
+		err = needPolicies(input, f.paths)
 	}
 	if f.flows != "" && err == nil {
-		o.Recorded, err = a.recordedConnections(off.Cluster, f.flows)
+		o.Recorded, err = a.recordedConnections(input.Cluster, f.flows)
 	}
-	view := off.Cluster.View()
+	view := input.Cluster.View()
 	if len(view.Workloads) == 0 {
 		view = nil
 	}
-	o.Partial = off.Partial
-	o.Unread = off.Unread()
-	found = slices.Concat(found, off.Duplicates, lint.Check(off.Set, view, o))
-	if off.Foreign() > 0 {
+	o.Partial = input.Partial
+	o.Unread = input.Unread()
+	findings = slices.Concat(findings, input.Duplicates, lint.Check(input.Set, view, o))
+	if input.Foreign() > 0 {
 		for _, r := range convertForeign(files, migrate.Options{}) {
-			found = append(found, lint.Foreign(r.Key(), r.Source))
+			findings = append(findings, lint.Foreign(r.Key(), r.Source))
 		}
 	}
-	return found, off.Set.Len() + len(off.Set.Shadows()), err
+	return findings, input.Set.Len() + len(input.Set.Shadows()), err
 }
 
 // syntaxFindings converts errors in the content of files to findings, and returns the other errors.
 func syntaxFindings(err error) ([]lint.Finding, error) {
-	var found []lint.Finding
-	var rest []error
+	var findings []lint.Finding
+	var others []error
 	for _, err := range offline.Errors(err) {
 		var at *manifest.FileError
 		switch {
 		case errors.As(err, &at):
-			found = append(found, lint.Syntax(at.File, err))
-		case len(found) > 0: // such as "and 5 more errors"
-			found = append(found, lint.Syntax(found[len(found)-1].File, err))
+			findings = append(findings, lint.Syntax(at.File, err))
+		case len(findings) > 0: // such as "and 5 more errors"
+			findings = append(findings, lint.Syntax(findings[len(findings)-1].File, err))
 		default:
-			rest = append(rest, err)
+			others = append(others, err)
 		}
 	}
-	return found, errors.Join(rest...)
+	return findings, errors.Join(others...)
 }
 
 // recordedConnections returns a connection from one client to each server of every edge that passed.

@@ -13,14 +13,14 @@ import (
 
 // usedRules returns a function that reports when a rule was last used, for the check of idle rules.
 func usedRules(all []api.Policy, node string) func(*policy.Policy, policy.Direction, int) lint.Use {
-	of := map[policy.Key]api.Policy{}
+	counted := map[policy.Key]api.Policy{}
 	for _, p := range all {
 		if p.Stats != nil && len(p.Stats.Uncounted) == 0 {
-			of[policy.Key{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}] = p
+			counted[policy.Key{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}] = p
 		}
 	}
 	return func(p *policy.Policy, d policy.Direction, i int) lint.Use {
-		active, known := of[p.Key()]
+		active, known := counted[p.Key()]
 		if !known || strings.TrimSpace(active.YAML) != strings.TrimSpace(p.Text) {
 			return lint.Use{} // the policy is not active, or has another text, so its rules were not counted
 		}
@@ -48,7 +48,8 @@ func uncounted(all []api.Policy, coverage api.Coverage) error {
 	}
 	for _, p := range all {
 		if p.Stats != nil && len(p.Stats.Uncounted) > 0 {
-			return fmt.Errorf("policy lint: %s %s was not checked for unused rules, because this version is not active on %s", p.Kind, cli.PolicyName(p), cli.NodeNames(p.Stats.Uncounted))
+			return fmt.Errorf("policy lint: %s %s was not checked for unused rules, because this version is not active on %s",
+				p.Kind, cli.PolicyName(p), cli.NodeNames(p.Stats.Uncounted))
 		}
 	}
 	return nil

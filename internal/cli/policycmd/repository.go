@@ -13,7 +13,9 @@ import (
 
 // mentionsPolicy matches text that is meant to be a network policy of any engine, even if it cannot be parsed,
 // and text whose kind is unreadable.
-var mentionsPolicy = regexp.MustCompile(`(?im)^kind *: *([^\w"' ]|$)|kind["']?\s*:\s*["']?\w*(NetworkPolicy|NetworkSet|CIDRGroup)|bulkhead\.dev/v|podSelector|endpointSelector|policyTypes`)
+var mentionsPolicy = regexp.MustCompile(`(?im)^kind *: *([^\w"' ]|$)` +
+	`|kind["']?\s*:\s*["']?\w*(NetworkPolicy|NetworkSet|CIDRGroup)` +
+	`|bulkhead\.dev/v|podSelector|endpointSelector|policyTypes`)
 
 // parseRepository is [offline.ParseValid] for commands that are about the policies themselves. In files that were found
 // in a directory, an invalid document that is not a policy, such as a Deployment with a template variable, is
@@ -29,8 +31,8 @@ func (a *app) parseRepository(paths []string, files []api.File) (*offline.Input,
 		if slices.Contains(paths, f.Name) || offline.IsExport(f.Name, []byte(f.Data)) {
 			continue
 		}
-		if rest := a.withoutInvalidObjects(f); rest != f.Data {
-			files[i].Data = rest
+		if cleaned := a.withoutInvalidObjects(f); cleaned != f.Data {
+			files[i].Data = cleaned
 			skipped = append(skipped, f.Name)
 		}
 	}
@@ -49,7 +51,9 @@ func (a *app) withoutInvalidObjects(f api.File) string {
 	for _, doc := range manifest.Split([]byte(f.Data)) {
 		r := kube.NewReader()
 		content := r.Add(f.Name, doc.Text)
-		if _, err := r.Inventory(); err == nil || content.Policies || content.Tests || mentionsPolicy.Match(doc.Text) {
+		_, err := r.Inventory()
+		isOurs := content.Policies || content.Tests
+		if err == nil || isOurs || mentionsPolicy.Match(doc.Text) {
 			out = append(out, doc.Text...)
 			continue
 		}

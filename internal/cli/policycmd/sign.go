@@ -92,14 +92,16 @@ The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the 
 				return cli.Usage(cmd, "%s: no --key given", cmd.CommandPath())
 			}
 			args = append(paths, args...) // files can be given with or without -f
-			if (len(args) == 0) == (len(removals)+len(modes) == 0) {
+			hasFiles := len(args) > 0
+			hasOrders := len(removals)+len(modes) > 0
+			if hasFiles == hasOrders { // exactly one is required
 				return cli.Usage(cmd, "%s: want -f FILE to sign, or --removal and --mode", cmd.CommandPath())
 			}
 			key, err := readKey(keyFile)
 			if err != nil {
 				return err
 			}
-			if len(args) > 0 {
+			if hasFiles {
 				return a.signFiles(key, args, renew)
 			}
 			return a.signOrders(cmd, key, removals, modes)
@@ -187,6 +189,7 @@ func (a *app) signOrders(cmd *cobra.Command, key ed25519.PrivateKey, removals, m
 	return nil
 }
 
+// removalOf parses a value of --removal.
 func removalOf(text string) (sign.Order, error) {
 	o := sign.Order{Kind: sign.KindRemoval}
 	name, shadow := strings.CutSuffix(text, "/shadow")
@@ -210,13 +213,16 @@ func removalOf(text string) (sign.Order, error) {
 	return o, nil
 }
 
+// modeOrder parses a value of --mode.
 func modeOrder(text string) (sign.Order, error) {
 	service, mode, ok := strings.Cut(text, "=")
 	o := sign.Order{Kind: sign.KindMode, Name: service, Mode: mode}
 	if service != "*" {
 		o.Namespace, o.Name, _ = strings.Cut(cli.Qualified(service), "/")
 	}
-	if _, err := policy.ParseMode(mode); !ok || err != nil && mode != sign.DefaultMode || o.Name == "" {
+	_, err := policy.ParseMode(mode)
+	validMode := err == nil || mode == sign.DefaultMode
+	if !ok || !validMode || o.Name == "" {
 		return o, fmt.Errorf("%q: want SERVICE=learn, alert, enforce or %s", text, sign.DefaultMode)
 	}
 	return o, nil

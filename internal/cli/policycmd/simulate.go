@@ -1,7 +1,6 @@
 package policycmd
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -108,9 +107,13 @@ func (a *app) simulate(cmd *cobra.Command, o *simulateOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	fails := len(out.Breaks)+len(out.Incomplete) > 0 || out.Release != nil && out.Release.Fails()
+	releaseFails := out.Release != nil && out.Release.Fails()
+	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails
 	a.Sanitize(&out)
-	return cmp.Or(a.Print(out, func() { a.printSimulation(out) }), cli.ExitIf(fails, cli.ExitError))
+	if err := a.Print(out, func() { a.printSimulation(out) }); err != nil {
+		return err
+	}
+	return cli.ExitIf(fails, cli.ExitError)
 }
 
 // simulateLive requests a preview from the daemon.
@@ -141,7 +144,7 @@ func (a *app) simulateRecorded(ctx context.Context, paths, inForce []string, flo
 	if err != nil {
 		return simulation{}, err
 	}
-	off, err := a.readForEvaluation(paths)
+	input, err := a.readForEvaluation(paths)
 	if err != nil {
 		return simulation{}, err
 	}
@@ -153,32 +156,34 @@ func (a *app) simulateRecorded(ctx context.Context, paths, inForce []string, flo
 		}
 		addPolicies(active, base.Set)
 	}
-	before := &state.State{View: off.Cluster.View(), Modes: state.NewModes(state.Config{Default: policy.Enforce}, nil)}
+	before := &state.State{View: input.Cluster.View(), Modes: state.NewModes(state.Config{Default: policy.Enforce}, nil)}
 	now := time.Now()
 	if before.Policies, err = state.NewPolicies(active, now); err != nil {
 		return simulation{}, cli.BadInput(err)
 	}
 	plan := change.New(before, now)
-	addPolicies(plan.Wanted, off.Set)
+	addPolicies(plan.Wanted, input.Set)
 	if err := plan.Finish(); err != nil {
 		return simulation{}, cli.BadInput(err)
 	}
-	evidence := evidenceOf(off, recording)
+	evidence := evidenceOf(input, recording)
 	evidence.PoliciesUnknown = len(inForce) == 0
 	return newSimulation(impact.WithReport(&plan, evidence, api.NamespaceOf(ctx))), nil
 }
 
 // evidenceOf returns the evidence in a recording and in the manifests of an inventory.
-func evidenceOf(off *offline.Input, r *flowfile.Recording) *impact.Evidence {
-	view := off.Cluster.View()
+func evidenceOf(input *offline.Input, r *flowfile.Recording) *impact.Evidence {
+	view := input.Cluster.View()
 	var jobs []identity.Workload
-	for i := range off.CronJobs {
-		jobs = append(jobs, kube.Workload(&off.CronJobs[i], nil))
+	for i := range input.CronJobs {
+		jobs = append(jobs, kube.Workload(&input.CronJobs[i], nil))
 	}
-	unseen := declared.Unseen(r.Edges, view, declared.References(off.Inventory.Pods, view, nil), jobs)
+	unseen := declared.Unseen(r.Edges, view, declared.References(input.Inventory.Pods, view, nil), jobs)
 	ev := &impact.Evidence{
-		View: view, Edges: r.Edges, Unseen: declared.AddAPIServer(unseen, r.Edges, view, nil),
-		Resolve: func(e *flow.Edge) simulate.Edge { return flowfile.Resolve(off.Cluster, e) },
+		View:    view,
+		Edges:   r.Edges,
+		Unseen:  declared.AddAPIServer(unseen, r.Edges, view, nil),
+		Resolve: func(e *flow.Edge) simulate.Edge { return flowfile.Resolve(input.Cluster, e) },
 	}
 	if nodes := (api.Coverage{Missing: r.Missing}).Gaps(); len(nodes) > 0 {
 		ev.Gaps = []string{"the recording lacks the recent connections of " + cli.NodeNames(nodes) + ", which did not answer"}
@@ -250,7 +255,8 @@ func (a *app) printEdges(s simulation) {
 		}
 		fmt.Fprintf(a.Out, "unused  %s%s: no observed connection needs it\n", u.Rule, where)
 	}
-	text := cli.Plural(len(s.Breaks), "seen edge", "seen edges") + " would break, " + cli.Plural(len(s.Opens), "seen edge", "seen edges") + " would open"
+	text := cli.Plural(len(s.Breaks), "seen edge", "seen edges") + " would break, " +
+		cli.Plural(len(s.Opens), "seen edge", "seen edges") + " would open"
 	if s.Allowed+s.Denied > 0 {
 		text += fmt.Sprintf(", %d stay allowed, %d stay denied", s.Allowed, s.Denied)
 	}

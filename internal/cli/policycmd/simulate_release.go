@@ -66,6 +66,7 @@ func (a *app) readRelease(paths []string) (*release.Manifests, error) {
 	return manifests, nil
 }
 
+// worldBefore returns the state before the release, from the files of --in-force or else from the daemon.
 func (a *app) worldBefore(ctx context.Context, inForce []string) (*release.World, error) {
 	if len(inForce) == 0 {
 		return release.FromDaemon(ctx, a.RawClient())
@@ -102,9 +103,11 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 // applyCommand returns the command that applies a directory, or "" if a policy in it leaves the namespace to the user.
 func (a *app) applyCommand(dir string) string {
 	written, err := a.readRelease([]string{dir})
-	unplaced := func(d kube.Document) bool { return !strings.Contains(d.Name, "/") }
+	lacksNamespace := func(d kube.Document) bool { return !strings.Contains(d.Name, "/") }
 	switch {
-	case err != nil || a.Namespace() != "" && slices.ContainsFunc(written.Inventory.Policies, unplaced):
+	case err != nil:
+		return ""
+	case a.Namespace() != "" && slices.ContainsFunc(written.Inventory.Policies, lacksNamespace):
 		return ""
 	case a.Kube != nil:
 		return "kubectl apply -f " + quote.Shell(dir)

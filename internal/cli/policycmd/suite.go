@@ -2,7 +2,6 @@ package policycmd
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 
@@ -54,18 +53,18 @@ they share. Exits with 1 if a test fails.`,
 		Example: "  bulkhead policy test -f policies/ -f cluster.yaml -f tests/ --junit report.xml",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			off, err := a.readForEvaluation(paths)
+			input, err := a.readForEvaluation(paths)
 			if err != nil {
 				return err
 			}
-			files := off.Tests
+			files := input.Tests
 			if len(files) == 0 {
 				return cli.BadInput(fmt.Errorf("policy test: the files contain no tests; want a document of kind %s", suite.Kind))
 			}
-			set := off.Current()
+			set := input.Current()
 			results := make([][]suite.Result, len(files))
 			for i := range files {
-				results[i] = files[i].Run(off.Cluster, set)
+				results[i] = files[i].Run(input.Cluster, set)
 			}
 			if junit != "" {
 				if err := writeJUnit(junit, files, results); err != nil {
@@ -103,29 +102,40 @@ func (a *app) printTested(files []suite.File, results [][]suite.Result) error {
 			if r.Unserved != "" {
 				fmt.Fprintf(a.Err, "bulkhead: %s: %s\n", r.Place, quote.Text(r.Unserved))
 			}
-			if tests++; r.OK() {
+			tests++
+			if r.OK() {
 				t.Passed++
 				continue
 			}
 			failed++
-			t.Failed = append(t.Failed, failedTest{Test: r.String(), Place: r.Place, Message: r.Headline(), Error: r.Err != nil, Reasons: r.Lines()})
+			t.Failed = append(t.Failed, failedTest{
+				Test:    r.String(),
+				Place:   r.Place,
+				Message: r.Headline(),
+				Error:   r.Err != nil,
+				Reasons: r.Lines(),
+			})
 		}
 		out = append(out, t)
 	}
 	a.Sanitize(&out)
-	err := a.Print(out, func() {
-		for _, f := range out {
-			for _, t := range f.Failed {
-				fmt.Fprintf(a.Out, "%s  %s\n    %s: %s\n", a.Colorize("FAIL"), t.Test, t.Place, t.Message)
-				for _, line := range t.Reasons {
-					fmt.Fprintf(a.Out, "    %s\n", line)
-				}
-			}
-			fmt.Fprintf(a.Out, "%s: %d passed, %d failed\n", f.File, f.Passed, len(f.Failed))
-		}
-	})
-	if err == nil && failed > 0 {
-		err = errors.New("policy test: " + cli.Plural(failed, "test", "tests") + fmt.Sprintf(" of %d failed", tests))
+	if err := a.Print(out, func() { a.printTestedFiles(out) }); err != nil {
+		return err
 	}
-	return err
+	if failed > 0 {
+		return fmt.Errorf("policy test: %s of %d failed", cli.Plural(failed, "test", "tests"), tests)
+	}
+	return nil
+}
+
+func (a *app) printTestedFiles(files []testedFile) {
+	for _, f := range files {
+		for _, t := range f.Failed {
+			fmt.Fprintf(a.Out, "%s  %s\n    %s: %s\n", a.Colorize("FAIL"), t.Test, t.Place, t.Message)
+			for _, line := range t.Reasons {
+				fmt.Fprintf(a.Out, "    %s\n", line)
+			}
+		}
+		fmt.Fprintf(a.Out, "%s: %d passed, %d failed\n", f.File, f.Passed, len(f.Failed))
+	}
 }

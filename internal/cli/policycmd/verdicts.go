@@ -43,14 +43,14 @@ DNS needs a rule, and an unknown address belongs to the world. Exits with 1 if a
 			if err != nil {
 				return cli.BadInput(err)
 			}
-			off, err := a.readForEvaluation(paths)
+			input, err := a.readForEvaluation(paths)
 			if err != nil {
 				return err
 			}
-			set := off.Current()
+			set := input.Current()
 			answers := make([]suite.Answer, len(list))
 			for i := range list {
-				answers[i] = off.Cluster.Ask(set, &list[i])
+				answers[i] = input.Cluster.Ask(set, &list[i])
 			}
 			if err := writeAnswers(a.Out, list, answers); err != nil {
 				return err
@@ -84,7 +84,8 @@ func unknownEndpoints(probes []suite.Probe, answers []suite.Answer) error {
 		if !errors.Is(answers[i].Err, suite.ErrUnknown) {
 			continue
 		}
-		if n++; n <= maxUnknown {
+		n++
+		if n <= maxUnknown {
 			errs = append(errs, fmt.Errorf("%s: %w", probes[i].Place(), answers[i].Err))
 		}
 	}

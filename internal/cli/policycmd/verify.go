@@ -59,7 +59,8 @@ Exit codes: 0 all signatures are valid, 1 some are not, 2 invalid usage.`,
 				return err
 			}
 			if bad > 0 {
-				return fmt.Errorf("policy verify: %s not signed with a valid, trusted signature", cli.Plural(bad, "document is", "documents are"))
+				return fmt.Errorf("policy verify: %s not signed with a valid, trusted signature",
+					cli.Plural(bad, "document is", "documents are"))
 			}
 			return nil
 		},
