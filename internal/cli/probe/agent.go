@@ -35,6 +35,9 @@ type call struct {
 	Size     int    `json:"size"`     // of the payload
 }
 
+// networks maps the protocol of a call to its name in package net.
+var networks = map[string]string{"TCP": "tcp", "UDP": "udp"}
+
 // Dial makes the calls of a JSON list concurrently, and writes the list of their errors, with "" for a success. It
 // reports whether all succeeded.
 func Dial(ctx context.Context, list string, out io.Writer) (bool, error) {
@@ -64,7 +67,7 @@ func (c call) make(ctx context.Context) error {
 		_, err := net.DefaultResolver.LookupHost(ctx, c.Address)
 		return err
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, map[string]string{"TCP": "tcp", "UDP": "udp"}[c.Protocol], c.Address)
+	conn, err := new(net.Dialer).DialContext(ctx, networks[c.Protocol], c.Address)
 	if err != nil {
 		return err
 	}
@@ -102,24 +105,26 @@ func serve(ctx context.Context, echoAt, kubeletAt, awaitAt string) error {
 	context.AfterFunc(ctx, func() { datagrams.Close() })
 	routines.Go(func() { echoDatagrams(datagrams) })
 	probed := make(chan struct{})
+	echoAfterProbe := func(conn net.Conn) {
+		select {
+		case <-probed:
+			echo(conn)
+		case <-time.After(callTimeout):
+		}
+	}
+	signalProbe := func(net.Conn) {
+		select {
+		case probed <- struct{}{}:
+		default:
+		}
+	}
 	for _, s := range []struct {
 		address string
 		handle  func(net.Conn)
 	}{
 		{echoAt, echo},
-		{awaitAt, func(conn net.Conn) {
-			select {
-			case <-probed:
-				echo(conn)
-			case <-time.After(callTimeout):
-			}
-		}},
-		{kubeletAt, func(net.Conn) { // last, so that a ready pod has all ports
-			select {
-			case probed <- struct{}{}:
-			default:
-			}
-		}},
+		{awaitAt, echoAfterProbe},
+		{kubeletAt, signalProbe}, // last, so that a ready pod has all ports
 	} {
 		l, err := net.Listen("tcp", s.address)
 		if err != nil {
@@ -150,7 +155,8 @@ func echo(conn net.Conn) { _, _ = io.Copy(conn, io.LimitReader(conn, maxEcho)) }
 
 // echoDatagrams answers only payloads of the probe, so that the port cannot keep a loop with another service going.
 func echoDatagrams(conn net.PacketConn) {
-	for buf := make([]byte, 1<<16); ; {
+	buf := make([]byte, 1<<16)
+	for {
 		n, from, err := conn.ReadFrom(buf)
 		if err != nil {
 			return

@@ -63,7 +63,8 @@ func (d *deployment) locate(ctx context.Context) error {
 		return err
 	}
 	d.image = image
-	if names = names[:min(len(names), 2)]; len(d.Nodes) > 0 {
+	names = names[:min(len(names), 2)]
+	if len(d.Nodes) > 0 {
 		names = d.Nodes
 	}
 	for _, name := range names {
@@ -83,8 +84,8 @@ func (d *deployment) locate(ctx context.Context) error {
 	return nil
 }
 
-func hasFamily(list []netip.Addr, of netip.Addr) bool {
-	return slices.ContainsFunc(list, func(a netip.Addr) bool { return a.Is4() == of.Is4() })
+func hasFamily(list []netip.Addr, addr netip.Addr) bool {
+	return slices.ContainsFunc(list, func(a netip.Addr) bool { return a.Is4() == addr.Is4() })
 }
 
 func (d *deployment) path(resource string) string {
@@ -105,7 +106,8 @@ func (d *deployment) createNamespace(ctx context.Context) error {
 	body := object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
 		"generateName": resolve.ProbePrefix, "labels": object{resolve.ProbeLabel: "true", kube.ModeLabel: control.mode},
 	}}
-	err := d.Cluster.Do(context.WithoutCancel(ctx), restclient.Request{Method: http.MethodPost, Path: "/api/v1/namespaces", Body: body}, &created)
+	request := restclient.Request{Method: http.MethodPost, Path: "/api/v1/namespaces", Body: body}
+	err := d.Cluster.Do(context.WithoutCancel(ctx), request, &created)
 	d.namespace = created.Name
 	return err
 }
@@ -117,9 +119,18 @@ func (d *deployment) start(ctx context.Context) error {
 	}
 	d.copyPullSecrets(ctx)
 	// Pods are refused until a controller has created the service account.
-	if err := poll(ctx, startTimeout, func() bool { return d.get(ctx, d.path("serviceaccounts/default"), nil) == nil }); err != nil {
+	accountExists := func() bool { return d.get(ctx, d.path("serviceaccounts/default"), nil) == nil }
+	if err := poll(ctx, startTimeout, accountExists); err != nil {
 		return fmt.Errorf("wait for the service account of namespace %s: %w", d.namespace, err)
 	}
+	if err := d.createPods(ctx); err != nil {
+		return err
+	}
+	return d.awaitPods(ctx)
+}
+
+// createPods creates the server and the clients. If the server is refused, it tries again without a host port.
+func (d *deployment) createPods(ctx context.Context) error {
 	d.hostPort = 20000 + rand.Int32N(10000) // below the ranges of node ports and ephemeral ports
 	if err := d.create(ctx, "pods", newServer(d.nodes[0].name, d.image, d.hostPort), nil); err != nil {
 		d.hostPort = 0
@@ -133,13 +144,20 @@ func (d *deployment) start(ctx context.Context) error {
 			return err
 		}
 	}
+	return nil
+}
+
+// awaitPods waits until all pods run, and records the addresses to call.
+func (d *deployment) awaitPods(ctx context.Context) error {
 	running := func(p *corev1.Pod) bool { return p.Status.Phase == corev1.PodRunning && len(p.Status.PodIPs) > 0 }
 	server, err := d.await(ctx, serverPod, running)
-	for i := 0; err == nil && i < len(d.nodes); i++ {
-		_, err = d.await(ctx, clientPod(i), running)
-	}
 	if err != nil {
 		return err
+	}
+	for i := range d.nodes {
+		if _, err := d.await(ctx, clientPod(i), running); err != nil {
+			return err
+		}
 	}
 	for _, ip := range server.Status.PodIPs {
 		d.serverAddrs = append(d.serverAddrs, parseAddrs(ip.IP)...)
@@ -199,11 +217,11 @@ func ended(pod *corev1.Pod) *corev1.ContainerStateTerminated {
 }
 
 // enter sets the policies and then the mode of a phase.
-func (d *deployment) enter(ctx context.Context, in phase) error {
-	if in == control {
+func (d *deployment) enter(ctx context.Context, ph phase) error {
+	if ph == control {
 		return nil // as created
 	}
-	for name, body := range policies(in) {
+	for name, body := range policies(ph) {
 		r := restclient.Request{
 			Path:  "/apis/bulkhead.dev/v1alpha1/namespaces/" + d.namespace + "/policies/" + name,
 			Patch: types.ApplyPatchType, Query: url.Values{"fieldManager": {"bulkhead-probe"}}, Body: body,
@@ -212,8 +230,9 @@ func (d *deployment) enter(ctx context.Context, in phase) error {
 			return err
 		}
 	}
-	body := object{"metadata": object{"labels": object{kube.ModeLabel: in.mode}}}
-	return d.Cluster.Do(ctx, restclient.Request{Path: "/api/v1/namespaces/" + d.namespace, Patch: types.MergePatchType, Body: body}, nil)
+	body := object{"metadata": object{"labels": object{kube.ModeLabel: ph.mode}}}
+	request := restclient.Request{Path: "/api/v1/namespaces/" + d.namespace, Patch: types.MergePatchType, Body: body}
+	return d.Cluster.Do(ctx, request, nil)
 }
 
 // remove deletes the namespace and, once its pods have ended, their edges. It also runs after ctx has ended.
@@ -222,14 +241,16 @@ func (d *deployment) remove(ctx context.Context) error {
 	defer cancel()
 	// The namespace's controller would delete the pods only after several seconds.
 	_ = d.Cluster.Do(ctx, restclient.Request{Method: http.MethodDelete, Path: d.path("pods")}, nil)
-	if err := d.Cluster.Do(ctx, restclient.Request{Method: http.MethodDelete, Path: "/api/v1/namespaces/" + d.namespace}, nil); err != nil {
+	request := restclient.Request{Method: http.MethodDelete, Path: "/api/v1/namespaces/" + d.namespace}
+	if err := d.Cluster.Do(ctx, request, nil); err != nil {
 		return fmt.Errorf("%w; run: kubectl delete namespace %s", err, d.namespace)
 	}
 	_ = poll(ctx, cleanupTimeout/2, func() bool { // a pod that outlasts this makes no more calls
 		var pods corev1.PodList
 		return d.get(ctx, d.path("pods"), &pods) != nil || len(pods.Items) == 0
 	})
-	if _, err := d.Daemon.ForgetEdges(ctx, api.ForgetRequest{Namespace: d.namespace}); err != nil && !api.HasCode(err, api.NotFound) {
+	_, err := d.Daemon.ForgetEdges(ctx, api.ForgetRequest{Namespace: d.namespace})
+	if err != nil && !api.HasCode(err, api.NotFound) {
 		return fmt.Errorf("%w; run: kubectl bulkhead flows forget --namespace %s", err, d.namespace)
 	}
 	return nil
@@ -239,7 +260,8 @@ var errTimeout = errors.New("timed out")
 
 // poll calls done until it returns true.
 func poll(ctx context.Context, timeout time.Duration, done func() bool) error {
-	for deadline := time.Now().Add(timeout); !done(); {
+	deadline := time.Now().Add(timeout)
+	for !done() {
 		if time.Now().After(deadline) {
 			return errTimeout
 		}

@@ -10,8 +10,8 @@ import (
 
 const reportIt = "if that shows nothing, report it with the output of -o json"
 
-func fail(text, do string) *Finding { return &Finding{State: stateFail, Text: text, Do: do} }
-func warn(text, do string) *Finding { return &Finding{State: stateWarn, Text: text, Do: do} }
+func fail(text, remedy string) *Finding { return &Finding{State: stateFail, Text: text, Do: remedy} }
+func warn(text, remedy string) *Finding { return &Finding{State: stateWarn, Text: text, Do: remedy} }
 
 // diagnoseDaemons names the first node whose daemon is missing or not ready, or returns nil. Packets do not reliably
 // show an unchained plugin, because the daemon may find a new pod before it sends.
@@ -21,9 +21,11 @@ func (d *deployment) diagnoseDaemons(ctx context.Context) (*Finding, error) {
 		case err != nil:
 			return nil, err
 		case !runs:
-			return fail("no daemon runs on "+n.name+", so pods of the probe run without rules", "check the daemon's pod there, and the chart values nodeSelector, affinity and tolerations"), nil
+			return fail("no daemon runs on "+n.name+", so pods of the probe run without rules",
+				"check the daemon's pod there, and the chart values nodeSelector, affinity and tolerations"), nil
 		case !ready:
-			return fail("the daemon on "+n.name+" is not ready; unless the plugin is chained there, a new pod sends before it has rules", "kubectl bulkhead doctor --node "+n.name+" shows the cause"), nil
+			return fail("the daemon on "+n.name+" is not ready; unless the plugin is chained there, a new pod sends before it has rules",
+				"kubectl bulkhead doctor --node "+n.name+" shows the cause"), nil
 		}
 	}
 	return nil, nil
@@ -37,13 +39,17 @@ func diagnose(t *trial) *Finding {
 	case t.phase == control:
 		return blockedControl(t)
 	case t.unknown != nil:
-		return fail("the daemon cannot explain the connections of the probe's pods", "kubectl bulkhead doctor; the first error was: "+t.unknown.Error())
+		return fail("the daemon cannot explain the connections of the probe's pods",
+			"kubectl bulkhead doctor; the first error was: "+t.unknown.Error())
 	case !t.enforced():
-		return fail("the namespace's label does not set enforce mode", "kubectl bulkhead status shows an emergency switch, stored modes and an unreachable API server")
+		return fail("the namespace's label does not set enforce mode",
+			"kubectl bulkhead status shows an emergency switch, stored modes and an unreachable API server")
 	case t.hasEnd(api.ProtectionNone):
-		return fail("pods of the probe run without rules", "kubectl bulkhead doctor shows nodes without a daemon or without the plugin")
+		return fail("pods of the probe run without rules",
+			"kubectl bulkhead doctor shows nodes without a daemon or without the plugin")
 	case t.hasEnd(api.ProtectionUnconfirmed):
-		return fail("a node has not confirmed the rules of the probe's pods", "kubectl bulkhead status shows nodes that are down, cut off or behind")
+		return fail("a node has not confirmed the rules of the probe's pods",
+			"kubectl bulkhead status shows nodes that are down, cut off or behind")
 	case t.explainedAsPassing() != t.passes(t.phase):
 		return otherVerdict(t)
 	case t.passed():
@@ -61,7 +67,8 @@ func (t *trial) hasEnd(status string) bool {
 func blockedControl(t *trial) *Finding {
 	switch {
 	case t.unknown == nil && !t.explainedAsPassing():
-		return fail("Bulkhead enforces the namespace although its label sets learn mode", "kubectl bulkhead mode -A shows the modes that override labels")
+		return fail("Bulkhead enforces the namespace although its label sets learn mode",
+			"kubectl bulkhead mode -A shows the modes that override labels")
 	case t.kind == direct:
 		return fail("another engine or the network blocks connections between pods while Bulkhead enforces nothing",
 			"allow the traffic within namespaces with the label bulkhead.dev/probe in that engine, and check the firewalls between the nodes")
@@ -79,40 +86,50 @@ func otherVerdict(t *trial) *Finding {
 	switch {
 	case t.passed() != t.explainedAsPassing():
 		return fail("explain disagrees with the packets", "kubectl bulkhead status shows nodes that are behind; "+reportIt)
-	case t.kind >= hairpin:
-		return warn("the configuration or a policy denies what passes by default", "check allowNode and the policy: "+side.Reason)
+	case t.alwaysPasses():
+		return warn("the configuration or a policy denies what passes by default",
+			"check allowNode and the policy: "+side.Reason)
 	case t.passed() && (len(side.Policies) == 0 || strings.Contains(side.Rule, "bulkhead-probe-")):
-		return fail("the daemons do not receive changes of policies", "kubectl bulkhead doctor shows their permissions and their connection to the API server")
+		return fail("the daemons do not receive changes of policies",
+			"kubectl bulkhead doctor shows their permissions and their connection to the API server")
 	}
-	return warn("not verified: a cluster-wide policy decides before the probe's policies", "exempt namespaces with the label bulkhead.dev/probe from "+cmp.Or(side.Rule, side.Reason))
+	return warn("not verified: a cluster-wide policy decides before the probe's policies",
+		"exempt namespaces with the label bulkhead.dev/probe from "+cmp.Or(side.Rule, side.Reason))
 }
 
 // leak explains a denied connection that passed.
 func leak(t *trial) *Finding {
 	switch t.kind {
 	case firstPacket:
-		return fail("a new pod sends before it has rules", "kubectl bulkhead doctor shows whether the plugin is chained; check also the chart value failurePolicy")
+		return fail("a new pod sends before it has rules",
+			"kubectl bulkhead doctor shows whether the plugin is chained; check also the chart value failurePolicy")
 	case translated, otherNode:
-		return fail("denied connections pass through a node's ports or a load balancer", "check the node's warnings in kubectl bulkhead status; "+reportIt)
+		return fail("denied connections pass through a node's ports or a load balancer",
+			"check the node's warnings in kubectl bulkhead status; "+reportIt)
 	}
-	return fail("denied connections pass: the pods have no rules, or old ones", "kubectl bulkhead doctor shows nodes without a daemon or without the plugin; "+reportIt)
+	return fail("denied connections pass: the pods have no rules, or old ones",
+		"kubectl bulkhead doctor shows nodes without a daemon or without the plugin; "+reportIt)
 }
 
 // drop explains an allowed connection that was blocked.
 func drop(t *trial) *Finding {
 	switch t.kind {
 	case firstPacket:
-		return fail("the first packet of a new pod is dropped", "allow the gossip port (UDP and TCP 10271) between the nodes, and keep the chart value gossip.enabled")
+		return fail("the first packet of a new pod is dropped",
+			"allow the gossip port (UDP and TCP 10271) between the nodes, and keep the chart value gossip.enabled")
 	case translated, otherNode:
-		return fail("allowed connections through a node's ports or a load balancer are dropped", "a node translates them to an address that is not known as its own; allow that address by ipBlock, and report it")
+		return fail("allowed connections through a node's ports or a load balancer are dropped",
+			"a node translates them to an address that is not known as its own; allow that address by ipBlock, and report it")
 	case large:
 		return fail("allowed large packets are dropped", "check the MTU of the pod network; "+reportIt)
 	case dns:
 		return fail("allowed DNS is dropped", "allow the resolver's address by ipBlock, and report it")
 	case kubelet:
-		return fail("the kubelet's probes are dropped, so enforced pods would not be ready", "allow the address that the probes come from by ipBlock, and report it")
+		return fail("the kubelet's probes are dropped, so enforced pods would not be ready",
+			"allow the address that the probes come from by ipBlock, and report it")
 	}
-	return fail("allowed connections are dropped", "the network may translate the pods' addresses, or a node is behind: see kubectl bulkhead status; "+reportIt)
+	return fail("allowed connections are dropped",
+		"the network may translate the pods' addresses, or a node is behind: see kubectl bulkhead status; "+reportIt)
 }
 
 func startFinding(e *startError) *Finding {

@@ -26,22 +26,37 @@ func newPod(name, role, node string, image Image, args ...string) *corev1.Pod {
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Pod"},
 		ObjectMeta: metav1.ObjectMeta{Name: name, Labels: map[string]string{"app": role, "sidecar.istio.io/inject": "false"}},
 		Spec: corev1.PodSpec{
-			NodeName: node, RestartPolicy: corev1.RestartPolicyNever, Tolerations: []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
-			AutomountServiceAccountToken: ptr.To(false), TerminationGracePeriodSeconds: ptr.To[int64](1), ActiveDeadlineSeconds: ptr.To[int64](podLifetime),
-			ImagePullSecrets: image.PullSecrets,
-			Containers: []corev1.Container{{
-				Name: container, Image: image.Name, ImagePullPolicy: corev1.PullIfNotPresent, Command: append([]string{"bulkhead", AgentCommand}, args...),
-				TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
-				Resources: corev1.ResourceRequirements{ // admission policies often require them; a booked node refuses large requests
-					Requests: corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1m"), corev1.ResourceMemory: resource.MustParse("16Mi")},
-					Limits:   corev1.ResourceList{corev1.ResourceCPU: resource.MustParse("1"), corev1.ResourceMemory: resource.MustParse("128Mi")},
-				},
-				SecurityContext: &corev1.SecurityContext{
-					RunAsNonRoot: ptr.To(true), RunAsUser: ptr.To[int64](nonRootUser), AllowPrivilegeEscalation: ptr.To(false), ReadOnlyRootFilesystem: ptr.To(true),
-					Capabilities:   &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
-					SeccompProfile: &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
-				},
-			}},
+			NodeName:                      node,
+			RestartPolicy:                 corev1.RestartPolicyNever,
+			Tolerations:                   []corev1.Toleration{{Operator: corev1.TolerationOpExists}},
+			AutomountServiceAccountToken:  ptr.To(false),
+			TerminationGracePeriodSeconds: ptr.To[int64](1),
+			ActiveDeadlineSeconds:         ptr.To[int64](podLifetime),
+			ImagePullSecrets:              image.PullSecrets,
+			Containers:                    []corev1.Container{newContainer(image, args)},
+		},
+	}
+}
+
+func newContainer(image Image, args []string) corev1.Container {
+	amounts := func(cpu, memory string) corev1.ResourceList {
+		return corev1.ResourceList{corev1.ResourceCPU: resource.MustParse(cpu), corev1.ResourceMemory: resource.MustParse(memory)}
+	}
+	return corev1.Container{
+		Name:                     container,
+		Image:                    image.Name,
+		ImagePullPolicy:          corev1.PullIfNotPresent,
+		Command:                  append([]string{"bulkhead", AgentCommand}, args...),
+		TerminationMessagePolicy: corev1.TerminationMessageFallbackToLogsOnError,
+		// Admission policies often require resources. The requests are small, because a full node refuses large ones.
+		Resources: corev1.ResourceRequirements{Requests: amounts("1m", "16Mi"), Limits: amounts("1", "128Mi")},
+		SecurityContext: &corev1.SecurityContext{
+			RunAsNonRoot:             ptr.To(true),
+			RunAsUser:                ptr.To[int64](nonRootUser),
+			AllowPrivilegeEscalation: ptr.To(false),
+			ReadOnlyRootFilesystem:   ptr.To(true),
+			Capabilities:             &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
+			SeccompProfile:           &corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault},
 		},
 	}
 }
@@ -52,10 +67,13 @@ func newServer(node string, image Image, hostPort int32) *corev1.Pod {
 	pod := newPod(serverPod, "server", node, image, "serve")
 	c := &pod.Spec.Containers[0]
 	c.Ports = []corev1.ContainerPort{
-		{Protocol: corev1.ProtocolTCP, ContainerPort: echoPort, HostPort: hostPort}, {Protocol: corev1.ProtocolUDP, ContainerPort: echoPort, HostPort: hostPort},
+		{Protocol: corev1.ProtocolTCP, ContainerPort: echoPort, HostPort: hostPort},
+		{Protocol: corev1.ProtocolUDP, ContainerPort: echoPort, HostPort: hostPort},
 	}
 	c.ReadinessProbe = &corev1.Probe{
-		ProbeHandler: corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(kubeletPort)}}, PeriodSeconds: 1, FailureThreshold: podLifetime,
+		ProbeHandler:     corev1.ProbeHandler{TCPSocket: &corev1.TCPSocketAction{Port: intstr.FromInt32(kubeletPort)}},
+		PeriodSeconds:    1,
+		FailureThreshold: podLifetime,
 	}
 	return pod
 }
@@ -63,14 +81,15 @@ func newServer(node string, image Image, hostPort int32) *corev1.Pod {
 type object = map[string]any
 
 // policies returns the policies of a phase by name. They are native ones, which other engines ignore.
-func policies(in phase) map[string]object {
+func policies(ph phase) map[string]object {
 	app := func(role string) object { return object{"matchLabels": object{"app": role}} }
-	nodes := object{"nodes": object{}}                                            // for translated connections
-	ingress, egress := []object{}, []object{{"to": []object{{"network": "dns"}}}} // also with allowDNS: false
-	if in.ingress {
+	nodes := object{"nodes": object{}} // for translated connections
+	ingress := []object{}
+	egress := []object{{"to": []object{{"network": "dns"}}}} // also with allowDNS: false
+	if ph.ingress {
 		ingress = append(ingress, object{"from": []object{{"podSelector": app("client")}, nodes}})
 	}
-	if in.egress {
+	if ph.egress {
 		egress = append(egress, object{"to": []object{{"podSelector": app("server")}, nodes}})
 	}
 	out := map[string]object{}

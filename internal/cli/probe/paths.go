@@ -17,7 +17,7 @@ const (
 	otherNode              // such a port of another node
 	large                  // more than fits into one packet
 	firstPacket
-	hairpin // always passes, like the following
+	hairpin // from a pod to itself, through its Service
 	dns
 	kubelet
 )
@@ -40,61 +40,103 @@ type path struct {
 }
 
 // paths lists the paths that the deployment offers.
-func (d *deployment) paths() (out []path) {
-	server := d.namespace + "/" + serverPod
-	add := func(name string, k kind, client, protocol string, to netip.AddrPort, size int) {
-		p := path{name: name + ", " + protocol, kind: k, client: client, call: call{protocol, to.String(), size}, from: d.namespace + "/" + client, to: server, port: echoPort}
-		if to.Addr().Is6() {
-			p.name += " over IPv6"
-		}
-		if k == clusterIP || k == translated {
-			p.to, p.port = to.Addr().String(), to.Port()
-		}
-		out = append(out, p)
+func (d *deployment) paths() []path {
+	l := pathList{namespace: d.namespace}
+	for i := range d.nodes {
+		d.addPathsFrom(&l, i)
 	}
-	both := func(name string, k kind, client string, to []netip.Addr, port int32) {
-		for _, a := range to {
-			add(name, k, client, "TCP", netip.AddrPortFrom(a, uint16(port)), 1)
-			add(name, k, client, "UDP", netip.AddrPortFrom(a, uint16(port)), 1)
-		}
-	}
-	home := d.nodes[0]
-	for i, node := range d.nodes {
-		client := clientPod(i)
-		from := node.name + " → "
-		both(from+"pod address", direct, client, d.serverAddrs, echoPort)
-		both(from+"cluster IP", clusterIP, client, d.clusterIPs, echoPort)
-		atHome := otherNode
-		if i == 0 {
-			atHome = translated
-		}
-		for _, policy := range trafficPolicies {
-			both(fmt.Sprintf("%sload balancer (%s)", from, policy), translated, client, d.balancers[policy], echoPort)
-			if port := d.nodePorts[policy]; port != 0 {
-				both(fmt.Sprintf("%snode port (%s) on %s", from, policy, home.name), atHome, client, home.addrs, port)
-			}
-		}
-		if port := d.nodePorts[corev1.ServiceExternalTrafficPolicyCluster]; port != 0 && i > 0 {
-			both(fmt.Sprintf("%snode port (Cluster) on %s", from, node.name), translated, client, node.addrs, port)
-		}
-		if d.hostPort != 0 {
-			both(from+"host port on "+home.name, atHome, client, home.addrs, d.hostPort)
-		}
-	}
+
+	// The remaining paths are tried only once, from the last node.
 	last := len(d.nodes) - 1
 	client := clientPod(last)
-	from := d.nodes[last].name + " → "
+	prefix := d.nodes[last].name + " → "
 	for _, a := range d.serverAddrs {
-		add(from+"large transfer", large, client, "TCP", netip.AddrPortFrom(a, echoPort), largeStream)
-		add(from+"fragments", large, client, "UDP", netip.AddrPortFrom(a, echoPort), largeDatagram)
+		l.add(prefix+"large transfer", large, client, "TCP", netip.AddrPortFrom(a, echoPort), largeStream)
+		l.add(prefix+"fragments", large, client, "UDP", netip.AddrPortFrom(a, echoPort), largeDatagram)
 	}
-	add(from+"first packet of a new pod", firstPacket, client, "UDP", netip.AddrPortFrom(d.serverAddrs[0], echoPort), 1)
-	out[len(out)-1].client = ""
-	both("pod → itself by its Service", hairpin, serverPod, d.clusterIPs, echoPort)
-	return append(out,
-		path{name: from + "DNS", kind: dns, client: client, call: call{Protocol: "DNS", Address: "kubernetes.default.svc"}, from: d.namespace + "/" + client, to: "dns", port: 53},
-		path{name: "kubelet → readiness probe", kind: kubelet, client: serverPod, call: call{Protocol: "TCP", Address: fmt.Sprint("127.0.0.1:", awaitPort)}, from: "node", to: server, port: kubeletPort},
-	)
+	l.add(prefix+"first packet of a new pod", firstPacket, client, "UDP", netip.AddrPortFrom(d.serverAddrs[0], echoPort), 1)
+	l.paths[len(l.paths)-1].client = ""
+	l.addTCPAndUDP("pod → itself by its Service", hairpin, serverPod, d.clusterIPs, echoPort)
+	lookup := path{
+		name:   prefix + "DNS",
+		kind:   dns,
+		client: client,
+		call:   call{Protocol: "DNS", Address: "kubernetes.default.svc"},
+		from:   d.namespace + "/" + client,
+		to:     "dns",
+		port:   53,
+	}
+	readiness := path{
+		name:   "kubelet → readiness probe",
+		kind:   kubelet,
+		client: serverPod,
+		call:   call{Protocol: "TCP", Address: fmt.Sprint("127.0.0.1:", awaitPort)},
+		from:   "node",
+		to:     d.namespace + "/" + serverPod,
+		port:   kubeletPort,
+	}
+	return append(l.paths, lookup, readiness)
+}
+
+// addPathsFrom adds the paths from the client on the node with index i to each address of the server.
+func (d *deployment) addPathsFrom(l *pathList, i int) {
+	clientNode := d.nodes[i]
+	serverNode := d.nodes[0]
+	add := func(name string, k kind, to []netip.Addr, port int32) {
+		l.addTCPAndUDP(clientNode.name+" → "+name, k, clientPod(i), to, port)
+	}
+	viaServerNode := otherNode
+	if i == 0 {
+		viaServerNode = translated
+	}
+	add("pod address", direct, d.serverAddrs, echoPort)
+	add("cluster IP", clusterIP, d.clusterIPs, echoPort)
+	for _, policy := range trafficPolicies {
+		add(fmt.Sprintf("load balancer (%s)", policy), translated, d.balancers[policy], echoPort)
+		if port := d.nodePorts[policy]; port != 0 {
+			add(fmt.Sprintf("node port (%s) on %s", policy, serverNode.name), viaServerNode, serverNode.addrs, port)
+		}
+	}
+	if port := d.nodePorts[corev1.ServiceExternalTrafficPolicyCluster]; port != 0 && i > 0 {
+		add("node port (Cluster) on "+clientNode.name, translated, clientNode.addrs, port)
+	}
+	if d.hostPort != 0 {
+		add("host port on "+serverNode.name, viaServerNode, serverNode.addrs, d.hostPort)
+	}
+}
+
+// pathList collects the paths to the server of a namespace.
+type pathList struct {
+	namespace string
+	paths     []path
+}
+
+func (l *pathList) add(name string, k kind, client, protocol string, to netip.AddrPort, size int) {
+	p := path{
+		name:   name + ", " + protocol,
+		kind:   k,
+		client: client,
+		call:   call{protocol, to.String(), size},
+		from:   l.namespace + "/" + client,
+		to:     l.namespace + "/" + serverPod,
+		port:   echoPort,
+	}
+	if to.Addr().Is6() {
+		p.name += " over IPv6"
+	}
+	if k == clusterIP || k == translated {
+		p.to = to.Addr().String()
+		p.port = to.Port()
+	}
+	l.paths = append(l.paths, p)
+}
+
+// addTCPAndUDP adds two paths with a payload of one byte for each address.
+func (l *pathList) addTCPAndUDP(name string, k kind, client string, to []netip.Addr, port int32) {
+	for _, a := range to {
+		l.add(name, k, client, "TCP", netip.AddrPortFrom(a, uint16(port)), 1)
+		l.add(name, k, client, "UDP", netip.AddrPortFrom(a, uint16(port)), 1)
+	}
 }
 
 // phase is a state of the namespace's mode and policies.
@@ -105,13 +147,21 @@ type phase struct {
 }
 
 var (
-	control = phase{"control", "learn", true, true}
-	phases  = []phase{control, {"allowed", "enforce", true, true}, {"ingress-denied", "enforce", false, true}, {"egress-denied", "enforce", true, false}}
+	control = phase{name: "control", mode: "learn", ingress: true, egress: true}
+	phases  = []phase{
+		control,
+		{name: "allowed", mode: "enforce", ingress: true, egress: true},
+		{name: "ingress-denied", mode: "enforce", egress: true},
+		{name: "egress-denied", mode: "enforce", ingress: true},
+	}
 )
 
 // runs reports whether a path is tried in a phase. A call to another node's port is, at egress, a call to that node.
 // Denying it would raise an alert about something outside of the probe's namespace.
-func (p *path) runs(in phase) bool { return in.egress || p.kind != otherNode }
+func (p *path) runs(ph phase) bool { return ph.egress || p.kind != otherNode }
 
 // passes reports whether the probe's policies let a path pass in a phase.
-func (p *path) passes(in phase) bool { return in.ingress && in.egress || p.kind >= hairpin }
+func (p *path) passes(ph phase) bool { return p.alwaysPasses() || (ph.ingress && ph.egress) }
+
+// alwaysPasses reports whether a path passes regardless of the probe's policies.
+func (p *path) alwaysPasses() bool { return p.kind == hairpin || p.kind == dns || p.kind == kubelet }

@@ -78,7 +78,8 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 	if err = d.start(ctx); err == nil {
 		err = d.tryPhases(ctx, report)
 	}
-	if stuck := (*startError)(nil); errors.As(err, &stuck) {
+	var stuck *startError
+	if errors.As(err, &stuck) {
 		report.add(startFinding(stuck), "")
 	} else if err != nil {
 		return nil, err
@@ -106,7 +107,9 @@ func (t *trial) settled() bool {
 	if t.phase == control {
 		return t.passed()
 	}
-	return t.unknown == nil && t.passed() == t.passes(t.phase) && t.explainedAsPassing() == t.passed() && t.enforced()
+	expected := t.passes(t.phase)
+	explainedAsExpected := t.unknown == nil && t.enforced() && t.explainedAsPassing() == expected
+	return t.passed() == expected && explainedAsExpected
 }
 
 // enforced reports whether the daemon has the pods of the explanation in enforce mode.
@@ -126,15 +129,15 @@ func (d *deployment) tryPhases(ctx context.Context, report *Report) error {
 	for _, p := range paths {
 		report.Paths = append(report.Paths, Path{Name: p.name, Results: map[string]Result{}})
 	}
-	for _, in := range phases {
-		d.Progress("trying the paths: " + in.name)
-		if err := d.enter(ctx, in); err != nil {
+	for _, ph := range phases {
+		d.Progress("trying the paths: " + ph.name)
+		if err := d.enter(ctx, ph); err != nil {
 			return err
 		}
 		var trials []*trial
 		for i := range paths {
-			if paths[i].runs(in) && (in == control || report.Paths[i].Results[control.name].Passed) {
-				trials = append(trials, &trial{path: &paths[i], row: i, phase: in})
+			if paths[i].runs(ph) && (ph == control || report.Paths[i].Results[control.name].Passed) {
+				trials = append(trials, &trial{path: &paths[i], row: i, phase: ph})
 			}
 		}
 		if err := d.try(ctx, trials); err != nil {
@@ -156,9 +159,10 @@ func (d *deployment) try(ctx context.Context, trials []*trial) (err error) {
 	_ = poll(ctx, startTimeout, func() bool { // the trials show a timeout
 		d.explain(ctx, running)
 		err = d.dial(ctx, running)
-		rounds = rounds + 1
+		rounds++
 		exhausted := rounds >= settleRounds && time.Since(began) > settleTimeout
-		return err != nil || exhausted || !slices.ContainsFunc(running, func(t *trial) bool { return !t.settled() })
+		unsettled := slices.ContainsFunc(running, func(t *trial) bool { return !t.settled() })
+		return err != nil || exhausted || !unsettled
 	})
 	for _, t := range trials {
 		if t.client == "" && err == nil {
@@ -224,7 +228,8 @@ func (d *deployment) dial(ctx context.Context, trials []*trial) error {
 // dialFromNewPod starts a pod whose first action is the call.
 func (d *deployment) dialFromNewPod(ctx context.Context, t *trial) error {
 	d.newPods++
-	name, node := fmt.Sprint("new-", d.newPods), d.nodes[len(d.nodes)-1].name
+	name := fmt.Sprint("new-", d.newPods)
+	node := d.nodes[len(d.nodes)-1].name
 	if err := d.create(ctx, "pods", newPod(name, "client", node, d.image, "dial", encodeCalls([]*trial{t})), nil); err != nil {
 		return err
 	}

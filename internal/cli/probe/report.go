@@ -57,13 +57,13 @@ func (r *Report) Failed() bool {
 // Table returns a header and a row for each path.
 func (r *Report) Table() (header []string, rows [][]string) {
 	header = []string{"PATH"}
-	for _, in := range phases {
-		header = append(header, strings.ToUpper(in.name))
+	for _, ph := range phases {
+		header = append(header, strings.ToUpper(ph.name))
 	}
 	for _, p := range r.Paths {
 		row := []string{p.Name}
-		for _, in := range phases {
-			row = append(row, p.Results[in.name].cell())
+		for _, ph := range phases {
+			row = append(row, p.Results[ph.name].cell())
 		}
 		rows = append(rows, row)
 	}

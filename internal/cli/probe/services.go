@@ -16,7 +16,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
-var trafficPolicies = []corev1.ServiceExternalTrafficPolicy{corev1.ServiceExternalTrafficPolicyCluster, corev1.ServiceExternalTrafficPolicyLocal}
+var trafficPolicies = []corev1.ServiceExternalTrafficPolicy{
+	corev1.ServiceExternalTrafficPolicyCluster,
+	corev1.ServiceExternalTrafficPolicyLocal,
+}
 
 // createServices creates the server's Services. Only the one with the cluster IP is required.
 func (d *deployment) createServices(ctx context.Context) error {
@@ -67,7 +70,8 @@ func (d *deployment) createBalancer(ctx context.Context, policy corev1.ServiceEx
 		}
 	}
 	status := object{"status": object{"loadBalancer": object{"ingress": ingress}}}
-	err := d.Cluster.Do(ctx, restclient.Request{Path: d.path("services/" + s.Name + "/status"), Patch: types.MergePatchType, Body: status}, nil)
+	request := restclient.Request{Path: d.path("services/" + s.Name + "/status"), Patch: types.MergePatchType, Body: status}
+	err := d.Cluster.Do(ctx, request, nil)
 	if err == nil {
 		d.balancers[policy] = addrs
 	}
@@ -77,10 +81,16 @@ func (d *deployment) createBalancer(ctx context.Context, policy corev1.ServiceEx
 // newService returns a Service of the server, with node ports unless policy is empty. TCP and UDP get the same one.
 func newService(name string, policy corev1.ServiceExternalTrafficPolicy) *corev1.Service {
 	s := &corev1.Service{
-		TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Service"}, ObjectMeta: metav1.ObjectMeta{Name: name},
+		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},
+		ObjectMeta: metav1.ObjectMeta{Name: name},
 		Spec: corev1.ServiceSpec{
-			Selector: map[string]string{"app": "server"}, IPFamilyPolicy: ptr.To(corev1.IPFamilyPolicyPreferDualStack), ExternalTrafficPolicy: policy,
-			Ports: []corev1.ServicePort{{Name: "tcp", Protocol: corev1.ProtocolTCP, Port: echoPort}, {Name: "udp", Protocol: corev1.ProtocolUDP, Port: echoPort}},
+			Selector:              map[string]string{"app": "server"},
+			IPFamilyPolicy:        ptr.To(corev1.IPFamilyPolicyPreferDualStack),
+			ExternalTrafficPolicy: policy,
+			Ports: []corev1.ServicePort{
+				{Name: "tcp", Protocol: corev1.ProtocolTCP, Port: echoPort},
+				{Name: "udp", Protocol: corev1.ProtocolUDP, Port: echoPort},
+			},
 		},
 	}
 	if policy != "" {
