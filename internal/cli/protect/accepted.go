@@ -47,9 +47,9 @@ func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
 		d, err = r.facts.underFreeName(d, "-accepted")
 		return []document{d}, err
 	}
-	has := policyedit.Permissions(live)
+	existing := policyedit.Permissions(live)
 	revision := policyedit.Revision{Key: live.Key()}
-	revision.Add = slices.DeleteFunc(policyedit.Permissions(fresh), func(x policyedit.Permission) bool { return x.In(has) })
+	revision.Add = slices.DeleteFunc(policyedit.Permissions(fresh), func(x policyedit.Permission) bool { return x.In(existing) })
 	if len(revision.Add) == 0 {
 		r.skipUpdate(s)
 		return nil, nil
@@ -75,7 +75,8 @@ func (r *run) acceptedRules(ctx context.Context, service, format string) (docume
 func (r *run) skipUpdate(s *Service) {
 	r.report.Notes = append(r.report.Notes, s.Name+" denies an accepted connection for which no rule can be generated; "+
 		"write it by hand, or refuse it; see: bulkhead review --all")
-	if s.Next = ""; s.Stage == Alert {
+	s.Next = ""
+	if s.Stage == Alert {
 		s.Next = Enforce
 		for _, b := range r.facts.blockers(api.ServiceMode{Service: s.Name, Workloads: 1}, Enforce, r.opts) {
 			s.block(r.opts.Accept, b)
@@ -94,7 +95,10 @@ func (f *facts) exclusivePolicy(service string, fresh *policy.Policy) (live *pol
 			continue
 		}
 		covers := func(d policy.Direction) bool { return parsed.Isolates(d) || !fresh.Isolates(d) }
-		if covers(policy.Ingress) && covers(policy.Egress) && (live == nil || parsed.Key() == fresh.Key()) {
+		if !covers(policy.Ingress) || !covers(policy.Egress) {
+			continue
+		}
+		if live == nil || parsed.Key() == fresh.Key() { // prefer the one with the generated name
 			live = parsed
 			text = p.YAML
 		}
@@ -105,14 +109,15 @@ func (f *facts) exclusivePolicy(service string, fresh *policy.Policy) (live *pol
 // underFreeName returns a generated policy under a name that no active policy has. If its own is taken, it gets the suffix.
 func (f *facts) underFreeName(d document, suffix string) (_ document, err error) {
 	taken := func(p activePolicy) bool { return p.key() == d.key && !p.shadow() }
-	first := d.key
+	original := d.key
 	for n := 1; slices.ContainsFunc(f.policies, taken); n++ {
-		if d.key.Name = first.Name + suffix; n > 1 {
+		d.key.Name = original.Name + suffix
+		if n > 1 {
 			d.key.Name += fmt.Sprint("-", n)
 		}
 	}
-	if d.key != first {
-		d.text, err = policyedit.Revision{Key: first, Name: d.key.Name}.Apply(d.text)
+	if d.key != original {
+		d.text, err = policyedit.Revision{Key: original, Name: d.key.Name}.Apply(d.text)
 		d.generated = d.text
 	}
 	return d, err

@@ -28,7 +28,8 @@ func overridden(m api.ServiceMode) []Blocker {
 	if m.Mode == enforceMode {
 		return nil
 	}
-	return []Blocker{{Reason: "its mode is still " + m.Mode + "; another setting may override the step", Commands: []string{"bulkhead mode"}}}
+	reason := "its mode is still " + m.Mode + "; another setting may override the step"
+	return []Blocker{{Reason: reason, Commands: []string{"bulkhead mode"}}}
 }
 
 // has reports whether a policy is active, or is a shadow.
@@ -43,31 +44,42 @@ func (r *run) awaitActive(ctx context.Context, step *Step) error {
 	if r.facts.team { // ServiceGraph objects lag, and do not report the protection
 		return nil
 	}
-	for deadline := time.Now().Add(activeWithin); ; {
-		now := &facts{}
-		if err := now.loadPolicies(ctx, r.env.RawClient()); err != nil { // a step may edit other namespaces
+	deadline := time.Now().Add(activeWithin)
+	for {
+		current := &facts{}
+		if err := current.loadPolicies(ctx, r.env.RawClient()); err != nil { // a step may edit other namespaces
 			return err
 		}
-		pending := slices.ContainsFunc(step.change.docs, func(d document) bool {
-			return !now.has(d.key, step.change.shadow)
-		})
-		for _, s := range r.report.Services {
-			i := slices.IndexFunc(now.modes, func(m api.ServiceMode) bool { return m.Service == s.Name })
-			if i < 0 || step.Action != Close && !slices.Contains(step.Services, s.Name) {
-				continue
-			}
-			if s.Stage == Enforced {
-				if s.Blockers = overridden(now.modes[i]); s.Blockers == nil && step.Action != Close {
-					s.Blockers = inactive(now.modes[i])
-				}
-			}
-			pending = pending || now.modes[i].Mode != s.Mode || len(s.Blockers) > 0
-		}
-		if !pending || time.Now().After(deadline) {
+		policiesActive := !slices.ContainsFunc(step.change.docs, func(d document) bool { return !current.has(d.key, step.change.shadow) })
+		modesActive := r.checkModes(step, current.modes)
+		if (policiesActive && modesActive) || time.Now().After(deadline) {
 			return nil
 		}
 		if !cli.Sleep(ctx, activePoll) {
 			return ctx.Err()
 		}
 	}
+}
+
+// checkModes updates the blockers of a step's enforced services. It reports whether all services of the step are in
+// their expected mode and have no blocker.
+func (r *run) checkModes(step *Step, modes []api.ServiceMode) (active bool) {
+	active = true
+	for _, s := range r.report.Services {
+		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool { return m.Service == s.Name })
+		affected := step.Action == Close || slices.Contains(step.Services, s.Name)
+		if i < 0 || !affected {
+			continue
+		}
+		if s.Stage == Enforced {
+			s.Blockers = overridden(modes[i])
+			if s.Blockers == nil && step.Action != Close {
+				s.Blockers = inactive(modes[i])
+			}
+		}
+		if modes[i].Mode != s.Mode || len(s.Blockers) > 0 {
+			active = false
+		}
+	}
+	return active
 }

@@ -27,7 +27,7 @@ func (o *Options) selectAll() {
 func (r *run) noteSystemNamespace() {
 	for _, m := range r.facts.modes {
 		if r.opts.All && !r.opts.Selects(m.Service) && m.Mode != enforceMode {
-			r.report.Notes = append(r.report.Notes, systemNamespace+" is left out; to protect it: bulkhead protect -n "+quote.Shell(systemNamespace))
+			r.notef("%s is left out; to protect it: bulkhead protect -n %s", systemNamespace, quote.Shell(systemNamespace))
 			return
 		}
 	}
@@ -51,7 +51,7 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 		}
 	}
 	if len(open) > 0 {
-		r.report.Notes = append(r.report.Notes, "future services of "+list(open)+" are open; to close them: "+r.command("--close"))
+		r.notef("future services of %s are open; to close them: %s", list(open), r.command("--close"))
 	}
 	return nil
 }
@@ -89,14 +89,14 @@ func (f *facts) hasProjects(namespace string) bool {
 // applicationOf returns the Compose project of a present or future service, or else its namespace.
 func (f *facts) applicationOf(service string) string {
 	namespace, name := split(service)
-	future := ""
+	longestMatch := "" // among the projects whose name is a prefix of the service's
 	for _, m := range f.modes {
 		if m.Service == service {
 			return cmp.Or(m.Project, namespace)
 		}
-		if m.Project != "" && strings.HasPrefix(name, m.Project+"-") && len(m.Project) > len(future) {
-			future = m.Project
+		if m.Project != "" && strings.HasPrefix(name, m.Project+"-") && len(m.Project) > len(longestMatch) {
+			longestMatch = m.Project
 		}
 	}
-	return cmp.Or(future, namespace)
+	return cmp.Or(longestMatch, namespace)
 }

@@ -13,7 +13,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-var enforceMode, alertMode = policy.Enforce.String(), policy.Alert.String()
+var (
+	enforceMode = policy.Enforce.String()
+	alertMode   = policy.Alert.String()
+)
 
 // assess returns the stage, the blockers and the next action of each selected service. It does no I/O.
 func assess(f *facts, o *Options) *Report {
@@ -36,8 +39,9 @@ func assess(f *facts, o *Options) *Report {
 		}
 		r.Services = append(r.Services, s)
 	}
-	var futile int
-	if r.Denials, futile = f.denials(o); futile > 0 {
+	denials, futile := f.denials(o)
+	r.Denials = denials
+	if futile > 0 {
 		r.Notes = append(r.Notes, futileNote(futile))
 	}
 	return r
@@ -52,8 +56,11 @@ func (f *facts) services(o *Options) (out []api.ServiceMode) {
 		}
 	}
 	for _, m := range known {
+		if m.Service == "*" || !o.Selects(m.Service) {
+			continue
+		}
 		_, learned := f.learning[m.Service]
-		if m.Service != "*" && o.Selects(m.Service) && (m.Workloads > 0 || learned || f.team || f.neverRan(m.Service)) {
+		if m.Workloads > 0 || learned || f.team || f.neverRan(m.Service) {
 			out = append(out, m)
 		}
 	}
@@ -61,6 +68,7 @@ func (f *facts) services(o *Options) (out []api.ServiceMode) {
 	return out
 }
 
+// neverRan reports whether a service is a CronJob of which no connection was seen.
 func (f *facts) neverRan(service string) bool {
 	return slices.ContainsFunc(f.review.Unseen, func(d api.Dependency) bool { return d.Client == service && d.Server == "" })
 }
@@ -71,10 +79,11 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	enforces := m.Mode == enforceMode
 	shadows := f.selecting(m.Service, func(p activePolicy) bool { return p.shadow() && !p.wide })
 	active := f.selecting(m.Service, func(p activePolicy) bool { return !p.shadow() })
+	isolatedByOthers := len(m.Isolated) == 2 && len(shadows) == 0 // in both directions, and no policy is being tried
 	stage := Learning
 	next := Try
 	switch {
-	case enforces && (own || len(m.Isolated) == 2 && len(shadows) == 0):
+	case enforces && (own || isolatedByOthers):
 		stage = Enforced
 		next = ""
 	case enforces && len(shadows) > 0:
@@ -82,7 +91,8 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 		next = Promote
 	case enforces && (len(active) > 0 || f.team):
 		// Mode alert would suspend the policies that are enforced now, or the user cannot set it.
-		if next = TryShadow; o.Out != "" {
+		next = TryShadow
+		if o.Out != "" {
 			next = Promote // the review of the commit takes the place of the shadow
 		}
 	case own && m.Mode == alertMode:
@@ -96,6 +106,7 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	return stage, next
 }
 
+// blockers returns the reasons why a service cannot take its next action.
 func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
 	for _, e := range f.undecided() {
 		if touches(e.Edge, m.Service) {
@@ -103,8 +114,11 @@ func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 		}
 	}
 	switch {
-	case f.team && (next == Enforce || next == Try && len(f.own(m.Service)) > 0):
-		return append(out, Blocker{Reason: "only a cluster administrator can change its mode, with this command", Commands: []string{"bulkhead protect" + o.Scope}})
+	case f.team && f.onlySetsMode(m.Service, next):
+		return append(out, Blocker{
+			Reason:   "only a cluster administrator can change its mode, with this command",
+			Commands: []string{"bulkhead protect" + o.Scope},
+		})
 	case f.team || next == Update: // a team cannot read the readiness, which the step that enforces names as a risk
 		return out
 	}
@@ -118,19 +132,31 @@ func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	namespace, name := split(m.Service)
 	if f.neverRan(m.Service) {
-		run := fmt.Sprintf("kubectl -n %s create job %s --from=cronjob/%s", quote.Shell(namespace), quote.Shell(name+declared.ManualSuffix), quote.Shell(name))
+		run := fmt.Sprintf("kubectl -n %s create job %s --from=cronjob/%s",
+			quote.Shell(namespace), quote.Shell(name+declared.ManualSuffix), quote.Shell(name))
 		return []Blocker{{Risk: riskJob, Reason: "no connection of this CronJob was seen; run it once", Commands: []string{run}}}
 	}
 	out = f.unseenBlockers(m)
-	l := f.learning[m.Service]
-	if !l.StartSeen && (m.Workloads > 0 || l.EnoughTraffic) { // a stopped service with little traffic has another remedy below
-		out = append(out, Blocker{Risk: riskStart, Reason: "its start was not seen, so connections that it only makes then are missing", Commands: f.restart(m.Service, o.Kubernetes)})
+	learning := f.learning[m.Service]
+	if !learning.StartSeen && (m.Workloads > 0 || learning.EnoughTraffic) { // a stopped service with little traffic has another remedy below
+		out = append(out, Blocker{
+			Risk:     riskStart,
+			Reason:   "its start was not seen, so connections that it only makes then are missing",
+			Commands: f.restart(m.Service, o.Kubernetes),
+		})
 	}
-	for _, server := range l.Unsettled {
-		out = append(out, Blocker{Risk: riskStart, Reason: server + " listens on an undeclared ephemeral port; a restart shows whether that port changes", Commands: f.restart(server, o.Kubernetes)})
+	for _, server := range learning.Unsettled {
+		out = append(out, Blocker{
+			Risk:     riskStart,
+			Reason:   server + " listens on an undeclared ephemeral port; a restart shows whether that port changes",
+			Commands: f.restart(server, o.Kubernetes),
+		})
 	}
-	if !l.Ready && !l.EnoughTraffic {
-		b := Blocker{Risk: riskTraffic, Reason: "too few connections were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn"}
+	if !learning.Ready && !learning.EnoughTraffic {
+		b := Blocker{
+			Risk:   riskTraffic,
+			Reason: "too few connections were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn",
+		}
 		if m.Workloads == 0 {
 			b.Reason = "too few runs were seen; wait for the next ones, or forget the service if it is gone"
 			b.Commands = []string{"bulkhead flows forget " + quote.Shell(m.Service)}
@@ -151,7 +177,8 @@ func (f *facts) enforcedNotes(m api.ServiceMode) []string {
 	case len(f.own(m.Service)) == 0:
 		return []string{fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)}
 	case len(m.Isolated) == 1:
-		return []string{fmt.Sprintf("%s is restricted in its %s only; to see a policy for both directions: bulkhead policy generate --service %s", m.Service, m.Isolated[0], name)}
+		return []string{fmt.Sprintf("%s is restricted in its %s only; "+
+			"to see a policy for both directions: bulkhead policy generate --service %s", m.Service, m.Isolated[0], name)}
 	}
 	return nil
 }

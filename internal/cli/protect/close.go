@@ -34,10 +34,10 @@ func (r *run) offerClosing(ctx context.Context) error {
 	case name == "" || r.closed() || slices.ContainsFunc(r.report.Services, needsSteps):
 		return nil
 	case r.facts.team:
-		r.report.Notes = append(r.report.Notes, fmt.Sprintf("future services are open; only a cluster administrator can close %s: bulkhead protect%s --close", name, r.opts.Scope))
+		r.notef("future services are open; only a cluster administrator can close %s: bulkhead protect%s --close", name, r.opts.Scope)
 		return nil
 	case !r.opts.Close && r.answers == nil:
-		r.report.Notes = append(r.report.Notes, fmt.Sprintf("future services of %s are open; to close it: %s", name, r.command("--close")))
+		r.notef("future services of %s are open; to close it: %s", name, r.command("--close"))
 		return nil
 	}
 	step, err := r.closingStep(ctx)
@@ -68,12 +68,14 @@ func (r *run) closeCommands(service string) []string {
 
 // needsSteps reports whether a service is not enforced yet, and has connections.
 func needsSteps(s *Service) bool {
-	return s.Stage != Enforced && (len(s.Blockers) != 1 || s.Blockers[0].Reason != silent)
+	onlySilent := len(s.Blockers) == 1 && s.Blockers[0].Reason == silent
+	return s.Stage != Enforced && !onlySilent
 }
 
 // scope returns the namespace of the run's services, and their project if the run covers one.
 func (r *run) scope() (namespace, project string) {
-	if namespace, _ = split(r.report.Services[0].Name); namespace == r.opts.Namespace {
+	namespace, _ = split(r.report.Services[0].Name)
+	if namespace == r.opts.Namespace {
 		return namespace, ""
 	}
 	return namespace, r.opts.Namespace
@@ -83,7 +85,8 @@ func (r *run) scope() (namespace, project string) {
 func (r *run) closed() bool {
 	namespace, project := r.scope()
 	return slices.ContainsFunc(r.facts.policies, func(p activePolicy) bool {
-		return p.Namespace == namespace && p.wide && (p.project == "" || p.project == project) && !p.shadow() && len(p.Types) == 2
+		coversScope := p.wide && p.Namespace == namespace && (p.project == "" || p.project == project)
+		return coversScope && !p.shadow() && len(p.Types) == 2
 	})
 }
 
@@ -153,10 +156,12 @@ func (r *run) requirement() string {
 	namespace, project := r.scope()
 	byDefault := func(m api.ServiceMode) bool { return m.Service == "*" && m.Mode == enforceMode }
 	if !r.opts.Kubernetes && !slices.ContainsFunc(r.facts.modes, byDefault) {
-		return "a new service starts in the configured mode; unless that is enforce, its connections pass; to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
+		return "a new service starts in the configured mode; unless that is enforce, its connections pass; " +
+			"to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
 	}
 	if project != "" {
 		project += "-"
 	}
-	return "a new service can only use DNS until it has a policy; to let it learn one, run this before you deploy it: bulkhead mode " + quote.Shell(namespace+"/"+project+"NAME") + " learn"
+	return "a new service can only use DNS until it has a policy; to let it learn one, run this before you deploy it: bulkhead mode " +
+		quote.Shell(namespace+"/"+project+"NAME") + " learn"
 }

@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -14,15 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// Command returns the command "protect".
-func Command(env *cli.Env) *cobra.Command {
-	var o Options
-	var answers []string
-	var routes, prune bool
-	cmd := &cobra.Command{
-		Use:   "protect [SERVICE... | --namespace NAMESPACE | -A]",
-		Short: "Take services from learning to enforcement, one safe step at a time",
-		Long: `Take the services of a namespace or Compose project, or the named ones, from learning to enforcement. With -A, take
+const longHelp = `Take the services of a namespace or Compose project, or the named ones, from learning to enforcement. With -A, take
 those of all namespaces but kube-system.
 
 Each run shows where every service stands, and takes its next step after confirmation: it applies a generated
@@ -46,7 +39,22 @@ They need not exist yet. The next run lists the calls that they made, and keeps 
   breaks      the step blocks a recorded connection
   incomplete  the preview lacks the connections of some nodes
 
-The exit code is 0 if every service is enforced, and 4 if steps remain.`,
+The exit code is 0 if every service is enforced, and 4 if steps remain.`
+
+// flags are the values of the command's flags.
+type flags struct {
+	Options
+	answers       []string
+	routes, prune bool
+}
+
+// Command returns the command "protect".
+func Command(env *cli.Env) *cobra.Command {
+	var values flags
+	cmd := &cobra.Command{
+		Use:   "protect [SERVICE... | --namespace NAMESPACE | -A]",
+		Short: "Take services from learning to enforcement, one safe step at a time",
+		Long:  longHelp,
 		Example: `  bulkhead protect -n shop
   bulkhead protect shop/web shop/db --accept start:shop/db
   bulkhead protect -n shop --answer published:shop/web:TCP/443=outside
@@ -54,26 +62,8 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`,
   bulkhead protect -n shop --out policies --yes`,
 		ValidArgsFunction: env.OneOf(env.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			for i, name := range o.Accept {
-				risk, service, named := strings.Cut(name, ":")
-				if !slices.Contains(Risks, risk) {
-					return cli.Usage(cmd, "--accept %s: want RISK or RISK:SERVICE, where RISK is one of %s", name, strings.Join(Risks, ", "))
-				}
-				if named {
-					o.Accept[i] = risk + ":" + env.Qualified(service)
-				}
-			}
-			var err error
-			if o.Answers, err = proposal.Parse(answers); err != nil {
-				return cli.Usage(cmd, "--answer %v", err)
-			}
-			if o.Only, err = chooseOffer(routes, prune, &o, env.Kube != nil); err != nil {
-				return cli.Usage(cmd, "%v", err)
-			}
-			if err := checkScope(cmd, env, &o, args); err != nil {
-				return err
-			}
-			if err := selectScope(cmd.Context(), env, &o, args); err != nil {
+			o, err := values.options(cmd, env, args)
+			if err != nil {
 				return err
 			}
 			report, err := Run(cmd.Context(), env, o)
@@ -83,18 +73,62 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`,
 			return cli.ExitIf(!report.Done, cli.ExitNotYet)
 		},
 	}
-	f := cmd.Flags()
-	f.StringSliceVar(&o.Accept, "accept", nil, "proceed despite these risks: RISK or RISK:SERVICE")
-	f.StringSliceVar(&answers, "answer", nil, "answer a question: QUESTION=CHOICE")
-	f.BoolVar(&o.Details, "details", false, "list every rule of a step with its evidence")
-	f.BoolVar(&o.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
-	f.BoolVar(&routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
-	f.BoolVar(&prune, "prune", false, "only remove the rules for namespaces that do not exist")
-	f.StringVar(&o.Out, "out", "", "write the steps to files in this directory instead of applying them")
-	f.DurationVar(&o.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
-	f.BoolVar(&o.Yes, "yes", false, "take the steps without confirmation")
-	cli.Complete(cmd, "accept", Risks...)
+	values.register(cmd)
 	return cmd
+}
+
+func (v *flags) register(cmd *cobra.Command) {
+	f := cmd.Flags()
+	f.StringSliceVar(&v.Accept, "accept", nil, "proceed despite these risks: RISK or RISK:SERVICE")
+	f.StringSliceVar(&v.answers, "answer", nil, "answer a question: QUESTION=CHOICE")
+	f.BoolVar(&v.Details, "details", false, "list every rule of a step with its evidence")
+	f.BoolVar(&v.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
+	f.BoolVar(&v.routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
+	f.BoolVar(&v.prune, "prune", false, "only remove the rules for namespaces that do not exist")
+	f.StringVar(&v.Out, "out", "", "write the steps to files in this directory instead of applying them")
+	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
+	f.BoolVar(&v.Yes, "yes", false, "take the steps without confirmation")
+	cli.Complete(cmd, "accept", Risks...)
+}
+
+// options validates the flags and the named services, and converts them to the options of a run.
+func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o Options, err error) {
+	o = v.Options
+	for i, name := range o.Accept {
+		risk, service, named := strings.Cut(name, ":")
+		if !slices.Contains(Risks, risk) {
+			return o, cli.Usage(cmd, "--accept %s: want RISK or RISK:SERVICE, where RISK is one of %s", name, strings.Join(Risks, ", "))
+		}
+		if named {
+			o.Accept[i] = risk + ":" + env.Qualified(service)
+		}
+	}
+	if o.Answers, err = proposal.Parse(v.answers); err != nil {
+		return o, cli.Usage(cmd, "--answer %v", err)
+	}
+	if o.Only, err = v.offer(env); err != nil {
+		return o, cli.Usage(cmd, "%v", err)
+	}
+	if err := checkScope(cmd, env, &o, names); err != nil {
+		return o, err
+	}
+	err = selectScope(cmd.Context(), env, &o, names)
+	return o, err
+}
+
+// offer returns the offered step that the flags name, or "".
+func (v *flags) offer(env *cli.Env) (Action, error) {
+	switch {
+	case !v.routes && !v.prune:
+		return "", nil
+	case v.routes && v.prune, v.Close, v.Trial > 0:
+		return "", errors.New("--routes, --prune, --close and --trial cannot be combined")
+	case env.Kube == nil:
+		return "", errors.New("--routes and --prune need a Kubernetes cluster; use kubectl bulkhead")
+	case v.routes:
+		return Routes, nil
+	}
+	return Prune, nil
 }
 
 // checkScope returns a usage error if the flags do not fit the named services.
@@ -118,7 +152,8 @@ func checkScope(cmd *cobra.Command, env *cli.Env, o *Options, names []string) er
 
 // selectScope selects the named services, or else those of the namespace, or else all.
 func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) error {
-	if o.Kubernetes = env.Kube != nil; o.Kubernetes {
+	o.Kubernetes = env.Kube != nil
+	if o.Kubernetes {
 		env.Backend.AllowOtherNamespaces()
 	}
 	if o.Trial > 0 {
@@ -133,7 +168,8 @@ func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) 
 		return nil
 	}
 	if len(names) == 0 {
-		o.Namespace, o.Scope = env.Namespace(), " -n "+quote.Shell(env.Namespace())
+		o.Namespace = env.Namespace()
+		o.Scope = " -n " + quote.Shell(o.Namespace)
 		o.Selects = func(service string) bool { return env.InNamespace(service) }
 		return nil
 	}
@@ -143,11 +179,11 @@ func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) 
 		if err != nil {
 			return err
 		}
-		if len(filter) == 1 { // selectServices has printed the nearest known name
+		if len(filter) == 1 { // SelectServices has printed the nearest known name
 			return cli.ExitWith(cli.ExitError)
 		}
 		selected = append(selected, filter...)
-		o.Scope = o.Scope + " " + quote.Shell(env.Qualified(name))
+		o.Scope += " " + quote.Shell(env.Qualified(name))
 	}
 	o.Selects = selected.Matches
 	return nil

@@ -54,7 +54,7 @@ func (f *facts) findUnseen() map[string]unseenServices {
 				}
 			}
 		}
-		maps.DeleteFunc(starts, func(name string, does bool) bool { return !does || f.hasSeen(project, name, list) })
+		maps.DeleteFunc(starts, func(name string, started bool) bool { return !started || f.hasSeen(project, name, list) })
 		if len(starts) > 0 {
 			out[project] = slices.Sorted(maps.Keys(starts))
 		}
@@ -62,12 +62,14 @@ func (f *facts) findUnseen() map[string]unseenServices {
 	return out
 }
 
+// hasSeen reports whether a service of a project has a container now, or is known from an earlier one.
 func (f *facts) hasSeen(project, name string, containers []api.Workload) bool {
-	return slices.ContainsFunc(containers, func(w api.Workload) bool { return w.Labels[composeService] == name }) ||
-		slices.ContainsFunc(f.modes, func(m api.ServiceMode) bool {
-			_, service := split(m.Service)
-			return m.Project == project && (service == project+"-"+name || service == project+"."+name)
-		})
+	runs := func(w api.Workload) bool { return w.Labels[composeService] == name }
+	isKnown := func(m api.ServiceMode) bool {
+		_, service := split(m.Service)
+		return m.Project == project && (service == project+"-"+name || service == project+"."+name)
+	}
+	return slices.ContainsFunc(containers, runs) || slices.ContainsFunc(f.modes, isKnown)
 }
 
 // servicesInFiles reports for each service in a project's files whether "up" starts it with a network of its own.
@@ -91,8 +93,10 @@ func servicesInFiles(labels map[string]string) map[string]bool {
 		for name, s := range file.Services {
 			mode, _, _ := strings.Cut(s.NetworkMode, ":")
 			idle := len(s.Profiles) > 0 || fmt.Sprint(s.Scale) == "0" || fmt.Sprint(s.Deploy.Replicas) == "0"
-			earlier, found := starts[name]
-			starts[name] = (earlier || !found) && !idle && !slices.Contains([]string{"host", "none", "service", "container"}, mode)
+			ownNetwork := !slices.Contains([]string{"host", "none", "service", "container"}, mode)
+			if started, known := starts[name]; !known || started { // any one file can exclude a service
+				starts[name] = !idle && ownNetwork
+			}
 		}
 	}
 	return starts
@@ -129,5 +133,6 @@ func (f *facts) unseenNotes(m api.ServiceMode) []string {
 }
 
 func (u unseenServices) describe(project string) string {
-	return quote.Text(fmt.Sprintf("the project %s has services that were never seen, so their calls would be denied: %s", project, list(u)))
+	text := fmt.Sprintf("the project %s has services that were never seen, so their calls would be denied: %s", project, list(u))
+	return quote.Text(text)
 }

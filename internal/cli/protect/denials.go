@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -42,11 +41,16 @@ func (f *facts) loadAlerts(ctx context.Context, c *api.Client) error {
 		return nil
 	}
 	list, err := c.Alerts(ctx, string(alert.DeniedBy), 0)
-	f.alerts = make([]alert.Alert, len(list))
-	for i := 0; i < len(list) && err == nil; i++ {
-		err = json.Unmarshal(list[i], &f.alerts[i])
+	if err != nil {
+		return err
 	}
-	return err
+	f.alerts = make([]alert.Alert, len(list))
+	for i, raw := range list {
+		if err := json.Unmarshal(raw, &f.alerts[i]); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // denials returns the open denials of the selected services, those most likely to be an outage first. It only counts
@@ -85,7 +89,8 @@ func (f *facts) denials(o *Options) (open []Denial, futile int) {
 func (f *facts) teamDenials() (out []api.HeldEdge) {
 	for _, e := range f.graph.Edges {
 		if f.team && e.Verdict == api.VerdictDeny && e.Denied+e.Count > 0 {
-			out = append(out, api.HeldEdge{Edge: e, State: stateDenied, Reason: "policy denies it; add a rule, or ask a cluster administrator to decide it"})
+			const reason = "policy denies it; add a rule, or ask a cluster administrator to decide it"
+			out = append(out, api.HeldEdge{Edge: e, State: stateDenied, Reason: reason})
 		}
 	}
 	return out
@@ -108,6 +113,9 @@ func (f *facts) decisions(e api.HeldEdge, o *Options) []string {
 
 // allowByAlert returns the command that allows just one connection of an alert, or "" if no alert has it.
 func (f *facts) allowByAlert(e api.Edge) string {
+	if e.Client == "world" {
+		return ""
+	}
 	subjects := []string{e.Server + ":" + cli.PortOf(e.Protocol, e.Port)}
 	client := e.Client
 	if _, err := netip.ParseAddr(client); err == nil {
@@ -115,8 +123,10 @@ func (f *facts) allowByAlert(e api.Edge) string {
 		client = "world"
 	}
 	for _, a := range slices.Backward(f.alerts) {
-		if only := a.Only(subjects...); a.Client.Service == client && e.Client != "world" && len(only.Subjects()) > 0 {
-			return "bulkhead alerts allow " + cmp.Or(a.Details.ClientID, a.ID) + " " + strings.Join(cli.Names(subjects, quote.Shell), " ")
+		matching := a.Only(subjects...)
+		if a.Client.Service == client && len(matching.Subjects()) > 0 {
+			id := cmp.Or(a.Details.ClientID, a.ID)
+			return "bulkhead alerts allow " + id + " " + strings.Join(cli.Names(subjects, quote.Shell), " ")
 		}
 	}
 	return ""
@@ -132,7 +142,8 @@ func firstDenials(all []Denial) (shown []Denial) {
 		if d.fromOutside() {
 			client = ""
 		}
-		if perClient[client]++; perClient[client] <= maxPerClient {
+		perClient[client]++
+		if perClient[client] <= maxPerClient {
 			shown = append(shown, d)
 		}
 	}
@@ -146,7 +157,10 @@ func (f *facts) starvedBy(service string, o *Options) (out []Blocker) {
 		return nil
 	}
 	all, _ := f.denials(o)
-	all = slices.DeleteFunc(all, func(d Denial) bool { return !touches(d.Edge, service) || d.State != stateDenied && d.Decided == nil })
+	all = slices.DeleteFunc(all, func(d Denial) bool {
+		passesForNow := d.State != stateDenied && d.Decided == nil
+		return !touches(d.Edge, service) || passesForNow
+	})
 	for _, d := range firstDenials(all) {
 		out = append(out, Blocker{Reason: edgeText(d.Edge) + " is denied: " + quote.Text(d.Reason), Commands: d.Commands, edge: d.Edge})
 	}
@@ -166,12 +180,10 @@ func (r *run) askable() []api.HeldEdge {
 
 // printDenials prints the denials that no blocker has named.
 func (r *run) printDenials() {
-	rest := slices.DeleteFunc(slices.Clone(r.report.Denials), func(d Denial) bool {
-		return slices.ContainsFunc(r.report.Services, func(s *Service) bool {
-			return slices.ContainsFunc(s.Blockers, func(b Blocker) bool { return sameEdge(b.edge, d.Edge) })
-		})
+	unnamed := slices.DeleteFunc(slices.Clone(r.report.Denials), func(d Denial) bool {
+		return r.report.hasBlocker(func(b Blocker) bool { return sameEdge(b.edge, d.Edge) })
 	})
-	shown := firstDenials(rest)
+	shown := firstDenials(unnamed)
 	for _, d := range shown {
 		times := cli.Plural(int(max(d.Denied, d.Count)), "time", "times")
 		label := "denied"
@@ -181,7 +193,7 @@ func (r *run) printDenials() {
 		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(edgeText(d.Edge)), times, cli.Age(d.Last), quote.Text(d.Reason))
 		r.printCommands(d.Commands)
 	}
-	if more := len(rest) - len(shown); more > 0 {
+	if more := len(unnamed) - len(shown); more > 0 {
 		r.printf("\nto list %d more denials of these clients: bulkhead review\n", more)
 	}
 	r.printAcceptAll(shown)
@@ -217,14 +229,15 @@ func (r *run) printAcceptAll(shown []Denial) {
 
 // futileNote describes the denials that are not listed.
 func futileNote(n int) string {
-	return fmt.Sprintf("%s to closed ports or ended pods; see: bulkhead review --all", cli.Plural(n, "further denial went", "further denials went"))
+	return cli.Plural(n, "further denial went", "further denials went") + " to closed ports or ended pods; see: bulkhead review --all"
 }
 
 // breakRemedies returns the commands that keep a step from breaking an edge. If the active policies allow it, no decision does.
 func (f *facts) breakRemedies(e api.Edge, o *Options) []string {
 	e = byName(api.HeldEdge{Edge: e}).Edge
 	for _, known := range slices.Concat(f.review.Held, f.review.Alerted, f.review.Denied) {
-		if known = byName(known); sameEdge(known.Edge, e) && (known.Rule != "" || known.State == stateAccepted) {
+		known = byName(known)
+		if sameEdge(known.Edge, e) && (known.Rule != "" || known.State == stateAccepted) {
 			return f.decisions(known, o)
 		}
 	}

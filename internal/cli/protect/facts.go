@@ -43,9 +43,11 @@ func load(ctx context.Context, c *api.Client) (*facts, error) {
 		return nil, err
 	}
 	learning, err := c.Learning(ctx)
-	if f.team = api.HasCode(err, api.Denied); f.team {
+	if api.HasCode(err, api.Denied) {
+		f.team = true
 		return f, nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, err
 	}
 	for _, s := range learning.Services {
@@ -83,11 +85,11 @@ func (f *facts) loadPolicies(ctx context.Context, c *api.Client) (err error) {
 
 func activePolicyOf(p api.Policy) activePolicy {
 	out := activePolicy{Policy: p, wide: p.Namespace == ""}
-	list, err := policy.Parse("policy", []byte(p.YAML))
-	if out.wide || err != nil || len(list) != 1 || len(list[0].Spec.PodSelector.MatchExpressions) > 0 {
+	parsed := parseOne(p.YAML)
+	if out.wide || parsed == nil || len(parsed.Spec.PodSelector.MatchExpressions) > 0 {
 		return out
 	}
-	labels := list[0].Spec.PodSelector.MatchLabels
+	labels := parsed.Spec.PodSelector.MatchLabels
 	if len(labels) == 1 {
 		out.project = servicename.Project(labels)
 	}
@@ -130,7 +132,8 @@ func (f *facts) undecided() (out []api.HeldEdge) {
 	}
 	for _, d := range f.review.Unseen {
 		if d.Client != "" && d.Server != "" {
-			out = append(out, api.HeldEdge{Edge: api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}, State: "unseen", Reason: d.Reason})
+			edge := api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}
+			out = append(out, api.HeldEdge{Edge: edge, State: "unseen", Reason: d.Reason})
 		}
 	}
 	return out

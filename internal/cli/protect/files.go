@@ -98,10 +98,12 @@ func (r *run) writeModes(out io.Writer, c change) error {
 	edits := map[string][]func(*metav1.ObjectMeta){}
 	for _, service := range c.services {
 		namespace, name := split(service)
-		edits[namespace] = append(edits[namespace], func(m *metav1.ObjectMeta) { metav1.SetMetaDataAnnotation(m, kube.ModeAnnotationPrefix+name, c.mode) })
+		annotate := func(m *metav1.ObjectMeta) { metav1.SetMetaDataAnnotation(m, kube.ModeAnnotationPrefix+name, c.mode) }
+		edits[namespace] = append(edits[namespace], annotate)
 	}
 	if c.namespace != "" {
-		edits[c.namespace] = append(edits[c.namespace], func(m *metav1.ObjectMeta) { metav1.SetMetaDataLabel(m, kube.ModeLabel, c.mode) })
+		label := func(m *metav1.ObjectMeta) { metav1.SetMetaDataLabel(m, kube.ModeLabel, c.mode) }
+		edits[c.namespace] = append(edits[c.namespace], label)
 	}
 	for namespace, list := range edits {
 		// kubectl applies files in the order of their names, and the modes must come before the policies.
@@ -119,7 +121,10 @@ func editNamespace(path, namespace string, edits []func(*metav1.ObjectMeta)) err
 	if err != nil {
 		return err
 	}
-	object := metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"}, ObjectMeta: metav1.ObjectMeta{Name: namespace}}
+	object := metav1.PartialObjectMetadata{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"},
+		ObjectMeta: metav1.ObjectMeta{Name: namespace},
+	}
 	if err := yaml.UnmarshalStrict(text, &object); err != nil {
 		return fmt.Errorf("%s: %w; keep only the metadata of the Namespace in this file", path, err)
 	}

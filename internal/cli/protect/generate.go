@@ -23,8 +23,10 @@ func (r *run) propose(ctx context.Context, key proposalKey) (api.Proposal, error
 	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: key.format, Answers: r.allAnswers()}
 	p, err := r.env.RawClient().Propose(ctx, request)
 	if api.HasCode(err, api.NotFound) {
-		return p, fmt.Errorf("the daemon does not give the reasons for generated rules (%w); upgrade it to the version of this program", err)
-	} else if err != nil {
+		return p, fmt.Errorf("the daemon does not give the reasons for generated rules (%w); "+
+			"upgrade it to the version of this program", err)
+	}
+	if err != nil {
 		return p, err
 	}
 	r.proposals[key] = p

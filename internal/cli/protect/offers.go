@@ -2,14 +2,13 @@ package protect
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// offer is a step that edits active policies for what Kubernetes declares. It needs a decision, so --yes alone does not
+// offer is a step that adapts active policies to Kubernetes objects. It needs a decision, so --yes alone does not
 // take it: a terminal asks, and a script names it with a flag, which takes no other step.
 type offer struct {
 	flag string
@@ -20,21 +19,6 @@ type offer struct {
 var offers = map[Action]offer{
 	Routes: {"--routes", (*run).routesStep},
 	Prune:  {"--prune", (*run).pruneStep},
-}
-
-// chooseOffer returns the offered step that the flags name, or "".
-func chooseOffer(routes, prune bool, o *Options, kubernetes bool) (Action, error) {
-	switch {
-	case !routes && !prune:
-		return "", nil
-	case routes && prune || o.Close || o.Trial > 0:
-		return "", errors.New("--routes, --prune, --close and --trial cannot be combined")
-	case !kubernetes:
-		return "", errors.New("--routes and --prune need a Kubernetes cluster; use kubectl bulkhead")
-	case routes:
-		return Routes, nil
-	}
-	return Prune, nil
 }
 
 // makeOffers offers each step after the others, or notes its command if the user cannot be asked.
@@ -49,7 +33,7 @@ func (r *run) makeOffers(ctx context.Context) error {
 			return err
 		case step == nil:
 		case r.answers == nil:
-			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s; to see the step: %s", summary, r.offerCommand(action)))
+			r.notef("%s; to see the step: %s", summary, r.offerCommand(action))
 		default:
 			if err := r.take(ctx, step); err != nil {
 				return err
@@ -94,7 +78,9 @@ func (r *run) takeOnly(ctx context.Context) error {
 		}
 	}
 	taken := step == nil || step.State == Applied
-	if taken && r.opts.Only == Routes && r.opts.Out == "" && (step != nil || r.opts.Yes) {
+	consented := step != nil || r.opts.Yes // without a step, the user was not asked
+	appliesRoutes := r.opts.Only == Routes && r.opts.Out == ""
+	if taken && consented && appliesRoutes {
 		if err := r.acceptRoutes(ctx); err != nil {
 			return err
 		}

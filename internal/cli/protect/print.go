@@ -23,6 +23,11 @@ func (r *run) printf(format string, args ...any) {
 	}
 }
 
+// notef adds a note to the report.
+func (r *run) notef(format string, args ...any) {
+	r.report.Notes = append(r.report.Notes, fmt.Sprintf(format, args...))
+}
+
 var nextWords = map[Action]string{
 	Update:    "add the accepted connections",
 	Revise:    "revise its policy",
@@ -88,7 +93,11 @@ func (r *run) printBlockers() {
 // printCommands prints alternative commands.
 func (r *run) printCommands(commands []string) {
 	for i, command := range commands {
-		r.printf("  %-4s %s\n", map[bool]string{true: "run:", false: "or:"}[i == 0], command)
+		label := "or:"
+		if i == 0 {
+			label = "run:"
+		}
+		r.printf("  %-4s %s\n", label, command)
 	}
 }
 
@@ -104,34 +113,7 @@ func (r *run) printEdge(e api.HeldEdge) {
 }
 
 func (r *run) printStep(step *Step) {
-	services := list(step.Services)
-	policies := cli.Plural(len(step.change.docs), "generated policy", "generated policies")
-	var text string
-	switch step.Action {
-	case Update:
-		text = "add the accepted connections to the policies of " + services
-	case Revise:
-		text = "revise the policies of " + services + " for your answers"
-	case Try:
-		if text = "set mode alert, which blocks nothing, for " + services; len(step.change.docs) > 0 {
-			text = fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
-		}
-	case TryShadow:
-		text = fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
-	case Enforce, Promote:
-		text = "enforce the policies of " + services
-	case StartTrial:
-		text = fmt.Sprintf("let %s make new calls until %s (%s)", services, cli.Date(*step.Until), cli.Until(step.Until))
-	case EndTrial:
-		text = "delete the expired policies of the trial of " + services
-	case Routes:
-		text = "allow the declared routes in " + policyNames(step.change.docs)
-	case Prune:
-		text = "remove the rules for namespaces that do not exist from " + policyNames(step.change.docs)
-	case Close:
-		text = fmt.Sprintf("close %s for future services, with the policy %s", r.opts.Namespace, step.change.docs[0].key.Name)
-	}
-	r.printf("\nstep  %s\n", text)
+	r.printf("\nstep  %s\n", r.stepTitle(step))
 	r.printRules(step, r.opts.Details)
 	for _, line := range step.Scope {
 		r.printf("  scope: %s\n", line)
@@ -139,23 +121,62 @@ func (r *run) printStep(step *Step) {
 	for _, risk := range step.Risks {
 		r.printf("  risk: %s\n", risk)
 	}
-	accepted := map[string][]string{}
+	r.printAccepted(step)
+}
+
+func (r *run) stepTitle(step *Step) string {
+	services := list(step.Services)
+	policies := cli.Plural(len(step.change.docs), "generated policy", "generated policies")
+	switch step.Action {
+	case Update:
+		return "add the accepted connections to the policies of " + services
+	case Revise:
+		return "revise the policies of " + services + " for your answers"
+	case Try:
+		if len(step.change.docs) == 0 {
+			return "set mode alert, which blocks nothing, for " + services
+		}
+		return fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
+	case TryShadow:
+		return fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
+	case Enforce, Promote:
+		return "enforce the policies of " + services
+	case StartTrial:
+		return fmt.Sprintf("let %s make new calls until %s (%s)", services, cli.Date(*step.Until), cli.Until(step.Until))
+	case EndTrial:
+		return "delete the expired policies of the trial of " + services
+	case Routes:
+		return "allow the declared routes in " + policyNames(step.change.docs)
+	case Prune:
+		return "remove the rules for namespaces that do not exist from " + policyNames(step.change.docs)
+	case Close:
+		return fmt.Sprintf("close %s for future services, with the policy %s", r.opts.Namespace, step.change.docs[0].key.Name)
+	}
+	return ""
+}
+
+// printAccepted prints the risks that the user has accepted for the services of a step.
+func (r *run) printAccepted(step *Step) {
+	servicesByRisk := map[string][]string{}
 	for _, s := range r.report.Services {
+		if !slices.Contains(step.Services, s.Name) {
+			continue
+		}
 		for _, b := range s.Accepted {
-			if !slices.Contains(step.Services, s.Name) {
-				continue
-			} else if b.Risk == riskBreaks {
+			if b.Risk == riskBreaks {
 				r.printf("  accepted: %s\n", b.Reason)
 			} else {
-				accepted[b.Risk] = append(accepted[b.Risk], s.Name)
+				servicesByRisk[b.Risk] = append(servicesByRisk[b.Risk], s.Name)
 			}
 		}
 	}
 	for _, risk := range Risks {
-		if len(accepted[risk]) == len(step.Services) && len(step.Services) > 0 {
+		switch services := servicesByRisk[risk]; len(services) {
+		case 0:
+		case len(step.Services):
 			r.printf("  accepted risk: %s\n", risk)
-		} else if len(accepted[risk]) > 0 {
-			r.printf("  accepted risk: %s, for %s\n", risk, list(accepted[risk]))
+		default:
+			r.printf("  accepted risk: %s, for %s\n", risk, list(services))
 		}
 	}
 }
@@ -177,7 +198,6 @@ func (r *run) printRules(step *Step, details bool) {
 func (r *run) printConclusion() {
 	r.printNotes()
 	enforced := 0
-	onTrial := false
 	for _, s := range r.report.Services {
 		if s.protected() {
 			enforced++
@@ -185,14 +205,12 @@ func (r *run) printConclusion() {
 			r.printf("%s: %s\n", s.Name, s.Blockers[0].Reason)
 		}
 	}
-	for _, step := range r.report.Steps {
-		onTrial = onTrial || step.State == Applied && (step.Action == Try || step.Action == TryShadow)
-	}
 	fmt.Fprintf(r.env.Out, "%d of %s enforced\n", enforced, cli.Plural(len(r.report.Services), "service is", "services are"))
 	if n := len(r.report.Denials); n > 0 {
 		r.printf("%s open\n", cli.Plural(n, "denial is", "denials are"))
 	}
-	if onTrial {
+	beganTrying := func(s *Step) bool { return s.State == Applied && (s.Action == Try || s.Action == TryShadow) }
+	if slices.ContainsFunc(r.report.Steps, beganTrying) {
 		r.printf("let the application run through its rare jobs, so that alerts show what is missing\n")
 	}
 	r.printNext()

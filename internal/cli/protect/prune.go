@@ -35,7 +35,7 @@ func (r *run) pruneStep(ctx context.Context, active []activePolicy) (*Step, stri
 		}
 		d, err := pruned(p, isMissing)
 		if err != nil {
-			r.report.Notes = append(r.report.Notes, fmt.Sprintf("%s names a namespace that does not exist: %v", p.key(), err))
+			r.notef("%s names a namespace that does not exist: %v", p.key(), err)
 		} else if len(d.removes) > 0 {
 			c.docs = append(c.docs, d)
 		}
@@ -45,8 +45,9 @@ func (r *run) pruneStep(ctx context.Context, active []activePolicy) (*Step, stri
 	}
 	step := &Step{Action: Prune, State: Planned, Risks: []string{"a namespace that you have yet to create loses its rules too"}}
 	step.setChange(c)
-	maps.DeleteFunc(missing, func(_ string, is bool) bool { return !is })
-	return step, "rules name namespaces that do not exist: " + list(slices.Sorted(maps.Keys(missing))), nil
+	maps.DeleteFunc(missing, func(_ string, absent bool) bool { return !absent })
+	names := slices.Sorted(maps.Keys(missing))
+	return step, "rules name namespaces that do not exist: " + list(names), nil
 }
 
 // pruned returns a policy without its permissions for missing namespaces.
@@ -60,7 +61,8 @@ func pruned(p activePolicy, isMissing func(string) bool) (d document, err error)
 				continue
 			}
 			d.revision.Remove = append(d.revision.Remove, x)
-			if text := fmt.Sprintf("%s of %s with the namespace %s", x.Direction, d.key, list(names)); !slices.Contains(d.removes, text) {
+			text := fmt.Sprintf("%s of %s with the namespace %s", x.Direction, d.key, list(names))
+			if !slices.Contains(d.removes, text) {
 				d.removes = append(d.removes, text)
 			}
 		}

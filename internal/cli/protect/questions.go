@@ -2,7 +2,6 @@ package protect
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -25,12 +24,13 @@ func (r *run) decide(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			all = append(append(all, questions...), wideQuestion(s.Name, nil))
+			all = append(all, questions...)
+			all = append(all, wideQuestion(s.Name, nil))
 		}
 	}
 	unasked, err := r.opts.Answers.Check(all)
 	for _, id := range unasked {
-		r.report.Notes = append(r.report.Notes, fmt.Sprintf("the answer to %s has no effect: there is no such question", quote.Text(id)))
+		r.notef("the answer to %s has no effect: there is no such question", quote.Text(id))
 		delete(r.opts.Answers, id)
 	}
 	return err
@@ -111,10 +111,7 @@ func (r *run) printOpenQuestions() {
 			continue
 		}
 		r.printQuestion(q)
-		blocks := func(s *Service) bool {
-			return slices.ContainsFunc(s.Blockers, func(b Blocker) bool { return b.Question == q.ID })
-		}
-		if !slices.ContainsFunc(r.report.Services, blocks) {
+		if !r.report.hasBlocker(func(b Blocker) bool { return b.Question == q.ID }) {
 			r.printf("  to answer: %s\n", r.answerCommand(q, api.Choice{Name: "CHOICE"}))
 		}
 	}
@@ -127,9 +124,8 @@ func (r *run) decidedAgainst(ctx context.Context, e api.Edge) bool {
 		return false
 	}
 	questions, _ := r.questionsOf(ctx, e.Server) // without them, the edge counts as broken
-	return slices.ContainsFunc(questions, func(q api.Question) bool {
-		return denies(q) && slices.ContainsFunc(q.Evidence, func(c api.Connection) bool { return c.Protocol == e.Protocol && c.Port == e.Port })
-	})
+	samePort := func(c api.Connection) bool { return c.Protocol == e.Protocol && c.Port == e.Port }
+	return slices.ContainsFunc(questions, func(q api.Question) bool { return denies(q) && slices.ContainsFunc(q.Evidence, samePort) })
 }
 
 // denies reports whether the answer to a question denies the connections that led to it.
@@ -143,7 +139,8 @@ func (r *run) preview(ctx context.Context, request api.ApplyRequest) (api.Previe
 	p, err := r.client.Preview(ctx, request)
 	keepsModes := request.Mode == "" && len(request.ModeLabels) == 0
 	p.Breaks = slices.DeleteFunc(p.Breaks, func(row api.PreviewRow) bool {
-		return row.Already && keepsModes || r.decidedAgainst(ctx, row.Edge)
+		blockedAnyway := row.Already && keepsModes
+		return blockedAnyway || r.decidedAgainst(ctx, row.Edge)
 	})
 	return p, err
 }
@@ -151,10 +148,10 @@ func (r *run) preview(ctx context.Context, request api.ApplyRequest) (api.Previe
 // pendingAnswers returns the answers of this run that no step has recorded yet, in the form ID=CHOICE.
 func (r *run) pendingAnswers() []string {
 	pending := maps.Clone(r.opts.Answers)
-	maps.DeleteFunc(pending, func(id, _ string) bool {
-		return slices.ContainsFunc(r.report.Steps, func(s *Step) bool {
-			return s.State == Applied && s.Action != Update && slices.Contains(s.Services, proposal.ServiceOf(id))
-		})
-	})
+	for _, step := range r.report.Steps {
+		if step.State == Applied && step.Action != Update {
+			maps.DeleteFunc(pending, func(id, _ string) bool { return slices.Contains(step.Services, proposal.ServiceOf(id)) })
+		}
+	}
 	return pending.List()
 }

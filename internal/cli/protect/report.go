@@ -116,6 +116,11 @@ type Step struct {
 	breaks []api.PreviewRow // that the user has accepted
 }
 
+// hasBlocker reports whether any service has a blocker that matches.
+func (r *Report) hasBlocker(matches func(Blocker) bool) bool {
+	return slices.ContainsFunc(r.Services, func(s *Service) bool { return slices.ContainsFunc(s.Blockers, matches) })
+}
+
 func (s *Service) protected() bool { return s.Stage == Enforced && len(s.Blockers) == 0 }
 
 // block records a blocker, unless it is a risk that is accepted for this or all services.

@@ -48,15 +48,18 @@ func (f *facts) restart(service string, kubernetes bool) []string {
 // lateStarts returns a note for each enforced service with a container that Docker started without waiting for its rules.
 func (f *facts) lateStarts(services []*Service) (notes []string) {
 	for _, s := range services {
+		if s.Stage != Enforced {
+			continue
+		}
 		var late []string
 		for _, w := range f.workloads {
-			if s.Stage == Enforced && w.Service == s.Name && w.Engine == "docker" && !w.StartSeen {
+			if w.Service == s.Name && w.Engine == "docker" && !w.StartSeen {
 				late = append(late, w.Name)
 			}
 		}
 		if len(late) > 0 {
-			notes = append(notes, fmt.Sprintf("%s: the first packets of %s were not filtered, because the last start did not wait for rules; "+
-				"to check the next start: bulkhead doctor", s.Name, strings.Join(late, ", ")))
+			notes = append(notes, fmt.Sprintf("%s: the first packets of %s were not filtered, "+
+				"because the last start did not wait for rules; to check the next start: bulkhead doctor", s.Name, strings.Join(late, ", ")))
 		}
 	}
 	return notes

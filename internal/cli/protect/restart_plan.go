@@ -30,10 +30,13 @@ func (r *run) planRestarts(ctx context.Context) {
 		}
 	}
 	for _, m := range r.facts.modes {
-		if commands := r.facts.restart(m.Service, r.opts.Kubernetes); len(commands) > 0 && needed[commands[0]] {
-			delete(needed, commands[0])
-			r.report.Restarts = append(r.report.Restarts, Restart{Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service)})
+		commands := r.facts.restart(m.Service, r.opts.Kubernetes)
+		if len(commands) == 0 || !needed[commands[0]] {
+			continue
 		}
+		delete(needed, commands[0])
+		restart := Restart{Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service)}
+		r.report.Restarts = append(r.report.Restarts, restart)
 	}
 }
 

@@ -42,7 +42,8 @@ func (r *run) decideRevision(ctx context.Context, s *Service) error {
 	}
 	if len(wide) > 0 {
 		q := wideQuestion(s.Name, wide)
-		if q.Answer = r.allAnswers()[q.ID]; q.Answer == "" && r.recorded(s.Name)[q.ID] == keepChoice {
+		q.Answer = r.allAnswers()[q.ID]
+		if q.Answer == "" && r.recorded(s.Name)[q.ID] == keepChoice {
 			q.Answer = keepChoice
 		}
 		if r.raise(q).Answer == narrowChoice {
@@ -160,7 +161,11 @@ func (r *run) revisions(ctx context.Context, service string) (docs []document, e
 			return nil, fmt.Errorf("revise the policy of %s: %w", service, err)
 		}
 		docs = append(docs, document{
-			key: revision.Key, text: text, revision: &revision, rules: c.reasons(revision.Add), removes: permissionTexts(service, revision.Remove),
+			key:      revision.Key,
+			text:     text,
+			revision: &revision,
+			rules:    c.reasons(revision.Add),
+			removes:  permissionTexts(service, revision.Remove),
 		})
 	}
 	return docs, nil
@@ -175,7 +180,8 @@ func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.R
 	for _, x := range live {
 		about := func(q api.Question) bool { return isAbout(q, x) }
 		isWide := x.In(wide) && (narrow || slices.ContainsFunc(answered, about))
-		isRefused := isOutside(x.Peer) && !x.In(c.proposed) && slices.ContainsFunc(answered, func(q api.Question) bool { return denies(q) && about(q) })
+		refuses := func(q api.Question) bool { return denies(q) && about(q) }
+		isRefused := isOutside(x.Peer) && !x.In(c.proposed) && slices.ContainsFunc(answered, refuses)
 		if isWide || isRefused {
 			out.Remove = append(out.Remove, x)
 		}
@@ -184,7 +190,8 @@ func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.R
 		replaces := func(removed policyedit.Permission) bool {
 			return removed.Direction == x.Direction && overlap(removed.Port, x.Port)
 		}
-		needed := slices.ContainsFunc(out.Remove, replaces) || slices.ContainsFunc(answered, func(q api.Question) bool { return isAbout(q, x) })
+		about := func(q api.Question) bool { return isAbout(q, x) }
+		needed := slices.ContainsFunc(out.Remove, replaces) || slices.ContainsFunc(answered, about)
 		if needed && c.live.Isolates(x.Direction) && !x.In(live) {
 			out.Add = append(out.Add, x)
 		}
@@ -193,13 +200,22 @@ func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.R
 }
 
 // reasons returns the proposed rules for the directions and ports of added permissions.
-func (c *comparison) reasons(added []policyedit.Permission) []api.ProposedRule {
-	return slices.DeleteFunc(slices.Clone(c.rules), func(r api.ProposedRule) bool {
-		return r.Peer == "" || !slices.ContainsFunc(added, func(x policyedit.Permission) bool {
-			isList := x.Port != nil && x.Port.Port != nil && x.Port.EndPort == nil && len(r.Ports) > 0
-			return x.Direction.String() == r.Direction && (!isList || slices.Contains(r.Ports, portText(x.Port)))
-		})
-	})
+func (c *comparison) reasons(added []policyedit.Permission) (out []api.ProposedRule) {
+	for _, r := range c.rules {
+		if r.Peer != "" && slices.ContainsFunc(added, func(x policyedit.Permission) bool { return explains(r, x) }) {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+// explains reports whether a proposed rule has the direction and the port of a permission. Only single ports are compared.
+func explains(r api.ProposedRule, x policyedit.Permission) bool {
+	if x.Direction.String() != r.Direction {
+		return false
+	}
+	singlePort := x.Port != nil && x.Port.Port != nil && x.Port.EndPort == nil
+	return !singlePort || len(r.Ports) == 0 || slices.Contains(r.Ports, portText(x.Port))
 }
 
 // isOutside reports whether a peer names clients that are not workloads.
@@ -209,15 +225,15 @@ func isOutside(p *policy.Peer) bool {
 
 // isAbout reports whether a permission has the direction and the port of a question's evidence.
 func isAbout(q api.Question, x policyedit.Permission) bool {
-	if len(q.Evidence) == 0 { // a proxy without backends
-		return q.Direction == x.Direction.String() && x.Port == nil
+	if q.Direction != x.Direction.String() {
+		return false
 	}
+	if x.Port == nil { // this also matches a proxy without backends, whose question has no evidence
+		return true
+	}
+	first, last := numbers(x.Port)
 	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
-		if q.Direction != x.Direction.String() {
-			return false
-		}
-		first, last := numbers(x.Port)
-		return x.Port == nil || protocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
+		return protocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
 	})
 }
 
@@ -244,18 +260,23 @@ func numbers(p *policy.Port) (first, last int32) {
 
 // closedDirections returns a proposed rule for each direction in which the active policies of a service allow nothing.
 func (r *run) closedDirections(service string) (out []api.ProposedRule) {
+	isAllow := func(rule policy.Rule) bool { return rule.Action == policy.ActionAllow }
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		isolated := false
 		allows := false
 		for _, p := range r.facts.selecting(service, func(p activePolicy) bool { return !p.shadow() }) {
 			if parsed := parseOne(p.YAML); parsed != nil {
 				isolated = isolated || parsed.Isolates(d)
-				allows = allows || slices.ContainsFunc(parsed.Rules(d), func(r policy.Rule) bool { return r.Action == policy.ActionAllow })
+				allows = allows || slices.ContainsFunc(parsed.Rules(d), isAllow)
 			}
 		}
 		if isolated && !allows {
 			out = append(out, api.ProposedRule{
-				Service: service, Direction: d.String(), Basis: api.BasisClosed, Reason: "no-rule", Text: "No rule allows a connection in this direction.",
+				Service:   service,
+				Direction: d.String(),
+				Basis:     api.BasisClosed,
+				Reason:    "no-rule",
+				Text:      "No rule allows a connection in this direction.",
 			})
 		}
 	}

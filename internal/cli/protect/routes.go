@@ -31,8 +31,9 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 	for _, route := range list.Routes {
 		for _, b := range route.Backends {
 			e := api.Edge{Client: route.Controller, Server: b.Server, Protocol: b.Protocol, Port: b.Port}
+			concernsRun := route.Namespace == r.opts.Namespace || r.opts.Selects(e.Server) || r.opts.Selects(e.Client)
 			switch {
-			case b.Refused || route.Namespace != r.opts.Namespace && !r.opts.Selects(e.Server) && !r.opts.Selects(e.Client):
+			case b.Refused || !concernsRun:
 			case route.Controller == "":
 				notes = append(notes, quote.Text(route.Note))
 			case !slices.ContainsFunc(calls, func(c routeCall) bool { return sameEdge(c.Edge, e) }):
@@ -63,13 +64,20 @@ func (r *run) routesStep(ctx context.Context, active []activePolicy) (*Step, str
 		}
 		if len(call.backend.Rules) > 0 {
 			step.Rules = append(step.Rules, api.ProposedRule{
-				Service: call.Server, Direction: policy.Ingress.String(), Basis: api.BasisAccepted, Reason: "route",
-				Text: "Declared by the " + call.route + ".", Peer: call.Client, Ports: []string{cli.PortOf(call.Protocol, call.Port)},
+				Service:   call.Server,
+				Direction: policy.Ingress.String(),
+				Basis:     api.BasisAccepted,
+				Reason:    "route",
+				Text:      "Declared by the " + call.route + ".",
+				Peer:      call.Client,
+				Ports:     []string{cli.PortOf(call.Protocol, call.Port)},
 			})
 		}
 	}
 	r.report.Notes = append(r.report.Notes, notes...)
-	r.undecided = r.undecided || r.opts.Only == Routes && len(notes) > 0
+	if r.opts.Only == Routes && len(notes) > 0 {
+		r.undecided = true
+	}
 	if len(c.docs) == 0 {
 		return nil, "", nil
 	}

@@ -36,6 +36,7 @@ type Options struct {
 	TrialServices []string      // namespace/name or project/name; they need not exist
 }
 
+// run is the state of one call of [Run].
 type run struct {
 	env     *cli.Env
 	client  *api.Client
@@ -69,36 +70,12 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 		err := r.takeOnly(ctx)
 		return r.report, err
 	}
-	if err := r.refresh(ctx); err != nil {
+	if err := r.prepare(ctx); err != nil {
 		return nil, err
 	}
-	if decided, err := r.askReviews(ctx); err != nil {
-		return nil, err
-	} else if decided {
-		if err := r.refresh(ctx); err != nil {
-			return nil, err
-		}
-	}
-	if err := r.decide(ctx); err != nil {
-		return nil, err
-	}
-	if err := r.plan(ctx); err != nil {
-		return nil, err
-	}
-	r.planTrials()
-	r.planRestarts(ctx)
-	r.noteSystemNamespace()
 	r.printServices()
 	r.printDenials()
-	for _, step := range r.report.Steps {
-		if err := r.take(ctx, step); err != nil {
-			return nil, err
-		}
-	}
-	if err := r.makeOffers(ctx); err != nil {
-		return nil, err
-	}
-	if err := r.offerClosing(ctx); err != nil {
+	if err := r.takeSteps(ctx); err != nil {
 		return nil, err
 	}
 	r.report.Notes = append(r.report.Notes, r.facts.lateStarts(r.report.Services)...)
@@ -107,6 +84,46 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 	return r.report, env.Print(r.report, r.printConclusion)
 }
 
+// prepare assesses the services, asks for the decisions that they need, and plans their steps.
+func (r *run) prepare(ctx context.Context) error {
+	if err := r.refresh(ctx); err != nil {
+		return err
+	}
+	decided, err := r.askReviews(ctx)
+	if err != nil {
+		return err
+	}
+	if decided {
+		if err := r.refresh(ctx); err != nil {
+			return err
+		}
+	}
+	if err := r.decide(ctx); err != nil {
+		return err
+	}
+	if err := r.plan(ctx); err != nil {
+		return err
+	}
+	r.planTrials()
+	r.planRestarts(ctx)
+	r.noteSystemNamespace()
+	return nil
+}
+
+// takeSteps takes the planned steps, and then offers the optional ones.
+func (r *run) takeSteps(ctx context.Context) error {
+	for _, step := range r.report.Steps {
+		if err := r.take(ctx, step); err != nil {
+			return err
+		}
+	}
+	if err := r.makeOffers(ctx); err != nil {
+		return err
+	}
+	return r.offerClosing(ctx)
+}
+
+// refresh reads the facts, and starts a new report from them.
 func (r *run) refresh(ctx context.Context) (err error) {
 	if r.facts, err = load(ctx, r.client); err != nil {
 		return err
@@ -114,7 +131,8 @@ func (r *run) refresh(ctx context.Context) (err error) {
 	if r.facts.emergency {
 		return cli.Refused("the emergency switch is on, so nothing is enforced; lift it first: bulkhead mode --lift")
 	}
-	if r.report = assess(r.facts, r.opts); len(r.report.Services) == 0 {
+	r.report = assess(r.facts, r.opts)
+	if len(r.report.Services) == 0 {
 		return fmt.Errorf("protect%s: no service is known; list services with: bulkhead mode", r.opts.Scope)
 	}
 	return nil
@@ -131,17 +149,29 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 			continue
 		}
 		r.printEdge(e)
-		decision := map[string]string{"a": "accept", "accept": "accept", "r": "refuse", "refuse": "refuse"}[r.ask("Allow it in policy? [a]ccept, [r]efuse, decide [L]ater:")]
+		decision, opposite := r.askDecision()
 		if decision == "" {
 			continue
 		}
-		if _, err := r.client.Decide(ctx, api.ReviewRequest{Decision: decision, Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}); err != nil {
+		request := api.ReviewRequest{Decision: decision, Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
+		if _, err := r.client.Decide(ctx, request); err != nil {
 			return false, err
 		}
 		decided = true
-		r.printf("  undo: bulkhead review %s %s\n\n", map[string]string{"accept": "refuse", "refuse": "accept"}[decision], edgeArgs(e.Edge))
+		r.printf("  undo: bulkhead review %s %s\n\n", opposite, edgeArgs(e.Edge))
 	}
 	return decided, nil
+}
+
+// askDecision returns the review decision that the user enters and the one that undoes it, or "" to decide later.
+func (r *run) askDecision() (decision, opposite string) {
+	switch r.ask("Allow it in policy? [a]ccept, [r]efuse, decide [L]ater:") {
+	case "a", "accept":
+		return "accept", "refuse"
+	case "r", "refuse":
+		return "refuse", "accept"
+	}
+	return "", ""
 }
 
 func (r *run) ask(question string) string {
@@ -221,7 +251,8 @@ func (r *run) deleteShadows(ctx context.Context, step *Step) error {
 	}
 	request := api.ApplyRequest{Do: api.DoDelete, Shadow: true, Message: "bulkhead protect"}
 	for _, row := range policies {
-		if p := (activePolicy{Policy: row}); p.shadow() && slices.ContainsFunc(step.change.docs, func(d document) bool { return d.key == p.key() }) {
+		p := activePolicy{Policy: row}
+		if p.shadow() && slices.ContainsFunc(step.change.docs, func(d document) bool { return d.key == p.key() }) {
 			request.Names = append(request.Names, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
 		}
 	}
@@ -239,34 +270,45 @@ func (r *run) advance(step *Step) {
 			s.Mode = enforceMode
 			s.Blockers = nil
 		} else if slices.Contains(step.Services, s.Name) {
-			switch step.Action {
-			case Try:
-				s.Stage = Alert
-				s.Next = Enforce
-			case TryShadow:
-				s.Stage = Shadow
-				s.Next = Promote
-			case Enforce, Promote:
-				s.Stage = Enforced
-				s.Next = ""
-			case Update, Revise:
-				s.Next = map[Stage]Action{Learning: Try, Alert: Enforce}[s.Stage]
-			}
-			if slices.Contains(step.change.services, s.Name) {
-				s.Mode = step.change.mode
-			}
+			s.advance(step)
 		}
 	}
 }
 
+// advance sets the stage, the next action and the mode that a service has after one of its steps.
+func (s *Service) advance(step *Step) {
+	switch step.Action {
+	case Try:
+		s.Stage = Alert
+		s.Next = Enforce
+	case TryShadow:
+		s.Stage = Shadow
+		s.Next = Promote
+	case Enforce, Promote:
+		s.Stage = Enforced
+		s.Next = ""
+	case Update, Revise:
+		s.Next = nextAfterEdit[s.Stage]
+	}
+	if slices.Contains(step.change.services, s.Name) {
+		s.Mode = step.change.mode
+	}
+}
+
+// nextAfterEdit is the action that follows an edit of a service's policies, which does not change its stage.
+var nextAfterEdit = map[Stage]Action{Learning: Try, Alert: Enforce}
+
 // conclude sets whether the run is done, and the command that continues.
 func (r *run) conclude() {
 	planned := slices.ContainsFunc(r.report.Steps, func(s *Step) bool {
-		return s.State == Planned && (s.Action != Close || r.opts.Close) && s.Action != EndTrial
+		optional := s.Action == EndTrial || (s.Action == Close && !r.opts.Close)
+		return s.State == Planned && !optional
 	})
 	written := slices.ContainsFunc(r.report.Steps, func(s *Step) bool { return s.State == Written })
-	open := r.opts.Close && r.facts.team && !r.closed()
-	r.report.Done = !planned && !written && !open && !r.undecided && !slices.ContainsFunc(r.report.Services, func(s *Service) bool { return !s.protected() })
+	cannotClose := r.opts.Close && r.facts.team && !r.closed()
+	stepsRemain := planned || written || cannotClose
+	unprotected := slices.ContainsFunc(r.report.Services, func(s *Service) bool { return !s.protected() })
+	r.report.Done = !stepsRemain && !unprotected && !r.undecided
 	switch {
 	case planned && r.answers == nil:
 		r.report.Next = r.command("--yes")

@@ -69,14 +69,12 @@ func (r *run) plan(ctx context.Context) error {
 
 // documents returns the policies that the next action of a service applies.
 func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
-	own := r.facts.own(s.Name)
-	if s.Next == "" || s.Next == Enforce || s.Next == Try && len(own) > 0 {
+	switch {
+	case s.Next == "" || r.facts.onlySetsMode(s.Name, s.Next):
 		return nil, nil
-	}
-	if s.Next == Revise {
+	case s.Next == Revise:
 		return r.revisions(ctx, s.Name)
-	}
-	if s.Next == Update {
+	case s.Next == Update:
 		return r.additions(ctx, s)
 	}
 	docs, err := r.generate(ctx, s.Name)
@@ -94,6 +92,12 @@ func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
 	return docs, nil
 }
 
+// onlySetsMode reports whether an action changes the mode of a service and none of its policies.
+func (f *facts) onlySetsMode(service string, action Action) bool {
+	return action == Enforce || (action == Try && len(f.own(service)) > 0)
+}
+
+// silent is the reason of the blocker for a service without connections.
 const silent = "it has no connections to generate a policy from; closing the namespace isolates it"
 
 // planStep previews an action for the services that are ready for it, and drops services until the rest is safe.
@@ -107,7 +111,8 @@ func (r *run) planStep(ctx context.Context, action Action, docs map[string][]doc
 		if err != nil {
 			return err
 		}
-		if !r.blockHarmed(services, p, action == Enforce || action == Promote || action == Revise) {
+		enforces := action == Enforce || action == Promote || action == Revise
+		if !r.blockHarmed(services, p, enforces) {
 			step.Risks = r.risks(p, action)
 			step.breaks = p.Breaks
 			r.report.Steps = append(r.report.Steps, step)
@@ -116,9 +121,18 @@ func (r *run) planStep(ctx context.Context, action Action, docs map[string][]doc
 	}
 }
 
+// newStep returns the step for an action, and the services that are ready for it. docs has their policies by name.
 func (r *run) newStep(action Action, docs map[string][]document) (*Step, []*Service) {
 	step := &Step{Action: action, State: Planned}
-	c := change{shadow: action == TryShadow, mode: map[Action]string{Try: alertMode, Enforce: enforceMode}[action]}
+	var c change
+	switch action {
+	case Try:
+		c.mode = alertMode
+	case TryShadow:
+		c.shadow = true
+	case Enforce:
+		c.mode = enforceMode
+	}
 	var services []*Service
 	for _, s := range r.report.Services {
 		if s.Next != action {
@@ -160,9 +174,14 @@ func (r *run) blockHarmed(services []*Service, p api.Preview, enforces bool) (bl
 		s.Accepted = slices.DeleteFunc(s.Accepted, func(b Blocker) bool { return b.Risk == riskBreaks || b.Risk == riskIncomplete })
 		for _, row := range p.Breaks {
 			// A policy can select more services than the one that it was generated for.
-			if touches(row.Edge, s.Name) || !slices.ContainsFunc(services, func(o *Service) bool { return touches(row.Edge, o.Name) }) {
-				s.block(r.opts.Accept, Blocker{Risk: riskBreaks, Reason: fmt.Sprintf("the step would break %s: %s", edgeText(row.Edge), row.Reason),
-					Commands: r.facts.breakRemedies(row.Edge, r.opts), edge: row.Edge})
+			touchesAny := slices.ContainsFunc(services, func(other *Service) bool { return touches(row.Edge, other.Name) })
+			if touches(row.Edge, s.Name) || !touchesAny {
+				s.block(r.opts.Accept, Blocker{
+					Risk:     riskBreaks,
+					Reason:   fmt.Sprintf("the step would break %s: %s", edgeText(row.Edge), row.Reason),
+					Commands: r.facts.breakRemedies(row.Edge, r.opts),
+					edge:     row.Edge,
+				})
 			}
 		}
 		if enforces && len(p.Incomplete) > 0 {
@@ -184,7 +203,8 @@ func (r *run) risks(p api.Preview, action Action) []string {
 	out := slices.Clone(p.Risks)
 	if r.facts.team {
 		out = append(out, p.Warnings...)
-		out = append(out, "your role cannot check that the services are ready; a connection that was not seen will be denied, so first restart each service and run its jobs")
+		out = append(out, "your role cannot check that the services are ready; "+
+			"a connection that was not seen will be denied, so first restart each service and run its jobs")
 	}
 	var learning []string
 	for _, s := range r.report.Services {

@@ -116,7 +116,8 @@ func afterTrial(services []string, f *facts) string {
 	for _, service := range services {
 		scopes = append(scopes, f.applicationOf(service))
 	}
-	if slices.Sort(scopes); len(slices.Compact(scopes)) > 1 {
+	slices.Sort(scopes)
+	if len(slices.Compact(scopes)) > 1 {
 		return "bulkhead protect -A"
 	}
 	return "bulkhead protect -n " + quote.Shell(scopes[0])
@@ -129,15 +130,15 @@ func (r *run) planTrials() {
 		switch {
 		case !r.opts.Selects(p.Trial) && r.facts.applicationOf(p.Trial) != r.opts.Namespace:
 		case p.Expires != nil:
-			note := fmt.Sprintf("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, cli.Date(*p.Expires))
-			r.report.Notes = append(r.report.Notes, note)
+			r.notef("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, cli.Date(*p.Expires))
 		case r.opts.Out == "":
 			step.Services = append(step.Services, p.Trial)
 			step.change.deletes = append(step.change.deletes, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
 		}
 	}
 	slices.Sort(step.Services)
-	if step.Services = slices.Compact(step.Services); len(step.Services) > 0 {
+	step.Services = slices.Compact(step.Services)
+	if len(step.Services) > 0 {
 		r.report.Steps = append(r.report.Steps, step)
 	}
 }

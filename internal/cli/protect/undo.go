@@ -35,19 +35,27 @@ func (r *run) undo(ctx context.Context, step *Step, result api.ApplyResult) stri
 		}
 		commands = append(commands, command+" --yes")
 	}
-	annotations := map[string][]string{}
-	for _, s := range r.report.Services {
-		if namespace, name := split(s.Name); slices.Contains(c.services, s.Name) {
-			annotations[namespace] = append(annotations[namespace], quote.Shell(kube.ModeAnnotationPrefix+name+"="+s.Mode))
-		}
-	}
-	for _, namespace := range slices.Sorted(maps.Keys(annotations)) {
-		commands = append(commands, fmt.Sprintf("kubectl annotate --overwrite namespace %s %s", quote.Shell(namespace), strings.Join(annotations[namespace], " ")))
-	}
+	commands = append(commands, r.restoreAnnotations(c.services)...)
 	if c.namespace != "" && len(result.Modes) > 0 {
 		commands = append(commands, r.restoreLabel(ctx, c.namespace))
 	}
 	return strings.Join(commands, " && ")
+}
+
+// restoreAnnotations returns the commands that give services the modes that they have in the report, one per namespace.
+func (r *run) restoreAnnotations(services []string) (commands []string) {
+	annotations := map[string][]string{}
+	for _, s := range r.report.Services {
+		if slices.Contains(services, s.Name) {
+			namespace, name := split(s.Name)
+			annotations[namespace] = append(annotations[namespace], quote.Shell(kube.ModeAnnotationPrefix+name+"="+s.Mode))
+		}
+	}
+	for _, namespace := range slices.Sorted(maps.Keys(annotations)) {
+		values := strings.Join(annotations[namespace], " ")
+		commands = append(commands, fmt.Sprintf("kubectl annotate --overwrite namespace %s %s", quote.Shell(namespace), values))
+	}
+	return commands
 }
 
 // rollback returns the command that restores policies to their state before their latest edits. It names each namespace,
