@@ -50,15 +50,13 @@ func (s *state) through(ref declared.Reference, reason string) (out []dependency
 			continue
 		}
 		seen[server.Service] = true
-		d := dependency{client: clients[0], server: server, reason: reason, morePorts: ref.Port == 0 && front.Selector[serviceLabel] != ""}
-		for _, p := range front.Ports {
-			port := identity.ContainerPort{Protocol: cmp.Or(p.Protocol, identity.TCP), Port: cmp.Or(p.Target, p.Port)}
-			if p.TargetName != "" {
-				port.Port = server.PortNamed(p.TargetName, port.Protocol)
-			}
-			if port.Port != 0 && p.Port != identity.DNSPort && cmp.Or(ref.Port, p.Port) == p.Port {
-				d.ports = append(d.ports, port)
-			}
+		ofCompose := front.Selector[serviceLabel] != ""
+		d := dependency{
+			client:    clients[0],
+			server:    server,
+			ports:     targetPorts(front, server, ref.Port),
+			morePorts: ref.Port == 0 && ofCompose,
+			reason:    reason,
 		}
 		if len(d.ports) > 0 || d.morePorts {
 			out = append(out, d)
@@ -67,21 +65,43 @@ func (s *state) through(ref declared.Reference, reason string) (out []dependency
 	return out
 }
 
+// targetPorts returns the ports of a server to which a port of its Service leads, or all of them if that is 0.
+func targetPorts(front *identity.KubeService, server *identity.Workload, servicePort uint16) (out []identity.ContainerPort) {
+	for _, p := range front.Ports {
+		wanted := servicePort == 0 || servicePort == p.Port
+		if !wanted || p.Port == identity.DNSPort {
+			continue
+		}
+		port := identity.ContainerPort{Protocol: cmp.Or(p.Protocol, identity.TCP), Port: cmp.Or(p.Target, p.Port)}
+		if p.TargetName != "" {
+			port.Port = server.PortNamed(p.TargetName, port.Protocol)
+		}
+		if port.Port != 0 {
+			out = append(out, port)
+		}
+	}
+	return out
+}
+
 // dependsOn returns the dependencies in the depends_on fields of a project, except between the ends of known ones.
 func (s *state) dependsOn(p *project, namespace string, known []dependency) (out []dependency) {
-	named := map[[2]identity.Service]bool{}
+	type ends struct{ client, server identity.Service }
+	named := map[ends]bool{}
 	for _, d := range known {
-		named[[2]identity.Service{d.client.Service, d.server.Service}] = true
+		named[ends{d.client.Service, d.server.Service}] = true
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
 		service := p.Services[name]
 		pod := p.pod(name, namespace)
 		for _, needed := range service.needs() {
-			ref := declared.Reference{Client: kube.Workload(&pod, nil).Service, Service: identity.Service{Namespace: namespace, Name: needed}}
+			ref := declared.Reference{
+				Client:  kube.Workload(&pod, nil).Service,
+				Service: identity.Service{Namespace: namespace, Name: needed},
+			}
 			out = append(out, s.through(ref, "Its depends_on names "+needed+".")...)
 		}
 	}
-	return slices.DeleteFunc(out, func(d dependency) bool { return named[[2]identity.Service{d.client.Service, d.server.Service}] })
+	return slices.DeleteFunc(out, func(d dependency) bool { return named[ends{d.client.Service, d.server.Service}] })
 }
 
 // routed returns the dependencies of the routes of a release, and notes on those that cannot be checked.
@@ -100,7 +120,8 @@ func (s *state) routed(w *World, objects []routes.Object) (out []dependency, not
 			reason := "Declared by the " + r.Object.String() + "."
 			for _, b := range r.Backends {
 				if b.Port == 0 {
-					notes = append(notes, fmt.Sprintf("the %s is not fully checked, because the Service %s is not known", r.Object, b.Service))
+					notes = append(notes, fmt.Sprintf("the %s is not fully checked, because the Service %s is not known",
+						r.Object, b.Service))
 					continue
 				}
 				ports := []identity.ContainerPort{{Protocol: b.Protocol, Port: b.Port}}
@@ -116,12 +137,13 @@ func (s *state) portsInRules(w *identity.Workload, d policy.Direction) (out []id
 	for _, p := range s.own(w, d) {
 		for _, rule := range p.Rules(d) {
 			for _, port := range rule.Ports {
-				if port.Port == nil || port.Port.IntVal == 0 || port.EndPort != nil || rule.Action != policy.ActionAllow {
+				isNumber := port.Port != nil && port.Port.IntVal != 0 && port.EndPort == nil
+				if !isNumber || rule.Action != policy.ActionAllow {
 					continue
 				}
-				one := identity.ContainerPort{Protocol: cmp.Or(port.Protocol, identity.TCP), Port: uint16(port.Port.IntVal)}
-				if !slices.Contains(out, one) {
-					out = append(out, one)
+				allowed := identity.ContainerPort{Protocol: cmp.Or(port.Protocol, identity.TCP), Port: uint16(port.Port.IntVal)}
+				if !slices.Contains(out, allowed) {
+					out = append(out, allowed)
 				}
 			}
 		}

@@ -77,10 +77,11 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	if c.after, err = newState(next); err != nil {
 		return nil, err
 	}
-	c.planner = allow.Planner{Set: c.after.set, View: c.after.view, Fixed: func(p *policy.Policy) bool {
+	isFixed := func(p *policy.Policy) bool {
 		rendered := slices.ContainsFunc(release.policies, func(own policy.Policy) bool { return own.Key() == p.Key() })
 		return rendered && fileIn(o.Dir, p) == "" // the next release would undo an edit of a copy
-	}}
+	}
+	c.planner = allow.Planner{Set: c.after.set, View: c.after.view, Fixed: isFixed}
 	for _, p := range c.after.set.Policies() {
 		c.report.policies[p.Key()] = p
 	}
@@ -126,19 +127,26 @@ func (c *checker) checkPolicies(service identity.Service) {
 				closed = append(closed, d.String())
 			}
 		}
-		add := func(to *[]Finding, names []string, format string) {
-			finding := Finding{Service: service.String(), Reason: fmt.Sprintf(format, strings.Join(slices.Compact(names), " and "))}
-			if len(names) > 0 && !slices.Contains(*to, finding) {
-				*to = append(*to, finding)
-			}
-		}
-		add(&c.report.Lost, lost, "%s no longer selects it; keep its labels, or add a copy of the policy that selects the new ones")
-		add(&c.report.Open, open, "no policy isolates its %s")
-		add(&c.report.Closed, closed, "it has no policy of its own, so its namespace's policies restrict its %s")
+		addFinding(&c.report.Lost, service, lost,
+			"%s no longer selects it; keep its labels, or add a copy of the policy that selects the new ones")
+		addFinding(&c.report.Open, service, open, "no policy isolates its %s")
+		addFinding(&c.report.Closed, service, closed, "it has no policy of its own, so its namespace's policies restrict its %s")
 	}
 }
 
-// checkDeclared checks what the manifests declare, except what was declared and denied before.
+// addFinding adds a finding whose reason has names in place of the %s of format. It adds none without names, and no duplicate.
+func addFinding(to *[]Finding, service identity.Service, names []string, format string) {
+	if len(names) == 0 {
+		return
+	}
+	reason := fmt.Sprintf(format, strings.Join(slices.Compact(names), " and "))
+	finding := Finding{Service: service.String(), Reason: reason}
+	if !slices.Contains(*to, finding) {
+		*to = append(*to, finding)
+	}
+}
+
+// checkDeclared checks the calls that the manifests declare, except those that were already declared and denied.
 func (c *checker) checkDeclared(m *Manifests, now, next content) {
 	for _, d := range c.before.references(now.pods) {
 		for _, port := range d.ports {
@@ -170,7 +178,8 @@ func (c *checker) checkObserved() {
 		client, _ := identity.ParseService(e.Client)
 		server, _ := identity.ParseService(e.Server)
 		protocol, err := identity.ParseProtocol(e.Protocol)
-		if err != nil || e.Count == 0 || !slices.Contains(c.deployed, client) && !slices.Contains(c.deployed, server) {
+		inRelease := slices.Contains(c.deployed, client) || slices.Contains(c.deployed, server)
+		if err != nil || e.Count == 0 || !inRelease {
 			continue
 		}
 		port := identity.ContainerPort{Protocol: protocol, Port: e.Port}
@@ -189,7 +198,8 @@ func (s *state) between(client, server identity.Service, port identity.Container
 	if len(clients) == 0 || len(servers) == 0 {
 		return dependency{}, false
 	}
-	return dependency{client: clients[0], server: servers[0], ports: []identity.ContainerPort{port}, reason: "This call was observed."}, true
+	ports := []identity.ContainerPort{port}
+	return dependency{client: clients[0], server: servers[0], ports: ports, reason: "This call was observed."}, true
 }
 
 // check reports a dependency that is allowed on none of its ports, and plans its rules.
@@ -232,5 +242,10 @@ func (c *checker) deny(call allow.Call, reason string) {
 }
 
 func rowOf(c allow.Call) api.Dependency {
-	return api.Dependency{Client: c.Client.Service.String(), Server: c.Server.Service.String(), Protocol: c.Protocol.String(), Port: c.Port}
+	return api.Dependency{
+		Client:   c.Client.Service.String(),
+		Server:   c.Server.Service.String(),
+		Protocol: c.Protocol.String(),
+		Port:     c.Port,
+	}
 }

@@ -50,7 +50,10 @@ func isCompose(f api.File) bool {
 		Kind     string
 		Services map[string]json.RawMessage
 	}
-	return mentionsServices.MatchString(f.Data) && yaml.Unmarshal([]byte(f.Data), &top) == nil && top.Kind == "" && top.Services != nil
+	if !mentionsServices.MatchString(f.Data) || yaml.Unmarshal([]byte(f.Data), &top) != nil {
+		return false
+	}
+	return top.Kind == "" && top.Services != nil
 }
 
 func readProject(f api.File, defaultName string) (p project, err error) {
@@ -58,7 +61,8 @@ func readProject(f api.File, defaultName string) (p project, err error) {
 	if err := yaml.Unmarshal([]byte(f.Data), &p); err != nil {
 		return p, fmt.Errorf("%s:1: %w; %s", f.Name, err, remedy)
 	}
-	if p.Name = cmp.Or(p.Name, defaultName); p.Name == "" {
+	p.Name = cmp.Or(p.Name, defaultName)
+	if p.Name == "" {
 		return p, fmt.Errorf("%s:1: the Compose project has no name; name it with --namespace, or %s", f.Name, remedy)
 	}
 	return p, nil
@@ -91,7 +95,8 @@ var hostPort = regexp.MustCompile(`([\w.-]+):(\d+)\b`)
 func (p *project) hosts(namespace string) (out []identity.KubeService) {
 	mentioned := map[string][]string{}
 	for _, s := range p.Services {
-		text := strings.Join(slices.Concat(s.Entrypoint, s.Command, slices.Collect(maps.Values(s.Environment))), " ")
+		values := slices.Collect(maps.Values(s.Environment))
+		text := strings.Join(slices.Concat(s.Entrypoint, s.Command, values), " ")
 		for _, match := range hostPort.FindAllStringSubmatch(text, -1) {
 			mentioned[match[1]] = append(mentioned[match[1]], match[2])
 		}

@@ -62,7 +62,8 @@ func (m *Manifests) deployed(w *World) (content, error) {
 }
 
 func (w *World) content() content {
-	c := content{policies: w.policies, workloads: w.workloads, services: w.services, pods: w.pods, namespaces: map[string]identity.Labels{}}
+	c := content{policies: w.policies, workloads: w.workloads, services: w.services, pods: w.pods}
+	c.namespaces = map[string]identity.Labels{}
 	for _, workload := range w.workloads {
 		c.namespaces[workload.Namespace] = workload.NamespaceLabels
 	}
@@ -77,8 +78,10 @@ func (c content) with(release content) content {
 	}
 	addrs := map[identity.Service][]netip.Addr{} // address rules then apply as they do now
 	out := content{
-		policies: slices.Concat(c.policies, release.policies), services: slices.Concat(c.services, release.services),
-		pods: slices.Clone(release.pods), namespaces: maps.Clone(c.namespaces),
+		policies:   slices.Concat(c.policies, release.policies),
+		services:   slices.Concat(c.services, release.services),
+		pods:       slices.Clone(release.pods),
+		namespaces: maps.Clone(c.namespaces),
 	}
 	for _, w := range c.workloads {
 		if replaced[w.Service] {
@@ -106,7 +109,8 @@ func (c content) with(release content) content {
 }
 
 func newState(c content) (*state, error) {
-	set, err := policy.NewSet(lastOfEach(c.policies, func(p policy.Policy) any { return [2]any{p.Key(), p.Shadow} })...)
+	policies := lastOfEach(c.policies, func(p policy.Policy) any { return [2]any{p.Key(), p.Shadow} })
+	set, err := policy.NewSet(policies...)
 	if err != nil {
 		return nil, err
 	}
@@ -180,8 +184,12 @@ func standIns(set *policy.Set, view *identity.View) (out []identity.Workload) {
 		}
 		if view.Remembered(service) == nil {
 			out = append(out, identity.Workload{
-				ID: standInPrefix + p.Key().String(), Namespace: p.Namespace, Name: service.Name, Service: service,
-				Labels: labels, ServiceAccount: identity.AccountNamed(labels[identity.ServiceAccountLabel]),
+				ID:             standInPrefix + p.Key().String(),
+				Namespace:      p.Namespace,
+				Name:           service.Name,
+				Service:        service,
+				Labels:         labels,
+				ServiceAccount: identity.AccountNamed(labels[identity.ServiceAccountLabel]),
 			})
 		}
 	}

@@ -69,11 +69,14 @@ func fileIn(dir string, p *policy.Policy) string {
 	if p == nil || dir == "" {
 		return ""
 	}
-	file := p.Source[:max(strings.LastIndexByte(p.Source, ':'), 0)]
+	file := p.Source[:max(strings.LastIndexByte(p.Source, ':'), 0)] // Source is FILE:LINE
+	if file == "" || file == "-" {
+		return ""
+	}
 	absoluteDir, badDir := filepath.Abs(dir)
 	absoluteFile, badFile := filepath.Abs(file)
 	relative, err := filepath.Rel(absoluteDir, absoluteFile)
-	if errors.Join(badDir, badFile, err) != nil || file == "" || file == "-" || !filepath.IsLocal(relative) {
+	if errors.Join(badDir, badFile, err) != nil || !filepath.IsLocal(relative) {
 		return ""
 	}
 	return filepath.Clean(file)
