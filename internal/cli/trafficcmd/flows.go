@@ -82,18 +82,21 @@ func (a *app) flowTable(flows, connections []api.Flow) {
 	if a.Output == "wide" {
 		header += " APP-PROTOCOL PROCESS"
 	}
-	nodes := a.Output == "wide" && slices.ContainsFunc(flows, func(f api.Flow) bool { return f.Node != flows[0].Node })
-	if nodes {
+	showNodes := a.Output == "wide" && slices.ContainsFunc(flows, func(f api.Flow) bool { return f.Node != flows[0].Node })
+	if showNodes {
 		header += " NODE"
 	}
 	var rows [][]string
 	for _, f := range connections {
-		row := []string{cli.Clock(f.Time), eventText(f.Event), f.Verdict + cli.OnDenyText(f.Verdict, f.OnDeny), f.Client, serverOf(f), cli.PortOf(f.Protocol, f.Port),
-			strconv.FormatUint(f.Count, 10), f.Workload, f.Rule}
+		row := []string{
+			cli.Clock(f.Time), eventText(f.Event), f.Verdict + cli.OnDenyText(f.Verdict, f.OnDeny),
+			f.Client, serverOf(f), cli.PortOf(f.Protocol, f.Port),
+			strconv.FormatUint(f.Count, 10), f.Workload, f.Rule,
+		}
 		if a.Output == "wide" {
 			row = append(row, f.AppProtocol, processText(f.Process))
 		}
-		if nodes {
+		if showNodes {
 			row = append(row, f.Node)
 		}
 		rows = append(rows, row)

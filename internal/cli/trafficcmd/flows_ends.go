@@ -27,15 +27,21 @@ func bothEnds(flows []api.Flow) []api.Flow {
 // because the client may have dialed a Service.
 func otherEnd(flows []api.Flow, f api.Flow) int {
 	for i := len(flows) - 1; i >= 0 && f.Time.Sub(flows[i].Time) <= sameConnection; i-- {
-		o := flows[i]
-		if o.Direction+f.Direction != "egressingress" && o.Direction+f.Direction != "ingressegress" {
+		other := flows[i]
+		if !oppositeDirections(other.Direction, f.Direction) {
 			continue // reported by the same end, or already merged
 		}
-		if o.Client == f.Client && o.ClientIP == f.ClientIP && o.Server == f.Server && o.Protocol == f.Protocol && (o.Port == f.Port || o.ServerIP != f.ServerIP) {
+		sameEnds := other.Client == f.Client && other.ClientIP == f.ClientIP && other.Server == f.Server
+		translated := other.ServerIP != f.ServerIP
+		if sameEnds && other.Protocol == f.Protocol && (other.Port == f.Port || translated) {
 			return i
 		}
 	}
 	return -1
+}
+
+func oppositeDirections(a, b string) bool {
+	return (a == "egress" && b == "ingress") || (a == "ingress" && b == "egress")
 }
 
 // joinEnds returns the server's row with both workloads, and with the verdict and rule of the stricter end.
@@ -69,15 +75,19 @@ func strictness(f api.Flow) int { return slices.Index(verdicts, f.Verdict) }
 
 // oncePerConnection omits a flow that the other end has already reported, unless its verdict is stricter.
 func oncePerConnection(show func(api.Flow) error) func(api.Flow) error {
+	const maxRecent = 1000
 	var recent []api.Flow
 	return func(f api.Flow) error {
 		if i := otherEnd(recent, f); i >= 0 {
-			known := strictness(recent[i]) >= strictness(f)
-			if recent[i].Direction = "both"; known {
+			recent[i].Direction = "both"
+			if strictness(f) <= strictness(recent[i]) {
 				return nil
 			}
-		} else if recent = append(recent, f); len(recent) > 1000 {
-			recent = slices.Clone(recent[500:])
+			return show(f)
+		}
+		recent = append(recent, f)
+		if len(recent) > maxRecent {
+			recent = slices.Clone(recent[maxRecent/2:])
 		}
 		return show(f)
 	}

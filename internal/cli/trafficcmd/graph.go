@@ -33,10 +33,10 @@ func (a *app) graph() *cobra.Command {
 				return err
 			}
 			a.WarnMissing(api.Coverage{Missing: g.Missing})
-			switch {
-			case format == "dot":
+			switch format {
+			case "dot":
 				return writeDot(a.Out, g)
-			case format == "mermaid":
+			case "mermaid":
 				return writeMermaid(a.Out, g)
 			}
 			return a.Print(g, func() { a.printGraph(g) })
@@ -129,24 +129,24 @@ func (e arrow) label() string {
 // position of the first of them.
 func mergeDenied(edges []api.Edge) []arrow {
 	type pair struct{ client, server, protocol string }
-	many := map[pair]int{}
+	deniedPorts := map[pair]int{}
 	for _, e := range edges {
 		if e.Count == 0 && e.Denied > 0 {
-			many[pair{e.Client, e.Server, e.Protocol}]++
+			deniedPorts[pair{e.Client, e.Server, e.Protocol}]++
 		}
 	}
 	var out []arrow
-	at := map[pair]int{}
+	index := map[pair]int{} // into out
 	for _, e := range edges {
 		p := pair{e.Client, e.Server, e.Protocol}
-		if e.Count > 0 || e.Denied == 0 || many[p] < minMergedPorts {
+		if e.Count > 0 || e.Denied == 0 || deniedPorts[p] < minMergedPorts {
 			out = append(out, arrow{Edge: e, ports: 1})
 			continue
 		}
-		i, seen := at[p]
+		i, seen := index[p]
 		if !seen {
 			e.VIP = ""
-			at[p] = len(out)
+			index[p] = len(out)
 			out = append(out, arrow{Edge: e, ports: 1})
 			continue
 		}

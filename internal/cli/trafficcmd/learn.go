@@ -28,7 +28,8 @@ func (a *app) learn() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return cli.PrintList(a.Env, l, l.Services, func(s api.ServiceLearning) string { return s.Service }, func() { a.printLearning(l) })
+			name := func(s api.ServiceLearning) string { return s.Service }
+			return cli.PrintList(a.Env, l, l.Services, name, func() { a.printLearning(l) })
 		},
 	})
 }

@@ -2,6 +2,7 @@ package trafficcmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,25 +27,36 @@ func (a *app) names() *cobra.Command {
 			}
 			kept := slices.DeleteFunc(all, func(n api.Name) bool { return workload != "" && n.Workload != a.Qualified(workload) })
 			if workload != "" && len(kept) == 0 {
-				here, err := a.Client().Workloads(cmd.Context())
-				if err != nil {
+				if err := a.checkLocal(cmd.Context(), a.Qualified(workload)); err != nil {
 					return err
 				}
-				if !slices.ContainsFunc(here, func(w api.Workload) bool { return w.Local && cli.WorkloadName(w) == a.Qualified(workload) }) {
-					return fmt.Errorf("workload %s: does not run on this node; list workloads with: bulkhead workloads", a.Qualified(workload))
-				}
 			}
-			return cli.PrintList(a.Env, kept, kept, func(n api.Name) string { return n.Name }, func() {
-				var rows [][]string
-				for _, n := range kept {
-					rows = append(rows, []string{n.Workload, n.Name, n.IP, expiry(n), cmp.Or(strings.Join(n.Opens, ","), "-")})
-				}
-				a.Table("WORKLOAD NAME ADDRESS EXPIRES ALLOWS", rows)
-			})
+			return cli.PrintList(a.Env, kept, kept, func(n api.Name) string { return n.Name }, func() { a.printNames(kept) })
 		},
 	})
 	cmd.Flags().StringVar(&workload, "workload", "", "only names resolved by this workload (namespace/name)")
 	return cmd
+}
+
+// checkLocal returns an error unless a workload runs on the daemon's node.
+func (a *app) checkLocal(ctx context.Context, workload string) error {
+	all, err := a.Client().Workloads(ctx)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(all, func(w api.Workload) bool { return w.Local && cli.WorkloadName(w) == workload }) {
+		return fmt.Errorf("workload %s: does not run on this node; list workloads with: bulkhead workloads", workload)
+	}
+	return nil
+}
+
+func (a *app) printNames(list []api.Name) {
+	var rows [][]string
+	for _, n := range list {
+		allows := cmp.Or(strings.Join(n.Opens, ","), "-")
+		rows = append(rows, []string{n.Workload, n.Name, n.IP, expiry(n), allows})
+	}
+	a.Table("WORKLOAD NAME ADDRESS EXPIRES ALLOWS", rows)
 }
 
 // expiry describes how long the address of a name stays allowed.

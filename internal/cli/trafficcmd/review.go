@@ -37,14 +37,11 @@ these, accept it with its client, server and port.`,
 			if err != nil {
 				return err
 			}
-			r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !all && e.State != "held" || !selected.Matches(e.Client) })
-			r.Alerted = slices.DeleteFunc(r.Alerted, func(e api.HeldEdge) bool { return !selected.Matches(e.Client) && !selected.Matches(e.Server) })
-			r.Denied = slices.DeleteFunc(r.Denied, func(e api.HeldEdge) bool {
-				return !all && e.Futile || !selected.Matches(e.Client) && !selected.Matches(e.Server)
-			})
-			r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !selected.Matches(p.Service) })
-			r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !selected.Matches(g.Service) })
-			r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !selected.Matches(cmp.Or(d.Client, d.Server)) })
+			keepServices(&r, selected)
+			if !all {
+				r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return e.State != "held" })
+				r.Denied = slices.DeleteFunc(r.Denied, func(e api.HeldEdge) bool { return e.Futile })
+			}
 			name := func(e api.HeldEdge) string { return edgeArgs(e.Client, e.Server, e.Protocol, e.Port) }
 			return cli.PrintList(a.Env, r, r.Held, name, func() { a.printReview(r) })
 		},
@@ -52,14 +49,28 @@ these, accept it with its client, server and port.`,
 	cmd.Flags().StringVar(&service, "service", "", "only connections from this service")
 	cmd.Flags().BoolVar(&all, "all", false, "include decided connections, and denied ones that would reach no server")
 	a.CompleteServices(cmd, "service")
-	cmd.AddCommand(a.decide("accept", "Include held connections in generated policies"), a.decide("refuse", "Permanently exclude held connections from generated policies"))
+	cmd.AddCommand(
+		a.decide("accept", "Include held connections in generated policies"),
+		a.decide("refuse", "Permanently exclude held connections from generated policies"),
+	)
 	return cmd
+}
+
+// keepServices removes the entries of a review that do not concern the selected services.
+func keepServices(r *api.Review, selected cli.ServiceFilter) {
+	neitherEnd := func(e api.HeldEdge) bool { return !selected.Matches(e.Client) && !selected.Matches(e.Server) }
+	r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !selected.Matches(e.Client) })
+	r.Alerted = slices.DeleteFunc(r.Alerted, neitherEnd)
+	r.Denied = slices.DeleteFunc(r.Denied, neitherEnd)
+	r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !selected.Matches(p.Service) })
+	r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !selected.Matches(g.Service) })
+	r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !selected.Matches(cmp.Or(d.Client, d.Server)) })
 }
 
 func (a *app) printReview(r api.Review) {
 	undecided := 0
 	for _, e := range r.Held {
-		fmt.Fprintf(a.Out, "%s → %s  x%d, first %s ago", quote.Text(e.Client), quote.Text(heldServer(e)+" "+cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)), e.Count, cli.Age(e.First))
+		fmt.Fprintf(a.Out, "%s  x%d, first %s ago", heldEdgeText(e), e.Count, cli.Age(e.First))
 		if len(e.Clients) > 0 {
 			fmt.Fprintf(a.Out, ", by %s", quote.Text(e.Clients[0]))
 		}
@@ -74,12 +85,14 @@ func (a *app) printReview(r api.Review) {
 		}
 	}
 	for _, p := range r.Probes {
-		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n", quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
+		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n",
+			quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
 	cli.PrintCaveats(a.Out, nil, r.Incomplete)
 	others := a.printRequests(slices.Concat(r.Alerted, r.Denied)) + a.printUnseen(r.Unseen) + a.printGrants(r.Grants)
 	if undecided > 0 {
-		fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\nnext: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(undecided, "connection is", "connections are"))
+		fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\n"+
+			"next: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(undecided, "connection is", "connections are"))
 	} else if others == 0 {
 		fmt.Fprintln(a.Out, "no connections need review")
 	}
@@ -88,8 +101,8 @@ func (a *app) printReview(r api.Review) {
 // printRequests prints the connections that policy denies, and returns their number.
 func (a *app) printRequests(list []api.HeldEdge) int {
 	for _, e := range list {
-		fmt.Fprintf(a.Out, "%s  %s → %s  x%d, first %s ago\n  %s\n", e.State, quote.Text(e.Client),
-			quote.Text(heldServer(e)+" "+cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)), max(e.Count, e.Denied), cli.Age(e.First), quote.Text(e.Reason))
+		fmt.Fprintf(a.Out, "%s  %s  x%d, first %s ago\n  %s\n",
+			e.State, heldEdgeText(e), max(e.Count, e.Denied), cli.Age(e.First), quote.Text(e.Reason))
 	}
 	if len(list) > 0 {
 		fmt.Fprintln(a.Out, "to decide an alerted or denied connection: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
@@ -111,6 +124,12 @@ func (a *app) printUnseen(list []api.Dependency) (decidable int) {
 		fmt.Fprintln(a.Out, "to decide an unseen dependency: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
 	}
 	return decidable
+}
+
+// heldEdgeText formats an edge for a terminal, with its application protocol.
+func heldEdgeText(e api.HeldEdge) string {
+	server := heldServer(e) + " " + cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)
+	return quote.Text(e.Client) + " → " + quote.Text(server)
 }
 
 func heldServer(e api.HeldEdge) string {
@@ -148,7 +167,8 @@ func (a *app) decide(decision, short string) *cobra.Command {
 			}
 			return a.Print(r, func() {
 				for _, e := range r.Held {
-					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(e.Client), quote.Text(heldServer(e)+" "+cli.PortOf(e.Protocol, e.Port)))
+					server := heldServer(e) + " " + cli.PortOf(e.Protocol, e.Port)
+					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(e.Client), quote.Text(server))
 				}
 			})
 		},

@@ -23,7 +23,8 @@ func (a *app) printGrants(grants []api.Grant) (proposed int) {
 		}
 		if g.YAML != "" {
 			proposed++
-			fmt.Fprintf(a.Out, "  to grant these addresses: bulkhead alerts allow %s\n", quote.Text(strings.Join(append([]string{g.Alert}, g.Subjects...), " ")))
+			args := append([]string{g.Alert}, g.Subjects...)
+			fmt.Fprintf(a.Out, "  to grant these addresses: bulkhead alerts allow %s\n", quote.Text(strings.Join(args, " ")))
 		}
 	}
 	return proposed

@@ -2,6 +2,7 @@ package trafficcmd
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,13 +29,8 @@ type topEdge struct {
 const counterInterval = 10 * time.Second
 
 func (a *app) top() *cobra.Command {
-	var service string
-	var selected cli.ServiceFilter
-	var limit int
+	s := &sampler{app: a}
 	var interval time.Duration
-	var before api.Graph
-	var at time.Time
-	var covered api.Coverage
 	cmd := a.Listing(&cobra.Command{
 		Use:   "top",
 		Short: "List the edges with the most traffic",
@@ -43,46 +39,7 @@ func (a *app) top() *cobra.Command {
 On a terminal, the list refreshes until you press Ctrl-C; use --watch=false to print it once. The daemon reads
 the kernel's counters every 10 seconds, so a shorter --interval shows spurious bursts.`,
 		Args: cli.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if at.IsZero() {
-				var err error
-				if selected, err = a.SelectServices(cmd.Context(), service); err != nil {
-					return err
-				}
-				if before, covered, err = cli.Gather(cmd.Context(), a.Env, a.Client().Graph); err != nil {
-					return err
-				}
-				at = time.Now()
-				fmt.Fprintf(a.Err, "counting for %v\n", a.WatchInterval)
-				if !cli.Sleep(cmd.Context(), a.WatchInterval) {
-					return nil
-				}
-			}
-			now, coverage, err := cli.Gather(cmd.Context(), a.Env, a.Client().Graph)
-			for retry := 0; err == nil && !coverage.Equal(covered); retry++ { // if the responding nodes differ, their counters would distort the rates
-				if a.WarnMissing(coverage); retry == 2 {
-					return errors.New("the nodes that answer keep changing, so rates cannot be computed; select one with --node")
-				}
-				before = now
-				covered = coverage
-				at = time.Now()
-				if !cli.Sleep(cmd.Context(), a.WatchInterval) {
-					return nil
-				}
-				now, coverage, err = cli.Gather(cmd.Context(), a.Env, a.Client().Graph)
-			}
-			if err != nil {
-				return err
-			}
-			a.WarnMissing(coverage)
-			rows := busiest(before, now, time.Since(at), selected)
-			before = now
-			at = time.Now()
-			if limit > 0 && len(rows) > limit {
-				rows = rows[:limit]
-			}
-			return a.printTop(rows)
-		},
+		RunE: func(cmd *cobra.Command, _ []string) error { return s.printRates(cmd.Context()) },
 	})
 	cmd.PreRun = func(cmd *cobra.Command, _ []string) {
 		a.WatchInterval = interval
@@ -91,10 +48,68 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 		}
 	}
 	cmd.Flags().DurationVar(&interval, "interval", counterInterval, "sampling interval")
-	cmd.Flags().StringVar(&service, "service", "", "only edges involving this service")
-	cmd.Flags().IntVar(&limit, "limit", 20, "maximum number of edges (0 for all)")
+	cmd.Flags().StringVar(&s.service, "service", "", "only edges involving this service")
+	cmd.Flags().IntVar(&s.limit, "limit", 20, "maximum number of edges (0 for all)")
 	a.CompleteServices(cmd, "service")
 	return a.NodeFlag(cmd)
+}
+
+// sample is the graph at one time, and the nodes that contributed to it.
+type sample struct {
+	graph    api.Graph
+	coverage api.Coverage
+	at       time.Time
+}
+
+// sampler computes rates from consecutive samples. It keeps the last one between the refreshes of --watch.
+type sampler struct {
+	*app
+	service  string
+	limit    int
+	selected cli.ServiceFilter
+	last     sample
+}
+
+func (s *sampler) take(ctx context.Context) (sample, error) {
+	graph, coverage, err := cli.Gather(ctx, s.Env, s.Client().Graph)
+	return sample{graph, coverage, time.Now()}, err
+}
+
+// printRates prints the rates since the last sample. The first call takes that sample and waits for one interval.
+func (s *sampler) printRates(ctx context.Context) (err error) {
+	const maxRetries = 2
+	if s.last.at.IsZero() {
+		if s.selected, err = s.SelectServices(ctx, s.service); err != nil {
+			return err
+		}
+		if s.last, err = s.take(ctx); err != nil {
+			return err
+		}
+		fmt.Fprintf(s.Err, "counting for %v\n", s.WatchInterval)
+		if !cli.Sleep(ctx, s.WatchInterval) {
+			return nil
+		}
+	}
+	for retry := 0; ; retry++ {
+		previous := s.last
+		if s.last, err = s.take(ctx); err != nil {
+			return err
+		}
+		s.WarnMissing(s.last.coverage)
+		if s.last.coverage.Equal(previous.coverage) { // if the responding nodes differ, their counters would distort the rates
+			rows := busiest(previous.graph, s.last.graph, s.last.at.Sub(previous.at), s.selected)
+			if s.limit > 0 && len(rows) > s.limit {
+				rows = rows[:s.limit]
+			}
+			return s.printTop(rows)
+		}
+		if retry == maxRetries {
+			return errors.New("the nodes that answer keep changing, so rates cannot be computed; select one with --node")
+		}
+		if !cli.Sleep(ctx, s.WatchInterval) {
+			return nil
+		}
+	}
 }
 
 // busiest compares two readings of the graph.
@@ -136,10 +151,14 @@ func (a *app) printTop(rows []topEdge) error {
 	return cli.PrintList(a.Env, rows, rows, name, func() {
 		var cells [][]string
 		for _, e := range rows {
-			cells = append(cells, []string{e.Client, e.Server, cli.PortOf(e.Protocol, e.Port), byteRate(e.Bytes), fmt.Sprintf("%.1f", e.Connections), fmt.Sprintf("%.1f", e.Denied)})
+			cells = append(cells, []string{
+				e.Client, e.Server, cli.PortOf(e.Protocol, e.Port),
+				byteRate(e.Bytes), fmt.Sprintf("%.1f", e.Connections), fmt.Sprintf("%.1f", e.Denied),
+			})
 		}
 		if len(rows) == 0 && a.WatchInterval < counterInterval {
-			fmt.Fprintf(a.Err, "nothing was counted in %v: the daemon reads the kernel's counters every %v\n", a.WatchInterval, counterInterval)
+			fmt.Fprintf(a.Err, "nothing was counted in %v: the daemon reads the kernel's counters every %v\n",
+				a.WatchInterval, counterInterval)
 		}
 		a.Table("CLIENT SERVER PORT BYTES/S CONNECTIONS/S DENIED/S", cells)
 	})
@@ -147,11 +166,14 @@ func (a *app) printTop(rows []topEdge) error {
 
 // byteRate formats a number of bytes with a suitable unit: 812, 4.2k, 31.0M.
 func byteRate(n float64) string {
-	for _, unit := range []string{"", "k", "M"} {
-		if n < 1000 {
-			return fmt.Sprintf("%.*f%s", min(len(unit), 1), n, unit)
-		}
-		n /= 1000
+	if n < 1000 {
+		return fmt.Sprintf("%.0f", n)
 	}
-	return fmt.Sprintf("%.1fG", n)
+	for _, unit := range []string{"k", "M"} {
+		n /= 1000
+		if n < 1000 {
+			return fmt.Sprintf("%.1f%s", n, unit)
+		}
+	}
+	return fmt.Sprintf("%.1fG", n/1000)
 }

@@ -59,8 +59,8 @@ server's node does not answer.`,
 func mismatches(t api.Trace) []string {
 	var out []string
 	for _, s := range t.Steps {
-		if did := fateOf(s); s.Expected != "" && did != s.Expected {
-			out = append(out, fmt.Sprintf("%s: %s, predicted %s", s.Place, did, s.Expected))
+		if actual := fateOf(s); s.Expected != "" && actual != s.Expected {
+			out = append(out, fmt.Sprintf("%s: %s, predicted %s", s.Place, actual, s.Expected))
 		}
 	}
 	return out
@@ -75,11 +75,18 @@ func fateOf(s api.TraceStep) string {
 }
 
 func (a *app) printTrace(t api.Trace) {
+	var first, last api.TraceStep
+	if len(t.Steps) > 0 {
+		first = t.Steps[0]
+		last = t.Steps[len(t.Steps)-1]
+	}
+	crossesNodes := last.Node != "" && first.Node != last.Node
 	outcome := t.Outcome
-	if n := len(t.Steps); outcome == api.FatePass && n > 0 && t.Steps[n-1].Fate == api.FateNotHere { // another program's rules may still drop the packet
+	if outcome == api.FatePass && last.Fate == api.FateNotHere { // another program's rules may still drop the packet
 		outcome = "pass on the client's node"
 	}
-	fmt.Fprintf(a.Out, "%s (%s) → %s (%s) %s: %s\n", t.Client, t.ClientIP, t.Server, t.ServerIP, cli.PortOf(t.Protocol, t.Port), outcome)
+	fmt.Fprintf(a.Out, "%s (%s) → %s (%s) %s: %s\n",
+		t.Client, t.ClientIP, t.Server, t.ServerIP, cli.PortOf(t.Protocol, t.Port), outcome)
 	var rows [][]string
 	for _, s := range t.Steps {
 		fate := fateOf(s)
@@ -89,7 +96,7 @@ func (a *app) printTrace(t api.Trace) {
 		if s.Rejected {
 			fate += ", rejected"
 		}
-		if s.Node != "" && t.Steps[0].Node != t.Steps[len(t.Steps)-1].Node && t.Steps[len(t.Steps)-1].Node != "" {
+		if crossesNodes && s.Node != "" {
 			s.Place += " on " + s.Node
 		}
 		rows = append(rows, []string{s.Place, fate, s.Expected, ruleOf(s)})

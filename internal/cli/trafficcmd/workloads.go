@@ -43,7 +43,10 @@ func (a *app) printWorkloads(list []api.Workload) {
 		since := cli.Age(w.Since)
 		switch {
 		case !w.Local:
-			guard, entries, since = "remote", "", "" // only its own node has them
+			// Only the workload's own node has these values.
+			guard = "remote"
+			entries = ""
+			since = ""
 		case w.Guarded:
 			guard = "yes"
 		case w.Unguarded != "":
