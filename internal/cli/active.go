@@ -39,17 +39,16 @@ func NodesOf(f *api.PolicyForce) string {
 
 // PrintForce prints on how many nodes and workloads all policies are active, and the exceptions.
 func (env *Env) PrintForce(force api.ClusterForce) {
-	nodes := 0
-	workloads := 0
-	of := 0
+	var activeNodes, activeWorkloads, allWorkloads int
 	for _, n := range force.Nodes {
 		if n.InForce {
-			nodes++
-			workloads += n.Workloads
+			activeNodes++
+			activeWorkloads += n.Workloads
 		}
-		of += n.Of
+		allWorkloads += n.Of
 	}
-	fmt.Fprintf(env.Out, "active on %d of %s, in %d of %s\n", nodes, Plural(len(force.Nodes), "node", "nodes"), workloads, Plural(of, "workload", "workloads"))
+	fmt.Fprintf(env.Out, "active on %d of %s, in %d of %s\n",
+		activeNodes, Plural(len(force.Nodes), "node", "nodes"), activeWorkloads, Plural(allWorkloads, "workload", "workloads"))
 	env.printLaggards(force.Nodes)
 }
 
@@ -74,10 +73,12 @@ func Laggards(nodes []api.NodeForce) (names []string) {
 
 // CheckActive returns an error unless an awaited change is active on all nodes.
 func CheckActive(r api.ApplyResult) error {
-	if lag := Laggards(r.Nodes); len(lag) > 0 {
-		return Refused("generation %d is not active on %d of %s: %s", r.Generation, len(lag), Plural(len(r.Nodes), "other node", "other nodes"), NodeNames(lag))
+	laggards := Laggards(r.Nodes)
+	if len(laggards) == 0 {
+		return nil
 	}
-	return nil
+	all := Plural(len(r.Nodes), "other node", "other nodes")
+	return Refused("generation %d is not active on %d of %s: %s", r.Generation, len(laggards), all, NodeNames(laggards))
 }
 
 // PrintActive prints on which nodes an awaited change is active.
@@ -86,7 +87,8 @@ func (env *Env) PrintActive(r api.ApplyResult) {
 		return
 	}
 	slowest := slices.MaxFunc(r.Nodes, func(a, b api.NodeForce) int { return cmp.Compare(a.Seconds, b.Seconds) })
-	fmt.Fprintf(env.Out, "active on %d of %s after %s\n", len(r.Nodes)-len(Laggards(r.Nodes)), Plural(len(r.Nodes), "other node", "other nodes"), Millis(slowest.Seconds))
+	active := len(r.Nodes) - len(Laggards(r.Nodes))
+	fmt.Fprintf(env.Out, "active on %d of %s after %s\n", active, Plural(len(r.Nodes), "other node", "other nodes"), Millis(slowest.Seconds))
 	env.printLaggards(r.Nodes)
 }
 

@@ -21,11 +21,13 @@ func Qualified(service string) string {
 // Endpoint normalizes a client or server argument. It qualifies bare names, leaves addresses and reserved names
 // unchanged, and accepts "internet", the graph's name for "world".
 func Endpoint(s string) string {
-	if s == "internet" {
+	switch s {
+	case "internet":
 		return "world"
+	case "node", "dns", "world", identity.MetadataNetwork, identity.APIServerName:
+		return s
 	}
-	if s == "node" || s == "dns" || s == "world" || s == identity.MetadataNetwork || s == identity.APIServerName ||
-		strings.ContainsAny(s, ".:") && !strings.ContainsRune(s, '/') {
+	if strings.ContainsAny(s, ".:") && !strings.ContainsRune(s, '/') { // an address or a DNS name
 		return s
 	}
 	return Qualified(s)
@@ -49,7 +51,7 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 		return unknownCommand(cmd, args[0])
 	}
 	hint := ""
-	if f := cmd.Flags().ShorthandLookup("f"); f != nil && f.Name == "file" { // a shell made several of *.yaml
+	if f := cmd.Flags().ShorthandLookup("f"); f != nil && f.Name == "file" { // the shell may have expanded *.yaml
 		hint = ": repeat -f for each file, or use -f FOLDER"
 	}
 	return Usage(cmd, "%s: unexpected argument %q%s", cmd.CommandPath(), args[0], hint)
@@ -57,15 +59,15 @@ func NoArgs(cmd *cobra.Command, args []string) error {
 
 // unknownCommand returns a usage error that suggests similar commands.
 func unknownCommand(cmd *cobra.Command, name string) error {
-	what := fmt.Sprintf("unknown command %q", name)
+	message := fmt.Sprintf("unknown command %q", name)
 	if cmd.HasParent() {
-		what = cmd.CommandPath() + ": " + what
+		message = cmd.CommandPath() + ": " + message
 	}
 	cmd.SuggestionsMinimumDistance = 2
-	if like := cmd.SuggestionsFor(name); len(like) > 0 {
-		what += "; did you mean " + strings.Join(like, " or ") + "?"
+	if suggestions := cmd.SuggestionsFor(name); len(suggestions) > 0 {
+		message += "; did you mean " + strings.Join(suggestions, " or ") + "?"
 	}
-	return Usage(cmd, "%s", what)
+	return Usage(cmd, "%s", message)
 }
 
 // ArgCount requires one of the given numbers of arguments. want describes them.

@@ -29,26 +29,31 @@ func (env *Env) OneOf(names func(context.Context) []string) cobra.CompletionFunc
 	}
 }
 
+// ServiceNames returns the names of the known services.
 func (env *Env) ServiceNames(ctx context.Context) []string {
 	modes, _ := env.Client().Modes(ctx)
 	return Names(modes, ServiceName)
 }
 
+// WorkloadNames returns the names of the node's own workloads.
 func (env *Env) WorkloadNames(ctx context.Context) []string {
 	all, _ := env.Client().Workloads(ctx)
 	return Names(slices.DeleteFunc(all, func(w api.Workload) bool { return !w.Local }), WorkloadName)
 }
 
+// PolicyNames returns NAMESPACE/NAME for each policy.
 func (env *Env) PolicyNames(ctx context.Context) []string {
 	all, _ := env.Client().Policies(ctx)
 	return Names(all, func(p api.Policy) string { return p.Namespace + "/" + p.Name })
 }
 
+// ShadowNames returns the names of the shadow policies.
 func (env *Env) ShadowNames(ctx context.Context) []string {
 	all, _ := env.Client().Policies(ctx)
 	return Names(OnlyShadows(all), PolicyName)
 }
 
+// MemberNames returns the names of the cluster's nodes.
 func (env *Env) MemberNames(ctx context.Context) []string {
 	s, _ := env.Client().ClusterStatus(ctx)
 	return Names(s.Members, MemberName)

@@ -76,14 +76,8 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	if !slices.Contains(formats, env.Output) {
 		return Usage(nil, "output %q: want %s", env.Output, known)
 	}
-	if env.Lab != "" && env.socket != "" {
-		return Usage(nil, "--lab cannot be combined with --socket")
-	}
-	if env.Lab != "" && (strings.ContainsRune(env.Lab, '/') || env.Lab == "." || env.Lab == "..") {
-		return Usage(nil, "lab %q: want the lab's name, not a path", env.Lab)
-	}
-	if _, err := os.Stat(filepath.Join(labFolder, env.Lab)); env.Lab != "" && os.IsNotExist(err) {
-		return fmt.Errorf("lab %s: not up; start it with: bulkhead-lab up --name %s -f FILES", env.Lab, env.Lab)
+	if err := env.checkLab(); err != nil {
+		return err
 	}
 	err := env.selectCluster(cmd)
 	env.limitNamespace(cmd)
@@ -91,12 +85,29 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	return err
 }
 
+// checkLab validates --lab.
+func (env *Env) checkLab() error {
+	if env.Lab == "" {
+		return nil
+	}
+	if env.socket != "" {
+		return Usage(nil, "--lab cannot be combined with --socket")
+	}
+	if strings.ContainsRune(env.Lab, '/') || env.Lab == "." || env.Lab == ".." {
+		return Usage(nil, "lab %q: want the lab's name, not a path", env.Lab)
+	}
+	if _, err := os.Stat(filepath.Join(labFolder, env.Lab)); os.IsNotExist(err) {
+		return fmt.Errorf("lab %s: not up; start it with: bulkhead-lab up --name %s -f FILES", env.Lab, env.Lab)
+	}
+	return nil
+}
+
 // Client returns a client for the selected daemon. It does not connect yet.
 func (env *Env) Client() *api.Client {
 	c := env.RawClient()
-	c.Each(func(answer any) {
-		env.filter(answer)
-		env.Sanitize(answer)
+	c.Each(func(response any) {
+		env.filter(response)
+		env.Sanitize(response)
 	})
 	c.During(env.showProgress)
 	return c

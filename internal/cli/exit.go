@@ -58,12 +58,13 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		return exitOK // Ctrl-C is the normal way to stop --follow
 	}
-	var answer *api.Error
-	if errors.As(err, &answer) {
-		fmt.Fprint(env.Out, answer.Patch)
+	var apiErr *api.Error
+	if errors.As(err, &apiErr) {
+		fmt.Fprint(env.Out, apiErr.Patch)
 	}
 	if text := err.Error(); text != "" {
-		if !strings.HasPrefix(strings.TrimPrefix(text, "kubectl "), "bulkhead ") { // some messages already start with the command path
+		startsWithCommand := strings.HasPrefix(strings.TrimPrefix(text, "kubectl "), "bulkhead ")
+		if !startsWithCommand {
 			text = "bulkhead: " + text
 		}
 		for line := range strings.Lines(text) { // a joined error has a line for each
@@ -74,7 +75,7 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 	if errors.As(err, &coded) {
 		return coded.code
 	}
-	if answer != nil && (answer.Code == "denied" || answer.Code == "conflict") {
+	if apiErr != nil && (apiErr.Code == "denied" || apiErr.Code == "conflict") {
 		return ExitRefused
 	}
 	return ExitError

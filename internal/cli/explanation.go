@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 
@@ -10,7 +9,11 @@ import (
 
 // Explain prints a verdict and the rules behind it for both endpoints. For a denial it returns the exit code.
 func (env *Env) Explain(x api.Explanation, port string) error {
-	return cmp.Or(ExitIf(x.Verdict == "deny", ExitRefused), env.Print(x, func() { env.printExplanation(x, port) }))
+	err := env.Print(x, func() { env.printExplanation(x, port) })
+	if x.Verdict == "deny" {
+		return ExitWith(ExitRefused)
+	}
+	return err
 }
 
 func (env *Env) printExplanation(x api.Explanation, port string) {
@@ -26,15 +29,17 @@ func (env *Env) printExplanation(x api.Explanation, port string) {
 		}
 	}
 	fmt.Fprintf(env.Out, "%s → %s %s: %s\n", x.Client, x.Server, port, verdict)
-	if x.Policy != x.Verdict && (x.Egress.Protection.Status == api.ProtectionNone || x.Ingress.Protection.Status == api.ProtectionNone) {
+	unprotected := x.Egress.Protection.Status == api.ProtectionNone || x.Ingress.Protection.Status == api.ProtectionNone
+	if x.Policy != x.Verdict && unprotected {
 		fmt.Fprintf(env.Out, "the policy verdict is %s, but a workload without rules denies nothing\n", env.Colorize(x.Policy))
 	} else if x.Policy != x.Verdict {
-		fmt.Fprintf(env.Out, "the policy verdict is %s; the services' modes change it to %s\n", env.Colorize(x.Policy), env.Colorize(x.Verdict))
+		fmt.Fprintf(env.Out, "the policy verdict is %s; the services' modes change it to %s\n",
+			env.Colorize(x.Policy), env.Colorize(x.Verdict))
 	}
 	env.printSide("egress", x.Egress)
 	env.printSide("ingress", x.Ingress)
 	switch s := x.Seen; {
-	case x.Egress.Mode+x.Ingress.Mode == "": // files have neither modes nor observed traffic
+	case x.Egress.Mode == "" && x.Ingress.Mode == "": // files have neither modes nor observed traffic
 	case s == nil:
 		fmt.Fprintf(env.Out, "seen     never\n")
 	default:
@@ -58,21 +63,21 @@ func OnDenyText(verdict, onDeny string) string {
 
 func (env *Env) printSide(name string, s api.ExplainSide) {
 	fmt.Fprintf(env.Out, "%-7s  %s%s: %s", name, env.Colorize(s.Verdict), OnDenyText(s.Verdict, s.OnDeny), s.Reason)
-	var about []string
+	var details []string
 	if s.Workload != "" {
-		about = append(about, s.Workload)
+		details = append(details, s.Workload)
 	}
 	if s.Mode != "" {
-		about = append(about, "mode "+env.Colorize(s.Mode))
+		details = append(details, "mode "+env.Colorize(s.Mode))
 	}
 	if s.Rule != "" {
-		about = append(about, "rule "+s.Rule)
+		details = append(details, "rule "+s.Rule)
 	}
 	if len(s.Policies) > 0 {
-		about = append(about, "selected by "+strings.Join(s.Policies, ", "))
+		details = append(details, "selected by "+strings.Join(s.Policies, ", "))
 	}
-	if len(about) > 0 {
-		fmt.Fprintf(env.Out, " (%s)", strings.Join(about, "; "))
+	if len(details) > 0 {
+		fmt.Fprintf(env.Out, " (%s)", strings.Join(details, "; "))
 	}
 	fmt.Fprintln(env.Out)
 	for _, r := range s.Rules {

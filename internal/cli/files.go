@@ -102,7 +102,8 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 		list = env.listTree
 	}
 	names, err = list(path)
-	if chart := (*manifest.ChartError)(nil); errors.As(err, &chart) {
+	var chart *manifest.ChartError
+	if errors.As(err, &chart) {
 		return nil, true, fmt.Errorf("%w | %s", err, env.piped())
 	}
 	if err != nil {
@@ -124,7 +125,8 @@ func (env *Env) listFolder(path string) ([]string, error) {
 		ignored = append(ignored, "patches are skipped: "+strings.Join(patches, ", "))
 	}
 	if len(ignored) > 0 {
-		fmt.Fprintf(env.Err, "bulkhead: %s: %s; to include them, run: kustomize build %s | %s\n", path, strings.Join(ignored, "; "), path, env.piped())
+		fmt.Fprintf(env.Err, "bulkhead: %s: %s; to include them, run: kustomize build %s | %s\n",
+			path, strings.Join(ignored, "; "), path, env.piped())
 	}
 	return manifest.Folder(path)
 }
@@ -132,7 +134,8 @@ func (env *Env) listFolder(path string) ([]string, error) {
 func (env *Env) listTree(path string) ([]string, error) {
 	names, skipped, err := manifest.Tree(path)
 	if len(skipped) > 0 {
-		fmt.Fprintf(env.Err, "bulkhead: skipped Helm charts and Kustomize patches; render them first: %s\n", quote.Text(strings.Join(skipped, ", ")))
+		fmt.Fprintf(env.Err, "bulkhead: skipped Helm charts and Kustomize patches; render them first: %s\n",
+			quote.Text(strings.Join(skipped, ", ")))
 	}
 	return names, err
 }
@@ -150,14 +153,14 @@ func (env *Env) ReadInput(name string, limit int64) ([]byte, error) {
 	return io.ReadAll(io.LimitReader(f, limit))
 }
 
-// ReadText reads a file or stdin and decodes it with [manifest.Text]. what describes the content in errors.
-func (env *Env) ReadText(name, what string, limit int64) ([]byte, error) {
+// ReadText reads a file or stdin and decodes it with [manifest.Text]. content names the expected data in errors.
+func (env *Env) ReadText(name, content string, limit int64) ([]byte, error) {
 	data, err := env.ReadInput(name, limit+1)
 	if err != nil {
-		return nil, fmt.Errorf("read %s: %w", what, err)
+		return nil, fmt.Errorf("read %s: %w", content, err)
 	}
 	if int64(len(data)) > limit {
-		return nil, fmt.Errorf("read %s: %s is larger than %d MiB; split it", what, name, limit>>20)
+		return nil, fmt.Errorf("read %s: %s is larger than %d MiB; split it", content, name, limit>>20)
 	}
 	if len(data) == 0 && name != os.DevNull {
 		env.Warn("%s is empty; check the command that generated it", name)
@@ -199,12 +202,12 @@ func (env *Env) ReportSkipped(inv *kube.Inventory) {
 		env.detail("%s", note)
 	}
 	var others, engines []string
-	how := ""
+	hint := ""
 	for _, u := range inv.Unread {
 		if u.Policy {
 			engines = append(engines, fmt.Sprintf("%d %s of %s", u.Count, u.Kind, u.Group))
 			if strings.HasSuffix(u.Group, "projectcalico.org") || u.Group == "cilium.io" {
-				how = "; to convert them, see " + migrationGuide
+				hint = "; to convert them, see " + migrationGuide
 			}
 		} else {
 			others = append(others, fmt.Sprintf("%d %s", u.Count, u.Kind))
@@ -214,6 +217,6 @@ func (env *Env) ReportSkipped(inv *kube.Inventory) {
 		fmt.Fprintf(env.Err, "bulkhead: not read: %s\n", quote.Text(strings.Join(others, ", ")))
 	}
 	if len(engines) > 0 {
-		fmt.Fprintf(env.Err, "bulkhead: policies of other kinds are not evaluated: %s%s\n", quote.Text(strings.Join(engines, ", ")), how)
+		fmt.Fprintf(env.Err, "bulkhead: policies of other kinds are not evaluated: %s%s\n", quote.Text(strings.Join(engines, ", ")), hint)
 	}
 }

@@ -5,6 +5,7 @@ import "time"
 // Date formats a time in the user's time zone.
 func Date(t time.Time) string { return t.Local().Format("Jan _2 15:04:05") }
 
+// Since is like [Age], but returns "" if t is nil.
 func Since(t *time.Time) string {
 	if t == nil {
 		return ""
@@ -22,6 +23,7 @@ func Until(t *time.Time) string {
 	return "in " + Age(now.Add(now.Sub(*t)))
 }
 
+// Millis formats a number of seconds as a duration, rounded to milliseconds.
 func Millis(seconds float64) string {
 	return time.Duration(seconds * float64(time.Second)).Round(time.Millisecond).String()
 }

@@ -15,6 +15,7 @@ import (
 // selectCluster decides whether the command uses a Kubernetes cluster or a local socket.
 func (env *Env) selectCluster(cmd *cobra.Command) error {
 	local := env.socket != "" || env.Lab != ""
+	wantsCluster := env.Plugin || env.kubeOptions.Given() || runtime.GOOS != "linux"
 	switch {
 	case env.namespace != "" && env.allNamespaces:
 		return Usage(nil, "--namespace cannot be combined with --all-namespaces")
@@ -24,7 +25,7 @@ func (env *Env) selectCluster(cmd *cobra.Command) error {
 		return Usage(nil, "--bulkhead-namespace %q: want the name of a namespace", env.kubeOptions.DaemonNamespace)
 	case local && env.kubeOptions.Given():
 		return Usage(nil, "--socket and --lab cannot be combined with the flags that select a Kubernetes cluster")
-	case local || !env.Plugin && !env.kubeOptions.Given() && runtime.GOOS == "linux":
+	case local || !wantsCluster:
 		return nil
 	}
 	node := ""
@@ -33,10 +34,15 @@ func (env *Env) selectCluster(cmd *cobra.Command) error {
 	}
 	version := ReadBuild().Version
 	env.Kube = clusterconn.New(env.kubeOptions, "kubectl-bulkhead/"+version)
+	canPrompt := env.Interactive && env.Output == "table"
 	env.Backend = backend.New(env.Kube, clusterconn.NewDaemon(env.Kube, node, version), backend.Options{
-		DefaultNamespace: env.defaultNamespace, Scope: env.Namespace, OnlyNamespace: env.namespace,
-		DaemonNamespace: env.kubeOptions.DaemonNamespace, Warn: env.Warn, Now: time.Now,
-		Attended: cmd.Name() == "ui" || env.Interactive && env.Output == "table",
+		DefaultNamespace: env.defaultNamespace,
+		Scope:            env.Namespace,
+		OnlyNamespace:    env.namespace,
+		DaemonNamespace:  env.kubeOptions.DaemonNamespace,
+		Warn:             env.Warn,
+		Now:              time.Now,
+		Attended:         cmd.Name() == "ui" || canPrompt,
 	})
 	return nil
 }

@@ -20,7 +20,7 @@ func (env *Env) Listing(cmd *cobra.Command) *cobra.Command {
 	cmd.Flags().BoolVarP(&env.Watch, "watch", "w", false, "reprint the list whenever it changes")
 	list := cmd.RunE
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if f := cmd.Flags().Lookup("follow"); f != nil && f.Changed && (env.Watch || env.Output == "name") {
+		if cmd.Flags().Changed("follow") && (env.Watch || env.Output == "name") {
 			return Usage(cmd, "--follow cannot be combined with --watch or -o name")
 		}
 		if !env.Watch {

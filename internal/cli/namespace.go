@@ -41,7 +41,10 @@ func (env *Env) limitNamespace(cmd *cobra.Command) {
 func isQualified(name string) bool {
 	first, _, _ := strings.Cut(name, "/")
 	slashes := strings.Count(name, "/")
-	return slashes > 1 || slashes == 1 && !strings.HasSuffix(strings.ToLower(first), "policy")
+	if slashes == 1 {
+		return !strings.HasSuffix(strings.ToLower(first), "policy")
+	}
+	return slashes > 1
 }
 
 // InNamespace reports whether any of the services or workloads is in the namespace that the command is limited to.
@@ -52,12 +55,12 @@ func (env *Env) InNamespace(names ...string) bool {
 }
 
 // filter removes the items outside the selected namespace from a response.
-func (env *Env) filter(answer any) {
+func (env *Env) filter(response any) {
 	if env.only == "" {
 		return
 	}
 	in := env.InNamespace
-	switch v := answer.(type) {
+	switch v := response.(type) {
 	case *[]api.Workload:
 		keep(v, func(w api.Workload) bool { return w.Namespace == env.only || in(w.Service) })
 	case *[]api.Flow:
@@ -81,7 +84,8 @@ func (env *Env) filter(answer any) {
 		keep(&v.Edges, func(e api.Edge) bool { return in(e.Client, e.Server) })
 		peers := map[string]bool{}
 		for _, e := range v.Edges {
-			peers[e.Client], peers[e.Server] = true, true
+			peers[e.Client] = true
+			peers[e.Server] = true
 		}
 		keep(&v.Nodes, func(n api.GraphNode) bool { return peers[n.Name] || in(n.Name) })
 	}

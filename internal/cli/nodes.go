@@ -42,17 +42,26 @@ func Gather[T any](ctx context.Context, env *Env, call func(context.Context) (T,
 	if coverage != nil {
 		return v, *coverage, nil
 	}
-	// A daemon of an older version ignores the scope.
+	ownNode, err := env.legacyCoverage(ctx)
+	return v, ownNode, err
+}
+
+// legacyCoverage returns the coverage of a response from a daemon of an older version, which ignores the scope.
+func (env *Env) legacyCoverage(ctx context.Context) (api.Coverage, error) {
+	coverage := api.Coverage{Answered: 1}
 	s, err := env.Client().Status(ctx)
-	out := api.Coverage{Answered: 1}
-	switch reason := fmt.Sprintf("bulkheadd %s on %s answers only for its own node; upgrade it", s.Version, s.Node); {
-	case err != nil:
-	case env.Node != "" && env.Node != s.Node:
-		err = fmt.Errorf("node %s: %s", env.Node, reason)
-	case env.Node == "" && s.Cluster != nil && s.Cluster.Alive+len(s.Cluster.Dead) > 1:
-		out.Missing = []api.MissingNode{{Node: "the other nodes", Reason: reason}}
+	if err != nil {
+		return coverage, err
 	}
-	return v, out, err
+	reason := fmt.Sprintf("bulkheadd %s on %s answers only for its own node; upgrade it", s.Version, s.Node)
+	if env.Node != "" && env.Node != s.Node {
+		return coverage, fmt.Errorf("node %s: %s", env.Node, reason)
+	}
+	hasPeers := s.Cluster != nil && s.Cluster.Alive+len(s.Cluster.Dead) > 1
+	if env.Node == "" && hasPeers {
+		coverage.Missing = []api.MissingNode{{Node: "the other nodes", Reason: reason}}
+	}
+	return coverage, nil
 }
 
 // FromNodes is like Gather, and warns about the nodes that did not answer.
@@ -80,16 +89,16 @@ func (env *Env) WarnMissing(c api.Coverage) {
 
 // MissingLines returns a line "NODE, NODE: REASON" for each reason.
 func MissingLines(missing []api.MissingNode) []string {
-	var lines []string
+	var reasons, lines []string
 	nodes := map[string][]string{}
 	for _, m := range missing {
 		if nodes[m.Reason] == nil {
-			lines = append(lines, m.Reason)
+			reasons = append(reasons, m.Reason)
 		}
 		nodes[m.Reason] = append(nodes[m.Reason], m.Node)
 	}
-	for i, reason := range lines {
-		lines[i] = NodeNames(nodes[reason]) + ": " + reason
+	for _, reason := range reasons {
+		lines = append(lines, NodeNames(nodes[reason])+": "+reason)
 	}
 	return lines
 }

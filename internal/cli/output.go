@@ -32,7 +32,8 @@ func (env *Env) Print(v any, text func()) error {
 	}
 	w := &firstError{Writer: env.Out}
 	defer func() { env.Out = w.Writer }()
-	if env.Out = w; env.commands != nil {
+	env.Out = w
+	if env.commands != nil {
 		env.Out = suggestionWriter{w, env}
 	}
 	text()
@@ -93,7 +94,8 @@ func (env *Env) writeJSON(v any, indent string) error {
 // writeYAML falls back to JSON, which is valid YAML, if the YAML encoder would leave control characters unescaped.
 func (env *Env) writeYAML(v any) error {
 	b, err := yaml.Marshal(v)
-	if err != nil || quote.Text(strings.ReplaceAll(string(b), "\n", "")) != strings.ReplaceAll(string(b), "\n", "") {
+	oneLine := strings.ReplaceAll(string(b), "\n", "")
+	if err != nil || quote.Text(oneLine) != oneLine {
 		return env.writeJSON(v, "  ")
 	}
 	_, err = env.Out.Write(b)
@@ -107,7 +109,9 @@ const maxCell = 60
 func (env *Env) cell(text string, last bool) string {
 	text = quote.Text(text)
 	if r := []rune(text); len(r) > maxCell && !last && env.Output != "wide" {
-		text = string(r[:maxCell*2/3]) + "…" + string(r[len(r)-maxCell/3+1:])
+		const head = maxCell * 2 / 3
+		const tail = maxCell - head - 1
+		text = string(r[:head]) + "…" + string(r[len(r)-tail:])
 	}
 	return text
 }
@@ -138,14 +142,14 @@ func (env *Env) Table(header string, rows [][]string) {
 
 // paint colors a word. Every word gets an escape sequence of the same length, because tabwriter counts it as text.
 func paint(word string) string {
-	code := "39"
+	code := "39" // the default color
 	switch word {
 	case "deny", "breaks", "denies", "critical", "high":
-		code = "31"
+		code = "31" // red
 	case "alert", "medium":
-		code = "33"
+		code = "33" // yellow
 	case "allow", "opens", "enforce":
-		code = "32"
+		code = "32" // green
 	}
 	return "\x1b[" + code + "m" + word + "\x1b[0m"
 }

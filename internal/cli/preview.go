@@ -26,7 +26,7 @@ func (env *Env) PrintPreview(p api.Preview) {
 		fmt.Fprintf(env.Out, "would set     %s\n", m)
 	}
 	env.PrintRows("breaks", p.Breaks)
-	fresh, until := Denials(p.Denies)
+	fresh, denials := Denials(p.Denies)
 	env.PrintRows("denies", fresh)
 	env.PrintRows("opens", p.Opens)
 	for _, e := range p.Unknown {
@@ -38,12 +38,13 @@ func (env *Env) PrintPreview(p api.Preview) {
 	for _, w := range p.Warnings {
 		fmt.Fprintf(env.Out, "warning  %s\n", w)
 	}
-	if until != "" {
-		until = "; " + until
+	caveats := PrintCaveats(env.Out, p.Risks, p.Incomplete)
+	summary := fmt.Sprintf("%s would break, %s would open",
+		Plural(len(p.Breaks), "seen edge", "seen edges"), Plural(len(p.Opens), "seen edge", "seen edges"))
+	if denials != "" {
+		summary += "; " + denials
 	}
-	until += PrintCaveats(env.Out, p.Risks, p.Incomplete)
-	fmt.Fprintf(env.Out, "%s would break, %s would open%s\n", Plural(len(p.Breaks), "seen edge", "seen edges"),
-		Plural(len(p.Opens), "seen edge", "seen edges"), until)
+	fmt.Fprintln(env.Out, summary+caveats)
 }
 
 // PrintCaveats prints the limits of a preview, and returns the text to append to its summary line.

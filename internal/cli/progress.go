@@ -33,7 +33,8 @@ func (env *Env) showProgress(method, path string) (done func()) {
 	if !isLong {
 		activity = "waiting for the daemon"
 	}
-	if !isLong && !terminal || !env.progress.TryLock() { // of concurrent requests, the first is shown
+	wanted := isLong || terminal
+	if !wanted || !env.progress.TryLock() { // of concurrent requests, the first is shown
 		return func() {}
 	}
 	stop := make(chan struct{})
@@ -56,8 +57,8 @@ func reportProgress(w io.Writer, activity string, terminal bool, stop <-chan str
 	}
 	begin := time.Now()
 	tick := time.NewTicker(every)
-	shown := false
 	defer tick.Stop()
+	shown := false
 	for {
 		select {
 		case <-tick.C:

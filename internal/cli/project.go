@@ -54,7 +54,8 @@ func (env *Env) ProjectServices() []string {
 		client := env.RawClient()
 		defer client.Close()
 		if modes, err := client.Modes(ctx); err == nil { // otherwise the command's own request reports the error
-			c.services = slices.DeleteFunc(ServicesIn(modes, env.namespace), func(s string) bool { return strings.HasPrefix(s, env.namespace+"/") })
+			inNamespace := func(service string) bool { return strings.HasPrefix(service, env.namespace+"/") }
+			c.services = slices.DeleteFunc(ServicesIn(modes, env.namespace), inNamespace)
 		}
 		c.read = time.Now()
 	}
@@ -63,9 +64,10 @@ func (env *Env) ProjectServices() []string {
 
 // projectService returns the service of the selected project that has a name, with or without the project's prefix.
 func (env *Env) projectService(name string) (string, bool) {
+	candidates := []string{name, env.namespace + "-" + name, env.namespace + "_" + name, env.namespace + "." + name}
 	for _, s := range env.ProjectServices() {
 		_, full, _ := strings.Cut(s, "/")
-		if slices.Contains([]string{name, env.namespace + "-" + name, env.namespace + "_" + name, env.namespace + "." + name}, full) {
+		if slices.Contains(candidates, full) {
 			return s, true
 		}
 	}

@@ -41,9 +41,13 @@ func (env *Env) SelectServices(ctx context.Context, name string) (ServiceFilter,
 	return filter, nil
 }
 
+// listServicesHint is the advice for an unknown name that resembles no known one.
+const listServicesHint = "list services with: bulkhead mode"
+
+// UnknownService returns the error for a service that is not among modes. It suggests a similar name.
 func UnknownService(name string, modes []api.ServiceMode) error {
 	names := Names(modes, func(m api.ServiceMode) string { return m.Service })
-	return fmt.Errorf("service %s: not known; %s", name, nearest.Hint(name, names, "list services with: bulkhead mode"))
+	return fmt.Errorf("service %s: not known; %s", name, nearest.Hint(name, names, listServicesHint))
 }
 
 // CheckScope warns if a service or namespace that the daemon will filter by is unknown.
@@ -57,7 +61,8 @@ func (env *Env) CheckScope(ctx context.Context, namespace, service string) error
 		return err
 	}
 	if len(ServicesIn(modes, namespace)) == 0 {
-		env.Warn("namespace %s has no known services; %s", namespace, nearest.Hint(namespace, Names(modes, namespaceName), "list services with: bulkhead mode"))
+		hint := nearest.Hint(namespace, Names(modes, namespaceName), listServicesHint)
+		env.Warn("namespace %s has no known services; %s", namespace, hint)
 	}
 	return nil
 }
@@ -72,7 +77,7 @@ func (env *Env) KnownServicesIn(ctx context.Context, name string) ([]string, err
 		return services, nil
 	}
 	names := append(Names(modes, namespaceName), Names(modes, func(m api.ServiceMode) string { return m.Project })...)
-	return nil, fmt.Errorf("namespace or project %s has no known services; %s", name, nearest.Hint(name, names, "list services with: bulkhead mode"))
+	return nil, fmt.Errorf("namespace or project %s has no known services; %s", name, nearest.Hint(name, names, listServicesHint))
 }
 
 func namespaceName(m api.ServiceMode) string {

@@ -30,12 +30,24 @@ func (env *Env) adaptSuggestions(cmd *cobra.Command) {
 	env.commands = map[string]string{}
 	for _, c := range cmd.Root().Commands() {
 		env.commands[c.Name()] = program + " " + c.Name()
-		// A team's queries need the namespace. The mode command would change its meaning with it, and protect names its own.
-		if limited := c.Annotations[namespacedAnnotation] != "" || c.Name() == "policy"; limited && env.namespace != "" && c.Name() != "mode" && c.Name() != "protect" {
+		if env.namespace != "" && inheritsNamespace(c) {
 			env.commands[c.Name()] = program + " -n " + quote.Shell(env.namespace) + " " + c.Name()
 		}
 	}
 	env.Err = suggestionWriter{env.Err, env}
+}
+
+// inheritsNamespace reports whether suggestions of a command repeat --namespace, which a team's queries need.
+func inheritsNamespace(c *cobra.Command) bool {
+	switch c.Name() {
+	case "mode": // the flag would change its meaning
+		return false
+	case "protect": // it names its own namespace
+		return false
+	case "policy":
+		return true
+	}
+	return c.Annotations[namespacedAnnotation] != ""
 }
 
 // Suggest returns a text in which the suggested commands begin as this invocation did.
