@@ -15,9 +15,17 @@ import (
 // Edge converts an edge for the API.
 func Edge(e *flow.Edge) api.Edge {
 	row := api.Edge{
-		Client: e.Client.String(), Server: EndText(e, e.Server), Protocol: e.Protocol.String(), Port: e.Port,
-		First: e.First, Last: e.Last, Count: max(e.Passed(), e.Count()+e.WouldDeny()), Bytes: e.Bytes(), Denied: e.Denied(),
-		Clients: members(e.Clients), Servers: members(e.Servers),
+		Client:   e.Client.String(),
+		Server:   EndText(e, e.Server),
+		Protocol: e.Protocol.String(),
+		Port:     e.Port,
+		First:    e.First,
+		Last:     e.Last,
+		Count:    max(e.Passed(), e.Count()+e.WouldDeny()),
+		Bytes:    e.Bytes(),
+		Denied:   e.Denied(),
+		Clients:  members(e.Clients),
+		Servers:  members(e.Servers),
 	}
 	if len(e.VIPs.Items) > 0 {
 		row.VIP = e.VIPs.Items[0].What.String()

@@ -2,7 +2,7 @@ package apirow
 
 import "github.com/bulkhead-firewall/bulkhead/api"
 
-// OtherEngineText says what another engine means for Bulkhead's modes.
+// OtherEngineText explains that Bulkhead's modes do not affect another policy engine.
 func OtherEngineText(e api.OtherEngine) string {
 	text := e.Name + " also enforces NetworkPolicies"
 	if e.Assumed {
@@ -11,7 +11,7 @@ func OtherEngineText(e api.OtherEngine) string {
 	return text + "; Bulkhead's modes and emergency switch do not affect it"
 }
 
-// OtherEngineRemedy says how to open the traffic that another engine denies.
+// OtherEngineRemedy explains how to open the traffic that another engine denies.
 func OtherEngineRemedy(e api.OtherEngine) string {
 	text := "to open traffic, delete or widen the NetworkPolicies (kubectl get networkpolicies -A), or turn off its enforcement"
 	if e.Disable != "" {
