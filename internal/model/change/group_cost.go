@@ -11,16 +11,16 @@ func (p *Plan) estimateCopies() {
 	after := *p.base
 	after.Policies = p.After
 	after.Modes = p.Modes
-	now, enforced := after.MostCopies(p.NodeSees)
+	most, enforced := after.MostCopies(p.NodeSees)
 	if enforced.N < state.NotableCopies {
 		return
 	}
-	was, wasEnforced := p.base.MostCopies(p.NodeSees)
+	mostBefore, enforcedBefore := p.base.MostCopies(p.NodeSees)
 	switch {
-	case now.N > state.MaxCopies && now.N > was.N:
-		p.Exhausts = fmt.Errorf("the change would exhaust a node: %s", now)
-		p.Result.Warnings = append(p.Result.Warnings, "the change will be refused: "+now.String())
-	case enforced.N > wasEnforced.N || now.N > was.N:
+	case most.N > state.MaxCopies && most.N > mostBefore.N:
+		p.Exhausts = fmt.Errorf("the change would exhaust a node: %s", most)
+		p.Result.Warnings = append(p.Result.Warnings, "the change will be refused: "+most.String())
+	case enforced.N > enforcedBefore.N || most.N > mostBefore.N:
 		p.Result.Warnings = append(p.Result.Warnings, "in mode enforce, "+enforced.String())
 	}
 }

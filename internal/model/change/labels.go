@@ -42,7 +42,8 @@ func (p *Plan) SetLabels(namespace string, values map[string]string, o *Options)
 	if len(problems) == 0 {
 		return nil
 	}
-	return errors.New("Namespace " + namespace + ": " + strings.Join(problems[:min(len(problems), state.MaxReported)], "; "))
+	problems = problems[:min(len(problems), state.MaxReported)]
+	return errors.New("Namespace " + namespace + ": " + strings.Join(problems, "; "))
 }
 
 // ProposeLabels is [Plan.SetLabels] for a preview. It adds warnings about values that would have no effect.
@@ -59,14 +60,18 @@ func (p *Plan) ProposeLabels(namespace string, values map[string]string, o *Opti
 func (p *Plan) proposeLabels(labels []api.ModeLabel, o *Options) error {
 	proposed := map[string]map[string]string{}
 	for _, l := range labels {
-		if _, err := policy.ParseMode(l.Mode); l.Namespace == "" || err != nil && l.Mode != "" {
+		_, err := policy.ParseMode(l.Mode)
+		validMode := err == nil || l.Mode == ""
+		if l.Namespace == "" || !validMode {
 			return badRequest("mode label %q of namespace %q: want a namespace, and learn, alert, enforce or nothing", l.Mode, l.Namespace)
 		}
 		if proposed[l.Namespace] == nil {
 			proposed[l.Namespace] = labelValues(p.Modes, l.Namespace)
 		}
-		if proposed[l.Namespace][l.Service] = l.Mode; l.Mode == "" {
+		if l.Mode == "" {
 			delete(proposed[l.Namespace], l.Service)
+		} else {
+			proposed[l.Namespace][l.Service] = l.Mode
 		}
 	}
 	for _, namespace := range slices.Sorted(maps.Keys(proposed)) {

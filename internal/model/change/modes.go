@@ -48,7 +48,8 @@ func (p *Plan) setModes(r *api.ApplyRequest, o *Options) error {
 			services = nil
 		}
 	}
-	if p.Modes = p.Modes.With(services, mode); len(p.Modes.Own) > state.MaxModes {
+	p.Modes = p.Modes.With(services, mode)
+	if len(p.Modes.Own) > state.MaxModes {
 		return badRequest("%d services with a mode of their own, limit %d", len(p.Modes.Own), state.MaxModes)
 	}
 	return nil
@@ -120,8 +121,8 @@ func (p *Plan) WarnUnknownServices(o *Options, prefix string, services ...identi
 
 // selectsByName reports whether a policy selects pods labeled with the name of a future service, and no known
 // service.
-func selectsByName(exists map[state.PolicyRef]state.Policy, s identity.Service, known []*identity.Remembered) bool {
-	for policyRef, p := range exists {
+func selectsByName(policies map[state.PolicyRef]state.Policy, s identity.Service, known []*identity.Remembered) bool {
+	for policyRef, p := range policies {
 		values := slices.Collect(maps.Values(p.Spec.PodSelector.MatchLabels))
 		for _, x := range p.Spec.PodSelector.MatchExpressions {
 			values = append(values, x.Values...)
@@ -129,10 +130,11 @@ func selectsByName(exists map[state.PolicyRef]state.Policy, s identity.Service, 
 		if policyRef.Namespace != s.Namespace || !slices.Contains(values, s.Name) {
 			continue
 		}
-		selects, err := metav1.LabelSelectorAsSelector(&p.Spec.PodSelector)
-		if err == nil && !slices.ContainsFunc(known, func(r *identity.Remembered) bool {
-			return r.Namespace == s.Namespace && selects.Matches(labels.Set(r.NativeLabels()))
-		}) {
+		selector, err := metav1.LabelSelectorAsSelector(&p.Spec.PodSelector)
+		isSelected := func(r *identity.Remembered) bool {
+			return r.Namespace == s.Namespace && selector.Matches(labels.Set(r.NativeLabels()))
+		}
+		if err == nil && !slices.ContainsFunc(known, isSelected) {
 			return true
 		}
 	}

@@ -28,8 +28,10 @@ func (p *Plan) PutObject(f policy.Policy) {
 	default:
 		p.put(f, state.SourceKubernetes)
 	}
-	if active := (state.PolicyRef{Key: ref.Key}); ref.Shadow && p.Before.ByRef[active].From == state.SourceKubernetes {
-		p.warnf("%s would become a shadow, which ends its enforcement; to keep it enforced, name the shadow %s%s", active, ref.Name, policy.ShadowSuffix)
+	active := state.PolicyRef{Key: ref.Key}
+	if ref.Shadow && p.Before.ByRef[active].From == state.SourceKubernetes {
+		p.warnf("%s would become a shadow, which ends its enforcement; to keep it enforced, name the shadow %s%s",
+			active, ref.Name, policy.ShadowSuffix)
 	}
 }
 
@@ -37,6 +39,7 @@ func (p *Plan) PutObject(f policy.Policy) {
 // server reformats them, fills in defaults and drops empty lists.
 func sameRules(a, b *policy.Policy) bool { return withDefaults(a) == withDefaults(b) }
 
+// withDefaults returns the rules of a policy as JSON, in a form that does not depend on how they were written.
 func withDefaults(f *policy.Policy) string {
 	spec := f.Spec
 	spec.PolicyTypes = nil
@@ -77,23 +80,28 @@ func (p *Plan) ObjectEdits() (policies []api.PolicyEdit, modes []api.ModeEdit) {
 			policies = append(policies, api.PolicyEdit{PolicyName: api.PolicyName(x.Key), Removed: true})
 		}
 		e := &policies[len(policies)-1]
-		if e.Removed = e.Removed && x.After == nil; x.Before != nil {
+		if x.After != nil {
+			e.Removed = false
+		}
+		if x.Before != nil {
 			e.Before = x.Before.Text
 		}
 	}
 	return policies, p.modeEdits()
 }
 
+// modeEdits returns the changed mode labels and annotations, sorted by namespace and service.
 func (p *Plan) modeEdits() (out []api.ModeEdit) {
-	for _, namespace := range slices.Compact(slices.Sorted(slices.Values(p.Relabeled))) {
+	namespaces := slices.Sorted(slices.Values(p.Relabeled))
+	for _, namespace := range slices.Compact(namespaces) {
 		before := labelValues(p.ModesBefore, namespace)
 		after := labelValues(p.Modes, namespace)
-		for service := range before {
-			after[service] += ""
-		}
-		for _, service := range slices.Sorted(maps.Keys(after)) {
+		either := maps.Clone(before)
+		maps.Copy(either, after)
+		for _, service := range slices.Sorted(maps.Keys(either)) {
 			if before[service] != after[service] {
-				out = append(out, api.ModeEdit{ModeLabel: api.ModeLabel{Namespace: namespace, Service: service, Mode: after[service]}, Before: before[service]})
+				label := api.ModeLabel{Namespace: namespace, Service: service, Mode: after[service]}
+				out = append(out, api.ModeEdit{ModeLabel: label, Before: before[service]})
 			}
 		}
 	}

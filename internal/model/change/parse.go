@@ -18,10 +18,11 @@ const MaxPolicyBytes = 16 << 20
 func parseFiles(files []api.File, shadow bool) ([]policy.Policy, error) {
 	var out []policy.Policy
 	var errs []error
-	first := map[state.PolicyRef]string{}
+	definedAt := map[state.PolicyRef]string{}
 	size := 0
 	for _, f := range files {
-		if size += len(f.Data); size > MaxPolicyBytes {
+		size += len(f.Data)
+		if size > MaxPolicyBytes {
 			return nil, fmt.Errorf("%s: more than %d MiB of policies with the files before it; apply them in parts", f.Name, MaxPolicyBytes>>20)
 		}
 		list, err := policy.ParseAmong(f.Name, []byte(f.Data))
@@ -29,12 +30,14 @@ func parseFiles(files []api.File, shadow bool) ([]policy.Policy, error) {
 		for i := range list {
 			p := &list[i]
 			p.Shadow = p.Shadow || shadow
-			if at, twice := first[state.PolicyRefOf(p)]; twice {
-				errs = append(errs, fmt.Errorf("%s: %s is already defined at %s", p.Source, state.PolicyRefOf(p), at))
+			ref := state.PolicyRefOf(p)
+			if at, twice := definedAt[ref]; twice {
+				errs = append(errs, fmt.Errorf("%s: %s is already defined at %s", p.Source, ref, at))
 			}
-			first[state.PolicyRefOf(p)] = p.Source
+			definedAt[ref] = p.Source
 		}
-		if out = append(out, list...); len(out) > state.MaxPolicies {
+		out = append(out, list...)
+		if len(out) > state.MaxPolicies {
 			return nil, fmt.Errorf("%s: more than %d policies with the files before it; nothing was changed", f.Name, state.MaxPolicies)
 		}
 	}

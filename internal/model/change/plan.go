@@ -6,7 +6,6 @@
 package change
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -46,8 +45,15 @@ type Plan struct {
 
 // New returns a plan that changes nothing.
 func New(s *state.State, at time.Time) Plan {
-	p := Plan{At: at, Before: s.Policies, Wanted: map[state.PolicyRef]state.Policy{}, ModesBefore: s.Modes, Modes: s.Modes, base: s,
-		Result: api.ApplyResult{Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}}}
+	p := Plan{
+		At:          at,
+		Before:      s.Policies,
+		Wanted:      map[state.PolicyRef]state.Policy{},
+		ModesBefore: s.Modes,
+		Modes:       s.Modes,
+		Result:      api.ApplyResult{Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}},
+		base:        s,
+	}
 	maps.Copy(p.Wanted, p.Before.ByRef)
 	return p
 }
@@ -81,20 +87,31 @@ func (p *Plan) Base() *state.State { return p.base }
 
 // Within reports whether a finished plan changes only the policies and modes of one namespace.
 func (p *Plan) Within(namespace string) bool {
-	return !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Namespace != namespace }) &&
-		!slices.ContainsFunc(p.Relabeled, func(name string) bool { return name != namespace }) &&
-		!slices.ContainsFunc(state.DiffModes(p.ModesBefore, p.Modes), func(c state.ModeChange) bool { return c.Service.Namespace != namespace })
+	policyOutside := func(x state.PolicyChange) bool { return x.Namespace != namespace }
+	labelOutside := func(name string) bool { return name != namespace }
+	modeOutside := func(c state.ModeChange) bool { return c.Service.Namespace != namespace }
+	return !slices.ContainsFunc(p.Diff, policyOutside) &&
+		!slices.ContainsFunc(p.Relabeled, labelOutside) &&
+		!slices.ContainsFunc(state.DiffModes(p.ModesBefore, p.Modes), modeOutside)
 }
 
 // Token returns a hash of a finished plan and of the effects that its preview showed.
 func (p *Plan) Token(effects []string) string {
 	var policies [][3]string
 	for _, x := range p.Diff {
-		policies = append(policies, [3]string{x.String(), cmp.Or(x.Before, &state.Policy{}).Text, cmp.Or(x.After, &state.Policy{}).Text})
+		policies = append(policies, [3]string{x.String(), textOf(x.Before), textOf(x.After)})
 	}
+	content := []any{policies, state.DiffModes(p.ModesBefore, p.Modes), p.modeEdits(), effects}
 	h := sha256.New()
-	_ = json.NewEncoder(h).Encode([]any{policies, state.DiffModes(p.ModesBefore, p.Modes), p.modeEdits(), effects}) // strings and numbers
+	_ = json.NewEncoder(h).Encode(content) // strings and numbers always encode
 	return hex.EncodeToString(h.Sum(nil)[:16])
+}
+
+func textOf(p *state.Policy) string {
+	if p == nil {
+		return ""
+	}
+	return p.Text
 }
 
 // CheckToken returns an error if a request has a token that is not that of the current preview.
@@ -102,7 +119,8 @@ func CheckToken(requested, current string) error {
 	if requested == "" || requested == current {
 		return nil
 	}
-	return api.Errorf(api.Conflict, "the preview is out of date because of another change or a new connection; nothing was changed; preview it again")
+	return api.Errorf(api.Conflict, "the preview is out of date because of another change or a new connection; "+
+		"nothing was changed; preview it again")
 }
 
 func (p *Plan) warnf(format string, args ...any) {

@@ -2,7 +2,6 @@ package change
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -27,7 +26,8 @@ func (p *Plan) apply(r *api.ApplyRequest, o *Options) error {
 			return err
 		}
 		ref := state.PolicyRefOf(f)
-		if given[ref] || r.Kubernetes && given[state.PolicyRef{Key: ref.Key, Shadow: !ref.Shadow}] {
+		sameObject := r.Kubernetes && given[state.PolicyRef{Key: ref.Key, Shadow: !ref.Shadow}]
+		if given[ref] || sameObject {
 			return badRequest("%s: %s is defined twice", f.Source, ref)
 		}
 		given[ref] = true
@@ -35,7 +35,8 @@ func (p *Plan) apply(r *api.ApplyRequest, o *Options) error {
 		case r.Kubernetes, o.Preview && old.From == state.SourceKubernetes:
 			p.PutObject(*f)
 		case exists && old.From != state.SourceAPI:
-			return api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s", f.Source, ref, sourceName(old.From), whereToChange(old.From))
+			return api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s",
+				f.Source, ref, sourceName(old.From), whereToChange(old.From))
 		case exists && state.SameText(old.Text, f.Text):
 			p.Result.Unchanged = append(p.Result.Unchanged, ref.String())
 		default:
@@ -43,7 +44,11 @@ func (p *Plan) apply(r *api.ApplyRequest, o *Options) error {
 		}
 	}
 	for ref, old := range p.Before.ByRef {
-		if old.From == source && !given[ref] && (p.pruned(ref, r, o, given) || !r.Kubernetes && p.superseded(ref, given)) {
+		if old.From != source || given[ref] {
+			continue
+		}
+		superseded := !r.Kubernetes && p.superseded(ref, given)
+		if superseded || p.pruned(ref, r, o, given) {
 			delete(p.Wanted, ref)
 		}
 	}
@@ -65,57 +70,85 @@ func (p *Plan) put(f policy.Policy, source string) {
 	}
 }
 
-// pruned reports whether a request removes a policy that its files lack. A policy whose shadow they have stays.
+// pruned reports whether a request removes a policy that is not in its files.
 func (p *Plan) pruned(ref state.PolicyRef, r *api.ApplyRequest, o *Options, given map[state.PolicyRef]bool) bool {
-	return r.Prune && (ref.Shadow || !r.Shadow && !given[o.shadowOf(ref.Key)]) && (o.Prune == nil || o.Prune(ref, p.Given))
+	if !r.Prune {
+		return false
+	}
+	// An active policy stays if the request applies only shadows, or if the files have its shadow.
+	if !ref.Shadow && (r.Shadow || given[o.shadowOf(ref.Key)]) {
+		return false
+	}
+	return o.Prune == nil || o.Prune(ref, p.Given)
 }
 
 // superseded reports whether a shadow ends because its active policy is replaced by a different text.
 func (p *Plan) superseded(ref state.PolicyRef, given map[state.PolicyRef]bool) bool {
 	active := state.PolicyRef{Key: ref.Key}
+	if !ref.Shadow || !given[active] {
+		return false
+	}
 	before, existed := p.Before.ByRef[active]
-	return ref.Shadow && given[active] && !(existed && before.Same(p.Wanted[active]))
+	return !existed || !before.Same(p.Wanted[active])
 }
 
 // delete removes the given and the named policies with their shadows, or with r.Shadow only the shadows.
 func (p *Plan) delete(r *api.ApplyRequest, o *Options) error {
-	none := "not active"
-	if o.NamedShadows {
-		none = "not found in the Kubernetes API"
-	} else if r.Shadow {
-		none = "no shadow of it"
-	}
-	names := slices.Clone(r.Names)
-	files := make([]string, len(r.Names))
-	for _, f := range p.Given {
-		names = append(names, api.PolicyName(f.Key()))
-		files = append(files, f.Source+": ")
-	}
-	for i, name := range names {
+	isCandidate := func(ref state.PolicyRef) bool { return ref.Shadow || !r.Shadow }
+	for _, name := range r.Names {
 		key := policy.Key(name)
-		if i < len(r.Names) && !o.NamedShadows { // the name may be incomplete
-			keys, err := p.Before.Pick(names[i:i+1], func(ref state.PolicyRef) bool { return ref.Shadow || !r.Shadow }, none)
+		if !o.NamedShadows { // the name may be incomplete
+			keys, err := p.Before.Pick([]api.PolicyName{name}, isCandidate, notFoundReason(r, o))
 			if err != nil {
 				return err
 			}
 			key = keys[0]
 		}
-		found := false
-		for _, ref := range []state.PolicyRef{{Key: key, Shadow: r.Shadow}, {Key: key, Shadow: true}, o.shadowOf(key)} {
-			old, exists := p.Before.ByRef[ref]
-			switch found = found || exists; {
-			case !exists, r.Kubernetes && old.From != state.SourceKubernetes:
-			case old.From == state.SourceAPI, o.Preview && old.From == state.SourceKubernetes:
-				delete(p.Wanted, ref)
-			default:
-				return api.Errorf(api.Conflict, "%s", howToRemove(old.From, ref))
-			}
+		if err := p.deleteOne(key, "", r, o); err != nil {
+			return err
 		}
-		if !found {
-			return api.Errorf(api.NotFound, "%s%s: %s; nothing was changed", files[i], key, none)
+	}
+	for _, f := range p.Given {
+		if err := p.deleteOne(f.Key(), f.Source+": ", r, o); err != nil {
+			return err
 		}
 	}
 	return nil
+}
+
+// deleteOne is delete for one policy. position precedes the error for a policy that does not exist.
+func (p *Plan) deleteOne(key policy.Key, position string, r *api.ApplyRequest, o *Options) error {
+	found := false
+	for _, ref := range []state.PolicyRef{{Key: key, Shadow: r.Shadow}, {Key: key, Shadow: true}, o.shadowOf(key)} {
+		old, exists := p.Before.ByRef[ref]
+		if !exists {
+			continue
+		}
+		found = true
+		isObject := old.From == state.SourceKubernetes
+		switch {
+		case r.Kubernetes && !isObject: // the request deletes only objects
+		case old.From == state.SourceAPI, o.Preview && isObject:
+			delete(p.Wanted, ref)
+		default:
+			return api.Errorf(api.Conflict, "%s", howToRemove(old.From, ref))
+		}
+	}
+	if !found {
+		return api.Errorf(api.NotFound, "%s%s: %s; nothing was changed", position, key, notFoundReason(r, o))
+	}
+	return nil
+}
+
+// notFoundReason returns the text for a policy that cannot be deleted because it does not exist.
+func notFoundReason(r *api.ApplyRequest, o *Options) string {
+	switch {
+	case o.NamedShadows:
+		return "not found in the Kubernetes API"
+	case r.Shadow:
+		return "no shadow of it"
+	}
+	return "not active"
 }
 
 // sourceName names the source of a policy for messages.

@@ -35,7 +35,8 @@ func (p *Plan) nameShadow(f *policy.Policy, o *Options) error {
 
 // promote replaces active policies with the named shadows.
 func (p *Plan) promote(r *api.ApplyRequest, o *Options) error {
-	keys, err := p.Before.Pick(r.Names, func(ref state.PolicyRef) bool { return ref.Shadow }, "no shadow of it; list shadows with: bulkhead policy shadow")
+	isShadow := func(ref state.PolicyRef) bool { return ref.Shadow }
+	keys, err := p.Before.Pick(r.Names, isShadow, "no shadow of it; list shadows with: bulkhead policy shadow")
 	for _, key := range keys {
 		if !o.NamedShadows {
 			err = cmp.Or(err, p.Promote(key))
@@ -61,22 +62,24 @@ func (p *Plan) Promoting(shadows ...state.PolicyRef) *Plan {
 
 // Promote replaces a policy that the nodes store with its shadow.
 func (p *Plan) Promote(key policy.Key) error {
-	shadow := p.Wanted[state.PolicyRef{Key: key, Shadow: true}]
+	activeRef := state.PolicyRef{Key: key}
+	shadowRef := state.PolicyRef{Key: key, Shadow: true}
+	shadow := p.Wanted[shadowRef]
 	if shadow.From != state.SourceAPI {
-		return api.Errorf(api.Conflict, "%s is managed by %s; set its mode to enforce there", state.PolicyRef{Key: key, Shadow: true}, shadow.From)
+		return api.Errorf(api.Conflict, "%s is managed by %s; set its mode to enforce there", shadowRef, shadow.From)
 	}
-	if now, exists := p.Wanted[state.PolicyRef{Key: key}]; exists && now.From != state.SourceAPI {
-		return api.Errorf(api.Conflict, "%s is managed by %s; put the shadow's text there", state.PolicyRef{Key: key}, now.From)
+	if active, exists := p.Wanted[activeRef]; exists && active.From != state.SourceAPI {
+		return api.Errorf(api.Conflict, "%s is managed by %s; put the shadow's text there", activeRef, active.From)
 	}
 	if name, ok := strings.CutSuffix(key.Name, policy.ShadowSuffix); ok && key.Kind != policy.KindAddressGroup {
-		return api.Errorf(api.Conflict, "%s stands for the policy %s; apply it under that name", state.PolicyRef{Key: key, Shadow: true}, name)
+		return api.Errorf(api.Conflict, "%s stands for the policy %s; apply it under that name", shadowRef, name)
 	}
 	enforced, err := enforce(shadow.Policy)
 	if err != nil {
 		return api.Errorf(api.Internal, "%v", err)
 	}
-	delete(p.Wanted, state.PolicyRef{Key: key, Shadow: true})
-	p.Wanted[state.PolicyRef{Key: key}] = state.Policy{Policy: enforced, From: state.SourceAPI, Applied: p.At}
+	delete(p.Wanted, shadowRef)
+	p.Wanted[activeRef] = state.Policy{Policy: enforced, From: state.SourceAPI, Applied: p.At}
 	return nil
 }
 
