@@ -56,7 +56,14 @@ func NewConfirmation(now func() Moment) *Confirmation {
 func (c *Confirmation) Deadline(g *Generation, within time.Duration) *Pending {
 	now := c.now()
 	g.State = StatePending
-	return &Pending{Generation: g.Number, Who: g.Who, Began: now.Wall, Deadline: now.Wall.Add(within).Round(0), Boot: now.Boot, SinceBoot: now.SinceBoot + within}
+	return &Pending{
+		Generation: g.Number,
+		Who:        g.Who,
+		Began:      now.Wall,
+		Deadline:   now.Wall.Add(within).Round(0), // without the monotonic clock
+		Boot:       now.Boot,
+		SinceBoot:  now.SinceBoot + within,
+	}
 }
 
 // Set sets or clears the pending change.
@@ -77,21 +84,24 @@ func (c *Confirmation) Row() *api.Pending {
 	if p == nil {
 		return nil
 	}
-	return &api.Pending{Generation: p.Generation, Deadline: p.Deadline, Seconds: max(timeLeft(p, c.now()), 0).Round(time.Millisecond).Seconds(), Who: p.Who}
+	left := max(timeLeft(p, c.now()), 0).Round(time.Millisecond)
+	return &api.Pending{Generation: p.Generation, Deadline: p.Deadline, Seconds: left.Seconds(), Who: p.Who}
 }
 
 // Admit rejects a policy change while another is pending. Rollbacks and mode changes are allowed, because switching to
 // learn must always work.
 func (c *Confirmation) Admit(r *api.ApplyRequest) error {
-	modes := r.Do == api.DoApply && len(r.Files) == 0 && !r.Prune
-	if p := c.Get(); p != nil && (r.ConfirmWithin != "" || !modes && r.Do != api.DoRollback) {
+	onlyModes := r.Do == api.DoApply && len(r.Files) == 0 && !r.Prune
+	allowed := (onlyModes || r.Do == api.DoRollback) && r.ConfirmWithin == ""
+	if p := c.Get(); p != nil && !allowed {
 		return pendingError(p)
 	}
 	return nil
 }
 
 func pendingError(p *Pending) error {
-	return api.Errorf(api.Conflict, "generation %d of %s waits for confirmation until %s; keep it (bulkhead policy confirm) or undo it (bulkhead policy rollback) first",
+	return api.Errorf(api.Conflict, "generation %d of %s waits for confirmation until %s; "+
+		"keep it (bulkhead policy confirm) or undo it (bulkhead policy rollback) first",
 		p.Generation, p.Who, p.Deadline.Local().Format("15:04:05"))
 }
 
@@ -110,7 +120,7 @@ func (c *Confirmation) Declined(r *api.ApplyRequest, l Log) (*Pending, error) {
 // Confirmable returns the pending change if it is generation n, or if n is 0, and its deadline has not passed.
 func (c *Confirmation) Confirmable(n uint64, l Log) (api.Pending, error) {
 	switch row := c.Row(); {
-	case row == nil || n != 0 && n != row.Generation:
+	case row == nil, n != 0 && n != row.Generation:
 		return api.Pending{}, l.notPending(n, c.Get())
 	case row.Seconds == 0:
 		return api.Pending{}, api.Errorf(api.Conflict, "generation %d: the deadline has passed and it is being rolled back", row.Generation)
@@ -120,17 +130,19 @@ func (c *Confirmation) Confirmable(n uint64, l Log) (api.Pending, error) {
 }
 
 // notPending explains what happened to generation n, or to the last one that was pending if n is 0.
-func (l Log) notPending(n uint64, waits *Pending) error {
-	g, _ := l.Latest(func(g *Generation) bool { return g.Number == n || n == 0 && g.State != "" }) // it only adds detail
+func (l Log) notPending(n uint64, pending *Pending) error {
+	isMeant := func(g *Generation) bool { return g.Number == n || (n == 0 && g.State != "") }
+	g, _ := l.Latest(isMeant) // the generation only adds detail to the message
 	switch {
 	case g != nil && g.State == StateRolledBack:
 		return api.Errorf(api.Conflict, "generation %d was rolled back: it was not confirmed in time, or was declined", g.Number)
 	case g != nil && g.State == StateConfirmed:
 		return api.Errorf(api.Conflict, "generation %d is confirmed already", g.Number)
-	case waits != nil:
-		return api.Errorf(api.Conflict, "generation %d does not wait for confirmation; %d does", n, waits.Generation)
+	case pending != nil:
+		return api.Errorf(api.Conflict, "generation %d does not wait for confirmation; %d does", n, pending.Generation)
 	}
-	return api.Errorf(api.Conflict, "nothing waits for confirmation on this node; a change is confirmed on the node where it was applied")
+	return api.Errorf(api.Conflict, "nothing waits for confirmation on this node; "+
+		"a change is confirmed on the node where it was applied")
 }
 
 // Expire calls undo if the deadline has passed. It returns when to check again, or 0 if nothing is pending.

@@ -20,6 +20,7 @@ import (
 // Hash is the SHA-256 of a policy's text without surrounding whitespace.
 type Hash [sha256.Size]byte
 
+// HashOf returns the hash of a policy's text.
 func HashOf(text string) Hash { return sha256.Sum256([]byte(strings.TrimSpace(text))) }
 
 func (h Hash) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h[:])), nil }
@@ -102,17 +103,17 @@ func row(g *Generation) api.Generation {
 	out := api.Generation{Number: g.Number, Time: g.Time, Who: g.Who, UID: g.UID, PID: g.PID, Cause: g.Cause, Message: g.Message,
 		State: g.State, Files: g.Files, Modes: len(g.Modes)}
 	for _, c := range g.Changes {
-		what := "changed"
+		effect := "changed"
 		count := &out.Changed
 		if c.After == nil {
-			what = "removed"
+			effect = "removed"
 			count = &out.Removed
 		} else if c.Before == nil {
-			what = "created"
+			effect = "created"
 			count = &out.Created
 		}
 		*count++
-		x := api.GenerationChange{Name: c.Slot, What: what, File: cmp.Or(c.After, c.Before, &PolicyState{}).File}
+		x := api.GenerationChange{Name: c.Slot, What: effect, File: cmp.Or(c.After, c.Before, &PolicyState{}).File}
 		if ref, err := state.ParsePolicyRef(c.Slot); err == nil {
 			x.Name = ref.String()
 		}

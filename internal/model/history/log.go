@@ -1,9 +1,6 @@
 package history
 
 import (
-	"cmp"
-	"slices"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
@@ -56,21 +53,30 @@ func (l Log) Latest(matches func(*Generation) bool) (found *Generation, err erro
 
 func (l Log) find(n uint64) (*Generation, error) {
 	g, err := l.Latest(func(g *Generation) bool { return g.Number <= n })
-	if err != nil || g != nil && g.Number == n {
-		return g, err
+	if err != nil {
+		return nil, err
 	}
-	return nil, cmp.Or(l.reaches(n), error(api.Errorf(api.NotFound, "generation %d is not known; bulkhead policy history lists them", n)))
+	if g != nil && g.Number == n {
+		return g, nil
+	}
+	if err := l.reaches(n); err != nil {
+		return nil, err
+	}
+	return nil, api.Errorf(api.NotFound, "generation %d is not known; bulkhead policy history lists them", n)
 }
 
 // reaches returns an error unless the state after generation n can be reconstructed.
 func (l Log) reaches(n uint64) error {
-	var newest, oldest uint64 // states
+	var newest, oldest uint64 // the range of generations whose resulting state is known
 	_, err := l.Latest(func(g *Generation) bool {
 		newest = max(newest, g.Number)
 		oldest = g.Number - 1
 		return oldest <= n
 	})
-	switch oldest = cmp.Or(l.Since, oldest); {
+	if l.Since != 0 {
+		oldest = l.Since
+	}
+	switch {
 	case err != nil:
 		return err
 	case n > newest && l.Since == 0:
@@ -89,7 +95,11 @@ type Memory struct {
 
 // Generations implements [Storage].
 func (m *Memory) Generations(f func(Generation) bool) error {
-	slices.Values(m.List)(f)
+	for _, g := range m.List {
+		if !f(g) {
+			break
+		}
+	}
 	return nil
 }
 

@@ -32,18 +32,24 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 				g.Modes = append(g.Modes, ModeChange{e.Namespace + "/" + e.Service, labelMode(e.Before), labelMode(e.Mode)})
 			}
 		}
-		var names []string
-		for _, x := range row(&g).Changes {
-			names = append(names, x.Name)
-		}
-		if len(names) > maxNamed {
-			names = append(names[:maxNamed], "…")
-		}
-		if g.Message = strings.Join(names, ", "); len(names) > 0 {
+		if len(g.Changes)+len(g.Modes) > 0 {
+			g.Message = changedNames(&g)
 			m.List = append(m.List, g)
 		}
 	}
 	return Log{m, h.Since}
+}
+
+// changedNames lists the first few policies and modes that a generation changed.
+func changedNames(g *Generation) string {
+	var names []string
+	for _, x := range row(g).Changes {
+		names = append(names, x.Name)
+	}
+	if len(names) > maxNamed {
+		names = append(names[:maxNamed], "…")
+	}
+	return strings.Join(names, ", ")
 }
 
 func (m *Memory) policyChange(e api.PolicyEdit) PolicyChange {
@@ -66,20 +72,21 @@ func labelMode(word string) *policy.Mode {
 }
 
 // Request returns the request that gives Kubernetes objects their earlier state.
-func (l Log) Request(was *Past) (api.ApplyRequest, error) {
+func (l Log) Request(past *Past) (api.ApplyRequest, error) {
 	r := api.ApplyRequest{Kubernetes: true}
-	texts, err := l.textsOf(was)
-	for _, ref := range slices.SortedFunc(maps.Keys(was.policies), state.ComparePolicyRefs) {
-		if then := was.policies[ref]; then == nil {
+	texts, err := l.textsOf(past)
+	for _, ref := range slices.SortedFunc(maps.Keys(past.policies), state.ComparePolicyRefs) {
+		if version := past.policies[ref]; version == nil {
 			r.Names = append(r.Names, api.PolicyName(ref.Key))
 		} else {
-			r.Files = append(r.Files, api.File{Name: ref.String(), Data: texts[then.Text]})
+			r.Files = append(r.Files, api.File{Name: ref.String(), Data: texts[version.Text]})
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(was.Modes)) {
-		var label api.ModeLabel
-		if label.Namespace, label.Service, _ = strings.Cut(key, "/"); was.Modes[key] != nil {
-			label.Mode = was.Modes[key].String()
+	for _, key := range slices.Sorted(maps.Keys(past.Modes)) {
+		namespace, service, _ := strings.Cut(key, "/")
+		label := api.ModeLabel{Namespace: namespace, Service: service}
+		if mode := past.Modes[key]; mode != nil {
+			label.Mode = mode.String()
 		}
 		r.ModeLabels = append(r.ModeLabels, label)
 	}

@@ -27,20 +27,20 @@ type Past struct {
 }
 
 // revert reverts one generation.
-func (was *Past) revert(g *Generation) error {
-	if was.Modes == nil {
-		was.Modes = map[string]*policy.Mode{}
-		was.policies = map[state.PolicyRef]*PolicyState{}
+func (past *Past) revert(g *Generation) error {
+	if past.Modes == nil {
+		past.Modes = map[string]*policy.Mode{}
+		past.policies = map[state.PolicyRef]*PolicyState{}
 	}
 	for _, c := range g.Changes {
 		ref, err := state.ParsePolicyRef(c.Slot)
 		if err != nil {
 			return fmt.Errorf("history, generation %d: %w", g.Number, err)
 		}
-		was.policies[ref] = c.Before
+		past.policies[ref] = c.Before
 	}
 	for _, m := range g.Modes {
-		was.Modes[m.Service] = m.Before
+		past.Modes[m.Service] = m.Before
 	}
 	return nil
 }
@@ -50,15 +50,16 @@ func (l Log) After(n uint64) (*Past, error) {
 	if err := l.reaches(n); err != nil {
 		return nil, err
 	}
-	was := &Past{Generation: n}
-	bad := error(nil)
+	past := &Past{Generation: n}
+	var revertErr error
 	err := l.Generations(func(g Generation) bool {
-		if g.Number > n {
-			bad = was.revert(&g)
+		if g.Number <= n {
+			return false
 		}
-		return g.Number > n && bad == nil
+		revertErr = past.revert(&g)
+		return revertErr == nil
 	})
-	return was, cmp.Or(err, bad)
+	return past, cmp.Or(err, revertErr)
 }
 
 // Rollback returns the state that a rollback restores: that after generation n or, without n, before the latest.
@@ -71,15 +72,17 @@ func (l Log) Rollback(n *uint64) (*Past, error) {
 	case err != nil:
 		return nil, err
 	case last == nil && l.Since != 0:
-		return nil, api.Errorf(api.NotFound, "nothing has changed since the daemon started; apply the earlier manifests, or name a generation from: bulkhead policy history")
+		return nil, api.Errorf(api.NotFound, "nothing has changed since the daemon started; "+
+			"apply the earlier manifests, or name a generation from: bulkhead policy history")
 	case last == nil:
 		return nil, api.Errorf(api.NotFound, "nothing was ever changed: there is nothing to roll back")
 	}
-	was := &Past{Generation: last.Number - 1}
+	past := &Past{Generation: last.Number - 1}
 	if last.Reverts || legacyReverts(last.Cause) {
-		was.Warnings = []string{fmt.Sprintf("generation %d was itself a rollback (%s), so this restores the change that it reverted; to go further back, specify a generation from bulkhead policy history", last.Number, last.Cause)}
+		past.Warnings = []string{fmt.Sprintf("generation %d was itself a rollback (%s), so this restores the change that it reverted; "+
+			"to go further back, specify a generation from bulkhead policy history", last.Number, last.Cause)}
 	}
-	return was, was.revert(last)
+	return past, past.revert(last)
 }
 
 // At returns the state at a time, or the oldest one that is kept.
@@ -97,19 +100,20 @@ func (l Log) At(at time.Time) (*Past, error) {
 	if g != nil {
 		return l.After(g.Number)
 	}
-	was, err := l.After(n)
+	past, err := l.After(n)
 	if err == nil && n > 0 {
-		was.Warnings = []string{fmt.Sprintf("policies from before %s are no longer stored; using the oldest available, generation %d", oldest.UTC().Format(time.RFC3339), n)}
+		past.Warnings = []string{fmt.Sprintf("policies from before %s are no longer stored; using the oldest available, generation %d",
+			oldest.UTC().Format(time.RFC3339), n)}
 	}
-	return was, err
+	return past, err
 }
 
 // textsOf returns the texts of an earlier state.
-func (l Log) textsOf(was *Past) (map[Hash]string, error) {
+func (l Log) textsOf(past *Past) (map[Hash]string, error) {
 	var hashes []Hash
-	for _, then := range was.policies {
-		if then != nil {
-			hashes = append(hashes, then.Text)
+	for _, version := range past.policies {
+		if version != nil {
+			hashes = append(hashes, version.Text)
 		}
 	}
 	return l.Texts(hashes)

@@ -13,35 +13,12 @@ import (
 
 // Restore plans the return to an earlier state of the policies and modes that nodes store. It returns the policies
 // that only a file in policyDir can restore.
-func (l Log) Restore(p *change.Plan, was *Past) (left []string, err error) {
-	for _, ref := range slices.SortedFunc(maps.Keys(was.policies), state.ComparePolicyRefs) {
-		then := was.policies[ref]
-		switch now, exists := p.Wanted[ref]; {
-		case then == nil && !exists, then != nil && exists && HashOf(now.Text) == then.Text:
-		case exists && now.From != state.SourceAPI:
-			left = append(left, fmt.Sprintf("%s was different, and %s manages it", ref, now.From))
-		case then == nil:
-			delete(p.Wanted, ref)
-		case then.From != state.SourceAPI:
-			left = append(left, fmt.Sprintf("%s was managed by %s, which no longer contains it", ref, then.From))
-		default:
-			continue
-		}
-		delete(was.policies, ref)
-	}
-	texts, err := l.textsOf(was)
-	if err != nil {
+func (l Log) Restore(p *change.Plan, past *Past) (unrestored []string, err error) {
+	if unrestored, err = l.restorePolicies(p, past); err != nil {
 		return nil, err
 	}
-	for ref, then := range was.policies {
-		restored, err := state.ParseStored(ref, then.File, texts[then.Text])
-		if err != nil {
-			return nil, fmt.Errorf("history: %w", err)
-		}
-		p.Wanted[ref] = state.Policy{Policy: restored, From: state.SourceAPI, Applied: p.At}
-	}
 	settings := map[identity.Service]*policy.Mode{}
-	for key, mode := range was.Modes {
+	for key, mode := range past.Modes {
 		s, err := state.ParseKey(key)
 		if err != nil {
 			return nil, fmt.Errorf("history: %w", err)
@@ -49,8 +26,41 @@ func (l Log) Restore(p *change.Plan, was *Past) (left []string, err error) {
 		settings[s] = mode
 	}
 	p.Modes = p.Modes.Edit(settings)
-	p.Result.Warnings = slices.Concat(p.Result.Warnings, was.Warnings, left)
-	return left, nil
+	p.Result.Warnings = slices.Concat(p.Result.Warnings, past.Warnings, unrestored)
+	return unrestored, nil
+}
+
+// restorePolicies is the part of Restore for policies. It removes those from past whose earlier text is not needed.
+func (l Log) restorePolicies(p *change.Plan, past *Past) (unrestored []string, err error) {
+	for _, ref := range slices.SortedFunc(maps.Keys(past.policies), state.ComparePolicyRefs) {
+		earlier := past.policies[ref]
+		existed := earlier != nil
+		current, exists := p.Wanted[ref]
+		switch {
+		case !existed && !exists, existed && exists && HashOf(current.Text) == earlier.Text: // unchanged
+		case exists && current.From != state.SourceAPI:
+			unrestored = append(unrestored, fmt.Sprintf("%s was different, and %s manages it", ref, current.From))
+		case !existed:
+			delete(p.Wanted, ref)
+		case earlier.From != state.SourceAPI:
+			unrestored = append(unrestored, fmt.Sprintf("%s was managed by %s, which no longer contains it", ref, earlier.From))
+		default:
+			continue // it is restored from its text below
+		}
+		delete(past.policies, ref)
+	}
+	texts, err := l.textsOf(past)
+	if err != nil {
+		return nil, err
+	}
+	for ref, earlier := range past.policies {
+		restored, err := state.ParseStored(ref, earlier.File, texts[earlier.Text])
+		if err != nil {
+			return nil, fmt.Errorf("history: %w", err)
+		}
+		p.Wanted[ref] = state.Policy{Policy: restored, From: state.SourceAPI, Applied: p.At}
+	}
+	return unrestored, nil
 }
 
 // Undo plans the reversal of generation n, except for what has changed again since. Modes that the emergency switch
@@ -72,11 +82,12 @@ func (l Log) Undo(p *change.Plan, n uint64) error {
 			covered[s] = c.Before
 		}
 	}
-	var was Past
-	if err := was.revert(&undo); err != nil {
+	var past Past
+	if err := past.revert(&undo); err != nil {
 		return err
 	}
-	if _, err = l.Restore(p, &was); len(covered) > 0 {
+	_, err = l.Restore(p, &past)
+	if len(covered) > 0 {
 		p.Modes = p.Modes.Rewrite(covered)
 	}
 	return err
@@ -85,9 +96,9 @@ func (l Log) Undo(p *change.Plan, n uint64) error {
 // stillApplies reports whether a policy is as a change left it.
 func stillApplies(c PolicyChange, now *state.Policies) bool {
 	ref, err := state.ParsePolicyRef(c.Slot)
-	h, exists := now.ByRef[ref]
-	if c.After == nil || !exists {
-		return err == nil && c.After == nil && !exists
+	current, exists := now.ByRef[ref]
+	if c.After == nil {
+		return err == nil && !exists
 	}
-	return h.From == c.After.From && HashOf(h.Text) == c.After.Text
+	return exists && current.From == c.After.From && HashOf(current.Text) == c.After.Text
 }
