@@ -41,7 +41,8 @@ func (c *comparison) compareEdges() api.Preview {
 			if e.Waits() {
 				x.Reason += "; held for review: " + e.Held
 			}
-			out = append(out, api.PreviewRow{Edge: apirow.Edge(e), Reason: x.Reason, Rule: x.Rule, Already: denied && x.Before == policy.Deny})
+			already := denied && x.Before == policy.Deny
+			out = append(out, api.PreviewRow{Edge: apirow.Edge(e), Reason: x.Reason, Rule: x.Rule, Already: already})
 		}
 		return out
 	}
@@ -49,16 +50,24 @@ func (c *comparison) compareEdges() api.Preview {
 	for i := range report.Unknown {
 		out.Unknown = append(out.Unknown, apirow.Edge(byName[uniqueName(&report.Unknown[i])]))
 	}
+	out.Unused = c.unusedRules()
+	return out
+}
+
+// unusedRules returns the Allow rules of new or changed active policies that no edge of the report needs.
+func (c *comparison) unusedRules() (rules []string) {
 	changed := map[policy.Key]bool{}
 	for _, x := range c.Diff {
-		changed[x.Key] = changed[x.Key] || !x.Shadow && x.After != nil
-	}
-	for _, u := range report.Unused() {
-		if changed[u.Policy] && u.Action == policy.ActionAllow {
-			out.Unused = append(out.Unused, u.Rule)
+		if !x.Shadow && x.After != nil {
+			changed[x.Key] = true
 		}
 	}
-	return out
+	for _, u := range c.report.Unused() {
+		if changed[u.Policy] && u.Action == policy.ActionAllow {
+			rules = append(rules, u.Rule)
+		}
+	}
+	return rules
 }
 
 // uniqueName includes the DNS names, because edges to several names of one address may all be shown as that address.

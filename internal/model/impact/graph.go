@@ -14,7 +14,8 @@ import (
 )
 
 // Graph returns the edges and the running services, whose numbers of workloads are in running.
-func Graph(edges []flow.Edge, running map[identity.Service]int, modeOf func(identity.Service) policy.Mode, verdictOf func(*flow.Edge) string) api.Graph {
+func Graph(edges []flow.Edge, running map[identity.Service]int, modeOf func(identity.Service) policy.Mode,
+	verdictOf func(*flow.Edge) string) api.Graph {
 	nodes := map[string]*api.GraphNode{}
 	service := func(s identity.Service) *api.GraphNode {
 		if nodes[s.String()] == nil {

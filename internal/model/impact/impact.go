@@ -21,7 +21,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// Evidence is what is known about the traffic. Only View and Edges are required.
+// Evidence describes the observed and the expected traffic. Only View and Edges are required.
 type Evidence struct {
 	View        *identity.View
 	Edges       []flow.Edge // that had traffic
@@ -105,7 +105,8 @@ type comparison struct {
 func (c *comparison) compare(base *state.State) (edges api.Preview, frames []api.PreviewRow) {
 	c.before = base.At(c.View)
 	after := c.before.With(c.After, c.Modes)
-	c.now, c.next = c.World(c.before), c.World(after)
+	c.now = c.World(c.before)
+	c.next = c.World(after)
 	if c.Frames != nil {
 		frames = c.Frames(c.before, after)
 	}
@@ -121,14 +122,18 @@ func (c *comparison) limitTo(namespace string) {
 	c.namespace = namespace
 	c.Unseen = slices.DeleteFunc(slices.Clone(c.Unseen), func(d declared.Dependency) bool { return outside(d.Key) })
 	c.Edges = slices.DeleteFunc(slices.Clone(c.Edges), func(e flow.Edge) bool {
-		if !outside(e.Key) || e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod && len(e.VIPs.Items) == 0 {
-			return outside(e.Key)
+		if !outside(e.Key) {
+			return false
+		}
+		if e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod && len(e.VIPs.Items) == 0 {
+			return true
 		}
 		seen := c.Resolve(&e) // an address or a Service can stand for a workload
 		return !slices.ContainsFunc(seen.Clients, inside) && !slices.ContainsFunc(seen.Servers, inside)
 	})
 }
 
+// isForeign reports whether both ends of a row are outside the namespace that the preview is limited to.
 func (c *comparison) isForeign(r api.PreviewRow) bool {
 	return c.namespace != "" && !strings.HasPrefix(r.Client, c.namespace+"/") && !strings.HasPrefix(r.Server, c.namespace+"/")
 }

@@ -11,44 +11,62 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// risks describes traffic that was never observed and that a change would begin to deny: declared dependencies,
-// servers on another port, and outside hosts at another address. If the change restricts anything, dependencies with an unknown server count too.
+// risks describes traffic that was never observed and that a change would begin to deny.
 func (c *comparison) risks() []string {
-	out := slices.Clone(c.Unread)
-	denies := c.beginsToDeny
+	edges := flow.Resolve(c.Edges, c.View)
+	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges))
+	if more := len(out) - change.MaxWarnings; more > 0 {
+		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
+	}
+	return out
+}
+
+// dependencyRisks describes the declared dependencies that would be denied. If the change restricts anything,
+// dependencies with an unknown server count too.
+func (c *comparison) dependencyRisks() (out []string) {
 	restricts := len(c.Result.Created) > 0 || anyService(c.Plan, c.namespace, startsEnforcing(c.Plan))
 	for _, d := range c.Unseen {
-		unknownServer := d.Server == flow.End{}
-		if unknownServer && restricts || !unknownServer && denies(&flow.Edge{Key: d.Key}) {
+		atRisk := restricts
+		if d.Server != (flow.End{}) {
+			atRisk = c.beginsToDeny(&flow.Edge{Key: d.Key})
+		}
+		if atRisk {
 			out = append(out, d.String())
 		}
 	}
-	edges := flow.Resolve(c.Edges, c.View)
+	return out
+}
+
+// portRisks describes the edges that would be denied if their server listened on another ephemeral port.
+func (c *comparison) portRisks(edges []flow.Edge) (out []string) {
 	for _, e := range flow.UnsettledPorts(edges, c.View) {
 		moved := *e
-		moved.Port = 40001 - e.Port%2 // another ephemeral port
-		if denies(&moved) && !denies(e) {
-			out = append(out, fmt.Sprintf("%s: the kernel may have chosen this port; declare it if it is fixed, or allow %s/32768-60999, or restart the server and generate again", e.Key, e.Protocol))
+		moved.Port = 40001 - e.Port%2 // the parity differs, so this is never the same port
+		if c.beginsToDeny(&moved) && !c.beginsToDeny(e) {
+			out = append(out, fmt.Sprintf("%s: the kernel may have chosen this port; "+
+				"declare it if it is fixed, or allow %s/32768-60999, or restart the server and generate again", e.Key, e.Protocol))
 		}
 	}
+	return out
+}
+
+// addressRisks describes the edges that would be denied if their outside host had another address.
+func (c *comparison) addressRisks(edges []flow.Edge) (out []string) {
 	for _, e := range edges {
 		if !e.Fragile() || !e.Allowed() {
 			continue
 		}
 		moved := e
-		why := "no DNS lookup was seen, so the rule breaks if the host moves"
+		reason := "no DNS lookup was seen, so the rule breaks if the host moves"
 		if e.Client.Addr.IsValid() {
 			moved.Client.Addr = e.Client.Addr.Next()
-			why = "the rule breaks if the client gets another address, as load balancers do"
+			reason = "the rule breaks if the client gets another address, as load balancers do"
 		} else {
 			moved.Server.Addr = e.Server.Addr.Next()
 		}
-		if denies(&moved) && !denies(&e) {
-			out = append(out, e.Key.String()+": "+why)
+		if c.beginsToDeny(&moved) && !c.beginsToDeny(&e) {
+			out = append(out, e.Key.String()+": "+reason)
 		}
-	}
-	if more := len(out) - change.MaxWarnings; more > 0 {
-		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
 	}
 	return out
 }
@@ -60,7 +78,9 @@ func (c *comparison) beginsToDeny(e *flow.Edge) bool {
 	if len(seen.Clients) == 0 {
 		seen.Clients = []identity.Peer{{Addr: resolve.SomeWorld}}
 	}
-	was, wasOutcome, _ := c.now.Strictest(&seen)
-	will, willOutcome, ok := c.next.Strictest(&seen)
-	return ok && (will.Verdict == policy.Deny && was.Verdict != policy.Deny || willOutcome == policy.Deny && wasOutcome != policy.Deny)
+	before, outcomeBefore, _ := c.now.Strictest(&seen)
+	after, outcomeAfter, ok := c.next.Strictest(&seen)
+	newlyDenied := after.Verdict == policy.Deny && before.Verdict != policy.Deny
+	newlyBlocked := outcomeAfter == policy.Deny && outcomeBefore != policy.Deny
+	return ok && (newlyDenied || newlyBlocked)
 }

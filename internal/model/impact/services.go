@@ -37,8 +37,13 @@ func servicesWithNewMode(p *change.Plan) (names []string) {
 // and one with the default mode.
 func anyService(p *change.Plan, namespace string, test func(identity.Service) bool) bool {
 	matches := func(s identity.Service) bool { return (namespace == "" || s.Namespace == namespace) && test(s) }
-	return test(identity.Service{Namespace: namespace}) || slices.ContainsFunc(slices.Concat(p.Modes.Named(), p.ModesBefore.Named()), matches) ||
-		slices.ContainsFunc(p.Base().View.Workloads, func(w *identity.Workload) bool { return matches(w.Service) })
+	if test(identity.Service{Namespace: namespace}) {
+		return true
+	}
+	if slices.ContainsFunc(p.Modes.Named(), matches) || slices.ContainsFunc(p.ModesBefore.Named(), matches) {
+		return true
+	}
+	return slices.ContainsFunc(p.Base().View.Workloads, func(w *identity.Workload) bool { return matches(w.Service) })
 }
 
 // notReady describes the services that the change starts to enforce before they were observed enough.

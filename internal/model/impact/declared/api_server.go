@@ -32,7 +32,8 @@ func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hook
 				continue
 			}
 			for _, k := range targets(v, s, p, apiServer) {
-				if port := (flow.Key{Server: k.Server, Protocol: k.Protocol, Port: k.Port}); isHook {
+				port := serverPort(k)
+				if isHook {
 					out = slices.DeleteFunc(out, func(d Dependency) bool { return d.Key == port }) // its client is known after all
 					add(k, fmt.Sprintf("the Service %s is registered as a webhook or an API", name))
 				} else if fromOwnNode[port] && !used[port] {
@@ -60,7 +61,7 @@ func calledOnControlPlane(edges []flow.Edge, v *identity.View) map[flow.Key]bool
 		}
 		for _, m := range e.Servers.Items {
 			if w := v.Find(m.What.Namespace, m.What.Name); w != nil && nodes[w.Node] {
-				out[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true
+				out[serverPort(e.Key)] = true
 			}
 		}
 	}

@@ -44,22 +44,27 @@ func References(pods []corev1.Pod, v *identity.View, order []string) (out []Refe
 			continue
 		}
 		client := kube.Workload(p, order).Service
-		for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
-			texts := []string{strings.Join(slices.Concat(c.Command, c.Args), " ")}
-			for _, env := range c.Env {
-				texts = append(texts, env.Name+"="+env.Value)
-			}
-			for _, text := range texts {
-				for _, r := range services.namedIn(text, client) {
-					if !found[r] {
-						found[r] = true
-						out = append(out, r)
-					}
+		for _, text := range settingsOf(p) {
+			for _, r := range services.namedIn(text, client) {
+				if !found[r] {
+					found[r] = true
+					out = append(out, r)
 				}
 			}
 		}
 	}
 	return out
+}
+
+// settingsOf returns the command line of each container of a pod, and its environment variables as NAME=VALUE.
+func settingsOf(p *corev1.Pod) (texts []string) {
+	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
+		texts = append(texts, strings.Join(slices.Concat(c.Command, c.Args), " "))
+		for _, env := range c.Env {
+			texts = append(texts, env.Name+"="+env.Value)
+		}
+	}
+	return texts
 }
 
 // serviceIndex finds Services by "name.namespace" and by address.
@@ -86,16 +91,25 @@ func (ix serviceIndex) namedIn(text string, client identity.Service) (out []Refe
 		before := text[:m[0]]
 		host := text[m[2]:m[3]]
 		after := text[m[1]:]
+		port := ""
+		if m[4] >= 0 {
+			port = text[m[4]:m[5]]
+		}
 		inURL := strings.HasSuffix(before, "//")
 		isHost := afterKey || inURL
-		afterKey = hostKey.MatchString(host) && !isHost || afterKey && strings.HasPrefix(after, ",")
+		isKey := !isHost && hostKey.MatchString(host)
+		listContinues := afterKey && strings.HasPrefix(after, ",")
+		afterKey = isKey || listContinues
+
+		isScheme := strings.HasPrefix(after, "://")
+		inPath := !inURL && strings.HasSuffix(before, "/")
 		s, qualified := ix.lookup(host, client.Namespace)
-		if s == nil || strings.HasPrefix(after, "://") || !inURL && strings.HasSuffix(before, "/") {
+		if s == nil || isScheme || inPath {
 			continue
 		}
 		r := Reference{Client: client, Service: identity.Service{Namespace: s.Namespace, Name: s.Name}}
 		for _, p := range s.Ports {
-			if m[4] >= 0 && text[m[4]:m[5]] == strconv.Itoa(int(p.Port)) {
+			if port == strconv.Itoa(int(p.Port)) {
 				r.Port = p.Port
 			}
 		}

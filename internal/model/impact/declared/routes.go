@@ -20,12 +20,13 @@ func AddRoutes(unseen []Dependency, edges []flow.Edge, list []routes.Route) []De
 				continue
 			}
 			k := flow.Key{Client: podEnd(r.Controller.Service), Server: podEnd(b.Server.Service), Protocol: b.Protocol, Port: b.Port}
-			if !used[k] && !decided[k] && !covered[k] && k.Client != k.Server {
+			known := used[k] || decided[k] || covered[k]
+			if !known && k.Client != k.Server {
 				reason := fmt.Sprintf("the %s leads to the Service %s, but no connection was seen", r.Object, b.Service)
 				added = append(added, Dependency{Key: k, Reason: reason})
 			}
 			covered[k] = true
-			covered[flow.Key{Server: k.Server, Protocol: k.Protocol, Port: k.Port}] = true
+			covered[serverPort(k)] = true
 		}
 	}
 	others := slices.DeleteFunc(slices.Clone(unseen), func(d Dependency) bool { return covered[d.Key] })

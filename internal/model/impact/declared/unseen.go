@@ -32,9 +32,15 @@ func (d Dependency) String() string {
 }
 
 // Unseen returns the dependencies that have neither traffic nor a review decision, sorted.
-func Unseen(edges []flow.Edge, v *identity.View, refs []Reference, cronJobs []identity.Workload) (out []Dependency) {
+func Unseen(edges []flow.Edge, v *identity.View, refs []Reference, cronJobs []identity.Workload) []Dependency {
 	used, decided := usage(edges)
-	isUsed := func(k flow.Key) bool { return used[k] }
+	out := slices.Concat(unseenReferences(v, refs, used, decided), unseenCronJobs(cronJobs, used), unseenPorts(v, used))
+	slices.SortFunc(out, func(a, b Dependency) int { return cmp.Or(a.Compare(b.Key), strings.Compare(a.Reason, b.Reason)) })
+	return slices.CompactFunc(out, func(a, b Dependency) bool { return a.Key == b.Key })
+}
+
+// unseenReferences returns the undecided calls of each reference that no connection has used.
+func unseenReferences(v *identity.View, refs []Reference, used, decided map[flow.Key]bool) (out []Dependency) {
 	services := indexServices(v)
 	for _, r := range refs {
 		s := services[r.Service.Name+"."+r.Service.Namespace]
@@ -50,37 +56,54 @@ func Unseen(edges []flow.Edge, v *identity.View, refs []Reference, cronJobs []id
 		if slices.ContainsFunc(keys, func(k flow.Key) bool { return used[k] || k.Client == k.Server }) {
 			continue
 		}
-		for _, k := range slices.DeleteFunc(keys, func(k flow.Key) bool { return decided[k] }) {
-			out = append(out, Dependency{k, fmt.Sprintf("the client's environment or arguments name the Service %s, but no connection was seen", r.Service)})
+		for _, k := range keys {
+			if !decided[k] {
+				reason := fmt.Sprintf("the client's environment or arguments name the Service %s, but no connection was seen", r.Service)
+				out = append(out, Dependency{k, reason})
+			}
 		}
 	}
+	return out
+}
+
+// unseenCronJobs returns the CronJobs that have made no connection.
+func unseenCronJobs(cronJobs []identity.Workload, used map[flow.Key]bool) (out []Dependency) {
 	for _, job := range cronJobs {
-		if k := (flow.Key{Client: podEnd(job.Service)}); !used[k] && !job.HostNetwork {
-			out = append(out, Dependency{k, fmt.Sprintf("no connection of this CronJob was seen; run it once before you enforce: kubectl -n %s create job %s%s --from=cronjob/%[2]s",
-				job.Namespace, job.Name, ManualSuffix)})
+		k := flow.Key{Client: podEnd(job.Service)}
+		if !used[k] && !job.HostNetwork {
+			reason := fmt.Sprintf("no connection of this CronJob was seen; run it once before you enforce: "+
+				"kubectl -n %s create job %s%s --from=cronjob/%[2]s", job.Namespace, job.Name, ManualSuffix)
+			out = append(out, Dependency{k, reason})
 		}
 	}
+	return out
+}
+
+// unseenPorts returns the ports of Services that no client has called.
+func unseenPorts(v *identity.View, used map[flow.Key]bool) (out []Dependency) {
+	isUsed := func(k flow.Key) bool { return used[k] }
 	for i := range v.Services {
 		s := &v.Services[i]
 		for _, p := range s.Ports {
 			if keys := targets(v, s, p, flow.End{}); len(keys) > 0 && !slices.ContainsFunc(keys, isUsed) {
-				out = append(out, Dependency{keys[0], fmt.Sprintf("no client was seen on port %d of the Service %s/%s", p.Port, s.Namespace, s.Name)})
+				reason := fmt.Sprintf("no client was seen on port %d of the Service %s/%s", p.Port, s.Namespace, s.Name)
+				out = append(out, Dependency{keys[0], reason})
 			}
 		}
 	}
-	slices.SortFunc(out, func(a, b Dependency) int { return cmp.Or(a.Compare(b.Key), strings.Compare(a.Reason, b.Reason)) })
-	return slices.CompactFunc(out, func(a, b Dependency) bool { return a.Key == b.Key })
+	return out
 }
 
 // ManualSuffix ends the name of a Job that a user creates from a CronJob. Its pods belong to the CronJob's service.
 const ManualSuffix = "-manual"
 
-// IsManualRun reports whether a pod belongs to a Job that is named as the reason of an unseen CronJob advises.
+// IsManualRun reports whether a pod belongs to a Job that a user created from a CronJob, under the suggested name.
 func IsManualRun(w *identity.Workload) bool {
-	return strings.HasPrefix(cmp.Or(w.Labels["batch.kubernetes.io/job-name"], w.Labels["job-name"]), w.Service.Name+ManualSuffix)
+	job := cmp.Or(w.Labels["batch.kubernetes.io/job-name"], w.Labels["job-name"])
+	return strings.HasPrefix(job, w.Service.Name+ManualSuffix)
 }
 
-// usage indexes edges by their key, and by each end alone. A node's probes are not use.
+// usage indexes edges by their key, and by each end alone. A node's probes do not count as use.
 func usage(edges []flow.Edge) (used, decided map[flow.Key]bool) {
 	used = map[flow.Key]bool{}
 	decided = map[flow.Key]bool{}
@@ -90,7 +113,9 @@ func usage(edges []flow.Edge) (used, decided map[flow.Key]bool) {
 			decided[e.Key] = true
 		}
 		if e.Passed()+e.Denied() > 0 && e.Client.Kind != identity.Node {
-			used[e.Key], used[flow.Key{Client: e.Client}], used[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true, true, true
+			used[e.Key] = true
+			used[flow.Key{Client: e.Client}] = true
+			used[serverPort(e.Key)] = true
 		}
 	}
 	return used, decided
@@ -121,3 +146,8 @@ func targets(v *identity.View, s *identity.KubeService, p identity.ServicePort, 
 }
 
 func podEnd(s identity.Service) flow.End { return flow.End{Kind: identity.Pod, Service: s} }
+
+// serverPort returns a key without its client.
+func serverPort(k flow.Key) flow.Key {
+	return flow.Key{Server: k.Server, Protocol: k.Protocol, Port: k.Port}
+}
