@@ -20,9 +20,9 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	if a, err := netip.ParseAddr(name); err == nil {
 		return []identity.Peer{view.Peer(a)}, nil
 	}
-	first := func(list []identity.Peer, none string) ([]identity.Peer, error) {
+	first := func(list []identity.Peer, ifEmpty string) ([]identity.Peer, error) {
 		if len(list) == 0 {
-			return nil, api.Errorf(api.NotFound, "%s: %s", name, none)
+			return nil, api.Errorf(api.NotFound, "%s: %s", name, ifEmpty)
 		}
 		return list[:1], nil
 	}
@@ -30,7 +30,8 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	case "node":
 		return first(addrPeers(identity.Peer{Kind: identity.Node}, view.NodeAddrs), "this node has no address")
 	case "dns":
-		return first(addrPeers(identity.Peer{Kind: identity.Resolver}, view.KnownResolvers()), "no resolver is known; name it under resolvers in the configuration")
+		resolvers := addrPeers(identity.Peer{Kind: identity.Resolver}, view.KnownResolvers())
+		return first(resolvers, "no resolver is known; name it under resolvers in the configuration")
 	case "world":
 		return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}}, nil
 	}
@@ -53,7 +54,8 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	if vips := SortedVIPs(view, name); len(vips) > 0 {
 		return []identity.Peer{{Kind: identity.VIP, Network: name, Addr: vips[0]}}, nil
 	}
-	return nil, api.Errorf(api.NotFound, "%s: no workload, service or Service of that name is known; list workloads with: bulkhead workloads", name)
+	return nil, api.Errorf(api.NotFound,
+		"%s: no workload, service or Service of that name is known; list workloads with: bulkhead workloads", name)
 }
 
 // Servers is like [All] for the server of a request. If its name is both an application and a Kubernetes Service,
@@ -86,6 +88,7 @@ func First(view *identity.View, name string, notes *[]string) (identity.Peer, er
 	return list[0], nil
 }
 
+// EndName returns namespace/name for a workload, and the usual name of any other peer.
 func EndName(p identity.Peer) string {
 	if w := p.Workload; w != nil {
 		return w.Namespace + "/" + w.Name
