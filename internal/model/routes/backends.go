@@ -50,7 +50,8 @@ func (t *Table) servicePorts(o *Object) (out []servicePort) {
 	}
 	gateway := func(ref reference) {
 		s := identity.Service{Namespace: cmp.Or(ref.Namespace, o.Metadata.Namespace), Name: ref.Name}
-		if ref.Name != "" && ref.Group == "" && cmp.Or(ref.Kind, "Service") == "Service" && t.granted(o, s) {
+		isService := ref.Group == "" && (ref.Kind == "" || ref.Kind == "Service")
+		if ref.Name != "" && isService && t.granted(o, s) {
 			out = append(out, servicePort{service: s, number: ref.Port})
 		}
 	}
@@ -75,7 +76,7 @@ func (t *Table) granted(route *Object, s identity.Service) bool {
 		return r.Group == GatewayGroup && r.Kind == route.Kind && r.Namespace == route.Metadata.Namespace
 	}
 	to := func(r reference) bool {
-		return r.Group == "" && r.Kind == "Service" && cmp.Or(r.Name, s.Name) == s.Name
+		return r.Group == "" && r.Kind == "Service" && (r.Name == "" || r.Name == s.Name)
 	}
 	return s.Namespace == route.Metadata.Namespace || slices.ContainsFunc(t.grants, func(g *Object) bool {
 		return g.Metadata.Namespace == s.Namespace && slices.ContainsFunc(g.Spec.From, from) && slices.ContainsFunc(g.Spec.To, to)
@@ -89,7 +90,8 @@ func (t *Table) resolve(named servicePort, protocol identity.Protocol) (out []Ba
 		return []Backend{{Service: named.service, Server: t.standIn(named.service, nil), Protocol: protocol}}
 	}
 	i := slices.IndexFunc(s.Ports, func(p identity.ServicePort) bool {
-		return cmp.Or(p.Protocol, identity.TCP) == protocol && (p.Port == named.number || named.name != "" && p.Name == named.name)
+		sameName := named.name != "" && p.Name == named.name
+		return cmp.Or(p.Protocol, identity.TCP) == protocol && (p.Port == named.number || sameName)
 	})
 	if i < 0 || len(s.Selector) == 0 {
 		return nil

@@ -40,16 +40,16 @@ func (t *Table) controller(parent string) *identity.Workload {
 
 // findController starts with the services that the most reliable fact names, and narrows them by the others.
 func (t *Table) findController(parent string) *identity.Workload {
-	var left candidates
+	var remaining candidates
 	for _, fact := range []func(string) candidates{t.knownAs, t.labelledWith, t.atAddressOf, t.namedByClass, t.callingBackends} {
 		named := fact(parent)
-		if len(left) == 0 {
-			left = named
-		} else if both := intersect(left, named); len(both) > 0 {
-			left = both
+		if len(remaining) == 0 {
+			remaining = named
+		} else if both := intersect(remaining, named); len(both) > 0 {
+			remaining = both
 		}
-		if len(left) == 1 {
-			return slices.Collect(maps.Values(left))[0]
+		if len(remaining) == 1 {
+			return slices.Collect(maps.Values(remaining))[0]
 		}
 	}
 	return nil
@@ -78,8 +78,11 @@ func (t *Table) labelledWith(parent string) candidates {
 	out := candidates{}
 	gateway, isGateway := strings.CutPrefix(parent, "Gateway ")
 	namespace, name, _ := strings.Cut(gateway, "/")
+	if !isGateway || name == "" {
+		return out
+	}
 	for _, w := range t.view.In(namespace) {
-		if isGateway && name != "" && w.Labels[gatewayLabel] == name {
+		if w.Labels[gatewayLabel] == name {
 			out.add(w)
 		}
 	}
@@ -122,13 +125,18 @@ func (t *Table) namedByClass(parent string) candidates {
 	class := cmp.Or(t.objects[parent], &Object{})
 	labels := class.Metadata.Labels
 	words := strings.FieldsFunc(class.Spec.Controller+"/"+class.Spec.ControllerName, func(r rune) bool { return r == '/' || r == '.' })
+	belongsToClass := func(w *identity.Workload) bool {
+		switch {
+		case labels[nameLabel] != "":
+			return w.Labels[nameLabel] == labels[nameLabel] && w.Labels[instanceLabel] == labels[instanceLabel]
+		case len(words) > 0:
+			return slices.Contains(words, w.Application().Name)
+		}
+		return w.Application().Name == name
+	}
 	out := candidates{}
 	for _, w := range t.view.Workloads {
-		if labels[nameLabel] != "" {
-			if w.Labels[nameLabel] == labels[nameLabel] && w.Labels[instanceLabel] == labels[instanceLabel] {
-				out.add(w)
-			}
-		} else if app := w.Application().Name; len(words) == 0 && app == name || slices.Contains(words, app) {
+		if belongsToClass(w) {
 			out.add(w)
 		}
 	}
@@ -141,7 +149,8 @@ func (t *Table) callingBackends(parent string) candidates {
 	ports := map[flow.Key]bool{}
 	for _, o := range t.children[parent] {
 		for _, b := range t.backends(o) {
-			ports[flow.Key{Server: flow.End{Kind: identity.Pod, Service: b.Server.Service}, Protocol: b.Protocol, Port: b.Port}] = true
+			server := flow.End{Kind: identity.Pod, Service: b.Server.Service}
+			ports[flow.Key{Server: server, Protocol: b.Protocol, Port: b.Port}] = true
 		}
 	}
 	called := map[identity.Service]int{}
@@ -149,7 +158,10 @@ func (t *Table) callingBackends(parent string) candidates {
 	for i := range t.edges {
 		e := &t.edges[i]
 		byAddress := e.Client.Kind == identity.Pod && e.Client != e.Server && len(e.VIPs.Items) == 0
-		if byAddress && e.Count() > 0 && !e.Refused() && ports[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] {
+		if !byAddress || e.Count() == 0 || e.Refused() {
+			continue
+		}
+		if ports[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] {
 			called[e.Client.Service]++
 			most = max(most, called[e.Client.Service])
 		}
