@@ -1,7 +1,6 @@
 package state
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,23 +77,15 @@ func (m *Modes) IgnoredApplication(s identity.Service) string {
 	if application == m.Follows(s) {
 		return ""
 	}
-	return fmt.Sprintf("it has the label of %s, but a label never relaxes a mode; to exempt it too: bulkhead mode %s %s", application, s, m.Own[application])
+	return fmt.Sprintf("it has the label of %s, but a label never relaxes a mode; to exempt it too: bulkhead mode %s %s",
+		application, s, m.Own[application])
 }
 
 // LostModes returns a warning for each running service that has a weaker mode than another release of the same
 // program, as after a blue/green deployment, or that only borrows its mode.
 // Giving the service its own mode clears the warning.
 func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
-	strictest := map[identity.Program]identity.Service{}
-	for _, s := range m.Named() {
-		r := m.catalog.Remembered(s)
-		if r == nil || r.Application().Name == "" {
-			continue
-		}
-		if other, seen := strictest[r.Program()]; !seen || cmp.Or(cmp.Compare(m.Of(s), m.Of(other)), strings.Compare(other.Name, s.Name)) > 0 {
-			strictest[r.Program()] = s
-		}
-	}
+	strictest := m.strictestReleases()
 	out := map[identity.Service]string{}
 	checked := map[identity.Service]bool{}
 	for _, w := range view.Workloads {
@@ -106,12 +97,36 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 		if text := m.borrowedMode(s); text != "" {
 			out[s] = text
 		}
-		_, annotated := m.Labels[s.Namespace][s.Name]
-		if r := m.catalog.Remembered(s); r != nil && m.OwnOf(s) == nil && !annotated {
-			if other, ok := strictest[r.Program()]; ok && m.Of(other) > m.Of(s) {
-				out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; set its mode: bulkhead mode %[1]s %[4]s", s, m.Of(s), other, m.Of(other))
-			}
+		r := m.catalog.Remembered(s)
+		if r == nil || m.isNamed(s) {
+			continue
+		}
+		if other, ok := strictest[r.Program()]; ok && m.Of(other) > m.Of(s) {
+			out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; "+
+				"set its mode: bulkhead mode %[1]s %[4]s", s, m.Of(s), other, m.Of(other))
 		}
 	}
 	return out
+}
+
+// strictestReleases returns the named service with the strictest mode for each program. Among equals, it returns the
+// first by name.
+func (m *Modes) strictestReleases() map[identity.Program]identity.Service {
+	precedes := func(a, b identity.Service) bool {
+		if m.Of(a) != m.Of(b) {
+			return m.Of(a) > m.Of(b)
+		}
+		return a.Name < b.Name
+	}
+	strictest := map[identity.Program]identity.Service{}
+	for _, s := range m.Named() {
+		r := m.catalog.Remembered(s)
+		if r == nil || r.Application().Name == "" {
+			continue
+		}
+		if other, seen := strictest[r.Program()]; !seen || precedes(s, other) {
+			strictest[r.Program()] = s
+		}
+	}
+	return strictest
 }

@@ -99,8 +99,9 @@ func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connect
 	case len(view.Nodes[w.Node].Addrs) > 0:
 		node.Addr = view.Nodes[w.Node].Addrs[0]
 	case !view.IsHere(w):
-		there := *view
-		there.Node, view = w.Node, &there
+		remoteView := *view
+		remoteView.Node = w.Node
+		view = &remoteView
 	case len(view.NodeAddrs) > 0:
 		node.Addr = view.NodeAddrs[0]
 	}

@@ -23,18 +23,18 @@ type Expiry struct {
 // expiries lists the rules that end, or have ended, by time.
 func expiries(byRef map[PolicyRef]Policy) []Expiry {
 	var out []Expiry
-	for s, h := range byRef {
+	for ref, p := range byRef {
 		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-			for i, r := range h.Rules(dir) {
+			for i, r := range p.Rules(dir) {
 				if r.Expires.IsZero() {
 					continue
 				}
 				e := Expiry{
-					PolicyRef: s,
-					Rule:      fmt.Sprintf("%s %s[%d]", &h.Policy, dir, i),
+					PolicyRef: ref,
+					Rule:      fmt.Sprintf("%s %s[%d]", &p.Policy, dir, i),
 					At:        r.Expires,
 					Effect:    "traffic that only this rule allowed is denied now",
-					Trial:     trial.ServiceOf(&h.Policy),
+					Trial:     trial.ServiceOf(&p.Policy),
 				}
 				if r.Action != policy.ActionAllow {
 					e.Effect = "traffic that only this rule denied is allowed now"

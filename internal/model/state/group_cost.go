@@ -54,7 +54,7 @@ func (s *State) MostCopies(sees NodeSees) (now, enforced Copies) {
 	}
 	seesLocal := func(w *identity.Workload, d policy.Direction) bool { return !w.Local || sees == nil || sees(w, d) }
 	remote := map[identity.Service]int{}
-	byNode := map[string][2]int{}
+	byNode := map[string]struct{ now, enforced int }{}
 	for _, w := range s.View.Workloads {
 		if w.HostNetwork || len(w.Addrs) == 0 {
 			continue
@@ -71,11 +71,12 @@ func (s *State) MostCopies(sees NodeSees) (now, enforced Copies) {
 		}
 		node := s.View.NodeNameOf(w)
 		sum := byNode[node]
-		sum[0] += PlaceGroups(split, s.View, w, s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w}), seesLocal).Copies
-		sum[1] += n
+		mode := s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
+		sum.now += PlaceGroups(split, s.View, w, mode, seesLocal).Copies
+		sum.enforced += n
 		byNode[node] = sum
-		now = now.orMore(Copies{node, sum[0]})
-		enforced = enforced.orMore(Copies{node, sum[1]})
+		now = now.orMore(Copies{node, sum.now})
+		enforced = enforced.orMore(Copies{node, sum.enforced})
 	}
 	return now, enforced
 }

@@ -13,8 +13,8 @@ import (
 // policy is still accepted, because objects arrive in any order and its other rules must apply.
 func (snap *Policies) MissingGroups() map[PolicyRef]string {
 	out := map[PolicyRef]string{}
-	for ref, h := range snap.ByRef {
-		if text := snap.missingGroupsOf(&h.Policy); text != "" {
+	for ref, p := range snap.ByRef {
+		if text := snap.missingGroupsOf(&p.Policy); text != "" {
 			out[ref] = text
 		}
 	}
@@ -41,7 +41,8 @@ func (snap *Policies) missingGroupsOf(p *policy.Policy) string {
 		return ""
 	}
 	slices.Sort(names)
-	return fmt.Sprintf("missing AddressGroup %s: %s; apply the group or correct the name", strings.Join(slices.Compact(names), ", "), effect)
+	names = slices.Compact(names)
+	return fmt.Sprintf("missing AddressGroup %s: %s; apply the group or correct the name", strings.Join(names, ", "), effect)
 }
 
 // GroupWarnings lists the missing AddressGroups for the status.

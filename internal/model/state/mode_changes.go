@@ -124,7 +124,8 @@ func (m *Modes) Unset(services []identity.Service) *Modes {
 	}
 	for _, s := range services {
 		named := func(key identity.Service, _ policy.Mode) bool {
-			return key == s || key.Namespace == s.Namespace && strings.HasSuffix(key.Name, memberOf+s.Name)
+			isMember := key.Namespace == s.Namespace && strings.HasSuffix(key.Name, memberOf+s.Name)
+			return key == s || isMember
 		}
 		maps.DeleteFunc(next.Own, named)
 		if next.Switch != nil {
@@ -139,8 +140,10 @@ func (m *Modes) WithLabels(namespace string, modes map[string]policy.Mode) *Mode
 	next := *m
 	next.Labels = Labels{}
 	maps.Copy(next.Labels, m.Labels)
-	if next.Labels[namespace] = modes; len(modes) == 0 {
+	if len(modes) == 0 {
 		delete(next.Labels, namespace)
+	} else {
+		next.Labels[namespace] = modes
 	}
 	return &next
 }
@@ -155,7 +158,12 @@ type ModeChange struct {
 func (c ModeChange) Key() string { return KeyName(c.Service) }
 
 // EqualModes reports whether two settings are equal.
-func EqualModes(a, b *policy.Mode) bool { return a == b || a != nil && b != nil && *a == *b }
+func EqualModes(a, b *policy.Mode) bool {
+	if a == nil || b == nil {
+		return a == b
+	}
+	return *a == *b
+}
 
 // DiffModes lists the settings that differ, sorted by service and with [All] last.
 func DiffModes(before, after *Modes) (out []ModeChange) {
@@ -163,8 +171,9 @@ func DiffModes(before, after *Modes) (out []ModeChange) {
 		return nil
 	}
 	for _, s := range Keys(before, after) {
-		if was, is := before.Setting(s), after.Setting(s); !EqualModes(was, is) {
-			out = append(out, ModeChange{s, was, is})
+		c := ModeChange{Service: s, Before: before.Setting(s), After: after.Setting(s)}
+		if !EqualModes(c.Before, c.After) {
+			out = append(out, c)
 		}
 	}
 	return out

@@ -27,9 +27,9 @@ func (e ModeEffect) String() string {
 
 // ModeEffects lists the changed settings, labels and annotations that change an effective mode.
 func ModeEffects(before, after *Modes) (out []ModeEffect) {
-	add := func(subject identity.Service, was, is policy.Mode) {
-		if was != is {
-			out = append(out, ModeEffect{subject, was, is})
+	add := func(subject identity.Service, from, to policy.Mode) {
+		if from != to {
+			out = append(out, ModeEffect{subject, from, to})
 		}
 	}
 	for _, c := range DiffModes(before, after) {
@@ -40,19 +40,19 @@ func ModeEffects(before, after *Modes) (out []ModeEffect) {
 		}
 	}
 	// A mode for all services hides the declared ones, so setting or removing it changes those that differ.
-	hidden := before.DefaultSet != after.DefaultSet
+	overrideToggled := before.DefaultSet != after.DefaultSet
 	for _, namespace := range sortedKeys(after.cfg.Namespaces, nil) {
-		if _, labeled := after.Labels[namespace][""]; hidden && !labeled {
+		if _, labeled := after.Labels[namespace][""]; overrideToggled && !labeled {
 			add(identity.Service{Namespace: namespace}, before.defaultOf(namespace), after.defaultOf(namespace))
 		}
 	}
 	for _, namespace := range sortedKeys(before.Labels, after.Labels) {
-		was := before.Labels[namespace]
-		is := after.Labels[namespace]
-		if !hidden && maps.Equal(was, is) {
+		oldLabels := before.Labels[namespace]
+		newLabels := after.Labels[namespace]
+		if !overrideToggled && maps.Equal(oldLabels, newLabels) {
 			continue
 		}
-		for _, name := range sortedKeys(was, is) {
+		for _, name := range sortedKeys(oldLabels, newLabels) {
 			s := identity.Service{Namespace: namespace, Name: name}
 			if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // otherwise it is listed above
 				add(s, before.Of(s), after.Of(s))

@@ -98,7 +98,8 @@ func (m *Modes) declared(s identity.Service) Resolved {
 	if labeled {
 		out = Resolved{mode, FromLabel}
 	}
-	if len(labels) == 0 || labeled && len(labels) == 1 {
+	onlyLabel := labeled && len(labels) == 1
+	if len(labels) == 0 || onlyLabel { // no service has an annotation
 		return out
 	}
 	if r := m.catalog.Remembered(s); r != nil {
@@ -137,6 +138,13 @@ func (m *Modes) OwnOf(s identity.Service) *policy.Mode {
 		return &mode
 	}
 	return nil
+}
+
+// isNamed reports whether a command or an annotation sets the mode of a service itself.
+func (m *Modes) isNamed(s identity.Service) bool {
+	_, byCommand := m.Own[s]
+	_, annotated := m.Labels[s.Namespace][s.Name]
+	return byCommand || annotated
 }
 
 // enforcesIn reports whether any service of a namespace can be in mode enforce.

@@ -15,34 +15,40 @@ import (
 
 // CommandWarnings describes the settings made by command in a Kubernetes cluster. The emergency switch has its own
 // warning.
-func (s *State) CommandWarnings() []string {
+func (s *State) CommandWarnings() (out []string) {
 	m := s.Modes
 	if !m.cfg.Kubernetes {
 		return nil
 	}
-	var out, local []string
 	if m.DefaultSet && !m.Emergency() {
 		out = append(out, m.defaultOverride())
 	}
-	own := m.ownOverrides(func(identity.Service) bool { return true })
-	if more := len(own) - MaxReported; more > 0 {
-		own = append(own[:MaxReported], fmt.Sprintf("%s set by command also override Kubernetes; see: bulkhead mode", count.Of(more, "more mode", "more modes")))
+	overrides := m.ownOverrides(func(identity.Service) bool { return true })
+	out = append(out, overrides[:min(len(overrides), MaxReported)]...)
+	if omitted := len(overrides) - MaxReported; omitted > 0 {
+		out = append(out, count.Of(omitted, "more mode", "more modes")+" set by command also override Kubernetes; see: bulkhead mode")
 	}
+	if names := s.onlyOnNodes(); len(names) > 0 {
+		out = append(out, "set by command, so kubectl does not show them and they are lost with the nodes' state: "+
+			apirow.FirstNames(names)+"; move them to the Kubernetes API: kubectl bulkhead export")
+	}
+	return out
+}
+
+// onlyOnNodes names the policies that the nodes store, and the modes set by command that override nothing, sorted.
+func (s *State) onlyOnNodes() (names []string) {
 	for ref, p := range s.Policies.ByRef {
 		if p.From == SourceAPI {
-			local = append(local, ref.String())
+			names = append(names, ref.String())
 		}
 	}
-	for service, mode := range m.Own {
-		if !IsMembership(service) && mode == m.Declared(service) {
-			local = append(local, "the mode of "+service.String())
+	for service, mode := range s.Modes.Own {
+		if !IsMembership(service) && mode == s.Modes.Declared(service) {
+			names = append(names, "the mode of "+service.String())
 		}
 	}
-	if slices.Sort(local); len(local) > 0 {
-		own = append(own, "set by command, so kubectl does not show them and they are lost with the nodes' state: "+
-			apirow.FirstNames(local)+"; move them to the Kubernetes API: kubectl bulkhead export")
-	}
-	return append(out, own...)
+	slices.Sort(names)
+	return names
 }
 
 // OverridesIn describes the commands that override the declared modes of a namespace.
@@ -51,7 +57,8 @@ func (m *Modes) OverridesIn(namespace string) []string {
 	differs := func(name string) bool {
 		return m.Declared(identity.Service{Namespace: namespace, Name: name}) != m.Default
 	}
-	if m.DefaultSet && (differs("") || slices.ContainsFunc(slices.Collect(maps.Keys(m.Labels[namespace])), differs)) {
+	declared := slices.Collect(maps.Keys(m.Labels[namespace]))
+	if m.DefaultSet && (differs("") || slices.ContainsFunc(declared, differs)) {
 		out = append(out, m.defaultOverride())
 	}
 	return append(out, m.ownOverrides(func(s identity.Service) bool { return s.Namespace == namespace })...)
@@ -61,7 +68,8 @@ func (m *Modes) defaultOverride() string {
 	if m.Emergency() {
 		return "the emergency switch overrides all mode labels and chart values; to lift it: bulkhead mode --lift"
 	}
-	return fmt.Sprintf("a mode set by command (bulkhead mode --all %s) overrides all mode labels and chart values; remove it: bulkhead mode --all default", m.Default)
+	return fmt.Sprintf("a mode set by command (bulkhead mode --all %s) overrides all mode labels and chart values; "+
+		"remove it: bulkhead mode --all default", m.Default)
 }
 
 // Override explains why a service does not have the mode that Kubernetes declares, or returns "".
@@ -79,7 +87,8 @@ func (m *Modes) ownOverrides(include func(identity.Service) bool) []string {
 			continue
 		}
 		if declared := m.Declared(s); declared != mode {
-			out = append(out, fmt.Sprintf("%s is in mode %s by command, which overrides mode %s from Kubernetes; remove it: bulkhead mode %[1]s default", s, mode, declared))
+			out = append(out, fmt.Sprintf("%s is in mode %s by command, which overrides mode %s from Kubernetes; "+
+				"remove it: bulkhead mode %[1]s default", s, mode, declared))
 		}
 	}
 	slices.Sort(out)

@@ -42,7 +42,7 @@ type Policy struct {
 }
 
 // Same reports whether two policies have the same text and source.
-func (h Policy) Same(o Policy) bool { return h.From == o.From && SameText(h.Text, o.Text) }
+func (p Policy) Same(o Policy) bool { return p.From == o.From && SameText(p.Text, o.Text) }
 
 // SameText reports whether two documents are equal, ignoring separators and line endings.
 func SameText(a, b string) bool { return a == b || document(a) == document(b) }
@@ -61,14 +61,15 @@ func NewPolicies(byRef map[PolicyRef]Policy, at time.Time) (*Policies, error) {
 		return nil, fmt.Errorf("%d policies, limit %d; nothing was changed", len(byRef), MaxPolicies)
 	}
 	list := make([]policy.Policy, 0, len(byRef))
-	for s, h := range byRef {
-		list = append(list, h.of(s))
+	for ref, p := range byRef {
+		list = append(list, p.storedAs(ref))
 	}
 	full, err := policy.NewSet(list...)
 	if err != nil {
 		return nil, err
 	}
-	return (&Policies{Full: full, ByRef: byRef, Expiries: expiries(byRef)}).At(at)
+	snap := &Policies{Full: full, ByRef: byRef, Expiries: expiries(byRef)}
+	return snap.At(at)
 }
 
 // At returns the policies as of another time.
@@ -83,10 +84,10 @@ func (snap *Policies) At(at time.Time) (*Policies, error) {
 }
 
 // Promoted returns the set in which the given shadows replace the active policies.
-func (snap *Policies) Promoted(of ...PolicyRef) *policy.Set {
-	keys := make([]policy.Key, 0, len(of))
-	for _, s := range of {
-		keys = append(keys, s.Key)
+func (snap *Policies) Promoted(shadows ...PolicyRef) *policy.Set {
+	keys := make([]policy.Key, 0, len(shadows))
+	for _, ref := range shadows {
+		keys = append(keys, ref.Key)
 	}
 	return snap.Full.Promoted(keys...).At(snap.Time)
 }
@@ -99,9 +100,9 @@ func (snap *Policies) Refs() []PolicyRef {
 // Selects lists the services that each policy selects: running ones, or else recent ones.
 func (snap *Policies) Selects(view *identity.View, now time.Time) map[PolicyRef]map[identity.Service]bool {
 	out := snap.selectsOf(view.Workloads)
-	for s, past := range snap.selectsOf(view.Past(now)) {
-		if out[s] == nil {
-			out[s] = past
+	for ref, past := range snap.selectsOf(view.Past(now)) {
+		if out[ref] == nil {
+			out[ref] = past
 		}
 	}
 	return out
@@ -135,32 +136,35 @@ func (snap *Policies) Selecting(w *identity.Workload) (out []PolicyRef) {
 }
 
 // MatchesName reports whether a name in a request means a policy.
-func MatchesName(s PolicyRef, n api.PolicyName) bool {
-	return s.Name == n.Name && (n.Namespace == "" || s.Namespace == n.Namespace) && (n.Kind == "" || strings.EqualFold(s.Kind, n.Kind))
+func MatchesName(ref PolicyRef, n api.PolicyName) bool {
+	namespaceMatches := n.Namespace == "" || ref.Namespace == n.Namespace
+	kindMatches := n.Kind == "" || strings.EqualFold(ref.Kind, n.Kind)
+	return ref.Name == n.Name && namespaceMatches && kindMatches
 }
 
-// Pick resolves each name to exactly one key among the references that only accepts. none is the error text for no
-// match.
-func (snap *Policies) Pick(names []api.PolicyName, only func(PolicyRef) bool, none string) ([]policy.Key, error) {
+// Pick resolves each name to exactly one key among the references for which isCandidate is true. notFound is the error
+// text for a name without a match.
+func (snap *Policies) Pick(names []api.PolicyName, isCandidate func(PolicyRef) bool, notFound string) ([]policy.Key, error) {
 	var out []policy.Key
 	for _, n := range names {
-		text := cmp.Or(n.Kind, "policy") + " " + strings.TrimPrefix(n.Namespace+"/"+n.Name, "/")
 		if n.Name == "" {
 			return nil, api.Errorf(api.BadRequest, "policy without a name; want [KIND/][NAMESPACE/]NAME")
 		}
-		var found []policy.Key
-		for _, s := range snap.Refs() {
-			if MatchesName(s, n) && only(s) && (len(found) == 0 || found[len(found)-1] != s.Key) {
-				found = append(found, s.Key)
+		var matches []policy.Key
+		for _, ref := range snap.Refs() {
+			if MatchesName(ref, n) && isCandidate(ref) {
+				matches = append(matches, ref.Key)
 			}
 		}
-		switch len(found) {
+		matches = slices.Compact(matches) // a policy and its shadow have the same key
+		text := cmp.Or(n.Kind, "policy") + " " + strings.TrimPrefix(n.Namespace+"/"+n.Name, "/")
+		switch len(matches) {
 		case 0:
-			return nil, api.Errorf(api.NotFound, "%s: %s", text, none)
+			return nil, api.Errorf(api.NotFound, "%s: %s", text, notFound)
 		case 1:
-			out = append(out, found[0])
+			out = append(out, matches[0])
 		default:
-			return nil, api.Errorf(api.BadRequest, "%s: %s and %s both match; specify kind and namespace", text, PolicyRef{Key: found[0]}, PolicyRef{Key: found[1]})
+			return nil, api.Errorf(api.BadRequest, "%s: %s and %s both match; specify kind and namespace", text, matches[0], matches[1])
 		}
 	}
 	return out, nil

@@ -16,22 +16,25 @@ type PolicyChange struct {
 
 // IsOf reports whether the changed policy belongs to a source.
 func (x PolicyChange) IsOf(source string) bool {
-	return x.After != nil && x.After.From == source || x.After == nil && x.Before.From == source
+	if x.After != nil {
+		return x.After.From == source
+	}
+	return x.Before.From == source
 }
 
 // DiffPolicies lists the policies whose text or source differs, sorted.
 func DiffPolicies(before, after map[PolicyRef]Policy) []PolicyChange {
 	var out []PolicyChange
-	for s, b := range before {
-		if a, still := after[s]; !still {
-			out = append(out, PolicyChange{s, &b, nil})
+	for ref, b := range before {
+		if a, stays := after[ref]; !stays {
+			out = append(out, PolicyChange{ref, &b, nil})
 		} else if !b.Same(a) {
-			out = append(out, PolicyChange{s, &b, &a})
+			out = append(out, PolicyChange{ref, &b, &a})
 		}
 	}
-	for s, a := range after {
-		if _, was := before[s]; !was {
-			out = append(out, PolicyChange{s, nil, &a})
+	for ref, a := range after {
+		if _, existed := before[ref]; !existed {
+			out = append(out, PolicyChange{ref, nil, &a})
 		}
 	}
 	slices.SortFunc(out, func(a, b PolicyChange) int { return ComparePolicyRefs(a.PolicyRef, b.PolicyRef) })
@@ -54,14 +57,14 @@ func (snap *Policies) With(wanted map[PolicyRef]Policy, at time.Time) (*Policies
 		if x.After == nil {
 			gone = append(gone, x.Key)
 		} else {
-			fresh = append(fresh, x.After.of(x.PolicyRef))
+			fresh = append(fresh, x.After.storedAs(x.PolicyRef))
 		}
 	}
 	for _, key := range gone { // Without removes a policy together with its shadow, so add the one that stays
-		for _, s := range []PolicyRef{{Key: key, Shadow: false}, {Key: key, Shadow: true}} {
-			h, stays := wanted[s]
-			if stays && !slices.ContainsFunc(changes, func(x PolicyChange) bool { return x.PolicyRef == s }) {
-				fresh = append(fresh, h.of(s))
+		for _, ref := range []PolicyRef{{Key: key, Shadow: false}, {Key: key, Shadow: true}} {
+			p, stays := wanted[ref]
+			if stays && !slices.ContainsFunc(changes, func(x PolicyChange) bool { return x.PolicyRef == ref }) {
+				fresh = append(fresh, p.storedAs(ref))
 			}
 		}
 	}
@@ -69,12 +72,13 @@ func (snap *Policies) With(wanted map[PolicyRef]Policy, at time.Time) (*Policies
 	if err != nil {
 		return nil, nil, err
 	}
-	next, err := (&Policies{Full: full, ByRef: wanted, Expiries: expiries(wanted)}).At(at)
+	next := &Policies{Full: full, ByRef: wanted, Expiries: expiries(wanted)}
+	next, err = next.At(at)
 	return next, changes, err
 }
 
-// of returns the policy as an active policy or a shadow, according to its reference.
-func (h Policy) of(s PolicyRef) policy.Policy {
-	h.Policy.Shadow = s.Shadow
-	return h.Policy
+// storedAs returns the policy as an active policy or a shadow, according to its reference.
+func (p Policy) storedAs(ref PolicyRef) policy.Policy {
+	p.Policy.Shadow = ref.Shadow
+	return p.Policy
 }

@@ -15,14 +15,15 @@ type PolicyRef struct {
 	Shadow bool
 }
 
+// PolicyRefOf returns the reference of a policy.
 func PolicyRefOf(p *policy.Policy) PolicyRef { return PolicyRef{p.Key(), p.Shadow} }
 
 // String returns "Policy shop/cart", "ClusterNetworkPolicy admins", "Policy shop/cart (shadow)".
-func (s PolicyRef) String() string {
-	if s.Shadow {
-		return s.Key.String() + shadowMark
+func (ref PolicyRef) String() string {
+	if ref.Shadow {
+		return ref.Key.String() + shadowMark
 	}
-	return s.Key.String()
+	return ref.Key.String()
 }
 
 const (
@@ -32,9 +33,9 @@ const (
 
 // StoreKey returns the key of the policy in the store: "kind/namespace/name", followed by "/shadow" for a shadow. The
 // namespace of a cluster-wide policy is empty. Kubernetes names contain no slash.
-func (s PolicyRef) StoreKey() string {
-	key := s.Kind + "/" + s.Namespace + "/" + s.Name
-	if s.Shadow {
+func (ref PolicyRef) StoreKey() string {
+	key := ref.Kind + "/" + ref.Namespace + "/" + ref.Name
+	if ref.Shadow {
 		key += shadowSuffix
 	}
 	return key
@@ -44,7 +45,8 @@ func (s PolicyRef) StoreKey() string {
 func ParsePolicyRef(key string) (PolicyRef, error) {
 	parts := strings.Split(key, "/")
 	shadow := len(parts) == 4 && "/"+parts[3] == shadowSuffix
-	if len(parts) != 3 && !shadow || parts[0] == "" || parts[2] == "" {
+	complete := len(parts) == 3 || shadow
+	if !complete || parts[0] == "" || parts[2] == "" {
 		return PolicyRef{}, fmt.Errorf("key %q: want kind/namespace/name", key)
 	}
 	return PolicyRef{policy.Key{Kind: parts[0], Namespace: parts[1], Name: parts[2]}, shadow}, nil
@@ -52,19 +54,24 @@ func ParsePolicyRef(key string) (PolicyRef, error) {
 
 // ComparePolicyRefs orders by namespace, name and kind. An active policy precedes its shadow.
 func ComparePolicyRefs(a, b PolicyRef) int {
-	return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind), ordered.CompareBool(a.Shadow, b.Shadow))
+	return cmp.Or(
+		cmp.Compare(a.Namespace, b.Namespace),
+		cmp.Compare(a.Name, b.Name),
+		cmp.Compare(a.Kind, b.Kind),
+		ordered.CompareBool(a.Shadow, b.Shadow),
+	)
 }
 
-// ParseStored parses a stored text, which must contain exactly the policy s.
-func ParseStored(s PolicyRef, file, text string) (policy.Policy, error) {
+// ParseStored parses a stored text, which must contain exactly the policy ref.
+func ParseStored(ref PolicyRef, file, text string) (policy.Policy, error) {
 	list, err := policy.Parse(file, []byte(text))
-	if err == nil && (len(list) != 1 || list[0].Key() != s.Key) {
+	if err == nil && (len(list) != 1 || list[0].Key() != ref.Key) {
 		err = fmt.Errorf("contains %d policies, want one of that name", len(list))
 	}
 	if err != nil {
-		return policy.Policy{}, fmt.Errorf("%s: %w", s.StoreKey(), err)
+		return policy.Policy{}, fmt.Errorf("%s: %w", ref.StoreKey(), err)
 	}
 	list[0].Source = file
-	list[0].Shadow = s.Shadow
+	list[0].Shadow = ref.Shadow
 	return list[0], nil
 }

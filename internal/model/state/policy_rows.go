@@ -17,8 +17,17 @@ func (snap *Policies) Rows(view *identity.View, now time.Time) []api.Policy {
 	out := make([]api.Policy, 0, len(snap.ByRef))
 	for _, ref := range snap.Refs() {
 		p := snap.ByRef[ref]
-		row := api.Policy{Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name, Mode: policy.ModeEnforce, Source: p.From, Applied: p.Applied, YAML: p.Text,
-			Selects: []string{}, Types: []string{}}
+		row := api.Policy{
+			Kind:      ref.Kind,
+			Namespace: ref.Namespace,
+			Name:      ref.Name,
+			Mode:      policy.ModeEnforce,
+			Source:    p.From,
+			Applied:   p.Applied,
+			YAML:      p.Text,
+			Selects:   []string{},
+			Types:     []string{},
+		}
 		if ref.Shadow {
 			row.Mode = policy.ModeShadow
 		}

@@ -19,7 +19,7 @@ type Rules struct {
 	Problem    string `json:",omitempty"` // why they are not up to date
 }
 
-// Report is what a node confirms about its workloads.
+// Report has the rules that a node confirms for its workloads.
 type Report struct {
 	Workloads map[string]Rules // by namespace/name
 	Starting  bool             `json:",omitempty"` // it may have more workloads
@@ -80,8 +80,11 @@ func NewTable(desired *State, reports map[string]Report) *Table {
 	for _, w := range s.View.Workloads {
 		if t.whyNoRules(w) != "" {
 			s.withoutRules[w.ID] = true
-		} else if why := reports[NodeOf(t.State.View, w)].Workloads[RulesKey(w)].Quarantine; why != "" && !w.Local {
-			s.Quarantines[w.ID], _ = QuarantineSet(w.Namespace, why) // only the reason varies, so it is valid
+			continue
+		}
+		rules := reports[NodeOf(s.View, w)].Workloads[RulesKey(w)]
+		if rules.Quarantine != "" && !w.Local {
+			s.Quarantines[w.ID], _ = QuarantineSet(w.Namespace, rules.Quarantine) // only the reason varies, so it is valid
 		}
 	}
 	return t
@@ -106,6 +109,7 @@ func (t *Table) whyNoRules(w *identity.Workload) string {
 	node := NodeOf(t.State.View, w)
 	report, queried := t.reports[node]
 	_, has := report.Workloads[RulesKey(w)]
+	reportIsComplete := queried && report.Missing == "" && !report.Starting
 	switch why := t.noDaemon[node]; {
 	case w.HostNetwork:
 		return "it shares the network of its node"
@@ -113,7 +117,7 @@ func (t *Table) whyNoRules(w *identity.Workload) string {
 		return ""
 	case why != "" && !queried:
 		return fmt.Sprintf("its node %s %s, so it has no daemon", node, why)
-	case queried && report.Missing == "" && !report.Starting && w.Source == identity.SourceKube && len(w.Addrs) > 0:
+	case reportIsComplete && w.Source == identity.SourceKube && len(w.Addrs) > 0:
 		return fmt.Sprintf("the daemon on %s has not attached it; see: bulkhead adopt", node)
 	}
 	return ""
@@ -195,14 +199,17 @@ var byWeakness = []string{"", api.ProtectionEnforced, api.ProtectionOpen, api.Pr
 // Runs reports whether a workload counts for the protection of its service. A pod that has not started, and one that no
 // policy can select, do not.
 func Runs(w *identity.Workload) bool {
-	return !w.HostNetwork && (w.Local || len(w.Addrs) > 0 || w.Source == identity.SourceGossip) && w.Source != identity.SourceInventory
+	started := w.Local || len(w.Addrs) > 0 || w.Source == identity.SourceGossip
+	return started && !w.HostNetwork && w.Source != identity.SourceInventory
 }
 
 // Counts reports whether a workload [Runs] and is not a pod that is shutting down. The Kubernetes API still lists such
 // a pod, as not ready, after its node has detached it.
 func (t *Table) Counts(w *identity.Workload) bool {
 	report, queried := t.reports[NodeOf(t.State.View, w)]
-	return Runs(w) && !(w.Unready && queried && report.Missing == "" && t.whyNoRules(w) != "")
+	answered := queried && report.Missing == ""
+	shuttingDown := w.Unready && answered && t.whyNoRules(w) != ""
+	return Runs(w) && !shuttingDown
 }
 
 // InDoubt reports whether the rules of a workload may differ from its desired mode and policies.

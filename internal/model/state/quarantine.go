@@ -33,7 +33,11 @@ func (s *State) isolation(id string) *policy.Set {
 	if set := s.Quarantines[id]; set != nil {
 		return set
 	}
-	if set := s.Unidentified[id]; set != nil && s.Policies.Set.Len() > 0 && s.Modes.enforcesIn(set.Policies()[0].Namespace) {
+	set := s.Unidentified[id]
+	if set == nil || s.Policies.Set.Len() == 0 {
+		return nil
+	}
+	if namespace := set.Policies()[0].Namespace; s.Modes.enforcesIn(namespace) {
 		return set
 	}
 	return nil
@@ -56,8 +60,10 @@ func (s *State) QuarantinedPeer(p identity.Peer) *policy.Set {
 func (q Quarantines) With(id string, set *policy.Set) Quarantines {
 	next := Quarantines{}
 	maps.Copy(next, q)
-	if next[id] = set; set == nil {
+	if set == nil {
 		delete(next, id)
+	} else {
+		next[id] = set
 	}
 	return next
 }

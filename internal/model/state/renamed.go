@@ -40,13 +40,14 @@ func (m *Modes) withTwinAnnotations(s identity.Service, own Resolved) Resolved {
 // has ended may never learn of it.
 func (m *Modes) borrowedMode(s identity.Service) string {
 	mode := m.Of(s)
-	_, annotated := m.Labels[s.Namespace][s.Name]
-	if annotated || m.OwnOf(s) != nil || m.OwnOf(m.Follows(s)) != nil || mode <= m.defaultOf(s.Namespace) {
+	if m.isNamed(s) || m.OwnOf(m.Follows(s)) != nil || mode <= m.defaultOf(s.Namespace) {
 		return ""
 	}
 	for _, twin := range m.catalog.Twins(s) {
-		if _, annotated := m.Labels[s.Namespace][twin.Name]; (annotated || m.OwnOf(twin) != nil) && m.Of(twin) == mode {
-			return fmt.Sprintf("%s is in mode %s because it has the labels of %s; make that permanent: bulkhead mode %[1]s %[2]s", s, mode, twin)
+		_, annotated := m.Labels[s.Namespace][twin.Name]
+		if (annotated || m.OwnOf(twin) != nil) && m.Of(twin) == mode {
+			return fmt.Sprintf("%s is in mode %s because it has the labels of %s; make that permanent: bulkhead mode %[1]s %[2]s",
+				s, mode, twin)
 		}
 	}
 	return ""
@@ -57,17 +58,19 @@ func (m *Modes) borrowedMode(s identity.Service) string {
 func (s *State) OrphanedPolicies(now time.Time) (out []string) {
 	used := map[*policy.Policy]bool{}
 	running := map[identity.Service]*identity.Workload{}
-	bare := map[string]identity.Service{} // by namespace, an enforced service that no policy selects by label
+	unselected := map[string]identity.Service{} // by namespace, an enforced service that no policy selects by label
 	for _, w := range s.View.Workloads {
-		if last := running[w.Service]; w.HostNetwork || last != nil && last.SameLabels(w) {
+		last := running[w.Service]
+		isReplica := last != nil && last.SameLabels(w)
+		if w.HostNetwork || isReplica {
 			continue
 		}
 		running[w.Service] = w
 		if !s.markSelecting(w, used) && s.Modes.Of(w.Service) == policy.Enforce {
-			bare[w.Namespace] = w.Service
+			unselected[w.Namespace] = w.Service
 		}
 	}
-	if len(bare) == 0 {
+	if len(unselected) == 0 {
 		return nil
 	}
 	for _, w := range s.View.Past(now) {
@@ -77,7 +80,7 @@ func (s *State) OrphanedPolicies(now time.Time) (out []string) {
 		}
 	}
 	for _, p := range s.Policies.Set.Policies() {
-		service, lacks := bare[p.Namespace]
+		service, lacks := unselected[p.Namespace]
 		if lacks && !used[p] && selectsByLabel(p) && len(out) < MaxReported {
 			out = append(out, fmt.Sprintf("%s selects no workload, and %s is in mode enforce without a policy of its own; "+
 				"if labels or names have changed, generate the policies again", p.Key(), service))

@@ -20,13 +20,13 @@ func (t *ShadowSets) Selecting(w *identity.Workload, dir policy.Direction) []Pol
 	return out
 }
 
-// newShadowSets returns nil where nothing is a shadow.
+// newShadowSets returns nil if there are no shadows.
 func newShadowSets(snap *Policies) (*ShadowSets, error) {
 	var list []policy.Policy
-	for s, h := range snap.ByRef {
-		if s.Shadow {
-			h.Policy.Shadow = false
-			list = append(list, h.Policy)
+	for ref, p := range snap.ByRef {
+		if ref.Shadow {
+			p.Policy.Shadow = false
+			list = append(list, p.Policy)
 		}
 	}
 	if len(list) == 0 {

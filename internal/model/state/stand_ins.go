@@ -18,10 +18,11 @@ func standIn(source string, doc []byte, s subject) (policy.Policy, bool) {
 		return groupStandIn(source, doc, s.Metadata.Name)
 	}
 	p, _, ok := policy.ParseClosed(source, doc)
-	for _, widen := range []bool{false, true} {
-		if !ok {
-			p, _, ok = policy.ParseClosed(source, asNative(doc, s, widen))
-		}
+	if !ok {
+		p, _, ok = policy.ParseClosed(source, asNative(doc, s, false))
+	}
+	if !ok { // its selectors may be the cause
+		p, _, ok = policy.ParseClosed(source, asNative(doc, s, true))
 	}
 	p.Name = strings.ToLower(s.Metadata.Name + "." + s.Kind + ".unreadable")
 	return p, ok && !p.Shadow
@@ -30,24 +31,30 @@ func standIn(source string, doc []byte, s subject) (policy.Policy, bool) {
 // groupStandIn returns an AddressGroup with only its CIDRs. It keeps its name, by which rules refer to it.
 func groupStandIn(source string, doc []byte, name string) (policy.Policy, bool) {
 	var d struct{ Spec struct{ CIDRs []string } }
-	_ = yaml.Unmarshal(doc, &d) // what does not fit stays empty
-	p, _, ok := policy.ParseClosed(source, nativeText(policy.KindAddressGroup, map[string]any{"name": name}, map[string]any{"cidrs": d.Spec.CIDRs}))
+	_ = yaml.Unmarshal(doc, &d) // a field of another type stays empty
+	text := nativeText(policy.KindAddressGroup, map[string]any{"name": name}, map[string]any{"cidrs": d.Spec.CIDRs})
+	p, _, ok := policy.ParseClosed(source, text)
 	return p, ok
 }
 
 func nativeText(kind string, metadata, spec map[string]any) []byte {
-	text, _ := yaml.Marshal(map[string]any{"apiVersion": "bulkhead.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}) // they were parsed
+	object := map[string]any{"apiVersion": "bulkhead.dev/v1alpha1", "kind": kind, "metadata": metadata, "spec": spec}
+	text, _ := yaml.Marshal(object) // the values come from YAML
 	return text
 }
 
-// needs reports whether a stand-in is added. That of a group is not if it could allow something.
+// needs reports whether a stand-in should be added. That of a group is omitted if a rule could allow its addresses.
 func (snap *Policies) needs(standIn *policy.Policy) bool {
-	if _, loaded := snap.ByRef[PolicyRefOf(standIn)]; loaded || standIn.Kind != policy.KindAddressGroup {
-		return !loaded
+	if _, loaded := snap.ByRef[PolicyRefOf(standIn)]; loaded {
+		return false
 	}
+	if standIn.Kind != policy.KindAddressGroup {
+		return true
+	}
+	isGroup := func(peer policy.Peer) bool { return peer.AddressGroup == standIn.Name }
 	for _, p := range snap.Full.Policies() {
 		for _, r := range slices.Concat(p.Spec.Ingress, p.Spec.Egress) {
-			if r.Action != policy.ActionDeny && slices.ContainsFunc(r.Peers, func(peer policy.Peer) bool { return peer.AddressGroup == standIn.Name }) {
+			if r.Action != policy.ActionDeny && slices.ContainsFunc(r.Peers, isGroup) {
 				return false
 			}
 		}
@@ -59,16 +66,16 @@ func (snap *Policies) needs(standIn *policy.Policy) bool {
 // nothing. widen reduces its selectors to s, unless that is the whole cluster.
 func asNative(doc []byte, s subject, widen bool) []byte {
 	var d struct{ Spec map[string]any }
-	var rules struct {
-		Spec struct{ Ingress, Egress []struct{ Action string } }
-	}
-	_, _ = yaml.Unmarshal(doc, &d), yaml.Unmarshal(doc, &rules) // what does not fit stays empty
+	_ = yaml.Unmarshal(doc, &d) // a field of another type stays empty
 	spec := d.Spec
 	labels := s.Spec.PodSelector.MatchLabels
 	global := s.Metadata.Namespace == ""
-	selects := spec["podSelector"] != nil || global && spec["namespaceSelector"] != nil
+	hasSelector := spec["podSelector"] != nil || (global && spec["namespaceSelector"] != nil)
+	hasRules := spec["ingress"] != nil || spec["egress"] != nil
 	switch {
-	case !selects && (!widen || spec["ingress"] == nil && spec["egress"] == nil), widen && global && len(labels) == 0:
+	case !hasSelector && (!widen || !hasRules):
+		return nil
+	case widen && global && len(labels) == 0: // it would select the whole cluster
 		return nil
 	case widen:
 		spec["podSelector"] = map[string]any{"matchLabels": labels}
@@ -84,19 +91,29 @@ func asNative(doc []byte, s subject, widen bool) []byte {
 	} else if spec["namespaceSelector"] == nil {
 		spec["namespaceSelector"] = map[string]any{}
 	}
-	all := slices.Concat(rules.Spec.Ingress, rules.Spec.Egress)
-	if len(all) > 0 && spec["policyTypes"] == nil && !slices.ContainsFunc(all, func(r struct{ Action string }) bool { return r.Action != "Deny" }) {
+	if spec["policyTypes"] == nil && onlyDenies(doc) {
 		spec["isolate"] = false // as for a native policy that only denies
 	}
 	spec["unreadable"] = true
 	return nativeText(kind, metadata, spec)
 }
 
+// onlyDenies reports whether a document has rules, and all of them are Deny rules.
+func onlyDenies(doc []byte) bool {
+	type rule struct{ Action string }
+	var d struct {
+		Spec struct{ Ingress, Egress []rule }
+	}
+	_ = yaml.Unmarshal(doc, &d) // a field of another type stays empty
+	rules := slices.Concat(d.Spec.Ingress, d.Spec.Egress)
+	return len(rules) > 0 && !slices.ContainsFunc(rules, func(r rule) bool { return r.Action != "Deny" })
+}
+
 // WithStandIns returns the policies with the stand-ins of the records that they lack.
 func (snap *Policies) WithStandIns(records []Unreadable) (*Policies, error) {
 	var policies, groups []policy.Policy
 	for _, u := range records {
-		ref, _ := ParsePolicyRef(u.Key) // or a file
+		ref, _ := ParsePolicyRef(u.Key) // the key of a file gives the zero value
 		if _, loaded := snap.ByRef[ref]; loaded {
 			continue
 		}

@@ -22,12 +22,18 @@ type Switch struct {
 
 // Same reports whether two switches were turned on by the same command, or are both nil.
 func (s *Switch) Same(o *Switch) bool {
-	return s == o || s != nil && o != nil && s.Since.Equal(o.Since) && s.Who == o.Who
+	if s == nil || o == nil {
+		return s == o
+	}
+	return s.Since.Equal(o.Since) && s.Who == o.Who
 }
 
 // Equal reports whether two switches are the same and cover the same settings.
 func (s *Switch) Equal(o *Switch) bool {
-	return s == o || s.Same(o) && maps.Equal(s.Covered, o.Covered)
+	if s == o {
+		return true
+	}
+	return s.Same(o) && maps.Equal(s.Covered, o.Covered)
 }
 
 // Emergency reports whether the emergency switch is on.

@@ -35,8 +35,8 @@ type subject struct {
 // NewUnreadable reads as much as it can about the workloads that a text selects.
 func NewUnreadable(key, text string, err error) Unreadable {
 	u := Unreadable{Key: key, Text: text, Err: err}
-	ref, bad := ParsePolicyRef(key)
-	if bad == nil && ref.Shadow {
+	ref, _ := ParsePolicyRef(key) // the key of a file gives the zero value
+	if ref.Shadow {
 		return u
 	}
 	for _, doc := range policy.Split([]byte(text)) {
@@ -51,7 +51,7 @@ func NewUnreadable(key, text string, err error) Unreadable {
 		}
 	}
 	if len(u.subjects) == 0 {
-		u.subjects = make([]subject, 1)
+		u.subjects = []subject{{}} // the empty subject matches every workload
 	}
 	return u
 }
