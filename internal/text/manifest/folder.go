@@ -28,7 +28,8 @@ func Folder(dir string) ([]string, error) {
 	for _, e := range entries {
 		switch strings.ToLower(filepath.Ext(e.Name())) {
 		case ".yaml", ".yml", ".json":
-			if (e.Type().IsRegular() || isLink(dir, e)) && !slices.Contains(patches, e.Name()) && !isSidecarFile(e.Name()) {
+			isFile := e.Type().IsRegular() || isLink(dir, e)
+			if isFile && !slices.Contains(patches, e.Name()) && !isSidecarFile(e.Name()) {
 				out = append(out, filepath.Join(dir, e.Name()))
 			}
 		}
@@ -71,7 +72,8 @@ func kustomizationOf(dir string) (k kustomization) {
 // Patches returns the files of a directory that its kustomization applies to other files. A patch looks like an object
 // but is incomplete: a policy without its podSelector would select every pod.
 func Patches(dir string) []string {
-	return slices.DeleteFunc(patchPaths(dir), func(name string) bool { return !isFileOf(dir, name) }) // inline, or in another directory
+	// The other patches are inline or in another directory.
+	return slices.DeleteFunc(patchPaths(dir), func(name string) bool { return !isFileOf(dir, name) })
 }
 
 func patchPaths(dir string) []string {
@@ -89,7 +91,8 @@ func patchPaths(dir string) []string {
 // Elsewhere returns the resources that a directory's kustomization includes from other directories or from URLs.
 func Elsewhere(dir string) []string {
 	k := kustomizationOf(dir)
-	return slices.DeleteFunc(slices.Concat(k.Resources, k.Bases, k.Components), func(name string) bool { return isFileOf(dir, filepath.Clean(name)) })
+	included := slices.Concat(k.Resources, k.Bases, k.Components)
+	return slices.DeleteFunc(included, func(name string) bool { return isFileOf(dir, filepath.Clean(name)) })
 }
 
 func isFileOf(dir, name string) bool {
@@ -110,7 +113,8 @@ func chartOf(dir string) string {
 	if exists(filepath.Join(dir, "Chart.yaml")) && exists(filepath.Join(dir, "templates")) {
 		return dir
 	}
-	if full, err := filepath.Abs(dir); err == nil && filepath.Base(full) == "templates" && exists(filepath.Join(filepath.Dir(full), "Chart.yaml")) {
+	full, err := filepath.Abs(dir)
+	if err == nil && filepath.Base(full) == "templates" && exists(filepath.Join(filepath.Dir(full), "Chart.yaml")) {
 		return filepath.Join(dir, "..")
 	}
 	return ""
@@ -134,9 +138,13 @@ func Neighbour(name string, text []byte) bool {
 		if err != nil {
 			return !bytes.Contains(text, []byte("kind")) && !bytes.Contains(text, []byte("apiVersion"))
 		}
-		if hasContent = hasContent || root != nil; root != nil && resemblesObject(root, 0) {
+		if root == nil {
+			continue
+		}
+		if resemblesObject(root, 0) {
 			return false
 		}
+		hasContent = true
 	}
 	return hasContent
 }
@@ -156,7 +164,8 @@ func resemblesObject(n *yaml.Node, depth int) bool {
 			case "apiversion":
 				return true
 			case "kind", "metadata", "spec": // other formats have one of them too
-				if fields++; depth == 0 && fields > 1 {
+				fields++
+				if depth == 0 && fields > 1 {
 					return true
 				}
 			case "items":

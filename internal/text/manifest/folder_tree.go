@@ -21,7 +21,8 @@ func Tree(root string) (files, skipped []string, err error) {
 			return fs.SkipDir
 		}
 		names, err := Folder(dir)
-		if chart := (*ChartError)(nil); errors.As(err, &chart) && dir != root {
+		var chart *ChartError
+		if errors.As(err, &chart) && dir != root {
 			skipped = append(skipped, dir)
 			return fs.SkipDir
 		}

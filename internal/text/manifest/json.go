@@ -20,12 +20,14 @@ func jsonAsYAML(text []byte) []byte {
 	}
 	var out []byte
 	done := 0
-	for _, part := range documentSpans(text) {
-		if !looksLikeJSON(text[part[0]:part[1]]) || !beginsWithJSON(text[part[0]:part[1]]) {
+	for _, s := range documentSpans(text) {
+		doc := text[s.start:s.end]
+		if !looksLikeJSON(doc) || !beginsWithJSON(doc) {
 			continue
 		}
-		out = appendAsYAML(append(out, text[done:part[0]]...), text[part[0]:part[1]])
-		done = part[1]
+		out = append(out, text[done:s.start]...)
+		out = appendAsYAML(out, doc)
+		done = s.end
 	}
 	if done == 0 {
 		return text
@@ -33,16 +35,19 @@ func jsonAsYAML(text []byte) []byte {
 	return append(out, text[done:]...)
 }
 
-// documentSpans returns the start and end offsets of the text between "---" lines.
-func documentSpans(text []byte) [][2]int {
-	var out [][2]int
+// span is a range of byte offsets.
+type span struct{ start, end int }
+
+// documentSpans returns the spans of the text between "---" lines.
+func documentSpans(text []byte) []span {
+	var out []span
 	start := 0
 	for {
 		next := bytes.Index(text[start:], []byte("\n---"))
 		if next < 0 {
-			return append(out, [2]int{start, len(text)})
+			return append(out, span{start, len(text)})
 		}
-		out = append(out, [2]int{start, start + next + 1})
+		out = append(out, span{start, start + next + 1})
 		start += next + 1
 	}
 }
@@ -52,12 +57,13 @@ func beginsWithJSON(text []byte) bool {
 	if isMarker(text, "---") {
 		text = text[3:]
 	}
-	var one json.RawMessage
-	return json.NewDecoder(bytes.NewReader(text)).Decode(&one) == nil
+	var value json.RawMessage
+	return json.NewDecoder(bytes.NewReader(text)).Decode(&value) == nil
 }
 
 func appendAsYAML(out, text []byte) []byte {
-	quoted, spare := false, 0 // spare is the number of characters by which the current string became shorter
+	quoted := false
+	spare := 0 // the number of characters by which the current string became shorter
 	for i := 0; i < len(text); i++ {
 		c := text[i]
 		switch {
@@ -70,17 +76,17 @@ func appendAsYAML(out, text []byte) []byte {
 			}
 		case !quoted && c == '\t':
 			out = append(out, ' ')
-		case !quoted || c != '\\' && c < 0x7f:
+		case !quoted, c != '\\' && c < 0x7f:
 			out = append(out, c)
 		case c == '\\' && i+1 < len(text):
 			r, size := decodeEscape(text[i:])
 			switch {
 			case r == '/':
 				out = append(out, '/')
-				spare = spare + 1
-			case size == 12:
+				spare++
+			case size == 12: // a surrogate pair
 				out = utf8.AppendRune(out, r)
-				spare = spare + 11
+				spare += size - 1
 			case size == 6 && r == utf8.RuneError: // encoding/json decodes a lone surrogate as U+FFFD
 				out = append(out, `\ufffd`...)
 			default:
@@ -136,8 +142,8 @@ func jsonError(d Document) error {
 	}
 	dec := json.NewDecoder(bytes.NewReader(text))
 	for {
-		var one json.RawMessage
-		err := dec.Decode(&one)
+		var value json.RawMessage
+		err := dec.Decode(&value)
 		if err == nil {
 			continue
 		}
@@ -145,10 +151,11 @@ func jsonError(d Document) error {
 			return nil
 		}
 		at := len(text)
-		if e := (*json.SyntaxError)(nil); errors.As(err, &e) {
-			at = min(max(int(e.Offset)-1, 0), len(text))
+		var syntax *json.SyntaxError
+		if errors.As(err, &syntax) {
+			at = min(max(int(syntax.Offset)-1, 0), len(text))
 		}
-		line := bytes.Count(text[:at], []byte{'\n'})
-		return &SyntaxError{Line: d.Line + line, Column: 1 + utf8.RuneCount(text[bytes.LastIndexByte(text[:at], '\n')+1:at]), What: "not JSON: " + err.Error()}
+		line, column := positionOf(text, at)
+		return &SyntaxError{Line: d.Line + line - 1, Column: column, What: "not JSON: " + err.Error()}
 	}
 }

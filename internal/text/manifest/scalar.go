@@ -74,9 +74,14 @@ func Key(n *yaml.Node) (string, bool) {
 // set, words such as "yes" remain strings, as in documents that earlier releases stored.
 func Settle(n *yaml.Node, plain bool) {
 	for i, c := range n.Content {
-		if n.Kind != yaml.MappingNode || i%2 == 1 || c.Kind != yaml.ScalarNode {
+		isKey := n.Kind == yaml.MappingNode && i%2 == 0
+		if !isKey || c.Kind != yaml.ScalarNode {
 			Settle(c, plain)
-		} else if key, ok := Key(c); ok && Tag(c) != "!!str" && !(plain && booleans[c.Value] != "") {
+			continue
+		}
+		key, ok := Key(c)
+		keepsWord := plain && booleans[c.Value] != ""
+		if ok && Tag(c) != "!!str" && !keepsWord {
 			c.Tag = "!!str"
 			c.Value = key
 		}

@@ -77,8 +77,8 @@ func splitJSONValues(d Document) []Document {
 	dec := json.NewDecoder(bytes.NewReader(d.Text[skip:]))
 	var ends []int
 	for {
-		var one json.RawMessage
-		if dec.Decode(&one) != nil {
+		var value json.RawMessage
+		if dec.Decode(&value) != nil {
 			break
 		}
 		ends = append(ends, skip+int(dec.InputOffset()))

@@ -31,8 +31,7 @@ func Text(name string, data []byte) ([]byte, error) {
 		return nil, Errorf(name, 1, 1, "%w", err)
 	}
 	if i := firstInvalidByte(data); i >= 0 {
-		line := 1 + bytes.Count(data[:i], []byte{'\n'})
-		column := 1 + utf8.RuneCount(data[bytes.LastIndexByte(data[:i], '\n')+1:i])
+		line, column := positionOf(data, i)
 		if data[i] == 0 {
 			return nil, Errorf(name, line, column, "a zero byte: the file is binary or partly UTF-16; save it as UTF-8")
 		}
@@ -40,14 +39,21 @@ func Text(name string, data []byte) ([]byte, error) {
 			"byte 0x%02x is not valid UTF-8: the file is in a legacy code page such as Windows-1252; save it as UTF-8", data[i])
 	}
 	data = withoutBOMs(data)
-	for begins, what := range wrongDownloads {
-		if bytes.HasPrefix(data, []byte(begins)) {
-			return nil, Errorf(name, 1, 1, "%s", what)
+	for prefix, explanation := range wrongDownloads {
+		if bytes.HasPrefix(data, []byte(prefix)) {
+			return nil, Errorf(name, 1, 1, "%s", explanation)
 		}
 	}
 	data = replaceLoneCRs(data)
 	data = spaceAfterMarkers(data)
 	return jsonAsYAML(data), nil
+}
+
+// positionOf returns the line and the column of a byte offset, both counted from 1.
+func positionOf(text []byte, offset int) (line, column int) {
+	before := text[:offset]
+	lineStart := bytes.LastIndexByte(before, '\n') + 1
+	return 1 + bytes.Count(before, []byte{'\n'}), 1 + utf8.RuneCount(before[lineStart:])
 }
 
 // decode converts UTF-16 to UTF-8. It detects UTF-16 by a byte-order mark or a zero byte in the first character.
@@ -81,7 +87,8 @@ func firstInvalidByte(data []byte) int {
 	}
 	for i := 0; i < len(data); {
 		r, size := utf8.DecodeRune(data[i:])
-		if r == utf8.RuneError && size == 1 || r == 0 {
+		invalid := r == utf8.RuneError && size == 1
+		if invalid || r == 0 {
 			return i
 		}
 		i += size
@@ -118,7 +125,8 @@ func replaceLoneCRs(data []byte) []byte {
 		if next < 0 {
 			break
 		}
-		if i += next; i+1 < len(data) && data[i+1] == '\n' {
+		i += next
+		if i+1 < len(data) && data[i+1] == '\n' {
 			continue
 		}
 		if out == nil { // do not modify the caller's slice

@@ -10,25 +10,26 @@ import (
 // Name returns the known name that is most similar to name, or "" if none is similar. Names have the form "name" or
 // "namespace/name". The same name in another namespace is closer than a different name.
 func Name(name string, known []string) (best string) {
-	namespace, last := split(name)
-	limit := 2*min(len(last)/2, 3) + 1
-	for _, k := range known {
-		space, l := split(k)
-		distance := 2 * levenshtein.Distance(last, l, nil)
-		if space != namespace {
+	namespace, base := split(name)
+	limit := 2*min(len(base)/2, 3) + 1 // an edit counts 2, and another namespace 1
+	for _, candidate := range known {
+		candidateNamespace, candidateBase := split(candidate)
+		distance := 2 * levenshtein.Distance(base, candidateBase, nil)
+		if candidateNamespace != namespace {
 			distance++
 		}
-		if distance < limit || distance == limit && (best == "" || k < best) {
-			best = k
+		winsTie := distance == limit && (best == "" || candidate < best)
+		if distance < limit || winsTie {
+			best = candidate
 			limit = distance
 		}
 	}
 	return best
 }
 
-func split(name string) (namespace, last string) {
-	if space, l, found := strings.Cut(name, "/"); found {
-		return space, l
+func split(name string) (namespace, base string) {
+	if namespace, base, found := strings.Cut(name, "/"); found {
+		return namespace, base
 	}
 	return "", name
 }
