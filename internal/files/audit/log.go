@@ -1,5 +1,5 @@
-// Package audit stores the audit log as hash-chained JSON lines in rotated files. Who keeps the newest line
-// elsewhere, too, can tell when any line was changed or taken away.
+// Package audit stores the audit log as hash-chained JSON lines in rotated files. A caller that also stores the newest
+// line elsewhere can detect that any line was changed or removed.
 package audit
 
 import (
@@ -17,22 +17,22 @@ import (
 
 const (
 	maxFile    = 16 << 20 // bytes at which a file is rotated
-	maxWaiting = 16 << 20 // bytes of lines that wait for room on the disk; the oldest go first
+	maxWaiting = 16 << 20 // bytes of lines that wait for disk space; the oldest are dropped first
 	oldFiles   = 9        // PATH.1 is the newest of them
 )
 
-// Log is the files at Path, Path.1 and so on. Its calls must not overlap.
+// Log consists of the files PATH, PATH.1 and so on. It is not safe for concurrent use.
 type Log struct {
 	path    string
 	max     int64
 	keep    int
 	last    api.AuditEntry // the newest line
-	waiting []byte         // lines that the disk did not take
+	waiting []byte         // lines that could not be written yet
 	failed  error
 }
 
-// Open continues a log whose newest line the caller kept; nil: there was none. It adds that line where a crash
-// kept it from the file.
+// Open continues a log. newest is the caller's copy of the newest line, or nil if there is none. If a crash prevented
+// that line from being written, Open appends it.
 func Open(path string, newest []byte) *Log {
 	l := &Log{path: path, max: maxFile, keep: oldFiles}
 	l.start(newest)
@@ -42,17 +42,17 @@ func Open(path string, newest []byte) *Log {
 func (l *Log) start(newest []byte) {
 	var written api.AuditEntry
 	written, l.failed = l.newest()
-	if json.Unmarshal(newest, &l.last) != nil { // there is none
+	if json.Unmarshal(newest, &l.last) != nil { // the caller has no copy
 		l.last = written
 	} else if written.Line+1 == l.last.Line && written.Hash == l.last.Previous {
 		l.failed = l.write(newest)
 	}
 }
 
-// Failed is what keeps lines from the disk now; nil: nothing.
+// Failed returns the error that currently prevents writing, or nil.
 func (l *Log) Failed() error { return l.failed }
 
-// newest reads the last whole line, and takes away what a crash left of one behind it.
+// newest reads the last complete line, and removes a partial line that a crash left after it.
 func (l *Log) newest() (e api.AuditEntry, err error) {
 	for _, path := range []string{l.path, l.old(1)} {
 		text, err := os.ReadFile(path)
@@ -67,7 +67,7 @@ func (l *Log) newest() (e api.AuditEntry, err error) {
 		}
 		if end > 0 {
 			line := text[bytes.LastIndexByte(text[:end-1], '\n')+1 : end]
-			_ = json.Unmarshal(line, &e) // one that was changed continues nothing, and Verify names it
+			_ = json.Unmarshal(line, &e) // a corrupt line does not continue the chain, and Verify reports it
 			return e, nil
 		}
 	}
@@ -76,7 +76,7 @@ func (l *Log) newest() (e api.AuditEntry, err error) {
 
 func (l *Log) old(n int) string { return logfile.Name(l.path, n) }
 
-// Next makes the line that follows the newest one. It is part of the log from Add on.
+// Next returns the line that follows the newest one. It becomes part of the log when it is passed to Add.
 func (l *Log) Next(e api.AuditEntry) []byte {
 	e.Line = l.last.Line + 1
 	e.Previous = l.last.Hash
@@ -90,19 +90,21 @@ func (l *Log) Next(e api.AuditEntry) []byte {
 			e.First = oldest
 		}
 	}
-	line, _ := json.Marshal(e) // texts and numbers
+	line, _ := json.Marshal(e) // strings and numbers always encode
 	body := bytes.TrimSuffix(line, []byte(hashField+`"}`))
 	return append(body, hashField+sum(body)+"\"}\n"...)
 }
 
-// Add writes a line that Next made. Where the disk has no room it is kept and written with the next one.
+// Add writes a line from Next. If the disk is full, the line is buffered and written with the next one.
 func (l *Log) Add(line []byte) {
 	l.last = api.AuditEntry{}
 	_ = json.Unmarshal(line, &l.last) // it was made by Marshal
-	if l.failed = l.write(line); l.failed == nil {
-		if err := os.Remove(l.old(l.keep + 1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			l.failed = fmt.Errorf("rotate audit log: %w", err)
-		}
+	l.failed = l.write(line)
+	if l.failed != nil {
+		return
+	}
+	if err := os.Remove(l.old(l.keep + 1)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		l.failed = fmt.Errorf("rotate audit log: %w", err)
 	}
 }
 
@@ -128,7 +130,8 @@ func (l *Log) write(line []byte) (err error) {
 	return nil
 }
 
-// Entries gives the newest lines, oldest first; 0: all. A line that is none is left out: Verify names it.
+// Entries returns the newest limit entries, or all if limit is 0, oldest first. It omits invalid lines, which Verify
+// reports.
 func (l *Log) Entries(limit int) ([]api.AuditEntry, error) {
 	out := []api.AuditEntry{}
 	for n := 0; n <= l.keep && (limit == 0 || len(out) < limit); n++ {
@@ -139,14 +142,14 @@ func (l *Log) Entries(limit int) ([]api.AuditEntry, error) {
 		if err != nil {
 			return nil, err
 		}
-		var in []api.AuditEntry
+		var entries []api.AuditEntry
 		for line := range bytes.Lines(text) {
 			var e api.AuditEntry
 			if json.Unmarshal(line, &e) == nil {
-				in = append(in, e)
+				entries = append(entries, e)
 			}
 		}
-		out = append(in, out...)
+		out = append(entries, out...)
 	}
 	if limit > 0 {
 		out = out[max(0, len(out)-limit):]

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// hashField begins the end of a line, which its hash is not about.
+// hashField begins the last field of a line. The hash covers the bytes before it.
 const hashField = `,"hash":"`
 
 func sum(body []byte) string {
@@ -23,11 +23,13 @@ func sum(body []byte) string {
 	return hex.EncodeToString(h[:])
 }
 
-// read gives an entry if its line is as it was written.
+// read decodes a line. ok is false if the line was modified.
 func read(line []byte) (e api.AuditEntry, ok bool) {
 	at := bytes.LastIndex(line, []byte(hashField))
-	ok = at >= 0 && json.Unmarshal(line, &e) == nil && e.Hash == sum(line[:at]) && string(line[at:]) == hashField+e.Hash+"\"}\n"
-	return e, ok
+	if at < 0 || json.Unmarshal(line, &e) != nil {
+		return e, false
+	}
+	return e, e.Hash == sum(line[:at]) && string(line[at:]) == hashField+e.Hash+"\"}\n"
 }
 
 func firstLine(path string) (uint64, error) {
@@ -47,7 +49,7 @@ func firstLine(path string) (uint64, error) {
 	return e.Line, nil
 }
 
-// Verify compares the files with the newest line, and each line with the one behind it.
+// Verify compares the files with the newest line, and each line with its successor.
 func (l *Log) Verify() (api.AuditReport, error) {
 	r := api.AuditReport{First: l.last.First, Last: l.last.Line}
 	if len(l.waiting) > 0 {
@@ -55,11 +57,7 @@ func (l *Log) Verify() (api.AuditReport, error) {
 	}
 	c := chain{next: r.First}
 	for n := l.keep + 1; n >= 0 && c.fault == ""; n-- {
-		path := l.path
-		if n > 0 {
-			path = l.old(n)
-		}
-		f, err := os.Open(path)
+		f, err := os.Open(l.old(n))
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
@@ -82,17 +80,17 @@ func (l *Log) Verify() (api.AuditReport, error) {
 	return r, nil
 }
 
-// chain is how far a log was followed.
+// chain is the state of a verification.
 type chain struct {
-	next  uint64 // the line that must come
-	hash  string // of the one before
+	next  uint64 // the number of the expected line
+	hash  string // of the previous line
 	fault string
 }
 
 func (c *chain) missing()            { c.fault = fmt.Sprintf("line %d is missing", c.next) }
 func (c *chain) changed(line uint64) { c.fault = fmt.Sprintf("line %d was changed", line) }
 
-// follow reads a file up to the first fault.
+// follow verifies the lines of a file, up to the first error in the chain.
 func (c *chain) follow(f io.Reader) error {
 	lines := bufio.NewReader(f)
 	for c.fault == "" {

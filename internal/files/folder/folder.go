@@ -20,12 +20,12 @@ const (
 	// settle is how long a watched folder must be quiet before it is read: editors and tools write
 	// a file in several steps.
 	settle = 100 * time.Millisecond
-	// settleLimit bounds the wait under a steady stream of writes.
+	// settleLimit limits the wait under a steady stream of writes.
 	settleLimit = 2 * time.Second
-	// folderSweep reads a folder although nothing was heard: an event may be lost, and a folder that
-	// did not exist cannot be watched.
+	// folderSweep is the interval at which a folder is read even without an event: an event may be lost, and a
+	// folder that did not exist cannot be watched.
 	folderSweep = 10 * time.Second
-	// maxFolderFile bounds one file of a watched folder, in bytes (a dump of 10,000 pods has 40 MiB).
+	// maxFolderFile limits one file of a watched folder, in bytes (a dump of 10,000 pods has 40 MiB).
 	maxFolderFile = 64 << 20
 )
 
@@ -35,10 +35,9 @@ type Folder struct {
 	Log *slog.Logger
 }
 
-// Files reads every *.yaml, *.yml and *.json of the folder, by name. Hidden files and editors'
-// leftovers are none. A file that cannot be read is told of in errs and nil in the map, so that its
-// last good version can stay. A folder that cannot be read is an error and says nothing about its
-// files.
+// Files returns the content of each *.yaml, *.yml and *.json file of the folder, by path. It skips hidden files, such
+// as those of editors. A file that cannot be read is reported in errs and is nil in the map, so that its last good
+// version can stay active. If the folder itself cannot be read, err is set, and nothing is known about its files.
 func (f Folder) Files() (files map[string][]byte, errs []error, err error) {
 	if f.Dir == "" {
 		return nil, nil, nil
@@ -65,9 +64,9 @@ func (f Folder) Files() (files map[string][]byte, errs []error, err error) {
 	return out, errs, nil
 }
 
-// Stamp changes with the folder's files.
+// Stamp returns a value that changes when the names, sizes or modification times of the folder's files do.
 func (f Folder) Stamp() string {
-	entries, _ := os.ReadDir(f.Dir) // who reads the files says what is wrong with the folder
+	entries, _ := os.ReadDir(f.Dir) // Files reports the error
 	var out strings.Builder
 	for _, e := range entries {
 		if !isManifest(e.Name()) {
@@ -81,7 +80,8 @@ func (f Folder) Stamp() string {
 }
 
 func isManifest(name string) bool {
-	return !strings.HasPrefix(name, ".") && slices.Contains([]string{".yaml", ".yml", ".json"}, strings.ToLower(filepath.Ext(name)))
+	extension := strings.ToLower(filepath.Ext(name))
+	return !strings.HasPrefix(name, ".") && slices.Contains([]string{".yaml", ".yml", ".json"}, extension)
 }
 
 // readBounded reads a regular file; a fifo or a device would block or never end.
@@ -107,28 +107,20 @@ var newWatcher = fsnotify.NewWatcher
 // reload must be cheap when nothing changed.
 func (f Folder) Watch(ctx context.Context, reload func()) error {
 	watcher, err := newWatcher()
-	if err != nil { // a node's other programs may have used up what there is for root
+	if err != nil { // other programs may have used up root's inotify instances
 		f.Log.Warn("inotify is unavailable, so directory changes are detected a few seconds late; raise fs.inotify.max_user_instances",
 			"dir", f.Dir, "err", err)
-		sweep := time.NewTicker(folderSweep)
-		defer sweep.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-sweep.C:
-				reload()
-			}
-		}
+		poll(ctx, reload)
+		return nil
 	}
 	defer watcher.Close()
 	sweep := time.NewTicker(folderSweep)
 	defer sweep.Stop()
-	var quiet <-chan time.Time
-	var first time.Time
+	var quiet <-chan time.Time // fires when a reload is due; nil if none is pending
+	var firstEvent time.Time   // of those that the pending reload covers
 	watching := watcher.Add(f.Dir) == nil
 	if watching {
-		quiet = time.After(0) // what changed between the first reading and the watch
+		quiet = time.After(0) // for changes between the caller's first read and the start of the watch
 	}
 	for {
 		select {
@@ -139,9 +131,10 @@ func (f Folder) Watch(ctx context.Context, reload func()) error {
 				watching = false
 			}
 			if quiet == nil {
-				first = time.Now()
+				firstEvent = time.Now()
 			}
-			quiet = time.After(min(settle, settleLimit-min(settleLimit, time.Since(first))))
+			untilLimit := max(settleLimit-time.Since(firstEvent), 0)
+			quiet = time.After(min(settle, untilLimit))
 		case err := <-watcher.Errors:
 			f.Log.Warn("folder events lost", "dir", f.Dir, "err", err)
 			quiet = time.After(settle)
@@ -152,6 +145,20 @@ func (f Folder) Watch(ctx context.Context, reload func()) error {
 			if !watching {
 				watching = watcher.Add(f.Dir) == nil
 			}
+			reload()
+		}
+	}
+}
+
+// poll calls reload once in folderSweep until ctx ends.
+func poll(ctx context.Context, reload func()) {
+	sweep := time.NewTicker(folderSweep)
+	defer sweep.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-sweep.C:
 			reload()
 		}
 	}
