@@ -23,32 +23,56 @@ func Of(payload []byte, byClient bool) Protocol {
 	if len(payload) < 4 {
 		return Protocol{}
 	}
-	if p, is := tlsOf(payload); is {
+	if p, ok := tlsOf(payload); ok {
 		return p
 	}
-	for _, known := range []struct {
-		name string
-		is   func(b []byte, byClient bool) bool
-	}{{"SSH", ssh}, {"gRPC", grpc}, {"HTTP/2", http2Preface}, {"HTTP", http1}, {"Redis", redis}, {"AMQP", amqp}, {"PostgreSQL", postgres},
-		{"MySQL", mysql}, {"MongoDB", mongo}, {"Kafka", kafka}, {"DNS", dns}} {
-		if known.is(payload, byClient) {
-			return Protocol{Name: known.name}
+	for _, m := range matchers {
+		if m.matches(payload, byClient) {
+			return Protocol{Name: m.name}
 		}
 	}
 	return Protocol{}
 }
 
+// matchers recognize the protocols other than TLS. The first match counts.
+var matchers = []struct {
+	name    string
+	matches func(payload []byte, byClient bool) bool
+}{
+	{"SSH", ssh},
+	{"gRPC", grpc},
+	{"HTTP/2", http2Preface},
+	{"HTTP", http1},
+	{"Redis", redis},
+	{"AMQP", amqp},
+	{"PostgreSQL", postgres},
+	{"MySQL", mysql},
+	{"MongoDB", mongo},
+	{"Kafka", kafka},
+	{"DNS", dns},
+}
+
 // Same reports whether two names may refer to the same protocol. An empty name and TLS, whose content is unknown, match
 // every name. All variants of HTTP match each other, because a server may serve them on one port.
 func Same(a, b string) bool {
-	web := []string{"HTTP", "HTTP/2", "gRPC"}
-	return a == b || a == "" || b == "" || a == "TLS" || b == "TLS" || slices.Contains(web, a) && slices.Contains(web, b)
+	if a == b || isUnknown(a) || isUnknown(b) {
+		return true
+	}
+	return isHTTP(a) && isHTTP(b)
 }
+
+func isUnknown(name string) bool { return name == "" || name == "TLS" }
+
+func isHTTP(name string) bool { return name == "HTTP" || name == "HTTP/2" || name == "gRPC" }
 
 // ssh matches the version banner, or the list of algorithms that follows it (RFC 4253, 4.2 and 7.1).
 func ssh(b []byte, _ bool) bool {
-	return bytes.HasPrefix(b, []byte("SSH-")) ||
-		len(b) > 22 && b[5] == 20 && b[4] >= 4 && bytes.Contains(b[22:min(len(b), 512)], []byte("curve25519-sha256"))
+	if bytes.HasPrefix(b, []byte("SSH-")) {
+		return true
+	}
+	const kexInit, minPadding, algorithmsAt = 20, 4, 22
+	isKexInit := len(b) > algorithmsAt && b[5] == kexInit && b[4] >= minPadding
+	return isKexInit && bytes.Contains(b[algorithmsAt:min(len(b), 512)], []byte("curve25519-sha256"))
 }
 
 // http1 matches a request line or a status line (RFC 9112, 3 and 4).
@@ -57,13 +81,16 @@ func http1(b []byte, byClient bool) bool {
 		return bytes.HasPrefix(b, []byte("HTTP/1."))
 	}
 	method, _, found := bytes.Cut(b[:min(len(b), 8)], []byte(" "))
-	return found && slices.Contains([]string{"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "CONNECT", "TRACE"}, string(method))
+	return found && slices.Contains(httpMethods, string(method))
 }
+
+var httpMethods = []string{"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPTIONS", "CONNECT", "TRACE"}
 
 // redis matches a RESP request, which is an array of strings.
 func redis(b []byte, byClient bool) bool {
 	line, rest, found := bytes.Cut(b[:min(len(b), 32)], []byte("\r\n"))
-	return byClient && found && len(line) > 1 && line[0] == '*' && number(line[1:]) && bytes.HasPrefix(rest, []byte("$"))
+	isArray := len(line) > 1 && line[0] == '*' && number(line[1:])
+	return byClient && found && isArray && bytes.HasPrefix(rest, []byte("$"))
 }
 
 func number(b []byte) bool { return len(b) > 0 && len(bytes.Trim(b, "0123456789")) == 0 }
@@ -94,7 +121,10 @@ func amqp(b []byte, _ bool) bool {
 func postgres(b []byte, byClient bool) bool {
 	if len(b) >= 8 && int64(binary.BigEndian.Uint32(b)) == int64(len(b)) {
 		code := binary.BigEndian.Uint32(b[4:])
-		return byClient && (code>>16 == 3 || code>>16 == 1234 && code&0xffff >= 5678 && code&0xffff <= 5680)
+		major := code >> 16
+		minor := code & 0xffff
+		isRequest := major == 1234 && minor >= 5678 && minor <= 5680 // for cancellation, TLS or GSSAPI encryption
+		return byClient && (major == 3 || isRequest)
 	}
 	letters := "RSKZTDCEINAGH123nstv"
 	if byClient {
@@ -118,7 +148,11 @@ func postgres(b []byte, byClient bool) bool {
 // mysql matches one complete packet: the server's greeting with its version, a client's statement as text, or the
 // execution of a prepared statement.
 func mysql(b []byte, byClient bool) bool {
-	if len(b) < 10 || int(b[0])|int(b[1])<<8|int(b[2])<<16 != len(b)-4 || b[3] != 0 {
+	if len(b) < 10 {
+		return false
+	}
+	length := int(b[0]) | int(b[1])<<8 | int(b[2])<<16
+	if sequence := b[3]; length != len(b)-4 || sequence != 0 {
 		return false
 	}
 	const greeting, query, prepare, execute = 10, 3, 22, 23
@@ -126,10 +160,12 @@ func mysql(b []byte, byClient bool) bool {
 		return len(b) >= 14 && binary.LittleEndian.Uint32(b[10:]) == 1 // the iteration count is always 1
 	}
 	if byClient {
-		return (b[4] == query || b[4] == prepare) && bytes.IndexFunc(b[5:10], func(r rune) bool { return r < ' ' || r > '~' }) < 0
+		unprintable := func(r rune) bool { return r < ' ' || r > '~' }
+		return (b[4] == query || b[4] == prepare) && !bytes.ContainsFunc(b[5:10], unprintable)
 	}
 	version, _, found := bytes.Cut(b[5:], []byte{0})
-	return b[4] == greeting && found && len(version) > 2 && number(version[:1]) && bytes.ContainsRune(version, '.')
+	isVersion := len(version) > 2 && number(version[:1]) && bytes.ContainsRune(version, '.')
+	return b[4] == greeting && found && isVersion
 }
 
 // mongo matches a message whose header has the right length and an operation code that is still in use.
@@ -147,7 +183,13 @@ func kafka(b []byte, byClient bool) bool {
 	}
 	key := binary.BigEndian.Uint16(b[4:])
 	version := binary.BigEndian.Uint16(b[6:])
-	name := int(binary.BigEndian.Uint16(b[12:]))
-	return key < 100 && version < 30 && name > 0 && 14+name <= len(b) &&
-		bytes.IndexFunc(b[14:14+name], func(r rune) bool { return r <= ' ' || r > '~' }) < 0
+	if key >= 100 || version >= 30 {
+		return false
+	}
+	idLength := int(binary.BigEndian.Uint16(b[12:]))
+	if idLength == 0 || 14+idLength > len(b) {
+		return false
+	}
+	clientID := b[14 : 14+idLength]
+	return !bytes.ContainsFunc(clientID, func(r rune) bool { return r <= ' ' || r > '~' })
 }

@@ -18,18 +18,29 @@ import (
 // tlsOf matches a record of TLS 1.0 to 1.3, and reads the server name from a ClientHello.
 func tlsOf(b []byte) (Protocol, bool) {
 	const handshake, data, hello = 22, 23, 1
-	if len(b) < 6 || b[0] != handshake && b[0] != data || b[1] != 3 || b[2] > 4 {
+	if len(b) < 6 {
+		return Protocol{}, false
+	}
+	knownType := b[0] == handshake || b[0] == data
+	knownVersion := b[1] == 3 && b[2] <= 4
+	if !knownType || !knownVersion {
 		return Protocol{}, false
 	}
 	p := Protocol{Name: "TLS"}
 	if b[0] == handshake && b[5] == hello {
-		read := errors.New("read")
-		_ = tls.Server(packet{bytes.NewReader(b)}, &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
-			p.ServerName = h.ServerName
-			return nil, read
-		}}).Handshake() // stops after the ClientHello, or at the end of the packet
+		p.ServerName = serverName(b)
 	}
 	return p, true
+}
+
+// serverName returns the SNI of a ClientHello, or "".
+func serverName(b []byte) (name string) {
+	config := &tls.Config{GetConfigForClient: func(h *tls.ClientHelloInfo) (*tls.Config, error) {
+		name = h.ServerName
+		return nil, errors.New("read")
+	}}
+	_ = tls.Server(packet{bytes.NewReader(b)}, config).Handshake() // stops after the ClientHello, or at the end of the packet
+	return name
 }
 
 // packet is a [net.Conn] that reads one packet and discards all writes.
@@ -60,17 +71,20 @@ func grpc(b []byte, _ bool) bool {
 		if d, ok := f.(*http2.DataFrame); ok && len(d.Data()) >= 5 {
 			return d.Data()[0] <= 1 && int(binary.BigEndian.Uint32(d.Data()[1:])) == len(d.Data())-5
 		}
-		if h, ok := f.(*http2.HeadersFrame); ok {
-			is := false
-			d := hpack.NewDecoder(4096, func(h hpack.HeaderField) {
-				is = is || h.Name == "content-type" && strings.HasPrefix(h.Value, "application/grpc")
-			})
-			_, _ = d.Write(h.HeaderBlockFragment()) // fields that were decoded before an error still count
-			if is {
-				return true
-			}
+		if h, ok := f.(*http2.HeadersFrame); ok && hasGRPCContentType(h) {
+			return true
 		}
 	}
+}
+
+func hasGRPCContentType(frame *http2.HeadersFrame) (found bool) {
+	decoder := hpack.NewDecoder(4096, func(h hpack.HeaderField) {
+		if h.Name == "content-type" && strings.HasPrefix(h.Value, "application/grpc") {
+			found = true
+		}
+	})
+	_, _ = decoder.Write(frame.HeaderBlockFragment()) // fields that were decoded before an error still count
+	return found
 }
 
 // dns matches a message with exactly one question, with or without the length prefix of DNS over TCP.

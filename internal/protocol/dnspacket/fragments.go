@@ -68,7 +68,8 @@ func (fs *Fragments) Read(b []byte, now time.Time) (p packet.Packet, ok, pending
 	if valid && !d.complete() {
 		return p, false, true
 	}
-	if fs.open = slices.Delete(fs.open, i, i+1); !valid {
+	fs.open = slices.Delete(fs.open, i, i+1)
+	if !valid {
 		return p, false, false
 	}
 	p = d.packet()
@@ -82,8 +83,12 @@ func (d *datagram) add(f fragment) bool {
 	if found {
 		return d.parts[i].end() == f.end()
 	}
-	if len(f.data) == 0 || f.end() > maxDatagram || len(d.parts) == maxFragments ||
-		i > 0 && d.parts[i-1].end() > f.offset || i < len(d.parts) && d.parts[i].offset < f.end() {
+	if len(f.data) == 0 || f.end() > maxDatagram || len(d.parts) == maxFragments {
+		return false
+	}
+	overlapsPrevious := i > 0 && d.parts[i-1].end() > f.offset
+	overlapsNext := i < len(d.parts) && d.parts[i].offset < f.end()
+	if overlapsPrevious || overlapsNext {
 		return false
 	}
 	f.data = bytes.Clone(f.data)
@@ -112,7 +117,8 @@ func (d *datagram) packet() packet.Packet {
 	if len(b) >= 8 {
 		p.SrcPort = binary.BigEndian.Uint16(b)
 		p.DstPort = binary.BigEndian.Uint16(b[2:])
-		p.Payload = b[8:min(len(b), max(8, int(binary.BigEndian.Uint16(b[4:]))))]
+		length := max(8, int(binary.BigEndian.Uint16(b[4:])))
+		p.Payload = b[8:min(len(b), length)]
 	}
 	return p
 }
@@ -121,16 +127,30 @@ func (d *datagram) packet() packet.Packet {
 // IPv6, the fragment header must be the only extension header.
 func readFragment(b []byte) (f fragment, ok bool) {
 	const fragmentHeader = 44
-	var begin, end int
-	switch u16 := func(at int) int { return int(binary.BigEndian.Uint16(b[at:])) }; {
-	case len(b) >= 20 && b[0]>>4 == 4 && b[0]&15 >= 5 && identity.Protocol(b[9]) == identity.UDP:
-		f.datagramID = datagramID{netip.AddrFrom4([4]byte(b[12:])), netip.AddrFrom4([4]byte(b[16:])), uint32(u16(4))}
-		f.offset, f.more, begin, end = 8*(u16(6)&0x1fff), u16(6)&0x2000 != 0, 4*int(b[0]&15), u16(2)
-	case len(b) >= 48 && b[0]>>4 == 6 && b[6] == fragmentHeader && identity.Protocol(b[40]) == identity.UDP:
-		f.datagramID = datagramID{netip.AddrFrom16([16]byte(b[8:])), netip.AddrFrom16([16]byte(b[24:])), binary.BigEndian.Uint32(b[44:])}
-		f.offset, f.more, begin, end = u16(42)&^7, u16(42)&1 != 0, 48, 40+u16(4)
+	u16 := func(at int) int { return int(binary.BigEndian.Uint16(b[at:])) }
+	isIPv4 := len(b) >= 20 && b[0]>>4 == 4 && b[0]&15 >= 5
+	isIPv6Fragment := len(b) >= 48 && b[0]>>4 == 6 && b[6] == fragmentHeader
+	var begin, end int // of the data
+	switch {
+	case isIPv4 && identity.Protocol(b[9]) == identity.UDP:
+		f.src = netip.AddrFrom4([4]byte(b[12:]))
+		f.dst = netip.AddrFrom4([4]byte(b[16:]))
+		f.id = uint32(u16(4))
+		f.offset = 8 * (u16(6) & 0x1fff)
+		f.more = u16(6)&0x2000 != 0
+		begin = 4 * int(b[0]&15)
+		end = u16(2)
+	case isIPv6Fragment && identity.Protocol(b[40]) == identity.UDP:
+		f.src = netip.AddrFrom16([16]byte(b[8:]))
+		f.dst = netip.AddrFrom16([16]byte(b[24:]))
+		f.id = binary.BigEndian.Uint32(b[44:])
+		f.offset = u16(42) &^ 7
+		f.more = u16(42)&1 != 0
+		begin = 48
+		end = 40 + u16(4)
 	}
-	if f.offset == 0 && !f.more || begin > end || end > len(b) {
+	unfragmented := f.offset == 0 && !f.more
+	if unfragmented || begin > end || end > len(b) {
 		return f, false
 	}
 	f.data = b[begin:end]

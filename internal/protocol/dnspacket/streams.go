@@ -21,14 +21,14 @@ const (
 // responses pass unread until it is closed.
 type Streams struct {
 	open map[netip.AddrPort]*stream
-	turn uint64
+	turn uint64 // counts the segments, as a clock for eviction
 }
 
 type stream struct {
 	next  uint32 // sequence number of the next expected byte
 	buf   []byte // the incomplete message
 	ahead []segment
-	used  uint64
+	used  uint64 // the turn of its last segment
 }
 
 type segment struct {

@@ -96,7 +96,8 @@ func (p *Packet) ipv6(b []byte) (rest []byte, ok bool) {
 	p.Protocol = identity.Protocol(b[6])
 	size := int(binary.BigEndian.Uint16(b[4:]))
 	p.Length = 40 + uint64(size)
-	if rest = b[40:]; size > 0 && size < len(rest) {
+	rest = b[40:]
+	if size > 0 && size < len(rest) {
 		rest = rest[:size]
 	}
 	for !p.Fragment {
@@ -171,16 +172,18 @@ func (p *Packet) ports(b []byte) bool {
 
 // message parses an ICMP (RFC 792) or ICMPv6 (RFC 4443) header.
 func (p *Packet) message(b []byte) bool {
-	if len(b) < 4 || p.Protocol == identity.ICMP && len(b) < 8 {
+	header := 8
+	echoRequest := byte(8)
+	echoReply := byte(0)
+	if p.Protocol == identity.ICMPv6 {
+		header = 4
+		echoRequest = 128
+		echoReply = 129
+	}
+	if len(b) < header {
 		return false
 	}
-	request := byte(8)
-	reply := byte(0)
-	if p.Protocol == identity.ICMPv6 {
-		request = 128
-		reply = 129
-	}
-	if (b[0] == request || b[0] == reply) && len(b) >= 6 {
+	if (b[0] == echoRequest || b[0] == echoReply) && len(b) >= 6 {
 		p.SrcPort = binary.BigEndian.Uint16(b[4:])
 	}
 	p.DstPort = uint16(b[0])
@@ -193,8 +196,9 @@ func (p *Packet) arp(b []byte) bool {
 	if len(b) < 8 || b[5] != 4 {
 		return false
 	}
-	hardware := int(b[4])
-	if b = b[8:]; len(b) < 2*hardware+8 {
+	hardware := int(b[4]) // the length of a hardware address
+	b = b[8:]
+	if len(b) < 2*hardware+8 {
 		return false
 	}
 	p.Src = netip.AddrFrom4([4]byte(b[hardware:]))
