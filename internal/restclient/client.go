@@ -64,7 +64,8 @@ func (c *Client) Build(r Request) (*rest.Request, error) {
 	if r.Patch != "" {
 		r.Method = http.MethodPatch
 	}
-	req := connection.Verb(cmp.Or(r.Method, http.MethodGet)).AbsPath(r.Path).SetHeader("Accept", cmp.Or(r.Accept, runtime.ContentTypeJSON))
+	req := connection.Verb(cmp.Or(r.Method, http.MethodGet)).AbsPath(r.Path)
+	req.SetHeader("Accept", cmp.Or(r.Accept, runtime.ContentTypeJSON))
 	for key, values := range r.Query {
 		for _, v := range values {
 			if v != "" {
@@ -110,9 +111,9 @@ func (c *Client) Get(ctx context.Context, path string, out any) error {
 
 // PatchField patches one top-level field of an object. It fails with a conflict if the object no longer has the
 // resource version.
-func (c *Client) PatchField(ctx context.Context, path string, how types.PatchType, version, field string, value any) error {
+func (c *Client) PatchField(ctx context.Context, path string, patchType types.PatchType, version, field string, value any) error {
 	body := map[string]any{"metadata": map[string]string{"resourceVersion": version}, field: value}
-	return c.Do(ctx, Request{Path: path, Patch: how, Body: body}, nil)
+	return c.Do(ctx, Request{Path: path, Patch: patchType, Body: body}, nil)
 }
 
 // Stream sends a request and returns the body of the response, which the caller closes.

@@ -22,18 +22,21 @@ const (
 
 // List calls visit with each object of a collection, which it reads in pages.
 func List[T any](ctx context.Context, c *Client, collection string, visit func(T)) error {
-	for next := ""; ; {
+	next := ""
+	for {
 		var page struct {
 			Metadata metav1.ListMeta
 			Items    []T
 		}
-		if err := c.Do(ctx, Request{Path: collection, Query: url.Values{"limit": {pageSize}, "continue": {next}}}, &page); err != nil {
+		query := url.Values{"limit": {pageSize}, "continue": {next}}
+		if err := c.Do(ctx, Request{Path: collection, Query: query}, &page); err != nil {
 			return err
 		}
 		for _, item := range page.Items {
 			visit(item)
 		}
-		if next = page.Metadata.Continue; next == "" {
+		next = page.Metadata.Continue
+		if next == "" {
 			return nil
 		}
 	}
@@ -52,7 +55,8 @@ func (c *Client) Watch(ctx context.Context, collection, name, version string) (i
 // stream, or io.EOF when the server ends the watch.
 func Events[T any](stream io.ReadCloser, handle func(object *T, deleted bool) error) error {
 	defer stream.Close()
-	for dec := json.NewDecoder(stream); ; {
+	dec := json.NewDecoder(stream)
+	for {
 		var event struct {
 			Type   watch.EventType
 			Object T
