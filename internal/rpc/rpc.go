@@ -44,7 +44,8 @@ func (m Method[Q, A]) Handle(ctx context.Context, from string, body []byte) ([]b
 	if err != nil {
 		return nil, err
 	}
-	if body, err = m.Codec.encode(a); len(body) > MaxResponse {
+	body, err = m.Codec.encode(a)
+	if len(body) > MaxResponse {
 		return nil, fmt.Errorf("the response has %d bytes, limit %d; run the command on that node with --node", len(body), MaxResponse)
 	}
 	return body, err
@@ -63,7 +64,8 @@ func (m Method[Q, A]) Call(ctx context.Context, node string, q Q) (a A, err erro
 		err = m.Codec.decode(body, &a)
 	}
 	if err != nil {
-		return *new(A), &Missing{node, reason(err), err}
+		var zero A
+		return zero, &Missing{node, reason(err), err}
 	}
 	return a, nil
 }
@@ -79,8 +81,9 @@ func (e *Missing) Error() string { return "node " + e.Node + " did not answer: "
 
 // AsMissing describes any error of a call to a node.
 func AsMissing(node string, err error) *Missing {
-	if e := (*Missing)(nil); errors.As(err, &e) {
-		return e
+	var missing *Missing
+	if errors.As(err, &missing) {
+		return missing
 	}
 	return &Missing{node, err.Error(), err}
 }
