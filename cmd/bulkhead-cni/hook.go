@@ -20,9 +20,9 @@ Flags:
 
 // hook implements "bulkhead-cni hook". It returns the exit code: 0 for success, 1 for an error, 2 for wrong usage.
 func hook(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
-	do := ""
+	action := ""
 	if len(args) > 0 && (args[0] == "install" || args[0] == "uninstall") {
-		do = args[0]
+		action = args[0]
 		args = args[1:]
 	}
 	c := cni.DefaultConfig()
@@ -33,7 +33,8 @@ func hook(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		flags.PrintDefaults()
 	}
 	flags.Func("socket", "unix `socket` of bulkheadd (default "+c.Socket+")", c.SetSocket)
-	flags.Func("failure-policy", "`closed`: without bulkheadd no container starts; open: it starts without rules, and bulkheadd adopts it on its return (default closed)", c.SetFailurePolicy)
+	flags.Func("failure-policy", "`closed`: without bulkheadd no container starts; "+
+		"open: it starts without rules, and bulkheadd adopts it on its return (default closed)", c.SetFailurePolicy)
 	flags.Func("timeout", "`duration` of one call to bulkheadd (default "+c.Timeout.String()+")", c.SetTimeout)
 	dir := flags.String("dir", cni.HooksDir, "install, uninstall: `folder` of hooks, hooks_dir of containers.conf")
 	program := flags.String("program", "", "install: `path` at which Podman finds this program (default: its current path)")
@@ -48,7 +49,7 @@ func hook(args []string, stdin io.Reader, stdout, stderr io.Writer) int {
 		return 2
 	}
 	var err error
-	switch do {
+	switch action {
 	case "install":
 		err = install.InstallHook(stdout, *dir, *program, c)
 	case "uninstall":

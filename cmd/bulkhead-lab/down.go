@@ -9,14 +9,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
-func down(w *which) *cobra.Command {
+func down(flags *labFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "down",
 		Short: "Remove a lab: processes, namespaces, files",
 		Long:  `Remove a lab's processes, namespaces and files. The command is idempotent and also removes incomplete labs.`,
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			name, err := w.existing()
+			name, err := flags.existing()
 			if errors.Is(err, lab.ErrNoLab) {
 				fmt.Fprintln(cmd.ErrOrStderr(), "no lab is up")
 				return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
-func execute(w *which) *cobra.Command {
+func execute(flags *labFlags) *cobra.Command {
 	as := string(lab.User)
 	cmd := &cobra.Command{
 		Use:   "exec POD [--as user|raw|admin] -- CMD",
@@ -21,7 +21,7 @@ and admin is root with CAP_NET_RAW and CAP_NET_ADMIN. POD is namespace/name, a u
 			if len(args) < 2 {
 				return errors.New("exec: want a pod and a command: exec POD -- CMD")
 			}
-			l, err := w.open()
+			l, err := flags.open()
 			if err != nil {
 				return err
 			}

@@ -12,7 +12,7 @@ import (
 )
 
 // nodes returns the commands that simulate events and failures of a lab's nodes.
-func nodes(w *which) *cobra.Command {
+func nodes(flags *labFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "node",
 		Short: "Simulate node failures: stop, kill, freeze, partition, delay",
@@ -21,36 +21,45 @@ func nodes(w *which) *cobra.Command {
 The commands stop, start, kill, freeze and thaw act on daemons; their rules stay active. The commands cut,
 lose, unplug, plug and bend act on the network between nodes, and heal reverts them.`,
 	}
-	for _, d := range []struct {
-		use, short string
-		do         func(context.Context, *lab.Lab, string) error
-	}{
-		{"stop", "Stop daemons with SIGTERM; rules stay active", func(_ context.Context, l *lab.Lab, n string) error { return l.StopDaemon(n) }},
-		{"start", "Restart daemons and wait until they respond", func(ctx context.Context, l *lab.Lab, n string) error { return l.StartDaemon(ctx, n) }},
-		{"kill", "Kill daemons with SIGKILL; rules stay active", func(_ context.Context, l *lab.Lab, n string) error { return l.KillDaemon(n) }},
-		{"freeze", "Suspend daemons (SIGSTOP)", func(_ context.Context, l *lab.Lab, n string) error { return l.FreezeDaemon(n) }},
-		{"thaw", "Resume suspended daemons (SIGCONT)", func(_ context.Context, l *lab.Lab, n string) error { return l.ThawDaemon(n) }},
-		{"unplug", "Take the nodes' network links down", func(_ context.Context, l *lab.Lab, n string) error { return l.Unplug(n) }},
-		{"plug", "Bring the nodes' network links up", func(_ context.Context, l *lab.Lab, n string) error { return l.Plug(n) }},
-	} {
-		cmd.AddCommand(&cobra.Command{
-			Use: d.use + " NODE...", Short: d.short, Args: cobra.MinimumNArgs(1),
-			RunE: func(cmd *cobra.Command, args []string) error {
-				l, err := w.open()
-				if err != nil {
+	cmd.AddCommand(
+		perNode(flags, "stop", "Stop daemons with SIGTERM; rules stay active", withoutContext((*lab.Lab).StopDaemon)),
+		perNode(flags, "start", "Restart daemons and wait until they respond", (*lab.Lab).StartDaemon),
+		perNode(flags, "kill", "Kill daemons with SIGKILL; rules stay active", withoutContext((*lab.Lab).KillDaemon)),
+		perNode(flags, "freeze", "Suspend daemons (SIGSTOP)", withoutContext((*lab.Lab).FreezeDaemon)),
+		perNode(flags, "thaw", "Resume suspended daemons (SIGCONT)", withoutContext((*lab.Lab).ThawDaemon)),
+		perNode(flags, "unplug", "Take the nodes' network links down", withoutContext((*lab.Lab).Unplug)),
+		perNode(flags, "plug", "Bring the nodes' network links up", withoutContext((*lab.Lab).Plug)),
+		cut(flags), lose(flags), bend(flags), heal(flags),
+	)
+	return cmd
+}
+
+// nodeAction is a method of a lab that acts on one node.
+type nodeAction func(l *lab.Lab, ctx context.Context, node string) error
+
+func withoutContext(method func(*lab.Lab, string) error) nodeAction {
+	return func(l *lab.Lab, _ context.Context, node string) error { return method(l, node) }
+}
+
+// perNode returns a command that performs an action on each named node, and stops at the first error.
+func perNode(flags *labFlags, name, short string, action nodeAction) *cobra.Command {
+	return &cobra.Command{
+		Use:   name + " NODE...",
+		Short: short,
+		Args:  cobra.MinimumNArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			l, err := flags.open()
+			if err != nil {
+				return err
+			}
+			for _, node := range args {
+				if err := action(l, cmd.Context(), node); err != nil {
 					return err
 				}
-				for _, n := range args {
-					if err := d.do(cmd.Context(), l, n); err != nil {
-						return err
-					}
-				}
-				return nil
-			},
-		})
+			}
+			return nil
+		},
 	}
-	cmd.AddCommand(cut(w), lose(w), bend(w), heal(w))
-	return cmd
 }
 
 func traffic(gossip bool) lab.Traffic {
@@ -60,7 +69,7 @@ func traffic(gossip bool) lab.Traffic {
 	return lab.All
 }
 
-func cut(w *which) *cobra.Command {
+func cut(flags *labFlags) *cobra.Command {
 	var from []string
 	var gossip bool
 	cmd := &cobra.Command{
@@ -69,7 +78,7 @@ func cut(w *which) *cobra.Command {
 		Example: "  bulkhead-lab node cut n1 n2            # these two from all the others\n  bulkhead-lab node cut n1 --from n3 --gossip",
 		Args:    cobra.MinimumNArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error {
-			l, err := w.open()
+			l, err := flags.open()
 			if err != nil {
 				return err
 			}
@@ -81,7 +90,7 @@ func cut(w *which) *cobra.Command {
 	return cmd
 }
 
-func lose(w *which) *cobra.Command {
+func lose(flags *labFlags) *cobra.Command {
 	var gossip bool
 	cmd := &cobra.Command{
 		Use:   "lose PERCENT NODE... [--gossip]",
@@ -92,7 +101,7 @@ func lose(w *which) *cobra.Command {
 			if _, err := fmt.Sscanf(strings.TrimSuffix(args[0], "%"), "%d", &percent); err != nil {
 				return fmt.Errorf("loss %q: want a percentage from 0 to 99", args[0])
 			}
-			l, err := w.open()
+			l, err := flags.open()
 			if err != nil {
 				return err
 			}
@@ -113,7 +122,7 @@ func shapeFlags(cmd *cobra.Command) *lab.Shape {
 	return s
 }
 
-func bend(w *which) *cobra.Command {
+func bend(flags *labFlags) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "bend NODE...",
 		Short:   "Delay, duplicate, reorder and drop the nodes' frames, until heal",
@@ -122,7 +131,7 @@ func bend(w *which) *cobra.Command {
 	}
 	s := shapeFlags(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		l, err := w.open()
+		l, err := flags.open()
 		if err != nil {
 			return err
 		}
@@ -136,12 +145,12 @@ func bend(w *which) *cobra.Command {
 	return cmd
 }
 
-func heal(w *which) *cobra.Command {
+func heal(flags *labFlags) *cobra.Command {
 	return &cobra.Command{
 		Use:   "heal [NODE...]",
 		Short: "Remove all network faults from these nodes (default: all nodes)",
 		RunE: func(_ *cobra.Command, args []string) error {
-			l, err := w.open()
+			l, err := flags.open()
 			if err != nil {
 				return err
 			}

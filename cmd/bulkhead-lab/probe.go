@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
-func probe(w *which) *cobra.Command {
+func probe(flags *labFlags) *cobra.Command {
 	var file, output string
 	cmd := &cobra.Command{
 		Use:   "probe --probes FILE",
@@ -34,7 +34,7 @@ A server may be a Service address. A closed port gets a temporary listener.`,
 			if err != nil {
 				return err
 			}
-			l, err := w.open()
+			l, err := flags.open()
 			if err != nil {
 				return err
 			}

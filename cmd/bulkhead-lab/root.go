@@ -13,14 +13,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 )
 
-// which holds the flags that select a lab.
-type which struct {
+// labFlags holds the flags that select a lab.
+type labFlags struct {
 	name string
 	dir  string
 }
 
 func root() *cobra.Command {
-	w := &which{}
+	flags := &labFlags{}
 	cmd := &cobra.Command{
 		Use:   "bulkhead-lab",
 		Short: "Run a test cluster in network namespaces on one machine",
@@ -32,14 +32,15 @@ addresses are hosts on a simulated external network. The lab does not change the
 		SilenceUsage:  true,
 	}
 	f := cmd.PersistentFlags()
-	f.StringVar(&w.name, "name", os.Getenv("BULKHEAD_LAB"), "the lab's name (environment BULKHEAD_LAB; default: derived from the working directory)")
-	f.StringVar(&w.dir, "dir", "", "the lab's folder (default /run/bulkhead-lab/NAME)")
-	cmd.AddCommand(up(w), execute(w), probe(w), nodes(w), status(w), down(w), agent(w), relay(), play(), shop())
+	f.StringVar(&flags.name, "name", os.Getenv("BULKHEAD_LAB"),
+		"the lab's name (environment BULKHEAD_LAB; default: derived from the working directory)")
+	f.StringVar(&flags.dir, "dir", "", "the lab's folder (default /run/bulkhead-lab/NAME)")
+	cmd.AddCommand(up(flags), execute(flags), probe(flags), nodes(flags), status(flags), down(flags), agent(flags), relay(), play(), shop())
 	return cmd
 }
 
-// derived returns the default name of a lab. It depends on the directory, so that two checkouts use different labs.
-func derived() string {
+// defaultName returns the default name of a lab. It depends on the directory, so that two checkouts use different labs.
+func defaultName() string {
 	dir, err := os.Getwd()
 	if err != nil {
 		return "lab"
@@ -49,29 +50,29 @@ func derived() string {
 }
 
 // fresh returns the name for a new lab.
-func (w *which) fresh() (string, error) {
-	if w.name != "" {
-		return w.name, nil
+func (flags *labFlags) fresh() (string, error) {
+	if flags.name != "" {
+		return flags.name, nil
 	}
 	labs, err := lab.List()
 	if err != nil {
 		return "", err
 	}
-	name := derived()
+	name := defaultName()
 	for i := 2; slices.Contains(labs, name); i++ {
-		name = fmt.Sprintf("%s-%d", derived(), i)
+		name = fmt.Sprintf("%s-%d", defaultName(), i)
 	}
 	return name, nil
 }
 
 // existing returns the name or directory of the lab that the flags select. Without flags, that is the lab created in
 // this directory, or the only existing one.
-func (w *which) existing() (string, error) {
-	if w.dir != "" {
-		return w.dir, nil
+func (flags *labFlags) existing() (string, error) {
+	if flags.dir != "" {
+		return flags.dir, nil
 	}
-	if w.name != "" {
-		return w.name, nil
+	if flags.name != "" {
+		return flags.name, nil
 	}
 	labs, err := lab.List()
 	if err != nil {
@@ -79,7 +80,7 @@ func (w *which) existing() (string, error) {
 	}
 	var here []string
 	for _, name := range labs {
-		if name == derived() || strings.HasPrefix(name, derived()+"-") {
+		if name == defaultName() || strings.HasPrefix(name, defaultName()+"-") {
 			here = append(here, name)
 		}
 	}
@@ -94,8 +95,8 @@ func (w *which) existing() (string, error) {
 	return "", fmt.Errorf("%w; make one with: bulkhead-lab up -f FILES", lab.ErrNoLab)
 }
 
-func (w *which) open() (*lab.Lab, error) {
-	name, err := w.existing()
+func (flags *labFlags) open() (*lab.Lab, error) {
+	name, err := flags.existing()
 	if err != nil {
 		return nil, err
 	}

@@ -7,14 +7,14 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func status(w *which) *cobra.Command {
+func status(flags *labFlags) *cobra.Command {
 	var output string
 	cmd := &cobra.Command{
 		Use:   "status",
 		Short: "Show the lab's nodes, pods and processes",
 		Args:  cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			l, err := w.open()
+			l, err := flags.open()
 			if err != nil {
 				return err
 			}

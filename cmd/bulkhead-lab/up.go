@@ -13,7 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
-func up(w *which) *cobra.Command {
+func up(flags *labFlags) *cobra.Command {
 	var o lab.Options
 	var resolvers []string
 	cmd := &cobra.Command{
@@ -36,10 +36,10 @@ returns when every pod responds on its ports and every policy is active.`,
 				o.Resolvers = append(o.Resolvers, a)
 			}
 			var err error
-			if o.Name, err = w.fresh(); err != nil {
+			if o.Name, err = flags.fresh(); err != nil {
 				return err
 			}
-			o.Dir = w.dir
+			o.Dir = flags.dir
 			o.Progress = cmd.ErrOrStderr()
 			l, err := lab.Up(cmd.Context(), o)
 			if err != nil {
@@ -52,9 +52,11 @@ returns when every pod responds on its ports and every policy is active.`,
 	f.StringArrayVarP(&o.Files, "file", "f", nil, "manifests, or a directory of manifests (repeatable)")
 	f.StringVar(&o.Mode, "mode", "", "learn, alert or enforce (default: enforce with policies, learn without)")
 	f.StringVar(&o.Bin, "bin", "", "directory of the Bulkhead programs (environment BULKHEAD_BIN; default: this program's directory)")
-	f.StringVar(&o.Chain, "chain", "", "CNI chain of the pods: a file, or one of "+strings.Join(lab.ChainNames(), ", ")+" (environment BULKHEAD_CHAIN; default: bridge and bulkhead-cni)")
+	f.StringVar(&o.Chain, "chain", "", "CNI chain of the pods: a file, or one of "+strings.Join(lab.ChainNames(), ", ")+
+		" (environment BULKHEAD_CHAIN; default: bridge and bulkhead-cni)")
 	f.StringArrayVar(&resolvers, "resolver", nil, "address for the pods' resolv.conf (default: Service kube-system/kube-dns)")
-	f.BoolVar(&o.AllowDNS, "allow-dns", false, "always allow DNS to the pods' resolvers (default: only if policy allows it, as in Kubernetes)")
+	f.BoolVar(&o.AllowDNS, "allow-dns", false,
+		"always allow DNS to the pods' resolvers (default: only if policy allows it, as in Kubernetes)")
 	f.IntVar(&o.Parallel, "parallel", 0, "number of pods to attach concurrently (default 4)")
 	f.BoolVar(&o.Alone, "alone", false, "give each daemon the full inventory instead of forming a cluster")
 	f.BoolVar(&o.Over6, "over6", false, "use IPv6 between the daemons")
@@ -76,7 +78,8 @@ func printLab(out io.Writer, l *lab.Lab) error {
 		fmt.Fprintf(t, "pod\t%s\t%s\ton %s\n", p, addrs(p.Addrs), p.Node)
 	}
 	for _, v := range l.VIPs {
-		fmt.Fprintf(t, "service\t%s\t%s %s\t%s\n", v.Service, netip.AddrPortFrom(v.Addr, v.Port), v.Protocol, count.Of(len(v.Backends), "backend", "backends"))
+		backends := count.Of(len(v.Backends), "backend", "backends")
+		fmt.Fprintf(t, "service\t%s\t%s %s\t%s\n", v.Service, netip.AddrPortFrom(v.Addr, v.Port), v.Protocol, backends)
 	}
 	if err := t.Flush(); err != nil {
 		return err

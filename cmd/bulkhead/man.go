@@ -19,7 +19,8 @@ func init() {
 	}
 	root := (&app{&cli.Env{}}).root()
 	root.DisableAutoGenTag = true // omit the date, so that the pages are reproducible
-	if err := doc.GenManTree(root, &doc.GenManHeader{Title: "BULKHEAD", Section: "1", Source: "Bulkhead", Manual: " "}, dir); err != nil {
+	header := &doc.GenManHeader{Title: "BULKHEAD", Section: "1", Source: "Bulkhead", Manual: " "}
+	if err := doc.GenManTree(root, header, dir); err != nil {
 		panic(err)
 	}
 	os.Exit(0)

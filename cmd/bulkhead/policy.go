@@ -15,8 +15,18 @@ func (a *app) policy() *cobra.Command {
 		Args:  cli.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cli.Group(cmd, "Manage active policies:", changecmd.PolicyGenerate(a.Env), policycmd.Simulate(a.Env), changecmd.PolicyApply(a.Env), changecmd.PolicyConfirm(a.Env), changecmd.PolicyRollback(a.Env),
-		changecmd.PolicyHistory(a.Env), changecmd.PolicyGet(a.Env), changecmd.PolicyDelete(a.Env), changecmd.PolicyShadow(a.Env), changecmd.PolicyPromote(a.Env))
+	cli.Group(cmd, "Manage active policies:",
+		changecmd.PolicyGenerate(a.Env),
+		policycmd.Simulate(a.Env),
+		changecmd.PolicyApply(a.Env),
+		changecmd.PolicyConfirm(a.Env),
+		changecmd.PolicyRollback(a.Env),
+		changecmd.PolicyHistory(a.Env),
+		changecmd.PolicyGet(a.Env),
+		changecmd.PolicyDelete(a.Env),
+		changecmd.PolicyShadow(a.Env),
+		changecmd.PolicyPromote(a.Env),
+	)
 	policycmd.AddFileCommands(cmd, a.Env)
 	return cmd
 }

@@ -82,14 +82,44 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 		return cli.Usage(cmd, "%v", err)
 	})
 	a.GlobalFlags(root)
-	cli.Group(root, "Main commands:", protect.Command(a.Env), nodecmd.Status(a.Env), trafficcmd.Graph(a.Env), nodecmd.UI(a.Env), alertcmd.Alerts(a.Env), trafficcmd.Explain(a.Env), changecmd.Mode(a.Env), doctorcmd.Doctor(a.Env))
-	cli.Group(root, "Roll out policy step by step:", trafficcmd.Learn(a.Env), trafficcmd.Review(a.Env), a.policy(), changecmd.Export(a.Env))
-	cli.Group(root, "Inspect traffic and rules:", trafficcmd.Workloads(a.Env), trafficcmd.Flows(a.Env), trafficcmd.Top(a.Env), trafficcmd.Names(a.Env), trafficcmd.Trace(a.Env), trafficcmd.Rules(a.Env))
-	cli.Group(root, "Manage the installation:", nodecmd.Adopt(a.Env), clustercmd.Cluster(a.Env), nodecmd.Audit(a.Env), upgradecheck.Command(a.Env),
-		doctorcmd.SupportBundle(a.Env))
-	root.AddCommand(nodecmd.Version(a.Env), nodecmd.DialStdio(a.Env), doctorcmd.ProbeAgent(a.Env))
+	a.addCommands(root)
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
 		"policy get", "policy shadow", "policy delete", "policy promote")
 	moveRareFlagsToTopic(root)
 	return root
+}
+
+func (a *app) addCommands(root *cobra.Command) {
+	cli.Group(root, "Main commands:",
+		protect.Command(a.Env),
+		nodecmd.Status(a.Env),
+		trafficcmd.Graph(a.Env),
+		nodecmd.UI(a.Env),
+		alertcmd.Alerts(a.Env),
+		trafficcmd.Explain(a.Env),
+		changecmd.Mode(a.Env),
+		doctorcmd.Doctor(a.Env),
+	)
+	cli.Group(root, "Roll out policy step by step:",
+		trafficcmd.Learn(a.Env),
+		trafficcmd.Review(a.Env),
+		a.policy(),
+		changecmd.Export(a.Env),
+	)
+	cli.Group(root, "Inspect traffic and rules:",
+		trafficcmd.Workloads(a.Env),
+		trafficcmd.Flows(a.Env),
+		trafficcmd.Top(a.Env),
+		trafficcmd.Names(a.Env),
+		trafficcmd.Trace(a.Env),
+		trafficcmd.Rules(a.Env),
+	)
+	cli.Group(root, "Manage the installation:",
+		nodecmd.Adopt(a.Env),
+		clustercmd.Cluster(a.Env),
+		nodecmd.Audit(a.Env),
+		upgradecheck.Command(a.Env),
+		doctorcmd.SupportBundle(a.Env),
+	)
+	root.AddCommand(nodecmd.Version(a.Env), nodecmd.DialStdio(a.Env), doctorcmd.ProbeAgent(a.Env))
 }
