@@ -1,7 +1,7 @@
 // Package web embeds and serves the service map and authenticates its browser sessions.
 //
-// The page speaks the daemon's API. A [Page] passes it on to the daemon's unix socket: whoever opened the page may
-// do what the socket lets them do. [Shared] is for a daemon that is told to serve people over the network.
+// The page uses the daemon's API. A [Page] proxies its requests to the daemon's unix socket, so the browser has the
+// user's permissions on that socket. [Shared] is for a daemon that is configured to serve the page over the network.
 //
 // "bulkhead ui" serves the page instead of the daemon, so the kernel identifies the caller and nodes need no additional
 // port.

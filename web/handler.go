@@ -23,15 +23,15 @@ import (
 //go:embed all:dist
 var dist embed.FS
 
-// paths are those of the API that the page asks for. Others, those of the container runtime and of the
-// cluster's keys above all, are not reached from a browser.
+// paths are the routes of the API that the page uses. A browser cannot reach the others, in particular those for the
+// container runtime and for the cluster's keys.
 var paths = []string{
 	api.PathStatus, api.PathWorkloads, api.PathFlows, api.PathGraph, api.PathPolicies, api.PathGenerate, api.PathPreview,
 	api.PathHistory, api.PathConfirm, api.PathModes, api.PathAlerts, api.PathAlertMark, api.PathAlertChange, api.PathExplain,
 	api.PathLearning, api.PathReview, api.PathProposal,
 }
 
-// contentPolicy lets nothing in but what the page itself brings, and no text become markup or code.
+// contentPolicy allows only the page's own resources, and prevents text from being interpreted as markup or code.
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
 
@@ -43,25 +43,23 @@ const (
 // Page serves the map to one browser at a time: the one that was first to open its link.
 type Page struct {
 	page http.Handler
-	// home is the folder that the page lives in, and the cookie's path. Cookies do not tell ports apart: without
-	// a folder that nobody can guess, every program on a port of this machine would be sent the cookie by who
-	// visits it. The folder alone opens nothing.
+	// home is the URL path of the page and of its cookie. Cookies are not isolated by port: without an unguessable
+	// path, the browser would send the cookie to every local server that it visits. The path alone grants no access.
 	home    string
 	session string
 
 	link string
-	used atomic.Bool // the link
+	used atomic.Bool // the link has been opened
 }
 
-// New makes a page for the daemon at a socket.
+// New returns a page for the daemon at a socket.
 func New(socket string) *Page {
 	var d net.Dialer
-	return NewWithTransport("the daemon at "+socket, &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return d.DialContext(ctx, "unix", socket)
-	}})
+	dial := func(ctx context.Context, _, _ string) (net.Conn, error) { return d.DialContext(ctx, "unix", socket) }
+	return NewWithTransport("the daemon at "+socket, &http.Transport{DialContext: dial})
 }
 
-// NewWithTransport makes a page that reaches a daemon through transport. The name stands for the daemon in errors.
+// NewWithTransport returns a page that reaches a daemon through transport. The name stands for the daemon in errors.
 func NewWithTransport(name string, transport http.RoundTripper) *Page {
 	p := &Page{home: "/" + rand.Text()[:8] + "/", session: rand.Text(), link: rand.Text()}
 	p.page = pageAt(p.home, &httputil.ReverseProxy{
@@ -83,7 +81,7 @@ func NewWithTransport(name string, transport http.RoundTripper) *Page {
 	return p
 }
 
-// pageAt answers for the page's files in a folder, and for those paths of the API that the page asks for.
+// pageAt serves the page's files below the path home, and passes the routes of the API that it uses to daemon.
 func pageAt(home string, daemon http.Handler) http.Handler {
 	built, err := fs.Sub(dist, "dist")
 	if err != nil {
@@ -112,12 +110,12 @@ func refuse(w http.ResponseWriter, e *api.Error) {
 	_ = json.NewEncoder(w).Encode(e)
 }
 
-// Link is the path that opens the page, once.
+// Link returns the single-use path that opens the page.
 func (p *Page) Link() string { return linkAt + p.link }
 
-// ServeHTTP refuses whoever does not come from this machine's own browser with the link or the session.
+// ServeHTTP accepts only requests to a loopback host that have the link or the session cookie.
 func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	keepApart(w.Header())
+	setSecurityHeaders(w.Header())
 	switch {
 	case !loopback(r.Host):
 		http.Error(w, "open this page through localhost or a loopback address; a forwarded port also works", http.StatusMisdirectedRequest)
@@ -130,8 +128,8 @@ func (p *Page) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// keepApart has the browser keep the page from what others bring, and others from the page.
-func keepApart(h http.Header) {
+// setSecurityHeaders sets the headers that isolate the page from other origins, in both directions.
+func setSecurityHeaders(h http.Header) {
 	h.Set("Content-Security-Policy", contentPolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
 	h.Set("Referrer-Policy", "no-referrer")
@@ -140,19 +138,22 @@ func keepApart(h http.Header) {
 	h.Set("Cache-Control", "no-store")
 }
 
-// loopback says whether a Host header names this machine to itself. Another name may be somebody's who has it
-// point here (DNS rebinding).
+// loopback reports whether a Host header is localhost or a loopback address. Any other name may belong to an attacker
+// who resolves it to this machine (DNS rebinding).
 func loopback(host string) bool {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
+	if host == "localhost" {
+		return true
+	}
 	addr, err := netip.ParseAddr(strings.Trim(host, "[]"))
-	return host == "localhost" || err == nil && addr.IsLoopback()
+	return err == nil && addr.IsLoopback()
 }
 
-// open gives a session for the link, which is used up. The page behind is loaded by this answer, not by a
-// redirect: a browser that came from a link on another site keeps a strict cookie back from a redirect. The
-// link's address does not stay in the history either way.
+// open exchanges the link for a session cookie, once. The response loads the page by a refresh and not by a redirect,
+// because a browser that followed a link on another site withholds a strict cookie from a redirect. In both cases the
+// link does not stay in the browser's history.
 func (p *Page) open(w http.ResponseWriter, r *http.Request) {
 	if r.Method != http.MethodGet || !same(strings.TrimPrefix(r.URL.Path, linkAt), p.link) || !p.used.CompareAndSwap(false, true) {
 		http.Error(w, "this link is invalid or was already used; to get a new one, run: bulkhead ui", http.StatusForbidden)
@@ -163,7 +164,8 @@ func (p *Page) open(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write([]byte(`<!doctype html><title>Bulkhead</title><meta http-equiv="refresh" content="0;url=` + p.home + `">`))
 }
 
-// mayCall says whether a request has the session, and comes from the page itself where it says from where.
+// mayCall reports whether a request has the session cookie and the page's own origin. Without an Origin header, only GET
+// and HEAD are allowed.
 func (p *Page) mayCall(r *http.Request) bool {
 	c, err := r.Cookie(cookie)
 	if err != nil || !same(c.Value, p.session) {

@@ -7,13 +7,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Shared serves the map to everybody whom identify knows, without a link. It gives the context in which daemon
-// answers a person's calls. All of it stands behind TLS.
+// Shared serves the map without a link to every user whom identify authenticates. identify returns the context in which
+// daemon handles that user's requests. The handler must be served over TLS.
 func Shared(identify func(*http.Request) (context.Context, error), daemon http.Handler) http.Handler {
 	var sites http.CrossOriginProtection
 	page := pageAt("/", daemon)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		keepApart(w.Header())
+		setSecurityHeaders(w.Header())
 		ctx, err := identify(r)
 		if err == nil {
 			err = sites.Check(r)
