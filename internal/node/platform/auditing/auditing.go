@@ -35,7 +35,8 @@ func (l *Log) Entry(ctx context.Context, action string) *api.AuditEntry {
 	if !called {
 		return e
 	}
-	if e.Who = callerName(c); c.Person != "" {
+	e.Who = callerName(c)
+	if c.Person != "" {
 		e.From = "ui"
 		return e
 	}

@@ -12,12 +12,19 @@ type CollectorURL string
 
 // UnmarshalText reads http://host:port or https.
 func (c *CollectorURL) UnmarshalText(text []byte) error {
-	u, err := url.Parse(string(text))
-	if len(text) > 0 && (err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "") {
+	if len(text) > 0 && !isHTTPURL(string(text)) {
 		return fmt.Errorf("want the URL of an OpenTelemetry collector, such as http://127.0.0.1:4318")
 	}
 	*c = CollectorURL(strings.TrimSuffix(string(text), "/"))
 	return nil
+}
+
+func isHTTPURL(text string) bool {
+	u, err := url.Parse(text)
+	if err != nil || u.Host == "" {
+		return false
+	}
+	return u.Scheme == "http" || u.Scheme == "https"
 }
 
 // ListenAddress is "address:port", or ":port" for all addresses. The empty string disables the listener.

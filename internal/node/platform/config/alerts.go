@@ -21,8 +21,12 @@ type Alerts struct {
 // fields maps the nested keys under alerts to their destinations.
 func (c *Alerts) fields() map[string]map[string]any {
 	return map[string]map[string]any{
-		"scan": {"honestSuccess": &c.Scan.HonestSuccess, "scannerSuccess": &c.Scan.ScannerSuccess,
-			"falseAlarms": &c.Scan.FalseAlarms, "detection": &c.Scan.Detection},
+		"scan": {
+			"honestSuccess":  &c.Scan.HonestSuccess,
+			"scannerSuccess": &c.Scan.ScannerSuccess,
+			"falseAlarms":    &c.Scan.FalseAlarms,
+			"detection":      &c.Scan.Detection,
+		},
 		"dnsTunnel":        {"bytes": &c.DNSTunnel.Bytes, "ignore": &c.DNSTunnel.Ignore},
 		"newDestination":   {"likely": &c.NewDestination.Likely, "connections": &c.NewDestination.Connections},
 		"protocolMismatch": {"connections": &c.ProtocolMismatch.Connections},
@@ -48,7 +52,7 @@ func decodeAlerts(name, key string, value *yaml.Node, into *Alerts) (errs []erro
 	for section, fields := range parts {
 		node := sections[section].(*yaml.Node)
 		switch {
-		case node.Kind == 0:
+		case node.Kind == 0: // the section is omitted
 		case node.Kind != yaml.MappingNode:
 			errs = append(errs, at(name, node, "%s.%s: want a mapping of keys to values", key, section))
 		default:
@@ -73,7 +77,8 @@ func (c *Alerts) check(bad func(key, format string, args ...any)) {
 	if c.LateralMovement.Within < 0 || c.LateralMovement.Settled < 0 {
 		bad("alerts.lateralMovement", "within %v, settled %v: want more than 0", c.LateralMovement.Within, c.LateralMovement.Settled)
 	}
-	if c.Beacon.Score < 0 || c.Beacon.Score > 1 || c.Beacon.Calls != 0 && c.Beacon.Calls < 4 {
+	tooFewCalls := c.Beacon.Calls != 0 && c.Beacon.Calls < 4
+	if c.Beacon.Score < 0 || c.Beacon.Score > 1 || tooFewCalls {
 		bad("alerts.beacon", "score %v, calls %d: want a score up to 1, and 4 calls or more", c.Beacon.Score, c.Beacon.Calls)
 	}
 	if c.Volume.Factor < 0 || c.Volume.MiB < 0 {

@@ -89,8 +89,16 @@ func defaultCluster() Cluster {
 // fields maps the keys of the cluster section to their destinations.
 func (c *Cluster) fields() map[string]any {
 	return map[string]any{
-		"name": &c.Name, "keyFile": &c.KeyFile, "bind": (*listenAt)(&c.Bind), "advertise": (*listenAt)(&c.Advertise), "seeds": &c.Seeds,
-		"trust": &c.Trust, "unsigned": &c.Unsigned, "nodePodBlocks": &c.NodePodBlocks, "startWait": &c.StartWait, "grace": &c.Grace,
+		"name":          &c.Name,
+		"keyFile":       &c.KeyFile,
+		"bind":          (*listenAt)(&c.Bind),
+		"advertise":     (*listenAt)(&c.Advertise),
+		"seeds":         &c.Seeds,
+		"trust":         &c.Trust,
+		"unsigned":      &c.Unsigned,
+		"nodePodBlocks": &c.NodePodBlocks,
+		"startWait":     &c.StartWait,
+		"grace":         &c.Grace,
 	}
 }
 
@@ -102,9 +110,11 @@ func decodeCluster(name, key string, value *yaml.Node, into **Cluster) []error {
 	c := defaultCluster()
 	*into = &c
 	errs := decodeFields(name, key+".", value, c.fields())
-	for i := 0; i+1 < len(value.Content); i += 2 { // an unfilled template must not disable encryption
-		if k, v := value.Content[i], value.Content[i+1]; k.Value == "keyFile" && (v.Tag == "!!null" || strings.TrimSpace(v.Value) == "") {
-			errs = append(errs, at(name, k, "%s.keyFile: empty; want the file of the cluster's keys, or %s to disable encryption", key, noEncryption))
+	for k, v := range pairs(value) {
+		blank := v.Tag == "!!null" || strings.TrimSpace(v.Value) == ""
+		if k.Value == "keyFile" && blank { // an unfilled template must not disable encryption
+			errs = append(errs, at(name, k, "%s.keyFile: empty; want the file of the cluster's keys, or %s to disable encryption",
+				key, noEncryption))
 		}
 	}
 	if c.KeyFile == noEncryption {
@@ -135,15 +145,18 @@ func (c *Cluster) check(node string, bad func(key, format string, args ...any)) 
 		bad("cluster.keyFile", "%q: want an absolute path", c.KeyFile)
 	}
 	for _, s := range c.Seeds {
-		if path, isFile := strings.CutPrefix(s, "file:"); s == "" || isFile && !filepath.IsAbs(path) {
+		path, isFile := strings.CutPrefix(s, "file:")
+		relative := isFile && !filepath.IsAbs(path)
+		if s == "" || relative {
 			bad("cluster.seeds", "%q: want host, host:port or file: with an absolute path", s)
 		}
 	}
 	if a := c.Advertise; a.IsValid() && (a.Addr().IsUnspecified() || a.Addr().IsMulticast()) {
 		bad("cluster.advertise", "%s: want an address of this node", a)
 	}
-	if how := []string{UnsignedAccept, UnsignedAlert, UnsignedRefuse}; !slices.Contains(how, c.Unsigned) {
-		bad("cluster.unsigned", "%q: want %s", c.Unsigned, strings.Join(how, ", "))
+	actions := []string{UnsignedAccept, UnsignedAlert, UnsignedRefuse}
+	if !slices.Contains(actions, c.Unsigned) {
+		bad("cluster.unsigned", "%q: want %s", c.Unsigned, strings.Join(actions, ", "))
 	}
 	if c.StartWait < 0 || c.StartWait > maxStartWait {
 		bad("cluster.startWait", "%v: want a duration of 0 to %v", c.StartWait, maxStartWait)

@@ -103,15 +103,45 @@ func Default() Config {
 // fields maps the top-level keys to their destinations.
 func (c *Config) fields() map[string]any {
 	return map[string]any{
-		"socket": &c.Socket, "node": &c.Node, "stateDir": &c.StateDir, "policyDir": &c.PolicyDir,
-		"inventoryDir": &c.InventoryDir, "defaultMode": &c.DefaultMode, "namespaceModes": &c.NamespaceModes,
-		"promoteConnections": &c.PromoteConnections, "promoteAge": &c.PromoteAge,
-		"exemptInterfaces": &c.ExemptInterfaces, "allowNode": &c.AllowNode, "allowDNS": &c.AllowDNS, "dropUnreadAnswers": &c.DropUnreadAnswers, "onDeny": &c.OnDeny, "maxEntries": &c.MaxEntries, "namespace": &c.Namespace,
-		"containerd": &c.Containerd, "podman": &c.Podman, "docker": &c.Docker, "crio": &c.CRIO,
-		"nodeSources": &c.NodeSources, "resolvers": &c.Resolvers, "networks": &c.Networks, "podBlocks": &c.PodBlocks,
-		"alertLog": &c.AlertLog, "alertLogSize": &c.AlertLogSize, "alerts": &c.Alerts, "metrics": &c.Metrics, "traces": &c.Traces, "sinks": &c.Sinks, "responses": &c.Responses, "labelOrder": &c.LabelOrder,
-		"logLevel": &c.LogLevel, "holder": &c.Holder, "group": &c.Group, "viewerGroup": &c.ViewerGroup,
-		"cluster": &c.Cluster, "kubernetes": &c.Kubernetes, "ui": &c.UI,
+		"socket":             &c.Socket,
+		"node":               &c.Node,
+		"stateDir":           &c.StateDir,
+		"policyDir":          &c.PolicyDir,
+		"inventoryDir":       &c.InventoryDir,
+		"defaultMode":        &c.DefaultMode,
+		"namespaceModes":     &c.NamespaceModes,
+		"promoteConnections": &c.PromoteConnections,
+		"promoteAge":         &c.PromoteAge,
+		"exemptInterfaces":   &c.ExemptInterfaces,
+		"allowNode":          &c.AllowNode,
+		"allowDNS":           &c.AllowDNS,
+		"dropUnreadAnswers":  &c.DropUnreadAnswers,
+		"onDeny":             &c.OnDeny,
+		"maxEntries":         &c.MaxEntries,
+		"namespace":          &c.Namespace,
+		"containerd":         &c.Containerd,
+		"podman":             &c.Podman,
+		"docker":             &c.Docker,
+		"crio":               &c.CRIO,
+		"nodeSources":        &c.NodeSources,
+		"resolvers":          &c.Resolvers,
+		"networks":           &c.Networks,
+		"podBlocks":          &c.PodBlocks,
+		"alertLog":           &c.AlertLog,
+		"alertLogSize":       &c.AlertLogSize,
+		"alerts":             &c.Alerts,
+		"metrics":            &c.Metrics,
+		"traces":             &c.Traces,
+		"sinks":              &c.Sinks,
+		"responses":          &c.Responses,
+		"labelOrder":         &c.LabelOrder,
+		"logLevel":           &c.LogLevel,
+		"holder":             &c.Holder,
+		"group":              &c.Group,
+		"viewerGroup":        &c.ViewerGroup,
+		"cluster":            &c.Cluster,
+		"kubernetes":         &c.Kubernetes,
+		"ui":                 &c.UI,
 	}
 }
 
@@ -134,22 +164,9 @@ func Load(file string) (Config, error) {
 // Parse reads a configuration from data; name is for messages.
 func Parse(name string, data []byte) (Config, error) {
 	c := Default()
-	data, err := manifest.Text(name, data)
+	root, err := singleDocument(name, data)
 	if err != nil {
 		return Config{}, err
-	}
-	var root *yaml.Node
-	for _, d := range manifest.Split(data) {
-		n, err := d.Root()
-		switch {
-		case err != nil:
-			return Config{}, fmt.Errorf("%s:%w", name, err)
-		case n != nil && root != nil:
-			return Config{}, fmt.Errorf("%s:%d: a second document; the configuration must be a single document", name, d.Line)
-		case n != nil:
-			root = n
-			shift(root, d.Line-1)
-		}
 	}
 	if root == nil {
 		return c, c.check(name)
@@ -163,26 +180,35 @@ func Parse(name string, data []byte) (Config, error) {
 	return c, c.check(name)
 }
 
+// singleDocument returns the root of the only YAML document in a file, or nil if there is none.
+func singleDocument(name string, data []byte) (*yaml.Node, error) {
+	data, err := manifest.Text(name, data)
+	if err != nil {
+		return nil, err
+	}
+	var root *yaml.Node
+	for _, d := range manifest.Split(data) {
+		n, err := d.Root()
+		switch {
+		case err != nil:
+			return nil, fmt.Errorf("%s:%w", name, err)
+		case n != nil && root != nil:
+			return nil, fmt.Errorf("%s:%d: a second document; the configuration must be a single document", name, d.Line)
+		case n != nil:
+			root = n
+			shift(root, d.Line-1)
+		}
+	}
+	return root, nil
+}
+
 // check rejects invalid values.
 func (c Config) check(name string) error {
 	var errs []error
 	bad := func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: %s: %s", name, key, fmt.Sprintf(format, args...)))
 	}
-	for _, p := range []struct {
-		key, path string
-		required  bool
-	}{
-		{"socket", c.Socket, true}, {"stateDir", c.StateDir, true}, {"policyDir", c.PolicyDir, false},
-		{"inventoryDir", c.InventoryDir, false}, {"alertLog", c.AlertLog, false},
-		{"containerd", c.Containerd, false}, {"podman", c.Podman, false}, {"docker", c.Docker, false}, {"crio", c.CRIO, false},
-	} {
-		if p.path == "" && p.required {
-			bad(p.key, "empty; want a path")
-		} else if p.path != "" && !filepath.IsAbs(p.path) {
-			bad(p.key, "%q: want an absolute path", p.path)
-		}
-	}
+	c.checkPaths(bad)
 	// sun_path holds 108 bytes, including the final zero (unix(7)). The server first creates the socket under a name
 	// that is 4 bytes longer.
 	if len(c.Socket) > 103 {
@@ -211,4 +237,28 @@ func (c Config) check(name string) error {
 	c.Kubernetes.check(bad)
 	c.UI.check(bad)
 	return errors.Join(errs...)
+}
+
+// checkPaths reports paths that are relative, or empty although they are required.
+func (c Config) checkPaths(bad func(key, format string, args ...any)) {
+	optional := func(key, path string) {
+		if path != "" && !filepath.IsAbs(path) {
+			bad(key, "%q: want an absolute path", path)
+		}
+	}
+	required := func(key, path string) {
+		if path == "" {
+			bad(key, "empty; want a path")
+		}
+		optional(key, path)
+	}
+	required("socket", c.Socket)
+	required("stateDir", c.StateDir)
+	optional("policyDir", c.PolicyDir)
+	optional("inventoryDir", c.InventoryDir)
+	optional("alertLog", c.AlertLog)
+	optional("containerd", c.Containerd)
+	optional("podman", c.Podman)
+	optional("docker", c.Docker)
+	optional("crio", c.CRIO)
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"net/netip"
 	"slices"
@@ -27,18 +28,28 @@ func shift(n *yaml.Node, lines int) {
 	}
 }
 
+// pairs iterates over the keys and values of a mapping.
+func pairs(mapping *yaml.Node) iter.Seq2[*yaml.Node, *yaml.Node] {
+	return func(yield func(key, value *yaml.Node) bool) {
+		for i := 0; i+1 < len(mapping.Content); i += 2 {
+			if !yield(mapping.Content[i], mapping.Content[i+1]) {
+				return
+			}
+		}
+	}
+}
+
 // decodeFields decodes a mapping with the keys in fields. prefix precedes each key in errors.
 func decodeFields(name, prefix string, mapping *yaml.Node, fields map[string]any) []error {
 	var errs []error
 	seen := map[string]bool{}
-	for i := 0; i+1 < len(mapping.Content); i += 2 {
-		key := mapping.Content[i]
-		value := mapping.Content[i+1]
+	for key, value := range pairs(mapping) {
 		target, known := fields[key.Value]
 		switch {
 		case !known:
-			known := slices.Sorted(maps.Keys(fields))
-			errs = append(errs, at(name, key, "%s: unknown key; %s", prefix+key.Value, nearest.Hint(key.Value, known, "valid keys are "+strings.Join(known, ", "))))
+			valid := slices.Sorted(maps.Keys(fields))
+			hint := nearest.Hint(key.Value, valid, "valid keys are "+strings.Join(valid, ", "))
+			errs = append(errs, at(name, key, "%s: unknown key; %s", prefix+key.Value, hint))
 		case seen[key.Value]:
 			errs = append(errs, at(name, key, "%s: given twice", prefix+key.Value))
 		case lacksMode(value, target):
@@ -68,9 +79,11 @@ func lacksMode(value *yaml.Node, target any) bool {
 func decode(name, key string, value *yaml.Node, target any) []error {
 	var errs []error
 	element := func(node *yaml.Node, into any) {
-		if err := node.Decode(into); err == nil {
+		err := node.Decode(into)
+		if err == nil {
 			return
-		} else if want := wanted(into); want != "" && node.Kind == yaml.ScalarNode {
+		}
+		if want := wanted(into); want != "" && node.Kind == yaml.ScalarNode {
 			errs = append(errs, at(name, node, "%s: %q: want %s", key, node.Value, want))
 		} else {
 			errs = append(errs, at(name, node, "%s: %s", key, yamlMessage(err)))
@@ -102,8 +115,8 @@ func decode(name, key string, value *yaml.Node, target any) []error {
 			return []error{at(name, value, "%s: want a mapping of names to lists of CIDRs", key)}
 		}
 		*t = map[string][]netip.Prefix{}
-		for i := 0; i+1 < len(value.Content); i += 2 {
-			(*t)[value.Content[i].Value] = decodeList(value.Content[i+1], element, netip.Prefix.Masked)
+		for network, cidrs := range pairs(value) {
+			(*t)[network.Value] = decodeList(cidrs, element, netip.Prefix.Masked)
 		}
 	default:
 		element(value, target)
@@ -130,6 +143,7 @@ func wanted(into any) string {
 	return ""
 }
 
+// decodeList decodes each element of a list with element, and normalizes it with clean.
 func decodeList[T any](list *yaml.Node, element func(*yaml.Node, any), clean func(T) T) []T {
 	if list.Kind != yaml.SequenceNode {
 		var all []T
@@ -145,6 +159,7 @@ func decodeList[T any](list *yaml.Node, element func(*yaml.Node, any), clean fun
 	return out
 }
 
+// at returns an error that starts with the position of a node in the file called name.
 func at(name string, node *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("%s:%d:%d: %s", name, node.Line, node.Column, fmt.Sprintf(format, args...))
 }

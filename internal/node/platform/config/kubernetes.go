@@ -25,10 +25,17 @@ func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []e
 	if value.Kind != yaml.MappingNode {
 		return []error{at(name, value, "%s: want a mapping with kubeconfig: FILE or inCluster: true", key)}
 	}
-	*into = &Kubernetes{}
-	return decodeFields(name, key+".", value, map[string]any{"kubeconfig": &(*into).Kubeconfig, "inCluster": &(*into).InCluster,
-		"daemonSet": &(*into).DaemonSet, "cniConfDir": &(*into).CNIConfDir, "cniBinDir": &(*into).CNIBinDir, "startupTaint": &(*into).StartupTaint,
-		"webhook": &(*into).Webhook})
+	c := &Kubernetes{}
+	*into = c
+	return decodeFields(name, key+".", value, map[string]any{
+		"kubeconfig":   &c.Kubeconfig,
+		"inCluster":    &c.InCluster,
+		"daemonSet":    &c.DaemonSet,
+		"cniConfDir":   &c.CNIConfDir,
+		"cniBinDir":    &c.CNIBinDir,
+		"startupTaint": &c.StartupTaint,
+		"webhook":      &c.Webhook,
+	})
 }
 
 func (c *Kubernetes) check(bad func(key, format string, args ...any)) {

@@ -13,7 +13,8 @@ type NodeSource string
 
 // UnmarshalText accepts a unicast address or a preset.
 func (s *NodeSource) UnmarshalText(text []byte) error {
-	if *s = NodeSource(text); len(s.Addrs()) == 0 {
+	*s = NodeSource(text)
+	if len(s.Addrs()) == 0 {
 		return fmt.Errorf("%q: want a unicast address or %s", text, istioAmbient)
 	}
 	return nil

@@ -24,15 +24,15 @@ func (o *OnDeny) UnmarshalYAML(n *yaml.Node) error {
 	if n.Kind != yaml.MappingNode {
 		return fmt.Errorf("want Drop, Reject, or a mapping of egress and ingress to one of them")
 	}
-	for i := 0; i+1 < len(n.Content); i += 2 {
+	for key, value := range pairs(n) {
 		var err error
-		switch key := n.Content[i].Value; key {
+		switch key.Value {
 		case policy.Egress.String():
-			err = readOnDeny(n.Content[i+1], &o.Egress)
+			err = readOnDeny(value, &o.Egress)
 		case policy.Ingress.String():
-			err = readOnDeny(n.Content[i+1], &o.Ingress)
+			err = readOnDeny(value, &o.Ingress)
 		default:
-			err = fmt.Errorf("unknown key %q; valid keys are egress, ingress", key)
+			err = fmt.Errorf("unknown key %q; valid keys are egress, ingress", key.Value)
 		}
 		if err != nil {
 			return err

@@ -47,21 +47,36 @@ func decodeResponses(name, key string, value *yaml.Node, into *[]Response) (errs
 			errs = append(errs, at(name, item, "%s: want a mapping such as {kinds: [port-scan], do: capture}", key))
 			continue
 		}
-		r := Response{Severity: alert.High, For: 10 * time.Minute}
-		invalid := decodeFields(name, key+".", item, map[string]any{"kinds": &r.Kinds, "severity": &r.Severity, "services": &r.Services,
-			"do": &r.Do, "for": &r.For, "preview": &r.Preview})
-		given := slices.ContainsFunc(item.Content, func(n *yaml.Node) bool { return n.Value == "services" })
-		if len(invalid) == 0 && given && len(r.Services) == 0 { // an explicitly empty list must not mean all services
-			invalid = []error{at(name, item, "%s.services: empty; name services, leave the key out for all, or remove the response for none", key)}
-		} else if len(invalid) == 0 {
-			if err := r.check(); err != nil {
-				invalid = []error{at(name, item, "%s.%v", key, err)}
-			}
-		}
+		r, invalid := decodeResponse(name, key, item)
 		errs = append(errs, invalid...)
 		*into = append(*into, r)
 	}
 	return errs
+}
+
+// decodeResponse reads and validates one rule.
+func decodeResponse(name, key string, item *yaml.Node) (Response, []error) {
+	r := Response{Severity: alert.High, For: 10 * time.Minute}
+	errs := decodeFields(name, key+".", item, map[string]any{
+		"kinds":    &r.Kinds,
+		"severity": &r.Severity,
+		"services": &r.Services,
+		"do":       &r.Do,
+		"for":      &r.For,
+		"preview":  &r.Preview,
+	})
+	if len(errs) > 0 {
+		return r, errs
+	}
+	hasServices := slices.ContainsFunc(item.Content, func(n *yaml.Node) bool { return n.Value == "services" })
+	if hasServices && len(r.Services) == 0 { // an explicitly empty list must not mean all services
+		err := at(name, item, "%s.services: empty; name services, leave the key out for all, or remove the response for none", key)
+		return r, []error{err}
+	}
+	if err := r.check(); err != nil {
+		return r, []error{at(name, item, "%s.%v", key, err)}
+	}
+	return r, nil
 }
 
 func (r *Response) check() error {
@@ -70,7 +85,8 @@ func (r *Response) check() error {
 	}
 	for _, kind := range r.Kinds {
 		if !slices.Contains(alert.Kinds, alert.Kind(kind)) {
-			return fmt.Errorf("kinds: %q: unknown alert kind; %s", kind, nearest.Hint(kind, kinds(), "valid kinds are "+strings.Join(kinds(), ", ")))
+			hint := nearest.Hint(kind, kinds(), "valid kinds are "+strings.Join(kinds(), ", "))
+			return fmt.Errorf("kinds: %q: unknown alert kind; %s", kind, hint)
 		}
 	}
 	if !slices.Contains(alert.Severities, r.Severity) {
@@ -94,5 +110,8 @@ func kinds() (names []string) {
 
 // Fits reports whether the rule matches an alert.
 func (r *Response) Fits(a *alert.Alert) bool {
-	return slices.Contains(r.Kinds, string(a.Kind)) && a.Severity.AtLeast(r.Severity) && (len(r.Services) == 0 || slices.Contains(r.Services, a.Client.Service))
+	if !slices.Contains(r.Kinds, string(a.Kind)) || !a.Severity.AtLeast(r.Severity) {
+		return false
+	}
+	return len(r.Services) == 0 || slices.Contains(r.Services, a.Client.Service)
 }

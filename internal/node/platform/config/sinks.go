@@ -25,14 +25,15 @@ func decodeSinks(name, key string, value *yaml.Node, into *[]sink.Config) (errs 
 			continue
 		}
 		c, invalid := decodeSink(name, key, item)
-		if errs = append(errs, invalid...); len(invalid) > 0 {
+		if len(invalid) > 0 {
+			errs = append(errs, invalid...)
 			continue
 		}
-		if id := c.Kind + " " + c.URL; seen[id] {
+		id := c.Kind + " " + c.URL
+		if seen[id] {
 			errs = append(errs, at(name, item, "%s: this %s is given twice", key, c.Kind))
-		} else {
-			seen[id] = true
 		}
+		seen[id] = true
 		*into = append(*into, c)
 	}
 	return errs
@@ -41,8 +42,17 @@ func decodeSinks(name, key string, value *yaml.Node, into *[]sink.Config) (errs 
 func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error) {
 	c = sink.Config{Format: sink.FormatAlert, Severity: alert.Low}
 	urls := map[string]*string{}
-	fields := map[string]any{"format": &c.Format, "severity": &c.Severity, "secretFile": &c.SecretFile, "tokenFile": &c.TokenFile,
-		"caFile": &c.CAFile, "certFile": &c.CertFile, "keyFile": &c.KeyFile, "headersFile": &c.HeadersFile, "framing": &c.Framing}
+	fields := map[string]any{
+		"format":      &c.Format,
+		"severity":    &c.Severity,
+		"secretFile":  &c.SecretFile,
+		"tokenFile":   &c.TokenFile,
+		"caFile":      &c.CAFile,
+		"certFile":    &c.CertFile,
+		"keyFile":     &c.KeyFile,
+		"headersFile": &c.HeadersFile,
+		"framing":     &c.Framing,
+	}
 	for _, kind := range sink.Kinds {
 		urls[kind] = new(string)
 		fields[kind] = urls[kind]
@@ -50,15 +60,15 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 	if errs = decodeFields(name, key+".", item, fields); len(errs) > 0 {
 		return c, errs
 	}
-	places := map[string]*yaml.Node{}
-	for i := 0; i+1 < len(item.Content); i += 2 {
-		k := item.Content[i].Value
-		places[k] = item.Content[i+1]
+	places := map[string]*yaml.Node{} // the value of each key, for the position in errors
+	for keyNode, value := range pairs(item) {
+		k := keyNode.Value
+		places[k] = value
 		if urls[k] == nil {
 			continue
 		}
 		if c.Kind != "" {
-			return c, []error{at(name, item.Content[i], "%s: %s and %s in one item; use a separate item for each", key, c.Kind, k)}
+			return c, []error{at(name, keyNode, "%s: %s and %s in one item; use a separate item for each", key, c.Kind, k)}
 		}
 		c.Kind = k
 		c.URL = *urls[k]

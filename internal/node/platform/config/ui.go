@@ -24,7 +24,11 @@ func decodeUI(name, key string, value *yaml.Node, into **UI) []error {
 	c := &UI{}
 	*into = c
 	return decodeFields(name, key+".", value, map[string]any{
-		"listen": &c.Listen, "tls": &c.TLS, "identityHeader": &c.IdentityHeader, "viewers": &c.Viewers, "operators": &c.Operators,
+		"listen":         &c.Listen,
+		"tls":            &c.TLS,
+		"identityHeader": &c.IdentityHeader,
+		"viewers":        &c.Viewers,
+		"operators":      &c.Operators,
 	})
 }
 
@@ -37,7 +41,8 @@ func (c *UI) check(bad func(key, format string, args ...any)) {
 		bad("ui.listen", "missing; want address:port, such as :7443")
 	}
 	if !filepath.IsAbs(c.TLS) {
-		bad("ui.tls", "%q: want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: remote access to the map requires mutual TLS", c.TLS)
+		bad("ui.tls", "%q: want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: "+
+			"remote access to the map requires mutual TLS", c.TLS)
 	}
 	if c.IdentityHeader != "" && !httpguts.ValidHeaderFieldName(c.IdentityHeader) {
 		bad("ui.identityHeader", "%q: want the name of an HTTP header", c.IdentityHeader)

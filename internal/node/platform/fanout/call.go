@@ -29,32 +29,36 @@ func Register[Q, A any](h *Hub, name string, local func(context.Context, Q) (A, 
 	remote := RegisterPlain(h, "call/"+name, rpc.JSON, func(ctx context.Context, _ string, q Q) (r response[A], err error) {
 		ctx, cancel := context.WithTimeout(ctx, Deadline)
 		defer cancel()
-		if r.Value, err = local(ctx, q); err != nil && !errors.As(err, &r.Error) {
+		r.Value, err = local(ctx, q)
+		if err != nil && !errors.As(err, &r.Error) {
 			r.Error = api.Errorf(api.Internal, "%v", err)
 		}
 		return r, nil
 	})
-	return &Call[Q, A]{h, func(ctx context.Context, node string, q Q) (A, error) {
+	ask := func(ctx context.Context, node string, q Q) (A, error) {
 		if node == h.self {
 			return local(ctx, q)
 		}
 		r, err := remote.Ask(ctx, node, q)
 		if r.Error != nil {
-			return *new(A), r.Error
+			var zero A
+			return zero, r.Error
 		}
 		return r.Value, err
-	}}
+	}
+	return &Call[Q, A]{hub: h, Ask: ask}
 }
 
 // RegisterPlain is Register for the calls of the replication protocol. They have their own name and encoding on the
 // wire, know their caller, set their own deadlines, and return errors as text.
-func RegisterPlain[Q, A any](h *Hub, name string, codec rpc.Codec, local func(ctx context.Context, from string, q Q) (A, error)) *Call[Q, A] {
+func RegisterPlain[Q, A any](h *Hub, name string, codec rpc.Codec,
+	local func(ctx context.Context, from string, q Q) (A, error)) *Call[Q, A] {
 	m := rpc.Method[Q, A]{Name: name, Codec: codec, Self: h.self, Serve: local}
 	m.Send = func(ctx context.Context, node, name string, body []byte) ([]byte, error) {
 		return h.transport.Ask(ctx, node, name, body) // Connect sets the transport later
 	}
 	h.handlers[name] = m.Handle
-	return &Call[Q, A]{h, m.Call}
+	return &Call[Q, A]{hub: h, Ask: m.Call}
 }
 
 // Missing describes the error of a call to a node.
@@ -75,6 +79,7 @@ func (c *Call[Q, A]) On(ctx context.Context, node string, q Q) (a A, err error) 
 	return c.Ask(ctx, node, q)
 }
 
+// checkAlive returns an error if a node is unreachable or not in the cluster.
 func (h *Hub) checkAlive(node string) error {
 	known, missing := h.Nodes()
 	if slices.Contains(known, node) {
@@ -99,7 +104,8 @@ func (c *Call[Q, A]) Gather(ctx context.Context, nodes string, q Q, merge func(n
 }
 
 // GatherEach is like Gather, with a request for each node. Calls of request and merge do not overlap.
-func (c *Call[Q, A]) GatherEach(ctx context.Context, nodes string, request func(node string) Q, merge func(node string, a A)) (api.Coverage, error) {
+func (c *Call[Q, A]) GatherEach(ctx context.Context, nodes string, request func(node string) Q,
+	merge func(node string, a A)) (api.Coverage, error) {
 	alive, missing := c.hub.Nodes()
 	if nodes == api.AllNodes && len(alive)+len(missing) == 1 {
 		nodes = c.hub.self
@@ -123,7 +129,8 @@ func (c *Call[Q, A]) GatherSome(ctx context.Context, selected func(node string) 
 	return c.gather(ctx, alive, missing, func(string) Q { return q }, merge)
 }
 
-func (c *Call[Q, A]) gather(ctx context.Context, alive []string, missing []api.MissingNode, request func(node string) Q, merge func(node string, a A)) api.Coverage {
+func (c *Call[Q, A]) gather(ctx context.Context, alive []string, missing []api.MissingNode,
+	request func(node string) Q, merge func(node string, a A)) api.Coverage {
 	var mu sync.Mutex
 	out := api.Coverage{Missing: missing}
 	Each(ctx, alive, func(ctx context.Context, node string) {

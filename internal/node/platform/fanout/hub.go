@@ -81,7 +81,7 @@ func (h *Hub) nonMembers(members []string) []api.MissingNode {
 		return nil
 	}
 	view := h.kubernetes.View()
-	idle := map[string]bool{}
+	idle := map[string]bool{} // has every non-member; the value is false if it runs a pod with its own network
 	for name := range view.Nodes {
 		idle[name] = true
 	}
@@ -101,8 +101,11 @@ func (h *Hub) nonMembers(members []string) []api.MissingNode {
 	}
 	var out []api.MissingNode
 	for _, name := range slices.Sorted(maps.Keys(idle)) {
-		out = append(out, api.MissingNode{Node: name, Idle: idle[name],
-			Reason: "it is not a gossip member; its daemon is not running, cannot be reached or has another cluster key"})
+		out = append(out, api.MissingNode{
+			Node:   name,
+			Idle:   idle[name],
+			Reason: "it is not a gossip member; its daemon is not running, cannot be reached or has another cluster key",
+		})
 	}
 	return out
 }

@@ -9,10 +9,11 @@ import (
 
 // Followers is a set of subscribers.
 type Followers[T any] struct {
-	mu sync.Mutex
-	of map[*func(T) error]struct{}
+	mu          sync.Mutex
+	subscribers map[*func(T) error]struct{}
 }
 
+// Notify passes an item to all subscribers.
 func (f *Followers[T]) Notify(item T) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -22,7 +23,7 @@ func (f *Followers[T]) Notify(item T) {
 // notifyLocked passes an item to all subscribers. They must not block; a slow one loses its stream (see
 // server.Backend).
 func (f *Followers[T]) notifyLocked(item T) {
-	for send := range f.of {
+	for send := range f.subscribers {
 		_ = (*send)(item) // its context ends too
 	}
 }
@@ -42,16 +43,16 @@ func (f *Followers[T]) Follow(ctx context.Context, past func() []T, keep func(T)
 			break
 		}
 	}
-	if f.of == nil {
-		f.of = map[*func(T) error]struct{}{}
+	if f.subscribers == nil {
+		f.subscribers = map[*func(T) error]struct{}{}
 	}
-	f.of[&filtered] = struct{}{}
+	f.subscribers[&filtered] = struct{}{}
 	f.mu.Unlock()
 	if err == nil {
 		<-ctx.Done()
 	}
 	f.mu.Lock()
-	delete(f.of, &filtered)
+	delete(f.subscribers, &filtered)
 	f.mu.Unlock()
 	return err
 }
@@ -70,15 +71,16 @@ type Feed[T any] struct {
 // Cursor is a position in a Feed.
 type Cursor struct {
 	Feed  uint64 // distinguishes the feeds of successive processes
-	Count uint64 // of the items before it
+	Count uint64 // the number of items before the position
 }
 
 // Add remembers the item and passes it on.
 func (f *Feed[T]) Add(item T) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.end.Count++; f.end.Feed == 0 {
-		f.end.Feed = rand.Uint64() | 1
+	f.end.Count++
+	if f.end.Feed == 0 {
+		f.end.Feed = rand.Uint64() | 1 // never 0
 	}
 	if len(f.ring) < feedKeep {
 		f.ring = append(f.ring, item)
@@ -95,8 +97,10 @@ func (f *Feed[T]) Last(limit int, after *Cursor, keep func(T) bool) ([]T, Cursor
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	skip := 0
-	if after != nil && after.Feed == f.end.Feed && f.end.Count-after.Count < uint64(len(f.ring)) {
-		skip = len(f.ring) - int(f.end.Count-after.Count)
+	if after != nil && after.Feed == f.end.Feed {
+		if added := f.end.Count - after.Count; added < uint64(len(f.ring)) {
+			skip = len(f.ring) - int(added)
+		}
 	}
 	return f.lastLocked(limit, skip, keep), f.end
 }
@@ -117,10 +121,11 @@ func (f *Feed[T]) lastLocked(limit, skip int, keep func(T) bool) []T {
 
 // Each sends limit past items and then every one as it happens.
 func (f *Feed[T]) Each(ctx context.Context, limit int, keep func(T) bool, send func(T) error) error {
-	return f.Follow(ctx, func() []T {
+	past := func() []T {
 		if limit <= 0 {
 			return nil
 		}
 		return f.lastLocked(limit, 0, keep)
-	}, keep, send)
+	}
+	return f.Follow(ctx, past, keep, send)
 }

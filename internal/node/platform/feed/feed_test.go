@@ -31,15 +31,15 @@ func TestFeed(t *testing.T) {
 	}()
 	first := <-got // followed from now on or before the next add takes the lock
 	f.mu.Lock()
-	following := len(f.of)
+	following := len(f.subscribers)
 	f.mu.Unlock()
 	f.Add(-1)
 	if second := <-got; first != feedKeep+9 || second != -1 || following != 1 {
 		t.Errorf("followed %d, %d with %d followers", first, second, following)
 	}
 	cancel()
-	if err := <-done; err != nil || len(f.of) != 0 {
-		t.Errorf("ended with %v, %d followers left", err, len(f.of))
+	if err := <-done; err != nil || len(f.subscribers) != 0 {
+		t.Errorf("ended with %v, %d followers left", err, len(f.subscribers))
 	}
 
 	slow := errors.New("too slow")

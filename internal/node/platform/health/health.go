@@ -65,7 +65,8 @@ func (h *Status) WhyUnready() string {
 func (h *Status) Block(key, why string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.blocks[key] = why; why == "" {
+	h.blocks[key] = why
+	if why == "" {
 		delete(h.blocks, key)
 	}
 }

@@ -41,11 +41,12 @@ func (l Files[T]) Read(files map[string][]byte, parse func(name string, data []b
 		if known {
 			next.Good[path] = old
 		}
-		if was, refused := l.bad[path]; refused && !was.conflict && bytes.Equal(was.data, data) {
-			next.bad[path] = was
+		if bad, refused := l.bad[path]; refused && !bad.conflict && bytes.Equal(bad.data, data) {
+			next.bad[path] = bad
 			continue
 		}
-		if data == nil || known && bytes.Equal(old.data, data) {
+		unchanged := known && bytes.Equal(old.data, data)
+		if data == nil || unchanged {
 			continue
 		}
 		value, err := parse(path, data)
@@ -91,11 +92,11 @@ func cutOff(data, before []byte) bool {
 // version was restored. A refused file is retried at every read.
 func (l Files[T]) Refuse(path string, before Files[T], err error) bool {
 	old, known := before.Good[path]
-	fresh := !known || !bytes.Equal(old.data, l.Good[path].data)
-	if _, rejected := l.bad[path]; fresh || !rejected {
-		l.bad[path] = badFile{l.Good[path].data, err, true}
+	modified := !known || !bytes.Equal(old.data, l.Good[path].data)
+	if _, rejected := l.bad[path]; modified || !rejected {
+		l.bad[path] = badFile{data: l.Good[path].data, err: err, conflict: true}
 	}
-	if known && fresh {
+	if known && modified {
 		l.Good[path] = old
 		return true
 	}
@@ -148,7 +149,8 @@ func DirAbsent(err error, known int) bool {
 }
 
 // Load reads a directory for the first time, reports its errors, and returns whether it changed.
-func Load[T any](status *health.Status, f folder.Folder, name string, before Files[T], parse func(string, []byte) (T, error)) (Files[T], bool) {
+func Load[T any](status *health.Status, f folder.Folder, name string, before Files[T],
+	parse func(string, []byte) (T, error)) (Files[T], bool) {
 	files, errs, err := f.Files()
 	if err != nil {
 		if !DirAbsent(err, len(before.Good)) {

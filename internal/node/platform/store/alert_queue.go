@@ -34,35 +34,61 @@ type AlertQueue struct {
 	first, last uint64 // the numbers of the queued alerts; the queue is empty if first exceeds last
 	bytes       int
 	unstored    map[uint64][]byte // alerts that could not be written, by number; the next successful write includes them
-	has         map[string]uint64 // by sink
+	received    map[string]uint64 // number of the last alert that was delivered, by sink
 	lost        map[string]uint64 // number of alerts that were dropped before delivery, by sink
 }
 
 // OpenAlertQueue loads the queue. A new sink starts with the next alert.
 func OpenAlertQueue(s *Store, sinks []string) (*AlertQueue, error) {
-	q := &AlertQueue{Limit: maxUnsent, store: s, first: 1, unstored: map[uint64][]byte{}, has: map[string]uint64{}, lost: map[string]uint64{}}
+	q := &AlertQueue{
+		Limit:    maxUnsent,
+		store:    s,
+		first:    1,
+		unstored: map[uint64][]byte{},
+		received: map[string]uint64{},
+		lost:     map[string]uint64{},
+	}
 	err := s.db.View(func(tx *bbolt.Tx) error {
-		if b := tx.Bucket(bucketUnsent); b != nil {
-			q.last = b.Sequence()
-			q.first = q.last + 1
-			if k, _ := b.Cursor().First(); len(k) == 8 {
-				q.first = binary.BigEndian.Uint64(k)
-			}
-			if err := b.ForEach(func(_, v []byte) error { q.bytes += len(v); return nil }); err != nil {
-				return err
-			}
+		if err := q.loadExtent(tx); err != nil {
+			return err
 		}
-		for _, s := range sinks {
-			q.has[s] = q.last
-			if b := tx.Bucket(bucketSinks); b != nil {
-				if v := b.Get([]byte(s)); len(v) == 8 {
-					q.has[s] = max(min(binary.BigEndian.Uint64(v), q.last), q.first-1)
-				}
-			}
+		for _, sink := range sinks {
+			q.received[sink] = q.storedPosition(tx, sink)
 		}
 		return nil
 	})
 	return q, err
+}
+
+// loadExtent reads the range of numbers and the total size of the stored alerts.
+func (q *AlertQueue) loadExtent(tx *bbolt.Tx) error {
+	b := tx.Bucket(bucketUnsent)
+	if b == nil {
+		return nil
+	}
+	q.last = b.Sequence()
+	q.first = q.last + 1
+	if key, _ := b.Cursor().First(); len(key) == 8 {
+		q.first = binary.BigEndian.Uint64(key)
+	}
+	return b.ForEach(func(_, data []byte) error {
+		q.bytes += len(data)
+		return nil
+	})
+}
+
+// storedPosition returns the position of a sink, limited to the queue. That of a new sink is the end of the queue.
+func (q *AlertQueue) storedPosition(tx *bbolt.Tx, sink string) uint64 {
+	b := tx.Bucket(bucketSinks)
+	if b == nil {
+		return q.last
+	}
+	raw := b.Get([]byte(sink))
+	if len(raw) != 8 {
+		return q.last
+	}
+	position := min(binary.BigEndian.Uint64(raw), q.last)
+	return max(position, q.first-1)
 }
 
 // Add appends an alert and drops the oldest beyond the limits. It works from memory while the disk is full.
@@ -76,9 +102,25 @@ func (q *AlertQueue) Add(a *alert.Alert) error {
 	q.last++
 	q.bytes += len(data)
 	q.unstored[q.last] = data
+	err = q.flushLocked()
+	if err == nil || len(q.unstored) <= maxUnstored {
+		return nil
+	}
+	// Neither the disk nor memory has room, so the new alert is dropped.
+	delete(q.unstored, q.last)
+	for sink := range q.received {
+		q.lost[sink]++
+	}
+	q.last--
+	q.bytes -= len(data)
+	return err
+}
+
+// flushLocked writes the unstored alerts and deletes the oldest beyond the limits. A failure changes nothing.
+func (q *AlertQueue) flushLocked() error {
 	first := q.first
 	bytes := q.bytes
-	err = q.store.update("alert for sinks", func(tx *bbolt.Tx) error {
+	err := q.store.update("alert for sinks", func(tx *bbolt.Tx) error {
 		b, err := tx.CreateBucketIfNotExists(bucketUnsent)
 		if err != nil {
 			return err
@@ -98,25 +140,16 @@ func (q *AlertQueue) Add(a *alert.Alert) error {
 			}
 			first++
 		}
-		return putPositions(tx, q.has)
+		return putPositions(tx, q.received)
 	})
 	if err != nil {
-		if len(q.unstored) > maxUnstored {
-			delete(q.unstored, q.last)
-			for s := range q.has {
-				q.lost[s]++
-			}
-			q.last--
-			q.bytes -= len(data)
-			return err
-		}
-		return nil
+		return err
 	}
 	clear(q.unstored)
-	for s, has := range q.has {
-		if has+1 < first {
-			q.lost[s] += first - has - 1
-			q.has[s] = first - 1
+	for sink, received := range q.received {
+		if received+1 < first {
+			q.lost[sink] += first - received - 1
+			q.received[sink] = first - 1
 		}
 	}
 	q.first = first
@@ -125,12 +158,12 @@ func (q *AlertQueue) Add(a *alert.Alert) error {
 }
 
 // putPositions stores the positions of the sinks, and deletes those of removed sinks.
-func putPositions(tx *bbolt.Tx, has map[string]uint64) error {
+func putPositions(tx *bbolt.Tx, positions map[string]uint64) error {
 	if err := recreate(tx, bucketSinks); err != nil {
 		return err
 	}
 	b := tx.Bucket(bucketSinks)
-	for s, n := range has {
+	for s, n := range positions {
 		if err := b.Put([]byte(s), numberKey(n)); err != nil {
 			return err
 		}
@@ -142,7 +175,8 @@ func putPositions(tx *bbolt.Tx, has map[string]uint64) error {
 func (q *AlertQueue) Next(sink string, after uint64) (n uint64, a *alert.Alert, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if n = max(q.has[sink], after) + 1; n > q.last {
+	n = max(q.received[sink], after) + 1
+	if n > q.last {
 		return 0, nil, nil
 	}
 	if data := q.unstored[n]; data != nil {
@@ -162,13 +196,13 @@ func (q *AlertQueue) Next(sink string, after uint64) (n uint64, a *alert.Alert, 
 func (q *AlertQueue) Done(sink string, n uint64) error {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	q.has[sink] = max(q.has[sink], n)
-	all := q.last
-	for _, has := range q.has {
-		all = min(all, has)
+	q.received[sink] = max(q.received[sink], n)
+	delivered := q.last // every sink has the alerts up to this number
+	for _, received := range q.received {
+		delivered = min(delivered, received)
 	}
 	for n, data := range q.unstored {
-		if n <= all {
+		if n <= delivered {
 			q.bytes -= len(data)
 			delete(q.unstored, n)
 		}
@@ -180,13 +214,13 @@ func (q *AlertQueue) Done(sink string, n uint64) error {
 		if err != nil {
 			return err
 		}
-		for ; first <= all; first++ {
+		for ; first <= delivered; first++ {
 			bytes -= len(b.Get(numberKey(first)))
 			if err := b.Delete(numberKey(first)); err != nil {
 				return err
 			}
 		}
-		return putPositions(tx, q.has)
+		return putPositions(tx, q.received)
 	})
 	if err == nil {
 		q.first = first
@@ -202,12 +236,14 @@ func (q *AlertQueue) Fill() float64 {
 	}
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return max(float64(q.last+1-q.first)/float64(q.Limit), float64(q.bytes)/maxUnsentBytes)
+	byCount := float64(q.last+1-q.first) / float64(q.Limit)
+	bySize := float64(q.bytes) / maxUnsentBytes
+	return max(byCount, bySize)
 }
 
 // Backlog returns the number of alerts that a sink has yet to receive, and the number that it has lost.
 func (q *AlertQueue) Backlog(sink string) (waits, lost uint64) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	return q.last - q.has[sink], q.lost[sink]
+	return q.last - q.received[sink], q.lost[sink]
 }

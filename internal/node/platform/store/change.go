@@ -10,7 +10,7 @@ import (
 
 // Change is one atomic update of policies, modes and their history.
 type Change struct {
-	Put         map[string]Policy // by PolicyRef.store
+	Put         map[string]Policy // by PolicyRef.StoreKey
 	Delete      []string
 	Modes       map[string]*policy.Mode // the own mode of each service; nil removes it
 	DefaultMode **policy.Mode           // the mode of services without their own; nil leaves it unchanged, and a pointer to nil removes it
@@ -27,9 +27,20 @@ type Change struct {
 	auditLine  []byte
 }
 
+// changesRules reports whether a change affects the policies of the API or the modes.
+func (c *Change) changesRules() bool {
+	entries := len(c.Put) + len(c.Delete) + len(c.Modes)
+	return entries > 0 || c.DefaultMode != nil || c.Switch != nil
+}
+
 func (c *Change) empty() bool {
-	return len(c.Put)+len(c.Delete)+len(c.Modes)+len(c.Settled)+len(c.Evidence)+len(c.Said) == 0 && c.DefaultMode == nil && c.Switch == nil && c.Files == nil &&
-		c.Generation == nil && c.Pending == nil && c.Audit == nil
+	if c.changesRules() || c.Files != nil {
+		return false
+	}
+	if c.Generation != nil || c.Pending != nil || c.Audit != nil {
+		return false
+	}
+	return len(c.Settled)+len(c.Evidence)+len(c.Said) == 0
 }
 
 // Commit writes a change in one transaction, and then to the audit log.
@@ -51,14 +62,14 @@ func (s *Store) commit(c *Change) error {
 	if c.empty() {
 		return nil
 	}
-	rules := len(c.Put)+len(c.Delete)+len(c.Modes) > 0 || c.DefaultMode != nil || c.Switch != nil
+	steps := []func(*bbolt.Tx, *Change) error{putPolicies, putModes, putPending, putGeneration, putEvidence, putWrites, putAudit}
 	err := s.update("policies", func(tx *bbolt.Tx) error {
-		if rules {
+		if c.changesRules() {
 			if err := tx.Bucket(bucketMeta).Delete(keyLost); err != nil {
 				return err
 			}
 		}
-		for _, step := range []func(*bbolt.Tx, *Change) error{putPolicies, putModes, putPending, putGeneration, putEvidence, putWrites, putAudit} {
+		for _, step := range steps {
 			if err := step(tx, c); err != nil {
 				return err
 			}
@@ -68,10 +79,12 @@ func (s *Store) commit(c *Change) error {
 		}
 		return nil
 	})
-	if err != nil || !rules && c.Generation == nil {
+	if err != nil {
 		return err
 	}
-	_ = s.writeCopy() // the change is stored; a missing copy is written with the next change or at the next start
+	if c.changesRules() || c.Generation != nil {
+		_ = s.writeCopy() // the change is stored; a missing copy is written with the next change or at the next start
+	}
 	return nil
 }
 

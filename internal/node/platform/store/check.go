@@ -28,7 +28,11 @@ const (
 	boltLeaf     = 0x02
 	boltFreelist = 0x10
 
-	boltMaxDepth = 64
+	boltBucketElement = 0x01 // the flag of a leaf element whose value is a nested bucket
+
+	boltMinPageSize = 1 << 9
+	boltMaxPageSize = 1 << 16
+	boltMaxDepth    = 64
 )
 
 var boltOrder = binary.NativeEndian
@@ -51,7 +55,7 @@ func checkStore(file string) error {
 		return err
 	}
 	c := storeCheck{file: f, size: uint64(info.Size())}
-	if err := c.whole(); err != nil {
+	if err := c.run(); err != nil {
 		return fmt.Errorf("%w: %w", ErrDamaged, err)
 	}
 	return nil
@@ -59,7 +63,8 @@ func checkStore(file string) error {
 
 // lockShared waits for writers of the file, as long as bbolt would.
 func lockShared(f *os.File) error {
-	for deadline := time.Now().Add(lockWait); ; time.Sleep(50 * time.Millisecond) {
+	deadline := time.Now().Add(lockWait)
+	for {
 		err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB)
 		if !errors.Is(err, unix.EWOULDBLOCK) {
 			return err
@@ -67,6 +72,7 @@ func lockShared(f *os.File) error {
 		if time.Now().After(deadline) {
 			return ErrHeld
 		}
+		time.Sleep(50 * time.Millisecond)
 	}
 }
 
@@ -81,7 +87,8 @@ type storeCheck struct {
 // boltMetaPage has the fields of a meta page.
 type boltMetaPage struct{ pageSize, root, freelist, pages, txid uint64 }
 
-func (c *storeCheck) whole() error {
+// run checks the meta page, the tree and the freelist.
+func (c *storeCheck) run() error {
 	m, err := c.meta()
 	if err != nil {
 		return err
@@ -105,19 +112,17 @@ func (c *storeCheck) whole() error {
 // which may be known only from that page itself.
 func (c *storeCheck) meta() (best boltMetaPage, err error) {
 	found := false
-	for at := uint64(0); at <= 1<<16; at = max(2*at, 1<<9) {
+	for at := uint64(0); at <= boltMaxPageSize; at = max(2*at, boltMinPageSize) { // the start, then each page size
 		raw := make([]byte, boltHeader+boltMeta+8)
 		if _, err := c.file.ReadAt(raw, int64(at)); err != nil {
 			break
 		}
-		raw = raw[boltHeader:]
-		sum := fnv.New64a()
-		sum.Write(raw[:boltMeta])
-		m := boltMetaPage{pageSize: uint64(boltOrder.Uint32(raw[8:])), root: boltOrder.Uint64(raw[16:]), freelist: boltOrder.Uint64(raw[32:]),
-			pages: boltOrder.Uint64(raw[40:]), txid: boltOrder.Uint64(raw[48:])}
-		good := boltOrder.Uint32(raw) == boltMagic && boltOrder.Uint64(raw[boltMeta:]) == sum.Sum64() && m.pageSize >= 1<<9 &&
-			(at == 0 || at == m.pageSize)
-		if good && (!found || m.txid > best.txid) {
+		m, valid := parseMetaPage(raw[boltHeader:])
+		inPlace := at == 0 || at == m.pageSize
+		if !valid || !inPlace {
+			continue
+		}
+		if !found || m.txid > best.txid {
 			best = m
 			found = true
 		}
@@ -126,6 +131,22 @@ func (c *storeCheck) meta() (best boltMetaPage, err error) {
 		return best, errors.New("no good meta page")
 	}
 	return best, nil
+}
+
+// parseMetaPage decodes a meta page without its header, and reports whether it is valid.
+func parseMetaPage(raw []byte) (m boltMetaPage, valid bool) {
+	m = boltMetaPage{
+		pageSize: uint64(boltOrder.Uint32(raw[8:])),
+		root:     boltOrder.Uint64(raw[16:]),
+		freelist: boltOrder.Uint64(raw[32:]),
+		pages:    boltOrder.Uint64(raw[40:]),
+		txid:     boltOrder.Uint64(raw[48:]),
+	}
+	magic := boltOrder.Uint32(raw)
+	checksum := boltOrder.Uint64(raw[boltMeta:])
+	sum := fnv.New64a()
+	sum.Write(raw[:boltMeta])
+	return m, magic == boltMagic && checksum == sum.Sum64() && m.pageSize >= boltMinPageSize
 }
 
 // page reads a page with its overflow pages, and marks them as used.
@@ -137,17 +158,17 @@ func (c *storeCheck) page(id uint64) ([]byte, error) {
 	if _, err := c.file.ReadAt(head[:], int64(id*c.pageSize)); err != nil {
 		return nil, err
 	}
-	more := uint64(boltOrder.Uint32(head[12:]))
-	if boltOrder.Uint64(head[:]) != id || id+more >= c.pages {
+	overflow := uint64(boltOrder.Uint32(head[12:]))
+	if boltOrder.Uint64(head[:]) != id || id+overflow >= c.pages {
 		return nil, fmt.Errorf("page %d is not in its place", id)
 	}
-	for i := id; i <= id+more; i++ {
+	for i := id; i <= id+overflow; i++ {
 		if c.seen[i] {
 			return nil, fmt.Errorf("page %d is used twice", i)
 		}
 		c.seen[i] = true
 	}
-	raw := make([]byte, (more+1)*c.pageSize)
+	raw := make([]byte, (overflow+1)*c.pageSize)
 	_, err := io.ReadFull(io.NewSectionReader(c.file, int64(id*c.pageSize), int64(len(raw))), raw)
 	return raw, err
 }
@@ -169,47 +190,22 @@ func (c *storeCheck) tree(id uint64, depth int, low, high []byte) error {
 
 // elements checks the elements of a page, or of a small bucket that is inlined in its parent's page.
 func (c *storeCheck) elements(raw []byte, depth int, low, high []byte) error {
-	flags := boltOrder.Uint16(raw[8:])
-	count := int(boltOrder.Uint16(raw[10:]))
-	if flags != boltBranch && flags != boltLeaf || flags == boltBranch && count == 0 || boltHeader+count*boltElement > len(raw) {
-		return fmt.Errorf("flags %#x, %d elements", flags, count)
+	elements, err := parseElements(raw, low, high)
+	if err != nil {
+		return err
 	}
-	keys := make([][]byte, count+1)
-	values := make([][]byte, count)
-	children := make([]uint64, count)
-	for i := range count {
-		at := boltHeader + i*boltElement
-		e := raw[at:]
-		from := uint64(boltOrder.Uint32(e))
-		n := uint64(boltOrder.Uint32(e[4:]))
-		size := uint64(0)
-		if flags == boltBranch {
-			children[i] = boltOrder.Uint64(e[8:])
-		} else {
-			from = uint64(boltOrder.Uint32(e[4:]))
-			n = uint64(boltOrder.Uint32(e[8:]))
-			size = uint64(boltOrder.Uint32(e[12:]))
+	for i, e := range elements {
+		nextKey := high
+		if i+1 < len(elements) {
+			nextKey = elements[i+1].key
 		}
-		from += uint64(at)
-		if from+n+size > uint64(len(raw)) {
-			return fmt.Errorf("element %d ends outside", i)
-		}
-		keys[i] = raw[from : from+n]
-		values[i] = raw[from+n : from+n+size]
-		if i > 0 && string(keys[i-1]) >= string(keys[i]) || string(keys[i]) < string(low) || high != nil && string(keys[i]) >= string(high) {
-			return fmt.Errorf("element %d is not in its order", i)
-		}
-	}
-	keys[count] = high
-	for i := range count {
-		var err error
-		switch kind := boltOrder.Uint32(raw[boltHeader+i*boltElement:]); {
-		case flags == boltBranch:
-			err = c.tree(children[i], depth+1, keys[i], keys[i+1])
-		case kind == 1:
-			err = c.bucket(values[i], depth+1)
-		case kind != 0:
-			err = fmt.Errorf("flags %#x", kind)
+		switch {
+		case e.inBranch:
+			err = c.tree(e.child, depth+1, e.key, nextKey)
+		case e.flags == boltBucketElement:
+			err = c.bucket(e.value, depth+1)
+		case e.flags != 0:
+			err = fmt.Errorf("flags %#x", e.flags)
 		}
 		if err != nil {
 			return fmt.Errorf("element %d: %w", i, err)

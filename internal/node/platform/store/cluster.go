@@ -3,7 +3,6 @@ package store
 import (
 	"bytes"
 	"crypto/sha256"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -87,7 +86,8 @@ func AppendIncrement(s *Store, increment []byte, covered []gossip.Record) error 
 		if err != nil {
 			return err
 		}
-		return b.Put(binary.BigEndian.AppendUint64(slices.Clone(snapshot[:sha256.Size]), n), withChecksum(increment))
+		key := slices.Concat(snapshot[:sha256.Size], numberKey(n))
+		return b.Put(key, withChecksum(increment))
 	})
 }
 
@@ -149,8 +149,11 @@ func acknowledge(tx *bbolt.Tx, covered []gossip.Record) error {
 	}
 	for _, rec := range covered {
 		raw := b.Get(writeKey(rec.ID()))
-		var now gossip.Record
-		if raw == nil || json.Unmarshal(raw, &now) == nil && now.Time != rec.Time {
+		if raw == nil {
+			continue
+		}
+		var stored gossip.Record
+		if json.Unmarshal(raw, &stored) == nil && stored.Time != rec.Time {
 			continue // written again meanwhile
 		}
 		if err := b.Delete(writeKey(rec.ID())); err != nil {

@@ -50,7 +50,7 @@ type ServicePhase struct {
 	Steady  uint64           `json:"steady,omitempty"` // the same for workloads that were not starting
 }
 
-// Evidence returns the evidence of shadows, by PolicyRef.store.
+// Evidence returns the evidence of shadows, by PolicyRef.StoreKey.
 func (s *Store) Evidence() (map[string]Evidence, error) {
 	return readMap[Evidence](s.db, bucketEvidence)
 }

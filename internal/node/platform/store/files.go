@@ -20,7 +20,7 @@ func putFiles(tx *bbolt.Tx, folder string, texts map[string][]byte) error {
 	if err != nil {
 		return err
 	}
-	err = b.ForEach(func(k, _ []byte) error { // deleting while ForEach runs is not allowed
+	err = b.ForEach(func(k, _ []byte) error { // only marks removed files, because ForEach does not allow deleting
 		if _, still := texts[string(k)]; !still {
 			texts[string(k)] = nil
 		}

@@ -39,7 +39,10 @@ func putFormerOwners(tx *bbolt.Tx, c FormerOwnersChange) error {
 	cursor := b.Cursor()
 	expired := keyOf(c.Now.Add(-FormerKept))
 	var obsolete [][]byte
-	for key, _ := cursor.First(); key != nil && (c.Replace || string(key) < expired); key, _ = cursor.Next() {
+	for key, _ := cursor.First(); key != nil; key, _ = cursor.Next() {
+		if !c.Replace && string(key) >= expired {
+			break
+		}
 		obsolete = append(obsolete, key)
 	}
 	for _, key := range obsolete {
@@ -60,7 +63,9 @@ func putFormerOwners(tx *bbolt.Tx, c FormerOwnersChange) error {
 
 // FormerOwners returns the stored former owners of addresses, oldest first.
 func FormerOwners(s *Store) (out []identity.FormerOwner, err error) {
-	err = each(s.db, bucketFormer, decodeJSON[[]identity.FormerOwner], func(_ string, list []identity.FormerOwner) { out = append(out, list...) })
+	err = each(s.db, bucketFormer, decodeJSON[[]identity.FormerOwner], func(_ string, list []identity.FormerOwner) {
+		out = append(out, list...)
+	})
 	slices.SortStableFunc(out, func(a, b identity.FormerOwner) int { return a.Until.Compare(b.Until) })
 	return out, err
 }

@@ -45,21 +45,29 @@ type History struct {
 // ExportHistory returns the newest generations within maxExport, or nothing if no generation is relevant.
 func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 	var all []Generation
-	found := false
+	anyRelevant := false
 	err := s.Generations(func(g Generation) bool {
-		all, found = append(all, g), found || relevant(&g)
+		all = append(all, g)
+		anyRelevant = anyRelevant || relevant(&g)
 		return true
 	})
-	if err != nil || !found {
+	if err != nil || !anyRelevant {
 		return History{}, err
 	}
 	out := History{Texts: map[Hash]string{}}
 	size := 0
 	for _, g := range all {
-		texts, err := s.Texts(kept(&g))
-		raw, encodeErr := json.Marshal(History{[]Generation{g}, texts})
-		if size += len(raw); err != nil || encodeErr != nil || size > maxExport {
-			return out, errors.Join(err, encodeErr)
+		texts, err := s.Texts(referencedTexts(&g))
+		if err != nil {
+			return out, err
+		}
+		raw, err := json.Marshal(History{Generations: []Generation{g}, Texts: texts})
+		if err != nil {
+			return out, err
+		}
+		size += len(raw)
+		if size > maxExport {
+			break
 		}
 		out.Generations = append(out.Generations, g)
 		maps.Copy(out.Texts, texts)
@@ -70,17 +78,20 @@ func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 // ReplaceHistory stores another node's non-empty history instead of this one's, and returns the newest number.
 // Generations keep their numbers unless these would fall below atLeast.
 func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err error) {
-	newest = max(min(h.Generations[0].Number, math.MaxUint32), atLeast, uint64(len(h.Generations)))
+	exported := min(h.Generations[0].Number, math.MaxUint32)
+	newest = max(exported, atLeast, uint64(len(h.Generations)))
+	badText := func(hash Hash) bool { return HashOf(h.Texts[hash]) != hash }
 	return newest, s.update("history", func(tx *bbolt.Tx) error {
 		if err := recreate(tx, bucketHistory, bucketTexts, bucketTextUses); err != nil {
 			return err
 		}
 		errs := []error{tx.Bucket(bucketMeta).Delete(keyHistoryBytes)}
 		for i, g := range slices.Backward(h.Generations) {
-			if slices.ContainsFunc(kept(&g), func(hash Hash) bool { return HashOf(h.Texts[hash]) != hash }) {
+			if slices.ContainsFunc(referencedTexts(&g), badText) {
 				return fmt.Errorf("generation %d: a policy text is missing or does not match its hash", g.Number)
 			}
-			if g.Number = newest - uint64(i); g.State == history.StatePending { // only its own node can confirm it
+			g.Number = newest - uint64(i)
+			if g.State == history.StatePending { // only its own node can confirm it
 				g.State = ""
 			}
 			errs = append(errs, putGeneration(tx, &Change{Generation: &g, Texts: h.Texts}))

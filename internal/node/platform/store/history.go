@@ -31,8 +31,8 @@ type (
 // HashOf is [history.HashOf].
 func HashOf(text string) Hash { return history.HashOf(text) }
 
-// kept lists the texts that a generation refers to.
-func kept(g *Generation) []Hash {
+// referencedTexts lists the texts that a generation refers to.
+func referencedTexts(g *Generation) []Hash {
 	var out []Hash
 	for _, c := range g.Changes {
 		if c.Before != nil && c.Before.From == SourceAPI {
@@ -55,6 +55,7 @@ func openHistory(tx *bbolt.Tx) *historyTx {
 	return h
 }
 
+// number decodes the result of numberKey. Anything else is 0.
 func number(raw []byte) uint64 {
 	if len(raw) != 8 {
 		return 0
@@ -64,7 +65,7 @@ func number(raw []byte) uint64 {
 
 func numberKey(n uint64) []byte { return binary.BigEndian.AppendUint64(nil, n) }
 
-// putGeneration adds to the history, settles former generations, and releases the oldest.
+// putGeneration adds to the history, updates the states of earlier generations, and removes the oldest.
 func putGeneration(tx *bbolt.Tx, c *Change) error {
 	if c.Generation == nil && len(c.Settled) == 0 {
 		return nil
@@ -76,7 +77,7 @@ func putGeneration(tx *bbolt.Tx, c *Change) error {
 		}
 	}
 	if g := c.Generation; g != nil {
-		for _, hash := range kept(g) {
+		for _, hash := range referencedTexts(g) {
 			if err := h.use(hash, c.Texts[hash]); err != nil {
 				return err
 			}
@@ -124,7 +125,8 @@ func (h *historyTx) use(hash Hash, text string) error {
 		}
 		h.bytes += uint64(len(text))
 	}
-	return h.uses.Put(hash[:], numberKey(number(h.uses.Get(hash[:]))+1))
+	uses := number(h.uses.Get(hash[:]))
+	return h.uses.Put(hash[:], numberKey(uses+1))
 }
 
 // unuse drops a reference to a text and deletes the text with the last one.
@@ -150,22 +152,31 @@ func (h *historyTx) prune(newest uint64) error {
 	for {
 		key, raw := h.list.Cursor().First()
 		oldest := number(key)
-		if key == nil || oldest >= newest || oldest == pending.Generation || oldest+maxGenerations > newest && h.bytes <= maxHistory {
+		if key == nil || oldest >= newest || oldest == pending.Generation {
 			return nil
 		}
-		var g Generation
-		if err := json.Unmarshal(raw, &g); err == nil {
-			for _, hash := range kept(&g) {
-				if err := h.unuse(hash); err != nil {
-					return err
-				}
-			}
+		withinLimits := oldest+maxGenerations > newest && h.bytes <= maxHistory
+		if withinLimits {
+			return nil
 		}
-		h.bytes -= min(h.bytes, uint64(len(raw)))
-		if err := h.list.Delete(numberKey(oldest)); err != nil {
+		if err := h.remove(oldest, raw); err != nil {
 			return err
 		}
 	}
+}
+
+// remove deletes generation n, whose record is raw, and its references to texts.
+func (h *historyTx) remove(n uint64, raw []byte) error {
+	var g Generation
+	if err := json.Unmarshal(raw, &g); err == nil {
+		for _, hash := range referencedTexts(&g) {
+			if err := h.unuse(hash); err != nil {
+				return err
+			}
+		}
+	}
+	h.bytes -= min(h.bytes, uint64(len(raw)))
+	return h.list.Delete(numberKey(n))
 }
 
 // Generations calls f for the generations, newest first, until it returns false. It stops with an error at a record
@@ -214,7 +225,8 @@ func (s *Store) LastGeneration() (n uint64, at time.Time, err error) {
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		k, raw := tx.Bucket(bucketHistory).Cursor().Last()
 		var g Generation
-		if n = number(k); n != 0 && json.Unmarshal(raw, &g) == nil {
+		n = number(k)
+		if n != 0 && json.Unmarshal(raw, &g) == nil {
 			at = g.Time
 		}
 		return nil

@@ -8,16 +8,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// bucketHits holds the rule counters: PolicyRef.store → PolicyHits.
+// bucketHits holds the rule counters: PolicyRef.StoreKey → PolicyHits.
 var bucketHits = []byte("hits")
 
 // PutHits writes the counters of policies, and deletes the entries of those that have none.
-func (s *Store) PutHits(of map[policy.Key]*PolicyHits) error {
-	if len(of) == 0 {
+func (s *Store) PutHits(byPolicy map[policy.Key]*PolicyHits) error {
+	if len(byPolicy) == 0 {
 		return nil
 	}
 	records := map[string]*PolicyHits{}
-	for key, p := range of {
+	for key, p := range byPolicy {
 		records[PolicyRef{Key: key}.StoreKey()] = p
 	}
 	return s.update("hits", func(tx *bbolt.Tx) error { return putEach(tx, bucketHits, records) })
@@ -27,8 +27,8 @@ func (s *Store) PutHits(of map[policy.Key]*PolicyHits) error {
 func (s *Store) Hits() (map[policy.Key]PolicyHits, error) {
 	out := map[policy.Key]PolicyHits{}
 	err := each(s.db, bucketHits, decodeJSON[PolicyHits], func(name string, p PolicyHits) {
-		if at, err := ParsePolicyRef(name); err == nil {
-			out[at.Key] = p
+		if ref, err := ParsePolicyRef(name); err == nil {
+			out[ref.Key] = p
 		}
 	})
 	return out, err
@@ -38,10 +38,11 @@ func (s *Store) Hits() (map[policy.Key]PolicyHits, error) {
 type PolicyHits struct {
 	Text  string    `json:"text"` // hex of the text's SHA-256
 	Since time.Time `json:"since"`
-	Rules []RuleHit `json:"rules,omitempty"` // of those that were used
+	Rules []RuleHit `json:"rules,omitempty"` // only the rules that matched a connection
 	Rest  Hit       `json:"rest"`            // connections that the policy denies by isolation, without a rule
 }
 
+// RuleHit is the counts of the rule with a direction and an index.
 type RuleHit struct {
 	Ingress bool `json:"ingress,omitempty"`
 	Index   int  `json:"index"`

@@ -34,11 +34,11 @@ func (s *Store) Policies() (map[string]Policy, error) { return readMap[Policy](s
 // Modes returns each service's own mode, and the default if one was ever set by the API. If some are unknown, it
 // returns all of them with an error.
 func (s *Store) Modes() (map[string]policy.Mode, *policy.Mode, error) {
-	words, all, err := s.modeWords()
-	parse := func(of, word string) policy.Mode {
-		mode, bad := ParseMode(word)
-		if bad != nil {
-			err = errors.Join(err, fmt.Errorf("%s: %w", of, bad))
+	words, defaultWord, err := s.modeWords()
+	parse := func(service, word string) policy.Mode {
+		mode, parseErr := ParseMode(word)
+		if parseErr != nil {
+			err = errors.Join(err, fmt.Errorf("%s: %w", service, parseErr))
 		}
 		return mode
 	}
@@ -46,27 +46,27 @@ func (s *Store) Modes() (map[string]policy.Mode, *policy.Mode, error) {
 	for service, word := range words {
 		out[service] = parse(service, word)
 	}
-	if all == nil {
+	if defaultWord == nil {
 		return out, nil, err
 	}
-	standard := parse(state.AllServices, *all)
-	return out, &standard, err
+	defaultMode := parse(state.AllServices, *defaultWord)
+	return out, &defaultMode, err
 }
 
 // modeWords returns the modes as they are stored.
-func (s *Store) modeWords() (own map[string]string, standard *string, err error) {
+func (s *Store) modeWords() (own map[string]string, defaultWord *string, err error) {
 	own = map[string]string{}
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		if raw := tx.Bucket(bucketMeta).Get(keyDefaultMode); raw != nil {
 			word := string(raw)
-			standard = &word
+			defaultWord = &word
 		}
 		return tx.Bucket(bucketModes).ForEach(func(k, v []byte) error {
 			own[string(k)] = string(v)
 			return nil
 		})
 	})
-	return own, standard, err
+	return own, defaultWord, err
 }
 
 // ParseMode parses a stored mode. With an error it returns enforce, so that a mode of a later release opens nothing.

@@ -22,16 +22,9 @@ type Recovery struct {
 func Recover(s *Store, dir string, now time.Time, log *slog.Logger) (Recovery, error) {
 	err := s.open(dir)
 	damage := ""
-	if later := errors.Is(err, errLater); later || errors.Is(err, ErrDamaged) {
-		file := filepath.Join(dir, FileName)
-		aside := file + ".damaged-"
-		if later {
-			aside = file + ".later-"
-			err = fmt.Errorf("%s has the format of a later release", file)
-		}
-		aside += now.UTC().Format("20060102T150405.000000")
-		damage = fmt.Sprintf("%v; it was set aside as %s, with the history, learned edges and counters", err, aside)
-		if err := os.Rename(file, aside); err != nil {
+	if errors.Is(err, errLater) || errors.Is(err, ErrDamaged) {
+		damage, err = setAside(dir, err, now)
+		if err != nil {
 			return Recovery{}, err
 		}
 		err = s.open(dir)
@@ -39,11 +32,26 @@ func Recover(s *Store, dir string, now time.Time, log *slog.Logger) (Recovery, e
 	if err != nil {
 		return Recovery{}, err
 	}
-	found, err := s.restoreCopy(dir, damage, now, log)
+	recovery, err := s.restoreCopy(dir, damage, now, log)
 	if err != nil {
 		err = errors.Join(err, s.Close())
 	}
-	return found, err
+	return recovery, err
+}
+
+// setAside renames a store that cannot be opened because of cause, and returns a description of the damage.
+func setAside(dir string, cause error, now time.Time) (damage string, err error) {
+	file := filepath.Join(dir, FileName)
+	aside := file + ".damaged-"
+	if errors.Is(cause, errLater) {
+		aside = file + ".later-"
+		cause = fmt.Errorf("%s has the format of a later release", file)
+	}
+	aside += now.UTC().Format("20060102T150405.000000")
+	if err := os.Rename(file, aside); err != nil {
+		return "", err
+	}
+	return fmt.Sprintf("%v; it was set aside as %s, with the history, learned edges and counters", cause, aside), nil
 }
 
 // restoreCopy compares the store with the copy of its rules. damage describes any damage to the store.
@@ -54,20 +62,21 @@ func (s *Store) restoreCopy(dir, damage string, now time.Time, log *slog.Logger)
 	}
 	switch {
 	case rules != nil:
-		differs, why := rules.differs(s)
+		differs, readErr := rules.differs(s)
 		if !differs {
 			break
 		}
 		if damage == "" {
 			damage = fmt.Sprintf("%s: %v: its policies and modes are not those that were applied", s.db.Path(), ErrDamaged)
-			if why != nil {
-				damage += fmt.Sprintf(" (%v)", why)
+			if readErr != nil {
+				damage += fmt.Sprintf(" (%v)", readErr)
 			}
 		}
 		if err := s.restoreRules(rules, now); err != nil {
 			return Recovery{}, err
 		}
-		damage += fmt.Sprintf("; %s and %s were restored from %s", count.Of(len(rules.Policies), "policy", "policies"), count.Of(len(rules.Modes), "mode", "modes"), CopyFile)
+		damage += fmt.Sprintf("; %s and %s were restored from %s",
+			count.Of(len(rules.Policies), "policy", "policies"), count.Of(len(rules.Modes), "mode", "modes"), CopyFile)
 	case damage != "":
 		if err := s.putMeta("that policies are lost", keyLost, []byte("1")); err != nil {
 			return Recovery{}, err

@@ -24,19 +24,22 @@ func (s *Store) TakeLeft() (Shutdown, error) {
 	if err != nil || raw == nil {
 		return Shutdown{}, err
 	}
-	if err := s.update("that it is in use", func(tx *bbolt.Tx) error { return tx.Bucket(bucketMeta).Delete(keyShutdownState) }); err != nil {
+	err = s.update("that it is in use", func(tx *bbolt.Tx) error {
+		return tx.Bucket(bucketMeta).Delete(keyShutdownState)
+	})
+	if err != nil {
 		return Shutdown{}, err
 	}
-	var l Shutdown
-	if err := json.Unmarshal(raw, &l); err != nil {
+	var state Shutdown
+	if err := json.Unmarshal(raw, &state); err != nil {
 		return Shutdown{}, fmt.Errorf("read the previous shutdown state: %w", err)
 	}
-	return l, nil
+	return state, nil
 }
 
 // PutLeft stores the shutdown state.
-func (s *Store) PutLeft(l Shutdown) error {
-	raw, err := json.Marshal(l)
+func (s *Store) PutLeft(state Shutdown) error {
+	raw, err := json.Marshal(state)
 	if err != nil {
 		return err
 	}

@@ -51,23 +51,23 @@ var errLater = errors.New("use the newer bulkheadd")
 
 var (
 	bucketMeta      = []byte("meta")      // see the keys below
-	bucketWorkloads = []byte("workloads") // id → StoredWorkload
-	bucketPolicies  = []byte("policies")  // PolicyRef.store → StoredPolicy, those of the API
+	bucketWorkloads = []byte("workloads") // id → Workload
+	bucketPolicies  = []byte("policies")  // PolicyRef.StoreKey → Policy, those of the API
 	bucketModes     = []byte("modes")     // "namespace/name" of a service → mode
 	bucketFiles     = []byte("files")     // folder, then path → last good text of a watched file
 	bucketEdges     = []byte("edges")     // flow.Key.ID → edge
 	bucketBaseline  = []byte("baseline")  // flow.Key.ID → known edge
-	bucketHistory   = []byte("history")   // number as big-endian uint64 → StoredGeneration
+	bucketHistory   = []byte("history")   // number as big-endian uint64 → Generation
 	bucketTexts     = []byte("texts")     // SHA-256 of a text → the text of a replaced policy; see history
 	bucketTextUses  = []byte("textUses")  // SHA-256 of a text → number of references from the history, uint64
-	bucketEvidence  = []byte("evidence")  // PolicyRef.store of a shadow → StoredEvidence
+	bucketEvidence  = []byte("evidence")  // PolicyRef.StoreKey of a shadow → Evidence
 
 	buckets = [][]byte{bucketMeta, bucketWorkloads, bucketPolicies, bucketModes, bucketFiles, bucketEdges, bucketBaseline,
 		bucketHistory, bucketTexts, bucketTextUses, bucketEvidence}
 
 	keySchema        = []byte("schema")
 	keyDefaultMode   = []byte("defaultMode")
-	keyPending       = []byte("pending")      // StoredPending, if a change awaits confirmation
+	keyPending       = []byte("pending")      // Pending, if a change awaits confirmation
 	keyExpiryChecked = []byte("looked")       // text: the time up to which expired rules were reported
 	keyHistoryBytes  = []byte("historyBytes") // uint64: total bytes of the history and its texts
 	keyAudit         = []byte("audit")        // the newest line of the audit log
@@ -129,29 +129,9 @@ func (s *Store) open(dir string) error {
 // written to, so that a full disk does not keep a daemon from starting.
 func (s *Store) migrate() error {
 	current := false
-	err := s.db.View(func(tx *bbolt.Tx) error {
-		meta := tx.Bucket(bucketMeta)
-		if meta == nil {
-			return nil
-		}
-		raw := meta.Get(keySchema)
-		if len(raw) != 8 {
-			return fmt.Errorf("%w: schema of %d bytes, want 8; the file is not ours", ErrDamaged, len(raw))
-		}
-		v := binary.BigEndian.Uint64(raw)
-		if v > maxSchema {
-			return fmt.Errorf("%w: schema %d", ErrDamaged, v)
-		}
-		if v > schema {
-			return fmt.Errorf("schema %d, this version supports %d; %w", v, schema, errLater)
-		}
-		current = v == schema
-		for _, name := range buckets {
-			if current && tx.Bucket(name) == nil {
-				return fmt.Errorf("%w: no bucket %s", ErrDamaged, name)
-			}
-		}
-		return nil
+	err := s.db.View(func(tx *bbolt.Tx) (err error) {
+		current, err = checkSchema(tx)
+		return err
 	})
 	if err != nil || current {
 		return err
@@ -164,6 +144,32 @@ func (s *Store) migrate() error {
 		}
 		return tx.Bucket(bucketMeta).Put(keySchema, numberKey(schema))
 	})
+}
+
+// checkSchema reports whether the store has the current schema. A later or damaged schema is an error.
+func checkSchema(tx *bbolt.Tx) (current bool, err error) {
+	meta := tx.Bucket(bucketMeta)
+	if meta == nil {
+		return false, nil
+	}
+	raw := meta.Get(keySchema)
+	if len(raw) != 8 {
+		return false, fmt.Errorf("%w: schema of %d bytes, want 8; the file is not ours", ErrDamaged, len(raw))
+	}
+	switch version := binary.BigEndian.Uint64(raw); {
+	case version > maxSchema:
+		return false, fmt.Errorf("%w: schema %d", ErrDamaged, version)
+	case version > schema:
+		return false, fmt.Errorf("schema %d, this version supports %d; %w", version, schema, errLater)
+	case version < schema:
+		return false, nil
+	}
+	for _, name := range buckets {
+		if tx.Bucket(name) == nil {
+			return false, fmt.Errorf("%w: no bucket %s", ErrDamaged, name)
+		}
+	}
+	return true, nil
 }
 
 // Close waits for the current transaction and releases the file.
@@ -218,17 +224,20 @@ func recreate(tx *bbolt.Tx, names ...[]byte) error {
 // putEach writes values as JSON to a bucket, which it creates if necessary. A nil value deletes its key.
 func putEach[T any](tx *bbolt.Tx, bucket []byte, values map[string]*T) error {
 	b, err := tx.CreateBucketIfNotExists(bucket)
+	if err != nil {
+		return err
+	}
 	for key, v := range values {
-		switch {
-		case err != nil:
-			return err
-		case v == nil:
+		if v == nil {
 			err = b.Delete([]byte(key))
-		default:
+		} else {
 			err = putJSON(b, key, v)
 		}
+		if err != nil {
+			return err
+		}
 	}
-	return err
+	return nil
 }
 
 // putRaw writes encoded values in the order of their keys. A nil value deletes its key.

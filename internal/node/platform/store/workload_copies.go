@@ -17,6 +17,7 @@ import (
 // containers do not wait for the disk, can start while it is full, and survive a damaged store.
 type WorkloadCopies string
 
+// CopiesBeside returns the directory of copies for the daemon's socket.
 func CopiesBeside(socket string) WorkloadCopies {
 	return WorkloadCopies(filepath.Join(filepath.Dir(socket), "workloads"))
 }
@@ -26,6 +27,7 @@ func (c WorkloadCopies) path(cookie uint64) string {
 	return filepath.Join(string(c), strconv.FormatUint(cookie, 10)+".json")
 }
 
+// Put writes the copy of a record. If that fails, no copy remains.
 func (c WorkloadCopies) Put(r Workload) error {
 	raw, err := json.Marshal(r)
 	if err == nil {
@@ -45,6 +47,7 @@ func (c WorkloadCopies) write(file string, raw []byte) error {
 	return atomicfile.Options{NoSync: true}.Write(file, raw, 0o600)
 }
 
+// Remove deletes the copy for a namespace cookie.
 func (c WorkloadCopies) Remove(cookie uint64) {
 	_ = os.Remove(c.path(cookie)) // a leftover copy is harmless, because its namespace is gone
 }

@@ -51,7 +51,7 @@ type PublishedPort struct {
 	Port     uint16            `json:"port"` // in the workload
 }
 
-// Interface is one interface of a StoredWorkload.
+// Interface is one interface of a Workload.
 type Interface struct {
 	Name      string       `json:"name"`
 	Network   string       `json:"network,omitempty"` // the CNI network that created it
@@ -104,19 +104,27 @@ func (s *Store) Workloads() ([]Workload, error) {
 func AddrsOf(ifcs []Interface) []netip.Addr {
 	var out []netip.Addr
 	for _, ifc := range ifcs {
-		if !ifc.Found {
-			out = append(out, ifc.Addrs...)
-			for _, a := range ifc.Formed {
-				if !a.IsLinkLocalUnicast() {
-					out = append(out, a)
-				}
+		if ifc.Found {
+			continue
+		}
+		out = append(out, ifc.Addrs...)
+		for _, a := range ifc.Formed {
+			if !a.IsLinkLocalUnicast() {
+				out = append(out, a)
 			}
 		}
 	}
 	return out
 }
 
+// NewInterface returns the record of an interface that a CNI network created.
 func NewInterface(ifc firewall.Interface, network string) Interface {
-	return Interface{Name: ifc.Name, Network: network, Host: ifc.Host, HostIndex: ifc.HostIndex,
-		MAC: ifc.MAC.String(), Addrs: ifc.Addrs}
+	return Interface{
+		Name:      ifc.Name,
+		Network:   network,
+		Host:      ifc.Host,
+		HostIndex: ifc.HostIndex,
+		MAC:       ifc.MAC.String(),
+		Addrs:     ifc.Addrs,
+	}
 }

@@ -27,8 +27,12 @@ func Counter(name, help string, read func(Emit), labels ...string) prometheus.Co
 
 // Fill returns the series of bulkhead_limit_fill_ratio for one limit.
 func Fill(limit string, read func() float64) prometheus.Collector {
-	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "bulkhead_limit_fill_ratio", ConstLabels: prometheus.Labels{"limit": limit},
-		Help: "Usage of a limit, where 1 is full. For limits per workload, the highest usage."}, read)
+	opts := prometheus.GaugeOpts{
+		Name:        "bulkhead_limit_fill_ratio",
+		Help:        "Usage of a limit, where 1 is full. For limits per workload, the highest usage.",
+		ConstLabels: prometheus.Labels{"limit": limit},
+	}
+	return prometheus.NewGaugeFunc(opts, read)
 }
 
 // Single adapts a function that returns a single sample without labels.
@@ -79,8 +83,11 @@ type NetlinkErrors struct{ *prometheus.CounterVec }
 
 // NewNetlinkErrors returns the counter with every series at zero, so that the first error shows as an increase.
 func NewNetlinkErrors() NetlinkErrors {
-	n := NetlinkErrors{prometheus.NewCounterVec(prometheus.CounterOpts{Name: "bulkhead_netlink_errors_total",
-		Help: "Failed kernel requests, by operation. All are retried."}, []string{"operation"})}
+	opts := prometheus.CounterOpts{
+		Name: "bulkhead_netlink_errors_total",
+		Help: "Failed kernel requests, by operation. All are retried.",
+	}
+	n := NetlinkErrors{prometheus.NewCounterVec(opts, []string{"operation"})}
 	for _, operation := range []string{NetlinkRules, NetlinkNames, NetlinkCounters, NetlinkNode} {
 		n.WithLabelValues(operation)
 	}

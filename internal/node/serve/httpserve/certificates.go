@@ -16,7 +16,23 @@ const renewWithin = 7 * 24 * time.Hour
 
 // CertificateWarnings returns warnings for configured certificates that have expired or expire soon.
 func (sv *Server) CertificateWarnings() (out []string) {
-	var files []string
+	if sv.cfg.UI != nil {
+		if _, err := loadKeyPair(sv.cfg.UI); err != nil {
+			out = append(out, fmt.Sprintf("ui.tls: the certificate in %s cannot be used: %v; "+
+				"the previous one is used until bulkheadd is restarted", sv.cfg.UI.TLS, err))
+		}
+	}
+	now := sv.now()
+	for _, file := range sv.certificateFiles() {
+		if warning := expiryWarning(file, now); warning != "" {
+			out = append(out, warning)
+		}
+	}
+	return out
+}
+
+// certificateFiles lists the certificates of the service map and the sinks.
+func (sv *Server) certificateFiles() (files []string) {
 	if sv.cfg.UI != nil {
 		files = append(files, filepath.Join(sv.cfg.UI.TLS, "tls.crt"), filepath.Join(sv.cfg.UI.TLS, "ca.crt"))
 	}
@@ -25,32 +41,30 @@ func (sv *Server) CertificateWarnings() (out []string) {
 			files = append(files, s.CertFile)
 		}
 	}
-	if sv.cfg.UI != nil {
-		if _, err := loadKeyPair(sv.cfg.UI); err != nil {
-			out = append(out, fmt.Sprintf("ui.tls: the certificate in %s cannot be used: %v; the previous one is used until bulkheadd is restarted", sv.cfg.UI.TLS, err))
-		}
+	return files
+}
+
+// expiryWarning returns a warning if the first certificate in a file has expired or expires soon.
+func expiryWarning(file string, now time.Time) string {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return "" // the component that uses the certificate reports the error
 	}
-	now := sv.now()
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			continue // the component that uses the certificate reports the error
-		}
-		block, _ := pem.Decode(text)
-		if block == nil {
-			continue
-		}
-		c, err := x509.ParseCertificate(block.Bytes)
-		if err != nil {
-			continue
-		}
-		at := c.NotAfter.Local().Format("Jan _2 15:04 MST")
-		switch left := c.NotAfter.Sub(now); {
-		case left <= 0:
-			out = append(out, fmt.Sprintf("certificate %s expired %s, connections with it are refused; renew it, no restart is needed", file, at))
-		case left < min(renewWithin, c.NotAfter.Sub(c.NotBefore)/10):
-			out = append(out, fmt.Sprintf("certificate %s expires %s; renew it, no restart is needed", file, at))
-		}
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return ""
 	}
-	return out
+	c, err := x509.ParseCertificate(block.Bytes)
+	if err != nil {
+		return ""
+	}
+	expiry := c.NotAfter.Local().Format("Jan _2 15:04 MST")
+	lifetime := c.NotAfter.Sub(c.NotBefore)
+	switch remaining := c.NotAfter.Sub(now); {
+	case remaining <= 0:
+		return fmt.Sprintf("certificate %s expired %s, connections with it are refused; renew it, no restart is needed", file, expiry)
+	case remaining < min(renewWithin, lifetime/10):
+		return fmt.Sprintf("certificate %s expires %s; renew it, no restart is needed", file, expiry)
+	}
+	return ""
 }

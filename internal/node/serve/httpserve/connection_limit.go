@@ -10,9 +10,9 @@ import (
 // exhaust descriptors.
 type limitedListener struct {
 	net.Listener
-	mu   sync.Mutex
-	all  int
-	open map[netip.Addr]int
+	mu    sync.Mutex
+	total int
+	open  map[netip.Addr]int
 }
 
 func (l *limitedListener) Accept() (net.Conn, error) {
@@ -22,39 +22,41 @@ func (l *limitedListener) Accept() (net.Conn, error) {
 			return nil, err
 		}
 		from, _ := netip.ParseAddrPort(c.RemoteAddr().String())
-		if l.take(from.Addr()) {
-			return &limitedConn{Conn: c, leave: sync.OnceFunc(func() { l.leave(from.Addr()) })}, nil
+		if l.acquire(from.Addr()) {
+			release := sync.OnceFunc(func() { l.release(from.Addr()) })
+			return &limitedConn{Conn: c, release: release}, nil
 		}
 		_ = c.Close()
 	}
 }
 
-func (l *limitedListener) take(from netip.Addr) bool {
+func (l *limitedListener) acquire(from netip.Addr) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.all >= maxProbing || l.open[from] >= maxFromHost {
+	if l.total >= maxProbing || l.open[from] >= maxFromHost {
 		return false
 	}
-	l.all++
+	l.total++
 	l.open[from]++
 	return true
 }
 
-func (l *limitedListener) leave(from netip.Addr) {
+func (l *limitedListener) release(from netip.Addr) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.all--
-	if l.open[from]--; l.open[from] == 0 {
+	l.total--
+	l.open[from]--
+	if l.open[from] == 0 {
 		delete(l.open, from)
 	}
 }
 
 type limitedConn struct {
 	net.Conn
-	leave func()
+	release func()
 }
 
 func (c *limitedConn) Close() error {
-	c.leave()
+	c.release()
 	return c.Conn.Close()
 }

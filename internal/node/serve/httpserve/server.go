@@ -34,7 +34,12 @@ type Server struct {
 // New creates the Server.
 func New(e env.Env, metrics prometheus.Gatherer, dp *dataplane.Manager) *Server {
 	return &Server{
-		cfg: e.Config, log: e.Log, now: e.Now, registry: metrics, health: e.Health, dataplane: dp,
+		cfg:       e.Config,
+		log:       e.Log,
+		now:       e.Now,
+		registry:  metrics,
+		health:    e.Health,
+		dataplane: dp,
 	}
 }
 
@@ -46,7 +51,7 @@ func (sv *Server) Run(ctx context.Context, backend http.Handler) {
 const (
 	// metricsTimeout limits a request from its first byte to the last of the answer.
 	metricsTimeout = 10 * time.Second
-	// maxConcurrentScrapes limits those that are gathered at the same time.
+	// maxConcurrentScrapes limits the scrapes that are gathered at the same time.
 	maxConcurrentScrapes = 4
 	// maxFromHost and maxProbing limit the connections from one address and in total.
 	maxFromHost = 32
@@ -59,25 +64,31 @@ func (sv *Server) routineMetrics(ctx context.Context) {
 		return
 	}
 	sv.KeepListening(ctx, "metrics", "metrics and probes are not served", string(sv.cfg.Metrics), func() (*http.Server, error) {
-		return &http.Server{Handler: sv.metricsHandler(), ReadTimeout: metricsTimeout, WriteTimeout: metricsTimeout, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}, nil
+		return &http.Server{
+			Handler:        sv.metricsHandler(),
+			ReadTimeout:    metricsTimeout,
+			WriteTimeout:   metricsTimeout,
+			IdleTimeout:    time.Minute,
+			MaxHeaderBytes: 16 << 10,
+		}, nil
 	})
 }
 
-// KeepListening serves on an address until ctx ends. A failure, such as a port in use, only sets a warning and is
-// retried.
-func (sv *Server) KeepListening(ctx context.Context, key, fails, at string, server func() (*http.Server, error)) {
+// KeepListening serves on an address until ctx ends. A failure, such as a port in use, is retried. It sets
+// the warning called key, which starts with consequence.
+func (sv *Server) KeepListening(ctx context.Context, key, consequence, address string, server func() (*http.Server, error)) {
 	for ctx.Err() == nil {
 		s, err := server()
 		if err == nil {
-			err = sv.listenOnce(ctx, key, at, s)
+			err = sv.listenOnce(ctx, key, address, s)
 		}
-		sv.health.WarnIf(key, err != nil, "%s: %v", fails, err)
+		sv.health.WarnIf(key, err != nil, "%s: %v", consequence, err)
 		routine.Sleep(ctx, routine.RetryEvery)
 	}
 }
 
-func (sv *Server) listenOnce(ctx context.Context, key, at string, s *http.Server) error {
-	l, err := net.Listen("tcp", at)
+func (sv *Server) listenOnce(ctx context.Context, key, address string, s *http.Server) error {
+	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
 	}
@@ -107,7 +118,8 @@ func (sv *Server) listenOnce(ctx context.Context, key, at string, s *http.Server
 // metricsHandler serves metrics, liveness and readiness.
 func (sv *Server) metricsHandler() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(sv.registry, promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes, Timeout: metricsTimeout / 2}))
+	opts := promhttp.HandlerOpts{MaxRequestsInFlight: maxConcurrentScrapes, Timeout: metricsTimeout / 2}
+	mux.Handle("GET /metrics", promhttp.HandlerFor(sv.registry, opts))
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
 		// Count takes the lock that a hung daemon holds, so the probe then fails and causes a restart.
 		fmt.Fprintf(w, "ok: %d workloads\n", sv.dataplane.Count())

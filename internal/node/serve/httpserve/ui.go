@@ -31,23 +31,27 @@ func (sv *Server) routineUI(ctx context.Context, backend http.Handler) {
 		return
 	}
 	var latest atomic.Pointer[tls.Certificate]
-	config := func() (*tls.Config, error) {
-		now, err := c.tls(latest.Load())
+	loadTLS := func(*tls.ClientHelloInfo) (*tls.Config, error) {
+		loaded, err := c.tls(latest.Load())
 		if err == nil {
-			latest.Store(&now.Certificates[0])
+			latest.Store(&loaded.Certificates[0])
 		}
-		return now, err
+		return loaded, err
 	}
 	sv.KeepListening(ctx, "ui", "the map is not served", string(c.Listen), func() (*http.Server, error) {
-		if _, err := config(); err != nil {
+		if _, err := loadTLS(nil); err != nil {
 			return nil, err
 		}
 		return &http.Server{
 			Handler: web.Shared(c.admit, backend),
 			// Load the certificates for each connection, because they can be renewed at any time.
-			TLSConfig:         &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return config() }},
-			ReadHeaderTimeout: 5 * time.Second, ReadTimeout: 30 * time.Second, WriteTimeout: 2 * time.Minute, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10,
-			ErrorLog: slog.NewLogLogger(sv.log.Handler(), slog.LevelDebug), // failed connections must not fill the log
+			TLSConfig:         &tls.Config{GetConfigForClient: loadTLS},
+			ReadHeaderTimeout: 5 * time.Second,
+			ReadTimeout:       30 * time.Second,
+			WriteTimeout:      2 * time.Minute,
+			IdleTimeout:       time.Minute,
+			MaxHeaderBytes:    16 << 10,
+			ErrorLog:          slog.NewLogLogger(sv.log.Handler(), slog.LevelDebug), // failed connections must not fill the log
 		}, nil
 	})
 }
@@ -61,9 +65,10 @@ func loadKeyPair(c *config.UI) (tls.Certificate, error) {
 // files are being renewed.
 func (c *sharedMap) tls(former *tls.Certificate) (*tls.Config, error) {
 	own, err := loadKeyPair((*config.UI)(c))
-	if err != nil && former == nil {
-		return nil, fmt.Errorf("ui.tls: %w", err)
-	} else if err != nil {
+	if err != nil {
+		if former == nil {
+			return nil, fmt.Errorf("ui.tls: %w", err)
+		}
 		own = *former
 	}
 	file := filepath.Join(c.TLS, "ca.crt")
@@ -75,8 +80,13 @@ func (c *sharedMap) tls(former *tls.Certificate) (*tls.Config, error) {
 	if !clients.AppendCertsFromPEM(text) {
 		return nil, fmt.Errorf("ui.tls: %s: contains no PEM certificate", file)
 	}
-	return &tls.Config{Certificates: []tls.Certificate{own}, ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: clients,
-		MinVersion: tls.VersionTLS12, NextProtos: []string{"h2", "http/1.1"}}, nil
+	return &tls.Config{
+		Certificates: []tls.Certificate{own},
+		ClientAuth:   tls.RequireAndVerifyClientCert,
+		ClientCAs:    clients,
+		MinVersion:   tls.VersionTLS12,
+		NextProtos:   []string{"h2", "http/1.1"},
+	}, nil
 }
 
 // admit returns the context of a person's calls.
@@ -85,19 +95,14 @@ func (c *sharedMap) admit(r *http.Request) (context.Context, error) {
 	if err != nil {
 		return nil, err
 	}
-	role := server.None
-	for _, one := range []struct {
-		names []string
-		role  server.Role
-	}{{c.Viewers, server.Viewer}, {c.Operators, server.Operator}} {
-		if slices.Contains(one.names, person) || slices.Contains(one.names, "*") {
-			role = one.role
-		}
+	listedIn := func(users []string) bool { return slices.Contains(users, person) || slices.Contains(users, "*") }
+	switch {
+	case listedIn(c.Operators):
+		return server.As(r.Context(), person, server.Operator), nil
+	case listedIn(c.Viewers):
+		return server.As(r.Context(), person, server.Viewer), nil
 	}
-	if role == server.None {
-		return nil, fmt.Errorf("%q is neither in ui.viewers nor in ui.operators of bulkheadd.yaml", person)
-	}
-	return server.As(r.Context(), person, role), nil
+	return nil, fmt.Errorf("%q is neither in ui.viewers nor in ui.operators of bulkheadd.yaml", person)
 }
 
 // person returns the name of the caller.

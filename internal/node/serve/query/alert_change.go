@@ -33,8 +33,7 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 		return api.AlertChange{}, err
 	}
 	now := q.Desired.Snapshot().WithoutQuarantines()
-	rules := now.Policies
-	c := alertChange{index: q.Index, state: now, view: now.View, set: rules.Set, id: r.ID}
+	c := alertChange{index: q.Index, state: now, view: now.View, set: now.Policies.Set, id: r.ID}
 	c.past = c.view.Past(q.Now())
 	for _, a := range list {
 		if r.Allow {
@@ -56,7 +55,7 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 	}
 	out, err := c.finish()
 	if err == nil {
-		err = addRules(rules, &out)
+		err = addRules(now.Policies, &out)
 	}
 	return out, err
 }
@@ -66,7 +65,8 @@ func addRules(snap *desired.Policies, change *api.AlertChange) error {
 	for i, r := range change.Rules {
 		files := &change.Files
 		current := desired.Policy{}
-		if r.Direction != "" {
+		isNew := r.Direction == "" // r.YAML is a whole policy
+		if !isNew {
 			current = snap.ByRef[store.PolicyRef{Key: policy.Key{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}}]
 			if current.From != store.SourceAPI {
 				change.Rules[i].HeldBy = current.From
@@ -83,7 +83,7 @@ func addRules(snap *desired.Policies, change *api.AlertChange) error {
 			*files = append(*files, api.File{Name: name, Data: current.Text})
 		}
 		file := &(*files)[at]
-		if r.Direction == "" {
+		if isNew {
 			file.Data = strings.TrimPrefix(file.Data+"\n---\n"+r.YAML, "\n---\n")
 			continue
 		}
@@ -122,90 +122,128 @@ func (c *alertChange) note(format string, args ...any) {
 
 // edge adds the rules that one connection needs at each end.
 func (c *alertChange) edge(a *alert.Alert, e alert.Edge, allow bool) {
-	clients, err1 := alerting.Peers(c.view, alerting.ClientOf(a, e), 0)
-	servers, err2 := alerting.Peers(c.view, e.Server, e.Port)
 	name := fmt.Sprintf("%s → %s %s/%d", alerting.ClientOf(a, e), e.Server, e.Protocol, e.Port)
-	for _, end := range []string{alerting.ClientOf(a, e), e.Server} {
-		if addr, err := netip.ParseAddr(end); err == nil {
-			if w := c.index.LastOwner(addr, e.Last); w != nil {
-				c.note("%s: %s was the address of %s/%s, which has terminated; a rule for it would apply to its next owner", name, addr, w.Namespace, w.Name)
-				return
-			}
+	conn, ok := c.connection(name, a, e, allow)
+	switch {
+	case !ok:
+	case allow:
+		c.allowConnection(name, conn, e)
+	default:
+		c.denyConnection(name, conn, e)
+	}
+}
+
+// connection returns a current connection that stands for an edge. If there is none, it adds a note about name.
+func (c *alertChange) connection(name string, a *alert.Alert, e alert.Edge, allow bool) (policy.Connection, bool) {
+	client := alerting.ClientOf(a, e)
+	for _, end := range []string{client, e.Server} {
+		addr, err := netip.ParseAddr(end)
+		if err != nil {
+			continue
+		}
+		if w := c.index.LastOwner(addr, e.Last); w != nil {
+			c.note("%s: %s was the address of %s/%s, which has terminated; a rule for it would apply to its next owner",
+				name, addr, w.Namespace, w.Name)
+			return policy.Connection{}, false
 		}
 	}
-	if err1 != nil || err2 != nil {
+	clients, clientErr := alerting.Peers(c.view, client, 0)
+	servers, serverErr := alerting.Peers(c.view, e.Server, e.Port)
+	if clientErr != nil || serverErr != nil {
 		c.note("%s: one of them has no workload now; write the rule by hand", name)
-		return
+		return policy.Connection{}, false
 	}
-	conn, _, _ := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) { // this function returns no error
+	pair := func(i, j int) (policy.Connection, error) {
 		return alerting.ConnectionOf(clients[i], servers[j], e), nil
-	}, func(conn policy.Connection) policy.Verdict { // prefer a pair that does not have the wanted verdict yet
-		if (c.state.Decide(conn).Verdict == policy.Allow) == allow {
+	}
+	// StandIn prefers a denied pair, so report as denied those that do not have the wanted verdict yet.
+	rank := func(conn policy.Connection) policy.Verdict {
+		allowed := c.state.Decide(conn).Verdict == policy.Allow
+		if allowed == allow {
 			return policy.Allow
 		}
 		return policy.Deny
-	})
-	client := conn.Client
-	server := conn.Server
+	}
+	conn, _, _ := explain.StandIn(len(clients), len(servers), pair, rank) // pair returns no error
+	return conn, true
+}
+
+// allowConnection adds a rule at each end that denies a connection.
+func (c *alertChange) allowConnection(name string, conn policy.Connection, e alert.Edge) {
 	decision := c.state.Decide(conn)
 	switch {
-	case allow && decision.Verdict == policy.Allow && e.Verdict == policy.Allow:
+	case decision.Verdict == policy.Allow && e.Verdict == policy.Allow:
 		c.out.Learn = append(c.out.Learn, name)
 		return
-	case decision.Verdict == policy.Allow && allow:
+	case decision.Verdict == policy.Allow:
 		c.note("%s: the active policies allow it already", name)
 		return
-	case decision.Verdict != policy.Allow && !allow:
-		if e.Verdict == policy.Deny {
-			c.note("%s: policy denies it already", name)
-		} else {
-			c.note("%s: policy denies it already, and the services' modes let it pass: bulkhead mode SERVICE enforce", name)
-		}
-		return
 	}
-	for _, end := range []struct {
-		dir            policy.Direction
-		subject, other identity.Peer
-		is             policy.SideDecision
-	}{{policy.Egress, client, server, decision.Egress}, {policy.Ingress, server, client, decision.Ingress}} {
+	allowAt := func(dir policy.Direction, side policy.SideDecision, subject, other identity.Peer) {
 		switch {
-		case end.subject.Workload == nil:
-		case !allow:
-			c.deny(end.dir, end.subject.Workload, end.other, e)
-			return // either end is enough
-		case end.is.Verdict == policy.Allow:
-		case end.is.By.Name == alerting.BlockPrefix+c.id:
-			c.note("%s: blocked by %s; to unblock it: bulkhead policy delete %s/%s", name, end.is.By, end.is.By.Namespace, end.is.By.Name)
-		case end.is.Rule != "":
-			c.note("%s: rule %s denies it; edit that rule manually", name, end.is.Rule)
+		case subject.Workload == nil || side.Verdict == policy.Allow:
+		case side.By.Name == alerting.BlockPrefix+c.id:
+			c.note("%s: blocked by %s; to unblock it: bulkhead policy delete %s/%s", name, side.By, side.By.Namespace, side.By.Name)
+		case side.Rule != "":
+			c.note("%s: rule %s denies it; edit that rule manually", name, side.Rule)
 		default:
-			c.allow(end.dir, end.subject.Workload, end.other, e)
+			c.allow(dir, subject.Workload, other, e)
 		}
+	}
+	allowAt(policy.Egress, decision.Egress, conn.Client, conn.Server)
+	allowAt(policy.Ingress, decision.Ingress, conn.Server, conn.Client)
+}
+
+// denyConnection adds a rule at one end of an allowed connection, which is enough to deny it.
+func (c *alertChange) denyConnection(name string, conn policy.Connection, e alert.Edge) {
+	denied := c.state.Decide(conn).Verdict != policy.Allow
+	switch {
+	case denied && e.Verdict == policy.Deny:
+		c.note("%s: policy denies it already", name)
+	case denied:
+		c.note("%s: policy denies it already, and the services' modes let it pass: bulkhead mode SERVICE enforce", name)
+	case conn.Client.Workload != nil:
+		c.deny(policy.Egress, conn.Client.Workload, conn.Server, e)
+	case conn.Server.Workload != nil:
+		c.deny(policy.Ingress, conn.Server.Workload, conn.Client, e)
 	}
 }
 
 // allow adds a rule to a policy that selects only this service, or to a new one.
 func (c *alertChange) allow(dir policy.Direction, w *identity.Workload, other identity.Peer, e alert.Edge) {
-	to := policy.Policy{Kind: policy.KindPolicy, Namespace: w.Namespace, Name: w.Service.Name + "-" + c.id,
-		Spec: policy.Spec{PodSelector: c.selecting(w)}}
-	isNew := true
+	target := alertRules{to: c.newPolicy(w, w.Service.Name+"-"+c.id), isNew: true, dir: dir}
 	for _, p := range c.set.Selecting(w, dir) {
-		suitable := p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy && c.fitsNetworkPolicy(other, e)
-		if suitable && !c.selectsOthers(p, w, dir) && takesRules(p, dir) {
-			to = *p
-			isNew = false
+		if c.canExpress(p, other, e) && !c.selectsOthers(p, w, dir) && takesRules(p, dir) {
+			target = alertRules{to: *p, dir: dir}
 			break
 		}
 	}
-	peer := c.peerRule(&to, dir, other, e)
-	c.add(to, isNew, dir, policy.Rule{Peers: []policy.Peer{peer}, Ports: []policy.Port{policy.PortNumber(e.Protocol, e.Port)}})
+	peer := c.peerRule(&target.to, dir, other, e)
+	c.add(target, policy.Rule{
+		Peers: []policy.Peer{peer},
+		Ports: []policy.Port{policy.PortNumber(e.Protocol, e.Port)},
+	})
 	c.explain(dir, w, other, peer, e)
+}
+
+// newPolicy returns a native policy without rules that selects the service of w.
+func (c *alertChange) newPolicy(w *identity.Workload, name string) policy.Policy {
+	return policy.Policy{
+		Kind:      policy.KindPolicy,
+		Namespace: w.Namespace,
+		Name:      name,
+		Spec:      policy.Spec{PodSelector: c.selecting(w)},
+	}
 }
 
 // selectsOthers reports whether a policy also selects other services.
 func (c *alertChange) selectsOthers(p *policy.Policy, w *identity.Workload, dir policy.Direction) bool {
 	s := p.Spec.PodSelector
-	return len(s.MatchLabels)+len(s.MatchExpressions) == 0 || slices.ContainsFunc(slices.Concat(c.view.In(w.Namespace), c.past), func(o *identity.Workload) bool {
+	if len(s.MatchLabels)+len(s.MatchExpressions) == 0 {
+		return true
+	}
+	candidates := slices.Concat(c.view.In(w.Namespace), c.past)
+	return slices.ContainsFunc(candidates, func(o *identity.Workload) bool {
 		return o.Service != w.Service && slices.Contains(c.set.Selecting(o, dir), p)
 	})
 }
@@ -218,29 +256,38 @@ func takesRules(p *policy.Policy, dir policy.Direction) bool {
 
 // deny creates a policy that denies and isolates nothing.
 func (c *alertChange) deny(dir policy.Direction, w *identity.Workload, other identity.Peer, e alert.Edge) {
-	to := policy.Policy{Kind: policy.KindPolicy, Namespace: w.Namespace, Name: alerting.BlockPrefix + c.id, Spec: policy.Spec{PodSelector: c.selecting(w)}}
+	target := alertRules{to: c.newPolicy(w, alerting.BlockPrefix+c.id), isNew: true, dir: dir}
 	e.Name = "" // only Allow rules may have DNS names
-	c.add(to, true, dir, policy.Rule{Action: policy.ActionDeny, Peers: []policy.Peer{c.peerRule(&to, dir, other, e)}, Ports: []policy.Port{policy.PortNumber(e.Protocol, e.Port)}})
+	c.add(target, policy.Rule{
+		Action: policy.ActionDeny,
+		Peers:  []policy.Peer{c.peerRule(&target.to, dir, other, e)},
+		Ports:  []policy.Port{policy.PortNumber(e.Protocol, e.Port)},
+	})
 }
 
-func (c *alertChange) add(to policy.Policy, isNew bool, dir policy.Direction, r policy.Rule) {
-	i := slices.IndexFunc(c.parts, func(p alertRules) bool { return p.to.Key() == to.Key() && p.dir == dir })
+// add adds a rule to the part with the policy and direction of target, which it creates if necessary.
+func (c *alertChange) add(target alertRules, r policy.Rule) {
+	i := slices.IndexFunc(c.parts, func(p alertRules) bool { return p.to.Key() == target.to.Key() && p.dir == target.dir })
 	if i < 0 {
-		c.parts = append(c.parts, alertRules{to: to, isNew: isNew, dir: dir})
-		i = len(c.parts) - 1
+		i = len(c.parts)
+		c.parts = append(c.parts, target)
 	}
-	p := &c.parts[i]
-	for j := range p.rules { // one rule for all peers of one port
-		if reflect.DeepEqual(p.rules[j].Ports, r.Ports) {
-			for _, peer := range r.Peers { // several alerts may be about one edge
-				if !slices.ContainsFunc(p.rules[j].Peers, func(has policy.Peer) bool { return reflect.DeepEqual(has, peer) }) {
-					p.rules[j].Peers = append(p.rules[j].Peers, peer)
-				}
-			}
-			return
+	c.parts[i].merge(r)
+}
+
+// merge adds a rule, so that there is one rule for all peers of one port.
+func (p *alertRules) merge(r policy.Rule) {
+	i := slices.IndexFunc(p.rules, func(o policy.Rule) bool { return reflect.DeepEqual(o.Ports, r.Ports) })
+	if i < 0 {
+		p.rules = append(p.rules, r)
+		return
+	}
+	rule := &p.rules[i]
+	for _, peer := range r.Peers { // several alerts may be about one edge
+		if !slices.ContainsFunc(rule.Peers, func(o policy.Peer) bool { return reflect.DeepEqual(o, peer) }) {
+			rule.Peers = append(rule.Peers, peer)
 		}
 	}
-	p.rules = append(p.rules, r)
 }
 
 // selecting selects the workloads of a service in a native policy, as generated policies do.
@@ -248,10 +295,16 @@ func (c *alertChange) selecting(w *identity.Workload) metav1.LabelSelector {
 	return c.view.NativeSelectorOf(w.Service, nil)
 }
 
-// fitsNetworkPolicy reports whether a NetworkPolicy can express a rule for the other end of an edge.
-func (c *alertChange) fitsNetworkPolicy(other identity.Peer, e alert.Edge) bool {
+// canExpress reports whether the kind of a policy can express a rule for the other end of an edge.
+func (c *alertChange) canExpress(p *policy.Policy, other identity.Peer, e alert.Edge) bool {
+	if p.Kind == policy.KindPolicy {
+		return true
+	}
+	if p.Kind != policy.KindNetworkPolicy || !e.Protocol.HasPorts() {
+		return false
+	}
 	w := other.Workload
-	return e.Protocol.HasPorts() && (w == nil || w.HostNetwork || !identity.UsesDerivedLabel(c.selecting(w)))
+	return w == nil || w.HostNetwork || !identity.UsesDerivedLabel(c.selecting(w))
 }
 
 // peerRule returns a peer for the other end that the kind of the policy supports.
@@ -262,7 +315,8 @@ func (c *alertChange) peerRule(p *policy.Policy, dir policy.Direction, other ide
 		s := c.selecting(other.Workload)
 		out := policy.Peer{PodSelector: &s}
 		if other.Workload.Namespace != p.Namespace {
-			out.NamespaceSelector = &metav1.LabelSelector{MatchLabels: map[string]string{"kubernetes.io/metadata.name": other.Workload.Namespace}}
+			labels := map[string]string{"kubernetes.io/metadata.name": other.Workload.Namespace}
+			out.NamespaceSelector = &metav1.LabelSelector{MatchLabels: labels}
 		}
 		return out
 	case other.Kind == identity.Network && c.view.Networks[other.Network] == nil: // another node or the API server
@@ -280,8 +334,16 @@ func (c *alertChange) peerRule(p *policy.Policy, dir policy.Direction, other ide
 // finish writes the rules as YAML: lists for existing policies, and whole documents for new ones.
 func (c *alertChange) finish() (api.AlertChange, error) {
 	for _, p := range c.parts {
-		out := api.AlertRules{PolicyName: api.PolicyName{Kind: string(p.to.Kind), Namespace: p.to.Namespace, Name: p.to.Name}, Source: p.to.Source}
-		only := policy.Policy{Kind: p.to.Kind, Namespace: p.to.Namespace, Name: p.to.Name, Spec: policy.Spec{PodSelector: p.to.Spec.PodSelector}}
+		out := api.AlertRules{
+			PolicyName: api.PolicyName{Kind: string(p.to.Kind), Namespace: p.to.Namespace, Name: p.to.Name},
+			Source:     p.to.Source,
+		}
+		only := policy.Policy{
+			Kind:      p.to.Kind,
+			Namespace: p.to.Namespace,
+			Name:      p.to.Name,
+			Spec:      policy.Spec{PodSelector: p.to.Spec.PodSelector},
+		}
 		rules := &only.Spec.Ingress
 		isolated := networkingv1.PolicyTypeIngress
 		if p.dir == policy.Egress {

@@ -22,8 +22,12 @@ func (c *alertChange) explain(dir policy.Direction, w *identity.Workload, other 
 		seen.Client, seen.Server = seen.Server, seen.Client
 	}
 	r := api.ProposedRule{
-		Service: w.Service.String(), Direction: dir.String(), Basis: api.BasisAccepted, Peer: name,
-		Ports: []string{flow.PortName(e.Protocol, e.Port)}, Evidence: []api.Connection{seen},
+		Service:   w.Service.String(),
+		Direction: dir.String(),
+		Basis:     api.BasisAccepted,
+		Peer:      name,
+		Ports:     []string{flow.PortName(e.Protocol, e.Port)},
+		Evidence:  []api.Connection{seen},
 	}
 	switch {
 	case peer.NodeSelector != nil:

@@ -28,12 +28,14 @@ func (q *Service) localAudit(ctx context.Context, r auditRequest) ([]api.AuditEn
 	if r.Asker == q.Config.Node {
 		return q.Env.Audit.Audit(ctx, r.Limit)
 	}
-	list, err := q.Env.Audit.Audit(ctx, min(cmp.Or(r.Limit, maxAuditEntries), maxAuditEntries))
+	limit := min(cmp.Or(r.Limit, maxAuditEntries), maxAuditEntries)
+	list, err := q.Env.Audit.Audit(ctx, limit)
 	list = slices.DeleteFunc(list, func(e api.AuditEntry) bool { return r.Own && e.From == fromGossip })
 	budget := maxAuditTexts
 	for _, e := range slices.Backward(list) {
 		for i, c := range e.Changes {
-			if budget -= len(c.Before) + len(c.After); budget < 0 && strings.Contains(c.Before+c.After, "\n") {
+			budget -= len(c.Before) + len(c.After)
+			if budget < 0 && strings.Contains(c.Before+c.After, "\n") { // a policy text, not a mode
 				e.Changes[i].Before = "(omitted)"
 				e.Changes[i].After = "(omitted; run the command on node " + q.Config.Node + ")"
 			}
@@ -56,14 +58,16 @@ func (q *Service) Audit(ctx context.Context, limit int) ([]api.AuditEntry, error
 	own := []api.AuditEntry{}
 	others := []api.AuditEntry{}
 	all := q.Hub.Scope(ctx).Node == api.AllNodes
-	err := q.calls.audit.Scoped(ctx, auditRequest{Limit: limit, Asker: q.Config.Node, Own: all}, func(node string, list []api.AuditEntry) {
+	request := auditRequest{Limit: limit, Asker: q.Config.Node, Own: all}
+	err := q.calls.audit.Scoped(ctx, request, func(node string, list []api.AuditEntry) {
 		if node == q.Config.Node || !all {
 			own = append(own, list...)
 			return
 		}
 		others = append(others, list...)
 		sortByTime(others)
-		others = newest(newest(others, limit), maxAuditEntries)
+		others = newest(others, limit)
+		others = newest(others, maxAuditEntries)
 	})
 	if len(others) == 0 {
 		return own, err
@@ -87,10 +91,17 @@ func withoutCopies(list, originals []api.AuditEntry) []api.AuditEntry {
 		}
 	}
 	return slices.DeleteFunc(list, func(e api.AuditEntry) bool {
-		lacksOriginal := func(c api.AuditChange) bool {
-			return !slices.ContainsFunc(strings.Split(e.Who, ", "), func(node string) bool { return known[made{node, c.Name, strings.TrimSpace(c.After)}] })
+		if e.From != fromGossip {
+			return false
 		}
-		return e.From == fromGossip && !slices.ContainsFunc(e.Changes, lacksOriginal)
+		authors := strings.Split(e.Who, ", ")
+		for _, c := range e.Changes {
+			madeOn := func(node string) bool { return known[made{node, c.Name, strings.TrimSpace(c.After)}] }
+			if !slices.ContainsFunc(authors, madeOn) {
+				return false
+			}
+		}
+		return true
 	})
 }
 

@@ -20,7 +20,10 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	begin := time.Now()
 	q.preparePromotion(ctx, r)
 	out, writes, err := q.Desired.Apply(ctx, r, q.tokenCheck(r))
-	if err == nil && r.Wait != "" {
+	if err != nil {
+		return out, err
+	}
+	if r.Wait != "" {
 		awaited := writes
 		if r.Do == api.DoLift || slices.Contains(r.Services, desired.AllServices) {
 			// A repeated request writes nothing, although other nodes may still lack its mode.
@@ -29,10 +32,8 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		out.Nodes = q.await(ctx, r.Wait, awaited, begin)
 		out.Warnings = append(out.Warnings, q.Cluster.Overwritten(writes)...)
 	}
-	if err == nil {
-		out.Warnings = append(out.Warnings, q.switchWarnings(ctx, r)...)
-	}
-	return out, err
+	out.Warnings = append(out.Warnings, q.switchWarnings(ctx, r)...)
+	return out, nil
 }
 
 // tokenCheck returns the function that verifies the token of a request under the change lock. The edges are evaluated
@@ -47,11 +48,16 @@ func (q *Service) tokenCheck(r api.ApplyRequest) func(*desired.Plan) error {
 		token = q.ComparePlan(early).Token
 	}
 	return func(p *desired.Plan) error {
-		if err != nil || p.Before != early.Before || p.ModesBefore != early.ModesBefore || p.Token(nil) != early.Token(nil) {
+		if err != nil || !samePlan(p, early) {
 			token = q.ComparePlan(p).Token
 		}
 		return change.CheckToken(r.Token, token)
 	}
+}
+
+// samePlan reports whether two plans make the same change to the same policies and modes.
+func samePlan(a, b *desired.Plan) bool {
+	return a.Before == b.Before && a.ModesBefore == b.ModesBefore && a.Token(nil) == b.Token(nil)
 }
 
 // await waits until writes are active on all other nodes, and includes those that cannot receive them in the result.
@@ -76,7 +82,8 @@ func (q *Service) preparePromotion(ctx context.Context, r api.ApplyRequest) {
 
 // DeletePolicy removes one policy that came by the API.
 func (q *Service) DeletePolicy(ctx context.Context, kind, namespace, name string) error {
-	_, err := q.Apply(ctx, api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Kind: kind, Namespace: namespace, Name: name}}})
+	names := []api.PolicyName{{Kind: kind, Namespace: namespace, Name: name}}
+	_, err := q.Apply(ctx, api.ApplyRequest{Do: api.DoDelete, Names: names})
 	return err
 }
 
@@ -89,40 +96,55 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 		return api.ServiceMode{}, api.Errorf(api.BadRequest, "%v", err)
 	}
 	r := api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}, Token: want.Token}
-	var does api.Preview
-	if want.Mode == policy.Enforce.String() || want.Mode == api.ModeDefault { // other modes break nothing, and may be urgent
-		if p, err := q.Desired.DryRun(r, ""); err == nil { // Apply reports the error
-			p.Result.Warnings = nil // and these
-			does = q.previewPlan(ctx, p)
-		}
-	}
+	preview := q.previewMode(ctx, r)
 	if want.Token == "" { // the caller has seen no preview
-		does.Warnings = slices.Concat(does.Warnings, does.Incomplete, does.Risks)
+		preview.Warnings = slices.Concat(preview.Warnings, preview.Incomplete, preview.Risks)
 	}
 	result, writes, err := q.Desired.Apply(ctx, r, q.tokenCheck(r))
 	if err != nil {
 		return api.ServiceMode{}, err
 	}
-	is := api.ServiceMode{Service: want.Service, Mode: want.Mode, Workloads: result.Workloads}
-	for _, n := range q.await(ctx, modeWait, writes, time.Now()) { // so that the protection below includes the change
-		if !n.InForce && want.Service == desired.AllServices && len(is.Warnings) < desired.MaxReported {
-			is.Warnings = append(is.Warnings, fmt.Sprintf("node %s has not confirmed the mode: %s", n.Node, n.Error))
-		}
-	}
-	if want.Service != desired.AllServices {
+	out := api.ServiceMode{Service: want.Service, Mode: want.Mode, Workloads: result.Workloads}
+	nodes := q.await(ctx, modeWait, writes, time.Now()) // so that the protection below includes the change
+	if want.Service == desired.AllServices {
+		out.Warnings = unconfirmedWarnings(nodes)
+	} else {
 		rows, err := q.Modes(ctx)
 		if err != nil {
-			return is, err
+			return out, err
 		}
 		for _, row := range rows {
 			if row.Service == want.Service {
-				is = row
+				out = row
 			}
 		}
 	}
-	is.Warnings = slices.Concat(result.Warnings, is.Warnings, does.Warnings, q.switchWarnings(ctx, r))
-	for _, b := range does.Breaks {
-		is.Warnings = append(is.Warnings, fmt.Sprintf("%s was seen and is denied now: %s", apirow.NameOfRow(&b.Edge), b.Reason))
+	out.Warnings = slices.Concat(result.Warnings, out.Warnings, preview.Warnings, q.switchWarnings(ctx, r))
+	for _, b := range preview.Breaks {
+		out.Warnings = append(out.Warnings, fmt.Sprintf("%s was seen and is denied now: %s", apirow.NameOfRow(&b.Edge), b.Reason))
 	}
-	return is, nil
+	return out, nil
+}
+
+// previewMode previews a change of mode, without the errors and warnings that applying it reports.
+func (q *Service) previewMode(ctx context.Context, r api.ApplyRequest) api.Preview {
+	if r.Mode != policy.Enforce.String() && r.Mode != api.ModeDefault {
+		return api.Preview{} // other modes break nothing, and may be urgent
+	}
+	p, err := q.Desired.DryRun(r, "")
+	if err != nil {
+		return api.Preview{}
+	}
+	p.Result.Warnings = nil
+	return q.previewPlan(ctx, p)
+}
+
+// unconfirmedWarnings names the nodes that have not confirmed a mode.
+func unconfirmedWarnings(nodes []api.NodeForce) (out []string) {
+	for _, n := range nodes {
+		if !n.InForce && len(out) < desired.MaxReported {
+			out = append(out, fmt.Sprintf("node %s has not confirmed the mode: %s", n.Node, n.Error))
+		}
+	}
+	return out
 }

@@ -23,13 +23,13 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	var table *state.Table
 	var surveyed sync.WaitGroup // concurrently, so that a node that does not respond is awaited once
 	defer surveyed.Wait()
-	surveyed.Go(func() {
-		table, _ = q.Protection.Nodes(ctx, func(node string) bool { return scope.Node == api.AllNodes || scope.Node == node })
-	})
+	inScope := func(node string) bool { return scope.Node == api.AllNodes || scope.Node == node }
+	surveyed.Go(func() { table, _ = q.Protection.Nodes(ctx, inScope) })
 	var nodes []api.Status
 	offsets := map[string]time.Duration{}
 	coverage, err := q.calls.status.Gather(ctx, scope.Node, struct{}{}, func(node string, s api.Status) {
-		if s.Node = node; !s.Time.IsZero() {
+		s.Node = node
+		if !s.Time.IsZero() {
 			offsets[node] = s.Time.Sub(q.Now())
 		}
 		nodes = append(nodes, s)
@@ -46,16 +46,25 @@ func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	}
 	surveyed.Wait()
 	out.Protection = protection.Count(table, scope.Node)
-	ofCluster := slices.Concat(clockWarnings(offsets), enforcedNowhere(q.Desired.Snapshot()))
-	out.SetWarnings(append(apirow.GroupWarnings(apirow.WarningsOf(out.OfNode())), apirow.PlainWarnings(ofCluster)...))
-	if i := slices.IndexFunc(out.Nodes, func(n api.NodeStatus) bool { return n.Node == q.Config.Node }); i >= 0 { // doctor reads these
-		out.Nodes[i].Warnings = slices.Concat(out.Nodes[i].Warnings, ofCluster)
-		out.Nodes[i].WarningDetails = slices.Concat(out.Nodes[i].WarningDetails, apirow.PlainWarnings(ofCluster))
-	}
+	q.addClusterWarnings(&out, slices.Concat(clockWarnings(offsets), enforcedNowhere(q.Desired.Snapshot())))
 	if c, called := server.CallerOf(ctx); called {
 		out.Role = c.Role.String()
 	}
 	return out, nil
+}
+
+// addClusterWarnings groups the warnings of a status and adds those about the whole cluster. It also adds the latter to
+// the row of this node, where bulkhead doctor reads them.
+func (q *Service) addClusterWarnings(s *api.Status, warnings []string) {
+	grouped := apirow.GroupWarnings(apirow.WarningsOf(s.OfNode()))
+	s.SetWarnings(append(grouped, apirow.PlainWarnings(warnings)...))
+	i := slices.IndexFunc(s.Nodes, func(n api.NodeStatus) bool { return n.Node == q.Config.Node })
+	if i < 0 {
+		return
+	}
+	self := &s.Nodes[i]
+	self.Warnings = slices.Concat(self.Warnings, warnings)
+	self.WarningDetails = slices.Concat(self.WarningDetails, apirow.PlainWarnings(warnings))
 }
 
 // maxClockOffset is how far clocks may differ without a warning. It exceeds the time that a response can take.
@@ -75,8 +84,8 @@ func clockWarnings(offsets map[string]time.Duration) (out []string) {
 			direction = "behind"
 		}
 		if d.Abs() > maxClockOffset && len(out) < state.MaxReported {
-			out = append(out, fmt.Sprintf("the clock of %s is %s %s that of %s, so concurrent changes may be ordered wrongly; synchronize the clocks",
-				node, d.Abs().Round(time.Second), direction, reference))
+			out = append(out, fmt.Sprintf("the clock of %s is %s %s that of %s, so concurrent changes may be ordered wrongly; "+
+				"synchronize the clocks", node, d.Abs().Round(time.Second), direction, reference))
 		}
 	}
 	return out

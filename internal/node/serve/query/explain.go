@@ -36,45 +36,20 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	}
 	table := q.protectionOf(ctx, view, slices.Concat(clients, servers))
 	state := table.State.At(view)
-	set := state.Policies.Set
-	decide := func(s *policy.Set, c policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
-	c, note, err := explain.StandIn(len(clients), len(servers), func(i, j int) (policy.Connection, error) {
+	pair := func(i, j int) (policy.Connection, error) {
 		port, err := portOf(r, protocol, servers[j])
 		return q.connection(view, clients[i], servers[j], protocol, port), err
-	}, func(c policy.Connection) policy.Verdict { return decide(set, c).Verdict })
+	}
+	verdict := func(c policy.Connection) policy.Verdict { return state.WithSet(state.Policies.Set).Decide(c).Verdict }
+	c, note, err := explain.StandIn(len(clients), len(servers), pair, verdict)
 	if err != nil {
 		return x, err
 	}
-	client := c.Client
-	server := c.Server
 	if note != "" {
 		x.Notes = append(x.Notes, note)
 	}
-	if r.PortName != "" {
-		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", r.PortName, explain.NameOf(server), flow.PortName(protocol, c.Port)))
-	}
-	if w := client.Workload; w != nil && !w.HostNetwork && !w.ResolversKnown() && view.IsKnownResolver(server.Addr) {
-		x.Notes = append(x.Notes, fmt.Sprintf("no node has reported the resolvers of %s, so %s is assumed to be one", explain.NameOf(client), server.Addr))
-	}
-	if len(c.Names) > 0 {
-		x.Notes = append(x.Notes, fmt.Sprintf("%s knows %s as %s", r.Client, server.Addr, strings.Join(c.Names, ", ")))
-	}
-	why := explain.Explain(view, set, decide, c)
-	decision := why.Decision
-	cm := state.ModeOf(client)
-	sm := state.ModeOf(server)
-	x.Verdict, x.Policy = state.Outcome(c).String(), decision.Verdict.String()
-	x.Client = client.String()
-	x.Server = server.String()
-	x.Egress = explainSide(decision.Egress, why.Egress, client, cm)
-	x.Ingress = explainSide(decision.Ingress, why.Ingress, server, sm)
-	x.Egress.OnDeny, x.Ingress.OnDeny = desired.DenyAction(q.Config.OnDeny, decision.Egress, policy.Egress, cm), desired.DenyAction(q.Config.OnDeny, decision.Ingress, policy.Ingress, sm)
-	x.OnDeny = cmp.Or(x.Egress.OnDeny, x.Ingress.OnDeny)
-	for side, p := range map[*api.ExplainSide]identity.Peer{&x.Egress: client, &x.Ingress: server} {
-		if p.Workload != nil && state.UnreadableFor(p.Workload.ID) != "" {
-			side.Fix = nil // it may name a stand-in
-		}
-	}
+	x.Notes = append(x.Notes, resolutionNotes(view, r, c)...)
+	q.explainVerdict(&x, state, view, c)
 	explainProtection(&x, table, c)
 	explainBackends(&x, state, view, c)
 	q.explainOtherEngines(ctx, &x, state, c)
@@ -82,8 +57,52 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	return x, nil
 }
 
+// resolutionNotes describes how the port name, the resolver and the DNS names of a request were resolved.
+func resolutionNotes(view *identity.View, r api.ExplainRequest, c policy.Connection) (notes []string) {
+	if r.PortName != "" {
+		port := flow.PortName(c.Protocol, c.Port)
+		notes = append(notes, fmt.Sprintf("port %q of %s is %s", r.PortName, explain.NameOf(c.Server), port))
+	}
+	w := c.Client.Workload
+	resolversUnknown := w != nil && !w.HostNetwork && !w.ResolversKnown()
+	if resolversUnknown && view.IsKnownResolver(c.Server.Addr) {
+		notes = append(notes, fmt.Sprintf("no node has reported the resolvers of %s, so %s is assumed to be one",
+			explain.NameOf(c.Client), c.Server.Addr))
+	}
+	if len(c.Names) > 0 {
+		notes = append(notes, fmt.Sprintf("%s knows %s as %s", r.Client, c.Server.Addr, strings.Join(c.Names, ", ")))
+	}
+	return notes
+}
+
+// explainVerdict fills in the verdict of a connection and the decision at each end.
+func (q *Service) explainVerdict(x *api.Explanation, state *desired.Snapshot, view *identity.View, c policy.Connection) {
+	decide := func(s *policy.Set, c policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
+	why := explain.Explain(view, state.Policies.Set, decide, c)
+	side := func(dir policy.Direction, decision policy.SideDecision, reasons explain.Side, p identity.Peer) api.ExplainSide {
+		mode := state.ModeOf(p)
+		out := apirow.ExplainSide(decision, reasons, p)
+		out.OnDeny = desired.DenyAction(q.Config.OnDeny, decision, dir, mode)
+		if p.Workload != nil {
+			out.Mode = mode.String()
+			if state.UnreadableFor(p.Workload.ID) != "" {
+				out.Fix = nil // it may name a stand-in
+			}
+		}
+		return out
+	}
+	x.Verdict = state.Outcome(c).String()
+	x.Policy = why.Decision.Verdict.String()
+	x.Client = c.Client.String()
+	x.Server = c.Server.String()
+	x.Egress = side(policy.Egress, why.Decision.Egress, why.Egress, c.Client)
+	x.Ingress = side(policy.Ingress, why.Decision.Ingress, why.Ingress, c.Server)
+	x.OnDeny = cmp.Or(x.Egress.OnDeny, x.Ingress.OnDeny)
+}
+
 // connection describes a connection as a flow record would: each end as the other one sees it.
-func (q *Service) connection(view *identity.View, client, server identity.Peer, protocol identity.Protocol, port uint16) policy.Connection {
+func (q *Service) connection(view *identity.View, client, server identity.Peer,
+	protocol identity.Protocol, port uint16) policy.Connection {
 	server = resolve.OwnResolver(view, client.Workload, server)
 	if server.Kind == identity.VIP {
 		server.Network = view.ServiceAt(identity.VIPKey{Addr: server.Addr, Protocol: protocol, Port: port})
@@ -93,15 +112,13 @@ func (q *Service) connection(view *identity.View, client, server identity.Peer, 
 	if client.Workload == nil {
 		client = view.ResolveClient(server.Workload, client)
 	}
-	return policy.Connection{Client: client, Server: server, Protocol: protocol, Port: port, Names: q.Dataplane.NamesKnown(client, server)}
-}
-
-func explainSide(s policy.SideDecision, why explain.Side, p identity.Peer, m policy.Mode) api.ExplainSide {
-	out := apirow.ExplainSide(s, why, p)
-	if p.Workload != nil {
-		out.Mode = m.String()
+	return policy.Connection{
+		Client:   client,
+		Server:   server,
+		Protocol: protocol,
+		Port:     port,
+		Names:    q.Dataplane.NamesKnown(client, server),
 	}
-	return out
 }
 
 // findEdge finds the edge of a connection in the graph.
@@ -138,16 +155,19 @@ func portOf(r api.ExplainRequest, protocol identity.Protocol, server identity.Pe
 	}
 	port := server.Workload.PortNamed(r.PortName, protocol)
 	if port == 0 {
-		return 0, api.Errorf(api.NotFound, "port %q: %s/%s has no %s port of that name", r.PortName, server.Workload.Namespace, server.Workload.Name, protocol)
+		return 0, api.Errorf(api.NotFound, "port %q: %s/%s has no %s port of that name",
+			r.PortName, server.Workload.Namespace, server.Workload.Name, protocol)
 	}
 	return port, nil
 }
 
 // resolveServers resolves the server of a request, which may be a DNS name that the client has resolved.
-func (q *Service) resolveServers(view *identity.View, client identity.Peer, r api.ExplainRequest, notes *[]string) ([]identity.Peer, error) {
+func (q *Service) resolveServers(view *identity.View, client identity.Peer, r api.ExplainRequest,
+	notes *[]string) ([]identity.Peer, error) {
 	name := r.Server
-	if a, runs := resolve.NodeResolver(view, client.Workload); runs && name == "node" && r.Port == 53 {
-		return []identity.Peer{a}, nil
+	resolver, hasResolver := resolve.NodeResolver(view, client.Workload)
+	if hasResolver && name == "node" && r.Port == 53 {
+		return []identity.Peer{resolver}, nil
 	}
 	var addrs []netip.Addr
 	if w := q.Dataplane.OfPeer(client); w != nil {

@@ -68,7 +68,8 @@ func (q *Service) Flows(ctx context.Context, query api.FlowQuery) ([]api.Flow, e
 // FollowFlows streams the matching flows of the nodes in scope until ctx ends.
 func (q *Service) FollowFlows(ctx context.Context, query api.FlowQuery, send func(api.Flow) error) error {
 	scope := q.Hub.Scope(ctx)
-	if scope.Node == q.Config.Node || scope.Node == api.AllNodes && q.Cluster == nil && q.Hub.Alone() {
+	standalone := scope.Node == api.AllNodes && q.Cluster == nil && q.Hub.Alone()
+	if scope.Node == q.Config.Node || standalone {
 		return q.Observer.FollowFlows(ctx, query, func(f api.Flow) error {
 			f.Node = q.Config.Node
 			return send(f)
@@ -76,8 +77,10 @@ func (q *Service) FollowFlows(ctx context.Context, query api.FlowQuery, send fun
 	}
 	cursors := map[string]*feed.Cursor{} // limited by the members
 	var reported api.Coverage
-	for past := query.Limit; ctx.Err() == nil; past = 0 {
+	past := query.Limit
+	for ctx.Err() == nil {
 		flows, coverage, err := q.pollFlows(ctx, scope.Node, query, past, cursors)
+		past = 0 // only the first poll returns past flows
 		if err != nil && ctx.Err() == nil {
 			return err
 		}
@@ -100,11 +103,13 @@ func (q *Service) FollowFlows(ctx context.Context, query api.FlowQuery, send fun
 
 // pollFlows returns the flows after the cursors, and advances them. A node without a cursor contributes its newest
 // past flows.
-func (q *Service) pollFlows(ctx context.Context, nodes string, query api.FlowQuery, past int, cursors map[string]*feed.Cursor) ([]api.Flow, api.Coverage, error) {
+func (q *Service) pollFlows(ctx context.Context, nodes string, query api.FlowQuery, past int,
+	cursors map[string]*feed.Cursor) ([]api.Flow, api.Coverage, error) {
 	m := mergedFlows{limit: past}
 	request := func(node string) flowsRequest {
 		r := flowsRequest{Query: query, After: cursors[node]}
-		if r.Query.Limit = 0; r.After == nil {
+		r.Query.Limit = 0
+		if r.After == nil {
 			r.Query.Limit = max(past, 1) // 0 would be all
 		}
 		return r

@@ -31,7 +31,8 @@ func (q *Service) mentionGrants(suggestions []flow.Suggestion) error {
 	for _, g := range grants {
 		for _, s := range suggestions {
 			if s.Policy != nil && s.Service.String() == g.Service {
-				s.Policy.Comment = append(s.Policy.Comment, "This service sends frames with a foreign source, which mode enforce drops without a grant: see bulkhead review.")
+				s.Policy.Comment = append(s.Policy.Comment,
+					"This service sends frames with a foreign source, which mode enforce drops without a grant: see bulkhead review.")
 			}
 		}
 	}
@@ -40,7 +41,9 @@ func (q *Service) mentionGrants(suggestions []flow.Suggestion) error {
 
 // droppedFrames returns the recorded frames with a foreign source that a change would drop.
 func (q *Service) droppedFrames(before, after *state.State) []api.PreviewRow {
-	return sources.Breaks(before.View, sources.State{Set: before.Policies.Set, Modes: before}, sources.State{Set: after.Policies.Set, Modes: after}, q.Pipeline.List.List())
+	from := sources.State{Set: before.Policies.Set, Modes: before}
+	to := sources.State{Set: after.Policies.Set, Modes: after}
+	return sources.Breaks(before.View, from, to, q.Pipeline.List.List())
 }
 
 // grant adds the policies that grant the source addresses recorded in spoof alerts.
@@ -48,7 +51,8 @@ func (c *alertChange) grant(alerts []alert.Alert) error {
 	grants, err := sources.Propose(c.set, c.view, alerts)
 	for _, g := range grants {
 		if g.YAML != "" {
-			c.out.Rules = append(c.out.Rules, api.AlertRules{PolicyName: api.PolicyName{Kind: policy.KindClusterNetworkPolicy, Name: g.Policy}, YAML: g.YAML})
+			name := api.PolicyName{Kind: policy.KindClusterNetworkPolicy, Name: g.Policy}
+			c.out.Rules = append(c.out.Rules, api.AlertRules{PolicyName: name, YAML: g.YAML})
 		}
 		for _, note := range g.Notes {
 			c.note("%s: %s", g.Service, note)

@@ -34,7 +34,7 @@ func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
 	view := q.Index.View()
 	running := map[identity.Service]int{}
 	for _, w := range view.Workloads {
-		if w.IsRunning() && !sources.IsSharedAddress(w) || w.Local {
+		if w.Local || (w.IsRunning() && !sources.IsSharedAddress(w)) {
 			running[w.Service]++
 		}
 	}
@@ -55,13 +55,19 @@ func markHosts(nodes []api.GraphNode, view *identity.View) {
 	}
 	for i := range nodes {
 		n := &nodes[i]
-		if on := hosts[n.Name]; len(on) > 0 && len(on) >= n.Workloads {
-			slices.Sort(on)
-			on = slices.Compact(on)
+		if names := hosts[n.Name]; len(names) > 0 && len(names) >= n.Workloads {
+			slices.Sort(names)
+			names = slices.Compact(names)
 			n.HostNetwork = true
-			n.Nodes = &on
-		} else if addr, err := netip.ParseAddr(n.Name); err == nil && addr.IsGlobalUnicast() && view.NodeAt(addr) != "" {
-			n.Nodes = &[]string{view.NodeAt(addr)}
+			n.Nodes = &names
+			continue
+		}
+		addr, err := netip.ParseAddr(n.Name)
+		if err != nil || !addr.IsGlobalUnicast() {
+			continue
+		}
+		if node := view.NodeAt(addr); node != "" {
+			n.Nodes = &[]string{node}
 		}
 	}
 }

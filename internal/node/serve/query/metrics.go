@@ -13,7 +13,8 @@ func (q *Service) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_build_info", "Always 1, with the versions of the daemon and the kernel.",
 			func(out telemetry.Emit) { out(1, version.Release(), health.KernelRelease()) }, "version", "kernel"),
-		telemetry.Gauge("bulkhead_policy_errors", "Errors in files of policyDir and inventoryDir, and Kubernetes policies that are not active as written.",
+		telemetry.Gauge("bulkhead_policy_errors",
+			"Errors in files of policyDir and inventoryDir, and Kubernetes policies that are not active as written.",
 			telemetry.Single(q.countErrors)),
 		telemetry.Gauge("bulkhead_protection_warnings", "Current reasons for reduced protection, as listed by bulkhead status.",
 			telemetry.Single(q.countWarnings)),
@@ -24,12 +25,12 @@ func (q *Service) Collectors() []prometheus.Collector {
 
 func (q *Service) readLosses(out telemetry.Emit) {
 	counters := q.Dataplane.Counters()
-	for queue, n := range map[string]uint64{
-		"flow-log": counters.Lost, "seen-peers": counters.Overflow, "graph": q.Observer.Graph.Stats().Refused, "baseline": q.Observer.Baseline.Refused(),
-		"identities": q.Index.Refused(), "alerts": q.Pipeline.Stats().Dropped,
-	} {
-		out(float64(n), queue)
-	}
+	out(float64(counters.Lost), "flow-log")
+	out(float64(counters.Overflow), "seen-peers")
+	out(float64(q.Observer.Graph.Stats().Refused), "graph")
+	out(float64(q.Observer.Baseline.Refused()), "baseline")
+	out(float64(q.Index.Refused()), "identities")
+	out(float64(q.Pipeline.Stats().Dropped), "alerts")
 }
 
 func (q *Service) countErrors() int {

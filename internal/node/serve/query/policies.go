@@ -39,8 +39,16 @@ func (q *Service) Policies(ctx context.Context) ([]api.Policy, error) {
 	}
 	for _, u := range q.Desired.Snapshot().Unreadable { // listed so that they can be exported and deleted
 		if s, err := state.ParsePolicyRef(u.Key); err == nil && snap.ByRef[s].From == "" {
-			out = append(out, api.Policy{Kind: s.Kind, Namespace: s.Namespace, Name: s.Name, Mode: "unreadable", Source: state.SourceAPI, YAML: u.Text,
-				Selects: []string{}, Types: []string{}})
+			out = append(out, api.Policy{
+				Kind:      s.Kind,
+				Namespace: s.Namespace,
+				Name:      s.Name,
+				Mode:      "unreadable",
+				Source:    state.SourceAPI,
+				YAML:      u.Text,
+				Selects:   []string{},
+				Types:     []string{},
+			})
 		}
 	}
 	return out, nil
@@ -51,56 +59,29 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	table, _ := q.Protection.All(ctx)
 	m := table.State.Modes
 	view := table.State.View
-	set := table.State.Policies.Set
 	active := table.Services()
-	count := map[identity.Service]int{}
-	follow := map[identity.Service]int{} // workloads of other services that have an application's mode
-	isolated := map[identity.Service]map[string]bool{}
-	about := map[identity.Service]bool{} // services that a policy selects
-	for i, w := range slices.Concat(view.Workloads, view.Past(q.Now())) {
-		app := m.Follows(w.Service)
-		if i < len(view.Workloads) && !sources.IsSharedAddress(w) {
-			count[w.Service]++
-			if _, set := m.Own[app]; set {
-				follow[app]++
-			}
-		}
-		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
-			all := set.About(w, dir)
-			about[w.Service] = about[w.Service] || len(all) > 0
-			about[app] = about[app] || len(all) > 0
-			if slices.ContainsFunc(all, func(p *policy.Policy) bool { return p.Isolates(dir) }) {
-				if isolated[w.Service] == nil {
-					isolated[w.Service] = map[string]bool{}
-				}
-				isolated[w.Service][dir.String()] = true
-			}
-		}
-	}
-	gone := q.Observer.LongGone(q.Observer.Edges())
-	for s := range q.Desired.Services() {
-		if !gone[s] || m.OwnOf(s) != nil {
-			count[s] += 0
-		}
-	}
-	for app, n := range follow {
-		if count[app] == 0 { // the application has no service of that name
-			count[app] = n
-		}
-	}
+	selected, isolated := policyCoverage(table.State, slices.Concat(view.Workloads, view.Past(q.Now())))
+	workloads := q.workloadCounts(table.State)
 	lost := m.LostModes(view)
 	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String(), ByCommand: m.DefaultSet}}
-	for _, s := range resolve.SortedServices(count) {
-		row := api.ServiceMode{Service: s.String(), Mode: m.Of(s).String(), Workloads: count[s], Isolated: slices.Sorted(maps.Keys(isolated[s]))}
-		row.ByCommand = m.Resolve(s).Source >= state.FromApplication
-		row.Application = servicename.Alias(view, s)
-		row.Project = servicename.ProjectOf(view, s)
-		if cutOff := q.quarantineRows(s); len(cutOff) > 0 {
-			row.Warnings = cutOff
-		} else if m.Of(s) != policy.Learn && !about[s] {
+	for _, s := range resolve.SortedServices(workloads) {
+		row := api.ServiceMode{
+			Service:     s.String(),
+			Mode:        m.Of(s).String(),
+			Workloads:   workloads[s],
+			Isolated:    slices.Sorted(maps.Keys(isolated[s])),
+			ByCommand:   m.Resolve(s).Source >= state.FromApplication,
+			Application: servicename.Alias(view, s),
+			Project:     servicename.ProjectOf(view, s),
+			Protection:  active[s].Protection,
+			Unconfirmed: active[s].Unconfirmed,
+		}
+		if quarantines := q.quarantineRows(s); len(quarantines) > 0 {
+			row.Warnings = quarantines
+		} else if m.Of(s) != policy.Learn && !selected[s] {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
 		}
-		if row.Protection, row.Unconfirmed = active[s].Protection, active[s].Unconfirmed; row.Unconfirmed > 0 {
+		if row.Unconfirmed > 0 {
 			row.Warnings = append(row.Warnings, row.Protection.Status+": "+row.Protection.Reason)
 		}
 		if text := cmp.Or(lost[s], m.IgnoredApplication(s), m.Override(s)); text != "" {
@@ -111,10 +92,67 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	return out, nil
 }
 
+// policyCoverage returns the services and applications of workloads that a policy selects, and the directions in
+// which each service is isolated.
+func policyCoverage(s *state.State, workloads []*identity.Workload) (map[identity.Service]bool, map[identity.Service]map[string]bool) {
+	selected := map[identity.Service]bool{}
+	isolated := map[identity.Service]map[string]bool{}
+	for _, w := range workloads {
+		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
+			policies := s.Policies.Set.About(w, dir)
+			if len(policies) > 0 {
+				selected[w.Service] = true
+				selected[s.Modes.Follows(w.Service)] = true
+			}
+			if slices.ContainsFunc(policies, func(p *policy.Policy) bool { return p.Isolates(dir) }) {
+				if isolated[w.Service] == nil {
+					isolated[w.Service] = map[string]bool{}
+				}
+				isolated[w.Service][dir.String()] = true
+			}
+		}
+	}
+	return selected, isolated
+}
+
+// workloadCounts returns the number of workloads of each service that Modes lists, which may be 0.
+func (q *Service) workloadCounts(s *state.State) map[identity.Service]int {
+	counts := map[identity.Service]int{}
+	followers := map[identity.Service]int{} // workloads of other services that have an application's mode
+	for _, w := range s.View.Workloads {
+		if sources.IsSharedAddress(w) {
+			continue
+		}
+		counts[w.Service]++
+		app := s.Modes.Follows(w.Service)
+		if _, hasMode := s.Modes.Own[app]; hasMode {
+			followers[app]++
+		}
+	}
+	gone := q.Observer.LongGone(q.Observer.Edges())
+	for service := range q.Desired.Services() {
+		listed := !gone[service] || s.Modes.OwnOf(service) != nil
+		if _, running := counts[service]; listed && !running {
+			counts[service] = 0
+		}
+	}
+	for app, n := range followers {
+		if counts[app] == 0 { // the application has no service of that name
+			counts[app] = n
+		}
+	}
+	return counts
+}
+
 // quarantineRows describes the local quarantines of one service, or of all for the zero value.
-func (q *Service) quarantineRows(of identity.Service) (out []string) {
+func (q *Service) quarantineRows(service identity.Service) (out []string) {
+	all := service == identity.Service{}
 	for id, set := range q.Desired.Snapshot().Quarantines {
-		if w := q.Dataplane.Find(id); w != nil && (of == identity.Service{} || q.Dataplane.ServiceOf(w) == of) {
+		w := q.Dataplane.Find(id)
+		if w == nil {
+			continue
+		}
+		if all || q.Dataplane.ServiceOf(w) == service {
 			out = append(out, w.String()+" "+strings.TrimPrefix(set.Policies()[0].Spec.Reason, "it "))
 		}
 	}

@@ -1,7 +1,6 @@
 package query
 
 import (
-	"cmp"
 	"context"
 	"sync"
 
@@ -41,12 +40,21 @@ func (q *Service) Survey(ctx context.Context) *impact.Evidence {
 	running.Go(func() { table, _ = q.Protection.All(ctx) }) // the gaps name the missing nodes
 	ev := q.Observer.Evidence(ctx)
 	running.Wait()
-	return &impact.Evidence{Unseen: ev.Unseen, Gaps: ev.Gaps, Unread: ev.Unread, NotReady: q.Observer.NotReady(ev), Quarantines: table.State.Quarantines}
+	return &impact.Evidence{
+		Unseen:      ev.Unseen,
+		Gaps:        ev.Gaps,
+		Unread:      ev.Unread,
+		NotReady:    q.Observer.NotReady(ev),
+		Quarantines: table.State.Quarantines,
+	}
 }
 
 // Evidence adds this node's current knowledge of the traffic to a copy of a survey, which may be nil.
 func (q *Service) Evidence(survey *impact.Evidence) *impact.Evidence {
-	ev := *cmp.Or(survey, &impact.Evidence{})
+	var ev impact.Evidence
+	if survey != nil {
+		ev = *survey
+	}
 	ev.View = q.Index.View()
 	ev.Edges = q.Observer.Edges()
 	ev.Frames = q.droppedFrames
@@ -59,20 +67,34 @@ func (q *Service) lint(p *desired.Plan) (out []string) {
 	if len(p.Wanted) > desired.MaxLinted || len(p.Diff) == 0 {
 		return nil
 	}
-	touched := map[string]bool{}
-	for _, x := range p.Diff {
-		touched[x.Key.String()] = touched[x.Key.String()] || x.After != nil
+	written := map[string]bool{} // the policies that the plan creates or changes
+	for _, diff := range p.Diff {
+		if diff.After != nil {
+			written[diff.Key.String()] = true
+		}
 	}
 	for _, f := range lint.Check(p.After.Full, q.Index.View(), lint.Options{Now: p.At, Strict: true}) {
-		if f.Check == "unknown-address-group" || p.Cause == desired.CauseApply && (f.Check == "host-bits" || f.Check == "expired") {
-			continue // the finding is among the plan's own warnings
+		if !written[f.Policy] || amongPlanWarnings(p, f) {
+			continue
 		}
-		public := touched[f.Policy] && q.opensUnusedPort(p.After.Full, f) // this may be caused by an extra "- "
-		if touched[f.Policy] && (f.Severity != lint.Note || public) && len(out) < change.MaxWarnings {
-			out = append(out, f.Brief()) // the finding is reported as a warning
+		// A port that is open to all clients may be caused by an extra "- ".
+		important := f.Severity != lint.Note || q.opensUnusedPort(p.After.Full, f)
+		if important && len(out) < change.MaxWarnings {
+			out = append(out, f.Brief())
 		}
 	}
 	return out
+}
+
+// amongPlanWarnings reports whether a plan reports a finding itself.
+func amongPlanWarnings(p *desired.Plan, f lint.Finding) bool {
+	switch f.Check {
+	case "unknown-address-group":
+		return true
+	case "host-bits", "expired":
+		return p.Cause == desired.CauseApply
+	}
+	return false
 }
 
 // ComparePlan previews a plan without querying other nodes.

@@ -14,7 +14,11 @@ import (
 // Generate returns policies that allow the learned edges, as YAML.
 func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, error) {
 	p, err := q.Propose(ctx, api.ProposalRequest{
-		Namespace: r.Namespace, Service: r.Service, Format: r.Format, OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
+		Namespace:    r.Namespace,
+		Service:      r.Service,
+		Format:       r.Format,
+		OpenSilent:   r.OpenSilent,
+		ObservedOnly: r.ObservedOnly,
 	})
 	return p.YAML, err
 }
@@ -27,10 +31,18 @@ func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 	}
 	ev := q.Observer.Evidence(ctx)
 	o := flow.Options{
-		Namespace: r.Namespace, Service: r.Service, Format: format, OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly,
-		LabelOrder: q.Config.LabelOrder, Nodes: q.Cluster.Observers(), Now: q.Now(),
-		Active: q.Desired.Snapshot().Policies.Set, Answers: r.Answers, RouteParents: ev.RouteParents,
-		Listening: map[identity.Service][]identity.ContainerPort{},
+		Namespace:    r.Namespace,
+		Service:      r.Service,
+		Format:       format,
+		OpenSilent:   r.OpenSilent,
+		ObservedOnly: r.ObservedOnly,
+		LabelOrder:   q.Config.LabelOrder,
+		Nodes:        q.Cluster.Observers(),
+		Now:          q.Now(),
+		Active:       q.Desired.Snapshot().Policies.Set,
+		Answers:      r.Answers,
+		RouteParents: ev.RouteParents,
+		Listening:    map[identity.Service][]identity.ContainerPort{},
 	}
 	if r.AcceptedOnly {
 		return proposeAccepted(q.Observer.AcceptedWithoutRule(ev, r.Service), ev.View, o)
@@ -44,8 +56,9 @@ func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 	if text := q.Attach.DockerResolverWarning(); text != "" {
 		o.Notes = append(o.Notes, text+".")
 	}
-	if n := len(slices.DeleteFunc(slices.Clone(ev.Unseen), declared.Dependency.Inferred)); n > 0 && o.Service+o.Namespace == "" {
-		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", n))
+	notAllowed := slices.DeleteFunc(slices.Clone(ev.Unseen), declared.Dependency.Inferred)
+	if len(notAllowed) > 0 && o.Service == "" && o.Namespace == "" {
+		o.Notes = append(o.Notes, fmt.Sprintf("Declared but not seen, and not allowed: %d, see bulkhead review.", len(notAllowed)))
 	}
 	suggestions := flow.Suggest(declared.WithInferred(ev.Edges, ev.Unseen), ev.View, o)
 	if err := q.mentionGrants(suggestions); err != nil {

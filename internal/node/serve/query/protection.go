@@ -26,7 +26,7 @@ func endsOf(view *identity.View, p identity.Peer) (out []*identity.Workload) {
 	return out
 }
 
-// protectionOf asks only the nodes of some peers.
+// protectionOf surveys the protection of the nodes that run the given peers.
 func (q *Service) protectionOf(ctx context.Context, view *identity.View, peers []identity.Peer) *state.Table {
 	nodes := map[string]bool{}
 	for _, p := range peers {
@@ -41,27 +41,34 @@ func (q *Service) protectionOf(ctx context.Context, view *identity.View, peers [
 // explainProtection adds the protection of both ends. The verdict is unconfirmed if one of them is, unless the other
 // is known to deny the connection.
 func explainProtection(x *api.Explanation, table *state.Table, c policy.Connection) {
-	denied := false
-	for _, end := range []struct {
-		peer identity.Peer
-		side *api.ExplainSide
-	}{{c.Client, &x.Egress}, {c.Server, &x.Ingress}} {
-		for _, w := range endsOf(table.State.View, end.peer) {
-			p := table.Of(w)
-			if end.peer.Workload != nil {
-				end.side.Protection = p
-				end.side.Mode = table.DesiredMode(w).String()
-				denied = denied || p.Status == api.ProtectionEnforced && end.side.Verdict == policy.Deny.String()
-			}
-			if note := fmt.Sprintf("%s is %s: %s", state.RulesKey(w), p.Status, p.Reason); state.InDoubt(p) && state.Runs(w) && len(x.Notes) < maxNotes {
-				x.Unconfirmed = x.Unconfirmed || p.Status == api.ProtectionUnconfirmed
-				if !slices.Contains(x.Notes, note) {
-					x.Notes = append(x.Notes, note)
-				}
-			}
+	clientDenies := explainEnd(x, &x.Egress, table, c.Client)
+	serverDenies := explainEnd(x, &x.Ingress, table, c.Server)
+	if clientDenies || serverDenies {
+		x.Unconfirmed = false
+	}
+}
+
+// explainEnd adds the protection of one end, and reports whether that end is known to deny the connection.
+func explainEnd(x *api.Explanation, side *api.ExplainSide, table *state.Table, peer identity.Peer) (denies bool) {
+	for _, w := range endsOf(table.State.View, peer) {
+		p := table.Of(w)
+		if peer.Workload != nil { // w is the only workload
+			side.Protection = p
+			side.Mode = table.DesiredMode(w).String()
+			denies = p.Status == api.ProtectionEnforced && side.Verdict == policy.Deny.String()
+		}
+		if !state.InDoubt(p) || !state.Runs(w) || len(x.Notes) >= maxNotes {
+			continue
+		}
+		if p.Status == api.ProtectionUnconfirmed {
+			x.Unconfirmed = true
+		}
+		note := fmt.Sprintf("%s is %s: %s", state.RulesKey(w), p.Status, p.Reason)
+		if !slices.Contains(x.Notes, note) {
+			x.Notes = append(x.Notes, note)
 		}
 	}
-	x.Unconfirmed = x.Unconfirmed && !denied
+	return denies
 }
 
 // maxNotes limits the notes of an explanation about the backends of a Service.
@@ -93,7 +100,8 @@ func withoutDaemon(view *identity.View) []string {
 	if len(pods) == 0 {
 		return nil
 	}
-	return []string{fmt.Sprintf("%s no rules, because there is no daemon on Windows, Fargate and virtual nodes, or on nodes that the chart excludes: %s; see: bulkhead workloads",
+	return []string{fmt.Sprintf("%s no rules, because there is no daemon on Windows, Fargate and virtual nodes, "+
+		"or on nodes that the chart excludes: %s; see: bulkhead workloads",
 		count.Of(len(pods), "pod has", "pods have"), apirow.FirstNames(pods))}
 }
 
@@ -112,14 +120,15 @@ func enforcedNowhere(s *state.State) []string {
 		}
 	}
 	var names []string
-	for key, is := range enforced {
-		if !is && s.Policies.ByRef[state.PolicyRef{Key: key}].From == state.SourceKubernetes {
+	for key, anywhere := range enforced {
+		if !anywhere && s.Policies.ByRef[state.PolicyRef{Key: key}].From == state.SourceKubernetes {
 			names = append(names, key.String())
 		}
 	}
-	if slices.Sort(names); len(names) == 0 {
+	if len(names) == 0 {
 		return nil
 	}
+	slices.Sort(names)
 	return []string{fmt.Sprintf("%s enforced nowhere, because none of the selected pods is in mode enforce: %s; see: bulkhead mode",
 		count.Of(len(names), "policy is", "policies are"), apirow.FirstNames(names))}
 }

@@ -24,14 +24,28 @@ func (q *Service) opensUnusedPort(set *policy.Set, f lint.Finding) bool {
 	}
 	view := q.Index.View()
 	edges := q.Observer.Edges()
-	called := func(port policy.Port) bool {
-		return port.Port != nil && port.EndPort == nil && slices.ContainsFunc(edges, func(e flow.Edge) bool {
-			if e.Client.Kind != identity.World || e.Server.Kind != identity.Pod || int32(e.Port) != port.Port.IntVal {
-				return false
-			}
-			server := view.StandIn(e.Server.Service)
-			return server != nil && slices.ContainsFunc(set.Selecting(server, policy.Ingress), func(p *policy.Policy) bool { return p.Key() == all[at].Key() })
-		})
+	for _, port := range all[at].Spec.Ingress[index].Ports {
+		if !calledFromOutside(view, edges, set, all[at].Key(), port) {
+			return true
+		}
 	}
-	return slices.ContainsFunc(all[at].Spec.Ingress[index].Ports, func(port policy.Port) bool { return !called(port) })
+	return false
+}
+
+// calledFromOutside reports whether an outside client has called a single port of a service that a policy selects.
+func calledFromOutside(view *identity.View, edges []flow.Edge, set *policy.Set, key policy.Key, port policy.Port) bool {
+	if port.Port == nil || port.EndPort != nil {
+		return false
+	}
+	hasKey := func(p *policy.Policy) bool { return p.Key() == key }
+	for _, e := range edges {
+		if e.Client.Kind != identity.World || e.Server.Kind != identity.Pod || int32(e.Port) != port.Port.IntVal {
+			continue
+		}
+		server := view.StandIn(e.Server.Service)
+		if server != nil && slices.ContainsFunc(set.Selecting(server, policy.Ingress), hasKey) {
+			return true
+		}
+	}
+	return false
 }

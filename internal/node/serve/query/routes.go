@@ -59,7 +59,13 @@ func newRouteRows(now *state.State, edges []flow.Edge, labelOrder []string) *rou
 }
 
 func (rows *routeRows) route(r *routes.Route) api.Route {
-	out := api.Route{Kind: r.Kind, Namespace: r.Metadata.Namespace, Name: r.Metadata.Name, Parent: r.Parent, Backends: []api.RouteBackend{}}
+	out := api.Route{
+		Kind:      r.Kind,
+		Namespace: r.Metadata.Namespace,
+		Name:      r.Metadata.Name,
+		Parent:    r.Parent,
+		Backends:  []api.RouteBackend{},
+	}
 	if r.Controller == nil {
 		out.Note = r.UnknownController()
 	} else {
@@ -80,7 +86,8 @@ func (rows *routeRows) backend(r *routes.Route, b routes.Backend) api.RouteBacke
 	out.Refused = rows.refused[flow.Key{
 		Client:   flow.End{Kind: identity.Pod, Service: call.Client.Service},
 		Server:   flow.End{Kind: identity.Pod, Service: call.Server.Service},
-		Protocol: b.Protocol, Port: b.Port,
+		Protocol: b.Protocol,
+		Port:     b.Port,
 	}]
 	out.Denied = rows.Set.Evaluate(rows.View, call.Connection()).Verdict == policy.Deny
 	if !out.Denied {

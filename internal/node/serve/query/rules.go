@@ -22,7 +22,8 @@ func (q *Service) Rules(ctx context.Context, name string, guard bool) (string, e
 	node := q.Config.Node
 	if q.Dataplane.Find(name) == nil {
 		workloads := q.Index.View().Workloads
-		if i := slices.IndexFunc(workloads, func(w *identity.Workload) bool { return w.ID == name || w.Namespace+"/"+w.Name == name }); i >= 0 {
+		hasName := func(w *identity.Workload) bool { return w.ID == name || w.Namespace+"/"+w.Name == name }
+		if i := slices.IndexFunc(workloads, hasName); i >= 0 {
 			node = q.nodeOf(workloads[i])
 		}
 	}
@@ -40,7 +41,8 @@ func selectedNode(ctx context.Context, otherwise string) string {
 func (q *Service) localRules(_ context.Context, r rulesRequest) (string, error) {
 	w := q.Dataplane.Find(r.Workload)
 	if w == nil {
-		return "", api.Errorf(api.NotFound, "workload %q: no workload with that ID or namespace/name has rules on node %s%s", r.Workload, q.Config.Node, q.runsAs(r.Workload))
+		return "", api.Errorf(api.NotFound, "workload %q: no workload with that ID or namespace/name has rules on node %s%s",
+			r.Workload, q.Config.Node, q.runsAs(r.Workload))
 	}
 	active := w.Active()
 	if !active.Valid {

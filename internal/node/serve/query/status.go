@@ -32,12 +32,24 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 		services[w.Service] = true
 	}
 	s := api.Status{
-		Version: version.Release(), Node: q.Config.Node, PID: os.Getpid(), Started: q.Health.StartTime(), Kernel: health.KernelRelease(), Time: q.Now(),
-		Workloads: q.Dataplane.Count(), Services: len(services), Policies: snap.Set.Len(),
-		Edges: q.Observer.Graph.Stats().Edges, Modes: map[string]int{}, Counters: q.Dataplane.Counters(),
-		Generation: state.Generation, Pending: q.Desired.PendingRow(), Shadows: len(snap.Full.Shadows()),
-		Expiring: append(q.Desired.Expiring(snap), q.quarantineRows(identity.Service{})...),
-		Cluster:  q.Cluster.Summary(), Kubernetes: q.Kubernetes.Status(),
+		Version:    version.Release(),
+		Node:       q.Config.Node,
+		PID:        os.Getpid(),
+		Started:    q.Health.StartTime(),
+		Kernel:     health.KernelRelease(),
+		Time:       q.Now(),
+		Workloads:  q.Dataplane.Count(),
+		Services:   len(services),
+		Policies:   snap.Set.Len(),
+		Edges:      q.Observer.Graph.Stats().Edges,
+		Modes:      map[string]int{},
+		Counters:   q.Dataplane.Counters(),
+		Generation: state.Generation,
+		Pending:    q.Desired.PendingRow(),
+		Shadows:    len(snap.Full.Shadows()),
+		Expiring:   append(q.Desired.Expiring(snap), q.quarantineRows(identity.Service{})...),
+		Cluster:    q.Cluster.Summary(),
+		Kubernetes: q.Kubernetes.Status(),
 	}
 	s.Emergency = q.Desired.EmergencyRow()
 	s.Degraded = q.degraded(view)
@@ -50,24 +62,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Counters.Alerts = q.Pipeline.Stats().Sent
 	lasting, errs := q.Health.Problems()
 	s.PolicyErrors = errs
-	if text := q.Attach.ResolverWarning(); text != "" {
-		s.Warnings = append(s.Warnings, text)
-	}
-	s.Warnings = append(s.Warnings, state.CommandWarnings()...)
-	s.Warnings = append(s.Warnings, q.Kubernetes.ModeWarnings()...)
-	s.Warnings = append(s.Warnings, withoutDaemon(view)...)
-	s.Warnings = append(s.Warnings, snap.GroupWarnings()...)
-	s.Warnings = append(s.Warnings, q.Dataplane.GroupWarnings()...)
-	s.Warnings = append(s.Warnings, q.Desired.PolicyDirWarnings(snap, view)...)
-	s.Warnings = append(s.Warnings, q.Kubernetes.LintWarnings()...)
-	s.Warnings = append(s.Warnings, q.losses(s.Counters)...)
-	s.Warnings = append(s.Warnings, q.Delivery.Warnings()...)
-	s.Warnings = append(s.Warnings, q.HTTP.CertificateWarnings()...)
-	s.Warnings = append(s.Warnings, store.AuditFailure(q.Store)...)
-	s.Warnings = append(s.Warnings, state.At(view).OrphanedPolicies(q.Now())...)
-	lost := slices.Sorted(maps.Values(m.LostModes(view)))
-	s.Warnings = append(s.Warnings, lost[:min(len(lost), desired.MaxReported)]...)
-	s.SetWarnings(append(lasting, apirow.PlainWarnings(s.Warnings)...))
+	s.SetWarnings(append(lasting, apirow.PlainWarnings(q.warnings(state, view, s.Counters))...))
 	s.Unprotected = q.Attach.LastUnprotected()
 	s.CNIConfDir, s.Unchained = q.Attach.Chain()
 	plugins := q.Attach.PluginDirs(ctx)
@@ -77,15 +72,47 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	return s, nil
 }
 
+// warnings computes the warnings of this node that are not kept by package health.
+func (q *Service) warnings(state *desired.Snapshot, view *identity.View, counters api.Counters) (out []string) {
+	if text := q.Attach.ResolverWarning(); text != "" {
+		out = append(out, text)
+	}
+	lostModes := slices.Sorted(maps.Values(state.Modes.LostModes(view)))
+	return slices.Concat(
+		out,
+		state.CommandWarnings(),
+		q.Kubernetes.ModeWarnings(),
+		withoutDaemon(view),
+		state.Policies.GroupWarnings(),
+		q.Dataplane.GroupWarnings(),
+		q.Desired.PolicyDirWarnings(state.Policies, view),
+		q.Kubernetes.LintWarnings(),
+		q.losses(counters),
+		q.Delivery.Warnings(),
+		q.HTTP.CertificateWarnings(),
+		store.AuditFailure(q.Store),
+		state.At(view).OrphanedPolicies(q.Now()),
+		lostModes[:min(len(lostModes), desired.MaxReported)],
+	)
+}
+
 // degraded lists the local workloads that have an error or lack a guard.
 func (q *Service) degraded(view *identity.View) (out []api.Workload) {
 	for _, w := range q.Dataplane.Workloads() {
-		me := view.Workload(w.ID())
-		if me == nil || len(out) == maxDegraded {
+		indexed := view.Workload(w.ID())
+		if indexed == nil || len(out) == maxDegraded {
 			continue
 		}
-		row := api.Workload{ID: me.ID, Namespace: me.Namespace, Name: me.Name, Service: me.Service.String(), Node: q.Config.Node, Local: true}
-		if w.Describe(&row); row.Error != "" || !row.Guarded {
+		row := api.Workload{
+			ID:        indexed.ID,
+			Namespace: indexed.Namespace,
+			Name:      indexed.Name,
+			Service:   indexed.Service.String(),
+			Node:      q.Config.Node,
+			Local:     true,
+		}
+		w.Describe(&row)
+		if row.Error != "" || !row.Guarded {
 			out = append(out, row)
 		}
 	}
@@ -108,14 +135,16 @@ func (q *Service) losses(c api.Counters) []string {
 	g := q.Observer.Graph.Stats()
 	a := q.Pipeline.Stats()
 	if c.Lost > 0 {
-		out = append(out, count.Of(c.Lost, "flow log message was", "flow log messages were")+" lost: the kernel's buffer was full"+q.Dataplane.TopLogLosses())
+		lost := count.Of(c.Lost, "flow log message was", "flow log messages were")
+		out = append(out, lost+" lost: the kernel's buffer was full"+q.Dataplane.TopLogLosses())
 	}
 	warn(c.Forged, "flow log message was forged and ignored", "flow log messages were forged and ignored")
 	warn(c.Overflow, "new connection found a workload's set of seen peers full, or no memory for one more",
 		"new connections found a workload's set of seen peers full, or no memory for one more")
 	warn(g.Refused, "record found the service graph full", "records found the service graph full")
 	warn(q.Observer.Baseline.Refused(), "record found the baseline full", "records found the baseline full")
-	warn(q.Index.Refused(), "workload, address or service was left out: a limit was reached", "workloads, addresses or services were left out: a limit was reached")
+	warn(q.Index.Refused(), "workload, address or service was left out: a limit was reached",
+		"workloads, addresses or services were left out: a limit was reached")
 	warn(a.Dropped, "alert event was dropped: the queue was full", "alert events were dropped: the queue was full")
 	warn(a.Unsent, "alert could not be written to the alert log", "alerts could not be written to the alert log")
 	return out

@@ -22,8 +22,13 @@ func (q *Service) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, err
 	node := selectedNode(ctx, q.Config.Node)
 	note := ""
 	if clients, err := resolve.All(q.Index.View(), r.Client); err == nil && clients[0].Workload != nil {
-		client := clients[max(0, slices.IndexFunc(clients, func(p identity.Peer) bool { return q.nodeOf(p.Workload) == node }))]
-		if node = selectedNode(ctx, q.nodeOf(client.Workload)); len(clients) > 1 {
+		client := clients[0]
+		onNode := func(p identity.Peer) bool { return q.nodeOf(p.Workload) == node }
+		if i := slices.IndexFunc(clients, onNode); i >= 0 {
+			client = clients[i]
+		}
+		node = selectedNode(ctx, q.nodeOf(client.Workload))
+		if len(clients) > 1 {
 			note = fmt.Sprintf("%s has %d workloads; showing %s", r.Client, len(clients), explain.NameOf(client))
 			r.Client = resolve.EndName(client)
 		}
@@ -68,21 +73,30 @@ func (q *Service) sendTrace(ctx context.Context, out *api.Trace, view *identity.
 	if !local && remote.node == "" && !traced.Backend.IsValid() {
 		out.Notes = append(out.Notes, untraced(c.Server))
 	}
-	out.Client, out.ClientIP, out.ClientPort = resolve.EndName(c.Client), c.Client.Addr.String(), port
-	out.Server, out.ServerIP = resolve.EndName(c.Server), c.Server.Addr.String()
+	out.Client = resolve.EndName(c.Client)
+	out.ClientIP = c.Client.Addr.String()
+	out.ClientPort = port
+	out.Server = resolve.EndName(c.Server)
+	out.ServerIP = c.Server.Addr.String()
 	out.Protocol = c.Protocol.String()
 	out.Port = c.Port
 	if traced.Unsent != nil {
 		out.Notes = append(out.Notes, fmt.Sprintf("the packet was not sent: %v", traced.Unsent))
 	}
 	if n := traced.Node; n.Fate == firewall.Dropped && !traced.BackendDenied {
-		out.Notes = append(out.Notes, fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
+		out.Notes = append(out.Notes,
+			fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
 	}
 	decision := state.At(view).Decide(c)
 	if traced.BackendDenied && decision.Egress.Verdict == policy.Deny { // a draining port
-		decision.Egress = policy.SideDecision{Verdict: policy.Allow, Reason: "the Service is denied, but has open connections to allowed pods; the node drops new ones"}
+		decision.Egress = policy.SideDecision{
+			Verdict: policy.Allow,
+			Reason:  "the Service is denied, but has open connections to allowed pods; the node drops new ones",
+		}
 	}
-	compareTrace(out, traced.Node.Fate == firewall.Dropped, decision.Egress.Under(state.ModeOf(c.Client)), decision.Ingress.Under(state.ModeOf(c.Server)), decision)
+	egress := decision.Egress.Under(state.ModeOf(c.Client))
+	ingress := decision.Ingress.Under(state.ModeOf(c.Server))
+	compareTrace(out, traced.Node.Fate == firewall.Dropped, egress, ingress, decision)
 	traceBackend(out, state, view, c, traced)
 	q.followBackend(ctx, out, view, c, traced.Backend)
 	return nil
@@ -118,19 +132,30 @@ func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]strin
 	if c.Protocol.IsICMP() && c.Port != 8 && c.Port != 128 {
 		return c, api.Errorf(api.BadRequest, "%s/%d: a probe is an echo request: ICMP/8 or ICMPv6/128", c.Protocol, c.Port)
 	}
+	client, server, ok := commonFamily(c)
+	if !ok {
+		return c, api.Errorf(api.BadRequest, "%s and %s have no common address family for %s", r.Client, r.Server, c.Protocol)
+	}
+	c.Client.Addr = client
+	c.Server.Addr = server
+	c.Names = q.Dataplane.NamesKnown(c.Client, c.Server)
+	return c, nil
+}
+
+// commonFamily returns addresses of both ends in one family that the protocol supports. It prefers IPv4.
+func commonFamily(c policy.Connection) (client, server netip.Addr, ok bool) {
 	for _, v6 := range []bool{false, true} {
-		if c.Protocol == identity.ICMP && v6 || c.Protocol == identity.ICMPv6 && !v6 {
-			continue
+		unsupported := identity.ICMPv6
+		if v6 {
+			unsupported = identity.ICMP
 		}
-		client := addrOf(c.Client, v6)
-		server := addrOf(c.Server, v6)
-		if client.IsValid() && server.IsValid() {
-			c.Client.Addr, c.Server.Addr = client, server
-			c.Names = q.Dataplane.NamesKnown(c.Client, c.Server)
-			return c, nil
+		client = addrOf(c.Client, v6)
+		server = addrOf(c.Server, v6)
+		if c.Protocol != unsupported && client.IsValid() && server.IsValid() {
+			return client, server, true
 		}
 	}
-	return c, api.Errorf(api.BadRequest, "%s and %s have no common address family for %s", r.Client, r.Server, c.Protocol)
+	return netip.Addr{}, netip.Addr{}, false
 }
 
 // addrOf returns an end's address of a family, preferring the address that the request named.
@@ -148,7 +173,7 @@ func addrOf(p identity.Peer, v6 bool) netip.Addr {
 	return netip.Addr{}
 }
 
-// untraced explains why a trace has no steps at the server.
+// untraced explains decidingRule a trace has no steps at the server.
 func untraced(p identity.Peer) string {
 	switch {
 	case p.Workload != nil:
@@ -159,8 +184,8 @@ func untraced(p identity.Peer) string {
 	return fmt.Sprintf("%s is not a workload: the trace ends at the client's node", resolve.EndName(p))
 }
 
-// why returns the deciding rule, or the reason if no rule decided.
-func why(s policy.SideDecision) string {
+// decidingRule returns the deciding rule, or the reason if no rule decided.
+func decidingRule(s policy.SideDecision) string {
 	if s.Rule != "" {
 		return s.Rule
 	}

@@ -12,8 +12,16 @@ import (
 func traceSteps(node string, traced firewall.Traced) []api.TraceStep {
 	out := make([]api.TraceStep, len(traced.Steps))
 	for i, s := range traced.Steps {
-		out[i] = api.TraceStep{Place: firewall.Stage(i).String(), Fate: s.Fate.String(), Alert: s.Alerted, Rejected: s.Rejected,
-			Table: s.Table, Chain: s.Chain, Rule: s.Rule, Comment: s.Comment}
+		out[i] = api.TraceStep{
+			Place:    firewall.Stage(i).String(),
+			Fate:     s.Fate.String(),
+			Alert:    s.Alerted,
+			Rejected: s.Rejected,
+			Table:    s.Table,
+			Chain:    s.Chain,
+			Rule:     s.Rule,
+			Comment:  s.Comment,
+		}
 		if s.Fate != firewall.NotHere {
 			out[i].Node = node
 		}
@@ -32,20 +40,24 @@ func compareTrace(out *api.Trace, droppedOnNode bool, egress, ingress policy.Ver
 			continue
 		}
 		s.Expected, s.Policy = expected(firewall.Stage(i), egress, ingress, d)
-		out.Agrees = out.Agrees && s.Expected == did(s)
+		out.Agrees = out.Agrees && s.Expected == observed(s)
 		out.Outcome = s.Fate
 		dropped = dropped || s.Fate == api.FateDrop
 	}
 	if dropped {
 		out.Outcome = api.FateDrop
 	}
-	if sent, got := out.Steps[firewall.AtClientGuard], out.Steps[firewall.AtServerGuard]; !dropped && sent.Fate == api.FatePass && got.Fate == api.FateNotReached && sent.Node != got.Node {
-		out.Notes = append(out.Notes, fmt.Sprintf("the packet did not arrive at the server on node %s; the network between the nodes dropped it or changed its source", got.Node))
+	sent := out.Steps[firewall.AtClientGuard]
+	received := out.Steps[firewall.AtServerGuard]
+	vanished := !dropped && sent.Fate == api.FatePass && received.Fate == api.FateNotReached
+	if vanished && sent.Node != received.Node {
+		out.Notes = append(out.Notes, fmt.Sprintf("the packet did not arrive at the server on node %s; "+
+			"the network between the nodes dropped it or changed its source", received.Node))
 	}
 }
 
-// did converts the fate of a step to the terms that expected uses.
-func did(s *api.TraceStep) string {
+// observed converts the fate of a step to the terms that expected uses.
+func observed(s *api.TraceStep) string {
 	if s.Alert {
 		return policy.Alert.String()
 	}
@@ -57,12 +69,9 @@ func did(s *api.TraceStep) string {
 func expected(stage firewall.Stage, egress, ingress policy.Verdict, d policy.Decision) (fate, rule string) {
 	verdict := egress
 	side := d.Egress
-	switch stage {
-	case firewall.AtServer:
+	if stage == firewall.AtServer {
 		verdict = ingress
 		side = d.Ingress
-	case firewall.AtClientGuard, firewall.AtServerGuard:
-		verdict = policy.Allow
 	}
 	switch {
 	case stage != firewall.AtClient && egress == policy.Deny:
@@ -70,9 +79,9 @@ func expected(stage firewall.Stage, egress, ingress policy.Verdict, d policy.Dec
 	case stage == firewall.AtClientGuard || stage == firewall.AtServerGuard:
 		return api.FatePass, ""
 	case verdict == policy.Deny:
-		return api.FateDrop, why(side)
+		return api.FateDrop, decidingRule(side)
 	case verdict == policy.Alert:
-		return policy.Alert.String(), why(side)
+		return policy.Alert.String(), decidingRule(side)
 	}
-	return api.FatePass, why(side)
+	return api.FatePass, decidingRule(side)
 }

@@ -23,8 +23,8 @@ const announceWait = fanout.Deadline / 2
 // remoteTrace is the part of a trace that runs on other nodes.
 type remoteTrace struct {
 	q        *Service
-	node     string // of the server, if that is a workload of another node
-	backends []string
+	node     string   // of the server, if that is a workload of another node
+	backends []string // the other nodes that run backends, if the server is a Service
 	expected dataplane.Expected
 	err      error // why node does not listen
 }
@@ -86,7 +86,10 @@ func (q *Service) probeArrival(ctx context.Context, e dataplane.Expected) ([2]ap
 func (q *Service) followBackend(ctx context.Context, out *api.Trace, view *identity.View, c policy.Connection, backend netip.Addr) {
 	backends := view.Backends(identity.VIPKey{Addr: c.Server.Addr, Protocol: c.Protocol, Port: c.Port})
 	i := slices.IndexFunc(backends, func(b identity.Backend) bool { return slices.Contains(b.Workload.Addrs, backend) })
-	if i < 0 || out.Outcome != api.FatePass || backends[i].Workload.HostNetwork || backend == c.Client.Addr {
+	if i < 0 || out.Outcome != api.FatePass {
+		return
+	}
+	if backends[i].Workload.HostNetwork || backend == c.Client.Addr {
 		return
 	}
 	c.Server = view.Peer(backend)

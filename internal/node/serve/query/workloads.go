@@ -25,12 +25,25 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 	out := make([]api.Workload, 0, len(view.Workloads))
 	for _, w := range view.Workloads {
 		row := api.Workload{
-			ID: w.ID, Namespace: w.Namespace, Name: w.Name, Service: w.Service.String(), Node: w.Node, Local: w.Local,
-			Protection: table.Of(w), Mode: table.DesiredMode(w).String(), Labels: w.Labels, Since: w.Since, Addrs: []string{}, Isolated: []string{},
-			NamespaceLabels: w.NamespaceLabels, HostNetwork: w.HostNetwork, Operated: w.Operated, ServiceAccount: w.ServiceAccount.String(),
+			ID:              w.ID,
+			Namespace:       w.Namespace,
+			Name:            w.Name,
+			Service:         w.Service.String(),
+			Node:            w.Node,
+			Local:           w.Local,
+			Protection:      table.Of(w),
+			Mode:            table.DesiredMode(w).String(),
+			Labels:          w.Labels,
+			Since:           w.Since,
+			Addrs:           []string{},
+			Isolated:        []string{},
+			NamespaceLabels: w.NamespaceLabels,
+			HostNetwork:     w.HostNetwork,
+			Operated:        w.Operated,
+			ServiceAccount:  w.ServiceAccount.String(),
 		}
 		for _, p := range w.Ports {
-			row.Ports = append(row.Ports, strings.TrimPrefix(fmt.Sprintf("%s=%s/%d", p.Name, p.Protocol, p.Port), "="))
+			row.Ports = append(row.Ports, portText(p.Name, p.Protocol, p.Port))
 		}
 		for _, s := range services[w.Namespace] {
 			if s.Selects(w) {
@@ -45,15 +58,15 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 		for _, a := range w.Addrs {
 			row.Addrs = append(row.Addrs, a.String())
 		}
-		if mine := q.Dataplane.Lookup(w.ID); mine != nil {
-			mine.Describe(&row)
+		if local := q.Dataplane.Lookup(w.ID); local != nil {
+			local.Describe(&row)
 			q.Attach.Describe(&row)
 			row.Start = q.Cluster.StartOf(w.ID)
 		}
 		out = append(out, row)
 	}
 	slices.SortStableFunc(out, func(a, b api.Workload) int {
-		return slices.Compare([]string{a.Namespace, a.Name}, []string{b.Namespace, b.Name})
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 	return out, nil
 }
@@ -65,8 +78,16 @@ func frontRow(s *identity.KubeService) api.Front {
 		out.Addrs = append(out.Addrs, a.String())
 	}
 	for _, p := range s.Ports {
-		text := strings.TrimPrefix(fmt.Sprintf("%s=%s/%d", p.Name, cmp.Or(p.Protocol, identity.TCP), p.Port), "=")
-		out.Ports = append(out.Ports, text+" to "+cmp.Or(p.TargetName, strconv.Itoa(int(cmp.Or(p.Target, p.Port)))))
+		target := p.TargetName
+		if target == "" {
+			target = strconv.Itoa(int(cmp.Or(p.Target, p.Port)))
+		}
+		out.Ports = append(out.Ports, portText(p.Name, cmp.Or(p.Protocol, identity.TCP), p.Port)+" to "+target)
 	}
 	return out
+}
+
+// portText formats a port as "http=TCP/80", or "TCP/80" if it has no name.
+func portText(name string, protocol identity.Protocol, port uint16) string {
+	return strings.TrimPrefix(fmt.Sprintf("%s=%s/%d", name, protocol, port), "=")
 }

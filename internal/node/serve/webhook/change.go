@@ -24,7 +24,7 @@ var collectors = []string{
 type request struct {
 	operation admissionv1.Operation
 	object    *live.Object   // the new version, or the deleted one
-	route     *routes.Object // if set, the other fields are not
+	route     *routes.Object // if set, the other fields are empty
 }
 
 // readChange returns nil for a request that needs no preview.
@@ -33,7 +33,8 @@ func readChange(r *admissionv1.AdmissionRequest) (*request, error) {
 		return readRoute(r)
 	}
 	kind := live.Kind(r.Resource.Resource)
-	if kind != live.Namespaces && !kind.HoldsPolicies() || r.SubResource != "" || slices.Contains(collectors, r.UserInfo.Username) {
+	relevant := kind == live.Namespaces || kind.HoldsPolicies()
+	if !relevant || r.SubResource != "" || slices.Contains(collectors, r.UserInfo.Username) {
 		return nil, nil
 	}
 	before, err := readObject(kind, r.OldObject.Raw)

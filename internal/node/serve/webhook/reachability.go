@@ -31,25 +31,40 @@ func (w *Webhook) reachable(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, registerEvery)
 	defer cancel()
 	namespace, name := w.objectName()
-	client := w.kubernetes.Client()
-	var configuration admissionregistrationv1.ValidatingWebhookConfiguration
-	if client.Get(ctx, path.Join(configurations, name), &configuration) != nil ||
-		!slices.ContainsFunc(configuration.Webhooks, func(h admissionregistrationv1.ValidatingWebhook) bool { return h.Name == reachabilityWebhook }) {
+	if !w.hasReachabilityWebhook(ctx, name) {
 		return true // an earlier chart
 	}
-	request, err := client.Build(restclient.Request{
-		Method: http.MethodPost, Path: path.Join("/apis/coordination.k8s.io/v1/namespaces", namespace, "leases"), Query: url.Values{"dryRun": {"All"}},
-		Body: map[string]any{"metadata": map[string]any{"name": name, "labels": map[string]string{reachabilityLabel: "true"}}},
+	metadata := map[string]any{"name": name, "labels": map[string]string{reachabilityLabel: "true"}}
+	request, err := w.kubernetes.Client().Build(restclient.Request{
+		Method: http.MethodPost,
+		Path:   path.Join("/apis/coordination.k8s.io/v1/namespaces", namespace, "leases"),
+		Query:  url.Values{"dryRun": {"All"}},
+		Body:   map[string]any{"metadata": metadata},
 	})
 	if err != nil {
 		return true
 	}
 	result := request.WarningHandler(rest.NoWarnings{}).Do(ctx)
-	return result.Error() != nil || slices.ContainsFunc(result.Warnings(), func(h netutil.WarningHeader) bool { return h.Text == reached })
+	if result.Error() != nil {
+		return true
+	}
+	return slices.ContainsFunc(result.Warnings(), func(h netutil.WarningHeader) bool { return h.Text == reached })
 }
 
-func (w *Webhook) reportUnreachable(is bool) {
+// hasReachabilityWebhook reports whether a configuration can be read and has the webhook that answers the dry run.
+func (w *Webhook) hasReachabilityWebhook(ctx context.Context, name string) bool {
+	var configuration admissionregistrationv1.ValidatingWebhookConfiguration
+	if err := w.kubernetes.Client().Get(ctx, path.Join(configurations, name), &configuration); err != nil {
+		return false
+	}
+	return slices.ContainsFunc(configuration.Webhooks, func(h admissionregistrationv1.ValidatingWebhook) bool {
+		return h.Name == reachabilityWebhook
+	})
+}
+
+func (w *Webhook) reportUnreachable(unreachable bool) {
 	_, port, _ := net.SplitHostPort(string(w.cfg.Kubernetes.Webhook)) // the configuration has validated it
-	w.health.WarnIf("webhook reachability", is, "the API server cannot reach the webhook, so kubectl shows no previews and each change of a policy may wait 2 seconds; "+
-		"allow TCP port %s from the control plane to the nodes, or set the chart value webhook.enabled=false", port)
+	w.health.WarnIf("webhook reachability", unreachable,
+		"the API server cannot reach the webhook, so kubectl shows no previews and each change of a policy may wait 2 seconds; "+
+			"allow TCP port %s from the control plane to the nodes, or set the chart value webhook.enabled=false", port)
 }

@@ -56,27 +56,38 @@ func (w *Webhook) watchSecret(ctx context.Context) {
 
 // report sets a warning for an error that the API server returned. An unreachable server has its own warning.
 func (w *Webhook) report(about string, err error) {
-	w.health.WarnIf(about, errors.As(err, new(apierrors.APIStatus)) && !apierrors.IsConflict(err),
+	refused := errors.As(err, new(apierrors.APIStatus)) && !apierrors.IsConflict(err)
+	w.health.WarnIf(about, refused,
 		"kubectl may show no previews: %v; upgrade the chart to restore the webhook's objects and permissions", err)
 }
 
 // register maintains both objects while this daemon is elected.
 func (w *Webhook) register(ctx context.Context) {
-	missed := 0
-	for wait := leaderPoll; routine.Sleep(ctx, wait); {
+	missed := 0 // consecutive dry runs that did not reach the webhook
+	wait := leaderPoll
+	for routine.Sleep(ctx, wait) {
+		leading := w.kubernetes.Leading()
 		var err error
-		if wait = leaderPoll; w.kubernetes.Leading() {
-			if wait, err = registerEvery, w.registerOnce(ctx); err != nil {
-				wait = retryEvery
-			}
+		if leading {
+			err = w.registerOnce(ctx)
 		}
 		w.report("webhook registration", err)
-		if wait != registerEvery || w.reachable(ctx) {
+		if leading && err == nil && !w.reachable(ctx) {
+			missed++
+		} else {
 			missed = 0
-		} else if missed++; missed < maxMissed {
-			wait = retryEvery
 		}
 		w.reportUnreachable(missed >= maxMissed)
+
+		unconfirmedMiss := missed > 0 && missed < maxMissed
+		switch {
+		case !leading:
+			wait = leaderPoll
+		case err != nil || unconfirmedMiss:
+			wait = retryEvery
+		default:
+			wait = registerEvery
+		}
 	}
 }
 
@@ -125,10 +136,15 @@ func (w *Webhook) ensureConfiguration(ctx context.Context, name string, c *crede
 	}
 	var outdated []any
 	for _, h := range configuration.Webhooks {
-		if s := h.ClientConfig.Service; s != nil && (ptr.Deref(s.Path, "") != c.path() || !bytes.Equal(h.ClientConfig.CABundle, c.certificate)) {
-			outdated = append(outdated, map[string]any{"name": h.Name,
-				"clientConfig": map[string]any{"caBundle": c.certificate, "service": map[string]string{"path": c.path()}}})
+		service := h.ClientConfig.Service
+		if service == nil {
+			continue
 		}
+		if ptr.Deref(service.Path, "") == c.path() && bytes.Equal(h.ClientConfig.CABundle, c.certificate) {
+			continue
+		}
+		clientConfig := map[string]any{"caBundle": c.certificate, "service": map[string]string{"path": c.path()}}
+		outdated = append(outdated, map[string]any{"name": h.Name, "clientConfig": clientConfig})
 	}
 	if len(outdated) == 0 {
 		return nil

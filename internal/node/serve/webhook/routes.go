@@ -42,7 +42,7 @@ func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string 
 		switch {
 		case r.Controller != nil:
 			denials = append(denials, deniedBackends(now, &r)...)
-		case !isolatesBackend(now, &r):
+		case !isolatesBackend(now, &r): // any controller may reach the backends
 		case unread != nil:
 			notes = append(notes, "Bulkhead did not check this route: "+unread.Error())
 		default:
@@ -61,7 +61,12 @@ func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string 
 
 func deniedBackends(now *state.State, r *routes.Route) (out []string) {
 	for _, b := range r.Backends {
-		c := policy.Connection{Client: resolve.PodPeer(r.Controller), Server: resolve.PodPeer(b.Server), Protocol: b.Protocol, Port: b.Port}
+		c := policy.Connection{
+			Client:   resolve.PodPeer(r.Controller),
+			Server:   resolve.PodPeer(b.Server),
+			Protocol: b.Protocol,
+			Port:     b.Port,
+		}
 		if now.Decide(c).Verdict != policy.Deny {
 			continue
 		}

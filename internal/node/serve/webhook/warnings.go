@@ -50,7 +50,8 @@ func (w *Webhook) warnings(ctx context.Context, c *request) []string {
 	notes := limited(p.Result.Warnings, maxOthers, "warnings")
 	p.Result.Warnings = nil
 	if shadow {
-		return append(notes, w.effects(ctx, c, p.Promoting(state.PolicyRef{Key: c.key(), Shadow: true}), "once promoted, would")...)
+		promoted := p.Promoting(state.PolicyRef{Key: c.key(), Shadow: true})
+		return append(notes, w.effects(ctx, c, promoted, "once promoted, would")...)
 	}
 	return append(notes, w.effects(ctx, c, &p, "would")...)
 }
@@ -104,12 +105,14 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 	evidence := w.query.Evidence(survey)
 	evidence.Unread = nil // it names nodes
 	shown := impact.Of(p, evidence, c.namespace())
+	newDenials := slices.DeleteFunc(shown.Denies, func(r api.PreviewRow) bool { return r.Already })
 	denied := w.edges(shown.Breaks, would+" deny %s")
-	denied = append(denied, w.edges(slices.DeleteFunc(shown.Denies, func(r api.PreviewRow) bool { return r.Already }), would+" deny %s in mode enforce")...)
+	denied = append(denied, w.edges(newDenials, would+" deny %s in mode enforce")...)
+	allowed := w.edges(shown.Opens, would+" allow %s")
 	out = append(out, limited(denied, maxDenials, "denied edges")...)
 	out = append(out, limited(shown.Risks, maxOthers, "risks")...)
 	out = append(out, limited(shown.Warnings, maxOthers, "warnings")...)
-	return append(out, limited(w.edges(shown.Opens, would+" allow %s"), maxOthers, "allowed edges")...)
+	return append(out, limited(allowed, maxOthers, "allowed edges")...)
 }
 
 // edges describes rows, the busiest first.
@@ -120,8 +123,10 @@ func (w *Webhook) edges(rows []api.PreviewRow, format string) []string {
 		if len(r.Names) > 0 {
 			r.Server = r.Names[0]
 		}
-		out[i] = fmt.Sprintf(format, fmt.Sprintf("%s (%s, last seen %s ago)",
-			apirow.NameOfRow(&r.Edge), connections(cmp.Or(r.Count, r.Denied)), duration.HumanDuration(max(w.now().Sub(r.Last), 0).Round(time.Second))))
+		age := max(w.now().Sub(r.Last), 0).Round(time.Second)
+		count := connections(cmp.Or(r.Count, r.Denied))
+		edge := fmt.Sprintf("%s (%s, last seen %s ago)", apirow.NameOfRow(&r.Edge), count, duration.HumanDuration(age))
+		out[i] = fmt.Sprintf(format, edge)
 	}
 	return out
 }
@@ -138,11 +143,12 @@ func connections(n uint64) string {
 	return digits + " connections"
 }
 
-func limited(lines []string, limit int, what string) []string {
+// limited replaces the lines beyond limit with one that counts them, unless that would replace a single line.
+func limited(lines []string, limit int, noun string) []string {
 	if len(lines) <= limit+1 {
 		return slices.Clip(lines)
 	}
-	return append(lines[:limit:limit], fmt.Sprintf("and %d more %s; %s", len(lines)-limit, what, previewHint))
+	return append(lines[:limit:limit], fmt.Sprintf("and %d more %s; %s", len(lines)-limit, noun, previewHint))
 }
 
 // printable escapes and shortens warnings. The API server discards one that has a control character.

@@ -65,8 +65,16 @@ type preview struct {
 // New creates the Webhook.
 func New(e env.Env, desired *desired.State, kubernetes *kubesync.API, server *httpserve.Server, query *query.Service) *Webhook {
 	return &Webhook{
-		cfg: e.Config, log: e.Log, now: e.Now, health: e.Health, desired: desired, kubernetes: kubernetes, http: server, query: query,
-		surveys: surveys{collect: query.Survey, requests: make(chan *survey, 1)}, previews: make(chan preview),
+		cfg:        e.Config,
+		log:        e.Log,
+		now:        e.Now,
+		health:     e.Health,
+		desired:    desired,
+		kubernetes: kubernetes,
+		http:       server,
+		query:      query,
+		surveys:    surveys{collect: query.Survey, requests: make(chan *survey, 1)},
+		previews:   make(chan preview),
 	}
 }
 
@@ -98,11 +106,16 @@ func (w *Webhook) listen(ctx context.Context) {
 		}
 		return nil, errors.New("no certificate yet")
 	}
-	w.http.KeepListening(ctx, "webhook", "kubectl shows no previews from this node", string(w.cfg.Kubernetes.Webhook), func() (*http.Server, error) {
+	address := string(w.cfg.Kubernetes.Webhook)
+	w.http.KeepListening(ctx, "webhook", "kubectl shows no previews from this node", address, func() (*http.Server, error) {
 		return &http.Server{
-			Handler: http.HandlerFunc(w.serve), TLSConfig: &tls.Config{GetCertificate: certificate, MinVersion: tls.VersionTLS12},
-			ReadTimeout: 5 * time.Second, WriteTimeout: 5 * time.Second, IdleTimeout: 2 * time.Minute, MaxHeaderBytes: 16 << 10,
-			ErrorLog: slog.NewLogLogger(w.log.Handler(), slog.LevelDebug), // failed handshakes must not fill the log
+			Handler:        http.HandlerFunc(w.serve),
+			TLSConfig:      &tls.Config{GetCertificate: certificate, MinVersion: tls.VersionTLS12},
+			ReadTimeout:    5 * time.Second,
+			WriteTimeout:   5 * time.Second,
+			IdleTimeout:    2 * time.Minute,
+			MaxHeaderBytes: 16 << 10,
+			ErrorLog:       slog.NewLogLogger(w.log.Handler(), slog.LevelDebug), // failed handshakes must not fill the log
 		}, nil
 	})
 }
@@ -115,11 +128,16 @@ func (w *Webhook) serve(rw http.ResponseWriter, r *http.Request) {
 		return
 	}
 	var review admissionv1.AdmissionReview
-	if err := json.NewDecoder(http.MaxBytesReader(rw, r.Body, maxRequest)).Decode(&review); err != nil || review.Request == nil {
+	body := http.MaxBytesReader(rw, r.Body, maxRequest)
+	if err := json.NewDecoder(body).Decode(&review); err != nil || review.Request == nil {
 		http.Error(rw, "want an AdmissionReview with a request", http.StatusBadRequest)
 		return
 	}
-	review.Response = &admissionv1.AdmissionResponse{UID: review.Request.UID, Allowed: true, Warnings: w.review(ctx, review.Request)}
+	review.Response = &admissionv1.AdmissionResponse{
+		UID:      review.Request.UID,
+		Allowed:  true,
+		Warnings: w.review(ctx, review.Request),
+	}
 	review.Request = nil
 	rw.Header().Set("Content-Type", "application/json")
 	_ = json.NewEncoder(rw).Encode(&review) // the API server ignores a failed call
