@@ -61,7 +61,7 @@ type ShadowEdge = store.ShadowEdge
 // ShadowKey identifies a ShadowEdge.
 type ShadowKey = store.ShadowKey
 
-// ServicePhase is how much of a service's life a shadow has seen.
+// ServicePhase records which phases of a service's life a shadow has seen.
 type ServicePhase = store.ServicePhase
 
 // Left describes the kernel state at a clean shutdown, so that the next daemon can skip reading unchanged rules.
@@ -99,8 +99,8 @@ type StoredGeneration = store.Generation
 // StoredChange is one policy before and after a generation; nil is none.
 type StoredChange = store.PolicyChange
 
-// StoredState is a policy as it was. Texts of the watched folder's files are not kept: only the file
-// brings one back.
+// StoredState is a policy as it was. The texts of files in policyDir are not kept, so only the file
+// can restore one.
 type StoredState = store.PolicyState
 
 // StoredModeChange is a service's own mode before and after a generation; nil is none. The service

@@ -145,7 +145,8 @@ func (d *Daemon) takeOver(ctx context.Context) error {
 // reportRecovery raises an alert for a damaged store, and warnings that stay until the next start.
 func (d *Daemon) reportRecovery(r store.Recovery) {
 	if r.Lost {
-		d.node.Health.Warn("lost", "policies and modes were lost with the store: existing workloads keep their current rules and receive no changes; "+
+		d.node.Health.Warn("lost", "policies and modes were lost with the store: "+
+			"existing workloads keep their current rules and receive no changes; "+
 			"apply policies and modes again, then restart bulkheadd")
 	}
 	if r.Damage == "" {
@@ -153,9 +154,19 @@ func (d *Daemon) reportRecovery(r store.Recovery) {
 	}
 	d.node.Health.Warn("damage", r.Damage)
 	now := time.Now()
-	d.node.Alerts.Send(alert.Alert{Kind: alert.State, Severity: alert.Critical, Verdict: policy.Alert, Time: now, First: now, Last: now,
-		Count: 1, Node: d.cfg.Node, Client: alert.Party{Service: "node"}, Reason: r.Damage,
-		Advice: "unless this follows a rollback, check that disk; compare bulkhead policy get and bulkhead mode with what you applied"})
+	d.node.Alerts.Send(alert.Alert{
+		Kind:     alert.State,
+		Severity: alert.Critical,
+		Verdict:  policy.Alert,
+		Time:     now,
+		First:    now,
+		Last:     now,
+		Count:    1,
+		Node:     d.cfg.Node,
+		Client:   alert.Party{Service: "node"},
+		Reason:   r.Damage,
+		Advice:   "unless this follows a rollback, check that disk; compare bulkhead policy get and bulkhead mode with what you applied",
+	})
 }
 
 func (d *Daemon) notify(state string) {

@@ -92,7 +92,9 @@ func run(c config.Config, stderr io.Writer) error {
 		return nil
 	}
 	d := New(c, log)
-	heaplimit.Start(ctx, func() int { return d.node.Index.Count(identity.SourceKube) + d.node.Index.Count(identity.SourceGossip) })
+	heaplimit.Start(ctx, func() int {
+		return d.node.Index.Count(identity.SourceKube) + d.node.Index.Count(identity.SourceGossip)
+	})
 	return d.Run(ctx)
 }
 
@@ -140,7 +142,10 @@ func parseFlags(flags *flag.FlagSet, args []string, stderr io.Writer) (code int,
 	if errors.Is(err, flag.ErrHelp) {
 		return 0, true
 	}
-	return 2, err != nil
+	if err != nil {
+		return 2, true
+	}
+	return 0, false
 }
 
 // onlyFlags is parseFlags for commands without positional arguments.

@@ -40,7 +40,14 @@ type facts struct {
 
 func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
 	s := table.State
-	f := &facts{counts, s.Modes, table, map[policy.Key][]*identity.Workload{}, counts.Policies().Selects(s.View, now), now}
+	f := &facts{
+		counts:  counts,
+		modes:   s.Modes,
+		table:   table,
+		doubts:  map[policy.Key][]*identity.Workload{},
+		selects: counts.Policies().Selects(s.View, now),
+		now:     now,
+	}
 	for _, w := range s.View.Workloads {
 		if !table.Counts(w) || !state.InDoubt(table.Of(w)) {
 			continue
@@ -56,7 +63,14 @@ func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
 func (f *facts) status(o *kubesync.NativeObject) live.PolicyStatus {
 	out := live.PolicyStatus{ObservedGeneration: o.Generation}
 	set := func(kind string, status metav1.ConditionStatus, reason, message string) {
-		c := metav1.Condition{Type: kind, Status: status, Reason: reason, Message: message, ObservedGeneration: o.Generation, LastTransitionTime: metav1.NewTime(f.now)}
+		c := metav1.Condition{
+			Type:               kind,
+			Status:             status,
+			Reason:             reason,
+			Message:            message,
+			ObservedGeneration: o.Generation,
+			LastTransitionTime: metav1.NewTime(f.now),
+		}
 		if old := meta.FindStatusCondition(o.Status.Conditions, kind); old != nil && old.Status == status {
 			c.LastTransitionTime = old.LastTransitionTime
 		}
@@ -72,7 +86,8 @@ func (f *facts) status(o *kubesync.NativeObject) live.PolicyStatus {
 	}
 	ref, loaded := f.find(o)
 	nodes := f.counts.Active(ref)
-	if out.Nodes = nodes.OfNodes; loaded {
+	out.Nodes = nodes.OfNodes
+	if loaded {
 		out.ActiveNodes = nodes.Nodes
 	}
 	status, reason, message := f.activity(&out, loaded)
@@ -99,6 +114,7 @@ func (f *facts) find(o *kubesync.NativeObject) (store.PolicyRef, bool) {
 
 const notAccepted = "see the condition " + accepted
 
+// activity returns the condition Active.
 func (f *facts) activity(s *live.PolicyStatus, loaded bool) (status metav1.ConditionStatus, reason, message string) {
 	message = fmt.Sprintf("active on %d of %d nodes", s.ActiveNodes, s.Nodes)
 	var silent []string
@@ -116,6 +132,7 @@ func (f *facts) activity(s *live.PolicyStatus, loaded bool) (status metav1.Condi
 	return metav1.ConditionTrue, "AllNodes", message
 }
 
+// enforcement returns the condition Enforced.
 func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.ConditionStatus, reason, message string) {
 	var open, overridden []string
 	for _, s := range resolve.SortedServices(f.selects[ref]) {
@@ -128,7 +145,8 @@ func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.Con
 			overridden = append(overridden, fmt.Sprintf("%s (%s instead of %s)", s, mode, declared))
 		}
 	}
-	if status = metav1.ConditionTrue; len(open) > 0 || len(f.selects[ref]) == 0 {
+	status = metav1.ConditionTrue
+	if len(open) > 0 || len(f.selects[ref]) == 0 {
 		status = metav1.ConditionFalse
 	}
 	switch {
@@ -137,11 +155,13 @@ func (f *facts) enforcement(ref store.PolicyRef, loaded bool) (status metav1.Con
 	case ref.Shadow:
 		return metav1.ConditionFalse, "Shadow", "a shadow denies nothing"
 	case f.modes.Emergency() && status == metav1.ConditionFalse:
-		return status, "EmergencySwitch", "the emergency switch (bulkhead mode --all learn) allows all traffic; to lift it: kubectl bulkhead mode --lift"
+		return status, "EmergencySwitch",
+			"the emergency switch (bulkhead mode --all learn) allows all traffic; to lift it: kubectl bulkhead mode --lift"
 	case len(f.doubts[ref.Key]) > 0 && status == metav1.ConditionTrue:
 		return f.doubt(f.doubts[ref.Key])
 	case len(overridden) > 0:
-		return status, "ModeOverridden", "modes set by command override the Namespace and the chart values: " + apirow.FirstNames(overridden) + "; see bulkhead status"
+		return status, "ModeOverridden", "modes set by command override the Namespace and the chart values: " +
+			apirow.FirstNames(overridden) + "; see bulkhead status"
 	case len(open) > 0:
 		return status, "ModeNotEnforce", "not in mode enforce: " + apirow.FirstNames(open)
 	case len(f.selects[ref]) == 0:

@@ -44,12 +44,19 @@ type Writer struct {
 	shadows    *shadow.Tracker
 	kubernetes *kubesync.API
 
-	written map[live.Reference]time.Time // of existing objects
+	written map[live.Reference]time.Time // when a write was last attempted, for existing objects
 }
 
 // New creates the Writer.
 func New(e env.Env, desired *desired.State, protection *protection.Survey, shadows *shadow.Tracker, kubernetes *kubesync.API) *Writer {
-	return &Writer{log: e.Log, now: e.Now, protection: protection, desired: desired, shadows: shadows, kubernetes: kubernetes}
+	return &Writer{
+		log:        e.Log,
+		now:        e.Now,
+		protection: protection,
+		desired:    desired,
+		shadows:    shadows,
+		kubernetes: kubernetes,
+	}
 }
 
 // Run writes statuses while this daemon is elected, until ctx ends.
@@ -68,7 +75,8 @@ func (w *Writer) Run(ctx context.Context) error {
 		}
 		objects, ok := w.kubernetes.NativeObjects()
 		state := w.desired.Snapshot()
-		if seen == nil || seen.Policies != state.Policies || seen.Modes != state.Modes || slices.ContainsFunc(objects, w.isNew) {
+		changed := seen == nil || seen.Policies != state.Policies || seen.Modes != state.Modes
+		if changed || slices.ContainsFunc(objects, w.isNew) {
 			delay = minDelay
 		}
 		if !ok || len(objects) == 0 || time.Since(last) < delay {
@@ -107,7 +115,8 @@ func (w *Writer) round(ctx context.Context, objects []kubesync.NativeObject) (ba
 	updates := w.updates(objects, newFacts(counts, table, w.now()))
 	for _, u := range updates[:min(len(updates), maxWrites)] {
 		w.written[u.object.Reference] = w.now()
-		if err := w.kubernetes.WriteStatus(ctx, u.object, u.status); err != nil && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
+		err := w.kubernetes.WriteStatus(ctx, u.object, u.status)
+		if err != nil && !apierrors.IsConflict(err) && !apierrors.IsNotFound(err) {
 			w.log.Debug("policy status not written", "policy", live.Key(u.object.Namespace, u.object.Name), "err", err)
 		}
 		if !routine.Sleep(ctx, writeEvery) || !w.kubernetes.Leading() {

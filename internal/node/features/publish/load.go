@@ -30,7 +30,10 @@ func (p *Publisher) load(ctx context.Context) (err error) {
 		g := o.Graph
 		m := &o.Metadata
 		g.Updated = time.Time{}
-		objects[objectKey{m.Namespace, m.Name}] = &object{version: versionOf(&g, encode(&g), o.Graph.Updated), namespaceUID: namespaces[m.Namespace]}
+		objects[objectKey{m.Namespace, m.Name}] = &object{
+			version:      versionOf(&g, encode(&g), o.Graph.Updated),
+			namespaceUID: namespaces[m.Namespace],
+		}
 		lost.Import(p.lostEdges(o, lacking))
 	})
 	switch {
@@ -44,7 +47,8 @@ func (p *Publisher) load(ctx context.Context) (err error) {
 		p.Observer.Merge(edges)
 		p.Cluster.OfferEdges(ctx)
 	}
-	p.objects, p.loaded = objects, p.Now()
+	p.objects = objects
+	p.loaded = p.Now()
 	return nil
 }
 
@@ -69,8 +73,13 @@ func (p *Publisher) lostEdges(o *servicegraph.Object, lacking func(*flow.Edge) b
 	}
 	for _, s := range o.Graph.Services {
 		if len(out) > 0 && len(s.Labels) > 0 {
-			p.Index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, Labels: s.Labels, Last: o.Graph.Updated,
-				ServiceAccount: s.ServiceAccount})
+			p.Index.Hear(identity.Remembered{
+				Namespace:      s.Namespace,
+				Name:           s.Name,
+				Labels:         s.Labels,
+				Last:           o.Graph.Updated,
+				ServiceAccount: s.ServiceAccount,
+			})
 		}
 	}
 	return out

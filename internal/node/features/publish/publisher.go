@@ -58,7 +58,12 @@ type Publisher struct {
 
 	survey   *observe.Evidence // without view and edges
 	surveyed time.Time
-	extent   [3]int // numbers of edges, services and absent nodes before that survey
+	extent   extent // before that survey
+}
+
+// extent is the size of the cluster. A change of it makes a survey due sooner.
+type extent struct {
+	edges, services, absentNodes int
 }
 
 // New creates the Publisher.
@@ -68,12 +73,14 @@ func New(o Options) *Publisher {
 
 // Run publishes whenever this daemon is the leader, until ctx ends.
 func (p *Publisher) Run(ctx context.Context) error {
-	for wait := time.Second; p.Kubernetes != nil; {
-		if !routine.Sleep(ctx, wait) {
-			return nil
-		}
+	if p.Kubernetes == nil {
+		return nil
+	}
+	wait := time.Second
+	for routine.Sleep(ctx, wait) {
 		var err error
-		if wait = minInterval; !p.leading() {
+		wait = minInterval
+		if !p.leading() {
 			p.objects = nil
 			p.survey = nil
 		} else if p.Kubernetes.Synced() { // otherwise the objects of unknown namespaces would be deleted
@@ -102,34 +109,52 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 
 	var failure error
 	for _, c := range changes {
-		if o := p.objects[c.key]; !c.done && o != nil {
+		if c.done {
+			continue
+		}
+		if o := p.objects[c.key]; o != nil {
 			failure = cmp.Or(failure, o.err)
 		}
-		if !c.done && c.urgent {
+		if c.urgent {
 			heartbeat.AddPending(c.key.namespace)
 		}
 	}
 	heartbeat.ValidFor = time.Minute + 3*interval
-	return min(interval, interval-p.Now().Sub(heartbeat.At)), cmp.Or(p.writeHeartbeat(ctx, &heartbeat), failure)
+	elapsed := max(p.Now().Sub(heartbeat.At), 0)
+	return interval - elapsed, cmp.Or(p.writeHeartbeat(ctx, &heartbeat), failure)
 }
 
 // updateSurvey queries all nodes for the facts that gossip does not carry, if that is due.
 func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
-	extent := [3]int{len(p.Observer.Edges()), len(p.Index.Services()), absent}
-	age := p.Now().Sub(p.surveyed)
-	least := max(surveyGap, time.Duration(p.Kubernetes.NodeCount())*surveyPerNode)
-	if p.survey != nil && (age < least || age < surveyEvery && extent == p.extent && len(p.survey.Gaps) == 0) {
+	current := extent{edges: len(p.Observer.Edges()), services: len(p.Index.Services()), absentNodes: absent}
+	if !p.surveyDue(current) {
 		return
 	}
-	p.survey, p.surveyed, p.extent = p.Observer.Evidence(ctx), p.Now(), extent
+	p.survey = p.Observer.Evidence(ctx)
 	p.survey.View = nil
 	p.survey.Edges = nil
+	p.surveyed = p.Now()
+	p.extent = current
+}
+
+func (p *Publisher) surveyDue(current extent) bool {
+	if p.survey == nil {
+		return true
+	}
+	age := p.Now().Sub(p.surveyed)
+	minAge := max(surveyGap, time.Duration(p.Kubernetes.NodeCount())*surveyPerNode)
+	if age < minAge {
+		return false
+	}
+	return age >= surveyEvery || current != p.extent || len(p.survey.Gaps) > 0
 }
 
 // evidence combines the last survey with the current edges and workloads.
 func (p *Publisher) evidence() *observe.Evidence {
 	ev := *p.survey
 	ev.View = p.Index.View()
-	ev.Edges = slices.DeleteFunc(p.Observer.AllEdges().Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
+	ev.Edges = slices.DeleteFunc(p.Observer.AllEdges().Edges(), func(e flow.Edge) bool {
+		return e.Unanswered() && e.Decision.At.IsZero()
+	})
 	return &ev
 }

@@ -45,7 +45,8 @@ type change struct {
 	namespaceUID string
 	since        time.Time // of the last write
 	turn         int       // among the changes of its namespace
-	urgent, done bool
+	urgent       bool      // it is more than a refresh
+	done         bool
 }
 
 // changes compares the objects with a snapshot, and returns the changes in the order in which to make them.
@@ -80,16 +81,25 @@ func (p *Publisher) changes(s *snapshot) (out []*change) {
 // sortChanges puts urgent changes first, and among them the oldest objects. Namespaces take turns, so that a busy one
 // cannot delay the others.
 func sortChanges(list []*change) {
-	refresh := map[bool]int{false: 1}
 	slices.SortFunc(list, func(a, b *change) int {
-		return cmp.Or(refresh[a.urgent]-refresh[b.urgent], a.since.Compare(b.since), strings.Compare(a.key.name, b.key.name))
+		return cmp.Or(urgentFirst(a, b), a.since.Compare(b.since), strings.Compare(a.key.name, b.key.name))
 	})
 	queued := map[string]int{}
 	for _, c := range list {
 		c.turn = queued[c.key.namespace]
 		queued[c.key.namespace]++
 	}
-	slices.SortStableFunc(list, func(a, b *change) int { return cmp.Or(refresh[a.urgent]-refresh[b.urgent], a.turn-b.turn) })
+	slices.SortStableFunc(list, func(a, b *change) int { return cmp.Or(urgentFirst(a, b), cmp.Compare(a.turn, b.turn)) })
+}
+
+func urgentFirst(a, b *change) int {
+	switch {
+	case a.urgent == b.urgent:
+		return 0
+	case a.urgent:
+		return -1
+	}
+	return 1
 }
 
 // write makes as many changes as the rate limits allow in one interval.
@@ -103,12 +113,15 @@ func (p *Publisher) write(ctx context.Context, s *snapshot, changes []*change, i
 		if c.urgent {
 			cost = writeEvery
 		}
-		if interval -= cost; interval < 0 || ctx.Err() != nil || !p.leading() {
+		interval -= cost
+		if interval < 0 || ctx.Err() != nil || !p.leading() {
 			return
 		}
 		next := time.After(p.pause)
 		if err := p.writeOne(ctx, s, c); err != nil {
-			o.err, o.failed, p.objects[c.key] = fmt.Errorf("%s/%s: %w", c.key.namespace, c.key.name, err), p.Now(), o
+			o.err = fmt.Errorf("%s/%s: %w", c.key.namespace, c.key.name, err)
+			o.failed = p.Now()
+			p.objects[c.key] = o
 		} else {
 			c.done = true
 		}
@@ -126,8 +139,11 @@ func (p *Publisher) writeOne(ctx context.Context, s *snapshot, c *change) error 
 		return nil
 	}
 	g, raw := s.graphOf(c.service)
-	o := servicegraph.Object{TypeMeta: metav1.TypeMeta{APIVersion: servicegraph.APIVersion, Kind: servicegraph.Kind},
-		Metadata: metav1.ObjectMeta{Namespace: c.key.namespace, Name: c.key.name}, Graph: *g}
+	o := servicegraph.Object{
+		TypeMeta: metav1.TypeMeta{APIVersion: servicegraph.APIVersion, Kind: servicegraph.Kind},
+		Metadata: metav1.ObjectMeta{Namespace: c.key.namespace, Name: c.key.name},
+		Graph:    *g,
+	}
 	o.Graph.Updated = p.Now().UTC()
 	if err := p.apply(ctx, c.key.path(), o); err != nil && !apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause) {
 		return err
@@ -139,7 +155,8 @@ func (p *Publisher) writeOne(ctx context.Context, s *snapshot, c *change) error 
 // apply creates or replaces an object with server-side apply.
 func (p *Publisher) apply(ctx context.Context, path string, object any) error {
 	query := url.Values{"fieldManager": {"bulkheadd"}, "force": {"true"}}
-	return p.Kubernetes.Client().Do(ctx, restclient.Request{Patch: types.ApplyPatchType, Path: path, Query: query, Body: object}, nil)
+	request := restclient.Request{Patch: types.ApplyPatchType, Path: path, Query: query, Body: object}
+	return p.Kubernetes.Client().Do(ctx, request, nil)
 }
 
 func (p *Publisher) heartbeatName() string {

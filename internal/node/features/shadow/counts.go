@@ -42,8 +42,8 @@ type Counts struct {
 	policies *desired.Policies
 	texts    map[string]store.Hash
 	at       time.Time
-	only     string // the node, if the cluster has others that were not asked
-	same     api.PolicyForce
+	only     string                // the node, if the cluster has others that were not asked
+	same     api.PolicyForce       // the nodes that have these policies, and their workloads
 	differ   map[string]difference // nodes whose policies differ from these
 	used     map[string]*use
 }
@@ -57,7 +57,13 @@ type difference struct {
 // Collect queries one node or [api.AllNodes] for the current policies. It can take seconds if a node does not
 // respond, so the caller must hold no lock. Only the failure of a named node is an error.
 func (tr *Tracker) Collect(ctx context.Context, nodes string) (*Counts, error) {
-	c := &Counts{tr: tr, policies: tr.desired.Snapshot().Policies, at: time.Now(), differ: map[string]difference{}, used: map[string]*use{}}
+	c := &Counts{
+		tr:       tr,
+		policies: tr.desired.Snapshot().Policies,
+		at:       time.Now(),
+		differ:   map[string]difference{},
+		used:     map[string]*use{},
+	}
 	if nodes != api.AllNodes && !tr.hub.Alone() {
 		c.only = nodes
 	}
@@ -114,7 +120,9 @@ func (c *Counts) uncounted(ref store.PolicyRef) []string {
 
 func (c *Counts) add(node string, n nodeCounts) {
 	for key, u := range n.Used {
-		if text, known := c.texts[key]; !known || u == nil || !n.Same && n.Texts[key] != text {
+		text, known := c.texts[key]
+		sameText := n.Same || n.Texts[key] == text
+		if !known || !sameText || u == nil {
 			continue
 		}
 		if c.used[key] == nil {
@@ -159,13 +167,20 @@ func (tr *Tracker) localCounts(_ context.Context, q countsRequest) (nodeCounts, 
 	}
 	selected := tr.localSelection(snap)
 	for ref := range snap.ByRef {
-		workloads := selected[ref]
-		if !ref.Shadow {
-			if h := tr.hits.copyOf(ref.Key); h != nil && (len(workloads) > 0 || len(h.Rules) > 0 || !h.Rest.Last.IsZero()) {
-				out.Used[ref.StoreKey()] = &use{Hits: h}
+		key := ref.StoreKey()
+		if ref.Shadow {
+			if e := tr.shadows.copyOf(ref); e != nil && e.Text == texts[key] {
+				out.Used[key] = tr.shadowUse(e, selected[ref])
 			}
-		} else if e := tr.shadows.of(ref); e != nil && e.Text == texts[ref.StoreKey()] {
-			out.Used[ref.StoreKey()] = tr.shadowUse(e, workloads)
+			continue
+		}
+		h := tr.hits.copyOf(ref.Key)
+		if h == nil {
+			continue
+		}
+		counted := len(h.Rules) > 0 || !h.Rest.Last.IsZero()
+		if counted || len(selected[ref]) > 0 {
+			out.Used[key] = &use{Hits: h}
 		}
 	}
 	return out, nil

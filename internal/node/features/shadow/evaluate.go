@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -28,21 +29,21 @@ const (
 type shadows struct {
 	mu    sync.Mutex
 	seen  map[store.PolicyRef]*evidence
-	edges int // of all
+	edges int // the total of all shadows
 }
 
 // follow starts evidence for new shadows and discards that of removed or changed ones.
 func (s *shadows) follow(snap *desired.Policies) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for at, e := range s.seen {
-		if h, exists := snap.ByRef[at]; !exists || store.HashOf(h.Text) != e.Text {
-			delete(s.seen, at)
+	for ref, e := range s.seen {
+		if h, exists := snap.ByRef[ref]; !exists || store.HashOf(h.Text) != e.Text {
+			delete(s.seen, ref)
 		}
 	}
-	for at, h := range snap.ByRef {
-		if at.Shadow && s.seen[at] == nil {
-			s.seen[at] = newEvidence(store.Evidence{Text: store.HashOf(h.Text), Since: h.Applied})
+	for ref, h := range snap.ByRef {
+		if ref.Shadow && s.seen[ref] == nil {
+			s.seen[ref] = newEvidence(store.Evidence{Text: store.HashOf(h.Text), Since: h.Applied})
 		}
 	}
 	s.countLocked()
@@ -60,18 +61,18 @@ func (s *shadows) restore(stored map[string]store.Evidence) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for key, e := range stored {
-		if at, err := store.ParsePolicyRef(key); err == nil {
-			s.seen[at] = newEvidence(e)
+		if ref, err := store.ParsePolicyRef(key); err == nil {
+			s.seen[ref] = newEvidence(e)
 		}
 	}
 	s.countLocked()
 }
 
-// of returns a copy of a shadow's evidence, or nil.
-func (s *shadows) of(at store.PolicyRef) *store.Evidence {
+// copyOf returns a copy of a shadow's evidence, or nil.
+func (s *shadows) copyOf(ref store.PolicyRef) *store.Evidence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.seen[at]; e != nil {
+	if e := s.seen[ref]; e != nil {
 		return e.stored()
 	}
 	return nil
@@ -82,9 +83,9 @@ func (s *shadows) dirty() map[string]*store.Evidence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := map[string]*store.Evidence{}
-	for at, e := range s.seen {
+	for ref, e := range s.seen {
 		if e.dirty {
-			out[at.StoreKey()] = e.stored()
+			out[ref.StoreKey()] = e.stored()
 			e.dirty = false
 		}
 	}
@@ -95,20 +96,20 @@ func (s *shadows) dirty() map[string]*store.Evidence {
 func (s *shadows) redo(unwritten map[string]*store.Evidence) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for at, e := range s.seen {
-		if _, is := unwritten[at.StoreKey()]; is {
+	for ref, e := range s.seen {
+		if _, failed := unwritten[ref.StoreKey()]; failed {
 			e.dirty = true
 		}
 	}
 }
 
 // add counts a record for the given shadows and returns the alerts to raise.
-func (s *shadows) add(of []store.PolicyRef, r comparison) []alert.Alert {
+func (s *shadows) add(refs []store.PolicyRef, r comparison) []alert.Alert {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []alert.Alert
-	for _, at := range of {
-		e := s.seen[at]
+	for _, ref := range refs {
+		e := s.seen[ref]
 		if e == nil {
 			continue // promoted or removed at this moment
 		}
@@ -116,50 +117,83 @@ func (s *shadows) add(of []store.PolicyRef, r comparison) []alert.Alert {
 		r.edgesAllowed = s.edges < maxAllShadowEdges
 		x := e.add(&r)
 		s.edges += len(e.edges) - had
-		if x == nil || x.Opened || r.time.Sub(x.alerted) < shadowAlerts && !x.alerted.IsZero() {
+		if x == nil || x.Opened {
 			continue
 		}
-		out = append(out, shadowAlert(at, x, &r))
+		if !x.alerted.IsZero() && r.time.Sub(x.alerted) < shadowAlerts {
+			continue
+		}
+		out = append(out, shadowAlert(ref, x, &r))
 		x.alerted = r.time
 		x.sinceAlert = 0
 	}
 	return out
 }
 
-func shadowAlert(at store.PolicyRef, x *trackedEdge, r *comparison) alert.Alert {
+func shadowAlert(ref store.PolicyRef, x *trackedEdge, r *comparison) alert.Alert {
 	end := "client" // the verdict at the other end is not known here
 	if r.key.AtServer {
 		end = "server"
 	}
+	name := store.PolicyRef{Key: ref.Key}.String()
 	return alert.Alert{
-		Kind: alert.Shadow, Severity: alert.Low, Protocol: x.Protocol, Port: x.Port, Verdict: policy.Allow, Count: max(x.sinceAlert, 1),
-		First: x.First, Last: r.time, Breaks: "shadow " + store.PolicyRef{Key: at.Key}.String(),
-		Reason: fmt.Sprintf("%s on %s is allowed at the %s, and the shadow %s would deny it: %s", r.example, flow.PortName(x.Protocol, x.Port), end, store.PolicyRef{Key: at.Key}, x.Reason),
-		Advice: fmt.Sprintf("if this is expected, allow it in the shadow and apply it again; to list its denials: bulkhead policy shadow %s", path.Join(at.Kind, at.Namespace, at.Name)),
+		Kind:     alert.Shadow,
+		Severity: alert.Low,
+		Protocol: x.Protocol,
+		Port:     x.Port,
+		Verdict:  policy.Allow,
+		Count:    max(x.sinceAlert, 1),
+		First:    x.First,
+		Last:     r.time,
+		Breaks:   "shadow " + name,
+		Reason: fmt.Sprintf("%s on %s is allowed at the %s, and the shadow %s would deny it: %s",
+			r.example, flow.PortName(x.Protocol, x.Port), end, name, x.Reason),
+		Advice: "if this is expected, allow it in the shadow and apply it again; to list its denials: bulkhead policy shadow " +
+			path.Join(ref.Kind, ref.Namespace, ref.Name),
 	}
 }
 
 // evaluateShadows evaluates a record against the shadows that select its reporting end. Each connection counts once at
-// each end. is has the decision of the active policies.
-func (tr *Tracker) evaluateShadows(snap *desired.Policies, view *identity.View, self *identity.Workload, r *flow.Record, c policy.Connection, key flow.Key, is policy.SideDecision) {
-	if snap.Shadows == nil || self == nil || r.Sensor != flow.InNamespace || r.Direction == 0 || r.Event == flow.Usage && r.Count == 0 {
+// each end.
+func (tr *Tracker) evaluateShadows(o *observe.Observation) {
+	r := &o.Record
+	self := o.Workload
+	if o.Policies.Shadows == nil || self == nil || !countsForShadows(r) {
 		return
 	}
-	of := snap.Shadows.Selecting(self, r.Direction)
-	if len(of) == 0 {
+	refs := o.Policies.Shadows.Selecting(self, r.Direction)
+	if len(refs) == 0 {
 		return
 	}
-	would := tr.stateAt(view).WithSet(snap.Shadows.Set).DecideSide(c, r.Direction)
-	t := comparison{key: store.ShadowKey{Key: key, AtServer: r.Direction == policy.Ingress}, time: r.Time, count: max(r.Count, 1), now: is.Verdict, then: would.Verdict,
-		reason: would.Reason, service: self.Service, since: self.Since,
-		example: peerText(c.Client) + " → " + peerText(c.Server), startSeen: tr.startSeen(self.ID)}
-	for _, a := range tr.shadows.add(of, t) {
+	c := o.Connection
+	withShadows := tr.stateAt(o.View).WithSet(o.Policies.Shadows.Set).DecideSide(c, r.Direction)
+	compared := comparison{
+		key:       store.ShadowKey{Key: o.Edge, AtServer: r.Direction == policy.Ingress},
+		time:      r.Time,
+		count:     max(r.Count, 1),
+		active:    o.Decision.Verdict,
+		shadowed:  withShadows.Verdict,
+		reason:    withShadows.Reason,
+		service:   self.Service,
+		since:     self.Since,
+		example:   peerText(c.Client) + " → " + peerText(c.Server),
+		startSeen: tr.startSeen(self.ID),
+	}
+	for _, a := range tr.shadows.add(refs, compared) {
 		a.Client = party(c.Client)
 		a.Server = party(c.Server)
 		a.Node = tr.cfg.Node
 		a.Time = r.Time
 		tr.alerts.Send(a)
 	}
+}
+
+// countsForShadows reports whether a record stands for connections at one end, as seen in the workload's namespace.
+func countsForShadows(r *flow.Record) bool {
+	if r.Sensor != flow.InNamespace || r.Direction == 0 {
+		return false
+	}
+	return r.Event != flow.Usage || r.Count > 0
 }
 
 // stateAt returns the state in which shadows are evaluated. It has no quarantines, because a shadow outlasts them.
@@ -209,17 +243,36 @@ func (tr *Tracker) storeEvidence() {
 }
 
 // Shadow returns the evidence of a shadow and the conditions for its promotion that are not met, or nil.
-func (c *Counts) Shadow(at store.PolicyRef) *api.Shadow {
-	e := c.evidence(at)
+func (c *Counts) Shadow(ref store.PolicyRef) *api.Shadow {
+	e := c.evidence(ref)
 	if e == nil {
 		return nil
 	}
-	of := []store.PolicyRef{at}
-	out := &api.Shadow{Since: e.Since, Passed: e.Passed, Denied: e.Denied, Opened: e.Opened, Refused: e.Refused, Beyond: e.Beyond, After: e.After,
-		Missing: append(c.unproven(of, 0), c.stillDenied(c.policies, of, nil)...)}
+	refs := []store.PolicyRef{ref}
+	out := &api.Shadow{
+		Since:   e.Since,
+		Passed:  e.Passed,
+		Denied:  e.Denied,
+		Opened:  e.Opened,
+		Refused: e.Refused,
+		Beyond:  e.Beyond,
+		After:   e.After,
+		Missing: append(c.unproven(refs, 0), c.stillDenied(c.policies, refs, nil)...),
+	}
 	for _, x := range e.Edges {
-		row := api.ShadowEdge{Client: x.Client.String(), Server: x.Server.String(), Protocol: x.Protocol.String(), Port: x.Port,
-			Direction: directionOf(x.ShadowKey).String(), Verdict: "deny", Count: x.Count, First: x.First, Last: x.Last, Examples: x.Examples, Reason: x.Reason}
+		row := api.ShadowEdge{
+			Client:    x.Client.String(),
+			Server:    x.Server.String(),
+			Protocol:  x.Protocol.String(),
+			Port:      x.Port,
+			Direction: directionOf(x.ShadowKey).String(),
+			Verdict:   "deny",
+			Count:     x.Count,
+			First:     x.First,
+			Last:      x.Last,
+			Examples:  x.Examples,
+			Reason:    x.Reason,
+		}
 		if x.Opened {
 			row.Verdict = "allow"
 		}

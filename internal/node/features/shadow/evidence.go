@@ -62,7 +62,11 @@ func (e *evidence) stored() *store.Evidence {
 		out.Edges = append(out.Edges, c)
 	}
 	slices.SortFunc(out.Edges, func(a, b store.ShadowEdge) int {
-		return cmp.Or(cmp.Compare(b.Count, a.Count), a.Key.Compare(b.Key), cmp.Compare(directionOf(a.ShadowKey), directionOf(b.ShadowKey)))
+		return cmp.Or(
+			cmp.Compare(b.Count, a.Count),
+			a.Key.Compare(b.Key),
+			cmp.Compare(directionOf(a.ShadowKey), directionOf(b.ShadowKey)),
+		)
 	})
 	for _, p := range e.phases {
 		out.Phases = append(out.Phases, *p)
@@ -76,8 +80,9 @@ type comparison struct {
 	key          store.ShadowKey
 	time         time.Time
 	count        uint64
-	now, then    policy.Verdict
-	reason       string // why it would be denied, or was
+	active       policy.Verdict // under the active policies
+	shadowed     policy.Verdict // with all shadows
+	reason       string         // why it would be denied, or was
 	example      string
 	service      identity.Service // of the end that the shadow selects
 	since        time.Time        // when its workload began
@@ -89,20 +94,20 @@ type comparison struct {
 func (e *evidence) add(r *comparison) *trackedEdge {
 	e.dirty = true
 	switch {
-	case r.now == policy.Allow && r.then == policy.Allow:
+	case r.active == policy.Allow && r.shadowed == policy.Allow:
 		e.Passed += r.count
 		e.pass(r)
 		return nil
-	case r.now == policy.Allow:
+	case r.active == policy.Allow:
 		e.Denied += r.count
-	case r.then == policy.Allow:
+	case r.shadowed == policy.Allow:
 		e.Opened += r.count
 	default:
 		e.Refused += r.count
 		return nil
 	}
 	key := r.key
-	key.Opened = r.then == policy.Allow
+	key.Opened = r.shadowed == policy.Allow
 	x := e.edges[key]
 	if x == nil {
 		if len(e.edges) >= maxShadowEdges || !r.edgesAllowed {

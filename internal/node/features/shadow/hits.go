@@ -18,10 +18,10 @@ import (
 // hits counts the connections that each active rule decided on this node. It uses flow records, so it adds no cost
 // to packets. Counters restart when the text of a policy changes.
 type hits struct {
-	mu     sync.Mutex
-	of     map[policy.Key]*store.PolicyHits
-	dirty  map[policy.Key]bool
-	stored time.Time
+	mu       sync.Mutex
+	byPolicy map[policy.Key]*store.PolicyHits
+	dirty    map[policy.Key]bool
+	stored   time.Time
 }
 
 // textSum hashes a text including surrounding whitespace, as stored counters require.
@@ -34,9 +34,9 @@ func textSum(text string) string {
 func (h *hits) follow(snap *desired.Policies, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	for key := range h.of {
+	for key := range h.byPolicy {
 		if _, exists := snap.ByRef[store.PolicyRef{Key: key}]; !exists {
-			delete(h.of, key)
+			delete(h.byPolicy, key)
 			h.dirty[key] = true
 		}
 	}
@@ -45,55 +45,59 @@ func (h *hits) follow(snap *desired.Policies, now time.Time) {
 			continue
 		}
 		sum := textSum(p.Text)
-		if have := h.of[s.Key]; have == nil || have.Text != sum {
-			h.of[s.Key] = &store.PolicyHits{Text: sum, Since: now}
+		if counters := h.byPolicy[s.Key]; counters == nil || counters.Text != sum {
+			h.byPolicy[s.Key] = &store.PolicyHits{Text: sum, Since: now}
 			h.dirty[s.Key] = true
 		}
 	}
 }
 
 // restore loads the counters of a previous daemon.
-func (h *hits) restore(of map[policy.Key]store.PolicyHits) {
+func (h *hits) restore(stored map[policy.Key]store.PolicyHits) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.of = make(map[policy.Key]*store.PolicyHits, len(of))
+	h.byPolicy = make(map[policy.Key]*store.PolicyHits, len(stored))
 	h.dirty = map[policy.Key]bool{}
-	for key, p := range of {
-		h.of[key] = &p
+	for key, p := range stored {
+		h.byPolicy[key] = &p
 	}
 }
 
 // note counts a record for the rule that decided it at the reporting end.
-func (h *hits) note(r *flow.Record, s policy.SideDecision) {
-	n := max(r.Count, 1)
+func (h *hits) note(r *flow.Record, decision policy.SideDecision) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	use := func(key policy.Key, x func(*store.PolicyHits) *store.Hit) {
-		p := h.of[key]
-		if p == nil {
-			return // the policy was just removed
+	// A policy has no counters if it was just removed.
+	if key := decision.By; key != (policy.Key{}) {
+		if p := h.byPolicy[key]; p != nil {
+			countHit(hitOfRule(p, r.Direction, decision.Index), r, decision.Verdict)
+			h.dirty[key] = true
 		}
-		u := x(p)
-		switch {
-		case s.Verdict == policy.Allow:
-			u.Allowed += n
-		case r.Event == flow.Denied:
-			u.Denied += n
-		default:
-			u.WouldDeny += n
-		}
-		u.Last = ordered.Later(u.Last, r.Time)
-		h.dirty[key] = true
-	}
-	if s.By != (policy.Key{}) {
-		use(s.By, func(p *store.PolicyHits) *store.Hit { return hitOfRule(p, r.Direction, s.Index) })
 		return
 	}
-	for _, key := range s.Isolators {
-		use(key, func(p *store.PolicyHits) *store.Hit { return &p.Rest })
+	for _, key := range decision.Isolators {
+		if p := h.byPolicy[key]; p != nil {
+			countHit(&p.Rest, r, decision.Verdict)
+			h.dirty[key] = true
+		}
 	}
 }
 
+// countHit adds the connections of a record to a counter.
+func countHit(hit *store.Hit, r *flow.Record, verdict policy.Verdict) {
+	n := max(r.Count, 1)
+	switch {
+	case verdict == policy.Allow:
+		hit.Allowed += n
+	case r.Event == flow.Denied:
+		hit.Denied += n
+	default:
+		hit.WouldDeny += n
+	}
+	hit.Last = ordered.Later(hit.Last, r.Time)
+}
+
+// hitOfRule returns the counter of a rule, which it adds if necessary.
 func hitOfRule(p *store.PolicyHits, d policy.Direction, index int) *store.Hit {
 	in := d == policy.Ingress
 	i := slices.IndexFunc(p.Rules, func(r store.RuleHit) bool { return r.Ingress == in && r.Index == index })
@@ -108,11 +112,15 @@ func hitOfRule(p *store.PolicyHits, d policy.Direction, index int) *store.Hit {
 func (h *hits) copyOf(key policy.Key) *store.PolicyHits {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if h.of[key] == nil {
+	return cloneHits(h.byPolicy[key])
+}
+
+func cloneHits(p *store.PolicyHits) *store.PolicyHits {
+	if p == nil {
 		return nil
 	}
-	c := *h.of[key]
-	c.Rules = slices.Clone(c.Rules)
+	c := *p
+	c.Rules = slices.Clone(p.Rules)
 	return &c
 }
 
@@ -120,20 +128,20 @@ func (h *hits) copyOf(key policy.Key) *store.PolicyHits {
 func (c *Counts) RuleStats(key policy.Key) *api.PolicyStats {
 	ref := store.PolicyRef{Key: key}
 	p, known := c.policies.ByRef[ref]
-	have := c.tr.hits.copyOf(key)
-	if !known || have == nil {
+	counters := c.tr.hits.copyOf(key)
+	if !known || counters == nil {
 		return nil
 	}
 	if u := c.used[ref.StoreKey()]; u != nil && u.Hits != nil {
-		have = u.Hits
+		counters = u.Hits
 	} else {
-		have = &store.PolicyHits{Since: have.Since}
+		counters = &store.PolicyHits{Since: counters.Since}
 	}
-	out := &api.PolicyStats{Since: have.Since, Rest: hitRow(&have.Rest), Uncounted: c.uncounted(ref)}
+	out := &api.PolicyStats{Since: counters.Since, Rest: hitRow(&counters.Rest), Uncounted: c.uncounted(ref)}
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		for i, r := range p.Rules(d) {
 			row := api.RuleStats{Direction: d.String(), Index: i, Name: r.Name, Action: r.Action.String()}
-			for _, x := range have.Rules {
+			for _, x := range counters.Rules {
 				if x.Ingress == (d == policy.Ingress) && x.Index == i {
 					row.Hits = hitRow(&x.Hit)
 				}
@@ -153,13 +161,14 @@ func hitRow(h *store.Hit) api.Hits {
 }
 
 // countRule counts a record for the rules of the end that reports it.
-func (tr *Tracker) countRule(r *flow.Record, is policy.SideDecision) {
-	if r.Sensor != flow.InNamespace || r.Direction != policy.Egress && r.Direction != policy.Ingress {
+func (tr *Tracker) countRule(r *flow.Record, decision policy.SideDecision) {
+	hasDirection := r.Direction == policy.Egress || r.Direction == policy.Ingress
+	if r.Sensor != flow.InNamespace || !hasDirection {
 		return
 	}
 	switch r.Event {
 	case flow.NewConnection, flow.Denied, flow.Usage:
-		tr.hits.note(r, is)
+		tr.hits.note(r, decision)
 	}
 }
 
@@ -168,31 +177,39 @@ const hitsEvery = 30 * time.Second
 
 // storeHits writes changed counters, at most once in hitsEvery unless force is set.
 func (tr *Tracker) storeHits(force bool) {
-	h := &tr.hits
-	h.mu.Lock()
-	if len(h.dirty) == 0 || tr.now().Sub(h.stored) < hitsEvery && !force {
-		h.mu.Unlock()
+	changed := tr.hits.takeChanged(tr.now(), force)
+	if len(changed) == 0 {
 		return
 	}
-	of := make(map[policy.Key]*store.PolicyHits, len(h.dirty))
-	for key := range h.dirty {
-		of[key] = nil
-		if p := h.of[key]; p != nil {
-			c := *p
-			c.Rules = append([]store.RuleHit(nil), p.Rules...)
-			of[key] = &c
-		}
-	}
-	h.dirty = map[policy.Key]bool{}
-	h.stored = tr.now()
-	h.mu.Unlock()
-	err := tr.store.PutHits(of)
+	err := tr.store.PutHits(changed)
 	tr.health.WarnIf("hits", err != nil, "rule counters are not stored: %v", err)
 	if err != nil {
-		h.mu.Lock()
-		defer h.mu.Unlock()
-		for key := range of {
-			h.dirty[key] = true
-		}
+		tr.hits.redo(changed)
+	}
+}
+
+// takeChanged returns copies of the changed counters if a write is due. Those of a removed policy are nil.
+func (h *hits) takeChanged(now time.Time, force bool) map[policy.Key]*store.PolicyHits {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	due := force || now.Sub(h.stored) >= hitsEvery
+	if !due || len(h.dirty) == 0 {
+		return nil
+	}
+	changed := make(map[policy.Key]*store.PolicyHits, len(h.dirty))
+	for key := range h.dirty {
+		changed[key] = cloneHits(h.byPolicy[key])
+	}
+	h.dirty = map[policy.Key]bool{}
+	h.stored = now
+	return changed
+}
+
+// redo marks counters that could not be written as changed again.
+func (h *hits) redo(unwritten map[policy.Key]*store.PolicyHits) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for key := range unwritten {
+		h.dirty[key] = true
 	}
 }

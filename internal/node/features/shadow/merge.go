@@ -2,6 +2,7 @@ package shadow
 
 import (
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -17,19 +18,28 @@ func (u *use) add(o *use) {
 		}
 		addHits(u.Hits, o.Hits)
 	}
-	if e := o.Evidence; e != nil {
-		since := e.Since
-		if u.Evidence != nil {
-			if mine, theirs := len(u.Selected) > 0, len(o.Selected) > 0; mine && !theirs || mine == theirs && u.Evidence.Since.After(since) {
-				since = u.Evidence.Since
-			}
-			e = sumEvidence(u.Evidence, e)
-		}
-		u.Evidence = e
-		e.Since = since
+	switch {
+	case o.Evidence == nil:
+	case u.Evidence == nil:
+		u.Evidence = o.Evidence
+	default:
+		since := commonSince(u, o)
+		u.Evidence = sumEvidence(u.Evidence, o.Evidence)
+		u.Evidence.Since = since
 	}
 	u.Selected = union(u.Selected, o.Selected...)
 	u.Started = union(u.Started, o.Started...)
+}
+
+// commonSince returns the later start of two pieces of evidence. If only one has selected workloads, its start counts.
+func commonSince(a, b *use) time.Time {
+	switch {
+	case len(a.Selected) > 0 && len(b.Selected) == 0:
+		return a.Evidence.Since
+	case len(a.Selected) == 0 && len(b.Selected) > 0:
+		return b.Evidence.Since
+	}
+	return ordered.Later(a.Evidence.Since, b.Evidence.Since)
 }
 
 func addHits(sum, o *store.PolicyHits) {
@@ -65,8 +75,8 @@ func sumEvidence(a, b *store.Evidence) *store.Evidence {
 	for _, p := range b.Phases {
 		if known := sum.phases[p.Service]; known != nil {
 			p.Start = p.Start || known.Start
-			p.Early = p.Early + known.Early
-			p.Steady = p.Steady + known.Steady
+			p.Early += known.Early
+			p.Steady += known.Steady
 		}
 		sum.phases[p.Service] = &p
 	}

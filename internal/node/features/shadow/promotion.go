@@ -38,26 +38,28 @@ func (tr *Tracker) PreparePromotion(ctx context.Context) {
 }
 
 // CheckPromotion implements the hook of the same name in package desired.
-func (tr *Tracker) CheckPromotion(snap *desired.Policies, of []store.PolicyRef, after uint64) (map[store.PolicyRef]*store.Evidence, []string, error) {
-	missing := tr.missing(snap, of, after)
+func (tr *Tracker) CheckPromotion(snap *desired.Policies, refs []store.PolicyRef,
+	after uint64) (map[store.PolicyRef]*store.Evidence, []string, error) {
+	missing := tr.missing(snap, refs, after)
 	if after == 0 && len(missing) > 0 {
-		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it anyway: --now", of[0].Key, strings.Join(missing, "; "))
+		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it anyway: --now", refs[0].Key, strings.Join(missing, "; "))
 	}
 	seen := map[store.PolicyRef]*store.Evidence{}
-	for _, at := range of {
-		if seen[at] = tr.shadows.of(at); seen[at] == nil {
-			return nil, nil, api.Errorf(api.NotFound, "%s has no evidence yet; try again later", at)
+	for _, ref := range refs {
+		seen[ref] = tr.shadows.copyOf(ref)
+		if seen[ref] == nil {
+			return nil, nil, api.Errorf(api.NotFound, "%s has no evidence yet; try again later", ref)
 		}
 	}
 	return seen, missing, nil
 }
 
 // arm schedules shadows for automatic promotion after a number of connections.
-func (s *shadows) arm(of map[store.PolicyRef]uint64) {
+func (s *shadows) arm(thresholds map[store.PolicyRef]uint64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for at, after := range of {
-		if e := s.seen[at]; e != nil {
+	for ref, after := range thresholds {
+		if e := s.seen[ref]; e != nil {
 			e.After = after
 		}
 	}
@@ -73,20 +75,23 @@ func (tr *Tracker) promoteArmed(ctx context.Context) {
 		return
 	}
 	tr.PreparePromotion(ctx)
-	for _, at := range armed {
+	for _, ref := range armed {
 		err := tr.desired.Update(ctx, desired.CauseEvidence, func(p *desired.Plan) error {
-			e := tr.shadows.of(at)
-			if e == nil || e.After == 0 || tr.desired.PendingRow() != nil || len(tr.missing(p.Before, []store.PolicyRef{at}, e.After)) > 0 {
+			e := tr.shadows.copyOf(ref)
+			if e == nil || e.After == 0 || tr.desired.PendingRow() != nil {
 				return desired.ErrSkip
 			}
-			passed, _, _ := tr.prepared.Load().Totals(at)
+			if missing := tr.missing(p.Before, []store.PolicyRef{ref}, e.After); len(missing) > 0 {
+				return desired.ErrSkip
+			}
+			passed, _, _ := tr.prepared.Load().Totals(ref)
 			p.Cause += " of " + count.Of(passed, "connection", "connections")
-			return p.Promote(at.Key)
+			return p.Promote(ref.Key)
 		})
 		if errors.Is(err, desired.ErrSkip) {
 			continue
 		}
-		tr.health.WarnIf("promote "+at.StoreKey(), err != nil, "%s has enough evidence but cannot be enforced: %v", at, err)
+		tr.health.WarnIf("promote "+ref.StoreKey(), err != nil, "%s has enough evidence but cannot be enforced: %v", ref, err)
 	}
 }
 
@@ -95,27 +100,27 @@ func (s *shadows) armed() []store.PolicyRef {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var out []store.PolicyRef
-	for at, e := range s.seen {
+	for ref, e := range s.seen {
 		if e.After > 0 {
-			out = append(out, at)
+			out = append(out, ref)
 		}
 	}
 	return out
 }
 
 // missing lists the reasons why shadows cannot be promoted together.
-func (tr *Tracker) missing(snap *desired.Policies, of []store.PolicyRef, need uint64) []string {
+func (tr *Tracker) missing(snap *desired.Policies, refs []store.PolicyRef, need uint64) []string {
 	c := tr.prepared.Load()
-	changed := func(at store.PolicyRef) bool { return c.texts[at.StoreKey()] != store.HashOf(snap.ByRef[at].Text) }
-	if c == nil || time.Since(c.at) > preparedFor || slices.ContainsFunc(of, changed) {
+	changed := func(ref store.PolicyRef) bool { return c.texts[ref.StoreKey()] != store.HashOf(snap.ByRef[ref].Text) }
+	if c == nil || time.Since(c.at) > preparedFor || slices.ContainsFunc(refs, changed) {
 		return []string{"its evidence has not been collected yet"}
 	}
-	return append(c.unproven(of, need), c.stillDenied(snap, of, tr.observer.Edges())...)
+	return append(c.unproven(refs, need), c.stillDenied(snap, refs, tr.observer.Edges())...)
 }
 
 // evidence returns the merged evidence of a shadow, or nil.
-func (c *Counts) evidence(at store.PolicyRef) *store.Evidence {
-	if u := c.used[at.StoreKey()]; u != nil {
+func (c *Counts) evidence(ref store.PolicyRef) *store.Evidence {
+	if u := c.used[ref.StoreKey()]; u != nil {
 		return u.Evidence
 	}
 	return nil
@@ -123,18 +128,18 @@ func (c *Counts) evidence(at store.PolicyRef) *store.Evidence {
 
 // unproven lists the evidence that shadows lack: that of a node, connections (need, or the configured number), a life
 // phase, or time.
-func (c *Counts) unproven(of []store.PolicyRef, need uint64) []string {
+func (c *Counts) unproven(refs []store.PolicyRef, need uint64) []string {
 	var out []string
 	cfg := c.tr.cfg
 	if c.only != "" {
 		out = append(out, "only node "+c.only+" was asked, and promotion needs the evidence of all nodes")
 	}
-	for _, at := range of {
-		e := c.evidence(at)
+	for _, ref := range refs {
+		e := c.evidence(ref)
 		if e == nil {
 			return append(out, "it has seen nothing yet")
 		}
-		if nodes := c.uncounted(at); len(nodes) > 0 {
+		if nodes := c.uncounted(ref); len(nodes) > 0 {
 			out = union(out, "there is no evidence from "+apirow.FirstNames(nodes)+" (see bulkhead status)")
 		}
 		if need := cmp.Or(need, e.After, cfg.PromoteConnections); e.Passed < need {
@@ -143,7 +148,7 @@ func (c *Counts) unproven(of []store.PolicyRef, need uint64) []string {
 		if age := c.tr.now().Sub(e.Since); age < cfg.PromoteAge {
 			out = append(out, fmt.Sprintf("it has been a shadow for %v of %v", age.Round(time.Second), cfg.PromoteAge))
 		}
-		out = append(out, c.used[at.StoreKey()].unseenPhases()...)
+		out = append(out, c.used[ref.StoreKey()].unseenPhases()...)
 	}
 	return out
 }
@@ -178,14 +183,17 @@ func (u *use) unseenPhases() []string {
 
 // stillDenied lists the edges seen since the shadows were applied that promoting only these shadows would deny. It
 // previews the promotion with the recorded and the given edges.
-func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges []flow.Edge) []string {
-	denies := func(at store.PolicyRef) bool { e := c.evidence(at); return e != nil && e.Denied > 0 }
-	if len(edges) == 0 && !slices.ContainsFunc(of, denies) {
+func (c *Counts) stillDenied(snap *desired.Policies, refs []store.PolicyRef, edges []flow.Edge) []string {
+	denies := func(ref store.PolicyRef) bool {
+		e := c.evidence(ref)
+		return e != nil && e.Denied > 0
+	}
+	if len(edges) == 0 && !slices.ContainsFunc(refs, denies) {
 		return nil
 	}
 	var out []string
-	for _, at := range of {
-		if e := c.evidence(at); e != nil && e.Beyond > 0 {
+	for _, ref := range refs {
+		if e := c.evidence(ref); e != nil && e.Beyond > 0 {
 			out = append(out, fmt.Sprintf("%d differences were not recorded individually because the limit was reached", e.Beyond))
 		}
 	}
@@ -194,11 +202,12 @@ func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges
 	if err := plan.Finish(); err != nil {
 		return append(out, err.Error())
 	}
-	preview := impact.Of(plan.Promoting(of...), &impact.Evidence{View: base.View, Edges: c.edgesSince(of, edges)}, "")
+	preview := impact.Of(plan.Promoting(refs...), &impact.Evidence{View: base.View, Edges: c.edgesSince(refs, edges)}, "")
 	for _, row := range slices.Concat(preview.Breaks, preview.Denies) {
 		if !row.Already {
 			last := row.Last.UTC().Format(time.RFC3339)
-			out = append(out, fmt.Sprintf("it would deny %s (x%d, last at %s): %s", apirow.NameOfRow(&row.Edge), row.Count, last, row.Reason))
+			out = append(out, fmt.Sprintf("it would deny %s (x%d, last at %s): %s",
+				apirow.NameOfRow(&row.Edge), row.Count, last, row.Reason))
 		}
 	}
 	return out
@@ -206,11 +215,11 @@ func (c *Counts) stillDenied(snap *desired.Policies, of []store.PolicyRef, edges
 
 // edgesSince returns the edges that the shadows would have denied, followed by the other learned edges that were used
 // since the first of the shadows was applied.
-func (c *Counts) edgesSince(of []store.PolicyRef, learned []flow.Edge) (out []flow.Edge) {
+func (c *Counts) edgesSince(refs []store.PolicyRef, learned []flow.Edge) (out []flow.Edge) {
 	recorded := map[flow.Key]int{} // indexes into out
 	first := c.tr.now()
-	for _, at := range of {
-		e := c.evidence(at)
+	for _, ref := range refs {
+		e := c.evidence(ref)
 		if e == nil {
 			continue
 		}

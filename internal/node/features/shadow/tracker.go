@@ -46,8 +46,17 @@ type Tracker struct {
 // New creates the Tracker.
 func New(e env.Env, desired *desired.State, dp *dataplane.Manager, observer *observe.Observer) *Tracker {
 	tr := &Tracker{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, alerts: e.Alerts, health: e.Health,
-		desired: desired, dataplane: dp, observer: observer, hub: e.Hub,
+		cfg:       e.Config,
+		log:       e.Log,
+		now:       e.Now,
+		store:     e.Store,
+		index:     e.Index,
+		alerts:    e.Alerts,
+		health:    e.Health,
+		desired:   desired,
+		dataplane: dp,
+		observer:  observer,
+		hub:       e.Hub,
 	}
 	tr.counts = fanout.Register(e.Hub, "counts", tr.localCounts)
 	tr.shadows.seen = map[store.PolicyRef]*evidence{}
@@ -96,6 +105,6 @@ func (tr *Tracker) PoliciesChanged(p *desired.Plan) {
 
 // Count counts a flow record for the rule that decided it and for the shadows that select its workload.
 func (tr *Tracker) Count(o observe.Observation) {
-	tr.evaluateShadows(o.Policies, o.View, o.Workload, &o.Record, o.Connection, o.Edge, o.Decision)
+	tr.evaluateShadows(&o)
 	tr.countRule(&o.Record, o.Decision)
 }

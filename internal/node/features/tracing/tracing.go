@@ -42,8 +42,11 @@ type Exporter struct {
 // New creates the Exporter.
 func New(e env.Env, desired *desired.State, dp *dataplane.Manager) *Exporter {
 	return &Exporter{
-		cfg: e.Config, health: e.Health, desired: desired, dataplane: dp,
-		spans: make(chan *collector.ExportTraceServiceRequest, spansQueued),
+		cfg:       e.Config,
+		health:    e.Health,
+		desired:   desired,
+		dataplane: dp,
+		spans:     make(chan *collector.ExportTraceServiceRequest, spansQueued),
 	}
 }
 
@@ -58,7 +61,10 @@ const (
 
 // Run sends traces until ctx ends.
 func (ex *Exporter) Run(ctx context.Context) {
-	client := &http.Client{Timeout: spansTimeout, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := &http.Client{
+		Timeout:       spansTimeout,
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}
 	defer client.CloseIdleConnections()
 	for {
 		select {
@@ -101,41 +107,47 @@ func (ex *Exporter) Export(p *desired.Plan, begin time.Time, synced int) {
 	all := ex.dataplane.Workloads()
 	end := time.Now()
 	t := newPolicyTrace(p)
-	root := t.add(nil, "policy change", p.Began, end, "bulkhead.change.cause", p.Cause, "bulkhead.policy.generation", fmt.Sprint(ex.desired.Snapshot().Generation),
+	root := t.add(nil, "policy change", p.Began, end,
+		"bulkhead.change.cause", p.Cause,
+		"bulkhead.policy.generation", fmt.Sprint(ex.desired.Snapshot().Generation),
 		"bulkhead.workloads", fmt.Sprintf("%d of %d", synced, len(all)))
 	root.SpanId, root.ParentSpanId = t.root(p)
 	if synced < len(all) {
-		root.Status = &tracepb.Status{Code: tracepb.Status_STATUS_CODE_ERROR, Message: "not all workloads have applied it; see bulkhead status"}
+		root.Status = &tracepb.Status{
+			Code:    tracepb.Status_STATUS_CODE_ERROR,
+			Message: "not all workloads have applied it; see bulkhead status",
+		}
 	}
 	if !p.Planned.IsZero() {
 		t.add(root, "plan", p.Began, p.Planned)
 		t.add(root, "store", p.Planned, p.Stored)
 	}
 	rules := t.add(root, "rules", begin, end)
-	type update struct {
-		name string
-		took [2]time.Time
+	for _, u := range slowestUpdates(all, begin) {
+		t.add(rules, "workload", u.begin, u.end, "bulkhead.workload", u.workload)
 	}
-	var updates []update
-	for _, w := range all {
-		if took := w.Active().Update; !took[0].Before(begin) {
-			updates = append(updates, update{w.String(), took})
-		}
-	}
-	slices.SortFunc(updates, func(a, b update) int {
-		return cmp.Compare(b.took[1].Sub(b.took[0]), a.took[1].Sub(a.took[0]))
-	})
-	for _, u := range updates[:min(len(updates), workloadSpans)] {
-		t.add(rules, "workload", u.took[0], u.took[1], "bulkhead.workload", u.name)
-	}
-	r := &collector.ExportTraceServiceRequest{ResourceSpans: []*tracepb.ResourceSpans{{
-		Resource:   &resource.Resource{Attributes: textAttributes("service.name", "bulkheadd", "service.version", version.Release(), "host.name", ex.cfg.Node)},
-		ScopeSpans: []*tracepb.ScopeSpans{{Scope: &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/daemon"}, Spans: t.spans}},
-	}}}
 	select {
-	case ex.spans <- r:
+	case ex.spans <- t.request(ex.cfg.Node):
 	default:
 	}
+}
+
+// update is the span of one workload's change of rules.
+type update struct {
+	workload   string
+	begin, end time.Time
+}
+
+// slowestUpdates returns the workloadSpans longest updates that began at or after since, longest first.
+func slowestUpdates(workloads []dataplane.Workload, since time.Time) (out []update) {
+	for _, w := range workloads {
+		span := w.Active().Update
+		if !span[0].Before(since) {
+			out = append(out, update{workload: w.String(), begin: span[0], end: span[1]})
+		}
+	}
+	slices.SortFunc(out, func(a, b update) int { return cmp.Compare(b.end.Sub(b.begin), a.end.Sub(a.begin)) })
+	return out[:min(len(out), workloadSpans)]
 }
 
 // policyTrace is the trace of one change. Its ID derives from the replicated records, so all nodes report the same
@@ -147,18 +159,38 @@ type policyTrace struct {
 
 func newPolicyTrace(p *desired.Plan) *policyTrace {
 	t := &policyTrace{}
-	var first *gossip.Record
-	for i := range p.Records {
-		if r := &p.Records[i]; (r.Class == desired.ClassPolicy || r.Class == desired.ClassMode) && (first == nil || r.Time < first.Time || r.Time == first.Time && r.Key < first.Key) {
-			first = r
-		}
-	}
+	first := earliestWrite(p.Records)
 	if first == nil {
 		_, _ = rand.Read(t.id[:]) // never fails
 		return t
 	}
 	t.id = sha256.Sum256(fmt.Appendf(nil, "%s\x00%s\x00%d\x00%s", first.Class, first.Key, first.Time, first.Node))
 	return t
+}
+
+// earliestWrite returns the earliest record of a policy or mode, or nil. The key breaks ties.
+func earliestWrite(records []gossip.Record) (first *gossip.Record) {
+	for i := range records {
+		r := &records[i]
+		if r.Class != desired.ClassPolicy && r.Class != desired.ClassMode {
+			continue
+		}
+		if first == nil || cmp.Or(cmp.Compare(r.Time, first.Time), cmp.Compare(r.Key, first.Key)) < 0 {
+			first = r
+		}
+	}
+	return first
+}
+
+// request returns the message that exports the trace from a node.
+func (t *policyTrace) request(node string) *collector.ExportTraceServiceRequest {
+	attributes := textAttributes("service.name", "bulkheadd", "service.version", version.Release(), "host.name", node)
+	scope := &common.InstrumentationScope{Name: "github.com/bulkhead-firewall/bulkhead/daemon"}
+	spans := &tracepb.ResourceSpans{
+		Resource:   &resource.Resource{Attributes: attributes},
+		ScopeSpans: []*tracepb.ScopeSpans{{Scope: scope, Spans: t.spans}},
+	}
+	return &collector.ExportTraceServiceRequest{ResourceSpans: []*tracepb.ResourceSpans{spans}}
 }
 
 // root returns the ID of the change's span on this node. On other nodes than the writer, its parent is the writer's
@@ -177,8 +209,15 @@ func newSpanID() []byte {
 }
 
 func (t *policyTrace) add(parent *tracepb.Span, name string, from, to time.Time, attributes ...string) *tracepb.Span {
-	s := &tracepb.Span{TraceId: t.id[:16], SpanId: newSpanID(), Name: name, Kind: tracepb.Span_SPAN_KIND_INTERNAL,
-		StartTimeUnixNano: uint64(from.UnixNano()), EndTimeUnixNano: uint64(to.UnixNano()), Attributes: textAttributes(attributes...)}
+	s := &tracepb.Span{
+		TraceId:           t.id[:16],
+		SpanId:            newSpanID(),
+		Name:              name,
+		Kind:              tracepb.Span_SPAN_KIND_INTERNAL,
+		StartTimeUnixNano: uint64(from.UnixNano()),
+		EndTimeUnixNano:   uint64(to.UnixNano()),
+		Attributes:        textAttributes(attributes...),
+	}
 	if parent != nil {
 		s.ParentSpanId = parent.SpanId
 	}

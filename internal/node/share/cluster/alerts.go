@@ -31,39 +31,43 @@ func (c *Member) routineSharedAlerts(ctx context.Context) error {
 			former[e.Key] = true
 		}
 	}
-	share := func() {
-		changed, gone := c.alerts.List.News()
-		var list []gossip.Entry
-		for _, s := range changed {
-			value, err := json.Marshal(s)
-			if err != nil || len(value) > maxSharedAlert {
-				c.log.Debug("alert not sent to other nodes", "alert", s.Alert.ID, "bytes", len(value), "err", err)
-				continue
-			}
-			delete(former, alertKey+s.Key)
-			list = append(list, gossip.Entry{Key: alertKey + s.Key, Value: value})
-		}
-		for _, key := range gone {
-			list = append(list, gossip.Entry{Key: alertKey + key})
-		}
-		for key := range former {
-			list = append(list, gossip.Entry{Key: key})
-		}
+	pending := c.alerts.List.HasNews()
+	for routine.Wait(ctx, aligned.Tick(sharedAlertsEvery)) {
+		c.shareAlerts(former)
 		clear(former)
-		if len(list) == 0 {
-			return
-		}
-		_, err := c.State.Write(gossip.Endpoints, list...)
-		c.health.WarnIf("cluster alerts", err != nil, "cannot share this node's alerts with other nodes: %v", err)
-		c.journal.markDirty()
-	}
-	for pending := c.alerts.List.HasNews(); routine.Wait(ctx, aligned.Tick(sharedAlertsEvery)); {
-		share()
 		if !routine.Wait(ctx, pending) {
 			break
 		}
 	}
 	return nil
+}
+
+// shareAlerts publishes the changed alerts. It withdraws the removed ones, and those in former that it does not
+// publish. It modifies former.
+func (c *Member) shareAlerts(former map[string]bool) {
+	changed, gone := c.alerts.List.News()
+	var list []gossip.Entry
+	for _, s := range changed {
+		value, err := json.Marshal(s)
+		if err != nil || len(value) > maxSharedAlert {
+			c.log.Debug("alert not sent to other nodes", "alert", s.Alert.ID, "bytes", len(value), "err", err)
+			continue
+		}
+		delete(former, alertKey+s.Key)
+		list = append(list, gossip.Entry{Key: alertKey + s.Key, Value: value})
+	}
+	for _, key := range gone {
+		list = append(list, gossip.Entry{Key: alertKey + key})
+	}
+	for key := range former {
+		list = append(list, gossip.Entry{Key: key})
+	}
+	if len(list) == 0 {
+		return
+	}
+	_, err := c.State.Write(gossip.Endpoints, list...)
+	c.health.WarnIf("cluster alerts", err != nil, "cannot share this node's alerts with other nodes: %v", err)
+	c.journal.markDirty()
 }
 
 // receiveAlert passes an alert of another node to the dispatcher.

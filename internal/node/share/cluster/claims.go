@@ -98,31 +98,32 @@ func (cl *claims) check(alive map[string]bool, owners []string) {
 func (cl *claims) reportDisputesLocked(list []gossip.Dispute) {
 	now := cl.now()
 	reported := 0
-	still := map[gossip.Dispute]*disputeSeen{}
-	for _, x := range list {
-		seen := cl.seen[x]
+	current := map[gossip.Dispute]*disputeSeen{}
+	for _, dispute := range list {
+		seen := cl.seen[dispute]
 		if seen == nil {
 			seen = &disputeSeen{since: now}
 		}
-		still[x] = seen
-		moving := x.Passing && now.Sub(seen.since) < moveWait
+		current[dispute] = seen
+		moving := dispute.Passing && now.Sub(seen.since) < moveWait
 		recent := !seen.reported.IsZero() && now.Sub(seen.reported) < disputeEvery
 		if moving || recent || reported == maxDisputeAlerts {
 			continue
 		}
 		reported++
 		seen.reported = now
-		what := x.What
-		if x.Key != "" {
-			what = fmt.Sprintf("it claims an address for its workload %q: %s", x.Key, x.What)
+		reason := dispute.What
+		if dispute.Key != "" {
+			reason = fmt.Sprintf("it claims an address for its workload %q: %s", dispute.Key, dispute.What)
 		}
-		cl.alerts.Send(alert.Misconduct{Time: now, Other: x.Node, What: what, Mistaken: true}.Alert(cl.node))
+		cl.alerts.Send(alert.Misconduct{Time: now, Other: dispute.Node, What: reason, Mistaken: true}.Alert(cl.node))
 	}
-	cl.seen = still
+	cl.seen = current
 	text := ""
-	for _, x := range list {
-		if !still[x].reported.IsZero() {
-			text = fmt.Sprintf("%s not granted; node %s: %s", count.Of(len(list), "claim of other nodes is", "claims of other nodes are"), x.Node, x.What)
+	for _, dispute := range list {
+		if !current[dispute].reported.IsZero() {
+			subject := count.Of(len(list), "claim of other nodes is", "claims of other nodes are")
+			text = fmt.Sprintf("%s not granted; node %s: %s", subject, dispute.Node, dispute.What)
 			break
 		}
 	}

@@ -44,8 +44,14 @@ type ownEdges struct {
 }
 
 func newOwnEdges(r reporter, observer *observe.Observer, j *journal) *ownEdges {
-	return &ownEdges{reporter: r, observer: observer, journal: j,
-		shared: map[string]sharedEdge{}, due: map[string]flow.Edge{}, gone: map[string]bool{}}
+	return &ownEdges{
+		reporter: r,
+		observer: observer,
+		journal:  j,
+		shared:   map[string]sharedEdge{},
+		due:      map[string]flow.Edge{},
+		gone:     map[string]bool{},
+	}
 }
 
 // sharedEdge is the published state of an edge.
@@ -58,10 +64,10 @@ type sharedEdge struct {
 // edgeTraits are the properties that are published whenever they change, because review, readiness and previews depend
 // on them.
 type edgeTraits struct {
-	allowed, denied, would, early bool
-	decided                       int64
-	clients, servers, vips, times int
-	addrs                         int
+	allowed, denied, wouldDeny, early bool
+	decided                           int64
+	clients, servers, vips, times     int
+	addrs                             int
 }
 
 func sharedOf(e *flow.Edge) sharedEdge {
@@ -71,17 +77,27 @@ func sharedOf(e *flow.Edge) sharedEdge {
 		}
 		return min(len(l.Items), resolve.NamedMembers+1)
 	}
-	return sharedEdge{count: e.Count() + e.WouldDeny() + e.Denied(), activity: e.Activity, last: e.Last, traits: edgeTraits{
-		allowed: e.Allowed(), denied: e.Denied() > 0, would: e.WouldDeny() > 0, early: e.Early, decided: e.Decision.At.UnixNano(),
-		clients: members(e.Clients), servers: members(e.Servers), vips: len(e.VIPs.Items), times: len(e.Times), addrs: len(e.Addrs.Items),
-	}}
+	traits := edgeTraits{
+		allowed:   e.Allowed(),
+		denied:    e.Denied() > 0,
+		wouldDeny: e.WouldDeny() > 0,
+		early:     e.Early,
+		decided:   e.Decision.At.UnixNano(),
+		clients:   members(e.Clients),
+		servers:   members(e.Servers),
+		vips:      len(e.VIPs.Items),
+		times:     len(e.Times),
+		addrs:     len(e.Addrs.Items),
+	}
+	return sharedEdge{traits: traits, count: e.Count() + e.WouldDeny() + e.Denied(), activity: e.Activity, last: e.Last}
 }
 
 // needsUpdate reports whether an edge has changed enough to be published again.
 func (t sharedEdge) needsUpdate(e *flow.Edge) bool {
 	now := sharedOf(e)
 	refresh := min(edgesRefresh, max(t.last.Sub(e.First), time.Minute/2)) // young edges are refreshed sooner
-	return now.traits != t.traits || now.count >= 2*t.count || now.activity > t.activity+t.activity/4 || now.last.Sub(t.last) >= refresh
+	grown := now.count >= 2*t.count || now.activity > t.activity+t.activity/4
+	return now.traits != t.traits || grown || now.last.Sub(t.last) >= refresh
 }
 
 // ShareEdges queues changed and removed local edges for publication.
@@ -165,15 +181,19 @@ func (s *ownEdges) takeLocked(limit int) (list []gossip.Entry, overflow []flow.E
 			break
 		}
 		delete(s.due, id)
-		switch t, shared := s.shared[id]; {
-		case shared && !t.needsUpdate(&e):
-		case !shared && len(s.shared) >= maxSharedEdges || len(id) > maxSharedKey:
+		published, isShared := s.shared[id]
+		full := !isShared && len(s.shared) >= maxSharedEdges
+		switch {
+		case isShared && !published.needsUpdate(&e):
+		case full || len(id) > maxSharedKey:
 			overflow = append(overflow, e)
 		default:
-			if value, err := flow.EncodeEdge(learned.Abridged(e)); err == nil { // an edge that cannot be encoded cannot be stored either, which the store reports
-				s.shared[id] = sharedOf(&e)
-				list = append(list, gossip.Entry{Key: id, Value: value})
+			value, err := flow.EncodeEdge(learned.Abridged(e))
+			if err != nil {
+				continue // it cannot be stored either, which the store reports
 			}
+			s.shared[id] = sharedOf(&e)
+			list = append(list, gossip.Entry{Key: id, Value: value})
 		}
 	}
 	return list, overflow

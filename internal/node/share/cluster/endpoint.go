@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"maps"
 	"net/netip"
 	"strings"
 	"unicode"
@@ -60,16 +61,17 @@ var endpointCodec = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 4, MaxArrayElement
 
 // encodeEndpoint encodes a local workload.
 func encodeEndpoint(w *identity.Workload) ([]byte, error) {
-	e := endpoint{Namespace: w.Namespace, Name: w.Name, Service: w.Service.Name, Labels: w.Labels, Owned: true, Operated: w.Operated}
-	e.Account = w.ServiceAccount.String()
-	for k, v := range w.NamespaceLabels {
-		if k != spaceName {
-			if e.Space == nil {
-				e.Space = map[string]string{}
-			}
-			e.Space[k] = v
-		}
+	e := endpoint{
+		Namespace: w.Namespace,
+		Name:      w.Name,
+		Service:   w.Service.Name,
+		Labels:    w.Labels,
+		Space:     maps.Clone(w.NamespaceLabels),
+		Owned:     true,
+		Operated:  w.Operated,
+		Account:   w.ServiceAccount.String(),
 	}
+	delete(e.Space, spaceName)
 	for _, a := range w.Addrs {
 		if shared(a) && len(e.Addrs) < maxEndpointAddrs {
 			e.Addrs = append(e.Addrs, a.AsSlice())
@@ -80,7 +82,12 @@ func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 	}
 	for _, p := range w.HostPorts {
 		if p.Published && !p.Addr.IsLoopback() && len(e.Published) < maxEndpointPorts {
-			e.Published = append(e.Published, publishedPort{Addr: p.Addr.AsSlice(), Protocol: uint8(p.Protocol), Port: p.Port, Target: p.Target})
+			e.Published = append(e.Published, publishedPort{
+				Addr:     p.Addr.AsSlice(),
+				Protocol: uint8(p.Protocol),
+				Port:     p.Port,
+				Target:   p.Target,
+			})
 		}
 	}
 	if w.ResolversKnown() {
@@ -96,7 +103,9 @@ func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 
 // shared reports whether an address has the same meaning on every node, unlike a link-local one.
 func shared(a netip.Addr) bool {
-	return a.IsValid() && !a.IsLinkLocalUnicast() && !a.IsLoopback() && !a.IsUnspecified() && !a.IsMulticast()
+	local := a.IsLinkLocalUnicast() || a.IsLoopback()
+	unicast := a.IsValid() && !a.IsUnspecified() && !a.IsMulticast()
+	return unicast && !local
 }
 
 // decodeEndpoint decodes and validates a workload of another node. Its service is empty if an older version sent it.
@@ -109,9 +118,15 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 		return identity.Workload{}, fmt.Errorf("endpoint %q from %s: %w", key, owner, err)
 	}
 	w := identity.Workload{
-		ID: endpointID(owner, key), Namespace: e.Namespace, Name: e.Name, Node: owner, Labels: e.Labels, Source: identity.SourceGossip, Operated: e.Operated,
+		ID:             endpointID(owner, key),
+		Namespace:      e.Namespace,
+		Name:           e.Name,
+		Node:           owner,
+		Labels:         e.Labels,
+		Source:         identity.SourceGossip,
+		Operated:       e.Operated,
+		ServiceAccount: identity.AccountNamed(e.Account),
 	}
-	w.ServiceAccount = identity.AccountNamed(e.Account)
 	if e.Service != "" && e.Owned {
 		w.Service = identity.Service{Namespace: e.Namespace, Name: e.Service}
 	}
@@ -127,7 +142,13 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 	}
 	for _, p := range e.Published {
 		if a, ok := netip.AddrFromSlice(p.Addr); ok || len(p.Addr) == 0 {
-			w.HostPorts = append(w.HostPorts, identity.HostPort{Addr: a, Protocol: identity.Protocol(p.Protocol), Port: p.Port, Target: p.Target, Published: true})
+			w.HostPorts = append(w.HostPorts, identity.HostPort{
+				Addr:      a,
+				Protocol:  identity.Protocol(p.Protocol),
+				Port:      p.Port,
+				Target:    p.Target,
+				Published: true,
+			})
 		}
 	}
 	w.Resolvers = e.resolvers()
@@ -148,14 +169,17 @@ func (e *endpoint) resolvers() []netip.Addr {
 	return out
 }
 
+// check validates a received endpoint and its key.
 func (e *endpoint) check(key string) error {
 	if strings.Contains(key, "/") {
 		return fmt.Errorf("key %.80q: has a slash", key)
 	}
-	for what, text := range map[string]string{"key": key, "namespace": e.Namespace, "name": e.Name, "service": e.Service, "account": e.Account} {
-		optional := what == "service" || what == "account"
-		if text == "" && !optional || len(text) > maxLabelText || strings.ContainsFunc(text, unicode.IsControl) {
-			return fmt.Errorf("%s %.80q: want 1 to %d bytes without control characters", what, text, maxLabelText)
+	fields := map[string]string{"key": key, "namespace": e.Namespace, "name": e.Name, "service": e.Service, "account": e.Account}
+	for field, text := range fields {
+		optional := field == "service" || field == "account"
+		missing := text == "" && !optional
+		if missing || len(text) > maxLabelText || strings.ContainsFunc(text, unicode.IsControl) {
+			return fmt.Errorf("%s %.80q: want 1 to %d bytes without control characters", field, text, maxLabelText)
 		}
 	}
 	for _, labels := range []map[string]string{e.Labels, e.Space} {

@@ -49,7 +49,8 @@ func limitLabels(labels map[string]string, budget *int) map[string]string {
 	for _, k := range slices.Sorted(maps.Keys(labels)) {
 		v := labels[k]
 		size := len(k) + len(v)
-		if len(k) > maxLabelText || len(v) > maxLabelText || !utf8.ValidString(k) || !utf8.ValidString(v) || size > *budget || len(out) == attach.MaxLabels {
+		fits := size <= *budget && len(out) < attach.MaxLabels
+		if !fits || !validLabelText(k) || !validLabelText(v) {
 			continue
 		}
 		out[k] = v
@@ -60,3 +61,5 @@ func limitLabels(labels map[string]string, budget *int) map[string]string {
 	}
 	return out
 }
+
+func validLabelText(s string) bool { return len(s) <= maxLabelText && utf8.ValidString(s) }

@@ -36,7 +36,8 @@ func (c *Member) receiveEndpoints(changes []gossip.Change) {
 			changed = c.receiveEndpoint(view, x.Owner, x.Key) || changed
 		}
 	}
-	if slices.ContainsFunc(changes, func(x gossip.Change) bool { return !c.index.IsLive(x.Owner) }) { // it may just have joined
+	ownerNotLive := func(x gossip.Change) bool { return !c.index.IsLive(x.Owner) }
+	if slices.ContainsFunc(changes, ownerNotLive) { // the node may just have joined
 		changed = c.index.SetLiveNodes(aliveNodes(c.Members())) || changed
 	}
 	if c.applyRegranted(view) || changed {
@@ -76,7 +77,8 @@ func (c *Member) receiveEndpoint(view *identity.View, owner, key string) bool {
 	w.Addrs = c.claims.grant(owner, key, &w)
 	// The owner of an address is the workload that this node received last. Remote times are not used, because other
 	// clocks may be hours off.
-	w.Since, w.Adopted = c.now(), true // only its own node knows when it started
+	w.Since = c.now()
+	w.Adopted = true // only its own node knows when it started
 	if old := view.Workload(id); old != nil && slices.Equal(old.Addrs, w.Addrs) {
 		w.Since = old.Since
 	}

@@ -55,7 +55,8 @@ func (q *keyQueue) take() []gossip.ID {
 
 // routineReplicatedKeys applies the policies and modes of other nodes until ctx ends.
 func (c *Member) routineReplicatedKeys(ctx context.Context) error {
-	for wait := gatherKeys; routine.Wait(ctx, c.queue.filled) && routine.Sleep(ctx, wait); {
+	wait := gatherKeys
+	for routine.Wait(ctx, c.queue.filled) && routine.Sleep(ctx, wait) {
 		wait = gatherKeys
 		now, later := c.partial.splitComplete(c.State, c.queue.take())
 		c.queue.add(later...)
@@ -72,7 +73,7 @@ func (c *Member) follow(ctx context.Context, ids []gossip.ID) bool {
 	if len(ids) == 0 {
 		return true
 	}
-	stored := c.desired.ApplyRemote(ctx, func() (records []gossip.Record) {
+	read := func() (records []gossip.Record) {
 		for _, id := range ids {
 			switch rec, known := c.State.Look(id.Class, id.Key); {
 			case !known:
@@ -83,7 +84,8 @@ func (c *Member) follow(ctx context.Context, ids []gossip.ID) bool {
 			}
 		}
 		return records
-	}, c.refusals.note)
+	}
+	stored := c.desired.ApplyRemote(ctx, read, c.refusals.note)
 	c.refusals.report()
 	return stored
 }

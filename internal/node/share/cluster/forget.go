@@ -51,7 +51,9 @@ func (c *Member) forgettable(node string) (ed25519.PublicKey, error) {
 		return nil, api.Errorf(api.BadRequest, "this is node %s itself; run the command on another node", node)
 	}
 	if c.member(node).Status == gossip.Alive {
-		return nil, api.Errorf(api.Conflict, "node %s is alive; stop its bulkheadd, and wait until bulkhead cluster status shows it as dead or left. If it is compromised, rotate the cluster's keys (bulkhead cluster keys)", node)
+		return nil, api.Errorf(api.Conflict, "node %s is alive; stop its bulkheadd, "+
+			"and wait until bulkhead cluster status shows it as dead or left. "+
+			"If it is compromised, rotate the cluster's keys (bulkhead cluster keys)", node)
 	}
 	key := c.State.KeyOf(node)
 	if key == nil {
@@ -66,11 +68,13 @@ func (c *Member) forget(rec gossip.Record) {
 		return
 	}
 	if rec.Key == c.cfg.Node {
-		c.health.Warn("cluster forgotten", "the cluster has forgotten this node: its updates are rejected; remove "+c.cfg.StateDir+"/node.key and start again to join as a new one")
+		c.health.Warn("cluster forgotten", "the cluster has forgotten this node: its updates are rejected; "+
+			"remove "+c.cfg.StateDir+"/node.key and start again to join as a new one")
 		return
 	}
 	if c.member(rec.Key).Status == gossip.Alive { // a well-behaved node never forgets a live one
-		c.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmRefused, What: fmt.Sprintf("it tried to remove node %q, which is alive", rec.Key)})
+		reason := fmt.Sprintf("it tried to remove node %q, which is alive", rec.Key)
+		c.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmRefused, What: reason})
 		return
 	}
 	c.log.Info("node forgotten", "node", rec.Key, "by", rec.Node)

@@ -97,8 +97,8 @@ func (c *Member) routineHandover(ctx context.Context) error {
 	pause := followEvery
 	return routine.Every(ctx, followEvery, func() {
 		c.archiveDeparted()
-		if now := c.others(gossip.Alive); !slices.Equal(now, members) {
-			members = now
+		if alive := c.others(gossip.Alive); !slices.Equal(alive, members) {
+			members = alive
 			next = time.Time{}
 			pause = followEvery
 		}

@@ -86,25 +86,29 @@ func (h *hosts) withoutHostLocal(w *identity.Workload, r store.Workload, nodeAdd
 	}
 	out := *w
 	out.Addrs = slices.DeleteFunc(slices.Clone(w.Addrs), func(a netip.Addr) bool {
-		return a.IsPrivate() && slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool {
-			return i.HostIndex != 0 && slices.Contains(i.Addrs, a) // an overlay or macvlan interface has no host end
-		})
+		return a.IsPrivate() && hasHostEnd(r.Interfaces, a)
 	})
 	return &out
 }
 
+// hasHostEnd reports whether the interface with an address has an end on the host, unlike an overlay or macvlan interface.
+func hasHostEnd(interfaces []store.Interface, a netip.Addr) bool {
+	return slices.ContainsFunc(interfaces, func(i store.Interface) bool { return i.HostIndex != 0 && slices.Contains(i.Addrs, a) })
+}
+
 // set stores or removes the description of another member. It returns the addresses of all, and whether that member
 // shares or shared a gateway with this node.
-func (h *hosts) set(owner string, now *host) (addrs map[string]netip.Addr, overlaps bool) {
+func (h *hosts) set(owner string, description *host) (addrs map[string]netip.Addr, overlaps bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	gateways := h.others[owner].gateways
-	if delete(h.others, owner); now != nil {
+	delete(h.others, owner)
+	if description != nil {
 		if h.others == nil {
 			h.others = map[string]host{}
 		}
-		h.others[owner] = *now
-		gateways = slices.Concat(gateways, now.gateways)
+		h.others[owner] = *description
+		gateways = slices.Concat(gateways, description.gateways)
 	}
 	addrs = map[string]netip.Addr{}
 	for name, other := range h.others {
@@ -148,15 +152,15 @@ func (c *Member) receiveHost(owner string) {
 	if c.cfg.Kubernetes != nil {
 		return
 	}
-	var now *host
+	var description *host
 	if value, exists := c.State.Entry(owner, gossip.Endpoints, hostKey); exists && !c.absences.isExpired(owner) {
 		if h, err := decodeHost(value); err != nil {
 			c.clusterAlarm(gossip.Alarm{Node: owner, Kind: gossip.AlarmMalformed, What: "description of its host: " + err.Error()})
 		} else {
-			now = &h
+			description = &h
 		}
 	}
-	addrs, overlaps := c.hosts.set(owner, now)
+	addrs, overlaps := c.hosts.set(owner, description)
 	if c.inventory.SetMembers(addrs) {
 		c.dataplane.ReconcilePeers("cluster: address of " + owner)
 	}

@@ -50,10 +50,14 @@ func (c *Member) seed(ids []gossip.ID) error {
 	list := c.desired.SeedModes(c.State, firstWrite)
 	for _, id := range ids {
 		p, isStored := stored[id.Key]
-		if _, known := c.State.Look(id.Class, id.Key); !isStored || id.Class != desired.ClassPolicy || known && p.Time != 0 {
+		if !isStored || id.Class != desired.ClassPolicy {
 			continue
 		}
-		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16}
+		if _, known := c.State.Look(id.Class, id.Key); known && p.Time != 0 {
+			continue
+		}
+		applied := gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16
+		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: applied}
 		if p.Time != 0 {
 			rec.Time = gossip.Timestamp(p.Time)
 			rec.Node = p.Node

@@ -36,7 +36,8 @@ func (j *journal) markDirty() { routine.Wake(j.dirty) }
 // run stores the cluster's state after it changed, until ctx ends. Stop writes the last changes.
 func (j *journal) run(ctx context.Context, state *gossip.State) error {
 	for routine.Wait(ctx, j.dirty) && routine.Wait(ctx, aligned.Tick(routine.FlushEvery)) {
-		if begin := time.Now(); !j.write(state, false) {
+		begin := time.Now()
+		if !j.write(state, false) {
 			j.markDirty()
 			routine.Sleep(ctx, retryShare*time.Since(begin))
 		}
@@ -47,10 +48,11 @@ func (j *journal) run(ctx context.Context, state *gossip.State) error {
 // acknowledgedWrites lists the stored local writes that the gossip state contains or has superseded.
 func (j *journal) acknowledgedWrites(state *gossip.State) ([]gossip.Record, error) {
 	writes, err := j.store.Said()
-	return slices.DeleteFunc(writes, func(rec gossip.Record) bool {
-		now, known := state.Look(rec.Class, rec.Key)
-		return !known || now.Time < rec.Time
-	}), err
+	writes = slices.DeleteFunc(writes, func(rec gossip.Record) bool {
+		current, known := state.Look(rec.Class, rec.Key)
+		return !known || current.Time < rec.Time
+	})
+	return writes, err
 }
 
 // write writes the changes of the cluster state, or all of it, and reports whether that succeeded.
@@ -76,6 +78,7 @@ func (j *journal) write(state *gossip.State, whole bool) bool {
 	if err != nil {
 		j.remaining = 0
 	}
-	j.health.WarnIf("cluster state", err != nil, "the state of other nodes is not stored: %v; it must be fetched again after a restart", err)
+	j.health.WarnIf("cluster state", err != nil,
+		"the state of other nodes is not stored: %v; it must be fetched again after a restart", err)
 	return err == nil
 }

@@ -26,7 +26,7 @@ func nodeKey(dir string) (ed25519.PrivateKey, error) {
 		return key, store.WriteSecret(file, base64.StdEncoding.EncodeToString(key.Seed())+"\n")
 	}
 	if err == nil {
-		err = secret(file, "this node's key")
+		err = checkPrivate(file, "this node's key")
 	}
 	if err != nil {
 		return nil, err
@@ -36,16 +36,17 @@ func nodeKey(dir string) (ed25519.PrivateKey, error) {
 		err = fmt.Errorf("%d bytes, want %d", len(seed), ed25519.SeedSize)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w; put the key back, or remove the file and have the other nodes forget this one (bulkhead cluster forget)", file, err)
+		return nil, fmt.Errorf("%s: %w; put the key back, or remove the file "+
+			"and have the other nodes forget this one (bulkhead cluster forget)", file, err)
 	}
 	return ed25519.NewKeyFromSeed(seed), nil
 }
 
-// secret returns an error if other users can read a key file.
-func secret(file, what string) error {
+// checkPrivate returns an error if other users can read a key file.
+func checkPrivate(file, contents string) error {
 	info, err := os.Stat(file)
 	if err == nil && info.Mode().Perm()&0o077 != 0 {
-		err = fmt.Errorf("%s: mode %#o lets others read %s; chmod 600 %s", file, info.Mode().Perm(), what, file)
+		err = fmt.Errorf("%s: mode %#o lets others read %s; chmod 600 %s", file, info.Mode().Perm(), contents, file)
 	}
 	return err
 }
@@ -62,7 +63,7 @@ func readKeyring(file string) ([][]byte, error) {
 	if info.Size() > maxKeyFile {
 		return nil, fmt.Errorf("%s: %d bytes, limit %d", file, info.Size(), maxKeyFile)
 	}
-	if err := secret(file, "the cluster's keys"); err != nil {
+	if err := checkPrivate(file, "the cluster's keys"); err != nil {
 		return nil, err
 	}
 	text, err := os.ReadFile(file)
@@ -78,7 +79,7 @@ func readKeyring(file string) ([][]byte, error) {
 			continue
 		}
 		key, err := base64.StdEncoding.DecodeString(line)
-		if err != nil || len(key) != 16 && len(key) != 24 && len(key) != 32 {
+		if err != nil || !validKeySize(key) {
 			return nil, fmt.Errorf("%s:%d: want a key of 16, 24 or 32 bytes in base64", file, n)
 		}
 		keys = append(keys, key)
@@ -88,6 +89,9 @@ func readKeyring(file string) ([][]byte, error) {
 	}
 	return keys, nil
 }
+
+// validKeySize reports whether a key has one of the sizes of AES.
+func validKeySize(key []byte) bool { return len(key) == 16 || len(key) == 24 || len(key) == 32 }
 
 // writeKeyring writes the keys of the cluster after a change.
 func writeKeyring(file string, keys [][]byte) error {

@@ -33,13 +33,19 @@ func (c *Member) ClusterKeys(ctx context.Context, o api.KeyOrder) (api.KeyReport
 	}
 	out := api.KeyReport{Nodes: []api.NodeKeys{}}
 	for _, s := range states {
-		out.Nodes = append(out.Nodes, api.NodeKeys{Node: s.Node, Primary: s.Primary, Keys: append([]string{}, s.Keys...), Error: s.Error})
+		out.Nodes = append(out.Nodes, api.NodeKeys{
+			Node:    s.Node,
+			Primary: s.Primary,
+			Keys:    append([]string{}, s.Keys...),
+			Error:   s.Error,
+		})
 	}
 	if err != nil {
 		out.Refused = err.Error()
 	}
 	if o.Do != api.KeysList {
-		c.audit.Record(ctx, "cluster keys", api.AuditChange{Name: strings.TrimSpace(o.Do + " " + o.Fingerprint), After: cmp.Or(out.Refused, "done")})
+		command := strings.TrimSpace(o.Do + " " + o.Fingerprint)
+		c.audit.Record(ctx, "cluster keys", api.AuditChange{Name: command, After: cmp.Or(out.Refused, "done")})
 	}
 	return out, nil
 }
@@ -50,7 +56,7 @@ func (c *Member) runKeyCommand(ctx context.Context, o api.KeyOrder) ([]gossip.Ke
 		return c.Keys(ctx)
 	case api.KeysInstall:
 		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(o.Key))
-		if err != nil || !slices.Contains([]int{16, 24, 32}, len(key)) {
+		if err != nil || !validKeySize(key) {
 			return nil, api.Errorf(api.BadRequest, "key: want 16, 24 or 32 bytes in base64, from bulkhead cluster keys generate")
 		}
 		return c.InstallKey(ctx, key)
@@ -64,28 +70,29 @@ func (c *Member) runKeyCommand(ctx context.Context, o api.KeyOrder) ([]gossip.Ke
 		}
 		return c.RemoveKey(ctx, name)
 	}
-	return nil, api.Errorf(api.BadRequest, "do %q: want %s, %s, %s or %s", o.Do, api.KeysList, api.KeysInstall, api.KeysUse, api.KeysRemove)
+	return nil, api.Errorf(api.BadRequest, "do %q: want %s, %s, %s or %s",
+		o.Do, api.KeysList, api.KeysInstall, api.KeysUse, api.KeysRemove)
 }
 
 // keyNamed expands a prefix of a fingerprint.
-func (c *Member) keyNamed(ctx context.Context, typed string) (string, error) {
-	if typed == "" {
+func (c *Member) keyNamed(ctx context.Context, prefix string) (string, error) {
+	if prefix == "" {
 		return "", api.Errorf(api.BadRequest, "a key fingerprint is required; see bulkhead cluster keys list")
 	}
 	states, _ := c.Keys(ctx) // the operation itself reports unreachable nodes
-	var found []string
+	var matches []string
 	for _, s := range states {
 		for _, k := range s.Keys {
-			if strings.HasPrefix(k, typed) && !slices.Contains(found, k) {
-				found = append(found, k)
+			if strings.HasPrefix(k, prefix) && !slices.Contains(matches, k) {
+				matches = append(matches, k)
 			}
 		}
 	}
-	switch len(found) {
+	switch len(matches) {
 	case 0:
-		return "", api.Errorf(api.NotFound, "key %s: no node has it; install it first", typed)
+		return "", api.Errorf(api.NotFound, "key %s: no node has it; install it first", prefix)
 	case 1:
-		return found[0], nil
+		return matches[0], nil
 	}
-	return "", api.Errorf(api.BadRequest, "key %s: the prefix matches %s; use a longer one", typed, strings.Join(found, ", "))
+	return "", api.Errorf(api.BadRequest, "key %s: the prefix matches %s; use a longer one", prefix, strings.Join(matches, ", "))
 }

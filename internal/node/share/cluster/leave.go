@@ -18,7 +18,11 @@ func (c *Member) ClusterLeave(ctx context.Context, r api.ClusterLeave) (api.Clus
 	}
 	was := c.leaving.Swap(!r.Stay)
 	c.health.WarnIf("cluster leave", !r.Stay, "this node will leave the cluster when bulkheadd is stopped (bulkhead cluster leave)")
-	c.audit.Record(ctx, "cluster leave", api.AuditChange{Name: "leave when bulkheadd stops", Before: strconv.FormatBool(was), After: strconv.FormatBool(!r.Stay)})
+	c.audit.Record(ctx, "cluster leave", api.AuditChange{
+		Name:   "leave when bulkheadd stops",
+		Before: strconv.FormatBool(was),
+		After:  strconv.FormatBool(!r.Stay),
+	})
 	return api.ClusterLeave{Node: c.cfg.Node, Stay: r.Stay}, nil
 }
 
@@ -34,15 +38,17 @@ func (c *Member) Stop() {
 	c.journal.write(c.State, true) // earlier releases do not read the journal
 	c.cancel()
 	c.tasks.Wait()
-	end := c.Close
-	if c.leaving.Load() {
-		end = func() error {
-			ctx, cancel := context.WithTimeout(context.Background(), leaveWait)
-			defer cancel()
-			return c.Leave(ctx)
-		}
-	}
-	if err := end(); err != nil {
+	if err := c.disconnect(); err != nil {
 		c.log.Warn("cluster not left", "err", err)
 	}
+}
+
+// disconnect ends the membership, and announces that if the node is leaving.
+func (c *Member) disconnect() error {
+	if !c.leaving.Load() {
+		return c.Close()
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), leaveWait)
+	defer cancel()
+	return c.Leave(ctx)
 }

@@ -89,13 +89,23 @@ func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *ne
 	r := reporter{node: e.Config.Node, now: e.Now, log: e.Log, health: e.Health, alerts: alerts}
 	j := &journal{reporter: r, store: e.Store, dirty: make(chan struct{}, 1)}
 	c := &Member{
-		reporter: r, cfg: e.Config, settings: *e.Config.Cluster, store: e.Store, index: e.Index, audit: e.Audit, hub: e.Hub,
-		desired: desired, setup: setup, dataplane: dp, observer: observer, kubernetes: kubernetes, inventory: inventory,
-
+		reporter:     r,
+		cfg:          e.Config,
+		settings:     *e.Config.Cluster,
+		store:        e.Store,
+		index:        e.Index,
+		audit:        e.Audit,
+		hub:          e.Hub,
+		desired:      desired,
+		setup:        setup,
+		dataplane:    dp,
+		observer:     observer,
+		kubernetes:   kubernetes,
+		inventory:    inventory,
 		journal:      j,
 		claims:       newClaims(r, e.Config.Cluster.NodePodBlocks),
 		absences:     newAbsences(),
-		starts:       starts{of: map[string]*start{}},
+		starts:       starts{byWorkload: map[string]*start{}},
 		newKeys:      make(chan gossip.Alarm, 16),
 		queue:        newKeyQueue(),
 		partial:      partialChanges{reporter: r, byWriter: map[string]partialChange{}},
@@ -125,12 +135,13 @@ func (c *Member) Join(ctx context.Context) error {
 	if conf.Stored, err = c.store.Snapshot(); err != nil {
 		c.log.Error("the stored cluster state is not usable; it is fetched from other nodes", "err", err)
 	}
-	if c.Cluster, err = gossip.Join(ctx, conf); err != nil && conf.Stored != nil {
+	c.Cluster, err = gossip.Join(ctx, conf)
+	if err != nil && conf.Stored != nil {
 		// Retry without the stored state. If that was not the cause, the same error is returned again.
-		stored := err
+		firstErr := err
 		conf.Stored = nil
 		if c.Cluster, err = gossip.Join(ctx, conf); err == nil {
-			c.log.Error("the stored cluster state is not usable; it is fetched from other nodes", "err", stored)
+			c.log.Error("the stored cluster state is not usable; it is fetched from other nodes", "err", firstErr)
 		}
 	}
 	if err != nil {
@@ -140,7 +151,8 @@ func (c *Member) Join(ctx context.Context) error {
 		c.desired.WantHistory()
 	}
 	if len(conf.Keyring) == 0 {
-		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: anyone who can reach the port can read them and write policies; set cluster.keyFile")
+		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: "+
+			"anyone who can reach the port can read them and write policies; set cluster.keyFile")
 	}
 	c.warnIfNotJoined()
 	if err := c.replay(); err != nil {
@@ -152,7 +164,8 @@ func (c *Member) Join(ctx context.Context) error {
 // warnIfNotJoined sets a warning while the node has no network for gossip.
 func (c *Member) warnIfNotJoined() {
 	err := c.Waits()
-	c.health.WarnIf("cluster network", err != nil, "cluster %s is not joined yet: %v; rules are active as they were stored", c.settings.Name, err)
+	c.health.WarnIf("cluster network", err != nil,
+		"cluster %s is not joined yet: %v; rules are active as they were stored", c.settings.Name, err)
 }
 
 // CatchUp applies the stored and newly received state. Call it before any rules are compiled.
@@ -180,16 +193,27 @@ func (c *Member) whenReady(h gossip.Handler) gossip.Handler {
 
 func (c *Member) gossipConfig() (gossip.Config, error) {
 	conf := gossip.Config{
-		Node: c.cfg.Node, Label: c.settings.Name, Bind: c.settings.Bind, Advertise: c.settings.Advertise, Seeds: c.settings.Seeds, Blocks: c.settings.NodePodBlocks,
-		Version: version.Release(), Log: c.log, Now: c.now,
-		Handlers: map[string]gossip.Handler{},
-		Check:    c.desired.Signing.CheckRecord, Trust: c.desired.Signing.Hash(), Alarm: c.onAlarm, Orphaned: c.departures.add,
+		Node:      c.cfg.Node,
+		Label:     c.settings.Name,
+		Bind:      c.settings.Bind,
+		Advertise: c.settings.Advertise,
+		Seeds:     c.settings.Seeds,
+		Blocks:    c.settings.NodePodBlocks,
+		Version:   version.Release(),
+		Log:       c.log,
+		Now:       c.now,
+		Handlers:  map[string]gossip.Handler{},
+		Check:     c.desired.Signing.CheckRecord,
+		Trust:     c.desired.Signing.Hash(),
+		Alarm:     c.onAlarm,
+		Orphaned:  c.departures.add,
 	}
 	for name, handle := range c.hub.Handlers() {
 		conf.Handlers[name] = c.whenReady(handle)
 	}
 	if c.cfg.Kubernetes != nil {
-		conf.Nodes = func() []netip.Addr { return c.index.View().NodesWith(func(identity.Labels) bool { return true }) }
+		anyLabels := func(identity.Labels) bool { return true }
+		conf.Nodes = func() []netip.Addr { return c.index.View().NodesWith(anyLabels) }
 	}
 	var err error
 	if conf.Key, err = nodeKey(c.cfg.StateDir); err != nil {

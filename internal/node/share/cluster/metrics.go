@@ -12,7 +12,8 @@ func (c *Member) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_cluster_members", "Cluster members as this node sees them, including itself.",
 			c.readMembers, "state"),
-		telemetry.Counter("bulkhead_cluster_messages_lost_total", "Gossip messages that were refused, arrived too fast, or could not be delivered.",
+		telemetry.Counter("bulkhead_cluster_messages_lost_total",
+			"Gossip messages that were refused, arrived too fast, or could not be delivered.",
 			c.readGossip, "reason"),
 	}
 }

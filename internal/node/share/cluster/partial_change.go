@@ -79,7 +79,8 @@ func (p *partialChanges) note(state *gossip.State, id gossip.ID) {
 	}
 	var parts []writeTime
 	if err := compact.Unmarshal(rec.Value, &parts); err != nil || len(parts) > maxGrouped {
-		p.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmMalformed, What: fmt.Sprintf("its latest change is not readable: %v", err)})
+		reason := fmt.Sprintf("its latest change is not readable: %v", err)
+		p.clusterAlarm(gossip.Alarm{Node: rec.Node, Kind: gossip.AlarmMalformed, What: reason})
 		return
 	}
 	p.byWriter[id.Key] = partialChange{parts, time.Now()}

@@ -40,7 +40,8 @@ func (c *Member) onPeerSync(ctx context.Context, from string, q syncRequest) (rp
 		}
 	}
 	c.applyChanges()
-	if synced, all := c.dataplane.Sync(ctx, "cluster: "+from+" starts"), c.dataplane.Count(); synced < all {
+	synced := c.dataplane.Sync(ctx, "cluster: "+from+" starts")
+	if all := c.dataplane.Count(); synced < all {
 		return nil, fmt.Errorf("active in %d of %d workloads", synced, all)
 	}
 	return nil, nil

@@ -58,8 +58,12 @@ func (rs *refusals) report() {
 			fresh = append(fresh, r)
 		}
 	}
-	maps.DeleteFunc(rs.alerted, func(id gossip.ID, _ gossip.Timestamp) bool { _, still := rs.records[id]; return !still })
-	rs.health.SetErrors(complaintsCluster, errs) // under the lock, so that the latest list wins
+	for id := range rs.alerted {
+		if _, refused := rs.records[id]; !refused {
+			delete(rs.alerted, id)
+		}
+	}
+	rs.health.SetErrors(refusalsKey, errs) // under the lock, so that the latest list wins
 	rs.mu.Unlock()
 	for _, r := range fresh {
 		rs.alerts.Send(rs.alertFor(r))
@@ -87,17 +91,24 @@ func (rs *refusals) rows() (out []string) {
 	return out
 }
 
-// complaintsCluster is the status key of rejected records.
-const complaintsCluster = "cluster"
+// refusalsKey is the status key of rejected records.
+const refusalsKey = "cluster"
 
 // alertFor returns the alert for a rejected record.
 func (rs *refusals) alertFor(r refusedRecord) alert.Alert {
 	now := rs.now()
 	return alert.Alert{
-		Kind: alert.Cluster, Severity: alert.Medium, Verdict: policy.Alert, Time: now, First: now, Last: now, Count: 1, Node: rs.node,
-		Client: alert.Party{Service: "node"},
-		Reason: fmt.Sprintf("a change from node %s is not active here: %v", r.node, r.err),
-		Advice: "run the same version of bulkheadd on all nodes, and see bulkhead cluster status",
+		Kind:     alert.Cluster,
+		Severity: alert.Medium,
+		Verdict:  policy.Alert,
+		Time:     now,
+		First:    now,
+		Last:     now,
+		Count:    1,
+		Node:     rs.node,
+		Client:   alert.Party{Service: "node"},
+		Reason:   fmt.Sprintf("a change from node %s is not active here: %v", r.node, r.err),
+		Advice:   "run the same version of bulkheadd on all nodes, and see bulkhead cluster status",
 	}
 }
 

@@ -30,12 +30,12 @@ func (c *Member) onAlarm(a gossip.Alarm) {
 // isReplaced reports whether the member of that name is dead, and since its death the Node object was created or the
 // chart has excluded the node and included it again.
 func (c *Member) isReplaced(node string) bool {
-	made := c.kubernetes.NodeCreated(node)
+	created := c.kubernetes.NodeCreated(node)
 	m := c.member(node)
-	if made.IsZero() || c.State.KeyOf(node) == nil || m.Status == gossip.Alive {
+	if created.IsZero() || c.State.KeyOf(node) == nil || m.Status == gossip.Alive {
 		return false
 	}
-	if made.After(c.absences.since(node, m.Since, c.now())) {
+	if created.After(c.absences.since(node, m.Since, c.now())) {
 		return true
 	}
 	return slices.Contains(c.excluded, node) && c.nodesWithoutDaemon()[node] == ""
@@ -45,7 +45,10 @@ func (c *Member) isReplaced(node string) bool {
 // because the chart upgrade that includes a node again also restarts this daemon.
 func (c *Member) noteExcluded(absent []string) {
 	noDaemon := sync.OnceValue(c.nodesWithoutDaemon)
-	list := slices.DeleteFunc(absent, func(node string) bool { return !slices.Contains(c.excluded, node) && noDaemon()[node] == "" })
+	list := slices.DeleteFunc(absent, func(node string) bool {
+		excluded := slices.Contains(c.excluded, node) || noDaemon()[node] != ""
+		return !excluded
+	})
 	if slices.Equal(list, c.excluded) {
 		return
 	}

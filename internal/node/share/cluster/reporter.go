@@ -22,5 +22,6 @@ type reporter struct {
 // clusterAlarm raises an alert for a misbehaving member.
 func (r reporter) clusterAlarm(a gossip.Alarm) {
 	mistaken := a.Kind == gossip.AlarmNameClash || a.Kind == gossip.AlarmImpostor || a.Kind == gossip.AlarmFull
-	r.alerts.Send(alert.Misconduct{Time: r.now(), Other: a.Node, What: a.What, Count: uint64(a.More) + 1, Mistaken: mistaken}.Alert(r.node))
+	misconduct := alert.Misconduct{Time: r.now(), Other: a.Node, What: a.What, Count: uint64(a.More) + 1, Mistaken: mistaken}
+	r.alerts.Send(misconduct.Alert(r.node))
 }

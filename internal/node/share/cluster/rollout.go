@@ -92,7 +92,8 @@ type activeResponse struct {
 func (a activeResponse) row(node, lacking string) api.NodeForce {
 	out := api.NodeForce{Node: node, InForce: len(a.Lack) == 0, Workloads: a.Workloads, Of: a.Of}
 	if !out.InForce {
-		out.Error = cmp.Or(strings.Join(a.Refused[:min(3, len(a.Refused))], "; "), lacking)
+		reasons := a.Refused[:min(3, len(a.Refused))]
+		out.Error = cmp.Or(strings.Join(reasons, "; "), lacking)
 	}
 	return out
 }
@@ -132,10 +133,11 @@ func (c *Member) missingWrites(list []writeTime) activeResponse {
 	a := activeResponse{Generation: c.desired.Snapshot().Generation}
 	// The masks of a switch change nothing here, and applying them may have to wait for another change.
 	switched := slices.ContainsFunc(list, func(w writeTime) bool { return w.Class == desired.ClassSwitch })
+	isActive := func(rec gossip.Record) bool { return c.rollout.isActive(rec) || (switched && c.desired.Reflects(rec)) }
 	for i, w := range list {
 		written := gossip.Timestamp(w.Time)
 		rec, known := c.State.Look(w.Class, w.Key)
-		if known && rec.Time >= written && (c.rollout.isActive(rec) || switched && c.desired.Reflects(rec)) {
+		if known && rec.Time >= written && isActive(rec) {
 			continue
 		}
 		a.Lack = append(a.Lack, uint32(i))

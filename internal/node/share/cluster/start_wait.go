@@ -33,8 +33,8 @@ type starts struct {
 	total, unconfirmed atomic.Uint64
 	spans              convergence // the time until all nodes knew a workload
 
-	mu sync.Mutex
-	of map[string]*start // by ID of a local workload
+	mu         sync.Mutex
+	byWorkload map[string]*start // by ID of a local workload
 }
 
 func (ss *starts) add(w dataplane.Workload, s *start) {
@@ -42,20 +42,20 @@ func (ss *starts) add(w dataplane.Workload, s *start) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
 	if w.Context().Err() == nil { // otherwise WorkloadChanged would never remove it
-		ss.of[w.ID()] = s
+		ss.byWorkload[w.ID()] = s
 	}
 }
 
 func (ss *starts) remove(id string) {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	delete(ss.of, id)
+	delete(ss.byWorkload, id)
 }
 
 func (ss *starts) row(id string) *api.Start {
 	ss.mu.Lock()
 	defer ss.mu.Unlock()
-	return ss.of[id].row()
+	return ss.byWorkload[id].row()
 }
 
 // start tracks which nodes know one new workload.
@@ -74,7 +74,12 @@ func (c *Member) NotifyNodes(w dataplane.Workload, before uint64) (wait func(con
 	if c == nil || c.settings.StartWait == 0 {
 		return func(context.Context) {}
 	}
-	s := &start{began: time.Now(), nodes: c.peerNodes(w, before), known: map[string]time.Time{}, all: make(chan struct{})}
+	s := &start{
+		began: time.Now(),
+		nodes: c.peerNodes(w, before),
+		known: map[string]time.Time{},
+		all:   make(chan struct{}),
+	}
 	message, version := c.State.Latest(gossip.Endpoints)
 	q := syncRequest{Message: message, Epoch: version.Epoch, Seq: version.Seq, Wait: uint64(startFollow / time.Millisecond)}
 	c.starts.add(w, s)
@@ -113,14 +118,20 @@ func (c *Member) awaitStart(ctx context.Context, w dataplane.Workload, s *start)
 	case <-ctx.Done():
 	}
 	s.mu.Lock()
-	laggards := slices.DeleteFunc(slices.Clone(s.nodes), func(node string) bool { _, known := s.known[node]; return known })
+	var laggards []string
+	for _, node := range s.nodes {
+		if _, known := s.known[node]; !known {
+			laggards = append(laggards, node)
+		}
+	}
 	s.late = len(laggards)
 	s.mu.Unlock()
 	if len(laggards) == 0 {
 		return
 	}
 	c.starts.unconfirmed.Add(1)
-	w.Log().Warn("starts before all nodes of its peers know it", "count", len(laggards), "nodes", count.List(laggards, namedLaggards), "took", time.Since(s.began))
+	w.Log().Warn("starts before all nodes of its peers know it",
+		"count", len(laggards), "nodes", count.List(laggards, namedLaggards), "took", time.Since(s.began))
 }
 
 // peerNodes lists the live nodes with workloads outside learn mode whose rules depend on this workload.
@@ -147,11 +158,11 @@ func (c *Member) peerNodes(w dataplane.Workload, before uint64) []string {
 // deltaOf returns the changes since a generation, restricted to one workload and the Service addresses.
 func deltaOf(view *identity.View, before uint64, id string) identity.Delta {
 	d := view.Since(before)
-	me := view.Workload(id)
-	if me == nil {
+	w := view.Workload(id)
+	if w == nil {
 		return identity.Delta{}
 	}
-	return identity.Delta{Changes: []identity.Change{{After: me}}, VIPs: d.VIPs}
+	return identity.Delta{Changes: []identity.Change{{After: w}}, VIPs: d.VIPs}
 }
 
 // row converts a start for the API. A nil start gives nil.

@@ -46,17 +46,29 @@ func (c *Member) position() position {
 
 // behind returns the number of changes that p has and another position lacks.
 func (p *position) behind(o *position) (n uint64) {
-	for owner, mine := range p.NodeStates {
-		theirs := o.NodeStates[owner]
+	for owner := range p.NodeStates {
+		mine, valid := p.versionOf(owner)
+		if !valid {
+			continue
+		}
+		theirs, known := o.versionOf(owner)
 		switch {
-		case len(mine) != 2:
-		case len(theirs) != 2, mine[0] > theirs[0]:
-			n += max(mine[1], 1)
-		case mine[0] == theirs[0] && mine[1] > theirs[1]:
-			n += mine[1] - theirs[1]
+		case !known || mine.Epoch > theirs.Epoch:
+			n += max(mine.Seq, 1)
+		case mine.Epoch == theirs.Epoch && mine.Seq > theirs.Seq:
+			n += mine.Seq - theirs.Seq
 		}
 	}
 	return n
+}
+
+// versionOf returns the version of the endpoints of a node, or false if it is missing or malformed.
+func (p *position) versionOf(owner string) (gossip.Version, bool) {
+	pair := p.NodeStates[owner]
+	if len(pair) != 2 {
+		return gossip.Version{}, false
+	}
+	return gossip.Version{Epoch: pair[0], Seq: pair[1]}, true
 }
 
 // ClusterStatus queries every live member and returns the state of the cluster.
@@ -67,9 +79,17 @@ func (c *Member) ClusterStatus(ctx context.Context) (api.ClusterStatus, error) {
 	ctx, cancel := context.WithTimeout(ctx, positionWait)
 	defer cancel()
 	out := api.ClusterStatus{
-		Name: c.settings.Name, Node: c.cfg.Node, Fingerprint: fingerprint(c.State.KeyOf(c.cfg.Node)), Encrypted: c.EncryptsWith(),
-		Registers: c.State.RegistersHash(), Books: c.nodeStates(), Members: c.members(), Convergence: c.propagation.row(), StartWait: c.starts.spans.row(),
-		Counters: c.counters(), Refused: c.refusals.rows(),
+		Name:        c.settings.Name,
+		Node:        c.cfg.Node,
+		Fingerprint: fingerprint(c.State.KeyOf(c.cfg.Node)),
+		Encrypted:   c.EncryptsWith(),
+		Registers:   c.State.RegistersHash(),
+		Books:       c.nodeStates(),
+		Members:     c.members(),
+		Convergence: c.propagation.row(),
+		StartWait:   c.starts.spans.row(),
+		Counters:    c.counters(),
+		Refused:     c.refusals.rows(),
 	}
 	c.queryPositions(ctx, out.Members)
 	return out, nil
@@ -86,8 +106,13 @@ func fingerprint(key ed25519.PublicKey) string {
 func (c *Member) nodeStates() []api.ClusterBook {
 	out := []api.ClusterBook{}
 	for _, h := range c.State.Heads() {
-		out = append(out, api.ClusterBook{Owner: h.Owner, Kind: h.Kind.String(), Version: fmt.Sprintf("%d.%d", h.Version.Epoch, h.Version.Seq),
-			Entries: int(h.Count), Root: hex.EncodeToString(h.Root[:])})
+		out = append(out, api.ClusterBook{
+			Owner:   h.Owner,
+			Kind:    h.Kind.String(),
+			Version: fmt.Sprintf("%d.%d", h.Version.Epoch, h.Version.Seq),
+			Entries: int(h.Count),
+			Root:    hex.EncodeToString(h.Root[:]),
+		})
 	}
 	return out
 }
@@ -102,31 +127,50 @@ func (c *Member) members() []api.ClusterMember {
 		if m.Address.IsValid() {
 			address = m.Address.String()
 		}
-		out = append(out, api.ClusterMember{Node: m.Node, Address: address, State: string(m.Status), Since: m.Since, Heard: m.Heard,
-			Program: m.Program, Protocol: m.Speaks, Fingerprint: fingerprint(c.State.KeyOf(m.Node))})
+		out = append(out, api.ClusterMember{
+			Node:        m.Node,
+			Address:     address,
+			State:       string(m.Status),
+			Since:       m.Since,
+			Heard:       m.Heard,
+			Program:     m.Program,
+			Protocol:    m.Speaks,
+			Fingerprint: fingerprint(c.State.KeyOf(m.Node)),
+		})
 	}
 	for _, owner := range c.State.Owners() {
 		if !seen[owner] {
-			out = append(out, api.ClusterMember{Node: owner, State: string(gossip.Dead), Since: c.health.StartTime(), Fingerprint: fingerprint(c.State.KeyOf(owner)),
-				Error: "not seen since this daemon started"})
-			if err := c.Waits(); err != nil && owner == c.cfg.Node {
-				out[len(out)-1].Error = err.Error()
-			}
+			out = append(out, c.unseenMember(owner))
 		}
 	}
-	entries := map[string]int{}
+	workloads := map[string]int{}
 	for _, w := range c.index.View().Workloads {
 		if w.Local {
-			entries[c.cfg.Node]++
+			workloads[c.cfg.Node]++
 		} else {
-			entries[w.Node]++
+			workloads[w.Node]++
 		}
 	}
 	for i := range out {
-		out[i].Workloads = entries[out[i].Node]
+		out[i].Workloads = workloads[out[i].Node]
 	}
 	slices.SortFunc(out, func(a, b api.ClusterMember) int { return cmp.Compare(a.Node, b.Node) })
 	return out
+}
+
+// unseenMember describes a node that is known only from the stored state.
+func (c *Member) unseenMember(node string) api.ClusterMember {
+	m := api.ClusterMember{
+		Node:        node,
+		State:       string(gossip.Dead),
+		Since:       c.health.StartTime(),
+		Fingerprint: fingerprint(c.State.KeyOf(node)),
+		Error:       "not seen since this daemon started",
+	}
+	if err := c.Waits(); err != nil && node == c.cfg.Node {
+		m.Error = err.Error()
+	}
+	return m
 }
 
 // queryPositions fills in the replication state of live members.
@@ -157,8 +201,13 @@ func (c *Member) queryPositions(ctx context.Context, members []api.ClusterMember
 
 func (c *Member) counters() api.ClusterCounters {
 	n := c.Counts()
-	return api.ClusterCounters{Refused: n.Refused.Load(), Overflow: n.Overflow.Load(), Unsent: n.Unsent.Load(),
-		Starts: c.starts.total.Load(), Unheard: c.starts.unconfirmed.Load()}
+	return api.ClusterCounters{
+		Refused:  n.Refused.Load(),
+		Overflow: n.Overflow.Load(),
+		Unsent:   n.Unsent.Load(),
+		Starts:   c.starts.total.Load(),
+		Unheard:  c.starts.unconfirmed.Load(),
+	}
 }
 
 // ClusterForce asks all nodes which of this node's policies are active there.
@@ -180,7 +229,8 @@ func (c *Member) ClusterForce(ctx context.Context) (api.ClusterForce, error) {
 	}
 	out := api.ClusterForce{Generation: state.Generation, Policies: map[string]api.PolicyForce{}}
 	forces := make([]api.PolicyForce, len(policyRefs))
-	coverage, err := c.calls.active.Gather(ctx, api.AllNodes, activeRequest{List: writesOf(writes)}, func(node string, a activeResponse) {
+	request := activeRequest{List: writesOf(writes)}
+	coverage, err := c.calls.active.Gather(ctx, api.AllNodes, request, func(node string, a activeResponse) {
 		out.Nodes = append(out.Nodes, a.row(node, count.Of(len(a.Lack), "policy is", "policies are")+" not active there yet"))
 		for k := range forces {
 			if !slices.Contains(a.Lack, uint32(k)) {

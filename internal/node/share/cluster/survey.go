@@ -48,7 +48,8 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 		reports[node] = r
 	})
 	for _, node := range down {
-		reports[node] = gap("it is down, so its recent connections are unknown; if it is gone for good, run: bulkhead cluster forget " + node)
+		reports[node] = gap("it is down, so its recent connections are unknown; " +
+			"if it is gone for good, run: bulkhead cluster forget " + node)
 	}
 	return reports
 }
@@ -102,7 +103,8 @@ func (c *Member) absentOwners() []string {
 
 // pullEdges brings this node up to date with another node's published edges and its archive.
 func (c *Member) pullEdges(ctx context.Context, node string, report bool) (observe.Report, error) {
-	r, err := c.calls.edges.Ask(ctx, node, edgesRequest{c.State.Request(node, gossip.Edges), c.absentOwners(), report})
+	q := edgesRequest{Want: c.State.Request(node, gossip.Edges), Absent: c.absentOwners(), Report: report}
+	r, err := c.calls.edges.Ask(ctx, node, q)
 	if err != nil {
 		return observe.Report{}, err
 	}

@@ -76,8 +76,9 @@ func (c *Member) writeMasks() {
 
 // warnIfUDPBlocked sets a warning while other nodes respond only over TCP.
 func (c *Member) warnIfUDPBlocked() {
-	c.health.WarnIf("cluster udp", c.UDPBlocked(), "other nodes answer on TCP port %d but not on UDP port %[1]d, so changes and new workloads reach them late; "+
-		"allow UDP port %[1]d between all nodes in the firewall or security group", c.settings.Bind.Port())
+	c.health.WarnIf("cluster udp", c.UDPBlocked(),
+		"other nodes answer on TCP port %d but not on UDP port %[1]d, so changes and new workloads reach them late; "+
+			"allow UDP port %[1]d between all nodes in the firewall or security group", c.settings.Bind.Port())
 }
 
 // DefaultMode returns the replicated records of the default mode and the emergency switch, where they exist.

@@ -56,8 +56,9 @@ func (v *convergence) row() *api.Convergence {
 		return nil
 	}
 	slices.Sort(sorted)
-	at := func(percent int) float64 { return sorted[min(len(sorted)-1, len(sorted)*percent/100)].Seconds() }
-	out.P50, out.P99 = at(50), at(99)
+	percentile := func(p int) float64 { return sorted[min(len(sorted)-1, len(sorted)*p/100)].Seconds() }
+	out.P50 = percentile(50)
+	out.P99 = percentile(99)
 	return out
 }
 
@@ -90,7 +91,10 @@ func (c *Member) others(s gossip.Status) []string {
 	var out []string
 	retired := c.retired()
 	for _, m := range c.Members() {
-		if m.Node != c.cfg.Node && m.Status == s && !(s == gossip.Dead && retired(m.Node)) {
+		if m.Node == c.cfg.Node || m.Status != s {
+			continue
+		}
+		if s != gossip.Dead || !retired(m.Node) {
 			out = append(out, m.Node)
 		}
 	}
@@ -100,7 +104,7 @@ func (c *Member) others(s gossip.Status) []string {
 // Await waits until the writes are active on all live members, for at most span. It returns nil on a single node.
 func (c *Member) Await(ctx context.Context, span string, writes []gossip.Record, begin time.Time) []api.NodeForce {
 	wait, err := time.ParseDuration(span)
-	if c == nil || err != nil { // was checked
+	if c == nil || err != nil { // the request's span was validated
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, wait)
@@ -114,18 +118,19 @@ func (c *Member) Overwritten(writes []gossip.Record) (out []string) {
 		return nil
 	}
 	for _, rec := range writes {
-		now, known := c.State.Look(rec.Class, rec.Key)
-		if !known || now.Time <= rec.Time || now.Node == rec.Node {
+		current, known := c.State.Look(rec.Class, rec.Key)
+		if !known || current.Time <= rec.Time || current.Node == rec.Node {
 			continue
 		}
-		what := "the mode of " + rec.Key
+		subject := "the mode of " + rec.Key
 		if isSwitch(rec) {
-			what = "the emergency switch"
+			subject = "the emergency switch"
 		}
 		if s, err := store.ParsePolicyRef(rec.Key); rec.Class == desired.ClassPolicy && err == nil {
-			what = s.String()
+			subject = s.String()
 		}
-		out = append(out, fmt.Sprintf("%s was changed on %s at the same time, and that change wins: bulkhead policy history", what, now.Node))
+		out = append(out, fmt.Sprintf("%s was changed on %s at the same time, and that change wins: bulkhead policy history",
+			subject, current.Node))
 	}
 	return out
 }

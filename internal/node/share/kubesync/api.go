@@ -64,7 +64,7 @@ type API struct {
 	mu           sync.Mutex
 	localPods    map[string]string       // UIDs of the pods of this node, by namespace/name
 	objects      map[string]*live.Object // all but pods and policies, by objectKey
-	policies     map[string]*live.Object // and Namespaces that changed and are not active yet, by objectKey; nil: gone
+	policies     map[string]*live.Object // changed policies and Namespaces that are not active yet, by objectKey; nil: deleted
 	cancelSettle func()                  // ends the wait for workloads; nil if there is none
 	applying     bool                    // routinePolicies is applying a batch
 	refused      map[string]*live.Object // policies whose name another source uses
@@ -99,13 +99,29 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		return nil
 	}
 	k := &API{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, health: e.Health, desired: desired,
-		dataplane: dp, inventory: inventory,
-		localPods: map[string]string{}, objects: map[string]*live.Object{}, policies: map[string]*live.Object{},
-		refused: map[string]*live.Object{}, problems: map[string]string{}, verdicts: map[string]verdict{},
-		warned: map[string]string{}, uids: map[string]string{}, unstored: map[string][]byte{},
-		native: map[string]NativeObject{}, invalidModes: map[string]string{},
-		updated: make(chan struct{}), changed: make(chan struct{}, 1), batchFull: make(chan struct{}, 1),
+		cfg:          e.Config,
+		log:          e.Log,
+		now:          e.Now,
+		store:        e.Store,
+		index:        e.Index,
+		health:       e.Health,
+		desired:      desired,
+		dataplane:    dp,
+		inventory:    inventory,
+		localPods:    map[string]string{},
+		objects:      map[string]*live.Object{},
+		policies:     map[string]*live.Object{},
+		refused:      map[string]*live.Object{},
+		problems:     map[string]string{},
+		verdicts:     map[string]verdict{},
+		warned:       map[string]string{},
+		uids:         map[string]string{},
+		unstored:     map[string][]byte{},
+		native:       map[string]NativeObject{},
+		invalidModes: map[string]string{},
+		updated:      make(chan struct{}),
+		changed:      make(chan struct{}, 1),
+		batchFull:    make(chan struct{}, 1),
 	}
 	k.inventory.kubernetes = k
 	k.history.since = uint64(k.now().Unix()) - 1
@@ -121,7 +137,13 @@ func (k *API) Open() (err error) {
 		return nil
 	}
 	c := k.cfg.Kubernetes
-	k.source, err = live.New(live.Config{Kubeconfig: c.Kubeconfig, InCluster: c.InCluster, LabelOrder: k.cfg.LabelOrder, Agent: "bulkheadd/" + version.Release()}, k, k.log)
+	settings := live.Config{
+		Kubeconfig: c.Kubeconfig,
+		InCluster:  c.InCluster,
+		LabelOrder: k.cfg.LabelOrder,
+		Agent:      "bulkheadd/" + version.Release(),
+	}
+	k.source, err = live.New(settings, k, k.log)
 	if err == nil {
 		k.recorder = k.source.Recorder(k.cfg.Node)
 		k.elector = k.newElector()
@@ -134,7 +156,8 @@ func (k *API) Run(ctx context.Context) {
 	if k == nil {
 		return
 	}
-	routine.All(ctx, k.source.Run, k.elector.Run, k.routinePolicies, k.routineStore, k.routineCoverage, k.routineReport, k.routineNode)
+	routine.All(ctx, k.source.Run, k.elector.Run,
+		k.routinePolicies, k.routineStore, k.routineCoverage, k.routineReport, k.routineNode)
 	k.recorder.Close()
 }
 
@@ -184,14 +207,15 @@ func (k *API) AwaitPod(ctx context.Context, pod, uid string) bool {
 	if k == nil || uid == "" {
 		return k.lists(pod)
 	}
-	is := func() bool {
-		known, _ := k.localPod(pod)
-		return known == uid
+	exists := func() bool {
+		knownUID, _ := k.localPod(pod)
+		return knownUID == uid
 	}
-	if begin := time.Now(); !k.await(ctx, func() bool { return is() || k.source.Refused(live.Pods) }) {
+	begin := time.Now()
+	if !k.await(ctx, func() bool { return exists() || k.source.Refused(live.Pods) }) {
 		k.log.Warn(NoObject, "workload", pod, "took", time.Since(begin))
 	}
-	return is()
+	return exists()
 }
 
 // lists reports whether the API server has a pod of this node by that name.

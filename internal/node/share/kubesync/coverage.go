@@ -2,7 +2,6 @@ package kubesync
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -18,7 +17,8 @@ const coveragePoll = 100 * time.Millisecond
 // restoreCoverage reports to the dataplane whether the cached objects were a complete view.
 func (k *API) restoreCoverage() error {
 	err := store.ReadValue(k.store, store.PartialCache, &k.partialCache)
-	if err != nil || k.partialCache || k.index.Count(identity.SourceKube)+len(k.objects) == 0 {
+	empty := k.index.Count(identity.SourceKube)+len(k.objects) == 0
+	if err != nil || k.partialCache || empty {
 		k.setCoverage(dataplane.Partial)
 	} else {
 		k.setCoverage(dataplane.Stale)
@@ -46,11 +46,11 @@ func (k *API) updateCoverage() bool {
 	complete := s.Synced && len(k.policies) == 0 && !k.applying
 	k.mu.Unlock()
 	if k.dataplane.Coverage() == dataplane.Partial {
-		complete = complete && !slices.ContainsFunc([]live.Kind{live.Pods, live.Namespaces, live.Services}, func(kind live.Kind) bool {
-			return !k.source.Listed(kind)
-		})
-	} else {
-		complete = complete || s.Asked && !s.Reached
+		for _, kind := range []live.Kind{live.Pods, live.Namespaces, live.Services} {
+			complete = complete && k.source.Listed(kind)
+		}
+	} else if s.Asked && !s.Reached {
+		complete = true
 	}
 	if complete {
 		k.setCoverage(dataplane.Complete)
@@ -60,17 +60,28 @@ func (k *API) updateCoverage() bool {
 
 // putObjects caches objects. The cache is marked as partial before its first object is written, and until the last
 // one of a complete view is.
-func (k *API) putObjects(objects map[string][]byte, partial bool) (err error) {
-	if partial && !k.partialCache {
-		err = store.PutValue(k.store, store.PartialCache, true)
-		k.partialCache = err == nil
+func (k *API) putObjects(objects map[string][]byte, partial bool) error {
+	if partial {
+		if err := k.markCache(true); err != nil {
+			return err
+		}
 	}
-	if err == nil && len(objects) > 0 {
-		err = k.store.PutObjects(objects)
+	if len(objects) > 0 {
+		if err := k.store.PutObjects(objects); err != nil {
+			return err
+		}
 	}
-	if err == nil && !partial && k.partialCache {
-		err = store.PutValue(k.store, store.PartialCache, false)
-		k.partialCache = err != nil
+	return k.markCache(partial)
+}
+
+// markCache stores whether the cache is partial, if that has changed.
+func (k *API) markCache(partial bool) error {
+	if partial == k.partialCache {
+		return nil
+	}
+	err := store.PutValue(k.store, store.PartialCache, partial)
+	if err == nil {
+		k.partialCache = partial
 	}
 	return err
 }

@@ -29,14 +29,20 @@ func (k *API) LeaseOwners(ctx context.Context) ([]metav1.OwnerReference, error) 
 func (k *API) newElector() *leader.Elector {
 	namespace, name, _ := strings.Cut(k.LeaseName(), "/")
 	return &leader.Elector{
-		Client: k.Client(), Namespace: namespace, Name: name, Identity: k.cfg.Node, Now: k.now, Candidates: k.NodeCount,
-		Owners: k.LeaseOwners,
+		Client:     k.Client(),
+		Namespace:  namespace,
+		Name:       name,
+		Identity:   k.cfg.Node,
+		Now:        k.now,
+		Candidates: k.NodeCount,
+		Owners:     k.LeaseOwners,
 		Report: func(err error) {
 			switch {
 			case err == nil:
 				k.health.Warn("election", "")
 			case apierrors.IsForbidden(err): // the source reports an unreachable server
-				k.health.Warn("election", "no daemon is elected to write results to the Kubernetes API: "+err.Error()+"; allow get, create and update of this Lease")
+				k.health.Warn("election", "no daemon is elected to write results to the Kubernetes API: "+err.Error()+
+					"; allow get, create and update of this Lease")
 			}
 		},
 	}

@@ -37,7 +37,7 @@ func (k *API) queueVerdictLocked(key string, o *live.Object) {
 	if problem == "" {
 		delete(k.warned, key)
 	} else if k.warned[key] != problem {
-		k.verdicts[key] = verdict{o, problem, time.Now().Add(rand.N(reportJitter))}
+		k.verdicts[key] = verdict{object: o, problem: problem, due: time.Now().Add(rand.N(reportJitter))}
 	}
 }
 
@@ -45,15 +45,7 @@ func (k *API) queueVerdictLocked(key string, o *live.Object) {
 func (k *API) routineReport(ctx context.Context) {
 	k.posted.load(k.store)
 	for routine.Wait(ctx, aligned.Tick(time.Second)) {
-		k.mu.Lock()
-		var due []string
-		for key, v := range k.verdicts {
-			if time.Now().After(v.due) {
-				due = append(due, key)
-			}
-		}
-		k.mu.Unlock()
-		for _, key := range due {
+		for _, key := range k.dueVerdicts() {
 			if ctx.Err() == nil {
 				k.writeVerdict(key)
 			}
@@ -62,6 +54,18 @@ func (k *API) routineReport(ctx context.Context) {
 		k.posted.save(k.store)
 		k.source.CheckRights(ctx)
 	}
+}
+
+// dueVerdicts returns the keys of the verdicts whose delay has passed.
+func (k *API) dueVerdicts() (due []string) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for key, v := range k.verdicts {
+		if time.Now().After(v.due) {
+			due = append(due, key)
+		}
+	}
+	return due
 }
 
 // writeVerdict writes one result and schedules a retry if that fails.
@@ -74,7 +78,8 @@ func (k *API) writeVerdict(key string) {
 		return
 	}
 	o := v.object
-	err := k.warnOnce(live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}, "PolicyNotAsWritten", v.problem)
+	ref := live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID}
+	err := k.warnOnce(ref, "PolicyNotAsWritten", v.problem)
 	if err != nil && !apierrors.IsNotFound(err) { // a deleted object needs no Event
 		k.mu.Lock()
 		if _, newer := k.verdicts[key]; !newer {
@@ -98,7 +103,8 @@ func (k *API) Send(a alert.Alert) error {
 		uid, here := k.localPod(pod)
 		if namespace, name, ok := strings.Cut(pod, "/"); ok && here {
 			visible, _ := a.SeenFrom(namespace)
-			k.recorder.Warn(live.Reference{Kind: live.Pods, Namespace: namespace, Name: name, UID: uid}, "ConnectionDenied", visible.Reason)
+			ref := live.Reference{Kind: live.Pods, Namespace: namespace, Name: name, UID: uid}
+			k.recorder.Warn(ref, "ConnectionDenied", visible.Reason)
 		}
 	}
 	return nil

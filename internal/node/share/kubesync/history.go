@@ -26,11 +26,11 @@ const (
 // undo a change.
 type history struct {
 	mu      sync.Mutex
-	since   uint64
+	since   uint64             // the history has all changes with a higher number
 	changes []api.ObjectChange // oldest first
-	sizes   []int
-	last    time.Time       // of the latest edit
-	edited  map[string]bool // the objects of the latest change, by objectKey
+	sizes   []int              // of each change, in bytes
+	last    time.Time          // of the latest edit
+	edited  map[string]bool    // the objects of the latest change, by objectKey
 }
 
 // History returns the recent changes to policies and mode labels. A change is recorded after it becomes active, so
@@ -55,7 +55,8 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 	keys := map[string]bool{}
 	size := editOverhead * (len(policies) + len(modes))
 	for _, e := range policies {
-		keys[policyKey(store.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}})] = true
+		ref := store.PolicyRef{Key: policy.Key{Kind: e.Kind, Namespace: e.Namespace, Name: e.Name}}
+		keys[policyKey(ref)] = true
 		size += len(e.Before)
 	}
 	for _, e := range modes {
@@ -98,13 +99,14 @@ func (h *history) nextNumber(now time.Time) uint64 {
 	return max(uint64(now.Unix()), previous+1)
 }
 
+// trim drops the oldest changes beyond the limits.
 func (h *history) trim() {
 	total := 0
 	for _, size := range h.sizes {
 		total += size
 	}
 	for len(h.changes) > maxObjectChanges || total > maxObjectHistoryBytes {
-		total = total - h.sizes[0]
+		total -= h.sizes[0]
 		h.since = h.changes[0].Number
 		h.changes = slices.Delete(h.changes, 0, 1)
 		h.sizes = slices.Delete(h.sizes, 0, 1)

@@ -49,7 +49,12 @@ type Inventory struct {
 // NewInventory creates the Inventory.
 func NewInventory(e env.Env, dp *dataplane.Manager) *Inventory {
 	return &Inventory{
-		cfg: e.Config, log: e.Log, store: e.Store, index: e.Index, health: e.Health, dataplane: dp,
+		cfg:             e.Config,
+		log:             e.Log,
+		store:           e.Store,
+		index:           e.Index,
+		health:          e.Health,
+		dataplane:       dp,
 		inventoryFolder: folder.Folder{Dir: e.Config.InventoryDir, Log: e.Log},
 	}
 }
@@ -61,8 +66,9 @@ func (in *Inventory) Restore() error {
 		return err
 	}
 	parse := parseInventory(in.cfg.LabelOrder)
-	var changed bool
-	in.inventoryFiles, changed = lastgood.Load(in.health, in.inventoryFolder, store.FolderInventory, lastgood.Restore(texts, parse), parse)
+	stored := lastgood.Restore(texts, parse)
+	files, changed := lastgood.Load(in.health, in.inventoryFolder, store.FolderInventory, stored, parse)
+	in.inventoryFiles = files
 	if changed {
 		// A full disk must not prevent the start: the files themselves exist.
 		if err := in.store.PutFiles(store.FolderInventory, in.inventoryFiles.Texts()); err != nil {
@@ -110,7 +116,11 @@ func parseInventory(order []string) func(string, []byte) (*kube.Inventory, error
 }
 
 func mergeInventory(files lastgood.Files[*kube.Inventory]) inventory {
-	out := inventory{pods: map[string]identity.Workload{}, namespaces: map[string]identity.Labels{}, nodes: map[string]identity.NodeInfo{}}
+	out := inventory{
+		pods:       map[string]identity.Workload{},
+		namespaces: map[string]identity.Labels{},
+		nodes:      map[string]identity.NodeInfo{},
+	}
 	services := map[string]identity.KubeService{}
 	endpoints := map[string][]identity.Endpoint{}
 	for _, path := range files.Paths() {
@@ -215,17 +225,18 @@ func (in *Inventory) updateIndex() {
 	in.publishing.Lock()
 	defer in.publishing.Unlock()
 	in.mu.Lock()
-	spaces := maps.Clone(in.merged.namespaces)
+	namespaces := maps.Clone(in.merged.namespaces)
 	nodes := in.nodesLocked()
 	services := map[string]identity.KubeService{}
 	for _, s := range in.merged.services {
 		services[s.Namespace+"/"+s.Name] = s
 	}
 	in.mu.Unlock()
-	in.kubernetes.describe(spaces, nodes, services)
-	in.index.SetNamespaceLabels(spaces)
-	in.index.SetServices(slices.SortedFunc(maps.Values(services), func(a, b identity.KubeService) int {
+	in.kubernetes.describe(namespaces, nodes, services)
+	in.index.SetNamespaceLabels(namespaces)
+	byName := func(a, b identity.KubeService) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
-	}))
+	}
+	in.index.SetServices(slices.SortedFunc(maps.Values(services), byName))
 	in.index.SetNodes(nodes)
 }

@@ -20,7 +20,7 @@ import (
 const (
 	// lintSoon is the delay before a changed policy is linted, so that pods deployed with it can start.
 	lintSoon = 5 * time.Second
-	// lintLater is how long after a pod or Service changed.
+	// lintLater is the delay after a pod or Service has changed.
 	lintLater = time.Minute
 )
 
@@ -33,22 +33,16 @@ func (k *API) lintWithinLocked(wait time.Duration) {
 
 // lint checks the policies of the API server for typos and writes an Event for each finding.
 func (k *API) lint() {
-	k.mu.Lock()
-	due := !k.lintDue.IsZero() && time.Now().After(k.lintDue)
-	if due {
-		k.lintDue = time.Time{}
-	}
-	k.mu.Unlock()
-	if !due {
+	if !k.takeLintDue() {
 		return
 	}
 	var list []policy.Policy
-	names := map[string]store.PolicyRef{}
+	refs := map[string]store.PolicyRef{} // by the name that a finding has
 	policies := k.desired.Snapshot().Policies
-	for s, h := range policies.ByRef {
-		if h.From == store.SourceKubernetes && len(list) < desired.MaxLinted {
-			list = append(list, h.Policy)
-			names[h.Policy.Key().String()] = s
+	for ref, p := range policies.ByRef {
+		if p.From == store.SourceKubernetes && len(list) < desired.MaxLinted {
+			list = append(list, p.Policy)
+			refs[p.Policy.Key().String()] = ref
 		}
 	}
 	set, err := policy.NewSet(list...)
@@ -56,18 +50,7 @@ func (k *API) lint() {
 		k.log.Error("policies of the Kubernetes API not checked", "err", err)
 		return
 	}
-	view := k.index.View()
-	findings := map[string]string{}
-	found := map[string]string{}
-	for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1}) { // rules are not compared
-		key := policyKey(names[f.Policy])
-		if slices.Contains(desired.TypoChecks, f.Check) && found[key] == "" {
-			findings[key] = fmt.Sprintf("%s: %s; %s", f.Path, f.Message, f.Fix)
-			if found[key] = findings[key]; !visibleIn(names[f.Policy].Namespace, &f, view) {
-				found[key] = f.Path + ": it matches nothing in the cluster; check the spelling, or ask an administrator for the finding in: kubectl bulkhead status"
-			}
-		}
-	}
+	findings, events := findTypos(set, refs, k.index.View())
 	k.mu.Lock()
 	reported := k.findingsReported
 	uids := maps.Clone(k.uids)
@@ -75,24 +58,61 @@ func (k *API) lint() {
 	k.findingsReported = map[string]string{}
 	k.mu.Unlock()
 	missing := policies.MissingGroups() // only for Events: the status lists them for all sources
-	for _, s := range names {
-		key := policyKey(s)
-		if found[key] = cmp.Or(missing[s], found[key]); found[key] == "" {
+	for _, ref := range refs {
+		key := policyKey(ref)
+		events[key] = cmp.Or(missing[ref], events[key])
+		if events[key] != "" {
+			k.reportFinding(ref, uids[key], events[key], reported[key])
+		}
+	}
+}
+
+// takeLintDue reports whether a lint run is due, and if so clears the schedule.
+func (k *API) takeLintDue() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.lintDue.IsZero() || !time.Now().After(k.lintDue) {
+		return false
+	}
+	k.lintDue = time.Time{}
+	return true
+}
+
+// findTypos returns the first finding of each policy, by objectKey: in full, and as the users of its namespace may read it.
+func findTypos(set *policy.Set, refs map[string]store.PolicyRef, view *identity.View) (full, visible map[string]string) {
+	full = map[string]string{}
+	visible = map[string]string{}
+	for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1}) { // rules are not compared
+		ref := refs[f.Policy]
+		key := policyKey(ref)
+		if !slices.Contains(desired.TypoChecks, f.Check) || full[key] != "" {
 			continue
 		}
-		var err error
-		if reported[key] != found[key] {
-			k.log.Warn("policy has a lint finding", "policy", s.String(), "err", found[key])
-			err = k.warnOnce(live.Reference{Kind: kindOf(s), Namespace: s.Namespace, Name: s.Name, UID: uids[key]}, "PolicyNotAsMeant", found[key])
+		full[key] = fmt.Sprintf("%s: %s; %s", f.Path, f.Message, f.Fix)
+		visible[key] = full[key]
+		if !visibleIn(ref.Namespace, &f, view) {
+			visible[key] = f.Path + ": it matches nothing in the cluster; check the spelling, " +
+				"or ask an administrator for the finding in: kubectl bulkhead status"
 		}
-		k.mu.Lock()
-		if err == nil {
-			k.findingsReported[key] = found[key]
-		} else {
-			k.lintWithinLocked(lintLater)
-		}
-		k.mu.Unlock()
 	}
+	return full, visible
+}
+
+// reportFinding writes an Event for a finding that differs from the previous one, and schedules a retry if that fails.
+func (k *API) reportFinding(ref store.PolicyRef, uid, finding, previous string) {
+	var err error
+	if finding != previous {
+		k.log.Warn("policy has a lint finding", "policy", ref.String(), "err", finding)
+		object := live.Reference{Kind: kindOf(ref), Namespace: ref.Namespace, Name: ref.Name, UID: uid}
+		err = k.warnOnce(object, "PolicyNotAsMeant", finding)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if err != nil {
+		k.lintWithinLocked(lintLater)
+		return
+	}
+	k.findingsReported[policyKey(ref)] = finding
 }
 
 // visibleIn reports whether the users of a namespace may read a finding about one of its policies. A suggestion comes
@@ -106,16 +126,24 @@ func visibleIn(namespace string, f *lint.Finding, view *identity.View) bool {
 	case f.Check == "unknown-port-name" && strings.HasPrefix(f.Path, "spec.ingress"):
 		return true
 	}
-	return f.New != "" && slices.ContainsFunc(view.In(namespace), func(w *identity.Workload) bool {
-		for _, labels := range []identity.Labels{w.Labels, w.NamespaceLabels} {
-			for key, value := range labels {
-				if key == f.New || value == f.New {
-					return true
-				}
+	if f.New == "" {
+		return false
+	}
+	return slices.ContainsFunc(view.In(namespace), func(w *identity.Workload) bool {
+		return namespace == f.New || usesWord(w, f.New)
+	})
+}
+
+// usesWord reports whether a word is the key or value of a label of a workload or its namespace, or a port name.
+func usesWord(w *identity.Workload, word string) bool {
+	for _, labels := range []identity.Labels{w.Labels, w.NamespaceLabels} {
+		for key, value := range labels {
+			if key == word || value == word {
+				return true
 			}
 		}
-		return namespace == f.New || slices.ContainsFunc(w.Ports, func(p identity.ContainerPort) bool { return p.Name == f.New })
-	})
+	}
+	return slices.ContainsFunc(w.Ports, func(p identity.ContainerPort) bool { return p.Name == word })
 }
 
 // LintWarnings lists the lint findings for the status.

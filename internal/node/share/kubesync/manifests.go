@@ -22,7 +22,8 @@ const (
 	// manifestsWait limits one request.
 	manifestsWait = 3 * time.Second
 	// definitionsAge and definitionsWait apply to CustomResourceDefinitions, which can take many megabytes.
-	definitionsAge, definitionsWait = 10 * time.Minute, 10 * time.Second
+	definitionsAge  = 10 * time.Minute
+	definitionsWait = 10 * time.Second
 )
 
 // declarations is all that is kept of pod specifications. Environment values and arguments are discarded.
@@ -47,7 +48,8 @@ func (c *manifestCache) expireFor(v *identity.View, node string) {
 	local := map[identity.Service]bool{}
 	for _, w := range v.Workloads {
 		if w.Node == "" || w.Node == node {
-			if local[w.Service] = true; !c.covered[w.Service] {
+			local[w.Service] = true
+			if !c.covered[w.Service] {
 				c.fetched = time.Time{}
 			}
 		}
@@ -58,13 +60,12 @@ func (c *manifestCache) expireFor(v *identity.View, node string) {
 // LocalReferences returns the Services that the pods of this node name.
 func (in *Inventory) LocalReferences(ctx context.Context) ([]declared.Reference, error) {
 	in.localPods.expireFor(in.index.View(), in.cfg.Node)
-	d, err := in.declarations(ctx, &in.localPods,
-		func(inv *kube.Inventory) []corev1.Pod {
-			return slices.DeleteFunc(slices.Clone(inv.Pods), func(p corev1.Pod) bool { return p.Spec.NodeName != "" && p.Spec.NodeName != in.cfg.Node })
-		},
-		func(ctx context.Context) ([]corev1.Pod, error) {
-			return in.kubernetes.source.NodePods(ctx, in.cfg.Node)
-		})
+	elsewhere := func(p corev1.Pod) bool { return p.Spec.NodeName != "" && p.Spec.NodeName != in.cfg.Node }
+	inFile := func(inv *kube.Inventory) []corev1.Pod { return slices.DeleteFunc(slices.Clone(inv.Pods), elsewhere) }
+	fetch := func(ctx context.Context) ([]corev1.Pod, error) {
+		return in.kubernetes.source.NodePods(ctx, in.cfg.Node)
+	}
+	d, err := in.declarations(ctx, &in.localPods, inFile, fetch)
 	return d.references, err
 }
 
@@ -102,17 +103,23 @@ func (in *Inventory) Webhooks(ctx context.Context) ([]declared.Reference, error)
 	if in.kubernetes == nil {
 		return nil, nil
 	}
-	from := func(list func(context.Context, func(identity.Service, uint16)) error) func(context.Context) (declarations, error) {
-		return func(ctx context.Context) (out declarations, err error) {
-			err = list(ctx, func(s identity.Service, port uint16) {
-				out.references = append(out.references, declared.Reference{Service: s, Port: port})
-			})
-			return out, err
-		}
+	source := in.kubernetes.source
+	hooks, hooksErr := in.webhooks.get(ctx, manifestsAge, manifestsWait, fetchReferences(source.Webhooks))
+	conversions, conversionsErr := in.conversions.get(ctx, definitionsAge, definitionsWait, fetchReferences(source.ConversionWebhooks))
+	return slices.Concat(hooks.references, conversions.references), cmp.Or(hooksErr, conversionsErr)
+}
+
+// fetchFunc reads declarations from the API server.
+type fetchFunc func(context.Context) (declarations, error)
+
+// fetchReferences adapts a function that visits the ports of Services.
+func fetchReferences(list func(context.Context, func(identity.Service, uint16)) error) fetchFunc {
+	return func(ctx context.Context) (out declarations, err error) {
+		err = list(ctx, func(s identity.Service, port uint16) {
+			out.references = append(out.references, declared.Reference{Service: s, Port: port})
+		})
+		return out, err
 	}
-	hooks, err1 := in.webhooks.get(ctx, manifestsAge, manifestsWait, from(in.kubernetes.source.Webhooks))
-	conversions, err2 := in.conversions.get(ctx, definitionsAge, definitionsWait, from(in.kubernetes.source.ConversionWebhooks))
-	return slices.Concat(hooks.references, conversions.references), cmp.Or(err1, err2)
 }
 
 // LacksNamespace reports whether the Kubernetes API is known not to have a namespace. Every cluster has the namespace
@@ -123,10 +130,13 @@ func (in *Inventory) LacksNamespace(name string) bool {
 }
 
 // get returns the cached result, and fetches it again if it is older than age. An error is not kept beyond manifestsAge.
-func (c *manifestCache) get(ctx context.Context, age, wait time.Duration, fetch func(context.Context) (declarations, error)) (declarations, error) {
+func (c *manifestCache) get(ctx context.Context, age, wait time.Duration, fetch fetchFunc) (declarations, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if old := time.Since(c.fetched); old > age || c.err != nil && old > manifestsAge {
+	if c.err != nil {
+		age = min(age, manifestsAge)
+	}
+	if time.Since(c.fetched) > age {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wait) // later callers share the result
 		defer cancel()
 		c.result, c.err = fetch(ctx)

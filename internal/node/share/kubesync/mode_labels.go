@@ -32,7 +32,8 @@ func (k *API) planNamespace(p *desired.Plan, name string, o *live.Object) {
 	err := p.SetLabels(name, values, k.desired.PlanOptions())
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	if delete(k.invalidModes, name); err != nil {
+	delete(k.invalidModes, name)
+	if err != nil {
 		k.invalidModes[name] = err.Error()
 	}
 }

@@ -53,7 +53,11 @@ func (k *API) recordNative(o *live.Object) {
 	defer k.mu.Unlock()
 	k.native[objectKey(o.Kind, o.Namespace, o.Name)] = NativeObject{
 		Reference:       live.Reference{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name, UID: o.UID},
-		ResourceVersion: o.ResourceVersion, Generation: o.Generation, Status: *o.Status, content: sha256.Sum256(o.Data), text: hashText(o.Policy),
+		ResourceVersion: o.ResourceVersion,
+		Generation:      o.Generation,
+		Status:          *o.Status,
+		content:         sha256.Sum256(o.Data),
+		text:            hashText(o.Policy),
 	}
 }
 

@@ -46,7 +46,8 @@ func (k *API) routineNode(ctx context.Context) {
 		if !ready() {
 			continue
 		}
-		if err := k.source.RemoveTaint(ctx, k.cfg.Node, taint, ready); err != nil && ctx.Err() == nil && k.source.Status().Reached {
+		err := k.source.RemoveTaint(ctx, k.cfg.Node, taint, ready)
+		if err != nil && ctx.Err() == nil && k.source.Status().Reached {
 			k.health.Warn("startup taint", err.Error())
 			k.warnNode("StartupTaintNotRemoved", err.Error())
 		}
@@ -81,7 +82,8 @@ func (k *API) InstalledAt(ctx context.Context) time.Time {
 	namespace, name, _ := strings.Cut(k.cfg.Kubernetes.DaemonSet, "/")
 	at, err := k.source.DaemonSetCreated(ctx, namespace, name)
 	if err != nil {
-		k.health.Warn("installation time", "cannot read the DaemonSet, so pods that started before this daemon may need bulkhead adopt: "+err.Error())
+		k.health.Warn("installation time",
+			"cannot read the DaemonSet, so pods that started before this daemon may need bulkhead adopt: "+err.Error())
 		return time.Time{}
 	}
 	k.health.Warn("installation time", "")

@@ -18,7 +18,10 @@ func (k *API) Put(o *live.Object) {
 	}
 	if o.Kind.HoldsPolicies() {
 		k.putPolicy(o)
-	} else if old := k.object(o.Kind, o.Namespace, o.Name); k.record(o) {
+		return
+	}
+	old := k.object(o.Kind, o.Namespace, o.Name)
+	if k.record(o) {
 		k.use(o.Kind, old, o)
 	}
 }
@@ -49,7 +52,7 @@ func (k *API) Replace(kind live.Kind, all []*live.Object) {
 	if kind.HoldsPolicies() {
 		for _, key := range k.knownPolicies(kind) {
 			if listed[key] == nil {
-				listed[key] = nil
+				listed[key] = nil // queues its deletion
 			}
 		}
 		k.queue(listed)
@@ -119,7 +122,7 @@ func (k *API) namesOf(kind live.Kind) []string {
 	defer k.mu.Unlock()
 	var out []string
 	for key := range k.objects {
-		if name, is := strings.CutPrefix(key, string(kind)+"/"); is {
+		if name, ok := strings.CutPrefix(key, string(kind)+"/"); ok {
 			out = append(out, name)
 		}
 	}
@@ -137,7 +140,8 @@ func (k *API) use(kind live.Kind, versions ...*live.Object) {
 }
 
 // describe adds the namespaces, nodes and Services of the API server.
-func (k *API) describe(spaces map[string]identity.Labels, nodes map[string]identity.NodeInfo, services map[string]identity.KubeService) {
+func (k *API) describe(namespaces map[string]identity.Labels, nodes map[string]identity.NodeInfo,
+	services map[string]identity.KubeService) {
 	if k == nil {
 		return
 	}
@@ -147,7 +151,7 @@ func (k *API) describe(spaces map[string]identity.Labels, nodes map[string]ident
 	for _, key := range slices.Sorted(maps.Keys(k.objects)) {
 		switch o := k.objects[key]; o.Kind {
 		case live.Namespaces:
-			spaces[o.Name] = o.Labels
+			namespaces[o.Name] = o.Labels
 		case live.Nodes:
 			nodes[o.Name] = o.Node
 		case live.Services:

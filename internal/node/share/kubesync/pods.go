@@ -26,10 +26,12 @@ func (k *API) ReplacePods(read func(put func(*live.Object)) error) error {
 	changed := 0
 	err := read(func(o *live.Object) {
 		delete(unlisted, o.Pod.ID)
-		if k.record(o) {
-			if changed++; changed%viewBatch == 0 {
-				k.index.View()
-			}
+		if !k.record(o) {
+			return
+		}
+		changed++
+		if changed%viewBatch == 0 {
+			k.index.View()
 		}
 	})
 	if err == nil {
@@ -71,7 +73,8 @@ func (k *API) recordPod(o *live.Object) bool {
 	if here && !wasHere {
 		k.announce(name)
 	}
-	return changed || here != wasHere || here && uid != o.UID
+	recreated := here && uid != o.UID
+	return changed || here != wasHere || recreated
 }
 
 // dropPod removes a pod from the index.
@@ -93,14 +96,15 @@ func (k *API) keepLabels(pod string) {
 		return
 	}
 	k.dataplane.Update(w, "labels", func(r *store.Workload) bool {
-		me := k.index.View().Workload(w.ID())
-		if me != nil {
-			r.Labels = nil
-			r.RuntimeLabels = maps.Clone(me.Labels)
-			r.Service = me.Service.Name
-			r.ServiceAccount = me.ServiceAccount.String()
+		indexed := k.index.View().Workload(w.ID())
+		if indexed == nil {
+			return false
 		}
-		return me != nil
+		r.Labels = nil
+		r.RuntimeLabels = maps.Clone(indexed.Labels)
+		r.Service = indexed.Service.Name
+		r.ServiceAccount = indexed.ServiceAccount.String()
+		return true
 	})
 }
 

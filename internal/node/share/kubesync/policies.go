@@ -30,9 +30,10 @@ const (
 func (k *API) queue(changed map[string]*live.Object) {
 	k.mu.Lock()
 	for key, o := range changed {
-		if k.unstored[key] = nil; o != nil {
+		if o != nil {
 			k.unstored[key] = o.Data
 		} else {
+			k.unstored[key] = nil
 			delete(k.native, key)
 		}
 	}
@@ -69,24 +70,29 @@ func (k *API) routinePolicies(ctx context.Context) {
 			k.queue(refused)
 		case <-k.changed:
 		}
-		k.mu.Lock()
-		list := k.policies
-		k.policies = map[string]*live.Object{}
-		k.applying = true
-		k.mu.Unlock()
-		p, err := k.desired.Mirror(func(p *desired.Plan) { k.plan(p, list) })
-		if p != nil {
-			k.history.record(p, list, k.now())
-		}
-		k.mu.Lock()
-		k.applying = false
-		k.notifyLocked()
-		k.mu.Unlock()
-		if p != nil {
-			k.settle(ctx, p, list)
-		}
-		k.health.WarnIf("kubernetes policies", err != nil, "policies of the Kubernetes API are not active: %v", err)
+		k.applyQueued(ctx)
 	}
+}
+
+// applyQueued applies all queued policies and Namespaces as one change.
+func (k *API) applyQueued(ctx context.Context) {
+	k.mu.Lock()
+	list := k.policies
+	k.policies = map[string]*live.Object{}
+	k.applying = true
+	k.mu.Unlock()
+	p, err := k.desired.Mirror(func(p *desired.Plan) { k.plan(p, list) })
+	if p != nil {
+		k.history.record(p, list, k.now())
+	}
+	k.mu.Lock()
+	k.applying = false
+	k.notifyLocked()
+	k.mu.Unlock()
+	if p != nil {
+		k.settle(ctx, p, list)
+	}
+	k.health.WarnIf("kubernetes policies", err != nil, "policies of the Kubernetes API are not active: %v", err)
 }
 
 // settle synchronizes the workloads and measures the delay. A new change ends the wait.
@@ -94,12 +100,13 @@ func (k *API) settle(ctx context.Context, p *desired.Plan, list map[string]*live
 	ctx, cancel := context.WithTimeout(ctx, apiSettle)
 	defer cancel()
 	k.mu.Lock()
-	if k.cancelSettle = cancel; len(k.policies) > 0 {
+	k.cancelSettle = cancel
+	if len(k.policies) > 0 {
 		cancel()
 	}
 	k.mu.Unlock()
 	begin := time.Now()
-	held := k.dataplane.Sync(ctx, store.SourceKubernetes)
+	synced := k.dataplane.Sync(ctx, store.SourceKubernetes)
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	k.cancelSettle = nil
@@ -113,74 +120,93 @@ func (k *API) settle(ctx context.Context, p *desired.Plan, list map[string]*live
 			lags = append(lags, k.lag)
 		}
 	}
-	k.desired.Mirrored(p, begin, held, lags)
-	k.log.Info("policies of the Kubernetes API applied", "count", held, "took", time.Since(begin))
+	k.desired.Mirrored(p, begin, synced, lags)
+	k.log.Info("policies of the Kubernetes API applied", "count", synced, "took", time.Since(begin))
 }
 
 // plan writes changed policies into a plan.
 func (k *API) plan(p *desired.Plan, list map[string]*live.Object) {
-	was := ofKubernetes(p)
+	previous := ofKubernetes(p)
 	for _, key := range slices.Sorted(maps.Keys(list)) {
 		o := list[key]
-		old := was[key]
-		if name, ok := strings.CutPrefix(key, string(live.Namespaces)+"/"); ok {
-			k.planNamespace(p, name, o)
-			continue
+		namespace, isNamespace := strings.CutPrefix(key, string(live.Namespaces)+"/")
+		switch {
+		case isNamespace:
+			k.planNamespace(p, namespace, o)
+		case o == nil:
+			k.planDeletion(p, key, previous[key])
+		default:
+			k.planUpdate(p, key, o, previous[key])
 		}
-		var next []store.PolicyRef
-		var err error
-		if o != nil {
-			if len(old) == 1 && state.SameText(p.Wanted[old[0]].Text, o.Policy) && !k.isRefused(key) {
-				k.mu.Lock()
-				k.queueVerdictLocked(key, o)
-				k.mu.Unlock()
-				continue
-			}
-			next, err = k.planOne(p, key, o, old)
-		}
-		for _, s := range old {
-			if !slices.Contains(next, s) {
-				delete(p.Wanted, s)
-			}
-		}
-		k.mu.Lock()
-		k.noteLocked(key, err)
-		if o == nil {
-			delete(k.refused, key)
-			delete(k.verdicts, key)
-			delete(k.warned, key)
-			delete(k.uids, key)
-			k.lintWithinLocked(lintSoon) // it may have been an AddressGroup in use
-		} else {
-			k.queueVerdictLocked(key, o)
-		}
-		k.mu.Unlock()
 	}
+}
+
+// planDeletion removes the policies of a deleted object from a plan, and forgets the object.
+func (k *API) planDeletion(p *desired.Plan, key string, old []store.PolicyRef) {
+	for _, ref := range old {
+		delete(p.Wanted, ref)
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	delete(k.problems, key)
+	delete(k.refused, key)
+	delete(k.verdicts, key)
+	delete(k.warned, key)
+	delete(k.uids, key)
+	k.lintWithinLocked(lintSoon) // it may have been an AddressGroup in use
+}
+
+// planUpdate replaces the policies of an object in a plan, and queues the result for an Event.
+func (k *API) planUpdate(p *desired.Plan, key string, o *live.Object, old []store.PolicyRef) {
+	unchanged := len(old) == 1 && state.SameText(p.Wanted[old[0]].Text, o.Policy)
+	if unchanged && !k.isRefused(key) {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		k.queueVerdictLocked(key, o)
+		return
+	}
+	next, err := k.planOne(p, key, o, old)
+	for _, ref := range old {
+		if !slices.Contains(next, ref) {
+			delete(p.Wanted, ref)
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	k.noteLocked(key, err)
+	k.queueVerdictLocked(key, o)
 }
 
 // planOne adds one object to the plan and returns its references.
 func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.PolicyRef) ([]store.PolicyRef, error) {
-	one, usable, problem := ReadPolicy(o)
+	parsed, usable, problem := ReadPolicy(o)
 	if !usable {
 		return old, problem
 	}
-	s := store.PolicyRefOf(&one)
-	if held, exists := p.Wanted[s]; exists && held.From != store.SourceKubernetes {
+	ref := store.PolicyRefOf(&parsed)
+	if existing, exists := p.Wanted[ref]; exists && existing.From != store.SourceKubernetes {
 		k.mu.Lock()
 		k.refused[key] = o
 		k.mu.Unlock()
-		return nil, errors.New(change.Overridden(s, held.From))
+		return nil, errors.New(change.Overridden(ref, existing.From))
 	}
 	k.mu.Lock()
 	delete(k.refused, key)
 	k.mu.Unlock()
-	if k.desired.Signing.Verifies() {
-		if _, err := k.desired.Signing.CheckPolicy(s, []byte(o.Policy)); err != nil {
-			return old, fmt.Errorf("%s: %w", s, err)
-		}
+	if err := k.checkSignature(ref, o); err != nil {
+		return old, fmt.Errorf("%s: %w", ref, err)
 	}
-	p.Wanted[s] = desired.Policy{Policy: one, From: store.SourceKubernetes, Applied: p.At}
-	return []store.PolicyRef{s}, problem
+	p.Wanted[ref] = desired.Policy{Policy: parsed, From: store.SourceKubernetes, Applied: p.At}
+	return []store.PolicyRef{ref}, problem
+}
+
+// checkSignature verifies the signature of a policy, if the configuration requires that.
+func (k *API) checkSignature(ref store.PolicyRef, o *live.Object) error {
+	if !k.desired.Signing.Verifies() {
+		return nil
+	}
+	_, err := k.desired.Signing.CheckPolicy(ref, []byte(o.Policy))
+	return err
 }
 
 func (k *API) isRefused(key string) bool {
@@ -199,14 +225,10 @@ func (k *API) Overridden() map[store.PolicyRef]policy.Policy {
 	k.mu.Unlock()
 	out := map[store.PolicyRef]policy.Policy{}
 	for _, o := range objects {
-		one, ok, _ := ReadPolicy(o)
-		s := store.PolicyRefOf(&one)
-		if ok && k.desired.Signing.Verifies() {
-			_, err := k.desired.Signing.CheckPolicy(s, []byte(o.Policy))
-			ok = err == nil
-		}
-		if ok {
-			out[s] = one
+		parsed, ok, _ := ReadPolicy(o)
+		ref := store.PolicyRefOf(&parsed)
+		if ok && k.checkSignature(ref, o) == nil {
+			out[ref] = parsed
 		}
 	}
 	return out
@@ -227,22 +249,22 @@ func ReadPolicy(o *live.Object) (p policy.Policy, usable bool, problem error) {
 // ofKubernetes maps object keys to the references of policies from the API server.
 func ofKubernetes(p *desired.Plan) map[string][]store.PolicyRef {
 	out := map[string][]store.PolicyRef{}
-	for s, h := range p.Wanted {
-		if h.From == store.SourceKubernetes {
-			key := policyKey(s)
-			out[key] = append(out[key], s)
+	for ref, entry := range p.Wanted {
+		if entry.From == store.SourceKubernetes {
+			key := policyKey(ref)
+			out[key] = append(out[key], ref)
 		}
 	}
 	return out
 }
 
 // policyKey returns the objectKey of a policy.
-func policyKey(s store.PolicyRef) string { return objectKey(kindOf(s), s.Namespace, s.Name) }
+func policyKey(ref store.PolicyRef) string { return objectKey(kindOf(ref), ref.Namespace, ref.Name) }
 
 // kindOf returns the API resource of a policy.
-func kindOf(s store.PolicyRef) live.Kind {
+func kindOf(ref store.PolicyRef) live.Kind {
 	for _, k := range live.Kinds() {
-		if k.One() == s.Kind {
+		if k.One() == ref.Kind {
 			return k
 		}
 	}
@@ -252,9 +274,9 @@ func kindOf(s store.PolicyRef) live.Kind {
 // knownPolicies lists the keys of all known policies of a kind.
 func (k *API) knownPolicies(kind live.Kind) []string {
 	var out []string
-	for s, h := range k.desired.Snapshot().Policies.ByRef {
-		if h.From == store.SourceKubernetes && s.Kind == kind.One() {
-			out = append(out, policyKey(s))
+	for ref, entry := range k.desired.Snapshot().Policies.ByRef {
+		if entry.From == store.SourceKubernetes && ref.Kind == kind.One() {
+			out = append(out, policyKey(ref))
 		}
 	}
 	k.mu.Lock()
@@ -277,9 +299,9 @@ func (k *API) knownPolicies(kind live.Kind) []string {
 // restorePolicies adds the cached policies to byRef.
 func (k *API) restorePolicies(byRef map[store.PolicyRef]desired.Policy, list []*live.Object) {
 	for _, o := range list {
-		one, ok, problem := ReadPolicy(o)
-		if s := store.PolicyRefOf(&one); ok && byRef[s].From == "" {
-			byRef[s] = desired.Policy{Policy: one, From: store.SourceKubernetes, Applied: k.now()}
+		parsed, ok, problem := ReadPolicy(o)
+		if ref := store.PolicyRefOf(&parsed); ok && byRef[ref].From == "" {
+			byRef[ref] = desired.Policy{Policy: parsed, From: store.SourceKubernetes, Applied: k.now()}
 		}
 		k.noteLocked(objectKey(o.Kind, o.Namespace, o.Name), problem)
 	}

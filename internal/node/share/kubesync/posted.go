@@ -30,7 +30,9 @@ func (p *postedEvents) load(s *store.Store) {
 }
 
 func (p *postedEvents) save(s *store.Store) {
-	p.dirty = p.dirty && store.PutValue(s, store.PostedEvents, p.hashes) != nil
+	if p.dirty && store.PutValue(s, store.PostedEvents, p.hashes) == nil {
+		p.dirty = false
+	}
 }
 
 // warnOnce writes an Event about a policy unless the previous daemon did.
@@ -45,7 +47,10 @@ func (k *API) warnOnce(about live.Reference, reason, message string) error {
 	}
 	err := k.source.WarnOnce(about, reason, message)
 	if err == nil && !slices.Contains(p.hashes, hash) {
-		p.hashes = append(p.hashes[max(0, len(p.hashes)+1-maxPosted):], hash)
+		if excess := len(p.hashes) + 1 - maxPosted; excess > 0 {
+			p.hashes = p.hashes[excess:]
+		}
+		p.hashes = append(p.hashes, hash)
 		p.dirty = true
 	}
 	return err

@@ -48,7 +48,7 @@ func (in *Inventory) listRoutes(ctx context.Context) (out declarations, first er
 		})
 		first = cmp.Or(first, err)
 		if kind.Name == "Gateway" && len(out.routes) == before {
-			break
+			break // without a Gateway, the remaining kinds are not listed
 		}
 	}
 	return out, first
@@ -57,7 +57,8 @@ func (in *Inventory) listRoutes(ctx context.Context) (out declarations, first er
 // listKind lists the first version that the server has. A kind that is not defined has no objects.
 func listKind(ctx context.Context, client *restclient.Client, kind routes.Kind, visit func(routes.Object)) error {
 	for _, version := range kind.Versions {
-		switch err := restclient.List(ctx, client, path.Join("/apis", kind.Group, version, kind.Resource), visit); {
+		err := restclient.List(ctx, client, path.Join("/apis", kind.Group, version, kind.Resource), visit)
+		switch {
 		case err == nil:
 			return nil
 		case apierrors.IsForbidden(err):

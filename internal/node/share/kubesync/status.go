@@ -21,8 +21,16 @@ func (k *API) Status() *api.Kubernetes {
 		return nil
 	}
 	s := k.source.Status()
-	out := &api.Kubernetes{Server: s.Server, Reached: s.Reached, Since: s.Since, Error: s.Why, Synced: s.Synced, Heard: s.Heard,
-		Missing: s.Missing, Objects: map[string]int{}}
+	out := &api.Kubernetes{
+		Server:  s.Server,
+		Reached: s.Reached,
+		Since:   s.Since,
+		Error:   s.Why,
+		Synced:  s.Synced,
+		Heard:   s.Heard,
+		Missing: s.Missing,
+		Objects: map[string]int{},
+	}
 	for p, h := range k.desired.Snapshot().Policies.ByRef {
 		if h.From == store.SourceKubernetes {
 			out.Objects[string(kindOf(p))]++
@@ -43,8 +51,13 @@ func (k *API) Status() *api.Kubernetes {
 	return out
 }
 
-// written are the resources that are written, beside those that are followed.
-var written = []string{"events", live.Policies.String() + "/status", "globalpolicies.bulkhead.dev/status", "addressgroups.bulkhead.dev/status"}
+// written are the resources that the daemon writes. It watches those of live.Kinds.
+var written = []string{
+	"events",
+	live.Policies.String() + "/status",
+	"globalpolicies.bulkhead.dev/status",
+	"addressgroups.bulkhead.dev/status",
+}
 
 func (k *API) readReached(out telemetry.Emit) {
 	if k != nil {
@@ -89,7 +102,8 @@ func (k *API) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_kubernetes_reached", "1 if the Kubernetes API responds; 0 if cached objects are in use.",
 			k.readReached),
-		telemetry.Gauge("bulkhead_kubernetes_access", "1 if the Kubernetes API lets bulkheadd use the resource; 0 if it refuses, for example because a permission is missing.",
+		telemetry.Gauge("bulkhead_kubernetes_access",
+			"1 if the Kubernetes API lets bulkheadd use the resource; 0 if it refuses, for example because a permission is missing.",
 			k.readAccess, "resource"),
 	}
 }

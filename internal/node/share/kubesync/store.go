@@ -31,7 +31,8 @@ func (k *API) routineStore(ctx context.Context) {
 
 // storeLaterLocked queues an object for the cache. Nil data deletes it.
 func (k *API) storeLaterLocked(key string, data []byte) {
-	if k.unstored[key] = data; len(k.unstored) == apiStoreBatch { // not >=: a failed write is retried by the timer
+	k.unstored[key] = data
+	if len(k.unstored) == apiStoreBatch { // not >=: a failed write is retried by the timer
 		routine.Wake(k.batchFull)
 	}
 }
@@ -47,7 +48,8 @@ func (k *API) save() {
 		return
 	}
 	err := k.putObjects(list, partial)
-	k.health.WarnIf("kubernetes store", err != nil, "the Kubernetes cache is not stored, so a restart during an API outage would use stale objects: %v", err)
+	k.health.WarnIf("kubernetes store", err != nil,
+		"the Kubernetes cache is not stored, so a restart during an API outage would use stale objects: %v", err)
 	if err != nil {
 		k.mu.Lock()
 		for key, data := range list {
@@ -80,7 +82,7 @@ func (k *API) Restore(byRef map[store.PolicyRef]desired.Policy) error {
 				pods++
 			}
 			k.record(o)
-			clear(k.unstored)
+			clear(k.unstored) // the object comes from the store
 		}
 	})
 	k.restorePolicies(byRef, policies)
@@ -91,9 +93,9 @@ func (k *API) Restore(byRef map[store.PolicyRef]desired.Policy) error {
 // published later, every pod would be copied.
 func (k *API) beforeRestoredPod(number int) {
 	if number == 0 {
-		spaces := map[string]identity.Labels{}
-		k.describe(spaces, map[string]identity.NodeInfo{}, map[string]identity.KubeService{})
-		k.index.SetNamespaceLabels(spaces)
+		namespaces := map[string]identity.Labels{}
+		k.describe(namespaces, map[string]identity.NodeInfo{}, map[string]identity.KubeService{})
+		k.index.SetNamespaceLabels(namespaces)
 	} else if number%viewBatch == 0 {
 		k.index.View()
 	}

@@ -116,7 +116,8 @@ func (e *Elector) available(lease *coordinationv1.Lease) bool {
 		return true
 	}
 	if lease.ResourceVersion != e.version {
-		e.version, e.since = lease.ResourceVersion, e.Now()
+		e.version = lease.ResourceVersion
+		e.since = e.Now()
 	}
 	return e.Now().Sub(e.since) >= term
 }
