@@ -32,14 +32,16 @@ func (h *Handler) adoptAll(ctx context.Context, list []adoption) []error {
 	plans := make([]*plan, len(list))
 	open := make([][]procinfo.OpenConnection, len(list))
 	for i, a := range list {
-		if plans[i], errs[i] = h.planAdoption(ctx, a); plans[i] == nil {
+		plans[i], errs[i] = h.planAdoption(ctx, a)
+		if plans[i] == nil {
 			continue
 		}
 		var err error
 		if open[i], err = procinfo.OpenConnections(a.NetNS); err != nil {
 			h.log.Warn("open connections not learned", "workload", a.ID, "err", err)
 		}
-		defer h.dataplane.Expect(plans[i].record)()
+		endExpectation := h.dataplane.Expect(plans[i].record)
+		defer endExpectation() // after all containers have their rules
 	}
 	var running sync.WaitGroup
 	slots := make(chan struct{}, maxConcurrentAdoptions)

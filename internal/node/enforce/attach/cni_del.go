@@ -50,7 +50,7 @@ func (h *Handler) cniCheck(ctx context.Context, req api.CNIRequest) error {
 	switch err := h.dataplane.Verify(ctx, w); {
 	case err == nil:
 		return nil
-	case errors.As(err, &drift) || ctx.Err() == nil && !w.Active().Valid:
+	case errors.As(err, &drift), ctx.Err() == nil && !w.Active().Valid:
 		return apirow.Errorf(api.Conflict, "workload %s: %w", w, err)
 	default: // its last rules may well be active
 		return apirow.Errorf(api.Internal, "workload %s: %w", w, err)

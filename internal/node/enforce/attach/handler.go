@@ -68,10 +68,22 @@ type Hooks struct {
 // New creates the Handler. Call Connect before using it.
 func New(e env.Env, desired *desired.State, dp *dataplane.Manager) *Handler {
 	h := &Handler{
-		cfg: e.Config, log: e.Log, now: e.Now, index: e.Index, alerts: e.Alerts, health: e.Health, audit: e.Audit,
-		desired: desired, dataplane: dp,
+		cfg:       e.Config,
+		log:       e.Log,
+		now:       e.Now,
+		index:     e.Index,
+		alerts:    e.Alerts,
+		health:    e.Health,
+		audit:     e.Audit,
+		desired:   desired,
+		dataplane: dp,
 	}
-	h.runtimes = runtimes.New(runtimes.Config{Containerd: h.cfg.Containerd, Podman: h.cfg.Podman, Docker: h.cfg.Docker, CRIO: h.cfg.CRIO})
+	h.runtimes = runtimes.New(runtimes.Config{
+		Containerd: h.cfg.Containerd,
+		Podman:     h.cfg.Podman,
+		Docker:     h.cfg.Docker,
+		CRIO:       h.cfg.CRIO,
+	})
 	h.runtimes.AddContainerds(otherContainerds(h.cfg.Containerd)...)
 	h.chain = h.newChainMonitor()
 	h.rescan = make(chan struct{}, 1)
@@ -87,7 +99,8 @@ func (h *Handler) Run(ctx context.Context) error {
 	journal := func(ctx context.Context) error {
 		return routine.Every(ctx, journalEvery, func() { h.AdoptJournals(ctx) })
 	}
-	return routine.Group(ctx, journal, h.chain.Run, h.routineUnprotected, h.followDocker, h.routineDocker, h.routineRefused, h.followNomad)
+	return routine.Group(ctx, journal, h.chain.Run, h.routineUnprotected,
+		h.followDocker, h.routineDocker, h.routineRefused, h.followNomad)
 }
 
 // LastUnprotected returns the containers that had no rules at the last check.
@@ -107,7 +120,8 @@ func (h *Handler) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
 		telemetry.Gauge("bulkhead_unprotected_containers", "Containers of this node that could have rules but run without them.",
 			telemetry.Single(h.countUnprotected)),
-		telemetry.Gauge("bulkhead_cni_chained", "0 if the CNI plugin is missing from a chain that needs it, so that new containers start without rules; otherwise 1.",
+		telemetry.Gauge("bulkhead_cni_chained",
+			"0 if the CNI plugin is missing from a chain that needs it, so that new containers start without rules; otherwise 1.",
 			telemetry.Single(func() float64 { return telemetry.Bool(h.chain.Problem() == "") })),
 	}
 }

@@ -39,8 +39,11 @@ func (h *Handler) PluginDirs(ctx context.Context) chain.PluginDirs { return h.ch
 func (h *Handler) installedAt(ctx context.Context) time.Time {
 	cluster := h.hooks.InstalledAt(ctx)
 	node := install.ReadRecord(h.cfg.StateDir).Since
-	if cluster.IsZero() || !node.IsZero() && node.Before(cluster) {
+	switch {
+	case cluster.IsZero():
 		return node
+	case node.IsZero() || !node.Before(cluster):
+		return cluster
 	}
-	return cluster
+	return node
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
@@ -39,9 +38,7 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			h.log.Error("workload of the journal not adopted", "workload", id, "err", err)
 			continue
 		default:
-			a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(id)}.Alert(h.cfg.Node)
-			a.Severity = alert.High
-			a.Breaks = ""
+			a := h.missingRulesAlert(h.index.View().Workload(id))
 			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon was unreachable (%s); its rules are active now",
 				a.Client.Workload, p.Time.UTC().Format(time.RFC3339), p.Cause)
 			a.Advice = "set failurePolicy to closed in the conflist, or find out why the daemon was down"

@@ -31,7 +31,8 @@ func (h *Handler) withNameLabel(namespace, name string, labels identity.Labels) 
 // that its own labels give it, or that it had under an earlier version.
 func (h *Handler) withLastingLabels(namespace, name string, found runtimes.Found) identity.Labels {
 	service, byLabels := h.serviceOf(namespace, name, found.Labels)
-	if byLabels || service.Name == name && h.index.Remembered(service) != nil {
+	keepsIdentity := byLabels || (service.Name == name && h.index.Remembered(service) != nil)
+	if keepsIdentity {
 		return found.Labels
 	}
 	if found.UnnamedImage != "" {
@@ -50,14 +51,29 @@ func (h *Handler) serviceOf(namespace, name string, labels identity.Labels) (ser
 	service = identity.ServiceOfPod(namespace, name, identity.Owner{}, labels, h.cfg.LabelOrder)
 	service = h.index.KeptService(&identity.Workload{Namespace: namespace, Name: name, Labels: labels, Service: service})
 	named := slices.ContainsFunc(identity.DefaultLabelOrder, func(key string) bool { return labels[key] != "" && key != "name" })
-	return service, named || servicename.Project(labels) != "" || labels["PODMAN_SYSTEMD_UNIT"] != "" ||
-		slices.Contains(slices.Collect(maps.Values(labels)), service.Name)
+	managed := servicename.Project(labels) != "" || labels["PODMAN_SYSTEMD_UNIT"] != ""
+	nameIsLabelValue := slices.Contains(slices.Collect(maps.Values(labels)), service.Name)
+	return service, named || managed || nameIsLabelValue
 }
 
 // projectClaims remembers the project of each service name, also while its first workload is still being added.
 type projectClaims struct {
-	mu sync.Mutex
-	of map[identity.Service]string
+	mu        sync.Mutex
+	byService map[identity.Service]string
+}
+
+// claim returns the project that a service name belongs to. An unclaimed name goes to the given project.
+func (c *projectClaims) claim(service identity.Service, project string) (owner string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if owner := c.byService[service]; owner != "" {
+		return owner
+	}
+	if c.byService == nil || len(c.byService) >= maxProjectClaims {
+		c.byService = map[identity.Service]string{}
+	}
+	c.byService[service] = project
+	return project
 }
 
 // withDistinctService keeps apart services of different projects that would have the same name, such as a-b with c and a
@@ -73,22 +89,17 @@ func (h *Handler) withDistinctService(namespace, name string, labels identity.La
 	view := h.index.View()
 	if distinct == plain {
 		return labels
-	} else if view.Remembered(distinct) != nil {
+	}
+	if view.Remembered(distinct) != nil {
 		return qualified
 	}
-	h.projects.mu.Lock()
-	defer h.projects.mu.Unlock()
-	for _, owner := range []string{servicename.ProjectOf(view, plain), h.projects.of[plain]} {
-		if owner == project {
-			return labels
-		} else if owner != "" {
-			return qualified
-		}
+	owner := servicename.ProjectOf(view, plain)
+	if owner == "" {
+		owner = h.projects.claim(plain, project)
 	}
-	if h.projects.of == nil || len(h.projects.of) >= maxProjectClaims {
-		h.projects.of = map[identity.Service]string{}
+	if owner != project {
+		return qualified
 	}
-	h.projects.of[plain] = project
 	return labels
 }
 

@@ -35,25 +35,37 @@ func (h *Handler) LearnOpen() (gaps []string) {
 // learnOpen reports open connections. They can last for days, and the flow log has only those that began after
 // adoption. A doubtful one counts as use of a known edge, but adds none.
 func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
-	me := h.index.View().Workload(id)
+	self := h.index.View().Workload(id)
 	w := h.dataplane.Lookup(id)
-	if me == nil || w == nil {
+	if self == nil || w == nil {
 		return // ended meanwhile
 	}
 	list = h.withOriginalClients(w, list)
 	now := h.now()
-	mode := h.desired.Snapshot().Modes.Of(me.Service)
+	mode := h.desired.Snapshot().Modes.Of(self.Service)
 	for _, c := range list {
-		r := flow.Record{Time: now, Workload: id, Event: flow.NewConnection, Direction: c.Direction, Client: c.Client, Server: c.Server,
-			Protocol: identity.TCP, Port: c.Port, Verdict: policy.Allow, Count: 1, Late: true, Activity: max(c.Exchanges, 1)}
+		r := flow.Record{
+			Time:      now,
+			Workload:  id,
+			Event:     flow.NewConnection,
+			Direction: c.Direction,
+			Client:    c.Client,
+			Server:    c.Server,
+			Protocol:  identity.TCP,
+			Port:      c.Port,
+			Verdict:   policy.Allow,
+			Count:     1,
+			Late:      true,
+			Activity:  max(c.Exchanges, 1),
+		}
 		switch {
 		case h.changedOwner(c.Client, now, c.Idle) || h.changedOwner(c.Server, now, c.Idle):
 			continue // the peer is gone, and the socket has not noticed
-		case c.Guessed && (w.Record().StartSeen || now.Sub(me.Since) > adoptionWindow),
+		case c.Guessed && (w.Record().StartSeen || now.Sub(self.Since) > adoptionWindow),
 			c.Direction == policy.Ingress && w.Active().Spec.Redirected: // the local port is the proxy's
 			r.Event = flow.Usage
 			r.Count = 0
-		case mode == policy.Learn || !h.denies(me, c, nil):
+		case mode == policy.Learn || !h.denies(self, c, nil): // reported as allowed
 		case mode == policy.AlertMode:
 			r.Verdict = policy.Alert
 		default:
@@ -65,26 +77,26 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 
 // changedOwner reports whether an address has lost its workload while a connection was idle.
 func (h *Handler) changedOwner(a netip.Addr, now time.Time, idle time.Duration) bool {
-	was := h.index.Name(a, now.Add(-idle)).Workload
-	is := h.index.Name(a, now).Workload
-	return was != nil && (is == nil || was.Service != is.Service)
+	before := h.index.Name(a, now.Add(-idle)).Workload
+	current := h.index.Name(a, now).Workload
+	return before != nil && (current == nil || before.Service != current.Service)
 }
 
 // denies reports whether policy denies a connection at the workload's own end. expected holds, by address, the
 // workloads that are not in the index yet.
-func (h *Handler) denies(me *identity.Workload, c procinfo.OpenConnection, expected map[netip.Addr]*identity.Workload) bool {
+func (h *Handler) denies(self *identity.Workload, c procinfo.OpenConnection, expected map[netip.Addr]*identity.Workload) bool {
 	view := h.index.View()
 	peer := func(a netip.Addr) identity.Peer {
 		if w := expected[a]; w != nil {
 			return identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}
 		}
-		return view.PeerFor(me, view.Peer(a))
+		return view.PeerFor(self, view.Peer(a))
 	}
 	conn := policy.Connection{Client: peer(c.Client), Server: peer(c.Server), Protocol: identity.TCP, Port: c.Port}
-	own := identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: me}
+	own := identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: self}
 	if c.Direction == policy.Egress {
 		conn.Client = own
-		conn.Names = h.dataplane.NamesOf(me.ID, c.Server)
+		conn.Names = h.dataplane.NamesOf(self.ID, c.Server)
 		return h.desired.Snapshot().At(view).DecideSide(conn, policy.Egress).Verdict == policy.Deny
 	}
 	own.Addr, conn.Server = c.Server, own

@@ -3,6 +3,7 @@ package attach
 import (
 	"fmt"
 	"maps"
+	"math"
 	"net"
 	"net/netip"
 	"slices"
@@ -18,8 +19,8 @@ import (
 )
 
 const (
-	// resolversWait is how long a runtime may take to write a new container's resolv.conf: Podman does after
-	// the network is there.
+	// resolversWait is how long a runtime may take to write a new container's resolv.conf. Podman writes it
+	// after the network is set up.
 	resolversWait  = 30 * time.Second
 	resolversEvery = 200 * time.Millisecond
 	// A container's first query can follow that write within a tenth of a second, so a new workload is polled more often.
@@ -32,7 +33,8 @@ const (
 // findResolvers reads the resolvers from the runtime if the ADD had none. It returns how long to wait for them if they are
 // not written yet.
 func findResolvers(record *store.Workload, source string) (wait time.Duration) {
-	if source == fromDocker || len(record.Resolvers) > 0 && source != fromNomad { // for Nomad, those of the host are assumed
+	given := len(record.Resolvers) > 0 && source != fromNomad // for Nomad, those of the host are assumed
+	if source == fromDocker || given {
 		return 0
 	}
 	found, known := runtimes.Resolvers(record.ID)
@@ -48,25 +50,45 @@ func findResolvers(record *store.Workload, source string) (wait time.Duration) {
 
 // unresolved has the workloads whose runtime has not written their resolvers yet, each with the end of its wait.
 type unresolved struct {
-	mu    sync.Mutex
-	of    map[dataplane.Workload]time.Time
-	added chan struct{} // size 1
+	mu        sync.Mutex
+	deadlines map[dataplane.Workload]time.Time
+	added     chan struct{} // size 1
+}
+
+// add adds a workload. first means that no other was waiting. The channel is signaled at each addition.
+func (u *unresolved) add(w dataplane.Workload, deadline time.Time) (added <-chan struct{}, first bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	first = len(u.deadlines) == 0
+	if first {
+		u.deadlines = map[dataplane.Workload]time.Time{}
+		u.added = make(chan struct{}, 1)
+	}
+	u.deadlines[w] = deadline
+	routine.Wake(u.added)
+	return u.added, first
+}
+
+func (u *unresolved) list() map[dataplane.Workload]time.Time {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return maps.Clone(u.deadlines)
+}
+
+// remove removes workloads and returns how many are still waiting.
+func (u *unresolved) remove(workloads []dataplane.Workload) (waiting int) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, w := range workloads {
+		delete(u.deadlines, w)
+	}
+	return len(u.deadlines)
 }
 
 // awaitResolvers polls for the resolvers until they exist, the workload ends or the wait is over. One goroutine
 // serves all.
 func (h *Handler) awaitResolvers(w dataplane.Workload, wait time.Duration) {
-	h.unresolved.mu.Lock()
-	defer h.unresolved.mu.Unlock()
-	first := len(h.unresolved.of) == 0
-	if first {
-		h.unresolved.of = map[dataplane.Workload]time.Time{}
-		h.unresolved.added = make(chan struct{}, 1)
-	}
-	h.unresolved.of[w] = time.Now().Add(wait)
-	added := h.unresolved.added
-	routine.Wake(added)
-	if first {
+	if added, first := h.unresolved.add(w, time.Now().Add(wait)); first {
 		h.dataplane.Go(func() { h.routineResolvers(added) })
 	}
 }
@@ -76,37 +98,32 @@ func (h *Handler) routineResolvers(added <-chan struct{}) {
 	tick := time.NewTicker(resolversEvery)
 	defer tick.Stop()
 	var soon <-chan time.Time
-	for n := 0; ; {
-		regular := false
+	ticks := 0
+	for {
+		maxAge := earlyResolversFor // only younger workloads are polled in this round
 		select {
 		case <-tick.C:
-			regular = true
-			n++
+			ticks++
+			maxAge = resolversWait
+			if ticks%10 == 0 { // older ones are polled rarely, because most allocations never get a file
+				maxAge = math.MaxInt64
+			}
 		case <-added:
 		case <-soon:
 		}
 		soon = nil
-		h.unresolved.mu.Lock()
-		waiting := maps.Clone(h.unresolved.of)
-		h.unresolved.mu.Unlock()
-		for w, end := range waiting {
+		var finished []dataplane.Workload
+		for w, deadline := range h.unresolved.list() {
 			age := time.Since(w.Attached())
 			if age < earlyResolversFor && soon == nil {
 				soon = time.After(earlyResolversEvery)
 			}
-			due := age < earlyResolversFor || regular && (age < resolversWait || n%10 == 0) // most allocations never get a file
-			if w.Context().Err() != nil || time.Now().After(end) || due && h.applyResolvers(w) {
-				continue
+			expired := w.Context().Err() != nil || time.Now().After(deadline)
+			if expired || (age < maxAge && h.applyResolvers(w)) {
+				finished = append(finished, w)
 			}
-			delete(waiting, w) // keep polling
 		}
-		h.unresolved.mu.Lock()
-		for w := range waiting {
-			delete(h.unresolved.of, w)
-		}
-		done := len(h.unresolved.of) == 0
-		h.unresolved.mu.Unlock()
-		if done {
+		if h.unresolved.remove(finished) == 0 {
 			return
 		}
 	}
@@ -143,8 +160,10 @@ func (h *Handler) DockerResolverWarning() string {
 	if known := slices.Concat(runtimes.HostResolvers(), h.cfg.Resolvers); len(known) > 0 {
 		server = known[0].String()
 	}
-	return fmt.Sprintf("Docker resolves names for %s on the host, where bulkheadd cannot read the responses, so dnsName rules match nothing; "+
-		`give it CAP_NET_RAW and the host's /etc/resolv.conf, or set "dns": [%q] in /etc/docker/daemon.json and restart Docker, or set dns: %s in the Compose file`, affected, server, server)
+	return fmt.Sprintf("Docker resolves names for %s on the host, where bulkheadd cannot read the responses, "+
+		"so dnsName rules match nothing; give it CAP_NET_RAW and the host's /etc/resolv.conf, "+
+		`or set "dns": [%q] in /etc/docker/daemon.json and restart Docker, or set dns: %s in the Compose file`,
+		affected, server, server)
 }
 
 // ResolverWarning returns a warning about workloads with unknown resolvers, or "".
@@ -162,5 +181,6 @@ func (h *Handler) ResolverWarning() string {
 		return ""
 	}
 	return fmt.Sprintf("%s no known resolver (%s first): allowDNS and DNS name rules have no effect; "+
-		`add "dns": true to the plugin's capabilities, or set resolvers in the configuration`, count.Of(len(affected), "workload has", "workloads have"), affected[0])
+		`add "dns": true to the plugin's capabilities, or set resolvers in the configuration`,
+		count.Of(len(affected), "workload has", "workloads have"), affected[0])
 }

@@ -14,13 +14,16 @@ import (
 // identify adds labels from the runtime if neither the request nor the inventory has any. late means that no runtime
 // knows the container yet.
 func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *store.Workload) (late bool) {
-	if h.hooks.AwaitPod(ctx, resolve.PodKey(record.Namespace, record.Name), req.Args["K8S_POD_UID"]) || len(record.Labels) > 0 || h.hooks.InInventory(resolve.PodKey(record.Namespace, record.Name)) {
+	pod := resolve.PodKey(record.Namespace, record.Name)
+	hasObject := h.hooks.AwaitPod(ctx, pod, req.Args["K8S_POD_UID"])
+	if hasObject || len(record.Labels) > 0 || h.hooks.InInventory(pod) {
 		return false
 	}
 	former := h.dataplane.Lookup(record.ID)
 	if former != nil { // one more interface, or started again: a runtime's labels never change
 		old := former.Record()
-		if record.RuntimeLabels = old.RuntimeLabels; len(old.RuntimeLabels) > 0 {
+		record.RuntimeLabels = old.RuntimeLabels
+		if len(old.RuntimeLabels) > 0 {
 			record.Namespace = old.Namespace
 			record.Name = old.Name
 			return false

@@ -56,7 +56,8 @@ func (h *Handler) WithoutEarlyPackets(next func(string, flow.Record)) func(strin
 		waiting.Add(1)
 		h.dataplane.Go(func() {
 			defer waiting.Add(-1)
-			for end := time.Now().Add(startingWait); time.Now().Before(end) && w.Context().Err() == nil && pending(w, r); {
+			deadline := time.Now().Add(startingWait)
+			for time.Now().Before(deadline) && w.Context().Err() == nil && pending(w, r) {
 				time.Sleep(startingEvery)
 			}
 			pass()
@@ -66,7 +67,8 @@ func (h *Handler) WithoutEarlyPackets(next func(string, flow.Record)) func(strin
 
 // suspectOfEarlyPacket returns the workload of a record if it is Docker's and its packet was denied, and otherwise nil.
 func (h *Handler) suspectOfEarlyPacket(id string, r *flow.Record) dataplane.Workload {
-	if r.Event == flow.Spoof || r.Stopped() && r.Direction == policy.Egress {
+	deniedCall := r.Stopped() && r.Direction == policy.Egress
+	if r.Event == flow.Spoof || deniedCall {
 		if w := h.dataplane.Lookup(id); w != nil && w.Record().Engine == fromDocker {
 			return w
 		}
@@ -105,7 +107,10 @@ func (h *Handler) isEarlyCall(w dataplane.Workload, r flow.Record) bool {
 	}
 	server := view.PeerFor(client, view.Peer(r.Server))
 	call := policy.Connection{Client: resolve.PodPeer(client), Server: server, Protocol: r.Protocol, Port: r.Port}
-	return precedesRules(r, h.dataplane.OfPeer(server)) && h.desired.Snapshot().At(view).Decide(call).Verdict == policy.Allow
+	if !precedesRules(r, h.dataplane.OfPeer(server)) {
+		return false
+	}
+	return h.desired.Snapshot().At(view).Decide(call).Verdict == policy.Allow
 }
 
 // nodeSubnets caches the subnets of the node's interfaces for a second.

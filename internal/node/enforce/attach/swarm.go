@@ -23,9 +23,10 @@ func (h *Handler) warnSwarmVIPs(ctx context.Context) {
 		if err != nil {
 			return // findUnprotected reports an unresponsive engine
 		}
-		if names = slices.DeleteFunc(names, func(name string) bool { return !local[name] }); len(names) > 0 {
-			text = fmt.Sprintf("ingress rules cannot distinguish the clients of Swarm services with a virtual IP: %s; give them endpoint_mode: dnsrr",
-				strings.Join(names[:min(len(names), desired.MaxReported)], ", "))
+		names = slices.DeleteFunc(names, func(name string) bool { return !local[name] })
+		if len(names) > 0 {
+			text = fmt.Sprintf("ingress rules cannot distinguish the clients of Swarm services with a virtual IP: %s; "+
+				"give them endpoint_mode: dnsrr", strings.Join(names[:min(len(names), desired.MaxReported)], ", "))
 		}
 	}
 	h.health.Warn("swarm", text)

@@ -23,18 +23,19 @@ const (
 	// disownedAfter is how long all runtimes must deny knowing a container until it counts as having no labels.
 	disownedAfter = 10 * time.Second
 	// Limits of the pause between two queries.
-	minLabelPause, maxLabelPause = 50 * time.Millisecond, 2 * time.Second
+	minLabelPause = 50 * time.Millisecond
+	maxLabelPause = 2 * time.Second
 )
 
 // expectedSource returns the runtime that should know a container that none has reported, or "" if there is none.
 func (h *Handler) expectedSource(req api.CNIRequest, queryErr error) string {
-	_, noSocket := os.Stat(h.cfg.Podman)
+	_, podmanSocketErr := os.Stat(h.cfg.Podman)
 	switch {
 	case req.Args["K8S_POD_UID"] != "": // the API server identifies it
 		return ""
 	case len(req.Interfaces) == 0 && req.Network == "" && h.cfg.Podman != "": // the OCI hook
 		return fromPodman
-	case req.Args["K8S_POD_NAME"] != "" && req.Args["K8S_POD_NAMESPACE"] == "" && noSocket == nil: // Podman's CNI_ARGS
+	case req.Args["K8S_POD_NAME"] != "" && req.Args["K8S_POD_NAMESPACE"] == "" && podmanSocketErr == nil: // Podman's CNI_ARGS
 		return fromPodman
 	case queryErr != nil:
 		return anyRuntime
@@ -132,7 +133,8 @@ func (h *Handler) pollLabels(w dataplane.Workload, source string) (runtimes.Foun
 
 func (h *Handler) warnUnidentified(w dataplane.Workload, cause error) {
 	if cause != nil {
-		h.health.Warn("labels "+w.ID(), fmt.Sprintf("the labels of %s are not known, so it is isolated if any service of its namespace enforces: %v", w, cause))
+		h.health.Warn("labels "+w.ID(),
+			fmt.Sprintf("the labels of %s are not known, so it is isolated if any service of its namespace enforces: %v", w, cause))
 	}
 }
 

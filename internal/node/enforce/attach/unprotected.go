@@ -17,7 +17,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -55,8 +54,8 @@ type candidate struct {
 }
 
 func adoptionsOf(list []candidate) (out []adoption) {
-	for _, b := range list {
-		out = append(out, adoption{Container: b.Container})
+	for _, cand := range list {
+		out = append(out, adoption{Container: cand.Container})
 	}
 	return out
 }
@@ -88,13 +87,13 @@ func (h *Handler) findUnprotected(ctx context.Context) ([]candidate, error) {
 	var out []candidate
 	installed := sync.OnceValue(func() time.Time { return h.installedAt(ctx) })
 	for _, c := range h.withoutShared(list) {
-		if b, here := h.describeCandidate(c, installed); here {
-			out = append(out, b)
+		if cand, here := h.describeCandidate(c, installed); here {
+			out = append(out, cand)
 		}
 	}
 	h.predictEnds(out)
-	slices.SortFunc(out, func(a, b candidate) int {
-		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID))
+	slices.SortFunc(out, func(a, cand candidate) int {
+		return cmp.Or(strings.Compare(a.Namespace, cand.Namespace), strings.Compare(a.Name, cand.Name), strings.Compare(a.ID, cand.ID))
 	})
 	return out, err
 }
@@ -122,18 +121,28 @@ func (h *Handler) withoutShared(list []runtimes.Container) []runtimes.Container 
 
 // describeCandidate explains why a container has no rules. here is false if it has no network, or belongs to another node
 // on the same machine.
-func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.Time) (b candidate, here bool) {
-	b = candidate{Container: c, row: api.Unprotected{ID: c.ID, Namespace: cmp.Or(c.Namespace, h.cfg.Namespace), Name: cmp.Or(c.Name, c.ID),
-		Runtime: c.Source, Since: c.Since, HostNetwork: c.HostNetwork}}
-	if c.HostNetwork {
-		b.row.Reason = "it shares the node's network"
-		b.row.Waits = "it can have no rules"
-		return b, true
+func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.Time) (cand candidate, here bool) {
+	cand = candidate{
+		Container: c,
+		row: api.Unprotected{
+			ID:          c.ID,
+			Namespace:   cmp.Or(c.Namespace, h.cfg.Namespace),
+			Name:        cmp.Or(c.Name, c.ID),
+			Runtime:     c.Source,
+			Since:       c.Since,
+			HostNetwork: c.HostNetwork,
+		},
 	}
-	b.row.Reason = "it was started before Bulkhead was installed"
-	b.row.Restart = h.restartCommand(b.row)
-	if b.unchained = h.startedAfterInstallation(c, installed); b.unchained {
-		b.row.Reason = notCalled(c.Source)
+	if c.HostNetwork {
+		cand.row.Reason = "it shares the node's network"
+		cand.row.Waits = "it can have no rules"
+		return cand, true
+	}
+	cand.row.Reason = "it was started before Bulkhead was installed"
+	cand.row.Restart = h.restartCommand(cand.row)
+	cand.unchained = h.startedAfterInstallation(c, installed)
+	if cand.unchained {
+		cand.row.Reason = notCalled(c.Source)
 	}
 	foreign, err := hostnet.ForeignInterface(c.NetNS)
 	if foreign != "" && isEngineInterface(c, foreign) {
@@ -141,23 +150,24 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 		err = nil
 	}
 	if errors.Is(err, hostnet.ErrNotHere) {
-		return b, false
+		return cand, false
 	}
-	b.identity = h.identityOf(&b)
-	b.row.Service, b.row.Mode = b.identity.Service.String(), h.desired.Snapshot().Modes.Of(b.identity.Service).String()
+	cand.identity = h.identityOf(&cand)
+	cand.row.Service = cand.identity.Service.String()
+	cand.row.Mode = h.desired.Snapshot().Modes.Of(cand.identity.Service).String()
 	if err != nil {
-		b.row.Error = err.Error()
-		b.row.Waits = "it could not be inspected"
-		return b, true
+		cand.row.Error = err.Error()
+		cand.row.Waits = "it could not be inspected"
+		return cand, true
 	}
-	if b.open, err = procinfo.OpenConnections(c.NetNS); err != nil {
-		b.row.Error = err.Error()
+	if cand.open, err = procinfo.OpenConnections(c.NetNS); err != nil {
+		cand.row.Error = err.Error()
 	}
-	b.row.Open = len(b.open)
-	if foreign != "" && !b.unchained {
-		b.row.Waits = fmt.Sprintf("it has an additional interface, %s, and forwarded traffic would be dropped", foreign)
+	cand.row.Open = len(cand.open)
+	if foreign != "" && !cand.unchained {
+		cand.row.Waits = fmt.Sprintf("it has an additional interface, %s, and forwarded traffic would be dropped", foreign)
 	}
-	return b, true
+	return cand, true
 }
 
 func (h *Handler) restartCommand(u api.Unprotected) string {
@@ -177,30 +187,43 @@ func (h *Handler) restartCommand(u api.Unprotected) string {
 func (h *Handler) predictEnds(list []candidate) {
 	for again := true; again; {
 		again = false
-		expected := map[netip.Addr]*identity.Workload{}
-		for _, b := range list {
-			for _, a := range b.Addrs {
-				if b.row.Waits == "" {
-					expected[a] = b.identity
-				}
-			}
-		}
+		expected := expectedOwners(list)
 		for i := range list {
-			b := &list[i]
-			if len(b.row.Ends) > 0 || b.row.Mode != policy.Enforce.String() {
+			cand := &list[i]
+			if len(cand.row.Ends) > 0 || cand.row.Mode != policy.Enforce.String() {
 				continue
 			}
-			for _, o := range b.open {
-				if len(b.row.Ends) < maxEnds && h.denies(b.identity, o, expected) {
-					b.row.Ends = append(b.row.Ends, h.nameOpen(b.identity, o))
-				}
-			}
-			if len(b.row.Ends) > 0 && b.row.Waits == "" && !b.unchained {
-				b.row.Waits = "policy would close some of its connections"
+			cand.row.Ends = h.deniedOpen(cand, expected)
+			if len(cand.row.Ends) > 0 && cand.row.Waits == "" && !cand.unchained {
+				cand.row.Waits = "policy would close some of its connections"
 				again = true
 			}
 		}
 	}
+}
+
+// expectedOwners returns the identities of the candidates that need no confirmation, by address.
+func expectedOwners(list []candidate) map[netip.Addr]*identity.Workload {
+	owners := map[netip.Addr]*identity.Workload{}
+	for _, cand := range list {
+		if cand.row.Waits != "" {
+			continue
+		}
+		for _, a := range cand.Addrs {
+			owners[a] = cand.identity
+		}
+	}
+	return owners
+}
+
+// deniedOpen names up to maxEnds open connections of a candidate that policy denies.
+func (h *Handler) deniedOpen(cand *candidate, expected map[netip.Addr]*identity.Workload) (names []string) {
+	for _, open := range cand.open {
+		if len(names) < maxEnds && h.denies(cand.identity, open, expected) {
+			names = append(names, h.nameOpen(cand.identity, open))
+		}
+	}
+	return names
 }
 
 // startedAfterInstallation reports whether a container should have had rules from its start. An older workload that came
@@ -209,75 +232,85 @@ func (h *Handler) startedAfterInstallation(c runtimes.Container, installed func(
 	if (c.Source == fromDocker || c.Source == fromNomad) && c.Since.After(h.dockerSince()) { // neither needs the installer
 		return true
 	}
-	return slices.ContainsFunc(h.dataplane.Workloads(), func(w dataplane.Workload) bool {
+	for _, w := range h.dataplane.Workloads() {
 		r := w.Record()
-		return (r.StartSeen || c.Source == fromDocker) && r.Since.Before(c.Since)
-	}) || !installed().IsZero() && c.Since.After(installed())
+		if (r.StartSeen || c.Source == fromDocker) && r.Since.Before(c.Since) {
+			return true
+		}
+	}
+	return !installed().IsZero() && c.Since.After(installed())
 }
 
 // identityOf returns the identity that a container will have after adoption.
-func (h *Handler) identityOf(b *candidate) *identity.Workload {
+func (h *Handler) identityOf(cand *candidate) *identity.Workload {
 	view := h.index.View()
-	if w := view.Find(b.row.Namespace, b.row.Name); w != nil {
+	if w := view.Find(cand.row.Namespace, cand.row.Name); w != nil {
 		return w
 	}
-	r := store.Workload{Namespace: b.row.Namespace, Name: b.row.Name}
-	h.nameByRuntime(&r, api.CNIRequest{}, b.Found)
-	return &identity.Workload{ID: b.ID, Namespace: r.Namespace, Name: r.Name, Node: h.cfg.Node, Labels: r.RuntimeLabels, Addrs: b.Addrs,
+	r := store.Workload{Namespace: cand.row.Namespace, Name: cand.row.Name}
+	h.nameByRuntime(&r, api.CNIRequest{}, cand.Found)
+	return &identity.Workload{
+		ID:              cand.ID,
+		Namespace:       r.Namespace,
+		Name:            r.Name,
+		Node:            h.cfg.Node,
+		Labels:          r.RuntimeLabels,
+		Addrs:           cand.Addrs,
 		NamespaceLabels: identity.Labels{"kubernetes.io/metadata.name": r.Namespace},
-		Service:         identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.RuntimeLabels, h.cfg.LabelOrder)}
+		Service:         identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.RuntimeLabels, h.cfg.LabelOrder),
+	}
 }
 
 // nameOpen formats an open connection for display.
-func (h *Handler) nameOpen(me *identity.Workload, c procinfo.OpenConnection) string {
+func (h *Handler) nameOpen(self *identity.Workload, c procinfo.OpenConnection) string {
 	view := h.index.View()
 	client := view.Peer(c.Client).String()
 	server := view.Peer(c.Server).String()
 	if c.Direction == policy.Egress {
-		client = me.Service.String()
+		client = self.Service.String()
 	} else {
-		server = me.Service.String()
+		server = self.Service.String()
 	}
 	return fmt.Sprintf("%s → %s TCP/%d", client, server, c.Port)
 }
 
-// adoptHarmless adopts the containers that need no confirmation and keeps the rest for the status.
+// adoptHarmless adopts the containers that need no confirmation and keeps the others for the status.
 func (h *Handler) adoptHarmless(ctx context.Context) {
-	found, _ := h.findUnprotected(ctx) // it has warned
-	var harmless, rest []candidate
-	for _, b := range found {
-		if b.row.Waits == "" {
-			harmless = append(harmless, b)
+	candidates, _ := h.findUnprotected(ctx) // it reports errors as a warning
+	var harmless, remaining []candidate
+	for _, cand := range candidates {
+		if cand.row.Waits == "" {
+			harmless = append(harmless, cand)
 		} else {
-			rest = append(rest, b)
+			remaining = append(remaining, cand)
 		}
 	}
 	for i, err := range h.adoptAll(ctx, adoptionsOf(harmless)) {
-		b := &harmless[i]
+		cand := &harmless[i]
 		if err != nil {
-			b.row.Error = err.Error()
-			rest = append(rest, *b)
+			cand.row.Error = err.Error()
+			remaining = append(remaining, *cand)
 			continue
 		}
-		h.log.Info("running container adopted", "workload", b.row.Namespace+"/"+b.row.Name, "reason", b.row.Reason)
-		if b.unchained && b.Source != fromDocker && b.Source != fromNomad { // for these it is routine
-			h.alertUnchained(b)
+		h.log.Info("running container adopted", "workload", cand.row.Namespace+"/"+cand.row.Name, "reason", cand.row.Reason)
+		if cand.unchained && cand.Source != fromDocker && cand.Source != fromNomad { // for these it is routine
+			h.alertUnchained(cand)
 		}
 	}
-	h.keepUnprotected(rest)
+	h.keepUnprotected(remaining)
 	h.warnLateDocker()
 }
 
 // Unprotected lists the containers of this node that run without rules now. It fails rather than return an empty list
 // while a runtime does not respond.
 func (h *Handler) Unprotected(ctx context.Context) ([]api.Unprotected, error) {
-	found, err := h.findUnprotected(ctx)
-	if err != nil && len(found) == 0 {
+	candidates, err := h.findUnprotected(ctx)
+	if err != nil && len(candidates) == 0 {
 		return nil, apirow.Errorf(api.NotReady, "%w", err)
 	}
 	out := []api.Unprotected{}
-	for _, b := range found {
-		out = append(out, b.row)
+	for _, cand := range candidates {
+		out = append(out, cand.row)
 	}
 	return out, nil
 }
@@ -287,42 +320,55 @@ func (h *Handler) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotec
 	if r.All == (len(r.Containers) > 0) {
 		return nil, apirow.Errorf(api.BadRequest, "adopt: want containers, or all")
 	}
-	found, _ := h.findUnprotected(ctx) // it has warned
-	var wanted []candidate
-	for _, name := range r.Containers {
-		at := slices.IndexFunc(found, func(b candidate) bool { return b.is(name) })
-		if at < 0 {
-			if h.dataplane.Find(name) != nil {
-				return nil, apirow.Errorf(api.Conflict, "%s already has rules", name)
-			}
-			return nil, apirow.Errorf(api.NotFound, "%s: no such unprotected container on this node; nothing was changed", name)
-		}
-		if found[at].HostNetwork {
-			return nil, apirow.Errorf(api.Conflict, "%s: %s; nothing was changed", name, hostnet.ErrHostNamespace)
-		}
-		wanted = append(wanted, found[at])
-	}
-	if r.All {
-		wanted = slices.DeleteFunc(found, func(b candidate) bool { return b.HostNetwork })
+	candidates, _ := h.findUnprotected(ctx) // it reports errors as a warning
+	wanted, err := h.selectCandidates(candidates, r)
+	if err != nil {
+		return nil, err
 	}
 	out := []api.Unprotected{}
 	var changes []api.AuditChange
 	for i, err := range h.adoptAll(ctx, adoptionsOf(wanted)) {
+		row := wanted[i].row
 		if err != nil {
-			wanted[i].row.Error = err.Error()
+			row.Error = err.Error()
 		}
-		out = append(out, wanted[i].row)
-		changes = append(changes, api.AuditChange{Name: wanted[i].row.Namespace + "/" + wanted[i].row.Name, Before: "unprotected", After: cmp.Or(wanted[i].row.Error, "protected")})
+		out = append(out, row)
+		changes = append(changes, api.AuditChange{
+			Name:   row.Namespace + "/" + row.Name,
+			Before: "unprotected",
+			After:  cmp.Or(row.Error, "protected"),
+		})
 	}
 	h.audit.Record(ctx, "adopt", changes...)
 	h.adoptHarmless(ctx)
 	return out, nil
 }
 
+// selectCandidates returns the candidates that a request names. It fails if one of them cannot be adopted.
+func (h *Handler) selectCandidates(candidates []candidate, r api.AdoptRequest) (selected []candidate, err error) {
+	if r.All {
+		return slices.DeleteFunc(candidates, func(cand candidate) bool { return cand.HostNetwork }), nil
+	}
+	for _, name := range r.Containers {
+		i := slices.IndexFunc(candidates, func(cand candidate) bool { return cand.hasName(name) })
+		switch {
+		case i < 0 && h.dataplane.Find(name) != nil:
+			return nil, apirow.Errorf(api.Conflict, "%s already has rules", name)
+		case i < 0:
+			return nil, apirow.Errorf(api.NotFound, "%s: no such unprotected container on this node; nothing was changed", name)
+		case candidates[i].HostNetwork:
+			return nil, apirow.Errorf(api.Conflict, "%s: %s; nothing was changed", name, hostnet.ErrHostNamespace)
+		}
+		selected = append(selected, candidates[i])
+	}
+	return selected, nil
+}
+
 // shortID is the minimum length of an ID prefix that identifies a container.
 const shortID = 8
 
-// is reports whether a name means this container: namespace/name, or the beginning of its id.
-func (b *candidate) is(name string) bool {
-	return name == b.row.Namespace+"/"+b.row.Name || len(name) >= shortID && strings.HasPrefix(b.ID, name)
+// hasName reports whether name is the container's namespace/name or a prefix of its ID.
+func (cand *candidate) hasName(name string) bool {
+	isIDPrefix := len(name) >= shortID && strings.HasPrefix(cand.ID, name)
+	return isIDPrefix || name == cand.row.Namespace+"/"+cand.row.Name
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,19 +21,22 @@ type exposure struct {
 }
 
 // keepUnprotected stores the containers that remain without rules, and raises one alert for each whose service enforces.
-func (h *Handler) keepUnprotected(rest []candidate) {
+func (h *Handler) keepUnprotected(remaining []candidate) {
 	var alerts []alert.Alert
 	u := &h.unprotected
 	u.mu.Lock()
 	before := u.exposed
 	u.list = nil
 	u.exposed = map[string]exposure{}
-	for _, b := range rest {
+	for _, b := range remaining {
 		u.list = append(u.list, b.row)
 		if b.row.Mode != policy.Enforce.String() {
 			continue
 		}
-		e := cmp.Or(before[b.ID], exposure{since: time.Now()})
+		e, known := before[b.ID]
+		if !known {
+			e.since = time.Now()
+		}
 		if !e.alerted && time.Since(e.since) >= unenforcedGrace {
 			e.alerted = true
 			alerts = append(alerts, h.unenforcedAlert(b))
@@ -47,24 +51,30 @@ func (h *Handler) keepUnprotected(rest []candidate) {
 
 func (h *Handler) unenforcedAlert(b candidate) alert.Alert {
 	name := b.row.Namespace + "/" + b.row.Name
-	a := alert.Tampering{Time: h.now(), Workload: b.identity}.Alert(h.cfg.Node)
-	a.Severity = alert.High
-	a.Breaks = ""
-	a.Reason = fmt.Sprintf("%s runs without rules although %s enforces: %s; %s", name, b.row.Service, b.row.Reason, cmp.Or(b.row.Error, b.row.Waits))
+	a := h.missingRulesAlert(b.identity)
+	a.Reason = fmt.Sprintf("%s runs without rules although %s enforces: %s; %s",
+		name, b.row.Service, b.row.Reason, cmp.Or(b.row.Error, b.row.Waits))
 	a.Advice = fmt.Sprintf("bulkhead adopt %s, or restart it: %s", name, b.row.Restart)
 	return a
 }
 
 // alertUnchained raises an alert for a container that started without the plugin after the installation.
 func (h *Handler) alertUnchained(b *candidate) {
-	a := alert.Tampering{Time: h.now(), Workload: h.index.View().Workload(b.ID)}.Alert(h.cfg.Node)
-	a.Severity = alert.High
-	a.Breaks = ""
+	a := h.missingRulesAlert(h.index.View().Workload(b.ID))
 	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
 		a.Client.Workload, b.Since.UTC().Format(time.RFC3339), notCalled(b.Source))
-	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; bulkhead-cni install --watch restores the plugin automatically"
+	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; " +
+		"bulkhead-cni install --watch restores the plugin automatically"
 	if b.Source == fromPodman {
 		a.Advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
 	}
 	h.alerts.Send(a)
+}
+
+// missingRulesAlert returns an alert about a workload that runs or ran without rules. The caller adds reason and advice.
+func (h *Handler) missingRulesAlert(w *identity.Workload) alert.Alert {
+	a := alert.Tampering{Time: h.now(), Workload: w}.Alert(h.cfg.Node)
+	a.Severity = alert.High
+	a.Breaks = ""
+	return a
 }

@@ -30,14 +30,16 @@ func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
 		if h == nil {
 			return ""
 		}
-		if budget -= len(h.Text); budget < 0 {
+		budget -= len(h.Text)
+		if budget < 0 {
 			hash := store.HashOf(h.Text)
 			return fmt.Sprintf("sha256:%x", hash[:])
 		}
 		return h.Text
 	}
 	for _, x := range p.Diff {
-		if x = localChange(x); !x.IsOf(store.SourceKubernetes) {
+		x = localChange(x)
+		if !x.IsOf(store.SourceKubernetes) {
 			e.Changes = append(e.Changes, api.AuditChange{Name: x.String(), Before: text(x.Before), After: text(x.After)})
 		}
 	}

@@ -45,7 +45,8 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 		return api.ApplyResult{}, nil, err
 	}
 	if r.Do == api.DoRollback && st.undone != nil {
-		return api.ApplyResult{}, nil, api.Errorf(api.Conflict, "the unconfirmed change is undone already, which is not stored yet; see: bulkhead status")
+		return api.ApplyResult{}, nil, api.Errorf(api.Conflict,
+			"the unconfirmed change is undone already, which is not stored yet; see: bulkhead status")
 	}
 	p, err := st.planRequest(r, *st.PlanOptions())
 	if err == nil {
@@ -107,9 +108,9 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
 	st.numberGeneration(ctx, p)
 	switch err := st.commit(p); {
 	case err == nil:
-	case p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError)):
+	case p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError)): // the switch is lifted even if that cannot be stored
 		st.hooks.Replicator.Publish(p.Records)
-		st.unstored.Store(&unstoredSwitch{context.WithoutCancel(ctx), p})
+		st.unstored.Store(&unstoredSwitch{caller: context.WithoutCancel(ctx), plan: p})
 		p.Change.Generation = nil
 		p.Result.Warnings = append(p.Result.Warnings, notStored(err))
 	default:
@@ -118,7 +119,8 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
 	p.Stored = time.Now()
 	st.noteStored(p)
 	synced := st.activate(ctx, p)
-	if p.Change.Pending != nil && *p.Change.Pending == nil {
+	clearsPending := p.Change.Pending != nil && *p.Change.Pending == nil
+	if clearsPending {
 		st.pending.Set(nil) // only now, so that a client that sees nothing pending sees the result
 	}
 	return synced, nil
@@ -170,7 +172,8 @@ func (st *State) syncWorkloads(ctx context.Context, p *Plan) int {
 	st.changes.Observe(time.Since(p.Began).Seconds())
 	st.hooks.Applied(p, begin, synced)
 	st.hooks.Replicator.MarkActive(p.Records, synced == st.hooks.Dataplane.Count())
-	st.log.Info("change applied", "generation", st.Snapshot().Generation, "reason", p.Cause, "count", synced, "took", time.Since(begin))
+	st.log.Info("change applied", "generation", st.Snapshot().Generation,
+		"reason", p.Cause, "count", synced, "took", time.Since(begin))
 	return synced
 }
 

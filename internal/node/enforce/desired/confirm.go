@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"golang.org/changed/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
@@ -38,7 +38,11 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 	if err != nil {
 		return row, err
 	}
-	c := store.Change{Pending: new(*store.Pending), Settled: map[uint64]string{row.Generation: history.StateConfirmed}, Audit: st.audit.Entry(ctx, "confirm")}
+	c := store.Change{
+		Pending: new(*store.Pending),
+		Settled: map[uint64]string{row.Generation: history.StateConfirmed},
+		Audit:   st.audit.Entry(ctx, "confirm"),
+	}
 	c.Audit.Generation = row.Generation
 	if err := st.store.Commit(c); err != nil {
 		return api.Pending{}, api.Errorf(api.Internal, "%v", err)
@@ -71,9 +75,11 @@ func (st *State) undo(pending *store.Pending) {
 		st.health.Warn("confirm", "")
 		st.log.Warn("undone", "generation", pending.Generation, "reason", history.CauseDeadline)
 	case st.undone != nil:
-		st.health.Warn("confirm", fmt.Sprintf("generation %d was not confirmed; it is undone, which is not stored yet: %v", pending.Generation, err))
+		st.health.Warn("confirm",
+			fmt.Sprintf("generation %d was not confirmed; it is undone, which is not stored yet: %v", pending.Generation, err))
 	default:
-		st.health.Warn("confirm", fmt.Sprintf("generation %d was not confirmed and cannot be undone: %v; undo it by hand", pending.Generation, err))
+		st.health.Warn("confirm",
+			fmt.Sprintf("generation %d was not confirmed and cannot be undone: %v; undo it by hand", pending.Generation, err))
 	}
 }
 
@@ -101,11 +107,12 @@ func (st *State) tryUndo(pending *store.Pending) error {
 func (st *State) storeUndone() error {
 	p := st.undone
 	now := st.current.Load()
-	for _, x := range state.DiffPolicies(p.After.ByRef, now.Policies.ByRef) {
-		delete(p.Change.Put, x.StoreKey())
-		p.Change.Delete = slices.DeleteFunc(p.Change.Delete, func(key string) bool { return key == x.StoreKey() })
+	for _, changed := range state.DiffPolicies(p.After.ByRef, now.Policies.ByRef) {
+		delete(p.Change.Put, changed.StoreKey())
+		p.Change.Delete = slices.DeleteFunc(p.Change.Delete, func(key string) bool { return key == changed.StoreKey() })
 	}
-	p.Modes, p.Change.Said = now.Modes, slices.DeleteFunc(slices.Clone(p.Records), func(rec gossip.Record) bool {
+	p.Modes = now.Modes
+	p.Change.Said = slices.DeleteFunc(slices.Clone(p.Records), func(rec gossip.Record) bool {
 		latest, _ := st.replicated().get(rec.ID())
 		return latest.Time > rec.Time
 	})

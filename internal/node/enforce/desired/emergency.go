@@ -48,25 +48,36 @@ func (st *State) planLift() (*Plan, error) {
 		p.Result.Warnings = append(p.Result.Warnings, "the emergency switch is not on; nothing was changed")
 		return p, nil
 	}
-	if p.Modes = p.Modes.Lifted(); !p.Modes.Emergency() {
+	p.Modes = p.Modes.Lifted()
+	if !p.Modes.Emergency() {
 		return p, nil
 	}
-	modes := map[string]*policy.Mode{AllServices: nil}
-	if on, _ := st.switchGeneration(); on == nil { // a history that cannot be read must not keep the switch on
-		p.Result.Warnings = append(p.Result.Warnings, "the history no longer has the modes that commands set before the emergency switch; only declared modes apply")
-	} else {
-		was, err := st.history().After(on.Number - 1)
-		if err != nil {
-			return nil, err
-		}
-		if modes = was.Modes; on.Cause == CauseCluster {
-			p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf(
-				"an earlier release turned the switch on, on %s; modes that were set while this node was down are not restored, so check them: bulkhead mode", on.Who))
-		}
+	modes, err := st.modesBeforeSwitch(p)
+	if err != nil {
+		return nil, err
 	}
 	for s := range p.Modes.Own {
 		delete(modes, s.String())
 	}
-	_, err := st.history().Restore(&p.Plan, &history.Past{Modes: modes})
+	_, err = st.history().Restore(&p.Plan, &history.Past{Modes: modes})
 	return p, err
+}
+
+// modesBeforeSwitch reads the modes from before the switch in the history. It adds warnings to p if some may be missing.
+func (st *State) modesBeforeSwitch(p *Plan) (map[string]*policy.Mode, error) {
+	switched, _ := st.switchGeneration() // a history that cannot be read must not keep the switch on
+	if switched == nil {
+		p.Result.Warnings = append(p.Result.Warnings,
+			"the history no longer has the modes that commands set before the emergency switch; only declared modes apply")
+		return map[string]*policy.Mode{AllServices: nil}, nil
+	}
+	past, err := st.history().After(switched.Number - 1)
+	if err != nil {
+		return nil, err
+	}
+	if switched.Cause == CauseCluster {
+		p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf("an earlier release turned the switch on, on %s; "+
+			"modes that were set while this node was down are not restored, so check them: bulkhead mode", switched.Who))
+	}
+	return past.Modes, nil
 }

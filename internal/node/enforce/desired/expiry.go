@@ -13,7 +13,7 @@ import (
 const (
 	// expiryEvery is the interval at which expiry is checked. Go timers do not follow changes of the clock.
 	expiryEvery = time.Second
-	// expiresSoon is how long before its end status names a rule.
+	// expiresSoon is how long before its expiry a rule is listed in the status.
 	expiresSoon = 7 * 24 * time.Hour
 	// clockSlack is how far the clock may be behind the newest generation without a warning.
 	clockSlack = time.Minute
@@ -29,7 +29,7 @@ func (st *State) ExpiryNow() time.Time {
 	return now
 }
 
-// routineExpiry ends rules when their time has come, and retries storing the emergency switch, until ctx ends.
+// routineExpiry removes expired rules and retries storing the emergency switch until ctx ends.
 func (st *State) routineExpiry(ctx context.Context) error {
 	return routine.Every(ctx, expiryEvery, func() {
 		_ = st.storeSwitch(0) // the status reports a failure
@@ -41,39 +41,59 @@ func (st *State) routineExpiry(ctx context.Context) error {
 func (st *State) expireRules(ctx context.Context) {
 	now := st.ExpiryNow()
 	behind := now.Sub(st.now())
-	st.health.WarnIf("clock", behind > clockSlack, "the clock is %v behind the newest change of policies: rules expire by the time of that change", behind.Round(time.Second))
-	if snap := st.Snapshot().Policies; snap.Ended(now) == snap.Ended(snap.Time) && snap.Ended(now) == snap.Ended(time.Unix(0, st.expiryChecked.Load())) {
+	st.health.WarnIf("clock", behind > clockSlack,
+		"the clock is %v behind the newest change of policies: rules expire by the time of that change", behind.Round(time.Second))
+	if !st.expiryDue(now) {
 		return
 	}
 	st.change.Lock()
 	defer st.change.Unlock()
 	snap := st.Snapshot().Policies
-	was := snap.Ended(snap.Time)
-	is := snap.Ended(now)
-	if was != is {
-		next, err := snap.At(now)
-		if err != nil {
-			st.health.Warn("expiry", fmt.Sprintf("expired rules are still active: %v", err))
-			return
-		}
-		st.health.Warn("expiry", "")
-		st.swapSnapshot(func(s *Snapshot) { s.Policies = next })
-		wait, cancel := context.WithTimeout(ctx, SyncTimeout)
-		defer cancel()
-		synced := st.hooks.Dataplane.Sync(wait, "expiry")
-		if is < was {
-			st.log.Warn("the clock was set back, expired rules are active again", "count", was-is)
-		} else {
-			st.log.Info("rules expired", "count", is-was, "workloads", synced)
-		}
+	if err := st.activateAt(ctx, snap, now); err != nil {
+		st.health.Warn("expiry", fmt.Sprintf("expired rules are still active: %v", err))
+		return
 	}
 	st.alertExpired(snap, now)
+}
+
+// expiryDue reports whether other rules have expired by now than were removed or reported. It takes no lock.
+func (st *State) expiryDue(now time.Time) bool {
+	snap := st.Snapshot().Policies
+	expired := snap.Ended(now)
+	removed := snap.Ended(snap.Time)
+	reported := snap.Ended(st.lastExpiryCheck())
+	return expired != removed || expired != reported
+}
+
+func (st *State) lastExpiryCheck() time.Time { return time.Unix(0, st.expiryChecked.Load()) }
+
+// activateAt activates the rules of snap that are valid at now, if they differ. The caller holds the change lock.
+func (st *State) activateAt(ctx context.Context, snap *Policies, now time.Time) error {
+	newlyExpired := snap.Ended(now) - snap.Ended(snap.Time)
+	if newlyExpired == 0 {
+		return nil
+	}
+	next, err := snap.At(now)
+	if err != nil {
+		return err
+	}
+	st.health.Warn("expiry", "")
+	st.swapSnapshot(func(s *Snapshot) { s.Policies = next })
+	ctx, cancel := context.WithTimeout(ctx, SyncTimeout)
+	defer cancel()
+	synced := st.hooks.Dataplane.Sync(ctx, "expiry")
+	if newlyExpired < 0 {
+		st.log.Warn("the clock was set back, expired rules are active again", "count", -newlyExpired)
+	} else {
+		st.log.Info("rules expired", "count", newlyExpired, "workloads", synced)
+	}
+	return nil
 }
 
 // alertExpired raises alerts for rules that expired since the last check, including while no daemon was running. The
 // caller holds the change lock.
 func (st *State) alertExpired(snap *Policies, now time.Time) {
-	from := snap.Ended(time.Unix(0, st.expiryChecked.Load()))
+	from := snap.Ended(st.lastExpiryCheck())
 	to := snap.Ended(now)
 	for i := from; i < to; i++ {
 		e := snap.Expiries[i]
@@ -81,11 +101,17 @@ func (st *State) alertExpired(snap *Policies, now time.Time) {
 			continue
 		}
 		st.alerts.Send(alert.Alert{
-			Kind: alert.Expired, Severity: alert.Low, Verdict: policy.Deny, Count: 1, First: e.At, Last: e.At, Node: st.cfg.Node,
-			Client: alert.Party{Service: "node"},
-			Reason: fmt.Sprintf("rule %s of %s expired at %s: %s", e.Rule, e.PolicyRef, e.At.UTC().Format(time.RFC3339), e.Effect),
-			Breaks: "policy " + e.PolicyRef.String(),
-			Advice: "if it is still needed, extend its expiry and apply it; otherwise remove it",
+			Kind:     alert.Expired,
+			Severity: alert.Low,
+			Verdict:  policy.Deny,
+			Count:    1,
+			First:    e.At,
+			Last:     e.At,
+			Node:     st.cfg.Node,
+			Client:   alert.Party{Service: "node"},
+			Reason:   fmt.Sprintf("rule %s of %s expired at %s: %s", e.Rule, e.PolicyRef, e.At.UTC().Format(time.RFC3339), e.Effect),
+			Breaks:   "policy " + e.PolicyRef.String(),
+			Advice:   "if it is still needed, extend its expiry and apply it; otherwise remove it",
 		})
 	}
 	st.expiryChecked.Store(now.UnixNano())
@@ -102,9 +128,12 @@ func (st *State) Expiring(snap *Policies) []string {
 	now := st.ExpiryNow()
 	var out []string
 	for _, e := range snap.Expiries[snap.Ended(now):] {
-		if left := e.At.Sub(now); !e.Shadow && e.Trial == "" && left <= expiresSoon {
-			out = append(out, fmt.Sprintf("rule %s of %s expires in %s, at %s", e.Rule, e.PolicyRef, days(left), e.At.UTC().Format(time.RFC3339)))
+		remaining := e.At.Sub(now)
+		if e.Shadow || e.Trial != "" || remaining > expiresSoon {
+			continue
 		}
+		at := e.At.UTC().Format(time.RFC3339)
+		out = append(out, fmt.Sprintf("rule %s of %s expires in %s, at %s", e.Rule, e.PolicyRef, days(remaining), at))
 	}
 	return out
 }

@@ -29,7 +29,9 @@ func (p *Plan) handOver() {
 
 // localChange returns the change as the node's history has it, where a handover to an API object is a removal.
 func localChange(x state.PolicyChange) state.PolicyChange {
-	if x.Before != nil && x.Before.From != store.SourceKubernetes && x.After != nil && x.After.From == store.SourceKubernetes {
+	wasLocal := x.Before != nil && x.Before.From != store.SourceKubernetes
+	isObject := x.After != nil && x.After.From == store.SourceKubernetes
+	if wasLocal && isObject {
 		x.After = nil
 	}
 	return x

@@ -34,16 +34,17 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 		return st.planUndo(pending, history.CauseDeclined)
 	}
 	p := st.newPlan("")
-	was, err := st.history().Rollback(r.Generation)
+	past, err := st.history().Rollback(r.Generation)
 	if err != nil {
 		return nil, err
 	}
-	p.Cause = fmt.Sprintf("%s to %d", history.CauseRollback, was.Generation)
+	p.Cause = fmt.Sprintf("%s to %d", history.CauseRollback, past.Generation)
 	p.reverts = true
-	left, err := st.history().Restore(&p.Plan, was)
-	if len(left) > 0 && !r.KeepFiles {
-		return nil, api.Errorf(api.Conflict, "%s; policies in policyDir are defined by their files: edit the files, or use --keep-files to leave them unchanged",
-			strings.Join(left[:min(3, len(left))], "; "))
+	inFiles, err := st.history().Restore(&p.Plan, past)
+	if len(inFiles) > 0 && !r.KeepFiles {
+		return nil, api.Errorf(api.Conflict, "%s; policies in policyDir are defined by their files: "+
+			"edit the files, or use --keep-files to leave them unchanged",
+			strings.Join(inFiles[:min(3, len(inFiles))], "; "))
 	}
 	return p, err
 }
@@ -51,11 +52,11 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 // StateAt reconstructs the desired state at a time, without quarantines. The notes name what is no longer known.
 func (st *State) StateAt(at time.Time) (then *Snapshot, notes []string, err error) {
 	p := st.newPlan("")
-	was, err := st.history().At(at)
+	past, err := st.history().At(at)
 	if err != nil {
 		return nil, nil, err
 	}
-	if _, err := st.history().Restore(&p.Plan, was); err != nil {
+	if _, err := st.history().Restore(&p.Plan, past); err != nil {
 		return nil, nil, err
 	}
 	notes = p.Result.Warnings
@@ -73,7 +74,7 @@ func (st *State) StateAt(at time.Time) (then *Snapshot, notes []string, err erro
 	}
 	then = p.Base().WithoutQuarantines()
 	then.Modes = p.Modes
-	then.Generation = was.Generation
+	then.Generation = past.Generation
 	then.Policies, err = p.After.At(at)
 	return then, notes, err
 }

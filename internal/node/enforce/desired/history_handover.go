@@ -35,20 +35,24 @@ func (st *State) HistoryWanted() (HistoryRequest, bool) {
 	}
 	own := false
 	err := st.store.Generations(func(g store.Generation) bool {
-		own = g.Cause != CauseCluster && (len(g.Modes) > 0 || slices.ContainsFunc(g.Changes, isReplicated))
+		own = g.Cause != CauseCluster && hasReplicatedChange(&g)
 		return !own
 	})
 	if own || err != nil {
 		st.joined.Store(nil)
 		return HistoryRequest{}, false
 	}
-	return HistoryRequest{replicatedHash(st.Snapshot()), *joined}, true
+	return HistoryRequest{State: replicatedHash(st.Snapshot()), Joined: *joined}, true
 }
 
-func isReplicated(c store.PolicyChange) bool {
-	return c.Before != nil && c.Before.From == store.SourceAPI || c.After != nil && c.After.From == store.SourceAPI
+// hasReplicatedChange reports whether a generation changes a mode or a policy of the API.
+func hasReplicatedChange(g *store.Generation) bool {
+	fromAPI := func(s *store.PolicyState) bool { return s != nil && s.From == store.SourceAPI }
+	isReplicated := func(c store.PolicyChange) bool { return fromAPI(c.Before) || fromAPI(c.After) }
+	return len(g.Modes) > 0 || slices.ContainsFunc(g.Changes, isReplicated)
 }
 
+// replicatedHash is equal on nodes that have the same modes and the same policies of the API.
 func replicatedHash(s *Snapshot) store.Hash {
 	lines := []string{api.ModeDefault}
 	if s.Modes.DefaultSet {
@@ -75,7 +79,7 @@ func (st *State) ExportHistory(r HistoryRequest) (store.History, error) {
 		return store.History{}, nil
 	}
 	return store.ExportHistory(st.store, func(g *store.Generation) bool {
-		return g.Time.Before(r.Joined) && (len(g.Modes) > 0 || slices.ContainsFunc(g.Changes, isReplicated))
+		return g.Time.Before(r.Joined) && hasReplicatedChange(g)
 	})
 }
 

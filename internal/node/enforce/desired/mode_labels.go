@@ -9,5 +9,6 @@ import (
 // because they lack the value that an invalid one has replaced.
 func (st *State) storeModeLabels(labels state.Labels) {
 	err := store.PutValue(st.store, store.ModeLabels, labels)
-	st.health.WarnIf("mode labels", err != nil, "the mode labels are active but not stored, so a restart during an API outage would use older ones: %v", err)
+	st.health.WarnIf("mode labels", err != nil,
+		"the mode labels are active but not stored, so a restart during an API outage would use older ones: %v", err)
 }

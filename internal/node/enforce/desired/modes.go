@@ -7,7 +7,8 @@ import (
 
 // newModes returns the modes of the configuration.
 func (st *State) newModes() *Modes {
-	return state.NewModes(state.Config{Default: st.cfg.DefaultMode, Namespaces: st.cfg.NamespaceModes, Kubernetes: st.cfg.Kubernetes != nil}, st.index)
+	configured := state.Config{Default: st.cfg.DefaultMode, Namespaces: st.cfg.NamespaceModes, Kubernetes: st.cfg.Kubernetes != nil}
+	return state.NewModes(configured, st.index)
 }
 
 // MigrateModes records, once, the services that the modes stored by an older version cover. Call it when the workloads

@@ -15,8 +15,8 @@ func parsePolicies(name string, data []byte) ([]policy.Policy, error) {
 	}
 	list, err := policy.ParseAmong(name, data)
 	if err != nil {
-		if old, bad := policy.Parse(name, data); bad == nil {
-			return old, nil
+		if lenient, lenientErr := policy.Parse(name, data); lenientErr == nil {
+			return lenient, nil
 		}
 	}
 	return list, err

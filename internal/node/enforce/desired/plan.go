@@ -54,8 +54,13 @@ type Plan struct {
 
 // newPlan returns a plan that changes nothing. A caller that applies it holds the change lock until then.
 func (st *State) newPlan(cause string) *Plan {
-	p := &Plan{Plan: change.New(st.Snapshot(), st.ExpiryNow()), Cause: cause, Began: time.Now(), overridden: st.hooks.Overridden,
-		unreadable: st.current.Load().Unreadable}
+	p := &Plan{
+		Plan:       change.New(st.Snapshot(), st.ExpiryNow()),
+		Cause:      cause,
+		Began:      time.Now(),
+		overridden: st.hooks.Overridden,
+		unreadable: st.current.Load().Unreadable,
+	}
 	p.NodeSees = st.hooks.NodeSees
 	return p
 }
@@ -67,41 +72,59 @@ func (p *Plan) finish() (err error) {
 	if err := p.Finish(); err != nil {
 		return err
 	}
-	c := &p.Change
-	c.Put = map[string]store.Policy{}
-	if c.Evidence == nil {
-		c.Evidence = map[string]*store.Evidence{}
-	}
-	changes := make([]store.PolicyChange, 0, len(p.Diff))
-	c.Texts = map[store.Hash]string{}
-	for _, x := range p.Diff {
-		if x.Shadow {
-			c.Evidence[x.StoreKey()] = nil // evidence applies only to the text for which it was collected
-		}
-		if x = localChange(x); x.IsOf(store.SourceKubernetes) {
-			continue // the API server has them, and its own history
-		}
-		stored := store.PolicyChange{Slot: x.StoreKey(), Before: stateOf(x.Before), After: stateOf(x.After)}
-		changes = append(changes, stored)
-		if x.Before != nil && x.Before.From == store.SourceAPI {
-			c.Texts[stored.Before.Text] = x.Before.Text
-		}
-		switch {
-		case x.After != nil && x.After.From == store.SourceAPI:
-			c.Put[x.StoreKey()] = store.Policy{File: x.After.Source, Text: x.After.Text, Applied: x.After.Applied}
-		case x.Before != nil && x.Before.From == store.SourceAPI:
-			c.Delete = append(c.Delete, x.StoreKey())
-		}
-	}
+	changes := p.diffPolicies()
 	modes := p.diffModes()
 	if len(changes)+len(modes) > 0 {
-		c.Generation = &store.Generation{Time: p.At, Cause: p.Cause, Reverts: p.reverts, Message: p.Message,
-			Files: p.files, Changes: changes, Modes: modes}
+		p.Change.Generation = &store.Generation{
+			Time:    p.At,
+			Cause:   p.Cause,
+			Reverts: p.reverts,
+			Message: p.Message,
+			Files:   p.files,
+			Changes: changes,
+			Modes:   modes,
+		}
 	}
 	dropped, _ := partition(p.unreadable, p.replaces)
 	p.After, err = p.After.WithoutStandIns(dropped)
 	return err
 }
+
+// diffPolicies adds changed policies to the transaction, and returns the changes for the history.
+func (p *Plan) diffPolicies() []store.PolicyChange {
+	c := &p.Change
+	c.Put = map[string]store.Policy{}
+	c.Texts = map[store.Hash]string{}
+	if c.Evidence == nil {
+		c.Evidence = map[string]*store.Evidence{}
+	}
+	changes := make([]store.PolicyChange, 0, len(p.Diff))
+	for _, diff := range p.Diff {
+		key := diff.StoreKey()
+		if diff.Shadow {
+			c.Evidence[key] = nil // evidence applies only to the text for which it was collected
+		}
+		diff = localChange(diff)
+		if diff.IsOf(store.SourceKubernetes) {
+			continue // the API server has them, and its own history
+		}
+		stored := store.PolicyChange{Slot: key, Before: stateOf(diff.Before), After: stateOf(diff.After)}
+		changes = append(changes, stored)
+		if isFromAPI(diff.Before) {
+			c.Texts[stored.Before.Text] = diff.Before.Text
+		}
+		switch {
+		case isFromAPI(diff.After):
+			c.Put[key] = store.Policy{File: diff.After.Source, Text: diff.After.Text, Applied: diff.After.Applied}
+		case isFromAPI(diff.Before):
+			c.Delete = append(c.Delete, key)
+		}
+	}
+	return changes
+}
+
+// isFromAPI reports whether a policy exists and was applied through the API of the daemon.
+func isFromAPI(p *Policy) bool { return p != nil && p.From == store.SourceAPI }
 
 func stateOf(h *Policy) *store.PolicyState {
 	if h == nil {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
@@ -15,6 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// policyFiles has the last valid version of each file in policyDir.
+type policyFiles = lastgood.Files[[]policy.Policy]
 
 // reloadPolicies reads policyDir and applies the changes. A file that is invalid, or defines a policy that another
 // source manages, keeps its last valid version.
@@ -27,12 +29,14 @@ func (st *State) reloadPolicies() {
 		return
 	}
 	next, changed := st.policyFiles.Read(files, st.Signing.parseFile)
+	var applyErr error
 	if changed {
-		err = st.usePolicyFiles(next)
+		applyErr = st.usePolicyFiles(next)
 	}
-	if err == nil || !changed {
+	if applyErr == nil {
 		st.policyFiles = next
-		err = nil
+	} else {
+		errs = append(errs, applyErr)
 	}
 	resolved := func(key string) bool {
 		_, exists := files[key]
@@ -44,12 +48,11 @@ func (st *State) reloadPolicies() {
 		defer cancel()
 		st.hooks.Dataplane.Sync(wait, CauseFiles)
 	}
-	errs = append(append(errs, err), next.Errors()...)
-	st.health.SetErrors(store.FolderPolicies, slices.DeleteFunc(errs, func(err error) bool { return err == nil }))
+	st.health.SetErrors(store.FolderPolicies, append(errs, next.Errors()...))
 }
 
 // usePolicyFiles applies the valid files of policyDir together with the policies of other sources.
-func (st *State) usePolicyFiles(files lastgood.Files[[]policy.Policy]) error {
+func (st *State) usePolicyFiles(files policyFiles) error {
 	p := st.newPlan(CauseFiles)
 	byRef, err := withFiles(p.Wanted, files, st.policyFiles, st.now())
 	if err != nil {
@@ -73,47 +76,55 @@ func (st *State) usePolicyFiles(files lastgood.Files[[]policy.Policy]) error {
 
 // withFiles merges the policies of files with those of other sources. A file that defines an existing policy is
 // refused and keeps its last valid version.
-func withFiles(byRef map[store.PolicyRef]Policy, files, before lastgood.Files[[]policy.Policy], now time.Time) (map[store.PolicyRef]Policy, error) {
-	for {
-		next := map[store.PolicyRef]Policy{}
-		for key, h := range byRef {
-			if h.From == store.SourceAPI || h.From == store.SourceKubernetes {
-				next[key] = h
-			}
-		}
-		again := false
-		for rank := range 3 {
-			for _, path := range files.Paths() {
-				if files.Rank(path, before) != rank {
-					continue
-				}
-				if err := addFile(next, byRef, path, files.Good[path].Value, now); err != nil && files.Refuse(path, before, err) {
-					again = true // with its last good version
-				}
-			}
-		}
-		switch {
-		case again:
-		case len(next) > state.MaxPolicies:
-			return nil, fmt.Errorf("%d policies, limit %d", len(next), state.MaxPolicies)
-		default:
-			return next, nil
-		}
+func withFiles(byRef map[store.PolicyRef]Policy, files, before policyFiles, now time.Time) (map[store.PolicyRef]Policy, error) {
+	next, reverted := mergeFiles(byRef, files, before, now)
+	for reverted {
+		next, reverted = mergeFiles(byRef, files, before, now)
 	}
+	if len(next) > state.MaxPolicies {
+		return nil, fmt.Errorf("%d policies, limit %d", len(next), state.MaxPolicies)
+	}
+	return next, nil
 }
 
+// mergeFiles is one pass of withFiles. If a file was reverted to its last valid version, another pass is needed.
+func mergeFiles(byRef map[store.PolicyRef]Policy, files, before policyFiles, now time.Time) (_ map[store.PolicyRef]Policy, reverted bool) {
+	next := map[store.PolicyRef]Policy{}
+	for ref, p := range byRef {
+		if p.From == store.SourceAPI || p.From == store.SourceKubernetes {
+			next[ref] = p
+		}
+	}
+	for rank := range 3 { // unchanged, modified and new files
+		for _, path := range files.Paths() {
+			if files.Rank(path, before) != rank {
+				continue
+			}
+			err := addFile(next, byRef, path, files.Good[path].Value, now)
+			if err != nil && files.Refuse(path, before, err) {
+				reverted = true
+			}
+		}
+	}
+	return next, reverted
+}
+
+// addFile adds the policies of a file to next, or none if another source has one of them. A policy that is unchanged
+// from before keeps its time.
 func addFile(next, before map[store.PolicyRef]Policy, path string, list []policy.Policy, now time.Time) error {
 	for i := range list {
-		if other, exists := next[store.PolicyRefOf(&list[i])]; exists && other.From != path {
-			return fmt.Errorf("%s: %s is managed by %s already; remove it from one of them", list[i].Source, store.PolicyRefOf(&list[i]), other.From)
+		ref := store.PolicyRefOf(&list[i])
+		if other, exists := next[ref]; exists && other.From != path {
+			return fmt.Errorf("%s: %s is managed by %s already; remove it from one of them", list[i].Source, ref, other.From)
 		}
 	}
 	for i := range list {
-		h := Policy{Policy: list[i], From: path, Applied: now}
-		if old, was := before[store.PolicyRefOf(&list[i])]; was && old.From == path && old.Text == h.Text {
-			h.Applied = old.Applied
+		ref := store.PolicyRefOf(&list[i])
+		p := Policy{Policy: list[i], From: path, Applied: now}
+		if old, existed := before[ref]; existed && old.From == path && old.Text == p.Text {
+			p.Applied = old.Applied
 		}
-		next[store.PolicyRefOf(&list[i])] = h
+		next[ref] = p
 	}
 	return nil
 }

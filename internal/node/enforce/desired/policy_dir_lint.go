@@ -14,32 +14,40 @@ import (
 type policyDirLint struct {
 	snap       *Policies
 	generation uint64
-	found      []string
+	warnings   []string
 }
 
 // PolicyDirWarnings returns warnings for policies in policyDir that select nothing or contain typos. Files have no
 // preview, so the status shows them.
 func (st *State) PolicyDirWarnings(snap *Policies, view *identity.View) []string {
-	if was := st.dirLint.Load(); was != nil && was.snap == snap && was.generation == view.Generation {
-		return was.found
+	cached := st.dirLint.Load()
+	if cached == nil || cached.snap != snap || cached.generation != view.Generation {
+		cached = &policyDirLint{snap: snap, generation: view.Generation, warnings: lintPolicyDir(snap, view)}
+		st.dirLint.Store(cached)
 	}
+	return cached.warnings
+}
+
+func lintPolicyDir(snap *Policies, view *identity.View) (warnings []string) {
 	var list []policy.Policy
-	for _, h := range snap.ByRef {
-		if h.From != store.SourceAPI && h.From != store.SourceKubernetes && len(list) < MaxLinted {
-			list = append(list, h.Policy)
+	for _, p := range snap.ByRef {
+		inFile := p.From != store.SourceAPI && p.From != store.SourceKubernetes
+		if inFile && len(list) < MaxLinted {
+			list = append(list, p.Policy)
 		}
 	}
-	is := &policyDirLint{snap: snap, generation: view.Generation}
-	if set, err := policy.NewSet(list...); err == nil && len(list) > 0 { // active policies always form a valid set
-		for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1}) { // rules are not compared
-			selectsNothing := f.Check == "selects-nothing" && f.Severity == lint.Warning
-			if (selectsNothing || slices.Contains(TypoChecks, f.Check)) && len(is.found) < MaxReported {
-				is.found = append(is.found, f.Brief()) // the status already lists it as a warning
-			}
+	set, err := policy.NewSet(list...)
+	if err != nil || len(list) == 0 { // active policies always form a valid set
+		return nil
+	}
+	for _, f := range lint.Check(set, view, lint.Options{Strict: true, Bound: 1}) { // rules are not compared
+		selectsNothing := f.Check == "selects-nothing" && f.Severity == lint.Warning
+		relevant := selectsNothing || slices.Contains(TypoChecks, f.Check)
+		if relevant && len(warnings) < MaxReported {
+			warnings = append(warnings, f.Brief()) // the status already lists it as a warning
 		}
 	}
-	st.dirLint.Store(is)
-	return is.found
+	return warnings
 }
 
 // TypoChecks are the lint checks that find names matching nothing. Such a rule silently allows nothing.

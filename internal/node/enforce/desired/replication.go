@@ -29,7 +29,7 @@ func (st *State) ApplyRemote(ctx context.Context, read func() []gossip.Record, r
 	if err == nil {
 		return stored
 	}
-	for _, rec := range records {
+	for _, rec := range records { // they are invalid together, so apply them one by one
 		ok, err := st.applyRecords(ctx, []gossip.Record{rec}, report)
 		stored = stored && ok
 		if err != nil {
@@ -59,16 +59,17 @@ func (p *Plan) writes() []write {
 	for _, x := range p.Diff {
 		w := write{ID: gossip.ID{Class: ClassPolicy, Key: x.StoreKey()}}
 		switch {
-		case x.After != nil && x.After.From == store.SourceAPI:
+		case isFromAPI(x.After):
 			w.Value = []byte(x.After.Text)
-		case x.Before != nil && x.Before.From == store.SourceAPI:
+		case isFromAPI(x.Before): // a deletion
 		default:
 			continue // a file of this node
 		}
 		out = append(out, w)
 	}
 	for _, key := range p.Change.Delete {
-		if id := (gossip.ID{Class: ClassPolicy, Key: key}); p.isUnreadable(key) && !slices.ContainsFunc(out, func(w write) bool { return w.ID == id }) {
+		id := gossip.ID{Class: ClassPolicy, Key: key}
+		if p.isUnreadable(key) && !slices.ContainsFunc(out, func(w write) bool { return w.ID == id }) {
 			out = append(out, write{ID: id})
 		}
 	}
@@ -86,18 +87,15 @@ func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 		if order, signed := p.Orders[w.ID]; signed {
 			value = order // replicate the signed document instead
 		}
-		rec, err := keys.DraftAfter(max(switched, notBefore(keys, w.ID)), w.ID.Class, w.ID.Key, value)
+		after := max(switched, notBefore(keys, w.ID))
+		rec, err := keys.DraftAfter(after, w.ID.Class, w.ID.Key, value)
 		if errors.Is(err, gossip.ErrNotAllowed) || errors.Is(err, gossip.ErrOutranked) {
 			return nil, Refusal(err)
 		}
 		if err != nil {
 			return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", err)
 		}
-		if s, ok := p.Change.Put[w.ID.Key]; ok && w.ID.Class == ClassPolicy {
-			s.Time = uint64(rec.Time)
-			s.Node = rec.Node
-			p.Change.Put[w.ID.Key] = s
-		}
+		p.noteWriter(rec)
 		if w.ID == SwitchID {
 			switched = rec.Time
 		}
@@ -111,7 +109,8 @@ func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 
 // applyRecords applies records as one change. An error means that they are invalid and nothing was changed. The
 // caller holds the change lock.
-func (st *State) applyRecords(ctx context.Context, records []gossip.Record, report func(gossip.Record, error)) (stored bool, err error) {
+func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
+	report func(gossip.Record, error)) (stored bool, err error) {
 	p := st.newPlan(CauseCluster)
 	p.Remote = true
 	modes := map[identity.Service]*policy.Mode{}
@@ -199,16 +198,23 @@ func (p *Plan) stamp() {
 			continue
 		}
 		writers[rec.Node] = true
-		if s, ok := p.Change.Put[rec.Key]; ok && rec.Class == ClassPolicy {
-			s.Time = uint64(rec.Time)
-			s.Node = rec.Node
-			p.Change.Put[rec.Key] = s
-		}
+		p.noteWriter(rec)
 	}
 	p.who = strings.Join(slices.Sorted(maps.Keys(writers)), ", ")
 	if len(p.who) > change.MaxMessage {
 		p.who = p.who[:change.MaxMessage]
 	}
+}
+
+// noteWriter copies the time and the node of a record to the policy that the plan stores for it, if there is one.
+func (p *Plan) noteWriter(rec gossip.Record) {
+	stored, ok := p.Change.Put[rec.Key]
+	if !ok || rec.Class != ClassPolicy {
+		return
+	}
+	stored.Time = uint64(rec.Time)
+	stored.Node = rec.Node
+	p.Change.Put[rec.Key] = stored
 }
 
 // Written returns the node and time of a replicated change. The node is empty for a local change.
@@ -218,7 +224,9 @@ func (p *Plan) Written() (node string, at time.Time) {
 			return rec.Node, rec.Time.Time()
 		}
 		undated := rec.Time.Time().Unix() == 0 // the switch made it for a default that nobody had set
-		if (rec.Class == ClassPolicy || rec.Class == ClassMode) && !undated && (node == "" || rec.Time.Time().Before(at)) {
+		relevant := rec.Class == ClassPolicy || rec.Class == ClassMode
+		earliest := node == "" || rec.Time.Time().Before(at)
+		if relevant && !undated && earliest {
 			node = rec.Node
 			at = rec.Time.Time()
 		}

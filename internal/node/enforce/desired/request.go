@@ -1,8 +1,6 @@
 package desired
 
 import (
-	"slices"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -29,7 +27,8 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 		p, err = st.planApply(r, o)
 	default:
 		p = st.newPlan(causeDelete)
-		if r.Names = p.deleteUnreadable(r.Names); len(r.Names)+len(r.Files) > 0 {
+		r.Names = p.deleteUnreadable(r.Names)
+		if len(r.Names)+len(r.Files) > 0 {
 			err = p.Request(&r, o)
 		}
 	}
@@ -97,7 +96,12 @@ func (st *State) planPromote(r api.ApplyRequest, o change.Options) (*Plan, error
 	if err := p.Request(&r, o); err != nil || r.Now {
 		return p, err
 	}
-	shadows := slices.DeleteFunc(p.Before.Refs(), func(ref state.PolicyRef) bool { _, stays := p.Wanted[ref]; return stays })
+	var shadows []state.PolicyRef // those that the promotion removes
+	for _, ref := range p.Before.Refs() {
+		if _, stays := p.Wanted[ref]; !stays {
+			shadows = append(shadows, ref)
+		}
+	}
 	evidence, missing, err := st.hooks.CheckPromotion(p.Before, shadows, r.After)
 	if err != nil || r.After == 0 {
 		return p, err
@@ -107,10 +111,10 @@ func (st *State) planPromote(r api.ApplyRequest, o change.Options) (*Plan, error
 	p.AutoPromote = map[state.PolicyRef]uint64{}
 	p.Change.Evidence = map[string]*store.Evidence{}
 	p.Result.Missing = missing
-	for at, e := range evidence {
+	for ref, e := range evidence {
 		e.After = r.After
-		p.AutoPromote[at] = r.After
-		p.Change.Evidence[at.StoreKey()] = e
+		p.AutoPromote[ref] = r.After
+		p.Change.Evidence[ref.StoreKey()] = e
 	}
 	return p, nil
 }
@@ -119,7 +123,8 @@ func (st *State) planPromote(r api.ApplyRequest, o change.Options) (*Plan, error
 // Apply, it accepts changes to objects of the Kubernetes API, which it prunes only in namespace, if that is set.
 func (st *State) DryRun(r api.ApplyRequest, namespace string) (*Plan, error) {
 	o := st.PlanOptions()
-	if o.Preview = true; r.Kubernetes {
+	o.Preview = true
+	if r.Kubernetes {
 		o.Prune = change.InNamespace(namespace)
 	}
 	return st.planRequest(r, *o)

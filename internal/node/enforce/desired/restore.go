@@ -30,18 +30,19 @@ func (st *State) Restore(addExternal func(map[store.PolicyRef]Policy) error) err
 
 // restoreModes loads what it can, and returns the errors of the rest.
 func (st *State) restoreModes() error {
-	own, standard, err := st.store.Modes()
+	own, defaultMode, err := st.store.Modes()
 	m := st.newModes()
 	if st.cfg.Kubernetes != nil {
 		err = errors.Join(err, st.restoreModeLabels(m))
 	}
-	if standard != nil {
-		m.Default = *standard
+	if defaultMode != nil {
+		m.Default = *defaultMode
 		m.DefaultSet = true
 	}
 	for name, mode := range own {
-		s, bad := identity.ParseService(name)
-		if err = errors.Join(err, bad); bad == nil {
+		s, parseErr := identity.ParseService(name)
+		err = errors.Join(err, parseErr)
+		if parseErr == nil {
 			m.Own[s] = mode
 			st.restoredModes = append(st.restoredModes, s)
 		}
@@ -59,9 +60,9 @@ func (st *State) restoreModeLabels(m *Modes) error {
 	for namespace, words := range stored {
 		m.Labels[namespace] = map[string]policy.Mode{}
 		for service, word := range words {
-			mode, bad := store.ParseMode(word)
+			mode, parseErr := store.ParseMode(word)
 			m.Labels[namespace][service] = mode
-			err = errors.Join(err, bad)
+			err = errors.Join(err, parseErr)
 		}
 	}
 	return err
@@ -99,7 +100,8 @@ func (st *State) storedPolicies() map[store.PolicyRef]Policy {
 func (st *State) RestorePending() {
 	pending, err := st.store.Pending()
 	if err != nil {
-		st.health.Warn("pending", fmt.Sprintf("the pending change cannot be read: %v; the active policies are unchanged, see bulkhead policy history", err))
+		st.health.Warn("pending", fmt.Sprintf("the pending change cannot be read: %v; "+
+			"the active policies are unchanged, see bulkhead policy history", err))
 		return
 	}
 	st.pending.Set(pending)
@@ -140,11 +142,11 @@ func (st *State) restorePolicyFolder(byRef map[store.PolicyRef]Policy) error {
 		return err
 	}
 	before := st.restoreFiles(texts)
-	was, err := withFiles(byRef, before, before, st.now())
+	merged, err := withFiles(byRef, before, before, st.now())
 	if err != nil {
 		return err
 	}
-	rules, err := state.NewPolicies(was, st.ExpiryNow())
+	rules, err := state.NewPolicies(merged, st.ExpiryNow())
 	if err == nil {
 		rules, err = rules.WithStandIns(st.current.Load().Unreadable)
 	}

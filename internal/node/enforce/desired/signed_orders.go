@@ -1,6 +1,7 @@
 package desired
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -24,14 +25,14 @@ func extractOrders(files []api.File) ([]api.File, []order, error) {
 	var orders []order
 	out := make([]api.File, 0, len(files))
 	for _, f := range files {
-		rest, found, err := sign.Orders([]byte(f.Data))
+		remaining, found, err := sign.Orders([]byte(f.Data))
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
 		for _, o := range found {
-			orders = append(orders, order{o.Order, o.Text, f.Name})
+			orders = append(orders, order{Order: o.Order, text: o.Text, at: f.Name})
 		}
-		out = append(out, api.File{Name: f.Name, Data: string(rest)})
+		out = append(out, api.File{Name: f.Name, Data: string(remaining)})
 	}
 	return out, orders, nil
 }
@@ -71,22 +72,24 @@ func (p *Plan) applyRemoval(o order, wanted map[store.PolicyRef]bool) error {
 
 func (p *Plan) applyMode(o order) error {
 	name := serviceOfMode(&o.Order)
-	mode, err := policy.ParseMode(o.Mode)
-	if err != nil && o.Mode != sign.DefaultMode {
-		return api.Errorf(api.BadRequest, "%s: %v", o.at, err)
+	var mode *policy.Mode // nil for the default
+	if o.Mode != sign.DefaultMode {
+		parsed, err := policy.ParseMode(o.Mode)
+		if err != nil {
+			return api.Errorf(api.BadRequest, "%s: %v", o.at, err)
+		}
+		mode = &parsed
 	}
 	var next *Modes
-	switch service, bad := identity.ParseService(name); {
-	case name == AllServices && err == nil:
-		next = p.Modes.Lifted().Rewrite(map[identity.Service]*policy.Mode{state.All: &mode}) // learn too: a switch has no signature
-	case name == AllServices:
+	switch service, err := identity.ParseService(name); {
+	case name == AllServices && mode == nil:
 		return api.Errorf(api.BadRequest, "%s: the mode of all services has no default", o.at)
-	case bad != nil:
-		return api.Errorf(api.BadRequest, "%s: %v", o.at, bad)
+	case name == AllServices: // learn too: a switch has no signature
+		next = p.Modes.Lifted().Rewrite(map[identity.Service]*policy.Mode{state.All: mode})
 	case err != nil:
-		next = p.Modes.Edit(map[identity.Service]*policy.Mode{service: nil})
+		return api.Errorf(api.BadRequest, "%s: %v", o.at, err)
 	default:
-		next = p.Modes.Edit(map[identity.Service]*policy.Mode{service: &mode})
+		next = p.Modes.Edit(map[identity.Service]*policy.Mode{service: mode})
 	}
 	if len(next.Own) > state.MaxModes {
 		return api.Errorf(api.BadRequest, "%d services with a mode of their own, limit %d", len(next.Own), state.MaxModes)
@@ -110,7 +113,8 @@ func (s signing) allow(p *Plan) error {
 		return nil
 	}
 	if p.confirm > 0 {
-		return api.Errorf(api.Denied, "an automatic rollback would be unsigned; omit --confirm-within and test the change with --shadow first")
+		return api.Errorf(api.Denied, "an automatic rollback would be unsigned; "+
+			"omit --confirm-within and test the change with --shadow first")
 	}
 	for _, x := range p.Diff {
 		if err := s.allowPolicyRef(p, x); err != nil {
@@ -133,7 +137,7 @@ func (s signing) allow(p *Plan) error {
 }
 
 func (s signing) allowPolicyRef(p *Plan, x state.PolicyChange) error {
-	if x.After != nil && x.After.From != store.SourceAPI || x.After == nil && x.Before.From != store.SourceAPI {
+	if !isFromAPI(cmp.Or(x.After, x.Before)) {
 		return nil // files of policyDir are verified when they are read
 	}
 	text := p.Orders[gossip.ID{Class: ClassPolicy, Key: x.StoreKey()}]

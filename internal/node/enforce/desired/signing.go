@@ -27,12 +27,12 @@ type signing struct {
 	trust      sign.Trust
 	unsigned   string // one of the unsigned constants; empty: accept
 	cluster    string // documents for another one are refused
-	onUnsigned func(what string)
+	onUnsigned func(change string)
 }
 
 // newSigning reads the cluster configuration, which is nil on a single node. The callback reports accepted changes
 // that should have been signed.
-func newSigning(c *config.Cluster, onUnsigned func(what string)) signing {
+func newSigning(c *config.Cluster, onUnsigned func(change string)) signing {
 	if c == nil {
 		return signing{}
 	}
@@ -57,7 +57,8 @@ func (s signing) Hash() []byte {
 	return append(s.trust.Hash(), s.unsigned...)
 }
 
-var errNotSigned = errors.New("changes without a trusted signature are refused here (cluster.unsigned: refuse); see bulkhead policy sign --help")
+var errNotSigned = errors.New("changes without a trusted signature are refused here (cluster.unsigned: refuse); " +
+	"see bulkhead policy sign --help")
 
 // verify verifies a document and returns its rank: higher for later signatures, 0 if unsigned.
 func (s signing) verify(d *sign.Document) (uint64, error) {
@@ -79,12 +80,12 @@ func (s signing) verify(d *sign.Document) (uint64, error) {
 }
 
 // checkUnsigned returns an error if unsigned changes are refused.
-func (s signing) checkUnsigned(what string) error {
+func (s signing) checkUnsigned(change string) error {
 	switch {
 	case s.refuses():
-		return fmt.Errorf("%s; %w", what, errNotSigned)
+		return fmt.Errorf("%s; %w", change, errNotSigned)
 	case s.unsigned == config.UnsignedAlert && s.onUnsigned != nil:
-		s.onUnsigned(what)
+		s.onUnsigned(change)
 	}
 	return nil
 }
@@ -93,11 +94,11 @@ func (s signing) checkUnsigned(what string) error {
 func (s signing) CheckRecord(rec gossip.Record) (uint64, error) {
 	switch rec.Class {
 	case ClassPolicy:
-		at, err := store.ParsePolicyRef(rec.Key)
+		ref, err := store.ParsePolicyRef(rec.Key)
 		if err != nil {
 			return 0, err
 		}
-		return s.CheckPolicy(at, rec.Value)
+		return s.CheckPolicy(ref, rec.Value)
 	case ClassMode:
 		return s.checkMode(rec.Key, rec.Value)
 	case ClassSwitch:
@@ -110,27 +111,27 @@ func (s signing) CheckRecord(rec gossip.Record) (uint64, error) {
 
 // CheckPolicy verifies the text of a policy, or its removal if text is nil. Shadows deny nothing and need no
 // signature.
-func (s signing) CheckPolicy(at store.PolicyRef, text []byte) (uint64, error) {
-	if at.Shadow {
+func (s signing) CheckPolicy(ref store.PolicyRef, text []byte) (uint64, error) {
+	if ref.Shadow {
 		return 0, nil
 	}
 	if text == nil {
-		return 0, s.checkUnsigned(fmt.Sprintf("removal of %s: not signed", at))
+		return 0, s.checkUnsigned(fmt.Sprintf("removal of %s: not signed", ref))
 	}
 	d, err := sign.Open(text)
 	if err != nil {
 		if !s.Verifies() {
 			return 0, nil // the parser reports the error later
 		}
-		return 0, fmt.Errorf("%s: %w", at, err)
+		return 0, fmt.Errorf("%s: %w", ref, err)
 	}
-	is, err := subject(d)
+	named, err := subject(d)
 	if err != nil {
 		return 0, err
 	}
 	// A document that is signed as a shadow must not become an active policy.
-	if is != at {
-		return 0, fmt.Errorf("it names %s, but is stored under %s", is, at)
+	if named != ref {
+		return 0, fmt.Errorf("it names %s, but is stored under %s", named, ref)
 	}
 	return s.verify(d)
 }
@@ -248,9 +249,19 @@ func (s signing) parseFile(name string, data []byte) ([]policy.Policy, error) {
 }
 
 // alertUnsigned raises an alert for an accepted change that should have been signed.
-func (st *State) alertUnsigned(what string) {
+func (st *State) alertUnsigned(change string) {
 	now := st.now()
-	st.alerts.Send(alert.Alert{Kind: alert.Cluster, Severity: alert.High, Time: now, First: now, Last: now, Count: 1, Node: st.cfg.Node,
-		Client: alert.Party{Service: "node"}, Verdict: policy.Alert, Reason: "accepted without a trusted signature: " + what,
-		Advice: "sign it (bulkhead policy sign), and set cluster.unsigned: refuse when everything is signed"})
+	st.alerts.Send(alert.Alert{
+		Kind:     alert.Cluster,
+		Severity: alert.High,
+		Time:     now,
+		First:    now,
+		Last:     now,
+		Count:    1,
+		Node:     st.cfg.Node,
+		Client:   alert.Party{Service: "node"},
+		Verdict:  policy.Alert,
+		Reason:   "accepted without a trusted signature: " + change,
+		Advice:   "sign it (bulkhead policy sign), and set cluster.unsigned: refuse when everything is signed",
+	})
 }

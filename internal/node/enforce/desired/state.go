@@ -58,7 +58,7 @@ type State struct {
 	unreadableModes bool  // the store has modes that this release cannot read
 	undone          *Plan // reverts pending; active but not stored yet
 
-	restoredModes []identity.Service // that had a mode in the store at the start; see MigrateModes
+	restoredModes []identity.Service // the services that had a stored mode at the start; see MigrateModes
 
 	// publishing serializes writers of current. Quarantines and the emergency switch take only this lock, so they
 	// never wait for a change.
@@ -83,7 +83,8 @@ type Hooks struct {
 	Edges func() []flow.Edge
 	// CheckPromotion returns an error unless the evidence of the shadows supports their promotion. If after is not
 	// zero it returns their evidence and what it lacks instead.
-	CheckPromotion func(policies *Policies, shadows []store.PolicyRef, after uint64) (evidence map[store.PolicyRef]*store.Evidence, missing []string, err error)
+	CheckPromotion func(policies *Policies, shadows []store.PolicyRef,
+		after uint64) (evidence map[store.PolicyRef]*store.Evidence, missing []string, err error)
 	// NodeSees decides whether a local workload needs its own copies of large AddressGroups.
 	NodeSees state.NodeSees
 	// Overridden returns the policies of the Kubernetes API that another source overrides.
@@ -115,7 +116,13 @@ type Replicator interface {
 // New creates the State. Call Connect before using it.
 func New(e env.Env) *State {
 	st := &State{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index, alerts: e.Alerts, health: e.Health,
+		cfg:          e.Config,
+		log:          e.Log,
+		now:          e.Now,
+		store:        e.Store,
+		index:        e.Index,
+		alerts:       e.Alerts,
+		health:       e.Health,
 		audit:        e.Audit,
 		policyFolder: folder.Folder{Dir: e.Config.PolicyDir, Log: e.Log},
 		changes: telemetry.Duration("bulkhead_policy_change_duration_seconds",

@@ -30,8 +30,9 @@ type unstoredSwitch struct {
 
 // IsSwitch reports whether a request only turns the emergency switch on. No check can reject such a request.
 func IsSwitch(r api.ApplyRequest) bool {
-	return r.Do == api.DoApply && r.Mode == policy.Learn.String() && slices.Contains(r.Services, AllServices) &&
-		len(r.Files) == 0 && !r.Prune && r.ConfirmWithin == ""
+	learnAll := r.Do == api.DoApply && r.Mode == policy.Learn.String() && slices.Contains(r.Services, AllServices)
+	nothingElse := len(r.Files) == 0 && !r.Prune && r.ConfirmWithin == ""
+	return learnAll && nothingElse
 }
 
 // switchOn turns the emergency switch on.
@@ -65,7 +66,7 @@ func (st *State) publishSwitch(ctx context.Context, r api.ApplyRequest) (*Plan, 
 		return nil, err
 	}
 	st.hooks.Replicator.Publish(p.Records)
-	st.unstored.Store(&unstoredSwitch{context.WithoutCancel(ctx), p})
+	st.unstored.Store(&unstoredSwitch{caller: context.WithoutCancel(ctx), plan: p})
 	st.current.Store(st.current.Load().With(p.Before, p.Modes))
 	return p, nil
 }
@@ -78,7 +79,8 @@ func (st *State) stampSwitch(ctx context.Context, p *Plan) {
 	}
 	var g store.Generation
 	auditing.SetAuthor(ctx, &g)
-	sw.Since, sw.Who = st.now().Round(0), g.Who // the plan owns it
+	sw.Since = st.now().Round(0) // the plan owns sw
+	sw.Who = g.Who
 	if sw.Same(p.ModesBefore.Switch) {
 		sw.Since = sw.Since.Add(time.Nanosecond)
 	}
@@ -134,18 +136,25 @@ func (st *State) storeSwitch(wait time.Duration) error {
 	if st.isStored(st.current.Load().Modes) {
 		return nil
 	}
-	for end := time.Now().Add(wait); !st.change.TryLock(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
+	deadline := time.Now().Add(wait)
+	for !st.change.TryLock() {
+		if time.Now().After(deadline) {
 			return errBusy
 		}
+		time.Sleep(10 * time.Millisecond)
 	}
 	defer st.change.Unlock()
 	return st.storeModes(st.current.Load().Modes)
 }
 
+// isStored reports whether the store has the switch of m.
 func (st *State) isStored(m *Modes) bool {
-	u := st.unstored.Load()
-	return m.Switch.Equal(st.storedModes.Load().Switch) && (u == nil || !u.plan.Modes.Switch.Same(m.Switch))
+	return !st.unstored.Load().produced(m) && m.Switch.Equal(st.storedModes.Load().Switch)
+}
+
+// produced reports whether the switch of m is the result of this change. u may be nil.
+func (u *unstoredSwitch) produced(m *Modes) bool {
+	return u != nil && u.plan.Modes.Switch.Same(m.Switch)
 }
 
 // storeModes stores the difference from the stored modes to m as a generation. The caller holds the change lock.
@@ -158,7 +167,7 @@ func (st *State) storeModes(m *Modes) error {
 	u := st.unstored.Load()
 	p.ModesBefore = st.storedModes.Load()
 	p.Modes = m
-	if u != nil && u.plan.Modes.Switch.Same(m.Switch) {
+	if u.produced(m) {
 		ctx = u.caller
 		p.Cause = u.plan.Cause
 		p.reverts = u.plan.reverts
@@ -214,7 +223,8 @@ func (st *State) storePlan(p *Plan) error {
 	if err := st.store.Commit(*c); err != nil {
 		return err
 	}
-	if st.storedModes.Store(p.Modes); st.unreadableModes {
+	st.storedModes.Store(p.Modes)
+	if st.unreadableModes {
 		_, _, err := st.store.Modes()
 		st.reportModes(err)
 	}
@@ -224,15 +234,19 @@ func (st *State) storePlan(p *Plan) error {
 // restoreSwitch adds the stored switch to the stored modes, unless an earlier release has turned it off.
 func (st *State) restoreSwitch(m *Modes) error {
 	var stored store.Switch
-	if err := store.ReadValue(st.store, store.EmergencySwitch, &stored); err != nil || stored.Since.IsZero() || !m.Emergency() {
+	if err := store.ReadValue(st.store, store.EmergencySwitch, &stored); err != nil {
 		return err
+	}
+	if stored.Since.IsZero() || !m.Emergency() {
+		return nil
 	}
 	m.Switch = &state.Switch{Since: stored.Since, Who: stored.Who, Covered: map[identity.Service]policy.Mode{}}
 	var errs []error
 	for key, word := range stored.Covered {
 		s, badKey := state.ParseKey(key)
 		mode, badMode := store.ParseMode(word)
-		if errs = append(errs, badKey, badMode); badKey == nil {
+		errs = append(errs, badKey, badMode)
+		if badKey == nil {
 			m.Switch.Covered[s] = mode
 		}
 	}

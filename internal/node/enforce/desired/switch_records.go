@@ -68,7 +68,8 @@ type modeRecord struct {
 // decodeMode returns false for a signed document or an invalid value.
 func decodeMode(value []byte) (r modeRecord, ok bool) {
 	word := string(value)
-	if r.automatic = strings.HasPrefix(word, automaticPrefix); r.automatic {
+	r.automatic = strings.HasPrefix(word, automaticPrefix)
+	if r.automatic {
 		word = policy.Enforce.String()
 	}
 	if rest, mask := strings.CutPrefix(word, maskPrefix); mask {
@@ -148,14 +149,16 @@ func (r replicated) overlay(m *Modes) (*Modes, bool) {
 	if _, replaced := r.replacement(sw); replaced || !on {
 		return m.Lifted(), true
 	}
-	return m.SwitchedOn(v.Since, v.Who, func(s identity.Service, mode policy.Mode) bool {
+	overrides := func(s identity.Service, mode policy.Mode) bool {
 		rec, _ := r.get(modeID(s))
-		if is, _ := decodeMode(rec.Value); rec.Time <= sw.Time || is.masked != 0 || is.automatic {
+		decoded, _ := decodeMode(rec.Value)
+		if rec.Time <= sw.Time || decoded.masked != 0 || decoded.automatic {
 			return false
 		}
-		is, err := modeOfRecord(rec)
-		return err == nil && state.EqualModes(is, &mode) // otherwise the later record is not applied yet
-	}), true
+		recorded, err := modeOfRecord(rec)
+		return err == nil && state.EqualModes(recorded, &mode) // otherwise the later record is not applied yet
+	}
+	return m.SwitchedOn(v.Since, v.Who, overrides), true
 }
 
 // Masks returns the records that make earlier releases agree with the switch, given that drafts will be published.
@@ -169,7 +172,7 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 	_, on := decodeSwitch(sw)
 	if all, replaced := r.replacement(sw); on && replaced { // that record may be a deletion, which expires
 		on = false
-		sw.Time = sw.Time + 1
+		sw.Time++
 		sw.Node = all.Node
 		sw.Value = encodeSwitch(nil)
 		out = append(out, sw)
@@ -187,20 +190,27 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 		switch {
 		case !unsigned:
 			continue
-		case on && m.masked == 0 && (rec.Time <= sw.Time || m.automatic) && (m.mode != nil || rec.Key == AllServices):
-			m.masked = sw.Time
-		case on && m.masked != 0 && m.masked < sw.Time: // masks for two switches can have the same time, and would never converge
+		case on && needsMask(rec, m, sw.Time):
 			m.masked = sw.Time
 		case !on && m.masked != 0 && m.masked <= sw.Time: // otherwise it belongs to a switch that is on its way
 			m.masked = 0
 		default:
 			continue
 		}
-		rec.Time = rec.Time + 1
+		rec.Time++
 		rec.Value = m.encode(rec.Key)
 		out = append(out, rec)
 	}
 	return out
+}
+
+// needsMask reports whether a record with the value m must be replaced by a mask for a switch that is on.
+func needsMask(rec gossip.Record, m modeRecord, switchTime gossip.Timestamp) bool {
+	if m.masked != 0 {
+		return m.masked < switchTime // masks for two switches can have the same time, and would never converge
+	}
+	covered := rec.Time <= switchTime || m.automatic
+	return covered && (m.mode != nil || rec.Key == AllServices)
 }
 
 // notBefore returns the timestamp that a write must exceed, because the switch and the modes are compared by time.
@@ -237,7 +247,8 @@ func (r replicated) modeWrites(before, after *Modes) (out []write) {
 		if overrides == overrode && state.EqualModes(before.Underlying(s), m.mode) {
 			continue
 		}
-		if after.Switch != nil && !overrides && (m.mode != nil || s == state.All) {
+		covered := after.Switch != nil && !overrides
+		if covered && (m.mode != nil || s == state.All) {
 			m.masked = sw.Time
 		}
 		w := write{ID: modeID(s)}
@@ -251,9 +262,15 @@ func (r replicated) modeWrites(before, after *Modes) (out []write) {
 
 // Reflects reports whether a record has the mode that the current state has for its key, covered or not.
 func (st *State) Reflects(rec gossip.Record) bool {
+	if rec.Class != ClassMode {
+		return false
+	}
 	s, err := state.ParseKey(rec.Key)
-	mode, bad := modeOfRecord(rec)
-	return rec.Class == ClassMode && err == nil && bad == nil && state.EqualModes(st.current.Load().Modes.Underlying(s), mode)
+	if err != nil {
+		return false
+	}
+	mode, err := modeOfRecord(rec)
+	return err == nil && state.EqualModes(st.current.Load().Modes.Underlying(s), mode)
 }
 
 // SeedModes returns records for the modes and the switch from before the node joined, where the cluster has none. They
@@ -272,7 +289,8 @@ func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []go
 	}
 	for _, s := range state.Keys(m) {
 		switch mode := m.Underlying(s); {
-		case mode == nil, state.IsMembership(s) && st.Signing.Verifies(): // a membership has no signature
+		case mode == nil:
+		case state.IsMembership(s) && st.Signing.Verifies(): // a membership has no signature
 		case m.OwnOf(s) != nil:
 			add(modeID(s), later, []byte(mode.String()))
 		default:

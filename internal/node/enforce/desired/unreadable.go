@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/lastgood"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // A record that this release cannot read stays in the store until it is replaced or deleted. See [state.Unreadable].
@@ -60,7 +59,8 @@ func (p *Plan) replaces(key string) bool {
 func (st *State) reportModes(err error) {
 	var errs []error
 	if err != nil {
-		errs = append(errs, fmt.Errorf("this version cannot read some stored modes: %w; an unknown mode counts as enforce; upgrade bulkheadd, or remove it: bulkhead mode SERVICE default", err))
+		errs = append(errs, fmt.Errorf("this version cannot read some stored modes: %w; "+
+			"an unknown mode counts as enforce; upgrade bulkheadd, or remove it: bulkhead mode SERVICE default", err))
 	}
 	st.unreadableModes = err != nil
 	st.health.SetErrors("unreadable modes", errs)
@@ -69,7 +69,8 @@ func (st *State) reportModes(err error) {
 func (st *State) reportUnreadable() {
 	var errs []error
 	for _, u := range st.current.Load().Unreadable {
-		errs = append(errs, fmt.Errorf("this version cannot read the stored %s: %w; it is kept, and running workloads that it may select keep their rules; "+
+		errs = append(errs, fmt.Errorf("this version cannot read the stored %s: %w; "+
+			"it is kept, and running workloads that it may select keep their rules; "+
 			"upgrade bulkheadd, or replace or delete it", u.Key, u.Err))
 	}
 	st.health.SetErrors("unreadable", errs)
@@ -97,7 +98,7 @@ func (p *Plan) deleteUnreadable(names []api.PolicyName) []api.PolicyName {
 
 // restoreFiles parses the stored files of policyDir. An invalid one is reported only if the file on disk is invalid
 // too.
-func (st *State) restoreFiles(texts map[string][]byte) lastgood.Files[[]policy.Policy] {
+func (st *State) restoreFiles(texts map[string][]byte) policyFiles {
 	files := lastgood.Restore(texts, parsePolicies)
 	for _, path := range slices.Sorted(maps.Keys(texts)) {
 		if _, good := files.Good[path]; good {
@@ -113,7 +114,7 @@ func (st *State) restoreFiles(texts map[string][]byte) lastgood.Files[[]policy.P
 }
 
 // fileTexts returns the files to store, including those that cannot be read.
-func (st *State) fileTexts(files lastgood.Files[[]policy.Policy]) map[string][]byte {
+func (st *State) fileTexts(files policyFiles) map[string][]byte {
 	texts := files.Texts()
 	for _, u := range st.current.Load().Unreadable {
 		if filepath.IsAbs(u.Key) && texts[u.Key] == nil {

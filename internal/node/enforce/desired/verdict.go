@@ -19,7 +19,8 @@ func WithDenyActions(o config.OnDeny, s policy.Sides) policy.Sides {
 	s.Egress.OnDeny = s.Egress.OnDeny.Or(o.Egress)
 	s.Ingress.OnDeny = s.Ingress.OnDeny.Or(o.Ingress)
 	if firewall.NoReject() {
-		s.Egress.OnDeny, s.Ingress.OnDeny = policy.Drop, policy.Drop
+		s.Egress.OnDeny = policy.Drop
+		s.Ingress.OnDeny = policy.Drop
 	}
 	return s
 }

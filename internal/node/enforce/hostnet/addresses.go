@@ -30,7 +30,8 @@ func nodeAddrs() (all, proxy []netip.Addr, err error) {
 	}
 	var out []netip.Addr
 	for _, a := range list {
-		if !(a.Is6() && a.IsLinkLocalUnicast() && links[a.Link].Port) {
+		unused := a.Is6() && a.IsLinkLocalUnicast() && links[a.Link].Port
+		if !unused {
 			out = append(out, a.Addr)
 		}
 	}
@@ -83,7 +84,11 @@ func (hn *Monitor) followAddrs(ctx context.Context) error {
 	events := make(chan netlink.AddrUpdate, 64)
 	done := make(chan struct{})
 	var lost error // the error of the library's goroutine, which then closes events
-	options := netlink.AddrSubscribeOptions{ErrorCallback: func(err error) { lost = err }, ReceiveBufferSize: addrBuffer, ReceiveBufferForceSize: true}
+	options := netlink.AddrSubscribeOptions{
+		ErrorCallback:          func(err error) { lost = err },
+		ReceiveBufferSize:      addrBuffer,
+		ReceiveBufferForceSize: true,
+	}
 	if err := netlink.AddrSubscribeWithOptions(events, done, options); err != nil {
 		return fmt.Errorf("watch this node's addresses: %w", err)
 	}
@@ -92,8 +97,9 @@ func (hn *Monitor) followAddrs(ctx context.Context) error {
 		for range events { // the library's goroutine ends when it sees done; it may be sending
 		}
 	}()
-	for read := true; ; { // the first read covers the changes before the subscription
-		if read {
+	refresh := true // the first refresh covers the changes before the subscription
+	for {
+		if refresh {
 			if err := hn.RefreshAddrs(); err != nil {
 				return err
 			}
@@ -105,10 +111,12 @@ func (hn *Monitor) followAddrs(ctx context.Context) error {
 			if !routine.Sleep(ctx, addrPause) {
 				return nil
 			}
-			read = open && hn.changesNode(e)
-			for open && len(events) > 0 { // one read covers all pending events
+			refresh = open && hn.changesNode(e)
+			for open && len(events) > 0 { // one refresh covers all pending events
 				e, open = <-events
-				read = read || open && hn.changesNode(e)
+				if open && !refresh {
+					refresh = hn.changesNode(e)
+				}
 			}
 			if !open {
 				return fmt.Errorf("watch this node's addresses: %w", lost)
@@ -125,14 +133,19 @@ const addrPause = 20 * time.Millisecond
 // refresh lists all interfaces.
 func (hn *Monitor) changesNode(e netlink.AddrUpdate) bool {
 	a, ok := netip.AddrFromSlice(e.LinkAddress.IP)
+	if !ok {
+		return true
+	}
 	a = a.Unmap()
 	hn.mu.Lock()
 	known := slices.Contains(hn.linkAddrs, a)
 	hn.mu.Unlock()
-	if !ok || !e.NewAddr || known {
-		return !ok || !e.NewAddr && known
-	}
-	if !a.Is6() || !a.IsLinkLocalUnicast() {
+	switch {
+	case !e.NewAddr: // a removal
+		return known
+	case known:
+		return false
+	case !a.Is6() || !a.IsLinkLocalUnicast():
 		return true
 	}
 	link, err := netlink.LinkByIndex(e.LinkIndex)

@@ -40,7 +40,9 @@ func (c *Container) linksFromHost() (links []netlink.Link, foreign string, err e
 		foreign = ""
 		return LinksOf(c.NS, func(l netlink.Link) bool {
 			fromHost := madeByHost(l, c.NodeID)
-			if a := l.Attrs(); !fromHost && a.Flags&(net.FlagUp|net.FlagLoopback) == net.FlagUp {
+			a := l.Attrs()
+			active := a.Flags&net.FlagUp != 0 && a.Flags&net.FlagLoopback == 0
+			if active && !fromHost {
 				foreign = a.Name
 			}
 			return fromHost
@@ -52,7 +54,9 @@ func (c *Container) linksFromHost() (links []netlink.Link, foreign string, err e
 // madeByHost reports whether an interface is linked to the node, whose namespace ID is given, or is a moved device.
 func madeByHost(l netlink.Link, node int) bool {
 	a := l.Attrs()
-	return node >= 0 && a.NetNsID == node || l.Type() == "device" && a.Flags&net.FlagLoopback == 0
+	linkedToNode := node >= 0 && a.NetNsID == node
+	movedDevice := l.Type() == "device" && a.Flags&net.FlagLoopback == 0
+	return linkedToNode || movedDevice
 }
 
 // gatewaysOf returns the next hops of an interface's default routes.

@@ -27,7 +27,8 @@ func sharedHooks(veth *netlink.LinkAttrs, reason obstacle) (tcRedirect, error) {
 	out := tcRedirect{Detour: firewall.ToBridge}
 	addrs, err := firewall.NodeAddrs()
 	for _, a := range addrs {
-		if a.Link == veth.MasterIndex && !(a.Is6() && a.IsLinkLocalUnicast()) {
+		linkLocal := a.Is6() && a.IsLinkLocalUnicast()
+		if a.Link == veth.MasterIndex && !linkLocal {
 			out.Gateways = append(out.Gateways, a.Addr)
 		}
 	}

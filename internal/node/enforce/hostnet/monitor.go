@@ -42,8 +42,9 @@ type Hooks struct {
 // New creates the Monitor. Call Connect before using it.
 func New(e env.Env) *Monitor {
 	return &Monitor{
-		log: e.Log, netlinkErrors: e.NetlinkErrors,
-		redirects: tcRedirects{of: map[int]tcRedirect{}},
+		log:           e.Log,
+		netlinkErrors: e.NetlinkErrors,
+		redirects:     tcRedirects{byIndex: map[int]tcRedirect{}},
 	}
 }
 

@@ -31,10 +31,12 @@ func EngineInterfaces(path string, assigned []netip.Addr) ([]api.CNIInterface, e
 		if err != nil || link.Type() != "veth" || link.Attrs().NetNsID < 0 {
 			continue
 		}
-		switch i := slices.IndexFunc(out, func(ifc api.CNIInterface) bool { return ifc.Name == link.Attrs().Name }); {
+		name := link.Attrs().Name
+		i := slices.IndexFunc(out, func(ifc api.CNIInterface) bool { return ifc.Name == name })
+		switch {
 		case i < 0:
-			out = append(out, api.CNIInterface{Name: link.Attrs().Name, Addrs: []string{a.IP.String()}})
-		case i >= fromHost:
+			out = append(out, api.CNIInterface{Name: name, Addrs: []string{a.IP.String()}})
+		case i >= fromHost: // another address of an overlay interface
 			out[i].Addrs = append(out[i].Addrs, a.IP.String())
 		}
 	}

@@ -26,8 +26,10 @@ type tcRedirect struct {
 // obstacle describes why hooks cannot be used, given a name for the host's end of the veth.
 type obstacle func(hostEnd string) string
 
-func takenBy(taker string) obstacle {
-	return func(hostEnd string) string { return taker + " on " + hostEnd + " takes its frames before the guard" }
+func takenBy(interceptor string) obstacle {
+	return func(hostEnd string) string {
+		return interceptor + " on " + hostEnd + " takes its frames before the guard"
+	}
 }
 
 // unguarded describes a veth whose frames the node cannot filter.
@@ -38,28 +40,28 @@ func unguarded(veth *netlink.LinkAttrs, reason obstacle) tcRedirect {
 
 // tcRedirects caches redirects by ifindex. Traffic control runs before nftables, so a redirect bypasses the guard.
 type tcRedirects struct {
-	mu sync.Mutex
-	of map[int]tcRedirect
+	mu      sync.Mutex
+	byIndex map[int]tcRedirect
 }
 
 // RedirectOf returns the redirect of a host interface, inspecting it on first use.
 func (hn *Monitor) RedirectOf(index int) tcRedirect {
 	hn.redirects.mu.Lock()
 	defer hn.redirects.mu.Unlock()
-	now, known := hn.redirects.of[index]
+	current, known := hn.redirects.byIndex[index]
 	if !known {
-		now = hn.inspectHostEnd(index)
-		hn.redirects.of[index] = now
+		current = hn.inspectHostEnd(index)
+		hn.redirects.byIndex[index] = current
 	}
-	return now
+	return current
 }
 
 func (hn *Monitor) inspectHostEnd(index int) tcRedirect {
-	now, err := findRedirect(index)
+	current, err := findRedirect(index)
 	if err != nil && !errors.As(err, &netlink.LinkNotFoundError{}) {
 		hn.log.Warn("not known whether frames are redirected before the guard", "interface", index, "err", err)
 	}
-	return now
+	return current
 }
 
 // findRedirect detects programs and filters that take frames before the ingress hook of an interface.
@@ -69,7 +71,7 @@ func findRedirect(index int) (tcRedirect, error) {
 		return tcRedirect{}, err
 	}
 	a := link.Attrs()
-	unseen := func(taker string) (tcRedirect, error) { return unguarded(a, takenBy(taker)), nil }
+	unseen := func(interceptor string) (tcRedirect, error) { return unguarded(a, takenBy(interceptor)), nil }
 	if a.Xdp != nil && a.Xdp.Attached {
 		return unseen("an XDP program")
 	}
@@ -118,7 +120,11 @@ func redirects(f netlink.Filter) (out []int) {
 		actions = f.Actions
 	}
 	for _, a := range actions {
-		if m, ok := a.(*netlink.MirredAction); ok && (m.MirredAction == netlink.TCA_EGRESS_REDIR || m.MirredAction == netlink.TCA_INGRESS_REDIR) {
+		m, ok := a.(*netlink.MirredAction)
+		if !ok {
+			continue
+		}
+		if m.MirredAction == netlink.TCA_EGRESS_REDIR || m.MirredAction == netlink.TCA_INGRESS_REDIR {
 			out = append(out, m.Ifindex)
 		}
 	}
@@ -136,7 +142,8 @@ func (hn *Monitor) watchRedirects(ctx context.Context) error {
 	if err := changes.SetReceiveTimeout(&unix.Timeval{Sec: int64(PollInterval / time.Second)}); err != nil {
 		return fmt.Errorf("watch traffic control: %w", err)
 	}
-	for cached := time.Now(); ctx.Err() == nil; {
+	polled := time.Now()
+	for ctx.Err() == nil {
 		messages, _, err := changes.Receive()
 		if ctx.Err() != nil {
 			break
@@ -145,8 +152,8 @@ func (hn *Monitor) watchRedirects(ctx context.Context) error {
 			hn.refreshRedirects(nil) // some changes were lost
 			continue
 		}
-		if time.Since(cached) >= PollInterval {
-			cached = time.Now()
+		if time.Since(polled) >= PollInterval {
+			polled = time.Now()
 			hn.followPrograms()
 		}
 		touched := map[int]bool{}
@@ -170,10 +177,12 @@ func (hn *Monitor) followPrograms() {
 	links := hn.links.Load().Of
 	touched := map[int]bool{}
 	hn.redirects.mu.Lock()
-	for index, was := range hn.redirects.of {
-		link, there := links[index]
+	for index, previous := range hn.redirects.byIndex {
+		link, exists := links[index]
 		programs, err := firewall.IngressPrograms(index)
-		touched[index] = !was.equal(tcRedirect{}) || !there || link.XDP || programs > 0 || err != nil
+		hadRedirect := !previous.equal(tcRedirect{})
+		mayHaveProgram := link.XDP || programs > 0 || err != nil
+		touched[index] = hadRedirect || mayHaveProgram || !exists
 	}
 	hn.redirects.mu.Unlock()
 	hn.refreshRedirects(touched)
@@ -183,16 +192,16 @@ func (hn *Monitor) followPrograms() {
 func (hn *Monitor) refreshRedirects(touched map[int]bool) {
 	hn.redirects.mu.Lock()
 	defer hn.redirects.mu.Unlock()
-	for index, was := range hn.redirects.of {
+	for index, previous := range hn.redirects.byIndex {
 		if touched != nil && !touched[index] {
 			continue
 		}
 		if !hn.hooks.InUse(index) {
-			delete(hn.redirects.of, index)
+			delete(hn.redirects.byIndex, index)
 			continue
 		}
-		if now := hn.inspectHostEnd(index); !now.equal(was) {
-			hn.redirects.of[index] = now
+		if current := hn.inspectHostEnd(index); !current.equal(previous) {
+			hn.redirects.byIndex[index] = current
 			hn.hooks.RedirectChanged(index)
 		}
 	}

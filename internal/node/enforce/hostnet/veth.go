@@ -23,11 +23,11 @@ var ErrHostNamespace = errors.New("is the node's own: workloads on the host's ne
 // closes it.
 func OpenNamespace(path string) (*os.File, error) {
 	own, err := netns.IsOwn(path)
-	if err == nil && own {
-		return nil, fmt.Errorf("network namespace %s: %w", path, ErrHostNamespace)
-	}
 	if err != nil {
 		return nil, err
+	}
+	if own {
+		return nil, fmt.Errorf("network namespace %s: %w", path, ErrHostNamespace)
 	}
 	return netns.Open(path)
 }
@@ -77,7 +77,8 @@ func HostEnd(ns *os.File, link netlink.Link) (string, int, error) {
 		return "", 0, err
 	}
 	a := host.Attrs()
-	if host.Type() != "veth" || a.ParentIndex != link.Attrs().Index || a.NetNsID != id || id < 0 {
+	leadsBack := a.ParentIndex == link.Attrs().Index && id >= 0 && a.NetNsID == id
+	if host.Type() != "veth" || !leadsBack {
 		return "", 0, nil
 	}
 	return a.Name, a.Index, nil

@@ -3,7 +3,6 @@
 package netsetup
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"sync"
@@ -73,7 +72,14 @@ type Baseline struct {
 
 // New returns an empty baseline.
 func New(e env.Env) *Baseline {
-	return &Baseline{now: e.Now, store: e.Store, health: e.Health, dirty: routine.NewFlusher(), profiles: map[string]*Profile{}, unstored: map[string]bool{}}
+	return &Baseline{
+		now:      e.Now,
+		store:    e.Store,
+		health:   e.Health,
+		dirty:    routine.NewFlusher(),
+		profiles: map[string]*Profile{},
+		unstored: map[string]bool{},
+	}
 }
 
 // Connect sets the hooks. Without them no service counts as new.
@@ -116,18 +122,15 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	defer b.mu.Unlock()
 	p := b.profileLocked(pod.Service.String())
 	starting := e.Time.Sub(pod.Started) < startPhase
-	var unknown []string
-	for _, s := range all {
-		if starting && !slices.Contains(p.Changes, s) {
-			s += atStart
-		}
-		if !slices.Contains(p.Changes, s) {
-			unknown = append(unknown, s)
-		}
+	unknown := p.unknown(all, starting)
+	learning := pod.Learning
+	if isFirstStart := starting && p.FirstStart == pod.ID; isFirstStart && !learning {
+		learning = p.Adopted || teaches || (isNew && b.commonLocked(unknown))
 	}
-	first := starting && p.FirstStart == pod.ID
-	learning := pod.Learning || first && (p.Adopted || isNew && (teaches || b.commonLocked(unknown)))
-	if len(unknown) > 0 && !learning || !b.addLocked(p, unknown, true) {
+	if len(unknown) > 0 && !learning {
+		return Deviation, unknown
+	}
+	if fit := b.addLocked(p, unknown, true); !fit {
 		return Deviation, unknown
 	}
 	if len(unknown) > 0 && !starting {
@@ -136,11 +139,25 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	return Usual, nil
 }
 
+// unknown returns the signatures that a profile lacks. For a starting pod they end in atStart, and either form is known.
+func (p *Profile) unknown(signatures []string, starting bool) (out []string) {
+	for _, s := range signatures {
+		if starting && !slices.Contains(p.Changes, s) {
+			s += atStart
+		}
+		if !slices.Contains(p.Changes, s) {
+			out = append(out, s)
+		}
+	}
+	return out
+}
+
 // commonLocked reports whether several services are known to make all of the changes.
 func (b *Baseline) commonLocked(changes []string) bool {
 	n := 0
 	for _, p := range b.profiles {
-		if !slices.ContainsFunc(changes, func(s string) bool { return !slices.Contains(p.Changes, s) }) {
+		lacks := func(s string) bool { return !slices.Contains(p.Changes, s) }
+		if !slices.ContainsFunc(changes, lacks) {
 			n++
 		}
 	}
@@ -202,7 +219,13 @@ func (b *Baseline) profileLocked(service string) *Profile {
 func (b *Baseline) compareForEviction(x, y string) int {
 	p := b.profiles[x]
 	q := b.profiles[y]
-	return cmp.Or(cmp.Compare(min(len(p.Changes), 1), min(len(q.Changes), 1)), p.Used.Compare(q.Used))
+	switch {
+	case len(p.Changes) == 0 && len(q.Changes) > 0:
+		return -1
+	case len(p.Changes) > 0 && len(q.Changes) == 0:
+		return 1
+	}
+	return p.Used.Compare(q.Used)
 }
 
 // Shared returns the changes to share with other nodes, by service, and their version. It returns nil if that is

@@ -38,20 +38,23 @@ func OpenConnections(path string) ([]OpenConnection, error) {
 	defer conn.Close()
 	listening := map[uint16]bool{}
 	listErr := conn.Waiting(func(protocol uint8, local netip.AddrPort) {
-		listening[local.Port()] = listening[local.Port()] || protocol == unix.IPPROTO_TCP
+		if protocol == unix.IPPROTO_TCP {
+			listening[local.Port()] = true
+		}
 	})
 	var out []OpenConnection
-	at := map[OpenConnection]int{}
+	position := map[OpenConnection]int{} // in out
 	err = conn.Established(func(s sockdiag.Socket, a sockdiag.Activity) {
 		c := orient(s, listening)
-		switch i, known := at[c]; {
+		switch i, known := position[c]; {
 		case s.Remote.Addr().IsLoopback() || c.Client == c.Server:
 		case known:
-			out[i].Exchanges, out[i].Idle = out[i].Exchanges+a.Exchanges, min(out[i].Idle, a.Idle)
+			out[i].Exchanges += a.Exchanges
+			out[i].Idle = min(out[i].Idle, a.Idle)
 		case len(out) == maxOpen:
 			listErr = ErrTooMany
 		default:
-			at[c] = len(out)
+			position[c] = len(out)
 			c.Exchanges = a.Exchanges
 			c.Idle = a.Idle
 			out = append(out, c)
@@ -69,6 +72,11 @@ func orient(s sockdiag.Socket, listening map[uint16]bool) OpenConnection {
 	if listening[own.Port()] {
 		return OpenConnection{Direction: policy.Ingress, Client: peer.Addr(), Server: own.Addr(), Port: own.Port()}
 	}
-	return OpenConnection{Direction: policy.Egress, Client: own.Addr(), Server: peer.Addr(), Port: peer.Port(),
-		Guessed: own.Port() < firstEphemeral || peer.Port() >= firstEphemeral}
+	return OpenConnection{
+		Direction: policy.Egress,
+		Client:    own.Addr(),
+		Server:    peer.Addr(),
+		Port:      peer.Port(),
+		Guessed:   own.Port() < firstEphemeral || peer.Port() >= firstEphemeral,
+	}
 }

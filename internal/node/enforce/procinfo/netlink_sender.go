@@ -34,8 +34,8 @@ func (c *SenderFinder) Find(netns string, port uint32) (process string, pid int,
 		if link, err := os.Readlink("/proc/" + e.Name() + "/ns/net"); err != nil || link != inside {
 			continue
 		}
-		name, own := processStatus(n)
-		if port != 0 && uint32(own) == port {
+		name, innerPID := processStatus(n)
+		if port != 0 && uint32(innerPID) == port {
 			return name, n, nil
 		}
 		if len(others) < processLookupsShown {
@@ -46,7 +46,7 @@ func (c *SenderFinder) Find(netns string, port uint32) (process string, pid int,
 }
 
 // processStatus returns a process's name, made printable, and its number in its own PID namespace.
-func processStatus(pid int) (name string, own int) {
+func processStatus(pid int) (name string, innerPID int) {
 	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return "?", 0
@@ -58,10 +58,10 @@ func processStatus(pid int) (name string, own int) {
 		case key == "Name":
 			name = strings.Trim(strconv.QuoteToASCII(strings.TrimSpace(value)), `"`)
 		case key == "NSpid" && len(fields) > 0:
-			own, _ = strconv.Atoi(fields[len(fields)-1])
+			innerPID, _ = strconv.Atoi(fields[len(fields)-1])
 		}
 	}
-	return name, own
+	return name, innerPID
 }
 
 // processLookupPace is the minimum interval between searches of /proc, for all workloads together.

@@ -37,7 +37,8 @@ func openSockDiag(path string) (*netlink.Handle, error) {
 	return h, nil
 }
 
-// OpenPorts lists the ports in use in a network namespace, including those of recently closed connections.
+// OpenPorts lists the ports in use in a network namespace, including those of recently closed connections. The value
+// is true if a server listens on the port, other than only on loopback.
 func OpenPorts(path string) (map[Port]bool, error) {
 	h, err := openSockDiag(path)
 	if err != nil {
@@ -53,11 +54,13 @@ func OpenPorts(path string) (map[Port]bool, error) {
 		}
 		for _, s := range tcp {
 			p := Port{identity.TCP, s.ID.SourcePort}
-			out[p] = out[p] || s.State == tcpListen && !s.ID.Source.IsLoopback()
+			listens := s.State == tcpListen && !s.ID.Source.IsLoopback()
+			out[p] = out[p] || listens
 		}
 		for _, s := range udp {
 			p := Port{identity.UDP, s.ID.SourcePort}
-			out[p] = out[p] || s.ID.DestinationPort == 0 && !ClientSocket(p) && !s.ID.Source.IsLoopback()
+			listens := s.ID.DestinationPort == 0 && !ClientSocket(p) && !s.ID.Source.IsLoopback()
+			out[p] = out[p] || listens
 		}
 	}
 	return out, nil

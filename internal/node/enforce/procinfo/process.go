@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	// processShare limits process lookups to one part in so many of a CPU, with bursts up to processBurst.
+	// processShare limits process lookups to 1/processShare of a CPU, with bursts up to processBurst.
 	processShare = 20
 	processBurst = 4 * time.Second
 	// processTime limits the CPU time of one search.
@@ -48,10 +48,10 @@ func (p *Finder) Of(netns string, forms []flow.Record) *flow.Process {
 	}
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	used := threadTime()
+	startTime := threadTime()
 	defer func() {
-		p.busyUntil = ordered.Later(p.busyUntil, began)
-		p.busyUntil = p.busyUntil.Add(processShare * (threadTime() - used))
+		pause := processShare * (threadTime() - startTime)
+		p.busyUntil = ordered.Later(p.busyUntil, began).Add(pause)
 	}()
 	var inode, uid uint32
 	for i := range forms {
@@ -63,7 +63,7 @@ func (p *Finder) Of(netns string, forms []flow.Record) *flow.Process {
 	if inode == 0 {
 		return &flow.Process{}
 	}
-	pid := socketOwner(netns, inode, used+processTime)
+	pid := socketOwner(netns, inode, startTime+processTime)
 	if pid == 0 {
 		return &flow.Process{User: fmt.Sprintf("uid %d", uid)}
 	}
@@ -105,7 +105,8 @@ func socketOwner(netns string, inode uint32, end time.Duration) int {
 		if threadTime() > end {
 			return 0
 		}
-		if link, err := os.Readlink("/proc/" + name + "/ns/net"); err == nil && link == inside && hasSocket(name, socket, end) {
+		link, err := os.Readlink("/proc/" + name + "/ns/net")
+		if err == nil && link == inside && hasSocket(name, socket, end) {
 			return pid
 		}
 	}
@@ -175,8 +176,10 @@ func readInside(root, name string) string {
 		return ""
 	}
 	defer unix.Close(dir)
-	fd, err := unix.Openat2(dir, name, &unix.OpenHow{Flags: unix.O_RDONLY | unix.O_NONBLOCK | unix.O_CLOEXEC,
-		Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS})
+	fd, err := unix.Openat2(dir, name, &unix.OpenHow{
+		Flags:   unix.O_RDONLY | unix.O_NONBLOCK | unix.O_CLOEXEC,
+		Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS,
+	})
 	if err != nil {
 		return ""
 	}
@@ -190,6 +193,7 @@ func readInside(root, name string) string {
 	return string(buf[:max(n, 0)])
 }
 
+// ShortText truncates text from a process to processText bytes of valid UTF-8.
 func ShortText(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), processText)], "")
 }

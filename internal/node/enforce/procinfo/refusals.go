@@ -21,7 +21,12 @@ const (
 )
 
 // refusalCounters maps SNMP counters (RFC 4022, RFC 4113) to the refusals that they count.
-var refusalCounters = map[string]Refusal{"Tcp:OutRsts": SentReset, "Udp:NoPorts": NoUDPPort, "Udp6NoPorts": NoUDPPort, "Tcp:AttemptFails": ConnectFailed}
+var refusalCounters = map[string]Refusal{
+	"Tcp:OutRsts":      SentReset,
+	"Udp:NoPorts":      NoUDPPort,
+	"Udp6NoPorts":      NoUDPPort,
+	"Tcp:AttemptFails": ConnectFailed,
+}
 
 // Refusals proves that a connection was accepted even if its listener has closed since: the kernel has counted no
 // refusal in the namespace after it. The zero value is ready for use.
@@ -37,7 +42,9 @@ type Refusals struct {
 func (r *Refusals) NoneSince(path string, kind Refusal, from, to time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if now := time.Now(); r.changed[kind].Before(from) && (r.read.Before(to) || now.Before(to)) {
+	now := time.Now()
+	stale := r.read.Before(to) || now.Before(to)
+	if stale && r.changed[kind].Before(from) {
 		counts, err := readRefusals(path)
 		if err != nil {
 			return false

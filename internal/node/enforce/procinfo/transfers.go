@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"golang.org/x/sys/unix"
+	"golang.org/transfer/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
@@ -48,32 +48,32 @@ func (t *Transfers) Close() error { return t.closed.Close() }
 // that the kernel walks all connections of the machine. answered has the closed connections, of any size, that were
 // established.
 func (t *Transfers) Read(listOpen bool) (out []sockdiag.Transfer, answered []sockdiag.Socket, err error) {
-	add := func(x sockdiag.Transfer) {
-		was := t.counted[x.Cookie()]
-		x.Sent = x.Sent - min(was.Sent, x.Sent)
-		x.Received = x.Received - min(was.Received, x.Received)
-		if x.Sent+x.Received >= minTransfer && !x.Remote.Addr().IsLoopback() {
-			out = append(out, x)
+	add := func(transfer sockdiag.Transfer) {
+		counted := t.counted[transfer.Cookie()]
+		transfer.Sent -= min(counted.Sent, transfer.Sent)
+		transfer.Received -= min(counted.Received, transfer.Received)
+		if transfer.Sent+transfer.Received >= minTransfer && !transfer.Remote.Addr().IsLoopback() {
+			out = append(out, transfer)
 		}
 	}
 	open := map[uint64]sockdiag.Transfer{}
 	if listOpen {
 		err = t.list(open)
 	}
-	err = errors.Join(err, t.readClosed(func(x sockdiag.Transfer) {
-		delete(open, x.Cookie())
-		add(x)
-		if x.Sent+x.Received > 0 { // the acknowledged SYN counts as a byte
-			answered = append(answered, x.Socket)
+	closedErr := t.readClosed(func(transfer sockdiag.Transfer) {
+		delete(open, transfer.Cookie())
+		add(transfer)
+		if transfer.Sent+transfer.Received > 0 { // the acknowledged SYN counts as a byte
+			answered = append(answered, transfer.Socket)
 		}
-	}))
-	for _, x := range open {
-		add(x)
+	})
+	for _, transfer := range open {
+		add(transfer)
 	}
 	if listOpen {
 		t.counted = open
 	}
-	return out, answered, err
+	return out, answered, errors.Join(err, closedErr)
 }
 
 func (t *Transfers) list(open map[uint64]sockdiag.Transfer) error {
@@ -82,9 +82,9 @@ func (t *Transfers) list(open map[uint64]sockdiag.Transfer) error {
 		return err
 	}
 	defer conn.Close()
-	return conn.Transfers(func(x sockdiag.Transfer) {
-		if x.Sent+x.Received >= minTransfer && len(open) < maxTransfers {
-			open[x.Cookie()] = x
+	return conn.Transfers(func(transfer sockdiag.Transfer) {
+		if transfer.Sent+transfer.Received >= minTransfer && len(open) < maxTransfers {
+			open[transfer.Cookie()] = transfer
 		}
 	})
 }

@@ -48,28 +48,33 @@ func (s *silentNodes) update(missing []api.MissingNode, answered map[string]stat
 // gather returns a report for each selected node. Silent nodes are asked separately, so that they delay no other.
 func (s *Survey) gather(ctx context.Context, selected func(node string) bool) (map[string]state.Report, []api.MissingNode) {
 	silent := s.silent.update(nil, nil)
-	query := func(wasSilent bool, limit time.Duration) (map[string]state.Report, api.Coverage) {
-		ctx, cancel := context.WithTimeout(ctx, limit)
-		defer cancel()
-		reports := map[string]state.Report{}
-		include := func(node string) bool { return selected(node) && silent[node].IsZero() != wasSilent }
-		return reports, s.report.GatherSome(ctx, include, struct{}{}, func(node string, r state.Report) { reports[node] = r })
-	}
+	isSilent := func(node string) bool { return selected(node) && !silent[node].IsZero() }
+	isResponsive := func(node string) bool { return selected(node) && silent[node].IsZero() }
 	var retried sync.WaitGroup
-	var returned map[string]state.Report
-	var still api.Coverage
+	var silentReports map[string]state.Report
+	var silentCoverage api.Coverage
 	if len(silent) > 0 {
-		retried.Go(func() { returned, still = query(true, briefWait) })
+		retried.Go(func() { silentReports, silentCoverage = s.query(ctx, isSilent, briefWait) })
 	}
-	reports, coverage := query(false, wait)
+	reports, coverage := s.query(ctx, isResponsive, wait)
 	retried.Wait()
-	if maps.Copy(reports, returned); ctx.Err() == nil {
+	maps.Copy(reports, silentReports)
+	if ctx.Err() == nil {
 		s.silent.update(coverage.Missing, reports)
 	}
-	coverage.Missing = append(coverage.Missing, still.Missing...)
+	coverage.Missing = append(coverage.Missing, silentCoverage.Missing...)
 	coverage.SortMissing()
 	for _, m := range coverage.Missing {
 		reports[m.Node] = state.Report{Missing: m.Reason}
 	}
 	return reports, coverage.Missing
+}
+
+// query returns the reports of the selected nodes that respond within a time limit.
+func (s *Survey) query(ctx context.Context, selected func(node string) bool, limit time.Duration) (map[string]state.Report, api.Coverage) {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	reports := map[string]state.Report{}
+	coverage := s.report.GatherSome(ctx, selected, struct{}{}, func(node string, r state.Report) { reports[node] = r })
+	return reports, coverage
 }

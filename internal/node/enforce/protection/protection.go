@@ -62,12 +62,16 @@ func Count(t *state.Table, node string) map[string]int {
 // Collectors returns the metrics of the component.
 func (s *Survey) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		telemetry.Gauge("bulkhead_workload_protection", "Workloads of this node, by protection status: enforced, open (no policy selects it, or its mode "+
-			"blocks nothing), unconfirmed (the desired rules are not active yet), unprotected (no rules).", func(out telemetry.Emit) {
-			table := state.NewLocalTable(s.desired.Snapshot(), s.local())
-			for status, n := range Count(table, s.node) {
-				out(float64(n), status)
-			}
-		}, "status"),
+		telemetry.Gauge("bulkhead_workload_protection",
+			"Workloads of this node, by protection status: enforced, open (no policy selects it, or its mode "+
+				"blocks nothing), unconfirmed (the desired rules are not active yet), unprotected (no rules).",
+			s.readProtection, "status"),
+	}
+}
+
+func (s *Survey) readProtection(out telemetry.Emit) {
+	table := state.NewLocalTable(s.desired.Snapshot(), s.local())
+	for status, n := range Count(table, s.node) {
+		out(float64(n), status)
 	}
 }

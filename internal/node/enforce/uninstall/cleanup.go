@@ -38,82 +38,113 @@ func AwaitCleanup(c config.Config, ctx context.Context, log *slog.Logger) {
 	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
 		return
 	}
-	for begin := time.Now(); ctx.Err() == nil; time.Sleep(50 * time.Millisecond) {
-		for _, path := range []string{filepath.Join(c.StateDir, store.FileName), cleanupMark(c)} {
-			if _, err := os.Stat(path); err == nil {
-				return
-			}
-		}
-		if time.Since(begin) > cleanupStart {
-			log.Warn("bulkheadd cleanup does not follow the DaemonSet: if that is deleted, this node keeps its rules; see the log of the holder's pod", "daemonset", c.Kubernetes.DaemonSet)
+	begin := time.Now()
+	for ctx.Err() == nil {
+		startedBefore := exists(filepath.Join(c.StateDir, store.FileName))
+		if startedBefore || exists(cleanupMark(c)) {
 			return
 		}
+		if time.Since(begin) > cleanupStart {
+			log.Warn("bulkheadd cleanup does not follow the DaemonSet: if that is deleted, this node keeps its rules; "+
+				"see the log of the holder's pod", "daemonset", c.Kubernetes.DaemonSet)
+			return
+		}
+		time.Sleep(50 * time.Millisecond)
 	}
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
 // Cleanup waits until ctx ends and cleans up the node if the DaemonSet was deleted or no longer selects it. It runs
 // in a pod that upgrades do not replace, because a daemon that is starting or failing could not do it.
 // If gossipSecret is set, it also keeps a gossip key in that Secret.
 func Cleanup(c config.Config, ctx context.Context, gossipSecret string, out io.Writer) error {
-	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
-		return errors.New("kubernetes.daemonSet is not configured: cannot determine when to clean up this node")
-	}
-	namespace, name, _ := strings.Cut(c.Kubernetes.DaemonSet, "/")
-	r, err := live.NewRemoval(live.Config{Kubeconfig: c.Kubernetes.Kubeconfig, InCluster: c.Kubernetes.InCluster, Agent: "bulkheadd/" + version.Release()}, namespace, name, slog.New(slog.NewTextHandler(out, nil)))
+	removal, err := newRemoval(c, out)
 	if err != nil {
 		return err
 	}
-	r.Node = c.Node
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
+	// The watches outlive ctx, because the deletion of the DaemonSet is checked after ctx has ended.
+	watchCtx, stopWatches := context.WithCancel(context.WithoutCancel(ctx))
 	var watches sync.WaitGroup
-	defer func() { end(); watches.Wait() }()
-	watches.Go(func() { r.Run(life) })
+	defer watches.Wait()
+	defer stopWatches()
+	watches.Go(func() { removal.Run(watchCtx) })
 	if gossipSecret != "" {
-		watches.Go(func() { r.FillSecret(life, gossipSecret, "cluster.keys", newGossipKey()) })
+		watches.Go(func() { removal.FillSecret(watchCtx, gossipSecret, "cluster.keys", newGossipKey()) })
 	}
-	mine := time.Now().String()
+
+	token := time.Now().String()  // identifies this process in the marker
 	_ = os.Remove(cleanupMark(c)) // the DaemonSet is not being watched yet
 	select {
-	case <-r.Followed():
-		if err := os.WriteFile(cleanupMark(c), []byte(mine), 0o600); err != nil {
+	case <-removal.Followed():
+		if err := os.WriteFile(cleanupMark(c), []byte(token), 0o600); err != nil {
 			return err
 		}
 		idle.Shrink()
 		<-ctx.Done()
 	case <-ctx.Done():
 	}
-	removed, err := r.Removed(life)
+
+	removed, err := removal.Removed(watchCtx)
 	if err != nil {
-		return fmt.Errorf("%w whether the DaemonSet %s was deleted: rules stay on this node; if it was, run there: bulkhead-cni uninstall", err, c.Kubernetes.DaemonSet)
+		return fmt.Errorf("%w whether the DaemonSet %s was deleted: rules stay on this node; "+
+			"if it was, run there: bulkhead-cni uninstall", err, c.Kubernetes.DaemonSet)
 	}
 	if !removed {
 		return nil
 	}
-	for begin := time.Now(); ; time.Sleep(100 * time.Millisecond) {
-		if takenOver(c, mine) {
-			fmt.Fprintf(out, "the DaemonSet %s was deleted and recreated: its new pods take over this node\n", c.Kubernetes.DaemonSet)
-			return nil
-		}
-		alone, err := server.Alone(c.Socket)
+	return leaveAfterDaemon(c, token, out)
+}
+
+// newRemoval returns the watcher of the configured DaemonSet.
+func newRemoval(c config.Config, out io.Writer) (*live.Removal, error) {
+	if c.Kubernetes == nil || c.Kubernetes.DaemonSet == "" {
+		return nil, errors.New("kubernetes.daemonSet is not configured: cannot determine when to clean up this node")
+	}
+	namespace, name, _ := strings.Cut(c.Kubernetes.DaemonSet, "/")
+	settings := live.Config{
+		Kubeconfig: c.Kubernetes.Kubeconfig,
+		InCluster:  c.Kubernetes.InCluster,
+		Agent:      "bulkheadd/" + version.Release(),
+	}
+	removal, err := live.NewRemoval(settings, namespace, name, slog.New(slog.NewTextHandler(out, nil)))
+	if err != nil {
+		return nil, err
+	}
+	removal.Node = c.Node
+	return removal, nil
+}
+
+// leaveAfterDaemon waits until the daemon has stopped and then cleans up, unless a newer installation takes over.
+func leaveAfterDaemon(c config.Config, token string, out io.Writer) error {
+	begin := time.Now()
+	for !takenOver(c, token) {
+		unlock, err := server.Alone(c.Socket)
 		if err == nil {
-			defer alone()
-			return leave(c, mine, out)
+			defer unlock()
+			return leave(c, token, out)
 		}
 		if time.Since(begin) > daemonEnd {
 			return fmt.Errorf("%w; nothing was cleaned up", err)
 		}
+		time.Sleep(100 * time.Millisecond)
 	}
+	fmt.Fprintf(out, "the DaemonSet %s was deleted and recreated: its new pods take over this node\n", c.Kubernetes.DaemonSet)
+	return nil
 }
 
 // takenOver reports whether the cleanup process of a newer installation has replaced the marker.
-func takenOver(c config.Config, mine string) bool {
+func takenOver(c config.Config, token string) bool {
 	text, err := os.ReadFile(cleanupMark(c))
-	return err == nil && string(text) != mine
+	return err == nil && string(text) != token
 }
 
 // leave removes Bulkhead from the node: first the plugin, so that new containers start without it, then the rules,
 // then the state. The caller blocks other daemons until the socket directory, which goes last, is empty.
-func leave(c config.Config, mine string, out io.Writer) error {
+func leave(c config.Config, token string, out io.Writer) error {
 	args := []string{"uninstall", "--state-dir", c.StateDir}
 	if c.Kubernetes.CNIConfDir != "" {
 		args = append(args, "--conf-dir", c.Kubernetes.CNIConfDir, "--bin-dir", c.Kubernetes.CNIBinDir)
@@ -124,16 +155,17 @@ func leave(c config.Config, mine string, out io.Writer) error {
 		return fmt.Errorf("bulkhead-cni uninstall: %w; run it on the node", err) // the chain still needs a daemon
 	}
 	errs := []error{releaseAll(c, nil, out)}
+	isNewerMarker := func(path string) bool { return path == cleanupMark(c) && takenOver(c, token) }
 	for _, dir := range []string{c.StateDir, filepath.Dir(c.AlertLog), filepath.Dir(c.Socket)} {
 		if filepath.Base(dir) == "bulkhead" { // any other directory may contain files of other programs
-			errs = append(errs, empty(dir, func(path string) bool { return path == cleanupMark(c) && takenOver(c, mine) }))
+			errs = append(errs, emptyDir(dir, isNewerMarker))
 		}
 	}
 	return errors.Join(errs...)
 }
 
-// empty removes the contents of a directory except the paths to keep. The directory itself is a mount point.
-func empty(dir string, keep func(path string) bool) error {
+// emptyDir removes the contents of a directory except the paths to keep. The directory itself is a mount point.
+func emptyDir(dir string, keep func(path string) bool) error {
 	entries, err := os.ReadDir(dir)
 	errs := []error{err}
 	for _, e := range entries {

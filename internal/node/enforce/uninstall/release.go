@@ -41,7 +41,7 @@ func Release(cfg config.Config, paths []string, out io.Writer) error {
 
 func releaseAll(cfg config.Config, paths []string, out io.Writer) error {
 	list, errs := managedNamespaces(cfg, paths)
-	free := 0
+	released := 0
 	for _, c := range list {
 		tables, err := firewall.Release(c.ns, c.owner)
 		if err == nil && c.owner != nil {
@@ -52,14 +52,14 @@ func releaseAll(cfg config.Config, paths []string, out io.Writer) error {
 		case err != nil:
 			errs = append(errs, fmt.Errorf("%s: %w", c.name, err))
 		case tables > 0:
-			free++
+			released++
 			fmt.Fprintf(out, "%s: no rules any more\n", c.name)
 		}
 	}
 	guards, err := firewall.SweepGuards(nil)
 	errs = append(errs, err)
 	fmt.Fprintf(out, "%s and %s released; nothing is enforced on this node until bulkheadd starts again\n",
-		count.Of(free, "workload", "workloads"), count.Of(len(guards), "guard", "guards"))
+		count.Of(released, "workload", "workloads"), count.Of(len(guards), "guard", "guards"))
 	return errors.Join(errs...)
 }
 
@@ -80,60 +80,85 @@ func (c *managedNamespace) close() error {
 }
 
 // managedNamespaces finds the namespaces, sorted by name. An error for one does not hide the others.
-func managedNamespaces(cfg config.Config, paths []string) (list []*managedNamespace, errs []error) {
-	found := map[uint64]*managedNamespace{}
-	add := func(name string, ns *os.File, want uint64) *managedNamespace {
-		cookie, err := netns.CookieFile(ns)
-		if err != nil || want != 0 && cookie != want || found[cookie] != nil {
-			errs = append(errs, err, ns.Close())
-			return found[cookie]
+func managedNamespaces(cfg config.Config, paths []string) ([]*managedNamespace, []error) {
+	s := namespaceSearch{byCookie: map[uint64]*managedNamespace{}}
+	s.addStored(cfg)
+	for _, path := range paths {
+		ns, err := netns.Open(path)
+		if err != nil {
+			s.errs = append(s.errs, err)
+			continue
 		}
-		found[cookie] = &managedNamespace{name: name, cookie: cookie, ns: ns}
-		return found[cookie]
+		s.add(path, ns, 0)
 	}
+	if cfg.Holder != "" {
+		s.addHeld(holder.New(cfg.Holder))
+	}
+	byName := func(a, b *managedNamespace) int { return cmp.Compare(a.name, b.name) }
+	return slices.SortedFunc(maps.Values(s.byCookie), byName), s.errs
+}
+
+// namespaceSearch collects namespaces from several sources, each namespace once.
+type namespaceSearch struct {
+	byCookie map[uint64]*managedNamespace
+	errs     []error // may contain nil
+}
+
+// add takes ownership of an open namespace, and returns the entry for its cookie or nil. It adds no entry if
+// wantCookie is neither 0 nor the namespace's cookie.
+func (s *namespaceSearch) add(name string, ns *os.File, wantCookie uint64) *managedNamespace {
+	cookie, err := netns.CookieFile(ns)
+	mismatch := wantCookie != 0 && cookie != wantCookie
+	if err != nil || mismatch || s.byCookie[cookie] != nil {
+		s.errs = append(s.errs, err, ns.Close())
+		return s.byCookie[cookie]
+	}
+	s.byCookie[cookie] = &managedNamespace{name: name, cookie: cookie, ns: ns}
+	return s.byCookie[cookie]
+}
+
+// addStored adds the namespaces of the workloads in the store and in its copies.
+func (s *namespaceSearch) addStored(cfg config.Config) {
 	var records []store.Workload
 	db, err := store.Open(cfg.StateDir)
 	if err == nil {
 		records, err = db.Workloads()
-		errs = append(errs, db.Close())
+		s.errs = append(s.errs, db.Close())
 	}
 	copies, copyErr := store.CopiesBeside(cfg.Socket).List()
-	errs = append(errs, err, copyErr)
+	s.errs = append(s.errs, err, copyErr)
 	for _, r := range slices.AppendSeq(records, maps.Values(copies)) {
-		if ns, err := netns.Open(r.NetNS); err == nil && store.SameBoot(r.Boot) { // otherwise the container has ended
-			add(r.Namespace+"/"+r.Name, ns, r.Cookie)
+		if !store.SameBoot(r.Boot) {
+			continue
+		}
+		if ns, err := netns.Open(r.NetNS); err == nil { // otherwise the container has ended
+			s.add(r.Namespace+"/"+r.Name, ns, r.Cookie)
 		}
 	}
-	for _, path := range paths {
-		ns, err := netns.Open(path)
-		if errs = append(errs, err); err == nil {
-			add(path, ns, 0)
-		}
+}
+
+// addHeld adds the sockets of the holder to their namespaces, and adds the namespaces that are not known yet.
+func (s *namespaceSearch) addHeld(client *holder.Client) {
+	sockets, err := client.List()
+	noHolder := errors.Is(err, os.ErrNotExist) || errors.Is(err, unix.ECONNREFUSED)
+	if !noHolder {
+		s.errs = append(s.errs, err)
 	}
-	if cfg.Holder != "" {
-		client := holder.New(cfg.Holder)
-		sockets, err := client.List()
-		if err != nil && !errors.Is(err, os.ErrNotExist) && !errors.Is(err, unix.ECONNREFUSED) { // these errors mean that no holder is running
-			errs = append(errs, err)
-		}
-		for name, owner := range sockets {
-			cookie, _ := strconv.ParseUint(name, 10, 64)
-			c := found[cookie]
-			if c == nil {
-				ns, err := firewall.NamespaceOf(owner)
-				if err != nil {
-					errs = append(errs, err, owner.Close())
-					continue
-				}
-				if c = add("namespace with cookie "+name, ns, cookie); c == nil {
-					errs = append(errs, owner.Close())
-					continue
-				}
+	for name, owner := range sockets {
+		cookie, _ := strconv.ParseUint(name, 10, 64)
+		managed := s.byCookie[cookie]
+		if managed == nil {
+			if ns, err := firewall.NamespaceOf(owner); err != nil {
+				s.errs = append(s.errs, err)
+			} else {
+				managed = s.add("namespace with cookie "+name, ns, cookie)
 			}
-			c.owner = owner
-			c.holder = client
 		}
+		if managed == nil {
+			s.errs = append(s.errs, owner.Close())
+			continue
+		}
+		managed.owner = owner
+		managed.holder = client
 	}
-	list = slices.SortedFunc(maps.Values(found), func(a, b *managedNamespace) int { return cmp.Compare(a.name, b.name) })
-	return list, errs
 }

@@ -34,7 +34,7 @@ func (m *Monitor) PluginDirs(ctx context.Context) (p PluginDirs) {
 	}
 	if m.ConfDir != "" {
 		if loaded := m.load(ctx); loaded != nil {
-			p = PluginDirs{loaded.BinDirs, lacksPlugin(loaded)}
+			p = PluginDirs{Dirs: loaded.BinDirs, Missing: lacksPlugin(loaded)}
 		}
 	}
 	m.binDirs.Store(&p.Dirs)
@@ -56,7 +56,8 @@ func (m *Monitor) Problem() string {
 // rewritten list within milliseconds.
 func (m *Monitor) Run(ctx context.Context) error {
 	var remind time.Time
-	for previous := ""; ; {
+	previous := ""
+	for {
 		problem := m.check(ctx)
 		if ctx.Err() != nil {
 			return nil
@@ -65,7 +66,9 @@ func (m *Monitor) Run(ctx context.Context) error {
 		if began {
 			remind = time.Now().Add(persistAfter)
 		}
-		if last := m.problem.Load(); last == nil || *last != problem && !began {
+		last := m.problem.Load()
+		isFirstCheck := last == nil
+		if isFirstCheck || (!began && *last != problem) {
 			m.problem.Store(&problem)
 			m.Changed(problem)
 		}
@@ -74,7 +77,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 			m.Persists(problem)
 		}
 		interval := checkEvery
-		if previous = problem; problem != "" {
+		previous = problem
+		if problem != "" {
 			interval = recheckEvery
 		}
 		select {

@@ -39,9 +39,13 @@ func (n Node) load(ctx context.Context) *runtimes.LoadedCNI {
 
 // preferName returns name if it leads to dir in the file system at root, and otherwise dir.
 func preferName(root, dir, name string) string {
-	a, err := securejoin.SecureJoin(root, dir)
-	b, otherErr := securejoin.SecureJoin(root, name)
-	if name != "" && (filepath.Clean(dir) == filepath.Clean(name) || err == nil && otherErr == nil && a == b) {
+	if name == "" {
+		return dir
+	}
+	resolvedDir, dirErr := securejoin.SecureJoin(root, dir)
+	resolvedName, nameErr := securejoin.SecureJoin(root, name)
+	sameTarget := dirErr == nil && nameErr == nil && resolvedDir == resolvedName
+	if sameTarget || filepath.Clean(dir) == filepath.Clean(name) {
 		return name
 	}
 	return dir

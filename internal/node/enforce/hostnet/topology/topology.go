@@ -61,10 +61,7 @@ func Read(ns *os.File, runtime map[int][]netip.Addr) (Layout, error) {
 		return Layout{}, fmt.Errorf("read the interfaces of %s: %w", ns.Name(), err)
 	}
 	for _, index := range r.up {
-		// gVisor removes the addresses. A workload may also just disable IPv6.
-		had := runtime[index]
-		has := r.assigned[index]
-		if len(had) > 0 && len(has) == 0 || slices.ContainsFunc(had, netip.Addr.Is4) && !slices.ContainsFunc(has, netip.Addr.Is4) {
+		if lostAddrs(runtime[index], r.assigned[index]) {
 			r.bypass(index)
 		}
 	}
@@ -74,6 +71,14 @@ func Read(ns *os.File, runtime map[int][]netip.Addr) (Layout, error) {
 	slices.Sort(r.External)
 	slices.Sort(r.Bypassed)
 	return r.Layout, nil
+}
+
+// lostAddrs reports whether an interface has lost all of its addresses, or all those of IPv4. gVisor removes them. The
+// loss of only IPv6 does not count, because a workload may just disable it.
+func lostAddrs(given, remaining []netip.Addr) bool {
+	lostAll := len(given) > 0 && len(remaining) == 0
+	lostIPv4 := slices.ContainsFunc(given, netip.Addr.Is4) && !slices.ContainsFunc(remaining, netip.Addr.Is4)
+	return lostAll || lostIPv4
 }
 
 func (r *reader) read(ns *os.File) (err error) {
@@ -135,7 +140,9 @@ func (r *reader) link(m []byte) error {
 	if runtime && up {
 		r.up = append(r.up, a.Index)
 	}
-	if a.MasterIndex != 0 || a.Xdp != nil && a.Xdp.Attached {
+	hasXDP := a.Xdp != nil && a.Xdp.Attached
+	linkedToNode := r.nodeID >= 0 && a.NetNsID == r.nodeID
+	if a.MasterIndex != 0 || hasXDP {
 		r.bypass(a.Index)
 	}
 	if a.NetNsID < 0 && slices.Contains(stackedKinds, l.Type()) {
@@ -143,7 +150,7 @@ func (r *reader) link(m []byte) error {
 	}
 	switch {
 	case a.RawFlags&unix.IFF_LOOPBACK != 0:
-	case runtime || l.Type() == "device" || r.nodeID >= 0 && a.NetNsID == r.nodeID:
+	case runtime || linkedToNode || l.Type() == "device":
 		if len(r.External) <= maxExternal {
 			r.External = append(r.External, a.Index)
 		}
@@ -162,9 +169,10 @@ func (r *reader) address(m []byte) error {
 	}
 	attrs, err := nl.ParseRouteAttr(m[header.Len():])
 	var addr netip.Addr
-	for _, at := range attrs { // where both are present, IFA_ADDRESS is the peer's
-		if at.Attr.Type == unix.IFA_LOCAL || at.Attr.Type == unix.IFA_ADDRESS && !addr.IsValid() {
-			addr, _ = netip.AddrFromSlice(at.Value)
+	for _, attr := range attrs { // where both are present, IFA_ADDRESS is the peer's
+		isFallback := attr.Attr.Type == unix.IFA_ADDRESS && !addr.IsValid()
+		if attr.Attr.Type == unix.IFA_LOCAL || isFallback {
+			addr, _ = netip.AddrFromSlice(attr.Value)
 		}
 	}
 	switch {
