@@ -93,12 +93,11 @@ func (h *Handler) denies(self *identity.Workload, c procinfo.OpenConnection, exp
 		return view.PeerFor(self, view.Peer(a))
 	}
 	conn := policy.Connection{Client: peer(c.Client), Server: peer(c.Server), Protocol: identity.TCP, Port: c.Port}
-	own := identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: self}
 	if c.Direction == policy.Egress {
-		conn.Client = own
+		conn.Client = identity.Peer{Kind: identity.Pod, Addr: c.Client, Workload: self}
 		conn.Names = h.dataplane.NamesOf(self.ID, c.Server)
-		return h.desired.Snapshot().At(view).DecideSide(conn, policy.Egress).Verdict == policy.Deny
+	} else {
+		conn.Server = identity.Peer{Kind: identity.Pod, Addr: c.Server, Workload: self}
 	}
-	own.Addr, conn.Server = c.Server, own
-	return h.desired.Snapshot().At(view).DecideSide(conn, policy.Ingress).Verdict == policy.Deny
+	return h.desired.Snapshot().At(view).DecideSide(conn, c.Direction).Verdict == policy.Deny
 }
