@@ -67,10 +67,14 @@ func (dp *Manager) NodeSees(me *identity.Workload, d policy.Direction) bool {
 	if err != nil || len(grant.Sources)+len(grant.Shared)+len(w.exemptInterfaces()) > 0 {
 		return false
 	}
-	return !slices.ContainsFunc(interfaces, func(i firewall.Interface) bool {
-		return i.Machine || !ruleset.GuardedOnNode(i) || !w.passesIPHooks(i.HostIndex) ||
-			slices.ContainsFunc(i.Addrs, func(a netip.Addr) bool { return ownedByOther(view, me.ID, a) })
-	})
+	ambiguous := func(a netip.Addr) bool { return ownedByOther(view, me.ID, a) }
+	for _, i := range interfaces {
+		visible := !i.Machine && ruleset.GuardedOnNode(i) && w.passesIPHooks(i.HostIndex)
+		if !visible || slices.ContainsFunc(i.Addrs, ambiguous) {
+			return false
+		}
+	}
+	return true
 }
 
 func ownedByOther(view *identity.View, id string, a netip.Addr) bool {
@@ -140,13 +144,15 @@ type sharedDenials struct {
 
 // addDenials gives the node the denials that spec relies on.
 func (w *workload) addDenials(g *nsHandle, f *facts, spec firewall.Spec) error {
-	addrs := slices.DeleteFunc(nodefilter.Ingress{Spec: spec}.Addrs(), func(a netip.Addr) bool { return ownedByOther(f.view, w.id, a) })
+	addrs := nodefilter.Ingress{Spec: spec}.Addrs()
+	addrs = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return ownedByOther(f.view, w.id, a) })
 	var list []policy.SharedDenial
 	if f.mode == policy.Enforce {
 		list = slices.Clone(f.groups.Denials)
 	}
 	for i := range list {
-		if list[i].OnDeny = f.sides.Egress.OnDeny; list[i].Direction == policy.Ingress {
+		list[i].OnDeny = f.sides.Egress.OnDeny
+		if list[i].Direction == policy.Ingress {
 			list[i].OnDeny = f.sides.Ingress.OnDeny
 		}
 	}
@@ -164,7 +170,8 @@ func (w *workload) settleDenials(ctx context.Context, g *nsHandle, f *facts) err
 // denies. It returns false if nothing remains to report.
 func (w *workload) withSharedDenials(r flow.Record) (_ flow.Record, report bool) {
 	d := w.denials.Load()
-	passed := r.Verdict == policy.Allow && r.Sensor == flow.InNamespace && (r.Event == flow.NewConnection || r.Event == flow.Usage)
+	isTraffic := r.Event == flow.NewConnection || r.Event == flow.Usage
+	passed := isTraffic && r.Verdict == policy.Allow && r.Sensor == flow.InNamespace
 	if d == nil || !passed {
 		return r, true
 	}

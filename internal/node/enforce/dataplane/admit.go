@@ -35,7 +35,8 @@ func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) 
 	applied := w.requestSync("attach")
 	peers := startSync("peer "+w.String(), dp.affectedWorkloads(before))
 	dp.backends.Start()
-	if err = w.await(ctx, applied); errors.Is(err, errDeferred) || errors.Is(err, errUnreadable) {
+	err = w.await(ctx, applied)
+	if errors.Is(err, errDeferred) || errors.Is(err, errUnreadable) {
 		err = nil // the workload is attached, and isolated later
 	}
 	return func(ctx context.Context) { peers(ctx) }, err
@@ -43,8 +44,8 @@ func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) 
 
 // Update edits the record of a workload, stores it and schedules the resulting rule changes. It does nothing
 // if the workload is gone or edit returns false. edit must replace slices and maps rather than modify them.
-func (dp *Manager) Update(of Workload, cause string, edit func(*store.Workload) bool) {
-	w := of.internal()
+func (dp *Manager) Update(target Workload, cause string, edit func(*store.Workload) bool) {
+	w := target.internal()
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
 	record := w.Record()
@@ -88,7 +89,8 @@ func (dp *Manager) admit(record store.Workload) (w *workload, known bool, err er
 	}
 	for _, old := range []*workload{w, former} {
 		if old != nil {
-			dp.dropWorkload(old, "replaced by "+record.ID, old.cookie == record.Cookie)
+			sameNamespace := old.cookie == record.Cookie
+			dp.dropWorkload(old, "replaced by "+record.ID, sameNamespace)
 		}
 	}
 	if err := dp.records.keep(record); err != nil {
@@ -99,20 +101,20 @@ func (dp *Manager) admit(record store.Workload) (w *workload, known bool, err er
 
 // extend adds the interfaces of record that w does not have yet.
 func (dp *Manager) extend(w *workload, record store.Workload) error {
-	now, changed := w.merged(record)
+	extended, changed := w.merged(record)
 	if !changed {
 		return nil
 	}
-	if len(now.Interfaces) > MaxInterfaces {
-		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, limit %d", w, len(now.Interfaces), MaxInterfaces)
+	if len(extended.Interfaces) > MaxInterfaces {
+		return apirow.Errorf(api.BadRequest, "workload %s: %d interfaces, limit %d", w, len(extended.Interfaces), MaxInterfaces)
 	}
-	if err := dp.records.keep(now); err != nil {
+	if err := dp.records.keep(extended); err != nil {
 		return apirow.Errorf(api.Internal, "%w", err)
 	}
 	w.mu.Lock()
 	w.attached = time.Now()
 	w.mu.Unlock()
-	w.replace(now)
+	w.replace(extended)
 	dp.host.NoticeGateways(record.Gateways)
 	dp.announce(w)
 	return nil
@@ -133,11 +135,11 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 	if w == nil {
 		return
 	}
-	if rest, left := w.without(ifname); left {
-		if err := dp.records.keep(rest); err != nil {
+	if reduced, stillAttached := w.without(ifname); stillAttached {
+		if err := dp.records.keep(reduced); err != nil {
 			dp.log.Error("workload not stored", "workload", w.String(), "err", err)
 		}
-		w.replace(rest)
+		w.replace(reduced)
 		dp.announce(w)
 		if err := w.sync(ctx, cause); err != nil {
 			dp.log.Warn("interface not detached", "workload", w.String(), "err", err)
@@ -161,7 +163,8 @@ func (w *workload) merged(more store.Workload) (store.Workload, bool) {
 		switch {
 		case at < 0:
 			r.Interfaces = append(r.Interfaces, ifc)
-		case !tamper.SameInterface(r.Interfaces[at], ifc), r.Interfaces[at].Found: // the runtime recreated the interface under the same name, or it was discovered earlier
+		case !tamper.SameInterface(r.Interfaces[at], ifc), r.Interfaces[at].Found:
+			// The runtime recreated the interface under the same name, or it was discovered earlier.
 			r.Interfaces[at] = ifc
 		default:
 			continue

@@ -20,7 +20,7 @@ const (
 	legacyCheckEvery = 2 * time.Millisecond
 )
 
-// layoutWatch schedules the reading of a workload's layout. Only rest is restricted to its goroutine.
+// layoutWatch schedules the reading of a workload's layout. Only pause is restricted to its goroutine.
 type layoutWatch struct {
 	changed chan struct{}    // size 1
 	pause   <-chan time.Time // changes are deferred until it fires; nil if they are not
@@ -65,19 +65,27 @@ func (w *workload) followLayout() {
 		return // the periodic check notices a deleted namespace
 	}
 	defer ns.Close()
-	now, err := topology.Read(ns, runtime)
+	layout, err := topology.Read(ns, runtime)
 	if err != nil {
 		w.log.Warn("interface layout not read", "err", err)
 		return
 	}
 	w.mu.Lock()
-	was := w.layout
-	w.layout = now
+	previous := w.layout
+	w.layout = layout
 	w.mu.Unlock()
-	if now.Internal != was.Internal || !slices.Equal(now.Bypassed, was.Bypassed) || !slices.Equal(now.External, was.External) ||
-		slices.ContainsFunc(now.Addrs, func(a netip.Addr) bool { return a.IsGlobalUnicast() && !slices.Contains(was.Addrs, a) }) {
+	if layoutAffectsRules(previous, layout) {
 		w.schedule("interface layout")
 	}
+}
+
+// layoutAffectsRules reports whether the use of interfaces has changed, or a global address was added.
+func layoutAffectsRules(before, after topology.Layout) bool {
+	sameInterfaces := slices.Equal(after.Bypassed, before.Bypassed) && slices.Equal(after.External, before.External)
+	if !sameInterfaces || after.Internal != before.Internal {
+		return true
+	}
+	return slices.ContainsFunc(after.Addrs, func(a netip.Addr) bool { return a.IsGlobalUnicast() && !slices.Contains(before.Addrs, a) })
 }
 
 func (w *workload) currentLayout() topology.Layout {
@@ -112,7 +120,7 @@ func (w *workload) followRewriting(g *nsHandle) {
 	if g.ns == nil {
 		return
 	}
-	now, err := g.ns.Redirects()
+	redirected, err := g.ns.Redirects()
 	if errors.Is(err, firewall.ErrGone) {
 		return // the periodic check notices a deleted namespace
 	}
@@ -120,10 +128,10 @@ func (w *workload) followRewriting(g *nsHandle) {
 		w.log.Warn("NAT rules not read", "err", err)
 		return
 	}
-	if now != g.redirected || g.hookFull {
-		g.redirected = now
+	if redirected != g.redirected || g.hookFull {
+		g.redirected = redirected
 		g.hookFull = false
-		w.log.Info("NAT changed", "redirected", now)
+		w.log.Info("NAT changed", "redirected", redirected)
 		w.schedule("redirect")
 	}
 }

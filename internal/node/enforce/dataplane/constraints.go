@@ -49,7 +49,8 @@ func (w *workload) gatherConstraints(ctx context.Context, g *nsHandle, f *facts)
 		c.unreadable = unreadable
 		c.only = func(dir policy.Direction) bool { return f.state.OnlyUnreadable(f.me, dir) }
 	}
-	if c.coverage == Complete && !frozen && entries <= c.limit && c.exhausts == nil {
+	fits := entries <= c.limit && c.exhausts == nil
+	if fits && c.coverage == Complete && !frozen {
 		return constraints{}, nil
 	}
 	c.overLimit = w.limitError(entries)
@@ -73,7 +74,8 @@ func (c constraints) defersEgress(spec firewall.Spec) bool {
 	if c.coverage == Complete || spec.Mode != policy.Enforce {
 		return false
 	}
-	return c.coverage == Partial || spec.Sides.Egress.Isolated && !c.active.Egress.Isolated
+	newlyIsolated := spec.Sides.Egress.Isolated && !c.active.Egress.Isolated
+	return c.coverage == Partial || newlyIsolated
 }
 
 // constrain returns the part of spec that can be applied without cutting allowed traffic, and the reason if that is
@@ -114,7 +116,10 @@ type freeze struct {
 
 // applies reports whether the rules are kept. A quarantine or another mode replaces them for good.
 func (f *freeze) applies(wanted bool, mode policy.Mode) bool {
-	f.ended = f.ended || !wanted || f.began && mode != f.mode
+	modeChanged := f.began && mode != f.mode
+	if !wanted || modeChanged {
+		f.ended = true
+	}
 	f.mode = mode
 	f.began = true
 	return !f.ended

@@ -50,11 +50,12 @@ func (dp *Manager) NamesKnown(client, server identity.Peer) []string {
 }
 
 // OpenName allows an address in the background, as if a DNS response had returned it for the name.
-func (dp *Manager) OpenName(of Workload, name string, addr netip.Addr) {
-	w := of.internal()
+func (dp *Manager) OpenName(client Workload, name string, addr netip.Addr) {
+	w := client.internal()
 	answer := flow.Answer{Names: []string{name}, Addrs: []flow.AnswerAddr{{Addr: addr}}}
 	dp.Go(func() {
-		if err := w.withNamespace(w.ctx, func(ns *firewall.Namespace) error { return w.names.Allow(ns, answer) }); err != nil {
+		allow := func(ns *firewall.Namespace) error { return w.names.Allow(ns, answer) }
+		if err := w.withNamespace(w.ctx, allow); err != nil {
 			w.log.Warn("address of a name not opened", "name", name, "addr", addr, "err", err)
 		}
 	})
@@ -63,7 +64,10 @@ func (dp *Manager) OpenName(of Workload, name string, addr netip.Addr) {
 // routineNames stores learned names until ctx ends. Each write contains all names of a workload, so a large one
 // delays the next.
 func (dp *Manager) routineNames(ctx context.Context) {
-	const pausePerName, maxPause = time.Millisecond, 10 * time.Second
+	const (
+		pausePerName = time.Millisecond
+		maxPause     = 10 * time.Second
+	)
 	dp.monitoring.namesDirty.Run(ctx, func() bool {
 		written, ok := dp.storeNames()
 		routine.Sleep(ctx, min(time.Duration(written)*pausePerName, maxPause))

@@ -17,7 +17,9 @@ func (dp *Manager) Expect(r store.Workload) (done func()) {
 		}
 	}
 	ifAbsent(func() {
-		dp.index.Upsert((&workload{dp: dp, record: r}).identity(dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))))
+		inInventory, inAPI := dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))
+		expected := &workload{dp: dp, record: r}
+		dp.index.Upsert(expected.identity(inInventory, inAPI))
 	})
 	return func() {
 		ifAbsent(func() {

@@ -66,7 +66,8 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 		noCut:             firewall.NoCut(),
 	}
 	f.state, f.view, f.split = w.dp.current()
-	if f.me = f.view.Workload(w.id); f.me == nil {
+	f.me = f.view.Workload(w.id)
+	if f.me == nil {
 		return nil, ErrWithdrawn
 	}
 	var err error
@@ -77,7 +78,8 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f.quarantined = f.state.Quarantines[w.id] != nil
 	f.mode = f.state.ModeOf(resolve.PodPeer(f.me))
 	f.groups = w.dp.placeGroups(f, f.me)
-	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, w.sides(g, f.policies, f.groups.Set, f.view, f.me))
+	sides := w.sides(g, f.policies, f.groups.Set, f.view, f.me)
+	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, sides)
 	f.grant = sources.Granted(f.policies, f.view, f.me)
 	f.sender = w.dp.protector.IsSender(f.me.Service)
 	f.protected = w.dp.protector.For(f.view, f.state, f.me, f.expectsForeign())

@@ -100,8 +100,14 @@ func (dp *Manager) routineGuards(ctx context.Context) error {
 // Counters returns the totals since the daemon started.
 func (dp *Manager) Counters() api.Counters {
 	s := dp.monitoring.logs.Totals()
-	return api.Counters{Records: s.Records, Lost: s.Lost, Malformed: s.Malformed, Forged: s.Forged,
-		Overflow: dp.metrics.overflow.Load(), Transactions: dp.metrics.transactions.Load()}
+	return api.Counters{
+		Records:      s.Records,
+		Lost:         s.Lost,
+		Malformed:    s.Malformed,
+		Forged:       s.Forged,
+		Overflow:     dp.metrics.overflow.Load(),
+		Transactions: dp.metrics.transactions.Load(),
+	}
 }
 
 // Report passes on a flow record of a workload, unless it belongs to a trace probe.

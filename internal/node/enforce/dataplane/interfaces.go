@@ -22,10 +22,10 @@ import (
 // the chain, without an event in the container.
 func (w *workload) followHostEnds() {
 	before := w.Record()
-	now := before
-	now.Interfaces = slices.Clone(before.Interfaces)
+	updated := before
+	updated.Interfaces = slices.Clone(before.Interfaces)
 	var renamed []string
-	for n, i := range now.Interfaces {
+	for n, i := range updated.Interfaces {
 		if i.HostIndex == 0 {
 			continue
 		}
@@ -34,7 +34,7 @@ func (w *workload) followHostEnds() {
 			continue // the workload's own watch detects a deleted interface
 		}
 		renamed = append(renamed, fmt.Sprintf("the host's end of interface %s was renamed from %s to %s", i.Name, i.Host, name))
-		now.Interfaces[n].Host = name
+		updated.Interfaces[n].Host = name
 	}
 	if len(renamed) == 0 || !w.dp.attaching.TryLock() { // an ADD or DEL is changing the record; retry in a second
 		return
@@ -43,16 +43,22 @@ func (w *workload) followHostEnds() {
 	if !slices.EqualFunc(w.Record().Interfaces, before.Interfaces, tamper.SameInterface) {
 		return
 	}
-	if err := w.dp.records.keep(now); err != nil {
+	if err := w.dp.records.keep(updated); err != nil {
 		w.log.Warn("interface not stored", "err", err)
 	}
-	w.replace(now)
+	w.replace(updated)
 	w.dp.announce(w)
 	w.schedule("interfaces")
-	for _, what := range renamed {
-		w.scope.AlertTampering(alert.Tampering{Time: w.dp.now(), What: what, Harmless: true, Severity: alert.High,
-			Why:    "only a process on the node can do this; on kernels that bind chains to interface names, the guard was inactive for up to a second, while the namespace rules stayed active",
-			Advice: "find out what renames interfaces on this node (a udev rule or a .link file) and exclude container interfaces"})
+	for _, change := range renamed {
+		w.scope.AlertTampering(alert.Tampering{
+			Time:     w.dp.now(),
+			What:     change,
+			Harmless: true,
+			Severity: alert.High,
+			Why: "only a process on the node can do this; on kernels that bind chains to interface names, " +
+				"the guard was inactive for up to a second, while the namespace rules stayed active",
+			Advice: "find out what renames interfaces on this node (a udev rule or a .link file) and exclude container interfaces",
+		})
 	}
 }
 
@@ -70,9 +76,9 @@ func (w *workload) locate(g *nsHandle) {
 	g.relocate = false
 	before := w.Record()
 	w.mu.Lock()
-	were := w.places
+	previous := w.places
 	w.mu.Unlock()
-	links, found, own, err := w.inspectLinks(before, were)
+	inside, err := inspectLinks(before, previous)
 	if err != nil {
 		if !errors.Is(err, fs.ErrNotExist) { // the workload's goroutine detects a deleted namespace
 			w.log.Warn("interfaces not inspected", "err", err)
@@ -80,19 +86,19 @@ func (w *workload) locate(g *nsHandle) {
 		return
 	}
 	if g.links == nil {
-		for _, i := range found {
+		for _, i := range inside.discovered {
 			g.initial = append(g.initial, i.Name)
 		}
 	}
-	g.links = make([]int, len(links))
-	for i, l := range links {
+	g.links = make([]int, len(inside.links))
+	for i, l := range inside.links {
 		g.links[i] = l.Attrs().Index
 	}
-	changed := w.adoptDiscovered(g, before, found, own)
+	changed := w.adoptDiscovered(g, before, inside.discovered, inside.announced)
 	places := map[string]tamper.Place{}
 	w.mu.Lock()
 	for _, i := range w.record.Interfaces {
-		places[i.Name] = placeOf(i, w.places[i.Name], links)
+		places[i.Name] = placeOf(i, w.places[i.Name], inside.links)
 	}
 	moved := !maps.Equal(places, w.places) && w.places != nil
 	w.places = places
@@ -102,40 +108,61 @@ func (w *workload) locate(g *nsHandle) {
 	}
 }
 
-// inspectLinks lists the links of the namespace that may be the workload's own, and those that only the host can have
-// created. It uses a separate goroutine, because netlink's 64 KiB buffer would permanently grow the stack of every
-// workload's goroutine.
-func (w *workload) inspectLinks(r store.Workload, were map[string]tamper.Place) (links []netlink.Link, found, own []store.Interface, err error) {
+// inspection is the result of reading the links of a namespace.
+type inspection struct {
+	links      []netlink.Link    // those that may be the workload's own, or that only the host can have created
+	discovered []store.Interface // created by the host without an ADD
+	announced  []store.Interface // see ownInterfaces
+}
+
+// inspectLinks runs listInside on a separate goroutine, because netlink's 64 KiB buffer would permanently grow the stack
+// of every workload's goroutine.
+func inspectLinks(r store.Workload, previous map[string]tamper.Place) (result inspection, err error) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		links, found, own, err = listInside(r, were)
+		result, err = listInside(r, previous)
 	}()
 	<-done
-	return links, found, own, err
+	return result, err
 }
 
-func listInside(r store.Workload, were map[string]tamper.Place) (links []netlink.Link, found, own []store.Interface, err error) {
+// listInside reads the links of a workload. previous has the locations of its interfaces at the last inspection.
+func listInside(r store.Workload, previous map[string]tamper.Place) (inspection, error) {
 	c, err := hostnet.OpenContainer(r.NetNS)
 	if err != nil {
-		return nil, nil, nil, err
+		return inspection{}, err
 	}
 	defer c.Close()
-	links, err = hostnet.RetryDump(func() ([]netlink.Link, error) {
-		return hostnet.LinksOf(c.NS, func(l netlink.Link) bool {
-			a := l.Attrs()
-			return c.NodeID >= 0 && a.NetNsID == c.NodeID || slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool {
-				return matchesLink(i, l) || a.Name == i.Name || a.Index == were[i.Name].Index
-			})
+	relevant := func(l netlink.Link) bool {
+		a := l.Attrs()
+		return leadsToNode(c, l) || slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool {
+			return matchesLink(i, l) || a.Name == i.Name || a.Index == previous[i.Name].Index
 		})
-	})
-	if err != nil {
-		return nil, nil, nil, err
 	}
+	links, err := hostnet.RetryDump(func() ([]netlink.Link, error) { return hostnet.LinksOf(c.NS, relevant) })
+	if err != nil {
+		return inspection{}, err
+	}
+	return inspection{
+		links:      links,
+		discovered: discoveredInterfaces(c, r, links),
+		announced:  ownInterfaces(c.Handle, r, links),
+	}, nil
+}
+
+// leadsToNode reports whether the peer or parent of a link is in the node's namespace.
+func leadsToNode(c *hostnet.Container, l netlink.Link) bool {
+	return c.NodeID >= 0 && l.Attrs().NetNsID == c.NodeID
+}
+
+// discoveredInterfaces describes the links that lead to the node and that no ADD announced.
+func discoveredInterfaces(c *hostnet.Container, r store.Workload, links []netlink.Link) (out []store.Interface) {
 	for _, l := range links {
 		a := l.Attrs()
-		if c.NodeID < 0 || a.NetNsID != c.NodeID || len(a.HardwareAddr) != 6 || slices.ContainsFunc(r.Interfaces, func(i store.Interface) bool { return !i.Found && matchesLink(i, l) }) {
-			continue // its peer or parent is not in the node's namespace
+		announces := func(i store.Interface) bool { return !i.Found && matchesLink(i, l) }
+		if !leadsToNode(c, l) || len(a.HardwareAddr) != 6 || slices.ContainsFunc(r.Interfaces, announces) {
+			continue
 		}
 		host, index, err := hostnet.HostEnd(c.NS, l)
 		if err != nil {
@@ -145,11 +172,11 @@ func listInside(r store.Workload, were map[string]tamper.Place) (links []netlink
 		if ifc.Addrs, err = hostnet.Addresses(c.Handle, l, nil); err != nil {
 			continue // deleted meanwhile
 		}
-		s := store.NewInterface(ifc, "")
-		s.Found = true
-		found = append(found, s)
+		stored := store.NewInterface(ifc, "")
+		stored.Found = true
+		out = append(out, stored)
 	}
-	return links, found, ownInterfaces(c.Handle, r, links), nil
+	return out
 }
 
 // matchesLink reports whether a link is this interface, whatever it is called now.
@@ -158,18 +185,17 @@ func matchesLink(i store.Interface, l netlink.Link) bool {
 	if i.HostIndex != 0 && l.Type() == "veth" {
 		return a.ParentIndex == i.HostIndex
 	}
-	return a.Name == i.Name || i.MAC != "" && a.HardwareAddr.String() == i.MAC
+	return a.Name == i.Name || (i.MAC != "" && a.HardwareAddr.String() == i.MAC)
 }
 
 // placeOf finds an interface among the links of its namespace, and its end on the host.
-func placeOf(i store.Interface, was tamper.Place, links []netlink.Link) tamper.Place {
-	for _, fits := range []func(netlink.Link) bool{
-		func(l netlink.Link) bool { return was.Index != 0 && l.Attrs().Index == was.Index },
-		func(l netlink.Link) bool {
-			return i.HostIndex != 0 && l.Type() == "veth" && l.Attrs().ParentIndex == i.HostIndex
-		},
-		func(l netlink.Link) bool { return l.Attrs().Name == i.Name },
-	} {
+func placeOf(i store.Interface, previous tamper.Place, links []netlink.Link) tamper.Place {
+	byIndex := func(l netlink.Link) bool { return previous.Index != 0 && l.Attrs().Index == previous.Index }
+	byHostEnd := func(l netlink.Link) bool {
+		return i.HostIndex != 0 && l.Type() == "veth" && l.Attrs().ParentIndex == i.HostIndex
+	}
+	byName := func(l netlink.Link) bool { return l.Attrs().Name == i.Name }
+	for _, fits := range []func(netlink.Link) bool{byIndex, byHostEnd, byName} {
 		if at := slices.IndexFunc(links, fits); at >= 0 {
 			return tamper.Place{Index: links[at].Attrs().Index, Name: links[at].Attrs().Name}
 		}

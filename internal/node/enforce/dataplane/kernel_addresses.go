@@ -32,11 +32,16 @@ func formedAddrs(inside *netlink.Handle, l netlink.Link) ([]netip.Addr, error) {
 	for _, x := range list {
 		a, ok := netip.AddrFromSlice(x.IP)
 		size, _ := x.Mask.Size()
-		own := endsInMAC(a, l.Attrs().HardwareAddr)
-		if !ok || size != 64 || a.IsLinkLocalUnicast() && own || !own && x.Flags&(unix.IFA_F_STABLE_PRIVACY|unix.IFA_F_TEMPORARY) == 0 {
+		if !ok || size != 64 {
 			continue
 		}
-		out = append(out, a)
+		generated := x.Flags&(unix.IFA_F_STABLE_PRIVACY|unix.IFA_F_TEMPORARY) != 0
+		if endsInMAC(a, l.Attrs().HardwareAddr) {
+			generated = !a.IsLinkLocalUnicast()
+		}
+		if generated {
+			out = append(out, a)
+		}
 	}
 	slices.SortFunc(out, netip.Addr.Compare)
 	return out[:min(len(out), maxFormed)], err
@@ -44,25 +49,25 @@ func formedAddrs(inside *netlink.Handle, l netlink.Link) ([]netip.Addr, error) {
 
 // endsInMAC reports whether the lower half of an address follows from a MAC (RFC 4291, appendix A).
 func endsInMAC(a netip.Addr, mac net.HardwareAddr) bool {
-	made := subnet.LinkLocal(mac)
-	return made.IsValid() && a.Is6() && bytes.Equal(made.AsSlice()[8:], a.AsSlice()[8:])
+	linkLocal := subnet.LinkLocal(mac)
+	return linkLocal.IsValid() && a.Is6() && bytes.Equal(linkLocal.AsSlice()[8:], a.AsSlice()[8:])
 }
 
 // renewed returns the announced interfaces with their kernel-generated addresses, and with a new MAC if a later
 // plugin set one.
-func (w *workload) renewed(now []store.Interface) []store.Interface {
+func (w *workload) renewed(inKernel []store.Interface) []store.Interface {
 	out := announcedInterfaces(w.Record())
 	for n, i := range out {
-		at := slices.IndexFunc(now, func(k store.Interface) bool { return k.Name == i.Name })
+		at := slices.IndexFunc(inKernel, func(k store.Interface) bool { return k.Name == i.Name })
 		if at < 0 {
 			continue
 		}
-		out[n].Formed = slices.DeleteFunc(slices.Clone(now[at].Formed), w.isElsewhere)
+		out[n].Formed = slices.DeleteFunc(slices.Clone(inKernel[at].Formed), w.isElsewhere)
 		if len(out[n].Formed) == 0 {
 			out[n].Formed = nil
 		}
-		if now[at].MAC != i.MAC && w.justAttached() && !w.dp.usesMAC(w, now[at].MAC) {
-			out[n].MAC = now[at].MAC
+		if inKernel[at].MAC != i.MAC && w.justAttached() && !w.dp.usesMAC(w, inKernel[at].MAC) {
+			out[n].MAC = inKernel[at].MAC
 		}
 	}
 	return out
@@ -106,7 +111,8 @@ const formedWait = time.Second
 // awaitAddress reports a forged frame unless its source turns out to be a new kernel-generated address.
 func (dp *Manager) awaitAddress(ctx context.Context, w *workload, r flow.Record) {
 	dp.Go(func() {
-		for began := time.Now(); ; {
+		began := time.Now()
+		for {
 			routine.Sleep(ctx, formedWait)
 			if w.justFormed(r) {
 				return
@@ -123,7 +129,10 @@ func (dp *Manager) awaitAddress(ctx context.Context, w *workload, r flow.Record)
 func (w *workload) justFormed(r flow.Record) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.formed.Sub(r.Time).Abs() < UnannouncedWait+formedWait && slices.ContainsFunc(w.record.Interfaces, func(i store.Interface) bool {
+	if w.formed.Sub(r.Time).Abs() >= UnannouncedWait+formedWait {
+		return false
+	}
+	return slices.ContainsFunc(w.record.Interfaces, func(i store.Interface) bool {
 		return i.MAC == net.HardwareAddr(r.SourceMAC[:]).String() && slices.Contains(i.Formed, r.Client)
 	})
 }

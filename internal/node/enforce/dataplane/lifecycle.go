@@ -21,7 +21,10 @@ import (
 // prepare adds a workload to the table without starting its goroutine.
 func (dp *Manager) prepare(record store.Workload) *workload {
 	w := &workload{
-		dp: dp, id: record.ID, cookie: record.Cookie, record: record,
+		dp:         dp,
+		id:         record.ID,
+		cookie:     record.Cookie,
+		record:     record,
 		log:        dp.log.With("workload", record.Namespace+"/"+record.Name),
 		reconciles: make(chan struct{}, 1),
 		wakes:      make(chan struct{}, 1),
@@ -48,18 +51,19 @@ func (dp *Manager) Announce(w Workload) { dp.announce(w.internal()) }
 func (dp *Manager) announce(w *workload) {
 	r := w.Record()
 	dp.setHostEnds(w, r.Interfaces)
-	dp.index.Upsert(w.identity(dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))))
+	inInventory, inAPI := dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))
+	dp.index.Upsert(w.identity(inInventory, inAPI))
 	dp.hooks.Changed(w.id)
 }
 
 // dropWorkload stops and removes a workload. With handOver its rules stay for the next owner of the namespace. The
 // caller holds attaching.
 func (dp *Manager) dropWorkload(w *workload, cause string, handOver bool) {
-	why := errRemoved
+	endCause := errRemoved
 	if handOver {
-		why = errHandedOver
+		endCause = errHandedOver
 	}
-	w.end(why)
+	w.end(endCause)
 	<-w.done
 	dp.forget(w, cause)
 }
@@ -174,9 +178,10 @@ func (dp *Manager) UpdateNodeAddrs() {
 		addrs = append(addrs, s.Addrs()...)
 	}
 	addrs = ordered.Addrs(addrs)
-	same := !dp.index.SetProxyAddrs(dp.host.ProxyAddrs()) && slices.Equal(addrs, dp.nodeAddrs.list)
+	proxyChanged := dp.index.SetProxyAddrs(dp.host.ProxyAddrs())
+	changed := proxyChanged || !slices.Equal(addrs, dp.nodeAddrs.list)
 	dp.nodeAddrs.list = addrs
-	if !same {
+	if changed {
 		dp.index.SetNode(addrs)
 		dp.ReconcilePeers("node addresses")
 	}

@@ -37,16 +37,17 @@ func (dp *Manager) Coverage() Coverage { return Coverage(dp.coverage.Load()) }
 func (w *workload) wasRunning() bool { return w.adopted || !w.Record().StartSeen }
 
 func (w *workload) limitError(entries int) error {
-	most := w.dp.cfg.MaxEntries
-	effect := fmt.Sprintf("all are applied, but new peers will be refused beyond %d", entriesHeadroom*most)
-	if entries > entriesHeadroom*most {
+	limit := w.dp.cfg.MaxEntries
+	effect := fmt.Sprintf("all are applied, but new peers will be refused beyond %d", entriesHeadroom*limit)
+	if entries > entriesHeadroom*limit {
 		effect = "active peers stay and removals apply, but additions that do not fit are refused"
 	}
-	return fmt.Errorf("%w: %s: %d entries, bound %d (maxEntries); %s", errLimit, w, entries, most, effect)
+	return fmt.Errorf("%w: %s: %d entries, bound %d (maxEntries); %s", errLimit, w, entries, limit, effect)
 }
 
 // reportEntries warns while a workload exceeds maxEntries. It alerts when that begins and when the headroom runs out.
 func (w *workload) reportEntries(g *nsHandle, entries int) {
+	// The level is 0 up to maxEntries, 1 up to twice as many, and entriesHeadroom beyond that.
 	level := min(max(0, entries-1)/w.dp.cfg.MaxEntries, entriesHeadroom)
 	text := ""
 	if level > 0 {
@@ -58,22 +59,31 @@ func (w *workload) reportEntries(g *nsHandle, entries int) {
 		if level == entriesHeadroom {
 			verdict = policy.Deny
 		}
-		w.scope.AlertLimit(alert.Party{Service: "node"}, alert.High, verdict, text, "use CIDR blocks instead of single peers, split the service, or raise maxEntries in the configuration of bulkheadd")
+		w.scope.AlertLimit(alert.Party{Service: "node"}, alert.High, verdict, text,
+			"use CIDR blocks instead of single peers, split the service, or raise maxEntries in the configuration of bulkheadd")
 	}
 	g.entriesLevel = level
 }
 
 // limitedSets maps values of the limit label to the prefix of the sets' names.
 var limitedSets = map[string]string{
-	"seen-peers": "seen_", "denied-peers": "denied_", "served-clients": "served", "udp-requests": "clients", "spill": "spill_",
-	"reply-ports": "ports_", "udp-cache": "recent_", "fragments": "pieces", "resets": "refused", "guest-clients": "accepted",
+	"seen-peers":     "seen_",
+	"denied-peers":   "denied_",
+	"served-clients": "served",
+	"udp-requests":   "clients",
+	"spill":          "spill_",
+	"reply-ports":    "ports_",
+	"udp-cache":      "recent_",
+	"fragments":      "pieces",
+	"resets":         "refused",
+	"guest-clients":  "accepted",
 }
 
 func (dp *Manager) fillCollectors() []prometheus.Collector {
-	fullest := func(limit string, of func(*workload) float64) prometheus.Collector {
+	fullest := func(limit string, fillOf func(*workload) float64) prometheus.Collector {
 		return telemetry.Fill(limit, func() (fill float64) {
 			for _, w := range dp.all() {
-				fill = max(fill, of(w))
+				fill = max(fill, fillOf(w))
 			}
 			return fill
 		})
@@ -82,8 +92,14 @@ func (dp *Manager) fillCollectors() []prometheus.Collector {
 		telemetry.Fill("workloads", func() float64 { return float64(dp.Count()) / maxWorkloads }),
 		telemetry.Fill("identities", dp.index.Fill),
 		telemetry.Fill("entries", func() float64 { return dp.mostEntries() / float64(dp.cfg.MaxEntries) }),
-		fullest("dns-names", func(w *workload) float64 { table, _ := w.names.Fill(); return table }),
-		fullest("dns-answers", func(w *workload) float64 { _, queue := w.names.Fill(); return queue }),
+		fullest("dns-names", func(w *workload) float64 {
+			table, _ := w.names.Fill()
+			return table
+		}),
+		fullest("dns-answers", func(w *workload) float64 {
+			_, queue := w.names.Fill()
+			return queue
+		}),
 	}
 	for limit, prefix := range limitedSets {
 		out = append(out, fullest(limit, func(w *workload) float64 { return w.usage.Fill(prefix) }))

@@ -89,16 +89,23 @@ type Hooks struct {
 // New creates the Manager. Call Connect before using it.
 func New(e env.Env, host *hostnet.Monitor, desired *desired.State, setup *netsetup.Baseline) *Manager {
 	dp := &Manager{
-		cfg: e.Config, log: e.Log, now: e.Now, store: e.Store, index: e.Index,
-		netlinkErrors: e.NetlinkErrors, health: e.Health, host: host, desired: desired,
-		records:      newRecords(e),
-		changes:      changeTracker{compilers: policy.NewPool()},
-		groups:       groupSplit{latest: policy.NewGroupSplit(state.LargeGroup)},
-		holder:       holderClient{path: e.Config.Holder, health: e.Health},
-		largeUpdates: make(turns, parallelLargeUpdates),
-		sweeps:       make(chan struct{}, 1),
-		monitoring:   monitoring{env: e, namesDirty: routine.NewFlusher()},
-		metrics:      newMetrics(),
+		cfg:           e.Config,
+		log:           e.Log,
+		now:           e.Now,
+		store:         e.Store,
+		index:         e.Index,
+		netlinkErrors: e.NetlinkErrors,
+		health:        e.Health,
+		host:          host,
+		desired:       desired,
+		records:       newRecords(e),
+		changes:       changeTracker{compilers: policy.NewPool()},
+		groups:        groupSplit{latest: policy.NewGroupSplit(state.LargeGroup)},
+		holder:        holderClient{path: e.Config.Holder, health: e.Health},
+		largeUpdates:  make(turns, parallelLargeUpdates),
+		sweeps:        make(chan struct{}, 1),
+		monitoring:    monitoring{env: e, namesDirty: routine.NewFlusher()},
+		metrics:       newMetrics(),
 	}
 	dp.monitoring.tampering.Setup = setup
 	dp.monitoring.logs.IsProbe = dp.monitoring.probes.IsProbe
@@ -155,7 +162,8 @@ func (dp *Manager) Serve(ctx context.Context) {
 
 // Run does the periodic checks and reads the logs of the node until ctx ends. Call it after Start.
 func (dp *Manager) Run(ctx context.Context) error {
-	return routine.Group(ctx, dp.routineNodeRules, dp.backends.Run, dp.routineGuards, dp.routineSweep, dp.routineHolder, dp.routineRounds)
+	return routine.Group(ctx, dp.routineNodeRules, dp.backends.Run, dp.routineGuards,
+		dp.routineSweep, dp.routineHolder, dp.routineRounds)
 }
 
 // Go runs f on a goroutine that Stop waits for. f must return when the context of its workload ends.
@@ -165,7 +173,10 @@ func (dp *Manager) Go(f func()) { dp.routines.Go(f) }
 func (dp *Manager) Stop() {
 	dp.endLife(errStopping)
 	done := make(chan struct{})
-	go func() { dp.routines.Wait(); close(done) }()
+	go func() {
+		dp.routines.Wait()
+		close(done)
+	}()
 	select {
 	case <-done:
 	case <-time.After(stopWait):

@@ -62,7 +62,8 @@ func (w *workload) createMonitors() {
 		Overflow: func(n uint64) { dp.metrics.overflow.Add(n) },
 	})
 	w.probes = probes.New(w.scope, &dp.monitoring.probes)
-	w.monitors = []monitor.Monitor{w.probes, w.flowLog, w.usage, w.names, w.tamper} // the usage monitor recovers the flows that the log has missed
+	// The usage monitor follows the log, because it recovers the flows that the log has missed.
+	w.monitors = []monitor.Monitor{w.probes, w.flowLog, w.usage, w.names, w.tamper}
 }
 
 // pollMonitors must be called on the goroutine of the workload.
@@ -126,7 +127,8 @@ func (w tamperOwner) Learning(me *identity.Workload) bool {
 func (w tamperOwner) CheckRules(sweep bool) *firewall.Drift {
 	read := w.handle.ns.Check
 	if sweep {
-		defer w.dp.largeUpdates.await(w.ctx, policy.Sides{}, w.Active().written())() // it may read all elements
+		done := w.dp.largeUpdates.await(w.ctx, policy.Sides{}, w.Active().written()) // a sweep may read all elements
+		defer done()
 		read = w.handle.ns.Sweep
 	}
 	drift, err := retryRead(read)
@@ -143,7 +145,8 @@ func (w tamperOwner) CheckRules(sweep bool) *firewall.Drift {
 // retryRead repeats a read of the rules until no change interrupts it.
 func retryRead(read func() error) (drift *firewall.Drift, err error) {
 	for range checkTries {
-		if err = read(); err == nil || errors.As(err, &drift) || errors.Is(err, firewall.ErrGone) {
+		err = read()
+		if err == nil || errors.As(err, &drift) || errors.Is(err, firewall.ErrGone) {
 			break
 		}
 	}
@@ -162,9 +165,18 @@ func (w tamperOwner) Attachment() tamper.Attachment {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return tamper.Attachment{
-		Interfaces: w.record.Interfaces, Announced: announcedInterfaces(w.record), Places: w.places, Found: maps.Clone(w.found),
-		Attached: w.attached, Rewired: w.rewired, Leaving: w.leaving.Load() > 0, Querying: w.rewirings.Load() > 0,
-		Initial: w.handle.initial, Links: w.handle.links, Inspected: !w.handle.inspected.IsZero(), Outdated: w.handle.relocate,
+		Interfaces: w.record.Interfaces,
+		Announced:  announcedInterfaces(w.record),
+		Places:     w.places,
+		Found:      maps.Clone(w.found),
+		Attached:   w.attached,
+		Rewired:    w.rewired,
+		Leaving:    w.leaving.Load() > 0,
+		Querying:   w.rewirings.Load() > 0,
+		Initial:    w.handle.initial,
+		Links:      w.handle.links,
+		Inspected:  !w.handle.inspected.IsZero(),
+		Outdated:   w.handle.relocate,
 	}
 }
 
@@ -179,11 +191,13 @@ func (w tamperOwner) QueryEngine() {
 		return // the running query repeats
 	}
 	w.dp.Go(func() {
-		for n := int32(1); ; n = w.rewirings.Load() {
+		requests := int32(1)
+		for {
 			w.dp.hooks.NetworksChanged(w.ctx, w.workload)
-			if w.ctx.Err() != nil || w.rewirings.CompareAndSwap(n, 0) {
+			if w.ctx.Err() != nil || w.rewirings.CompareAndSwap(requests, 0) {
 				return
 			}
+			requests = w.rewirings.Load() // more arrived during the query
 		}
 	})
 }

@@ -50,8 +50,15 @@ func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 	if err != nil {
 		return errors.Join(err, reader.Close())
 	}
-	ns, err := firewall.Open(firewall.Config{NetNS: r.NetNS, Interfaces: ifcs, Socket: w.dp.holder.inherited(w.cookie),
-		Want: want, Left: w.dp.left.take(w.cookie), Untouched: w.dp.left.untouched, Guards: w.dp.hostGuards})
+	ns, err := firewall.Open(firewall.Config{
+		NetNS:      r.NetNS,
+		Interfaces: ifcs,
+		Socket:     w.dp.holder.inherited(w.cookie),
+		Want:       want,
+		Left:       w.dp.left.take(w.cookie),
+		Untouched:  w.dp.left.untouched,
+		Guards:     w.dp.hostGuards,
+	})
 	if errors.Is(err, firewall.ErrOwned) {
 		w.dp.holder.refetch(w.cookie) // for the retry
 	}
@@ -93,18 +100,16 @@ func (w *workload) release(ctx context.Context, g *nsHandle) {
 	if !errors.Is(context.Cause(ctx), errStopping) {
 		defer g.backends.Remove()
 	}
-	if g.ns == nil {
-		if errors.Is(context.Cause(ctx), errRemoved) {
-			// The namespace was never opened, or the adoption failed, but it may have the rules of a previous daemon.
-			if w.open(context.WithoutCancel(ctx), g, nil) == nil {
-				_ = w.tamper.Watch(g.ns) // so that the canary table is removed too
-			}
-		}
-		if g.ns == nil {
-			return
+	remove := errors.Is(context.Cause(ctx), errRemoved)
+	if g.ns == nil && remove {
+		// The namespace was never opened, or the adoption failed, but it may have the rules of a previous daemon.
+		if w.open(context.WithoutCancel(ctx), g, nil) == nil {
+			_ = w.tamper.Watch(g.ns) // so that the canary table is removed too
 		}
 	}
-	remove := errors.Is(context.Cause(ctx), errRemoved)
+	if g.ns == nil {
+		return
+	}
 	for _, m := range w.monitors {
 		m.Stop(remove)
 	}

@@ -34,15 +34,15 @@ const dueTogether = 64
 func (dp *Manager) routineRounds(ctx context.Context) error {
 	known := map[*workload]*rounds{}
 	added := 0
-	present := folders{}
-	links := uint64(0)
+	dirs := folders{}
+	linkVersion := uint64(0)
 	return routine.Every(ctx, PresenceEvery, func() {
 		all := dp.all()
-		present.last = present.now
-		present.now = map[string]time.Time{}
-		before := links
-		links = dp.host.LinkVersion()
-		names := links == 0 || links != before
+		dirs.last = dirs.now
+		dirs.now = map[string]time.Time{}
+		previousVersion := linkVersion
+		linkVersion = dp.host.LinkVersion()
+		linksChanged := linkVersion == 0 || linkVersion != previousVersion
 		for _, w := range all {
 			r := known[w]
 			if r == nil {
@@ -50,7 +50,7 @@ func (dp *Manager) routineRounds(ctx context.Context) error {
 				added++
 				known[w] = r
 			}
-			r.step(w, &present, names)
+			r.step(w, &dirs, linksChanged)
 		}
 		if len(known) > len(all) {
 			maps.DeleteFunc(known, func(w *workload, _ *rounds) bool { return w.ctx.Err() != nil })
@@ -59,7 +59,7 @@ func (dp *Manager) routineRounds(ctx context.Context) error {
 }
 
 // step advances one workload by a second and wakes it if a check is due.
-func (r *rounds) step(w *workload, present *folders, names bool) {
+func (r *rounds) step(w *workload, dirs *folders, linksChanged bool) {
 	r.seconds++
 	if w.dp.now().Sub(w.Record().Since) < startPhase {
 		w.checkLegacyNAT()
@@ -70,7 +70,7 @@ func (r *rounds) step(w *workload, present *folders, names bool) {
 	if r.seconds%int(sweepEvery/PresenceEvery) == 0 {
 		r.due |= monitor.Sweep
 	}
-	if r.due == 0 && !r.busy && r.quiet(w, present, names) {
+	if r.due == 0 && !r.busy && r.quiet(w, dirs, linksChanged) {
 		return
 	}
 	select {
@@ -82,26 +82,20 @@ func (r *rounds) step(w *workload, present *folders, names bool) {
 	}
 }
 
-// quiet cheaply checks that a workload is unchanged. names is set if interfaces may have been renamed.
-func (r *rounds) quiet(w *workload, present *folders, names bool) bool {
+// quiet cheaply checks that a workload is unchanged. linksChanged is set if interfaces may have been renamed.
+func (r *rounds) quiet(w *workload, dirs *folders, linksChanged bool) bool {
 	if w.needsPolling.Load() {
 		return false
 	}
 	record := w.Record()
-	if !present.same(filepath.Dir(record.NetNS)) {
+	if !dirs.same(filepath.Dir(record.NetNS)) {
 		var st unix.Stat_t
 		if unix.Stat(record.NetNS, &st) != nil || st.Ino != w.inode.Load() {
 			return false
 		}
 	}
-	if names || r.renamed {
-		r.renamed = slices.ContainsFunc(record.Interfaces, func(i store.Interface) bool {
-			if i.HostIndex == 0 {
-				return false
-			}
-			name, err := hostnet.InterfaceName(i.HostIndex)
-			return err == nil && name != i.Host
-		})
+	if linksChanged || r.renamed {
+		r.renamed = slices.ContainsFunc(record.Interfaces, hostEndRenamed)
 		if r.renamed {
 			return false
 		}
@@ -114,6 +108,15 @@ func (r *rounds) quiet(w *workload, present *folders, names bool) bool {
 	same := now.Forged == r.log.Forged && now.Lost == r.log.Lost && now.Doubtful == r.log.Doubtful
 	r.log = now
 	return same
+}
+
+// hostEndRenamed reports whether the host's end of an interface exists under another name than the recorded one.
+func hostEndRenamed(i store.Interface) bool {
+	if i.HostIndex == 0 {
+		return false
+	}
+	name, err := hostnet.InterfaceName(i.HostIndex)
+	return err == nil && name != i.Host
 }
 
 // folders caches the modification times of directories.

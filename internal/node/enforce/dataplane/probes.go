@@ -16,7 +16,8 @@ type Expected = probes.Expected
 
 // SendProbe runs one trace from a local workload. Before the probe is sent, it is registered and announce is called
 // with its port.
-func (dp *Manager) SendProbe(ctx context.Context, client, server identity.Peer, p firewall.Probe, announce func(context.Context, uint16)) (port uint16, traced firewall.Traced, err error) {
+func (dp *Manager) SendProbe(ctx context.Context, client, server identity.Peer, p firewall.Probe,
+	announce func(context.Context, uint16)) (port uint16, traced firewall.Traced, err error) {
 	var to *probes.Endpoint
 	from, err := dp.probeEndpoint(ctx, resolve.EndName(client))
 	if err == nil && server.Workload != nil && server.Workload.Local {
@@ -57,7 +58,8 @@ func (dp *Manager) ProbeArrival(ctx context.Context, e Expected) (firewall.Trace
 }
 
 func (dp *Manager) registerProbe(p firewall.Probe, clientPort uint16) {
-	dp.monitoring.probes.Register(p, clientPort, dp.now(), dp.index.View().Backends(identity.VIPKey{Addr: p.Server, Protocol: p.Protocol, Port: p.Port})...)
+	backends := dp.index.View().Backends(identity.VIPKey{Addr: p.Server, Protocol: p.Protocol, Port: p.Port})
+	dp.monitoring.probes.Register(p, clientPort, dp.now(), backends...)
 }
 
 // probeEndpoint returns the endpoint of a workload once a reconcile that is in progress has finished.

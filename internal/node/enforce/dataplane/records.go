@@ -23,9 +23,9 @@ type records struct {
 
 	writing sync.Mutex // orders the writes to the store
 
-	mu   sync.Mutex
-	due  map[string]*store.Workload // not stored yet, by ID; nil deletes the record
-	some chan struct{}              // size 1
+	mu     sync.Mutex
+	due    map[string]*store.Workload // not stored yet, by ID; nil deletes the record
+	queued chan struct{}              // size 1
 }
 
 func newRecords(e env.Env) *records {
@@ -34,7 +34,7 @@ func newRecords(e env.Env) *records {
 		copies: store.CopiesBeside(e.Config.Socket),
 		health: e.Health,
 		due:    map[string]*store.Workload{},
-		some:   make(chan struct{}, 1),
+		queued: make(chan struct{}, 1),
 	}
 }
 
@@ -42,7 +42,7 @@ func (rs *records) put(id string, r *store.Workload) {
 	rs.mu.Lock()
 	rs.due[id] = r
 	rs.mu.Unlock()
-	routine.Wake(rs.some)
+	routine.Wake(rs.queued)
 }
 
 func (rs *records) take() map[string]*store.Workload {
@@ -68,15 +68,15 @@ func (rs *records) giveBack(due map[string]*store.Workload) {
 func (rs *records) keep(r store.Workload) error {
 	r.Boot = store.BootID()
 	r.Unstored = false
-	copied := rs.copies.Put(r)
+	copyErr := rs.copies.Put(r)
 	rs.put(r.ID, &r)
-	if copied == nil {
+	if copyErr == nil {
 		return nil
 	}
 	err := rs.storeDue()
 	if err != nil {
 		rs.put(r.ID, nil)
-		err = errors.Join(err, copied)
+		err = errors.Join(err, copyErr)
 	}
 	return err
 }
@@ -95,7 +95,7 @@ func (rs *records) routineStore(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-rs.some:
+		case <-rs.queued:
 			if !routine.Sleep(ctx, storeDelay) { // containers come in bursts
 				return
 			}
@@ -120,6 +120,7 @@ func (rs *records) storeDue() error {
 	if err != nil {
 		rs.giveBack(due)
 	}
-	rs.health.WarnIf("store", err != nil, "%v; workloads are remembered in %s until it can be written, changes of policies are refused", err, rs.copies)
+	rs.health.WarnIf("store", err != nil,
+		"%v; workloads are remembered in %s until it can be written, changes of policies are refused", err, rs.copies)
 	return err
 }

@@ -17,8 +17,8 @@ func (dp *Manager) ActiveRules() state.Report {
 	now := dp.desired.Snapshot()
 	digest := state.Digest{}
 	for _, w := range dp.all() {
-		me := now.View.Workload(w.id)
-		if me == nil {
+		indexed := now.View.Workload(w.id)
+		if indexed == nil {
 			continue
 		}
 		active := w.Active()
@@ -35,12 +35,12 @@ func (dp *Manager) ActiveRules() state.Report {
 		case lag > maxLag:
 			rules.Problem = fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))
 		default:
-			rules.Policies = digest.Of(active.policies, me)
+			rules.Policies = digest.Of(active.policies, indexed)
 		}
 		if active.isolated {
 			rules.Quarantine = active.policies.Policies()[0].Spec.Reason
 		}
-		out.Workloads[state.RulesKey(me)] = rules
+		out.Workloads[state.RulesKey(indexed)] = rules
 	}
 	return out
 }

@@ -46,7 +46,8 @@ func (dp *Manager) readShutdownState() (err error) {
 	if !store.SameBoot(dp.left.former.Boot) {
 		dp.left.former = store.Shutdown{}
 	}
-	if dp.left.released = dp.records.copies.TakeReleased(); dp.left.released {
+	dp.left.released = dp.records.copies.TakeReleased()
+	if dp.left.released {
 		dp.log.Warn("applying the rules again that bulkheadd release removed")
 	}
 	dp.left.untouched = dp.hostGuards.Untouched(dp.left.former.Node)
@@ -93,12 +94,13 @@ func (dp *Manager) Restore() error {
 		dp.log.Error("names learned from DNS answers lost", "err", err)
 	}
 	var gone []string
-	var found []*workload
+	var restored []*workload
 	for _, r := range dp.keptWorkloads() {
 		if dp.lost {
 			continue
 		}
-		if cookie, err := netns.Cookie(r.NetNS); err != nil || cookie != r.Cookie || !store.SameBoot(r.Boot) {
+		cookie, err := netns.Cookie(r.NetNS)
+		if err != nil || cookie != r.Cookie || !store.SameBoot(r.Boot) {
 			dp.log.Info("workload ended", "workload", r.Namespace+"/"+r.Name, "reason", "its namespace is gone")
 			gone = append(gone, r.ID)
 			dp.ended(r)
@@ -114,12 +116,12 @@ func (dp *Manager) Restore() error {
 		w := dp.prepare(dp.recheck(r))
 		w.adopted = true
 		w.names.Restore(learned[w.id])
-		found = append(found, w)
+		restored = append(restored, w)
 	}
 	if err := dp.store.DeleteWorkloads(gone...); err != nil {
 		dp.log.Error("workloads not forgotten", "err", err)
 	}
-	for _, w := range found {
+	for _, w := range restored {
 		dp.announce(w)
 	}
 	return dp.host.RefreshAddrs()
@@ -127,16 +129,16 @@ func (dp *Manager) Restore() error {
 
 // Start starts the restored workloads and waits until their rules are up to date.
 func (dp *Manager) Start(ctx context.Context) {
-	found := dp.all()
+	restored := dp.all()
 	dp.host.ReadLinks()
 	dp.syncSharedAddresses()
-	for _, w := range found {
+	for _, w := range restored {
 		dp.runWorkload(w)
 	}
 	wait, cancel := context.WithTimeout(ctx, adoptWait)
 	defer cancel()
-	if synced := dp.Sync(wait, "start"); synced < len(found) {
-		dp.log.Warn("workloads not adopted yet", "count", len(found)-synced)
+	if synced := dp.Sync(wait, "start"); synced < len(restored) {
+		dp.log.Warn("workloads not adopted yet", "count", len(restored)-synced)
 	}
 }
 
@@ -172,7 +174,8 @@ func (dp *Manager) keptWorkloads() []store.Workload {
 }
 
 func sameRecord(a, b store.Workload) bool {
-	a.Unstored, b.Unstored = false, false
+	a.Unstored = false
+	b.Unstored = false
 	x, _ := json.Marshal(a)
 	y, _ := json.Marshal(b)
 	return bytes.Equal(x, y)

@@ -27,6 +27,7 @@ type holderClient struct {
 // HolderWait is how long after the start a missing holder causes no warning.
 const HolderWait = 10 * time.Second
 
+// HolderKey returns the name under which the holder keeps the socket of a namespace.
 func HolderKey(cookie uint64) string { return strconv.FormatUint(cookie, 10) }
 
 // open fetches the sockets of the previous daemon.
@@ -146,7 +147,8 @@ func (dp *Manager) sweepHolder(ctx context.Context) {
 		}
 		// A workload that ends meanwhile has no socket to hold.
 		_ = w.withNamespace(ctx, func(ns *firewall.Namespace) error {
-			dp.holder.give(w.cookie, ns)()
+			send := dp.holder.give(w.cookie, ns)
+			send()
 			return nil
 		})
 	}

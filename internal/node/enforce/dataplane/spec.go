@@ -71,7 +71,8 @@ func (f *facts) isExempt(i firewall.Interface) bool {
 // filtersAtBoundary reports whether only the interfaces that lead out of the workload are filtered.
 func (f *facts) filtersAtBoundary() bool {
 	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
-	forwards := len(f.grant.Sources) > 0 || f.mode != policy.Enforce && (f.forwarding || f.sender)
+	learnsForwarding := f.mode != policy.Enforce && (f.forwarding || f.sender)
+	forwards := len(f.grant.Sources) > 0 || learnsForwarding
 	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
 	exposed := slices.ContainsFunc(f.interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
 	return (f.layout.Internal || forwards) && !exposed && !f.hookFull
@@ -84,7 +85,8 @@ func (f *facts) expectsForeign() bool {
 		return a.IsGlobalUnicast() && !assigned
 	}
 	granted := len(f.grant.Sources)+len(f.grant.Shared) > 0
-	return granted || f.forwarding || f.layout.Internal || len(f.layout.Bypassed) > 0 || slices.ContainsFunc(f.layout.Addrs, added)
+	routes := f.forwarding || f.layout.Internal || len(f.layout.Bypassed) > 0
+	return granted || routes || slices.ContainsFunc(f.layout.Addrs, added)
 }
 
 // startsWithout6 reports whether these are the first rules of a workload that cannot have sent an IPv6 packet yet: its
@@ -92,7 +94,8 @@ func (f *facts) expectsForeign() bool {
 // detection (RFC 4862, section 5.4).
 func (f *facts) startsWithout6(interfaces []firewall.Interface) bool {
 	mayUse6 := func(i firewall.Interface) bool { return i.Machine || slices.ContainsFunc(i.Addrs, netip.Addr.Is6) }
-	return !f.opened && !f.wasRunning && len(f.sides.Egress.Names) == 0 && !slices.ContainsFunc(interfaces, mayUse6)
+	isFirstRuleset := !f.opened && !f.wasRunning
+	return isFirstRuleset && len(f.sides.Egress.Names) == 0 && !slices.ContainsFunc(interfaces, mayUse6)
 }
 
 // ingress describes the workload to the node filter.

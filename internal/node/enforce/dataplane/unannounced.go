@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -22,7 +21,8 @@ func announcedInterfaces(r store.Workload) []store.Interface {
 // adoptDiscovered adds interfaces created by the host to the record, so that they are guarded, and removes deleted ones.
 // A later ADD overrides them. Unowned addresses are accepted within addressWait.
 func (w *workload) adoptDiscovered(g *nsHandle, before store.Workload, found, own []store.Interface) (changed bool) {
-	first := len(announcedInterfaces(before)) == 0 // Podman creates the network of a container with a user namespace after the ADD
+	// Podman creates the network of a container with a user namespace after the ADD.
+	first := len(announcedInterfaces(before)) == 0
 	r := before
 	r.Interfaces = w.mergeDiscoveredInterfaces(before, found, w.renewed(own), first)
 	same := func(a, b store.Interface) bool {
@@ -71,18 +71,21 @@ func (w *workload) mergeDiscoveredInterfaces(before store.Workload, found, annou
 		if w.found[f.Name].IsZero() {
 			w.found[f.Name] = time.Now()
 		}
-		f.Addrs = slices.DeleteFunc(f.Addrs, func(a netip.Addr) bool {
-			owner := view.Owner(a)
-			return owner != nil && owner.ID != w.id
+		f.Addrs = slices.DeleteFunc(f.Addrs, func(a netip.Addr) bool { return ownedByOther(view, w.id, a) })
+		old := slices.IndexFunc(before.Interfaces, func(i store.Interface) bool {
+			return i.Found && i.Name == f.Name && i.HostIndex == f.HostIndex
 		})
-		if old := slices.IndexFunc(before.Interfaces, func(i store.Interface) bool { return i.Found && i.Name == f.Name && i.HostIndex == f.HostIndex }); old >= 0 &&
-			time.Since(w.found[f.Name]) >= addressWait {
+		if old >= 0 && time.Since(w.found[f.Name]) >= addressWait {
 			f = before.Interfaces[old]
 		}
 		f.Found = !first || len(f.Addrs) == 0
 		out = append(out, f)
 	}
-	maps.DeleteFunc(w.found, func(name string, _ time.Time) bool { return !hasInterface(store.Workload{Interfaces: out}, name, true) })
+	for name := range w.found {
+		if !hasInterface(store.Workload{Interfaces: out}, name, true) {
+			delete(w.found, name)
+		}
+	}
 	return out
 }
 

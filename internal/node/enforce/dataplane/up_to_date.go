@@ -26,7 +26,12 @@ type inputs struct {
 // outdated returns the workloads whose rules may differ from the desired state. It errs on the side of including one.
 // The others are recorded as having the current policies.
 func (dp *Manager) outdated(all []*workload) []*workload {
-	c := comparison{dp, dp.desired.Snapshot(), dp.index.View(), map[uint64]*policy.Affected{}}
+	c := comparison{
+		dp:            dp,
+		state:         dp.desired.Snapshot(),
+		view:          dp.index.View(),
+		affectedSince: map[uint64]*policy.Affected{},
+	}
 	return slices.DeleteFunc(slices.Clone(all), func(w *workload) bool {
 		w.mu.Lock()
 		in := w.inputs
@@ -64,8 +69,16 @@ type comparison struct {
 func (c comparison) sameState(w *workload, in *inputs) bool {
 	me := c.view.Workload(w.id)
 	set := c.state.Policies.Set
-	return me == in.me && !in.quarantined && c.state.SetOf(w.id) == set && set.SameFor(in.set, me) && !sources.Shares(set, c.view, me) &&
-		c.state.ModeOf(resolve.PodPeer(me)) == in.mode && c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)
+	if me != in.me || in.quarantined || c.state.SetOf(w.id) != set {
+		return false
+	}
+	if !set.SameFor(in.set, me) || sources.Shares(set, c.view, me) {
+		return false
+	}
+	if c.state.ModeOf(resolve.PodPeer(me)) != in.mode {
+		return false
+	}
+	return c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)
 }
 
 // samePeers reports whether no identity change since can affect the workload.

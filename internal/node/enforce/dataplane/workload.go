@@ -222,22 +222,27 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 		r.Labels = r.RuntimeLabels
 	}
 	me := identity.Workload{
-		ID: r.ID, Namespace: r.Namespace, Name: r.Name, Node: w.dp.cfg.Node, Labels: r.Labels,
-		Addrs: store.AddrsOf(r.Interfaces), Local: true, Source: identity.SourceCNI, Since: r.Since, Adopted: !r.StartSeen && !r.JustStarted,
+		ID:        r.ID,
+		Namespace: r.Namespace,
+		Name:      r.Name,
+		Node:      w.dp.cfg.Node,
+		Labels:    r.Labels,
+		Addrs:     store.AddrsOf(r.Interfaces),
+		Local:     true,
+		Source:    identity.SourceCNI,
+		Since:     r.Since,
+		Adopted:   !r.StartSeen && !r.JustStarted,
 		Resolvers: r.Resolvers,
 	}
-	for _, i := range r.Interfaces {
-		for _, a := range i.Addrs {
-			if !i.Found && i.Network != "" {
-				if me.Networks == nil {
-					me.Networks = map[netip.Addr]string{}
-				}
-				me.Networks[a] = i.Network
-			}
-		}
-	}
+	me.Networks = networksOf(r.Interfaces)
 	for _, p := range r.Published {
-		me.HostPorts = append(me.HostPorts, identity.HostPort{Addr: p.Host.Addr(), Protocol: p.Protocol, Port: p.Host.Port(), Target: p.Port, Published: true})
+		me.HostPorts = append(me.HostPorts, identity.HostPort{
+			Addr:      p.Host.Addr(),
+			Protocol:  p.Protocol,
+			Port:      p.Host.Port(),
+			Target:    p.Port,
+			Published: true,
+		})
 	}
 	if r.Service != "" && !listed {
 		me.Service = identity.Service{Namespace: r.Namespace, Name: r.Service}
@@ -246,6 +251,22 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 		me.Service = identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.Labels, w.dp.cfg.LabelOrder)
 	}
 	return me
+}
+
+// networksOf returns the CNI network of each address that an ADD announced, or nil if there is none.
+func networksOf(interfaces []store.Interface) (networks map[netip.Addr]string) {
+	for _, i := range interfaces {
+		if i.Found || i.Network == "" {
+			continue
+		}
+		for _, a := range i.Addrs {
+			if networks == nil {
+				networks = map[netip.Addr]string{}
+			}
+			networks[a] = i.Network
+		}
+	}
+	return networks
 }
 
 // interfaces converts the record's interfaces for package firewall.
@@ -265,15 +286,22 @@ func (w *workload) interfaces() ([]firewall.Interface, error) {
 		if err != nil && i.MAC != "" {
 			return nil, fmt.Errorf("interface %s: %w", i.Name, err)
 		}
-		ifc := firewall.Interface{Name: cmp.Or(p.Name, i.Name), Host: i.Host, HostIndex: i.HostIndex, MAC: mac, Addrs: slices.Concat(i.Addrs, i.Formed),
-			Machine: slices.Contains(bypassed, p.Index) || located && p.Index == 0} // index 0: moved to a nested namespace
+		inNestedNamespace := located && p.Index == 0
+		ifc := firewall.Interface{
+			Name:      cmp.Or(p.Name, i.Name),
+			Host:      i.Host,
+			HostIndex: i.HostIndex,
+			MAC:       mac,
+			Addrs:     slices.Concat(i.Addrs, i.Formed),
+			Machine:   inNestedNamespace || slices.Contains(bypassed, p.Index),
+		}
 		if i.HostIndex != 0 {
-			at := w.dp.host.RedirectOf(i.HostIndex)
-			ifc.Detour = at.Detour
-			ifc.Gateways = at.Gateways
-			ifc.Unseen = at.Unseen
-			ifc.UnseenCause = at.UnseenCause
-			if at.Unseen != "" {
+			redirect := w.dp.host.RedirectOf(i.HostIndex)
+			ifc.Detour = redirect.Detour
+			ifc.Gateways = redirect.Gateways
+			ifc.Unseen = redirect.Unseen
+			ifc.UnseenCause = redirect.UnseenCause
+			if redirect.Unseen != "" {
 				ifc.Host = ""
 				ifc.HostIndex = 0
 			}
@@ -284,8 +312,8 @@ func (w *workload) interfaces() ([]firewall.Interface, error) {
 }
 
 // Verify compares the rules of a workload in the kernel with the desired ones.
-func (dp *Manager) Verify(ctx context.Context, of Workload) error {
-	w := of.internal()
+func (dp *Manager) Verify(ctx context.Context, target Workload) error {
+	w := target.internal()
 	if err := w.sync(ctx, "check"); err != nil {
 		return err
 	}

@@ -108,7 +108,8 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
 	st.numberGeneration(ctx, p)
 	switch err := st.commit(p); {
 	case err == nil:
-	case p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError)): // the switch is lifted even if that cannot be stored
+	case p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError)):
+		// The switch is lifted even if that cannot be stored.
 		st.hooks.Replicator.Publish(p.Records)
 		st.unstored.Store(&unstoredSwitch{caller: context.WithoutCancel(ctx), plan: p})
 		p.Change.Generation = nil

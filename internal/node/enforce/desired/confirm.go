@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/changed/sys/unix"
+	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"

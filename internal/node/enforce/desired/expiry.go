@@ -56,7 +56,7 @@ func (st *State) expireRules(ctx context.Context) {
 	st.alertExpired(snap, now)
 }
 
-// expiryDue reports whether other rules have expired by now than were removed or reported. It takes no lock.
+// expiryDue reports whether the rules that are expired now differ from those that were removed or reported.
 func (st *State) expiryDue(now time.Time) bool {
 	snap := st.Snapshot().Policies
 	expired := snap.Ended(now)

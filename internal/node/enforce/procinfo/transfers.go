@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"golang.org/transfer/sys/unix"
+	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )

@@ -42,7 +42,8 @@ func (tr *Tracker) CheckPromotion(snap *desired.Policies, refs []store.PolicyRef
 	after uint64) (map[store.PolicyRef]*store.Evidence, []string, error) {
 	missing := tr.missing(snap, refs, after)
 	if after == 0 && len(missing) > 0 {
-		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it anyway: --now", refs[0].Key, strings.Join(missing, "; "))
+		return nil, nil, api.Errorf(api.Conflict, "%s stays a shadow: %s; to apply it anyway: --now",
+			refs[0].Key, strings.Join(missing, "; "))
 	}
 	seen := map[store.PolicyRef]*store.Evidence{}
 	for _, ref := range refs {

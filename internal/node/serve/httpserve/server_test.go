@@ -21,18 +21,18 @@ func TestFewFromHost(t *testing.T) {
 	l := &limitedListener{open: map[netip.Addr]int{}}
 	a, b := netip.MustParseAddr("192.0.2.1"), netip.MustParseAddr("192.0.2.2")
 	for range maxFromHost {
-		if !l.take(a) {
+		if !l.acquire(a) {
 			t.Fatal("refused within the bound")
 		}
 	}
-	if l.take(a) {
+	if l.acquire(a) {
 		t.Error("taken beyond the bound")
 	}
-	if !l.take(b) {
+	if !l.acquire(b) {
 		t.Error("another address is refused")
 	}
-	l.leave(a)
-	if !l.take(a) {
+	l.release(a)
+	if !l.acquire(a) {
 		t.Error("no room after one left")
 	}
 }

@@ -17,7 +17,7 @@ import (
 func TestOnePeerOnce(t *testing.T) {
 	var c alertChange
 	for range 2 {
-		c.add(policy.Policy{Name: "cart"}, false, policy.Ingress, policy.Rule{
+		c.add(alertRules{to: policy.Policy{Name: "cart"}, dir: policy.Ingress}, policy.Rule{
 			Peers: []policy.Peer{{PodSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"app": "web"}}}},
 			Ports: []policy.Port{policy.PortNumber(identity.TCP, 8080)},
 		})

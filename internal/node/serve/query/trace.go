@@ -173,7 +173,7 @@ func addrOf(p identity.Peer, v6 bool) netip.Addr {
 	return netip.Addr{}
 }
 
-// untraced explains decidingRule a trace has no steps at the server.
+// untraced explains why a trace has no steps at the server.
 func untraced(p identity.Peer) string {
 	switch {
 	case p.Workload != nil:

@@ -18,8 +18,13 @@ type evaluator struct {
 }
 
 func (e evaluator) connection(key identity.VIPKey) policy.Connection {
-	return policy.Connection{Client: identity.Peer{Kind: identity.Pod, Workload: e.client}, Server: e.view.Peer(key.Addr), Protocol: key.Protocol, Port: key.Port,
-		Names: e.names(key.Addr)}
+	return policy.Connection{
+		Client:   identity.Peer{Kind: identity.Pod, Workload: e.client},
+		Server:   e.view.Peer(key.Addr),
+		Protocol: key.Protocol,
+		Port:     key.Port,
+		Names:    e.names(key.Addr),
+	}
 }
 
 func (e evaluator) allowsPort(key identity.VIPKey) bool {
@@ -67,6 +72,11 @@ func (e evaluator) isKnownBackend(key identity.VIPKey, a netip.Addr) bool {
 		backends = slices.Concat(backends, empty.Former)
 		selects = len(empty.Service.Selector) > 0
 	}
-	return (selects || len(backends) > 0) && e.view.Owner(a) != nil ||
-		slices.ContainsFunc(backends, func(b identity.Backend) bool { return b.Workload.HostNetwork && slices.Contains(b.Workload.Addrs, a) })
+	leadsToPods := selects || len(backends) > 0
+	if leadsToPods && e.view.Owner(a) != nil {
+		return true
+	}
+	return slices.ContainsFunc(backends, func(b identity.Backend) bool {
+		return b.Workload.HostNetwork && slices.Contains(b.Workload.Addrs, a)
+	})
 }

@@ -34,7 +34,9 @@ func (c *Client) AddDenials(addrs []netip.Addr, list []policy.SharedDenial) erro
 		}
 	}
 	isNew := func(x policy.SharedDenial) bool { return !slices.ContainsFunc(d.active, x.Equal) }
-	d.recheck = d.recheck || !c.unstarted && slices.ContainsFunc(list, isNew)
+	if !d.recheck && !c.unstarted {
+		d.recheck = slices.ContainsFunc(list, isNew)
+	}
 	d.joined = d.recheck && (d.joined || len(d.active) == 0)
 	return c.putDenials(addrs, both)
 }
@@ -136,12 +138,14 @@ func (n *Node) listGrouped() (groupedConnections, error) {
 		return slices.ContainsFunc(groups, func(g *policy.SharedGroup) bool { return g.Contains(a) })
 	}
 	open := groupedConnections{policy.Egress: {}, policy.Ingress: {}}
-	err := conntrack.TCP(func(c conntrack.Connection) {
-		for dir, own := range map[policy.Direction]netip.Addr{policy.Egress: c.Client.Addr(), policy.Ingress: c.Backend.Addr()} {
-			if peer, _ := remoteEnd(c, dir); isMember(peer) {
-				open[dir][own] = append(open[dir][own], c)
-			}
+	add := func(c conntrack.Connection, dir policy.Direction, own netip.Addr) {
+		if peer, _ := remoteEnd(c, dir); isMember(peer) {
+			open[dir][own] = append(open[dir][own], c)
 		}
+	}
+	err := conntrack.TCP(func(c conntrack.Connection) {
+		add(c, policy.Egress, c.Client.Addr())
+		add(c, policy.Ingress, c.Backend.Addr())
 	})
 	n.warn("group connections", "open connections with denied AddressGroups are blocked, but not closed", err)
 	if err == nil {

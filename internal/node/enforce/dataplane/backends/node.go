@@ -82,11 +82,16 @@ func (n *Node) Restored() {
 // prune removes the previous daemon's rules for workloads that no longer run.
 func (n *Node) prune() {
 	view := n.cfg.Index.View()
-	n.warn("former filter", "rules of ended workloads remain on the node", n.filter.Prune(func(a netip.Addr) bool {
+	keep := func(a netip.Addr) bool {
 		w := view.Owner(a)
+		if w != nil && w.Local {
+			return true
+		}
 		elsewhere := w != nil && w.Node != "" && w.Node != n.cfg.Node
-		return w != nil && w.Local || n.cfg.Lost && !elsewhere
-	}, n.cfg.Lost))
+		return n.cfg.Lost && !elsewhere
+	}
+	err := n.filter.Prune(keep, n.cfg.Lost)
+	n.warn("former filter", "rules of ended workloads remain on the node", err)
 }
 
 // Hides reports whether a connection that a workload received from the node was made for another client.
@@ -106,7 +111,8 @@ func (n *Node) Run(ctx context.Context) error {
 		n.reading.Unlock()
 		n.grouped.forget()
 		n.mu.Lock()
-		n.listed, n.listedAt = listing{}, time.Time{} // it may be large
+		n.listed = listing{} // it may be large
+		n.listedAt = time.Time{}
 		n.mu.Unlock()
 	}
 }
@@ -117,9 +123,11 @@ func (n *Node) Trace(ctx context.Context, t *firewall.Trace, p firewall.Probe) (
 	defer n.reading.Unlock()
 	traced, err := t.Run(ctx)
 	records, readErr := n.filter.Read()
-	if i := slices.IndexFunc(records, func(r flow.Record) bool {
-		return r.Direction == policy.Egress && r.Client == p.Client && r.Protocol == p.Protocol && (r.Server == traced.Backend || r.Server == p.Server)
-	}); i >= 0 {
+	isProbe := func(r flow.Record) bool {
+		fromClient := r.Direction == policy.Egress && r.Client == p.Client && r.Protocol == p.Protocol
+		return fromClient && (r.Server == traced.Backend || r.Server == p.Server)
+	}
+	if i := slices.IndexFunc(records, isProbe); i >= 0 {
 		records[i].Count--
 	}
 	n.report(records, readErr)
@@ -154,7 +162,10 @@ func (n *Node) list() (listing, error) {
 	}
 	begin := time.Now()
 	view := n.cfg.Index.View()
-	l := listing{map[netip.Addr][]conntrack.Connection{}, map[netip.Addr][]conntrack.Connection{}}
+	l := listing{
+		toServices:  map[netip.Addr][]conntrack.Connection{},
+		masqueraded: map[netip.Addr][]conntrack.Connection{},
+	}
 	err := conntrack.Translated(func(c conntrack.Connection) {
 		client := c.Client.Addr()
 		server := c.Backend.Addr()
@@ -165,7 +176,8 @@ func (n *Node) list() (listing, error) {
 			l.masqueraded[server] = append(l.masqueraded[server], c)
 		}
 	})
-	if n.warnConnections(err); err == nil {
+	n.warnConnections(err)
+	if err == nil {
 		n.listed = l
 		n.listedAt = begin
 	}

@@ -91,17 +91,24 @@ func (l *Log) Recovered() { l.missed = l.Reader() == nil }
 
 // Bind opens the flow log of the namespace. It fails with EPERM if another process reads it.
 func (l *Log) Bind() (*firewall.Reader, error) {
-	return firewall.NewReader(firewall.ReaderConfig{Namespace: l.scope.Record().NetNS, Workload: l.scope.ID(), Confirm: true, Probe: l.node.IsProbe})
+	return firewall.NewReader(firewall.ReaderConfig{
+		Namespace: l.scope.Record().NetNS,
+		Workload:  l.scope.ID(),
+		Confirm:   true,
+		Probe:     l.node.IsProbe,
+	})
 }
 
 // Follow starts reading the result of Bind. If that is nil, it first tries to reclaim the log.
 func (l *Log) Follow(ns *firewall.Namespace, r *firewall.Reader) error {
 	if r == nil {
-		if r = l.reclaim(ns); r == nil {
-			return nil
-		}
+		r = l.reclaim(ns)
 	}
-	if err := l.node.Readers.Add(r, l.deliver, func(err error) { l.scope.Log().Error("flow log ended", "err", err) }); err != nil {
+	if r == nil {
+		return nil
+	}
+	onError := func(err error) { l.scope.Log().Error("flow log ended", "err", err) }
+	if err := l.node.Readers.Add(r, l.deliver, onError); err != nil {
 		return errors.Join(err, r.Close())
 	}
 	ns.LogTo(r)
@@ -119,23 +126,32 @@ func (l *Log) reclaim(ns *firewall.Namespace) *firewall.Reader {
 	if l.missed { // at the first attempt, it may belong to a previous daemon that is exiting
 		l.searched = time.Now()
 	}
-	process, pid, free := ns.FreeLog()
+	process, pid, freeErr := ns.FreeLog()
 	reader, err := l.Bind()
-	t := alert.Tampering{Time: l.scope.Now(), Process: process, PID: pid, Harmless: true, Severity: alert.High,
-		What:   "another program bound the flow log while the daemon was not reading it; the daemon has reclaimed it",
-		Why:    "a program that binds the flow log can hide connections",
-		Advice: fmt.Sprintf("stop that container, unless a program of yours reads NFLOG group %d there", firewall.LogGroup)}
-	if err != nil {
-		t.What = fmt.Sprintf("another program reads the flow log and has not released it: connections are reported up to %v late", monitor.PollEvery)
+	t := alert.Tampering{
+		Time:     l.scope.Now(),
+		Process:  process,
+		PID:      pid,
+		Harmless: true,
+		Severity: alert.High,
+		What:     "another program bound the flow log while the daemon was not reading it; the daemon has reclaimed it",
+		Why:      "a program that binds the flow log can hide connections",
+		Advice:   fmt.Sprintf("stop that container, unless a program of yours reads NFLOG group %d there", firewall.LogGroup),
 	}
-	switch {
-	case err != nil && !l.missed, err == nil && pid == 0:
-	case !l.taken:
+	if err != nil {
+		t.What = fmt.Sprintf("another program reads the flow log and has not released it: connections are reported up to %v late",
+			monitor.PollEvery)
+	}
+	suspicious := pid != 0 // the log was reclaimed from a process
+	if err != nil {
+		suspicious = l.missed // this is not the first attempt
+	}
+	if suspicious && !l.taken {
 		l.scope.AlertTampering(t)
 		l.taken = true
 	}
 	if err != nil && l.taken {
-		l.scope.Warn("log", fmt.Sprintf("%s: %s: %v", l.scope, t.What, errors.Join(err, free)))
+		l.scope.Warn("log", fmt.Sprintf("%s: %s: %v", l.scope, t.What, errors.Join(err, freeErr)))
 	}
 	l.missed = true
 	return reader
@@ -165,8 +181,9 @@ func (l *Log) Poll(ns *firewall.Namespace, due monitor.Due) {
 func (l *Log) check(r *firewall.Reader) {
 	now := r.Stats()
 	if now.Forged > l.reported.Forged {
-		l.scope.AlertTampering(alert.Tampering{Time: l.scope.Now(), Harmless: true, What: fmt.Sprintf(
-			"flow records are forged: a rule that is not Bulkhead's logs to NFLOG group %d with its prefix; they were ignored", firewall.LogGroup)})
+		text := fmt.Sprintf("flow records are forged: a rule that is not Bulkhead's logs to NFLOG group %d with its prefix; "+
+			"they were ignored", firewall.LogGroup)
+		l.scope.AlertTampering(alert.Tampering{Time: l.scope.Now(), Harmless: true, What: text})
 	}
 	l.missed = l.missed || now.Lost+now.Doubtful > l.reported.Lost+l.reported.Doubtful
 	l.reported = now

@@ -114,6 +114,18 @@ func (s Scope) AlertTampering(t alert.Tampering) {
 // AlertLimit raises an alert about a limit that the workload has reached because of client.
 func (s Scope) AlertLimit(client alert.Party, severity alert.Severity, verdict policy.Verdict, reason, advice string) {
 	now := s.Now()
-	s.Alerts.Send(alert.Alert{Kind: alert.Bound, Severity: severity, Time: now, First: now, Last: now, Count: 1, Node: s.Config.Node,
-		Client: client, Server: alert.Party{Workload: s.String()}, Reason: reason, Verdict: verdict, Advice: advice})
+	s.Alerts.Send(alert.Alert{
+		Kind:     alert.Bound,
+		Severity: severity,
+		Time:     now,
+		First:    now,
+		Last:     now,
+		Count:    1,
+		Node:     s.Config.Node,
+		Client:   client,
+		Server:   alert.Party{Workload: s.String()},
+		Reason:   reason,
+		Verdict:  verdict,
+		Advice:   advice,
+	})
 }

@@ -53,8 +53,12 @@ type reader struct {
 
 // New returns an empty Tracker, which calls changed when [Tracker.Unstored] has something new.
 func New(scope monitor.Scope, changed func()) *Tracker {
-	return &Tracker{scope: scope, changed: changed, known: flow.NewNames(flow.NameLimits{}),
-		tunnels: alert.Questions{Test: scope.Config.Alerts.DNSTunnel}}
+	return &Tracker{
+		scope:   scope,
+		changed: changed,
+		known:   flow.NewNames(flow.NameLimits{}),
+		tunnels: alert.Questions{Test: scope.Config.Alerts.DNSTunnel},
+	}
 }
 
 // Known returns the names. Callers must not modify them.
@@ -88,8 +92,14 @@ func (t *Tracker) Follow(ctx context.Context, ns *firewall.Namespace, spec firew
 
 // listen starts or stops reading DNS responses. A failure is only a warning and is retried at the next sweep.
 func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firewall.Spec) {
-	cfg := firewall.AnswersConfig{Namespace: t.scope.Record().NetNS, Interfaces: spec.Interfaces, Closed: spec.AnswersClosed, Hear: spec.HearsOnly(),
-		HostResolvers: spec.HostResolvers, Of: ns}
+	cfg := firewall.AnswersConfig{
+		Namespace:     t.scope.Record().NetNS,
+		Interfaces:    spec.Interfaces,
+		Closed:        spec.AnswersClosed,
+		Hear:          spec.HearsOnly(),
+		HostResolvers: spec.HostResolvers,
+		Of:            ns,
+	}
 	if t.reader != nil && (!spec.Hears() || !sameSource(t.reader.cfg, cfg)) {
 		t.stopReader()
 	}
@@ -109,21 +119,28 @@ func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firew
 		a, err = firewall.OpenAnswers(direct)
 	}
 	if err != nil {
-		t.scope.Warn("answers", fmt.Sprintf("%s: no names are learned, and the addresses allowed by name are not updated: %v", t.scope, err))
+		t.scope.Warn("answers",
+			fmt.Sprintf("%s: no names are learned, and the addresses allowed by name are not updated: %v", t.scope, err))
 		return
 	}
 	t.scope.Warn("answers", warning)
 	a.Asked = t.Query
+	t.startReader(ctx, ns, a, cfg)
+}
+
+// startReader applies DNS responses on a new goroutine until stopReader is called or ctx ends.
+func (t *Tracker) startReader(ctx context.Context, ns *firewall.Namespace, answers *firewall.Answers, cfg firewall.AnswersConfig) {
 	ctx, end := context.WithCancel(ctx)
-	r := &reader{Answers: a, cfg: cfg, end: end, done: make(chan struct{})}
+	r := &reader{Answers: answers, cfg: cfg, end: end, done: make(chan struct{})}
 	t.reader = r
+	allow := func(answer flow.Answer) error {
+		err := t.Allow(ns, answer)
+		t.scope.NetlinkErrors.Count(telemetry.NetlinkNames, err)
+		return err
+	}
 	go func() {
 		defer close(r.done)
-		if err := a.Run(ctx, func(x flow.Answer) error {
-			err := t.Allow(ns, x)
-			t.scope.NetlinkErrors.Count(telemetry.NetlinkNames, err)
-			return err
-		}); err != nil {
+		if err := answers.Run(ctx, allow); err != nil {
 			t.scope.Log().Error("DNS response reader stopped", "err", err)
 		}
 	}()
@@ -219,7 +236,9 @@ func (t *Tracker) sweep(ns *firewall.Namespace) error {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	touched := ordered.Addrs(t.known.Keep(t.opens()), t.known.Sweep(func(a netip.Addr) bool { return used[a] }, t.scope.Now()))
+	revoked := t.known.Keep(t.opens())
+	swept := t.known.Sweep(func(a netip.Addr) bool { return used[a] }, t.scope.Now())
+	touched := ordered.Addrs(revoked, swept)
 	if t.known.Version() != t.stored {
 		t.changed()
 	}

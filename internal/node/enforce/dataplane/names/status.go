@@ -14,7 +14,15 @@ func (t *Tracker) Rows() (out []api.Name) {
 	entries := t.entries
 	t.mu.Unlock()
 	for _, k := range t.known.Known(false) {
-		row := api.Name{Workload: t.scope.String(), Name: k.Name, IP: k.Addr.String(), Until: k.Until, InUse: k.Used, LastAnswer: !k.Replaced, Opens: []string{}}
+		row := api.Name{
+			Workload:   t.scope.String(),
+			Name:       k.Name,
+			IP:         k.Addr.String(),
+			Until:      k.Until,
+			InUse:      k.Used,
+			LastAnswer: !k.Replaced,
+			Opens:      []string{},
+		}
 		for _, e := range entries {
 			if policy.MatchesName(e.Name, k.Name) {
 				row.Opens = append(row.Opens, opensText(e))
@@ -62,7 +70,8 @@ func (t *Tracker) reportErrors() {
 	}
 	refused := t.known.Stats().Refused
 	if text == "" && refused > t.refused {
-		text = fmt.Sprintf("%s: %d addresses stay denied although policy allows their names: the limit is reached and all other addresses are in use", t.scope, refused-t.refused)
+		text = fmt.Sprintf("%s: %d addresses stay denied although policy allows their names: "+
+			"the limit is reached and all other addresses are in use", t.scope, refused-t.refused)
 	}
 	t.refused = refused
 	t.scope.Warn("names", text)

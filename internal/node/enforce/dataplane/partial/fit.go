@@ -34,7 +34,12 @@ type plan struct {
 }
 
 func newPlan(want, active policy.Side, limit int) *plan {
-	p := &plan{want: want, active: active, allowed: split(want.Entries, active.Entries), denied: split(want.Denied, active.Denied)}
+	p := &plan{
+		want:    want,
+		active:  active,
+		allowed: split(want.Entries, active.Entries),
+		denied:  split(want.Denied, active.Denied),
+	}
 	// If an active block turns into too many single peers, any selection would cut some of them.
 	if want.Isolated != active.Isolated || p.kept()-p.allowed.builtIn > max(limit, size(active)) {
 		return &plan{want: want, active: active, frozen: true}

@@ -34,12 +34,14 @@ func Defer(want, active policy.Sides, revoke bool) policy.Sides {
 
 // Freeze returns want, except for the sides that deny anything now or that keep selects, which stay as they are.
 func Freeze(want, active policy.Sides, keep func(policy.Direction) bool) policy.Sides {
-	if active.Egress.Judged() || want.Egress.Judged() && keep(policy.Egress) {
-		want.Egress = unchanged(want.Egress, active.Egress)
+	side := func(dir policy.Direction, want, active policy.Side) policy.Side {
+		if active.Judged() || (want.Judged() && keep(dir)) {
+			return unchanged(want, active)
+		}
+		return want
 	}
-	if active.Ingress.Judged() || want.Ingress.Judged() && keep(policy.Ingress) {
-		want.Ingress = unchanged(want.Ingress, active.Ingress)
-	}
+	want.Egress = side(policy.Egress, want.Egress, active.Egress)
+	want.Ingress = side(policy.Ingress, want.Ingress, active.Ingress)
 	return want
 }
 
@@ -53,14 +55,16 @@ func unchanged(want, active policy.Side) policy.Side {
 	return active
 }
 
+// union returns the entries of both lists. Entries that differ only in their rule count as equal.
 func union(a, b policy.List) policy.List {
 	inA := map[policy.Entry]bool{}
 	for e := range a.All() {
 		e.Rule = ""
 		inA[e] = true
 	}
-	return policy.ListOf(append(a.Slice(), slices.DeleteFunc(b.Slice(), func(e policy.Entry) bool {
+	onlyInB := slices.DeleteFunc(b.Slice(), func(e policy.Entry) bool {
 		e.Rule = ""
 		return inA[e]
-	})...)...)
+	})
+	return policy.ListOf(append(a.Slice(), onlyInB...)...)
 }

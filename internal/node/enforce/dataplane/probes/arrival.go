@@ -19,7 +19,7 @@ type Expected struct {
 	Workload   string // namespace/name of the server; empty if the probe goes to a Service address and is not traced here
 }
 
-// arrival is the running trace of an expected probe. It holds Tracer.one until it is closed.
+// arrival is the running trace of an expected probe. It holds Tracer.tracing until it is closed.
 type arrival struct {
 	*firewall.Arrival
 	at       *Endpoint
@@ -34,25 +34,25 @@ func (e *Endpoint) Expect(x Expected) error {
 	if err != nil {
 		return err
 	}
-	if !t.one.TryLock() { // waiting would block two nodes that trace toward each other
+	if !t.tracing.TryLock() { // waiting would block two nodes that trace toward each other
 		return api.Errorf(api.NotReady, "another trace is running there; try again")
 	}
 	opened, err := firewall.OpenArrival(to, x.Probe, x.ClientPort)
 	if err != nil {
-		t.one.Unlock()
+		t.tracing.Unlock()
 		return err
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	expire := func() { t.abandon(func(a *arrival) bool { return a.expected == x }) }
-	t.arrival = &arrival{opened, e, x, time.AfterFunc(arrivalKept, expire)}
+	t.arrival = &arrival{Arrival: opened, at: e, expected: x, expiry: time.AfterFunc(arrivalKept, expire)}
 	return nil
 }
 
 // abandon ends the running arrival without a result, if it matches.
 func (t *Tracer) abandon(match func(*arrival) bool) {
 	if a := t.takeArrival(match); a != nil {
-		defer t.one.Unlock()
+		defer t.tracing.Unlock()
 		_ = a.Close() // the tables also end with their socket
 	}
 }
@@ -63,7 +63,7 @@ func (t *Tracer) Arrival(ctx context.Context, e Expected) (firewall.Traced, erro
 	if a == nil {
 		return firewall.Traced{}, api.Errorf(api.NotFound, "it no longer listens for the packet; try again")
 	}
-	defer t.one.Unlock()
+	defer t.tracing.Unlock()
 	traced, err := a.Wait(ctx)
 	return traced, errors.Join(err, a.Close())
 }

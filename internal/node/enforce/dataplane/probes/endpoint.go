@@ -25,8 +25,8 @@ func New(scope monitor.Scope, tracer *Tracer) *Endpoint {
 // Send opens a trace and passes it to run, which registers and sends the probe. server is nil unless it is a local
 // workload.
 func (e *Endpoint) Send(server *Endpoint, p firewall.Probe, run func(*firewall.Trace) error) error {
-	e.tracer.one.Lock()
-	defer e.tracer.one.Unlock()
+	e.tracer.tracing.Lock()
+	defer e.tracer.tracing.Unlock()
 	var to *firewall.Namespace
 	from, err := e.namespace()
 	if err == nil && server != nil {

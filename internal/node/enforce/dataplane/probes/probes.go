@@ -21,7 +21,7 @@ const (
 
 // Tracer runs the traces of a node, one at a time. The zero value is ready to use.
 type Tracer struct {
-	one sync.Mutex // held during a trace
+	tracing sync.Mutex // held during a trace
 
 	mu      sync.Mutex
 	sent    []sentProbe
@@ -35,7 +35,7 @@ func (t *Tracer) Register(p firewall.Probe, clientPort uint16, now time.Time, ba
 	if len(t.sent) == probesKept {
 		t.sent = t.sent[1:]
 	}
-	t.sent = append(t.sent, sentProbe{p, clientPort, now.Add(probeKept), backends})
+	t.sent = append(t.sent, sentProbe{Probe: p, clientPort: clientPort, until: now.Add(probeKept), backends: backends})
 }
 
 // IsProbe reports whether a record is of a probe, or of a response to one.
@@ -49,9 +49,7 @@ func (t *Tracer) IsProbe(r *flow.Record) bool {
 		if r.Protocol != p.Protocol || r.Event == flow.Usage {
 			continue
 		}
-		there := r.Client == p.Client && r.Server == p.Server && r.ClientPort == p.clientPort && (r.Port == p.Port || p.Protocol.IsICMP())
-		back := r.Client == p.Server && r.Server == p.Client && (r.ClientPort == p.Port && r.Port == p.clientPort || p.Protocol.IsICMP() && r.ClientPort == p.clientPort)
-		if there || back || p.atBackend(r) {
+		if p.isRequest(r) || p.isResponse(r) || p.atBackend(r) {
 			return true
 		}
 	}
@@ -65,8 +63,26 @@ type sentProbe struct {
 	backends   []identity.Backend // if the server is a Service
 }
 
+// isRequest reports whether a record is of the probe itself.
+func (p sentProbe) isRequest(r *flow.Record) bool {
+	if r.Client != p.Client || r.Server != p.Server || r.ClientPort != p.clientPort {
+		return false
+	}
+	return r.Port == p.Port || p.Protocol.IsICMP()
+}
+
+// isResponse reports whether a record is of a response to the probe.
+func (p sentProbe) isResponse(r *flow.Record) bool {
+	if r.Client != p.Server || r.Server != p.Client {
+		return false
+	}
+	portsSwapped := r.ClientPort == p.Port && r.Port == p.clientPort
+	sameEcho := p.Protocol.IsICMP() && r.ClientPort == p.clientPort
+	return portsSwapped || sameEcho
+}
+
 // atBackend reports whether a record is of the probe after its Service address was translated.
 func (p sentProbe) atBackend(r *flow.Record) bool {
-	return r.Client == p.Client && r.ClientPort == p.clientPort &&
-		slices.ContainsFunc(p.backends, func(b identity.Backend) bool { return b.Port == r.Port && slices.Contains(b.Workload.Addrs, r.Server) })
+	isServer := func(b identity.Backend) bool { return b.Port == r.Port && slices.Contains(b.Workload.Addrs, r.Server) }
+	return r.Client == p.Client && r.ClientPort == p.clientPort && slices.ContainsFunc(p.backends, isServer)
 }

@@ -40,7 +40,8 @@ type Inspector struct {
 
 // New returns the Inspector of a workload. reader returns its flow log, or nil.
 func New(w monitor.Workload, reader func() *firewall.Reader) *Inspector {
-	return &Inspector{workload: w, reader: reader, open: openPorts{listings: rate.NewLimiter(rate.Every(listingInterval), listingBurst)}}
+	listings := rate.NewLimiter(rate.Every(listingInterval), listingBurst)
+	return &Inspector{workload: w, reader: reader, open: openPorts{listings: listings}}
 }
 
 // openPorts caches the open ports of a workload.
@@ -58,8 +59,9 @@ type openPorts struct {
 // unknown, for example behind a sidecar redirect.
 func (in *Inspector) Unanswered(r *flow.Record) bool {
 	p := procinfo.Port{Protocol: r.Protocol, Number: r.Port}
-	if r.Direction != policy.Ingress || r.Sensor != flow.InNamespace || r.Event == flow.Denied || r.Protocol != identity.TCP && r.Protocol != identity.UDP ||
-		in.servesElsewhere() {
+	arrived := r.Direction == policy.Ingress && r.Sensor == flow.InNamespace && r.Event != flow.Denied
+	tcpOrUDP := r.Protocol == identity.TCP || r.Protocol == identity.UDP
+	if !arrived || !tcpOrUDP || in.servesElsewhere() {
 		return false
 	}
 	s := &in.open
@@ -103,16 +105,17 @@ func (in *Inspector) Listening() ([]procinfo.Port, error) {
 		return nil, err
 	}
 	defer conn.Close()
-	waits := map[procinfo.Port]bool{}
+	listening := map[procinfo.Port]bool{}
 	err = conn.Waiting(func(protocol uint8, local netip.AddrPort) {
 		p := procinfo.Port{Protocol: identity.Protocol(protocol), Number: local.Port()}
 		if !local.Addr().IsLoopback() && !procinfo.ClientSocket(p) {
-			waits[p] = true
+			listening[p] = true
 		}
 	})
-	return slices.SortedFunc(maps.Keys(waits), func(a, b procinfo.Port) int {
+	ports := slices.SortedFunc(maps.Keys(listening), func(a, b procinfo.Port) int {
 		return cmp.Or(cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Number, b.Number))
-	}), err
+	})
+	return ports, err
 }
 
 const (
@@ -159,8 +162,7 @@ func (in *Inspector) SentFromPort(r *flow.Record) (sent, known bool) {
 			return false, false
 		}
 		ports, err := reader.Asking()
-		a.busyUntil = ordered.Later(a.busyUntil, began)
-		a.busyUntil = a.busyUntil.Add(readShare * time.Since(began))
+		a.busyUntil = ordered.Later(a.busyUntil, began).Add(readShare * time.Since(began))
 		if err != nil {
 			return false, false
 		}
@@ -173,7 +175,8 @@ func (in *Inspector) SentFromPort(r *flow.Record) (sent, known bool) {
 // servesElsewhere reports whether connections may end at a proxy's port, in a nested namespace or in a guest.
 func (in *Inspector) servesElsewhere() bool {
 	spec := in.workload.Spec()
-	return spec.Redirected || len(spec.Boundary) > 0 || slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine })
+	hasGuest := slices.ContainsFunc(spec.Interfaces, func(i firewall.Interface) bool { return i.Machine })
+	return spec.Redirected || len(spec.Boundary) > 0 || hasGuest
 }
 
 // Forget invalidates the caches after the clock is set back.

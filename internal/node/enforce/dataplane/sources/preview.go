@@ -30,18 +30,18 @@ func Breaks(view *identity.View, before, after State, alerts []alert.Alert) (row
 	for _, s := range all {
 		listed := map[string]bool{}
 		for _, f := range s.frames {
-			why := next.drops(s.workload, f)
+			reason := next.drops(s.workload, f)
 			key := fmt.Sprint(f.Source, f.Server)
-			if why != "" && !listed[key] && now.drops(s.workload, f) == "" {
+			if reason != "" && !listed[key] && now.drops(s.workload, f) == "" {
 				listed[key] = true
-				rows = append(rows, s.row(f, why))
+				rows = append(rows, s.row(f, reason))
 			}
 		}
 	}
 	return rows
 }
 
-func (s *sender) row(f alert.Frame, why string) api.PreviewRow {
+func (s *sender) row(f alert.Frame, reason string) api.PreviewRow {
 	subject := "frames with source address " + f.Source.String()
 	remedy := "; grant it first: bulkhead alerts allow " + strings.Join(append([]string{s.alert}, subjectsOf(f)...), " ")
 	switch {
@@ -54,9 +54,20 @@ func (s *sender) row(f alert.Frame, why string) api.PreviewRow {
 	if s.truncated {
 		remedy += "; older frames of this service are no longer recorded"
 	}
-	return api.PreviewRow{Reason: subject + " would be dropped because " + why + remedy,
-		Edge: api.Edge{Client: s.workload.Service.String(), Server: f.Server, Protocol: f.Protocol.String(), Port: f.Port,
-			Count: f.Count, First: f.First, Last: f.Last, Clients: []string{}, Servers: []string{}}}
+	return api.PreviewRow{
+		Reason: subject + " would be dropped because " + reason + remedy,
+		Edge: api.Edge{
+			Client:   s.workload.Service.String(),
+			Server:   f.Server,
+			Protocol: f.Protocol.String(),
+			Port:     f.Port,
+			Count:    f.Count,
+			First:    f.First,
+			Last:     f.Last,
+			Clients:  []string{},
+			Servers:  []string{},
+		},
+	}
 }
 
 // guard predicts the verdicts of the guards from the recorded fields of a frame.
@@ -68,7 +79,7 @@ type guard struct {
 }
 
 func newGuard(view *identity.View, state State) guard {
-	g := guard{state, view, nodeAddrs(view), map[netip.Addr]identity.Service{}}
+	g := guard{State: state, view: view, nodes: nodeAddrs(view), protected: map[netip.Addr]identity.Service{}}
 	for _, w := range enforcing(view, state.Modes, math.MaxInt) {
 		for _, a := range reachedAt(view, w) {
 			g.protected[a] = w.Service
@@ -82,7 +93,9 @@ func (g guard) drops(w *identity.Workload, f alert.Frame) string {
 	owner, impersonates := g.protected[f.Source]
 	backend, reaches := g.protected[f.Destination]
 	if server := workloadOf(g.view, f.Server); server != nil && (!reaches || g.view.Owner(f.Destination) != nil) {
-		backend, reaches = server.Service, g.Modes.Enforces(server) // the address may have a new owner
+		// The address may have a new owner.
+		backend = server.Service
+		reaches = g.Modes.Enforces(server)
 	}
 	switch {
 	case covers(Granted(g.Set, g.view, w), f):

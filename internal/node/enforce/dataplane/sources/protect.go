@@ -84,7 +84,8 @@ func (p *Protector) For(view *identity.View, modes Enforcement, w *identity.Work
 			limit = math.MaxInt
 		}
 		list := enforcing(view, modes, limit)
-		if p.large = len(list) > eagerWorkloads; sender || !p.large {
+		p.large = len(list) > eagerWorkloads
+		if sender || !p.large {
 			p.protected = p.protect(view, list)
 		}
 	}
@@ -104,16 +105,29 @@ func (p *Protector) Affected(view *identity.View, modes Enforcement, since uint6
 func (p *Protector) affectedLocked(view *identity.View, modes Enforcement, since uint64) bool {
 	delta := view.Since(since)
 	listsNeighbours := p.protected != nil && len(p.protected.Addrs) > 0
-	matters := func(w *identity.Workload) bool { return w != nil && (w.Local && listsNeighbours || modes.Enforces(w)) }
-	return delta.Whole || listsNeighbours && (len(delta.Hosts) > 0 || slices.ContainsFunc(delta.Backends, modes.Enforces)) ||
-		slices.ContainsFunc(slices.Concat(delta.Changes, delta.Interim), func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })
+	if delta.Whole {
+		return true
+	}
+	if listsNeighbours && (len(delta.Hosts) > 0 || slices.ContainsFunc(delta.Backends, modes.Enforces)) {
+		return true
+	}
+	matters := func(w *identity.Workload) bool {
+		if w == nil {
+			return false
+		}
+		isListedNeighbour := w.Local && listsNeighbours
+		return isListedNeighbour || modes.Enforces(w)
+	}
+	changeMatters := func(c identity.Change) bool { return matters(c.Before) || matters(c.After) }
+	return slices.ContainsFunc(delta.Changes, changeMatters) || slices.ContainsFunc(delta.Interim, changeMatters)
 }
 
 // enforcing returns up to limit running workloads that enforce.
 func enforcing(view *identity.View, modes Enforcement, limit int) (out []*identity.Workload) {
 	for _, w := range view.Workloads {
 		if !w.HostNetwork && len(w.Addrs) > 0 && modes.Enforces(w) {
-			if out = append(out, w); len(out) == limit {
+			out = append(out, w)
+			if len(out) == limit {
 				break
 			}
 		}
@@ -144,7 +158,9 @@ func (p *Protector) protect(view *identity.View, enforcing []*identity.Workload)
 		}
 	}
 	slices.SortFunc(out.MACs, func(a, b net.HardwareAddr) int { return bytes.Compare(a, b) })
-	out.Addrs, out.Neighbours, out.Nodes = ordered.Addrs(out.Addrs), ordered.Addrs(out.Neighbours), nodeAddrs(view)
+	out.Addrs = ordered.Addrs(out.Addrs)
+	out.Neighbours = ordered.Addrs(out.Neighbours)
+	out.Nodes = nodeAddrs(view)
 	return out
 }
 

@@ -65,20 +65,34 @@ func (s *Identities) Sync(set *policy.Set, index *identity.Index) {
 		if w == nil {
 			continue
 		}
-		index.Upsert(identity.Workload{ID: sharedPrefix + a.String(), Namespace: w.Namespace, Name: w.Service.Name + "@" + a.String(),
-			Node: w.Node, Labels: w.Labels, NamespaceLabels: w.NamespaceLabels, Service: w.Service, Ports: w.Ports,
-			ServiceAccount: w.ServiceAccount, Addrs: []netip.Addr{a}, Source: identity.SourceInventory})
+		index.Upsert(identity.Workload{
+			ID:              sharedPrefix + a.String(),
+			Namespace:       w.Namespace,
+			Name:            w.Service.Name + "@" + a.String(),
+			Node:            w.Node,
+			Labels:          w.Labels,
+			NamespaceLabels: w.NamespaceLabels,
+			Service:         w.Service,
+			Ports:           w.Ports,
+			ServiceAccount:  w.ServiceAccount,
+			Addrs:           []netip.Addr{a},
+			Source:          identity.SourceInventory,
+		})
 	}
 	s.entered = owners
 }
 
 func (s *Identities) affectedLocked(view *identity.View) bool {
-	known := func(a netip.Addr) bool { _, ok := s.entered[a]; return ok }
+	known := func(a netip.Addr) bool {
+		_, ok := s.entered[a]
+		return ok
+	}
 	matters := func(w *identity.Workload) bool {
 		return w != nil && !IsSharedAddress(w) && (slices.ContainsFunc(w.Addrs, known) || Shares(s.set, view, w))
 	}
 	delta := view.Since(s.generation)
-	return delta.Whole || delta.OwnNode || slices.ContainsFunc(delta.Changes, func(c identity.Change) bool { return matters(c.Before) || matters(c.After) })
+	changeMatters := func(c identity.Change) bool { return matters(c.Before) || matters(c.After) }
+	return delta.Whole || delta.OwnNode || slices.ContainsFunc(delta.Changes, changeMatters)
 }
 
 // sharedOwners chooses for each shared address the first workload by name that may use it. The value is nil
@@ -90,7 +104,8 @@ func sharedOwners(set *policy.Set, view *identity.View) map[netip.Addr]*identity
 			continue
 		}
 		for _, a := range set.Grant(view, w).Shared {
-			if first := owners[a]; taken(view, a) {
+			first := owners[a]
+			if taken(view, a) {
 				owners[a] = nil
 			} else if first == nil || w.Namespace+"/"+w.Name < first.Namespace+"/"+first.Name {
 				owners[a] = w
@@ -103,5 +118,6 @@ func sharedOwners(set *policy.Set, view *identity.View) map[netip.Addr]*identity
 // taken reports whether an address belongs to a container or to this node.
 func taken(view *identity.View, a netip.Addr) bool {
 	p := view.Peer(a)
-	return p.Kind == identity.Node || p.Kind == identity.Pod && !IsSharedAddress(p.Workload)
+	isContainer := p.Kind == identity.Pod && !IsSharedAddress(p.Workload)
+	return isContainer || p.Kind == identity.Node
 }

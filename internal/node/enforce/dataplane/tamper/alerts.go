@@ -17,8 +17,9 @@ func (d *Detector) alertEvent(at Attachment, e firewall.Event, harmless bool) {
 	t := alert.Tampering{Time: e.Time, What: e.What, Table: e.Table, Process: e.Process, PID: e.PID, Harmless: harmless}
 	t.Why, t.Advice, t.Severity = classify(e, Guarded(at.Interfaces))
 	if harmless {
-		var result netsetup.Result
-		switch result, t.Changes = d.checkSetup(at, e); result {
+		result, changes := d.checkSetup(at, e)
+		t.Changes = changes
+		switch result {
 		case netsetup.Usual:
 			return
 		case netsetup.Learned:
@@ -34,11 +35,12 @@ func (d *Detector) alertEvent(at Attachment, e firewall.Event, harmless bool) {
 
 // checkSetup compares a change with the learned setup of the service. A change by the host is always a deviation.
 func (d *Detector) checkSetup(at Attachment, e firewall.Event) (netsetup.Result, []string) {
-	me := d.scope.Identity()
-	if me == nil || at.createdByHost(e.Index) {
+	self := d.scope.Identity()
+	if self == nil || at.createdByHost(e.Index) {
 		return netsetup.Deviation, nil
 	}
-	return d.node.Setup.Check(netsetup.Pod{ID: me.ID, Service: me.Service, Started: d.scope.Record().Since, Learning: d.owner.Learning(me)}, e)
+	pod := netsetup.Pod{ID: self.ID, Service: self.Service, Started: d.scope.Record().Since, Learning: d.owner.Learning(self)}
+	return d.node.Setup.Check(pod, e)
 }
 
 // alertUnguarded raises one alert for each interface that cannot have a guard, unless the runtime made it. An
@@ -52,8 +54,14 @@ func (d *Detector) alertUnguarded(limitations []firewall.Limitation) {
 	d.awaitsInterface = len(decided) < len(limitations)
 	for _, l := range decided {
 		if !slices.Contains(d.warned, l) && !d.isRuntimeInterface(l.Unguarded) {
-			d.scope.AlertTampering(alert.Tampering{Time: d.scope.Now(), What: l.Text, Harmless: true, Severity: alert.Medium,
-				Advice: "use a network whose interfaces are veth pairs (bridge, ptp), or drop CAP_NET_RAW and CAP_NET_ADMIN in this workload"})
+			d.scope.AlertTampering(alert.Tampering{
+				Time:     d.scope.Now(),
+				What:     l.Text,
+				Harmless: true,
+				Severity: alert.Medium,
+				Advice: "use a network whose interfaces are veth pairs (bridge, ptp), " +
+					"or drop CAP_NET_RAW and CAP_NET_ADMIN in this workload",
+			})
 		}
 	}
 	d.warned = decided
@@ -62,7 +70,8 @@ func (d *Detector) alertUnguarded(limitations []firewall.Limitation) {
 // isRuntimeInterface reports whether the runtime made an interface.
 func (d *Detector) isRuntimeInterface(name string) bool {
 	at := d.owner.Attachment()
-	return slices.Contains(at.Initial, name) || slices.ContainsFunc(at.Announced, func(i store.Interface) bool { return i.Name == name })
+	hasName := func(i store.Interface) bool { return i.Name == name }
+	return slices.Contains(at.Initial, name) || slices.ContainsFunc(at.Announced, hasName)
 }
 
 func possiblySince(t time.Time) string { return "possibly since " + t.UTC().Format(time.RFC3339) }
@@ -90,6 +99,11 @@ func (d *Detector) AlertMissingRules(ns *firewall.Namespace, spec firewall.Spec,
 
 // alertDrift reports rules that changed or disappeared while the daemon was running.
 func (d *Detector) alertDrift(at time.Time, drift *firewall.Drift) {
-	d.scope.AlertTampering(alert.Tampering{Time: at, What: drift.Error(), Why: "they differed " + possiblySince(drift.Since), Table: "inet " + firewall.TableName,
-		Advice: "find the root process that changes nftables on this node; a container cannot change these tables"})
+	d.scope.AlertTampering(alert.Tampering{
+		Time:   at,
+		What:   drift.Error(),
+		Why:    "they differed " + possiblySince(drift.Since),
+		Table:  "inet " + firewall.TableName,
+		Advice: "find the root process that changes nftables on this node; a container cannot change these tables",
+	})
 }

@@ -53,12 +53,13 @@ func (at Attachment) explains(e firewall.Event) bool {
 	if at.byRuntime(e) || at.reflects(e) {
 		return true
 	}
-	if !(e.Kind == firewall.EventLink && e.Came || e.Kind == firewall.EventAddress) {
+	newLink := e.Kind == firewall.EventLink && e.Came
+	if !newLink && e.Kind != firewall.EventAddress {
 		return false
 	}
 	for _, i := range at.Announced {
 		if p := at.Places[i.Name]; !p.Absent && p.Index == e.Index && e.Index != 0 {
-			return e.Kind == firewall.EventLink && p.Name == i.Name || slices.Contains(i.Addrs, e.Addr)
+			return (newLink && p.Name == i.Name) || slices.Contains(i.Addrs, e.Addr)
 		}
 	}
 	return false
@@ -67,11 +68,24 @@ func (at Attachment) explains(e firewall.Event) bool {
 // byRuntime reports whether an event is part of a network change by the runtime. New interfaces and addresses are
 // still inspected.
 func (at Attachment) byRuntime(e firewall.Event) bool {
-	settings := e.Kind == firewall.EventSysctl && e.Index != 0 && at.withoutCNI() // no ADD waits for them
-	if e.Kind != firewall.EventRoute && e.Kind != firewall.EventLink && e.Kind != firewall.EventAddress && !settings || e.Came && e.Kind != firewall.EventRoute {
+	if !at.mayBeRuntime(e) {
 		return false
 	}
-	return at.Leaving || !at.Rewired.IsZero() && e.Time.Sub(at.Rewired).Abs() < UnannouncedWait
+	nearRewiring := !at.Rewired.IsZero() && e.Time.Sub(at.Rewired).Abs() < UnannouncedWait
+	return at.Leaving || nearRewiring
+}
+
+// mayBeRuntime reports whether byRuntime accepts events of this kind.
+func (at Attachment) mayBeRuntime(e firewall.Event) bool {
+	switch e.Kind {
+	case firewall.EventRoute:
+		return true
+	case firewall.EventLink, firewall.EventAddress:
+		return !e.Came
+	case firewall.EventSysctl: // without CNI, no ADD waits for the settings of an interface
+		return !e.Came && e.Index != 0 && at.withoutCNI()
+	}
+	return false
 }
 
 // reflects reports whether the interfaces already have the kernel-generated address or the MAC of an event.
@@ -80,14 +94,22 @@ func (at Attachment) reflects(e firewall.Event) bool {
 		if at.Places[i.Name].Index != e.Index || e.Index == 0 {
 			return false
 		}
-		return e.Kind == firewall.EventAddress && slices.Contains(i.Formed, e.Addr) ||
-			e.Kind == firewall.EventLink && e.MAC != "" && e.MAC == i.MAC && time.Since(at.Attached) < 2*UnannouncedWait
+		switch e.Kind {
+		case firewall.EventAddress:
+			return slices.Contains(i.Formed, e.Addr)
+		case firewall.EventLink:
+			return e.MAC != "" && e.MAC == i.MAC && time.Since(at.Attached) < 2*UnannouncedWait
+		}
+		return false
 	})
 }
 
 // undecided reports whether an ADD or the engine may still account for a change at the given time.
 func (at Attachment) undecided(t time.Time) bool {
-	return time.Since(t) < UnannouncedWait || at.Querying && time.Since(t) < engineWait
+	if at.Querying {
+		return time.Since(t) < engineWait
+	}
+	return time.Since(t) < UnannouncedWait
 }
 
 // gone reports whether an event is about an interface that has left the namespace.
@@ -97,7 +119,9 @@ func (at Attachment) gone(e firewall.Event) bool {
 
 // createdByHost reports whether the host created an interface without an ADD.
 func (at Attachment) createdByHost(index int) bool {
-	return index != 0 && slices.ContainsFunc(at.Interfaces, func(i store.Interface) bool { return i.Found && at.Places[i.Name].Index == index })
+	return index != 0 && slices.ContainsFunc(at.Interfaces, func(i store.Interface) bool {
+		return i.Found && at.Places[i.Name].Index == index
+	})
 }
 
 // justCreatedByHost reports whether the host recently created an interface whose ADD may still arrive.

@@ -85,6 +85,7 @@ func (d *Detector) processEvents() {
 			continue
 		}
 		at := d.owner.Attachment()
+		linkOrAddress := e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress
 		byEngine := at.mayBeEngine(e)
 		if byEngine {
 			d.owner.QueryEngine() // even if an earlier change by the engine explains this one
@@ -94,7 +95,7 @@ func (d *Detector) processEvents() {
 			continue // Docker renews the rules of its resolver in containers that outlived it
 		case at.explains(e), d.awaitAnnouncement(at, e, byEngine):
 			continue
-		case at.Outdated && (e.Kind == firewall.EventAddress || e.Kind == firewall.EventLink) && began.Sub(e.Time) < UnannouncedWait:
+		case at.Outdated && linkOrAddress && began.Sub(e.Time) < UnannouncedWait:
 			deferred = append(deferred, e)
 			continue
 		case e.Kind == firewall.EventBlind:
@@ -121,8 +122,9 @@ type unannounced struct {
 
 // awaitAnnouncement defers an event that may precede an ADD or DEL, and reports whether it did.
 func (d *Detector) awaitAnnouncement(at Attachment, e firewall.Event, byEngine bool) bool {
-	if !byEngine &&
-		(e.Kind != firewall.EventLink && e.Kind != firewall.EventAddress && e.Kind != firewall.EventRoute || !at.justCreatedByHost(e.Index)) {
+	configuresLink := e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress || e.Kind == firewall.EventRoute
+	byHost := configuresLink && at.justCreatedByHost(e.Index)
+	if !byEngine && !byHost {
 		return false
 	}
 	if len(d.unannounced) < queueLimit {

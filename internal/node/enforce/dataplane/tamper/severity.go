@@ -21,7 +21,8 @@ func classify(e firewall.Event, guarded bool) (why, advice string, severity aler
 	}
 	switch e.Kind {
 	case firewall.EventLink:
-		why = "the runtime did not create this interface; its traffic is still filtered by the namespace's rules and by the guard of the outgoing interface"
+		why = "the runtime did not create this interface; " +
+			"its traffic is still filtered by the namespace's rules and by the guard of the outgoing interface"
 	case firewall.EventAddress:
 		why = "the runtime did not assign this source address; the guard drops frames that use it"
 	case firewall.EventRoute:
@@ -30,7 +31,8 @@ func classify(e firewall.Event, guarded bool) (why, advice string, severity aler
 		why = "traffic control runs after the namespace's rules and can rewrite packets; the guard filters them again"
 	case firewall.EventSysctl:
 		why = "this changes which packets are accepted or forwarded; the rules are unchanged"
-		advice = "check whether the pod's sysctls request it; otherwise find out what runs there with CAP_NET_ADMIN, and drop that capability"
+		advice = "check whether the pod's sysctls request it; " +
+			"otherwise find out what runs there with CAP_NET_ADMIN, and drop that capability"
 	}
 	if !guarded {
 		why += "; this workload has an interface without a host-side peer, which cannot be guarded"

@@ -29,7 +29,10 @@ const (
 // Pause returns how long to wait after a check that began at the given time. It limits the cost of a container that
 // makes changes in a loop.
 func Pause(began time.Time) time.Duration {
-	const factor, longest = 20, 400 * time.Millisecond
+	const (
+		factor  = 20
+		longest = 400 * time.Millisecond
+	)
 	return min(factor*time.Since(began), longest)
 }
 
@@ -96,7 +99,10 @@ func New(scope monitor.Scope, node *Node, owner Owner) *Detector {
 // Watch starts watching the namespace. If that fails, sweeps detect the changes and polls retry.
 func (d *Detector) Watch(ns *firewall.Namespace) error {
 	watch, err := d.node.Watcher.Watch(firewall.WatchConfig{
-		Namespace: d.scope.Record().NetNS, Own: ns, Adopted: d.owner.InheritsRules(), LayoutChanged: d.owner.LayoutChanged,
+		Namespace:     d.scope.Record().NetNS,
+		Own:           ns,
+		Adopted:       d.owner.InheritsRules(),
+		LayoutChanged: d.owner.LayoutChanged,
 		Tell: func(e firewall.Event) {
 			d.owner.Notice(e)
 			d.queue.add(e)
@@ -122,9 +128,15 @@ func (d *Detector) Waiting() bool { return len(d.unannounced) > 0 || d.awaitsInt
 func (d *Detector) Applied(ns *firewall.Namespace) {
 	d.alertUnguarded(ns.Limitations())
 	for _, s := range ns.Seizures() {
-		d.scope.AlertTampering(alert.Tampering{Time: d.scope.Now(), What: s.String(), Table: s.Table, Process: s.Process, PID: s.PID,
-			Why:    "that process controlled the namespace's rules until now; the guard on the host stayed active",
-			Advice: "stop that container, and run bulkheadd holder so that the rules stay protected while the daemon is down"})
+		d.scope.AlertTampering(alert.Tampering{
+			Time:    d.scope.Now(),
+			What:    s.String(),
+			Table:   s.Table,
+			Process: s.Process,
+			PID:     s.PID,
+			Why:     "that process controlled the namespace's rules until now; the guard on the host stayed active",
+			Advice:  "stop that container, and run bulkheadd holder so that the rules stay protected while the daemon is down",
+		})
 	}
 }
 

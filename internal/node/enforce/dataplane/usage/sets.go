@@ -14,14 +14,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// byPortAlertRounds is when a fallback to ports raises an alert: later than it lasts after a successful reclaim.
+// byPortAlertRounds is the number of polls after which a fallback to ports raises an alert. After a successful
+// reclaim, the fallback ends sooner.
 const byPortAlertRounds = 12
 
 // reportFullSets warns about full sets and raises one alert that names the main cause.
 func (m *Meter) reportFullSets(sets []firewall.SetFill) {
 	sets = slices.DeleteFunc(slices.Clone(sets), func(s firewall.SetFill) bool { return !s.Full() })
 	reported := m.full
-	if m.full = len(sets) > 0; !m.full {
+	m.full = len(sets) > 0
+	if !m.full {
 		m.scope.Warn("sets", "")
 		return
 	}
@@ -34,7 +36,8 @@ func (m *Meter) reportFullSets(sets []firewall.SetFill) {
 		}
 		list = append(list, name)
 	}
-	text := m.scope.String() + ": sets " + strings.Join(list, ", ") + " are full: new peers are filtered, but neither reported nor counted"
+	text := m.scope.String() + ": sets " + strings.Join(list, ", ") +
+		" are full: new peers are filtered, but neither reported nor counted"
 	if !reported {
 		client := alert.Party{Service: "world", Addr: sets[0].Most}
 		if owner := view.Owner(client.Addr); owner != nil {
@@ -65,7 +68,9 @@ func (m *Meter) checkReplySets(ns *firewall.Namespace) {
 	byPort := false
 	m.emptyAt = passed
 	for _, s := range sets {
-		if byPort = byPort || s.ByPort(); byPort || s.Elements*100 > s.Size {
+		byPort = byPort || s.ByPort()
+		nearlyEmpty := s.Elements*100 <= s.Size
+		if byPort || !nearlyEmpty {
 			m.emptyAt = 0
 		}
 	}
@@ -78,7 +83,8 @@ func (m *Meter) checkReplySets(ns *firewall.Namespace) {
 	}
 	m.replyFill.Store(&sets)
 	spec := m.scope.Spec()
-	m.reportByPort(byPort && spec.Mode == policy.Enforce && (spec.Sides.Egress.Judged() || spec.Sides.Ingress.Judged()))
+	filtered := spec.Sides.Egress.Judged() || spec.Sides.Ingress.Judged()
+	m.reportByPort(byPort && spec.Mode == policy.Enforce && filtered)
 }
 
 func (m *Meter) reportByPort(byPort bool) {
@@ -87,9 +93,11 @@ func (m *Meter) reportByPort(byPort bool) {
 		m.scope.Warn("replies", "")
 		return
 	}
-	text := m.scope.String() + ": a reply set is full, so some responses are recognized by port instead of by peer; allowed traffic passes"
+	text := m.scope.String() + ": a reply set is full, " +
+		"so some responses are recognized by port instead of by peer; allowed traffic passes"
 	m.scope.Warn("replies", text)
-	if m.byPortRounds++; m.byPortRounds == byPortAlertRounds {
+	m.byPortRounds++
+	if m.byPortRounds == byPortAlertRounds {
 		m.scope.AlertLimit(alert.Party{Service: "node"}, alert.Low, policy.Allow, text,
 			"if this load is expected, add replicas or drop CAP_NET_RAW from the container; otherwise look for a scan")
 	}

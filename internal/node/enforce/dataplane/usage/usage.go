@@ -61,7 +61,12 @@ func (m *Meter) Applied(ns *firewall.Namespace) {
 		return
 	}
 	r := m.scope.Record()
-	counters, err := firewall.NewMeter(firewall.MeterConfig{Namespace: r.NetNS, Workload: r.ID, Addrs: store.AddrsOf(r.Interfaces), Of: ns})
+	counters, err := firewall.NewMeter(firewall.MeterConfig{
+		Namespace: r.NetNS,
+		Workload:  r.ID,
+		Addrs:     store.AddrsOf(r.Interfaces),
+		Of:        ns,
+	})
 	if err != nil {
 		m.scope.Log().Warn("counters not read", "err", err)
 		return
@@ -104,7 +109,8 @@ func (m *Meter) Read() {
 	if m.counters == nil {
 		return
 	}
-	m.counters.Unheard, m.counters.Passed = m.log.Missed(), m.passed()
+	m.counters.Unheard = m.log.Missed()
+	m.counters.Passed = m.passed()
 	u, err := m.counters.Read()
 	if err != nil {
 		m.scope.NetlinkErrors.Count(telemetry.NetlinkCounters, err)
@@ -124,11 +130,11 @@ func (m *Meter) Read() {
 		}
 		m.sink.Flow(r)
 	}
-	now := u.Counters[firewall.CounterOverflow]
-	if m.began && now > m.overflow {
-		m.sink.Overflow(now - m.overflow)
+	overflow := u.Counters[firewall.CounterOverflow]
+	if m.began && overflow > m.overflow {
+		m.sink.Overflow(overflow - m.overflow)
 	}
-	m.overflow = now
+	m.overflow = overflow
 	m.began = true
 	sets := u.Sets // a pointer into u would keep its records
 	m.seenFill.Store(&sets)
