@@ -1,6 +1,7 @@
 package attach
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"slices"
@@ -38,30 +39,35 @@ func (h *Handler) WithoutEarlyPackets(next func(string, flow.Record)) func(strin
 			next(id, r)
 			return
 		}
-		pending := h.callsUnknownNeighbour
-		early := h.isEarlyCall
+		awaitsAttachment := h.callsUnknownNeighbour
+		isEarly := h.isEarlyCall
 		if r.Event == flow.Spoof {
-			pending = hasUnannouncedInterface
-			early = h.isEarlyFrame
+			awaitsAttachment = hasUnannouncedInterface
+			isEarly = h.isEarlyFrame
 		}
 		pass := func() {
-			if !early(w, r) {
+			if !isEarly(w, r) {
 				next(id, r)
 			}
 		}
-		if waiting.Load() >= maxAwaiting || !pending(w, r) {
+		if waiting.Load() >= maxAwaiting || !awaitsAttachment(w, r) {
 			pass()
 			return
 		}
 		waiting.Add(1)
 		h.dataplane.Go(func() {
 			defer waiting.Add(-1)
-			deadline := time.Now().Add(startingWait)
-			for time.Now().Before(deadline) && w.Context().Err() == nil && pending(w, r) {
-				time.Sleep(startingEvery)
-			}
+			waitWhile(w.Context(), func() bool { return awaitsAttachment(w, r) })
 			pass()
 		})
+	}
+}
+
+// waitWhile polls a condition until it is false, ctx ends or startingWait has passed.
+func waitWhile(ctx context.Context, condition func() bool) {
+	deadline := time.Now().Add(startingWait)
+	for time.Now().Before(deadline) && ctx.Err() == nil && condition() {
+		time.Sleep(startingEvery)
 	}
 }
 

@@ -92,8 +92,8 @@ func (h *Handler) findUnprotected(ctx context.Context) ([]candidate, error) {
 		}
 	}
 	h.predictEnds(out)
-	slices.SortFunc(out, func(a, cand candidate) int {
-		return cmp.Or(strings.Compare(a.Namespace, cand.Namespace), strings.Compare(a.Name, cand.Name), strings.Compare(a.ID, cand.ID))
+	slices.SortFunc(out, func(a, b candidate) int {
+		return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID))
 	})
 	return out, err
 }

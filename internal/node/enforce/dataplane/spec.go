@@ -58,7 +58,8 @@ func (f *facts) interfacesWithOthers() []firewall.Interface {
 // if no exemption applies: in a quarantine, and where the kernel cannot filter by interface.
 func (f *facts) notExempt() []int {
 	hasMachine := slices.ContainsFunc(f.interfaces, func(i firewall.Interface) bool { return i.Machine })
-	if len(f.exempt) == 0 || f.quarantined || f.hookFull || hasMachine {
+	canFilterByInterface := !f.hookFull && !hasMachine
+	if len(f.exempt) == 0 || f.quarantined || !canFilterByInterface {
 		return nil
 	}
 	return slices.DeleteFunc(slices.Clone(f.layout.External), func(index int) bool { return f.exempt[index] != "" })
@@ -75,7 +76,10 @@ func (f *facts) filtersAtBoundary() bool {
 	forwards := len(f.grant.Sources) > 0 || learnsForwarding
 	// Without rules on the node, the bridge or device that takes the frames must stay filtered.
 	exposed := slices.ContainsFunc(f.interfaces, func(i firewall.Interface) bool { return i.Machine && i.Host == "" })
-	return (f.layout.Internal || forwards) && !exposed && !f.hookFull
+	if exposed || f.hookFull {
+		return false
+	}
+	return f.layout.Internal || forwards
 }
 
 // expectsForeign reports whether a workload is set up like a gateway, a guest or the holder of a floating address.

@@ -124,7 +124,8 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	starting := e.Time.Sub(pod.Started) < startPhase
 	unknown := p.unknown(all, starting)
 	learning := pod.Learning
-	if isFirstStart := starting && p.FirstStart == pod.ID; isFirstStart && !learning {
+	isFirstStart := starting && p.FirstStart == pod.ID
+	if isFirstStart && !learning {
 		learning = p.Adopted || teaches || (isNew && b.commonLocked(unknown))
 	}
 	if len(unknown) > 0 && !learning {

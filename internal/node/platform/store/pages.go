@@ -13,7 +13,8 @@ const releaseAfter = 2 << 20
 func scan(b *bbolt.Bucket, f func(key, value []byte) error) error {
 	read := 0
 	return b.ForEach(func(key, value []byte) error {
-		if read += len(key) + len(value); read > releaseAfter {
+		read += len(key) + len(value)
+		if read > releaseAfter {
 			read = 0
 			defer release(b.Tx())
 		}

@@ -28,7 +28,7 @@ type Workload struct {
 	AwaitsLabels string `json:"awaitsLabels,omitempty"`
 
 	Cookie     uint64       `json:"cookie"`
-	Boot       string       `json:"boot,omitempty"` // of the machine, in which the cookie was given; empty: stored by an earlier program
+	Boot       string       `json:"boot,omitempty"` // the boot ID for which Cookie is valid; empty in earlier releases
 	Interfaces []Interface  `json:"interfaces"`
 	Resolvers  []netip.Addr `json:"resolvers,omitempty"`
 	Gateways   []netip.Addr `json:"gateways,omitempty"`

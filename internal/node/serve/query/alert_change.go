@@ -310,6 +310,7 @@ func (c *alertChange) canExpress(p *policy.Policy, other identity.Peer, e alert.
 // peerRule returns a peer for the other end that the kind of the policy supports.
 func (c *alertChange) peerRule(p *policy.Policy, dir policy.Direction, other identity.Peer, e alert.Edge) policy.Peer {
 	native := p.Kind == policy.KindPolicy
+	namedNetwork := other.Kind == identity.Node || other.Kind == identity.Resolver || other.Kind == identity.Network
 	switch {
 	case other.Workload != nil && !other.Workload.HostNetwork:
 		s := c.selecting(other.Workload)
@@ -323,7 +324,7 @@ func (c *alertChange) peerRule(p *policy.Policy, dir policy.Direction, other ide
 		if host, ok := explain.HostPeer(c.view, other.Addr, e.Port); ok && native {
 			return host
 		}
-	case native && (other.Kind == identity.Node || other.Kind == identity.Resolver || other.Kind == identity.Network):
+	case native && namedNetwork:
 		return policy.Peer{Network: other.String()}
 	case native && dir == policy.Egress && e.Name != "":
 		return policy.Peer{DNSName: e.Name}

@@ -3,6 +3,7 @@ package query
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -109,12 +110,12 @@ func withoutCopies(list, originals []api.AuditEntry) []api.AuditEntry {
 func (q *Service) VerifyAudit(ctx context.Context) (api.AuditReport, error) {
 	reports := map[string]api.AuditReport{}
 	err := q.calls.verify.Scoped(ctx, struct{}{}, func(node string, r api.AuditReport) { reports[node] = r })
+	if len(reports) == 1 {
+		return slices.Collect(maps.Values(reports))[0], nil
+	}
 	out := reports[q.Config.Node]
 	var problems []string
 	for node, r := range reports {
-		if len(reports) == 1 {
-			return r, nil
-		}
 		if r.Fault != "" {
 			problems = append(problems, "node "+node+": "+r.Fault)
 		}

@@ -123,8 +123,9 @@ func (q *Service) connection(view *identity.View, client, server identity.Peer,
 
 // findEdge finds the edge of a connection in the graph.
 func (q *Service) findEdge(view *identity.View, c policy.Connection) *api.Edge {
-	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
-	if to := c.Destination(view); to.Kind == identity.VIP && len(to.Backends) > 0 {
+	key := flow.Key{Client: flow.EndOf(c.Client), Protocol: c.Protocol, Port: c.Port}
+	to := c.Destination(view)
+	if to.Kind == identity.VIP && len(to.Backends) > 0 {
 		key.Server = flow.EndOf(resolve.PodPeer(to.Backends[0].Workload))
 		key.Port = to.Backends[0].Port
 	} else {

@@ -118,7 +118,8 @@ func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]strin
 	}
 	c.Server = resolve.OwnResolver(view, c.Client.Workload, servers[0])
 	if len(servers) > 1 {
-		*notes = append(*notes, fmt.Sprintf("%s is %d workloads; the packet goes to %s", r.Server, len(servers), explain.NameOf(c.Server)))
+		*notes = append(*notes, fmt.Sprintf("%s is %d workloads; the packet goes to %s",
+			r.Server, len(servers), explain.NameOf(c.Server)))
 	}
 	if c.Port, err = portOf(r, c.Protocol, c.Server); err != nil {
 		return c, err

@@ -35,7 +35,7 @@ func readRoute(r *admissionv1.AdmissionRequest) (*request, error) {
 
 // routeWarnings names the backends that policies keep the controller of a route from reaching.
 func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string {
-	objects, unread := w.query.Inventory.Routes(ctx)
+	objects, readErr := w.query.Inventory.Routes(ctx)
 	now := w.desired.Snapshot().WithoutQuarantines()
 	var denials, notes []string
 	for _, r := range routes.New(objects, now.View, w.query.Observer.Edges()).Of(o) {
@@ -43,8 +43,8 @@ func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string 
 		case r.Controller != nil:
 			denials = append(denials, deniedBackends(now, &r)...)
 		case !isolatesBackend(now, &r): // any controller may reach the backends
-		case unread != nil:
-			notes = append(notes, "Bulkhead did not check this route: "+unread.Error())
+		case readErr != nil:
+			notes = append(notes, "Bulkhead did not check this route: "+readErr.Error())
 		default:
 			notes = append(notes, r.UnknownController())
 		}
@@ -70,7 +70,8 @@ func deniedBackends(now *state.State, r *routes.Route) (out []string) {
 		if now.Decide(c).Verdict != policy.Deny {
 			continue
 		}
-		text := fmt.Sprintf("Bulkhead would deny %s → %s %s", r.Controller.Service, b.Server.Service, flow.PortName(b.Protocol, b.Port))
+		port := flow.PortName(b.Protocol, b.Port)
+		text := fmt.Sprintf("Bulkhead would deny %s → %s %s", r.Controller.Service, b.Server.Service, port)
 		if b.Port == 0 {
 			text = fmt.Sprintf("Bulkhead may deny %s → the future pods of the Service %s", r.Controller.Service, b.Service)
 		}

@@ -88,7 +88,10 @@ func (s *Identities) affectedLocked(view *identity.View) bool {
 		return ok
 	}
 	matters := func(w *identity.Workload) bool {
-		return w != nil && !IsSharedAddress(w) && (slices.ContainsFunc(w.Addrs, known) || Shares(s.set, view, w))
+		if w == nil || IsSharedAddress(w) {
+			return false
+		}
+		return slices.ContainsFunc(w.Addrs, known) || Shares(s.set, view, w)
 	}
 	delta := view.Since(s.generation)
 	changeMatters := func(c identity.Change) bool { return matters(c.Before) || matters(c.After) }

@@ -14,7 +14,14 @@ import (
 
 // alertEvent raises an alert for a foreign change, unless it is part of the usual setup of the service.
 func (d *Detector) alertEvent(at Attachment, e firewall.Event, harmless bool) {
-	t := alert.Tampering{Time: e.Time, What: e.What, Table: e.Table, Process: e.Process, PID: e.PID, Harmless: harmless}
+	t := alert.Tampering{
+		Time:     e.Time,
+		What:     e.What,
+		Table:    e.Table,
+		Process:  e.Process,
+		PID:      e.PID,
+		Harmless: harmless,
+	}
 	t.Why, t.Advice, t.Severity = classify(e, Guarded(at.Interfaces))
 	if harmless {
 		result, changes := d.checkSetup(at, e)
