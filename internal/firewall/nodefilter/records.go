@@ -23,7 +23,15 @@ const (
 
 // recordSet returns a set whose elements count packets.
 func recordSet(name string, key nft.Key, comment string) *nft.Set {
-	return &nft.Set{Name: name, Key: key, Dynamic: true, Size: nftnames.DeniedSize, Timeout: nftnames.SeenTime, Counted: true, Comment: comment}
+	return &nft.Set{
+		Name:    name,
+		Key:     key,
+		Dynamic: true,
+		Size:    nftnames.DeniedSize,
+		Timeout: nftnames.SeenTime,
+		Counted: true,
+		Comment: comment,
+	}
 }
 
 // flowKey is server . protocol . port . client.
@@ -58,7 +66,8 @@ func (c *counters) read(k kernel, t *nft.Table, f func(hit)) error {
 		err := k.eachElement(t, s, func(key string, packets uint64) {
 			e := element{s.Name, nft.Element{Key: key}}
 			before, known := (*c)[e]
-			if now[e] = packets; packets < before {
+			now[e] = packets
+			if packets < before {
 				before = 0 // the element expired and was added again
 			}
 			if packets > before {
@@ -82,7 +91,7 @@ func firstAddr(s *nft.Set, e nft.Element) netip.Addr {
 // decodeFlow decodes a key of the type flowKey.
 func decodeFlow(key string) flow.Record {
 	b := []byte(key)
-	n := (len(key) - 8) / 2
+	n := (len(key) - 8) / 2 // the size of an address; the protocol and the port take four bytes each
 	r := flow.Record{Protocol: identity.Protocol(b[n]), Port: binary.BigEndian.Uint16(b[n+4:])}
 	r.Server, _ = netip.AddrFromSlice(b[:n])
 	r.Client, _ = netip.AddrFromSlice(b[n+8:])
@@ -101,7 +110,8 @@ func (w *workload) ingressRecord(r flow.Record, h hit) flow.Record {
 	r.Direction = policy.Ingress
 	r.Event = flow.NewConnection
 	r.Verdict = policy.Allow
-	switch refused := strings.HasPrefix(h.set.Name, refusedSet); {
+	refused := strings.HasPrefix(h.set.Name, refusedSet)
+	switch {
 	case refused && w.ingress.Spec.Mode == policy.Enforce:
 		r.Event = flow.Denied
 		r.Verdict = policy.Deny
@@ -125,16 +135,17 @@ func (f *Filter) Read() (records []flow.Record, err error) {
 			records = append(records, w.ingressRecord(r, h))
 		}
 	}
+	addPublished := func(h hit) {
+		r := decodeFlow(h.key)
+		if b, found := f.bindingOf(r); found {
+			r.Server = b.target(r.Client)
+			r.Port = b.Port.Port
+			records = append(records, b.w.ingressRecord(r, h))
+		}
+	}
 	err = errors.Join(
 		f.backends.read(f.kernel, func(h hit) { records = append(records, backendRecord(h)) }),
-		f.published.read(f.kernel, func(h hit) {
-			r := decodeFlow(h.key)
-			if b, found := f.bindingOf(r); found {
-				r.Server = b.target(r.Client)
-				r.Port = b.Port.Port
-				records = append(records, b.w.ingressRecord(r, h))
-			}
-		}),
+		f.published.read(f.kernel, addPublished),
 		f.masquerade.read(f.kernel, func(h hit) { addClient(h, true) }),
 		f.groups.read(f.kernel, func(h hit) { addClient(h, false) }))
 	return records, err
