@@ -52,7 +52,8 @@ func TestSessionAffinity(t *testing.T) {
 		request := web.sandbox()
 		request.Command = "CHECK" // it waits for pending changes of the rules
 		d.cni(request)
-		web.n.in(web.n.name, "nft", "add table ip proxy; delete table ip proxy\n"+fmt.Sprintf(affinityRules, returnRules, denied.v4, allowed.v4))
+		rules := fmt.Sprintf(affinityRules, returnRules, denied.v4, allowed.v4)
+		web.n.in(web.n.name, "nft", "add table ip proxy; delete table ip proxy\n"+rules)
 		for range 4 {
 			if web.knock(mustAddr("10.96.0.8"), 80) == nil {
 				n++

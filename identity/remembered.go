@@ -120,7 +120,8 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 }
 
 func (r *Remembered) sameFacts(o *Remembered) bool {
-	return r.ServiceAccount == o.ServiceAccount && r.Successor == o.Successor && r.Runs == o.Runs && slices.Equal(r.Resolvers, o.Resolvers) &&
+	return r.ServiceAccount == o.ServiceAccount && r.Successor == o.Successor && r.Runs == o.Runs &&
+		slices.Equal(r.Resolvers, o.Resolvers) &&
 		r.LabelsSince.Equal(o.LabelsSince) && slices.Equal(r.Varying, o.Varying) && maps.Equal(r.Labels, o.Labels)
 }
 

@@ -57,7 +57,8 @@ func proxyNote(view *identity.View, c policy.Connection, to identity.Destination
 		}
 	}
 	if s.Affinity && partlyDenied {
-		note += "; with sessionAffinity ClientIP, a client that is sent to a denied backend stays there and all its connections fail, so allow all backends"
+		note += "; with sessionAffinity ClientIP, a client that is sent to a denied backend stays there " +
+			"and all its connections fail, so allow all backends"
 	}
 	return note
 }

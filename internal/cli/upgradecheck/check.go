@@ -111,7 +111,8 @@ func (c call) allowed(set *policy.Set, view *identity.View, resolvers []netip.Ad
 	subject := *c.subject
 	subject.Resolvers = append([]netip.Addr{}, ordered.Addrs(resolvers)...)
 	conn := policy.Connection{
-		Client: identity.Peer{Kind: identity.Pod, Workload: &subject}, Server: view.Peer(peer), Protocol: protocol, Port: c.port, Names: c.names,
+		Client: identity.Peer{Kind: identity.Pod, Workload: &subject}, Server: view.Peer(peer),
+		Protocol: protocol, Port: c.port, Names: c.names,
 	}
 	if c.dir == policy.Ingress {
 		conn.Client, conn.Server = conn.Server, conn.Client
