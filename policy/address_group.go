@@ -59,10 +59,12 @@ func (c *checker) addressGroup(p *Policy) {
 
 // parseCIDRs returns the union of CIDRs that check has validated.
 func parseCIDRs(cidrs []string) []netip.Prefix {
-	var out []netip.Prefix
-	for _, text := range cidrs {
-		p, _ := parseCIDR(text)
-		out = append(out, p)
+	if len(cidrs) == 0 {
+		return nil
+	}
+	out := make([]netip.Prefix, len(cidrs))
+	for i, text := range cidrs {
+		out[i], _ = parseCIDR(text)
 	}
 	return identity.Union(out)
 }

@@ -185,20 +185,25 @@ func (c *checker) block(path string, b *networkingv1.IPBlock) {
 // parseCIDR parses a CIDR block. It accepts and clears host bits, as older API servers did.
 func parseCIDR(text string) (netip.Prefix, error) {
 	p, err := netip.ParsePrefix(text)
-	single, notSingle := netip.ParseAddr(text)
 	switch {
-	case notSingle == nil:
-		return p, fmt.Errorf("CIDR %q: no '/'; write %s if one address is meant", text, identity.Single(single))
 	case err != nil:
-		why := strings.TrimPrefix(err.Error(), fmt.Sprintf("netip.ParsePrefix(%q): ", text))
-		if i := strings.LastIndex(why, "): "); i >= 0 { // keep only the innermost error, which is about the address
-			why = why[i+3:]
-		}
-		return p, fmt.Errorf("CIDR %q: %s; want for example 10.0.0.0/8 or fd00::/64", text, why)
+		return p, explainCIDR(text, err)
 	case p.Addr().Is4In6():
 		return p, fmt.Errorf("CIDR %q: IPv4 in IPv6; write the IPv4 block", text)
 	}
 	return p.Masked(), nil
+}
+
+// explainCIDR rewords an error of netip.ParsePrefix.
+func explainCIDR(text string, cause error) error {
+	if single, err := netip.ParseAddr(text); err == nil {
+		return fmt.Errorf("CIDR %q: no '/'; write %s if one address is meant", text, identity.Single(single))
+	}
+	why := strings.TrimPrefix(cause.Error(), fmt.Sprintf("netip.ParsePrefix(%q): ", text))
+	if i := strings.LastIndex(why, "): "); i >= 0 { // keep only the innermost error, which is about the address
+		why = why[i+len("): "):]
+	}
+	return fmt.Errorf("CIDR %q: %s; want for example 10.0.0.0/8 or fd00::/64", text, why)
 }
 
 func (c *checker) port(path string, p Port) {

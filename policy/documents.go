@@ -47,10 +47,18 @@ func (f *file) errors() error {
 	return errors.Join(all...)
 }
 
+// document adds the policies of a document to f, or its errors.
 func (f *file) document(d *document) {
+	if len(d.Text) < minRunText || !f.largeGroup(d) {
+		f.wholeDocument(d)
+	}
+}
+
+func (f *file) wholeDocument(d *document) {
 	root, err := d.Root()
-	if bad := (*manifest.SyntaxError)(nil); errors.As(err, &bad) {
-		f.add(bad.Line, bad.Column, "%s", bad.What)
+	var syntax *manifest.SyntaxError
+	if errors.As(err, &syntax) {
+		f.add(syntax.Line, syntax.Column, "%s", syntax.What)
 	}
 	if root != nil {
 		f.object(d, root, func() (string, error) { return string(d.Text), nil })

@@ -14,7 +14,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
-	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -338,7 +337,7 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	if t.APIVersion == "" { // the items of a list omit it
 		all["apiVersion"], all["kind"] = marshal(resources[kind].group+"/"+resources[kind].versions[0]), marshal(kind.One())
 	}
-	text, err := yaml.JSONToYAML(marshal(all))
+	text, err := policyText(all)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", kind.One(), Key(t.Metadata.Namespace, t.Metadata.Name), err)
 	}

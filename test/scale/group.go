@@ -2,16 +2,20 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"fmt"
 	"net"
-	"net/netip"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/vishvananda/netlink"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/kube/live/livetest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // blocklist denies egress from every pod to a group.
@@ -26,54 +30,129 @@ const (
 	blockedServer, otherServer = "100.64.0.0", "203.0.113.1"
 )
 
-// groupFile returns the largest group, with prefix lengths from 24 to 32. Each version has ten other CIDRs.
-func groupFile(version int) api.File {
-	var text strings.Builder
-	text.WriteString("apiVersion: bulkhead.dev/v1alpha1\nkind: AddressGroup\nmetadata: {name: blocked}\nspec:\n  cidrs:\n")
-	first := binary.BigEndian.Uint32(net.ParseIP(blockedServer).To4())
-	for i := range groupCIDRs {
+// groupCIDRList returns a group of some size, with prefix lengths from 24 to 32. Each version has ten other CIDRs.
+func groupCIDRList(size, version int) []string {
+	cidrs := make([]string, size)
+	for i := range cidrs {
 		slot := i
-		if i >= groupCIDRs-10 {
+		if i >= size-10 {
 			slot += 10 * version
 		}
-		a, _ := netip.AddrFromSlice(binary.BigEndian.AppendUint32(nil, first+512*uint32(slot))) // not adjacent
-		fmt.Fprintf(&text, "  - %s/%d\n", a, 24+i%9)
+		cidrs[i] = fmt.Sprintf("%s/%d", offset(blockedServer, 512*slot), 24+i%9) // not adjacent
 	}
-	return api.File{Name: "group.yaml", Data: text.String()}
+	return cidrs
+}
+
+func groupFile(size, version int) api.File {
+	const head = "apiVersion: bulkhead.dev/v1alpha1\nkind: AddressGroup\nmetadata: {name: blocked}\nspec:\n  cidrs:\n  - "
+	return api.File{Name: "group.yaml", Data: head + strings.Join(groupCIDRList(size, version), "\n  - ") + "\n"}
+}
+
+// groupResource is an AddressGroup in the Kubernetes API.
+type groupResource struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              map[string][]string `json:"spec"`
+}
+
+func groupObject(version int) object {
+	return object{kind: policy.KindAddressGroup, build: func() livetest.Message {
+		return &groupResource{
+			TypeMeta:   metav1.TypeMeta{APIVersion: policy.NativeVersion, Kind: policy.KindAddressGroup},
+			ObjectMeta: metav1.ObjectMeta{Name: "blocked"},
+			Spec:       map[string][]string{"cidrs": groupCIDRList(groupCIDRs, version)},
+		}
+	}}
+}
+
+func (n *node) applyFiles(files ...api.File) {
+	must(n.client.Apply(context.Background(), api.ApplyRequest{Wait: patience.String(), Files: files}))
 }
 
 // measureGroup measures the largest blocklist on a full node.
 func measureGroup() {
 	const local = 110
-	n := startNode(newCluster(500), "enforce")
+	c := newCluster(500)
+	c.Refuse(policy.KindAddressGroup, 0)
+	n := startNode(c, "enforce")
 	n.addPods(local)
 	n.apply(prodNamespaces) // egress stays open, so that every CIDR matters
-	apply := func(files ...api.File) {
-		must(n.client.Apply(context.Background(), api.ApplyRequest{Wait: patience.String(), Files: files}))
-	}
+	addServerRoutes()
+
 	title := fmt.Sprintf("egress Deny for an AddressGroup of %s CIDRs, %d local pods", thousands(groupCIDRs), local)
 	addBefore := n.addCost()
 	time.Sleep(time.Second) // until the kernel has freed the rules of those pods
 	kernel := n.kernelMiB()
 	resident := anonymousMiB(n.daemon)
-	load := n.cost(func() { apply(groupFile(0), api.File{Name: "blocklist.yaml", Data: blocklist}) })
+	load := n.cost(func() { n.applyFiles(groupFile(groupCIDRs, 0), api.File{Name: "blocklist.yaml", Data: blocklist}) })
 	row(title, "%.0f MiB of kernel memory, %.0f MiB more in the daemon, %.1f s of CPU",
 		n.kernelMiB()-kernel, anonymousMiB(n.daemon)-resident, load.Seconds())
 	n.verifyBlocklist()
 
-	version := 0
-	change := n.medianCost(func() { version++; apply(groupFile(version)) })
-	unchanged := n.medianCost(func() { apply(groupFile(version)) })
-	row("CPU to replace ten of its CIDRs", "%s; applying the same file again takes %s", ms(change), ms(unchanged))
+	change := n.medianCost(func() { n.applyFiles(groupFile(groupCIDRs, c.next()%100)) })
+	row("CPU to replace ten of its CIDRs with `bulkhead apply`", "%s", ms(change))
 	row("CPU for an ADD with that group", "%s, without it %s", ms(n.addCost()), ms(addBefore))
+	row(fmt.Sprintf("time for a packet with that group, relative to one of %d CIDRs", state.LargeGroup), "%s", n.groupPacketRatio())
+
+	must(n.client.Apply(context.Background(), api.ApplyRequest{Do: api.DoDelete, Files: []api.File{groupFile(10, 0)}}))
+	n.cost(func() { c.put(groupObject(0)) })
+	n.verifyBlocklist()
+	change = n.medianCost(func() { c.put(groupObject(c.next() % 100)) })
+	row("CPU to replace ten of its CIDRs in the Kubernetes API", "%s", ms(change))
+}
+
+// addServerRoutes makes the node answer for both servers. They are routes, because an address would belong to the node.
+func addServerRoutes() {
+	lo := must(netlink.LinkByName("lo"))
+	for _, server := range []string{blockedServer, otherServer} {
+		check(netlink.RouteAdd(localRoute(lo, server+"/32")))
+	}
+}
+
+// groupPacketRatio alternates between the largest group and the smallest that the node shares. It returns the median
+// ratio of their times for an allowed datagram, with its spread.
+func (n *node) groupPacketRatio() string {
+	const pairs = 9
+	timeWith := func(size int) float64 {
+		n.applyFiles(groupFile(size, 0))
+		n.settle()
+		return n.pods[0].sendTime().Seconds()
+	}
+	var ratios []float64
+	for range pairs {
+		small := timeWith(state.LargeGroup)
+		ratios = append(ratios, timeWith(groupCIDRs)/small)
+	}
+	return fmt.Sprintf("%.2f (%.2f–%.2f)", median(ratios), slices.Min(ratios), slices.Max(ratios))
+}
+
+// sendTime returns the time to send a burst of datagrams to the server outside the group. The kernel delivers a
+// datagram over a veth in the sender's context, so this includes the node's rules.
+func (p *pod) sendTime() time.Duration {
+	const burst, bursts = 1000, 51
+	server := must(net.ListenPacket("udp4", ":0"))
+	defer server.Close()
+	var conn net.Conn
+	p.inside(func() {
+		conn = must(net.Dial("udp4", fmt.Sprint(otherServer, ":", server.LocalAddr().(*net.UDPAddr).Port)))
+	})
+	defer conn.Close()
+	times := make([]time.Duration, bursts)
+	for i := range times {
+		start := time.Now()
+		for range burst {
+			must(conn.Write([]byte{0}))
+		}
+		times[i] = time.Since(start)
+	}
+	check(server.SetReadDeadline(time.Now().Add(time.Second)))
+	_, _, err := server.ReadFrom(make([]byte, 1)) // the datagrams were not dropped
+	check(err)
+	return median(times)
 }
 
 // verifyBlocklist checks with packets that the first and last local pod reach only the server outside the group.
 func (n *node) verifyBlocklist() {
-	lo := must(netlink.LinkByName("lo"))
-	for _, server := range []string{blockedServer, otherServer} { // routes, because an address would belong to the node
-		check(netlink.RouteAdd(localRoute(lo, server+"/32")))
-	}
 	listener := must(net.Listen("tcp4", ":0"))
 	defer listener.Close()
 	reaches := func(server string) bool {
