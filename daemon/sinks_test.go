@@ -35,14 +35,11 @@ func TestAlertmanager(t *testing.T) {
 		}
 	}()
 	d, cart, bad := n.victim("sinks: [{alertmanager: 'http://127.0.0.1:9093'}]")
-	n.must(os.WriteFile(filepath.Join(n.dir, "policies", "nobody.yaml"), []byte(webDenied), 0o600))
+	d.apply("", api.File{Name: "nobody.yaml", Data: webDenied}) // a call before the policy is active would raise a second alert
 	d.mode("shop/cart", "enforce")
-	eventually(t, "denial", func() error {
-		if bad.reaches(cart.v4, 8080) == nil {
-			return fmt.Errorf("bad still reaches cart")
-		}
-		return nil
-	})
+	if bad.reaches(cart.v4, 8080) == nil {
+		t.Fatal("bad still reaches cart")
+	}
 	browser := n.browser()
 	firing := func() (list []struct{ Labels, Annotations map[string]string }) {
 		_, body, err := fixture.Get(browser, "http://127.0.0.1:9093/api/v2/alerts")

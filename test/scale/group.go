@@ -50,7 +50,8 @@ func groupFile(size, version int) api.File {
 
 // groupResource is an AddressGroup in the Kubernetes API.
 type groupResource struct {
-	metav1.TypeMeta   `json:",inline"`
+	APIVersion        string `json:"apiVersion"`
+	Kind              string `json:"kind"`
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              map[string][]string `json:"spec"`
 }
@@ -58,7 +59,8 @@ type groupResource struct {
 func groupObject(version int) object {
 	return object{kind: policy.KindAddressGroup, build: func() livetest.Message {
 		return &groupResource{
-			TypeMeta:   metav1.TypeMeta{APIVersion: policy.NativeVersion, Kind: policy.KindAddressGroup},
+			APIVersion: policy.NativeVersion,
+			Kind:       policy.KindAddressGroup,
 			ObjectMeta: metav1.ObjectMeta{Name: "blocked"},
 			Spec:       map[string][]string{"cidrs": groupCIDRList(groupCIDRs, version)},
 		}
