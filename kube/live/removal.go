@@ -167,7 +167,7 @@ func (r *Removal) Removed(ctx context.Context) (bool, error) {
 		case present:
 			return false, nil
 		case unreachable:
-			if try == removalTries || (try == 2 && !deleted) {
+			if try >= removalTries || (try == 2 && !deleted) {
 				return false, errors.New("the API server does not say")
 			}
 		case gone, refused:

@@ -30,24 +30,25 @@ func TestRemoved(t *testing.T) {
 	remove := func(t *testing.T, s *livetest.Server) { s.Delete(t, daemonSet) }
 	revoke := func(_ *testing.T, s *livetest.Server) { s.RefuseAll(denied) }
 	for name, tt := range map[string]struct {
-		before, during, between step   // before and during the watch, and between the first two queries
-		statuses                [2]int // of the queries for the DaemonSet; the second is repeated
+		before, during, between step  // before and during the watch, and between the first two queries
+		statuses                []int // of the queries for the DaemonSet; the last is repeated
 		want                    bool
 	}{
 		"restart or drain":                       {during: apply(daemonSet)},
 		"deleted, waiting for its pods":          {during: apply(daemonSet + leaving), want: true},
 		"deleted":                                {during: remove, want: true},
-		"deleted, then the permissions":          {during: remove, statuses: [2]int{served, denied}, want: true},
-		"deleted together with the permissions":  {during: remove, statuses: [2]int{denied, unauthorized}, want: true},
-		"deleted between two connections":        {before: remove, statuses: [2]int{denied, unauthorized}, want: true},
+		"deleted, then the permissions":          {during: remove, statuses: []int{served, denied}, want: true},
+		"deleted together with the permissions":  {during: remove, statuses: []int{denied, unauthorized}, want: true},
+		"deleted between two connections":        {before: remove, statuses: []int{denied, unauthorized}, want: true},
 		"deleted and created again":              {during: remove, between: apply(daemonSet)},
 		"deleted with its namespace, pods first": {during: apply(namespace + leaving), want: true},
-		"permissions revoked":                    {during: apply(daemonSet), statuses: [2]int{denied, denied}},
-		"permissions revoked before the watch":   {before: revoke, statuses: [2]int{denied, unauthorized}},
-		"deleted, and one response is lost":      {during: remove, statuses: [2]int{broken, served}, want: true},
-		"deleted, and the server is slow":        {during: remove, statuses: [2]int{broken, denied}, want: true},
-		"the server is down":                     {during: apply(daemonSet), statuses: [2]int{broken, broken}},
-		"the server goes down":                   {during: remove, statuses: [2]int{served, broken}},
+		"permissions revoked":                    {during: apply(daemonSet), statuses: []int{denied, denied}},
+		"permissions revoked before the watch":   {before: revoke, statuses: []int{denied, unauthorized}},
+		"deleted, and one response is lost":      {during: remove, statuses: []int{broken, served}, want: true},
+		"deleted, and the server is slow":        {during: remove, statuses: []int{broken, denied}, want: true},
+		"the server is down":                     {during: apply(daemonSet), statuses: []int{broken, broken}},
+		"the server goes down":                   {during: remove, statuses: []int{served, broken}},
+		"only the last try is answered":          {during: remove, statuses: []int{broken, broken, broken, broken, broken, served, broken, served}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -71,7 +72,10 @@ func TestRemoved(t *testing.T) {
 					if n == 2 {
 						run(tt.between)
 					}
-					status := tt.statuses[min(n, 2)-1]
+					status := served
+					if len(tt.statuses) > 0 {
+						status = tt.statuses[min(int(n), len(tt.statuses))-1]
+					}
 					if status != served {
 						livetest.Fail(w, status, http.StatusText(status))
 					}
