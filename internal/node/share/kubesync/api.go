@@ -63,7 +63,7 @@ type API struct {
 
 	mu           sync.Mutex
 	localPods    map[string]string       // UIDs of the pods of this node, by namespace/name
-	objects      map[string]*live.Object // all but pods and policies, by objectKey
+	objects      map[string]*knownObject // all but pods and policies, by objectKey
 	policies     map[string]*live.Object // changed policies and Namespaces that are not active yet, by objectKey; nil: deleted
 	cancelSettle func()                  // ends the wait for workloads; nil if there is none
 	applying     bool                    // routinePolicies is applying a batch
@@ -109,7 +109,7 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		dataplane:    dp,
 		inventory:    inventory,
 		localPods:    map[string]string{},
-		objects:      map[string]*live.Object{},
+		objects:      map[string]*knownObject{},
 		policies:     map[string]*live.Object{},
 		refused:      map[string]*live.Object{},
 		problems:     map[string]string{},

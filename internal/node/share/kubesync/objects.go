@@ -1,7 +1,6 @@
 package kubesync
 
 import (
-	"bytes"
 	"maps"
 	"slices"
 	"strings"
@@ -22,7 +21,7 @@ func (k *API) Put(o *live.Object) {
 	}
 	old := k.object(o.Kind, o.Namespace, o.Name)
 	if k.record(o) {
-		k.use(o.Kind, old, o)
+		k.use(o.Kind, old, k.object(o.Kind, o.Namespace, o.Name))
 	}
 }
 
@@ -85,10 +84,11 @@ func (k *API) record(o *live.Object) bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if o.Kind != live.Pods {
-		if old := k.objects[key]; old != nil && bytes.Equal(old.Data, o.Data) {
+		known := newKnownObject(o)
+		if old := k.objects[key]; old != nil && old.digest == known.digest {
 			return false
 		}
-		k.objects[key] = o
+		k.objects[key] = known
 		k.noteLocked(key, o.Wrong)
 	}
 	k.storeLaterLocked(key, o.Data)
@@ -130,7 +130,7 @@ func (k *API) namesOf(kind live.Kind) []string {
 }
 
 // use applies changed objects to the index and the workloads. For versions, see [Inventory.publish].
-func (k *API) use(kind live.Kind, versions ...*live.Object) {
+func (k *API) use(kind live.Kind, versions ...*knownObject) {
 	k.inventory.publish(kind, versions...)
 	k.mu.Lock()
 	k.notifyLocked()
@@ -153,9 +153,9 @@ func (k *API) describe(namespaces map[string]identity.Labels, nodes map[string]i
 		case live.Namespaces:
 			namespaces[o.Name] = o.Labels
 		case live.Nodes:
-			nodes[o.Name] = o.Node
+			nodes[o.Name] = *o.Node
 		case live.Services:
-			services[o.Key()] = o.Service
+			services[live.Key(o.Namespace, o.Name)] = *o.Service
 		case live.EndpointSlices:
 			key := live.Key(o.Namespace, o.Endpoints.Service)
 			behind[key] = append(behind[key], o.Endpoints.List...)

@@ -9,7 +9,7 @@ import (
 
 // publish updates the index after a change of objects of a kind. versions are the old and new versions of the one
 // object that changed, and nil where there is none. Without versions, any object may have changed.
-func (in *Inventory) publish(kind live.Kind, versions ...*live.Object) {
+func (in *Inventory) publish(kind live.Kind, versions ...*knownObject) {
 	if kind == live.Pods {
 		return
 	}
@@ -37,7 +37,7 @@ func (in *Inventory) publish(kind live.Kind, versions ...*live.Object) {
 // node returns a node of the API server or else of the inventory, or nil.
 func (in *Inventory) node(name string) *identity.NodeInfo {
 	if o := in.kubernetes.object(live.Nodes, "", name); o != nil {
-		return &o.Node
+		return o.Node
 	}
 	in.mu.Lock()
 	defer in.mu.Unlock()
@@ -51,7 +51,7 @@ func (in *Inventory) node(name string) *identity.NodeInfo {
 func (in *Inventory) service(name identity.Service) *identity.KubeService {
 	s, known := in.listedService(name)
 	if o := in.kubernetes.object(live.Services, name.Namespace, name.Name); o != nil {
-		s = o.Service
+		s = *o.Service
 		known = true
 	}
 	if !known {
@@ -77,7 +77,7 @@ func (in *Inventory) listedService(name identity.Service) (identity.KubeService,
 }
 
 // object returns a known object other than a pod or a policy, or nil.
-func (k *API) object(kind live.Kind, namespace, name string) *live.Object {
+func (k *API) object(kind live.Kind, namespace, name string) *knownObject {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.objects[objectKey(kind, namespace, name)]
