@@ -24,7 +24,15 @@ func (dp *Manager) openNodeFilter() (err error) {
 			dp.hooks.Flow(id, r)
 		}
 	}
-	dp.backends, err = backends.Open(backends.Config{Node: dp.cfg.Node, Guards: dp.hostGuards, Index: dp.index, Lost: dp.lost, Flow: report, Ended: dp.hooks.Ended, Warn: dp.health.Warn})
+	dp.backends, err = backends.Open(backends.Config{
+		Node:   dp.cfg.Node,
+		Guards: dp.hostGuards,
+		Index:  dp.index,
+		Lost:   dp.lost,
+		Flow:   report,
+		Ended:  dp.hooks.Ended,
+		Warn:   dp.health.Warn,
+	})
 	return err
 }
 
@@ -34,7 +42,7 @@ func (dp *Manager) routineNodeRules(ctx context.Context) error {
 	tick := aligned.Tick(nodeRulesEvery)
 	written := make(chan struct{}, 1)
 	signal := written
-	pause := (<-chan time.Time)(nil)
+	var pause <-chan time.Time
 	stop, err := firewall.HearRules(written, dp.hostGuards)
 	if err != nil {
 		dp.log.Warn("rules that masquerade are noticed a second late", "err", err)
@@ -45,7 +53,8 @@ func (dp *Manager) routineNodeRules(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-signal:
-			signal, pause = nil, time.After(nodeRulesEvery/10) // another program may write constantly
+			signal = nil // until the pause ends, because another program may write constantly
+			pause = time.After(nodeRulesEvery / 10)
 		case <-pause:
 			signal = written
 			pause = nil
@@ -61,6 +70,9 @@ func (dp *Manager) routineNodeRules(ctx context.Context) error {
 // Masqueraded reports whether a record shows the node in place of a masqueraded or proxied client, which is reported
 // separately.
 func (dp *Manager) Masqueraded(r *flow.Record, client identity.Peer) bool {
-	return client.Kind == identity.Node && r.Direction == policy.Ingress && r.Sensor == flow.InNamespace && r.Event != flow.Usage &&
-		dp.backends != nil && dp.backends.Hides(*r)
+	if client.Kind != identity.Node || dp.backends == nil {
+		return false
+	}
+	incoming := r.Direction == policy.Ingress && r.Sensor == flow.InNamespace && r.Event != flow.Usage
+	return incoming && dp.backends.Hides(*r)
 }

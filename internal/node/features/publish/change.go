@@ -58,6 +58,13 @@ func magnitude(n uint64) int { return (bits.Len64(n) + 3) / 4 }
 
 // needsRefresh reports whether an object of the same shape is worth writing.
 func (v version) needsRefresh(next version) bool {
+	if next.content == v.content {
+		return false
+	}
+	minAge := refreshAfter
+	if next.denials != v.denials {
+		minAge = refreshDeniedAfter
+	}
 	age := next.at.Sub(v.at)
-	return next.content != v.content && (age >= refreshAfter || age < 0 || next.denials != v.denials && age >= refreshDeniedAfter)
+	return age >= minAge || age < 0
 }

@@ -37,7 +37,8 @@ func (s *snapshot) graphOf(svc identity.Service) (*servicegraph.Graph, []byte) {
 	if i := slices.IndexFunc(edges, (*edge).failed); i >= 0 {
 		needed = i
 	}
-	for n := min(len(edges), needed+maxFailedEdges); ; {
+	n := min(len(edges), needed+maxFailedEdges)
+	for {
 		g := s.assemble(svc, edges[:n])
 		g.Omitted = max(needed-n, 0)
 		raw := encode(g)
@@ -84,12 +85,17 @@ func settingsOf(v *identity.View) servicegraph.Settings {
 func (s *snapshot) assemble(svc identity.Service, edges []*edge) *servicegraph.Graph {
 	v := s.View
 	g := &servicegraph.Graph{Service: svc.Name, Mode: s.modes.Of(svc), Heartbeat: s.heartbeat, Settings: settingsOf(v)}
-	p := parts{snapshot: s, services: map[identity.Service][]*identity.Workload{svc: nil}, called: map[string]bool{}, nodes: map[string]bool{}}
+	p := parts{
+		snapshot: s,
+		services: map[identity.Service][]*identity.Workload{svc: nil},
+		called:   map[string]bool{},
+		nodes:    map[string]bool{},
+	}
 	p.addTracks(svc)
 	for _, e := range edges {
 		published, peers := s.publishedEdge(e, svc.Namespace)
 		g.Edges = append(g.Edges, published)
-		g.Denied = g.Denied + e.Denied()
+		g.Denied += e.Denied()
 		p.addEnds(e, peers)
 		if e.declared == "" {
 			g.EdgeCount++
@@ -125,8 +131,8 @@ func (p *parts) addEnds(e *edge, peers []identity.Peer) {
 			p.services[svc] = nil
 		}
 	}
-	for _, it := range e.VIPs.Items {
-		p.called[it.What.Name] = true
+	for _, vip := range e.VIPs.Items {
+		p.called[vip.What.Name] = true
 	}
 	for _, peer := range peers {
 		switch w := peer.Workload; {
@@ -181,7 +187,8 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 		out.NamespaceLabels = list[0].NamespaceLabels
 	}
 	if profile, known := p.profiles[svc]; known {
-		if out.Profile = &profile; svc.Namespace != namespace {
+		out.Profile = &profile
+		if svc.Namespace != namespace {
 			profile.CalledByMost = nil
 			profile.CallsMost = false
 			profile.Fronts = slices.DeleteFunc(slices.Clone(profile.Fronts), func(f flow.FrontTracks) bool { return !p.called[f.Service] })
@@ -191,23 +198,53 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 		out.Listening = p.Services[svc].Listening
 		out.Resolvers = p.resolversOf(p.View.StandIn(svc))
 	}
-	for i, w := range slices.Concat(p.services[svc], p.members[svc]) {
-		next := servicegraph.Workload{Name: w.Name, Node: w.Node, Labels: w.Labels, Addrs: w.Addrs, Ports: w.Ports, Since: w.Since,
-			HostNetwork: w.HostNetwork, Operated: w.Operated, Unready: w.Unready, Unobserved: !p.View.IsHere(w) && !p.observers[w.Node]}
-		next.ServiceAccount = w.ServiceAccount
+	out.Workloads = p.representatives(svc, namespace)
+	return out
+}
+
+// representatives describes the workloads of a service that edges name, and one of each other kind of its workloads.
+func (p *parts) representatives(svc identity.Service, namespace string) (out []servicegraph.Workload) {
+	named := p.services[svc]
+	for i, w := range slices.Concat(named, p.members[svc]) {
+		isStandIn := p.View.Workload(w.ID) == nil
+		if isStandIn || len(out) >= maxLabelSets {
+			continue
+		}
+		next := p.workload(w)
 		if svc.Namespace == namespace {
 			next.Resolvers = p.resolversOf(w)
 		}
-		represents := func(o servicegraph.Workload) bool {
-			return o.Name == w.Name || i >= len(p.services[svc]) && o.Unobserved == next.Unobserved && o.Unready == w.Unready &&
-				o.ServiceAccount == w.ServiceAccount && slices.Equal(o.Resolvers, next.Resolvers) && maps.Equal(o.Labels, w.Labels)
-		}
-		isStandIn := p.View.Workload(w.ID) == nil
-		if len(out.Workloads) < maxLabelSets && !isStandIn && !slices.ContainsFunc(out.Workloads, represents) {
-			out.Workloads = append(out.Workloads, next)
+		isNamed := i < len(named)
+		represents := func(o servicegraph.Workload) bool { return o.Name == w.Name || (!isNamed && equivalent(&o, &next)) }
+		if !slices.ContainsFunc(out, represents) {
+			out = append(out, next)
 		}
 	}
 	return out
+}
+
+func (p *parts) workload(w *identity.Workload) servicegraph.Workload {
+	return servicegraph.Workload{
+		Name:           w.Name,
+		Node:           w.Node,
+		Labels:         w.Labels,
+		Addrs:          w.Addrs,
+		Ports:          w.Ports,
+		Since:          w.Since,
+		HostNetwork:    w.HostNetwork,
+		Operated:       w.Operated,
+		Unready:        w.Unready,
+		Unobserved:     !p.View.IsHere(w) && !p.observers[w.Node],
+		ServiceAccount: w.ServiceAccount,
+	}
+}
+
+// equivalent reports whether one workload of a service can represent another.
+func equivalent(a, b *servicegraph.Workload) bool {
+	if a.Unobserved != b.Unobserved || a.Unready != b.Unready || a.ServiceAccount != b.ServiceAccount {
+		return false
+	}
+	return slices.Equal(a.Resolvers, b.Resolvers) && maps.Equal(a.Labels, b.Labels)
 }
 
 // resolversOf returns the resolvers with which the daemons evaluate a workload. The result is not nil, which would mean

@@ -59,12 +59,18 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 		}
 	}
 	s := &snapshot{
-		Evidence: ev, modes: state.Modes, observers: p.Cluster.Observers(), profiles: flow.Profiles(ev.Edges, ev.View, p.Config.LabelOrder),
+		Evidence:  ev,
+		modes:     state.Modes,
+		observers: p.Cluster.Observers(),
+		profiles:  flow.Profiles(ev.Edges, ev.View, p.Config.LabelOrder),
 		heartbeat: p.heartbeatName(),
 		active:    state.At(ev.View).World(),
 		imposed:   state.At(ev.View).WithoutQuarantines().WithSet(state.Policies.Set.Without(namespaced...)).World(),
-		edges:     map[identity.Service][]*edge{}, alerts: map[string][]*alert.Alert{}, members: map[identity.Service][]*identity.Workload{},
-		fronts: map[identity.Service][]*identity.KubeService{}, named: map[string]*identity.KubeService{},
+		edges:     map[identity.Service][]*edge{},
+		alerts:    map[string][]*alert.Alert{},
+		members:   map[identity.Service][]*identity.Workload{},
+		fronts:    map[identity.Service][]*identity.KubeService{},
+		named:     map[string]*identity.KubeService{},
 		nodePorts: map[nodePort][]identity.Service{},
 	}
 	s.indexWorkloads()
@@ -98,7 +104,8 @@ func (s *snapshot) indexWorkloads() {
 func (s *snapshot) addFront(svc identity.Service, ks *identity.KubeService) {
 	s.fronts[svc] = append(s.fronts[svc], ks)
 	for _, p := range ks.Ports {
-		if key := (nodePort{cmp.Or(p.Protocol, identity.TCP), p.NodePort}); p.NodePort != 0 {
+		if p.NodePort != 0 {
+			key := nodePort{protocol: cmp.Or(p.Protocol, identity.TCP), port: p.NodePort}
 			s.nodePorts[key] = append(s.nodePorts[key], svc)
 		}
 	}
@@ -144,8 +151,10 @@ func (s *snapshot) indexAlerts(all []alert.Alert) {
 	for i := range all {
 		a := &all[i]
 		services := []string{a.Client.Service, a.Server.Service}
-		for _, e := range cmp.Or(a.Details, &alert.Details{}).Edges {
-			services = append(services, e.Server)
+		if a.Details != nil {
+			for _, e := range a.Details.Edges {
+				services = append(services, e.Server)
+			}
 		}
 		slices.Sort(services)
 		for _, name := range slices.Compact(services) {
@@ -158,11 +167,15 @@ func (s *snapshot) indexAlerts(all []alert.Alert) {
 func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, []identity.Peer) {
 	seen := resolve.SeenEdge(s.View, e.Edge)
 	out := servicegraph.Edge{
-		Observed: servicegraph.Observed{Edge: learned.Abridged(*e.Edge)}, Declared: e.declared, Verdict: impact.Verdict(&s.active, s.View, e.Edge),
-		Egress: s.side(&seen, policy.Egress, seen.Clients, namespace), Ingress: s.side(&seen, policy.Ingress, seen.Servers, namespace),
+		Observed: servicegraph.Observed{Edge: learned.Abridged(*e.Edge)},
+		Declared: e.declared,
+		Verdict:  impact.Verdict(&s.active, s.View, e.Edge),
+		Egress:   s.side(&seen, policy.Egress, seen.Clients, namespace),
+		Ingress:  s.side(&seen, policy.Ingress, seen.Servers, namespace),
 	}
 	o := &out.Observed
-	o.AtClient.Heard, o.AtServer.Heard = 0, 0 // they only matter on the reporting node
+	o.AtClient.Heard = 0 // both matter only on the reporting node
+	o.AtServer.Heard = 0
 	if o.Client.Service.Namespace != namespace {
 		o.Process = flow.Process{}
 		if e.declared != "" && o.Client.Kind == identity.Pod {

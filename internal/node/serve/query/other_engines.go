@@ -90,23 +90,14 @@ func (q *Service) explainOtherEngines(ctx context.Context, x *api.Explanation, s
 // deniedByNetworkPolicies evaluates a connection as Kubernetes defines it: only by NetworkPolicies, and without the
 // built-in rule for DNS. It returns the policies that isolate the denying ends, and the nodes of those ends.
 func deniedByNetworkPolicies(s *state.State, c policy.Connection) (denying []string, nodes map[string]bool) {
-	ends := map[policy.Direction][]*identity.Workload{policy.Egress: endsOf(s.View, c.Client), policy.Ingress: endsOf(s.View, c.Server)}
+	ends := map[policy.Direction][]*identity.Workload{
+		policy.Egress:  endsOf(s.View, c.Client),
+		policy.Ingress: endsOf(s.View, c.Server),
+	}
 	for _, b := range c.Destination(s.View).Backends {
 		ends[policy.Ingress] = append(ends[policy.Ingress], b.Workload)
 	}
-	remaining := networkPolicies(s)
-	var selecting []policy.Policy
-	for dir, workloads := range ends {
-		for _, w := range workloads {
-			for _, p := range s.Policies.Set.Selecting(w, dir) {
-				if remaining[p.Key()] {
-					delete(remaining, p.Key())
-					selecting = append(selecting, *p)
-				}
-			}
-		}
-	}
-	set, err := policy.NewSet(selecting...)
+	set, err := policy.NewSet(selectingNetworkPolicies(s, ends)...)
 	if err != nil { // they are valid, because they are active
 		return nil, nil
 	}
@@ -124,4 +115,20 @@ func deniedByNetworkPolicies(s *state.State, c policy.Connection) (denying []str
 		}
 	}
 	return denying, nodes
+}
+
+// selectingNetworkPolicies returns each NetworkPolicy of the API server that selects one of the ends in its direction.
+func selectingNetworkPolicies(s *state.State, ends map[policy.Direction][]*identity.Workload) (out []policy.Policy) {
+	remaining := networkPolicies(s)
+	for dir, workloads := range ends {
+		for _, w := range workloads {
+			for _, p := range s.Policies.Set.Selecting(w, dir) {
+				if remaining[p.Key()] {
+					delete(remaining, p.Key())
+					out = append(out, *p)
+				}
+			}
+		}
+	}
+	return out
 }

@@ -28,11 +28,13 @@ const (
 
 // routineEnded publishes services without workloads until ctx ends.
 func (c *Member) routineEnded(ctx context.Context) error {
-	var seen, generation uint64
+	var lastNews, lastGeneration uint64
 	return routine.Every(ctx, endedEvery, func() {
-		if n, g := c.observer.Graph.News(), c.index.Generation(); n != seen || g != generation {
-			seen = n
-			generation = g
+		news := c.observer.Graph.News()
+		generation := c.index.Generation()
+		if news != lastNews || generation != lastGeneration {
+			lastNews = news
+			lastGeneration = generation
 			c.publishEnded()
 		}
 	})
@@ -40,17 +42,21 @@ func (c *Member) routineEnded(ctx context.Context) error {
 
 // publishEnded publishes the changes since the last call.
 func (c *Member) publishEnded() {
-	now := map[string][]byte{}
+	wanted := map[string][]byte{}
 	for _, r := range c.endedServices(maxEnded) {
 		value, err := encodeEndpoint(&identity.Workload{
-			Namespace: r.Namespace, Name: r.Name, Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.PortableLabels(),
-			Resolvers: r.Resolvers,
+			Namespace:      r.Namespace,
+			Name:           r.Name,
+			Service:        r.Service(),
+			ServiceAccount: r.ServiceAccount,
+			Labels:         r.PortableLabels(),
+			Resolvers:      r.Resolvers,
 		})
 		if err == nil {
-			now[endedKey+r.Service().String()] = value
+			wanted[endedKey+r.Service().String()] = value
 		}
 	}
-	n, err := c.replaceEntries(endedKey, now)
+	n, err := c.replaceEntries(endedKey, wanted)
 	if err != nil {
 		c.log.Error("services without a workload not shared with other nodes", "err", err)
 	} else if n > 0 {
@@ -58,20 +64,20 @@ func (c *Member) publishEnded() {
 	}
 }
 
-// replaceEntries makes now the published entries with a key prefix, and returns how many changed. It modifies now.
-func (c *Member) replaceEntries(prefix string, now map[string][]byte) (int, error) {
+// replaceEntries makes wanted the published entries with a key prefix, and returns how many changed. It modifies wanted.
+func (c *Member) replaceEntries(prefix string, wanted map[string][]byte) (int, error) {
 	var list []gossip.Entry
 	for _, e := range c.State.Entries(c.cfg.Node, gossip.Endpoints) {
 		if !strings.HasPrefix(e.Key, prefix) {
 			continue
 		}
-		if value, still := now[e.Key]; !still {
+		if value, still := wanted[e.Key]; !still {
 			list = append(list, gossip.Entry{Key: e.Key})
 		} else if bytes.Equal(value, e.Value) {
-			delete(now, e.Key)
+			delete(wanted, e.Key)
 		}
 	}
-	for key, value := range now {
+	for key, value := range wanted {
 		list = append(list, gossip.Entry{Key: key, Value: value})
 	}
 	if len(list) == 0 {
@@ -83,30 +89,29 @@ func (c *Member) replaceEntries(prefix string, now map[string][]byte) (int, erro
 }
 
 // endedServices returns the services that ran on this node and now have no workload, most recent first.
-func (c *Member) endedServices(most int) (out []*identity.Remembered) {
+func (c *Member) endedServices(limit int) (out []*identity.Remembered) {
 	view := c.index.View()
 	visited := map[identity.Service]bool{}
 	for _, w := range view.Workloads {
 		visited[w.Service] = true
 	}
-	for _, e := range c.observer.Graph.Edges() {
-		for _, end := range []struct {
-			flow.End
-			here int64
-		}{{e.Client, e.AtClient.Heard}, {e.Server, e.AtServer.Heard}} {
-			if end.Kind != identity.Pod || end.here == 0 || visited[end.Service] {
-				continue
-			}
-			visited[end.Service] = true
-			if r := view.Remembered(end.Service); r != nil && len(r.Labels) > 0 {
-				out = append(out, r)
-			}
+	visit := func(end flow.End, seenHere bool) {
+		if end.Kind != identity.Pod || !seenHere || visited[end.Service] {
+			return
 		}
+		visited[end.Service] = true
+		if r := view.Remembered(end.Service); r != nil && len(r.Labels) > 0 {
+			out = append(out, r)
+		}
+	}
+	for _, e := range c.observer.Graph.Edges() {
+		visit(e.Client, e.AtClient.Heard != 0)
+		visit(e.Server, e.AtServer.Heard != 0)
 	}
 	slices.SortFunc(out, func(a, b *identity.Remembered) int {
 		return cmp.Or(b.Last.Compare(a.Last), strings.Compare(a.Service().String(), b.Service().String()))
 	})
-	return out[:min(len(out), most)]
+	return out[:min(len(out), limit)]
 }
 
 // receiveEnded remembers a service that another node published, unless it is already known.
@@ -121,7 +126,11 @@ func (c *Member) receiveEnded(owner, key string) {
 		return
 	}
 	c.index.Hear(identity.Remembered{
-		Namespace: w.Service.Namespace, Name: w.Service.Name, ServiceAccount: w.ServiceAccount, Labels: w.Labels, Last: c.now(),
-		Resolvers: w.Resolvers,
+		Namespace:      w.Service.Namespace,
+		Name:           w.Service.Name,
+		ServiceAccount: w.ServiceAccount,
+		Labels:         w.Labels,
+		Last:           c.now(),
+		Resolvers:      w.Resolvers,
 	})
 }

@@ -50,21 +50,28 @@ func (n *Node) Client(id string, started bool, names func(netip.Addr) []string) 
 // Prepare adds the filter rules that spec needs, and returns the egress side to apply. That side also allows the
 // draining ports: those that policy no longer allows, but that have open connections to allowed backends.
 func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spec) policy.Side {
-	e := evaluator{set, view, view.Workload(c.id), c.names}
+	e := evaluator{set: set, view: view, client: view.Workload(c.id), names: c.names}
 	egress := spec.Sides.Egress
 	if spec.Mode != policy.Learn {
 		egress.DeniedBackends = e.deniedBackends(egress)
 	}
 	enforcing := spec.Mode == policy.Enforce && egress.Judged()
 	c.hadServices = c.hadServices || len(view.VIPKeys())+len(view.PortHosts(e.client)) > 0
-	c.recheck = enforcing && c.hadServices && !c.unstarted && (c.recheck || !c.enforcing || c.revokes(egress))
+	mayHaveConnections := c.hadServices && !c.unstarted
+	if !enforcing || !mayHaveConnections {
+		c.recheck = false
+	} else if !c.recheck {
+		c.recheck = !c.enforcing || c.revokes(egress)
+	}
 	c.egress = egress
 	c.enforcing = enforcing
 	c.unstarted = false
 	c.denied = nil
 
 	rules := nodefilter.Egress{
-		Clients: sources(spec, set.GrantedAddrs(e.client)), AlertOnly: spec.Mode != policy.Enforce, Reject: egress.OnDeny == policy.Reject,
+		Clients:   sources(spec, set.GrantedAddrs(e.client)),
+		AlertOnly: spec.Mode != policy.Enforce,
+		Reject:    egress.OnDeny == policy.Reject,
 	}
 	if spec.Mode != policy.Learn {
 		rules.Denied = egress.DeniedBackends
@@ -73,7 +80,8 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 		rules.Draining = slices.DeleteFunc(slices.Clone(c.wanted.Draining), e.allowsPort)
 	}
 	c.want(rules) // first, so that no connection to a denied backend opens after the listing
-	if c.recheck || len(rules.Draining) > 0 && time.Since(c.checkedAt) > drainInterval {
+	drainCheckDue := len(rules.Draining) > 0 && time.Since(c.checkedAt) > drainInterval
+	if c.recheck || drainCheckDue {
 		if open, err := c.node.list(); err == nil { // otherwise the node has warned
 			rules.Draining, c.denied = e.classify(connectionsOf(open.toServices, rules.Clients))
 			c.recheck = len(c.denied) > 0
@@ -93,16 +101,24 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 func (c *Client) want(rules nodefilter.Egress) {
 	old := c.wanted
 	c.wanted = rules
-	if old.AlertOnly == rules.AlertOnly && old.Reject == rules.Reject && slices.Equal(old.Clients, rules.Clients) && slices.Equal(old.Denied, rules.Denied) && slices.Equal(old.Draining, rules.Draining) {
+	if sameEgress(old, rules) {
 		return
 	}
 	c.unfinished = true
 	c.node.warnFilter(c.node.filter.PutEgress(c.id, c.applied, rules))
 }
 
+func sameEgress(a, b nodefilter.Egress) bool {
+	if a.AlertOnly != b.AlertOnly || a.Reject != b.Reject {
+		return false
+	}
+	return slices.Equal(a.Clients, b.Clients) && slices.Equal(a.Denied, b.Denied) && slices.Equal(a.Draining, b.Draining)
+}
+
 // revokes reports whether next may deny a Service port or a backend that was allowed.
 func (c *Client) revokes(next policy.Side) bool {
-	return len(next.DeniedBackends) > 0 && !slices.Equal(next.DeniedBackends, c.egress.DeniedBackends) || c.node.revokes(c.egress, next)
+	deniesOtherBackends := len(next.DeniedBackends) > 0 && !slices.Equal(next.DeniedBackends, c.egress.DeniedBackends)
+	return deniesOtherBackends || c.node.revokes(c.egress, next)
 }
 
 // revokes reports whether next may deny a peer that was allowed before. It ignores pods that have ended, which is the
@@ -110,10 +126,11 @@ func (c *Client) revokes(next policy.Side) bool {
 func (n *Node) revokes(before, next policy.Side) bool {
 	lost, _ := before.Entries.Diff(next.Entries)
 	_, denied := before.Denied.Diff(next.Denied)
-	return next.Isolated && !before.Isolated || len(denied) > 0 ||
-		slices.ContainsFunc(lost, func(e policy.Entry) bool {
-			return !e.Peer.IsSingleIP() || n.cfg.Index.LastOwner(e.Peer.Addr(), time.Now()) == nil
-		})
+	newlyIsolated := next.Isolated && !before.Isolated
+	mayStillExist := func(e policy.Entry) bool {
+		return !e.Peer.IsSingleIP() || n.cfg.Index.LastOwner(e.Peer.Addr(), time.Now()) == nil
+	}
+	return newlyIsolated || len(denied) > 0 || slices.ContainsFunc(lost, mayStillExist)
 }
 
 // Finish removes the filter rules that only the previous ruleset needed, and ends the connections to denied backends.
@@ -144,7 +161,15 @@ func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direc
 		if protocol == identity.TCP {
 			sockets[socket] = true
 		}
-		counts[flow.Record{Event: flow.Denied, Direction: d, Client: x.Client.Addr(), Server: x.Backend.Addr(), Protocol: protocol, Port: x.Backend.Port()}]++
+		record := flow.Record{
+			Event:     flow.Denied,
+			Direction: d,
+			Client:    x.Client.Addr(),
+			Server:    x.Backend.Addr(),
+			Protocol:  protocol,
+			Port:      x.Backend.Port(),
+		}
+		counts[record]++
 	}
 	// The sockets go first: their resets need the translation to reach the peer.
 	err := ns.EndConnections(ctx, func(local, remote netip.AddrPort) bool { return sockets[[2]netip.AddrPort{local, remote}] })

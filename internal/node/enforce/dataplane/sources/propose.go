@@ -61,7 +61,9 @@ func workloadOf(view *identity.View, service string) *identity.Workload {
 
 // covers reports whether a grant lets a frame pass.
 func covers(g policy.Grant, f alert.Frame) bool {
-	return f.Kind != alert.OtherFrame && slices.Contains(g.Shared, f.Source) || f.Kind == alert.ForwardedFrame && contains(g.Sources, f.Source)
+	asShared := f.Kind != alert.OtherFrame && slices.Contains(g.Shared, f.Source)
+	asForwarded := f.Kind == alert.ForwardedFrame && contains(g.Sources, f.Source)
+	return asShared || asForwarded
 }
 
 func contains(blocks []netip.Prefix, a netip.Addr) bool {
@@ -93,12 +95,13 @@ func (s *sender) propose(view *identity.View, active policy.Grant) api.Grant {
 	many := slices.ContainsFunc(missing, func(f alert.Frame) bool { return f.Many })
 	nodes := nodeAddrs(view)
 	for _, f := range missing {
-		_, service := view.VIPNames[f.Source]
+		unicast := f.Source.IsGlobalUnicast() || f.Source.IsLinkLocalUnicast()
 		switch {
-		case f.Kind == alert.OtherFrame || !f.Source.IsGlobalUnicast() && !f.Source.IsLinkLocalUnicast():
+		case f.Kind == alert.OtherFrame || !unicast:
 			g.Notes = append(g.Notes, "frames with a foreign MAC, a VLAN tag, another EtherType or a router's message cannot be granted")
-		case service || view.Owner(f.Source) != nil || slices.Contains(nodes, f.Source) || f.Kind == alert.ForwardedFrame && contains(view.PodBlocks, f.Source):
-			g.Notes = append(g.Notes, fmt.Sprintf("%s is an address of the cluster; a grant would allow impersonation and must be written by hand", f.Source))
+		case hasClusterSource(view, nodes, f):
+			g.Notes = append(g.Notes,
+				fmt.Sprintf("%s is an address of the cluster; a grant would allow impersonation and must be written by hand", f.Source))
 		case f.Kind == alert.SharedFrame:
 			g.Shared = append(g.Shared, f.Source.String())
 		case many && contains(view.World(), f.Source) && !contains(s.workload.Neighbourhoods(), f.Source):
@@ -115,6 +118,15 @@ func (s *sender) propose(view *identity.View, active policy.Grant) api.Grant {
 	return g
 }
 
+// hasClusterSource reports whether a frame has the address of a Service, a workload or a node, or is forwarded from a pod range.
+func hasClusterSource(view *identity.View, nodes []netip.Addr, f alert.Frame) bool {
+	_, isService := view.VIPNames[f.Source]
+	if isService || view.Owner(f.Source) != nil || slices.Contains(nodes, f.Source) {
+		return true
+	}
+	return f.Kind == alert.ForwardedFrame && contains(view.PodBlocks, f.Source)
+}
+
 // writePolicy sets the policy of a grant. Its name depends on its content, so it never replaces an earlier grant.
 func writePolicy(view *identity.View, w *identity.Workload, g *api.Grant) error {
 	pods := view.NativeSelectorOf(w.Service, nil)
@@ -123,13 +135,22 @@ func writePolicy(view *identity.View, w *identity.Workload, g *api.Grant) error 
 	if len(validation.IsDNS1123Subdomain(g.Policy)) > 0 {
 		g.Policy = fmt.Sprintf("addresses-%x", sum[:6])
 	}
-	p := policy.Policy{Kind: policy.KindClusterNetworkPolicy, Name: g.Policy, Annotations: map[string]string{},
-		Spec: policy.Spec{Tier: policy.AdminTier, Priority: 1000, PodSelector: pods,
-			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"kubernetes.io/metadata.name": w.Namespace}}}}
-	for name, list := range map[string][]string{policy.SourceAddressesAnnotation: g.Sources, policy.SharedAddressesAnnotation: g.Shared} {
-		if len(list) > 0 {
-			p.Annotations[name] = strings.Join(list, ", ")
-		}
+	p := policy.Policy{
+		Kind:        policy.KindClusterNetworkPolicy,
+		Name:        g.Policy,
+		Annotations: map[string]string{},
+		Spec: policy.Spec{
+			Tier:              policy.AdminTier,
+			Priority:          1000,
+			PodSelector:       pods,
+			NamespaceSelector: &metav1.LabelSelector{MatchLabels: map[string]string{"kubernetes.io/metadata.name": w.Namespace}},
+		},
+	}
+	if len(g.Sources) > 0 {
+		p.Annotations[policy.SourceAddressesAnnotation] = strings.Join(g.Sources, ", ")
+	}
+	if len(g.Shared) > 0 {
+		p.Annotations[policy.SharedAddressesAnnotation] = strings.Join(g.Shared, ", ")
 	}
 	text, err := policy.Marshal(p)
 	g.YAML = string(text)

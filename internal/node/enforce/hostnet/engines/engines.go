@@ -26,7 +26,8 @@ const (
 type sign struct{ engine, kind, prefix, disable string }
 
 var signs = []sign{
-	{"kube-router", chain, "KUBE-POD-FW-", "start K3s with --disable-network-policy or kube-router with --run-firewall=false, and restart the node"},
+	{"kube-router", chain, "KUBE-POD-FW-",
+		"start K3s with --disable-network-policy or kube-router with --run-firewall=false, and restart the node"},
 	{"kindnet", table, "kindnet-network-policies", ""},
 	{"kube-network-policies", table, "kube-network-policies", "delete its DaemonSet"},
 	{"Calico", chain, "cali-", ""},
@@ -43,7 +44,10 @@ type found []api.OtherEngine
 
 func (f *found) note(kind, name string) {
 	for _, s := range signs {
-		if s.kind == kind && strings.HasPrefix(name, s.prefix) && !slices.ContainsFunc(*f, func(e api.OtherEngine) bool { return e.Name == s.engine }) {
+		if s.kind != kind || !strings.HasPrefix(name, s.prefix) {
+			continue
+		}
+		if !slices.ContainsFunc(*f, func(e api.OtherEngine) bool { return e.Name == s.engine }) {
 			*f = append(*f, api.OtherEngine{Name: s.engine, Evidence: kind + " " + s.prefix, Assumed: kind == link, Disable: s.disable})
 		}
 	}
