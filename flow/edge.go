@@ -163,7 +163,7 @@ type Edge struct {
 	Early    bool                 // a client used it while starting
 	Adopted  bool                 // the edge was already in use when Bulkhead began to observe its running client
 	Activity uint64               // the highest [Record.Activity] of its long-lived connections
-	Held     string               // why the edge awaits a decision; empty if it does not; see [Review]
+	Held     string               // why the edge awaits a decision; empty if it does not; see [Holds] and [Edge.SetHold]
 	Decision Decision             // the user's decision in review
 	Addrs    Earliest[netip.Addr] // the first addresses of a remote node, a masqueraded local one, or an outside host without End.Addr
 	Process  Process              // the first process that is known to have opened a connection
@@ -173,6 +173,8 @@ type Edge struct {
 	Waiver Waiver // of the latest connection that had one
 
 	Labelled bool // stored by an earlier version, which named services after a single label; see [Edge.Rename]
+
+	heldForWaiver bool // see [Hold.OnlyWaived]
 }
 
 // Allowed reports whether generated policies include the edge. That is the case if it was seen and
@@ -260,7 +262,9 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	e.Early = e.Early || o.Early
 	e.Adopted = e.Adopted || o.Adopted
 	e.Activity = max(e.Activity, o.Activity)
-	e.Held = cmp.Or(e.Held, o.Held)
+	if e.Held == "" {
+		e.SetHold(o.Hold())
+	}
 	if o.Decision.At.After(e.Decision.At) {
 		e.Decision = o.Decision
 	}

@@ -7,10 +7,18 @@ type Hold struct {
 }
 
 // Hold returns the hold of the edge.
-func (e *Edge) Hold() Hold { return legacyHold(e.Held) }
+func (e *Edge) Hold() Hold {
+	if e.Held == "" {
+		return Hold{}
+	}
+	return Hold{Reason: e.Held, OnlyWaived: e.heldForWaiver}
+}
 
 // SetHold replaces the hold of the edge.
-func (e *Edge) SetHold(h Hold) { e.Held = h.Reason }
+func (e *Edge) SetHold(h Hold) {
+	e.Held = h.Reason
+	e.heldForWaiver = h.OnlyWaived
+}
 
 // Suspicious reports whether the edge is held because it looks like an attack, and not merely because it had a waiver.
-func (e *Edge) Suspicious() bool { return e.Held != "" && !e.Hold().OnlyWaived }
+func (e *Edge) Suspicious() bool { return e.Held != "" && !e.heldForWaiver }
