@@ -95,7 +95,8 @@ type Key struct {
 // Wide returns k with each outside host replaced by the zero End. Edges to many outside hosts are
 // merged under that key.
 func (k Key) Wide() Key {
-	k.Client, k.Server = k.Client.wide(), k.Server.wide()
+	k.Client = k.Client.wide()
+	k.Server = k.Server.wide()
 	return k
 }
 
@@ -190,7 +191,8 @@ func (e *Edge) Allowed() bool {
 // Alerted reports whether the edge works only because mode alert lets it pass, and has no review decision yet.
 func (e *Edge) Alerted() bool {
 	answered := e.AtServer.Unanswered == 0 || e.AtServer.Allowed+e.AtServer.WouldDeny > e.AtServer.Unanswered
-	return e.Count() == 0 && e.Passed() > 0 && e.WouldDeny() > 0 && answered && e.Decision.At.IsZero()
+	onlyByMode := e.Count() == 0 && e.Passed() > 0 && e.WouldDeny() > 0
+	return onlyByMode && answered && e.Decision.At.IsZero()
 }
 
 // acceptedUnseen reports whether the edge is a declared dependency that was accepted before it was used.
@@ -245,7 +247,8 @@ func (e *Edge) Bytes() uint64 { return max(e.AtClient.Bytes, e.AtServer.Bytes) }
 
 // merge adds the counts and lists of o to e.
 func (e *Edge) merge(o *Edge, lim Limits) {
-	if e.First.IsZero() || !o.First.IsZero() && o.First.Before(e.First) {
+	otherIsEarlier := !o.First.IsZero() && o.First.Before(e.First)
+	if e.First.IsZero() || otherIsEarlier {
 		e.First = o.First
 	}
 	if o.Waiver != "" && (e.Waiver == "" || o.Last.After(e.Last)) {
@@ -258,7 +261,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	e.Servers.merge(o.Servers, lim.Workloads)
 	e.VIPs.merge(o.VIPs, lim.VIPs)
 	e.Names.merge(o.Names, lim.Names)
-	e.Times = append(e.Times[:len(e.Times):len(e.Times)], o.Times...).first()
+	e.Times = append(slices.Clip(e.Times), o.Times...).first()
 	e.Early = e.Early || o.Early
 	e.Adopted = e.Adopted || o.Adopted
 	e.Activity = max(e.Activity, o.Activity)

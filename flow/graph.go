@@ -65,7 +65,8 @@ type Graph struct {
 	stats    Stats
 	news     uint64 // the counter that News returns
 
-	lastFailedEviction map[bool]time.Time // time of the last eviction that found nothing, for the per-client limit (true) and the total limit (false)
+	// The times of the last evictions that found nothing, at the per-client limit and at the total limit.
+	lastFailedClientEviction, lastFailedEviction time.Time
 }
 
 // graphEntry is an edge with its storage state.
@@ -86,8 +87,6 @@ func NewGraph(lim Limits) *Graph {
 		world:    make(map[groupKey]*hostGroup),
 		requests: make(map[groupKey]int),
 		removed:  make(map[Key]struct{}),
-
-		lastFailedEviction: make(map[bool]time.Time),
 	}
 }
 
@@ -132,7 +131,8 @@ func (g *Graph) ObserveNamed(r Record, client, server identity.Peer, backends []
 //
 // denied lists further lookups of the address that policy does not allow. They are recorded as if
 // mode alert had let them through; see [Edge.Alerted].
-func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends []identity.Backend, lookups, denied [][]string) (Sighting, bool) {
+func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends []identity.Backend,
+	lookups, denied [][]string) (Sighting, bool) {
 	if r.Event != NewConnection && r.Event != Denied && r.Event != Usage {
 		return Sighting{}, false
 	}
@@ -165,9 +165,10 @@ func dialled(r *Record, server identity.Peer) Dialled {
 
 // hasDirection reports whether a record has both addresses, a direction, and a port if its protocol needs one.
 func hasDirection(r *Record) bool {
-	return (r.Direction == policy.Egress || r.Direction == policy.Ingress) &&
-		r.Client.IsValid() && r.Server.IsValid() &&
-		r.Protocol != identity.AnyProtocol && (r.Port != 0 || !r.Protocol.HasPorts())
+	directed := r.Direction == policy.Egress || r.Direction == policy.Ingress
+	hasAddrs := r.Client.IsValid() && r.Server.IsValid()
+	lacksPort := r.Port == 0 && r.Protocol.HasPorts()
+	return directed && hasAddrs && r.Protocol != identity.AnyProtocol && !lacksPort
 }
 
 // observeVIP records a connection to a virtual address under the services and ports of its backends. The client's
@@ -175,36 +176,36 @@ func hasDirection(r *Record) bool {
 func (g *Graph) observeVIP(r *Record, key Key, client, server identity.Peer, backends []identity.Backend) (Sighting, bool) {
 	via := dialled(r, server)
 	var first Sighting
-	ok := false
-	n := 0
+	anyCounted := false
+	targets := 0
 	for i, b := range backends {
 		if b.Workload == nil || slices.ContainsFunc(backends[:i], func(o identity.Backend) bool { return sameTarget(o, b) }) {
 			continue
 		}
-		if n++; n > g.lim.Backends {
+		targets++
+		if targets > g.lim.Backends {
 			g.stats.Backends++
 			continue
 		}
 		key.Server = EndOf(identity.Peer{Kind: identity.Pod, Workload: b.Workload})
 		key.Port = b.Port
-		s, folded := g.recordLocked(r, key, client, identity.Peer{}, via)
-		switch {
-		case n == 1:
+		s, counted := g.recordLocked(r, key, client, identity.Peer{}, via)
+		if targets == 1 {
 			first = s
-		default:
+		} else {
 			first.More = append(first.More, s.Key)
 			first.New = first.New || s.New
 		}
-		ok = ok || folded
+		anyCounted = anyCounted || counted
 	}
-	return first, ok
+	return first, anyCounted
 }
 
 func sameTarget(a, b identity.Backend) bool {
 	return a.Workload != nil && a.Port == b.Port && a.Workload.Service == b.Workload.Service
 }
 
-// recordLocked adds one record to one edge.
+// recordLocked adds one record to one edge, and reports whether it counts; see [Graph.Observe].
 func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, via Dialled) (Sighting, bool) {
 	s := Sighting{Key: key}
 	n, at := g.entryLocked(key, r.isRequest())
@@ -236,18 +237,20 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 	}
 	s.Application = n.Application
 	wasAllowed := n.Allowed()
-	was := n.shape()
+	before := n.shape()
 	n.count(r)
 	if r.Event != Usage {
 		n.noteDetails(r, client, server, via, g.lim)
 	} else {
 		n.Last = ordered.Later(n.Last, r.Time)
 	}
-	s.New = s.New || !wasAllowed && n.Allowed()
+	if !wasAllowed && n.Allowed() {
+		s.New = true
+	}
 	s.First = n.First
-	if is := n.shape(); is != was {
+	if after := n.shape(); after != before {
 		g.news++
-		if is.unanswered && !was.unanswered {
+		if after.unanswered && !before.unanswered {
 			account := accountOf(at)
 			g.closed[account] = append(g.closed[account], at)
 		}
@@ -258,9 +261,9 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 
 // refreshLocked records that a known edge has an open connection.
 func (g *Graph) refreshLocked(n *graphEntry, r *Record, client, server identity.Peer, via Dialled) {
-	was := n.shape()
+	before := n.shape()
 	n.noteDetails(r, client, server, via, g.lim)
-	if n.shape() != was {
+	if n.shape() != before {
 		g.news++
 	}
 	g.markDirtyLocked(n)
@@ -336,17 +339,27 @@ func (e *Edge) noteDetails(r *Record, client, server identity.Peer, via Dialled,
 	if e.Server.Kind == identity.World && e.Server.Name != "" {
 		e.Names.note(DNSName(e.Server.Name), r.Time, lim.Names)
 	}
+	if r.Client.IsValid() {
+		e.noteAddr(r, via, lim)
+	}
+}
+
+// noteAddr records the address of an end that the key does not identify by address; see [Edge.Addrs].
+func (e *Edge) noteAddr(r *Record, via Dialled, lim Limits) {
 	_, toNode := e.Server.NodeName()
 	_, fromNode := e.Client.NodeName()
-	fromNode = fromNode || e.Client.Kind == identity.Node && r.Masqueraded
+	directlyToNode := toNode && !via.Key.Addr.IsValid()
+	masqueraded := e.Client.Kind == identity.Node && r.Masqueraded
 	switch {
-	case !r.Client.IsValid():
-	case toNode && !via.Key.Addr.IsValid(), e.Server.Kind == identity.World && !e.Server.Addr.IsValid():
+	case directlyToNode || e.Server.isHostWithoutAddr():
 		e.Addrs.note(r.Server, r.Time, lim.Workloads)
-	case fromNode, e.Client.Kind == identity.World && !e.Client.Addr.IsValid():
+	case fromNode || masqueraded || e.Client.isHostWithoutAddr():
 		e.Addrs.note(r.Client, r.Time, lim.Workloads)
 	}
 }
+
+// isHostWithoutAddr reports whether an end is a named outside host, or stands for many.
+func (e End) isHostWithoutAddr() bool { return e.Kind == identity.World && !e.Addr.IsValid() }
 
 // accountOf returns the key under which an edge counts towards Limits.PerClient. If the client is a
 // service, that is the client. All other clients of a server share one account, so that a scan from
@@ -368,13 +381,13 @@ func (g *Graph) markDirtyLocked(n *graphEntry) {
 // Edges returns a copy of all edges, sorted by Key.
 func (g *Graph) Edges() []Edge {
 	g.mu.Lock()
-	nodes := slices.AppendSeq(make([]*graphEntry, 0, len(g.edges)), maps.Values(g.edges))
+	entries := slices.AppendSeq(make([]*graphEntry, 0, len(g.edges)), maps.Values(g.edges))
 	g.mu.Unlock()
-	slices.SortFunc(nodes, func(a, b *graphEntry) int { return a.Key.Compare(b.Key) }) // keys never change, so sorting needs no lock
-	out := make([]Edge, len(nodes))
+	slices.SortFunc(entries, func(a, b *graphEntry) int { return a.Key.Compare(b.Key) }) // keys never change, so sorting needs no lock
+	out := make([]Edge, len(entries))
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for i, n := range nodes {
+	for i, n := range entries {
 		out[i] = n.clone()
 	}
 	return out

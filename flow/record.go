@@ -64,5 +64,8 @@ type Record struct {
 
 // Stopped reports whether policy stopped a connection, or would have in mode enforce.
 func (r *Record) Stopped() bool {
-	return r.Event == Denied || r.Event == NewConnection && r.Verdict != policy.Allow
+	if r.Event == NewConnection {
+		return r.Verdict != policy.Allow
+	}
+	return r.Event == Denied
 }

@@ -41,11 +41,13 @@ func (g *Graph) makeRoomLocked(k Key, now time.Time) {
 	if !accountFull && len(g.edges) < limit {
 		return
 	}
-	if g.lastFailedEviction[accountFull].Sub(now).Abs() < evictPause {
-		return
-	}
+	lastFailure := &g.lastFailedEviction
 	if accountFull {
 		limit = g.lim.PerClient
+		lastFailure = &g.lastFailedClientEviction
+	}
+	if lastFailure.Sub(now).Abs() < evictPause {
+		return
 	}
 	var stale []*graphEntry
 	for _, n := range g.edges {
@@ -57,7 +59,7 @@ func (g *Graph) makeRoomLocked(k Key, now time.Time) {
 		}
 	}
 	if len(stale) == 0 {
-		g.lastFailedEviction[accountFull] = now
+		*lastFailure = now
 	}
 	slices.SortFunc(stale, func(a, b *graphEntry) int { return a.Last.Compare(b.Last) })
 	for _, n := range stale[:min(len(stale), 1+limit/evictShare)] {

@@ -87,8 +87,8 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	}
 	var all []Suggestion
 	for _, svc := range s.services() {
-		if x, why := s.suggest(svc); x != nil {
-			all = append(all, *x)
+		if suggestion, why := s.suggest(svc); suggestion != nil {
+			all = append(all, *suggestion)
 		} else {
 			s.without = append(s.without, svc.String()+": "+why)
 		}
@@ -129,14 +129,21 @@ type suggester struct {
 
 func newSuggester(v *identity.View, o Options) *suggester {
 	s := &suggester{
-		view: v, Options: o, members: map[identity.Service][]*identity.Workload{}, declared: declaredPorts(v),
-		in: map[identity.Service][]*Edge{}, out: map[identity.Service][]*Edge{},
+		view:      v,
+		Options:   o,
+		members:   map[identity.Service][]*identity.Workload{},
+		declared:  declaredPorts(v),
+		in:        map[identity.Service][]*Edge{},
+		out:       map[identity.Service][]*Edge{},
 		standbyOf: map[identity.Service][]identity.Service{},
 		resolvers: sharedResolvers(v),
-		questions: map[identity.Service][]question{}, denied: map[identity.Service]bool{},
+		questions: map[identity.Service][]question{},
+		denied:    map[identity.Service]bool{},
 		selectors: selectors{
-			namespaces: map[string]*identity.Selectors{}, own: map[identity.Service]selector{},
-			behind: map[string]*trackGroup{}, tracks: map[identity.Service]*trackGroup{},
+			namespaces: map[string]*identity.Selectors{},
+			own:        map[identity.Service]selector{},
+			behind:     map[string]*trackGroup{},
+			tracks:     map[identity.Service]*trackGroup{},
 		},
 	}
 	if o.Active != nil {
@@ -152,10 +159,10 @@ func newSuggester(v *identity.View, o Options) *suggester {
 
 // index groups the allowed edges by service, and returns them sorted.
 func (s *suggester) index(edges []Edge) (allowed []*Edge) {
-	now := s.Now
+	inferNow := s.Now.IsZero()
 	for i := range edges {
 		e := &edges[i]
-		if e.Last.After(s.Now) && now.IsZero() {
+		if inferNow && e.Last.After(s.Now) {
 			s.Now = e.Last
 		}
 		if e.Waits() {
@@ -164,13 +171,16 @@ func (s *suggester) index(edges []Edge) (allowed []*Edge) {
 		if e.Alerted() && (s.isSelected(e.Client) || s.isSelected(e.Server)) {
 			s.alerted = append(s.alerted, e.Key.String())
 		}
-		if !e.First.IsZero() && e.First.Before(s.begun) || s.begun.IsZero() {
+		earlier := !e.First.IsZero() && e.First.Before(s.begun)
+		if earlier || s.begun.IsZero() {
 			s.begun = e.First
 		}
-		if e.Allowed() || e.acceptedUnseen() && !s.ObservedOnly {
+		declared := e.acceptedUnseen() && !s.ObservedOnly
+		if e.Allowed() || declared {
 			allowed = append(allowed, e)
 		} else if e.Denied()+e.WouldDeny() > 0 {
-			s.denied[e.Client.Service], s.denied[e.Server.Service] = true, true
+			s.denied[e.Client.Service] = true
+			s.denied[e.Server.Service] = true
 		}
 	}
 	slices.SortFunc(allowed, func(a, b *Edge) int { return a.Key.Compare(b.Key) })
@@ -188,7 +198,8 @@ func (s *suggester) index(edges []Edge) (allowed []*Edge) {
 // services returns the running and observed services that the options select, sorted.
 func (s *suggester) services() []identity.Service {
 	all := slices.Collect(maps.Keys(s.members))
-	all = slices.AppendSeq(slices.AppendSeq(all, maps.Keys(s.in)), maps.Keys(s.out))
+	all = slices.AppendSeq(all, maps.Keys(s.in))
+	all = slices.AppendSeq(all, maps.Keys(s.out))
 	slices.SortFunc(all, compareServices)
 	return slices.DeleteFunc(slices.Compact(all), func(svc identity.Service) bool {
 		return !s.isSelected(End{Kind: identity.Pod, Service: svc})
@@ -201,24 +212,35 @@ func compareServices(a, b identity.Service) int {
 
 // isSelected reports whether the options select the service at an end.
 func (s *suggester) isSelected(end End) bool {
-	return end.Kind == identity.Pod && (s.Namespace == "" || servicename.In(s.view, s.Namespace, end.Service)) && servicename.Matches(s.view, s.Service, end.String())
+	if end.Kind != identity.Pod {
+		return false
+	}
+	inNamespace := s.Namespace == "" || servicename.In(s.view, s.Namespace, end.Service)
+	return inNamespace && servicename.Matches(s.view, s.Service, end.String())
+}
+
+// countWorkloads returns how many workloads of a service are running, and how many run on nodes whose observations the
+// edges include. Both are zero for a job that has ended.
+func (s *suggester) countWorkloads(svc identity.Service) (running, observed int) {
+	for _, w := range s.members[svc] {
+		if !w.IsRunning() {
+			continue
+		}
+		running++
+		if w.Local || s.Nodes[w.Node] {
+			observed++
+		}
+	}
+	return running, observed
 }
 
 // suggest returns the policy of one service, or the reason why it gets none.
-func (s *suggester) suggest(svc identity.Service) (x *Suggestion, why string) {
-	running, here := 0, 0 // both stay zero for a job that has ended
-	for _, w := range s.members[svc] {
-		if w.IsRunning() {
-			running++
-		}
-		if w.Local || w.IsRunning() && s.Nodes[w.Node] {
-			here++
-		}
-	}
+func (s *suggester) suggest(svc identity.Service) (suggestion *Suggestion, why string) {
+	running, observed := s.countWorkloads(svc)
 	switch {
 	case !s.isKnown(svc):
 		return nil, "nothing is known of its workloads"
-	case running > 0 && here == 0:
+	case running > 0 && observed == 0:
 		return nil, "its workloads run on other nodes, and their traffic was not observed here"
 	case len(s.in[svc])+len(s.out[svc]) == 0 && s.denied[svc]:
 		return nil, "policy denies all of its observed traffic, see bulkhead alerts"
@@ -234,17 +256,17 @@ func (s *suggester) suggest(svc identity.Service) (x *Suggestion, why string) {
 		p.Kind = policy.KindNetworkPolicy
 	}
 	p.Spec.PodSelector = selector
-	x = &Suggestion{Service: svc, Policy: p}
+	suggestion = &Suggestion{Service: svc, Policy: p}
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 		side := s.side(svc, dir)
 		if side.silent {
-			if side.lost || s.OpenSilent || here < running {
-				x.Rules = append(x.Rules, describeOpen(svc, dir))
+			if side.lost || s.OpenSilent || observed < running {
+				suggestion.Rules = append(suggestion.Rules, describeOpen(svc, dir))
 				continue
 			}
-			x.Rules = append(x.Rules, s.describeClosed(svc, dir))
+			suggestion.Rules = append(suggestion.Rules, s.describeClosed(svc, dir))
 		}
-		x.Rules = append(x.Rules, side.proposed...)
+		suggestion.Rules = append(suggestion.Rules, side.proposed...)
 		if dir == policy.Ingress {
 			p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress)
 			p.Spec.Ingress = side.rules
@@ -259,8 +281,8 @@ func (s *suggester) suggest(svc identity.Service) (x *Suggestion, why string) {
 	if _, err := policy.NewSet(*p); err != nil {
 		return nil, "it cannot be written: " + clean(err.Error())
 	}
-	s.noteQuestions(x)
-	return x, ""
+	s.noteQuestions(suggestion)
+	return suggestion, ""
 }
 
 // isKnown reports whether the labels of a service's workloads are known.

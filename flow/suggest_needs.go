@@ -52,9 +52,16 @@ type needKey struct {
 }
 
 func (k needKey) compare(o needKey) int {
-	return cmp.Or(cmp.Compare(k.reason.inference(), o.reason.inference()), k.peer.Compare(o.peer), cmp.Compare(k.group, o.group),
-		cmp.Compare(k.reason.text, o.reason.text), cmp.Compare(k.question, o.question),
-		cmp.Compare(k.span.protocol, o.span.protocol), cmp.Compare(k.span.first, o.span.first), cmp.Compare(k.span.last, o.span.last))
+	return cmp.Or(
+		cmp.Compare(k.reason.inference(), o.reason.inference()),
+		k.peer.Compare(o.peer),
+		cmp.Compare(k.group, o.group),
+		cmp.Compare(k.reason.text, o.reason.text),
+		cmp.Compare(k.question, o.question),
+		cmp.Compare(k.span.protocol, o.span.protocol),
+		cmp.Compare(k.span.first, o.span.first),
+		cmp.Compare(k.span.last, o.span.last),
+	)
 }
 
 type needSet map[needKey]*need
@@ -112,11 +119,14 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 			continue
 		}
 		for _, end := range s.peerEnds(e, dir, few) {
-			if _, isNode := end.NodeName(); isNode || dir == policy.Ingress && s.isOwnNodeCall(e) {
+			_, isNode := end.NodeName()
+			fromOwnNode := dir == policy.Ingress && s.isOwnNodeCall(e)
+			if isNode || fromOwnNode {
 				end = nodes[portOf(e)]
 			}
 			dynamic := s.dynamic[e]
-			s.addEdge(set, needKey{peer: end, span: dynamic.portRange, reason: cmp.Or(unseenReason(e), why, dynamic.reason)}, e, dir)
+			k := needKey{peer: end, span: dynamic.portRange, reason: cmp.Or(unseenReason(e), why, dynamic.reason)}
+			s.addEdge(set, k, e, dir)
 		}
 	}
 }
@@ -135,9 +145,10 @@ func (s *suggester) addEdge(set needSet, k needKey, e *Edge, dir policy.Directio
 	n.selector = selector
 	n.edges = append(n.edges, e)
 	n.addrs = append(n.addrs, addrsOf(e, dir)...)
-	n.fragile = n.fragile || e.Fragile() || dir == policy.Ingress && k.peer.Addr.IsGlobalUnicast() && !isPublic(k.peer.Addr)
-	for _, it := range e.VIPs.Items {
-		n.vips = append(n.vips, it.What.Key.Addr)
+	privateClient := dir == policy.Ingress && k.peer.Addr.IsGlobalUnicast() && !isPublic(k.peer.Addr)
+	n.fragile = n.fragile || e.Fragile() || privateClient
+	for _, vip := range e.VIPs.Items {
+		n.vips = append(n.vips, vip.What.Key.Addr)
 	}
 }
 
@@ -160,7 +171,8 @@ func withoutCovered(needs []need) (out []need) {
 	}
 	for _, n := range needs {
 		if n.peer.Kind == identity.Pod && n.peer != everyPod && len(n.ports) > 0 {
-			if n.ports = slices.DeleteFunc(slices.Clone(n.ports), covered); len(n.ports) == 0 {
+			n.ports = slices.DeleteFunc(slices.Clone(n.ports), covered)
+			if len(n.ports) == 0 {
 				continue
 			}
 		}

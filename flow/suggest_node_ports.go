@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// nodePorts describes the ports that nodes forward. What the ends of such a connection see depends on whether they run
-// on the entry node, so the edges of one placement do not cover the next.
+// nodePorts describes the ports that nodes forward. The peer that each end of such a connection sees depends on whether it
+// runs on the entry node, so the edges of one placement do not cover the next.
 type nodePorts struct {
 	forwarded map[servicePort]bool        // ports whose clients may appear as the entry node
 	backends  map[ports][]servicePort     // by node port
@@ -57,8 +57,9 @@ func (s *suggester) addServicePort(ks *identity.KubeService, p identity.ServiceP
 		for _, b := range s.view.Backends(key) {
 			backend := servicePort{b.Workload.Service, ports{protocol, b.Port}}
 			s.forwarded[backend] = s.forwarded[backend] || !ks.LocalTraffic
-			if at := (ports{protocol, p.NodePort}); p.NodePort != 0 && !slices.Contains(s.backends[at], backend) {
-				s.backends[at] = append(s.backends[at], backend)
+			nodePort := ports{protocol, p.NodePort}
+			if p.NodePort != 0 && !slices.Contains(s.backends[nodePort], backend) {
+				s.backends[nodePort] = append(s.backends[nodePort], backend)
 			}
 		}
 	}
@@ -76,8 +77,8 @@ func (s *suggester) mayBeForwarded(e *Edge) bool {
 	if s.isOwnNodeCall(e) {
 		return true
 	}
-	return e.Client.Kind == identity.Pod && slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool {
-		return s.external[it.What.Key] || s.isNodePort(it.What.Key)
+	return e.Client.Kind == identity.Pod && slices.ContainsFunc(e.VIPs.Items, func(vip Seen[Dialled]) bool {
+		return s.external[vip.What.Key] || s.isNodePort(vip.What.Key)
 	})
 }
 
@@ -106,9 +107,14 @@ func (s *suggester) addOtherPlacements(set needSet, svc identity.Service, dir po
 		return
 	}
 	for _, e := range s.out[svc] {
-		for _, it := range e.VIPs.Items {
-			if key := it.What.Key; s.isNodePort(key) {
-				set.addNeed(need{peer: anyNode, ports: []ports{{key.Protocol, key.Port}}, reason: otherPlacement, edges: []*Edge{e}})
+		for _, vip := range e.VIPs.Items {
+			if key := vip.What.Key; s.isNodePort(key) {
+				set.addNeed(need{
+					peer:   anyNode,
+					ports:  []ports{{key.Protocol, key.Port}},
+					reason: otherPlacement,
+					edges:  []*Edge{e},
+				})
 			}
 		}
 	}

@@ -48,7 +48,8 @@ func (s *suggester) nodeGroups(svc identity.Service, dir policy.Direction) map[p
 		end := peerEnd(e, dir)
 		p := ports{e.Protocol, e.Port}
 		name, isNode := end.NodeName()
-		if _, control := s.view.Nodes[name].Labels[controlPlaneLabel]; isNode && control {
+		_, control := s.view.Nodes[name].Labels[controlPlaneLabel]
+		if isNode && control {
 			out[p] = cmp.Or(out[p], controlPlane)
 		} else if isNode || end.Kind == identity.Node {
 			out[p] = anyNode
@@ -67,7 +68,8 @@ func (s *suggester) nodePeer(end End, dir policy.Direction) ([]policy.Peer, stri
 		name = "the API server"
 	case controlPlane:
 		name = "the control plane nodes"
-		peer.NodeSelector.MatchExpressions = []metav1.LabelSelectorRequirement{{Key: controlPlaneLabel, Operator: metav1.LabelSelectorOpExists}}
+		hasRole := metav1.LabelSelectorRequirement{Key: controlPlaneLabel, Operator: metav1.LabelSelectorOpExists}
+		peer.NodeSelector.MatchExpressions = []metav1.LabelSelectorRequirement{hasRole}
 	}
 	if s.Format == Native {
 		return []policy.Peer{peer}, ""

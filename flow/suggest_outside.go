@@ -67,15 +67,11 @@ func (s *suggester) noteUnrecorded(e *Edge) {
 // secondNames lists the edges to named hosts that may result from a lookup alone: all of their
 // addresses were already used by an earlier edge with the same client and port.
 func (s *suggester) secondNames() (out []string) {
+	isUnnamed := func(e *Edge) bool { return e.Server.Kind != identity.World || e.Server.Name == "" }
 	for _, edges := range s.out {
-		named := slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.Server.Kind != identity.World || e.Server.Name == "" })
+		named := slices.DeleteFunc(slices.Clone(edges), isUnnamed)
 		for _, e := range named {
-			hasOwn := func(a Seen[netip.Addr]) bool {
-				return !slices.ContainsFunc(named, func(o *Edge) bool {
-					return o.Wide() == e.Wide() && o.First.Before(e.First) && slices.Contains(addrsOf(o, policy.Egress), a.What)
-				})
-			}
-			if s.isSelected(e.Client) && len(e.Addrs.Items) > 0 && !slices.ContainsFunc(e.Addrs.Items, hasOwn) {
+			if s.isSelected(e.Client) && len(e.Addrs.Items) > 0 && !hasOwnAddr(e, named) {
 				out = append(out, e.Key.String())
 			}
 		}
@@ -83,18 +79,33 @@ func (s *suggester) secondNames() (out []string) {
 	return ordered.Union(out)
 }
 
-// fewOutside returns a function that reports whether the outside addresses on an edge's port are few enough to list.
-func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(*Edge) bool {
-	n := map[ports]int{}
-	for _, e := range s.edgesOf(svc, dir) {
-		if end := peerEnd(e, dir); end.Kind == identity.World && !s.mayBeWorkload(e, dir) && len(e.NameList()) == 0 {
-			n[ports{e.Protocol, e.Port}]++
-			if !end.Addr.IsValid() {
-				n[ports{e.Protocol, e.Port}] += maxListedAddresses
-			}
+// hasOwnAddr reports whether an edge has an address that no earlier edge with the same client and port has used.
+func hasOwnAddr(e *Edge, others []*Edge) bool {
+	for _, addr := range e.Addrs.Items {
+		usedEarlier := func(o *Edge) bool {
+			return o.Wide() == e.Wide() && o.First.Before(e.First) && slices.Contains(addrsOf(o, policy.Egress), addr.What)
+		}
+		if !slices.ContainsFunc(others, usedEarlier) {
+			return true
 		}
 	}
-	return func(e *Edge) bool { return n[ports{e.Protocol, e.Port}] <= maxListedAddresses }
+	return false
+}
+
+// fewOutside returns a function that reports whether the outside addresses on an edge's port are few enough to list.
+func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(*Edge) bool {
+	addrs := map[ports]int{}
+	for _, e := range s.edgesOf(svc, dir) {
+		end := peerEnd(e, dir)
+		if end.Kind != identity.World || s.mayBeWorkload(e, dir) || len(e.NameList()) > 0 {
+			continue
+		}
+		addrs[portOf(e)]++
+		if !end.Addr.IsValid() { // the edge aggregates too many to list
+			addrs[portOf(e)] += maxListedAddresses
+		}
+	}
+	return func(e *Edge) bool { return addrs[portOf(e)] <= maxListedAddresses }
 }
 
 // mayBeWorkload reports whether the peer of an edge is an address that is excluded from the network "world", or lies next
@@ -116,7 +127,10 @@ var carrierNAT = netip.MustParsePrefix("100.64.0.0/10")
 
 // isPublic reports whether an address belongs to the internet. The zero address stands for many such addresses.
 func isPublic(a netip.Addr) bool {
-	return !a.IsValid() || a.IsGlobalUnicast() && !a.IsPrivate() && !carrierNAT.Contains(a)
+	if !a.IsValid() {
+		return true
+	}
+	return a.IsGlobalUnicast() && !a.IsPrivate() && !carrierNAT.Contains(a)
 }
 
 // isOutsideName reports whether a DNS name denotes a host outside the cluster. Service names and
@@ -130,8 +144,8 @@ func addrsOf(e *Edge, dir policy.Direction) (out []netip.Addr) {
 	if a := peerEnd(e, dir).Addr; a.IsValid() {
 		return []netip.Addr{a}
 	}
-	for _, it := range e.Addrs.Items {
-		out = append(out, it.What)
+	for _, addr := range e.Addrs.Items {
+		out = append(out, addr.What)
 	}
 	return out
 }
@@ -142,9 +156,11 @@ func (s *suggester) outsidePeer(svc identity.Service, n need, dir policy.Directi
 	case n.peer.Name != "":
 		return s.hostPeer(n)
 	case n.peer == End{} && dir == policy.Egress:
-		return s.internet(), wider("many-hosts", fmt.Sprintf("More than %d hosts without a name, so the whole internet.", maxListedAddresses))
+		why := fmt.Sprintf("More than %d hosts without a name, so the whole internet.", maxListedAddresses)
+		return s.internet(), wider("many-hosts", why)
 	case n.peer == End{} && s.Format == Kubernetes && len(s.view.PodBlocks) == 0:
-		return s.internet(), wider("no-pod-blocks", "Without podBlocks in the configuration, a NetworkPolicy cannot exclude pods from this rule.")
+		const why = "Without podBlocks in the configuration, a NetworkPolicy cannot exclude pods from this rule."
+		return s.internet(), wider("no-pod-blocks", why)
 	case n.peer == End{}:
 		return s.internet(), reason{}
 	}
@@ -165,8 +181,8 @@ func (s *suggester) hostPeer(n need) ([]policy.Peer, reason) {
 	if s.Format == Native {
 		return []policy.Peer{{DNSName: n.peer.Name}}, reason{}
 	}
-	if found := hostPrefixes(n.addrs); len(found) == 1 || s.ObservedOnly {
-		return blocks(found), remark(n.peer.Name + ", by its observed address, because NetworkPolicy does not support DNS names.")
+	if observed := hostPrefixes(n.addrs); len(observed) == 1 || s.ObservedOnly {
+		return blocks(observed), remark(n.peer.Name + ", by its observed address, because NetworkPolicy does not support DNS names.")
 	}
 	const why = ", whose address changes: NetworkPolicy does not support DNS names, so this is the whole internet."
 	return s.internet(), wider("no-dns-names", n.peer.Name+why)
@@ -193,5 +209,7 @@ func (s *suggester) internet() []policy.Peer {
 }
 
 func (s *suggester) hasIPv6() bool {
-	return slices.ContainsFunc(s.view.Workloads, func(w *identity.Workload) bool { return slices.ContainsFunc(w.Addrs, netip.Addr.Is6) })
+	return slices.ContainsFunc(s.view.Workloads, func(w *identity.Workload) bool {
+		return slices.ContainsFunc(w.Addrs, netip.Addr.Is6)
+	})
 }

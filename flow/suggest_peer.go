@@ -37,7 +37,8 @@ func (s *suggester) peersOf(svc identity.Service, n need, dir policy.Direction) 
 		return peers, reason{}
 	}
 	peers, text := s.namedPeer(svc, n, dir)
-	if isGroup := n.peer == anyNode || n.peer == controlPlane; isGroup && text == "" && n.reason == (reason{}) {
+	isGroup := n.peer == anyNode || n.peer == controlPlane
+	if isGroup && text == "" && n.reason == (reason{}) {
 		return peers, nodeGroup
 	}
 	return peers, remark(text)
@@ -56,7 +57,7 @@ func (s *suggester) namedPeer(svc identity.Service, n need, dir policy.Direction
 	}
 	prefixes := s.view.Networks[n.peer.Name]
 	switch {
-	case n.peer == anyNode || n.peer == controlPlane || n.peer == apiServer && len(prefixes) == 0:
+	case n.peer == anyNode, n.peer == controlPlane, n.peer == apiServer && len(prefixes) == 0:
 		return s.nodePeer(n.peer, dir)
 	case len(prefixes) == 0:
 		return nil, fmt.Sprintf("network %s is no longer configured", n.peer.Name)

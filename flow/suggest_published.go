@@ -75,7 +75,9 @@ func (s *suggester) outsideClientsOf(edges []*Edge) (out outsideClients) {
 		}
 		addrs := s.clientAddrs(e)
 		out.addrs = ordered.Addrs(out.addrs, addrs)
-		out.more = out.more || e.Addrs.More && len(addrs) == len(e.Addrs.Items)
+		if e.Addrs.More && len(addrs) == len(e.Addrs.Items) {
+			out.more = true
+		}
 	}
 	return out
 }
@@ -85,13 +87,19 @@ func (s *suggester) outsideClientsOf(edges []*Edge) (out outsideClients) {
 func (s *suggester) clientAddrs(e *Edge) []netip.Addr {
 	addrs := addrsOf(e, policy.Ingress)
 	server := s.view.StandIn(e.Server.Service)
-	if e.Client.Addr.IsValid() || e.Decision.Accepted || e.Denied()+e.WouldDeny() == 0 || s.Active == nil || server == nil {
+	partlyDenied := !e.Client.Addr.IsValid() && e.Denied()+e.WouldDeny() > 0
+	if !partlyDenied || e.Decision.Accepted {
+		return addrs
+	}
+	if s.Active == nil || server == nil {
 		return addrs
 	}
 	return slices.DeleteFunc(addrs, func(a netip.Addr) bool {
 		c := policy.Connection{
-			Client: identity.Peer{Kind: identity.World, Addr: a}, Server: identity.Peer{Kind: identity.Pod, Workload: server},
-			Protocol: e.Protocol, Port: e.Port,
+			Client:   identity.Peer{Kind: identity.World, Addr: a},
+			Server:   identity.Peer{Kind: identity.Pod, Workload: server},
+			Protocol: e.Protocol,
+			Port:     e.Port,
 		}
 		return s.Active.EvaluateSide(s.view, c, policy.Ingress).Verdict != policy.Allow
 	})
@@ -110,7 +118,10 @@ func (c outsideClients) arePublic() bool {
 			networks[netip.PrefixFrom(a, bits).Masked()] = true
 		}
 	}
-	return len(networks) > maxListedAddresses || c.more && !slices.ContainsFunc(c.addrs, func(a netip.Addr) bool { return !isPublic(a) })
+	if len(networks) > maxListedAddresses {
+		return true
+	}
+	return c.more && !slices.ContainsFunc(c.addrs, func(a netip.Addr) bool { return !isPublic(a) })
 }
 
 func (c outsideClients) String() string {

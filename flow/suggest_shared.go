@@ -36,7 +36,7 @@ type servicePort struct {
 func (s *suggester) findShared() {
 	callers := map[servicePort]set{}
 	calls := map[identity.Service]set{}
-	elsewhere := map[identity.Service]bool{}
+	callsOtherNamespace := map[identity.Service]bool{}
 	servers := 0
 	for svc, edges := range s.in {
 		if s.resolverPorts(svc) != nil {
@@ -46,26 +46,27 @@ func (s *suggester) findShared() {
 		for _, e := range edges {
 			client := e.Client.Service
 			if e.Client.Kind == identity.Pod && client != svc {
-				d := servicePort{svc, ports{e.Protocol, e.Port}}
-				callers[d] = callers[d].with(client)
+				port := servicePort{svc, ports{e.Protocol, e.Port}}
+				callers[port] = callers[port].with(client)
 				calls[client] = calls[client].with(svc)
 				called = true
-				elsewhere[client] = elsewhere[client] || client.Namespace != svc.Namespace
+				callsOtherNamespace[client] = callsOtherNamespace[client] || client.Namespace != svc.Namespace
 			}
 		}
 		if called {
 			servers++
 		}
 	}
-	most := func(n, of int) bool { return n >= minSharedPeers && 2*n > of }
+	isMost := func(n, total int) bool { return n >= minSharedPeers && 2*n > total }
 	s.sharedServices = sharedServices{servers: map[servicePort]bool{}, clients: map[identity.Service]bool{}}
-	for d, by := range callers {
-		spaces := by.namespaces()
-		isLocal := slices.Equal(spaces, []string{d.service.Namespace})
-		s.servers[d] = !isLocal && most(len(by), len(calls)) || len(spaces) >= platformClients
+	for port, clients := range callers {
+		namespaces := clients.namespaces()
+		isLocal := slices.Equal(namespaces, []string{port.service.Namespace})
+		popular := !isLocal && isMost(len(clients), len(calls))
+		s.servers[port] = popular || len(namespaces) >= platformClients
 	}
-	for client, to := range calls {
-		s.clients[client] = elsewhere[client] && most(len(to), servers)
+	for client, callees := range calls {
+		s.clients[client] = callsOtherNamespace[client] && isMost(len(callees), servers)
 	}
 }
 
@@ -101,7 +102,10 @@ func (s *suggester) askShared(svc identity.Service) (out []question) {
 		}
 		everyone := need{peer: everyPod, ports: []ports{p}, reason: wider("shared", calledByMost)}
 		out = append(out, question{
-			kind: "shared", port: p, dir: policy.Ingress, edges: edges,
+			kind:  "shared",
+			port:  p,
+			dir:   policy.Ingress,
+			edges: edges,
 			text: fmt.Sprintf("May future workloads call %s of %s, as they would a collector? It is called by %d services of %s.",
 				p, svc, len(clients), count.List(clients.namespaces(), 5)),
 			choices: []choice{

@@ -29,7 +29,8 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) side {
 	others := s.withoutMembers(needs, members)
 	out := s.rules(svc, dir, others)
 	out.silent = len(out.rules) == 0 && len(others) == len(needs) && !s.deniesByAnswer(svc, dir)
-	more := s.rules(svc, dir, slices.Concat(members, s.replyNeeds(svc, dir, needs), s.operatorNeeds(svc, dir, needs)))
+	inferredNeeds := slices.Concat(members, s.replyNeeds(svc, dir, needs), s.operatorNeeds(svc, dir, needs))
+	more := s.rules(svc, dir, inferredNeeds)
 	out.rules = append(out.rules, more.rules...)
 	out.proposed = append(out.proposed, more.proposed...)
 	out.lost = s.noteInexpressible(svc, dir) || out.lost
@@ -38,7 +39,7 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) side {
 
 // rules converts needs to rules, merging those that have the same ports and comment.
 func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []need) (out side) {
-	at := map[string]int{}
+	position := map[string]int{}
 	for _, n := range needs {
 		peers, why := s.peersOf(svc, n, dir)
 		if len(peers) == 0 {
@@ -49,11 +50,11 @@ func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []ne
 		out.proposed = append(out.proposed, n.describe(svc, dir, why)...)
 		comment := slices.DeleteFunc([]string{n.reason.comment(), why.comment()}, func(line string) bool { return line == "" })
 		id := fmt.Sprint(n.ports, n.span, comment)
-		if i, found := at[id]; found {
+		if i, found := position[id]; found {
 			out.rules[i].Peers = append(out.rules[i].Peers, peers...)
 			continue
 		}
-		at[id] = len(out.rules)
+		position[id] = len(out.rules)
 		out.rules = append(out.rules, n.rule(peers, comment))
 	}
 	for i := range out.rules {
@@ -77,19 +78,20 @@ func (n *need) rule(peers []policy.Peer, comment []string) policy.Rule {
 
 // noteInexpressible reports whether a direction has edges that the format cannot express, and adds them to the summary.
 func (s *suggester) noteInexpressible(svc identity.Service, dir policy.Direction) bool {
-	var what []string
+	var portNames []string
 	for _, e := range s.edgesOf(svc, dir) {
 		if s.canExpress(e) {
 			continue
 		}
-		if name := PortName(e.Protocol, e.Port); !slices.Contains(what, name) {
-			what = append(what, name)
+		if name := PortName(e.Protocol, e.Port); !slices.Contains(portNames, name) {
+			portNames = append(portNames, name)
 		}
 	}
-	if len(what) > 0 {
-		s.lost = append(s.lost, fmt.Sprintf("%s of %s: a %s policy cannot express %s", dir, svc, s.Format, strings.Join(what, ", ")))
+	if len(portNames) > 0 {
+		list := strings.Join(portNames, ", ")
+		s.lost = append(s.lost, fmt.Sprintf("%s of %s: a %s policy cannot express %s", dir, svc, s.Format, list))
 	}
-	return len(what) > 0
+	return len(portNames) > 0
 }
 
 func (s *suggester) edgesOf(svc identity.Service, dir policy.Direction) []*Edge {
@@ -105,16 +107,25 @@ func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 	if dir == policy.Ingress {
 		return e.Client.Kind == identity.Node && !s.view.NoNode && !s.isOwnNodeCall(e)
 	}
-	if s.view.NoDNS || e.Port != 53 || e.Protocol != identity.UDP && e.Protocol != identity.TCP {
-		return false
+	isDNS := e.Port == identity.DNSPort && (e.Protocol == identity.UDP || e.Protocol == identity.TCP)
+	return isDNS && !s.view.NoDNS && s.callsOwnResolver(e)
+}
+
+// callsOwnResolver reports whether the server of an edge is one of its client's resolvers.
+func (s *suggester) callsOwnResolver(e *Edge) bool {
+	if e.Server.Kind == identity.Resolver {
+		return true
 	}
 	resolvers := s.resolversOf(e.Client.Service)
 	isOwn := func(a netip.Addr) bool { return slices.Contains(resolvers, a) }
-	if e.Server.Kind == identity.Resolver || e.Server.Kind == identity.Node && slices.ContainsFunc(s.view.NodeAddrs, isOwn) {
+	if e.Server.Kind == identity.Node && slices.ContainsFunc(s.view.NodeAddrs, isOwn) {
 		return true // Podman and Docker run a resolver on the node
 	}
-	return slices.ContainsFunc(e.VIPs.Items, func(it Seen[Dialled]) bool { return isOwn(it.What.Key.Addr) }) ||
-		slices.ContainsFunc(s.members[e.Server.Service], func(w *identity.Workload) bool { return slices.ContainsFunc(w.Addrs, isOwn) })
+	if slices.ContainsFunc(e.VIPs.Items, func(vip Seen[Dialled]) bool { return isOwn(vip.What.Key.Addr) }) {
+		return true
+	}
+	isResolver := func(w *identity.Workload) bool { return slices.ContainsFunc(w.Addrs, isOwn) }
+	return slices.ContainsFunc(s.members[e.Server.Service], isResolver)
 }
 
 // resolversOf returns the resolvers of a service's workloads, or of its last one if none runs. Where those are not known,
@@ -150,7 +161,8 @@ func peerEnd(e *Edge, dir policy.Direction) End {
 func portsOf(list []ports) []policy.Port {
 	var out []policy.Port
 	for i, p := range list {
-		if i > 0 && len(list) > minRangePorts && p.protocol.HasPorts() && list[i-1] == (ports{p.protocol, p.port - 1}) {
+		adjacent := i > 0 && p.protocol.HasPorts() && list[i-1] == ports{p.protocol, p.port - 1}
+		if adjacent && len(list) > minRangePorts {
 			end := int32(p.port)
 			out[len(out)-1].EndPort = &end
 			continue

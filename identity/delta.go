@@ -77,7 +77,8 @@ func (n changeLog) extend(s step) changeLog {
 	steps := append(n.steps, s) // a view has only one successor, so appending in place is safe
 	total := 0
 	for i := len(steps) - 1; i >= 0; i-- {
-		if total += steps[i].size(); total > maxLogChanges || len(steps)-i > maxLogSteps {
+		total += steps[i].size()
+		if total > maxLogChanges || len(steps)-i > maxLogSteps {
 			steps = steps[i+1:]
 			break
 		}
@@ -93,15 +94,15 @@ func (v *View) Since(generation uint64) Delta {
 	if v.changeLog.sinceCache == nil {
 		return Delta{Whole: true}
 	}
-	m := v.changeLog.sinceCache
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if !m.known || m.since != generation {
-		m.since = generation
-		m.known = true
-		m.delta = joinSteps(v.changeLog.steps, generation)
+	cache := v.changeLog.sinceCache
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if !cache.known || cache.since != generation {
+		cache.since = generation
+		cache.known = true
+		cache.delta = joinSteps(v.changeLog.steps, generation)
 	}
-	return m.delta
+	return cache.delta
 }
 
 // joinSteps combines all steps since generation from into one delta.
@@ -110,7 +111,8 @@ func joinSteps(steps []step, from uint64) Delta {
 	if i < 0 {
 		return Delta{Whole: true}
 	}
-	if steps = steps[i:]; len(steps) == 1 {
+	steps = steps[i:]
+	if len(steps) == 1 {
 		return steps[0].Delta
 	}
 	first := map[string]Change{}
@@ -146,7 +148,8 @@ func joinSteps(steps []step, from uint64) Delta {
 		if c != last[id] {
 			d.Interim = append(d.Interim, c)
 		}
-		if c.After = last[id].After; c.Before != c.After {
+		c.After = last[id].After
+		if c.Before != c.After {
 			d.Changes = append(d.Changes, c)
 		}
 	}

@@ -140,20 +140,24 @@ func (r *record) claimed() []netip.Addr {
 // NewIndex returns an empty index for a node.
 func NewIndex(node string) *Index {
 	return &Index{
-		node:     node,
-		now:      time.Now,
-		records:  map[string]*record{},
-		counts:   map[Source]int{},
-		groups:   map[spaceName][]*record{},
-		claims:   map[netip.Addr][]*record{},
-		owners:   map[netip.Addr]currentOwner{},
-		past:     newHistory(),
-		interned: newInterned(),
-		registry: newRegistry(),
-		spaces:   map[string]Labels{},
-		services: []KubeService{}, nodeAddrs: []netip.Addr{}, resolvers: []netip.Addr{}, podBlocks: []netip.Prefix{},
-		networks: map[string][]netip.Prefix{MetadataNetwork: metadataPrefixes},
-		nodes:    map[string]NodeInfo{}, proxyAddrs: []netip.Addr{},
+		node:       node,
+		now:        time.Now,
+		records:    map[string]*record{},
+		counts:     map[Source]int{},
+		groups:     map[spaceName][]*record{},
+		claims:     map[netip.Addr][]*record{},
+		owners:     map[netip.Addr]currentOwner{},
+		past:       newHistory(),
+		interned:   newInterned(),
+		registry:   newRegistry(),
+		spaces:     map[string]Labels{},
+		services:   []KubeService{},
+		nodeAddrs:  []netip.Addr{},
+		resolvers:  []netip.Addr{},
+		podBlocks:  []netip.Prefix{},
+		networks:   map[string][]netip.Prefix{MetadataNetwork: metadataPrefixes},
+		nodes:      map[string]NodeInfo{},
+		proxyAddrs: []netip.Addr{},
 	}
 }
 
@@ -228,8 +232,10 @@ func (ix *Index) Withdraw(id string, src Source) bool {
 func (ix *Index) normalLocked(w Workload) Workload {
 	addrs := make([]netip.Addr, 0, len(w.Addrs))
 	for _, a := range w.Addrs {
-		foreign := w.Source == SourceGossip && Normal(a).IsLinkLocalUnicast() // a link-local address is valid only on its own node
-		if a = Normal(a); a.IsValid() && !a.IsUnspecified() && !foreign && !slices.Contains(addrs, a) {
+		a = Normal(a)
+		foreign := w.Source == SourceGossip && a.IsLinkLocalUnicast() // a link-local address is valid only on its own node
+		usable := a.IsValid() && !a.IsUnspecified() && !foreign
+		if usable && !slices.Contains(addrs, a) {
 			addrs = append(addrs, a)
 		}
 	}
@@ -240,7 +246,7 @@ func (ix *Index) normalLocked(w Workload) Workload {
 	slices.SortFunc(addrs, compareOwnAddrs)
 	w.Addrs = addrs
 	if strings.HasSuffix(w.ID, w.Name) {
-		w.Name = w.ID[len(w.ID)-len(w.Name):]
+		w.Name = w.ID[len(w.ID)-len(w.Name):] // share the memory of the ID
 	}
 	w.Namespace = intern(w.Namespace)
 	w.Node = intern(w.Node)
@@ -296,7 +302,9 @@ func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
 func (ix *Index) SetNode(addrs []netip.Addr) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	ix.pending.nodeAddrs = set(ix, &ix.nodeAddrs, normalAddrs(addrs)) || ix.pending.nodeAddrs
+	if set(ix, &ix.nodeAddrs, normalAddrs(addrs)) {
+		ix.pending.nodeAddrs = true
+	}
 }
 
 // SetResolvers replaces the configured resolvers, which every workload has besides its own.
@@ -343,6 +351,7 @@ func (ix *Index) SetPartial(partial bool) {
 // built-in rules.
 func (ix *Index) noteSettingChanged(changed bool) { ix.pending.whole = ix.pending.whole || changed }
 
+// set replaces a field of the index and reports whether it changed. The caller must hold ix.mu.
 func set[T any](ix *Index, field *T, value T) bool {
 	if reflect.DeepEqual(*field, value) {
 		return false

@@ -19,7 +19,8 @@ const (
 	minPodsForRanges = 1024
 
 	// The shortest prefixes that are accepted as the range of one node.
-	shortestRange4, shortestRange6 = 20, 64
+	shortestRange4 = 20
+	shortestRange6 = 64
 )
 
 // podRanges tracks which nodes use their ranges in the latest view. Only the index uses it, to build the next view.
@@ -41,7 +42,10 @@ type usedRange struct {
 
 func newPodRanges() *podRanges {
 	return &podRanges{
-		allocated: map[string][]netip.Prefix{}, ignoring: map[string]bool{}, pods: map[string]int{}, used: map[string]usedRange{},
+		allocated: map[string][]netip.Prefix{},
+		ignoring:  map[string]bool{},
+		pods:      map[string]int{},
+		used:      map[string]usedRange{},
 	}
 }
 
@@ -56,7 +60,8 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 			return
 		}
 		name := v.hostOf(w)
-		if r.pods[name] += by; r.pods[name] == 0 {
+		r.pods[name] += by
+		if r.pods[name] == 0 {
 			delete(r.pods, name)
 		}
 		mark(&nodes, name)
@@ -67,18 +72,22 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 	}
 	for name := range nodes {
 		old := r.used[name]
-		now := usedRange{v.usedBlocks(name, r.pods[name]), r.pods[name]}
-		if len(now.blocks) == 0 {
+		current := usedRange{v.usedBlocks(name, r.pods[name]), r.pods[name]}
+		if len(current.blocks) == 0 {
 			delete(r.used, name)
-			now.pods = 0
+			current.pods = 0
 		} else {
-			r.used[name] = now
+			r.used[name] = current
 		}
-		r.covered += now.pods - old.pods
-		changed = changed || !slices.Equal(old.blocks, now.blocks)
+		r.covered += current.pods - old.pods
+		changed = changed || !slices.Equal(old.blocks, current.blocks)
 	}
 	trusted := v.overlayIsKnown()
-	active := (r.covered >= minPodsForRanges || r.active && r.covered >= minPodsForRanges/2) && trusted
+	threshold := minPodsForRanges
+	if r.active {
+		threshold /= 2
+	}
+	active := trusted && r.covered >= threshold
 	changed = changed || trusted != r.trusted || active != r.active
 	r.trusted = trusted
 	r.active = active
@@ -104,7 +113,11 @@ func (r *podRanges) updateAllocated(name string, n NodeInfo) (changed bool) {
 // narrowRanges returns the pod ranges that are small enough to belong to one node.
 func (n NodeInfo) narrowRanges() (out []netip.Prefix) {
 	for _, p := range n.PodRanges {
-		if narrow := p.Bits() >= shortestRange6 || p.Addr().Is4() && p.Bits() >= shortestRange4; narrow && !p.IsSingleIP() {
+		shortest := shortestRange6
+		if p.Addr().Is4() {
+			shortest = shortestRange4
+		}
+		if p.Bits() >= shortest && !p.IsSingleIP() {
 			out = append(out, p)
 		}
 	}
@@ -170,6 +183,7 @@ func (v *View) podsIn(block netip.Prefix, node string) (n int) {
 		if !block.Contains(x.addr) {
 			return false
 		}
+		// Count a pod only at its first address in the block.
 		if w := x.workload; v.hostOf(w) == node && w.Addrs[slices.IndexFunc(w.Addrs, block.Contains)] == x.addr {
 			n++
 		}

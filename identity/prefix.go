@@ -63,14 +63,20 @@ func (v *View) InWorld(a netip.Addr) bool {
 	if v.Owner(a) != nil {
 		return false
 	}
-	return inPrefixes(v.world, a) ||
-		len(v.NodesAt(a)) > 0 && inPrefixes(v.nodeRanges, a) && !inPrefixes(v.PodBlocks, a) && !contains(v.NodeAddrs, a)
+	if inPrefixes(v.world, a) {
+		return true
+	}
+	otherNode := len(v.NodesAt(a)) > 0 && !contains(v.NodeAddrs, a)
+	return otherNode && inPrefixes(v.nodeRanges, a) && !inPrefixes(v.PodBlocks, a)
 }
 
 // inPrefixes reports whether one of the sorted, disjoint prefixes contains an address.
 func inPrefixes(sorted []netip.Prefix, a netip.Addr) bool {
 	i, found := slices.BinarySearchFunc(sorted, a, func(p netip.Prefix, a netip.Addr) int { return p.Addr().Compare(a) })
-	return found || i > 0 && sorted[i-1].Contains(a)
+	if found {
+		return true
+	}
+	return i > 0 && sorted[i-1].Contains(a)
 }
 
 // Neighbourhoods returns the /24 or /64 around each address of the workload. New workloads of its network are likely to

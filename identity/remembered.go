@@ -70,8 +70,12 @@ type registry struct {
 }
 
 func newRegistry() *registry {
-	return &registry{spaces: map[string]map[string]*Remembered{}, dirty: map[Service]bool{}, evictAt: maxRemembered,
-		byTemplate: map[uint64][]Service{}}
+	return &registry{
+		spaces:     map[string]map[string]*Remembered{},
+		dirty:      map[Service]bool{},
+		evictAt:    maxRemembered,
+		byTemplate: map[uint64][]Service{},
+	}
 }
 
 func (m *registry) of(s Service) *Remembered {
@@ -120,9 +124,13 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 }
 
 func (r *Remembered) sameFacts(o *Remembered) bool {
-	return r.ServiceAccount == o.ServiceAccount && r.Successor == o.Successor && r.Runs == o.Runs &&
+	return r.ServiceAccount == o.ServiceAccount &&
+		r.Successor == o.Successor &&
+		r.Runs == o.Runs &&
 		slices.Equal(r.Resolvers, o.Resolvers) &&
-		r.LabelsSince.Equal(o.LabelsSince) && slices.Equal(r.Varying, o.Varying) && maps.Equal(r.Labels, o.Labels)
+		r.LabelsSince.Equal(o.LabelsSince) &&
+		slices.Equal(r.Varying, o.Varying) &&
+		maps.Equal(r.Labels, o.Labels)
 }
 
 func (m *registry) put(r *Remembered, living func() map[Service]bool) {
@@ -300,8 +308,13 @@ func (v *View) StandIn(s Service) *Workload {
 
 func (r *Remembered) standIn() *Workload {
 	return &Workload{
-		ID: "stand-in:" + r.Service().String(), Namespace: r.Namespace, Name: r.Name,
-		Service: r.Service(), ServiceAccount: r.ServiceAccount, Labels: r.Labels, Resolvers: r.Resolvers,
+		ID:             "stand-in:" + r.Service().String(),
+		Namespace:      r.Namespace,
+		Name:           r.Name,
+		Service:        r.Service(),
+		ServiceAccount: r.ServiceAccount,
+		Labels:         r.Labels,
+		Resolvers:      r.Resolvers,
 	}
 }
 

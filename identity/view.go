@@ -112,8 +112,10 @@ func (v *View) PortsOf(a netip.Addr) []VIPKey {
 
 // portRange returns the range of a sorted list that holds, or would hold, the ports of an address.
 func portRange(keys []VIPKey, a netip.Addr) (from, to int) {
-	from, _ = slices.BinarySearchFunc(keys, a, func(k VIPKey, a netip.Addr) int { return cmp.Or(k.Addr.Compare(a), 1) })
-	for to = from; to < len(keys) && keys[to].Addr == a; to++ {
+	from, _ = slices.BinarySearchFunc(keys, a, func(k VIPKey, a netip.Addr) int { return k.Addr.Compare(a) })
+	to = from
+	for to < len(keys) && keys[to].Addr == a {
+		to++
 	}
 	return from, to
 }
@@ -189,9 +191,11 @@ func (v *View) PeerFor(subject *Workload, p Peer) Peer {
 	if v.shared == 0 || subject == nil || p.Workload == nil || p.Workload == subject {
 		return p
 	}
-	if w := v.OwnerFor(subject, p.Addr); w == nil {
+	w := v.OwnerFor(subject, p.Addr)
+	if w == nil {
 		return v.unownedFor(subject, p.Addr)
-	} else if len(v.sharing(p.Addr)) > 1 {
+	}
+	if len(v.sharing(p.Addr)) > 1 {
 		p.Workload = w
 	}
 	return p
@@ -208,7 +212,7 @@ func (v *View) Owned() iter.Seq2[netip.Addr, *Workload] {
 // disjoint blocks. Addresses inside the blocks cost no time.
 func (v *View) OwnedOutside(blocks []netip.Prefix) iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
-		from := netip.Addr{}
+		from := netip.Addr{} // the last address of the previous block, which is skipped
 		more := true
 		for _, block := range blocks {
 			v.owners.AscendRange(addrOwner{addr: from}, addrOwner{addr: block.Addr()}, func(x addrOwner) bool {

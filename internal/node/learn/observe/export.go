@@ -22,7 +22,12 @@ func (ob *Observer) ExportEdges(ctx context.Context) (string, error) {
 	ob.ReviewNow()
 	var out strings.Builder
 	edges := ob.AllEdges().Edges()
-	header := flow.ExportHeader{Program: version.Release(), Node: ob.cfg.Node, Exported: ob.now().UTC(), Services: ob.servicesOf(edges)}
+	header := flow.ExportHeader{
+		Program:  version.Release(),
+		Node:     ob.cfg.Node,
+		Exported: ob.now().UTC(),
+		Services: ob.servicesOf(edges),
+	}
 	err := flow.Export(&out, header, edges)
 	return out.String(), err
 }
@@ -45,7 +50,8 @@ func (ob *Observer) servicesOf(edges []flow.Edge) *[]identity.Remembered {
 			exported := *r
 			exported.Resolvers = nil          // another cluster has its own
 			text, _ := json.Marshal(exported) // strings and times always encode
-			if size += len(text) + 1; size > maxExportedServices {
+			size += len(text) + 1
+			if size > maxExportedServices {
 				return &out
 			}
 			out = append(out, exported)
@@ -74,14 +80,15 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 	ob.Accept(ctx, slices.DeleteFunc(slices.Clone(mapped.Shared), ob.isDecided))
 	now := ob.now()
 	for i := range edges {
-		if e, there := ob.Graph.Edge(edges[i].Key); there && e.Allowed() {
+		if e, found := ob.Graph.Edge(edges[i].Key); found && e.Allowed() {
 			ob.Baseline.Accept(e.Key, now)
 		}
 	}
 	if !ob.storeLearned() {
 		return api.ImportResult{}, api.Errorf(api.Internal, "the import is active but not stored yet; see bulkhead status")
 	}
-	ob.audit.Record(ctx, "import edges", api.AuditChange{Name: r.Name, After: fmt.Sprintf("%d edges of %s, %d of them new", len(edges), header.Node, added)})
+	summary := fmt.Sprintf("%d edges of %s, %d of them new", len(edges), header.Node, added)
+	ob.audit.Record(ctx, "import edges", api.AuditChange{Name: r.Name, After: summary})
 	return api.ImportResult{Node: header.Node, Edges: len(edges), New: added, Refused: refused, Mapped: ob.mappedRow(mapped)}, nil
 }
 
@@ -98,7 +105,8 @@ func (ob *Observer) mapEdges(names relocate.Map, header flow.ExportHeader, edges
 			exported[r.Service()] = &r
 		}
 	}
-	mapped, err := names.Edges(edges, func(s identity.Service) *identity.Remembered { return cmp.Or(exported[s], ob.index.Remembered(s)) })
+	describe := func(s identity.Service) *identity.Remembered { return cmp.Or(exported[s], ob.index.Remembered(s)) }
+	mapped, err := names.Edges(edges, describe)
 	for _, r := range mapped.Services {
 		r.Last = ob.now()
 		ob.index.Hear(r)
