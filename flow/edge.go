@@ -175,7 +175,7 @@ type Edge struct {
 
 	Labelled bool // stored by an earlier version, which named services after a single label; see [Edge.Rename]
 
-	heldForWaiver bool // see [Hold.OnlyWaived]
+	HeldForWaiver bool // set with Held; see [Hold.OnlyWaived]
 }
 
 // Allowed reports whether generated policies include the edge. That is the case if it was seen and

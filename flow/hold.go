@@ -11,14 +11,14 @@ func (e *Edge) Hold() Hold {
 	if e.Held == "" {
 		return Hold{}
 	}
-	return Hold{Reason: e.Held, OnlyWaived: e.heldForWaiver}
+	return Hold{Reason: e.Held, OnlyWaived: e.HeldForWaiver}
 }
 
 // SetHold replaces the hold of the edge.
 func (e *Edge) SetHold(h Hold) {
 	e.Held = h.Reason
-	e.heldForWaiver = h.OnlyWaived
+	e.HeldForWaiver = h.OnlyWaived
 }
 
 // Suspicious reports whether the edge is held because it looks like an attack, and not merely because it had a waiver.
-func (e *Edge) Suspicious() bool { return e.Held != "" && !e.heldForWaiver }
+func (e *Edge) Suspicious() bool { return e.Held != "" && !e.HeldForWaiver }
