@@ -78,7 +78,7 @@ func fromAdmin(d *adminDocument) (Policy, *converter) {
 	if d.Kind == KindBaselineAdminNetworkPolicy {
 		p.Spec.Tier = BaselineTier
 		tierName = "Baseline"
-		p.Spec.Priority = maxPriority
+		p.Spec.Priority = MaxPriority
 		actions = baselineActions
 		if d.Metadata.Name != baselineName && d.Metadata.Name != "" {
 			c.add("metadata.name", "name %q: there is one %s, and its name is %s", shorten(d.Metadata.Name), d.Kind, baselineName)

@@ -34,20 +34,21 @@ func (c *checker) add(path, format string, args ...any) {
 	c.bad = append(c.bad, problem{path, fmt.Sprintf(format, args...)})
 }
 
+// The highest valid priorities, which are evaluated last.
 const (
-	maxPriority       = 1000
-	maxGlobalPriority = 10_000 // lets a GlobalPolicy follow all namespaced policies
+	MaxPriority       = 1000   // of every kind but GlobalPolicy
+	MaxGlobalPriority = 10_000 // lets a GlobalPolicy follow all namespaced policies
 )
 
 // priorityRange returns the lowest and highest priority that are valid for a kind.
 func priorityRange(kind string) (low, high int32) {
 	switch kind {
 	case KindPolicy:
-		return 1, maxPriority
+		return 1, MaxPriority
 	case KindGlobalPolicy:
-		return 1, maxGlobalPriority
+		return 1, MaxGlobalPriority
 	}
-	return 0, maxPriority
+	return 0, MaxPriority
 }
 
 // check returns the errors that an API server would report, and those for settings that Bulkhead cannot apply. A policy

@@ -27,12 +27,6 @@ const Annotation = "bulkhead.dev/trial"
 // MaxDuration is the longest trial.
 const MaxDuration = 7 * 24 * time.Hour
 
-// The last priorities of Policy and GlobalPolicy.
-const (
-	lastPriority       = 1000
-	lastGlobalPriority = 10000
-)
-
 // Trial permits the calls of a service for a limited time. The service need not exist yet.
 type Trial struct {
 	Service     identity.Service
@@ -69,7 +63,7 @@ func (t Trial) newPolicy(side string, namespaces *metav1.LabelSelector) policy.P
 		p.Kind = policy.KindGlobalPolicy
 		p.Namespace = ""
 		p.Spec.NamespaceSelector = namespaces
-		p.Spec.Priority = lastGlobalPriority
+		p.Spec.Priority = policy.MaxGlobalPriority
 	}
 	return p
 }
@@ -89,7 +83,8 @@ func namePrefix(s identity.Service) string {
 
 // Overrides reports whether a policy has Deny rules that are evaluated after those of the trial.
 func (t Trial) Overrides(p *policy.Policy) bool {
-	later := p.Spec.Tier == policy.BaselineTier || !t.ClusterWide && p.Spec.Priority > lastPriority
+	laterPriority := !t.ClusterWide && p.Spec.Priority > policy.MaxPriority
+	later := p.Spec.Tier == policy.BaselineTier || laterPriority
 	denies := func(r policy.Rule) bool { return r.Action == policy.ActionDeny }
 	return later && slices.ContainsFunc(slices.Concat(p.Spec.Ingress, p.Spec.Egress), denies)
 }
