@@ -88,7 +88,8 @@ func (env *Env) PrintActive(r api.ApplyResult) {
 	}
 	slowest := slices.MaxFunc(r.Nodes, func(a, b api.NodeForce) int { return cmp.Compare(a.Seconds, b.Seconds) })
 	active := len(r.Nodes) - len(Laggards(r.Nodes))
-	fmt.Fprintf(env.Out, "active on %d of %s after %s\n", active, Plural(len(r.Nodes), "other node", "other nodes"), Millis(slowest.Seconds))
+	fmt.Fprintf(env.Out, "active on %d of %s after %s\n",
+		active, Plural(len(r.Nodes), "other node", "other nodes"), Millis(slowest.Seconds))
 	env.printLaggards(r.Nodes)
 }
 

@@ -135,7 +135,8 @@ func (env *Env) GlobalFlags(root *cobra.Command) {
 	f.StringVar(&env.socket, "socket", "", "path of the daemon's socket (environment BULKHEAD_SOCKET; default "+api.DefaultSocket+")")
 	f.StringVar(&env.Lab, "lab", "", "use the daemon of this lab ("+labFolder+"/LAB/api.sock)")
 	f.StringVarP(&env.Output, "output", "o", "table", "output format: table, wide, json or yaml; lists also support name")
-	f.StringVarP(&env.namespace, "namespace", "n", "", "limit the command to this namespace or Compose project, and resolve bare names in it")
+	f.StringVarP(&env.namespace, "namespace", "n", "",
+		"limit the command to this namespace or Compose project, and resolve bare names in it")
 	f.BoolVarP(&env.allNamespaces, "all-namespaces", "A", false, "ignore the namespace of the kubeconfig context")
 	env.kubeOptions.Flags(f)
 	Complete(root, "output", "table", "wide", "name", "json", "yaml")

@@ -110,7 +110,8 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 		return nil, true, fmt.Errorf("read policies: %w", err)
 	}
 	if len(names) == 0 {
-		return nil, true, fmt.Errorf("read policies: %s contains no .yaml, .yml or .json file; subdirectories are searched only with -R", path)
+		return nil, true, fmt.Errorf("read policies: %s contains no .yaml, .yml or .json file; "+
+			"subdirectories are searched only with -R", path)
 	}
 	return names, true, nil
 }

@@ -158,7 +158,8 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 		var rows [][]string
 		for _, m := range kept {
 			name := cmp.Or(cli.ServiceName(m), "(new services)")
-			rows = append(rows, []string{name, m.Mode, strings.Join(m.Isolated, ","), strconv.Itoa(m.Workloads), strings.Join(m.Warnings, "; ")})
+			isolated := strings.Join(m.Isolated, ",")
+			rows = append(rows, []string{name, m.Mode, isolated, strconv.Itoa(m.Workloads), strings.Join(m.Warnings, "; ")})
 		}
 		a.Table("SERVICE MODE ISOLATED WORKLOADS WARNING", rows)
 	})

@@ -72,7 +72,8 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 	cmd.Flags().StringVar(&confDir, "cni-conf-dir", defaultConfDir, "`folder` of the runtime's CNI configuration")
 	cmd.Flags().StringVar(&hooksDir, "hooks-dir", defaultHooksDir, "`folder` of Podman's hooks, hooks_dir of containers.conf")
 	cmd.Flags().BoolVar(&withPackets, "probe", false, "verify a Kubernetes installation with real packets, in a temporary namespace")
-	cmd.Flags().StringSliceVar(&probeNodes, "probe-nodes", nil, "probe these `nodes`; the first gets the server (default: two that run a daemon)")
+	cmd.Flags().StringSliceVar(&probeNodes, "probe-nodes", nil,
+		"probe these `nodes`; the first gets the server (default: two that run a daemon)")
 	return a.NodeFlag(cmd)
 }
 

@@ -138,7 +138,8 @@ func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 	}
 	out = f.unseenBlockers(m)
 	learning := f.learning[m.Service]
-	if !learning.StartSeen && (m.Workloads > 0 || learning.EnoughTraffic) { // a stopped service with little traffic has another remedy below
+	// A stopped service with little traffic has another remedy below.
+	if !learning.StartSeen && (m.Workloads > 0 || learning.EnoughTraffic) {
 		out = append(out, Blocker{
 			Risk:     riskStart,
 			Reason:   "its start was not seen, so connections that it only makes then are missing",

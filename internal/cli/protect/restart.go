@@ -59,7 +59,8 @@ func (f *facts) lateStarts(services []*Service) (notes []string) {
 		}
 		if len(late) > 0 {
 			notes = append(notes, fmt.Sprintf("%s: the first packets of %s were not filtered, "+
-				"because the last start did not wait for rules; to check the next start: bulkhead doctor", s.Name, strings.Join(late, ", ")))
+				"because the last start did not wait for rules; to check the next start: bulkhead doctor",
+				s.Name, strings.Join(late, ", ")))
 		}
 	}
 	return notes

@@ -93,7 +93,8 @@ func (f *facts) trialScope(t trial.Trial, services []string) []string {
 		"all other calls stay enforced, and Deny rules and quarantines still apply",
 	}
 	if !t.ClusterWide {
-		out = append(out, "as for every policy of a namespace, cluster-wide Deny rules with a priority above 1000 or in the Baseline tier do not")
+		out = append(out, "as for every policy of a namespace, "+
+			"cluster-wide Deny rules with a priority above 1000 or in the Baseline tier do not")
 	}
 	for _, p := range f.policies {
 		if parsed := parseOne(p.YAML); parsed != nil && !p.shadow() && t.Overrides(parsed) {

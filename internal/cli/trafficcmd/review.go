@@ -92,7 +92,8 @@ func (a *app) printReview(r api.Review) {
 	others := a.printRequests(slices.Concat(r.Alerted, r.Denied)) + a.printUnseen(r.Unseen) + a.printGrants(r.Grants)
 	if undecided > 0 {
 		fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\n"+
-			"next: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n", cli.Plural(undecided, "connection is", "connections are"))
+			"next: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n",
+			cli.Plural(undecided, "connection is", "connections are"))
 	} else if others == 0 {
 		fmt.Fprintln(a.Out, "no connections need review")
 	}

@@ -59,13 +59,18 @@ func (n *node) check(r records) []finding {
 	n.after = r.after.On(n.name, slices.DeleteFunc(slices.Clone(n.addrs), n.isGateway))
 	certain := map[finding]bool{}
 	for _, c := range slices.Concat(n.callsOfEdges(r.edges), n.callsOfFlows(r.flows)) {
-		found, all := n.closed(r.set, c)
-		for _, f := range found {
-			certain[f] = certain[f] || all
+		findings, isCertain := n.closed(r.set, c)
+		for _, f := range findings {
+			certain[f] = certain[f] || isCertain
 		}
 	}
 	out := slices.SortedFunc(maps.Keys(certain), func(a, b finding) int {
-		return cmp.Or(cmp.Compare(a.Client, b.Client), cmp.Compare(a.Server, b.Server), cmp.Compare(a.Protocol, b.Protocol), cmp.Compare(a.Port, b.Port))
+		return cmp.Or(
+			cmp.Compare(a.Client, b.Client),
+			cmp.Compare(a.Server, b.Server),
+			cmp.Compare(a.Protocol, b.Protocol),
+			cmp.Compare(a.Port, b.Port),
+		)
 	})
 	for i, f := range out {
 		out[i].Certain = certain[f]
@@ -88,17 +93,20 @@ func (n *node) closed(set *policy.Set, c call) (out []finding, certain bool) {
 			certain = false
 			continue
 		}
-		f := finding{Client: c.subject.Service.String(), Server: a.String(), Protocol: c.protocol, Port: c.port, Node: n.name, Cause: causeGateway}
+		f := finding{Client: c.subject.Service.String(), Server: a.String(), Protocol: c.protocol, Port: c.port, Node: n.name}
 		if c.dir == policy.Ingress {
 			f.Client, f.Server = f.Server, f.Client
 		}
+		isQuery := c.dir == policy.Egress && c.port == identity.DNSPort
 		switch {
 		case n.before.InWorld(a) && !n.after.InWorld(a):
 			f.Cause = causePodRange
 			certain = false
-		case !n.isGateway(a) || c.dir == policy.Egress && c.port == identity.DNSPort:
+		case !n.isGateway(a) || isQuery:
 			f.Cause = causeResolver
 			certain = certain && own.resolversKnown
+		default:
+			f.Cause = causeGateway
 		}
 		out = append(out, f)
 	}
@@ -111,8 +119,11 @@ func (c call) allowed(set *policy.Set, view *identity.View, resolvers []netip.Ad
 	subject := *c.subject
 	subject.Resolvers = append([]netip.Addr{}, ordered.Addrs(resolvers)...)
 	conn := policy.Connection{
-		Client: identity.Peer{Kind: identity.Pod, Workload: &subject}, Server: view.Peer(peer),
-		Protocol: protocol, Port: c.port, Names: c.names,
+		Client:   identity.Peer{Kind: identity.Pod, Workload: &subject},
+		Server:   view.Peer(peer),
+		Protocol: protocol,
+		Port:     c.port,
+		Names:    c.names,
 	}
 	if c.dir == policy.Ingress {
 		conn.Client, conn.Server = conn.Server, conn.Client
@@ -138,7 +149,8 @@ func (n *node) callsOfFlows(flows []api.Flow) (out []call) {
 			c.names = []string{f.Name}
 		}
 		for w := range n.rules {
-			if c.subject = w; w.Namespace+"/"+w.Name == f.Workload {
+			if w.Namespace+"/"+w.Name == f.Workload {
+				c.subject = w
 				out = append(out, c)
 			}
 		}
@@ -157,10 +169,10 @@ func (n *node) callsOfEdges(edges []api.Edge) (out []call) {
 			continue
 		}
 		for _, w := range members[e.Server] {
-			out = append(out, call{w, policy.Ingress, n.addrsOf(e.Client), e.Protocol, e.Port, nil})
+			out = append(out, call{subject: w, dir: policy.Ingress, peers: n.addrsOf(e.Client), protocol: e.Protocol, port: e.Port})
 		}
 		for _, w := range members[e.Client] {
-			c := call{w, policy.Egress, n.addrsOf(e.Server), e.Protocol, e.Port, e.Names}
+			c := call{subject: w, dir: policy.Egress, peers: n.addrsOf(e.Server), protocol: e.Protocol, port: e.Port, names: e.Names}
 			if vip, err := netip.ParseAddrPort(e.VIP); err == nil {
 				c.peers = []netip.Addr{vip.Addr()}
 				c.port = vip.Port()

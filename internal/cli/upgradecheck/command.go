@@ -4,7 +4,6 @@
 package upgradecheck
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 
@@ -47,7 +46,10 @@ Exit codes: 0 no connection is affected, 1 some are or may be, or a node did not
 			coverage := api.Coverage{Missing: r.Missing}
 			env.WarnMissing(coverage)
 			env.Sanitize(&r)
-			return cmp.Or(env.Print(r, func() { r.print(env) }), cli.ExitIf(len(r.Findings)+len(coverage.Gaps()) > 0, cli.ExitError))
+			if err := env.Print(r, func() { r.print(env) }); err != nil {
+				return err
+			}
+			return cli.ExitIf(len(r.Findings)+len(coverage.Gaps()) > 0, cli.ExitError)
 		},
 	}
 }
@@ -92,7 +94,8 @@ func (r report) print(env *cli.Env) {
 		fmt.Fprintln(env.Out, "to keep a connection, allow its address with an ipBlock, or configure resolvers, nodeSources or podBlocks")
 	}
 	if len(r.GatewaysUnchecked) > 0 {
-		fmt.Fprintf(env.Out, "gateways were not checked on %s; if containers there use a router as their gateway, as with macvlan, run this command there\n",
+		fmt.Fprintf(env.Out, "gateways were not checked on %s; "+
+			"if containers there use a router as their gateway, as with macvlan, run this command there\n",
 			cli.NodeNames(r.GatewaysUnchecked))
 	}
 }

@@ -23,7 +23,8 @@ func parseFiles(files []api.File, shadow bool) ([]policy.Policy, error) {
 	for _, f := range files {
 		size += len(f.Data)
 		if size > MaxPolicyBytes {
-			return nil, fmt.Errorf("%s: more than %d MiB of policies with the files before it; apply them in parts", f.Name, MaxPolicyBytes>>20)
+			return nil, fmt.Errorf("%s: more than %d MiB of policies with the files before it; apply them in parts",
+				f.Name, MaxPolicyBytes>>20)
 		}
 		list, err := policy.ParseAmong(f.Name, []byte(f.Data))
 		errs = append(errs, err)

@@ -17,27 +17,11 @@ func ClientsOf(view *identity.View, e *flow.Edge) []identity.Peer {
 	return peersOf(view, e, e.Client, e.Clients)
 }
 
-// peersOf returns peers that represent one end of an edge. For a service these are the observed workloads if all
-// of them are known and still exist, else its current ones, else a stand-in.
+// peersOf returns peers that represent one end of an edge.
 func peersOf(view *identity.View, e *flow.Edge, end flow.End, seen flow.Earliest[flow.Member]) []identity.Peer {
 	switch end.Kind {
 	case identity.Pod:
-		var out []identity.Peer
-		for _, m := range seen.Items {
-			if w := view.Find(m.What.Namespace, m.What.Name); w != nil && w.Service == end.Service {
-				out = append(out, PodPeer(w))
-			}
-		}
-		if len(out) > 0 && len(out) == len(seen.Items) && len(out) <= NamedMembers && !seen.More {
-			return out
-		}
-		if out = servicePeers(view, end.Service); len(out) > 0 {
-			return distinctLabels(out)
-		}
-		if w := view.StandIn(end.Service); w != nil {
-			return []identity.Peer{{Kind: identity.Pod, Workload: w}}
-		}
-		return nil
+		return memberPeers(view, end.Service, seen)
 	case identity.Node:
 		return addrPeers(identity.Peer{Kind: identity.Node}, view.NodeAddrs)
 	case identity.Resolver:
@@ -61,6 +45,28 @@ func peersOf(view *identity.View, e *flow.Edge, end flow.End, seen flow.Earliest
 		out = append(out, identity.Peer{Kind: identity.World, Addr: SomeWorld})
 	}
 	return out
+}
+
+// memberPeers returns the observed workloads of a service if all of them are known and still exist, else its current
+// ones, else a stand-in.
+func memberPeers(view *identity.View, service identity.Service, seen flow.Earliest[flow.Member]) []identity.Peer {
+	var observed []identity.Peer
+	for _, m := range seen.Items {
+		if w := view.Find(m.What.Namespace, m.What.Name); w != nil && w.Service == service {
+			observed = append(observed, PodPeer(w))
+		}
+	}
+	allKnown := len(seen.Items) > 0 && len(seen.Items) <= NamedMembers && !seen.More
+	if allKnown && len(observed) == len(seen.Items) {
+		return observed
+	}
+	if current := servicePeers(view, service); len(current) > 0 {
+		return distinctLabels(current)
+	}
+	if w := view.StandIn(service); w != nil {
+		return []identity.Peer{{Kind: identity.Pod, Workload: w}}
+	}
+	return nil
 }
 
 // SomeWorld is an unowned external address (RFC 5737).
@@ -150,6 +156,7 @@ func addrPeers(p identity.Peer, addrs []netip.Addr) []identity.Peer {
 	return []identity.Peer{p}
 }
 
+// SortedVIPs returns the addresses of the Kubernetes Service with a name, sorted.
 func SortedVIPs(view *identity.View, name string) []netip.Addr {
 	var out []netip.Addr
 	for a, n := range view.VIPNames {
@@ -168,11 +175,15 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		Protocol: e.Protocol, Port: e.Port, Count: e.Passed(), Denied: e.Denied(), First: e.First, Last: e.Last,
 		Names: e.NameList(),
 	}
-	if list := e.VIPs.Items; len(list) > 0 && view.IsResolverOf(firstWorkload(out.Clients), list[0].What.Key.Addr) { // rules about network dns count, too
-		out.Servers = []identity.Peer{view.Peer(list[0].What.Key.Addr)}
-		out.Port = list[0].What.Key.Port
-	} else if len(list) > 0 {
-		out.Through(view, netip.AddrPortFrom(list[0].What.Key.Addr, list[0].What.Key.Port))
+	if len(e.VIPs.Items) == 0 {
+		return out
+	}
+	vip := e.VIPs.Items[0].What.Key
+	if view.IsResolverOf(firstWorkload(out.Clients), vip.Addr) { // rules about network dns count, too
+		out.Servers = []identity.Peer{view.Peer(vip.Addr)}
+		out.Port = vip.Port
+	} else {
+		out.Through(view, netip.AddrPortFrom(vip.Addr, vip.Port))
 	}
 	return out
 }

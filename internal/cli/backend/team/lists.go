@@ -17,6 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // used returns the edges that had traffic. The others have only a review decision.
@@ -38,32 +39,7 @@ func (n *namespace) flows(service, verdict string) []api.Flow {
 	out := []api.Flow{}
 	world := n.world(n.state)
 	for _, e := range n.used() {
-		row := api.Flow{Time: e.Last, Event: "total", Client: e.Client.String(), Server: apirow.EndText(&e, e.Server), Name: e.Server.Name,
-			Protocol: e.Protocol.String(), Port: e.Port, AppProtocol: e.Application.Name, Process: apirow.Edge(&e).Process}
-		if e.Server.Kind != identity.World {
-			row.Name = ""
-		}
-		switch now := n.published[e.Key].Verdict; {
-		case e.Denied() > 0 && (now == api.VerdictDeny || e.Passed() == 0):
-			row.Verdict = policy.Deny.String()
-			row.Count = e.Denied()
-		case e.WouldDeny() > 0 && now == api.VerdictAlert:
-			row.Verdict = policy.Alert.String()
-			row.Count = e.WouldDeny()
-		default:
-			row.Verdict = policy.Allow.String()
-			row.Count = e.Passed()
-		}
-		seen := resolve.SeenEdge(n.view, &e)
-		d, _, _ := world.Strictest(&seen)
-		switch {
-		case d.Egress.Verdict == policy.Deny:
-			row.Rule = d.Egress.Reason
-		case d.Ingress.Verdict == policy.Deny:
-			row.Rule = d.Ingress.Reason
-		default:
-			row.Rule = cmp.Or(d.Ingress.Rule, d.Egress.Rule)
-		}
+		row := n.flowRow(&world, &e)
 		involved := servicename.Matches(n.view, service, row.Client) || servicename.Matches(n.view, service, row.Server)
 		if involved && (verdict == "" || verdict == row.Verdict) {
 			out = append(out, row)
@@ -73,8 +49,51 @@ func (n *namespace) flows(service, verdict string) []api.Flow {
 	return out
 }
 
+func (n *namespace) flowRow(world *simulate.World, e *flow.Edge) api.Flow {
+	row := api.Flow{
+		Time:        e.Last,
+		Event:       "total",
+		Client:      e.Client.String(),
+		Server:      apirow.EndText(e, e.Server),
+		Protocol:    e.Protocol.String(),
+		Port:        e.Port,
+		AppProtocol: e.Application.Name,
+		Process:     apirow.Edge(e).Process,
+	}
+	if e.Server.Kind == identity.World {
+		row.Name = e.Server.Name
+	}
+	switch published := n.published[e.Key].Verdict; {
+	case e.Denied() > 0 && (published == api.VerdictDeny || e.Passed() == 0):
+		row.Verdict = policy.Deny.String()
+		row.Count = e.Denied()
+	case e.WouldDeny() > 0 && published == api.VerdictAlert:
+		row.Verdict = policy.Alert.String()
+		row.Count = e.WouldDeny()
+	default:
+		row.Verdict = policy.Allow.String()
+		row.Count = e.Passed()
+	}
+	seen := resolve.SeenEdge(n.view, e)
+	d, _, _ := world.Strictest(&seen)
+	switch {
+	case d.Egress.Verdict == policy.Deny:
+		row.Rule = d.Egress.Reason
+	case d.Ingress.Verdict == policy.Deny:
+		row.Rule = d.Ingress.Reason
+	default:
+		row.Rule = cmp.Or(d.Ingress.Rule, d.Egress.Rule)
+	}
+	return row
+}
+
 func (n *namespace) alertsOf(kind string) []alert.Alert {
-	out := slices.DeleteFunc(append([]alert.Alert{}, n.alerts...), func(a alert.Alert) bool { return kind != "" && string(a.Kind) != kind })
+	out := []alert.Alert{}
+	for _, a := range n.alerts {
+		if kind == "" || string(a.Kind) == kind {
+			out = append(out, a)
+		}
+	}
 	slices.SortStableFunc(out, func(a, b alert.Alert) int { return a.Last.Compare(b.Last) })
 	return out
 }
@@ -87,7 +106,12 @@ func (n *namespace) own() []identity.Service {
 func (n *namespace) serviceModes() []api.ServiceMode {
 	out := []api.ServiceMode{}
 	for _, s := range n.own() {
-		row := api.ServiceMode{Service: s.String(), Mode: n.state.Modes.Of(s).String(), Workloads: n.services[s].Replicas, Application: servicename.Alias(n.view, s)}
+		row := api.ServiceMode{
+			Service:     s.String(),
+			Mode:        n.state.Modes.Of(s).String(),
+			Workloads:   n.services[s].Replicas,
+			Application: servicename.Alias(n.view, s),
+		}
 		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
 			isolated := func(w *identity.Workload) bool {
 				return w.Service == s && len(n.state.Policies.Set.Selecting(w, dir)) > 0
@@ -105,8 +129,13 @@ func (n *namespace) policyRows() []api.Policy {
 	out := n.state.Policies.Rows(n.view, n.now)
 	for i, ref := range n.state.Policies.Refs() {
 		if s := n.states[ref.Key].Status.Shadow; s != nil && ref.Shadow {
-			out[i].Shadow = &api.Shadow{Since: out[i].Applied, Passed: s.Passed, Denied: s.WouldDeny, Opened: s.WouldAllow,
-				Missing: []string{"only the daemons can check the evidence; review these counts instead"}}
+			out[i].Shadow = &api.Shadow{
+				Since:   out[i].Applied,
+				Passed:  s.Passed,
+				Denied:  s.WouldDeny,
+				Opened:  s.WouldAllow,
+				Missing: []string{"only the daemons can check the evidence; review these counts instead"},
+			}
 		}
 	}
 	return out
@@ -134,7 +163,8 @@ func (g *Graphs) Propose(ctx context.Context, r api.ProposalRequest) (api.Propos
 		Listening: map[identity.Service][]identity.ContainerPort{}, Profiles: map[identity.Service]flow.Profile{},
 	}
 	for id, s := range n.services {
-		if o.Listening[id] = s.Listening; s.Profile != nil {
+		o.Listening[id] = s.Listening
+		if s.Profile != nil {
 			o.Profiles[id] = *s.Profile
 		}
 	}

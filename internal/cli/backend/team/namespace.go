@@ -39,8 +39,14 @@ type namespace struct {
 
 // newNamespace merges graphs, which are ordered by age. Where they overlap, the newest one counts.
 func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *namespace {
-	n := &namespace{name: name, now: now, services: map[identity.Service]*servicegraph.Service{}, observers: map[string]bool{},
-		published: map[flow.Key]*servicegraph.Edge{}, states: map[policy.Key]policyState{}}
+	n := &namespace{
+		name:      name,
+		now:       now,
+		services:  map[identity.Service]*servicegraph.Service{},
+		observers: map[string]bool{},
+		published: map[flow.Key]*servicegraph.Edge{},
+		states:    map[policy.Key]policyState{},
+	}
 	for _, g := range graphs {
 		for i := range g.Edges {
 			n.published[g.Edges[i].Observed.Key] = &g.Edges[i]
@@ -53,7 +59,8 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 			n.alerts = append(slices.DeleteFunc(n.alerts, same), a)
 		}
 		if g.Omitted > 0 {
-			n.gaps = append(n.gaps, fmt.Sprintf("%s/%s has too many peers, so its ServiceGraph lacks %s", name, g.Service, count.Of(g.Omitted, "edge", "edges")))
+			omitted := count.Of(g.Omitted, "edge", "edges")
+			n.gaps = append(n.gaps, fmt.Sprintf("%s/%s has too many peers, so its ServiceGraph lacks %s", name, g.Service, omitted))
 		}
 	}
 	for _, key := range slices.SortedFunc(maps.Keys(n.published), flow.Key.Compare) {
@@ -70,7 +77,8 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 // addService replaces the description of a service. It keeps the workloads and Services that only an older graph has.
 func (n *namespace) addService(s servicegraph.Service) {
 	old := n.services[s.ID()]
-	if n.services[s.ID()] = &s; old == nil {
+	n.services[s.ID()] = &s
+	if old == nil {
 		return
 	}
 	for _, w := range old.Workloads {
