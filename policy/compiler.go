@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -14,9 +15,16 @@ type Compiler struct {
 	set     *Set
 	view    *identity.View
 	subject *identity.Workload
-	sides   [2]*compiledSide // egress, ingress
-	classes [2]*class        // nil without a pool, or if the side has no rules
-	splices *[2][2]splices   // cached differences between the sides and their classes; a pointer, so that Compiler stays comparable
+	sides   [2]*compiledSide   // egress, ingress
+	classes [2]*class          // nil without a pool, or if the side has no rules
+	own     *[2]specialization // a pointer, so that Compiler stays comparable
+}
+
+// specialization is how a side of a workload was last derived from that of its class.
+type specialization struct {
+	current bool         // the compiler still has that side
+	addrs   []netip.Addr // at which the two may differ
+	splices [2]splices   // of Entries and Denied
 }
 
 // compiledSide is a side with the state needed to update it incrementally.
@@ -114,10 +122,7 @@ func (c *Compiler) side(i int, dir Direction, s *Set, v *identity.View, w *ident
 		c.classes[i] = c.pool.classOf(v, w, &l)
 	}
 	if class := c.classes[i]; class != nil {
-		if c.splices == nil {
-			c.splices = new([2][2]splices)
-		}
-		if own, ok := class.at(v).specialize(v, w, &c.splices[i]); ok {
+		if own, ok := c.specialize(i, class.at(v), v, w); ok {
 			return own
 		}
 	}
@@ -127,6 +132,27 @@ func (c *Compiler) side(i int, dir Direction, s *Set, v *identity.View, w *ident
 		}
 	}
 	return c.pool.compile(v, w, &l)
+}
+
+// specialize derives side i of a workload from that of its class. The workload's own addresses are compiled again only
+// if a change concerns them. It returns false if the workload must be compiled separately.
+func (c *Compiler) specialize(i int, shared *compiledSide, v *identity.View, w *identity.Workload) (*compiledSide, bool) {
+	if c.own == nil {
+		c.own = new([2]specialization)
+	}
+	own := &c.own[i]
+	p := shared.patcher(v, w)
+	// Sides with the same resolution come from one full compilation of the class.
+	if old := c.sides[i]; own.current && old.flat == shared.flat && c.subject == w {
+		if changed, ok := old.changes(c.view, v, w); ok {
+			p.earlier = old
+			p.changed = changed
+		}
+	}
+	own.addrs = p.ownAddrs(own.addrs)
+	side, ok := shared.patched(p, own.addrs, &own.splices)
+	own.current = ok
+	return side, ok
 }
 
 // same reports whether the same rules apply in the same order.

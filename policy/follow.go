@@ -10,8 +10,21 @@ import (
 // follow updates the side from one view to another, which may be older. It returns s itself if
 // nothing differs. It returns false if a full compilation is needed.
 func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workload) (*compiledSide, bool) {
-	if s.orderedRules.noPolicy || from.Generation == to.Generation {
+	addrs, ok := s.changes(from, to, subject)
+	if !ok {
+		return nil, false
+	}
+	if len(addrs) == 0 {
 		return s, true
+	}
+	return s.patched(s.patcher(to, subject), addrs, &[2]splices{})
+}
+
+// changes returns the sorted addresses whose entries may differ between two views. It returns false if a full
+// compilation is needed, or cheaper.
+func (s *compiledSide) changes(from, to *identity.View, subject *identity.Workload) ([]netip.Addr, bool) {
+	if s.orderedRules.noPolicy || from.Generation == to.Generation {
+		return nil, true
 	}
 	older := from
 	newer := to
@@ -26,10 +39,7 @@ func (s *compiledSide) follow(from, to *identity.View, subject *identity.Workloa
 		return nil, false
 	}
 	addrs := changedAddrs(d, s.orderedRules.dir, subject, older, newer)
-	if len(addrs) > 64 && len(addrs) > (s.Entries.Len()+s.Denied.Len())/4 {
-		return nil, false
-	}
-	return s.patched(to, subject, addrs, &[2]splices{})
+	return addrs, len(addrs) <= max(64, (s.Entries.Len()+s.Denied.Len())/4)
 }
 
 func (l *orderedRules) hasPeer(is func(*peer) bool) (found bool) {
@@ -74,8 +84,8 @@ func changedAddrs(d identity.Delta, dir Direction, subject *identity.Workload, v
 	for _, key := range d.VIPs {
 		note(key)
 	}
-	if dir == Ingress && len(d.VIPs) > 0 && len(subject.Addrs) > 0 {
-		out = append(out, identity.HairpinSources()...)
+	if dir == Ingress && slices.ContainsFunc(subject.Addrs, func(a netip.Addr) bool { return slices.Contains(out, a) }) {
+		out = append(out, identity.HairpinSources()...) // the subject may have joined or left a Service
 	}
 	if dir == Egress && slices.ContainsFunc(views, func(v *identity.View) bool { return changesNodePorts(d, out, v) }) {
 		for _, v := range views {
@@ -90,18 +100,16 @@ func sortedAddrs(addrs []netip.Addr) []netip.Addr {
 	return slices.Compact(addrs)
 }
 
-// patched returns the side with the sorted addrs recompiled, or s itself if their entries are unchanged. It returns
-// false if a full compilation is needed. last caches the previous splices of Entries and Denied for reuse.
-func (s *compiledSide) patched(v *identity.View, subject *identity.Workload, addrs []netip.Addr, last *[2]splices) (*compiledSide, bool) {
+// patched returns the side with the entries of the sorted addrs replaced by those that p gives, or s itself if they are
+// the same. It returns false if a full compilation is needed. last caches the previous splices of Entries and Denied.
+func (s *compiledSide) patched(p *patcher, addrs []netip.Addr, last *[2]splices) (*compiledSide, bool) {
 	if s.flat.namesVary && len(addrs) > 0 {
 		return nil, false
 	}
-	p := patcher{side: s, view: v, subject: subject, known: map[netip.Addr][]ruleMatch{}}
-	p.have = &lookup{singles: p.singles, blocks: s.blocks.blocks, bits: s.blocks.bits, open: s.blocks.open}
 	entries := patch{}
 	denied := patch{}
 	for _, a := range addrs {
-		allow, deny, ok := p.single(a)
+		allow, deny, ok := p.entries(a)
 		if !ok {
 			return nil, false
 		}
@@ -124,10 +132,39 @@ type patcher struct {
 	side    *compiledSide
 	view    *identity.View
 	subject *identity.Workload
-	have    *lookup
-	known   map[netip.Addr][]ruleMatch
+	have    *lookup                    // nil until an address is compiled
+	known   map[netip.Addr][]ruleMatch // the results of singles
+
+	// earlier is a side of the subject that is still correct at all but the sorted addresses in changed. It may be nil.
+	earlier *compiledSide
+	changed []netip.Addr
 
 	deniedBackends []DeniedBackend // the denied backends of the addresses that were processed so far
+}
+
+func (s *compiledSide) patcher(v *identity.View, subject *identity.Workload) *patcher {
+	return &patcher{side: s, view: v, subject: subject}
+}
+
+// unchanged reports whether the earlier side has the current entries of an address.
+func (p *patcher) unchanged(a netip.Addr) bool {
+	_, changed := slices.BinarySearchFunc(p.changed, a, netip.Addr.Compare)
+	return p.earlier != nil && !changed
+}
+
+// entries returns the entries of one address, from the earlier side if possible. ok is false if the enclosing blocks
+// must change too.
+func (p *patcher) entries(a netip.Addr) (allowed, denied []Entry, ok bool) {
+	if !p.unchanged(a) {
+		return p.single(a)
+	}
+	for _, d := range p.earlier.DeniedBackends {
+		if d.Service.Addr == a {
+			p.deniedBackends = append(p.deniedBackends, d)
+		}
+	}
+	// The copies let the earlier list be freed.
+	return slices.Clone(p.earlier.Entries.At(a)), slices.Clone(p.earlier.Denied.At(a)), true
 }
 
 // singles returns the matches of one address, without those of Service ports.
@@ -141,8 +178,13 @@ func (p *patcher) singles(a netip.Addr) []ruleMatch {
 	return b.raw
 }
 
-// single returns the entries of one address. ok is false if the enclosing blocks must change too.
+// single compiles the entries of one address.
 func (p *patcher) single(a netip.Addr) (allowed, denied []Entry, ok bool) {
+	if p.have == nil {
+		blocks := p.side.blocks
+		p.have = &lookup{singles: p.singles, blocks: blocks.blocks, bits: blocks.bits, open: blocks.open}
+		p.known = map[netip.Addr][]ruleMatch{}
+	}
 	raw := slices.Clone(p.singles(a))
 	if p.side.orderedRules.dir == Egress {
 		b := builder{view: p.view, subject: p.subject, dir: Egress, orderedRules: &p.side.orderedRules, raw: raw}

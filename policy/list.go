@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"sort"
+	"weak"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
@@ -16,15 +17,27 @@ import (
 type List struct {
 	parts   []*part
 	n       int
+	summary *summary // nil if the list is empty; a pointer, because lists are copied often
+}
+
+// summary describes the entries of a list or a part.
+type summary struct {
 	forms   forms
-	lengths lengths // prefix lengths of its blocks
+	lengths lengths // prefix lengths of the blocks
 }
 
 // part is a run of consecutive entries. All entries of one peer are in the same part.
 type part struct {
 	entries []Entry // never empty
-	forms   forms
-	lengths lengths
+	summary
+	origin origin
+}
+
+// origin records that a part is a copy of another in which only some entries in the middle were replaced, so that a
+// comparison of the two can skip the rest. The zero value records nothing.
+type origin struct {
+	part       weak.Pointer[part]
+	head, tail int // the numbers of equal entries at the beginning and the end
 }
 
 // forms counts entries by the address family of the peer (IPv4, IPv6) and by form.
@@ -80,6 +93,22 @@ func (f *forms) add(o *forms) {
 	}
 }
 
+// count adds entries to the counts, or subtracts them if sign is -1.
+func (f *forms) count(sign int, entries []Entry) {
+	for i := range entries {
+		f[familyOfAddr(entries[i].Peer.Addr())][entries[i].Form()] += sign
+	}
+}
+
+func (f *forms) total() (total int) {
+	for family := range f {
+		for _, n := range f[family] {
+			total += n
+		}
+	}
+	return total
+}
+
 // ListOf returns a list of the given entries. It takes ownership of the slice if the slice is
 // sorted.
 func ListOf(entries ...Entry) List {
@@ -91,13 +120,27 @@ func ListOf(entries ...Entry) List {
 }
 
 func listOf(parts []*part) List {
-	l := List{parts: parts}
+	var all summary
 	for _, p := range parts {
-		l.n += len(p.entries)
-		l.forms.add(&p.forms)
-		l.lengths = lengths{l.lengths[0] | p.lengths[0], l.lengths[1] | p.lengths[1]}
+		all.forms.add(&p.forms)
+		all.lengths = lengths{all.lengths[0] | p.lengths[0], all.lengths[1] | p.lengths[1]}
 	}
-	return l
+	return all.list(parts)
+}
+
+// list returns the list of the parts that s describes.
+func (s summary) list(parts []*part) List {
+	if len(parts) == 0 {
+		return List{}
+	}
+	return List{parts: parts, n: s.forms.total(), summary: &s}
+}
+
+func (l List) summarize() summary {
+	if l.summary == nil {
+		return summary{}
+	}
+	return *l.summary
 }
 
 // appendParts cuts sorted entries into parts.
@@ -111,10 +154,9 @@ func appendParts(out []*part, entries []Entry) []*part {
 			}
 		}
 		p := &part{entries: entries[:n:n]}
+		p.forms.count(1, p.entries)
 		for i := range p.entries {
-			e := &p.entries[i]
-			p.forms[familyOfAddr(e.Peer.Addr())][e.Form()]++
-			p.lengths.add(e.Peer)
+			p.lengths.add(p.entries[i].Peer)
 		}
 		out = append(out, p)
 		entries = entries[n:]
@@ -126,7 +168,12 @@ func appendParts(out []*part, entries []Entry) []*part {
 func (l List) Len() int { return l.n }
 
 // Has returns the number of entries that have the given address family and form.
-func (l List) Has(v6 bool, f Form) int { return l.forms[familyIndex(v6)][f] }
+func (l List) Has(v6 bool, f Form) int {
+	if l.summary == nil {
+		return 0
+	}
+	return l.summary.forms[familyIndex(v6)][f]
+}
 
 // familyIndex returns 0 for IPv4 and 1 for IPv6, the indexes of per-family arrays.
 func familyIndex(v6 bool) int {
@@ -154,6 +201,9 @@ func (l List) All() iter.Seq[Entry] {
 func (l List) Of(v6 bool, which ...Form) iter.Seq[Entry] {
 	family := familyIndex(v6)
 	return func(yield func(Entry) bool) {
+		if !slices.ContainsFunc(which, func(f Form) bool { return l.Has(v6, f) > 0 }) {
+			return
+		}
 		for _, p := range l.parts {
 			if !slices.ContainsFunc(which, func(f Form) bool { return p.forms[family][f] > 0 }) {
 				continue

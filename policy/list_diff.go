@@ -37,43 +37,72 @@ func (l List) Diff(o List) (removed, added []Entry) {
 // differ visits the differing entries of two lists in order, until a callback returns false. It skips shared parts,
 // which both lists reach at the same step because they are sorted.
 func differ(a, b List, onlyA, onlyB func(Entry) bool) {
-	x := a.parts
-	y := b.parts
-	i, j := 0, 0 // positions in x[0] and y[0]
-	for len(x) > 0 || len(y) > 0 {
-		if i == 0 && j == 0 && len(x) > 0 && len(y) > 0 && x[0] == y[0] {
-			x = x[1:]
-			y = y[1:]
-			continue
-		}
+	x := reader{parts: a.parts}
+	y := reader{parts: b.parts}
+	for {
+		skipEqual(&x, &y)
+		nextA := x.peek()
+		nextB := y.peek()
 		order := 0 // negative if the next entry is only in a, positive if it is only in b
 		switch {
-		case len(x) == 0:
-			order = 1
-		case len(y) == 0:
-			order = -1
-		case x[0].entries[i] != y[0].entries[j]:
-			order = compareEntries(x[0].entries[i], y[0].entries[j])
-		}
-		if order < 0 && !onlyA(x[0].entries[i]) {
+		case nextA == nil && nextB == nil:
 			return
+		case nextA == nil:
+			order = 1
+		case nextB == nil:
+			order = -1
+		case *nextA != *nextB:
+			order = compareEntries(*nextA, *nextB)
 		}
-		if order > 0 && !onlyB(y[0].entries[j]) {
+		if order < 0 && !onlyA(*nextA) || order > 0 && !onlyB(*nextB) {
 			return
 		}
 		if order <= 0 {
-			i++
-			if i == len(x[0].entries) {
-				x = x[1:]
-				i = 0
-			}
+			x.advance()
 		}
 		if order >= 0 {
-			j++
-			if j == len(y[0].entries) {
-				y = y[1:]
-				j = 0
-			}
+			y.advance()
 		}
+	}
+}
+
+// reader is a position in a list.
+type reader struct {
+	entries []Entry // the unread entries of the current part
+	parts   []*part // the later parts
+}
+
+// peek returns the next entry, or nil at the end of the list.
+func (r *reader) peek() *Entry {
+	switch {
+	case len(r.entries) > 0:
+		return &r.entries[0]
+	case len(r.parts) > 0:
+		return &r.parts[0].entries[0]
+	}
+	return nil
+}
+
+func (r *reader) advance() {
+	if len(r.entries) == 0 {
+		r.entries = r.parts[0].entries
+		r.parts = r.parts[1:]
+	}
+	r.entries = r.entries[1:]
+}
+
+// skipEqual skips the entries that are known to be equal while both readers are between two parts: whole parts that they
+// share, and the ends of a part of y that was derived from that of x.
+func skipEqual(x, y *reader) {
+	for len(x.entries)+len(y.entries) == 0 && len(x.parts) > 0 && len(y.parts) > 0 {
+		if a, b := x.parts[0], y.parts[0]; a != b {
+			if b.origin.part.Value() != a {
+				return
+			}
+			x.entries = a.entries[b.origin.head : len(a.entries)-b.origin.tail]
+			y.entries = b.entries[b.origin.head : len(b.entries)-b.origin.tail]
+		}
+		x.parts = x.parts[1:]
+		y.parts = y.parts[1:]
 	}
 }

@@ -21,7 +21,7 @@ func (l *lengths) add(p netip.Prefix) {
 // in the list.
 func (l List) Around(a netip.Addr) iter.Seq[Entry] {
 	return func(yield func(Entry) bool) {
-		for word, rest := range l.lengths {
+		for word, rest := range l.summarize().lengths {
 			for ; rest != 0; rest &= rest - 1 { // clears the lowest bit
 				block, err := a.Prefix(64*word + bits.TrailingZeros64(rest))
 				if err != nil || block.IsSingleIP() {

@@ -3,6 +3,7 @@ package policy
 import (
 	"net/netip"
 	"slices"
+	"weak"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
@@ -80,11 +81,31 @@ func (p *patch) apply(l List, last *splices) List {
 				continue
 			}
 			x.result = appendParts(nil, entries)
+			if len(x.result) == 1 {
+				x.result[0].origin = x.origin()
+			}
 		}
 		out = append(out, x.result...)
 		*last = append(*last, x)
 	}
-	return listOf(append(out, l.parts[done:]...))
+	return p.summarize(l).list(append(out, l.parts[done:]...))
+}
+
+// summarize returns the summary of the patched list. The patch changes no block, and so no prefix length.
+func (p *patch) summarize(l List) summary {
+	out := l.summarize()
+	for i, a := range p.at {
+		out.forms.count(-1, l.At(a))
+		out.forms.count(1, p.put[i])
+	}
+	return out
+}
+
+// origin returns the origin of the splice's result, if that is one part.
+func (x *splice) origin() origin {
+	head, _ := rangeOf(x.of.entries, identity.Single(x.at[0]))
+	_, end := rangeOf(x.of.entries, identity.Single(x.at[len(x.at)-1]))
+	return origin{weak.Make(x.of), head, len(x.of.entries) - end}
 }
 
 // replaced returns a copy of entries in which those of each address at[i] are replaced by put[i].

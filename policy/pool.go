@@ -177,24 +177,26 @@ func (c *class) reset() {
 	c.earlier = version{}
 }
 
-// specialize derives the side of a workload from that of its class. It returns false if the workload must be compiled
-// separately.
-func (s *compiledSide) specialize(v *identity.View, w *identity.Workload, last *[2]splices) (*compiledSide, bool) {
-	addrs := slices.Clone(w.Addrs)
-	if s.orderedRules.dir == Ingress {
+// ownAddrs returns the sorted addresses at which the subject's side may differ from that of its class. before is the
+// result for the earlier side.
+func (p *patcher) ownAddrs(before []netip.Addr) []netip.Addr {
+	v := p.view
+	w := p.subject
+	addrs := append(make([]netip.Addr, 0, len(before)), w.Addrs...)
+	if p.side.orderedRules.dir == Ingress {
 		addrs = append(addrs, v.ProxySources(w)...)
 		for _, a := range identity.HairpinSources() {
-			if len(v.HairpinPorts(w, a)) > 0 {
+			if p.unchanged(a) && slices.Contains(before, a) || !p.unchanged(a) && len(v.HairpinPorts(w, a)) > 0 {
 				addrs = append(addrs, a)
 			}
 		}
-	} else {
-		if behindNodePort(v, w) {
-			addrs = append(addrs, v.PortHosts(w)...)
-		}
-		for _, a := range w.Addrs {
-			v.Fronts(identity.Single(a), func(key identity.VIPKey) { addrs = append(addrs, key.Addr) })
-		}
+		return sortedAddrs(addrs)
 	}
-	return s.patched(v, w, sortedAddrs(addrs), last)
+	if behindNodePort(v, w) {
+		addrs = append(addrs, v.PortHosts(w)...)
+	}
+	for _, a := range w.Addrs {
+		v.Fronts(identity.Single(a), func(key identity.VIPKey) { addrs = append(addrs, key.Addr) })
+	}
+	return sortedAddrs(addrs)
 }

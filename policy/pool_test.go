@@ -28,7 +28,7 @@ func (p *pooled) update(s *Set, v *identity.View, w *identity.Workload) Sides {
 // compilers share a pool and lag behind by different amounts.
 func TestIncrementalEqualsFullCompilation(t *testing.T) {
 	d := newDice(t)
-	checked, shared := 0, 0
+	checked, shared, reused := 0, 0, 0
 	for range 120 {
 		ix, s, pool := d.index(), d.setWithNames(t), NewPool()
 		compilers := map[string]*pooled{}
@@ -51,6 +51,7 @@ func TestIncrementalEqualsFullCompilation(t *testing.T) {
 				if w == nil || c.view != nil && c.view.Generation > v.Generation {
 					continue
 				}
+				before := *c.Compiler
 				if got, want := c.update(s, v, w), s.Entries(v, w); !got.Equal(want) {
 					t.Fatalf("step %d, %+v: incremental:\n%s\n%s\n%v\nfull:\n%s\n%s\n%v", step, w, dump(got.Egress), dump(got.Ingress), got.Egress.DeniedBackends,
 						dump(want.Egress), dump(want.Ingress), want.Egress.DeniedBackends)
@@ -59,10 +60,16 @@ func TestIncrementalEqualsFullCompilation(t *testing.T) {
 				if class := c.classes[0]; class != nil && class.latest.side.flat == c.sides[0].flat {
 					shared++
 				}
+				if before.subject == w && before.sides[1] != c.sides[1] && before.sides[1].flat == c.sides[1].flat && c.classes[1] != nil {
+					reused++
+				}
 			}
 		}
 	}
 	t.Logf("%d results, %d with an egress side derived from its class", checked, shared)
+	if reused == 0 {
+		t.Error("no update of an ingress side could reuse the entries of the workload's own addresses")
+	}
 	if shared < checked/10 {
 		t.Error("too few sides were shared")
 	}
