@@ -18,7 +18,8 @@ const sharedPrefix = "shared_"
 // once, in the shared sets. The remaining elements are stored per member in the own sets, so members can be updated one
 // at a time.
 type clientClass struct {
-	groups []ruleset.PeerGroup // peer groups of the first member
+	groups   []ruleset.PeerGroup // peer groups of the first member
+	patterns []*nft.Set          // the clientSets for them
 	// capacity is the number of client entries at which a member outgrows the class. It then moves to a new class,
 	// whose peer groups fit its current clients.
 	capacity int
@@ -41,9 +42,9 @@ type clientElement struct {
 func newClientClass(serial int, like *masqueradedClients) *clientClass {
 	prefix := fmt.Sprintf("class%d_", serial)
 	c := &clientClass{groups: ruleset.TakeCensus(like.sides()).Groups(), capacity: 2 * like.size(), partial: map[clientElement][]*masqueradedWorkload{}}
-	like = like.withSets(c.groups)
-	c.own = like.ownSets(prefix)
-	for _, s := range like.sets {
+	c.patterns = clientSets(c.groups)
+	c.own = ownSets(prefix, c.patterns)
+	for _, s := range c.patterns {
 		c.shared = append(c.shared, &nft.Set{Name: prefix + sharedPrefix + s.Name, Key: s.Key, Interval: s.Interval})
 	}
 	for _, g := range prefixed(prefix, c.groups) {
@@ -73,7 +74,7 @@ func (c *clientClass) create(p *masqueradePlan) {
 	}
 	w := c.members[0]
 	for i, own := range c.ownElements(w) {
-		shared, _ := nft.DiffElements(w.clients.sets[i].Elements(), own)
+		shared, _ := nft.DiffElements(ruleset.ElementsFor(c.patterns[i], w.clients.grouped), own)
 		p.elements(stepCopy, nft.AddElements, c.shared[i], shared...)
 	}
 	p.createChains(stepCopy, c.chains)
@@ -201,7 +202,7 @@ func withoutWorkload(list []*masqueradedWorkload, w *masqueradedWorkload) []*mas
 func eachDifference(from, to *masqueradedClients, removed, added func(clientElement)) {
 	memo := map[any]any{}
 	for i, s := range from.sets {
-		del, add := s.Source.Changes(to.sets[i].Source, memo)
+		del, add := ruleset.ChangesFor(s, from.grouped, to.grouped, memo)
 		for _, e := range del {
 			removed(clientElement{i, e})
 		}

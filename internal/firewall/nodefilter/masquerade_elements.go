@@ -14,18 +14,39 @@ type masqueradedClients struct {
 	addrs           [2][]string // the workload's addresses as sorted keys, by family
 	allowed, denied policy.List
 	rejects         bool
-	// properties has the workload's elements for the sets that list workload addresses, such as filteredSet. The order
-	// is the same for every workload.
-	properties []*nft.Set
-	// sets are the ingress sets in the form used inside a workload's namespace. Their order is the same for all
-	// workloads with the same peer groups.
-	sets []*nft.Set
+	// properties has the workload's elements for the propertySets of IPv4, and then for those of IPv6.
+	properties [2 * len(propertySets)][]nft.Element
+
+	sets    []*nft.Set     // a result of clientSets
+	grouped []ruleset.Side // the source of their elements
 }
+
+// propertySets are the sets that list the addresses of workloads.
+var propertySets = [...]string{workloadsSet, filteredSet, openSet, alertSet, rejectSet, itselfSet}
+
+// clientSets returns the ingress sets in the form used inside a workload's namespace. They are empty, and serve as
+// patterns for all workloads with these peer groups.
+func clientSets(groups []ruleset.PeerGroup) (out []*nft.Set) {
+	const all = ruleset.DeniesPort | ruleset.DeniesPeer | ruleset.DeniesNets | ruleset.DeniesTypes
+	sides := new(masqueradedClients).sides()
+	for _, s := range ruleset.Families {
+		out = append(out, s.AllowSets(policy.Ingress, sides[1].Allowed)...)
+		out = append(out, s.DenySets(policy.Ingress, all, sides[1].Denied)...)
+	}
+	grouping := ruleset.GroupSides(sides, groups)
+	for _, g := range groups {
+		out = append(out, grouping.MembersSet(g))
+	}
+	return out
+}
+
+// ungroupedSets returns the clientSets of the workloads without a class.
+var ungroupedSets = sync.OnceValue(func() []*nft.Set { return clientSets(nil) })
 
 // noMasqueradedClients returns the value for a workload that is not in the table.
 var noMasqueradedClients = sync.OnceValue(func() *masqueradedClients { return masqueraded(ruleset.Spec{}).withSets(nil) })
 
-// masqueraded returns the clients of a workload. The caller generates their sets with withSets.
+// masqueraded returns the clients of a workload. The caller chooses their sets with withSets.
 func masqueraded(spec ruleset.Spec) *masqueradedClients {
 	side := ruleset.SideOf(spec, policy.Ingress)
 	out := &masqueradedClients{allowed: side.Allowed.List, denied: side.Denied.List, rejects: ruleset.Rejects(spec, policy.Ingress)}
@@ -37,10 +58,9 @@ func masqueraded(spec ruleset.Spec) *masqueradedClients {
 			pairs = append(pairs, nft.Element{Key: a + a})
 		}
 		property := func(name string, applies bool, members []nft.Element) {
-			if !applies {
-				members = nil
+			if applies {
+				out.properties[i*len(propertySets)+slices.Index(propertySets[:], name)] = members
 			}
-			out.properties = append(out.properties, &nft.Set{Name: name + s.Digit(), Members: members})
 		}
 		property(workloadsSet, true, own)
 		property(filteredSet, ruleset.Filters(spec, policy.Ingress), own)
@@ -54,28 +74,27 @@ func masqueraded(spec ruleset.Spec) *masqueradedClients {
 
 // sides returns the clients in the form that peer groups are computed from: an empty egress side and the ingress side.
 func (c *masqueradedClients) sides() []ruleset.Side {
-	const in = policy.Ingress
-	return []ruleset.Side{ruleset.SideOf(ruleset.Spec{}, policy.Egress), {Dir: in, Allowed: &ruleset.Entries{Dir: in, List: c.allowed, Except: c.denied}, Denied: &ruleset.Entries{Dir: in, List: c.denied}}}
+	ingress := ruleset.SideOf(ruleset.Spec{}, policy.Ingress)
+	ingress.Allowed.List = c.allowed
+	ingress.Allowed.Except = c.denied
+	ingress.Denied.List = c.denied
+	return []ruleset.Side{ruleset.SideOf(ruleset.Spec{}, policy.Egress), ingress}
 }
 
-// withSets returns a copy of c with its sets generated for the given peer groups.
-func (c masqueradedClients) withSets(groups []ruleset.PeerGroup) *masqueradedClients {
-	sides := c.sides()
-	grouping := ruleset.GroupSides(sides, groups)
-	c.sets = nil
-	for _, s := range ruleset.Families {
-		c.sets = append(c.sets, s.AllowSets(policy.Ingress, sides[1].Allowed)...)
-		c.sets = append(c.sets, s.DenySets(policy.Ingress, ruleset.DeniesPort|ruleset.DeniesPeer|ruleset.DeniesNets|ruleset.DeniesTypes, sides[1].Denied)...)
-	}
-	for _, g := range groups {
-		c.sets = append(c.sets, grouping.MembersSet(g))
+// withSets returns a copy of c with the sets and peer groups of a class, which may be nil.
+func (c masqueradedClients) withSets(class *clientClass) *masqueradedClients {
+	c.sets = ungroupedSets()
+	c.grouped = c.sides()
+	if class != nil {
+		c.sets = class.patterns
+		ruleset.GroupSides(c.grouped, class.groups)
 	}
 	return &c
 }
 
-// ownSets returns empty sets for the rekeyed elements of several workloads.
-func (c *masqueradedClients) ownSets(prefix string) (out []*nft.Set) {
-	for _, s := range c.sets {
+// ownSets returns empty sets for the rekeyed elements of several workloads. patterns is a result of clientSets.
+func ownSets(prefix string, patterns []*nft.Set) (out []*nft.Set) {
+	for _, s := range patterns {
 		out = append(out, &nft.Set{Name: prefix + s.Name, Key: append(slices.Clone(s.Key), s.Key[0]), Interval: s.Interval})
 	}
 	return out
@@ -141,10 +160,10 @@ func (c *masqueradedClients) changes(to *masqueradedClients, set int, memo map[a
 	if !c.sameAddrs(to) {
 		return nft.DiffElements(c.all(set), to.all(set))
 	}
-	del, add = c.sets[set].Source.Changes(to.sets[set].Source, memo)
+	del, add = ruleset.ChangesFor(c.sets[set], c.grouped, to.grouped, memo)
 	return c.rekeyed(set, del...), c.rekeyed(set, add...)
 }
 
 func (c *masqueradedClients) all(set int) []nft.Element {
-	return c.rekeyed(set, c.sets[set].Elements()...)
+	return c.rekeyed(set, ruleset.ElementsFor(c.sets[set], c.grouped)...)
 }

@@ -29,10 +29,12 @@ type masqueradedWorkload struct {
 
 func newMasqueradeLayout(table *nft.Table) *masqueradeLayout {
 	l := &masqueradeLayout{table: table, workloads: map[string]*masqueradedWorkload{}}
-	for _, s := range noMasqueradedClients().properties {
-		l.properties = append(l.properties, table.Set(s.Name))
+	for _, family := range ruleset.Families {
+		for _, name := range propertySets {
+			l.properties = append(l.properties, table.Set(name+family.Digit()))
+		}
 	}
-	for _, s := range noMasqueradedClients().sets {
+	for _, s := range ungroupedSets() {
 		l.own = append(l.own, table.Set(s.Name))
 	}
 	return l
@@ -52,15 +54,11 @@ func (l *masqueradeLayout) put(id string, next *masqueradedClients) *masqueradeP
 	p.addrs = slices.Concat(w.clients.addrs[0], w.clients.addrs[1], next.addrs[0], next.addrs[1])
 	l.countRejecting(p, w.clients.rejects, next.rejects)
 	for i, s := range l.properties {
-		del, add := nft.DiffElements(w.clients.properties[i].Members, next.properties[i].Members)
+		del, add := nft.DiffElements(w.clients.properties[i], next.properties[i])
 		p.replace(s, del, add)
 	}
 	class := l.classFor(w, next)
-	var groups []ruleset.PeerGroup
-	if class != nil {
-		groups = class.groups
-	}
-	switch next = next.withSets(groups); {
+	switch next = next.withSets(class); {
 	case class != w.class:
 		l.move(p, w, next, class)
 	case class != nil:
@@ -154,8 +152,8 @@ func (l *masqueradeLayout) contents() []nft.Change {
 		c.create(p)
 	}
 	for _, w := range l.workloads {
-		for i, s := range w.clients.properties {
-			p.elements(stepApply, nft.AddElements, l.properties[i], s.Members...)
+		for i, elements := range w.clients.properties {
+			p.elements(stepApply, nft.AddElements, l.properties[i], elements...)
 		}
 		l.planOwn(p, w, stepApply, nft.AddElements)
 		if w.class != nil {

@@ -46,7 +46,7 @@ func restricts(set string) bool {
 
 // masqueradeTable returns the table without elements and without the chains that attach it to hooks.
 func masqueradeTable(name string) *nft.Table {
-	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: name, Sets: noMasqueradedClients().ownSets("")}
+	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: name, Sets: ownSets("", ungroupedSets())}
 	for _, s := range ruleset.Families {
 		t.Sets = append(t.Sets, masqueradeSets(s)...)
 		t.Chains = append(t.Chains, masqueradeChains(s)...)

@@ -57,14 +57,20 @@ func TakeCensus(sides []Side) census {
 	}
 	c := census{}
 	s := newSigner(sides)
+	var latest Signature // most peers are like the previous one, and need no new string
 	for _, f := range Families {
-		s.eachPeer(f.V6, func(a netip.Addr) { c.count(Signature(s.of(a)), 1) })
+		s.eachPeer(f.V6, func(a netip.Addr) {
+			if signature := s.of(a); string(signature) != string(latest) {
+				latest = Signature(signature)
+			}
+			c.count(latest, 1)
+		})
 	}
 	return c
 }
 
 func (c census) count(s Signature, by int) {
-	if s.cost() < 2 {
+	if c[s] == 0 && s.cost() < 2 {
 		return
 	}
 	if c[s] += by; c[s] == 0 {
@@ -78,28 +84,18 @@ func (c census) next(was, is []Side) census {
 	if c == nil {
 		return TakeCensus(is)
 	}
+	peers := changedPeers(was, is, map[any]any{})
+	if len(peers) == 0 {
+		return c
+	}
 	out := maps.Clone(c)
 	before := newSigner(was)
 	now := newSigner(is)
-	for _, a := range changedPeers(was, is, map[any]any{}) {
+	for _, a := range peers {
 		out.count(Signature(before.of(a)), -1)
 		out.count(Signature(now.of(a)), 1)
 	}
 	return out
-}
-
-// changedPeers returns the sorted addresses whose signature may differ between two versions of the sides.
-func changedPeers(was, is []Side, memo map[any]any) (out []netip.Addr) {
-	for i := range was {
-		d := differenceOf(was[i].Allowed, is[i].Allowed, memo)
-		for _, e := range slices.Concat(d.list, d.overlapped(was[i].Allowed, is[i].Allowed)) {
-			if e.Peer.IsSingleIP() {
-				out = append(out, e.Peer.Addr())
-			}
-		}
-	}
-	slices.SortFunc(out, netip.Addr.Compare)
-	return slices.Compact(out)
 }
 
 // Groups returns the groups that save the most elements, sorted by name.
@@ -141,38 +137,38 @@ func GroupSides(sides []Side, groups []PeerGroup) *grouping {
 	return g
 }
 
-// memberFilter returns a function that reports whether an entry of direction d is already represented by a peer group.
-func (g *grouping) memberFilter(d policy.Direction) func(policy.Entry) bool {
+// groupOf returns the group of the peers with a signature, or nil.
+func (g *grouping) groupOf(signature []byte) *PeerGroup {
+	for i := range g.groups {
+		if string(g.groups[i].Signature) == string(signature) {
+			return &g.groups[i]
+		}
+	}
+	return nil
+}
+
+// groupFinder returns a function that gives the group of a peer, or nil. It is fastest for sorted peers.
+func (g *grouping) groupFinder() func(netip.Prefix) *PeerGroup {
 	if g == nil {
-		return func(policy.Entry) bool { return false }
+		return func(netip.Prefix) *PeerGroup { return nil }
 	}
 	s := newSigner(g.sides)
-	last := netip.Prefix{}
-	group := -1
-	return func(e policy.Entry) bool {
-		if e.Peer != last {
-			if last, group = e.Peer, -1; e.Peer.IsSingleIP() {
-				sig := s.of(e.Peer.Addr())
-				group = slices.IndexFunc(g.groups, func(x PeerGroup) bool { return string(x.Signature) == string(sig) })
-			}
+	var last netip.Prefix
+	var group *PeerGroup
+	return func(peer netip.Prefix) *PeerGroup {
+		if !peer.IsSingleIP() {
+			return nil
 		}
-		return group >= 0 && g.groups[group].has(d, e.Form())
+		if peer != last {
+			last = peer
+			group = g.groupOf(s.of(peer.Addr()))
+		}
+		return group
 	}
 }
 
 func (g *grouping) sameGroups(o *grouping) bool {
 	return g == o || g != nil && o != nil && slices.Equal(g.groups, o.groups)
-}
-
-// changedPeers is like the function changedPeers, but computes its result only once for each diff.
-func (g *grouping) changedPeers(to *grouping, memo map[any]any) []netip.Addr {
-	key := [2]*grouping{g, to}
-	peers, known := memo[key].([]netip.Addr)
-	if !known {
-		peers = changedPeers(g.sides, to.sides, memo)
-		memo[key] = peers
-	}
-	return peers
 }
 
 // sets returns the sets of all groups.
@@ -197,13 +193,13 @@ type members struct {
 	of *grouping
 }
 
-func (m *members) has(s *signer, a netip.Addr) bool { return string(s.of(a)) == string(m.Signature) }
+func (m *members) is(group *PeerGroup) bool { return group != nil && group.Signature == m.Signature }
 
 func (m *members) Elements() []nft.Element {
 	var p KeyBuilder
 	s := newSigner(m.of.sides)
 	s.eachPeer(m.v6(), func(a netip.Addr) {
-		if m.has(s, a) {
+		if string(s.of(a)) == string(m.Signature) {
 			p.Addr(a)
 			p.Done()
 		}
@@ -212,21 +208,18 @@ func (m *members) Elements() []nft.Element {
 }
 
 func (m *members) Changes(to nft.ElementSource, memo map[any]any) (del, add []nft.Element) {
-	want := to.(*members)
-	var removed, additions KeyBuilder
-	before := newSigner(m.of.sides)
-	now := newSigner(want.of.sides)
-	for _, a := range m.of.changedPeers(want.of, memo) {
-		switch was, is := m.has(before, a), want.has(now, a); {
+	var removed, added KeyBuilder
+	for _, move := range m.of.moves(to.(*members).of, memo) {
+		switch was, is := m.is(move.from), m.is(move.to); {
 		case was && !is:
-			removed.Addr(a)
+			removed.Addr(move.peer)
 			removed.Done()
 		case is && !was:
-			additions.Addr(a)
-			additions.Done()
+			added.Addr(move.peer)
+			added.Done()
 		}
 	}
-	return removed.Keys(false), additions.Keys(false)
+	return removed.Keys(false), added.Keys(false)
 }
 
 // accesses returns the permissions that a peer loses in a direction if it leaves the group. Any permission other than

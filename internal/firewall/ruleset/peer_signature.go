@@ -46,6 +46,7 @@ func appendSignature(b []byte, v6 bool, list []permission) []byte {
 		var x, y [permissionSize]byte
 		return slices.Compare(a.appendTo(x[:0]), b.appendTo(y[:0]))
 	})
+	b = slices.Grow(b, 1+len(list)*permissionSize)
 	b = append(b, Family{V6: v6}.Digit()...)
 	for _, p := range slices.Compact(list) {
 		b = p.appendTo(b)
@@ -100,7 +101,11 @@ type signer struct {
 	denied  [2]entryIndex
 
 	list []permission // reused between calls
-	buf  []byte       // reused between calls
+	buf  []byte       // the latest signature; nil before the first
+
+	// The peer of the latest signature.
+	v6      bool
+	entries [2][]policy.Entry
 }
 
 func newSigner(sides []Side) *signer {
@@ -115,16 +120,28 @@ func newSigner(sides []Side) *signer {
 
 // of returns the signature of a peer, which is valid until the next call.
 func (s *signer) of(a netip.Addr) []byte {
-	s.list = s.list[:0]
+	entries := [2][]policy.Entry{s.cursors[0].At(a), s.cursors[1].At(a)}
+	if s.buf != nil && s.v6 == a.Is6() && s.likeLatest(0, entries[0]) && s.likeLatest(1, entries[1]) {
+		return s.buf
+	}
+	s.v6 = a.Is6()
+	s.entries = entries
+	s.list = slices.Grow(s.list[:0], len(entries[0])+len(entries[1]))
 	s.add(0, a)
 	s.add(1, a)
-	s.buf = appendSignature(s.buf[:0], a.Is6(), s.list)
+	s.buf = appendSignature(s.buf[:0], s.v6, s.list)
 	return s.buf
+}
+
+// likeLatest reports whether the entries of a peer in one direction give it the same permissions as the latest peer.
+func (s *signer) likeLatest(i int, entries []policy.Entry) bool {
+	samePorts := func(a, b policy.Entry) bool { return comparePorts(a, b) == 0 }
+	return s.denied[i].list.Len() == 0 && slices.EqualFunc(entries, s.entries[i], samePorts)
 }
 
 // add appends the permissions of a peer in one direction to s.list.
 func (s *signer) add(i int, a netip.Addr) {
-	entries := s.cursors[i].At(a)
+	entries := s.entries[i]
 	d := Directions[i]
 	if slices.ContainsFunc(entries, func(e policy.Entry) bool { return e.Form() == policy.FormPeer }) {
 		s.list = append(s.list, permission{dir: d, form: policy.FormPeer})

@@ -1,7 +1,7 @@
 package ruleset
 
 import (
-	"net/netip"
+	"iter"
 	"slices"
 	"sync"
 
@@ -60,25 +60,32 @@ func (f *source) keys() []nft.Element {
 	if n := f.List.Has(f.addrFamily.V6, f.forms[0]); f.grouping == nil { // preallocate only without groups, which omit most entries
 		p = KeyBuilder{make([]byte, 0, n*f.addrFamily.FlowKey().Size()), make([]int, 0, n)}
 	}
-	omitted := f.omitted()
-	for e := range f.List.Of(f.addrFamily.V6, f.forms...) {
-		if !omitted(e) {
-			p.Entry(e)
-		}
+	for e := range f.stored() {
+		p.Entry(e)
 	}
 	return p.Keys(false)
 }
 
-// omitted returns a function that reports whether an entry needs no element, because a peer group represents it or its
-// port is denied.
-func (f *source) omitted() func(policy.Entry) bool {
-	grouped := f.grouping.memberFilter(f.Dir)
-	if f.forms[0] != policy.FormPort {
-		return grouped
+// omits reports whether an entry needs no element, because the group of its peer represents it or its port is denied.
+// group may be nil.
+func (w *Entries) omits(e policy.Entry, group *PeerGroup) bool {
+	form := e.Form()
+	if group != nil && group.has(w.Dir, form) {
+		return true
 	}
-	denied := entryIndex{list: f.Except}
-	return func(e policy.Entry) bool {
-		return grouped(e) || denied.covers(Access{e.Peer.Addr(), e.Protocol, e.Port})
+	denied := entryIndex{list: w.Except}
+	return form == policy.FormPort && w.Except.Len() > 0 && denied.covers(Access{e.Peer.Addr(), e.Protocol, e.Port})
+}
+
+// stored iterates over the entries that the set represents.
+func (f *source) stored() iter.Seq[policy.Entry] {
+	return func(yield func(policy.Entry) bool) {
+		groupOf := f.grouping.groupFinder()
+		for e := range f.List.Of(f.addrFamily.V6, f.forms...) {
+			if !f.omits(e, groupOf(e.Peer)) && !yield(e) {
+				return
+			}
+		}
 	}
 }
 
@@ -96,11 +103,8 @@ func (p *KeyBuilder) Entry(e policy.Entry) {
 func (f *source) intervals() []nft.Element {
 	var intervals []interval
 	types := f.forms[0] == policy.FormTypes
-	grouped := f.omitted()
-	for e := range f.List.Of(f.addrFamily.V6, f.forms...) {
-		if !grouped(e) {
-			intervals = appendInterval(intervals, e)
-		}
+	for e := range f.stored() {
+		intervals = appendInterval(intervals, e)
 	}
 	var p KeyBuilder
 	for _, b := range disjoint(intervals) {
@@ -138,109 +142,46 @@ func appendInterval(list []interval, e policy.Entry) []interval {
 	return append(list, intervalOf(e.Peer, e.Protocol, e.Port, e.EndPort))
 }
 
-// difference lists the entries that are in only one of two Entries values.
-type difference struct {
-	list, except []policy.Entry // the differences in Entries.List and in Entries.Except
-}
-
-func newDifference(have, want *Entries) *difference {
-	differ := func(a, b policy.List) []policy.Entry {
-		removed, additions := a.Diff(b)
-		return append(removed, additions...)
-	}
-	return &difference{differ(have.List, want.List), differ(have.Except, want.Except)}
-}
-
-// differenceOf is newDifference, computed once for each diff.
-func differenceOf(have, want *Entries, memo map[any]any) *difference {
-	key := [2]*Entries{have, want}
-	d, known := memo[key].(*difference)
-	if !known {
-		d = newDifference(have, want)
-		memo[key] = d
-	}
-	return d
-}
-
-// overlapped returns the entries of have and want whose peer is covered by a denial that was added or removed.
-func (d *difference) overlapped(have, want *Entries) (out []policy.Entry) {
-	for _, e := range d.except {
-		out = slices.AppendSeq(slices.AppendSeq(out, have.List.Within(e.Peer)), want.List.Within(e.Peer))
-	}
-	return out
-}
-
 // belongs reports whether an entry belongs in this set.
 func (f *source) belongs(e policy.Entry) bool {
 	return e.Peer.Addr().Is6() == f.addrFamily.V6 && slices.Contains(f.forms, e.Form())
 }
 
-// diff returns the elements to delete from and to add to a set of exact keys, given the entries that may differ.
-func (f *source) diff(want *source, some []policy.Entry) (del, add []nft.Element) {
-	if !slices.ContainsFunc(some, f.belongs) {
-		return nil, nil
-	}
-	var removed, additions KeyBuilder
-	omittedBefore := f.omitted()
-	omittedAfter := want.omitted()
-	for _, e := range some {
-		if !f.belongs(e) {
-			continue
-		}
-		switch was, is := f.has(e, omittedBefore), want.has(e, omittedAfter); {
-		case was && !is:
-			removed.Entry(e)
-		case is && !was:
-			additions.Entry(e)
+// keysOf returns the elements for those of some exact entries that belong in the set.
+func (f *source) keysOf(entries []policy.Entry) []nft.Element {
+	var p KeyBuilder
+	for _, e := range entries {
+		if f.belongs(e) {
+			p.Entry(e)
 		}
 	}
-	return removed.Keys(false), additions.Keys(false)
+	return p.Keys(false)
 }
 
-// has reports whether the set has the key of an exact entry, regardless of the entry's rule name.
-func (f *source) has(e policy.Entry, omitted func(policy.Entry) bool) bool {
-	return slices.ContainsFunc(f.List.At(e.Peer.Addr()), func(o policy.Entry) bool {
-		o.Rule = e.Rule
-		return o == e
-	}) && !omitted(e)
+// mayChange reports whether a set like this one may have other elements for want than for have.
+func (f *source) mayChange(have, want *Entries, memo map[any]any) bool {
+	present := func(form policy.Form) bool {
+		return have.List.Has(f.addrFamily.V6, form)+want.List.Has(f.addrFamily.V6, form) > 0
+	}
+	switch {
+	case !slices.ContainsFunc(f.forms, present):
+		return false
+	case !have.grouping.sameGroups(want.grouping):
+		return true
+	}
+	c := changesOf(have, want, memo)
+	return slices.ContainsFunc(c.removed, f.belongs) || slices.ContainsFunc(c.added, f.belongs)
 }
 
-// Changes implements nft.ElementSource. The sets of one direction share the difference of their entries.
+// Changes implements nft.ElementSource.
 func (f *source) Changes(to nft.ElementSource, memo map[any]any) (del, add []nft.Element) {
 	want := to.(*source)
 	switch {
-	case f.List.Len()+want.List.Len() == 0:
+	case !f.mayChange(f.Entries, want.Entries, memo):
 		return nil, nil
-	case !f.grouping.sameGroups(want.grouping):
+	case !f.exact() || !f.grouping.sameGroups(want.grouping):
 		return nft.DiffElements(f.Elements(), want.Elements())
 	}
-	d := differenceOf(f.Entries, want.Entries, memo)
-	switch {
-	case f.exact() && f.grouping == nil:
-		return f.diff(want, slices.Concat(d.list, d.overlapped(f.Entries, want.Entries)))
-	case f.exact():
-		var some []policy.Entry
-		for _, a := range f.grouping.changedPeers(want.grouping, memo) {
-			some = append(append(some, f.List.At(a)...), want.List.At(a)...)
-		}
-		return f.diff(want, some)
-	case f.intervalsDiffer(want, d, memo):
-		return nft.DiffElements(f.Elements(), want.Elements())
-	}
-	return nil, nil
-}
-
-// intervalsDiffer reports whether an interval set may change. Peers that only enter or leave groups do not change it.
-func (f *source) intervalsDiffer(want *source, d *difference, memo map[any]any) bool {
-	if slices.ContainsFunc(d.list, func(e policy.Entry) bool { return f.belongs(e) && (f.grouping == nil || !e.Peer.IsSingleIP()) }) {
-		return true
-	}
-	return f.grouping != nil && slices.ContainsFunc(f.grouping.changedPeers(want.grouping, memo), func(a netip.Addr) bool {
-		return f.hasPeer(a) || want.hasPeer(a)
-	})
-}
-
-// hasPeer reports whether the set has an element for an entry whose peer is the single address a.
-func (f *source) hasPeer(a netip.Addr) bool {
-	return slices.ContainsFunc(f.List.At(a), func(e policy.Entry) bool { return f.belongs(e) && !f.omitted()(e) })
+	c := changesOf(f.Entries, want.Entries, memo)
+	return f.keysOf(c.removed), f.keysOf(c.added)
 }

@@ -81,7 +81,7 @@ func (c Change) elementText() string {
 // Catchall is the element that matches every key. Bulkhead never writes one, but another program may.
 var Catchall = Element{Key: "*"}
 
-// differences caches the differences between sets, because the table of a namespace and its guards share sets that may
+// differences caches the changes of sets, because the table of a namespace and its guards share sets that may
 // have tens of thousands of elements.
 type differences struct {
 	sets  []setDifference
@@ -105,7 +105,9 @@ func (d *differences) elements(have, want *Set) (del, add []Element) {
 	} else {
 		del, add = DiffElements(have.Elements(), want.Elements())
 	}
-	d.sets = append(d.sets, setDifference{have, want, del, add})
+	if len(del)+len(add) > 0 {
+		d.sets = append(d.sets, setDifference{have, want, del, add})
+	}
 	return del, add
 }
 
@@ -271,7 +273,7 @@ func Diff(have, want []*Table, flush func(*Set) bool) (out []Change) {
 			out = append(out, Change{Op: DeleteTable, Table: t})
 		}
 	}
-	d := differences{sets: make([]setDifference, 0, 8), memo: map[any]any{}, flush: flush}
+	d := differences{memo: map[any]any{}, flush: flush}
 	for _, t := range want {
 		out = append(out, d.diffTable(FindTable(have, t), t)...)
 	}
