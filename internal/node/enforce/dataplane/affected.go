@@ -96,7 +96,7 @@ type followed struct {
 }
 
 // affectedWorkloads returns the workloads affected by identity changes since a generation, or since the last call if that is
-// earlier. The others are marked as untouched.
+// earlier. It omits those that have applied the changes already, and marks the unaffected ones as untouched.
 func (dp *Manager) affectedWorkloads(since uint64) []*workload {
 	dp.syncSharedAddresses()
 	all := dp.all()
@@ -114,21 +114,36 @@ func (dp *Manager) affectedWorkloads(since uint64) []*workload {
 	dp.changes.followed.generation = view.Generation
 	return slices.DeleteFunc(all, func(w *workload) bool {
 		me := view.Workload(w.id)
-		if me == nil || state.SetOf(w.id) != set || touched.Includes(me) || guards && !state.Enforces(me) || sources.Shares(set, view, me) ||
-			w.hasOtherMode(state.ModeOf(resolve.PodPeer(me))) {
+		switch {
+		case me == nil, state.SetOf(w.id) != set, sources.Shares(set, view, me):
 			return false
+		case guards && !state.Enforces(me), w.hasOtherMode(state.ModeOf(resolve.PodPeer(me))):
+			return false
+		case touched.Includes(me):
+			return w.hasApplied(view) // a reconcile for an earlier change often includes this one
 		}
-		next := &untouched{set, since, view}
-		if u := w.untouched.Load(); u != nil && u.set == set && u.until.Generation >= since {
-			next.from = min(u.from, since)
-		}
-		w.untouched.Store(next)
-		if b := w.basis.Load(); b != nil && b.mu.TryLock() { // otherwise the next change does it
-			b.skip(next)
-			b.mu.Unlock()
-		}
+		w.markUntouched(&untouched{set, since, view})
 		return true
 	})
+}
+
+// hasApplied reports whether the active rules were computed from a view or a later one.
+func (w *workload) hasApplied(view *identity.View) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.inputs != nil && w.inputs.generation >= view.Generation
+}
+
+// markUntouched stores next, joined with the previous record if there is no gap between them.
+func (w *workload) markUntouched(next *untouched) {
+	if u := w.untouched.Load(); u != nil && u.set == next.set && u.until.Generation >= next.from {
+		next.from = min(u.from, next.from)
+	}
+	w.untouched.Store(next)
+	if b := w.basis.Load(); b != nil && b.mu.TryLock() { // otherwise the next change does it
+		b.skip(next)
+		b.mu.Unlock()
+	}
 }
 
 // affected caches the set of workloads that the latest change can affect, because all local workloads need it.

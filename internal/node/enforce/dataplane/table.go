@@ -15,6 +15,7 @@ type table struct {
 	mu        sync.Mutex
 	workloads map[string]*workload // by container ID
 	byHost    map[int]*workload    // by ifindex of the host end of a veth
+	sorted    []*workload          // by ID; nil after a change
 }
 
 func (t *table) insert(w *workload) {
@@ -25,6 +26,7 @@ func (t *table) insert(w *workload) {
 		t.byHost = map[int]*workload{}
 	}
 	t.workloads[w.id] = w
+	t.sorted = nil
 }
 
 // setHostEnds replaces the interfaces by which workloadByIfindex finds a workload.
@@ -45,6 +47,7 @@ func (t *table) delete(w *workload) {
 	defer t.mu.Unlock()
 	if t.workloads[w.id] == w {
 		delete(t.workloads, w.id)
+		t.sorted = nil
 	}
 	maps.DeleteFunc(t.byHost, func(_ int, other *workload) bool { return other == w })
 }
@@ -78,7 +81,10 @@ func (t *table) Count() int {
 func (t *table) all() []*workload {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.SortedFunc(maps.Values(t.workloads), func(a, b *workload) int { return cmp.Compare(a.id, b.id) })
+	if t.sorted == nil {
+		t.sorted = slices.SortedFunc(maps.Values(t.workloads), func(a, b *workload) int { return cmp.Compare(a.id, b.id) })
+	}
+	return slices.Clone(t.sorted)
 }
 
 func (t *table) find(name string) *workload {

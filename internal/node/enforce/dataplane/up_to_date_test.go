@@ -1,7 +1,11 @@
 package dataplane
 
 import (
+	"fmt"
+	"maps"
 	"math"
+	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -9,6 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // TestChangesWakeSelectedWorkloads applies changes in order, and checks which workloads each makes outdated.
@@ -76,5 +82,68 @@ func TestOtherWorkloadChangesMode(t *testing.T) {
 	dp.affectedWorkloads(math.MaxUint64)
 	if dp.index.Upsert(owned); len(dp.affectedWorkloads(math.MaxUint64)) != 1 {
 		t.Errorf("the pod stays in mode %s", w.inputs.mode)
+	}
+}
+
+// A reconcile for one change also applies the later ones that it finds. The workload is woken exactly if its sides are
+// outdated.
+func TestAppliedChangesWakeNoWorkload(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(testseed.Get(t), 52))
+	dp := testManager(t)
+	applyPolicy(t, dp.desired, cartFromWeb)
+	dp.index.Upsert(shopWorkload(0, "cart"))
+	w := &workload{dp: dp, id: "cart-0"}
+	dp.insert(w)
+	var active policy.Sides
+	reconcile := func() {
+		f, err := w.gatherFacts(&w.handle)
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.inputs = w.handle.inputs
+		active = f.sides
+	}
+	reconcile()
+	for step := range 200 {
+		if peer := shopWorkload(1+rnd.IntN(5), "web"); !dp.index.Withdraw(peer.ID, peer.Source) {
+			dp.index.Upsert(peer)
+		}
+		early := rnd.IntN(2) == 0
+		if early {
+			reconcile()
+		}
+		woken := len(dp.affectedWorkloads(math.MaxUint64)) > 0
+		if woken == early {
+			t.Fatalf("step %d: woken is %v after a reconcile: %v", step, woken, early)
+		}
+		if woken {
+			reconcile()
+		}
+		view := dp.index.View()
+		want := dp.desired.Snapshot().Policies.Set.Entries(view, view.Workload(w.id))
+		if !active.Ingress.Entries.Equal(want.Ingress.Entries) {
+			t.Fatalf("step %d: entries %v, want %v", step, active.Ingress.Entries, want.Ingress.Entries)
+		}
+	}
+}
+
+func TestTableStaysSorted(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(testseed.Get(t), 53))
+	var workloads table
+	for step := range 200 {
+		id := fmt.Sprint(rnd.IntN(8))
+		if w := workloads.lookup(id); w != nil && rnd.IntN(2) == 0 {
+			workloads.delete(w)
+		} else {
+			workloads.insert(&workload{id: id})
+		}
+		var want []*workload
+		for _, id := range slices.Sorted(maps.Keys(workloads.workloads)) {
+			want = append(want, workloads.lookup(id))
+		}
+		clear(workloads.all()) // callers may modify the result
+		if !slices.Equal(workloads.all(), want) {
+			t.Fatalf("step %d: the list differs from the table", step)
+		}
 	}
 }
