@@ -146,22 +146,30 @@ func (w *workload) markUntouched(next *untouched) {
 	}
 }
 
-// affected caches the set of workloads that the latest change can affect, because all local workloads need it.
+// maxAffected limits the results that affected keeps.
+const maxAffected = 4
+
+// affected caches the sets of workloads that the latest changes can affect, because all local workloads need them.
+// When changes follow each other closely, the workloads start from different views.
 type affected struct {
-	mu       sync.Mutex
-	set      *policy.Set
-	from, to uint64 // generations of views
-	result   *policy.Affected
+	mu      sync.Mutex
+	set     *policy.Set
+	to      uint64                      // generation of the latest view
+	results map[uint64]*policy.Affected // by generation of the earlier view
 }
 
 func (a *affected) since(set *policy.Set, view *identity.View, from uint64) *policy.Affected {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.result == nil || a.set != set || a.from != from || a.to != view.Generation {
-		a.set = set
-		a.from = from
-		a.to = view.Generation
-		a.result = set.Affected(view, view.Since(from))
+	same := a.set == set && a.to == view.Generation
+	if same && a.results[from] != nil {
+		return a.results[from]
 	}
-	return a.result
+	if !same || len(a.results) == maxAffected {
+		a.set = set
+		a.to = view.Generation
+		a.results = map[uint64]*policy.Affected{}
+	}
+	a.results[from] = set.Affected(view, view.Since(from))
+	return a.results[from]
 }

@@ -127,6 +127,35 @@ func TestAppliedChangesWakeNoWorkload(t *testing.T) {
 	}
 }
 
+// The cache of affected workloads gives the uncached result for any recent pair of views.
+func TestAffectedCache(t *testing.T) {
+	rnd := rand.New(rand.NewPCG(testseed.Get(t), 54))
+	dp := testManager(t)
+	applyPolicy(t, dp.desired, cartFromWeb)
+	set := dp.desired.Snapshot().Policies.Set
+	dp.index.Upsert(shopWorkload(0, "cart"))
+	views := []*identity.View{dp.index.View()}
+	var cache affected
+	for step := range 100 {
+		if pod := shopWorkload(1+rnd.IntN(3), []string{"web", "db", "log"}[rnd.IntN(3)]); !dp.index.Withdraw(pod.ID, pod.Source) {
+			dp.index.Upsert(pod)
+		}
+		views = append(views, dp.index.View())
+		for range 20 {
+			to := len(views) - 1 - rnd.IntN(10)/9
+			view := views[to]
+			from := views[max(0, to-rnd.IntN(2*maxAffected))].Generation
+			cart := view.Workload("cart-0")
+			if got, want := cache.since(set, view, from).Includes(cart), set.Affected(view, view.Since(from)).Includes(cart); got != want {
+				t.Fatalf("step %d: affected since generation %d is %v, want %v", step, from, got, want)
+			}
+			if len(cache.results) > maxAffected {
+				t.Fatalf("step %d: %d results are cached", step, len(cache.results))
+			}
+		}
+	}
+}
+
 func TestTableStaysSorted(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(testseed.Get(t), 53))
 	var workloads table
