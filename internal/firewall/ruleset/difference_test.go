@@ -14,7 +14,9 @@ import (
 
 // changeRandomPeers gives some peers other permissions or denials in one direction.
 func changeRandomPeers(rnd *rand.Rand, sides *policy.Sides, peers []netip.Addr) {
-	choices := [][]policy.Entry{sample.WebAndDNS, sample.WebAndDNS, sample.WithHTTPS, sample.AllPorts, sample.PortRanges, sample.WithPing, nil}
+	choices := [][]policy.Entry{
+		sample.WebAndDNS, sample.WebAndDNS, sample.WithHTTPS, sample.AllPorts, sample.PortRanges, sample.WithPing, nil,
+	}
 	side := []*policy.Side{&sides.Egress, &sides.Ingress}[rnd.IntN(2)]
 	for range 1 + rnd.IntN(3) {
 		a := peers[rnd.IntN(24)]

@@ -7,7 +7,8 @@
 //	guard*.go, fragments.go, icmp_*.go    the guard, which filters every frame that the workload sends
 //	deny.go, reject.go, dns_*.go          denials, their responses, and permissions by DNS name
 //	match.go, lookup.go                   rule fragments
-//	sets.go, set_elements.go, peer_*.go   sets, their elements, and groups of similar peers
+//	sets.go, set_*.go, peer_*.go          sets, their elements, and groups of similar peers
+//	difference.go                         the elements that change between two versions of the entries
 //	transition.go                         the order of the transactions of a change
 //	permissions.go, revocation.go         the verdicts of a Spec for open connections
 //
