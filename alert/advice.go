@@ -48,7 +48,7 @@ func fixOf(c *Case, k flow.Key, dir policy.Direction, side policy.SideDecision) 
 // peerYAML returns the YAML peer that selects e in a policy of the given namespace, or "" if there
 // is none.
 func peerYAML(p identity.Peer, e flow.End, namespace string) string {
-	if _, node := identity.NodeName(e.Name); node && e.Kind == identity.Network {
+	if _, isNode := identity.NodeName(e.Name); isNode && e.Kind == identity.Network {
 		return "{nodes: {}}"
 	}
 	if e == (flow.End{Kind: identity.Network, Name: identity.APIServerName}) {

@@ -51,15 +51,15 @@ func (c *Calls) Note(t BeaconTest, at time.Time) (interval time.Duration, odd bo
 	if at.Before(c.Last().Add(-minInterval)) {
 		c.at = nil // the clock was set back
 	}
-	if now := at.Unix(); len(c.at) == 0 || now > c.at[len(c.at)-1] {
-		c.at = append(c.at, now)
+	if second := at.Unix(); len(c.at) == 0 || second > c.at[len(c.at)-1] { // calls within one second count once
+		c.at = append(c.at, second)
 	}
 	if len(c.at) <= t.Calls {
 		return 0, false
 	}
 	interval, score := regularity(c.at)
 	if score < t.Score || interval < minInterval {
-		c.at = slices.Delete(c.at, 0, 1)
+		c.at = slices.Delete(c.at, 0, 1) // slide the window by one call
 		return 0, false
 	}
 	c.at = nil

@@ -86,7 +86,7 @@ func (j *Judge) Judge(c Case) *Alert {
 		if a.Severity == Low && a.Verdict == policy.Deny && c.isOutage() {
 			a.Severity = Medium
 		}
-		if c.Answer {
+		if c.Answer { // a late reply is not a connection attempt, so it is no evidence of a scan
 			return a
 		}
 		return j.attemptLocked(&c, a)
@@ -108,7 +108,8 @@ func (j *Judge) Judge(c Case) *Alert {
 func (c *Case) isOutage() bool {
 	_, side := denyingSide(c)
 	deliberate := side.Rule != "" && side.Severity != ""
-	return (!c.Worked.IsZero() || c.Elsewhere) && !deliberate
+	usedToWork := !c.Worked.IsZero() || c.Elsewhere
+	return usedToWork && !deliberate
 }
 
 // allowed reports whether a connection is allowed explicitly: by a built-in rule, or by the policies of at least one
@@ -129,6 +130,7 @@ func (c *Case) Outcome() policy.Verdict {
 	return min(c.Record.Verdict, c.Decision.Egress.Under(c.ClientMode), c.Decision.Ingress.Under(c.ServerMode))
 }
 
+// finish sets the node, count and time of an alert, and sanitizes its reason.
 func (j *Judge) finish(a Alert) *Alert {
 	a.Node = j.Node
 	a.Count = max(a.Count, 1)

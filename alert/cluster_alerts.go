@@ -1,12 +1,10 @@
 package alert
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -85,15 +83,16 @@ func sharedStateOf(r *entry) sharedState {
 	return s
 }
 
-// needsSharing reports whether an alert that was last shared in state t must be shared again in
-// state now. A change of the count alone is shared only once the count has doubled.
-func (t sharedState) needsSharing(now sharedState) bool {
-	if now.count >= 2*t.count || now.last.Sub(t.last) >= reshareEvery {
+// needsSharing reports whether an alert must be shared again in its current state. A change of the count alone is shared
+// only once the count has doubled.
+func (previous sharedState) needsSharing(current sharedState) bool {
+	if current.count >= 2*previous.count || current.last.Sub(previous.last) >= reshareEvery {
 		return true
 	}
-	now.count = t.count
-	now.last = t.last
-	return now != t
+	// Compare all fields except these two.
+	current.count = previous.count
+	current.last = previous.last
+	return current != previous
 }
 
 // HasNews returns a channel that is signaled when [Folder.News] may have something to return. The
@@ -104,6 +103,7 @@ func (f *Folder) HasNews() <-chan struct{} {
 	return f.news
 }
 
+// markStaleLocked notes that some alerts may need to be shared again, and signals [Folder.HasNews].
 func (f *Folder) markStaleLocked() {
 	f.stale = true
 	select {
@@ -153,15 +153,16 @@ func (r *entry) shared() Shared {
 	s := Shared{Record: r.Record, Waits: !r.due.IsZero(), Evidence: maps.Clone(r.evidence)}
 	s.Alert = s.Alert.clone()
 	d := s.Alert.Details
-	if more := len(d.Edges) - maxSharedEdges; more > 0 {
+	if omitted := len(d.Edges) - maxSharedEdges; omitted > 0 {
 		d.Edges = d.Edges[:maxSharedEdges]
-		d.More += more
+		d.More += omitted
 		s.Edges = min(s.Edges, maxSharedEdges)
 	}
 	for i := range d.Edges {
-		d.Edges[i].Reason = ""
-		d.Edges[i].Clients = d.Edges[i].Clients.first(max(1, maxOutsideClients/len(d.Edges)))
-		s.By = append(s.By, d.Edges[i].by)
+		e := &d.Edges[i]
+		e.Reason = ""
+		e.Clients = e.Clients.first(max(1, maxOutsideClients/len(d.Edges))) // the edges share one limit
+		s.By = append(s.By, e.by)
 	}
 	return s
 }
@@ -222,7 +223,7 @@ func newRemoteAlert(node string, s *Shared, now time.Time) *remoteAlert {
 		if i < len(s.By) {
 			e.by = s.By[i]
 		} else {
-			e.by[0] = e.Count
+			e.by[0] = e.Count // the reporting end is unknown
 		}
 	}
 	return remote
@@ -237,93 +238,5 @@ func (r *entry) adoptAckAndMute(d *Details) {
 		r.Alert.Details.Muted = d.Muted
 		r.due = time.Time{}
 		r.dirty = true
-	}
-}
-
-// leaveToOtherNodeLocked reports whether a due alert should not be sent now, because another node
-// has sent it or is about to. In that case it marks the alert as sent or postpones it.
-func (f *Folder) leaveToOtherNodeLocked(r *entry, now time.Time) bool {
-	if r.Alert.Severity.AtLeast(High) {
-		return false
-	}
-	var senders []*remoteAlert
-	var waitUntil time.Time
-	for node, remote := range f.remote[r.Key] {
-		if remote.Waits && node < f.Node {
-			waitUntil = ordered.Later(waitUntil, remote.at.Add(claimTimeout))
-		}
-		if remote.wasSentFor(r, f.Quiet) {
-			senders = append(senders, remote)
-		}
-	}
-	allSent := sentAllEdges(senders, r.Alert.Details.Edges)
-	switch {
-	case len(senders) > 0 && (allSent || r.Sent.IsZero()):
-		f.markSentByOthersLocked(r, senders, now)
-		if !allSent { // schedule an update for the edges that the other nodes did not send
-			r.Edges--
-			r.updateDue(now, f)
-		}
-		return true
-	case waitUntil.After(now):
-		r.due = waitUntil
-		return true
-	}
-	return false
-}
-
-// wasSentFor reports whether the other node's notification is recent and severe enough to replace that of r.
-func (remote *remoteAlert) wasSentFor(r *entry, quiet time.Duration) bool {
-	if remote.Sent.IsZero() || remote.Sent.Before(r.deniedAgain) {
-		return false
-	}
-	return remote.Worst.AtLeast(r.Alert.Severity) && r.Alert.Last.Sub(remote.Alert.Last) < quiet
-}
-
-// sentAllEdges reports whether each edge was in the notification of some sender.
-func sentAllEdges(senders []*remoteAlert, edges []Edge) bool {
-	var sent []Edge
-	for _, remote := range senders {
-		known := remote.Alert.Details.Edges
-		sent = append(sent, known[:min(remote.Edges, len(known))]...)
-	}
-	for _, e := range edges {
-		if !slices.ContainsFunc(sent, e.same) {
-			return false
-		}
-	}
-	return true
-}
-
-// markSentByOthersLocked records that other nodes have sent an alert.
-func (f *Folder) markSentByOthersLocked(r *entry, senders []*remoteAlert, now time.Time) {
-	r.Times = max(r.Times, 1)
-	for _, remote := range senders {
-		r.Times = max(r.Times, remote.Times)
-		r.With = cmp.Or(r.With, remote.With)
-	}
-	r.Sent = now
-	r.Worst = r.Alert.Severity
-	r.Edges = len(r.Alert.Details.Edges)
-	r.due = time.Time{}
-	r.deniedAgain = time.Time{}
-	r.dirty = true
-	f.markStaleLocked()
-}
-
-// copyRemoteEdgesLocked copies the edges that other nodes saw into r, with zero counts. This node's
-// notification included those edges, so the other nodes need not send them again.
-func (f *Folder) copyRemoteEdgesLocked(r *entry) {
-	if !r.Alert.isConnection() {
-		return
-	}
-	for _, remote := range f.remote[r.Key] {
-		for _, e := range remote.Alert.Details.Edges {
-			if d := r.Alert.Details; !slices.ContainsFunc(d.Edges, e.same) && len(d.Edges) < maxEdges {
-				e.Count = 0
-				e.by = [3]uint64{}
-				d.Edges = append(d.Edges, e)
-			}
-		}
 	}
 }

@@ -88,7 +88,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	a = f.identifyLocked(a, now)
 	key := keyOf(&a)
 	r := f.entries[key]
-	if a.repeat && a.Details.Cause == "" {
+	if a.repeat && a.Details.Cause == "" { // except in an outage, a repeat only adds to an edge that was already reported
 		reported := r != nil && slices.ContainsFunc(r.Alert.Details.Edges, edgeOf(&a).same)
 		if !reported {
 			return f.dueLocked(now)
@@ -99,10 +99,13 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 		f.removeLocked(key)
 		r = nil
 	}
-	if r == nil && f.exceedsBurstLocked(&a, now) {
-		a = a.overflow(f.Different)
-		key = keyOf(&a)
-		r = f.entries[key]
+	if r == nil && !a.isConnection() {
+		similar := f.countSimilarLocked(&a, now)
+		if similar > f.Different {
+			a = a.overflow(f.Different)
+			key = keyOf(&a)
+			r = f.entries[key]
+		}
 	}
 	if r == nil {
 		r = f.newEntryLocked(key, now)
@@ -145,22 +148,7 @@ func (f *Folder) identifyLocked(a Alert, now time.Time) Alert {
 
 func (r *entry) muted(now time.Time) bool { return r.Alert.Details.Muted.After(now) }
 
-// scheduleLocked sets the due time of an alert and updates the folder's earliest due time.
-func (f *Folder) scheduleLocked(r *entry, now time.Time) {
-	r.updateDue(now, f)
-	f.noteDueLocked(r.due)
-}
-
-// noteDueLocked updates the folder's earliest due time. A zero time is ignored.
-func (f *Folder) noteDueLocked(due time.Time) {
-	if due.IsZero() {
-		return
-	}
-	if f.next.IsZero() || due.Before(f.next) {
-		f.next = due
-	}
-}
-
+// newEntryLocked adds an empty entry. At the limit of Keys, it first evicts the oldest ones.
 func (f *Folder) newEntryLocked(key string, now time.Time) *entry {
 	for len(f.entries) >= f.Keys {
 		oldest := ""
@@ -186,22 +174,19 @@ func (f *Folder) removeLocked(key string) {
 	f.markStaleLocked()
 }
 
-// exceedsBurstLocked counts a new alert, and reports whether the limit on similar alerts is exceeded.
-func (f *Folder) exceedsBurstLocked(a *Alert, now time.Time) bool {
-	if a.isConnection() {
-		return false
+// countSimilarLocked counts a new alert, and returns the number of similar ones in the current minute, including a.
+func (f *Folder) countSimilarLocked(a *Alert, now time.Time) int {
+	key := burstKey{a.Kind, actor(a), a.Severity, a.why}
+	b := f.bursts[key]
+	if b == nil && len(f.bursts) >= f.Keys {
+		clear(f.bursts) // limits the memory
 	}
-	similar := burstKey{a.Kind, actor(a), a.Severity, a.why}
-	b := f.bursts[similar]
 	if b == nil || now.Sub(b.began) >= time.Minute {
-		if b == nil && len(f.bursts) >= f.Keys {
-			clear(f.bursts)
-		}
 		b = &burst{began: now}
-		f.bursts[similar] = b
+		f.bursts[key] = b
 	}
 	b.n++
-	return b.n > f.Different
+	return b.n
 }
 
 // absorbIntoScanLocked removes the edges that belong to a scan from the client's connection alerts.
@@ -225,7 +210,7 @@ func (f *Folder) absorbIntoScanLocked(scan *Alert) {
 func (r *entry) add(a Alert, from policy.Direction) {
 	r.dirty = true
 	total := &r.Alert
-	if total.First.IsZero() {
+	if total.First.IsZero() { // the first event provides the fields; its counts and details are merged below
 		*total = a
 		total.Count = 0
 		total.Details = &Details{Cause: a.Details.Cause, Episode: a.Details.Episode, Scan: a.Details.Scan}
@@ -255,126 +240,6 @@ func (r *entry) add(a Alert, from policy.Direction) {
 		total.Protocol = a.Protocol
 		total.Port = a.Port
 	}
-}
-
-// updateDue sets the time at which the alert is sent next.
-func (r *entry) updateDue(now time.Time, f *Folder) {
-	a := &r.Alert
-	sent := !r.Sent.IsZero()
-	settled := now.Add(f.Settle)
-	reportsEdges := a.isConnection() || a.Kind == LateralMovement
-	switch {
-	case !sent && r.waitsForEdges():
-		r.due = ordered.Earlier(settled, r.began.Add(2*f.Settle))
-	case !sent:
-		r.due = now
-	case !r.deniedAgain.IsZero():
-		r.due = ordered.Earlier(settled, r.deniedAgain.Add(2*f.Settle))
-	case a.Severity.rank() > r.Worst.rank():
-		r.due = now
-	case reportsEdges && len(a.Details.Edges) > r.Edges:
-		due := ordered.Later(settled, r.Sent.Add(r.updateBackoff(f)))
-		if r.due.IsZero() || due.Before(r.due) { // repeats never postpone a scheduled update
-			r.due = due
-		}
-	}
-	if !r.due.IsZero() {
-		r.due = ordered.Later(r.due, a.Details.Muted)
-	}
-}
-
-// waitsForEdges reports whether the first notification is delayed to collect further edges. A scan that only other nodes
-// saw gets no further edges, so it need not wait.
-func (r *entry) waitsForEdges() bool {
-	if r.Alert.Kind == PortScan {
-		return len(r.Alert.Details.Edges) > 0
-	}
-	return r.Alert.isConnection()
-}
-
-// updateBackoff returns the minimum time between the last notification and one that adds edges. It doubles with each
-// notification, and is shorter for a new server.
-func (r *entry) updateBackoff(f *Folder) time.Duration {
-	const maxDoublings = 8
-	backoff := f.Window << min(r.Times-1, maxDoublings)
-	if r.hasNewTarget() {
-		return min(backoff, f.Settle<<min(r.Times, maxDoublings))
-	}
-	return backoff
-}
-
-// hasNewTarget reports whether the client has tried a server that no notification has mentioned
-// yet.
-func (r *entry) hasNewTarget() bool {
-	if r.Alert.Kind == NewDestination {
-		return false
-	}
-	edges := r.Alert.Details.Edges
-	for _, unsent := range edges[r.Edges:] {
-		if !slices.ContainsFunc(edges[:r.Edges], func(sent Edge) bool { return sent.Server == unsent.Server }) {
-			return true
-		}
-	}
-	return false
-}
-
-// hasScheduled reports whether any alert is scheduled to be sent.
-func (f *Folder) hasScheduled() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return !f.next.IsZero()
-}
-
-// Due returns the alerts to send now.
-func (f *Folder) Due() []Alert {
-	f.lock()
-	defer f.mu.Unlock()
-	return f.dueLocked(f.Now())
-}
-
-// Flush returns the alerts that are due or were never sent, except for muted ones. Call it when the
-// daemon stops.
-func (f *Folder) Flush() []Alert {
-	f.lock()
-	defer f.mu.Unlock()
-	now := f.Now()
-	for _, r := range f.entries {
-		if r.Sent.IsZero() && !r.muted(now) {
-			r.due = now
-			f.next = now
-		}
-	}
-	return f.dueLocked(now)
-}
-
-func (f *Folder) dueLocked(now time.Time) (out []Alert) {
-	if f.next.IsZero() || now.Before(f.next) {
-		return nil
-	}
-	f.next = time.Time{}
-	for _, r := range f.entries {
-		if !r.due.IsZero() && !now.Before(r.due) && !f.leaveToOtherNodeLocked(r, now) {
-			out = append(out, f.sendLocked(r, now))
-		}
-	}
-	for _, r := range f.entries {
-		f.noteDueLocked(r.due)
-	}
-	slices.SortFunc(out, byLast)
-	return out
-}
-
-// markSentLocked records that an alert was sent in its current state.
-func (f *Folder) markSentLocked(r *entry, now time.Time) {
-	r.due = time.Time{}
-	r.deniedAgain = time.Time{}
-	r.dirty = true
-	f.markStaleLocked()
-	r.Alert.Time = now
-	r.Sent = now
-	r.Worst = r.Alert.Severity
-	r.Edges = len(r.Alert.Details.Edges)
-	r.Times++
 }
 
 func byLast(a, b Alert) int {

@@ -66,12 +66,15 @@ func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
 // continues reports whether e is a further event of o. A new outside client does not continue a connection that is allowed by now.
 func (e Edge) continues(o Edge) bool {
 	newClient := e.Clients != "" && o.Clients != "" && !slices.Contains(o.Clients.List(), e.Clients.List()[0])
-	return e.same(o) && (o.Passed.IsZero() || !newClient)
+	if newClient && !o.Passed.IsZero() {
+		return false
+	}
+	return e.same(o)
 }
 
 // lastGrowth returns when the latest connection joined the alert.
 func (a *Alert) lastGrowth() time.Time {
-	if a.Details.More > 0 {
+	if a.Details.More > 0 { // the times of omitted edges are unknown
 		return a.Last
 	}
 	at := a.First
@@ -84,7 +87,8 @@ func (a *Alert) lastGrowth() time.Time {
 // settled reports whether the alert was acknowledged, or all of its connections are allowed by now.
 func (a *Alert) settled() bool {
 	edges := a.Details.Edges
-	allowed := len(edges) > 0 && !slices.ContainsFunc(edges, func(e Edge) bool { return e.Passed.IsZero() })
+	anyDenied := slices.ContainsFunc(edges, func(e Edge) bool { return e.Passed.IsZero() })
+	allowed := len(edges) > 0 && !anyDenied
 	acknowledged := !a.Details.Acked.IsZero() && !a.Time.After(a.Details.Acked)
 	return allowed || acknowledged
 }

@@ -103,8 +103,9 @@ func frameOf(c *Case, server string, own bool) Frame {
 	case resolves || c.Configured:
 		f.Kind = SharedFrame
 	}
+	resolvesNonPod := resolves && c.Server.Kind != identity.Pod
 	switch {
-	case resolves && c.Server.Kind != identity.Pod, !r.Server.IsValid():
+	case resolvesNonPod || !r.Server.IsValid():
 		f.Server = ToLink
 	case r.Server.IsMulticast() || r.Server == netip.AddrFrom4([4]byte{255, 255, 255, 255}):
 		f.Server = ToMulticast
@@ -138,13 +139,8 @@ func (d *Details) addFrame(f Frame) {
 		return sameSource && o.Kind == f.Kind && o.Server == f.Server
 	}
 	if f.Kind == ForwardedFrame && f.outside && !slices.ContainsFunc(d.Frames, same) {
-		others := map[netip.Addr]bool{}
-		for _, o := range d.Frames {
-			if o.Kind == ForwardedFrame && o.Source != f.Source {
-				others[o.Source] = true
-			}
-		}
-		f.Many = f.Many || len(others) >= maxOutsideSources
+		// Setting Many makes f match the entry that aggregates the further sources.
+		f.Many = f.Many || d.forwardedSourcesExcept(f.Source) >= maxOutsideSources
 	}
 	if i := slices.IndexFunc(d.Frames, same); i >= 0 {
 		known := &d.Frames[i]
@@ -165,6 +161,17 @@ func (d *Details) addFrame(f Frame) {
 	d.Frames = append(d.Frames, f)
 }
 
+// forwardedSourcesExcept returns the number of other source addresses of forwarded frames.
+func (d *Details) forwardedSourcesExcept(source netip.Addr) int {
+	others := map[netip.Addr]bool{}
+	for _, o := range d.Frames {
+		if o.Kind == ForwardedFrame && o.Source != source {
+			others[o.Source] = true
+		}
+	}
+	return len(others)
+}
+
 // describeFrame adds the frame, the guard's verdict and advice to a spoof alert.
 func (a *Alert) describeFrame(c *Case, own bool) {
 	f := frameOf(c, a.Server.Service, own)
@@ -173,8 +180,8 @@ func (a *Alert) describeFrame(c *Case, own bool) {
 		a.Details = &Details{Frames: []Frame{f}}
 	}
 	foreignAddr := !own && f.Source.IsValid()
-	known := foreignAddr && owner.Kind != identity.World && owner.Workload != c.Workload
-	impersonates := known && (owner.Kind == identity.Pod || owner.Kind == identity.Node)
+	ownerKnown := foreignAddr && owner.Kind != identity.World && owner.Workload != c.Workload
+	impersonates := ownerKnown && (owner.Kind == identity.Pod || owner.Kind == identity.Node)
 	if c.Record.Verdict == policy.Alert {
 		a.Verdict = policy.Alert
 		a.cause += ", passed" // if such frames are dropped later, that is a separate alert
@@ -185,7 +192,7 @@ func (a *Alert) describeFrame(c *Case, own bool) {
 	} else {
 		a.Reason += "; the guard dropped it"
 	}
-	if known {
+	if ownerKnown {
 		a.Reason += "; the address belongs to " + owner.String()
 	}
 	a.Advice = "find out what runs in " + a.Client.name() + "; dropping CAP_NET_RAW and CAP_NET_ADMIN prevents such frames"

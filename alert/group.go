@@ -79,7 +79,7 @@ func isID(text string) bool { return len(text) == idLength && strings.Trim(text,
 
 // ownID returns the ID of an alert that is not part of an incident.
 func (a *Alert) ownID() string {
-	if d := a.Details; d != nil && d.Cause+d.Episode != "" {
+	if d := a.Details; d != nil && (d.Cause != "" || d.Episode != "") {
 		return idOf(actor(a) + "\n" + d.Cause + d.Episode)
 	}
 	return idOf(actor(a))
@@ -163,6 +163,7 @@ func (f *Folder) Speaks(client, server string, protocol identity.Protocol, port 
 	}
 }
 
+// count returns the number of connections on all edges, including the omitted ones.
 func (d *Details) count() (n uint64) {
 	for _, e := range d.Edges {
 		n += e.Count

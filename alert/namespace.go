@@ -36,6 +36,7 @@ func (a *Alert) SeenFrom(namespace string) (Alert, bool) {
 		out.Client.Process = nil
 	}
 	if !ns.owns(a.Client.Service) && !ns.owns(a.Server.Service) {
+		// The alert's own fields describe a connection between other namespaces, so show an edge into this one instead.
 		i := slices.IndexFunc(edges, func(e Edge) bool { return ns.owns(e.Server) })
 		if i < 0 {
 			return Alert{}, false
@@ -94,7 +95,7 @@ func (ns audience) visibleEdges(alertClient string, edges []Edge) (visible []Edg
 // maySeeReason reports whether the reason of an alert reveals nothing about other namespaces. A reason may quote any policy
 // of either end, and any edge of the alert.
 func (ns audience) maySeeReason(a *Alert, details *Details, visible []Edge) bool {
-	if details.ClientID != "" {
+	if details.ClientID != "" { // the alert is part of an incident, which another service may have started
 		return false
 	}
 	violated := cmp.Or(a.Violated, legacyViolated(a.Breaks))

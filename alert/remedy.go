@@ -65,13 +65,13 @@ func (a *Alert) currentRemedy() remedy {
 		return a.firstRemedy(a.ID)
 	}
 	edges := a.Details.Edges
-	current := len(a.Details.current())
+	currentEdges := len(a.Details.current())
 	outage := a.Details.Cause != ""
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
 	switch {
-	case current > maxPinned:
+	case currentEdges > maxPinned:
 		return remedy{intro: "to check them, and allow the expected ones: bulkhead alerts show " + a.ID}
-	case current > 1:
+	case currentEdges > 1:
 		return remedy{intro: "if these are expected: ", allow: true, block: !outage}
 	case aggregatesSeveral(edges):
 		return remedy{intro: "if this is expected: ", allow: true, block: !outage}

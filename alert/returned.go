@@ -47,7 +47,8 @@ func (e *Edge) denyAgain() {
 	e.Change = ""
 }
 
-// reconsider reports whether an edge passes. One with outside clients does if all of them do.
+// reconsider reports whether an edge passes. One with several outside clients does if all of them do, and reconsider
+// records those that pass in e.admitted.
 func (e *Edge) reconsider(a *Alert, passes func(*Alert, Edge) bool) bool {
 	if len(e.Clients.List()) < 2 {
 		return passes(a, *e)
@@ -77,7 +78,7 @@ func (f *Folder) causeLocked(a *Alert) (cause string) {
 	if e.Until != "" {
 		return e.BeganBy()
 	}
-	latest := a.Last.Add(-f.Quiet)
+	latest := a.Last.Add(-f.Quiet) // older outages have ended
 	for _, r := range f.entries {
 		o := &r.Alert
 		newerOutage := o.Details.Cause != "" && o.Last.After(latest)
@@ -96,7 +97,7 @@ func (r *entry) noteDeniedAgain(a *Alert, now time.Time) {
 	}
 	at := a.Last
 	if a.repeat {
-		at = at.Add(-countedWithin)
+		at = at.Add(-countedWithin) // the counted packets may be from before the edge was allowed
 	}
 	i := slices.IndexFunc(r.Alert.Details.Edges, edgeOf(a).same)
 	if i < 0 {

@@ -52,8 +52,7 @@ func (t ScanTest) Check() error {
 	return nil
 }
 
-// These methods return the two step sizes and the two thresholds of the walk, as log-likelihood
-// ratios.
+// These methods return the two step sizes and the two thresholds of the walk, as log-likelihood ratios.
 func (t ScanTest) failure() float64         { return math.Log((1 - t.ScannerSuccess) / (1 - t.HonestSuccess)) }
 func (t ScanTest) success() float64         { return math.Log(t.ScannerSuccess / t.HonestSuccess) }
 func (t ScanTest) scanThreshold() float64   { return math.Log(t.Detection / t.FalseAlarms) }
@@ -166,7 +165,11 @@ func (j *Judge) succeedLocked(c *Case) {
 		return
 	}
 	s := j.suspectLocked(c, false)
-	if s == nil || !s.addTarget(targetOf(c)) {
+	if s == nil {
+		return
+	}
+	isNew := s.addTarget(targetOf(c))
+	if !isNew {
 		return
 	}
 	s.own += j.Scan.success()
@@ -200,7 +203,8 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 	s.last = j.Now()
 	s.count += a.Count
 	s.verdict = max(s.verdict, a.Verdict)
-	if s.addTarget(targetOf(c)) {
+	isNew := s.addTarget(targetOf(c))
+	if isNew {
 		s.ports++
 		s.walk += j.Scan.failure()
 		if !c.seenElsewhere() {
@@ -218,7 +222,8 @@ func (j *Judge) attemptLocked(c *Case, a *Alert) *Alert {
 	return a
 }
 
-// scanLocked returns the alert for a client's scan, or nil if the evidence is insufficient.
+// scanLocked returns the alert for a client's scan, or nil if the evidence is insufficient. Once the evidence has reached
+// the threshold, the client stays marked as scanning.
 func (j *Judge) scanLocked(s *suspect) *Alert {
 	elsewhere, nodes := j.elsewhereLocked(s.latest.source())
 	if max(s.walk, s.own+elsewhere) >= j.Scan.scanThreshold() {

@@ -32,7 +32,7 @@ func (a Alert) forDelivery() Alert {
 		switch {
 		case aggregatesSeveral(current):
 			a.Reason = summaryReason(&a)
-		case len(a.Details.Edges) > 1:
+		case len(a.Details.Edges) > 1: // only one edge is still denied, and it may not be the first
 			a.Reason = cmp.Or(current[0].Reason, a.Reason)
 		}
 	}
@@ -90,7 +90,7 @@ func listEdges(a *Alert, edges []Edge) string {
 		}
 		names = append(names, name)
 	}
-	if more := len(names) - maxNamed; more > 1 {
+	if more := len(names) - maxNamed; more > 1 { // a single further edge is named instead of "1 more"
 		names = append(names[:maxNamed], fmt.Sprintf("%d more", more))
 	}
 	last := len(names) - 1

@@ -126,21 +126,24 @@ func (d *Dispatcher) Work() {
 }
 
 func (d *Dispatcher) process(it item) {
+	const noEnd policy.Direction = 0 // no end of a connection reported the alert
 	if it.c == nil {
-		d.emit(d.folder.Add(*it.a, 0))
+		d.emit(d.folder.Add(*it.a, noEnd))
 		return
 	}
-	if a := d.judge.Judge(*it.c); a != nil {
-		from := policy.Direction(0)
-		if a.isConnection() {
-			from = it.c.Record.Direction
-		}
-		list := d.folder.Add(*a, from)
-		if chain := d.judge.Chain(*it.c, a); chain != nil {
-			list = append(list, d.folder.Add(*chain, 0)...)
-		}
-		d.emit(list)
+	a := d.judge.Judge(*it.c)
+	if a == nil {
+		return
 	}
+	from := noEnd
+	if a.isConnection() {
+		from = it.c.Record.Direction
+	}
+	due := d.folder.Add(*a, from)
+	if chain := d.judge.Chain(*it.c, a); chain != nil {
+		due = append(due, d.folder.Add(*chain, noEnd)...)
+	}
+	d.emit(due)
 }
 
 func (d *Dispatcher) processQueue() {

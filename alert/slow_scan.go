@@ -11,19 +11,19 @@ func (f *Folder) scanLocked(a *Alert) string {
 	if !a.allowable() || a.Details.Cause != "" {
 		return ""
 	}
-	open := ""
+	openScan := ""
 	for _, o := range f.connectionAlertsLocked(actor(a)) {
 		if o.Details.Episode == a.Details.Episode {
 			return o.Details.Scan
 		}
 		if !o.settled() && a.Last.Sub(o.lastGrowth()) < f.Quiet {
-			open = cmp.Or(open, o.Details.Scan)
+			openScan = cmp.Or(openScan, o.Details.Scan)
 		}
 	}
 	if !a.closedPort {
 		return ""
 	}
-	return cmp.Or(open, a.ownID())
+	return cmp.Or(openScan, a.ownID())
 }
 
 // NeedsOwnID reports whether the alert is a later step of a possible scan and id is not its own ID. Allowing id must not

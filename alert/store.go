@@ -15,9 +15,9 @@ func (f *Folder) Changes() (changed []Record, removed []string) {
 	for _, r := range f.entries {
 		if r.dirty {
 			r.dirty = false
-			c := r.Record
-			c.Alert = c.Alert.clone()
-			changed = append(changed, c)
+			record := r.Record
+			record.Alert = r.Alert.clone()
+			changed = append(changed, record)
 		}
 	}
 	return changed, removed
@@ -28,17 +28,17 @@ func (f *Folder) Restore(list []Record) {
 	f.lock()
 	defer f.mu.Unlock()
 	now := f.Now()
-	for _, c := range list {
-		c.Sent = ordered.Earlier(c.Sent, now) // a time in the future would delay updates until then
-		if c.Alert.Details == nil {
-			c.Alert.Details = &Details{}
+	for _, record := range list {
+		record.Sent = ordered.Earlier(record.Sent, now) // a time in the future would delay updates until then
+		if record.Alert.Details == nil {
+			record.Alert.Details = &Details{}
 		}
-		for i := range c.Alert.Details.Edges {
-			e := &c.Alert.Details.Edges[i]
-			e.by[0] = e.Count
+		for i := range record.Alert.Details.Edges {
+			e := &record.Alert.Details.Edges[i]
+			e.by[0] = e.Count // the reporting ends are not stored
 		}
-		r := &entry{Record: c, began: now}
-		f.entries[c.Key] = r
+		r := &entry{Record: record, began: now}
+		f.entries[record.Key] = r
 		f.scheduleLocked(r, now) // the previous daemon may have crashed before sending it
 	}
 	f.markStaleLocked() // other nodes drop the alerts that are not shared again
@@ -99,7 +99,8 @@ func (a *Alert) hasID(id string, origins map[string]origin) bool {
 	return a.ID == id || a.incident(origins) == id
 }
 
-// mark calls update for each alert with the given ID, and returns their number.
+// mark calls update for each alert with the given ID, and returns their number. It first copies those that only other
+// nodes saw.
 func (f *Folder) mark(id string, update func(*entry)) (n int) {
 	f.lock()
 	defer f.mu.Unlock()
@@ -143,8 +144,8 @@ func (f *Folder) Redo(changed []Record, removed []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.removed = append(f.removed, removed...)
-	for _, c := range changed {
-		if r := f.entries[c.Key]; r != nil {
+	for _, record := range changed {
+		if r := f.entries[record.Key]; r != nil {
 			r.dirty = true
 		}
 	}

@@ -44,7 +44,10 @@ func (a *Alert) Only(subjects ...string) Alert {
 	}
 	named := func(subject string) bool { return subject != "" && slices.Contains(subjects, subject) }
 	// Subjects that name only clients select those clients on every edge.
-	onlyClients := len(subjects) > 0 && !slices.ContainsFunc(subjects, func(s string) bool { return !isClientSubject(s) })
+	onlyClients := len(subjects) > 0
+	for _, s := range subjects {
+		onlyClients = onlyClients && isClientSubject(s)
+	}
 	out := a.clone()
 	d := out.Details
 	d.Edges = nil

@@ -14,18 +14,18 @@ import (
 // TitleOf returns a short summary of an alert, such as "shop/web → shop/db TCP/5432: stopped".
 func TitleOf(a *Alert) string {
 	client := a.Client.Service
-	edges := 0
+	edgeCount := 0
 	var current []Edge
 	if d := a.Details; d != nil {
 		client = strings.TrimSpace(client + " " + d.Version)
 		current = d.current()
-		edges = len(current)
+		edgeCount = len(current)
 	}
 	outcome := "let through"
 	if a.Verdict == policy.Deny {
 		outcome = "stopped"
 	}
-	if edges > 0 && !current[0].Passed.IsZero() {
+	if edgeCount > 0 && !current[0].Passed.IsZero() { // current has allowed edges only if all are allowed
 		outcome += ", passes now"
 	}
 	port := ""
@@ -39,14 +39,14 @@ func TitleOf(a *Alert) string {
 		return fmt.Sprintf("%s scans %s of %s", client, port, a.Server.Service)
 	case !a.isConnection():
 		return a.Reason
-	case edges > 1 && a.Client.Service == "world":
-		return fmt.Sprintf("outside → %s, %d ports: %s", a.Server.Service, edges, outcome)
-	case edges > 1 && slices.ContainsFunc(current, func(e Edge) bool { return e.Known || e.Until != "" }):
-		return fmt.Sprintf("%s uses %d edges that policy denies: %s", client, edges, outcome)
-	case edges > 1:
-		return fmt.Sprintf("%s wants %d new edges: %s", client, edges, outcome)
+	case edgeCount > 1 && a.Client.Service == "world":
+		return fmt.Sprintf("outside → %s, %d ports: %s", a.Server.Service, edgeCount, outcome)
+	case edgeCount > 1 && slices.ContainsFunc(current, func(e Edge) bool { return e.Known || e.Until != "" }):
+		return fmt.Sprintf("%s uses %d edges that policy denies: %s", client, edgeCount, outcome)
+	case edgeCount > 1:
+		return fmt.Sprintf("%s wants %d new edges: %s", client, edgeCount, outcome)
 	}
-	if edges == 1 && len(a.Details.Edges) > 1 { // the alert's own fields describe its first edge
+	if edgeCount == 1 && len(a.Details.Edges) > 1 { // the alert's own fields describe its first edge
 		e := current[0]
 		return fmt.Sprintf("%s → %s %s: %s", client, serverName(e), flow.PortName(e.Protocol, e.Port), outcome)
 	}

@@ -69,11 +69,11 @@ func (v *Volumes) Note(t VolumeTest, sent uint64, now time.Time) (usual uint64, 
 	if v.Since.IsZero() {
 		v.Since = now
 	}
-	if !v.current.end.Equal(now) {
+	if !v.current.end.Equal(now) { // a new interval begins
 		v.keep(v.previous)
 		v.previous = v.current
 		v.current = interval{end: now}
-		if now.Sub(v.previous.end) > burstGap {
+		if now.Sub(v.previous.end) > burstGap { // the interval that just became the previous one is not part of this burst
 			v.keep(v.previous)
 		}
 	}

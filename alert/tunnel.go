@@ -48,10 +48,10 @@ type Questions struct {
 // domainNames records the names that were queried under one domain.
 type domainNames struct {
 	since   time.Time
-	names   map[uint64]struct{}
-	letters [256]uint32
-	total   uint32
-	next    float64 // the amount of information, in bytes, at which the next alert is raised
+	names   map[uint64]struct{} // hashes of the subdomains
+	letters [256]uint32         // how often each character occurs in them
+	total   uint32              // the sum of letters
+	next    float64             // the amount of information, in bytes, at which the next alert is raised
 }
 
 // local reports whether a name is never resolved outside the local network.
@@ -69,7 +69,7 @@ func local(name string) bool {
 func (q *Questions) Ask(name string, w *identity.Workload, now time.Time) *Alert {
 	q.Test.defaults()
 	domain, err := publicsuffix.EffectiveTLDPlusOne(name)
-	if err != nil || len(domain) >= len(name) {
+	if err != nil || len(domain) >= len(name) { // there is no subdomain that could carry data
 		return nil
 	}
 	if local(name) || slices.Contains(q.Test.Ignore, domain) {
@@ -91,6 +91,11 @@ func (q *Questions) Ask(name string, w *identity.Workload, now time.Time) *Alert
 		return nil
 	}
 	d.next = 2 * leaked
+	return d.alert(w, domain, name, leaked, now)
+}
+
+// alert describes a tunnel through a domain. name is the latest query, and leaked is the information in bytes.
+func (d *domainNames) alert(w *identity.Workload, domain, name string, leaked float64, now time.Time) *Alert {
 	a := Alert{
 		Kind:     DNSTunnel,
 		Severity: High,

@@ -30,7 +30,8 @@ func (m *Message) encode(format string) (body []byte, contentType string, err er
 		e.SetType("dev.bulkhead.alert." + string(m.Kind))
 		e.SetSubject(m.Client.Service)
 		e.SetTime(m.Time)
-		if err = e.SetData(event.ApplicationJSON, m.Alert); err == nil {
+		err = e.SetData(event.ApplicationJSON, m.Alert)
+		if err == nil {
 			body, err = json.Marshal(e)
 		}
 		return body, event.ApplicationCloudEventsJSON, err

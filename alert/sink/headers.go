@@ -28,7 +28,8 @@ func (c *Config) addHeaders(to http.Header) error {
 	}
 	custom := http.Header{}
 	for i, line := range strings.Split(string(text), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		name, value, found := strings.Cut(line, ":")

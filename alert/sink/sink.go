@@ -124,7 +124,7 @@ func (c *Config) checkFiles(bad func(key, format string, args ...any)) {
 	}
 	for _, f := range files {
 		switch {
-		case f.path == "":
+		case f.path == "": // every file is optional
 		case !slices.Contains(f.kinds, c.Kind):
 			bad(f.key, "not supported for %s", c.Kind)
 		case !filepath.IsAbs(f.path):
@@ -144,7 +144,7 @@ func (c *Config) checkEncoding(bad func(key, format string, args ...any)) {
 		bad("format", "not supported for %s", c.Kind)
 	}
 	switch {
-	case c.Framing == "":
+	case c.Framing == "": // the default
 	case c.Framing != framingOctets && c.Framing != framingNewline:
 		bad("framing", "%q: want %s or %s", c.Framing, framingOctets, framingNewline)
 	case !strings.HasPrefix(c.URL, "tcp:") && !strings.HasPrefix(c.URL, "tls:"):

@@ -16,6 +16,8 @@ const (
 	authpriv = 10
 	// maxSyslog is the default message size limit of receivers, in bytes. Longer alerts are sent without their details.
 	maxSyslog = 8 << 10
+	// syslogHeaderRoom is the part of maxSyslog that is reserved for the header.
+	syslogHeaderRoom = 512
 )
 
 // syslogSeverities maps to the severities of RFC 5424: critical, error, warning, notice.
@@ -62,7 +64,7 @@ func (s *syslogSink) Close() error {
 // syslog formats a message as an RFC 5424 header followed by the alert as JSON.
 func (m *Message) syslog(format string) (string, error) {
 	body, _, err := m.encode(format)
-	if err == nil && len(body) > maxSyslog-512 && m.Details != nil {
+	if err == nil && len(body) > maxSyslog-syslogHeaderRoom && m.Details != nil {
 		short := *m
 		short.Details = nil
 		body, _, err = short.encode(format)

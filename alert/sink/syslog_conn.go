@@ -109,15 +109,26 @@ func (c *syslogConn) send(ctx context.Context, line string) error {
 		return err
 	}
 	if c.tcp == nil {
-		_, err := io.WriteString(c.Conn, line)
-		if _, udp := c.Conn.(*net.UDPConn); err == nil && udp {
-			err = c.refused()
-		}
-		return err
+		return c.sendDatagram(line)
 	}
 	if err := c.writeFrame(ctx, line); err != nil {
 		return err
 	}
+	return c.awaitAck(ctx)
+}
+
+func (c *syslogConn) sendDatagram(line string) error {
+	if _, err := io.WriteString(c.Conn, line); err != nil {
+		return err
+	}
+	if _, isUDP := c.Conn.(*net.UDPConn); isUDP {
+		return c.refused()
+	}
+	return nil
+}
+
+// awaitAck waits until the receiving host has acknowledged all data of the stream.
+func (c *syslogConn) awaitAck(ctx context.Context) error {
 	tick := time.NewTicker(ackEvery)
 	defer tick.Stop()
 	for {
@@ -127,7 +138,7 @@ func (c *syslogConn) send(ctx context.Context, line string) error {
 		}
 		select {
 		case <-tick.C:
-		case <-c.gone:
+		case <-c.gone: // the acknowledgement may have arrived just before the close
 			if pending, err := c.unacknowledged(); err != nil || pending > 0 {
 				return errHungUp
 			}
