@@ -139,11 +139,11 @@ func (c *Client) History(ctx context.Context, limit int) ([]Generation, error) {
 // Generation returns one generation with all of its changes.
 func (c *Client) Generation(ctx context.Context, n uint64) (Generation, error) {
 	list, err := get[[]Generation](ctx, c, PathHistory, url.Values{"generation": {strconv.FormatUint(n, 10)}})
-	if err == nil && len(list) != 1 {
-		err = fmt.Errorf("generation %d: the daemon returned %d generations", n, len(list))
-	}
 	if err != nil {
 		return Generation{}, err
+	}
+	if len(list) != 1 {
+		return Generation{}, fmt.Errorf("generation %d: the daemon returned %d generations", n, len(list))
 	}
 	return list[0], nil
 }

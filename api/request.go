@@ -30,7 +30,8 @@ func send[T any](ctx context.Context, c *Client, method, path string, body any) 
 
 // do sends a request and decodes the response into result. Both body and result may be nil.
 func (c *Client) do(ctx context.Context, method, path string, q url.Values, body, result any) error {
-	defer c.begin(method, path)()
+	done := c.begin(method, path)
+	defer done()
 	resp, err := c.open(ctx, method, path, q, body)
 	if err != nil {
 		return err
@@ -47,7 +48,8 @@ func (c *Client) do(ctx context.Context, method, path string, q url.Values, body
 }
 
 func (c *Client) text(ctx context.Context, path string, q url.Values) (string, error) {
-	defer c.begin(http.MethodGet, path)()
+	done := c.begin(http.MethodGet, path)
+	defer done()
 	resp, err := c.open(ctx, http.MethodGet, path, q, nil)
 	if err != nil {
 		return "", err
@@ -127,6 +129,7 @@ func readError(resp *http.Response) *Error {
 	return e
 }
 
+// wrap adds the request and the socket to an error, and advice if the daemon closed the connection.
 func (c *Client) wrap(method, path string, err error) error {
 	truncated := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF)
 	reset := errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)

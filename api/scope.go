@@ -105,9 +105,14 @@ func sendScope(req *http.Request) {
 
 // receiveCoverage passes an encoded Coverage to the scope of a call. A daemon of an older version sends none.
 func (c *Client) receiveCoverage(ctx context.Context, data []byte) {
-	var coverage Coverage
-	if s, ok := ScopeOf(ctx); ok && json.Unmarshal(data, &coverage) == nil {
-		c.received(&coverage)
-		s.Report(coverage)
+	s, ok := ScopeOf(ctx)
+	if !ok {
+		return
 	}
+	var coverage Coverage
+	if err := json.Unmarshal(data, &coverage); err != nil {
+		return
+	}
+	c.received(&coverage)
+	s.Report(coverage)
 }

@@ -86,21 +86,21 @@ func (d *Daemon) Run(ctx context.Context) (err error) {
 // their last flows and alerts are processed and stored.
 func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	n := d.node
-	life, end := context.WithCancel(context.WithoutCancel(ctx))
-	defer end()
+	backgroundCtx, stopBackground := context.WithCancel(context.WithoutCancel(ctx))
+	defer stopBackground()
 	var background sync.WaitGroup
 	background.Go(func() {
-		routine.All(life, n.Dataplane.Serve, n.Setup.Run, n.Observer.Run, n.Alerting.Run, n.Tracing.Run)
+		routine.All(backgroundCtx, n.Dataplane.Serve, n.Setup.Run, n.Observer.Run, n.Alerting.Run, n.Tracing.Run)
 	})
-	background.Go(func() { n.HTTP.Run(life, socket.Handler()) })
+	background.Go(func() { n.HTTP.Run(backgroundCtx, socket.Handler()) })
 	n.Cluster.CatchUp(ctx)
-	background.Go(func() { n.Kubernetes.Run(life) })
+	background.Go(func() { n.Kubernetes.Run(backgroundCtx) })
 	n.Kubernetes.CatchUp(ctx)
 
 	err := d.takeOver(ctx)
 	if err == nil {
 		d.log.Info("ready", "node", d.cfg.Node, "count", n.Dataplane.Count(), "took", time.Since(n.Health.StartTime()))
-		n.Health.SetUnready("")
+		n.Health.SetUnready("") // without a reason, the daemon is ready
 		d.notify(systemd.SdNotifyReady)
 		background.Go(debug.FreeOSMemory) // the start needs several times the memory of normal operation
 		err = routine.Group(ctx, socket.Run, n.Host.Run, n.Desired.Run, n.Dataplane.Run, n.Attach.Run,
@@ -113,7 +113,7 @@ func (d *Daemon) work(ctx context.Context, socket *server.Server) error {
 	n.Dataplane.Stop()
 	n.Cluster.Stop()
 	n.Shadows.Flush()
-	end()
+	stopBackground()
 	background.Wait()
 	d.log.Info("stopped", "node", d.cfg.Node, "err", err)
 	return err

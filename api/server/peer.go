@@ -57,15 +57,16 @@ const maxGroups = 65536
 
 // peerGroups reads SO_PEERGROUPS (socket(7), since Linux 4.13), for which x/sys/unix has no function.
 func peerGroups(fd uintptr) ([]uint32, error) {
+	const gidSize = 4 // bytes
 	for n := 64; n <= maxGroups; n *= 32 {
 		groups := make([]uint32, n)
-		size := uint32(n * 4)
+		size := uint32(n * gidSize)
 		_, _, errno := unix.Syscall6(unix.SYS_GETSOCKOPT, fd, unix.SOL_SOCKET, unix.SO_PEERGROUPS,
 			uintptr(unsafe.Pointer(&groups[0])), uintptr(unsafe.Pointer(&size)), 0)
 		switch errno {
 		case 0:
-			return groups[:size/4], nil
-		case unix.ERANGE: // the buffer is too small
+			return groups[:size/gidSize], nil
+		case unix.ERANGE: // the buffer is too small, so retry with a larger one
 		default:
 			return nil, errno
 		}

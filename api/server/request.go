@@ -18,17 +18,18 @@ import (
 const smallBody = 64 << 10
 
 // reserve waits until the body of a request may be read. All large bodies together may not exceed the limit of one.
-func (s *Server) reserve(r *http.Request) (int64, error) {
+// The caller must release the reserved bytes.
+func (s *Server) reserve(r *http.Request) (reserved int64, err error) {
 	size := r.ContentLength
 	switch {
 	case size >= 0 && size <= smallBody:
 		return 0, nil
-	case size < 0 || size > s.cfg.MaxBody:
+	case size < 0 || size > s.cfg.MaxBody: // a negative length is unknown; decode reads at most MaxBody
 		size = s.cfg.MaxBody
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), reserveTimeout)
 	defer cancel()
-	if s.bodies.Acquire(ctx, size) != nil {
+	if err := s.bodies.Acquire(ctx, size); err != nil {
 		return 0, api.Errorf(api.NotReady, "%s %s: too many large requests in progress; try again", r.Method, r.URL.Path)
 	}
 	return size, nil

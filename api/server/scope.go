@@ -23,7 +23,7 @@ func withScope(ctx context.Context, w http.ResponseWriter, r *http.Request) cont
 		text, _ := json.Marshal(c) // strings and numbers
 		w.Header().Set(api.HeaderCoverage, string(text))
 	}
-	report(api.Coverage{Answered: 1})
+	report(api.Coverage{Answered: 1}) // only this node, unless the backend reports more
 	return api.WithScope(ctx, api.Scope{Node: node, Report: report})
 }
 

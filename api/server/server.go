@@ -152,7 +152,8 @@ func (s *Server) Close() (err error) {
 		os.Remove(s.cfg.Socket)
 		ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 		defer cancel()
-		if err = s.http.Shutdown(ctx); errors.Is(err, context.DeadlineExceeded) {
+		err = s.http.Shutdown(ctx)
+		if errors.Is(err, context.DeadlineExceeded) {
 			err = fmt.Errorf("close %s: aborted requests that were still running after %v", s.cfg.Socket, shutdownTimeout)
 			s.http.Close()
 		}

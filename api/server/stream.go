@@ -83,13 +83,13 @@ func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan
 			if ctx.Err() != nil {
 				continue // the reader is slow or gone, as the cause of ctx reports
 			}
-			if err == nil {
+			if err == nil { // the backend ended the stream on its own
 				err = errStopping
 			}
 			return errors.Join(drain(ew, queue), err)
 		case <-s.stopping:
 			return errors.Join(drain(ew, queue), errStopping)
-		case <-ctx.Done():
+		case <-ctx.Done(): // the next iteration returns the cause
 		}
 	}
 }

@@ -92,12 +92,9 @@ func printLab(out io.Writer, l *lab.Lab) error {
 }
 
 func addrs(list []netip.Addr) string {
-	s := ""
+	texts := make([]string, len(list))
 	for i, a := range list {
-		if i > 0 {
-			s += ", "
-		}
-		s += a.String()
+		texts[i] = a.String()
 	}
-	return s
+	return strings.Join(texts, ", ")
 }

@@ -63,8 +63,12 @@ func usedFlags(cmd *cobra.Command) (flagGroups, bool) {
 // warnOfIgnoredFlags names the global flags that were given and that a command does not use.
 func (a *app) warnOfIgnoredFlags(cmd *cobra.Command) {
 	used, listed := usedFlags(cmd)
+	if !listed {
+		return
+	}
 	for _, f := range globalFlags {
-		if listed && used&f.group == 0 && cmd.Flags().Changed(f.name) {
+		ignored := used&f.group == 0
+		if ignored && cmd.Flags().Changed(f.name) {
 			a.Warn("this command ignores --%s", f.name)
 		}
 	}

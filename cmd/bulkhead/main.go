@@ -36,7 +36,7 @@ func exitOnSignal(signals <-chan os.Signal, stop func()) {
 	signal.Reset() // a second signal ends the process immediately
 	stop()
 	time.Sleep(grace)
-	cli.Closing.Lock()
+	cli.Closing.Lock() // waits for a cleanup that run has begun; never unlocked, because the process ends
 	number := s.(syscall.Signal)
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
 		_ = self.Signal(number) // so that a calling shell script also ends

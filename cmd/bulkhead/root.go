@@ -25,21 +25,21 @@ type app struct{ *cli.Env }
 
 // run executes one command line and returns the exit code. It is separate from main so that deferred calls run before
 // the process exits.
-func run(ctx context.Context, args []string, in io.Reader, out, err io.Writer) int {
-	a := &app{cli.NewEnv(in, out, err)}
+func run(ctx context.Context, args []string, stdin io.Reader, stdout, stderr io.Writer) int {
+	a := &app{cli.NewEnv(stdin, stdout, stderr)}
 	a.Plugin = strings.HasPrefix(strings.ToLower(filepath.Base(os.Args[0])), "kubectl-")
 	root := a.root()
 	root.SetArgs(args)
-	root.SetIn(in)
-	root.SetOut(out)
-	root.SetErr(err)
-	result := root.ExecuteContext(ctx)
-	cli.Closing.Lock()
+	root.SetIn(stdin)
+	root.SetOut(stdout)
+	root.SetErr(stderr)
+	err := root.ExecuteContext(ctx)
+	cli.Closing.Lock() // keeps exitOnSignal from ending the process during the cleanup
 	defer cli.Closing.Unlock()
-	if failed := a.Close(); failed != nil {
-		result = failed
+	if closeErr := a.Close(); closeErr != nil {
+		err = closeErr
 	}
-	return a.Exit(ctx, result)
+	return a.Exit(ctx, err)
 }
 
 func (a *app) root() *cobra.Command {
@@ -75,8 +75,8 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 	root.SetVersionTemplate("bulkhead {{.Version}}\n")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if cmd.HasSubCommands() { // the flags of a misspelled command are unknown too, so report the command
-			if unknown := cmd.ValidateArgs(cmd.Flags().Args()); unknown != nil {
-				return unknown
+			if argsErr := cmd.ValidateArgs(cmd.Flags().Args()); argsErr != nil {
+				return argsErr
 			}
 		}
 		return cli.Usage(cmd, "%v", err)
