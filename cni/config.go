@@ -128,7 +128,8 @@ func (p *keyParser) str(key string, v *string) bool {
 // set passes the string value of a key to a setter and records its error.
 func (p *keyParser) set(key string, setter func(string) error) {
 	var s string
-	if !p.str(key, &s) {
+	given := p.str(key, &s)
+	if !given {
 		return
 	}
 	if err := setter(s); err != nil {
@@ -173,7 +174,8 @@ func (c *Config) SetTimeout(s string) error {
 
 func (p *keyParser) pendingDir(c *Config) {
 	s := c.PendingDir
-	if p.str("pendingDir", &s) && !filepath.IsAbs(s) {
+	given := p.str("pendingDir", &s)
+	if given && !filepath.IsAbs(s) {
 		p.errorf("pendingDir %q: want an absolute path", s)
 		return
 	}
@@ -244,7 +246,8 @@ func (p *keyParser) attachments(c *Config) {
 // unknown reports unknown keys.
 func (p *keyParser) unknown() {
 	for _, k := range slices.Sorted(maps.Keys(p.keys)) {
-		if !slices.Contains(foreignKeys, k) && !slices.Contains(ownKeys, k) && !strings.HasPrefix(k, "cni.dev/") {
+		known := slices.Contains(foreignKeys, k) || slices.Contains(ownKeys, k) || strings.HasPrefix(k, "cni.dev/")
+		if !known {
 			p.errorf("%q: unknown key; valid keys are %s", k, strings.Join(ownKeys, ", "))
 		}
 	}

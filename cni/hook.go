@@ -79,7 +79,9 @@ func Hook(stdin io.Reader, c *Config) error {
 	if state.PID == 0 {
 		// The container has ended. If another program created its namespace, that namespace may still exist, and keeps
 		// its rules.
-		if _, err := namespaceAt(path); own && err != nil {
+		_, openErr := namespaceAt(path)
+		namespaceGone := openErr != nil
+		if own && namespaceGone {
 			HookEnd(c, state.ID)
 		}
 		return nil

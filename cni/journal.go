@@ -184,7 +184,7 @@ func (j Journal) read(path string) (p Pending, err error) {
 		return p, fmt.Errorf("%s: %w", path, err)
 	}
 	want, err := j.path(p.Request.ContainerID, p.Request.IfName)
-	if err == nil && want != path {
+	if err == nil && want != path { // Remove would not find the file
 		err = fmt.Errorf("contains the attachment of %s", filepath.Base(want))
 	}
 	if err != nil {

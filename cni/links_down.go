@@ -50,8 +50,11 @@ func linksDown(netns string, interfaces []api.CNIInterface) error {
 // hostEnds returns the links of this namespace whose peers are in the namespace at path.
 func hostEnds(path string) ([]string, error) {
 	id, err := namespaceNumber(path)
-	if err != nil || id < 0 { // no link has a peer in that namespace
+	if err != nil {
 		return nil, err
+	}
+	if id < 0 { // no link has a peer in that namespace
+		return nil, nil
 	}
 	table, err := syscall.NetlinkRIB(unix.RTM_GETLINK, unix.AF_UNSPEC)
 	if err != nil {
@@ -109,7 +112,7 @@ func namespaceNumber(path string) (int32, error) {
 	if err != nil {
 		return -1, err
 	}
-	kind := binary.NativeEndian.Uint16(reply[4:])
+	kind := binary.NativeEndian.Uint16(reply[4:]) // nlmsg_type
 	return parseNSID(kind, reply[min(n, unix.SizeofNlMsghdr):n])
 }
 
@@ -123,12 +126,12 @@ const (
 func nsidRequest(ns int) []byte {
 	order := binary.NativeEndian
 	request := make([]byte, unix.SizeofNlMsghdr+nsidBodySize)
-	order.PutUint32(request, uint32(len(request)))
-	order.PutUint16(request[4:], unix.RTM_GETNSID)
-	order.PutUint16(request[6:], unix.NLM_F_REQUEST)
+	order.PutUint32(request, uint32(len(request)))   // nlmsg_len
+	order.PutUint16(request[4:], unix.RTM_GETNSID)   // nlmsg_type
+	order.PutUint16(request[6:], unix.NLM_F_REQUEST) // nlmsg_flags
 	attr := request[unix.SizeofNlMsghdr+rtgenmsgSize:]
-	order.PutUint16(attr, uint16(len(attr)))
-	order.PutUint16(attr[2:], unix.NETNSA_FD)
+	order.PutUint16(attr, uint16(len(attr)))  // rta_len
+	order.PutUint16(attr[2:], unix.NETNSA_FD) // rta_type
 	order.PutUint32(attr[unix.SizeofRtAttr:], uint32(ns))
 	return request
 }

@@ -51,20 +51,20 @@ func parse(raw json.RawMessage, version string) (types.Result, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prevResult: %w", err)
 	}
-	var null bool
+	var hasNull bool
 	switch r := r.(type) {
 	case *types100.Result:
-		null = slices.Contains(r.Interfaces, nil) || slices.Contains(r.IPs, nil)
+		hasNull = slices.Contains(r.Interfaces, nil) || slices.Contains(r.IPs, nil)
 	case *types040.Result:
-		null = slices.Contains(r.Interfaces, nil) || slices.Contains(r.IPs, nil)
+		hasNull = slices.Contains(r.Interfaces, nil) || slices.Contains(r.IPs, nil)
 	}
-	if null {
+	if hasNull {
 		return nil, errors.New("prevResult: null among interfaces or ips")
 	}
 	return r, nil
 }
 
-// interfaces returns the interfaces of a result that are in the container's namespace at netns.
+// interfaces returns the interfaces of a result that are in the container's namespace at netns, and the result's DNS servers.
 //
 // An interface belongs to the container if it has a sandbox that is not another namespace. Addresses without an
 // interface belong to ifName, as do all addresses if the result lists no interface of the container. Host is the
@@ -102,7 +102,7 @@ func interfaces(raw json.RawMessage, version, netns, ifName string) ([]api.CNIIn
 // result to one in inContainer.
 func assignAddrs(result *types100.Result, position map[int]int, inContainer []api.CNIInterface, ifName string) error {
 	named := slices.IndexFunc(inContainer, func(f api.CNIInterface) bool { return f.Name == ifName })
-	defaultOwner := &inContainer[max(named, 0)]
+	defaultOwner := &inContainer[max(named, 0)] // the first interface if none has that name
 	for i, ip := range result.IPs {
 		if ip.Address.IP == nil {
 			return fmt.Errorf("prevResult: ips[%d]: no address", i)

@@ -70,8 +70,9 @@ func Main(args []string, stdout, stderr io.Writer) int {
 	case "uninstall":
 		err = o.Uninstall()
 	case "status":
-		good := false
-		if good, err = o.Status(ctx); err == nil && !good {
+		var good bool
+		good, err = o.Status(ctx)
+		if err == nil && !good {
 			return exitProblem
 		}
 	case "help", "--help", "-h":

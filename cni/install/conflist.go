@@ -28,7 +28,8 @@ type element struct {
 	kind       string // its type
 }
 
-// parseConflist parses a list as the runtimes do. Errors include the line and column.
+// parseConflist parses a list as the runtimes do. Callers put "FILE:" before its errors, so each begins with the line and
+// column, or else with a space.
 func parseConflist(text []byte) (*conflist, error) {
 	var syntax *json.SyntaxError
 	if err := json.Unmarshal(text, &json.RawMessage{}); errors.As(err, &syntax) {
@@ -152,12 +153,14 @@ func (c *conflist) with(e section) []byte {
 // without returns the list's text without this plugin's elements.
 func (c *conflist) without() []byte {
 	out := c.text
-	for i := len(c.plugins) - 1; i >= 0; i-- {
-		switch p := c.plugins[i]; {
-		case p.kind != pluginName:
-		case i > 0:
+	for i, p := range slices.Backward(c.plugins) { // backward, so that the remaining offsets stay valid
+		if p.kind != pluginName {
+			continue
+		}
+		switch {
+		case i > 0: // cut it with the comma before it
 			out = splice(out, c.plugins[i-1].end, p.end, nil)
-		case len(c.plugins) > 1:
+		case len(c.plugins) > 1: // cut it with the comma after it
 			out = splice(out, p.start, c.plugins[1].start, nil)
 		}
 	}
@@ -231,8 +234,12 @@ const portMappings = "portMappings"
 
 // hasCapability reports whether the list has this plugin's element, and that asks for a capability.
 func (c *conflist) hasCapability(name string) bool {
-	var has section
-	return c.ours() >= 0 && json.Unmarshal(c.element(c.ours()), &has) == nil && has.Capabilities[name]
+	if c.ours() < 0 {
+		return false
+	}
+	var current section
+	err := json.Unmarshal(c.element(c.ours()), &current)
+	return err == nil && current.Capabilities[name]
 }
 
 // element returns the text of the i-th plugin.
@@ -240,7 +247,7 @@ func (c *conflist) element(i int) []byte { return c.text[c.plugins[i].start:c.pl
 
 // failurePolicy returns the policy of this plugin's element, which must exist.
 func (c *conflist) failurePolicy() string {
-	var has section
-	_ = json.Unmarshal(c.element(c.ours()), &has) // a malformed value counts as unset
-	return has.FailurePolicy
+	var current section
+	_ = json.Unmarshal(c.element(c.ours()), &current) // a malformed value counts as unset
+	return current.FailurePolicy
 }

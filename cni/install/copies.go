@@ -58,12 +58,12 @@ func sameMainPlugin(a, b *conflist) bool { return sameJSON(a.element(0), b.eleme
 // usually static, so they get a mirror only after they were rewritten once. Beside Istio there is none, because its
 // removal would restart istio-cni.
 func (o Options) wantsMirror(h host, n network) bool {
-	switch {
-	case !o.watching, o.noCopy, o.All, o.FailurePolicy == "open": // excluded by the options
+	excludedByOptions := !o.watching || o.noCopy || o.All || o.FailurePolicy == "open"
+	if excludedByOptions {
 		return false
-	case !isList(n.file), isOfNerdctl(n.file), n.list.isThinMultus(), n.conf == nomadConfDir: // excluded by the kind of network
-		return false
-	case h.hasIstio(n.folders):
+	}
+	excludedByKind := !isList(n.file) || isOfNerdctl(n.file) || n.list.isThinMultus() || n.conf == nomadConfDir
+	if excludedByKind || h.hasIstio(n.folders) {
 		return false
 	}
 	rewritten := n.list.ours() < 0 && h.there(h.kept(o.StateDir).installed(n.file))
@@ -167,16 +167,24 @@ func (k kept) undoRenames(f folders) error {
 		if err != nil || list.isThinMultus() || !k.holds(k.installed(file), list.text) {
 			continue
 		}
-		err = errors.Join(k.write(k.installed(copyOf(source)), list.text), k.replace(copyOf(source), list.text, 0o644, file, nil))
-		if err == nil && !k.there(source) {
-			err = k.replace(source, original, 0o644, file, nil)
-		}
-		if err == nil {
-			err = errors.Join(k.remove(file), k.remove(k.installed(file)))
-		}
-		if err != nil {
+		if err := k.convertToCopy(file, list.text, source, original); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// convertToCopy moves the list in file to the copy of source, and restores the original text of source if that is missing.
+func (k kept) convertToCopy(file string, text []byte, source string, original []byte) error {
+	backupErr := k.write(k.installed(copyOf(source)), text)
+	copyErr := k.replace(copyOf(source), text, 0o644, file, nil)
+	if err := errors.Join(backupErr, copyErr); err != nil {
+		return err
+	}
+	if !k.there(source) {
+		if err := k.replace(source, original, 0o644, file, nil); err != nil {
+			return err
+		}
+	}
+	return errors.Join(k.remove(file), k.remove(k.installed(file)))
 }

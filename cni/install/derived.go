@@ -95,13 +95,13 @@ func (c *conflist) extends(base *conflist) bool {
 // rebased returns the text of current, with the plugins that this list adds to old.
 func (c *conflist) rebased(old, current *conflist) []byte {
 	plugins := current.mainPlugins()
-	inherited := len(old.mainPlugins())
+	toSkip := len(old.mainPlugins()) // the list begins with these, and those of current replace them
 	for i, p := range c.plugins {
-		if addsItself(p.kind) || inherited == 0 {
-			plugins = append(plugins, c.element(i))
-		} else {
-			inherited--
+		if toSkip > 0 && !addsItself(p.kind) {
+			toSkip--
+			continue
 		}
+		plugins = append(plugins, c.element(i))
 	}
 	first := current.plugins[0]
 	last := current.plugins[len(current.plugins)-1]

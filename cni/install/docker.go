@@ -55,7 +55,8 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, othersErr 
 	c := cni.DefaultConfig()
 	c.Open = o.FailurePolicy == "open"
 	program, err := os.Executable()
-	if err = errors.Join(err, c.SetSocket(o.Socket)); err != nil {
+	err = errors.Join(err, c.SetSocket(o.Socket))
+	if err != nil {
 		return changed, errors.Join(othersErr, err)
 	}
 	dockerChanged, err := o.dockerInstaller(d).Install(ctx, program, c, func() error { return o.daemonAnswers(ctx, h) })

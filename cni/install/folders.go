@@ -137,7 +137,7 @@ func (h host) containerdFolders(file string) (folders, error) {
 		}
 		for _, imported := range h.glob(pattern) {
 			if part, _, err := h.containerdFile(imported); err == nil { // containerd would not start with an invalid import
-				out = out.or(part)
+				out = out.overriddenBy(part)
 			}
 		}
 	}
@@ -161,13 +161,13 @@ func (h host) containerdFile(file string) (out folders, imports []string, err er
 		if len(cni.BinDirs) == 0 && cni.BinDir != "" {
 			cni.BinDirs = []string{cni.BinDir}
 		}
-		out = out.or(folders{conf: cni.ConfDir, bins: cni.BinDirs})
+		out = out.overriddenBy(folders{conf: cni.ConfDir, bins: cni.BinDirs})
 	}
 	return out, c.Imports, nil
 }
 
-// or returns f, overridden by the fields that are set in o.
-func (f folders) or(o folders) folders {
+// overriddenBy returns f with the fields that are set in o.
+func (f folders) overriddenBy(o folders) folders {
 	if o.conf != "" {
 		f.conf = o.conf
 	}
@@ -207,7 +207,7 @@ func (h host) crioFolders() ([]folders, error) {
 			}
 			configured = true
 			n := c.CRIO.Network
-			out = out.or(folders{conf: strings.TrimSuffix(n.Dir, "/"), bins: n.Plugins, network: n.Default})
+			out = out.overriddenBy(folders{conf: strings.TrimSuffix(n.Dir, "/"), bins: n.Plugins, network: n.Default})
 		}
 	}
 	if !configured {

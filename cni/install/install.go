@@ -7,9 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os/exec"
-	"path/filepath"
 	"strings"
 	"time"
 
@@ -36,9 +33,6 @@ type Options struct {
 
 	Out io.Writer // receives a line for each change
 }
-
-// daemonWait limits each request to the daemon.
-const daemonWait = 5 * time.Second
 
 // Install adds the plugin to the chain of every runtime that it finds. If it is already chained, only the program is
 // updated. Each step leaves a valid chain, so an interruption does not break the node's network. A file that an error
@@ -86,7 +80,8 @@ func (o Options) install(ctx context.Context) (changed int, err error) {
 		lists, err = o.installLists(ctx, h)
 		changed += lists
 	}
-	if changed, err = o.withDocker(ctx, h, changed, err); err != nil || o.DryRun {
+	changed, err = o.withDocker(ctx, h, changed, err)
+	if err != nil || o.DryRun {
 		return changed, err
 	}
 	return changed, o.recordSuccess(k)
@@ -98,11 +93,11 @@ func (o Options) installLists(ctx context.Context, h host) (changed int, err err
 	if err != nil {
 		return 0, err
 	}
-	var errs, absent []error
+	var errs, noNetworkErrs []error
 	for _, f := range places {
 		n, err := o.installIn(ctx, h, f)
 		if errors.Is(err, errNoNetwork) {
-			absent = append(absent, err)
+			noNetworkErrs = append(noNetworkErrs, err)
 		} else {
 			errs = append(errs, err)
 		}
@@ -118,8 +113,8 @@ func (o Options) installLists(ctx context.Context, h host) (changed int, err err
 		changed += n
 		errs = append(errs, err)
 	}
-	if len(absent) == len(places) { // a missing network is an error only if no runtime has one
-		errs = append(errs, absent...)
+	if len(noNetworkErrs) == len(places) { // a missing network is an error only if no runtime has one
+		errs = append(errs, noNetworkErrs...)
 	}
 	return changed, errors.Join(errs...)
 }
@@ -127,8 +122,10 @@ func (o Options) installLists(ctx context.Context, h host) (changed int, err err
 // installIn chains the networks of one directory.
 func (o Options) installIn(ctx context.Context, h host, f folders) (changed int, err error) {
 	o.clean(h, f)
-	if k := h.kept(o.StateDir); !o.DryRun {
-		if err = k.reconcileCopies(f); err == nil && !o.noCopy {
+	if !o.DryRun {
+		k := h.kept(o.StateDir)
+		err = k.reconcileCopies(f)
+		if err == nil && !o.noCopy {
 			err = k.undoRenames(f)
 		}
 		if err != nil {
@@ -190,7 +187,8 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 		section.Capabilities[portMappings] = true
 	}
 	chained := n.list.ours() >= 0
-	if chained && n.list.hasSettings(section) && bytes.Equal(unchainDelegates(n.list.text), n.list.text) {
+	inDelegates := !bytes.Equal(unchainDelegates(n.list.text), n.list.text)
+	if chained && n.list.hasSettings(section) && !inDelegates {
 		return false, nil
 	}
 	list := n.list
@@ -213,31 +211,6 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 	fmt.Fprintf(o.Out, "%s: bulkhead-cni is now last in the chain of network %q, after %s; the program is %s\n",
 		n.to, list.name, list.kinds(), strings.Join(programs, " and "))
 	return true, nil
-}
-
-// installProgram copies the plugin for each runtime that reads a network, and returns the paths of the copies. It fails
-// if containers could not start with the plugin in the chain.
-func (o Options) installProgram(ctx context.Context, h host, n network) (paths []string, err error) {
-	program, err := ownProgram()
-	if err != nil {
-		return nil, err
-	}
-	if n.list.ours() < 0 && !h.there(copyOf(n.file)) { // if the list has a copy, containers already depend on the daemon
-		if err := o.daemonAnswers(ctx, h); err != nil {
-			return nil, err
-		}
-		if err := o.checkBinDir(ctx, h, n); err != nil {
-			return nil, err
-		}
-	}
-	for _, bins := range n.programs {
-		path, err := o.copyProgram(h, bins, program)
-		if err != nil {
-			return nil, err
-		}
-		paths = append(paths, path)
-	}
-	return paths, o.checkPluginFound(ctx, h, n)
 }
 
 // putList backs up a list and replaces it. A single plugin's file is removed last, so that the runtime always finds a
@@ -266,103 +239,3 @@ func (o Options) section() section {
 	}
 	return s
 }
-
-// copyProgram copies the plugin to the first writable directory and returns its path. The copy is run once before it is
-// renamed, so no list names a program that is for another architecture or on a noexec mount.
-func (o Options) copyProgram(h host, bins []string, program []byte) (string, error) {
-	var errs []error
-	for _, dir := range bins {
-		file := filepath.Join(dir, pluginName)
-		if o.DryRun {
-			if !h.holds(file, program) {
-				fmt.Fprintf(o.Out, "would copy this program to %s\n", file)
-			}
-			return file, nil
-		}
-		err := h.writeProgram(dir, program)
-		if err == nil {
-			return file, nil
-		}
-		errs = append(errs, err)
-	}
-	return "", errors.Join(errs...)
-}
-
-// writeProgram puts the plugin into a directory, and removes the mark of an earlier uninstallation.
-func (h host) writeProgram(dir string, program []byte) error {
-	mark, err := h.lockMark(dir, 0) // hold the lock, so that a concurrent DEL cannot remove the new copy
-	if err == nil {
-		defer mark.Close()
-	} else if !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	file := filepath.Join(dir, pluginName)
-	if !h.holds(file, program) {
-		if err := h.replace(file, program, 0o755, "", runs); err != nil {
-			return err
-		}
-	}
-	return h.remove(filepath.Join(dir, leavingMark))
-}
-
-// runs verifies that a file can be executed as a plugin.
-func runs(file string) error {
-	cmd := exec.Command(file)
-	cmd.Env = []string{"CNI_COMMAND=VERSION", "CNI_NETNS=none", "CNI_IFNAME=none", "CNI_PATH=none"}
-	out, err := cmd.CombinedOutput()
-	var start *fs.PathError
-	switch {
-	case errors.As(err, &start): // another architecture, or a noexec mount
-		return fmt.Errorf("a copy of this program cannot be started from there: %w", errors.New(start.Err.Error()))
-	case err != nil || !bytes.Contains(out, []byte("supportedVersions")):
-		return fmt.Errorf("a copy of this program does not respond there: %w %s", err, bytes.TrimSpace(out))
-	}
-	return nil
-}
-
-// daemonAnswers verifies that containers can start once the plugin is in the chain.
-func (o Options) daemonAnswers(ctx context.Context, h host) error {
-	if o.DryRun {
-		return nil
-	}
-	err := o.askDaemon(ctx, h)
-	if o.FailurePolicy == "open" && !isRefusal(err) {
-		return nil
-	}
-	return err
-}
-
-// isRefusal reports whether the daemon cannot run on this kernel, or is running but does not accept containers.
-func isRefusal(err error) bool {
-	var dial *api.DialError
-	if errors.As(err, &dial) {
-		return dial.Unsupported() != ""
-	}
-	var response *api.Error
-	return errors.As(err, &response) && response.Code != api.Stopping
-}
-
-func (o Options) askDaemon(ctx context.Context, h host) error {
-	socket, err := h.at(o.Socket)
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, daemonWait)
-	defer cancel()
-	client := api.NewClient(socket)
-	defer client.Close()
-	if err := client.CNI(ctx, api.CNIRequest{Command: "STATUS"}); err != nil {
-		return &noDaemonError{err}
-	}
-	return nil
-}
-
-// noDaemonError reports that the daemon is unreachable or does not accept containers.
-type noDaemonError struct{ error }
-
-func (e *noDaemonError) Error() string {
-	return fmt.Sprintf("bulkheadd does not accept containers yet, so none would start with the plugin in the chain: "+
-		"%v; nothing was changed", e.error)
-}
-
-func (e *noDaemonError) Unwrap() error { return e.error }

@@ -57,9 +57,9 @@ func (o Options) networks(h host, f folders) ([]network, error) {
 			if havePodNetwork {
 				continue
 			}
-			return nil, errors.Join(errs...)
+			return nil, errors.Join(errs...) // the invalid file may be the pod network, so no later one may take its place
 		}
-		if !slices.ContainsFunc(n.list.plugins, func(p element) bool { return p.kind != "loopback" }) {
+		if n.list.onlyLoopback() {
 			continue // the file is not a separate network
 		}
 		forPods := !havePodNetwork && (f.network == "" || f.network == n.list.name)
@@ -73,6 +73,16 @@ func (o Options) networks(h host, f folders) ([]network, error) {
 		return nil, fmt.Errorf("%s: %w", f.conf, errNoNetwork)
 	}
 	return out, errors.Join(errs...)
+}
+
+// onlyLoopback reports whether the list has no plugin other than loopback.
+func (c *conflist) onlyLoopback() bool {
+	for _, p := range c.plugins {
+		if p.kind != "loopback" {
+			return false
+		}
+	}
+	return true
 }
 
 // pluginDirs returns the plugin directories of each runtime that reads a network. A list of nerdctl is also read by
@@ -124,11 +134,14 @@ func (o Options) readNetwork(h host, f folders, file string) (n network, err err
 	}
 	if isList(file) {
 		n.list, err = parseConflist(n.text)
-	} else if n.list, err = listOf(n.text); err == nil {
-		n.to, n.list = o.listFor(h, file, n.list)
+	} else {
+		n.list, err = listOf(n.text)
 	}
 	if err != nil {
 		return n, err
+	}
+	if !isList(file) {
+		n.to, n.list = o.listFor(h, file, n.list)
 	}
 	supported := cni.Versions.SupportedVersions()
 	if !slices.Contains(supported, n.list.version) && !n.list.hasVersions {

@@ -79,7 +79,7 @@ func (o Options) runtimeStatus(ctx context.Context, h host, n network) api.Statu
 func (h host) configuredBinDirs(confDir string) (dirs []string) {
 	found, _ := h.configuredFolders() // unreadable files are ignored
 	for _, f := range found {
-		f = folders{conf: defaultConfDir, bins: defaultBinDirs[:1]}.or(f)
+		f = folders{conf: defaultConfDir, bins: defaultBinDirs[:1]}.overriddenBy(f)
 		if h.sameDir(f.conf, confDir) {
 			dirs = append(dirs, f.bins...)
 		}

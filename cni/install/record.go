@@ -21,7 +21,11 @@ func ReadRecord(stateDir string) Record { return host{}.kept(stateDir).record() 
 func (k kept) recordFile() string { return filepath.Join(k.dir, "record.json") }
 
 func (k kept) record() (r Record) {
-	if text, err := k.read(k.recordFile()); err != nil || json.Unmarshal(text, &r) != nil {
+	text, err := k.read(k.recordFile())
+	if err != nil {
+		return Record{}
+	}
+	if err := json.Unmarshal(text, &r); err != nil {
 		return Record{}
 	}
 	return r

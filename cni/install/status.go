@@ -117,6 +117,6 @@ func (o Options) statusOfProgram(h host, bins []string, report *statusReport) {
 		}
 		return
 	}
-	searched := errors.Join(err, fmt.Errorf("%q", bins))
+	searched := errors.Join(err, fmt.Errorf("%q", bins)) // the directories, after any error of reading this program
 	report.problem("plugin", "not in %v: no container can start; bulkhead-cni install", searched)
 }

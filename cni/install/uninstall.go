@@ -82,7 +82,7 @@ func (o Options) unchainAll(h host, places []folders) (bool, error) {
 			errs = append(errs, err)
 		}
 		if err := errors.Join(errs...); err != nil || changed == 0 {
-			return pass > 0, err
+			return pass > 0, err // there is a later pass only if an earlier one changed a file
 		}
 		time.Sleep(reloadWait)
 	}
@@ -99,7 +99,8 @@ func (o Options) unchain(h host, f folders) (changed int, err error) {
 	}
 	changed, listsErr := o.unchainLists(h, f)
 	removed, err := o.removeCopies(h, f, func(string) bool { return true })
-	if err = errors.Join(listsErr, err); err != nil || o.DryRun {
+	err = errors.Join(listsErr, err)
+	if err != nil || o.DryRun {
 		return changed + removed, err
 	}
 	embedding, err := h.editAll(f, unchainDelegates)
@@ -120,8 +121,11 @@ func (o Options) unchainLists(h host, f folders) (changed int, err error) {
 			continue
 		}
 		text, err := h.read(file)
-		if err != nil || !strings.Contains(string(text), pluginName) {
+		if err != nil {
 			errs = append(errs, err)
+			continue
+		}
+		if !strings.Contains(string(text), pluginName) {
 			continue
 		}
 		list, err := parseConflist(text)

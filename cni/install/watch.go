@@ -66,7 +66,7 @@ func (o Options) Watch(ctx context.Context) error {
 			return nil
 		case errors.Is(err, errConflict):
 			next = fightPause
-			change = nil
+			change = nil // ignore events during the pause
 		case err != nil:
 			next = watchSoon
 		}
@@ -181,7 +181,9 @@ func (o Options) installPass(ctx context.Context, ownFile os.FileInfo, repairs *
 	if err != nil {
 		return err
 	}
-	if now, err := os.Stat(file); err != nil || !os.SameFile(now, ownFile) || !now.ModTime().Equal(ownFile.ModTime()) {
+	current, err := os.Stat(file)
+	stillActive := err == nil && os.SameFile(current, ownFile) && current.ModTime().Equal(ownFile.ModTime())
+	if !stillActive {
 		return errStoodDown
 	}
 	k := host{o.Root}.kept(o.StateDir)
