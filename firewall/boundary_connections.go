@@ -16,23 +16,24 @@ import (
 // crossingBoundary removes from a list the connections that are routed through an internal interface, such as a
 // tunnel, because policy does not apply to them. A connection whose route is unknown stays in the list.
 func (ns *Namespace) crossingBoundary(spec Spec, sockets []sockdiag.Socket) []sockdiag.Socket {
-	bridged := slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return i.Machine })
 	if len(spec.Boundary) == 0 || len(sockets) == 0 {
 		return sockets
 	}
+	bridged := slices.ContainsFunc(spec.Interfaces, func(i Interface) bool { return i.Machine })
 	h, err := netlink.NewHandleAt(netns.NsHandle(ns.file.Fd()), unix.NETLINK_ROUTE)
 	if err != nil {
 		return sockets
 	}
 	defer h.Close()
-	return slices.DeleteFunc(sockets, func(s sockdiag.Socket) bool {
+	isInternal := func(s sockdiag.Socket) bool {
 		if bridged && ruleset.OwnsAddr(spec, s.Local.Addr()) {
 			return false // the route shows the bridge, not the interface behind it
 		}
 		fromLocal := &netlink.RouteGetOptions{SrcAddr: s.Local.Addr().AsSlice()}
 		routes, err := h.RouteGetWithOptions(s.Remote.Addr().AsSlice(), fromLocal)
 		return err == nil && len(routes) > 0 && !slices.Contains(spec.Boundary, routes[0].LinkIndex)
-	})
+	}
+	return slices.DeleteFunc(sockets, isInternal)
 }
 
 // addTranslated adds the incoming TCP connections to which the workload applies destination NAT, with their original

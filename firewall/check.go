@@ -46,7 +46,7 @@ type verified struct {
 }
 
 // verificationState returns the verification state to store if the caller's next read of the tables finds no drift.
-func (ns *Namespace) verificationState(applied *Ruleset) (now [2]verified, err error) {
+func (ns *Namespace) verificationState(applied *Ruleset) (state [2]verified, err error) {
 	for _, p := range []Place{InWorkload, AtNode} {
 		foreignWrites := ns.socket(p).ForeignChanges
 		if p == AtNode && ns.guards != nil {
@@ -54,26 +54,27 @@ func (ns *Namespace) verificationState(applied *Ruleset) (now [2]verified, err e
 		}
 		n, err := foreignWrites()
 		if err != nil {
-			return now, err
+			return state, err
 		}
-		now[p] = verified{applied, n, time.Now()}
+		state[p] = verified{applied, n, time.Now()}
 	}
-	return now, nil
+	return state, nil
 }
 
-// keepVerified keeps the tables marked as verified after a successful change from ruleset before to ruleset now.
-func (ns *Namespace) keepVerified(before, now *Ruleset) {
+// keepVerified keeps the tables marked as verified after a successful change from ruleset before to ruleset after.
+func (ns *Namespace) keepVerified(before, after *Ruleset) {
 	for p := range ns.verified {
 		s := &ns.verified[p]
 		if s.applied == nil {
 			continue
 		}
 		if before == nil || s.applied == before {
-			s.applied = now
+			s.applied = after
 		}
 	}
 }
 
+// check implements Check and Sweep. Tables that were verified within the duration trust may be skipped.
 func (ns *Namespace) check(trust time.Duration) error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -85,21 +86,21 @@ func (ns *Namespace) check(trust time.Duration) error {
 	}
 	repairs := ns.freedTableNames()
 	began := time.Now()
-	now, err := ns.verificationState(ns.applied)
+	state, err := ns.verificationState(ns.applied)
 	if err != nil {
 		return fmt.Errorf("check rules: %w", err)
 	}
 	applied := ns.asLoaded(ns.applied)
-	if now[InWorkload].foreignWrites != ns.verified[InWorkload].foreignWrites {
+	if state[InWorkload].foreignWrites != ns.verified[InWorkload].foreignWrites {
 		ns.standby.invalidate()
 	}
 	ns.syncStandby()
-	have, lost, err := ns.readUnverified(applied, &now, trust)
+	have, lost, err := ns.readUnverified(applied, &state, trust)
 	if err != nil {
 		return fmt.Errorf("check rules: %w", err)
 	}
 	repairs = append(repairs, lost...)
-	if have == nil {
+	if have == nil { // all tables were trusted, so there is nothing to compare
 		if len(repairs) == 0 {
 			ns.intactAt = began
 			return nil
@@ -112,7 +113,7 @@ func (ns *Namespace) check(trust time.Duration) error {
 		}
 	}
 	if len(repairs) == 0 {
-		ns.verified = now
+		ns.verified = state
 		ns.intactAt = began
 		return nil
 	}
@@ -150,16 +151,16 @@ func (ns *Namespace) freedTableNames() (repairs []string) {
 
 // readUnverified reads the tables that were not verified recently or may have been changed since, and assumes that the
 // others match the applied ruleset. The result have is nil if no table was read, and lost describes the tables that
-// another process owns.
-func (ns *Namespace) readUnverified(applied *Ruleset, now *[2]verified, trust time.Duration) (have *Ruleset, lost []string, err error) {
+// another process owns. For the tables that it does not read, it keeps the earlier verification time in state.
+func (ns *Namespace) readUnverified(applied *Ruleset, state *[2]verified, trust time.Duration) (have *Ruleset, lost []string, err error) {
 	have = &Ruleset{}
 	allTrusted := true
 	for _, t := range applied.Tables {
 		before := ns.verified[t.Place]
-		unchanged := before.applied == ns.applied && before.foreignWrites == now[t.Place].foreignWrites
+		unchanged := before.applied == ns.applied && before.foreignWrites == state[t.Place].foreignWrites
 		if !ns.dirty && unchanged && time.Since(before.at) < trust {
 			have.Tables = append(have.Tables, t)
-			now[t.Place].at = before.at
+			state[t.Place].at = before.at
 			continue
 		}
 		allTrusted = false
@@ -168,7 +169,7 @@ func (ns *Namespace) readUnverified(applied *Ruleset, now *[2]verified, trust ti
 		if err != nil {
 			return nil, nil, err
 		}
-		if st == nil {
+		if st == nil { // the table is missing, which the diff reports
 			continue
 		}
 		if ns.features.flags(t.Place)&nft.TableOwner != 0 && st.Owner != s.Port {

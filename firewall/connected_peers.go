@@ -47,7 +47,9 @@ func (ns *Namespace) recordSeen(seen map[flowlog.UsageKey]flowlog.UsageCount, wh
 
 func (c *connectedPeers) recordSeen(seen map[flowlog.UsageKey]flowlog.UsageCount, whole bool) {
 	now := time.Now()
-	c.known = c.known && whole && now.Sub(c.read) < connectedPeersGap
+	if !whole || now.Sub(c.read) >= connectedPeersGap { // a peer may have been missed
+		c.known = false
+	}
 	if c.lastSeen == nil {
 		c.lastSeen = map[netip.Addr]time.Time{}
 	}
@@ -71,6 +73,7 @@ func (c *connectedPeers) recordSockets(open []sockdiag.Socket) {
 	if !c.known {
 		return
 	}
+	// The list replaces all peers except those in the latest reading of the seen sets.
 	maps.DeleteFunc(c.lastSeen, func(_ netip.Addr, at time.Time) bool { return at.Before(c.read) })
 	for _, s := range open {
 		if len(c.lastSeen) <= connectedPeersSize {
@@ -89,7 +92,7 @@ func (ns *Namespace) noneConnected(spec Spec, revocation ruleset.Revocation) boo
 	}
 	name := cmp.Or(ns.fallback[TableName], TableName)
 	t := ruleset.FindTable(ns.have, &Table{Place: InWorkload, Family: FamilyINet, Name: name})
-	// A peer that connected since the last reading is in a seen set.
+	// A peer that connected since the last reading is missing from lastSeen, so the seen sets are checked too.
 	var exact []permissionKey             // revoked ports, whose keys can be looked up
 	wholePeers := map[*Set][]netip.Addr{} // peers whose permissions were revoked for all ports, by seen set
 	revoked := []struct {
@@ -110,7 +113,7 @@ func (ns *Namespace) noneConnected(spec Spec, revocation ruleset.Revocation) boo
 				return false
 			case !k.WholePeer():
 				exact = append(exact, permissionKey{t, s, k})
-			case c.seen > connectedPeersScan:
+			case c.seen > connectedPeersScan: // listing sockets costs less than scanning the set
 				return false
 			default:
 				wholePeers[s] = append(wholePeers[s], k.Peer)

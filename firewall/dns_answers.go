@@ -71,11 +71,11 @@ func (ns *Namespace) queried(q netip.AddrPort) bool {
 	request := Element{Key: string(key.Buf)}
 	t := ns.ownTable()
 	clients := "clients" + ruleset.Family{V6: q.Addr().Is6()}.Digit()
-	local := portOf(ruleset.Access{Peer: q.Addr(), Proto: identity.UDP, Port: q.Port()}.Element())
+	localPort := portOf(ruleset.Access{Peer: q.Addr(), Proto: identity.UDP, Port: q.Port()}.Element())
 	contains := func(set string, e Element) bool {
 		found, _ := ns.workloadSock.HasElement(t, set, e)
 		return found
 	}
 	return contains(clients, request) ||
-		contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, local)
+		contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, localPort)
 }

@@ -97,11 +97,12 @@ func (ns *Namespace) Learned() []netip.Addr {
 // nameTables returns the active tables that have sets for addresses learned from DNS.
 func (ns *Namespace) nameTables() (guards, inside []*Table) {
 	for _, t := range ns.have.Tables {
-		switch {
-		case t.Set(ruleset.NamesSet4) == nil:
-		case ruleset.IsGuardTable(t):
+		if t.Set(ruleset.NamesSet4) == nil {
+			continue
+		}
+		if ruleset.IsGuardTable(t) {
 			guards = append(guards, t)
-		default:
+		} else {
 			inside = append(inside, t)
 		}
 	}
@@ -123,8 +124,11 @@ func (ns *Namespace) changeNames(c dnsgate.Changes) error {
 			return err
 		}
 	}
-	if err := ns.commit(dnsgate.InTables(guards, c.Less)); err != nil || !revokes {
+	if err := ns.commit(dnsgate.InTables(guards, c.Less)); err != nil {
 		return err
+	}
+	if !revokes {
+		return nil
 	}
 	return ns.deleteRevokedRecords(guards, spec, ruleset.Revocation{All: true})
 }

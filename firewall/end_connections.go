@@ -196,8 +196,13 @@ func (ns *Namespace) endMatching(ctx context.Context, match socketMatcher) ([]so
 	if err != nil {
 		return nil, nil, err
 	}
-	staysOpen := func(s sockdiag.Socket) bool { return !match(s, sockets.Listening[s.Local.Port()]) }
-	ended, err := ns.destroy(ctx, d, slices.DeleteFunc(sockets.Open, staysOpen))
+	var matching []sockdiag.Socket
+	for _, s := range sockets.Open {
+		if match(s, sockets.Listening[s.Local.Port()]) {
+			matching = append(matching, s)
+		}
+	}
+	ended, err := ns.destroy(ctx, d, matching)
 	return ended, sockets.Listening, err
 }
 

@@ -53,7 +53,7 @@ func newGuards(s *nft.Socket) (*Guards, error) {
 	if _, err := s.ForeignChanges(); err != nil {
 		return nil, errors.Join(err, s.Close())
 	}
-	s.Foreign = 0
+	s.Foreign = 0 // count only the writes after this first reading
 	return &Guards{sock: s, inUse: map[string]bool{}}, nil
 }
 
@@ -97,13 +97,7 @@ func (g *Guards) commit(b *nft.Batch) error {
 	}
 	g.busy = true
 	for len(g.waiting) > 0 {
-		// Yield until no more changes arrive.
-		for n := 0; n < len(g.waiting); {
-			n = len(g.waiting)
-			g.mu.Unlock()
-			runtime.Gosched()
-			g.mu.Lock()
-		}
+		g.awaitMoreLocked()
 		all := g.waiting
 		g.waiting = nil
 		g.mu.Unlock()
@@ -115,13 +109,23 @@ func (g *Guards) commit(b *nft.Batch) error {
 	return <-change.done
 }
 
+// awaitMoreLocked yields until no more changes arrive. It releases g.mu while it yields.
+func (g *Guards) awaitMoreLocked() {
+	for seen := 0; seen < len(g.waiting); {
+		seen = len(g.waiting)
+		g.mu.Unlock()
+		runtime.Gosched()
+		g.mu.Lock()
+	}
+}
+
 // commitMerged commits several batches as one transaction, or separately if the kernel rejects that.
 func (g *Guards) commitMerged(all []*guardChange) {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
 	if len(all) > 1 {
 		b := nft.NewBatch()
-		for _, c := range all {
+		for _, c := range all { // skip the message that begins each batch, and its label
 			b.Buf = append(b.Buf, c.Buf[nft.BeginSize:]...)
 			b.Labels = append(b.Labels, c.Labels[1:]...)
 			b.Writes = b.Writes || c.Writes
@@ -147,12 +151,13 @@ func (g *Guards) setInUse(rs *Ruleset, used bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, t := range rs.Tables {
-		switch {
-		case t.Place != AtNode:
-		case !used:
-			delete(g.inUse, t.Name)
-		default:
+		if t.Place != AtNode {
+			continue
+		}
+		if used {
 			g.inUse[t.Name] = true
+		} else {
+			delete(g.inUse, t.Name)
 		}
 	}
 }

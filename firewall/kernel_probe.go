@@ -88,7 +88,8 @@ func (p *prober) load(t *Table, flags uint32, more ...Change) (err error) {
 	t.Name = fmt.Sprintf("probe%d", p.tables)
 	for range nft.ApplyTries {
 		changes := append(Diff(nil, &Ruleset{Tables: []*Table{t}}), more...)
-		if err = p.sock.Commit(p.batch().Encode(flags, changes...)); !nft.Retry(err) {
+		err = p.sock.Commit(p.batch().Encode(flags, changes...))
+		if !nft.Retry(err) {
 			break
 		}
 	}

@@ -102,9 +102,11 @@ func (p *prober) loadRulesets() error {
 		}
 	}
 	for _, t := range p.loadable(Compile(spec)).Tables {
-		if err := p.load(t, 0); featureMissing(err) {
+		err := p.load(t, 0)
+		if featureMissing(err) {
 			return fmt.Errorf("%w: it rejects the ruleset: %w; boot another kernel", ErrUnsupported, err)
-		} else if err != nil {
+		}
+		if err != nil {
 			return err
 		}
 	}

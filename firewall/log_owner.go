@@ -51,7 +51,7 @@ func (ns *Namespace) FreeLog() (process string, pid int, err error) {
 // net/netfilter/nfnetlink_log.c.
 func (ns *Namespace) logPort() (port uint32, err error) {
 	list, err := netns.ReadFile(ns.file, "/proc/thread-self/net/netfilter/nfnetlink_log")
-	for line := range bytes.Lines(list) {
+	for line := range bytes.Lines(list) { // a read error is handled below
 		var group uint16
 		if _, err := fmt.Sscan(string(line), &group, &port); err == nil && group == LogGroup {
 			return port, nil

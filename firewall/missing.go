@@ -34,8 +34,12 @@ func (ns *Namespace) inOtherFamily(t *Table) bool {
 // Deleted returns the node's interfaces whose guard may have been deleted by another program, for example by a reload
 // of the host's firewall. That can happen only on kernels where guards have no owner. [Namespace.Sweep] confirms it.
 func (g *Guards) Deleted() (hosts []string, err error) {
-	if f, err := kernelFeatures(); err != nil || f.flags(AtNode)&nft.TableOwner != 0 {
+	f, err := kernelFeatures()
+	if err != nil {
 		return nil, err
+	}
+	if f.flags(AtNode)&nft.TableOwner != 0 {
+		return nil, nil
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -99,9 +99,11 @@ func (ns *Namespace) open(cfg Config) (err error) {
 	if ns.node, err = netns.OpenNode(cfg.Node); err != nil {
 		return err
 	}
-	if same, err := netns.Same(ns.file, ns.node); err != nil {
+	same, err := netns.Same(ns.file, ns.node)
+	if err != nil {
 		return err
-	} else if same {
+	}
+	if same {
 		return fmt.Errorf("network namespace %s: it is the node's own; a workload on the host's network gets no rules", cfg.NetNS)
 	}
 	if ns.workloadSock, ns.kept, err = insideSocket(cfg.Socket, ns.file, cfg.NetNS); err != nil {
@@ -125,7 +127,7 @@ func (ns *Namespace) open(cfg Config) (err error) {
 		ns.trusted[InWorkload] = ns.kept && ns.features.tableFlags&nft.TableOwner != 0
 		ns.trusted[AtNode] = cfg.Untouched
 	}
-	defer func() { ns.trusted = [2]bool{} }()
+	defer func() { ns.trusted = [2]bool{} }() // later reads must not rely on the digest
 	return ns.takeTables(cfg)
 }
 
@@ -177,9 +179,11 @@ func (ns *Namespace) read(like *Ruleset) error {
 	have := &Ruleset{}
 	for _, t := range like.Tables {
 		if t.Stray {
-			if st, err := ns.socket(t.Place).ReadHead(t); err != nil {
+			st, err := ns.socket(t.Place).ReadHead(t)
+			if err != nil {
 				return err
-			} else if st != nil {
+			}
+			if st != nil {
 				have.Tables = append(have.Tables, t)
 			}
 			continue
@@ -255,23 +259,29 @@ func (ns *Namespace) Remove() error {
 		ns.mu.Unlock()
 		return fmt.Errorf("network namespace %s: %w", ns.path, os.ErrClosed)
 	}
-	var err error
-	if ns.dirty && ns.applied != nil {
-		err = ns.read(ns.applied)
-	}
-	if err == nil {
-		var changes []Change
-		for _, t := range ns.have.Tables {
-			changes = append(changes, Change{Op: DeleteTable, Table: t})
-		}
-		// The guards are deleted first, so that they do not drop packets that the namespace no longer filters.
-		if err = ns.commit(changes); err == nil {
-			ns.have = nil
-		}
-	}
+	err := ns.deleteActiveTables()
 	err = errors.Join(err, ns.standby.remove())
 	ns.mu.Unlock()
 	return errors.Join(err, ns.Close())
+}
+
+// deleteActiveTables deletes the workload's tables, except for standby copies. The caller holds the lock.
+func (ns *Namespace) deleteActiveTables() error {
+	if ns.dirty && ns.applied != nil {
+		if err := ns.read(ns.applied); err != nil {
+			return err
+		}
+	}
+	var changes []Change
+	for _, t := range ns.have.Tables {
+		changes = append(changes, Change{Op: DeleteTable, Table: t})
+	}
+	// The guards are deleted first, so that they do not drop packets that the namespace no longer filters.
+	if err := ns.commit(changes); err != nil {
+		return err
+	}
+	ns.have = nil
+	return nil
 }
 
 // locked runs f under the lock, unless the namespace is closed.

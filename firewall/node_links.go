@@ -68,7 +68,8 @@ func nodeList(kind uint16, body []byte, reset func(), each func(netlink.Message)
 	defer unix.Close(fd)
 	for try := uint32(1); ; try++ {
 		reset()
-		if err = netlink.List(fd, kind, body, try, each); err == nil {
+		err := netlink.List(fd, kind, body, try, each)
+		if err == nil {
 			return nil
 		}
 		if !errors.Is(err, unix.EINTR) || try == tries {

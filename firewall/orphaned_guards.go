@@ -47,6 +47,7 @@ func orphans(s *nft.Socket, keep map[string]bool) (out []orphan, err error) {
 	return out, err
 }
 
+// removeOrphans deletes guards, and returns the sorted interfaces of those that it deleted.
 func removeOrphans(list []orphan, commit func(*nft.Batch) error) ([]string, error) {
 	var removed []string
 	var errs []error

@@ -51,7 +51,10 @@ func Tap(ctx context.Context, host int, r *flow.Record, f func(payload []byte, b
 		byClient := p.Src == r.Client && p.Dst == r.Server
 		byServer := p.Src == r.Server && p.Dst == r.Client
 		relevant := byClient || byServer
-		if relevant && len(p.Payload) > 0 && f(p.Payload, byClient) {
+		if !relevant || len(p.Payload) == 0 {
+			continue
+		}
+		if done := f(p.Payload, byClient); done {
 			return nil
 		}
 	}
@@ -63,23 +66,23 @@ func tapFilter(protocol, port uint32) []bpf.Instruction {
 	const drop = 255 // placeholder for the jump target, resolved below
 	p := []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtProto},
-		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IP, SkipTrue: 6},
+		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IP, SkipTrue: 6}, // to IPv6
 		// IPv4
-		bpf.LoadAbsolute{Off: 9, Size: 1},
+		bpf.LoadAbsolute{Off: 9, Size: 1}, // protocol
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protocol, SkipTrue: drop},
-		bpf.LoadAbsolute{Off: 6, Size: 2},
+		bpf.LoadAbsolute{Off: 6, Size: 2},                              // flags and fragment offset
 		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: 0x3fff, SkipTrue: drop}, // fragments
-		bpf.LoadMemShift{Off: 0},
-		bpf.Jump{Skip: 4},
+		bpf.LoadMemShift{Off: 0},                                       // X = length of the header
+		bpf.Jump{Skip: 4},                                              // past IPv6
 		// IPv6
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: unix.ETH_P_IPV6, SkipTrue: drop},
-		bpf.LoadAbsolute{Off: 6, Size: 1},
+		bpf.LoadAbsolute{Off: 6, Size: 1}, // next header
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: protocol, SkipTrue: drop},
-		bpf.LoadConstant{Dst: bpf.RegX, Val: 40},
+		bpf.LoadConstant{Dst: bpf.RegX, Val: 40}, // X = length of the header
 		// The transport's header begins at X.
-		bpf.LoadIndirect{Off: 2, Size: 2},
+		bpf.LoadIndirect{Off: 2, Size: 2}, // destination port
 		bpf.JumpIf{Cond: bpf.JumpEqual, Val: port, SkipTrue: 2},
-		bpf.LoadIndirect{Off: 0, Size: 2},
+		bpf.LoadIndirect{Off: 0, Size: 2}, // source port
 		bpf.JumpIf{Cond: bpf.JumpNotEqual, Val: port, SkipTrue: drop},
 	}
 	if protocol == uint32(identity.TCP) {

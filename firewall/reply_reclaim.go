@@ -63,7 +63,7 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 		return !sockets.Listening[port]
 	})
 	open := connectedTo(s, ports, sockets)
-	maxElements := int(served.Size) * 3 / 4
+	maxElements := int(served.Size) * 3 / 4 // leaves room for new clients
 	if len(ports) == 0 || len(open) > maxElements {
 		return nil
 	}
@@ -71,8 +71,12 @@ func (ns *Namespace) reclaimPorts(t *Table, s ruleset.Family) error {
 	if err != nil {
 		return err
 	}
-	stays := func(e Element) bool { return !hasElement(ports, portOf(e)) || hasElement(open, e) }
-	closed := slices.DeleteFunc(clients, stays)
+	var closed []Element
+	for _, e := range clients {
+		if hasElement(ports, portOf(e)) && !hasElement(open, e) {
+			closed = append(closed, e)
+		}
+	}
 	if len(closed) > 0 {
 		err = ns.commit([]Change{{Op: DeleteElements, Table: t, Name: served.Name, Set: served, Elements: closed}})
 	}

@@ -35,7 +35,8 @@ func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 	}
 	var overflowed []Element
 	for _, s := range []*Set{ruleset.SpillSet(served), ruleset.LocalPortsSet(served)} {
-		if _, err := ns.socket(from.Place).ListElements(from, s, "table "+from.Name); err != nil && !errors.Is(err, unix.ENOENT) {
+		_, err := ns.socket(from.Place).ListElements(from, s, "table "+from.Name) // fills s.Members
+		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}
 		overflowed = append(overflowed, s.Members...)
@@ -48,7 +49,8 @@ func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 
 // rebuilt replaces deletions from reply sets with changes that flush the sets and add the allowed elements again.
 func (ns *Namespace) rebuilt(deletions []Change, r *ruleset.Permissions) (out []Change, err error) {
-	for _, c := range slices.CompactFunc(deletions, func(a, b Change) bool { return a.Set == b.Set }) {
+	onePerSet := slices.CompactFunc(deletions, func(a, b Change) bool { return a.Set == b.Set }) // overwrites deletions
+	for _, c := range onePerSet {
 		all, err := ns.dynamicElements(c.Table, c.Set)
 		if err != nil {
 			return nil, err

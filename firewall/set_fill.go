@@ -14,8 +14,11 @@ import (
 func (ns *Namespace) Fill() ([]SetFill, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if err := ns.ready(); err != nil || ns.applied == nil || ns.dirty {
+	if err := ns.ready(); err != nil {
 		return nil, err
+	}
+	if ns.applied == nil || ns.dirty { // the active sets are not known
+		return nil, nil
 	}
 	var out []SetFill
 	for _, t := range ns.have.Tables {
@@ -44,7 +47,7 @@ func readFill(s *nft.Socket, t *Table) (out []SetFill, err error) {
 			continue
 		}
 		n := counts[set.Name]
-		if len(counts) == 0 {
+		if len(counts) == 0 { // the kernel reports no counts, so count the elements
 			if err := s.EachExpiring(t, set, func([]byte, time.Duration) { n++ }); err != nil {
 				return nil, err
 			}

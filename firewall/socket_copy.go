@@ -29,7 +29,8 @@ func (ns *Namespace) Hold() (*os.File, error) {
 // insideSocket returns the held socket if it belongs to the namespace, and otherwise opens a new one.
 func insideSocket(held, ns *os.File, where string) (s *nft.Socket, kept bool, err error) {
 	if held != nil {
-		if s, err = adoptSocket(held, ns, where); s != nil || err != nil {
+		s, err = adoptSocket(held, ns, where)
+		if s != nil || err != nil {
 			return s, true, err
 		}
 	}

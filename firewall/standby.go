@@ -47,11 +47,12 @@ func (s *standby) prepare(active, next *Ruleset) {
 
 // sync creates, repairs or deletes the copies of the active rules.
 func (s *standby) sync(active *Ruleset) {
-	switch {
-	case s == nil:
-	case ruleset.SpecOf(active).Enforces():
+	if s == nil {
+		return
+	}
+	if ruleset.SpecOf(active).Enforces() {
 		s.moveTo(standbyCurrent, active.Tables)
-	default:
+	} else {
 		s.moveTo(standbyAbsent, nil)
 	}
 }
@@ -111,9 +112,11 @@ func (s *standby) list() (tables []*Table, err error) {
 // reconcileTable brings one copy up to date, including the elements that packets and DNS responses added.
 func (s *standby) reconcileTable(original, want *Table) error {
 	have := &Ruleset{}
-	if st, err := s.sock.ReadTable(want); err != nil {
+	st, err := s.sock.ReadTable(want)
+	if err != nil {
 		return err
-	} else if st != nil {
+	}
+	if st != nil {
 		have.Tables = []*Table{st.Checked(0)}
 	}
 	changes := Diff(have, &Ruleset{Tables: []*Table{want}})
@@ -161,7 +164,7 @@ func (s *standby) mirror(changes []Change) {
 		}
 		copies = append(copies, c)
 	}
-	if s.commit(copies) != nil {
+	if err := s.commit(copies); err != nil {
 		s.invalidate()
 	}
 }

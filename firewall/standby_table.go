@@ -38,8 +38,8 @@ func standbyChain(c *Chain) *Chain {
 		out.Hook = &hook
 	}
 	for _, r := range c.Rules {
-		if r = standbyRule(r); r != nil {
-			out.Rules = append(out.Rules, r)
+		if copied := standbyRule(r); copied != nil {
+			out.Rules = append(out.Rules, copied)
 		}
 	}
 	return out
@@ -52,7 +52,7 @@ func standbyRule(r *Rule) *Rule {
 		switch string(nft.CText(nft.Find(e, unix.NFTA_EXPR_NAME))) {
 		case "queue":
 			return nil
-		case "log":
+		case "log": // omitted
 		default:
 			wire.Bytes(unix.NFTA_LIST_ELEM|nft.Nested, e)
 		}
