@@ -105,9 +105,8 @@ func (b *Baseline) Learn(s Sighting, at time.Time) bool {
 	}
 	added := b.learnLocked(k, at)
 	for _, k := range s.More {
-		if b.learnLocked(k, at) {
-			added = true
-		}
+		learned := b.learnLocked(k, at)
+		added = added || learned
 	}
 	return added
 }

@@ -37,10 +37,11 @@ func (b *Baseline) Restore(list []Known) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for _, e := range list {
-		if b.addLocked(e) {
+		added := b.addLocked(e)
+		if added {
 			b.known[e.Key.AnyNode()].Labelled = e.Labelled
 		}
-		delete(b.dirty, e.Key)
+		delete(b.dirty, e.Key) // it is already stored
 	}
 }
 

@@ -21,7 +21,8 @@ func (g *Graph) Named(k Key, names []string, at time.Time) {
 		return
 	}
 	for _, name := range names {
-		if n.Names.note(DNSName(name), at, g.lim.Names) {
+		changed := n.Names.note(DNSName(name), at, g.lim.Names)
+		if changed {
 			g.news++
 			g.markDirtyLocked(n)
 		}

@@ -159,7 +159,7 @@ func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []ne
 			continue
 		}
 		for _, record := range a.Addrs {
-			if depth > record.Owner {
+			if depth > record.Owner { // an address belongs only to its owner and the names that lead to it
 				continue
 			}
 			allowed := record.Addr.IsValid() && (opens == nil || opens(record.Addr))
@@ -189,7 +189,8 @@ func (n *Names) addLocked(k namePair, pattern, query string, ttlEnd time.Time) (
 	p := n.pairs[k]
 	if p == nil {
 		var fits bool
-		if touched, fits = n.makeRoomLocked(pattern); !fits {
+		touched, fits = n.makeRoomLocked(pattern)
+		if !fits {
 			n.stats.Refused++
 			return touched
 		}

@@ -83,7 +83,7 @@ func hostName(n dnsmessage.Name) (string, bool) {
 		switch {
 		case 'A' <= c && c <= 'Z':
 			c += 'a' - 'A'
-		case 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '_', c == '.':
+		case 'a' <= c && c <= 'z', '0' <= c && c <= '9', c == '-', c == '_', c == '.': // valid as it is
 		default:
 			return "", false
 		}
@@ -213,7 +213,8 @@ func (r *answerRecordSet) resolve(queried string) Answer {
 	for len(out.Names) <= answerChain {
 		last := len(out.Names) - 1
 		next, ok := r.aliases[out.Names[last]]
-		if _, seen := position[next.to]; !ok || seen {
+		_, loops := position[next.to]
+		if !ok || loops {
 			break
 		}
 		position[next.to] = last + 1

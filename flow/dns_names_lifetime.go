@@ -56,7 +56,7 @@ func (n *Names) replaceLocked(a *Answer) {
 	}
 	for _, q := range queries {
 		for _, p := range slices.Clone(n.lastAnswer[q]) {
-			if p.lastUse != n.clock {
+			if p.lastUse != n.clock { // Learn has just set lastUse for the pairs of the new answer
 				n.setQueryLocked(p, "")
 			}
 		}
@@ -110,7 +110,8 @@ func (n *Names) Sweep(inUse func(netip.Addr) bool, now time.Time) []netip.Addr {
 	for _, p := range n.pairs {
 		p.used = inUse(p.addr)
 		if p.used {
-			if n.useLocked(p, now) {
+			extended := n.useLocked(p, now)
+			if extended {
 				touched = append(touched, p.addr)
 			}
 		} else if p.query == "" && !p.until.After(now) {

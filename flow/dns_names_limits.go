@@ -52,7 +52,7 @@ func (n *Names) makeRoomLocked(pattern string) (evicted []netip.Addr, fits bool)
 			gone = n.evictLocked(pattern)
 		case n.entries+n.costLocked(pattern) <= n.lim.Total:
 			return evicted, true
-		default:
+		default: // the total limit is reached; names that match no pattern are evicted first
 			gone = n.evictLocked("")
 			if gone == nil && pattern != "" {
 				gone = n.evictLocked(n.largestLocked())
@@ -101,7 +101,11 @@ func (n *Names) evictLocked(pattern string) (evicted []netip.Addr) {
 // raising the cost of pairs.
 func (n *Names) trimLocked() {
 	for n.entries > n.lim.Total {
-		if n.evictLocked("") != nil || n.evictLocked(n.largestLocked()) != nil {
+		evicted := n.evictLocked("") // names that match no pattern
+		if evicted == nil {
+			evicted = n.evictLocked(n.largestLocked())
+		}
+		if evicted != nil {
 			continue
 		}
 		for _, p := range n.pairs { // the pairs in use alone exceed the limit, so evict them too
@@ -132,12 +136,15 @@ func (n *Names) removeLocked(p *nameSpan) {
 	n.version++
 }
 
+// removeSpan removes p from the list under key k, and deletes the key if the list becomes empty.
 func removeSpan[K comparable](index map[K][]*nameSpan, k K, p *nameSpan) {
-	switch i := slices.Index(index[k], p); {
-	case i < 0:
-	case len(index[k]) == 1:
+	i := slices.Index(index[k], p)
+	if i < 0 {
+		return
+	}
+	if len(index[k]) == 1 {
 		delete(index, k)
-	default:
+	} else {
 		index[k] = slices.Delete(index[k], i, i+1)
 	}
 }

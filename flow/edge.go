@@ -25,7 +25,7 @@ func EndOf(p identity.Peer) End {
 	switch p.Kind {
 	case identity.Pod:
 		if p.Workload == nil {
-			break
+			break // without a workload, it counts as an outside address
 		}
 		s := p.Workload.Service
 		if s.Name == "" {
@@ -73,7 +73,7 @@ func (e End) Compare(o End) int {
 		case identity.Pod:
 			return 0
 		case identity.World:
-			return 9
+			return 9 // after all other kinds
 		}
 		return int(k)
 	}

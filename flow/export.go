@@ -68,8 +68,8 @@ func ReadExport(file string, data []byte) (h ExportHeader, edges []Edge, err err
 		number++
 		line := bytes.TrimSpace(lines.Bytes())
 		switch {
-		case len(line) == 0:
-		case h.Format == "":
+		case len(line) == 0: // empty lines are ignored
+		case h.Format == "": // the first line is the header
 			if err := json.Unmarshal(line, &h); err != nil || h.Format != exportFormat || h.Version < 1 {
 				return fail("not a Bulkhead flow export; create one with: bulkhead flows export")
 			}
@@ -87,7 +87,7 @@ func ReadExport(file string, data []byte) (h ExportHeader, edges []Edge, err err
 	}
 	switch {
 	case errors.Is(lines.Err(), bufio.ErrTooLong):
-		number++
+		number++ // the scanner did not return the long line
 		return fail("a line of more than %d bytes", maxExportLine)
 	case h.Format == "":
 		return fail("empty; write an export with: bulkhead flows export")
@@ -117,6 +117,7 @@ func (g *Graph) Import(edges []Edge) (added, refused int) {
 		if isNew {
 			added++
 		}
+		// absorb adds the counts, so the larger ones are restored afterward.
 		client := n.AtClient.larger(e.AtClient)
 		server := n.AtServer.larger(e.AtServer)
 		n.absorb(&e, g.lim)

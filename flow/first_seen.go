@@ -76,9 +76,9 @@ func (l *Earliest[T]) note(value T, at time.Time, limit int) bool {
 		hadMore := l.More
 		l.More = true
 		if compareSeen(Seen[T]{value, at}, last) >= 0 {
-			return !hadMore
+			return !hadMore // the value is dropped, so only More may have changed
 		}
-		l.Items = l.Items[:len(l.Items)-1]
+		l.Items = l.Items[:len(l.Items)-1] // the value replaces the latest one
 	}
 	l.Items = append(l.Items, Seen[T]{value, at})
 	l.sort()

@@ -1,7 +1,6 @@
 package flow
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"sync"
@@ -90,6 +89,32 @@ func NewGraph(lim Limits) *Graph {
 	}
 }
 
+// accountOf returns the key under which an edge counts towards Limits.PerClient. If the client is a
+// service, that is the client. All other clients of a server share one account, so that a scan from
+// outside cannot exhaust the limits of services.
+func accountOf(k Key) End {
+	if k.Client.Kind == identity.Pod {
+		return k.Client
+	}
+	return End{Kind: k.Client.Kind, Service: k.Server.Service}
+}
+
+func (g *Graph) markDirtyLocked(n *graphEntry) {
+	if !n.dirty {
+		n.dirty = true
+		g.dirty = append(g.dirty, n)
+	}
+}
+
+// Stats returns the counters.
+func (g *Graph) Stats() Stats {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := g.stats
+	s.Edges = len(g.edges)
+	return s
+}
+
 // Sighting describes the edge that Observe found for a record.
 type Sighting struct {
 	Key     Key   // the key with the exact outside address, even if the edge is merged
@@ -150,7 +175,7 @@ func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends 
 	if server.Kind == identity.VIP {
 		via = dialled(&r, server)
 	}
-	defer g.noteNamesLocked(key, lookups, r.Time)
+	defer g.noteNamesLocked(key, lookups, r.Time) // runs last, because it needs the edges that are created below
 	keys := g.namedLocked(key, lookups)
 	g.observeDeniedNames(r, key, keys, denied, client, server)
 	if len(keys) > 0 {
@@ -216,7 +241,7 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 		anonymous.Server = netip.Addr{}
 		r = &anonymous
 	}
-	if n != nil && r.Activity > 0 && n.end(r).Allowed+n.end(r).WouldDeny > 0 {
+	if n != nil && r.Activity > 0 && n.end(r).Allowed+n.end(r).WouldDeny > 0 { // an open socket of an edge that this end has reported
 		g.refreshLocked(n, r, client, server, via)
 		return s, false
 	}
@@ -229,7 +254,8 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 		}
 		s.New = true
 		g.makeRoomLocked(at, r.Time)
-		if n, s.Folded = g.createLocked(at, r.isRequest()); n == nil {
+		n, s.Folded = g.createLocked(at, r.isRequest())
+		if n == nil {
 			g.stats.Refused++
 			s.Refused = true
 			return s, true
@@ -267,155 +293,4 @@ func (g *Graph) refreshLocked(n *graphEntry, r *Record, client, server identity.
 		g.news++
 	}
 	g.markDirtyLocked(n)
-}
-
-// end returns the counts of the end that reported a record.
-func (e *Edge) end(r *Record) *Tally {
-	if r.Direction == policy.Egress {
-		return &e.AtClient
-	}
-	return &e.AtServer
-}
-
-// count adds a record's numbers to the end that reported it.
-func (e *Edge) count(r *Record) {
-	t := e.end(r)
-	e.Times.note(r.Time)
-	t.Heard = max(t.Heard, r.Time.UnixNano())
-	t.Bytes += r.Bytes
-	n := r.Count
-	if r.Event != Usage {
-		n = max(n, 1)
-	}
-	allowed := t.Allowed
-	switch {
-	case r.Event == Usage && t.Allowed == 0 && t.WouldDeny > 0:
-		if t.Unanswered >= t.WouldDeny { // more attempts at a closed port
-			t.Unanswered += n
-		}
-		t.WouldDeny += n // counters carry no verdict, so use the verdict of the first connection
-	case r.Unanswered && r.Verdict == policy.Allow:
-		t.Unanswered += n
-	case r.Event == Usage:
-		if t.Allowed > 0 || t.Unanswered > 0 { // the port may have been opened since the first attempt
-			t.Allowed += n
-		}
-	case r.Event == Denied || r.Verdict == policy.Deny:
-		t.Denied += n
-	case r.Verdict == policy.Alert:
-		t.WouldDeny += n
-		if r.Unanswered {
-			t.Unanswered += n
-		}
-	default:
-		t.Allowed += n
-	}
-	if r.Waiver != "" && n > 0 {
-		t.Waived += t.Allowed - allowed
-		e.Waiver = r.Waiver
-	}
-}
-
-// noteDetails records the time, workloads and addresses of a record.
-func (e *Edge) noteDetails(r *Record, client, server identity.Peer, via Dialled, lim Limits) {
-	if e.First.IsZero() || r.Time.Before(e.First) {
-		e.First = r.Time
-	}
-	e.Last = ordered.Later(e.Last, r.Time)
-	e.Activity = max(e.Activity, r.Activity)
-	if w := client.Workload; w != nil && client.Kind == identity.Pod {
-		e.Clients.note(Member{w.Namespace, w.Name}, r.Time, lim.Workloads)
-		if !w.Since.IsZero() && r.Time.Sub(w.Since) < startupPeriod {
-			e.Early = e.Early || !w.Adopted
-			e.Adopted = e.Adopted || w.Adopted
-		}
-	}
-	if w := server.Workload; w != nil && server.Kind == identity.Pod {
-		e.Servers.note(Member{w.Namespace, w.Name}, r.Time, lim.Workloads)
-	}
-	if via.Key.Addr.IsValid() {
-		e.VIPs.note(via, r.Time, lim.VIPs)
-	}
-	if e.Server.Kind == identity.World && e.Server.Name != "" {
-		e.Names.note(DNSName(e.Server.Name), r.Time, lim.Names)
-	}
-	if r.Client.IsValid() {
-		e.noteAddr(r, via, lim)
-	}
-}
-
-// noteAddr records the address of an end that the key does not identify by address; see [Edge.Addrs].
-func (e *Edge) noteAddr(r *Record, via Dialled, lim Limits) {
-	_, toNode := e.Server.NodeName()
-	_, fromNode := e.Client.NodeName()
-	directlyToNode := toNode && !via.Key.Addr.IsValid()
-	masqueraded := e.Client.Kind == identity.Node && r.Masqueraded
-	switch {
-	case directlyToNode || e.Server.isHostWithoutAddr():
-		e.Addrs.note(r.Server, r.Time, lim.Workloads)
-	case fromNode || masqueraded || e.Client.isHostWithoutAddr():
-		e.Addrs.note(r.Client, r.Time, lim.Workloads)
-	}
-}
-
-// isHostWithoutAddr reports whether an end is a named outside host, or stands for many.
-func (e End) isHostWithoutAddr() bool { return e.Kind == identity.World && !e.Addr.IsValid() }
-
-// accountOf returns the key under which an edge counts towards Limits.PerClient. If the client is a
-// service, that is the client. All other clients of a server share one account, so that a scan from
-// outside cannot exhaust the limits of services.
-func accountOf(k Key) End {
-	if k.Client.Kind == identity.Pod {
-		return k.Client
-	}
-	return End{Kind: k.Client.Kind, Service: k.Server.Service}
-}
-
-func (g *Graph) markDirtyLocked(n *graphEntry) {
-	if !n.dirty {
-		n.dirty = true
-		g.dirty = append(g.dirty, n)
-	}
-}
-
-// Edges returns a copy of all edges, sorted by Key.
-func (g *Graph) Edges() []Edge {
-	g.mu.Lock()
-	entries := slices.AppendSeq(make([]*graphEntry, 0, len(g.edges)), maps.Values(g.edges))
-	g.mu.Unlock()
-	slices.SortFunc(entries, func(a, b *graphEntry) int { return a.Key.Compare(b.Key) }) // keys never change, so sorting needs no lock
-	out := make([]Edge, len(entries))
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	for i, n := range entries {
-		out[i] = n.clone()
-	}
-	return out
-}
-
-// Edge returns a copy of one edge. The key of an outside address also finds the edge that it was merged into.
-func (g *Graph) Edge(k Key) (Edge, bool) {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if n := g.findLocked(k); n != nil {
-		return n.clone(), true
-	}
-	return Edge{}, false
-}
-
-// findLocked returns the edge with key k or the edge that it was merged into, or nil.
-func (g *Graph) findLocked(k Key) *graphEntry {
-	if n := g.edges[k]; n != nil {
-		return n
-	}
-	return g.edges[k.Wide()]
-}
-
-// Stats returns the counters.
-func (g *Graph) Stats() Stats {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	s := g.stats
-	s.Edges = len(g.edges)
-	return s
 }

@@ -52,10 +52,10 @@ func (g *Graph) SetHolds(holds map[Key]Hold) (news []Edge) {
 		if hold == n.Hold() {
 			continue
 		}
-		before := n.Suspicious()
+		wasSuspicious := n.Suspicious()
 		n.SetHold(hold)
 		g.markDirtyLocked(n)
-		if !before && n.Suspicious() && n.Waits() {
+		if !wasSuspicious && n.Suspicious() && n.Waits() {
 			news = append(news, n.clone())
 		}
 	}
@@ -69,9 +69,10 @@ func (g *Graph) Decide(k Key, d Decision) bool {
 	defer g.mu.Unlock()
 	n := g.edges[k]
 	if n == nil {
-		if n, _ = g.createLocked(k, true); n == nil {
-			return false
-		}
+		n, _ = g.createLocked(k, true) // a decision is kept apart, like a request
+	}
+	if n == nil {
+		return false
 	}
 	n.Decision = d
 	g.news++

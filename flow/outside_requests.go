@@ -7,9 +7,10 @@ import "net/netip"
 
 // entryLocked returns the edge under which key k is kept, or nil, and the key of that edge.
 func (g *Graph) entryLocked(k Key, request bool) (*graphEntry, Key) {
-	if !request || !isWorld(k) || g.edges[k] != nil {
+	newOutsideRequest := request && isWorld(k) && g.edges[k] == nil
+	if !newOutsideRequest {
 		k, _ = g.placeLocked(k)
-	} else if id := groupKeyOf(k); g.requests[id] >= g.groupLimit(id) {
+	} else if id := groupKeyOf(k); g.requests[id] >= g.groupLimit(id) { // too many are kept apart already
 		k = k.Wide()
 	}
 	return g.edges[k], k

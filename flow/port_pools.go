@@ -132,22 +132,22 @@ type transferPool struct {
 func (r *reviewer) findTransfers(edges []Edge) {
 	for _, p := range Pools(edges, func(e *Edge) bool { return e.Count() > 0 }) {
 		t := &transferPool{Pool: p}
-		control := false
+		hasControl := false
 		probed := false
 		var members []Key
 		for _, e := range r.byClient[p.Client] {
 			switch {
-			case e.Server != p.Server || e.Protocol.IsICMP():
+			case e.Server != p.Server || e.Protocol.IsICMP(): // unrelated to the pool
 			case e.Count() == 0:
 				probed = probed || e.Unanswered()
 			case !p.Contains(e.Key):
-				control = true
+				hasControl = true
 			case countsAsScan(e):
 				members = append(members, e.Key)
 				t.accepted = t.accepted || e.Decision.Accepted
 			}
 		}
-		if len(members) < scanPorts || !control || probed {
+		if len(members) < scanPorts || !hasControl || probed {
 			continue
 		}
 		r.ports[pair{p.Client, p.Server}] -= len(members)

@@ -78,9 +78,9 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 	}
 	for _, s := range samples {
 		fromStart, running := started[s.Service]
-		noStartToSee := !running && !s.calls
+		noStartToSee := !running && !s.isClient
 		s.StartSeen = s.started || fromStart || noStartToSee
-		s.repeats = !running && s.calls && !s.varies
+		s.repeats = !running && s.isClient && !s.varies
 		each = append(each, s.finish(now))
 		total.StartSeen = total.StartSeen && s.StartSeen
 	}
@@ -96,10 +96,10 @@ type sample struct {
 	fresh []fresh             // one entry for each edge that counts
 	runs  map[Member]bool
 
-	calls   bool // the service has outgoing edges
-	started bool // it used one of them while starting
-	varies  bool // the service is a server, or has an edge that was used by fewer than enoughRuns runs
-	repeats bool // the service is a job that is not running now, and whose runs all used the same edges
+	isClient bool // the service has outgoing edges
+	started  bool // it used one of them while starting
+	varies   bool // the service is a server, or has an edge that was used by fewer than enoughRuns runs
+	repeats  bool // the service is a job that is not running now, and whose runs all used the same edges
 }
 
 // weight holds the sum, and the sum of squares, of the edges' connections per use.
@@ -174,7 +174,7 @@ func (s *sample) noteEnd(e *Edge, end End) {
 	if end == e.Client {
 		list = e.Clients
 		if e.Count() > 0 && e.Port != 53 {
-			s.calls = true
+			s.isClient = true
 		}
 		s.started = s.started || e.Early
 	}
@@ -206,7 +206,7 @@ func (s *sample) finish(now time.Time) Progress {
 // unseen returns an upper bound on the number of calls that used an edge not known before.
 func (s *sample) unseen(now time.Time) float64 {
 	var few, late weight
-	parts := 0.0
+	parts := 0.0 // 1 + 1/2 + 1/3: in a logarithmic series, edges with n uses are 1/n as common as those with one
 	for i, w := range s.few {
 		few.sum += w.sum
 		few.squares += w.squares

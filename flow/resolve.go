@@ -14,7 +14,8 @@ func Resolve(edges []Edge, v *identity.View) []Edge {
 	names := hostNames(edges)
 	for i := range out {
 		e := &out[i]
-		switch named := names[e.Key]; {
+		named := names[e.Key]
+		switch {
 		case named != nil:
 			e.Server = named.Server
 			e.Names = named.Names

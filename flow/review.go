@@ -83,8 +83,11 @@ func Holds(edges []Edge, v *identity.View) (held map[Key]Hold, probes []Probe) {
 
 // hold returns the reason to hold an edge, or the zero value.
 func (r *reviewer) hold(e *Edge) Hold {
-	if reason := reviewAddr(e.Server); reason != "" || e.Count() == 0 {
+	if reason := reviewAddr(e.Server); reason != "" {
 		return Hold{Reason: reason}
+	}
+	if e.Count() == 0 {
+		return Hold{}
 	}
 	if suspicion := r.suspicion(e); suspicion != "" {
 		return Hold{Reason: suspicion}
@@ -95,7 +98,7 @@ func (r *reviewer) hold(e *Edge) Hold {
 	if e.waived() {
 		return Hold{Reason: e.Waiver.Reason(), OnlyWaived: true}
 	}
-	return e.Hold()
+	return e.Hold() // an earlier hold stays
 }
 
 // suspicion returns why an edge that passed looks like an attack, or "". It applies the rules in order, starting with
@@ -108,7 +111,8 @@ func (r *reviewer) suspicion(e *Edge) string {
 		return fmt.Sprintf("%s first called it while probing %d closed ports, starting with %s", p.Client, p.Ports, p.Server)
 	}
 	if n := r.scanned(e); n >= scanPorts {
-		return fmt.Sprintf("scan-like: %s called %d or more ports of %s", e.Client, n/scanPorts*scanPorts, e.Server)
+		roundedDown := n / scanPorts * scanPorts
+		return fmt.Sprintf("scan-like: %s called %d or more ports of %s", e.Client, roundedDown, e.Server)
 	}
 	if t := r.transfers[e.Key]; t != nil {
 		if t.accepted && e.Decision.At.IsZero() {

@@ -157,7 +157,8 @@ func newSuggester(v *identity.View, o Options) *suggester {
 	return s
 }
 
-// index groups the allowed edges by service, and returns them sorted.
+// index groups the allowed edges by service, and returns them sorted. It also records the period of observation, and the
+// edges that are held, alerted or denied.
 func (s *suggester) index(edges []Edge) (allowed []*Edge) {
 	inferNow := s.Now.IsZero()
 	for i := range edges {
@@ -260,6 +261,7 @@ func (s *suggester) suggest(svc identity.Service) (suggestion *Suggestion, why s
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 		side := s.side(svc, dir)
 		if side.silent {
+			// Closing the direction could deny traffic that cannot be expressed or was not observed.
 			if side.lost || s.OpenSilent || observed < running {
 				suggestion.Rules = append(suggestion.Rules, describeOpen(svc, dir))
 				continue

@@ -80,7 +80,7 @@ func joinPeers(peers []policy.Peer) []policy.Peer {
 		position[id] = len(groups)
 		groups = append(groups, []policy.Peer{p})
 	}
-	out := slices.Grow([]policy.Peer(nil), len(peers))
+	var out []policy.Peer
 	for _, group := range groups {
 		if len(group) < minJoinedPeers {
 			out = append(out, group...)

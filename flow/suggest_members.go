@@ -64,7 +64,12 @@ func (s *suggester) memberRuleCovers(member, n *need) bool {
 	if n.peer != member.peer && !selected {
 		return false
 	}
-	return !slices.ContainsFunc(n.ports, func(p ports) bool { return !slices.Contains(member.ports, p) })
+	for _, p := range n.ports {
+		if !slices.Contains(member.ports, p) {
+			return false
+		}
+	}
+	return true
 }
 
 // declaredPorts returns the container ports of each service, and the target ports of the Services in front of it.

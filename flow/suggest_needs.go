@@ -165,7 +165,7 @@ func unseenReason(e *Edge) reason {
 
 // withoutCovered removes from the needs for single services the ports that a need for every pod already allows.
 func withoutCovered(needs []need) (out []need) {
-	wide := slices.DeleteFunc(slices.Clone(needs), func(n need) bool { return n.peer != everyPod })
+	wide := filter(needs, func(n need) bool { return n.peer == everyPod })
 	covered := func(p ports) bool {
 		return slices.ContainsFunc(wide, func(o need) bool { return len(o.ports) == 0 || slices.Contains(o.ports, p) })
 	}
@@ -179,4 +179,9 @@ func withoutCovered(needs []need) (out []need) {
 		out = append(out, n)
 	}
 	return out
+}
+
+// filter returns the elements for which keep is true, in a new slice.
+func filter[T any](list []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !keep(v) })
 }

@@ -26,14 +26,14 @@ func scheduledPorts(edges []*Edge, v *identity.View) (out []*Edge) {
 			continue
 		}
 		for _, p := range w.HostPorts {
-			switch {
-			case p.Port == p.Target && inRange(p.Port):
+			if p.Port == p.Target && inRange(p.Port) {
 				scheduled[group{w.Service, p.Protocol}] = true
-			case mappedTo[w.Service] == nil:
-				mappedTo[w.Service] = map[uint16]bool{p.Target: true}
-			default:
-				mappedTo[w.Service][p.Target] = true
+				continue
 			}
+			if mappedTo[w.Service] == nil {
+				mappedTo[w.Service] = map[uint16]bool{}
+			}
+			mappedTo[w.Service][p.Target] = true
 		}
 	}
 	for _, e := range edges {

@@ -47,7 +47,7 @@ func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool
 		s.noteUnrecorded(e)
 		return hostEnds(addrsOf(e, dir))
 	}
-	return []End{{}}
+	return []End{{}} // every outside address
 }
 
 func hostEnds(addrs []netip.Addr) (out []End) {
@@ -67,9 +67,9 @@ func (s *suggester) noteUnrecorded(e *Edge) {
 // secondNames lists the edges to named hosts that may result from a lookup alone: all of their
 // addresses were already used by an earlier edge with the same client and port.
 func (s *suggester) secondNames() (out []string) {
-	isUnnamed := func(e *Edge) bool { return e.Server.Kind != identity.World || e.Server.Name == "" }
+	toNamedHost := func(e *Edge) bool { return e.Server.Kind == identity.World && e.Server.Name != "" }
 	for _, edges := range s.out {
-		named := slices.DeleteFunc(slices.Clone(edges), isUnnamed)
+		named := filter(edges, toNamedHost)
 		for _, e := range named {
 			if s.isSelected(e.Client) && len(e.Addrs.Items) > 0 && !hasOwnAddr(e, named) {
 				out = append(out, e.Key.String())
@@ -150,7 +150,7 @@ func addrsOf(e *Edge, dir policy.Direction) (out []netip.Addr) {
 	return out
 }
 
-// outsidePeer is [suggester.peersOf] for outside hosts.
+// outsidePeer is [suggester.peersOf] for outside hosts. It also lists fragile rules for the summary.
 func (s *suggester) outsidePeer(svc identity.Service, n need, dir policy.Direction) ([]policy.Peer, reason) {
 	switch {
 	case n.peer.Name != "":

@@ -56,8 +56,9 @@ func (s *suggester) namedPeer(svc identity.Service, n need, dir policy.Direction
 		return blocks(hostPrefixes(n.vips)), "The Service " + n.peer.Name + ", behind which no workload is known."
 	}
 	prefixes := s.view.Networks[n.peer.Name]
+	unconfiguredAPIServer := n.peer == apiServer && len(prefixes) == 0
 	switch {
-	case n.peer == anyNode, n.peer == controlPlane, n.peer == apiServer && len(prefixes) == 0:
+	case n.peer == anyNode || n.peer == controlPlane || unconfiguredAPIServer:
 		return s.nodePeer(n.peer, dir)
 	case len(prefixes) == 0:
 		return nil, fmt.Sprintf("network %s is no longer configured", n.peer.Name)

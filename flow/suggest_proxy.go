@@ -24,7 +24,7 @@ func (s *suggester) askProxy(svc identity.Service) []question {
 		kind:  proposal.Proxy,
 		dir:   policy.Egress,
 		text:  fmt.Sprintf("Is %s a proxy that may call future backends? %s Until you answer, new backends will be denied.", svc, sign),
-		edges: slices.DeleteFunc(slices.Clone(s.out[svc]), func(e *Edge) bool { return !s.isPodCall(e) }),
+		edges: filter(s.out[svc], s.isPodCall),
 		choices: []choice{
 			{name: "observed", effect: "only its present backends; each new one needs a change of its policy"},
 			{name: "all", effect: effect, replaces: true, needs: []need{backends}},

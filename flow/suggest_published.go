@@ -121,7 +121,8 @@ func (c outsideClients) arePublic() bool {
 	if len(networks) > maxListedAddresses {
 		return true
 	}
-	return c.more && !slices.ContainsFunc(c.addrs, func(a netip.Addr) bool { return !isPublic(a) })
+	allPublic := len(filter(c.addrs, isPublic)) == len(c.addrs)
+	return c.more && allPublic
 }
 
 func (c outsideClients) String() string {

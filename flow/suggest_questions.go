@@ -159,7 +159,7 @@ func (q *question) row(svc identity.Service) api.Question {
 
 // byPort groups the edges for which wanted is true by their port. The groups are sorted by port.
 func byPort(edges []*Edge, wanted func(*Edge) bool) (out [][]*Edge) {
-	edges = slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return !wanted(e) })
+	edges = filter(edges, wanted)
 	slices.SortStableFunc(edges, func(a, b *Edge) int { return portOf(a).compare(portOf(b)) })
 	for i, e := range edges {
 		if i == 0 || portOf(e) != portOf(edges[i-1]) {

@@ -104,7 +104,7 @@ func (n *need) describe(svc identity.Service, dir policy.Direction, ofPeer reaso
 	}
 	byBasis := map[string]*need{api.BasisObserved: {}, api.BasisAccepted: {}, api.BasisInferred: {}}
 	for _, p := range n.ports {
-		edges := slices.DeleteFunc(slices.Clone(n.edges), func(e *Edge) bool { return portOf(e) != p })
+		edges := filter(n.edges, func(e *Edge) bool { return portOf(e) == p })
 		part := byBasis[basisOf(edges)]
 		part.ports = append(part.ports, p)
 		part.edges = append(part.edges, edges...)

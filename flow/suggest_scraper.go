@@ -17,7 +17,7 @@ func (s *suggester) askScraper(svc identity.Service) []question {
 	}
 	q := question{kind: "scraper", dir: policy.Egress}
 	var used []ports
-	var targets set
+	var targets serviceSet
 	for _, edges := range byPort(s.out[svc], s.isPodCall) {
 		q.edges = append(q.edges, edges...)
 		used = append(used, portOf(edges[0]))

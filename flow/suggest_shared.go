@@ -34,8 +34,8 @@ type servicePort struct {
 // servers. Both must also have a peer in another namespace, so that the database and the front end of one application
 // do not qualify. A server also qualifies if several namespaces call it.
 func (s *suggester) findShared() {
-	callers := map[servicePort]set{}
-	calls := map[identity.Service]set{}
+	callers := map[servicePort]serviceSet{}
+	calls := map[identity.Service]serviceSet{}
 	callsOtherNamespace := map[identity.Service]bool{}
 	servers := 0
 	for svc, edges := range s.in {
@@ -70,18 +70,19 @@ func (s *suggester) findShared() {
 	}
 }
 
-type set map[identity.Service]bool
+type serviceSet map[identity.Service]bool
 
-func (s set) with(svc identity.Service) set {
+// with adds a service and returns the set, which it creates if s is nil.
+func (s serviceSet) with(svc identity.Service) serviceSet {
 	if s == nil {
-		s = set{}
+		s = serviceSet{}
 	}
 	s[svc] = true
 	return s
 }
 
 // namespaces returns the namespaces of the services, sorted.
-func (s set) namespaces() []string {
+func (s serviceSet) namespaces() []string {
 	names := map[string]bool{}
 	for svc := range s {
 		names[svc.Namespace] = true
@@ -96,7 +97,7 @@ func (s *suggester) askShared(svc identity.Service) (out []question) {
 	}
 	for _, edges := range byPort(s.in[svc], shared) {
 		p := portOf(edges[0])
-		var clients set
+		var clients serviceSet
 		for _, e := range edges {
 			clients = clients.with(e.Client.Service)
 		}
@@ -120,7 +121,7 @@ func (s *suggester) askShared(svc identity.Service) (out []question) {
 // addResolver opens a shared resolver to every pod, if it has answered a query.
 func (s *suggester) addResolver(set needSet, svc identity.Service) {
 	dns := s.resolverPorts(svc)
-	queries := slices.DeleteFunc(slices.Clone(s.in[svc]), func(e *Edge) bool { return !slices.Contains(dns, portOf(e)) })
+	queries := filter(s.in[svc], func(e *Edge) bool { return slices.Contains(dns, portOf(e)) })
 	if len(queries) > 0 {
 		set.addNeed(need{peer: everyPod, ports: dns, edges: queries, reason: wider("resolver", calledByMost)})
 	}

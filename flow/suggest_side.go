@@ -33,7 +33,8 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) side {
 	more := s.rules(svc, dir, inferredNeeds)
 	out.rules = append(out.rules, more.rules...)
 	out.proposed = append(out.proposed, more.proposed...)
-	out.lost = s.noteInexpressible(svc, dir) || out.lost
+	inexpressible := s.noteInexpressible(svc, dir)
+	out.lost = out.lost || inexpressible
 	return out
 }
 

@@ -87,7 +87,8 @@ func (s *suggester) isStandby(svc identity.Service) bool {
 			return true
 		}
 	}
-	return !slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return len(e.VIPs.Items) > 0 })
+	calledThroughService := slices.ContainsFunc(s.in[svc], func(e *Edge) bool { return len(e.VIPs.Items) > 0 })
+	return !calledThroughService
 }
 
 // groupOf returns the group that a rule selects instead of an edge's peer, or nil if the peer's own selector
