@@ -59,11 +59,11 @@ type alarms struct {
 }
 
 type repeats struct {
-	at   time.Time
-	more int
+	at   time.Time // when the alarm was last raised
+	more int       // the number suppressed since then
 }
 
-// allow reports whether an alarm should be raised now, and how many were suppressed since the last one.
+// allow records an alarm. It reports whether to raise it now, and how many were suppressed since the last one.
 func (a *alarms) allow(node string, kind AlarmKind, now time.Time) (more int, allow bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -43,6 +43,7 @@ func (s *State) vector(isResponse bool) *vector {
 	return &vector{NodeStates: s.stateParts[:], Keys: s.replicated.hashes[:], IsResponse: isResponse}
 }
 
+// onVector responds with this node's versions in the parts that differ, and with its own vector unless v answers that.
 func (s *State) onVector(v *vector) ([][]byte, error) {
 	var h heads
 	for id, ns := range s.states {

@@ -60,7 +60,7 @@ func (c *clock) next(after Timestamp) Timestamp {
 	// carry the real time.
 	const lowBits = 1<<32 - 1
 	t := (after &^ lowBits) | (Timestamp(now.UnixMilli()) & lowBits)
-	if t+(1<<counterBits) <= after {
+	if t+(1<<counterBits) <= after { // the low bits have wrapped around, so carry into the high bits
 		t += lowBits + 1
 	}
 	return max(t, after+1)

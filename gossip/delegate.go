@@ -84,6 +84,7 @@ func (g *Cluster) NotifyAlive(n *memberlist.Node) error {
 	return err
 }
 
+// admitMember verifies the metadata of a member and pins its key. It may evict a node that is gone to make room.
 func (g *Cluster) admitMember(n *memberlist.Node) error {
 	if g.knowsMeta(n.Name, n.Meta) {
 		return nil

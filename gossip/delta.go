@@ -53,7 +53,7 @@ func (ns *NodeState) delta(limit int, since time.Time) *Delta {
 	}
 	// The delta may also have some entries of an earlier sequence number. They are harmless, because their values are
 	// current.
-	if d.From == ns.head.Version.Seq {
+	if d.From == ns.head.Version.Seq { // not even the latest change fits
 		return nil
 	}
 	return d
@@ -107,7 +107,7 @@ func (ns *NodeState) replace(c *Contents, key ed25519.PublicKey) ([]Entry, error
 		return nil, err
 	}
 	replaced := bucketSet(c.Buckets)
-	next := ns.copyFor(0)
+	next := ns.copyFor(0) // no bucket needs a copy, because the replaced ones start empty
 	for i := range next.entries {
 		if replaced.has(i) {
 			next.head.Count -= uint32(len(next.entries[i]))

@@ -151,7 +151,7 @@ func (m *merger) apply(in *increment) {
 	}
 	for _, d := range in.States {
 		id := stateID{d.Head.Owner, d.Head.Kind}
-		if d.Head.Sign == nil {
+		if d.Head.Sign == nil { // the node state was removed; see changesOf
 			delete(m.heads, id)
 			delete(m.entries, id)
 			continue

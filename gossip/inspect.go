@@ -11,8 +11,8 @@ import (
 func (s *State) Entry(owner string, kind Kind, key string) ([]byte, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if b := s.states[stateID{owner, kind}]; b != nil {
-		return b.Get(key)
+	if ns := s.states[stateID{owner, kind}]; ns != nil {
+		return ns.Get(key)
 	}
 	return nil, false
 }
@@ -22,8 +22,8 @@ func (s *State) Heads() []Head {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := make([]Head, 0, len(s.states))
-	for _, b := range s.states {
-		out = append(out, b.head)
+	for _, ns := range s.states {
+		out = append(out, ns.head)
 	}
 	slices.SortFunc(out, func(a, b Head) int { return cmp.Or(cmp.Compare(a.Owner, b.Owner), cmp.Compare(a.Kind, b.Kind)) })
 	return out

@@ -33,9 +33,9 @@ type KeyState struct {
 
 type keyCommand struct {
 	_    struct{} `cbor:",toarray"`
-	Do   string
-	Key  []byte // for install
-	Name string // the fingerprint, for use and remove
+	Do   string   // "list", "install", "use" or "remove"
+	Key  []byte   // for install
+	Name string   // the fingerprint, for use and remove
 }
 
 type keyReport struct {
@@ -153,7 +153,7 @@ func (g *Cluster) changeKeys(cmd *keyCommand) error {
 	g.keys.Lock()
 	defer g.keys.Unlock()
 	if cmd.Do == "install" {
-		cmd.Name = Fingerprint(cmd.Key)
+		cmd.Name = Fingerprint(cmd.Key) // for the errors below and the caller's log
 	}
 	if err := g.applyKeyCommand(cmd); err != nil {
 		return fmt.Errorf("key %.20s: %w", cmd.Name, err)

@@ -25,16 +25,19 @@ func (g *Cluster) Waits() error {
 	return nil
 }
 
-// listen determines this node's address and binds its ports.
-func (g *Cluster) listen(ctx context.Context, conf *memberlist.Config) (err error) {
-	defer func() {
-		if err == nil {
-			g.listenErr.Store(nil)
-			close(g.listenDone)
-			return
-		}
+// listen makes one attempt to listen, and records the outcome for [Cluster.Waits] and [Cluster.Close].
+func (g *Cluster) listen(ctx context.Context, conf *memberlist.Config) error {
+	if err := g.startMemberlist(ctx, conf); err != nil {
 		g.listenErr.Store(&err)
-	}()
+		return err
+	}
+	g.listenErr.Store(nil)
+	close(g.listenDone)
+	return nil
+}
+
+// startMemberlist determines this node's address and binds its ports.
+func (g *Cluster) startMemberlist(ctx context.Context, conf *memberlist.Config) error {
 	if g.config.Transport == nil {
 		if hasOnlyIPv6(g.config.Bind.Addr()) {
 			g.config.Bind = netip.AddrPortFrom(netip.IPv6Unspecified(), g.config.Bind.Port())
@@ -67,7 +70,7 @@ func (g *Cluster) awaitNetwork(ctx context.Context, conf *memberlist.Config) {
 			return
 		case <-time.After(listenEvery):
 		}
-		if g.listen(ctx, conf) == nil {
+		if err := g.listen(ctx, conf); err == nil {
 			g.startNetworkTasks(ctx)
 			return
 		}

@@ -86,7 +86,8 @@ func (g *Cluster) NotifyUpdate(n *memberlist.Node) { g.setStatus(n, Alive) }
 // NotifyLeave is called by memberlist when a node leaves or dies.
 func (g *Cluster) NotifyLeave(n *memberlist.Node) {
 	g.ticks.wake() // memberlist broadcasts it
-	// memberlist does not distinguish leaving from dying.
+	// memberlist does not distinguish leaving from dying, so the metadata decides. It is a replay if this node has seen
+	// later endpoints of the member.
 	m, err := readMeta(n.Meta)
 	if err == nil && m.Leaving && !m.Last.Before(g.State.Version(n.Name, Endpoints)) {
 		g.setStatus(n, Left)
@@ -105,7 +106,7 @@ func (g *Cluster) setStatus(n *memberlist.Node, s Status) {
 		info = &memberInfo{}
 		g.nodes[n.Name] = info
 	}
-	g.count(n.Name, info, -1)
+	g.count(n.Name, info, -1) // the node is counted again below, with its new status and protocol
 	if s == Alive && n.Name != g.config.Node {
 		info.meta = copied.Meta
 	}
@@ -191,7 +192,7 @@ func (g *Cluster) count(name string, info *memberInfo, delta int) {
 
 // publishCounts updates the number of live members and their common protocol version.
 func (g *Cluster) publishCounts() {
-	n := 1
+	n := 1 // this node
 	common := g.config.protocol
 	for version, nodes := range g.liveByProtocol {
 		n += nodes

@@ -155,7 +155,7 @@ func bucketOf(key string) int {
 	h := fnv.New32a()
 	h.Write([]byte(key))
 	s := h.Sum32()
-	return int((s ^ s>>16) % buckets)
+	return int((s ^ s>>16) % buckets) // folds the high bits into the low ones
 }
 
 // put sets an entry, or deletes it if value is nil, and reports whether anything changed. It updates neither the
@@ -233,7 +233,8 @@ func (ns *NodeState) write(entries []Entry, key ed25519.PrivateKey, now time.Tim
 	var touched bucketSet
 	seq := ns.head.Version.Seq + 1
 	for _, e := range entries {
-		if ns.put(e.Key, e.Value) {
+		changed := ns.put(e.Key, e.Value)
+		if changed {
 			touched.addKey(e.Key)
 			ns.recent = append(ns.recent, change{seq, e.Key, now})
 		}

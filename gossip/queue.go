@@ -19,7 +19,8 @@ const maxQueue = 4096
 
 // NewQueue returns an empty queue. nodes returns the current size of the cluster.
 func NewQueue(nodes func() int) *Queue {
-	// memberlist multiplies log10 of the cluster size, rounded up, by RetransmitMult.
+	// memberlist sends a message RetransmitMult times for each digit of the cluster size. The queues report a false size
+	// to fix that factor at one or two.
 	const (
 		sizeForOnce  = 9
 		sizeForTwice = 99

@@ -68,7 +68,7 @@ func (g *Cluster) missing(ctx context.Context) ([]netip.AddrPort, error) {
 	var out []netip.AddrPort
 	for name, info := range g.nodes {
 		switch addr := info.address(); {
-		case !addr.IsValid():
+		case !addr.IsValid(): // known only from the stored state
 		case name == g.config.Node, info.status == Alive:
 			members[addr] = true
 		case info.status == Dead:
@@ -118,7 +118,7 @@ func splitSeed(seed string, port uint16) (string, uint16, error) {
 		return seed, port, nil
 	}
 	host, text, err := net.SplitHostPort(seed)
-	if err != nil {
+	if err != nil { // the seed has no port
 		host = strings.Trim(seed, "[]")
 		text = strconv.Itoa(int(port))
 	}
@@ -147,7 +147,8 @@ func readSeeds(list []string) ([]string, error) {
 		}
 		for line := range strings.Lines(string(text)) {
 			line, _, _ = strings.Cut(line, "#")
-			if line = strings.TrimSpace(line); line != "" && len(out) < maxSeeds {
+			line = strings.TrimSpace(line)
+			if line != "" && len(out) < maxSeeds {
 				out = append(out, line)
 			}
 		}

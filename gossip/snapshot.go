@@ -71,7 +71,7 @@ func (s *State) Restore(data []byte) error {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.unsaved = nil
+	s.unsaved = nil // the restored data is not tracked, so the next increment needs a new checkpoint
 	var errs []error
 	for node, key := range in.Pins {
 		if node != s.self && len(key) == ed25519.PublicKeySize {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 )
@@ -95,9 +94,9 @@ func (s *State) Write(kind Kind, entries ...Entry) (bool, error) {
 
 // writeOwn changes one of this node's own states and broadcasts the change. It reports whether there was one.
 func (s *State) writeOwn(ns *NodeState, entries []Entry) bool {
-	s.toggleState(ns)
+	s.toggleState(ns) // removes the old version from the hashes
 	written := ns.write(entries, s.key, s.clock.now())
-	s.toggleState(ns)
+	s.toggleState(ns) // adds the new one
 	if written {
 		s.unsaved.addState(stateID{s.self, ns.head.Kind}, entries)
 		s.announceState(ns)
@@ -263,6 +262,7 @@ func (s *State) toggleState(ns *NodeState) {
 	s.stateParts[partOfOwner(ns.head.Owner)] ^= stateHash(&ns.head)
 }
 
+// stateHash returns the hash of a version of a node state. It borrows the encoding of a record.
 func stateHash(h *Head) uint64 {
 	rec := Record{
 		Class: h.Kind.String(),
@@ -275,27 +275,3 @@ func stateHash(h *Head) uint64 {
 }
 
 func partOfOwner(owner string) int { return partOf(ID{Key: owner}) }
-
-// announceState broadcasts the latest changes of a node state, or only an announcement if they do not fit into a
-// packet.
-func (s *State) announceState(ns *NodeState) {
-	if d := ns.delta(maxBroadcastBytes, s.clock.now().Add(-repeatWindow)); d != nil {
-		s.outbox(stateName(&ns.head), encode(msgDelta, d), announcementOf(&ns.head))
-		return
-	}
-	s.announceVersion(ns)
-}
-
-func stateName(h *Head) string { return "state " + h.Kind.String() + " " + h.Owner }
-
-func headOf(h *Head) stateHead { return stateHead{Owner: h.Owner, Kind: h.Kind, Version: h.Version} }
-
-func (s *State) announceRecord(r *Record) {
-	name := strings.Join([]string{"record", r.Class, r.Key}, " ")
-	announcement := encode(msgAnnounce, &heads{Keys: []recordHead{r.head()}})
-	if m := encode(msgWrite, &records{List: []Record{*r}}); len(m) <= maxBroadcastBytes {
-		s.outbox(name, m, announcement)
-		return
-	}
-	s.outbox(name, announcement, nil)
-}

@@ -40,11 +40,12 @@ func (t *ticks) sleep() {
 	}
 }
 
-// GetBroadcasts is called by memberlist to fill the packet of a poll, a ping or an ack.
+// GetBroadcasts is called by memberlist to fill the packet of a poll, a ping or an ack. A poll blocks while there is
+// nothing to send; see [ticks].
 func (g *Cluster) GetBroadcasts(overhead, limit int) [][]byte {
 	out := g.queue.Take(overhead, limit)
 	switch {
-	case limit != g.ticks.pollLimit:
+	case limit != g.ticks.pollLimit: // a ping or an ack
 		g.ticks.wake() // memberlist may have queued a message of its own, which it does not signal
 	case len(out) == 0:
 		g.ticks.sleep()

@@ -101,13 +101,12 @@ func (h *Holder) serve(conn *net.UnixConn) {
 			return
 		}
 		verb, name, _ := strings.Cut(text, " ")
-		if err = h.handle(conn, verb, name, file); err != nil {
+		response := "ok"
+		if err := h.handle(conn, verb, name, file); err != nil {
 			h.log.Warn("refused", "request", text, "err", err)
-			err = send(conn, "error "+err.Error(), nil)
-		} else {
-			err = send(conn, "ok", nil)
+			response = "error " + err.Error()
 		}
-		if err != nil {
+		if err := send(conn, response, nil); err != nil {
 			return
 		}
 	}
@@ -169,12 +168,12 @@ func send(conn *net.UnixConn, text string, file *os.File) error {
 // receive reads one datagram.
 func receive(conn *net.UnixConn) (string, *os.File, error) {
 	buf := make([]byte, maxMessage)
-	oob := make([]byte, unix.CmsgSpace(4))
+	oob := make([]byte, unix.CmsgSpace(4)) // room for one descriptor
 	n, oobSize, _, _, err := conn.ReadMsgUnix(buf, oob)
 	if err != nil {
 		return "", nil, err
 	}
-	if n == 0 {
+	if n == 0 { // no message is empty, so the peer has closed the connection
 		return "", nil, net.ErrClosed
 	}
 	text := string(buf[:n])

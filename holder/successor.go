@@ -19,11 +19,11 @@ func Succeed(ctx context.Context, path string, log *slog.Logger) (*Holder, error
 	defer copies.clear()
 	for ctx.Err() == nil {
 		sockets, err := previous.List()
-		if err != nil {
+		if err != nil { // no holder answers, so try to take over
 			h, err := Listen(path, log)
 			if err == nil {
 				h.held = copies.held
-				copies.held = nil
+				copies.held = nil // keeps the deferred clear from closing them
 				return h, nil
 			}
 			if len(copies.held) == 0 {

@@ -1,0 +1,29 @@
+package gossip
+
+import (
+	"strings"
+)
+
+// announceState broadcasts the latest changes of a node state, or only an announcement if they do not fit into a
+// packet.
+func (s *State) announceState(ns *NodeState) {
+	if d := ns.delta(maxBroadcastBytes, s.clock.now().Add(-repeatWindow)); d != nil {
+		s.outbox(stateName(&ns.head), encode(msgDelta, d), announcementOf(&ns.head))
+		return
+	}
+	s.announceVersion(ns)
+}
+
+func stateName(h *Head) string { return "state " + h.Kind.String() + " " + h.Owner }
+
+func headOf(h *Head) stateHead { return stateHead{Owner: h.Owner, Kind: h.Kind, Version: h.Version} }
+
+func (s *State) announceRecord(r *Record) {
+	name := strings.Join([]string{"record", r.Class, r.Key}, " ")
+	announcement := encode(msgAnnounce, &heads{Keys: []recordHead{r.head()}})
+	if m := encode(msgWrite, &records{List: []Record{*r}}); len(m) <= maxBroadcastBytes {
+		s.outbox(name, m, announcement)
+		return
+	}
+	s.outbox(name, announcement, nil)
+}

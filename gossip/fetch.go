@@ -1,0 +1,73 @@
+package gossip
+
+import (
+	"encoding/binary"
+)
+
+// maxFetching limits the pending fetches that this node tracks in order to announce their data. Untracked data spreads
+// by anti-entropy.
+const maxFetching = 4096
+
+// onAnnounce requests the announced data. When it arrives, this node announces it in turn.
+func (s *State) onAnnounce(h *heads) ([][]byte, error) {
+	out := s.fetch(*h)
+	if len(out) == 0 {
+		return out, nil
+	}
+	if len(s.fetching) > maxFetching {
+		clear(s.fetching) // the announced data never arrived
+	}
+	for _, head := range h.NodeStates {
+		s.fetching[stateID{head.Owner, head.Kind}] = struct{}{}
+	}
+	for _, head := range h.Keys {
+		s.fetching[ID{Class: head.Class, Key: head.Key}] = struct{}{}
+	}
+	return out, nil
+}
+
+// onHeads requests the data that this node lacks. The sender makes its own request.
+func (s *State) onHeads(h *heads) ([][]byte, error) { return s.fetch(*h), nil }
+
+// fetch returns a request for the heads that are newer than the local ones.
+func (s *State) fetch(h heads) [][]byte {
+	var w want
+	for _, head := range h.NodeStates {
+		ns := s.states[stateID{head.Owner, head.Kind}]
+		_, member := s.pins[head.Owner]
+		newer := ns == nil || ns.head.Version.Before(head.Version)
+		if member && newer {
+			w.NodeStates = append(w.NodeStates, s.wanted(head.Owner, head.Kind))
+		}
+	}
+	for _, head := range h.Keys {
+		mine, had := s.replicated.records[ID{Class: head.Class, Key: head.Key}]
+		// Heads carry no value, so two writes with the same time and node count as equal.
+		theirs := Record{Time: head.Time, Node: head.Node, Value: mine.Value, rank: head.Rank}
+		if !had || theirs.beats(&mine) {
+			w.Keys = append(w.Keys, ID{Class: head.Class, Key: head.Key})
+		}
+	}
+	if len(w.NodeStates)+len(w.Keys) == 0 {
+		return nil
+	}
+	return [][]byte{encode(msgWant, &w)}
+}
+
+// wanted returns a request for the parts of a node state that this node lacks.
+func (s *State) wanted(owner string, kind Kind) wantState {
+	w := wantState{Owner: owner, Kind: kind}
+	if ns := s.states[stateID{owner, kind}]; ns != nil {
+		w.Have = ns.head.Version
+		w.Hashes = ns.shortHashes()
+	}
+	return w
+}
+
+func (ns *NodeState) shortHashes() []uint64 {
+	out := make([]uint64, buckets)
+	for i := range ns.hashes {
+		out[i] = binary.BigEndian.Uint64(ns.hashes[i][:])
+	}
+	return out
+}
