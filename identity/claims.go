@@ -1,11 +1,9 @@
 package identity
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 )
 
@@ -19,14 +17,15 @@ type currentOwner struct {
 // updateClaimsLocked updates r's claims from r.reported. Unchanged claims keep their state, even if
 // they were lost. It returns the addresses whose owner may have changed.
 func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
+	// A restated workload makes all its claims anew, even those for the same addresses.
 	restated := !r.reported.Since.Equal(before.Since) || r.reported.HostNetwork != before.HostNetwork
 	if restated || !slices.Equal(r.reported.Addrs, before.Addrs) || !maps.Equal(r.reported.Networks, before.Networks) {
-		r.superseded = false
+		r.superseded = false // the source has reported a change, so its claims count again
 	}
 	var touched []netip.Addr
 	for _, a := range r.claimed() {
-		unchanged := slices.Contains(r.reported.Addrs, a) && r.network(a) == before.Networks[a]
-		if r.reported.HostNetwork || restated || !unchanged {
+		changed := !slices.Contains(r.reported.Addrs, a) || r.network(a) != before.Networks[a]
+		if r.reported.HostNetwork || restated || changed {
 			ix.passOnLocked(r, a)
 			ix.unclaimLocked(r, a)
 			touched = append(touched, a)
@@ -66,7 +65,7 @@ func (ix *Index) resolveConflictsLocked(r *record, a netip.Addr) {
 	for _, o := range ix.claims[a] {
 		theirs := o.claim(a)
 		switch {
-		case isolated(r.network(a), o.network(a)):
+		case isolated(r.network(a), o.network(a)): // both keep the address, each in its own network
 		case o.reported.Source >= r.reported.Source && theirs.since.After(mine.since):
 			mine.lost = true
 		case o.reported.Source <= r.reported.Source && !theirs.since.After(mine.since):
@@ -165,7 +164,8 @@ func (ix *Index) updateOwnersLocked(addrs []netip.Addr) {
 	stale := map[*record]bool{}
 	for _, a := range slices.Compact(addrs) {
 		old, had := ix.owners[a]
-		next := ix.ownerLocked(a, ix.followLiveReportLocked(a))
+		contradicted := ix.followLiveReportLocked(a)
+		next := ix.ownerLocked(a, contradicted)
 		ix.markClaimantsLocked(a, stale)
 		if had && next == old.record {
 			continue
@@ -212,152 +212,3 @@ func (ix *Index) endOwnershipLocked(a netip.Addr, old currentOwner, next *record
 	ix.past.add(a, ownership{workload: old.workload, from: old.from, until: until, network: old.workload.Networks[a]})
 	delete(ix.owners, a)
 }
-
-// mergeLocked merges the records of one namespace/name that describe the same pod, and publishes them. It returns the
-// addresses whose owner may have changed.
-func (ix *Index) mergeLocked(name spaceName) []netip.Addr {
-	group := ix.groups[name]
-	slices.SortFunc(group, func(a, b *record) int {
-		return cmp.Or(cmp.Compare(b.reported.Source, a.reported.Source), strings.Compare(a.reported.ID, b.reported.ID))
-	})
-	var touched []netip.Addr
-	for i, r := range group {
-		wasHidden := r.hidden
-		r.hidden = fromPodObject(r) && slices.ContainsFunc(group[:i], func(o *record) bool {
-			return o.reported.Source > r.reported.Source && ix.samePod(o, r)
-		})
-		r.superseded = r.superseded || r.hidden
-		if r.hidden != wasHidden {
-			touched = append(touched, r.claimed()...)
-		} else if r.reported.Source == SourceGossip { // it is a live report only while the pod has an object
-			touched = append(touched, ix.contestedLocked(r)...)
-		}
-	}
-	for _, r := range group {
-		ix.publishLocked(r)
-	}
-	return touched
-}
-
-// fromPodObject reports whether a record comes from a Pod object instead of an existing network
-// namespace.
-func fromPodObject(r *record) bool {
-	return r.reported.Source == SourceInventory || r.reported.Source == SourceKube
-}
-
-// samePod reports whether two records with the same name may be on the same node.
-func (ix *Index) samePod(a, b *record) bool {
-	x := ix.nodeOf(a)
-	y := ix.nodeOf(b)
-	return x == "" || y == "" || x == y
-}
-
-func (ix *Index) nodeOf(r *record) string {
-	if r.reported.Node == "" && r.reported.Local {
-		return ix.node
-	}
-	return r.reported.Node
-}
-
-// completeLocked returns a workload with its missing fields filled in from weaker sources for the same pod.
-func (ix *Index) completeLocked(r *record) Workload {
-	w := *r.reported
-	w.NamespaceLabels = r.namespaceLabels
-	w.Resolvers = ix.reportedResolversLocked(r)
-	named := w.Service != (Service{})
-	for _, weaker := range ix.groups[spaceName{w.Namespace, w.Name}] {
-		weakerObject := fromPodObject(weaker) && weaker.reported.Source < r.reported.Source
-		if !weakerObject || !ix.samePod(r, weaker) {
-			continue
-		}
-		if len(w.Labels) == 0 && len(weaker.reported.Labels) > 0 {
-			w.Labels = weaker.reported.Labels
-			if weaker.reported.Service != (Service{}) {
-				w.Service = weaker.reported.Service
-				named = true
-			}
-		}
-		if len(w.NamespaceLabels) == 0 {
-			w.NamespaceLabels = weaker.namespaceLabels
-		}
-		w.ServiceAccount = cmp.Or(w.ServiceAccount, weaker.reported.ServiceAccount)
-		w.Operated = w.Operated || weaker.reported.Operated
-		w.Ownership = max(w.Ownership, weaker.reported.Ownership)
-		w.Unready = w.Unready || weaker.reported.Unready
-		if len(w.Ports) == 0 {
-			w.Ports = weaker.reported.Ports
-		}
-		if len(w.HostPorts) == 0 {
-			w.HostPorts = weaker.reported.HostPorts
-		}
-		w.Node = cmp.Or(w.Node, weaker.reported.Node)
-	}
-	if !named {
-		w.Service = ServiceOfPod(w.Namespace, w.Name, Owner{}, w.Labels, nil)
-	}
-	return w
-}
-
-// publishLocked builds the version of a workload that appears in views. It has only the addresses that the workload
-// owns.
-func (ix *Index) publishLocked(r *record) {
-	w := ix.completeLocked(r)
-	seen := sighting{Workload: &w}
-	if kept := ix.KeptService(&w); kept != w.Service {
-		seen.successor = w.Service.Name
-		w.Service = kept
-	}
-	if r.published != nil && r.published.Service == w.Service && r.published.Since.Equal(w.Since) {
-		seen.before = r.published.Labels
-	}
-	if !r.hidden {
-		ix.registry.note(seen, ix.now(), ix.living)
-	}
-	w.NamespaceLabels = ix.namespaceLabels(w.Namespace, w.NamespaceLabels)
-	if !w.HostNetwork {
-		w.Addrs = nil
-		for _, a := range r.reported.Addrs {
-			if ix.ownsLocked(r, a) {
-				w.Addrs = append(w.Addrs, a)
-			}
-		}
-	}
-	ix.pending.touch(w.ID)
-	if r.published == nil || r.forceChange || !w.same(r.published) {
-		published := w // the copy keeps w from escaping to the heap if nothing changed
-		r.published = &published
-	}
-	// If publishing changed nothing else, the reported and the published version share one copy.
-	w.NamespaceLabels = r.reported.NamespaceLabels
-	w.Resolvers = r.reported.Resolvers
-	if w.same(r.reported) {
-		r.reported = r.published
-	}
-	r.forceChange = false
-	for _, a := range r.published.Addrs {
-		if t, ok := ix.owners[a]; ok && t.record == r {
-			t.workload = r.published
-			ix.owners[a] = t
-		}
-	}
-}
-
-// namespaceLabels returns the labels of a namespace: those from SetNamespaceLabels if it listed the namespace, even
-// without labels, and otherwise own. As in Kubernetes, kubernetes.io/metadata.name is always the namespace's name.
-func (ix *Index) namespaceLabels(space string, own Labels) Labels {
-	l, known := ix.spaces[space]
-	if !known {
-		l = own
-	}
-	if l[metadataName] != space {
-		l = maps.Clone(l)
-		if l == nil {
-			l = Labels{}
-		}
-		l[metadataName] = space
-	}
-	return ix.interned.labelsOf(l)
-}
-
-// metadataName is the label that Kubernetes gives every namespace.
-const metadataName = "kubernetes.io/metadata.name"

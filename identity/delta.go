@@ -91,7 +91,7 @@ func (v *View) Since(generation uint64) Delta {
 	if generation == v.Generation {
 		return Delta{}
 	}
-	if v.changeLog.sinceCache == nil {
+	if v.changeLog.sinceCache == nil { // the view has no change log
 		return Delta{Whole: true}
 	}
 	cache := v.changeLog.sinceCache
@@ -115,7 +115,7 @@ func joinSteps(steps []step, from uint64) Delta {
 	if len(steps) == 1 {
 		return steps[0].Delta
 	}
-	first := map[string]Change{}
+	first := map[string]Change{} // the first and the last change of each workload, by ID
 	last := map[string]Change{}
 	var d Delta
 	vips := map[VIPKey]bool{}
@@ -145,7 +145,7 @@ func joinSteps(steps []step, from uint64) Delta {
 		}
 	}
 	for id, c := range first {
-		if c != last[id] {
+		if c != last[id] { // the workload changed again, and Interim has only its later changes so far
 			d.Interim = append(d.Interim, c)
 		}
 		c.After = last[id].After

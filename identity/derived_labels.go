@@ -81,7 +81,7 @@ func LabelValue(name string) string {
 	sum := sha256.Sum256([]byte(name))
 	suffix := fmt.Sprintf("-%x", sum[:6])
 	prefix := name[:min(valid, maxLabelValue-len(suffix))]
-	return strings.TrimPrefix(prefix+suffix, "-")
+	return strings.TrimPrefix(prefix+suffix, "-") // the prefix may be empty, and a value must not begin with a hyphen
 }
 
 // validPrefixLen returns the number of leading bytes of a name that a label value may begin with.

@@ -60,13 +60,13 @@ func (h *history) expire(before time.Time) {
 		return
 	}
 	expired := func(o ownership) bool { return o.until.Before(before) && o.serial+minFormer <= h.added }
-	h.order = slices.DeleteFunc(h.order[h.head:], func(a netip.Addr) bool {
+	addrs := h.order[h.head:]
+	for _, a := range addrs {
 		h.former[a] = slices.DeleteFunc(h.former[a], expired)
-		if len(h.former[a]) > 0 {
-			return false
+		if len(h.former[a]) == 0 {
+			delete(h.former, a)
 		}
-		delete(h.former, a)
-		return true
-	})
+	}
+	h.order = slices.DeleteFunc(addrs, func(a netip.Addr) bool { return len(h.former[a]) == 0 })
 	h.head = 0
 }

@@ -33,6 +33,7 @@ func (v *View) HairpinPorts(w *Workload, source netip.Addr) (out []VIPKey) {
 		}
 		v.Fronts(Single(a), func(key VIPKey) {
 			backends := v.serviceBackends(key)
+			// A Service without a selector lists the workload under the ID of its endpoint address.
 			for _, id := range []string{w.ID, endpointID + a.String()} {
 				if i, found := slices.BinarySearchFunc(backends, id, compareBackendID); found {
 					out = append(out, VIPKey{a, key.Protocol, backends[i].Port})

@@ -27,7 +27,7 @@ type history struct {
 	former map[netip.Addr][]ownership // oldest first
 	order  []netip.Addr               // the keys of former in order of insertion, starting at head
 	head   int
-	added  uint64
+	added  uint64 // the number of ownerships ever added
 
 	restored time.Time // when the history was restored from the store; a current owner may have had its address before that
 }
@@ -122,7 +122,7 @@ func (h *history) add(a netip.Addr, t ownership) {
 		delete(h.former, h.order[h.head])
 		h.head++
 	}
-	if h.head > maxPast {
+	if h.head > maxPast { // release the evicted part of the list
 		h.order = slices.Clone(h.order[h.head:])
 		h.head = 0
 	}
@@ -208,6 +208,7 @@ func (ix *Index) ownerAtLocked(addr netip.Addr, at time.Time) *Workload {
 	if owned && beforeRestart && current.workload.Source < SourceCNI {
 		return current.workload
 	}
+	// A full list may have dropped earlier owners, so its first entry need not be the first known owner.
 	if len(former) < maxFormer && at.Before(former[0].from) {
 		return former[0].workload
 	}

@@ -1,9 +1,7 @@
 package identity
 
 import (
-	"maps"
 	"net/netip"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -39,8 +37,8 @@ type Index struct {
 
 	mu         sync.RWMutex
 	generation uint64
-	refused    uint64
-	sequence   uint64
+	refused    uint64                   // see Refused
+	sequence   uint64                   // the number of accepted reports
 	records    map[string]*record       // by ID
 	counts     map[Source]int           // number of records, by source
 	groups     map[spaceName][]*record  // by namespace and name
@@ -74,68 +72,6 @@ type Index struct {
 }
 
 type spaceName struct{ space, name string }
-
-// record is a workload as one source reported it.
-type record struct {
-	reported     *Workload // the workload as its source reported it; immutable
-	sequence     uint64
-	claims       []addrClaim
-	superseded   bool      // a stronger source has reported the same pod at some time, so this record's claims are ignored
-	hidden       bool      // a stronger source currently reports the same pod
-	forceChange  bool      // the next view must list the workload as changed, even if it is equal
-	hasResolvers bool      // the source reported resolvers; see ownResolvers
-	published    *Workload // the reported workload, completed from weaker sources; immutable
-
-	// namespaceLabels are the namespace labels that the source reported. They are kept here because
-	// reported may point to the same object as published, which has the effective labels.
-	namespaceLabels Labels
-}
-
-// ownResolvers returns the resolvers that the source reported. If it reported none, r.reported may have those of another
-// record. A flag instead of a second slice keeps a record at 64 bytes.
-func (r *record) ownResolvers() []netip.Addr {
-	if !r.hasResolvers {
-		return nil
-	}
-	return r.reported.Resolvers
-}
-
-// lastReported reports whether w equals the workload that the source reported last.
-func (r *record) lastReported(w *Workload) bool {
-	last := *r.reported
-	last.NamespaceLabels = r.namespaceLabels
-	last.Resolvers = r.ownResolvers()
-	return last.same(w)
-}
-
-// addrClaim is a record's claim to an address.
-type addrClaim struct {
-	addr  netip.Addr
-	since time.Time
-	lost  bool
-}
-
-// network returns the network of a claimed address, or "" if it is valid everywhere.
-func (r *record) network(a netip.Addr) string { return r.reported.Networks[a] }
-
-// claim returns the record's claim to an address, or nil.
-func (r *record) claim(a netip.Addr) *addrClaim {
-	for i := range r.claims {
-		if r.claims[i].addr == a {
-			return &r.claims[i]
-		}
-	}
-	return nil
-}
-
-// claimed lists the addresses that the record claims.
-func (r *record) claimed() []netip.Addr {
-	out := make([]netip.Addr, len(r.claims))
-	for i := range r.claims {
-		out[i] = r.claims[i].addr
-	}
-	return out
-}
 
 // NewIndex returns an empty index for a node.
 func NewIndex(node string) *Index {
@@ -185,7 +121,7 @@ func (ix *Index) Upsert(w Workload) bool {
 	case w.Source < r.reported.Source, r.lastReported(&w):
 		return false
 	default:
-		ix.ungroupLocked(r)
+		ix.ungroupLocked(r) // it is counted and grouped again below, because its source and name may change
 	}
 	ix.counts[w.Source]++
 	ix.sequence++
@@ -228,7 +164,7 @@ func (ix *Index) Withdraw(id string, src Source) bool {
 	return true
 }
 
-// normalLocked returns a copy of a workload in canonical form.
+// normalLocked returns a copy of a workload in canonical form. It counts a workload with too many addresses as refused.
 func (ix *Index) normalLocked(w Workload) Workload {
 	addrs := make([]netip.Addr, 0, len(w.Addrs))
 	for _, a := range w.Addrs {
@@ -271,116 +207,16 @@ func compareOwnAddrs(a, b netip.Addr) int {
 	return -1
 }
 
+// ungroupLocked removes a record from its group and from the count of its source.
 func (ix *Index) ungroupLocked(r *record) {
 	ix.counts[r.reported.Source]--
 	removeRecord(ix.groups, spaceName{r.reported.Namespace, r.reported.Name}, r)
 }
 
+// changedLocked starts a new generation and invalidates the current view.
 func (ix *Index) changedLocked() {
 	ix.generation++
 	ix.view.Store(nil)
-}
-
-// SetNamespaceLabels replaces the labels of all namespaces. They take precedence over [Workload.NamespaceLabels].
-func (ix *Index) SetNamespaceLabels(spaces map[string]Labels) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	clean := make(map[string]Labels, len(spaces))
-	for name, l := range spaces {
-		clean[name] = maps.Clone(l)
-	}
-	ix.noteSettingChanged(!reflect.DeepEqual(ix.spaces[hostNamespace], clean[hostNamespace]))
-	if set(ix, &ix.spaces, clean) {
-		ix.pending.allServices = ix.pending.allServices || ix.emptyPortsOutdatedLocked()
-		for name := range ix.groups {
-			ix.mergeLocked(name)
-		}
-	}
-}
-
-// SetNode replaces the addresses of this node's interfaces, including link-local ones.
-func (ix *Index) SetNode(addrs []netip.Addr) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	if set(ix, &ix.nodeAddrs, normalAddrs(addrs)) {
-		ix.pending.nodeAddrs = true
-	}
-}
-
-// SetResolvers replaces the configured resolvers, which every workload has besides its own.
-func (ix *Index) SetResolvers(addrs []netip.Addr) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	ix.noteSettingChanged(set(ix, &ix.resolvers, normalAddrs(addrs)))
-}
-
-// SetNetworks replaces the named networks of the configuration. [MetadataNetwork] has a default.
-func (ix *Index) SetNetworks(networks map[string][]netip.Prefix) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	clean := map[string][]netip.Prefix{MetadataNetwork: metadataPrefixes}
-	for name, p := range networks {
-		clean[name] = normalPrefixes(p)
-	}
-	ix.noteSettingChanged(set(ix, &ix.networks, clean))
-}
-
-// SetPodBlocks replaces the cluster's pod ranges.
-func (ix *Index) SetPodBlocks(blocks []netip.Prefix) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	ix.noteSettingChanged(set(ix, &ix.podBlocks, normalPrefixes(blocks)))
-}
-
-// SetBuiltIns enables or disables the built-in rules for traffic from the node to its workloads, and for DNS queries.
-// Both are enabled by default.
-func (ix *Index) SetBuiltIns(node, dns bool) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	ix.noteSettingChanged(set(ix, &ix.noBuiltIn, [2]bool{!node, !dns}))
-}
-
-// SetPartial sets [View.Partial].
-func (ix *Index) SetPartial(partial bool) {
-	ix.mu.Lock()
-	defer ix.mu.Unlock()
-	set(ix, &ix.partial, partial)
-}
-
-// noteSettingChanged marks the next view for a full update if changed is true. It is used for resolvers, networks, pod blocks and
-// built-in rules.
-func (ix *Index) noteSettingChanged(changed bool) { ix.pending.whole = ix.pending.whole || changed }
-
-// set replaces a field of the index and reports whether it changed. The caller must hold ix.mu.
-func set[T any](ix *Index, field *T, value T) bool {
-	if reflect.DeepEqual(*field, value) {
-		return false
-	}
-	*field = value
-	ix.changedLocked()
-	return true
-}
-
-// normalAddrs returns the addresses in canonical form, sorted and without duplicates.
-func normalAddrs(in []netip.Addr) []netip.Addr {
-	out := make([]netip.Addr, 0, len(in))
-	for _, a := range in {
-		if a = Normal(a); a.IsValid() {
-			out = append(out, a)
-		}
-	}
-	slices.SortFunc(out, netip.Addr.Compare)
-	return slices.Compact(out)
-}
-
-func normalPrefixes(in []netip.Prefix) []netip.Prefix {
-	out := make([]netip.Prefix, 0, len(in))
-	for _, p := range in {
-		if p.IsValid() && !p.Addr().Is4In6() {
-			out = append(out, p.Masked())
-		}
-	}
-	return Union(out)
 }
 
 // Generation returns a counter that increases with each change. Views of the same generation are

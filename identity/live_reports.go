@@ -82,7 +82,7 @@ func (ix *Index) followLiveReportLocked(a netip.Addr) (contradicted []*record) {
 	}
 	for _, r := range ix.claims[a] {
 		switch {
-		case r.reported.Node != report.reported.Node:
+		case r.reported.Node != report.reported.Node: // a report decides only among the pods of its node
 		case r.name() == report.name():
 			r.claim(a).lost = false
 		case r.reported.Source == SourceKube:

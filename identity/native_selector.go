@@ -88,6 +88,7 @@ func (c *selectorSearch) mayBeOtherRun(other Service) bool {
 	return c.differsInRandomPart(other) && maps.Equal(c.stable, c.stableLabels(other))
 }
 
+// differsInRandomPart reports whether the names of two services differ only in a last part that may be random.
 func (c *selectorSearch) differsInRandomPart(other Service) bool {
 	if c.facts[c.service].controlled || c.facts[other].controlled {
 		return false

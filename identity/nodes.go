@@ -118,6 +118,7 @@ func (t nodeTable) remove(name string, listed []netip.Addr) {
 	delete(t.addrs, name)
 }
 
+// add inserts a node. It clips each list before it appends to it, because earlier views share the lists.
 func (t nodeTable) add(v *View, name string, addrs []netip.Addr) {
 	addrs = slices.Clip(addrs)
 	for _, a := range v.Nodes[name].Addrs {

@@ -26,7 +26,8 @@ func (ix *Index) SetServices(services []KubeService) {
 
 func (ix *Index) setServicesLocked(list []KubeService, sorted bool) {
 	old := ix.services
-	if !set(ix, &ix.services, list) {
+	changed := set(ix, &ix.services, list)
+	if !changed {
 		return
 	}
 	if sorted && !ix.servicesUnsorted {
@@ -57,6 +58,7 @@ func (ix *Index) SetService(name Service, s *KubeService) {
 		list = slices.CompactFunc(list, func(a, b KubeService) bool { return a.name() == b.name() })
 		ix.setServicesLocked(list, true)
 	}
+	// replacement takes the place of ix.services[from:to]. Each has one Service or none.
 	var replacement []KubeService
 	if s != nil {
 		replacement = append(replacement, s.normal())
@@ -66,15 +68,16 @@ func (ix *Index) SetService(name Service, s *KubeService) {
 	if found {
 		to++
 	}
-	switch {
-	case slices.EqualFunc(ix.services[from:to], replacement, func(a, b KubeService) bool { return reflect.DeepEqual(a, b) }):
-	case !found && len(ix.services) >= maxServices:
-		ix.refused++
-	default:
-		ix.services = slices.Concat(ix.services[:from], replacement, ix.services[to:])
-		mark(&ix.pending.services, name)
-		ix.changedLocked()
+	if slices.EqualFunc(ix.services[from:to], replacement, func(a, b KubeService) bool { return reflect.DeepEqual(a, b) }) {
+		return
 	}
+	if !found && len(ix.services) >= maxServices {
+		ix.refused++
+		return
+	}
+	ix.services = slices.Concat(ix.services[:from], replacement, ix.services[to:])
+	mark(&ix.pending.services, name)
+	ix.changedLocked()
 }
 
 // normal returns a copy in canonical form.

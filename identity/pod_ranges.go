@@ -52,9 +52,10 @@ func newPodRanges() *podRanges {
 // update applies changed workloads and nodes, and reports whether the result of blocks may differ.
 func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (changed bool) {
 	for name := range nodes {
-		changed = r.updateAllocated(name, v.Nodes[name]) || changed
+		allocationChanged := r.updateAllocated(name, v.Nodes[name])
+		changed = changed || allocationChanged
 	}
-	nodes = maps.Clone(nodes)
+	affected := maps.Clone(nodes) // the changed nodes and those of the changed pods
 	count := func(w *Workload, by int) {
 		if len(w.ownAddrs()) == 0 {
 			return
@@ -64,23 +65,15 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 		if r.pods[name] == 0 {
 			delete(r.pods, name)
 		}
-		mark(&nodes, name)
+		mark(&affected, name)
 	}
 	for _, c := range changes {
 		count(c.Before, -1)
 		count(c.After, 1)
 	}
-	for name := range nodes {
-		old := r.used[name]
-		current := usedRange{v.usedBlocks(name, r.pods[name]), r.pods[name]}
-		if len(current.blocks) == 0 {
-			delete(r.used, name)
-			current.pods = 0
-		} else {
-			r.used[name] = current
-		}
-		r.covered += current.pods - old.pods
-		changed = changed || !slices.Equal(old.blocks, current.blocks)
+	for name := range affected {
+		useChanged := r.updateUsed(v, name)
+		changed = changed || useChanged
 	}
 	trusted := v.overlayIsKnown()
 	threshold := minPodsForRanges
@@ -92,6 +85,20 @@ func (r *podRanges) update(v *View, changes []Change, nodes map[string]bool) (ch
 	r.trusted = trusted
 	r.active = active
 	return changed
+}
+
+// updateUsed records the ranges that the pods of a node use, and reports whether they changed.
+func (r *podRanges) updateUsed(v *View, name string) (changed bool) {
+	old := r.used[name]
+	current := usedRange{v.usedBlocks(name, r.pods[name]), r.pods[name]}
+	if len(current.blocks) == 0 {
+		delete(r.used, name)
+		current.pods = 0
+	} else {
+		r.used[name] = current
+	}
+	r.covered += current.pods - old.pods
+	return !slices.Equal(old.blocks, current.blocks)
 }
 
 // updateAllocated records the ranges of a Node object, and reports whether they changed.
@@ -197,5 +204,10 @@ func (v *View) podsIn(block netip.Prefix, node string) (n int) {
 // source of forwarded external traffic.
 func (v *View) overlayIsKnown() bool {
 	own := v.Nodes[v.Node]
-	return !slices.ContainsFunc(v.NodeAddrs, func(a netip.Addr) bool { return own.inRanges(a) && !slices.Contains(own.Overlay, a) })
+	for _, a := range v.NodeAddrs {
+		if own.inRanges(a) && !slices.Contains(own.Overlay, a) {
+			return false
+		}
+	}
+	return true
 }

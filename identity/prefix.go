@@ -131,7 +131,8 @@ func clusterBlocks(v *View) []netip.Prefix {
 func worldBlocks(v *View) []netip.Prefix {
 	holes := slices.Concat(neverWorld, v.PodBlocks, hostPrefixes(v.NodeAddrs), v.serviceBlocks)
 	for _, p := range v.nodeRanges {
-		if !slices.ContainsFunc(v.PodBlocks, func(b netip.Prefix) bool { return b.Addr().Is4() == p.Addr().Is4() }) {
+		sameFamily := func(b netip.Prefix) bool { return b.Addr().Is4() == p.Addr().Is4() }
+		if !slices.ContainsFunc(v.PodBlocks, sameFamily) {
 			holes = append(holes, p)
 		}
 	}
@@ -184,7 +185,7 @@ func ComparePrefixes(a, b netip.Prefix) int {
 func Union(prefixes []netip.Prefix) []netip.Prefix {
 	sorted := slices.Clone(prefixes)
 	slices.SortFunc(sorted, ComparePrefixes)
-	out := sorted[:0]
+	out := sorted[:0] // filters the copy in place
 	for _, p := range sorted {
 		if n := len(out); n > 0 && out[n-1].Overlaps(p) {
 			continue

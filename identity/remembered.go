@@ -1,12 +1,10 @@
 package identity
 
 import (
-	"cmp"
 	"maps"
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 )
 
@@ -58,119 +56,6 @@ func application(ns string, l Labels) Service {
 	return Service{}
 }
 
-// registry holds the services that an index has seen, up to a limit.
-type registry struct {
-	mu         sync.RWMutex
-	spaces     map[string]map[string]*Remembered // by namespace and name; the values are immutable
-	owned      sync.Map                          // set of the services that have a controller
-	byTemplate map[uint64][]Service              // see [Index.Twins]
-	size       int
-	evictAt    int              // the size above which services are evicted
-	dirty      map[Service]bool // changed since the last call of Changed
-}
-
-func newRegistry() *registry {
-	return &registry{
-		spaces:     map[string]map[string]*Remembered{},
-		dirty:      map[Service]bool{},
-		evictAt:    maxRemembered,
-		byTemplate: map[uint64][]Service{},
-	}
-}
-
-func (m *registry) of(s Service) *Remembered {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return m.spaces[s.Namespace][s.Name]
-}
-
-// in lists the services of a namespace, sorted by name.
-func (m *registry) in(namespace string) []*Remembered {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	return slices.SortedFunc(maps.Values(m.spaces[namespace]), func(a, b *Remembered) int { return strings.Compare(a.Name, b.Name) })
-}
-
-// sighting is a workload that is being published.
-type sighting struct {
-	*Workload
-	before    Labels // its labels until now, if it was known in the same service
-	successor string // see Remembered.Successor
-}
-
-// note records a workload's service. living returns the services that have a workload.
-func (m *registry) note(w sighting, now time.Time, living func() map[Service]bool) {
-	if w.HostNetwork || w.Service.Name == "" {
-		return // selectors never match host-network workloads
-	}
-	m.noteOwner(w.Workload)
-	old := m.of(w.Service)
-	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name}
-	if old != nil {
-		next = *old
-	}
-	next.learnLabels(w.Workload, w.before, now)
-	next.ServiceAccount = cmp.Or(w.ServiceAccount, next.ServiceAccount)
-	if len(w.Resolvers) > 0 {
-		next.Resolvers = w.Resolvers
-	}
-	next.Successor = cmp.Or(w.successor, next.Successor)
-	next.Runs = w.isRun()
-	if old == nil || !next.sameFacts(old) || now.Sub(old.Last) >= rememberEvery {
-		changed := next // the copy keeps next from escaping to the heap if nothing changed
-		changed.Last = now
-		m.put(&changed, living)
-	}
-}
-
-func (r *Remembered) sameFacts(o *Remembered) bool {
-	return r.ServiceAccount == o.ServiceAccount &&
-		r.Successor == o.Successor &&
-		r.Runs == o.Runs &&
-		slices.Equal(r.Resolvers, o.Resolvers) &&
-		r.LabelsSince.Equal(o.LabelsSince) &&
-		slices.Equal(r.Varying, o.Varying) &&
-		maps.Equal(r.Labels, o.Labels)
-}
-
-func (m *registry) put(r *Remembered, living func() map[Service]bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	space := m.spaces[r.Namespace]
-	if space == nil {
-		space = map[string]*Remembered{}
-		m.spaces[r.Namespace] = space
-	}
-	if old := space[r.Name]; old == nil {
-		m.size++
-	} else {
-		m.unindexTemplateLocked(old)
-	}
-	m.indexTemplateLocked(r)
-	space[r.Name] = r
-	m.dirty[r.Service()] = true
-	if m.size > m.evictAt {
-		m.evictLocked(living())
-	}
-}
-
-// evictLocked evicts a tenth of the services, so that eviction is infrequent.
-func (m *registry) evictLocked(living map[Service]bool) {
-	var gone []*Remembered
-	for _, space := range m.spaces {
-		for _, r := range space {
-			if !living[r.Service()] {
-				gone = append(gone, r)
-			}
-		}
-	}
-	slices.SortFunc(gone, func(a, b *Remembered) int { return a.Last.Compare(b.Last) })
-	for _, r := range gone[:min(len(gone), maxRemembered/10)] {
-		m.deleteLocked(r.Service())
-	}
-	m.evictAt = max(maxRemembered, m.size+maxRemembered/10) // running services cannot be evicted, but maxWorkloads limits their number
-}
-
 // Changed returns the remembered services that changed or were forgotten since the last call, for storing.
 func (ix *Index) Changed() (changed []Remembered, forgotten []Service) {
 	m := ix.registry
@@ -215,7 +100,7 @@ func (ix *Index) Remember(list []Remembered) {
 	}
 	ix.registry.mu.Lock()
 	defer ix.registry.mu.Unlock()
-	clear(ix.registry.dirty)
+	clear(ix.registry.dirty) // the services come from the store, so they need not be stored again
 }
 
 // Hear adds a service that another node remembers, unless it is known already.

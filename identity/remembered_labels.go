@@ -22,7 +22,7 @@ func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
 	if started.IsZero() {
 		started = now
 	}
-	isOlder := started.Before(r.LabelsSince)
+	isOlder := started.Before(r.LabelsSince) // it started before the workload that last changed the labels
 	if !isOlder && areRenamed(r.Labels, w.Labels) {
 		r.Labels = w.Labels
 		r.Varying = nil
@@ -42,7 +42,8 @@ func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
 		_, known := r.Labels[key]
 		_, had := before[key]
 		switch {
-		case known, isOlder, slices.Contains(r.Varying, key):
+		case known, slices.Contains(r.Varying, key): // already recorded
+		case isOlder: // a label of an earlier template
 		case len(before) > 0 && !had: // set at runtime, so the next workload starts without it
 			varying = append(varying, key)
 		case r.LabelsSince.IsZero(): // an earlier version or another node dropped it without recording that

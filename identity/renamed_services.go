@@ -10,13 +10,13 @@ import "slices"
 // port, unless it is 0. If a label order is configured, only the name for a running pod changes.
 func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16) []Service {
 	pods := map[spaceName]Service{}
-	parts := map[Service][]*Workload{} // one workload per service, by application
+	byApplication := map[Service][]*Workload{} // one workload per service
 	seen := map[Service]bool{}
 	for _, w := range v.Workloads {
 		pods[spaceName{w.Namespace, w.Name}] = w.Service
 		if !seen[w.Service] {
 			seen[w.Service] = true
-			parts[w.Application()] = append(parts[w.Application()], w)
+			byApplication[w.Application()] = append(byApplication[w.Application()], w)
 		}
 	}
 	return func(s Service, pod string, port uint16) []Service {
@@ -30,7 +30,7 @@ func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16)
 			return []Service{v.heirOf(s, pod)}
 		}
 		var all, declaringPort []Service
-		for _, w := range parts[s] {
+		for _, w := range byApplication[s] {
 			all = append(all, w.Service)
 			if slices.ContainsFunc(w.Ports, func(p ContainerPort) bool { return p.Port == port }) {
 				declaringPort = append(declaringPort, w.Service)

@@ -57,7 +57,7 @@ func (v *View) Resolve(client *Workload, server Peer, protocol Protocol, port ui
 	switch {
 	case server.Kind != Node && server.Workload == nil && v.IsLookupBy(client, key):
 		server = Peer{Kind: Resolver, Addr: key.Addr}
-	case server.Kind == Resolver, server.Kind == VIP:
+	case server.Kind == Resolver, server.Kind == VIP: // the role was not confirmed above, so classify the address again
 		server = v.unownedFor(client, key.Addr)
 	}
 	return Destination{Peer: server}
@@ -84,7 +84,8 @@ func (v *View) resolveService(client *Workload, key VIPKey) Destination {
 
 // backendsOn returns the backends that may run on a node. The node of an endpoint address is not known.
 func (v *View) backendsOn(node string, backends []Backend) []Backend {
-	return slices.DeleteFunc(slices.Clone(backends), func(b Backend) bool { return b.Known() && v.NodeNameOf(b.Workload) != node })
+	elsewhere := func(b Backend) bool { return b.Known() && v.NodeNameOf(b.Workload) != node }
+	return slices.DeleteFunc(slices.Clone(backends), elsewhere)
 }
 
 // IsMetadata reports whether an address belongs to the network "metadata".

@@ -170,7 +170,8 @@ func withoutRunID(name string, l Labels) string {
 func withoutGeneratedParts(name string) string {
 	stripped := strip(versionSuffix, uuidPart.ReplaceAllString(name, ""))
 	parts := strings.Split(stripped, "-")
-	kept := append(parts[:1], slices.DeleteFunc(parts[1:], isGenerated)...)
+	rest := slices.DeleteFunc(parts[1:], isGenerated)
+	kept := append(parts[:1], rest...)
 	return cmp.Or(strings.Join(kept, "-"), name)
 }
 

@@ -48,10 +48,10 @@ func (v *View) Selectors(namespace string, order []string) *Selectors {
 	x := &Selectors{order: order, byService: map[Service][]*labelSet{}, byLabel: map[listKey][]*labelSet{}}
 	x.facts = map[Service]serviceFacts{}
 	for _, w := range v.In(namespace) {
-		sets := x.byService[w.Service]
-		if w.HostNetwork {
+		if w.HostNetwork { // selectors never match host-network workloads
 			continue
 		}
+		sets := x.byService[w.Service]
 		if len(sets) == 0 || !maps.Equal(sets[len(sets)-1].labels, w.Labels) {
 			x.add(&labelSet{service: w.Service, labels: w.Labels})
 		}
@@ -100,7 +100,7 @@ func (x *Selectors) add(set *labelSet) {
 
 // matching yields the label sets that a non-empty selector matches.
 func (x *Selectors) matching(selector Labels) func(yield func(*labelSet) bool) {
-	var shortest []*labelSet
+	var shortest []*labelSet // a match is in the list of every term, so the shortest list is enough
 	first := true
 	for k, v := range selector {
 		if list := x.byLabel[listKey{k, v}]; first || len(list) < len(shortest) {

@@ -130,7 +130,7 @@ func nameFromLabels(pod string, l Labels) string {
 		if name == base {
 			return name
 		}
-	case base == pod:
+	case base == pod: // the name has no number or suffix of a replica
 		return ""
 	case hasLabelValue(base, l):
 		return base

@@ -71,7 +71,7 @@ func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*Em
 		} else {
 			v.former.Delete(portBackends{key: key})
 		}
-		if s == nil || slices.ContainsFunc(v.serviceBackends(key), func(b Backend) bool { return !b.Workload.Unready }) {
+		if s == nil || slices.ContainsFunc(v.serviceBackends(key), isReady) {
 			continue
 		}
 		e := &EmptyPort{
@@ -89,6 +89,8 @@ func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*Em
 	return changed
 }
 
+func isReady(b Backend) bool { return !b.Workload.Unready }
+
 // formerBackends returns the backends that have left a port, the most recent first.
 func (v *View) formerBackends(before *View, key VIPKey) []Backend {
 	if before.ServiceAt(key) != v.ServiceAt(key) {
@@ -97,7 +99,7 @@ func (v *View) formerBackends(before *View, key VIPKey) []Backend {
 	x, _ := before.former.Get(portBackends{key: key})
 	former := x.backends
 	eachMissing(before.serviceBackends(key), v.serviceBackends(key), func(gone Backend) {
-		if !gone.Known() {
+		if !gone.Known() { // for an endpoint address, remember the pod that had it
 			if pod := before.Owner(gone.Workload.Addrs[0]); pod != nil {
 				gone.Workload = pod
 			}

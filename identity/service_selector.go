@@ -71,7 +71,7 @@ func (x *Selectors) stableLabels(s Service) Labels {
 	for key, value := range shared {
 		namesMember := value != s.Name && baseName(value) == s.Name
 		volatile := isVolatile(key, value) || ofImage(key, shared) || runtimeRole(key, value) || namesMember
-		if volatile && !slices.Contains(x.order, key) {
+		if volatile && !slices.Contains(x.order, key) { // a preferred label is kept even if it looks volatile
 			continue
 		}
 		if isCandidate(key, value) && !x.isOfRun(s, value) {
@@ -158,10 +158,14 @@ func (c *selectorSearch) byNamedVersion() (Labels, bool) {
 // keysWithName returns the keys of the labels whose value is the service's name, in order of preference. It omits those
 // that are not enough alone, because other charts use the same values.
 func (c *selectorSearch) keysWithName() []string {
-	parts := slices.Concat(installationLabels, partLabels, composeLabels)
-	return slices.DeleteFunc(slices.Concat(c.order, sortedKeys(c.stable)), func(key string) bool {
-		return c.stable[key] != c.service.Name || slices.Contains(parts, key)
-	})
+	insufficient := slices.Concat(installationLabels, partLabels, composeLabels)
+	var keys []string
+	for _, key := range slices.Concat(c.order, sortedKeys(c.stable)) {
+		if c.stable[key] == c.service.Name && !slices.Contains(insufficient, key) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // namingLabels returns the labels that name the service, its application, its installation and its component.
@@ -193,7 +197,7 @@ func (c *selectorSearch) isUnique(labels map[string]string) bool {
 			return false
 		}
 	}
-	return len(labels) > 0
+	return len(labels) > 0 // an empty selector would match every workload
 }
 
 // excludes reports whether the selector must not match a set of labels. It may match the same application under another
@@ -223,7 +227,8 @@ func (c *selectorSearch) minimize(labels, named map[string]string) map[string]st
 	out := maps.Clone(labels)
 	for _, key := range append(sortedKeys(c.version), sortedKeys(c.stable)...) {
 		val, has := out[key]
-		if _, required := named[key]; !has || required {
+		_, required := named[key]
+		if !has || required {
 			continue
 		}
 		delete(out, key)
@@ -267,6 +272,7 @@ func (c *selectorSearch) keyOnlyIn(set *labelSet) string {
 			return key
 		}
 	}
+	// The value of job-name differs for each run, but its key still tells a Job from other workloads.
 	if other := c.facts[set.service]; other.keys["job-name"] && !other.controlled && !own.isJob() {
 		return "job-name"
 	}

@@ -53,7 +53,8 @@ func (t *serviceTable) updateBackends(into *snapshot, changes []Change) (out []V
 	byService.apply(into.served)
 	for s := range touched {
 		for _, port := range t.ports(s) {
-			if into.setBackends(port.key, t.backends(into, s, port)) {
+			changed := into.setBackends(port.key, t.backends(into, s, port))
+			if changed {
 				out = append(out, port.key)
 			}
 		}
@@ -87,8 +88,9 @@ func (p *snapshot) setBackends(key VIPKey, backends []Backend) bool {
 	}
 	eachMissing(old.backends, backends, func(gone Backend) {
 		for _, a := range gone.Workload.Addrs {
-			// Keep the link if another backend has the address, as host-network workloads on one node do.
-			if a != key.Addr && !slices.ContainsFunc(backends, func(b Backend) bool { return slices.Contains(b.Workload.Addrs, a) }) {
+			// Keep the link if the Service or another backend has the address, as host-network workloads on one node do.
+			hasAddr := func(b Backend) bool { return slices.Contains(b.Workload.Addrs, a) }
+			if a != key.Addr && !slices.ContainsFunc(backends, hasAddr) {
 				p.fronts.Delete(front{a, key})
 			}
 		}
@@ -138,7 +140,7 @@ func (p ServicePort) backends(selected []*Workload, is4 bool) []Backend {
 			if port == 0 {
 				continue
 			}
-		} else if port == 0 {
+		} else if port == 0 { // the target port defaults to the Service's port
 			port = p.Port
 		}
 		out = append(out, Backend{Workload: w, Port: port})

@@ -125,6 +125,7 @@ func (c Change) workload() *Workload {
 // updateOwners updates the owners of addresses. It calls count with 1 for each acquired address and
 // -1 for each released one.
 func (p *snapshot) updateOwners(changes []Change, count func(a netip.Addr, by int)) {
+	// All releases come first, because an address may pass from one workload to another.
 	for _, c := range changes {
 		after := c.After.ownAddrs()
 		for _, a := range c.Before.ownAddrs() {
@@ -139,7 +140,8 @@ func (p *snapshot) updateOwners(changes []Change, count func(a netip.Addr, by in
 		for _, a := range c.After.ownAddrs() {
 			p.owners.ReplaceOrInsert(addrOwner{a, c.After})
 			if c.After.Networks[a] != "" {
-				if _, known := p.local.ReplaceOrInsert(addrOwner{a, c.After}); !known && len(p.sharing(a)) > 1 {
+				_, replaced := p.local.ReplaceOrInsert(addrOwner{a, c.After})
+				if !replaced && len(p.sharing(a)) > 1 {
 					p.shared++
 				}
 			}
@@ -152,7 +154,8 @@ func (p *snapshot) updateOwners(changes []Change, count func(a netip.Addr, by in
 
 // disown releases an address. If another workload has the address in another network, that workload keeps it.
 func (p *snapshot) disown(a netip.Addr, w *Workload) {
-	if _, known := p.local.Delete(addrOwner{a, w}); known && len(p.sharing(a)) > 0 {
+	_, deleted := p.local.Delete(addrOwner{a, w})
+	if deleted && len(p.sharing(a)) > 0 {
 		p.shared--
 		p.owners.ReplaceOrInsert(addrOwner{a, p.sharing(a)[0]})
 		return

@@ -60,7 +60,7 @@ func (ix *Index) ExpireStaleBackends() bool {
 // noteOwnerLocked records that the owner of an address has changed.
 func (ix *Index) noteOwnerLocked(a netip.Addr) {
 	switch {
-	case ix.reused[a]:
+	case ix.reused[a]: // already tracked, but its stale backends may change
 	case len(ix.predecessorsLocked(a)) == 0:
 		return
 	case len(ix.reused) >= maxReused:

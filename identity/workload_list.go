@@ -45,13 +45,13 @@ func (l workloadList) workloads() []*Workload {
 // with returns the list with the given changes applied. They must be sorted by ID.
 func (l workloadList) with(changes []Change) workloadList {
 	switch {
-	case l.pending == nil:
-	case l.pending.merged.Load() != nil:
+	case l.pending == nil: // no earlier changes to carry over
+	case l.pending.merged.Load() != nil: // a reader has already applied them
 		l.base = l.workloads()
 	default:
 		changes = slices.Concat(changes, l.pending.changes)
 		slices.SortStableFunc(changes, compareChanges)
-		// Keep the later change of each workload.
+		// Keep the new change of each workload, which the stable sort leaves first.
 		changes = slices.CompactFunc(changes, func(a, b Change) bool { return a.id() == b.id() })
 	}
 	if len(l.base) < longList || len(changes) > maxPending {
