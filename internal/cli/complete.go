@@ -73,7 +73,7 @@ func ServiceName(m api.ServiceMode) string { return strings.TrimPrefix(m.Service
 // WorkloadName returns NAMESPACE/NAME.
 func WorkloadName(w api.Workload) string { return w.Namespace + "/" + w.Name }
 
-// OnlyShadows removes the policies that are not shadows.
+// OnlyShadows removes the policies that are not shadows, in place.
 func OnlyShadows(all []api.Policy) []api.Policy {
 	return slices.DeleteFunc(all, func(p api.Policy) bool { return p.Mode != "shadow" })
 }

@@ -46,9 +46,9 @@ type Env struct {
 
 	Watch         bool // --watch was given
 	WatchInterval time.Duration
-	lastWarning   string
+	lastWarning   string     // see Warn
+	lastMissing   string     // see WarnMissing
 	progress      sync.Mutex // held while the progress of a request is shown
-	lastMissing   string
 
 	commands map[string]string // how suggestions of each command begin; nil: they are not rewritten
 
@@ -64,7 +64,7 @@ func NewEnv(in io.Reader, out, err io.Writer) *Env {
 	return &Env{WatchInterval: watchInterval, In: in, Out: out, Err: err, Color: color, Interactive: IsTerminal(in)}
 }
 
-// CheckGlobals validates the global flags before cmd runs.
+// CheckGlobals validates the global flags before cmd runs, and selects the cluster and the namespace from them.
 func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	env.command = cmd.CommandPath()
 	formats := []string{"table", "wide", "json", "yaml"}

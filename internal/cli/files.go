@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -103,7 +102,7 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 	}
 	names, err = list(path)
 	var chart *manifest.ChartError
-	if errors.As(err, &chart) {
+	if errors.As(err, &chart) { // its message ends with the command that renders the chart
 		return nil, true, fmt.Errorf("%w | %s", err, env.piped())
 	}
 	if err != nil {
@@ -182,16 +181,22 @@ func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 		}
 	}
 	in := kube.NewReader()
-	files = slices.DeleteFunc(files, func(f api.File) bool { return !in.Add(f.Name, []byte(f.Data)).Policies })
+	var withPolicies []api.File
+	for _, f := range files {
+		content := in.Add(f.Name, []byte(f.Data))
+		if content.Policies {
+			withPolicies = append(withPolicies, f)
+		}
+	}
 	inv, err := in.Inventory()
 	if err != nil {
 		return nil, err
 	}
 	env.ReportSkipped(inv)
-	if len(files) == 0 {
+	if len(withPolicies) == 0 {
 		return nil, fmt.Errorf("%s: %w", strings.Join(paths, ", "), ErrNoPolicies)
 	}
-	return files, nil
+	return withPolicies, nil
 }
 
 // migrationGuide explains how to convert Calico and Cilium policies.

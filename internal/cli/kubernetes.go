@@ -76,7 +76,8 @@ func (env *Env) defaultNamespace() string {
 
 // Qualified returns namespace/name. A bare name is in the selected namespace, or else in "default".
 func (env *Env) Qualified(name string) string {
-	if namespace := env.defaultNamespace(); namespace != "" && Qualified(name) != name {
+	isBare := Qualified(name) != name
+	if namespace := env.defaultNamespace(); namespace != "" && isBare {
 		if service, ok := env.projectService(name); ok {
 			return service
 		}
@@ -87,7 +88,7 @@ func (env *Env) Qualified(name string) string {
 
 // Endpoint is like the function [Endpoint], but a bare name is in the selected namespace.
 func (env *Env) Endpoint(s string) string {
-	if Endpoint(s) == "default/"+s {
+	if Endpoint(s) == "default/"+s { // s is a bare name
 		return env.Qualified(s)
 	}
 	return Endpoint(s)

@@ -42,14 +42,15 @@ func (env *Env) watching(ctx context.Context, list func() error) error {
 		if err := list(); err != nil {
 			return err
 		}
-		if now := text.String(); now != before {
+		if current := text.String(); current != before {
+			prefix := ""
 			if IsTerminal(out) {
-				now = "\x1b[H\x1b[2J" + now // move the cursor to the top left, and clear the screen
+				prefix = "\x1b[H\x1b[2J" // move the cursor to the top left, and clear the screen
 			}
-			if _, err := fmt.Fprint(out, now); err != nil {
+			if _, err := fmt.Fprint(out, prefix+current); err != nil {
 				return err
 			}
-			before = text.String()
+			before = current
 		}
 		if !Sleep(ctx, env.WatchInterval) {
 			return nil

@@ -91,6 +91,7 @@ func (env *Env) filter(response any) {
 	}
 }
 
+// keep filters a list in place.
 func keep[T any](list *[]T, wanted func(T) bool) {
 	*list = slices.DeleteFunc(*list, func(v T) bool { return !wanted(v) })
 }

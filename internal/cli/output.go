@@ -57,17 +57,16 @@ func (w *firstError) Write(p []byte) (int, error) {
 
 // PrintNext writes one item of a stream: a JSON line, a YAML document, or the result of line.
 func (env *Env) PrintNext(v any, line func() string) error {
-	var err error
 	switch env.Output {
 	case "json":
-		err = env.writeJSON(v, "")
+		return env.writeJSON(v, "")
 	case "yaml":
-		if _, err = fmt.Fprintln(env.Out, "---"); err == nil {
-			err = env.writeYAML(v)
+		if _, err := fmt.Fprintln(env.Out, "---"); err != nil {
+			return err
 		}
-	default:
-		_, err = fmt.Fprintln(env.Out, env.Suggest(line()))
+		return env.writeYAML(v)
 	}
+	_, err := fmt.Fprintln(env.Out, env.Suggest(line()))
 	return err
 }
 
@@ -182,12 +181,14 @@ func fileOf(stream any) *os.File {
 
 // TerminalWidth returns the number of columns of a terminal, or 0 if it is unknown.
 func TerminalWidth(stream any) int {
-	if f := fileOf(stream); IsTerminal(stream) {
-		if width, _, err := term.GetSize(int(f.Fd())); err == nil {
-			return width
-		}
+	if !IsTerminal(stream) {
+		return 0
 	}
-	return 0
+	width, _, err := term.GetSize(int(fileOf(stream).Fd()))
+	if err != nil {
+		return 0
+	}
+	return width
 }
 
 // Age formats the time since t, such as 45s, 12m, 7h or 3d. It is empty for the zero time.

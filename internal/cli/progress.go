@@ -34,7 +34,11 @@ func (env *Env) showProgress(method, path string) (done func()) {
 		activity = "waiting for the daemon"
 	}
 	wanted := isLong || terminal
-	if !wanted || !env.progress.TryLock() { // of concurrent requests, the first is shown
+	if !wanted {
+		return func() {}
+	}
+	locked := env.progress.TryLock()
+	if !locked { // of concurrent requests, the first is shown
 		return func() {}
 	}
 	stop := make(chan struct{})

@@ -54,6 +54,7 @@ func (env *Env) ProjectServices() []string {
 		client := env.RawClient()
 		defer client.Close()
 		if modes, err := client.Modes(ctx); err == nil { // otherwise the command's own request reports the error
+			// If the name selects a namespace instead of a project, no service remains.
 			inNamespace := func(service string) bool { return strings.HasPrefix(service, env.namespace+"/") }
 			c.services = slices.DeleteFunc(ServicesIn(modes, env.namespace), inNamespace)
 		}

@@ -43,7 +43,7 @@ func sanitize(v reflect.Value) {
 		for i := range v.Len() {
 			sanitize(v.Index(i))
 		}
-	case reflect.Map:
+	case reflect.Map: // keys and values cannot be set in place, so each entry is replaced by a copy
 		for _, key := range v.MapKeys() {
 			value := reflect.New(v.Type().Elem()).Elem()
 			value.Set(v.MapIndex(key))
@@ -51,7 +51,7 @@ func sanitize(v reflect.Value) {
 			shown := reflect.New(key.Type()).Elem()
 			shown.Set(key)
 			sanitize(shown)
-			v.SetMapIndex(key, reflect.Value{})
+			v.SetMapIndex(key, reflect.Value{}) // deletes the entry
 			v.SetMapIndex(shown, value)
 		}
 	}

@@ -35,7 +35,7 @@ func (env *Env) SelectServices(ctx context.Context, name string) (ServiceFilter,
 			filter = append(filter, m.Service)
 		}
 	}
-	if len(filter) == 1 {
+	if len(filter) == 1 { // no service matched
 		env.Warn("%v", UnknownService(name, modes))
 	}
 	return filter, nil

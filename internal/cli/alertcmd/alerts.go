@@ -49,6 +49,7 @@ func (f *alertFilter) flags(a *app, cmd *cobra.Command) {
 	a.CompleteServices(cmd, "service")
 }
 
+// check validates the flags, and sets the fields that are derived from them.
 func (f *alertFilter) check(a *app, cmd *cobra.Command) (err error) {
 	f.in = a.InNamespace
 	if f.kind != "" && !slices.Contains(alertKinds, f.kind) {
@@ -64,7 +65,7 @@ func (f *alertFilter) check(a *app, cmd *cobra.Command) (err error) {
 	if f.from, err = parseSince(f.since, time.Now()); err != nil {
 		return cli.Usage(cmd, "%v", err)
 	}
-	if strings.ContainsRune(f.service, '/') {
+	if strings.ContainsRune(f.service, '/') { // a service or application, and not an address or a reserved name
 		f.selected, err = a.SelectServices(cmd.Context(), f.service)
 	}
 	return err
@@ -92,7 +93,7 @@ func (f *alertFilter) matches(al *alert.Alert) bool {
 		return false
 	}
 	recent := !al.Last.Before(f.from)
-	severe := rankOf(*al) >= slices.Index(severities, f.severity)
+	severe := rankOf(*al) >= slices.Index(severities, f.severity) // -1 without --severity
 	return f.involvesService(al) && f.inNamespace(al) && recent && severe
 }
 
@@ -164,10 +165,10 @@ func (a *app) fetchAlerts(ctx context.Context, kind string, limit int) ([]alert.
 	raw, err := a.Client().Alerts(ctx, kind, limit)
 	all := make([]alert.Alert, 0, len(raw))
 	for _, r := range raw {
-		if al, invalid := readAlert(r); invalid == nil {
+		if al, decodeErr := readAlert(r); decodeErr == nil {
 			all = append(all, al)
 		} else if err == nil {
-			err = invalid
+			err = decodeErr
 		}
 	}
 	return all, err

@@ -38,8 +38,8 @@ func (a *app) alertsWith(cmd *cobra.Command, id string) ([]alert.Alert, error) {
 		return nil, err
 	}
 	all = slices.DeleteFunc(all, func(al alert.Alert) bool {
-		isClientID := al.Details != nil && al.Details.ClientID == id
-		return al.ID != id && !isClientID
+		hasID := al.ID == id || (al.Details != nil && al.Details.ClientID == id)
+		return !hasID
 	})
 	if len(all) == 0 {
 		return nil, fmt.Errorf("alert %s: not known; list alerts with: bulkhead alerts --all", quote.Text(id))

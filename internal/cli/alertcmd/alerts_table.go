@@ -97,7 +97,7 @@ func (a *app) printChanges(all []alert.Alert) {
 				undo[x] = e.Until
 			}
 			clients[x][al.ID] = true
-			undo[x] = min(undo[x], e.Until)
+			undo[x] = min(undo[x], e.Until) // the choice does not depend on the order of the alerts
 		}
 	}
 	order := func(x, y effect) int {
@@ -122,8 +122,9 @@ func shortened(text string, width int) string {
 	if len([]rune(text)) <= width {
 		return text
 	}
+	const longestOutcome = ": let through, passes now"
 	end := ""
-	if i := strings.LastIndex(text, ": "); i >= 0 && len(text)-i <= len(": let through, passes now") {
+	if i := strings.LastIndex(text, ": "); i >= 0 && len(text)-i <= len(longestOutcome) {
 		text, end = text[:i], text[i:]
 	}
 	return string([]rune(text)[:width-1-len(end)]) + "…" + end
@@ -135,7 +136,8 @@ func rankOf(al alert.Alert) int { return slices.Index(severities, string(al.Seve
 func incidents(all []alert.Alert) (out [][]alert.Alert) {
 	for _, al := range all {
 		var earlier []alert.Alert
-		if i := slices.IndexFunc(out, func(list []alert.Alert) bool { return al.ID != "" && list[0].ID == al.ID }); i >= 0 {
+		sameClient := func(list []alert.Alert) bool { return al.ID != "" && list[0].ID == al.ID }
+		if i := slices.IndexFunc(out, sameClient); i >= 0 { // move its group to the end
 			earlier = out[i]
 			out = slices.Delete(out, i, i+1)
 		}

@@ -54,7 +54,8 @@ func (a *app) printTimeline(list []alert.Alert) {
 	a.Table(header, rows)
 }
 
-// eventsOf returns the events of an alert that are not in seen.
+// eventsOf returns the events of an alert, and adds its connections to seen. For lateral movement, it omits those that
+// are already in seen.
 func eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 	if al.Details == nil || len(al.Details.Edges) == 0 {
 		cells := []string{nameParty(al.Server), alertPort(*al), al.Verdict.String(), fmt.Sprint(al.Count)}

@@ -57,7 +57,7 @@ func (b *Cluster) preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 	if err != nil {
 		return api.Preview{}, err
 	}
-	if p == nil {
+	if p == nil { // the daemons handle the request themselves
 		r.Kubernetes = false
 		return b.daemon.Preview(ctx, r)
 	}
@@ -69,6 +69,7 @@ func (b *Cluster) previewPlan(ctx context.Context, p *plan) (api.Preview, error)
 	if err != nil {
 		return api.Preview{}, err
 	}
+	// The daemon is asked first, because this request may be the one that RBAC denies, which sets b.graphs.
 	preview, err := b.daemon.Preview(ctx, r)
 	if graphs := b.graphs.Load(); graphs != nil {
 		preview, err = graphs.Preview(ctx, r)
@@ -81,14 +82,14 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if r.Do == api.DoRollback && b.pending.isAbout(r.Pending) {
 		return b.decline(ctx, r)
 	}
-	if r.Kubernetes {
+	if r.Kubernetes { // only a preview may set it, so Check rejects the request
 		return api.ApplyResult{}, change.Check(&r, false)
 	}
 	p, err := b.plan(ctx, r)
 	if err != nil {
 		return api.ApplyResult{}, err
 	}
-	if p == nil {
+	if p == nil { // the daemons handle the request themselves
 		return b.daemon.Apply(ctx, r)
 	}
 	within, err := b.checkRequest(ctx, r, p)
@@ -172,7 +173,7 @@ func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
 func withMessage(edits []edit, message string) []edit {
 	for _, e := range edits {
 		switch {
-		case e.after == nil || e.after.Kind == "Namespace":
+		case e.after == nil || e.after.Kind == "Namespace": // no policy to annotate
 		case message != "":
 			metav1.SetMetaDataAnnotation(&e.after.ObjectMeta, changeCause, message)
 		case e.before != nil && e.before.Annotations[changeCause] == e.after.Annotations[changeCause]:
@@ -182,6 +183,7 @@ func withMessage(edits []edit, message string) []edit {
 	return edits
 }
 
+// resultOf describes all edits of a request. changes are those of them that change something.
 func resultOf(edits, changes []edit) api.ApplyResult {
 	r := api.ApplyResult{Kubernetes: true, Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}}
 	for _, e := range edits {
@@ -227,7 +229,7 @@ func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.Servic
 
 // propose implements api.PathProposal.
 func (b *Cluster) propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
-	p, err := b.daemon.Propose(ctx, r)
+	p, err := b.daemon.Propose(ctx, r) // sets b.graphs if RBAC denies it
 	if graphs := b.graphs.Load(); graphs != nil {
 		return graphs.Propose(ctx, r)
 	}

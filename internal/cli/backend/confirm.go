@@ -14,11 +14,11 @@ import (
 type pending struct {
 	*history.Confirmation
 
-	mu     sync.Mutex
-	log    history.Memory // the last change that awaited confirmation
-	done   written
-	stop   func() // ends the goroutine that watches its deadline
-	failed error  // of a rollback at the deadline
+	mu          sync.Mutex
+	log         history.Memory // the last change that awaited confirmation
+	done        written
+	stop        func() // ends the goroutine that watches its deadline
+	rollbackErr error  // of a rollback at the deadline
 }
 
 // processClock measures deadlines from the start of this process.
@@ -29,12 +29,13 @@ func processClock() func() history.Moment {
 	}
 }
 
+// awaitConfirmation makes a written change the pending one, and starts to watch its deadline. It does not block.
 func (b *Cluster) awaitConfirmation(ctx context.Context, done written, within time.Duration) *api.Pending {
 	g := history.Generation{Number: uint64(time.Now().Unix()), Who: b.kube.User(ctx)}
 	p := &b.pending
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, last := range p.log.List {
+	for _, last := range p.log.List { // two changes within one second need different numbers
 		g.Number = max(g.Number, last.Number+1)
 	}
 	p.Set(p.Deadline(&g, within))
@@ -61,7 +62,7 @@ func (b *Cluster) expire(change *history.Pending) {
 		return
 	}
 	if err := b.takeBack(context.Background(), p.done); err != nil {
-		p.failed = api.Errorf(api.Internal, "an unconfirmed change is still applied: %v", err)
+		p.rollbackErr = api.Errorf(api.Internal, "an unconfirmed change is still applied: %v", err)
 	}
 	p.settleLocked(history.StateRolledBack)
 }
@@ -75,7 +76,7 @@ func (b *Cluster) Close() error {
 func (p *pending) failure() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.failed
+	return p.rollbackErr
 }
 
 // isAbout reports whether the number in a request, which may be 0, means a change of this process and not of a daemon.

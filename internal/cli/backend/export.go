@@ -90,14 +90,14 @@ func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, 
 	for _, m := range modes { // the mode of all services comes first
 		namespace, service, _ := strings.Cut(m.Service, "/")
 		switch {
-		case !m.ByCommand:
+		case !m.ByCommand: // the nodes do not store it
 		case m.Service == allServices && (m.Mode == policy.Learn.String() || scope != ""):
 			e.warnf("mode %s of all services is not exported; to remove it: kubectl bulkhead mode --all default", m.Mode)
 		case m.Service == allServices:
 			labels = append(labels, labelsOfAll(namespaces, m.Mode)...)
 			e.services = append(e.services, allServices)
 			e.warnf("for new namespaces, also set the chart value config.defaultMode=%s", m.Mode)
-		case scope != "" && namespace != scope:
+		case scope != "" && namespace != scope: // outside the selected namespace
 		case slices.ContainsFunc(namespaces, func(o *object) bool { return o.Name == namespace }):
 			labels = append(labels, api.ModeLabel{Namespace: namespace, Service: service, Mode: m.Mode})
 			e.services = append(e.services, m.Service)
@@ -213,7 +213,8 @@ func (b *Cluster) checkExported(ctx context.Context, e *Export) error {
 		if reflect.DeepEqual(live.Spec, d.Spec) {
 			continue
 		}
-		defaulted, err := b.write(ctx, edit{live, applied(live, d.object)}, true)
+		const dryRun = true // it shows the object with the API server's defaults
+		defaulted, err := b.write(ctx, edit{live, applied(live, d.object)}, dryRun)
 		if err != nil {
 			return err
 		}

@@ -75,7 +75,7 @@ func (b *Cluster) split(f api.File) ([]*document, error) {
 			o.Namespace = ""
 		case o.Namespace == "":
 			o.Namespace = cmp.Or(b.options.DefaultNamespace(), policy.DefaultNamespace)
-			d.edited = o.Namespace != policy.DefaultNamespace
+			d.edited = o.Namespace != policy.DefaultNamespace // the source text already implies the default
 		case b.options.OnlyNamespace != "" && o.Namespace != b.options.OnlyNamespace:
 			return nil, fmt.Errorf("%s:%d: %s is not in namespace %s; omit --namespace", p.File, p.Line, o, b.options.OnlyNamespace)
 		}

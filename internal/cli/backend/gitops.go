@@ -52,6 +52,7 @@ func managedBy(e edit) string {
 		})
 		isHelmNamespace := c.name == "Helm" && o.Kind == "Namespace"
 		for _, key := range c.keys {
+			// The key is a label or an annotation. A tracking ID continues after the application's name and a colon.
 			application, _, _ := strings.Cut(o.Labels[key]+o.Annotations[key], ":")
 			if application != "" && (ownsEdit || !isHelmNamespace) {
 				return fmt.Sprintf("%s (%q)", c.name, application)

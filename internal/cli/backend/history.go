@@ -45,7 +45,7 @@ func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Genera
 // planRollback restores objects to their state after a change, or before the latest one. It returns nil if the
 // rollback is about a generation of the daemon.
 func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, error) {
-	numbered := r.Generation != nil
+	numbered := r.Generation != nil // the user named the generation
 	if r.Pending != 0 || (numbered && *r.Generation < history.FirstObjectChange) {
 		return nil, nil
 	}

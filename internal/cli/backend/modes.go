@@ -31,7 +31,7 @@ func (b *Cluster) planModes(ctx context.Context, p *plan, r api.ApplyRequest) (e
 	mode := r.Mode
 	services := r.Services
 	if mode == api.ModeDefault {
-		mode = ""
+		mode = "" // removes the label or annotation
 	} else if _, err := policy.ParseMode(mode); err != nil {
 		return api.Errorf(api.BadRequest, "%v", err)
 	}

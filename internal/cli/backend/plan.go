@@ -30,8 +30,11 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	if isEmergency(r) || slices.ContainsFunc(r.Files, hasOrders) {
 		return nil, nil
 	}
-	if err := change.Check(&r, true); err != nil || r.Do == api.DoLift {
+	if err := change.Check(&r, true); err != nil {
 		return nil, err
+	}
+	if r.Do == api.DoLift {
+		return nil, nil
 	}
 	if r.Do == api.DoRollback {
 		return b.planRollback(ctx, r)
@@ -52,8 +55,12 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	} else if len(names) > 0 {
 		known, _ = b.daemon.Policies(ctx) // objects must also be writable while no daemon answers
 	}
-	if stored, err := storedByNodes(names, known); stored || err != nil {
+	stored, err := storedByNodes(names, known)
+	if err != nil {
 		return nil, err
+	}
+	if stored {
+		return nil, nil
 	}
 	p, err := b.planObjects(ctx, r, docs, change.Options{Preview: true, NamedShadows: true, Prune: change.LikeGiven})
 	if err != nil {
@@ -172,6 +179,7 @@ func checkEvidence(r api.ApplyRequest, known []api.Policy) error {
 	return nil
 }
 
+// hasOrders reports whether a file has signed orders, or cannot be checked for them.
 func hasOrders(f api.File) bool {
 	_, orders, err := sign.Orders([]byte(f.Data))
 	return len(orders) > 0 || err != nil

@@ -133,7 +133,8 @@ func (b *Cluster) check(ctx context.Context, edits []edit) ([]edit, error) {
 			changes = append(changes, e)
 			continue
 		}
-		result, err := b.write(ctx, e, true)
+		const dryRun = true
+		result, err := b.write(ctx, e, dryRun)
 		if err != nil {
 			return nil, err
 		}
@@ -153,8 +154,8 @@ func (b *Cluster) commit(ctx context.Context, edits []edit) ([]edit, error) {
 			done = append(done, result)
 			continue
 		}
-		if failed := b.revert(context.WithoutCancel(ctx), done); failed != nil {
-			return nil, api.Errorf(api.Internal, "%v; the earlier part of the change is still applied: %v", err, failed)
+		if revertErr := b.revert(context.WithoutCancel(ctx), done); revertErr != nil {
+			return nil, api.Errorf(api.Internal, "%v; the earlier part of the change is still applied: %v", err, revertErr)
 		}
 		return nil, withSuffix(err, "; nothing was changed")
 	}
@@ -186,16 +187,16 @@ func (b *Cluster) inverse(ctx context.Context, e edit) (edit, error) {
 		var live object
 		err := b.kube.Get(ctx, e.before.path(), &live)
 		back := live.clone()
-		now := kube.ModeLabels(live.Labels, live.Annotations)
+		current := kube.ModeLabels(live.Labels, live.Annotations)
 		for service, c := range labelChanges(e) {
-			if now[service] == c.after {
+			if current[service] == c.after {
 				back.setMode(service, c.before)
 			}
 		}
 		return edit{&live, back}, err
 	}
 	back := e.before.manifest()
-	back.Annotations = maps.Clone(e.before.Annotations)
+	back.Annotations = maps.Clone(e.before.Annotations) // including kubectl's, which manifest omits
 	if e.after != nil {
 		back.OwnerReferences = e.after.OwnerReferences
 		back.Finalizers = e.after.Finalizers

@@ -84,9 +84,9 @@ func (b *Cluster) CloseIdleConnections() { (&http.Client{Transport: b.tunnel}).C
 // status adds the state of this process's confirmation to the daemon's status.
 func (b *Cluster) status(r *http.Request) (*http.Response, error) {
 	waiting := b.pending.Row()
-	failed := b.pending.failure()
+	rollbackErr := b.pending.failure()
 	resp, err := b.forward(r)
-	nothingToAdd := waiting == nil && failed == nil
+	nothingToAdd := waiting == nil && rollbackErr == nil
 	if err != nil || resp.StatusCode != http.StatusOK || nothingToAdd {
 		return resp, err
 	}
@@ -96,8 +96,8 @@ func (b *Cluster) status(r *http.Request) (*http.Response, error) {
 	if waiting != nil {
 		status.Pending = waiting
 	}
-	if failed != nil {
-		status.Warnings = append(status.Warnings, failed.Error())
+	if rollbackErr != nil {
+		status.Warnings = append(status.Warnings, rollbackErr.Error())
 	}
 	out, err := respond(status, err)
 	if err == nil {

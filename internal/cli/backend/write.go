@@ -26,7 +26,7 @@ type written struct {
 // writeChange performs the edits of a plan and removes its overrides. If the new mode blocks nothing, they are removed
 // before any policy is written, so that it is never enforced. On an error it reverts what it has done.
 func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, edits []edit) (done written, err error) {
-	settle := func(p *plan) {
+	settleOrWarn := func(p *plan) {
 		if err := b.settle(ctx, p); err != nil {
 			done.warnings = []string{"the change is stored, but may not be active: " + err.Error()}
 		}
@@ -48,7 +48,7 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 	if done.first, err = b.commit(ctx, firstEdits); err != nil {
 		return done, err
 	}
-	settle(firstPlan)
+	settleOrWarn(firstPlan)
 	if len(p.overrides) > 0 {
 		done.cleared, err = b.daemon.Apply(ctx, removal)
 	}
@@ -56,8 +56,9 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 		done.cleared.Pending = nil // it belongs to another client
 	}
 	if err == nil && policiesLast {
-		if done.last, err = b.commit(ctx, edits[firstPolicy:]); err == nil {
-			settle(p)
+		done.last, err = b.commit(ctx, edits[firstPolicy:])
+		if err == nil {
+			settleOrWarn(p)
 		}
 	}
 	if err != nil {
@@ -127,7 +128,7 @@ func (b *Cluster) settle(ctx context.Context, p *plan) error {
 
 // hasSeen reports whether the objects of a plan would make no difference to the daemon.
 func (b *Cluster) hasSeen(ctx context.Context, p *plan) (bool, error) {
-	var without api.Preview
+	var without api.Preview // of the overrides alone, whose removal changes modes even if the daemon has the objects
 	with, err := b.previewPlan(ctx, p)
 	if err == nil && len(p.overrides) > 0 {
 		without, err = b.previewPlan(ctx, &plan{overrides: p.overrides})

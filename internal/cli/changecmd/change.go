@@ -1,21 +1,15 @@
 package changecmd
 
 import (
-	"bufio"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
-
-// mayBreakUnseen completes the prompt for an incomplete preview.
-const mayBreakUnseen = "may break connections that the incomplete preview does not show"
 
 // Change implements the steps that all commands that change policies share: preview, prompt, apply, report, and confirm
 // if required.
@@ -123,98 +117,6 @@ func (a *app) warn(warnings []string) {
 	for _, w := range warnings {
 		fmt.Fprintf(a.Err, "warning  %s\n", w)
 	}
-}
-
-// confirmHarm prompts if a change cuts observed traffic, relaxes enforcement, or, if removals is set, removes policies.
-// For relaxed enforcement, scripts get only a warning, because older scripts do not expect that prompt.
-func (a *app) confirmHarm(p api.Preview, removals bool) error {
-	if !a.Interactive {
-		p.Opened = nil
-	}
-	blind := p.Enforced && len(p.Incomplete) > 0
-	removes := removals && len(p.Removed) > 0
-	harmful := len(p.Breaks)+len(p.Opened) > 0 || blind || removes
-	if !harmful {
-		if fresh, text := cli.Denials(p.Denies); text != "" {
-			a.warnRows("denies", fresh)
-			fmt.Fprintf(a.Err, "nothing breaks now; %s\n", text)
-		}
-		return nil
-	}
-	for _, name := range p.Removed {
-		fmt.Fprintf(a.Err, "would remove  %s\n", name)
-	}
-	for _, m := range p.Modes {
-		fmt.Fprintf(a.Err, "would set     %s\n", m)
-	}
-	a.warnRows("breaks", p.Breaks)
-	var effects []string
-	if n := len(p.Breaks); n > 0 {
-		effects = append(effects, "breaks "+cli.Plural(n, "seen edge", "seen edges"))
-	}
-	if n := len(p.Removed); n > 0 {
-		effects = append(effects, "removes "+cli.Plural(n, "policy", "policies"))
-	} else if len(p.Opened) > 0 {
-		effects = append(effects, "opens "+count.List(p.Opened, 3))
-	}
-	if blind {
-		effects = append(effects, mayBreakUnseen)
-	}
-	return a.Confirm("this " + strings.Join(effects, " and "))
-}
-
-// promptToKeep asks whether to keep a change that awaits confirmation. Without a terminal, it prints the command that
-// confirms it. If no answer arrives, the change is rolled back.
-func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
-	p := *r.Pending
-	where := ": bulkhead policy confirm"
-	if r.Kubernetes { // in Kubernetes, this process performs the rollback
-		where = " here"
-	}
-	left := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed%s\n", p.Generation, left, where)
-	if !a.Interactive || a.Output != "table" {
-		return nil
-	}
-	fmt.Fprint(a.Err, "Keep this change? [y/N] ")
-	answers := make(chan string, 1) // the goroutine ends with the process, because a read from a terminal cannot be canceled
-	go func() {
-		if line, err := bufio.NewReader(a.In).ReadString('\n'); err == nil {
-			answers <- strings.ToLower(strings.TrimSpace(line))
-		}
-	}()
-	select {
-	case answer := <-answers:
-		if answer == "y" || answer == "yes" {
-			return a.confirmGeneration(cmd, p.Generation)
-		}
-		if _, err := a.Client().Apply(cmd.Context(), api.ApplyRequest{Do: api.DoRollback, Pending: p.Generation}); err != nil {
-			return err
-		}
-		return cli.Refused("generation %d was declined and has been rolled back", p.Generation)
-	case <-time.After(left):
-		fmt.Fprintln(a.Err)
-		if g, err := a.Client().Generation(cmd.Context(), p.Generation); err == nil && g.State == "confirmed" {
-			fmt.Fprintf(a.Err, "generation %d was confirmed by another client\n", p.Generation)
-			return nil
-		}
-		return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
-	case <-cmd.Context().Done():
-		fmt.Fprintln(a.Err)
-		if r.Kubernetes {
-			return cli.Refused("generation %d was not confirmed and has been rolled back", p.Generation)
-		}
-		return cli.Refused("generation %d will be rolled back at %s unless you run: bulkhead policy confirm",
-			p.Generation, cli.Clock(p.Deadline))
-	}
-}
-
-func (a *app) confirmGeneration(cmd *cobra.Command, n uint64) error {
-	p, err := a.Client().Confirm(cmd.Context(), api.ConfirmRequest{Generation: n})
-	if err != nil {
-		return err
-	}
-	return a.Print(p, func() { fmt.Fprintf(a.Out, "generation %d is confirmed\n", p.Generation) })
 }
 
 // warnRows lists denied edges on stderr, so that the output of -o json stays valid.

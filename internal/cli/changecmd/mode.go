@@ -3,7 +3,6 @@ package changecmd
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -129,7 +128,7 @@ func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *Change) err
 	}
 	label := api.ModeLabel{Namespace: a.NamespaceFlag(), Mode: args[0]}
 	if label.Mode == api.ModeDefault {
-		label.Mode = ""
+		label.Mode = "" // removes the label
 	}
 	c.Request.ModeLabels = []api.ModeLabel{label}
 	c.Yes = c.Yes || !mayEnforce(args[0])
@@ -148,9 +147,12 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	if err != nil {
 		return err
 	}
-	kept := slices.DeleteFunc(append([]api.ServiceMode{}, modes...), func(m api.ServiceMode) bool {
-		return service != "*" && m.Service != service && m.Application != service
-	})
+	kept := []api.ServiceMode{} // not nil, so that JSON has an empty list
+	for _, m := range modes {
+		if service == "*" || m.Service == service || m.Application == service {
+			kept = append(kept, m)
+		}
+	}
 	if len(kept) == 0 && service != "*" {
 		return cli.UnknownService(service, modes)
 	}
@@ -165,8 +167,10 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	})
 }
 
+// mayEnforce reports whether setting a mode can block traffic. The default mode may be enforce.
 func mayEnforce(mode string) bool { return mode == policy.Enforce.String() || mode == api.ModeDefault }
 
+// setMode sets a mode that needs no later confirmation. Unless yes is set, it prompts if the mode may break connections.
 func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error {
 	if mayEnforce(want.Mode) && !yes {
 		p, err := a.Client().Preview(cmd.Context(), api.ApplyRequest{Mode: want.Mode, Services: []string{want.Service}})

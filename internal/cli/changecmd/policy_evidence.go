@@ -84,7 +84,7 @@ func seenBy(input *offline.Input, edges []api.Edge) []suite.Seen {
 	var out []suite.Seen
 	for _, e := range edges {
 		protocol, err := identity.ParseProtocol(e.Protocol)
-		if err != nil || e.Count == 0 || e.Port == 53 {
+		if err != nil || e.Count == 0 || e.Port == identity.DNSPort {
 			continue
 		}
 		if isTestable(input, e.Client) && isTestable(input, e.Server) {

@@ -110,9 +110,9 @@ func (d *Daemon) dial(ctx context.Context, _, _ string) (net.Conn, error) {
 		t, err := d.client.openTunnel(ctx, &pods[i], d.version)
 		if err == nil {
 			d.mu.Lock()
-			defer d.mu.Unlock()
 			d.pod = &pods[i]
 			d.daemonVersion = t.version
+			d.mu.Unlock()
 			return t, nil
 		}
 		if api.HasCode(err, api.Denied) || ctx.Err() != nil {

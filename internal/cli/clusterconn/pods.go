@@ -46,7 +46,8 @@ func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, err
 			"install the chart, or check --context and --bulkhead-namespace", namespace)
 	}
 	slices.SortFunc(pods, func(a, b corev1.Pod) int {
-		return cmp.Or(ordered.CompareBool(!isReady(&a), !isReady(&b)), cmp.Compare(a.Spec.NodeName, b.Spec.NodeName))
+		readyFirst := ordered.CompareBool(!isReady(&a), !isReady(&b))
+		return cmp.Or(readyFirst, cmp.Compare(a.Spec.NodeName, b.Spec.NodeName))
 	})
 	if node != "" {
 		preferred, _ := c.listDaemons(ctx, namespace, "spec.nodeName="+node) // another daemon reports an unknown node

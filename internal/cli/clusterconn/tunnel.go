@@ -99,12 +99,13 @@ func (c *Client) openTunnel(ctx context.Context, pod *corev1.Pod, pluginVersion 
 	defer done()
 	stop := context.AfterFunc(setup, func() { t.Close() })
 	line, err := t.reader.ReadSlice('\n')
-	if !stop() {
+	timedOut := !stop() // the tunnel has already been closed
+	if timedOut {
 		return nil, api.Errorf(api.NotReady, "the daemon on node %s did not answer within %v; see: kubectl describe node %[1]s",
 			pod.Spec.NodeName, tunnelTimeout)
 	}
 	var hello greeting
-	if errors.Is(err, io.EOF) {
+	if errors.Is(err, io.EOF) { // the command ended without a greeting
 		err = <-ended
 	} else if json.Unmarshal(line, &hello) != nil || hello.Protocol != tunnelProtocol {
 		err = versionMismatch(pod, hello.Version, pluginVersion)

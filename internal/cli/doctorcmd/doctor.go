@@ -2,16 +2,12 @@ package doctorcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/spf13/cobra"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -102,160 +98,5 @@ func (a *app) printChecks(list []finding) {
 		if f.Do != "" {
 			fmt.Fprintf(a.Out, "%-16s → %s\n", "", quote.Text(f.Do))
 		}
-	}
-}
-
-// daemon runs all checks that query the daemon.
-func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.Context) (api.Status, error)) {
-	s, err := status(ctx)
-	if err != nil {
-		d.unreachable(err)
-		return
-	}
-	d.report(checkOK, "daemon", "", "bulkheadd %s answers on %s", s.Version, s.Node)
-	d.confDir = s.CNIConfDir
-	d.clustered = s.Cluster != nil
-	switch {
-	case len(s.Nodes) > 0:
-		d.nodes(s.Nodes)
-	case d.elsewhere:
-		d.nodes([]api.NodeStatus{s.OfNode()})
-	default:
-		d.localNode(ctx, c, s)
-	}
-	d.cluster(s.Cluster, s.Missing)
-}
-
-// unreachable reports why the daemon's status is not available.
-func (d *doctor) unreachable(err error) {
-	var dial *api.DialError
-	switch {
-	case errors.As(err, &dial) && dial.Unsupported() != "":
-		const remedy = "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall"
-		d.report(checkFail, "kernel", remedy, "%s", dial.Unsupported())
-	case api.HasCode(err, api.NotReady), api.HasCode(err, api.Denied), d.elsewhere: // the message includes the remedy
-		d.report(checkFail, "daemon", "", "%v", err)
-	default:
-		d.report(checkFail, "daemon", "systemctl status bulkheadd; journalctl -u bulkheadd -n 50", "%v", err)
-	}
-}
-
-// localNode reads the workloads from the workload list, which daemons of every version provide.
-func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
-	list, err := c.Workloads(ctx)
-	list = slices.DeleteFunc(list, func(w api.Workload) bool { return !w.Local })
-	total := len(list)
-	s.Degraded = slices.DeleteFunc(list, func(w api.Workload) bool { return w.Error == "" && w.Guarded })
-	d.node(s.OfNode())
-	d.unguarded(s.Degraded)
-	if err != nil {
-		d.report(checkFail, "workloads", "", "%v", err)
-	} else if len(s.Degraded) == 0 && !lacksRules(s.OfNode()) {
-		d.healthyWorkloads(total)
-	}
-}
-
-// node checks the status of one node.
-func (d *doctor) node(s api.NodeStatus) {
-	if s.Emergency != nil { // without the author, which differs between nodes
-		text := cli.EmergencyText(&api.Emergency{Exceptions: s.Emergency.Exceptions})
-		d.report(checkWarn, "emergency", "when the cause is fixed: "+cli.LiftCommand, "%s", text)
-	}
-	warnings := d.kernel(s)
-	d.workloads(s.Degraded)
-	for _, u := range s.Unprotected {
-		if !u.HostNetwork { // host-network pods cannot have rules
-			d.report(checkFail, "containers", "bulkhead adopt", "%s/%s runs without rules: %s", u.Namespace, u.Name, u.Reason)
-		}
-	}
-	for _, w := range warnings {
-		if w.Text == s.Unchained {
-			d.report(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w.Text)
-		} else if w.Kind != api.WarningInterface { // those are in Degraded
-			d.report(checkWarn, "protection", "", "%s", w.Text)
-		}
-	}
-	for _, e := range s.PolicyErrors {
-		d.report(checkFail, "policies", "fix the file; its last good version is active until then", "%s", e)
-	}
-	if k := s.Kubernetes; k != nil {
-		if !k.Reached {
-			d.report(checkFail, "kubernetes", "the active policies are unchanged; check that this node can reach the API server",
-				"%s does not answer: %s", k.Server, k.Error)
-		}
-		for _, w := range k.Wrong {
-			d.report(checkWarn, "kubernetes", "", "%s", w)
-		}
-	}
-	d.otherEngines(s.OtherEngines)
-	if s.ClockUnsynchronized {
-		d.unsynchronizedClock()
-	}
-}
-
-func (d *doctor) unsynchronizedClock() {
-	d.report(checkWarn, "clock", "start an NTP client, such as systemd-timesyncd or chrony",
-		"not synchronized: concurrent changes are ordered by their timestamps")
-}
-
-// kernel reports the result of the daemon's feature probes, and returns the warnings that have another cause.
-func (d *doctor) kernel(s api.NodeStatus) (others []api.Warning) {
-	for _, w := range apirow.WarningsOf(s) {
-		if w.Kind == api.WarningKernel {
-			d.report(checkWarn, "kernel", "", "%s", w.Text)
-		} else {
-			others = append(others, w)
-		}
-	}
-	if len(others) == len(s.Warnings) {
-		d.report(checkOK, "kernel", "", "%s has the features that Bulkhead needs", s.Kernel)
-	}
-	return others
-}
-
-func (d *doctor) workloads(degraded []api.Workload) {
-	for _, w := range degraded {
-		if w.Error != "" {
-			d.report(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically",
-				"%s/%s has rules that do not match policy: %s", w.Namespace, w.Name, w.Error)
-		}
-	}
-}
-
-// unguarded reports each cause of a missing guard once.
-func (d *doctor) unguarded(degraded []api.Workload) {
-	byCause := map[string][]string{}
-	for _, w := range degraded {
-		if cause := apirow.UnguardedCause(&w); w.Error == "" {
-			byCause[cause] = append(byCause[cause], w.Namespace+"/"+w.Name)
-		}
-	}
-	for _, cause := range slices.Sorted(maps.Keys(byCause)) {
-		names := byCause[cause]
-		subject := names[0] + " has"
-		if len(names) > 1 {
-			subject = fmt.Sprintf("%d workloads, such as %s, have", len(names), slices.Min(names))
-		}
-		if cause == "" {
-			d.report(checkWarn, "workloads", "use a network whose interfaces are veth pairs, or drop CAP_NET_RAW and CAP_NET_ADMIN there",
-				"%s an interface without a guard outside of it", subject)
-		} else {
-			d.report(checkWarn, "workloads",
-				"policy is still enforced inside; so that no process can bypass it, drop CAP_NET_RAW and CAP_NET_ADMIN there",
-				"%s no guard: %s", subject, cause)
-		}
-	}
-}
-
-// lacksRules reports whether a container of a node could have rules and has none.
-func lacksRules(s api.NodeStatus) bool {
-	return slices.ContainsFunc(s.Unprotected, func(u api.Unprotected) bool { return !u.HostNetwork })
-}
-
-func (d *doctor) healthyWorkloads(n int) {
-	if n == 0 {
-		d.report(checkOK, "workloads", "", "none yet")
-	} else {
-		d.report(checkOK, "workloads", "", "all have their rules and guards: %d", n)
 	}
 }

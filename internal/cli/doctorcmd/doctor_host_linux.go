@@ -65,7 +65,8 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// conflist checks that the runtimes call the plugin. With a hook, Podman reads no plugin list.
+// conflist checks that the runtimes call the plugin. hook is set if Podman or Docker is checked separately, and
+// so needs no plugin list.
 func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
 	shownDir := dir
 	if dir == defaultConfDir {

@@ -46,7 +46,8 @@ func (d *doctor) cluster(m *api.Members, missing []api.MissingNode) {
 		d.report(checkWarn, "cluster", remedy, "not checked: no answer from %s", line)
 	}
 	switch {
-	case m == nil || len(missing) > 0:
+	case m == nil: // the daemon is not in a cluster
+	case len(missing) > 0: // reported above
 	case len(m.Dead) > 0:
 		d.report(checkWarn, "cluster", remedy, "%s: no answer from %s", m.Name, cli.NodeNames(m.Dead))
 	default:

@@ -129,15 +129,15 @@ const maxNamed = 5
 // printUnprotected prints the part of the status about containers without rules.
 func (a *app) printUnprotected(list []api.Unprotected) {
 	var host []string
-	named := 0
+	adoptable := 0
 	for _, u := range list {
 		name := containerName(u)
 		if u.HostNetwork {
 			host = append(host, name)
 			continue
 		}
-		named++
-		if named > maxNamed {
+		adoptable++
+		if adoptable > maxNamed {
 			continue
 		}
 		if u.Node != "" {
@@ -147,8 +147,8 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 			fmt.Fprintf(a.Out, "no rules   %s: %s; bulkhead adopt %s, or restart it: %s\n", name, u.Reason, name, u.Restart)
 		}
 	}
-	if named > maxNamed {
-		fmt.Fprintf(a.Out, "no rules   %d more; see: bulkhead adopt\n", named-maxNamed)
+	if adoptable > maxNamed {
+		fmt.Fprintf(a.Out, "no rules   %d more; see: bulkhead adopt\n", adoptable-maxNamed)
 	}
 	if len(host) > 0 {
 		fmt.Fprintf(a.Out, "host net   %s: on the host network, which is not filtered\n", count.List(host, maxNamed))

@@ -81,9 +81,9 @@ Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or
 func (a *app) convert(paths []string, kind string, options migrate.Options, mapping relocate.Map) error {
 	files, readErr := a.ReadFiles(paths)
 	input, err := a.parseRepository(paths, files)
-	invalid := errors.Join(readErr, err)
+	inputErr := errors.Join(readErr, err)
 	if input == nil {
-		return cli.BadInput(invalid)
+		return cli.BadInput(inputErr)
 	}
 	out, c := convertAll(input, files, kind, options)
 	wasConverted := func(u kube.Unread) bool { return migrate.Reads(u.Group, u.Kind) }
@@ -93,8 +93,8 @@ func (a *app) convert(paths []string, kind string, options migrate.Options, mapp
 	case len(c.Objects) > 0 && kind != policy.KindPolicy:
 		return cli.BadInput(fmt.Errorf("%s: %s can be converted only with --to native", c.Objects[0].Source, c.Objects[0].Key()))
 	case len(c.Objects) > 0: // report them even if other files of the repository are invalid
-	case invalid != nil:
-		return cli.BadInput(invalid)
+	case inputErr != nil:
+		return cli.BadInput(inputErr)
 	default:
 		if err := needPolicies(input, paths); err != nil {
 			return err
@@ -106,7 +106,7 @@ func (a *app) convert(paths []string, kind string, options migrate.Options, mapp
 	if err := a.printConverted(&c, out); err != nil {
 		return err
 	}
-	return c.outcome(kind, invalid)
+	return c.outcome(kind, inputErr)
 }
 
 // convertAll converts the parsed policies, and then the policies of other engines in the files.
@@ -146,11 +146,11 @@ func (a *app) relocated(list []policy.Policy, mapping relocate.Map) ([]policy.Po
 }
 
 // outcome returns the error that determines the exit code.
-func (c *converted) outcome(kind string, invalid error) error {
+func (c *converted) outcome(kind string, inputErr error) error {
 	summary, worst := summarize(c.Objects)
 	switch {
-	case invalid != nil || worst == migrate.Invalid:
-		return cli.BadInput(errors.Join(invalid, fmt.Errorf("policy convert: %s; the output is incomplete", summary)))
+	case inputErr != nil || worst == migrate.Invalid:
+		return cli.BadInput(errors.Join(inputErr, fmt.Errorf("policy convert: %s; the output is incomplete", summary)))
 	case worst == migrate.NotConvertible:
 		return fmt.Errorf("policy convert: %s; the output is incomplete", summary)
 	case worst != migrate.Exact:

@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/reach"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
@@ -169,78 +168,6 @@ func newReachChange(c *reach.Change) reachChange {
 	}
 	if e := c.Example; e.Client.Addr.IsValid() {
 		out.Example = []string{endText(e.Client), endText(e.Server), cli.PortOf(e.Protocol.String(), e.Port)}
-	}
-	return out
-}
-
-const (
-	// maxRows limits the changes in text output.
-	maxRows = 500
-	// minGroupSize is the number of equal changes at one end at which they share a line. maxGroupNames limits the peers
-	// that this line names.
-	minGroupSize  = 4
-	maxGroupNames = 12
-)
-
-func (a *app) printReach(d reachDiff) {
-	allowed := 0
-	for _, c := range d.Changes {
-		if c.Verdict == "allow" {
-			allowed++
-		}
-	}
-	rows := groupChanges(d.Changes)
-	for _, c := range rows[:min(len(rows), maxRows)] {
-		verb := "- deny "
-		if c.Verdict == "allow" {
-			verb = "+ allow"
-		}
-		fmt.Fprintf(a.Out, "%s  %s → %s  %s", verb, c.Client, c.Server, c.What)
-		if c.Family != "" {
-			fmt.Fprintf(a.Out, " (%s)", c.Family)
-		}
-		if c.Pairs < c.Of {
-			fmt.Fprintf(a.Out, " (%d of %d", c.Pairs, c.Of)
-			if len(c.Example) > 0 {
-				fmt.Fprintf(a.Out, ", such as %s → %s", c.Example[0], c.Example[1])
-			}
-			fmt.Fprint(a.Out, ")")
-		}
-		fmt.Fprintf(a.Out, ": %s\n", c.Reason)
-	}
-	if len(rows) > maxRows {
-		fmt.Fprintf(a.Out, "and %d more; use -o json to list all\n", len(rows)-maxRows)
-	}
-	fmt.Fprintf(a.Out, "%d newly denied, %d newly allowed\n", len(d.Changes)-allowed, allowed)
-}
-
-// groupChanges merges equal changes of one server or one client into one line, because isolating a service changes its
-// connectivity with every other.
-func groupChanges(all []reachChange) (out []reachChange) {
-	type key struct{ verdict, ports, family, client, server string }
-	// split returns the key of a change, which has the deciding end, and the field with the other end.
-	split := func(c *reachChange) (key, *string) {
-		if c.Side == policy.Egress.String() {
-			return key{c.Verdict, c.What, c.Family, c.Client, ""}, &c.Server
-		}
-		return key{c.Verdict, c.What, c.Family, "", c.Server}, &c.Client
-	}
-	peers := map[key][]string{}
-	merged := map[key]bool{}
-	for _, c := range all {
-		if k, peer := split(&c); c.Pairs == c.Of {
-			peers[k] = append(peers[k], *peer)
-		}
-	}
-	for _, c := range all {
-		switch k, peer := split(&c); {
-		case c.Pairs < c.Of || len(peers[k]) < minGroupSize:
-			out = append(out, c)
-		case !merged[k]:
-			*peer = count.List(peers[k], maxGroupNames)
-			merged[k] = true
-			out = append(out, c)
-		}
 	}
 	return out
 }

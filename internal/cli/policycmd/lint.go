@@ -59,8 +59,10 @@ func (a *app) runLint(cmd *cobra.Command, f *lintFlags) error {
 	if !f.used && a.Node != "" {
 		return cli.Usage(cmd, "--node requires --used")
 	}
-	if err := cli.NeedFiles(cmd, f.paths); err != nil && !f.used {
-		return err
+	if !f.used {
+		if err := cli.NeedFiles(cmd, f.paths); err != nil {
+			return err
+		}
 	}
 	threshold, err := parseFailOn(f.failOn)
 	if err != nil {

@@ -51,7 +51,8 @@ func (a *app) disabledChecks(names []string, config string) ([]string, error) {
 	}
 	path := cmp.Or(config, lintConfig)
 	text, err := a.ReadText(path, "lint configuration", maxLintConfig)
-	if err != nil && (config != "" || !errors.Is(err, fs.ErrNotExist)) {
+	defaultIsMissing := config == "" && errors.Is(err, fs.ErrNotExist)
+	if err != nil && !defaultIsMissing {
 		return nil, err
 	}
 	type configuration struct{ Disable []yaml.Node }

@@ -49,7 +49,8 @@ func (a *app) lintFiles(f *lintFlags, o lint.Options) (findings []lint.Finding, 
 	readFindings, readErr := syntaxFindings(readErr)
 	parseFindings, parseErr := syntaxFindings(parseErr)
 	findings = append(readFindings, parseFindings...)
-	if err = errors.Join(readErr, parseErr); err != nil {
+	err = errors.Join(readErr, parseErr)
+	if err != nil {
 		err = cli.BadInput(err)
 	}
 	if input == nil {
@@ -64,7 +65,7 @@ func (a *app) lintFiles(f *lintFlags, o lint.Options) (findings []lint.Finding, 
 	}
 	view := input.Cluster.View()
 	if len(view.Workloads) == 0 {
-		view = nil
+		view = nil // skips the checks that need an inventory
 	}
 	o.Partial = input.Partial
 	o.Unread = input.Unread()

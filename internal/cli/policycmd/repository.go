@@ -39,7 +39,8 @@ func (a *app) parseRepository(paths []string, files []api.File) (*offline.Input,
 	if len(skipped) == 0 {
 		return in, err
 	}
-	if in, err = offline.ParseValid(files); in != nil {
+	in, err = offline.ParseValid(files)
+	if in != nil {
 		in.Skipped = append(in.Skipped, skipped...)
 	}
 	return in, err

@@ -100,10 +100,11 @@ func writeAnswers(out io.Writer, probes []suite.Probe, answers []suite.Answer) e
 	w := bufio.NewWriterSize(out, 1<<16)
 	line := make([]byte, 0, 1024)
 	for i := range probes {
-		line = append(line[:0], ",\n"...)
+		prefix := ",\n"
 		if i == 0 {
-			line = append(line[:0], "[\n"...)
+			prefix = "[\n"
 		}
+		line = append(line[:0], prefix...)
 		var err error
 		if line, err = answers[i].AppendJSON(line, &probes[i]); err != nil {
 			return err

@@ -50,7 +50,8 @@ func Dial(ctx context.Context, list string, out io.Writer) (bool, error) {
 	var all sync.WaitGroup
 	for i, c := range calls {
 		all.Go(func() {
-			if errs[i] = c.make(ctx); errs[i] != nil {
+			errs[i] = c.make(ctx)
+			if errs[i] != nil {
 				texts[i] = errs[i].Error()
 			}
 		})
@@ -81,8 +82,8 @@ func (c call) make(ctx context.Context) error {
 		written <- err
 	}()
 	_, err = io.ReadFull(conn, make([]byte, len(payload)))
-	if failed := <-written; failed != nil {
-		return failed
+	if writeErr := <-written; writeErr != nil {
+		return writeErr
 	}
 	return err
 }

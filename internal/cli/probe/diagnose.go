@@ -17,7 +17,8 @@ func warn(text, remedy string) *Finding { return &Finding{State: stateWarn, Text
 // show an unchained plugin, because the daemon may find a new pod before it sends.
 func (d *deployment) diagnoseDaemons(ctx context.Context) (*Finding, error) {
 	for _, n := range d.nodes {
-		switch runs, ready, err := d.Cluster.DaemonOn(ctx, n.name); {
+		runs, ready, err := d.Cluster.DaemonOn(ctx, n.name)
+		switch {
 		case err != nil:
 			return nil, err
 		case !runs:

@@ -55,7 +55,7 @@ func (d *deployment) paths() []path {
 		l.add(prefix+"fragments", large, client, "UDP", netip.AddrPortFrom(a, echoPort), largeDatagram)
 	}
 	l.add(prefix+"first packet of a new pod", firstPacket, client, "UDP", netip.AddrPortFrom(d.serverAddrs[0], echoPort), 1)
-	l.paths[len(l.paths)-1].client = ""
+	l.paths[len(l.paths)-1].client = "" // a new pod makes this call
 	l.addTCPAndUDP("pod → itself by its Service", hairpin, serverPod, d.clusterIPs, echoPort)
 	lookup := path{
 		name:   prefix + "DNS",
@@ -124,7 +124,7 @@ func (l *pathList) add(name string, k kind, client, protocol string, to netip.Ad
 	if to.Addr().Is6() {
 		p.name += " over IPv6"
 	}
-	if k == clusterIP || k == translated {
+	if k == clusterIP || k == translated { // explain resolves these addresses to the server itself
 		p.to = to.Addr().String()
 		p.port = to.Port()
 	}

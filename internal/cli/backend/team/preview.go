@@ -90,12 +90,12 @@ func addressGroups(policies []policy.Policy) (out []string) {
 
 // disagreements checks the evaluation of the current policies against the verdicts that the daemons published.
 func (n *namespace) disagreements() []string {
-	now := n.world(n.state)
+	world := n.world(n.state)
 	denies := func(verdict string) bool { return verdict == api.VerdictDeny || verdict == api.VerdictAlert }
 	var edges []string
 	for _, e := range n.used() {
 		published := n.published[e.Key].Verdict
-		if published != "" && denies(published) != denies(impact.Verdict(&now, n.view, &e)) {
+		if published != "" && denies(published) != denies(impact.Verdict(&world, n.view, &e)) {
 			edges = append(edges, e.Key.String())
 		}
 	}

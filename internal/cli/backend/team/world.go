@@ -21,6 +21,7 @@ func (n *namespace) world(s *state.State) simulate.World {
 		for _, client := range seen.Clients {
 			for _, server := range seen.Servers {
 				key := keyOf(policy.Connection{Client: client, Server: server, Protocol: seen.Protocol, Port: seen.Port})
+				// If several edges have the connection, the smallest key wins, so that the order of the map does not matter.
 				if other := edges[key]; other == nil || other.Observed.Compare(e.Observed.Key) > 0 {
 					edges[key] = e
 				}
@@ -55,14 +56,14 @@ func keyOf(c policy.Connection) flow.Key {
 func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, end identity.Peer) policy.SideDecision {
 	ownRuleMatched := own.By != policy.Key{}
 	switch other.Tier {
-	case "":
+	case "": // no other policy decides
 		return own
 	case policy.AdminTier.String(): // it precedes the policies of the namespace
 	case policy.NamespaceTier.String():
 		if ownRuleMatched && !other.Denied {
 			return own
 		}
-	default:
+	default: // a later tier, which applies only if the namespace's policies do not decide
 		if ownRuleMatched || own.Isolated {
 			return own
 		}

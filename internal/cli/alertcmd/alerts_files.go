@@ -1,0 +1,77 @@
+package alertcmd
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+)
+
+// addRules returns the user's files with the rules added. A new policy is appended to the last file.
+func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]api.File, error) {
+	out := slices.Clone(files)
+	for _, r := range rules {
+		if r.Direction == "" { // a new policy
+			if len(out) > 0 {
+				last := &out[len(out)-1]
+				last.Data = strings.TrimRight(last.Data, "\n") + "\n---\n" + r.YAML
+			}
+			continue
+		}
+		found, err := addToFiles(out, r, r.Namespace)
+		if err == nil && !found && r.HeldBy == "kubernetes" { // manifests often leave the namespace to Kustomize or kubectl
+			found, err = addToFiles(out, r, "")
+		}
+		switch {
+		case err != nil:
+			return nil, err
+		case found || r.HeldBy == "":
+			// The policy has no file that is left to update.
+		case r.HeldBy == "kubernetes" && len(files) == 0 && writesObjects:
+			// The plugin updates the object itself.
+		case r.HeldBy == "kubernetes" && len(files) > 0:
+			return nil, fmt.Errorf("%s %s/%s is in none of the given files; nothing was changed", r.Kind, r.Namespace, r.Name)
+		case strings.HasPrefix(r.HeldBy, "/"):
+			return nil, fmt.Errorf("%s %s/%s is managed by a file; pass it with -f %s", r.Kind, r.Namespace, r.Name, r.HeldBy)
+		default:
+			return nil, fmt.Errorf("%s %s/%s is managed by %s; pass its manifest with -f, or use: kubectl bulkhead alerts allow",
+				r.Kind, r.Namespace, r.Name, r.HeldBy)
+		}
+	}
+	return out, nil
+}
+
+// addToFiles adds rules to the first file that has their policy in a namespace. An empty namespace matches a policy
+// that names none.
+func addToFiles(files []api.File, r api.AlertRules, namespace string) (found bool, err error) {
+	for i, f := range files {
+		text, err := policyedit.Add(f.Data, r.Kind, namespace, r.Name, r.Direction, r.YAML)
+		if errors.Is(err, policyedit.ErrNotFound) {
+			continue
+		}
+		if err != nil {
+			return false, fmt.Errorf("%s: %w", f.Name, err)
+		}
+		files[i].Data = text
+		return true, nil
+	}
+	return false, nil
+}
+
+// writeEdited writes each edited file that differs from the original with the same index.
+func (a *app) writeEdited(originals, edited []api.File) error {
+	for i, f := range edited {
+		if f.Data == originals[i].Data {
+			continue
+		}
+		if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil {
+			return err
+		}
+		fmt.Fprintf(a.Err, "written  %s\n", f.Name)
+	}
+	return nil
+}
