@@ -60,7 +60,8 @@ func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
 	return []document{{key: revision.Key, text: text, revision: &revision, rules: d.rules}}, nil
 }
 
-// acceptedRules returns a policy with only the accepted connections that a service denies. It is nil if there are none.
+// acceptedRules returns a policy with only the accepted connections that a service denies, as a document and parsed.
+// The parsed policy is nil if there are no such connections.
 func (r *run) acceptedRules(ctx context.Context, service, format string) (document, *policy.Policy, error) {
 	p, err := r.env.RawClient().Propose(ctx, api.ProposalRequest{Service: service, Format: format, AcceptedOnly: true})
 	if err != nil || len(p.Policies) == 0 {
@@ -78,7 +79,8 @@ func (r *run) skipUpdate(s *Service) {
 	s.Next = ""
 	if s.Stage == Alert {
 		s.Next = Enforce
-		for _, b := range r.facts.blockers(api.ServiceMode{Service: s.Name, Workloads: 1}, Enforce, r.opts) {
+		asRunning := api.ServiceMode{Service: s.Name, Workloads: 1}
+		for _, b := range r.facts.blockers(asRunning, Enforce, r.opts) {
 			s.block(r.opts.Accept, b)
 		}
 	}
@@ -108,9 +110,11 @@ func (f *facts) exclusivePolicy(service string, fresh *policy.Policy) (live *pol
 
 // underFreeName returns a generated policy under a name that no active policy has. If its own is taken, it gets the suffix.
 func (f *facts) underFreeName(d document, suffix string) (_ document, err error) {
-	taken := func(p activePolicy) bool { return p.key() == d.key && !p.shadow() }
+	isTaken := func(key policy.Key) bool {
+		return slices.ContainsFunc(f.policies, func(p activePolicy) bool { return p.key() == key && !p.shadow() })
+	}
 	original := d.key
-	for n := 1; slices.ContainsFunc(f.policies, taken); n++ {
+	for n := 1; isTaken(d.key); n++ {
 		d.key.Name = original.Name + suffix
 		if n > 1 {
 			d.key.Name += fmt.Sprint("-", n)

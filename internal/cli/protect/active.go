@@ -32,10 +32,20 @@ func overridden(m api.ServiceMode) []Blocker {
 	return []Blocker{{Reason: reason, Commands: []string{"bulkhead mode"}}}
 }
 
-// has reports whether a policy is active, or is a shadow.
+// has reports whether a policy exists in the wanted form: as a shadow or active. The policy of a trial matches either.
 func (f *facts) has(key policy.Key, shadow bool) bool {
 	return slices.ContainsFunc(f.policies, func(p activePolicy) bool { return p.key() == key && p.shadow() == shadow }) ||
 		slices.ContainsFunc(f.trials, func(p api.Policy) bool { return activePolicy{Policy: p}.key() == key })
+}
+
+// hasAll reports whether all policies of a change exist.
+func (f *facts) hasAll(c change) bool {
+	for _, d := range c.docs {
+		if !f.has(d.key, c.shadow) {
+			return false
+		}
+	}
+	return true
 }
 
 // awaitActive waits until the nodes report a step as active, so that the next run or a script sees its result. A
@@ -50,8 +60,8 @@ func (r *run) awaitActive(ctx context.Context, step *Step) error {
 		if err := current.loadPolicies(ctx, r.env.RawClient()); err != nil { // a step may edit other namespaces
 			return err
 		}
-		policiesActive := !slices.ContainsFunc(step.change.docs, func(d document) bool { return !current.has(d.key, step.change.shadow) })
-		modesActive := r.checkModes(step, current.modes)
+		policiesActive := current.hasAll(step.change)
+		modesActive := r.recheckServices(step, current.modes)
 		if (policiesActive && modesActive) || time.Now().After(deadline) {
 			return nil
 		}
@@ -61,9 +71,9 @@ func (r *run) awaitActive(ctx context.Context, step *Step) error {
 	}
 }
 
-// checkModes updates the blockers of a step's enforced services. It reports whether all services of the step are in
+// recheckServices updates the blockers of a step's enforced services. It reports whether all services of the step are in
 // their expected mode and have no blocker.
-func (r *run) checkModes(step *Step, modes []api.ServiceMode) (active bool) {
+func (r *run) recheckServices(step *Step, modes []api.ServiceMode) (active bool) {
 	active = true
 	for _, s := range r.report.Services {
 		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool { return m.Service == s.Name })

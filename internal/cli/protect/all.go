@@ -40,7 +40,7 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 		if part.closed() || slices.ContainsFunc(part.report.Services, needsSteps) {
 			continue
 		}
-		if !r.opts.Close && r.answers == nil {
+		if !r.opts.Close && r.terminal == nil {
 			open = append(open, part.opts.Namespace)
 			continue
 		}

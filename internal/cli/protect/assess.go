@@ -50,13 +50,13 @@ func assess(f *facts, o *Options) *Report {
 // services returns the selected services that run, have run, or are CronJobs.
 func (f *facts) services(o *Options) (out []api.ServiceMode) {
 	known := slices.Clone(f.modes)
-	for _, d := range f.review.Unseen {
+	for _, d := range f.review.Unseen { // one without a server is a CronJob that never ran
 		if d.Server == "" && !slices.ContainsFunc(known, func(m api.ServiceMode) bool { return m.Service == d.Client }) {
 			known = append(known, api.ServiceMode{Service: d.Client})
 		}
 	}
 	for _, m := range known {
-		if m.Service == "*" || !o.Selects(m.Service) {
+		if m.Service == "*" || !o.Selects(m.Service) { // "*" is the row of the default mode
 			continue
 		}
 		_, learned := f.learning[m.Service]
@@ -75,7 +75,7 @@ func (f *facts) neverRan(service string) bool {
 
 // stage returns the stage of a service, and the next action if nothing blocks it.
 func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
-	own := len(f.own(m.Service)) > 0
+	hasOwn := len(f.own(m.Service)) > 0
 	enforces := m.Mode == enforceMode
 	shadows := f.selecting(m.Service, func(p activePolicy) bool { return p.shadow() && !p.wide })
 	active := f.selecting(m.Service, func(p activePolicy) bool { return !p.shadow() })
@@ -83,7 +83,7 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	stage := Learning
 	next := Try
 	switch {
-	case enforces && (own || isolatedByOthers):
+	case enforces && (hasOwn || isolatedByOthers):
 		stage = Enforced
 		next = ""
 	case enforces && len(shadows) > 0:
@@ -95,12 +95,12 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 		if o.Out != "" {
 			next = Promote // the review of the commit takes the place of the shadow
 		}
-	case own && m.Mode == alertMode:
+	case hasOwn && m.Mode == alertMode:
 		stage = Alert
 		next = Enforce
 	}
 	ended := enforces && m.Workloads == 0 // a job that cannot finish a trial while its connections are denied
-	if (own || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
+	if (hasOwn || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
 		next = Update
 	}
 	return stage, next

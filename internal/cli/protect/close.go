@@ -36,7 +36,7 @@ func (r *run) offerClosing(ctx context.Context) error {
 	case r.facts.team:
 		r.notef("future services are open; only a cluster administrator can close %s: bulkhead protect%s --close", name, r.opts.Scope)
 		return nil
-	case !r.opts.Close && r.answers == nil:
+	case !r.opts.Close && r.terminal == nil:
 		r.notef("future services of %s are open; to close it: %s", name, r.command("--close"))
 		return nil
 	}
@@ -139,11 +139,13 @@ func (r *run) closingDocument() (document, error) {
 	return document{key: key, text: text, generated: text}, nil
 }
 
-// projectLabel returns the key of a label that names a project, or "" if no running workload has one.
+// projectLabel returns the key of a label that names a project, or "" if no running workload has one. Of several keys it
+// returns the smallest, so that the result does not depend on the order of a map.
 func (f *facts) projectLabel(project string) (label string) {
 	for _, w := range f.workloads {
 		for key, value := range w.Labels {
-			if servicename.Project(identity.Labels{key: value}) == project && (label == "" || key < label) {
+			namesProject := servicename.Project(identity.Labels{key: value}) == project
+			if namesProject && (label == "" || key < label) {
 				label = key
 			}
 		}
@@ -159,9 +161,10 @@ func (r *run) requirement() string {
 		return "a new service starts in the configured mode; unless that is enforce, its connections pass; " +
 			"to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
 	}
+	prefix := "" // of the name of a service
 	if project != "" {
-		project += "-"
+		prefix = project + "-"
 	}
 	return "a new service can only use DNS until it has a policy; to let it learn one, run this before you deploy it: bulkhead mode " +
-		quote.Shell(namespace+"/"+project+"NAME") + " learn"
+		quote.Shell(namespace+"/"+prefix+"NAME") + " learn"
 }

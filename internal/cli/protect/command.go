@@ -121,7 +121,7 @@ func (v *flags) offer(env *cli.Env) (Action, error) {
 	switch {
 	case !v.routes && !v.prune:
 		return "", nil
-	case v.routes && v.prune, v.Close, v.Trial > 0:
+	case (v.routes && v.prune) || v.Close || v.Trial > 0:
 		return "", errors.New("--routes, --prune, --close and --trial cannot be combined")
 	case env.Kube == nil:
 		return "", errors.New("--routes and --prune need a Kubernetes cluster; use kubectl bulkhead")

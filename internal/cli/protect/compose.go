@@ -34,32 +34,39 @@ const recreateProject = "docker compose up -d --force-recreate"
 // before the installation. Their calls would be denied at the next deployment.
 type unseenServices []string
 
-// findUnseen compares the known services of each project with those that its containers depend on, and with those in
-// its files if they are readable here.
+// findUnseen returns the unseen services of each Compose project that has some.
 func (f *facts) findUnseen() map[string]unseenServices {
-	containers := map[string][]api.Workload{}
+	byProject := map[string][]api.Workload{}
 	for _, w := range f.workloads {
 		if project := w.Labels[composeProject]; project != "" {
-			containers[project] = append(containers[project], w)
+			byProject[project] = append(byProject[project], w)
 		}
 	}
 	out := map[string]unseenServices{}
-	for project, list := range containers {
-		starts := servicesInFiles(list[0].Labels)
-		for _, w := range list {
-			for entry := range strings.SplitSeq(w.Labels[composeDependsOn], ",") {
-				name, _, _ := strings.Cut(entry, ":")
-				if _, inFiles := starts[name]; name != "" && !inFiles {
-					starts[name] = true
-				}
+	for project, containers := range byProject {
+		starts := declaredServices(containers)
+		for _, name := range slices.Sorted(maps.Keys(starts)) {
+			if starts[name] && !f.hasSeen(project, name, containers) {
+				out[project] = append(out[project], name)
 			}
-		}
-		maps.DeleteFunc(starts, func(name string, started bool) bool { return !started || f.hasSeen(project, name, list) })
-		if len(starts) > 0 {
-			out[project] = slices.Sorted(maps.Keys(starts))
 		}
 	}
 	return out
+}
+
+// declaredServices is like servicesInFiles, and adds the services that a project's containers depend on, because the
+// files may not be readable here.
+func declaredServices(containers []api.Workload) map[string]bool {
+	starts := servicesInFiles(containers[0].Labels)
+	for _, w := range containers {
+		for entry := range strings.SplitSeq(w.Labels[composeDependsOn], ",") {
+			name, _, _ := strings.Cut(entry, ":")
+			if _, inFiles := starts[name]; name != "" && !inFiles {
+				starts[name] = true
+			}
+		}
+	}
+	return starts
 }
 
 // hasSeen reports whether a service of a project has a container now, or is known from an earlier one.
@@ -124,7 +131,7 @@ func (f *facts) unseenBlockers(m api.ServiceMode) []Blocker {
 	return []Blocker{{Risk: riskJob, Reason: unseen.describe(m.Project), Commands: []string{restart, recreateProject}}}
 }
 
-// unseenNotes describes the same for a service that is enforced already.
+// unseenNotes is like unseenBlockers for a service that is enforced already, which gets a note instead.
 func (f *facts) unseenNotes(m api.ServiceMode) []string {
 	if unseen, found := f.unseen[m.Project]; found {
 		return []string{unseen.describe(m.Project) + "; check them with: docker compose config | bulkhead policy simulate -f -"}

@@ -87,8 +87,11 @@ func (f *facts) denials(o *Options) (open []Denial, futile int) {
 
 // teamDenials returns the denials in the graph, for a user who cannot read the review.
 func (f *facts) teamDenials() (out []api.HeldEdge) {
+	if !f.team {
+		return nil
+	}
 	for _, e := range f.graph.Edges {
-		if f.team && e.Verdict == api.VerdictDeny && e.Denied+e.Count > 0 {
+		if e.Verdict == api.VerdictDeny && e.Denied+e.Count > 0 {
 			const reason = "policy denies it; add a rule, or ask a cluster administrator to decide it"
 			out = append(out, api.HeldEdge{Edge: e, State: stateDenied, Reason: reason})
 		}
@@ -140,7 +143,7 @@ func firstDenials(all []Denial) (shown []Denial) {
 	for _, d := range all {
 		client := d.Client
 		if d.fromOutside() {
-			client = ""
+			client = "" // all outside clients share one limit
 		}
 		perClient[client]++
 		if perClient[client] <= maxPerClient {
@@ -157,11 +160,14 @@ func (f *facts) starvedBy(service string, o *Options) (out []Blocker) {
 		return nil
 	}
 	all, _ := f.denials(o)
-	all = slices.DeleteFunc(all, func(d Denial) bool {
+	var blocking []Denial
+	for _, d := range all {
 		passesForNow := d.State != stateDenied && d.Decided == nil
-		return !touches(d.Edge, service) || passesForNow
-	})
-	for _, d := range firstDenials(all) {
+		if touches(d.Edge, service) && !passesForNow {
+			blocking = append(blocking, d)
+		}
+	}
+	for _, d := range firstDenials(blocking) {
 		out = append(out, Blocker{Reason: edgeText(d.Edge) + " is denied: " + quote.Text(d.Reason), Commands: d.Commands, edge: d.Edge})
 	}
 	return out
@@ -180,9 +186,12 @@ func (r *run) askable() []api.HeldEdge {
 
 // printDenials prints the denials that no blocker has named.
 func (r *run) printDenials() {
-	unnamed := slices.DeleteFunc(slices.Clone(r.report.Denials), func(d Denial) bool {
-		return r.report.hasBlocker(func(b Blocker) bool { return sameEdge(b.edge, d.Edge) })
-	})
+	var unnamed []Denial
+	for _, d := range r.report.Denials {
+		if !r.report.hasBlocker(func(b Blocker) bool { return sameEdge(b.edge, d.Edge) }) {
+			unnamed = append(unnamed, d)
+		}
+	}
 	shown := firstDenials(unnamed)
 	for _, d := range shown {
 		times := cli.Plural(int(max(d.Denied, d.Count)), "time", "times")
@@ -241,10 +250,10 @@ func (f *facts) breakRemedies(e api.Edge, o *Options) []string {
 			return f.decisions(known, o)
 		}
 	}
-	denied := func(g api.Edge) bool {
+	isAlerted := func(g api.Edge) bool { // the active policies deny it, and mode alert lets it pass
 		return sameEdge(byName(api.HeldEdge{Edge: g}).Edge, e) && g.Verdict == api.VerdictAlert
 	}
-	if !slices.ContainsFunc(f.graph.Edges, denied) {
+	if !slices.ContainsFunc(f.graph.Edges, isAlerted) {
 		return nil
 	}
 	return f.decisions(api.HeldEdge{Edge: e}, o)

@@ -31,8 +31,8 @@ func (r *run) makeOffers(ctx context.Context) error {
 		switch {
 		case err != nil:
 			return err
-		case step == nil:
-		case r.answers == nil:
+		case step == nil: // no policy needs this edit
+		case r.terminal == nil:
 			r.notef("%s; to see the step: %s", summary, r.offerCommand(action))
 		default:
 			if err := r.take(ctx, step); err != nil {
@@ -86,7 +86,7 @@ func (r *run) takeOnly(ctx context.Context) error {
 		}
 	}
 	r.report.Done = taken && !r.undecided
-	if step != nil && step.State == Planned && r.answers == nil {
+	if step != nil && step.State == Planned && r.terminal == nil {
 		r.report.Next = r.offerCommand(r.opts.Only) + " --yes"
 	}
 	r.adaptCommands()

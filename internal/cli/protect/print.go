@@ -171,11 +171,13 @@ func (r *run) printAccepted(step *Step) {
 		}
 	}
 	for _, risk := range Risks {
-		switch services := servicesByRisk[risk]; len(services) {
-		case 0:
-		case len(step.Services):
+		services := servicesByRisk[risk]
+		if len(services) == 0 {
+			continue
+		}
+		if len(services) == len(step.Services) {
 			r.printf("  accepted risk: %s\n", risk)
-		default:
+		} else {
 			r.printf("  accepted risk: %s, for %s\n", risk, list(services))
 		}
 	}
@@ -190,7 +192,7 @@ func (r *run) printRules(step *Step, details bool) {
 	for _, line := range lines {
 		r.printf("  %s\n", quote.Text(line))
 	}
-	if abridged && r.answers == nil {
+	if abridged && r.terminal == nil {
 		r.printf("  to list each rule, add --details\n")
 	}
 }

@@ -3,7 +3,6 @@ package protect
 import (
 	"context"
 	"fmt"
-	"maps"
 	"net/url"
 	"slices"
 
@@ -19,13 +18,18 @@ import (
 // pruneStep removes the permissions of the run's services that name only namespaces that do not exist. Whoever creates
 // such a namespace again would get them.
 func (r *run) pruneStep(ctx context.Context, active []activePolicy) (*Step, string, error) {
-	missing := map[string]bool{}
-	isMissing := func(namespace string) bool {
-		if _, known := missing[namespace]; !known { // a namespace that the user may not read counts as present
+	lookedUp := map[string]bool{}
+	var missing []string
+	// exists asks the cluster once for each namespace, and collects the missing ones.
+	exists := func(namespace string) bool {
+		if !lookedUp[namespace] {
+			lookedUp[namespace] = true
 			err := r.env.Kube.Get(ctx, "/api/v1/namespaces/"+url.PathEscape(namespace), &corev1.Namespace{})
-			missing[namespace] = api.HasCode(err, api.NotFound)
+			if api.HasCode(err, api.NotFound) { // a namespace that the user may not read counts as present
+				missing = append(missing, namespace)
+			}
 		}
-		return missing[namespace]
+		return !slices.Contains(missing, namespace)
 	}
 	var c change
 	for _, p := range active {
@@ -33,7 +37,7 @@ func (r *run) pruneStep(ctx context.Context, active []activePolicy) (*Step, stri
 		if !concerned || p.shadow() || p.Source != state.SourceKubernetes {
 			continue
 		}
-		d, err := pruned(p, isMissing)
+		d, err := pruned(p, exists)
 		if err != nil {
 			r.notef("%s names a namespace that does not exist: %v", p.key(), err)
 		} else if len(d.removes) > 0 {
@@ -45,19 +49,18 @@ func (r *run) pruneStep(ctx context.Context, active []activePolicy) (*Step, stri
 	}
 	step := &Step{Action: Prune, State: Planned, Risks: []string{"a namespace that you have yet to create loses its rules too"}}
 	step.setChange(c)
-	maps.DeleteFunc(missing, func(_ string, absent bool) bool { return !absent })
-	names := slices.Sorted(maps.Keys(missing))
-	return step, "rules name namespaces that do not exist: " + list(names), nil
+	slices.Sort(missing)
+	return step, "rules name namespaces that do not exist: " + list(missing), nil
 }
 
 // pruned returns a policy without its permissions for missing namespaces.
-func pruned(p activePolicy, isMissing func(string) bool) (d document, err error) {
+func pruned(p activePolicy, exists func(namespace string) bool) (d document, err error) {
 	d = document{key: p.key(), revision: &policyedit.Revision{Key: p.key()}}
 	parsed, _ := policy.Parse("policy", []byte(p.YAML)) // an unreadable policy is left alone
 	for i := range parsed {
 		for _, x := range policyedit.Permissions(&parsed[i]) {
 			names := namespacesOf(x.Peer)
-			if len(names) == 0 || slices.ContainsFunc(names, func(name string) bool { return !isMissing(name) }) {
+			if len(names) == 0 || slices.ContainsFunc(names, exists) {
 				continue
 			}
 			d.revision.Remove = append(d.revision.Remove, x)
@@ -77,6 +80,7 @@ func pruned(p activePolicy, isMissing func(string) bool) (d document, err error)
 func namespacesOf(p *policy.Peer) []string {
 	switch {
 	case p == nil:
+		return nil
 	case p.Service != nil && p.Service.Namespace != "":
 		return []string{p.Service.Namespace}
 	case p.NamespaceSelector != nil:

@@ -36,6 +36,7 @@ func (r *run) decide(ctx context.Context) error {
 	return err
 }
 
+// decideService raises the questions about one service, and blocks it for each required one that remains open.
 func (r *run) decideService(ctx context.Context, s *Service) error {
 	if len(r.facts.own(s.Name)) > 0 {
 		return r.decideRevision(ctx, s)
@@ -58,8 +59,9 @@ func (r *run) decideService(ctx context.Context, s *Service) error {
 func (r *run) raiseAll(ctx context.Context, service string) (required []api.Question, err error) {
 	questions, err := r.questionsOf(ctx, service)
 	for _, q := range questions {
-		if q = r.raise(q); q.Open() && q.Required {
-			required = append(required, q)
+		raised := r.raise(q)
+		if raised.Open() && raised.Required {
+			required = append(required, raised)
 		}
 	}
 	return required, err
@@ -70,11 +72,12 @@ func (r *run) raise(q api.Question) api.Question {
 	if i := slices.IndexFunc(r.report.Questions, func(raised api.Question) bool { return raised.ID == q.ID }); i >= 0 {
 		return r.report.Questions[i]
 	}
-	if q.Open() && r.answers != nil {
+	if q.Open() && r.terminal != nil {
 		r.printQuestion(q)
-		if q.Answer = r.askChoice(q); q.Answer != "" {
+		q.Answer = r.askChoice(q)
+		if q.Answer != "" {
 			r.opts.Answers[q.ID] = q.Answer
-			clear(r.proposals)
+			clear(r.proposals) // they were generated without this answer
 		}
 	}
 	r.report.Questions = append(r.report.Questions, q)
@@ -107,7 +110,7 @@ func (r *run) printQuestion(q api.Question) {
 // has its commands.
 func (r *run) printOpenQuestions() {
 	for _, q := range r.report.Questions {
-		if !q.Open() || r.answers != nil {
+		if !q.Open() || r.terminal != nil {
 			continue
 		}
 		r.printQuestion(q)

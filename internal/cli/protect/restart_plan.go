@@ -34,7 +34,7 @@ func (r *run) planRestarts(ctx context.Context) {
 		if len(commands) == 0 || !needed[commands[0]] {
 			continue
 		}
-		delete(needed, commands[0])
+		delete(needed, commands[0]) // list each command once
 		restart := Restart{Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service)}
 		r.report.Restarts = append(r.report.Restarts, restart)
 	}

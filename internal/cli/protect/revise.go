@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"k8s.io/apimachinery/pkg/util/intstr"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
@@ -46,8 +44,10 @@ func (r *run) decideRevision(ctx context.Context, s *Service) error {
 		if q.Answer == "" && r.recorded(s.Name)[q.ID] == keepChoice {
 			q.Answer = keepChoice
 		}
-		if r.raise(q).Answer == narrowChoice {
-			if required, err := r.raiseAll(ctx, s.Name); err != nil || len(required) > 0 {
+		q = r.raise(q)
+		if q.Answer == narrowChoice {
+			required, err := r.raiseAll(ctx, s.Name)
+			if err != nil || len(required) > 0 {
 				r.undecided = true
 				return err
 			}
@@ -95,7 +95,10 @@ func parseOne(text string) *policy.Policy {
 func (r *run) compare(ctx context.Context, service string) (out []comparison, err error) {
 	for _, p := range r.facts.own(service) {
 		c := comparison{live: parseOne(p.YAML), text: p.YAML}
-		if c.live == nil || len(c.wide())+len(r.allAnswers().Of(service)) == 0 {
+		if c.live == nil {
+			continue
+		}
+		if len(c.wide()) == 0 && len(r.allAnswers().Of(service)) == 0 { // nothing to narrow, and no answer to apply
 			continue
 		}
 		format := "native"
@@ -116,13 +119,17 @@ func (r *run) compare(ctx context.Context, service string) (out []comparison, er
 }
 
 // wide returns the broad permissions that would not be generated, in the directions that would be isolated.
-func (c *comparison) wide() []policyedit.Permission {
-	return slices.DeleteFunc(policyedit.Permissions(c.live), func(x policyedit.Permission) bool {
+func (c *comparison) wide() (out []policyedit.Permission) {
+	for _, x := range policyedit.Permissions(c.live) {
 		leftOpen := func(r api.ProposedRule) bool {
 			return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
 		}
-		return broadPeer(x.Peer) == "" || x.In(c.proposed) || slices.ContainsFunc(c.rules, leftOpen)
-	})
+		isBroad := broadPeer(x.Peer) != ""
+		if isBroad && !x.In(c.proposed) && !slices.ContainsFunc(c.rules, leftOpen) {
+			out = append(out, x)
+		}
+	}
+	return out
 }
 
 // revisions returns the active policies of a service, edited for the answers that they do not record yet.
@@ -136,10 +143,13 @@ func (r *run) revisions(ctx context.Context, service string) (docs []document, e
 		return nil, err
 	}
 	recorded := r.recorded(service)
-	questions = slices.DeleteFunc(questions, func(q api.Question) bool { return q.Answer == "" || q.Answer == recorded[q.ID] })
-	answers := proposal.Answers{}
+	var newlyAnswered []api.Question
+	answers := proposal.Answers{} // to record
 	for _, q := range questions {
-		answers[q.ID] = q.Answer
+		if q.Answer != "" && q.Answer != recorded[q.ID] {
+			newlyAnswered = append(newlyAnswered, q)
+			answers[q.ID] = q.Answer
+		}
 	}
 	wideID := wideQuestion(service, nil).ID
 	choice := r.allAnswers()[wideID]
@@ -147,7 +157,7 @@ func (r *run) revisions(ctx context.Context, service string) (docs []document, e
 		answers[wideID] = keepChoice
 	}
 	for _, c := range list {
-		revision := c.revision(questions, choice == narrowChoice)
+		revision := c.revision(newlyAnswered, choice == narrowChoice)
 		if len(answers) > 0 {
 			all := proposal.Recorded(c.live)
 			maps.Copy(all, answers)
@@ -235,27 +245,6 @@ func isAbout(q api.Question, x policyedit.Permission) bool {
 	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
 		return protocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
 	})
-}
-
-// overlap reports whether two ports may have a number in common. A nil port stands for all.
-func overlap(a, b *policy.Port) bool {
-	if a == nil || b == nil {
-		return true
-	}
-	aFirst, aLast := numbers(a)
-	bFirst, bLast := numbers(b)
-	return protocolOf(a) == protocolOf(b) && aFirst <= bLast && bFirst <= aLast
-}
-
-// numbers returns the range of numbers that a port may stand for. A name may stand for any.
-func numbers(p *policy.Port) (first, last int32) {
-	switch {
-	case p == nil || p.Port == nil || p.Port.Type == intstr.String:
-		return 0, 65535
-	case p.EndPort != nil:
-		return p.Port.IntVal, *p.EndPort
-	}
-	return p.Port.IntVal, p.Port.IntVal
 }
 
 // closedDirections returns a proposed rule for each direction in which the active policies of a service allow nothing.

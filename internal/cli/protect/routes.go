@@ -20,6 +20,10 @@ type routeCall struct {
 	backend api.RouteBackend
 }
 
+func hasCall(calls []routeCall, e api.Edge) bool {
+	return slices.ContainsFunc(calls, func(c routeCall) bool { return sameEdge(c.Edge, e) })
+}
+
 // routeCalls returns the calls of the routes that concern the run, except those that were refused, and notes on the
 // routes that could not be checked.
 func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string, err error) {
@@ -32,11 +36,12 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 		for _, b := range route.Backends {
 			e := api.Edge{Client: route.Controller, Server: b.Server, Protocol: b.Protocol, Port: b.Port}
 			concernsRun := route.Namespace == r.opts.Namespace || r.opts.Selects(e.Server) || r.opts.Selects(e.Client)
-			switch {
-			case b.Refused || !concernsRun:
-			case route.Controller == "":
+			if b.Refused || !concernsRun {
+				continue
+			}
+			if route.Controller == "" { // without a client, there is no call to check
 				notes = append(notes, quote.Text(route.Note))
-			case !slices.ContainsFunc(calls, func(c routeCall) bool { return sameEdge(c.Edge, e) }):
+			} else if !hasCall(calls, e) {
 				calls = append(calls, routeCall{Edge: e, route: route.Kind + " " + route.Namespace + "/" + route.Name, backend: b})
 			}
 		}
@@ -122,7 +127,7 @@ func (r *run) acceptRoutes(ctx context.Context) error {
 	}
 	for _, d := range review.Unseen {
 		e := api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}
-		if !slices.ContainsFunc(calls, func(c routeCall) bool { return sameEdge(c.Edge, e) }) {
+		if !hasCall(calls, e) {
 			continue
 		}
 		request := api.ReviewRequest{Decision: "accept", Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}

@@ -38,12 +38,12 @@ type Options struct {
 
 // run is the state of one call of [Run].
 type run struct {
-	env     *cli.Env
-	client  *api.Client
-	opts    *Options
-	answers *bufio.Reader // nil if the user cannot be asked
-	facts   *facts
-	report  *Report
+	env      *cli.Env
+	client   *api.Client
+	opts     *Options
+	terminal *bufio.Reader // reads the user's replies; nil if the user cannot be asked
+	facts    *facts
+	report   *Report
 
 	proposals map[proposalKey]api.Proposal
 	written   proposal.Answers // in the files of the output directory
@@ -60,7 +60,7 @@ func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 		return nil, err
 	}
 	if env.Interactive && !o.Yes && r.env.PrintsText() {
-		r.answers = bufio.NewReader(env.In)
+		r.terminal = bufio.NewReader(env.In)
 	}
 	if o.Trial > 0 {
 		err := r.startTrial(ctx)
@@ -138,73 +138,10 @@ func (r *run) refresh(ctx context.Context) (err error) {
 	return nil
 }
 
-// askReviews lets the user decide the edges that block services or are denied. --yes never decides one, because it may
-// be an attack.
-func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
-	if r.answers == nil {
-		return false, nil
-	}
-	for _, e := range r.askable() {
-		if !r.opts.Selects(e.Client) && !r.opts.Selects(e.Server) {
-			continue
-		}
-		r.printEdge(e)
-		decision, opposite := r.askDecision()
-		if decision == "" {
-			continue
-		}
-		request := api.ReviewRequest{Decision: decision, Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
-		if _, err := r.client.Decide(ctx, request); err != nil {
-			return false, err
-		}
-		decided = true
-		r.printf("  undo: bulkhead review %s %s\n\n", opposite, edgeArgs(e.Edge))
-	}
-	return decided, nil
-}
-
-// askDecision returns the review decision that the user enters and the one that undoes it, or "" to decide later.
-func (r *run) askDecision() (decision, opposite string) {
-	switch r.ask("Allow it in policy? [a]ccept, [r]efuse, decide [L]ater:") {
-	case "a", "accept":
-		return "accept", "refuse"
-	case "r", "refuse":
-		return "refuse", "accept"
-	}
-	return "", ""
-}
-
-func (r *run) ask(question string) string {
-	fmt.Fprint(r.env.Err, question+" ")
-	line, _ := r.answers.ReadString('\n') // the end of the input is no answer, which changes nothing
-	return strings.ToLower(strings.TrimSpace(line))
-}
-
-// confirmed reports whether the user wants a step to be taken.
-func (r *run) confirmed(step *Step) bool {
-	for r.answers != nil {
-		question := "Continue? [y/N]"
-		if step.Policies != "" {
-			question = "Continue? [y/N, d for the details, or s to show the policies]"
-		}
-		switch answer := r.ask(question); answer {
-		case "d":
-			r.printRules(step, true)
-		case "s":
-			for line := range strings.Lines(step.Policies) {
-				fmt.Fprintln(r.env.Out, "  "+quote.Text(strings.TrimSuffix(line, "\n")))
-			}
-		default:
-			return answer == "y" || answer == "yes"
-		}
-	}
-	return r.opts.Yes
-}
-
 // take shows a step, and applies or writes it if it is confirmed.
 func (r *run) take(ctx context.Context, step *Step) error {
 	r.printStep(step)
-	if !r.confirmed(step) {
+	if !r.confirm(step) {
 		return nil
 	}
 	if r.opts.Out != "" {
@@ -310,7 +247,7 @@ func (r *run) conclude() {
 	unprotected := slices.ContainsFunc(r.report.Services, func(s *Service) bool { return !s.protected() })
 	r.report.Done = !stepsRemain && !unprotected && !r.undecided
 	switch {
-	case planned && r.answers == nil:
+	case planned && r.terminal == nil:
 		r.report.Next = r.command("--yes")
 	case !r.report.Done:
 		r.report.Next = r.command()
@@ -322,7 +259,7 @@ func (r *run) adaptCommands() {
 	for _, s := range r.report.Services {
 		for _, b := range slices.Concat(s.Blockers, s.Accepted) {
 			for i, command := range b.Commands {
-				b.Commands[i] = r.env.Suggest(command)
+				b.Commands[i] = r.env.Suggest(command) // b is a copy, but shares this slice with the report
 			}
 		}
 	}

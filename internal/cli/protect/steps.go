@@ -67,7 +67,8 @@ func (r *run) plan(ctx context.Context) error {
 	return nil
 }
 
-// documents returns the policies that the next action of a service applies.
+// documents returns the policies that the next action of a service applies. It blocks a service for which none can be
+// generated.
 func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
 	switch {
 	case s.Next == "" || r.facts.onlySetsMode(s.Name, s.Next):
@@ -78,10 +79,10 @@ func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
 		return r.additions(ctx, s)
 	}
 	docs, err := r.generate(ctx, s.Name)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case len(docs) == 0:
+	}
+	if len(docs) == 0 {
 		s.block(nil, Blocker{Reason: silent, Commands: r.closeCommands(s.Name)})
 	}
 	for i, d := range docs { // an active policy of the same name selects other workloads
@@ -112,12 +113,14 @@ func (r *run) planStep(ctx context.Context, action Action, docs map[string][]doc
 			return err
 		}
 		enforces := action == Enforce || action == Promote || action == Revise
-		if !r.blockHarmed(services, p, enforces) {
-			step.Risks = r.risks(p, action)
-			step.breaks = p.Breaks
-			r.report.Steps = append(r.report.Steps, step)
-			return nil
+		blocked := r.blockHarmed(services, p, enforces)
+		if blocked {
+			continue // plan the step again without the blocked services
 		}
+		step.Risks = r.risks(p, action)
+		step.breaks = p.Breaks
+		r.report.Steps = append(r.report.Steps, step)
+		return nil
 	}
 }
 
@@ -171,6 +174,7 @@ func (s *Step) setChange(c change) {
 // enforces has an incomplete preview. It reports whether it blocked any.
 func (r *run) blockHarmed(services []*Service, p api.Preview, enforces bool) (blocked bool) {
 	for _, s := range services {
+		// Forget the risks that were accepted for an earlier preview.
 		s.Accepted = slices.DeleteFunc(s.Accepted, func(b Blocker) bool { return b.Risk == riskBreaks || b.Risk == riskIncomplete })
 		for _, row := range p.Breaks {
 			// A policy can select more services than the one that it was generated for.
@@ -187,7 +191,7 @@ func (r *run) blockHarmed(services []*Service, p api.Preview, enforces bool) (bl
 		if enforces && len(p.Incomplete) > 0 {
 			s.block(r.opts.Accept, Blocker{Risk: riskIncomplete, Reason: "the preview is incomplete: " + strings.Join(p.Incomplete, "; ")})
 		}
-		blocked = blocked || s.Next == ""
+		blocked = blocked || s.Next == "" // block clears Next unless the risk is accepted
 	}
 	return blocked
 }

@@ -35,7 +35,7 @@ func (r *run) startTrial(ctx context.Context) error {
 	switch {
 	case step.State != Planned:
 		r.report.Next = afterTrial(step.Services, r.facts)
-	case r.answers == nil:
+	case r.terminal == nil:
 		r.report.Next = r.command("--trial "+r.opts.Trial.String(), "--yes")
 	}
 	r.adaptCommands()
@@ -49,7 +49,7 @@ func (r *run) startTrial(ctx context.Context) error {
 func (r *run) trialStep(until time.Time) (*Step, error) {
 	step := &Step{Action: StartTrial, State: Planned, Until: &until}
 	var c change
-	var t trial.Trial
+	var t trial.Trial // the last one; the trials differ only in their service
 	for _, name := range r.opts.TrialServices {
 		service, err := identity.ParseService(r.facts.serviceOfProject(name))
 		if err != nil {
@@ -128,8 +128,11 @@ func afterTrial(services []string, f *facts) string {
 func (r *run) planTrials() {
 	step := &Step{Action: EndTrial, State: Planned}
 	for _, p := range r.facts.trials {
+		concernsRun := r.opts.Selects(p.Trial) || r.facts.applicationOf(p.Trial) == r.opts.Namespace
+		if !concernsRun {
+			continue
+		}
 		switch {
-		case !r.opts.Selects(p.Trial) && r.facts.applicationOf(p.Trial) != r.opts.Namespace:
 		case p.Expires != nil:
 			r.notef("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, cli.Date(*p.Expires))
 		case r.opts.Out == "":

@@ -62,7 +62,7 @@ func (r *run) restoreAnnotations(services []string) (commands []string) {
 // so that it reverts no change elsewhere.
 func (r *run) rollback(ctx context.Context, docs []document) string {
 	h, _ := r.client.ObjectHistory(ctx) // without a number, the command reverts the latest change
-	numbers := map[string]string{}      // by namespace
+	numbers := map[string]string{}      // by namespace: the argument that names the change before the edit, or ""
 	for _, d := range docs {
 		numbers[d.key.Namespace] = ""
 	}
@@ -94,5 +94,5 @@ func (r *run) restoreLabel(ctx context.Context, namespace string) string {
 			break
 		}
 	}
-	return command + "-"
+	return command + "-" // this suffix makes kubectl remove the label
 }

@@ -80,22 +80,3 @@ func peerText(p *policy.Peer) string {
 	}
 	return "nodes"
 }
-
-// portText formats a port as [api.ProposedRule] does.
-func portText(p *policy.Port) string {
-	text := protocolOf(p)
-	if p.Port != nil {
-		text += "/" + p.Port.String()
-	}
-	if p.EndPort != nil {
-		text += fmt.Sprintf("-%d", *p.EndPort)
-	}
-	return text
-}
-
-func protocolOf(p *policy.Port) string {
-	if p.Protocol == identity.AnyProtocol {
-		return identity.TCP.String()
-	}
-	return p.Protocol.String()
-}

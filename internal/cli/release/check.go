@@ -92,7 +92,7 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	c.report.Workloads = len(c.deployed)
 	c.checkDeclared(m, now, next)
 	c.checkObserved()
-	c.report.Notes = lastOfEach(c.report.Notes, func(note string) any { return note })
+	c.report.Notes = lastOfEach(c.report.Notes, func(note string) any { return note }) // removes duplicates
 	return c.report, nil
 }
 
@@ -117,7 +117,7 @@ func (c *checker) checkPolicies(service identity.Service) {
 		var lost, open, closed []string
 		for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 			switch {
-			case w.HostNetwork || len(c.after.own(w, d)) > 0:
+			case w.HostNetwork || len(c.after.own(w, d)) > 0: // it needs no policy, or has one
 			case len(c.before.own(old, d)) > 0:
 				lost = append(lost, c.before.own(old, d)[0].Key().String())
 			case old != nil && !strings.HasPrefix(old.ID, standInPrefix): // the release changes nothing
@@ -151,7 +151,7 @@ func (c *checker) checkDeclared(m *Manifests, now, next content) {
 	for _, d := range c.before.references(now.pods) {
 		for _, port := range d.ports {
 			if !c.before.allows(d.call(port)) {
-				c.reported[rowOf(d.call(port))] = true
+				c.reported[rowOf(d.call(port))] = true // keeps deny from reporting it
 			}
 		}
 	}
@@ -204,7 +204,7 @@ func (s *state) between(client, server identity.Service, port identity.Container
 
 // check reports a dependency that is allowed on none of its ports, and plans its rules.
 func (c *checker) check(d dependency) {
-	possible := d.ports
+	possible := d.ports // any one of these satisfies the dependency, but only d.ports are reported
 	if d.morePorts {
 		admitted := c.after.portsInRules(d.server, policy.Ingress)
 		possible = slices.Concat(d.ports, admitted, c.after.portsInRules(d.client, policy.Egress))
@@ -213,7 +213,7 @@ func (c *checker) check(d dependency) {
 		}
 	}
 	if len(d.ports) == 0 {
-		d.ports = []identity.ContainerPort{{Protocol: identity.TCP}}
+		d.ports = []identity.ContainerPort{{Protocol: identity.TCP}} // port 0 stands for an unknown port
 		possible = append(possible, d.ports...)
 	}
 	if slices.ContainsFunc(possible, func(p identity.ContainerPort) bool { return c.after.allows(d.call(p)) }) {
@@ -224,6 +224,7 @@ func (c *checker) check(d dependency) {
 	}
 }
 
+// deny reports a call once, and plans the rules that allow it.
 func (c *checker) deny(call allow.Call, reason string) {
 	denial := Denial{Dependency: rowOf(call)}
 	if c.reported[denial.Dependency] {

@@ -127,13 +127,13 @@ func (s *composeService) ports(mentioned []string) (out []identity.ServicePort) 
 	}
 	slices.Sort(mentioned)
 	for _, text := range append(texts, mentioned...) {
-		digits, name, _ := strings.Cut(text, "/")
-		number, badNumber := strconv.ParseUint(digits, 10, 16) // fails for a range
-		protocol, badProtocol := identity.ParseProtocol(cmp.Or(name, "tcp"))
+		digits, protocolName, _ := strings.Cut(text, "/")
+		number, numberErr := strconv.ParseUint(digits, 10, 16) // fails for a range
+		protocol, protocolErr := identity.ParseProtocol(cmp.Or(protocolName, "tcp"))
 		known := slices.ContainsFunc(out, func(p identity.ServicePort) bool {
-			return p.Port == uint16(number) && (name == "" || p.Protocol == protocol)
+			return p.Port == uint16(number) && (protocolName == "" || p.Protocol == protocol)
 		})
-		if badNumber == nil && badProtocol == nil && !known {
+		if numberErr == nil && protocolErr == nil && !known {
 			out = append(out, identity.ServicePort{Protocol: protocol, Port: uint16(number), Target: uint16(number)})
 		}
 	}

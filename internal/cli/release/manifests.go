@@ -46,7 +46,11 @@ func Read(files []api.File, namespace string) (*Manifests, error) {
 	for _, f := range files {
 		taken, err := m.takeFile(f, namespace)
 		errs = append(errs, err)
-		if !taken && reader.Add(f.Name, []byte(f.Data)).Policies {
+		if taken {
+			continue
+		}
+		added := reader.Add(f.Name, []byte(f.Data))
+		if added.Policies {
 			m.PolicyFiles = append(m.PolicyFiles, f)
 		}
 	}
@@ -62,8 +66,8 @@ func Read(files []api.File, namespace string) (*Manifests, error) {
 // Deploys reports whether the files have workloads or routes.
 func (m *Manifests) Deploys() bool { return len(m.workloads)+len(m.routes)+len(m.projects) > 0 }
 
-// takeFile reads a file that has no Kubernetes objects.
-func (m *Manifests) takeFile(f api.File, projectName string) (bool, error) {
+// takeFile reads a list of workloads or a Compose file. taken is false for any other file, which has Kubernetes objects.
+func (m *Manifests) takeFile(f api.File, projectName string) (taken bool, err error) {
 	if err := offline.RejectListing(f.Name, []byte(f.Data)); err != nil {
 		return true, err
 	}
@@ -79,7 +83,8 @@ func (m *Manifests) takeFile(f api.File, projectName string) (bool, error) {
 	return true, err
 }
 
-func (m *Manifests) takeObject(group, kind, namespace string, decode func(any) error) (bool, error) {
+// takeObject reads a route or a ConfigMap. taken is false for any other object.
+func (m *Manifests) takeObject(group, kind, namespace string, decode func(any) error) (taken bool, err error) {
 	switch {
 	case routes.Reads(group, kind):
 		var o routes.Object

@@ -92,7 +92,7 @@ func (c content) with(release content) content {
 	}
 	for _, w := range release.workloads {
 		w.Addrs = addrs[w.Service]
-		delete(addrs, w.Service)
+		delete(addrs, w.Service) // only one workload can have these addresses
 		out.workloads = append(out.workloads, w)
 	}
 	for i := range c.pods {

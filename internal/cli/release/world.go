@@ -55,11 +55,17 @@ func FromDaemon(ctx context.Context, c *api.Client) (*World, error) {
 		return nil, err
 	}
 	w.observed = graph.Edges
-	for _, part := range []struct {
+	optional := []struct {
 		name string
 		load func(context.Context, *api.Client) error
-	}{{"workloads", w.loadWorkloads}, {"review decisions", w.loadReview}, {"controllers of routes", w.loadControllers}} {
-		switch err := part.load(ctx, c); {
+	}{
+		{"workloads", w.loadWorkloads},
+		{"review decisions", w.loadReview},
+		{"controllers of routes", w.loadControllers},
+	}
+	for _, part := range optional {
+		err := part.load(ctx, c)
+		switch {
 		case api.HasCode(err, api.Denied):
 			w.notes = append(w.notes, "your role cannot read the "+part.name+", so the check lacks them")
 		case api.HasCode(err, api.NotFound): // an earlier daemon

@@ -73,10 +73,10 @@ func fileIn(dir string, p *policy.Policy) string {
 	if file == "" || file == "-" {
 		return ""
 	}
-	absoluteDir, badDir := filepath.Abs(dir)
-	absoluteFile, badFile := filepath.Abs(file)
+	absoluteDir, dirErr := filepath.Abs(dir)
+	absoluteFile, fileErr := filepath.Abs(file)
 	relative, err := filepath.Rel(absoluteDir, absoluteFile)
-	if errors.Join(badDir, badFile, err) != nil || !filepath.IsLocal(relative) {
+	if errors.Join(dirErr, fileErr, err) != nil || !filepath.IsLocal(relative) {
 		return ""
 	}
 	return filepath.Clean(file)

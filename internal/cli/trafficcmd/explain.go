@@ -56,10 +56,22 @@ func parsePort(s string) (api.ExplainRequest, error) {
 	switch {
 	case err != nil && p.HasPorts():
 		req.PortName = port
-	case err != nil, n > 65535, n < 0, n == 0 && p.HasPorts(), n > 255 && p.IsICMP():
+	case err != nil || !isValidPort(p, n):
 		return api.ExplainRequest{}, fmt.Errorf("port %q: %q is not a valid port for %s", s, port, p)
 	default:
 		req.Port = uint16(n)
 	}
 	return req, nil
+}
+
+// isValidPort reports whether n is a port of a protocol, or a message type of ICMP.
+func isValidPort(p identity.Protocol, n int) bool {
+	lowest, highest := 0, 65535
+	if p.HasPorts() {
+		lowest = 1
+	}
+	if p.IsICMP() {
+		highest = 255
+	}
+	return lowest <= n && n <= highest
 }

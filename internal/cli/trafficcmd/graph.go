@@ -47,7 +47,8 @@ func (a *app) graph() *cobra.Command {
 	return cmd
 }
 
-// renameWorld gives a display name to the node for all outside hosts, which the API calls "world".
+// renameWorld gives a display name to the node for all outside hosts, which the API calls "world". It edits the nodes
+// and edges in place, so the caller sees the change.
 func renameWorld(g api.Graph) {
 	name := func(s *string) {
 		if *s == "world" {
@@ -129,9 +130,10 @@ func (e arrow) label() string {
 // position of the first of them.
 func mergeDenied(edges []api.Edge) []arrow {
 	type pair struct{ client, server, protocol string }
+	alwaysDenied := func(e api.Edge) bool { return e.Count == 0 && e.Denied > 0 }
 	deniedPorts := map[pair]int{}
 	for _, e := range edges {
-		if e.Count == 0 && e.Denied > 0 {
+		if alwaysDenied(e) {
 			deniedPorts[pair{e.Client, e.Server, e.Protocol}]++
 		}
 	}
@@ -139,7 +141,7 @@ func mergeDenied(edges []api.Edge) []arrow {
 	index := map[pair]int{} // into out
 	for _, e := range edges {
 		p := pair{e.Client, e.Server, e.Protocol}
-		if e.Count > 0 || e.Denied == 0 || deniedPorts[p] < minMergedPorts {
+		if !alwaysDenied(e) || deniedPorts[p] < minMergedPorts {
 			out = append(out, arrow{Edge: e, ports: 1})
 			continue
 		}

@@ -89,7 +89,9 @@ func (a *app) printReview(r api.Review) {
 			quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
 	cli.PrintCaveats(a.Out, nil, r.Incomplete)
-	others := a.printRequests(slices.Concat(r.Alerted, r.Denied)) + a.printUnseen(r.Unseen) + a.printGrants(r.Grants)
+	others := a.printRequests(slices.Concat(r.Alerted, r.Denied)) // counts the other entries that need attention
+	others += a.printUnseen(r.Unseen)
+	others += a.printGrants(r.Grants)
 	if undecided > 0 {
 		fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\n"+
 			"next: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n",

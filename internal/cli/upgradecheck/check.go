@@ -191,8 +191,13 @@ func (n *node) addrsOf(end string) []netip.Addr {
 	if end == identity.Node.String() {
 		return n.addrs
 	}
-	return slices.DeleteFunc(slices.Clone(n.resolvers), func(a netip.Addr) bool {
+	var out []netip.Addr
+	for _, a := range n.resolvers {
 		p := n.before.Peer(a)
-		return p.String() != end && (p.Kind != identity.World || end != identity.Resolver.String())
-	})
+		isOutsideResolver := p.Kind == identity.World && end == identity.Resolver.String()
+		if p.String() == end || isOutsideResolver {
+			out = append(out, a)
+		}
+	}
+	return out
 }

@@ -131,11 +131,14 @@ func (r records) readNode(ctx context.Context, c *api.Client, name string) (*nod
 
 // noteEnd adds an address to which the daemon gave a shared role in a flow.
 func (n *node) noteEnd(name, addr string) {
-	switch a, err := netip.ParseAddr(addr); {
-	case err != nil:
-	case name == identity.Node.String():
+	a, err := netip.ParseAddr(addr)
+	if err != nil {
+		return
+	}
+	switch name {
+	case identity.Node.String():
 		n.addrs = ordered.Addrs(n.addrs, []netip.Addr{a})
-	case name == identity.Resolver.String():
+	case identity.Resolver.String():
 		n.resolvers = ordered.Addrs(n.resolvers, []netip.Addr{a})
 	}
 }

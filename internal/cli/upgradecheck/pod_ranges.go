@@ -42,12 +42,20 @@ func viewsOf(index *identity.Index, nodes map[string]identity.NodeInfo) (before,
 	}
 	used := map[string]identity.NodeInfo{}
 	for name, n := range nodes {
-		n.PodRanges = slices.DeleteFunc(slices.Clone(n.PodRanges), func(p netip.Prefix) bool {
-			isOutside := func(w *identity.Workload) bool { return !slices.ContainsFunc(w.Addrs, p.Contains) }
-			return len(pods[name]) == 0 || slices.ContainsFunc(pods[name], isOutside)
-		})
+		isUnused := func(p netip.Prefix) bool { return !usedByAll(p, pods[name]) }
+		n.PodRanges = slices.DeleteFunc(slices.Clone(n.PodRanges), isUnused)
 		used[name] = n
 	}
 	index.SetNodes(used)
 	return index.View(), after
+}
+
+// usedByAll reports whether there are pods, and each has an address in a range.
+func usedByAll(p netip.Prefix, pods []*identity.Workload) bool {
+	for _, w := range pods {
+		if !slices.ContainsFunc(w.Addrs, p.Contains) {
+			return false
+		}
+	}
+	return len(pods) > 0
 }
