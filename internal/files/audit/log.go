@@ -76,7 +76,8 @@ func (l *Log) newest() (e api.AuditEntry, err error) {
 
 func (l *Log) old(n int) string { return logfile.Name(l.path, n) }
 
-// Next returns the line that follows the newest one. It becomes part of the log when it is passed to Add.
+// Next returns the line that follows the newest one. It becomes part of the log when it is passed to Add. If the
+// current file is full, Next rotates the files first, because the line records the oldest line that is kept.
 func (l *Log) Next(e api.AuditEntry) []byte {
 	e.Line = l.last.Line + 1
 	e.Previous = l.last.Hash
@@ -91,6 +92,7 @@ func (l *Log) Next(e api.AuditEntry) []byte {
 		}
 	}
 	line, _ := json.Marshal(e) // strings and numbers always encode
+	// The line ends with the empty hash field. Replace that by the hash of everything before it.
 	body := bytes.TrimSuffix(line, []byte(hashField+`"}`))
 	return append(body, hashField+sum(body)+"\"}\n"...)
 }
@@ -108,7 +110,7 @@ func (l *Log) Add(line []byte) {
 	}
 }
 
-// write appends whole lines or nothing.
+// write appends the waiting lines and a new one. If that fails, it writes nothing, and all of them wait.
 func (l *Log) write(line []byte) (err error) {
 	l.waiting = slices.Concat(l.waiting, line)
 	for len(l.waiting) > maxWaiting {

@@ -32,6 +32,7 @@ func read(line []byte) (e api.AuditEntry, ok bool) {
 	return e, e.Hash == sum(line[:at]) && string(line[at:]) == hashField+e.Hash+"\"}\n"
 }
 
+// firstLine returns the number of the first line of a file.
 func firstLine(path string) (uint64, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -70,7 +71,7 @@ func (l *Log) Verify() (api.AuditReport, error) {
 		}
 	}
 	switch {
-	case c.fault != "":
+	case c.fault != "": // report only the first fault
 	case r.Last > 0 && c.next <= r.Last:
 		c.missing()
 	case c.hash != l.last.Hash:
@@ -108,7 +109,7 @@ func (c *chain) follow(f io.Reader) error {
 		case e.Line < c.next && c.hash == "": // rotated away, and not deleted yet
 		case e.Line > c.next:
 			c.missing()
-		case c.hash != "" && e.Previous != c.hash, e.Line < c.next:
+		case e.Line < c.next || (c.hash != "" && e.Previous != c.hash): // it does not follow the previous line
 			c.changed(c.next - 1)
 		default:
 			c.next = e.Line + 1
