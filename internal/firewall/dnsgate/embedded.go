@@ -29,12 +29,14 @@ func (a *Answers) openEmbedded() (err error) {
 	}
 	a.embedded = &embedded{log: log}
 	for _, resolver := range a.cfg.HostResolvers {
-		switch t, err := openTap(tapKey{a.cfg.Node, resolver}); {
-		case err == nil:
-			a.embedded.taps = append(a.embedded.taps, t)
-		case !errors.Is(err, syscall.EAFNOSUPPORT): // without IPv6, Docker cannot reach that resolver either
+		t, err := openTap(tapKey{a.cfg.Node, resolver})
+		if errors.Is(err, syscall.EAFNOSUPPORT) {
+			continue // without IPv6, Docker cannot reach that resolver either
+		}
+		if err != nil {
 			return fmt.Errorf("%w; the daemon needs CAP_NET_RAW", err)
 		}
+		a.embedded.taps = append(a.embedded.taps, t)
 	}
 	return nil
 }
@@ -45,8 +47,8 @@ func (e *embedded) poll() [][]byte {
 	return e.originals()
 }
 
-// originals returns the node's copy of each response that was already read from the log. A response for the name of a
-// container has no such copy, because Docker answers it itself.
+// originals consumes the responses that were already read from the log, and returns the node's copy of each. A response
+// for the name of a container has no such copy, because Docker answers it itself.
 func (e *embedded) originals() (out [][]byte) {
 	for _, forwarded := range e.log.all() {
 		for _, t := range e.taps {

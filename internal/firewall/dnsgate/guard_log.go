@@ -87,7 +87,7 @@ func (a *Answers) openLog(namespace string, groups ...uint16) (*guardAnswers, er
 	return &guardAnswers{sock: sock, buf: make([]byte, snap+guardHeaders), waiting: map[netip.AddrPort][][]byte{}}, nil
 }
 
-// messages returns the DNS messages that a queued packet completes. seen is false if no guard logged the packet.
+// messages removes and returns the DNS messages that a queued packet completes. seen is false if no guard logged the packet.
 func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 	g.drain()
 	if p.Protocol != identity.TCP {
@@ -140,6 +140,7 @@ func (g *guardAnswers) drain() {
 	}
 }
 
+// batch buffers the responses in one read from the socket.
 func (g *guardAnswers) batch(b []byte) {
 	for m := range netlink.Messages(b) {
 		if m.Kind != nflog.PacketKind {
@@ -172,7 +173,7 @@ func (g *guardAnswers) keep(p packet.Packet) {
 	g.bytes += len(p.Payload)
 	for len(g.dgrams) > maxLoggedAnswers || g.bytes > maxLoggedBytes {
 		g.bytes -= len(g.dgrams[0].payload)
-		g.dgrams[0].payload = nil
+		g.dgrams[0].payload = nil // releases the message
 		g.dgrams = g.dgrams[1:]
 	}
 }

@@ -83,6 +83,7 @@ func (n *Names) Update(list []Learned, now time.Time) (c Changes) {
 			until = now
 			spare = ruleset.NameForever
 		}
+		// Extend the timeout only when less than half of the spare time is left, so that not every answer changes the sets.
 		extend := until.Add(spare / 2).After(old.expires)
 		if extend {
 			state.expires = until.Add(spare)

@@ -190,6 +190,7 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 	return nil
 }
 
+// batch learns from the queued packets in one read from the socket, and sends their verdicts.
 func (a *Answers) batch(b []byte, learn func(flow.Answer) error) {
 	for m := range netlink.Messages(b) {
 		if m.Kind != nfqPacket || len(m.Body) < nft.GenSize {
@@ -222,6 +223,7 @@ func (a *Answers) read(b []byte, learn func(flow.Answer) error) (err error) {
 	return a.learn(a.messagesOf(p), learn)
 }
 
+// learn counts DNS messages, reports their names to Asked, and passes their answers to the callback.
 func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err error) {
 	for _, message := range messages {
 		a.messages.Add(1)
@@ -241,7 +243,7 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 
 // learnLogged learns the addresses in responses that were only logged, not queued.
 func (a *Answers) learnLogged(messages [][]byte, learn func(flow.Answer) error) {
-	if a.learn(messages, learn) != nil {
+	if err := a.learn(messages, learn); err != nil {
 		a.failed.Add(1)
 	}
 }
@@ -266,10 +268,10 @@ func (a *Answers) messagesOf(p packet.Packet) [][]byte {
 
 // sendVerdict sends the verdict for a queued packet.
 func (a *Answers) sendVerdict(id, verdict uint32) {
-	at := len(a.verdict) - 8
+	at := len(a.verdict) - 8 // the message ends with the verdict and the ID
 	binary.BigEndian.PutUint32(a.verdict[at:], verdict)
 	binary.BigEndian.PutUint32(a.verdict[at+4:], id)
-	if a.sock.Send(a.verdict) != nil {
+	if err := a.sock.Send(a.verdict); err != nil {
 		a.unanswered.Add(1)
 	}
 }

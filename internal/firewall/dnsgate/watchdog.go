@@ -22,15 +22,15 @@ func (a *Answers) startFollowUp(ctx context.Context, learn func(flow.Answer) err
 	progress = func() {
 		select {
 		case due <- struct{}{}:
-		default:
+		default: // a follow-up is already due
 		}
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var running sync.WaitGroup
 	running.Go(func() {
 		for { // the first iteration resets a watchdog that expired while there was no reader
-			if a.cfg.ResetWatchdog() != nil {
-				progress()
+			if err := a.cfg.ResetWatchdog(); err != nil {
+				progress() // try again after the delay
 			}
 			a.learnBypassed(learn)
 			select {

@@ -29,12 +29,15 @@ func takeFormerTables(k kernel, prefix string) (tables []formerTable, err error)
 			tables = append(tables, formerTable{table: table, addrs: map[netip.Addr][]*nft.Set{}})
 		}
 	})
+	if err != nil {
+		return tables, err
+	}
 	for _, t := range tables {
-		if err == nil {
-			err = t.take(k)
+		if err := t.take(k); err != nil {
+			return tables, err
 		}
 	}
-	return tables, err
+	return tables, nil
 }
 
 // take takes ownership of the table and reads its addresses.
@@ -80,13 +83,15 @@ func (t formerTable) release(k kernel, match func(netip.Addr) bool) (deleted boo
 		}
 	}
 	// If an element is missing, another program has deleted or changed the table, and it is of no more use.
-	if err = k.commit(changes...); err != nil && !errors.Is(err, unix.ENOENT) {
+	err = k.commit(changes...)
+	damaged := errors.Is(err, unix.ENOENT)
+	if err != nil && !damaged {
 		return false, err
 	}
 	for _, a := range released {
 		delete(t.addrs, a)
 	}
-	if err == nil && len(t.addrs) > 0 {
+	if !damaged && len(t.addrs) > 0 {
 		return false, nil
 	}
 	if err = k.commit(diff(t.table, nil)...); err != nil && !errors.Is(err, unix.ENOENT) {
@@ -97,11 +102,13 @@ func (t formerTable) release(k kernel, match func(netip.Addr) bool) (deleted boo
 
 // releaseFormer removes the matching addresses from tables, and returns those that still exist.
 func releaseFormer(k kernel, tables []formerTable, match func(netip.Addr) bool) (remaining []formerTable, err error) {
-	remaining = slices.DeleteFunc(tables, func(t formerTable) bool {
+	for _, t := range tables {
 		deleted, releaseErr := t.release(k, match)
 		err = errors.Join(err, releaseErr)
-		return deleted
-	})
+		if !deleted {
+			remaining = append(remaining, t)
+		}
+	}
 	return remaining, err
 }
 

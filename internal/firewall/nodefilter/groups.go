@@ -104,9 +104,13 @@ func (g *groups) add(name string, d policy.SharedDenial) {
 	}
 }
 
+// setUser makes u the user of exactly these addresses. An address without denials has no user.
 func (g *groups) setUser(u groupUser, addrs []netip.Addr) {
 	for a, old := range g.users {
-		if listed := slices.Contains(addrs, a); listed && len(u.denials) == 0 || !listed && old.id == u.id {
+		listed := slices.Contains(addrs, a)
+		lostDenials := listed && len(u.denials) == 0
+		givenUp := !listed && old.id == u.id
+		if lostDenials || givenUp {
 			delete(g.users, a)
 			g.stale = true
 		}
@@ -144,7 +148,8 @@ func (g *groups) dropUnused() {
 // flush writes the changes since the last call. If that fails, it starts over with a new table.
 func (g *groups) flush(k kernel) error {
 	if g.stale && !g.lost {
-		g.lost = g.write(k) != nil
+		err := g.write(k)
+		g.lost = err != nil
 	}
 	if !g.lost {
 		return nil
@@ -219,7 +224,8 @@ func (g *groups) read(k kernel, f func(hit)) error {
 			g.counters = nil
 		}
 	}
-	if g.lost = errors.Is(err, unix.ENOENT); g.lost {
+	g.lost = errors.Is(err, unix.ENOENT)
+	if g.lost {
 		return g.flush(k)
 	}
 	return err

@@ -44,7 +44,7 @@ type cidrSet struct {
 
 // cidrSets returns the sets of a group, in a fixed order.
 func cidrSets(g *policy.SharedGroup) (out []cidrSet) {
-	var keys [2][129]ruleset.KeyBuilder
+	var keys [2][129]ruleset.KeyBuilder // by family, as in ruleset.Families, and by prefix length
 	for _, p := range g.CIDRs {
 		k := &keys[0][p.Bits()]
 		if p.Addr().Is6() {
@@ -184,7 +184,8 @@ func denyChainName(d policy.Direction, reject bool, s ruleset.Family) string {
 func denyChain(d policy.Direction, reject bool, s ruleset.Family) *nft.Chain {
 	c := &nft.Chain{Name: denyChainName(d, reject, s)}
 	if d == policy.Ingress {
-		c.Add("", s.Key(s.Addr(false), ruleset.ProtocolField(), ruleset.Port(false, "th"), s.Addr(true)).Refresh(refusedSet+s.Digit(), 0))
+		request := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), s.SrcAddr())
+		c.Add("", request.Refresh(refusedSet+s.Digit(), 0))
 	}
 	if reject {
 		c.Add("", ruleset.IsL4(identity.TCP), ruleset.TCPLater(), ruleset.Drop()) // only its workload may end an open connection
@@ -204,9 +205,9 @@ func groupFrame(canReject bool) *nft.Table {
 	t.Chains = []*nft.Chain{prerouting, forward, output}
 	for _, s := range ruleset.Families {
 		t.Sets = append(t.Sets, recordSet(refusedSet+s.Digit(), flowKey(s), "server . protocol . port . client"))
-		prerouting.Add("", s.Key(s.Addr(true)).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(true, s)))
+		prerouting.Add("", s.Key(s.SrcAddr()).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(true, s)))
 		for _, c := range []*nft.Chain{forward, output} {
-			c.Add("", s.Key(s.Addr(false)).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(false, s)))
+			c.Add("", s.Key(s.DstAddr()).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(false, s)))
 		}
 		for _, d := range ruleset.Directions {
 			t.Chains = append(t.Chains, denyChain(d, false, s))
@@ -243,7 +244,7 @@ func addrSets(name string, addrs []netip.Addr) (out []*nft.Set) {
 	return out
 }
 
-// build returns the table for the current users.
+// build returns the table for the current users. It caches the chains of each denial in the denial.
 func (g *groups) build(name string) *nft.Table {
 	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: name, Chains: slices.Clone(g.frame.Chains)}
 	t.Sets = slices.Concat(g.frame.Sets, addrSets(workloadsSet, slices.Collect(maps.Keys(g.users))))
@@ -264,11 +265,11 @@ func (g *groups) build(name string) *nft.Table {
 	for _, name := range slices.Sorted(maps.Keys(g.denials)) {
 		d := g.denials[name]
 		t.Sets = append(t.Sets, addrSets(name+"_"+workloadsSet, addrs[name])...)
-		build := d.chains == nil
+		needsChains := d.chains == nil
 		for _, p := range d.allPackets() {
 			c := dispatch[dispatchChainName(p.sent(), p.Family)]
 			c.Rules = append(c.Rules, p.dispatch())
-			if build {
+			if needsChains {
 				d.chains = append(d.chains, p.buildChains(g.lists[d.Group.Name].sets)...)
 			}
 		}

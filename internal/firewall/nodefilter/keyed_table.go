@@ -113,7 +113,7 @@ func (t *keyedTable[K]) flush(k kernel) error {
 		return t.repair(k)
 	case slices.Equal(before, after):
 		return nil
-	case !t.active:
+	case !t.active: // repair creates the table
 		return t.repair(k)
 	}
 	if err := k.commit(diff(t.with(before), t.with(after))...); err != nil {
@@ -122,7 +122,7 @@ func (t *keyedTable[K]) flush(k kernel) error {
 	return nil
 }
 
-// with returns a copy of the table that contains the given elements.
+// with returns a copy of the table that contains the given elements. It sorts them in place.
 func (t *keyedTable[K]) with(elements []element) *nft.Table {
 	slices.SortFunc(elements, element.compare)
 	bySet := map[string][]nft.Element{}

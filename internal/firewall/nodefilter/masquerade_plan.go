@@ -70,7 +70,7 @@ func (p *masqueradePlan) deleteChains(step planStep, chains []*nft.Chain) {
 	}
 }
 
-// sorted returns the changes of a step in the order in which the kernel accepts them.
+// sorted sorts the changes of a step into the order in which the kernel accepts them, and returns them.
 func (p *masqueradePlan) sorted(step planStep) []nft.Change {
 	slices.SortStableFunc(p.steps[step], func(a, b nft.Change) int { return int(a.Op) - int(b.Op) })
 	return p.steps[step]
@@ -88,22 +88,24 @@ func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
 	}
 	for _, p := range plans {
 		for step := range planSteps {
-			switch changes := p.sorted(step); {
-			case len(changes) == 0:
-			case step != stepApply:
+			changes := p.sorted(step)
+			if len(changes) == 0 {
+				continue
+			}
+			if step != stepApply {
 				flush()
 				out = append(out, changes)
-			default:
-				if slices.ContainsFunc(p.addrs, func(a string) bool { return addrs[a] }) {
-					flush()
-				}
-				own := ruleset.PhasesOf(changes, restricts)
-				merged.More = append(merged.More, own.More...)
-				merged.Rules = append(merged.Rules, own.Rules...)
-				merged.Less = append(merged.Less, own.Less...)
-				for _, a := range p.addrs {
-					addrs[a] = true
-				}
+				continue
+			}
+			if slices.ContainsFunc(p.addrs, func(a string) bool { return addrs[a] }) {
+				flush()
+			}
+			own := ruleset.PhasesOf(changes, restricts)
+			merged.More = append(merged.More, own.More...)
+			merged.Rules = append(merged.Rules, own.Rules...)
+			merged.Less = append(merged.Less, own.Less...)
+			for _, a := range p.addrs {
+				addrs[a] = true
 			}
 		}
 	}

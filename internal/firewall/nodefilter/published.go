@@ -13,7 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -26,72 +25,6 @@ type Port struct {
 	Host     netip.AddrPort // an unspecified address stands for all addresses of its family
 	Protocol identity.Protocol
 	Port     uint16 // the port in the workload
-}
-
-const publishedTableName = nftnames.GuardPrefix + "published-ports-filter"
-
-// Interval sets of the published table. Each name is followed by 4 or 6.
-const (
-	publishedSet      = "published" // node . protocol . port
-	rejectingPortsSet = "rejecting" // the same key
-	deniedClientSet   = "denied"    // node . protocol . port . client
-	alertedClientSet  = "alerted"   // the same key
-)
-
-// publishedTable returns the table without elements. It filters every packet in both directions, so that a revoked
-// connection carries no more data, and resets such a connection at its next segment.
-func publishedTable(canReject bool) *nft.Table {
-	t := &nft.Table{Place: nft.AtNode, Family: nft.FamilyINet, Name: publishedTableName}
-	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Priority: AfterIPVS}}
-	output := &nft.Chain{Name: "output", Hook: &nft.Hook{Number: nft.HookOutput}}
-	revoked := &nft.Chain{Name: "revoked"}
-	input.Add("from the node", ruleset.OnLoopback(false), ruleset.Accept())
-	input.Add("", ctReply(), ruleset.Accept())
-	output.Add("", ruleset.OnLoopback(true), ruleset.Accept())
-	output.Add("", ruleset.TCPReset(), ruleset.Accept())
-	if canReject {
-		revoked.Add("", ruleset.IsL4(identity.TCP), ruleset.ResetTCP())
-		t.Chains = append(t.Chains, rejectChain())
-	}
-	revoked.Add("", ruleset.Drop())
-	for _, s := range ruleset.Families {
-		n := s.Digit()
-		port := flowKey(s)[:3]
-		t.Sets = append(t.Sets,
-			&nft.Set{Name: publishedSet + n, Key: port, Interval: true},
-			&nft.Set{Name: rejectingPortsSet + n, Key: port, Interval: true},
-			&nft.Set{Name: deniedClientSet + n, Key: flowKey(s), Interval: true},
-			&nft.Set{Name: alertedClientSet + n, Key: flowKey(s), Interval: true})
-		t.Sets = append(t.Sets, clientRecordSets(s)...)
-		t.Chains = append(t.Chains, publishedChains(s, canReject)...)
-		input.Add("", nodePort(s).In(publishedSet+n), ruleset.GoTo("client"+n))
-		response := s.Key(s.SrcAddr(), ruleset.ProtocolField(), ruleset.SrcPort("th"), s.DstAddr())
-		output.Add("", ctReply(), response.In(deniedClientSet+n), ruleset.GoTo(revoked.Name))
-	}
-	t.Chains = append(t.Chains, input, output, revoked)
-	t.Sort()
-	return t
-}
-
-func nodePort(s ruleset.Family) ruleset.Lookup {
-	return s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
-}
-
-func publishedChains(s ruleset.Family, canReject bool) []*nft.Chain {
-	n := s.Digit()
-	request := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), s.SrcAddr())
-	client := &nft.Chain{Name: "client" + n}
-	denied := &nft.Chain{Name: "deny" + n}
-	client.Add("", request.In(deniedClientSet+n), ruleset.GoTo(denied.Name))
-	client.Add("", ctStateNew(), request.In(alertedClientSet+n), request.Refresh(refusedSet+n, 0), ruleset.Accept())
-	client.Add("", ctStateNew(), request.Refresh(passedSet+n, 0))
-	denied.Add("", request.Refresh(refusedSet+n, 0))
-	denied.Add("", ctEstablished(), ruleset.GoTo("revoked"))
-	if canReject {
-		denied.Add("", nodePort(s).In(rejectingPortsSet+n), ruleset.GoTo(rejectChain().Name))
-	}
-	denied.Add("", ruleset.Drop())
-	return []*nft.Chain{client, denied}
 }
 
 // slot identifies a published port by address family, protocol and number.
@@ -193,9 +126,10 @@ func (b binding) elements() (out []element) {
 		e := nft.Element{Key: key(b.addrs.From(), clients.From()), End: key(b.addrs.To(), clients.To())}
 		out = append(out, element{set + family.Digit(), e})
 	}
-	add(publishedSet, netipx.IPRange{})
+	var noClient netipx.IPRange // for the sets whose key has no client
+	add(publishedSet, noClient)
 	if ruleset.Rejects(spec, policy.Ingress) {
-		add(rejectingPortsSet, netipx.IPRange{})
+		add(rejectingPortsSet, noClient)
 	}
 	set := deniedClientSet
 	if spec.Mode != policy.Enforce {

@@ -73,16 +73,16 @@ func (spec Spec) boundaryChains() []*nft.Chain {
 	spec.jumpToEmbedded(input)
 	input.Add("", multicastFrame(), GoTo(group.Name))
 	forward.Add("", multicastFrame(), GoTo(group.Name))
-	out := append(spec.connectChains(output, forward), pre, post, group, input, output, forward)
+	connect := spec.addConnectRules(output, forward)
 	input.Add(FilteredElsewhere, Accept())
 	output.Add(FilteredElsewhere, Accept())
-	return out
+	return append(connect, pre, post, group, input, output, forward)
 }
 
-// connectChains adds rules to the given base chains that reject denied outgoing TCP connections, and returns the chains
+// addConnectRules adds rules to the given base chains that reject denied outgoing TCP connections, and returns the chains
 // that they lead to. They are needed because the kernel cannot reject at postrouting. Allowed connections continue to
 // postrouting and are recorded there.
-func (spec Spec) connectChains(bases ...*nft.Chain) (out []*nft.Chain) {
+func (spec Spec) addConnectRules(bases ...*nft.Chain) (out []*nft.Chain) {
 	if !Rejects(spec, policy.Egress) {
 		return nil
 	}

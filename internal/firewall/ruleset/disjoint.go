@@ -76,7 +76,7 @@ type segment struct {
 }
 
 // segments divides the port or protocol axis at the ends of all intervals, and returns the addresses that are covered
-// in each piece. Adjacent pieces with the same addresses are merged. bounds selects the axis.
+// in each piece. Adjacent pieces with the same addresses are merged. bounds selects the axis. It sorts intervals in place.
 func segments(intervals []interval, bounds func(interval) (lo, hi int)) []segment {
 	sort.Slice(intervals, func(i, j int) bool {
 		a, _ := bounds(intervals[i])
@@ -91,7 +91,7 @@ func segments(intervals []interval, bounds func(interval) (lo, hi int)) []segmen
 	slices.Sort(cuts)
 	cuts = slices.Compact(cuts)
 	var out []segment
-	var active []interval
+	var active []interval // those that cover the current piece
 	for i := 0; i+1 < len(cuts); i++ {
 		from := cuts[i]
 		to := cuts[i+1] - 1

@@ -85,7 +85,8 @@ func NameElements(a netip.Addr, entries []policy.Entry) map[string][]nft.Element
 func (s Family) resolverSet(spec Spec) *nft.Set {
 	var addrs []netip.Addr
 	for _, a := range spec.Resolvers {
-		if a = a.Unmap().WithZone(""); !a.IsLoopback() {
+		a = a.Unmap().WithZone("")
+		if !a.IsLoopback() {
 			addrs = append(addrs, a)
 		}
 	}

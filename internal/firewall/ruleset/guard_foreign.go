@@ -36,8 +36,11 @@ type Protected struct {
 
 // Equal reports whether both have the same lists. Either may be nil.
 func (p *Protected) Equal(o *Protected) bool {
-	if p == o || p == nil || o == nil {
-		return p == o
+	if p == o {
+		return true
+	}
+	if p == nil || o == nil {
+		return false
 	}
 	return slices.Equal(p.Addrs, o.Addrs) &&
 		slices.Equal(p.Nodes, o.Nodes) &&

@@ -20,7 +20,7 @@ func (w chainBuilder) multicastRules(add addFunc) {
 	s := w.Family
 	s.familyKnown = false
 	switch {
-	case s.V6:
+	case s.V6: // IGMP exists only in IPv4
 	case w.out():
 		add("group membership", s.igmp(), notQuery(), Accept())
 	default:

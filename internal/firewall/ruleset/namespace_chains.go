@@ -20,7 +20,7 @@ type chainBuilder struct {
 	spec Spec
 	dir  policy.Direction
 
-	beforePostrouting bool // the chain runs before postrouting, where it can still reject; see connectChains
+	beforePostrouting bool // the chain runs before postrouting, where it can still reject; see addConnectRules
 }
 
 // out reports whether the chains are for outgoing packets.
@@ -36,7 +36,11 @@ func (w chainBuilder) name(suffix string) string {
 
 // opposite returns the builder for the same family and the opposite direction.
 func (w chainBuilder) opposite() chainBuilder {
-	w.dir = policy.Egress + policy.Ingress - w.dir
+	if w.out() {
+		w.dir = policy.Ingress
+	} else {
+		w.dir = policy.Egress
+	}
 	return w
 }
 

@@ -159,6 +159,7 @@ func (g PeerGroup) candidates(t *nft.Table, d policy.Direction) [2][]permission 
 }
 
 func readPermissions(s *nft.Set, d policy.Direction, form policy.Form) (out []permission) {
+	// A key has the protocol at offset 0, and the port or the ICMP type at offset 4.
 	port := func(key string) uint16 {
 		if form == policy.FormTypes {
 			return uint16(key[4])

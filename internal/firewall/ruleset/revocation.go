@@ -26,7 +26,7 @@ const maxSingleElements = 32
 func RevokedBy(changes []nft.Change) (r Revocation) {
 	for _, c := range changes {
 		switch {
-		case c.Op == nft.AddSet, c.Op == nft.AddCounter:
+		case c.Op == nft.AddSet, c.Op == nft.AddCounter: // these revoke nothing
 		case c.Op != nft.AddElements && c.Op != nft.DeleteElements:
 			r.All = true
 		case tightens(c) && isPolicySet(c.Name):
@@ -51,6 +51,7 @@ func isPolicySet(name string) bool {
 		strings.HasPrefix(name, GroupPrefix)
 }
 
+// addRevoked adds the accesses that a change of elements revokes. It sets All if they are too many, or cannot be listed.
 func (r *Revocation) addRevoked(c nft.Change) {
 	if len(c.Elements) > maxSingleElements || slices.Contains(c.Elements, nft.Catchall) {
 		r.All = true
@@ -103,7 +104,10 @@ func RemovedKeys(c nft.Change, d policy.Direction) iter.Seq[Access] {
 			return
 		}
 		for k := range changedAccesses(c, d) {
-			if !k.WholePeer() && !yield(k) {
+			if k.WholePeer() {
+				continue
+			}
+			if !yield(k) {
 				return
 			}
 		}

@@ -108,17 +108,18 @@ func (m traceMessage) drops() bool {
 	return false
 }
 
-// event decodes one message. An event in another program's table keeps the packet's previous stage.
+// event decodes one message, and records the stage that its packet has reached. An event in another program's table
+// keeps the packet's previous stage.
 func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool) {
 	m := parseTraceMessage(family, body)
 	e = m.traceEvent
-	tableStage, ours := p.stages[m.table]
+	tableStage, ours := p.tableStages[m.table]
 	sharedHook := m.chain == ruleset.FromChain || m.chain == ruleset.ToChain
 	if p.at == nft.AtNode && ours && sharedHook {
 		return e, false // these chains see the packets of all interfaces
 	}
 	previousStage, isProbe := p.known[m.id]
-	chainStage, inTraceChain := p.stages[m.table+" "+m.chain]
+	chainStage, inTraceChain := p.chainStages[m.table+" "+m.chain]
 	switch {
 	case inTraceChain && m.kind == traceByRule: // this is the rule that turned tracing on
 		e.stage = chainStage

@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// decided reports whether the outcome of the probe is known, and how long to wait for further events.
-func (t *Trace) decided(events []traceEvent) (time.Duration, bool) {
+// decided returns how long to wait for further events, and whether the outcome of the probe is known.
+func (t *Trace) decided(events []traceEvent) (wait time.Duration, known bool) {
 	got := t.summarize(events)
 	for _, s := range append(got.Steps[:], got.Node) {
 		if s.Fate == Dropped {

@@ -102,7 +102,7 @@ func echoRequest(v6 bool, id uint16) []byte {
 	request, _ := ruleset.Family{V6: v6}.EchoTypes()
 	b := []byte{request, 0, 0, 0, byte(id >> 8), byte(id), 0, 1}
 	if !v6 {
-		sum := uint32(request)<<8 + uint32(id) + 1
+		sum := uint32(request)<<8 + uint32(id) + 1 // the 16-bit words: type, identifier and sequence number
 		sum = sum>>16 + sum&0xffff
 		binary.BigEndian.PutUint16(b[2:], ^uint16(sum))
 	}

@@ -15,7 +15,7 @@ import (
 )
 
 // rememberSets records whether the seen and denied sets already have the probe's key. restore deletes the elements that
-// the probe added, so that the next real connection is logged.
+// the probe added, so that the next real connection is logged. It also removes a UDP probe's flow from the server's cache.
 func (t *Trace) rememberSets() (restore func() error, err error) {
 	ends := []struct {
 		workload *Workload
@@ -79,7 +79,7 @@ func (t *Trace) probeElement(peer netip.Addr) nft.Element {
 	key := ruleset.Access{Peer: peer, Proto: t.probe.Protocol, Port: t.probe.Port}
 	if t.probe.Protocol.IsICMP() {
 		request, _ := ruleset.Family{V6: peer.Is6()}.EchoTypes()
-		key.Port = uint16(request) << 8
+		key.Port = uint16(request) << 8 // the type and code 0 take the place of the port
 	}
 	return key.Element()
 }

@@ -26,15 +26,20 @@ const (
 
 // tracePart is the part of a trace in one network namespace: its tables, and the socket that receives its events.
 type tracePart struct {
-	workload  *Workload // provides the socket of the namespace
-	at        nft.Place
-	stages    map[string]Stage // maps the table and chain names in events to stages
-	created   bool             // the tables exist
-	capture   *nft.Socket
-	tables    []*nft.Table
-	filtering []*nft.Table        // the tables that filter the probe
-	handles   map[string][]uint64 // handles of our rules, by table and chain
-	known     map[uint32]Stage    // the latest stage of each packet that our rule marked, by trace ID
+	workload    *Workload // provides the socket of the namespace
+	at          nft.Place
+	tableStages map[string]Stage // the stages of our filtering tables, by "FAMILY TABLE"
+	chainStages map[string]Stage // the stages of the chains that turn tracing on, by "FAMILY TABLE CHAIN"
+	created     bool             // the tables exist
+	capture     *nft.Socket
+	tables      []*nft.Table
+	filtering   []*nft.Table        // the tables that filter the probe
+	handles     map[string][]uint64 // handles of our rules, by table and chain
+	known       map[uint32]Stage    // the latest stage of each packet that our rule marked, by trace ID
+}
+
+func newTracePart(w *Workload, at nft.Place) *tracePart {
+	return &tracePart{workload: w, at: at, tableStages: map[string]Stage{}, chainStages: map[string]Stage{}}
 }
 
 // listen creates the tables and subscribes to events in the namespaces of the client, the server and the node.
@@ -52,7 +57,7 @@ func (t *Trace) listen() error {
 		}
 		parts = append(parts, t.workloadPart(t.to, chain, hook, AtServer, AtServerGuard))
 	}
-	node := &tracePart{workload: cmp.Or(t.from, t.to), at: nft.AtNode, stages: map[string]Stage{}}
+	node := newTracePart(cmp.Or(t.from, t.to), nft.AtNode)
 	t.addNodeGuards(node, t.from, AtClientGuard)
 	t.addNodeGuards(node, t.to, AtServerGuard)
 	if len(node.tables) > 0 {
@@ -60,7 +65,7 @@ func (t *Trace) listen() error {
 		parts = append(parts, node)
 	}
 	for _, p := range parts {
-		t.parts = append(t.parts, *p)
+		t.parts = append(t.parts, *p) // first, so that Close also cleans up a part that failed to open
 		if err := t.parts[len(t.parts)-1].open(); err != nil {
 			return err
 		}
@@ -71,7 +76,8 @@ func (t *Trace) listen() error {
 // workloadPart returns the part in a workload's namespace. It traces the probe from an inet hook on, and at the guards
 // that are inside the namespace.
 func (t *Trace) workloadPart(w *Workload, chain string, hook uint32, stage, guardStage Stage) *tracePart {
-	p := &tracePart{workload: w, at: nft.InWorkload, stages: map[string]Stage{}, filtering: w.tables(nft.InWorkload)}
+	p := newTracePart(w, nft.InWorkload)
+	p.filtering = w.tables(nft.InWorkload)
 	inet := &nft.Table{Family: nft.FamilyINet, Name: TraceTable}
 	p.add(inet, chain, nft.Hook{Number: hook, Priority: traceFirst}, stage, t.match(ruleset.Family{}))
 	for _, ifc := range w.Interfaces {
@@ -135,15 +141,15 @@ func traceOn() nft.Clause {
 // add adds a base chain to a table that turns tracing on for the matching packets.
 func (p *tracePart) add(t *nft.Table, chain string, hook nft.Hook, stage Stage, match []nft.Clause) {
 	t.Place = p.at
-	p.stages[t.Family.String()+" "+t.Name+" "+chain] = stage
-	if len(t.Chains) == 0 {
+	p.chainStages[t.Family.String()+" "+t.Name+" "+chain] = stage
+	if len(t.Chains) == 0 { // the table is new
 		p.tables = append(p.tables, t)
 	}
 	c := &nft.Chain{Name: chain, Hook: &hook}
 	c.Add("", append(match, traceOn())...)
 	t.Chains = append(t.Chains, c)
 	if t.Family == nft.FamilyINet && p.at == nft.InWorkload {
-		p.stages["inet "+nftnames.TableName] = stage
+		p.tableStages["inet "+nftnames.TableName] = stage
 	}
 }
 
@@ -165,7 +171,7 @@ func (p *tracePart) guard(ifc ruleset.Interface, stage Stage, match []nft.Clause
 		chain = "sent_" + device
 	}
 	p.add(p.table(family), chain, *hook, stage, match)
-	p.stages[family.String()+" "+nftnames.GuardPrefix+device] = stage
+	p.tableStages[family.String()+" "+nftnames.GuardPrefix+device] = stage
 }
 
 // table returns the part's table of a family, or a new one.
