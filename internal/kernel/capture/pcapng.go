@@ -77,4 +77,7 @@ func appendOption(b []byte, code uint16, value string) []byte {
 }
 
 // pad extends b to a multiple of 32 bits.
-func pad(b []byte) []byte { return append(b, make([]byte, -len(b)&3)...) }
+func pad(b []byte) []byte {
+	missing := (4 - len(b)%4) % 4
+	return append(b, make([]byte, missing)...)
+}

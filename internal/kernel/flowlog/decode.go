@@ -121,7 +121,7 @@ func decodeSides(r *flow.Record, flags byte) {
 		return
 	}
 	switch {
-	case fromClient:
+	case fromClient: // the ends are already right
 	case fromServer:
 		r.Client, r.Server = r.Server, r.Client
 		r.ClientPort, r.Port = r.Port, r.ClientPort

@@ -2,7 +2,10 @@ package flowlog
 
 import (
 	"encoding/binary"
+	"errors"
 	"net/netip"
+	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -72,4 +75,51 @@ func parseSetSize(attrs []byte) usageSize {
 		empty: len(count) == 4 && nft.BE32(count) == 0,
 		found: true,
 	}
+}
+
+// usageSize has the limit of a set, and whether it is known to be empty. Linux reports element counts since 6.16.
+type usageSize struct {
+	limit        int
+	empty, found bool
+}
+
+// sizes reads the sizes of all sets, in the order of m.sets.
+func (m *Meter) sizes() ([]usageSize, error) {
+	out := make([]usageSize, len(m.sets))
+	selectTable := func(a *nft.Attrs) { a.Name(unix.NFTA_SET_TABLE, m.table) }
+	err := m.sock.Dump(unix.NFT_MSG_GETSET, nft.FamilyINet, "sets", selectTable, func(_ nft.Family, attrs []byte) {
+		name := nft.CText(nft.Find(attrs, unix.NFTA_SET_NAME))
+		i := slices.IndexFunc(m.sets, func(s usageSet) bool { return s.name == string(name) })
+		if i >= 0 {
+			out[i] = parseSetSize(attrs)
+		}
+	})
+	if errors.Is(err, unix.ENOENT) { // there is no table
+		err = nil
+	}
+	return out, err
+}
+
+// elements calls f for each element of a set.
+func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, left time.Duration)) error {
+	table := &nft.Table{Family: nft.FamilyINet, Name: m.table}
+	_, err := m.sock.DumpElements(table, set.name, "", func(attrs []byte) {
+		if k, c, ok := usageElement(attrs, set.family); ok {
+			k.set = set.index
+			f(k, c, nft.ReadTimeLeft(attrs))
+		}
+	})
+	return err
+}
+
+// counters reads the named counters of the table.
+func (m *Meter) counters(out map[string]uint64) error {
+	table := &nft.Table{Family: nft.FamilyINet, Name: m.table}
+	return m.sock.DumpTable(unix.NFT_MSG_GETOBJ, table, "counters", func(attrs []byte) {
+		if nft.BE32(nft.Find(attrs, unix.NFTA_OBJ_TYPE)) != unix.NFT_OBJECT_COUNTER {
+			return
+		}
+		name := nft.CString(nft.Find(attrs, unix.NFTA_OBJ_NAME))
+		out[name] = parseCounter(nft.Find(attrs, unix.NFTA_OBJ_DATA)).Packets
+	})
 }

@@ -317,7 +317,7 @@ func TestUsageCarriesOverOmittedElements(t *testing.T) {
 	now := time.Now()
 	set := usageSet{name: "seen_out4", family: 4}
 	there, ended := UsageKey{Addr: netip.MustParseAddr("10.0.0.1"), Protocol: 6, port: 80}, UsageKey{Addr: netip.MustParseAddr("10.0.0.2"), Protocol: 6, port: 80}
-	m := &Meter{read: true, last: map[UsageKey]UsageCount{
+	m := &Meter{hasBaseline: true, last: map[UsageKey]UsageCount{
 		there: {Packets: 100, bytes: 6000, expires: now.Add(time.Second).UnixNano()},
 		ended: {Packets: 100, bytes: 6000, expires: now.Add(-time.Second).UnixNano()},
 	}}

@@ -34,8 +34,11 @@ func (r *Reader) batch(buffer *decodeBuffer, b []byte, now time.Time, f func(flo
 		messages++
 		r.message(buffer, msg.Body, now)
 	}
-	if r.confirm != nil && !r.confirmEntries(buffer.entries) {
-		return messages
+	if r.confirm != nil {
+		responded := r.confirmEntries(buffer.entries)
+		if !responded {
+			return messages
+		}
 	}
 	for i := range buffer.entries {
 		e := &buffer.entries[i]
@@ -84,7 +87,8 @@ func (r *Reader) Emptied() {
 	}
 }
 
-// confirmEntries looks the entries up in the sets. It returns false if the kernel did not respond.
+// confirmEntries marks the entries that are in the sets. If the kernel does not respond, it counts all as doubtful and
+// returns false.
 func (r *Reader) confirmEntries(entries []logEntry) bool {
 	for try := 1; ; try++ {
 		err := r.confirm.confirm(entries)

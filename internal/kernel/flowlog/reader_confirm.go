@@ -94,7 +94,7 @@ func (c *confirmer) confirm(entries []logEntry) error {
 	query := func(i int, a *nft.Attrs) nft.Family {
 		k := entries[i].key
 		if !k.Peer.IsValid() {
-			return 0
+			return 0 // skips the entry
 		}
 		var b [24]byte // address, protocol and port, each padded to four bytes
 		n := copy(b[:], k.Peer.AsSlice())

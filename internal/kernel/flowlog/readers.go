@@ -74,18 +74,20 @@ func (p *Readers) Add(r *Reader, f func(flow.Record), ended func(error)) (err er
 }
 
 // handleRead processes the result of one read.
-func (p *Readers) handleRead(m *member, b []byte, err error) (messages int, keepReading bool) {
-	if messages, err = p.read(m, p.buffer, b, err); err == nil {
+func (p *Readers) handleRead(m *member, b []byte, readErr error) (messages int, keepReading bool) {
+	messages, err := p.deliver(m, p.buffer, b, readErr)
+	if err == nil {
 		return messages, true
 	}
-	if p.forget(m.reader) != nil {
+	wasMember := p.forget(m.reader) != nil
+	if wasMember { // no callback may follow Remove
 		m.ended(fmt.Errorf("flow log of %s: read: %w", netns.Name(m.reader.cfg.Namespace), err))
 	}
 	return 0, false
 }
 
-// read delivers the records in b, or counts the overrun that err reports. It returns any other error.
-func (p *Readers) read(m *member, buffer *decodeBuffer, b []byte, err error) (messages int, _ error) {
+// deliver delivers the records in b, or counts the overrun that err reports. It returns any other error.
+func (p *Readers) deliver(m *member, buffer *decodeBuffer, b []byte, err error) (messages int, _ error) {
 	if errors.Is(err, unix.ENOBUFS) {
 		m.reader.overruns.Add(1) // the next sequence number shows how many were lost
 		return 0, nil
@@ -109,9 +111,9 @@ func (p *Readers) Remove(r *Reader) {
 	buffer := &decodeBuffer{}
 	buf := make([]byte, netlink.ReadSize)
 	for range drainReads {
-		b, err := r.sock.Poll(buf)
-		if _, err = p.read(m, buffer, b, err); err != nil {
-			return
+		b, readErr := r.sock.Poll(buf)
+		if _, err := p.deliver(m, buffer, b, readErr); err != nil {
+			return // usually EAGAIN: the log is empty
 		}
 	}
 }

@@ -48,7 +48,7 @@ func Connect(t testing.TB, path, to string) {
 	}
 }
 
-// Echo sends one echo request from inside a namespace.
+// Echo sends one echo request from inside a namespace. For IPv4, the destination is always 127.0.0.1.
 func Echo(t testing.TB, path string, to netip.Addr) {
 	t.Helper()
 	err := netns.Enter(path, func() error {

@@ -27,7 +27,7 @@ func List(fd int, kind uint16, body []byte, seq uint32, f func(Message)) error {
 	errno := unix.EINTR // EINTR is returned if the end of the list is lost
 	err := Receive(fd, func(m Message) bool {
 		if m.Seq != seq {
-			return true
+			return true // the response to another request
 		}
 		changed = changed || m.Flags&unix.NLM_F_DUMP_INTR != 0
 		switch m.Kind {

@@ -73,14 +73,14 @@ func (s *Listener) setUp(buffer int) (err error) {
 
 // dial opens a netlink connection in the namespace at path, or in the caller's if path is empty.
 func dial(path string, protocol int) (conn *netlink.Conn, err error) {
-	dial := func() error {
+	connect := func() error {
 		conn, err = netlink.Dial(protocol, nil)
 		return err
 	}
 	if path == "" {
-		err = dial()
+		err = connect()
 	} else {
-		err = netns.Enter(path, dial)
+		err = netns.Enter(path, connect)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("open netlink socket in %s: %w", netns.Name(path), err)
@@ -125,9 +125,9 @@ func (s *Listener) Run(ctx context.Context, buf []byte, f func(b []byte, lost er
 	for {
 		b, err := s.Receive(buf)
 		switch {
-		case err == nil, errors.Is(err, unix.ENOBUFS):
+		case err == nil || errors.Is(err, unix.ENOBUFS):
 			f(b, err)
-		case errors.Is(err, os.ErrClosed), ctx.Err() != nil:
+		case errors.Is(err, os.ErrClosed) || ctx.Err() != nil:
 			return nil
 		case errors.Is(err, os.ErrDeadlineExceeded):
 			resume() // the deadline was set for the context of an earlier run

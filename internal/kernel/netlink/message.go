@@ -113,7 +113,9 @@ func read(fd int, buf []byte) ([]byte, error) {
 	n, _, errno := unix.Syscall6(unix.SYS_RECVFROM, uintptr(fd), uintptr(unsafe.Pointer(&buf[0])), uintptr(len(buf)),
 		unix.MSG_TRUNC|unix.MSG_DONTWAIT, uintptr(unsafe.Pointer(&from)), uintptr(unsafe.Pointer(&size)))
 	switch {
-	case errno == unix.EINTR, errno == 0 && from.Pid != 0:
+	case errno == unix.EINTR:
+		return nil, nil
+	case errno == 0 && from.Pid != 0: // the sender is not the kernel
 		return nil, nil
 	case errno != 0:
 		return nil, errno

@@ -111,7 +111,7 @@ func (p *Poller) Run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		ready, err := p.wait(events[:])
 		switch {
-		case err == nil, errors.Is(err, unix.EINTR):
+		case err == nil || errors.Is(err, unix.EINTR): // read the sockets that are ready, if any
 		case errors.Is(err, os.ErrDeadlineExceeded): // idle, or ctx has ended
 			_ = p.file.SetReadDeadline(time.Now().Add(pollIdle))
 		case errors.Is(err, os.ErrClosed):
@@ -153,12 +153,12 @@ func (p *Poller) Close() error { return p.file.Close() }
 // removed from it.
 func (s *Polled) arm(op int) error {
 	var err error
-	e := s.poller.raw.Control(func(set uintptr) {
+	controlErr := s.poller.raw.Control(func(set uintptr) {
 		err = s.Listener.Control(func(fd int) error {
 			return unix.EpollCtl(int(set), op, fd, &unix.EpollEvent{Events: unix.EPOLLIN, Fd: s.number})
 		})
 	})
-	return errors.Join(err, e)
+	return errors.Join(err, controlErr)
 }
 
 // readOnce reads once, and pauses the socket if it has exceeded its rate limit.
@@ -182,7 +182,14 @@ func (s *Polled) readOnce(buf []byte) {
 	refill := now.Sub(s.refilled).Seconds() * s.poller.rate
 	s.budget = min(s.budget+refill, s.poller.burst) - float64(max(cost, 1))
 	s.refilled = now
-	if s.budget > 0 || s.arm(unix.EPOLL_CTL_DEL) != nil {
+	if s.budget <= 0 {
+		s.pauseLocked()
+	}
+}
+
+// pauseLocked stops reading the socket for pauseTime. It does nothing if the socket cannot be unregistered.
+func (s *Polled) pauseLocked() {
+	if err := s.arm(unix.EPOLL_CTL_DEL); err != nil {
 		return
 	}
 	s.paused = time.AfterFunc(pauseTime, s.resume)

@@ -94,6 +94,7 @@ func enterOn(target *os.File, f func() error, done chan<- error) {
 		done <- <-other
 		return
 	}
+	// This error remains only if f does not return, as when a test fails in it.
 	err := fmt.Errorf("inside network namespace %s: the function ended its goroutine", target.Name())
 	defer func() { done <- err }()
 	home, openErr := ownNamespace()

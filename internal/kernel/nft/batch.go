@@ -135,7 +135,7 @@ func (b *Batch) finish(seq uint32) uint32 {
 		b.message(unix.NFNL_MSG_BATCH_END, 0, 0, "end", nil)
 		b.ended = true
 	}
-	last := uint32(len(b.Labels) - 2)
+	last := uint32(len(b.Labels) - 2) // the end marker has the last label
 	offset := 0
 	for i := uint32(0); offset < len(b.Buf); i++ {
 		header := b.Buf[offset:]

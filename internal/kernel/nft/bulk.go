@@ -92,7 +92,8 @@ func (s *Socket) CommitSplit(b *Batch, place Place, flags uint32, changes []Chan
 }
 
 func (s *Socket) commitBulk(c BulkChange) error {
-	defer func(was bool) { s.IgnoreInterrupted = was }(s.IgnoreInterrupted)
+	wasIgnoring := s.IgnoreInterrupted
+	defer func() { s.IgnoreInterrupted = wasIgnoring }()
 	s.IgnoreInterrupted = true // only the caller writes to this table
 	next := *c.set
 	next.Source = nil

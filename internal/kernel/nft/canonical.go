@@ -48,7 +48,7 @@ func (c *CanonScratch) Canonical(exprs []byte) []byte {
 				out = strconv.AppendQuote(out, CString(data))
 			case slices.Contains(form.nested, kind):
 				out = canonicalData(out, data)
-			case len(data) <= 8 && zero(data):
+			case len(data) <= 8 && zero(data): // a number with its default value
 				out = out[:at]
 			default:
 				out = hex.AppendEncode(out, data)

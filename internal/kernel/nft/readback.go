@@ -183,7 +183,7 @@ func (s *Socket) readChainsOf(t, like *Table, label string) error {
 			t.Chains = append(t.Chains, &Chain{Name: c.Name})
 		}
 	}
-	present := t.Chains[:0]
+	present := t.Chains[:0] // filters in place
 	for _, c := range t.Chains {
 		found, err := s.readHook(t, c, label)
 		if err != nil {
@@ -208,7 +208,7 @@ func (s *Socket) readHook(t *Table, c *Chain, label string) (found bool, err err
 	})
 }
 
-// readChain reads a chain without its rules.
+// readChain decodes a chain without its rules. It marks the table as foreign if a base chain is not of type filter.
 func (t *Table) readChain(attrs []byte) *Chain {
 	c := &Chain{Name: CString(Find(attrs, unix.NFTA_CHAIN_NAME))}
 	if h := Find(attrs, unix.NFTA_CHAIN_HOOK); h != nil {

@@ -16,7 +16,7 @@ import (
 // add up to two seconds.
 const resizeTries = 11
 
-// ReadElements reads the elements of a set.
+// ReadElements reads the elements of a set into its Members.
 //
 // After many insertions the kernel keeps resizing the hash table for a while. A dump that spans several messages may
 // then repeat some elements and omit at most as many, because each message resumes by skipping a number of elements. A
@@ -59,7 +59,7 @@ func (s *Socket) readExpiring(t *Table, set *Set, label string) error {
 		if err != nil {
 			return err
 		}
-		known := len(all)
+		countBefore := len(all)
 		storedBefore := stored
 		repeated := HasDuplicates(set.Members)
 		all = append(all, set.Members...)
@@ -71,7 +71,9 @@ func (s *Socket) readExpiring(t *Table, set *Set, label string) error {
 		if stored, err = s.storedElements(t, set, label); err != nil {
 			return err
 		}
-		if !repeated && len(all) == known && stored >= storedBefore {
+		nothingNew := len(all) == countBefore
+		shrank := stored < storedBefore
+		if nothingNew && !repeated && !shrank {
 			break
 		}
 		time.Sleep(time.Millisecond<<try - time.Millisecond) // 0, 1, 3, 7, ... ms
@@ -166,7 +168,8 @@ func ReadTimeLeft(at []byte) time.Duration {
 // EachExpiring calls f with the key and remaining time of each element of a dynamic set. While packets change the
 // set, it may skip or repeat elements.
 func (s *Socket) EachExpiring(t *Table, set *Set, f func(key []byte, left time.Duration)) error {
-	defer func(was bool) { s.IgnoreInterrupted = was }(s.IgnoreInterrupted)
+	wasIgnoring := s.IgnoreInterrupted
+	defer func() { s.IgnoreInterrupted = wasIgnoring }()
 	s.IgnoreInterrupted = true
 	_, err := s.DumpElements(t, set.Name, "", func(at []byte) {
 		if key := ReadKey(at); len(key) == set.Key.Size() {

@@ -45,7 +45,7 @@ func (s *Socket) TakeOver(like *Table, flags uint32, trusted bool) (*Table, erro
 			return nil, err
 		}
 		return st.Checked(flags), nil
-	case st.Flags&TablePersist != flags&TablePersist:
+	case st.Flags&TablePersist != flags&TablePersist: // Checked marks it as foreign, so its contents do not matter
 		return st.Checked(flags), nil
 	case flags&TableOwner != 0 && st.Owner == 0:
 		// Take it before reading, so that it cannot change afterward.

@@ -174,15 +174,15 @@ func (w *Watch) subscribe(p *netlink.Poller, protocol int, groups []int, read fu
 	if err != nil {
 		return nil, err
 	}
-	s, err := p.Add(sock, nil, func(b []byte, err error) (int, bool) {
+	s, err := p.Add(sock, nil, func(b []byte, readErr error) (cost int, more bool) {
 		w.mu.Lock()
 		defer w.mu.Unlock()
 		if w.closed {
 			return 0, false
 		}
-		if err == nil {
+		if readErr == nil {
 			read(b)
-		} else if err = w.recoverFromLoss(protocol, err); err != nil {
+		} else if err := w.recoverFromLoss(protocol, readErr); err != nil {
 			w.emit(watch.Change{Time: time.Now(), Kind: watch.Blind, What: "changes could not be read: " + err.Error()})
 		}
 		return 1, true

@@ -93,7 +93,7 @@ func (d *Conn) query(request []byte, f func(body []byte)) error {
 	var refused unix.Errno
 	err := netlink.Receive(d.fd, func(m netlink.Message) bool {
 		switch {
-		case m.Seq != d.seq:
+		case m.Seq != d.seq: // the response to another request
 		case m.Kind == unix.NLMSG_DONE:
 			complete = true
 			if len(m.Body) >= 4 { // a dump reports its error here, for example that tcp_diag is missing

@@ -165,7 +165,7 @@ func (c *transaction) addPhrase(p phrase) {
 // flush ends the phrase that is being counted.
 func (c *transaction) flush() {
 	switch {
-	case c.count == 0:
+	case c.count == 0: // there is no such phrase
 	case len(c.phrases) < maxPhrases:
 		c.phrases = append(c.phrases, c.last.text(c.count))
 	default:

@@ -128,7 +128,8 @@ func (p *Snapshot) rule(deleted bool, body []byte) (Change, bool) {
 	if _, known := p.rules[key]; known {
 		return Change{}, false
 	}
-	if len(p.rules) < maxRoutes && len(key) <= 256 {
+	const maxRuleBytes = 256 // limits the memory of a remembered rule
+	if len(p.rules) < maxRoutes && len(key) <= maxRuleBytes {
 		p.rules[key] = struct{}{}
 	}
 	return Detail{Action: RuleAdded, Number: priority, Table: table}.change(Route, 0), true

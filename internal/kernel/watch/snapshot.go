@@ -122,13 +122,16 @@ func family(f byte, size int) []byte {
 func (p *Snapshot) Look(ns *os.File) ([]Change, error) { return p.dump(ns, len(snapshotDumps)) }
 
 // Glance is like Look, but reads only the state that raises no events: most sysctls, and BPF programs on interfaces.
-func (p *Snapshot) Glance(ns *os.File) ([]Change, error) { return p.dump(ns, 1) }
+func (p *Snapshot) Glance(ns *os.File) ([]Change, error) {
+	return p.dump(ns, 1) // only the interfaces, whose messages have their sysctls
+}
 
 // dump sends the first n requests of snapshotDumps, and returns the changes that they reveal.
 func (p *Snapshot) dump(ns *os.File, n int) (events []Change, err error) {
 	if p.dumpSocket < 0 {
 		err = netns.EnterFile(ns, func() (err error) {
-			if p.dumpSocket, err = netlink.Open(unix.NETLINK_ROUTE); err == nil {
+			p.dumpSocket, err = netlink.Open(unix.NETLINK_ROUTE)
+			if err == nil {
 				p.sysctls.open()
 			}
 			return err

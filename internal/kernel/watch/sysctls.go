@@ -79,7 +79,7 @@ func newSysctls() sysctls {
 
 func sysctlChange(index int32, name string, was, now any) Change {
 	d := Detail{Action: SysctlChanged, Name: "net." + name, From: fmt.Sprint(was), To: fmt.Sprint(now)}
-	return d.change(Sysctl, max(index, 0))
+	return d.change(Sysctl, max(index, 0)) // netconfIndexAll is negative, and names no interface
 }
 
 // parseNetconf decodes struct netconfmsg and its attributes: the interface index, and the values of notifiedSysctls.

@@ -1,0 +1,138 @@
+package flowlog
+
+import (
+	"cmp"
+	"net/netip"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// mayHaveMissed reports whether a new element may not have been reported by the flow log.
+func (m *Meter) mayHaveMissed() bool {
+	if m.hasBaseline {
+		return m.Unheard
+	}
+	return m.cfg.Of == nil || m.cfg.Of.Kept
+}
+
+// account records an element in seen, and adds its increase to u. left is its remaining lifetime.
+func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k UsageKey, c UsageCount, now time.Time, left time.Duration) {
+	before, known := m.last[k]
+	if !known && len(seen) >= meterElements {
+		u.Untracked++
+		return
+	}
+	seen[k] = c
+	if !known && m.mayHaveMissed() {
+		u.Met = append(u.Met, m.lateRecord(set, k, c, now.Add(left-nftnames.SeenTime)))
+		return
+	}
+	if !m.hasBaseline {
+		return
+	}
+	n := c.Packets - before.Packets
+	bytes := c.bytes - before.bytes
+	if !known || c.Packets < before.Packets {
+		// The element is new, or has expired and was added again. Its first packet is the connection that the flow log
+		// reported. A re-added element that exceeds its old count is mistaken for the old one, so the result may be too
+		// low but never too high.
+		if c.Packets < 2 {
+			return
+		}
+		n = c.Packets - 1
+		bytes = c.bytes / c.Packets * n
+	}
+	if n == 0 {
+		return
+	}
+	r := m.record(set, k, now)
+	r.Event = flow.Usage
+	r.Count = n
+	r.Bytes = bytes
+	r.Repeat = set.denied
+	if set.denied {
+		u.Denied = append(u.Denied, r)
+		return
+	}
+	u.Seen = append(u.Seen, r)
+}
+
+// expiryResolution is the coarsest resolution of the kernel's expiration times.
+const expiryResolution = 10 * time.Millisecond
+
+// lateRecord returns the record that the flow log would have produced for an element. Its time is no later than that of
+// the packet.
+func (m *Meter) lateRecord(set usageSet, k UsageKey, c UsageCount, at time.Time) flow.Record {
+	r := m.record(set, k, at.Add(-expiryResolution))
+	r.Event = flow.NewConnection
+	r.Late = true
+	r.Count = 1
+	if set.denied {
+		r.Event = flow.Denied
+	}
+	if r.Protocol != identity.UDP { // UDP elements are refreshed, so their counts may already have been reported
+		r.Count = c.Packets
+		r.Bytes = c.bytes
+	}
+	return r
+}
+
+// record returns a record for the peer of an element.
+func (m *Meter) record(set usageSet, k UsageKey, at time.Time) flow.Record {
+	r := flow.Record{
+		Time:      at,
+		Workload:  m.cfg.Workload,
+		Sensor:    flow.InNamespace,
+		Direction: set.dir,
+		Verdict:   policy.Allow,
+		Client:    m.own(set.family),
+		Server:    k.Addr,
+		Protocol:  identity.Protocol(k.Protocol),
+		Port:      usagePort(k),
+	}
+	if set.dir == policy.Ingress {
+		r.Client, r.Server = r.Server, r.Client
+	}
+	if set.denied {
+		r.Verdict = policy.Deny
+	}
+	return r
+}
+
+// usagePort converts the third part of a key to the port of a record; see [nftnames.SeenSet].
+func usagePort(k UsageKey) uint16 {
+	switch p := identity.Protocol(k.Protocol); {
+	case p.IsICMP():
+		return k.port >> 8
+	case p.HasPorts():
+		return k.port
+	}
+	return 0
+}
+
+// own returns the address of the workload in a family, or the unspecified address.
+func (m *Meter) own(family int) netip.Addr {
+	for _, a := range m.cfg.Addrs {
+		if a.Is4() == (family == 4) {
+			return a
+		}
+	}
+	if family == 4 {
+		return netip.IPv4Unspecified()
+	}
+	return netip.IPv6Unspecified()
+}
+
+func usageOrder(a, b flow.Record) int {
+	return cmp.Or(
+		cmp.Compare(a.Direction, b.Direction),
+		a.Client.Compare(b.Client),
+		a.Server.Compare(b.Server),
+		cmp.Compare(a.Protocol, b.Protocol),
+		cmp.Compare(a.Port, b.Port),
+	)
+}
