@@ -68,7 +68,7 @@ func (p *Plan) proposeLabels(labels []api.ModeLabel, o *Options) error {
 		if proposed[l.Namespace] == nil {
 			proposed[l.Namespace] = labelValues(p.Modes, l.Namespace)
 		}
-		if l.Mode == "" {
+		if l.Mode == "" { // an empty mode removes the label
 			delete(proposed[l.Namespace], l.Service)
 		} else {
 			proposed[l.Namespace][l.Service] = l.Mode

@@ -36,16 +36,16 @@ func (p *Plan) setModes(r *api.ApplyRequest, o *Options) error {
 	}
 	p.WarnUnknownServices(o, "", services...)
 	if len(r.Services) == 0 {
-		switch services, err = p.selected(); {
-		case err != nil:
+		if services, err = p.selected(); err != nil {
 			return badRequest("%v", err)
-		case len(services) > 0:
-		case len(p.base.View.Workloads) > 0: // a mistyped label must not change the mode of all services
+		}
+		if len(services) == 0 && len(p.base.View.Workloads) > 0 { // a mistyped label must not change the mode of all services
 			p.warnf("the files select no known workload: no service's mode was changed")
 			return nil
-		default: // policies come before the workloads, or again after the state was lost
+		}
+		if len(services) == 0 { // policies come before the workloads, or again after the state was lost
 			p.warnf("no workload is known yet: every service gets mode %s", mode)
-			services = nil
+			services = nil // stands for all
 		}
 	}
 	p.Modes = p.Modes.With(services, mode)

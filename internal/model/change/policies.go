@@ -31,8 +31,10 @@ func (p *Plan) apply(r *api.ApplyRequest, o *Options) error {
 			return badRequest("%s: %s is defined twice", f.Source, ref)
 		}
 		given[ref] = true
-		switch old, exists := p.Before.ByRef[ref]; {
-		case r.Kubernetes, o.Preview && old.From == state.SourceKubernetes:
+		old, exists := p.Before.ByRef[ref]
+		previewsObject := o.Preview && old.From == state.SourceKubernetes
+		switch {
+		case r.Kubernetes || previewsObject:
 			p.PutObject(*f)
 		case exists && old.From != state.SourceAPI:
 			return api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s",
@@ -128,7 +130,7 @@ func (p *Plan) deleteOne(key policy.Key, position string, r *api.ApplyRequest, o
 		isObject := old.From == state.SourceKubernetes
 		switch {
 		case r.Kubernetes && !isObject: // the request deletes only objects
-		case old.From == state.SourceAPI, o.Preview && isObject:
+		case old.From == state.SourceAPI || (o.Preview && isObject):
 			delete(p.Wanted, ref)
 		default:
 			return api.Errorf(api.Conflict, "%s", howToRemove(old.From, ref))

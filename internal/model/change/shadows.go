@@ -24,7 +24,7 @@ func (o *Options) shadowOf(key policy.Key) state.PolicyRef {
 func (p *Plan) nameShadow(f *policy.Policy, o *Options) error {
 	_, exists := p.Before.ByRef[state.PolicyRefOf(f)]
 	switch {
-	case !o.NamedShadows || !f.Shadow:
+	case !o.NamedShadows || !f.Shadow: // it keeps its name
 	case f.Kind == policy.KindAddressGroup:
 		return badRequest("%s: an AddressGroup cannot be a shadow in the Kubernetes API; apply it under a new name", f.Source)
 	case !exists && !strings.HasSuffix(f.Name, policy.ShadowSuffix):
@@ -39,7 +39,8 @@ func (p *Plan) promote(r *api.ApplyRequest, o *Options) error {
 	keys, err := p.Before.Pick(r.Names, isShadow, "no shadow of it; list shadows with: bulkhead policy shadow")
 	for _, key := range keys {
 		if !o.NamedShadows {
-			err = cmp.Or(err, p.Promote(key))
+			promoteErr := p.Promote(key)
+			err = cmp.Or(err, promoteErr) // keeps the first error
 			continue
 		}
 		f := p.Before.ByRef[state.PolicyRef{Key: key, Shadow: true}].Policy
@@ -126,20 +127,29 @@ func enforcedText(text string) (string, error) {
 	return strings.Join(lines, ""), nil
 }
 
-// nodeAt walks down the keys of mappings.
+// nodeAt returns the node at a path of mapping keys, or nil if there is none.
 func nodeAt(n *yaml.Node, path []string) *yaml.Node {
 	if n.Kind == yaml.DocumentNode && len(n.Content) == 1 {
 		n = n.Content[0]
 	}
-next:
 	for _, key := range path {
-		for i := 0; n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
-			if n.Content[i].Value == key {
-				n = n.Content[i+1]
-				continue next
-			}
+		n = valueOf(n, key)
+		if n == nil {
+			return nil
 		}
-		return nil
 	}
 	return n
+}
+
+// valueOf returns the value of a key, or nil if n is not a mapping with that key.
+func valueOf(n *yaml.Node, key string) *yaml.Node {
+	if n.Kind != yaml.MappingNode {
+		return nil
+	}
+	for i := 0; i+1 < len(n.Content); i += 2 { // keys and values alternate
+		if n.Content[i].Value == key {
+			return n.Content[i+1]
+		}
+	}
+	return nil
 }
