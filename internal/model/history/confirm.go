@@ -71,7 +71,7 @@ func (c *Confirmation) Set(p *Pending) {
 	c.pending.Store(p)
 	select {
 	case c.changed <- struct{}{}:
-	default:
+	default: // Run has a wake-up waiting already
 	}
 }
 
@@ -111,7 +111,7 @@ func (c *Confirmation) Declined(r *api.ApplyRequest, l Log) (*Pending, error) {
 	switch {
 	case r.Pending != 0 && (p == nil || r.Pending != p.Generation):
 		return nil, api.Errorf(api.Conflict, "%v; nothing was undone", l.notPending(r.Pending, p))
-	case p != nil && r.Generation != nil && *r.Generation+1 != p.Generation:
+	case p != nil && r.Generation != nil && *r.Generation+1 != p.Generation: // it would not revert exactly the pending change
 		return nil, pendingError(p)
 	}
 	return p, nil
@@ -120,7 +120,7 @@ func (c *Confirmation) Declined(r *api.ApplyRequest, l Log) (*Pending, error) {
 // Confirmable returns the pending change if it is generation n, or if n is 0, and its deadline has not passed.
 func (c *Confirmation) Confirmable(n uint64, l Log) (api.Pending, error) {
 	switch row := c.Row(); {
-	case row == nil, n != 0 && n != row.Generation:
+	case row == nil || (n != 0 && n != row.Generation):
 		return api.Pending{}, l.notPending(n, c.Get())
 	case row.Seconds == 0:
 		return api.Pending{}, api.Errorf(api.Conflict, "generation %d: the deadline has passed and it is being rolled back", row.Generation)

@@ -103,16 +103,18 @@ func row(g *Generation) api.Generation {
 	out := api.Generation{Number: g.Number, Time: g.Time, Who: g.Who, UID: g.UID, PID: g.PID, Cause: g.Cause, Message: g.Message,
 		State: g.State, Files: g.Files, Modes: len(g.Modes)}
 	for _, c := range g.Changes {
-		effect := "changed"
-		count := &out.Changed
-		if c.After == nil {
+		var effect string
+		switch {
+		case c.After == nil:
 			effect = "removed"
-			count = &out.Removed
-		} else if c.Before == nil {
+			out.Removed++
+		case c.Before == nil:
 			effect = "created"
-			count = &out.Created
+			out.Created++
+		default:
+			effect = "changed"
+			out.Changed++
 		}
-		*count++
 		x := api.GenerationChange{Name: c.Slot, What: effect, File: cmp.Or(c.After, c.Before, &PolicyState{}).File}
 		if ref, err := state.ParsePolicyRef(c.Slot); err == nil {
 			x.Name = ref.String()

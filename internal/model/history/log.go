@@ -70,7 +70,7 @@ func (l Log) reaches(n uint64) error {
 	var newest, oldest uint64 // the range of generations whose resulting state is known
 	_, err := l.Latest(func(g *Generation) bool {
 		newest = max(newest, g.Number)
-		oldest = g.Number - 1
+		oldest = g.Number - 1 // reverting g gives the state after its predecessor
 		return oldest <= n
 	})
 	if l.Since != 0 {

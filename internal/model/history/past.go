@@ -87,11 +87,11 @@ func (l Log) Rollback(n *uint64) (*Past, error) {
 
 // At returns the state at a time, or the oldest one that is kept.
 func (l Log) At(at time.Time) (*Past, error) {
-	var n uint64
-	var oldest time.Time
+	var beforeOldest uint64 // the predecessor of the oldest generation visited
+	var oldestTime time.Time
 	g, err := l.Latest(func(g *Generation) bool {
-		n = g.Number - 1
-		oldest = g.Time
+		beforeOldest = g.Number - 1
+		oldestTime = g.Time
 		return !g.Time.After(at)
 	})
 	if err != nil {
@@ -100,10 +100,11 @@ func (l Log) At(at time.Time) (*Past, error) {
 	if g != nil {
 		return l.After(g.Number)
 	}
-	past, err := l.After(n)
-	if err == nil && n > 0 {
+	// Every stored generation is later, so revert all of them. Generation 0 is the initial state, so nothing is missing then.
+	past, err := l.After(beforeOldest)
+	if err == nil && beforeOldest > 0 {
 		past.Warnings = []string{fmt.Sprintf("policies from before %s are no longer stored; using the oldest available, generation %d",
-			oldest.UTC().Format(time.RFC3339), n)}
+			oldestTime.UTC().Format(time.RFC3339), beforeOldest)}
 	}
 	return past, err
 }

@@ -36,8 +36,10 @@ func (l Log) restorePolicies(p *change.Plan, past *Past) (unrestored []string, e
 		earlier := past.policies[ref]
 		existed := earlier != nil
 		current, exists := p.Wanted[ref]
+		sameText := existed && exists && HashOf(current.Text) == earlier.Text
+		stillAbsent := !existed && !exists
 		switch {
-		case !existed && !exists, existed && exists && HashOf(current.Text) == earlier.Text: // unchanged
+		case sameText || stillAbsent: // there is nothing to restore
 		case exists && current.From != state.SourceAPI:
 			unrestored = append(unrestored, fmt.Sprintf("%s was different, and %s manages it", ref, current.From))
 		case !existed:
@@ -72,10 +74,14 @@ func (l Log) Undo(p *change.Plan, n uint64) error {
 	}
 	undo := Generation{Number: n}
 	covered := map[identity.Service]*policy.Mode{}
-	undo.Changes = slices.DeleteFunc(slices.Clone(g.Changes), func(c PolicyChange) bool { return !stillApplies(c, p.Before) })
+	for _, c := range g.Changes {
+		if stillApplies(c, p.Before) {
+			undo.Changes = append(undo.Changes, c)
+		}
+	}
 	for _, c := range g.Modes {
 		switch s, err := state.ParseKey(c.Service); {
-		case err != nil:
+		case err != nil: // the key names no service, so there is no setting to revert
 		case state.EqualModes(p.Modes.Setting(s), c.After):
 			undo.Modes = append(undo.Modes, c)
 		case state.EqualModes(p.Modes.Underlying(s), c.After):

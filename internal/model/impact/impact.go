@@ -66,7 +66,7 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	base := p.Base()
 	out, frames := c.compare(base.WithoutQuarantines())
 	token := p.Token(edgeNames(slices.Concat(out.Breaks, frames)))
-	actual := *base
+	actual := *base // unlike the token, the preview includes the quarantines
 	if ev.Quarantines != nil {
 		actual.Quarantines = ev.Quarantines
 	}
@@ -115,22 +115,22 @@ func (c *comparison) compare(base *state.State) (edges api.Preview, frames []api
 
 // limitTo removes the evidence that does not concern a namespace.
 func (c *comparison) limitTo(namespace string) {
-	inside := func(p identity.Peer) bool { return p.Workload != nil && p.Workload.Namespace == namespace }
 	outside := func(k flow.Key) bool {
 		return k.Client.Service.Namespace != namespace && k.Server.Service.Namespace != namespace
 	}
 	c.namespace = namespace
 	c.Unseen = slices.DeleteFunc(slices.Clone(c.Unseen), func(d declared.Dependency) bool { return outside(d.Key) })
-	c.Edges = slices.DeleteFunc(slices.Clone(c.Edges), func(e flow.Edge) bool {
-		if !outside(e.Key) {
-			return false
-		}
-		if e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod && len(e.VIPs.Items) == 0 {
-			return true
-		}
-		seen := c.Resolve(&e) // an address or a Service can stand for a workload
-		return !slices.ContainsFunc(seen.Clients, inside) && !slices.ContainsFunc(seen.Servers, inside)
-	})
+	c.Edges = slices.DeleteFunc(slices.Clone(c.Edges), func(e flow.Edge) bool { return outside(e.Key) && !c.resolvesInto(namespace, &e) })
+}
+
+// resolvesInto reports whether an address or a Service in an edge stands for a workload of a namespace.
+func (c *comparison) resolvesInto(namespace string, e *flow.Edge) bool {
+	if e.Client.Kind == identity.Pod && e.Server.Kind == identity.Pod && len(e.VIPs.Items) == 0 {
+		return false // the edge has neither
+	}
+	inside := func(p identity.Peer) bool { return p.Workload != nil && p.Workload.Namespace == namespace }
+	seen := c.Resolve(e)
+	return slices.ContainsFunc(seen.Clients, inside) || slices.ContainsFunc(seen.Servers, inside)
 }
 
 // isForeign reports whether both ends of a row are outside the namespace that the preview is limited to.

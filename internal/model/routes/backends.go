@@ -78,12 +78,16 @@ func (t *Table) granted(route *Object, s identity.Service) bool {
 	to := func(r reference) bool {
 		return r.Group == "" && r.Kind == "Service" && (r.Name == "" || r.Name == s.Name)
 	}
-	return s.Namespace == route.Metadata.Namespace || slices.ContainsFunc(t.grants, func(g *Object) bool {
+	if s.Namespace == route.Metadata.Namespace {
+		return true
+	}
+	return slices.ContainsFunc(t.grants, func(g *Object) bool {
 		return g.Metadata.Namespace == s.Namespace && slices.ContainsFunc(g.Spec.From, from) && slices.ContainsFunc(g.Spec.To, to)
 	})
 }
 
-// resolve returns nothing for a Service without a selector or without the port, and omits host-network workloads.
+// resolve returns the backends behind a port of a Service. It returns nothing for a Service without a selector or
+// without the port, and omits host-network workloads.
 func (t *Table) resolve(named servicePort, protocol identity.Protocol) (out []Backend) {
 	s := t.view.KubeService(named.service)
 	if s == nil {

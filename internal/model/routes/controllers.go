@@ -65,6 +65,7 @@ func (t *Table) workloadsOf(s identity.Service) []*identity.Workload {
 	return slices.DeleteFunc(slices.Clone(t.view.In(s.Namespace)), func(w *identity.Workload) bool { return w.Service != s })
 }
 
+// knownAs returns the service that [Table.Known] names for a parent.
 func (t *Table) knownAs(parent string) candidates {
 	out := candidates{}
 	if s, known := t.Known[parent]; known {

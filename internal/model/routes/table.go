@@ -110,7 +110,8 @@ func (t *Table) Parents() map[identity.Service][]string {
 	return out
 }
 
-// parents omits the Services to which the routes of a mesh attach, because no controller makes those calls.
+// parents names the IngressClass or the Gateways of a route. It omits the Services to which the routes of a mesh attach,
+// because no controller makes those calls.
 func (t *Table) parents(o *Object) (out []string) {
 	if o.Kind == "Ingress" {
 		if class := cmp.Or(o.Spec.IngressClassName, o.Metadata.Annotations.Class); class != "" {

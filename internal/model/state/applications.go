@@ -28,7 +28,7 @@ func (m *Modes) Follows(s identity.Service) identity.Service {
 	application := m.applicationOf(s)
 	if mode, set := m.Own[application]; set && mode < m.inherited(s).Mode {
 		if _, member := m.Own[membership(s, application)]; !member {
-			return identity.Service{}
+			return identity.Service{} // the mode would relax a service that is not a member
 		}
 	}
 	return application

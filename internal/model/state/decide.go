@@ -64,6 +64,7 @@ func (s *State) World() simulate.World {
 	return simulate.World{
 		Set: s.Policies.Set,
 		Judge: func(c policy.Connection) policy.Decision {
+			// Without an address, Decide takes the node of the other end.
 			if c.Client.Kind == identity.Node && c.Server.Workload != nil {
 				c.Client.Addr = netip.Addr{}
 			}
@@ -86,15 +87,18 @@ func (s *State) World() simulate.World {
 func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connection) {
 	c.Server = resolve.OwnResolver(s.View, c.Client.Workload, c.Server)
 	view := s.View
-	node := &c.Client
-	w := c.Server.Workload
-	if c.Server.Kind == identity.Node {
+	node := &c.Client      // the end that may be a node
+	w := c.Server.Workload // the workload at the other end
+	nodeIsServer := c.Server.Kind == identity.Node
+	if nodeIsServer {
 		node = &c.Server
 		w = c.Client.Workload
 	}
+	if node.Kind != identity.Node || node.Addr.IsValid() || w == nil {
+		return view, c
+	}
 	switch {
-	case node.Kind != identity.Node || node.Addr.IsValid() || w == nil:
-	case node == &c.Server && resolve.APIServerAt(view, w.Node, c.Protocol, c.Port).IsValid():
+	case nodeIsServer && resolve.APIServerAt(view, w.Node, c.Protocol, c.Port).IsValid():
 		node.Addr = resolve.APIServerAt(view, w.Node, c.Protocol, c.Port)
 	case len(view.Nodes[w.Node].Addrs) > 0:
 		node.Addr = view.Nodes[w.Node].Addrs[0]

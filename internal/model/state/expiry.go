@@ -20,7 +20,7 @@ type Expiry struct {
 	Trial  string // the service whose trial ends with it, if any
 }
 
-// expiries lists the rules that end, or have ended, by time.
+// expiries lists the rules that have an expiry time, sorted by that time.
 func expiries(byRef map[PolicyRef]Policy) []Expiry {
 	var out []Expiry
 	for ref, p := range byRef {

@@ -53,27 +53,27 @@ func (s *State) MostCopies(sees NodeSees) (now, enforced Copies) {
 		return now, enforced
 	}
 	seesLocal := func(w *identity.Workload, d policy.Direction) bool { return !w.Local || sees == nil || sees(w, d) }
-	remote := map[identity.Service]int{}
+	remoteCopies := map[identity.Service]int{} // of one replica on another node
 	byNode := map[string]struct{ now, enforced int }{}
 	for _, w := range s.View.Workloads {
 		if w.HostNetwork || len(w.Addrs) == 0 {
 			continue
 		}
-		n, known := remote[w.Service]
+		ifEnforced, known := remoteCopies[w.Service]
 		if !known || w.Local {
-			n = PlaceGroups(split, s.View, w, policy.Enforce, seesLocal).Copies
+			ifEnforced = PlaceGroups(split, s.View, w, policy.Enforce, seesLocal).Copies
 		}
 		if !w.Local {
-			remote[w.Service] = n
+			remoteCopies[w.Service] = ifEnforced
 		}
-		if n == 0 {
+		if ifEnforced == 0 {
 			continue
 		}
 		node := s.View.NodeNameOf(w)
 		sum := byNode[node]
 		mode := s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
 		sum.now += PlaceGroups(split, s.View, w, mode, seesLocal).Copies
-		sum.enforced += n
+		sum.enforced += ifEnforced
 		byNode[node] = sum
 		now = now.orMore(Copies{node, sum.now})
 		enforced = enforced.orMore(Copies{node, sum.enforced})
@@ -81,6 +81,7 @@ func (s *State) MostCopies(sees NodeSees) (now, enforced Copies) {
 	return now, enforced
 }
 
+// orMore returns o if it has more copies than c, and otherwise c.
 func (c Copies) orMore(o Copies) Copies {
 	if o.N > c.N {
 		return o

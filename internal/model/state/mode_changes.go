@@ -77,17 +77,20 @@ func (m *Modes) set(s identity.Service, mode *policy.Mode) {
 // Edit returns a copy in which each key has the given [Modes.Setting]. The value of [All] turns the switch on or off.
 // When it turns it on, the removed settings become covered.
 func (m *Modes) Edit(settings map[identity.Service]*policy.Mode) *Modes {
-	switch all, given := settings[All]; {
-	case !given:
-	case all == nil || *all != policy.Learn:
-		m = m.Lifted()
-	case !m.Emergency():
-		m = m.SwitchedOn(time.Time{}, "", func(s identity.Service, _ policy.Mode) bool {
-			mode, given := settings[s]
-			return !given || mode != nil
-		})
+	staysInEffect := func(s identity.Service, _ policy.Mode) bool {
+		mode, given := settings[s]
+		removed := given && mode == nil
+		return !removed
 	}
-	next := m.clone()
+	base := m
+	switch all, given := settings[All]; {
+	case !given: // the switch stays as it is
+	case all == nil || *all != policy.Learn:
+		base = m.Lifted()
+	case !m.Emergency():
+		base = m.SwitchedOn(time.Time{}, "", staysInEffect)
+	}
+	next := base.clone()
 	for s, mode := range settings {
 		next.set(s, mode)
 	}

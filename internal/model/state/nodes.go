@@ -18,7 +18,7 @@ func NodesWithoutDaemon(view *identity.View) map[string]string {
 	}
 	for name, node := range view.Nodes {
 		switch os := node.Labels["kubernetes.io/os"]; {
-		case name == view.Node:
+		case name == view.Node: // it runs this daemon
 		case os != "" && os != "linux":
 			out[name] = "runs " + os
 		case node.Labels["eks.amazonaws.com/compute-type"] == "fargate":

@@ -51,6 +51,7 @@ func (d Digest) Of(set *policy.Set, w *identity.Workload) (sum uint64) {
 	return sum
 }
 
+// ofPolicy returns the cached hash of a policy. It is 0 for nil, which stands for a missing AddressGroup.
 func (d Digest) ofPolicy(p *policy.Policy) uint64 {
 	if _, known := d[p]; !known && p != nil {
 		h := fnv.New64a()
@@ -108,12 +109,12 @@ func NodeOf(view *identity.View, w *identity.Workload) string {
 func (t *Table) whyNoRules(w *identity.Workload) string {
 	node := NodeOf(t.State.View, w)
 	report, queried := t.reports[node]
-	_, has := report.Workloads[RulesKey(w)]
+	_, reported := report.Workloads[RulesKey(w)]
 	reportIsComplete := queried && report.Missing == "" && !report.Starting
 	switch why := t.noDaemon[node]; {
 	case w.HostNetwork:
 		return "it shares the network of its node"
-	case has:
+	case reported:
 		return ""
 	case why != "" && !queried:
 		return fmt.Sprintf("its node %s %s, so it has no daemon", node, why)
@@ -164,18 +165,19 @@ func restricts(set *policy.Set, w *identity.Workload) bool {
 	return false
 }
 
+// whyUnconfirmed explains why the node of a workload has not confirmed the desired mode and policies, or returns "".
 func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest uint64) string {
 	node := NodeOf(t.State.View, w)
 	report, queried := t.reports[node]
-	rules, has := report.Workloads[RulesKey(w)]
+	rules, reported := report.Workloads[RulesKey(w)]
 	switch {
-	case !has && w.Source == identity.SourceInventory:
+	case !reported && w.Source == identity.SourceInventory:
 		return "it is known only from inventoryDir"
 	case !queried:
 		return fmt.Sprintf("its node %s is not a member of this cluster", node)
 	case report.Missing != "":
 		return fmt.Sprintf("no answer from its node %s: %s", node, report.Missing)
-	case !has:
+	case !reported:
 		return fmt.Sprintf("its node %s has not applied its rules yet", node)
 	case rules.Problem != "":
 		return fmt.Sprintf("on its node %s, %s", node, rules.Problem)
@@ -193,7 +195,7 @@ type Service struct {
 	Unconfirmed    int // workloads that are unconfirmed or have no rules
 }
 
-// byWeakness orders the values of a status.
+// byWeakness orders the statuses from the strongest to the weakest. The empty one is first, so that any other replaces it.
 var byWeakness = []string{"", api.ProtectionEnforced, api.ProtectionOpen, api.ProtectionUnconfirmed, api.ProtectionNone}
 
 // Runs reports whether a workload counts for the protection of its service. A pod that has not started, and one that no

@@ -66,7 +66,8 @@ func (s *State) OrphanedPolicies(now time.Time) (out []string) {
 			continue
 		}
 		running[w.Service] = w
-		if !s.markSelecting(w, used) && s.Modes.Of(w.Service) == policy.Enforce {
+		selected := s.markSelecting(w, used)
+		if !selected && s.Modes.Of(w.Service) == policy.Enforce {
 			unselected[w.Namespace] = w.Service
 		}
 	}

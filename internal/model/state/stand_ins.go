@@ -72,8 +72,9 @@ func asNative(doc []byte, s subject, widen bool) []byte {
 	global := s.Metadata.Namespace == ""
 	hasSelector := spec["podSelector"] != nil || (global && spec["namespaceSelector"] != nil)
 	hasRules := spec["ingress"] != nil || spec["egress"] != nil
+	recognizable := hasSelector || (widen && hasRules)
 	switch {
-	case !hasSelector && (!widen || !hasRules):
+	case !recognizable:
 		return nil
 	case widen && global && len(labels) == 0: // it would select the whole cluster
 		return nil

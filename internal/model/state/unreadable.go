@@ -80,9 +80,12 @@ func (s *State) UnreadableFor(id string) string {
 
 // OnlyUnreadable reports whether no readable policy decides about one direction of a workload.
 func (s *State) OnlyUnreadable(w *identity.Workload, dir policy.Direction) bool {
-	return !slices.ContainsFunc(s.Policies.Set.About(w, dir), func(p *policy.Policy) bool {
+	for _, p := range s.Policies.Set.About(w, dir) {
 		ref := PolicyRef{Key: p.Key()}
-		_, loaded := s.Policies.ByRef[ref]
-		return loaded && !slices.ContainsFunc(s.Unreadable, func(u Unreadable) bool { return u.Key == ref.StoreKey() })
-	})
+		_, loaded := s.Policies.ByRef[ref] // false for a stand-in
+		if loaded && !slices.ContainsFunc(s.Unreadable, func(u Unreadable) bool { return u.Key == ref.StoreKey() }) {
+			return false
+		}
+	}
+	return true
 }

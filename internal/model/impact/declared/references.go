@@ -89,7 +89,7 @@ func (ix serviceIndex) namedIn(text string, client identity.Service) (out []Refe
 	afterKey := false
 	for _, m := range word.FindAllStringSubmatchIndex(text, -1) {
 		before := text[:m[0]]
-		host := text[m[2]:m[3]]
+		host := text[m[2]:m[3]] // the first group of word; the second is the optional port
 		after := text[m[1]:]
 		port := ""
 		if m[4] >= 0 {
@@ -122,7 +122,7 @@ func (ix serviceIndex) namedIn(text string, client identity.Service) (out []Refe
 
 // lookup resolves [pod.]name[.namespace[.svc[.domain]]] as the cluster's DNS would.
 func (ix serviceIndex) lookup(host, namespace string) (s *identity.KubeService, qualified bool) {
-	host, _, _ = strings.Cut(host+".", ".svc.")
+	host, _, _ = strings.Cut(host+".", ".svc.") // the added dot lets a final ".svc" match too
 	host = strings.TrimRight(host, ".")
 	_, parent, _ := strings.Cut(host, ".")
 	if s = cmp.Or(ix[host], ix[parent]); s != nil {

@@ -54,7 +54,7 @@ func unseenReferences(v *identity.View, refs []Reference, used, decided map[flow
 			}
 		}
 		if slices.ContainsFunc(keys, func(k flow.Key) bool { return used[k] || k.Client == k.Server }) {
-			continue
+			continue // the reference is in use, or the client names its own Service
 		}
 		for _, k := range keys {
 			if !decided[k] {
@@ -103,7 +103,8 @@ func IsManualRun(w *identity.Workload) bool {
 	return strings.HasPrefix(job, w.Service.Name+ManualSuffix)
 }
 
-// usage indexes edges by their key, and by each end alone. A node's probes do not count as use.
+// usage returns the keys of the edges that had traffic, and of those that have a review decision. For each edge, used
+// also has two partial keys: its client alone, and its server with the port. A node's probes do not count as use.
 func usage(edges []flow.Edge) (used, decided map[flow.Key]bool) {
 	used = map[flow.Key]bool{}
 	decided = map[flow.Key]bool{}
@@ -125,7 +126,7 @@ func usage(edges []flow.Edge) (used, decided map[flow.Key]bool) {
 func targets(v *identity.View, s *identity.KubeService, p identity.ServicePort, client flow.End) (out []flow.Key) {
 	protocol := cmp.Or(p.Protocol, identity.TCP)
 	add := func(w *identity.Workload, port uint16) {
-		if w != nil && !w.HostNetwork && port != 0 && p.Port != 53 {
+		if w != nil && !w.HostNetwork && port != 0 && p.Port != identity.DNSPort {
 			out = append(out, flow.Key{Client: client, Server: podEnd(w.Service), Protocol: protocol, Port: port})
 		}
 	}
