@@ -109,7 +109,9 @@ func (n *Node) create(e env.Env) {
 	n.Cluster = cluster.New(e, n.Alerts, n.Desired, n.Setup, n.Dataplane, n.Observer, n.Kubernetes, n.Inventory)
 
 	// These serve and publish the state of the others.
-	n.Publisher = publish.New(publish.Options{Env: e, Pipeline: n.Alerts, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes, Cluster: n.Cluster})
+	n.Publisher = publish.New(publish.Options{
+		Env: e, Pipeline: n.Alerts, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes, Cluster: n.Cluster,
+	})
 	n.Tracing = tracing.New(e, n.Desired, n.Dataplane)
 	n.HTTP = httpserve.New(e, n.Metrics, n.Dataplane)
 	n.Query = query.New(query.Options{

@@ -22,11 +22,11 @@ const (
 
 // capture writes the traffic of a workload to a file in stateDir/captures.
 func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool) (text string, started bool, err error) {
-	host := 0 // index of the first interface on the host
+	hostIndex := 0 // index of the first interface on the host
 	for _, i := range w.Record().Interfaces {
-		host = cmp.Or(host, i.HostIndex)
+		hostIndex = cmp.Or(hostIndex, i.HostIndex)
 	}
-	if host == 0 {
+	if hostIndex == 0 {
 		return "", false, fmt.Errorf("%s has no interface with an end on the host", w)
 	}
 	dir := filepath.Join(am.cfg.StateDir, "captures")
@@ -46,7 +46,7 @@ func (am *Manager) capture(r *activeResponse, w dataplane.Workload, preview bool
 	comment := fmt.Sprintf("%s, alert %s", w, r.Alert)
 	am.dataplane.Go(func() {
 		defer stop()
-		frames, err := capture.ToFile(ctx, host, path, comment, maxCapture)
+		frames, err := capture.ToFile(ctx, hostIndex, path, comment, maxCapture)
 		am.log.Info("capture ended", "workload", comment, "file", path, "count", frames, "err", err)
 	})
 	return fmt.Sprintf("packets of %s go to %s, %d MiB at most,", w, path, maxCapture>>20), true, nil
@@ -59,8 +59,8 @@ func makeRoom(dir string) error {
 		return err
 	}
 	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return !strings.HasSuffix(e.Name(), ".pcapng") })
-	excess := max(0, len(list)+1-maxCaptures)
-	for _, e := range list[:excess] { // ReadDir sorts by name
+	excess := max(0, len(list)+1-maxCaptures) // 1 for the new file
+	for _, e := range list[:excess] {         // ReadDir sorts by name
 		if err := os.Remove(filepath.Join(dir, e.Name())); err != nil {
 			return err
 		}

@@ -125,7 +125,10 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 		return nil
 	}
 	for _, change := range changes {
-		if !c.Worked.After(change.ended) && change.before.restoredIn(current).Outcome(conn) > outcome {
+		if c.Worked.After(change.ended) {
+			continue // the edge still worked after this change
+		}
+		if change.before.restoredIn(current).Outcome(conn) > outcome { // a greater verdict is more permissive
 			return change
 		}
 	}

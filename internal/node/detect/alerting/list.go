@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
 )
 
+// ofKind returns a test for the alerts of a kind. An empty kind matches all.
 func ofKind(kind string) func(alert.Alert) bool {
 	return func(a alert.Alert) bool { return kind == "" || string(a.Kind) == kind }
 }

@@ -35,7 +35,7 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	if m.Mute != nil {
 		am.alerts.List.Mute(m.ID, *m.Mute)
 	}
-	m.Ack = m.Ack && am.coversAll(m)
+	m.Ack = m.Ack && am.coversAll(m) // an alert stays open while it has other subjects
 	if m.Ack {
 		am.alerts.List.Ack(m.ID)
 	}

@@ -41,7 +41,7 @@ func (am *Manager) Reevaluate() {
 	before := previous.restoredIn(after)
 	am.alerts.List.Reconsider(func(a *alert.Alert, e alert.Edge) bool {
 		conn, known := representative(after, a, e)
-		if !known || after.Outcome(conn) <= e.Verdict {
+		if !known || after.Outcome(conn) <= e.Verdict { // a greater verdict is more permissive
 			return false
 		}
 		// A connection that policy also allowed before had another cause, such as a late reply or an expired name.

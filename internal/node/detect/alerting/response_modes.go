@@ -20,7 +20,7 @@ func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Al
 	if err != nil {
 		return "", false, err
 	}
-	text = r.Service + " is in mode enforce already"
+	text = r.Service + " is in mode enforce already" // the callback below replaces it when it skips the change
 	if am.desired.Snapshot().Modes.Of(service) == policy.Enforce {
 		return text, false, nil
 	}
@@ -36,16 +36,16 @@ func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Al
 		}
 		r.Was = p.ModesBefore.OwnOf(service)
 		p.Automatic = true
-		switch breaks := unrelatedBreaks(a, am.hooks.Preview(p)); {
-		case len(breaks) > 0:
+		if breaks := unrelatedBreaks(a, am.hooks.Preview(p)); len(breaks) > 0 {
 			text = fmt.Sprintf("%s stays in mode %s: enforce would deny %d connections that were seen, such as %s",
 				r.Service, p.ModesBefore.Of(service), len(breaks), breaks[0])
-		case preview:
-			text = r.Service + " would get mode enforce"
-		default:
-			return nil
+			return desired.ErrSkip
 		}
-		return desired.ErrSkip
+		if preview {
+			text = r.Service + " would get mode enforce"
+			return desired.ErrSkip
+		}
+		return nil
 	})
 	if errors.Is(err, desired.ErrSkip) {
 		return text, false, nil

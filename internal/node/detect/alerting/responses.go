@@ -48,6 +48,7 @@ type activeResponse struct {
 	stop context.CancelFunc // of a capture
 }
 
+// key identifies the response to one alert.
 func (r *activeResponse) key() string {
 	return strings.Join([]string{r.Do, r.Alert, r.Service, r.Workload}, "\n")
 }
@@ -98,22 +99,23 @@ func (am *Manager) RunResponses(ctx context.Context) error {
 // endResponses ends responses that have expired or whose alert was acknowledged.
 func (am *Manager) endResponses(ctx context.Context, list []alert.Alert) {
 	now := am.now()
-	am.responses.active = slices.DeleteFunc(am.responses.active, func(r activeResponse) bool {
+	for _, r := range slices.Clone(am.responses.active) {
 		if !r.expired(now) && !slices.ContainsFunc(list, r.acknowledgedIn) {
-			return false
+			continue
 		}
 		text, err := am.endResponse(ctx, &r)
 		if err != nil {
 			am.log.Error("response not ended", "alert", r.Alert, "response", r.Do, "err", err) // the next round retries
-			return false
+			continue
 		}
 		am.responses.seen[r.key()] = now
 		am.responses.seen[r.target()] = now
 		am.recordResponse(r.Alert, r.Kind, text)
-		return true
-	})
+		am.responses.active = slices.DeleteFunc(am.responses.active, func(x activeResponse) bool { return x.key() == r.key() })
+	}
 }
 
+// endResponse reverts a response and describes the result.
 func (am *Manager) endResponse(ctx context.Context, r *activeResponse) (string, error) {
 	switch r.Do {
 	case config.DoEnforce:
@@ -159,16 +161,10 @@ func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.
 
 // beginResponse starts a response that is not active yet, or only reports it in preview mode.
 func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r activeResponse, a *alert.Alert, w dataplane.Workload) {
+	if am.responses.repeats(&r, a, rule.Preview) {
+		return
+	}
 	key := r.key()
-	if slices.ContainsFunc(am.responses.active, func(x activeResponse) bool { return x.target() == r.target() }) {
-		return
-	}
-	if ended, seen := am.responses.seen[r.target()]; seen && !a.Last.After(ended) {
-		return // otherwise the denials that a response causes would start the next one
-	}
-	if ended, seen := am.responses.seen[key]; seen && (rule.Preview || !a.Last.After(ended)) {
-		return
-	}
 	if len(am.responses.seen) > maxSeen {
 		clear(am.responses.seen)
 	}
@@ -200,6 +196,18 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 		text += fmt.Sprintf(" until %s; bulkhead alerts ack %s ends it", r.Until.Local().Format("Jan _2 15:04:05"), r.Alert)
 	}
 	am.recordResponse(r.Alert, r.Kind, text)
+}
+
+// repeats reports whether a response is active, was previewed already, or has ended since its alert last occurred.
+func (rs *responses) repeats(r *activeResponse, a *alert.Alert, preview bool) bool {
+	if slices.ContainsFunc(rs.active, func(x activeResponse) bool { return x.target() == r.target() }) {
+		return true
+	}
+	if ended, seen := rs.seen[r.target()]; seen && !a.Last.After(ended) {
+		return true // otherwise the denials that a response causes would start the next one
+	}
+	ended, seen := rs.seen[r.key()]
+	return seen && (preview || !a.Last.After(ended))
 }
 
 func (am *Manager) recordResponse(id string, kind alert.Kind, text string) {

@@ -67,7 +67,7 @@ func (s *sender) overtake(ctx context.Context, head uint64, cause error) error {
 		n, err := s.sendNext(ctx, o.cursor)
 		o.cursor = max(n, head)
 		switch {
-		case n == 0:
+		case n == 0: // the end of the queue; the next retry starts behind head again
 			return cause
 		case err == nil:
 			o.done[n] = true

@@ -78,7 +78,7 @@ func (s *sender) run(ctx context.Context, stop <-chan struct{}) {
 			wait = time.After(retry - rand.N(retry/4)) // so that nodes do not retry in step
 			retry = min(2*retry, sinkRetryMax)
 			if !mayDependOnAlert(err) {
-				pending = nil
+				pending = nil // a new alert would fail too
 			}
 		case more:
 			retry = sinkRetry
@@ -119,7 +119,7 @@ func requestedPause(err error) time.Duration {
 }
 
 // deliver sends the oldest queued alert, and reports whether there was one.
-func (s *sender) deliver(ctx context.Context) (bool, error) {
+func (s *sender) deliver(ctx context.Context) (found bool, err error) {
 	n, err := s.sendNext(ctx, 0)
 	if n == 0 {
 		return false, nil
@@ -142,7 +142,7 @@ func (s *sender) deliver(ctx context.Context) (bool, error) {
 func (s *sender) sendNext(ctx context.Context, after uint64) (uint64, error) {
 	n, a, err := s.d.queue.Next(s.key, after)
 	switch {
-	case n == 0 || s.overtaking.done[n]:
+	case n == 0 || s.overtaking.done[n]: // there is none, or it was sent out of order
 	case err != nil:
 		s.lose(err)
 	case a.Severity.AtLeast(s.cfg.Severity):
@@ -190,9 +190,13 @@ func (s *sender) refresh(ctx context.Context) {
 			list = append(list, a)
 		}
 	}
-	if err := r.Refresh(ctx, list); err == nil {
+	err := r.Refresh(ctx, list)
+	if err == nil {
 		s.refreshErr.Store(nil)
-	} else if s.refreshErr.Swap(&err) == nil {
+		return
+	}
+	previous := s.refreshErr.Swap(&err)
+	if previous == nil { // log only the first of consecutive failures
 		s.d.log.Warn("alerts not refreshed", "sink", s.name, "err", err)
 	}
 }

@@ -43,7 +43,8 @@ func (b *Beacons) Detect(e *observe.Event) (findings observe.Findings) {
 		return findings
 	}
 	watch := e.Unfamiliar && e.ClientMode != policy.Learn && allowsAnyHost(e)
-	if interval, regular := b.note(beaconKey{e.Workload.ID, e.Sighting.Key}, r.Time, watch); regular {
+	interval, regular := b.note(beaconKey{e.Workload.ID, e.Sighting.Key}, r.Time, watch)
+	if regular {
 		edge, _ := b.Graph.Edge(e.Sighting.Key)
 		c := e.Case()
 		a := alert.Beacon(&c, int(edge.Count()), interval)
@@ -54,7 +55,7 @@ func (b *Beacons) Detect(e *observe.Event) (findings observe.Findings) {
 }
 
 // note records a call. If watch is set, an unknown host is tracked from now on.
-func (b *Beacons) note(k beaconKey, at time.Time, watch bool) (interval time.Duration, unusual bool) {
+func (b *Beacons) note(k beaconKey, at time.Time, watch bool) (interval time.Duration, regular bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	calls := b.calls[k]
@@ -68,6 +69,7 @@ func (b *Beacons) note(k beaconKey, at time.Time, watch bool) (interval time.Dur
 	return calls.Note(b.Config.Alerts.Beacon, at)
 }
 
+// makeRoomLocked evicts idle hosts if the table is full, and reports whether it has room for another.
 func (b *Beacons) makeRoomLocked(now time.Time) bool {
 	if b.calls == nil {
 		b.calls = map[beaconKey]*alert.Calls{}

@@ -82,7 +82,11 @@ func (d *Protocols) Detect(e *observe.Event) observe.Findings {
 	}
 	c := e.Case()
 	w, host := d.hostEndOf(&c)
-	if host != 0 && d.taps.begin(c.Sighting.Key) {
+	if host == 0 {
+		return observe.Findings{}
+	}
+	reserved := d.taps.begin(c.Sighting.Key)
+	if reserved {
 		d.Dataplane.Go(func() {
 			defer d.taps.end(c.Sighting.Key)
 			ctx, cancel := context.WithTimeout(w.Context(), span)
@@ -104,8 +108,8 @@ func carriesPayload(e *observe.Event) bool {
 
 // hostEndOf returns the host interface that a connection crosses: the client's if it is local, otherwise the
 // server's. It returns zero if there is none.
-func (d *Protocols) hostEndOf(c *alert.Case) (dataplane.Workload, int) {
-	w := d.Dataplane.OfPeer(c.Client)
+func (d *Protocols) hostEndOf(c *alert.Case) (w dataplane.Workload, hostIndex int) {
+	w = d.Dataplane.OfPeer(c.Client)
 	workloadAddr := c.Record.Client
 	if w == nil {
 		w = d.Dataplane.OfPeer(c.Server)
