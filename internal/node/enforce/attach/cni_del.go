@@ -24,7 +24,8 @@ func (h *Handler) stillRuns(id string) bool {
 	return err == nil && cookie == w.Record().Cookie
 }
 
-// isAttached reports whether a container has a workload. One that was left by an earlier run of the container does not count.
+// isAttached reports whether a container has a workload. One that was left by an earlier run of the container does not
+// count; stillRuns can tell that only for a namespace that is named by its process.
 func (h *Handler) isAttached(id string) bool {
 	w := h.dataplane.Lookup(id)
 	return w != nil && (!strings.HasPrefix(w.Record().NetNS, "/proc/") || h.stillRuns(id))
@@ -47,14 +48,15 @@ func (h *Handler) cniCheck(ctx context.Context, req api.CNIRequest) error {
 		return apirow.Errorf(api.NotFound, "workload %s: interface %s was never added", w, req.IfName)
 	}
 	var drift *firewall.Drift
-	switch err := h.dataplane.Verify(ctx, w); {
-	case err == nil:
+	err = h.dataplane.Verify(ctx, w)
+	if err == nil {
 		return nil
-	case errors.As(err, &drift), ctx.Err() == nil && !w.Active().Valid:
-		return apirow.Errorf(api.Conflict, "workload %s: %w", w, err)
-	default: // its last rules may well be active
-		return apirow.Errorf(api.Internal, "workload %s: %w", w, err)
 	}
+	rulesAreWrong := errors.As(err, &drift) || (ctx.Err() == nil && !w.Active().Valid)
+	if rulesAreWrong {
+		return apirow.Errorf(api.Conflict, "workload %s: %w", w, err)
+	}
+	return apirow.Errorf(api.Internal, "workload %s: %w", w, err) // its last rules may well be active
 }
 
 // cniGC removes the attachments to network that are not in valid.

@@ -58,11 +58,12 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 			Late:      true,
 			Activity:  max(c.Exchanges, 1),
 		}
+		guessIsLate := c.Guessed && (w.Record().StartSeen || now.Sub(self.Since) > adoptionWindow)
+		atProxyPort := c.Direction == policy.Ingress && w.Active().Spec.Redirected
 		switch {
 		case h.changedOwner(c.Client, now, c.Idle) || h.changedOwner(c.Server, now, c.Idle):
 			continue // the peer is gone, and the socket has not noticed
-		case c.Guessed && (w.Record().StartSeen || now.Sub(self.Since) > adoptionWindow),
-			c.Direction == policy.Ingress && w.Active().Spec.Redirected: // the local port is the proxy's
+		case guessIsLate || atProxyPort: // it is doubtful
 			r.Event = flow.Usage
 			r.Count = 0
 		case mode == policy.Learn || !h.denies(self, c, nil): // reported as allowed

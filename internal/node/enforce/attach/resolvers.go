@@ -26,7 +26,7 @@ const (
 	// A container's first query can follow that write within a tenth of a second, so a new workload is polled more often.
 	earlyResolversFor   = 2 * time.Second
 	earlyResolversEvery = 20 * time.Millisecond
-	// nomadResolversWait is the same for Nomad, which pulls a task's image first. It is its default limit for that.
+	// nomadResolversWait is resolversWait for Nomad, which pulls a task's image first. It is its default limit for that.
 	nomadResolversWait = 5 * time.Minute
 )
 
@@ -88,7 +88,8 @@ func (u *unresolved) remove(workloads []dataplane.Workload) (waiting int) {
 // awaitResolvers polls for the resolvers until they exist, the workload ends or the wait is over. One goroutine
 // serves all.
 func (h *Handler) awaitResolvers(w dataplane.Workload, wait time.Duration) {
-	if added, first := h.unresolved.add(w, time.Now().Add(wait)); first {
+	added, first := h.unresolved.add(w, time.Now().Add(wait))
+	if first {
 		h.dataplane.Go(func() { h.routineResolvers(added) })
 	}
 }
@@ -118,18 +119,22 @@ func (h *Handler) routineResolvers(added <-chan struct{}) {
 			if age < earlyResolversFor && soon == nil {
 				soon = time.After(earlyResolversEvery)
 			}
-			expired := w.Context().Err() != nil || time.Now().After(deadline)
-			if expired || (age < maxAge && h.applyResolvers(w)) {
+			done := w.Context().Err() != nil || time.Now().After(deadline)
+			if !done && age < maxAge {
+				done = h.applyResolvers(w)
+			}
+			if done {
 				finished = append(finished, w)
 			}
 		}
-		if h.unresolved.remove(finished) == 0 {
+		waiting := h.unresolved.remove(finished)
+		if waiting == 0 {
 			return
 		}
 	}
 }
 
-// applyResolvers gives a workload its resolvers if its runtime has written them.
+// applyResolvers gives a workload its resolvers if its runtime has written them, and reports whether it has.
 func (h *Handler) applyResolvers(w dataplane.Workload) bool {
 	found, known := runtimes.Resolvers(w.ID())
 	if !known {

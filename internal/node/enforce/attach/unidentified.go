@@ -90,7 +90,7 @@ func (h *Handler) releaseWhenIdentified(w dataplane.Workload, req api.CNIRequest
 		h.warnUnidentified(w, h.dialPodman())
 	}
 	h.dataplane.Go(func() {
-		defer h.health.Warn("labels "+w.ID(), "")
+		defer h.health.Warn("labels "+w.ID(), "") // clears the warning of warnUnidentified
 		found, ok := h.pollLabels(w, source)
 		if !ok {
 			return
@@ -113,13 +113,14 @@ func (h *Handler) WorkloadChanged(id string) {
 	}
 }
 
-// pollLabels returns false if the workload ends first.
+// pollLabels polls the runtimes until one knows the workload, or all have denied it for disownedAfter. It returns false
+// if the workload ends first.
 func (h *Handler) pollLabels(w dataplane.Workload, source string) (runtimes.Found, bool) {
 	lastFailure := time.Now()
 	for pause := minLabelPause; routine.Sleep(w.Context(), pause); pause = min(2*pause, maxLabelPause) {
 		found, err := h.runtimes.LabelsOfStarted(w.Context(), w.ID())
 		if found.Source == "" && err == nil && source == fromPodman {
-			err = h.dialPodman()
+			err = h.dialPodman() // an empty answer counts only if Podman is reachable
 		}
 		if err != nil {
 			lastFailure = time.Now()

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/netip"
 	"slices"
 	"strings"
 	"sync"
@@ -20,16 +19,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
-const (
-	// unprotectedEvery is the interval of the search for containers without rules.
-	unprotectedEvery = 10 * time.Second
-	// maxEnds limits how many connections are named that adopting a container would end.
-	maxEnds = 20
-)
+// unprotectedEvery is the interval of the search for containers without rules.
+const unprotectedEvery = 10 * time.Second
 
 // unprotected has the containers that ran without rules at the last search.
 type unprotected struct {
@@ -78,12 +72,12 @@ func (h *Handler) routineUnprotected(ctx context.Context) error {
 // incomplete.
 func (h *Handler) findUnprotected(ctx context.Context) ([]candidate, error) {
 	list, err := h.runtimes.Pods(ctx, h.isAttached)
-	text := ""
+	warning := "" // an empty one clears the previous one
 	if err != nil && ctx.Err() == nil {
 		err = fmt.Errorf("cannot determine whether all containers have rules: %w", err)
-		text = err.Error()
+		warning = err.Error()
 	}
-	h.health.Warn("unprotected", text)
+	h.health.Warn("unprotected", warning)
 	var out []candidate
 	installed := sync.OnceValue(func() time.Time { return h.installedAt(ctx) })
 	for _, c := range h.withoutShared(list) {
@@ -108,15 +102,20 @@ func (h *Handler) withoutShared(list []runtimes.Container) []runtimes.Container 
 	for _, w := range h.dataplane.Workloads() {
 		owned[w.Record().Cookie] = true
 	}
-	return slices.DeleteFunc(list, func(c runtimes.Container) bool {
+	var kept []runtimes.Container
+	for _, c := range list {
 		cookie, err := netns.Cookie(c.NetNS)
-		if err != nil {
-			return c.Source == fromDocker && !c.HostNetwork && errors.Is(err, fs.ErrNotExist) // it has ended
+		ended := !c.HostNetwork && errors.Is(err, fs.ErrNotExist)
+		shared := err == nil && owned[cookie]
+		if err == nil {
+			owned[cookie] = true
 		}
-		shared := owned[cookie] && c.Source == fromDocker
-		owned[cookie] = true
-		return shared
-	})
+		if c.Source == fromDocker && (ended || shared) {
+			continue
+		}
+		kept = append(kept, c)
+	}
+	return kept
 }
 
 // describeCandidate explains why a container has no rules. here is false if it has no network, or belongs to another node
@@ -182,50 +181,6 @@ func (h *Handler) restartCommand(u api.Unprotected) string {
 	return fmt.Sprintf("kubectl delete pod --namespace %s %s", u.Namespace, u.Name)
 }
 
-// predictEnds finds the connections that rules would close, given that all candidates that need no confirmation are
-// adopted together. A candidate that has to wait stays unknown to its peers, so they are evaluated again.
-func (h *Handler) predictEnds(list []candidate) {
-	for again := true; again; {
-		again = false
-		expected := expectedOwners(list)
-		for i := range list {
-			cand := &list[i]
-			if len(cand.row.Ends) > 0 || cand.row.Mode != policy.Enforce.String() {
-				continue
-			}
-			cand.row.Ends = h.deniedOpen(cand, expected)
-			if len(cand.row.Ends) > 0 && cand.row.Waits == "" && !cand.unchained {
-				cand.row.Waits = "policy would close some of its connections"
-				again = true
-			}
-		}
-	}
-}
-
-// expectedOwners returns the identities of the candidates that need no confirmation, by address.
-func expectedOwners(list []candidate) map[netip.Addr]*identity.Workload {
-	owners := map[netip.Addr]*identity.Workload{}
-	for _, cand := range list {
-		if cand.row.Waits != "" {
-			continue
-		}
-		for _, a := range cand.Addrs {
-			owners[a] = cand.identity
-		}
-	}
-	return owners
-}
-
-// deniedOpen names up to maxEnds open connections of a candidate that policy denies.
-func (h *Handler) deniedOpen(cand *candidate, expected map[netip.Addr]*identity.Workload) (names []string) {
-	for _, open := range cand.open {
-		if len(names) < maxEnds && h.denies(cand.identity, open, expected) {
-			names = append(names, h.nameOpen(cand.identity, open))
-		}
-	}
-	return names
-}
-
 // startedAfterInstallation reports whether a container should have had rules from its start. An older workload that came
 // with an ADD proves it too, and for Docker any older workload does.
 func (h *Handler) startedAfterInstallation(c runtimes.Container, installed func() time.Time) bool {
@@ -259,19 +214,6 @@ func (h *Handler) identityOf(cand *candidate) *identity.Workload {
 		NamespaceLabels: identity.Labels{"kubernetes.io/metadata.name": r.Namespace},
 		Service:         identity.ServiceOfPod(r.Namespace, r.Name, identity.Owner{}, r.RuntimeLabels, h.cfg.LabelOrder),
 	}
-}
-
-// nameOpen formats an open connection for display.
-func (h *Handler) nameOpen(self *identity.Workload, c procinfo.OpenConnection) string {
-	view := h.index.View()
-	client := view.Peer(c.Client).String()
-	server := view.Peer(c.Server).String()
-	if c.Direction == policy.Egress {
-		client = self.Service.String()
-	} else {
-		server = self.Service.String()
-	}
-	return fmt.Sprintf("%s → %s TCP/%d", client, server, c.Port)
 }
 
 // adoptHarmless adopts the containers that need no confirmation and keeps the others for the status.
@@ -313,62 +255,4 @@ func (h *Handler) Unprotected(ctx context.Context) ([]api.Unprotected, error) {
 		out = append(out, cand.row)
 	}
 	return out, nil
-}
-
-// Adopt applies rules to running containers that have none, regardless of the mode of their service.
-func (h *Handler) Adopt(ctx context.Context, r api.AdoptRequest) ([]api.Unprotected, error) {
-	if r.All == (len(r.Containers) > 0) {
-		return nil, apirow.Errorf(api.BadRequest, "adopt: want containers, or all")
-	}
-	candidates, _ := h.findUnprotected(ctx) // it reports errors as a warning
-	wanted, err := h.selectCandidates(candidates, r)
-	if err != nil {
-		return nil, err
-	}
-	out := []api.Unprotected{}
-	var changes []api.AuditChange
-	for i, err := range h.adoptAll(ctx, adoptionsOf(wanted)) {
-		row := wanted[i].row
-		if err != nil {
-			row.Error = err.Error()
-		}
-		out = append(out, row)
-		changes = append(changes, api.AuditChange{
-			Name:   row.Namespace + "/" + row.Name,
-			Before: "unprotected",
-			After:  cmp.Or(row.Error, "protected"),
-		})
-	}
-	h.audit.Record(ctx, "adopt", changes...)
-	h.adoptHarmless(ctx)
-	return out, nil
-}
-
-// selectCandidates returns the candidates that a request names. It fails if one of them cannot be adopted.
-func (h *Handler) selectCandidates(candidates []candidate, r api.AdoptRequest) (selected []candidate, err error) {
-	if r.All {
-		return slices.DeleteFunc(candidates, func(cand candidate) bool { return cand.HostNetwork }), nil
-	}
-	for _, name := range r.Containers {
-		i := slices.IndexFunc(candidates, func(cand candidate) bool { return cand.hasName(name) })
-		switch {
-		case i < 0 && h.dataplane.Find(name) != nil:
-			return nil, apirow.Errorf(api.Conflict, "%s already has rules", name)
-		case i < 0:
-			return nil, apirow.Errorf(api.NotFound, "%s: no such unprotected container on this node; nothing was changed", name)
-		case candidates[i].HostNetwork:
-			return nil, apirow.Errorf(api.Conflict, "%s: %s; nothing was changed", name, hostnet.ErrHostNamespace)
-		}
-		selected = append(selected, candidates[i])
-	}
-	return selected, nil
-}
-
-// shortID is the minimum length of an ID prefix that identifies a container.
-const shortID = 8
-
-// hasName reports whether name is the container's namespace/name or a prefix of its ID.
-func (cand *candidate) hasName(name string) bool {
-	isIDPrefix := len(name) >= shortID && strings.HasPrefix(cand.ID, name)
-	return isIDPrefix || name == cand.row.Namespace+"/"+cand.row.Name
 }

@@ -28,20 +28,20 @@ func (h *Handler) keepUnprotected(remaining []candidate) {
 	before := u.exposed
 	u.list = nil
 	u.exposed = map[string]exposure{}
-	for _, b := range remaining {
-		u.list = append(u.list, b.row)
-		if b.row.Mode != policy.Enforce.String() {
+	for _, cand := range remaining {
+		u.list = append(u.list, cand.row)
+		if cand.row.Mode != policy.Enforce.String() {
 			continue
 		}
-		e, known := before[b.ID]
+		e, known := before[cand.ID]
 		if !known {
 			e.since = time.Now()
 		}
 		if !e.alerted && time.Since(e.since) >= unenforcedGrace {
 			e.alerted = true
-			alerts = append(alerts, h.unenforcedAlert(b))
+			alerts = append(alerts, h.unenforcedAlert(cand))
 		}
-		u.exposed[b.ID] = e
+		u.exposed[cand.ID] = e
 	}
 	u.mu.Unlock()
 	for _, a := range alerts {
@@ -49,23 +49,23 @@ func (h *Handler) keepUnprotected(remaining []candidate) {
 	}
 }
 
-func (h *Handler) unenforcedAlert(b candidate) alert.Alert {
-	name := b.row.Namespace + "/" + b.row.Name
-	a := h.missingRulesAlert(b.identity)
+func (h *Handler) unenforcedAlert(cand candidate) alert.Alert {
+	name := cand.row.Namespace + "/" + cand.row.Name
+	a := h.missingRulesAlert(cand.identity)
 	a.Reason = fmt.Sprintf("%s runs without rules although %s enforces: %s; %s",
-		name, b.row.Service, b.row.Reason, cmp.Or(b.row.Error, b.row.Waits))
-	a.Advice = fmt.Sprintf("bulkhead adopt %s, or restart it: %s", name, b.row.Restart)
+		name, cand.row.Service, cand.row.Reason, cmp.Or(cand.row.Error, cand.row.Waits))
+	a.Advice = fmt.Sprintf("bulkhead adopt %s, or restart it: %s", name, cand.row.Restart)
 	return a
 }
 
 // alertUnchained raises an alert for a container that started without the plugin after the installation.
-func (h *Handler) alertUnchained(b *candidate) {
-	a := h.missingRulesAlert(h.index.View().Workload(b.ID))
+func (h *Handler) alertUnchained(cand *candidate) {
+	a := h.missingRulesAlert(h.index.View().Workload(cand.ID))
 	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
-		a.Client.Workload, b.Since.UTC().Format(time.RFC3339), notCalled(b.Source))
+		a.Client.Workload, cand.Since.UTC().Format(time.RFC3339), notCalled(cand.Source))
 	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; " +
 		"bulkhead-cni install --watch restores the plugin automatically"
-	if b.Source == fromPodman {
+	if cand.Source == fromPodman {
 		a.Advice = "check that Podman still calls Bulkhead: bulkhead-cni status for CNI networks, bulkhead-cni hook install for others"
 	}
 	h.alerts.Send(a)

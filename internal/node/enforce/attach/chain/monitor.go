@@ -76,8 +76,8 @@ func (m *Monitor) Run(ctx context.Context) error {
 			remind = time.Now().Add(remindEvery)
 			m.Persists(problem)
 		}
-		interval := checkEvery
 		previous = problem
+		interval := checkEvery
 		if problem != "" {
 			interval = recheckEvery
 		}
