@@ -29,7 +29,7 @@ type groupSplit struct {
 }
 
 // current returns the desired state and the identities with their split. They are read under its lock, so that the
-// split never goes back to an earlier state.
+// split never goes back to an earlier state. If the groups are split anew, it schedules a reconcile of all workloads.
 func (dp *Manager) current() (*desired.Snapshot, *identity.View, *policy.GroupSplit) {
 	dp.groups.mu.Lock()
 	defer dp.groups.mu.Unlock()
@@ -46,7 +46,7 @@ func (dp *Manager) current() (*desired.Snapshot, *identity.View, *policy.GroupSp
 // placeGroups returns where the large groups of a local workload are enforced.
 func (dp *Manager) placeGroups(f *facts, w *identity.Workload) policy.Placement {
 	if set := f.state.SetOf(w.ID); set != f.state.Policies.Set {
-		return policy.Placement{Set: set}
+		return policy.Placement{Set: set} // a quarantine refers to no groups
 	}
 	return state.PlaceGroups(f.split, f.view, w, f.state.ModeOf(resolve.PodPeer(w)), dp.NodeSees)
 }

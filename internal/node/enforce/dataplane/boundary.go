@@ -28,6 +28,7 @@ type layoutWatch struct {
 	forwarding atomic.Bool // the workload changed a forwarding sysctl
 }
 
+// due returns the channel that signals changes. During a pause it returns nil, which blocks in a select.
 func (l *layoutWatch) due() <-chan struct{} {
 	if l.pause != nil {
 		return nil
@@ -44,7 +45,11 @@ func (w *workload) onLayoutChange(g *nsHandle) {
 
 // followForwarding prepares for a workload that is about to route, so that its first connection is learned.
 func (w *workload) followForwarding(e firewall.Event) {
-	if e.Detail.Forwarding && !w.handle.layout.forwarding.Swap(true) {
+	if !e.Detail.Forwarding {
+		return
+	}
+	known := w.handle.layout.forwarding.Swap(true)
+	if !known {
 		w.schedule("forwarding")
 	}
 }

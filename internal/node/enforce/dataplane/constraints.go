@@ -33,7 +33,7 @@ type constraints struct {
 // gatherConstraints finds the constraints of a workload, and opens the namespace if there are any.
 func (w *workload) gatherConstraints(ctx context.Context, g *nsHandle, f *facts) (constraints, error) {
 	unreadable := f.state.UnreadableFor(w.id)
-	frozen := g.freeze.applies(w.adopted && unreadable != "", f.mode)
+	frozen := g.freeze.update(w.adopted && unreadable != "", f.mode)
 	if f.mode == policy.Learn {
 		w.reportEntries(g, 0)
 		return constraints{}, nil
@@ -103,7 +103,7 @@ func (c constraints) constrain(spec firewall.Spec) (_ firewall.Spec, reduced err
 		reduced = c.overLimit
 	}
 	if reduced != nil && !spec.Sides.Egress.Judged() && !spec.Sides.Ingress.Judged() {
-		spec.Mode = policy.Learn
+		spec.Mode = policy.Learn // nothing remains to enforce
 	}
 	return spec, reduced
 }
@@ -114,8 +114,9 @@ type freeze struct {
 	began, ended bool
 }
 
-// applies reports whether the rules are kept. A quarantine or another mode replaces them for good.
-func (f *freeze) applies(wanted bool, mode policy.Mode) bool {
+// update records a reconcile and reports whether the rules are still kept. A quarantine or another mode replaces them
+// for good.
+func (f *freeze) update(wanted bool, mode policy.Mode) (frozen bool) {
 	modeChanged := f.began && mode != f.mode
 	if !wanted || modeChanged {
 		f.ended = true

@@ -90,7 +90,7 @@ func (dp *Manager) storeNames() (written int, ok bool) {
 		dp.health.Warn("names", fmt.Sprintf("learned DNS names are not stored: %v", err))
 		return 0, false
 	}
-	dp.health.Warn("names", "")
+	dp.health.Warn("names", "") // clears the warning
 	for t, version := range versions {
 		t.MarkStored(version)
 	}

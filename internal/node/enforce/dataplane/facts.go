@@ -48,7 +48,7 @@ type facts struct {
 	noCut             bool
 }
 
-// gatherFacts reads the inputs of the workload's rules.
+// gatherFacts reads the inputs of the workload's rules, and records those that can become outdated in g.inputs.
 func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f := &facts{
 		coverage:          w.dp.Coverage(), // before the state that it describes

@@ -30,7 +30,8 @@ func (dp *Manager) routineLogs(ctx context.Context) {
 
 // onLog receives a record from the flow log.
 func (w *workload) onLog(r flow.Record) {
-	if w.checkLegacyNAT() && r.Direction == policy.Ingress && r.Verdict != policy.Allow {
+	hasNewNAT := w.checkLegacyNAT()
+	if hasNewNAT && r.Direction == policy.Ingress && r.Verdict != policy.Allow {
 		return // the record has the proxy's port; the next packet is filtered by the original port
 	}
 	w.dp.Report(w.id, r)
@@ -79,9 +80,9 @@ func (dp *Manager) routineGuards(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("guards: %w", err)
 	}
-	dp.health.Warn("guards", "")
-	closed := dp.monitoring.logs.Count(reader)
-	defer closed()
+	dp.health.Warn("guards", "") // clears the warning
+	stopCounting := dp.monitoring.logs.Count(reader)
+	defer stopCounting()
 	defer reader.Close()
 	return reader.RunGuards(ctx, func(r flow.Record, ifindex int) {
 		w := dp.workloadByIfindex(ifindex)

@@ -36,12 +36,15 @@ func (w *workload) followHostEnds() {
 		renamed = append(renamed, fmt.Sprintf("the host's end of interface %s was renamed from %s to %s", i.Name, i.Host, name))
 		updated.Interfaces[n].Host = name
 	}
-	if len(renamed) == 0 || !w.dp.attaching.TryLock() { // an ADD or DEL is changing the record; retry in a second
+	if len(renamed) == 0 {
 		return
+	}
+	if !w.dp.attaching.TryLock() {
+		return // an ADD or DEL is changing the record; retry in a second
 	}
 	defer w.dp.attaching.Unlock()
 	if !slices.EqualFunc(w.Record().Interfaces, before.Interfaces, tamper.SameInterface) {
-		return
+		return // an ADD or DEL changed the record before the lock was taken
 	}
 	if err := w.dp.records.keep(updated); err != nil {
 		w.log.Warn("interface not stored", "err", err)
@@ -85,7 +88,7 @@ func (w *workload) locate(g *nsHandle) {
 		}
 		return
 	}
-	if g.links == nil {
+	if g.links == nil { // the first inspection
 		for _, i := range inside.discovered {
 			g.initial = append(g.initial, i.Name)
 		}
@@ -221,7 +224,9 @@ func (w *workload) hasMAC(mac string) bool {
 }
 
 // HostEndGone reports whether the node has no end of the interface.
-func HostEndGone(i store.Interface) bool { return placeOf(i, tamper.Place{}, nil).Absent }
+func HostEndGone(i store.Interface) bool {
+	return placeOf(i, tamper.Place{}, nil).Absent // without links, placeOf looks only at the host
+}
 
 // UsesHostEnd reports whether a workload has the host interface.
 func (dp *Manager) UsesHostEnd(ifindex int) bool { return dp.workloadByIfindex(ifindex) != nil }

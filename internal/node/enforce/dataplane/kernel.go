@@ -52,7 +52,7 @@ func (dp *Manager) checkGuards() {
 		if slices.ContainsFunc(w.Record().Interfaces, func(i store.Interface) bool { return slices.Contains(hosts, i.Host) }) {
 			select {
 			case w.rounds <- monitor.Sweep:
-			default:
+			default: // a round is queued already
 			}
 		}
 	}

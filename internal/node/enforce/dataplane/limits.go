@@ -25,7 +25,8 @@ const (
 
 // SetCoverage sets the coverage. Running workloads are not newly isolated until it is Complete.
 func (dp *Manager) SetCoverage(c Coverage) {
-	if Coverage(dp.coverage.Swap(int32(c))) != c {
+	previous := Coverage(dp.coverage.Swap(int32(c)))
+	if previous != c {
 		dp.ReconcileAll("cluster view")
 	}
 }

@@ -120,7 +120,7 @@ func (dp *Manager) Connect(hooks Hooks) { dp.hooks = hooks }
 
 // Open acquires the shared kernel resources without changing any rule. The returned function releases them. If
 // policiesLost is set, existing workloads are not taken over.
-func (dp *Manager) Open(policiesLost bool) (_ func(), err error) {
+func (dp *Manager) Open(policiesLost bool) (closeAll func(), err error) {
 	var opened []io.Closer
 	release := func() {
 		for _, c := range slices.Backward(opened) {

@@ -187,7 +187,8 @@ func (w tamperOwner) EngineWasStarting(t time.Time) bool {
 }
 
 func (w tamperOwner) QueryEngine() {
-	if w.rewirings.Add(1) != 1 {
+	pending := w.rewirings.Add(1)
+	if pending != 1 {
 		return // the running query repeats
 	}
 	w.dp.Go(func() {

@@ -85,7 +85,8 @@ func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 // finish before the container starts.
 func (w *workload) startHolderAndWatch(g *nsHandle) *sync.WaitGroup {
 	var tasks sync.WaitGroup
-	tasks.Go(w.dp.holder.give(w.cookie, g.ns))
+	sendToHolder := w.dp.holder.give(w.cookie, g.ns)
+	tasks.Go(sendToHolder)
 	tasks.Go(func() {
 		// The rules are enforced even without a watch, and the sweep still detects changes.
 		if err := w.tamper.Watch(g.ns); err != nil {
@@ -103,7 +104,7 @@ func (w *workload) release(ctx context.Context, g *nsHandle) {
 	remove := errors.Is(context.Cause(ctx), errRemoved)
 	if g.ns == nil && remove {
 		// The namespace was never opened, or the adoption failed, but it may have the rules of a previous daemon.
-		if w.open(context.WithoutCancel(ctx), g, nil) == nil {
+		if err := w.open(context.WithoutCancel(ctx), g, nil); err == nil {
 			_ = w.tamper.Watch(g.ns) // so that the canary table is removed too
 		}
 	}

@@ -82,7 +82,8 @@ func (r *rounds) step(w *workload, dirs *folders, linksChanged bool) {
 	}
 }
 
-// quiet cheaply checks that a workload is unchanged. linksChanged is set if interfaces may have been renamed.
+// quiet cheaply checks that a workload is unchanged, and stores its readings in r for the next call. linksChanged is set
+// if interfaces may have been renamed.
 func (r *rounds) quiet(w *workload, dirs *folders, linksChanged bool) bool {
 	if w.needsPolling.Load() {
 		return false
@@ -119,7 +120,7 @@ func hostEndRenamed(i store.Interface) bool {
 	return err == nil && name != i.Host
 }
 
-// folders caches the modification times of directories.
+// folders caches the modification times of directories in the previous round and in this one.
 type folders struct{ last, now map[string]time.Time }
 
 // same reports whether a directory is unchanged since the last round. It returns false for /proc, and for recent

@@ -75,7 +75,7 @@ func (rs *records) keep(r store.Workload) error {
 	}
 	err := rs.storeDue()
 	if err != nil {
-		rs.put(r.ID, nil)
+		rs.put(r.ID, nil) // a later write must not store a record for which keep has failed
 		err = errors.Join(err, copyErr)
 	}
 	return err
@@ -102,7 +102,7 @@ func (rs *records) routineStore(ctx context.Context) {
 		case <-again:
 		}
 		again = nil
-		if rs.storeDue() != nil {
+		if err := rs.storeDue(); err != nil {
 			again = time.After(sweepEvery)
 		}
 	}

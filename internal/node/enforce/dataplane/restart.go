@@ -35,7 +35,7 @@ func (l *shutdownState) take(cookie uint64) string {
 	return string(rules)
 }
 
-// readShutdownState loads the state of the previous shutdown before any rule is changed.
+// readShutdownState opens the guards of the node, and loads the state of the previous shutdown before any rule is changed.
 func (dp *Manager) readShutdownState() (err error) {
 	if dp.hostGuards, err = firewall.NewGuards(); err != nil {
 		return err
@@ -66,7 +66,7 @@ func (dp *Manager) recordDigest(w *workload, ns *firewall.Namespace) {
 	dp.left.next.Rules[w.cookie] = []byte(left)
 }
 
-// writeShutdownState stores the state. Call it after the goroutines of all workloads have ended.
+// writeShutdownState closes the guards and stores the state. Call it after the goroutines of all workloads have ended.
 func (dp *Manager) writeShutdownState() {
 	dp.left.mu.Lock()
 	defer dp.left.mu.Unlock()
@@ -97,7 +97,7 @@ func (dp *Manager) Restore() error {
 	var restored []*workload
 	for _, r := range dp.keptWorkloads() {
 		if dp.lost {
-			continue
+			continue // without the policies, the rules must stay as the kernel has them
 		}
 		cookie, err := netns.Cookie(r.NetNS)
 		if err != nil || cookie != r.Cookie || !store.SameBoot(r.Boot) {

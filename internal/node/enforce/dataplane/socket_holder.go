@@ -43,13 +43,14 @@ func (h *holderClient) open() {
 	h.warn(err)
 }
 
+// warn sets the warning about a missing holder, or clears it if err is nil.
 func (h *holderClient) warn(err error) {
 	missing := err != nil && time.Since(h.health.StartTime()) > HolderWait
 	h.health.WarnIf("holder", missing, "no holder at %s: while bulkheadd is down, root in a container with CAP_NET_ADMIN could "+
 		"remove the rules in its own namespace (guards stay active); run bulkheadd holder: %v", h.path, err)
 }
 
-// give copies a namespace's socket; send gives the copy to the holder.
+// give copies the socket of a namespace, and returns a function that sends the copy to the holder.
 func (h *holderClient) give(cookie uint64, ns *firewall.Namespace) (send func()) {
 	if h.client == nil || ns == nil {
 		return func() {}
@@ -152,7 +153,7 @@ func (dp *Manager) sweepHolder(ctx context.Context) {
 			return nil
 		})
 	}
-	for name, f := range sockets {
+	for name, f := range sockets { // the remaining ones belong to no workload
 		_ = f.Close()
 		if err := dp.holder.client.Drop(name); err != nil {
 			dp.holder.warn(err)

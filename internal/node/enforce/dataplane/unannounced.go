@@ -78,7 +78,8 @@ func (w *workload) mergeDiscoveredInterfaces(before store.Workload, found, annou
 		if old >= 0 && time.Since(w.found[f.Name]) >= addressWait {
 			f = before.Interfaces[old]
 		}
-		f.Found = !first || len(f.Addrs) == 0
+		countsAsAnnounced := first && len(f.Addrs) > 0 // see adoptDiscovered
+		f.Found = !countsAsAnnounced
 		out = append(out, f)
 	}
 	for name := range w.found {

@@ -1,8 +1,6 @@
 package dataplane
 
 import (
-	"slices"
-
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -32,21 +30,32 @@ func (dp *Manager) outdated(all []*workload) []*workload {
 		view:          dp.index.View(),
 		affectedSince: map[uint64]*policy.Affected{},
 	}
-	return slices.DeleteFunc(slices.Clone(all), func(w *workload) bool {
-		w.mu.Lock()
-		in := w.inputs
-		w.mu.Unlock()
-		if in == nil || !c.sameState(w, in) || !c.samePeers(w, in) {
-			return false
+	out := make([]*workload, 0, len(all))
+	for _, w := range all {
+		upToDate := c.markIfUpToDate(w)
+		if !upToDate {
+			out = append(out, w)
 		}
-		w.mu.Lock()
-		defer w.mu.Unlock()
-		if w.inputs != in || !w.behind.IsZero() {
-			return false
-		}
-		w.state.policies = c.state.Policies.Set
-		return true
-	})
+	}
+	return out
+}
+
+// markIfUpToDate reports whether the rules of a workload need no change. If so, it records that they implement the
+// current policies.
+func (c comparison) markIfUpToDate(w *workload) bool {
+	w.mu.Lock()
+	in := w.inputs
+	w.mu.Unlock()
+	if in == nil || !c.sameState(w, in) || !c.samePeers(w, in) {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.inputs != in || !w.behind.IsZero() {
+		return false // a reconcile has begun meanwhile, or is due
+	}
+	w.state.policies = c.state.Policies.Set
+	return true
 }
 
 // hasOtherMode reports whether the active rules were computed for another mode. The labels and the owner of any

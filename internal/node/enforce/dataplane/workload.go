@@ -55,7 +55,7 @@ type workload struct {
 	handle nsHandle
 
 	scope    monitor.Scope
-	monitors []monitor.Monitor // the next five
+	monitors []monitor.Monitor // flowLog, usage, names, tamper and probes
 	flowLog  *logguard.Log
 	usage    *usage.Meter
 	names    *names.Tracker
@@ -211,7 +211,7 @@ func (w *workload) withNamespace(ctx context.Context, f func(*firewall.Namespace
 }
 
 // identity returns the workload for the index, which fills in missing labels, service and ports from the inventory.
-// If the Kubernetes API has the pod, only its labels count.
+// listed means that the inventory has the pod. If the Kubernetes API has it, only its labels count.
 func (w *workload) identity(listed, inAPI bool) identity.Workload {
 	r := w.Record()
 	switch {
@@ -301,7 +301,7 @@ func (w *workload) interfaces() ([]firewall.Interface, error) {
 			ifc.Gateways = redirect.Gateways
 			ifc.Unseen = redirect.Unseen
 			ifc.UnseenCause = redirect.UnseenCause
-			if redirect.Unseen != "" {
+			if redirect.Unseen != "" { // a guard on the host end would not see the frames
 				ifc.Host = ""
 				ifc.HostIndex = 0
 			}

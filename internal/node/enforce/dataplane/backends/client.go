@@ -136,13 +136,15 @@ func (n *Node) revokes(before, next policy.Side) bool {
 // Finish removes the filter rules that only the previous ruleset needed, and ends the connections to denied backends.
 func (c *Client) Finish(ctx context.Context, ns *firewall.Namespace) {
 	if c.unfinished {
-		inherited := c.node.filter.DropInheritedEgress(func(a netip.Addr) bool { return slices.Contains(c.wanted.Clients, a) })
-		c.node.warnFilter(cmp.Or(c.node.filter.PutEgress(c.id, c.wanted), inherited))
+		dropErr := c.node.filter.DropInheritedEgress(func(a netip.Addr) bool { return slices.Contains(c.wanted.Clients, a) })
+		putErr := c.node.filter.PutEgress(c.id, c.wanted)
+		c.node.warnFilter(cmp.Or(putErr, dropErr))
 		c.applied = c.wanted
 		c.unfinished = false
 	}
 	if len(c.denied) > 0 {
-		c.recheck = c.end(ctx, ns, policy.Egress, c.denied) != nil
+		err := c.end(ctx, ns, policy.Egress, c.denied)
+		c.recheck = err != nil
 		c.denied = nil
 	}
 	c.endRevokedClients(ctx, ns)
@@ -150,13 +152,14 @@ func (c *Client) Finish(ctx context.Context, ns *firewall.Namespace) {
 
 // end ends and reports connections of the workload in one direction.
 func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direction, list []conntrack.Connection) error {
-	sockets := map[[2]netip.AddrPort]bool{}
+	type ends struct{ local, remote netip.AddrPort }
+	sockets := map[ends]bool{}
 	counts := map[flow.Record]uint64{}
 	for _, x := range list {
 		protocol := identity.Protocol(x.Protocol)
-		socket := [2]netip.AddrPort{x.Client, x.Dialed}
+		socket := ends{local: x.Client, remote: x.Dialed}
 		if d == policy.Ingress {
-			socket = [2]netip.AddrPort{x.Backend, x.Source}
+			socket = ends{local: x.Backend, remote: x.Source}
 		}
 		if protocol == identity.TCP {
 			sockets[socket] = true
@@ -172,7 +175,7 @@ func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direc
 		counts[record]++
 	}
 	// The sockets go first: their resets need the translation to reach the peer.
-	err := ns.EndConnections(ctx, func(local, remote netip.AddrPort) bool { return sockets[[2]netip.AddrPort{local, remote}] })
+	err := ns.EndConnections(ctx, func(local, remote netip.AddrPort) bool { return sockets[ends{local, remote}] })
 	err = errors.Join(err, conntrack.Delete(list))
 	c.node.warnConnections(err)
 	for r, n := range counts {

@@ -19,7 +19,7 @@ type denials struct {
 	wanted  []policy.SharedDenial
 	written bool // the latest write succeeded
 	recheck bool // the open connections must be evaluated
-	joined  bool // the workload had no denials before that
+	joined  bool // recheck was set when the workload had no denials yet
 }
 
 // AddDenials adds the denials that the next ruleset of the workload relies on. The previous ones stay until
@@ -49,7 +49,8 @@ func (c *Client) SettleDenials(ctx context.Context, ns *firewall.Namespace) erro
 		return err
 	}
 	if d.recheck {
-		d.recheck = c.endDenied(ctx, ns) != nil
+		err := c.endDenied(ctx, ns)
+		d.recheck = err != nil
 	}
 	return c.node.filter.DropInheritedDenials(d.addrs)
 }
@@ -81,10 +82,12 @@ func (c *Client) endDenied(ctx context.Context, ns *firewall.Namespace) error {
 		return err
 	}
 	for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
-		denied := slices.DeleteFunc(connectionsOf(open[dir], c.denials.addrs), func(x conntrack.Connection) bool {
-			peer, port := remoteEnd(x, dir)
-			return !Denies(c.denials.active, dir, peer, identity.TCP, port)
-		})
+		var denied []conntrack.Connection
+		for _, x := range connectionsOf(open[dir], c.denials.addrs) {
+			if peer, port := remoteEnd(x, dir); Denies(c.denials.active, dir, peer, identity.TCP, port) {
+				denied = append(denied, x)
+			}
+		}
 		if len(denied) == 0 {
 			continue
 		}
@@ -125,12 +128,14 @@ func (l *groupListing) forget() {
 	l.open = nil
 }
 
+// listGrouped returns the open connections with members of shared groups. It reuses a listing that is at least as new
+// as the filter was when the call began.
 func (n *Node) listGrouped() (groupedConnections, error) {
 	l := &n.grouped
-	_, needed := n.filter.SharedGroups()
+	_, writesAtCall := n.filter.SharedGroups()
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.open != nil && l.writes >= needed {
+	if l.open != nil && l.writes >= writesAtCall {
 		return l.open, nil
 	}
 	groups, writes := n.filter.SharedGroups()

@@ -66,7 +66,8 @@ func (n *Node) Close() error { return n.filter.Close() }
 // Start starts to filter masqueraded clients, once the node translates addresses.
 func (n *Node) Start() {
 	if needed, err := n.filter.Translates(); err == nil && needed { // after an error, the next call tries again
-		n.warn("masquerade", "masqueraded clients are treated as the node", n.filter.Start())
+		startErr := n.filter.Start()
+		n.warn("masquerade", "masqueraded clients are treated as the node", startErr)
 		if _, writes := n.filter.SharedGroups(); writes == 0 {
 			n.tracked.Store(true)
 		}
@@ -200,6 +201,7 @@ func (n *Node) warnConnections(err error) {
 	n.warn("backend connections", "open connections through a Service are decided by the Service, not by their backend", err)
 }
 
+// warn sets a warning that states the effect of err, or clears it if err is nil.
 func (n *Node) warn(key, effect string, err error) {
 	text := ""
 	if err != nil {

@@ -123,7 +123,8 @@ func (l *Log) Follow(ns *firewall.Namespace, r *firewall.Reader) error {
 // reclaim takes the flow log from a process in the container that bound it while no daemon was running. If it
 // returns nil, flows are read from the sets, some seconds late.
 func (l *Log) reclaim(ns *firewall.Namespace) *firewall.Reader {
-	if l.missed { // at the first attempt, it may belong to a previous daemon that is exiting
+	isRetry := l.missed
+	if isRetry { // at the first attempt, it may belong to a previous daemon that is exiting
 		l.searched = time.Now()
 	}
 	process, pid, freeErr := ns.FreeLog()
@@ -144,7 +145,7 @@ func (l *Log) reclaim(ns *firewall.Namespace) *firewall.Reader {
 	}
 	suspicious := pid != 0 // the log was reclaimed from a process
 	if err != nil {
-		suspicious = l.missed // this is not the first attempt
+		suspicious = isRetry
 	}
 	if suspicious && !l.taken {
 		l.scope.AlertTampering(t)
@@ -166,7 +167,8 @@ func (l *Log) Poll(ns *firewall.Namespace, due monitor.Due) {
 		return
 	}
 	if l.Reader() == nil {
-		if r, err := l.Bind(); err == nil || time.Since(l.searched) >= searchEvery {
+		r, bindErr := l.Bind()
+		if bindErr == nil || time.Since(l.searched) >= searchEvery { // without a reader, Follow searches for its holder
 			if err := l.Follow(ns, r); err != nil {
 				l.scope.Log().Error("flow log not read", "err", err)
 			}

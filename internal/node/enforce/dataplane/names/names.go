@@ -104,10 +104,10 @@ func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firew
 		t.stopReader()
 	}
 	if t.reader != nil {
-		return
+		return // it reads the right source already
 	}
 	if !spec.Hears() {
-		t.scope.Warn("answers", "")
+		t.scope.Warn("answers", "") // clears the warning
 		return
 	}
 	a, err := firewall.OpenAnswers(cfg)

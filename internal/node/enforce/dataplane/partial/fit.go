@@ -80,7 +80,7 @@ func portsOf(e policy.Entry) policy.Entry {
 func (p *plan) side() policy.Side {
 	out := p.want
 	switch {
-	case p.complete:
+	case p.complete: // all wanted entries fit
 	case p.frozen:
 		return unchanged(p.want, p.active)
 	default:

@@ -64,15 +64,15 @@ func (in *Inspector) Unanswered(r *flow.Record) bool {
 	if !arrived || !tcpOrUDP || in.servesElsewhere() {
 		return false
 	}
-	s := &in.open
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, used := s.ports[p]; !used && s.readAt.Before(r.Time) && s.listings.Allow() {
-		s.ports, s.err = procinfo.OpenPorts(in.workload.Record().NetNS)
-		s.readAt = time.Now()
+	cache := &in.open
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if _, used := cache.ports[p]; !used && cache.readAt.Before(r.Time) && cache.listings.Allow() {
+		cache.ports, cache.err = procinfo.OpenPorts(in.workload.Record().NetNS)
+		cache.readAt = time.Now()
 	}
-	_, used := s.ports[p]
-	return s.err == nil && !used && !in.Accepted(r)
+	_, used := cache.ports[p]
+	return cache.err == nil && !used && !in.Accepted(r)
 }
 
 // Accepted reports whether a connection that passed the rules was certainly not refused. Unlike a list of sockets, this
@@ -136,40 +136,41 @@ type requestPorts struct {
 
 // ClientPorts returns the first ephemeral port of the workload.
 func (in *Inspector) ClientPorts() uint16 {
-	a := &in.requestPorts
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.from == 0 {
+	cache := &in.requestPorts
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	if cache.from == 0 {
 		from, err := firewall.ClientPorts(in.workload.Record().NetNS)
 		if err != nil {
 			return procinfo.ClientPorts // it is just ending
 		}
-		a.from = max(from, 1)
+		cache.from = max(from, 1)
 	}
-	return a.from
+	return cache.from
 }
 
 // SentFromPort reports whether the workload sent a request from the destination port of a datagram, and whether that is
 // known.
 func (in *Inspector) SentFromPort(r *flow.Record) (sent, known bool) {
 	reader := in.reader()
-	a := &in.requestPorts
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.readAt.Before(r.Time) && (!a.ports[r.Port] || r.Time.Sub(a.readAt) > UDPReplyWindow) {
+	cache := &in.requestPorts
+	cache.mu.Lock()
+	defer cache.mu.Unlock()
+	confirmedByCache := cache.ports[r.Port] && r.Time.Sub(cache.readAt) <= UDPReplyWindow
+	if cache.readAt.Before(r.Time) && !confirmedByCache {
 		began := time.Now()
-		if reader == nil || a.busyUntil.Sub(began) > readBurst {
+		if reader == nil || cache.busyUntil.Sub(began) > readBurst {
 			return false, false
 		}
 		ports, err := reader.Asking()
-		a.busyUntil = ordered.Later(a.busyUntil, began).Add(readShare * time.Since(began))
+		cache.busyUntil = ordered.Later(cache.busyUntil, began).Add(readShare * time.Since(began))
 		if err != nil {
 			return false, false
 		}
-		a.ports = ports
-		a.readAt = began
+		cache.ports = ports
+		cache.readAt = began
 	}
-	return a.ports[r.Port], true
+	return cache.ports[r.Port], true
 }
 
 // servesElsewhere reports whether connections may end at a proxy's port, in a nested namespace or in a guest.

@@ -78,22 +78,25 @@ func (p *Protector) For(view *identity.View, modes Enforcement, w *identity.Work
 	p.modes = modes
 	p.generation = view.Generation
 	sender := expected || p.senders[w.Service]
-	if p.protected == nil && (sender || !p.large) {
-		limit := eagerWorkloads + 1
+	if p.protected == nil && p.getsListLocked(sender) {
+		limit := eagerWorkloads + 1 // enough to tell whether there are too many
 		if sender {
 			limit = math.MaxInt
 		}
 		list := enforcing(view, modes, limit)
 		p.large = len(list) > eagerWorkloads
-		if sender || !p.large {
+		if p.getsListLocked(sender) {
 			p.protected = p.protect(view, list)
 		}
 	}
-	if p.large && !sender {
+	if !p.getsListLocked(sender) {
 		return nil
 	}
 	return p.protected
 }
+
+// getsListLocked reports whether the guard of a workload lists the enforcing workloads. See eagerWorkloads.
+func (p *Protector) getsListLocked(sender bool) bool { return sender || !p.large }
 
 // Affected reports whether the result of For may have changed since a generation of the view.
 func (p *Protector) Affected(view *identity.View, modes Enforcement, since uint64) bool {

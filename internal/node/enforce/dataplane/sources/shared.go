@@ -49,10 +49,10 @@ func (s *Identities) Sync(set *policy.Set, index *identity.Index) {
 		return
 	}
 	view := index.View()
-	current := set == s.set && !s.affectedLocked(view)
+	upToDate := set == s.set && !s.affectedLocked(view)
 	s.set = set
 	s.generation = view.Generation
-	if current {
+	if upToDate {
 		return
 	}
 	owners := sharedOwners(set, view)

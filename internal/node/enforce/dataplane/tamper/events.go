@@ -78,7 +78,7 @@ func (d *Detector) processEvents() {
 	drift := d.owner.CheckRules(false)
 	d.owner.Inspect(0)
 	var deferred []firewall.Event
-	var reported firewall.Event
+	var lastReported firewall.Event
 	for _, e := range events {
 		if e.Came && began.Sub(e.Time) < linkWait {
 			deferred = append(deferred, e)
@@ -93,22 +93,26 @@ func (d *Detector) processEvents() {
 		switch {
 		case byEngine && e.Kind == firewall.EventNftables && d.owner.EngineWasStarting(e.Time):
 			continue // Docker renews the rules of its resolver in containers that outlived it
-		case at.explains(e), d.awaitAnnouncement(at, e, byEngine):
+		case at.explains(e):
+			continue
+		case byEngine || at.mayPrecedeAdd(e):
+			d.awaitAnnouncement(at, e)
 			continue
 		case at.Outdated && linkOrAddress && began.Sub(e.Time) < UnannouncedWait:
 			deferred = append(deferred, e)
 			continue
 		case e.Kind == firewall.EventBlind:
 			d.scope.Log().Warn("events lost", "reason", e.What)
-			reported = firewall.Event{}
+			lastReported = firewall.Event{}
 			if drift == nil {
 				continue
 			}
 		}
-		reported = e
-		d.alertEvent(at, e, drift == nil)
+		lastReported = e
+		harmless := drift == nil
+		d.alertEvent(at, e, harmless)
 	}
-	if drift != nil && reported.Kind != firewall.EventNftables { // no event accounts for the difference
+	if drift != nil && lastReported.Kind != firewall.EventNftables { // no event accounts for the difference
 		d.alertDrift(began, drift)
 	}
 	d.queue.finish(deferred, Pause(began))
@@ -120,17 +124,17 @@ type unannounced struct {
 	had []store.Interface // the announced interfaces at that time
 }
 
-// awaitAnnouncement defers an event that may precede an ADD or DEL, and reports whether it did.
-func (d *Detector) awaitAnnouncement(at Attachment, e firewall.Event, byEngine bool) bool {
+// mayPrecedeAdd reports whether an event configures an interface that the host has just created.
+func (at Attachment) mayPrecedeAdd(e firewall.Event) bool {
 	configuresLink := e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress || e.Kind == firewall.EventRoute
-	byHost := configuresLink && at.justCreatedByHost(e.Index)
-	if !byEngine && !byHost {
-		return false
-	}
+	return configuresLink && at.justCreatedByHost(e.Index)
+}
+
+// awaitAnnouncement defers an event that may precede an ADD or DEL.
+func (d *Detector) awaitAnnouncement(at Attachment, e firewall.Event) {
 	if len(d.unannounced) < queueLimit {
 		d.unannounced = append(d.unannounced, unannounced{e, at.Announced})
 	}
-	return true
 }
 
 // alertUnannounced raises alerts for deferred events that no ADD or DEL explained in time.

@@ -151,13 +151,23 @@ func (d *Detector) Poll(ns *firewall.Namespace, due monitor.Due) {
 			d.alertUnguarded(ns.Limitations())
 		}
 	}
-	if due&monitor.Counters != 0 && (d.watch != nil || d.Watch(ns) == nil) {
-		if err := d.watch.Look(); err != nil { // mainly for sysctls
-			d.scope.Log().Warn("namespace not inspected", "err", err)
-		}
+	if due&monitor.Counters != 0 {
+		d.look(ns)
 	}
 	if due&monitor.Sweep != 0 {
 		d.sweep()
+	}
+}
+
+// look polls the watched state, mainly for sysctls. It first retries a watch that could not be opened.
+func (d *Detector) look(ns *firewall.Namespace) {
+	if d.watch == nil {
+		if err := d.Watch(ns); err != nil {
+			return // Watch has set a warning
+		}
+	}
+	if err := d.watch.Look(); err != nil {
+		d.scope.Log().Warn("namespace not inspected", "err", err)
 	}
 }
 

@@ -21,7 +21,7 @@ const byPortAlertRounds = 12
 // reportFullSets warns about full sets and raises one alert that names the main cause.
 func (m *Meter) reportFullSets(sets []firewall.SetFill) {
 	sets = slices.DeleteFunc(slices.Clone(sets), func(s firewall.SetFill) bool { return !s.Full() })
-	reported := m.full
+	wasFull := m.full
 	m.full = len(sets) > 0
 	if !m.full {
 		m.scope.Warn("sets", "")
@@ -38,7 +38,7 @@ func (m *Meter) reportFullSets(sets []firewall.SetFill) {
 	}
 	text := m.scope.String() + ": sets " + strings.Join(list, ", ") +
 		" are full: new peers are filtered, but neither reported nor counted"
-	if !reported {
+	if !wasFull {
 		client := alert.Party{Service: "world", Addr: sets[0].Most}
 		if owner := view.Owner(client.Addr); owner != nil {
 			client.Service = owner.Service.String()
@@ -62,7 +62,7 @@ func addrName(view *identity.View, a netip.Addr) string {
 func (m *Meter) checkReplySets(ns *firewall.Namespace) {
 	passed := m.passed()
 	if passed != 0 && passed == m.emptyAt {
-		return
+		return // no packet has passed since the sets were nearly empty
 	}
 	sets, err := ns.Fill()
 	byPort := false

@@ -121,7 +121,7 @@ func (m *Meter) Read() {
 	mode := m.scope.Spec().Mode
 	for _, r := range slices.Concat(u.Met, u.Seen, u.Denied) {
 		switch {
-		case r.Verdict == policy.Allow:
+		case r.Verdict == policy.Allow: // reported as it is
 		case mode == policy.Enforce:
 			r.Event = flow.Denied
 		default: // the other modes use the same set, but let the traffic pass

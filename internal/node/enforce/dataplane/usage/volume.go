@@ -43,6 +43,7 @@ func (m *Meter) readVolume() {
 	before := m.sent
 	now := sent{at: links.At}
 	for _, i := range m.scope.Record().Interfaces {
+		// The host end receives what the workload sends.
 		now.bytes += links.Of[i.HostIndex].Received
 		now.received += links.Of[i.HostIndex].Sent
 	}
