@@ -26,16 +26,16 @@ func (st *State) auditPlan(ctx context.Context, p *Plan) *api.AuditEntry {
 		e.From = "files"
 	}
 	budget := maxAuditText
-	text := func(h *Policy) string {
-		if h == nil {
+	text := func(version *Policy) string {
+		if version == nil {
 			return ""
 		}
-		budget -= len(h.Text)
+		budget -= len(version.Text)
 		if budget < 0 {
-			hash := store.HashOf(h.Text)
+			hash := store.HashOf(version.Text)
 			return fmt.Sprintf("sha256:%x", hash[:])
 		}
-		return h.Text
+		return version.Text
 	}
 	for _, x := range p.Diff {
 		x = localChange(x)

@@ -102,24 +102,24 @@ func (st *State) CommitEvidence(collect func() map[string]*store.Evidence) error
 
 // commitAndApply commits a plan and then applies it, so that a full disk changes nothing except the emergency switch. It
 // returns how many workloads have applied it. The caller holds the change lock.
-func (st *State) commitAndApply(ctx context.Context, p *Plan) (int, error) {
+func (st *State) commitAndApply(ctx context.Context, p *Plan) (synced int, err error) {
 	p.Planned = time.Now()
 	_ = st.storeModes(p.ModesBefore) // an earlier switch comes first in the history; the status reports a failure
 	st.numberGeneration(ctx, p)
-	switch err := st.commit(p); {
-	case err == nil:
-	case p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError)):
+	if err := st.commit(p); err != nil {
 		// The switch is lifted even if that cannot be stored.
+		liftAnyway := p.Cause == causeLift && p.confirm == 0 && errors.As(err, new(storeError))
+		if !liftAnyway {
+			return 0, err
+		}
 		st.hooks.Replicator.Publish(p.Records)
 		st.unstored.Store(&unstoredSwitch{caller: context.WithoutCancel(ctx), plan: p})
 		p.Change.Generation = nil
 		p.Result.Warnings = append(p.Result.Warnings, notStored(err))
-	default:
-		return 0, err
 	}
 	p.Stored = time.Now()
 	st.noteStored(p)
-	synced := st.activate(ctx, p)
+	synced = st.activate(ctx, p)
 	clearsPending := p.Change.Pending != nil && *p.Change.Pending == nil
 	if clearsPending {
 		st.pending.Set(nil) // only now, so that a client that sees nothing pending sees the result
@@ -162,11 +162,11 @@ func (st *State) activate(ctx context.Context, p *Plan) int {
 // syncWorkloads waits for the workloads to apply a plan that is current, and returns how many have.
 func (st *State) syncWorkloads(ctx context.Context, p *Plan) int {
 	begin := time.Now()
-	// A stored change must reach the workloads even if the caller disconnects.
 	limit := SyncTimeout
 	if p.confirm > 0 { // the wait must end before the deadline, because the undo needs the change lock
 		limit = min(limit, p.confirm)
 	}
+	// A stored change must reach the workloads even if the caller disconnects.
 	wait, cancel := context.WithTimeout(context.WithoutCancel(ctx), limit)
 	defer cancel()
 	synced := st.hooks.Dataplane.Sync(wait, p.Cause)
@@ -207,7 +207,7 @@ func (e storeError) Unwrap() error { return e.error }
 func (st *State) draft(p *Plan) ([]gossip.Record, error) {
 	before := p.ModesBefore
 	after := p.Modes
-	if !st.current.Load().Modes.Switch.Same(before.Switch) {
+	if !st.current.Load().Modes.Switch.Same(before.Switch) { // a change of the switch overtook the plan
 		before = st.underSwitch(p, before)
 		after = st.underSwitch(p, after)
 	}

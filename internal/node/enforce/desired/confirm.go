@@ -39,7 +39,7 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 		return row, err
 	}
 	c := store.Change{
-		Pending: new(*store.Pending),
+		Pending: new(*store.Pending), // a pointer to nil deletes the stored one
 		Settled: map[uint64]string{row.Generation: history.StateConfirmed},
 		Audit:   st.audit.Entry(ctx, "confirm"),
 	}
@@ -56,7 +56,7 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 func (st *State) planUndo(pending *store.Pending, cause string) (*Plan, error) {
 	p := st.newPlan(fmt.Sprintf("%s: generation %d", cause, pending.Generation))
 	p.reverts = true
-	p.Change.Pending = new(*store.Pending)
+	p.Change.Pending = new(*store.Pending) // a pointer to nil deletes the stored one
 	p.Change.Settled = map[uint64]string{pending.Generation: history.StateRolledBack}
 	return p, st.history().Undo(&p.Plan, pending.Generation)
 }
@@ -67,7 +67,7 @@ func (st *State) undo(pending *store.Pending) {
 	st.change.Lock()
 	defer st.change.Unlock()
 	if st.pending.Get() != pending {
-		return
+		return // it was confirmed or declined meanwhile
 	}
 	err := st.tryUndo(pending)
 	switch {
@@ -95,7 +95,8 @@ func (st *State) tryUndo(pending *store.Pending) error {
 		return err
 	}
 	ctx := context.Background()
-	if _, err = st.commitAndApply(ctx, p); errors.As(err, new(storeError)) {
+	_, err = st.commitAndApply(ctx, p)
+	if errors.As(err, new(storeError)) { // activate the undo anyway; the next call stores it
 		st.hooks.Replicator.Publish(p.Records)
 		st.activate(ctx, p)
 		st.undone = p

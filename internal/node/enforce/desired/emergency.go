@@ -52,12 +52,13 @@ func (st *State) planLift() (*Plan, error) {
 	if !p.Modes.Emergency() {
 		return p, nil
 	}
+	// The switch is still on, so it is one of an earlier release.
 	modes, err := st.modesBeforeSwitch(p)
 	if err != nil {
 		return nil, err
 	}
 	for s := range p.Modes.Own {
-		delete(modes, s.String())
+		delete(modes, s.String()) // a mode that was set after the switch stays
 	}
 	_, err = st.history().Restore(&p.Plan, &history.Past{Modes: modes})
 	return p, err

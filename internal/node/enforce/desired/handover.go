@@ -14,15 +14,15 @@ func (p *Plan) handOver() {
 		return
 	}
 	overridden := sync.OnceValue(p.overridden)
-	for s, old := range p.Before.ByRef {
+	for ref, old := range p.Before.ByRef {
 		if old.From == store.SourceKubernetes {
 			continue
 		}
-		if _, wanted := p.Wanted[s]; wanted {
+		if _, wanted := p.Wanted[ref]; wanted {
 			continue
 		}
-		if f, ok := overridden()[s]; ok {
-			p.Wanted[s] = Policy{Policy: f, From: store.SourceKubernetes, Applied: p.At}
+		if object, ok := overridden()[ref]; ok {
+			p.Wanted[ref] = Policy{Policy: object, From: store.SourceKubernetes, Applied: p.At}
 		}
 	}
 }

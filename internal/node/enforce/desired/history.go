@@ -61,8 +61,8 @@ func (st *State) StateAt(at time.Time) (then *Snapshot, notes []string, err erro
 	}
 	notes = p.Result.Warnings
 	later := 0
-	for _, h := range p.Wanted {
-		if h.From == store.SourceKubernetes && h.Applied.After(at) {
+	for _, wanted := range p.Wanted {
+		if wanted.From == store.SourceKubernetes && wanted.Applied.After(at) {
 			later++
 		}
 	}

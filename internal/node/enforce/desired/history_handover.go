@@ -27,18 +27,18 @@ func (st *State) WantHistory() {
 }
 
 // HistoryWanted returns a request if this node is new and has neither adopted a history nor changed the
-// cluster's state itself.
+// cluster's state itself. After such a change, or if the history cannot be read, the node stops counting as new.
 func (st *State) HistoryWanted() (HistoryRequest, bool) {
 	joined := st.joined.Load()
 	if joined == nil {
 		return HistoryRequest{}, false
 	}
-	own := false
+	changedItself := false
 	err := st.store.Generations(func(g store.Generation) bool {
-		own = g.Cause != CauseCluster && hasReplicatedChange(&g)
-		return !own
+		changedItself = g.Cause != CauseCluster && hasReplicatedChange(&g)
+		return !changedItself
 	})
-	if own || err != nil {
+	if changedItself || err != nil {
 		st.joined.Store(nil)
 		return HistoryRequest{}, false
 	}

@@ -24,7 +24,8 @@ func (st *State) MigrateModes() {
 	p.Modes = p.Modes.WithMembers(st.restoredModes)
 	p.Remote = st.Signing.Verifies() // other nodes would reject it without a signature; each migrates its own store
 	var err error
-	if len(p.diffModes()) > 0 {
+	changes := p.diffModes()
+	if len(changes) > 0 {
 		err = st.commit(p)
 		st.swapSnapshot(func(next *Snapshot) { next.Modes = p.Modes }) // even on a full disk
 	}

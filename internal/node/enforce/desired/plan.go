@@ -126,14 +126,14 @@ func (p *Plan) diffPolicies() []store.PolicyChange {
 // isFromAPI reports whether a policy exists and was applied through the API of the daemon.
 func isFromAPI(p *Policy) bool { return p != nil && p.From == store.SourceAPI }
 
-func stateOf(h *Policy) *store.PolicyState {
-	if h == nil {
+func stateOf(p *Policy) *store.PolicyState {
+	if p == nil {
 		return nil
 	}
-	return &store.PolicyState{Text: store.HashOf(h.Text), From: h.From, File: h.Source}
+	return &store.PolicyState{Text: store.HashOf(p.Text), From: p.From, File: p.Source}
 }
 
-// diffModes adds changed modes to the transaction.
+// diffModes adds changed modes to the transaction, and returns the changes for the history.
 func (p *Plan) diffModes() []store.ModeChange {
 	var out []store.ModeChange
 	p.Change.Modes = map[string]*policy.Mode{}

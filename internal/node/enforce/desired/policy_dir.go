@@ -41,9 +41,10 @@ func (st *State) reloadPolicies() {
 	resolved := func(key string) bool {
 		_, exists := files[key]
 		_, good := st.policyFiles.Good[key]
-		return filepath.IsAbs(key) && (good || !exists)
+		return filepath.IsAbs(key) && (good || !exists) // only the key of a file is an absolute path
 	}
-	if st.dropUnreadable(resolved) {
+	dropped := st.dropUnreadable(resolved)
+	if dropped {
 		wait, cancel := context.WithTimeout(context.Background(), SyncTimeout)
 		defer cancel()
 		st.hooks.Dataplane.Sync(wait, CauseFiles)
@@ -66,8 +67,8 @@ func (st *State) usePolicyFiles(files policyFiles) error {
 	if p.Change.Generation == nil && maps.EqualFunc(p.Change.Files, st.fileTexts(st.policyFiles), bytes.Equal) {
 		return nil // a file that was refused is still refused
 	}
-	open, _ := impact.Unisolated(&p.Plan)
-	for _, text := range open {
+	warnings, _ := impact.Unisolated(&p.Plan)
+	for _, text := range warnings {
 		st.log.Warn("policyDir opens a service", "reason", text)
 	}
 	_, err = st.commitAndApply(context.Background(), p)
@@ -101,8 +102,9 @@ func mergeFiles(byRef map[store.PolicyRef]Policy, files, before policyFiles, now
 				continue
 			}
 			err := addFile(next, byRef, path, files.Good[path].Value, now)
-			if err != nil && files.Refuse(path, before, err) {
-				reverted = true
+			if err != nil {
+				fileReverted := files.Refuse(path, before, err)
+				reverted = reverted || fileReverted
 			}
 		}
 	}

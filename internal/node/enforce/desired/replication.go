@@ -81,13 +81,13 @@ func (p *Plan) writes() []write {
 // Draft returns the records that replicate a local plan, without publishing them.
 func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 	var out []gossip.Record
-	var switched gossip.Timestamp // the switch is the first write
+	var switchTime gossip.Timestamp // 0 unless the plan writes the switch, which sorts first
 	for _, w := range p.writes() {
 		value := w.Value
 		if order, signed := p.Orders[w.ID]; signed {
 			value = order // replicate the signed document instead
 		}
-		after := max(switched, notBefore(keys, w.ID))
+		after := max(switchTime, notBefore(keys, w.ID))
 		rec, err := keys.DraftAfter(after, w.ID.Class, w.ID.Key, value)
 		if errors.Is(err, gossip.ErrNotAllowed) || errors.Is(err, gossip.ErrOutranked) {
 			return nil, Refusal(err)
@@ -97,18 +97,18 @@ func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 		}
 		p.noteWriter(rec)
 		if w.ID == SwitchID {
-			switched = rec.Time
+			switchTime = rec.Time
 		}
 		out = append(out, rec)
 	}
-	if switched != 0 {
+	if switchTime != 0 {
 		out = append(out, Masks(keys, out)...)
 	}
 	return out, nil
 }
 
-// applyRecords applies records as one change. An error means that they are invalid and nothing was changed. The
-// caller holds the change lock.
+// applyRecords applies records as one change. An error means that they are invalid and nothing was changed. stored is
+// false only if a valid change could not be committed. The caller holds the change lock.
 func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	report func(gossip.Record, error)) (stored bool, err error) {
 	p := st.newPlan(CauseCluster)
@@ -144,32 +144,33 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	return err == nil, nil
 }
 
+// applyPolicyRecord adds a policy that another node wrote or removed to the plan.
 func (p *Plan) applyPolicyRecord(rec gossip.Record) error {
-	s, err := store.ParsePolicyRef(rec.Key)
+	ref, err := store.ParsePolicyRef(rec.Key)
 	if err != nil {
 		return err
 	}
 	text, written := policyOfRecord(rec)
-	old, exists := p.Wanted[s]
+	old, exists := p.Wanted[ref]
 	switch {
 	case exists && old.From != store.SourceAPI && written:
-		return fmt.Errorf("%s is managed by %s on this node, which takes precedence; remove it there", s, old.From)
+		return fmt.Errorf("%s is managed by %s on this node, which takes precedence; remove it there", ref, old.From)
 	case exists && old.From != store.SourceAPI:
-		return nil
+		return nil // the removal does not concern the policy of another source
 	case !written && !exists && p.isUnreadable(rec.Key):
 		p.Change.Delete = append(p.Change.Delete, rec.Key)
 		return nil
 	case !written:
-		delete(p.Wanted, s)
+		delete(p.Wanted, ref)
 		return nil
 	case exists && state.SameText(old.Text, text):
 		return nil
 	}
-	parsed, err := state.ParseStored(s, fmt.Sprintf("%s from %s", s.StoreKey(), rec.Node), text)
+	parsed, err := state.ParseStored(ref, fmt.Sprintf("%s from %s", ref.StoreKey(), rec.Node), text)
 	if err != nil {
 		return fmt.Errorf("%w; the previous version stays active", err)
 	}
-	p.Wanted[s] = Policy{Policy: parsed, From: store.SourceAPI, Applied: p.At}
+	p.Wanted[ref] = Policy{Policy: parsed, From: store.SourceAPI, Applied: p.At}
 	return nil
 }
 

@@ -25,7 +25,7 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 		p, err = st.planPromote(r, o)
 	case api.DoApply:
 		p, err = st.planApply(r, o)
-	default:
+	default: // a deletion
 		p = st.newPlan(causeDelete)
 		r.Names = p.deleteUnreadable(r.Names)
 		if len(r.Names)+len(r.Files) > 0 {

@@ -78,19 +78,19 @@ func (st *State) storedPolicies() map[store.PolicyRef]Policy {
 	byRef := map[store.PolicyRef]Policy{}
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
 		p := stored[key]
-		s, err := store.ParsePolicyRef(key)
+		ref, err := store.ParsePolicyRef(key)
 		var restored policy.Policy
 		if err == nil {
-			restored, err = state.ParseStored(s, p.File, p.Text)
+			restored, err = state.ParseStored(ref, p.File, p.Text)
 		}
 		if err != nil {
 			st.noteUnreadable(key, p.Text, err)
 			restored, _, _ = policy.ParseClosed(p.File, []byte(p.Text))
 			restored.Source = p.File
-			restored.Shadow = s.Shadow
+			restored.Shadow = ref.Shadow
 		}
-		if restored.Name != "" && restored.Key() == s.Key {
-			byRef[s] = Policy{Policy: restored, From: store.SourceAPI, Applied: p.Applied}
+		if restored.Name != "" && restored.Key() == ref.Key {
+			byRef[ref] = Policy{Policy: restored, From: store.SourceAPI, Applied: p.Applied}
 		}
 	}
 	return byRef
@@ -146,14 +146,14 @@ func (st *State) restorePolicyFolder(byRef map[store.PolicyRef]Policy) error {
 	if err != nil {
 		return err
 	}
-	rules, err := state.NewPolicies(merged, st.ExpiryNow())
+	policies, err := state.NewPolicies(merged, st.ExpiryNow())
 	if err == nil {
-		rules, err = rules.WithStandIns(st.current.Load().Unreadable)
+		policies, err = policies.WithStandIns(st.current.Load().Unreadable)
 	}
 	if err != nil {
 		return err
 	}
-	st.swapSnapshot(func(next *Snapshot) { next.Policies = rules })
+	st.swapSnapshot(func(next *Snapshot) { next.Policies = policies })
 	st.policyFiles = before
 	return nil
 }

@@ -21,9 +21,8 @@ type order struct {
 }
 
 // extractOrders extracts the orders from files and keeps the line numbers of the remaining documents.
-func extractOrders(files []api.File) ([]api.File, []order, error) {
-	var orders []order
-	out := make([]api.File, 0, len(files))
+func extractOrders(files []api.File) (out []api.File, orders []order, err error) {
+	out = make([]api.File, 0, len(files))
 	for _, f := range files {
 		remaining, found, err := sign.Orders([]byte(f.Data))
 		if err != nil {
@@ -37,14 +36,14 @@ func extractOrders(files []api.File) ([]api.File, []order, error) {
 	return out, orders, nil
 }
 
-// applyOrders adds orders to the plan. wanted are the policies of the same request.
-func (p *Plan) applyOrders(orders []order, wanted map[store.PolicyRef]bool) error {
+// applyOrders adds orders to the plan. given are the policies of the same request.
+func (p *Plan) applyOrders(orders []order, given map[store.PolicyRef]bool) error {
 	for _, o := range orders {
 		var err error
 		if o.Kind == sign.KindMode {
 			err = p.applyMode(o)
 		} else {
-			err = p.applyRemoval(o, wanted)
+			err = p.applyRemoval(o, given)
 		}
 		if err != nil {
 			return err
@@ -53,20 +52,21 @@ func (p *Plan) applyOrders(orders []order, wanted map[store.PolicyRef]bool) erro
 	return nil
 }
 
-func (p *Plan) applyRemoval(o order, wanted map[store.PolicyRef]bool) error {
-	s := refOfRemoval(&o.Order)
-	h, exists := p.Wanted[s]
+// applyRemoval plans a Removal document. given are the policies of the same request.
+func (p *Plan) applyRemoval(o order, given map[store.PolicyRef]bool) error {
+	ref := refOfRemoval(&o.Order)
+	current, exists := p.Wanted[ref]
 	switch {
-	case wanted[s]:
-		return api.Errorf(api.BadRequest, "%s: %s is applied and removed by the same request", o.at, s)
+	case given[ref]:
+		return api.Errorf(api.BadRequest, "%s: %s is applied and removed by the same request", o.at, ref)
 	case !exists:
-		p.Result.Unchanged = append(p.Result.Unchanged, s.String())
+		p.Result.Unchanged = append(p.Result.Unchanged, ref.String())
 		return nil
-	case h.From != store.SourceAPI:
-		return api.Errorf(api.Conflict, "%s: %s is managed by %s; remove it there", o.at, s, h.From)
+	case current.From != store.SourceAPI:
+		return api.Errorf(api.Conflict, "%s: %s is managed by %s; remove it there", o.at, ref, current.From)
 	}
-	delete(p.Wanted, s)
-	p.order(ClassPolicy, s.StoreKey(), o.text)
+	delete(p.Wanted, ref)
+	p.order(ClassPolicy, ref.StoreKey(), o.text)
 	return nil
 }
 

@@ -61,7 +61,7 @@ var errNotSigned = errors.New("changes without a trusted signature are refused h
 	"see bulkhead policy sign --help")
 
 // verify verifies a document and returns its rank: higher for later signatures, 0 if unsigned.
-func (s signing) verify(d *sign.Document) (uint64, error) {
+func (s signing) verify(d *sign.Document) (rank uint64, err error) {
 	if !s.Verifies() {
 		return 0, nil
 	}
@@ -79,7 +79,7 @@ func (s signing) verify(d *sign.Document) (uint64, error) {
 	return 0, s.checkUnsigned(err.Error())
 }
 
-// checkUnsigned returns an error if unsigned changes are refused.
+// checkUnsigned returns an error if unsigned changes are refused, and calls onUnsigned if they raise an alert.
 func (s signing) checkUnsigned(change string) error {
 	switch {
 	case s.refuses():
@@ -91,7 +91,7 @@ func (s signing) checkUnsigned(change string) error {
 }
 
 // CheckRecord is [gossip.Config.Check]. It accepts only the policies and modes that the local API would accept.
-func (s signing) CheckRecord(rec gossip.Record) (uint64, error) {
+func (s signing) CheckRecord(rec gossip.Record) (rank uint64, err error) {
 	switch rec.Class {
 	case ClassPolicy:
 		ref, err := store.ParsePolicyRef(rec.Key)
@@ -111,7 +111,7 @@ func (s signing) CheckRecord(rec gossip.Record) (uint64, error) {
 
 // CheckPolicy verifies the text of a policy, or its removal if text is nil. Shadows deny nothing and need no
 // signature.
-func (s signing) CheckPolicy(ref store.PolicyRef, text []byte) (uint64, error) {
+func (s signing) CheckPolicy(ref store.PolicyRef, text []byte) (rank uint64, err error) {
 	if ref.Shadow {
 		return 0, nil
 	}
@@ -155,7 +155,8 @@ func refOfRemoval(o *sign.Order) store.PolicyRef {
 	return store.PolicyRef{Key: policy.Key{Kind: o.Of, Namespace: o.Namespace, Name: o.Name}, Shadow: o.Shadow}
 }
 
-func (s signing) checkMode(service string, value []byte) (uint64, error) {
+// checkMode verifies the replicated mode of a service.
+func (s signing) checkMode(service string, value []byte) (rank uint64, err error) {
 	if service != AllServices {
 		if _, err := identity.ParseService(service); err != nil {
 			return 0, err

@@ -82,7 +82,7 @@ func (st *State) stampSwitch(ctx context.Context, p *Plan) {
 	sw.Since = st.now().Round(0) // the plan owns sw
 	sw.Who = g.Who
 	if sw.Same(p.ModesBefore.Switch) {
-		sw.Since = sw.Since.Add(time.Nanosecond)
+		sw.Since = sw.Since.Add(time.Nanosecond) // otherwise it would count as the previous switch
 	}
 }
 
@@ -131,7 +131,7 @@ func notStored(err error) string {
 	return fmt.Sprintf("the change of the emergency switch is active, but not stored yet and lost if this daemon restarts: %v", err)
 }
 
-// storeSwitch stores the current switch if necessary. It waits at most that long for another change.
+// storeSwitch stores the current switch if necessary. wait limits how long it waits for another change.
 func (st *State) storeSwitch(wait time.Duration) error {
 	if st.isStored(st.current.Load().Modes) {
 		return nil
@@ -187,7 +187,7 @@ func (st *State) storeModes(m *Modes) error {
 		st.health.Warn("emergency switch", notStored(err))
 		return err
 	}
-	st.health.Warn("emergency switch", "")
+	st.health.Warn("emergency switch", "") // clears the warning
 	if !p.Remote {
 		st.unstored.CompareAndSwap(u, nil)
 	}
@@ -202,7 +202,7 @@ func (st *State) storeModes(m *Modes) error {
 func (st *State) storePlan(p *Plan) error {
 	c := &p.Change
 	if len(c.Modes) == 0 && c.DefaultMode == nil && p.Modes.Switch.Equal(p.ModesBefore.Switch) {
-		return st.store.Commit(*c)
+		return st.store.Commit(*c) // the plan changes no mode
 	}
 	c.Modes = map[string]*policy.Mode{}
 	c.DefaultMode = nil
@@ -224,7 +224,7 @@ func (st *State) storePlan(p *Plan) error {
 		return err
 	}
 	st.storedModes.Store(p.Modes)
-	if st.unreadableModes {
+	if st.unreadableModes { // the plan may have replaced them
 		_, _, err := st.store.Modes()
 		st.reportModes(err)
 	}
@@ -243,10 +243,10 @@ func (st *State) restoreSwitch(m *Modes) error {
 	m.Switch = &state.Switch{Since: stored.Since, Who: stored.Who, Covered: map[identity.Service]policy.Mode{}}
 	var errs []error
 	for key, word := range stored.Covered {
-		s, badKey := state.ParseKey(key)
-		mode, badMode := store.ParseMode(word)
-		errs = append(errs, badKey, badMode)
-		if badKey == nil {
+		s, keyErr := state.ParseKey(key)
+		mode, modeErr := store.ParseMode(word)
+		errs = append(errs, keyErr, modeErr)
+		if keyErr == nil {
 			m.Switch.Covered[s] = mode
 		}
 	}

@@ -177,6 +177,7 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 		sw.Value = encodeSwitch(nil)
 		out = append(out, sw)
 	}
+	// The mode of all services needs a mask even if it has no record, so it is handled separately.
 	list := slices.DeleteFunc(keys.List(ClassMode), func(rec gossip.Record) bool { return rec.Key == AllServices })
 	all, known := r.get(modeID(state.All))
 	if !known {
@@ -242,17 +243,18 @@ func (r replicated) modeWrites(before, after *Modes) (out []write) {
 	sw, _ := r.get(SwitchID)
 	for _, s := range state.Keys(before, after) {
 		m := modeRecord{mode: after.Underlying(s)}
-		overrides := after.Switch != nil && after.OwnOf(s) != nil
-		overrode := !switched && before.Switch != nil && before.OwnOf(s) != nil
-		if overrides == overrode && state.EqualModes(before.Underlying(s), m.mode) {
+		// A mode overrides the switch if it was set while that switch was on.
+		overridesAfter := after.Switch != nil && after.OwnOf(s) != nil
+		overridesBefore := !switched && before.Switch != nil && before.OwnOf(s) != nil
+		if overridesAfter == overridesBefore && state.EqualModes(before.Underlying(s), m.mode) {
 			continue
 		}
-		covered := after.Switch != nil && !overrides
+		covered := after.Switch != nil && !overridesAfter
 		if covered && (m.mode != nil || s == state.All) {
 			m.masked = sw.Time
 		}
 		w := write{ID: modeID(s)}
-		if m != (modeRecord{}) {
+		if m != (modeRecord{}) { // otherwise the write is a deletion
 			w.Value = m.encode(w.ID.Key)
 		}
 		out = append(out, w)
@@ -289,7 +291,7 @@ func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []go
 	}
 	for _, s := range state.Keys(m) {
 		switch mode := m.Underlying(s); {
-		case mode == nil:
+		case mode == nil: // there is nothing to seed
 		case state.IsMembership(s) && st.Signing.Verifies(): // a membership has no signature
 		case m.OwnOf(s) != nil:
 			add(modeID(s), later, []byte(mode.String()))

@@ -82,18 +82,28 @@ func (p *Plan) isUnreadable(key string) bool {
 }
 
 // deleteUnreadable plans the deletion of the named policies that are stored but not loaded, and returns the other names.
-func (p *Plan) deleteUnreadable(names []api.PolicyName) []api.PolicyName {
-	return slices.DeleteFunc(slices.Clone(names), func(n api.PolicyName) bool {
-		for _, u := range p.unreadable {
-			ref, err := state.ParsePolicyRef(u.Key)
-			if _, loaded := p.Wanted[ref]; err == nil && !loaded && state.MatchesName(ref, n) {
-				p.Change.Delete = append(p.Change.Delete, u.Key)
-				p.Result.Removed = append(p.Result.Removed, ref.String())
-				return true
-			}
+func (p *Plan) deleteUnreadable(names []api.PolicyName) (others []api.PolicyName) {
+	for _, n := range names {
+		key, ref, found := p.findUnloaded(n)
+		if !found {
+			others = append(others, n)
+			continue
 		}
-		return false
-	})
+		p.Change.Delete = append(p.Change.Delete, key)
+		p.Result.Removed = append(p.Result.Removed, ref.String())
+	}
+	return others
+}
+
+// findUnloaded returns the first policy with a name that is stored but not loaded.
+func (p *Plan) findUnloaded(n api.PolicyName) (key string, ref state.PolicyRef, found bool) {
+	for _, u := range p.unreadable {
+		ref, err := state.ParsePolicyRef(u.Key)
+		if _, loaded := p.Wanted[ref]; err == nil && !loaded && state.MatchesName(ref, n) {
+			return u.Key, ref, true
+		}
+	}
+	return "", state.PolicyRef{}, false
 }
 
 // restoreFiles parses the stored files of policyDir. An invalid one is reported only if the file on disk is invalid
