@@ -83,9 +83,9 @@ func (hn *Monitor) watchAddrs(ctx context.Context) error {
 func (hn *Monitor) followAddrs(ctx context.Context) error {
 	events := make(chan netlink.AddrUpdate, 64)
 	done := make(chan struct{})
-	var lost error // the error of the library's goroutine, which then closes events
+	var subscriptionErr error // the error of the library's goroutine, which then closes events
 	options := netlink.AddrSubscribeOptions{
-		ErrorCallback:          func(err error) { lost = err },
+		ErrorCallback:          func(err error) { subscriptionErr = err },
 		ReceiveBufferSize:      addrBuffer,
 		ReceiveBufferForceSize: true,
 	}
@@ -119,7 +119,7 @@ func (hn *Monitor) followAddrs(ctx context.Context) error {
 				}
 			}
 			if !open {
-				return fmt.Errorf("watch this node's addresses: %w", lost)
+				return fmt.Errorf("watch this node's addresses: %w", subscriptionErr)
 			}
 		}
 	}
@@ -152,7 +152,7 @@ func (hn *Monitor) changesNode(e netlink.AddrUpdate) bool {
 	if errors.As(err, &netlink.LinkNotFoundError{}) {
 		return false
 	}
-	return err != nil || link.Attrs().MasterIndex == 0
+	return err != nil || link.Attrs().MasterIndex == 0 // nodeAddrs omits the link-local addresses of bridge ports
 }
 
 // NoticeGateways reads the addresses of the node again if the gateways of a new interface are not among them. The
@@ -160,7 +160,8 @@ func (hn *Monitor) changesNode(e netlink.AddrUpdate) bool {
 // kernel does not list is another machine.
 func (hn *Monitor) NoticeGateways(gateways []netip.Addr) {
 	known := hn.Addrs()
-	if !slices.ContainsFunc(gateways, func(a netip.Addr) bool { return !slices.Contains(known, a) }) {
+	isUnknown := func(a netip.Addr) bool { return !slices.Contains(known, a) }
+	if !slices.ContainsFunc(gateways, isUnknown) {
 		return
 	}
 	if err := hn.RefreshAddrs(); err != nil { // the watch reads them too

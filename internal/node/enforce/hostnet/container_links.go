@@ -37,13 +37,13 @@ func (c *Container) hostInterfaces() (out []api.CNIInterface, err error) {
 // such as a tunnel or a bridge.
 func (c *Container) linksFromHost() (links []netlink.Link, foreign string, err error) {
 	links, err = RetryDump(func() ([]netlink.Link, error) {
-		foreign = ""
+		foreign = "" // an interrupted dump starts over
 		return LinksOf(c.NS, func(l netlink.Link) bool {
 			fromHost := madeByHost(l, c.NodeID)
 			a := l.Attrs()
 			active := a.Flags&net.FlagUp != 0 && a.Flags&net.FlagLoopback == 0
 			if active && !fromHost {
-				foreign = a.Name
+				foreign = a.Name // noted here, because LinksOf keeps only the matching links
 			}
 			return fromHost
 		})

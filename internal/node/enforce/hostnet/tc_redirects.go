@@ -96,7 +96,7 @@ func findRedirect(index int) (tcRedirect, error) {
 			if err != nil || other.Type() != "ifb" {
 				return unseen("a tc redirect")
 			}
-			shaped = true
+			shaped = true // an ifb device returns the frames after shaping them
 		}
 	}
 	switch {
@@ -138,7 +138,8 @@ func (hn *Monitor) watchRedirects(ctx context.Context) error {
 		return fmt.Errorf("watch traffic control: %w", err)
 	}
 	defer changes.Close()
-	defer context.AfterFunc(ctx, changes.Close)()
+	cancelClose := context.AfterFunc(ctx, changes.Close) // interrupts Receive
+	defer cancelClose()
 	if err := changes.SetReceiveTimeout(&unix.Timeval{Sec: int64(PollInterval / time.Second)}); err != nil {
 		return fmt.Errorf("watch traffic control: %w", err)
 	}
@@ -171,7 +172,7 @@ func (hn *Monitor) watchRedirects(ctx context.Context) error {
 
 // followPrograms inspects interfaces that have BPF programs or had a redirect.
 func (hn *Monitor) followPrograms() {
-	if !hn.ReadLinks() {
+	if ok := hn.ReadLinks(); !ok {
 		return
 	}
 	links := hn.links.Load().Of

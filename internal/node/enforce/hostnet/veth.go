@@ -61,7 +61,7 @@ func Interfaces(ns *os.File, wanted []api.CNIInterface) ([]firewall.Interface, e
 // HostEnd finds the other end of a veth in the daemon's own namespace. Each end must name the other's index, and the
 // host's end must name the container's namespace. The name is empty for another kind of device, or for a veth that
 // leads elsewhere.
-func HostEnd(ns *os.File, link netlink.Link) (string, int, error) {
+func HostEnd(ns *os.File, link netlink.Link) (name string, index int, err error) {
 	if link.Type() != "veth" || link.Attrs().ParentIndex == 0 {
 		return "", 0, nil
 	}

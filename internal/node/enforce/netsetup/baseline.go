@@ -91,8 +91,8 @@ func (b *Baseline) PodAdded(id string, service identity.Service, running bool) {
 	defer b.mu.Unlock()
 	p := b.profileLocked(service.String())
 	switch {
-	case p.FirstStart != "", running && p.Adopted:
-		return
+	case p.FirstStart != "" || (running && p.Adopted):
+		return // the profile does not change
 	case running:
 		p.Adopted = true
 	default:
@@ -131,7 +131,8 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	if len(unknown) > 0 && !learning {
 		return Deviation, unknown
 	}
-	if fit := b.addLocked(p, unknown, true); !fit {
+	fit := b.addLocked(p, unknown, true)
+	if !fit {
 		return Deviation, unknown
 	}
 	if len(unknown) > 0 && !starting {
@@ -184,7 +185,7 @@ func (b *Baseline) addLocked(p *Profile, changes []string, local bool) (fit bool
 	p.Local = p.Local || local
 	for _, s := range changes {
 		switch at, known := slices.BinarySearch(p.Changes, s); {
-		case known:
+		case known: // nothing to add
 		case len(p.Changes) >= maxSetupChanges || len(s) > maxSignature:
 			fit = false
 		default:
@@ -199,6 +200,7 @@ func (b *Baseline) addLocked(p *Profile, changes []string, local bool) (fit bool
 	return fit
 }
 
+// profileLocked returns the profile of a service and marks it as used. It creates a missing one, which may evict another.
 func (b *Baseline) profileLocked(service string) *Profile {
 	p := b.profiles[service]
 	if p == nil {

@@ -23,6 +23,7 @@ var variable = regexp.MustCompile(`[0-9a-f]*:[0-9a-f:]*:[0-9a-f]*(/\d+)?|[0-9a-f
 func signatures(e firewall.Event) (out []string) {
 	switch {
 	case e.Kind == firewall.EventBlind, e.Flushed, strings.Contains(e.Tables, firewall.TableName):
+		return nil
 	case e.Kind == firewall.EventNftables:
 		for table := range strings.Lines(e.Tables) {
 			out = append(out, truncate("table "+strings.TrimSpace(table)+" was changed"))

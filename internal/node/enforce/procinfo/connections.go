@@ -47,7 +47,7 @@ func OpenConnections(path string) ([]OpenConnection, error) {
 	err = conn.Established(func(s sockdiag.Socket, a sockdiag.Activity) {
 		c := orient(s, listening)
 		switch i, known := position[c]; {
-		case s.Remote.Addr().IsLoopback() || c.Client == c.Server:
+		case s.Remote.Addr().IsLoopback() || c.Client == c.Server: // it stays inside the namespace
 		case known:
 			out[i].Exchanges += a.Exchanges
 			out[i].Idle = min(out[i].Idle, a.Idle)

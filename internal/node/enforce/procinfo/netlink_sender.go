@@ -18,7 +18,7 @@ const processLookupsShown = 3
 // If none matches, others lists processes in the network namespace. Searches are rate limited.
 func (c *SenderFinder) Find(netns string, port uint32) (process string, pid int, others []string) {
 	var st unix.Stat_t
-	if unix.Stat(netns, &st) != nil || !c.due() {
+	if unix.Stat(netns, &st) != nil || !c.takeTurn() {
 		return "", 0, nil
 	}
 	entries, err := os.ReadDir("/proc")
@@ -70,7 +70,8 @@ const processLookupPace = 200 * time.Millisecond
 // SenderFinder finds the process behind a netlink request.
 type SenderFinder struct{ last atomic.Int64 } // Unix nanoseconds
 
-func (c *SenderFinder) due() bool {
+// takeTurn reports whether a search may run now, and if so, starts the pause before the next one.
+func (c *SenderFinder) takeTurn() bool {
 	now := time.Now().UnixNano()
 	last := c.last.Load()
 	return now-last >= int64(processLookupPace) && c.last.CompareAndSwap(last, now)

@@ -39,7 +39,7 @@ type Finder struct {
 }
 
 // Of finds the process whose socket matches one of the records. It returns nil if the CPU budget is used up.
-func (p *Finder) Of(netns string, forms []flow.Record) *flow.Process {
+func (p *Finder) Of(netns string, records []flow.Record) *flow.Process {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	began := time.Now()
@@ -54,10 +54,11 @@ func (p *Finder) Of(netns string, forms []flow.Record) *flow.Process {
 		p.busyUntil = ordered.Later(p.busyUntil, began).Add(pause)
 	}()
 	var inode, uid uint32
-	for i := range forms {
+	for i := range records {
 		var err error
-		if inode, uid, err = firewall.SocketOf(netns, &forms[i]); !errors.Is(err, unix.ENOENT) {
-			break
+		inode, uid, err = firewall.SocketOf(netns, &records[i])
+		if !errors.Is(err, unix.ENOENT) {
+			break // the socket was found, or the lookup failed
 		}
 	}
 	if inode == 0 {

@@ -47,7 +47,7 @@ func (s *silentNodes) update(missing []api.MissingNode, answered map[string]stat
 
 // gather returns a report for each selected node. Silent nodes are asked separately, so that they delay no other.
 func (s *Survey) gather(ctx context.Context, selected func(node string) bool) (map[string]state.Report, []api.MissingNode) {
-	silent := s.silent.update(nil, nil)
+	silent := s.silent.update(nil, nil) // only drops the expired entries
 	isSilent := func(node string) bool { return selected(node) && !silent[node].IsZero() }
 	isResponsive := func(node string) bool { return selected(node) && silent[node].IsZero() }
 	var retried sync.WaitGroup

@@ -31,11 +31,11 @@ import (
 // holder, either of which may be missing, and in paths. The next daemon applies its rules again. It fails if a
 // daemon is running; otherwise it releases what it can and reports the rest.
 func Release(cfg config.Config, paths []string, out io.Writer) error {
-	end, err := server.Alone(cfg.Socket)
+	unlock, err := server.Alone(cfg.Socket)
 	if err != nil {
 		return fmt.Errorf("%w; or keep it, and let everything pass: bulkhead mode --all learn", err)
 	}
-	defer end()
+	defer unlock()
 	return errors.Join(releaseAll(cfg, paths, out), store.CopiesBeside(cfg.Socket).MarkReleased())
 }
 

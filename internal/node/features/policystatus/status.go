@@ -107,7 +107,7 @@ func (f *facts) status(o *kubesync.NativeObject) live.PolicyStatus {
 func (f *facts) find(o *kubesync.NativeObject) (store.PolicyRef, bool) {
 	ref := store.PolicyRef{Key: policy.Key{Kind: o.Kind.One(), Namespace: o.Namespace, Name: o.Name}}
 	if f.counts.Policies().ByRef[ref].From != store.SourceKubernetes {
-		ref.Shadow = true
+		ref.Shadow = true // the object is not the active policy, so it can only be the shadow
 	}
 	return ref, o.Defines(f.counts.Policies().ByRef[ref])
 }

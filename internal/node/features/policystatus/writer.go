@@ -83,7 +83,8 @@ func (w *Writer) Run(ctx context.Context) error {
 			continue
 		}
 		delay = min(2*delay, maxDelay)
-		if backlog := w.round(ctx, objects); backlog {
+		backlog := w.round(ctx, objects)
+		if backlog {
 			delay = minDelay
 		}
 		seen = state
@@ -126,7 +127,8 @@ func (w *Writer) round(ctx context.Context, objects []kubesync.NativeObject) (ba
 	return len(updates) > maxWrites
 }
 
-// updates lists the statuses to write: first those of changed policies, then those that have waited longest.
+// updates lists the statuses to write: first those of changed policies, then those that have waited longest. It also
+// removes deleted objects from w.written.
 func (w *Writer) updates(objects []kubesync.NativeObject, f *facts) []update {
 	written := map[live.Reference]time.Time{}
 	var out []update
@@ -136,13 +138,14 @@ func (w *Writer) updates(objects []kubesync.NativeObject, f *facts) []update {
 		status := f.status(o)
 		stored := o.Status
 		if stored.Shadow != nil && status.Shadow != nil && f.now.Sub(written[o.Reference]) < countsEvery {
-			stored.Shadow = status.Shadow
+			stored.Shadow = status.Shadow // new counts alone do not justify a write yet
 		}
 		if !equality.Semantic.DeepEqual(status, stored) {
 			out = append(out, update{o, status})
 		}
 	}
 	w.written = written
+	// lag is 1 if the status describes an earlier version of the object.
 	lag := func(u update) int64 { return min(u.object.Generation-u.object.Status.ObservedGeneration, 1) }
 	slices.SortFunc(out, func(a, b update) int {
 		return cmp.Or(cmp.Compare(lag(b), lag(a)), written[a.object.Reference].Compare(written[b.object.Reference]))

@@ -45,11 +45,11 @@ func (s *snapshot) graphOf(svc identity.Service) (*servicegraph.Graph, []byte) {
 		if len(raw) <= maxBytes || n == 0 {
 			return g, raw
 		}
-		n = int(0.95 * float64(n) * maxBytes / float64(len(raw)))
+		n = int(0.95 * float64(n) * maxBytes / float64(len(raw))) // shrink in proportion, with a margin
 	}
 }
 
-// failed reports whether no policy change can break the edge.
+// failed reports whether an observed edge has never passed and has no review decision. No policy change can break it.
 func (e *edge) failed() bool { return e.declared == "" && e.Passed() == 0 && e.Decision.At.IsZero() }
 
 // rank orders edges by importance.
@@ -187,12 +187,12 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 		out.NamespaceLabels = list[0].NamespaceLabels
 	}
 	if profile, known := p.profiles[svc]; known {
-		out.Profile = &profile
 		if svc.Namespace != namespace {
 			profile.CalledByMost = nil
 			profile.CallsMost = false
 			profile.Fronts = slices.DeleteFunc(slices.Clone(profile.Fronts), func(f flow.FrontTracks) bool { return !p.called[f.Service] })
 		}
+		out.Profile = &profile
 	}
 	if svc.Namespace == namespace {
 		out.Listening = p.Services[svc].Listening

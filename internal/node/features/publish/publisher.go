@@ -107,13 +107,13 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 	interval := min(max(minInterval, idleFactor*p.Now().Sub(heartbeat.At)), maxInterval)
 	p.write(ctx, s, changes, interval)
 
-	var failure error
+	var writeErr error // the first one
 	for _, c := range changes {
 		if c.done {
 			continue
 		}
 		if o := p.objects[c.key]; o != nil {
-			failure = cmp.Or(failure, o.err)
+			writeErr = cmp.Or(writeErr, o.err)
 		}
 		if c.urgent {
 			heartbeat.AddPending(c.key.namespace)
@@ -121,7 +121,8 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 	}
 	heartbeat.ValidFor = time.Minute + 3*interval
 	elapsed := max(p.Now().Sub(heartbeat.At), 0)
-	return interval - elapsed, cmp.Or(p.writeHeartbeat(ctx, &heartbeat), failure)
+	heartbeatErr := p.writeHeartbeat(ctx, &heartbeat)
+	return interval - elapsed, cmp.Or(heartbeatErr, writeErr)
 }
 
 // updateSurvey queries all nodes for the facts that gossip does not carry, if that is due.

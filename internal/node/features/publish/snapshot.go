@@ -53,8 +53,8 @@ type edge struct {
 func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 	state := p.Desired.Snapshot()
 	var namespaced []policy.Key
-	for ref, h := range state.Policies.ByRef {
-		if h.From == store.SourceKubernetes && ref.Namespace != "" && !ref.Shadow {
+	for ref, stored := range state.Policies.ByRef {
+		if stored.From == store.SourceKubernetes && ref.Namespace != "" && !ref.Shadow {
 			namespaced = append(namespaced, ref.Key)
 		}
 	}
@@ -200,7 +200,7 @@ func (s *snapshot) side(e *simulate.Edge, dir policy.Direction, ends []identity.
 	both, _, ok := oneEnd.Strictest(e)
 	d := both.Side(dir)
 	switch {
-	case !ok:
+	case !ok: // the edge cannot be evaluated
 	case inside && d.By != policy.Key{}:
 		return servicegraph.Side{Denied: d.Verdict == policy.Deny, Tier: d.Steps[len(d.Steps)-1].Tier, Rule: d.Rule}
 	case d.Verdict == policy.Deny:

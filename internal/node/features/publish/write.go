@@ -104,6 +104,7 @@ func urgentFirst(a, b *change) int {
 
 // write makes as many changes as the rate limits allow in one interval.
 func (p *Publisher) write(ctx context.Context, s *snapshot, changes []*change, interval time.Duration) {
+	budget := interval
 	for _, c := range changes {
 		o := cmp.Or(p.objects[c.key], &object{})
 		if o.err != nil && p.Now().Sub(o.failed) < retryAfter {
@@ -113,11 +114,11 @@ func (p *Publisher) write(ctx context.Context, s *snapshot, changes []*change, i
 		if c.urgent {
 			cost = writeEvery
 		}
-		interval -= cost
-		if interval < 0 || ctx.Err() != nil || !p.leading() {
+		budget -= cost
+		if budget < 0 || ctx.Err() != nil || !p.leading() {
 			return
 		}
-		next := time.After(p.pause)
+		pauseOver := time.After(p.pause) // the pause includes the time of the write
 		if err := p.writeOne(ctx, s, c); err != nil {
 			o.err = fmt.Errorf("%s/%s: %w", c.key.namespace, c.key.name, err)
 			o.failed = p.Now()
@@ -125,7 +126,7 @@ func (p *Publisher) write(ctx context.Context, s *snapshot, changes []*change, i
 		} else {
 			c.done = true
 		}
-		<-next
+		<-pauseOver
 	}
 }
 

@@ -37,13 +37,13 @@ func (s *shadows) follow(snap *desired.Policies) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ref, e := range s.seen {
-		if h, exists := snap.ByRef[ref]; !exists || store.HashOf(h.Text) != e.Text {
+		if p, exists := snap.ByRef[ref]; !exists || store.HashOf(p.Text) != e.Text {
 			delete(s.seen, ref)
 		}
 	}
-	for ref, h := range snap.ByRef {
+	for ref, p := range snap.ByRef {
 		if ref.Shadow && s.seen[ref] == nil {
-			s.seen[ref] = newEvidence(store.Evidence{Text: store.HashOf(h.Text), Since: h.Applied})
+			s.seen[ref] = newEvidence(store.Evidence{Text: store.HashOf(p.Text), Since: p.Applied})
 		}
 	}
 	s.countLocked()
@@ -78,8 +78,8 @@ func (s *shadows) copyOf(ref store.PolicyRef) *store.Evidence {
 	return nil
 }
 
-// dirty returns copies of the evidence that changed since the last call.
-func (s *shadows) dirty() map[string]*store.Evidence {
+// takeChanged returns copies of the evidence that changed since the last call.
+func (s *shadows) takeChanged() map[string]*store.Evidence {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	out := map[string]*store.Evidence{}
@@ -233,7 +233,7 @@ func peerText(p identity.Peer) string {
 func (tr *Tracker) storeEvidence() {
 	var changed map[string]*store.Evidence
 	err := tr.desired.CommitEvidence(func() map[string]*store.Evidence {
-		changed = tr.shadows.dirty()
+		changed = tr.shadows.takeChanged()
 		return changed
 	})
 	if err != nil {

@@ -40,14 +40,14 @@ func (h *hits) follow(snap *desired.Policies, now time.Time) {
 			h.dirty[key] = true
 		}
 	}
-	for s, p := range snap.ByRef {
-		if s.Shadow {
+	for ref, p := range snap.ByRef {
+		if ref.Shadow {
 			continue
 		}
 		sum := textSum(p.Text)
-		if counters := h.byPolicy[s.Key]; counters == nil || counters.Text != sum {
-			h.byPolicy[s.Key] = &store.PolicyHits{Text: sum, Since: now}
-			h.dirty[s.Key] = true
+		if counters := h.byPolicy[ref.Key]; counters == nil || counters.Text != sum {
+			h.byPolicy[ref.Key] = &store.PolicyHits{Text: sum, Since: now}
+			h.dirty[ref.Key] = true
 		}
 	}
 }
@@ -128,14 +128,13 @@ func cloneHits(p *store.PolicyHits) *store.PolicyHits {
 func (c *Counts) RuleStats(key policy.Key) *api.PolicyStats {
 	ref := store.PolicyRef{Key: key}
 	p, known := c.policies.ByRef[ref]
-	counters := c.tr.hits.copyOf(key)
-	if !known || counters == nil {
+	local := c.tr.hits.copyOf(key)
+	if !known || local == nil {
 		return nil
 	}
+	counters := &store.PolicyHits{Since: local.Since} // if no node has reported any
 	if u := c.used[ref.StoreKey()]; u != nil && u.Hits != nil {
 		counters = u.Hits
-	} else {
-		counters = &store.PolicyHits{Since: counters.Since}
 	}
 	out := &api.PolicyStats{Since: counters.Since, Rest: hitRow(&counters.Rest), Uncounted: c.uncounted(ref)}
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {

@@ -19,7 +19,7 @@ func (u *use) add(o *use) {
 		addHits(u.Hits, o.Hits)
 	}
 	switch {
-	case o.Evidence == nil:
+	case o.Evidence == nil: // nothing to merge
 	case u.Evidence == nil:
 		u.Evidence = o.Evidence
 	default:

@@ -60,7 +60,7 @@ func New(e env.Env, desired *desired.State, dp *dataplane.Manager, observer *obs
 	}
 	tr.counts = fanout.Register(e.Hub, "counts", tr.localCounts)
 	tr.shadows.seen = map[store.PolicyRef]*evidence{}
-	tr.hits.restore(nil)
+	tr.hits.restore(nil) // creates its maps
 	return tr
 }
 

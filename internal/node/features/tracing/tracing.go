@@ -128,7 +128,7 @@ func (ex *Exporter) Export(p *desired.Plan, begin time.Time, synced int) {
 	}
 	select {
 	case ex.spans <- t.request(ex.cfg.Node):
-	default:
+	default: // the queue is full
 	}
 }
 

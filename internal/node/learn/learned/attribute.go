@@ -23,7 +23,7 @@ func (s *Store) attributed(edges []flow.Edge) []flow.Edge {
 func (s *Store) attributeLocal() {
 	n := s.naming()
 	var moved []flow.Edge
-	s.Graph.Forget(func(e *flow.Edge) bool {
+	s.Graph.Forget(func(e *flow.Edge) bool { // removes each edge that has new names, and collects its replacements
 		to := n.Of(e)
 		if e.Server.Kind != identity.Pod { // a hold that was about an unknown address no longer applies
 			for i := range to {
@@ -48,7 +48,8 @@ func (s *Store) attributeLocal() {
 // cannot be undone, so call it only when all workloads are known.
 func (s *Store) RenameServices() {
 	heirs := s.heirs()
-	s.Baseline.Rename(s.Graph.Rename(heirs), heirs)
+	renamed := s.Graph.Rename(heirs)
+	s.Baseline.Rename(renamed, heirs)
 	s.o.Changed()
 }
 

@@ -88,7 +88,8 @@ func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
 
 // removeEdges removes edges from the local graph and baseline.
 func (s *Store) removeEdges(match func(*flow.Edge) bool) {
-	if removed := s.Graph.Forget(match); len(removed) > 0 {
+	removed := s.Graph.Forget(match)
+	if len(removed) > 0 {
 		s.removeKnown(func(k flow.Known) bool { return removed[k.Key] })
 		s.o.Log.Info("edges removed", "count", len(removed))
 		s.o.Changed()
@@ -96,7 +97,8 @@ func (s *Store) removeEdges(match func(*flow.Edge) bool) {
 }
 
 func (s *Store) removeKnown(match func(flow.Known) bool) {
-	if err := store.DeleteKnown(s.o.Disk, s.Baseline.Forget(match)); err != nil {
+	removed := s.Baseline.Forget(match)
+	if err := store.DeleteKnown(s.o.Disk, removed); err != nil {
 		s.o.Log.Warn("baseline entries not deleted", "err", err)
 	}
 }

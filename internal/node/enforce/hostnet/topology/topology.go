@@ -115,14 +115,15 @@ func dump(s *nl.NetlinkSocket, request int, response uint16, header nl.NetlinkRe
 	req := nl.NewNetlinkRequest(request, unix.NLM_F_DUMP)
 	req.Sockets = map[int]*nl.SocketHandle{unix.NETLINK_ROUTE: {Socket: s}}
 	req.AddData(header)
-	var failed error
+	var eachErr error
 	err := req.ExecuteIter(unix.NETLINK_ROUTE, response, func(m []byte) bool {
-		failed = each(m)
-		return failed == nil
+		eachErr = each(m)
+		return eachErr == nil
 	})
-	return errors.Join(err, failed)
+	return errors.Join(err, eachErr)
 }
 
+// bypass adds an interface to Bypassed if the runtime created it.
 func (r *reader) bypass(index int) {
 	if _, ok := r.runtime[index]; ok && !slices.Contains(r.Bypassed, index) {
 		r.Bypassed = append(r.Bypassed, index)
@@ -149,9 +150,9 @@ func (r *reader) link(m []byte) error {
 		r.bypass(a.ParentIndex)
 	}
 	switch {
-	case a.RawFlags&unix.IFF_LOOPBACK != 0:
+	case a.RawFlags&unix.IFF_LOOPBACK != 0: // neither external nor internal
 	case runtime || linkedToNode || l.Type() == "device":
-		if len(r.External) <= maxExternal {
+		if len(r.External) <= maxExternal { // one more than the limit tells Read that there are too many
 			r.External = append(r.External, a.Index)
 		}
 	case up || !slices.Contains(fallbackKinds, l.Type()):
@@ -176,7 +177,7 @@ func (r *reader) address(m []byte) error {
 		}
 	}
 	switch {
-	case slices.Contains(r.assigned[index], addr):
+	case slices.Contains(r.assigned[index], addr): // a duplicate
 	case slices.Contains(given, addr):
 		r.assigned[index] = append(r.assigned[index], addr)
 	case len(r.Addrs) < maxAddrs:

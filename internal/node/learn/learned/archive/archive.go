@@ -222,6 +222,7 @@ func (a *Archive) Restore(entries map[string][]byte) error {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
+	// The store has the restored records already. Only the entries that were skipped must be deleted from it.
 	clear(a.dirty)
 	for id := range entries {
 		if id != metaKey && a.records[bucketOf(id)][id] == nil {

@@ -113,15 +113,18 @@ func (a *Archive) Obsolete(e *flow.Edge) bool {
 }
 
 // forgottenLocked returns the scopes whose tombstones apply to an edge.
-func (a *Archive) forgottenLocked(e *flow.Edge) []string {
+func (a *Archive) forgottenLocked(e *flow.Edge) (scopes []string) {
 	if len(a.meta.Forgotten) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc(Scopes(e.Key), func(scope string) bool {
+	for _, scope := range Scopes(e.Key) {
 		t, found := a.meta.Forgotten[scope]
 		usedSince := e.Last.After(t.At) || e.Decision.At.After(t.At)
-		return !found || t.Revoked || usedSince
-	})
+		if found && !t.Revoked && !usedSince {
+			scopes = append(scopes, scope)
+		}
+	}
+	return scopes
 }
 
 // Scopes returns the arguments of [Archive.Forget] that cover an edge.
