@@ -2,7 +2,6 @@ package observe
 
 import (
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -11,20 +10,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-const (
-	// formerAlways is how long all former owners of addresses are stored: the kernel sets report peers for that long.
-	formerAlways = 5 * time.Minute
-	// formerOlder limits the stored former owners that are older than that.
-	formerOlder = 1024
-	// lingering is how long a pod may keep sending and answering after it was reported as ended.
-	lingering = 30 * time.Second
-)
+// lingering is how long a pod may keep sending and answering after it was reported as ended.
+const lingering = 30 * time.Second
 
 // endedEnds recognizes a connection with the address of a pod that has ended. Clients keep calling such addresses for a
 // while, because they cache the members of a headless Service or scrape them. These calls reach no workload, so they
 // are no evidence of any edge.
 //
-// It replaces the peers by the former owners, unless policy denies the connection for them too.
+// If it returns retryToEnded, it has replaced *client and *server by the former owners.
 func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, server *identity.Peer) endsState {
 	formerClient, clientEnded := ob.formerOwner(*client, r)
 	formerServer, serverEnded := ob.formerOwner(*server, r)
@@ -43,7 +36,7 @@ func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, serve
 	clientReplaced := formerClient != *client
 	serverReplaced := formerServer != *server
 	key := flow.Key{Client: flow.EndOf(formerClient), Server: flow.EndOf(formerServer), Protocol: r.Protocol, Port: r.Port}
-	switch {
+	switch { // a case that does not return has found a retry
 	case r.Stopped():
 		conn := policy.Connection{Client: formerClient, Server: formerServer, Protocol: r.Protocol, Port: r.Port}
 		if ob.desired.Snapshot().At(view).Decide(conn).Verdict == policy.Allow {
@@ -54,7 +47,8 @@ func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, serve
 		}
 		// Repeats are counted over an interval, in which the pod ended. They belong to it only if the first packet did.
 		e, _ := ob.Graph.Edge(key)
-		if deniedBefore := e.Denied()+e.WouldDeny() > 0; !r.Repeat || deniedBefore {
+		deniedBefore := e.Denied()+e.WouldDeny() > 0
+		if !r.Repeat || deniedBefore {
 			return running
 		}
 	case serverReplaced: // always a retry
@@ -71,7 +65,7 @@ func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, serve
 }
 
 // formerOwner returns the last owner of a peer's address if it had none at the time of a record, and otherwise the peer.
-func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (_ identity.Peer, ended bool) {
+func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (owner identity.Peer, ended bool) {
 	if p.Kind != identity.World && p.Kind != identity.Pod {
 		return p, false
 	}
@@ -91,25 +85,4 @@ func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (_ identity.Pee
 func (ob *Observer) isSilent(a netip.Addr, at time.Time) bool {
 	w := ob.index.LastOwner(a, at)
 	return w != nil && ob.index.LastOwner(a, at.Add(-lingering)) == w
-}
-
-// formerStored describes the former owners of addresses in the store.
-type formerStored struct {
-	version   uint64 // see [identity.Index.FormerOwnersAfter]
-	remaining int    // how many may be added before the list is rewritten
-}
-
-// next returns the change that brings the store up to date, and the state after it.
-func (f formerStored) next(index *identity.Index, now time.Time) (store.FormerOwnersChange, formerStored) {
-	since := now.Add(-store.FormerKept)
-	added, version := index.FormerOwnersAfter(f.version, since)
-	if len(added) <= f.remaining {
-		return store.FormerOwnersChange{Added: added, Now: now}, formerStored{version, f.remaining - len(added)}
-	}
-	all, version := index.FormerOwners(since)
-	slices.SortStableFunc(all, func(a, b identity.FormerOwner) int { return a.Until.Compare(b.Until) })
-	compareUntil := func(o identity.FormerOwner, t time.Time) int { return o.Until.Compare(t) }
-	older, _ := slices.BinarySearchFunc(all, now.Add(-formerAlways), compareUntil)
-	all = all[max(older-formerOlder, 0):]
-	return store.FormerOwnersChange{Added: all, Now: now, Replace: true}, formerStored{version, max(len(all), formerOlder)}
 }

@@ -16,18 +16,19 @@ const pruneAfter = 128
 
 // routinePrune removes the state of ended workloads and of uniquely named jobs until ctx ends.
 func (ob *Observer) routinePrune(ctx context.Context) {
-	last := time.Now()
-	services := 0
+	prunedAt := time.Now()
+	servicesKept := 0
 	_ = routine.Every(ctx, time.Minute, func() {
-		if time.Since(last) < learned.PruneEvery && len(ob.index.Services()) < services+pruneAfter {
+		if time.Since(prunedAt) < learned.PruneEvery && len(ob.index.Services()) < servicesKept+pruneAfter {
 			return
 		}
-		if jobs := ob.Prune(); len(jobs) > 0 {
+		jobs := ob.Prune()
+		if len(jobs) > 0 {
 			ob.forgetServices(jobs)
 		}
 		ob.index.Trim(ob.now())
-		last = time.Now()
-		services = len(ob.index.Services())
+		prunedAt = time.Now()
+		servicesKept = len(ob.index.Services())
 	})
 }
 

@@ -93,6 +93,7 @@ func (ob *Observer) Report(ctx context.Context) Report {
 	return out
 }
 
+// addTo merges the report into the entry of its service.
 func (r ServiceReport) addTo(services map[identity.Service]ServiceReport) {
 	if o, found := services[r.Service]; found {
 		r.Since = ordered.Earlier(r.Since, o.Since)
@@ -133,7 +134,8 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	out.Unread = abridged(out.Unread)
 	ob.ReviewNow()
 	graph := ob.AllEdges()
-	if graph != ob.Graph && (graph.Saturated() || len(graph.Full()) > 0) {
+	combined := graph != ob.Graph // Report has already listed the gaps of the local graph
+	if combined && (graph.Saturated() || len(graph.Full()) > 0) {
 		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
 	}
 	out.View = ob.index.View()
@@ -194,6 +196,7 @@ func (ob *Observer) rememberAccepted(edges []flow.Edge, jobs []identity.Workload
 	}
 }
 
+// add merges the report of a node into the evidence.
 func (ev *Evidence) add(node string, r *Report) {
 	for _, s := range r.Services {
 		s.addTo(ev.Services)

@@ -73,18 +73,21 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 		}
 		edges = mapped.Edges
 	}
-	if ob.Readmit(edges) {
+	readmitted := ob.Readmit(edges)
+	if readmitted {
 		defer ob.hooks.Cluster.OfferEdges(ctx)
 	}
 	added, refused := ob.Graph.Import(edges)
-	ob.Accept(ctx, slices.DeleteFunc(slices.Clone(mapped.Shared), ob.isDecided))
+	undecided := slices.DeleteFunc(slices.Clone(mapped.Shared), ob.isDecided)
+	ob.Accept(ctx, undecided)
 	now := ob.now()
 	for i := range edges {
 		if e, found := ob.Graph.Edge(edges[i].Key); found && e.Allowed() {
 			ob.Baseline.Accept(e.Key, now)
 		}
 	}
-	if !ob.storeLearned() {
+	stored := ob.storeLearned()
+	if !stored {
 		return api.ImportResult{}, api.Errorf(api.Internal, "the import is active but not stored yet; see bulkhead status")
 	}
 	summary := fmt.Sprintf("%d edges of %s, %d of them new", len(edges), header.Node, added)
@@ -140,7 +143,7 @@ func (ob *Observer) mappedRow(mapped relocate.Learned) *api.ImportMapped {
 
 // isolating returns the policies that isolate a service in either direction.
 func (ob *Observer) isolating(s identity.Service) []*policy.Policy {
-	now := ob.desired.Snapshot()
-	w := now.View.StandIn(s)
-	return slices.Concat(now.Policies.Set.Selecting(w, policy.Ingress), now.Policies.Set.Selecting(w, policy.Egress))
+	state := ob.desired.Snapshot()
+	w := state.View.StandIn(s)
+	return slices.Concat(state.Policies.Set.Selecting(w, policy.Ingress), state.Policies.Set.Selecting(w, policy.Egress))
 }

@@ -158,7 +158,7 @@ func (ob *Observer) WorkloadChanged(id string) {
 	if w := ob.index.View().Workload(id); w != nil {
 		ob.FollowMode(w.Service)
 	} else {
-		ob.routineSent.swap(id, 0)
+		ob.routineSent.swap(id, 0) // deletes the entry
 		ob.markDirty()
 	}
 }

@@ -25,7 +25,8 @@ func (ob *Observer) Restore() {
 // markDirty schedules a write of the learned state.
 func (ob *Observer) markDirty() { ob.dirty.Mark() }
 
-// storeLearned writes the changes of the graph and the baseline. On failure they stay pending.
+// storeLearned runs a review if one is due, shares the changes of the graph with the cluster, and writes all learned
+// changes to the store. It reports whether they were written; on failure they stay pending.
 func (ob *Observer) storeLearned() bool {
 	ob.reviewIfDue()
 	ob.review.storing.Lock()
@@ -58,7 +59,7 @@ func (ob *Observer) shareNow() {
 	defer ob.sharing.Unlock()
 	if changed, removed := ob.Graph.Dirty(); len(changed)+len(removed) > 0 {
 		ob.hooks.Cluster.ShareEdges(changed, removed)
-		ob.Graph.Redo(changed, removed)
+		ob.Graph.Redo(changed, removed) // Dirty has cleared them, but they are not stored yet
 		ob.markDirty()
 	}
 }

@@ -31,7 +31,7 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 	total, services := ob.progress(ev)
 	unsettled := flow.UnsettledPorts(ev.Edges, ev.View)
 	out := api.Learning{All: learningRow(total)}
-	waiting := 0
+	notReadyCount := 0
 	for _, p := range services {
 		row := learningRow(p)
 		row.Service = p.Service.String()
@@ -47,20 +47,20 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 			}
 		}
 		if !row.Ready {
-			waiting++
+			notReadyCount++
 		}
 		out.Services = append(out.Services, row)
 	}
 	if len(services) > 0 { // the busiest services dominate the total, so it does not decide
-		out.All.Ready = waiting+len(ev.Gaps) == 0
+		out.All.Ready = notReadyCount == 0 && len(ev.Gaps) == 0
 		out.All.Missing = ev.Gaps
 	}
-	if waiting > 0 {
-		notReady := fmt.Sprintf("not ready: %d of %s", waiting, count.Of(len(services), "service", "services"))
+	if notReadyCount > 0 {
+		notReady := fmt.Sprintf("not ready: %d of %s", notReadyCount, count.Of(len(services), "service", "services"))
 		out.All.Missing = append([]string{notReady}, ev.Gaps...)
 	}
 	switch {
-	case total.Held+len(unseen) > 0:
+	case total.Held > 0 || len(unseen) > 0:
 		out.Next = "bulkhead review"
 	case out.All.Ready:
 		out.Next = "bulkhead policy generate --out policies/"
@@ -95,7 +95,7 @@ func (ob *Observer) progress(ev *Evidence) (total flow.Progress, services []flow
 	for _, p := range services {
 		delete(running, p.Service)
 	}
-	for s, since := range running {
+	for s, since := range running { // the remaining services have no edges
 		quiet := ob.now().Sub(since) >= flow.QuietEnough
 		services = append(services, flow.Progress{
 			Service:       s,
@@ -129,8 +129,9 @@ func learningRow(p flow.Progress) api.ServiceLearning {
 		out.LastNew = &p.LastNew
 	}
 	missing := func(format string, args ...any) { out.Missing = append(out.Missing, fmt.Sprintf(format, args...)) }
-	switch percent := math.Ceil(100 * p.Unseen); {
-	case p.Ready:
+	percent := math.Ceil(100 * p.Unseen)
+	switch {
+	case p.Ready: // no traffic is missing
 	case p.Calls == 0:
 		missing("no connection was seen")
 	case percent > 1 && p.Once == 0:

@@ -88,7 +88,8 @@ func resolveServer(view *identity.View, r *flow.Record, client, server identity.
 // endpointOwners returns the workloads behind a Service without selector, or nil unless all endpoints are workloads.
 func endpointOwners(view *identity.View, endpoints []identity.Backend) (out []identity.Backend) {
 	for _, b := range endpoints {
-		if b.Workload = view.Owner(b.Workload.Addrs[0]); b.Workload == nil {
+		b.Workload = view.Owner(b.Workload.Addrs[0])
+		if b.Workload == nil {
 			return nil
 		}
 		out = append(out, b)

@@ -17,7 +17,7 @@ func (ob *Observer) learn(c *Call, r *Ruling) Lesson {
 		l.Sighting, l.counted = ob.addToGraph(c, r)
 	}
 	if l.Kind == flow.Usage && l.Sighting.New && l.Sighting.Key.Server.Name != "" {
-		l.Kind = flow.NewConnection
+		l.Kind = flow.NewConnection // the first use of a further name of a known host
 	}
 	switch {
 	case l.Kind == flow.Usage && l.Sighting.New: // the port was opened since the first attempt
@@ -39,7 +39,7 @@ func (c *Call) isEvidence() bool {
 		return false
 	}
 	if c.reply == possibleReply {
-		return c.Record.Unanswered
+		return c.Record.Unanswered // no socket waited for it
 	}
 	return c.reply == notReply
 }

@@ -58,7 +58,7 @@ func (ob *Observer) learnAnswered(id string, answered []sockdiag.Socket) {
 		delete(ob.retries.records, k)
 		ob.retries.mu.Unlock()
 		if found {
-			r.Activity = 1
+			r.Activity = 1 // endedEnds does not take a connection with activity for a retry
 			ob.HandleRecord(id, r)
 		}
 	}

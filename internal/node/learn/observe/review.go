@@ -7,13 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // EdgeShareInterval is the interval at which nodes share changed edges.
@@ -38,9 +35,9 @@ type review struct {
 	probes   []flow.Probe
 	next     time.Time // the earliest time of the next periodic review
 
-	unreported []flow.Edge // suspicious, and not alerted yet
-	reported   []flow.Probe
-	reportAt   time.Time // when to alert about them; zero if there are none
+	unreported []flow.Edge  // suspicious, and not alerted yet
+	reported   []flow.Probe // the probes that were already alerted
+	reportAt   time.Time    // when to alert about new edges and probes; zero if there are none
 
 	storing sync.Mutex // held while the learned state is written
 }
@@ -69,9 +66,10 @@ func (ob *Observer) ReviewNow() {
 	ob.reviewLocked()
 }
 
+// reviewLocked reviews the edges if they or the policies have changed, and schedules the alerts about newly held ones.
 func (ob *Observer) reviewLocked() {
 	rv := &ob.review
-	ob.hooks.Cluster.RemoteEdges()
+	ob.hooks.Cluster.RemoteEdges() // brings their version up to date
 	seen := ob.Graph.News()
 	remote := fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.ArchiveVersion())
 	policies := ob.desired.Snapshot().Policies
@@ -143,117 +141,4 @@ func (ob *Observer) nameLate() {
 			}
 		}
 	}
-}
-
-// alertHeldLocked raises one alert for each local workload that is learning and has newly suspicious edges.
-func (ob *Observer) alertHeldLocked() {
-	rv := &ob.review
-	newlyHeld, later := ob.stillHeld(rv.unreported)
-	alerts := ob.heldAlerts(newlyHeld)
-	for _, p := range rv.probes {
-		if rv.probed(p) || !ob.learns(p.Service) || ob.dataplane.Find(p.Client.String()) == nil {
-			continue
-		}
-		a := ob.alertFor(alerts, p.Client, p.Service)
-		a.Kind = alert.PortScan
-		a.Severity = alert.High
-		a.Ports = p.Ports
-		a.First = p.First
-		a.Last = p.Last
-		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s", p.Client, p.Ports, p.Server)
-	}
-	for _, a := range alerts {
-		switch held := a.Count; {
-		case a.Kind == alert.PortScan && held > 0:
-			a.Reason += fmt.Sprintf("; %d other connections from that time are held back", held)
-		case held > 1:
-			a.Reason += fmt.Sprintf("; %d more like it", held-1)
-		}
-		a.Count = max(a.Count, 1)
-		ob.alerts.Send(*a)
-	}
-	rv.unreported = later
-	rv.reported = rv.probes
-	rv.reportAt = time.Time{}
-	if len(later) > 0 {
-		rv.reportAt = time.Now().Add(heldBatchDelay)
-	}
-}
-
-// heldAlerts returns an alert for each client workload. It describes the first of its held edges, and counts all.
-func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
-	alerts := map[flow.Member]*alert.Alert{}
-	for i := range held {
-		e := &held[i]
-		if !ob.needsHeldAlert(e) {
-			continue
-		}
-		a := ob.alertFor(alerts, e.Clients.Items[0].What, e.Client.Service)
-		if a.Count == 0 {
-			a.Server = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}
-			a.Protocol = e.Protocol
-			a.Port = e.Port
-			a.First = e.First
-			a.Reason = fmt.Sprintf("%s is held back while learning: %s", e.Key, e.Held)
-		}
-		a.Count++
-		a.Last = ordered.Later(a.Last, e.Last)
-	}
-	return alerts
-}
-
-// needsHeldAlert reports whether the client of a held edge is a local workload that is learning. Outside mode learn, an edge
-// that a rule allows needs no alert.
-func (ob *Observer) needsHeldAlert(e *flow.Edge) bool {
-	localClient := e.Client.Kind == identity.Pod && e.AtClient.Heard != 0 && len(e.Clients.Items) > 0
-	if !localClient || !ob.learns(e.Client.Service) {
-		return false
-	}
-	return ob.desired.Snapshot().Modes.Of(e.Client.Service) == policy.Learn || !ob.hasRule(ob.index.View(), e)
-}
-
-// alertFor returns the alert of a client workload, after adding it to alerts if it has none.
-func (ob *Observer) alertFor(alerts map[flow.Member]*alert.Alert, client flow.Member, service identity.Service) *alert.Alert {
-	if alerts[client] == nil {
-		alerts[client] = &alert.Alert{
-			Kind:     alert.NewEdge,
-			Severity: alert.Medium,
-			Node:     ob.cfg.Node,
-			Verdict:  policy.Allow,
-			Time:     ob.now(),
-			Client:   alert.Party{Service: service.String(), Workload: client.String()},
-			Advice:   "accept or refuse the held connections: bulkhead review --service " + service.String(),
-		}
-	}
-	return alerts[client]
-}
-
-// stillHeld drops edges that are no longer held and defers those that the node of the server has not reported.
-func (ob *Observer) stillHeld(list []flow.Edge) (held, later []flow.Edge) {
-	if len(list) == 0 {
-		return nil, nil
-	}
-	byKey := map[flow.Key]*flow.Edge{}
-	edges := ob.AllEdges().Edges()
-	for i := range edges {
-		byKey[edges[i].Key] = &edges[i]
-	}
-	for _, e := range list {
-		current := byKey[e.Key]
-		if current == nil || !current.Waits() {
-			continue
-		}
-		serverSilent := current.Server.Kind == identity.Pod && current.AtServer == (flow.Tally{})
-		if serverSilent && ob.now().Sub(e.First) < heldServerWait {
-			later = append(later, e)
-		} else {
-			held = append(held, e)
-		}
-	}
-	return held, later
-}
-
-// probed reports whether an alert was already raised for a scanning workload.
-func (rv *review) probed(p flow.Probe) bool {
-	return slices.ContainsFunc(rv.reported, func(o flow.Probe) bool { return o.Client == p.Client })
 }

@@ -34,7 +34,7 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 			listed[p] = true
 		}
 		switch row := ob.reviewRow(ev, &e); row.State {
-		case "":
+		case "": // there is nothing to decide
 		case stateAlerted:
 			out.Alerted = append(out.Alerted, row)
 		case stateDenied:
@@ -137,7 +137,8 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	var changes []api.AuditChange
 	ev := ob.Evidence(ctx)
 	for _, e := range ob.decidable(ev, r) {
-		if !ob.recordDecision(e.Key, decision) {
+		recorded := ob.recordDecision(e.Key, decision)
+		if !recorded {
 			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
 		}
 		before := ob.reviewRow(ev, &e)
@@ -160,7 +161,8 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	ob.ReviewNow()
 	ob.hooks.Decided(r.Client)
 	ob.audit.Record(ctx, "review", changes...)
-	if !ob.storeLearned() {
+	stored := ob.storeLearned()
+	if !stored {
 		return out, api.Errorf(api.Internal, "the decision is active but not stored yet; see bulkhead status")
 	}
 	return out, nil
@@ -185,8 +187,8 @@ func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
 // recordDecision records a decision and reports whether the graph had room for it.
 func (ob *Observer) recordDecision(k flow.Key, d flow.Decision) bool {
 	// The first entry of a baseline would make all other edges of its service new.
-	untaught := func(end flow.End) bool { return end.Kind == identity.Pod && !ob.Baseline.Taught(end.Service) }
-	if d.Accepted && !untaught(k.Client) && !untaught(k.Server) {
+	mayAdd := func(end flow.End) bool { return end.Kind != identity.Pod || ob.Baseline.Taught(end.Service) }
+	if d.Accepted && mayAdd(k.Client) && mayAdd(k.Server) {
 		ob.Baseline.Accept(k, d.At)
 	}
 	return ob.Graph.Decide(k, d)

@@ -43,7 +43,7 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
 	case e.Waits():
 		row.State = stateHeld
-	case known && allowedByRule(decision): // it was added since
+	case known && allowedByRule(decision): // a rule was added since, so there is nothing to decide
 	case e.Alerted():
 		row.State = stateAlerted
 		row.Reason = cmp.Or(e.Held, requestReason(e, decision))

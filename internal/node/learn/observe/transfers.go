@@ -46,7 +46,8 @@ func (ob *Observer) addTransfers(w *identity.Workload, v dataplane.Volume) uint6
 			break
 		}
 	}
-	return routine + ob.routineSent.swap(w.ID, routine)
+	previous := ob.routineSent.swap(w.ID, routine)
+	return routine + previous
 }
 
 // routineSent has the routine bytes of each local workload in its previous interval. Interface counters are read

@@ -37,13 +37,14 @@ const (
 	possibleReply           // unknown, or known only on the server's node; nothing is learned from it here
 )
 
-// classifyReply classifies a datagram as a request or a reply. Equal ports indicate peers.
+// classifyReply classifies a datagram as a request or a reply. It remembers a request to a server port, to recognize its
+// replies. Equal ports at both ends indicate peers, so such a datagram is no reply.
 func (ob *Observer) classifyReply(r *flow.Record, client, server identity.Peer) replyKind {
 	if r.Protocol != identity.UDP || r.Direction == 0 || isFrame(r) {
 		return notReply
 	}
 	receiver := ob.dataplane.OfPeer(server)
-	if r.Port < ob.dataplane.ClientPorts(server) {
+	if r.Port < ob.dataplane.ClientPorts(server) { // not an ephemeral port
 		ob.udpRequests.note(r)
 		return notReply
 	}

@@ -51,6 +51,7 @@ func (ob *Observer) recentPeers(w dataplane.Workload, workload *identity.Workloa
 	return out
 }
 
+// note adds n bytes to the history of a service. It returns the usual volume, and whether n is unusual.
 func (v *volumes) note(s identity.Service, t alert.VolumeTest, n uint64, now time.Time) (usual uint64, unusual bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

@@ -50,7 +50,7 @@ type workedElsewhere struct {
 }
 
 // first returns when an edge first worked on another node, and whether it was refused there.
-func (w *workedElsewhere) first(cluster EdgeExchange, key flow.Key) (_ time.Time, refused bool) {
+func (w *workedElsewhere) first(cluster EdgeExchange, key flow.Key) (since time.Time, refused bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if version := cluster.RemoteEdgesVersion(); version != w.version {

@@ -1,0 +1,126 @@
+package observe
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// alertHeldLocked raises one alert for each local workload that is learning and has newly suspicious edges.
+func (ob *Observer) alertHeldLocked() {
+	rv := &ob.review
+	newlyHeld, later := ob.stillHeld(rv.unreported)
+	alerts := ob.heldAlerts(newlyHeld)
+	for _, p := range rv.probes {
+		if rv.alertedAbout(p) || !ob.learns(p.Service) || ob.dataplane.Find(p.Client.String()) == nil {
+			continue
+		}
+		a := ob.alertFor(alerts, p.Client, p.Service)
+		a.Kind = alert.PortScan
+		a.Severity = alert.High
+		a.Ports = p.Ports
+		a.First = p.First
+		a.Last = p.Last
+		a.Reason = fmt.Sprintf("%s tried %d closed ports during learning, starting with %s", p.Client, p.Ports, p.Server)
+	}
+	for _, a := range alerts {
+		switch held := a.Count; {
+		case a.Kind == alert.PortScan && held > 0:
+			a.Reason += fmt.Sprintf("; %d other connections from that time are held back", held)
+		case held > 1:
+			a.Reason += fmt.Sprintf("; %d more like it", held-1)
+		}
+		a.Count = max(a.Count, 1)
+		ob.alerts.Send(*a)
+	}
+	rv.unreported = later
+	rv.reported = rv.probes
+	rv.reportAt = time.Time{}
+	if len(later) > 0 {
+		rv.reportAt = time.Now().Add(heldBatchDelay)
+	}
+}
+
+// heldAlerts returns an alert for each client workload. It describes the first of its held edges, and counts all.
+func (ob *Observer) heldAlerts(held []flow.Edge) map[flow.Member]*alert.Alert {
+	alerts := map[flow.Member]*alert.Alert{}
+	for i := range held {
+		e := &held[i]
+		if !ob.needsHeldAlert(e) {
+			continue
+		}
+		a := ob.alertFor(alerts, e.Clients.Items[0].What, e.Client.Service)
+		if a.Count == 0 {
+			a.Server = alert.Party{Service: e.Server.String(), Addr: e.Server.Addr}
+			a.Protocol = e.Protocol
+			a.Port = e.Port
+			a.First = e.First
+			a.Reason = fmt.Sprintf("%s is held back while learning: %s", e.Key, e.Held)
+		}
+		a.Count++
+		a.Last = ordered.Later(a.Last, e.Last)
+	}
+	return alerts
+}
+
+// needsHeldAlert reports whether the client of a held edge is a local workload that is learning. Outside mode learn, an edge
+// that a rule allows needs no alert.
+func (ob *Observer) needsHeldAlert(e *flow.Edge) bool {
+	localClient := e.Client.Kind == identity.Pod && e.AtClient.Heard != 0 && len(e.Clients.Items) > 0
+	if !localClient || !ob.learns(e.Client.Service) {
+		return false
+	}
+	return ob.desired.Snapshot().Modes.Of(e.Client.Service) == policy.Learn || !ob.hasRule(ob.index.View(), e)
+}
+
+// alertFor returns the alert of a client workload, after adding it to alerts if it has none.
+func (ob *Observer) alertFor(alerts map[flow.Member]*alert.Alert, client flow.Member, service identity.Service) *alert.Alert {
+	if alerts[client] == nil {
+		alerts[client] = &alert.Alert{
+			Kind:     alert.NewEdge,
+			Severity: alert.Medium,
+			Node:     ob.cfg.Node,
+			Verdict:  policy.Allow,
+			Time:     ob.now(),
+			Client:   alert.Party{Service: service.String(), Workload: client.String()},
+			Advice:   "accept or refuse the held connections: bulkhead review --service " + service.String(),
+		}
+	}
+	return alerts[client]
+}
+
+// stillHeld drops edges that are no longer held and defers those that the node of the server has not reported.
+func (ob *Observer) stillHeld(list []flow.Edge) (held, later []flow.Edge) {
+	if len(list) == 0 {
+		return nil, nil
+	}
+	byKey := map[flow.Key]*flow.Edge{}
+	edges := ob.AllEdges().Edges()
+	for i := range edges {
+		byKey[edges[i].Key] = &edges[i]
+	}
+	for _, e := range list {
+		current := byKey[e.Key]
+		if current == nil || !current.Waits() {
+			continue
+		}
+		serverSilent := current.Server.Kind == identity.Pod && current.AtServer == (flow.Tally{})
+		if serverSilent && ob.now().Sub(e.First) < heldServerWait {
+			later = append(later, e)
+		} else {
+			held = append(held, e)
+		}
+	}
+	return held, later
+}
+
+// alertedAbout reports whether an alert was already raised for a scanning workload.
+func (rv *review) alertedAbout(p flow.Probe) bool {
+	return slices.ContainsFunc(rv.reported, func(o flow.Probe) bool { return o.Client == p.Client })
+}
