@@ -36,21 +36,23 @@ func (c *Alerts) fields() map[string]map[string]any {
 	}
 }
 
-func decodeAlerts(name, key string, value *yaml.Node, into *Alerts) (errs []error) {
+// decodeAlerts decodes the alerts section: first into one node for each subsection, and then the keys of each.
+func decodeAlerts(name, key string, value *yaml.Node, into *Alerts) []error {
 	if value.Kind != yaml.MappingNode {
 		return []error{at(name, value, "%s: want a mapping of keys to values", key)}
 	}
 	into.Scan = alert.DefaultScanTest()
-	parts := into.fields()
-	sections := map[string]any{}
-	for section := range parts {
-		sections[section] = &yaml.Node{}
+	fieldsBySection := into.fields()
+	nodes := map[string]any{}
+	for section := range fieldsBySection {
+		nodes[section] = &yaml.Node{}
 	}
-	if errs = decodeFields(name, key+".", value, sections); len(errs) > 0 {
+	errs := decodeFields(name, key+".", value, nodes)
+	if len(errs) > 0 {
 		return errs
 	}
-	for section, fields := range parts {
-		node := sections[section].(*yaml.Node)
+	for section, fields := range fieldsBySection {
+		node := nodes[section].(*yaml.Node)
 		switch {
 		case node.Kind == 0: // the section is omitted
 		case node.Kind != yaml.MappingNode:
@@ -62,6 +64,7 @@ func decodeAlerts(name, key string, value *yaml.Node, into *Alerts) (errs []erro
 	return errs
 }
 
+// check reports invalid values. Zero is valid, because it selects the default.
 func (c *Alerts) check(bad func(key, format string, args ...any)) {
 	if c.Scan != (alert.ScanTest{}) {
 		if err := c.Scan.Check(); err != nil {

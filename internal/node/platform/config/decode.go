@@ -74,11 +74,10 @@ func lacksMode(value *yaml.Node, target any) bool {
 	return false
 }
 
-// decode fills target from value, element by element where it is a list, so that a message points
-// at the element.
+// decode fills target from value. It decodes a list element by element, so that a message points at the element.
 func decode(name, key string, value *yaml.Node, target any) []error {
 	var errs []error
-	element := func(node *yaml.Node, into any) {
+	decodeOne := func(node *yaml.Node, into any) {
 		err := node.Decode(into)
 		if err == nil {
 			return
@@ -91,13 +90,13 @@ func decode(name, key string, value *yaml.Node, target any) []error {
 	}
 	switch t := target.(type) {
 	case *[]netip.Addr:
-		*t = decodeList(value, element, func(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") })
+		*t = decodeList(value, decodeOne, func(a netip.Addr) netip.Addr { return a.Unmap().WithZone("") })
 	case *[]netip.Prefix:
-		*t = decodeList(value, element, netip.Prefix.Masked)
+		*t = decodeList(value, decodeOne, netip.Prefix.Masked)
 	case *[]string:
-		*t = decodeList(value, element, func(s string) string { return s })
+		*t = decodeList(value, decodeOne, func(s string) string { return s })
 	case *[]PublicKey:
-		*t = decodeList(value, element, func(k PublicKey) PublicKey { return k })
+		*t = decodeList(value, decodeOne, func(k PublicKey) PublicKey { return k })
 	case *Alerts:
 		return decodeAlerts(name, key, value, t)
 	case *[]Response:
@@ -116,10 +115,10 @@ func decode(name, key string, value *yaml.Node, target any) []error {
 		}
 		*t = map[string][]netip.Prefix{}
 		for network, cidrs := range pairs(value) {
-			(*t)[network.Value] = decodeList(cidrs, element, netip.Prefix.Masked)
+			(*t)[network.Value] = decodeList(cidrs, decodeOne, netip.Prefix.Masked)
 		}
 	default:
-		element(value, target)
+		decodeOne(value, target)
 	}
 	return errs
 }
@@ -143,17 +142,17 @@ func wanted(into any) string {
 	return ""
 }
 
-// decodeList decodes each element of a list with element, and normalizes it with clean.
-func decodeList[T any](list *yaml.Node, element func(*yaml.Node, any), clean func(T) T) []T {
-	if list.Kind != yaml.SequenceNode {
+// decodeList decodes each element of a list with decodeOne, and normalizes it with clean.
+func decodeList[T any](list *yaml.Node, decodeOne func(*yaml.Node, any), clean func(T) T) []T {
+	if list.Kind != yaml.SequenceNode { // the YAML library accepts null and aliases, and reports anything else
 		var all []T
-		element(list, &all)
+		decodeOne(list, &all)
 		return all
 	}
 	out := make([]T, 0, len(list.Content))
 	for _, node := range list.Content {
 		var v T
-		element(node, &v)
+		decodeOne(node, &v)
 		out = append(out, clean(v))
 	}
 	return out

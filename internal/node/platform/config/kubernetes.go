@@ -39,11 +39,14 @@ func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []e
 }
 
 func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
+	if c == nil {
+		return
+	}
+	hasKubeconfig := c.Kubeconfig != ""
 	switch {
-	case c == nil:
-	case (c.Kubeconfig != "") == c.InCluster:
+	case hasKubeconfig == c.InCluster: // both or neither
 		bad("kubernetes", "want exactly one of kubeconfig: FILE and inCluster: true")
-	case c.Kubeconfig != "" && !filepath.IsAbs(c.Kubeconfig):
+	case hasKubeconfig && !filepath.IsAbs(c.Kubeconfig):
 		bad("kubernetes.kubeconfig", "%q: want an absolute path", c.Kubeconfig)
 	case c.DaemonSet != "" && strings.Count(c.DaemonSet, "/") != 1:
 		bad("kubernetes.daemonSet", "%q: want NAMESPACE/NAME", c.DaemonSet)

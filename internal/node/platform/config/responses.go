@@ -47,8 +47,8 @@ func decodeResponses(name, key string, value *yaml.Node, into *[]Response) (errs
 			errs = append(errs, at(name, item, "%s: want a mapping such as {kinds: [port-scan], do: capture}", key))
 			continue
 		}
-		r, invalid := decodeResponse(name, key, item)
-		errs = append(errs, invalid...)
+		r, itemErrs := decodeResponse(name, key, item)
+		errs = append(errs, itemErrs...)
 		*into = append(*into, r)
 	}
 	return errs

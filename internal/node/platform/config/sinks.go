@@ -24,9 +24,9 @@ func decodeSinks(name, key string, value *yaml.Node, into *[]sink.Config) (errs 
 			errs = append(errs, at(name, item, "%s: want a mapping such as {syslog: unix:///dev/log}", key))
 			continue
 		}
-		c, invalid := decodeSink(name, key, item)
-		if len(invalid) > 0 {
-			errs = append(errs, invalid...)
+		c, itemErrs := decodeSink(name, key, item)
+		if len(itemErrs) > 0 {
+			errs = append(errs, itemErrs...)
 			continue
 		}
 		id := c.Kind + " " + c.URL
@@ -64,7 +64,7 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 	for keyNode, value := range pairs(item) {
 		k := keyNode.Value
 		places[k] = value
-		if urls[k] == nil {
+		if urls[k] == nil { // an option, not a kind
 			continue
 		}
 		if c.Kind != "" {

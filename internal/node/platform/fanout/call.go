@@ -30,7 +30,10 @@ func Register[Q, A any](h *Hub, name string, local func(context.Context, Q) (A, 
 		ctx, cancel := context.WithTimeout(ctx, Deadline)
 		defer cancel()
 		r.Value, err = local(ctx, q)
-		if err != nil && !errors.As(err, &r.Error) {
+		var apiErr *api.Error
+		if errors.As(err, &apiErr) {
+			r.Error = apiErr
+		} else if err != nil {
 			r.Error = api.Errorf(api.Internal, "%v", err)
 		}
 		return r, nil
@@ -107,7 +110,7 @@ func (c *Call[Q, A]) Gather(ctx context.Context, nodes string, q Q, merge func(n
 func (c *Call[Q, A]) GatherEach(ctx context.Context, nodes string, request func(node string) Q,
 	merge func(node string, a A)) (api.Coverage, error) {
 	alive, missing := c.hub.Nodes()
-	if nodes == api.AllNodes && len(alive)+len(missing) == 1 {
+	if nodes == api.AllNodes && len(alive)+len(missing) == 1 { // the failure of the only node is an error
 		nodes = c.hub.self
 	}
 	if nodes != api.AllNodes {

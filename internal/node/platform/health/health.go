@@ -65,9 +65,10 @@ func (h *Status) WhyUnready() string {
 func (h *Status) Block(key, why string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.blocks[key] = why
 	if why == "" {
 		delete(h.blocks, key)
+	} else {
+		h.blocks[key] = why
 	}
 }
 

@@ -93,7 +93,8 @@ func cutOff(data, before []byte) bool {
 func (l Files[T]) Refuse(path string, before Files[T], err error) bool {
 	old, known := before.Good[path]
 	modified := !known || !bytes.Equal(old.data, l.Good[path].data)
-	if _, rejected := l.bad[path]; modified || !rejected {
+	_, hasError := l.bad[path]
+	if modified || !hasError { // an earlier error about the file's present text stays
 		l.bad[path] = badFile{data: l.Good[path].data, err: err, conflict: true}
 	}
 	if known && modified {

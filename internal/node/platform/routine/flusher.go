@@ -28,7 +28,8 @@ func (f Flusher) Mark() { Wake(f.dirty) }
 func (f Flusher) Run(ctx context.Context, flush func() bool) {
 	for ctx.Err() == nil && Wait(ctx, f.dirty) {
 		Wait(ctx, aligned.Tick(FlushEvery))
-		if !flush() {
+		written := flush()
+		if !written {
 			f.Mark()
 			Sleep(ctx, flushRetry)
 		}

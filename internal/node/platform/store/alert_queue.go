@@ -103,7 +103,7 @@ func (q *AlertQueue) Add(a *alert.Alert) error {
 	q.bytes += len(data)
 	q.unstored[q.last] = data
 	err = q.flushLocked()
-	if err == nil || len(q.unstored) <= maxUnstored {
+	if err == nil || len(q.unstored) <= maxUnstored { // it is on disk, or waits in memory
 		return nil
 	}
 	// Neither the disk nor memory has room, so the new alert is dropped.
@@ -133,7 +133,8 @@ func (q *AlertQueue) flushLocked() error {
 				return err
 			}
 		}
-		for first < q.last && (q.last-first >= q.Limit || bytes > maxUnsentBytes) {
+		overLimit := func() bool { return q.last-first >= q.Limit || bytes > maxUnsentBytes }
+		for first < q.last && overLimit() { // the newest alert always stays
 			bytes -= len(b.Get(numberKey(first)))
 			if err := b.Delete(numberKey(first)); err != nil {
 				return err
@@ -146,10 +147,11 @@ func (q *AlertQueue) flushLocked() error {
 		return err
 	}
 	clear(q.unstored)
+	lastDeleted := first - 1
 	for sink, received := range q.received {
-		if received+1 < first {
-			q.lost[sink] += first - received - 1
-			q.received[sink] = first - 1
+		if received < lastDeleted { // the sink never gets the alerts in between
+			q.lost[sink] += lastDeleted - received
+			q.received[sink] = lastDeleted
 		}
 	}
 	q.first = first

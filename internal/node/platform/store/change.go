@@ -64,7 +64,7 @@ func (s *Store) commit(c *Change) error {
 	}
 	steps := []func(*bbolt.Tx, *Change) error{putPolicies, putModes, putPending, putGeneration, putEvidence, putWrites, putAudit}
 	err := s.update("policies", func(tx *bbolt.Tx) error {
-		if c.changesRules() {
+		if c.changesRules() { // the user has set rules again, so they do not count as lost
 			if err := tx.Bucket(bucketMeta).Delete(keyLost); err != nil {
 				return err
 			}

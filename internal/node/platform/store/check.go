@@ -33,6 +33,9 @@ const (
 	boltMinPageSize = 1 << 9
 	boltMaxPageSize = 1 << 16
 	boltMaxDepth    = 64
+
+	boltMetaPages = 2 // the file starts with these
+	boltMinPages  = 4 // a new file has the meta pages, a freelist and a root page
 )
 
 var boltOrder = binary.NativeEndian
@@ -51,8 +54,11 @@ func checkStore(file string) error {
 		return err
 	}
 	info, err := f.Stat()
-	if err != nil || info.Size() == 0 {
+	if err != nil {
 		return err
+	}
+	if info.Size() == 0 { // bbolt initializes an empty file
+		return nil
 	}
 	c := storeCheck{file: f, size: uint64(info.Size())}
 	if err := c.run(); err != nil {
@@ -76,12 +82,13 @@ func lockShared(f *os.File) error {
 	}
 }
 
+// storeCheck is the state of the check of one file.
 type storeCheck struct {
 	file     *os.File
 	size     uint64
 	pageSize uint64
 	pages    uint64 // the number of pages that are or were in use
-	seen     []bool
+	seen     []bool // by page number: the tree or the freelist refers to the page
 }
 
 // boltMetaPage has the fields of a meta page.
@@ -95,7 +102,7 @@ func (c *storeCheck) run() error {
 	}
 	c.pageSize = m.pageSize
 	c.pages = m.pages
-	if c.pages < 4 || c.pages*c.pageSize > c.size {
+	if c.pages < boltMinPages || c.pages*c.pageSize > c.size {
 		return fmt.Errorf("%d bytes, want %d pages of %d", c.size, c.pages, c.pageSize)
 	}
 	c.seen = make([]bool, c.pages)
@@ -151,7 +158,7 @@ func parseMetaPage(raw []byte) (m boltMetaPage, valid bool) {
 
 // page reads a page with its overflow pages, and marks them as used.
 func (c *storeCheck) page(id uint64) ([]byte, error) {
-	if id < 2 || id >= c.pages {
+	if id < boltMetaPages || id >= c.pages {
 		return nil, fmt.Errorf("page %d of %d", id, c.pages)
 	}
 	var head [boltHeader]byte
@@ -216,15 +223,17 @@ func (c *storeCheck) elements(raw []byte, depth int, low, high []byte) error {
 
 // bucket checks a nested bucket, which has either the number of its root page or, if that is 0, an inline page.
 func (c *storeCheck) bucket(value []byte, depth int) error {
-	switch {
-	case len(value) < boltHeader:
+	if len(value) < boltHeader {
 		return fmt.Errorf("bucket of %d bytes", len(value))
-	case boltOrder.Uint64(value) != 0:
-		return c.tree(boltOrder.Uint64(value), depth, nil, nil)
-	case len(value) < 2*boltHeader || boltOrder.Uint16(value[boltHeader+8:]) != boltLeaf:
+	}
+	if root := boltOrder.Uint64(value); root != 0 {
+		return c.tree(root, depth, nil, nil)
+	}
+	inline := value[boltHeader:]
+	if len(inline) < boltHeader || pageFlags(inline) != boltLeaf {
 		return errors.New("bucket without a page")
 	}
-	return c.elements(value[boltHeader:], depth, nil, nil)
+	return c.elements(inline, depth, nil, nil)
 }
 
 // freelist checks that no used page is listed as free, because it would be overwritten.
@@ -233,18 +242,18 @@ func (c *storeCheck) freelist(id uint64) error {
 	if err != nil {
 		return fmt.Errorf("free pages: %w", err)
 	}
-	count := uint64(boltOrder.Uint16(raw[10:]))
+	count := uint64(pageCount(raw))
 	ids := raw[boltHeader:]
 	if count == 0xFFFF { // the count does not fit in its field, and precedes the first element
 		count = boltOrder.Uint64(ids)
 		ids = ids[8:]
 	}
-	if boltOrder.Uint16(raw[8:]) != boltFreelist || count > uint64(len(ids)/8) {
-		return fmt.Errorf("free pages: flags %#x, %d of them", boltOrder.Uint16(raw[8:]), count)
+	if pageFlags(raw) != boltFreelist || count > uint64(len(ids)/8) {
+		return fmt.Errorf("free pages: flags %#x, %d of them", pageFlags(raw), count)
 	}
 	for i := range count {
 		free := boltOrder.Uint64(ids[8*i:])
-		if free < 2 || free >= c.pages || c.seen[free] {
+		if free < boltMetaPages || free >= c.pages || c.seen[free] {
 			return fmt.Errorf("free pages: page %d is used, or there is none", free)
 		}
 		c.seen[free] = true

@@ -11,10 +11,16 @@ type pageElement struct {
 	value    []byte // in a leaf
 }
 
+// pageFlags returns the type of a page from its header.
+func pageFlags(page []byte) uint16 { return boltOrder.Uint16(page[8:]) }
+
+// pageCount returns the number of elements of a page from its header.
+func pageCount(page []byte) uint16 { return boltOrder.Uint16(page[10:]) }
+
 // parseElements decodes the elements of a page. Their keys must ascend, and be at least low and less than high.
 func parseElements(page, low, high []byte) ([]pageElement, error) {
-	flags := boltOrder.Uint16(page[8:])
-	count := int(boltOrder.Uint16(page[10:]))
+	flags := pageFlags(page)
+	count := int(pageCount(page))
 	isBranch := flags == boltBranch && count > 0
 	isLeaf := flags == boltLeaf
 	fits := boltHeader+count*boltElement <= len(page)
@@ -30,7 +36,8 @@ func parseElements(page, low, high []byte) ([]pageElement, error) {
 		}
 		ascends := i == 0 || string(elements[i-1].key) < string(e.key)
 		belowHigh := high == nil || string(e.key) < string(high)
-		if !ascends || string(e.key) < string(low) || !belowHigh {
+		inRange := string(e.key) >= string(low) && belowHigh
+		if !ascends || !inRange {
 			return nil, fmt.Errorf("element %d is not in its order", i)
 		}
 		elements[i] = e

@@ -70,8 +70,11 @@ func AppendIncrement(s *Store, increment []byte, covered []gossip.Record) error 
 		return nil
 	}
 	return s.updateShared("cluster state", func(tx *bbolt.Tx) error {
-		if err := acknowledge(tx, covered); err != nil || increment == nil {
+		if err := acknowledge(tx, covered); err != nil {
 			return err
+		}
+		if increment == nil {
+			return nil
 		}
 		snapshot := storedSnapshot(tx)
 		if len(snapshot) < sha256.Size {
@@ -102,11 +105,12 @@ func (s *Store) Snapshot() ([]byte, error) {
 		if raw == nil {
 			return nil
 		}
-		if snapshot, err = verified(raw); err != nil || journal == nil {
+		snapshot, err = verified(raw)
+		if err != nil || journal == nil {
 			return err
 		}
 		return scan(journal, func(key, value []byte) error {
-			if !bytes.HasPrefix(key, raw[:sha256.Size]) {
+			if !bytes.HasPrefix(key, raw[:sha256.Size]) { // an increment of an earlier snapshot
 				return nil
 			}
 			increment, err := verified(value)

@@ -15,6 +15,7 @@ func (s *Store) PutFiles(folder string, texts map[string][]byte) error {
 	return s.update(folder+" files", func(tx *bbolt.Tx) error { return putFiles(tx, folder, texts) })
 }
 
+// putFiles stores texts, to which it adds a nil entry for each stored file that must be deleted.
 func putFiles(tx *bbolt.Tx, folder string, texts map[string][]byte) error {
 	b, err := tx.Bucket(bucketFiles).CreateBucketIfNotExists([]byte(folder))
 	if err != nil {

@@ -33,7 +33,8 @@ func PutArchive(s *Store, entries map[string][]byte) error {
 // Archive returns the entries that PutArchive wrote.
 func Archive(s *Store) (map[string][]byte, error) {
 	out := map[string][]byte{}
-	return out, each(s.db, bucketArchive, decodeJSON[json.RawMessage], func(key string, raw json.RawMessage) { out[key] = raw })
+	err := each(s.db, bucketArchive, decodeJSON[json.RawMessage], func(key string, raw json.RawMessage) { out[key] = raw })
+	return out, err
 }
 
 // History is consecutive generations, newest first, with the policy texts that they replaced.

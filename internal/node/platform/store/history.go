@@ -46,7 +46,7 @@ func referencedTexts(g *Generation) []Hash {
 type historyTx struct {
 	tx                *bbolt.Tx
 	list, texts, uses *bbolt.Bucket
-	bytes             uint64
+	bytes             uint64 // the size of the generations and their texts
 }
 
 func openHistory(tx *bbolt.Tx) *historyTx {

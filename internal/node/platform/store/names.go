@@ -22,9 +22,10 @@ func (s *Store) PutNames(by map[string]StoredNames) error {
 	}
 	records := map[string]*StoredNames{}
 	for id, n := range by {
-		records[id] = nil
 		if len(n.Names) > 0 {
 			records[id] = &n
+		} else {
+			records[id] = nil // deletes the entry
 		}
 	}
 	return s.updateShared("names", func(tx *bbolt.Tx) error { return putEach(tx, bucketNames, records) })

@@ -27,6 +27,7 @@ type rulesCopy struct {
 	Switch      *Switch           `json:"switch,omitempty"`
 }
 
+// CopyFile is the name of the copy in stateDir.
 const CopyFile = "policies.copy"
 
 // keyLost marks a store that replaced a damaged one without a copy, until policies or modes are set again.
@@ -107,17 +108,25 @@ func (s *Store) restoreRules(c *rulesCopy, now time.Time) error {
 		for service, word := range c.Modes {
 			errs = append(errs, tx.Bucket(bucketModes).Put([]byte(service), []byte(word)))
 		}
-		if errs = append(errs, tx.Bucket(bucketMeta).Delete(keyDefaultMode)); c.DefaultMode != nil {
-			errs = append(errs, tx.Bucket(bucketMeta).Put(keyDefaultMode, []byte(*c.DefaultMode)))
+		meta := tx.Bucket(bucketMeta)
+		errs = append(errs, meta.Delete(keyDefaultMode))
+		if c.DefaultMode != nil {
+			errs = append(errs, meta.Put(keyDefaultMode, []byte(*c.DefaultMode)))
 		}
-		return errors.Join(append(errs, tx.Bucket(bucketMeta).Delete(keyLost))...)
+		errs = append(errs, meta.Delete(keyLost))
+		return errors.Join(errs...)
 	})
 	if err != nil {
 		return err
 	}
-	return s.Commit(Change{Put: c.Policies, Switch: c.Switch, Generation: &Generation{
-		Number: max(before, c.Generation) + 1, Time: now, Who: DaemonAuthor, Cause: causeDamage,
-		Message: "the store could not be used; policies and modes come from their copy"}})
+	generation := &Generation{
+		Number:  max(before, c.Generation) + 1,
+		Time:    now,
+		Who:     DaemonAuthor,
+		Cause:   causeDamage,
+		Message: "the store could not be used; policies and modes come from their copy",
+	}
+	return s.Commit(Change{Put: c.Policies, Switch: c.Switch, Generation: generation})
 }
 
 // differs reports whether the store is older than the copy, has other rules for the same generation, or is
@@ -133,9 +142,9 @@ func (c *rulesCopy) differs(s *Store) (bool, error) {
 	if c.Switch == nil { // earlier releases keep it in the store, but do not copy it
 		have.Switch = nil
 	}
-	a, err := have.encode()
-	b, err2 := c.encode()
-	return !bytes.Equal(a, b), errors.Join(err, err2)
+	stored, storedErr := have.encode()
+	copied, copiedErr := c.encode()
+	return !bytes.Equal(stored, copied), errors.Join(storedErr, copiedErr)
 }
 
 // WriteSecret atomically replaces a file that only its owner can read.

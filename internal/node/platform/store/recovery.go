@@ -54,7 +54,8 @@ func setAside(dir string, cause error, now time.Time) (damage string, err error)
 	return fmt.Sprintf("%v; it was set aside as %s, with the history, learned edges and counters", cause, aside), nil
 }
 
-// restoreCopy compares the store with the copy of its rules. damage describes any damage to the store.
+// restoreCopy restores the policies and modes from their copy if the store differs from it, or marks them as lost if a
+// damaged store has no copy. Then it writes a new copy. damage describes any damage to the store.
 func (s *Store) restoreCopy(dir, damage string, now time.Time, log *slog.Logger) (Recovery, error) {
 	rules, err := readCopy(dir)
 	if err != nil {

@@ -10,14 +10,10 @@
 package store
 
 import (
-	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
 	"sync"
 	"time"
 
@@ -26,13 +22,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/files/audit"
 )
-
-// schema is the version of the store's contents. A store of a later version is set aside by Recover, and an earlier one
-// is migrated in one transaction. Version 2 added the history, and shadows, which an earlier program would enforce.
-const schema = 2
-
-// maxSchema is higher than any future schema; a greater value indicates damage.
-const maxSchema = 1000
 
 // FileName is the name of the store in stateDir.
 const FileName = "state.db"
@@ -45,9 +34,6 @@ const shareWait = 40 * time.Millisecond
 
 // ErrHeld indicates that another daemon works on the same state.
 var ErrHeld = errors.New("held by another daemon")
-
-// errLater indicates that a later release wrote the store.
-var errLater = errors.New("use the newer bulkheadd")
 
 var (
 	bucketMeta      = []byte("meta")      // see the keys below
@@ -125,53 +111,6 @@ func (s *Store) open(dir string) error {
 	return nil
 }
 
-// migrate creates the buckets and brings the schema up to date. A store that is current is not
-// written to, so that a full disk does not keep a daemon from starting.
-func (s *Store) migrate() error {
-	current := false
-	err := s.db.View(func(tx *bbolt.Tx) (err error) {
-		current, err = checkSchema(tx)
-		return err
-	})
-	if err != nil || current {
-		return err
-	}
-	return s.db.Update(func(tx *bbolt.Tx) error {
-		for _, name := range buckets {
-			if _, err := tx.CreateBucketIfNotExists(name); err != nil {
-				return err
-			}
-		}
-		return tx.Bucket(bucketMeta).Put(keySchema, numberKey(schema))
-	})
-}
-
-// checkSchema reports whether the store has the current schema. A later or damaged schema is an error.
-func checkSchema(tx *bbolt.Tx) (current bool, err error) {
-	meta := tx.Bucket(bucketMeta)
-	if meta == nil {
-		return false, nil
-	}
-	raw := meta.Get(keySchema)
-	if len(raw) != 8 {
-		return false, fmt.Errorf("%w: schema of %d bytes, want 8; the file is not ours", ErrDamaged, len(raw))
-	}
-	switch version := binary.BigEndian.Uint64(raw); {
-	case version > maxSchema:
-		return false, fmt.Errorf("%w: schema %d", ErrDamaged, version)
-	case version > schema:
-		return false, fmt.Errorf("schema %d, this version supports %d; %w", version, schema, errLater)
-	case version < schema:
-		return false, nil
-	}
-	for _, name := range buckets {
-		if tx.Bucket(name) == nil {
-			return false, fmt.Errorf("%w: no bucket %s", ErrDamaged, name)
-		}
-	}
-	return true, nil
-}
-
 // Close waits for the current transaction and releases the file.
 func (s *Store) Close() error { return s.db.Close() }
 
@@ -206,96 +145,4 @@ func (s *Store) Healthy() error {
 		return nil
 	}
 	return s.putMeta("nothing, to try", keySchema, numberKey(schema))
-}
-
-// recreate replaces buckets with empty ones.
-func recreate(tx *bbolt.Tx, names ...[]byte) error {
-	for _, name := range names {
-		if err := tx.DeleteBucket(name); err != nil && !errors.Is(err, bolterrors.ErrBucketNotFound) {
-			return err
-		}
-		if _, err := tx.CreateBucket(name); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// putEach writes values as JSON to a bucket, which it creates if necessary. A nil value deletes its key.
-func putEach[T any](tx *bbolt.Tx, bucket []byte, values map[string]*T) error {
-	b, err := tx.CreateBucketIfNotExists(bucket)
-	if err != nil {
-		return err
-	}
-	for key, v := range values {
-		if v == nil {
-			err = b.Delete([]byte(key))
-		} else {
-			err = putJSON(b, key, v)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// putRaw writes encoded values in the order of their keys. A nil value deletes its key.
-func putRaw(b *bbolt.Bucket, values map[string][]byte) (err error) {
-	for _, key := range slices.Sorted(maps.Keys(values)) {
-		if value := values[key]; value == nil {
-			err = b.Delete([]byte(key))
-		} else {
-			err = b.Put([]byte(key), value)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func putJSON(b *bbolt.Bucket, key string, v any) error {
-	raw, err := json.Marshal(v)
-	if err != nil {
-		return err
-	}
-	return b.Put([]byte(key), raw)
-}
-
-// each decodes the records of a bucket. Unreadable ones are skipped and reported in the error.
-func each[T any](db *bbolt.DB, bucket []byte, decode func([]byte) (T, error), f func(key string, v T)) error {
-	var bad []error
-	err := db.View(func(tx *bbolt.Tx) error {
-		b := tx.Bucket(bucket)
-		if b == nil { // buckets added within a schema are created by their first write
-			return nil
-		}
-		return scan(b, func(k, raw []byte) error {
-			if v, err := decode(raw); err != nil {
-				bad = append(bad, fmt.Errorf("%s %q: %w", bucket, k, err))
-			} else {
-				f(string(k), v)
-			}
-			return nil
-		})
-	})
-	return errors.Join(append(bad, err)...)
-}
-
-func decodeJSON[T any](raw []byte) (v T, err error) {
-	err = json.Unmarshal(raw, &v)
-	return v, err
-}
-
-// readList returns the records of a bucket in the order of their keys.
-func readList[T any](db *bbolt.DB, bucket []byte, decode func([]byte) (T, error)) (out []T, err error) {
-	err = each(db, bucket, decode, func(_ string, v T) { out = append(out, v) })
-	return out, err
-}
-
-// readMap returns the JSON records of a bucket by key.
-func readMap[T any](db *bbolt.DB, bucket []byte) (map[string]T, error) {
-	out := map[string]T{}
-	return out, each(db, bucket, decodeJSON[T], func(key string, v T) { out[key] = v })
 }
