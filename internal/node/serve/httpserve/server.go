@@ -87,14 +87,15 @@ func (sv *Server) KeepListening(ctx context.Context, key, consequence, address s
 	}
 }
 
+// listenOnce serves on an address until that fails or ctx ends. Open requests then have a second to finish.
 func (sv *Server) listenOnce(ctx context.Context, key, address string, s *http.Server) error {
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
 	}
-	sv.health.Warn(key, "")
+	sv.health.Warn(key, "") // clears the warning of an earlier attempt
 	ended := make(chan struct{})
-	stop := context.AfterFunc(ctx, func() {
+	cancelShutdown := context.AfterFunc(ctx, func() {
 		defer close(ended)
 		wait, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
@@ -108,10 +109,10 @@ func (sv *Server) listenOnce(ctx context.Context, key, address string, s *http.S
 		err = s.Serve(l)
 	}
 	if !errors.Is(err, http.ErrServerClosed) {
-		stop()
+		cancelShutdown()
 		return err
 	}
-	<-ended
+	<-ended // Serve returns as soon as the shutdown begins
 	return nil
 }
 

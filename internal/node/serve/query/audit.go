@@ -25,6 +25,7 @@ type auditRequest struct {
 	Own   bool // omit the copies of changes that other nodes made, except on the requesting node
 }
 
+// localAudit returns the newest entries of this node. For another node it limits their number and their policy texts.
 func (q *Service) localAudit(ctx context.Context, r auditRequest) ([]api.AuditEntry, error) {
 	if r.Asker == q.Config.Node {
 		return q.Env.Audit.Audit(ctx, r.Limit)

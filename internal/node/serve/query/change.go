@@ -43,12 +43,12 @@ func (q *Service) tokenCheck(r api.ApplyRequest) func(*desired.Plan) error {
 		return func(*desired.Plan) error { return nil }
 	}
 	var token string
-	early, err := q.Desired.DryRun(r, "")
-	if err == nil {
+	early, earlyErr := q.Desired.DryRun(r, "")
+	if earlyErr == nil {
 		token = q.ComparePlan(early).Token
 	}
 	return func(p *desired.Plan) error {
-		if err != nil || !samePlan(p, early) {
+		if earlyErr != nil || !samePlan(p, early) {
 			token = q.ComparePlan(p).Token
 		}
 		return change.CheckToken(r.Token, token)

@@ -76,16 +76,16 @@ func clockWarnings(offsets map[string]time.Duration) (out []string) {
 	if len(nodes) < 2 {
 		return nil
 	}
-	reference := nodes[(len(nodes)-1)/2]
+	median := nodes[(len(nodes)-1)/2]
 	for _, node := range nodes {
-		d := offsets[node] - offsets[reference]
+		d := offsets[node] - offsets[median]
 		direction := "ahead of"
 		if d < 0 {
 			direction = "behind"
 		}
 		if d.Abs() > maxClockOffset && len(out) < state.MaxReported {
 			out = append(out, fmt.Sprintf("the clock of %s is %s %s that of %s, so concurrent changes may be ordered wrongly; "+
-				"synchronize the clocks", node, d.Abs().Round(time.Second), direction, reference))
+				"synchronize the clocks", node, d.Abs().Round(time.Second), direction, median))
 		}
 	}
 	return out
@@ -135,6 +135,7 @@ func mergeWarnings(nodes []api.Status) (out []api.Warning) {
 			}
 		}
 	}
+	// mergeLines lists the same texts in the same order, with the names of their nodes.
 	for i, line := range mergeLines(nodes, func(s api.Status) []string { return s.Warnings }) {
 		out[i].Text = line
 	}

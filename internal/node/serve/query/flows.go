@@ -31,9 +31,9 @@ type flowsResponse struct {
 	End   feed.Cursor
 }
 
-func (q *Service) localFlows(_ context.Context, r flowsRequest) (out flowsResponse, _ error) {
-	out.Flows, out.End = q.Observer.Flows(r.Query, r.After)
-	return out, nil
+func (q *Service) localFlows(_ context.Context, r flowsRequest) (flowsResponse, error) {
+	flows, end := q.Observer.Flows(r.Query, r.After)
+	return flowsResponse{Flows: flows, End: end}, nil
 }
 
 // mergedFlows keeps the newest flows of several nodes.
@@ -115,7 +115,7 @@ func (q *Service) pollFlows(ctx context.Context, nodes string, query api.FlowQue
 		return r
 	}
 	coverage, err := q.calls.flows.GatherEach(ctx, nodes, request, func(node string, r flowsResponse) {
-		if cursors[node] != nil || past > 0 {
+		if cursors[node] != nil || past > 0 { // otherwise the request only fetched the cursor
 			m.add(node, r.Flows)
 		}
 		cursors[node] = &r.End

@@ -16,8 +16,9 @@ import (
 
 // Graph returns the learned edges and the running services. With a scope, it returns only the edges that the nodes in
 // it have counted themselves.
-func (q *Service) Graph(ctx context.Context) (_ api.Graph, err error) {
+func (q *Service) Graph(ctx context.Context) (api.Graph, error) {
 	var edges []flow.Edge
+	var err error
 	if _, scoped := api.ScopeOf(ctx); scoped {
 		edges, err = q.currentEdges(ctx)
 	} else {
@@ -55,7 +56,9 @@ func markHosts(nodes []api.GraphNode, view *identity.View) {
 	}
 	for i := range nodes {
 		n := &nodes[i]
-		if names := hosts[n.Name]; len(names) > 0 && len(names) >= n.Workloads {
+		names := hosts[n.Name]
+		allOnHostNetwork := len(names) > 0 && len(names) >= n.Workloads
+		if allOnHostNetwork {
 			slices.Sort(names)
 			names = slices.Compact(names)
 			n.HostNetwork = true

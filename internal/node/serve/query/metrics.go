@@ -40,7 +40,7 @@ func (q *Service) countErrors() int {
 }
 
 func (q *Service) countWarnings() int {
-	ofAPI, _ := q.Kubernetes.Warnings()
+	apiWarnings, _ := q.Kubernetes.Warnings()
 	warnings, _ := q.Health.Problems()
-	return ofAPI + len(warnings) + len(q.Desired.Snapshot().Policies.MissingGroups())
+	return apiWarnings + len(warnings) + len(q.Desired.Snapshot().Policies.MissingGroups())
 }

@@ -94,9 +94,10 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 
 // policyCoverage returns the services and applications of workloads that a policy selects, and the directions in
 // which each service is isolated.
-func policyCoverage(s *state.State, workloads []*identity.Workload) (map[identity.Service]bool, map[identity.Service]map[string]bool) {
-	selected := map[identity.Service]bool{}
-	isolated := map[identity.Service]map[string]bool{}
+func policyCoverage(s *state.State,
+	workloads []*identity.Workload) (selected map[identity.Service]bool, isolated map[identity.Service]map[string]bool) {
+	selected = map[identity.Service]bool{}
+	isolated = map[identity.Service]map[string]bool{}
 	for _, w := range workloads {
 		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
 			policies := s.Policies.Set.About(w, dir)

@@ -48,7 +48,8 @@ func explainProtection(x *api.Explanation, table *state.Table, c policy.Connecti
 	}
 }
 
-// explainEnd adds the protection of one end, and reports whether that end is known to deny the connection.
+// explainEnd adds the protection of one end to side, and a note to x for each of its workloads whose rules are in doubt.
+// It reports whether that end is known to deny the connection.
 func explainEnd(x *api.Explanation, side *api.ExplainSide, table *state.Table, peer identity.Peer) (denies bool) {
 	for _, w := range endsOf(table.State.View, peer) {
 		p := table.Of(w)
@@ -111,7 +112,7 @@ func enforcedNowhere(s *state.State) []string {
 	if s.Emergency() {
 		return nil
 	}
-	enforced := map[policy.Key]bool{}
+	enforced := map[policy.Key]bool{} // has every policy that selects a pod
 	for _, w := range s.View.Workloads {
 		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 			for _, p := range s.Policies.Set.About(w, dir) {

@@ -22,13 +22,13 @@ func (q *Service) Routes(ctx context.Context) (api.Routes, error) {
 	if len(objects) == 0 {
 		return out, nil
 	}
-	now := q.Desired.Snapshot()
+	current := q.Desired.Snapshot()
 	edges := q.Observer.Edges()
-	table := routes.New(objects, now.View, edges)
+	table := routes.New(objects, current.View, edges)
 	for parent, controller := range table.Controllers() {
 		out.Controllers[parent] = controller.String()
 	}
-	rows := newRouteRows(now, edges, q.Config.LabelOrder)
+	rows := newRouteRows(current, edges, q.Config.LabelOrder)
 	for _, r := range table.Routes() {
 		out.Routes = append(out.Routes, rows.route(&r))
 	}
@@ -41,13 +41,13 @@ type routeRows struct {
 	refused map[flow.Key]bool
 }
 
-func newRouteRows(now *state.State, edges []flow.Edge, labelOrder []string) *routeRows {
+func newRouteRows(current *state.State, edges []flow.Edge, labelOrder []string) *routeRows {
 	inFile := func(p *policy.Policy) bool {
-		from := now.Policies.ByRef[state.PolicyRefOf(p)].From
+		from := current.Policies.ByRef[state.PolicyRefOf(p)].From
 		return from != state.SourceAPI && from != state.SourceKubernetes
 	}
 	rows := &routeRows{
-		Planner: allow.Planner{Set: now.Policies.Set, View: now.View, LabelOrder: labelOrder, Fixed: inFile},
+		Planner: allow.Planner{Set: current.Policies.Set, View: current.View, LabelOrder: labelOrder, Fixed: inFile},
 		refused: map[flow.Key]bool{},
 	}
 	for i := range edges {

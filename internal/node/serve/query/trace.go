@@ -51,7 +51,7 @@ func (q *Service) nodeOf(w *identity.Workload) string {
 // localTrace traces a packet from a workload of this node.
 func (q *Service) localTrace(ctx context.Context, r api.TraceRequest) (out api.Trace, err error) {
 	view := q.Index.View()
-	c, err := q.probed(view, r, &out.Notes)
+	c, err := q.resolveProbe(view, r, &out.Notes)
 	if err == nil {
 		err = q.sendTrace(ctx, &out, view, c)
 	}
@@ -70,7 +70,8 @@ func (q *Service) sendTrace(ctx context.Context, out *api.Trace, view *identity.
 	out.Steps = traceSteps(q.Config.Node, traced)
 	remote.finish(ctx, out)
 	local := c.Server.Workload != nil && c.Server.Workload.Local
-	if !local && remote.node == "" && !traced.Backend.IsValid() {
+	serverTraced := local || remote.node != "" || traced.Backend.IsValid()
+	if !serverTraced {
 		out.Notes = append(out.Notes, untraced(c.Server))
 	}
 	out.Client = resolve.EndName(c.Client)
@@ -102,8 +103,8 @@ func (q *Service) sendTrace(ctx context.Context, out *api.Trace, view *identity.
 	return nil
 }
 
-// probed resolves the ends of a probe, and picks addresses of one family.
-func (q *Service) probed(view *identity.View, r api.TraceRequest, notes *[]string) (policy.Connection, error) {
+// resolveProbe resolves the ends of a probe, and picks addresses of one family.
+func (q *Service) resolveProbe(view *identity.View, r api.TraceRequest, notes *[]string) (policy.Connection, error) {
 	var c policy.Connection
 	var err error
 	if c.Protocol, err = identity.ParseProtocol(r.Protocol); err != nil {

@@ -45,7 +45,9 @@ func readChange(r *admissionv1.AdmissionRequest) (*request, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case after == nil && (before == nil || kind == live.Namespaces):
+	case after == nil && before == nil:
+		return nil, nil
+	case after == nil && kind == live.Namespaces: // its pods are deleted with it
 		return nil, nil
 	case after == nil:
 		return &request{operation: admissionv1.Delete, object: before}, nil

@@ -21,12 +21,13 @@ import (
 const (
 	reachabilityWebhook = "reachability.preview.bulkhead.dev"
 	reachabilityLabel   = "bulkhead.dev/reachability"
-	reached             = "the API server reached Bulkhead's webhook"
+	reachedWarning      = "the API server reached Bulkhead's webhook"
 	// maxMissed is the number of consecutive failures that are reported. Fewer occur while daemons start.
 	maxMissed = 4
 )
 
-// reachable returns false if the API server accepts the dry run without calling the webhook.
+// reachable returns false only if the API server accepts the dry run without calling the webhook. Any other failure proves
+// nothing, so it counts as reachable.
 func (w *Webhook) reachable(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, registerEvery)
 	defer cancel()
@@ -48,7 +49,7 @@ func (w *Webhook) reachable(ctx context.Context) bool {
 	if result.Error() != nil {
 		return true
 	}
-	return slices.ContainsFunc(result.Warnings(), func(h netutil.WarningHeader) bool { return h.Text == reached })
+	return slices.ContainsFunc(result.Warnings(), func(h netutil.WarningHeader) bool { return h.Text == reachedWarning })
 }
 
 // hasReachabilityWebhook reports whether a configuration can be read and has the webhook that answers the dry run.

@@ -42,7 +42,7 @@ func (w *Webhook) watchSecret(ctx context.Context) {
 			if c, err := readCredentials(s.Data); err == nil {
 				w.credentials.Store(c)
 			}
-			w.report("webhook secret", nil)
+			w.report("webhook secret", nil) // clears the warning
 			return nil
 		})
 		if !errors.Is(err, io.EOF) {

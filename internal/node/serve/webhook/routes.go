@@ -25,8 +25,8 @@ func readRoute(r *admissionv1.AdmissionRequest) (*request, error) {
 	if err := json.Unmarshal(r.Object.Raw, &after); err != nil {
 		return nil, fmt.Errorf("read the %s: %w", r.Kind.Kind, err)
 	}
-	unchanged := json.Unmarshal(r.OldObject.Raw, &before) == nil &&
-		reflect.DeepEqual(before.Spec, after.Spec) && before.Metadata.Annotations == after.Metadata.Annotations
+	beforeErr := json.Unmarshal(r.OldObject.Raw, &before) // a new route has no old object
+	unchanged := beforeErr == nil && reflect.DeepEqual(before.Spec, after.Spec) && before.Metadata.Annotations == after.Metadata.Annotations
 	if unchanged || !after.IsRoute() {
 		return nil, nil
 	}
@@ -36,13 +36,13 @@ func readRoute(r *admissionv1.AdmissionRequest) (*request, error) {
 // routeWarnings names the backends that policies keep the controller of a route from reaching.
 func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string {
 	objects, readErr := w.query.Inventory.Routes(ctx)
-	now := w.desired.Snapshot().WithoutQuarantines()
+	current := w.desired.Snapshot().WithoutQuarantines()
 	var denials, notes []string
-	for _, r := range routes.New(objects, now.View, w.query.Observer.Edges()).Of(o) {
+	for _, r := range routes.New(objects, current.View, w.query.Observer.Edges()).Of(o) {
 		switch {
 		case r.Controller != nil:
-			denials = append(denials, deniedBackends(now, &r)...)
-		case !isolatesBackend(now, &r): // any controller may reach the backends
+			denials = append(denials, deniedBackends(current, &r)...)
+		case !isolatesBackend(current, &r): // any controller may reach the backends
 		case readErr != nil:
 			notes = append(notes, "Bulkhead did not check this route: "+readErr.Error())
 		default:
@@ -59,7 +59,7 @@ func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string 
 	return append(denials, notes...)
 }
 
-func deniedBackends(now *state.State, r *routes.Route) (out []string) {
+func deniedBackends(current *state.State, r *routes.Route) (out []string) {
 	for _, b := range r.Backends {
 		c := policy.Connection{
 			Client:   resolve.PodPeer(r.Controller),
@@ -67,7 +67,7 @@ func deniedBackends(now *state.State, r *routes.Route) (out []string) {
 			Protocol: b.Protocol,
 			Port:     b.Port,
 		}
-		if now.Decide(c).Verdict != policy.Deny {
+		if current.Decide(c).Verdict != policy.Deny {
 			continue
 		}
 		port := flow.PortName(b.Protocol, b.Port)
@@ -75,7 +75,7 @@ func deniedBackends(now *state.State, r *routes.Route) (out []string) {
 		if b.Port == 0 {
 			text = fmt.Sprintf("Bulkhead may deny %s → the future pods of the Service %s", r.Controller.Service, b.Service)
 		}
-		if now.Outcome(c) != policy.Deny {
+		if current.Outcome(c) != policy.Deny {
 			text += " in mode enforce"
 		}
 		out = append(out, text)
@@ -83,9 +83,9 @@ func deniedBackends(now *state.State, r *routes.Route) (out []string) {
 	return out
 }
 
-func isolatesBackend(now *state.State, r *routes.Route) bool {
+func isolatesBackend(current *state.State, r *routes.Route) bool {
 	for _, b := range r.Backends {
-		if len(now.Policies.Set.Selecting(b.Server, policy.Ingress)) > 0 {
+		if len(current.Policies.Set.Selecting(b.Server, policy.Ingress)) > 0 {
 			return true
 		}
 	}

@@ -47,7 +47,7 @@ func (s *surveys) recent(ctx context.Context) (*impact.Evidence, bool) {
 	ctx, cancel := context.WithDeadline(ctx, current.late)
 	defer cancel()
 	routine.Wait(ctx, current.done)
-	select {
+	select { // a finished survey counts even if its deadline has passed
 	case <-current.done:
 		return current.evidence, true
 	default:

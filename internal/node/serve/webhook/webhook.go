@@ -123,7 +123,9 @@ func (w *Webhook) listen(ctx context.Context) {
 func (w *Webhook) serve(rw http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), responseTimeout)
 	defer cancel()
-	if c := w.credentials.Load(); c == nil || subtle.ConstantTimeCompare([]byte(r.URL.Path), []byte(c.path())) != 1 {
+	c := w.credentials.Load()
+	hasToken := c != nil && subtle.ConstantTimeCompare([]byte(r.URL.Path), []byte(c.path())) == 1
+	if !hasToken {
 		http.NotFound(rw, r)
 		return
 	}
@@ -145,8 +147,8 @@ func (w *Webhook) serve(rw http.ResponseWriter, r *http.Request) {
 
 // review returns the warnings of a request when they are ready or ctx ends.
 func (w *Webhook) review(ctx context.Context, r *admissionv1.AdmissionRequest) []string {
-	if r.Resource.Resource == "leases" {
-		return []string{reached}
+	if r.Resource.Resource == "leases" { // the dry run of reachable
+		return []string{reachedWarning}
 	}
 	c, err := readChange(r)
 	if err != nil {
@@ -158,7 +160,7 @@ func (w *Webhook) review(ctx context.Context, r *admissionv1.AdmissionRequest) [
 	result := make(chan []string, 1)
 	select {
 	case w.previews <- preview{ctx, c, result}:
-	case <-ctx.Done():
+	case <-ctx.Done(): // the next select reports the timeout
 	}
 	select {
 	case warnings := <-result:
