@@ -16,7 +16,7 @@ func newAbsences() *absences {
 	return &absences{missed: map[string]time.Time{}, expired: map[string]bool{}}
 }
 
-// since returns when a node stopped being alive, or when it was first missed after this daemon started.
+// since returns when a node stopped being alive. If that is unknown, the first call records now as that time.
 func (a *absences) since(node string, died, now time.Time) time.Time {
 	if !died.IsZero() {
 		return died

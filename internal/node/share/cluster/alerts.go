@@ -72,7 +72,7 @@ func (c *Member) shareAlerts(former map[string]bool) {
 
 // receiveAlert passes an alert of another node to the dispatcher.
 func (c *Member) receiveAlert(owner, key string) {
-	var s *alert.Shared
+	var s *alert.Shared // nil withdraws the alert
 	if value, exists := c.State.Entry(owner, gossip.Endpoints, key); exists {
 		s = &alert.Shared{}
 		if err := json.Unmarshal(value, s); err != nil || len(value) > maxSharedAlert {

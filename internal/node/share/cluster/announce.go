@@ -45,13 +45,13 @@ func (c *Member) localIDs() (ids []string) {
 func (c *Member) publish(ids ...string) {
 	c.publishing.Lock()
 	defer c.publishing.Unlock()
-	if !c.announced.Load() {
+	if !c.announced.Load() { // AnnounceWorkloads will publish all of them
 		return
 	}
 	view := c.index.View()
 	entries := make([]gossip.Entry, 0, len(ids))
 	for _, id := range ids {
-		e := gossip.Entry{Key: id}
+		e := gossip.Entry{Key: id} // without a value, it withdraws the workload
 		if w := view.Workload(id); w != nil && w.Local {
 			w = c.asShared(w)
 			value, err := encodeEndpoint(w)

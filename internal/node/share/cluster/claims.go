@@ -95,9 +95,10 @@ func (cl *claims) check(alive map[string]bool, owners []string) {
 	cl.reportDisputesLocked(cl.list.Disputes())
 }
 
+// reportDisputesLocked raises an alert for each dispute that is due, and updates the warning of the status.
 func (cl *claims) reportDisputesLocked(list []gossip.Dispute) {
 	now := cl.now()
-	reported := 0
+	alertsSent := 0
 	current := map[gossip.Dispute]*disputeSeen{}
 	for _, dispute := range list {
 		seen := cl.seen[dispute]
@@ -107,10 +108,10 @@ func (cl *claims) reportDisputesLocked(list []gossip.Dispute) {
 		current[dispute] = seen
 		moving := dispute.Passing && now.Sub(seen.since) < moveWait
 		recent := !seen.reported.IsZero() && now.Sub(seen.reported) < disputeEvery
-		if moving || recent || reported == maxDisputeAlerts {
+		if moving || recent || alertsSent == maxDisputeAlerts {
 			continue
 		}
-		reported++
+		alertsSent++
 		seen.reported = now
 		reason := dispute.What
 		if dispute.Key != "" {
@@ -119,15 +120,18 @@ func (cl *claims) reportDisputesLocked(list []gossip.Dispute) {
 		cl.alerts.Send(alert.Misconduct{Time: now, Other: dispute.Node, What: reason, Mistaken: true}.Alert(cl.node))
 	}
 	cl.seen = current
-	text := ""
+	cl.health.Warn("cluster claims", cl.warningLocked(list))
+}
+
+// warningLocked counts the disputes and describes the first one that has raised an alert. It returns "" if none has.
+func (cl *claims) warningLocked(list []gossip.Dispute) string {
 	for _, dispute := range list {
-		if !current[dispute].reported.IsZero() {
+		if !cl.seen[dispute].reported.IsZero() {
 			subject := count.Of(len(list), "claim of other nodes is", "claims of other nodes are")
-			text = fmt.Sprintf("%s not granted; node %s: %s", subject, dispute.Node, dispute.What)
-			break
+			return fmt.Sprintf("%s not granted; node %s: %s", subject, dispute.Node, dispute.What)
 		}
 	}
-	cl.health.Warn("cluster claims", text)
+	return ""
 }
 
 // identityText is equal for workloads that policy cannot distinguish.

@@ -38,7 +38,7 @@ type ownEdges struct {
 	mu     sync.Mutex
 	shared map[string]sharedEdge // by key; limited by maxSharedEdges
 	due    map[string]flow.Edge  // changed edges; limited by the size of the graph
-	gone   map[string]bool
+	gone   map[string]bool       // edges to withdraw
 
 	overflowed atomic.Bool // edges were archived, and other nodes were not notified yet
 }
@@ -94,10 +94,10 @@ func sharedOf(e *flow.Edge) sharedEdge {
 
 // needsUpdate reports whether an edge has changed enough to be published again.
 func (t sharedEdge) needsUpdate(e *flow.Edge) bool {
-	now := sharedOf(e)
+	current := sharedOf(e)
 	refresh := min(edgesRefresh, max(t.last.Sub(e.First), time.Minute/2)) // young edges are refreshed sooner
-	grown := now.count >= 2*t.count || now.activity > t.activity+t.activity/4
-	return now.traits != t.traits || grown || now.last.Sub(t.last) >= refresh
+	grown := current.count >= 2*t.count || current.activity > t.activity+t.activity/4
+	return current.traits != t.traits || grown || current.last.Sub(t.last) >= refresh
 }
 
 // ShareEdges queues changed and removed local edges for publication.
@@ -144,7 +144,7 @@ func (s *ownEdges) restore(state *gossip.State) {
 	for _, e := range state.Entries(s.node, gossip.Edges) {
 		if _, still := s.due[e.Key]; !still {
 			s.gone[e.Key] = true
-			s.shared[e.Key] = sharedEdge{}
+			s.shared[e.Key] = sharedEdge{} // takeLocked withdraws only published edges
 		} else if was, err := flow.DecodeEdge(e.Value); err == nil {
 			s.shared[e.Key] = sharedOf(&was)
 		}
@@ -163,11 +163,14 @@ func (s *ownEdges) publish(state *gossip.State, limit int) {
 		}
 		s.journal.markDirty()
 	}
-	if s.observer.Merge(overflow) {
+	archived := s.observer.Merge(overflow)
+	if archived {
 		s.overflowed.Store(true)
 	}
 }
 
+// takeLocked dequeues all withdrawals, and changed edges up to limit, and records them as published. It returns their
+// entries, and the edges that exceed the limits of gossip.
 func (s *ownEdges) takeLocked(limit int) (list []gossip.Entry, overflow []flow.Edge) {
 	for id := range s.gone {
 		delete(s.gone, id)
@@ -184,7 +187,7 @@ func (s *ownEdges) takeLocked(limit int) (list []gossip.Entry, overflow []flow.E
 		published, isShared := s.shared[id]
 		full := !isShared && len(s.shared) >= maxSharedEdges
 		switch {
-		case isShared && !published.needsUpdate(&e):
+		case isShared && !published.needsUpdate(&e): // restore queues unchanged edges too
 		case full || len(id) > maxSharedKey:
 			overflow = append(overflow, e)
 		default:

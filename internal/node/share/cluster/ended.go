@@ -72,7 +72,7 @@ func (c *Member) replaceEntries(prefix string, wanted map[string][]byte) (int, e
 			continue
 		}
 		if value, still := wanted[e.Key]; !still {
-			list = append(list, gossip.Entry{Key: e.Key})
+			list = append(list, gossip.Entry{Key: e.Key}) // withdraws it
 		} else if bytes.Equal(value, e.Value) {
 			delete(wanted, e.Key)
 		}

@@ -141,7 +141,9 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 		w.Ports = append(w.Ports, identity.ContainerPort{Name: p.Name, Protocol: identity.Protocol(p.Protocol), Port: p.Port})
 	}
 	for _, p := range e.Published {
-		if a, ok := netip.AddrFromSlice(p.Addr); ok || len(p.Addr) == 0 {
+		a, valid := netip.AddrFromSlice(p.Addr)
+		allAddrs := len(p.Addr) == 0
+		if valid || allAddrs {
 			w.HostPorts = append(w.HostPorts, identity.HostPort{
 				Addr:      a,
 				Protocol:  identity.Protocol(p.Protocol),

@@ -29,7 +29,7 @@ func (e *endpoint) limit() {
 	}
 }
 
-// plainText truncates a text to the limit of an endpoint's names and removes control characters.
+// plainText truncates a text to the limit of an endpoint's names and replaces control characters and invalid UTF-8 by "?".
 func plainText(s string) string {
 	s = strings.Map(func(r rune) rune {
 		if unicode.IsControl(r) {
@@ -43,7 +43,7 @@ func plainText(s string) string {
 	return s
 }
 
-// limitLabels returns the labels that fit, in key order.
+// limitLabels returns the labels that fit, in key order, and subtracts their size from budget.
 func limitLabels(labels map[string]string, budget *int) map[string]string {
 	out := map[string]string{}
 	for _, k := range slices.Sorted(maps.Keys(labels)) {

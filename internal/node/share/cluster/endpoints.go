@@ -18,7 +18,7 @@ func (c *Member) receiveEndpoints(changes []gossip.Change) {
 		switch {
 		case x.Key == gossip.BlocksKey:
 			c.claims.grantBlocks(c.State, x.Owner)
-		case x.Owner == c.cfg.Node:
+		case x.Owner == c.cfg.Node: // this node knows its own entries
 		case x.Key == hostKey:
 			c.receiveHost(x.Owner)
 		case strings.HasPrefix(x.Key, endedKey):
@@ -33,14 +33,17 @@ func (c *Member) receiveEndpoints(changes []gossip.Change) {
 	changed := false
 	for _, x := range changes {
 		if x.Owner != c.cfg.Node && !reserved(x.Key) && !c.absences.isExpired(x.Owner) {
-			changed = c.receiveEndpoint(view, x.Owner, x.Key) || changed
+			updated := c.receiveEndpoint(view, x.Owner, x.Key)
+			changed = changed || updated
 		}
 	}
 	ownerNotLive := func(x gossip.Change) bool { return !c.index.IsLive(x.Owner) }
 	if slices.ContainsFunc(changes, ownerNotLive) { // the node may just have joined
-		changed = c.index.SetLiveNodes(aliveNodes(c.Members())) || changed
+		reowned := c.index.SetLiveNodes(aliveNodes(c.Members()))
+		changed = changed || reowned
 	}
-	if c.applyRegranted(view) || changed {
+	regranted := c.applyRegranted(view)
+	if changed || regranted {
 		c.dataplane.ReconcilePeers("cluster")
 	}
 }
@@ -53,7 +56,8 @@ func (c *Member) applyRegranted(view *identity.View) bool {
 	changed := false
 	for _, r := range c.claims.takeChanged() {
 		if r.Node != c.cfg.Node && !c.absences.isExpired(r.Node) {
-			changed = c.receiveEndpoint(view, r.Node, r.Key) || changed
+			updated := c.receiveEndpoint(view, r.Node, r.Key)
+			changed = changed || updated
 		}
 	}
 	return changed
@@ -101,17 +105,19 @@ func (c *Member) checkMembers() (absent []string) {
 	owners := c.State.Owners()
 	c.claims.check(alive, owners)
 	reowned := c.index.SetLiveNodes(alive)
-	if c.applyRegranted(c.index.View()) || reowned {
+	regranted := c.applyRegranted(c.index.View())
+	if reowned || regranted {
 		c.dataplane.ReconcilePeers("cluster: claims")
 	}
 	for _, owner := range owners {
 		switch {
-		case owner == c.cfg.Node:
+		case owner == c.cfg.Node: // never absent
 		case alive[owner]:
 			c.addEndpoints(owner)
 		default:
 			absent = append(absent, owner)
-			if now.Sub(c.absences.since(owner, since[owner], now)) > c.settings.Grace {
+			absentSince := c.absences.since(owner, since[owner], now)
+			if now.Sub(absentSince) > c.settings.Grace {
 				c.removeEndpoints(owner)
 			}
 		}
@@ -127,15 +133,19 @@ func aliveNodes(members []gossip.Member) map[string]bool {
 	return alive
 }
 
+// addEndpoints ends the absence of a node, and restores its workloads if they were withdrawn.
 func (c *Member) addEndpoints(owner string) {
-	if wasExpired := c.absences.end(owner); wasExpired {
+	wasExpired := c.absences.end(owner)
+	if wasExpired {
 		c.log.Info("node is back, its workloads are known again", "node", owner)
 		c.receiveEndpoints(c.endpointsOf(owner))
 	}
 }
 
+// removeEndpoints marks a node as expired, and withdraws its workloads unless that was already done.
 func (c *Member) removeEndpoints(owner string) {
-	if wasExpired := c.absences.expire(owner); wasExpired {
+	wasExpired := c.absences.expire(owner)
+	if wasExpired {
 		return
 	}
 	list := c.endpointsOf(owner)
@@ -143,7 +153,7 @@ func (c *Member) removeEndpoints(owner string) {
 	for _, x := range list {
 		c.index.Withdraw(endpointID(owner, x.Key), identity.SourceGossip)
 	}
-	c.receiveHost(owner)
+	c.receiveHost(owner) // removes the address of an expired node
 	c.dataplane.ReconcilePeers("cluster: " + owner + " is dead")
 }
 

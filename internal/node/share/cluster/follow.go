@@ -58,10 +58,11 @@ func (c *Member) routineReplicatedKeys(ctx context.Context) error {
 	wait := gatherKeys
 	for routine.Wait(ctx, c.queue.filled) && routine.Sleep(ctx, wait) {
 		wait = gatherKeys
-		now, later := c.partial.splitComplete(c.State, c.queue.take())
-		c.queue.add(later...)
-		if !c.follow(ctx, now) {
-			c.queue.add(now...)
+		complete, incomplete := c.partial.splitComplete(c.State, c.queue.take())
+		c.queue.add(incomplete...)
+		stored := c.follow(ctx, complete)
+		if !stored {
+			c.queue.add(complete...)
 			wait = refollow
 		}
 	}
@@ -73,13 +74,16 @@ func (c *Member) follow(ctx context.Context, ids []gossip.ID) bool {
 	if len(ids) == 0 {
 		return true
 	}
+	// read returns the records for the desired state. It applies those about forgotten nodes itself.
 	read := func() (records []gossip.Record) {
 		for _, id := range ids {
-			switch rec, known := c.State.Look(id.Class, id.Key); {
-			case !known:
-			case id.Class == gossip.ClassForget:
+			rec, known := c.State.Look(id.Class, id.Key)
+			if !known {
+				continue
+			}
+			if id.Class == gossip.ClassForget {
 				c.forget(rec)
-			default:
+			} else {
 				records = append(records, rec)
 			}
 		}

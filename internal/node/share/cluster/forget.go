@@ -17,7 +17,7 @@ func (c *Member) ClusterForget(ctx context.Context, r api.ClusterForget) (api.Cl
 	if c == nil {
 		return r, errAlone
 	}
-	var value []byte
+	var value []byte // the key of the forgotten node; nil allows it to rejoin
 	change := api.AuditChange{Name: "node " + r.Node, Before: "member", After: "forgotten"}
 	if r.Back {
 		if _, gone := c.State.Get(gossip.ClassForget, r.Node); !gone {
@@ -65,7 +65,7 @@ func (c *Member) forgettable(node string) (ed25519.PublicKey, error) {
 // forget deletes the state of a node that a record declares removed.
 func (c *Member) forget(rec gossip.Record) {
 	if rec.Value == nil || !c.State.KeyOf(rec.Key).Equal(ed25519.PublicKey(rec.Value)) {
-		return
+		return // the node may rejoin, or the record is about another key
 	}
 	if rec.Key == c.cfg.Node {
 		c.health.Warn("cluster forgotten", "the cluster has forgotten this node: its updates are rejected; "+

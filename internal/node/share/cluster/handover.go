@@ -49,7 +49,7 @@ func (d *departures) take() []gossip.Entry {
 	return entries
 }
 
-// archiveDeparted returns when the edges of all nodes forgotten so far are in the archive.
+// archiveDeparted moves the queued edges into the archive. The lock makes it wait for edges that another call has taken.
 func (c *Member) archiveDeparted() {
 	c.departures.archiving.Lock()
 	defer c.departures.archiving.Unlock()
@@ -61,15 +61,15 @@ func (c *Member) archiveDeparted() {
 func (c *Member) archiveAbsent(except []string) {
 	d := &c.departures
 	d.archiving.Lock()
-	next := map[string]gossip.Version{}
+	archived := map[string]gossip.Version{} // a new map drops the nodes that have returned
 	for _, node := range c.absentOwners() {
-		next[node] = d.archived[node]
-		if v := c.State.Version(node, gossip.Edges); v != next[node] && !slices.Contains(except, node) {
+		archived[node] = d.archived[node]
+		if v := c.State.Version(node, gossip.Edges); v != archived[node] && !slices.Contains(except, node) {
 			d.add(c.State.Entries(node, gossip.Edges))
-			next[node] = v
+			archived[node] = v
 		}
 	}
-	d.archived = next
+	d.archived = archived
 	d.archiving.Unlock()
 	c.archiveDeparted()
 }
@@ -93,27 +93,30 @@ func (c *Member) onArchive(_ context.Context, _ string, request rpc.Raw) (rpc.Ra
 // routineHandover synchronizes with random nodes until ctx ends.
 func (c *Member) routineHandover(ctx context.Context) error {
 	var members []string
-	var next, nextOffer time.Time
+	var nextSync, nextOffer time.Time
 	pause := followEvery
 	return routine.Every(ctx, followEvery, func() {
 		c.archiveDeparted()
 		if alive := c.others(gossip.Alive); !slices.Equal(alive, members) {
 			members = alive
-			next = time.Time{}
+			nextSync = time.Time{}
 			pause = followEvery
 		}
-		if time.Now().After(nextOffer) && c.edges.overflowed.Swap(false) {
-			c.OfferEdges(ctx)
-			nextOffer = time.Now().Add(offerEvery)
+		if time.Now().After(nextOffer) {
+			overflowed := c.edges.overflowed.Swap(false)
+			if overflowed {
+				c.OfferEdges(ctx)
+				nextOffer = time.Now().Add(offerEvery)
+			}
 		}
-		if len(members) == 0 || time.Now().Before(next) {
+		if len(members) == 0 || time.Now().Before(nextSync) {
 			return
 		}
 		node := members[rand.IntN(len(members))]
 		if err := c.syncWith(ctx, node); err != nil {
 			c.log.Debug("edges and history not synchronized", "node", node, "err", err)
 		}
-		next = time.Now().Add(pause)
+		nextSync = time.Now().Add(pause)
 		pause = min(2*pause, archiveSyncEvery)
 	})
 }

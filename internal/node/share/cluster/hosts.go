@@ -69,7 +69,7 @@ func decodeHost(value []byte) (h host, err error) {
 func (h *hosts) withoutHostLocal(w *identity.Workload, r store.Workload, nodeAddrs []netip.Addr) *identity.Workload {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	local := r.Engine != ""
+	local := r.Engine != "" // Docker's bridges are private to their host
 	for _, g := range r.Gateways {
 		if !g.IsPrivate() || !slices.Contains(nodeAddrs, g) {
 			continue
@@ -161,10 +161,11 @@ func (c *Member) receiveHost(owner string) {
 		}
 	}
 	addrs, overlaps := c.hosts.set(owner, description)
-	if c.inventory.SetMembers(addrs) {
+	changed := c.inventory.SetMembers(addrs)
+	if changed {
 		c.dataplane.ReconcilePeers("cluster: address of " + owner)
 	}
-	if overlaps {
+	if overlaps { // this changes which local addresses other members can reach
 		c.publish(c.localIDs()...)
 	}
 }

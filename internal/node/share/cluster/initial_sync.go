@@ -19,20 +19,21 @@ func (c *Member) followAll(ctx context.Context) {
 			ids[rec.ID()] = struct{}{}
 		}
 	}
-	now := c.desired.Snapshot()
-	for s, h := range now.Policies.ByRef {
-		if h.From == store.SourceAPI {
-			ids[gossip.ID{Class: desired.ClassPolicy, Key: s.StoreKey()}] = struct{}{}
+	local := c.desired.Snapshot()
+	for ref, p := range local.Policies.ByRef {
+		if p.From == store.SourceAPI {
+			ids[gossip.ID{Class: desired.ClassPolicy, Key: ref.StoreKey()}] = struct{}{}
 		}
 	}
-	for _, s := range state.Keys(now.Modes) {
+	for _, s := range state.Keys(local.Modes) {
 		ids[gossip.ID{Class: desired.ClassMode, Key: state.KeyName(s)}] = struct{}{}
 	}
 	list := slices.SortedFunc(maps.Keys(ids), desired.CompareIDs)
 	if err := c.seed(list); err != nil {
 		c.log.Error("existing local state not sent to the cluster", "err", err)
 	}
-	if !c.follow(ctx, list) {
+	stored := c.follow(ctx, list)
+	if !stored {
 		c.queue.add(list...)
 	}
 }
@@ -53,12 +54,13 @@ func (c *Member) seed(ids []gossip.ID) error {
 		if !isStored || id.Class != desired.ClassPolicy {
 			continue
 		}
-		if _, known := c.State.Look(id.Class, id.Key); known && p.Time != 0 {
+		wasReplicated := p.Time != 0
+		if _, known := c.State.Look(id.Class, id.Key); known && wasReplicated {
 			continue
 		}
-		applied := gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16
+		applied := gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16 // the low bits are a counter
 		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: applied}
-		if p.Time != 0 {
+		if wasReplicated { // the gossip state has lost it, so repeat the original write
 			rec.Time = gossip.Timestamp(p.Time)
 			rec.Node = p.Node
 		}

@@ -37,7 +37,8 @@ func (j *journal) markDirty() { routine.Wake(j.dirty) }
 func (j *journal) run(ctx context.Context, state *gossip.State) error {
 	for routine.Wait(ctx, j.dirty) && routine.Wait(ctx, aligned.Tick(routine.FlushEvery)) {
 		begin := time.Now()
-		if !j.write(state, false) {
+		written := j.write(state, false)
+		if !written {
 			j.markDirty()
 			routine.Sleep(ctx, retryShare*time.Since(begin))
 		}
@@ -76,7 +77,7 @@ func (j *journal) write(state *gossip.State, whole bool) bool {
 		j.remaining -= len(data)
 	}
 	if err != nil {
-		j.remaining = 0
+		j.remaining = 0 // the next increment would lack these changes, so write a snapshot
 	}
 	j.health.WarnIf("cluster state", err != nil,
 		"the state of other nodes is not stored: %v; it must be fetched again after a restart", err)

@@ -4,8 +4,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
-	"net/netip"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,7 +23,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/share/kubesync"
-	"github.com/bulkhead-firewall/bulkhead/internal/version"
 )
 
 // Member is this node as a member of a cluster. It connects the gossip state with the other components. Each of its
@@ -122,112 +119,6 @@ func New(e env.Env, alerts *alerting.Pipeline, desired *desired.State, setup *ne
 // followEvery is the interval at which membership is polled, because a dead node sends nothing.
 const followEvery = time.Second
 
-// Join restores the stored cluster state and starts to contact the other nodes.
-func (c *Member) Join(ctx context.Context) error {
-	if c == nil {
-		return nil
-	}
-	c.life, c.cancel = context.WithCancel(ctx)
-	conf, err := c.gossipConfig()
-	if err != nil {
-		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
-	}
-	if conf.Stored, err = c.store.Snapshot(); err != nil {
-		c.log.Error("the stored cluster state is not usable; it is fetched from other nodes", "err", err)
-	}
-	c.Cluster, err = gossip.Join(ctx, conf)
-	if err != nil && conf.Stored != nil {
-		// Retry without the stored state. If that was not the cause, the same error is returned again.
-		firstErr := err
-		conf.Stored = nil
-		if c.Cluster, err = gossip.Join(ctx, conf); err == nil {
-			c.log.Error("the stored cluster state is not usable; it is fetched from other nodes", "err", firstErr)
-		}
-	}
-	if err != nil {
-		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
-	}
-	if conf.Stored == nil {
-		c.desired.WantHistory()
-	}
-	if len(conf.Keyring) == 0 {
-		c.health.Warn("cluster keys", "the cluster's messages are not encrypted: "+
-			"anyone who can reach the port can read them and write policies; set cluster.keyFile")
-	}
-	c.warnIfNotJoined()
-	if err := c.replay(); err != nil {
-		c.log.Error("publishing changes that a crash interrupted", "err", err)
-	}
-	return nil
-}
-
-// warnIfNotJoined sets a warning while the node has no network for gossip.
-func (c *Member) warnIfNotJoined() {
-	err := c.Waits()
-	c.health.WarnIf("cluster network", err != nil,
-		"cluster %s is not joined yet: %v; rules are active as they were stored", c.settings.Name, err)
-}
-
-// CatchUp applies the stored and newly received state. Call it before any rules are compiled.
-func (c *Member) CatchUp(ctx context.Context) {
-	if c == nil {
-		return
-	}
-	c.applyChanges()
-	c.followAll(ctx)
-	c.edges.restore(c.State)
-	close(c.ready)
-}
-
-// whenReady wraps a handler so that it waits until this node is ready.
-func (c *Member) whenReady(h gossip.Handler) gossip.Handler {
-	return func(ctx context.Context, from string, body []byte) ([]byte, error) {
-		select {
-		case <-c.ready:
-			return h(ctx, from, body)
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		}
-	}
-}
-
-func (c *Member) gossipConfig() (gossip.Config, error) {
-	conf := gossip.Config{
-		Node:      c.cfg.Node,
-		Label:     c.settings.Name,
-		Bind:      c.settings.Bind,
-		Advertise: c.settings.Advertise,
-		Seeds:     c.settings.Seeds,
-		Blocks:    c.settings.NodePodBlocks,
-		Version:   version.Release(),
-		Log:       c.log,
-		Now:       c.now,
-		Handlers:  map[string]gossip.Handler{},
-		Check:     c.desired.Signing.CheckRecord,
-		Trust:     c.desired.Signing.Hash(),
-		Alarm:     c.onAlarm,
-		Orphaned:  c.departures.add,
-	}
-	for name, handle := range c.hub.Handlers() {
-		conf.Handlers[name] = c.whenReady(handle)
-	}
-	if c.cfg.Kubernetes != nil {
-		anyLabels := func(identity.Labels) bool { return true }
-		conf.Nodes = func() []netip.Addr { return c.index.View().NodesWith(anyLabels) }
-	}
-	var err error
-	if conf.Key, err = nodeKey(c.cfg.StateDir); err != nil {
-		return conf, err
-	}
-	if file := c.settings.KeyFile; file != "" {
-		if conf.Keyring, err = readKeyring(file); err != nil {
-			return conf, err
-		}
-		conf.KeysChanged = func(keys [][]byte) error { return writeKeyring(file, keys) }
-	}
-	return conf, nil
-}
-
 // routineCluster applies changes from other nodes until ctx ends.
 func (c *Member) routineCluster(ctx context.Context) error {
 	if err := store.ReadValue(c.store, store.ExcludedNodes, &c.excluded); err != nil {
@@ -244,7 +135,8 @@ func (c *Member) routineCluster(ctx context.Context) error {
 			c.checkNewKey(ctx, alarm)
 		case <-tick:
 			tick = aligned.Tick(followEvery)
-			c.noteExcluded(c.checkMembers())
+			absent := c.checkMembers()
+			c.noteExcluded(absent)
 			c.warnIfNotJoined()
 			c.warnIfUDPBlocked()
 		}
@@ -264,7 +156,7 @@ func (c *Member) applyChanges() {
 	var keys []gossip.ID
 	for _, x := range changes {
 		switch {
-		case x.Owner == "":
+		case x.Owner == "": // a replicated key belongs to no node
 			keys = append(keys, gossip.ID{Class: x.Class, Key: x.Key})
 		case x.Kind == gossip.Endpoints:
 			endpoints = append(endpoints, x)

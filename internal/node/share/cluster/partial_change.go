@@ -44,7 +44,8 @@ func (c *Member) groupWrites(list []gossip.Record) (gossip.Record, bool, error) 
 	return rec, err == nil, err
 }
 
-// splitComplete separates keys that can be applied now from parts of incomplete changes.
+// splitComplete separates keys that can be applied now from parts of incomplete changes. It first records the changes that
+// ids announce, and drops those that have arrived or waited too long.
 func (p *partialChanges) splitComplete(state *gossip.State, ids []gossip.ID) (now, later []gossip.ID) {
 	for _, id := range ids {
 		if id.Class == classChange {

@@ -36,7 +36,7 @@ func (r *remoteEdges) cachedVersion() string {
 	return r.version
 }
 
-// RemoteEdges returns the edges of other nodes. The caller must not modify them.
+// RemoteEdges returns the edges of other nodes, after archiving those of forgotten ones. The caller must not modify them.
 func (c *Member) RemoteEdges() []flow.Edge {
 	if c == nil {
 		return nil
@@ -72,7 +72,7 @@ func decodeEdges(entries []gossip.Entry, observer *observe.Observer, log *slog.L
 	return out
 }
 
-// RemoteEdgesVersion returns a value that changes with the edges of other nodes.
+// RemoteEdgesVersion returns a value that changes with the edges of other nodes, as of the last call of RemoteEdges.
 func (c *Member) RemoteEdgesVersion() string {
 	if c == nil {
 		return ""

@@ -42,13 +42,11 @@ func (c *Member) isReplaced(node string) bool {
 }
 
 // noteExcluded records the absent members that the chart excludes, until they are alive again. The list is stored,
-// because the chart upgrade that includes a node again also restarts this daemon.
+// because the chart upgrade that includes a node again also restarts this daemon. It modifies absent.
 func (c *Member) noteExcluded(absent []string) {
 	noDaemon := sync.OnceValue(c.nodesWithoutDaemon)
-	list := slices.DeleteFunc(absent, func(node string) bool {
-		excluded := slices.Contains(c.excluded, node) || noDaemon()[node] != ""
-		return !excluded
-	})
+	isIncluded := func(node string) bool { return !slices.Contains(c.excluded, node) && noDaemon()[node] == "" }
+	list := slices.DeleteFunc(absent, isIncluded)
 	if slices.Equal(list, c.excluded) {
 		return
 	}

@@ -113,7 +113,8 @@ func (c *Member) onActive(ctx context.Context, _ string, q activeRequest) (activ
 	for {
 		moved := c.rollout.nextChange()
 		a := c.missingWrites(q.List)
-		if !q.Wait || len(a.Lack) == len(a.Refused) {
+		decided := len(a.Lack) == len(a.Refused) // every write is active or refused
+		if !q.Wait || decided {
 			a.Workloads = c.upToDate(ctx)
 			a.Of = c.dataplane.Count()
 			return a, nil

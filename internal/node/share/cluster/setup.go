@@ -18,7 +18,7 @@ func (c *Member) routineSetup(ctx context.Context) error {
 	var published uint64
 	return routine.Every(ctx, time.Second, func() {
 		shared, version := c.setup.Shared(published)
-		if shared == nil {
+		if shared == nil { // unchanged since that version
 			return
 		}
 		entries := map[string][]byte{}

@@ -147,7 +147,7 @@ func (c *Member) peerNodes(w dataplane.Workload, before uint64) []string {
 	var out []string
 	for _, x := range view.Workloads {
 		if alive[x.Node] && m.Of(x.Service) != policy.Learn && affected.Includes(x) {
-			delete(alive, x.Node)
+			delete(alive, x.Node) // list each node once
 			out = append(out, x.Node)
 		}
 	}

@@ -42,7 +42,7 @@ func (c *Member) noteModes(ids []gossip.ID) {
 // routineSwitch applies the emergency switch of other nodes until ctx ends. It is separate from
 // routineReplicatedKeys, which waits for other changes and for the store.
 func (c *Member) routineSwitch(ctx context.Context) error {
-	mask := time.After(maskDelay)
+	mask := time.After(maskDelay) // nil while no write of the masks is scheduled
 	for {
 		select {
 		case <-ctx.Done():

@@ -64,7 +64,8 @@ func (v *convergence) row() *api.Convergence {
 
 // measure times in the background how long a write takes to become active on the other nodes.
 func (c *Member) measure(writes []gossip.Record, begin time.Time) {
-	if c.propagation.busy.Swap(true) {
+	wasBusy := c.propagation.busy.Swap(true)
+	if wasBusy {
 		return
 	}
 	c.tasks.Go(func() {
@@ -86,7 +87,7 @@ func (c *Member) member(node string) gossip.Member {
 	return gossip.Member{}
 }
 
-// others lists the other nodes in a status.
+// others lists the other nodes in a status. Retired nodes do not count as dead.
 func (c *Member) others(s gossip.Status) []string {
 	var out []string
 	retired := c.retired()
@@ -94,9 +95,10 @@ func (c *Member) others(s gossip.Status) []string {
 		if m.Node == c.cfg.Node || m.Status != s {
 			continue
 		}
-		if s != gossip.Dead || !retired(m.Node) {
-			out = append(out, m.Node)
+		if s == gossip.Dead && retired(m.Node) {
+			continue
 		}
+		out = append(out, m.Node)
 	}
 	return out
 }
@@ -143,6 +145,7 @@ func (c *Member) awaitActive(ctx context.Context, nodes []string, writes []gossi
 	return out
 }
 
+// awaitActiveOn waits for one node, and records the propagation time.
 func (c *Member) awaitActiveOn(ctx context.Context, node string, q activeRequest, begin time.Time) api.NodeForce {
 	a, err := c.calls.active.Ask(ctx, node, q)
 	out := a.row(node, "not active there yet")

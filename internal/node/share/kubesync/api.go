@@ -124,7 +124,7 @@ func NewAPI(e env.Env, desired *desired.State, dp *dataplane.Manager, inventory 
 		batchFull:    make(chan struct{}, 1),
 	}
 	k.inventory.kubernetes = k
-	k.history.since = uint64(k.now().Unix()) - 1
+	k.history.since = uint64(k.now().Unix()) - 1 // changes are numbered by their time; see nextNumber
 	if k.gatesNode() {
 		k.health.Block("kubernetes", "pods and policies have not been read from the Kubernetes API yet; see bulkhead status")
 	}
@@ -167,7 +167,8 @@ func (k *API) CatchUp(ctx context.Context) {
 		return
 	}
 	begin := time.Now()
-	if !k.await(ctx, func() bool { return k.source.Status().Synced }) {
+	synced := k.await(ctx, func() bool { return k.source.Status().Synced })
+	if !synced {
 		k.log.Warn("starting with cached Kubernetes objects", "took", time.Since(begin), "err", k.source.Status().Why)
 	}
 	k.updateCoverage()
@@ -212,7 +213,8 @@ func (k *API) AwaitPod(ctx context.Context, pod, uid string) bool {
 		return knownUID == uid
 	}
 	begin := time.Now()
-	if !k.await(ctx, func() bool { return exists() || k.source.Refused(live.Pods) }) {
+	answered := k.await(ctx, func() bool { return exists() || k.source.Refused(live.Pods) })
+	if !answered {
 		k.log.Warn(NoObject, "workload", pod, "took", time.Since(begin))
 	}
 	return exists()

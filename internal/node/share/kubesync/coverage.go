@@ -34,7 +34,11 @@ func (k *API) setCoverage(c dataplane.Coverage) {
 
 // routineCoverage ends when the view is complete.
 func (k *API) routineCoverage(ctx context.Context) {
-	for !k.updateCoverage() && routine.Sleep(ctx, coveragePoll) {
+	for {
+		complete := k.updateCoverage()
+		if complete || !routine.Sleep(ctx, coveragePoll) {
+			return
+		}
 	}
 }
 

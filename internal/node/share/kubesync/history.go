@@ -40,7 +40,7 @@ func (k *API) History(ctx context.Context) api.ObjectHistory {
 	if k == nil {
 		return out
 	}
-	k.await(ctx, func() bool { return true })
+	k.await(ctx, func() bool { return true }) // waits only until no policy is queued
 	k.history.mu.Lock()
 	defer k.history.mu.Unlock()
 	out.Since = k.history.since
@@ -64,9 +64,10 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	// An edit continues the latest change if it follows soon and is about other objects.
 	continues := len(h.changes) > 0 && now.Sub(h.last) < sameChange
 	for key := range keys {
-		if o := objects[key]; o != nil && o.Seen.IsZero() {
+		if o := objects[key]; o != nil && o.Seen.IsZero() { // it comes from a list
 			h.since = h.nextNumber(now) - 1
 			h.changes = nil
 			h.sizes = nil
@@ -91,6 +92,7 @@ func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now t
 	h.trim()
 }
 
+// nextNumber returns the number of a new change: its Unix time, unless that does not exceed the previous number.
 func (h *history) nextNumber(now time.Time) uint64 {
 	previous := h.since
 	if len(h.changes) > 0 {

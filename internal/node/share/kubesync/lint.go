@@ -26,14 +26,16 @@ const (
 
 // lintWithinLocked schedules a lint run unless an earlier one is due.
 func (k *API) lintWithinLocked(wait time.Duration) {
-	if due := time.Now().Add(wait + rand.N(reportJitter)); k.lintDue.IsZero() || due.Before(k.lintDue) {
+	due := time.Now().Add(wait + rand.N(reportJitter))
+	if k.lintDue.IsZero() || due.Before(k.lintDue) {
 		k.lintDue = due
 	}
 }
 
 // lint checks the policies of the API server for typos and writes an Event for each finding.
 func (k *API) lint() {
-	if !k.takeLintDue() {
+	due := k.takeLintDue()
+	if !due {
 		return
 	}
 	var list []policy.Policy
@@ -126,7 +128,7 @@ func visibleIn(namespace string, f *lint.Finding, view *identity.View) bool {
 	case f.Check == "unknown-port-name" && strings.HasPrefix(f.Path, "spec.ingress"):
 		return true
 	}
-	if f.New == "" {
+	if f.New == "" { // it has no suggested word that could be checked
 		return false
 	}
 	return slices.ContainsFunc(view.In(namespace), func(w *identity.Workload) bool {

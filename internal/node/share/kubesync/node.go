@@ -39,7 +39,7 @@ func (k *API) routineNode(ctx context.Context) {
 			return
 		}
 	}
-	k.health.Block("kubernetes", "")
+	k.health.Block("kubernetes", "") // lifts the block of NewAPI
 	taint := k.cfg.Kubernetes.StartupTaint
 	ready := func() bool { return k.health.WhyUnready() == "" }
 	for taint != "" && routine.Sleep(ctx, readyPoll) {
@@ -52,7 +52,7 @@ func (k *API) routineNode(ctx context.Context) {
 			k.warnNode("StartupTaintNotRemoved", err.Error())
 		}
 		routine.Sleep(ctx, taintRetry)
-		k.health.Warn("startup taint", "")
+		k.health.Warn("startup taint", "") // clears the warning before the next attempt
 	}
 }
 

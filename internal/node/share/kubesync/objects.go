@@ -20,7 +20,8 @@ func (k *API) Put(o *live.Object) {
 		return
 	}
 	old := k.object(o.Kind, o.Namespace, o.Name)
-	if k.record(o) {
+	changed := k.record(o)
+	if changed {
 		k.use(o.Kind, old, k.object(o.Kind, o.Namespace, o.Name))
 	}
 }
@@ -68,18 +69,23 @@ func (k *API) Replace(kind live.Kind, all []*live.Object) {
 		}
 	}
 	for _, o := range all {
-		changed = k.record(o) || changed
+		updated := k.record(o)
+		changed = changed || updated
 	}
 	if changed {
 		k.use(kind)
 	}
 }
 
-// record records an object and reports whether it changed.
+// record keeps a pod in the index and any other object in k.objects. It reports whether the object changed, and if so
+// queues it for the cache.
 func (k *API) record(o *live.Object) bool {
 	key := objectKey(o.Kind, o.Namespace, o.Name)
-	if o.Kind == live.Pods && !k.recordPod(o) {
-		return false
+	if o.Kind == live.Pods {
+		changed := k.recordPod(o)
+		if !changed {
+			return false
+		}
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -108,7 +114,7 @@ func (k *API) drop(kind live.Kind, name string) {
 	delete(k.problems, key)
 }
 
-// noteLocked records the error of an object for the status.
+// noteLocked records the error of an object for the status, or clears it if err is nil.
 func (k *API) noteLocked(key string, err error) {
 	delete(k.problems, key)
 	if err != nil {

@@ -23,24 +23,25 @@ func (k *API) ReplacePods(read func(put func(*live.Object)) error) error {
 	for _, id := range k.index.IDs(identity.SourceKube) {
 		unlisted[id] = struct{}{}
 	}
-	changed := 0
+	changedPods := 0
 	err := read(func(o *live.Object) {
 		delete(unlisted, o.Pod.ID)
-		if !k.record(o) {
+		changed := k.record(o)
+		if !changed {
 			return
 		}
-		changed++
-		if changed%viewBatch == 0 {
-			k.index.View()
+		changedPods++
+		if changedPods%viewBatch == 0 {
+			k.index.View() // builds a view; see viewBatch
 		}
 	})
-	if err == nil {
+	if err == nil { // only a complete list shows which pods are gone
 		for id := range unlisted {
 			k.drop(live.Pods, strings.TrimPrefix(id, podPrefix))
-			changed++
+			changedPods++
 		}
 	}
-	if changed > 0 {
+	if changedPods > 0 {
 		k.use(live.Pods)
 	}
 	return err

@@ -30,9 +30,11 @@ func (p *postedEvents) load(s *store.Store) {
 }
 
 func (p *postedEvents) save(s *store.Store) {
-	if p.dirty && store.PutValue(s, store.PostedEvents, p.hashes) == nil {
-		p.dirty = false
+	if !p.dirty {
+		return
 	}
+	err := store.PutValue(s, store.PostedEvents, p.hashes)
+	p.dirty = err != nil
 }
 
 // warnOnce writes an Event about a policy unless the previous daemon did.

@@ -10,7 +10,7 @@ import (
 // publish updates the index after a change of objects of a kind. versions are the old and new versions of the one
 // object that changed, and nil where there is none. Without versions, any object may have changed.
 func (in *Inventory) publish(kind live.Kind, versions ...*knownObject) {
-	if kind == live.Pods {
+	if kind == live.Pods { // recordPod and dropPod have updated the index
 		return
 	}
 	if kind == live.Namespaces || len(versions) == 0 {
@@ -21,7 +21,7 @@ func (in *Inventory) publish(kind live.Kind, versions ...*knownObject) {
 	defer in.publishing.Unlock()
 	for _, o := range versions {
 		switch {
-		case o == nil:
+		case o == nil: // the object was created or deleted
 		case kind == live.Nodes:
 			in.index.SetNodeInfo(o.Name, in.node(o.Name))
 		default:

@@ -35,23 +35,23 @@ func (in *Inventory) routesWithin(ctx context.Context, age time.Duration) ([]rou
 	return d.routes, err
 }
 
-func (in *Inventory) listRoutes(ctx context.Context) (out declarations, first error) {
+func (in *Inventory) listRoutes(ctx context.Context) (out declarations, firstErr error) {
 	for _, kind := range routes.Kinds {
 		before := len(out.routes)
 		err := listKind(ctx, in.kubernetes.Client(), kind, func(o routes.Object) {
 			if len(out.routes) == maxRouteObjects {
-				first = fmt.Errorf("more than %d objects", maxRouteObjects)
+				firstErr = fmt.Errorf("more than %d objects", maxRouteObjects)
 				return
 			}
 			o.Kind = kind.Name // the items of a list may omit it
 			out.routes = append(out.routes, o)
 		})
-		first = cmp.Or(first, err)
+		firstErr = cmp.Or(firstErr, err)
 		if kind.Name == "Gateway" && len(out.routes) == before {
 			break // without a Gateway, the remaining kinds are not listed
 		}
 	}
-	return out, first
+	return out, firstErr
 }
 
 // listKind lists the first version that the server has. A kind that is not defined has no objects.

@@ -97,6 +97,6 @@ func (k *API) beforeRestoredPod(number int) {
 		k.describe(namespaces, map[string]identity.NodeInfo{}, map[string]identity.KubeService{})
 		k.index.SetNamespaceLabels(namespaces)
 	} else if number%viewBatch == 0 {
-		k.index.View()
+		k.index.View() // builds a view; see viewBatch
 	}
 }

@@ -67,7 +67,7 @@ func (e *Elector) Run(ctx context.Context) {
 		e.Report(err)
 		wait := renewEvery
 		if !e.Leading() {
-			wait += rand.N(2*pollPerCandidate*time.Duration(e.Candidates()) + 1)
+			wait += rand.N(2*pollPerCandidate*time.Duration(e.Candidates()) + 1) // rand.N panics for 0
 		}
 		select {
 		case <-ctx.Done():
@@ -110,7 +110,8 @@ func (e *Elector) attempt(ctx context.Context) error {
 	return nil
 }
 
-// available reports whether this candidate may write a Lease that it has just read.
+// available reports whether this candidate may write a Lease that it has just read. It records when it first saw each
+// version of another candidate's Lease, whose term starts then.
 func (e *Elector) available(lease *coordinationv1.Lease) bool {
 	if holder := ptr.Deref(lease.Spec.HolderIdentity, ""); holder == "" || holder == e.Identity {
 		return true
