@@ -97,6 +97,7 @@ func (p *Planner) Edits(c Call, reason string) (out []Edit, err error) {
 	return out, nil
 }
 
+// edit returns the edit that allows a call at its end in direction d.
 func (p *Planner) edit(c Call, d policy.Direction, reason string) (Edit, error) {
 	subject := c.Client
 	other := c.Server
@@ -176,6 +177,7 @@ func (p *Planner) editable(own *policy.Policy, d policy.Direction) bool {
 	return err == nil && (p.Fixed == nil || !p.Fixed(own))
 }
 
+// selectsOthers reports whether a policy may select other services than that of w.
 func (p *Planner) selectsOthers(own *policy.Policy, w *identity.Workload) bool {
 	selector, err := metav1.LabelSelectorAsSelector(&own.Spec.PodSelector)
 	if err != nil || SelectsAll(own) {

@@ -27,12 +27,13 @@ func (c *Converter) convertCalico(o *object) {
 	for _, dir := range calicoTypes(spec) {
 		isolated := false
 		for _, v := range spec.get(dir.String()).items() {
-			isolated = c.calicoRule(v, dir, subjects) || isolated
+			isolatesAll := c.calicoRule(v, dir, subjects)
+			isolated = isolated || isolatesAll
 		}
 		if isolated {
 			continue
 		}
-		for _, t := range subjects {
+		for _, t := range subjects { // no rule isolates all subjects, so a document without rules does
 			o.emit(target{subject: t, priority: firstSlot(o) / 2, isolate: true}, dir)
 		}
 	}
@@ -72,8 +73,9 @@ func (c *Converter) calicoSubjects(spec value) []term {
 	selector := spec.get("selector")
 	hosts := spec.get("applyOnForward").boolean() || len(c.hostEndpoints(terms)) > 0 || slices.ContainsFunc(terms, selectsNodes)
 	pods := slices.ContainsFunc(terms, func(t term) bool { return t.matches(nil) || t.needsNamespace() })
+	hostOnly := spec.get("doNotTrack").boolean() || spec.get("preDNAT").boolean() || (hosts && !pods)
 	switch {
-	case spec.get("doNotTrack").boolean(), spec.get("preDNAT").boolean(), hosts && !pods:
+	case hostOnly:
 		selector.report(NotConvertible, hostPolicy)
 	case hosts:
 		selector.report(Exact, "converted for pods only; the host endpoints that it selects need a host firewall")
@@ -94,7 +96,7 @@ func calicoTypes(spec value) []policy.Direction {
 			v.invalid("%q: want Ingress or Egress", v.text())
 		}
 	}
-	if !ingress && !egress {
+	if !ingress && !egress { // Calico derives the types from the rules; without any, it is Ingress
 		egress = spec.get("egress").filled()
 		ingress = spec.get("ingress").filled() || !egress
 		if ingress != egress && spec.object.group == calicoCRDGroup {
@@ -127,7 +129,8 @@ func (c *Converter) calicoRule(v value, dir policy.Direction, subjects []term) b
 		local, remote = remote, local
 	}
 	rule := policy.Rule{Action: action}
-	if rule.Ports, ok = r.calicoPorts(v); !ok {
+	rule.Ports, ok = r.calicoPorts(v)
+	if !ok {
 		return false
 	}
 	rule.Peers = r.calicoPeers(remote, calicoFamilies(v))

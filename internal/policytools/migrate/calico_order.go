@@ -83,7 +83,8 @@ type orderKey struct {
 
 const anyNamespace = "*"
 
-// nextPriority returns the lowest priority that places a rule after all earlier rules for the same pods.
+// nextPriority returns the lowest priority that places a rule after all earlier rules for the same pods, and records its
+// slot as used. See firstSlot for slots.
 func (r ruleContext) nextPriority(o *object) int32 {
 	used := r.order
 	lastGlobal := used[orderKey{r.dir, ""}]

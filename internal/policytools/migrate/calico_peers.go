@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -19,7 +18,7 @@ var entityFields = []string{
 func calicoFamilies(rule value) []netip.Prefix {
 	families := slices.Clone(identity.Everything)
 	switch v := rule.get("ipVersion"); v.scalar() {
-	case "":
+	case "": // both families
 	case "4":
 		families = families[:1]
 	case "6":
@@ -30,7 +29,8 @@ func calicoFamilies(rule value) []netip.Prefix {
 	for _, end := range []string{"source", "destination"} {
 		for _, field := range []string{"nets", "notNets"} {
 			if nets := prefixes(rule.get(end).get(field).items()...); len(nets) > 0 {
-				families = slices.DeleteFunc(families, func(all netip.Prefix) bool { return !slices.ContainsFunc(nets, all.Overlaps) })
+				unlisted := func(family netip.Prefix) bool { return !slices.ContainsFunc(nets, family.Overlaps) }
+				families = slices.DeleteFunc(families, unlisted)
 			}
 		}
 	}
@@ -112,8 +112,11 @@ func (r ruleContext) calicoPeers(v value, within []netip.Prefix) []policy.Peer {
 		return blockPeers(within, except, false)
 	}
 	limitsAddresses := len(except) > 0 || !slices.Equal(within, identity.Everything)
-	if len(named) > 0 && limitsAddresses && !r.ignore(v, "pods cannot be selected by both label and address or IP version") {
-		named = nil
+	if len(named) > 0 && limitsAddresses {
+		keepNamed := r.ignore(v, "pods cannot be selected by both label and address or IP version")
+		if !keepNamed {
+			named = nil
+		}
 	}
 	return append(named, addresses...)
 }
@@ -177,14 +180,17 @@ func (r ruleContext) calicoNegated(v value, within, except []netip.Prefix) (name
 	terms := negatedBy(not)
 	excluded := r.addressesOf(not, terms)
 	switch {
-	case !r.mayBeInCluster(excluded):
+	case !r.mayBeInCluster(excluded): // the peers below are exact
 	case r.selectsNoPod(terms):
 		not.report(Exact,
 			"converted to addresses, assuming that it matches no pod, as in the input; the members of network sets were copied")
 		return nil, blockPeers(within, slices.Concat(except, excluded), false)
-	case !r.ignore(not, "excludes addresses that may be in the cluster, and pods cannot be selected by both label and address; "+
-		"if it matches no pod, add the pods with -f"):
-		return nil, blockPeers(within, slices.Concat(except, excluded), true)
+	default:
+		keepPods := r.ignore(not, "excludes addresses that may be in the cluster, and pods cannot be selected by both label and address; "+
+			"if it matches no pod, add the pods with -f")
+		if !keepPods {
+			return nil, blockPeers(within, slices.Concat(except, excluded), true)
+		}
 	}
 	return append(r.selectedPods(v, selectedBy(v)), notPods(excluded)...), nil
 }
@@ -221,68 +227,4 @@ func negatedBy(v value) []term {
 		v.invalid("%s", err)
 	}
 	return terms
-}
-
-// addressesOf returns the addresses of the network sets and host endpoints that match.
-func (c *Converter) addressesOf(v value, terms []term) (out []netip.Prefix) {
-	for _, g := range c.networkSets(v, terms) {
-		out = append(out, g.members...)
-	}
-	for _, h := range c.hostEndpoints(terms) {
-		out = append(out, expectedIPs(h)...)
-	}
-	return out
-}
-
-// expectedIPs returns the addresses of a HostEndpoint.
-func expectedIPs(host *object) []netip.Prefix {
-	return prefixes(host.root.get("spec").get("expectedIPs").items()...)
-}
-
-func matchesAny(terms []term, labels map[string]string) bool {
-	return slices.ContainsFunc(terms, func(t term) bool { return t.matches(labels) })
-}
-
-// networkSets returns the sets that match. Like a pod, a NetworkSet inherits the labels of its namespace.
-func (c *Converter) networkSets(v value, terms []term) []*group {
-	var out []*group
-	for _, g := range c.groups {
-		labels, known := c.endpointLabels(g.object)
-		if !known && slices.ContainsFunc(terms, func(t term) bool { return t.dependsOnNamespaceLabels(labels) }) {
-			v.report(NotConvertible, "may match %s, depending on the labels of its Namespace; add that with -f", g.Key())
-		}
-		if isCalico(g.group) && matchesAny(terms, labels) {
-			out = append(out, g)
-		}
-	}
-	return out
-}
-
-// dependsOnNamespaceLabels reports whether an object's own labels match and the term also tests namespace labels.
-func (t term) dependsOnNamespaceLabels(own map[string]string) bool {
-	depends := false
-	for _, r := range t {
-		if strings.HasPrefix(r.key, namespacePrefix) {
-			depends = depends || r.key != namespaceName
-		} else if !r.matches(own) {
-			return false
-		}
-	}
-	return depends
-}
-
-func (c *Converter) hostEndpoints(terms []term) []*object {
-	return slices.DeleteFunc(slices.Clone(c.context["HostEndpoint"]), func(h *object) bool { return !matchesAny(terms, h.labels()) })
-}
-
-// needsNamespace reports whether the term matches only namespaced endpoints.
-func (t term) needsNamespace() bool {
-	return slices.ContainsFunc(t, func(r requirement) bool { return !r.not && strings.HasPrefix(r.key, namespacePrefix) })
-}
-
-// nodeLabel matches well-known labels that automatic host endpoints inherit from their nodes.
-var nodeLabel = regexp.MustCompile(`^(node(-role)?\.kubernetes\.io/.*|kubernetes\.io/(hostname|os|arch)|projectcalico\.org/created-by)$`)
-
-func selectsNodes(t term) bool {
-	return !t.needsNamespace() && slices.ContainsFunc(t, func(r requirement) bool { return !r.not && nodeLabel.MatchString(r.key) })
 }

@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"strings"
@@ -75,7 +74,7 @@ func wholeProtocol(p identity.Protocol) []policy.Port {
 // span is an inclusive range of ports or ICMP types.
 type span struct{ low, high int }
 
-// subtract returns the parts of spans that are not in holes.
+// subtract returns the parts of spans that are not in holes. It sorts holes.
 func subtract(protocol identity.Protocol, spans, holes []span) []policy.Port {
 	slices.SortFunc(holes, func(a, b span) int { return a.low - b.low })
 	var out []policy.Port
@@ -121,7 +120,7 @@ func (r ruleContext) calicoPortList(v value, protocol identity.Protocol) []polic
 	if negatesWithNames && !r.ignore(v.get("notPorts"), "notPorts cannot be combined with named ports") {
 		return nil
 	}
-	if len(spans)+len(names) == 0 {
+	if len(spans)+len(names) == 0 { // only notPorts is set
 		spans = []span{{1, math.MaxUint16}}
 	}
 	out := subtract(protocol, spans, holes)
@@ -160,20 +159,35 @@ func (c *Converter) isHostPortName(name string) bool {
 
 // splitNamedPorts returns a rule as one or two rules, or none if it matches nothing. Calico looks up a named port only in
 // the endpoints that the selector matches, whereas a native rule would also find it in the pods of a network set's range.
-func (r ruleContext) splitNamedPorts(remote value, rule policy.Rule) []policy.Rule {
+func (r ruleContext) splitNamedPorts(remote value, rule policy.Rule) (rules []policy.Rule) {
 	isName := func(p policy.Port) bool { return p.Port != nil && p.Port.Type == intstr.String }
-	isAddress := func(p policy.Peer) bool { return p.IPBlock != nil || p.AddressGroup != "" }
-	rules := []policy.Rule{rule}
 	selectsServers := r.dir == policy.Egress && hasSelectors(remote) && !negatesAddresses(remote)
-	if selectsServers && slices.ContainsFunc(rule.Ports, isName) {
-		rules[0].Peers = slices.DeleteFunc(slices.Clone(rule.Peers), isAddress)
-		rule.Peers = slices.DeleteFunc(rule.Peers, func(p policy.Peer) bool { return !isAddress(p) })
-		rule.Ports = slices.DeleteFunc(slices.Clone(rule.Ports), isName)
-		if len(rule.Ports) > 0 {
-			rules = append(rules, rule)
+	if !selectsServers || !slices.ContainsFunc(rule.Ports, isName) {
+		if len(rule.Peers) == 0 {
+			return nil
+		}
+		return []policy.Rule{rule}
+	}
+	var pods, addresses []policy.Peer
+	for _, p := range rule.Peers {
+		if p.IPBlock != nil || p.AddressGroup != "" {
+			addresses = append(addresses, p)
+		} else {
+			pods = append(pods, p)
 		}
 	}
-	return slices.DeleteFunc(rules, func(rule policy.Rule) bool { return len(rule.Peers) == 0 })
+	toPods := rule
+	toPods.Peers = pods
+	if len(toPods.Peers) > 0 {
+		rules = append(rules, toPods)
+	}
+	toAddresses := rule
+	toAddresses.Peers = addresses
+	toAddresses.Ports = slices.DeleteFunc(slices.Clone(rule.Ports), isName)
+	if len(toAddresses.Peers) > 0 && len(toAddresses.Ports) > 0 {
+		rules = append(rules, toAddresses)
+	}
+	return rules
 }
 
 func (r ruleContext) calicoICMP(rule value, protocol identity.Protocol) []policy.Port {
@@ -193,65 +207,4 @@ func (r ruleContext) calicoICMP(rule value, protocol identity.Protocol) []policy
 		return subtract(protocol, spans, nil)
 	}
 	return subtract(protocol, spans, typeOf(not))
-}
-
-// calicoServicePorts returns the target ports of a destination Service, to which Calico limits the rule.
-// A native peer does that by itself only for Services without a selector.
-func (r ruleContext) calicoServicePorts(v value, protocol identity.Protocol) ([]policy.Port, bool) {
-	ref := calicoService(v)
-	s := r.find("Service", ref.Namespace, ref.Name)
-	switch {
-	case isAPIService(ref.Namespace, ref.Name), s != nil && !s.root.get("spec").get("selector").filled():
-		return wholeProtocol(protocol), true
-	case s == nil:
-		return wholeProtocol(protocol), r.ignore(v, "the Service's ports are unknown; add the Service with -f")
-	}
-	var out []policy.Port
-	for _, port := range s.root.get("spec").get("ports").items() {
-		own := identity.TCP
-		if p := port.get("protocol"); p.filled() {
-			own = protocolOf(p)
-		}
-		if protocol == identity.AnyProtocol || protocol == own {
-			target := intstr.Parse(cmp.Or(port.get("targetPort").scalar(), port.get("port").scalar()))
-			out = append(out, r.targetPorts(v, s, policy.Port{Protocol: own, Port: &target})...)
-		}
-	}
-	return out, len(out) > 0
-}
-
-// targetPorts resolves a named target port for a Service's pods on the host network, which are matched by address.
-func (r ruleContext) targetPorts(v value, service *object, target policy.Port) []policy.Port {
-	out := []policy.Port{target}
-	if target.Port.Type != intstr.String {
-		return out
-	}
-	onHost, others := r.backends(service)
-	if len(onHost) == 0 {
-		return out
-	}
-	if len(others) > 0 && !r.ignore(v, "a named target port cannot be resolved for pods of both the host network and the pod network") {
-		return out
-	}
-	for _, n := range containerPorts(onHost, target.Port.StrVal) {
-		out = append(out, portRange(target.Protocol, n, n))
-	}
-	return out
-}
-
-// containerPorts returns the distinct numbers that a port name has in the pods, sorted.
-func containerPorts(pods []*object, name string) []int {
-	var numbers []int
-	for _, pod := range pods {
-		for _, container := range pod.root.get("spec").get("containers").items() {
-			for _, port := range container.get("ports").items() {
-				if port.get("name").text() == name {
-					number := port.get("containerPort")
-					numbers = append(numbers, number.number(number.scalar(), math.MaxUint16))
-				}
-			}
-		}
-	}
-	slices.Sort(numbers)
-	return slices.Compact(numbers)
 }

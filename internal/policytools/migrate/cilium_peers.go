@@ -69,7 +69,7 @@ func (r ruleContext) ciliumEntity(v value, name string) []policy.Peer {
 		return r.unknownPeer(v, "the entity "+name+" has no equivalent")
 	case "health", "init":
 		v.report(Exact, "omitted, because %s endpoints exist only in Cilium", name)
-	case "none":
+	case "none": // matches no peer
 	default:
 		v.invalid("unknown entity %q", name)
 	}
@@ -117,7 +117,7 @@ func (r ruleContext) ciliumCIDRSet(v value) []policy.Peer {
 	switch {
 	case cidr.filled() && !ref.filled() && !selector.filled():
 		return blockPeers(prefixes(cidr), except, true)
-	case cidr.filled() || ref.filled() == selector.present():
+	case cidr.filled() || ref.filled() == selector.present(): // several or none
 		v.invalid("want exactly one of cidr, cidrGroupRef and cidrGroupSelector")
 		return nil
 	}
@@ -145,7 +145,7 @@ func (r ruleContext) ciliumServices(v value) []policy.Peer {
 	byLabels := v.get("k8sServiceSelector").only("selector", "namespace")
 	name := byName.get("serviceName").text()
 	namespace := cmp.Or(byName.get("namespace").text(), byLabels.get("namespace").text())
-	if (name != "") == byLabels.present() {
+	if (name != "") == byLabels.present() { // both or neither
 		v.invalid("want either k8sService with a serviceName, or k8sServiceSelector")
 		return nil
 	}
@@ -175,7 +175,7 @@ func (r ruleContext) ciliumService(v value, namespace, name string) []policy.Pee
 	case isAPIService(namespace, name):
 		v.report(Exact, "assuming that this matches the API server; in Cilium it does not if the API server runs on a node")
 		return []policy.Peer{{APIServer: true}}
-	case s == nil || s.root.get("spec").get("selector").filled():
+	case s == nil || s.root.get("spec").get("selector").filled(): // an unknown Service is assumed to have a selector
 	case r.action == policy.ActionDeny:
 		return r.unknownPeer(v, "a Service without a selector cannot be denied on all ports; use its CIDRs")
 	default:

@@ -51,7 +51,8 @@ func (r ruleContext) ciliumLayer7(v value) bool {
 	rules := v.get("rules")
 	for _, protocol := range rules.keys() {
 		switch x := rules.get(protocol); {
-		case !x.filled(), protocol == "dns" && slices.ContainsFunc(x.items(), anyName):
+		case !x.filled(): // no condition
+		case protocol == "dns" && slices.ContainsFunc(x.items(), anyName): // it permits every name
 		case protocol == "http" && slices.ContainsFunc(x.items(), anyRequest):
 			x.report(Exact, "allows every request; Bulkhead does not check that the traffic is HTTP")
 		case protocol == "dns":
@@ -78,7 +79,7 @@ func ciliumPort(v value) []policy.Port {
 		switch {
 		case !port.filled() && protocol.HasPorts():
 			v.invalid("port is missing")
-		case text == "0":
+		case text == "0": // all ports
 			out = append(out, policy.Port{Protocol: protocol})
 		case !protocol.HasPorts():
 			port.invalid("protocol %s has no ports", protocol.Name())

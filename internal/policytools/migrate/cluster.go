@@ -121,11 +121,13 @@ func (c *Converter) endpointLabels(o *object) (labels map[string]string, known b
 func (c *Converter) backends(service *object) (onHost, others []*object) {
 	selector := labelsTerm(service.root.get("spec").get("selector").textMap())
 	for _, pod := range c.context["Pod"] {
-		switch {
-		case len(selector) == 0 || pod.Namespace != service.Namespace || !selector.matches(pod.labels()):
-		case isOnHostNetwork(pod):
+		selected := len(selector) > 0 && pod.Namespace == service.Namespace && selector.matches(pod.labels())
+		if !selected {
+			continue
+		}
+		if isOnHostNetwork(pod) {
 			onHost = append(onHost, pod)
-		default:
+		} else {
 			others = append(others, pod)
 		}
 	}

@@ -46,15 +46,17 @@ func (r ruleContext) groupPeers(v value, g *group, within, except []netip.Prefix
 	return blockPeers(intersect(g.members, within), except, external)
 }
 
+// intersect returns the addresses that are in both lists. Of two prefixes that overlap, one contains the other.
 func intersect(a, b []netip.Prefix) []netip.Prefix {
 	var out []netip.Prefix
 	for _, x := range a {
 		for _, y := range b {
-			switch {
-			case !x.Overlaps(y):
-			case x.Bits() > y.Bits():
+			if !x.Overlaps(y) {
+				continue
+			}
+			if x.Bits() > y.Bits() {
 				out = append(out, x)
-			default:
+			} else {
 				out = append(out, y)
 			}
 		}

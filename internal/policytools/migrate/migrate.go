@@ -115,7 +115,7 @@ func (c *Converter) withoutDuplicates() []*object {
 		first := seen[o.Key()]
 		same := func(field string) bool { return reflect.DeepEqual(first.root.get(field).data, o.root.get(field).data) }
 		switch {
-		case o.Status == Invalid:
+		case o.Status == Invalid: // decode has reported why
 		case first == nil:
 			seen[o.Key()] = o
 			out = append(out, o)

@@ -53,7 +53,7 @@ func (c *Converter) add(file string, doc manifest.Document, n *yaml.Node, apiVer
 	apiVersion = cmp.Or(child(n, "apiVersion").Value, apiVersion)
 	kind = cmp.Or(child(n, "kind").Value, kind)
 	if item, ok := strings.CutSuffix(kind, "List"); ok {
-		if items := child(n, "items"); items != n {
+		if items := child(n, "items"); items != n { // child returns n if the field is missing
 			for _, n := range items.Content {
 				c.add(file, doc, n, apiVersion, item)
 			}
@@ -101,7 +101,8 @@ func (o *object) decode(doc manifest.Document, n *yaml.Node) {
 		return
 	}
 	meta := o.root.get("metadata")
-	if o.Name = meta.get("name").text(); o.Name == "" {
+	o.Name = meta.get("name").text()
+	if o.Name == "" {
 		meta.invalid("name is missing")
 	}
 	o.calico = calicoMetadataOf(o)
@@ -109,7 +110,8 @@ func (o *object) decode(doc manifest.Document, n *yaml.Node) {
 	if !slices.Contains(namespacedKinds, o.Kind) {
 		return
 	}
-	if o.Namespace = meta.get("namespace").text(); o.Namespace == "" {
+	o.Namespace = meta.get("namespace").text()
+	if o.Namespace == "" {
 		o.Namespace = cmp.Or(selectedNamespace(o.root.get("spec")), policy.DefaultNamespace)
 		meta.report(Exact, "namespace is missing; assuming %s; if Kustomize, Flux or Helm sets it, convert the rendered files",
 			o.Namespace)

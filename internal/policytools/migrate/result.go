@@ -62,6 +62,7 @@ func (r Reason) String() string {
 // maxReasons limits the reasons of one object. A reason that worsens the status is always kept.
 const maxReasons = 100
 
+// report adds a reason about v to the result of its object.
 func (v value) report(status Status, format string, args ...any) {
 	o := v.object
 	r := Reason{Source: v.source(), Field: v.path, Status: status, Text: fmt.Sprintf(format, args...)}
@@ -86,8 +87,8 @@ type ruleContext struct {
 	action policy.Action
 }
 
-// ignore reports a condition that cannot be expressed. It returns true if the caller must convert the
-// match without the condition, and false if it must drop the match.
+// ignore adds a reason to the object's result for a condition that cannot be expressed. It returns true if the caller must
+// convert the match without the condition, and false if it must drop the match.
 func (r ruleContext) ignore(v value, why string) bool {
 	switch deny := r.action == policy.ActionDeny; {
 	case r.options.AllowLooser && deny:

@@ -110,12 +110,13 @@ func (t term) forPods() (term, bool) {
 	fixed[orchestratorKey] = "k8s"
 	for _, r := range t {
 		_, known := fixed[r.key]
+		emptyList := r.op == opIn && len(r.values) == 0
 		switch {
-		case known, r.op == opIn && len(r.values) == 0:
+		case known || emptyList: // it is true for all pods of the term, or for none
 			if !r.matches(fixed) {
 				return nil, false
 			}
-		case r.op == opExists && everyPodHas(r.key):
+		case r.op == opExists && everyPodHas(r.key): // likewise
 			if r.not {
 				return nil, false
 			}
@@ -135,8 +136,8 @@ func (t term) selectors() (pods, namespaces *metav1.LabelSelector) {
 			continue
 		}
 		s := pods
-		key, ok := strings.CutPrefix(r.key, namespacePrefix)
-		if ok {
+		key, ofNamespace := strings.CutPrefix(r.key, namespacePrefix)
+		if ofNamespace {
 			s = namespaces
 		}
 		if key == serviceAccountKey {
@@ -186,7 +187,7 @@ func (r ruleContext) podPeers(v value, t term) []policy.Peer {
 		return nil
 	}
 	pods, namespaces := t.selectors()
-	if v.object.isOwnNamespace(namespaces) {
+	if v.object.isOwnNamespace(namespaces) { // omit the selector that is implied; a peer needs one of the two
 		namespaces = nil
 	} else if pods.Size() == 0 {
 		pods = nil

@@ -24,9 +24,11 @@ func Add(text, kind, namespace, name, direction, rules string) (string, error) {
 	documents := yaml.NewDecoder(strings.NewReader(text))
 	for {
 		var doc yaml.Node
-		if err := documents.Decode(&doc); errors.Is(err, io.EOF) {
+		err := documents.Decode(&doc)
+		if errors.Is(err, io.EOF) {
 			return "", fmt.Errorf("%s %s/%s: %w", kind, namespace, name, ErrNotFound)
-		} else if err != nil {
+		}
+		if err != nil {
 			return "", err
 		}
 		if len(doc.Content) == 0 || !isPolicy(doc.Content[0], kind, namespace, name) {

@@ -49,7 +49,7 @@ func NewFileNames(dir string) (*FileNames, error) {
 	return n, nil
 }
 
-// Path returns the file for a policy.
+// Path returns the file for a policy, and assigns one if it has none.
 func (n *FileNames) Path(key policy.Key) string {
 	name, assigned := n.fileOf[key]
 	if !assigned {

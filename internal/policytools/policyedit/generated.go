@@ -76,7 +76,7 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 	case mine != nil:
 		printDiff(out, path, mine, result.text)
 	}
-	if result.unmerged || bytes.Equal(base, fresh) {
+	if result.unmerged || bytes.Equal(base, fresh) { // with the old base, the next run offers unmerged changes again
 		return nil
 	}
 	return WriteFile(basePath, fresh)
@@ -138,7 +138,7 @@ func ReadIfExists(path string) ([]byte, error) {
 		return nil, nil
 	}
 	if err == nil && data == nil {
-		data = []byte{}
+		data = []byte{} // an empty file must differ from a missing one
 	}
 	return data, err
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// permission is one peer and one port of a rule. A nil peer or port stands for all.
+// permission is a [Permission] without its direction: one peer and one port of a rule. A nil peer or port stands for all.
 type permission struct {
 	peer *policy.Peer
 	port *policy.Port
@@ -71,7 +71,7 @@ func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		before := permissions(basePolicy, d)
 		after := permissions(freshPolicy, d)
-		if len(without(before, after)) > 0 {
+		if len(without(before, after)) > 0 { // fresh removes a permission
 			return nil
 		}
 		missing := without(after, before, permissions(myPolicy, d))
@@ -80,7 +80,7 @@ func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 			return nil
 		}
 	}
-	if find([]byte(text), key) == nil {
+	if find([]byte(text), key) == nil { // the result is not valid
 		return nil
 	}
 	return []byte(text)

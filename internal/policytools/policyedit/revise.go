@@ -140,7 +140,7 @@ func (r Revision) editRules(spec *yaml.Node, p *policy.Policy, d policy.Directio
 	}
 	added, err := ruleNodes(*p, d, policy.Rule{}, add)
 	list.Content = append(nodes, added...)
-	list.Style = 0
+	list.Style = 0 // block style, even if the list was written as []
 	return err
 }
 

@@ -60,6 +60,7 @@ type edgeMapper struct {
 	out       Learned
 }
 
+// add maps an edge that has an end in the source. It drops the workloads and Service addresses of an end that moves.
 func (x *edgeMapper) add(e flow.Edge) {
 	if x.inTarget(e.Client) || x.inTarget(e.Server) {
 		return

@@ -101,6 +101,7 @@ func (x *policyMapper) changedPeers(peers []policy.Peer) (out []policy.Peer) {
 	return out
 }
 
+// renamed replaces the project at the start of a name, or else appends the suffix. The longest project wins.
 func (x *policyMapper) renamed(name string) string {
 	for _, from := range slices.Backward(slices.Sorted(maps.Keys(x.projects))) {
 		if rest, ok := strings.CutPrefix(name, objectName(from)+"-"); ok {

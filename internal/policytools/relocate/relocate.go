@@ -69,7 +69,7 @@ func (m Map) resolve(p places) (*mapper, error) {
 			return nil, fmt.Errorf("the input has several namespaces or projects (%s); name the source with: --map FROM=%s",
 				count.List(homes, maxListed), to)
 		}
-		if len(homes) == 0 || homes[0] == to {
+		if len(homes) == 0 || homes[0] == to { // there is nothing to map
 			return &mapper{}, nil
 		}
 		m = Map{homes[0]: to}
