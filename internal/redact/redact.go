@@ -16,25 +16,29 @@ import (
 
 // plainKeys are the fields that contain keywords, numbers or versions. All other fields are redacted. Several types may use
 // one key, so a value of more than one word counts as a message.
-var plainKeys = []string{"mode", "kind", "severity", "verdict", "protocol", "version", "commit", "go", "kernel", "state", "direction", "check", "do",
-	"technique", "cause", "runtime", "isolated", "from", "onDeny"}
+var plainKeys = []string{
+	"mode", "kind", "severity", "verdict", "protocol", "version", "commit", "go", "kernel", "state", "direction", "check", "do",
+	"technique", "cause", "runtime", "isolated", "from", "onDeny",
+}
 
 // sentenceKeys are the fields that contain messages with embedded names.
-var sentenceKeys = []string{"text", "reason", "advice", "error", "warnings", "policyErrors", "unguarded", "waits", "missing", "wrong", "expiring",
-	"fix", "unguardedCause"}
+var sentenceKeys = []string{
+	"text", "reason", "advice", "error", "warnings", "policyErrors", "unguarded", "waits", "missing", "wrong", "expiring",
+	"fix", "unguardedCause",
+}
 
 var (
 	// word is a part of a sentence that may be a name.
 	word = regexp.MustCompile(`[\pL\pN_./:@%*-]+`)
-	// english is a word that a sentence of ours has, or a number.
+	// english matches an ordinary word, a number, a duration, a time or a range.
 	english = regexp.MustCompile(`^(\pL+|[0-9.]+(s|m|h|ms|MiB)?|[0-9]{2}(:[0-9]{2})+|[0-9]+-[0-9]+)[.:]?$`)
 )
 
 // Redactor replaces each name with a pseudonym that is consistent and cannot be reversed.
 type Redactor struct {
 	key   []byte
-	names map[string]bool // that stand somewhere by themselves: they may also stand in sentences
-	known []string        // words with a hyphen that are ours
+	names map[string]bool // the names that Learn has found, which messages may contain too
+	known []string        // the kinds of alerts, which look like names because of their hyphens
 }
 
 // New returns a Redactor with a random key.
@@ -47,7 +51,7 @@ func New() *Redactor {
 	return r
 }
 
-// name gives the replacement; parts of "namespace/name" keep theirs.
+// name returns the pseudonym of a name. Each part of "namespace/name" gets its own.
 func (r *Redactor) name(s string) string {
 	parts := strings.Split(s, "/")
 	for i, p := range parts {
@@ -87,11 +91,12 @@ func (r *Redactor) Redact(key string, v any) any {
 	case map[string]any:
 		out := map[string]any{}
 		for k, x := range v {
-			if labels := key == "labels" || key == "namespaceLabels"; labels {
+			switch {
+			case key == "labels" || key == "namespaceLabels":
 				out[r.name(k)] = r.Redact("", x)
-			} else if key == "details" && k == "version" { // the value of a label
+			case key == "details" && k == "version": // the value of a label
 				out[k] = r.Redact("", x)
-			} else {
+			default:
 				out[k] = r.Redact(k, x)
 			}
 		}
@@ -104,7 +109,8 @@ func (r *Redactor) Redact(key string, v any) any {
 		return out
 	case string:
 		plain := slices.Contains(plainKeys, key)
-		if _, err := time.Parse(time.RFC3339Nano, v); err == nil || v == "" || plain && !strings.Contains(v, " ") {
+		keyword := plain && !strings.Contains(v, " ")
+		if v == "" || keyword || isTimestamp(v) {
 			return v
 		}
 		if plain || slices.Contains(sentenceKeys, key) {
@@ -118,8 +124,15 @@ func (r *Redactor) Redact(key string, v any) any {
 // inSentence replaces s if it is a known name or does not look like an ordinary word.
 func (r *Redactor) inSentence(s string) string {
 	bare := strings.TrimRight(s, ".:")
-	if r.names[bare] || !english.MatchString(s) && !slices.Contains(r.known, bare) || strings.Count(bare, ".") > 1 {
+	ordinary := english.MatchString(s) || slices.Contains(r.known, bare)
+	dotted := strings.Count(bare, ".") > 1 // english takes an IPv4 address for a number
+	if r.names[bare] || !ordinary || dotted {
 		return r.name(bare) + s[len(bare):]
 	}
 	return s
+}
+
+func isTimestamp(s string) bool {
+	_, err := time.Parse(time.RFC3339Nano, s)
+	return err == nil
 }

@@ -92,7 +92,8 @@ func (c *Client) Do(ctx context.Context, r Request, out any) error {
 	limited, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
 	result := req.Do(limited)
-	if err = result.Error(); err == nil && out != nil {
+	err = result.Error()
+	if err == nil && out != nil {
 		data, _ := result.Raw()
 		if err = json.Unmarshal(data, out); err != nil {
 			err = fmt.Errorf("decode the response for %s: %w", r.Path, err)

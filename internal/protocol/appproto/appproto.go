@@ -100,7 +100,7 @@ func amqp(b []byte, _ bool) bool {
 	if bytes.HasPrefix(b, []byte("AMQP")) {
 		return true
 	}
-	const end = 0xce
+	const end = 0xce // a frame has a type (1 byte), a channel (2), a size (4), its payload and this byte
 	for frames := 0; ; frames++ {
 		if len(b) == 0 {
 			return frames > 0
@@ -173,7 +173,8 @@ func mongo(b []byte, _ bool) bool {
 	if len(b) < 20 || int64(binary.LittleEndian.Uint32(b)) != int64(len(b)) {
 		return false
 	}
-	return slices.Contains([]uint32{1, 2004, 2012, 2013}, binary.LittleEndian.Uint32(b[12:]))
+	const opReply, opQuery, opCompressed, opMsg = 1, 2004, 2012, 2013
+	return slices.Contains([]uint32{opReply, opQuery, opCompressed, opMsg}, binary.LittleEndian.Uint32(b[12:]))
 }
 
 // kafka matches a complete request that includes a client ID.
@@ -183,7 +184,7 @@ func kafka(b []byte, byClient bool) bool {
 	}
 	key := binary.BigEndian.Uint16(b[4:])
 	version := binary.BigEndian.Uint16(b[6:])
-	if key >= 100 || version >= 30 {
+	if key >= 100 || version >= 30 { // implausible for an API key and its version
 		return false
 	}
 	idLength := int(binary.BigEndian.Uint16(b[12:]))

@@ -69,7 +69,9 @@ func grpc(b []byte, _ bool) bool {
 			return false
 		}
 		if d, ok := f.(*http2.DataFrame); ok && len(d.Data()) >= 5 {
-			return d.Data()[0] <= 1 && int(binary.BigEndian.Uint32(d.Data()[1:])) == len(d.Data())-5
+			compressedFlag := d.Data()[0]
+			length := int(binary.BigEndian.Uint32(d.Data()[1:]))
+			return compressedFlag <= 1 && length == len(d.Data())-5
 		}
 		if h, ok := f.(*http2.HeadersFrame); ok && hasGRPCContentType(h) {
 			return true

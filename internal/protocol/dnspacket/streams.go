@@ -3,6 +3,7 @@ package dnspacket
 import (
 	"encoding/binary"
 	"net/netip"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 )
@@ -54,7 +55,8 @@ func (t *Streams) Take(p packet.Packet) [][]byte {
 		return nil
 	}
 	s.used = t.turn
-	if !s.put(p.Seq, p.Payload) {
+	fits := s.put(p.Seq, p.Payload)
+	if !fits {
 		delete(t.open, k)
 		return nil
 	}
@@ -97,21 +99,17 @@ func (s *stream) put(seq uint32, data []byte) bool {
 		s.ahead = append(s.ahead, segment{seq, append([]byte(nil), data...)})
 		return true
 	}
-	if !s.extend(seq, data) {
-		return false
-	}
-	for i := 0; i < len(s.ahead); {
-		if x := s.ahead[i]; int32(x.seq-s.next) <= 0 {
-			s.ahead = append(s.ahead[:i], s.ahead[i+1:]...)
-			if !s.extend(x.seq, x.data) {
-				return false
-			}
-			i = 0 // this segment may have filled the gap before others
-		} else {
-			i++
+	fits := s.extend(seq, data)
+	for fits { // each segment may fill the gap before another
+		i := slices.IndexFunc(s.ahead, func(x segment) bool { return int32(x.seq-s.next) <= 0 })
+		if i < 0 {
+			return true
 		}
+		x := s.ahead[i]
+		s.ahead = slices.Delete(s.ahead, i, i+1)
+		fits = s.extend(x.seq, x.data)
 	}
-	return true
+	return false
 }
 
 // extend appends the new bytes of a segment that starts at or before the next expected byte.

@@ -39,11 +39,17 @@ func Read(etherType uint16, b []byte) Packet {
 	switch etherType {
 	case unix.ETH_P_IP:
 		rest, ok := p.ipv4(b)
-		p.Whole = ok && p.transport(rest, identity.ICMP)
+		if ok {
+			p.Whole = p.transport(rest, identity.ICMP)
+		}
 	case unix.ETH_P_IPV6:
 		rest, ok := p.ipv6(b)
-		// An IPv4-mapped address is not valid on the wire (RFC 4038, 4.2).
-		p.Whole = ok && p.transport(rest, identity.ICMPv6) && !p.Src.Is4In6() && !p.Dst.Is4In6()
+		if ok {
+			p.Whole = p.transport(rest, identity.ICMPv6)
+		}
+		if p.Src.Is4In6() || p.Dst.Is4In6() { // not valid on the wire (RFC 4038, 4.2)
+			p.Whole = false
+		}
 		p.Src, p.Dst = p.Src.Unmap(), p.Dst.Unmap()
 	case unix.ETH_P_ARP:
 		p.Whole = p.arp(b)
@@ -104,6 +110,7 @@ func (p *Packet) ipv6(b []byte) (rest []byte, ok bool) {
 		header := 8
 		switch p.Protocol {
 		case unix.IPPROTO_HOPOPTS, unix.IPPROTO_DSTOPTS, unix.IPPROTO_ROUTING, unix.IPPROTO_FRAGMENT, unix.IPPROTO_AH:
+			// An extension header, which is skipped below.
 		default:
 			return rest, true
 		}
@@ -193,7 +200,7 @@ func (p *Packet) message(b []byte) bool {
 
 // arp reads the addresses of RFC 826 for IPv4.
 func (p *Packet) arp(b []byte) bool {
-	if len(b) < 8 || b[5] != 4 {
+	if len(b) < 8 || b[5] != 4 { // b[5] is the length of a protocol address
 		return false
 	}
 	hardware := int(b[4]) // the length of a hardware address

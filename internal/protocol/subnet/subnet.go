@@ -25,18 +25,23 @@ func Nth(block netip.Prefix, n int) netip.Addr {
 // size, beginning with start.
 func Free[V any](start netip.Prefix, tries int, used map[netip.Addr]V) (netip.Prefix, bool) {
 	block := start
-search:
 	for range tries {
-		for a := range used {
-			if block.Contains(a) {
-				last := block.Bits() - 1 // the last bit of the prefix
-				block = netip.PrefixFrom(add(block.Addr(), last/8, 1<<(7-last%8)), block.Bits())
-				continue search
-			}
+		if !containsAny(block, used) {
+			return block, true
 		}
-		return block, true
+		last := block.Bits() - 1 // adding 1 at the last bit of the prefix gives the next block
+		block = netip.PrefixFrom(add(block.Addr(), last/8, 1<<(7-last%8)), block.Bits())
 	}
 	return netip.Prefix{}, false
+}
+
+func containsAny[V any](block netip.Prefix, addrs map[netip.Addr]V) bool {
+	for a := range addrs {
+		if block.Contains(a) {
+			return true
+		}
+	}
+	return false
 }
 
 // add adds n to the byte of an address at index at, and carries over into the preceding bytes.

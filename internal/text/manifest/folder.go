@@ -62,7 +62,11 @@ type kustomization struct {
 
 func kustomizationOf(dir string) (k kustomization) {
 	for _, name := range []string{"kustomization.yaml", "kustomization.yml", "Kustomization"} {
-		if data, err := os.ReadFile(filepath.Join(dir, name)); err == nil && yaml.Unmarshal(data, &k) == nil {
+		data, err := os.ReadFile(filepath.Join(dir, name))
+		if err != nil {
+			continue
+		}
+		if err := yaml.Unmarshal(data, &k); err == nil {
 			break
 		}
 	}
@@ -136,7 +140,8 @@ func Neighbour(name string, text []byte) bool {
 	for _, d := range Split(text) {
 		root, err := d.Root()
 		if err != nil {
-			return !bytes.Contains(text, []byte("kind")) && !bytes.Contains(text, []byte("apiVersion"))
+			brokenManifest := bytes.Contains(text, []byte("kind")) || bytes.Contains(text, []byte("apiVersion"))
+			return !brokenManifest
 		}
 		if root == nil {
 			continue

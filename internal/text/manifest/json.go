@@ -61,6 +61,7 @@ func beginsWithJSON(text []byte) bool {
 	return json.NewDecoder(bytes.NewReader(text)).Decode(&value) == nil
 }
 
+// appendAsYAML appends one JSON document with the changes that jsonAsYAML describes.
 func appendAsYAML(out, text []byte) []byte {
 	quoted := false
 	spare := 0 // the number of characters by which the current string became shorter
@@ -76,7 +77,9 @@ func appendAsYAML(out, text []byte) []byte {
 			}
 		case !quoted && c == '\t':
 			out = append(out, ' ')
-		case !quoted, c != '\\' && c < 0x7f:
+		case !quoted:
+			out = append(out, c)
+		case c != '\\' && c < 0x7f: // ASCII within a string
 			out = append(out, c)
 		case c == '\\' && i+1 < len(text):
 			r, size := decodeEscape(text[i:])

@@ -44,7 +44,8 @@ func Key(n *yaml.Node) (string, bool) {
 			return word, true
 		}
 		var v bool
-		return strconv.FormatBool(n.Decode(&v) == nil && v), true
+		err := n.Decode(&v)
+		return strconv.FormatBool(err == nil && v), true
 	case "!!int":
 		var v int
 		if n.Decode(&v) != nil {

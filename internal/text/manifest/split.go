@@ -27,7 +27,7 @@ func Split(text []byte) []Document {
 	}
 	for pos := 0; pos < len(text); {
 		end := pos + bytes.IndexByte(text[pos:], '\n') + 1
-		if end == pos {
+		if end == pos { // the last line has no newline
 			end = len(text)
 		}
 		switch row := text[pos:end]; {
@@ -54,8 +54,9 @@ func onlyDirectives(text []byte) bool {
 	}
 	found := false
 	for row := range bytes.Lines(text) {
-		switch row = bytes.TrimSpace(row); {
-		case len(row) == 0 || row[0] == '#':
+		row = bytes.TrimSpace(row)
+		switch {
+		case len(row) == 0 || row[0] == '#': // a blank line or a comment
 		case row[0] == '%':
 			found = true
 		default:

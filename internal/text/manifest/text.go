@@ -58,16 +58,18 @@ func positionOf(text []byte, offset int) (line, column int) {
 
 // decode converts UTF-16 to UTF-8. It detects UTF-16 by a byte-order mark or a zero byte in the first character.
 func decode(data []byte) ([]byte, error) {
-	order := unicode.LittleEndian
+	var order unicode.Endianness
 	switch {
 	case bytes.HasPrefix(data, []byte{0x1f, 0x8b}):
 		return nil, errors.New("the file is compressed by gzip; unpack it, or if it is a Helm chart, run: helm template")
 	case bytes.HasPrefix(data, []byte{0xff, 0xfe, 0, 0}), bytes.HasPrefix(data, []byte{0, 0, 0xfe, 0xff}):
 		return nil, errors.New("the file is UTF-32; save it as UTF-8")
 	case bytes.HasPrefix(data, []byte{0xff, 0xfe}):
+		order = unicode.LittleEndian
 	case bytes.HasPrefix(data, []byte{0xfe, 0xff}):
 		order = unicode.BigEndian
 	case len(data) >= 2 && data[0] != 0 && data[1] == 0:
+		order = unicode.LittleEndian
 	case len(data) >= 2 && data[0] == 0 && data[1] != 0:
 		order = unicode.BigEndian
 	default:

@@ -56,7 +56,8 @@ var (
 // hasKey reports whether a line has a key of a mapping, is a comment, or is empty.
 func hasKey(row []byte) bool {
 	row = bytes.TrimRight(row, " \r")
-	return len(row) == 0 || bytes.Contains(row, []byte(": ")) || bytes.HasSuffix(row, []byte(":")) || bytes.HasPrefix(bytes.TrimLeft(row, " "), []byte("#"))
+	isComment := bytes.HasPrefix(bytes.TrimLeft(row, " "), []byte("#"))
+	return len(row) == 0 || isComment || bytes.Contains(row, []byte(": ")) || bytes.HasSuffix(row, []byte(":"))
 }
 
 // failingLine returns the line at which the parser failed, by finding the shortest prefix with the same error. The
@@ -72,8 +73,8 @@ func (d Document) failingLine(err error, from int) int {
 	from = min(max(from+1, 1), len(ends)-1)
 	return from + sort.Search(len(ends)-1-from, func(i int) bool {
 		var root yaml.Node
-		part := yaml.NewDecoder(bytes.NewReader(d.Text[:ends[from+i]])).Decode(&root)
-		return part != nil && part.Error() == err.Error()
+		prefixErr := yaml.NewDecoder(bytes.NewReader(d.Text[:ends[from+i]])).Decode(&root)
+		return prefixErr != nil && prefixErr.Error() == err.Error()
 	})
 }
 
@@ -83,7 +84,8 @@ func (d Document) controlCharError(err error) error {
 	if !strings.Contains(err.Error(), "control characters") {
 		return nil
 	}
-	at := bytes.IndexFunc(d.Text, func(r rune) bool { return r < ' ' && !strings.ContainsRune("\t\r\n", r) || r == 0x7f })
+	isControl := func(r rune) bool { return r == 0x7f || (r < ' ' && !strings.ContainsRune("\t\r\n", r)) }
+	at := bytes.IndexFunc(d.Text, isControl)
 	if at < 0 {
 		return nil
 	}
@@ -98,12 +100,12 @@ func (d Document) controlCharError(err error) error {
 // Place converts an error of the YAML parser to a *[SyntaxError] and adds the likely cause. The parser reports only a
 // line, so the column is that of the line's first character other than a blank.
 func (d Document) Place(err error) error {
-	if bad := d.controlCharError(err); bad != nil {
-		return bad
+	if placedErr := d.controlCharError(err); placedErr != nil {
+		return placedErr
 	}
 	if looksLikeJSON(d.Text) && beginsWithJSON(d.Text) { // the first value is valid, so the error is in a later one
-		if bad := jsonError(d); bad != nil {
-			return bad
+		if placedErr := jsonError(d); placedErr != nil {
+			return placedErr
 		}
 	}
 	m := yamlLine.FindStringSubmatch(err.Error())
@@ -127,44 +129,54 @@ func (d Document) Place(err error) error {
 		line--
 	}
 	row := lines[line-1]
-	letter := bytes.TrimLeft(row, " \t")
+	indent := len(row) - len(bytes.TrimLeft(row, " \t"))
+	return &SyntaxError{d.Line + line - 1, indent + 1, "not YAML: " + what + d.likelyCause(what, lines, line)}
+}
+
+// likelyCause returns a hint to append to the parser's message what, or "". line is the failing one of lines, counted from 1.
+func (d Document) likelyCause(what string, lines [][]byte, line int) string {
+	row := lines[line-1]
+	content := bytes.TrimLeft(row, " \t")
 	switch {
 	case bytes.HasPrefix(d.Text, []byte("<<<<<<< ")), bytes.Contains(d.Text, []byte("\n<<<<<<< ")):
-		what += "; the file has a merge conflict at the line that begins with <<<<<<<; resolve it"
-	case bytes.IndexByte(row[:len(row)-len(letter)], '\t') >= 0:
-		what += "; the line is indented with a tab, but YAML requires spaces"
+		return "; the file has a merge conflict at the line that begins with <<<<<<<; resolve it"
+	case bytes.IndexByte(row[:len(row)-len(content)], '\t') >= 0:
+		return "; the line is indented with a tab, but YAML requires spaces"
 	case bytes.Contains(bytes.Join(lines[max(line-2, 0):line], nil), []byte("\u00a0")):
-		what += "; the line contains a no-break space, often copied from a web page; use a plain space"
-	case bytes.HasPrefix(letter, []byte("```")):
-		what += "; the line is a Markdown code fence; remove it"
+		return "; the line contains a no-break space, often copied from a web page; use a plain space"
+	case bytes.HasPrefix(content, []byte("```")):
+		return "; the line is a Markdown code fence; remove it"
 	case bytes.Contains(d.Text, []byte("{{")):
-		what += "; a template must be rendered first; for a Helm chart, run: helm template"
+		return "; a template must be rendered first; for a Helm chart, run: helm template"
 	case strings.Contains(what, "'-' indicator"):
-		what += `; the line is indented like the list above it but has no "- "`
+		return `; the line is indented like the list above it but has no "- "`
 	case strings.Contains(what, "unknown anchor"), strings.Contains(what, "cannot start"), strings.Contains(what, "alphabetic or numeric"):
-		what += "; put quotes around text that begins with one of * & ! % @ `"
+		return "; put quotes around text that begins with one of * & ! % @ `"
 	case strings.Contains(what, "expected ':'"):
-		what += "; the line is not \"key: value\": is a space missing after the colon?"
+		return "; the line is not \"key: value\": is a space missing after the colon?"
 	case strings.Contains(what, "end of stream"):
-		what += "; a quote is not closed"
+		return "; a quote is not closed"
 	case strings.Contains(what, "expected ',' or"):
-		what += "; a bracket or brace is not closed"
+		return "; a bracket or brace is not closed"
 	case strings.Contains(what, "expected key") && bytes.ContainsAny(row, `"'`):
-		what += "; a quote ends before the text does"
+		return "; a quote ends before the text does"
 	case strings.Contains(what, "expected key"):
-		what += "; the line's indentation matches no line above it"
+		return "; the line's indentation matches no line above it"
 	case strings.HasPrefix(what, "mapping values") && line > 1 && !hasKey(lines[line-2]):
-		what += `; the line above is not "key: value": is a space missing after the colon?`
+		return `; the line above is not "key: value": is a space missing after the colon?`
 	case strings.HasPrefix(what, "mapping values"):
-		what += `; the line is indented deeper than the one above, or has a second ": "`
+		return `; the line is indented deeper than the one above, or has a second ": "`
 	}
-	return &SyntaxError{d.Line + line - 1, len(row) - len(letter) + 1, "not YAML: " + what}
+	return ""
 }
 
 // Field returns the key and the value of a field of a mapping. Both are nil if the field is absent, or if n is nil or
 // not a mapping. It follows neither aliases nor merge keys.
 func Field(n *yaml.Node, name string) (key, value *yaml.Node) {
-	for i := 0; n != nil && n.Kind == yaml.MappingNode && i+1 < len(n.Content); i += 2 {
+	if n == nil || n.Kind != yaml.MappingNode {
+		return nil, nil
+	}
+	for i := 0; i+1 < len(n.Content); i += 2 {
 		if n.Content[i].Value == name {
 			return n.Content[i], n.Content[i+1]
 		}
