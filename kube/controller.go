@@ -86,11 +86,12 @@ func (l *loader) controller(o object) error {
 func (inv *Inventory) makePods() error {
 	controllers := inv.controllers
 	inv.controllers = nil
-	exists := inv.existingNames()
+	objectExists, serviceExists := inv.existingNames()
 	var made []corev1.Pod
 	for _, key := range slices.Sorted(maps.Keys(controllers)) {
 		c := controllers[key]
-		if exists[key] || exists[c.Namespace+"/"+c.Name] || c.ownedBy(controllers) {
+		hasPods := objectExists[key] || serviceExists[c.Namespace+"/"+c.Name]
+		if hasPods || c.ownedBy(controllers) {
 			continue
 		}
 		if c.custom && inv.hasPodWith(c.Namespace, c.Spec.Template.Labels) {
@@ -102,7 +103,7 @@ func (inv *Inventory) makePods() error {
 				c.kind, c.Namespace, c.Name, maxReplicas)
 		}
 		for _, p := range pods {
-			if !exists["Pod "+p.Namespace+"/"+p.Name] {
+			if !objectExists["Pod "+p.Namespace+"/"+p.Name] {
 				made = append(made, p)
 			}
 		}
@@ -113,19 +114,20 @@ func (inv *Inventory) makePods() error {
 
 // existingNames returns the pods and their owners as "Kind namespace/name", and the services of pods that have an owner
 // as "namespace/name".
-func (inv *Inventory) existingNames() map[string]bool {
-	exists := map[string]bool{}
+func (inv *Inventory) existingNames() (objects, services map[string]bool) {
+	objects = map[string]bool{}
+	services = map[string]bool{}
 	for i := range inv.Pods {
 		p := &inv.Pods[i]
 		if len(p.OwnerReferences) > 0 {
-			exists[inv.Workloads[i].Service.String()] = true
+			services[inv.Workloads[i].Service.String()] = true
 		}
-		exists["Pod "+p.Namespace+"/"+p.Name] = true
+		objects["Pod "+p.Namespace+"/"+p.Name] = true
 		for _, ref := range p.OwnerReferences {
-			exists[ref.Kind+" "+p.Namespace+"/"+ref.Name] = true
+			objects[ref.Kind+" "+p.Namespace+"/"+ref.Name] = true
 		}
 	}
-	return exists
+	return objects, services
 }
 
 // hasPodWith reports whether a pod has these labels. It is used for custom controllers, whose pods

@@ -93,6 +93,7 @@ type completer struct {
 	owner   map[netip.Addr]string
 }
 
+// take records the owner of an address. It returns an error if the address has another owner.
 func (c *completer) take(a netip.Addr, owner string) error {
 	if other, taken := c.owner[a]; taken && other != owner {
 		return fmt.Errorf("%s: address %s: %s has it too; a pod that has ended must say so in status.phase", owner, a, other)
@@ -138,7 +139,7 @@ func (c *completer) reserveExisting() error {
 	for _, s := range c.inv.Services {
 		for _, a := range s.Addrs {
 			if _, taken := c.owner[a]; !taken { // an external address may be a node's own
-				_ = c.take(a, "service "+s.Namespace+"/"+s.Name) // cannot fail: the address is free
+				c.owner[a] = "service " + s.Namespace + "/" + s.Name
 			}
 		}
 	}
@@ -188,11 +189,12 @@ func (c *completer) assignPodAddrs() error {
 	for i, node := range slices.Sorted(maps.Keys(c.inv.Nodes)) {
 		var pods []*identity.Workload
 		for _, w := range c.running {
-			switch {
-			case w.Node != node || len(w.Addrs) > 0:
-			case w.HostNetwork:
+			if w.Node != node || len(w.Addrs) > 0 {
+				continue
+			}
+			if w.HostNetwork {
 				w.Addrs = onePerFamily(c.inv.Nodes[node].Addrs)
-			default:
+			} else {
 				pods = append(pods, w)
 			}
 		}
@@ -206,7 +208,8 @@ func (c *completer) assignPodAddrs() error {
 			return fmt.Errorf("node %s: no free block for %d pods from %s and %s on", node, len(pods), start, podBlock6)
 		}
 		for j, w := range pods {
-			w.Addrs = []netip.Addr{subnet.Nth(v4, j+2), subnet.Nth(v6, j+2)}
+			offset := j + 2 // skip the first address of the block and the gateway
+			w.Addrs = []netip.Addr{subnet.Nth(v4, offset), subnet.Nth(v6, offset)}
 			for _, a := range w.Addrs {
 				if err := c.take(a, "pod "+w.Namespace+"/"+w.Name); err != nil {
 					return err

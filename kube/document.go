@@ -60,8 +60,8 @@ func (o object) expand(api, kind string, depth int) ([]object, error) {
 	if o.node.Kind != yaml.MappingNode {
 		return nil, o.errorf(o.node, "not a Kubernetes object: want a mapping with apiVersion and kind")
 	}
-	o.api = fieldOrInherited(o.node, "apiVersion", api)
-	o.kind = fieldOrInherited(o.node, "kind", kind)
+	o.api = ensureField(o.node, "apiVersion", api)
+	o.kind = ensureField(o.node, "kind", kind)
 	if o.kind == "" {
 		return nil, o.errorf(o.node, "kind: missing; want a Kubernetes object%s", o.kindHint())
 	}
@@ -83,7 +83,7 @@ func (o object) expand(api, kind string, depth int) ([]object, error) {
 		return nil, o.errorf(items, "items: want a list")
 	}
 	itemAPI := o.api
-	if itemKind == "" {
+	if itemKind == "" { // the items of a plain List can be of any API version
 		itemAPI = ""
 	}
 	var out []object
@@ -117,9 +117,9 @@ func (o object) mistypedItems() error {
 	return nil
 }
 
-// fieldOrInherited returns the value of a field. If the field is absent, it inserts and returns the
+// ensureField returns the value of a field. If the field is absent, it inserts and returns the
 // value inherited from the list, so that the object can be used alone.
-func fieldOrInherited(n *yaml.Node, key, inherited string) string {
+func ensureField(n *yaml.Node, key, inherited string) string {
 	if v := child(n, key); v != nil {
 		return v.Value
 	}
@@ -146,13 +146,15 @@ func (o object) document() (Document, error) {
 	}
 	for { // skip leading separators, so that the text begins at d.Line
 		row, rest, more := strings.Cut(d.Text, "\n")
-		if row = strings.TrimSpace(row); !more || (row != "" && row != "---") {
+		row = strings.TrimSpace(row)
+		isSeparator := row == "" || row == "---"
+		if !more || !isSeparator {
 			break
 		}
 		d.Line++
 		d.Text = rest
 	}
-	if d.Text == "" {
+	if d.Text == "" { // an item of a List has no text of its own, so format its tree
 		d.Line = o.line(o.node)
 		budget := maxItemNodes
 		tree := expandAliases(o.node, &budget)

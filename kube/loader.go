@@ -88,7 +88,9 @@ func (l *loader) take(o object) error {
 	switch {
 	case isController && controllerGroup == group:
 		return l.controller(o)
-	case o.kind == "Endpoints" && group == "", o.kind == "EndpointSlice" && group == "discovery.k8s.io":
+	case o.kind == "Endpoints" && group == "":
+		return l.endpoints(o)
+	case o.kind == "EndpointSlice" && group == "discovery.k8s.io":
 		return l.endpoints(o)
 	case !hasGroup && o.kind == "Namespace":
 		return l.namespace(o)
@@ -106,8 +108,12 @@ func (l *loader) take(o object) error {
 		d, err := o.document()
 		l.inv.Policies = append(l.inv.Policies, d)
 		return err
-	case hasPodTemplate(o) && l.controller(o) == nil: // an object that does not decode as a controller is skipped
-		return nil
+	case hasPodTemplate(o):
+		err := l.controller(o)
+		if err == nil {
+			return nil
+		}
+		// An object that does not decode as a controller is treated like any other unknown kind.
 	}
 	if l.other != nil {
 		decode := func(into any) error { return l.decode(o, into) }

@@ -35,7 +35,8 @@ func ReadFiles(paths ...string) (*Inventory, error) {
 			if err != nil {
 				return nil, err
 			}
-			if inDirectory := f != path; inDirectory && belongsToOtherTool(f, data) {
+			inDirectory := f != path
+			if inDirectory && belongsToOtherTool(f, data) {
 				l.inv.Notes = append(l.inv.Notes, f+": no Kubernetes object; left out")
 				continue
 			}

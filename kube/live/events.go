@@ -81,7 +81,8 @@ type eventSink struct{ *Source }
 func (s *eventSink) send(r restclient.Request) (*corev1.Event, error) {
 	out := &corev1.Event{}
 	err := s.client.Do(context.Background(), r, out)
-	if err := s.noteWrite("events", "create and patch", err); err != nil {
+	err = s.noteWrite("events", "create and patch", err)
+	if err != nil {
 		return nil, err
 	}
 	return out, nil

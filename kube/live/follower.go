@@ -67,17 +67,17 @@ func (f *follower) run(ctx context.Context) {
 // noteResult records the result of a request and returns its error.
 func (f *follower) noteResult(err error) error {
 	f.mu.Lock()
-	before, _ := f.refused()
+	oldRefusal, _ := f.refused()
 	f.err = err
-	now, _ := f.refused()
+	refusal, _ := f.refused()
 	f.mu.Unlock()
 	if err == nil {
 		f.noteContact()
 	}
 	switch {
-	case now == before:
-	case now != "":
-		f.source.log.Warn("Kubernetes API denies access; using cached objects", "reason", now)
+	case refusal == oldRefusal: // only changes are logged
+	case refusal != "":
+		f.source.log.Warn("Kubernetes API denies access; using cached objects", "reason", refusal)
 	case err == nil:
 		f.source.log.Info("Kubernetes API refuses no more", "kind", f.kind.String())
 	}
@@ -97,7 +97,7 @@ func (f *follower) Replace(all []any, _ string) error {
 	for _, x := range all {
 		objects = append(objects, x.(*item).object)
 	}
-	if f.streamer() == nil {
+	if f.streamer() == nil { // a streamer has already received the objects; see follower.list
 		f.store.Replace(f.kind, objects)
 	}
 	f.mu.Lock()

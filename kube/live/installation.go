@@ -44,7 +44,7 @@ func (s *Source) RemoveTaint(ctx context.Context, node, key string, ready func()
 			return nil
 		}
 		if !ready() {
-			return io.EOF
+			return io.EOF // ends the watch without an error
 		}
 		s.log.Info("removing startup taint", "node", node, "taint", key)
 		spec := map[string]any{"taints": remaining}

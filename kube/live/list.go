@@ -101,11 +101,13 @@ func jsonList(dec *json.Decoder, each itemReader) (meta metav1.ListMeta, err err
 	}
 	for dec.More() {
 		field, err := dec.Token()
-		switch {
-		case err != nil:
-		case field == "metadata":
+		if err != nil {
+			return meta, err
+		}
+		switch field {
+		case "metadata":
 			err = dec.Decode(&meta)
-		case field == "items":
+		case "items":
 			err = jsonItems(dec, each)
 		default:
 			var other json.RawMessage

@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -78,116 +75,6 @@ func Restore(kind Kind, data []byte, order []string) (*Object, error) {
 	return i.object, nil
 }
 
-// meta holds the metadata fields that Bulkhead keeps.
-type meta struct {
-	Name            string            `json:"name"`
-	Namespace       string            `json:"namespace,omitempty"`
-	UID             string            `json:"uid,omitempty"`
-	ResourceVersion string            `json:"resourceVersion,omitempty"`
-	Generation      int64             `json:"generation,omitempty"`
-	Made            time.Time         `json:"creationTimestamp,omitzero"`
-	Labels          map[string]string `json:"labels,omitempty"`
-	Annotations     annotations       `json:"annotations,omitempty"`
-	OwnerReferences []struct {
-		Kind       string `json:"kind"`
-		Name       string `json:"name"`
-		Controller *bool  `json:"controller,omitempty"`
-	} `json:"ownerReferences,omitempty"`
-}
-
-const (
-	staticUID  = "kubernetes.io/config.hash"
-	initialEnd = "k8s.io/initial-events-end"
-)
-
-// annotations is a map that drops unused annotations when it is decoded, so that a change to one of them does not count
-// as an update of the object.
-type annotations map[string]string
-
-func (a *annotations) UnmarshalJSON(data []byte) error {
-	err := json.Unmarshal(data, (*map[string]string)(a))
-	maps.DeleteFunc(*a, func(key, _ string) bool {
-		return key != staticUID && key != initialEnd && !kube.IsOverlayAnnotation(key) && !strings.HasPrefix(key, kube.ModeAnnotationPrefix)
-	})
-	return err
-}
-
-func (m *meta) object() metav1.ObjectMeta {
-	out := metav1.ObjectMeta{Name: m.Name, Namespace: m.Namespace, Labels: m.Labels, Annotations: m.Annotations}
-	for _, o := range m.OwnerReferences {
-		out.OwnerReferences = append(out.OwnerReferences, metav1.OwnerReference{Kind: o.Kind, Name: o.Name, Controller: o.Controller})
-	}
-	return out
-}
-
-// trimmed is the subset of fields that Bulkhead reads from pods, namespaces, nodes and Services.
-type trimmed struct {
-	Metadata meta `json:"metadata"`
-	Spec     struct {
-		NodeName       string      `json:"nodeName,omitempty"` // Pod
-		ServiceAccount string      `json:"serviceAccountName,omitempty"`
-		HostNetwork    bool        `json:"hostNetwork,omitempty"`
-		Containers     []container `json:"containers,omitempty"`
-		InitContainers []container `json:"initContainers,omitempty"`
-
-		Type        corev1.ServiceType   `json:"type,omitempty"` // Service
-		Selector    map[string]string    `json:"selector,omitempty"`
-		ClusterIP   string               `json:"clusterIP,omitempty"`
-		ClusterIPs  []string             `json:"clusterIPs,omitempty"`
-		ExternalIPs []string             `json:"externalIPs,omitempty"`
-		Ports       []corev1.ServicePort `json:"ports,omitempty"`
-
-		ExternalTrafficPolicy corev1.ServiceExternalTrafficPolicy  `json:"externalTrafficPolicy,omitempty"`
-		InternalTrafficPolicy *corev1.ServiceInternalTrafficPolicy `json:"internalTrafficPolicy,omitempty"`
-		SessionAffinity       corev1.ServiceAffinity               `json:"sessionAffinity,omitempty"`
-
-		PodCIDR  string   `json:"podCIDR,omitempty"` // Node
-		PodCIDRs []string `json:"podCIDRs,omitempty"`
-	} `json:"spec,omitzero"`
-	Status struct {
-		Phase      corev1.PodPhase `json:"phase,omitempty"` // Pod
-		PodIP      string          `json:"podIP,omitempty"`
-		PodIPs     []corev1.PodIP  `json:"podIPs,omitempty"`
-		StartTime  *metav1.Time    `json:"startTime,omitempty"`
-		Conditions unready         `json:"conditions,omitempty"`
-
-		LoadBalancer *corev1.LoadBalancerStatus `json:"loadBalancer,omitempty"` // Service
-		Addresses    []corev1.NodeAddress       `json:"addresses,omitempty"`    // Node
-	} `json:"status,omitzero"`
-}
-
-// unready is a list of conditions that, when decoded, keeps only a Ready condition whose status is not True. Changes to
-// other conditions therefore do not count as updates of the object.
-type unready []condition
-
-type condition struct {
-	Type   string `json:"type"`
-	Status string `json:"status"`
-}
-
-func (u *unready) UnmarshalJSON(data []byte) error {
-	err := json.Unmarshal(data, (*[]condition)(u))
-	*u = slices.DeleteFunc(*u, func(c condition) bool {
-		return c.Type != string(corev1.PodReady) || c.Status == string(corev1.ConditionTrue)
-	})
-	return err
-}
-
-type container struct {
-	Ports         []corev1.ContainerPort         `json:"ports,omitempty"`
-	RestartPolicy *corev1.ContainerRestartPolicy `json:"restartPolicy,omitempty"`
-}
-
-func containers(list []container) []corev1.Container {
-	var out []corev1.Container
-	for _, c := range list {
-		if len(c.Ports) > 0 {
-			out = append(out, corev1.Container{Ports: c.Ports, RestartPolicy: c.RestartPolicy})
-		}
-	}
-	return out
-}
-
 // item is an object with its version, in the form that a reflector expects.
 type item struct {
 	metav1.TypeMeta
@@ -215,7 +102,8 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	}
 	o := &Object{Kind: kind}
 	out := itemOf(o, &t.Metadata)
-	switch m := t.Metadata.object(); kind {
+	m := t.Metadata.object()
+	switch kind {
 	case Pods:
 		p := corev1.Pod{ObjectMeta: m}
 		p.Spec.NodeName = t.Spec.NodeName
@@ -255,6 +143,7 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		}
 		o.Service, o.Wrong = kube.Service(&s)
 	}
+	// Data omits the metadata that changes without affecting policies, and has a creation time only for a Node.
 	t.Metadata.ResourceVersion = ""
 	t.Metadata.Generation = 0
 	t.Metadata.Made = o.Made
@@ -277,6 +166,7 @@ func ownership(p *corev1.Pod, service identity.Service) identity.Ownership {
 	return 0
 }
 
+// itemOf copies the namespace, name and UID from m to o, and wraps o for a reflector.
 func itemOf(o *Object, m *meta) *item {
 	o.Namespace = m.Namespace
 	o.Name = m.Name
@@ -300,72 +190,4 @@ func readSlice(decode func(into any) error) (*item, error) {
 	out := itemOf(o, &t.Metadata)
 	o.Endpoints.Service, o.Endpoints.List, o.Wrong = kube.EndpointSlice(raw)
 	return out, nil
-}
-
-// serverManagedFields lists the metadata fields that the API server maintains.
-var serverManagedFields = []string{"creationTimestamp", "generation", "managedFields", "resourceVersion", "selfLink", "uid"}
-
-// lastApplied is the annotation in which kubectl keeps a copy of the whole object.
-const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
-
-// readPolicy converts a policy to text, including its unknown fields.
-func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
-	var raw json.RawMessage
-	var t struct {
-		APIVersion string       `json:"apiVersion"`
-		Metadata   meta         `json:"metadata"`
-		Status     PolicyStatus `json:"status"`
-	}
-	if err := errors.Join(decode(&raw), json.Unmarshal(raw, &t)); err != nil {
-		return nil, err
-	}
-	var all, metadata, annotations map[string]json.RawMessage
-	if err := errors.Join(json.Unmarshal(raw, &all), json.Unmarshal(all["metadata"], &metadata)); err != nil {
-		return nil, err
-	}
-	for _, field := range serverManagedFields {
-		delete(metadata, field)
-	}
-	if metadata["annotations"] != nil && json.Unmarshal(metadata["annotations"], &annotations) == nil {
-		delete(annotations, lastApplied)
-		if delete(metadata, "annotations"); len(annotations) > 0 {
-			metadata["annotations"] = marshal(annotations)
-		}
-	}
-	delete(all, "status")
-	all["metadata"] = marshal(metadata)
-	if t.APIVersion == "" { // the items of a list omit it
-		all["apiVersion"], all["kind"] = marshal(resources[kind].group+"/"+resources[kind].versions[0]), marshal(kind.One())
-	}
-	text, err := policyText(all)
-	if err != nil {
-		return nil, fmt.Errorf("%s %s: %w", kind.One(), Key(t.Metadata.Namespace, t.Metadata.Name), err)
-	}
-	o := &Object{Kind: kind, Policy: string(text)}
-	if kind.Native() {
-		status := t.Status
-		o.Generation = t.Metadata.Generation
-		o.ResourceVersion = t.Metadata.ResourceVersion
-		o.Status = &status
-		for _, c := range status.Conditions {
-			if c.Type == ConditionAccepted && c.ObservedGeneration == o.Generation {
-				o.Accepted = c.Status == metav1.ConditionTrue
-				o.Refused = c.Status == metav1.ConditionFalse
-			}
-		}
-	}
-	out := itemOf(o, &t.Metadata)
-	metadata["uid"] = marshal(t.Metadata.UID)
-	all["metadata"] = marshal(metadata)
-	o.Data = marshal(all)
-	return out, nil
-}
-
-// marshal encodes a value that was decoded from JSON, so encoding cannot fail.
-func marshal(v any) json.RawMessage {
-	out, err := json.Marshal(v)
-	if err != nil {
-		panic(err)
-	}
-	return out
 }

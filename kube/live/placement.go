@@ -88,8 +88,11 @@ var nodeOperators = map[corev1.NodeSelectorOperator]selection.Operator{
 // meetsAll reports whether set satisfies all requirements. A requirement that cannot be parsed counts as satisfied, so
 // that it never causes a node's firewall to be removed.
 func meetsAll(requirements []corev1.NodeSelectorRequirement, set labels.Set) bool {
-	return !slices.ContainsFunc(requirements, func(r corev1.NodeSelectorRequirement) bool {
+	for _, r := range requirements {
 		parsed, err := labels.NewRequirement(r.Key, nodeOperators[r.Operator], r.Values)
-		return err == nil && !parsed.Matches(set)
-	})
+		if err == nil && !parsed.Matches(set) {
+			return false
+		}
+	}
+	return true
 }

@@ -46,10 +46,12 @@ func (t fieldTree) strip(message []byte) ([]byte, error) {
 		}
 		field := message[:size]
 		message = message[size:]
-		switch subtree, named := t[number]; {
+		subtree, named := t[number]
+		switch {
 		case !named || wireType != protowire.BytesType:
 			out = append(out, field...)
-		case subtree != nil:
+		case subtree == nil: // drop the whole field
+		default:
 			_, _, tagSize := protowire.ConsumeTag(field)
 			value, _ := protowire.ConsumeBytes(field[tagSize:])
 			value, err := subtree.strip(value)

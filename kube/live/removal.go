@@ -167,6 +167,7 @@ func (r *Removal) Removed(ctx context.Context) (bool, error) {
 		case present:
 			return false, nil
 		case unreachable:
+			// Further tries are only worthwhile to confirm a deletion.
 			if try >= removalTries || (try == 2 && !deleted) {
 				return false, errors.New("the API server does not say")
 			}

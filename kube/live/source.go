@@ -96,6 +96,7 @@ func (s *Source) updateReachability(err error) {
 	defer s.mu.Unlock()
 	s.asked = true
 	if reached == s.reached && unauthorized == s.unauthorized {
+		// The state is unchanged, so nothing is logged, but the cause of an outage may differ.
 		if !reached && !unauthorized {
 			s.why = errorText(err)
 		}

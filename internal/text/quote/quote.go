@@ -23,7 +23,8 @@ func Text(s string) string {
 	}
 	var b strings.Builder
 	for i, r := range s {
-		switch _, size := utf8.DecodeRuneInString(s[i:]); {
+		_, size := utf8.DecodeRuneInString(s[i:])
+		switch {
 		case r == utf8.RuneError && size == 1:
 			fmt.Fprintf(&b, `\x%02x`, s[i])
 		case unprintable(r):
@@ -44,11 +45,12 @@ func JSON(text []byte) []byte {
 	}
 	var out []byte
 	for _, r := range string(text) {
-		switch a, b := utf16.EncodeRune(r); {
+		switch {
 		case !needsJSONEscape(r):
 			out = utf8.AppendRune(out, r)
 		case r > 0xffff:
-			out = fmt.Appendf(out, `\u%04x\u%04x`, a, b)
+			high, low := utf16.EncodeRune(r) // JSON needs a surrogate pair
+			out = fmt.Appendf(out, `\u%04x\u%04x`, high, low)
 		default:
 			out = fmt.Appendf(out, `\u%04x`, r)
 		}
