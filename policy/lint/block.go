@@ -199,7 +199,7 @@ func (l *linter) redundantItems(r *rule) {
 		if isFirstCopy && slices.Contains(r.ports[i+1:], r.ports[i]) {
 			continue // the later duplicate is reported
 		}
-		if !l.strayPort(r, i-1) && !l.strayPort(r, i) {
+		if !l.strayPort(r, i-1) && !l.strayPort(r, i) { // strayPorts reports both items of such a pair
 			l.add(r.owner, r.portPath(i), checkRedundant, "%s is covered by other items of the same list", r.Ports[i]).
 				fix("remove it").as(Note)
 		}

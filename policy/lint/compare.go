@@ -16,7 +16,9 @@ func (p peer) within(q peer) bool {
 		return true
 	case p.kind == policy.PeerPods && q.isNetwork(policy.NetworkCluster):
 		return true
-	case p.kind != q.kind, q.narrowed && !p.narrowed:
+	case p.kind != q.kind:
+		return false
+	case q.narrowed && !p.narrowed:
 		return false
 	}
 	//exhaustive:enforce
@@ -71,13 +73,14 @@ func (p peer) disjoint(q peer) bool {
 // within reports whether list admits everything that p admits.
 func (p ports) within(list []ports) bool {
 	reach := p.low // all ports of p below reach are covered
+	// The list is not sorted, so scan it again whenever reach has advanced.
 	for again := true; again; {
 		again = false
 		for _, q := range list {
 			switch {
-			case q.every, !p.every && q == p:
+			case q.every || q == p:
 				return true
-			case p.every || q.protocol != p.protocol || q.name != "":
+			case p.every || q.protocol != p.protocol || q.name != "": // q covers no part of p for certain
 			case p.name != "":
 				if q.low <= 1 && q.high == 65535 {
 					return true // q has every port, so it includes any named one

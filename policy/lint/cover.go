@@ -13,7 +13,7 @@ func (r *rule) intersects(b *rule) bool {
 }
 
 // cover selects rules from by that together match every peer and port of r. It prefers rules that
-// cover r alone. all is false if there is no such selection.
+// cover r alone. all is false if there is no such selection. It sorts by.
 func cover(r *rule, by []*rule) (used []*rule, all bool) {
 	type cell struct{ peer, port int }
 	slices.SortStableFunc(by, func(a, b *rule) int {

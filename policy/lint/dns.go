@@ -124,7 +124,10 @@ func (l *linter) learnResolvers() {
 func (l *linter) anyDNSRule(p *policy.Policy, test func(*rule) bool) bool {
 	for _, list := range [][]*rule{l.dnsRules.byPolicy[p], l.dnsRules.cluster, l.dnsRules.byNamespace[p.Namespace]} {
 		for _, r := range list {
-			if !l.countPair() || (isRelevant(r.owner, p) && test(r)) {
+			if !l.countPair() {
+				return true
+			}
+			if isRelevant(r.owner, p) && test(r) {
 				return true
 			}
 		}

@@ -34,7 +34,7 @@ func (l *linter) serviceEndpoints(r *rule, path, name string) {
 }
 
 // apiServerPort reports a rule that names the port of the API server's Service instead of the port
-// on which the API server listens.
+// on which the API server listens. It returns true if it added a finding.
 func (l *linter) apiServerPort(r *rule, p ports, path string) bool {
 	const servicePort = 443
 	if l.view == nil || r.dir != policy.Egress || p.low != servicePort {

@@ -37,7 +37,8 @@ func (l *linter) discountMissing() {
 		f := &l.findings[i]
 		doubtfulTypo := f.Check == checkTypo && !oneLetter(f.Old, f.New)
 		if doubtfulTypo || slices.Contains(absenceChecks, f.Check) {
-			f.as(Note).Message += fmt.Sprintf(" (the inventory may be incomplete; not read: %s)", firstFew(l.options.Unread))
+			f.Severity = Note
+			f.Message += fmt.Sprintf(" (the inventory may be incomplete; not read: %s)", firstFew(l.options.Unread))
 		}
 	}
 }

@@ -115,7 +115,8 @@ func (l *linter) countPair() bool {
 	return l.pairs <= l.options.Bound
 }
 
-// add records a finding at a path of a policy, unless the policy ignores the check.
+// add records a finding at a path of a policy, unless the policy ignores the check. The caller may modify the result
+// until the next call.
 func (l *linter) add(p *policy.Policy, path, check, format string, args ...any) *Finding {
 	kind := checkOf(check)
 	f := Finding{Check: check, Severity: kind.Severity, Policy: p.Key().String(), Path: path, Message: fmt.Sprintf(format, args...)}
@@ -219,7 +220,8 @@ func (l *linter) expiry(r *rule) {
 		return
 	}
 	path := r.path() + ".expires"
-	switch left := r.Expires.Sub(l.options.Now); {
+	left := r.Expires.Sub(l.options.Now)
+	switch {
 	case left <= 0:
 		l.add(r.owner, path, checkExpired, "the rule expired on %s and has no effect", day(r.Expires)).
 			fix("remove it, or give it a later date")

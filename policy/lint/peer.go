@@ -83,20 +83,27 @@ func (l *linter) podPeer(r *rule, path string, x policy.Peer, p peer) {
 	if x.PodSelector == nil {
 		at = namespaces
 	}
-	switch {
-	case hosts > 0:
+	if hosts > 0 {
 		l.add(r.owner, at, checkHostNetwork,
 			"%s matches only workloads in their node's network (%d); they are known by the node's address", x, hosts).
 			fix("in a %s use nodes: {} or network: node, elsewhere an ipBlock of the nodes' addresses", policy.KindPolicy)
-	case x.NamespaceSelector == nil && l.outsideView(r.owner):
-	case l.noNamespace(r.owner, namespaces, x.NamespaceSelector, p.pods.namespaces):
-	case x.PodSelector != nil && l.typos(r.owner, pods, x.PodSelector, l.known.pods):
-	default:
-		f := l.add(r.owner, at, checkNobody, "%s matches no known workload%s", x, l.otherNamespaceHint(x, r.owner))
-		f.fix("correct the labels, or remove the peer%s", l.jobHint())
-		if l.options.Partial && !p.pods.namespaces.valuesOf(nameLabel).single() { // it may be in a namespace outside the inventory
-			f.as(Note)
-		}
+		return
+	}
+	if x.NamespaceSelector == nil && l.outsideView(r.owner) {
+		return
+	}
+	// Report the most specific cause.
+	reported := l.noNamespace(r.owner, namespaces, x.NamespaceSelector, p.pods.namespaces)
+	if !reported && x.PodSelector != nil {
+		reported = l.typos(r.owner, pods, x.PodSelector, l.known.pods)
+	}
+	if reported {
+		return
+	}
+	f := l.add(r.owner, at, checkNobody, "%s matches no known workload%s", x, l.otherNamespaceHint(x, r.owner))
+	f.fix("correct the labels, or remove the peer%s", l.jobHint())
+	if l.options.Partial && !p.pods.namespaces.valuesOf(nameLabel).single() { // it may be in a namespace outside the inventory
+		f.as(Note)
 	}
 }
 

@@ -50,12 +50,16 @@ func (l *linter) port(r *rule, i int, servers []*identity.Workload, known bool) 
 		l.add(r.owner, path+".protocol", checkNever, "%s does not apply to these peers, which are all in the other address family",
 			p.protocol).
 			fix("write %s", otherICMP(p.protocol)).replace(p.protocol.String(), otherICMP(p.protocol).String())
-	case l.apiServerPort(r, p, path+".port"):
-	case !known || len(servers) == 0:
-	case p.name != "":
-		l.portName(r, p, path+".port", servers)
 	default:
-		l.servicePort(r, r.Ports[i], p, path+".port", servers)
+		reported := l.apiServerPort(r, p, path+".port")
+		if reported || !known || len(servers) == 0 {
+			return
+		}
+		if p.name != "" {
+			l.portName(r, p, path+".port", servers)
+		} else {
+			l.servicePort(r, r.Ports[i], p, path+".port", servers)
+		}
 	}
 }
 
@@ -106,7 +110,7 @@ func (r *rule) namesForAllProtocols(name string) bool {
 func (l *linter) portName(r *rule, p ports, path string, servers []*identity.Workload) {
 	anyProtocol := r.namesForAllProtocols(p.name)
 	if anyProtocol && p.protocol != identity.TCP {
-		return
+		return // report the name once, not for each protocol
 	}
 	var names []string
 	otherProtocols := map[identity.Protocol]bool{}

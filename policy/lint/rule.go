@@ -148,7 +148,7 @@ func ranges(x policy.Peer) []netip.Prefix {
 func readPort(x policy.Port) ports {
 	out := ports{protocol: cmp.Or(x.Protocol, identity.TCP), high: 65535}
 	switch {
-	case x.Port == nil:
+	case x.Port == nil: // all ports
 	case x.Port.Type == intstr.String:
 		out.name = x.Port.StrVal
 	default:

@@ -20,7 +20,8 @@ func tiered(p *policy.Policy) bool { return p.Spec.Tier != policy.NamespaceTier 
 // blank reports keys without a value, which suggest an omission or a truncated file.
 func (l *linter) blank(p *policy.Policy) {
 	for _, path := range p.Blank {
-		switch _, label, isLabel := strings.Cut(path, ".matchLabels["); {
+		_, label, isLabel := strings.Cut(path, ".matchLabels[")
+		switch {
 		case path == "spec.podSelector":
 			l.add(p, path, checkBlank, "podSelector is missing: the policy selects every workload%s", namespaceSuffix(p)).
 				fix("add a selector, or write podSelector: {}")
@@ -57,11 +58,29 @@ func (l *linter) selected(p *policy.Policy) {
 	case hosts > 0:
 		l.add(p, path, checkHostNetwork, "%s matches only workloads in their node's network (%d); the policy selects nothing",
 			formatSelector(selector), hosts).fix("protect the node itself by its host firewall")
-	case clusterWide(p) && l.noNamespace(p, "spec.namespaceSelector", p.Spec.NamespaceSelector, subject.namespaces):
+	default:
+		l.reportNothingSelected(p, subject)
+	}
+}
+
+// reportNothingSelected reports the most specific reason why a policy selects no workload.
+func (l *linter) reportNothingSelected(p *policy.Policy, subject pods) {
+	const path = "spec.podSelector"
+	selector := &p.Spec.PodSelector
+	switch {
+	case clusterWide(p):
+		reported := l.noNamespace(p, "spec.namespaceSelector", p.Spec.NamespaceSelector, subject.namespaces)
+		if reported {
+			return
+		}
 	case l.outsideView(p) && l.isExplicit(p, "metadata", "namespace"):
-	case !clusterWide(p) && len(l.view.In(p.Namespace)) == 0:
+		return // the view cannot tell which workloads the namespace has
+	case len(l.view.In(p.Namespace)) == 0:
 		l.reportEmptyNamespace(p, subject)
-	case !l.typos(p, path, selector, l.known.pods):
+		return
+	}
+	reported := l.typos(p, path, selector, l.known.pods)
+	if !reported {
 		l.add(p, path, checkNothing, "%s selects no known workload%s", formatSelector(selector), namespaceSuffix(p)).
 			fix("correct the labels: %s%s", l.hint(p), l.jobHint())
 	}
@@ -138,15 +157,16 @@ func (l *linter) servicesOf(p *policy.Policy) string {
 // matching lists the selected workloads, and counts the host-network ones that the labels match.
 func (l *linter) matching(p pods) (selected []*identity.Workload, hosts int) {
 	for _, w := range l.candidates(p) {
-		switch {
-		case !p.matchWherever(w):
-		case w.HostNetwork:
+		if !p.matchWherever(w) {
+			continue
+		}
+		if w.HostNetwork {
 			hosts++
-		default:
+		} else {
 			selected = append(selected, w)
 		}
 	}
-	if len(selected) == 0 {
+	if len(selected) == 0 { // the selector may be meant for a job that is not running
 		for _, w := range l.past {
 			if p.matchWherever(w) {
 				selected = append(selected, w)
@@ -164,7 +184,7 @@ func (l *linter) candidates(p pods) []*identity.Workload {
 	}
 	for k, c := range p.own {
 		switch {
-		case !c.single(), k == identity.ServiceAccountLabel:
+		case !c.single() || k == identity.ServiceAccountLabel: // the view has no index for these terms
 		case k == identity.ServiceLabel:
 			supersets = append(supersets, l.view.WithServiceLabel(c.values[0]))
 		default:
@@ -186,7 +206,7 @@ func (l *linter) candidates(p pods) []*identity.Workload {
 	return out
 }
 
-// contradicts reports an unsatisfiable selector.
+// contradicts adds a finding for an unsatisfiable selector, and returns true if it did.
 func (l *linter) contradicts(p *policy.Policy, path string, s *metav1.LabelSelector) bool {
 	key := readLabels(s).contradiction()
 	if key == "" {
@@ -203,13 +223,15 @@ func (l *linter) contradicts(p *policy.Policy, path string, s *metav1.LabelSelec
 	return true
 }
 
-// noNamespace reports a namespace selector that selects no known namespace.
+// noNamespace returns true if a namespace selector selects no known namespace. It then adds a finding, unless the
+// namespace may be outside a partial view.
 func (l *linter) noNamespace(p *policy.Policy, path string, s *metav1.LabelSelector, want labels) bool {
 	matches := func(namespace string) bool { return want.matches(namespaceLabels(l.view.In(namespace)[0])) }
 	if s == nil || slices.ContainsFunc(l.known.namespaces, matches) {
 		return false
 	}
-	if !l.typos(p, path, s, l.known.namespaceLabels) && !l.options.Partial {
+	reportedTypo := l.typos(p, path, s, l.known.namespaceLabels)
+	if !reportedTypo && !l.options.Partial {
 		l.add(p, path, checkNoNamespace, "%s matches no namespace that has workloads", formatSelector(s)).
 			fix("correct the labels; a namespace's name is label %s, and those with workloads are %s",
 				nameLabel, firstFew(l.known.namespaces))

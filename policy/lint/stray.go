@@ -54,7 +54,11 @@ func isWholeNamespace(p policy.Peer) bool {
 
 // strayPort reports whether port i and the next one are a protocol and a number that belong together.
 func (l *linter) strayPort(r *rule, i int) bool {
-	if i < 0 || i+1 >= len(r.Ports) || (r.Ports[i].Port == nil) == (r.Ports[i+1].Port == nil) {
+	if i < 0 || i+1 >= len(r.Ports) {
+		return false
+	}
+	exactlyOneHasPort := (r.Ports[i].Port == nil) != (r.Ports[i+1].Port == nil)
+	if !exactlyOneHasPort {
 		return false
 	}
 	protocol := i

@@ -68,7 +68,7 @@ func (l *linter) exposures() []exposure {
 				continue
 			}
 			for _, b := range l.view.Backends(identity.VIPKey{Addr: s.Addrs[0], Protocol: p.Protocol, Port: p.Port}) {
-				on := names[:2]
+				on := names[:2] // nodePortBypass has checked that there are two nodes
 				if s.LocalTraffic {
 					on = []string{l.view.NodeNameOf(b.Workload)}
 				}

@@ -80,12 +80,12 @@ func uses(path string, s *metav1.LabelSelector) []use {
 	}
 	for i, e := range s.MatchExpressions {
 		at := fmt.Sprintf("%s.matchExpressions[%d]", path, i)
-		not := e.Operator == metav1.LabelSelectorOpNotIn || e.Operator == metav1.LabelSelectorOpDoesNotExist
+		excludes := e.Operator == metav1.LabelSelectorOpNotIn || e.Operator == metav1.LabelSelectorOpDoesNotExist
 		if len(e.Values) == 0 {
-			out = append(out, use{key: e.Key, path: at + ".key", keyPath: at + ".key", excludes: not})
+			out = append(out, use{key: e.Key, path: at + ".key", keyPath: at + ".key", excludes: excludes})
 		}
 		for j, v := range e.Values {
-			out = append(out, use{key: e.Key, value: v, path: fmt.Sprintf("%s.values[%d]", at, j), keyPath: at + ".key", excludes: not})
+			out = append(out, use{key: e.Key, value: v, path: fmt.Sprintf("%s.values[%d]", at, j), keyPath: at + ".key", excludes: excludes})
 		}
 	}
 	return out
@@ -95,11 +95,13 @@ func uses(path string, s *metav1.LabelSelector) []use {
 func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, known map[string][]string) bool {
 	found := false
 	for _, u := range uses(path, s) {
-		found = l.typo(p, u, known) || found
+		reported := l.typo(p, u, known)
+		found = found || reported
 	}
 	return found
 }
 
+// typo is like typos for one label.
 func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
 	values, has := known[u.key]
 	if !has {

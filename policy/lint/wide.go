@@ -100,7 +100,13 @@ func (l *linter) withoutPeers(r *rule) {
 		if r.dir == policy.Egress && !tiered(r.owner) && !l.overridesEgress(r) {
 			f.as(Note) // this equals not isolating egress, and many charts do it by default
 		}
-	} else if !r.onlyDNS() && !l.strayRule(r) {
+		return
+	}
+	if r.onlyDNS() {
+		return
+	}
+	reported := l.strayRule(r)
+	if !reported {
 		l.add(r.owner, r.path(), checkEverybody, "the rule opens %s %s any peer, inside and outside of the cluster",
 			names(r.Ports), key).
 			fix("list the peers under %s, unless the port is meant to be public", key)
