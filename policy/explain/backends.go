@@ -52,7 +52,8 @@ func proxyNote(view *identity.View, c policy.Connection, to identity.Destination
 	if s.InternalLocal && c.Client.Workload != nil && slices.Contains(s.ClusterIPs, to.Addr) {
 		node := view.NodeNameOf(c.Client.Workload)
 		note = fmt.Sprintf("; with internalTrafficPolicy Local, only the backends on node %s receive this client", node)
-		if !slices.ContainsFunc(to.Backends, func(b identity.Backend) bool { return !b.Known() || view.NodeNameOf(b.Workload) == node }) {
+		mayBeLocal := func(b identity.Backend) bool { return !b.Known() || view.NodeNameOf(b.Workload) == node }
+		if !slices.ContainsFunc(to.Backends, mayBeLocal) {
 			note += ", and it has none, so the proxy drops the connection"
 		}
 	}
@@ -83,9 +84,10 @@ func representative(view *identity.View, set *policy.Set, c policy.Connection, d
 	if len(backends) == 0 {
 		return c
 	}
-	i := max(0, slices.IndexFunc(backends, func(b policy.BackendDecision) bool {
+	sameVerdicts := func(b policy.BackendDecision) bool {
 		return b.Egress.Verdict == d.Egress.Verdict && b.Ingress.Verdict == d.Ingress.Verdict
-	}))
+	}
+	i := max(0, slices.IndexFunc(backends, sameVerdicts)) // the first backend if none has the same verdicts
 	c.Server = backends[i].Server
 	c.Port = backends[i].Port
 	return c

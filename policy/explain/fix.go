@@ -144,6 +144,7 @@ func (a *explainer) renew(p *policy.Policy) *Fix {
 // allows reports whether this end allows the connection once a policy is added to the set.
 func (a *explainer) allows(p policy.Policy) bool {
 	if old := a.set.Find(p.Key()); old != nil {
+		// Omit the expired rules, because Set.With would make them effective again.
 		var rules []policy.Rule
 		for i, r := range p.Rules(a.dir) {
 			if i >= len(old.Rules(a.dir)) || !a.expired(old, i) {

@@ -75,12 +75,13 @@ func (a *explainer) peerOf(p *policy.Policy) policy.Peer {
 // HostPeer returns the native peer for an address of the API server or of a node. It selects all nodes,
 // because the node at the other end changes when pods move.
 func HostPeer(v *identity.View, a netip.Addr, port uint16) (policy.Peer, bool) {
-	node := v.NodeAt(a) != ""
-	isEndpoint := func(e identity.Endpoint) bool { return e.Addr == a && (!node || e.Port == port) }
+	isNode := v.NodeAt(a) != ""
+	// On a node, only the API server's own port counts as the API server.
+	isEndpoint := func(e identity.Endpoint) bool { return e.Addr == a && (!isNode || e.Port == port) }
 	if slices.ContainsFunc(v.APIServer(), isEndpoint) {
 		return policy.Peer{APIServer: true}, true
 	}
-	return policy.Peer{NodeSelector: &metav1.LabelSelector{}}, node
+	return policy.Peer{NodeSelector: &metav1.LabelSelector{}}, isNode
 }
 
 // selectorOf returns the selector of a workload's service in a native policy, or the labels of a workload without one.

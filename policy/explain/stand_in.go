@@ -54,7 +54,7 @@ func StandIn(
 	return chosen, fmt.Sprintf("%s represents %s with the same verdict", pair, compared), nil
 }
 
-// prefer returns the connections that satisfy a condition, or all if none does.
+// prefer returns the connections that satisfy a condition, or all if none does. It filters in place.
 func prefer(all []policy.Connection, condition func(policy.Connection) bool) []policy.Connection {
 	if !slices.ContainsFunc(all, condition) {
 		return all

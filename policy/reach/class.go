@@ -184,7 +184,9 @@ func (v *vocabulary) cells() []*class {
 		}
 		c := &class{name: p.String(), addrs: []netip.Addr{hostIn(free)}}
 		switch {
-		case world[p], p.Bits() == 0 && !v.world:
+		case world[p]:
+			c.name = World
+		case p.Bits() == 0 && !v.world: // no policy names the world, so all remaining addresses count as the world
 			c.name = World
 		case p.Bits() == 0:
 			c.name = "unassigned addresses"

@@ -139,7 +139,8 @@ func (r region) String() string {
 	if len(r) == 0 {
 		return "nothing"
 	}
-	switch complement := everything.without(withBothICMP(r)); {
+	complement := everything.without(withBothICMP(r))
+	switch {
 	case len(complement) == 0:
 		return "everything"
 	case len(r.names()) > len(complement.names())+1:

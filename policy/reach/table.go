@@ -70,6 +70,7 @@ func (t *table) at(a netip.Addr) region {
 
 // same reports whether two sides allow and deny the same traffic, ignoring rule names.
 func same(a, b policy.Side) bool {
+	// x is a copy in both functions, so overwriting its rule only excludes the rule from the comparison.
 	sameEntry := func(x, y policy.Entry) bool {
 		x.Rule = y.Rule
 		return x == y

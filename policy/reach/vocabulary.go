@@ -92,7 +92,8 @@ func (v *vocabulary) rule(p *policy.Policy, r policy.Rule) {
 
 func (v *vocabulary) network(name string) {
 	switch name {
-	case "", policy.NetworkNode, policy.NetworkDNS:
+	case "": // the peer is not a network
+	case policy.NetworkNode, policy.NetworkDNS: // these have classes of their own; see others
 	case policy.NetworkWorld:
 		v.world = true
 		v.add(v.view.World())

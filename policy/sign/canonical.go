@@ -61,9 +61,11 @@ func Open(text []byte) (*Document, error) {
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(text))
 	var root, more yaml.Node
-	if err := dec.Decode(&root); errors.Is(err, io.EOF) {
+	err := dec.Decode(&root)
+	if errors.Is(err, io.EOF) {
 		return nil, ErrEmpty
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, fmt.Errorf("not YAML: %w", err)
 	}
 	if err := dec.Decode(&more); !errors.Is(err, io.EOF) {
@@ -194,6 +196,7 @@ func mapping(n *yaml.Node, depth int) (any, error) {
 		}
 		out[key.Value] = v
 	}
+	// Nulls are removed only at the end, so that a repeated key is also detected if its first value is null.
 	maps.DeleteFunc(out, func(_ string, v any) bool { return v == nil })
 	return out, nil
 }

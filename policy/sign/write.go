@@ -21,7 +21,7 @@ import (
 // the document by its number.
 func File(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byte, int, error) {
 	var out []byte
-	n := 0
+	count := 0
 	for i, part := range policy.Split(text) {
 		signed, changed, err := Text(part, key, now, renew)
 		switch {
@@ -30,11 +30,11 @@ func File(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 		case err != nil:
 			return nil, 0, fmt.Errorf("document %d: %w", i+1, err)
 		case changed:
-			n++
+			count++
 		}
 		out = append(out, signed...)
 	}
-	return out, n, nil
+	return out, count, nil
 }
 
 // Text signs one document and reports whether it changed. Unless renew is set, it leaves a document

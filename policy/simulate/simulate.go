@@ -157,11 +157,11 @@ func Compare(from *World, to World, edges []Edge) Report {
 
 // compare evaluates the pairs of workloads of an edge, and records the rules of the new world that took part.
 func compare(from, to *World, e *Edge, rules map[string]bool) (worst effect, out Change) {
-	worst = allowed + 1
+	worst = allowed + 1 // above every effect, so that the first pair sets out
 	for q := range e.pairs {
 		after := to.evaluate(q)
-		before := evaluation{}
 		after.addRulesTo(rules)
+		var before evaluation // the zero value denies
 		switch {
 		case from != nil:
 			before = from.evaluate(q)
@@ -219,71 +219,4 @@ func effectOf(before, after *evaluation, passed bool) effect {
 		return denied
 	}
 	return allowed
-}
-
-// evaluation is the result of a connection in one world.
-type evaluation struct {
-	policy.Decision                // the decision of policy, regardless of modes
-	outcome         policy.Verdict // the verdict after modes are applied
-}
-
-func (w *World) evaluate(q policy.Connection) evaluation {
-	d := w.Judge(q)
-	if w.Outcome == nil {
-		return evaluation{d, d.Verdict}
-	}
-	return evaluation{d, w.Outcome(d, q)}
-}
-
-// decider returns the direction, rule and reason of the side that decides a connection. If the packets are dropped, it
-// is the side that drops them, taking modes into account.
-func (w *World) decider(result *evaluation, q policy.Connection) (policy.Direction, string, string) {
-	d := result.Decision
-	if result.outcome == policy.Deny && w.Outcome != nil {
-		egressOnly := d
-		egressOnly.Ingress.Verdict = policy.Allow
-		if w.Outcome(egressOnly, q) != policy.Deny {
-			d.Egress.Verdict = policy.Allow // the client's mode lets the connection pass
-		}
-	}
-	return decider(d)
-}
-
-// decider returns the direction, rule and reason of the side that denies. If both sides allow, it prefers a side with a
-// matching rule.
-func decider(d policy.Decision) (policy.Direction, string, string) {
-	onlyEgressHasRule := d.Ingress.Verdict == policy.Allow && d.Ingress.Rule == "" && d.Egress.Rule != ""
-	if d.Egress.Verdict != policy.Allow || onlyEgressHasRule {
-		return policy.Egress, d.Egress.Rule, d.Egress.Reason
-	}
-	return policy.Ingress, d.Ingress.Rule, d.Ingress.Reason
-}
-
-// addRulesTo records the deciding and Pass rules of both sides.
-func (e *evaluation) addRulesTo(rules map[string]bool) {
-	for _, s := range []policy.SideDecision{e.Egress, e.Ingress} {
-		if s.Rule != "" {
-			rules[s.Rule] = true
-		}
-		for _, x := range s.Steps {
-			if x.Rule != "" && x.Outcome == "pass" {
-				rules[x.Rule] = true
-			}
-		}
-	}
-}
-
-// Strictest returns the decision and outcome for the pair of an edge's workloads with the worst outcome. ok is false if
-// an end has no known peer.
-func (w *World) Strictest(e *Edge) (d policy.Decision, outcome policy.Verdict, ok bool) {
-	for q := range e.pairs {
-		result := w.evaluate(q)
-		stricter := result.outcome < outcome || (result.outcome == outcome && result.Verdict < d.Verdict)
-		if !ok || stricter {
-			d = result.Decision
-			outcome = result.outcome
-			ok = true
-		}
-	}
-	return d, outcome, ok
 }

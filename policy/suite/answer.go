@@ -49,7 +49,8 @@ func (c *Cluster) ask(set *policy.Set, p *Probe) (policy.Decision, error) {
 	}
 	protocol, port := forFamily(p.Protocol, p.Port, to)
 	if p.PortName != "" {
-		if port = c.portNamed(server, to, p.PortName, protocol); port == 0 {
+		port = c.portNamed(server, to, p.PortName, protocol)
+		if port == 0 {
 			return none, fmt.Errorf("port %s: %s has no %s port of that name", p.PortName, p.Server, protocol)
 		}
 	}

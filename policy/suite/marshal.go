@@ -16,7 +16,7 @@ func (f *File) Marshal(comment []string) []byte {
 	}
 	fmt.Fprintf(&b, "apiVersion: %s\nkind: %s\nmetadata:\n  name: %s\ntests:\n", Version, Kind, quoted(f.Name))
 	if len(f.Tests) == 0 {
-		b.Truncate(b.Len() - 1)
+		b.Truncate(b.Len() - 1) // remove the line break after "tests:"
 		b.WriteString(" []\n")
 	}
 	for _, t := range f.Tests {

@@ -37,11 +37,12 @@ func Parse(name string, data []byte) ([]File, error) {
 			continue
 		}
 		r.lineOffset = d.Line - 1
-		switch kind := manifest.Value(root, "kind"); {
-		case kind == nil:
+		kind := manifest.Value(root, "kind")
+		switch {
+		case kind == nil: // skipped, like documents of other kinds
 		case kind.Value == Kind:
 			files = append(files, r.file(root))
-		case kind.Value != "PolicyList" && policy.Nearest(kind.Value, []string{Kind}) != "":
+		case kind.Value != "PolicyList" && policy.Nearest(kind.Value, []string{Kind}) != "": // PolicyList is similar, but a real kind
 			r.errorf(kind, "kind %q; did you mean %q?", kind.Value, Kind)
 		}
 	}

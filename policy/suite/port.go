@@ -34,9 +34,10 @@ func ParsePort(s string) (Port, error) {
 	protocol, err := identity.ParseProtocol(protocolText)
 	isBareNumber := strings.Trim(s, "0123456789") == "" // it is not read as a protocol number
 	wholeProtocol := port == "0" || (!hasPort && !isBareNumber)
-	switch {
-	case err != nil, portless(protocol) && !wholeProtocol:
+	if err != nil || (portless(protocol) && !wholeProtocol) {
 		return Port{}, fmt.Errorf("port %q: want PROTOCOL/PORT with TCP, UDP, SCTP or ICMP, for example TCP/80", s)
+	}
+	switch {
 	case portless(protocol):
 		return Port{Protocol: protocol}, nil
 	case !hasPort && protocol == identity.ICMPv6:

@@ -78,7 +78,7 @@ func ParseProbes(name string, data []byte) ([]Probe, error) {
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
 	}
-	if _, err := r.dec.Token(); err != nil {
+	if _, err := r.dec.Token(); err != nil { // the closing bracket
 		return nil, r.syntax(err)
 	}
 	if _, err := r.dec.Token(); err == nil {
@@ -244,12 +244,15 @@ func (p *Probe) readPort(value json.RawMessage) error {
 			return err
 		}
 	}
-	declared := p.Protocol
-	if protocol, port, ok := strings.Cut(s, "/"); ok && protocol != "" && p.setProtocol(protocol) == nil {
-		if p.Protocol != declared && p.hasField(`"protocol"`) {
-			return fmt.Errorf("%s: conflicts with protocol %s", value, declared)
+	if protocol, port, ok := strings.Cut(s, "/"); ok && protocol != "" {
+		declared := p.Protocol
+		err := p.setProtocol(protocol)
+		if err == nil { // otherwise the whole text is a port name
+			if p.Protocol != declared && p.hasField(`"protocol"`) {
+				return fmt.Errorf("%s: conflicts with protocol %s", value, declared)
+			}
+			s = port
 		}
-		s = port
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
 	low, high := numberRange(p.Protocol)

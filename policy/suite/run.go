@@ -70,7 +70,7 @@ func (r *Result) run(c *Cluster, set *policy.Set) error {
 
 // Ends resolves the names of both ends (see [Cluster.Find]).
 func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
-	if client == NameNode {
+	if client == NameNode { // "node" is the node of the server, so resolve the server first
 		if to, err = c.Find(server, nil); err != nil {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}
@@ -187,7 +187,8 @@ func ofFamily(m *Member, v4 bool) Member {
 func (c *Cluster) resolvePort(server Member, to netip.Addr, port Port) (identity.Protocol, uint16, error) {
 	protocol, number := forFamily(port.Protocol, port.Number, to)
 	if port.Name != "" {
-		if number = c.portNamed(server, to, port.Name, protocol); number == 0 {
+		number = c.portNamed(server, to, port.Name, protocol)
+		if number == 0 {
 			return 0, 0, fmt.Errorf("%s has no %s port named %s", server, protocol, port.Name)
 		}
 	}

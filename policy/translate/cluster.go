@@ -71,11 +71,13 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 	var denied, allowed []policy.Rule
 	for i, r := range c.source.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)
-		if !r.Expires.IsZero() && r.Action == policy.ActionAllow {
+		expires := !r.Expires.IsZero()
+		if expires && r.Action == policy.ActionAllow {
 			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire",
 				"the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
 			continue
-		} else if !r.Expires.IsZero() {
+		}
+		if expires {
 			c.lose(path+".expires", "a ClusterNetworkPolicy rule cannot expire", "the deny rule is written without an expiry")
 		}
 		if r.Severity != "" {
@@ -83,7 +85,7 @@ func (c *conversion) ordered(d policy.Direction) []policy.Rule {
 		}
 		rule, ok := c.clusterRule(path, d, r)
 		switch {
-		case !ok:
+		case !ok: // none of its peers, or none of its ports, could be converted
 		case r.Action == policy.ActionDeny:
 			denied = append(denied, split(rule)...)
 		default:
@@ -113,8 +115,8 @@ func everyPod() []policy.Peer {
 	return []policy.Peer{{NamespaceSelector: &metav1.LabelSelector{}}}
 }
 
-func (c *conversion) clusterRule(path string, d policy.Direction, r policy.Rule) (policy.Rule, bool) {
-	out := policy.Rule{Name: r.Name, Action: r.Action, Comment: slices.Clone(c.comments.rules[path])}
+func (c *conversion) clusterRule(path string, d policy.Direction, r policy.Rule) (out policy.Rule, ok bool) {
+	out = policy.Rule{Name: r.Name, Action: r.Action, Comment: slices.Clone(c.comments.rules[path])}
 	if r.Reason != "" {
 		out.Comment = append(out.Comment, r.Reason)
 	}
@@ -185,7 +187,7 @@ func (c *conversion) clusterPeer(path string, d policy.Direction, x policy.Peer)
 		return []policy.Peer{x}
 	case policy.PeerIPBlock:
 		if x.External {
-			break
+			break // reported as a loss below
 		}
 		if d == policy.Egress {
 			return remainingBlocks(x)

@@ -49,8 +49,9 @@ func Convert(p *policy.Policy, kind string) Result {
 	c := &conversion{source: p, comments: readComments(p.Text)}
 	nativeOnly := p.Kind == policy.KindGlobalPolicy || p.Kind == policy.KindAddressGroup
 	seesOtherLabels := p.Native() != (kind == policy.KindPolicy)
+	unchanged := p.Kind == kind || (nativeOnly && kind == policy.KindPolicy)
 	switch {
-	case p.Kind == kind, nativeOnly && kind == policy.KindPolicy:
+	case unchanged:
 		c.out = append(c.out, c.withComments(*p))
 	case nativeOnly:
 		c.lose("kind", fmt.Sprintf("%s has no equivalent of %s", kind, p.Kind), "nothing was written")
