@@ -31,7 +31,14 @@ const maxGroupCIDRs = 50_000
 func fromGroup(d *groupDocument) (Policy, *converter) {
 	c := &converter{}
 	m := &d.Metadata
-	p := Policy{Kind: KindAddressGroup, Namespace: m.Namespace, Name: m.Name, Labels: m.Labels, Annotations: m.Annotations, Spec: Spec{CIDRs: d.Spec.CIDRs}}
+	p := Policy{
+		Kind:        KindAddressGroup,
+		Namespace:   m.Namespace,
+		Name:        m.Name,
+		Labels:      m.Labels,
+		Annotations: m.Annotations,
+		Spec:        Spec{CIDRs: d.Spec.CIDRs},
+	}
 	p.Shadow = c.mode("metadata.annotations["+ModeAnnotation+"]", m.Annotations[ModeAnnotation])
 	if d.Spec.CIDRs == nil { // a truncated file must not empty a deny list
 		c.add("spec.cidrs", "cidrs is missing; write cidrs: [] for an empty group")

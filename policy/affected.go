@@ -76,7 +76,8 @@ func (f *finder) objects(d identity.Delta) {
 		f.behind(w)
 	}
 	if len(d.Hosts) > 0 {
-		f.nodes, f.egress = true, f.egress || f.view.HasPublishedPorts()
+		f.nodes = true
+		f.egress = f.egress || f.view.HasPublishedPorts()
 		f.markRules(f.hosts)
 		for _, x := range f.namespaces {
 			if x.peer.selectsHosts(f.view, x.dir) {
@@ -111,11 +112,16 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 	if w.HostNetwork {
 		return false
 	}
-	if a.egress || a.nodes && !a.view.IsHere(w) || a.assumed && !w.ResolversKnown() {
+	switch {
+	case a.egress:
+		return true
+	case a.nodes && !a.view.IsHere(w):
+		return true
+	case a.assumed && !w.ResolversKnown():
 		return true
 	}
-	about := func(p selectedBy) bool { return p.selected(w) }
-	return slices.ContainsFunc(a.spaces[w.Namespace], about) || slices.ContainsFunc(a.cluster, about) || a.reachesEmpty(w)
+	selects := func(p selectedBy) bool { return p.selected(w) }
+	return slices.ContainsFunc(a.spaces[w.Namespace], selects) || slices.ContainsFunc(a.cluster, selects) || a.reachesEmpty(w)
 }
 
 // finder builds an Affected.
@@ -172,20 +178,26 @@ func (f *finder) change(c identity.Change) {
 			f.ids[w.ID] = true
 		}
 	}
-	same := c.Before != nil && c.After != nil && sameReach(c.Before, c.After)
-	if same && c.Before.SameLabels(c.After) && maps.Equal(c.Before.NamespaceLabels, c.After.NamespaceLabels) {
+	reachUnchanged := c.Before != nil && c.After != nil && sameReach(c.Before, c.After)
+	if reachUnchanged && c.Before.SameLabels(c.After) && maps.Equal(c.Before.NamespaceLabels, c.After.NamespaceLabels) {
 		return // no field that rules depend on has changed
 	}
 	for _, w := range []*identity.Workload{c.Before, c.After} {
 		if w == nil {
 			continue
 		}
-		covered := !slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return !inPodRange(f.view, a) })
+		covered := f.allInPodRanges(w.Addrs)
 		f.eachSelectorPeer(w, func(x link) {
 			if covered && x.peer.isCluster() && !x.byPortName() {
 				return // a pod range already covers the workload
 			}
-			if !same && x.peer.matchesWorkload(w) || same && x.peer.matchesWorkload(c.Before) != x.peer.matchesWorkload(c.After) {
+			var affected bool
+			if reachUnchanged { // only labels changed, which matters if they change the selection
+				affected = x.peer.matchesWorkload(c.Before) != x.peer.matchesWorkload(c.After)
+			} else {
+				affected = x.peer.matchesWorkload(w)
+			}
+			if affected {
 				f.markRuleFor(x, w)
 			}
 		})
@@ -194,10 +206,19 @@ func (f *finder) change(c identity.Change) {
 				f.markRule(x)
 			}
 		}
-		if !same {
+		if !reachUnchanged {
 			f.addresses(w)
 		}
 	}
+}
+
+func (f *finder) allInPodRanges(addrs []netip.Addr) bool {
+	for _, a := range addrs {
+		if !inPodRange(f.view, a) {
+			return false
+		}
+	}
+	return true
 }
 
 // sameReach reports whether two versions of a workload have the same namespace, addresses and ports.
@@ -255,72 +276,5 @@ func (f *finder) addresses(w *identity.Workload) {
 				}
 			}
 		}
-	}
-}
-
-// port finds the rules that depend on the backends of a Service port. It also finds the rules that match the Service's
-// address, which apply if the port has no backends.
-func (f *finder) port(key identity.VIPKey) {
-	f.addressBehind(key.Addr)
-	if slices.Contains(f.view.NodePortsAt(key.Addr), key) { // the Service port takes precedence over a node port with the same address and number
-		f.egress = true
-	}
-	f.markRules(f.toHosts)
-	var last *identity.Workload
-	for _, b := range f.view.Backends(key) {
-		w := b.Workload
-		f.ids[w.ID] = true
-		if alike := last != nil && !w.HostNetwork && last.Namespace == w.Namespace && last.SameLabels(w); alike {
-			f.addressesBehind(w)
-			continue // replicas match the same selectors
-		}
-		f.behind(w)
-		last = w
-	}
-}
-
-// behind finds the egress rules that match a current or former backend.
-func (f *finder) behind(w *identity.Workload) {
-	if w == nil {
-		return
-	}
-	f.addressesBehind(w)
-	f.markEgressTo(w)
-	if w.HostNetwork { // a host-network backend is matched by its address, which another workload may own
-		for _, a := range w.Addrs {
-			if owner := f.view.Owner(a); owner != nil {
-				f.ids[owner.ID] = true // the owner can reach itself through the Service
-				f.markEgressTo(owner)
-			}
-		}
-	}
-}
-
-// markEgressTo marks the egress rules that select a workload.
-func (f *finder) markEgressTo(w *identity.Workload) {
-	f.eachSelectorPeer(w, func(x link) {
-		if x.dir == Egress && x.peer.matchesWorkload(w) {
-			f.markRuleFor(x, w)
-		}
-	})
-	for _, x := range f.served[w.Namespace] {
-		if x.dir == Egress && f.serves(x.peer.service, w) {
-			f.markRule(x)
-		}
-	}
-}
-
-func (f *finder) addressesBehind(w *identity.Workload) {
-	for _, a := range w.Addrs {
-		f.addressBehind(a)
-	}
-}
-
-// addressBehind finds the egress rules that match the address of a Service or backend.
-func (f *finder) addressBehind(a netip.Addr) {
-	f.eachBlockAround(f.view, a, f.markRule)
-	f.markRules(f.endpointsAt(a))
-	if !f.view.NoDNS && f.view.IsKnownResolver(a) {
-		f.egress = true // the built-in rule for DNS applies to all isolated workloads
 	}
 }

@@ -21,8 +21,9 @@ const dnsPort = identity.DNSPort
 // "Traffic is allowed to a pod if … OR if the traffic source is the pod's local node".
 func alwaysAllowed(q *query) string {
 	switch {
-	case q.other.Workload != nil && q.other.Workload.ID == q.subject.ID,
-		q.other.Addr.IsValid() && slices.Contains(q.subject.Addrs, q.other.Addr):
+	case q.other.Workload != nil && q.other.Workload.ID == q.subject.ID:
+		return BuiltInSelf
+	case q.other.Addr.IsValid() && slices.Contains(q.subject.Addrs, q.other.Addr):
 		return BuiltInSelf
 	case q.dir != Ingress || q.view.NoNode:
 		return ""

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -66,7 +65,7 @@ func check(p *Policy) []problem {
 	switch {
 	case clusterScoped(p.Kind) && p.Namespace != "":
 		c.add("metadata.namespace", "metadata.namespace: a %s is cluster-scoped", p.Kind)
-	case clusterScoped(p.Kind):
+	case clusterScoped(p.Kind): // valid: it has no namespace
 	case p.Namespace == "":
 		c.add("metadata.namespace", "metadata.namespace is empty")
 	default:
@@ -92,13 +91,16 @@ func (c *checker) spec(p *Policy) {
 	if s.NamespaceSelector != nil {
 		c.selector("spec.namespaceSelector", s.NamespaceSelector)
 	}
+	hasClusterTier := s.Tier != NamespaceTier
 	switch {
-	case c.cluster() == (s.Tier == NamespaceTier):
+	case hasClusterTier != c.cluster():
 		c.add("spec.tier", "tier %s: not valid in a %s", s.Tier, p.Kind)
 	case !clusterScoped(p.Kind) && s.NamespaceSelector != nil:
 		c.add("spec.namespaceSelector", "namespaceSelector: only cluster-wide kinds select namespaces")
 	}
-	if low, high := priorityRange(p.Kind); s.Priority < 0 || s.Priority > high {
+	low, high := priorityRange(p.Kind)
+	// 0 is valid even if low is 1, because it means that the policy states no priority.
+	if s.Priority < 0 || s.Priority > high {
 		c.add("spec.priority", "priority %d: out of range %d-%d", s.Priority, low, high)
 	}
 	switch {
@@ -110,7 +112,8 @@ func (c *checker) spec(p *Policy) {
 	c.oneOf("spec.severity", "severity", s.Severity, severities)
 	for i, t := range s.PolicyTypes {
 		if t != networkingv1.PolicyTypeIngress && t != networkingv1.PolicyTypeEgress {
-			c.add(fmt.Sprintf("spec.policyTypes[%d]", i), "policy type %q: want Ingress or Egress%s", t, didYouMean(string(t), []string{"Ingress", "Egress"}))
+			hint := didYouMean(string(t), []string{"Ingress", "Egress"})
+			c.add(fmt.Sprintf("spec.policyTypes[%d]", i), "policy type %q: want Ingress or Egress%s", t, hint)
 		}
 	}
 	if len(s.PolicyTypes) > 2 {
@@ -145,7 +148,7 @@ func (c *checker) rule(path string, d Direction, r Rule) {
 	if n := len([]rune(r.Name)); n > maxRuleName {
 		c.add(path+".name", "a name of %d characters; want at most %d", n, maxRuleName)
 	}
-	if c.kind == KindNetworkPolicy && r.Action != ActionAllow || c.native() && r.Action == ActionPass {
+	if !c.supportsAction(r.Action) {
 		c.add(path+".action", "action %s: not valid in a %s", r.Action, c.kind)
 	}
 	c.oneOf(path+".severity", "severity", r.Severity, severities)
@@ -161,20 +164,30 @@ func (c *checker) rule(path string, d Direction, r Rule) {
 	}
 }
 
+func (c *checker) supportsAction(a Action) bool {
+	switch {
+	case c.kind == KindNetworkPolicy:
+		return a == ActionAllow
+	case c.native():
+		return a != ActionPass
+	}
+	return true
+}
+
 func (c *checker) block(path string, b *networkingv1.IPBlock) {
-	cidr, err := parseCIDR(b.CIDR)
+	cidr, cidrErr := parseCIDR(b.CIDR)
 	if b.CIDR == "" {
 		c.add(path, "cidr is missing; want for example cidr: 10.0.0.0/8")
-	} else if err != nil {
-		c.add(path+".cidr", "%s", err)
+	} else if cidrErr != nil {
+		c.add(path+".cidr", "%s", cidrErr)
 	}
 	for i, text := range b.Except {
 		at := fmt.Sprintf("%s.except[%d]", path, i)
-		except, wrong := parseCIDR(text)
+		except, exceptErr := parseCIDR(text)
 		switch {
-		case wrong != nil:
-			c.add(at, "%s", wrong)
-		case err != nil:
+		case exceptErr != nil:
+			c.add(at, "%s", exceptErr)
+		case cidrErr != nil: // there is no block to compare with
 		case !cidr.Contains(except.Addr()) || except.Bits() <= cidr.Bits():
 			// The API requires: "Except values will be rejected if they are outside the cidr
 			// range".
@@ -225,7 +238,7 @@ func (c *checker) port(path string, p Port) {
 	}
 	named := false
 	switch {
-	case p.Port == nil:
+	case p.Port == nil: // all ports
 	case p.Port.Type == intstr.String && p.Protocol.IsICMP():
 		c.add(path+".port", "%s %q: want a number from 0 to 255", what, p.Port.StrVal)
 		named = true
@@ -254,58 +267,6 @@ func (c *checker) port(path string, p Port) {
 	case *p.EndPort < p.Port.IntVal:
 		c.add(path+".endPort", "endPort %d: below port %d", *p.EndPort, p.Port.IntVal)
 	}
-}
-
-// selector validates a label selector as the API server does (k8s.io/apimachinery/pkg/apis/meta/v1/validation).
-func (c *checker) selector(path string, s *metav1.LabelSelector) {
-	for _, key := range sortedKeys(s.MatchLabels) {
-		if isSimpleKey(key) && isSimpleName(s.MatchLabels[key]) {
-			continue
-		}
-		at := fmt.Sprintf("%s.matchLabels[%s]", path, key)
-		if m := validation.IsQualifiedName(key); len(m) > 0 {
-			c.add(at, "label %q: %s", key, firstMessage(m))
-		}
-		if m := validation.IsValidLabelValue(s.MatchLabels[key]); len(m) > 0 {
-			c.add(at, "value %q of label %q: %s", s.MatchLabels[key], key, firstMessage(m))
-		}
-	}
-	operators := []string{"In", "NotIn", "Exists", "DoesNotExist"}
-	for i, e := range s.MatchExpressions {
-		at := fmt.Sprintf("%s.matchExpressions[%d]", path, i)
-		if m := validation.IsQualifiedName(e.Key); len(m) > 0 {
-			c.add(at+".key", "label %q: %s", e.Key, firstMessage(m))
-		}
-		switch op := string(e.Operator); {
-		case !slices.Contains(operators, op):
-			c.add(at+".operator", "operator %q: want one of %s%s", op, list(operators), didYouMean(op, operators))
-		case (op == "In" || op == "NotIn") && len(e.Values) == 0:
-			c.add(at+".values", "operator %s needs at least one value", op)
-		case (op == "Exists" || op == "DoesNotExist") && len(e.Values) > 0:
-			c.add(at+".values", "operator %s takes no values", op)
-		}
-		for j, v := range e.Values {
-			if m := validation.IsValidLabelValue(v); len(m) > 0 {
-				c.add(fmt.Sprintf("%s.values[%d]", at, j), "value %q of label %q: %s", v, e.Key, firstMessage(m))
-			}
-		}
-	}
-}
-
-// isSimpleName reports whether s is valid both as a label key and as a label value. It is a fast path that avoids the
-// regular expressions of package validation for most selectors.
-func isSimpleName(s string) bool {
-	return isPlain(s) && len(s) <= validation.LabelValueMaxLength && isAlphanumeric(s[len(s)-1]) && !strings.Contains(s, "/")
-}
-
-// isSimpleKey reports whether s is a simple name, optionally after a domain of lowercase letters and a slash.
-func isSimpleKey(s string) bool {
-	domain, name, qualified := strings.Cut(s, "/")
-	if !qualified {
-		return isSimpleName(s)
-	}
-	return isSimpleName(name) && isSimpleName(domain) && !strings.Contains(domain, "..") &&
-		!strings.ContainsFunc(domain, func(r rune) bool { return r != '.' && (r < 'a' || r > 'z') })
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

@@ -127,7 +127,7 @@ func (c *converter) numbered(rule *Rule, rulePath, item string, protocol identit
 	switch {
 	case port == nil:
 		c.add(path, "%s: {} is empty; want a destinationPort, or for all ports range: {start: 1, end: 65535}", field)
-	case (port.Number == nil) == (port.Range == nil):
+	case (port.Number == nil) == (port.Range == nil): // neither or both
 		c.add(path+".destinationPort", "want one of number or range")
 	case port.Number != nil:
 		n := intstr.FromInt32(*port.Number)

@@ -171,7 +171,7 @@ func compilePeer(p *Policy, x Peer) peer {
 func compilePort(x Port) ports {
 	out := ports{protocol: x.protocol(), high: 65535}
 	switch {
-	case x.Port == nil:
+	case x.Port == nil: // all ports
 	case x.Port.Type == intstr.String:
 		out.name = x.Port.StrVal
 	default:

@@ -72,7 +72,7 @@ func (d *decoder) value(n *yaml.Node, v reflect.Value, path string) {
 	d.nodes[path] = n
 	if n.Kind == yaml.AliasNode {
 		d.value(n.Alias, v, path)
-		d.nodes[path] = n
+		d.nodes[path] = n // errors point to the alias, not to its anchor
 		return
 	}
 	if isNull(n) {
@@ -225,11 +225,12 @@ func (d *decoder) structure(n *yaml.Node, v reflect.Value, path string) {
 	here := len(d.levels) - 1
 	for _, f := range d.fields(n) {
 		target, known := targets[f.key.Value]
+		setByServer := (path == "metadata" && slices.Contains(serverManagedFields, f.key.Value)) || (path == "" && f.key.Value == "status")
 		switch {
 		case known:
 			d.levels[here].key = f.key.Value
 			d.value(f.value, target, strings.TrimPrefix(path+"."+f.key.Value, "."))
-		case path == "metadata" && slices.Contains(serverManagedFields, f.key.Value), path == "" && f.key.Value == "status":
+		case setByServer: // ignored, so that objects from an API server can be read
 		default:
 			d.add(f.key, "unknown field %q%s", f.key.Value, d.unknownFieldHint(f, v.Type(), path, sortedKeys(targets)))
 		}
@@ -244,8 +245,9 @@ func jsonFields(v reflect.Value, out map[string]reflect.Value) {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		name, options, _ := strings.Cut(f.Tag.Get("json"), ",")
+		private := !f.IsExported() && !f.Anonymous
 		switch {
-		case name == "-", !f.IsExported() && !f.Anonymous:
+		case name == "-" || private: // not part of the document
 		case name == "" && (options == "inline" || f.Anonymous):
 			jsonFields(v.Field(i), out)
 		case name != "":

@@ -23,7 +23,7 @@ func (s precedence) before(o precedence) bool {
 }
 
 // removeShadowedNames removes the names that can never take effect because an earlier rule denies
-// all addresses.
+// all addresses. It records the positions of the remaining names in f.places.
 func (f *resolution) removeShadowedNames(raw []ruleMatch) {
 	passes := slices.ContainsFunc(raw, func(p ruleMatch) bool { return p.action == ActionPass })
 	f.names = slices.DeleteFunc(f.names, func(n nameMatch) bool {
@@ -88,7 +88,7 @@ func (f *resolution) overridesNames(c *portRange) bool {
 		switch {
 		case n.admin && c.admin.rank < n.rank: // an earlier admin rule denies or passes the range
 			return true
-		case !n.admin && (c.deciding() == &c.admin || c.rest.rank < n.rank):
+		case !n.admin && (c.deciding() == &c.admin || c.rest.rank < n.rank): // the admin tier or an earlier rule decides
 			return true
 		}
 	}
@@ -169,7 +169,7 @@ func nameEntries(names []nameMatch) []NameEntry {
 		)
 	})
 	return slices.CompactFunc(out, func(a, b NameEntry) bool {
-		a.Rule = b.Rule
+		a.Rule = b.Rule // entries that differ only in their rule are duplicates; a is a copy
 		return a == b
 	})
 }

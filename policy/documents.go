@@ -49,9 +49,13 @@ func (f *file) errors() error {
 
 // document adds the policies of a document to f, or its errors.
 func (f *file) document(d *document) {
-	if len(d.Text) < minRunText || !f.largeGroup(d) {
-		f.wholeDocument(d)
+	if len(d.Text) >= minRunText {
+		added := f.largeGroup(d)
+		if added {
+			return
+		}
 	}
+	f.wholeDocument(d)
 }
 
 func (f *file) wholeDocument(d *document) {

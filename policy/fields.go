@@ -21,7 +21,8 @@ func (d *decoder) fields(n *yaml.Node) []field {
 			merged = append(merged, value)
 			continue
 		}
-		switch key, ok := d.key(at); {
+		key, ok := d.key(at)
+		switch {
 		case !ok && at.Kind == yaml.MappingNode:
 			d.add(n, "this is %s", unrendered)
 		case !ok:

@@ -54,7 +54,11 @@ func (sp *GroupSplit) Place(v *identity.View, w *identity.Workload, nodeSees fun
 	p.egress = sp.set.orderedRules(w, Egress)
 	p.ingress = sp.set.orderedRules(w, Ingress)
 	unseen := func(d SharedDenial) bool { return !nodeSees(d.Direction) }
-	shared := p.addDenials(&p.egress) && p.addDenials(&p.ingress) && !slices.ContainsFunc(p.denials, unseen)
+	expressible := p.addDenials(&p.egress)
+	if expressible {
+		expressible = p.addDenials(&p.ingress)
+	}
+	shared := expressible && !slices.ContainsFunc(p.denials, unseen)
 	out := Placement{Set: sp.set, Copies: p.copies(&p.egress, shared) + p.copies(&p.ingress, shared)}
 	if shared {
 		out.Set = sp.rest
@@ -99,7 +103,11 @@ func (p *placer) addDenials(l *orderedRules) bool {
 				continue
 			}
 			earlier, ok := p.deciding(rules[:i], len(l.admin))
-			if !ok || !p.addDenial(r, g, earlier) {
+			if !ok {
+				return false
+			}
+			fits := p.addDenial(r, g, earlier)
+			if !fits {
 				return false
 			}
 		}
@@ -114,11 +122,15 @@ func (p *placer) deciding(earlier []*rule, admins int) (out []*rule, ok bool) {
 	passed := false
 	for i, r := range earlier {
 		hasName := slices.ContainsFunc(r.peers, func(x peer) bool { return x.kind == PeerDNSName })
+		inAdminTier := i < admins
 		switch {
-		case r.action == ActionDeny, !hasName && len(p.blocksOf(r)) == 0:
-		case r.action == ActionPass && i < admins && laterTier:
+		case r.action == ActionDeny: // its matches are denied anyway
+		case !hasName && len(p.blocksOf(r)) == 0: // it matches only addresses with a role, which are not shared
+		case r.action == ActionPass && inAdminTier && laterTier: // its matches still reach the Deny rule
 			passed = true
-		case hasName, passed && i < admins: // a Pass rule makes exceptions to this exception
+		case hasName: // the addresses of a name are not known in advance
+			return nil, false
+		case passed && inAdminTier: // a Pass rule makes exceptions to this exception
 			return nil, false
 		default:
 			out = append(out, r)

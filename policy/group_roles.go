@@ -70,15 +70,21 @@ type roleVisitor struct {
 	stopped bool
 }
 
+func (r *roleVisitor) visit(p netip.Prefix) {
+	if !r.stopped {
+		r.stopped = !r.yield(p)
+	}
+}
+
 func (r *roleVisitor) blocks(list []netip.Prefix) {
 	for _, p := range list {
-		r.stopped = r.stopped || !r.yield(p)
+		r.visit(p)
 	}
 }
 
 func (r *roleVisitor) addrs(list ...netip.Addr) {
 	for _, a := range list {
-		r.stopped = r.stopped || !r.yield(identity.Single(a))
+		r.visit(identity.Single(a))
 	}
 }
 

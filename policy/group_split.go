@@ -66,7 +66,7 @@ func (sp *GroupSplit) Next(s *Set, v *identity.View) *GroupSplit {
 		next.findGroups()
 	}
 	for name, g := range next.groups {
-		if g.shared != nil {
+		if g.shared != nil { // otherwise the group is new or has changed, and is not split yet
 			g = g.follow(rolesSince(v, sp.generation))
 		}
 		if g.shared == nil || len(g.late) > maxLate {
@@ -98,11 +98,12 @@ func (sp *GroupSplit) findGroups() {
 		}
 		sp.large = true
 		denied := func(p *compiled) bool { return p.deniesGroup(func(name string) bool { return name == c.Name }) }
-		switch g := before[c.Name]; {
-		case !slices.ContainsFunc(sp.set.policies, denied):
-		case g != nil && slices.Equal(g.members, c.members):
+		if !slices.ContainsFunc(sp.set.policies, denied) {
+			continue
+		}
+		if g := before[c.Name]; g != nil && slices.Equal(g.members, c.members) {
 			sp.groups[c.Name] = g
-		default:
+		} else {
 			sp.groups[c.Name] = &splitGroup{members: c.members}
 		}
 	}

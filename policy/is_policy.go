@@ -21,15 +21,16 @@ func IsPolicy(apiVersion, kind string) bool {
 	group, _, hasGroup := strings.Cut(apiVersion, "/")
 	// No real kind has non-ASCII letters, so such a kind is a typo.
 	nonASCII := strings.ContainsFunc(kind, func(r rune) bool { return r > unicode.MaxASCII })
-	switch near := nonASCII || Nearest(kind, kinds) != ""; {
+	resemblesPolicy := nonASCII || Nearest(kind, kinds) != ""
+	switch {
 	case !hasGroup: // the core group, or the group is missing
-		return near
+		return resemblesPolicy
 	case group == nativeGroup:
 		return kind != kindTests
 	case slices.Contains(policyGroups, group):
-		return near // these groups also have Ingress, ServiceCIDR, ClusterCIDR and others
+		return resemblesPolicy // these groups also have Ingress, ServiceCIDR, ClusterCIDR and others
 	default:
-		return near && kind != KindPolicy && isMistypedGroup(group)
+		return resemblesPolicy && kind != KindPolicy && isMistypedGroup(group)
 	}
 }
 

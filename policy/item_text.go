@@ -52,10 +52,12 @@ func parsesTo(text string, want *yaml.Node) bool {
 func cutItem(lines []string, column int) string {
 	var out strings.Builder
 	for i, l := range lines {
-		switch body := strings.TrimLeft(l, " "); {
+		body := strings.TrimLeft(l, " ")
+		indent := len(l) - len(body)
+		switch {
 		case i == 0 && len(l) >= column:
 			out.WriteString(strings.Repeat(" ", column-1) + l[column-1:])
-		case len(l)-len(body) < column-1 && strings.TrimSpace(body) != "":
+		case indent < column-1 && strings.TrimSpace(body) != "": // a line with less indentation ends the item
 			return out.String()
 		default:
 			out.WriteString(l)
@@ -82,7 +84,7 @@ func cutBraces(lines []string, column int) string {
 		for at := start; at < len(l); at++ {
 			switch c := l[at]; {
 			case quote == '"' && c == '\\':
-				at++
+				at++ // skip the escaped character
 			case quote != 0:
 				if c == quote {
 					quote = 0

@@ -22,9 +22,9 @@ func (c *checker) clusterRule(path string, r Rule) {
 				"a podSelector without namespaceSelector, or a block with exceptions: not valid in a %s", c.kind)
 		}
 	}
-	groups, lone := groupNames(r.Ports)
-	if lone >= 0 {
-		c.add(fmt.Sprintf("%s.ports[%d]", path, lone), "a named port with a protocol: in a %s, named ports match every protocol",
+	groups, incomplete := groupNames(r.Ports)
+	if incomplete >= 0 {
+		c.add(fmt.Sprintf("%s.ports[%d]", path, incomplete), "a named port with a protocol: in a %s, named ports match every protocol",
 			c.kind)
 	}
 	if n := len(groups); n > maxClusterItems {
@@ -127,10 +127,10 @@ func clusterPeerNode(group []Peer) *yaml.Node {
 	return n.Node
 }
 
-// groupNames merges the per-protocol copies of a named port into one Port without a protocol. lone is the index of the
+// groupNames merges the per-protocol copies of a named port into one Port without a protocol. incomplete is the index of the
 // first named port that is not listed for every protocol, or -1.
-func groupNames(in []Port) (out []Port, lone int) {
-	lone = -1
+func groupNames(in []Port) (out []Port, incomplete int) {
+	incomplete = -1
 	for i := 0; i < len(in); i++ {
 		x := in[i]
 		if x.Port == nil || x.Port.Type != intstr.String {
@@ -139,12 +139,12 @@ func groupNames(in []Port) (out []Port, lone int) {
 		}
 		if startsWithAllProtocols(in[i:], x.Port.StrVal) {
 			i += len(kubernetesProtocols) - 1
-		} else if lone < 0 {
-			lone = i
+		} else if incomplete < 0 {
+			incomplete = i
 		}
 		out = append(out, Port{Port: x.Port})
 	}
-	return out, lone
+	return out, incomplete
 }
 
 // startsWithAllProtocols reports whether a list begins with a named port for each of kubernetesProtocols, in order.

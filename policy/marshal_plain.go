@@ -41,6 +41,13 @@ func isAlphanumeric(c byte) bool {
 	return ('a' <= c && c <= 'z') || ('A' <= c && c <= 'Z') || ('0' <= c && c <= '9')
 }
 
+// require marks the document as unsupported unless a condition holds.
+func (w *plainWriter) require(condition bool) {
+	if !condition {
+		w.unsupported = true
+	}
+}
+
 func (w *plainWriter) write(s string) { w.out = append(w.out, s...) }
 
 func (w *plainWriter) indent(width int) {
@@ -57,7 +64,7 @@ func (w *plainWriter) mapping(n *yaml.Node, indent int) {
 		}
 		w.key(n.Content[i])
 		value := n.Content[i+1]
-		w.unsupported = w.unsupported || value.HeadComment != ""
+		w.require(value.HeadComment == "")
 		switch {
 		case !isBlock(value):
 			w.write(" ")
@@ -83,7 +90,7 @@ func (w *plainWriter) sequence(n *yaml.Node, indent int) {
 		w.indent(indent)
 		w.write("- ")
 		if isBlock(item) {
-			w.unsupported = w.unsupported || item.Kind != yaml.MappingNode
+			w.require(item.Kind == yaml.MappingNode)
 			w.mapping(item, indent+2)
 		} else {
 			w.flow(item)
@@ -93,7 +100,7 @@ func (w *plainWriter) sequence(n *yaml.Node, indent int) {
 }
 
 func (w *plainWriter) key(n *yaml.Node) {
-	w.unsupported = w.unsupported || len(n.Value) > maxPlainKey
+	w.require(len(n.Value) <= maxPlainKey)
 	w.flow(n)
 	w.write(":")
 }
@@ -101,7 +108,7 @@ func (w *plainWriter) key(n *yaml.Node) {
 // flow writes a node on the current line.
 func (w *plainWriter) flow(n *yaml.Node) {
 	if n.Kind == yaml.ScalarNode {
-		w.unsupported = w.unsupported || n.Style != 0 || !isPlain(n.Value)
+		w.require(n.Style == 0 && isPlain(n.Value))
 		w.write(n.Value)
 		return
 	}
@@ -112,7 +119,7 @@ func (w *plainWriter) flow(n *yaml.Node) {
 	}
 	w.write(brackets[:1])
 	for i, c := range n.Content {
-		w.unsupported = w.unsupported || c.HeadComment != ""
+		w.require(c.HeadComment == "")
 		isKey := isMapping && i%2 == 0
 		if i > 0 && (isKey || !isMapping) {
 			w.write(", ")

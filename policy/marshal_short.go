@@ -19,7 +19,7 @@ func compact(n *yaml.Node, indent int) {
 				compactRule(rule, indent+2)
 			}
 		default:
-			oneLine(value, indent+len(key)+2)
+			flowIfFits(value, indent+len(key)+len(": "))
 		}
 	}
 }
@@ -32,16 +32,21 @@ func compactRule(rule *yaml.Node, indent int) {
 			severalPeers = true
 		}
 	}
-	if !severalPeers && len(rule.Content) > 2 && oneLine(rule, indent) {
+	severalFields := len(rule.Content) > 2
+	if !severalPeers && severalFields && fitsOnLine(rule, indent) {
+		rule.Style = yaml.FlowStyle
 		return
 	}
 	for i := 0; i+1 < len(rule.Content); i += 2 {
 		key := rule.Content[i].Value
 		value := rule.Content[i+1]
 		column := indent + len(key+": ")
-		if !isPeersKey(key) {
-			oneLine(value, column)
-		} else if severalPeers || !oneLine(value, column) {
+		switch {
+		case !isPeersKey(key):
+			flowIfFits(value, column)
+		case !severalPeers && fitsOnLine(value, column):
+			value.Style = yaml.FlowStyle
+		default:
 			compactPeers(value, indent+2)
 		}
 	}
@@ -52,19 +57,24 @@ func isPeersKey(key string) bool { return key == "from" || key == "to" }
 // compactPeers puts each peer of a list on one line, or else each of its fields.
 func compactPeers(list *yaml.Node, indent int) {
 	for _, peer := range list.Content {
-		if !oneLine(peer, indent) {
+		if fitsOnLine(peer, indent) {
+			peer.Style = yaml.FlowStyle
+		} else {
 			compact(peer, indent)
 		}
 	}
 }
 
-// oneLine switches a node to flow style if it fits on a line, and reports whether it did.
-func oneLine(n *yaml.Node, indent int) bool {
-	if n.Kind == yaml.ScalarNode || indent+width(n) > lineWidth {
-		return false
+// flowIfFits switches a node to flow style if it fits on a line.
+func flowIfFits(n *yaml.Node, indent int) {
+	if fitsOnLine(n, indent) {
+		n.Style = yaml.FlowStyle
 	}
-	n.Style = yaml.FlowStyle
-	return true
+}
+
+// fitsOnLine reports whether a node is a map or list that fits on one line in flow style.
+func fitsOnLine(n *yaml.Node, indent int) bool {
+	return n.Kind != yaml.ScalarNode && indent+width(n) <= lineWidth
 }
 
 // width returns the length of a node in flow style, without quotes.

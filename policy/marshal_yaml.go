@@ -101,7 +101,7 @@ var yamlKeywords = []string{"y", "n", "yes", "no", "on", "off", "true", "false",
 func str(s string) *yaml.Node {
 	isKeyword := func(word string) bool { return len(word) == len(s) && strings.EqualFold(word, s) }
 	// This is a fast path, because Encode runs an emitter and a parser.
-	startsWithLetter := s != "" && s[0] > '9'
+	startsWithLetter := s != "" && s[0] > '9' // isPlain allows only a digit or a letter here
 	if startsWithLetter && isPlain(s) && !slices.ContainsFunc(yamlKeywords, isKeyword) {
 		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!str", Value: s}
 	}

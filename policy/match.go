@@ -163,16 +163,17 @@ func (p *peer) matchName(q *query) matchKind {
 // matches one or more labels. Elsewhere, "*" matches any characters and "?" one character within a label.
 func MatchesName(pattern, name string) bool {
 	for pattern != "*" {
-		i := strings.LastIndexByte(pattern, '.')
-		j := strings.LastIndexByte(name, '.')
-		if ok, _ := path.Match(pattern[i+1:], name[j+1:]); !ok { // the last labels
+		// Compare the last labels, and then remove them.
+		patternDot := strings.LastIndexByte(pattern, '.')
+		nameDot := strings.LastIndexByte(name, '.')
+		if ok, _ := path.Match(pattern[patternDot+1:], name[nameDot+1:]); !ok {
 			return false
 		}
-		if i < 0 || j < 0 {
-			return i < 0 && j < 0
+		if patternDot < 0 || nameDot < 0 {
+			return patternDot < 0 && nameDot < 0 // both must run out of labels together
 		}
-		pattern = pattern[:i]
-		name = name[:j]
+		pattern = pattern[:patternDot]
+		name = name[:nameDot]
 	}
 	return name != ""
 }

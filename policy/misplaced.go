@@ -65,7 +65,8 @@ func mappingHint(n *yaml.Node, t reflect.Type, path string, known []string) stri
 	if hint := missingSpaceHint(n); hint != "" {
 		return hint
 	}
-	switch example := suggestMapping(n, known); {
+	example := suggestMapping(n, known)
+	switch {
 	case example != "":
 		return "; write " + example
 	case t != reflect.TypeFor[metav1.LabelSelector]() || n.Kind != yaml.ScalarNode:
@@ -108,7 +109,7 @@ func (d *decoder) unknownFieldHint(f field, t reflect.Type, path string, known [
 	if parents := parentsOf(from, f.key.Value); len(parents) > 0 {
 		return "; it belongs below " + list(parents)
 	}
-	for i := len(d.levels) - 2; i >= 0; i-- {
+	for i := len(d.levels) - 2; i >= 0; i-- { // the last level is t itself
 		if l := d.levels[i]; hasField(l.fields, f.key.Value) {
 			return fmt.Sprintf("; it belongs beside %q, with the same indentation", l.key)
 		}
@@ -116,7 +117,8 @@ func (d *decoder) unknownFieldHint(f field, t reflect.Type, path string, known [
 	if native := typeAt(NativeType(), path); native != nil && native != t && hasField(native, f.key.Value) {
 		return fmt.Sprintf("; only a %s of %s has it", KindPolicy, NativeVersion)
 	}
-	if len(known) <= 12 {
+	const maxListed = 12
+	if len(known) <= maxListed {
 		return "; valid fields are " + strings.Join(known, ", ")
 	}
 	return ""
@@ -132,7 +134,7 @@ func parentsOf(t reflect.Type, name string) []string {
 			for _, key := range sortedKeys(fieldTypes(t)) {
 				inner := plainStruct(fieldTypes(t)[key])
 				switch {
-				case inner == nil:
+				case inner == nil: // the field has no fields of its own
 				case hasField(inner, name):
 					found = append(found, fmt.Sprintf("%q", key))
 				default:
@@ -204,7 +206,8 @@ var twoPorts = regexp.MustCompile(`^(\d+) *[-:] *(\d+)$`)
 // portSyntaxHint suggests the API's syntax for an invalid port name.
 func portSyntaxHint(name string) string {
 	number, protocol, _ := strings.Cut(name, "/")
-	switch m := twoPorts.FindStringSubmatch(name); {
+	m := twoPorts.FindStringSubmatch(name)
+	switch {
 	case m != nil:
 		return fmt.Sprintf("; write port: %s and endPort: %s", m[1], m[2])
 	case strings.Contains(name, ","):

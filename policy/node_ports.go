@@ -53,12 +53,13 @@ func changesNodePorts(d identity.Delta, addrs []netip.Addr, v *identity.View) bo
 
 // hostPorts marks the clients whose egress depends on the host ports of a changed workload.
 func (f *finder) hostPorts(w *identity.Workload) {
+	if w == nil || len(w.HostPorts) == 0 {
+		return
+	}
 	published := func(p identity.HostPort) bool { return p.Published }
-	switch {
-	case w == nil || len(w.HostPorts) == 0:
-	case f.view.IsHere(w) || f.view.HasPublishedPorts() || slices.ContainsFunc(w.HostPorts, published):
+	if f.view.IsHere(w) || f.view.HasPublishedPorts() || slices.ContainsFunc(w.HostPorts, published) {
 		f.egress = true
-	default:
+	} else {
 		f.nodes = true
 	}
 }

@@ -110,21 +110,23 @@ func (f *file) object(d *document, n *yaml.Node, text func() (string, error)) {
 		apiVersion = version.Value
 	}
 	switch {
-	case f.among && kind == nil && version == nil:
+	case f.among && kind == nil && version == nil: // skipped: not a Kubernetes object
 	case kind == nil || kind.Value == "":
 		f.addAt(d, n, "kind is missing; want %s", list(kinds))
-	case isList(kind.Value, version), f.among && strings.HasSuffix(kind.Value, "List") && hasItems(n):
+	case isList(kind.Value, version):
 		f.list(d, n)
-	case f.among && !IsPolicy(apiVersion, kind.Value):
+	case f.among && strings.HasSuffix(kind.Value, "List") && hasItems(n): // any other list may contain policies too
+		f.list(d, n)
+	case f.among && !IsPolicy(apiVersion, kind.Value): // skipped
 	case !slices.Contains(versionsOf(kind.Value), apiVersion) || !slices.Contains(kinds, kind.Value):
 		f.mistyped(d, n, kind, version)
 	default:
-		own, err := text()
+		source, err := text()
 		if err != nil {
 			f.addAt(d, n, "%s", strings.TrimPrefix(err.Error(), "yaml: "))
 			return
 		}
-		f.policy(d, n, own, targetOf(kind.Value))
+		f.policy(d, n, source, targetOf(kind.Value))
 	}
 }
 
@@ -175,14 +177,14 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r documentTarget) 
 	if p.Namespace == "" && !clusterScoped(p.Kind) {
 		p.Namespace = DefaultNamespace
 	}
-	refused := check(&p)
+	problems := check(&p)
 	if f.among {
-		refused = append(refused, refusedByServer(child(n, "apiVersion").Value, &p)...)
+		problems = append(problems, refusedByServer(child(n, "apiVersion").Value, &p)...)
 	}
 	for _, b := range c.bad {
 		f.addProblem(d, dec, dec.node(b.path), b)
 	}
-	for _, b := range refused { // their paths refer to the Policy
+	for _, b := range problems { // their paths refer to the Policy
 		f.addProblem(d, dec, dec.node(inDocument(c.places, b.path)), b)
 	}
 	p.Warnings = append(p.Warnings, p.HostBitWarnings()...)
@@ -227,6 +229,7 @@ func hasDecodeError(bad []nodeError, at *yaml.Node) bool {
 	return slices.ContainsFunc(bad, func(m nodeError) bool { return within(at, m.node, 0) })
 }
 
+// within reports whether target is n or one of its descendants.
 func within(n, target *yaml.Node, depth int) bool {
 	if n == target {
 		return true

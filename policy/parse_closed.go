@@ -36,7 +36,8 @@ func ParseClosed(name string, data []byte) (p Policy, parseErr error, ok bool) {
 		if key == "ingress" || key == "egress" || c.spec[key] != nil {
 			continue
 		}
-		if !c.try(key, value) {
+		added := c.try(key, value)
+		if !added {
 			c.unknown = true
 		}
 	}
@@ -98,24 +99,25 @@ func (c *partialPolicy) subject(spec map[string]any) bool {
 	case KindBaselineAdminNetworkPolicy:
 		return c.accept(map[string]any{"subject": spec["subject"]})
 	}
-	with := func(key string, value any) bool {
+	trySubject := func(key string, value any) bool {
 		subject := map[string]any{"podSelector": spec["podSelector"], key: value}
 		if c.doc["kind"] == KindGlobalPolicy {
 			subject["namespaceSelector"] = spec["namespaceSelector"]
 		}
 		return c.accept(subject)
 	}
-	if spec["policyTypes"] != nil && with("policyTypes", spec["policyTypes"]) {
+	if spec["policyTypes"] != nil && trySubject("policyTypes", spec["policyTypes"]) {
 		return true
 	}
-	if spec["isolate"] == false && with("isolate", false) {
+	if spec["isolate"] == false && trySubject("isolate", false) {
 		return true
 	}
+	// Isolate the directions that Kubernetes defaults to, or both if policyTypes cannot be read.
 	types := []string{"Ingress"}
 	if egress, _ := spec["egress"].([]any); len(egress) > 0 || spec["policyTypes"] != nil {
 		types = append(types, "Egress")
 	}
-	return with("policyTypes", types)
+	return trySubject("policyTypes", types)
 }
 
 // rule adds a rule. If the rule cannot be parsed, it is omitted or replaced with one that is at least as restrictive.
@@ -134,9 +136,11 @@ func (c *partialPolicy) rule(dir string, r any) {
 			return
 		}
 	}
-	if !allows && c.tryRule(dir, c.denial(dir)) {
-		c.deniesAll = true
+	if allows {
+		return
 	}
+	added := c.tryRule(dir, c.denial(dir))
+	c.deniesAll = c.deniesAll || added
 }
 
 // tryRule is like try for one more rule of a direction.
@@ -147,7 +151,7 @@ func (c *partialPolicy) tryRule(dir string, r any) bool {
 
 // denial returns a rule that denies all peers.
 func (c *partialPolicy) denial(dir string) any {
-	if c.spec["subject"] == nil {
+	if c.spec["subject"] == nil { // only the kinds with a subject require a list of peers
 		return map[string]any{"action": "Deny"}
 	}
 	all := []any{map[string]any{"namespaces": map[string]any{}}}

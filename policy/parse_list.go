@@ -34,12 +34,13 @@ func (f *file) list(d *document, n *yaml.Node) {
 	for i := 0; i+1 < len(n.Content); i += 2 {
 		key := n.Content[i]
 		value := n.Content[i+1]
-		switch {
-		case key.Value != "items" || isNull(value):
-		case value.Kind != yaml.SequenceNode:
-			f.addAt(d, value, "items: want a list, got %s", describe(value))
-		default:
+		if key.Value != "items" || isNull(value) {
+			continue
+		}
+		if value.Kind == yaml.SequenceNode {
 			f.items(d, n, value)
+		} else {
+			f.addAt(d, value, "items: want a list, got %s", describe(value))
 		}
 	}
 }

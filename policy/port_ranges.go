@@ -35,7 +35,7 @@ func (c *portRange) applyMatch(p *ruleMatch) {
 	case p.scope == anywhere:
 		p.improve(&c.admin, &c.rest)
 		p.improve(&c.clusterAdmin, &c.clusterRest)
-	case c.scope == clusterMarker:
+	case c.scope == clusterMarker: // an earlier marker cancels external matches, and a second marker changes nothing
 	case p.scope == externalOnly:
 		if c.scope == anywhere {
 			c.clusterAdmin = c.admin
@@ -60,6 +60,7 @@ func (p *ruleMatch) improve(admin, rest *decider) {
 	}
 }
 
+// deciding returns the match of the admin tier, unless there is none or it passes to the other tiers.
 func (c *portRange) deciding() *decider {
 	if c.admin.rank < rankLast && c.admin.action != ActionPass {
 		return &c.admin

@@ -153,8 +153,9 @@ func allowsInside(raw []ruleMatch) map[netip.Prefix]netip.Prefix {
 		}
 		if raw[i].action != ActionDeny {
 			for k := len(stack) - 1; k >= 0; k-- {
-				w, known := out[stack[k]]
-				if known && (!w.IsSingleIP() || p.IsSingleIP()) {
+				recorded, known := out[stack[k]]
+				improves := recorded.IsSingleIP() && !p.IsSingleIP()
+				if known && !improves {
 					break // the enclosing blocks already have such a prefix
 				}
 				if stack[k] != p {
@@ -162,7 +163,8 @@ func allowsInside(raw []ruleMatch) map[netip.Prefix]netip.Prefix {
 				}
 			}
 		}
-		if !p.IsSingleIP() && (len(stack) == 0 || stack[len(stack)-1] != p) {
+		onStack := len(stack) > 0 && stack[len(stack)-1] == p
+		if !p.IsSingleIP() && !onStack {
 			stack = append(stack, p)
 		}
 	}

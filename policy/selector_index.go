@@ -16,7 +16,7 @@ const maxLinkValues = 16
 type links struct {
 	once         sync.Once
 	labels       map[labelLink][]link // peers that require a pod label; without a key, those for all pods of a namespace
-	byNamespace  map[spaceLink][]link // peers that require a namespace label
+	byNamespace  map[labelPair][]link // peers that require a namespace label
 	rest         []link               // selector peers that require neither kind of label
 	served       map[string][]link    // Service peers, by the namespace of the Service
 	blocks       map[netip.Prefix][]link
@@ -39,7 +39,7 @@ type link struct {
 }
 
 type labelLink struct{ namespace, key, value string } // an empty namespace matches all
-type spaceLink struct{ key, value string }
+type labelPair struct{ key, value string }            // a label of a pod or a namespace
 
 // linked returns the set's links, building them on first use.
 func (s *Set) linked() *links {
@@ -49,7 +49,7 @@ func (s *Set) linked() *links {
 
 func (l *links) build(policies []*compiled) {
 	l.labels = map[labelLink][]link{}
-	l.byNamespace = map[spaceLink][]link{}
+	l.byNamespace = map[labelPair][]link{}
 	l.served = map[string][]link{}
 	l.blocks = map[netip.Prefix][]link{}
 	var all []link
@@ -71,8 +71,8 @@ func (l *links) build(policies []*compiled) {
 }
 
 // countLabelUses counts how often the pod selectors of peers name each label value.
-func countLabelUses(all []link) map[spaceLink]int {
-	uses := map[spaceLink]int{}
+func countLabelUses(all []link) map[labelPair]int {
+	uses := map[labelPair]int{}
 	for _, x := range all {
 		if x.peer == nil || x.peer.kind != PeerPods || x.peer.pods == nil {
 			continue
@@ -80,7 +80,7 @@ func countLabelUses(all []link) map[spaceLink]int {
 		for i := range x.peer.pods.terms {
 			t := &x.peer.pods.terms[i]
 			for _, v := range t.values {
-				uses[spaceLink{t.key, v}]++
+				uses[labelPair{t.key, v}]++
 			}
 		}
 	}
@@ -108,7 +108,7 @@ func (r *rule) byPortName() bool {
 	return false
 }
 
-func (l *links) add(x link, uses map[spaceLink]int) {
+func (l *links) add(x link, uses map[labelPair]int) {
 	p := x.peer
 	if p == nil {
 		l.block(x, identity.Everything)
@@ -185,7 +185,7 @@ func (l *links) block(x link, blocks []netip.Prefix) {
 }
 
 // selecting indexes a peer under its rarest term.
-func (l *links) selecting(x link, uses map[spaceLink]int) {
+func (l *links) selecting(x link, uses map[labelPair]int) {
 	p := x.peer
 	own := ""
 	if p.spaces == nil {
@@ -204,7 +204,7 @@ func (l *links) selecting(x link, uses map[spaceLink]int) {
 	}
 	if best := rarest(p.spaces, nil); best != nil {
 		for _, v := range best.values {
-			k := spaceLink{best.key, v}
+			k := labelPair{best.key, v}
 			l.byNamespace[k] = append(l.byNamespace[k], x)
 		}
 		return
@@ -213,7 +213,7 @@ func (l *links) selecting(x link, uses map[spaceLink]int) {
 }
 
 // rarest returns the In term with the fewest uses, or nil.
-func rarest(s *selector, uses map[spaceLink]int) *term {
+func rarest(s *selector, uses map[labelPair]int) *term {
 	if s == nil {
 		return nil
 	}
@@ -226,7 +226,7 @@ func rarest(s *selector, uses map[spaceLink]int) *term {
 		}
 		n := 0
 		for _, v := range t.values {
-			n += uses[spaceLink{t.key, v}]
+			n += uses[labelPair{t.key, v}]
 		}
 		if best == nil || n < least {
 			best = t
@@ -256,7 +256,7 @@ func (l *links) eachSelectorPeer(w *identity.Workload, visit func(link)) {
 	withLabel(identity.ServiceLabel, identity.LabelValue(w.Service.Name))
 	withLabel(identity.ServiceAccountLabel, identity.LabelValue(w.ServiceAccount.String()))
 	for k, v := range w.NamespaceLabels {
-		each(l.byNamespace[spaceLink{k, v}])
+		each(l.byNamespace[labelPair{k, v}])
 	}
 }
 

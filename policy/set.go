@@ -62,7 +62,7 @@ func indexed(list []*compiled) *Set {
 		case c.Shadow:
 			s.shadows = append(s.shadows, c)
 			continue
-		case c.Kind == KindAddressGroup:
+		case c.Kind == KindAddressGroup: // it has no rules to evaluate
 		case c.spaces != nil:
 			s.tiers[c.Spec.Tier] = append(s.tiers[c.Spec.Tier], c)
 		default:

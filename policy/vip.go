@@ -41,8 +41,10 @@ func weakestOwnMatch(to identity.Destination) matchKind {
 func (s side) evaluateVIP(q *query, to identity.Destination) SideDecision {
 	results := s.backendResults(q, to)
 	if len(results) == 0 {
-		if !s.decide(q, byAddress).allow && s.allowEmpty(q, to) {
-			return s.SideDecision
+		if !s.decide(q, byAddress).allow {
+			if standIn, ok := s.emptyPortStandIn(q); ok {
+				return s.explainStandIn(&standIn, to)
+			}
 		}
 		return s.evaluate(q)
 	}
@@ -58,11 +60,14 @@ func (s side) evaluateVIP(q *query, to identity.Destination) SideDecision {
 			best = x
 		}
 	}
-	if allowed == 0 && s.allowEmpty(q, to) {
-		return s.SideDecision
+	if allowed == 0 {
+		if standIn, ok := s.emptyPortStandIn(q); ok {
+			return s.explainStandIn(&standIn, to)
+		}
 	}
 	s.explain(&best.query, best.found)
-	switch service := to.Service; {
+	service := to.Service
+	switch {
 	case allowed == 0:
 		s.Reason = fmt.Sprintf("service %s: a workload behind it is not allowed: %s%s", service, s.Reason, s.nameHint(q))
 	case allowed < len(results):
@@ -88,7 +93,8 @@ func (l *orderedRules) backendResults(q *query, to identity.Destination) []backe
 		out[i] = l.backendResult(q, named, t.peer(q.view), t.Port)
 	}
 	otherAllowed := slices.ContainsFunc(out, func(x backendResult) bool { return x.allow && x.builtIn != BuiltInSelf })
-	if otherAllowed || !slices.ContainsFunc(out, func(x backendResult) bool { return !x.allow }) {
+	anyDenied := slices.ContainsFunc(out, func(x backendResult) bool { return !x.allow })
+	if otherAllowed || !anyDenied {
 		return out
 	}
 	// Only the client itself is allowed, so it needs an Allow rule like any other client.

@@ -35,21 +35,23 @@ func (s *Set) evaluateBackends(
 	}
 	q := egressQuery(v, c)
 	q.other = dest.Peer
-	client, sameForAll := s.newSide(q, c.Client)
+	client, open := s.newSide(q, c.Client)
 	var results []backendResult
-	if !sameForAll && dest.Remote { // egress is evaluated against the remote node, regardless of the backend
+	switch {
+	case open: // newSide has already decided
+	case dest.Remote: // egress is evaluated against the remote node, regardless of the backend
 		client.SideDecision = client.evaluate(q)
-		sameForAll = true
-	} else if !sameForAll {
+	default:
 		results = client.backendResults(q, dest)
 	}
+	sameForAll := open || dest.Remote
 	list := targets(dest)
 	out := make([]BackendDecision, len(list))
 	for i, t := range list {
 		egress := client
 		backendView := v
 		switch {
-		case sameForAll:
+		case sameForAll: // client already holds the decision
 		case explainEgress:
 			egress.explain(&results[i].query, results[i].found)
 		case results[i].allow:
@@ -176,14 +178,15 @@ type DeniedBackend struct {
 	Backend netip.AddrPort
 }
 
-// replaceDenied returns a copy of list in which the backends of the given sorted addresses are replaced by those in now.
-func replaceDenied(list []DeniedBackend, addrs []netip.Addr, now []DeniedBackend) []DeniedBackend {
+// replaceDenied returns a copy of list in which the backends of the given sorted addresses are replaced by those in
+// fresh. It appends to fresh.
+func replaceDenied(list []DeniedBackend, addrs []netip.Addr, fresh []DeniedBackend) []DeniedBackend {
 	for _, d := range list {
 		if _, replaced := slices.BinarySearchFunc(addrs, d.Service.Addr, netip.Addr.Compare); !replaced {
-			now = append(now, d)
+			fresh = append(fresh, d)
 		}
 	}
-	return sortDenied(now)
+	return sortDenied(fresh)
 }
 
 func sortDenied(list []DeniedBackend) []DeniedBackend {

@@ -16,14 +16,16 @@ import (
 // pods (stand-ins) are evaluated instead. Assumptions about them err toward allowing, which is safe because the port
 // has no ready backends, and real backends are evaluated when they appear.
 
-// allowEmpty allows the egress to a Service port if it has no ready backends and a stand-in is allowed.
-func (s *side) allowEmpty(q *query, to identity.Destination) bool {
-	x, ok := s.allowedStandIn(q.view, q.subject, q.view.EmptyPort(q.vipKey()))
-	if ok {
-		s.explain(&x.query, x.found)
-		s.Reason = fmt.Sprintf("service %s has no ready backends, but its pods are allowed: %s", to.Service, s.Reason)
-	}
-	return ok
+// emptyPortStandIn returns an allowed stand-in for the queried Service port, if that has no ready backends.
+func (s *side) emptyPortStandIn(q *query) (backendResult, bool) {
+	return s.allowedStandIn(q.view, q.subject, q.view.EmptyPort(q.vipKey()))
+}
+
+// explainStandIn records and returns the decision for a Service port whose stand-in is allowed.
+func (s *side) explainStandIn(standIn *backendResult, to identity.Destination) SideDecision {
+	s.explain(&standIn.query, standIn.found)
+	s.Reason = fmt.Sprintf("service %s has no ready backends, but its pods are allowed: %s", to.Service, s.Reason)
+	return s.SideDecision
 }
 
 // allowedStandIn finds a stand-in for the pods of an empty port that the subject may reach. e may be nil.

@@ -66,11 +66,14 @@ func (b *builder) emptyPort(matches *lookup, e *identity.EmptyPort) {
 	if b.view.Owner(key.Addr) != nil || matches.decide(key.Addr, key.Protocol, key.Port, byAddress).allow {
 		return
 	}
-	switch x, ok := b.orderedRules.allowedStandIn(b.view, b.subject, e); {
-	case ok && hasUnready:
-		b.port(matches, key)
-	case ok:
-		b.addPort(key, b.view.ServiceAt(key), x.decided())
+	standIn, allowed := b.orderedRules.allowedStandIn(b.view, b.subject, e)
+	if !allowed {
+		return
+	}
+	if hasUnready {
+		b.port(matches, key) // it also records the unready backends that are denied
+	} else {
+		b.addPort(key, b.view.ServiceAt(key), standIn.decided())
 	}
 }
 
