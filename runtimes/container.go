@@ -52,10 +52,11 @@ func (s *Sources) Pods(ctx context.Context, known func(id string) bool) ([]Conta
 		}
 		out = append(out, list...)
 		if r.name == "containerd" {
-			if list, err = (containerd{r.socket}).nerdctl(ctx, known); err != nil {
+			ofNerdctl, err := containerd{r.socket}.nerdctl(ctx, known)
+			if err != nil {
 				errs = append(errs, fmt.Errorf("ask containerd for containers of nerdctl: %w", err))
 			}
-			out = append(out, list...)
+			out = append(out, ofNerdctl...)
 		}
 	}
 	list, err := s.engineContainers(ctx, known)

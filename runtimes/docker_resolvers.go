@@ -23,7 +23,8 @@ func (i inspected) resolvers() (servers []string, onHost []netip.Addr) {
 	// Since Docker 26 a comment lists them: "# ExtServers: [192.0.2.53 host(127.0.0.53)]".
 	_, list, listed := strings.Cut(text, "# ExtServers: [")
 	list, _, _ = strings.Cut(list, "]")
-	switch direct := nameServers(text); {
+	direct := nameServers(text)
+	switch {
 	case len(direct) > 0 || text == "":
 		servers = texts(direct)
 	case listed:

@@ -115,7 +115,7 @@ var mountTable = "/proc/self/mounts"
 // nomadResolvConfs returns the files that Nomad writes when it starts the tasks of a group with a dns block. Whatever the
 // agent's directory is, it mounts a file system at ALLOCATION/TASK/secrets in it.
 func nomadResolvConfs(id string) (out []string) {
-	if !allocationFile.MatchString("-" + id + "-eth0") {
+	if !allocationFile.MatchString("-" + id + "-eth0") { // the ID is not a UUID, so it is not Nomad's
 		return nil
 	}
 	text, _ := os.ReadFile(mountTable) // without it, no file is found

@@ -68,7 +68,8 @@ func (p *podmanList) others(ctx context.Context, e engine, known func(id string)
 			return nil, err
 		}
 		for i, c := range list { // the event log has the name of a pod
-			if found, known, err := (podman{e.client}).ask(ctx, c.ID); err == nil && known {
+			found, logged, err := podman{e.client}.ask(ctx, c.ID)
+			if err == nil && logged {
 				found.Source = e.name
 				list[i].Found = found
 			}

@@ -165,7 +165,8 @@ func (s *Sources) Await(ctx context.Context, containerID string) (Found, bool) {
 		case <-time.After(latePauses[min(n, len(latePauses)-1)]):
 		}
 		var f Found
-		if f, err = s.Labels(ctx, containerID); err == nil && f.Source != "" {
+		f, err = s.Labels(ctx, containerID)
+		if err == nil && f.Source != "" {
 			return f, true
 		}
 	}

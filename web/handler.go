@@ -72,6 +72,7 @@ func NewWithTransport(name string, transport http.RoundTripper) *Page {
 		Transport: transport,
 		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, err error) {
 			answer := api.Errorf(api.NotReady, "%s is not responding: %v", name, err)
+			// If the transport returned an API error, errors.As makes that the answer.
 			if errors.As(err, &answer) && answer.Patch != "" {
 				answer = &api.Error{Code: answer.Code, Message: answer.Message, Details: "\n\n" + answer.Patch}
 			}
@@ -155,7 +156,11 @@ func loopback(host string) bool {
 // because a browser that followed a link on another site withholds a strict cookie from a redirect. In both cases the
 // link does not stay in the browser's history.
 func (p *Page) open(w http.ResponseWriter, r *http.Request) {
-	if r.Method != http.MethodGet || !same(strings.TrimPrefix(r.URL.Path, linkAt), p.link) || !p.used.CompareAndSwap(false, true) {
+	valid := r.Method == http.MethodGet && same(strings.TrimPrefix(r.URL.Path, linkAt), p.link)
+	if valid {
+		valid = p.used.CompareAndSwap(false, true) // only a valid request uses up the link
+	}
+	if !valid {
 		http.Error(w, "this link is invalid or was already used; to get a new one, run: bulkhead ui", http.StatusForbidden)
 		return
 	}
