@@ -22,7 +22,7 @@ type dockerd struct {
 
 // Docker reports the running containers of Docker, calls ready, and then reports each [Change] of a container,
 // until dockerd stops. It returns immediately if there is no dockerd.
-func (s *Sources) Docker(ctx context.Context, ready func(), tell func(id string, c Change)) error {
+func (s *Sources) Docker(ctx context.Context, ready func(), notify func(id string, c Change)) error {
 	d := s.docker
 	if d == nil || d.absent() {
 		return nil
@@ -30,7 +30,7 @@ func (s *Sources) Docker(ctx context.Context, ready func(), tell func(id string,
 	err := d.follow(ctx, func() {
 		d.pid.Store(d.hasPidfile())
 		ready()
-	}, tell)
+	}, notify)
 	if notThere(err) || errors.Is(err, io.ErrUnexpectedEOF) || ctx.Err() != nil { // it was stopped
 		return nil
 	}
@@ -41,7 +41,10 @@ func (s *Sources) Docker(ctx context.Context, ready func(), tell func(id string,
 // dockerd.
 func (d *dockerd) absent() bool {
 	_, err := os.Stat(d.socket)
-	return err != nil || sameSocket(d.socket, d.podman) || d.pid.Load() && !d.hasPidfile()
+	if err != nil || sameSocket(d.socket, d.podman) {
+		return true
+	}
+	return d.pid.Load() && !d.hasPidfile()
 }
 
 // hasPidfile checks the default location of the pidfile, beside the socket.
@@ -96,7 +99,7 @@ func (s *Sources) Addresses(ctx context.Context, id string) ([]netip.Addr, bool,
 
 // sameSocket reports whether Docker's socket is a link to Podman's, as with the package podman-docker.
 func sameSocket(docker, podman string) bool {
-	a, err := filepath.EvalSymlinks(docker)
-	b, other := filepath.EvalSymlinks(podman)
-	return err == nil && other == nil && a == b
+	dockerTarget, dockerErr := filepath.EvalSymlinks(docker)
+	podmanTarget, podmanErr := filepath.EvalSymlinks(podman)
+	return dockerErr == nil && podmanErr == nil && dockerTarget == podmanTarget
 }

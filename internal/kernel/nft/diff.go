@@ -63,8 +63,13 @@ func (c Change) String() string {
 
 // actions describes the operations on whole counters, sets and chains.
 var actions = map[Op]string{
-	AddCounter: "add counter", AddSet: "add set", AddChain: "add chain", FlushSet: "flush set",
-	DeleteCounter: "delete counter", DeleteSet: "delete set", DeleteChain: "delete chain",
+	AddCounter:    "add counter",
+	AddSet:        "add set",
+	AddChain:      "add chain",
+	FlushSet:      "flush set",
+	DeleteCounter: "delete counter",
+	DeleteSet:     "delete set",
+	DeleteChain:   "delete chain",
 }
 
 func (c Change) elementText() string {
@@ -85,8 +90,8 @@ var Catchall = Element{Key: "*"}
 // have tens of thousands of elements.
 type differences struct {
 	sets  []setDifference
-	memo  map[any]any
-	flush func(*Set) bool
+	memo  map[any]any     // see [ElementSource]
+	flush func(*Set) bool // see [Diff]
 }
 
 type setDifference struct {
@@ -143,36 +148,42 @@ func (t *Table) mismatch(want *Table) string {
 		return t.Foreign
 	}
 	for i, s := range want.Sets {
-		if h := t.setWithHint(i, s.Name); h != nil && h != s && !SameKind(h, s) {
+		if existing := t.setWithHint(i, s.Name); existing != nil && existing != s && !SameKind(existing, s) {
 			return "set " + s.Name + " is of another type"
 		}
 	}
 	for i, c := range want.Chains {
-		h := t.chainWithHint(i, c.Name)
-		if h != nil && h != c && (h.Hook == nil) != (c.Hook == nil) || h != nil && h.Hook != nil && *h.Hook != *c.Hook {
+		existing := t.chainWithHint(i, c.Name)
+		if existing != nil && !sameHook(existing.Hook, c.Hook) {
 			return "chain " + c.Name + " has another hook or policy"
 		}
 	}
 	return ""
 }
 
+// SameKind reports whether two sets have the same definition, regardless of their names and elements.
 func SameKind(s *Set, o *Set) bool {
-	return slices.Equal(s.Key, o.Key) && s.Interval == o.Interval && s.Dynamic == o.Dynamic && s.Size == o.Size &&
-		s.Timeout == o.Timeout && s.Counted == o.Counted && s.Comment == o.Comment
+	return slices.Equal(s.Key, o.Key) &&
+		s.Interval == o.Interval &&
+		s.Dynamic == o.Dynamic &&
+		s.Size == o.Size &&
+		s.Timeout == o.Timeout &&
+		s.Counted == o.Counted &&
+		s.Comment == o.Comment
 }
 
 func (d *differences) diffSets(have, want *Table) []Change {
 	var out []Change
 	for i, s := range want.Sets {
-		h := have.setWithHint(i, s.Name)
-		if h == nil {
+		existing := have.setWithHint(i, s.Name)
+		if existing == nil {
 			out = append(out, Change{Op: AddSet, Table: want, Name: s.Name, Set: s})
-			h = &Set{}
+			existing = &Set{}
 		}
-		if h == s || FilledAtRuntime(s) {
+		if existing == s || FilledAtRuntime(s) {
 			continue
 		}
-		del, add := d.elements(h, s)
+		del, add := d.elements(existing, s)
 		if len(del) > 0 {
 			out = append(out, Change{Op: DeleteElements, Table: want, Name: s.Name, Set: s, Elements: del})
 		}
@@ -190,7 +201,7 @@ func (d *differences) diffSets(have, want *Table) []Change {
 
 // DiffElements compares two sorted lists. The results may share memory with them.
 func DiffElements(have, want []Element) (del, add []Element) {
-	if len(have) > 0 && len(have) == len(want) && &have[0] == &want[0] {
+	if len(have) > 0 && len(have) == len(want) && &have[0] == &want[0] { // the same list
 		return nil, nil
 	}
 	if len(have) == 0 || len(want) == 0 {
@@ -220,20 +231,20 @@ func (d *differences) diffChains(have, want *Table) []Change {
 	var out []Change
 	rulesChange := false // the rules of an existing chain change
 	for i, c := range want.Chains {
-		h := have.chainWithHint(i, c.Name)
-		if h == c { // specs of the same shape share their chains
+		existing := have.chainWithHint(i, c.Name)
+		if existing == c { // specs of the same shape share their chains
 			continue
 		}
-		if h == nil {
+		exists := existing != nil
+		if !exists {
 			out = append(out, Change{Op: AddChain, Table: want, Name: c.Name, Chain: c})
-			h = &Chain{}
-		} else {
-			rulesChange = rulesChange || !slices.EqualFunc(h.Rules, c.Rules, (*Rule).Same)
+			existing = &Chain{}
 		}
-		if slices.EqualFunc(h.Rules, c.Rules, (*Rule).Same) {
+		if slices.EqualFunc(existing.Rules, c.Rules, (*Rule).Same) {
 			continue
 		}
-		if len(h.Rules) > 0 {
+		rulesChange = rulesChange || exists
+		if len(existing.Rules) > 0 {
 			out = append(out, Change{Op: FlushChain, Table: want, Name: c.Name, Chain: c})
 		}
 		if len(c.Rules) > 0 {

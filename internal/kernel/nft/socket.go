@@ -132,7 +132,7 @@ func (s *Socket) ForeignChanges() (uint32, error) {
 
 // Commit sends a batch as one transaction. If the kernel rejects a message, the error names it and nothing is applied.
 func (s *Socket) Commit(b *Batch) error {
-	if len(b.Labels) < 2 {
+	if len(b.Labels) < 2 { // it has only the begin marker
 		return nil
 	}
 	if s.delegate != nil {
@@ -140,7 +140,7 @@ func (s *Socket) Commit(b *Batch) error {
 	}
 	b.requireGeneration(s.Known)
 	err := s.transact(b)
-	if s.Known != 0 && errors.Is(err, unix.ERESTART) {
+	if s.Known != 0 && errors.Is(err, unix.ERESTART) { // another socket has written since
 		s.Known = 0
 		s.Foreign++
 		b.requireGeneration(0)
@@ -185,9 +185,15 @@ func (s *Socket) transact(b *Batch) error {
 	if err := s.Send(b.Buf); err != nil {
 		return fmt.Errorf("%s: send %d bytes of rules: %w", s.Where, len(b.Buf), err)
 	}
+	return s.receiveResult(b, first, last)
+}
+
+// receiveResult reads the kernel's responses to a batch whose first message has the sequence number first. last is
+// the index of the message that the kernel acknowledges.
+func (s *Socket) receiveResult(b *Batch, first, last uint32) error {
 	done := false
 	var refused error
-	var at uint32 // the rejected message
+	var refusedSeq uint32
 	err := s.Receive(func(m netlink.Message) bool {
 		if m.Kind != unix.NLMSG_ERROR || m.Seq < first || m.Seq > first+last+1 {
 			return true
@@ -196,11 +202,11 @@ func (s *Socket) transact(b *Batch) error {
 		switch {
 		case errno == 0:
 			done = done || m.Seq == first+last
-		case refused == nil || at == first:
+		case refused == nil || refusedSeq == first:
 			// Keep the first error, which usually causes the later ones. An error for the whole batch is replaced by
 			// the one that names the message.
 			refused = s.Refusal(b.Labels[m.Seq-first], errno, text)
-			at = m.Seq
+			refusedSeq = m.Seq
 		}
 		return true
 	})
@@ -215,6 +221,7 @@ func (s *Socket) transact(b *Batch) error {
 	return nil
 }
 
+// Refusal returns the error for a message that the kernel rejected. text is the kernel's explanation, if any.
 func (s *Socket) Refusal(label any, errno unix.Errno, text string) error {
 	if text != "" {
 		return fmt.Errorf("%s: %v: %w (%s)", s.Where, label, errno, text)
@@ -257,20 +264,20 @@ func (s *Socket) Receive(f func(netlink.Message) bool) error {
 }
 
 // Dump requests a list and calls f with the attributes of each entry, which are valid only during the call.
-func (s *Socket) Dump(kind int, family Family, what string, fill func(*Attrs), f func(Family, []byte)) error {
-	return s.query(kind, unix.NLM_F_DUMP, family, what, fill, f)
+func (s *Socket) Dump(kind int, family Family, label string, fill func(*Attrs), f func(Family, []byte)) error {
+	return s.query(kind, unix.NLM_F_DUMP, family, label, fill, f)
 }
 
 // Get requests one object and reports whether it exists.
-func (s *Socket) Get(kind int, family Family, what string, fill func(*Attrs), f func(Family, []byte)) (bool, error) {
-	err := s.query(kind, unix.NLM_F_ACK, family, what, fill, f)
+func (s *Socket) Get(kind int, family Family, label string, fill func(*Attrs), f func(Family, []byte)) (bool, error) {
+	err := s.query(kind, unix.NLM_F_ACK, family, label, fill, f)
 	if errors.Is(err, unix.ENOENT) {
 		return false, nil
 	}
 	return err == nil, err
 }
 
-func (s *Socket) query(kind int, flags uint16, family Family, what string, fill func(*Attrs), f func(Family, []byte)) error {
+func (s *Socket) query(kind int, flags uint16, family Family, label string, fill func(*Attrs), f func(Family, []byte)) error {
 	s.Seq++
 	s.Drain()
 	buf := Attrs(AppendHeader(s.request[:0], unix.NFNL_SUBSYS_NFTABLES<<8|uint16(kind), flags|unix.NLM_F_REQUEST, uint8(family)))
@@ -279,15 +286,19 @@ func (s *Socket) query(kind int, flags uint16, family Family, what string, fill 
 	}
 	s.request = buf
 	binary.NativeEndian.PutUint32(buf, uint32(len(buf)))
-	binary.NativeEndian.PutUint32(buf[8:], s.Seq)
-	err := s.Send(buf)
-	if err != nil {
-		return fmt.Errorf("%s: read %s: %w", s.Where, what, err)
+	binary.NativeEndian.PutUint32(buf[seqOffset:], s.Seq)
+	if err := s.Send(buf); err != nil {
+		return fmt.Errorf("%s: read %s: %w", s.Where, label, err)
 	}
+	return s.receiveResponse(flags, label, f)
+}
+
+// receiveResponse calls f for each object in the response to the latest query, which was sent with the given flags.
+func (s *Socket) receiveResponse(flags uint16, label string, f func(Family, []byte)) error {
 	var failed error
 	complete := false
 	interrupted := false
-	err = s.Receive(func(m netlink.Message) bool {
+	err := s.Receive(func(m netlink.Message) bool {
 		if m.Seq != s.Seq {
 			return true
 		}
@@ -300,7 +311,7 @@ func (s *Socket) query(kind int, flags uint16, family Family, what string, fill 
 			case errno == unix.ENOENT && flags == unix.NLM_F_ACK:
 				failed = errno // not formatted, because this is the common result of Get
 			case errno != 0:
-				failed = s.Refusal("read "+what, errno, text)
+				failed = s.Refusal("read "+label, errno, text)
 			}
 			complete = true
 		case len(m.Body) >= GenSize:
@@ -312,13 +323,12 @@ func (s *Socket) query(kind int, flags uint16, family Family, what string, fill 
 	switch {
 	case err != nil:
 		return err
+	case errors.Is(failed, unix.EINTR):
+		return fmt.Errorf("%w: %w", ErrAgain, failed)
 	case failed != nil:
-		if errors.Is(failed, unix.EINTR) {
-			return fmt.Errorf("%w: %w", ErrAgain, failed)
-		}
 		return failed
-	case interrupted && !s.IgnoreInterrupted || !complete:
-		return fmt.Errorf("%s: read %s: %w", s.Where, what, ErrAgain)
+	case !complete, interrupted && !s.IgnoreInterrupted:
+		return fmt.Errorf("%s: read %s: %w", s.Where, label, ErrAgain)
 	}
 	return nil
 }
