@@ -22,7 +22,8 @@ func (u *serviceUpdate) replace(name Service, now []KubeService) {
 		u.table.remove(s)
 		u.note(s)
 	}
-	if old, found := v.served.Delete(workloadList{listKey: listKey{name.Namespace, name.Name}}); found {
+	old, found := v.served.Delete(workloadList{listKey: listKey{name.Namespace, name.Name}})
+	if found {
 		u.backends = append(u.backends, old.workloads()...)
 	}
 	delete(v.endpoints, name)
@@ -31,6 +32,7 @@ func (u *serviceUpdate) replace(name Service, now []KubeService) {
 	}
 }
 
+// add adds a Service and records the workloads that it selects.
 func (u *serviceUpdate) add(s *service) {
 	v := u.view
 	u.table.add(s, v.servicesSorted)
@@ -45,7 +47,8 @@ func (u *serviceUpdate) add(s *service) {
 			u.backends = append(u.backends, w)
 		}
 	}
-	listChanges{{s.Namespace, s.Name}: selected}.apply(v.served)
+	changes := listChanges{{s.Namespace, s.Name}: selected}
+	changes.apply(v.served)
 }
 
 // note records the addresses and endpoints of a Service that was added or removed.
@@ -74,34 +77,44 @@ func (v *View) candidates(s *service) []*Workload {
 func (u *serviceUpdate) finish() (keys []VIPKey) {
 	v := u.view
 	u.addrs = normalAddrs(u.addrs)
+	// Both v.keys and u.addrs are sorted, so one pass replaces the keys of each changed address.
 	rest := v.keys
 	next := make([]VIPKey, 0, len(v.keys)+len(u.addrs))
 	for _, a := range u.addrs {
 		from, to := portRange(rest, a)
-		now := u.updateName(a)
-		keys = append(append(keys, rest[from:to]...), now...)
-		next = append(append(next, rest[:from]...), now...)
+		oldKeys := rest[from:to]
+		newKeys := u.updateName(a)
+		keys = append(keys, oldKeys...)
+		keys = append(keys, newKeys...)
+		next = append(next, rest[:from]...)
+		next = append(next, newKeys...)
 		rest = rest[to:]
 	}
 	v.keys = append(next, rest...)
 	keys = sortedVIPs(keys)
 	for _, key := range keys {
-		u.backends = appendBackends(u.backends, v.serviceBackends(key))
-		delete(v.portServices, key)
-		s, port := u.table.owner(key)
-		if s != nil && len(u.table.byAddr[key.Addr]) > 1 {
-			v.portServices[key] = s.name()
-		}
-		if s == nil {
-			v.setBackends(key, nil)
-			v.fronts.Delete(front{key.Addr, key})
-		} else {
-			v.setBackends(key, u.table.backends(&v.snapshot, s, servicePort{key, port}))
-			v.fronts.ReplaceOrInsert(front{key.Addr, key})
-		}
-		u.backends = appendBackends(u.backends, v.serviceBackends(key))
+		u.backends = appendBackends(u.backends, v.serviceBackends(key)) // the old backends
+		u.updatePort(key)
+		u.backends = appendBackends(u.backends, v.serviceBackends(key)) // the new backends
 	}
 	return keys
+}
+
+// updatePort updates the Service and the backends of one port, or removes the port if no Service has it.
+func (u *serviceUpdate) updatePort(key VIPKey) {
+	v := u.view
+	delete(v.portServices, key)
+	s, port := u.table.owner(key)
+	if s == nil {
+		v.setBackends(key, nil)
+		v.fronts.Delete(front{key.Addr, key})
+		return
+	}
+	if len(u.table.byAddr[key.Addr]) > 1 { // otherwise the address identifies the Service
+		v.portServices[key] = s.name()
+	}
+	v.setBackends(key, u.table.backends(&v.snapshot, s, servicePort{key, port}))
+	v.fronts.ReplaceOrInsert(front{key.Addr, key})
 }
 
 // updateName updates the entry of an address in VIPNames, and returns the address's ports.
@@ -159,7 +172,8 @@ func (ix *Index) updateServicesLocked(v *View, p pending, d *Delta) bool {
 			d.Services = append(d.Services, name)
 		}
 	}
-	d.VIPs = sortedVIPs(append(d.VIPs, u.finish()...))
+	changedPorts := u.finish()
+	d.VIPs = sortedVIPs(append(d.VIPs, changedPorts...))
 	d.Backends = u.backends
 	d.Whole = d.Whole || p.allServices || p.services[apiServerService]
 	return true

@@ -64,6 +64,38 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 		ix.podRanges = newPodRanges()
 		ix.resolverUsers = resolverUsers{}
 	}
+	v := ix.copyViewLocked(before)
+
+	d := Delta{Changes: ix.changesLocked(before, p.workloads), Whole: p.whole}
+	v.Workloads = merge(before.Workloads, d.Changes)
+	v.snapshot = before.snapshot.clone()
+	v.around = ix.updateNeighbourhoodsLocked(v, before, d.Changes)
+	v.reportedResolvers = ix.resolverUsers.update(d.Changes, before.reportedResolvers)
+	v.updateLists(d.Changes)
+	v.updateHostPorts(d.Changes)
+	d.VIPs = ix.serviceTable.updateBackends(&v.snapshot, d.Changes)
+	servicesChanged := ix.updateServicesLocked(v, p, &d)
+	if servicesChanged {
+		v.serviceBlocks = serviceRanges(v.Services)
+		v.nodePorts = newNodePortTable(v.Services)
+	}
+	d.EmptyPorts = ix.trackEmptyLocked(v, before, d.VIPs)
+	if p.reused || (servicesChanged && len(ix.reused) > 0) {
+		ix.updateStaleLocked(v, &d)
+	}
+	if p.nodeAddrs || servicesChanged {
+		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked()
+		v.proxiedChanges(before, &d)
+	}
+	v.updateAddressBlocks(before, p, ix.podRanges, &d)
+	if last != nil {
+		v.changeLog = last.changeLog.extend(step{last.Generation, d})
+	}
+	return v
+}
+
+// copyViewLocked returns a copy of before with the current values of the fields that come directly from the index.
+func (ix *Index) copyViewLocked(before *View) *View {
 	v := new(View)
 	*v = *before
 	v.Generation = ix.generation
@@ -82,31 +114,6 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	v.hostNamespace = nil
 	if _, exists := ix.spaces[hostNamespace]; exists {
 		v.hostNamespace = ix.namespaceLabels(hostNamespace, nil)
-	}
-
-	d := Delta{Changes: ix.changesLocked(before, p.workloads), Whole: p.whole}
-	v.Workloads = merge(before.Workloads, d.Changes)
-	v.snapshot = before.snapshot.clone()
-	v.around = ix.updateNeighbourhoodsLocked(v, before, d.Changes)
-	v.reportedResolvers = ix.resolverUsers.update(d.Changes, before.reportedResolvers)
-	v.updateLists(d.Changes)
-	v.updateHostPorts(d.Changes)
-	d.VIPs = ix.serviceTable.updateBackends(&v.snapshot, d.Changes)
-	if ix.updateServicesLocked(v, p, &d) {
-		v.serviceBlocks = serviceRanges(v.Services)
-		v.nodePorts = newNodePortTable(v.Services)
-	}
-	d.EmptyPorts = ix.trackEmptyLocked(v, before, d.VIPs)
-	if p.reused || len(ix.reused) > 0 && (p.allServices || len(p.services) > 0) {
-		ix.updateStaleLocked(v, &d)
-	}
-	if p.nodeAddrs || p.allServices || len(p.services) > 0 {
-		v.NodeAddrs, v.proxied = ix.splitNodeAddrsLocked()
-		v.proxiedChanges(before, &d)
-	}
-	v.updateAddressBlocks(before, p, ix.podRanges, &d)
-	if last != nil {
-		v.changeLog = last.changeLog.extend(step{last.Generation, d})
 	}
 	return v
 }
@@ -130,23 +137,30 @@ func (ix *Index) changesLocked(before *View, touched map[string]bool) []Change {
 // isGossipDuplicateLocked reports whether a gossiped record duplicates a pod whose addresses now
 // come from the Kubernetes API.
 func (ix *Index) isGossipDuplicateLocked(r *record) bool {
-	return r.reported.Source == SourceGossip && len(r.published.Addrs) == 0 &&
-		slices.ContainsFunc(ix.groups[spaceName{r.reported.Namespace, r.reported.Name}], func(o *record) bool { return o.reported.Source == SourceKube && ix.samePod(o, r) })
+	if r.reported.Source != SourceGossip || len(r.published.Addrs) > 0 {
+		return false
+	}
+	sameName := ix.groups[spaceName{r.reported.Namespace, r.reported.Name}]
+	return slices.ContainsFunc(sameName, func(o *record) bool { return o.reported.Source == SourceKube && ix.samePod(o, r) })
 }
 
 // updateNeighbourhoodsLocked updates the owners of addresses in v, and returns the neighbourhoods
 // of all owned addresses.
 func (ix *Index) updateNeighbourhoodsLocked(v, before *View, changes []Change) []netip.Prefix {
-	moved := false
+	changed := false // a neighbourhood got its first address or lost its last
 	v.updateOwners(changes, func(a netip.Addr, by int) {
 		p := neighbourhood(a)
 		n := ix.neighbours[p] + by
-		moved = moved || n == 0 || n == 1 && by > 0
-		if ix.neighbours[p] = n; n == 0 {
+		ix.neighbours[p] = n
+		switch {
+		case n == 0:
 			delete(ix.neighbours, p)
+			changed = true
+		case n == 1 && by > 0:
+			changed = true
 		}
 	})
-	if !moved {
+	if !changed {
 		return before.around
 	}
 	return slices.SortedFunc(maps.Keys(ix.neighbours), ComparePrefixes)
@@ -155,21 +169,22 @@ func (ix *Index) updateNeighbourhoodsLocked(v, before *View, changes []Change) [
 // updateAddressBlocks updates the node tables and the derived address blocks, and records their
 // changes in d.
 func (v *View) updateAddressBlocks(before *View, p pending, ranges *podRanges, d *Delta) {
-	moved := !slices.Equal(v.NodeAddrs, before.NodeAddrs)
-	if moved {
+	nodeAddrsChanged := !slices.Equal(v.NodeAddrs, before.NodeAddrs)
+	if nodeAddrsChanged {
 		mark(&p.nodes, v.Node)
 	}
 	v.changedNodes(&p.nodes, d.Changes)
 	d.Hosts = normalAddrs(v.updateNodes(p.nodes, before.Nodes))
 	d.OwnNode = !slices.Equal(v.hosts[v.Node], before.hosts[v.Node])
-	if ranges.update(v, d.Changes, p.nodes) {
+	rangesChanged := ranges.update(v, d.Changes, p.nodes)
+	if rangesChanged {
 		v.nodeRanges, v.podRanges = ranges.blocks()
 	}
-	if d.Whole || moved {
+	if d.Whole || nodeAddrsChanged {
 		v.nets, v.cluster = longestFirst(v.Networks), clusterBlocks(v)
 	}
 	d.Cluster = !slices.Equal(v.cluster, before.cluster) || !slices.Equal(v.podRanges, before.podRanges)
-	if d.Whole || moved || !slices.Equal(v.nodeRanges, before.nodeRanges) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
+	if d.Whole || nodeAddrsChanged || !slices.Equal(v.nodeRanges, before.nodeRanges) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
 		v.world = worldBlocks(v)
 		d.World = !slices.Equal(v.world, before.world) || !slices.Equal(v.nodeRanges, before.nodeRanges)
 	}

@@ -48,10 +48,11 @@ func compileSide(v *identity.View, w *identity.Workload, l *orderedRules, admitt
 	}
 	b.admit(admitted)
 	out := &compiledSide{orderedRules: *l, blocks: have}
-	out.flat, out.Side = resolve(v, b.raw, slices.DeleteFunc(b.names, l.deniesWorldBefore), l.isolated())
+	names := slices.DeleteFunc(b.names, l.deniesWorldBefore) // overwrites the elements of b.names, but keeps its length
+	out.flat, out.Side = resolve(v, b.raw, names, l.isolated())
 	out.OnDeny = l.onDeny()
 	out.DeniedBackends = sortDenied(b.deniedBackends)
-	out.flat.allowed = nil
+	out.flat.allowed = nil // Side has the entries, so these lists can be freed
 	out.flat.denied = nil
 	out.flat.namesVary = len(b.names) > 0 && l.passesAndDeniesBlocks(have)
 	return out
@@ -109,11 +110,13 @@ func (c *Compiler) Verify() bool {
 	return true
 }
 
+// side returns side i of the workload by the cheapest method that works: from the side of its class, by an update of
+// its previous side, or by a full compilation.
 func (c *Compiler) side(i int, dir Direction, s *Set, v *identity.View, w *identity.Workload) *compiledSide {
 	old := c.sides[i]
 	l := orderedRules{dir: dir, noPolicy: true}
 	switch {
-	case w == nil || w.HostNetwork:
+	case w == nil || w.HostNetwork: // no rules apply
 		c.classes[i] = nil
 	case s == c.set && w == c.subject:
 		l = old.orderedRules

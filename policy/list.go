@@ -79,7 +79,9 @@ func (e Entry) Form() Form {
 		return FormPort
 	case e.EndProtocol != 0 || !e.Protocol.IsICMP():
 		return FormRange
-	case e.Protocol == identity.ICMP && e.Peer.Addr().Is4(), e.Protocol == identity.ICMPv6 && e.Peer.Addr().Is6():
+	case e.Protocol == identity.ICMP && e.Peer.Addr().Is4():
+		return FormTypes
+	case e.Protocol == identity.ICMPv6 && e.Peer.Addr().Is6():
 		return FormTypes
 	}
 	return FormNothing
@@ -225,6 +227,7 @@ func (l List) String() string { return fmt.Sprint(l.Slice()) }
 // At returns the entries whose peer is the single address a. The caller must not modify them.
 func (l List) At(a netip.Addr) []Entry { return l.of(identity.Single(a)) }
 
+// of returns the entries whose peer is exactly p.
 func (l List) of(p netip.Prefix) []Entry {
 	if i := l.partIndex(p); i < len(l.parts) {
 		from, to := rangeOf(l.parts[i].entries, p)

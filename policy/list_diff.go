@@ -54,14 +54,20 @@ func differ(a, b List, onlyA, onlyB func(Entry) bool) {
 		case *nextA != *nextB:
 			order = compareEntries(*nextA, *nextB)
 		}
-		if order < 0 && !onlyA(*nextA) || order > 0 && !onlyB(*nextB) {
-			return
-		}
-		if order <= 0 {
+		more := true
+		switch {
+		case order < 0:
+			more = onlyA(*nextA)
 			x.advance()
-		}
-		if order >= 0 {
+		case order > 0:
+			more = onlyB(*nextB)
 			y.advance()
+		default:
+			x.advance()
+			y.advance()
+		}
+		if !more {
+			return
 		}
 	}
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// lengths is a set of prefix lengths below 128.
+// lengths is a set of prefix lengths below 128, with one bit for each.
 type lengths [2]uint64
 
 func (l *lengths) add(p netip.Prefix) {
@@ -59,7 +59,8 @@ func (c *Cursor) At(a netip.Addr) []Entry {
 		from++
 	}
 	beyondReach := from == near
-	if beyondReach || (from == 0 && c.rest[0].Peer != p) { // or p may precede the cursor
+	mayPrecede := !beyondReach && from == 0 && c.rest[0].Peer != p // p may lie before the cursor
+	if beyondReach || mayPrecede {
 		i := c.list.partIndex(p)
 		if i == len(c.list.parts) {
 			return nil

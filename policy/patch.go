@@ -55,29 +55,33 @@ func (s splices) find(of *part, p patch) []*part {
 // this call.
 func (p *patch) apply(l List, last *splices) List {
 	before := *last
-	if *last = nil; len(p.at) == 0 {
+	*last = nil
+	if len(p.at) == 0 {
 		return l
 	}
 	out := make([]*part, 0, len(l.parts)+1)
-	done := 0 // number of parts of the old list already processed
-	for k := 0; k < len(p.at); {
-		i := min(l.partIndex(identity.Single(p.at[k])), len(l.parts)-1)
+	done := 0                    // number of parts of the old list already processed
+	lastPart := len(l.parts) - 1 // also takes the addresses after its end; -1 if the list is empty
+	for from := 0; from < len(p.at); {
+		// Each iteration patches part i with the addresses p.at[from:to].
+		i := min(l.partIndex(identity.Single(p.at[from])), lastPart)
 		of := &part{}
 		if i >= 0 {
 			out = append(out, l.parts[done:i]...)
 			of = l.parts[i]
 			done = i + 1
 		}
-		to := k + 1
-		for to < len(p.at) && (i == len(l.parts)-1 || identity.ComparePrefixes(identity.Single(p.at[to]), l.parts[i].last()) <= 0) {
+		to := from + 1
+		for to < len(p.at) && (i == lastPart || identity.ComparePrefixes(identity.Single(p.at[to]), l.parts[i].last()) <= 0) {
 			to++
 		}
-		x := splice{of: of, patch: patch{p.at[k:to], p.put[k:to]}}
-		k = to
-		if x.result = before.find(of, x.patch); x.result == nil {
+		x := splice{of: of, patch: patch{p.at[from:to], p.put[from:to]}}
+		from = to
+		x.result = before.find(of, x.patch)
+		if x.result == nil {
 			entries := replaced(of.entries, x.at, x.put)
 			if len(entries) < minPartSize {
-				out = joinParts(out, entries)
+				out = joinParts(out, entries) // the result depends on the previous part, so it cannot be reused
 				continue
 			}
 			x.result = appendParts(nil, entries)

@@ -27,7 +27,7 @@ type Pool struct {
 
 	mu      sync.Mutex
 	classes map[string]weak.Pointer[class] // weak, so that a class is freed with its last compiler
-	sweepAt int
+	sweepAt int                            // the size of classes at which freed classes are deleted from it
 }
 
 // NewPool creates a Pool.
@@ -79,7 +79,7 @@ func (l *orderedRules) replica(v *identity.View, w *identity.Workload) *identity
 		out.Resolvers = w.Resolvers
 	}
 	if out.Resolvers == nil && w.ResolversKnown() {
-		out.Resolvers = []netip.Addr{}
+		out.Resolvers = []netip.Addr{} // not nil, so that the resolvers of the replica count as known too
 	}
 	if l.hasPeer((*peer).followsSubject) {
 		out.Namespace = w.Namespace
@@ -133,7 +133,7 @@ func (c *class) at(v *identity.View) *compiledSide {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	side, ok := c.latest.follow(v, c.replica)
-	if c.latest.view != nil && v.Generation < c.latest.view.Generation {
+	if c.latest.view != nil && v.Generation < c.latest.view.Generation { // an older view must not replace latest
 		if !ok {
 			side, ok = c.earlier.follow(v, c.replica)
 		}
@@ -186,7 +186,13 @@ func (p *patcher) ownAddrs(before []netip.Addr) []netip.Addr {
 	if p.side.orderedRules.dir == Ingress {
 		addrs = append(addrs, v.ProxySources(w)...)
 		for _, a := range identity.HairpinSources() {
-			if p.unchanged(a) && slices.Contains(before, a) || !p.unchanged(a) && len(v.HairpinPorts(w, a)) > 0 {
+			var differs bool
+			if p.unchanged(a) {
+				differs = slices.Contains(before, a)
+			} else {
+				differs = len(v.HairpinPorts(w, a)) > 0
+			}
+			if differs {
 				addrs = append(addrs, a)
 			}
 		}
