@@ -25,14 +25,10 @@ import (
 func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if spec, f := ruleset.SpecOf(want), &ns.features; (f.noQueue && !spec.NoQueue || f.noCut && !spec.NoCut) && spec.Enforces() {
-		spec.NoQueue = spec.NoQueue || f.noQueue
-		spec.NoCut = spec.NoCut || f.noCut
-		want = Compile(spec)
-	}
+	want = ns.withoutMissingFeatures(want)
 	total := 0
 	before := ns.applied
-	certain := !ns.dirty
+	certain := !ns.dirty // the kernel is known to have the rules of before, and no try has failed
 	if before != nil && certain && !ns.closed {
 		ns.standby.prepare(ns.have, want)
 	}
@@ -57,11 +53,25 @@ func (ns *Namespace) Apply(want *Ruleset) (int, error) {
 		ns.dirty = true
 		certain = false
 		ns.standby.invalidate()
-		if nft.Retry(err) && try < nft.ApplyTries || nft.Stale(err) && try == 1 {
-			continue
+		transient := nft.Retry(err) && try < nft.ApplyTries
+		outdated := nft.Stale(err) && try == 1 // the next try reads the active rules first
+		if !transient && !outdated {
+			return total, fmt.Errorf("apply rules: %w", explain(err))
 		}
-		return total, fmt.Errorf("apply rules: %w", explain(err))
 	}
+}
+
+// withoutMissingFeatures returns want, compiled again if it uses features that the kernel lacks.
+func (ns *Namespace) withoutMissingFeatures(want *Ruleset) *Ruleset {
+	spec := ruleset.SpecOf(want)
+	lacksQueue := ns.features.noQueue && !spec.NoQueue
+	lacksCut := ns.features.noCut && !spec.NoCut
+	if (lacksQueue || lacksCut) && spec.Enforces() {
+		spec.NoQueue = spec.NoQueue || lacksQueue
+		spec.NoCut = spec.NoCut || lacksCut
+		return Compile(spec)
+	}
+	return want
 }
 
 // explain adds a suggested fix to errors whose errno does not reveal the cause.
@@ -96,6 +106,7 @@ func (ns *Namespace) applySteps(want *Ruleset) (int, error) {
 	return total, nil
 }
 
+// applyOnce applies one step and returns the number of changes. The kind of change decides the order of its phases.
 func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 	if ns.dirty {
 		if err := ns.read(ns.union(want)); err != nil {
@@ -181,29 +192,6 @@ func (ns *Namespace) revoke(spec Spec, tables []*Table, revocation ruleset.Revoc
 	return ns.deleteRevokedRecords(tables, spec, revocation)
 }
 
-// commitAll commits one list of changes after the other.
-func (ns *Namespace) commitAll(steps ...[]Change) error {
-	for _, step := range steps {
-		if err := ns.commit(step); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// commitSeeded commits changes together with seeds, the initial elements of the reply sets, and then commits rest. If
-// traffic has already filled those sets, the seeds are recorded by port only.
-func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
-	err := ns.commit(slices.Concat(changes, seeds))
-	if errors.Is(err, unix.ENFILE) {
-		err = ns.commit(slices.Concat(changes, byPort(seeds)))
-	}
-	if err != nil {
-		return err
-	}
-	return ns.commit(rest)
-}
-
 // union returns the tables of want and the active tables that want lacks.
 func (ns *Namespace) union(want *Ruleset) *Ruleset {
 	out := &Ruleset{Tables: slices.Clip(want.Tables)}
@@ -216,72 +204,6 @@ func (ns *Namespace) union(want *Ruleset) *Ruleset {
 		}
 	}
 	return out
-}
-
-// commit applies changes, in one transaction for each network namespace. Large deletions from interval sets follow
-// separately.
-func (ns *Namespace) commit(changes []Change) error {
-	for _, p := range []Place{AtNode, InWorkload} {
-		if !slices.ContainsFunc(changes, func(c Change) bool { return c.Table.Place == p }) {
-			continue
-		}
-		if err := ns.commitAt(p, changes); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// commitAt commits the changes for one network namespace and mirrors them to the standby copies.
-func (ns *Namespace) commitAt(p Place, changes []Change) error {
-	send := func(changes []Change) error {
-		rest, bulk := nft.SplitBulk(p, changes)
-		b := ns.transaction(p, rest)
-		defer b.Empty()
-		if err := ns.socket(p).Commit(b); err != nil {
-			return err
-		}
-		return ns.socket(p).CommitBulk(bulk)
-	}
-	if p == AtNode {
-		return send(changes)
-	}
-	if state := ns.standby.inherit(changes); len(state) > 0 && send(slices.Concat(changes, state)) == nil {
-		return nil
-	}
-	if err := send(changes); err != nil {
-		return err
-	}
-	ns.standby.mirror(changes)
-	return nil
-}
-
-// commitInitial creates the first tables of a workload that has no connections. Their order does not matter, so both
-// namespaces are written concurrently.
-func (ns *Namespace) commitInitial(changes []Change) error {
-	inside := ns.transaction(InWorkload, changes)
-	guards := ns.transaction(AtNode, changes)
-	defer inside.Empty()
-	defer guards.Empty()
-	done := make(chan error, 1)
-	go func() { done <- ns.nodeSock.Commit(guards) }()
-	err := ns.workloadSock.Commit(inside)
-	return errors.Join(err, <-done)
-}
-
-// transaction encodes the changes for one network namespace. The batch is reused, and the caller must empty it after
-// the commit.
-func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
-	if ns.batches[p] == nil {
-		ns.batches[p] = ns.features.batch()
-	}
-	b := ns.batches[p]
-	for _, c := range changes {
-		if c.Table.Place == p {
-			nft.EncodeChange(c, b, ns.features.flags(p))
-		}
-	}
-	return b
 }
 
 // Compile is like the function [Compile], but reuses the ruleset that was applied last. ns may be nil.
@@ -316,8 +238,16 @@ func (ns *Namespace) ActiveSides(mode policy.Mode) policy.Sides {
 	if t == nil { // older kernels delete the table when both the daemon and the socket holder have stopped
 		t = ns.standby.copyOf(ns.ownTable())
 	}
-	if t == nil || t.Foreign != "" || (t.Chain("in4_alert") != nil || t.Chain("out4_alert") != nil) != (mode == policy.AlertMode) {
+	if t == nil || t.Foreign != "" {
 		return policy.Sides{}
 	}
-	return policy.Sides{Egress: ruleset.ReadSide(t, policy.Egress, policy.Side{}), Ingress: ruleset.ReadSide(t, policy.Ingress, policy.Side{})}
+	tableAlerts := t.Chain("in4_alert") != nil || t.Chain("out4_alert") != nil
+	wantsAlerts := mode == policy.AlertMode
+	if tableAlerts != wantsAlerts {
+		return policy.Sides{}
+	}
+	return policy.Sides{
+		Egress:  ruleset.ReadSide(t, policy.Egress, policy.Side{}),
+		Ingress: ruleset.ReadSide(t, policy.Ingress, policy.Side{}),
+	}
 }

@@ -69,7 +69,8 @@ func (f *Filter) PutIngress(id string, in Ingress) error {
 	return f.update(func() {
 		w := f.workloads.get(id)
 		before := w.ingress
-		f.updateClaimants(w, f.workloads.setIngress(w, in))
+		changedAddrs := f.workloads.setIngress(w, in)
+		f.updateClaimants(w, changedAddrs)
 		f.republish(before.Published, in.Published)
 	})
 }
@@ -78,20 +79,25 @@ func (f *Filter) PutIngress(id string, in Ingress) error {
 func (f *Filter) PutEgress(id string, rules ...Egress) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.refreshBackends(f.workloads.setEgress(f.workloads.get(id), rules))
+	clients := f.workloads.setEgress(f.workloads.get(id), rules)
+	f.refreshBackends(clients)
 	return f.backends.flush(f.kernel)
 }
 
 // Remove removes all rules of a workload. Its addresses and ports return to any older workload that claims them.
 func (f *Filter) Remove(id string) error {
-	return errors.Join(f.PutDenials(id, nil, nil), f.update(func() {
+	denialsErr := f.PutDenials(id, nil, nil)
+	updateErr := f.update(func() {
 		w := f.workloads.get(id)
 		before := w.ingress
-		f.refreshBackends(f.workloads.setEgress(w, nil))
-		f.updateClaimants(w, f.workloads.setIngress(w, Ingress{}))
+		clients := f.workloads.setEgress(w, nil)
+		f.refreshBackends(clients)
+		changedAddrs := f.workloads.setIngress(w, Ingress{})
+		f.updateClaimants(w, changedAddrs)
 		delete(f.workloads.byID, id)
 		f.republish(before.Published)
-	}))
+	})
+	return errors.Join(denialsErr, updateErr)
 }
 
 // updateClaimants updates the rules of a workload, and of the others that claim one of the changed addresses.
@@ -102,7 +108,9 @@ func (f *Filter) updateClaimants(w *workload, changed []netip.Addr) {
 	}
 	// An address must leave the table before its next owner adds it.
 	for _, o := range affected {
-		if kept := slices.DeleteFunc(f.workloads.owned(o), func(a netip.Addr) bool { return !slices.Contains(o.addrs, a) }); len(kept) < len(o.addrs) {
+		isNew := func(a netip.Addr) bool { return !slices.Contains(o.addrs, a) }
+		kept := slices.DeleteFunc(f.workloads.owned(o), isNew)
+		if len(kept) < len(o.addrs) {
 			f.masquerade.put(o, kept)
 		}
 	}
@@ -123,10 +131,10 @@ func (f *Filter) update(change func()) error {
 	if planned == nil {
 		return err
 	}
-	runtime.Gosched()
+	runtime.Gosched() // lets concurrent updates add their plans
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.masquerade.pending == planned {
+	if f.masquerade.pending == planned { // otherwise another update has committed the plans
 		err = errors.Join(err, f.masquerade.release(f.kernel, f.workloads.claimed))
 	}
 	return errors.Join(err, planned.err)
@@ -146,11 +154,12 @@ func (f *Filter) DropInheritedEgress(match func(client netip.Addr) bool) error {
 func (f *Filter) Prune(keep func(netip.Addr) bool, keepPorts bool) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.backends.dropInherited(func(a netip.Addr) bool { return !keep(a) })
+	gone := func(a netip.Addr) bool { return !keep(a) }
+	f.backends.dropInherited(gone)
 	f.published.dropInherited(func(slot) bool { return !keepPorts })
 	return errors.Join(f.backends.flush(f.kernel), f.published.flush(f.kernel),
-		f.groups.release(f.kernel, func(a netip.Addr) bool { return !keep(a) }),
-		f.masquerade.release(f.kernel, func(a netip.Addr) bool { return f.workloads.claimed(a) || !keep(a) }))
+		f.groups.release(f.kernel, gone),
+		f.masquerade.release(f.kernel, func(a netip.Addr) bool { return f.workloads.claimed(a) || gone(a) }))
 }
 
 // Close releases the tables. They stay active.

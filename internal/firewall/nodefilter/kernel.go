@@ -38,8 +38,8 @@ func (k kernel) eachElement(t *nft.Table, set *nft.Set, f func(key string, packe
 	k.IgnoreInterrupted = true // concurrent transactions change other tables
 	defer func() { k.IgnoreInterrupted = false }()
 	_, err := k.DumpElements(t, set.Name, "", func(at []byte) {
-		counter, ok := flowlog.ParseExpression(nft.Find(at, unix.NFTA_SET_ELEM_EXPR))
-		if key := nft.ReadKey(at); len(key) == set.Key.Size() && (ok || !set.Counted) {
+		counter, hasCounter := flowlog.ParseExpression(nft.Find(at, unix.NFTA_SET_ELEM_EXPR))
+		if key := nft.ReadKey(at); len(key) == set.Key.Size() && (hasCounter || !set.Counted) {
 			f(string(key), counter.Packets)
 		}
 	})
@@ -59,7 +59,8 @@ func (f *Filter) Translates() (bool, error) {
 		return false, nil
 	}
 	found := false
-	for _, family := range []nft.Family{unix.NFPROTO_IPV4, unix.NFPROTO_IPV6, nft.FamilyINet} { // skips the netdev and bridge families, which have many guards
+	// The netdev and bridge families, which have many guards, are skipped.
+	for _, family := range []nft.Family{unix.NFPROTO_IPV4, unix.NFPROTO_IPV6, nft.FamilyINet} {
 		err := f.kernel.Dump(unix.NFT_MSG_GETCHAIN, family, "chains", nil, func(_ nft.Family, at []byte) {
 			found = found || nft.CString(nft.Find(at, unix.NFTA_CHAIN_TYPE)) == "nat"
 		})

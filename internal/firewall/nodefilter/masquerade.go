@@ -67,16 +67,23 @@ func (m *masquerade) put(w *workload, addrs []netip.Addr) {
 	have := w.spec
 	want := ruleset.Spec{}
 	if len(addrs) > 0 {
-		want = ruleset.Spec{Mode: w.ingress.Spec.Mode, Sides: policy.Sides{Ingress: w.ingress.Spec.Sides.Ingress}, Interfaces: []ruleset.Interface{{Addrs: addrs}}}
+		want = ruleset.Spec{
+			Mode:       w.ingress.Spec.Mode,
+			Sides:      policy.Sides{Ingress: w.ingress.Spec.Sides.Ingress},
+			Interfaces: []ruleset.Interface{{Addrs: addrs}},
+		}
 		for _, e := range w.ingress.Self {
 			want.Sides.Ingress.Denied = ruleset.WithEntry(want.Sides.Ingress.Denied, e)
 		}
 	}
-	if w.addrs, w.spec = addrs, want; m.layout == nil || have.Equal(want) {
+	w.addrs = addrs
+	w.spec = want
+	if m.layout == nil || have.Equal(want) { // without a table, start writes the spec later
 		return
 	}
 	for _, spec := range append(ruleset.Transition(have, want), want) {
-		if plan := m.layout.put(w.id, masqueraded(spec)); !plan.isEmpty() {
+		plan := m.layout.put(w.id, masqueraded(spec))
+		if !plan.isEmpty() {
 			m.pending = cmp.Or(m.pending, &pendingPlans{})
 			m.pending.plans = append(m.pending.plans, plan)
 		}
@@ -101,7 +108,8 @@ func (m *masquerade) flush(k kernel) {
 
 // release commits the pending plans, and then removes the matching addresses from the former tables.
 func (m *masquerade) release(k kernel, match func(netip.Addr) bool) (err error) {
-	if m.flush(k); m.layout == nil {
+	m.flush(k)
+	if m.layout == nil { // the former tables stay in effect while there is no active one
 		return nil
 	}
 	if m.former, err = releaseFormer(k, m.former, match); err != nil {
@@ -127,7 +135,9 @@ func (m *masquerade) hides(k kernel, r flow.Record) bool {
 	}
 	if r.ClientPort == 0 || r.Protocol.IsICMP() { // only the server's port is known
 		for e := range m.counters {
-			if c := decodeFlow(e.Key); strings.HasPrefix(e.set, passedSet) && c.Server == r.Server && c.Protocol == r.Protocol && c.Port == r.Port {
+			c := decodeFlow(e.Key)
+			samePort := c.Server == r.Server && c.Protocol == r.Protocol && c.Port == r.Port
+			if samePort && strings.HasPrefix(e.set, passedSet) {
 				return true
 			}
 		}

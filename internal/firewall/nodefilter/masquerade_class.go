@@ -41,7 +41,11 @@ type clientElement struct {
 // newClientClass returns an empty class whose peer groups and capacity are derived from like.
 func newClientClass(serial int, like *masqueradedClients) *clientClass {
 	prefix := fmt.Sprintf("class%d_", serial)
-	c := &clientClass{groups: ruleset.TakeCensus(like.sides()).Groups(), capacity: 2 * like.size(), partial: map[clientElement][]*masqueradedWorkload{}}
+	c := &clientClass{
+		groups:   ruleset.TakeCensus(like.sides()).Groups(),
+		capacity: 2 * like.size(),
+		partial:  map[clientElement][]*masqueradedWorkload{},
+	}
 	c.patterns = clientSets(c.groups)
 	c.own = ownSets(prefix, c.patterns)
 	for _, s := range c.patterns {
@@ -72,7 +76,7 @@ func (c *clientClass) create(p *masqueradePlan) {
 		p.add(stepCopy, nft.Change{Op: nft.AddSet, Name: s.Name, Set: s})
 		p.elements(stepCopy, nft.AddElements, s, s.Members...)
 	}
-	w := c.members[0]
+	w := c.members[0] // the shared elements are those of any member, minus its own
 	for i, own := range c.ownElements(w) {
 		shared, _ := nft.DiffElements(ruleset.ElementsFor(c.patterns[i], w.clients.grouped), own)
 		p.elements(stepCopy, nft.AddElements, c.shared[i], shared...)
@@ -119,23 +123,27 @@ func (c *clientClass) join(p *masqueradePlan, w *masqueradedWorkload) {
 		c.create(p)
 		return
 	}
+	// w starts as a copy of model, and then its differences are applied.
 	for e, have := range c.partial {
 		if slices.Contains(have, model) {
 			c.partial[e] = append(have, w)
 		}
 	}
-	eachDifference(model.clients, w.clients, func(e clientElement) { c.removeElement(p, stepUnshare, w, e) },
-		func(e clientElement) { c.partial[e] = append(c.partial[e], w) })
+	removed := func(e clientElement) { c.removeElement(p, stepUnshare, w, e) }
+	added := func(e clientElement) { c.partial[e] = append(c.partial[e], w) }
+	eachDifference(model.clients, w.clients, removed, added)
 }
 
 // leave removes a workload from the class. The caller must plan the deletion of its unshared elements.
 func (c *clientClass) leave(p *masqueradePlan, w *masqueradedWorkload) {
-	if c.members = withoutWorkload(c.members, w); len(c.members) == 0 {
+	c.members = withoutWorkload(c.members, w)
+	if len(c.members) == 0 {
 		c.remove(p)
 		return
 	}
 	for e := range c.partial {
-		if c.removePartial(w, e); len(c.partial[e]) == len(c.members) {
+		c.removePartial(w, e)
+		if len(c.partial[e]) == len(c.members) { // only w lacked it
 			c.share(p, stepShare, e)
 		}
 	}
@@ -143,20 +151,22 @@ func (c *clientClass) leave(p *masqueradePlan, w *masqueradedWorkload) {
 
 // update plans the change of a member whose addresses stay the same.
 func (c *clientClass) update(p *masqueradePlan, w *masqueradedWorkload, next *masqueradedClients) {
-	c.members = append(withoutWorkload(c.members, w), w)
-	eachDifference(w.clients, next, func(e clientElement) {
+	c.members = append(withoutWorkload(c.members, w), w) // the most recently updated member is last
+	removed := func(e clientElement) {
 		if c.partial[e] != nil {
 			c.planOwn(p, w, stepApply, nft.DeleteElements, e)
 		}
 		c.removeElement(p, stepApply, w, e)
-	}, func(e clientElement) {
-		if len(c.partial[e]) == len(c.members)-1 {
+	}
+	added := func(e clientElement) {
+		if len(c.partial[e]) == len(c.members)-1 { // all other members have it
 			c.share(p, stepApply, e)
 			return
 		}
 		c.partial[e] = append(c.partial[e], w)
 		c.planOwn(p, w, stepApply, nft.AddElements, e)
-	})
+	}
+	eachDifference(w.clients, next, removed, added)
 }
 
 // removeElement records that a member lacks an element. If the element was shared, the other members get copies.
@@ -188,11 +198,13 @@ func (c *clientClass) planOwn(p *masqueradePlan, w *masqueradedWorkload, step pl
 }
 
 func (c *clientClass) removePartial(w *masqueradedWorkload, e clientElement) {
-	if c.partial[e] = withoutWorkload(c.partial[e], w); len(c.partial[e]) == 0 {
+	c.partial[e] = withoutWorkload(c.partial[e], w)
+	if len(c.partial[e]) == 0 {
 		delete(c.partial, e)
 	}
 }
 
+// withoutWorkload removes w from list in place.
 func withoutWorkload(list []*masqueradedWorkload, w *masqueradedWorkload) []*masqueradedWorkload {
 	return slices.DeleteFunc(list, func(o *masqueradedWorkload) bool { return o == w })
 }

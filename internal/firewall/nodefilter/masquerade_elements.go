@@ -29,9 +29,10 @@ var propertySets = [...]string{workloadsSet, filteredSet, openSet, alertSet, rej
 func clientSets(groups []ruleset.PeerGroup) (out []*nft.Set) {
 	const all = ruleset.DeniesPort | ruleset.DeniesPeer | ruleset.DeniesNets | ruleset.DeniesTypes
 	sides := new(masqueradedClients).sides()
+	ingress := sides[1]
 	for _, s := range ruleset.Families {
-		out = append(out, s.AllowSets(policy.Ingress, sides[1].Allowed)...)
-		out = append(out, s.DenySets(policy.Ingress, all, sides[1].Denied)...)
+		out = append(out, s.AllowSets(policy.Ingress, ingress.Allowed)...)
+		out = append(out, s.DenySets(policy.Ingress, all, ingress.Denied)...)
 	}
 	grouping := ruleset.GroupSides(sides, groups)
 	for _, g := range groups {
@@ -104,7 +105,8 @@ func ownSets(prefix string, patterns []*nft.Set) (out []*nft.Set) {
 func ownKeys(s ruleset.Family, spec ruleset.Spec) (keys []string) {
 	for _, ifc := range spec.Interfaces {
 		for _, a := range ifc.Addrs {
-			if a = a.Unmap(); a.Is6() == s.V6 {
+			a = a.Unmap()
+			if a.Is6() == s.V6 {
 				keys = append(keys, string(a.AsSlice()))
 			}
 		}
@@ -130,13 +132,13 @@ func (c *masqueradedClients) resembles(o *masqueradedClients) bool {
 // share. It returns one element for each address of the workload, with that address first and the client's address
 // last.
 func (c *masqueradedClients) rekeyed(set int, list ...nft.Element) (out []nft.Element) {
-	n := c.sets[set].Key[0].Padded()
+	addrLen := c.sets[set].Key[0].Padded()
 	for _, own := range c.addrsFor(set) {
 		rekey := func(k string) string {
-			if k == "" {
+			if k == "" { // only the elements of interval sets have an end
 				return ""
 			}
-			return own + k[n:] + k[:n]
+			return own + k[addrLen:] + k[:addrLen]
 		}
 		for _, e := range list {
 			out = append(out, nft.Element{Key: rekey(e.Key), End: rekey(e.End)})
@@ -164,6 +166,7 @@ func (c *masqueradedClients) changes(to *masqueradedClients, set int, memo map[a
 	return c.rekeyed(set, del...), c.rekeyed(set, add...)
 }
 
+// all returns all rekeyed elements of a set.
 func (c *masqueradedClients) all(set int) []nft.Element {
 	return c.rekeyed(set, ruleset.ElementsFor(c.sets[set], c.grouped)...)
 }

@@ -48,7 +48,9 @@ func (l *masqueradeLayout) put(id string, next *masqueradedClients) *masqueradeP
 	if w == nil {
 		w = &masqueradedWorkload{clients: noMasqueradedClients()}
 	}
-	if l.workloads[id] = w; len(next.addrs[0])+len(next.addrs[1]) == 0 {
+	if len(next.addrs[0])+len(next.addrs[1]) > 0 {
+		l.workloads[id] = w
+	} else {
 		delete(l.workloads, id)
 	}
 	p.addrs = slices.Concat(w.clients.addrs[0], w.clients.addrs[1], next.addrs[0], next.addrs[1])
@@ -58,7 +60,8 @@ func (l *masqueradeLayout) put(id string, next *masqueradedClients) *masqueradeP
 		p.replace(s, del, add)
 	}
 	class := l.classFor(w, next)
-	switch next = next.withSets(class); {
+	next = next.withSets(class)
+	switch {
 	case class != w.class:
 		l.move(p, w, next, class)
 	case class != nil:
@@ -79,11 +82,13 @@ func (l *masqueradeLayout) put(id string, next *masqueradedClients) *masqueradeP
 func (l *masqueradeLayout) countRejecting(p *masqueradePlan, before, after bool) {
 	switch {
 	case after && !before:
-		if l.rejecting++; l.rejecting == 1 {
+		l.rejecting++
+		if l.rejecting == 1 {
 			p.createChains(stepCopy, rejectChains())
 		}
 	case before && !after:
-		if l.rejecting--; l.rejecting == 0 {
+		l.rejecting--
+		if l.rejecting == 0 {
 			p.deleteChains(stepCleanUp, rejectChains())
 		}
 	}
@@ -99,8 +104,8 @@ func (l *masqueradeLayout) hooks() []nft.Change {
 	return p.sorted(stepCopy)
 }
 
-// classFor returns the oldest class that suits a workload, a new one, or nil if the workload needs none. It returns
-// the current class only if the addresses stay the same.
+// classFor returns the oldest class that suits a workload, or nil if the workload needs none. If no class suits it, it
+// adds a new one. It returns the current class only if the addresses stay the same.
 func (l *masqueradeLayout) classFor(w *masqueradedWorkload, next *masqueradedClients) *clientClass {
 	if next.size() < ruleset.MinGroupSize {
 		return nil
@@ -108,6 +113,7 @@ func (l *masqueradeLayout) classFor(w *masqueradedWorkload, next *masqueradedCli
 	for _, c := range l.classes {
 		switch {
 		case next.size() >= c.capacity:
+			continue // the workload is too large for this class
 		case c == w.class && next.sameAddrs(w.clients) && next.resembles(w.clients):
 			return c
 		case c != w.class && next.resembles(c.latestOther(w).clients):
@@ -127,7 +133,9 @@ func (l *masqueradeLayout) move(p *masqueradePlan, w *masqueradedWorkload, next 
 		l.dispatch(p, nft.DeleteElements, w)
 		w.class.leave(p, w)
 	}
-	if w.clients, w.class = next, class; class != nil {
+	w.clients = next
+	w.class = class
+	if class != nil {
 		class.join(p, w)
 		l.dispatch(p, nft.AddElements, w)
 	}

@@ -124,6 +124,7 @@ func fromBridge() nft.Clause {
 // rejectChain returns a chain that rejects packets in the same way as a workload's own rules.
 func rejectChain() *nft.Chain { return ruleset.RejectChain(ruleset.Spec{}, policy.Ingress) }
 
+// masqueradeChains returns the chains of one family that evaluate a masqueraded packet.
 func masqueradeChains(s ruleset.Family) []*nft.Chain {
 	own := s.Key(s.DstAddr())
 	n := s.Digit()
@@ -132,6 +133,7 @@ func masqueradeChains(s ruleset.Family) []*nft.Chain {
 	entry := &nft.Chain{Name: "masqueraded" + n}
 	dispatch := &nft.Chain{Name: "dispatch" + n}
 	passed := &nft.Chain{Name: "passed" + n}
+	// Only denied packets return from dispatch and reach the later rules.
 	entry.Add("", ruleset.JumpTo(dispatch.Name))
 	s.AlwaysRules(entry.Add)
 	if !s.V6 {
@@ -186,7 +188,8 @@ type clientKeys struct{ perWorkload, shared ruleset.Lookup }
 // name prefix of a class. It is empty for the workloads without a class, which have no shared sets and no groups.
 func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nft.Chain {
 	own := s.DstAddr()
-	n := policy.Ingress.String() + s.Digit()
+	allowSet := policy.Ingress.String() + s.Digit()
+	denySet := allowSet + ruleset.DenySuffix
 	client := originalClient(s)
 	flow := clientKeys{perWorkload: flowLookup(s), shared: s.Key(client, ruleset.ProtocolField(), ruleset.DstPort("th"))}
 	peer := clientKeys{perWorkload: s.Key(own, client), shared: s.Key(client)}
@@ -195,17 +198,20 @@ func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nf
 	refused := ruleset.Return()
 	icmp := ruleset.IsL4(s.ICMP())
 	c := &nft.Chain{Name: class + "client" + s.Digit()}
+	// lookUp adds the rules that search the shared and the per-workload variant of a set.
 	lookUp := func(keys clientKeys, set string, then nft.Clause, given ...nft.Clause) {
 		if class != "" {
 			addRule(c, given, keys.shared.In(class+sharedPrefix+set), then)
 		}
 		addRule(c, given, keys.perWorkload.In(class+set), then)
 	}
+	// wide searches the sets of whole peers, CIDR blocks and ICMP types.
 	wide := func(set string, then nft.Clause) {
 		lookUp(peer, set+"_any", then)
 		lookUp(flow, set+"_nets", then)
 		lookUp(typed, set+"_icmp", then, icmp)
 	}
+	// grouped searches the peer groups that have permissions of a form.
 	grouped := func(form policy.Form, port ruleset.Field, given ...nft.Clause) {
 		at := ruleset.PairAt{Protocol: ruleset.ProtocolField(), Port: port}
 		s.GroupConditions(prefixed(class, groups), policy.Ingress, form, at, func(g ruleset.PeerGroup, conditions []nft.Clause) {
@@ -216,14 +222,14 @@ func clientChain(s ruleset.Family, class string, groups []ruleset.PeerGroup) *nf
 	// The order is: exact permissions, denials, and then wide permissions.
 	c.Add("", s.Key(own).NotIn(filteredSet+s.Digit()), passed)
 	grouped(policy.FormPort, ruleset.DstPort("th"))
-	lookUp(flow, n, passed)
-	lookUp(flow, n+ruleset.DenySuffix, refused)
+	lookUp(flow, allowSet, passed)
+	lookUp(flow, denySet, refused)
 	c.Add("", peer.perWorkload.In(itselfSet+s.Digit()), passed)
-	wide(n+ruleset.DenySuffix, refused)
+	wide(denySet, refused)
 	grouped(policy.FormPeer, ruleset.Field{})
 	grouped(policy.FormRange, ruleset.DstPort("th"))
 	grouped(policy.FormTypes, s.TypeField(), icmp)
-	wide(n, passed)
+	wide(allowSet, passed)
 	c.Add("", s.Key(own).In(openSet+s.Digit()), passed)
 	return c
 }

@@ -31,7 +31,7 @@ func differenceOf(have, want *Entries, memo map[any]any) *difference {
 
 func inOnlyOne(a, b policy.List) []policy.Entry {
 	removed, added := a.Diff(b)
-	if len(removed) == 0 {
+	if len(removed) == 0 { // avoids a copy
 		return added
 	}
 	return append(removed, added...)

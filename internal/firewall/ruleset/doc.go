@@ -2,6 +2,8 @@
 // another. It performs no I/O. The node filter and traces build their rules from the same fragments.
 //
 //	spec.go, compile.go, next.go          a Spec becomes tables, whole or incrementally
+//	compile_shape.go                      the properties of a Spec that determine its chains, which equal shapes share
+//	namespace_base.go                     the base chains of the namespace, in which packets start
 //	namespace_chains.go, boundary.go      the chains in the workload's namespace
 //	seen.go, udp_replies.go, reply_*.go   the chains that record connections and admit responses
 //	guard*.go, fragments.go, icmp_*.go    the guard, which filters every frame that the workload sends

@@ -14,7 +14,8 @@ func Next(rs *Ruleset, spec Spec) *Ruleset {
 	}
 	sides := spec.filteredSides()
 	out := &Ruleset{Tables: make([]*nft.Table, len(rs.Tables)), sides: sides, census: rs.census.next(rs.sides, sides)}
-	if spec.groups = out.census.Groups(); !rs.spec.sameChains(spec) {
+	spec.groups = out.census.Groups()
+	if !rs.spec.sameChains(spec) {
 		whole := CompileGrouped(spec)
 		whole.census = out.census
 		return whole
@@ -23,15 +24,16 @@ func Next(rs *Ruleset, spec Spec) *Ruleset {
 	out.spec.Interfaces = rs.spec.Interfaces
 	grouped := GroupSides(sides, spec.groups)
 	for i, was := range rs.sides {
-		if grouped == nil && sides[i].same(was) { // with peer groups a side cannot be reused, because group membership depends on both sides
-			sides[i] = was
+		// With peer groups a side cannot be reused, because group membership depends on both sides.
+		if grouped == nil && sides[i].same(was) {
+			sides[i] = was // also changes out.sides
 		}
 	}
 	made := make([]regeneratedSet, 0, 8) // tables share sets, so each is regenerated only once
 	for i, t := range rs.Tables {
-		n := *t
-		n.Sets = slices.Clone(t.Sets)
-		for k, s := range n.Sets {
+		table := *t
+		table.Sets = slices.Clone(t.Sets)
+		for k, s := range table.Sets {
 			at := slices.IndexFunc(made, func(m regeneratedSet) bool { return m.was == s })
 			if at < 0 {
 				is := out.regenerated(rs, s, grouped)
@@ -41,9 +43,9 @@ func Next(rs *Ruleset, spec Spec) *Ruleset {
 				at = len(made)
 				made = append(made, regeneratedSet{s, is})
 			}
-			n.Sets[k] = made[at].is
+			table.Sets[k] = made[at].is
 		}
-		out.Tables[i] = &n
+		out.Tables[i] = &table
 	}
 	return out
 }
@@ -103,9 +105,9 @@ func (spec Spec) sameChains(o Spec) bool {
 		was := guard{spec, ifc, ifc.Host == ""}
 		is := guard{o, ifc, ifc.Host == ""}
 		for _, s := range Families { // the rules of a guard compare a few peers directly
-			before, few := was.anyPortPeers(s)
+			before, fewBefore := was.anyPortPeers(s)
 			now, fewNow := is.anyPortPeers(s)
-			if few != fewNow || !slices.Equal(before, now) {
+			if fewBefore != fewNow || !slices.Equal(before, now) {
 				return false
 			}
 		}

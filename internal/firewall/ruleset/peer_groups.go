@@ -70,10 +70,11 @@ func TakeCensus(sides []Side) census {
 }
 
 func (c census) count(s Signature, by int) {
-	if c[s] == 0 && s.cost() < 2 {
+	if c[s] == 0 && s.cost() < 2 { // a member of a group takes one element too, so nothing would be saved
 		return
 	}
-	if c[s] += by; c[s] == 0 {
+	c[s] += by
+	if c[s] == 0 {
 		delete(c, s)
 	}
 }
@@ -102,9 +103,12 @@ func (c census) next(was, is []Side) census {
 func (c census) Groups() (out []PeerGroup) {
 	var large [2][]Signature // indexed by address family
 	for s, n := range c {
-		if n >= MinGroupSize && s.v6() {
+		if n < MinGroupSize {
+			continue
+		}
+		if s.v6() {
 			large[1] = append(large[1], s)
-		} else if n >= MinGroupSize {
+		} else {
 			large[0] = append(large[0], s)
 		}
 	}
@@ -168,7 +172,10 @@ func (g *grouping) groupFinder() func(netip.Prefix) *PeerGroup {
 }
 
 func (g *grouping) sameGroups(o *grouping) bool {
-	return g == o || g != nil && o != nil && slices.Equal(g.groups, o.groups)
+	if g == o {
+		return true
+	}
+	return g != nil && o != nil && slices.Equal(g.groups, o.groups)
 }
 
 // sets returns the sets of all groups.
@@ -177,14 +184,16 @@ func (g *grouping) sets() (out []*nft.Set) {
 		return nil
 	}
 	for _, x := range g.groups {
-		out = append(append(out, g.MembersSet(x)), x.PermissionSets()...)
+		out = append(out, g.MembersSet(x))
+		out = append(out, x.PermissionSets()...)
 	}
 	return out
 }
 
 // MembersSet returns the set of a group's addresses.
 func (g *grouping) MembersSet(x PeerGroup) *nft.Set {
-	return &nft.Set{Name: x.Name, Key: nft.Key{Family{V6: x.v6()}.AddrPart()}, Source: &members{x, g}, Comment: "peers with the same permissions"}
+	key := nft.Key{Family{V6: x.v6()}.AddrPart()}
+	return &nft.Set{Name: x.Name, Key: key, Source: &members{x, g}, Comment: "peers with the same permissions"}
 }
 
 // members is the [nft.ElementSource] of a group's addresses.
@@ -210,11 +219,13 @@ func (m *members) Elements() []nft.Element {
 func (m *members) Changes(to nft.ElementSource, memo map[any]any) (del, add []nft.Element) {
 	var removed, added KeyBuilder
 	for _, move := range m.of.moves(to.(*members).of, memo) {
-		switch was, is := m.is(move.from), m.is(move.to); {
-		case was && !is:
+		wasMember := m.is(move.from)
+		isMember := m.is(move.to)
+		switch {
+		case wasMember && !isMember:
 			removed.Addr(move.peer)
 			removed.Done()
-		case is && !was:
+		case isMember && !wasMember:
 			added.Addr(move.peer)
 			added.Done()
 		}

@@ -41,6 +41,7 @@ func newSignature(v6 bool, list []permission) Signature {
 	return Signature(appendSignature(nil, v6, list))
 }
 
+// appendSignature appends the signature of the permissions in list, which it sorts and compacts in place.
 func appendSignature(b []byte, v6 bool, list []permission) []byte {
 	slices.SortFunc(list, func(a, b permission) int {
 		var x, y [permissionSize]byte
@@ -86,8 +87,10 @@ const intervalCost = 8
 func (s Signature) cost() (n int) {
 	for _, d := range Directions {
 		for p := range s.permissions(d) {
-			if n++; p.form == policy.FormRange || p.form == policy.FormTypes {
-				n += intervalCost - 1
+			if p.form == policy.FormRange || p.form == policy.FormTypes {
+				n += intervalCost
+			} else {
+				n++
 			}
 		}
 	}
@@ -152,7 +155,8 @@ func (s *signer) add(i int, a netip.Addr) {
 		switch e.Form() {
 		case policy.FormPort:
 			if !s.denied[i].covers(Access{a, e.Protocol, e.Port}) {
-				s.list = append(s.list, permission{d, policy.FormPort, interval{span{}, uint8(e.Protocol), uint8(e.Protocol), e.Port, e.Port}})
+				port := interval{protoLo: uint8(e.Protocol), protoHi: uint8(e.Protocol), portLo: e.Port, portHi: e.Port}
+				s.list = append(s.list, permission{d, policy.FormPort, port})
 			}
 		case policy.FormRange:
 			ranges = appendInterval(ranges, e)
@@ -181,14 +185,18 @@ func (s *signer) addIntervals(d policy.Direction, form policy.Form, list []inter
 
 // eachPeer calls do once for every address of a family that has a single-address entry.
 func (s *signer) eachPeer(v6 bool, do func(netip.Addr)) {
-	counts := func(e policy.Entry) bool { return e.Form() != policy.FormNothing }
+	matchesPackets := func(e policy.Entry) bool { return e.Form() != policy.FormNothing }
 	for i, list := range s.allowed {
 		var last netip.Prefix
 		for e := range list.Of(v6, peerForms...) {
-			if e.Peer != last && e.Peer.IsSingleIP() && (i == 0 || !slices.ContainsFunc(s.cursors[0].At(e.Peer.Addr()), counts)) {
-				do(e.Peer.Addr())
+			if e.Peer == last || !e.Peer.IsSingleIP() {
+				continue
 			}
 			last = e.Peer
+			seenInEgress := i > 0 && slices.ContainsFunc(s.cursors[0].At(e.Peer.Addr()), matchesPackets)
+			if !seenInEgress {
+				do(e.Peer.Addr())
+			}
 		}
 	}
 }

@@ -57,7 +57,8 @@ func (f *source) Elements() []nft.Element {
 // keys returns all elements of a set of exact keys.
 func (f *source) keys() []nft.Element {
 	var p KeyBuilder
-	if n := f.List.Has(f.addrFamily.V6, f.forms[0]); f.grouping == nil { // preallocate only without groups, which omit most entries
+	if f.grouping == nil { // preallocate only without groups, which omit most entries
+		n := f.List.Has(f.addrFamily.V6, f.forms[0])
 		p = KeyBuilder{make([]byte, 0, n*f.addrFamily.FlowKey().Size()), make([]int, 0, n)}
 	}
 	for e := range f.stored() {
@@ -108,14 +109,16 @@ func (f *source) intervals() []nft.Element {
 	}
 	var p KeyBuilder
 	for _, b := range disjoint(intervals) {
-		if p.Addr(b.lo); types {
+		p.Addr(b.lo)
+		if types { // an ICMP type is encoded like a protocol, in one byte
 			p.Proto(uint8(b.portLo))
 		} else {
 			p.Proto(b.protoLo)
 			p.Port(b.portLo)
 		}
 		p.Done()
-		if p.Addr(b.hi); types {
+		p.Addr(b.hi)
+		if types {
 			p.Proto(uint8(min(b.portHi, 255)))
 		} else {
 			p.Proto(b.protoHi)
@@ -131,7 +134,7 @@ func appendInterval(list []interval, e policy.Entry) []interval {
 	switch types := e.Form() == policy.FormTypes; {
 	case types && e.Port <= 255:
 		return append(list, icmpInterval(e))
-	case types:
+	case types: // no ICMP type is above 255
 		return list
 	case e.EndProtocol != 0:
 		b := intervalOf(e.Peer, identity.AnyProtocol, 0, 65535)

@@ -23,14 +23,16 @@ func ChangesFor(pattern *nft.Set, was, is []Side, memo map[any]any) (del, add []
 	return sourceFor(pattern, was).Changes(sourceFor(pattern, is), memo)
 }
 
+// sourceFor returns a source like that of pattern, which generates its elements from sides.
 func sourceFor(pattern *nft.Set, sides []Side) nft.ElementSource {
 	if m, ok := pattern.Source.(*members); ok {
-		return &members{m.PeerGroup, sides[0].Allowed.grouping}
+		return &members{m.PeerGroup, sides[0].Allowed.grouping} // both sides have the same grouping
 	}
 	f := pattern.Source.(*source)
 	return f.addrFamily.from(entriesFor(pattern, sides), f.forms)
 }
 
+// entriesFor returns the entries of sides that fill a set of permissions or denials.
 func entriesFor(pattern *nft.Set, sides []Side) *Entries {
 	side := sides[slices.Index(Directions[:], pattern.Source.(*source).Dir)]
 	if IsDenySet(pattern.Name) {

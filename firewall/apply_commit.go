@@ -1,0 +1,102 @@
+package firewall
+
+import (
+	"errors"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// commitAll commits one list of changes after the other.
+func (ns *Namespace) commitAll(steps ...[]Change) error {
+	for _, step := range steps {
+		if err := ns.commit(step); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commitSeeded commits changes together with seeds, the initial elements of the reply sets, and then commits rest. If
+// traffic has already filled those sets, the seeds are recorded by port only.
+func (ns *Namespace) commitSeeded(changes, seeds, rest []Change) error {
+	err := ns.commit(slices.Concat(changes, seeds))
+	if errors.Is(err, unix.ENFILE) {
+		err = ns.commit(slices.Concat(changes, byPort(seeds)))
+	}
+	if err != nil {
+		return err
+	}
+	return ns.commit(rest)
+}
+
+// commit applies changes, in one transaction for each network namespace. Large deletions from interval sets follow
+// separately.
+func (ns *Namespace) commit(changes []Change) error {
+	for _, p := range []Place{AtNode, InWorkload} {
+		if !slices.ContainsFunc(changes, func(c Change) bool { return c.Table.Place == p }) {
+			continue
+		}
+		if err := ns.commitAt(p, changes); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// commitAt commits the changes for one network namespace and mirrors them to the standby copies.
+func (ns *Namespace) commitAt(p Place, changes []Change) error {
+	send := func(changes []Change) error {
+		rest, bulk := nft.SplitBulk(p, changes)
+		b := ns.transaction(p, rest)
+		defer b.Empty()
+		if err := ns.socket(p).Commit(b); err != nil {
+			return err
+		}
+		return ns.socket(p).CommitBulk(bulk)
+	}
+	if p == AtNode {
+		return send(changes)
+	}
+	if state := ns.standby.inherit(changes); len(state) > 0 {
+		if err := send(slices.Concat(changes, state)); err == nil {
+			return nil
+		}
+		// The changes are sent again without the inherited state.
+	}
+	if err := send(changes); err != nil {
+		return err
+	}
+	ns.standby.mirror(changes)
+	return nil
+}
+
+// commitInitial creates the first tables of a workload that has no connections. Their order does not matter, so both
+// namespaces are written concurrently.
+func (ns *Namespace) commitInitial(changes []Change) error {
+	inside := ns.transaction(InWorkload, changes)
+	guards := ns.transaction(AtNode, changes)
+	defer inside.Empty()
+	defer guards.Empty()
+	done := make(chan error, 1)
+	go func() { done <- ns.nodeSock.Commit(guards) }()
+	err := ns.workloadSock.Commit(inside)
+	return errors.Join(err, <-done)
+}
+
+// transaction encodes the changes for one network namespace. The batch is reused, and the caller must empty it after
+// the commit.
+func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
+	if ns.batches[p] == nil {
+		ns.batches[p] = ns.features.batch()
+	}
+	b := ns.batches[p]
+	for _, c := range changes {
+		if c.Table.Place == p {
+			nft.EncodeChange(c, b, ns.features.flags(p))
+		}
+	}
+	return b
+}
