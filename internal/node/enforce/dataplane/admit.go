@@ -33,13 +33,13 @@ func (dp *Manager) Add(record store.Workload) (_ Workload, known bool, err error
 func (dp *Manager) Activate(ctx context.Context, added Workload, before uint64) (awaitPeers func(context.Context), err error) {
 	w := added.internal()
 	applied := w.requestSync("attach")
-	peers := startSync("peer "+w.String(), dp.affectedWorkloads(before))
+	waitForPeers := startSync("peer "+w.String(), dp.affectedWorkloads(before))
 	dp.backends.Start()
 	err = w.await(ctx, applied)
 	if errors.Is(err, errDeferred) || errors.Is(err, errUnreadable) {
 		err = nil // the workload is attached, and isolated later
 	}
-	return func(ctx context.Context) { peers(ctx) }, err
+	return func(ctx context.Context) { waitForPeers(ctx) }, err
 }
 
 // Update edits the record of a workload, stores it and schedules the resulting rule changes. It does nothing
@@ -49,7 +49,11 @@ func (dp *Manager) Update(target Workload, cause string, edit func(*store.Worklo
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
 	record := w.Record()
-	if dp.lookup(w.id) != w || !edit(&record) {
+	if dp.lookup(w.id) != w {
+		return
+	}
+	changed := edit(&record)
+	if !changed {
 		return
 	}
 	if err := dp.records.keep(record); err != nil {
@@ -131,15 +135,15 @@ func (dp *Manager) Remove(ctx context.Context, id, ifname, cause string) {
 	defer w.leaving.Add(-1)
 	dp.attaching.Lock()
 	defer dp.attaching.Unlock()
-	w = dp.lookup(id)
+	w = dp.lookup(id) // it may have been removed or replaced during the wait for the lock
 	if w == nil {
 		return
 	}
-	if reduced, stillAttached := w.without(ifname); stillAttached {
-		if err := dp.records.keep(reduced); err != nil {
+	if remaining, stillAttached := w.without(ifname); stillAttached {
+		if err := dp.records.keep(remaining); err != nil {
 			dp.log.Error("workload not stored", "workload", w.String(), "err", err)
 		}
-		w.replace(reduced)
+		w.replace(remaining)
 		dp.announce(w)
 		if err := w.sync(ctx, cause); err != nil {
 			dp.log.Warn("interface not detached", "workload", w.String(), "err", err)
@@ -163,13 +167,12 @@ func (w *workload) merged(more store.Workload) (store.Workload, bool) {
 		switch {
 		case at < 0:
 			r.Interfaces = append(r.Interfaces, ifc)
-		case !tamper.SameInterface(r.Interfaces[at], ifc), r.Interfaces[at].Found:
+			changed = true
+		case !tamper.SameInterface(r.Interfaces[at], ifc) || r.Interfaces[at].Found:
 			// The runtime recreated the interface under the same name, or it was discovered earlier.
 			r.Interfaces[at] = ifc
-		default:
-			continue
+			changed = true
 		}
-		changed = true
 	}
 	if !changed {
 		return r, false
@@ -186,7 +189,8 @@ func isEarlierName(discovered, announced store.Interface) bool {
 	return discovered.Found && sameLink && discovered.Name != announced.Name
 }
 
-// without returns the record without one interface, and whether an announced interface remains.
+// without returns the record without one interface, and whether an announced interface remains. An empty name
+// stands for the whole workload.
 func (w *workload) without(ifname string) (store.Workload, bool) {
 	r := w.Record()
 	if ifname == "" {

@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -44,11 +43,11 @@ func (w *workload) sides(g *nsHandle, set, compiled *policy.Set, view *identity.
 		w.basis.Store(b)
 	}
 	b.skip(w.untouched.Load())
-	same := b.set == set && b.compiled == compiled
-	if same && view.Generation < b.generation {
+	samePolicies := b.set == set && b.compiled == compiled
+	if samePolicies && view.Generation < b.generation {
 		return b.sides // the sides are the same in all skipped views
 	}
-	if !same || w.dp.changes.affected.since(set, view, b.generation).Includes(me) {
+	if !samePolicies || w.dp.changes.affected.since(set, view, b.generation).Includes(me) {
 		b.sides, _ = b.compiler.Sides(compiled, view, me)
 	} else {
 		b.compiler.Skip(view)
@@ -75,9 +74,11 @@ func (w *workload) verifySides(g *nsHandle, now time.Time) {
 	if now.Before(b.verifyAt) || b.compiler == nil {
 		return
 	}
-	if !b.verifyAt.IsZero() && !b.compiler.Verify() {
-		w.log.Error("rules were out of date", "reason", "an incremental update missed this workload; the periodic check repaired it")
-		b.set = nil
+	if !b.verifyAt.IsZero() { // the first call only schedules the check
+		if correct := b.compiler.Verify(); !correct {
+			w.log.Error("rules were out of date", "reason", "an incremental update missed this workload; the periodic check repaired it")
+			b.set = nil
+		}
 	}
 	b.verifyAt = now.Add(verifyEvery + rand.N(verifyEvery)) // so that workloads are not due together
 }
@@ -110,21 +111,27 @@ func (dp *Manager) affectedWorkloads(since uint64) []*workload {
 	set := state.Policies.Set
 	since = min(since, dp.changes.followed.generation)
 	touched := dp.changes.affected.since(set, view, since)
-	guards := dp.protector.Affected(view, state, since)
+	protectionChanged := dp.protector.Affected(view, state, since)
 	dp.changes.followed.generation = view.Generation
-	return slices.DeleteFunc(all, func(w *workload) bool {
+	out := all[:0] // all is a copy, so its memory can be reused
+	for _, w := range all {
 		me := view.Workload(w.id)
 		switch {
-		case me == nil, state.SetOf(w.id) != set, sources.Shares(set, view, me):
-			return false
-		case guards && !state.Enforces(me), w.hasOtherMode(state.ModeOf(resolve.PodPeer(me))):
-			return false
+		case me == nil || state.SetOf(w.id) != set || sources.Shares(set, view, me): // touched does not cover these
+			out = append(out, w)
+		case protectionChanged && !state.Enforces(me):
+			out = append(out, w)
+		case w.hasOtherMode(state.ModeOf(resolve.PodPeer(me))):
+			out = append(out, w)
 		case touched.Includes(me):
-			return w.hasApplied(view) // a reconcile for an earlier change often includes this one
+			if !w.hasApplied(view) { // a reconcile for an earlier change often includes this one
+				out = append(out, w)
+			}
+		default:
+			w.markUntouched(&untouched{set, since, view})
 		}
-		w.markUntouched(&untouched{set, since, view})
-		return true
-	})
+	}
+	return out
 }
 
 // hasApplied reports whether the active rules were computed from a view or a later one.
@@ -158,6 +165,7 @@ type affected struct {
 	results map[uint64]*policy.Affected // by generation of the earlier view
 }
 
+// since returns the workloads that the changes between the generation from and view can affect.
 func (a *affected) since(set *policy.Set, view *identity.View, from uint64) *policy.Affected {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -24,7 +24,8 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, c
 	if !g.watched {
 		g.watched = true
 		w.tamper.AlertMissingRules(g.ns, spec, w.dp.left.heartbeat)
-		defer w.startHolderAndWatch(g).Wait() // finish before the rules are reported as active
+		tasks := w.startHolderAndWatch(g)
+		defer tasks.Wait() // they run during the write, and finish before the rules are reported as active
 	}
 	if spec.Redirected != g.redirected { // only an open namespace shows its NAT rules
 		spec.Redirected = g.redirected
@@ -65,7 +66,8 @@ func (w *workload) write(g *nsHandle, rules *firewall.Ruleset, spec *firewall.Sp
 func (w *workload) applyAtSockets(g *nsHandle, spec *firewall.Spec) (changes int, err error) {
 	spec.Redirected = false
 	spec.Boundary = nil
-	if changes, err = g.ns.Apply(firewall.Compile(*spec)); err != nil {
+	changes, err = g.ns.Apply(firewall.Compile(*spec))
+	if err != nil {
 		return changes, err
 	}
 	g.redirected = false

@@ -1,7 +1,6 @@
 package dataplane
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -16,15 +15,21 @@ import (
 // reconcile applies the current policies, identities and mode to the namespace if they differ from the active rules.
 // It also returns an error if it could apply only a part of the policy; see [persists].
 func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) error {
+	// Compute the desired rules.
 	w.refreshBoundary(g)
 	f, err := w.gatherFacts(g)
 	if err != nil {
 		return err
 	}
 	spec := f.spec()
+
+	// A large update waits for its turn, because only a few may run at once.
 	if spec.Mode != policy.Learn {
-		defer w.dp.largeUpdates.await(ctx, w.Active().written(), spec.Sides)()
+		endTurn := w.dp.largeUpdates.await(ctx, w.Active().written(), spec.Sides)
+		defer endTurn()
 	}
+
+	// Prepare the node, and reduce the rules to the part that cannot cut allowed traffic.
 	limits, err := w.gatherConstraints(ctx, g, f)
 	if err != nil {
 		return err
@@ -32,20 +37,27 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	if err := w.prepareNode(g, f, limits, &spec); err != nil {
 		return err
 	}
-	spec, reduced := limits.constrain(spec)
+	spec, partialErr := limits.constrain(spec) // partialErr is nil if the whole policy remains
+
+	// Write the rules: first those for masqueraded clients on the node, then the workload's own.
 	g.backends.Serve(f.ingress(spec))
 	if err := w.apply(ctx, g, spec, cause); err != nil {
 		return err
 	}
-	if limits.keepsActive() {
-		return reduced
+
+	// Remove the denials on the node that only the earlier rules relied on, unless some of those rules were kept.
+	if !limits.keepsActive() {
+		if err := w.settleDenials(ctx, g, f); err != nil {
+			return err
+		}
 	}
-	return cmp.Or(w.settleDenials(ctx, g, f), reduced)
+	return partialErr
 }
 
 // prepareNode adds the rules on the node that spec relies on, and allows the draining Service ports in spec.
 func (w *workload) prepareNode(g *nsHandle, f *facts, limits constraints, spec *firewall.Spec) error {
-	if limits.exhausts != nil {
+	tooManyGroupCopies := limits.exhausts != nil
+	if tooManyGroupCopies { // the workload keeps its active rules, so the node needs no new ones
 		return nil
 	}
 	if limits.coverage != Partial { // otherwise a CIDR may contain pods that are not known yet
@@ -126,13 +138,14 @@ func (w *workload) recordResult(g *nsHandle, r requests, err error) (updated boo
 	w.state.err = err
 	w.applying = time.Time{}
 	if err != nil {
-		w.behind = r.since
+		w.behind = r.since // the requests are still not served
 	} else {
 		w.state.policies = r.wanted.SetOf(w.id)
 		w.state.isolated = w.state.policies != r.wanted.Policies.Set
 		w.inputs = g.inputs
 	}
-	if updated = w.state.applied != r.before.applied; updated {
+	updated = w.state.applied != r.before.applied
+	if updated {
 		w.state.Update = [2]time.Time{r.began, time.Now()}
 	}
 	return updated

@@ -54,7 +54,7 @@ func (w *workload) Describe(row *api.Workload) {
 }
 
 // limitationWarning returns one warning for all limitations of a workload, or the zero value. It has a kind only if
-// all of them concern interfaces.
+// every limitation has a cause.
 func limitationWarning(workload string, list []firewall.Limitation) api.Warning {
 	if len(list) == 0 {
 		return api.Warning{}
@@ -91,7 +91,9 @@ func (w *workload) protection() string {
 		return protectionFailed
 	case !active.Valid:
 		return protectionPending
-	case !tamper.Guarded(w.Record().Interfaces), slices.ContainsFunc(active.Spec.Interfaces, func(i firewall.Interface) bool { return i.Unseen != "" }):
+	case !tamper.Guarded(w.Record().Interfaces):
+		return protectionUnguarded
+	case slices.ContainsFunc(active.Spec.Interfaces, func(i firewall.Interface) bool { return i.Unseen != "" }):
 		return protectionUnguarded
 	}
 	return protectionGuarded
@@ -99,20 +101,20 @@ func (w *workload) protection() string {
 
 func (dp *Manager) readWorkloads(out telemetry.Emit) {
 	type state struct{ mode, protection string }
-	n := map[state]int{}
+	counts := map[state]int{} // every combination is reported, even if no workload has it
 	for _, mode := range []policy.Mode{policy.Learn, policy.AlertMode, policy.Enforce} {
 		for _, p := range []string{protectionGuarded, protectionUnguarded, protectionPending, protectionFailed} {
-			n[state{mode.String(), p}] = 0
+			counts[state{mode.String(), p}] = 0
 		}
 	}
 	view := dp.index.View()
-	m := dp.desired.Snapshot().Modes
+	modes := dp.desired.Snapshot().Modes
 	for _, w := range dp.all() {
 		if me := view.Workload(w.id); me != nil {
-			n[state{m.Of(me.Service).String(), w.protection()}]++
+			counts[state{modes.Of(me.Service).String(), w.protection()}]++
 		}
 	}
-	for s, count := range n {
+	for s, count := range counts {
 		out(float64(count), s.mode, s.protection)
 	}
 }

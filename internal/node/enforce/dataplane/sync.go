@@ -12,7 +12,8 @@ func (dp *Manager) Sync(ctx context.Context, cause string) int {
 	all := dp.all()
 	outdated := dp.outdated(all)
 	wait := startSync(cause, outdated)
-	return len(all) - len(outdated) + wait(ctx)
+	synced := wait(ctx)
+	return len(all) - len(outdated) + synced
 }
 
 // Reconcile schedules a reconcile of one workload.
@@ -31,7 +32,8 @@ func (dp *Manager) syncSharedAddresses() {
 
 // ReconcilePeers schedules a reconcile of the workloads affected by identity changes.
 func (dp *Manager) ReconcilePeers(cause string) {
-	for _, w := range dp.affectedWorkloads(math.MaxUint64) {
+	const sinceLastCall = math.MaxUint64 // later than every generation
+	for _, w := range dp.affectedWorkloads(sinceLastCall) {
 		w.schedule(cause)
 	}
 }
@@ -45,7 +47,7 @@ func startSync(cause string, list []*workload) (wait func(ctx context.Context) i
 	}
 	return func(ctx context.Context) (synced int) {
 		for i, w := range list {
-			if w.await(ctx, results[i]) == nil {
+			if err := w.await(ctx, results[i]); err == nil {
 				synced++
 			} else if ctx.Err() != nil {
 				break

@@ -87,6 +87,7 @@ func (t *table) all() []*workload {
 	return slices.Clone(t.sorted)
 }
 
+// find returns the workload with this ID or display name, or nil.
 func (t *table) find(name string) *workload {
 	for _, w := range t.all() {
 		if w.id == name || w.String() == name {
@@ -96,6 +97,7 @@ func (t *table) find(name string) *workload {
 	return nil
 }
 
+// ofPeer returns the local workload that a peer stands for, or nil.
 func (t *table) ofPeer(p identity.Peer) *workload {
 	if p.Kind != identity.Pod || p.Workload == nil {
 		return nil

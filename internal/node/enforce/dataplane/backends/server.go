@@ -15,7 +15,7 @@ import (
 type server struct {
 	ingress   nodefilter.Ingress
 	applied   bool // the filter has ingress
-	unstarted bool
+	unstarted bool // the workload has not run yet, so it has no connections
 	recheck   bool // the open connections must be evaluated
 }
 
@@ -28,8 +28,12 @@ func (c *Client) Serve(in nodefilter.Ingress) {
 		return
 	}
 	side := in.Spec.Sides.Ingress
-	s.recheck = in.Spec.Mode == policy.Enforce && (side.Judged() || len(in.Self) > 0) && !s.unstarted &&
-		(s.recheck || before.Spec.Mode != policy.Enforce || !sameSelf || c.node.revokes(before.Spec.Sides.Ingress, side))
+	filters := in.Spec.Mode == policy.Enforce && (side.Judged() || len(in.Self) > 0)
+	if !filters || s.unstarted {
+		s.recheck = false
+	} else if !s.recheck { // a pending check stays pending
+		s.recheck = before.Spec.Mode != policy.Enforce || !sameSelf || c.node.revokes(before.Spec.Sides.Ingress, side)
+	}
 	err := c.node.filter.PutIngress(c.id, in)
 	if err != nil { // the node clears the warning when it has written the rules again
 		c.node.warnFilter(err)
@@ -59,5 +63,10 @@ func (c *Client) endRevokedClients(ctx context.Context, ns *firewall.Namespace) 
 		owner := c.node.cfg.Index.View().Owner(x.Backend.Addr())
 		return owner == nil || owner.ID != c.id || s.ingress.Allows(x.Client.Addr(), identity.Protocol(x.Protocol), x.Backend.Port())
 	})
-	s.recheck = len(revoked) > 0 && c.end(ctx, ns, policy.Ingress, revoked) != nil
+	if len(revoked) > 0 {
+		if err := c.end(ctx, ns, policy.Ingress, revoked); err != nil {
+			return // recheck stays set, so the next call retries
+		}
+	}
+	s.recheck = false
 }
