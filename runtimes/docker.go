@@ -15,9 +15,9 @@ import (
 // dockerd is the client of Docker's API.
 type dockerd struct {
 	engine
-	socket string
-	podman string      // Podman's socket
-	pid    atomic.Bool // dockerd had a pidfile when it last responded
+	socket     string
+	podman     string      // Podman's socket
+	hadPidfile atomic.Bool // dockerd had a pidfile when it last responded
 }
 
 // Docker reports the running containers of Docker, calls ready, and then reports each [Change] of a container,
@@ -28,7 +28,7 @@ func (s *Sources) Docker(ctx context.Context, ready func(), notify func(id strin
 		return nil
 	}
 	err := d.follow(ctx, func() {
-		d.pid.Store(d.hasPidfile())
+		d.hadPidfile.Store(d.hasPidfile())
 		ready()
 	}, notify)
 	if notThere(err) || errors.Is(err, io.ErrUnexpectedEOF) || ctx.Err() != nil { // it was stopped
@@ -44,7 +44,7 @@ func (d *dockerd) absent() bool {
 	if err != nil || sameSocket(d.socket, d.podman) {
 		return true
 	}
-	return d.pid.Load() && !d.hasPidfile()
+	return d.hadPidfile.Load() && !d.hasPidfile() // a missing pidfile proves nothing if dockerd writes it elsewhere
 }
 
 // hasPidfile checks the default location of the pidfile, beside the socket.
@@ -65,7 +65,8 @@ func (s *Sources) DockerContainer(ctx context.Context, id string) (Container, bo
 // the requests of other runtimes. addrs returns the container's addresses.
 func DockerStart(runtimeConfig []byte, addrs func() []netip.Addr) (c Container, ok bool) {
 	var sent struct{ Docker *inspected }
-	if json.Unmarshal(runtimeConfig, &sent) != nil || sent.Docker == nil {
+	err := json.Unmarshal(runtimeConfig, &sent)
+	if err != nil || sent.Docker == nil {
 		return Container{}, false
 	}
 	sent.Docker.ResolvConfPath = "" // a request names no file to read

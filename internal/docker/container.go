@@ -75,7 +75,8 @@ func readContainer(dir string) (c container, err error) {
 	c.dir = dir
 	maps.DeleteFunc(c.Config.Labels, func(_, value string) bool { return len(value) > maxLabelValue })
 	c.Config.Env = slices.DeleteFunc(c.Config.Env, func(entry string) bool { return !nomadIdentity.MatchString(entry) })
-	return c, readJSON(filepath.Join(dir, "hostconfig.json"), &c.HostConfig)
+	err = readJSON(filepath.Join(dir, "hostconfig.json"), &c.HostConfig)
+	return c, err
 }
 
 // readContainers reads all containers of a data root, running or not.
@@ -87,12 +88,13 @@ func readContainers(dataRoot string) ([]container, error) {
 	var out []container
 	for _, dir := range dirs {
 		c, err := readContainer(filepath.Join(dataRoot, "containers", dir.Name()))
-		switch {
-		case err == nil:
-			out = append(out, c)
-		case !errors.Is(err, fs.ErrNotExist): // otherwise it is being created or removed
+		if errors.Is(err, fs.ErrNotExist) { // it is being created or removed
+			continue
+		}
+		if err != nil {
 			return nil, err
 		}
+		out = append(out, c)
 	}
 	slices.SortFunc(out, func(a, b container) int { return strings.Compare(a.Name, b.Name) })
 	return out, nil

@@ -88,7 +88,8 @@ func queryInfo(ctx context.Context, socket string) (i info, err error) {
 	if resp.StatusCode != http.StatusOK {
 		return i, fmt.Errorf("query dockerd: %s", resp.Status)
 	}
-	return i, json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(&i)
+	err = json.NewDecoder(io.LimitReader(resp.Body, maxFile)).Decode(&i)
+	return i, err
 }
 
 // request calls Docker's API. The caller closes the body.
@@ -113,7 +114,8 @@ func (i info) reloadsSafely() bool {
 	if _, err := fmt.Sscanf(i.ServerVersion, "%d.%d", &major, &minor); err != nil {
 		return false
 	}
-	return major < 28 || major > 29 || major == 29 && minor > 2
+	affected := major == 28 || (major == 29 && minor <= 2)
+	return !affected
 }
 
 var errNeedsRestart = errors.New("dockerd was not reloaded, because that can break host-gateway on this version; " +

@@ -27,6 +27,7 @@ type host struct {
 	searchPath string // the PATH in which containerd's shims find the runtime
 }
 
+// inspect reads the settings of dockerd from its flags, its file and its API.
 func (d *Daemon) inspect(ctx context.Context) (h *host, err error) {
 	h = &host{Daemon: d}
 	if h.original, h.settings, err = readSettings(d.settingsFile()); err != nil {
@@ -71,7 +72,7 @@ func pathOf(pid int) (string, error) {
 			return path, nil
 		}
 	}
-	return "", err
+	return "", err // nil if the process has no PATH
 }
 
 // ownRuntime returns the name and command of the default runtime that Docker has without Bulkhead. The name is empty if

@@ -34,7 +34,7 @@ type Installer struct {
 
 // Installed reports whether the wrapper or the registered script calls bulkhead-cni.
 func (d *Daemon) Installed() bool {
-	return hasWrapper() && armed(wrapperFile) || armed(scriptFile(d.settingsFile()))
+	return (hasWrapper() && armed(wrapperFile)) || armed(scriptFile(d.settingsFile()))
 }
 
 // Install makes Docker wait for the rules of its containers, and reports whether it changed anything. program is the
@@ -71,7 +71,8 @@ func (in Installer) Install(ctx context.Context, program string, c *cni.Config, 
 
 // installWrapper writes the wrapper if Docker's runtime runc can use it. obstacle is why the default runtime does not.
 func (in Installer) installWrapper(ctx context.Context, h *host, c call) (changed bool, obstacle string, err error) {
-	if obstacle = h.obstacle(); obstacle != "" && !hasWrapper() {
+	obstacle = h.obstacle()
+	if obstacle != "" && !hasWrapper() { // an existing wrapper is kept up to date in any case
 		return false, obstacle, nil
 	}
 	if text := wrapperText(c, h.execRoot); !hasText(wrapperFile, text) {
@@ -79,8 +80,9 @@ func (in Installer) installWrapper(ctx context.Context, h *host, c call) (change
 			fmt.Fprintf(in.Out, "would write %s\n", wrapperFile)
 			return false, obstacle, nil
 		}
-		switch err := writeScript(ctx, wrapperFile, text, h.searchPath); {
-		case errors.Is(err, errCannotRun) && !hasWrapper():
+		err := writeScript(ctx, wrapperFile, text, h.searchPath)
+		switch {
+		case errors.Is(err, errCannotRun) && !hasWrapper(): // an obstacle, so the caller registers the script instead
 			return false, err.Error(), nil
 		case err != nil:
 			return false, "", fmt.Errorf("%w; Docker was not changed", err)
@@ -109,16 +111,17 @@ func (in Installer) startRefused(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, refusedWait)
 	defer cancel()
-	printed := "" // the last error
-	for ; hasRefused(in.Socket) && ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+	lastMessage := "" // an error that repeats is printed once
+	for hasRefused(in.Socket) && ctx.Err() == nil {
 		started, err := StartRefused(ctx, defaultSocket, in.Socket)
 		for _, name := range started {
 			fmt.Fprintf(in.Out, "started the container %s, whose restart Bulkhead had refused\n", name)
 		}
-		if err != nil && err.Error() != printed {
-			printed = err.Error()
-			fmt.Fprintln(in.Out, printed)
+		if err != nil && err.Error() != lastMessage {
+			lastMessage = err.Error()
+			fmt.Fprintln(in.Out, lastMessage)
 		}
+		time.Sleep(200 * time.Millisecond)
 	}
 	if ctx.Err() != nil {
 		fmt.Fprintln(in.Out, "some containers whose restart Bulkhead had refused may not run; see: docker ps -a")

@@ -49,9 +49,9 @@ func StartRefused(ctx context.Context, dockerSocket, socket string) (started []s
 	r := restarter{socket: dockerSocket}
 	for _, note := range notes {
 		file := filepath.Join(refusedDir(socket), note.Name())
-		refused := modified(file)
-		done := r.resume(ctx, filepath.Join(active.DockerRootDir, "containers", note.Name()), refused)
-		refusedAgain := !modified(file).Equal(refused)
+		refusedAt := modified(file)
+		done := r.resume(ctx, filepath.Join(active.DockerRootDir, "containers", note.Name()), refusedAt)
+		refusedAgain := !modified(file).Equal(refusedAt)
 		if done && !refusedAgain {
 			r.errs = append(r.errs, remove(file))
 		}
@@ -77,33 +77,38 @@ type restarter struct {
 
 // resume starts a refused container, and then those that could not start without it. It returns false if that has to be
 // repeated.
-func (r *restarter) resume(ctx context.Context, dir string, refused time.Time) (done bool) {
+func (r *restarter) resume(ctx context.Context, dir string, refusedAt time.Time) (done bool) {
 	c, err := readContainer(dir)
 	if err != nil || !c.restarts() { // it was removed, stopped or updated meanwhile
 		return true
 	}
 	action := "/start"
 	if c.State.Restarting {
-		if time.Since(refused) < backoffWait {
+		if time.Since(refusedAt) < backoffWait {
 			return false
 		}
 		action = "/restart"
 	}
-	if !r.post(ctx, c, action) {
+	responded := r.post(ctx, c, action)
+	if !responded {
 		return false
 	}
-	if c, err = readContainer(dir); err != nil || !c.State.Running {
+	c, err = readContainer(dir)
+	if err != nil || !c.State.Running { // if it was refused again, the caller keeps its note
 		return true
 	}
 	if c.State.Restarting && action == "/start" { // it entered the restart loop meanwhile
 		return false
 	}
-	all, err := readContainers(filepath.Dir(filepath.Dir(dir)))
+	dataRoot := filepath.Dir(filepath.Dir(dir))
+	all, err := readContainers(dataRoot)
 	r.errs = append(r.errs, err)
 	done = true
 	for _, other := range all {
-		if other.needs(c) && !other.State.Running && other.State.Error != "" {
-			done = r.resume(ctx, other.dir, refused) && done
+		failedToStart := !other.State.Running && other.State.Error != ""
+		if failedToStart && other.needs(c) {
+			otherDone := r.resume(ctx, other.dir, refusedAt)
+			done = done && otherDone
 		}
 	}
 	return done
@@ -119,7 +124,7 @@ func (r *restarter) post(ctx context.Context, c container, action string) bool {
 	switch resp.StatusCode {
 	case http.StatusNoContent:
 		r.started = append(r.started, c.name())
-	case http.StatusNotModified, http.StatusNotFound:
+	case http.StatusNotModified, http.StatusNotFound: // it runs already, or was removed
 	default:
 		r.errs = append(r.errs, fmt.Errorf("start the container %s: %s; docker inspect shows the reason", c.name(), resp.Status))
 	}

@@ -86,6 +86,7 @@ func (h *host) checkRegistrable() error {
 		}
 	}
 	if name, command := h.ownRuntime(); command == nil || name == runtimeName || strings.Contains(name, "\n") {
+		// The script must name a real runtime to call, and records that name in a comment of one line.
 		return &unsupportedError{cause: fmt.Sprintf("the default runtime %q has no path in %s", name, h.settingsFile())}
 	}
 	return nil
@@ -103,7 +104,8 @@ func (in Installer) register(ctx context.Context, h *host, c call, obstacle stri
 		return false, err
 	}
 	name, command := h.ownRuntime()
-	if changed, err = in.updateScript(ctx, h, registeredText(c, name, command)); err != nil || in.Scope == OnlyScripts {
+	changed, err = in.updateScript(ctx, h, registeredText(c, name, command))
+	if err != nil || in.Scope == OnlyScripts {
 		return changed, err
 	}
 	h.settings.register(h.scriptFile())
@@ -135,7 +137,8 @@ func (in Installer) updateScript(ctx context.Context, h *host, text []byte) (cha
 // is restored.
 func (in Installer) activate(ctx context.Context, h *host, loaded func(info) bool) (changed bool, err error) {
 	file := h.settingsFile()
-	if changed = !h.settings.equal(h.original); in.DryRun {
+	changed = !h.settings.equal(h.original)
+	if in.DryRun {
 		if changed {
 			fmt.Fprintf(in.Out, "%s", diff.Diff(file, h.original, file, h.settings.text()))
 		}
@@ -152,8 +155,9 @@ func (in Installer) activate(ctx context.Context, h *host, loaded func(info) boo
 	if loaded(h.active) {
 		return changed, nil
 	}
-	switch err := h.reload(ctx, h.active, loaded); {
-	case errors.Is(err, errNeedsRestart):
+	err = h.reload(ctx, h.active, loaded)
+	switch {
+	case errors.Is(err, errNeedsRestart): // the file stays, and takes effect at the restart
 		fmt.Fprintf(in.Out, "%s: %v\n", file, err)
 	case err != nil:
 		return false, errors.Join(err, writeSettings(file, h.original))
@@ -163,7 +167,8 @@ func (in Installer) activate(ctx context.Context, h *host, loaded func(info) boo
 
 // saveBackup stores b, but keeps the first original of a file that is registered already.
 func (in Installer) saveBackup(b backup) error {
-	if first := (backup{}); readJSON(in.backupFile(), &first) == nil {
+	var first backup
+	if err := readJSON(in.backupFile(), &first); err == nil {
 		b.Since = first.Since
 		if old, err := parseSettings(b.Original); err == nil && old.registered() {
 			b.Original = first.Original

@@ -73,17 +73,19 @@ func (c call) text(runtime, docker string) string {
 	crashed := refuseAfterCrash
 	if c.config.Open {
 		policy = "open"
-		crashed = ":"
+		crashed = ":" // the shell's command that does nothing
 	}
 	command := shellWords(c.program, "docker-runtime",
 		"--socket", c.config.Socket, "--failure-policy", policy, "--data-root", c.dataRoot, "--")
+	// {crashed} is filled in first, because its text has placeholders too.
+	template := strings.Replace(callBlock, "{crashed}", crashed, 1) + "exec {runtime} \"$@\"\n"
 	return strings.NewReplacer(
 		"{program}", quote.Script(c.program),
 		"{call}", command,
 		"{refused}", quote.Script(refusedDir(c.config.Socket)),
 		"{docker}", quote.Script(docker),
 		"{runtime}", runtime,
-	).Replace(strings.Replace(callBlock, "{crashed}", crashed, 1) + "exec {runtime} \"$@\"\n")
+	).Replace(template)
 }
 
 func shellWords(words ...string) string {

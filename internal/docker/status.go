@@ -38,10 +38,11 @@ func (d *Daemon) Check(ctx context.Context) []Finding {
 	if err != nil {
 		return []Finding{{Warning, "the runtimes of Docker's containers are not known: " + err.Error(), "run this command as root"}}
 	}
-	waits := map[string]bool{}
+	waits := map[string]bool{} // by runtime; cached, because the check runs the runtime
 	runtimeWaits := func(name string) bool {
 		if _, known := waits[name]; !known {
-			waits[name] = name == runtimeName && checkScript(h.scriptFile()) == nil || h.reachesWrapper(ctx, h.command(name))
+			isWorkingScript := name == runtimeName && checkScript(h.scriptFile()) == nil
+			waits[name] = isWorkingScript || h.reachesWrapper(ctx, h.command(name))
 		}
 		return waits[name]
 	}
@@ -70,9 +71,10 @@ func (h *host) bypassed() Finding {
 	const text = "Docker does not wait for rules, so the first packets of its containers are not filtered"
 	obstacle := h.obstacle()
 	_, command := h.ownRuntime()
-	usable := obstacle == "" && !h.isSnap() && command != nil && !h.Installed() // as far as can be told without the wrapper
+	// Whether the wrapper works is certain only after it is installed.
+	wrapperMayWork := obstacle == "" && !h.isSnap() && command != nil && !h.Installed()
 	var unsupported *unsupportedError
-	if errors.As(h.checkRegistrable(), &unsupported) && !usable {
+	if errors.As(h.checkRegistrable(), &unsupported) && !wrapperMayWork {
 		if h.Installed() {
 			return Finding{Failure, unsupported.problem(), unsupported.remedy}
 		}
@@ -106,8 +108,9 @@ func (h *host) checkRegistration(all []container) []Finding {
 	case h.active.Runtimes[runtimeName] == nil:
 		return []Finding{{Failure, affected + ", which dockerd has not loaded", restartCommand}}
 	case isDefault && h.settings.defaultRuntime() != runtimeName:
-		return []Finding{{Warning, fmt.Sprintf(registrationRisk+"; new containers get it until dockerd restarts", h.settingsFile()), restartCommand}}
-	case isDefault:
+		text := fmt.Sprintf(registrationRisk+"; new containers get it until dockerd restarts", h.settingsFile())
+		return []Finding{{Warning, text, restartCommand}}
+	case isDefault: // Check reports this case
 		return nil
 	}
 	return recreateFindings(Warning, fmt.Sprintf(registrationRisk, h.settingsFile()), users, all)

@@ -22,7 +22,7 @@ func (in Installer) retire(ctx context.Context, h *host, c call) (changed bool, 
 	}
 	needed := len(usersOfScript(all)) > 0
 	if _, err := os.Stat(h.scriptFile()); err != nil && !needed && !h.settings.registered() {
-		return false, nil
+		return false, nil // there is no registration to end
 	}
 	previous := readPrevious(h.scriptFile())
 	if command := h.command(previous); command != nil && previous != runtimeName { // otherwise only the script knows its runtime
@@ -36,13 +36,14 @@ func (in Installer) retire(ctx context.Context, h *host, c call) (changed bool, 
 	if needed && !h.settings.registered() {
 		h.settings.register(h.scriptFile())
 		restored, err := in.activate(ctx, h, func(i info) bool { return i.Runtimes[runtimeName] != nil })
-		if changed = changed || restored; err != nil {
+		changed = changed || restored
+		if err != nil {
 			return changed, err
 		}
 	}
-	restored, users, err := in.restoreSettings(ctx, in.readBackup())
-	if users != "" {
-		fmt.Fprintf(in.Out, "warning: "+registrationRisk+": %s\n", h.settingsFile(), quote.Text(users))
+	restored, whyNeeded, err := in.restoreSettings(ctx, in.readBackup())
+	if whyNeeded != "" {
+		fmt.Fprintf(in.Out, "warning: "+registrationRisk+": %s\n", h.settingsFile(), quote.Text(whyNeeded))
 	}
 	return changed || restored, err
 }
@@ -59,12 +60,12 @@ func (in Installer) unregister(ctx context.Context) error {
 			return err
 		}
 	}
-	_, users, err := in.restoreSettings(ctx, b)
+	_, whyNeeded, err := in.restoreSettings(ctx, b)
 	switch {
 	case err != nil || in.DryRun:
 		return err
-	case users != "":
-		fmt.Fprintf(in.Out, "%s and its entry in runtimes stay, and only call the real runtime: %s\n", path, quote.Text(users))
+	case whyNeeded != "":
+		fmt.Fprintf(in.Out, "%s and its entry in runtimes stay, and only call the real runtime: %s\n", path, quote.Text(whyNeeded))
 		return nil
 	case in.pluginsNeedScript(b):
 		fmt.Fprintf(in.Out, "%s stays, and only calls the real runtime: Docker's plugins use it until the host restarts\n", path)
@@ -76,7 +77,7 @@ func (in Installer) unregister(ctx context.Context) error {
 // readBackup returns the backup. Without one, only SettingsFile is set.
 func (in Installer) readBackup() backup {
 	var b backup
-	if readJSON(in.backupFile(), &b) != nil {
+	if err := readJSON(in.backupFile(), &b); err != nil {
 		b = backup{SettingsFile: defaultSettings}
 	}
 	if in.Daemon != nil {
@@ -85,8 +86,9 @@ func (in Installer) readBackup() backup {
 	return b
 }
 
-// restoreSettings restores the previous default runtime, and removes the script's entry unless it has users.
-func (in Installer) restoreSettings(ctx context.Context, b backup) (changed bool, users string, err error) {
+// restoreSettings restores the previous default runtime, and removes the script's entry unless it is still needed.
+// whyNeeded is the reason in that case.
+func (in Installer) restoreSettings(ctx context.Context, b backup) (changed bool, whyNeeded string, err error) {
 	before, s, err := readSettings(b.SettingsFile)
 	if err != nil {
 		return false, "", err
@@ -100,9 +102,11 @@ func (in Installer) restoreSettings(ctx context.Context, b backup) (changed bool
 		}
 		return false, "", nil
 	}
-	if users = in.release(ctx, b, s); users == "" {
+	whyNeeded = in.release(ctx, b, s)
+	if whyNeeded == "" {
 		s.unregister()
 	}
+	// An existing text with the same settings is preferred, because it has the user's formatting.
 	after := s.text()
 	switch {
 	case s.equal(before):
@@ -113,10 +117,11 @@ func (in Installer) restoreSettings(ctx context.Context, b backup) (changed bool
 	if current, _ := os.ReadFile(b.SettingsFile); !bytes.Equal(current, after) { // release may have written it too
 		err = writeSettings(b.SettingsFile, after)
 	}
-	if changed = !s.equal(before); changed && err == nil {
+	changed = !s.equal(before)
+	if changed && err == nil {
 		fmt.Fprintf(in.Out, "%s: restored\n", b.SettingsFile)
 	}
-	return changed, users, err
+	return changed, whyNeeded, err
 }
 
 // pluginsNeedScript reports whether Docker's managed plugins may call the script. They get the runtime that was the

@@ -64,10 +64,13 @@ func parseCall(argv []string) (verb string, rt ociRuntime) {
 	if last := rest[len(rest)-1]; last == "--force" || last == "-f" {
 		rest = rest[:len(rest)-1]
 	}
-	if verb = rest[len(rest)-1]; len(rest) < 2 || verb != "start" && verb != "delete" {
+	verb = rest[len(rest)-1]
+	command := rest[:len(rest)-1]
+	knownVerb := verb == "start" || verb == "delete"
+	if len(command) == 0 || !knownVerb {
 		return "", rt
 	}
-	return verb, ociRuntime{command: rest[:len(rest)-1], id: argv[len(argv)-1]}
+	return verb, ociRuntime{command: command, id: argv[len(argv)-1]}
 }
 
 // ociState is the output of the state command.
@@ -105,29 +108,33 @@ func (rt ociRuntime) kill() {
 	}
 }
 
+// attach reports a starting container to the daemon, and waits for its rules. An error means that it must not start.
 func (rt ociRuntime) attach(c *cni.Config, dataRoot string) error {
 	state, err := rt.state()
 	var found container
-	var own bool
+	var ownNetwork bool
 	if err == nil {
-		found, own, err = readBundle(state.Bundle, rt.id, dataRoot)
+		found, ownNetwork, err = readBundle(state.Bundle, rt.id, dataRoot)
 	}
 	switch {
 	case err != nil && c.Open:
 		return nil // the daemon adopts it when Docker reports its start
-	case err != nil || !own && !found.mayBeConnected():
+	case err != nil:
 		return err
+	case !ownNetwork && !found.mayBeConnected():
+		return nil // it has nothing to filter
 	}
 	details, err := json.Marshal(map[string]container{"docker": found})
 	if err != nil {
 		return err
 	}
 	req := api.CNIRequest{ContainerID: rt.id, NetNS: fmt.Sprintf("/proc/%d/ns/net", state.PID), RuntimeConfig: details}
-	if !own {
+	if !ownNetwork {
 		offer(c, req)
 		return nil
 	}
-	return prepareRetry(c, found, cni.HookStart(c, req))
+	err = cni.HookStart(c, req)
+	return prepareRetry(c, found, err)
 }
 
 // offer lets the daemon apply rules to a container that has no network yet. The container starts in any case, because it
@@ -143,7 +150,9 @@ func offer(c *cni.Config, req api.CNIRequest) {
 
 // prepareRetry arranges another start of a container if err means that the daemon is down. It returns the start's error.
 func prepareRetry(c *cni.Config, found container, err error) error {
-	if e := (*types.Error)(nil); !errors.As(err, &e) || e.Code != types.ErrTryAgainLater {
+	var cniErr *types.Error
+	daemonDown := errors.As(err, &cniErr) && cniErr.Code == types.ErrTryAgainLater
+	if !daemonDown {
 		return err
 	}
 	if found.State.Restarting && found.HostConfig.RestartPolicy.MaximumRetryCount == 0 {
@@ -155,8 +164,8 @@ func prepareRetry(c *cni.Config, found container, err error) error {
 	return err
 }
 
-// readBundle describes the container of an OCI bundle. own is false if it has no network of its own.
-func readBundle(bundle, id, dataRoot string) (c container, own bool, err error) {
+// readBundle describes the container of an OCI bundle. ownNetwork is false if it has no network of its own.
+func readBundle(bundle, id, dataRoot string) (c container, ownNetwork bool, err error) {
 	if strings.HasPrefix(filepath.Base(filepath.Dir(bundle)), pluginNamespace) {
 		return c, false, nil // a managed plugin uses the default runtime, but is no container of Docker
 	}

@@ -34,7 +34,7 @@ func (h *Handler) CNI(ctx context.Context, req api.CNIRequest) error {
 	case "ADD":
 		return h.attach(ctx, attachment{CNIRequest: req, startSeen: true})
 	case "DEL":
-		if req.NetNS == "" && h.stillRuns(req.ContainerID) {
+		if req.NetNS == "" && h.stillRuns(req.ContainerID) { // nerdctl sends another DEL after it has stopped the container
 			return nil
 		}
 		h.dataplane.Remove(ctx, req.ContainerID, req.IfName, "DEL")
@@ -88,13 +88,14 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	if a.ContainerID == "" || a.NetNS == "" {
 		return nil, apirow.Errorf(api.BadRequest, "ADD wants containerID and netns")
 	}
-	sent := a.CNIRequest // its lack of interfaces identifies the OCI hook
+	sent := a.CNIRequest // the request before complete adds interfaces; their absence identifies the OCI hook
 	if err := a.complete(); err != nil {
 		return nil, apirow.Errorf(api.BadRequest, "container %s: %w", a.ContainerID, err)
 	}
 	req := a.CNIRequest
 	if len(req.Interfaces) > dataplane.MaxInterfaces || len(req.Labels) > MaxLabels || len(req.Args) > MaxLabels {
-		return nil, apirow.Errorf(api.BadRequest, "ADD with %d interfaces, %d labels: limits %d, %d", len(req.Interfaces), len(req.Labels), dataplane.MaxInterfaces, MaxLabels)
+		return nil, apirow.Errorf(api.BadRequest, "ADD with %d interfaces, %d labels: limits %d, %d",
+			len(req.Interfaces), len(req.Labels), dataplane.MaxInterfaces, MaxLabels)
 	}
 	if err := h.dataplane.Ready(); err != nil {
 		return nil, err
@@ -131,7 +132,7 @@ func (h *Handler) activate(ctx context.Context, p *plan) error {
 	}
 	awaitPeers, err := h.dataplane.Activate(ctx, w, before)
 	if err != nil {
-		if !known {
+		if !known { // a known workload keeps running with its other interfaces
 			h.dataplane.Remove(context.WithoutCancel(ctx), req.ContainerID, "", "ADD failed")
 		}
 		if errors.Is(err, dataplane.ErrWithdrawn) || errors.Is(err, firewall.ErrGone) {

@@ -52,21 +52,24 @@ func notCalled(source string) string {
 // SyncNetworks updates the interfaces of a workload from Podman or Docker. If the engine does not respond within
 // UnannouncedWait, deleted interfaces are still removed, because their addresses may be reused.
 func (h *Handler) SyncNetworks(ctx context.Context, w dataplane.Workload) {
-	for began, n := time.Now(), 0; ; n++ {
-		if !routine.Sleep(ctx, enginePauses[min(n, len(enginePauses)-1)]) {
+	began := time.Now()
+	for try := 0; ; try++ {
+		pause := enginePauses[min(try, len(enginePauses)-1)]
+		if !routine.Sleep(ctx, pause) {
 			return
 		}
 		addrs, known, err := h.runtimes.Addresses(ctx, w.ID())
 		late := time.Since(began) >= dataplane.UnannouncedWait
-		if err == nil && known || late {
+		answered := err == nil && known
+		if answered || late {
 			err = errors.Join(err, h.rewire(ctx, w, addrs))
-		}
-		if err == nil && (known || late) {
-			if w.Record().Engine == fromDocker { // it may have chosen other host ports
-				h.docker.put(w.ID(), dockerEvent{})
-				routine.Wake(h.docker.wake)
+			if err == nil {
+				if w.Record().Engine == fromDocker { // it may have chosen other host ports
+					h.docker.put(w.ID(), dockerEvent{})
+					routine.Wake(h.docker.wake)
+				}
+				return
 			}
-			return
 		}
 		w.Log().Debug("networks not known from its engine", "err", err)
 	}
@@ -103,25 +106,33 @@ func (h *Handler) rewire(ctx context.Context, w dataplane.Workload, addrs []neti
 			return err
 		}
 	}
+	return h.detachGone(w, present)
+}
+
+// detachGone detaches the interfaces that are not in present and whose host end is gone. It returns an error if an
+// interface has left the namespace but still has its host end.
+func (h *Handler) detachGone(w dataplane.Workload, present []api.CNIInterface) error {
 	moved := false
-	isGone := func(i store.Interface) bool {
-		if slices.ContainsFunc(present, func(t api.CNIInterface) bool { return t.Name == i.Name }) {
-			return false
-		}
-		gone := dataplane.HostEndGone(i)
-		moved = moved || !gone
-		return gone
-	}
 	// Unlike after a DEL, the workload stays when no interface is left: it may be connected to another network.
 	h.dataplane.Update(w, "network", func(r *store.Workload) bool {
-		before := len(r.Interfaces)
-		r.Interfaces = slices.DeleteFunc(slices.Clone(r.Interfaces), isGone)
-		return len(r.Interfaces) < before
+		kept := make([]store.Interface, 0, len(r.Interfaces))
+		for _, i := range r.Interfaces {
+			inNamespace := slices.ContainsFunc(present, func(p api.CNIInterface) bool { return p.Name == i.Name })
+			if inNamespace {
+				kept = append(kept, i)
+			} else if !dataplane.HostEndGone(i) {
+				moved = true
+				kept = append(kept, i)
+			}
+		}
+		changed := len(kept) < len(r.Interfaces)
+		r.Interfaces = kept
+		return changed
 	})
 	if moved { // either by the engine, which deletes it shortly, or by the container, in which case its guard stays
-		err = errors.New("an interface was moved to another namespace")
+		return errors.New("an interface was moved to another namespace")
 	}
-	return err
+	return nil
 }
 
 // isEngineInterface reports whether the container's engine created the named interface.

@@ -54,6 +54,8 @@ type dockerEvent struct {
 	tries         int
 }
 
+// put queues an event, merged with an earlier one of the same container. It drops the event if the queue is full or the
+// event has no tries left.
 func (d *dockerEvents) put(id string, e dockerEvent) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -63,7 +65,9 @@ func (d *dockerEvents) put(id string, e dockerEvent) {
 	if len(d.queue) < maxDockerQueue && e.tries < maxDockerTries {
 		earlier, queued := d.queue[id]
 		e.started = e.started || earlier.started
-		e.onlyConnected = e.onlyConnected && (!queued || earlier.onlyConnected)
+		if queued && !earlier.onlyConnected {
+			e.onlyConnected = false
+		}
 		d.queue[id] = e
 	}
 }
@@ -119,7 +123,7 @@ func (h *Handler) followDocker(ctx context.Context) error {
 				h.dataplane.NoteRewired(id)
 				h.docker.put(id, dockerEvent{onlyConnected: true})
 			case runtimes.Ends:
-				h.docker.networkless.set(id, runtimes.Container{})
+				h.docker.networkless.set(id, runtimes.Container{}) // removes the entry
 				h.removeEnded(ctx, id)
 			}
 			routine.Wake(h.docker.wake)
@@ -152,7 +156,8 @@ func (h *Handler) routineDocker(ctx context.Context) error {
 			e.tries++
 			h.docker.put(id, e)
 		}
-		if retry = nil; len(failed) > 0 {
+		retry = nil
+		if len(failed) > 0 {
 			retry = time.After(dockerEvery)
 		}
 		h.warnLateDocker()
@@ -174,8 +179,10 @@ func (h *Handler) adoptDocker(ctx context.Context) (failed map[string]dockerEven
 			routine.Wake(h.rescan) // rules might close its connections
 		}
 	}
-	for i, err := range h.adoptAll(ctx, list) {
-		switch id := list[i].ID; {
+	errs := h.adoptAll(ctx, list)
+	for i, err := range errs {
+		id := list[i].ID
+		switch {
 		case api.HasCode(err, api.BadRequest): // it has ended, or has no network that leads here
 			h.log.Debug("Docker container not adopted", "workload", id, "err", err)
 		case err != nil:
@@ -237,7 +244,12 @@ func (h *Handler) warnLateDocker() {
 
 // nameWorkloads names the first workload that matches and counts the others. It returns "" if none does.
 func (h *Handler) nameWorkloads(match func(store.Workload) bool) string {
-	list := slices.DeleteFunc(h.dataplane.Workloads(), func(w dataplane.Workload) bool { return !match(w.Record()) })
+	var list []dataplane.Workload
+	for _, w := range h.dataplane.Workloads() {
+		if match(w.Record()) {
+			list = append(list, w)
+		}
+	}
 	switch len(list) {
 	case 0:
 		return ""
@@ -250,7 +262,8 @@ func (h *Handler) nameWorkloads(match func(store.Workload) bool) string {
 // dockerSince returns the time from which Docker's containers are expected to have rules.
 func (h *Handler) dockerSince() time.Time {
 	text, _ := os.ReadFile(filepath.Join(h.cfg.StateDir, dockerSinceFile)) // a missing file does not parse
-	if since, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(text))); err == nil && since.Before(h.health.StartTime()) {
+	since, err := time.Parse(time.RFC3339Nano, strings.TrimSpace(string(text)))
+	if err == nil && since.Before(h.health.StartTime()) {
 		return since
 	}
 	return h.health.StartTime()

@@ -53,7 +53,8 @@ func (h *Handler) canPostpone(c runtimes.Container, r store.Workload) bool {
 	me := h.identityOf(&candidate{Container: c, row: api.Unprotected{Namespace: r.Namespace, Name: r.Name}})
 	snap := h.desired.Snapshot()
 	selected := len(snap.Policies.Set.About(me, policy.Ingress)) > 0 || len(snap.Policies.Set.About(me, policy.Egress)) > 0
-	return !selected || snap.Modes.Of(me.Service) != policy.Enforce
+	enforced := selected && snap.Modes.Of(me.Service) == policy.Enforce
+	return !enforced
 }
 
 // addrs returns the addresses of the container, or none if it has ended.
@@ -62,6 +63,7 @@ func (a *attachment) addrs() []netip.Addr {
 	return addrs
 }
 
+// globalAddrs returns the global unicast addresses in the network namespace at path.
 func globalAddrs(path string) (out []netip.Addr, err error) {
 	err = netns.Enter(path, func() error {
 		all, err := net.InterfaceAddrs()

@@ -11,11 +11,12 @@ import (
 func (h *Handler) followNomad(ctx context.Context) error {
 	return routine.Every(ctx, unprotectedEvery, func() {
 		err := runtimes.WatchNomad(ctx, func(id string, c runtimes.Change) {
-			switch known := h.dataplane.Lookup(id) != nil; {
+			known := h.dataplane.Lookup(id) != nil
+			switch {
 			case c == runtimes.Ends && known:
 				h.dataplane.Remove(ctx, id, "", "Nomad removed its network")
 			case c == runtimes.Starts && !known:
-				routine.Wake(h.rescan)
+				routine.Wake(h.rescan) // the search for unprotected containers adopts it
 			}
 		})
 		if err != nil {
