@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/nodetest/fixture"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
@@ -113,13 +114,15 @@ func TestPolicyDirWarnings(t *testing.T) {
 	}
 }
 
+const cartOfLaterRelease = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: cart, namespace: shop}\n" +
+	"spec:\n  podSelector: {matchLabels: {app: cart}}\n  laterField: true\n"
+
 // A stored file that only a later release can read is reported for the workloads that it selects, until it is replaced.
 func TestUnreadableStoredFile(t *testing.T) {
 	t.Parallel()
 	now, dir := time.Now(), t.TempDir()
 	path := filepath.Join(dir, "policies", "cart.yaml")
-	text := []byte("apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: cart, namespace: shop}\n" +
-		"spec:\n  podSelector: {matchLabels: {app: cart}}\n  laterField: true\n")
+	text := []byte(cartOfLaterRelease)
 	d := nodetest.New(t, dir, &now)
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, text, 0o644),
 		d.Store.PutFiles(store.FolderPolicies, map[string][]byte{path: text}), d.Store.Close()); err != nil {
@@ -136,5 +139,62 @@ func TestUnreadableStoredFile(t *testing.T) {
 	desired.ReloadPolicies(d.Desired)
 	if s := d.Desired.Snapshot(); len(s.Unreadable) != 0 || len(s.Policies.ByRef) != 1 {
 		t.Errorf("after replacing it: %d policies, unreadable: %+v", len(s.Policies.ByRef), s.Unreadable)
+	}
+}
+
+// Files that changed while the daemon was down need a signature like any other change. Active policies stay active.
+func TestPolicyDirSignaturesAtStart(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	folder := filepath.Join(dir, "policies")
+	write := func(name, text string) {
+		t.Helper()
+		if err := errors.Join(os.MkdirAll(folder, 0o755), os.WriteFile(filepath.Join(folder, name), []byte(text+"\n"), 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("kept.yaml", fixture.Allowing("kept", "web").Data)
+	write("edited.yaml", fixture.Allowing("before", "web").Data)
+	d := nodetest.Open(t, dir, time.Now)
+	later := filepath.Join(folder, "later.yaml")
+	stored, err := d.Store.Files(store.FolderPolicies)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stored[later] = []byte(cartOfLaterRelease)
+	if err := errors.Join(d.Store.PutFiles(store.FolderPolicies, stored), d.Store.Close()); err != nil {
+		t.Fatal(err)
+	}
+
+	team := fixture.NewSigner(1)
+	write("edited.yaml", fixture.Allowing("after", "web").Data)
+	write("later.yaml", fixture.Allowing("cart", "web").Data)
+	write("signed.yaml", team.At(t, 1, fixture.Allowing("signed", "web").Data))
+	write("unsigned.yaml", fixture.Allowing("unsigned", "web").Data)
+	d = nodetest.Open(t, dir, time.Now, func(c *config.Config) {
+		c.Cluster = &config.Cluster{Unsigned: config.UnsignedRefuse, Trust: []config.PublicKey{team.Public()}}
+	})
+	for _, when := range []string{"start", "reload"} {
+		var active []string
+		for ref := range d.Desired.Snapshot().Policies.ByRef {
+			active = append(active, ref.Name)
+		}
+		slices.Sort(active)
+		if want := []string{"before", "kept", "signed"}; !slices.Equal(active, want) {
+			t.Errorf("after the %s: active %v, want %v", when, active, want)
+		}
+		if unreadable := d.Desired.Snapshot().Unreadable; len(unreadable) != 1 || unreadable[0].Key != later {
+			t.Errorf("after the %s: unreadable %+v, want %s, whose replacement is not signed", when, unreadable, later)
+		}
+		_, errs := d.Health.Problems()
+		for _, name := range []string{"edited.yaml", "later.yaml", "unsigned.yaml"} {
+			refuses := func(text string) bool {
+				return strings.Contains(text, name) && strings.Contains(text, "unsigned: refuse")
+			}
+			if !slices.ContainsFunc(errs, refuses) {
+				t.Errorf("after the %s: %s is not reported as refused: %q", when, name, errs)
+			}
+		}
+		desired.ReloadPolicies(d.Desired)
 	}
 }

@@ -159,9 +159,10 @@ func (st *State) restorePolicyFolder(byRef map[store.PolicyRef]Policy) error {
 }
 
 // LoadPolicyDir reads policyDir after Restore. Changes made while no daemon was running become a generation.
+// Only changed files need a signature, so that a restart removes no active policy.
 func (st *State) LoadPolicyDir() (err error) {
 	before := st.policyFiles
-	next, changed := lastgood.Load(st.health, st.policyFolder, store.FolderPolicies, before, parsePolicies)
+	next, changed := lastgood.Load(st.health, st.policyFolder, store.FolderPolicies, before, st.Signing.parseFile)
 	st.policyFiles = next
 	p := st.newPlan(CauseFiles)
 	if p.Wanted, err = withFiles(p.Wanted, next, before, st.now()); err != nil {

@@ -106,7 +106,7 @@ func (p *Plan) findUnloaded(n api.PolicyName) (key string, ref state.PolicyRef, 
 	return "", state.PolicyRef{}, false
 }
 
-// restoreFiles parses the stored files of policyDir. An invalid one is reported only if the file on disk is invalid
+// restoreFiles parses the stored files of policyDir. An invalid one is reported only if the file on disk is refused
 // too.
 func (st *State) restoreFiles(texts map[string][]byte) policyFiles {
 	files := lastgood.Restore(texts, parsePolicies)
@@ -115,7 +115,7 @@ func (st *State) restoreFiles(texts map[string][]byte) policyFiles {
 			continue
 		}
 		if data, err := os.ReadFile(path); err == nil {
-			if _, err := parsePolicies(path, data); err != nil {
+			if _, err := st.Signing.parseFile(path, data); err != nil {
 				st.noteUnreadable(path, string(texts[path]), err)
 			}
 		}
