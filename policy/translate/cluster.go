@@ -66,8 +66,12 @@ func byName(namespace string) *metav1.LabelSelector {
 }
 
 // ordered lists a direction's rules in order of evaluation: Deny, Allow, and a final denial if the direction is
-// isolated.
+// isolated. An isolating policy's rules for a direction that it does not isolate have no effect, and are left out.
 func (c *conversion) ordered(d policy.Direction) []policy.Rule {
+	isolating := len(explicitTypes(c.source)) > 0
+	if isolating && !c.source.Isolates(d) {
+		return nil
+	}
 	var denied, allowed []policy.Rule
 	for i, r := range c.source.Rules(d) {
 		path := fmt.Sprintf("spec.%s[%d]", d, i)

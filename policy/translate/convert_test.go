@@ -76,3 +76,28 @@ func TestConvert(t *testing.T) {
 		})
 	}
 }
+
+func parseOne(t *testing.T, text string) *policy.Policy {
+	t.Helper()
+	list, err := policy.Parse("in.yaml", []byte(text))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &list[0]
+}
+
+// Rules of a direction that policyTypes omits have no effect, and must not gain one.
+func TestConvertLeavesOutInactiveRules(t *testing.T) {
+	for types, inactive := range map[string]policy.Direction{"Ingress": policy.Egress, "Egress": policy.Ingress} {
+		p := parseOne(t, `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: cart, namespace: shop},
+ spec: {podSelector: {}, policyTypes: [`+types+`], ingress: [{from: [{podSelector: {}}]}],
+  egress: [{action: Deny, to: [{podSelector: {}}]}]}}`)
+		out := translate.Convert(p, policy.KindClusterNetworkPolicy).Policies
+		if len(out) != 1 {
+			t.Fatalf("policyTypes %s: %d policies, want 1", types, len(out))
+		}
+		if rules := out[0].Rules(inactive); len(rules) > 0 {
+			t.Errorf("policyTypes %s: %d %s rules, want none", types, len(rules), inactive)
+		}
+	}
+}
