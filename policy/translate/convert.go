@@ -107,8 +107,6 @@ func (c *conversion) renamed(kind, namespace string) policy.Policy {
 	out.Text = ""
 	out.Warnings = nil
 	out.Annotations = carriedAnnotations(out.Annotations)
-	out.Spec.Ingress = slices.Clone(out.Spec.Ingress)
-	out.Spec.Egress = slices.Clone(out.Spec.Egress)
 	return out
 }
 
@@ -191,9 +189,11 @@ func lines(comment string) []string {
 }
 
 // withComments restores the comment of the document, and those of the rules that have no comment
-// and kept their position.
+// and kept their position. It copies the rules, which p may share with the source.
 func (c *conversion) withComments(p policy.Policy) policy.Policy {
 	p.Comment = append(slices.Clone(c.comments.head), p.Comment...)
+	p.Spec.Ingress = slices.Clone(p.Spec.Ingress)
+	p.Spec.Egress = slices.Clone(p.Spec.Egress)
 	eachRule(&p, func(d policy.Direction, i int, path string, r policy.Rule) {
 		if len(p.Rules(d)) == len(c.source.Rules(d)) && len(r.Comment) == 0 {
 			p.Rules(d)[i].Comment = c.comments.rules[path]

@@ -4,6 +4,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 
@@ -98,6 +99,28 @@ func TestConvertLeavesOutInactiveRules(t *testing.T) {
 		}
 		if rules := out[0].Rules(inactive); len(rules) > 0 {
 			t.Errorf("policyTypes %s: %d %s rules, want none", types, len(rules), inactive)
+		}
+	}
+}
+
+func TestConvertKeepsSource(t *testing.T) {
+	const text = `apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: cart, namespace: shop}
+spec:
+  podSelector: {}
+  ingress:
+  # From the namespace.
+  - from: [{podSelector: {}}]
+  egress:
+  # To the namespace.
+  - to: [{podSelector: {}}]
+`
+	for _, kind := range translate.Targets {
+		p := parseOne(t, text)
+		translate.Convert(p, kind)
+		if want := parseOne(t, text); !reflect.DeepEqual(p.Spec, want.Spec) {
+			t.Errorf("to %s: the source became %+v, want %+v", kind, p.Spec, want.Spec)
 		}
 	}
 }
