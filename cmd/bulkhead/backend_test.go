@@ -206,7 +206,11 @@ func (b *files) SetMode(_ context.Context, m api.ServiceMode) (api.ServiceMode, 
 
 func (b *files) Alerts(_ context.Context, kind string, limit int) ([]json.RawMessage, error) {
 	b.note("alerts kind=%s limit=%d", kind, limit)
-	return answer[[]json.RawMessage](b, "alerts")
+	all, err := answer[[]json.RawMessage](b, "alerts")
+	if limit > 0 && len(all) > limit {
+		all = all[len(all)-limit:]
+	}
+	return all, err
 }
 
 func (b *files) FollowAlerts(ctx context.Context, kind string, limit int, send func(json.RawMessage) error) error {

@@ -149,7 +149,7 @@ Use -o wide for the full message, and "bulkhead alerts show ID" for the details 
 
 func (a *app) listAlerts(cmd *cobra.Command, f *alertFilter) ([]alert.Alert, error) {
 	limit := f.limit
-	if f.severity != "" || f.service != "" || f.since != "" || a.Namespace() != "" {
+	if !f.all || f.severity != "" || f.service != "" || f.since != "" || a.Namespace() != "" {
 		limit = 0 // the limit is applied after filtering
 	}
 	all, err := a.fetchAlerts(cmd.Context(), f.kind, limit)
