@@ -105,12 +105,13 @@ func (s *State) wantedRecords(ids []ID) (messages [][]byte) {
 		if !exists {
 			continue
 		}
-		size += len(r.Value) + len(r.Key)
-		if size > maxBatchBytes && len(batch.List) > 0 {
+		recordSize := len(r.Value) + len(r.Key)
+		if size+recordSize > maxBatchBytes && len(batch.List) > 0 {
 			messages = append(messages, encode(msgRecords, &batch))
 			batch = records{}
-			size = len(r.Value)
+			size = 0
 		}
+		size += recordSize
 		batch.List = append(batch.List, r)
 	}
 	if len(batch.List) > 0 {
