@@ -171,7 +171,7 @@ func (g *Cluster) applyKeyCommand(cmd *keyCommand) error {
 	key := g.keyNamed(cmd.Name)
 	switch cmd.Do {
 	case "install":
-		if len(g.ring.GetKeys()) >= maxKeys {
+		if key == nil && len(g.ring.GetKeys()) >= maxKeys {
 			return fmt.Errorf("there are %d already; remove one first", maxKeys)
 		}
 		return g.ring.AddKey(cmd.Key)

@@ -174,3 +174,20 @@ func TestKeyRefused(t *testing.T) {
 		}
 	}
 }
+
+// A full keyring refuses a new key, but not the repeated installation of one that it has.
+func TestInstallKeyInFullKeyring(t *testing.T) {
+	key := func(i int) []byte { return bytes.Repeat([]byte{byte(i)}, 32) }
+	nodes, _, _ := startEncrypted(t, 1, key(0))
+	for i := 1; i < maxKeys; i++ {
+		if _, err := nodes[0].InstallKey(t.Context(), key(i)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if _, err := nodes[0].InstallKey(t.Context(), key(maxKeys-1)); err != nil {
+		t.Errorf("repeated installation: %v", err)
+	}
+	if _, err := nodes[0].InstallKey(t.Context(), key(maxKeys)); err == nil {
+		t.Errorf("more than %d keys were installed", maxKeys)
+	}
+}
