@@ -44,7 +44,7 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	o.Soon = cmp.Or(o.Soon, defaultSoon)
 	o.Idle = cmp.Or(o.Idle, defaultIdle)
 	o.Bound = cmp.Or(o.Bound, defaultBound)
-	l := &linter{view: v, options: o, hints: map[string]string{}, suggestions: map[[2]string]string{}}
+	l := &linter{view: v, options: o, hints: map[string]string{}}
 	for _, p := range slices.Concat(s.Policies(), s.Shadows()) {
 		l.load(p)
 	}
@@ -82,12 +82,11 @@ type linter struct {
 	pairs    int // number of rule pairs compared so far
 	findings []Finding
 
-	dnsPorts    []int32              // ports on which resolvers listen
-	resolvers   []*identity.Workload // workloads that listen on a resolver port
-	owned       []owned              // see podsIn
-	hints       map[string]string    // see hint
-	suggestions map[[2]string]string // see nearest
-	compared    int                  // number of values that nearest has searched
+	dnsPorts  []int32              // ports on which resolvers listen
+	resolvers []*identity.Workload // workloads that listen on a resolver port
+	owned     []owned              // see podsIn
+	hints     map[string]string    // see hint
+	compared  int                  // number of values that nearest has searched
 
 	placed *policy.Policy // the policy whose positions are cached in places
 	places *policy.Positions

@@ -13,10 +13,16 @@ import (
 
 // vocabulary holds the labels, namespaces and Services of the inventory.
 type vocabulary struct {
-	pods            map[string][]string // values of each workload label
-	namespaceLabels map[string][]string // values of each namespace label
+	pods            knownLabels
+	namespaceLabels knownLabels
 	namespaces      []string
 	services        []string // "shop/cart"
+}
+
+// knownLabels holds the labels of either workloads or namespaces.
+type knownLabels struct {
+	values      map[string][]string  // sorted, by key
+	suggestions map[[2]string]string // results of nearest, by key and value
 }
 
 func (l *linter) learnLabels() {
@@ -33,7 +39,7 @@ func (l *linter) learnLabels() {
 			collect(namespaces, namespaceLabels(w))
 		}
 	}
-	l.known = vocabulary{pods: flat(pods), namespaceLabels: flat(namespaces), namespaces: slices.Sorted(maps.Keys(names))}
+	l.known = vocabulary{pods: newKnownLabels(pods), namespaceLabels: newKnownLabels(namespaces), namespaces: slices.Sorted(maps.Keys(names))}
 	services := map[string]bool{}
 	for _, name := range l.view.VIPNames {
 		services[name] = true
@@ -53,10 +59,10 @@ func collect(into map[string]map[string]bool, from map[string]string) {
 	}
 }
 
-func flat(m map[string]map[string]bool) map[string][]string {
-	out := make(map[string][]string, len(m))
+func newKnownLabels(m map[string]map[string]bool) knownLabels {
+	out := knownLabels{values: make(map[string][]string, len(m)), suggestions: map[[2]string]string{}}
 	for k, values := range m {
-		out[k] = slices.Sorted(maps.Keys(values))
+		out.values[k] = slices.Sorted(maps.Keys(values))
 	}
 	return out
 }
@@ -92,7 +98,7 @@ func uses(path string, s *metav1.LabelSelector) []use {
 }
 
 // typos reports labels that are not in the inventory but resemble one that is. It returns true if it found any.
-func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, known map[string][]string) bool {
+func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, known knownLabels) bool {
 	found := false
 	for _, u := range uses(path, s) {
 		reported := l.typo(p, u, known)
@@ -102,10 +108,10 @@ func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, k
 }
 
 // typo is like typos for one label.
-func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
-	values, has := known[u.key]
+func (l *linter) typo(p *policy.Policy, u use, known knownLabels) bool {
+	values, has := known.values[u.key]
 	if !has {
-		near := policy.Nearest(u.key, slices.Sorted(maps.Keys(known)))
+		near := policy.Nearest(u.key, slices.Sorted(maps.Keys(known.values)))
 		if near == "" {
 			return false
 		}
@@ -116,7 +122,7 @@ func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
 	if u.value == "" || slices.Contains(values, u.value) {
 		return false
 	}
-	near := l.nearest(u, values)
+	near := l.nearest(u, known)
 	if near == "" {
 		return false
 	}
@@ -129,17 +135,18 @@ func (l *linter) typo(p *policy.Policy, u use, known map[string][]string) bool {
 const maxNear = 10_000_000
 
 // nearest returns the known value that u.value is most likely a typo of, or "".
-func (l *linter) nearest(u use, values []string) string {
+func (l *linter) nearest(u use, known knownLabels) string {
 	label := [2]string{u.key, u.value}
-	if near, known := l.suggestions[label]; known {
+	if near, cached := known.suggestions[label]; cached {
 		return near
 	}
+	values := known.values[u.key]
 	l.compared += len(values)
 	if l.compared > maxNear {
 		return ""
 	}
 	near := policy.Nearest(u.value, values)
-	l.suggestions[label] = near
+	known.suggestions[label] = near
 	return near
 }
 
