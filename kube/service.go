@@ -21,6 +21,8 @@ func (l *loader) service(o object) error {
 	key := s.Namespace + "/" + s.Name
 	if s.Spec.ClusterIP == "" && len(s.Spec.ClusterIPs) == 0 && s.Spec.Type != corev1.ServiceTypeExternalName {
 		l.needsAddr[key] = true
+	} else {
+		delete(l.needsAddr, key) // an earlier definition may have needed one
 	}
 	out, invalid := serviceOf(&s)
 	l.noteDuplicate(o, key)
