@@ -3,6 +3,7 @@ package reach
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -186,10 +187,8 @@ func (r region) names() []string {
 	if len(others) > 3 {
 		return append(out, "other protocols")
 	}
-	for p := range identity.Protocol(255) {
-		if others[p] {
-			out = append(out, "protocol "+fmt.Sprint(uint8(p)))
-		}
+	for _, p := range slices.Sorted(maps.Keys(others)) {
+		out = append(out, "protocol "+fmt.Sprint(uint8(p)))
 	}
 	return out
 }
