@@ -255,6 +255,9 @@ func (f *finder) addresses(w *identity.Workload) {
 			}
 		}
 		f.markRules(f.endpointsAt(a))
+		if f.hasNames {
+			f.singleBlocks(a)
+		}
 		for _, x := range f.named {
 			if x.peer == nil || inBlocks(x.peer.prefixes, a) {
 				f.markRule(x)
@@ -275,6 +278,18 @@ func (f *finder) addresses(w *identity.Workload) {
 					f.empty = append(f.empty, e)
 				}
 			}
+		}
+	}
+}
+
+// singleBlocks finds the egress rules with a block of just one address. A DNS name can override them only while no
+// workload owns the address; see [resolution.single].
+func (f *finder) singleBlocks(a netip.Addr) {
+	block := identity.Single(a)
+	f.markRules(f.blocks[block])
+	for _, x := range f.nets {
+		if slices.Contains(f.view.Networks[x.peer.network], block) {
+			f.markRule(x)
 		}
 	}
 }

@@ -30,6 +30,7 @@ type links struct {
 	namespaces   []link   // peers that select whole namespaces, which may include OpenShift's namespace for nodes
 	world        []link
 	wholeCluster []link
+	hasNames     bool // a rule has a DNS name
 }
 
 // link is a rule with one of its peers. peer is nil if the rule has none.
@@ -142,7 +143,9 @@ func (l *links) add(x link, uses map[labelPair]int) {
 		l.toServices = appendEgress(l.toServices, x)
 	case PeerNodes, PeerAPIServer:
 		l.toHosts = appendEgress(l.toHosts, x)
-	case PeerDNSName, PeerNone: // no identity affects these
+	case PeerDNSName:
+		l.hasNames = true
+	case PeerNone:
 	}
 }
 
