@@ -100,7 +100,7 @@ type Alert struct {
 	why    string // distinguishes alerts of the same kind for rate limiting
 	known  bool   // the edge is in the baselines; copied to [Edge.Known]
 	until  string // the change that denied the connection; copied to [Edge.Until]
-	change string // the same without the command that undoes it; copied to [Edge.Change]
+	change string // until, without the command that undoes the change; copied to [Edge.Change]
 	repeat bool   // only adds to the count of an event that was already reported; never starts a new alert
 
 	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
@@ -158,7 +158,7 @@ type Edge struct {
 
 	Clients Addresses `json:"clients,omitempty"` // the first outside clients
 
-	admitted Addresses // those of Clients that are allowed by now
+	admitted Addresses // the addresses in Clients that the current policies allow
 	closed   bool      // the edge was allowed for a while and is denied again, but no connection has been denied yet
 
 	by [3]uint64 // connection counts, indexed by the policy.Direction of the reporting end (0 if unknown)

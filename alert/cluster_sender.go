@@ -29,7 +29,7 @@ func (f *Folder) leaveToOtherNodeLocked(r *entry, now time.Time) bool {
 	case len(senders) > 0 && (allSent || r.Sent.IsZero()):
 		f.markSentByOthersLocked(r, senders, now)
 		if !allSent { // schedule an update for the edges that the other nodes did not send
-			r.Edges--
+			r.Edges-- // updateDue schedules an update only if the alert has more edges than are recorded as sent
 			r.updateDue(now, f)
 		}
 		return true
@@ -79,8 +79,8 @@ func (f *Folder) markSentByOthersLocked(r *entry, senders []*remoteAlert, now ti
 	f.markStaleLocked()
 }
 
-// copyRemoteEdgesLocked copies the edges that other nodes saw into r, with zero counts. This node's
-// notification included those edges, so the other nodes need not send them again.
+// copyRemoteEdgesLocked copies the edges that other nodes saw into r, with zero counts. It is called when this node sends
+// a notification, which includes those edges. Once r is shared, the other nodes see that they need not send them again.
 func (f *Folder) copyRemoteEdgesLocked(r *entry) {
 	if !r.Alert.isConnection() {
 		return

@@ -49,7 +49,7 @@ type entry struct {
 	dirty bool      // changed since the last call of Changes
 
 	evidence       map[string]float64 // evidence of scans, by source
-	evidenceGrowth int                // how often evidence has increased; an increase makes the alert be shared again
+	evidenceGrowth int                // number of times that evidence has increased; each increase shares the alert again
 	deniedAgain    time.Time          // when a previously allowed edge was denied again; reset when the update is sent
 }
 
@@ -88,7 +88,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	a = f.identifyLocked(a, now)
 	key := keyOf(&a)
 	r := f.entries[key]
-	if a.repeat && a.Details.Cause == "" { // except in an outage, a repeat only adds to an edge that was already reported
+	if a.repeat && !a.isOutage() { // such a repeat may only add to the count of an edge that was already reported
 		reported := r != nil && slices.ContainsFunc(r.Alert.Details.Edges, edgeOf(&a).same)
 		if !reported {
 			return f.dueLocked(now)
@@ -124,7 +124,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	return f.dueLocked(now)
 }
 
-// identifyLocked returns a new alert with its cause, episode, scan, ID and technique.
+// identifyLocked returns a copy of a in which the cause, episode, scan, ID and technique are filled in.
 func (f *Folder) identifyLocked(a Alert, now time.Time) Alert {
 	a.Count = max(a.Count, 1)
 	if a.Details == nil {
@@ -192,7 +192,7 @@ func (f *Folder) countSimilarLocked(a *Alert, now time.Time) int {
 // absorbIntoScanLocked removes the edges that belong to a scan from the client's connection alerts.
 func (f *Folder) absorbIntoScanLocked(scan *Alert) {
 	for key, r := range f.entries {
-		if actor(&r.Alert) != actor(scan) || r.Alert.Details.Cause != "" || !r.Alert.isConnection() {
+		if actor(&r.Alert) != actor(scan) || r.Alert.isOutage() || !r.Alert.isConnection() {
 			continue
 		}
 		d := r.Alert.Details

@@ -12,12 +12,14 @@ import (
 // them. Otherwise it begins a new episode, which has its own ID. The episode is named after that connection, so that the
 // nodes at both of its ends derive the same ID.
 
-// episodeGap is how long after its latest new connection an alert has gone quiet. It covers a rollout.
+// episodeGap is how long an alert counts as growing after a new connection joined it. It is long enough to keep the
+// connections of one rollout in one episode.
 const episodeGap = 15 * time.Minute
 
-// episodeLocked returns the episode of an alert about a connection. The first one of a client is "".
+// episodeLocked returns the name of the episode that an alert about a connection belongs to. It returns "" for the first
+// episode of a client, which has no name, and for alerts that are not divided into episodes.
 func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
-	if !a.allowable() || a.Details.Cause != "" {
+	if !a.allowable() || a.isOutage() {
 		return ""
 	}
 	e := edgeOf(a)
@@ -46,7 +48,7 @@ func (f *Folder) episodeLocked(a *Alert, now time.Time) string {
 // connectionAlertsLocked returns the alerts of all nodes about the connections of a client, except for outages.
 func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
 	add := func(o *Alert) {
-		if o.allowable() && o.Details.Cause == "" && actor(o) == client {
+		if o.allowable() && !o.isOutage() && actor(o) == client {
 			out = append(out, o)
 		}
 	}
@@ -63,7 +65,8 @@ func (f *Folder) connectionAlertsLocked(client string) (out []*Alert) {
 	return out
 }
 
-// continues reports whether e is a further event of o. A new outside client does not continue a connection that is allowed by now.
+// continues reports whether e is a further event on the edge o. It is not if o has since been allowed and e comes from an
+// outside client that o does not list.
 func (e Edge) continues(o Edge) bool {
 	newClient := e.Clients != "" && o.Clients != "" && !slices.Contains(o.Clients.List(), e.Clients.List()[0])
 	if newClient && !o.Passed.IsZero() {
@@ -84,7 +87,7 @@ func (a *Alert) lastGrowth() time.Time {
 	return at
 }
 
-// settled reports whether the alert was acknowledged, or all of its connections are allowed by now.
+// settled reports whether the alert was acknowledged, or all of its connections have since been allowed.
 func (a *Alert) settled() bool {
 	edges := a.Details.Edges
 	anyDenied := slices.ContainsFunc(edges, func(e Edge) bool { return e.Passed.IsZero() })

@@ -95,15 +95,15 @@ func frameOf(c *Case, server string, own bool) Frame {
 		Last:        r.Time,
 		outside:     c.Client.Kind == identity.World,
 	}
-	resolves := r.EtherType == etherARP || isICMPv6(r, neighbourSolicitation, neighbourAdvertisement)
+	isAddrResolution := r.EtherType == etherARP || isICMPv6(r, neighbourSolicitation, neighbourAdvertisement)
 	foreignAddr := !own && r.Client.IsValid() && !r.Client.IsUnspecified()
 	switch {
 	case !foreignAddr || !c.OwnMAC || isICMPv6(r, routerAdvertisement, redirect):
 		f.Kind = OtherFrame
-	case resolves || c.Configured:
+	case isAddrResolution || c.Configured:
 		f.Kind = SharedFrame
 	}
-	resolvesNonPod := resolves && c.Server.Kind != identity.Pod
+	resolvesNonPod := isAddrResolution && c.Server.Kind != identity.Pod
 	switch {
 	case resolvesNonPod || !r.Server.IsValid():
 		f.Server = ToLink
@@ -161,7 +161,7 @@ func (d *Details) addFrame(f Frame) {
 	d.Frames = append(d.Frames, f)
 }
 
-// forwardedSourcesExcept returns the number of other source addresses of forwarded frames.
+// forwardedSourcesExcept returns the number of distinct source addresses of forwarded frames, not counting source.
 func (d *Details) forwardedSourcesExcept(source netip.Addr) int {
 	others := map[netip.Addr]bool{}
 	for _, o := range d.Frames {

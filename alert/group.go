@@ -22,6 +22,9 @@ func (a *Alert) isConnection() bool {
 	return a.Kind == DeniedBy || a.Kind == NewEdge || a.Kind == NewDestination
 }
 
+// isOutage reports whether the alert is about connections that a change of policies or modes has blocked.
+func (a *Alert) isOutage() bool { return a.Details != nil && a.Details.Cause != "" }
+
 // actor returns the name under which a client's alerts are grouped, which is usually its service. Outside clients are
 // grouped by the server that they called, except that scans are grouped by the client's address.
 func actor(a *Alert) string {
@@ -40,7 +43,7 @@ func keyOf(a *Alert) string {
 	switch {
 	case a.isConnection():
 		parts[1] = "connections " + a.Verdict.String() // a different verdict is a separate alert
-		if a.Details != nil && a.Details.Cause != "" {
+		if a.isOutage() {
 			parts = append(parts, a.Details.Cause)
 		}
 		if a.Details != nil && a.Details.Episode != "" {
@@ -91,7 +94,7 @@ func hashOf(text string, length int) string {
 }
 
 // overflow returns the alert that aggregates a and all further similar alerts once the rate limit
-// is exceeded.
+// is exceeded. after is that limit, in alerts per minute.
 func (a Alert) overflow(after int) Alert {
 	a.Reason += fmt.Sprintf("; more than %d distinct events of this kind occurred within a minute, so further ones are only counted", after)
 	a.cause = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why)

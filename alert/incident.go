@@ -42,7 +42,7 @@ func (f *Folder) originsLocked() map[string]origin {
 func (a *Alert) incident(origins map[string]origin) string {
 	id := a.ownID()
 	service := a.Client.Service
-	if a.Details != nil && a.Details.Cause != "" {
+	if a.isOutage() {
 		return id // an outage alert is never part of an incident
 	}
 	if a.Details != nil {

@@ -37,7 +37,8 @@ func (a *Alert) mergeEvent(o *Alert) {
 	d.Version = cmp.Or(o.Details.Version, d.Version)
 }
 
-// preferRunning returns first, or second if first had exited before it was looked up.
+// preferRunning returns first, unless first is unknown or had exited before it was looked up. In that case it returns
+// second, if there is one.
 func preferRunning(first, second *flow.Process) *flow.Process {
 	running := first != nil && first.Command != ""
 	if running || second == nil {

@@ -46,13 +46,13 @@ func (f *Folder) sendLocked(r *entry, now time.Time) Alert {
 	return finalize(a, f.originsLocked())
 }
 
-// leadLocked returns the key of the lead alert, whose notification includes the alert with the
-// given key. It returns with if that alert still exists, and otherwise key.
-func (f *Folder) leadLocked(key, with string) string {
-	if f.entries[with] == nil && len(f.remote[with]) == 0 {
+// leadLocked returns the key of the lead alert, whose notification includes the alert with the given key. recordedLead is
+// the [Record.With] of that alert. If it is empty or names an alert that has been removed, the alert is its own lead.
+func (f *Folder) leadLocked(key, recordedLead string) string {
+	if f.entries[recordedLead] == nil && len(f.remote[recordedLead]) == 0 {
 		return key
 	}
-	return with
+	return recordedLead
 }
 
 // leadsLocked groups the keys of alerts that share a notification, by the key of their lead.
@@ -116,8 +116,9 @@ func finalize(a Alert, origins map[string]origin) Alert {
 // List returns the retained alerts of all nodes, the newest last.
 func (f *Folder) List() []Alert { return f.ListWithChanges(nil) }
 
-// ListWithChanges is like List, but describes changes in this node's terms, because each node numbers its own generations.
-// untilByChange maps an [Edge.Change] to the [Edge.Until] to use for it.
+// ListWithChanges is like List, but replaces the [Edge.Until] of each edge by this node's text for the same change. The
+// texts differ between nodes, because the command that undoes a change names a generation, and each node numbers its own.
+// untilByChange maps an [Edge.Change] to this node's text.
 func (f *Folder) ListWithChanges(untilByChange map[string]string) []Alert {
 	f.lock()
 	defer f.mu.Unlock()

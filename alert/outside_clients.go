@@ -38,13 +38,14 @@ func (e Edge) deniedClients() []netip.Addr {
 	return denied
 }
 
-// from returns the edge of one of its outside clients.
+// from returns a copy of the edge that has the given address as its only outside client.
 func (e Edge) from(client netip.Addr) Edge {
 	e.Clients = addressesOf(client)
 	return e
 }
 
-// byClient returns an edge for each outside client that the subjects name. If they name none, it returns one for the first.
+// byClient returns a copy of the edge for each of its outside clients that the subjects name. If no subject is a client,
+// it returns a single copy, which keeps only the edge's first outside client.
 func (e Edge) byClient(subjects []string) (out []Edge) {
 	if !slices.ContainsFunc(subjects, isClientSubject) {
 		e.Clients = e.Clients.first(1)
@@ -63,9 +64,9 @@ func isClientSubject(s string) bool { return strings.HasPrefix(s, clientPrefix) 
 // outsideClients names or counts the outside clients of edges.
 func outsideClients(edges []Edge) string {
 	var names []string
-	full := false
+	mayHaveMore := false
 	for _, e := range edges {
-		full = full || len(e.Clients.List()) >= maxOutsideClients
+		mayHaveMore = mayHaveMore || len(e.Clients.List()) >= maxOutsideClients
 		for _, a := range e.deniedClients() {
 			if !slices.Contains(names, a.String()) {
 				names = append(names, a.String())
@@ -77,7 +78,7 @@ func outsideClients(edges []Edge) string {
 		return "outside hosts"
 	case len(names) == 1:
 		return names[0]
-	case full:
+	case mayHaveMore:
 		return fmt.Sprintf("%d or more outside hosts (%s)", len(names), count.List(names, maxNamed))
 	}
 	return fmt.Sprintf("%d outside hosts (%s)", len(names), count.List(names, maxNamed))

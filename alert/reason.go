@@ -14,7 +14,7 @@ import (
 
 // keyOfCase returns the edge of a case. For a Service address, that is the edge to its backend.
 func keyOfCase(c *Case) flow.Key {
-	if k := c.Sighting.Key; k.Protocol != identity.AnyProtocol { // otherwise the case has no sighting
+	if k := c.Sighting.Key; k.Protocol != identity.AnyProtocol { // a case without a sighting has a zero key
 		return k
 	}
 	return flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Record.Protocol, Port: c.Record.Port}

@@ -8,9 +8,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxPinned limits the subjects that a suggested command lists. It equals the maximum number of
+// maxListedSubjects limits the subjects that a suggested command lists. It equals the maximum number of
 // edges that an alert's reason names.
-const maxPinned = maxNamed + 1
+const maxListedSubjects = maxNamed + 1
 
 // remedy is the typed form of [Alert.Advice]. Its commands have no arguments yet, because the ID and the subjects of an
 // alert change while events are aggregated.
@@ -25,7 +25,7 @@ type remedy struct {
 // later. If there are too many subjects to list, the advice refers to the command that shows them.
 func (r remedy) format(id string, subjects []string) string {
 	command := func(verb string) string {
-		if len(subjects) > maxPinned {
+		if len(subjects) > maxListedSubjects {
 			return "bulkhead alerts show " + id
 		}
 		text := "bulkhead alerts " + verb + " " + id
@@ -66,10 +66,10 @@ func (a *Alert) currentRemedy() remedy {
 	}
 	edges := a.Details.Edges
 	currentEdges := len(a.Details.current())
-	outage := a.Details.Cause != ""
+	outage := a.isOutage()
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
 	switch {
-	case currentEdges > maxPinned:
+	case currentEdges > maxListedSubjects:
 		return remedy{intro: "to check them, and allow the expected ones: bulkhead alerts show " + a.ID}
 	case currentEdges > 1:
 		return remedy{intro: "if these are expected: ", allow: true, block: !outage}

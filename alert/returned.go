@@ -31,7 +31,7 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 				r.dirty = true
 				f.markStaleLocked()
 			case !allowed && !e.Passed.IsZero():
-				e.denyAgain() // by a later change
+				e.denyAgain() // a later change has revoked the permission
 				e.closed = true
 				r.dirty = true
 				f.markStaleLocked()
@@ -40,15 +40,15 @@ func (f *Folder) Reconsider(passes func(*Alert, Edge) bool) {
 	}
 }
 
-// denyAgain forgets that an edge was allowed, and the change that denied it before that.
+// denyAgain marks an allowed edge as denied. It also clears the change that caused the edge's earlier denial.
 func (e *Edge) denyAgain() {
 	e.Passed = time.Time{}
 	e.Until = ""
 	e.Change = ""
 }
 
-// reconsider reports whether an edge passes. One with several outside clients does if all of them do, and reconsider
-// records those that pass in e.admitted.
+// reconsider reports whether an edge is allowed. An edge with several outside clients is allowed only if every client is.
+// For such an edge, reconsider also records the allowed clients in e.admitted.
 func (e *Edge) reconsider(a *Alert, passes func(*Alert, Edge) bool) bool {
 	if len(e.Clients.List()) < 2 {
 		return passes(a, *e)
@@ -81,7 +81,7 @@ func (f *Folder) causeLocked(a *Alert) (cause string) {
 	latest := a.Last.Add(-f.Quiet) // older outages have ended
 	for _, r := range f.entries {
 		o := &r.Alert
-		newerOutage := o.Details.Cause != "" && o.Last.After(latest)
+		newerOutage := o.isOutage() && o.Last.After(latest)
 		if newerOutage && actor(o) == actor(a) && slices.ContainsFunc(o.Details.Edges, e.same) {
 			cause = o.Details.Cause
 			latest = o.Last

@@ -158,8 +158,8 @@ func (j *Judge) forgetLocked() {
 	}
 }
 
-// succeedLocked takes a step towards "benign" for an allowed connection on a new edge. Known edges provide no evidence,
-// and clients that never tried a closed port are not tracked.
+// succeedLocked moves the client's random walk one step towards "benign" after an allowed connection on a new edge. It
+// ignores known edges, which provide no evidence, and clients that never tried a closed port, which are not tracked.
 func (j *Judge) succeedLocked(c *Case) {
 	if !c.Sighting.New {
 		return
@@ -251,15 +251,7 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 		Ports:    s.ports,
 		Details:  &Details{Edges: slices.Clone(s.closed)},
 	}
-	var servers, ports []string
-	for _, e := range s.closed {
-		if !slices.Contains(servers, e.Server) {
-			servers = append(servers, e.Server)
-		}
-		if port := flow.PortName(e.Protocol, e.Port); !slices.Contains(ports, port) {
-			ports = append(ports, port)
-		}
-	}
+	servers, ports := s.distinctServersAndPorts()
 	targets := fmt.Sprintf("%d ports of %s", s.ports, servers[0])
 	switch {
 	case s.ports == 1:
@@ -280,6 +272,19 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 	out.Advice = "find out what runs in " + a.Client.name() + "; to list its attempts: " +
 		"bulkhead flows --service " + quote.Shell(a.Client.Service)
 	return out
+}
+
+// distinctServersAndPorts returns the names of the servers and of the ports in s.closed, without duplicates.
+func (s *suspect) distinctServersAndPorts() (servers, ports []string) {
+	for _, e := range s.closed {
+		if !slices.Contains(servers, e.Server) {
+			servers = append(servers, e.Server)
+		}
+		if port := flow.PortName(e.Protocol, e.Port); !slices.Contains(ports, port) {
+			ports = append(ports, port)
+		}
+	}
+	return servers, ports
 }
 
 // severalServers is the server name in the alert for a scan of more than one server.

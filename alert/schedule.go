@@ -124,7 +124,7 @@ func (r *entry) waitsForEdges() bool {
 }
 
 // updateBackoff returns the minimum time between the last notification and one that adds edges. It doubles with each
-// notification, and is shorter for a new server.
+// notification, and is shorter if an added edge leads to a server that no notification has mentioned.
 func (r *entry) updateBackoff(f *Folder) time.Duration {
 	const maxDoublings = 8
 	backoff := f.Window << min(r.Times-1, maxDoublings)

@@ -2,13 +2,13 @@ package alert
 
 import "cmp"
 
-// Each step of a slow scan is an episode, and the first ones are sent before the scan is recognized. Episodes that begin
-// with a port where nothing listens are therefore one incident, with the ID of the first. Each keeps its own ID for
-// "bulkhead alerts allow".
+// The attempts of a slow scan are so far apart that each begins a new episode, and the alerts for the first attempts are
+// sent before the scan is recognized. To keep them together, all episodes of a client that begin with a closed port form
+// one incident, which has the ID of the first episode. Each episode also keeps its own ID for "bulkhead alerts allow".
 
 // scanLocked returns the ID of the possible scan that an alert about a connection is part of, or "".
 func (f *Folder) scanLocked(a *Alert) string {
-	if !a.allowable() || a.Details.Cause != "" {
+	if !a.allowable() || a.isOutage() {
 		return ""
 	}
 	openScan := ""

@@ -25,7 +25,7 @@ func TitleOf(a *Alert) string {
 	if a.Verdict == policy.Deny {
 		outcome = "stopped"
 	}
-	if edgeCount > 0 && !current[0].Passed.IsZero() { // current has allowed edges only if all are allowed
+	if edgeCount > 0 && !current[0].Passed.IsZero() { // if the first current edge is allowed, all edges are
 		outcome += ", passes now"
 	}
 	port := ""
@@ -46,7 +46,8 @@ func TitleOf(a *Alert) string {
 	case edgeCount > 1:
 		return fmt.Sprintf("%s wants %d new edges: %s", client, edgeCount, outcome)
 	}
-	if edgeCount == 1 && len(a.Details.Edges) > 1 { // the alert's own fields describe its first edge
+	if edgeCount == 1 && len(a.Details.Edges) > 1 {
+		// Only one of several edges is still denied. The alert's own fields describe the first edge, which may be another one.
 		e := current[0]
 		return fmt.Sprintf("%s → %s %s: %s", client, serverName(e), flow.PortName(e.Protocol, e.Port), outcome)
 	}

@@ -34,8 +34,9 @@ type Volumes struct {
 	previous, current interval // the last two intervals, which may belong to one burst
 }
 
-// burstGap is the longest time between the ends of two intervals of the same burst. The first
-// interval of a burst is not added to the usual volume before the second has been compared with it.
+// burstGap is the longest time between the ends of two intervals of the same burst. A burst of traffic may span two
+// intervals. The first is kept out of the history until the second has been checked, so that the start of a burst does not
+// raise the threshold for the rest of it.
 const burstGap = 15 * time.Second
 
 // interval records the most bytes that one workload sent in the interval ending at end.

@@ -115,20 +115,21 @@ func (d *domainNames) alert(w *identity.Workload, domain, name string, leaked fl
 	return &a
 }
 
-// domain returns the current record of a domain. At the limit, a new one replaces the record with the fewest characters.
+// domain returns the record of a domain, and starts a new one if there is none or it is older than tunnelSpan. If
+// maxDomains are tracked, it first evicts the domain whose queried names have the fewest characters in total.
 func (q *Questions) domain(domain string, now time.Time) *domainNames {
 	d := q.domains[domain]
 	if d != nil && now.Sub(d.since) < tunnelSpan {
 		return d
 	}
 	if len(q.domains) >= maxDomains {
-		least := ""
+		smallest := ""
 		for name, d := range q.domains {
-			if least == "" || d.total < q.domains[least].total {
-				least = name
+			if smallest == "" || d.total < q.domains[smallest].total {
+				smallest = name
 			}
 		}
-		delete(q.domains, least)
+		delete(q.domains, smallest)
 	}
 	if q.domains == nil {
 		q.domains = map[string]*domainNames{}

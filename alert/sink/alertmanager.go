@@ -30,9 +30,12 @@ type alertmanagerSink struct {
 	firing map[string]*firing // by label set: the alerts of the last Refresh and those delivered since
 }
 
+// firing is an alert that Alertmanager has been told is firing.
 type firing struct {
 	model.Alert
-	until time.Time // earliest time at which the alert is resolved, so that an alert that was queued for long still notifies
+	// until is the earliest time at which the alert may be resolved. Without it, an alert that was delivered long after its
+	// last event would be resolved before Alertmanager has notified anyone.
+	until time.Time
 }
 
 func (s *alertmanagerSink) Deliver(ctx context.Context, m *Message) error {

@@ -77,39 +77,39 @@ var schemes = map[string][]string{
 	OTLP:         {"http", "https"},
 }
 
-// Check calls bad for each invalid value, with its configuration key.
-func (c *Config) Check(bad func(key, format string, args ...any)) {
-	c.checkURL(bad)
-	c.checkEncoding(bad)
+// Check calls reportInvalid for each invalid value, with its configuration key.
+func (c *Config) Check(reportInvalid func(key, format string, args ...any)) {
+	c.checkURL(reportInvalid)
+	c.checkEncoding(reportInvalid)
 	if !slices.Contains(alert.Severities, c.Severity) {
-		bad("severity", "%q: want low, medium, high or critical", c.Severity)
+		reportInvalid("severity", "%q: want low, medium, high or critical", c.Severity)
 	}
-	c.checkFiles(bad)
+	c.checkFiles(reportInvalid)
 }
 
-func (c *Config) checkURL(bad func(key, format string, args ...any)) {
+func (c *Config) checkURL(reportInvalid func(key, format string, args ...any)) {
 	u, err := url.Parse(c.URL)
 	switch {
 	case err != nil:
-		bad(c.Kind, "not a URL") // err is omitted because it quotes the URL, which may contain a secret
+		reportInvalid(c.Kind, "not a URL") // err is omitted because it quotes the URL, which may contain a secret
 	case u.Scheme == "file" && c.Kind != Syslog:
 		if u.Host != "" || !filepath.IsAbs(u.Path) {
-			bad(c.Kind, "want file:// and an absolute path, such as file:///etc/bulkhead/url")
+			reportInvalid(c.Kind, "want file:// and an absolute path, such as file:///etc/bulkhead/url")
 		}
 	case !slices.Contains(schemes[c.Kind], u.Scheme):
-		bad(c.Kind, "want a URL that begins with %s://", strings.Join(schemes[c.Kind], "://, "))
+		reportInvalid(c.Kind, "want a URL that begins with %s://", strings.Join(schemes[c.Kind], "://, "))
 	case u.Scheme == "unix":
 		if u.Host != "" || !filepath.IsAbs(u.Path) {
-			bad(c.Kind, "want unix:// and an absolute path, such as unix:///dev/log")
+			reportInvalid(c.Kind, "want unix:// and an absolute path, such as unix:///dev/log")
 		}
 	case u.Hostname() == "":
-		bad(c.Kind, "no host")
+		reportInvalid(c.Kind, "no host")
 	case c.Kind == Syslog && (u.Port() == "" || u.Path != ""):
-		bad(c.Kind, "want %s://host:port", u.Scheme)
+		reportInvalid(c.Kind, "want %s://host:port", u.Scheme)
 	}
 }
 
-func (c *Config) checkFiles(bad func(key, format string, args ...any)) {
+func (c *Config) checkFiles(reportInvalid func(key, format string, args ...any)) {
 	httpKinds := []string{Webhook, Alertmanager, OTLP}
 	files := []struct {
 		key, path string
@@ -126,29 +126,29 @@ func (c *Config) checkFiles(bad func(key, format string, args ...any)) {
 		switch {
 		case f.path == "": // every file is optional
 		case !slices.Contains(f.kinds, c.Kind):
-			bad(f.key, "not supported for %s", c.Kind)
+			reportInvalid(f.key, "not supported for %s", c.Kind)
 		case !filepath.IsAbs(f.path):
-			bad(f.key, "%q: want an absolute path", f.path)
+			reportInvalid(f.key, "%q: want an absolute path", f.path)
 		}
 	}
 	if (c.CertFile == "") != (c.KeyFile == "") {
-		bad("certFile", "certFile and keyFile must be set together")
+		reportInvalid("certFile", "certFile and keyFile must be set together")
 	}
 }
 
-func (c *Config) checkEncoding(bad func(key, format string, args ...any)) {
+func (c *Config) checkEncoding(reportInvalid func(key, format string, args ...any)) {
 	switch {
 	case !slices.Contains(Formats, c.Format):
-		bad("format", "%q: want %s", c.Format, strings.Join(Formats, ", "))
+		reportInvalid("format", "%q: want %s", c.Format, strings.Join(Formats, ", "))
 	case !c.supportsFormat():
-		bad("format", "not supported for %s", c.Kind)
+		reportInvalid("format", "not supported for %s", c.Kind)
 	}
 	switch {
 	case c.Framing == "": // the default
 	case c.Framing != framingOctets && c.Framing != framingNewline:
-		bad("framing", "%q: want %s or %s", c.Framing, framingOctets, framingNewline)
+		reportInvalid("framing", "%q: want %s or %s", c.Framing, framingOctets, framingNewline)
 	case !strings.HasPrefix(c.URL, "tcp:") && !strings.HasPrefix(c.URL, "tls:"):
-		bad("framing", "supported only for syslog over tcp:// and tls://")
+		reportInvalid("framing", "supported only for syslog over tcp:// and tls://")
 	}
 }
 

@@ -149,9 +149,11 @@ func (c *syslogConn) awaitAck(ctx context.Context) error {
 	}
 }
 
-// writeFrame writes a message to a stream. A receiver that expects TLS, or refuses our certificate, closes the stream
-// only after its kernel has acknowledged our data. The last byte of the first message is therefore delayed: a close
-// before it proves that the message was not received.
+// writeFrame writes a message to a stream.
+//
+// A receiver that expects TLS, or refuses our certificate, closes the stream only after its kernel has acknowledged our
+// data, so the message would appear delivered. To detect this, writeFrame holds back the last byte of a connection's first
+// message for sessionProbation. If the stream is closed during that time, the message was not received.
 func (c *syslogConn) writeFrame(ctx context.Context, line string) error {
 	frame := line + "\n" // the JSON encoding contains no newlines
 	if !c.newline {
