@@ -6,8 +6,8 @@ import (
 )
 
 const (
-	PathAudit       = "/v1/audit"        // GET ?limit: []AuditEntry
-	PathAuditVerify = "/v1/audit/verify" // GET: AuditReport
+	PathAudit       = "/v1/audit"        // GET returns []AuditEntry; it takes the parameter limit
+	PathAuditVerify = "/v1/audit/verify" // GET returns an AuditReport
 )
 
 // AgentUI is the User-Agent of the web page.

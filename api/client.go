@@ -25,11 +25,11 @@ type Client struct {
 }
 
 // Each sets a function that receives a pointer to each decoded response and event before the caller does, for example
-// to sanitize untrusted text. Call it before all other methods.
+// to sanitize untrusted text. Call Each before all other methods.
 func (c *Client) Each(f func(result any)) { c.each = &f }
 
-// During sets a function that is called before each request other than a stream, for example to show progress. Its
-// result is called when the request ends. Call it before all other methods.
+// During sets a function that is called before each request other than a stream, for example to show progress. The
+// function that f returns is called when the request ends. Call During before all other methods.
 func (c *Client) During(f func(method, path string) (done func())) { c.during = &f }
 
 func (c *Client) begin(method, path string) (done func()) {

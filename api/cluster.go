@@ -8,10 +8,10 @@ import (
 
 // Paths of the cluster.
 const (
-	PathCluster       = "/v1/cluster"        // GET ClusterStatus
-	PathClusterForget = "/v1/cluster/forget" // POST ClusterForget: ClusterForget
-	PathClusterForce  = "/v1/cluster/force"  // GET ClusterForce
-	PathClusterLeave  = "/v1/cluster/leave"  // POST ClusterLeave: ClusterLeave
+	PathCluster       = "/v1/cluster"        // GET returns a ClusterStatus
+	PathClusterForget = "/v1/cluster/forget" // POST takes and returns a ClusterForget
+	PathClusterForce  = "/v1/cluster/force"  // GET returns a ClusterForce
+	PathClusterLeave  = "/v1/cluster/leave"  // POST takes and returns a ClusterLeave
 )
 
 // ClusterStatus is the cluster as one node sees it.
@@ -68,7 +68,7 @@ type ClusterMember struct {
 	Error      string `json:"error,omitempty"`      // why it did not answer
 }
 
-// Start describes which nodes knew a workload when it started, among those whose policies refer to it.
+// Start reports how many of the nodes whose policies refer to a workload already knew it when it started.
 type Start struct {
 	Nodes   int      `json:"nodes"`             // that were notified
 	Known   int      `json:"known"`             // that knew it when its process started

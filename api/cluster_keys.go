@@ -5,7 +5,7 @@ import (
 	"net/http"
 )
 
-// PathClusterKeys manages the cluster's AES keys: POST KeyOrder: KeyReport.
+// PathClusterKeys manages the cluster's AES keys. POST takes a [KeyOrder] and returns a [KeyReport].
 const PathClusterKeys = "/v1/cluster/keys"
 
 // The operations of a [KeyOrder], which apply to all nodes.

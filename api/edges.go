@@ -5,8 +5,8 @@ import (
 	"net/http"
 )
 
-// PathEdges transfers the learned edges as a file: GET text (JSON lines, docs/reference/learning.md); POST ImportRequest:
-// ImportResult.
+// PathEdges transfers the learned edges as a file. GET returns them as JSON lines (see docs/reference/learning.md).
+// POST takes an [ImportRequest] and returns an [ImportResult].
 const PathEdges = "/v1/edges"
 
 // ImportRequest is an export of another cluster.
@@ -45,7 +45,7 @@ func (c *Client) ImportEdges(ctx context.Context, r ImportRequest) (ImportResult
 	return send[ImportResult](ctx, c, http.MethodPost, PathEdges, r)
 }
 
-// PathEdgesForget removes learned edges: POST ForgetRequest: ForgetResult.
+// PathEdgesForget removes learned edges. POST takes a [ForgetRequest] and returns a [ForgetResult].
 const PathEdgesForget = "/v1/edges/forget"
 
 // ForgetRequest names either a service or a namespace.
@@ -55,7 +55,7 @@ type ForgetRequest struct {
 	DryRun    bool   `json:"dryRun,omitempty"` // only count the edges
 }
 
-// ForgetResult is the number of edges from and to them.
+// ForgetResult is the number of edges from and to the service or namespace of a ForgetRequest.
 type ForgetResult struct {
 	Edges int `json:"edges"`
 }

@@ -35,7 +35,7 @@ const (
 	NotReady   = "not-ready"   // 503: temporarily unavailable; retry
 	Internal   = "internal"    // 500
 
-	// The last event of a stream has one of these codes, or one above.
+	// The following codes occur only in the last event of a stream. That event may also have any of the codes above.
 
 	TooSlow  = "too-slow" // the reader fell too far behind
 	Stopping = "stopping" // the daemon is shutting down

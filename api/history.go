@@ -41,9 +41,9 @@ type GenerationChange struct {
 	File string `json:"file,omitempty"`
 }
 
-// Shadow counts the connections, or for UDP the evaluated datagrams, of the workloads that a shadow selects, since it
-// was applied and on the nodes in the scope of the call. The active policies are evaluated as if all modes were
-// enforce.
+// Shadow compares a shadow policy with the active policies. It counts the connections of the workloads that the shadow
+// selects; for UDP, it counts the evaluated datagrams. The counts begin when the shadow was applied, and cover the nodes
+// in the scope of the call. The active policies are evaluated as if all modes were enforce.
 type Shadow struct {
 	Since   time.Time    `json:"since"`
 	Passed  uint64       `json:"passed"`            // allowed now, and with all shadows active

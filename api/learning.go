@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// PathLearning reports the progress of learning: GET Learning.
+// PathLearning reports the progress of learning. GET returns a [Learning].
 const PathLearning = "/v1/learning"
 
 // Learning is the progress of learning.

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// PathObjectHistory lists the recent changes to policies and modes in the Kubernetes API: GET ObjectHistory.
+// PathObjectHistory lists the recent changes to policies and modes in the Kubernetes API. GET returns an [ObjectHistory].
 const PathObjectHistory = "/v1/history/objects"
 
 // ObjectHistory is a daemon's record of policy changes in the Kubernetes API, by any author.

@@ -5,18 +5,51 @@ const DefaultSocket = "/run/bulkhead/api.sock"
 
 // Paths of the API. With ?follow=true, the response is a stream of server-sent events with one JSON object each.
 const (
-	PathStatus    = "/v1/status"    // GET Status
-	PathWorkloads = "/v1/workloads" // GET []Workload
-	PathRules     = "/v1/rules"     // GET ?workload=ID|ns/name: text/plain nft syntax, addresses named; ?guard=true too
-	PathFlows     = "/v1/flows"     // GET []Flow, newest last; ?follow, ?service, ?verdict, ?limit (FlowQuery)
-	PathGraph     = "/v1/graph"     // GET Graph; ?at: as it was known at that time
-	PathPolicies  = "/v1/policies"  // GET []Policy; POST ApplyRequest: ApplyResult; DELETE ?kind=&namespace=&name=
-	PathGenerate  = "/v1/generate"  // GET ?namespace=&service=&format=native|kubernetes&open-silent=true: text/yaml
-	PathPreview   = "/v1/preview"   // POST ApplyRequest: Preview, nothing changes
-	PathHistory   = "/v1/history"   // GET []Generation, newest first; ?generation gives that one with all its changes, ?limit
-	PathConfirm   = "/v1/confirm"   // POST ConfirmRequest: Pending, the confirmed change
-	PathModes     = "/v1/modes"     // GET []ServiceMode; PUT ServiceMode (Service "*": all services and the default)
-	PathAlerts    = "/v1/alerts"    // GET []alert.Alert as JSON (raw here: the plugin must not link alert); ?follow, ?kind, ?limit
-	PathExplain   = "/v1/explain"   // POST ExplainRequest: Explanation
-	PathCNI       = "/v1/cni"       // POST CNIRequest; 204, or Error
+	// GET returns a [Status].
+	PathStatus = "/v1/status"
+
+	// GET returns a list of [Workload].
+	PathWorkloads = "/v1/workloads"
+
+	// GET returns the rules of one workload as text in nft syntax. The parameter workload is an ID or namespace/name.
+	// With guard=true, the text includes the chain on the host.
+	PathRules = "/v1/rules"
+
+	// GET returns a list of [Flow], newest last. It takes the parameter follow, and service, verdict and limit as
+	// described in [FlowQuery].
+	PathFlows = "/v1/flows"
+
+	// GET returns a [Graph]. With the parameter at, it returns the graph as it was known at that time.
+	PathGraph = "/v1/graph"
+
+	// GET returns a list of [Policy]. POST takes an [ApplyRequest] and returns an [ApplyResult]. DELETE removes the policy
+	// that the parameters kind, namespace and name identify.
+	PathPolicies = "/v1/policies"
+
+	// GET returns generated policies as YAML. It takes the parameters namespace, service, format (native or kubernetes),
+	// open-silent and observed-only; see [GenerateRequest].
+	PathGenerate = "/v1/generate"
+
+	// POST takes an [ApplyRequest] and returns a [Preview]. It changes nothing.
+	PathPreview = "/v1/preview"
+
+	// GET returns a list of [Generation], newest first, and takes the parameter limit. With the parameter generation, the
+	// list has only that generation, including all of its changes.
+	PathHistory = "/v1/history"
+
+	// POST takes a [ConfirmRequest] and returns the confirmed change as a [Pending].
+	PathConfirm = "/v1/confirm"
+
+	// GET returns a list of [ServiceMode]. PUT takes and returns a ServiceMode. Its service may be "*", which sets the mode
+	// of all services and the default for future ones.
+	PathModes = "/v1/modes"
+
+	// GET returns a list of alerts; see [Client.Alerts]. It takes the parameters follow, kind and limit.
+	PathAlerts = "/v1/alerts"
+
+	// POST takes an [ExplainRequest] and returns an [Explanation].
+	PathExplain = "/v1/explain"
+
+	// POST takes a [CNIRequest]. A successful response has status 204 and no body.
+	PathCNI = "/v1/cni"
 )

@@ -5,7 +5,8 @@ import (
 	"net/http"
 )
 
-// PathProposal generates policies with the reason for each rule: POST ProposalRequest: Proposal. It changes nothing.
+// PathProposal generates policies with the reason for each rule. POST takes a [ProposalRequest] and returns a [Proposal].
+// It changes nothing.
 const PathProposal = "/v1/proposal"
 
 // ProposalRequest selects the services of a proposal, and answers its questions.

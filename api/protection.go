@@ -1,7 +1,7 @@
 package api
 
-// Protection describes the rules of a workload as far as its node has confirmed them. A mode or a policy is only
-// desired until then. For a service, it is the weakest status of its workloads.
+// Protection describes the rules that a workload's node has confirmed as active. Until the node confirms a mode or a
+// policy, that setting is desired but may not be in effect. The protection of a service is that of its weakest workload.
 type Protection struct {
 	Status string `json:"status"`           // enforced, open, unconfirmed or unprotected
 	Reason string `json:"reason,omitempty"` // why it is not enforced

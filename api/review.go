@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// PathReview lists the learned edges that await a decision: GET Review; POST ReviewRequest: Review of the decided
-// edges.
+// PathReview lists the learned edges that await a decision. GET returns them as a [Review]. POST takes a
+// [ReviewRequest], records its decision, and returns a Review that lists only the edges it decided.
 const PathReview = "/v1/review"
 
 // Review lists the observations that need a decision before they become policy.
@@ -59,7 +59,7 @@ type Probe struct {
 	Last     time.Time `json:"last"`
 }
 
-// ReviewRequest decides one held edge or, without a server, all of a service.
+// ReviewRequest accepts or refuses one held edge. If Server is empty, it applies to all held edges of the service in Client.
 type ReviewRequest struct {
 	Decision string `json:"decision"` // accept or refuse
 	Client   string `json:"client"`

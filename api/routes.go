@@ -2,7 +2,7 @@ package api
 
 import "context"
 
-// PathRoutes lists the Ingresses and Gateway API routes of a Kubernetes cluster: GET Routes.
+// PathRoutes lists the Ingresses and Gateway API routes of a Kubernetes cluster. GET returns [Routes].
 const PathRoutes = "/v1/routes"
 
 // Routes are the calls that Ingresses and Gateway API routes declare.

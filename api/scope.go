@@ -83,7 +83,8 @@ func ScopeOf(ctx context.Context) (Scope, bool) {
 
 type namespaceKey struct{}
 
-// WithNamespace returns a context whose previews report only on a namespace, provided that the change is confined to it.
+// WithNamespace returns a context that limits the result of [Client.Preview] to one namespace. The limit applies only if
+// the previewed change is confined to that namespace.
 func WithNamespace(ctx context.Context, namespace string) context.Context {
 	return context.WithValue(ctx, namespaceKey{}, namespace)
 }

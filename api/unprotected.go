@@ -6,7 +6,8 @@ import (
 	"time"
 )
 
-// PathUnprotected is for containers that run without rules: GET []Unprotected, POST AdoptRequest: []Unprotected.
+// PathUnprotected is for containers that run without rules. GET returns a list of [Unprotected]. POST takes an
+// [AdoptRequest] and returns such a list with the result for each selected container.
 const PathUnprotected = "/v1/unprotected"
 
 // Unprotected is a container of this node that runs without rules.

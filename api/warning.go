@@ -1,10 +1,10 @@
 package api
 
-// The kinds of a [Warning]. Other warnings have none.
+// The kinds of a [Warning]. A warning that fits none of them has an empty kind.
 const (
 	WarningKernel    = "kernel"          // the kernel lacks a feature
 	WarningInterface = "interface"       // an interface of a workload has no guard on the node
-	WarningMachine   = "virtual-machine" // the same, and ingress policy has no effect because a virtual machine uses it
+	WarningMachine   = "virtual-machine" // a virtual machine uses an interface without a guard, so ingress policy has no effect
 )
 
 // Warning describes one of the warnings of a status.

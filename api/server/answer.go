@@ -12,7 +12,7 @@ import (
 
 // respond starts a response. The time limit for writing it begins now, so that the result of a slow call is not lost.
 func respond(w http.ResponseWriter, status int, contentType string) {
-	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // without support, there is no deadline
+	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // fails if w does not support deadlines
 	if contentType != "" {
 		w.Header().Set("Content-Type", contentType)
 	}
@@ -54,7 +54,7 @@ func (s *Server) done(w http.ResponseWriter, r *http.Request, err error) {
 // fail writes err as an api.Error. It hides no details, because the caller is authorized.
 func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	e := asError(err)
-	body, _ := json.Marshal(e) // strings only
+	body, _ := json.Marshal(e) // cannot fail: the error contains only strings
 	respond(w, e.HTTPStatus(), "application/json")
 	w.Write(append(body, '\n'))
 	if e.HTTPStatus() == http.StatusInternalServerError {
@@ -62,8 +62,8 @@ func (s *Server) fail(w http.ResponseWriter, r *http.Request, err error) {
 	}
 }
 
-// asError returns an *api.Error unchanged. A wrapped one keeps its code and gets the full message. Any other error is
-// internal.
+// asError converts err to an *api.Error. If err is one, it is returned unchanged. If err wraps one, the result has that
+// error's code and the full message of err. Any other error gets the code api.Internal.
 func asError(err error) *api.Error {
 	if e, ok := err.(*api.Error); ok { //nolint:errorlint // wrapped ones follow
 		return e

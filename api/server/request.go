@@ -17,8 +17,8 @@ import (
 // a rollback.
 const smallBody = 64 << 10
 
-// reserve waits until the body of a request may be read. All large bodies together may not exceed the limit of one.
-// The caller must release the reserved bytes.
+// reserve waits until the body of a request may be read. To limit memory, the large bodies of all concurrent requests
+// may not exceed MaxBody bytes in total. The caller must release the reserved bytes from s.bodies.
 func (s *Server) reserve(r *http.Request) (reserved int64, err error) {
 	size := r.ContentLength
 	switch {

@@ -98,7 +98,8 @@ func (s *Server) roleOf(p *peer) Role {
 
 const maxUserName = 512 // bytes
 
-// admit authorizes a request and returns a context with its caller.
+// admit authorizes a request and returns a context with its caller. pattern is the route that the request matches. The
+// caller is the user that [As] has put into the context, or otherwise the peer of the socket.
 func (s *Server) admit(r *http.Request, pattern string) (context.Context, error) {
 	needs := Needs(pattern)
 	if c, known := CallerOf(r.Context()); known {

@@ -9,8 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// withScope passes the nodes and the namespace that a request selects to the backend, and the coverage that the backend
-// reports to the response header.
+// withScope returns a context that tells the backend which nodes and namespace the request's headers select. When the
+// backend reports its coverage through that context, the coverage is written to the response header.
 func withScope(ctx context.Context, w http.ResponseWriter, r *http.Request) context.Context {
 	if namespace, err := url.PathUnescape(r.Header.Get(api.HeaderNamespace)); err == nil && namespace != "" {
 		ctx = api.WithNamespace(ctx, namespace)
@@ -20,14 +20,15 @@ func withScope(ctx context.Context, w http.ResponseWriter, r *http.Request) cont
 		return ctx
 	}
 	report := func(c api.Coverage) {
-		text, _ := json.Marshal(c) // strings and numbers
+		text, _ := json.Marshal(c) // cannot fail: a Coverage contains only plain values
 		w.Header().Set(api.HeaderCoverage, string(text))
 	}
 	report(api.Coverage{Answered: 1}) // only this node, unless the backend reports more
 	return api.WithScope(ctx, api.Scope{Node: node, Report: report})
 }
 
-// streamScope redirects the coverage of a stream, whose header is already sent, to a channel.
+// streamScope returns a context in which the backend's coverage reports go to the returned channel. A stream needs this
+// because its response header has already been sent. The channel is nil if the request selects no nodes.
 func streamScope(ctx context.Context) (context.Context, <-chan api.Coverage) {
 	scope, ok := api.ScopeOf(ctx)
 	if !ok {

@@ -53,7 +53,7 @@ type Server struct {
 	http     *http.Server
 
 	bodies   *semaphore.Weighted // bytes of the large bodies in progress
-	streams  chan struct{}       // one token each
+	streams  chan struct{}       // a semaphore with one element for each open stream
 	stopping chan struct{}       // closed to end all streams
 	stopOnce sync.Once
 }

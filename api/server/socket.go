@@ -23,8 +23,8 @@ const (
 	lockSuffix = ".lock"
 )
 
-// Alone keeps daemons from starting on a socket until end is called, for tools that work on a daemon's state. It fails
-// if a running daemon owns the socket; the error then names its PID.
+// Alone takes the lock of a socket, so that no daemon can start on it until end is called. Tools use it while they work on
+// a daemon's state. It fails if a running daemon owns the socket; the error then names that daemon's PID.
 func Alone(socket string) (end func(), err error) {
 	if err := os.MkdirAll(filepath.Dir(socket), 0o755); err != nil {
 		return nil, fmt.Errorf("own %s: %w", socket, err)
@@ -60,9 +60,9 @@ func lock(socket string) (*os.File, error) {
 			}
 			return nil, fmt.Errorf("own %s: lock %s: %w", socket, path, err)
 		}
-		// The previous owner removes the file before unlocking it, so the locked file may be unlinked.
+		// The previous owner removes the file before unlocking it, so the locked file may be unlinked. If so, try again.
 		if isFileAt(f, path) {
-			// Errors are ignored, because a full disk must not keep the daemon from starting.
+			// Errors in writing the PID are ignored, because a full disk must not keep the daemon from starting.
 			f.Truncate(0)
 			fmt.Fprintf(f, "%d\n", os.Getpid())
 			return f, nil

@@ -48,7 +48,7 @@ func stream[T any](s *Server, w http.ResponseWriter, r *http.Request, run func(c
 	done := make(chan error, 1)
 	running.Go(func() { done <- run(ctx, send) }) // a Backend returns when ctx ends
 	defer running.Wait()
-	defer cancel(nil) // before Wait
+	defer cancel(nil) // runs before Wait, which would otherwise block
 
 	ew := eventWriter{w: w, rc: http.NewResponseController(w), timeout: s.cfg.Write}
 	if err := ew.start(); err != nil {
@@ -81,7 +81,7 @@ func follow[T any](s *Server, ctx context.Context, ew *eventWriter, queue <-chan
 			}
 		case err := <-done:
 			if ctx.Err() != nil {
-				continue // the reader is slow or gone, as the cause of ctx reports
+				continue // the reader is slow or gone; the next iteration returns that cause instead of err
 			}
 			if err == nil { // the backend ended the stream on its own
 				err = errStopping
