@@ -24,7 +24,7 @@ type PublicKey = config.PublicKey
 // Config is the YAML configuration of the daemon. Every key has a default, and unknown keys are errors.
 type Config = config.Config
 
-// CollectorURL is the HTTP address of an OpenTelemetry collector; "" is none.
+// CollectorURL is the HTTP address of an OpenTelemetry collector. It is empty if there is no collector.
 type CollectorURL = config.CollectorURL
 
 // ListenAddress is "address:port", or ":port" for all addresses. The empty string disables the listener.
@@ -48,7 +48,7 @@ type UIConfig = config.UI
 // StoredPending is a change that is undone at its deadline unless it is confirmed.
 type StoredPending = store.Pending
 
-// StoredNames are the names that one workload learned. They belong to its namespace, not to its container ID.
+// StoredNames are the DNS names that one workload learned. They belong to its network namespace, not to its container ID.
 type StoredNames = store.StoredNames
 
 // StoredEvidence counts the connections of the workloads that a shadow selects, by their verdicts with and without
@@ -96,15 +96,15 @@ type Hash = store.Hash
 // later generations reverted, so a generation costs only as much as it changes.
 type StoredGeneration = store.Generation
 
-// StoredChange is one policy before and after a generation; nil is none.
+// StoredChange is one policy before and after a generation. A nil value means that the policy does not exist.
 type StoredChange = store.PolicyChange
 
-// StoredState is a policy as it was. The texts of files in policyDir are not kept, so only the file
-// can restore one.
+// StoredState is one version of a policy. The text of a policy from policyDir is not stored, so such a policy can be
+// restored only by restoring its file.
 type StoredState = store.PolicyState
 
-// StoredModeChange is a service's own mode before and after a generation; nil is none. The service
-// "*" is the mode of those that have none.
+// StoredModeChange is a service's own mode before and after a generation. A nil value means that the service has no
+// mode of its own. The service "*" stands for the default mode, which applies to such services.
 type StoredModeChange = store.ModeChange
 
 // DefaultConfig returns the configuration that applies without a file.
@@ -119,9 +119,9 @@ func ParseConfig(name string, data []byte) (Config, error) { return config.Parse
 // ParseLevel reads debug, info, warn or error.
 func ParseLevel(s string) (slog.Level, error) { return config.ParseLevel(s) }
 
-// Release removes the rules of all workloads while no daemon is running. It finds them through the store and the
-// holder, either of which may be missing, and in paths. The next daemon applies its rules again. It fails if a
-// daemon is running; otherwise it releases what it can and reports the rest.
+// Release removes the rules of all workloads while no daemon is running. It finds the workloads through the store and the
+// holder, either of which may be missing. paths names further network namespaces. The next daemon applies its rules
+// again. Release fails if a daemon is running; otherwise it releases what it can and reports the rest.
 func Release(cfg Config, paths []string, out io.Writer) error {
 	return uninstall.Release(cfg, paths, out)
 }
@@ -129,6 +129,6 @@ func Release(cfg Config, paths []string, out io.Writer) error {
 // Version returns the module version or the VCS revision of the program.
 func Version() string { return version.Release() }
 
-// OpenStore opens or creates the store in the folder. Errors: ErrStoreHeld, ErrStoreDamaged, a schema from the
-// future, or the file system's.
+// OpenStore opens or creates the store in the folder. It fails with ErrStoreHeld, with ErrStoreDamaged, if a later
+// release has changed the store's schema, or with an error of the file system.
 func OpenStore(dir string) (*Store, error) { return store.Open(dir) }

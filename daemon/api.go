@@ -63,8 +63,8 @@ func (d *Daemon) Routes(ctx context.Context) (api.Routes, error) {
 	return d.node.Query.Routes(ctx)
 }
 
-// Decide accepts or refuses one held edge, or all of a client. A decision can be reversed and is shared with other
-// nodes.
+// Decide accepts or refuses one held edge, or all held edges of a client. A decision can be reversed and is shared
+// with other nodes.
 func (d *Daemon) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {
 	return d.node.Observer.Decide(ctx, r)
 }
@@ -150,7 +150,7 @@ func (d *Daemon) Generate(ctx context.Context, namespace, service, format string
 	return d.GenerateWith(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format})
 }
 
-// GenerateOpen leaves open a direction in which nothing was seen.
+// GenerateOpen is like Generate, but does not isolate a direction in which no connection was observed.
 func (d *Daemon) GenerateOpen(ctx context.Context, namespace, service, format string) (string, error) {
 	return d.GenerateWith(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format, OpenSilent: true})
 }
@@ -211,7 +211,7 @@ func (d *Daemon) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult
 	return d.node.Query.Apply(ctx, r)
 }
 
-// DeletePolicy removes one policy that came by the API.
+// DeletePolicy removes one policy that was applied through the API.
 func (d *Daemon) DeletePolicy(ctx context.Context, kind, namespace, name string) error {
 	return d.node.Query.DeletePolicy(ctx, kind, namespace, name)
 }

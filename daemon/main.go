@@ -83,7 +83,7 @@ func Main(args []string, stdout, stderr io.Writer) int {
 
 // run runs a daemon until SIGTERM or SIGINT.
 func run(c config.Config, stderr io.Writer) error {
-	l, _ := config.ParseLevel(c.LogLevel) // was checked
+	l, _ := config.ParseLevel(c.LogLevel) // configOf has validated the level
 	log := slog.New(slog.NewTextHandler(stderr, &slog.HandlerOptions{Level: l}))
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -158,7 +158,8 @@ func onlyFlags(flags *flag.FlagSet, args []string, stderr io.Writer) (code int, 
 	return code, ended
 }
 
-// configOf reads the configuration. The default file may be missing; one that was named may not.
+// configOf reads the configuration. A missing file is an error only if it was named with --config. level overrides
+// the configured log level unless it is empty.
 func configOf(flags *flag.FlagSet, file, level string) (config.Config, error) {
 	named := false
 	flags.Visit(func(f *flag.Flag) { named = named || f.Name == "config" })

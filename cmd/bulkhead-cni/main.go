@@ -24,7 +24,7 @@ func main() {
 	if len(os.Args) > 1 && os.Args[1] == "holder" {
 		os.Exit(holdercmd.Main("bulkhead-cni", os.Args[2:], os.Stderr))
 	}
-	if _, called := os.LookupEnv("CNI_COMMAND"); !called && len(os.Args) > 1 {
+	if _, calledByRuntime := os.LookupEnv("CNI_COMMAND"); !calledByRuntime && len(os.Args) > 1 {
 		os.Exit(install.Main(os.Args[1:], os.Stdout, os.Stderr))
 	}
 	skel.PluginMainFuncs(install.Funcs(), cni.Versions, "CNI plugin bulkhead-cni "+version.Release())

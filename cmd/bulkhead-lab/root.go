@@ -78,21 +78,22 @@ func (flags *labFlags) existing() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	var here []string
+	var candidates []string
 	for _, name := range labs {
 		if name == defaultName() || strings.HasPrefix(name, defaultName()+"-") {
-			here = append(here, name)
+			candidates = append(candidates, name)
 		}
 	}
-	for _, list := range [][]string{here, labs} {
-		if len(list) == 1 {
-			return list[0], nil
-		}
-		if len(list) > 1 {
-			return "", fmt.Errorf("several labs: %s; select one with --name", strings.Join(list, ", "))
-		}
+	if len(candidates) == 0 { // no lab was created in this directory
+		candidates = labs
 	}
-	return "", fmt.Errorf("%w; make one with: bulkhead-lab up -f FILES", lab.ErrNoLab)
+	switch len(candidates) {
+	case 0:
+		return "", fmt.Errorf("%w; make one with: bulkhead-lab up -f FILES", lab.ErrNoLab)
+	case 1:
+		return candidates[0], nil
+	}
+	return "", fmt.Errorf("several labs: %s; select one with --name", strings.Join(candidates, ", "))
 }
 
 func (flags *labFlags) open() (*lab.Lab, error) {

@@ -24,7 +24,7 @@ objects are applied on every node. Pods keep their podIPs and nodes; missing one
 returns when every pod responds on its ports and every policy is active.`,
 		Example: "  bulkhead-lab up -f examples/shop/shop.yaml\n  bulkhead-lab up -f cluster.yaml -f policies/ --name test --mode alert",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			o.Files = append(o.Files, args...) // -f *.yaml, expanded by the shell
+			o.Files = append(o.Files, args...) // when the shell expands "-f *.yaml", all files but the first are arguments
 			if len(o.Files) == 0 {
 				return fmt.Errorf("up: want manifests: -f FILES")
 			}

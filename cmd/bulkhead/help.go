@@ -10,8 +10,9 @@ import (
 // commonFlags are the global flags that the help of every command lists.
 var commonFlags = []string{"namespace", "output", "context"}
 
-// moveRareFlagsToTopic lists the other global flags only in "help flags". They are hidden only while the usage is
-// printed, so that shell completion and the man pages keep them.
+// moveRareFlagsToTopic removes all global flags except commonFlags from the help of each command, and adds the topic
+// "help flags", which lists them all. The flags are hidden only while the usage is printed, so that shell completion and
+// the man pages still have them.
 func moveRareFlagsToTopic(root *cobra.Command) {
 	global := root.PersistentFlags()
 	topic := &cobra.Command{

@@ -28,7 +28,7 @@ var globalFlags = []struct {
 	{"as", connectionFlags}, {"as-group", connectionFlags}, {"bulkhead-namespace", connectionFlags},
 }
 
-// commandsUsing lists every command under the global flags that it uses.
+// commandsUsing maps each combination of flag groups to the commands that use exactly those groups.
 var commandsUsing = map[flagGroups][]string{
 	allFlags: {
 		"alerts", "alerts show", "explain", "export", "flows", "flows forget", "flows import", "graph", "learn", "mode", "names",

@@ -29,8 +29,8 @@ func main() {
 // grace is how long a command has to end after a signal. A request to the daemon is canceled within milliseconds.
 const grace = 500 * time.Millisecond
 
-// exitOnSignal calls stop and then ends the process, because a command that waits for input or computes does not notice
-// the cancellation.
+// exitOnSignal waits for a signal and calls stop to cancel the command. If the process is still running after the grace
+// period, exitOnSignal ends it, because a command that waits for input or computes does not notice the cancellation.
 func exitOnSignal(signals <-chan os.Signal, stop func()) {
 	s := <-signals
 	signal.Reset() // a second signal ends the process immediately
@@ -39,7 +39,7 @@ func exitOnSignal(signals <-chan os.Signal, stop func()) {
 	cli.Closing.Lock() // waits for a cleanup that run has begun; never unlocked, because the process ends
 	number := s.(syscall.Signal)
 	if self, err := os.FindProcess(os.Getpid()); err == nil {
-		_ = self.Signal(number) // so that a calling shell script also ends
+		_ = self.Signal(number) // dying from the signal makes a calling shell script end too
 	}
 	time.Sleep(grace)
 	os.Exit(128 + int(number)) // reached if the signal is ignored, as in background jobs

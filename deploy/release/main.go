@@ -26,7 +26,7 @@ type release struct {
 	date    time.Time // of the commit; every file in every archive has it
 }
 
-// tag is the version as an image's tag, which may have no +.
+// tag is the version as an image's tag, in which "+" is not allowed.
 func (r release) tag() string { return strings.ReplaceAll(r.version, "+", "-") }
 
 // chartFile is the name of the chart's archive.
@@ -74,7 +74,8 @@ func run(o options) error {
 		return err
 	}
 	defer os.RemoveAll(work)
-	// Build from a clone: only committed files are released, and Go does not stamp the commit in a git worktree.
+	// Build from a clone, for two reasons. Only committed files may be released, and Go does not record the commit in a
+	// program that is built in a git worktree.
 	root := filepath.Join(work, "source")
 	if text, err := exec.Command("git", "clone", "-q", "--shared", o.root, root).CombinedOutput(); err != nil {
 		return fmt.Errorf("git clone %s: %w: %s", o.root, err, text)
@@ -165,14 +166,14 @@ func packageFiles(root, work string, builds map[string]string, r release, files 
 	if len(builds) == 0 {
 		return nil
 	}
-	common := filepath.Join(work, "common")
-	places, err := shared(root, common, r)
+	assetsDir := filepath.Join(work, "common")
+	sources, err := buildAssets(root, assetsDir, r)
 	if err != nil {
 		return err
 	}
 	for format := range formats {
 		for arch := range builds {
-			data, err := pack(format, arch, root, builds[arch], common, places, r)
+			data, err := pack(format, arch, root, builds[arch], assetsDir, sources, r)
 			if err != nil {
 				return fmt.Errorf("%s for %s: %w", format, arch, err)
 			}

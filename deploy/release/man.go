@@ -14,7 +14,7 @@ var summaries = map[string]string{
 	"bulkhead-lab": "a cluster on one machine to try Bulkhead",
 }
 
-// helpPages writes those pages, one for each command, into a folder.
+// helpPages writes a manual page for each command of the programs in summaries into a folder.
 func helpPages(root, dir string, r release) error {
 	text, err := os.ReadFile(filepath.Join(root, "docs/reference/commands.md"))
 	if err != nil {

@@ -20,9 +20,9 @@ var formats = map[string]struct{ zsh, license string }{
 	"rpm": {"/usr/share/zsh/site-functions/_bulkhead", "/usr/share/licenses/bulkhead/LICENSE"},
 }
 
-// shared builds the files that are the same for every architecture in dir: manual pages, completions and systemd units.
+// buildAssets builds the files that are the same for every architecture in dir: manual pages, completions and systemd units.
 // It returns the paths of the pages and units, by their destination in a package.
-func shared(root, dir string, r release) (map[string]string, error) {
+func buildAssets(root, dir string, r release) (map[string]string, error) {
 	man := filepath.Join(dir, "man")
 	if err := os.MkdirAll(man, 0o755); err != nil {
 		return nil, err
@@ -42,15 +42,16 @@ func shared(root, dir string, r release) (map[string]string, error) {
 	if err := completions(program, dir); err != nil {
 		return nil, err
 	}
-	places := map[string]string{}
-	if err := compressPages(man, places); err != nil {
+	sources := map[string]string{}
+	if err := compressPages(man, sources); err != nil {
 		return nil, err
 	}
-	return places, copyUnits(root, dir, places)
+	err := copyUnits(root, dir, sources)
+	return sources, err
 }
 
-// compressPages compresses the manual pages in a folder, and adds the results to places.
-func compressPages(dir string, places map[string]string) error {
+// compressPages compresses the manual pages in a folder, and adds the results to sources.
+func compressPages(dir string, sources map[string]string) error {
 	pages, err := filepath.Glob(filepath.Join(dir, "*.1"))
 	if err != nil {
 		return err
@@ -67,13 +68,13 @@ func compressPages(dir string, places map[string]string) error {
 		if err := os.WriteFile(page+".gz", compressed, 0o644); err != nil {
 			return err
 		}
-		places["/usr/share/man/man1/"+filepath.Base(page)+".gz"] = page + ".gz"
+		sources["/usr/share/man/man1/"+filepath.Base(page)+".gz"] = page + ".gz"
 	}
 	return nil
 }
 
-// copyUnits copies the systemd units to dir with the program paths of a package, and adds them to places.
-func copyUnits(root, dir string, places map[string]string) error {
+// copyUnits copies the systemd units to dir with the program paths of a package, and adds them to sources.
+func copyUnits(root, dir string, sources map[string]string) error {
 	for _, name := range []string{"bulkheadd.service", "bulkhead-holder.service", "bulkhead-cni.service"} {
 		unit, err := os.ReadFile(filepath.Join(root, "deploy/systemd", name))
 		if err != nil {
@@ -83,7 +84,7 @@ func copyUnits(root, dir string, places map[string]string) error {
 		if err := os.WriteFile(filepath.Join(dir, name), unit, 0o644); err != nil {
 			return err
 		}
-		places["/usr/lib/systemd/system/"+name] = filepath.Join(dir, name)
+		sources["/usr/lib/systemd/system/"+name] = filepath.Join(dir, name)
 	}
 	return nil
 }
@@ -102,24 +103,25 @@ func completions(program, dir string) error {
 	return nil
 }
 
-// pack builds one package from the programs in the folder built and the results of [shared] in the folder common.
-func pack(format, arch, root, built, common string, places map[string]string, r release) ([]byte, error) {
+// pack builds one package from the programs in programsDir and the files that [buildAssets] has written to assetsDir.
+// sources is the result of buildAssets.
+func pack(format, arch, root, programsDir, assetsDir string, sources map[string]string, r release) ([]byte, error) {
 	var contents files.Contents
-	add := func(place, source string, mode os.FileMode) {
+	add := func(destination, source string, mode os.FileMode) {
 		info := &files.ContentFileInfo{Mode: mode, MTime: r.date}
-		contents = append(contents, &files.Content{Source: source, Destination: place, FileInfo: info})
+		contents = append(contents, &files.Content{Source: source, Destination: destination, FileInfo: info})
 	}
 	for _, p := range programs {
-		add("/usr/bin/"+p, filepath.Join(built, p), 0o755)
+		add("/usr/bin/"+p, filepath.Join(programsDir, p), 0o755)
 	}
-	for place, source := range places {
-		add(place, source, 0o644)
+	for destination, source := range sources {
+		add(destination, source, 0o644)
 	}
-	add("/usr/share/bash-completion/completions/bulkhead", filepath.Join(common, "completion.bash"), 0o644)
-	add("/usr/share/fish/vendor_completions.d/bulkhead.fish", filepath.Join(common, "completion.fish"), 0o644)
-	add(formats[format].zsh, filepath.Join(common, "completion.zsh"), 0o644)
+	add("/usr/share/bash-completion/completions/bulkhead", filepath.Join(assetsDir, "completion.bash"), 0o644)
+	add("/usr/share/fish/vendor_completions.d/bulkhead.fish", filepath.Join(assetsDir, "completion.fish"), 0o644)
+	add(formats[format].zsh, filepath.Join(assetsDir, "completion.zsh"), 0o644)
 	add(formats[format].license, filepath.Join(root, "LICENSE"), 0o644)
-	// An rpm removes only those folders that it names. The first two are for our hook.
+	// When an rpm is uninstalled, it removes only the folders that it lists. The first two folders hold the Podman hook.
 	dirs := []string{"/usr/share/containers/oci", "/usr/share/containers/oci/hooks.d", filepath.Dir(formats[format].license)}
 	for _, dir := range dirs {
 		info := &files.ContentFileInfo{Mode: 0o755, MTime: r.date}

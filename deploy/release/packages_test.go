@@ -21,19 +21,19 @@ import (
 // TestPackages: both packages install the manual pages, and completions where each shell of their distributions looks
 // for them; what is installed is what the program prints.
 func TestPackages(t *testing.T) {
-	built, common := t.TempDir(), t.TempDir()
+	built, assetsDir := t.TempDir(), t.TempDir()
 	for _, p := range programs { // a package takes them as they are
 		if err := os.WriteFile(filepath.Join(built, p), []byte(p), 0o755); err != nil {
 			t.Fatal(err)
 		}
 	}
 	r := release{version: "v1.2.3", date: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
-	places, err := shared("../..", common, r)
+	sources, err := buildAssets("../..", assetsDir, r)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for format, unpack := range map[string]func(*testing.T, []byte) map[string][]byte{"deb": unpackDeb, "rpm": unpackRPM} {
-		data, err := pack(format, runtime.GOARCH, "../..", built, common, places, r)
+		data, err := pack(format, runtime.GOARCH, "../..", built, assetsDir, sources, r)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -46,7 +46,7 @@ func TestPackages(t *testing.T) {
 		}
 		for place, shell := range map[string]string{"/usr/share/bash-completion/completions/bulkhead": "bash", formats[format].zsh: "zsh",
 			"/usr/share/fish/vendor_completions.d/bulkhead.fish": "fish"} {
-			want, err := exec.Command(filepath.Join(common, "bulkhead"), "completion", shell).Output()
+			want, err := exec.Command(filepath.Join(assetsDir, "bulkhead"), "completion", shell).Output()
 			if err != nil || len(want) == 0 || !bytes.Equal(files[place], want) {
 				t.Errorf("%s: %s has %d bytes, want the %d that bulkhead completion %s prints, %v", format, place, len(files[place]), len(want), shell, err)
 			}

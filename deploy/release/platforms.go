@@ -9,7 +9,7 @@ import (
 // platform is an operating system and an architecture, as Go names them.
 type platform struct{ os, arch string }
 
-// platforms are all that are released. Linux gets every program; the others only get the kubectl plugin.
+// platforms lists the platforms of a release. Linux gets every program; the others only get the kubectl plugin.
 var platforms = []platform{
 	{"linux", "amd64"}, {"linux", "arm64"}, {"darwin", "amd64"}, {"darwin", "arm64"}, {"windows", "amd64"}, {"windows", "arm64"},
 }

@@ -94,8 +94,8 @@ func push(tag name.Tag, artifact remote.Taggable) (v1.Hash, error) {
 	return digest, remote.Push(tag, artifact, credentials)
 }
 
-// isAbsent reports whether an error may mean that a tag does not exist. Some registries deny reading a repository
-// before its first push. If the credentials are wrong instead, the push fails.
+// isAbsent reports whether an error may mean that a tag does not exist. That includes status 403, because some registries
+// deny reading a repository before its first push. If wrong credentials caused the status, the following push fails.
 func isAbsent(err error) bool {
 	var response *transport.Error
 	return errors.As(err, &response) && (response.StatusCode == http.StatusNotFound || response.StatusCode == http.StatusForbidden)

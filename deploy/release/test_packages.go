@@ -9,19 +9,20 @@ import (
 
 // testPackages packs the programs in a checkout's bin/ folder, in each of the given formats.
 func testPackages(root string, formats ...string) (map[string][]byte, error) {
-	common, err := os.MkdirTemp("", "bulkhead-packages-")
+	assetsDir, err := os.MkdirTemp("", "bulkhead-packages-")
 	if err != nil {
 		return nil, err
 	}
-	defer os.RemoveAll(common)
+	defer os.RemoveAll(assetsDir)
 	r := release{version: "v0.0.1", date: time.Unix(0, 0)}
-	places, err := shared(root, common, r)
+	sources, err := buildAssets(root, assetsDir, r)
 	if err != nil {
 		return nil, err
 	}
 	out := map[string][]byte{}
 	for _, format := range formats {
-		if out[format], err = pack(format, runtime.GOARCH, root, filepath.Join(root, "bin"), common, places, r); err != nil {
+		out[format], err = pack(format, runtime.GOARCH, root, filepath.Join(root, "bin"), assetsDir, sources, r)
+		if err != nil {
 			return nil, err
 		}
 	}
