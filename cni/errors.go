@@ -81,8 +81,8 @@ func daemonError(command string, err error, c *Config) *types.Error {
 	case command == "STATUS":
 		code = codeUnavailable
 	case command == "CHECK":
-		// The specification's code for an unknown container would mean that no DEL is needed, but earlier plugins have
-		// state to remove.
+		// This code is also used for an unknown container. The specification's code for that case would tell the runtime
+		// that no DEL is needed, although the earlier plugins of the chain have state to remove.
 		code = codeDiffers
 	case e.Code == api.Internal:
 		code = types.ErrInternal
@@ -90,7 +90,7 @@ func daemonError(command string, err error, c *Config) *types.Error {
 	return types.NewError(code, "bulkheadd: "+e.Message, e.Details)
 }
 
-// consequence has, for each command, the end of the error message when the daemon is unavailable.
+// consequence describes for each command what it means that the daemon is unavailable. The text ends the error message.
 var consequence = map[string]string{
 	"ADD":    "the container would start without its rules; try again later",
 	"GC":     "nothing was cleaned; try again later",

@@ -48,9 +48,9 @@ func (s hookState) network() (path string, own bool, err error) {
 	}
 	path, private := c.namespace("network")
 	if private && path == "" {
-		// Podman creates the network before the container, unless the container has a user namespace. The user
-		// namespace must own the network namespace, so the network is then created after this hook and before the first
-		// process.
+		// The runtime creates the network namespace itself. Podman normally creates it in advance and passes its path, so
+		// this usually means that the container has no network. The exception is a container with a user namespace, which
+		// must own the network namespace. Podman sets up its network after this hook, but before its first process starts.
 		_, hasUserNamespace := c.namespace("user")
 		return fmt.Sprintf("/proc/%d/ns/net", s.PID), hasUserNamespace, nil
 	}

@@ -41,7 +41,7 @@ type Pending struct {
 // PendingDir returns the default directory of the journal.
 func PendingDir(socket string) string { return filepath.Join(filepath.Dir(socket), "pending") }
 
-// elsewhereSuffix marks a link from the default directory to a journal in another directory.
+// elsewhereSuffix ends the name of a symbolic link in the default directory that points to a journal in another directory.
 const elsewhereSuffix = ".journal"
 
 // Journals returns the default journal next to a daemon's socket, and all journals that [Journal.Announce] linked

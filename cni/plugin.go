@@ -67,7 +67,7 @@ func add(c *Config, req api.CNIRequest) error {
 	if req.Args["K8S_POD_NAME"] != "" {
 		wait = kubeletWait
 		if c.Timeout == defaultTimeout {
-			c.Timeout = wait // a starting daemon responds once it is ready
+			c.Timeout = wait // a starting daemon accepts the call, but delays its response until it is ready
 		}
 	}
 	deadline := time.Now().Add(wait)
@@ -80,16 +80,19 @@ func add(c *Config, req api.CNIRequest) error {
 	}
 }
 
-// Limits on how long ADD waits for a restarting daemon. restartWait is short, because a systemd service restarts within
-// a second and a user may be waiting. kubeletWait applies to pods: a DaemonSet's pod takes longer to restart, and the
-// kubelet waits ten seconds before it retries after an error.
+// Limits on how long ADD waits for a restarting daemon.
 const (
+	// restartWait applies outside Kubernetes. It is short, because a systemd service restarts within a second and a user
+	// may be waiting.
 	restartWait = 2 * time.Second
+	// kubeletWait applies to pods. It is longer, because a DaemonSet's pod takes longer to restart, and an error would
+	// make the kubelet wait ten seconds before it retries.
 	kubeletWait = 20 * time.Second
 )
 
-// startWithoutRules journals an attachment and then calls the daemon once more. A starting daemon opens its socket before it
-// reads the journal, so it sees either the entry or the second call.
+// startWithoutRules journals an attachment and then calls the daemon once more. The second call covers a daemon that
+// started in the meantime and read the journal too early. A daemon opens its socket before it reads the journal, so it
+// sees either the entry or the second call.
 func startWithoutRules(ctx context.Context, c *Config, req api.CNIRequest, cause error) error {
 	j := Journal{Dir: c.PendingDir}
 	err := j.Add(Pending{Time: time.Now().UTC(), Cause: cause.Error(), Request: req})

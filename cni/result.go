@@ -66,10 +66,12 @@ func parse(raw json.RawMessage, version string) (types.Result, error) {
 
 // interfaces returns the interfaces of a result that are in the container's namespace at netns, and the result's DNS servers.
 //
-// An interface belongs to the container if it has a sandbox that is not another namespace. Addresses without an
-// interface belong to ifName, as do all addresses if the result lists no interface of the container. Host is the
-// nearest interface without a sandbox, preferably an earlier one: bridge lists bridge, veth, eth0, and ptp lists veth,
-// eth0. The daemon verifies that hint in the kernel.
+// An interface belongs to the container if its sandbox is the container's namespace; see [sameNamespace]. Addresses
+// without an interface belong to ifName, as do all addresses if the result lists no interface of the container.
+//
+// A result does not say which host interface is the other end of a veth pair, so the field Host is a guess, which the
+// daemon verifies in the kernel. The guess is the nearest interface without a sandbox, preferably an earlier one. That
+// fits the plugin bridge, which lists [bridge, veth, eth0], and the plugin ptp, which lists [veth, eth0].
 func interfaces(raw json.RawMessage, version, netns, ifName string) ([]api.CNIInterface, []string, error) {
 	r, err := parse(raw, version)
 	if err != nil {

@@ -28,8 +28,8 @@ type element struct {
 	kind       string // its type
 }
 
-// parseConflist parses a list as the runtimes do. Callers put "FILE:" before its errors, so each begins with the line and
-// column, or else with a space.
+// parseConflist parses a list as the runtimes do. Callers print its errors directly after "FILE:". Each error therefore
+// begins either with "LINE:COLUMN:" or, if it has no position, with a space.
 func parseConflist(text []byte) (*conflist, error) {
 	var syntax *json.SyntaxError
 	if err := json.Unmarshal(text, &json.RawMessage{}); errors.As(err, &syntax) {
@@ -232,7 +232,7 @@ func (c *conflist) hasSettings(e section) bool {
 // portMappings is the capability through which Nomad passes the host ports of an allocation.
 const portMappings = "portMappings"
 
-// hasCapability reports whether the list has this plugin's element, and that asks for a capability.
+// hasCapability reports whether the list has this plugin's element, and that element requests the capability.
 func (c *conflist) hasCapability(name string) bool {
 	if c.ours() < 0 {
 		return false

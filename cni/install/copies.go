@@ -54,9 +54,9 @@ func (h host) readList(file string) (*conflist, error) {
 // sameMainPlugin reports whether two lists start with the same configuration, ignoring formatting.
 func sameMainPlugin(a, b *conflist) bool { return sameJSON(a.element(0), b.element(0)) }
 
-// wantsMirror reports whether a list is likely to be rewritten at boot. Lists of the reference bridge plugin are
-// usually static, so they get a mirror only after they were rewritten once. Beside Istio there is none, because its
-// removal would restart istio-cni.
+// wantsMirror reports whether a list should get a mirror, because it is likely to be rewritten at boot. Lists of the
+// reference bridge plugin are usually static, so they get a mirror only after they were rewritten once. No list gets a
+// mirror if istio-cni is installed, because removing the mirror later would restart istio-cni; see [Options.releaseName].
 func (o Options) wantsMirror(h host, n network) bool {
 	excludedByOptions := !o.watching || o.noCopy || o.All || o.FailurePolicy == "open"
 	if excludedByOptions {
@@ -99,11 +99,11 @@ func (k kept) writeBack(f folders) error {
 	var errs []error
 	for _, file := range k.copies(f) {
 		source := k.sourceOf(file)
-		last, err := k.read(k.mirrored(file))
-		if err != nil || !isList(source) || !k.holds(source, last) {
-			continue
+		lastSynced, err := k.read(k.mirrored(file))
+		if err != nil || !isList(source) || !k.holds(source, lastSynced) {
+			continue // the copy is not a mirror, or its source has changed too
 		}
-		if list, err := k.readList(file); err == nil && !bytes.Equal(list.text, last) {
+		if list, err := k.readList(file); err == nil && !bytes.Equal(list.text, lastSynced) {
 			errs = append(errs, k.replace(source, list.text, 0o644, source, nil))
 		}
 	}

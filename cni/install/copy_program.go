@@ -35,8 +35,9 @@ func (o Options) installProgram(ctx context.Context, h host, n network) (paths [
 	return paths, o.checkPluginFound(ctx, h, n)
 }
 
-// copyProgram copies the plugin to the first writable directory and returns its path. The copy is run once before it is
-// renamed, so no list names a program that is for another architecture or on a noexec mount.
+// copyProgram copies the plugin to the first writable directory and returns its path. The copy is test-run before it gets
+// its final name. This keeps a list from naming a program that cannot start, because it is built for another architecture
+// or lies on a noexec mount.
 func (o Options) copyProgram(h host, bins []string, program []byte) (string, error) {
 	var errs []error
 	for _, dir := range bins {

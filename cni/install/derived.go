@@ -28,8 +28,9 @@ func (h host) isDerived(n network) bool {
 	})
 }
 
-// updateDerived carries the main plugin's changes over to the lists that were derived from an outdated copy. A copy is
-// outdated until the installer runs, which at boot is after the other installers have read it.
+// updateDerived carries the main plugin's changes over to the lists that were derived from an outdated copy. When the main
+// plugin rewrites its file at boot, the copy stays outdated until this installer runs. By then, other installers may have
+// derived their lists from it.
 func (h host) updateDerived(f folders) error {
 	var errs []error
 	for _, file := range h.copies(f) {
@@ -47,7 +48,8 @@ func (h host) updateDerived(f folders) error {
 		if len(derived) == 0 {
 			continue
 		}
-		// The copy comes first: istio-cni derives its list again as soon as that lacks one of the copy's plugins.
+		// Update the copy first. As soon as the list of istio-cni lacks one of the copy's plugins, istio-cni derives it from
+		// the copy again, which would undo the update.
 		errs = append(errs, h.replace(file, old.rebased(old, current), 0o644, file, nil))
 		for other, list := range derived {
 			errs = append(errs, h.replace(other, list.rebased(old, current), 0o644, other, nil))

@@ -33,7 +33,7 @@ func (o Options) dockerInstaller(d *docker.Daemon) docker.Installer {
 }
 
 // withDocker installs Docker's runtime wrapper, and merges the outcome with that of the other runtimes. A host with
-// Docker needs no CNI network.
+// Docker needs no CNI network. changed and othersErr are the number of changed files and the error for the other runtimes.
 func (o Options) withDocker(ctx context.Context, h host, changed int, othersErr error) (int, error) {
 	d := o.dockerd()
 	if d == nil {
@@ -42,7 +42,7 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, othersErr 
 	noPluginDir := errors.Is(othersErr, fs.ErrNotExist) && !h.there(defaultBinDirs...)
 	withoutCNI := noPluginDir || errors.Is(othersErr, errNoNetwork)
 	automatic := o.upgrade || o.watching
-	if automatic && !d.Installed() { // it changes how containers start, so only the user adds it
+	if automatic && !d.Installed() { // the wrapper changes how containers start, so only an explicit install adds it
 		if o.upgrade {
 			fmt.Fprintln(o.Out, "Docker was not changed; to filter the first packets of its containers, run: bulkhead-cni install")
 		}

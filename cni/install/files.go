@@ -26,7 +26,7 @@ func (h host) at(path string) (string, error) {
 	return securejoin.SecureJoin(h.root, path)
 }
 
-// entry is like at, but does not follow a link in the last element.
+// entry is like [host.at], but does not follow a symbolic link in the last element of the path.
 func (h host) entry(path string) (string, error) {
 	dir, err := h.at(filepath.Dir(path))
 	return filepath.Join(dir, filepath.Base(path)), err

@@ -44,23 +44,24 @@ type folders struct {
 	nerdctl string // nerdctl's plugin directory, which is independent of containerd's
 }
 
-// findFolders returns the directories of the configured runtimes, or the defaults if there are none.
+// findFolders returns the directories of the configured runtimes, or the defaults if there are none. confDir and
+// binDir are the values of --conf-dir and --bin-dir. Each overrides the runtimes' configuration unless it is empty.
 func (h host) findFolders(confDir, binDir string) ([]folders, error) {
-	var found []folders
+	var runtimes []folders
 	if confDir == "" {
 		var err error
-		if found, err = h.configuredFolders(); err != nil {
+		if runtimes, err = h.configuredFolders(); err != nil {
 			return nil, err
 		}
 	}
-	if len(found) == 0 {
-		found = []folders{{conf: confDir}}
+	if len(runtimes) == 0 {
+		runtimes = []folders{{conf: confDir}}
 	}
 	if confDir == "" && h.there(nomadConfDir) {
-		found = append(found, folders{conf: nomadConfDir, bins: defaultBinDirs[:1]})
+		runtimes = append(runtimes, folders{conf: nomadConfDir, bins: defaultBinDirs[:1]})
 	}
 	var out []folders
-	for _, f := range found {
+	for _, f := range runtimes {
 		f.conf = cmp.Or(f.conf, defaultConfDir)
 		if binDir != "" {
 			f.bins = []string{binDir}

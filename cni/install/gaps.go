@@ -43,10 +43,10 @@ type Chain struct {
 func Chains(ctx context.Context, confDir string) ([]Chain, error) {
 	o := Options{ConfDir: confDir}.withPodman(ctx)
 	h := host{}
-	places, err := h.findFolders(confDir, "")
+	runtimeFolders, err := h.findFolders(confDir, "")
 	errs := []error{err}
 	var out []Chain
-	for _, f := range places {
+	for _, f := range runtimeFolders {
 		networks, err := o.networks(h, f)
 		if !errors.Is(err, errNoNetwork) {
 			errs = append(errs, err)

@@ -46,7 +46,7 @@ func (o Options) Install(ctx context.Context) error {
 	o = o.withPodman(ctx)
 	changed, err := o.install(ctx)
 	deadline := time.Now().Add(o.Wait)
-	for missing(err) && time.Now().Before(deadline) && ctx.Err() == nil {
+	for isNotReady(err) && time.Now().Before(deadline) && ctx.Err() == nil {
 		select {
 		case <-time.After(min(watchSoon, time.Until(deadline))):
 		case <-ctx.Done():
@@ -59,8 +59,8 @@ func (o Options) Install(ctx context.Context) error {
 	return err
 }
 
-// missing reports whether err means that the network or the daemon is not available yet.
-func missing(err error) bool {
+// isNotReady reports whether err means that the network or the daemon is not available yet.
+func isNotReady(err error) bool {
 	var daemon *noDaemonError
 	return errors.Is(err, errNoNetwork) || errors.As(err, &daemon)
 }
@@ -89,12 +89,12 @@ func (o Options) install(ctx context.Context) (changed int, err error) {
 
 // installLists chains the networks of all runtimes.
 func (o Options) installLists(ctx context.Context, h host) (changed int, err error) {
-	places, err := h.findFolders(o.ConfDir, o.BinDir)
+	runtimeFolders, err := h.findFolders(o.ConfDir, o.BinDir)
 	if err != nil {
 		return 0, err
 	}
 	var errs, noNetworkErrs []error
-	for _, f := range places {
+	for _, f := range runtimeFolders {
 		n, err := o.installIn(ctx, h, f)
 		if errors.Is(err, errNoNetwork) {
 			noNetworkErrs = append(noNetworkErrs, err)
@@ -103,20 +103,25 @@ func (o Options) installLists(ctx context.Context, h host) (changed int, err err
 		}
 		// Copies are removed last, after the plugin was added to the list that runtimes will load instead.
 		chained := err == nil
-		_, err = o.removeCopies(h, f, func(file string) bool {
-			if h.holds(file, nil) { // a placeholder: it keeps the runtime from loading a network until that is chained
-				return chained
-			}
-			unwanted := o.noCopy && chained
-			return unwanted || h.sourceOf(file) == ""
-		})
+		_, err = o.removeCopies(h, f, func(file string) bool { return o.isObsoleteCopy(h, file, chained) })
 		changed += n
 		errs = append(errs, err)
 	}
-	if len(noNetworkErrs) == len(places) { // a missing network is an error only if no runtime has one
+	if len(noNetworkErrs) == len(runtimeFolders) { // a missing network is an error only if no runtime has one
 		errs = append(errs, noNetworkErrs...)
 	}
 	return changed, errors.Join(errs...)
+}
+
+// isObsoleteCopy reports whether a copy should be removed. chained is true if the plugin was added to all networks of the
+// copy's directory.
+func (o Options) isObsoleteCopy(h host, file string, chained bool) bool {
+	// An empty copy is a placeholder, which keeps the runtime from loading a network until that network is chained.
+	if h.holds(file, nil) {
+		return chained
+	}
+	unwanted := o.noCopy && chained
+	return unwanted || h.sourceOf(file) == ""
 }
 
 // installIn chains the networks of one directory.
@@ -149,7 +154,7 @@ func (o Options) installIn(ctx context.Context, h host, f folders) (changed int,
 			err = errors.Join(err, chainErr)
 		}
 	}
-	if errors.Is(err, errPluginNotFound) { // no container could start
+	if errors.Is(err, errPluginNotFound) { // no container can start while a list names a plugin that the runtime cannot find
 		_, unchainErr := o.unchain(h, f)
 		err = errors.Join(err, unchainErr)
 	}
@@ -213,8 +218,8 @@ func (o Options) chain(ctx context.Context, h host, n network) (bool, error) {
 	return true, nil
 }
 
-// putList backs up a list and replaces it. A single plugin's file is removed last, so that the runtime always finds a
-// network.
+// putList backs up a list and replaces it. If the new list takes the place of a single plugin's file, that file is removed
+// only after the list is written, so that the runtime always finds a network.
 func (o Options) putList(h host, n network, after []byte) error {
 	if err := h.kept(o.StateDir).put(n, after); err != nil {
 		return err

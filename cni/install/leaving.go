@@ -17,9 +17,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/cni"
 )
 
-// leavingMark is the name of a marker file next to an uninstalled plugin that is kept only to handle DEL for existing
-// containers. The file records each DEL since the uninstallation on a line, and is locked while the plugin is being
-// installed or removed.
+// leavingMark is the name of a marker file in a plugin directory. It shows that the plugin was uninstalled, and that its
+// program remains only to handle DEL for existing containers. The file has one line for each DEL since the uninstallation.
+// It is locked while the plugin is being installed or removed.
 const leavingMark = ".bulkhead-cni-leaving"
 
 // lockMark opens and locks the mark in a plugin directory. If there is none, it returns fs.ErrNotExist, unless flags
@@ -57,7 +57,7 @@ func unanswered(attachments []Attachment, mark *os.File) ([]Attachment, error) {
 
 // removeUnused removes the plugin from a directory. It first waits for running DELs to end. If the DEL of some
 // attachments may still call the plugin, it keeps the plugin, leaves a marker file and returns those attachments.
-func (h host) removeUnused(dir string, wait time.Duration) (left []Attachment, err error) {
+func (h host) removeUnused(dir string, wait time.Duration) (pending []Attachment, err error) {
 	file := filepath.Join(dir, pluginName)
 	remove := func() error { return errors.Join(h.remove(file), h.remove(filepath.Join(dir, leavingMark))) }
 	if !h.remembersChains() {
@@ -69,12 +69,12 @@ func (h host) removeUnused(dir string, wait time.Duration) (left []Attachment, e
 	}
 	defer mark.Close()
 	time.Sleep(wait)
-	left, err = unanswered(h.attachments(), mark)
+	pending, err = unanswered(h.attachments(), mark)
 	if err != nil {
-		return left, err
+		return pending, err
 	}
-	if len(left) > 0 && h.there(file) { // if the plugin is missing, the last DEL has already removed it
-		return left, nil
+	if len(pending) > 0 && h.there(file) { // if the plugin is missing, the last DEL has already removed it
+		return pending, nil
 	}
 	return nil, remove()
 }
@@ -105,7 +105,7 @@ func lastDel(containerID, ifName string) {
 	if _, err := fmt.Fprintln(mark, containerID, ifName); err != nil {
 		return
 	}
-	if left, err := unanswered(h.attachments(), mark); err != nil || len(left) > 0 {
+	if pending, err := unanswered(h.attachments(), mark); err != nil || len(pending) > 0 {
 		return
 	}
 	if err := os.Remove(self); err == nil {

@@ -152,7 +152,8 @@ func (o Options) readNetwork(h host, f folders, file string) (n network, err err
 }
 
 // listFor returns the path and current content of the plugin list to use for a file that configures a single plugin.
-// The list is a copy if possible; otherwise it replaces the file.
+// single is the content of that file, wrapped in a list. Normally the list is a copy beside the file; see [copySuffix].
+// With --no-copy, and for Multus' thin plugin, the list replaces the file instead.
 func (o Options) listFor(h host, file string, single *conflist) (string, *conflist) {
 	if !o.noCopy && !single.isThinMultus() {
 		if current, err := h.readList(copyOf(file)); err == nil && sameMainPlugin(current, single) {
@@ -168,7 +169,7 @@ func (o Options) listFor(h host, file string, single *conflist) (string, *confli
 	return to, single
 }
 
-// mayServeNomad reports whether Nomad may use a network, or the user has asked for its capability.
+// mayServeNomad reports whether Nomad may use a network, or the plugin's element already requests portMappings.
 func (h host) mayServeNomad(n network) bool {
 	return n.conf == nomadConfDir || h.there(nomadSettingsDir) || n.list.hasCapability(portMappings)
 }

@@ -91,7 +91,7 @@ func (h host) configuredBinDirs(confDir string) (dirs []string) {
 func (h host) sameDir(a, b string) bool {
 	stat := func(path string) os.FileInfo {
 		at, _ := h.at(path)
-		info, _ := os.Stat(at) // nil differs from every file
+		info, _ := os.Stat(at) // after an error info is nil, which os.SameFile treats as a different file
 		return info
 	}
 	return filepath.Clean(a) == filepath.Clean(b) || os.SameFile(stat(a), stat(b))

@@ -39,9 +39,10 @@ func (h host) hasIstio(f folders) bool {
 
 // releaseName makes istio-cni give up the name of a removed copy.
 //
-// It would wait forever for a missing file, and would replace a link with a file that hides the main plugin's later
-// changes. If it cannot read the file, however, it exits, and chooses again when the kubelet restarts it. The name is
-// therefore a directory for a moment. Runtimes ignore directories.
+// If the file were simply missing, istio-cni would wait for it forever. A link to the source would not help: istio-cni
+// would replace it with a regular file, which hides the main plugin's later changes. But if istio-cni cannot read the
+// file, it exits, and chooses another file when the kubelet restarts it. releaseName causes that read error by briefly
+// creating a directory with the copy's name. Runtimes ignore directories.
 func (o Options) releaseName(h host, file string) error {
 	at, err := h.entry(file)
 	if err == nil {

@@ -33,7 +33,7 @@ func (r *statusReport) problem(label, format string, args ...any) {
 func (o Options) Status(ctx context.Context) (good bool, err error) {
 	o = o.withPodman(ctx)
 	h := host{o.Root}
-	places, err := h.findFolders(o.ConfDir, o.BinDir)
+	runtimeFolders, err := h.findFolders(o.ConfDir, o.BinDir)
 	if err != nil {
 		return false, err
 	}
@@ -45,7 +45,7 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 		report.problem("hook", "Podman does not use CNI here, and the hook is missing: bulkhead-cni install")
 	}
 	hasDocker := o.dockerStatus(ctx, report)
-	for _, f := range places {
+	for _, f := range runtimeFolders {
 		networks, err := o.networks(h, f)
 		onlyDocker := hasDocker && errors.Is(err, errNoNetwork)
 		if err != nil && !onlyDocker {

@@ -37,11 +37,11 @@ func (o Options) Uninstall() error {
 	if err := o.uninstallDocker(); err != nil {
 		return err
 	}
-	places, err := h.findFolders(o.ConfDir, o.BinDir)
+	runtimeFolders, err := h.findFolders(o.ConfDir, o.BinDir)
 	if err != nil {
 		return err
 	}
-	changed, err := o.unchainAll(h, places)
+	changed, err := o.unchainAll(h, runtimeFolders)
 	if err != nil {
 		return err // a list may still name the program
 	}
@@ -50,7 +50,7 @@ func (o Options) Uninstall() error {
 		wait = reloadWait
 	}
 	var errs []error
-	for _, f := range places {
+	for _, f := range runtimeFolders {
 		errs = append(errs, o.removeProgram(h, append(slices.Clone(f.bins), f.nerdctl), wait))
 	}
 	if err := errors.Join(errs...); err != nil || o.DryRun {
@@ -69,13 +69,14 @@ func (o Options) removeState(h host) error {
 	return errors.Join(os.RemoveAll(dir), os.RemoveAll(lock))
 }
 
-// unchainAll removes the plugin from all directories, and reports whether it was in any. It returns when runtimes have
-// reloaded their lists and the plugin has stayed out: an installer that has just read a chained list can put it back.
-func (o Options) unchainAll(h host, places []folders) (bool, error) {
+// unchainAll removes the plugin from all directories, and reports whether it was in any. Another installer that has just
+// read a chained list may write it back with the plugin. After each change, unchainAll therefore waits for the runtimes to
+// reload their lists and checks again, until a pass finds nothing to remove.
+func (o Options) unchainAll(h host, runtimeFolders []folders) (bool, error) {
 	for pass := range maxFights {
 		var errs []error
 		changed := 0
-		for _, f := range places {
+		for _, f := range runtimeFolders {
 			o.clean(h, f)
 			n, err := o.unchain(h, f)
 			changed += n
@@ -187,15 +188,15 @@ func (o Options) removeProgram(h host, bins []string, wait time.Duration) error 
 			o.previewRemoval(h, file)
 			continue
 		}
-		left, err := h.removeUnused(dir, wait)
+		pending, err := h.removeUnused(dir, wait)
 		switch {
 		case err != nil:
 			return err
-		case len(left) == 0:
+		case len(pending) == 0:
 			fmt.Fprintf(o.Out, "%s: removed\n", file)
 		default:
 			fmt.Fprintf(o.Out, "%s stays because the runtime calls it when these containers stop or restart; "+
-				"it removes itself after the last one: %s\n", file, names(left))
+				"it removes itself after the last one: %s\n", file, names(pending))
 		}
 	}
 	return nil
@@ -203,8 +204,8 @@ func (o Options) removeProgram(h host, bins []string, wait time.Duration) error 
 
 // previewRemoval prints whether the plugin at file would be removed.
 func (o Options) previewRemoval(h host, file string) {
-	if left := h.attachments(); h.remembersChains() && len(left) > 0 {
-		fmt.Fprintf(o.Out, "%s would stay until these have ended: %s\n", file, names(left))
+	if pending := h.attachments(); h.remembersChains() && len(pending) > 0 {
+		fmt.Fprintf(o.Out, "%s would stay until these have ended: %s\n", file, names(pending))
 		return
 	}
 	fmt.Fprintf(o.Out, "would remove %s\n", file)
@@ -219,9 +220,9 @@ func names(attachments []Attachment) string {
 	return strings.Join(slices.Compact(out), ", ")
 }
 
-// rememberers are directories whose presence indicates CRI-O or Multus. Both run DEL with the plugin list that a
+// crioAndMultusDirs are directories whose presence indicates CRI-O or Multus. Both run DEL with the plugin list that a
 // container was created with, whereas containerd uses the current list.
-var rememberers = []string{"/run/crio", "/var/lib/cni/multus"}
+var crioAndMultusDirs = []string{"/run/crio", "/var/lib/cni/multus"}
 
 // there reports whether any of the paths exists.
 func (h host) there(paths ...string) bool {
@@ -229,10 +230,12 @@ func (h host) there(paths ...string) bool {
 }
 
 // runsPods reports whether a runtime other than Podman calls CNI plugins.
-func (h host) runsPods() bool { return h.there(cni.ContainerdSockets...) || h.there(rememberers...) }
+func (h host) runsPods() bool {
+	return h.there(cni.ContainerdSockets...) || h.there(crioAndMultusDirs...)
+}
 
 // remembersChains reports whether a DEL may call a plugin that is no longer in any list. It assumes so if the runtime
 // is unknown, as in a container that sees few of the node's files.
 func (h host) remembersChains() bool {
-	return !h.there(cni.ContainerdSockets...) || h.there(rememberers...) || h.there("/run/libpod")
+	return !h.there(cni.ContainerdSockets...) || h.there(crioAndMultusDirs...) || h.there("/run/libpod")
 }

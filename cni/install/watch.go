@@ -30,15 +30,7 @@ const (
 // main plugins rewrite their list when they start. When ctx ends, it leaves everything in place. It becomes idle if the
 // plugin is uninstalled or another watch begins.
 func (o Options) Watch(ctx context.Context) error {
-	logged := ""
-	report := func(err error) {
-		if err == nil {
-			logged = ""
-		} else if err.Error() != logged && ctx.Err() == nil {
-			logged = err.Error()
-			fmt.Fprintf(o.Out, "%s; retrying\n", logged)
-		}
-	}
+	report := o.retryReporter(ctx)
 	if !o.awaitDaemon(ctx, report) {
 		return nil
 	}
@@ -78,6 +70,20 @@ func (o Options) Watch(ctx context.Context) error {
 		case <-change:
 			drain(events)
 		case <-time.After(next):
+		}
+	}
+}
+
+// retryReporter returns a function that prints the error of an attempt that will be retried. An error that repeats is
+// printed only once. A nil error marks a success, after which the same error is printed again.
+func (o Options) retryReporter(ctx context.Context) func(error) {
+	printed := ""
+	return func(err error) {
+		if err == nil {
+			printed = ""
+		} else if err.Error() != printed && ctx.Err() == nil {
+			printed = err.Error()
+			fmt.Fprintf(o.Out, "%s; retrying\n", printed)
 		}
 	}
 }
@@ -127,11 +133,11 @@ func drain(events *fsnotify.Watcher) {
 	}
 }
 
-// follow watches the configuration directories. The next pass retries a missing one.
+// follow subscribes to changes in the configuration directories. It skips a missing directory, which the next pass retries.
 func (o Options) follow(events *fsnotify.Watcher) {
 	h := host{o.Root}
-	places, _ := h.findFolders(o.ConfDir, o.BinDir) // the installation reports the same error
-	for _, f := range places {
+	runtimeFolders, _ := h.findFolders(o.ConfDir, o.BinDir) // the installation reports the same error
+	for _, f := range runtimeFolders {
 		for _, dir := range append([]string{f.conf}, h.subfolders(f.conf)...) {
 			if at, err := h.at(dir); err == nil {
 				_ = events.Add(at)
