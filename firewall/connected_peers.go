@@ -19,10 +19,10 @@ import (
 // listing sockets, which takes milliseconds because the kernel walks every socket on the machine. Usually a workload
 // has no connection to the revoked peer.
 //
-// It combines the latest socket list with the seen sets. Their elements expire after a minute, and a [Meter] reads them
-// several times in that period.
+// It combines the latest socket list with the seen sets, in which the rules record every allowed connection. An element of
+// those sets expires after a minute. A [Meter] reads them several times in that period, so no peer is missed.
 type connectedPeers struct {
-	known    bool                     // lastSeen is complete
+	known    bool                     // lastSeen includes every connected peer
 	lastSeen map[netip.Addr]time.Time // when each peer last appeared in a seen set or a socket list
 	read     time.Time                // when the seen sets were last read
 	seen     int                      // elements of the seen sets at that reading
@@ -125,8 +125,8 @@ func (ns *Namespace) noneConnected(spec Spec, revocation ruleset.Revocation) boo
 			return false
 		}
 	}
-	found, err := hasElements(ns.workloadSock, exact)
-	return err == nil && len(found) == 0
+	seenKeys, err := hasElements(ns.workloadSock, exact)
+	return err == nil && len(seenKeys) == 0
 }
 
 // mayHavePeer reports whether a seen set has an element for one of the peers, or cannot be read.

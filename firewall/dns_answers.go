@@ -76,6 +76,9 @@ func (ns *Namespace) queried(q netip.AddrPort) bool {
 		found, _ := ns.workloadSock.HasElement(t, set, e)
 		return found
 	}
-	return contains(clients, request) ||
-		contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, localPort)
+	if contains(clients, request) {
+		return true
+	}
+	// A query that did not fit into the reply set is recorded in one of its fallback sets.
+	return contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, localPort)
 }

@@ -148,15 +148,15 @@ func (ns *Namespace) refillNames() error {
 	return nil
 }
 
-// withNames appends the initial elements of any DNS name sets that changes create.
+// withNames returns the list of changes, followed by changes that fill each DNS name set that the list creates.
 func (ns *Namespace) withNames(changes []Change) []Change {
-	var made []*Table
+	var tablesWithNewSets []*Table
 	for _, c := range changes {
 		if c.Op == AddSet && c.Name == ruleset.NamesSet4 {
-			made = append(made, c.Table)
+			tablesWithNewSets = append(tablesWithNewSets, c.Table)
 		}
 	}
-	return append(changes, ns.names.Fill(made, false)...)
+	return append(changes, ns.names.Fill(tablesWithNewSets, false)...)
 }
 
 // permissions returns the permissions of a spec, including those for addresses that were learned from DNS.

@@ -19,8 +19,9 @@ import (
 // local program ECONNABORTED. Apply does this itself when it revokes permissions. Nothing is closed in learn and alert
 // mode.
 //
-// A connection whose local port has a listener counts as ingress, and any other as egress. Because a listener may have
-// been closed or opened since, an explicit permission of the opposite direction also keeps the connection.
+// A socket does not show which side opened its connection. A connection whose local port has a listener therefore counts
+// as ingress, and any other as egress. That guess is wrong if a listener was opened or closed after the connection began,
+// so a connection is also kept if the opposite direction explicitly allows it.
 func (ns *Namespace) Cut(ctx context.Context, spec Spec) (int, error) {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
@@ -34,7 +35,8 @@ func (ns *Namespace) cut(ctx context.Context, spec Spec, revocation ruleset.Revo
 	if ns.features.noCut || !revocation.Affects(identity.TCP) || !spec.Enforces() {
 		return 0, nil
 	}
-	// This shortcut needs a guard, which drops revoked connections even if one is missed.
+	// Skip listing the sockets if no revoked peer is connected. This is done only for a workload with a guard, because the
+	// guard still drops the packets of a revoked connection that the check has missed.
 	if ruleset.IsGuarded(spec) && ns.noneConnected(spec, revocation) {
 		return 0, nil
 	}

@@ -119,7 +119,8 @@ func (g *Guards) awaitMoreLocked() {
 	}
 }
 
-// commitMerged commits several batches as one transaction, or separately if the kernel rejects that.
+// commitMerged commits several batches as one transaction. If the kernel rejects it, each batch is committed separately, so
+// that only the faulty one fails.
 func (g *Guards) commitMerged(all []*guardChange) {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()

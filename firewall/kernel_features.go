@@ -41,7 +41,7 @@ type features struct {
 	compat      bool // there is no queue expression; the NFQUEUE target replaces it
 	noQueue     bool // neither the queue expression nor the NFQUEUE target is usable
 	noReject    bool // denied packets can only be dropped
-	destroys    bool // deleting a missing element can succeed
+	destroys    bool // an element can be deleted without an error if it is missing
 	resizes     bool // the size limit of a set can be changed
 	noDiag      bool // sockets can be listed through /proc only
 	noCut       bool // connections cannot be closed
@@ -107,7 +107,9 @@ func (f *features) loadable(rs *Ruleset) *Ruleset {
 // omits reports whether a table is left out on this kernel.
 func (f *features) omits(t *Table) bool {
 	if len(t.Chains) == 1 && t.Chains[0].Name == ruleset.LinkLocalChain {
-		return !f.ingressOnly // otherwise the ingress hook is also missing, or is bypassed by traffic control
+		// This table is useful only if the netdev family lacks just its egress hook. In all other cases, the ingress hook
+		// that the table needs is also missing, or is bypassed by traffic control.
+		return !f.ingressOnly
 	}
 	return f.noNetdev && t.Place == InWorkload && t.Family == FamilyNetdev
 }

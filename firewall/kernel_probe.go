@@ -134,7 +134,7 @@ func (p *prober) probeHooks() {
 		feature = "the egress hook (CONFIG_NETFILTER_EGRESS)"
 		p.ingressOnly = true
 	default:
-		return // the few workloads that need the bridge family get their own warning
+		return // do not warn if only the bridge family is missing: the few workloads that need it get their own warning
 	}
 	p.noNetdev = true
 	if p.noBridge {

@@ -54,7 +54,8 @@ const (
 	queueConfigMessage = 2
 )
 
-// hasSubsystem binds group or queue 0 of the packet log or the packet queue. Both use the same command.
+// hasSubsystem reports whether the kernel has the packet log or the packet queue. It tries to bind log group 0 or queue 0;
+// both subsystems use the same command for that.
 func (p *prober) hasSubsystem(subsystem, message uint16) bool {
 	const command, bind = 1, 1
 	body := netlink.AppendAttribute(make([]byte, nft.GenSize), command, []byte{bind, 0, 0, 0})

@@ -133,29 +133,36 @@ func (ns *Namespace) open(cfg Config) (err error) {
 
 // takeTables takes over the previous daemon's tables, and reads them unless they are trusted.
 func (ns *Namespace) takeTables(cfg Config) error {
-	// Other workloads' guards are in the same namespace of the node, and may change meanwhile.
+	// An attempt can be interrupted by changes to other workloads' guards, which are also in the node's namespace.
 	for try := 1; ; try++ {
-		like := cfg.Want
-		if like == nil {
-			like = Compile(Spec{Interfaces: cfg.Interfaces})
-		}
-		leftover, err := ns.leftoverTables(like)
-		if err == nil {
-			ns.verified, err = ns.verificationState(like)
-		}
-		ns.scheduleFirstSweep()
-		cfg.Guards.setInUse(like, true)
-		if err == nil {
-			err = ns.read(&Ruleset{Tables: slices.Concat(like.Tables, leftover)})
-		}
-		if err == nil {
-			ns.missing = ns.findMissing(like)
-			ns.fresh = !slices.ContainsFunc(ns.have.Tables, func(t *Table) bool { return t.Place == InWorkload })
-		}
+		err := ns.tryTakeTables(cfg)
 		if !nft.Retry(err) || try == nft.ApplyTries {
 			return err
 		}
 	}
+}
+
+// tryTakeTables makes one attempt for takeTables.
+func (ns *Namespace) tryTakeTables(cfg Config) error {
+	expected := cfg.Want
+	if expected == nil {
+		expected = Compile(Spec{Interfaces: cfg.Interfaces})
+	}
+	leftover, err := ns.leftoverTables(expected)
+	if err == nil {
+		ns.verified, err = ns.verificationState(expected)
+	}
+	ns.scheduleFirstSweep()
+	cfg.Guards.setInUse(expected, true)
+	if err != nil {
+		return err
+	}
+	if err := ns.read(&Ruleset{Tables: slices.Concat(expected.Tables, leftover)}); err != nil {
+		return err
+	}
+	ns.missing = ns.findMissing(expected)
+	ns.fresh = !slices.ContainsFunc(ns.have.Tables, func(t *Table) bool { return t.Place == InWorkload })
+	return nil
 }
 
 // scheduleFirstSweep adjusts the initial verification state, which decides when a sweep first reads the tables.

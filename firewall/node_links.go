@@ -80,7 +80,7 @@ func nodeList(kind uint16, body []byte, reset func(), each func(netlink.Message)
 }
 
 func nodeLink(attributes []byte) (l NodeLink) {
-	const receivedAt, sentAt = 16, 24 // struct rtnl_link_stats64: packets received, sent, bytes received, sent
+	const receivedAt, sentAt = 16, 24 // the offsets of rx_bytes and tx_bytes in struct rtnl_link_stats64
 	for kind, v := range netlink.Attributes(attributes) {
 		switch {
 		case kind == unix.IFLA_IFNAME:

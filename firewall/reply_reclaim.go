@@ -15,11 +15,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/sockdiag"
 )
 
-// ReclaimReplies removes clients without an open TCP connection from reply sets that overflowed. If the remaining
-// clients fit, the fallback that matches by port alone ends a minute later.
+// ReclaimReplies makes room in reply sets that overflowed, by removing the clients that have no open TCP connection.
+// While a set is full, a fallback set allows replies by port alone. If the remaining clients fit into the reply set, that
+// fallback ends a minute later.
 //
-// The rules cannot remove a client on FIN, because one element represents all of its connections to a port. Nothing is
-// removed if some connections may have no socket in the namespace.
+// The rules cannot remove a client themselves when they see a FIN, because one element represents all of its connections
+// to a port. ReclaimReplies relies on the list of sockets instead, so it does nothing for a workload that may have
+// connections without a socket in its namespace.
 func (ns *Namespace) ReclaimReplies() error {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()

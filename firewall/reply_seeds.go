@@ -49,7 +49,7 @@ func (ns *Namespace) copyRequests(guard *Table, name string) ([]Change, error) {
 
 // rebuilt replaces deletions from reply sets with changes that flush the sets and add the allowed elements again.
 func (ns *Namespace) rebuilt(deletions []Change, r *ruleset.Permissions) (out []Change, err error) {
-	onePerSet := slices.CompactFunc(deletions, func(a, b Change) bool { return a.Set == b.Set }) // overwrites deletions
+	onePerSet := slices.CompactFunc(deletions, func(a, b Change) bool { return a.Set == b.Set }) // modifies the caller's slice
 	for _, c := range onePerSet {
 		all, err := ns.dynamicElements(c.Table, c.Set)
 		if err != nil {

@@ -38,7 +38,8 @@ const (
 	standbyCurrent // the copies match the originals and receive every change
 )
 
-// prepare copies the active rules before they begin to enforce, so that the copies miss no request.
+// prepare creates the copies if the next ruleset enforces policy and there are none yet. They are created from the active
+// rules, before the change, so that they record every request whose reply the next rules must allow.
 func (s *standby) prepare(active, next *Ruleset) {
 	if s != nil && s.state == standbyAbsent && ruleset.SpecOf(next).Enforces() {
 		s.moveTo(standbyCurrent, active.Tables)
@@ -169,7 +170,7 @@ func (s *standby) mirror(changes []Change) {
 	}
 }
 
-// inherit returns the changes that copy reply state from the standby copies to the original tables that changes create.
+// inherit returns the changes that copy reply state from the standby copies to the originals that the given list creates.
 // The container may have modified that state, but Apply then removes every element that policy does not permit.
 func (s *standby) inherit(changes []Change) (state []Change) {
 	if s == nil || s.state != standbyUnknown {

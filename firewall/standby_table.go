@@ -45,7 +45,8 @@ func standbyChain(c *Chain) *Chain {
 	return out
 }
 
-// standbyRule returns r without logging, or nil if r queues packets: the other rules accept those packets too.
+// standbyRule returns r without its logging. It returns nil if r queues packets for the daemon. The copy does not need such
+// a rule, because its other rules accept the same packets.
 func standbyRule(r *Rule) *Rule {
 	var wire nft.Attrs
 	for _, e := range netlink.Attributes(r.Wire) {
@@ -63,8 +64,8 @@ func standbyRule(r *Rule) *Rule {
 	return &Rule{Text: r.Text, Comment: r.Comment, Sets: r.Sets, Wire: wire, ID: nft.Identify(wire, []byte(r.Comment))}
 }
 
-// holdsState reports whether a set has elements that affect verdicts and are not part of the ruleset. Sets with
-// counters only deduplicate log messages.
+// holdsState reports whether a set has elements that affect verdicts and are not part of the ruleset. That excludes
+// sets with counters, which only serve to deduplicate log messages.
 func holdsState(s *Set) bool { return nft.FilledAtRuntime(s) && !s.Counted }
 
 // copyElements returns the changes that add the elements of the selected sets in one table to the same sets in

@@ -57,6 +57,7 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 		}
 		return got, err
 	}
+	// Another process owns the table, and may have changed its rules to open connections that policy denies.
 	ns.pendingRevocation = true
 	owner, reclaimErr := ns.reclaim(like, owned.Port)
 	if errors.Is(reclaimErr, errOnNode) {
@@ -68,15 +69,16 @@ func (ns *Namespace) take(like *Table) (*Table, error) {
 		ns.takeovers = append(ns.takeovers, takeover)
 		return s.TakeOver(like, ns.features.tableFlags, false)
 	}
+	// The table cannot be recovered. Choose a fallback name and report the takeover, unless an earlier call has done so.
 	if ns.fallback[like.Name] == "" {
 		ns.noteTableName(like, like.Name+"-"+randomName())
 		takeover.Beside = like.Family.String() + " " + ns.fallback[like.Name]
 		takeover.Reason = reclaimErr.Error()
 		ns.takeovers = append(ns.takeovers, takeover)
 	}
-	other := *like
-	other.Name = ns.fallback[like.Name]
-	return s.TakeOver(&other, ns.features.tableFlags, false)
+	substitute := *like
+	substitute.Name = ns.fallback[like.Name]
+	return s.TakeOver(&substitute, ns.features.tableFlags, false)
 }
 
 // noteTableName records the fallback name of a table. An empty fallback means that the table uses its regular name.
