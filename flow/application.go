@@ -11,9 +11,9 @@ type Application struct {
 // for every connection.
 const maxApplicationSeen = 100
 
-// Speaks records the application protocol of an edge and returns the previous value. same reports
-// whether two names may denote the same protocol. If it returns false, the edge keeps its previous
-// protocol.
+// Speaks records the application protocol that was detected on one connection of an edge, and returns the previous value.
+// An empty name in detected means that the detection failed. The function same reports whether two names may denote the
+// same protocol. If the edge already has a protocol and the detected one is different, the edge keeps its protocol.
 func (g *Graph) Speaks(k Key, detected Application, same func(a, b string) bool) (previous Application) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -24,7 +24,7 @@ func (g *Graph) Speaks(k Key, detected Application, same func(a, b string) bool)
 	previous = n.Application
 	known := previous.Name != ""
 	if !known && detected.Name != "" {
-		previous.Seen = 0 // it counted failed detections
+		previous.Seen = 0 // until the first success, Seen counts the failed detections
 	}
 	if known && (detected.Name == "" || !same(previous.Name, detected.Name)) {
 		return previous

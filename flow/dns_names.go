@@ -151,6 +151,7 @@ func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []ne
 	referrers := n.referrersLocked(a.Names[0], now)
 	n.learnTargetsLocked(&a, referrers, now)
 	var touched []netip.Addr
+	// The referrers are the names whose SVCB or HTTPS records lead to the queried name. They get its addresses too.
 	for i, name := range slices.Concat(referrers, a.Names) {
 		pattern := n.patternLocked(name)
 		depth := i - len(referrers) // the position in the CNAME chain; negative for a referrer
@@ -182,9 +183,9 @@ func (n *Names) Learn(a Answer, opens func(netip.Addr) bool, now time.Time) []ne
 	return ordered.Addrs(touched)
 }
 
-// addLocked adds or renews a pair, and returns the addresses that changed. A renewal alone need not
-// be stored and does not change the version, because the pairs of the latest answer are kept beyond
-// their TTL anyway.
+// addLocked adds or renews a pair, and returns the addresses that changed. Renewing a pair does not increase the version,
+// so it causes no write to the store. The stored TTL may then be outdated, which is harmless because the pairs of the
+// latest answer are kept beyond their TTL.
 func (n *Names) addLocked(k namePair, pattern, query string, ttlEnd time.Time) (touched []netip.Addr) {
 	p := n.pairs[k]
 	if p == nil {

@@ -35,7 +35,7 @@ func (n *Names) setQueryLocked(p *nameSpan, query string) {
 		return
 	}
 	if p.query != "" && strings.HasPrefix(query, hintsQuery) {
-		return // a hint does not take a pair from another answer
+		return // the pair is already part of another answer, which takes precedence over an SVCB hint
 	}
 	removeSpan(n.lastAnswer, p.query, p)
 	p.query = query
@@ -73,9 +73,9 @@ func (n *Names) Use(a netip.Addr, now time.Time) {
 	}
 }
 
-// useLocked extends the lifetime of a pair that is used after its TTL, and reports whether it did.
-// The extension is the time since the TTL expired, clamped to [NameFloor, NameCeiling], because a
-// program that has cached an address for long may also be idle for long.
+// useLocked extends the lifetime of a pair that is used after its TTL, and reports whether it did. The extension equals the
+// time since the TTL expired, clamped to [NameFloor, NameCeiling]. It grows in this way because a program that has cached
+// an address for a long time may also leave it unused for a long time.
 func (n *Names) useLocked(p *nameSpan, now time.Time) bool {
 	p.lastUse = n.clock
 	extension := clampTTL(now.Sub(p.ttlEnd))

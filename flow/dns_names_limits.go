@@ -43,25 +43,26 @@ func (n *Names) Fill() float64 {
 	return fill
 }
 
-// makeRoomLocked evicts pairs until another pair of the pattern fits, and returns their addresses.
+// makeRoomLocked evicts pairs until another pair of the pattern fits, and returns their addresses. fits is false if there
+// is still no room when no further pair can be evicted.
 func (n *Names) makeRoomLocked(pattern string) (evicted []netip.Addr, fits bool) {
 	for {
-		var gone []netip.Addr
+		var batch []netip.Addr
 		switch {
 		case n.filled[pattern] >= n.limitOf(pattern):
-			gone = n.evictLocked(pattern)
+			batch = n.evictLocked(pattern)
 		case n.entries+n.costLocked(pattern) <= n.lim.Total:
 			return evicted, true
 		default: // the total limit is reached; names that match no pattern are evicted first
-			gone = n.evictLocked("")
-			if gone == nil && pattern != "" {
-				gone = n.evictLocked(n.largestLocked())
+			batch = n.evictLocked("")
+			if batch == nil && pattern != "" {
+				batch = n.evictLocked(n.largestLocked())
 			}
 		}
-		if gone == nil {
+		if batch == nil {
 			return evicted, false
 		}
-		evicted = append(evicted, gone...)
+		evicted = append(evicted, batch...)
 	}
 }
 

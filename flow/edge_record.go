@@ -27,14 +27,18 @@ func (e *Edge) count(r *Record) {
 	allowedBefore := t.Allowed
 	switch {
 	case r.Event == Usage && t.Allowed == 0 && t.WouldDeny > 0:
-		if t.Unanswered >= t.WouldDeny { // more attempts at a closed port
+		// A Usage record comes from the kernel's counters and has no verdict. All earlier connections passed only because of
+		// mode alert, so assume the same for these. Likewise, if none of those was answered, assume that these were not.
+		if t.Unanswered >= t.WouldDeny {
 			t.Unanswered += n
 		}
-		t.WouldDeny += n // counters carry no verdict, so use the verdict of the first connection
+		t.WouldDeny += n
 	case r.Unanswered && r.Verdict == policy.Allow:
 		t.Unanswered += n
 	case r.Event == Usage:
-		if t.Allowed > 0 || t.Unanswered > 0 { // the port may have been opened since the first attempt
+		// These connections count as allowed even if the earlier ones were unanswered, because the port may have been
+		// opened since.
+		if t.Allowed > 0 || t.Unanswered > 0 {
 			t.Allowed += n
 		}
 	case r.Event == Denied || r.Verdict == policy.Deny:

@@ -58,7 +58,7 @@ type Graph struct {
 	clients  map[End]int   // number of edges by account; see accountOf
 	closed   map[End][]Key // edges that are only attempts at closed ports, by account
 	world    map[groupKey]*hostGroup
-	requests map[groupKey]int // number of edges that are kept apart from each group
+	requests map[groupKey]int // number of edges that are kept apart from each host group; see outside_requests.go
 	dirty    []*graphEntry    // edges that changed since the last call of Dirty, without duplicates
 	removed  map[Key]struct{} // stored edges that were removed since the last call of Dirty
 	stats    Stats
@@ -235,20 +235,25 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 	s := Sighting{Key: key}
 	n, at := g.entryLocked(key, r.isRequest())
 	s.Folded = at != key
-	if s.Folded && r.isRequest() { // see [Edge.withoutHosts]
+	if s.Folded && r.isRequest() {
+		// The edge aggregates many hosts, and generated rules allow the addresses that it records. A request still awaits a
+		// decision, so its addresses must not be recorded there.
 		anonymous := *r
 		anonymous.Client = netip.Addr{}
 		anonymous.Server = netip.Addr{}
 		r = &anonymous
 	}
-	if n != nil && r.Activity > 0 && n.end(r).Allowed+n.end(r).WouldDeny > 0 { // an open socket of an edge that this end has reported
-		g.refreshLocked(n, r, client, server, via)
-		return s, false
-	}
-	if n != nil && r.Late && n.end(r).Heard >= r.Time.UnixNano() {
-		return s, false
-	}
-	if n == nil {
+	if n != nil {
+		tally := n.end(r)
+		fromOpenSocket := r.Activity > 0
+		if fromOpenSocket && tally.Allowed+tally.WouldDeny > 0 { // this end has already counted the connection
+			g.refreshLocked(n, r, client, server, via)
+			return s, false
+		}
+		if r.Late && tally.Heard >= r.Time.UnixNano() { // the log has not missed the record after all
+			return s, false
+		}
+	} else {
 		if r.Event == Usage {
 			return s, false
 		}
@@ -274,15 +279,22 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 		s.New = true
 	}
 	s.First = n.First
-	if after := n.shape(); after != before {
-		g.news++
-		if after.unanswered && !before.unanswered {
-			account := accountOf(at)
-			g.closed[account] = append(g.closed[account], at)
-		}
-	}
+	g.noteShapeLocked(at, before, n.shape())
 	g.markDirtyLocked(n)
 	return s, true
+}
+
+// noteShapeLocked compares the shapes of an edge before and after a record. It counts a difference as news, and remembers
+// an edge that has become an attempt at a closed port, because such edges are evicted first.
+func (g *Graph) noteShapeLocked(k Key, before, after shape) {
+	if after == before {
+		return
+	}
+	g.news++
+	if after.unanswered && !before.unanswered {
+		account := accountOf(k)
+		g.closed[account] = append(g.closed[account], k)
+	}
 }
 
 // refreshLocked records that a known edge has an open connection.

@@ -14,9 +14,10 @@ func (g *Graph) SetBack(now time.Time) {
 	}
 }
 
+// setBack caps the timestamps of the edge at now, and reports whether any of them changed.
 func (e *Edge) setBack(now time.Time) (changed bool) {
 	for _, at := range []*time.Time{&e.First, &e.Last} {
-		changed = notAfter(at, now) || changed
+		changed = capTime(at, now) || changed
 	}
 	for _, t := range []*Tally{&e.AtClient, &e.AtServer} {
 		changed = changed || t.Heard > now.UnixNano()
@@ -30,7 +31,8 @@ func (e *Edge) setBack(now time.Time) (changed bool) {
 	return e.Times.setBack(now) || changed
 }
 
-func notAfter(at *time.Time, now time.Time) bool {
+// capTime sets *at to now if it is later, and reports whether it did.
+func capTime(at *time.Time, now time.Time) bool {
 	if !at.After(now) {
 		return false
 	}
@@ -40,14 +42,14 @@ func notAfter(at *time.Time, now time.Time) bool {
 
 func (l *Earliest[T]) setBack(now time.Time) (changed bool) {
 	for i := range l.Items {
-		changed = notAfter(&l.Items[i].At, now) || changed
+		changed = capTime(&l.Items[i].At, now) || changed
 	}
 	l.sort()
 	return changed
 }
 
 func (o *Occasions) setBack(now time.Time) (changed bool) {
-	latest := now.UnixNano() / int64(occasion)
+	latest := now.UnixNano() / int64(useInterval)
 	for i, n := range *o {
 		if n > latest {
 			(*o)[i] = latest

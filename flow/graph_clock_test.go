@@ -22,7 +22,7 @@ func TestClockJumps(t *testing.T) {
 				return g.Edges()[0]
 			}
 			for i := range 5 {
-				see(morning.Add(ahead+time.Duration(i)*occasion), false)
+				see(morning.Add(ahead+time.Duration(i)*useInterval), false)
 			}
 			started := map[identity.Service]bool{web.Workload.Service: true}
 			if _, each := ProgressOf(g.Edges(), started, morning); each[0].Ready || each[1].Ready {

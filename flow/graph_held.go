@@ -69,7 +69,7 @@ func (g *Graph) Decide(k Key, d Decision) bool {
 	defer g.mu.Unlock()
 	n := g.edges[k]
 	if n == nil {
-		n, _ = g.createLocked(k, true) // a decision is kept apart, like a request
+		n, _ = g.createLocked(k, true) // like a request, the edge must not be merged with those of other outside hosts
 	}
 	if n == nil {
 		return false

@@ -16,9 +16,9 @@ const identityDelay = 30 * time.Second
 // address, the backends of a Service, and the current names of services.
 type Naming struct {
 	View *identity.View
-	// History must be set if the result replaces the stored edge. Because that cannot be undone,
-	// only allowed edges are then renamed, and only to the workload that had the address at the
-	// time. Without History, an address may also become a node or the API server.
+	// History must be set if the result replaces the stored edge. Such a replacement cannot be undone, so setting History
+	// makes renaming cautious: only allowed edges are renamed, and only to the workload that had the address at the time.
+	// If History is nil, an address may also be renamed to a node or the API server.
 	History *identity.Index
 	Heirs   func() Heirs // if nil, the service names of earlier versions are kept
 }

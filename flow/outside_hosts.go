@@ -55,7 +55,7 @@ func (g *Graph) addLocked(k Key) (n *graphEntry, folded bool) {
 		}
 		return n, false
 	}
-	if id.named { // too many names are treated as the whole internet, so merge the unnamed addresses too
+	if id.named { // the merged edge stands for the whole internet, so it also replaces the group of hosts without a name
 		g.mergeGroupLocked(id.wide, g.groupLocked(groupKey{wide: id.wide}))
 	}
 	return g.mergeGroupLocked(id.wide, grp), true

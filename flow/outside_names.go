@@ -76,8 +76,9 @@ func (g *Graph) noteNamesLocked(addr Key, lookups [][]string, at time.Time) {
 // observeNames records a connection to an outside host once for each of the host's names.
 func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server identity.Peer) (first Sighting, ok bool) {
 	g.renameLocked(addr, keys[0])
-	// The kernel logs each address and port only once a minute, so a call by a second name may appear only in the
-	// counters.
+	// The kernel logs each address and port only once a minute, so a call by a second name of the same host may appear only
+	// as a Usage record. Usage creates no edge. If another name of the host is allowed, the record is therefore treated as
+	// an allowed new connection for each name that has no edge yet.
 	isAllowed := func(k Key) bool { return g.edges[k] != nil && g.edges[k].Allowed() }
 	repeated := r.Event == Usage && r.Count > 0 && slices.ContainsFunc(keys, isAllowed)
 	for i, k := range keys {
@@ -133,7 +134,7 @@ func (g *Graph) renameLocked(addr, name Key) {
 	}
 	old = g.edges[addr]
 	if old == nil {
-		return // adding the named edge has merged the address's group
+		return // creating the named edge exceeded a limit, so the address's edge was merged with its group
 	}
 	old.SetHold(Hold{}) // it is reviewed again under its name
 	n.absorb(&old.Edge, g.lim)

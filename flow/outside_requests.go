@@ -2,8 +2,10 @@ package flow
 
 import "net/netip"
 
-// A request with an outside host, or a decision on one, is kept apart from the host's group. In the group it would add
-// its address to an allowed edge, or cause the group to be merged into an edge with the whole internet.
+// A request is an edge that a user must decide on before generated policies allow it. If one of its ends is an outside
+// host, it is kept apart from that host's [hostGroup], and so is an edge with a decision. As a member of the group, it
+// could widen policies without a decision: its address could be merged into an allowed edge, or it could push the group
+// over its limit, which merges the group into one edge with the whole internet.
 
 // entryLocked returns the edge under which key k is kept, or nil, and the key of that edge.
 func (g *Graph) entryLocked(k Key, request bool) (*graphEntry, Key) {
@@ -29,7 +31,7 @@ func (g *Graph) createLocked(k Key, request bool) (n *graphEntry, folded bool) {
 	return n, k == k.Wide()
 }
 
-// releaseLocked frees the place of an edge that was kept apart.
+// releaseLocked decrements the count in g.requests if a removed edge was kept apart.
 func (g *Graph) releaseLocked(n *graphEntry) {
 	if !n.apart {
 		return

@@ -91,10 +91,10 @@ func ProgressOf(edges []Edge, started map[identity.Service]bool, now time.Time) 
 // sample accumulates a Progress.
 type sample struct {
 	Progress
-	uses  uint64              // connections, and exchanges on long-lived ones
-	few   [maxRareUses]weight // connections per use of the edges that were used once, twice, and so on
-	fresh []fresh             // one entry for each edge that counts
-	runs  map[Member]bool
+	uses      uint64              // connections, and exchanges on long-lived ones
+	rare      [maxRareUses]weight // connections per use of the edges that were used once, twice, and so on
+	firstUses []firstUse          // one entry for each edge that contributes to Unseen
+	runs      map[Member]bool
 
 	isClient bool // the service has outgoing edges
 	started  bool // it used one of them while starting
@@ -113,13 +113,14 @@ func (w *weight) add(calls float64) {
 // upperBound returns the sum plus z standard deviations.
 func (w weight) upperBound(z float64) float64 { return w.sum + z*math.Sqrt(w.squares+1) }
 
-// fresh has the time at which an edge was first seen, and its connections per use.
-type fresh struct {
+// firstUse has the time at which an edge was first seen, and its connections per use.
+type firstUse struct {
 	first time.Time
 	calls float64
 }
 
-// add counts an edge. DNS counts only for the resolver, because its clients need no rule for it.
+// add counts an edge. serves is true if the sample's service is the server of the edge. DNS connections count only for the
+// resolver, because its clients need no rule for them.
 func (s *sample) add(e *Edge, now time.Time, serves bool) {
 	if e.First.After(minValidTime) && !e.First.After(now) { // ignore times from a wrong clock
 		if s.Since.IsZero() || e.First.Before(s.Since) {
@@ -141,21 +142,21 @@ func (s *sample) add(e *Edge, now time.Time, serves bool) {
 	if e.Activity > 0 { // a connection pool opens its connections once and keeps using them
 		open := uint64(max(e.Last.Sub(e.First), 0))
 		calls = max(calls, e.Activity, open/uint64(idleUse))
-		times = max(times, min(calls, open/uint64(occasion)))
+		times = max(times, min(calls, open/uint64(useInterval)))
 	}
 	s.uses += calls
 	if times == 1 {
 		s.Once++
 	}
 	if e.Early && times == 1 {
-		return // start-only edges are covered by StartSeen
+		return // an edge that is used only at startup does not affect Unseen, because readiness requires StartSeen anyway
 	}
 	callsPerUse := 1.0
 	if times <= maxRareUses {
 		callsPerUse = float64(calls) / float64(times)
-		s.few[times-1].add(callsPerUse)
+		s.rare[times-1].add(callsPerUse)
 	}
-	s.fresh = append(s.fresh, fresh{first: e.First, calls: callsPerUse})
+	s.firstUses = append(s.firstUses, firstUse{first: e.First, calls: callsPerUse})
 }
 
 // times returns the number of intervals in which an edge was used, at most maxRareUses+1. For edges of earlier versions it
@@ -205,21 +206,23 @@ func (s *sample) finish(now time.Time) Progress {
 
 // unseen returns an upper bound on the number of calls that used an edge not known before.
 func (s *sample) unseen(now time.Time) float64 {
-	var few, late weight
-	parts := 0.0 // 1 + 1/2 + 1/3: in a logarithmic series, edges with n uses are 1/n as common as those with one
-	for i, w := range s.few {
-		few.sum += w.sum
-		few.squares += w.squares
-		parts += 1 / float64(i+1)
+	var rare, late weight
+	// In a logarithmic series, edges with n uses are 1/n as common as those with one. Dividing the weight of all rare edges
+	// by 1 + 1/2 + 1/3 therefore gives a second estimate of the weight of the edges with one use.
+	harmonicSum := 0.0
+	for i, w := range s.rare {
+		rare.sum += w.sum
+		rare.squares += w.squares
+		harmonicSum += 1 / float64(i+1)
 	}
 	half := s.Since.Add(now.Sub(s.Since) / 2)
-	for _, f := range s.fresh {
+	for _, f := range s.firstUses {
 		if f.first.After(half) {
 			late.add(f.calls)
 		}
 	}
-	fromSingleUses := s.few[0].upperBound(1.5)
-	fromRareUses := few.upperBound(2) / parts
+	fromSingleUses := s.rare[0].upperBound(1.5)
+	fromRareUses := rare.upperBound(2) / harmonicSum
 	fromSecondHalf := 2 * late.upperBound(0.5)
 	return max(fromSingleUses, fromRareUses, fromSecondHalf)
 }

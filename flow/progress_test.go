@@ -49,7 +49,7 @@ func landscape(r *rand.Rand) (uses []*use, lateStart float64) {
 			}
 			for range maxRareUses + 1 {
 				u.times = append(u.times, at)
-				at += occasion.Seconds() + r.ExpFloat64()/u.rate
+				at += useInterval.Seconds() + r.ExpFloat64()/u.rate
 			}
 			// The first start of a late client is not observed.
 			u.Early = (i > 0 || lateStart == 0) && (u.start || u.times[0] < startupPeriod.Seconds())

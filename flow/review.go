@@ -135,8 +135,9 @@ func (r *reviewer) suspicion(e *Edge) string {
 	return ""
 }
 
-// scanned returns the number of ports of an edge's server that its client has called. If the server's end reports, only
-// the ports that it has confirmed count: the others may turn out to be closed, and a hold is not withdrawn.
+// scanned returns the number of ports of an edge's server that its client has called. If the server's end has reported
+// this edge, only the ports that it has confirmed as open are counted. The other ports may still turn out to be closed,
+// and a hold that was based on them could not be withdrawn.
 func (r *reviewer) scanned(e *Edge) int {
 	p := pair{e.Client, e.Server}
 	if e.AtServer.Allowed > 0 {
@@ -145,9 +146,9 @@ func (r *reviewer) scanned(e *Edge) int {
 	return r.ports[p]
 }
 
-// followsEndpoints reports whether an edge is the call of a controller to a backend of a Service, on that Service's
-// port. A client that has watched the API server since it started gets such addresses from there, whenever a route or
-// a target is added.
+// followsEndpoints reports whether a controller called a pod directly, on a port that is behind a Service. A controller
+// is a client that has called the API server since it started, such as an ingress controller or a scraper. Such calls are
+// normal for it, because it reads the pods' addresses from the API server whenever a route or a target is added.
 func (r *reviewer) followsEndpoints(e *Edge) bool {
 	return r.habits[e.Client].controller && r.bypassesService(e)
 }
@@ -157,8 +158,8 @@ func (r *reviewer) bypassesService(e *Edge) bool {
 	return len(e.VIPs.Items) == 0 && r.behindService[target{e.Server, e.Protocol, e.Port}]
 }
 
-// prefersServices reports whether a client normally calls pods through their Services. For a client with no habit either
-// way, the habit of all clients applies.
+// prefersServices reports whether a client normally calls pods through their Services. If the client has made neither
+// kind of call regularly, the behavior of all clients together decides.
 func (r *reviewer) prefersServices(client End) bool {
 	h := r.habits[client]
 	if h.viaService == 0 && h.bare == 0 {

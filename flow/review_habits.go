@@ -13,7 +13,7 @@ type reviewer struct {
 	byClient      map[End][]*Edge
 	callers       map[End]map[string]bool // namespaces that call a server
 	ports         map[pair]int            // number of called ports that can be part of a scan
-	unconfirmed   map[pair]int            // those of ports that only the client's end has reported
+	unconfirmed   map[pair]int            // number of called ports for which the server's end has reported no allowed connection
 	sendsUDP      map[pair]bool           // the client sends UDP requests to the server
 	behindService map[target]bool         // ports that are behind a Service
 	since         map[End]time.Time       // when a service was first seen, at either end
@@ -40,10 +40,11 @@ type target struct {
 // habits describes how a client usually calls servers. Calls that only a single workload made, long after its start, do
 // not count.
 type habits struct {
-	viaService, bare int  // number of edges to pods behind a Service that use the Service, and that use the pod's address
-	unnamed          bool // calls outside hosts by their addresses
-	resolves         bool // makes DNS queries
-	controller       bool // calls the Kubernetes API server from its start
+	viaService int  // number of edges that go through a Service
+	bare       int  // number of edges that go to a pod's own address, although the port is behind a Service
+	unnamed    bool // calls outside hosts by their addresses
+	resolves   bool // makes DNS queries
+	controller bool // calls the Kubernetes API server from its start
 }
 
 func newReviewer(edges []Edge, v *identity.View) *reviewer {

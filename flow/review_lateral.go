@@ -52,6 +52,7 @@ func (r *reviewer) lateral(e *Edge) string {
 		since, known := r.relations.since[pair{client, server}]
 		return known && since.Before(cutoff)
 	}
+	// related reports whether the service o links the client to the server.
 	related := func(o End) bool {
 		if calls(o, e.Client) && calls(o, e.Server) {
 			return true
@@ -63,16 +64,18 @@ func (r *reviewer) lateral(e *Edge) string {
 	}
 	callees := r.relations.callees[e.Client]
 	firstCall := !slices.ContainsFunc(callees, func(o End) bool { return calls(e.Client, o) })
-	if !firstCall && (slices.ContainsFunc(callees, related) || slices.ContainsFunc(r.relations.callers[e.Client], related)) {
+	callers := r.relations.callers[e.Client]
+	if !firstCall && (slices.ContainsFunc(callees, related) || slices.ContainsFunc(callers, related)) {
 		return ""
 	}
-	users := 0
+	establishedClients := 0
 	for _, o := range r.relations.callers[e.Server] {
 		if calls(o, e.Server) {
-			users++
+			establishedClients++
 		}
 	}
-	if users == 0 || 2*users >= len(r.relations.callees) { // the server is new, or shared by most services
+	allClients := len(r.relations.callees)
+	if establishedClients == 0 || 2*establishedClients >= allClients { // the server is new, or shared by most services
 		return ""
 	}
 	if firstCall {

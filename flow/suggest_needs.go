@@ -109,16 +109,17 @@ func (s *suggester) needs(svc identity.Service, dir policy.Direction) []need {
 	return withoutCovered(out)
 }
 
-// addEdges adds the needs of a service's edges. why is set if another service inherits them.
+// addEdges adds the needs of a service's edges to set. If set belongs to another service that inherits these needs, why is
+// the reason for that; otherwise it is zero.
 func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direction, why reason) {
-	few := s.fewOutside(svc, dir)
+	canListAddrs := s.fewOutside(svc, dir)
 	nodes := s.nodeGroups(svc, dir)
 	replaced := s.addAnswers(set, svc, dir)
 	for _, e := range s.edgesOf(svc, dir) {
 		if s.builtIn(e, dir) || !s.canExpress(e) || replaced[e] {
 			continue
 		}
-		for _, end := range s.peerEnds(e, dir, few) {
+		for _, end := range s.peerEnds(e, dir, canListAddrs) {
 			_, isNode := end.NodeName()
 			fromOwnNode := dir == policy.Ingress && s.isOwnNodeCall(e)
 			if isNode || fromOwnNode {
@@ -139,7 +140,7 @@ func (s *suggester) addEdge(set needSet, k needKey, e *Edge, dir policy.Directio
 		selector = g.Selector
 	}
 	n := set.add(k, portOf(e))
-	if portOf(e) == (ports{identity.UDP, 53}) && !s.ObservedOnly { // see longAnswers
+	if portOf(e) == (ports{identity.UDP, 53}) && !s.ObservedOnly { // a truncated DNS response is requested again over TCP
 		set.add(k, ports{identity.TCP, 53})
 	}
 	n.selector = selector

@@ -7,8 +7,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// nodePorts describes the ports that nodes forward. The peer that each end of such a connection sees depends on whether it
-// runs on the entry node, so the edges of one placement do not cover the next.
+// nodePorts describes the ports that nodes forward to pods. The entry node of such a connection is the node that the
+// client calls. Which peer the client and the server see depends on whether they run on that node. The observed edges
+// therefore do not cover the same connection after a pod has moved.
 type nodePorts struct {
 	forwarded map[servicePort]bool        // ports whose clients may appear as the entry node
 	backends  map[ports][]servicePort     // by node port
@@ -82,8 +83,9 @@ func (s *suggester) mayBeForwarded(e *Edge) bool {
 	})
 }
 
-// isOwnNodeCall reports whether the server's own node called it through a Service that has a node port. The call comes from
-// another node once the pod moves. Unlike a probe, it is masqueraded, so the edge has the node's address.
+// isOwnNodeCall reports whether the server's own node called it through a Service that has a node port. Such a call needs a
+// rule, because it will come from another node once the pod moves. It can be told from a probe by the node's address in
+// e.Addrs, which is recorded only for masqueraded connections.
 func (s *suggester) isOwnNodeCall(e *Edge) bool {
 	_, behindNodePort := s.forwarded[servicePort{e.Server.Service, portOf(e)}]
 	return behindNodePort && e.Client.Kind == identity.Node && len(e.Addrs.Items) > 0 && !s.ObservedOnly
@@ -94,8 +96,9 @@ func (s *suggester) isNodePort(key identity.VIPKey) bool {
 	return len(s.backends[ports{key.Protocol, key.Port}]) > 0 && !slices.Contains(s.view.PortsOf(key.Addr), key)
 }
 
-// addOtherPlacements adds the needs that a pod's calls to node ports have once the pods run elsewhere. At its own node
-// the client calls the backend, and at another one that node. The server sees the client only if it runs on that node.
+// addOtherPlacements adds the needs that keep a pod's calls to node ports working after the pods have moved. If the client
+// calls its own node, its peer is the backend; if it calls another node, its peer is that node. The server sees the client
+// as its peer only if the server runs on the called node.
 func (s *suggester) addOtherPlacements(set needSet, svc identity.Service, dir policy.Direction) {
 	if s.ObservedOnly {
 		return

@@ -11,8 +11,9 @@ const (
 var portPerAllocation = inferred("nomad-port",
 	"Nomad picks a new port for each allocation; map it to a fixed one with `to`, unless it is static.")
 
-// scheduledPorts returns the edges to ports that Nomad chose. A task listens on such a port unless its job maps the port
-// to a fixed one. A static port looks the same until a second allocation has used it.
+// scheduledPorts returns the edges to ports that Nomad chose dynamically. A task listens on such a port unless its job maps
+// the port to a fixed one. A static port in the same range cannot be told from a dynamic one at first. It is recognized
+// once the edge has been served by a second allocation.
 func scheduledPorts(edges []*Edge, v *identity.View) (out []*Edge) {
 	type group struct {
 		service  identity.Service

@@ -19,7 +19,8 @@ const maxListedAddresses = 8
 
 // peerEnds returns the peers that an edge needs a rule for, usually just its other end. Outside
 // clients are allowed by address. A host that the client looked up in DNS is allowed by name.
-func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool) []End {
+// canListAddrs is the result of [suggester.fewOutside].
+func (s *suggester) peerEnds(e *Edge, dir policy.Direction, canListAddrs func(*Edge) bool) []End {
 	end := peerEnd(e, dir)
 	switch {
 	case end.Kind != identity.World || s.mayBeWorkload(e, dir):
@@ -40,7 +41,7 @@ func (s *suggester) peerEnds(e *Edge, dir policy.Direction, few func(*Edge) bool
 	if len(out) > 0 {
 		return out
 	}
-	if end.Addr.IsValid() && few(e) {
+	if end.Addr.IsValid() && canListAddrs(e) {
 		return []End{end}
 	}
 	if s.ObservedOnly {
@@ -108,8 +109,9 @@ func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(
 	return func(e *Edge) bool { return addrs[portOf(e)] <= maxListedAddresses }
 }
 
-// mayBeWorkload reports whether the peer of an edge is an address that is excluded from the network "world", or lies next
-// to a workload of the edge's own service. It gets a rule for the address itself.
+// mayBeWorkload reports whether the peer of an edge, which is recorded as an outside address, may be an unknown workload.
+// That is the case if the network "world" excludes the address, or if it is in the neighborhood of a workload of the
+// edge's own service. Such a peer always gets a rule for its exact address.
 func (s *suggester) mayBeWorkload(e *Edge, dir policy.Direction) bool {
 	a := peerEnd(e, dir).Addr
 	own := e.Server.Service

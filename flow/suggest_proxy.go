@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// askProxy offers the role of a proxy, whose backends change with its routes. The role widens only its egress: a
-// backend with a policy must still admit it, so each team changes only its own policy.
+// askProxy asks whether a service is a proxy, whose backends change with its routes. If it is, only the proxy's egress is
+// widened. A backend with a policy must still admit the proxy, so each team changes only its own policy.
 func (s *suggester) askProxy(svc identity.Service) []question {
 	sign := s.signOfProxy(svc)
 	if sign == "" {
@@ -32,8 +32,8 @@ func (s *suggester) askProxy(svc identity.Service) []question {
 	}}
 }
 
-// signOfProxy returns a sentence with the reason to ask whether a service is a proxy, or "" if there is none. The user
-// may give the role to any service.
+// signOfProxy returns a sentence with the reason to ask whether a service is a proxy, or "" if there is none. An answer
+// also counts as a reason, so that the user can declare any service a proxy.
 func (s *suggester) signOfProxy(svc identity.Service) string {
 	if parents := s.RouteParents[svc]; len(parents) > 0 {
 		return "It serves the routes of " + count.List(parents, 3) + "."

@@ -44,7 +44,7 @@ func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question 
 	nobody := choice{name: "nobody", effect: "no outside client, not even these", replaces: true}
 	switch {
 	case s.forwarded[servicePort{svc, p}]:
-		// Whether a client keeps its address depends on the node of the pod, so no list of addresses holds.
+		// Whether a client keeps its address depends on the node of the pod, so a list of addresses cannot be offered.
 		q.text += " Nodes forward its clients under their own address; to admit single addresses, set externalTrafficPolicy: Local."
 		outside.needs = append(outside.needs, need{peer: anyNode, ports: []ports{p}, reason: public})
 		nobody.effect = "nobody through a node port or load balancer, not even these"
@@ -105,8 +105,8 @@ func (s *suggester) clientAddrs(e *Edge) []netip.Addr {
 	})
 }
 
-// arePublic reports whether the clients show that the port is public: they come from more networks of the internet than
-// a policy would list, or have more addresses there than are recorded.
+// arePublic reports whether the clients show that the port is public. They do if they come from more public networks than
+// a policy would list. They also do if there were too many clients to record, and all recorded ones have public addresses.
 func (c outsideClients) arePublic() bool {
 	networks := map[netip.Prefix]bool{}
 	for _, a := range c.addrs {

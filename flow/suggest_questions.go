@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// questionKinds has a function for each kind of question, which returns the questions about one service. A kind needs
-// nothing else: the commands, the summary and the recording of answers work for all of them.
+// questionKinds has a function for each kind of question, which returns the questions about one service. To add a kind,
+// add its function here: the commands, the summary and the recording of answers work for all of them.
 var questionKinds = []func(*suggester, identity.Service) []question{
 	(*suggester).askPublished,
 	(*suggester).askShared,
@@ -31,8 +31,8 @@ type question struct {
 	required bool   // see api.Question
 	assumed  string // see api.Question
 
-	id     string // set by questionsOf, like answer
-	answer string
+	id     string // set by questionsOf
+	answer string // the name of the choice; set by questionsOf, and empty if the question is unanswered
 }
 
 // choice is an answer and its rules.
@@ -120,7 +120,7 @@ func (s *suggester) noteQuestions(suggestion *Suggestion) {
 		if q.answer != "" {
 			answers[q.id] = q.answer
 		}
-		if s.ObservedOnly { // it leaves nothing to decide
+		if s.ObservedOnly { // no questions are asked, because all choices that widen a rule are excluded
 			if q.answer == "" {
 				delete(answers, q.id)
 			}

@@ -137,6 +137,6 @@ func portChanged(edges []*Edge) bool {
 	}
 	oldest := slices.MinFunc(edges, func(a, b *Edge) int { return a.Last.Compare(b.Last) })
 	return slices.ContainsFunc(edges, func(e *Edge) bool {
-		return e.First.Sub(oldest.Last) > occasion || e.Servers.Items[0].What != oldest.Servers.Items[0].What
+		return e.First.Sub(oldest.Last) > useInterval || e.Servers.Items[0].What != oldest.Servers.Items[0].What
 	})
 }

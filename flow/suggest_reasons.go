@@ -35,7 +35,7 @@ func wider(name, text string) reason { return reason{basis: api.BasisWider, name
 // remark returns a reason that only explains how observed traffic is written.
 func remark(text string) reason { return reason{text: text} }
 
-// The reasons without a comment.
+// These reasons are so common that the YAML has no comment for them.
 var (
 	releaseTracks = inferredWithoutComment("tracks", "a peer behind a Service includes its future release tracks.")
 	nodeGroup     = inferredWithoutComment("nodes", "a node stands for all nodes of its role, because nodes are replaced.")
@@ -74,7 +74,8 @@ func (r reason) and(o reason) reason {
 	return r
 }
 
-// sentence returns the text as a sentence of its own. That of an inferred reason continues simulate.InferredMark.
+// sentence returns the text as a sentence of its own. The text of a marked reason begins in lower case, because it is
+// written to follow simulate.InferredMark, so sentence capitalizes it.
 func (r reason) sentence() string {
 	if r.text == "" || !r.hasMark() {
 		return r.text
@@ -102,6 +103,7 @@ func (n *need) describe(svc identity.Service, dir policy.Direction, ofPeer reaso
 		add(why, n.portNames(), n.edges)
 		return out
 	}
+	// The need is for observed traffic, but its ports may have different bases. Each basis gets its own proposed rule.
 	byBasis := map[string]*need{api.BasisObserved: {}, api.BasisAccepted: {}, api.BasisInferred: {}}
 	for _, p := range n.ports {
 		edges := filter(n.edges, func(e *Edge) bool { return portOf(e) == p })
@@ -119,7 +121,8 @@ func (n *need) describe(svc identity.Service, dir policy.Direction, ofPeer reaso
 	return out
 }
 
-// basisOf returns the basis of one port of an observed need. Only the TCP port of DNS can lack an edge.
+// basisOf returns the basis of one port of an observed need. edges are the edges to that port. The list is
+// empty only for TCP port 53, which is inferred from DNS queries over UDP.
 func basisOf(edges []*Edge) string {
 	switch {
 	case len(edges) == 0:

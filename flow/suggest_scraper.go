@@ -9,8 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// askScraper offers the role of a scraper to a client that calls most services. The role widens only its egress: a
-// target with a policy must still admit it.
+// askScraper asks whether a client that calls most services is a scraper. If it is, only the scraper's egress is widened.
+// A target with a policy must still admit the scraper.
 func (s *suggester) askScraper(svc identity.Service) []question {
 	if !s.clients[svc] || s.signOfProxy(svc) != "" {
 		return nil

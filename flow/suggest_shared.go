@@ -20,8 +20,8 @@ const calledByMost = "Most services call it, so every pod may."
 // sharedServices are the services that any new service may also talk to, such as metrics scrapers and trace
 // collectors. Traffic only suggests that, so each of them leads to a question.
 type sharedServices struct {
-	servers map[servicePort]bool // ports that most clients or several namespaces call
-	clients map[identity.Service]bool
+	servers map[servicePort]bool      // ports that most clients or several namespaces call
+	clients map[identity.Service]bool // services that call most servers
 }
 
 // servicePort is one port of one service.

@@ -14,7 +14,8 @@ import (
 // minRangePorts is the number of ports above which adjacent ones are merged into a range.
 const minRangePorts = 16
 
-// side is one direction of a policy. If it is both silent and lost, it must be left open.
+// side is one direction of a policy. If it is both silent and lost, it has traffic but no rule for it, so the policy must
+// not isolate it.
 type side struct {
 	rules    []policy.Rule
 	proposed []api.ProposedRule

@@ -14,9 +14,9 @@ type trackGroup struct {
 	id string // equal for Services with the same generalized selector
 }
 
-// findTracks groups services by the Kubernetes Services in front of them. Services are
-// interchangeable if they are versions of one application, or if all of them received calls through
-// that Service. It is not enough that a Service selects a whole chart, for example for metrics.
+// findTracks groups services by the Kubernetes Service in front of them. The services of a group are interchangeable if
+// they are versions of one application, or if each of them received calls through that Kubernetes Service. Being selected
+// by it is not enough, because a Kubernetes Service may select all pods of a chart, for example to collect metrics.
 func (s *suggester) findTracks() {
 	for _, ks := range s.view.Services {
 		name := ks.Namespace + "/" + ks.Name

@@ -41,12 +41,13 @@ func (e *Edge) Requested() bool {
 	return e.Denied()+e.WouldDeny()+e.AtClient.Waived+e.AtServer.Waived > 0
 }
 
-// waived reports whether one end has seen the edge pass, and only with waivers.
+// waived reports whether, at one of its ends, every connection that passed had a waiver.
 func (e *Edge) waived() bool { return e.AtClient.onlyWaived() || e.AtServer.onlyWaived() }
 
 func (t Tally) onlyWaived() bool { return t.Waived > 0 && t.Waived >= t.Allowed }
 
-// isRequest reports whether the edge has a decision, or consists of requests only.
+// isRequest reports whether the edge is allowed only if a user accepts it. That is the case if it already has a decision,
+// or if no lasting rule allowed any of its connections.
 func (e *Edge) isRequest() bool {
 	if !e.Decision.At.IsZero() {
 		return true
