@@ -23,18 +23,19 @@ type Dispute struct {
 // case that all are granted, it returns the claim's own slice.
 func (c *Claims) grantedAddrs(cl *claim) (out []netip.Addr, first *Dispute) {
 	for i, a := range cl.addrs {
-		switch d := c.disputeOf(cl, a); {
-		case d != nil && first == nil: // the list is copied only from the first dispute on
-			first = d
-			out = slices.Clone(cl.addrs[:i])
-		case d == nil && first != nil:
-			out = append(out, a)
+		first = c.disputeOf(cl, a)
+		if first == nil {
+			continue
 		}
+		out = slices.Clone(cl.addrs[:i])
+		for _, later := range cl.addrs[i+1:] {
+			if c.disputeOf(cl, later) == nil {
+				out = append(out, later)
+			}
+		}
+		return out, first
 	}
-	if first == nil {
-		return cl.addrs, nil
-	}
-	return out, first
+	return cl.addrs, nil
 }
 
 // disputeOf returns the reason why an address is not granted, or nil if it is.

@@ -116,6 +116,9 @@ func (c *Claims) checkRanges(node string, a netip.Addr) (foreign *block, ok bool
 			}
 		}
 	}
-	// Outside all ranges, only a node that declares none may claim addresses.
-	return foreign, foreign == nil && len(c.claimants[node].blocks) == 0
+	if foreign != nil {
+		return foreign, false
+	}
+	// The address is in no range that decides its owner. Only a node that declares no ranges may claim such an address.
+	return nil, len(c.claimants[node].blocks) == 0
 }

@@ -11,8 +11,9 @@ import (
 	"unique"
 )
 
-// Claims decides which workload owns an address when several nodes claim it. Neither a compromised node nor a delayed
-// message of a former owner may gain the permissions of another node's workload by claiming its address. The rules are:
+// Claims decides which workload owns an address when several nodes claim it. A false claim must not gain the permissions
+// of another node's workload, whether it comes from a compromised node or from a delayed message of the address's former
+// owner. The rules are:
 //   - This node's claims for its own workloads always win.
 //   - A node that declares ranges gets only addresses in them, and no other node does. Of two overlapping
 //     ranges, one that was known at least a minute earlier wins; otherwise both are ignored.

@@ -55,9 +55,10 @@ func (c *clock) next(after Timestamp) Timestamp {
 	case after.Time().Sub(now) < time.Minute:
 		return after + 1
 	}
-	// The given timestamp comes from a clock that is far ahead. If each write only incremented it, the node with more
-	// writes would win instead of the node with the later write. The low 32 bits, which span about a minute, therefore
-	// carry the real time.
+	// The given timestamp comes from a clock that is far ahead, and the result must still be later. If each write only
+	// incremented it, a conflict between two nodes would be won by the node that wrote more often, not by the node that
+	// wrote last. The result therefore keeps the high bits of the given timestamp, and has the current time in milliseconds
+	// in its low 32 bits. Changing those bits moves a timestamp by at most about a minute.
 	const lowBits = 1<<32 - 1
 	t := (after &^ lowBits) | (Timestamp(now.UnixMilli()) & lowBits)
 	if t+(1<<counterBits) <= after { // the low bits have wrapped around, so carry into the high bits

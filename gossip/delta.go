@@ -26,8 +26,8 @@ type Contents struct {
 	Entries []Entry
 }
 
-// delta returns the latest change and those since a time, as far as they fit into limit bytes. It returns nil if not
-// even the latest fits.
+// delta returns a Delta with the latest change, and with as many earlier changes as fit into limit bytes. It goes back no
+// further than the time since. It returns nil if not even the latest change fits.
 func (ns *NodeState) delta(limit int, since time.Time) *Delta {
 	d := &Delta{Head: ns.head, From: ns.head.Version.Seq}
 	size := headSize + len(ns.head.Owner)
@@ -122,7 +122,8 @@ func (ns *NodeState) replace(c *Contents, key ed25519.PublicKey) ([]Entry, error
 		}
 		next.put(e.Key, e.Value)
 	}
-	// A mismatch proves forgery only if all buckets were replaced: the others may have changed since the request.
+	// A result that does not match the signed head proves forgery only if all buckets were replaced. Otherwise the owner may
+	// have changed one of the other buckets since this node made its request.
 	mismatch := ErrGap
 	if replaced == allBuckets {
 		mismatch = ErrForged

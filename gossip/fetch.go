@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 )
 
-// maxFetching limits the pending fetches that this node tracks in order to announce their data. Untracked data spreads
-// by anti-entropy.
+// maxFetching limits the pending fetches that this node tracks. It tracks them so that it can announce the data to other
+// nodes when it arrives. Data of an untracked fetch is not announced, and spreads by anti-entropy instead.
 const maxFetching = 4096
 
 // onAnnounce requests the announced data. When it arrives, this node announces it in turn.
@@ -26,7 +26,7 @@ func (s *State) onAnnounce(h *heads) ([][]byte, error) {
 	return out, nil
 }
 
-// onHeads requests the data that this node lacks. The sender makes its own request.
+// onHeads requests the data that this node lacks. It sends none of its own, because the sender requests what it lacks too.
 func (s *State) onHeads(h *heads) ([][]byte, error) { return s.fetch(*h), nil }
 
 // fetch returns a request for the heads that are newer than the local ones.

@@ -92,7 +92,8 @@ func (s *State) Increment() ([]byte, error) {
 	return codec.Marshal(&out)
 }
 
-// changesOf returns the current values of some entries. The head of a removed node state has no signature.
+// changesOf returns the current values of some entries. If the node state was removed, it returns a head without a
+// signature, which marks the removal.
 func (s *State) changesOf(id stateID, keys map[string]bool) Delta {
 	ns := s.states[id]
 	if ns == nil {

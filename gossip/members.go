@@ -86,8 +86,8 @@ func (g *Cluster) NotifyUpdate(n *memberlist.Node) { g.setStatus(n, Alive) }
 // NotifyLeave is called by memberlist when a node leaves or dies.
 func (g *Cluster) NotifyLeave(n *memberlist.Node) {
 	g.ticks.wake() // memberlist broadcasts it
-	// memberlist does not distinguish leaving from dying, so the metadata decides. It is a replay if this node has seen
-	// later endpoints of the member.
+	// memberlist does not distinguish leaving from dying, so the member's metadata decides. If this node has seen a later
+	// version of the member's endpoints than the metadata names, the metadata is a replay of an earlier departure.
 	m, err := readMeta(n.Meta)
 	if err == nil && m.Leaving && !m.Last.Before(g.State.Version(n.Name, Endpoints)) {
 		g.setStatus(n, Left)
@@ -193,14 +193,14 @@ func (g *Cluster) count(name string, info *memberInfo, delta int) {
 // publishCounts updates the number of live members and their common protocol version.
 func (g *Cluster) publishCounts() {
 	n := 1 // this node
-	common := g.config.protocol
+	commonVersion := g.config.protocol
 	for version, nodes := range g.liveByProtocol {
 		n += nodes
-		common = min(common, version)
+		commonVersion = min(commonVersion, version)
 	}
 	g.alive.Store(int64(n))
-	if was := g.commonProtocol.Swap(int32(common)); was != int32(common) {
-		g.log.Info("protocol of the cluster", "version", common, "before", was)
+	if was := g.commonProtocol.Swap(int32(commonVersion)); was != int32(commonVersion) {
+		g.log.Info("protocol of the cluster", "version", commonVersion, "before", was)
 	}
 }
 

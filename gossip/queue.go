@@ -19,12 +19,12 @@ const maxQueue = 4096
 
 // NewQueue returns an empty queue. nodes returns the current size of the cluster.
 func NewQueue(nodes func() int) *Queue {
-	// memberlist sends a message RetransmitMult times for each digit of the cluster size. The queues report a false size
-	// to fix that factor at one or two.
+	// memberlist sends each message RetransmitMult times the number of decimal digits in the cluster size. The queues report
+	// a false size, so that this number of digits is one or two however large the cluster is.
 	const (
 		sizeForOnce  = 9
 		sizeForTwice = 99
-		busyQueue    = 96 // queued announcements
+		busyQueue    = 96 // the number of queued announcements at which the cluster counts as busy
 	)
 	q := &Queue{}
 	q.full = memberlist.TransmitLimitedQueue{RetransmitMult: Full, NumNodes: func() int { return sizeForOnce }}

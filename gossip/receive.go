@@ -69,8 +69,8 @@ var errUnknownKind = errors.New("unknown type of message; the sender may be of a
 
 var errNoMember = errors.New("not a member")
 
-// onDelta applies a change and forwards the message unmodified. Its owner has included earlier changes, which other
-// nodes may have missed.
+// onDelta applies a change and forwards the message. It forwards it unmodified, because the owner of the state has
+// included earlier changes that other nodes may have missed.
 func (s *State) onDelta(d *Delta, raw []byte) ([][]byte, error) {
 	apply := func(ns *NodeState, key ed25519.PublicKey) ([]Entry, error) { return ns.apply(d, key) }
 	accepted, err := s.update(&d.Head, sizeOf(d.Entries), apply)

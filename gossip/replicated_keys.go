@@ -102,7 +102,8 @@ func partOf(id ID) int {
 	return int((s ^ s>>16) % parts)
 }
 
-// toggle adds a record to the hash of its part, or removes it.
+// toggle adds a record to the hash of its part, or removes it. The hashes are combined by XOR, so the same operation does
+// both.
 func (r *ReplicatedKeys) toggle(rec *Record) {
 	h := rec.hash()
 	r.hashes[partOf(rec.ID())] ^= binary.BigEndian.Uint64(h[:])

@@ -257,7 +257,8 @@ func (s *State) setState(ns *NodeState) {
 	s.toggleState(ns)
 }
 
-// toggleState adds the version of a node state to the hashes, or removes it.
+// toggleState adds the version of a node state to the hashes, or removes it. The hashes are combined by XOR, so the same
+// operation does both.
 func (s *State) toggleState(ns *NodeState) {
 	s.stateParts[partOfOwner(ns.head.Owner)] ^= stateHash(&ns.head)
 }

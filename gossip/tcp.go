@@ -36,7 +36,8 @@ func (g *Cluster) UDPBlocked() bool {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	// Require a TCP message from well after the last answered probe, because a member that is down also fails its probes.
+	// Probes also go unanswered if the other members are down. UDP therefore counts as blocked only if some member has sent
+	// a message well after the last answered probe.
 	maxAge := time.Since(*last) - udpSilence/2
 	for name, info := range g.nodes {
 		if name != g.config.Node && info.status == Alive && g.config.Now().Sub(info.lastMessage) < maxAge {
@@ -75,7 +76,7 @@ func (g *Cluster) Push(ctx context.Context, node string, list []Record) error {
 // pushBatch limits the records of one message.
 const pushBatch = 4096
 
-// sendSummary starts a comparison with a member. It uses TCP while no probe is answered.
+// sendSummary starts a comparison with a member. It normally uses UDP, but uses TCP if no probe was answered recently.
 func (g *Cluster) sendSummary(node *memberlist.Node) {
 	if last := g.probes.answered.Load(); last != nil && time.Since(*last) > udpSilence/2 {
 		g.reply(node.Name, g.State.Summary())
