@@ -17,7 +17,7 @@ const callTimeout = 5 * time.Second
 type Client struct {
 	path string
 	mu   sync.Mutex
-	conn *net.UnixConn // nil: not connected
+	conn *net.UnixConn // nil while the client is not connected
 }
 
 // New returns a client of the holder at a path. It connects on the first call, and again after the holder restarts.

@@ -45,7 +45,7 @@ func Listen(path string, log *slog.Logger) (*Holder, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, fmt.Errorf("holder: %w", err)
 	}
-	// The umask keeps other users from connecting before the mode could be set.
+	// The umask creates the socket with mode 0600. With a later chmod, other users could connect in between.
 	old := unix.Umask(0o177)
 	l, err := net.ListenUnix("unixpacket", &net.UnixAddr{Net: "unixpacket", Name: path})
 	unix.Umask(old)

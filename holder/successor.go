@@ -11,7 +11,8 @@ import (
 const copyEvery = 250 * time.Millisecond
 
 // Succeed is like [Listen], but if another holder runs at path, it keeps copies of that holder's sockets and takes over
-// when it exits. The tables never lose their owner, even if no daemon runs meanwhile.
+// when it exits. The sockets stay open throughout, so the nftables tables that they own never lose their owner, even if
+// no daemon runs meanwhile.
 func Succeed(ctx context.Context, path string, log *slog.Logger) (*Holder, error) {
 	previous := New(path)
 	defer previous.Close()
@@ -39,7 +40,7 @@ func Succeed(ctx context.Context, path string, log *slog.Logger) (*Holder, error
 		}
 		copies.clear()
 		copies.held = sockets
-		// A holder sends nothing unasked, so this returns early only when it exits.
+		// Wait for the next refresh. A holder only answers requests, so the read ends before its deadline only if the holder exits.
 		_ = previous.conn.SetReadDeadline(time.Now().Add(copyEvery))
 		_, _, _ = receive(previous.conn)
 	}
