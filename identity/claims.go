@@ -17,7 +17,7 @@ type currentOwner struct {
 // updateClaimsLocked updates r's claims from r.reported. Unchanged claims keep their state, even if
 // they were lost. It returns the addresses whose owner may have changed.
 func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
-	// A restated workload makes all its claims anew, even those for the same addresses.
+	// A workload whose start time or network mode has changed claims all its addresses again, even the unchanged ones.
 	restated := !r.reported.Since.Equal(before.Since) || r.reported.HostNetwork != before.HostNetwork
 	if restated || !slices.Equal(r.reported.Addrs, before.Addrs) || !maps.Equal(r.reported.Networks, before.Networks) {
 		r.superseded = false // the source has reported a change, so its claims count again
@@ -46,8 +46,8 @@ func (ix *Index) updateClaimsLocked(r *record, before *Workload) []netip.Addr {
 	return touched
 }
 
-// acquiredLocked returns when a record acquired an address. Since is the start of the workload, so it does not apply to
-// an address that a known workload gets later, from another network or in a new sandbox.
+// acquiredLocked returns when a record acquired an address. That is normally Workload.Since, the start of the workload.
+// It is the current time if a known workload gets the address later, from another network or in a new sandbox.
 func (ix *Index) acquiredLocked(r *record, before *Workload, a netip.Addr) time.Time {
 	since := r.reported.Since
 	added := before.ID != "" && !slices.Contains(before.Addrs, a)
@@ -58,8 +58,10 @@ func (ix *Index) acquiredLocked(r *record, before *Workload, a netip.Addr) time.
 }
 
 // resolveConflictsLocked marks the claims that r's new claim supersedes as lost. The new claim is
-// itself lost if an equal or stronger source acquired the address later. Owners from before the daemon's start do not
-// count, because it is not known when a running workload acquired its addresses then.
+// itself lost if an equal or stronger source acquired the address later, even one that has since released it.
+//
+// Former owners that were restored from the store are ignored. They cannot be compared with the new claim, because it is
+// not known when a workload that was running before the daemon started acquired its addresses.
 func (ix *Index) resolveConflictsLocked(r *record, a netip.Addr) {
 	mine := r.claim(a)
 	for _, o := range ix.claims[a] {
@@ -130,7 +132,7 @@ func removeRecord[K comparable](m map[K][]*record, key K, r *record) {
 }
 
 // ownerLocked returns the record that owns an address. The strongest source wins, and then the latest claim.
-// The contradicted records are ignored.
+// It ignores the records in contradicted, which are the result of followLiveReportLocked.
 func (ix *Index) ownerLocked(a netip.Addr, contradicted []*record) *record {
 	var best *record
 	for _, r := range ix.claims[a] {
@@ -185,7 +187,8 @@ func (ix *Index) updateOwnersLocked(addrs []netip.Addr) {
 	}
 }
 
-// markClaimantsLocked adds the records to stale that contest an address, because they may own it within their own networks.
+// markClaimantsLocked adds all claimants of an address to stale, the set of records to publish again, if there are
+// several. Even a claimant that is not the owner may own the address within its own network.
 func (ix *Index) markClaimantsLocked(a netip.Addr, stale map[*record]bool) {
 	claims := ix.claims[a]
 	if len(claims) < 2 {

@@ -61,7 +61,7 @@ type changeLog struct {
 	*sinceCache
 }
 
-// sinceCache caches the last result of Since, because all workloads of a node request the same one.
+// sinceCache caches the last result of [View.Since], which is called with the same generation for every workload of a node.
 type sinceCache struct {
 	mu    sync.Mutex
 	since uint64

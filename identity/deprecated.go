@@ -11,6 +11,6 @@ func (v *View) SelectorOf(s Service, order []string) (sel metav1.LabelSelector, 
 	return v.Selectors(s.Namespace, order).Of(s)
 }
 
-// Neighbourhoods returns [Workload.Neighbourhoods] of all known workloads, sorted. Any workload can add to them, so they
-// must not decide the verdicts of another one.
+// Neighbourhoods returns [Workload.Neighbourhoods] of all known workloads, sorted. Do not base verdicts on the result:
+// every workload adds to it, and could thus change what another workload may reach.
 func (v *View) Neighbourhoods() []netip.Prefix { return v.around }

@@ -17,7 +17,7 @@ type ownership struct {
 	workload    *Workload
 	from, until time.Time
 	network     string
-	restored    bool   // from the store
+	restored    bool   // the entry was loaded from the store, so it predates this run of the daemon
 	serial      uint64 // the value of history.added after this entry was added
 }
 
@@ -204,8 +204,9 @@ func (ix *Index) ownerAtLocked(addr netip.Addr, at time.Time) *Workload {
 			return t.workload
 		}
 	}
-	beforeRestart := !at.Before(former[len(former)-1].until) && at.Before(ix.past.restored)
-	if owned && beforeRestart && current.workload.Source < SourceCNI {
+	afterLastOwner := !at.Before(former[len(former)-1].until)
+	beforeRestart := at.Before(ix.past.restored)
+	if owned && afterLastOwner && beforeRestart && current.workload.Source < SourceCNI {
 		return current.workload
 	}
 	// A full list may have dropped earlier owners, so its first entry need not be the first known owner.

@@ -45,7 +45,7 @@ type Index struct {
 	claims     map[netip.Addr][]*record // all claims, including lost ones
 	owners     map[netip.Addr]currentOwner
 	past       history
-	reused     map[netip.Addr]bool // addresses that may be stale backends
+	reused     map[netip.Addr]bool // addresses that a Service may still forward to on behalf of a former owner
 	liveNodes  map[string]bool     // see SetLiveNodes
 	interned   interned            // data that workloads share
 	registry   *registry           // the known services, including those that have ended

@@ -1,8 +1,10 @@
 package identity
 
-// KeptService returns the service of a workload in the index. That is w.Service, unless the index remembers the workload
-// under the name of its run, which v0.4.0 and earlier gave it. Such a workload keeps that name, so that its edges,
-// decisions, mutes and modes still apply. Later runs get the lasting name.
+// KeptService returns the service of a workload in the index, which is normally w.Service.
+//
+// In v0.4.0 and earlier, the name of a service included the parts that identify one run (see nameOfRun). If the index
+// remembers the workload under such a name, the workload keeps it, so that its edges, decisions, mutes and modes still
+// apply. Later runs get the name without those parts (see lastingName).
 func (ix *Index) KeptService(w *Workload) Service {
 	if w.Labels[ServiceNameLabel] != "" {
 		return w.Service
@@ -16,7 +18,7 @@ func (ix *Index) KeptService(w *Workload) Service {
 		if r == nil {
 			continue
 		}
-		// A service without labels has that name only because the workload's labels were not known yet.
+		// A service that was remembered without labels was named before the workload's labels were known. That name is not kept.
 		if len(r.Labels) == 0 && len(w.Labels) > 0 {
 			continue
 		}
@@ -27,8 +29,9 @@ func (ix *Index) KeptService(w *Workload) Service {
 	return w.Service
 }
 
-// possibleOwners returns the owners that a workload may have, since it does not record its owner. The labels of built-in
-// controllers identify them without one, and a custom controller's name is the beginning of its pods' names.
+// possibleOwners guesses the owner of a workload, which Workload does not record. The name of a custom controller is a
+// prefix of its pods' names, so each prefix that ends at a hyphen is a candidate, as is the whole name. The last
+// candidate is the zero Owner, which suffices for built-in controllers because their labels identify them.
 func possibleOwners(w *Workload) []Owner {
 	var out []Owner
 	if w.Operated {

@@ -51,8 +51,8 @@ func (ix *Index) contestedLocked(r *record) (out []netip.Addr) {
 	return out
 }
 
-// liveReportLocked returns the record by which a running daemon gives an address to a pod that the Kubernetes API also
-// has on its node, or nil.
+// liveReportLocked returns the latest live report for an address, or nil. A live report is a gossip record from a node
+// whose daemon is running, about a pod that the Kubernetes API places on the same node.
 func (ix *Index) liveReportLocked(a netip.Addr) *record {
 	var latest *record
 	for _, r := range ix.claims[a] {
@@ -71,7 +71,7 @@ func (ix *Index) liveReportLocked(a netip.Addr) *record {
 }
 
 // followLiveReportLocked restores the claims that a live report confirms, and returns the Pod objects that it contradicts.
-// Their claims stay, because the report may be the outdated one if its daemon has just stopped.
+// The claims of those objects are not marked as lost: if the reporting daemon has just stopped, they may be right after all.
 func (ix *Index) followLiveReportLocked(a netip.Addr) (contradicted []*record) {
 	if len(ix.claims[a]) < 2 {
 		return nil
@@ -92,8 +92,8 @@ func (ix *Index) followLiveReportLocked(a netip.Addr) (contradicted []*record) {
 	return contradicted
 }
 
-// passOnLocked restores the other Pod objects' claims to an address that a Pod object exchanged for another one. The
-// pod has not ended, so its claim was the outdated one.
+// passOnLocked handles a Pod object r that has replaced address a with another address. Since the pod is still running, its
+// claim to a was merely out of date, and should not have defeated others. The claims of all Pod objects to a are restored.
 func (ix *Index) passOnLocked(r *record, a netip.Addr) {
 	exchanged := len(r.reported.Addrs) > 0 && !slices.Contains(r.reported.Addrs, a)
 	if r.reported.Source != SourceKube || !exchanged || r.claim(a).lost {

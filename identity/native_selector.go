@@ -38,7 +38,8 @@ func (c *selectorSearch) nativeLabels() (Labels, bool) {
 	if !ok || !c.facts[c.service].runs || c.hasDoubtfulName() {
 		return own, ok
 	}
-	// An engine gives the same labels to all that it runs, so those of a run are unique only by chance, unless they name it.
+	// A workflow engine or CI runner gives the same labels to everything that it runs. The labels of a run are therefore
+	// used only if they name its application or its service; other labels are unique only by chance.
 	namesApplication := slices.ContainsFunc(c.order, func(key string) bool { return own[key] != "" })
 	return own, namesApplication || hasLabelValue(c.service.Name, own)
 }
@@ -74,6 +75,7 @@ func mayBeRandom(part string) bool {
 	return len(part) >= minGenerated && strings.ContainsAny(part, "0123456789") && !realWords["-"+part]
 }
 
+// hasOtherRun reports whether the stable labels of the service match another service that may be a run of the same program.
 func (c *selectorSearch) hasOtherRun() bool {
 	for set := range c.matching(c.stable) {
 		if set.service != c.service && c.mayBeOtherRun(set.service) {
@@ -88,7 +90,8 @@ func (c *selectorSearch) mayBeOtherRun(other Service) bool {
 	return c.differsInRandomPart(other) && maps.Equal(c.stable, c.stableLabels(other))
 }
 
-// differsInRandomPart reports whether the names of two services differ only in a last part that may be random.
+// differsInRandomPart reports whether the names of two services differ only in a last part that may be random. One of the
+// names may lack that part altogether, if its service consists of runs.
 func (c *selectorSearch) differsInRandomPart(other Service) bool {
 	if c.facts[c.service].controlled || c.facts[other].controlled {
 		return false
@@ -121,6 +124,7 @@ func (c *selectorSearch) mayBeRenamed(other Service) bool {
 	return maps.Equal(c.templateLabels(c.service), c.templateLabels(other))
 }
 
+// templateLabels returns those common labels of a service's workloads that are candidates for a selector.
 func (x *Selectors) templateLabels(s Service) Labels {
 	out := x.shared(s)
 	maps.DeleteFunc(out, func(key, value string) bool { return !isCandidate(key, value) })

@@ -83,7 +83,7 @@ func (w *Workload) hasFamily(is4 bool) bool {
 	return slices.ContainsFunc(w.Addrs, func(a netip.Addr) bool { return a.Is4() == is4 })
 }
 
-// resolveNodePort resolves a node port or a host port.
+// resolveNodePort resolves a node port or a host port. A nil client means this node.
 func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, found bool) {
 	nodes := v.NodesAt(key.Addr)
 	if len(nodes) == 0 || !key.Addr.IsGlobalUnicast() {
@@ -99,19 +99,12 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 		d.Service = backends[0].Workload.Service.String()
 		d.Backends = backends
 		if d.Remote && published && contains(v.hosts[d.Node], key.Addr) {
-			d.Remote = false // see HostPort.Published
+			d.Remote = false // egress to a published port is evaluated against its workload, even from another node
 		}
 	} else if p, ok := v.nodePorts.byPort[onAnyNode(key)]; ok {
 		d.Path = ViaNodePort
 		d.Service = v.ServiceAt(p.target)
-		d.Backends = v.serviceBackends(p.target)
-		// kube-proxy exempts the node's own pods from externalTrafficPolicy Local, and also the node, which it masquerades.
-		external := d.Remote || client == nil
-		fromOwnNode := !external && client.HostNetwork
-		d.Masquerades = !p.local || fromOwnNode
-		if p.local && external {
-			d.Backends = v.backendsOn(d.Node, d.Backends)
-		}
+		d.Backends, d.Masquerades = v.nodePortBackends(client, p, d.Node, d.Remote)
 	} else {
 		return Destination{}, false
 	}
@@ -120,6 +113,21 @@ func (v *View) resolveNodePort(client *Workload, key VIPKey) (d Destination, fou
 		d.Peer = v.unowned(key.Addr)
 	}
 	return d, true
+}
+
+// nodePortBackends returns the backends that a client reaches through a node port of the given node, and whether the node
+// masquerades the connection. remote is set if that node is not the client's own.
+func (v *View) nodePortBackends(client *Workload, p nodePort, node string, remote bool) (backends []Backend, masquerades bool) {
+	backends = v.serviceBackends(p.target)
+	if !p.local {
+		return backends, true
+	}
+	// With externalTrafficPolicy Local, external clients reach only the backends on that node.
+	if remote || client == nil {
+		return v.backendsOn(node, backends), false
+	}
+	// kube-proxy exempts the node's own workloads from that policy. It masquerades those in the host network.
+	return backends, client.HostNetwork
 }
 
 // servicePortOf maps a node port to the corresponding cluster IP and port. It returns any other key unchanged.

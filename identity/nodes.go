@@ -52,9 +52,10 @@ func (v *View) hostOf(w *Workload) string {
 	return w.Node
 }
 
-// hostAddrs returns the addresses of the named nodes. It omits unknown nodes. It includes the addresses of host-network
-// workloads. Those from the Kubernetes API count only if a node has no others, because a Pod object keeps an address that
-// its node has lost.
+// hostAddrs returns the addresses of the named nodes, omitting unknown nodes.
+//
+// The addresses of a host-network workload count as addresses of its node. If the workload comes from the Kubernetes API,
+// they count only when no address of the node is known, because a Pod object keeps an address that its node has lost.
 func (v *View) hostAddrs(names map[string]bool) map[string][]netip.Addr {
 	hosts := map[string][]netip.Addr{}
 	for name := range names {

@@ -97,7 +97,7 @@ func ownerFromLabels(name string, l Labels) string {
 		unit, _, _ = strings.Cut(unit, "@") // remove the instance name of a template unit
 		return strings.TrimPrefix(unit, "container-")
 	}
-	// A label with the whole name shows that its suffix was not generated.
+	// If the whole name is also the value of a label, a person chose it, and its suffix only looks generated.
 	if s := withoutGeneratedSuffix(name); s != name && !hasLabelValue(name, l) {
 		return s
 	}

@@ -8,9 +8,12 @@ import (
 	"go4.org/netipx"
 )
 
-// The pod ranges of Node objects have two uses. They are no part of the world, which depends only on Node objects and
-// the configuration. And in a large cluster they stand for all pods in rules, but only if pods actually have addresses
-// in them: many network plugins ignore these ranges, and the addresses may then belong to other hosts.
+// The pod ranges of Node objects have two uses:
+//   - The allocated ranges are excluded from the peer "world". This depends only on Node objects and the configuration,
+//     not on which pods are running.
+//   - In a large cluster, rules match the used ranges instead of the address of each pod. A range counts as used only if
+//     the node's pods have their addresses in it. Many network plugins ignore these ranges, and the addresses in them may
+//     then belong to other hosts.
 
 const (
 	// minPodsForRanges is the number of pods in used ranges at which rules switch from single
@@ -140,8 +143,10 @@ func (n NodeInfo) inRanges(a netip.Addr) bool {
 	return slices.ContainsFunc(n.PodRanges, func(p netip.Prefix) bool { return p.Contains(a) })
 }
 
-// blocks returns the ranges of all nodes, and those in use if the cluster is large. Both are merged and sorted. One node
-// that ignores its ranges stands for all, because a new node gets its ranges before its network plugin starts.
+// blocks returns the ranges allocated to all nodes, and the ranges in use if the cluster is large. Both are merged and sorted.
+//
+// If one node ignores its ranges, all nodes are assumed to, and allocated is empty. Nodes cannot be judged one by one,
+// because a new node gets its ranges before its network plugin starts and shows whether it uses them.
 func (r *podRanges) blocks() (allocated, used []netip.Prefix) {
 	if r.trusted && len(r.ignoring) == 0 {
 		for _, blocks := range r.allocated {
@@ -174,7 +179,7 @@ func merged(prefixes []netip.Prefix) []netip.Prefix {
 // addresses, so callers must treat those separately.
 func (v *View) PodRanges() []netip.Prefix { return v.podRanges }
 
-// usedBlocks returns the pod ranges of a node that contain an address of each of its pods.
+// usedBlocks returns those pod ranges of a node in which every pod of the node has an address. pods is the number of its pods.
 func (v *View) usedBlocks(node string, pods int) (out []netip.Prefix) {
 	for _, p := range v.Nodes[node].narrowRanges() {
 		if pods > 0 && v.podsIn(p, node) == pods {

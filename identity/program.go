@@ -6,7 +6,7 @@ import "slices"
 // canary releases of a component are different services, but have the same Program.
 type Program struct {
 	application Service
-	qualifiers  string
+	qualifiers  string // the labels that name the installation and the component, each as "key=value,"
 }
 
 // Program returns the program that the service runs.

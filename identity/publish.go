@@ -23,7 +23,8 @@ func (ix *Index) mergeLocked(name spaceName) []netip.Addr {
 		r.superseded = r.superseded || r.hidden
 		if r.hidden != wasHidden {
 			touched = append(touched, r.claimed()...)
-		} else if r.reported.Source == SourceGossip { // it is a live report only while the pod has an object
+		} else if r.reported.Source == SourceGossip {
+			// Whether this record counts as a live report depends on the pod's object, which may have come or gone.
 			touched = append(touched, ix.contestedLocked(r)...)
 		}
 	}
@@ -96,6 +97,8 @@ func (ix *Index) completeLocked(r *record) Workload {
 // owns.
 func (ix *Index) publishLocked(r *record) {
 	w := ix.completeLocked(r)
+
+	// Tell the registry about the workload's service.
 	seen := sighting{Workload: &w}
 	if kept := ix.KeptService(&w); kept != w.Service { // the workload keeps an earlier name; later runs get the new one
 		seen.successor = w.Service.Name
@@ -109,25 +112,36 @@ func (ix *Index) publishLocked(r *record) {
 	}
 	w.NamespaceLabels = ix.namespaceLabels(w.Namespace, w.NamespaceLabels)
 	if !w.HostNetwork {
-		w.Addrs = nil
-		for _, a := range r.reported.Addrs {
-			if ix.ownsLocked(r, a) {
-				w.Addrs = append(w.Addrs, a)
-			}
-		}
+		w.Addrs = ix.ownedAddrsLocked(r)
 	}
 	ix.pending.touch(w.ID)
 	if r.published == nil || r.forceChange || !w.same(r.published) {
 		published := w // the copy keeps w from escaping to the heap if nothing changed
 		r.published = &published
 	}
-	// If publishing changed nothing else, the reported and the published version share one copy.
+	// To save memory, the reported and the published version share one copy if they differ only in these two fields.
+	// The record keeps track of their reported values separately.
 	w.NamespaceLabels = r.reported.NamespaceLabels
 	w.Resolvers = r.reported.Resolvers
 	if w.same(r.reported) {
 		r.reported = r.published
 	}
 	r.forceChange = false
+	ix.refreshOwnersLocked(r)
+}
+
+// ownedAddrsLocked returns the reported addresses of a record that it owns.
+func (ix *Index) ownedAddrsLocked(r *record) (owned []netip.Addr) {
+	for _, a := range r.reported.Addrs {
+		if ix.ownsLocked(r, a) {
+			owned = append(owned, a)
+		}
+	}
+	return owned
+}
+
+// refreshOwnersLocked makes the record's entries in ix.owners point to its published version.
+func (ix *Index) refreshOwnersLocked(r *record) {
 	for _, a := range r.published.Addrs {
 		if owner, ok := ix.owners[a]; ok && owner.record == r {
 			owner.workload = r.published
@@ -137,11 +151,11 @@ func (ix *Index) publishLocked(r *record) {
 }
 
 // namespaceLabels returns the labels of a namespace: those from SetNamespaceLabels if it listed the namespace, even
-// without labels, and otherwise own. As in Kubernetes, kubernetes.io/metadata.name is always the namespace's name.
-func (ix *Index) namespaceLabels(space string, own Labels) Labels {
+// without labels, and otherwise fallback. As in Kubernetes, kubernetes.io/metadata.name is always the namespace's name.
+func (ix *Index) namespaceLabels(space string, fallback Labels) Labels {
 	l, known := ix.spaces[space]
 	if !known {
-		l = own
+		l = fallback
 	}
 	if l[metadataName] != space {
 		l = maps.Clone(l)

@@ -45,7 +45,7 @@ func (m *registry) in(namespace string) []*Remembered {
 // sighting is a workload that is being published.
 type sighting struct {
 	*Workload
-	before    Labels // its labels until now, if it was known in the same service
+	before    Labels // the labels with which it was last published, if that was in the same service
 	successor string // see Remembered.Successor
 }
 

@@ -46,7 +46,8 @@ func (r *Remembered) learnLabels(w *Workload, before Labels, now time.Time) {
 		case isOlder: // a label of an earlier template
 		case len(before) > 0 && !had: // set at runtime, so the next workload starts without it
 			varying = append(varying, key)
-		case r.LabelsSince.IsZero(): // an earlier version or another node dropped it without recording that
+		case r.LabelsSince.IsZero():
+			// The entry comes from an earlier version or another node, which drop varying labels without listing them in Varying.
 			varying = append(varying, key)
 		default:
 			added = append(added, key)
@@ -73,7 +74,7 @@ func (r *Remembered) changeLabels(from Labels, added, varying []string) {
 	all := slices.Concat(r.Varying, varying)
 	r.Varying = all[:min(len(all), maxVarying)]
 	slices.Sort(r.Varying)
-	if len(all) >= maxVarying { // an added label may be one that could not be recorded
+	if len(all) >= maxVarying { // Varying is full, so a label that seems new may be a varying one that did not fit
 		return
 	}
 	for _, key := range added {
@@ -81,8 +82,9 @@ func (r *Remembered) changeLabels(from Labels, added, varying []string) {
 	}
 }
 
-// PortableLabels returns the labels for a record that has no place for Varying, such as gossip's. The varying labels that
-// reveal the kind of controller are included with a placeholder. No selector uses their values.
+// PortableLabels returns the labels for a format that has no field for Varying, such as a gossip message. Some varying
+// labels show by their key which kind of controller manages the service. They are included with a placeholder as the
+// value, which is safe because no selector uses their values.
 func (r *Remembered) PortableLabels() Labels {
 	out := Labels{}
 	maps.Copy(out, r.Labels)

@@ -2,12 +2,14 @@ package identity
 
 import "slices"
 
-// FindHeirs returns a function that maps a service name of an earlier version, which was taken from
-// a label, to the current services of the same workloads.
+// FindHeirs returns a function that translates the service names of earlier versions, which named a service after
+// its application label. The heirs of an old service s are the current services of the same workloads:
 //
-// If pod is given, the function returns that pod's service, even if the pod has ended. Otherwise it
-// returns every service whose application label has the old name, preferring those that declare
-// port, unless it is 0. If a label order is configured, only the name for a running pod changes.
+//   - If pod names a running pod, the heir is that pod's service.
+//   - Otherwise, if a label order is configured, services are still named by labels, and s is its own heir.
+//   - If pod names a pod that has ended, the heir is derived from the pod's name.
+//   - If pod is empty, the heirs are all services whose application label has the name of s, or s itself if there are
+//     none. If some of them declare port, only those are returned.
 func FindHeirs(v *View, order []string) func(s Service, pod string, port uint16) []Service {
 	pods := map[spaceName]Service{}
 	byApplication := map[Service][]*Workload{} // one workload per service

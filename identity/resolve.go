@@ -92,8 +92,8 @@ func (v *View) backendsOn(node string, backends []Backend) []Backend {
 func (v *View) IsMetadata(a netip.Addr) bool { return inPrefixes(v.Networks[MetadataNetwork], a) }
 
 // ResolveClient identifies the client of a connection to a workload. Source addresses that the
-// Service proxy substitutes count as the node. A role of a server, such as resolver, metadata server
-// or Service, never names a client. server may be nil.
+// Service proxy substitutes count as the node. Resolver, metadata server and Service are roles that only a
+// server can have, so a client with such an address is classified without them. server may be nil.
 func (v *View) ResolveClient(server *Workload, client Peer) Peer {
 	client = v.PeerFor(server, client)
 	switch a := client.Addr; {

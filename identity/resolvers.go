@@ -20,8 +20,8 @@ func (s *KubeService) IsClusterDNS() bool {
 // ResolversOf returns the sorted resolvers of a workload: its own and the configured ones. A nil workload has only the
 // configured ones. The caller must not modify the result.
 //
-// If no node has reported the workload's own, it returns [View.KnownResolvers]. No rules depend on that assumption,
-// because a node always knows the resolvers of its own workloads.
+// If no node has reported the workload's own resolvers, it assumes [View.KnownResolvers]. This guess never affects
+// firewall rules, because a node builds rules only for its own workloads, whose resolvers it always knows.
 func (v *View) ResolversOf(w *Workload) []netip.Addr {
 	switch {
 	case w != nil && !w.ResolversKnown():
@@ -46,8 +46,8 @@ func (v *View) IsResolverOf(w *Workload, a netip.Addr) bool {
 // daemon or one before v0.5.0.
 func (w *Workload) ResolversKnown() bool { return w.Local || w.Resolvers != nil }
 
-// KnownResolvers returns the sorted addresses that are a resolver of any workload. Any workload can add to them, so
-// they must not decide what another one may reach. The caller must not modify the result.
+// KnownResolvers returns the sorted addresses that are a resolver of any workload. Do not base verdicts on the result:
+// every workload adds to it, and could thus change what another workload may reach. The caller must not modify it.
 func (v *View) KnownResolvers() []netip.Addr {
 	if len(v.Resolvers) == 0 {
 		return v.reportedResolvers

@@ -75,8 +75,9 @@ func withoutPlacement(l Labels) Labels {
 	return l
 }
 
-// revisedName returns "web" for a name that begins with "web-00002", if one label calls that a revision and another has
-// the value "web". Otherwise it returns "".
+// revisedName returns the name of the service that a numbered revision belongs to, or "" if name is not that of a revision.
+// For example, it returns "web" for a name that begins with "web-00002", if a revision or deployment label has the value
+// "web-00002" and another label has the value "web".
 func revisedName(name string, l Labels) (base string) {
 	for key, value := range l {
 		if !strings.HasPrefix(name, value) || !hasParts(name, value) || !revisionKey.MatchString(key) {
@@ -144,8 +145,8 @@ func withoutJobRun(name, job string, l Labels) string {
 	}
 }
 
-// withoutRunID removes the last part from the name of a workload that has a label with the ID of a run, unless another
-// label confirms that part.
+// withoutRunID removes the last part from the name of a workload that has a label with the ID of a run. The part is kept
+// if it also occurs in another label, other than one that just repeats the name.
 func withoutRunID(name string, l Labels) string {
 	stem, last := cutLastPart(name)
 	if len(last) < minGenerated {
@@ -183,7 +184,7 @@ func cutLastPart(name string) (stem, last string) {
 	return name, ""
 }
 
-// hasParts reports whether a name contains the text between hyphens or its ends.
+// hasParts reports whether text occurs in a name as whole hyphen-separated parts: "a-b-c" has "b-c", but "a-bb" does not have "b".
 func hasParts(name, text string) bool { return strings.Contains("-"+name+"-", "-"+text+"-") }
 
 // namesRun reports whether a text has a generated part that the name of the service lacks.

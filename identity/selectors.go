@@ -18,7 +18,7 @@ type Selectors struct {
 
 // serviceFacts has the properties of the present and past workloads of a service, apart from the values of their labels.
 type serviceFacts struct {
-	keys       map[string]bool // of the labels that any of them had
+	keys       map[string]bool // the keys of all labels that any of its workloads had
 	varying    []string        // see Remembered.Varying
 	successor  string          // see Remembered.Successor
 	running    bool            // it has a workload

@@ -129,14 +129,14 @@ func areReplicas(a, b Backend) bool {
 func (m *registry) selectedBy(s *KubeService) (out []Labels) {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
-	var found []*Remembered
+	var selected []*Remembered
 	for _, r := range m.spaces[s.Namespace] {
 		if s.Selects(&Workload{Namespace: r.Namespace, Labels: r.Labels}) {
-			found = append(found, r)
+			selected = append(selected, r)
 		}
 	}
-	slices.SortFunc(found, func(a, b *Remembered) int { return strings.Compare(a.Name, b.Name) })
-	for _, r := range found[:min(len(found), maxFormerBackends)] {
+	slices.SortFunc(selected, func(a, b *Remembered) int { return strings.Compare(a.Name, b.Name) })
+	for _, r := range selected[:min(len(selected), maxFormerBackends)] {
 		out = append(out, r.NativeLabels())
 	}
 	return out

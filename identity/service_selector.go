@@ -104,7 +104,8 @@ func (c *selectorSearch) ownerLabels() map[string]string {
 		}
 	}
 	for k, val := range c.stable {
-		if operated && kindKey.MatchString(k) { // an operator's jobs and proxies have the cluster label too
+		// An operator's jobs and proxies have the cluster label too, so the label that tells them apart is needed as well.
+		if operated && kindKey.MatchString(k) {
 			out[k] = val
 		}
 	}
@@ -126,8 +127,9 @@ func intersect(a, b Labels) Labels {
 // that name the application and its component, and the smallest sufficient set of labels.
 func (c *selectorSearch) byStableLabels() (Labels, bool) {
 	named := c.ownerLabels()
+	// Without an installation label, the name alone could also match other charts of this software, so add the component.
 	if component := partLabels[0]; len(named) == 0 && c.stable[component] == c.service.Name {
-		named[component] = c.service.Name // without an installation label, the name alone also matches other charts of this software
+		named[component] = c.service.Name
 	}
 	for _, key := range c.keysWithName() {
 		named[key] = c.service.Name
@@ -200,8 +202,8 @@ func (c *selectorSearch) isUnique(labels map[string]string) bool {
 	return len(labels) > 0 // an empty selector would match every workload
 }
 
-// excludes reports whether the selector must not match a set of labels. It may match the same application under another
-// name. A service that has ended counts, because it may run again.
+// excludes reports whether the selector must not match a set of labels. That applies to the labels of every other service,
+// even one that has ended, because it may run again. The exception is a service that may be this one under another name.
 func (c *selectorSearch) excludes(set *labelSet) bool {
 	other := set.service
 	return other != c.service && !c.mayBeRenamed(other) && !c.mayBeOtherRun(other)

@@ -88,7 +88,8 @@ func (p *snapshot) setBackends(key VIPKey, backends []Backend) bool {
 	}
 	eachMissing(old.backends, backends, func(gone Backend) {
 		for _, a := range gone.Workload.Addrs {
-			// Keep the link if the Service or another backend has the address, as host-network workloads on one node do.
+			// Keep the entry in fronts if the address is also that of the Service, or of a remaining backend. Backends share
+			// an address if they are host-network workloads on one node.
 			hasAddr := func(b Backend) bool { return slices.Contains(b.Workload.Addrs, a) }
 			if a != key.Addr && !slices.ContainsFunc(backends, hasAddr) {
 				p.fronts.Delete(front{a, key})

@@ -16,7 +16,7 @@ type snapshot struct {
 	hostNetwork []*Workload // host-network workloads, sorted by ID
 	owners      *btree.BTreeG[addrOwner]
 	local       *btree.BTreeG[addrOwner]    // addresses that are valid only in a named network, by address and workload ID
-	shared      int                         // the number of duplicate addresses in local
+	shared      int                         // the number of entries in local that repeat the address of another entry
 	spaces      *btree.BTreeG[workloadList] // workloads by namespace
 	labels      *btree.BTreeG[workloadList] // workloads by label and value
 	served      *btree.BTreeG[workloadList] // the workloads that each Service selects, by namespace and name of the Service
@@ -188,6 +188,7 @@ func (p *snapshot) updateLists(changes []Change) {
 	labels := listChanges{}
 	hosts := listChanges{}
 	for _, c := range changes {
+		// The old version leaves its lists, and then the new version joins its own, which may be different ones.
 		for _, half := range []Change{{Before: c.Before}, {After: c.After}} {
 			w := half.workload()
 			if w == nil {

@@ -28,7 +28,8 @@ type StaleBackend struct {
 // StaleBackends returns the stale backends of all Services, sorted by address. The caller must not modify them.
 func (v *View) StaleBackends() []StaleBackend { return v.stale }
 
-// FormerBackend returns the workload for which a proxy may have meant a connection to a stale backend, or nil.
+// FormerBackend returns the workload that a proxy probably meant to reach with a connection to an address and port. It
+// returns nil unless they are those of a stale backend.
 func (v *View) FormerBackend(a netip.Addr, protocol Protocol, port uint16) *Workload {
 	from, _ := slices.BinarySearchFunc(v.stale, a, func(s StaleBackend, a netip.Addr) int { return s.Addr.Compare(a) })
 	for _, s := range v.stale[from:] {
@@ -97,7 +98,7 @@ func (ix *Index) updateStaleLocked(v *View, d *Delta) {
 			v.stale = ix.serviceTable.appendStale(v.stale, a, former, v.Owner(a))
 		}
 	}
-	count := map[StaleBackend]int{} // not zero for those that were added or removed
+	count := map[StaleBackend]int{} // ends positive for an added stale backend, negative for a removed one, and otherwise zero
 	for _, s := range before {
 		count[s]--
 	}

@@ -65,12 +65,12 @@ func (x *Selectors) keepInstallation(t *Tracks) {
 	if len(t.Services) == 0 {
 		return
 	}
-	common := x.stableLabels(t.Services[0])
+	sharedByTracks := x.stableLabels(t.Services[0])
 	for _, s := range t.Services[1:] {
-		common = intersect(common, x.shared(s))
+		sharedByTracks = intersect(sharedByTracks, x.shared(s))
 	}
 	for _, key := range installationLabels {
-		if value, has := common[key]; has && !trackLabel(key, value) {
+		if value, has := sharedByTracks[key]; has && !trackLabel(key, value) {
 			t.Selector[key] = value
 		}
 	}

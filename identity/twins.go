@@ -21,12 +21,15 @@ func (ix *Index) Twins(s Service) []Service {
 // maxTwins limits the services that are indexed for one template.
 const maxTwins = 64
 
-// templateHash returns a hash of the namespace and of the labels that outlast a release. It is zero unless a
-// controller of long-running workloads selects the service by such labels.
+// noTemplate is the template hash of a service that cannot have twins.
+const noTemplate = 0
+
+// templateHash returns a hash of the namespace and of the labels that outlast a release. It returns noTemplate if the
+// service has no such labels, or is not managed by a controller of long-running workloads.
 func (r *Remembered) templateHash() uint64 {
 	controlled := hasControllerLabels(r.Labels) || slices.ContainsFunc(r.Varying, isControllerLabel)
 	if r.Runs || !controlled {
-		return 0
+		return noTemplate
 	}
 	h := fnv.New64a()
 	h.Write([]byte(r.Namespace))
@@ -39,23 +42,23 @@ func (r *Remembered) templateHash() uint64 {
 		}
 	}
 	if !lasting {
-		return 0
+		return noTemplate
 	}
 	return h.Sum64()
 }
 
 func (m *registry) indexTemplateLocked(r *Remembered) {
 	r.template = r.templateHash()
-	if r.template != 0 && len(m.byTemplate[r.template]) < maxTwins {
+	if r.template != noTemplate && len(m.byTemplate[r.template]) < maxTwins {
 		m.byTemplate[r.template] = append(m.byTemplate[r.template], r.Service())
 	}
 }
 
 func (m *registry) unindexTemplateLocked(r *Remembered) {
-	left := slices.DeleteFunc(m.byTemplate[r.template], func(s Service) bool { return s == r.Service() })
-	if len(left) == 0 {
+	remaining := slices.DeleteFunc(m.byTemplate[r.template], func(s Service) bool { return s == r.Service() })
+	if len(remaining) == 0 {
 		delete(m.byTemplate, r.template)
 	} else {
-		m.byTemplate[r.template] = left
+		m.byTemplate[r.template] = remaining
 	}
 }

@@ -81,25 +81,28 @@ func (v *View) Owner(a netip.Addr) *Workload {
 // address, it returns the owner in the subject's network, and nil if there is none or more than
 // one.
 func (v *View) OwnerFor(subject *Workload, a netip.Addr) *Workload {
-	if v.shared == 0 || subject == nil {
+	if !v.hasDuplicateAddrs() || subject == nil {
 		return v.Owner(a)
 	}
 	list := v.sharing(a)
 	if len(list) < 2 {
 		return v.Owner(a)
 	}
-	var found *Workload
+	var owner *Workload
 	for _, w := range list {
 		if !subject.isOn(w.Networks[a]) {
 			continue
 		}
-		if found != nil {
+		if owner != nil {
 			return nil
 		}
-		found = w
+		owner = w
 	}
-	return found
+	return owner
 }
+
+// hasDuplicateAddrs reports whether any address has several owners, each in its own isolated network.
+func (v *View) hasDuplicateAddrs() bool { return v.shared != 0 }
 
 // isOn reports whether the workload has an address in a network.
 func (w *Workload) isOn(network string) bool {
@@ -111,12 +114,13 @@ func (w *Workload) isOn(network string) bool {
 	return false
 }
 
-// PeerFor resolves a peer again with the subject's resolvers and networks; see [View.OwnerFor].
+// PeerFor identifies a peer again, as the workload subject sees it. The result differs from p if the address is one of the
+// subject's resolvers, or if isolated networks share it; see [View.OwnerFor].
 func (v *View) PeerFor(subject *Workload, p Peer) Peer {
 	if p.Workload == nil && p.Kind != Node && v.IsResolverOf(subject, p.Addr) {
 		return v.unownedFor(subject, p.Addr)
 	}
-	if v.shared == 0 || subject == nil || p.Workload == nil || p.Workload == subject {
+	if !v.hasDuplicateAddrs() || subject == nil || p.Workload == nil || p.Workload == subject {
 		return p
 	}
 	w := v.OwnerFor(subject, p.Addr)
@@ -137,7 +141,7 @@ func (v *View) Owned() iter.Seq2[netip.Addr, *Workload] {
 }
 
 // OwnedOutside iterates in order over the workload addresses that lie outside the given sorted,
-// disjoint blocks. Addresses inside the blocks cost no time.
+// disjoint blocks. It skips the blocks without visiting the addresses inside them.
 func (v *View) OwnedOutside(blocks []netip.Prefix) iter.Seq[netip.Addr] {
 	return func(yield func(netip.Addr) bool) {
 		from := netip.Addr{} // the last address of the previous block, which is skipped

@@ -72,7 +72,7 @@ type NodeInfo struct {
 	// Overlay lists the node's addresses in the pod network. They may be inferred, so a workload
 	// that owns one takes precedence.
 	Overlay []netip.Addr
-	// Tunnel lists those of them from which the node is known to reach pods on other nodes.
+	// Tunnel lists the Overlay addresses from which the node is known to reach pods on other nodes.
 	Tunnel []netip.Addr
 	// PodRanges are the ranges that were allocated for the node's pods. The network plugin may ignore them.
 	PodRanges []netip.Prefix
