@@ -36,7 +36,8 @@ func Endpoint(s string) string {
 // NoEmptyArgs rejects empty arguments, so that an unset shell variable cannot select everything. An empty flag
 // value counts as an omitted flag.
 func NoEmptyArgs(cmd *cobra.Command, args []string) error {
-	if slices.Contains(args, "") && !cmd.DisableFlagParsing { // completion: the word that is being typed
+	// Cobra's completion command, which disables flag parsing, is exempt: its last argument is the word being typed, and may be empty.
+	if slices.Contains(args, "") && !cmd.DisableFlagParsing {
 		return Usage(cmd, "%s: an argument is empty; check for an unset shell variable", cmd.CommandPath())
 	}
 	return nil

@@ -32,16 +32,16 @@ type Env struct {
 
 	socket string
 	Lab    string
-	Node   string // of --node; empty: all nodes
+	Node   string // the value of --node; empty means all nodes
 	Output string // table, wide, name, json or yaml
 
 	Plugin        bool                // the program was started as kubectl-bulkhead
 	Kube          *clusterconn.Client // nil if the command uses a local socket
-	Backend       *backend.Cluster    // likewise
+	Backend       *backend.Cluster    // nil if the command uses a local socket
 	kubeOptions   clusterconn.Options
 	namespace     string
 	allNamespaces bool
-	only          string // the namespace that responses are filtered by; empty: all
+	only          string // the namespace that responses are filtered by; empty means no filter
 	project       projectCache
 
 	Watch         bool // --watch was given
@@ -50,7 +50,9 @@ type Env struct {
 	lastMissing   string     // see WarnMissing
 	progress      sync.Mutex // held while the progress of a request is shown
 
-	commands map[string]string // how suggestions of each command begin; nil: they are not rewritten
+	// commands maps the name of a command, such as "status", to the text that replaces "bulkhead status" in messages.
+	// It is nil if messages are not rewritten. See adaptSuggestions.
+	commands map[string]string
 
 	command   string // path of the running command, such as "bulkhead policy lint"
 	StdinArgs string // arguments that make the command read stdin, for hints; empty means "-f -"
@@ -69,9 +71,9 @@ func (env *Env) CheckGlobals(cmd *cobra.Command) error {
 	env.command = cmd.CommandPath()
 	formats := []string{"table", "wide", "json", "yaml"}
 	known := "table, wide, json or yaml"
-	if also := cmd.Annotations["output"]; also != "" {
-		formats = append(formats, also)
-		known = "table, wide, json, yaml or " + also
+	if extraFormat := cmd.Annotations["output"]; extraFormat != "" {
+		formats = append(formats, extraFormat)
+		known = "table, wide, json, yaml or " + extraFormat
 	}
 	if !slices.Contains(formats, env.Output) {
 		return Usage(nil, "output %q: want %s", env.Output, known)

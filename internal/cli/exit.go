@@ -60,14 +60,14 @@ func (env *Env) Exit(ctx context.Context, err error) int {
 	}
 	var apiErr *api.Error
 	if errors.As(err, &apiErr) {
-		fmt.Fprint(env.Out, apiErr.Patch)
+		fmt.Fprint(env.Out, apiErr.Patch) // a refused change may come with a patch for the user to commit instead
 	}
 	if text := err.Error(); text != "" {
 		startsWithCommand := strings.HasPrefix(strings.TrimPrefix(text, "kubectl "), "bulkhead ")
 		if !startsWithCommand {
 			text = "bulkhead: " + text
 		}
-		for line := range strings.Lines(text) { // a joined error has a line for each
+		for line := range strings.Lines(text) { // errors.Join puts each error on its own line
 			fmt.Fprintln(env.Err, quote.Text(strings.TrimSuffix(line, "\n")))
 		}
 	}

@@ -7,7 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Explain prints a verdict and the rules behind it for both endpoints. For a denial it returns the exit code.
+// Explain prints a verdict and the rules behind it for both endpoints. For a denial, it returns an error that sets
+// the exit code.
 func (env *Env) Explain(x api.Explanation, port string) error {
 	err := env.Print(x, func() { env.printExplanation(x, port) })
 	if x.Verdict == "deny" {
@@ -39,7 +40,7 @@ func (env *Env) printExplanation(x api.Explanation, port string) {
 	env.printSide("egress", x.Egress)
 	env.printSide("ingress", x.Ingress)
 	switch s := x.Seen; {
-	case x.Egress.Mode == "" && x.Ingress.Mode == "": // files have neither modes nor observed traffic
+	case x.Egress.Mode == "" && x.Ingress.Mode == "": // the verdict was computed from files, so no traffic was observed
 	case s == nil:
 		fmt.Fprintf(env.Out, "seen     never\n")
 	default:

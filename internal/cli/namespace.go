@@ -25,7 +25,8 @@ func Namespaced(root *cobra.Command, paths ...string) {
 	}
 }
 
-// limitNamespace sets the namespace that responses are filtered by. A name with its own namespace turns the filter off.
+// limitNamespace sets the namespace that responses are filtered by. There is no filter if an argument
+// or --service includes a namespace of its own.
 func (env *Env) limitNamespace(cmd *cobra.Command) {
 	names := slices.Clone(cmd.Flags().Args())
 	if f := cmd.Flags().Lookup("service"); f != nil {
@@ -37,7 +38,7 @@ func (env *Env) limitNamespace(cmd *cobra.Command) {
 	}
 }
 
-// isQualified reports whether a name has a namespace, which KIND/NAME lacks.
+// isQualified reports whether a name includes a namespace. NAMESPACE/NAME and KIND/NAMESPACE/NAME do, but KIND/NAME does not.
 func isQualified(name string) bool {
 	first, _, _ := strings.Cut(name, "/")
 	slashes := strings.Count(name, "/")

@@ -104,7 +104,7 @@ func (env *Env) writeYAML(v any) error {
 // maxCell is the maximum width of a table cell without -o wide.
 const maxCell = 60
 
-// cell escapes text for a table and elides the middle of long values.
+// cell escapes text for a table and elides the middle of long values, except in the last column.
 func (env *Env) cell(text string, last bool) string {
 	text = quote.Text(text)
 	if r := []rune(text); len(r) > maxCell && !last && env.Output != "wide" {

@@ -26,7 +26,7 @@ var longRequests = map[string]string{
 	"POST " + api.PathEdges:    "importing edges",
 }
 
-// showProgress reports on stderr that a request is still running, until the result is called.
+// showProgress reports on stderr that a request is still running, until the caller calls done.
 func (env *Env) showProgress(method, path string) (done func()) {
 	activity, isLong := longRequests[method+" "+path]
 	terminal := IsTerminal(env.Err)
@@ -38,7 +38,7 @@ func (env *Env) showProgress(method, path string) (done func()) {
 		return func() {}
 	}
 	locked := env.progress.TryLock()
-	if !locked { // of concurrent requests, the first is shown
+	if !locked { // the progress of a concurrent request is already being shown
 		return func() {}
 	}
 	stop := make(chan struct{})

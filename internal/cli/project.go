@@ -63,7 +63,8 @@ func (env *Env) ProjectServices() []string {
 	return c.services
 }
 
-// projectService returns the service of the selected project that has a name, with or without the project's prefix.
+// projectService looks up a service of the selected project by name. The name may omit the project's prefix, so that
+// "db" finds "shop-db" in the project "shop".
 func (env *Env) projectService(name string) (string, bool) {
 	candidates := []string{name, env.namespace + "-" + name, env.namespace + "_" + name, env.namespace + "." + name}
 	for _, s := range env.ProjectServices() {

@@ -12,8 +12,9 @@ import (
 // Messages suggest commands in the form "bulkhead status", and the daemon does not know how it was called. This file
 // rewrites them for a user of the kubectl plugin, so that they run as printed and against the same cluster.
 
-// suggestion matches the program name and the word after it. A line that starts with # is matched as a whole,
-// because it is a comment in a document.
+// suggestion matches the start of a suggested command. Group 1 is the character before the program name, and group 2 is
+// the name of the command. A line that starts with # is a comment in a document and must stay unchanged, so the pattern
+// consumes it as a whole, with empty groups.
 var suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)`)
 
 // adaptSuggestions determines how suggested commands must begin.
@@ -37,7 +38,8 @@ func (env *Env) adaptSuggestions(cmd *cobra.Command) {
 	env.Err = suggestionWriter{env.Err, env}
 }
 
-// inheritsNamespace reports whether suggestions of a command repeat --namespace, which a team's queries need.
+// inheritsNamespace reports whether suggestions of a command repeat --namespace. Users who have access to only one
+// namespace need the flag for their queries.
 func inheritsNamespace(c *cobra.Command) bool {
 	switch c.Name() {
 	case "mode": // the flag would change its meaning

@@ -72,8 +72,8 @@ func (a *app) runAlertChange(cmd *cobra.Command, c *changecmd.Change, req api.Al
 	return a.applyAlertChange(cmd, c, plan, req, paths)
 }
 
-// planAlertChange fetches the rules for a request. If the user named no servers, it limits req to the alert's current
-// subjects, because the final acknowledgment must not accept events that arrive meanwhile.
+// planAlertChange fetches the rules for a request. If the user named no servers, it sets req.Servers to the alert's current
+// subjects. The command ends by acknowledging req, which must not cover events that arrive after the user saw the rules.
 func (a *app) planAlertChange(cmd *cobra.Command, req *api.AlertChangeRequest) (api.AlertChange, error) {
 	userNamedServers := len(req.Servers) > 0
 	if list, err := a.alertsWith(cmd, req.ID); err == nil && !userNamedServers {
@@ -81,7 +81,9 @@ func (a *app) planAlertChange(cmd *cobra.Command, req *api.AlertChangeRequest) (
 		req.Servers = subjectsOf(list)
 	}
 	plan, err := a.Client().AlertChange(cmd.Context(), *req)
-	if !userNamedServers && len(req.Servers) > 0 && api.HasCode(err, api.NotFound) { // an older daemon knows only servers
+	limitedToSubjects := !userNamedServers && len(req.Servers) > 0
+	if limitedToSubjects && api.HasCode(err, api.NotFound) {
+		// An older daemon accepts only servers here, not other subjects, so ask again without the limit.
 		req.Servers = nil
 		return a.Client().AlertChange(cmd.Context(), *req)
 	}

@@ -73,12 +73,13 @@ func representatives(list []alert.Alert) []alert.Alert {
 	return []alert.Alert{worst}
 }
 
-// printChanges names the policy changes that caused alerts. Many alerts may have one cause.
+// printChanges prints a line for each policy change that caused alerts, with the number of clients that it affected.
 func (a *app) printChanges(all []alert.Alert) {
 	type effect struct {
-		outcome, change string // change omits the undo command, which differs by node
+		outcome string
+		change  string // the description of the change without its undo command, which differs by node
 	}
-	undo := map[effect]string{}
+	undo := map[effect]string{}             // the description of the change with an undo command
 	clients := map[effect]map[string]bool{} // sets of alert IDs
 	for _, al := range all {
 		if al.Details == nil {
@@ -97,7 +98,7 @@ func (a *app) printChanges(all []alert.Alert) {
 				undo[x] = e.Until
 			}
 			clients[x][al.ID] = true
-			undo[x] = min(undo[x], e.Until) // the choice does not depend on the order of the alerts
+			undo[x] = min(undo[x], e.Until) // taking the smallest makes the output independent of the order of the alerts
 		}
 	}
 	order := func(x, y effect) int {

@@ -63,7 +63,7 @@ func eventsOf(al *alert.Alert, seen map[string]bool) (out []event) {
 	}
 	anyUnresolved := slices.ContainsFunc(al.Details.Edges, func(e alert.Edge) bool { return e.Passed.IsZero() })
 	for _, e := range al.Details.Edges {
-		if anyUnresolved && !e.Passed.IsZero() {
+		if anyUnresolved && !e.Passed.IsZero() { // connections that have passed since are shown only if all have
 			continue
 		}
 		addrs := cli.Names(e.Clients.List(), netip.Addr.String)

@@ -19,10 +19,10 @@ import (
 
 // Options describe the command that uses a Cluster.
 type Options struct {
-	DefaultNamespace func() string // of policies that name none; empty: "default"
-	Scope            func() string // namespace that the history and rollbacks are limited to; empty: all
+	DefaultNamespace func() string // returns the namespace for policies that name none; empty means "default"
+	Scope            func() string // returns the namespace that the history and rollbacks are limited to; empty means all
 	OnlyNamespace    string        // if set, policies of other namespaces are rejected
-	DaemonNamespace  string        // empty: the chart's usual one
+	DaemonNamespace  string        // the namespace of the daemons; empty means the chart's default
 	Warn             func(format string, args ...any)
 	Now              func() time.Time
 
@@ -33,9 +33,9 @@ type Options struct {
 // Cluster is an http.RoundTripper for the daemon's API. It is safe for concurrent use.
 type Cluster struct {
 	kube    *clusterconn.Client
-	tunnel  http.RoundTripper           // to a daemon
+	tunnel  http.RoundTripper           // the connection to a daemon
 	graphs  atomic.Pointer[team.Graphs] // nil until RBAC has denied the tunnel
-	daemon  *api.Client                 // uses the tunnel, or else the graphs
+	daemon  *api.Client                 // sends requests through the tunnel, or to graphs once that is set
 	options Options
 	pending pending
 }
@@ -82,8 +82,9 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if r.Do == api.DoRollback && b.pending.isAbout(r.Pending) {
 		return b.decline(ctx, r)
 	}
-	if r.Kubernetes { // only a preview may set it, so Check rejects the request
-		return api.ApplyResult{}, change.Check(&r, false)
+	if r.Kubernetes { // only a preview may set this field, so Check returns the error for it
+		const isPreview = false
+		return api.ApplyResult{}, change.Check(&r, isPreview)
 	}
 	p, err := b.plan(ctx, r)
 	if err != nil {
@@ -144,8 +145,9 @@ func (b *Cluster) checkRequest(ctx context.Context, r api.ApplyRequest, p *plan)
 	return within, change.CheckToken(r.Token, preview.Token)
 }
 
-// edits reads the live objects. Deletions follow the other policies, so that no allowed connection is denied in
-// between. For the same reason a Namespace comes last if it may begin to enforce, and otherwise first.
+// edits reads the live objects and returns the edits of a plan, in an order that denies no allowed connection in between:
+// first the Namespaces whose modes cannot begin to enforce, then created and updated policies, then deleted policies, and
+// last the Namespaces whose modes may begin to enforce.
 func (b *Cluster) edits(ctx context.Context, p *plan) ([]edit, error) {
 	var edits []edit
 	for _, d := range p.puts {
@@ -236,7 +238,8 @@ func (b *Cluster) propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 	return p, err
 }
 
-// alertChange implements api.PathAlertChange. A Cluster can apply the policies of the Kubernetes API like any others.
+// alertChange implements api.PathAlertChange. The daemon lists changes to Kubernetes objects separately, because it
+// cannot write them. A Cluster can, so it moves them to the files that the caller applies.
 func (b *Cluster) alertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
 	out, err := b.daemon.AlertChange(ctx, r)
 	out.Files = append(out.Files, out.Objects...)

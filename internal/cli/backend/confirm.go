@@ -16,9 +16,9 @@ type pending struct {
 
 	mu          sync.Mutex
 	log         history.Memory // the last change that awaited confirmation
-	done        written
-	stop        func() // ends the goroutine that watches its deadline
-	rollbackErr error  // of a rollback at the deadline
+	done        written        // the steps of that change, which a rollback reverts
+	stop        func()         // ends the goroutine that watches its deadline
+	rollbackErr error          // why a rollback at the deadline failed
 }
 
 // processClock measures deadlines from the start of this process.
@@ -79,7 +79,8 @@ func (p *pending) failure() error {
 	return p.rollbackErr
 }
 
-// isAbout reports whether the number in a request, which may be 0, means a change of this process and not of a daemon.
+// isAbout reports whether the generation number in a request refers to a change of Kubernetes objects, which this process
+// handles, and not to a change of a daemon. The number 0 refers to whichever change awaits confirmation.
 func (p *pending) isAbout(number uint64) bool {
 	if number == 0 {
 		return p.Get() != nil

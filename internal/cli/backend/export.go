@@ -22,7 +22,7 @@ type Export struct {
 	policies   []*document
 	namespaces []edit
 	stored     []api.Policy // the nodes' copies of policies
-	services   []string     // that have a mode by command
+	services   []string     // the services whose mode was set by command
 }
 
 // Empty reports whether nothing is set by command.
@@ -108,7 +108,7 @@ func (b *Cluster) exportModes(ctx context.Context, e *Export) ([]api.ModeLabel, 
 	return labels, nil
 }
 
-// labelsOfAll gives a mode to every namespace and to its existing exceptions.
+// labelsOfAll returns the labels that give a mode to every namespace, and to each service that has its own mode annotation.
 func labelsOfAll(namespaces []*object, mode string) (labels []api.ModeLabel) {
 	for _, ns := range namespaces {
 		labels = append(labels, api.ModeLabel{Namespace: ns.Name, Mode: mode})
@@ -213,7 +213,8 @@ func (b *Cluster) checkExported(ctx context.Context, e *Export) error {
 		if reflect.DeepEqual(live.Spec, d.Spec) {
 			continue
 		}
-		const dryRun = true // it shows the object with the API server's defaults
+		// The difference may consist only of defaults. A dry run returns the exported object with those defaults filled in.
+		const dryRun = true
 		defaulted, err := b.write(ctx, edit{live, applied(live, d.object)}, dryRun)
 		if err != nil {
 			return err

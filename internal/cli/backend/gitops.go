@@ -17,7 +17,7 @@ import (
 // controllers are the tools that would revert a live edit, with the marks that they leave on an object.
 var controllers = []struct {
 	name     string
-	keys     []string // of labels or annotations that track the whole object; the value names the application
+	keys     []string // keys of the labels or annotations by which the tool tracks an object; their value names the application
 	managers []string // field managers
 }{
 	{
@@ -39,8 +39,9 @@ var controllers = []struct {
 
 // managedBy returns the tool that would revert an edit or conflict with it, or "".
 //
-// Tools create Namespaces that are in no manifest, and Helm leaves the labels of others alone. In those cases only a
-// mode that the tool has set itself counts.
+// Namespaces are special in two ways. A tool may have created one that is in no manifest, so being its field manager
+// does not mean that the tool would revert it. And Helm tracks a Namespace without reverting labels that others add. In
+// both cases, the tool is returned only if it has itself set a label or annotation that the edit changes.
 func managedBy(e edit) string {
 	o := e.before
 	if o == nil {

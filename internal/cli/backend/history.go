@@ -24,7 +24,7 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 		return nil, err
 	}
 	objects, err := b.objectHistory(ctx)
-	more, _ := objects.List(limit) // they are in memory
+	more, _ := objects.List(limit) // this log is in memory, so listing it cannot fail
 	list = append(list, more...)
 	slices.SortStableFunc(list, func(a, b api.Generation) int { return b.Time.Compare(a.Time) })
 	if limit > 0 {
@@ -71,7 +71,8 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	return b.planPast(ctx, objects, past)
 }
 
-// newestGeneration returns the daemon's newest generation, unless it changed nothing in the selected namespace.
+// newestGeneration returns the daemon's newest generation as a list of one. The list is empty if there is no generation,
+// or if the newest one changed nothing in the selected namespace.
 func (b *Cluster) newestGeneration(ctx context.Context) ([]api.Generation, error) {
 	newest, err := b.daemon.History(ctx, 1)
 	if err != nil || len(newest) == 0 || b.options.Scope() == "" {
@@ -85,7 +86,7 @@ func (b *Cluster) newestGeneration(ctx context.Context) ([]api.Generation, error
 	return newest, err
 }
 
-// planPast gives objects an earlier state.
+// planPast returns the plan that restores objects to an earlier state.
 func (b *Cluster) planPast(ctx context.Context, objects history.Log, past *history.Past) (*plan, error) {
 	r, err := objects.Request(past)
 	if err != nil {

@@ -60,7 +60,7 @@ func (b *Cluster) planModes(ctx context.Context, p *plan, r api.ApplyRequest) (e
 	return nil
 }
 
-// selected returns the services that the planned policies select and that are not in a mode yet.
+// selected returns the services that the planned policies select and that do not have the given mode yet.
 func (b *Cluster) selected(ctx context.Context, p *plan, mode string) ([]string, error) {
 	r, err := p.request()
 	if err != nil {
@@ -74,24 +74,24 @@ func (b *Cluster) selected(ctx context.Context, p *plan, mode string) ([]string,
 	return preview.ModeServices, err
 }
 
-// planAllModes labels every namespace that has services, and removes their exceptions. It leaves kube-system alone,
-// as the chart does.
+// planAllModes labels every namespace that has services, and removes the mode annotations of single services from it.
+// It leaves kube-system alone, as the chart does.
 func (b *Cluster) planAllModes(ctx context.Context, p *plan, mode string) error {
 	current, err := b.daemon.Modes(ctx)
 	if err != nil {
 		return err
 	}
-	used := map[string]bool{}
+	needsLabel := map[string]bool{}
 	for _, m := range current {
 		namespace, _, _ := strings.Cut(m.Service, "/")
-		used[namespace] = namespace != metav1.NamespaceSystem
+		needsLabel[namespace] = namespace != metav1.NamespaceSystem
 		if m.ByCommand {
 			p.overrides = []string{allServices}
 		}
 	}
 	namespaces, err := b.list(ctx, namespaceObject(""))
 	for _, ns := range namespaces {
-		if !used[ns.Name] {
+		if !needsLabel[ns.Name] {
 			continue
 		}
 		p.labels = append(p.labels, api.ModeLabel{Namespace: ns.Name, Mode: mode})

@@ -132,7 +132,8 @@ func applied(live, want *object) *object {
 	return out
 }
 
-// asKubectlRecords returns the same bytes as kubectl, so that kubectl reports the same manifest as unchanged.
+// asKubectlRecords encodes the object exactly as kubectl does for its last-applied annotation. A later "kubectl apply" of
+// the same manifest then reports it as unchanged.
 func (o *object) asKubectlRecords() ([]byte, error) {
 	meta := map[string]any{"name": o.Name, "annotations": orEmpty(o.Annotations)}
 	if o.Namespace != "" {
@@ -145,8 +146,11 @@ func (o *object) asKubectlRecords() ([]byte, error) {
 	return append(data, '\n'), err
 }
 
-// mergeKeys merges labels or annotations. A live key is dropped if want omits it and either it was applied before or it
-// affects Bulkhead. Keys that want merely repeats from other writers are removed from want, so that they stay theirs.
+// mergeKeys merges the wanted labels or annotations into the live ones. previous has those of the last apply. A live key
+// that want lacks is dropped if it is in previous or belongs to Bulkhead. Other live keys belong to other writers, and stay.
+//
+// mergeKeys also modifies want, which the caller records as last applied: it removes the entries that another writer has
+// already set to the same value. A later apply that omits them then does not delete them.
 func mergeKeys(live, previous, want map[string]string) map[string]string {
 	out := map[string]string{}
 	for key, value := range live {

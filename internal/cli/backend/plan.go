@@ -17,9 +17,9 @@ type plan struct {
 	puts    []*document
 	deletes []*object // live objects
 	labels  []api.ModeLabel
-	only    bool // a preview without the other objects
+	only    bool // the preview evaluates only the objects in puts, as if all others were deleted
 
-	// overrides are the services whose mode is set by command. That mode is removed, so that the labels apply.
+	// overrides are the services whose mode was set by command. Such a mode would override the labels, so the plan removes it.
 	overrides []string
 	warnings  []string
 }
@@ -30,7 +30,8 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	if isEmergency(r) || slices.ContainsFunc(r.Files, hasOrders) {
 		return nil, nil
 	}
-	if err := change.Check(&r, true); err != nil {
+	const isPreview = true // plans serve previews too, so the fields of a preview are accepted
+	if err := change.Check(&r, isPreview); err != nil {
 		return nil, err
 	}
 	if r.Do == api.DoLift {
@@ -48,7 +49,7 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 		names = append(names, d.name())
 	}
 	var known []api.Policy
-	if r.Do == api.DoPromote { // it needs the evidence of all nodes
+	if r.Do == api.DoPromote { // a promotion needs the evidence of all nodes
 		if known, err = b.daemon.Policies(api.WithScope(ctx, api.Scope{Node: api.AllNodes})); err != nil {
 			return nil, err
 		}
@@ -146,8 +147,9 @@ func (b *Cluster) load(ctx context.Context, r *api.ApplyRequest, docs []*documen
 	return live, nil
 }
 
-// withoutRules returns the objects as policies that have only a name, so that invalid objects can be changed. A daemon
-// evaluates the preview, and the API server reports which writes change nothing.
+// withoutRules returns the objects as policies that have only a name. Their rules are not parsed, so that invalid objects
+// can be changed too. The plan does not need the rules: a daemon evaluates the preview, and the API server reports which
+// writes change nothing.
 func withoutRules(live map[policy.Key]*object) map[state.PolicyRef]state.Policy {
 	policies := map[state.PolicyRef]state.Policy{}
 	for key, o := range live {

@@ -102,7 +102,8 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 	return edit{e.before, &stored}, err
 }
 
-// write is like send, but it repeats an update that only conflicts with a new status, which the daemons write.
+// write is like send, but it retries an update after a conflict if only the object's status has changed. That is common,
+// because the daemons write the status.
 func (b *Cluster) write(ctx context.Context, e edit, dryRun bool) (edit, error) {
 	const maxAttempts = 5
 	for attempt := 1; ; attempt++ {
@@ -129,7 +130,7 @@ func (b *Cluster) check(ctx context.Context, edits []edit) ([]edit, error) {
 		if e.isUpdate() && sameContent(e.before, e.after) {
 			continue
 		}
-		if managedBy(e) != "" { // the user may have no write access
+		if managedBy(e) != "" { // checkManaged refuses this edit, so skip the dry run, for which the user may lack write access
 			changes = append(changes, e)
 			continue
 		}
@@ -138,7 +139,8 @@ func (b *Cluster) check(ctx context.Context, edits []edit) ([]edit, error) {
 		if err != nil {
 			return nil, err
 		}
-		if !e.isUpdate() || !sameContent(e.before, result.after) { // with the server's defaults
+		// The result has the server's defaults filled in, which may make it equal to the live object after all.
+		if !e.isUpdate() || !sameContent(e.before, result.after) {
 			changes = append(changes, e)
 		}
 	}
@@ -177,8 +179,8 @@ func (b *Cluster) revert(ctx context.Context, done []edit) error {
 	return errors.Join(errs...)
 }
 
-// inverse returns the edit that reverts a committed one. Of a Namespace it reverts only the modes that are still as
-// the edit left them.
+// inverse returns the edit that reverts a committed one. For a Namespace, it reverts only the modes that no other
+// client has changed since.
 func (b *Cluster) inverse(ctx context.Context, e edit) (edit, error) {
 	if e.before == nil {
 		return edit{e.after, nil}, nil

@@ -68,7 +68,8 @@ func (b *Cluster) forward(r *http.Request) (*http.Response, error) {
 	}
 	resp, err := respond(b.graphs.Load().Answer(r))
 	if err == nil {
-		resp.Header.Set(api.HeaderCoverage, "{}") // Warn reports gaps, without node names
+		// The coverage is empty because the graphs report missing data through Options.Warn, and do not name nodes.
+		resp.Header.Set(api.HeaderCoverage, "{}")
 	}
 	return resp, err
 }
@@ -123,7 +124,7 @@ func serve[Q, A any](r *http.Request, call func(context.Context, Q) (A, error)) 
 }
 
 // respond encodes a result as a response: a string as YAML, any other value as JSON. It returns an error as a transport
-// error, because the API client and the map pass an *api.Error on unchanged.
+// error, because the API client and the server of "bulkhead ui" pass an *api.Error on unchanged.
 func respond[A any](answer A, err error) (*http.Response, error) {
 	if err != nil {
 		return nil, err

@@ -17,14 +17,18 @@ const settleTime = 10 * time.Second
 
 // written records the steps of a change, in the order in which they were performed.
 type written struct {
-	first    []edit
+	first    []edit          // the edits that were committed first
 	cleared  api.ApplyResult // the removal of modes set by command, which would override the new labels
-	last     []edit
+	last     []edit          // the edits that had to wait for that removal, if any
 	warnings []string
 }
 
-// writeChange performs the edits of a plan and removes its overrides. If the new mode blocks nothing, they are removed
-// before any policy is written, so that it is never enforced. On an error it reverts what it has done.
+// writeChange performs the edits of a plan and then removes its overrides, the modes that were set by command. On an error
+// it reverts what it has done.
+//
+// The order differs if the new mode blocks nothing. An override may be enforce, and would then enforce the new policies
+// until it is removed. In that case the Namespaces are written first, then the overrides are removed, and the policies
+// are written last.
 func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, edits []edit) (done written, err error) {
 	settleOrWarn := func(p *plan) {
 		if err := b.settle(ctx, p); err != nil {
@@ -53,7 +57,7 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 		done.cleared, err = b.daemon.Apply(ctx, removal)
 	}
 	if r.ConfirmWithin == "" {
-		done.cleared.Pending = nil // it belongs to another client
+		done.cleared.Pending = nil // this request asked for no confirmation, so a pending change is another client's
 	}
 	if err == nil && policiesLast {
 		done.last, err = b.commit(ctx, edits[firstPolicy:])
@@ -82,9 +86,10 @@ func extendDeadline(confirmWithin string) string {
 func (b *Cluster) takeBack(ctx context.Context, done written) error {
 	ctx = context.WithoutCancel(ctx)
 	err := b.revert(ctx, done.last)
-	if c := done.cleared; c.Pending != nil { // on an error, the daemon rolls it back at its own deadline
+	if c := done.cleared; c.Pending != nil {
+		// An error is ignored, because the daemon rolls the removal back at its own deadline anyway.
 		_, _ = b.daemon.Apply(ctx, api.ApplyRequest{Do: api.DoRollback, Pending: c.Pending.Generation})
-	} else if c.Generation > 0 && len(c.Modes) > 0 { // without a change, the generation is that of another client
+	} else if c.Generation > 0 && len(c.Modes) > 0 { // if no mode was removed, the generation is not ours to undo
 		err = errors.Join(err, b.undoGeneration(ctx, c.Generation))
 	}
 	return errors.Join(err, b.revert(ctx, done.first))
@@ -115,7 +120,8 @@ func (b *Cluster) settle(ctx context.Context, p *plan) error {
 		if api.HasCode(err, api.NotReady) {
 			return err
 		}
-		if seen && ctx.Err() == nil { // includes the error for a deleted policy
+		// Other errors count as seen, because the preview of a deletion fails once the daemon has dropped the policy.
+		if seen && ctx.Err() == nil {
 			return nil
 		}
 		select {
@@ -128,11 +134,13 @@ func (b *Cluster) settle(ctx context.Context, p *plan) error {
 
 // hasSeen reports whether the objects of a plan would make no difference to the daemon.
 func (b *Cluster) hasSeen(ctx context.Context, p *plan) (bool, error) {
-	var without api.Preview // of the overrides alone, whose removal changes modes even if the daemon has the objects
-	with, err := b.previewPlan(ctx, p)
+	// Removing the overrides changes modes even after the daemon has received the objects. The preview of the whole plan
+	// is therefore compared with a preview of that removal alone.
+	var removalOnly api.Preview
+	whole, err := b.previewPlan(ctx, p)
 	if err == nil && len(p.overrides) > 0 {
-		without, err = b.previewPlan(ctx, &plan{overrides: p.overrides})
+		removalOnly, err = b.previewPlan(ctx, &plan{overrides: p.overrides})
 	}
-	samePolicies := len(with.Created)+len(with.Changed)+len(with.Removed) == 0
-	return samePolicies && slices.Equal(with.Modes, without.Modes), err
+	samePolicies := len(whole.Created)+len(whole.Changed)+len(whole.Removed) == 0
+	return samePolicies && slices.Equal(whole.Modes, removalOnly.Modes), err
 }

@@ -17,7 +17,7 @@ type Change struct {
 	Request  api.ApplyRequest
 	DryRun   bool
 	Yes      bool
-	urgent   bool          // no preview
+	urgent   bool          // apply the change without a preview
 	within   time.Duration // 0 if the change needs no confirmation
 	wait     time.Duration // 0 means not to wait for other nodes
 	removals bool          // also prompt before removing policies

@@ -53,8 +53,8 @@ func (a *app) liftSwitch(cmd *cobra.Command, f modeFlags) error {
 	return nil
 }
 
-// printWaived points to the denied connections that the switch let pass. The switch is lifted by then, so an error
-// only omits the hint.
+// printWaived prints a hint if the emergency switch let connections pass that policy denies. It ignores errors, because
+// the switch has already been lifted and the command has succeeded.
 func (a *app) printWaived(ctx context.Context) {
 	review, err := a.Client().Review(ctx)
 	passed := slices.DeleteFunc(slices.Concat(review.Held, review.Denied), func(e api.HeldEdge) bool {

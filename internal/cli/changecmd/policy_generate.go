@@ -63,7 +63,8 @@ inventory.json in the same directory. Without --out, the tests are printed after
 func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	service := g.service
 	g.namespace = a.NamespaceFlag()
-	if service == "" { // the namespace of the kubeconfig context must not conflict with that in --service
+	// The namespace of the kubeconfig context applies only without --service, whose value may name another namespace.
+	if service == "" {
 		g.namespace = a.Namespace()
 	}
 	switch {

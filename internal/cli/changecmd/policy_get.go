@@ -64,7 +64,7 @@ func (a *app) listPolicies(all []api.Policy, force api.ClusterForce, clustered b
 	var rows [][]string
 	for _, p := range all {
 		state := p.Mode
-		if state == "enforce" { // this is the state of the policy; services have their own modes
+		if state == "enforce" { // shown as "active", so that it is not confused with the mode of a service
 			state = "active"
 		}
 		row := []string{p.Kind, cli.PolicyName(p), state, strings.Join(p.Types, ","), strings.Join(p.Selects, ","),
@@ -82,7 +82,7 @@ func (a *app) listPolicies(all []api.Policy, force api.ClusterForce, clustered b
 	a.PrintForce(force)
 }
 
-// policies lists the policies, with the counts of all nodes if they are shown.
+// policies lists the policies. If counts is set, it asks all nodes, so that the hit counts cover the whole cluster.
 func (a *app) policies(ctx context.Context, counts bool) ([]api.Policy, error) {
 	if !counts {
 		return a.Client().Policies(ctx)

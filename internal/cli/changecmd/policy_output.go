@@ -49,7 +49,8 @@ func (a *app) writePolicies(dir, text string) error {
 			summary += doc
 			continue
 		}
-		if err := policyedit.WriteGenerated(a.Out, names.Path(*key), key.Namespace+"_"+key.Name+".yaml", key, []byte(doc)); err != nil {
+		mergeBaseName := key.Namespace + "_" + key.Name + ".yaml"
+		if err := policyedit.WriteGenerated(a.Out, names.Path(*key), mergeBaseName, key, []byte(doc)); err != nil {
 			return err
 		}
 	}
@@ -60,7 +61,7 @@ func (a *app) writePolicies(dir, text string) error {
 	return err
 }
 
-// documentName matches a Kubernetes object name. No other text is used in a path.
+// documentName matches a Kubernetes object name. Only such names are used in file paths.
 var documentName = regexp.MustCompile(`^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$`)
 
 // keyOf returns the key of the policy in a document, or nil if the document has only comments.

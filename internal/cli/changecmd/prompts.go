@@ -17,7 +17,7 @@ import (
 const mayBreakUnseen = "may break connections that the incomplete preview does not show"
 
 // confirmHarm prompts if a change cuts observed traffic, relaxes enforcement, or, if removals is set, removes policies.
-// For relaxed enforcement, scripts get only a warning, because older scripts do not expect that prompt.
+// Without a terminal, relaxed enforcement causes only a warning, because older scripts do not expect to be refused for it.
 func (a *app) confirmHarm(p api.Preview, removals bool) error {
 	if !a.Interactive {
 		p.Opened = nil
@@ -62,13 +62,14 @@ func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
 	if r.Kubernetes { // in Kubernetes, this process performs the rollback
 		where = " here"
 	}
-	left := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
-	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed%s\n", p.Generation, left, where)
+	remaining := time.Duration(p.Seconds * float64(time.Second)).Round(time.Second)
+	fmt.Fprintf(a.Err, "generation %d will be rolled back in %v unless it is confirmed%s\n", p.Generation, remaining, where)
 	if !a.Interactive || a.Output != "table" {
 		return nil
 	}
 	fmt.Fprint(a.Err, "Keep this change? [y/N] ")
-	answers := make(chan string, 1) // the goroutine ends with the process, because a read from a terminal cannot be canceled
+	// A read from a terminal cannot be canceled. Without an answer, the goroutine stays blocked until the process exits.
+	answers := make(chan string, 1)
 	go func() {
 		if line, err := bufio.NewReader(a.In).ReadString('\n'); err == nil {
 			answers <- strings.ToLower(strings.TrimSpace(line))
@@ -83,7 +84,7 @@ func (a *app) promptToKeep(cmd *cobra.Command, r api.ApplyResult) error {
 			return err
 		}
 		return cli.Refused("generation %d was declined and has been rolled back", p.Generation)
-	case <-time.After(left):
+	case <-time.After(remaining):
 		fmt.Fprintln(a.Err)
 		if g, err := a.Client().Generation(cmd.Context(), p.Generation); err == nil && g.State == "confirmed" {
 			fmt.Fprintf(a.Err, "generation %d was confirmed by another client\n", p.Generation)

@@ -32,7 +32,7 @@ type Options struct {
 	As         string
 	AsGroups   []string
 
-	DaemonNamespace string // where Bulkhead is installed; empty: detected
+	DaemonNamespace string // where Bulkhead is installed; if empty, it is detected
 }
 
 // Flags registers the options.
@@ -93,7 +93,8 @@ func (c *Client) newConnection(userAgent string) (*connection, error) {
 	if err != nil {
 		return nil, err
 	}
-	if o := c.options; o.As != "" || len(o.AsGroups) > 0 { // not an override, which the in-cluster configuration ignores
+	// Impersonation is set here instead of in clientcmd.ConfigOverrides, which the in-cluster configuration ignores.
+	if o := c.options; o.As != "" || len(o.AsGroups) > 0 {
 		config.Impersonate = rest.ImpersonationConfig{UserName: o.As, Groups: o.AsGroups}
 	}
 	config.UserAgent = userAgent
@@ -118,7 +119,8 @@ func (c *Client) Namespace() string {
 
 // User returns the name under which the API server knows the user, or "" if it is unknown.
 func (c *Client) User(ctx context.Context) string {
-	for _, version := range []string{"authentication.k8s.io/v1", "authentication.k8s.io/v1beta1"} { // since 1.28 and 1.27
+	// SelfSubjectReview is v1 since Kubernetes 1.28, and v1beta1 in 1.27.
+	for _, version := range []string{"authentication.k8s.io/v1", "authentication.k8s.io/v1beta1"} {
 		var review struct {
 			Status struct{ UserInfo struct{ Username string } }
 		}

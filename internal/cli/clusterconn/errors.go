@@ -21,7 +21,7 @@ func configError(err error) error {
 // explain converts an error of client-go into one line with a cause and a remedy. The code api.Denied means that RBAC
 // or admission refused the request.
 func (c *Client) explain(ctx context.Context, err error) error {
-	conn, _ := c.connect() // a request was sent on it
+	conn, _ := c.connect() // cannot fail: the request that caused err already used this connection
 	var status *apierrors.StatusError
 	switch {
 	case ctx.Err() != nil:

@@ -24,8 +24,8 @@ const (
 // maxListed limits the list of daemon pods. Any daemon can answer for the cluster, so a few are enough.
 const maxListed = "50"
 
-// daemonPods returns the pods whose daemon is running, best first. The order is stable, so that consecutive commands
-// use the same node.
+// daemonPods returns the pods whose daemon is running, at least one. The pod on the given node comes first, and then the
+// ready ones. The order is stable, so that consecutive commands use the same node.
 //
 // It never searches all namespaces by label: anyone who can create a pod could then pose as a daemon.
 func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, error) {
@@ -50,7 +50,8 @@ func (c *Client) daemonPods(ctx context.Context, node string) ([]corev1.Pod, err
 		return cmp.Or(readyFirst, cmp.Compare(a.Spec.NodeName, b.Spec.NodeName))
 	})
 	if node != "" {
-		preferred, _ := c.listDaemons(ctx, namespace, "spec.nodeName="+node) // another daemon reports an unknown node
+		// If the node has no daemon, the request goes to another one, which reports that the node is unknown.
+		preferred, _ := c.listDaemons(ctx, namespace, "spec.nodeName="+node)
 		if len(preferred) > 0 {
 			others := slices.DeleteFunc(pods, func(p corev1.Pod) bool { return p.Spec.NodeName == node })
 			pods = append(preferred, others...)

@@ -169,7 +169,8 @@ func versionMismatch(pod *corev1.Pod, daemonVersion, pluginVersion string) error
 		pluginVersion, pod.Spec.NodeName, daemonVersion)
 }
 
-// firstBytes keeps the start of a stream. The executor may still write after it has failed.
+// firstBytes is a writer that keeps the start of a stream. It has a lock because the executor may still write after it
+// has returned an error.
 type firstBytes struct {
 	limit int
 

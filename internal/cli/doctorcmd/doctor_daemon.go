@@ -47,7 +47,8 @@ func (d *doctor) unreachable(err error) {
 	}
 }
 
-// localNode reads the workloads from the workload list, which daemons of every version provide.
+// localNode checks the daemon's own node. It finds the degraded workloads in the workload list instead of the status,
+// because daemons of every version provide that list.
 func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
 	list, err := c.Workloads(ctx)
 	list = slices.DeleteFunc(list, func(w api.Workload) bool { return !w.Local })
@@ -65,7 +66,8 @@ func (d *doctor) localNode(ctx context.Context, c *api.Client, s api.Status) {
 
 // node checks the status of one node.
 func (d *doctor) node(s api.NodeStatus) {
-	if s.Emergency != nil { // without the author, which differs between nodes
+	if s.Emergency != nil {
+		// The text omits the author, which differs between nodes, so that the findings of all nodes can be merged.
 		text := cli.EmergencyText(&api.Emergency{Exceptions: s.Emergency.Exceptions})
 		d.report(checkWarn, "emergency", "when the cause is fixed: "+cli.LiftCommand, "%s", text)
 	}
@@ -79,7 +81,7 @@ func (d *doctor) node(s api.NodeStatus) {
 	for _, w := range warnings {
 		if w.Text == s.Unchained {
 			d.report(checkFail, "cni", "see bulkhead-cni status, or the log of the container install", "%s", w.Text)
-		} else if w.Kind != api.WarningInterface { // those are in Degraded
+		} else if w.Kind != api.WarningInterface { // problems with interfaces are reported from s.Degraded instead
 			d.report(checkWarn, "protection", "", "%s", w.Text)
 		}
 	}

@@ -21,19 +21,20 @@ var podRuntimes = append([]string{"/run/crio/crio.sock"}, cni.ContainerdSockets.
 
 // host checks the machine that the command runs on.
 func (d *doctor) host(ctx context.Context, confDir, hooksDir string) {
-	// The systemd unit does not let the daemon read the state of the clock.
+	// The clock is checked here too, because the systemd unit does not let the daemon read its state.
 	if d.clustered && !slices.ContainsFunc(d.findings, func(f finding) bool { return f.Check == "clock" }) {
 		state, err := unix.Adjtimex(&unix.Timex{}) // without mode flags, Adjtimex only reads
 		if err == nil && state == unix.TIME_ERROR {
 			d.unsynchronizedClock()
 		}
 	}
-	hook := d.hook(ctx, hooksDir)
-	docker := d.docker(ctx)
-	d.conflist(ctx, confDir, hook || docker)
+	podmanUsesHook := d.hook(ctx, hooksDir)
+	dockerRuns := d.docker(ctx)
+	d.conflist(ctx, confDir, podmanUsesHook || dockerRuns)
 }
 
-// hook checks that Podman calls the plugin as a hook, and reports whether it must, which is the case without CNI.
+// hook checks that Podman calls the plugin as a hook. It reports whether Podman relies on the hook: either one is
+// installed, or Podman does not use CNI.
 func (d *doctor) hook(ctx context.Context, dir string) bool {
 	file := filepath.Join(dir, cni.HookFile)
 	data, err := os.ReadFile(file)
@@ -65,9 +66,9 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// conflist checks that the runtimes call the plugin. hook is set if Podman or Docker is checked separately, and
-// so needs no plugin list.
-func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
+// conflist checks that the runtimes' CNI configuration calls the plugin. dockerOrPodman is set if the host runs Docker, or
+// Podman with the hook. Those need no CNI configuration, and were checked separately.
+func (d *doctor) conflist(ctx context.Context, dir string, dockerOrPodman bool) {
 	shownDir := dir
 	if dir == defaultConfDir {
 		dir = d.confDir // if empty, the runtimes' configuration decides
@@ -81,15 +82,15 @@ func (d *doctor) conflist(ctx context.Context, dir string, hook bool) {
 		switch {
 		case c.Ours:
 			d.report(checkOK, "cni", "", "%s chains bulkhead-cni", c.File)
-		case hook && !slices.ContainsFunc(podRuntimes, exists): // Debian's Podman installs a list that no runtime uses
-		case hook:
+		case dockerOrPodman && !slices.ContainsFunc(podRuntimes, exists): // Debian's Podman installs a list that no runtime uses
+		case dockerOrPodman:
 			d.report(checkWarn, "cni", "bulkhead-cni install",
 				"%s does not name bulkhead-cni: new containers of containerd and CRI-O get no rules", c.File)
 		default:
 			d.report(checkFail, "cni", "bulkhead-cni install", "%s does not name bulkhead-cni: new containers get no rules", c.File)
 		}
 	}
-	if len(chains) == 0 && err == nil && !hook {
+	if len(chains) == 0 && err == nil && !dockerOrPodman {
 		d.report(checkWarn, "cni", "start Docker, or set --cni-conf-dir", "no CNI configuration in %s", shownDir)
 	}
 }

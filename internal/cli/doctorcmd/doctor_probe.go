@@ -26,7 +26,7 @@ func (a *app) probe(cmd *cobra.Command, nodes []string) error {
 			return cli.Usage(cmd, "%q: want the name of a node", name)
 		}
 	}
-	cli.Closing.Lock() // the first signal leaves time to remove the namespace
+	cli.Closing.Lock() // while this is held, the first interrupt leaves the probe time to remove its namespace
 	defer cli.Closing.Unlock()
 	report, err := probe.Run(cmd.Context(), probe.Options{
 		Cluster:  a.Kube,

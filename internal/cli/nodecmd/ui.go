@@ -68,7 +68,7 @@ func (a *app) serveUI(ctx context.Context, port uint16, open bool) error {
 		}
 	}
 	s := &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10}
-	stop := context.AfterFunc(ctx, func() { s.Close() }) // streams never end by themselves
+	stop := context.AfterFunc(ctx, func() { s.Close() }) // Shutdown would wait for streaming responses, which never end
 	defer stop()
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return err

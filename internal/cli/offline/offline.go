@@ -21,7 +21,7 @@ type Input struct {
 	Set     *policy.Set
 	Cluster *suite.Cluster
 	Tests   []suite.File
-	Partial bool // the inventory is of some namespaces, such as an application's own manifests
+	Partial bool // the inventory may cover only part of the cluster, as the manifests of one application do
 
 	Inventory  *kube.Inventory
 	CronJobs   []corev1.Pod   // a pod like those that each CronJob will create
@@ -62,8 +62,8 @@ func parse(files []api.File) (*Input, error) {
 		}
 		content := in.Add(f.Name, data)
 		if content.Tests {
-			found, err := suite.Parse(f.Name, data)
-			tests = append(tests, found...)
+			fileTests, err := suite.Parse(f.Name, data)
+			tests = append(tests, fileTests...)
 			errs = append(errs, err)
 		}
 		if !content.Policies {
@@ -83,7 +83,7 @@ func parse(files []api.File) (*Input, error) {
 	if err != nil {
 		return nil, err
 	}
-	cronJobs := inv.CronJobPods() // View replaces the controllers by pods
+	cronJobs := inv.CronJobPods() // must precede View, which replaces the controllers by pods
 	view, err := inv.View()
 	if err != nil {
 		return nil, err

@@ -59,7 +59,7 @@ func Identities(list []api.Workload) (workloads []identity.Workload, services []
 			if err != nil {
 				return nil, nil, fmt.Errorf("the Service %s/%s: %w", row.Namespace, front.Name, err)
 			}
-			service, _ := kube.Service(object) // it has the valid fields
+			service, _ := kube.Service(object) // even on an error, the result has the fields that are valid
 			services = append(services, service)
 		}
 	}
@@ -161,7 +161,8 @@ func podOf(w *api.Workload) (*corev1.Pod, error) {
 	return p, nil
 }
 
-// keepService gives a pod the listed service if its name and labels alone, without its owner, would lead to another.
+// keepService makes sure that a pod belongs to the service under which it was listed. The list does not include the pod's
+// owner, so its name and labels may yield another service. In that case the pod gets a label that names the listed one.
 func keepService(p *corev1.Pod, listed string) {
 	service, err := identity.ParseService(listed)
 	if err == nil && service != identity.ServiceOfPod(p.Namespace, p.Name, identity.Owner{}, p.Labels, nil) {

@@ -81,15 +81,15 @@ type reachChange struct {
 
 // diffReach compares the connectivity under the policies of from and to. The files at paths apply to both.
 func (a *app) diffReach(from, to string, paths []string) error {
-	common, err := a.ReadFiles(paths)
+	commonFiles, err := a.ReadFiles(paths)
 	if err != nil {
 		return cli.BadInput(err)
 	}
-	before, err := a.readSide(common, from, "- "+to)
+	before, err := a.readSide(commonFiles, from, "- "+to)
 	if err != nil {
 		return cli.BadInput(err)
 	}
-	after, err := a.readSide(common, to, from+" -")
+	after, err := a.readSide(commonFiles, to, from+" -")
 	if err != nil {
 		return cli.BadInput(err)
 	}
@@ -113,14 +113,15 @@ func (a *app) diffReach(from, to string, paths []string) error {
 	return cli.ExitIf(len(out.Changes) > 0, cli.ExitError)
 }
 
-// readSide parses the common files together with those of FROM or TO. stdinArgs is for hints; see cli.Env.StdinArgs.
-func (a *app) readSide(common []api.File, side, stdinArgs string) (*offline.Input, error) {
+// readSide parses the files of FROM or TO together with those that apply to both sides. stdinArgs are the arguments with
+// which the command would read this side from stdin; error messages suggest them.
+func (a *app) readSide(commonFiles []api.File, side, stdinArgs string) (*offline.Input, error) {
 	a.StdinArgs = stdinArgs
 	files, err := a.ReadFiles(cli.SplitPaths(side))
 	if err != nil {
 		return nil, err
 	}
-	return offline.Parse(slices.Concat(common, files))
+	return offline.Parse(slices.Concat(commonFiles, files))
 }
 
 // compareReach evaluates both sets of policies on the new workloads, but gives the old policies the labels that the

@@ -10,8 +10,8 @@ import (
 const (
 	// maxRows limits the changes in text output.
 	maxRows = 500
-	// minGroupSize is the number of equal changes at one end at which they share a line. maxGroupNames limits the peers
-	// that this line names.
+	// If a client or server has the same change with at least minGroupSize peers, those changes share a line. The line
+	// names at most maxGroupNames of the peers.
 	minGroupSize  = 4
 	maxGroupNames = 12
 )
@@ -52,7 +52,8 @@ func (a *app) printReach(d reachDiff) {
 // connectivity with every other.
 func groupChanges(all []reachChange) (out []reachChange) {
 	type key struct{ verdict, ports, family, client, server string }
-	// split returns the key of a change, which has the deciding end, and the field with the other end.
+	// split returns the key of a change's group, and a pointer to the field that names the peer. Changes are grouped by
+	// the end whose policy decides, so the peer is the other end.
 	split := func(c *reachChange) (key, *string) {
 		if c.Side == policy.Egress.String() {
 			return key{c.Verdict, c.What, c.Family, c.Client, ""}, &c.Server

@@ -46,13 +46,14 @@ Exit codes: 0 success, 1 an engine named with --engine ignores or rejects a fiel
 			if err != nil {
 				return err
 			}
-			reports, bad := checkEngines(selected, uses)
+			reports, unsupported := checkEngines(selected, uses)
 			a.Sanitize(&reports)
 			if err := a.Print(reports, func() { a.printEngines(reports) }); err != nil {
 				return err
 			}
-			if bad > 0 && len(only) > 0 {
-				return fmt.Errorf("policy engines: %s ignored or refused", cli.Plural(bad, "use of a field is", "uses of fields are"))
+			if unsupported > 0 && len(only) > 0 {
+				return fmt.Errorf("policy engines: %s ignored or refused",
+					cli.Plural(unsupported, "use of a field is", "uses of fields are"))
 			}
 			return nil
 		},
@@ -80,7 +81,7 @@ func (a *app) readUses(paths []string) ([]translate.Use, error) {
 }
 
 // checkEngines returns a report for each engine, and counts the fields that are ignored or refused.
-func checkEngines(names []string, uses []translate.Use) (reports []engineReport, bad int) {
+func checkEngines(names []string, uses []translate.Use) (reports []engineReport, unsupported int) {
 	for _, name := range names {
 		e, _ := translate.FindEngine(name)
 		r := engineReport{Engine: e.Name, Title: e.Title, Trouble: []translate.Verdict{}}
@@ -89,12 +90,12 @@ func checkEngines(names []string, uses []translate.Use) (reports []engineReport,
 		r.Unknown = unknown
 		for _, v := range trouble {
 			if v.State == translate.Ignored || v.State == translate.Refused {
-				bad++
+				unsupported++
 			}
 		}
 		reports = append(reports, r)
 	}
-	return reports, bad
+	return reports, unsupported
 }
 
 func (a *app) printEngines(reports []engineReport) {

@@ -87,7 +87,7 @@ func syntaxFindings(err error) ([]lint.Finding, error) {
 		switch {
 		case errors.As(err, &at):
 			findings = append(findings, lint.Syntax(at.File, err))
-		case len(findings) > 0: // such as "and 5 more errors"
+		case len(findings) > 0: // an error without a position, such as "and 5 more errors", belongs to the previous file
 			findings = append(findings, lint.Syntax(findings[len(findings)-1].File, err))
 		default:
 			others = append(others, err)

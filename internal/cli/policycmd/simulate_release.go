@@ -100,7 +100,8 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 	return out, err
 }
 
-// applyCommand returns the command that applies a directory, or "" if a policy in it leaves the namespace to the user.
+// applyCommand returns the command that applies a directory, or "" if none can be suggested. That is the
+// case if a namespace is selected but a policy names none, because the command would apply it to the wrong one.
 func (a *app) applyCommand(dir string) string {
 	written, err := a.readRelease([]string{dir})
 	lacksNamespace := func(d kube.Document) bool { return !strings.Contains(d.Name, "/") }

@@ -48,19 +48,19 @@ Exit codes: 0 all signatures are valid, 1 some are not, 2 invalid usage.`,
 			if err != nil {
 				return err
 			}
-			bad := 0
+			invalid := 0
 			for _, r := range rows {
 				if !r.Good {
-					bad++
+					invalid++
 				}
 			}
 			a.Sanitize(&rows)
 			if err := a.Print(rows, func() { a.printVerified(rows) }); err != nil {
 				return err
 			}
-			if bad > 0 {
+			if invalid > 0 {
 				return fmt.Errorf("policy verify: %s not signed with a valid, trusted signature",
-					cli.Plural(bad, "document is", "documents are"))
+					cli.Plural(invalid, "document is", "documents are"))
 			}
 			return nil
 		},

@@ -20,7 +20,7 @@ const AgentCommand = "probe-agent"
 const (
 	echoPort    = 8080 // TCP and UDP
 	kubeletPort = 8081 // for the readiness probe
-	awaitPort   = 8082 // on loopback; echoes after the next readiness probe
+	awaitPort   = 8082 // on loopback; it echoes only after the next readiness probe, which shows that the kubelet gets through
 )
 
 const (
@@ -57,7 +57,8 @@ func Dial(ctx context.Context, list string, out io.Writer) (bool, error) {
 		})
 	}
 	all.Wait()
-	return errors.Join(errs...) == nil, json.NewEncoder(out).Encode(texts)
+	allPassed := errors.Join(errs...) == nil
+	return allPassed, json.NewEncoder(out).Encode(texts)
 }
 
 // make sends the payload once and waits for its echo.
@@ -154,7 +155,8 @@ func accept(l net.Listener, routines *sync.WaitGroup, handle func(net.Conn)) {
 
 func echo(conn net.Conn) { _, _ = io.Copy(conn, io.LimitReader(conn, maxEcho)) } // the client notices a failure
 
-// echoDatagrams answers only payloads of the probe, so that the port cannot keep a loop with another service going.
+// echoDatagrams echoes only the probe's own payloads, which consist of "x". Echoing everything could start an endless
+// exchange with another UDP service that answers every datagram.
 func echoDatagrams(conn net.PacketConn) {
 	buf := make([]byte, 1<<16)
 	for {

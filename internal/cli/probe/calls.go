@@ -17,11 +17,11 @@ import (
 
 // try repeats the calls of running pods until they settle. It then starts new pods, which get one attempt.
 func (d *deployment) try(ctx context.Context, trials []*trial) (err error) {
-	running := slices.DeleteFunc(slices.Clone(trials), func(t *trial) bool { return t.client == "" })
+	running := slices.DeleteFunc(slices.Clone(trials), func(t *trial) bool { return t.needsNewPod() })
 	// Each round repeats all calls: a success may be left over from the previous phase.
 	began := time.Now()
 	rounds := 0
-	_ = poll(ctx, startTimeout, func() bool { // the trials show a timeout
+	_ = poll(ctx, startTimeout, func() bool { // a timeout leaves trials unsettled, which the report shows
 		d.explain(ctx, running)
 		err = d.dial(ctx, running)
 		rounds++
@@ -30,7 +30,7 @@ func (d *deployment) try(ctx context.Context, trials []*trial) (err error) {
 		return err != nil || exhausted || !unsettled
 	})
 	for _, t := range trials {
-		if t.client == "" && err == nil {
+		if t.needsNewPod() && err == nil {
 			d.explain(ctx, []*trial{t})
 			err = d.dialFromNewPod(ctx, t)
 		}
@@ -38,6 +38,7 @@ func (d *deployment) try(ctx context.Context, trials []*trial) (err error) {
 	return cmp.Or(ctx.Err(), err)
 }
 
+// explain asks the daemon for its verdict on each trial. Trials with the same request share one answer.
 func (d *deployment) explain(ctx context.Context, trials []*trial) {
 	known := map[api.ExplainRequest]*trial{}
 	for _, t := range trials {
@@ -60,7 +61,7 @@ func encodeCalls(trials []*trial) string {
 	for _, t := range trials {
 		calls = append(calls, t.call)
 	}
-	text, _ := json.Marshal(calls) // plain data
+	text, _ := json.Marshal(calls) // strings and integers cannot fail to encode
 	return string(text)
 }
 

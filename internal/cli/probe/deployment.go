@@ -90,7 +90,8 @@ func (d *deployment) create(ctx context.Context, resource string, body, out any)
 	return d.Cluster.Do(ctx, restclient.Request{Method: http.MethodPost, Path: d.path(resource), Body: body}, out)
 }
 
-// createNamespace is not interrupted, because the namespace could exist without being known.
+// createNamespace creates the probe's namespace. It ignores the end of ctx, because a canceled request could create the
+// namespace without returning its generated name, and it would never be removed.
 func (d *deployment) createNamespace(ctx context.Context) error {
 	var created corev1.Namespace
 	body := object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{
@@ -131,7 +132,7 @@ func parseAddrs(texts ...string) (out []netip.Addr) {
 // enter sets the policies and then the mode of a phase.
 func (d *deployment) enter(ctx context.Context, ph phase) error {
 	if ph == control {
-		return nil // as created
+		return nil // the namespace is created in this state
 	}
 	for name, body := range policies(ph) {
 		r := restclient.Request{

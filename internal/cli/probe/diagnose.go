@@ -13,8 +13,8 @@ const reportIt = "if that shows nothing, report it with the output of -o json"
 func fail(text, remedy string) *Finding { return &Finding{State: stateFail, Text: text, Do: remedy} }
 func warn(text, remedy string) *Finding { return &Finding{State: stateWarn, Text: text, Do: remedy} }
 
-// diagnoseDaemons names the first node whose daemon is missing or not ready, or returns nil. Packets do not reliably
-// show an unchained plugin, because the daemon may find a new pod before it sends.
+// diagnoseDaemons names the first node whose daemon is missing or not ready, or returns nil. The calls alone do
+// not reliably reveal that the CNI plugin is not chained, because the daemon may find a new pod before it sends anything.
 func (d *deployment) diagnoseDaemons(ctx context.Context) (*Finding, error) {
 	for _, n := range d.nodes {
 		runs, ready, err := d.Cluster.DaemonOn(ctx, n.name)

@@ -13,7 +13,7 @@ import (
 const (
 	serverPod = "server"
 	container = "probe"
-	// podLifetime ends the pods of a probe that was killed, in seconds.
+	// podLifetime is the time in seconds after which a pod ends by itself, in case the probe is killed before it cleans up.
 	podLifetime = 600
 	nonRootUser = 65532
 )
@@ -85,7 +85,7 @@ func policies(ph phase) map[string]object {
 	app := func(role string) object { return object{"matchLabels": object{"app": role}} }
 	nodes := object{"nodes": object{}} // for translated connections
 	ingress := []object{}
-	egress := []object{{"to": []object{{"network": "dns"}}}} // also with allowDNS: false
+	egress := []object{{"to": []object{{"network": "dns"}}}} // needed if the daemons are configured with allowDNS: false
 	if ph.ingress {
 		ingress = append(ingress, object{"from": []object{{"podSelector": app("client")}, nodes}})
 	}

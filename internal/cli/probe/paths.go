@@ -31,13 +31,16 @@ const (
 type path struct {
 	name   string
 	kind   kind
-	client string // the pod that calls; empty: a new one
+	client string // the pod that calls; see needsNewPod
 	call   call
-	// from, to and port are the arguments for explain. A call to another node has the verdict of its pods, because the
-	// probe's policies treat nodes like its pods.
+	// from, to and port are the arguments for explain. A call to a port of another node is explained as a call to the server
+	// pod. The verdict is the same, because the probe's policies allow nodes whenever they allow the probe's pods.
 	from, to string
 	port     uint16
 }
+
+// needsNewPod reports whether the call is made by a pod that is started for it, instead of a running client.
+func (p *path) needsNewPod() bool { return p.client == "" }
 
 // paths lists the paths that the deployment offers.
 func (d *deployment) paths() []path {
@@ -147,6 +150,7 @@ type phase struct {
 }
 
 var (
+	// control is the phase without enforcement. It shows which paths work in this cluster at all.
 	control = phase{name: "control", mode: "learn", ingress: true, egress: true}
 	phases  = []phase{
 		control,

@@ -68,7 +68,7 @@ func (d *deployment) awaitPods(ctx context.Context) error {
 func (d *deployment) await(ctx context.Context, name string, done func(*corev1.Pod) bool) (*corev1.Pod, error) {
 	var pod *corev1.Pod
 	var getErr error
-	_ = poll(ctx, startTimeout, func() bool { // the state of the pod shows a timeout
+	_ = poll(ctx, startTimeout, func() bool { // a timeout is detected below, from the state of the pod
 		pod = &corev1.Pod{}
 		getErr = d.get(ctx, d.path("pods/"+name), pod)
 		return getErr != nil || done(pod) || pod.Status.Phase == corev1.PodFailed

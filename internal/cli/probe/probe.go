@@ -14,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
-// The paths are retried while a change of Services, policies or the mode spreads: for settleTimeout, and for at least
-// settleRounds, which take longer on a busy cluster.
+// A change of Services, policies or the mode takes time to reach all nodes, so paths with an unexpected result are retried.
+// The probe gives up once settleTimeout has passed and it has made settleRounds rounds, which may take longer on a busy cluster.
 const (
 	settleTimeout = 12 * time.Second
 	settleRounds  = 6
@@ -85,9 +85,9 @@ func Run(ctx context.Context, o Options) (report *Report, err error) {
 // trial is one path in one phase.
 type trial struct {
 	*path
-	row       int // in the report
+	row       int // the index in Report.Paths
 	phase     phase
-	failure   string // of the call; empty if it passed
+	failure   string // the error of the call; empty if it passed
 	explained api.Explanation
 	unknown   error // why there is no explanation
 }
@@ -96,7 +96,8 @@ func (t *trial) passed() bool { return t.failure == "" }
 
 func (t *trial) explainedAsPassing() bool { return t.explained.Verdict != "deny" }
 
-// settled reports whether the packets and the explanation are as expected. The control does not depend on the daemon.
+// settled reports whether the packets and the explanation are as expected. In the control phase, only the
+// packets count.
 func (t *trial) settled() bool {
 	if t.phase == control {
 		return t.passed()

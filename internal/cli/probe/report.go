@@ -87,7 +87,8 @@ func (r Result) cell() string {
 	return strings.ToUpper(r.State) + ": " + text
 }
 
-// record stores the result of a trial. A known cause explains every failure under enforcement.
+// record stores the result of a trial. If cause is not nil, it is a problem with the daemons, and replaces the
+// diagnosis of every failure outside the control phase.
 func (r *Report) record(t *trial, cause *Finding) {
 	result := Result{State: stateOK, Passed: t.passed(), Error: t.failure, Explain: t.explained.Verdict}
 	if f := diagnose(t); f != nil {
@@ -100,7 +101,7 @@ func (r *Report) record(t *trial, cause *Finding) {
 	r.Paths[t.row].Results[t.phase.name] = result
 }
 
-// add merges a finding with an equal one.
+// add adds a finding for a path, which may be empty. If the report already has that finding, only the path is added to it.
 func (r *Report) add(f *Finding, path string) {
 	i := slices.IndexFunc(r.Findings, func(g Finding) bool { return g.State == f.State && g.Text == f.Text })
 	if i < 0 {

@@ -78,7 +78,7 @@ func (d *deployment) createBalancer(ctx context.Context, policy corev1.ServiceEx
 	return err
 }
 
-// newService returns a Service of the server, with node ports unless policy is empty. TCP and UDP get the same one.
+// newService returns a Service of the server, with node ports unless policy is empty. TCP and UDP share one node port.
 func newService(name string, policy corev1.ServiceExternalTrafficPolicy) *corev1.Service {
 	s := &corev1.Service{
 		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Service"},

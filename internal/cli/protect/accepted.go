@@ -40,7 +40,7 @@ func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
 			d = portable
 			fresh = parsed
 		} else {
-			live = nil // a NetworkPolicy cannot express them
+			live = nil // the existing NetworkPolicy cannot express all of the rules, so a native policy is added
 		}
 	}
 	if live == nil {
@@ -86,7 +86,8 @@ func (r *run) skipUpdate(s *Service) {
 	}
 }
 
-// exclusivePolicy returns an active policy that selects only one service and isolates the directions of fresh, or nil.
+// exclusivePolicy returns an active policy to which the rules of fresh can be added, with its text, or nil. Such a policy
+// selects no other service, and isolates every direction that fresh isolates.
 func (f *facts) exclusivePolicy(service string, fresh *policy.Policy) (live *policy.Policy, text string) {
 	listsSeveral := func(x metav1.LabelSelectorRequirement) bool {
 		return x.Operator == metav1.LabelSelectorOpIn && len(x.Values) > 1

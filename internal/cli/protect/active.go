@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	activeWithin = 10 * time.Second // after a step, for all nodes to confirm its rules
+	activeWithin = 10 * time.Second // how long to wait after a step for all nodes to confirm its rules
 	activePoll   = 250 * time.Millisecond
 )
 
@@ -51,13 +51,15 @@ func (f *facts) hasAll(c change) bool {
 // awaitActive waits until the nodes report a step as active, so that the next run or a script sees its result. A
 // service whose rules remain unconfirmed gets a blocker.
 func (r *run) awaitActive(ctx context.Context, step *Step) error {
-	if r.facts.team { // ServiceGraph objects lag, and do not report the protection
+	// A user without access to the daemons has only ServiceGraph objects, which lag and do not report the protection.
+	if r.facts.team {
 		return nil
 	}
 	deadline := time.Now().Add(activeWithin)
 	for {
 		current := &facts{}
-		if err := current.loadPolicies(ctx, r.env.RawClient()); err != nil { // a step may edit other namespaces
+		// The raw client does not filter by namespace, which matters because a step may edit other namespaces.
+		if err := current.loadPolicies(ctx, r.env.RawClient()); err != nil {
 			return err
 		}
 		policiesActive := current.hasAll(step.change)

@@ -72,7 +72,7 @@ func (r *run) applications() (parts []*run) {
 		}
 		byName[name].report.Services = append(byName[name].report.Services, s)
 	}
-	// Closing the namespace of the projects would close all of them.
+	// Omit a namespace that contains Compose projects, because closing it would close all of those projects too.
 	return slices.DeleteFunc(parts, func(part *run) bool { return r.facts.hasProjects(part.opts.Namespace) })
 }
 

@@ -9,8 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// askReviews lets the user decide the edges that block services or are denied. --yes never decides one, because it may
-// be an attack.
+// askReviews lets the user decide the edges that block services or are denied. --yes never decides an edge, because the
+// connection may be part of an attack.
 func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 	if r.terminal == nil {
 		return false, nil

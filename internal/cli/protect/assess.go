@@ -50,7 +50,7 @@ func assess(f *facts, o *Options) *Report {
 // services returns the selected services that run, have run, or are CronJobs.
 func (f *facts) services(o *Options) (out []api.ServiceMode) {
 	known := slices.Clone(f.modes)
-	for _, d := range f.review.Unseen { // one without a server is a CronJob that never ran
+	for _, d := range f.review.Unseen { // an entry without a server is a CronJob that never ran
 		if d.Server == "" && !slices.ContainsFunc(known, func(m api.ServiceMode) bool { return m.Service == d.Client }) {
 			known = append(known, api.ServiceMode{Service: d.Client})
 		}
@@ -79,7 +79,8 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	enforces := m.Mode == enforceMode
 	shadows := f.selecting(m.Service, func(p activePolicy) bool { return p.shadow() && !p.wide })
 	active := f.selecting(m.Service, func(p activePolicy) bool { return !p.shadow() })
-	isolatedByOthers := len(m.Isolated) == 2 && len(shadows) == 0 // in both directions, and no policy is being tried
+	// Even without a policy of its own, a service is done if both directions are isolated and no shadow is being tried.
+	isolatedByOthers := len(m.Isolated) == 2 && len(shadows) == 0
 	stage := Learning
 	next := Try
 	switch {
@@ -90,7 +91,8 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 		stage = Shadow
 		next = Promote
 	case enforces && (len(active) > 0 || f.team):
-		// Mode alert would suspend the policies that are enforced now, or the user cannot set it.
+		// The policy is tried as a shadow instead of in mode alert. That mode would suspend the policies that are enforced
+		// now, and a user without access to the daemons cannot set it.
 		next = TryShadow
 		if o.Out != "" {
 			next = Promote // the review of the commit takes the place of the shadow
@@ -99,7 +101,8 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 		stage = Alert
 		next = Enforce
 	}
-	ended := enforces && m.Workloads == 0 // a job that cannot finish a trial while its connections are denied
+	// An enforced job that has ended gets its accepted connections at once: while they are denied, it cannot finish a trial.
+	ended := enforces && m.Workloads == 0
 	if (hasOwn || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
 		next = Update
 	}
@@ -119,7 +122,9 @@ func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 			Reason:   "only a cluster administrator can change its mode, with this command",
 			Commands: []string{"bulkhead protect" + o.Scope},
 		})
-	case f.team || next == Update: // a team cannot read the readiness, which the step that enforces names as a risk
+	case f.team || next == Update:
+		// A user without access to the daemons cannot read whether learning is complete. The step that enforces lists
+		// that as a risk instead.
 		return out
 	}
 	if denied := f.starvedBy(m.Service, o); len(denied) > 0 {
@@ -173,7 +178,7 @@ func (f *facts) enforcedNotes(m api.ServiceMode) []string {
 	denied := slices.ContainsFunc(f.review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
 	switch {
 	case f.lacksAccepted(m.Service): // the next step changes its policies
-	case len(f.own(m.Service)) == 0 && denied: // mode learn would not open the other end
+	case len(f.own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
 		return []string{m.Service + " has no policy of its own; allowing one of its denials creates one"}
 	case len(f.own(m.Service)) == 0:
 		return []string{fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)}

@@ -179,7 +179,8 @@ func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) 
 		if err != nil {
 			return err
 		}
-		if len(filter) == 1 { // SelectServices has printed the nearest known name
+		unknown := len(filter) == 1 // the filter has only the name itself
+		if unknown {                // SelectServices has already printed a warning with the nearest known name
 			return cli.ExitWith(cli.ExitError)
 		}
 		selected = append(selected, filter...)

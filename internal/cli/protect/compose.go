@@ -26,8 +26,8 @@ const (
 // maxComposeFile limits the size of a Compose file that is read, in bytes.
 const maxComposeFile = 4 << 20
 
-// recreateProject also starts services whose containers were removed. The user runs it like any deployment, because only
-// they know its directory and variables.
+// recreateProject is suggested as an alternative to "restart", because it also starts services whose containers were
+// removed. It names no project, because only the user knows the directory and variables that the project needs.
 const recreateProject = "docker compose up -d --force-recreate"
 
 // unseenServices are the services of a Compose project that never ran under Bulkhead, such as a migration that ended
@@ -109,7 +109,7 @@ func servicesInFiles(labels map[string]string) map[string]bool {
 	return starts
 }
 
-// readSmall returns nil unless path is a readable regular file of a reasonable size.
+// readSmall returns the content of a file, or nil unless it is a readable regular file of at most maxComposeFile bytes.
 func readSmall(path string) []byte {
 	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxComposeFile {
 		return nil

@@ -53,15 +53,15 @@ func (f *facts) loadAlerts(ctx context.Context, c *api.Client) error {
 	return nil
 }
 
-// denials returns the open denials of the selected services, those most likely to be an outage first. It only counts
-// the futile ones, which scans and retries to ended pods cause.
+// denials returns the open denials of the selected services, those most likely to be an outage first. Futile denials are
+// counted but not listed. They went to closed ports or ended pods, as scans and retries do.
 func (f *facts) denials(o *Options) (open []Denial, futile int) {
 	for _, e := range slices.Concat(f.review.Denied, f.review.Alerted, f.review.Held, f.teamDenials()) {
 		if !o.Selects(e.Client) && !o.Selects(e.Server) {
 			continue
 		}
 		d := Denial{HeldEdge: byName(e)}
-		elsewhere := slices.DeleteFunc(slices.Clone(e.DeniedBy), o.Selects)
+		deniersOutsideRun := slices.DeleteFunc(slices.Clone(e.DeniedBy), o.Selects)
 		switch {
 		case e.Futile:
 			futile++
@@ -71,9 +71,9 @@ func (f *facts) denials(o *Options) (open []Denial, futile int) {
 		case e.State == stateAccepted && e.Rule != "":
 			d.Reason = "it is accepted, but the rule " + e.Rule + " denies it; edit that rule, or refuse it"
 			d.Commands = f.decisions(d.HeldEdge, o)
-		case e.State == stateAccepted && len(elsewhere) > 0:
-			d.Reason = "it is accepted, but " + list(elsewhere) + " still lacks the rule"
-			d.Commands = []string{"bulkhead protect " + strings.Join(cli.Names(elsewhere, quote.Shell), " ")}
+		case e.State == stateAccepted && len(deniersOutsideRun) > 0:
+			d.Reason = "it is accepted, but " + list(deniersOutsideRun) + " still lacks the rule"
+			d.Commands = []string{"bulkhead protect " + strings.Join(cli.Names(deniersOutsideRun, quote.Shell), " ")}
 		default:
 			continue
 		}
@@ -153,8 +153,8 @@ func firstDenials(all []Denial) (shown []Denial) {
 	return shown
 }
 
-// starvedBy returns a blocker for each denial of a service that has no other traffic. Waiting would bring none, and
-// closing its namespace would call a service protected that has never worked.
+// starvedBy returns a blocker for each denial of a service that has only denied connections. The usual advice does not fit
+// such a service: waiting brings no traffic, and closing its namespace would report it as protected although it never worked.
 func (f *facts) starvedBy(service string, o *Options) (out []Blocker) {
 	if f.learning[service].Connections > 0 {
 		return nil
@@ -241,7 +241,8 @@ func futileNote(n int) string {
 	return cli.Plural(n, "further denial went", "further denials went") + " to closed ports or ended pods; see: bulkhead review --all"
 }
 
-// breakRemedies returns the commands that keep a step from breaking an edge. If the active policies allow it, no decision does.
+// breakRemedies returns the review commands that keep a step from breaking an edge. It returns none for an edge that the
+// active policies allow, because a review decision applies only to connections that they deny.
 func (f *facts) breakRemedies(e api.Edge, o *Options) []string {
 	e = byName(api.HeldEdge{Edge: e}).Edge
 	for _, known := range slices.Concat(f.review.Held, f.review.Alerted, f.review.Denied) {

@@ -13,11 +13,13 @@ import (
 
 // facts is a snapshot of the API's responses.
 type facts struct {
-	modes     []api.ServiceMode
-	policies  []activePolicy
-	trials    []api.Policy // which are not among the policies
-	graph     api.Graph
-	team      bool // the user cannot reach the daemons, so the following fields are empty and modes cannot be set
+	modes    []api.ServiceMode
+	policies []activePolicy
+	trials   []api.Policy // the policies of trials; the field policies omits them
+	graph    api.Graph
+	// team is set if the user has access only to a namespace, and not to the daemons. Such a user cannot set modes, and
+	// the following fields are empty.
+	team      bool
 	learning  map[string]api.ServiceLearning
 	review    api.Review
 	alerts    []alert.Alert // about denials
@@ -30,7 +32,7 @@ type facts struct {
 type activePolicy struct {
 	api.Policy
 	wide    bool   // it selects a whole namespace or project, or is cluster-wide, so it was not written for one service
-	project string // that it selects as a whole
+	project string // the project that it selects as a whole, if any
 }
 
 func load(ctx context.Context, c *api.Client) (*facts, error) {

@@ -81,7 +81,8 @@ func (r *run) activation(c change) string {
 		return "the cluster is unchanged until you commit the files, or run: kubectl apply -f " + dir
 	}
 	var commands []string
-	for _, service := range c.services { // first, because the present mode may be enforce
+	// The modes come first. The present mode may be enforce, which would enforce the new policies at once.
+	for _, service := range c.services {
 		commands = append(commands, fmt.Sprintf("bulkhead mode %s %s", quote.Shell(service), c.mode))
 	}
 	if len(c.docs) > 0 {

@@ -53,8 +53,8 @@ func (r *run) generate(ctx context.Context, service string) ([]document, error) 
 	return r.generateAs(ctx, service, "native")
 }
 
-// generateAs is like generate for any format. One request serves a whole namespace. Only a service whose policy is
-// merged with those of others needs its own.
+// generateAs is like generate for any format. It first uses the proposal for the whole namespace, which is cached for all
+// its services. If that proposal merges the service's policy with those of others, it requests one for this service alone.
 func (r *run) generateAs(ctx context.Context, service, format string) ([]document, error) {
 	namespace, _ := split(service)
 	for _, key := range []proposalKey{{namespace: namespace, format: format}, {service: service, format: format}} {

@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// offer is a step that adapts active policies to Kubernetes objects. It needs a decision, so --yes alone does not
-// take it: a terminal asks, and a script names it with a flag, which takes no other step.
+// offer is an optional step that adapts active policies to Kubernetes objects. It needs a decision, so --yes alone does not
+// take it. On a terminal, the user is asked. A script selects it with a flag, and the run then takes only this step.
 type offer struct {
 	flag string
 	// plan returns nil if there is nothing to edit. summary says in a few words why the step is needed.
@@ -49,7 +49,7 @@ func (r *run) makeOffers(ctx context.Context) error {
 // planOffer reads the policies again, because earlier steps may have changed them.
 func (r *run) planOffer(ctx context.Context, action Action) (*Step, string, error) {
 	var now facts
-	if err := now.loadPolicies(ctx, r.env.RawClient()); err != nil { // a route has ends in other namespaces
+	if err := now.loadPolicies(ctx, r.env.RawClient()); err != nil { // unfiltered, because a route may lead to other namespaces
 		return nil, "", err
 	}
 	return offers[action].plan(r, ctx, now.policies)

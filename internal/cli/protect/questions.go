@@ -122,11 +122,11 @@ func (r *run) printOpenQuestions() {
 
 // decidedAgainst reports whether the user has answered that an edge should be denied, so that no step needs to keep it.
 func (r *run) decidedAgainst(ctx context.Context, e api.Edge) bool {
-	// Only outside clients can be denied in this way. Previews and proposals name them differently.
+	// An answer can deny only outside clients. Previews and proposals name those differently, so only the port is compared.
 	if isService := strings.Contains(e.Client, "/"); isService || !r.opts.Selects(e.Server) {
 		return false
 	}
-	questions, _ := r.questionsOf(ctx, e.Server) // without them, the edge counts as broken
+	questions, _ := r.questionsOf(ctx, e.Server) // on an error there are no questions, so the edge counts as broken
 	samePort := func(c api.Connection) bool { return c.Protocol == e.Protocol && c.Port == e.Port }
 	return slices.ContainsFunc(questions, func(q api.Question) bool { return denies(q) && slices.ContainsFunc(q.Evidence, samePort) })
 }

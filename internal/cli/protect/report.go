@@ -55,7 +55,7 @@ type Blocker struct {
 	Commands []string `json:"commands,omitempty"` // any one of them clears it
 	Question string   `json:"question,omitempty"` // the ID of the question whose answer clears it
 
-	edge api.Edge // that it is about, if any
+	edge api.Edge // the edge that the blocker is about, if any
 }
 
 // The risks that a user can accept.
@@ -113,7 +113,7 @@ type Step struct {
 	Undo     string             `json:"undo,omitempty"`  // a command
 
 	change change
-	breaks []api.PreviewRow // that the user has accepted
+	breaks []api.PreviewRow // the edges that the step breaks; the user has accepted that risk
 }
 
 // hasBlocker reports whether any service has a blocker that matches.

@@ -42,7 +42,8 @@ func (r *run) planRestarts(ctx context.Context) {
 
 func isRestart(b Blocker) bool { return b.Risk == riskStart && len(b.Commands) > 0 }
 
-// causesDowntime reports whether a restart may leave a service without a running workload. In doubt, it may.
+// causesDowntime reports whether a restart may leave a service without a running workload. If that cannot be
+// determined, it returns true.
 func (r *run) causesDowntime(ctx context.Context, service string) bool {
 	workloads := slices.DeleteFunc(slices.Clone(r.facts.workloads), func(w api.Workload) bool { return w.Service != service })
 	switch labels := workloads[0].Labels; {

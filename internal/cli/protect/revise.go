@@ -16,13 +16,14 @@ import (
 // comparison is an active policy of a service beside the one that would be generated now.
 type comparison struct {
 	live     *policy.Policy
-	text     string // of live
+	text     string // the YAML of live
 	proposed []policyedit.Permission
 	rules    []api.ProposedRule // the reasons for proposed
 }
 
-// decideRevision handles the questions about a service that has active policies. These are the user's decision, so the
-// generator's questions are raised only if the user wants them narrowed. A new answer makes a revision the next step.
+// decideRevision handles the questions about a service that has active policies. The user has already chosen those
+// policies, so the generator's questions are raised only if the user agrees to narrow them. If there is a new answer, the
+// next step of the service is a revision.
 func (r *run) decideRevision(ctx context.Context, s *Service) error {
 	if s.Next == Update {
 		return nil
@@ -60,8 +61,8 @@ func (r *run) decideRevision(ctx context.Context, s *Service) error {
 	return err
 }
 
-// raiseProxy raises the open question whether a service is a proxy. Unlike the others, it matters to a policy that is
-// right today, because the next route will be denied.
+// raiseProxy raises the question whether a service is a proxy, if it is open. Unlike other questions, it matters even if
+// the policy allows all current traffic, because a proxy's call to the backend of a new route would be denied.
 func (r *run) raiseProxy(ctx context.Context, service string) error {
 	questions, err := r.questionsOf(ctx, service)
 	for _, q := range questions {
@@ -118,7 +119,8 @@ func (r *run) compare(ctx context.Context, service string) (out []comparison, er
 	return out, nil
 }
 
-// wide returns the broad permissions that would not be generated, in the directions that would be isolated.
+// wide returns the permissions of the active policy that are wider than the evidence: they have a broad peer, and the
+// generated policy lacks them. Directions that the generated policy leaves open are ignored.
 func (c *comparison) wide() (out []policyedit.Permission) {
 	for _, x := range policyedit.Permissions(c.live) {
 		leftOpen := func(r api.ProposedRule) bool {
@@ -144,7 +146,7 @@ func (r *run) revisions(ctx context.Context, service string) (docs []document, e
 	}
 	recorded := r.recorded(service)
 	var newlyAnswered []api.Question
-	answers := proposal.Answers{} // to record
+	answers := proposal.Answers{} // the answers to record in the policies
 	for _, q := range questions {
 		if q.Answer != "" && q.Answer != recorded[q.ID] {
 			newlyAnswered = append(newlyAnswered, q)
@@ -181,8 +183,11 @@ func (r *run) revisions(ctx context.Context, service string) (docs []document, e
 	return docs, nil
 }
 
-// revision returns the permissions to remove and add for newly answered questions. It removes the wide ones on their
-// ports, or all of them if narrow is set, and adds the generated ones on the ports that are affected.
+// revision returns the edit of the active policy for newly answered questions.
+//
+// It removes the wide permissions on the ports of those questions, or all wide permissions if narrow is set. It also
+// removes the permissions for outside clients that an answer denies. It then adds the generated permissions on the ports
+// of the questions and of the removed permissions.
 func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.Revision {
 	out := policyedit.Revision{Key: c.live.Key()}
 	live := policyedit.Permissions(c.live)

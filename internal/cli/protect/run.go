@@ -18,7 +18,7 @@ import (
 // Options are the arguments of a run.
 type Options struct {
 	Selects    func(service string) bool
-	Namespace  string // if the run covers all of it
+	Namespace  string // the namespace or project, if the run covers all of it
 	All        bool   // the run covers all namespaces
 	Scope      string // the arguments that select these services, for the commands that are printed
 	Kubernetes bool   // policies and modes are objects of the Kubernetes API
@@ -46,7 +46,7 @@ type run struct {
 	report   *Report
 
 	proposals map[proposalKey]api.Proposal
-	written   proposal.Answers // in the files of the output directory
+	written   proposal.Answers // the answers recorded in the files of the output directory
 	undecided bool             // a revision that the user wants needs a further answer
 }
 
@@ -54,7 +54,7 @@ type run struct {
 func Run(ctx context.Context, env *cli.Env, o Options) (*Report, error) {
 	r := &run{env: env, client: env.Client(), opts: &o, proposals: map[proposalKey]api.Proposal{}}
 	given := o.Answers
-	o.Answers = proposal.Answers{} // a terminal adds to it
+	o.Answers = proposal.Answers{} // a copy, because the answers given on a terminal are added to it
 	maps.Copy(o.Answers, given)
 	if err := r.readAnswers(); err != nil {
 		return nil, err

@@ -14,22 +14,22 @@ import (
 // document is the YAML of one policy.
 type document struct {
 	key       policy.Key
-	text      string // to apply
-	generated string // to merge into a file, which may have manual edits
+	text      string // the YAML to apply
+	generated string // the YAML to merge into a file, which may have manual edits
 
 	rules    []api.ProposedRule   // the reasons for what it adds
 	removes  []string             // the permissions that it takes from an active policy
-	revision *policyedit.Revision // if set, files get this edit instead of generated
+	revision *policyedit.Revision // if set, this edit is applied to the file instead of merging the generated YAML
 }
 
 // change is the content of a step.
 type change struct {
 	docs      []document
-	mode      string   // for services, or for namespace
-	services  []string // whose mode changes
-	namespace string   // whose own mode changes
-	shadow    bool
-	deletes   []api.PolicyName // instead of the other fields
+	mode      string           // the new mode of services or of namespace
+	services  []string         // the services whose mode changes
+	namespace string           // the namespace whose mode label changes, if any
+	shadow    bool             // apply docs as shadows
+	deletes   []api.PolicyName // policies to delete; if set, the other fields are empty
 }
 
 func (c change) request() api.ApplyRequest {
@@ -85,7 +85,8 @@ func (r *run) documents(ctx context.Context, s *Service) ([]document, error) {
 	if len(docs) == 0 {
 		s.block(nil, Blocker{Reason: silent, Commands: r.closeCommands(s.Name)})
 	}
-	for i, d := range docs { // an active policy of the same name selects other workloads
+	// An active policy with the same name would be one for other workloads, so it must not be replaced.
+	for i, d := range docs {
 		if docs[i], err = r.facts.underFreeName(d, "-generated"); err != nil {
 			return nil, err
 		}
@@ -149,7 +150,8 @@ func (r *run) newStep(action Action, docs map[string][]document) (*Step, []*Serv
 		if action == Enforce {
 			step.Rules = append(step.Rules, r.closedDirections(s.Name)...)
 		}
-		for _, d := range docs[s.Name] { // services may share a policy; the next run adds the rules of the second one
+		// If two services edit the same policy, only the first edit is taken. The next run takes the second.
+		for _, d := range docs[s.Name] {
 			if !slices.ContainsFunc(c.docs, func(other document) bool { return other.key == d.key }) {
 				c.docs = append(c.docs, d)
 			}
@@ -177,7 +179,8 @@ func (r *run) blockHarmed(services []*Service, p api.Preview, enforces bool) (bl
 		// Forget the risks that were accepted for an earlier preview.
 		s.Accepted = slices.DeleteFunc(s.Accepted, func(b Blocker) bool { return b.Risk == riskBreaks || b.Risk == riskIncomplete })
 		for _, row := range p.Breaks {
-			// A policy can select more services than the one that it was generated for.
+			// A policy can select more services than the one that it was generated for, and so break an edge that touches
+			// none of the step's services. Such an edge blocks all of them.
 			touchesAny := slices.ContainsFunc(services, func(other *Service) bool { return touches(row.Edge, other.Name) })
 			if touches(row.Edge, s.Name) || !touchesAny {
 				s.block(r.opts.Accept, Blocker{

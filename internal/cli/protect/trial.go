@@ -49,7 +49,7 @@ func (r *run) startTrial(ctx context.Context) error {
 func (r *run) trialStep(until time.Time) (*Step, error) {
 	step := &Step{Action: StartTrial, State: Planned, Until: &until}
 	var c change
-	var t trial.Trial // the last one; the trials differ only in their service
+	var t trial.Trial // after the loop, the last trial stands for all, because they differ only in their service
 	for _, name := range r.opts.TrialServices {
 		service, err := identity.ParseService(r.facts.serviceOfProject(name))
 		if err != nil {
@@ -133,7 +133,7 @@ func (r *run) planTrials() {
 			continue
 		}
 		switch {
-		case p.Expires != nil:
+		case p.Expires != nil: // the trial is still running
 			r.notef("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, cli.Date(*p.Expires))
 		case r.opts.Out == "":
 			step.Services = append(step.Services, p.Trial)

@@ -14,10 +14,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// undo returns the command that reverts a step, also after later steps. In Kubernetes the daemons keep the history only
-// in memory and teams cannot read it, so the command names the objects wherever that is possible.
+// undo returns the command that reverts a step. It still works after later steps have been taken.
+//
+// On a host, that is a rollback. In Kubernetes, the command deletes or restores the objects by name wherever possible,
+// because the daemons keep that history only in memory, and users without access to the daemons cannot read it.
 func (r *run) undo(ctx context.Context, step *Step, result api.ApplyResult) string {
-	if !result.Kubernetes && step.Action != StartTrial { // the end of a trial must keep the later steps
+	// A trial is never undone by a rollback, which would also revert the steps that were taken during the trial.
+	if !result.Kubernetes && step.Action != StartTrial {
 		return fmt.Sprintf("bulkhead policy rollback %d", result.Generation-1)
 	}
 	c := step.change
@@ -25,7 +28,8 @@ func (r *run) undo(ctx context.Context, step *Step, result api.ApplyResult) stri
 		return r.rollback(ctx, c.docs)
 	}
 	var commands []string
-	if len(c.docs) > 0 { // first, because the earlier mode may be enforce
+	// The policies are deleted before the modes are restored, because the earlier mode may be enforce.
+	if len(c.docs) > 0 {
 		command := "bulkhead policy delete"
 		if c.shadow {
 			command += " --shadow"
@@ -61,7 +65,7 @@ func (r *run) restoreAnnotations(services []string) (commands []string) {
 // rollback returns the command that restores policies to their state before their latest edits. It names each namespace,
 // so that it reverts no change elsewhere.
 func (r *run) rollback(ctx context.Context, docs []document) string {
-	h, _ := r.client.ObjectHistory(ctx) // without a number, the command reverts the latest change
+	h, _ := r.client.ObjectHistory(ctx) // on an error, the command gets no number and reverts the latest change
 	numbers := map[string]string{}      // by namespace: the argument that names the change before the edit, or ""
 	for _, d := range docs {
 		numbers[d.key.Namespace] = ""
@@ -85,7 +89,7 @@ func (r *run) rollback(ctx context.Context, docs []document) string {
 // restoreLabel returns the command that reverts the latest edit of a Namespace's mode label.
 func (r *run) restoreLabel(ctx context.Context, namespace string) string {
 	command := "kubectl label --overwrite namespace " + quote.Shell(namespace) + " " + kube.ModeLabel
-	h, _ := r.client.ObjectHistory(ctx) // without it, the namespace gets the configured mode
+	h, _ := r.client.ObjectHistory(ctx) // on an error, the command removes the label, so the configured mode applies
 	for _, c := range h.Changes {
 		if i := slices.IndexFunc(c.Modes, func(e api.ModeEdit) bool { return e.Namespace == namespace && e.Service == "" }); i >= 0 {
 			if before := c.Modes[i].Before; before != "" {

@@ -65,7 +65,7 @@ func (s *state) through(ref declared.Reference, reason string) (out []dependency
 	return out
 }
 
-// targetPorts returns the ports of a server to which a port of its Service leads, or all of them if that is 0.
+// targetPorts returns the ports of a server to which a port of its Service leads. A servicePort of 0 stands for all ports.
 func targetPorts(front *identity.KubeService, server *identity.Workload, servicePort uint16) (out []identity.ContainerPort) {
 	for _, p := range front.Ports {
 		wanted := servicePort == 0 || servicePort == p.Port
@@ -83,7 +83,8 @@ func targetPorts(front *identity.KubeService, server *identity.Workload, service
 	return out
 }
 
-// dependsOn returns the dependencies in the depends_on fields of a project, except between the ends of known ones.
+// dependsOn returns the dependencies in the depends_on fields of a project. It omits those whose client and server already
+// have a dependency in known.
 func (s *state) dependsOn(p *project, namespace string, known []dependency) (out []dependency) {
 	type ends struct{ client, server identity.Service }
 	named := map[ends]bool{}

@@ -77,9 +77,11 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	if c.after, err = newState(next); err != nil {
 		return nil, err
 	}
+	// A policy that comes with the release can be edited only if its file is in the output directory. An edit of a copy
+	// would be undone by the next release.
 	isFixed := func(p *policy.Policy) bool {
 		rendered := slices.ContainsFunc(release.policies, func(own policy.Policy) bool { return own.Key() == p.Key() })
-		return rendered && fileIn(o.Dir, p) == "" // the next release would undo an edit of a copy
+		return rendered && fileIn(o.Dir, p) == ""
 	}
 	c.planner = allow.Planner{Set: c.after.set, View: c.after.view, Fixed: isFixed}
 	for _, p := range c.after.set.Policies() {
@@ -120,7 +122,7 @@ func (c *checker) checkPolicies(service identity.Service) {
 			case w.HostNetwork || len(c.after.own(w, d)) > 0: // it needs no policy, or has one
 			case len(c.before.own(old, d)) > 0:
 				lost = append(lost, c.before.own(old, d)[0].Key().String())
-			case old != nil && !strings.HasPrefix(old.ID, standInPrefix): // the release changes nothing
+			case old != nil && !strings.HasPrefix(old.ID, standInPrefix): // it had no policy before the release either
 			case len(c.after.set.Selecting(w, d)) == 0:
 				open = append(open, d.String())
 			default:
@@ -172,7 +174,8 @@ func (c *checker) checkDeclared(m *Manifests, now, next content) {
 	}
 }
 
-// checkObserved checks the recorded calls that only the new labels of their ends would break.
+// checkObserved checks whether the workloads' new labels break recorded calls. It considers only the calls that the
+// policies after the release would allow with the old labels.
 func (c *checker) checkObserved() {
 	for _, e := range c.world.observed {
 		client, _ := identity.ParseService(e.Client)

@@ -42,7 +42,7 @@ type composeService struct {
 	}
 }
 
-// mentionsServices avoids parsing Kubernetes manifests twice.
+// mentionsServices is a quick test for a Compose file. It saves isCompose from parsing every Kubernetes manifest.
 var mentionsServices = regexp.MustCompile(`(?m)^services:|^\s*"services":`)
 
 func isCompose(f api.File) bool {
@@ -119,7 +119,8 @@ func (s *composeService) hostNames(name string) []string {
 	return slices.Compact(names)
 }
 
-// ports returns the declared ports, and as TCP ports those of mentioned that are not declared.
+// ports returns the ports that the service declares. It adds each port number in mentioned as a TCP port, unless the service
+// declares that number.
 func (s *composeService) ports(mentioned []string) (out []identity.ServicePort) {
 	texts := slices.Clone(s.Expose)
 	for _, port := range s.Ports {
@@ -140,7 +141,8 @@ func (s *composeService) ports(mentioned []string) (out []identity.ServicePort) 
 	return out
 }
 
-// needs returns the services that must run while a service does. One that must have completed serves no calls.
+// needs returns the services that must run while a service does. It omits those that must have completed before it
+// starts, because they serve no calls.
 func (s *composeService) needs() (out []string) {
 	for _, name := range slices.Sorted(maps.Keys(s.DependsOn)) {
 		if s.DependsOn[name].Condition != "service_completed_successfully" {

@@ -28,7 +28,7 @@ type Manifests struct {
 	pods       []corev1.Pod // one of each controller, with the values of ConfigMaps in its environment
 	workloads  []identity.Workload
 	listed     []api.Workload // from the output of "bulkhead workloads"
-	namespace  string         // of the objects that name none
+	namespace  string         // the namespace of the objects that name none
 	routes     []routes.Object
 	projects   []project
 	configMaps map[identity.Service]map[string]string
@@ -95,7 +95,7 @@ func (m *Manifests) takeObject(group, kind, namespace string, decode func(any) e
 	case group == "" && kind == "ConfigMap":
 		var c corev1.ConfigMap
 		if decode(&c) != nil {
-			return false, nil // it is only a source of host names
+			return false, nil // an invalid ConfigMap is not an error, because it is read only to find host names
 		}
 		m.configMaps[identity.Service{Namespace: cmp.Or(c.Namespace, namespace), Name: c.Name}] = c.Data
 		return true, nil

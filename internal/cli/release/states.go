@@ -21,7 +21,8 @@ import (
 // standInPrefix begins the ID of a workload that is known only from the selector of a policy.
 const standInPrefix = "policy:"
 
-// firstFreeAddr begins the addresses of the workloads that do not run yet (RFC 2544).
+// firstFreeAddr is the first of the addresses that are made up for workloads that do not run yet. The range is reserved
+// for benchmarks (RFC 2544).
 var firstFreeAddr = netip.MustParseAddr("198.18.0.1")
 
 // state is the workloads and policies before or after a release.
@@ -57,7 +58,8 @@ func (m *Manifests) deployed(w *World) (content, error) {
 		}
 	}
 	c.namespaces = maps.Clone(m.Inventory.Namespaces)
-	maps.DeleteFunc(c.namespaces, func(_ string, labels identity.Labels) bool { return len(labels) <= 1 }) // only the name
+	// Every namespace has the label with its name. The release changes only those to which it gives further labels.
+	maps.DeleteFunc(c.namespaces, func(_ string, labels identity.Labels) bool { return len(labels) <= 1 })
 	return c, err
 }
 
@@ -76,7 +78,8 @@ func (c content) with(release content) content {
 	for _, w := range release.workloads {
 		replaced[w.Service] = true
 	}
-	addrs := map[identity.Service][]netip.Addr{} // address rules then apply as they do now
+	// A new workload inherits the addresses of one that it replaces, so that rules for addresses apply as they do now.
+	addrs := map[identity.Service][]netip.Addr{}
 	out := content{
 		policies:   slices.Concat(c.policies, release.policies),
 		services:   slices.Concat(c.services, release.services),
@@ -164,8 +167,9 @@ func lastOfEach[T any](list []T, key func(T) any) (out []T) {
 	return out
 }
 
-// standIns returns a workload for each policy of one service that selects no known workload, such as that of a hook
-// between its runs. Generated policies are named after their service.
+// standIns makes up a workload for each policy that was written for one service but selects no known workload, such as the
+// policy of a hook between its runs. Unless the selector names the service, the policy's name is used, because generated
+// policies are named after their service.
 func standIns(set *policy.Set, view *identity.View) (out []identity.Workload) {
 	used := map[*policy.Policy]bool{}
 	for _, w := range view.Workloads {

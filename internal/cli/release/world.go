@@ -22,8 +22,11 @@ type World struct {
 	routes      []routes.Object
 	controllers map[string]identity.Service // by IngressClass or Gateway
 	observed    []api.Edge
-	unneeded    map[api.Dependency]bool // calls that were refused, or are declared already and were never seen; without a reason
 	notes       []string
+
+	// unneeded has the calls that the release need not allow: those that were refused in review, and those that the running
+	// workloads already declare but never made. The field Reason of the keys is empty.
+	unneeded map[api.Dependency]bool
 }
 
 // FromFiles returns the world that policy files describe, and the manifests or the list of workloads among them.
@@ -68,7 +71,7 @@ func FromDaemon(ctx context.Context, c *api.Client) (*World, error) {
 		switch {
 		case api.HasCode(err, api.Denied):
 			w.notes = append(w.notes, "your role cannot read the "+part.name+", so the check lacks them")
-		case api.HasCode(err, api.NotFound): // an earlier daemon
+		case api.HasCode(err, api.NotFound): // an older daemon lacks this endpoint
 		case err != nil:
 			return nil, err
 		}

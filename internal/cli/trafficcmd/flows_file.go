@@ -60,7 +60,7 @@ and to shared services count as accepted. If the file has only one, --namespace 
 			if err != nil {
 				return err
 			}
-			data, err := a.ReadInput(args[0], math.MaxInt64) // the daemon has the limit
+			data, err := a.ReadInput(args[0], math.MaxInt64) // the daemon enforces the size limit
 			if err != nil {
 				return fmt.Errorf("import flows: %w", err)
 			}

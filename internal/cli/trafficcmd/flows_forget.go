@@ -69,7 +69,7 @@ func (a *app) forgetProject(ctx context.Context, services []string, yes bool) er
 	var total api.ForgetResult
 	for _, service := range services {
 		r, err := a.Client().ForgetEdges(ctx, api.ForgetRequest{Service: service})
-		if err != nil && !api.HasCode(err, api.NotFound) { // its edges may have gone with those of its peers
+		if err != nil && !api.HasCode(err, api.NotFound) { // NotFound means that its edges were removed with those of its peers
 			return err
 		}
 		total.Edges += r.Edges

@@ -109,8 +109,8 @@ func graphSummary(g api.Graph) string {
 	return strings.Join(append(parts, cli.Plural(len(g.Edges), "edge", "edges")), ", ")
 }
 
-// minMergedPorts is the number of always denied ports between two services at which a diagram shows them as one arrow,
-// so that a scan stays readable.
+// If two services have at least minMergedPorts ports on which every connection was denied, a diagram shows those ports
+// as one arrow. That keeps it readable after a port scan.
 const minMergedPorts = 4
 
 // arrow is an edge of a diagram. It may represent several ports.

@@ -61,14 +61,14 @@ func (a *app) printNames(list []api.Name) {
 
 // expiry describes how long the address of a name stays allowed.
 func expiry(n api.Name) string {
-	left := time.Until(n.Until).Round(time.Second)
+	remaining := time.Until(n.Until).Round(time.Second)
 	switch {
 	case n.InUse:
 		return "in use"
-	case left <= 0 && n.LastAnswer:
+	case remaining <= 0 && n.LastAnswer:
 		return "when replaced"
-	case left <= 0:
+	case remaining <= 0:
 		return "ends"
 	}
-	return left.String()
+	return remaining.String()
 }

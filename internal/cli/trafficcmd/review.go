@@ -89,7 +89,8 @@ func (a *app) printReview(r api.Review) {
 			quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
 	}
 	cli.PrintCaveats(a.Out, nil, r.Incomplete)
-	others := a.printRequests(slices.Concat(r.Alerted, r.Denied)) // counts the other entries that need attention
+	// others counts the entries, apart from held connections, that need the user's attention.
+	others := a.printRequests(slices.Concat(r.Alerted, r.Denied))
 	others += a.printUnseen(r.Unseen)
 	others += a.printGrants(r.Grants)
 	if undecided > 0 {

@@ -119,7 +119,7 @@ func ruleOf(s api.TraceStep) string {
 		return "no rule applies here"
 	case s.Table == "":
 		return ""
-	case s.Rule == "" && strings.Contains(s.Table, " bulkhead"): // inet in the namespace, netdev and others for guards
+	case s.Rule == "" && strings.Contains(s.Table, " bulkhead"): // one of Bulkhead's tables, in any family
 		return fmt.Sprintf("%s: default policy of the chain", s.Chain)
 	case s.Rule == "":
 		return fmt.Sprintf("table %s, chain %s: not a Bulkhead rule", s.Table, s.Chain)

@@ -32,25 +32,26 @@ type finding struct {
 	Certain bool `json:"certain"`
 }
 
-// node is what a node of an earlier release shares between its workloads.
+// node describes a node that runs a release before v0.5.0, with the resolvers and gateways that its workloads share.
 type node struct {
 	name      string
 	rules     map[*identity.Workload]oldRules
-	resolvers []netip.Addr // of all its workloads
-	addrs     []netip.Addr // that count as the node
+	resolvers []netip.Addr // the resolvers of all its workloads
+	addrs     []netip.Addr // the addresses that count as the node
 	gateways  []netip.Addr // those of addrs that belong to other machines
 
 	before, after *identity.View
 }
 
-// call is a recorded connection at one of its ends. It had one of the peers' addresses.
+// call is a recorded connection as seen from one of its ends, the subject. The other end had one of the addresses in
+// peers; the record may not say which.
 type call struct {
 	subject  *identity.Workload
 	dir      policy.Direction
 	peers    []netip.Addr
 	protocol string
 	port     uint16
-	names    []string // under which the client knows the server
+	names    []string // the DNS names under which the client knows the server
 }
 
 // check evaluates the recorded connections of a node with and without the shared permissions. It returns the findings, sorted.
@@ -80,8 +81,8 @@ func (n *node) check(r records) []finding {
 
 func (n *node) isGateway(a netip.Addr) bool { return slices.Contains(n.gateways, a) }
 
-// closed returns a finding for each peer of a call that was allowed and will be denied. certain is set if the call cannot
-// have had another peer.
+// closed returns a finding for each peer with which a call is allowed before the upgrade and denied after it. certain is
+// false if the call may have had a peer that stays allowed, or if the cause cannot be confirmed; see finding.Certain.
 func (n *node) closed(set *policy.Set, c call) (out []finding, certain bool) {
 	own := n.rules[c.subject]
 	certain = true
@@ -115,7 +116,7 @@ func (n *node) closed(set *policy.Set, c call) (out []finding, certain bool) {
 
 // allowed evaluates the call with one peer, for a subject with the given resolvers.
 func (c call) allowed(set *policy.Set, view *identity.View, resolvers []netip.Addr, peer netip.Addr) bool {
-	protocol, _ := identity.ParseProtocol(c.protocol) // a daemon wrote it
+	protocol, _ := identity.ParseProtocol(c.protocol) // the name comes from a daemon, so it is valid
 	subject := *c.subject
 	subject.Resolvers = append([]netip.Addr{}, ordered.Addrs(resolvers)...)
 	conn := policy.Connection{

@@ -27,7 +27,7 @@ var corrected = version.MustParseGeneric("v0.5.0")
 type records struct {
 	status api.Status
 	set    *policy.Set
-	// before and after differ in the pod ranges that are no part of the world.
+	// before and after are the cluster before and after the upgrade. They differ in which pod ranges are excluded from "world".
 	before, after *identity.View
 	edges         []api.Edge
 	flows         []api.Flow
@@ -82,7 +82,7 @@ func readIndex(ctx context.Context, env *cli.Env) (*identity.Index, error) {
 	}
 	for i, w := range workloads {
 		w.ID = rows[i].ID
-		w.Service, _ = identity.ParseService(rows[i].Service) // a daemon wrote it
+		w.Service, _ = identity.ParseService(rows[i].Service) // the name comes from a daemon, so it is valid
 		index.Upsert(w)
 	}
 	return index, nil
@@ -129,7 +129,7 @@ func (r records) readNode(ctx context.Context, c *api.Client, name string) (*nod
 	return n, nil
 }
 
-// noteEnd adds an address to which the daemon gave a shared role in a flow.
+// noteEnd records the address of one end of a flow if the daemon named that end "node" or "dns".
 func (n *node) noteEnd(name, addr string) {
 	a, err := netip.ParseAddr(addr)
 	if err != nil {
@@ -153,7 +153,8 @@ func (n *node) findGateways(ctx context.Context, c *api.Client) error {
 		if slices.ContainsFunc(own, func(x net.Addr) bool { return isAddr(x, a) }) {
 			continue
 		}
-		// A flow can be older than the removal of an interface.
+		// The address may come from an old flow, and belong to an interface that was removed since. Ask the daemon whether
+		// it still counts the address as the node.
 		x, err := c.Explain(ctx, api.ExplainRequest{Client: a.String(), Server: a.String(), Protocol: "TCP", Port: 1})
 		if err != nil {
 			return err

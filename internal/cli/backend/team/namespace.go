@@ -24,7 +24,7 @@ type namespace struct {
 	now  time.Time
 	gaps []string // why connections may be missing
 
-	view      *identity.View // of the namespace's services and their peers
+	view      *identity.View // has the namespace's services and their peers
 	services  map[identity.Service]*servicegraph.Service
 	observers map[string]bool // nodes that report connections
 	published map[flow.Key]*servicegraph.Edge
@@ -126,7 +126,8 @@ func (n *namespace) newView(graphs []*servicegraph.Graph) *identity.View {
 	return index.View()
 }
 
-// anyNode stands for the end "node" until the evaluation replaces it with the node of the other end.
+// anyNode is a placeholder for the address of "this node", which a view built from graphs does not have. When an edge with
+// the peer "node" is evaluated, the node of the edge's other end takes its place.
 var anyNode = netip.MustParseAddr("127.0.0.1")
 
 func (n *namespace) addWorkloads(index *identity.Index, s *servicegraph.Service) {

@@ -16,8 +16,8 @@ import (
 type Graphs struct {
 	Kube            *restclient.Client // its errors are of type *api.Error
 	Denied          error              // why the user may not reach the daemons
-	Namespace       func() string      // that the command is limited to; empty: none
-	DaemonNamespace string             // empty: the chart's usual one
+	Namespace       func() string      // returns the namespace that the command is limited to, or ""
+	DaemonNamespace string             // the namespace of the daemons; empty means the chart's default
 	Warn            func(format string, args ...any)
 	Now             func() time.Time
 }
@@ -41,7 +41,7 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 		return nil, g.refuse("without them, the answer cannot be limited to a node or a time")
 	case route == "GET "+api.PathGenerate:
 		return g.generate(r.Context(), q)
-	case route == "GET "+api.PathGraph && !scoped: // with a scope, the caller needs current counters
+	case route == "GET "+api.PathGraph && !scoped: // a caller that sets a scope needs live counters, which graphs lack
 		list = func(n *namespace) any { return n.graph() }
 	case route == "GET "+api.PathFlows:
 		list = func(n *namespace) any { return newest(n.flows(q.Get("service"), q.Get("verdict")), limit) }
@@ -51,7 +51,7 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 		list = func(n *namespace) any { return n.serviceModes() }
 	case route == "GET "+api.PathPolicies:
 		list = func(n *namespace) any { return n.policyRows() }
-	case route == "GET "+api.PathClusterForce: // policy get omits its column of nodes
+	case route == "GET "+api.PathClusterForce: // NotFound makes "policy get" omit its NODES column instead of failing
 		return nil, api.Errorf(api.NotFound, "%v", g.refuse("to see on how many nodes a policy is active, run: kubectl get bhp"))
 	default:
 		return nil, g.refuse("in a namespace of your own, these commands work without them: " +

@@ -44,7 +44,7 @@ func (n *namespace) world(s *state.State) simulate.World {
 
 func keyOf(c policy.Connection) flow.Key {
 	key := flow.Key{Client: flow.EndOf(c.Client), Server: flow.EndOf(c.Server), Protocol: c.Protocol, Port: c.Port}
-	if c.Server.Kind == identity.World && len(c.Names) > 0 { // the host's addresses change
+	if c.Server.Kind == identity.World && len(c.Names) > 0 { // identify an external host by name, because its addresses change
 		key.Server.Name = c.Names[0]
 		key.Server.Addr = netip.Addr{}
 	}
@@ -58,7 +58,7 @@ func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, en
 	switch other.Tier {
 	case "": // no other policy decides
 		return own
-	case policy.AdminTier.String(): // it precedes the policies of the namespace
+	case policy.AdminTier.String(): // it precedes the policies of the namespace, so the published decision applies
 	case policy.NamespaceTier.String():
 		if ownRuleMatched && !other.Denied {
 			return own
@@ -68,6 +68,11 @@ func (n *namespace) combine(own policy.SideDecision, other servicegraph.Side, en
 			return own
 		}
 	}
+	return n.publishedDecision(other, end)
+}
+
+// publishedDecision converts the published decision for one end of a connection, and gives it a reason.
+func (n *namespace) publishedDecision(other servicegraph.Side, end identity.Peer) policy.SideDecision {
 	out := policy.SideDecision{Isolated: true, Verdict: policy.Deny, Rule: other.Rule}
 	service := flow.EndOf(end).Service
 	switch {
