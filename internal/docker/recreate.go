@@ -22,7 +22,8 @@ const (
 	swarmLabel       = "com.docker.swarm.service.name"
 )
 
-// recreateByHand is the advice if the facts for a command are missing. A guessed one could lose settings or data.
+// recreateByHand is the advice for a container whose labels and files do not determine the command that recreates it.
+// A guessed command could lose settings or data.
 const recreateByHand = "recreate each in the way that created it; data outside of named volumes and bind mounts is lost"
 
 // recreateFindings returns a finding for each command that replaces some of the containers by new ones. all has every
@@ -43,7 +44,8 @@ func recreateFindings(level Level, problem string, list, all []container) (out [
 	return out
 }
 
-// recreateCommand returns the command that replaces a container, for Compose without the services.
+// recreateCommand returns the command that replaces a container, or recreateByHand. A Compose command lacks the names of
+// the services, which the caller appends; see composeServices.
 func (c container) recreateCommand() string {
 	labels := c.Config.Labels
 	if service := labels[swarmLabel]; service != "" {
@@ -61,8 +63,8 @@ func (c container) recreateCommand() string {
 		quote.Shell(labels[projectLabel]), quote.Shell(dir), envs, configs)
 }
 
-// fileFlags returns a flag for each file of a label, and whether all of them exist. They do not if Compose read its
-// standard input, or ran in a container.
+// fileFlags returns a flag for each file that a label lists, and whether all of those files exist. They are missing if
+// Compose read its configuration from standard input, or ran in a container.
 func fileFlags(flag, dir, label string) (flags string, exist bool) {
 	exist = filepath.IsAbs(dir)
 	for _, file := range strings.FieldsFunc(label, func(r rune) bool { return r == ',' }) {

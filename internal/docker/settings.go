@@ -66,7 +66,7 @@ func (s settings) text() []byte {
 	enc := json.NewEncoder(&out)
 	enc.SetEscapeHTML(false)
 	enc.SetIndent("", "  ")
-	_ = enc.Encode(s) // it was decoded from JSON
+	_ = enc.Encode(s) // values that were decoded from JSON always encode
 	return out.Bytes()
 }
 

@@ -18,7 +18,7 @@ import (
 const (
 	maxFile    = 16 << 20 // bytes at which a file is rotated
 	maxWaiting = 16 << 20 // bytes of lines that wait for disk space; the oldest are dropped first
-	oldFiles   = 9        // PATH.1 is the newest of them
+	oldFiles   = 9        // the number of rotated files that are kept; PATH.1 is the newest
 )
 
 // Log consists of the files PATH, PATH.1 and so on. It is not safe for concurrent use.
@@ -45,7 +45,7 @@ func (l *Log) start(newest []byte) {
 	if json.Unmarshal(newest, &l.last) != nil { // the caller has no copy
 		l.last = written
 	} else if written.Line+1 == l.last.Line && written.Hash == l.last.Previous {
-		l.failed = l.write(newest)
+		l.failed = l.write(newest) // the caller's line directly follows the last one in the file, so it was never written
 	}
 }
 
@@ -100,7 +100,7 @@ func (l *Log) Next(e api.AuditEntry) []byte {
 // Add writes a line from Next. If the disk is full, the line is buffered and written with the next one.
 func (l *Log) Add(line []byte) {
 	l.last = api.AuditEntry{}
-	_ = json.Unmarshal(line, &l.last) // it was made by Marshal
+	_ = json.Unmarshal(line, &l.last) // the line comes from Next, so it is valid
 	l.failed = l.write(line)
 	if l.failed != nil {
 		return

@@ -84,7 +84,7 @@ func (l *Log) Verify() (api.AuditReport, error) {
 // chain is the state of a verification.
 type chain struct {
 	next  uint64 // the number of the expected line
-	hash  string // of the previous line
+	hash  string // the hash of the previous line; empty before the first line
 	fault string
 }
 
@@ -106,7 +106,7 @@ func (c *chain) follow(f io.Reader) error {
 		switch {
 		case !ok:
 			c.changed(c.next)
-		case e.Line < c.next && c.hash == "": // rotated away, and not deleted yet
+		case e.Line < c.next && c.hash == "": // the line precedes the retained ones, in a file that is not deleted yet
 		case e.Line > c.next:
 			c.missing()
 		case e.Line < c.next || (c.hash != "" && e.Previous != c.hash): // it does not follow the previous line

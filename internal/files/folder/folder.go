@@ -84,7 +84,8 @@ func isManifest(name string) bool {
 	return !strings.HasPrefix(name, ".") && slices.Contains([]string{".yaml", ".yml", ".json"}, extension)
 }
 
-// readBounded reads a regular file; a fifo or a device would block or never end.
+// readBounded reads a regular file of at most maxFolderFile bytes. It rejects a FIFO or a device, because reading one
+// could block or never end.
 func readBounded(path string) ([]byte, error) {
 	info, err := os.Stat(path)
 	switch {
@@ -100,7 +101,7 @@ func readBounded(path string) ([]byte, error) {
 	return os.ReadFile(path)
 }
 
-// newWatcher is a variable for tests.
+// newWatcher is a variable so that tests can replace it.
 var newWatcher = fsnotify.NewWatcher
 
 // Watch calls reload after each change of the folder, and once in folderSweep, until ctx ends.
@@ -117,7 +118,7 @@ func (f Folder) Watch(ctx context.Context, reload func()) error {
 	sweep := time.NewTicker(folderSweep)
 	defer sweep.Stop()
 	var quiet <-chan time.Time // fires when a reload is due; nil if none is pending
-	var firstEvent time.Time   // of those that the pending reload covers
+	var firstEvent time.Time   // the time of the first event that the pending reload covers
 	watching := watcher.Add(f.Dir) == nil
 	if watching {
 		quiet = time.After(0) // for changes between the caller's first read and the start of the watch
