@@ -10,8 +10,9 @@ import (
 )
 
 // embedded reads the responses that Docker's embedded resolver forwards from the node's namespace. They reach the
-// workload over loopback, where no guard sees them and any process can forge them. They therefore only select, by ID and
-// name, among the responses that the node itself has received.
+// workload over loopback, where no guard sees them and any process can forge them. Their addresses are therefore never
+// used. Instead, the ID and name of a forwarded response identify the original that the node received, and the addresses
+// are learned from that original.
 type embedded struct {
 	log  *guardAnswers // the log in the workload's namespace; its content is not trusted
 	taps []*tap

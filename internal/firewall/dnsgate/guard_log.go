@@ -88,6 +88,7 @@ func (a *Answers) openLog(namespace string, groups ...uint16) (*guardAnswers, er
 }
 
 // messages removes and returns the DNS messages that a queued packet completes. seen is false if no guard logged the packet.
+// A TCP segment that completes no message counts as seen if it is empty, or belongs to a stream that a guard logged.
 func (g *guardAnswers) messages(p packet.Packet) (list [][]byte, seen bool) {
 	g.drain()
 	if p.Protocol != identity.TCP {

@@ -16,7 +16,7 @@ import (
 type Learned struct {
 	Addr    netip.Addr
 	Entries []policy.Entry // the permissions, whose peer is Addr; an empty list revokes the address
-	Until   time.Time      // expiry; the kernel removes the address ruleset.NameSpare after it; zero means until revoked
+	Until   time.Time      // when they expire, or zero for never; the kernel keeps them for ruleset.NameSpare longer
 }
 
 // Names tracks the addresses that DNS names allow for one workload, and computes the changes to its DNS name sets. The

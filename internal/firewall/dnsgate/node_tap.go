@@ -30,7 +30,7 @@ const tapRetention = 10 * time.Second
 // the program does, so a response is always recorded by the time it is forwarded to a workload.
 type tap struct {
 	key     tapKey
-	users   int // protected by taps
+	users   int // the number of callers of openTap that have not released it; protected by the mutex of taps
 	conns   []*net.IPConn
 	raw     []syscall.RawConn // in the order of tapProtocols
 	reading sync.WaitGroup
@@ -138,16 +138,17 @@ func (t *tap) listen(protocol identity.Protocol) error {
 	return errors.Join(controlErr, err)
 }
 
-// responsesFrom returns a socket filter for packets from port 53 of a resolver. Those of a raw socket begin with the IP
-// header in IPv4, and with the transport header in IPv6.
+// responsesFrom returns a socket filter for packets from port 53 of a resolver. On a raw socket, an IPv4 packet begins with
+// the IP header, but an IPv6 packet begins with the transport header.
 func responsesFrom(resolver netip.Addr) (out []unix.SockFilter) {
-	const networkHeader = 1<<32 - 0x100000           // SKF_NET_OFF
+	const networkHeader = 1<<32 - 0x100000           // SKF_NET_OFF: loads from this offset on are relative to the IP header
 	source := uint32(12)                             // the offset of the source address in the IP header
 	program := []bpf.Instruction{bpf.LoadMemShift{}} // sets register X to the offset of the transport header
 	if resolver.Is6() {
 		source = 8
 		program = []bpf.Instruction{bpf.LoadConstant{Dst: bpf.RegX}}
 	}
+	// require appends instructions that drop the packet unless load yields value.
 	require := func(load bpf.Instruction, value uint32) {
 		program = append(program, load, bpf.JumpIf{Cond: bpf.JumpEqual, Val: value, SkipTrue: 1}, bpf.RetConstant{})
 	}
@@ -179,7 +180,8 @@ func (t *tap) readOne(fd int, protocol identity.Protocol) bool {
 		return false
 	}
 	b := t.buf[ipv6Header:][:n]
-	if from, ok := from.(*unix.SockaddrInet6); ok { // the kernel has removed the header
+	if from, ok := from.(*unix.SockaddrInet6); ok {
+		// The kernel strips the IPv6 header. Rebuild the fields that ReadIP needs in the room before the payload.
 		b = t.buf[:ipv6Header+n]
 		b[0] = 6 << 4             // version
 		b[6] = byte(protocol)     // next header

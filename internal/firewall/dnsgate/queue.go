@@ -140,9 +140,13 @@ func nfqHeader() nft.Attrs {
 
 // nfqBind returns the body of the message that binds and configures the queue.
 func nfqBind() []byte {
+	const (
+		commandBind = 1 // NFQNL_CFG_CMD_BIND
+		copyPacket  = 2 // NFQNL_COPY_PACKET
+	)
 	a := nfqHeader()
-	a.Bytes(nfqConfigCommand, []byte{1, 0, 0, 0})
-	a.Bytes(nfqConfigParams, append(binary.BigEndian.AppendUint32(nil, ruleset.AnswerSnapLen), 2))
+	a.Bytes(nfqConfigCommand, []byte{commandBind, 0, 0, 0})
+	a.Bytes(nfqConfigParams, append(binary.BigEndian.AppendUint32(nil, ruleset.AnswerSnapLen), copyPacket))
 	a.U32(nfqConfigLength, AnswersWaiting)
 	a.U32(nfqConfigMask, nfqFailOpen|nfqGSO)
 	a.U32(nfqConfigFlags, nfqFailOpen|nfqGSO)
@@ -155,7 +159,8 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 	progress, stop := a.startFollowUp(ctx, learn)
 	defer stop()
 	readers, ctx := errgroup.WithContext(ctx)
-	read := func(sock *netlink.Listener, buf []byte, take func([]byte)) {
+	// startReader reads a socket in a goroutine, and calls take with each batch of messages while holding a.mu.
+	startReader := func(sock *netlink.Listener, buf []byte, take func([]byte)) {
 		readers.Go(func() error {
 			return sock.Run(ctx, buf, func(b []byte, lost error) {
 				a.mu.Lock()
@@ -170,16 +175,16 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 		})
 	}
 	if !a.cfg.LogOnly {
-		read(a.sock, a.buf, func(b []byte) { a.batch(b, learn) })
+		startReader(a.sock, a.buf, func(b []byte) { a.batch(b, learn) })
 	}
 	if g := a.guards; a.cfg.LogOnly && g != nil {
-		read(g.sock, g.buf, func(b []byte) {
+		startReader(g.sock, g.buf, func(b []byte) {
 			g.batch(b)
 			a.learnLogged(g.all(), learn)
 		})
 	}
 	if e := a.embedded; a.cfg.LogOnly && e != nil {
-		read(e.log.sock, e.log.buf, func(b []byte) {
+		startReader(e.log.sock, e.log.buf, func(b []byte) {
 			e.log.batch(b)
 			a.learnLogged(e.originals(), learn)
 		})

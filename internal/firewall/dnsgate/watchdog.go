@@ -9,7 +9,7 @@ import (
 )
 
 // followUpDelay is the time from a response to the reset of the watchdog. Responses that bypassed the queue are learned
-// at the same time, which is before TCP retransmits a SYN.
+// at the same time. The delay is short enough that their addresses are allowed before TCP retransmits a dropped SYN.
 const followUpDelay = 400 * time.Millisecond
 
 // startFollowUp starts a goroutine that, after each call of progress, resets the watchdog and learns the responses that

@@ -30,7 +30,7 @@ const (
 const (
 	deniedBackendSet  = "denied"
 	alertedBackendSet = "alerted"
-	drainingSet       = "draining"
+	drainingSet       = "draining" // Service ports on which a client may keep its open connections, but not open new ones
 	rejectedSet       = "rejected" // draining ports for which the client is rejected instead of dropped
 	droppedSet        = "dropped"
 	wouldDropSet      = "would_drop"
@@ -50,6 +50,8 @@ func backendTable(canReject bool) *nft.Table {
 	for _, s := range ruleset.Families {
 		t.Sets = append(t.Sets, backendSets(s)...)
 		n := s.Digit()
+		// dialed has the Service that the client called, and reached has the backend that it was translated to.
+		// via is reached followed by the Service's address.
 		dialed := s.Key(s.SrcAddr(), dialedAddr(s), ruleset.ProtocolField(), dialedPort())
 		reached := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
 		via := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), dialedAddr(s))

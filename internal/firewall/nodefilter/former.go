@@ -13,9 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
-// formerTable is a superseded table for masqueraded clients or groups that still filters for some addresses, typically
-// that of a previous daemon. In every Bulkhead version, workloadsSet and classMap select the addresses that the table
-// filters, so only those sets are read.
+// formerTable is a table for masqueraded clients or for groups that a newer table has replaced, typically after a restart
+// of the daemon. It keeps filtering the addresses that have not been released from it yet. In every Bulkhead version,
+// workloadsSet and classMap select those addresses, so only these sets are read.
 type formerTable struct {
 	table *nft.Table
 	addrs map[netip.Addr][]*nft.Set // the sets that list each address
@@ -61,8 +61,8 @@ func (t formerTable) take(k kernel) error {
 	return nil
 }
 
-// release removes the matching addresses, and deletes the table if none remains. Deleting it directly would drop the
-// packets that are traversing its rules.
+// release removes the matching addresses, and deletes the table if none remains. Even the last addresses are removed
+// first, because deleting a table that is still in use would drop the packets that are traversing its rules.
 func (t formerTable) release(k kernel, match func(netip.Addr) bool) (deleted bool, err error) {
 	var changes []nft.Change
 	var released []netip.Addr

@@ -16,16 +16,16 @@ import (
 // groups denies the connections between local workloads and large AddressGroups. Each group is in the kernel once, in
 // the newest version that any workload has, and workloads with equal denials share their rules.
 //
-// As for masqueraded clients, the table of a previous daemon is not read. It stays beside the new one until it has no
-// workloads left.
+// The table of a previous daemon is not updated. As with masqueraded clients, it stays beside the new one until it has no
+// workloads left; see formerTable.
 type groups struct {
-	frame   *nft.Table
+	frame   *nft.Table // the parts of the table that never change; see groupFrame
 	users   map[netip.Addr]groupUser
 	denials map[string]*denial    // by their names
 	lists   map[string]*groupList // by the names of the groups
 
-	table    *nft.Table // as written; nil if there is none
-	stale    bool       // table lacks a change
+	table    *nft.Table // the table as last written to the kernel; nil if there is none
+	stale    bool       // there are changes that have not been written yet
 	lost     bool       // the kernel's state is unknown
 	writes   uint64
 	former   []formerTable
@@ -167,8 +167,8 @@ func (g *groups) flush(k kernel) error {
 	return g.release(k, func(a netip.Addr) bool { return g.users[a].id != "" })
 }
 
-// write commits the difference between the table and the current users. Removals follow in a second transaction, so
-// that a packet that is passing the earlier rules finds an address in one of the sets.
+// write commits the difference between the table and the current users. Elements are removed in a second transaction. An
+// address that moves between sets is then in both for a moment, so a packet that is traversing the rules cannot miss it.
 func (g *groups) write(k kernel) error {
 	g.dropUnused()
 	var want *nft.Table

@@ -17,7 +17,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// GroupTable is the name of the table for large AddressGroups. While another table has it, a new one gets a suffix.
+// GroupTable is the name of the table for large AddressGroups. If a former table still has this name, the new table
+// gets a numeric suffix.
 const GroupTable = nftnames.GuardPrefix + "shared-address-groups"
 
 // A packet of a workload passes these chains, here for IPv4 and an egress denial:
@@ -27,7 +28,8 @@ const GroupTable = nftnames.GuardPrefix + "shared-address-groups"
 //	             each denial    prefix length        then the ports
 //
 // Every packet of a client is evaluated, so a revoked connection carries no more data. Only packets for a member of the
-// group reach the exceptions. A hash set for each prefix length changes in constant time; an interval set does not.
+// group reach the exceptions. A group is stored as one hash set for each prefix length, because a hash set can be updated
+// in constant time and an interval set cannot.
 
 // shortHash returns a name for some values.
 func shortHash(values ...any) string {
@@ -80,7 +82,8 @@ func denialName(d *policy.SharedDenial) string {
 type packets struct {
 	ruleset.Family
 	*denial
-	response bool // from the server; only datagrams are evaluated, because TCP connections are closed
+	// response selects the packets from the server. Only UDP responses are evaluated, because a denied TCP connection is closed.
+	response bool
 }
 
 func (d *denial) allPackets() (out []packets) {
@@ -126,7 +129,7 @@ func (p packets) buildChains(sets []cidrSet) []*nft.Chain {
 	return []*nft.Chain{lookup, match}
 }
 
-// otherTrafficRules pass the packets to a member of the group that are no requests.
+// otherTrafficRules adds the rules that exempt packets that are not requests, such as resets and responses.
 func (p packets) otherTrafficRules(c *nft.Chain) {
 	p.AlwaysRules(c.Add)
 	c.Add("closes a revoked connection", ruleset.TCPReset(), ctEstablished(), ruleset.Return())
@@ -180,7 +183,8 @@ func denyChainName(d policy.Direction, reject bool, s ruleset.Family) string {
 	return "drop_" + d.String() + s.Digit()
 }
 
-// denyChain ends a denied request. The workload's own rules have already logged one that it sent.
+// denyChain returns the chain that drops or rejects a denied request. It records only ingress requests, because the
+// workload's own rules have already logged those that it sent.
 func denyChain(d policy.Direction, reject bool, s ruleset.Family) *nft.Chain {
 	c := &nft.Chain{Name: denyChainName(d, reject, s)}
 	if d == policy.Ingress {
@@ -188,7 +192,8 @@ func denyChain(d policy.Direction, reject bool, s ruleset.Family) *nft.Chain {
 		c.Add("", request.Refresh(refusedSet+s.Digit(), 0))
 	}
 	if reject {
-		c.Add("", ruleset.IsL4(identity.TCP), ruleset.TCPLater(), ruleset.Drop()) // only its workload may end an open connection
+		// Segments of an open connection are dropped instead of reset, because only the workload may end its connection.
+		c.Add("", ruleset.IsL4(identity.TCP), ruleset.TCPLater(), ruleset.Drop())
 		c.Add("", ruleset.GoTo(rejectChain().Name))
 	} else {
 		c.Add("", ruleset.Drop())

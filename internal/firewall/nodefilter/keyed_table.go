@@ -15,13 +15,15 @@ import (
 // keyedTable is a table with fixed rules, whose elements each belong to a key, such as a client's address. It exists
 // in the kernel only while it has elements. Its elements only deny, so it can be created in one transaction.
 type keyedTable[K comparable] struct {
-	purpose                    string     // describes the table in errors
-	table                      *nft.Table // the table without its elements
-	wanted, inherited, written map[K][]element
-	touched                    map[K]bool // keys whose written elements may be out of date
-	active                     bool       // the table may exist
-	dirty                      bool       // the kernel's state is unknown
-	counters                   counters
+	purpose   string          // describes the table in errors
+	table     *nft.Table      // the table without its elements
+	wanted    map[K][]element // the elements that this daemon has set with put
+	inherited map[K][]element // the elements that a previous daemon left in the kernel
+	written   map[K][]element // the union of both at the last flush
+	touched   map[K]bool      // keys whose written elements may be out of date
+	active    bool            // the table may exist
+	dirty     bool            // the kernel's state is unknown
+	counters  counters
 }
 
 // element is a member of a named set.

@@ -17,8 +17,8 @@ const (
 	stepUnshare                 // move the shared elements that a new member lacks to the per-member sets
 	stepApply                   // apply the workload's own change, split into ruleset.Phases
 	stepShare                   // move elements to the shared sets if all remaining members have them
-	stepCleanUp                 // redundant copies and empty classes are deleted
-	planSteps
+	stepCleanUp                 // delete redundant copies and empty classes
+	planSteps                   // the number of steps
 )
 
 // masqueradePlan is the changes to the masquerade table for one update of a workload.

@@ -17,8 +17,8 @@ import (
 )
 
 // A proxy such as docker-proxy accepts a connection on the node and opens its own to the workload, which then sees the
-// node as its client. The first connection is therefore filtered at the node's input hook. Its client may be of an
-// address family that the workload lacks, so the elements are keyed by the node's port and not by the workload.
+// node as its client. The client's connection to the proxy is therefore filtered at the node's input hook. The client may
+// use an address family that the workload lacks, so the elements are keyed by the node's port and not by the workload.
 
 // Port is a port of the node that is forwarded to a workload.
 type Port struct {
@@ -166,6 +166,7 @@ func (b binding) deniedClients() []netipx.IPRange {
 		denied.Complement()
 	}
 	denied.AddSet(covering(side.Denied.Slice()))
+	// Connections of the workload to itself are exempt from the entries above, and are denied only by in.Self.
 	for _, own := range in.Addrs() {
 		denied.Remove(own)
 	}
@@ -188,8 +189,9 @@ func (b binding) target(client netip.Addr) (target netip.Addr) {
 	return target
 }
 
-// proxied reports whether a client recently reached a published port that leads to the server of a record. The proxy's
-// own connection cannot be distinguished from others that the node opens at the same time.
+// proxied reports whether a record of a connection from the node is probably that of a proxy. It assumes so if a client
+// recently reached a published port that leads to the record's server and port. Other connections that the node opens to
+// that port at the same time cannot be told apart from the proxy's.
 func (f *Filter) proxied(r flow.Record) (found bool) {
 	w := f.workloads.owner(r.Server)
 	leadsToServer := func(p Port) bool { return p.Protocol == r.Protocol && p.Port == r.Port }
