@@ -10,12 +10,13 @@ import (
 
 // The TCP connections of a virtual machine or a nested container have no socket in the workload's namespace, so the
 // daemon can neither list nor close them. Instead, the rules record in every mode which client was accepted on which
-// port. Ingress policy then applies to every segment of these connections, and the allowed ones seed the reply sets.
+// port. Ingress policy then applies to every segment of these connections. The daemon also uses the records of the
+// allowed connections to fill the reply sets, which let responses pass.
 //
 // A connection that is not recorded, because the set is full, is filtered only when it opens.
 //
-// On a kernel that cannot close connections, other workloads have the same set, but the rules record nothing. The
-// daemon adds the connections that it would have closed.
+// On a kernel that cannot close connections, ordinary workloads have the same set, but their rules record nothing in
+// it. Instead, the daemon adds each connection that it would have closed, so that policy blocks its segments.
 
 // tracksAccepted reports whether the table records accepted connections.
 func (spec Spec) tracksAccepted() bool { return spec.machine || len(spec.Boundary) > 0 }

@@ -48,7 +48,7 @@ func (spec Spec) entryChain(d policy.Direction) *nft.Chain {
 }
 
 // boundaryChains returns the base chains of a workload that is filtered at its boundary. They name
-// interfaces, so workloads cannot share them.
+// interfaces, so unlike the other chains they are not cached and shared between workloads.
 func (spec Spec) boundaryChains() []*nft.Chain {
 	if !spec.atBoundary() {
 		return nil
@@ -63,20 +63,20 @@ func (spec Spec) boundaryChains() []*nft.Chain {
 	post.Add("", spec.internal(true), Accept())
 	post.Add("", GoTo("outgoing"))
 
-	group := &nft.Chain{Name: "multicast"}
-	group.Add("", spec.internal(false), Accept())
-	group.Add("", GoTo("incoming"))
+	multicast := &nft.Chain{Name: "multicast"}
+	multicast.Add("", spec.internal(false), Accept())
+	multicast.Add("", GoTo("incoming"))
 
 	input := &nft.Chain{Name: "input", Hook: &nft.Hook{Number: nft.HookInput, Drop: true}}
 	output := &nft.Chain{Name: "output", Hook: &nft.Hook{Number: nft.HookOutput, Drop: true}}
 	forward := &nft.Chain{Name: "forward", Hook: &nft.Hook{Number: nft.HookForward}}
 	spec.jumpToEmbedded(input)
-	input.Add("", multicastFrame(), GoTo(group.Name))
-	forward.Add("", multicastFrame(), GoTo(group.Name))
+	input.Add("", multicastFrame(), GoTo(multicast.Name))
+	forward.Add("", multicastFrame(), GoTo(multicast.Name))
 	connect := spec.addConnectRules(output, forward)
 	input.Add(FilteredElsewhere, Accept())
 	output.Add(FilteredElsewhere, Accept())
-	return append(connect, pre, post, group, input, output, forward)
+	return append(connect, pre, post, multicast, input, output, forward)
 }
 
 // addConnectRules adds rules to the given base chains that reject denied outgoing TCP connections, and returns the chains

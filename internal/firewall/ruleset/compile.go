@@ -130,7 +130,7 @@ func namespaceTable(spec Spec, sets []*nft.Set) *nft.Table {
 func keepUsedSets(t *nft.Table) {
 	used := map[string]bool{}
 	for _, chain := range t.Chains {
-		for c := chain; c != nil; c = c.Remembering { // the chain and its variant
+		for c := chain; c != nil; c = c.Remembering { // visit the chain, then its Remembering variant if it has one
 			for _, r := range c.Rules {
 				for _, name := range r.Sets {
 					used[name] = true

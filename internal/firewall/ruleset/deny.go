@@ -81,7 +81,8 @@ func (s Family) pairAt(fromPeer, fromServer bool, proto string) PairAt {
 	return PairAt{s.Addr(fromPeer), ProtocolField(), Port(fromServer, proto)}
 }
 
-// The four cases of [Family.pairAt], as the workload sees them. It is the client of sent requests and received responses.
+// The next four methods name the cases of [Family.pairAt] from the workload's point of view. The workload is the client
+// in sentRequest and receivedResponse, and the server in receivedRequest and sentResponse.
 func (s Family) sentRequest(proto string) PairAt {
 	return PairAt{s.DstAddr(), ProtocolField(), DstPort(proto)}
 }

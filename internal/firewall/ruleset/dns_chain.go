@@ -47,7 +47,8 @@ func (spec Spec) HearsOnly() bool {
 
 // answersChain queues the responses of the workload's resolvers. A packet that returns from the queue is accepted, so
 // only packets that the other chains would accept are queued: datagrams that match a request, and segments of
-// established connections. If every segment is evaluated, those need an exact permission.
+// established connections. If the namespace evaluates every TCP segment, and not only SYNs, a segment is queued only
+// if egress policy has an exact permission for its sender.
 func answersChain(spec Spec) *nft.Chain {
 	c := &nft.Chain{Name: "answers"}
 	c.Add("", OnLoopback(false), Accept())
@@ -133,8 +134,8 @@ func logAnswer(group uint16) nft.Clause { return logToGroup(PrefixAnswer, group,
 const AnswerSnapLen = 65535
 
 // AnswerGroup returns the NFLOG group in the node's namespace to which the guard of an interface logs DNS responses.
-// Two interfaces share a group only if their host indexes differ by a multiple of 32,768. The second one then cannot be
-// verified against its guard, which causes a warning.
+// Two interfaces share a group only if their host indexes differ by a multiple of 32,768. The DNS responses to the
+// second interface then cannot be compared with its guard's log, which causes a warning.
 func AnswerGroup(ifc Interface) uint16 { return 1<<15 + uint16(ifc.HostIndex)&0x7fff }
 
 // The kernel bypasses a queue without a reader, but not one whose reader is frozen. The rules therefore have a
@@ -151,7 +152,7 @@ const (
 )
 
 func watchdogSets() []*nft.Set {
-	const size = 64 // there are two keys, but expired elements count until they are collected
+	const size = 64 // the only keys are TCP and UDP, but expired elements take up room until the kernel collects them
 	k := nft.Key{nft.InetProto}
 	return []*nft.Set{
 		{

@@ -15,7 +15,7 @@ import (
 // NamesSuffix is part of the name of every set that holds addresses learned from DNS responses, as in egress4_names.
 const NamesSuffix = "_names"
 
-// NamesSet4 is the name of a set that every table with DNS name sets has.
+// NamesSet4 is the name of the IPv4 set for exact keys. A table has DNS name sets only if it has this one.
 const NamesSet4 = "egress4" + NamesSuffix
 
 // NameSpare is added to the timeout of each learned address. While the daemon runs, it removes expired addresses

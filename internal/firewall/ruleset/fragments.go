@@ -72,7 +72,8 @@ func fragmentField(text string, offset, length uint32) Field {
 	return Field{Text: text, Size: 4, Load: loadField}
 }
 
-// inFragments matches every IPv4 fragment. It omits the family check because every frame is tested; see [Family.known].
+// inFragments matches every IPv4 fragment, including the first. Its rule runs for every frame, so it omits the family
+// check to save time; see [Family.known].
 func inFragments() nft.Clause {
 	return nft.Clause{
 		Text:  "@nh,48,16 & 0x3fff != 0x0",

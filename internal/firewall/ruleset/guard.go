@@ -127,8 +127,12 @@ func (g guard) filters() bool {
 func (g guard) hook(sent bool) *nft.Hook {
 	h := g.ifc.hook(sent)
 	if g.inside {
+		// The hooks are swapped at the workload's end: what it sends passes the egress hook.
 		h.Device = g.ifc.Name
-		h.Number = nft.HookIngress + nft.HookEgress - h.Number // the opposite hook
+		h.Number = nft.HookIngress
+		if sent {
+			h.Number = nft.HookEgress
+		}
 	}
 	return h
 }

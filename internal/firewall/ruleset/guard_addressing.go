@@ -84,8 +84,9 @@ func (g guard) tagRules(add addFunc) {
 	add("VLAN tag", g.etherType(unix.ETH_P_8021AD), GoTo("spoof"))
 }
 
-// grantedSet returns the set of additional source addresses that an operator granted. Its key also has the destination,
-// with the full range, because intervals of a single field would need a different encoding.
+// grantedSet returns the set of additional source addresses that an operator granted. The key is source . destination,
+// and every element covers all destinations. The second field exists only because an interval set with a single field
+// would need a different encoding.
 func (s Family) grantedSet(spec Spec) *nft.Set {
 	all := netip.PrefixFrom(netip.IPv4Unspecified(), 0)
 	if s.V6 {

@@ -41,7 +41,8 @@ func (g guard) withBridgeNAT(t *nft.Table) []*nft.Table {
 // machineWithBridgeNAT is like withBridgeNAT, for the table of a virtual machine.
 func (g guard) machineWithBridgeNAT(t *nft.Table) *nft.Table {
 	if t.Family == nft.FamilyBridge && len(g.ifc.Gateways) > 0 {
-		var hairpin nft.Chain // accepted here because the filter for masqueraded clients evaluates hairpin traffic
+		// Accept the frames that the machine sends to itself. The filter for masqueraded clients evaluates them.
+		var hairpin nft.Chain
 		for _, a := range g.ifc.Addrs {
 			etherType := uint16(unix.ETH_P_IP)
 			if a.Is6() {
@@ -156,7 +157,7 @@ func (s Family) toEach(addrs []netip.Addr) (out []nft.Clause) {
 	return out
 }
 
-// prepend inserts rules at the start of a chain. It replaces the chain, which other tables may share.
+// prepend inserts rules at the start of a chain. It modifies a copy, because other tables may share the chain.
 func prepend(t *nft.Table, chain string, rules []*nft.Rule) {
 	i := slices.Index(t.Chains, t.Chain(chain))
 	c := *t.Chains[i]

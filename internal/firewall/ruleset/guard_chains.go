@@ -48,7 +48,7 @@ func (g guard) shape() guardShape {
 		out.others += a.String() + " "
 	}
 	for _, s := range Families {
-		if peers, few := g.anyPortPeers(s); few {
+		if peers, canInline := g.anyPortPeers(s); canInline {
 			out.anyPort += fmt.Sprint(peers)
 		}
 		out.anyPort += ";"

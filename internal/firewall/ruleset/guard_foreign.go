@@ -52,9 +52,9 @@ func (p *Protected) Equal(o *Protected) bool {
 type foreignAction uint8
 
 const (
-	dropForeign foreignAction = iota
-	filterForeign
-	passForeign
+	dropForeign   foreignAction = iota // drop all of them
+	filterForeign                      // drop those that could reach or impersonate an enforcing workload
+	passForeign                        // pass all of them, because no workload is enforcing
 )
 
 func (spec Spec) foreignAction() foreignAction {
@@ -67,8 +67,8 @@ func (spec Spec) foreignAction() foreignAction {
 	return passForeign
 }
 
-// foreignPairs limits the address pairs whose logging is deduplicated. Other pairs pass too, and compete for
-// the log's rate limit.
+// foreignPairs is the size of the set that remembers which address pairs were logged. If it is full, the frames of
+// further pairs still pass, but they are logged repeatedly, up to the log's rate limit.
 const foreignPairs = 1024
 
 // spoofChains returns the chains that filter foreign frames, starting with the chain "spoof".
@@ -209,7 +209,8 @@ func (g guard) foreignSets() (out []*nft.Set) {
 		return out
 	}
 	for _, s := range Families {
-		own := g.senders(s.V6) // an isolated network may use the same addresses
+		// Omit the workload's own addresses: a protected workload on a separate network may have the same ones.
+		own := g.senders(s.V6)
 		out = append(out,
 			s.addrSet("protected", p.Addrs, own),
 			s.addrSet("nodes", p.Nodes, nil),

@@ -18,7 +18,8 @@ import (
 func (g guard) otherMAC() nft.Clause {
 	mac := []expr.Any{payload(expr.PayloadBaseLLHeader, 6, 6), Unequal(g.ifc.MAC...)}
 	if g.inside {
-		// In the netdev family, nft recognizes Ethernet only by the input interface, and this hook has none.
+		// In the netdev family, nft prints Ethernet fields by name only after a check of the input interface's type. The
+		// egress hook has no input interface, so nft prints the field by its offset.
 		return nft.Clause{Text: hexText("@ll,48,48 !=", g.ifc.MAC), Exprs: mac}
 	}
 	return nft.Clause{Text: "ether saddr != " + g.ifc.MAC.String(), Exprs: append(isEthernet(), mac...)}

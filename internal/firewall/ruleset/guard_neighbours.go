@@ -51,11 +51,11 @@ func (g guard) neighbourChain() *nft.Chain {
 	c.Add("", IsNotL4(identity.ICMPv6), next)
 	solicitation := s.ICMPType(neighbourSolicit, neighbourSolicit)
 	advertisement := s.ICMPType(neighbourAdvert, neighbourAdvert)
-	c.Add("", solicitation, s.payloadLength(24), Accept())
-	c.Add("", solicitation, s.payloadLength(32), linkLayer(sourceLinkLayer, g.ifc.MAC), Accept())
+	c.Add("", solicitation, s.payloadLength(ndLengthBare), Accept())
+	c.Add("", solicitation, s.payloadLength(ndLengthWithMAC), linkLayer(sourceLinkLayer, g.ifc.MAC), Accept())
 	for _, a := range g.addrs(ipv6) {
-		c.Add("", advertisement, ndTarget(a), s.payloadLength(24), Accept())
-		c.Add("", advertisement, ndTarget(a), s.payloadLength(32), linkLayer(targetLinkLayer, g.ifc.MAC), Accept())
+		c.Add("", advertisement, ndTarget(a), s.payloadLength(ndLengthBare), Accept())
+		c.Add("", advertisement, ndTarget(a), s.payloadLength(ndLengthWithMAC), linkLayer(targetLinkLayer, g.ifc.MAC), Accept())
 	}
 	c.Add("", s.ICMPType(mldReport, routerSolicit), s.toMulticast(), Accept())
 	c.Add("", s.ICMPType(mld2Report, mld2Report), s.toMulticast(), Accept())
@@ -70,8 +70,8 @@ func (g guard) neighbourChain() *nft.Chain {
 	return c
 }
 
-// nextHeader matches packets whose transport header immediately follows the IPv6 header. It omits the family check
-// because every frame is tested, so nft prints an offset instead of "ip6 nexthdr".
+// nextHeader matches packets whose transport header immediately follows the IPv6 header. Its rule runs for every frame,
+// so it omits the family check to save time. Without that check, nft prints an offset instead of "ip6 nexthdr".
 func nextHeader(p identity.Protocol) nft.Clause {
 	return nft.Clause{
 		Text:  fmt.Sprintf("@nh,48,8 %#x", byte(p)),
@@ -93,8 +93,14 @@ func routingHeader() nft.Clause {
 	return nft.Clause{Text: "exthdr rt exists", Exprs: []expr.Any{present, Equal(1)}}
 }
 
-// payloadLength matches an IPv6 payload length. A neighbor discovery message has 24 bytes without options and 32 with a
-// link-layer address (RFC 4861, 4.3, 4.4). A longer one could carry a second, conflicting option.
+// Lengths in bytes of the neighbor discovery messages that the guard accepts (RFC 4861, 4.3, 4.4). A longer message could
+// carry a second, conflicting option.
+const (
+	ndLengthBare    = 24 // without options
+	ndLengthWithMAC = 32 // with one link-layer address option
+)
+
+// payloadLength matches an IPv6 payload length.
 func (s Family) payloadLength(n uint16) nft.Clause {
 	return nft.Clause{
 		Text:  fmt.Sprintf("ip6 length %d", n),

@@ -32,11 +32,12 @@ func (g guard) replyAllowedChain() *nft.Chain {
 }
 
 // servedChain records the workload's clients so that its responses can pass. It skips clients with an exact
-// permission, which need no record. The Remembering variant records those too, and is active while a CIDR block is
-// replacing exact permissions.
+// permission, which need no record. The chain's Remembering variant records those clients too. It is installed while an
+// update replaces exact permissions with a CIDR block, after which their responses depend on a record.
 //
-// If the only wide permissions are single addresses allowed on every port, such as the node's, one lookup rules out
-// most frames. With CIDR blocks, that lookup would cost more than the exact-key lookups.
+// If the only wide permissions are single addresses allowed on every port, such as the node's, the chain first checks
+// whether the sender is one of them, because no other sender needs a record. That one lookup rules out most frames.
+// With CIDR blocks, such a check would cost more than the exact-key lookups that it saves.
 func (g guard) servedChain(s Family) *nft.Chain {
 	c := g.servedRules(s, Accept())
 	if g.widePeersAreSingle(s) {
@@ -65,9 +66,9 @@ func (g guard) anyPortChain(s Family) *nft.Chain {
 // lookup.
 const MaxInlinePeers = 3
 
-// anyPortPeers returns the peers that are allowed on every port. few is false if there are too many to compare inline
+// anyPortPeers returns the peers that are allowed on every port. canInline is false if there are too many to compare
 // in a rule, or if the requests of other peers must be recorded too.
-func (g guard) anyPortPeers(s Family) (peers []netip.Addr, few bool) {
+func (g guard) anyPortPeers(s Family) (peers []netip.Addr, canInline bool) {
 	list := g.spec.Sides.Ingress.Entries
 	if !g.filters() || !g.widePeersAreSingle(s) || list.Has(s.V6, policy.FormPeer) > MaxInlinePeers {
 		return nil, false
@@ -80,8 +81,8 @@ func (g guard) anyPortPeers(s Family) (peers []netip.Addr, few bool) {
 
 // skipRecordRules accept the frames that need neither a record nor a log message, which are the majority.
 func (g guard) skipRecordRules(s Family) []*nft.Rule {
-	peers, few := g.anyPortPeers(s)
-	if !few {
+	peers, canInline := g.anyPortPeers(s)
+	if !canInline {
 		return nil
 	}
 	clauses := []nft.Clause{s.IsFamily()}

@@ -26,7 +26,8 @@ func (s Family) quote() quotedFields {
 	return quotedFields{version: at(0, 1), daddr: at(16, 4), protocol: at(9, 1), sport: at(20, 2), dport: at(22, 2)}
 }
 
-// errorChain passes errors about packets to the workload's own addresses, including its rejections.
+// errorChain handles the ICMP errors that the workload sends about packets to its own addresses. It accepts the errors
+// with which ingress policy rejects a packet, and sends the others to quotedChain.
 func (g guard) errorChain(s Family) *nft.Chain {
 	c := &nft.Chain{Name: "pair" + s.Digit() + "_errors"}
 	daddr := s.quote().daddr

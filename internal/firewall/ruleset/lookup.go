@@ -114,8 +114,8 @@ func (s Family) Key(fields ...Field) Lookup {
 	return k
 }
 
-// Prefix is a key of the source or destination address with all but its first bits cleared. Only packets of the family
-// may reach its rule.
+// Prefix returns a key of the source or destination address, masked to a prefix length of bits. The key does not check
+// the address family, so the caller must ensure that only packets of this family reach the rule.
 func (s Family) Prefix(source bool, bits int) Lookup {
 	k := s.known().Key(s.Addr(source))
 	if size := s.AddrPart().Padded(); bits < 8*size {
@@ -138,8 +138,8 @@ func bits(base string, offset, length int) string {
 	return fmt.Sprintf("@%s,%d,%d", base, 8*offset, 8*length)
 }
 
-// register returns the register for a byte offset in a key, numbered as the kernel reports it: 1 to 4 for 16-byte
-// registers, and from 8 for 4-byte ones.
+// register returns the register for a byte offset in a key. The kernel addresses the same memory as 16-byte registers
+// (1 to 4) and as 4-byte registers (8 and up). It reports the 16-byte number if the offset is aligned, and so does this.
 func register(at int) uint32 {
 	if at%16 == 0 {
 		return unix.NFT_REG_1 + uint32(at/16)

@@ -78,7 +78,9 @@ func (w chainBuilder) dispatchRules(add addFunc) {
 		// but the output interface is not lo yet.
 		add("", w.loopback(), Accept())
 	}
-	incoming6 := !w.out() && w.V6 // IPv6 is reassembled after the input hook
+	// On the input and output hooks, only incoming IPv6 can be fragmented, because it is reassembled after the input hook.
+	// The hooks of a virtual machine or of a boundary, which see no loopback traffic, can see fragments of any kind.
+	incoming6 := !w.out() && w.V6
 	if incoming6 || !seesLoopback {
 		if !w.out() && w.spec.queuesDNS() { // queue later fragments too: any of them may complete a DNS response
 			add("", append(w.answerFragment(), JumpTo(queueChainName))...)

@@ -131,9 +131,9 @@ func GroupsIn(tables ...*nft.Table) (out []PeerGroup) {
 // returns nothing if the group's permissions were altered.
 func readGroup(t *nft.Table, members *nft.Set) []PeerGroup {
 	v6 := members.Key[0] == nft.IPv6Addr
-	like := PeerGroup{newSignature(v6, nil), members.Name}
-	egressCandidates := like.candidates(t, policy.Egress)
-	ingressCandidates := like.candidates(t, policy.Ingress)
+	stub := PeerGroup{newSignature(v6, nil), members.Name} // has only the family and name, which identify the group's sets
+	egressCandidates := stub.candidates(t, policy.Egress)
+	ingressCandidates := stub.candidates(t, policy.Ingress)
 	for _, egress := range egressCandidates {
 		for _, ingress := range ingressCandidates {
 			signature := newSignature(v6, slices.Concat(egress, ingress))
@@ -146,7 +146,7 @@ func readGroup(t *nft.Table, members *nft.Set) []PeerGroup {
 }
 
 // candidates returns the two lists of permissions that a group in a table may have in a direction: those in its sets,
-// or all ports.
+// or all ports. The sets alone cannot tell which applies, because a permission for all ports has no set.
 func (g PeerGroup) candidates(t *nft.Table, d policy.Direction) [2][]permission {
 	var inSets []permission
 	for _, form := range peerForms {

@@ -124,7 +124,9 @@ func (n *entryIndex) any(peer netip.Addr, match func(policy.Entry) bool) bool {
 	return false
 }
 
-// AllowSocket evaluates a TCP connection. listening is true if its local port has a listener.
+// AllowSocket reports whether policy allows a TCP connection. A socket does not show which end opened it, so it counts as
+// incoming if its local port has a listener (listening), and as outgoing otherwise. The opposite direction can also
+// allow it, but only through an entry and not by being open.
 func (r *Permissions) AllowSocket(s sockdiag.Socket, listening bool) bool {
 	peer := s.Remote.Addr()
 	if peer.IsLoopback() || peer == s.Local.Addr() || r.own[peer] {

@@ -12,9 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// RecoverSpec sets the spec of have, which was read from the kernel, to one that compiles to the chains of inside, its
-// table in the workload's namespace. It does nothing if neither have nor want denies anything, or if no variant of
-// want's spec matches.
+// RecoverSpec reconstructs the spec of have, a ruleset that was read from the kernel. inside is the table of have in the
+// workload's namespace. The candidate is the spec of want, with the sides and peer groups found in inside. It becomes
+// the spec of have only if it compiles to the chains of inside. RecoverSpec does nothing if neither ruleset has denials.
 func RecoverSpec(have *Ruleset, inside *nft.Table, want *Ruleset) {
 	if inside == nil || inside.Foreign != "" {
 		return

@@ -158,7 +158,8 @@ func (w chainBuilder) discards() bool {
 	return deniesEgress && !w.spec.NoQueue && !Rejects(w.spec, w.dir)
 }
 
-// discardRules log and discard a denied packet. The last rule is for the standby copy, which has no queue.
+// discardRules log and discard a denied packet. The final drop takes effect only in the standby copy of the table, which
+// omits the rules that queue packets.
 func (w chainBuilder) discardRules(add addFunc, k Lookup) {
 	w.logOnce(add, k, policy.Deny, Discard())
 	add("", Drop())

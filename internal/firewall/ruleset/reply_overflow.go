@@ -16,8 +16,8 @@ import (
 //	spill_served, _clients   the same key for spillTime; only for UDP in the workload's own chains
 //	ports_served, _clients   only protocol and local port; large enough for every key
 //
-// UDP has the middle step because it has no SYN: an ordinary socket can use a port record to start a flow, whereas
-// TCP needs a hand-made segment.
+// Only UDP has the middle step, because a port record is riskier for it. UDP has no SYN, so an ordinary socket on the
+// recorded port could start a new flow that looks like a response. With TCP, that takes a hand-made segment.
 //
 // A response that matches a fallback record passes only if policy allows its peer to make the request. Fallback
 // records therefore need no revocation.
@@ -27,8 +27,8 @@ const (
 	spillSize = 131072
 	// spillTime is how long connection tracking waits for a UDP response (nf_conntrack_udp_timeout).
 	spillTime = 30 * time.Second
-	// portsSize covers every TCP, UDP and SCTP port and every echo identifier twice: an expired element counts
-	// until the kernel collects it.
+	// portsSize is twice the number of possible keys: 65,536 each for TCP, UDP and SCTP ports and echo identifiers. It is
+	// doubled because an expired element takes up room until the kernel collects it.
 	portsSize = 2 * 4 << 16
 )
 
@@ -80,13 +80,16 @@ func (s Family) requestAllowed(spec Spec, d policy.Direction) [][]nft.Clause {
 type fallbackCheck struct {
 	name    string         // the name of the chain
 	allowed [][]nft.Clause // the result of requestAllowed
-	pass    nft.Clause
+	pass    nft.Clause     // the verdict for an allowed response
 }
+
+// allowsAll reports whether policy allows every request, so that no check is needed.
+func (f fallbackCheck) allowsAll() bool { return f.allowed == nil }
 
 // verdict returns the verdict for a rule that has matched a fallback record: a jump to the policy check, or pass if no
 // check is needed.
 func (f fallbackCheck) verdict() nft.Clause {
-	if f.allowed == nil {
+	if f.allowsAll() {
 		return f.pass
 	}
 	return JumpTo(f.name)
@@ -94,7 +97,7 @@ func (f fallbackCheck) verdict() nft.Clause {
 
 // chains returns the chain with the policy check, or nil if no check is needed.
 func (f fallbackCheck) chains() []*nft.Chain {
-	if f.allowed == nil {
+	if f.allowsAll() {
 		return nil
 	}
 	c := &nft.Chain{Name: f.name}
@@ -132,8 +135,8 @@ func (w chainBuilder) spillChain() *nft.Chain {
 // timeout, which later segments extend, so that scans do not fill the set.
 //
 // Only a SYN creates a record. Otherwise a server could keep a revoked outgoing connection alive, if the workload has
-// no socket for it that could be closed. The exception is a port that overflowed: its connections move to the reply set
-// as soon as they fit, so that the port's record can expire.
+// no socket for it that could be closed. The exception is a local port that has a fallback record because the reply set
+// was full. Later segments to that port create records as soon as there is room, so that the fallback record can expire.
 func (s Family) rememberTCP(add addFunc, k Lookup) {
 	served := "served" + s.Digit()
 	local := portKey(DstPort("tcp"))

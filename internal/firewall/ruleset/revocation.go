@@ -21,6 +21,9 @@ type Revocation struct {
 // handled in bulk.
 const maxSingleElements = 32
 
+// maxRevokedAccesses is the most accesses that a [Revocation] lists. If more are revoked, it sets All.
+const maxRevokedAccesses = 4 * maxSingleElements
+
 // RevokedBy returns the permissions that changes may remove. Only new sets, new permissions and deleted denials are
 // known to remove none.
 func RevokedBy(changes []nft.Change) (r Revocation) {
@@ -57,16 +60,16 @@ func (r *Revocation) addRevoked(c nft.Change) {
 		r.All = true
 		return
 	}
-	known := false
-	for i, into := range []*[]Access{&r.Egress, &r.Ingress} {
+	listed := false // whether changedAccesses could list what the change revokes
+	for i, revoked := range []*[]Access{&r.Egress, &r.Ingress} {
 		for k := range changedAccesses(c, Directions[i]) {
-			known = true
-			if !slices.Contains(*into, k) { // avoid duplicates: the guards' sets have the same elements
-				*into = append(*into, k)
+			listed = true
+			if !slices.Contains(*revoked, k) { // avoid duplicates: the guards' sets have the same elements
+				*revoked = append(*revoked, k)
 			}
 		}
 	}
-	if !known || len(r.Egress)+len(r.Ingress) > 4*maxSingleElements {
+	if !listed || len(r.Egress)+len(r.Ingress) > maxRevokedAccesses {
 		r.All = true
 	}
 }

@@ -40,7 +40,8 @@ func (w chainBuilder) udpChain() *nft.Chain {
 	k := w.fromClient("th")
 	c.Add("", k.NotIn(w.seen()), GoTo(w.name("_reply")))
 	if w.out() {
-		// Cache a flow only from its second datagram: resolvers send one per socket.
+		// Cache a flow only from its second datagram on. DNS clients send one datagram per socket, so caching their flows
+		// would be wasted.
 		c.Add("", w.flow("th").In("clients"+w.Digit()), w.flow("th").Refresh(w.udpCache(), 0))
 	} else {
 		// Cache only flows that are in the served set. Cached datagrams refresh no record, so a fallback record would

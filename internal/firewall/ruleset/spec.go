@@ -32,7 +32,7 @@ type Interface struct {
 	Unseen    string           // why the node cannot see the frames of this veth, if it cannot; Host is then empty
 	Machine   bool             // a virtual machine receives the frames, which bypass the namespace's hooks
 
-	UnseenCause string // Unseen, in a text that workloads can share
+	UnseenCause string // like Unseen, but worded so that it is the same for all workloads with that cause
 }
 
 // Spec has all inputs of a workload's ruleset. Equal specs compile to equal rulesets.
@@ -69,8 +69,8 @@ type Spec struct {
 	NoQueue bool
 	// NoCut means that the kernel cannot close connections; see firewall.NoCut. Revoked ones are then blocked.
 	NoCut bool
-	// IPv6Later omits the IPv6 rules, and drops IPv6 if any workload enforces. It shortens the start of a new workload
-	// that cannot have an IPv6 address yet.
+	// IPv6Later omits the IPv6 rules, which speeds up the start of a new workload that cannot have an IPv6 address yet.
+	// Until the rules are added, its IPv6 packets are dropped if this or any other workload is in enforce mode.
 	IPv6Later bool
 	machine   bool        // the rules are for a virtual machine; see machineSpec
 	groups    []PeerGroup // the peer groups, which Compile chooses

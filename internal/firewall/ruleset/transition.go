@@ -20,12 +20,13 @@ func StepsTo(active, want *Ruleset) (steps []*Ruleset) {
 	}
 	groups := GroupsIn(active.Tables...)
 	wanted := GroupsIn(want.Tables...)
-	// After a restart the active policy may be unknown. In that case the new groups are created in the last step
-	// instead.
-	both := sortGroups(slices.Concat(groups, wanted))
-	if len(both) > len(groups) && comparablePolicies(active.spec, want.spec) {
-		groups = both
-		active = regrouped(active.spec, both)
+	oldAndNew := sortGroups(slices.Concat(groups, wanted))
+	addsGroups := len(oldAndNew) > len(groups)
+	// The first step recompiles the active policy with the new groups. After a restart that policy may be unknown, and
+	// the new groups are then created in the last step instead.
+	if addsGroups && comparablePolicies(active.spec, want.spec) {
+		groups = oldAndNew
+		active = regrouped(active.spec, oldAndNew)
 		steps = append(steps, active)
 	}
 	if slices.Equal(groups, wanted) {

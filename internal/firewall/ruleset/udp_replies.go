@@ -42,8 +42,9 @@ func (w chainBuilder) udpCache() string {
 const clientPorts = 1 << 15
 
 // udpCacheRules accept recently allowed UDP flows and their responses, usually after one lookup. They come before the
-// policy rules, which is safe because the caches are flushed when a permission is revoked. The port decides only which
-// set is tried first. Other datagrams are evaluated and then cached.
+// policy rules, which is safe because the caches are flushed when a permission is revoked. A datagram to an ephemeral
+// port is first looked up as a response, which saves time but changes no verdict. Datagrams that are in no cache are
+// evaluated and then cached.
 func (w chainBuilder) udpCacheRules(add addFunc) {
 	if w.out() {
 		add("response", toClient(), w.Key(w.peer(), SrcPort("udp")).In(w.opposite().udpCache()), Accept())

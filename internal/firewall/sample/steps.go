@@ -34,7 +34,7 @@ func Step(rnd *rand.Rand, s *policy.Sides) {
 		if rnd.IntN(4) == 0 {
 			a = netip.AddrFrom16([16]byte{0: 0xfd, 15: byte(rnd.IntN(64))})
 		}
-		var put []policy.Entry
+		var entries []policy.Entry
 		for range rnd.IntN(3) {
 			e := policy.Entry{
 				Peer:     identity.Single(a),
@@ -57,16 +57,16 @@ func Step(rnd *rand.Rand, s *policy.Sides) {
 				e.Port = 8
 				e.EndPort = 8
 			}
-			put = append(put, e)
+			entries = append(entries, e)
 		}
 		side := &s.Egress
 		if rnd.IntN(2) == 0 {
 			side = &s.Ingress
 		}
 		if rnd.IntN(6) == 0 {
-			side.Denied = side.Denied.With(a, put...)
+			side.Denied = side.Denied.With(a, entries...)
 		} else {
-			side.Entries = side.Entries.With(a, put...)
+			side.Entries = side.Entries.With(a, entries...)
 		}
 	}
 }

@@ -118,7 +118,7 @@ func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool
 	if p.at == nft.AtNode && ours && sharedHook {
 		return e, false // these chains see the packets of all interfaces
 	}
-	previousStage, isProbe := p.known[m.id]
+	previousStage, isProbe := p.packetStages[m.id]
 	chainStage, inTraceChain := p.chainStages[m.table+" "+m.chain]
 	switch {
 	case inTraceChain && m.kind == traceByRule: // this is the rule that turned tracing on
@@ -132,7 +132,7 @@ func (p *tracePart) event(family nft.Family, body []byte) (e traceEvent, ok bool
 	default:
 		e.stage = previousStage
 	}
-	p.known[m.id] = e.stage
+	p.packetStages[m.id] = e.stage
 	e.ours = ours
 	e.rule = p.rule(m.table, m.chain, m.handle)
 	e.dropped = m.drops() || strings.HasSuffix(e.rule.Text, ruleset.Discard().Text)

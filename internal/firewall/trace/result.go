@@ -1,6 +1,7 @@
 package trace
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -46,19 +47,26 @@ func (t *Trace) summarize(events []traceEvent) Traced {
 	if len(path[onNode]) > 0 {
 		out.Node = stepOf(path[onNode])
 	}
-	for _, e := range path[onNode] {
-		if e.dest.IsValid() && e.dest != t.probe.Server && !out.Backend.IsValid() {
-			out.Backend = e.dest
-		}
-	}
+	out.Backend = t.translatedServer(path[onNode])
 	if out.Node.Fate == Dropped && strings.HasPrefix(out.Node.Table, nft.FamilyINet.String()+" "+nodefilter.GroupTable) {
-		// The node applies this part of the client's policy.
+		// The node's group tables enforce a part of the client's policy, so report the drop as the client's.
 		out.Steps[AtClient] = out.Node
 		out.Steps[AtClientGuard] = Step{}
 		out.Node = Step{}
 	}
 	out.BackendDenied = out.Node.Fate == Dropped && out.Node.Table == nft.FamilyINet.String()+" "+nodefilter.BackendTable
 	return out
+}
+
+// translatedServer returns the first destination in the events that differs from the probe's server. It returns the zero
+// address if the node did not translate the probe.
+func (t *Trace) translatedServer(events []traceEvent) netip.Addr {
+	for _, e := range events {
+		if e.dest.IsValid() && e.dest != t.probe.Server {
+			return e.dest
+		}
+	}
+	return netip.Addr{}
 }
 
 // stepOf summarizes the events of one stage. They include the event of the rule that turned tracing on.

@@ -15,7 +15,9 @@ import (
 )
 
 // rememberSets records whether the seen and denied sets already have the probe's key. restore deletes the elements that
-// the probe added, so that the next real connection is logged. It also removes a UDP probe's flow from the server's cache.
+// the probe added, so that the next real connection is logged.
+//
+// For a UDP probe, rememberSets also removes the flow from the server's cache, so that policy evaluates the probe.
 func (t *Trace) rememberSets() (restore func() error, err error) {
 	ends := []struct {
 		workload *Workload

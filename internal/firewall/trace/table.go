@@ -26,16 +26,16 @@ const (
 
 // tracePart is the part of a trace in one network namespace: its tables, and the socket that receives its events.
 type tracePart struct {
-	workload    *Workload // provides the socket of the namespace
-	at          nft.Place
-	tableStages map[string]Stage // the stages of our filtering tables, by "FAMILY TABLE"
-	chainStages map[string]Stage // the stages of the chains that turn tracing on, by "FAMILY TABLE CHAIN"
-	created     bool             // the tables exist
-	capture     *nft.Socket
-	tables      []*nft.Table
-	filtering   []*nft.Table        // the tables that filter the probe
-	handles     map[string][]uint64 // handles of our rules, by table and chain
-	known       map[uint32]Stage    // the latest stage of each packet that our rule marked, by trace ID
+	workload     *Workload // provides the socket of the namespace
+	at           nft.Place
+	tableStages  map[string]Stage // the stages of our filtering tables, by "FAMILY TABLE"
+	chainStages  map[string]Stage // the stages of the chains that turn tracing on, by "FAMILY TABLE CHAIN"
+	created      bool             // the tables exist
+	capture      *nft.Socket
+	tables       []*nft.Table
+	filtering    []*nft.Table        // the tables that filter the probe
+	handles      map[string][]uint64 // handles of our rules, by table and chain
+	packetStages map[uint32]Stage    // the latest stage of each packet that our rule marked, by trace ID
 }
 
 func newTracePart(w *Workload, at nft.Place) *tracePart {
@@ -65,7 +65,7 @@ func (t *Trace) listen() error {
 		parts = append(parts, node)
 	}
 	for _, p := range parts {
-		t.parts = append(t.parts, *p) // first, so that Close also cleans up a part that failed to open
+		t.parts = append(t.parts, *p) // append before opening, so that Close also cleans up a part that failed to open
 		if err := t.parts[len(t.parts)-1].open(); err != nil {
 			return err
 		}
@@ -207,7 +207,7 @@ func (t *Trace) followTranslation(node *tracePart) {
 // open creates the tables through the socket that owns the workload's rules, so that a Watch does not report them and
 // the kernel deletes them when that socket is closed.
 func (p *tracePart) open() error {
-	p.known = map[uint32]Stage{}
+	p.packetStages = map[uint32]Stage{}
 	return p.workload.Use(p.at, func(own *nft.Socket, file *os.File) error {
 		if err := p.subscribe(file, own.Where); err != nil {
 			return err

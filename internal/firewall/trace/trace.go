@@ -186,19 +186,19 @@ func (t *Trace) Close() error {
 func (t *Trace) collect(ctx context.Context) ([]traceEvent, error) {
 	var events []traceEvent
 	end := time.Now().Add(traceWait)
-	final := false
+	inGracePeriod := false
 	for ctx.Err() == nil {
-		left := time.Until(end)
-		if left <= 0 {
+		remaining := time.Until(end)
+		if remaining <= 0 {
 			return events, nil
 		}
-		more, err := t.wait(min(left, 50*time.Millisecond))
+		more, err := t.wait(min(remaining, 50*time.Millisecond))
 		if err != nil {
 			return events, err
 		}
 		events = append(events, more...)
-		if grace, known := t.decided(events); known && !final {
-			final = true
+		if grace, known := t.decided(events); known && !inGracePeriod {
+			inGracePeriod = true
 			end = time.Now().Add(grace)
 		}
 	}

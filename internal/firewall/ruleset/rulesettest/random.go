@@ -61,13 +61,12 @@ func randomEntry(rnd *rand.Rand) policy.Entry {
 	return e
 }
 
-// LargeSpec returns a spec with 10,000 peers in each direction, except that egress lacks the first few; less is their
-// number.
-func LargeSpec(less int) ruleset.Spec {
+// LargeSpec returns a spec with 10,000 peers in each direction, minus the given number of peers omitted from egress.
+func LargeSpec(omitted int) ruleset.Spec {
 	e := sample.Many(10000)
 	return ruleset.Spec{
 		Mode:       policy.Enforce,
-		Sides:      sample.Both(sample.Egress(e[less:]...), sample.Ingress(e...)),
+		Sides:      sample.Both(sample.Egress(e[omitted:]...), sample.Ingress(e...)),
 		Interfaces: []ruleset.Interface{Interface("host0")},
 	}
 }
