@@ -23,11 +23,13 @@ type MeterOptions struct {
 
 // TableOwner connects a meter to the owner of the rules.
 type TableOwner struct {
-	Table func() string                                  // returns the current name of the table
-	Log   func() *Reader                                 // returns the reader of the flow log, or nil
-	Met   func(seen map[UsageKey]UsageCount, whole bool) // receives the peers in the sets
-	Kept  bool                                           // the table has had an owning socket since it was created, so its elements cannot be forged
-	Fresh bool                                           // this owner created the table, so its counters started at zero
+	Table func() string  // returns the current name of the table
+	Log   func() *Reader // returns the reader of the flow log, or nil
+	// Met receives the elements of the seen and denied sets after each Read. whole is false if some peers are missing,
+	// because a set was full or the meter reached its limit.
+	Met   func(seen map[UsageKey]UsageCount, whole bool)
+	Kept  bool // the table has had an owning socket since it was created, so its elements cannot be forged
+	Fresh bool // this owner created the table, so its counters started at zero
 }
 
 const (
@@ -50,7 +52,7 @@ type Meter struct {
 	// hasBaseline is set if last is valid: it comes from an earlier Read, or is empty because the table is new.
 	hasBaseline bool
 
-	overflow    uint64 // packets that found a set full
+	overflow    uint64 // the value of the overflow counter, which counts packets that found a set full, at the last Read
 	emptyResult emptyResult
 
 	// Passed is set by the caller to the bytes that the workload had sent and received a few seconds ago, or to zero if
@@ -68,14 +70,14 @@ type emptyResult struct {
 	usage  Usage
 	reader *Reader
 	log    ReaderStats // the statistics of the log before the Read
-	passed uint64
+	passed uint64      // the value of Meter.Passed at the Read
 }
 
 // emptyResultTime is how long the cached result is used while nothing is logged. It is shorter than the lifetime of an
 // element, so one whose log message was lost is still found.
 const emptyResultTime = nftnames.SeenTime - 15*time.Second
 
-// validAt reports whether the cached result still applies in the state now.
+// validAt reports whether the cached result still applies. now has the current time, log statistics and traffic count.
 func (q *emptyResult) validAt(now *emptyResult) bool {
 	if q.at.IsZero() || now.reader == nil {
 		return false
@@ -201,19 +203,19 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 	}
 	for i, set := range m.sets {
 		size := sizes[i]
-		if !size.found {
+		if !size.exists {
 			continue
 		}
 		fill := SetFill{Set: set.name, Size: size.limit}
 		peers := heavyHitters{}
-		visit := func(k UsageKey, c UsageCount, left time.Duration) {
+		visit := func(k UsageKey, c UsageCount, timeLeft time.Duration) {
 			fill.Elements++
 			peers.add(k.Addr)
 			if _, counted := seen[k]; counted {
 				return
 			}
-			c.expires = now.Add(left).UnixNano()
-			m.account(&u, seen, set, k, c, now, left)
+			c.expires = now.Add(timeLeft).UnixNano()
+			m.account(&u, seen, set, k, c, now, timeLeft)
 		}
 		if !size.empty { // the sets of an idle workload are usually empty
 			if err := m.elements(set, visit); err != nil {

@@ -71,16 +71,17 @@ func parseSetSize(attrs []byte) usageSize {
 	description := nft.Find(attrs, unix.NFTA_SET_DESC)
 	count := nft.Find(attrs, nft.NftaSetCount)
 	return usageSize{
-		limit: int(nft.BE32(nft.Find(description, unix.NFTA_SET_DESC_SIZE))),
-		empty: len(count) == 4 && nft.BE32(count) == 0,
-		found: true,
+		limit:  int(nft.BE32(nft.Find(description, unix.NFTA_SET_DESC_SIZE))),
+		empty:  len(count) == 4 && nft.BE32(count) == 0,
+		exists: true,
 	}
 }
 
-// usageSize has the limit of a set, and whether it is known to be empty. Linux reports element counts since 6.16.
+// usageSize describes the size of a set.
 type usageSize struct {
-	limit        int
-	empty, found bool
+	limit  int
+	empty  bool // the set is known to be empty; always false before Linux 6.16, which added element counts
+	exists bool // the table has the set
 }
 
 // sizes reads the sizes of all sets, in the order of m.sets.
@@ -101,7 +102,7 @@ func (m *Meter) sizes() ([]usageSize, error) {
 }
 
 // elements calls f for each element of a set.
-func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, left time.Duration)) error {
+func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, timeLeft time.Duration)) error {
 	table := &nft.Table{Family: nft.FamilyINet, Name: m.table}
 	_, err := m.sock.DumpElements(table, set.name, "", func(attrs []byte) {
 		if k, c, ok := usageElement(attrs, set.family); ok {

@@ -11,7 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// mayHaveMissed reports whether a new element may not have been reported by the flow log.
+// mayHaveMissed reports whether a new element needs a late record, because the flow log may not have reported it. At the
+// first Read that applies to every element, unless the table has been without an owner and its elements may be forged.
 func (m *Meter) mayHaveMissed() bool {
 	if m.hasBaseline {
 		return m.Unheard
@@ -19,39 +20,28 @@ func (m *Meter) mayHaveMissed() bool {
 	return m.cfg.Of == nil || m.cfg.Of.Kept
 }
 
-// account records an element in seen, and adds its increase to u. left is its remaining lifetime.
-func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k UsageKey, c UsageCount, now time.Time, left time.Duration) {
-	before, known := m.last[k]
+// account records an element in seen, and adds its increase to u. ttl is its remaining lifetime.
+func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k UsageKey, c UsageCount, now time.Time, ttl time.Duration) {
+	_, known := m.last[k]
 	if !known && len(seen) >= meterElements {
 		u.Untracked++
 		return
 	}
 	seen[k] = c
 	if !known && m.mayHaveMissed() {
-		u.Met = append(u.Met, m.lateRecord(set, k, c, now.Add(left-nftnames.SeenTime)))
+		u.Met = append(u.Met, m.lateRecord(set, k, c, now.Add(ttl-nftnames.SeenTime)))
 		return
 	}
 	if !m.hasBaseline {
 		return
 	}
-	n := c.Packets - before.Packets
-	bytes := c.bytes - before.bytes
-	if !known || c.Packets < before.Packets {
-		// The element is new, or has expired and was added again. Its first packet is the connection that the flow log
-		// reported. A re-added element that exceeds its old count is mistaken for the old one, so the result may be too
-		// low but never too high.
-		if c.Packets < 2 {
-			return
-		}
-		n = c.Packets - 1
-		bytes = c.bytes / c.Packets * n
-	}
-	if n == 0 {
+	packets, bytes := m.increase(k, c)
+	if packets == 0 {
 		return
 	}
 	r := m.record(set, k, now)
 	r.Event = flow.Usage
-	r.Count = n
+	r.Count = packets
 	r.Bytes = bytes
 	r.Repeat = set.denied
 	if set.denied {
@@ -59,6 +49,24 @@ func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k 
 		return
 	}
 	u.Seen = append(u.Seen, r)
+}
+
+// increase returns the part of an element's counts c that neither the last Read nor the flow log has reported.
+//
+// An element that expired and was added again is recognized by its lower count. If it already exceeds its old count, it
+// is mistaken for the old element, so the result may be too low but is never too high.
+func (m *Meter) increase(k UsageKey, c UsageCount) (packets, bytes uint64) {
+	before, known := m.last[k]
+	if known && c.Packets >= before.Packets {
+		return c.Packets - before.Packets, c.bytes - before.bytes
+	}
+	// The element is new or was added again. Omit its first packet, which the flow log reported.
+	if c.Packets < 2 {
+		return 0, 0
+	}
+	packets = c.Packets - 1
+	averageSize := c.bytes / c.Packets
+	return packets, averageSize * packets
 }
 
 // expiryResolution is the coarsest resolution of the kernel's expiration times.

@@ -32,7 +32,8 @@ const (
 	// logBatchMessages ends a batch before logBatch is full.
 	logBatchMessages = 48
 	// logWait is the longest delay of a message, in hundredths of a second. A connection is thus seen within 10 ms,
-	// while its process usually still exists, and a flood causes 100 wakeups a second or one for each batch.
+	// while its process usually still exists. The timer wakes the reader at most 100 times a second; a flood also wakes it
+	// for each full batch.
 	logWait = 1
 	// readerBuffer is the size of the receive buffer: about 5,000 messages. It limits the cost of a flood; further
 	// messages are lost and counted.

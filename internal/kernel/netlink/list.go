@@ -23,8 +23,8 @@ func List(fd int, kind uint16, body []byte, seq uint32, f func(Message)) error {
 	if err := Send(fd, req); err != nil {
 		return err
 	}
-	changed := false
-	errno := unix.EINTR // EINTR is returned if the end of the list is lost
+	changed := false    // the list changed during the dump
+	errno := unix.EINTR // stays EINTR unless the kernel reports an error or completes an unchanged list
 	err := Receive(fd, func(m Message) bool {
 		if m.Seq != seq {
 			return true // the response to another request

@@ -30,6 +30,7 @@ type Listener struct {
 	raw    syscall.RawConn
 	closed atomic.Bool
 
+	// The callbacks for raw are created once and communicate through these fields, so that a read allocates nothing.
 	readBuf  []byte // the buffer for the next read
 	data     []byte
 	err      error

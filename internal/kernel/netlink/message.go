@@ -85,7 +85,8 @@ func Attributes(b []byte) iter.Seq2[uint16, []byte] {
 	}
 }
 
-// Address returns the local address in the attributes that follow a struct ifaddrmsg.
+// Address returns the local address in the attributes that follow a struct ifaddrmsg. It prefers IFA_LOCAL, because on
+// a point-to-point link IFA_ADDRESS is the address of the peer.
 func Address(attributes []byte) netip.Addr {
 	var local, other netip.Addr
 	for kind, v := range Attributes(attributes) {

@@ -149,8 +149,8 @@ func (p *Poller) wait(events []unix.EpollEvent) ([]unix.EpollEvent, error) {
 // Close ends Run. It does not close the sockets.
 func (p *Poller) Close() error { return p.file.Close() }
 
-// arm changes the socket's registration. epoll is level-triggered and always reports errors, so a paused socket must be
-// removed from it.
+// arm adds the socket to the epoll set or removes it, depending on op. A socket is paused by removing it, because epoll
+// would keep reporting its errors even with an empty event mask.
 func (s *Polled) arm(op int) error {
 	var err error
 	controlErr := s.poller.raw.Control(func(set uintptr) {

@@ -86,8 +86,8 @@ var ownNamespace = sync.OnceValues(func() (int, error) { return unix.Open(OwnPat
 func enterOn(target *os.File, f func() error, done chan<- error) {
 	runtime.LockOSThread()
 	if unix.Gettid() == unix.Getpid() {
-		// Avoid the main thread: /proc/PID/ns/net shows its namespace, and it cannot be discarded if the return fails.
-		// While it is locked here, the next goroutine gets another thread.
+		// Avoid the main thread: /proc/PID/ns/net shows its namespace, and the runtime cannot discard it if switching
+		// back fails. Keeping it locked here forces the goroutine below onto another thread.
 		defer runtime.UnlockOSThread()
 		other := make(chan error, 1)
 		go enterOn(target, f, other)

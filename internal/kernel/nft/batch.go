@@ -76,11 +76,12 @@ func (b *Batch) Empty() {
 	b.begin()
 }
 
-// batchGeneration is the attribute NFNL_BATCH_GENID. Unless its value is zero or the number of the latest transaction,
-// the kernel rejects the batch with ERESTART.
 const (
+	// batchGeneration is the attribute NFNL_BATCH_GENID. Unless its value is zero or the number of the latest transaction,
+	// the kernel rejects the batch with ERESTART.
 	batchGeneration = 1
-	BeginSize       = HeaderSize + GenSize + 8
+	// BeginSize is the size of the message that begins a batch. It ends with the 8 bytes of the batchGeneration attribute.
+	BeginSize = HeaderSize + GenSize + 8
 )
 
 // requireGeneration makes the batch fail if there has been a transaction since the given generation.

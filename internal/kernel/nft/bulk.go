@@ -28,7 +28,7 @@ type BulkChange struct {
 }
 
 // SplitBulk separates the large deletions in one network namespace, which [Socket.CommitBulk] should apply, from the
-// other changes. They must be committed after the rest, so the caller must not rely on atomicity across sets.
+// other changes. The large deletions must be committed after the rest, so the caller must not rely on atomicity across sets.
 func SplitBulk(place Place, changes []Change) (rest []Change, bulk []BulkChange) {
 	for _, c := range changes {
 		if c.isBulkDeletion(place) && indexOfSet(bulk, c) < 0 {
@@ -104,6 +104,7 @@ func (s *Socket) commitBulk(c BulkChange) error {
 	SortElements(c.del)
 	kept, _ := DiffElements(next.Members, c.del)
 	newSize := len(kept) + len(c.add)
+	// Each insertion or deletion takes time proportional to the size of the set.
 	costToReplace := newSize * newSize
 	costToDelete := deletionCost * len(c.del) * len(next.Members)
 	if costToReplace > costToDelete {
@@ -157,7 +158,7 @@ func (s *Socket) moveRules(t *Table, from, to *Set) error {
 	return s.CommitChanges(0, Change{Op: DeleteSet, Table: t, Name: from.Name, Set: from})
 }
 
-// withSet returns the expressions of a rule with every lookup in the set from replaced by one in the set to.
+// withSet returns the expressions of a rule, with the set name from replaced by the set name to in every lookup.
 func withSet(exprs []byte, from, to string) (out Attrs, changed bool) {
 	for _, e := range netlink.Attributes(exprs) {
 		data := Find(e, unix.NFTA_EXPR_DATA)

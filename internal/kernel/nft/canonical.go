@@ -86,7 +86,7 @@ type CanonScratch struct {
 
 var canonPool = sync.Pool{New: func() any { return new(CanonScratch) }}
 
-// sort orders the parts of out that start at from.
+// sort rewrites out[from:] with its attributes in ascending order. parts has the start and end offset of each attribute.
 func (c *CanonScratch) sort(out []byte, from int, parts [][2]int) []byte {
 	byContent := func(a, b [2]int) int { return bytes.Compare(out[a[0]:a[1]], out[b[0]:b[1]]) }
 	if slices.IsSortedFunc(parts, byContent) {

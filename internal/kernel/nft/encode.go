@@ -30,7 +30,8 @@ const (
 	udataSetComment  = 7
 )
 
-// An attribute list is limited to 64 KiB, and a longer one is truncated without an error.
+// Limits of the elements in one message. A nested attribute can hold 64 KiB, and a longer one is truncated without an
+// error.
 const (
 	chunkElements = 1000
 	chunkBytes    = 48 << 10

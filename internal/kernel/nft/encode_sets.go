@@ -7,7 +7,8 @@ import (
 )
 
 // makeSet creates a set with few hash buckets. The kernel allocates all buckets of a set with a size limit immediately:
-// 2 MiB for 65,535 elements, or about 30 MiB for a workload. The limit is therefore added afterward.
+// 2 MiB for 65,535 elements, or about 30 MiB for a workload. The set is therefore created without a limit, which is added
+// afterward. If the kernel cannot change the limit of a set, the set is created with it and then made to shrink.
 func (b *Batch) makeSet(t *Table, s *Set, label any) {
 	create := uint16(unix.NLM_F_CREATE | unix.NLM_F_EXCL)
 	id := uint32(len(b.Labels))

@@ -29,7 +29,7 @@ func optimize(exprs []expr.Any) []expr.Any {
 				out = append(out, load, want)
 			}
 		case *expr.Payload:
-			out = compare(out, load, want)
+			out = appendFieldMatch(out, load, want)
 		default:
 			out = append(out, load, want)
 		}
@@ -48,8 +48,8 @@ func hasComparison(exprs []expr.Any, load *expr.Meta, want *expr.Cmp) bool {
 	return false
 }
 
-// compare appends the comparison of a field, or merges it into the previous one.
-func compare(exprs []expr.Any, load *expr.Payload, want *expr.Cmp) []expr.Any {
+// appendFieldMatch appends the comparison of a field, or merges it into the previous one.
+func appendFieldMatch(exprs []expr.Any, load *expr.Payload, want *expr.Cmp) []expr.Any {
 	n := len(exprs)
 	if n < 2 {
 		return append(exprs, load, want)

@@ -75,7 +75,8 @@ func (s *Socket) ReadTable(like *Table) (*tableState, error) {
 func (s *Socket) readBody(st *tableState, like *Table) error {
 	t := st.Table
 	label := fmt.Sprintf("table %s %s", t.Family, t.Name)
-	// On the node, the guards of other workloads change all the time.
+	// The kernel marks a dump as interrupted after any transaction in the namespace. Ignore that if this socket owns the
+	// table, which then cannot have changed, and on the node, where the guards of other workloads change all the time.
 	s.IgnoreInterrupted = st.Owner == s.Port || t.Place == AtNode
 	defer func() { s.IgnoreInterrupted = false }()
 	steps := []func(*Table, string) error{s.readCounters, s.readSets, s.readChains, s.readRules}
@@ -141,14 +142,15 @@ func ReadSet(attrs []byte) (set *Set, ok bool) {
 		Timeout:  time.Duration(BE64(Find(attrs, unix.NFTA_SET_TIMEOUT))) * time.Millisecond,
 		Comment:  string(ReadComment(Find(attrs, unix.NFTA_SET_USERDATA), udataSetComment)),
 	}
+	var knownExprs bool // the elements have either a counter or no expression at all
 	if e := Find(attrs, nftaSetExpr); e != nil {
 		set.Counted = CString(Find(e, unix.NFTA_EXPR_NAME)) == "counter"
-		ok = set.Counted
+		knownExprs = set.Counted
 	} else {
-		ok = Find(attrs, nftaSetExprs) == nil
+		knownExprs = Find(attrs, nftaSetExprs) == nil
 	}
 	keySize := int(BE32(Find(attrs, unix.NFTA_SET_KEY_LEN)))
-	return set, ok && flags == set.flags() && keySize == set.Key.Size()
+	return set, knownExprs && flags == set.flags() && keySize == set.Key.Size()
 }
 
 // ReadComment finds a comment in user data, which is a list of type, length and value.

@@ -49,8 +49,9 @@ const expiringTries = 6
 const singleMessage = 3 << 10
 
 // readExpiring reads a set whose elements expire. The kernel removes expired elements once a second. If it does so between
-// two messages of a dump, the dump silently skips as many other elements, which may be all the remaining ones. A large
-// dump is therefore repeated until it yields nothing new while the set does not shrink. The result is the union of all.
+// two messages of a dump, the dump silently skips one live element for each removed one, possibly all that remain. A
+// dump of several messages is therefore repeated until it yields no new element and the set has not shrunk meanwhile. The
+// result is the union of all dumps.
 func (s *Socket) readExpiring(t *Table, set *Set, label string) error {
 	var all []Element
 	stored := 0
@@ -217,7 +218,7 @@ func (s *Socket) QueryElements(n int, query func(i int, a *Attrs) Family, reply 
 			pending--
 		case m.Kind == unix.NLMSG_ERROR:
 			errno, text := m.Errno()
-			reply(int(i), cmp.Or(errno, unix.EPROTO), text) // no acknowledgment was requested
+			reply(int(i), cmp.Or(errno, unix.EPROTO), text) // errno 0 would be an acknowledgment, which was not requested
 			pending--
 		}
 		return true

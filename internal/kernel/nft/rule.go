@@ -21,13 +21,15 @@ type Clause struct {
 	Exprs []expr.Any
 }
 
-// rules has all rules by ID. Every workload has hundreds, and few of them are specific to it.
+// rules holds one shared copy of each rule, by ID. Every workload has hundreds of rules, and most of them are the same
+// as those of other workloads.
 var rules Interner[uint64, Rule]
 
 // NewRule joins clauses into a rule. It panics if an expression cannot be encoded.
 func NewRule(comment string, clauses ...Clause) *Rule {
 	var text, sets []string
-	var wire, compat Attrs // compat stays nil unless it differs
+	var wire Attrs
+	var compat Attrs // the encoding for kernels without the queue expression; nil if the rule does not queue
 	var exprs []expr.Any
 	for _, c := range clauses {
 		if c.Text != "" {

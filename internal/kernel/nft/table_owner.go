@@ -45,7 +45,8 @@ func (s *Socket) TakeOver(like *Table, flags uint32, trusted bool) (*Table, erro
 			return nil, err
 		}
 		return st.Checked(flags), nil
-	case st.Flags&TablePersist != flags&TablePersist: // Checked marks it as foreign, so its contents do not matter
+	case st.Flags&TablePersist != flags&TablePersist:
+		// The table must be replaced. Checked marks it as foreign, so there is no need to read its contents.
 		return st.Checked(flags), nil
 	case flags&TableOwner != 0 && st.Owner == 0:
 		// Take it before reading, so that it cannot change afterward.
@@ -64,7 +65,8 @@ func (s *Socket) TakeOver(like *Table, flags uint32, trusted bool) (*Table, erro
 	return st.Checked(flags), nil
 }
 
-// Checked returns the table, marked as foreign if it has other flags, such as dormant.
+// Checked returns the table. It marks the table as foreign if its flags differ from the given ones, for example because
+// another program made it dormant.
 func (st *tableState) Checked(flags uint32) *Table {
 	if st.Flags != flags {
 		st.Table.Foreign = fmt.Sprintf("its flags are %#x, not %#x", st.Flags, flags)

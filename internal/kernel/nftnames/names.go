@@ -39,15 +39,17 @@ const (
 	PrefixForeign = "bh foreign" // like PrefixSpoof, for a frame that was allowed to pass
 )
 
-// Named counters. Overflow counts packets that were not recorded because a dynamic set was full. Stray counts segments
-// of a workload without a guard that belong to no allowed connection. Spoofed and Raw count all such frames, including
-// those beyond the log's rate limit. Late counts the resets that the kernel sends for revoked connections.
+// Named counters in the table [TableName].
 const (
-	CounterOverflow = "overflow" // table TableName
-	CounterStray    = "stray"    // table TableName
-	CounterSpoofed  = "spoofed"  // guard
-	CounterRaw      = "raw"      // guard
-	CounterLate     = "late"     // guard
+	CounterOverflow = "overflow" // packets that were not recorded because a dynamic set was full
+	CounterStray    = "stray"    // segments of a workload without a guard that belong to no allowed connection
+)
+
+// Named counters of a guard. They also count the frames that exceed the log's rate limit.
+const (
+	CounterSpoofed = "spoofed" // dropped frames with a foreign source
+	CounterRaw     = "raw"     // dropped frames that bypassed the rules in the namespace
+	CounterLate    = "late"    // the resets that the kernel sends for revoked connections
 )
 
 // Limits of the sets that packets fill. A full seen, denied or cache set does not affect verdicts, and a full reply
@@ -61,7 +63,7 @@ const (
 	SeenTimeout      = 60  // seconds after which an edge is logged again
 	DeniedTimeout    = 60  // seconds
 	UDPCacheTimeout  = 30  // seconds after which an allowed UDP flow is evaluated again
-	UDPTimeout       = 180 // seconds that a response may take; up to UDPCacheTimeout less after a cached request
+	UDPTimeout       = 180 // seconds that a response may take; a cached request does not restart this timeout
 )
 
 // SeenSet returns the name of the dynamic set of allowed connections in one direction and family (4 or 6), in the table

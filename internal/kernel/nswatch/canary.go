@@ -19,8 +19,8 @@ const (
 	CanaryComment = "tells bulkhead when the ruleset is flushed"
 
 	// Source: libnftnl/udata.h, uapi/linux/netfilter/nf_tables.h.
-	canaryUdata    = 0 // NFTNL_UDATA_TABLE_COMMENT
-	canaryUserdata = 6 // NFTA_TABLE_USERDATA
+	udataTableComment = 0 // NFTNL_UDATA_TABLE_COMMENT
+	nftaTableUserdata = 6 // NFTA_TABLE_USERDATA
 )
 
 // canary creates and removes the table through its own socket, whose port identifies those changes as Bulkhead's.
@@ -47,7 +47,7 @@ func (t *canary) create() error {
 	}
 	return t.commitLocked("create", unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE, func(a *nft.Attrs) {
 		a.Name(unix.NFTA_TABLE_NAME, CanaryTable)
-		a.Bytes(canaryUserdata, nft.Comment(canaryUdata, CanaryComment))
+		a.Bytes(nftaTableUserdata, nft.Comment(udataTableComment, CanaryComment))
 	})
 }
 

@@ -73,8 +73,8 @@ func (w *Watch) ownPorts() []uint32 {
 }
 
 // isOwn reports whether this process made a transaction. It checks the port and the thread, because the process name
-// can be forged. The kernel already filters out ownPorts. The thread ID covers the other sockets of the process, but is
-// usable only in the initial PID namespace.
+// can be forged. Events from ownPorts are normally dropped by the socket filter already; see ignorePorts. The thread ID
+// identifies the other sockets of this process, but can be compared only in the initial PID namespace.
 func (w *Watch) isOwn(port uint32, thread int) bool {
 	if slices.Contains(w.ownPorts(), port) {
 		return true
@@ -102,8 +102,8 @@ func ignorePorts(fd int, ports []uint32) error {
 		// The filter loads big-endian values, but the header is in host order.
 		k := binary.BigEndian.Uint32(binary.NativeEndian.AppendUint32(nil, p))
 		code = append(code,
-			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: k},
-			unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0})
+			unix.SockFilter{Code: unix.BPF_JMP | unix.BPF_JEQ | unix.BPF_K, Jf: 1, K: k}, // for another port, skip the next instruction
+			unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 0})                       // drop the datagram
 	}
 	code = append(code, unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: 1 << 31}) // accept the whole datagram
 	return unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER,

@@ -59,7 +59,8 @@ type Sockets struct {
 	Listening map[uint16]bool
 }
 
-// TCP states (include/net/tcp_states.h), as bits of a mask.
+// TCP states (include/net/tcp_states.h), message types and structure sizes. A request selects states by a mask, in which
+// each state is the number of a bit.
 const (
 	tcpEstablished = 1
 	tcpTimeWait    = 6
@@ -130,7 +131,7 @@ func (d *Conn) dump(label string, protocol, extensions uint8, states uint32, f f
 }
 
 // TCP lists the connected, connecting and listening sockets. It uses the older struct inet_diag_req, which covers both
-// families in one request, because the kernel walks the connections of the whole machine for each.
+// families in one request, because each request makes the kernel walk the connections of the whole machine.
 func (d *Conn) TCP() (Sockets, error) {
 	d.seq++
 	const statesOffset = 4 + sockIDSize
@@ -153,6 +154,8 @@ func (t *Sockets) add(b []byte) {
 	t.Open = append(t.Open, readSocket(b))
 }
 
+// readSocket decodes the start of struct inet_diag_msg. The socket's id begins with the local and remote port (2 bytes
+// each), followed by the local and remote address (16 bytes each).
 func readSocket(b []byte) Socket {
 	s := Socket{Family: b[0], id: [48]byte(b[4:52])}
 	id := s.id[:]
@@ -226,7 +229,7 @@ func (d *Conn) Waiting(f func(protocol uint8, local netip.AddrPort)) error {
 // Source: inet_diag_get_exact in net/ipv4/inet_diag.c, udp_dump_one in net/ipv4/udp_diag.c.
 func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint32, err error) {
 	if protocol == unix.IPPROTO_UDP {
-		own, peer = peer, own
+		own, peer = peer, own // for UDP, the kernel expects the source and destination of an incoming datagram
 	}
 	family := uint8(unix.AF_INET)
 	if own.Addr().Is6() {
@@ -241,8 +244,9 @@ func (d *Conn) Owner(protocol uint8, own, peer netip.AddrPort) (inode, uid uint3
 	request := d.request(unix.SOCK_DIAG_BY_FAMILY, 0, family, protocol, 0, allStates, id[:])
 	exists := false
 	err = d.query(request, func(b []byte) {
-		uid = binary.NativeEndian.Uint32(b[64:])
-		inode = binary.NativeEndian.Uint32(b[68:])
+		const uidOffset, inodeOffset = 64, 68 // in struct inet_diag_msg
+		uid = binary.NativeEndian.Uint32(b[uidOffset:])
+		inode = binary.NativeEndian.Uint32(b[inodeOffset:])
 		exists = true
 	})
 	if err == nil && !exists {

@@ -115,10 +115,10 @@ func IngressPrograms(index int) (int, error) {
 var loadedPrograms programs
 
 type programs struct {
-	mu       sync.Mutex
-	last     uint32 // the highest program ID checked
-	found    bool
-	rescanAt time.Time // when to check all programs again, because some may be gone
+	mu        sync.Mutex
+	last      uint32    // the highest program ID checked
+	mayHaveTC bool      // a program for these hooks is loaded, or the check failed
+	rescanAt  time.Time // when to check all programs again, because some may be gone
 }
 
 // any reports whether a program of a type that these hooks accept is loaded. It returns true if that is unknown.
@@ -127,17 +127,17 @@ func (p *programs) any() bool {
 	defer p.mu.Unlock()
 	if now := time.Now(); !now.Before(p.rescanAt) {
 		p.last = 0
-		p.found = false
+		p.mayHaveTC = false
 		p.rescanAt = now.Add(10 * time.Second)
 	}
-	for !p.found {
+	for !p.mayHaveTC {
 		next := struct{ start, next, _ uint32 }{start: p.last}
 		_, _, errno := unix.Syscall(unix.SYS_BPF, unix.BPF_PROG_GET_NEXT_ID, uintptr(unsafe.Pointer(&next)), unsafe.Sizeof(next))
 		if errno == unix.ENOENT {
 			return false
 		}
 		p.last = next.next
-		p.found = errno != 0 || isTCProgram(next.next)
+		p.mayHaveTC = errno != 0 || isTCProgram(next.next)
 	}
 	return true
 }

@@ -25,7 +25,7 @@ const (
 	SysctlChanged // Name, From, To, Forwarding; no Link
 )
 
-// Detail describes a change for programs. Its zero value belongs to changes of nftables and to lost events.
+// Detail describes a change in machine-readable form. It is the zero value for changes of nftables and for lost events.
 type Detail struct {
 	Action     Action
 	Link       string

@@ -33,11 +33,11 @@ type linkAddress struct {
 // Source: uapi/linux/if_link.h.
 func XDP(nested []byte) (id uint32) {
 	const (
-		attached   = 2
-		anyProgram = 4
-		driver     = 5
-		generic    = 6
-		hardware   = 7
+		attached   = 2 // IFLA_XDP_ATTACHED
+		anyProgram = 4 // IFLA_XDP_PROG_ID
+		driver     = 5 // IFLA_XDP_DRV_PROG_ID
+		generic    = 6 // IFLA_XDP_SKB_PROG_ID
+		hardware   = 7 // IFLA_XDP_HW_PROG_ID
 	)
 	for kind, v := range netlink.Attributes(nested) {
 		switch kind {

@@ -40,7 +40,7 @@ type transaction struct {
 	generation uint16 // the generation of the resulting ruleset; zero before the first message
 	change     Change
 	phrases    []string
-	tables     []string // at most maxTables+1
+	tables     []string // the affected tables; a length of maxTables+1 means that there are too many to list
 	last       phrase
 	count      int // the number of repetitions of the last phrase
 	more       int // phrases beyond maxPhrases

@@ -142,15 +142,8 @@ func (p *Snapshot) dump(ns *os.File, n int) (events []Change, err error) {
 	}
 	events = p.sysctls.readAll()
 	for _, d := range snapshotDumps[:n] {
-		for try := 1; ; try++ {
-			p.seq++
-			err = netlink.List(p.dumpSocket, d.kind, d.body, p.seq, func(m netlink.Message) {
-				events = append(events, p.noteDumped(m)...)
-			})
-			if !errors.Is(err, unix.EINTR) || try == tries {
-				break
-			}
-		}
+		changes, err := p.list(d.kind, d.body)
+		events = append(events, changes...)
 		unsupported := errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EAFNOSUPPORT)
 		if err != nil && !unsupported {
 			return events, fmt.Errorf("list interfaces, addresses and routes: %w", err)
@@ -166,6 +159,20 @@ func (p *Snapshot) dump(ns *os.File, n int) (events []Change, err error) {
 		events = nil
 	}
 	return events, nil
+}
+
+// list sends one dump request and returns the changes that it reveals, also after an error. It repeats a dump that a
+// concurrent change interrupted.
+func (p *Snapshot) list(kind uint16, body []byte) (changes []Change, err error) {
+	for try := 1; ; try++ {
+		p.seq++
+		err = netlink.List(p.dumpSocket, kind, body, p.seq, func(m netlink.Message) {
+			changes = append(changes, p.noteDumped(m)...)
+		})
+		if !errors.Is(err, unix.EINTR) || try == tries {
+			return changes, err
+		}
+	}
 }
 
 // noteDumped is like Note, for a message of a dump. It skips an interface whose message is unchanged and that has had
@@ -207,7 +214,7 @@ func (p *Snapshot) Note(kind uint16, body []byte) []Change {
 	}
 	switch kind {
 	case unix.RTM_NEWLINK, unix.RTM_DELLINK:
-		if len(body) >= unix.SizeofIfInfomsg && body[0] == unix.AF_UNSPEC { // not a bridge's view of its port
+		if len(body) >= unix.SizeofIfInfomsg && body[0] == unix.AF_UNSPEC { // skips the AF_BRIDGE messages about bridge ports
 			return p.link(kind == unix.RTM_DELLINK, body)
 		}
 	case unix.RTM_NEWADDR, unix.RTM_DELADDR:

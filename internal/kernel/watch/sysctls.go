@@ -30,11 +30,11 @@ const (
 // raise an event (RTM_NEWNETCONF). The other values of an interface are part of every link dump, and those of the whole
 // namespace are read from /proc.
 var (
-	// The index in IFLA_INET_CONF is the number minus one (uapi/linux/ip.h).
+	// The IPv4 sysctls of an interface, by their number in uapi/linux/ip.h. Number 1 is at index 0 of IFLA_INET_CONF.
 	linkSysctls4 = map[int]string{3: "proxy_arp", 4: "accept_redirects", 5: "secure_redirects", 6: "send_redirects",
 		8: "rp_filter", 9: "accept_source_route", 13: "arp_filter", 18: "arp_announce", 19: "arp_ignore", 21: "arp_accept",
 		23: "accept_local", 25: "proxy_arp_pvlan", 26: "route_localnet"}
-	// The index in IFLA_INET6_CONF is the number (uapi/linux/ipv6.h).
+	// The IPv6 sysctls of an interface, by their number in uapi/linux/ipv6.h, which is their index in IFLA_INET6_CONF.
 	linkSysctls6 = map[int]string{3: "accept_ra", 4: "accept_redirects", 5: "autoconf", 17: "accept_ra_defrtr", 18: "accept_ra_pinfo",
 		24: "accept_source_route", 44: "seg6_enabled", 51: "rpl_seg_enabled"}
 	// These raise events (uapi/linux/netconf.h).

@@ -18,8 +18,8 @@ type qdisc struct {
 	kind   string
 }
 
-// traffic reads struct tcmsg and its attributes, which describe a qdisc or a filter. On egress, clsact filters run
-// after Bulkhead's chain.
+// traffic reads struct tcmsg and its attributes, which describe a qdisc or a filter. These changes matter because on
+// egress, the filters of a clsact qdisc run after Bulkhead's chain and can still alter or redirect a frame.
 func (p *Snapshot) traffic(message uint16, body []byte) (Change, bool) {
 	const tcaKind = 1
 	q := qdisc{link: int32(binary.NativeEndian.Uint32(body[4:])), handle: binary.NativeEndian.Uint32(body[8:])}
