@@ -36,7 +36,8 @@ func UnguardedCause(w *api.Workload) string {
 	return cmp.Or(w.UnguardedCause, legacyCause(w.Unguarded))
 }
 
-// GroupWarnings replaces the warnings that have the same reason by one with a count.
+// GroupWarnings merges the warnings that have the same reason into the first of them, whose text then has their count.
+// Warnings without a reason are kept as they are.
 func GroupWarnings(warnings []api.Warning) (out []api.Warning) {
 	index := map[string]int{} // into out, by reason
 	counts := map[string]int{}

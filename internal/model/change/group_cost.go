@@ -6,7 +6,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
-// estimateCopies warns if the plan adds many copies of large AddressGroups, and sets Exhausts if they are too many.
+// estimateCopies warns if the plan makes a node hold many more copies of large AddressGroups. It sets Exhausts if they
+// exceed the limit. The limit applies under the planned modes; the warning gives the cost if every service enforced.
 func (p *Plan) estimateCopies() {
 	after := *p.base
 	after.Policies = p.After

@@ -36,18 +36,30 @@ func (p *Plan) setModes(r *api.ApplyRequest, o *Options) error {
 	}
 	p.WarnUnknownServices(o, "", services...)
 	if len(r.Services) == 0 {
-		if services, err = p.selected(); err != nil {
-			return badRequest("%v", err)
-		}
-		if len(services) == 0 && len(p.base.View.Workloads) > 0 { // a mistyped label must not change the mode of all services
-			p.warnf("the files select no known workload: no service's mode was changed")
-			return nil
-		}
-		if len(services) == 0 { // policies come before the workloads, or again after the state was lost
-			p.warnf("no workload is known yet: every service gets mode %s", mode)
-			services = nil // stands for all
-		}
+		return p.setModeOfSelected(mode)
 	}
+	return p.setMode(services, mode)
+}
+
+// setModeOfSelected sets the mode of the services that the files of the request select.
+func (p *Plan) setModeOfSelected(mode policy.Mode) error {
+	services, err := p.selected()
+	switch {
+	case err != nil:
+		return badRequest("%v", err)
+	case len(services) > 0:
+		return p.setMode(services, mode)
+	case len(p.base.View.Workloads) > 0: // a mistyped label must not change the mode of all services
+		p.warnf("the files select no known workload: no service's mode was changed")
+		return nil
+	}
+	// The policies are applied before any workload is deployed, or again after the state was lost.
+	p.warnf("no workload is known yet: every service gets mode %s", mode)
+	return p.setMode(nil, mode)
+}
+
+// setMode sets the mode of some services, or of all if services is nil.
+func (p *Plan) setMode(services []identity.Service, mode policy.Mode) error {
 	p.Modes = p.Modes.With(services, mode)
 	if len(p.Modes.Own) > state.MaxModes {
 		return badRequest("%d services with a mode of their own, limit %d", len(p.Modes.Own), state.MaxModes)
@@ -76,8 +88,8 @@ func (p *Plan) SetOwnMode(s identity.Service, mode *policy.Mode) {
 	p.Modes = p.Modes.Rewrite(map[identity.Service]*policy.Mode{s: mode})
 }
 
-// selected lists the services that the given policies select, including those that ran before: a job has its mode
-// before its next run.
+// selected lists the services that the given policies select, including those that ran in the past, so that a
+// recurring job already has its mode at its next run.
 func (p *Plan) selected() ([]identity.Service, error) {
 	given := slices.Clone(p.Given)
 	for i := range given {
@@ -87,13 +99,13 @@ func (p *Plan) selected() ([]identity.Service, error) {
 	if err != nil {
 		return nil, err
 	}
-	found := map[identity.Service]bool{}
+	isSelected := map[identity.Service]bool{}
 	for _, w := range slices.Concat(p.base.View.Workloads, p.base.View.Past(p.At)) {
-		if !found[w.Service] && len(set.About(w, policy.Egress))+len(set.About(w, policy.Ingress)) > 0 {
-			found[w.Service] = true
+		if !isSelected[w.Service] && len(set.About(w, policy.Egress))+len(set.About(w, policy.Ingress)) > 0 {
+			isSelected[w.Service] = true
 		}
 	}
-	return resolve.SortedServices(found), nil
+	return resolve.SortedServices(isSelected), nil
 }
 
 // WarnUnknownServices adds a warning for each service that is neither known nor selected by the plan's policies. It is
@@ -119,8 +131,8 @@ func (p *Plan) WarnUnknownServices(o *Options, prefix string, services ...identi
 	}
 }
 
-// selectsByName reports whether a policy selects pods labeled with the name of a future service, and no known
-// service.
+// selectsByName reports whether a policy appears to be written for the service s, which is not deployed yet: its pod
+// selector has the name of s as a label value, and matches none of the known services.
 func selectsByName(policies map[state.PolicyRef]state.Policy, s identity.Service, known []*identity.Remembered) bool {
 	for policyRef, p := range policies {
 		values := slices.Collect(maps.Values(p.Spec.PodSelector.MatchLabels))

@@ -55,7 +55,7 @@ func withDefaults(f *policy.Policy) string {
 			rules[i].Comment = nil
 		}
 	}
-	text, _ := json.Marshal([]any{spec, f.Isolates(policy.Ingress), f.Isolates(policy.Egress)}) // it was parsed from such a text
+	text, _ := json.Marshal([]any{spec, f.Isolates(policy.Ingress), f.Isolates(policy.Egress)}) // cannot fail for a parsed policy
 	return strings.ReplaceAll(string(text), ":[]", ":null")
 }
 
@@ -73,7 +73,8 @@ func Overridden(s state.PolicyRef, by string) string {
 	return fmt.Sprintf("%s is not active: %s defines another policy with that name; remove it there", s, sourceName(by))
 }
 
-// ObjectEdits describes a finished plan for objects of the Kubernetes API, with their earlier versions.
+// ObjectEdits returns the edits that a finished plan makes to objects of the Kubernetes API, each with the object's
+// earlier version. An object counts as removed if it exists neither as an active policy nor as a shadow afterward.
 func (p *Plan) ObjectEdits() (policies []api.PolicyEdit, modes []api.ModeEdit) {
 	for i, x := range p.Diff {
 		if i == 0 || p.Diff[i-1].Key != x.Key { // an object that becomes a shadow has two entries

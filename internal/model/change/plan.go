@@ -24,7 +24,7 @@ const MaxWarnings = 100
 
 // Plan is a change of policies and modes. Its methods, or the caller, edit Wanted and Modes.
 type Plan struct {
-	At time.Time // as of which rules expire
+	At time.Time // the time of the change; rules that expire by then have no effect
 
 	Before      *state.Policies
 	Wanted      map[state.PolicyRef]state.Policy

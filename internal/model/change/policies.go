@@ -129,7 +129,7 @@ func (p *Plan) deleteOne(key policy.Key, position string, r *api.ApplyRequest, o
 		found = true
 		isObject := old.From == state.SourceKubernetes
 		switch {
-		case r.Kubernetes && !isObject: // the request deletes only objects
+		case r.Kubernetes && !isObject: // keep it: the request deletes only objects of the Kubernetes API
 		case old.From == state.SourceAPI || (o.Preview && isObject):
 			delete(p.Wanted, ref)
 		default:

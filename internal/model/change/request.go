@@ -27,7 +27,8 @@ type Options struct {
 	// NamedShadows means that the shadow of the object NAME is the object NAME.shadow, as for the plugin's commands.
 	// Otherwise objects are put and deleted exactly as named.
 	NamedShadows bool
-	// Prune limits the policies that a request with Prune removes. If it is nil, all from the request's source are.
+	// Prune limits the policies that a request with Prune removes. If it is nil, any policy from the same
+	// source as the request may be removed.
 	Prune Scope
 	// Services returns the known services, for warnings about mistyped names. It may be nil.
 	Services func() (map[identity.Service]bool, []*identity.Remembered)
@@ -38,12 +39,13 @@ type Options struct {
 // Scope reports whether a policy may be pruned by a request with the given policies.
 type Scope func(ref state.PolicyRef, given []policy.Policy) bool
 
-// LikeGiven is the scope of the kinds and namespaces that occur in the request.
+// LikeGiven is the scope that limits pruning to the combinations of kind and namespace that occur in the request.
 func LikeGiven(ref state.PolicyRef, given []policy.Policy) bool {
 	return slices.ContainsFunc(given, func(f policy.Policy) bool { return f.Kind == ref.Kind && f.Namespace == ref.Namespace })
 }
 
-// InNamespace returns the scope of a namespace. It has no limit if that is empty or the request goes beyond it.
+// InNamespace returns the scope that limits pruning to a namespace. The scope has no limit if namespace is empty, or if
+// the request has a policy outside the namespace.
 func InNamespace(namespace string) Scope {
 	return func(ref state.PolicyRef, given []policy.Policy) bool {
 		outside := func(f policy.Policy) bool { return f.Namespace != namespace }

@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// confirmPoll is the interval at which a deadline is checked, because Go timers stop while the machine sleeps, and
-// at which a failed undo is retried.
+// confirmPoll is the interval at which a deadline is checked and a failed undo is retried. A single timer would not do,
+// because Go timers stop while the machine sleeps.
 const confirmPoll = time.Second
 
 // Pending is a change that is undone at its deadline unless it is confirmed.
@@ -24,10 +24,10 @@ type Pending struct {
 	SinceBoot time.Duration `json:"sinceBoot"`
 }
 
-// Moment is a time on two clocks.
+// Moment is a time on both the wall clock and the clock that counts from the machine's boot.
 type Moment struct {
 	Wall      time.Time
-	Boot      string // identifies the start of the other clock; empty: not known
+	Boot      string // identifies the boot; empty if unknown
 	SinceBoot time.Duration
 }
 
@@ -84,8 +84,8 @@ func (c *Confirmation) Row() *api.Pending {
 	if p == nil {
 		return nil
 	}
-	left := max(timeLeft(p, c.now()), 0).Round(time.Millisecond)
-	return &api.Pending{Generation: p.Generation, Deadline: p.Deadline, Seconds: left.Seconds(), Who: p.Who}
+	remaining := max(timeLeft(p, c.now()), 0).Round(time.Millisecond)
+	return &api.Pending{Generation: p.Generation, Deadline: p.Deadline, Seconds: remaining.Seconds(), Who: p.Who}
 }
 
 // Admit rejects a policy change while another is pending. Rollbacks and mode changes are allowed, because switching to
@@ -105,7 +105,8 @@ func pendingError(p *Pending) error {
 		p.Generation, p.Who, p.Deadline.Local().Format("15:04:05"))
 }
 
-// Declined returns the pending change if a rollback reverts it, and nil if none is pending. l explains errors.
+// Declined returns the pending change that the rollback request r reverts, or nil if no change is pending. It returns an
+// error if r refers to any other change. The log l is used only to add detail to that error.
 func (c *Confirmation) Declined(r *api.ApplyRequest, l Log) (*Pending, error) {
 	p := c.Get()
 	switch {
@@ -151,8 +152,8 @@ func (c *Confirmation) Expire(undo func(*Pending)) time.Duration {
 	if p == nil {
 		return 0
 	}
-	if left := timeLeft(p, c.now()); left > 0 {
-		return min(left, confirmPoll)
+	if remaining := timeLeft(p, c.now()); remaining > 0 {
+		return min(remaining, confirmPoll)
 	}
 	undo(p)
 	return confirmPoll

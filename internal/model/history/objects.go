@@ -10,8 +10,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// FirstObjectChange separates the numbers of the two histories. Changes of Kubernetes objects have Unix times, which
-// are above it.
+// FirstObjectChange tells which history a number belongs to. The generations of a daemon are numbered below it. Changes
+// of Kubernetes objects are numbered by their Unix time, which is above it.
 const FirstObjectChange = 1_000_000_000
 
 // maxNamed limits the objects in the message of a change.
@@ -93,10 +93,12 @@ func (l Log) Request(past *Past) (api.ApplyRequest, error) {
 	return r, err
 }
 
-// GenerationIsLatest reports whether a rollback without a number means the newest generation of a daemon, which is the first of
-// own, and not a change of objects. Objects may have changed at any time before their history begins.
+// GenerationIsLatest reports whether a rollback without a number should revert a generation of the daemon instead of a
+// change of Kubernetes objects. own lists the daemon's generations, newest first. A pending generation always wins. If no
+// change of objects is recorded, the generation must not be older than their history, because objects may have changed
+// before that history began.
 func GenerationIsLatest(own []api.Generation, objects Log) bool {
-	last, _ := objects.List(1) // they are in memory
+	last, _ := objects.List(1) // cannot fail: this history is in memory
 	switch {
 	case len(own) == 0:
 		return false

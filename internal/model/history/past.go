@@ -19,11 +19,11 @@ const (
 
 // Past is an earlier state, as far as it differs from the present one. The zero value is the present.
 type Past struct {
-	Generation uint64                  // the last one that it includes
+	Generation uint64                  // the last generation that this state includes
 	Modes      map[string]*policy.Mode // by [ModeChange.Service]
 	Warnings   []string
 
-	policies map[state.PolicyRef]*PolicyState // nil: there was none
+	policies map[state.PolicyRef]*PolicyState // a nil value means that the policy did not exist
 }
 
 // revert reverts one generation.
@@ -100,7 +100,8 @@ func (l Log) At(at time.Time) (*Past, error) {
 	if g != nil {
 		return l.After(g.Number)
 	}
-	// Every stored generation is later, so revert all of them. Generation 0 is the initial state, so nothing is missing then.
+	// Every stored generation is later, so revert all of them. Warn that older history is missing, unless this leads back to
+	// generation 0, the initial state.
 	past, err := l.After(beforeOldest)
 	if err == nil && beforeOldest > 0 {
 		past.Warnings = []string{fmt.Sprintf("policies from before %s are no longer stored; using the oldest available, generation %d",

@@ -65,15 +65,15 @@ func (l Log) restorePolicies(p *change.Plan, past *Past) (unrestored []string, e
 	return unrestored, nil
 }
 
-// Undo plans the reversal of generation n, except for what has changed again since. Modes that the emergency switch
-// has covered in the meantime are reverted under it.
+// Undo plans the reversal of generation n, except for what has changed again since. If the emergency switch has
+// overridden a mode in the meantime, the switch stays in effect, and the setting that it hides is reverted.
 func (l Log) Undo(p *change.Plan, n uint64) error {
 	g, err := l.find(n)
 	if err != nil {
 		return err
 	}
 	undo := Generation{Number: n}
-	covered := map[identity.Service]*policy.Mode{}
+	hiddenBySwitch := map[identity.Service]*policy.Mode{}
 	for _, c := range g.Changes {
 		if stillApplies(c, p.Before) {
 			undo.Changes = append(undo.Changes, c)
@@ -85,7 +85,7 @@ func (l Log) Undo(p *change.Plan, n uint64) error {
 		case state.EqualModes(p.Modes.Setting(s), c.After):
 			undo.Modes = append(undo.Modes, c)
 		case state.EqualModes(p.Modes.Underlying(s), c.After):
-			covered[s] = c.Before
+			hiddenBySwitch[s] = c.Before
 		}
 	}
 	var past Past
@@ -93,8 +93,8 @@ func (l Log) Undo(p *change.Plan, n uint64) error {
 		return err
 	}
 	_, err = l.Restore(p, &past)
-	if len(covered) > 0 {
-		p.Modes = p.Modes.Rewrite(covered)
+	if len(hiddenBySwitch) > 0 {
+		p.Modes = p.Modes.Rewrite(hiddenBySwitch)
 	}
 	return err
 }

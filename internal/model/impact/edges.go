@@ -75,8 +75,8 @@ func uniqueName(e *simulate.Edge) string {
 	return apirow.NameOfEdge(e) + " " + strings.Join(e.Names, " ")
 }
 
-// withFreeReplicas adds the other replicas of quarantined workloads. One workload can represent all of them, and its
-// quarantine must not hide that the change breaks their connections.
+// withFreeReplicas adds, for each quarantined peer, the replicas of its service that are not quarantined. An edge may
+// list one workload in place of all replicas, and its quarantine must not hide that the change breaks the others.
 func withFreeReplicas(s *state.State, peers []identity.Peer) []identity.Peer {
 	for _, p := range peers {
 		if s.QuarantinedPeer(p) == nil {

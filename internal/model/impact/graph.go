@@ -13,7 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// Graph returns the edges and the running services, whose numbers of workloads are in running.
+// Graph returns the service graph: the edges, their ends, and all running services. running has the number of workloads
+// of each service.
 func Graph(edges []flow.Edge, running map[identity.Service]int, modeOf func(identity.Service) policy.Mode,
 	verdictOf func(*flow.Edge) string) api.Graph {
 	nodes := map[string]*api.GraphNode{}

@@ -24,12 +24,12 @@ import (
 // Evidence describes the observed and the expected traffic. Only View and Edges are required.
 type Evidence struct {
 	View        *identity.View
-	Edges       []flow.Edge // that had traffic
+	Edges       []flow.Edge // the edges that had traffic
 	Unseen      []declared.Dependency
 	NotReady    map[identity.Service]string // why a service has not been observed enough
 	Gaps        []string                    // why edges may be missing
 	Unread      []string                    // why Unseen may be incomplete
-	Quarantines state.Quarantines           // of all nodes; nil: those of the plan's state
+	Quarantines state.Quarantines           // the quarantines of all nodes; if nil, those of the plan's state apply
 
 	// PoliciesUnknown means that the policies before the change are not known. An edge then counts as allowed by them
 	// if it has ever passed.
@@ -62,7 +62,8 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	if namespace != "" && p.Within(namespace) {
 		c.limitTo(namespace)
 	}
-	// The token must be the same on every node and with every namespace, so it ignores quarantines and has all frames.
+	// The token must be the same on every node and for every namespace. It is therefore computed without quarantines, and
+	// before the frames of other namespaces are removed.
 	base := p.Base()
 	out, frames := c.compare(base.WithoutQuarantines())
 	token := p.Token(edgeNames(slices.Concat(out.Breaks, frames)))

@@ -41,13 +41,21 @@ func (c *comparison) dependencyRisks() (out []string) {
 func (c *comparison) portRisks(edges []flow.Edge) (out []string) {
 	for _, e := range flow.UnsettledPorts(edges, c.View) {
 		moved := *e
-		moved.Port = 40001 - e.Port%2 // the parity differs, so this is never the same port
+		moved.Port = otherEphemeralPort(e.Port)
 		if c.beginsToDeny(&moved) && !c.beginsToDeny(e) {
 			out = append(out, fmt.Sprintf("%s: the kernel may have chosen this port; "+
 				"declare it if it is fixed, or allow %s/32768-60999, or restart the server and generate again", e.Key, e.Protocol))
 		}
 	}
 	return out
+}
+
+// otherEphemeralPort returns a port in the kernel's ephemeral range that differs from the given one.
+func otherEphemeralPort(port uint16) uint16 {
+	if port%2 == 0 {
+		return 40001
+	}
+	return 40000
 }
 
 // addressRisks describes the edges that would be denied if their outside host had another address.

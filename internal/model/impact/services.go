@@ -33,8 +33,8 @@ func servicesWithNewMode(p *change.Plan) (names []string) {
 	return names
 }
 
-// anyService tests the services of a namespace, or of all if that is empty: those that run, those with their own mode,
-// and one with the default mode.
+// anyService reports whether test is true for any service of a namespace, or of any namespace if that is empty. It tests
+// the running services, those with their own mode, and a nameless service that stands for those with the default mode.
 func anyService(p *change.Plan, namespace string, test func(identity.Service) bool) bool {
 	matches := func(s identity.Service) bool { return (namespace == "" || s.Namespace == namespace) && test(s) }
 	if test(identity.Service{Namespace: namespace}) {
@@ -58,8 +58,8 @@ func (c *comparison) notReady() (out []string) {
 	return out
 }
 
-// Unisolated lists the services that lose their last isolating policy in a direction, which no learned edge would
-// show. enforced are those in enforce mode.
+// Unisolated returns a warning for each service that loses its last isolating policy in a direction. The learned edges
+// would not reveal such a change. enforced names the affected directions of the services in enforce mode.
 func Unisolated(p *change.Plan) (warnings, enforced []string) {
 	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Before != nil && !x.Shadow }) {
 		return nil, nil

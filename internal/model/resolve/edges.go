@@ -9,7 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
-// NamedMembers is the number of workloads per end of an edge that nodes share.
+// NamedMembers is the most workloads that are named for each end of an edge when nodes share the edge with each other.
 const NamedMembers = 4
 
 // ClientsOf returns peers that represent the client of an edge.
@@ -32,7 +32,9 @@ func peersOf(view *identity.View, e *flow.Edge, end flow.End, seen flow.Earliest
 		return addrPeers(identity.Peer{Kind: identity.VIP, Network: end.Name}, SortedVIPs(view, end.Name))
 	}
 	if end.Addr.IsValid() {
-		if owner := (flow.Naming{View: view}).Owner(end.Addr, e); owner.Kind == identity.Pod { // its node joined later
+		// The address may belong to a pod whose node joined only after the edge was recorded.
+		owner := flow.Naming{View: view}.Owner(end.Addr, e)
+		if owner.Kind == identity.Pod {
 			return []identity.Peer{owner}
 		}
 		return []identity.Peer{{Kind: identity.World, Addr: end.Addr}}
@@ -179,7 +181,7 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		return out
 	}
 	vip := e.VIPs.Items[0].What.Key
-	if view.IsResolverOf(firstWorkload(out.Clients), vip.Addr) { // rules about network dns count, too
+	if view.IsResolverOf(firstWorkload(out.Clients), vip.Addr) { // treat it as the resolver, so that rules about the network "dns" apply
 		out.Servers = []identity.Peer{view.Peer(vip.Addr)}
 		out.Port = vip.Port
 	} else {

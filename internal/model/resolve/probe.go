@@ -12,19 +12,20 @@ const ProbeLabel = "bulkhead.dev/probe"
 // ProbePrefix begins the name of that namespace. A namespace cannot be renamed, so labeling an existing one hides nothing.
 const ProbePrefix = "bulkhead-probe-"
 
-// IsProbeCall reports whether a connection belongs to that probe: it goes to one of its pods, from another one or from
-// a node or named network, or it is a DNS query of such a pod within the cluster. The label hides nothing else that
-// involves another namespace, and nothing that involves an unknown host.
+// IsProbeCall reports whether a connection belongs to that probe. There are three cases: a connection between two of its
+// pods, a connection to one of its pods from a node or a named network, and a DNS query of one of its pods within the
+// cluster. Any other connection with another namespace or an unknown host is reported as usual, despite the label.
 func IsProbeCall(client, server identity.Peer, port uint16) bool {
 	from := client.Workload
 	to := server.Workload
 	switch {
 	case !isProbePod(to):
-		return isProbePod(from) && port == identity.DNSPort && (to != nil || server.Kind == identity.Resolver)
+		inCluster := to != nil || server.Kind == identity.Resolver
+		return isProbePod(from) && port == identity.DNSPort && inCluster
 	case from != nil:
 		return from.Namespace == to.Namespace
 	}
-	return client.Kind == identity.Node || client.Kind == identity.Network // another node
+	return client.Kind == identity.Node || client.Kind == identity.Network // other nodes have the kind Network
 }
 
 func isProbePod(w *identity.Workload) bool {

@@ -18,10 +18,12 @@ func OwnResolver(view *identity.View, client *identity.Workload, server identity
 	return server
 }
 
-// NodeResolver returns the node as a peer with the address of a client's resolver that runs on it, such as Podman's.
+// NodeResolver reports whether one of a client's resolvers runs on its node, as Podman's does. If so, it returns the node
+// as a peer with the address of that resolver.
 func NodeResolver(view *identity.View, client *identity.Workload) (p identity.Peer, runs bool) {
 	for _, a := range view.ResolversOf(client) {
-		// Other nodes do not publish the addresses of their bridges, which are often the same as this node's.
+		// Check this node's addresses even for a client on another node. Nodes do not publish the addresses of their
+		// bridges, but those are often the same on every node.
 		if slices.Contains(view.NodeOf(client), a) || slices.Contains(view.NodeAddrs, a) {
 			return identity.Peer{Kind: identity.Node, Addr: a}, true
 		}

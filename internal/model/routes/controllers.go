@@ -38,7 +38,9 @@ func (t *Table) controller(parent string) *identity.Workload {
 	return w
 }
 
-// findController starts with the services that the most reliable fact names, and narrows them by the others.
+// findController returns a workload of a parent's controller, or nil if that is unknown or ambiguous. It tries several
+// kinds of evidence, from the most reliable to the least. The first kind that names any services provides the candidates,
+// and each later kind narrows them, unless it would rule out all of them.
 func (t *Table) findController(parent string) *identity.Workload {
 	var remaining candidates
 	for _, fact := range []func(string) candidates{t.knownAs, t.labelledWith, t.atAddressOf, t.namedByClass, t.callingBackends} {
@@ -113,8 +115,9 @@ func (t *Table) atAddressOf(parent string) candidates {
 	return out
 }
 
-// namedByClass returns the services that were installed with the class, as its labels show. If it has none, it returns
-// those of the application that is named like the class, or in its controller field.
+// namedByClass returns the services that the IngressClass or GatewayClass of a parent points to. If the class has a name
+// label, those are the services with the same name and instance labels. Otherwise their application's name must occur in
+// the controller field of the class or, if that is empty, equal the name of the class.
 func (t *Table) namedByClass(parent string) candidates {
 	if o := t.objects[parent]; o != nil && o.Kind == "Gateway" {
 		parent = "GatewayClass " + o.Spec.GatewayClassName

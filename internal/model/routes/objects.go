@@ -22,7 +22,7 @@ type Kind struct {
 	Versions              []string // in order of preference
 }
 
-// Kinds lists the kinds that a [Table] uses. Those after Gateway have no effect without one.
+// Kinds lists the kinds that a [Table] uses. The kinds listed after Gateway matter only if a Gateway exists.
 var Kinds = []Kind{
 	{"Ingress", IngressGroup, "ingresses", []string{"v1"}},
 	{"IngressClass", IngressGroup, "ingressclasses", []string{"v1"}},

@@ -23,7 +23,8 @@ func membership(s, application identity.Service) identity.Service {
 // IsMembership reports whether a key of Modes.Own records a membership instead of naming a service.
 func IsMembership(key identity.Service) bool { return strings.Contains(key.Name, memberOf) }
 
-// Follows returns the application whose mode a service inherits, or zero. An application without a mode is returned too.
+// Follows returns the application whose mode a service inherits, even if no mode is set for that application yet. It
+// returns zero if the service has its own mode, has no application, or would be relaxed without being a member.
 func (m *Modes) Follows(s identity.Service) identity.Service {
 	application := m.applicationOf(s)
 	if mode, set := m.Own[application]; set && mode < m.inherited(s).Mode {
@@ -66,7 +67,8 @@ func (m *Modes) WithMembers(applications []identity.Service) *Modes {
 	return next
 }
 
-// onlyApplications drops the names of services: an exception for one service covers no other.
+// onlyApplications returns the names that do not belong to a known service. A name that does is never treated as an
+// application, so that relaxing the mode of one service does not relax others.
 func (m *Modes) onlyApplications(names []identity.Service) []identity.Service {
 	return slices.DeleteFunc(slices.Clone(names), func(s identity.Service) bool { return m.catalog.Remembered(s) != nil })
 }
@@ -82,7 +84,7 @@ func (m *Modes) IgnoredApplication(s identity.Service) string {
 }
 
 // LostModes returns a warning for each running service that has a weaker mode than another release of the same
-// program, as after a blue/green deployment, or that only borrows its mode.
+// program, as after a blue/green deployment, or that has its mode only because of a twin (see borrowedMode).
 // Giving the service its own mode clears the warning.
 func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 	strictest := m.strictestReleases()

@@ -82,8 +82,9 @@ func (s *State) World() simulate.World {
 	}
 }
 
-// resolveNode gives a Node peer without an address that of the other end's node. If that is not known, it returns the
-// view from that node instead. A Resolver peer becomes a resolver of the client.
+// resolveNode completes a connection with a Node peer that has no address: the peer gets the address of the node that
+// runs the workload at the other end. If that node is remote and its address is unknown, resolveNode instead returns a
+// view in which it is the local node. It also replaces a Resolver peer with one of the client's own resolvers.
 func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connection) {
 	c.Server = resolve.OwnResolver(s.View, c.Client.Workload, c.Server)
 	view := s.View

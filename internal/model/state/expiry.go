@@ -65,8 +65,8 @@ func (snap *Policies) ExpiriesByPolicy() map[PolicyRef][]Expiry {
 }
 
 // ExpiryOf returns when the next rule of a policy expires, and the rules that have expired.
-func ExpiryOf(ends []Expiry, now time.Time) (next *time.Time, ended []string) {
-	for _, e := range ends {
+func ExpiryOf(ruleExpiries []Expiry, now time.Time) (next *time.Time, ended []string) {
+	for _, e := range ruleExpiries {
 		if e.At.After(now) {
 			return &e.At, ended
 		}

@@ -9,7 +9,8 @@ import (
 
 // Limits of AddressGroups. A copy of a CIDR in the rules of one workload takes about 1 KiB of kernel memory.
 const (
-	// LargeGroup is the number of CIDRs from which a node keeps a denied group once, and copies count.
+	// LargeGroup is the number of CIDRs from which a group is large. A node keeps one shared copy of a large denied group
+	// where it can. Only copies of large groups count toward the limits below.
 	LargeGroup = 256
 	// NotableCopies is the number of copies on one node from which previews and the status state their cost.
 	NotableCopies = 32_768
@@ -42,8 +43,9 @@ func PlaceGroups(split *policy.GroupSplit, v *identity.View, w *identity.Workloa
 	return at
 }
 
-// MostCopies returns the copies of the node that has the most, under the modes of the state and if every workload
-// enforced. It takes one replica for all workloads of a service on other nodes, and assumes that those nodes can filter.
+// MostCopies returns the copies on the node that has the most. now applies to the modes of the state, and enforced to the
+// case that every workload is in enforce mode. For workloads on other nodes it is an estimate: it assumes that all
+// replicas of a service need the same copies, and that their nodes can filter.
 func (s *State) MostCopies(sees NodeSees) (now, enforced Copies) {
 	if s.View == nil {
 		return now, enforced

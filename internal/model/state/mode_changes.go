@@ -74,8 +74,9 @@ func (m *Modes) set(s identity.Service, mode *policy.Mode) {
 	}
 }
 
-// Edit returns a copy in which each key has the given [Modes.Setting]. The value of [All] turns the switch on or off.
-// When it turns it on, the removed settings become covered.
+// Edit returns a copy in which each key has the given [Modes.Setting]; nil removes a setting. Giving [All] the mode learn
+// turns the emergency switch on, and any other value for All turns it off. If an edit turns the switch on, the settings
+// that the edit removes are kept under the switch, and return when it is lifted.
 func (m *Modes) Edit(settings map[identity.Service]*policy.Mode) *Modes {
 	staysInEffect := func(s identity.Service, _ policy.Mode) bool {
 		mode, given := settings[s]

@@ -39,7 +39,8 @@ func ModeEffects(before, after *Modes) (out []ModeEffect) {
 			add(c.Service, before.Of(c.Service), after.Of(c.Service))
 		}
 	}
-	// A mode for all services hides the declared ones, so setting or removing it changes those that differ.
+	// A command for all services overrides the modes from the configuration, labels and annotations. Setting or removing it
+	// can therefore change the mode of any namespace or service that declares one.
 	overrideToggled := before.DefaultSet != after.DefaultSet
 	for _, namespace := range sortedKeys(after.cfg.Namespaces, nil) {
 		if _, labeled := after.Labels[namespace][""]; overrideToggled && !labeled {
@@ -54,7 +55,7 @@ func ModeEffects(before, after *Modes) (out []ModeEffect) {
 		}
 		for _, name := range sortedKeys(oldLabels, newLabels) {
 			s := identity.Service{Namespace: namespace, Name: name}
-			if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // otherwise it is listed above
+			if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // the first loop has listed changes of own modes
 				add(s, before.Of(s), after.Of(s))
 			}
 		}

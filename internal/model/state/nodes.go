@@ -3,17 +3,18 @@ package state
 import "github.com/bulkhead-firewall/bulkhead/identity"
 
 // NodesWithoutDaemon returns the other Kubernetes nodes that are not meant to run a daemon, each with the reason.
-// A node that is down keeps its pods of the chart, so it is not among them. A partial view may lack those pods,
-// so it shows no node as excluded by the chart.
+//
+// A node counts as excluded by the Helm chart if it has none of the chart's pods. A node that is merely down still has
+// them, so it is not returned. A partial view may lack those pods, so with such a view no node counts as excluded.
 func NodesWithoutDaemon(view *identity.View) map[string]string {
 	out := map[string]string{}
 	if len(view.Nodes) == 0 {
 		return out
 	}
-	selected := map[string]bool{}
+	hasChartPod := map[string]bool{}
 	for _, w := range view.Workloads {
 		if isChartPod(w) {
-			selected[w.Node] = true
+			hasChartPod[w.Node] = true
 		}
 	}
 	for name, node := range view.Nodes {
@@ -25,7 +26,7 @@ func NodesWithoutDaemon(view *identity.View) map[string]string {
 			out[name] = "is a Fargate node"
 		case node.Labels["type"] == "virtual-kubelet":
 			out[name] = "is a virtual node"
-		case !view.Partial && selected[view.Node] && !selected[name]:
+		case !view.Partial && hasChartPod[view.Node] && !hasChartPod[name]:
 			out[name] = "is excluded by the chart's nodeSelector, affinity or tolerations"
 		}
 	}

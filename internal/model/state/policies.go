@@ -29,9 +29,9 @@ type Policies struct {
 	Shadows  *ShadowSets // nil: no shadows
 	ByRef    map[PolicyRef]Policy
 	Expiries []Expiry  // of active rules, by time
-	Time     time.Time // as of which rules have expired
+	Time     time.Time // rules that expire at or before this time are left out of Set
 
-	lasting *policy.Set // Set once all rules have expired; nil if no rule is still to expire
+	lasting *policy.Set // what Set becomes after the last expiry; nil if no expiry lies ahead
 }
 
 // Policy is a policy with its source.

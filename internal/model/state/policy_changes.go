@@ -52,23 +52,23 @@ func (snap *Policies) With(wanted map[PolicyRef]Policy, at time.Time) (*Policies
 		return nil, nil, fmt.Errorf("%d policies, limit %d; nothing was changed", len(wanted), MaxPolicies)
 	}
 	var gone []policy.Key
-	var fresh []policy.Policy
+	var toAdd []policy.Policy
 	for _, x := range changes {
 		if x.After == nil {
 			gone = append(gone, x.Key)
 		} else {
-			fresh = append(fresh, x.After.storedAs(x.PolicyRef))
+			toAdd = append(toAdd, x.After.storedAs(x.PolicyRef))
 		}
 	}
 	for _, key := range gone { // Without removes a policy together with its shadow, so add the one that stays
 		for _, ref := range []PolicyRef{{Key: key, Shadow: false}, {Key: key, Shadow: true}} {
 			p, stays := wanted[ref]
 			if stays && !slices.ContainsFunc(changes, func(x PolicyChange) bool { return x.PolicyRef == ref }) {
-				fresh = append(fresh, p.storedAs(ref))
+				toAdd = append(toAdd, p.storedAs(ref))
 			}
 		}
 	}
-	full, err := snap.Full.Without(gone...).With(fresh...)
+	full, err := snap.Full.Without(gone...).With(toAdd...)
 	if err != nil {
 		return nil, nil, err
 	}

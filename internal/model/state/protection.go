@@ -22,7 +22,7 @@ type Rules struct {
 // Report has the rules that a node confirms for its workloads.
 type Report struct {
 	Workloads map[string]Rules // by namespace/name
-	Starting  bool             `json:",omitempty"` // it may have more workloads
+	Starting  bool             `json:",omitempty"` // the node is still starting, so Workloads may be incomplete
 	Missing   string           `json:"-"`          // why the node did not answer
 }
 
@@ -63,7 +63,8 @@ func (d Digest) ofPolicy(p *policy.Policy) uint64 {
 
 // Table has the protection status of workloads. It is not safe for concurrent use.
 type Table struct {
-	// State is the desired state with the quarantines of other nodes, in which workloads without rules deny nothing.
+	// State is the desired state, adjusted to what the nodes report: it includes the quarantines on other nodes, and a
+	// workload without rules denies nothing.
 	State *State
 
 	reports  map[string]Report
@@ -191,7 +192,7 @@ func (t *Table) whyUnconfirmed(w *identity.Workload, mode policy.Mode, digest ui
 
 // Service is the protection of the running workloads of a service.
 type Service struct {
-	api.Protection     // the weakest
+	api.Protection     // the weakest status among the workloads
 	Unconfirmed    int // workloads that are unconfirmed or have no rules
 }
 

@@ -11,7 +11,7 @@ import (
 
 // Policies select labels, but modes name services. When a Deployment is renamed, its policies still select it, so it must
 // keep its mode. A service without a mode of its own therefore takes that of a service with the same labels, if that is
-// stricter. A label still never relaxes a mode.
+// stricter. Services with the same labels are called twins. A twin's mode never relaxes that of a service.
 
 // withTwinCommands returns the strictest of own and the modes that commands gave to the twins of a service.
 func (m *Modes) withTwinCommands(s identity.Service, own Resolved) Resolved {
@@ -36,8 +36,8 @@ func (m *Modes) withTwinAnnotations(s identity.Service, own Resolved) Resolved {
 	return own
 }
 
-// borrowedMode returns a warning if a service has its mode only because of a twin, or "". A node that joins after the twin
-// has ended may never learn of it.
+// borrowedMode returns a warning if a service has its mode only because of a twin, or "". Such a mode is fragile: a node that
+// joins after the twin has ended may never learn of the twin.
 func (m *Modes) borrowedMode(s identity.Service) string {
 	mode := m.Of(s)
 	if m.isNamed(s) || m.OwnOf(m.Follows(s)) != nil || mode <= m.defaultOf(s.Namespace) {

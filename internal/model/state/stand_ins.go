@@ -43,7 +43,8 @@ func nativeText(kind string, metadata, spec map[string]any) []byte {
 	return text
 }
 
-// needs reports whether a stand-in should be added. That of a group is omitted if a rule could allow its addresses.
+// needs reports whether a stand-in should be added. It is not needed if the real policy is loaded. The stand-in of an
+// AddressGroup is also omitted if any rule other than a Deny rule refers to it, because a stand-in must not allow traffic.
 func (snap *Policies) needs(standIn *policy.Policy) bool {
 	if _, loaded := snap.ByRef[PolicyRefOf(standIn)]; loaded {
 		return false
@@ -62,8 +63,10 @@ func (snap *Policies) needs(standIn *policy.Policy) bool {
 	return true
 }
 
-// asNative rewrites a document of an unknown kind as a Policy or GlobalPolicy with an unknown field, which allows
-// nothing. widen reduces its selectors to s, unless that is the whole cluster.
+// asNative rewrites a document of an unknown kind as a Policy or GlobalPolicy. It adds an unknown field, so that
+// [policy.ParseClosed] turns the result into a policy that allows nothing. If widen is set, the document's selectors are
+// replaced by the matchLabels of s, which may select more workloads. asNative returns nil if the document does not look
+// like a policy, or if the widened policy would select the whole cluster.
 func asNative(doc []byte, s subject, widen bool) []byte {
 	var d struct{ Spec map[string]any }
 	_ = yaml.Unmarshal(doc, &d) // a field of another type stays empty
@@ -110,7 +113,7 @@ func onlyDenies(doc []byte) bool {
 	return len(rules) > 0 && !slices.ContainsFunc(rules, func(r rule) bool { return r.Action != "Deny" })
 }
 
-// WithStandIns returns the policies with the stand-ins of the records that they lack.
+// WithStandIns returns the policies plus the stand-ins of the unreadable records whose policy is not loaded.
 func (snap *Policies) WithStandIns(records []Unreadable) (*Policies, error) {
 	var policies, groups []policy.Policy
 	for _, u := range records {
@@ -127,8 +130,10 @@ func (snap *Policies) WithStandIns(records []Unreadable) (*Policies, error) {
 		}
 	}
 	next := *snap
-	for _, p := range slices.Concat(policies, groups) { // a group is last, because another stand-in may allow it
-		if full, err := next.Full.With(p); err == nil && next.needs(&p) { // the record is reported in any case
+	// Groups come last, because needs must see the rules of the other stand-ins. An invalid stand-in is skipped silently,
+	// because its record is reported as unreadable anyway.
+	for _, p := range slices.Concat(policies, groups) {
+		if full, err := next.Full.With(p); err == nil && next.needs(&p) {
 			next.Full = full
 		}
 	}

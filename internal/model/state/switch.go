@@ -11,9 +11,10 @@ import (
 )
 
 // Switch is the emergency switch (bulkhead mode --all learn) while it is on. It covers the modes that commands set
-// before it, and lifting it uncovers them. The other fields of [Modes] have the settings in effect: the default learn,
-// and the modes that were set since. That is all that earlier releases know of a switch, so one that they turned on
-// has no Switch.
+// before it: they are moved to Covered and have no effect until the switch is lifted.
+//
+// The other fields of [Modes] have the settings in effect: the default mode learn, and the modes that were set after the
+// switch. Earlier releases keep only those fields, so Modes.Switch is nil if such a release turned the switch on.
 type Switch struct {
 	Since   time.Time // zero in a plan that turns it on
 	Who     string
@@ -69,8 +70,8 @@ func (m *Modes) covers(s identity.Service) bool {
 	return m.Switch != nil && m.OwnOf(s) == nil
 }
 
-// SwitchedOn returns a copy in which the switch covers every setting except those that are later than it. later may
-// be nil. If nothing changes, it returns the receiver.
+// SwitchedOn returns a copy in which the switch is on and covers the settings. later reports whether a setting was made
+// after the switch and so stays in effect; if it is nil, none does. If nothing changes, SwitchedOn returns the receiver.
 func (m *Modes) SwitchedOn(since time.Time, who string, later func(identity.Service, policy.Mode) bool) *Modes {
 	lifted := m.Lifted()
 	next := m.clone()
@@ -87,7 +88,8 @@ func (m *Modes) SwitchedOn(since time.Time, who string, later func(identity.Serv
 			continue
 		}
 		next.Own[s] = mode
-		if m.Switch != nil && !m.covers(s) { // a rollback of the later setting returns to the covered one
+		// Keep the setting that was covered before the later one was made, so that a rollback can return to it.
+		if m.Switch != nil && !m.covers(s) {
 			if earlier, set := m.Switch.Covered[s]; set {
 				next.Switch.Covered[s] = earlier
 			}

@@ -13,7 +13,7 @@ func (snap *Policies) Trials(now time.Time) []api.Trial {
 	until := map[string]time.Time{}
 	for _, e := range snap.Expiries[snap.Ended(now):] {
 		if e.Trial != "" {
-			until[e.Trial] = e.At // the last one is the latest
+			until[e.Trial] = e.At // Expiries is sorted by time, so the latest expiry of a trial wins
 		}
 	}
 	var out []api.Trial

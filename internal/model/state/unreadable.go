@@ -11,7 +11,8 @@ import (
 )
 
 // Unreadable is a stored policy or file that this release cannot parse, as after a rollback. The rules of the running
-// workloads that it may select must not change, because they could open without it. New ones get its stand-ins.
+// workloads that it may select must not change, because rules compiled without it could allow more. New workloads get
+// rules from its stand-ins (see stand_ins.go).
 type Unreadable struct {
 	Key  string // the key in the store, or the path of the file
 	Text string
@@ -68,7 +69,8 @@ func (u Unreadable) MaySelect(w *identity.Workload) bool {
 	})
 }
 
-// UnreadableFor returns the key of an unreadable record that may select a workload, or "". A quarantine replaces it.
+// UnreadableFor returns the key of an unreadable record that may select a workload, or "". It returns "" for a
+// quarantined workload, because the quarantine replaces all of its policies.
 func (s *State) UnreadableFor(id string) string {
 	for _, u := range s.Unreadable {
 		if w := s.View.Workload(id); w != nil && s.isolation(id) == nil && u.MaySelect(w) {

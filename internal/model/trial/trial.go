@@ -89,8 +89,9 @@ func (t Trial) Overrides(p *policy.Policy) bool {
 	return later && slices.ContainsFunc(slices.Concat(p.Spec.Ingress, p.Spec.Egress), denies)
 }
 
-// ServiceOf returns the service whose trial a policy belongs to, or "" if it is any other policy. A policy that has the
-// annotation but a lasting effect is not part of a trial, because outputs omit and `protect` deletes those that are.
+// ServiceOf returns the service whose trial a policy belongs to, or "" if it is any other policy. The annotation alone is
+// not enough: the policy must also isolate nothing and have a single Allow rule that expires. Commands leave trial
+// policies out of their output and `protect` deletes them, which must never happen to a policy with a lasting effect.
 func ServiceOf(p *policy.Policy) string {
 	service := p.Annotations[Annotation]
 	if service == "" || p.Shadow || !p.Spec.NoIsolation {

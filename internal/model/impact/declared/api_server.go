@@ -11,9 +11,12 @@ import (
 // apiServer is the client of webhooks and aggregated APIs.
 var apiServer = flow.End{Kind: identity.Network, Name: identity.APIServerName}
 
-// AddAPIServer adds to unseen the API server's calls that have no edge of their own. A call to a pod on the API server's
-// node is recorded as one of the pod's own node, which needs no rule until the pod moves. hooks are the Services that
-// webhook configurations, APIServices and CustomResourceDefinitions name; their clients are ignored.
+// AddAPIServer adds to unseen the API server's calls that have no edge of their own. There are two kinds:
+//
+//   - Calls to the Services in hooks, which webhook configurations, APIServices and CustomResourceDefinitions name. The
+//     Client field of hooks is ignored.
+//   - Calls to a pod on the API server's node. They are recorded as coming from the pod's own node, which needs no rule.
+//     A rule becomes necessary when the pod moves to another node.
 func AddAPIServer(unseen []Dependency, edges []flow.Edge, v *identity.View, hooks []Reference) []Dependency {
 	out := slices.Clone(unseen)
 	used, decided := usage(edges)

@@ -86,7 +86,7 @@ func indexServices(v *identity.View) serviceIndex {
 // URL, with one of the Service's ports, or after a key that asks for a host.
 func (ix serviceIndex) namedIn(text string, client identity.Service) (out []Reference) {
 	text = userinfo.ReplaceAllString(text, "//")
-	afterKey := false
+	afterKey := false // the next word is the value of a key such as DB_HOST, or continues a list of such values
 	for _, m := range word.FindAllStringSubmatchIndex(text, -1) {
 		before := text[:m[0]]
 		host := text[m[2]:m[3]] // the first group of word; the second is the optional port

@@ -13,7 +13,9 @@ import (
 func AddRoutes(unseen []Dependency, edges []flow.Edge, list []routes.Route) []Dependency {
 	used, decided := usage(edges)
 	var added []Dependency
-	covered := map[flow.Key]bool{} // calls, and ports whose client is known after all
+	// covered has the calls that routes declare, and their server ports. An entry of unseen with such a key is dropped,
+	// because the route describes the dependency better.
+	covered := map[flow.Key]bool{}
 	for _, r := range list {
 		for _, b := range r.Backends {
 			if r.Controller == nil || !b.Exists {
