@@ -14,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/env"
 )
 
-// connect sets up every call that runs against the import order.
+// connect sets the hooks through which a component calls components that it cannot import, because they import it.
 func (n *Node) connect(e env.Env) {
 	beacons := &detectors.Beacons{Config: e.Config, Graph: n.Observer.Graph}
 

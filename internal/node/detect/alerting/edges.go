@@ -22,7 +22,7 @@ const BlockPrefix = "block-"
 // that of one client within an incident.
 func (am *Manager) Select(id string, subjects []string) ([]alert.Alert, error) {
 	list := slices.DeleteFunc(am.alerts.List.List(), func(a alert.Alert) bool { return a.ID != id && a.Details.ClientID != id })
-	if len(list) == 0 || id == "" { // most alerts have no ClientID
+	if len(list) == 0 || id == "" { // an empty ID would match every alert without a ClientID
 		return nil, api.Errorf(api.NotFound, "alert %q: not known; list alerts with: bulkhead alerts", id)
 	}
 	if len(subjects) == 0 {
@@ -85,8 +85,8 @@ func ClientOf(a *alert.Alert, e alert.Edge) string {
 	return a.Client.Service
 }
 
-// Peers resolves an end of an alert. If another node reported an address of this node, that address is external
-// to its workloads. port is 0 for the client.
+// Peers resolves the name of an alert's client or server. port is 0 for the client. An address of this node resolves to
+// an outside host: such an alert comes from another node, for whose workloads that address is external.
 func Peers(view *identity.View, name string, port uint16) ([]identity.Peer, error) {
 	list, err := resolve.Servers(view, name, port)
 	s, parseErr := identity.ParseService(name)

@@ -30,7 +30,7 @@ type lastChange struct {
 	objects      string                 // the sort of objects that changed in the Kubernetes API; empty for a generation
 	name         string                 // the same on all nodes
 	undo         string                 // how to undo the change on this node, starting with a separator; empty if a rollback cannot
-	alertIDs     func() map[string]bool // as of its first use
+	alertIDs     func() map[string]bool // returns the IDs of all alerts; the first call's result is cached
 }
 
 // RememberChange records a plan that has just become current.
@@ -135,8 +135,9 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 	return nil
 }
 
-// blocked reports whether "alerts block" denies a connection. Rolling that back would readmit an attacker.
-// Users name their own policies "block-..." too, so the rest of the name must be the ID of an alert.
+// blocked reports whether a policy created by the command "alerts block" denies a connection. The alert must then not
+// suggest a rollback, which would readmit an attacker. Users may also name their own policies "block-...", so the rest of
+// the name must be the ID of an alert.
 func (c *lastChange) blocked(d policy.Decision) bool {
 	return slices.ContainsFunc([]policy.SideDecision{d.Egress, d.Ingress}, func(side policy.SideDecision) bool {
 		id, prefixed := strings.CutPrefix(side.By.Name, BlockPrefix)

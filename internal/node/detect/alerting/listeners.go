@@ -21,7 +21,7 @@ type listeners struct {
 	am     *Manager
 	cache  map[string]cachedPorts // by workload
 	served map[flow.Key]bool      // keyed without the client; for servers on other nodes, whose sockets cannot be listed
-	since  time.Time              // of served
+	since  time.Time              // when served was computed
 }
 
 type cachedPorts struct {

@@ -15,7 +15,8 @@ type sentCounter struct{ *prometheus.CounterVec }
 func newSentCounter() sentCounter {
 	opts := prometheus.CounterOpts{Name: "bulkhead_alerts_total", Help: "Alerts sent, excluding deduplicated repeats."}
 	c := sentCounter{prometheus.NewCounterVec(opts, []string{"kind", "severity"})}
-	for _, kind := range alert.Kinds { // a series that starts at 1 shows no increase
+	// Create every series at 0. Prometheus would see no increase for the first alert of a series that starts at 1.
+	for _, kind := range alert.Kinds {
 		for _, severity := range alert.Severities {
 			c.WithLabelValues(string(kind), string(severity))
 		}

@@ -44,7 +44,8 @@ func (am *Manager) Reevaluate() {
 		if !known || after.Outcome(conn) <= e.Verdict { // a greater verdict is more permissive
 			return false
 		}
-		// A connection that policy also allowed before had another cause, such as a late reply or an expired name.
+		// Mark the connection only if it is marked already or if this change relaxed its verdict. If policy allowed it
+		// before the change too, the alert had another cause, such as a late reply or an expired DNS name.
 		return !e.Passed.IsZero() || before.Outcome(conn) <= e.Verdict
 	})
 }

@@ -20,7 +20,7 @@ func (am *Manager) raiseMode(ctx context.Context, r *activeResponse, a *alert.Al
 	if err != nil {
 		return "", false, err
 	}
-	text = r.Service + " is in mode enforce already" // the callback below replaces it when it skips the change
+	text = r.Service + " is in mode enforce already" // if the callback below skips the change, it sets text to its reason
 	if am.desired.Snapshot().Modes.Of(service) == policy.Enforce {
 		return text, false, nil
 	}

@@ -45,7 +45,7 @@ type activeResponse struct {
 	Until    time.Time    `json:"until"`
 	Was      *policy.Mode `json:"was,omitempty"` // the service's own mode before; nil: it had none
 
-	stop context.CancelFunc // of a capture
+	stop context.CancelFunc // ends a running capture; nil for other responses
 }
 
 // key identifies the response to one alert.
@@ -60,8 +60,8 @@ func (r *activeResponse) target() string {
 
 // expired reports whether the time of the response is over. Setting the clock back must not extend it.
 func (r *activeResponse) expired(now time.Time) bool {
-	left := r.Until.Sub(now)
-	return left <= 0 || left > config.MaxResponse
+	remaining := r.Until.Sub(now)
+	return remaining <= 0 || remaining > config.MaxResponse
 }
 
 // acknowledgedIn reports whether a is the alert of the response, and was acknowledged after the response began.
@@ -168,7 +168,7 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 	if len(am.responses.seen) > maxSeen {
 		clear(am.responses.seen)
 	}
-	am.responses.seen[key] = r.Began.Add(config.MaxResponse) // report a failed response only once
+	am.responses.seen[key] = r.Began.Add(config.MaxResponse) // keeps a response that does not start from being tried and reported again
 	if len(am.responses.active) >= maxActive && !rule.Preview {
 		am.recordResponse(r.Alert, r.Kind, fmt.Sprintf("no response: %d are active already", maxActive))
 		return

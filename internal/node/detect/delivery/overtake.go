@@ -44,8 +44,9 @@ func mayDependOnAlert(err error) bool {
 	return status.Code == http.StatusInternalServerError || status.Code == http.StatusForbidden
 }
 
-// overtake sends the alerts behind one that failed repeatedly. It returns nil if it gives that alert up, which it
-// never does while the receiver fails on all alerts.
+// overtake handles a failure of the oldest queued alert, which has the number head. From its second failure on, overtake
+// sends the later alerts first, so that one bad alert does not block the queue. It gives the alert up and returns nil
+// after maxAttempts failures, which count only once the receiver has accepted another alert.
 func (s *sender) overtake(ctx context.Context, head uint64, cause error) error {
 	o := &s.overtaking
 	if o.head != head {
@@ -54,7 +55,7 @@ func (s *sender) overtake(ctx context.Context, head uint64, cause error) error {
 		o.cursor = head
 		o.delivered = s.delivered.Load()
 		o.attempts = 0
-		return cause // a single failure keeps the order
+		return cause // after a single failure, retry before sending anything out of order
 	}
 	if s.delivered.Load() > o.delivered {
 		o.attempts++
@@ -63,6 +64,13 @@ func (s *sender) overtake(ctx context.Context, head uint64, cause error) error {
 			return nil
 		}
 	}
+	return s.sendLater(ctx, head, cause)
+}
+
+// sendLater sends queued alerts that follow head, continuing where the previous call stopped. It returns cause, the error
+// of head, unless a delivery fails for a reason that does not depend on the alert.
+func (s *sender) sendLater(ctx context.Context, head uint64, cause error) error {
+	o := &s.overtaking
 	for failed := 0; failed < maxFailedProbes; {
 		n, err := s.sendNext(ctx, o.cursor)
 		o.cursor = max(n, head)

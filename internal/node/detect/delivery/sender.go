@@ -54,7 +54,8 @@ type failure struct {
 	err   error
 }
 
-// run delivers until ctx ends, or stop is closed and the queue is empty or the receiver is down.
+// run delivers queued alerts until stop is closed. It then delivers the rest of the queue, unless the receiver is failing.
+// Canceling ctx aborts those last deliveries.
 func (s *sender) run(ctx context.Context, stop <-chan struct{}) {
 	defer s.Close()
 	refresh := time.NewTicker(refreshEvery)
@@ -137,8 +138,8 @@ func (s *sender) deliver(ctx context.Context) (found bool, err error) {
 	return true, nil
 }
 
-// sendNext sends the first queued alert after a number and returns its number, or 0 if there is none. It returns an
-// error only if the alert must be sent again.
+// sendNext sends the oldest queued alert whose number is greater than after. It returns the number of that alert, or 0 if
+// there is none. It returns an error only if the alert must be sent again.
 func (s *sender) sendNext(ctx context.Context, after uint64) (uint64, error) {
 	n, a, err := s.d.queue.Next(s.key, after)
 	switch {

@@ -19,9 +19,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Protocols detects the application protocol of edges, and that one changes it. Inspecting packets slows all traffic of
-// the workload, so it runs briefly: for edges with an unknown protocol, and for others when the kernel reports a client
-// again, once a minute.
+// Protocols detects the application protocol of each edge, and raises an alert if it changes. Inspecting packets slows all
+// traffic of the workload, so each inspection is brief. It starts when the kernel reports a client, which happens at most
+// once a minute, and is shorter if the edge's protocol is already known.
 type Protocols struct {
 	Env       env.Env
 	Dataplane *dataplane.Manager
@@ -68,8 +68,8 @@ func (t *taps) end(k flow.Key) {
 	delete(t.open, k)
 }
 
-// Detect implements [observe.Detector]. The payload follows the record, so it is read in the background, which also raises
-// the alert.
+// Detect implements [observe.Detector]. The payload is sent only after the connection was reported, so Detect
+// returns no findings. It starts a goroutine that reads the payload and raises the alert.
 func (d *Protocols) Detect(e *observe.Event) observe.Findings {
 	known := e.Sighting.Application
 	givenUp := known.Name == "" && known.Seen >= tapTries
@@ -107,7 +107,8 @@ func carriesPayload(e *observe.Event) bool {
 }
 
 // hostEndOf returns the host interface that a connection crosses: the client's if it is local, otherwise the
-// server's. It returns zero if there is none.
+// server's. It returns zero if there is none. It also returns zero for the server's record of a local client's connection,
+// because the client's record covers that connection.
 func (d *Protocols) hostEndOf(c *alert.Case) (w dataplane.Workload, hostIndex int) {
 	w = d.Dataplane.OfPeer(c.Client)
 	workloadAddr := c.Record.Client

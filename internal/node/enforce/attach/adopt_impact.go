@@ -9,11 +9,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxEnds limits how many connections are named that adopting a container would end.
+// maxEnds limits the list of connections that adopting a container would end.
 const maxEnds = 20
 
 // predictEnds finds the connections that rules would close, given that all candidates that need no confirmation are
-// adopted together. A candidate that has to wait stays unknown to its peers, so they are evaluated again.
+// adopted together. A candidate that would lose connections needs confirmation. It then stays unknown to the others, whose
+// connections to it may be denied in turn, so the evaluation repeats until no further candidate has to wait.
 func (h *Handler) predictEnds(list []candidate) {
 	for again := true; again; {
 		again = false

@@ -9,8 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// withOriginalClients replaces the node by the clients that it masquerades in the open connections of an adopted workload.
-// The node's filter reports only the connections that began after the workload had rules.
+// withOriginalClients rewrites the open connections of an adopted workload that appear to come from the node because the
+// node masquerades their clients. Each is replaced by one connection for every original client. This is needed because
+// the node's filter reports only the connections that began after the workload had rules.
 func (h *Handler) withOriginalClients(w dataplane.Workload, list []procinfo.OpenConnection) (out []procinfo.OpenConnection) {
 	if w.Record().StartSeen {
 		return list
@@ -24,7 +25,7 @@ func (h *Handler) withOriginalClients(w dataplane.Workload, list []procinfo.Open
 		if len(clients) == 0 {
 			clients = []netip.Addr{c.Client}
 		}
-		c.Exchanges /= uint64(len(clients)) // the sockets do not show whose they are
+		c.Exchanges /= uint64(len(clients)) // split evenly, because a socket does not show its original client
 		for _, client := range clients {
 			c.Client = client
 			out = append(out, c)

@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// nameLabel makes a container selectable that has no label for its application. An engine cannot add labels to an
-	// existing container. The value is the name of the service.
+	// nameLabel lets policies select a container that has no label for its application. The daemon adds it in its own
+	// records, because an engine cannot add labels to an existing container. The value is the name of the service.
 	nameLabel = "bulkhead.dev/container"
 	// maxProjectClaims limits the names that are remembered in projectClaims.
 	maxProjectClaims = 4096
@@ -76,8 +76,8 @@ func (c *projectClaims) claim(service identity.Service, project string) (owner s
 	return project
 }
 
-// withDistinctService keeps apart services of different projects that would have the same name, such as a-b with c and a
-// with b-c. The first one keeps the name.
+// withDistinctService keeps apart services of different projects that would have the same name, such as service "c" of
+// project "a-b" and service "b-c" of project "a". The first one keeps the name, and later ones get a qualified name.
 func (h *Handler) withDistinctService(namespace, name string, labels identity.Labels) identity.Labels {
 	project := servicename.Project(labels)
 	if project == "" {

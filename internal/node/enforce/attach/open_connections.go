@@ -24,7 +24,7 @@ func (h *Handler) LearnOpen() (gaps []string) {
 		list, err := procinfo.OpenConnections(w.Record().NetNS)
 		h.learnOpen(w.ID(), list)
 		ended := errors.Is(err, os.ErrNotExist) || h.dataplane.Lookup(w.ID()) == nil
-		logged := errors.Is(err, procinfo.ErrTooMany) && w.Record().StartSeen // the flow log has had them all
+		logged := errors.Is(err, procinfo.ErrTooMany) && w.Record().StartSeen // no gap: the flow log has reported all of them
 		if err != nil && !ended && !logged {
 			gaps = append(gaps, fmt.Sprintf("the open connections of %s were not all read: %v", w, err))
 		}
@@ -33,7 +33,7 @@ func (h *Handler) LearnOpen() (gaps []string) {
 }
 
 // learnOpen reports open connections. They can last for days, and the flow log has only those that began after
-// adoption. A doubtful one counts as use of a known edge, but adds none.
+// adoption. If the direction or port of a connection is doubtful, it counts as use of a known edge, but creates no edge.
 func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 	self := h.index.View().Workload(id)
 	w := h.dataplane.Lookup(id)

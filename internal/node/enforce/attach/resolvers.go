@@ -26,14 +26,16 @@ const (
 	// A container's first query can follow that write within a tenth of a second, so a new workload is polled more often.
 	earlyResolversFor   = 2 * time.Second
 	earlyResolversEvery = 20 * time.Millisecond
-	// nomadResolversWait is resolversWait for Nomad, which pulls a task's image first. It is its default limit for that.
+	// nomadResolversWait is resolversWait for Nomad, which pulls a task's image first. It equals Nomad's
+	// default timeout for a pull.
 	nomadResolversWait = 5 * time.Minute
 )
 
 // findResolvers reads the resolvers from the runtime if the ADD had none. It returns how long to wait for them if they are
 // not written yet.
 func findResolvers(record *store.Workload, source string) (wait time.Duration) {
-	given := len(record.Resolvers) > 0 && source != fromNomad // for Nomad, those of the host are assumed
+	// The resolvers in the record of a Nomad task are only those of the host, which are assumed until its own are known.
+	given := len(record.Resolvers) > 0 && source != fromNomad
 	if source == fromDocker || given {
 		return 0
 	}
@@ -94,11 +96,11 @@ func (h *Handler) awaitResolvers(w dataplane.Workload, wait time.Duration) {
 	}
 }
 
-// routineResolvers polls until no workload is waiting.
+// routineResolvers polls until no workload is waiting. The longer a workload has waited, the less often it is polled.
 func (h *Handler) routineResolvers(added <-chan struct{}) {
 	tick := time.NewTicker(resolversEvery)
 	defer tick.Stop()
-	var soon <-chan time.Time
+	var soon <-chan time.Time // the next extra round for new workloads; nil if there are none
 	ticks := 0
 	for {
 		maxAge := earlyResolversFor // only younger workloads are polled in this round
@@ -106,7 +108,7 @@ func (h *Handler) routineResolvers(added <-chan struct{}) {
 		case <-tick.C:
 			ticks++
 			maxAge = resolversWait
-			if ticks%10 == 0 { // older ones are polled rarely, because most allocations never get a file
+			if ticks%10 == 0 { // older ones are polled rarely, because most Nomad allocations never get a resolv.conf
 				maxAge = math.MaxInt64
 			}
 		case <-added:
@@ -119,11 +121,8 @@ func (h *Handler) routineResolvers(added <-chan struct{}) {
 			if age < earlyResolversFor && soon == nil {
 				soon = time.After(earlyResolversEvery)
 			}
-			done := w.Context().Err() != nil || time.Now().After(deadline)
-			if !done && age < maxAge {
-				done = h.applyResolvers(w)
-			}
-			if done {
+			givenUp := w.Context().Err() != nil || time.Now().After(deadline)
+			if givenUp || (age < maxAge && h.applyResolvers(w)) {
 				finished = append(finished, w)
 			}
 		}

@@ -20,7 +20,8 @@ func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *stor
 		return false
 	}
 	former := h.dataplane.Lookup(record.ID)
-	if former != nil { // one more interface, or started again: a runtime's labels never change
+	// A known container is getting another interface or was restarted. Reuse its labels, which a runtime never changes.
+	if former != nil {
 		old := former.Record()
 		record.RuntimeLabels = old.RuntimeLabels
 		if len(old.RuntimeLabels) > 0 {

@@ -18,9 +18,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Docker uses an address before the daemon can know it. Its resolver returns that of a container that has not started, so
-// the rules of a client may drop a call that nothing could have answered. It also announces the address of an interface
-// that it adds to a running container, which the guard takes for a foreign one. Neither deserves an alert.
+// Docker uses an address before the daemon can know it. This causes two kinds of early packets, which raise no alert:
+//
+//   - Docker's resolver returns the address of a container that has not started yet. The rules of a client then drop a
+//     call that nothing could have answered.
+//   - Docker announces the address of an interface that it adds to a running container. The guard takes that address for
+//     a foreign one.
 
 const (
 	// startingWait limits the time from such a packet to the attachment. A booting host is slow.
@@ -30,7 +33,8 @@ const (
 	maxAwaiting = 256
 )
 
-// WithoutEarlyPackets returns a function that passes flow records to next, except for those packets.
+// WithoutEarlyPackets returns a function that passes flow records to next, except those of early packets. If a
+// record may turn out to be early, it is held back until the daemon learns the address, for at most startingWait.
 func (h *Handler) WithoutEarlyPackets(next func(string, flow.Record)) func(string, flow.Record) {
 	var waiting atomic.Int32
 	return func(id string, r flow.Record) {

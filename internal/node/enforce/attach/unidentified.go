@@ -18,7 +18,7 @@ import (
 // Refusing it would be worse, because nothing restarts a container that fails at boot.
 
 const (
-	// anyRuntime is the source of the labels when a runtime failed and the container may be its own.
+	// anyRuntime names the expected source of the labels if a query failed, so that the container may belong to any runtime.
 	anyRuntime = "the container runtime"
 	// disownedAfter is how long all runtimes must deny knowing a container until it counts as having no labels.
 	disownedAfter = 10 * time.Second
@@ -51,7 +51,7 @@ func (h *Handler) add(r store.Workload) (w dataplane.Workload, known bool, err e
 		h.WorkloadChanged(r.ID)
 	}()
 	if former := h.dataplane.Lookup(r.ID); former != nil && former.Record().Cookie == r.Cookie {
-		r.AwaitsLabels = former.Record().AwaitsLabels // only another interface
+		r.AwaitsLabels = former.Record().AwaitsLabels // the workload only gets another interface, so its isolation is unchanged
 	} else if err := h.isolate(r); err != nil {
 		return nil, false, err
 	}

@@ -43,7 +43,7 @@ type candidate struct {
 	runtimes.Container
 	row       api.Unprotected
 	unchained bool               // it started after the installation, so it should have had rules from the start
-	identity  *identity.Workload // after adoption; nil on the host network
+	identity  *identity.Workload // the identity that it will have after adoption; nil on the host network
 	open      []procinfo.OpenConnection
 }
 
@@ -181,8 +181,9 @@ func (h *Handler) restartCommand(u api.Unprotected) string {
 	return fmt.Sprintf("kubectl delete pod --namespace %s %s", u.Namespace, u.Name)
 }
 
-// startedAfterInstallation reports whether a container should have had rules from its start. An older workload that came
-// with an ADD proves it too, and for Docker any older workload does.
+// startedAfterInstallation reports whether a container should have had rules from its start. That is so if it started
+// after the installation. It is also so if an older workload got its rules through an ADD, which proves that the plugin
+// was already in place. Docker needs no plugin, so for its containers any older workload is proof enough.
 func (h *Handler) startedAfterInstallation(c runtimes.Container, installed func() time.Time) bool {
 	if (c.Source == fromDocker || c.Source == fromNomad) && c.Since.After(h.dockerSince()) { // neither needs the installer
 		return true
@@ -235,7 +236,8 @@ func (h *Handler) adoptHarmless(ctx context.Context) {
 			continue
 		}
 		h.log.Info("running container adopted", "workload", cand.row.Namespace+"/"+cand.row.Name, "reason", cand.row.Reason)
-		if cand.unchained && cand.Source != fromDocker && cand.Source != fromNomad { // for these it is routine
+		// Containers of Docker and Nomad are routinely adopted after their start, so they raise no alert.
+		if cand.unchained && cand.Source != fromDocker && cand.Source != fromNomad {
 			h.alertUnchained(cand)
 		}
 	}

@@ -106,8 +106,9 @@ func (w *workload) passesIPHooks(hostIndex int) bool {
 	return check.passes
 }
 
-// exhausts returns an error if the workload needs more copies than it has, and the node would then have too many. All
-// such workloads get the same answer, so a change is applied to all of them or to none.
+// exhausts returns an error if the new rules of the workload need more copies of large AddressGroups than its active
+// rules, and the node's total would exceed the limit. The total is computed from the desired state, so all workloads that
+// need more copies get the same answer, and a change is applied to all of them or to none.
 func (w *workload) exhausts(f *facts) error {
 	if f.groups.Copies <= int(w.copies.Load()) {
 		return nil
@@ -136,7 +137,7 @@ func (dp *Manager) GroupWarnings() []string {
 	return []string{total.String()}
 }
 
-// sharedDenials are the denials that a workload's own rules lack.
+// sharedDenials are the denials of large AddressGroups that the node applies in place of a workload's own rules.
 type sharedDenials struct {
 	mode policy.Mode
 	list []policy.SharedDenial
@@ -179,8 +180,10 @@ func (w *workload) withSharedDenials(r flow.Record) (_ flow.Record, report bool)
 	if r.Direction == policy.Ingress {
 		peer = r.Client
 	}
-	stoppedEarlier := d.mode == policy.Enforce && r.Direction == policy.Ingress // the record is older than the denial
-	if stoppedEarlier || !backends.Denies(d.list, r.Direction, peer, r.Protocol, r.Port) {
+	// The node drops a denied incoming connection before the workload's rules see it. If they passed it, the denial did not
+	// exist yet.
+	predatesDenial := d.mode == policy.Enforce && r.Direction == policy.Ingress
+	if predatesDenial || !backends.Denies(d.list, r.Direction, peer, r.Protocol, r.Port) {
 		return r, true
 	}
 	r.Repeat = r.Event == flow.Usage

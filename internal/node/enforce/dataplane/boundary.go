@@ -20,7 +20,8 @@ const (
 	legacyCheckEvery = 2 * time.Millisecond
 )
 
-// layoutWatch schedules the reading of a workload's layout. Only pause is restricted to its goroutine.
+// layoutWatch schedules the reading of a workload's layout. Only the workload's goroutine may use pause; the other
+// fields are safe for concurrent use.
 type layoutWatch struct {
 	changed chan struct{}    // size 1
 	pause   <-chan time.Time // changes are deferred until it fires; nil if they are not
@@ -143,7 +144,7 @@ func (w *workload) followRewriting(g *nsHandle) {
 
 // legacyWatch detects the nat table of iptables-legacy, whose creation raises no event.
 type legacyWatch struct {
-	ns      atomic.Pointer[firewall.Namespace] // nil: the active rules need no change for it
+	ns      atomic.Pointer[firewall.Namespace] // the namespace to check; nil if a nat table would not change the active rules
 	checked atomic.Pointer[time.Time]
 	found   atomic.Bool
 }
@@ -157,8 +158,8 @@ func (l *legacyWatch) applied(g *nsHandle) {
 	}
 }
 
-// checkLegacyNAT reports whether there is a nat table that the active rules do not account for, and has them
-// updated. It may be called from any goroutine and does not block.
+// checkLegacyNAT reports whether there is a nat table that the active rules do not account for, and if so
+// schedules a reconcile. It may be called from any goroutine and does not block.
 func (w *workload) checkLegacyNAT() bool {
 	l := &w.legacy
 	ns := l.ns.Load()

@@ -22,11 +22,11 @@ type constraints struct {
 	coverage   Coverage                    // other than Complete: the isolation of a running workload is deferred
 	unreadable string                      // the stored policy for which the earlier rules are kept, if any
 	only       func(policy.Direction) bool // reports whether only unreadable policies isolate a direction
-	limit      int                         // of the entries
+	limit      int                         // the maximum number of entries
 	overLimit  error                       // the reason to give if the rules exceed limit; nil if they cannot
 	exhausts   error                       // not nil: copies of large groups would exhaust the node, so the active rules stay
 
-	mode   policy.Mode  // of active
+	mode   policy.Mode  // the mode that the active sides were read for
 	active policy.Sides // the policy that the kernel applies; read only if one of the above needs it
 }
 
@@ -114,8 +114,8 @@ type freeze struct {
 	began, ended bool
 }
 
-// update records a reconcile and reports whether the rules are still kept. A quarantine or another mode replaces them
-// for good.
+// update records a reconcile and reports whether the earlier rules are still kept. wanted is false if the workload is
+// quarantined or no unreadable policy may select it. That, or a change of mode, ends the freeze permanently.
 func (f *freeze) update(wanted bool, mode policy.Mode) (frozen bool) {
 	modeChanged := f.began && mode != f.mode
 	if !wanted || modeChanged {

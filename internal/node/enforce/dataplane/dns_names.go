@@ -61,8 +61,8 @@ func (dp *Manager) OpenName(client Workload, name string, addr netip.Addr) {
 	})
 }
 
-// routineNames stores learned names until ctx ends. Each write contains all names of a workload, so a large one
-// delays the next.
+// routineNames stores learned names until ctx ends. Each write contains all names of a workload, so it pauses
+// after a write in proportion to the number of names written.
 func (dp *Manager) routineNames(ctx context.Context) {
 	const (
 		pausePerName = time.Millisecond

@@ -51,7 +51,7 @@ type facts struct {
 // gatherFacts reads the inputs of the workload's rules, and records those that can become outdated in g.inputs.
 func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f := &facts{
-		coverage:          w.dp.Coverage(), // before the state that it describes
+		coverage:          w.dp.Coverage(), // read before the state and the view, so that they are at least this complete
 		record:            w.Record(),
 		wasRunning:        w.wasRunning(),
 		opened:            g.ns != nil,

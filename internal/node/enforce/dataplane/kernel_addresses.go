@@ -152,7 +152,7 @@ func ownInterfaces(inside *netlink.Handle, r store.Workload, links []netlink.Lin
 		a := links[at].Attrs()
 		mac := a.HardwareAddr.String()
 		if a.MasterIndex != 0 || a.Name != i.Name {
-			mac = i.MAC // a guest took it over; no plugin changed it
+			mac = i.MAC // the link was enslaved or renamed, so a new MAC is the work of a guest and not of a CNI plugin
 		}
 		out = append(out, store.Interface{Name: i.Name, MAC: mac, Formed: formed})
 	}

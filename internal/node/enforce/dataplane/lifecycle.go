@@ -120,7 +120,8 @@ func (dp *Manager) routineSweep(ctx context.Context) error {
 			return nil
 		case <-tick:
 			tick = aligned.Tick(sweepEvery)
-			if time.Since(freed) >= freeMemoryEvery { // a start allocates several times the memory that stays in use
+			// Starting the daemon or a workload allocates several times the memory that stays in use.
+			if time.Since(freed) >= freeMemoryEvery {
 				freed = time.Now()
 				debug.FreeOSMemory()
 			}

@@ -63,7 +63,7 @@ type Manager struct {
 	backends     *backends.Node
 	hostGuards   *firewall.Guards
 	holder       holderClient
-	left         shutdownState
+	left         shutdownState // what the previous daemon left behind, and what this one will leave
 	largeUpdates turns
 	sweeps       chan struct{} // signals that a namespace is gone
 

@@ -189,7 +189,7 @@ func (w tamperOwner) EngineWasStarting(t time.Time) bool {
 func (w tamperOwner) QueryEngine() {
 	pending := w.rewirings.Add(1)
 	if pending != 1 {
-		return // the running query repeats
+		return // a query is running, and its goroutine will repeat it for this request
 	}
 	w.dp.Go(func() {
 		requests := int32(1)

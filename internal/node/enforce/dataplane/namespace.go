@@ -22,9 +22,9 @@ type nsHandle struct {
 	inspected time.Time // when the interfaces were last read
 	links     []int     // their indexes at that time
 	initial   []string  // interfaces without an ADD that existed at the first inspection
-	relocate  bool      // they must be read again, because the record could not be updated
+	relocate  bool      // the interfaces must be read again, because the record could not be updated
 
-	entriesLevel int  // how many times maxEntries was exceeded at the last report
+	entriesLevel int  // the multiple of maxEntries that was exceeded at the last report; see reportEntries
 	redirected   bool // NAT rules rewrite incoming packets
 	hookFull     bool // the rules could not move to the boundary
 	layout       layoutWatch
@@ -81,8 +81,8 @@ func (w *workload) open(ctx context.Context, g *nsHandle, want *firewall.Ruleset
 	return nil
 }
 
-// startHolderAndWatch returns the socket to the holder and starts the watch, concurrently with the first rules. Both must
-// finish before the container starts.
+// startHolderAndWatch starts two background tasks, which run while the first rules are written: it sends the namespace's
+// socket to the holder, and it starts the watch. The caller must wait for the result before the container starts.
 func (w *workload) startHolderAndWatch(g *nsHandle) *sync.WaitGroup {
 	var tasks sync.WaitGroup
 	sendToHolder := w.dp.holder.give(w.cookie, g.ns)

@@ -40,8 +40,8 @@ func (dp *Manager) openNodeFilter() (err error) {
 // guards, or begun to masquerade.
 func (dp *Manager) routineNodeRules(ctx context.Context) error {
 	tick := aligned.Tick(nodeRulesEvery)
-	written := make(chan struct{}, 1)
-	signal := written
+	written := make(chan struct{}, 1) // signals that the node's ruleset was changed
+	signal := written                 // nil during a pause, so that the select ignores it
 	var pause <-chan time.Time
 	stop, err := firewall.HearRules(written, dp.hostGuards)
 	if err != nil {
@@ -53,7 +53,7 @@ func (dp *Manager) routineNodeRules(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-signal:
-			signal = nil // until the pause ends, because another program may write constantly
+			signal = nil // pause, because another program may write constantly
 			pause = time.After(nodeRulesEvery / 10)
 		case <-pause:
 			signal = written

@@ -20,7 +20,7 @@ import (
 // rounds is the schedule of one workload. Waking a goroutine costs more than most checks, so one goroutine screens all
 // workloads first.
 type rounds struct {
-	seconds int         // age in seconds, offset by group so that workloads are not all due together
+	seconds int         // counts the seconds; starts one higher for every dueTogether workloads, to stagger their checks
 	due     monitor.Due // checks that the workload's goroutine has not started yet
 	busy    bool        // the goroutine was busy when a check was due
 	renamed bool        // the host end of an interface was renamed
@@ -123,8 +123,8 @@ func hostEndRenamed(i store.Interface) bool {
 // folders caches the modification times of directories in the previous round and in this one.
 type folders struct{ last, now map[string]time.Time }
 
-// same reports whether a directory is unchanged since the last round. It returns false for /proc, and for recent
-// changes, because timestamps are coarse.
+// same reports whether a directory is certainly unchanged since the last round. It returns false for directories in /proc.
+// It also returns false shortly after a change, because timestamps are too coarse to reveal a second change.
 func (f *folders) same(path string) bool {
 	at, cached := f.now[path]
 	if !cached {

@@ -15,7 +15,8 @@ import (
 // storeDelay is how long workload changes are batched before they are stored.
 const storeDelay = 50 * time.Millisecond
 
-// records persists the records of workloads: as a copy immediately, and in the store shortly after.
+// records persists the records of workloads. It writes each record immediately as a copy beside the daemon's socket, and
+// shortly afterward to the store.
 type records struct {
 	store  *store.Store
 	copies store.WorkloadCopies

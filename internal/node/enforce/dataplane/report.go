@@ -23,6 +23,7 @@ func (dp *Manager) ActiveRules() state.Report {
 		}
 		active := w.Active()
 		rules := state.Rules{Mode: active.Spec.Mode}
+		shouldBeIsolated := now.SetOf(w.id) != now.Policies.Set
 		switch lag := w.lag(); {
 		case active.err != nil:
 			rules.Problem = "its rules do not match policy: " + active.err.Error()
@@ -30,7 +31,7 @@ func (dp *Manager) ActiveRules() state.Report {
 			rules.Problem = "its rules are not active yet"
 		case now.UnreadableFor(w.id) != "":
 			rules.Problem = "the daemon cannot read " + now.UnreadableFor(w.id)
-		case active.isolated != (now.SetOf(w.id) != now.Policies.Set): // other nodes cannot know that
+		case active.isolated != shouldBeIsolated: // only this node knows which of its workloads should be quarantined
 			rules.Problem = "a change of its quarantine is not active yet"
 		case lag > maxLag:
 			rules.Problem = fmt.Sprintf("its rules are %s behind", lag.Round(time.Second))

@@ -56,14 +56,14 @@ func (dp *Manager) readShutdownState() (err error) {
 
 // recordDigest records the digest of a namespace whose rules stay.
 func (dp *Manager) recordDigest(w *workload, ns *firewall.Namespace) {
-	left := ns.Left()
-	if left == "" {
+	digest := ns.Left()
+	if digest == "" {
 		w.log.Debug("stopped with revoked connections still open")
 		return
 	}
 	dp.left.mu.Lock()
 	defer dp.left.mu.Unlock()
-	dp.left.next.Rules[w.cookie] = []byte(left)
+	dp.left.next.Rules[w.cookie] = []byte(digest)
 }
 
 // writeShutdownState closes the guards and stores the state. Call it after the goroutines of all workloads have ended.
@@ -181,7 +181,8 @@ func sameRecord(a, b store.Workload) bool {
 	return bytes.Equal(x, y)
 }
 
-// ended records that a workload that ended while no daemon was running owned its addresses until now.
+// ended handles a workload that ended while no daemon was running. It adds the workload to the index and withdraws it at
+// once, so that the index remembers it as the last owner of its addresses.
 func (dp *Manager) ended(r store.Workload) {
 	listed, _ := dp.hooks.Listed(resolve.PodKey(r.Namespace, r.Name))
 	w := (&workload{dp: dp, record: r}).identity(listed, false)

@@ -16,7 +16,7 @@ import (
 // holderClient gives the holder a copy of the nftables socket of each workload. While the copy exists, the container
 // cannot change its rules, even if the daemon is down.
 type holderClient struct {
-	path   string         // of its socket
+	path   string         // the path of the holder's socket
 	client *holder.Client // nil: none is configured
 	health *health.Status
 
@@ -93,8 +93,8 @@ func (dp *Manager) routineHolder(ctx context.Context) error {
 	return nil
 }
 
-// refetch requests the previous daemon's socket in one namespace again. A holder that was taking over from another when
-// this daemon started owns the tables but did not respond.
+// refetch requests the previous daemon's socket in one namespace again. If a new holder was taking over from
+// an old one when this daemon started, it may not have responded to the first request, although it owns the tables.
 func (h *holderClient) refetch(cookie uint64) {
 	if h.client == nil {
 		return

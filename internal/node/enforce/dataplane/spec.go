@@ -71,7 +71,8 @@ func (f *facts) isExempt(i firewall.Interface) bool {
 
 // filtersAtBoundary reports whether only the interfaces that lead out of the workload are filtered.
 func (f *facts) filtersAtBoundary() bool {
-	// The value of ip_forward does not identify a router with one interface: pods inherit it from the node.
+	// A workload with one interface counts as a router only if it has changed a forwarding sysctl or sent foreign frames.
+	// The value of ip_forward alone proves nothing, because pods inherit it from the node.
 	learnsForwarding := f.mode != policy.Enforce && (f.forwarding || f.sender)
 	forwards := len(f.grant.Sources) > 0 || learnsForwarding
 	// Without rules on the node, the bridge or device that takes the frames must stay filtered.

@@ -19,9 +19,11 @@ func announcedInterfaces(r store.Workload) []store.Interface {
 }
 
 // adoptDiscovered adds interfaces created by the host to the record, so that they are guarded, and removes deleted ones.
-// A later ADD overrides them. Unowned addresses are accepted within addressWait.
+// A later ADD overrides them. During addressWait after its discovery, an interface may gain addresses that no other
+// workload owns. found are the discovered interfaces, and own are the announced ones as the kernel has them now.
 func (w *workload) adoptDiscovered(g *nsHandle, before store.Workload, found, own []store.Interface) (changed bool) {
-	// Podman creates the network of a container with a user namespace after the ADD.
+	// If no ADD has announced an interface, a discovered one is the container's first network and counts as announced.
+	// Podman causes this for containers with a user namespace, whose network it creates after the ADD.
 	first := len(announcedInterfaces(before)) == 0
 	r := before
 	r.Interfaces = w.mergeDiscoveredInterfaces(before, found, w.renewed(own), first)

@@ -90,7 +90,7 @@ func (c comparison) sameState(w *workload, in *inputs) bool {
 	return c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)
 }
 
-// samePeers reports whether no identity change since can affect the workload.
+// samePeers reports whether none of the identity changes since the rules were computed can affect the workload.
 func (c comparison) samePeers(w *workload, in *inputs) bool {
 	since := in.generation
 	set := c.state.Policies.Set

@@ -26,8 +26,9 @@ type Monitor struct {
 	binDirs atomic.Pointer[[]string]
 }
 
-// PluginDirs describes the runtime's plugin directories. While the node has a problem the answer is fresh, because the
-// installer needs it before it chains the plugin, which may be before the first check.
+// PluginDirs describes the runtime's plugin directories. The result is cached while the plugin is chained.
+// Otherwise the runtime is queried each time, because the installer needs the current directories in order to chain the
+// plugin, possibly even before the first check.
 func (m *Monitor) PluginDirs(ctx context.Context) (p PluginDirs) {
 	if dirs := m.binDirs.Load(); dirs != nil && m.Problem() == "" {
 		return PluginDirs{Dirs: *dirs}
@@ -52,8 +53,8 @@ func (m *Monitor) Problem() string {
 	return "the CNI chain has not been checked yet"
 }
 
-// Run checks the node until ctx ends. A chained node must fail two checks in a row, because the installer repairs a
-// rewritten list within milliseconds.
+// Run checks the node until ctx ends. On a node that was chained, a problem is reported only after two failed checks
+// in a row, because the installer repairs a rewritten plugin list within milliseconds.
 func (m *Monitor) Run(ctx context.Context) error {
 	var remind time.Time
 	previous := ""

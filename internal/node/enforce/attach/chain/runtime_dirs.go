@@ -21,8 +21,9 @@ type PluginDirs struct {
 	Missing bool     // it is certain that none of them has bulkhead-cni
 }
 
-// load queries the runtime. Directories that are the configured ones under another name get the configured name:
-// MicroK8s names them by its snap's revision, and the chart through the link "current".
+// load queries the runtime. If a directory that it reports is a configured one under another path, load substitutes the
+// configured path. For example, MicroK8s reports paths with the revision of its snap, whereas the chart uses the
+// symbolic link "current".
 func (n Node) load(ctx context.Context) *runtimes.LoadedCNI {
 	reported := n.Loaded(ctx)
 	if reported == nil {

@@ -31,8 +31,9 @@ func (e evaluator) allowsPort(key identity.VIPKey) bool {
 	return e.set.EvaluateSide(e.view, e.connection(key), policy.Egress).Verdict == policy.Allow
 }
 
-// classify returns the denied ports that have connections to allowed backends, and the connections to denied backends
-// that the workload's ruleset would not stop.
+// classify evaluates the client's open connections to Services. draining are the Service ports that policy denies, but
+// that still have a connection to an allowed backend. denied are the connections to denied backends that the workload's
+// own rules would not stop, because their Service port is allowed or draining.
 func (e evaluator) classify(open []conntrack.Connection) (draining []identity.VIPKey, denied []conntrack.Connection) {
 	byPort := map[identity.VIPKey]map[netip.AddrPort][]conntrack.Connection{}
 	for _, c := range open {
@@ -63,13 +64,15 @@ func (e evaluator) classify(open []conntrack.Connection) (draining []identity.VI
 	return draining, denied
 }
 
-// isKnownBackend reports whether policy for the address decides connections to the port. That is not so for a pod that
-// this node does not know yet, nor for a port that only address rules can allow, such as one that no known Service has.
+// isKnownBackend reports whether the address a is a known workload behind a Service port, so that the policy for that
+// workload decides the connection. It returns false for a pod that this node does not know yet. It also returns false
+// for a port that leads to no pods, such as one that no known Service has; only rules by address can allow those.
 func (e evaluator) isKnownBackend(key identity.VIPKey, a netip.Addr) bool {
 	backends := e.view.Backends(key)
 	selects := false
-	if empty := e.view.EmptyPort(key); empty != nil { // a restart forgets the former backends
+	if empty := e.view.EmptyPort(key); empty != nil {
 		backends = slices.Concat(backends, empty.Former)
+		// A restart of the daemon forgets the former backends, but a selector still shows that the port leads to pods.
 		selects = len(empty.Service.Selector) > 0
 	}
 	leadsToPods := selects || len(backends) > 0

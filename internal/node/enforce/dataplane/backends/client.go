@@ -26,15 +26,15 @@ type Client struct {
 	id    string
 	names func(netip.Addr) []string
 
-	egress      policy.Side // that was enforced last, without draining ports
+	egress      policy.Side // the side of the last Prepare, without draining ports
 	enforcing   bool
 	unstarted   bool
 	hadServices bool // the cluster has had a Service
 	recheck     bool // the open connections must be evaluated
 	checkedAt   time.Time
 
-	applied, wanted nodefilter.Egress
-	unfinished      bool                   // the filter has both of them
+	applied, wanted nodefilter.Egress      // the filter rules for the workload's active ruleset, and for its next one
+	unfinished      bool                   // the filter has both applied and wanted, until Finish
 	denied          []conntrack.Connection // for Finish to end
 
 	server  server
@@ -79,10 +79,10 @@ func (c *Client) Prepare(set *policy.Set, view *identity.View, spec firewall.Spe
 	if enforcing {
 		rules.Draining = slices.DeleteFunc(slices.Clone(c.wanted.Draining), e.allowsPort)
 	}
-	c.want(rules) // first, so that no connection to a denied backend opens after the listing
+	c.want(rules) // before the listing below, so that no connection to a denied backend can open after it
 	drainCheckDue := len(rules.Draining) > 0 && time.Since(c.checkedAt) > drainInterval
 	if c.recheck || drainCheckDue {
-		if open, err := c.node.list(); err == nil { // otherwise the node has warned
+		if open, err := c.node.list(); err == nil { // list reports its errors as a status warning
 			rules.Draining, c.denied = e.classify(connectionsOf(open.toServices, rules.Clients))
 			c.recheck = len(c.denied) > 0
 			c.checkedAt = time.Now()
@@ -190,7 +190,8 @@ func (c *Client) end(ctx context.Context, ns *firewall.Namespace, d policy.Direc
 func (c *Client) Remove() { c.node.warnFilter(c.node.filter.Remove(c.id)) }
 
 // sources lists the addresses from which a workload sends. Granted ranges are left out, because other hosts may have
-// addresses in them. That includes a single address that remains of the world between two workloads.
+// addresses in them. A single address in spec.Sources counts only if it was granted as such: it may also be all that
+// remains of a granted range after the addresses of other workloads were removed.
 func sources(spec firewall.Spec, granted []netip.Addr) (out []netip.Addr) {
 	for _, ifc := range spec.Interfaces {
 		for _, a := range ifc.Addrs {

@@ -8,8 +8,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// deniedBackends returns the denied backends of the client's egress, followed by the stale backends whose current
-// owner it may not reach. The proxy may still send the client's connections there.
+// deniedBackends returns the denied backends of the client's egress, followed by the denied stale backends. A stale
+// backend is an address that has left its Service, but to which the proxy may still send connections. It is denied if the
+// client may not reach the current owner of the address.
 func (e evaluator) deniedBackends(egress policy.Side) []policy.DeniedBackend {
 	if !egress.Judged() {
 		return egress.DeniedBackends

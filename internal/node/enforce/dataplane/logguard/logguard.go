@@ -124,7 +124,9 @@ func (l *Log) Follow(ns *firewall.Namespace, r *firewall.Reader) error {
 // returns nil, flows are read from the sets, some seconds late.
 func (l *Log) reclaim(ns *firewall.Namespace) *firewall.Reader {
 	isRetry := l.missed
-	if isRetry { // at the first attempt, it may belong to a previous daemon that is exiting
+	// At the first attempt, the log may still belong to a previous daemon that is exiting. That attempt does not count as
+	// a search, so the next one follows without waiting for searchEvery.
+	if isRetry {
 		l.searched = time.Now()
 	}
 	process, pid, freeErr := ns.FreeLog()
@@ -143,11 +145,9 @@ func (l *Log) reclaim(ns *firewall.Namespace) *firewall.Reader {
 		t.What = fmt.Sprintf("another program reads the flow log and has not released it: connections are reported up to %v late",
 			monitor.PollEvery)
 	}
-	suspicious := pid != 0 // the log was reclaimed from a process
-	if err != nil {
-		suspicious = isRetry
-	}
-	if suspicious && !l.taken {
+	reclaimedFromProcess := err == nil && pid != 0
+	stillTaken := err != nil && isRetry
+	if (reclaimedFromProcess || stillTaken) && !l.taken {
 		l.scope.AlertTampering(t)
 		l.taken = true
 	}

@@ -18,8 +18,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// PollEvery is the interval of [Counters] polls: several times in the lifetime of a set element
-// (firewall.SeenTimeout), whose count is lost when it expires.
+// PollEvery is the interval of [Counters] polls. It fits several times into the lifetime of a set element
+// (firewall.SeenTimeout), because an element's unread count is lost when it expires.
 const PollEvery = hostnet.PollInterval
 
 // Monitor observes one workload. All calls come from the goroutine of that workload, and those with a namespace only

@@ -31,7 +31,7 @@ type Tracker struct {
 
 	tunnels alert.Questions // used by the reader only
 	reader  *reader         // nil: DNS responses are not read
-	refused uint64          // already reported
+	refused uint64          // the number of refused addresses that was already reported
 
 	// mu is held from reading entries until the result is in the kernel, so that a response never restores what an
 	// older policy allowed.
@@ -48,7 +48,7 @@ type reader struct {
 	end  context.CancelFunc
 	done chan struct{}
 
-	unseen, failed uint64 // already reported
+	unseen, failed uint64 // the counts in Stats that were already reported
 }
 
 // New returns an empty Tracker, which calls changed when [Tracker.Unstored] has something new.
@@ -112,7 +112,7 @@ func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firew
 	}
 	a, err := firewall.OpenAnswers(cfg)
 	warning := ""
-	if err != nil && len(cfg.HostResolvers) > 0 { // the workload's own queries do not depend on those of the host
+	if err != nil && len(cfg.HostResolvers) > 0 { // retry without them, to learn at least from the workload's own queries
 		warning = fmt.Sprintf("%s: names that Docker resolves on the host are not learned: %v", t.scope, err)
 		direct := cfg
 		direct.HostResolvers = nil

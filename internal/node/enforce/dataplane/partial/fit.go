@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Fit returns the part of want that fits in limit entries. Entries that are active and still wanted always stay, as
-// do built-in ones, and all others are removed. The remaining room goes to denials first, and then to new peers of
+// Fit returns the part of want that fits in limit entries. It always includes the built-in entries, and those that are
+// active and still wanted. The remaining room goes to denials first, and then to new peers of
 // ports that are already allowed. An open side is isolated only if all its entries fit.
 func Fit(want, active policy.Sides, limit int) policy.Sides {
 	egress := newPlan(want.Egress, active.Egress, limit)
@@ -29,8 +29,8 @@ func Fit(want, active policy.Sides, limit int) policy.Sides {
 type plan struct {
 	want, active    policy.Side
 	allowed, denied selection
-	complete        bool
-	frozen          bool // the side can only be applied as a whole
+	complete        bool // all wanted entries fit
+	frozen          bool // the side can only be applied as a whole; the active side stays unless all of it fits
 }
 
 func newPlan(want, active policy.Side, limit int) *plan {
@@ -40,7 +40,8 @@ func newPlan(want, active policy.Side, limit int) *plan {
 		allowed: split(want.Entries, active.Entries),
 		denied:  split(want.Denied, active.Denied),
 	}
-	// If an active block turns into too many single peers, any selection would cut some of them.
+	// A side cannot be applied in part if its isolation changes. Neither can it if an active block turns into too many single
+	// peers, because any selection would cut some of them.
 	if want.Isolated != active.Isolated || p.kept()-p.allowed.builtIn > max(limit, size(active)) {
 		return &plan{want: want, active: active, frozen: true}
 	}

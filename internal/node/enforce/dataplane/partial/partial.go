@@ -32,7 +32,8 @@ func Defer(want, active policy.Sides, revoke bool) policy.Sides {
 	return policy.Sides{Egress: side(want.Egress, active.Egress), Ingress: side(want.Ingress, active.Ingress)}
 }
 
-// Freeze returns want, except for the sides that deny anything now or that keep selects, which stay as they are.
+// Freeze returns want, but with some sides left as they are in active: each side that denies anything now, and each side
+// that would begin to deny and for whose direction keep returns true.
 func Freeze(want, active policy.Sides, keep func(policy.Direction) bool) policy.Sides {
 	side := func(dir policy.Direction, want, active policy.Side) policy.Side {
 		if active.Judged() || (want.Judged() && keep(dir)) {
