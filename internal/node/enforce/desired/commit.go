@@ -104,7 +104,9 @@ func (st *State) CommitEvidence(collect func() map[string]*store.Evidence) error
 // returns how many workloads have applied it. The caller holds the change lock.
 func (st *State) commitAndApply(ctx context.Context, p *Plan) (synced int, err error) {
 	p.Planned = time.Now()
-	_ = st.storeModes(p.ModesBefore) // an earlier switch comes first in the history; the status reports a failure
+	// Store an unstored change of the emergency switch first, so that it precedes this plan in the history. If that
+	// fails, storeModes sets a warning in the status.
+	_ = st.storeModes(p.ModesBefore)
 	st.numberGeneration(ctx, p)
 	if err := st.commit(p); err != nil {
 		// The switch is lifted even if that cannot be stored.
@@ -122,7 +124,8 @@ func (st *State) commitAndApply(ctx context.Context, p *Plan) (synced int, err e
 	synced = st.activate(ctx, p)
 	clearsPending := p.Change.Pending != nil && *p.Change.Pending == nil
 	if clearsPending {
-		st.pending.Set(nil) // only now, so that a client that sees nothing pending sees the result
+		// This follows the activation, so that a client that sees no pending change also sees the new state.
+		st.pending.Set(nil)
 	}
 	return synced, nil
 }

@@ -40,8 +40,8 @@ func (st *State) switchGeneration() (*store.Generation, error) {
 	})
 }
 
-// planLift turns the emergency switch off. Earlier releases removed the modes instead of covering them; their switch is
-// lifted with the history.
+// planLift turns the emergency switch off, which uncovers the modes that were set before it. The switch of an earlier
+// release deleted those modes, so in that case they are restored from the history.
 func (st *State) planLift() (*Plan, error) {
 	p := st.newPlan(causeLift)
 	if !p.Modes.Emergency() {

@@ -10,9 +10,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
-// A node that joins receives all policies at once, so its first generation would undo everything that was ever
-// applied. It replaces its history with that of an older node instead. History stores reverse changes, so both
-// nodes must have the same current state.
+// A node that joins receives all policies as one generation, so a rollback there would remove all of them. The node
+// therefore replaces its history with that of an older node. A history consists of changes that lead back from the
+// current state, so both nodes must have the same current state.
 
 // HistoryRequest describes the node that asks for a history.
 type HistoryRequest struct {

@@ -5,8 +5,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
-// storeModeLabels keeps the valid modes for a start without the API server. The cached Namespaces are not enough,
-// because they lack the value that an invalid one has replaced.
+// storeModeLabels stores the modes from Namespace labels for a start without the API server. The cached Namespaces are
+// not enough: if a label has an invalid value, its previous value stays in effect, and the Namespace does not contain it.
 func (st *State) storeModeLabels(labels state.Labels) {
 	err := store.PutValue(st.store, store.ModeLabels, labels)
 	st.health.WarnIf("mode labels", err != nil,

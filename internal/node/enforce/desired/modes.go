@@ -22,7 +22,9 @@ func (st *State) MigrateModes() {
 	}
 	p := st.newPlan(CauseMode)
 	p.Modes = p.Modes.WithMembers(st.restoredModes)
-	p.Remote = st.Signing.Verifies() // other nodes would reject it without a signature; each migrates its own store
+	// If signatures are required, other nodes would reject this unsigned change. Marking it as remote keeps it from
+	// being replicated, and each node migrates its own store.
+	p.Remote = st.Signing.Verifies()
 	var err error
 	changes := p.diffModes()
 	if len(changes) > 0 {

@@ -46,7 +46,7 @@ type Plan struct {
 	Change          store.Change
 	Records         []gossip.Record // the writes that replicate the plan
 
-	modeWrites []write // see draft
+	modeWrites []write // the replicated mode keys that the plan changes
 	unreadable []state.Unreadable
 
 	overridden func() map[store.PolicyRef]policy.Policy // see Hooks

@@ -116,7 +116,7 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	modes := map[identity.Service]*policy.Mode{}
 	for _, rec := range records {
 		var err error
-		switch rec.Class { // other classes are the switch, or those of a later version
+		switch rec.Class { // the switch is applied below, and the classes of later versions are ignored
 		case ClassPolicy:
 			err = p.applyPolicyRecord(rec)
 		case ClassMode:
@@ -224,7 +224,7 @@ func (p *Plan) Written() (node string, at time.Time) {
 		if rec.Class == ClassSwitch { // the mode records that it rewrites keep their time
 			return rec.Node, rec.Time.Time()
 		}
-		undated := rec.Time.Time().Unix() == 0 // the switch made it for a default that nobody had set
+		undated := rec.Time.Time().Unix() == 0 // a mask for a default mode that was never set; see Masks
 		relevant := rec.Class == ClassPolicy || rec.Class == ClassMode
 		earliest := node == "" || rec.Time.Time().Before(at)
 		if relevant && !undated && earliest {

@@ -24,11 +24,11 @@ type order struct {
 func extractOrders(files []api.File) (out []api.File, orders []order, err error) {
 	out = make([]api.File, 0, len(files))
 	for _, f := range files {
-		remaining, found, err := sign.Orders([]byte(f.Data))
+		remaining, inFile, err := sign.Orders([]byte(f.Data))
 		if err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", f.Name, err)
 		}
-		for _, o := range found {
+		for _, o := range inFile {
 			orders = append(orders, order{Order: o.Order, text: o.Text, at: f.Name})
 		}
 		out = append(out, api.File{Name: f.Name, Data: string(remaining)})
@@ -84,7 +84,8 @@ func (p *Plan) applyMode(o order) error {
 	switch service, err := identity.ParseService(name); {
 	case name == AllServices && mode == nil:
 		return api.Errorf(api.BadRequest, "%s: the mode of all services has no default", o.at)
-	case name == AllServices: // learn too: a switch has no signature
+	case name == AllServices:
+		// Even learn is set as an ordinary mode here, because the record of the emergency switch cannot carry a signature.
 		next = p.Modes.Lifted().Rewrite(map[identity.Service]*policy.Mode{state.All: mode})
 	case err != nil:
 		return api.Errorf(api.BadRequest, "%s: %v", o.at, err)

@@ -19,7 +19,8 @@ import (
 // The emergency switch is the one change that takes effect before it is stored and without the change lock. A plan that
 // is in progress meanwhile counts as made before it.
 
-// switchStoreWait is how long a request for the switch waits for another change before it leaves storing to Run.
+// switchStoreWait is how long a request waits for the change lock in order to store the switch. If the wait times out,
+// Run stores the switch later.
 const switchStoreWait = time.Second
 
 // unstoredSwitch describes a local change of the switch that is active but not stored.
@@ -113,8 +114,8 @@ func (st *State) replicated() replicated {
 	return replicated{keys: st.hooks.Replicator.ReplicatedKeys()}
 }
 
-// underSwitch returns modes from a plan as they are after a change of the switch that overtook it. The caller holds
-// the publishing lock.
+// underSwitch applies the current emergency switch to m, which are modes of the plan p. The switch may have changed
+// since p was computed, because it does not wait for the change lock. The caller holds the publishing lock.
 func (st *State) underSwitch(p *Plan, m *Modes) *Modes {
 	if next, ok := st.replicated().overlay(m); ok {
 		return next

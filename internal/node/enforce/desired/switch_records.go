@@ -170,7 +170,8 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 		return nil
 	}
 	_, on := decodeSwitch(sw)
-	if all, replaced := r.replacement(sw); on && replaced { // that record may be a deletion, which expires
+	if all, replaced := r.replacement(sw); on && replaced {
+		// Turn the switch off explicitly. The record that ended it may be a deletion, and deletions expire.
 		on = false
 		sw.Time++
 		sw.Node = all.Node
@@ -193,7 +194,7 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 			continue
 		case on && needsMask(rec, m, sw.Time):
 			m.masked = sw.Time
-		case !on && m.masked != 0 && m.masked <= sw.Time: // otherwise it belongs to a switch that is on its way
+		case !on && m.masked != 0 && m.masked <= sw.Time: // a later mask belongs to a switch that has not arrived yet
 			m.masked = 0
 		default:
 			continue
@@ -208,7 +209,9 @@ func Masks(keys *gossip.State, drafts []gossip.Record) (out []gossip.Record) {
 // needsMask reports whether a record with the value m must be replaced by a mask for a switch that is on.
 func needsMask(rec gossip.Record, m modeRecord, switchTime gossip.Timestamp) bool {
 	if m.masked != 0 {
-		return m.masked < switchTime // masks for two switches can have the same time, and would never converge
+		// A mask for an older switch is rewritten. Otherwise nodes could hold different masks with the same timestamp,
+		// and would never converge.
+		return m.masked < switchTime
 	}
 	covered := rec.Time <= switchTime || m.automatic
 	return covered && (m.mode != nil || rec.Key == AllServices)
@@ -276,7 +279,8 @@ func (st *State) Reflects(rec gossip.Record) bool {
 }
 
 // SeedModes returns records for the modes and the switch from before the node joined, where the cluster has none. They
-// get the time first, so that they change no mode that was set in the cluster. Modes that override the switch get the next.
+// get the early timestamp first, so that they replace no mode that was set in the cluster. Modes that override the
+// switch get first+1, because they must be later than the switch.
 func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []gossip.Record) {
 	m := st.current.Load().Modes
 	add := func(id gossip.ID, t gossip.Timestamp, value []byte) {

@@ -106,8 +106,8 @@ func (p *Plan) findUnloaded(n api.PolicyName) (key string, ref state.PolicyRef, 
 	return "", state.PolicyRef{}, false
 }
 
-// restoreFiles parses the stored files of policyDir. An invalid one is reported only if the file on disk is refused
-// too.
+// restoreFiles parses the stored copies of the files in policyDir. A copy that cannot be parsed is reported only if the
+// file on disk is refused too.
 func (st *State) restoreFiles(texts map[string][]byte) policyFiles {
 	files := lastgood.Restore(texts, parsePolicies)
 	for _, path := range slices.Sorted(maps.Keys(texts)) {

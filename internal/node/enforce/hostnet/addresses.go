@@ -107,22 +107,32 @@ func (hn *Monitor) followAddrs(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case e, open := <-events:
+		case e, open := <-events: // the library closes events when the subscription fails
 			if !routine.Sleep(ctx, addrPause) {
 				return nil
 			}
-			refresh = open && hn.changesNode(e)
-			for open && len(events) > 0 { // one refresh covers all pending events
-				e, open = <-events
-				if open && !refresh {
-					refresh = hn.changesNode(e)
-				}
+			if open {
+				refresh, open = hn.drainAddrEvents(e, events)
 			}
 			if !open {
 				return fmt.Errorf("watch this node's addresses: %w", subscriptionErr)
 			}
 		}
 	}
+}
+
+// drainAddrEvents consumes the pending events, so that one refresh covers them all. It reports whether first or one of
+// them can change the addresses of the node, and whether the channel is still open.
+func (hn *Monitor) drainAddrEvents(first netlink.AddrUpdate, events <-chan netlink.AddrUpdate) (changed, open bool) {
+	changed = hn.changesNode(first)
+	for len(events) > 0 {
+		e, ok := <-events
+		if !ok {
+			return changed, false
+		}
+		changed = changed || hn.changesNode(e)
+	}
+	return changed, true
 }
 
 // addrPause is how long address changes are batched. A plugin first creates an interface, which gets an address from the
@@ -156,8 +166,8 @@ func (hn *Monitor) changesNode(e netlink.AddrUpdate) bool {
 }
 
 // NoticeGateways reads the addresses of the node again if the gateways of a new interface are not among them. The
-// network plugin may just have given one to a bridge, and the first rules must admit the node at it. A gateway that the
-// kernel does not list is another machine.
+// network plugin may just have assigned a gateway address to a bridge, and the first rules of the workload must treat
+// that address as the node's. A gateway that is still unknown afterwards belongs to another machine.
 func (hn *Monitor) NoticeGateways(gateways []netip.Addr) {
 	known := hn.Addrs()
 	isUnknown := func(a netip.Addr) bool { return !slices.Contains(known, a) }

@@ -8,7 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 )
 
-// linkEventBuffer is the size of the kernel's buffer, in bytes. A loss also counts as a change.
+// linkEventBuffer is the size of the kernel's buffer, in bytes. An overflow is counted as a link change.
 const linkEventBuffer = 64 << 10
 
 // watchLinks counts link changes until ctx ends, so that interface names are read only after a change.

@@ -23,8 +23,8 @@ const (
 	maxSetupChanges = 64
 	// maxSetupServices limits the services. The least recently used one is evicted.
 	maxSetupServices = 4096
-	// commonServices is the number of services at which a change counts as the work of a mesh or a network plugin. That
-	// of a single service, such as a VPN, says nothing about others.
+	// commonServices is how many services must make a change before it counts as the work of a mesh or a network plugin.
+	// A change that only one service makes, such as a VPN, says nothing about other services.
 	commonServices = 2
 )
 
@@ -52,7 +52,7 @@ type Profile struct {
 // Hooks are the calls into components that import this package.
 type Hooks struct {
 	IsNew func(identity.Service) bool // the cluster has only recently seen the service for the first time
-	// TeachesItself reports whether a new service has no other occasion to learn than its first pod.
+	// TeachesItself reports whether a new service must learn its setup from its first pod, because it has no other chance.
 	TeachesItself func(identity.Service) bool
 }
 
@@ -126,7 +126,7 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	learning := pod.Learning
 	isFirstStart := starting && p.FirstStart == pod.ID
 	if isFirstStart && !learning {
-		learning = p.Adopted || teaches || (isNew && b.commonLocked(unknown))
+		learning = p.Adopted || teaches || (isNew && b.madeBySeveralLocked(unknown))
 	}
 	if len(unknown) > 0 && !learning {
 		return Deviation, unknown
@@ -141,7 +141,8 @@ func (b *Baseline) Check(pod Pod, e firewall.Event) (Result, []string) {
 	return Usual, nil
 }
 
-// unknown returns the signatures that a profile lacks. For a starting pod they end in atStart, and either form is known.
+// unknown returns the signatures that a profile lacks. For a starting pod, a signature counts as known with or without
+// the suffix atStart, and the returned signatures have that suffix.
 func (p *Profile) unknown(signatures []string, starting bool) (out []string) {
 	for _, s := range signatures {
 		if starting && !slices.Contains(p.Changes, s) {
@@ -154,8 +155,8 @@ func (p *Profile) unknown(signatures []string, starting bool) (out []string) {
 	return out
 }
 
-// commonLocked reports whether several services are known to make all of the changes.
-func (b *Baseline) commonLocked(changes []string) bool {
+// madeBySeveralLocked reports whether several services are known to make all of the changes.
+func (b *Baseline) madeBySeveralLocked(changes []string) bool {
 	n := 0
 	for _, p := range b.profiles {
 		lacks := func(s string) bool { return !slices.Contains(p.Changes, s) }

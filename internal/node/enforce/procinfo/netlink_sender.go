@@ -14,8 +14,8 @@ import (
 // processLookupsShown limits how many processes an alert names.
 const processLookupsShown = 3
 
-// Find finds the sender of a netlink request by its port, which defaults to the PID in its own namespace.
-// If none matches, others lists processes in the network namespace. Searches are rate limited.
+// Find finds the sender of a netlink request by its netlink port. By default, that port is the sender's PID in its own
+// PID namespace. If no process matches, others lists processes in the network namespace. Searches are rate limited.
 func (c *SenderFinder) Find(netns string, port uint32) (process string, pid int, others []string) {
 	var st unix.Stat_t
 	if unix.Stat(netns, &st) != nil || !c.takeTurn() {

@@ -28,8 +28,8 @@ var refusalCounters = map[string]Refusal{
 	"Tcp:AttemptFails": ConnectFailed,
 }
 
-// Refusals proves that a connection was accepted even if its listener has closed since: the kernel has counted no
-// refusal in the namespace after it. The zero value is ready for use.
+// Refusals tracks the kernel's counters of refused connections in a namespace. If they have not changed since a
+// connection began, that connection was accepted, even if its listener has closed since. The zero value is ready for use.
 type Refusals struct {
 	mu      sync.Mutex
 	read    time.Time

@@ -14,19 +14,19 @@ import (
 const (
 	// wait limits how long a node may take to answer before its workloads count as unconfirmed.
 	wait = 2 * time.Second
-	// A node that has used up the wait gets only briefWait for the time of silentFor, because one command or page makes
-	// several calls.
+	// After a node has timed out, calls to it wait only briefWait until silentFor has passed. One command or page makes
+	// several calls, and each would otherwise be delayed by the full wait.
 	briefWait = 200 * time.Millisecond
 	silentFor = 30 * time.Second
 )
 
-// silentNodes has the time at which each node last used up the wait. It forgets them after silentFor.
+// silentNodes has the time at which each node last timed out. It forgets them after silentFor.
 type silentNodes struct {
 	mu    sync.Mutex
 	since map[string]time.Time
 }
 
-// update adds nodes, removes those that have answered, and returns the immutable result.
+// update adds the nodes that timed out and removes those that have answered or expired. The result must not be modified.
 func (s *silentNodes) update(missing []api.MissingNode, answered map[string]state.Report) map[string]time.Time {
 	s.mu.Lock()
 	defer s.mu.Unlock()

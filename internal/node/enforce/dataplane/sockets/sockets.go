@@ -93,7 +93,7 @@ func (in *Inspector) Accepted(r *flow.Record) bool {
 	}
 	from := r.Time.Add(-time.Second) // the time of a record may be later than its packet
 	if r.Late || r.Repeat || r.Event == flow.Usage {
-		from = r.Time.Add(-2 * time.Minute)
+		from = r.Time.Add(-2 * time.Minute) // such a record is made long after its packet
 	}
 	return in.open.refusals.NoneSince(in.workload.Record().NetNS, kind, from, r.Time)
 }
@@ -128,7 +128,7 @@ const (
 // requestPorts caches the source ports of the UDP requests of a workload.
 type requestPorts struct {
 	mu        sync.Mutex
-	from      uint16 // see ClientPorts
+	from      uint16 // the first ephemeral port; 0 until it has been read
 	ports     map[uint16]bool
 	readAt    time.Time
 	busyUntil time.Time // the end of the pause that limits the CPU share of reads
@@ -142,7 +142,7 @@ func (in *Inspector) ClientPorts() uint16 {
 	if cache.from == 0 {
 		from, err := firewall.ClientPorts(in.workload.Record().NetNS)
 		if err != nil {
-			return procinfo.ClientPorts // it is just ending
+			return procinfo.ClientPorts // the workload is probably ending, so assume the default of Linux
 		}
 		cache.from = max(from, 1)
 	}

@@ -93,7 +93,7 @@ func (g guard) drops(w *identity.Workload, f alert.Frame) string {
 	owner, impersonates := g.protected[f.Source]
 	backend, reaches := g.protected[f.Destination]
 	if server := workloadOf(g.view, f.Server); server != nil && (!reaches || g.view.Owner(f.Destination) != nil) {
-		// The address may have a new owner.
+		// The destination address may have changed owners since the frame was recorded, so use the recorded service.
 		backend = server.Service
 		reaches = g.Modes.Enforces(server)
 	}

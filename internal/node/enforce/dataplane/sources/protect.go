@@ -24,7 +24,8 @@ const (
 	maxSenders = 4096
 )
 
-// Enforcement reports which workloads enforce. Values are compared with ==, and equal ones must agree.
+// Enforcement reports which workloads enforce. Implementations must be comparable, and two values that are equal
+// under == must give the same answers.
 type Enforcement interface {
 	Enforces(*identity.Workload) bool
 }

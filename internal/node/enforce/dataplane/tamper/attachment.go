@@ -8,8 +8,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
-// UnannouncedWait is how long an interface created by the host may wait for its ADD, because a runtime creates it
-// first. It is guarded meanwhile.
+// UnannouncedWait is how long an interface that the host created may exist before a CNI ADD announces it. A runtime
+// creates the interface first and sends the ADD afterwards. The interface is guarded in the meantime.
 const UnannouncedWait = 3 * time.Second
 
 // engineWait is how long an event waits for a container engine that is slow to answer.
@@ -24,8 +24,8 @@ type Attachment struct {
 	Interfaces []store.Interface
 	Announced  []store.Interface    // those of Interfaces that an ADD announced
 	Places     map[string]Place     // by interface name
-	Found      map[string]time.Time // when each of the other interfaces was discovered
-	Initial    []string             // those of the others that were there from the start, as with Multus
+	Found      map[string]time.Time // when each unannounced interface was discovered
+	Initial    []string             // the unannounced interfaces that existed from the start, as with Multus
 	Links      []int                // the indexes in the namespace
 
 	Attached  time.Time // the last ADD; zero if that was before this daemon started

@@ -9,7 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
-// queue has the events that are not processed yet. The first is due immediately; those that follow soon are batched.
+// queue holds the events that are not processed yet. An event after a quiet period is due immediately. Events that
+// arrive during the pause after a batch are processed together in the next batch.
 type queue struct {
 	wake func() // called when the events are due
 
@@ -17,7 +18,7 @@ type queue struct {
 	events    []firewall.Event
 	lost      bool      // the queue was full
 	planned   bool      // wake has been or will be called, and finish has not
-	notBefore time.Time // no events are due before
+	notBefore time.Time // the end of the pause after the last batch
 }
 
 func (q *queue) add(e firewall.Event) {
@@ -71,51 +72,77 @@ func (q *queue) finish(deferred []firewall.Event, pause time.Duration) {
 	q.planLocked()
 }
 
-// processEvents checks and repairs the rules and reports the queued events. Events that may precede an ADD wait.
+// processEvents checks and repairs the rules and reports the queued events. An event that a later CNI ADD may
+// explain is postponed instead.
 func (d *Detector) processEvents() {
 	began := time.Now()
 	events := d.queue.take(began)
 	drift := d.owner.CheckRules(false)
 	d.owner.Inspect(0)
 	var deferred []firewall.Event
-	var lastReported firewall.Event
+	var lastForeign firewall.Event
 	for _, e := range events {
 		if e.Came && began.Sub(e.Time) < linkWait {
 			deferred = append(deferred, e)
 			continue
 		}
 		at := d.owner.Attachment()
-		linkOrAddress := e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress
-		byEngine := at.mayBeEngine(e)
-		if byEngine {
-			d.owner.QueryEngine() // even if an earlier change by the engine explains this one
-		}
-		switch {
-		case byEngine && e.Kind == firewall.EventNftables && d.owner.EngineWasStarting(e.Time):
-			continue // Docker renews the rules of its resolver in containers that outlived it
-		case at.explains(e):
-			continue
-		case byEngine || at.mayPrecedeAdd(e):
+		switch d.triage(at, e, began) {
+		case eventExplained: // nothing to report
+		case eventAwaitsAdd:
 			d.awaitAnnouncement(at, e)
-			continue
-		case at.Outdated && linkOrAddress && began.Sub(e.Time) < UnannouncedWait:
+		case eventAwaitsInterfaces:
 			deferred = append(deferred, e)
-			continue
-		case e.Kind == firewall.EventBlind:
-			d.scope.Log().Warn("events lost", "reason", e.What)
-			lastReported = firewall.Event{}
-			if drift == nil {
-				continue
-			}
+		case eventForeign:
+			d.reportForeign(at, e, drift == nil)
+			lastForeign = e
 		}
-		lastReported = e
-		harmless := drift == nil
-		d.alertEvent(at, e, harmless)
 	}
-	if drift != nil && lastReported.Kind != firewall.EventNftables { // no event accounts for the difference
+	if drift != nil && lastForeign.Kind != firewall.EventNftables { // no event accounts for the difference
 		d.alertDrift(began, drift)
 	}
 	d.queue.finish(deferred, Pause(began))
+}
+
+// eventClass tells how an event is handled.
+type eventClass uint8
+
+const (
+	eventExplained        eventClass = iota // the runtime or the engine caused it
+	eventAwaitsAdd                          // an ADD, a DEL or the engine may still explain it
+	eventAwaitsInterfaces                   // it is examined again once the known interfaces are up to date
+	eventForeign                            // nothing explains it
+)
+
+// triage classifies an event. If the container engine may have caused it, triage also starts a query of the engine.
+func (d *Detector) triage(at Attachment, e firewall.Event, now time.Time) eventClass {
+	linkOrAddress := e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress
+	byEngine := at.mayBeEngine(e)
+	if byEngine {
+		d.owner.QueryEngine() // even if an earlier change by the engine explains this one
+	}
+	switch {
+	case byEngine && e.Kind == firewall.EventNftables && d.owner.EngineWasStarting(e.Time):
+		return eventExplained // Docker renews the rules of its resolver in containers that outlived it
+	case at.explains(e):
+		return eventExplained
+	case byEngine || at.mayPrecedeAdd(e):
+		return eventAwaitsAdd
+	case at.Outdated && linkOrAddress && now.Sub(e.Time) < UnannouncedWait:
+		return eventAwaitsInterfaces
+	}
+	return eventForeign
+}
+
+// reportForeign raises an alert for an unexplained event. A loss of events is only logged if the rules are intact.
+func (d *Detector) reportForeign(at Attachment, e firewall.Event, rulesIntact bool) {
+	if e.Kind == firewall.EventBlind {
+		d.scope.Log().Warn("events lost", "reason", e.What)
+		if rulesIntact {
+			return
+		}
+	}
+	d.alertEvent(at, e, rulesIntact)
 }
 
 // unannounced is an event that an ADD or DEL may still explain.

@@ -14,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// byPortAlertRounds is the number of polls after which a fallback to ports raises an alert. After a successful
-// reclaim, the fallback ends sooner.
+// While a reply set is full, responses are recognized by port instead of by peer. byPortAlertRounds is the number of
+// consecutive polls in that state that raises an alert. If reclaiming the set succeeds, the state ends before then.
 const byPortAlertRounds = 12
 
 // reportFullSets warns about full sets and raises one alert that names the main cause.
@@ -31,7 +31,7 @@ func (m *Meter) reportFullSets(sets []firewall.SetFill) {
 	var list []string
 	for _, s := range sets {
 		name := s.Set
-		if s.OfMost*10 > s.Elements { // a smaller share is not the cause
+		if s.OfMost*10 > s.Elements { // name the busiest address only if it has over a tenth of the elements
 			name += fmt.Sprintf(" (at least %d of %d elements for %s)", s.OfMost, s.Elements, addrName(view, s.Most))
 		}
 		list = append(list, name)
@@ -66,7 +66,7 @@ func (m *Meter) checkReplySets(ns *firewall.Namespace) {
 	}
 	sets, err := ns.Fill()
 	byPort := false
-	m.emptyAt = passed
+	m.emptyAt = passed // reset to 0 below unless all sets are nearly empty, so that the next poll reads them again
 	for _, s := range sets {
 		byPort = byPort || s.ByPort()
 		nearlyEmpty := s.Elements*100 <= s.Size

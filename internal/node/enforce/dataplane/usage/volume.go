@@ -64,7 +64,9 @@ func (m *Meter) openTransfers() {
 	if m.transfers, err = procinfo.OpenTransfers(m.scope.Record().NetNS); err != nil {
 		m.scope.Log().Debug("transfers not measured", "err", err)
 	}
-	m.readTransfers(m.scope.Adopted()) // the previous daemon has counted these
+	// The first reading is discarded. For an adopted workload it includes the open connections, because the previous
+	// daemon has already counted their traffic so far.
+	m.readTransfers(m.scope.Adopted())
 }
 
 // readTransfers returns a Volume with only the connections.

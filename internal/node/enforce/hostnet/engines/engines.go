@@ -39,10 +39,10 @@ var signs = []sign{
 	{"OVN-Kubernetes", link, "ovn-k8s-mp0", ""},
 }
 
-// found collects engines, each with its first sign.
-type found []api.OtherEngine
+// engineList collects engines, each with the first sign by which it was recognized.
+type engineList []api.OtherEngine
 
-func (f *found) note(kind, name string) {
+func (f *engineList) note(kind, name string) {
 	for _, s := range signs {
 		if s.kind != kind || !strings.HasPrefix(name, s.prefix) {
 			continue
@@ -55,12 +55,12 @@ func (f *found) note(kind, name string) {
 
 // Find lists the engines in the caller's network namespace. After an error it returns those that it found.
 func Find() ([]api.OtherEngine, error) {
-	var f found
+	var f engineList
 	err := errors.Join(f.inNftables(), f.inLegacyTables(), f.inLinks())
 	return f, err
 }
 
-func (f *found) inNftables() error {
+func (f *engineList) inNftables() error {
 	s, err := nft.Open(netns.OwnPath)
 	if err != nil {
 		return err
@@ -80,7 +80,7 @@ func (f *found) inNftables() error {
 	return nil
 }
 
-func (f *found) inLinks() error {
+func (f *engineList) inLinks() error {
 	links, err := firewall.NodeLinks()
 	for _, l := range links {
 		f.note(link, l.Name)

@@ -26,7 +26,7 @@ const (
 )
 
 // inLegacyTables searches the IPv4 table "filter" of iptables-legacy. Its entries contain the names of the chains.
-func (f *found) inLegacyTables() error {
+func (f *engineList) inLegacyTables() error {
 	names, _ := os.ReadFile("/proc/thread-self/net/ip_tables_names") // the file is absent if the module is not loaded
 	if !slices.Contains(strings.Fields(string(names)), "filter") {
 		return nil // a query would create the table
