@@ -93,8 +93,8 @@ func (w *Writer) Run(ctx context.Context) error {
 	return nil
 }
 
-// isNew reports whether an object lacks a status and no attempt was made to write one. An invalid object is new without
-// changing the desired state.
+// isNew reports whether an object lacks a status and no attempt was made to write one. This detects invalid objects, which
+// need a status although they do not change the desired state.
 func (w *Writer) isNew(o kubesync.NativeObject) bool {
 	return o.Status.ObservedGeneration != o.Generation && w.written[o.Reference].IsZero()
 }

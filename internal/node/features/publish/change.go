@@ -25,7 +25,8 @@ type version struct {
 	at      time.Time // of the write
 }
 
-// versionOf returns the version of a graph without a time, whose JSON is raw.
+// versionOf returns the version of a graph that is written at the given time. raw is the JSON of g. The field Updated
+// of g must be zero, so that it does not affect the hash.
 func versionOf(g *servicegraph.Graph, raw []byte, at time.Time) version {
 	v := version{content: sha256.Sum256(raw), at: at}
 	shape := fmt.Appendln(nil, g.Mode, g.Omitted > 0, g.Heartbeat)

@@ -33,6 +33,7 @@ func (s *snapshot) graphOf(svc identity.Service) (*servicegraph.Graph, []byte) {
 		}
 		return cmp.Compare(a.rank(), b.rank())
 	})
+	// The edges that have not failed sort first, and all of them are needed. Only they count as omitted.
 	needed := len(edges)
 	if i := slices.IndexFunc(edges, (*edge).failed); i >= 0 {
 		needed = i
@@ -143,7 +144,7 @@ func (p *parts) addEnds(e *edge, peers []identity.Peer) {
 			}
 		case peer.Kind == identity.VIP:
 			p.called[peer.Network] = true
-		case peer.Kind != identity.Node: // that is whichever node runs the other end
+		case peer.Kind != identity.Node: // a Node peer is the node of the other end, which the first case adds
 			p.called["default/kubernetes"] = true
 			p.nodes[p.View.NodeAt(peer.Addr)] = true
 			p.addresses = append(p.addresses, peer.Addr)
@@ -247,13 +248,13 @@ func equivalent(a, b *servicegraph.Workload) bool {
 	return slices.Equal(a.Resolvers, b.Resolvers) && maps.Equal(a.Labels, b.Labels)
 }
 
-// resolversOf returns the resolvers with which the daemons evaluate a workload. The result is not nil, which would mean
-// that they are not known.
+// resolversOf returns the resolvers with which the daemons evaluate a workload. The result is never nil, because
+// readers take nil to mean that the resolvers are unknown.
 func (p *parts) resolversOf(w *identity.Workload) []netip.Addr {
 	return append([]netip.Addr{}, p.View.ResolversOf(w)...)
 }
 
-// encode returns nothing for a value that has no JSON form, which only a time after the year 9999 causes.
+// encode returns the JSON of a value, or nil if encoding fails. Only a time after the year 9999 makes it fail.
 func encode(v any) []byte {
 	raw, _ := json.Marshal(v)
 	return raw

@@ -29,8 +29,8 @@ const (
 	// retryAfter is the delay after a failed write or list.
 	retryAfter = 30 * time.Second
 
-	// A survey makes every node inspect its workloads. It is repeated sooner than surveyEvery only if the cluster has
-	// changed, and never more often than once in surveyGap or in surveyPerNode for each node.
+	// A survey makes every node inspect its workloads. It runs every surveyEvery, or sooner if the cluster has changed or
+	// the last survey had gaps. The minimum interval is surveyPerNode times the number of nodes, but at least surveyGap.
 	surveyEvery   = 10 * time.Minute
 	surveyPerNode = time.Second
 	surveyGap     = 15 * time.Second

@@ -174,7 +174,7 @@ func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, 
 		Ingress:  s.side(&seen, policy.Ingress, seen.Servers, namespace),
 	}
 	o := &out.Observed
-	o.AtClient.Heard = 0 // both matter only on the reporting node
+	o.AtClient.Heard = 0 // the Heard fields have a meaning only on the reporting node
 	o.AtServer.Heard = 0
 	if o.Client.Service.Namespace != namespace {
 		o.Process = flow.Process{}
@@ -185,7 +185,8 @@ func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, 
 	return out, slices.Concat(seen.Clients, seen.Servers)
 }
 
-// side evaluates one end of an edge without the namespace's own policies.
+// side evaluates one end of an edge for the readers in a namespace. For an end in that namespace, it ignores the
+// policies that namespaces own and names the deciding rule. For any other end, it reveals only whether that end denies.
 func (s *snapshot) side(e *simulate.Edge, dir policy.Direction, ends []identity.Peer, namespace string) servicegraph.Side {
 	inside := slices.ContainsFunc(ends, func(p identity.Peer) bool { return p.Workload != nil && p.Workload.Namespace == namespace })
 	world := &s.active

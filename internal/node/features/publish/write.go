@@ -49,6 +49,8 @@ type change struct {
 	done         bool
 }
 
+func (c *change) isDeletion() bool { return c.service == (identity.Service{}) }
+
 // changes compares the objects with a snapshot, and returns the changes in the order in which to make them.
 func (p *Publisher) changes(s *snapshot) (out []*change) {
 	namespaces := p.Kubernetes.Namespaces()
@@ -131,7 +133,7 @@ func (p *Publisher) write(ctx context.Context, s *snapshot, changes []*change, i
 }
 
 func (p *Publisher) writeOne(ctx context.Context, s *snapshot, c *change) error {
-	if c.service == (identity.Service{}) {
+	if c.isDeletion() {
 		err := p.Kubernetes.Client().Do(ctx, restclient.Request{Method: http.MethodDelete, Path: c.key.path()}, nil)
 		if err != nil && !apierrors.IsNotFound(err) {
 			return err

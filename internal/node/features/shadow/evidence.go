@@ -127,7 +127,8 @@ func (e *evidence) add(r *comparison) *trackedEdge {
 	return x
 }
 
-// pass counts a connection that passes for the life phase its workload was in.
+// pass counts a connection that both the active policies and the shadows allow. It counts as early if its workload was
+// seen starting less than startPhase before, and otherwise as steady.
 func (e *evidence) pass(r *comparison) {
 	p := e.phases[r.service]
 	if p == nil {

@@ -23,7 +23,7 @@ import (
 )
 
 const (
-	// preparedFor is how long the counts of other nodes can justify a promotion.
+	// preparedFor is how long the counts that PreparePromotion collected stay valid for a promotion.
 	preparedFor = time.Minute
 	// armedPoll is the interval at which other nodes are queried for a shadow that awaits automatic promotion.
 	armedPoll = 10 * time.Second
@@ -127,8 +127,9 @@ func (c *Counts) evidence(ref store.PolicyRef) *store.Evidence {
 	return nil
 }
 
-// unproven lists the evidence that shadows lack: that of a node, connections (need, or the configured number), a life
-// phase, or time.
+// unproven lists what the evidence of shadows still lacks: the counts of a node, enough connections, enough time, or a
+// phase in the life of a service. need is the required number of connections. If it is 0, the shadow's own threshold
+// applies, or else the configured one.
 func (c *Counts) unproven(refs []store.PolicyRef, need uint64) []string {
 	var out []string
 	cfg := c.tr.cfg

@@ -153,7 +153,7 @@ func slowestUpdates(workloads []dataplane.Workload, since time.Time) (out []upda
 // policyTrace is the trace of one change. Its ID derives from the replicated records, so all nodes report the same
 // trace.
 type policyTrace struct {
-	id    [sha256.Size]byte // 16 bytes of the trace, 8 of the writer's span
+	id    [sha256.Size]byte // bytes 0-15 are the trace ID, and bytes 16-23 the ID of the writer's span
 	spans []*tracepb.Span
 }
 
