@@ -58,8 +58,8 @@ func (s *Store) Expire() {
 	s.o.Changed()
 }
 
-// LongGone returns the services that have had no workload, and none of the edges, for 40 days. The default
-// views omit them; generated policies, previews and exports do not.
+// LongGone returns the services that have neither had a workload nor used one of the given edges for 40 days. The
+// default views omit them; generated policies, previews and exports do not.
 func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
 	gone := map[identity.Service]bool{}
 	cutoff := s.o.Now().Add(-shownFor)

@@ -13,7 +13,7 @@ import (
 // lingering is how long a pod may keep sending and answering after it was reported as ended.
 const lingering = 30 * time.Second
 
-// endedEnds recognizes a connection with the address of a pod that has ended. Clients keep calling such addresses for a
+// endedEnds recognizes a connection from or to the address of a pod that has ended. Clients keep calling such addresses for a
 // while, because they cache the members of a headless Service or scrape them. These calls reach no workload, so they
 // are no evidence of any edge.
 //
@@ -36,35 +36,57 @@ func (ob *Observer) endedEnds(view *identity.View, r *flow.Record, client, serve
 	clientReplaced := formerClient != *client
 	serverReplaced := formerServer != *server
 	key := flow.Key{Client: flow.EndOf(formerClient), Server: flow.EndOf(formerServer), Protocol: r.Protocol, Port: r.Port}
-	switch { // a case that does not return has found a retry
-	case r.Stopped():
+	var state endsState
+	if r.Stopped() {
 		conn := policy.Connection{Client: formerClient, Server: formerServer, Protocol: r.Protocol, Port: r.Port}
-		if ob.desired.Snapshot().At(view).Decide(conn).Verdict == policy.Allow {
-			break
-		}
-		if clientReplaced || serverReplaced {
-			return deniedToEnded
-		}
-		// Repeats are counted over an interval, in which the pod ended. They belong to it only if the first packet did.
-		e, _ := ob.Graph.Edge(key)
-		deniedBefore := e.Denied()+e.WouldDeny() > 0
-		if !r.Repeat || deniedBefore {
-			return running
-		}
-	case serverReplaced: // always a retry
-	case clientReplaced: // a packet came from there, so it may have a new owner that is not known yet
-		if _, known := ob.Graph.Edge(key); !known {
-			return running
-		}
-	default: // it passed while both pods ran
+		state = ob.classifyStopped(view, r, conn, key, clientReplaced || serverReplaced)
+	} else {
+		state = ob.classifyPassed(key, clientReplaced, serverReplaced)
+	}
+	if state == retryToEnded {
+		*client = formerClient
+		*server = formerServer
+	}
+	return state
+}
+
+// classifyStopped classifies a stopped connection that involves an ended pod. conn and key describe it with the former
+// owners of its addresses. replaced is set if a former owner differs from the peer that the record was attributed to.
+func (ob *Observer) classifyStopped(view *identity.View, r *flow.Record, conn policy.Connection, key flow.Key, replaced bool) endsState {
+	if ob.desired.Snapshot().At(view).Decide(conn).Verdict == policy.Allow {
+		return retryToEnded
+	}
+	if replaced {
+		return deniedToEnded
+	}
+	// Repeats are counted over an interval during which the pod ended. They are attributed to the running pod only if
+	// its edge already has the denial of the first packet.
+	e, _ := ob.Graph.Edge(key)
+	deniedBefore := e.Denied()+e.WouldDeny() > 0
+	if !r.Repeat || deniedBefore {
 		return running
 	}
-	*client = formerClient
-	*server = formerServer
 	return retryToEnded
 }
 
-// formerOwner returns the last owner of a peer's address if it had none at the time of a record, and otherwise the peer.
+// classifyPassed classifies a connection that was not stopped and involves an ended pod. key is the edge between the
+// former owners of its addresses.
+func (ob *Observer) classifyPassed(key flow.Key, clientReplaced, serverReplaced bool) endsState {
+	switch {
+	case serverReplaced:
+		return retryToEnded
+	case clientReplaced:
+		// A packet came from the client's address, which may have a new owner that is not known yet. The packet is
+		// attributed to the ended pod only if that pod had this edge.
+		if _, known := ob.Graph.Edge(key); known {
+			return retryToEnded
+		}
+	}
+	return running
+}
+
+// formerOwner returns the pod that last had a peer's address, if that pod had ended by the time of a record. Otherwise
+// it returns the peer unchanged.
 func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (owner identity.Peer, ended bool) {
 	if p.Kind != identity.World && p.Kind != identity.Pod {
 		return p, false
@@ -81,7 +103,8 @@ func (ob *Observer) formerOwner(p identity.Peer, r *flow.Record) (owner identity
 	return identity.Peer{Kind: identity.Pod, Addr: p.Addr, Workload: w}, true
 }
 
-// isSilent reports whether the last pod with an address can no longer have used it at a time.
+// isSilent reports whether the last pod with an address ended so long before the given time that it cannot have sent or
+// answered a packet then.
 func (ob *Observer) isSilent(a netip.Addr, at time.Time) bool {
 	w := ob.index.LastOwner(a, at)
 	return w != nil && ob.index.LastOwner(a, at.Add(-lingering)) == w

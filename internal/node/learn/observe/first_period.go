@@ -35,10 +35,10 @@ type serviceHistory struct {
 
 var edgeSeed = maphash.MakeSeed()
 
-// edgeHash stands for a key, which is twenty times larger.
+// edgeHash returns a hash that is stored instead of the key to save memory, because a key is twenty times larger.
 func edgeHash(k flow.Key) uint64 { return maphash.Comparable(edgeSeed, k.AnyNode()) }
 
-// next returns the history of reviewed edges.
+// next builds a new history from the edges of a review. It keeps the times of first starts from h.
 func (h *history) next(edges []flow.Edge, now time.Time) *history {
 	out := &history{services: map[identity.Service]serviceHistory{}, edges: map[uint64]bool{}}
 	for i := range edges {
@@ -74,8 +74,8 @@ func (ob *Observer) IsNew(s identity.Service) bool {
 	return since.IsZero() || ob.now().Sub(since) < firstPeriod
 }
 
-// TeachesItself reports whether a service is in mode alert in a namespace that was never in mode learn. Where mode learn
-// was used, leaving it was the decision to report what is new.
+// TeachesItself reports whether a service is in mode alert in a namespace that was never in mode learn. In a namespace
+// that has left mode learn, the operator has chosen to be alerted about anything new.
 func (ob *Observer) TeachesItself(s identity.Service) bool {
 	taught := func(w *identity.Workload) bool { return ob.Baseline.Taught(w.Service) }
 	return ob.desired.Snapshot().Modes.Of(s) == policy.AlertMode && !slices.ContainsFunc(ob.index.View().In(s.Namespace), taught)
@@ -100,7 +100,7 @@ func (ob *Observer) isUsual(c *Call, k flow.Key, lackedBy identity.Service) bool
 }
 
 // isFirstStart reports whether a pod is starting, and is the first of an adopted service whose start is observed.
-// Readiness asks for such a restart.
+// The learning progress asks the user for such a restart, so the connections of that start must raise no alert.
 func (h *history) isFirstStart(w *identity.Workload, at time.Time) bool {
 	if w == nil || w.Adopted || at.Sub(w.Since) > startPeriod {
 		return false

@@ -21,7 +21,8 @@ type formerStored struct {
 	remaining int    // how many may be added before the list is rewritten
 }
 
-// next returns the change that brings the store up to date, and the state after it.
+// next returns the change that brings the store up to date, and the state after it. New former owners are appended
+// while f.remaining allows it. Otherwise the list is rewritten without its oldest entries.
 func (f formerStored) next(index *identity.Index, now time.Time) (store.FormerOwnersChange, formerStored) {
 	since := now.Add(-store.FormerKept)
 	added, version := index.FormerOwnersAfter(f.version, since)

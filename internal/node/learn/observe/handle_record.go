@@ -52,7 +52,8 @@ type Ruling struct {
 // Lesson is the result of adding a call to the graph and the baselines.
 type Lesson struct {
 	Sighting flow.Sighting
-	// Kind is the event of the record. It is NewConnection for usage that is the first by a further name of a known host.
+	// Kind is the event of the record. A usage record becomes NewConnection if it shows that a known host was reached
+	// under a new name.
 	Kind       flow.Event
 	ClientMode policy.Mode      // of the edge's client, if the record opens a connection
 	ServerMode policy.Mode      // of the edge's server, likewise

@@ -40,8 +40,8 @@ func (ob *Observer) reportCase(c *alert.Case, conn policy.Connection) {
 	ob.hooks.Report(*c, conn)
 }
 
-// mayBeAdvisedRun reports whether a connection that passed comes from a pod that claims to be such a run. Refused
-// connections, Deny rules and metadata addresses are always reported.
+// mayBeAdvisedRun reports whether a connection that passed comes from a pod that claims to be the manual
+// first run of a CronJob. Refused connections, Deny rules and metadata addresses are always reported.
 func (ob *Observer) mayBeAdvisedRun(c *alert.Case) bool {
 	w := c.Client.Workload
 	passed := c.Record.Event == flow.NewConnection && c.Outcome() != policy.Deny
@@ -58,8 +58,8 @@ func (ob *Observer) mayBeAdvisedRun(c *alert.Case) bool {
 	return firstRun && !refused && !flow.IsMetadata(c.Sighting.Key.Server)
 }
 
-// routineManualRuns reports the queued connections, until ctx ends, unless the pod's namespace has a CronJob of its name
-// and the pod has the labels of that template.
+// routineManualRuns checks the queued connections until ctx ends. It reports each one, unless its pod really is a run
+// of a CronJob: the namespace has a CronJob of that name, and the pod has the labels of its template.
 func (ob *Observer) routineManualRuns(ctx context.Context) {
 	for {
 		select {

@@ -7,9 +7,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// openMissed allows an address that the workload may have resolved while no daemon was running, and reports whether
-// the denial needs no alert; the client retransmits a second later. The address must have belonged to an allowed
-// name for a workload of the service, or have been restored already.
+// openMissed handles the denial of an address that the workload may have resolved while no daemon was running. If the
+// address has belonged to an allowed name for a workload of the same service, it allows the address, so that the
+// client's retransmission passes. It returns true, meaning that no alert is needed, if it allowed the address or the
+// address has been allowed since the denial.
 func (ob *Observer) openMissed(c *alert.Case) bool {
 	w := ob.dataplane.OfPeer(c.Client)
 	if w == nil || c.Server.Kind != identity.World || flow.IsMetadata(c.Sighting.Key.Server) {

@@ -51,7 +51,7 @@ func (ob *Observer) learning(ev *Evidence) api.Learning {
 		}
 		out.Services = append(out.Services, row)
 	}
-	if len(services) > 0 { // the busiest services dominate the total, so it does not decide
+	if len(services) > 0 { // the busiest services dominate the total, so readiness is decided per service
 		out.All.Ready = notReadyCount == 0 && len(ev.Gaps) == 0
 		out.All.Missing = ev.Gaps
 	}

@@ -41,9 +41,11 @@ func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) 
 	return ""
 }
 
-// isOneOff reports whether a workload, which may be nil, was started by hand: by "kubectl run" without a port, by
-// "docker compose run" beside a running service, without a name, or without an owner under the labels of a service
-// that has one.
+// isOneOff reports whether a workload, which may be nil, was started by hand. That is assumed if:
+//   - "kubectl run" started it and it declares no port,
+//   - it is a container without a name,
+//   - it has no owner, but has the labels of a service that has one, or
+//   - "docker compose run" started it beside the ordinary containers of its service.
 func (ob *Observer) isOneOff(w *identity.Workload) bool {
 	if w == nil || w.Ownership == identity.ByOwner {
 		return false

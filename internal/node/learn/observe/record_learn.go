@@ -17,10 +17,10 @@ func (ob *Observer) learn(c *Call, r *Ruling) Lesson {
 		l.Sighting, l.counted = ob.addToGraph(c, r)
 	}
 	if l.Kind == flow.Usage && l.Sighting.New && l.Sighting.Key.Server.Name != "" {
-		l.Kind = flow.NewConnection // the first use of a further name of a known host
+		l.Kind = flow.NewConnection // a known host was reached under another name, which is a new edge
 	}
 	switch {
-	case l.Kind == flow.Usage && l.Sighting.New: // the port was opened since the first attempt
+	case l.Kind == flow.Usage && l.Sighting.New: // the server has begun to listen since the first attempt
 		ob.Learn(l.Sighting, c.Record.Time)
 	case opens(l.Kind) && (l.counted || !c.Record.Late):
 		l.ClientMode = modeOfEnd(r.State, l.Sighting.Key.Client, c.Client)

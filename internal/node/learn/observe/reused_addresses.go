@@ -44,12 +44,13 @@ func (ob *Observer) noteRetry(id string, r *flow.Record) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.records == nil || len(q.records) >= maxRetries {
-		q.records = map[retry]flow.Record{} // the kernel logs a call again after a minute
+		q.records = map[retry]flow.Record{} // little is lost: the kernel logs a continuing call again after a minute
 	}
 	q.records[retry{id, r.ClientPort, netip.AddrPortFrom(r.Server, r.Port)}] = *r
 }
 
-// learnAnswered processes the retries again that are among a workload's answered connections.
+// learnAnswered looks for remembered retries among the answered connections of a workload. It processes their records
+// again, this time as real connections.
 func (ob *Observer) learnAnswered(id string, answered []sockdiag.Socket) {
 	for _, s := range answered {
 		k := retry{id, s.Local.Port(), netip.AddrPortFrom(s.Remote.Addr().Unmap(), s.Remote.Port())}

@@ -69,7 +69,7 @@ func (ob *Observer) ReviewNow() {
 // reviewLocked reviews the edges if they or the policies have changed, and schedules the alerts about newly held ones.
 func (ob *Observer) reviewLocked() {
 	rv := &ob.review
-	ob.hooks.Cluster.RemoteEdges() // brings their version up to date
+	ob.hooks.Cluster.RemoteEdges() // called only because it refreshes RemoteEdgesVersion
 	seen := ob.Graph.News()
 	remote := fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.ArchiveVersion())
 	policies := ob.desired.Snapshot().Policies
@@ -107,7 +107,7 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 	for i := range edges {
 		e := &edges[i]
 		if _, held := holds[e.Key]; held && e.Requested() && ob.hasRule(view, e) {
-			delete(holds, e.Key) // allowing a denied edge counts as a decision
+			delete(holds, e.Key) // adding a rule for an edge that policy denied counts as accepting it
 		}
 	}
 	newlyHeld = ob.Graph.SetHolds(holds)

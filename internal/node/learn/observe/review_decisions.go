@@ -186,7 +186,8 @@ func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
 
 // recordDecision records a decision and reports whether the graph had room for it.
 func (ob *Observer) recordDecision(k flow.Key, d flow.Decision) bool {
-	// The first entry of a baseline would make all other edges of its service new.
+	// Add the edge only to baselines that were learned already. As the only entry of a baseline, it would make all other
+	// edges of that service count as new.
 	mayAdd := func(end flow.End) bool { return end.Kind != identity.Pod || ob.Baseline.Taught(end.Service) }
 	if d.Accepted && mayAdd(k.Client) && mayAdd(k.Server) {
 		ob.Baseline.Accept(k, d.At)

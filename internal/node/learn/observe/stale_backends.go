@@ -6,10 +6,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// meantFor returns the former backend for which a Service proxy meant a connection that it sent to the next owner of
-// the address. That is assumed if the client is known to call the former backend on this port, may do so, and has not
-// called the current owner before. A client's own record of an allowed call is never misdirected, because it has the
-// address that the client dialed.
+// meantFor detects a connection that a Service proxy sent to the address of a former backend after another workload
+// took that address over. It returns the former backend in that case, and otherwise server.
+//
+// A connection counts as misdirected if the client has called the former backend on this port, policy allows that, and
+// the client has never called the current owner. The client's own record of an allowed call never counts, because it
+// has the address that the client dialed.
 func (ob *Observer) meantFor(view *identity.View, r *flow.Record, client, server identity.Peer) (_ identity.Peer, misdirected bool) {
 	w := view.FormerBackend(r.Server, r.Protocol, r.Port)
 	allowedAtClient := r.Direction == policy.Egress && r.Verdict == policy.Allow

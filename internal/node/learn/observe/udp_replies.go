@@ -21,7 +21,8 @@ type udpRequests struct {
 	last map[udpRequest]time.Time
 }
 
-// udpRequest is a client with a server, with its source port, or with the port of a multicast or broadcast request.
+// udpRequest is a key by which a reply is matched to a request. It has one of three forms: client and server; client
+// and its source port; or client, anyHost and the destination port of a multicast or broadcast request.
 type udpRequest struct {
 	client, server netip.Addr
 	port           uint16
@@ -80,7 +81,7 @@ func justAttached(w dataplane.Workload, r *flow.Record) bool {
 	return w != nil && r.Time.Sub(w.Record().Since) < inFlight
 }
 
-// answeredBy reports whether a datagram is an answer from elsewhere.
+// answeredBy reports whether a datagram may be the reply to a recent request of its receiver.
 func (q *udpRequests) answeredBy(r *flow.Record) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 )
 
 // worked returns when the edge of a case was first seen on any node, if earlier connections on it were answered and
-// it was not refused in review. An address without an owner stands for its last one, because clients retry a
-// dependency while it restarts.
+// it was not refused in review. Otherwise it returns the zero time. If the server's address has no owner, the edge to
+// its last owner is used, because clients retry a dependency while it restarts.
 func (ob *Observer) worked(c *alert.Case) time.Time {
 	key := c.Sighting.Key
 	if last, _ := ob.formerOwner(c.Server, &c.Record); last != c.Server {

@@ -19,8 +19,8 @@ const oneRun = 6 * time.Hour
 var generatedPart = regexp.MustCompile(`[[:alnum:]]*[0-9][[:alnum:]]*|\b[b-df-hj-np-tv-z]{5,}\b`)
 
 // OneOffs finds uniquely named jobs, such as those of CI: services that ran once, have ended, and share the
-// pattern of their name with at least keptRuns later ones. A yearly job has a name of its own, and is not among them,
-// and neither is a CronJob after its first run. A remembered service without edges counts as having run once.
+// pattern of their name with at least keptRuns later ones. A yearly job is not included, because no other service shares
+// its pattern. A CronJob is never included. A remembered service without edges counts as having run once.
 func OneOffs(edges []flow.Edge, remembered []*identity.Remembered, v *identity.View, keptRuns int) map[identity.Service]bool {
 	spans := activeSpans(edges)
 	for _, r := range remembered {
@@ -73,7 +73,7 @@ func activeSpans(edges []flow.Edge) map[identity.Service]span {
 }
 
 // isScheduled reports whether a service has the labels of one run of a CronJob, whose Jobs are named by the minute.
-// The manual run that review advises counts too.
+// A Job named "<CronJob>-manual" counts too, because the review advises users to start a CronJob under that name.
 func isScheduled(r *identity.Remembered) bool {
 	job := cmp.Or(r.Labels["batch.kubernetes.io/job-name"], r.Labels["job-name"])
 	suffix, found := strings.CutPrefix(job, r.Name+"-")

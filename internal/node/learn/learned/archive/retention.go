@@ -12,7 +12,8 @@ import (
 const (
 	// retention is how long an unused edge is kept. It covers a yearly job that runs a month late.
 	retention = 400 * 24 * time.Hour
-	// graceHours is how long a cluster runs with retention before anything expires: an upgrade deletes nothing.
+	// graceHours is how long a cluster must have run with this retention before any edge expires. It ensures that an
+	// upgrade from a release without retention does not delete edges immediately.
 	graceHours = 30 * 24
 	// maxTombstones limits the remembered Forget calls; the oldest is dropped.
 	maxTombstones = 1024
@@ -32,7 +33,8 @@ type meta struct {
 	Forgotten map[string]tombstone `json:"forgotten"` // by "namespace" or "namespace/name"
 }
 
-// tombstone marks the edges of a scope that were last used before At as forgotten. The later one wins.
+// tombstone marks the edges of a scope that were last used before At as forgotten. If two nodes have different
+// tombstones for a scope, the later one wins.
 type tombstone struct {
 	At      time.Time `json:"at"`
 	Revoked bool      `json:"revoked,omitempty"`
