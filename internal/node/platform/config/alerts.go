@@ -36,7 +36,8 @@ func (c *Alerts) fields() map[string]map[string]any {
 	}
 }
 
-// decodeAlerts decodes the alerts section: first into one node for each subsection, and then the keys of each.
+// decodeAlerts decodes the alerts section in two passes. The first captures each subsection as a YAML node, which
+// rejects unknown subsections. The second decodes the keys of each subsection.
 func decodeAlerts(name, key string, value *yaml.Node, into *Alerts) []error {
 	if value.Kind != yaml.MappingNode {
 		return []error{at(name, value, "%s: want a mapping of keys to values", key)}
@@ -65,26 +66,26 @@ func decodeAlerts(name, key string, value *yaml.Node, into *Alerts) []error {
 }
 
 // check reports invalid values. Zero is valid, because it selects the default.
-func (c *Alerts) check(bad func(key, format string, args ...any)) {
+func (c *Alerts) check(reject func(key, format string, args ...any)) {
 	if c.Scan != (alert.ScanTest{}) {
 		if err := c.Scan.Check(); err != nil {
-			bad("alerts.scan", "%v", err)
+			reject("alerts.scan", "%v", err)
 		}
 	}
 	if c.DNSTunnel.Bytes < 0 {
-		bad("alerts.dnsTunnel.bytes", "%d: want 1 or more", c.DNSTunnel.Bytes)
+		reject("alerts.dnsTunnel.bytes", "%d: want 1 or more", c.DNSTunnel.Bytes)
 	}
 	if c.ProtocolMismatch.Connections < 0 {
-		bad("alerts.protocolMismatch.connections", "%d: want 1 or more", c.ProtocolMismatch.Connections)
+		reject("alerts.protocolMismatch.connections", "%d: want 1 or more", c.ProtocolMismatch.Connections)
 	}
 	if c.LateralMovement.Within < 0 || c.LateralMovement.Settled < 0 {
-		bad("alerts.lateralMovement", "within %v, settled %v: want more than 0", c.LateralMovement.Within, c.LateralMovement.Settled)
+		reject("alerts.lateralMovement", "within %v, settled %v: want more than 0", c.LateralMovement.Within, c.LateralMovement.Settled)
 	}
 	tooFewCalls := c.Beacon.Calls != 0 && c.Beacon.Calls < 4
 	if c.Beacon.Score < 0 || c.Beacon.Score > 1 || tooFewCalls {
-		bad("alerts.beacon", "score %v, calls %d: want a score up to 1, and 4 calls or more", c.Beacon.Score, c.Beacon.Calls)
+		reject("alerts.beacon", "score %v, calls %d: want a score up to 1, and 4 calls or more", c.Beacon.Score, c.Beacon.Calls)
 	}
 	if c.Volume.Factor < 0 || c.Volume.MiB < 0 {
-		bad("alerts.volume", "factor %v, mib %v: want more than 0", c.Volume.Factor, c.Volume.MiB)
+		reject("alerts.volume", "factor %v, mib %v: want more than 0", c.Volume.Factor, c.Volume.MiB)
 	}
 }

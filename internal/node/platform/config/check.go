@@ -10,50 +10,50 @@ import (
 // check rejects invalid values.
 func (c Config) check(name string) error {
 	var errs []error
-	bad := func(key, format string, args ...any) {
+	reject := func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: %s: %s", name, key, fmt.Sprintf(format, args...)))
 	}
-	c.checkPaths(bad)
+	c.checkPaths(reject)
 	// sun_path holds 108 bytes, including the final zero (unix(7)). The server first creates the socket under a name
 	// that is 4 bytes longer.
 	if len(c.Socket) > 103 {
-		bad("socket", "%d bytes long; at most 103", len(c.Socket))
+		reject("socket", "%d bytes long; at most 103", len(c.Socket))
 	}
 	if c.Node == "" {
-		bad("node", "empty; want this node's name")
+		reject("node", "empty; want this node's name")
 	}
 	if c.Namespace == "" || strings.ContainsAny(c.Namespace, "/ \t\n") {
-		bad("namespace", "%q: want a name without slash or space", c.Namespace)
+		reject("namespace", "%q: want a name without slash or space", c.Namespace)
 	}
 	if c.MaxEntries < 1 {
-		bad("maxEntries", "%d: want 1 or more", c.MaxEntries)
+		reject("maxEntries", "%d: want 1 or more", c.MaxEntries)
 	}
 	if c.AlertLogSize < 1 {
-		bad("alertLogSize", "%d: want 1 or more (MiB)", c.AlertLogSize)
+		reject("alertLogSize", "%d: want 1 or more (MiB)", c.AlertLogSize)
 	}
 	if c.PromoteAge < 0 {
-		bad("promoteAge", "%v: want a duration of 0 or more, such as 1h", c.PromoteAge)
+		reject("promoteAge", "%v: want a duration of 0 or more, such as 1h", c.PromoteAge)
 	}
 	if _, err := ParseLevel(c.LogLevel); err != nil {
-		bad("logLevel", "%s", err)
+		reject("logLevel", "%s", err)
 	}
-	c.Alerts.check(bad)
-	c.Cluster.check(c.Node, bad)
-	c.Kubernetes.check(bad)
-	c.UI.check(bad)
+	c.Alerts.check(reject)
+	c.Cluster.check(c.Node, reject)
+	c.Kubernetes.check(reject)
+	c.UI.check(reject)
 	return errors.Join(errs...)
 }
 
 // checkPaths reports paths that are relative, or empty although they are required.
-func (c Config) checkPaths(bad func(key, format string, args ...any)) {
+func (c Config) checkPaths(reject func(key, format string, args ...any)) {
 	optional := func(key, path string) {
 		if path != "" && !filepath.IsAbs(path) {
-			bad(key, "%q: want an absolute path", path)
+			reject(key, "%q: want an absolute path", path)
 		}
 	}
 	required := func(key, path string) {
 		if path == "" {
-			bad(key, "empty; want a path")
+			reject(key, "empty; want a path")
 		}
 		optional(key, path)
 	}

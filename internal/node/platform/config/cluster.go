@@ -130,38 +130,38 @@ func decodeCluster(name, key string, value *yaml.Node, into **Cluster) []error {
 }
 
 // check reports invalid values.
-func (c *Cluster) check(node string, bad func(key, format string, args ...any)) {
+func (c *Cluster) check(node string, reject func(key, format string, args ...any)) {
 	if c == nil {
 		return
 	}
-	// memberlist takes a label of 255 bytes, package gossip a name of 253.
+	// memberlist limits the cluster name to 255 bytes, and package gossip limits the node name to 253.
 	if c.Name == "" || len(c.Name) > 255 {
-		bad("cluster.name", "%d bytes; want 1 to 255", len(c.Name))
+		reject("cluster.name", "%d bytes; want 1 to 255", len(c.Name))
 	}
 	if len(node) > 253 || strings.ContainsAny(node, "/ \t\n") {
-		bad("node", "%q: want a name of at most 253 bytes without slash or space, unique in the cluster", node)
+		reject("node", "%q: want a name of at most 253 bytes without slash or space, unique in the cluster", node)
 	}
 	if c.KeyFile != "" && !filepath.IsAbs(c.KeyFile) {
-		bad("cluster.keyFile", "%q: want an absolute path", c.KeyFile)
+		reject("cluster.keyFile", "%q: want an absolute path", c.KeyFile)
 	}
 	for _, s := range c.Seeds {
 		path, isFile := strings.CutPrefix(s, "file:")
 		relative := isFile && !filepath.IsAbs(path)
 		if s == "" || relative {
-			bad("cluster.seeds", "%q: want host, host:port or file: with an absolute path", s)
+			reject("cluster.seeds", "%q: want host, host:port or file: with an absolute path", s)
 		}
 	}
 	if a := c.Advertise; a.IsValid() && (a.Addr().IsUnspecified() || a.Addr().IsMulticast()) {
-		bad("cluster.advertise", "%s: want an address of this node", a)
+		reject("cluster.advertise", "%s: want an address of this node", a)
 	}
 	actions := []string{UnsignedAccept, UnsignedAlert, UnsignedRefuse}
 	if !slices.Contains(actions, c.Unsigned) {
-		bad("cluster.unsigned", "%q: want %s", c.Unsigned, strings.Join(actions, ", "))
+		reject("cluster.unsigned", "%q: want %s", c.Unsigned, strings.Join(actions, ", "))
 	}
 	if c.StartWait < 0 || c.StartWait > maxStartWait {
-		bad("cluster.startWait", "%v: want a duration of 0 to %v", c.StartWait, maxStartWait)
+		reject("cluster.startWait", "%v: want a duration of 0 to %v", c.StartWait, maxStartWait)
 	}
 	if c.Grace < 0 || c.Grace > maxGrace {
-		bad("cluster.grace", "%v: want a duration of 0 to %v", c.Grace, maxGrace)
+		reject("cluster.grace", "%v: want a duration of 0 to %v", c.Grace, maxGrace)
 	}
 }

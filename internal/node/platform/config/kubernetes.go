@@ -38,23 +38,23 @@ func decodeKubernetes(name, key string, value *yaml.Node, into **Kubernetes) []e
 	})
 }
 
-func (c *Kubernetes) check(bad func(key, format string, args ...any)) {
+func (c *Kubernetes) check(reject func(key, format string, args ...any)) {
 	if c == nil {
 		return
 	}
 	hasKubeconfig := c.Kubeconfig != ""
 	switch {
 	case hasKubeconfig == c.InCluster: // both or neither
-		bad("kubernetes", "want exactly one of kubeconfig: FILE and inCluster: true")
+		reject("kubernetes", "want exactly one of kubeconfig: FILE and inCluster: true")
 	case hasKubeconfig && !filepath.IsAbs(c.Kubeconfig):
-		bad("kubernetes.kubeconfig", "%q: want an absolute path", c.Kubeconfig)
+		reject("kubernetes.kubeconfig", "%q: want an absolute path", c.Kubeconfig)
 	case c.DaemonSet != "" && strings.Count(c.DaemonSet, "/") != 1:
-		bad("kubernetes.daemonSet", "%q: want NAMESPACE/NAME", c.DaemonSet)
+		reject("kubernetes.daemonSet", "%q: want NAMESPACE/NAME", c.DaemonSet)
 	case c.Webhook != "" && c.DaemonSet == "":
-		bad("kubernetes.webhook", "needs kubernetes.daemonSet, after which its Secret and Service are named")
+		reject("kubernetes.webhook", "needs kubernetes.daemonSet, after which its Secret and Service are named")
 	case c.StartupTaint != "" && len(validation.IsQualifiedName(c.StartupTaint)) > 0:
-		bad("kubernetes.startupTaint", "%q: want only the key of a taint, such as bulkhead.dev/not-ready", c.StartupTaint)
+		reject("kubernetes.startupTaint", "%q: want only the key of a taint, such as bulkhead.dev/not-ready", c.StartupTaint)
 	case c.StartupTaint != "" && c.CNIConfDir == "":
-		bad("kubernetes.startupTaint", "needs kubernetes.cniConfDir, to check that the plugin is chained")
+		reject("kubernetes.startupTaint", "needs kubernetes.cniConfDir, to check that the plugin is chained")
 	}
 }

@@ -10,7 +10,8 @@ func ParseLevel(s string) (slog.Level, error) {
 	var l slog.Level
 	switch s {
 	case "debug", "info", "warn", "error":
-		return l, l.UnmarshalText([]byte(s))
+		err := l.UnmarshalText([]byte(s))
+		return l, err
 	}
 	return 0, fmt.Errorf("level %q: want debug, info, warn or error", s)
 }

@@ -60,10 +60,10 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 	if errs = decodeFields(name, key+".", item, fields); len(errs) > 0 {
 		return c, errs
 	}
-	places := map[string]*yaml.Node{} // the value of each key, for the position in errors
+	valueNodes := map[string]*yaml.Node{} // the value of each key, for the position in errors
 	for keyNode, value := range pairs(item) {
 		k := keyNode.Value
-		places[k] = value
+		valueNodes[k] = value
 		if urls[k] == nil { // an option, not a kind
 			continue
 		}
@@ -77,7 +77,7 @@ func decodeSink(name, key string, item *yaml.Node) (c sink.Config, errs []error)
 		return c, []error{at(name, item, "%s: want one of %s", key, strings.Join(sink.Kinds, ", "))}
 	}
 	c.Check(func(k, format string, args ...any) {
-		errs = append(errs, at(name, places[k], key+"."+k+": "+format, args...))
+		errs = append(errs, at(name, valueNodes[k], key+"."+k+": "+format, args...))
 	})
 	return c, errs
 }

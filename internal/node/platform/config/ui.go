@@ -33,21 +33,21 @@ func decodeUI(name, key string, value *yaml.Node, into **UI) []error {
 }
 
 // check rejects a configuration that would serve the map without authentication.
-func (c *UI) check(bad func(key, format string, args ...any)) {
+func (c *UI) check(reject func(key, format string, args ...any)) {
 	if c == nil {
 		return
 	}
 	if c.Listen == "" {
-		bad("ui.listen", "missing; want address:port, such as :7443")
+		reject("ui.listen", "missing; want address:port, such as :7443")
 	}
 	if !filepath.IsAbs(c.TLS) {
-		bad("ui.tls", "%q: want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: "+
+		reject("ui.tls", "%q: want the absolute path of a folder with tls.crt, tls.key, and ca.crt for client certificates: "+
 			"remote access to the map requires mutual TLS", c.TLS)
 	}
 	if c.IdentityHeader != "" && !httpguts.ValidHeaderFieldName(c.IdentityHeader) {
-		bad("ui.identityHeader", "%q: want the name of an HTTP header", c.IdentityHeader)
+		reject("ui.identityHeader", "%q: want the name of an HTTP header", c.IdentityHeader)
 	}
 	if len(c.Viewers)+len(c.Operators) == 0 {
-		bad("ui", "no user has access; list users in ui.viewers or ui.operators, or \"*\" for all authenticated users")
+		reject("ui", "no user has access; list users in ui.viewers or ui.operators, or \"*\" for all authenticated users")
 	}
 }

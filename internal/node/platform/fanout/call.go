@@ -52,8 +52,8 @@ func Register[Q, A any](h *Hub, name string, local func(context.Context, Q) (A, 
 	return &Call[Q, A]{hub: h, Ask: ask}
 }
 
-// RegisterPlain is Register for the calls of the replication protocol. They have their own name and encoding on the
-// wire, know their caller, set their own deadlines, and return errors as text.
+// RegisterPlain is like Register, for the calls of the replication protocol. Unlike Register, it uses name and codec
+// on the wire as given, passes the calling node to local, sets no deadline, and transmits errors as plain text.
 func RegisterPlain[Q, A any](h *Hub, name string, codec rpc.Codec,
 	local func(ctx context.Context, from string, q Q) (A, error)) *Call[Q, A] {
 	m := rpc.Method[Q, A]{Name: name, Codec: codec, Self: h.self, Serve: local}
@@ -154,7 +154,8 @@ func (c *Call[Q, A]) gather(ctx context.Context, alive []string, missing []api.M
 	return out
 }
 
-// Scoped is Gather for the scope of an API call, to which it reports the coverage. Without a scope it calls this node.
+// Scoped is like Gather for the nodes that the API request in ctx selects, or for this node if it selects none. It
+// reports to that request which nodes answered.
 func (c *Call[Q, A]) Scoped(ctx context.Context, q Q, merge func(node string, a A)) error {
 	scope := c.hub.Scope(ctx)
 	coverage, err := c.Gather(ctx, scope.Node, q, merge)

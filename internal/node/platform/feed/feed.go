@@ -24,7 +24,7 @@ func (f *Followers[T]) Notify(item T) {
 // server.Backend).
 func (f *Followers[T]) notifyLocked(item T) {
 	for send := range f.subscribers {
-		_ = (*send)(item) // its context ends too
+		_ = (*send)(item) // after an error the subscriber's context ends, and Follow removes it
 	}
 }
 
@@ -119,7 +119,7 @@ func (f *Feed[T]) lastLocked(limit, skip int, keep func(T) bool) []T {
 	return out
 }
 
-// Each sends limit past items and then every one as it happens.
+// Each sends the newest limit items that pass the filter, and then each new one until ctx ends.
 func (f *Feed[T]) Each(ctx context.Context, limit int, keep func(T) bool, send func(T) error) error {
 	past := func() []T {
 		if limit <= 0 {

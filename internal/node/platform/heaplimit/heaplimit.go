@@ -31,7 +31,8 @@ func Start(ctx context.Context, workloads func() int) {
 	runtime.AddCleanup(new(*byte), func(ctx context.Context) { Start(ctx, workloads) }, ctx)
 }
 
-// percent returns the value of GOGC for a live heap, of which stable bytes do not change.
+// percent returns the value of GOGC that lets only the changing part of the heap double. live is the size of the heap,
+// and stable the size of the part that does not change.
 func percent(live, stable int64) int {
 	return int(max(100-100*stable/max(live, 1), minPercent))
 }

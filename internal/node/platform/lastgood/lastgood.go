@@ -29,7 +29,7 @@ type goodFile[T any] struct {
 type badFile struct {
 	data     []byte
 	err      error
-	conflict bool // the text is valid, but another file defines the same name, which may change
+	conflict bool // the text is valid, but another file defines the same name; it is retried, because that file may change
 }
 
 // Read parses the new and changed files of the directory. A nil text means that the file exists but could not be read,
@@ -70,22 +70,22 @@ func (l Files[T]) Read(files map[string][]byte, parse func(name string, data []b
 	return next, changed
 }
 
-// cutOff reports whether a text ends in the middle of a line of its previous version. Truncated YAML is often valid,
-// and a missing final newline alone is common.
+// cutOff reports whether a text ends in the middle of a line of its previous version. Parsing cannot detect that,
+// because truncated YAML is often valid. A missing final newline is not enough, because many complete files lack it.
 func cutOff(data, before []byte) bool {
 	last := data[bytes.LastIndexByte(data, '\n')+1:]
 	if len(bytes.TrimSpace(last)) == 0 || !bytes.HasSuffix(before, []byte("\n")) {
 		return false
 	}
-	within := false
+	startsALine := false
 	for line := range bytes.Lines(before) {
 		line = bytes.TrimRight(line, "\r\n")
 		if bytes.Equal(line, last) {
 			return false
 		}
-		within = within || bytes.HasPrefix(line, last)
+		startsALine = startsALine || bytes.HasPrefix(line, last)
 	}
-	return within
+	return startsALine
 }
 
 // Refuse restores the last valid version of a file, or removes the file if there is none, and reports whether a

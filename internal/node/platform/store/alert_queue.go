@@ -14,9 +14,10 @@ import (
 // maxUnsent limits the queued alerts. The oldest is dropped first.
 const maxUnsent = 10_000
 
+// maxUnsentBytes limits the total size of the queued alerts.
 const maxUnsentBytes = 32 << 20
 
-// maxUnstored limits the alerts kept in memory while the disk is full.
+// maxUnstored limits the alerts that are kept in memory while the disk is full.
 const maxUnstored = 1000
 
 var (
@@ -77,7 +78,8 @@ func (q *AlertQueue) loadExtent(tx *bbolt.Tx) error {
 	})
 }
 
-// storedPosition returns the position of a sink, limited to the queue. That of a new sink is the end of the queue.
+// storedPosition returns the number of the last alert that a sink has received, clamped to the range of the queue. A
+// new sink starts at the end of the queue.
 func (q *AlertQueue) storedPosition(tx *bbolt.Tx, sink string) uint64 {
 	b := tx.Bucket(bucketSinks)
 	if b == nil {
@@ -173,7 +175,8 @@ func putPositions(tx *bbolt.Tx, positions map[string]uint64) error {
 	return nil
 }
 
-// Next returns the oldest alert after a number that a sink does not have; n is 0 if there is none.
+// Next returns the oldest alert that a sink has not received and whose number is greater than after. n is the number of
+// that alert, or 0 if there is none.
 func (q *AlertQueue) Next(sink string, after uint64) (n uint64, a *alert.Alert, err error) {
 	q.mu.Lock()
 	defer q.mu.Unlock()

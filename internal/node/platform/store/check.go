@@ -119,7 +119,8 @@ func (c *storeCheck) run() error {
 // which may be known only from that page itself.
 func (c *storeCheck) meta() (best boltMetaPage, err error) {
 	found := false
-	for at := uint64(0); at <= boltMaxPageSize; at = max(2*at, boltMinPageSize) { // the start, then each page size
+	// Try offset 0 for the first meta page, and then each possible page size as the offset of the second.
+	for at := uint64(0); at <= boltMaxPageSize; at = max(2*at, boltMinPageSize) {
 		raw := make([]byte, boltHeader+boltMeta+8)
 		if _, err := c.file.ReadAt(raw, int64(at)); err != nil {
 			break

@@ -48,7 +48,8 @@ func storedSnapshot(tx *bbolt.Tx) []byte {
 	return nil
 }
 
-// PutSnapshot replaces the gossip state, which includes the writes in covered.
+// PutSnapshot replaces the stored gossip state. covered lists the writes that the new state includes, which Said then
+// omits.
 func (s *Store) PutSnapshot(data []byte, covered []gossip.Record) error {
 	raw := withChecksum(data)
 	return s.update("cluster state", func(tx *bbolt.Tx) error {
@@ -63,8 +64,8 @@ func (s *Store) PutSnapshot(data []byte, covered []gossip.Record) error {
 	})
 }
 
-// AppendIncrement adds an increment to the gossip state, which then includes the writes in covered. A nil increment
-// only acknowledges these.
+// AppendIncrement adds an increment to the stored gossip state. covered is as for PutSnapshot. If increment is nil,
+// only covered is processed.
 func AppendIncrement(s *Store, increment []byte, covered []gossip.Record) error {
 	if increment == nil && len(covered) == 0 {
 		return nil
@@ -140,7 +141,8 @@ func putWrites(tx *bbolt.Tx, c *Change) error {
 	return putEach(tx, bucketWrites, records)
 }
 
-// Said returns the writes to replicated keys that a crash may have kept from the cluster's state.
+// Said returns the writes to replicated keys that were committed with a change but are not in the stored gossip state
+// yet. After a crash, the gossip state may lack them.
 func (s *Store) Said() ([]gossip.Record, error) {
 	return readList(s.db, bucketWrites, decodeJSON[gossip.Record])
 }

@@ -77,12 +77,13 @@ func ExportHistory(s *Store, relevant func(*Generation) bool) (History, error) {
 }
 
 // ReplaceHistory stores another node's non-empty history instead of this one's, and returns the newest number.
-// Generations keep their numbers unless these would fall below atLeast.
+// The generations keep their numbers, unless the newest would then be lower than atLeast. In that case all are
+// renumbered.
 func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err error) {
 	exported := min(h.Generations[0].Number, math.MaxUint32)
 	newest = max(exported, atLeast, uint64(len(h.Generations)))
 	badText := func(hash Hash) bool { return HashOf(h.Texts[hash]) != hash }
-	return newest, s.update("history", func(tx *bbolt.Tx) error {
+	err = s.update("history", func(tx *bbolt.Tx) error {
 		if err := recreate(tx, bucketHistory, bucketTexts, bucketTextUses); err != nil {
 			return err
 		}
@@ -99,4 +100,5 @@ func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err err
 		}
 		return errors.Join(errs...)
 	})
+	return newest, err
 }

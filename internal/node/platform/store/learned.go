@@ -34,8 +34,8 @@ func PutObserved(s *Store, o Observed) error {
 func putEdges(tx *bbolt.Tx, o *Observed) error {
 	baseline := tx.Bucket(bucketBaseline)
 	edges := tx.Bucket(bucketEdges)
-	// Edges arrive in runs of adjacent keys, which leaves the first part of a split page as it is. With the default of 0.5,
-	// that part is only two edges of 700 bytes, a third of a page.
+	// Edges are written in runs of adjacent keys, so nothing is added later to the first part of a split page. With the
+	// default FillPercent of 0.5, that part would hold only two edges of 700 bytes, which is a third of a page.
 	edges.FillPercent = 0.9
 	for _, k := range o.Removed {
 		if err := edges.Delete([]byte(k.ID())); err != nil {

@@ -27,8 +27,9 @@ func (s *Store) releasePages() {
 	_ = s.db.View(func(tx *bbolt.Tx) error { release(tx); return nil }) // fails only after Close
 }
 
-// release leaves the mapped pages to the page cache. The mapping is shared and read-only, so its contents do not
-// change, and the read transaction keeps it in place. A failure only costs memory.
+// release removes the mapped pages of the store from the daemon's resident memory. That is safe, because the mapping is
+// shared and read-only, so the kernel reloads pages on demand, and tx keeps bbolt from remapping the file. A failure
+// only costs memory.
 func release(tx *bbolt.Tx) {
 	_, _, _ = unix.Syscall(unix.SYS_MADVISE, tx.DB().Info().Data, uintptr(tx.Size()), unix.MADV_DONTNEED)
 }

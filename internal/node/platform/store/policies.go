@@ -31,8 +31,8 @@ type Policy struct {
 // Policies returns the policies of the API by key.
 func (s *Store) Policies() (map[string]Policy, error) { return readMap[Policy](s.db, bucketPolicies) }
 
-// Modes returns each service's own mode, and the default if one was ever set by the API. If some are unknown, it
-// returns all of them with an error.
+// Modes returns each service's own mode, and the default if one was ever set by the API. If this release does
+// not know one of the stored modes, it reports that mode as enforce and also returns an error.
 func (s *Store) Modes() (map[string]policy.Mode, *policy.Mode, error) {
 	words, defaultWord, err := s.modeWords()
 	parse := func(service, word string) policy.Mode {

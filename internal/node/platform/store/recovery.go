@@ -63,21 +63,9 @@ func (s *Store) restoreCopy(dir, damage string, now time.Time, log *slog.Logger)
 	}
 	switch {
 	case rules != nil:
-		differs, readErr := rules.differs(s)
-		if !differs {
-			break
-		}
-		if damage == "" {
-			damage = fmt.Sprintf("%s: %v: its policies and modes are not those that were applied", s.db.Path(), ErrDamaged)
-			if readErr != nil {
-				damage += fmt.Sprintf(" (%v)", readErr)
-			}
-		}
-		if err := s.restoreRules(rules, now); err != nil {
+		if damage, err = s.restoreIfDifferent(rules, damage, now); err != nil {
 			return Recovery{}, err
 		}
-		damage += fmt.Sprintf("; %s and %s were restored from %s",
-			count.Of(len(rules.Policies), "policy", "policies"), count.Of(len(rules.Modes), "mode", "modes"), CopyFile)
 	case damage != "":
 		if err := s.putMeta("that policies are lost", keyLost, []byte("1")); err != nil {
 			return Recovery{}, err
@@ -89,4 +77,25 @@ func (s *Store) restoreCopy(dir, damage string, now time.Time, log *slog.Logger)
 	}
 	lost, err := s.meta(keyLost)
 	return Recovery{Damage: damage, Lost: lost != nil}, err
+}
+
+// restoreIfDifferent restores the policies and modes from their copy if the store differs from it. It returns damage,
+// extended by a description of what it restored.
+func (s *Store) restoreIfDifferent(rules *rulesCopy, damage string, now time.Time) (string, error) {
+	differs, readErr := rules.differs(s)
+	if !differs {
+		return damage, nil
+	}
+	if damage == "" {
+		damage = fmt.Sprintf("%s: %v: its policies and modes are not those that were applied", s.db.Path(), ErrDamaged)
+		if readErr != nil {
+			damage += fmt.Sprintf(" (%v)", readErr)
+		}
+	}
+	if err := s.restoreRules(rules, now); err != nil {
+		return "", err
+	}
+	damage += fmt.Sprintf("; %s and %s were restored from %s",
+		count.Of(len(rules.Policies), "policy", "policies"), count.Of(len(rules.Modes), "mode", "modes"), CopyFile)
+	return damage, nil
 }

@@ -91,7 +91,7 @@ func (s *Store) open(dir string) error {
 	err := checkStore(file)
 	var db *bbolt.DB
 	if err == nil {
-		// The list of free pages is rebuilt at each start. Stored, it would be written whole by every transaction.
+		// The list of free pages is rebuilt at each start. If it were stored, every transaction would rewrite it.
 		db, err = bbolt.Open(file, 0o600, &bbolt.Options{Timeout: lockWait, NoFreelistSync: true})
 	}
 	if errors.Is(err, ErrHeld) || errors.Is(err, bolterrors.ErrTimeout) {
@@ -106,7 +106,7 @@ func (s *Store) open(dir string) error {
 	if err := s.migrate(); err != nil {
 		return errors.Join(fmt.Errorf("open %s: %w", file, err), db.Close())
 	}
-	newest, _ := s.meta(keyAudit) // the store is open
+	newest, _ := s.meta(keyAudit) // fails only if the store is closed
 	s.audit = audit.Open(filepath.Join(dir, AuditFile), newest)
 	return nil
 }
