@@ -74,8 +74,8 @@ func (sv *Server) routineMetrics(ctx context.Context) {
 	})
 }
 
-// KeepListening serves on an address until ctx ends. A failure, such as a port in use, is retried. It sets
-// the warning called key, which starts with consequence.
+// KeepListening serves on an address until ctx ends. After a failure, such as a port in use, it sets a status warning
+// under key and retries. The text of the warning starts with consequence.
 func (sv *Server) KeepListening(ctx context.Context, key, consequence, address string, server func() (*http.Server, error)) {
 	for ctx.Err() == nil {
 		s, err := server()

@@ -108,7 +108,8 @@ func (c *alertChange) connection(name string, a *alert.Alert, e alert.Edge, allo
 	pair := func(i, j int) (policy.Connection, error) {
 		return alerting.ConnectionOf(clients[i], servers[j], e), nil
 	}
-	// StandIn prefers a denied pair, so report as denied those that do not have the wanted verdict yet.
+	// The best example is a pair that still needs a rule. StandIn picks a denied pair if there is one, so rank returns
+	// Deny for the pairs that do not have the requested verdict yet.
 	rank := func(conn policy.Connection) policy.Verdict {
 		allowed := c.state.Decide(conn).Verdict == policy.Allow
 		if allowed == allow {

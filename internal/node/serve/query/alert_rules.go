@@ -68,7 +68,7 @@ func takesRules(p *policy.Policy, dir policy.Direction) bool {
 	return err == nil
 }
 
-// deny creates a policy that denies and isolates nothing.
+// deny adds a Deny rule to a new policy. That policy does not isolate the workload, so other traffic is not affected.
 func (c *alertChange) deny(dir policy.Direction, w *identity.Workload, other identity.Peer, e alert.Edge) {
 	target := alertRules{to: c.newPolicy(w, alerting.BlockPrefix+c.id), isNew: true, dir: dir}
 	e.Name = "" // only Allow rules may have DNS names

@@ -26,7 +26,8 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if r.Wait != "" {
 		awaited := writes
 		if r.Do == api.DoLift || slices.Contains(r.Services, desired.AllServices) {
-			// A repeated request writes nothing, although other nodes may still lack its mode.
+			// A repeated request writes nothing, but other nodes may still lack its mode. Therefore also wait for the
+			// existing record of the default mode.
 			awaited = slices.Concat(writes, q.Cluster.DefaultMode())
 		}
 		out.Nodes = q.await(ctx, r.Wait, awaited, begin)
@@ -65,7 +66,7 @@ func (q *Service) await(ctx context.Context, span string, writes []gossip.Record
 	_, missing := q.Hub.Nodes()
 	out := q.Cluster.Await(ctx, span, writes, begin)
 	for _, m := range missing {
-		if !slices.ContainsFunc(out, func(n api.NodeForce) bool { return n.Node == m.Node }) { // it may have returned
+		if !slices.ContainsFunc(out, func(n api.NodeForce) bool { return n.Node == m.Node }) { // Await lists a node that has come back
 			out = append(out, api.NodeForce{Node: m.Node, Error: m.Reason})
 		}
 	}
@@ -129,7 +130,7 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 // previewMode previews a change of mode, without the errors and warnings that applying it reports.
 func (q *Service) previewMode(ctx context.Context, r api.ApplyRequest) api.Preview {
 	if r.Mode != policy.Enforce.String() && r.Mode != api.ModeDefault {
-		return api.Preview{} // other modes break nothing, and may be urgent
+		return api.Preview{} // other modes block nothing, and a preview would delay an urgent change
 	}
 	p, err := q.Desired.DryRun(r, "")
 	if err != nil {

@@ -21,7 +21,8 @@ import (
 func (q *Service) Status(ctx context.Context) (api.Status, error) {
 	scope := q.Hub.Scope(ctx)
 	var table *state.Table
-	var surveyed sync.WaitGroup // concurrently, so that a node that does not respond is awaited once
+	// The two queries run concurrently, so that an unresponsive node costs one timeout instead of two.
+	var surveyed sync.WaitGroup
 	defer surveyed.Wait()
 	inScope := func(node string) bool { return scope.Node == api.AllNodes || scope.Node == node }
 	surveyed.Go(func() { table, _ = q.Protection.Nodes(ctx, inScope) })

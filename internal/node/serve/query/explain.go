@@ -86,7 +86,7 @@ func (q *Service) explainVerdict(x *api.Explanation, state *desired.Snapshot, vi
 		if p.Workload != nil {
 			out.Mode = mode.String()
 			if state.UnreadableFor(p.Workload.ID) != "" {
-				out.Fix = nil // it may name a stand-in
+				out.Fix = nil // the fix could name the stand-in of the unreadable policy
 			}
 		}
 		return out

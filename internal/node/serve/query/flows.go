@@ -75,7 +75,7 @@ func (q *Service) FollowFlows(ctx context.Context, query api.FlowQuery, send fun
 			return send(f)
 		})
 	}
-	cursors := map[string]*feed.Cursor{} // limited by the members
+	cursors := map[string]*feed.Cursor{} // by node
 	var reported api.Coverage
 	past := query.Limit
 	for ctx.Err() == nil {
@@ -101,8 +101,8 @@ func (q *Service) FollowFlows(ctx context.Context, query api.FlowQuery, send fun
 	return nil
 }
 
-// pollFlows returns the flows after the cursors, and advances them. A node without a cursor contributes its newest
-// past flows.
+// pollFlows returns the flows after the cursors, and advances them. For a node that has no cursor yet, it returns
+// the newest flows instead, at most past of them.
 func (q *Service) pollFlows(ctx context.Context, nodes string, query api.FlowQuery, past int,
 	cursors map[string]*feed.Cursor) ([]api.Flow, api.Coverage, error) {
 	m := mergedFlows{limit: past}
@@ -110,7 +110,7 @@ func (q *Service) pollFlows(ctx context.Context, nodes string, query api.FlowQue
 		r := flowsRequest{Query: query, After: cursors[node]}
 		r.Query.Limit = 0
 		if r.After == nil {
-			r.Query.Limit = max(past, 1) // 0 would be all
+			r.Query.Limit = max(past, 1) // a limit of 0 would return all flows
 		}
 		return r
 	}

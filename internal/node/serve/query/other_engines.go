@@ -98,7 +98,7 @@ func deniedByNetworkPolicies(s *state.State, c policy.Connection) (denying []str
 		ends[policy.Ingress] = append(ends[policy.Ingress], b.Workload)
 	}
 	set, err := policy.NewSet(selectingNetworkPolicies(s, ends)...)
-	if err != nil { // they are valid, because they are active
+	if err != nil { // cannot happen, because active policies are valid
 		return nil, nil
 	}
 	view := *s.View

@@ -37,7 +37,7 @@ func (q *Service) previewPlan(ctx context.Context, p *desired.Plan) api.Preview 
 func (q *Service) Survey(ctx context.Context) *impact.Evidence {
 	var table *state.Table
 	var running sync.WaitGroup
-	running.Go(func() { table, _ = q.Protection.All(ctx) }) // the gaps name the missing nodes
+	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev.Gaps reports the nodes that do not answer
 	ev := q.Observer.Evidence(ctx)
 	running.Wait()
 	return &impact.Evidence{
@@ -77,7 +77,7 @@ func (q *Service) lint(p *desired.Plan) (out []string) {
 		if !written[f.Policy] || amongPlanWarnings(p, f) {
 			continue
 		}
-		// A port that is open to all clients may be caused by an extra "- ".
+		// A port that is open to all clients is often a typo: an extra "- " in YAML separates the ports from their peers.
 		important := f.Severity != lint.Note || q.opensUnusedPort(p.After.Full, f)
 		if important && len(out) < change.MaxWarnings {
 			out = append(out, f.Brief())

@@ -75,7 +75,8 @@ func proposeAccepted(edges []flow.Edge, view *identity.View, o flow.Options) (ap
 	}
 	o.OpenSilent = true
 	o.ObservedOnly = len(flow.Pools(edges, (*flow.Edge).Allowed)) == 0
-	o.Active = nil // an earlier answer must not widen these rules
+	// Ignore the answers to earlier proposals, also those in the active policies, because they could widen these rules.
+	o.Active = nil
 	o.Answers = nil
 	return flow.Propose(flow.Suggest(edges, view, o))
 }

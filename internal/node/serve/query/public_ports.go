@@ -11,7 +11,8 @@ import (
 )
 
 // opensUnusedPort reports whether a finding is an ingress rule for all peers with a port that no outside client has
-// called. Such a rule may be a mistake, whereas releases before v0.5.0 generated one for a public port.
+// called. Such a rule may be a mistake. If outside clients do call the port, the rule is probably intended: releases
+// before v0.5.0 generated such rules for public ports.
 func (q *Service) opensUnusedPort(set *policy.Set, f lint.Finding) bool {
 	var index int
 	if _, err := fmt.Sscanf(f.Path, "spec.ingress[%d]", &index); err != nil || f.Check != "open-to-everybody" {

@@ -69,38 +69,57 @@ func (q *Service) sendTrace(ctx context.Context, out *api.Trace, view *identity.
 	}
 	out.Steps = traceSteps(q.Config.Node, traced)
 	remote.finish(ctx, out)
-	local := c.Server.Workload != nil && c.Server.Workload.Local
-	serverTraced := local || remote.node != "" || traced.Backend.IsValid()
-	if !serverTraced {
-		out.Notes = append(out.Notes, untraced(c.Server))
-	}
-	out.Client = resolve.EndName(c.Client)
-	out.ClientIP = c.Client.Addr.String()
-	out.ClientPort = port
-	out.Server = resolve.EndName(c.Server)
-	out.ServerIP = c.Server.Addr.String()
-	out.Protocol = c.Protocol.String()
-	out.Port = c.Port
-	if traced.Unsent != nil {
-		out.Notes = append(out.Notes, fmt.Sprintf("the packet was not sent: %v", traced.Unsent))
-	}
-	if n := traced.Node; n.Fate == firewall.Dropped && !traced.BackendDenied {
-		out.Notes = append(out.Notes,
-			fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
-	}
-	decision := state.At(view).Decide(c)
-	if traced.BackendDenied && decision.Egress.Verdict == policy.Deny { // a draining port
-		decision.Egress = policy.SideDecision{
-			Verdict: policy.Allow,
-			Reason:  "the Service is denied, but has open connections to allowed pods; the node drops new ones",
-		}
-	}
+	describeProbe(out, c, port)
+	out.Notes = append(out.Notes, probeNotes(c.Server, traced, remote.hasRemoteServer())...)
+
+	decision := allowForDraining(state.At(view).Decide(c), traced)
 	egress := decision.Egress.Under(state.ModeOf(c.Client))
 	ingress := decision.Ingress.Under(state.ModeOf(c.Server))
 	compareTrace(out, traced.Node.Fate == firewall.Dropped, egress, ingress, decision)
 	traceBackend(out, state, view, c, traced)
 	q.followBackend(ctx, out, view, c, traced.Backend)
 	return nil
+}
+
+// describeProbe fills in the ends, the protocol and the ports of a trace.
+func describeProbe(out *api.Trace, c policy.Connection, clientPort uint16) {
+	out.Client = resolve.EndName(c.Client)
+	out.ClientIP = c.Client.Addr.String()
+	out.ClientPort = clientPort
+	out.Server = resolve.EndName(c.Server)
+	out.ServerIP = c.Server.Addr.String()
+	out.Protocol = c.Protocol.String()
+	out.Port = c.Port
+}
+
+// probeNotes explains why a trace may end early. remoteServer is set if the server is a workload of another node.
+func probeNotes(server identity.Peer, traced firewall.Traced, remoteServer bool) (notes []string) {
+	localServer := server.Workload != nil && server.Workload.Local
+	serverTraced := localServer || remoteServer || traced.Backend.IsValid()
+	if !serverTraced {
+		notes = append(notes, untraced(server))
+	}
+	if traced.Unsent != nil {
+		notes = append(notes, fmt.Sprintf("the packet was not sent: %v", traced.Unsent))
+	}
+	if n := traced.Node; n.Fate == firewall.Dropped && !traced.BackendDenied {
+		notes = append(notes,
+			fmt.Sprintf("dropped on the node, between the guards, by table %s, chain %s, which is not Bulkhead's", n.Table, n.Chain))
+	}
+	return notes
+}
+
+// allowForDraining adjusts the prediction for a Service port that is draining: policy denies the port, but the client
+// still has open connections through it to allowed pods. The client's rules keep passing such a port, and the node drops
+// new connections instead. The probe is therefore expected to pass the client's rules.
+func allowForDraining(d policy.Decision, traced firewall.Traced) policy.Decision {
+	if traced.BackendDenied && d.Egress.Verdict == policy.Deny {
+		d.Egress = policy.SideDecision{
+			Verdict: policy.Allow,
+			Reason:  "the Service is denied, but has open connections to allowed pods; the node drops new ones",
+		}
+	}
+	return d
 }
 
 // resolveProbe resolves the ends of a probe, and picks addresses of one family.
@@ -131,7 +150,8 @@ func (q *Service) resolveProbe(view *identity.View, r api.TraceRequest, notes *[
 	case !w.Local:
 		return c, api.Errorf(api.NotFound, "%s has no rules on node %s; see bulkhead workloads", r.Client, q.Config.Node)
 	}
-	if c.Protocol.IsICMP() && c.Port != 8 && c.Port != 128 {
+	const echoRequest, echoRequestV6 = 8, 128 // for ICMP, the port is the message type
+	if c.Protocol.IsICMP() && c.Port != echoRequest && c.Port != echoRequestV6 {
 		return c, api.Errorf(api.BadRequest, "%s/%d: a probe is an echo request: ICMP/8 or ICMPv6/128", c.Protocol, c.Port)
 	}
 	client, server, ok := commonFamily(c)

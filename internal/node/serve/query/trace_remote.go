@@ -26,7 +26,7 @@ type remoteTrace struct {
 	node     string   // of the server, if that is a workload of another node
 	backends []string // the other nodes that run backends, if the server is a Service
 	expected dataplane.Expected
-	err      error // why node does not listen
+	err      error // why the server's node could not trace the probe
 }
 
 func (q *Service) newRemoteTrace(view *identity.View, c policy.Connection, p firewall.Probe) *remoteTrace {
@@ -43,12 +43,16 @@ func (q *Service) newRemoteTrace(view *identity.View, c policy.Connection, p fir
 	return t
 }
 
-// announce runs before the probe is sent, so that no node takes it for traffic of the client.
+// hasRemoteServer reports whether the server is a workload of another node.
+func (t *remoteTrace) hasRemoteServer() bool { return t.node != "" }
+
+// announce tells the other nodes to expect the probe, so that they do not record it as real traffic of the client. It
+// runs before the probe is sent.
 func (t *remoteTrace) announce(ctx context.Context, clientPort uint16) {
 	ctx, cancel := context.WithTimeout(ctx, announceWait)
 	defer cancel()
 	t.expected.ClientPort = clientPort
-	if t.node != "" {
+	if t.hasRemoteServer() {
 		_, t.err = t.q.calls.expect.On(ctx, t.node, t.expected)
 	}
 	fanout.Each(ctx, t.backends, func(ctx context.Context, node string) {
@@ -58,7 +62,7 @@ func (t *remoteTrace) announce(ctx context.Context, clientPort uint16) {
 
 // finish replaces the server's steps with those that its node observed.
 func (t *remoteTrace) finish(ctx context.Context, out *api.Trace) {
-	if t.node == "" {
+	if !t.hasRemoteServer() {
 		return
 	}
 	var steps [2]api.TraceStep

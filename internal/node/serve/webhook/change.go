@@ -13,8 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// collectors delete objects in bulk. They do not show warnings, and previews would delay the deletion of a namespace.
-var collectors = []string{
+// bulkDeleters are users that delete objects in bulk. They show no warnings, and previews would delay the deletion of a
+// namespace.
+var bulkDeleters = []string{
 	"system:kube-controller-manager",
 	"system:serviceaccount:kube-system:namespace-controller",
 	"system:serviceaccount:kube-system:generic-garbage-collector",
@@ -34,7 +35,7 @@ func readChange(r *admissionv1.AdmissionRequest) (*request, error) {
 	}
 	kind := live.Kind(r.Resource.Resource)
 	relevant := kind == live.Namespaces || kind.HoldsPolicies()
-	if !relevant || r.SubResource != "" || slices.Contains(collectors, r.UserInfo.Username) {
+	if !relevant || r.SubResource != "" || slices.Contains(bulkDeleters, r.UserInfo.Username) {
 		return nil, nil
 	}
 	before, err := readObject(kind, r.OldObject.Raw)

@@ -22,7 +22,7 @@ const (
 	reachabilityWebhook = "reachability.preview.bulkhead.dev"
 	reachabilityLabel   = "bulkhead.dev/reachability"
 	reachedWarning      = "the API server reached Bulkhead's webhook"
-	// maxMissed is the number of consecutive failures that are reported. Fewer occur while daemons start.
+	// maxMissed is the number of consecutive failures that causes a warning. A few are normal while daemons start.
 	maxMissed = 4
 )
 
@@ -33,7 +33,7 @@ func (w *Webhook) reachable(ctx context.Context) bool {
 	defer cancel()
 	namespace, name := w.objectName()
 	if !w.hasReachabilityWebhook(ctx, name) {
-		return true // an earlier chart
+		return true // the chart of an earlier release has no such webhook
 	}
 	metadata := map[string]any{"name": name, "labels": map[string]string{reachabilityLabel: "true"}}
 	request, err := w.kubernetes.Client().Build(restclient.Request{

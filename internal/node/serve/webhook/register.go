@@ -19,8 +19,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
-// The chart creates an empty Secret and a ValidatingWebhookConfiguration without a certificate, so that it renders the
-// same text every time and deletes both. The elected daemon fills them in, and every daemon watches the Secret.
+// The chart creates an empty Secret and a ValidatingWebhookConfiguration without a certificate. That way its output is
+// the same on every run, and uninstalling it deletes both objects. The elected daemon fills them in, and every daemon
+// watches the Secret.
 
 const (
 	// registerEvery is the interval at which the elected daemon verifies both objects.

@@ -11,14 +11,14 @@ import (
 )
 
 const (
-	// surveyWait limits how long previews wait for other nodes, from the start of a survey. Later ones use the edges
-	// that gossip has replicated.
+	// surveyWait limits how long previews wait for other nodes, from the start of a survey. After that, they use the
+	// previous survey and the edges that gossip has replicated.
 	surveyWait = time.Second
 	// surveyReuse is how long the result of a survey is used, so that applying many objects queries each node once.
 	surveyReuse = 2 * time.Second
 )
 
-// surveys shares one query of all nodes between the previews of a moment.
+// surveys lets previews that run at about the same time share one query of all nodes.
 type surveys struct {
 	collect  func(context.Context) *impact.Evidence
 	requests chan *survey // size 1

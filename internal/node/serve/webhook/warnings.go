@@ -89,7 +89,8 @@ func (w *Webhook) plan(p *change.Plan, c *request) (shadow bool) {
 }
 
 // effects describes what a plan does to the edges that the author of a change may see. It omits the deciding rules and
-// the causes of an incomplete preview, which can name objects of other namespaces.
+// the causes of an incomplete preview, which can name objects of other namespaces. would is the phrase that precedes
+// "deny" or "allow" in each warning.
 func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would string) []string {
 	if len(p.Diff)+len(p.Result.Modes) == 0 {
 		return nil
@@ -103,7 +104,7 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 		out = append(out, "this preview is incomplete: the connections of some nodes are not fully known; "+previewHint)
 	}
 	evidence := w.query.Evidence(survey)
-	evidence.Unread = nil // it names nodes
+	evidence.Unread = nil // it names nodes, which the author may not be allowed to see
 	shown := impact.Of(p, evidence, c.namespace())
 	newDenials := slices.DeleteFunc(shown.Denies, func(r api.PreviewRow) bool { return r.Already })
 	denied := w.edges(shown.Breaks, would+" deny %s")
