@@ -17,7 +17,8 @@ import (
 const (
 	// alertKey is the key prefix of a shared alert.
 	alertKey = "@alert "
-	// sharedAlertsEvery is the interval at which changed alerts are shared: several times before an alert is sent.
+	// sharedAlertsEvery is the interval at which changed alerts are shared. It is short, so that nodes can exchange an
+	// alert several times before it is delivered.
 	sharedAlertsEvery = 200 * time.Millisecond
 	// maxSharedAlert limits the bytes of a shared alert.
 	maxSharedAlert = 16 << 10

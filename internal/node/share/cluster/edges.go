@@ -118,7 +118,7 @@ func (s *ownEdges) queue(changed []flow.Edge, removed []flow.Key) {
 		id := changed[i].Key.ID()
 		delete(s.gone, id)
 		if changed[i].Unanswered() && changed[i].AtClient.Heard != 0 {
-			// Do not publish a scan between local workloads, because it would displace real edges.
+			// Both ends are local and no server answered, as in a port scan. Such edges would displace real ones.
 			delete(s.due, id)
 			if _, published := s.shared[id]; published {
 				s.gone[id] = true

@@ -53,8 +53,8 @@ const (
 	maxLabelText     = 512 // bytes of a key or value; Kubernetes allows 317 and 63, and OCI runtimes have no limit
 )
 
-// spaceName is the label that every namespace has.
-const spaceName = "kubernetes.io/metadata.name"
+// namespaceNameLabel is the label that every namespace has.
+const namespaceNameLabel = "kubernetes.io/metadata.name"
 
 // endpointCodec gives equal workloads equal encodings.
 var endpointCodec = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 4, MaxArrayElements: maxEndpointPorts, MaxMapPairs: attach.MaxLabels})
@@ -71,9 +71,9 @@ func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 		Operated:  w.Operated,
 		Account:   w.ServiceAccount.String(),
 	}
-	delete(e.Space, spaceName)
+	delete(e.Space, namespaceNameLabel)
 	for _, a := range w.Addrs {
-		if shared(a) && len(e.Addrs) < maxEndpointAddrs {
+		if isClusterWide(a) && len(e.Addrs) < maxEndpointAddrs {
 			e.Addrs = append(e.Addrs, a.AsSlice())
 		}
 	}
@@ -101,8 +101,8 @@ func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 	return endpointCodec.Marshal(&e)
 }
 
-// shared reports whether an address has the same meaning on every node, unlike a link-local one.
-func shared(a netip.Addr) bool {
+// isClusterWide reports whether an address has the same meaning on every node, unlike a link-local one.
+func isClusterWide(a netip.Addr) bool {
 	local := a.IsLinkLocalUnicast() || a.IsLoopback()
 	unicast := a.IsValid() && !a.IsUnspecified() && !a.IsMulticast()
 	return unicast && !local
@@ -134,7 +134,7 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 		w.NamespaceLabels = e.Space
 	}
 	for _, raw := range e.Addrs {
-		a, _ := netip.AddrFromSlice(raw) // was checked
+		a, _ := netip.AddrFromSlice(raw) // check has validated it
 		w.Addrs = append(w.Addrs, a)
 	}
 	for _, p := range e.Ports {
@@ -195,7 +195,7 @@ func (e *endpoint) check(key string) error {
 		return fmt.Errorf("%d addresses, limit %d", len(e.Addrs), maxEndpointAddrs)
 	}
 	for _, raw := range e.Addrs {
-		if a, ok := netip.AddrFromSlice(raw); !ok || !shared(a) || a != identity.Normal(a) {
+		if a, ok := netip.AddrFromSlice(raw); !ok || !isClusterWide(a) || a != identity.Normal(a) {
 			return fmt.Errorf("address %x: not a workload address", raw)
 		}
 	}

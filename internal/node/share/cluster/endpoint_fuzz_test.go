@@ -25,7 +25,7 @@ func FuzzEndpoint(f *testing.F) {
 			return
 		}
 		for _, a := range w.Addrs {
-			if !shared(a) || a != identity.Normal(a) {
+			if !isClusterWide(a) || a != identity.Normal(a) {
 				t.Fatalf("address %v", a)
 			}
 		}

@@ -14,9 +14,10 @@ import (
 
 func someEndpoint() identity.Workload {
 	return identity.Workload{ID: "c1", Namespace: "shop", Name: "web-1", Labels: identity.Labels{"app": "web"},
-		NamespaceLabels: identity.Labels{spaceName: "shop", "team": "a"}, Service: identity.Service{Namespace: "shop", Name: "web"},
-		Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.2"), netip.MustParseAddr("fd00::2"), netip.MustParseAddr("fe80::2")},
-		Ports: []identity.ContainerPort{{Name: "http", Protocol: identity.TCP, Port: 80}}, Local: true}
+		NamespaceLabels: identity.Labels{namespaceNameLabel: "shop", "team": "a"},
+		Service:         identity.Service{Namespace: "shop", Name: "web"},
+		Addrs:           []netip.Addr{netip.MustParseAddr("10.1.0.2"), netip.MustParseAddr("fd00::2"), netip.MustParseAddr("fe80::2")},
+		Ports:           []identity.ContainerPort{{Name: "http", Protocol: identity.TCP, Port: 80}}, Local: true}
 }
 
 // TestEndpoint: what another node reads is what this one wrote, less what means something here only.

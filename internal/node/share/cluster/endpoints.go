@@ -79,8 +79,8 @@ func (c *Member) receiveEndpoint(view *identity.View, owner, key string) bool {
 	}
 	w = c.named(w)
 	w.Addrs = c.claims.grant(owner, key, &w)
-	// The owner of an address is the workload that this node received last. Remote times are not used, because other
-	// clocks may be hours off.
+	// If two workloads have the same address, the one with the later Since owns it. Since is set to the time of receipt,
+	// because the clocks of other nodes may be hours off.
 	w.Since = c.now()
 	w.Adopted = true // only its own node knows when it started
 	if old := view.Workload(id); old != nil && slices.Equal(old.Addrs, w.Addrs) {

@@ -56,8 +56,9 @@ func (c *Member) archiveDeparted() {
 	c.observer.Merge(decodeEdges(c.departures.take(), c.observer, c.log))
 }
 
-// archiveAbsent archives the edges of nodes that are down, except those that a peer has: a peer that never met
-// a node does not accept its signed state.
+// archiveAbsent archives the edges of nodes that are down, so that a peer can fetch them. A peer that never met a node
+// does not accept its signed state, so the archive is the only way to pass its edges on. except lists the nodes whose
+// edges the peer already has.
 func (c *Member) archiveAbsent(except []string) {
 	d := &c.departures
 	d.archiving.Lock()

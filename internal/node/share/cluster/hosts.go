@@ -52,7 +52,7 @@ func decodeHost(value []byte) (h host, err error) {
 	if err := endpointCodec.Unmarshal(value, &e); err != nil {
 		return h, err
 	}
-	if a, _ := netip.AddrFromSlice(e.Addr); shared(a) {
+	if a, _ := netip.AddrFromSlice(e.Addr); isClusterWide(a) {
 		h.addr = a.Unmap()
 	}
 	for _, raw := range e.Gateways[:min(len(e.Gateways), maxGateways)] {
@@ -65,7 +65,8 @@ func decodeHost(value []byte) (h host, err error) {
 
 // withoutHostLocal returns a local workload without the addresses that other members cannot reach. These are private
 // addresses on Docker's bridges, or behind a gateway that another member uses too. It also records the gateways.
-// Only gateways among nodeAddrs count: members that share a router share its network.
+// A gateway counts only if it is one of nodeAddrs. Any other gateway is a router, and members behind the same router can
+// reach each other's workloads.
 func (h *hosts) withoutHostLocal(w *identity.Workload, r store.Workload, nodeAddrs []netip.Addr) *identity.Workload {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -27,7 +27,7 @@ type journal struct {
 	dirty chan struct{} // size 1: the state has unsaved changes
 
 	mu        sync.Mutex // held during a write
-	remaining int        // bytes left; if there are none, the next write is a snapshot
+	remaining int        // how many more bytes of increments may be written before the next snapshot
 }
 
 // markDirty schedules a write of the cluster state.
@@ -62,7 +62,7 @@ func (j *journal) write(state *gossip.State, whole bool) bool {
 	defer j.mu.Unlock()
 	covered, err := j.acknowledgedWrites(state)
 	if err != nil {
-		j.log.Error("writes to the cluster not read back", "err", err) // they stay
+		j.log.Error("writes to the cluster not read back", "err", err) // they remain in the store until a later write
 	}
 	var data []byte
 	if whole || j.remaining <= 0 {

@@ -78,7 +78,7 @@ func receiveNodeState(b *testing.B, to *gossip.State, n, many int) {
 		value, err := encodeEndpoint(&identity.Workload{
 			Namespace: "shop", Name: fmt.Sprintf("%s-6f8d9c5b7-%05x", service, id), Service: identity.Service{Namespace: "shop", Name: service},
 			Labels:          identity.Labels{"app.kubernetes.io/name": service, "app.kubernetes.io/part-of": "shop", "pod-template-hash": "6f8d9c5b7"},
-			NamespaceLabels: identity.Labels{spaceName: "shop", "team": "checkout"},
+			NamespaceLabels: identity.Labels{namespaceNameLabel: "shop", "team": "checkout"},
 			Addrs:           []netip.Addr{netip.AddrFrom4([4]byte{10, byte(n >> 4), byte(n<<4 | i>>8), byte(i)})},
 			Ports:           []identity.ContainerPort{{Name: "http", Protocol: identity.TCP, Port: 8080}, {Name: "metrics", Protocol: identity.TCP, Port: 9090}},
 		})

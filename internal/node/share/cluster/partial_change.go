@@ -13,7 +13,7 @@ import (
 const (
 	// classChange is the class of these replicated keys: node → list of writeTime.
 	classChange = "change"
-	// maxGrouped limits the parts of a change that is kept whole: 10,000 have half a MiB.
+	// maxGrouped limits the parts of a change that receivers apply together. A list of 10,000 parts takes half a MiB.
 	maxGrouped = 10_000
 	// partialWait limits how long parts wait for the others.
 	partialWait = 2 * time.Second

@@ -27,8 +27,8 @@ func (c *Member) onAlarm(a gossip.Alarm) {
 	c.clusterAlarm(a)
 }
 
-// isReplaced reports whether the member of that name is dead, and since its death the Node object was created or the
-// chart has excluded the node and included it again.
+// isReplaced reports whether a dead member has been replaced by a machine of the same name. That is so if its Node
+// object was created after its death, or if the chart has excluded the node and now includes it again.
 func (c *Member) isReplaced(node string) bool {
 	created := c.kubernetes.NodeCreated(node)
 	m := c.member(node)

@@ -132,7 +132,8 @@ func (c *Member) onActive(ctx context.Context, _ string, q activeRequest) (activ
 // missingWrites lists the writes that are not active here. A superseded write counts as active if its successor is.
 func (c *Member) missingWrites(list []writeTime) activeResponse {
 	a := activeResponse{Generation: c.desired.Snapshot().Generation}
-	// The masks of a switch change nothing here, and applying them may have to wait for another change.
+	// If the writes include the emergency switch, a mode record counts as active once the current modes agree with it.
+	// Such masks change no mode here, and applying them formally may have to wait for another change.
 	switched := slices.ContainsFunc(list, func(w writeTime) bool { return w.Class == desired.ClassSwitch })
 	isActive := func(rec gossip.Record) bool { return c.rollout.isActive(rec) || (switched && c.desired.Reflects(rec)) }
 	for i, w := range list {

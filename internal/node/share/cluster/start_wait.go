@@ -69,7 +69,7 @@ type start struct {
 }
 
 // NotifyNodes sends a new workload to the nodes of its peers. before is the generation of the index before it was
-// added. wait waits for their replies, at most startWait.
+// added. The returned function waits for their replies, for at most the configured startWait.
 func (c *Member) NotifyNodes(w dataplane.Workload, before uint64) (wait func(context.Context)) {
 	if c == nil || c.settings.StartWait == 0 {
 		return func(context.Context) {}

@@ -29,8 +29,8 @@ type edgesResponse struct {
 	Report   observe.Report
 }
 
-// Survey fetches the current edges and a report from every other node. The report of a node that does not
-// respond consists of a gap.
+// Survey fetches the current edges and a report from every other node. For a node that does not respond, the
+// report has only an entry in Gaps that says why.
 func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	if c == nil {
 		return nil

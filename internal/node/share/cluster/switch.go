@@ -12,7 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rpc"
 )
 
-// maskDelay is how long a node leaves writing the masks of the switch to the node that changed it.
+// maskDelay is how long a node waits before it writes missing masks (see [desired.Masks]). The node that changed the
+// emergency switch normally writes them, and its records should have time to arrive.
 const maskDelay = time.Second
 
 func isSwitch(rec gossip.Record) bool { return rec.ID() == desired.SwitchID }
@@ -59,7 +60,8 @@ func (c *Member) routineSwitch(ctx context.Context) error {
 	}
 }
 
-// writeMasks covers or uncovers the modes that the node that changed the switch did not have.
+// writeMasks brings the masks in line with the emergency switch. The node that changed the switch could do that only
+// for the mode records that it had received.
 func (c *Member) writeMasks() {
 	list := desired.Masks(c.State, nil)
 	if len(list) == 0 {

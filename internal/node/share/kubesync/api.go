@@ -30,8 +30,8 @@ import (
 )
 
 const (
-	// apiWait limits how long the start waits for the API server, and an ADD for its pod object. Cached objects apply
-	// meanwhile.
+	// apiWait limits how long the daemon waits for the API server at its start, and how long a CNI ADD waits for its pod
+	// object. Cached objects apply meanwhile.
 	apiWait = 5 * time.Second
 	// apiStoreEvery is the interval at which objects are cached in the store.
 	apiStoreEvery = time.Second

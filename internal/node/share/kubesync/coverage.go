@@ -42,8 +42,8 @@ func (k *API) routineCoverage(ctx context.Context) {
 	}
 }
 
-// updateCoverage reports whether the view is complete, and notifies the dataplane if so. A complete cache counts if
-// the API server cannot refresh it.
+// updateCoverage reports whether the view is complete, and notifies the dataplane if so. If the API server is
+// unreachable, a cache that was complete when it was stored counts as a complete view.
 func (k *API) updateCoverage() bool {
 	s := k.source.Status()
 	k.mu.Lock()
@@ -62,8 +62,8 @@ func (k *API) updateCoverage() bool {
 	return complete
 }
 
-// putObjects caches objects. The cache is marked as partial before its first object is written, and until the last
-// one of a complete view is.
+// putObjects writes objects to the cache. The partial mark is set before objects are written and cleared afterwards, so
+// that a crash never leaves an incomplete cache that is marked as complete.
 func (k *API) putObjects(objects map[string][]byte, partial bool) error {
 	if partial {
 		if err := k.markCache(true); err != nil {

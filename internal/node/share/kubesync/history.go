@@ -49,7 +49,8 @@ func (k *API) History(ctx context.Context) api.ObjectHistory {
 	return out
 }
 
-// record adds a mirrored plan. A difference that a list reveals has an unknown time and order, so the history restarts.
+// record adds the edits of a mirrored plan. If one of them was discovered by listing objects instead of by a watch
+// event, its time and order are unknown. The history is then discarded and starts again.
 func (h *history) record(p *desired.Plan, objects map[string]*live.Object, now time.Time) {
 	policies, modes := p.ObjectEdits()
 	keys := map[string]bool{}

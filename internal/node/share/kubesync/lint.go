@@ -80,7 +80,8 @@ func (k *API) takeLintDue() bool {
 	return true
 }
 
-// findTypos returns the first finding of each policy, by objectKey: in full, and as the users of its namespace may read it.
+// findTypos returns the first finding of each policy, by objectKey. full has the complete texts. visible has the texts
+// for the users of the policy's namespace, which reveal nothing about other namespaces.
 func findTypos(set *policy.Set, refs map[string]store.PolicyRef, view *identity.View) (full, visible map[string]string) {
 	full = map[string]string{}
 	visible = map[string]string{}

@@ -29,7 +29,8 @@ func (k *API) hasPolicies() bool {
 	return len(k.policies) == 0 && !k.applying
 }
 
-// routineNode lets the daemon become ready once it has the policies, and then removes the startup taint.
+// routineNode lets the daemon become ready once it has the policies. It then watches the node until ctx ends, and removes
+// the startup taint whenever the daemon is ready.
 func (k *API) routineNode(ctx context.Context) {
 	if !k.gatesNode() {
 		return

@@ -135,7 +135,8 @@ func (k *API) namesOf(kind live.Kind) []string {
 	return out
 }
 
-// use applies changed objects to the index and the workloads. For versions, see [Inventory.publish].
+// use applies changed objects to the index and the workloads. versions are the old and the new version of the object if
+// only one has changed; see [Inventory.publish].
 func (k *API) use(kind live.Kind, versions ...*knownObject) {
 	k.inventory.publish(kind, versions...)
 	k.mu.Lock()
@@ -145,7 +146,7 @@ func (k *API) use(kind live.Kind, versions ...*knownObject) {
 	k.dataplane.ReconcilePeers(string(kind))
 }
 
-// describe adds the namespaces, nodes and Services of the API server.
+// describe adds the namespaces, nodes and Services of the API server to the given maps.
 func (k *API) describe(namespaces map[string]identity.Labels, nodes map[string]identity.NodeInfo,
 	services map[string]identity.KubeService) {
 	if k == nil {
@@ -153,7 +154,7 @@ func (k *API) describe(namespaces map[string]identity.Labels, nodes map[string]i
 	}
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	behind := map[string][]identity.Endpoint{}
+	endpointsByService := map[string][]identity.Endpoint{}
 	for _, key := range slices.Sorted(maps.Keys(k.objects)) {
 		switch o := k.objects[key]; o.Kind {
 		case live.Namespaces:
@@ -164,10 +165,10 @@ func (k *API) describe(namespaces map[string]identity.Labels, nodes map[string]i
 			services[live.Key(o.Namespace, o.Name)] = *o.Service
 		case live.EndpointSlices:
 			key := live.Key(o.Namespace, o.Endpoints.Service)
-			behind[key] = append(behind[key], o.Endpoints.List...)
+			endpointsByService[key] = append(endpointsByService[key], o.Endpoints.List...)
 		}
 	}
-	for key, list := range behind {
+	for key, list := range endpointsByService {
 		if s, known := services[key]; known && len(s.Selector) == 0 {
 			s.Endpoints = list
 			services[key] = s

@@ -20,7 +20,7 @@ const (
 	apiSettle = 10 * time.Second
 )
 
-// queue queues changed policies, and marks them for the cache.
+// queue is like enqueue, and also schedules the changed policies to be written to the cache. A nil object is a deletion.
 func (k *API) queue(changed map[string]*live.Object) {
 	k.mu.Lock()
 	for key, o := range changed {

@@ -20,7 +20,7 @@ type postedEvents struct {
 	dirty    bool
 }
 
-// load ignores errors, as save does: they only cause a repeated request.
+// load reads the stored hashes. Like save, it ignores errors, because at worst an Event is posted again.
 func (p *postedEvents) load(s *store.Store) {
 	_ = store.ReadValue(s, store.PostedEvents, &p.hashes)
 	p.previous = map[uint64]bool{}

@@ -51,8 +51,8 @@ func (k *API) Status() *api.Kubernetes {
 	return out
 }
 
-// written are the resources that the daemon writes. It watches those of live.Kinds.
-var written = []string{
+// writtenResources are the resources that the daemon writes. It watches those of live.Kinds.
+var writtenResources = []string{
 	"events",
 	live.Policies.String() + "/status",
 	"globalpolicies.bulkhead.dev/status",
@@ -74,7 +74,7 @@ func (k *API) readAccess(out telemetry.Emit) {
 		resource, _, _ := strings.Cut(text, ":")
 		refused[resource] = true
 	}
-	for _, resource := range written {
+	for _, resource := range writtenResources {
 		out(telemetry.Bool(!refused[resource]), resource)
 	}
 	for _, kind := range live.Kinds() {

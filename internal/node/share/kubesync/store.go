@@ -32,7 +32,7 @@ func (k *API) routineStore(ctx context.Context) {
 // storeLaterLocked queues an object for the cache. Nil data deletes it.
 func (k *API) storeLaterLocked(key string, data []byte) {
 	k.unstored[key] = data
-	if len(k.unstored) == apiStoreBatch { // not >=: a failed write is retried by the timer
+	if len(k.unstored) == apiStoreBatch { // wake only once per batch; after a failed write, the timer retries
 		routine.Wake(k.batchFull)
 	}
 }
@@ -82,15 +82,15 @@ func (k *API) Restore(byRef map[store.PolicyRef]desired.Policy) error {
 				pods++
 			}
 			k.record(o)
-			clear(k.unstored) // the object comes from the store
+			clear(k.unstored) // record has queued the object for the cache, but it is stored already
 		}
 	})
 	k.restorePolicies(byRef, policies)
 	return errors.Join(err, k.restoreCoverage())
 }
 
-// beforeRestoredPod limits the temporary memory of a restore. Namespaces precede pods in the store; if they were
-// published later, every pod would be copied.
+// beforeRestoredPod is called before each pod is restored, to limit temporary memory. Before the first pod it publishes
+// the labels of the Namespaces, which precede pods in the store. Publishing them later would make the index copy every pod.
 func (k *API) beforeRestoredPod(number int) {
 	if number == 0 {
 		namespaces := map[string]identity.Labels{}
