@@ -59,7 +59,8 @@ func (e Edit) Apply(text string) (string, error) {
 	return policyedit.Add(text, key.Kind, key.Namespace, key.Name, e.Direction, string(rules))
 }
 
-// keyIn returns the key under which a text has a policy. A file may leave the namespace to kubectl or Helm.
+// keyIn returns the key under which a text has a policy. A file may omit the namespace and leave it to kubectl or Helm,
+// and the policy is then found under the default namespace. The empty edit only tests whether the key is found.
 func keyIn(text string, key policy.Key) policy.Key {
 	if _, err := policyedit.Add(text, key.Kind, key.Namespace, key.Name, "ingress", ""); errors.Is(err, policyedit.ErrNotFound) {
 		key.Namespace = policy.DefaultNamespace
@@ -148,7 +149,8 @@ func (p *Planner) selector(w *identity.Workload) metav1.LabelSelector {
 // notInName matches what the name of a Kubernetes object cannot contain.
 var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 
-// target returns, without rules, a policy that selects only the service of w, or else a new one.
+// target returns the policy that receives the rule, without its rules. It prefers an existing policy that selects only
+// the service of w, and otherwise creates one. nativeOnly excludes Kubernetes NetworkPolicies.
 func (p *Planner) target(w *identity.Workload, d policy.Direction, nativeOnly bool) policy.Policy {
 	for _, own := range p.Set.Selecting(w, d) {
 		suitable := own.Kind == policy.KindPolicy || (own.Kind == policy.KindNetworkPolicy && !nativeOnly)

@@ -122,7 +122,8 @@ func (f *aggregator) add(row *api.Edge) error {
 	}
 	if i, known := f.index[e.Key]; known {
 		old := &f.Edges[i]
-		e.AtServer.Allowed += old.AtServer.Allowed // Merge keeps the larger counts
+		// Merge keeps the larger of two counts instead of adding them, so put the sums into e first.
+		e.AtServer.Allowed += old.AtServer.Allowed
 		e.AtServer.Denied += old.AtServer.Denied
 		old.Merge(&e)
 	} else {

@@ -88,7 +88,8 @@ func members(names []string) (out flow.Earliest[flow.Member]) {
 	return out
 }
 
-// find resolves the names that depend on the other end, "node" and "world", and those that only a suite accepts.
+// find resolves an end by the naming rules of test suites. That covers "node" and "world", whose addresses depend on
+// the other end of the edge, and other names that the daemon does not accept.
 func find(c *suite.Cluster, name string, otherEnd []identity.Peer) (out []identity.Peer) {
 	var others []suite.Member
 	for _, p := range otherEnd {

@@ -5,7 +5,9 @@ import (
 	"slices"
 )
 
-// constant returns the alternatives that match everything, or those that match nothing.
+// A selector is represented as a list of alternatives. It matches if any of these terms matches.
+
+// constant returns alternatives that match everything (one empty term) or nothing (no term).
 func constant(matches bool) []term {
 	if matches {
 		return []term{nil}
@@ -37,7 +39,8 @@ func requirements(terms []term) (n int) {
 	return n
 }
 
-// either returns the alternatives of a disjunction. It merges values of one label.
+// either returns the alternatives of a disjunction. If both sides only list values of the same label, it merges them
+// into one requirement.
 func either(a, b []term) ([]term, error) {
 	if isSingleIn(a) && isSingleIn(b) {
 		left := a[0][0]

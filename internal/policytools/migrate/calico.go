@@ -33,7 +33,8 @@ func (c *Converter) convertCalico(o *object) {
 		if isolated {
 			continue
 		}
-		for _, t := range subjects { // no rule isolates all subjects, so a document without rules does
+		// No converted rule isolates all subjects, so emit a document without rules that does.
+		for _, t := range subjects {
 			o.emit(target{subject: t, priority: firstSlot(o) / 2, isolate: true}, dir)
 		}
 	}
@@ -71,13 +72,13 @@ func (c *Converter) calicoSubjects(spec value) []term {
 		v.invalid("only a GlobalNetworkPolicy has this field")
 	}
 	selector := spec.get("selector")
-	hosts := spec.get("applyOnForward").boolean() || len(c.hostEndpoints(terms)) > 0 || slices.ContainsFunc(terms, selectsNodes)
-	pods := slices.ContainsFunc(terms, func(t term) bool { return t.matches(nil) || t.needsNamespace() })
-	hostOnly := spec.get("doNotTrack").boolean() || spec.get("preDNAT").boolean() || (hosts && !pods)
+	mayMatchHosts := spec.get("applyOnForward").boolean() || len(c.hostEndpoints(terms)) > 0 || slices.ContainsFunc(terms, selectsNodes)
+	mayMatchPods := slices.ContainsFunc(terms, func(t term) bool { return t.matches(nil) || t.needsNamespace() })
+	hostOnly := spec.get("doNotTrack").boolean() || spec.get("preDNAT").boolean() || (mayMatchHosts && !mayMatchPods)
 	switch {
 	case hostOnly:
 		selector.report(NotConvertible, hostPolicy)
-	case hosts:
+	case mayMatchHosts:
 		selector.report(Exact, "converted for pods only; the host endpoints that it selects need a host firewall")
 	}
 	return podSubjects(selector, terms)

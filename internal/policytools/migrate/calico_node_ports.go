@@ -61,8 +61,8 @@ func reportNodePort(o *object, call policy.Connection, b policy.BackendDecision)
 	o.root.get("spec").get("egress").report(status, format, call.Server.Addr, verb, call.Client, b.Server, call.Port)
 }
 
-// ownNodeCalls lists the calls of pods to the node ports and host ports of their nodes. One pod stands for all of its
-// service whose nodes have the same ports and are in the same ranges.
+// ownNodeCalls lists the calls of pods to the node ports and host ports of their own nodes. Nodes that have the same
+// ports and whose addresses are in the same ranges form a class. Only one pod is listed for each service and class.
 func ownNodeCalls(view *identity.View, ranges []netip.Prefix) (out []policy.Connection) {
 	type class struct {
 		service identity.Service

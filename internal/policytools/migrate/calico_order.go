@@ -15,7 +15,8 @@ import (
 const (
 	// kubernetesOrder is the order that Calico gives to Kubernetes NetworkPolicies.
 	kubernetesOrder = 1000
-	// lastEarlyPriority leaves room for increases before the priority of NetworkPolicies.
+	// lastEarlyPriority is the highest starting priority of a policy that must precede NetworkPolicies. The gap up to
+	// their priority leaves room for the increases described above.
 	lastEarlyPriority = 900
 )
 

@@ -203,6 +203,7 @@ func (r ruleContext) calicoICMP(rule value, protocol identity.Protocol) []policy
 	if !not.filled() {
 		return subtract(protocol, spans, nil)
 	}
+	// A negated code cannot be expressed. Either the whole exclusion is ignored, or its whole type is excluded.
 	if code := not.get("code"); code.present() && r.ignore(code, "ICMP codes are not supported") {
 		return subtract(protocol, spans, nil)
 	}

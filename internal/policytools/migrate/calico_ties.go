@@ -119,7 +119,7 @@ func (r ruleContext) precedesKubernetes(o *object) bool {
 			"so their names and the version of Calico decide whether they precede a Deny; %s", advice)
 		return true
 	}
-	var earlier, later *object
+	var earlier, later *object // NetworkPolicies for the same pods that Calico evaluates before and after o
 	for _, k := range r.context["NetworkPolicy"] {
 		spec := k.root.get("spec")
 		subject := append(inNamespace(k.Namespace), labelsTerm(spec.get("podSelector").get("matchLabels").textMap())...)
@@ -138,5 +138,6 @@ func (r ruleContext) precedesKubernetes(o *object) bool {
 	if earlier != nil && later != nil {
 		v.report(Stricter, "Calico evaluates this policy between the Kubernetes %s and %s; %s", earlier.Key(), later.Key(), advice)
 	}
-	return earlier == nil || later != nil
+	followsAll := earlier != nil && later == nil
+	return !followsAll
 }

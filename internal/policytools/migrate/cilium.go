@@ -129,7 +129,7 @@ func (r ruleContext) ciliumRemote(v value) ciliumRemote {
 		if list.filled() {
 			remote.lists = append(remote.lists, prefix+kind)
 		} else if list.present() && kind != "Groups" && kind != "Services" && kind != "FQDNs" {
-			remote.selectsNothing = true // an explicitly empty list of the other kinds selects nothing
+			remote.selectsNothing = true // Cilium ignores an empty list only for the three kinds above
 		}
 	}
 	v.only(known...)
@@ -148,7 +148,8 @@ func (r ruleContext) ciliumRule(v value) []policy.Rule {
 	remote := r.ciliumRemote(v)
 	peers := remote.peers
 	ports, limited := r.ciliumPorts(v)
-	if len(remote.lists) == 0 && limited { // only ports: all peers. Neither ports nor peers: nothing
+	// A rule with ports but no peers matches all peers. A rule with neither matches nothing.
+	if len(remote.lists) == 0 && limited {
 		peers = everyone()
 	}
 	auth := v.get("authentication").only("mode")

@@ -46,7 +46,8 @@ func (r ruleContext) ciliumEntity(v value, name string) []policy.Peer {
 	switch name {
 	case "all":
 		return everyone()
-	case "world": // not network: world, which excludes metadata servers and, at ingress, includes nodes
+	case "world":
+		// The native peer "network: world" is not equivalent: it excludes metadata servers, and includes nodes at ingress.
 		return blockPeers(identity.Everything, nil, true)
 	case "world-ipv4":
 		return blockPeers(identity.Everything[:1], nil, true)
@@ -214,7 +215,7 @@ func ciliumFQDN(v value) []policy.Peer {
 		v.report(Stricter, "DNS names need at least two labels; this name is not allowed")
 		return nil
 	case strings.HasPrefix(name, "*."):
-		name = "?" + name
+		name = "?" + name // a native leading "*." would match several labels
 	}
 	return []policy.Peer{{DNSName: repeatedStars.ReplaceAllString(name, "*")}}
 }

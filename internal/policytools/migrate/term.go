@@ -112,11 +112,11 @@ func (t term) forPods() (term, bool) {
 		_, known := fixed[r.key]
 		emptyList := r.op == opIn && len(r.values) == 0
 		switch {
-		case known || emptyList: // it is true for all pods of the term, or for none
+		case known || emptyList: // the result is the same for all pods that match, so decide it here
 			if !r.matches(fixed) {
 				return nil, false
 			}
-		case r.op == opExists && everyPodHas(r.key): // likewise
+		case r.op == opExists && everyPodHas(r.key): // always true, unless it is negated
 			if r.not {
 				return nil, false
 			}
@@ -187,7 +187,7 @@ func (r ruleContext) podPeers(v value, t term) []policy.Peer {
 		return nil
 	}
 	pods, namespaces := t.selectors()
-	if v.object.isOwnNamespace(namespaces) { // omit the selector that is implied; a peer needs one of the two
+	if v.object.isOwnNamespace(namespaces) { // omit an implied selector, but never both
 		namespaces = nil
 	} else if pods.Size() == 0 {
 		pods = nil
@@ -195,8 +195,8 @@ func (r ruleContext) podPeers(v value, t term) []policy.Peer {
 	return []policy.Peer{{PodSelector: pods, NamespaceSelector: namespaces}}
 }
 
-// podSubjects returns the terms that can select pods. A subject cannot be approximated: selecting more
-// or fewer pods would both allow and deny more.
+// podSubjects returns the terms that can select pods. A subject cannot be approximated safely. A policy both allows
+// and isolates, so selecting more or fewer pods would make it looser for some traffic and stricter for other traffic.
 func podSubjects(v value, terms []term) []term {
 	var out []term
 	for _, t := range terms {
