@@ -21,7 +21,7 @@ import (
 // namespace, so a policy cannot answer for a service of another one.
 const Annotation = "bulkhead.dev/answers"
 
-// Proxy is the kind of the question whether a service may call future backends.
+// Proxy is the kind of question that asks whether a service may call backends that are added in the future.
 const Proxy = "proxy"
 
 // Answers has the name of a choice for each question ID.

@@ -10,7 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
-// listOrder has the bases in the order in which they are listed.
+// listOrder has the values of api.ProposedRule.Basis in the order in which Describe lists the rules.
 var listOrder = []string{api.BasisWider, api.BasisAccepted, api.BasisInferred, api.BasisClosed, api.BasisObserved}
 
 // Describe returns lines that list what rules do beyond allowing the observed traffic. Wider and accepted rules get a
@@ -60,7 +60,8 @@ func Line(r api.ProposedRule) string {
 	return line + ". " + r.Text
 }
 
-// evidence lists the edges of a rule that allows more than those.
+// evidence lists the connections that led to a rule. It omits them for an observed or accepted rule, which allows only
+// those connections.
 func evidence(r api.ProposedRule) (lines []string) {
 	if r.Basis == api.BasisObserved || r.Basis == api.BasisAccepted {
 		return nil

@@ -14,8 +14,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 )
 
-// plainKeys are the fields that contain keywords, numbers or versions. All other fields are redacted. Several types may use
-// one key, so a value of more than one word counts as a message.
+// plainKeys are the fields that contain keywords, numbers or versions, which are not redacted. Another type may use the same
+// key for free text, so a value of more than one word is redacted like a message.
 var plainKeys = []string{
 	"mode", "kind", "severity", "verdict", "protocol", "version", "commit", "go", "kernel", "state", "direction", "check", "do",
 	"technique", "cause", "runtime", "isolated", "from", "onDeny",
@@ -125,7 +125,7 @@ func (r *Redactor) Redact(key string, v any) any {
 func (r *Redactor) inSentence(s string) string {
 	bare := strings.TrimRight(s, ".:")
 	ordinary := english.MatchString(s) || slices.Contains(r.known, bare)
-	dotted := strings.Count(bare, ".") > 1 // english takes an IPv4 address for a number
+	dotted := strings.Count(bare, ".") > 1 // such as an IPv4 address, which the english pattern mistakes for a number
 	if r.names[bare] || !ordinary || dotted {
 		return r.name(bare) + s[len(bare):]
 	}

@@ -22,13 +22,14 @@ const (
 	pendingBuckets = 1024
 )
 
-// Heartbeat reports that the objects were compared with the learned edges. It is needed because an unchanged object
-// is not written. Every user can read its Lease, so it contains no names.
+// Heartbeat reports when the ServiceGraph objects were last compared with the learned edges. The objects cannot show this,
+// because an unchanged object is not written again. The heartbeat is stored in a Lease that every user can read, so it
+// contains hashes of namespaces instead of their names.
 type Heartbeat struct {
 	At         time.Time
 	ValidFor   time.Duration // the next one is overdue after this time
 	Incomplete bool          // some nodes did not report all of their connections
-	pending    []string      // sorted buckets
+	pending    []string      // the sorted hash buckets of the namespaces with unwritten changes
 }
 
 func bucketOf(namespace string) string {

@@ -39,7 +39,7 @@ func NewFileNames(dir string) (*FileNames, error) {
 		}
 		list, err := policy.ParseAmong(f, data)
 		if err != nil {
-			continue // the file is not overwritten
+			continue // the name of an invalid file stays reserved, so that the file is not overwritten
 		}
 		for _, p := range list {
 			n.fileOf[p.Key()] = filepath.Base(f)

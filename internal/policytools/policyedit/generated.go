@@ -41,8 +41,9 @@ func renameBases(dir string) error {
 	return err
 }
 
-// WriteGenerated writes fresh to path, preserving manual edits, and prints the outcome and a diff to out. name
-// identifies the merge base even if the file was renamed. key is nil if the file is not a policy.
+// WriteGenerated writes the generated text fresh to path, preserving manual edits, and prints the outcome and a diff to
+// out. It also stores fresh under name in generatedFolder, so that the next run finds its merge base even if the user
+// has renamed the file. key is nil if the file is not a policy.
 func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []byte) error {
 	basePath := filepath.Join(filepath.Dir(path), generatedFolder, name+baseSuffix)
 	if err := renameBases(filepath.Dir(basePath)); err != nil {
@@ -76,7 +77,8 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 	case mine != nil:
 		printDiff(out, path, mine, result.text)
 	}
-	if result.unmerged || bytes.Equal(base, fresh) { // with the old base, the next run offers unmerged changes again
+	// If the changes were not merged, the old base is kept, so that the next run offers them again.
+	if result.unmerged || bytes.Equal(base, fresh) {
 		return nil
 	}
 	return WriteFile(basePath, fresh)

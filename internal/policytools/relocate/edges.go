@@ -18,8 +18,8 @@ type Learned struct {
 	Targets  []string              // the new namespaces and projects, sorted
 }
 
-// Edges returns the edges of the source environment as edges of the target. It omits those that end in the target
-// already, so that nothing connects the two. describe returns what is known of a service, or nil.
+// Edges returns the edges of the source environment as edges of the target environment. It omits edges that already have
+// an end in the target, so that no edge connects the two environments. describe returns what is known of a service, or nil.
 func (m Map) Edges(edges []flow.Edge, describe func(identity.Service) *identity.Remembered) (Learned, error) {
 	projectOf := func(s identity.Service) string {
 		if r := describe(s); r != nil {
@@ -27,7 +27,7 @@ func (m Map) Edges(edges []flow.Edge, describe func(identity.Service) *identity.
 		}
 		return ""
 	}
-	input := newPlaces()
+	input := newInputNames()
 	for i := range edges {
 		for _, end := range []flow.End{edges[i].Client, edges[i].Server} {
 			if end.Kind == identity.Pod {
@@ -56,7 +56,7 @@ type edgeMapper struct {
 	*mapper
 	describe  func(identity.Service) *identity.Remembered
 	projectOf func(identity.Service) string
-	services  map[identity.Service]bool // that are in out
+	services  map[identity.Service]bool // the services that were already added to out.Services
 	out       Learned
 }
 

@@ -16,12 +16,16 @@ import (
 
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
-// Policies returns the policies of the target environment, which do not admit the source. For a shared service that names
-// the source as a peer, it returns a second policy with the same rules for the target. The first is omitted, so that
-// applying the result reverts no later edit of it. If the source is implicit, the list is one application, and its
-// cluster-wide objects are kept. The notes name what cannot be mapped.
+// Policies maps the policies of the source environment to the target environment. The mapped policies do not admit
+// connections from the source. The notes describe what cannot be mapped.
+//
+// If the policy of a shared service names the source as a peer, the result has an additional policy with the same rules
+// for the target. The original policy is omitted, so that applying the result does not revert later edits of it.
+//
+// If m does not name the source (its key is ""), list is taken to be one application. Its policies that do not move, such
+// as cluster-wide ones, are then returned too.
 func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string, err error) {
-	input := newPlaces()
+	input := newInputNames()
 	for _, p := range list {
 		if p.Namespace != "" {
 			input.add(p.Namespace, servicename.Project(p.Spec.PodSelector.MatchLabels))
@@ -50,7 +54,7 @@ func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string
 
 type policyMapper struct {
 	*mapper
-	suffix string // of a name that would otherwise stay the same
+	suffix string // appended to a policy name that would otherwise stay the same
 	notes  []string
 }
 

@@ -16,7 +16,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
-// Map gives the new name of each namespace or project. The key "" stands for the only one in the input.
+// Map gives the new name of each namespace or project. If the input has only one namespace or project, the key ""
+// stands for it.
 type Map map[string]string
 
 // Parse reads arguments of the form FROM=TO.
@@ -38,41 +39,41 @@ func Parse(pairs []string) (Map, error) {
 // mapper is a Map whose sources are known to be namespaces or projects.
 type mapper struct{ namespaces, projects Map }
 
-// places collects the namespaces and projects of an input.
-type places struct {
+// inputNames collects the namespaces and projects of an input.
+type inputNames struct {
 	namespaces, projects map[string]bool
-	homes                map[string]bool // the project of each item, or else its namespace
+	environments         map[string]bool // the project of each item, or else its namespace
 }
 
-func newPlaces() places {
-	return places{namespaces: map[string]bool{}, projects: map[string]bool{}, homes: map[string]bool{}}
+func newInputNames() inputNames {
+	return inputNames{namespaces: map[string]bool{}, projects: map[string]bool{}, environments: map[string]bool{}}
 }
 
-func (p places) add(namespace, project string) {
+func (p inputNames) add(namespace, project string) {
 	p.namespaces[namespace] = true
 	if project == "" {
-		p.homes[namespace] = true
+		p.environments[namespace] = true
 		return
 	}
 	p.projects[project] = true
-	p.homes[project] = true
+	p.environments[project] = true
 }
 
 // maxListed limits the names in an error.
 const maxListed = 8
 
 // resolve checks a Map against an input. As with --namespace, a namespace takes precedence over a project.
-func (m Map) resolve(p places) (*mapper, error) {
-	homes := slices.Sorted(maps.Keys(p.homes))
+func (m Map) resolve(p inputNames) (*mapper, error) {
+	environments := slices.Sorted(maps.Keys(p.environments))
 	if to, implicit := m[""]; implicit {
-		if len(homes) > 1 {
+		if len(environments) > 1 {
 			return nil, fmt.Errorf("the input has several namespaces or projects (%s); name the source with: --map FROM=%s",
-				count.List(homes, maxListed), to)
+				count.List(environments, maxListed), to)
 		}
-		if len(homes) == 0 || homes[0] == to { // there is nothing to map
+		if len(environments) == 0 || environments[0] == to { // there is nothing to map
 			return &mapper{}, nil
 		}
-		m = Map{homes[0]: to}
+		m = Map{environments[0]: to}
 	}
 	out := &mapper{namespaces: Map{}, projects: Map{}}
 	for _, from := range slices.Sorted(maps.Keys(m)) {
@@ -86,7 +87,7 @@ func (m Map) resolve(p places) (*mapper, error) {
 		case p.namespaces[from] || p.projects[from]:
 			return nil, fmt.Errorf("%q is not a valid name", to)
 		default:
-			return nil, fmt.Errorf("the input has no namespace or project %s; it has: %s", from, count.List(homes, maxListed))
+			return nil, fmt.Errorf("the input has no namespace or project %s; it has: %s", from, count.List(environments, maxListed))
 		}
 	}
 	return out, nil
@@ -95,8 +96,8 @@ func (m Map) resolve(p places) (*mapper, error) {
 // isProjectLabel reports whether the value of a label is a project.
 func isProjectLabel(key string) bool { return servicename.Project(identity.Labels{key: "any"}) != "" }
 
-// prefixed maps a name that consists of a project, a separator and more, and reports whether it had that form. The
-// longest project wins.
+// prefixed replaces the project at the start of a name such as "staging-web", and reports whether the name starts with a
+// mapped project and a separator. If several projects match, the longest one is used.
 func (m *mapper) prefixed(name string) (string, bool) {
 	for _, from := range slices.Backward(slices.Sorted(maps.Keys(m.projects))) {
 		if rest, ok := strings.CutPrefix(name, from); ok && rest != "" && strings.ContainsAny(rest[:1], "-_.") {

@@ -89,11 +89,11 @@ var httpMethods = []string{"GET", "HEAD", "POST", "PUT", "DELETE", "PATCH", "OPT
 // redis matches a RESP request, which is an array of strings.
 func redis(b []byte, byClient bool) bool {
 	line, rest, found := bytes.Cut(b[:min(len(b), 32)], []byte("\r\n"))
-	isArray := len(line) > 1 && line[0] == '*' && number(line[1:])
+	isArray := len(line) > 1 && line[0] == '*' && isDigits(line[1:])
 	return byClient && found && isArray && bytes.HasPrefix(rest, []byte("$"))
 }
 
-func number(b []byte) bool { return len(b) > 0 && len(bytes.Trim(b, "0123456789")) == 0 }
+func isDigits(b []byte) bool { return len(b) > 0 && len(bytes.Trim(b, "0123456789")) == 0 }
 
 // amqp matches the protocol header of AMQP 0-9-1 and 1.0, or complete frames of 0-9-1.
 func amqp(b []byte, _ bool) bool {
@@ -164,7 +164,7 @@ func mysql(b []byte, byClient bool) bool {
 		return (b[4] == query || b[4] == prepare) && !bytes.ContainsFunc(b[5:10], unprintable)
 	}
 	version, _, found := bytes.Cut(b[5:], []byte{0})
-	isVersion := len(version) > 2 && number(version[:1]) && bytes.ContainsRune(version, '.')
+	isVersion := len(version) > 2 && isDigits(version[:1]) && bytes.ContainsRune(version, '.')
 	return b[4] == greeting && found && isVersion
 }
 

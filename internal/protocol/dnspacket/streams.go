@@ -21,15 +21,15 @@ const (
 // Only connections whose SYN was seen are tracked. A connection with a gap that cannot be filled is abandoned, and its
 // responses pass unread until it is closed.
 type Streams struct {
-	open map[netip.AddrPort]*stream
-	turn uint64 // counts the segments, as a clock for eviction
+	open  map[netip.AddrPort]*stream
+	clock uint64 // counts the segments, as a clock for eviction
 }
 
 type stream struct {
 	next  uint32 // sequence number of the next expected byte
 	buf   []byte // the incomplete message
 	ahead []segment
-	used  uint64 // the turn of its last segment
+	used  uint64 // the value of Streams.clock when its last segment arrived
 }
 
 type segment struct {
@@ -41,7 +41,7 @@ type segment struct {
 func (t *Streams) Take(p packet.Packet) [][]byte {
 	const fin, syn, rst = 0x01, 0x02, 0x04
 	k := Client(p)
-	t.turn++
+	t.clock++
 	switch {
 	case p.Flags&rst != 0:
 		delete(t.open, k)
@@ -54,7 +54,7 @@ func (t *Streams) Take(p packet.Packet) [][]byte {
 	if s == nil {
 		return nil
 	}
-	s.used = t.turn
+	s.used = t.clock
 	fits := s.put(p.Seq, p.Payload)
 	if !fits {
 		delete(t.open, k)
@@ -87,7 +87,7 @@ func (t *Streams) begin(k netip.AddrPort, next uint32) {
 		}
 		delete(t.open, oldest)
 	}
-	t.open[k] = &stream{next: next, used: t.turn}
+	t.open[k] = &stream{next: next, used: t.clock}
 }
 
 // put adds a segment, followed by the buffered segments that are now in order. It returns false if a limit is exceeded.
@@ -112,13 +112,14 @@ func (s *stream) put(seq uint32, data []byte) bool {
 	return false
 }
 
-// extend appends the new bytes of a segment that starts at or before the next expected byte.
+// extend appends the new bytes of a segment that starts at or before the next expected byte. It returns false if the
+// buffer would become too large.
 func (s *stream) extend(seq uint32, data []byte) bool {
-	old := int(s.next - seq)
-	if old >= len(data) {
+	alreadyReceived := int(s.next - seq)
+	if alreadyReceived >= len(data) {
 		return true // a retransmission
 	}
-	data = data[old:]
+	data = data[alreadyReceived:]
 	if len(s.buf)+len(data) > 2*streamBytes {
 		return false
 	}

@@ -20,8 +20,8 @@ type Packet struct {
 	Flags    byte   // the TCP flags, or the type of the first SCTP chunk
 	Seq      uint32 // the TCP sequence number
 	Length   uint64 // the original length in bytes, even if the packet was truncated
-	// Third is the third part of the packet's key in a set: the bytes that nftables reads as "th dport", in any
-	// protocol. For ICMP and ICMPv6 it is type × 256 + code.
+	// Third is the third part of the key under which the packet is looked up in an nftables set. It is bytes 2 and 3 of the
+	// transport header ("th dport"), even if the protocol has no ports. For ICMP and ICMPv6 it is type × 256 + code.
 	Third    uint16
 	Fragment bool   // the packet is a later fragment, which has no transport header
 	First    bool   // the packet is the first of several fragments

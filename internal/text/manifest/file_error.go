@@ -31,9 +31,9 @@ func Errorf(file string, line, column int, format string, args ...any) error {
 
 // InFile adds the name of the file to an error of [Document.Root] or [Document.Place].
 func InFile(file string, err error) error {
-	var bad *SyntaxError
-	if errors.As(err, &bad) {
-		return Errorf(file, bad.Line, bad.Column, "%s", bad.What)
+	var syntaxErr *SyntaxError
+	if errors.As(err, &syntaxErr) {
+		return Errorf(file, syntaxErr.Line, syntaxErr.Column, "%s", syntaxErr.What)
 	}
 	return fmt.Errorf("%s:%w", file, err)
 }

@@ -7,7 +7,7 @@ import (
 )
 
 // Kubernetes reads YAML 1.1, in which unquoted "yes" and "on" are booleans and dates are strings. This package needs
-// line numbers, and the parser that provides them reads YAML 1.2.
+// line numbers, and the parser that provides them reads YAML 1.2. The functions in this file bridge the difference.
 
 // Tag returns the type that the API server gives a scalar: "!!str", "!!bool", "!!int", "!!float" or "!!null".
 func Tag(n *yaml.Node) string {

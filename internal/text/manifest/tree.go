@@ -60,8 +60,9 @@ func hasKey(row []byte) bool {
 	return len(row) == 0 || isComment || bytes.Contains(row, []byte(": ")) || bytes.HasSuffix(row, []byte(":"))
 }
 
-// failingLine returns the line at which the parser failed, by finding the shortest prefix with the same error. The
-// parser reports only from, the line on which the list or mapping begins, counted from 0.
+// failingLine returns the line at which the parser failed. The parser reports only the line on which the enclosing list or
+// mapping begins, which is passed as from (counted from 0). failingLine therefore searches for the shortest prefix of the
+// document that fails with the same error.
 func (d Document) failingLine(err error, from int) int {
 	ends := []int{0}
 	for i, c := range d.Text {
@@ -89,12 +90,12 @@ func (d Document) controlCharError(err error) error {
 	if at < 0 {
 		return nil
 	}
-	what := fmt.Sprintf("not YAML: a control character, 0x%02x; remove it", d.Text[at])
+	message := fmt.Sprintf("not YAML: a control character, 0x%02x; remove it", d.Text[at])
 	if d.Text[at] == 0x1b {
-		what = "not YAML: the text contains terminal color codes; generate it without color"
+		message = "not YAML: the text contains terminal color codes; generate it without color"
 	}
 	start := bytes.LastIndexByte(d.Text[:at], '\n') + 1
-	return &SyntaxError{d.Line + bytes.Count(d.Text[:at], []byte{'\n'}), utf8.RuneCount(d.Text[start:at]) + 1, what}
+	return &SyntaxError{d.Line + bytes.Count(d.Text[:at], []byte{'\n'}), utf8.RuneCount(d.Text[start:at]) + 1, message}
 }
 
 // Place converts an error of the YAML parser to a *[SyntaxError] and adds the likely cause. The parser reports only a
@@ -108,18 +109,11 @@ func (d Document) Place(err error) error {
 			return placedErr
 		}
 	}
-	m := yamlLine.FindStringSubmatch(err.Error())
-	line, what := 0, err.Error() // the parser omits line 0
-	if m != nil {
-		if n, err := strconv.Atoi(m[1]); err == nil {
-			line = n
-		}
-		what = strings.ReplaceAll(strings.TrimPrefix(what, m[0]), "\n", " ")
-	}
-	if fromZero.MatchString(what) {
+	line, message := splitParserError(err)
+	if fromZero.MatchString(message) {
 		line = d.failingLine(err, line)
 	}
-	what = otherLine.ReplaceAllStringFunc(what, func(s string) string {
+	message = otherLine.ReplaceAllStringFunc(message, func(s string) string {
 		n, _ := strconv.Atoi(strings.TrimPrefix(s, "at line "))
 		return "at line " + strconv.Itoa(d.Line+n-1)
 	})
@@ -130,11 +124,24 @@ func (d Document) Place(err error) error {
 	}
 	row := lines[line-1]
 	indent := len(row) - len(bytes.TrimLeft(row, " \t"))
-	return &SyntaxError{d.Line + line - 1, indent + 1, "not YAML: " + what + d.likelyCause(what, lines, line)}
+	return &SyntaxError{d.Line + line - 1, indent + 1, "not YAML: " + message + d.likelyCause(message, lines, line)}
 }
 
-// likelyCause returns a hint to append to the parser's message what, or "". line is the failing one of lines, counted from 1.
-func (d Document) likelyCause(what string, lines [][]byte, line int) string {
+// splitParserError separates an error of the YAML parser into its line number and its message. line is 0 if the error
+// names no line.
+func splitParserError(err error) (line int, message string) {
+	m := yamlLine.FindStringSubmatch(err.Error())
+	if m == nil {
+		return 0, err.Error()
+	}
+	if n, err := strconv.Atoi(m[1]); err == nil {
+		line = n
+	}
+	return line, strings.ReplaceAll(strings.TrimPrefix(err.Error(), m[0]), "\n", " ")
+}
+
+// likelyCause returns a hint to append to the parser's message, or "". line is the failing one of lines, counted from 1.
+func (d Document) likelyCause(message string, lines [][]byte, line int) string {
 	row := lines[line-1]
 	content := bytes.TrimLeft(row, " \t")
 	switch {
@@ -148,23 +155,24 @@ func (d Document) likelyCause(what string, lines [][]byte, line int) string {
 		return "; the line is a Markdown code fence; remove it"
 	case bytes.Contains(d.Text, []byte("{{")):
 		return "; a template must be rendered first; for a Helm chart, run: helm template"
-	case strings.Contains(what, "'-' indicator"):
+	case strings.Contains(message, "'-' indicator"):
 		return `; the line is indented like the list above it but has no "- "`
-	case strings.Contains(what, "unknown anchor"), strings.Contains(what, "cannot start"), strings.Contains(what, "alphabetic or numeric"):
+	case strings.Contains(message, "unknown anchor"), strings.Contains(message, "cannot start"),
+		strings.Contains(message, "alphabetic or numeric"):
 		return "; put quotes around text that begins with one of * & ! % @ `"
-	case strings.Contains(what, "expected ':'"):
+	case strings.Contains(message, "expected ':'"):
 		return "; the line is not \"key: value\": is a space missing after the colon?"
-	case strings.Contains(what, "end of stream"):
+	case strings.Contains(message, "end of stream"):
 		return "; a quote is not closed"
-	case strings.Contains(what, "expected ',' or"):
+	case strings.Contains(message, "expected ',' or"):
 		return "; a bracket or brace is not closed"
-	case strings.Contains(what, "expected key") && bytes.ContainsAny(row, `"'`):
+	case strings.Contains(message, "expected key") && bytes.ContainsAny(row, `"'`):
 		return "; a quote ends before the text does"
-	case strings.Contains(what, "expected key"):
+	case strings.Contains(message, "expected key"):
 		return "; the line's indentation matches no line above it"
-	case strings.HasPrefix(what, "mapping values") && line > 1 && !hasKey(lines[line-2]):
+	case strings.HasPrefix(message, "mapping values") && line > 1 && !hasKey(lines[line-2]):
 		return `; the line above is not "key: value": is a space missing after the colon?`
-	case strings.HasPrefix(what, "mapping values"):
+	case strings.HasPrefix(message, "mapping values"):
 		return `; the line is indented deeper than the one above, or has a second ": "`
 	}
 	return ""

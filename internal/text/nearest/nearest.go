@@ -11,7 +11,9 @@ import (
 // "namespace/name". The same name in another namespace is closer than a different name.
 func Name(name string, known []string) (best string) {
 	namespace, base := split(name)
-	limit := 2*min(len(base)/2, 3) + 1 // an edit counts 2, and another namespace 1
+	// Each edit of the name adds 2 to the distance, and a different namespace adds 1.
+	maxEdits := min(len(base)/2, 3)
+	limit := 2*maxEdits + 1
 	for _, candidate := range known {
 		candidateNamespace, candidateBase := split(candidate)
 		distance := 2 * levenshtein.Distance(base, candidateBase, nil)

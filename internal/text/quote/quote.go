@@ -60,7 +60,7 @@ func JSON(text []byte) []byte {
 
 func needsJSONEscape(r rune) bool { return r >= 0x7f && unprintable(r) }
 
-// These are compiled on first use, because the CNI plugin starts for each container and rarely quotes anything.
+// These patterns are compiled on first use, because the CNI plugin starts for each container and rarely quotes anything.
 var (
 	// plainYAML matches text that no YAML parser reads as a number, a date or an indicator.
 	plainYAML = expression(`^[A-Za-z_/][A-Za-z0-9_./-]*$`)
