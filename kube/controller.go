@@ -87,7 +87,7 @@ func (inv *Inventory) makePods() error {
 	controllers := inv.controllers
 	inv.controllers = nil
 	objectExists, serviceExists := inv.existingNames()
-	var made []corev1.Pod
+	var newPods []corev1.Pod
 	for _, key := range slices.Sorted(maps.Keys(controllers)) {
 		c := controllers[key]
 		hasPods := objectExists[key] || serviceExists[c.Namespace+"/"+c.Name]
@@ -98,17 +98,17 @@ func (inv *Inventory) makePods() error {
 			continue
 		}
 		pods := c.pods(inv.nodesFor(&c))
-		if len(made)+len(pods) > maxReplicas || c.replicas() > maxReplicas {
+		if len(newPods)+len(pods) > maxReplicas || c.replicas() > maxReplicas {
 			return manifest.Errorf(c.file, c.line, 0, "%s %s/%s: more than %d pods with those of others",
 				c.kind, c.Namespace, c.Name, maxReplicas)
 		}
 		for _, p := range pods {
 			if !objectExists["Pod "+p.Namespace+"/"+p.Name] {
-				made = append(made, p)
+				newPods = append(newPods, p)
 			}
 		}
 	}
-	inv.addPods(made)
+	inv.addPods(newPods)
 	return nil
 }
 
@@ -132,8 +132,8 @@ func (inv *Inventory) existingNames() (objects, services map[string]bool) {
 
 // hasPodWith reports whether a pod has these labels. It is used for custom controllers, whose pods
 // may have an intermediate owner that is not in the files.
-func (inv *Inventory) hasPodWith(namespace string, with map[string]string) bool {
-	selector := labels.SelectorFromSet(with)
+func (inv *Inventory) hasPodWith(namespace string, wantLabels map[string]string) bool {
+	selector := labels.SelectorFromSet(wantLabels)
 	return slices.ContainsFunc(inv.Pods, func(p corev1.Pod) bool {
 		return p.Namespace == namespace && selector.Matches(labels.Set(p.Labels))
 	})
@@ -199,7 +199,8 @@ func (c *controller) pod(index int) corev1.Pod {
 	return p
 }
 
-// nodesFor lists the nodes that run the pods of a DaemonSet. If no node is known, it returns one empty name.
+// nodesFor lists the nodes that run the pods of a DaemonSet, or nil for another kind. If no node is known, it returns one
+// empty name, so that the DaemonSet still gets a pod.
 func (inv *Inventory) nodesFor(c *controller) []string {
 	if c.kind != "DaemonSet" {
 		return nil

@@ -31,7 +31,7 @@ var (
 
 const (
 	maxBlocks           = 4096   // limits the search for a free block
-	maxAssignedServices = 60_000 // fit into a block of Service addresses
+	maxAssignedServices = 60_000 // this many Services fit into one block of Service addresses
 )
 
 // Complete adds what a running cluster would have and the files lack: the pods of Deployments and other controllers, a
@@ -105,14 +105,16 @@ func (c *completer) take(a netip.Addr, owner string) error {
 // removePodAddrs removes pod addresses from the address lists of nodes, which may include them, as on AWS. A node that
 // would have no address left is unchanged.
 func (c *completer) removePodAddrs() {
-	ofPod := map[netip.Addr]bool{}
+	isPodAddr := map[netip.Addr]bool{}
 	for _, w := range c.running {
 		for _, a := range w.Addrs {
-			ofPod[a] = ofPod[a] || !w.HostNetwork
+			if !w.HostNetwork {
+				isPodAddr[a] = true
+			}
 		}
 	}
 	for name, n := range c.inv.Nodes {
-		n.Addrs = slices.DeleteFunc(slices.Clone(n.Addrs), func(a netip.Addr) bool { return ofPod[a] })
+		n.Addrs = slices.DeleteFunc(slices.Clone(n.Addrs), func(a netip.Addr) bool { return isPodAddr[a] })
 		if len(n.Addrs) > 0 {
 			c.inv.Nodes[name] = n
 		}

@@ -54,8 +54,8 @@ func objects(file string, data []byte) ([]object, error) {
 	return out, errors.Join(errs...)
 }
 
-// expand reads apiVersion and kind, which the items of a typed list such as PodList may omit, and replaces a List by
-// its items.
+// expand reads the object's apiVersion and kind, and returns the object itself or, for a List, its items. The items of a
+// typed list such as PodList may omit both fields, and then inherit the arguments api and kind.
 func (o object) expand(api, kind string, depth int) ([]object, error) {
 	if o.node.Kind != yaml.MappingNode {
 		return nil, o.errorf(o.node, "not a Kubernetes object: want a mapping with apiVersion and kind")

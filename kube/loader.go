@@ -27,12 +27,13 @@ type loader struct {
 	seen      map[string]string              // the file:line of each object, by kind and name
 	errs      []error
 	holds     Holds // document types found in the current file
-	plain     bool  // see [manifest.Settle]
+	plain     bool  // unquoted words such as "yes" are strings, not booleans; see [manifest.Settle]
 
 	controllers map[string]controller // by kind, namespace and name
 
-	defaultNamespace string // see [Reader]
-	other            func(group, kind string, decode func(any) error) (bool, error)
+	defaultNamespace string // for objects that name no namespace
+	// other, if set, receives the objects of kinds that the loader does not read; see [Reader.OnOther].
+	other func(group, kind string, decode func(any) error) (bool, error)
 }
 
 func newLoader() *loader {

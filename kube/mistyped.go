@@ -58,8 +58,8 @@ func (o object) locate(e *json.UnmarshalTypeError) (*yaml.Node, string) {
 	return o.at(e.Field), e.Field
 }
 
-// find returns the first node that matches steps, a field path without list indexes, and has the JSON type named by
-// value. It also returns the node's full path, with indexes.
+// find searches below n, whose path is path, for the first node that is at the field path steps and has the JSON type named
+// by value. steps has no list indexes, so every item of a list is tried. find also returns the node's full path, with indexes.
 func find(n *yaml.Node, steps []string, path, value string) (*yaml.Node, string) {
 	if n.Kind == yaml.AliasNode {
 		n = n.Alias

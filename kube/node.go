@@ -61,10 +61,11 @@ func IsOverlayAnnotation(key string) bool {
 	return slices.Contains(overlayAnnotations, key)
 }
 
-// overlayAddrs returns the source addresses that a node uses to reach pods on other nodes: those in
-// annotations, and the first two of each pod CIDR, which host-local IPAM reserves for the tunnel
-// device and the bridge. A plugin whose tunnel address is elsewhere has its own IPAM and may assign
-// those two to pods.
+// overlayAddrs returns the source addresses that a node uses to reach pods on other nodes.
+//
+// These are normally the first two addresses of each pod CIDR, which host-local IPAM reserves for the tunnel device and
+// the bridge. If the network plugin publishes another address in an annotation, it has its own IPAM and may assign those two
+// to pods. Only the published addresses are returned then.
 func overlayAddrs(n *corev1.Node) []netip.Addr {
 	if addrs := ovnAddrs(n); len(addrs) > 0 {
 		return addrs

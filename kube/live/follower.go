@@ -26,8 +26,8 @@ type follower struct {
 	resource resource
 	client   *restclient.Client
 	store    Store
-	order    []string
-	size     int // number of objects in the latest streamed list; used only by the reflector
+	order    []string // the labels that name a pod's service; see Config.LabelOrder
+	size     int      // number of objects in the latest streamed list; used only by the reflector
 
 	mu     sync.Mutex
 	synced bool      // a list was read since the start
@@ -39,6 +39,7 @@ type follower struct {
 func (f *follower) run(ctx context.Context) {
 	var undefined atomic.Bool // the cluster does not define the kind, according to the latest list
 	lw := &cache.ListWatch{
+		// An undefined kind is reported as an empty list, and its watch waits until the kind is defined.
 		ListWithContextFunc: func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) {
 			out, err := f.list(ctx, o)
 			err = f.noteResult(err)

@@ -88,7 +88,7 @@ func (i *item) DeepCopyObject() runtime.Object { return i }
 // GetObjectKind implements runtime.Object. The kind is empty, because each reflector handles a single kind.
 func (i *item) GetObjectKind() schema.ObjectKind { return schema.EmptyObjectKind }
 
-// read decodes one object.
+// read decodes one object. order lists the labels that name a pod's service.
 func read(kind Kind, order []string, decode func(into any) error) (*item, error) {
 	if kind.HoldsPolicies() {
 		return readPolicy(kind, decode)
@@ -105,21 +105,12 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	m := t.Metadata.object()
 	switch kind {
 	case Pods:
-		p := corev1.Pod{ObjectMeta: m}
-		p.Spec.NodeName = t.Spec.NodeName
-		p.Spec.HostNetwork = t.Spec.HostNetwork
-		p.Spec.ServiceAccountName = t.Spec.ServiceAccount
-		p.Spec.Containers = containers(t.Spec.Containers)
-		p.Spec.InitContainers = containers(t.Spec.InitContainers)
-		p.Status.Phase = t.Status.Phase
-		p.Status.PodIP = t.Status.PodIP
-		p.Status.PodIPs = t.Status.PodIPs
-		p.Status.StartTime = t.Status.StartTime
+		p := t.pod(m)
 		o.Pod = kube.Workload(&p, order)
 		o.Pod.ID = "pod:" + o.Key()
 		o.Pod.Source = identity.SourceKube
 		o.Pod.Ownership = ownership(&p, o.Pod.Service)
-		o.Pod.Unready = len(t.Status.Conditions) > 0
+		o.Pod.Unready = len(t.Status.Conditions) > 0 // decoding keeps only a Ready condition that is not true
 	case Namespaces:
 		o.Labels = kube.NamespaceLabels(&corev1.Namespace{ObjectMeta: m})
 		o.Modes = kube.ModeLabels(m.Labels, m.Annotations)
@@ -128,19 +119,7 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 		o.Node, o.Wrong = kube.Node(&corev1.Node{ObjectMeta: m, Spec: spec, Status: corev1.NodeStatus{Addresses: t.Status.Addresses}})
 		o.Made = t.Metadata.Made
 	case Services:
-		s := corev1.Service{ObjectMeta: m}
-		s.Spec.Type = t.Spec.Type
-		s.Spec.Selector = t.Spec.Selector
-		s.Spec.Ports = t.Spec.Ports
-		s.Spec.ClusterIP = t.Spec.ClusterIP
-		s.Spec.ClusterIPs = t.Spec.ClusterIPs
-		s.Spec.ExternalIPs = t.Spec.ExternalIPs
-		s.Spec.ExternalTrafficPolicy = t.Spec.ExternalTrafficPolicy
-		s.Spec.InternalTrafficPolicy = t.Spec.InternalTrafficPolicy
-		s.Spec.SessionAffinity = t.Spec.SessionAffinity
-		if t.Status.LoadBalancer != nil {
-			s.Status.LoadBalancer = *t.Status.LoadBalancer
-		}
+		s := t.service(m)
 		o.Service, o.Wrong = kube.Service(&s)
 	}
 	// Data omits the metadata that changes without affecting policies, and has a creation time only for a Node.
@@ -152,8 +131,41 @@ func read(kind Kind, order []string, decode func(into any) error) (*item, error)
 	return out, err
 }
 
-// ownership reports whether a pod's service is determined by its controller or only by its labels. A pod orphaned by
-// its controller is not ByLabels, because its name still identifies the service.
+// pod returns a Pod with the decoded fields.
+func (t *trimmed) pod(m metav1.ObjectMeta) corev1.Pod {
+	p := corev1.Pod{ObjectMeta: m}
+	p.Spec.NodeName = t.Spec.NodeName
+	p.Spec.HostNetwork = t.Spec.HostNetwork
+	p.Spec.ServiceAccountName = t.Spec.ServiceAccount
+	p.Spec.Containers = containers(t.Spec.Containers)
+	p.Spec.InitContainers = containers(t.Spec.InitContainers)
+	p.Status.Phase = t.Status.Phase
+	p.Status.PodIP = t.Status.PodIP
+	p.Status.PodIPs = t.Status.PodIPs
+	p.Status.StartTime = t.Status.StartTime
+	return p
+}
+
+// service returns a Service with the decoded fields.
+func (t *trimmed) service(m metav1.ObjectMeta) corev1.Service {
+	s := corev1.Service{ObjectMeta: m}
+	s.Spec.Type = t.Spec.Type
+	s.Spec.Selector = t.Spec.Selector
+	s.Spec.Ports = t.Spec.Ports
+	s.Spec.ClusterIP = t.Spec.ClusterIP
+	s.Spec.ClusterIPs = t.Spec.ClusterIPs
+	s.Spec.ExternalIPs = t.Spec.ExternalIPs
+	s.Spec.ExternalTrafficPolicy = t.Spec.ExternalTrafficPolicy
+	s.Spec.InternalTrafficPolicy = t.Spec.InternalTrafficPolicy
+	s.Spec.SessionAffinity = t.Spec.SessionAffinity
+	if t.Status.LoadBalancer != nil {
+		s.Status.LoadBalancer = *t.Status.LoadBalancer
+	}
+	return s
+}
+
+// ownership reports whether a pod's service is determined by its controller or only by its labels. It returns zero if the
+// pod has no controller but its name still identifies the service, as after its controller has orphaned it.
 func ownership(p *corev1.Pod, service identity.Service) identity.Ownership {
 	switch {
 	case p.Labels[identity.ServiceNameLabel] != "" && !strings.HasPrefix(p.Name, service.Name+"-"):

@@ -31,8 +31,8 @@ type meta struct {
 }
 
 const (
-	staticUID  = "kubernetes.io/config.hash"
-	initialEnd = "k8s.io/initial-events-end"
+	staticUID  = "kubernetes.io/config.hash" // the annotation with the UID that the kubelet gave to a static pod
+	initialEnd = "k8s.io/initial-events-end" // the annotation of the bookmark that ends the initial events of a watch
 )
 
 // annotations is a map that drops unused annotations when it is decoded, so that a change to one of them does not count

@@ -11,11 +11,11 @@ import (
 
 // policyText converts the top-level fields of a policy to YAML.
 //
-// The library needs several microseconds for each item of a list, so the CIDRs of an AddressGroup are written directly.
+// The YAML library needs several microseconds for each item of a list, so the CIDRs of an AddressGroup are written directly.
 // The text is the same either way.
 func policyText(fields map[string]json.RawMessage) ([]byte, error) {
 	cidrs := onlyCIDRs(fields["spec"])
-	if len(cidrs) == 0 || !slices.Equal(slices.Sorted(maps.Keys(fields)), []string{"apiVersion", "kind", "metadata", "spec"}) {
+	if len(cidrs) == 0 || !hasOnlyStandardFields(fields) {
 		return yaml.JSONToYAML(marshal(fields))
 	}
 	head := maps.Clone(fields)
@@ -32,6 +32,11 @@ func policyText(fields map[string]json.RawMessage) ([]byte, error) {
 		text = append(text, '\n')
 	}
 	return text, nil
+}
+
+// hasOnlyStandardFields reports whether a document has exactly the four usual fields, of which "spec" is sorted last.
+func hasOnlyStandardFields(fields map[string]json.RawMessage) bool {
+	return slices.Equal(slices.Sorted(maps.Keys(fields)), []string{"apiVersion", "kind", "metadata", "spec"})
 }
 
 // onlyCIDRs returns the list "cidrs" if that is the only field of a spec and all its items are valid.

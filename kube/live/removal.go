@@ -156,7 +156,7 @@ func (r *Removal) namespaceDeleted(ctx context.Context) bool {
 // error. If a deletion was seen, Removed retries for half a minute, because a busy server responds
 // late.
 func (r *Removal) Removed(ctx context.Context) (bool, error) {
-	responses := 0
+	responses := 0 // queries that found the DaemonSet gone or were refused
 	for try := 1; ; try++ {
 		result := r.query(ctx)
 		r.mu.Lock()
@@ -167,7 +167,7 @@ func (r *Removal) Removed(ctx context.Context) (bool, error) {
 		case present:
 			return false, nil
 		case unreachable:
-			// Further tries are only worthwhile to confirm a deletion.
+			// Give up after the second try, unless a deletion was seen and still needs to be confirmed.
 			if try >= removalTries || (try == 2 && !deleted) {
 				return false, errors.New("the API server does not say")
 			}

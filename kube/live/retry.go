@@ -76,7 +76,8 @@ func (s *Source) shortenBackoff(d time.Duration) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d /= 3
-	if s.reached && time.Since(s.since) < 3*retrySpread {
+	recentlyReached := s.reached && time.Since(s.since) < 3*retrySpread
+	if recentlyReached {
 		d = min(d, rand.N(retrySpread))
 	}
 	return d

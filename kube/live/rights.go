@@ -42,7 +42,7 @@ func (s *Source) CheckRights(ctx context.Context) {
 	}
 	for _, resource := range missing {
 		if s.mayWrite(ctx, resource) {
-			_ = s.noteWrite(resource, "", nil)
+			_ = s.noteWrite(resource, "", nil) // recording a success removes the resource from the missing ones
 			s.log.Info("Kubernetes API refuses no more", "kind", resource)
 		}
 	}

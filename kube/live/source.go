@@ -146,7 +146,10 @@ func (s *Source) Status() Status {
 			out.Heard = f.last
 		}
 		refused, absent := f.refused()
-		out.Synced = out.Synced && (f.synced || refused != "" || absent)
+		readable := refused == "" && !absent
+		if readable && !f.synced {
+			out.Synced = false
+		}
 		if refused != "" {
 			out.Missing = append(out.Missing, refused)
 		}
