@@ -17,12 +17,12 @@ type Affected struct {
 	assumed bool                    // the resolvers that are assumed for workloads without known ones may have changed
 	ids     map[string]bool         // workloads that changed, or that share a Service with one that did
 	spaces  map[string][]selectedBy // affected namespaced policies, by namespace
-	cluster []selectedBy
-	open    map[selectedBy]bool // the set of all items in spaces and cluster
+	cluster []selectedBy            // affected policies that are not limited to one namespace
+	open    map[selectedBy]bool     // the set of all items in spaces and cluster
 
 	set   *Set
 	view  *identity.View
-	empty []*identity.EmptyPort // ports that became or stopped being empty
+	empty []*identity.EmptyPort // Service ports that lost their last ready backend or gained their first
 }
 
 // selectedBy identifies one direction of an affected policy.
@@ -32,10 +32,10 @@ type selectedBy struct {
 	namespace string // namespace of the affected workloads; empty for all
 }
 
-// Affected returns the workloads whose compiled rules differ between v and an earlier view of the
-// same index, or any view between them. d comes from [identity.View.Since], and the set must be the
-// same for both views. The cost depends on the change and the rules that match it, not on the
-// number of workloads or policies.
+// Affected returns the workloads whose compiled rules in v may differ from those in an earlier view of the same index, or
+// in any view between the two. d is the change since that earlier view, from [identity.View.Since]. The policies must be
+// the same for both views. The cost depends on the change and the rules that match it, not on the number of workloads or
+// policies.
 func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	a := &Affected{all: d.Whole || d.OwnNode, ids: map[string]bool{}, spaces: map[string][]selectedBy{}, open: map[selectedBy]bool{}}
 	if a.all {
@@ -62,7 +62,7 @@ func (s *Set) Affected(v *identity.View, d identity.Delta) *Affected {
 	return a
 }
 
-// objects finds the rules and grants that depend on changed Services, nodes and blocks.
+// objects marks the rules and grants that depend on changed Services, nodes and blocks.
 func (f *finder) objects(d identity.Delta) {
 	for _, name := range d.Services {
 		for _, x := range f.served[name.Namespace] {
@@ -128,7 +128,7 @@ func (a *Affected) Includes(w *identity.Workload) bool {
 type finder struct {
 	*Affected
 	*links
-	endpoints   map[netip.Addr][]link // see endpointsAt
+	endpoints   map[netip.Addr][]link // the cache of endpointsAt; nil until its first call
 	worldOwners bool                  // a workload took or released an address in the blocks of the world
 }
 

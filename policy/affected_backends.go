@@ -16,7 +16,7 @@ func (f *finder) port(key identity.VIPKey) {
 		f.egress = true
 	}
 	f.markRules(f.toHosts)
-	var last *identity.Workload
+	var last *identity.Workload // the latest backend whose labels were matched against the rules
 	for _, b := range f.view.Backends(key) {
 		w := b.Workload
 		f.ids[w.ID] = true
@@ -30,7 +30,7 @@ func (f *finder) port(key identity.VIPKey) {
 	}
 }
 
-// behind finds the egress rules that match a current or former backend.
+// behind marks the egress rules that match w, a current or former backend of a Service. w may be nil.
 func (f *finder) behind(w *identity.Workload) {
 	if w == nil {
 		return

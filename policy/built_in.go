@@ -18,7 +18,7 @@ const dnsPort = identity.DNSPort
 
 // alwaysAllowed returns the matching built-in rule that no policy can override, or "".
 //
-// "Traffic is allowed to a pod if … OR if the traffic source is the pod's local node".
+// The NetworkPolicy API says: "Traffic is allowed to a pod if … OR if the traffic source is the pod's local node".
 func alwaysAllowed(q *query) string {
 	switch {
 	case q.other.Workload != nil && q.other.Workload.ID == q.subject.ID:
@@ -57,6 +57,7 @@ type resolverPort struct {
 	port uint16
 }
 
+// resolverPorts returns the backends of the Services that a client uses as resolvers, except host-network backends.
 func resolverPorts(v *identity.View, client *identity.Workload, protocol identity.Protocol) (out []resolverPort) {
 	for _, r := range v.ResolversOf(client) {
 		key := identity.VIPKey{Addr: r, Protocol: protocol, Port: dnsPort}

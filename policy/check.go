@@ -122,9 +122,9 @@ func (c *checker) spec(p *Policy) {
 }
 
 // oneOf checks that a value is empty or one of the known ones.
-func (c *checker) oneOf(path, what, word string, known []string) {
+func (c *checker) oneOf(path, field, word string, known []string) {
 	if word != "" && !slices.Contains(known, word) {
-		c.add(path, "%s %q: want %s%s", what, shorten(word), list(known), didYouMean(word, known))
+		c.add(path, "%s %q: want %s%s", field, shorten(word), list(known), didYouMean(word, known))
 	}
 }
 
@@ -135,6 +135,7 @@ func firstMessage(messages []string) string {
 	return text
 }
 
+// name reports an invalid name if messages, the result of validating it, is not empty.
 func (c *checker) name(path, name string, messages []string) {
 	if len(messages) > 0 {
 		c.add(path, "%s %q: %s", path, name, firstMessage(messages))
@@ -223,11 +224,11 @@ func explainCIDR(text string, cause error) error {
 func (c *checker) port(path string, p Port) {
 	low := int32(1)
 	high := int32(65535)
-	what := "port"
+	noun := "port"
 	if p.Protocol.IsICMP() {
 		low = 0
 		high = 255
-		what = p.Protocol.String() + " type"
+		noun = p.Protocol.String() + " type"
 	}
 	switch {
 	case !c.native() && (p.Protocol.IsICMP() || portless(p.Protocol)):
@@ -236,26 +237,24 @@ func (c *checker) port(path string, p Port) {
 		c.add(path+".port", "protocol %s cannot be filtered by port; remove the port", p.Protocol.Name())
 		return
 	}
-	named := false
+	named := p.Port != nil && p.Port.Type == intstr.String
 	switch {
 	case p.Port == nil: // all ports
-	case p.Port.Type == intstr.String && p.Protocol.IsICMP():
-		c.add(path+".port", "%s %q: want a number from 0 to 255", what, p.Port.StrVal)
-		named = true
-	case p.Port.Type == intstr.String:
-		named = true
+	case named && p.Protocol.IsICMP():
+		c.add(path+".port", "%s %q: want a number from 0 to 255", noun, p.Port.StrVal)
+	case named:
 		if _, err := strconv.ParseUint(p.Port.StrVal, 10, 16); err == nil {
 			c.add(path+".port", "port %q: in quotes it is a name; write %s", p.Port.StrVal, p.Port.StrVal)
 		} else if m := validation.IsValidPortName(p.Port.StrVal); len(m) > 0 {
 			c.add(path+".port", "port name %q: %s%s", p.Port.StrVal, firstMessage(m), portSyntaxHint(p.Port.StrVal))
 		}
 	case p.Port.IntVal < low || p.Port.IntVal > high:
-		c.add(path+".port", "%s %d: out of range %d-%d", what, p.Port.IntVal, low, high)
+		c.add(path+".port", "%s %d: out of range %d-%d", noun, p.Port.IntVal, low, high)
 	}
 	if p.EndPort == nil {
 		return
 	}
-	// "This field cannot be defined if the port field is not defined or if the port field is
+	// The API says of endPort: "This field cannot be defined if the port field is not defined or if the port field is
 	// defined as a named (string) port. The endPort must be equal or greater than port."
 	switch {
 	case p.Port == nil:

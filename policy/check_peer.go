@@ -142,9 +142,9 @@ const (
 
 func (c *checker) dnsName(path string, r Rule, name string) {
 	glob := strings.ContainsAny(strings.TrimPrefix(name, "*."), "*?")
-	example := name
+	withoutWildcards := name // dnsNamePattern accepts only a leading "*."
 	if glob {
-		example = wildcardsAsLetters.Replace(name)
+		withoutWildcards = wildcardsAsLetters.Replace(name)
 	}
 	switch {
 	case len(name) > maxDNSName:
@@ -153,7 +153,7 @@ func (c *checker) dnsName(path string, r Rule, name string) {
 		c.add(path, "DNS name %q: * may only replace whole leading labels: *.example.com", shorten(name))
 	case strings.Contains(name, "**"):
 		c.add(path, "DNS name %q: ** is not a wildcard; a leading *. matches one or more labels", shorten(name))
-	case !dnsNamePattern.MatchString(example):
+	case !dnsNamePattern.MatchString(withoutWildcards):
 		c.add(path, "DNS name %q: want for example api.example.com or *.example.com", shorten(name))
 	case r.Action != ActionAllow:
 		// The API says: "DomainNames is only supported for Accept rules." A denial would also

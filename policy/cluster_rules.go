@@ -40,6 +40,7 @@ func (c *converter) peer(rule *Rule, listPath string, index int, x clusterEgress
 		c.add(item, "%d kinds of peer in one; want exactly one of %s", n, want)
 		return
 	}
+	// add appends a peer to the rule, records that it comes from item, and returns its path in the converted Policy.
 	add := func(p Peer) (policyPath string) {
 		policyPath = fmt.Sprintf("%s[%d]", listPath, len(rule.Peers))
 		rule.Peers = append(rule.Peers, p)
@@ -74,7 +75,8 @@ func (c *converter) peer(rule *Rule, listPath string, index int, x clusterEgress
 	}
 }
 
-// putPort adds a port to the rule, and records the fields of the document that hold its first and last number.
+// putPort adds a port to the rule, and records where the document has it, so that errors name the right field. item is the
+// path of its list item, and firstField and lastField are the fields of that item that hold its first and last number.
 func (c *converter) putPort(rule *Rule, rulePath, item string, x Port, firstField, lastField string) {
 	path := fmt.Sprintf("%s.ports[%d]", rulePath, len(rule.Ports))
 	rule.Ports = append(rule.Ports, x)
@@ -138,6 +140,7 @@ func (c *converter) numbered(rule *Rule, rulePath, item string, protocol identit
 	}
 }
 
+// ranged converts a port range. path is its field path within item.
 func (c *converter) ranged(rule *Rule, rulePath, item string, protocol identity.Protocol, r clusterPortRange, path string) {
 	start := intstr.FromInt32(r.Start)
 	end := r.End

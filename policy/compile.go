@@ -16,7 +16,7 @@ import (
 // compiled is a policy with parsed selectors, blocks and ports.
 type compiled struct {
 	*Policy
-	selects *selector
+	selects *selector  // the pod selector
 	spaces  *selector  // the namespace selector of a cluster-wide policy; nil means the policy's own namespace
 	egress  *sideRules // nil if the policy does not apply to egress
 	ingress *sideRules
@@ -52,7 +52,7 @@ type peer struct {
 
 	own    string    // the policy's namespace; empty for a GlobalPolicy, where the subject's namespace applies
 	pods   *selector // nil selects every pod
-	spaces *selector // nil selects the namespace in own
+	spaces *selector // selects namespaces; if nil, only the namespace in the field own is selected
 
 	prefixes []netip.Prefix // the peer selects addresses; sorted and disjoint
 	group    string         // the AddressGroup that prefixes come from
@@ -76,9 +76,9 @@ type ports struct {
 }
 
 func compile(p Policy) (*compiled, error) {
-	if bad := check(&p); len(bad) > 0 {
-		errs := make([]error, len(bad))
-		for i, b := range bad {
+	if problems := check(&p); len(problems) > 0 {
+		errs := make([]error, len(problems))
+		for i, b := range problems {
 			errs[i] = fmt.Errorf("%s%s: %s: %s", place(&p), p.Key(), b.path, b.what)
 		}
 		return nil, errors.Join(errs...)
@@ -130,8 +130,8 @@ func compileRule(c *compiled, d Direction, i int, r Rule) rule {
 	allowsEgress := d == Egress && r.Action == ActionAllow
 	for _, x := range r.Peers {
 		p := compilePeer(c.Policy, x)
-		// Only an egress Allow excludes nodes from the world: external clients can arrive with a
-		// node's source address, and a Deny must keep covering nodes.
+		// The network "world" excludes the addresses of nodes only in an egress Allow rule. Ingress rules include them,
+		// because external clients can arrive with a node's source address. Deny rules must cover them too.
 		p.external = x.External || (allowsEgress && x.Network == NetworkWorld)
 		out.peers = append(out.peers, p)
 	}

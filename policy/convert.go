@@ -115,7 +115,7 @@ var kubernetesProtocols = []identity.Protocol{identity.TCP, identity.UDP, identi
 
 // protocol parses a protocol name, which must be spelled as in the API.
 //
-// "protocol represents the protocol (TCP, UDP, or SCTP) which traffic must match. If not specified,
+// The API says: "protocol represents the protocol (TCP, UDP, or SCTP) which traffic must match. If not specified,
 // this field defaults to TCP."
 func (c *converter) protocol(path string, name *string, known []identity.Protocol) identity.Protocol {
 	if name == nil {

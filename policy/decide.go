@@ -10,9 +10,12 @@ type found struct {
 
 // decide returns the first rule that matches. Matches weaker than least are ignored; see [matchKind].
 //
-// "Network policies do not conflict; they are additive. If any policy or policies apply to a given pod for a given
-// direction, the connections allowed in that direction from that pod is the union of what the applicable policies
-// allow."
+// It tries the built-in rules that no policy overrides, the admin tier and the namespace tier, in that order. If none of
+// them decides, an isolated workload may only use DNS. For any other workload, the baseline tier and the default follow.
+//
+// The Kubernetes documentation says: "Network policies do not conflict; they are additive. If any policy or policies apply
+// to a given pod for a given direction, the connections allowed in that direction from that pod is the union of what the
+// applicable policies allow."
 func (l *orderedRules) decide(q *query, least matchKind) found {
 	switch rule := alwaysAllowed(q); {
 	case rule == BuiltInSelf && q.service:
@@ -40,12 +43,13 @@ func (l *orderedRules) decide(q *query, least matchKind) found {
 		return f
 	}
 	if r := first(l.baseline, q, least); r != nil {
-		// "Pass … passes evaluation to the next tier": after the last one comes the default, which is open.
+		// A Pass rule allows here, because the baseline is the last tier and the default after it allows.
 		f.allow = r.action != ActionDeny
 		f.rule = r
 		return f
 	}
-	f.allow = least == byAddress // the default allows, but counts only as a match by address
+	// The default allows. It counts as a match by address, so it does not apply if the caller asks for a stronger match.
+	f.allow = least == byAddress
 	return f
 }
 

@@ -18,7 +18,7 @@ import (
 type decoder struct {
 	nodes   map[string]*yaml.Node
 	bad     []nodeError
-	visited int
+	visited int      // the number of values decoded so far, which maxNodes limits
 	blank   []string // paths of keys in the spec that have no value
 	levels  []level  // the enclosing structs
 	plain   bool     // read an unquoted "yes" as a string, as stored policies need; Kubernetes reads it as a boolean
@@ -225,17 +225,24 @@ func (d *decoder) structure(n *yaml.Node, v reflect.Value, path string) {
 	here := len(d.levels) - 1
 	for _, f := range d.fields(n) {
 		target, known := targets[f.key.Value]
-		setByServer := (path == "metadata" && slices.Contains(serverManagedFields, f.key.Value)) || (path == "" && f.key.Value == "status")
 		switch {
 		case known:
 			d.levels[here].key = f.key.Value
 			d.value(f.value, target, strings.TrimPrefix(path+"."+f.key.Value, "."))
-		case setByServer: // ignored, so that objects from an API server can be read
+		case isSetByServer(path, f.key.Value): // ignored, so that objects from an API server can be read
 		default:
 			d.add(f.key, "unknown field %q%s", f.key.Value, d.unknownFieldHint(f, v.Type(), path, sortedKeys(targets)))
 		}
 	}
 	d.levels = d.levels[:here]
+}
+
+// isSetByServer reports whether the API server maintains a key of the mapping at path.
+func isSetByServer(path, key string) bool {
+	if path == "metadata" {
+		return slices.Contains(serverManagedFields, key)
+	}
+	return path == "" && key == "status"
 }
 
 // jsonFields adds the fields of a struct to out by their JSON names, including those of inlined

@@ -6,9 +6,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// PodLabels returns the labels of a workload that the policy's pod selectors see. Only the native kinds see
-// derived labels, such as [identity.ServiceLabel], because those of Kubernetes must mean the same under every engine. The
-// caller must not modify the result.
+// PodLabels returns the labels of a workload that the policy's pod selectors see. Only the native kinds see derived labels,
+// such as [identity.ServiceLabel], because a policy of a Kubernetes kind must mean the same under every engine. The caller
+// must not modify the result.
 func (p *Policy) PodLabels(w *identity.Workload) identity.Labels {
 	if p.Native() {
 		return w.NativeLabels()

@@ -25,12 +25,12 @@ func (s precedence) before(o precedence) bool {
 // removeShadowedNames removes the names that can never take effect because an earlier rule denies
 // all addresses. It records the positions of the remaining names in f.places.
 func (f *resolution) removeShadowedNames(raw []ruleMatch) {
-	passes := slices.ContainsFunc(raw, func(p ruleMatch) bool { return p.action == ActionPass })
+	hasPassRule := slices.ContainsFunc(raw, func(p ruleMatch) bool { return p.action == ActionPass })
 	f.names = slices.DeleteFunc(f.names, func(n nameMatch) bool {
 		if n.action != ActionAllow {
 			return true
 		}
-		if passes {
+		if hasPassRule {
 			return false // a Pass rule may exempt some addresses from the denial
 		}
 		for _, family := range identity.Everything {
@@ -73,6 +73,7 @@ func (l *orderedRules) deniesWorldBefore(n nameMatch) (denied bool) {
 	return denied && !l.passes()
 }
 
+// passes reports whether any rule has the action Pass.
 func (l *orderedRules) passes() bool {
 	return slices.ContainsFunc(slices.Concat(l.admin, l.baseline), func(r *rule) bool { return r.action == ActionPass })
 }
@@ -174,7 +175,8 @@ func nameEntries(names []nameMatch) []NameEntry {
 	})
 }
 
-// passesAndDeniesBlocks reports whether [resolution.removeShadowedNames] can depend on the peers of a Pass rule.
+// passesAndDeniesBlocks reports whether there are both a Pass rule and a Deny rule for a whole address family. Only then
+// can the result of [resolution.removeShadowedNames] depend on the peers of the Pass rule.
 func (l *orderedRules) passesAndDeniesBlocks(matches *lookup) bool {
 	denies := func(m ruleMatch) bool { return m.action == ActionDeny }
 	return l.passes() && slices.ContainsFunc(matches.blocks[identity.Everything[0]], denies)

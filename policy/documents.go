@@ -49,7 +49,7 @@ func (f *file) errors() error {
 
 // document adds the policies of a document to f, or its errors.
 func (f *file) document(d *document) {
-	if len(d.Text) >= minRunText {
+	if len(d.Text) >= minRunText { // a long document may be a large AddressGroup, which has a faster parser
 		added := f.largeGroup(d)
 		if added {
 			return

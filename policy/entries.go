@@ -44,9 +44,9 @@ type precedence struct {
 	rank   int32 // lower is evaluated first
 	admin  bool  // the match is in the admin tier, which precedes all others
 	action Action
-	scope  scope
-	role   rangeRole
-	rule   string
+	scope  scope     // whether the match applies inside the cluster; see external.go
+	role   rangeRole // zero unless the match concerns the pod ranges; see pod_ranges.go
+	rule   string    // the name of the rule
 }
 
 // ruleMatch is a rule's effect on one block and range of ports.
@@ -71,10 +71,10 @@ type builder struct {
 	subject      *identity.Workload
 	dir          Direction
 	orderedRules *orderedRules
-	only         netip.Addr // if valid, only this address is compiled, without names
-	at           precedence // the precedence of the rule that is being compiled
-	raw          []ruleMatch
-	names        []nameMatch
+	only         netip.Addr  // if valid, only this address is compiled, without names
+	at           precedence  // the precedence of the rule that is being compiled
+	raw          []ruleMatch // the matches of addresses so far, unsorted
+	names        []nameMatch // the matches of DNS names so far
 
 	deniedBackends []DeniedBackend
 	external       []*peer // the external peers seen so far
@@ -86,6 +86,8 @@ type nameMatch struct {
 	precedence
 }
 
+// add records that the current rule matches a block on a range of ports. It skips a block other than the address b.only,
+// if that is set, and a protocol that does not exist in the block's address family.
 func (b *builder) add(p netip.Prefix, ports ports, kind matchKind) {
 	if b.only.IsValid() && (!p.IsSingleIP() || p.Addr() != b.only) {
 		return
@@ -105,6 +107,7 @@ func (b *builder) add(p netip.Prefix, ports ports, kind matchKind) {
 // everyPort is the port list entry for a rule without ports.
 var everyPort = ports{protocol: identity.AnyProtocol, high: 65535}
 
+// builtIn adds the matches of the built-in rules: ingress from the node, and egress to DNS.
 func (b *builder) builtIn(l *orderedRules) {
 	switch {
 	case b.dir == Ingress && !b.view.NoNode:
@@ -265,7 +268,8 @@ func (p *peer) candidates(v *identity.View, subject *identity.Workload) []*ident
 	return best
 }
 
-// addresses adds the addresses of a named peer. Named ports are resolved at their owners.
+// addresses adds single addresses that a peer identifies, such as those of nodes or resolvers. At egress, a named port is
+// looked up in the workload that owns the address.
 func (b *builder) addresses(addrs []netip.Addr, r *rule) {
 	for _, a := range addrs {
 		if b.only.IsValid() && a != b.only {

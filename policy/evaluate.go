@@ -170,6 +170,7 @@ func (s *Set) ingress(v *identity.View, c Connection) SideDecision {
 	return SideDecision{Verdict: Allow, Reason: fmt.Sprintf("service %s has no known workload behind %s/%d", to.Service, c.Protocol, c.Port)}
 }
 
+// ingressOf decides the ingress of the server itself. service says whether the connection arrives through a Service.
 func (s *Set) ingressOf(v *identity.View, c Connection, service bool) SideDecision {
 	q := &query{view: v, dir: Ingress, subject: c.Server.Workload, other: c.Client, protocol: c.Protocol, port: c.Port, service: service}
 	side, open := s.newSide(q, c.Server)
@@ -188,8 +189,8 @@ type side struct {
 // newSide collects the rules of one end. If there are none, the end is open and its decision is
 // already set.
 //
-// "By default, a pod is non-isolated for egress; all outbound connections are allowed." The same
-// applies to ingress.
+// The Kubernetes documentation says: "By default, a pod is non-isolated for egress; all outbound connections are allowed."
+// The same applies to ingress.
 func (s *Set) newSide(q *query, end identity.Peer) (out side, isOpen bool) {
 	open := func(format string, args ...any) (side, bool) {
 		out.Verdict = Allow

@@ -54,7 +54,9 @@ func (p *peer) externalBlocks(v *identity.View) []netip.Prefix {
 }
 
 func (p *peer) matchExternal(q *query) matchKind {
-	return matchIf(inSorted(p.externalBlocks(q.view), q.other.Addr) && !inCluster(q.view, q.other.Addr), byAddress)
+	a := q.other.Addr
+	matches := inSorted(p.externalBlocks(q.view), a) && !inCluster(q.view, a)
+	return matchIf(matches, byAddress)
 }
 
 // externalPeer adds the matches of an external peer.

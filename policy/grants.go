@@ -30,7 +30,7 @@ type Grant struct {
 	// Shared are addresses that the workload may also announce to neighbours. They are attributed to the workload.
 	Shared []netip.Addr
 
-	world bool
+	world bool // the sources include "world", which [Set.Grant] expands for each workload
 }
 
 // HasGrants reports whether an active policy grants addresses.
@@ -84,7 +84,7 @@ func grantedWorld(v *identity.View, w *identity.Workload) []netip.Prefix {
 }
 
 // parseGrant parses the grant annotations of a policy. The grant is nil if there are none.
-func parseGrant(p *Policy) (g *Grant, bad []problem) {
+func parseGrant(p *Policy) (g *Grant, problems []problem) {
 	for _, name := range []string{SourceAddressesAnnotation, SharedAddressesAnnotation} {
 		value, ok := p.Annotations[name]
 		if !ok {
@@ -98,11 +98,11 @@ func parseGrant(p *Policy) (g *Grant, bad []problem) {
 			err = fmt.Errorf("a namespaced policy cannot grant addresses; ask a cluster operator for a %s", KindClusterNetworkPolicy)
 		}
 		if err != nil {
-			bad = append(bad, problem{"metadata.annotations[" + name + "]", name + ": " + err.Error()})
+			problems = append(problems, problem{"metadata.annotations[" + name + "]", name + ": " + err.Error()})
 		}
 	}
-	if len(bad) > 0 {
-		return nil, bad
+	if len(problems) > 0 {
+		return nil, problems
 	}
 	return g, nil
 }

@@ -32,7 +32,7 @@ func (f *file) largeGroup(d *document) bool {
 	}
 	text := string(d.Text)
 	short, runs := shortenRuns(text)
-	// The parser also counts these as line breaks, so its line numbers would differ from those of the runs.
+	// The parser counts the three Unicode characters below as line breaks, so its line numbers would differ from those of the runs.
 	if len(runs) == 0 || bytes.ContainsAny(short, "\u0085\u2028\u2029") {
 		return false
 	}
@@ -45,6 +45,7 @@ func (f *file) largeGroup(d *document) bool {
 		return false
 	}
 
+	// Validate the shortened document in a separate file value, so that a failure leaves f unchanged.
 	trial := file{name: f.name, among: f.among, seen: map[policySlot]string{}}
 	trial.object(d, root, func() (string, error) { return text, nil })
 	if len(trial.bad) > 0 || len(trial.policies) != 1 {

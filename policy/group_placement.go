@@ -23,8 +23,9 @@ type SharedDenial struct {
 	Group     *SharedGroup
 	Ports     []Entry // the rule's ports, with all addresses as their peer
 	Except    []Entry // connections that are decided elsewhere: by an earlier rule, or by the workload's own rules
-	// Answered are the requests in the opposite direction that policy may allow. The node sees a request before the
-	// workload's rules drop it, so a datagram that looks like a response to any other request is denied too.
+	// Answered are the requests in the opposite direction that policy may allow, and to which responses must therefore pass.
+	// A datagram that looks like a response to any other request is denied, because the node also sees requests that the
+	// workload's rules then drop.
 	Answered []Entry
 	OnDeny   OnDeny // for the caller to set
 }
@@ -45,7 +46,7 @@ func (d SharedDenial) Equal(o SharedDenial) bool {
 func (sp *GroupSplit) HasLargeGroups() bool { return sp.large }
 
 // Place returns the placement of a workload in the view of the split. nodeSees reports whether the node can filter a
-// direction of the workload. If one denial cannot be shared, none is.
+// direction of the workload. If the node cannot enforce one of the denials, all of them stay in the workload's own rules.
 func (sp *GroupSplit) Place(v *identity.View, w *identity.Workload, nodeSees func(Direction) bool) Placement {
 	if !sp.large || w.HostNetwork {
 		return Placement{Set: sp.set}
@@ -58,9 +59,9 @@ func (sp *GroupSplit) Place(v *identity.View, w *identity.Workload, nodeSees fun
 	if expressible {
 		expressible = p.addDenials(&p.ingress)
 	}
-	shared := expressible && !slices.ContainsFunc(p.denials, unseen)
-	out := Placement{Set: sp.set, Copies: p.copies(&p.egress, shared) + p.copies(&p.ingress, shared)}
-	if shared {
+	nodeEnforces := expressible && !slices.ContainsFunc(p.denials, unseen)
+	out := Placement{Set: sp.set, Copies: p.copies(&p.egress, nodeEnforces) + p.copies(&p.ingress, nodeEnforces)}
+	if nodeEnforces {
 		out.Set = sp.rest
 		out.Denials = p.denials
 	}
@@ -76,15 +77,16 @@ type placer struct {
 	denials         []SharedDenial
 }
 
-// copies counts one direction's part of [Placement.Copies].
-func (p *placer) copies(l *orderedRules, shared bool) (n int) {
+// copies counts one direction's part of [Placement.Copies]. If nodeEnforces is set, a Deny rule keeps only the local CIDRs
+// of its group.
+func (p *placer) copies(l *orderedRules, nodeEnforces bool) (n int) {
 	l.each(func(r *rule, _ bool, _ int32) {
 		for _, x := range r.peers {
 			if x.group == "" || len(x.prefixes) < p.split.minCIDRs {
 				continue
 			}
 			cidrs := x.prefixes
-			if shared && r.action == ActionDeny {
+			if nodeEnforces && r.action == ActionDeny {
 				cidrs = p.split.groups[x.group].local
 			}
 			n += len(cidrs) * max(1, len(r.ports))
@@ -115,22 +117,23 @@ func (p *placer) addDenials(l *orderedRules) bool {
 	return true
 }
 
-// deciding returns those of the earlier rules whose matches never reach a Deny rule and are not denied. The first
-// admins of them are in the admin tier. It returns false if that depends on more than the address and the port.
+// deciding takes the rules that precede a Deny rule, and returns those that make exceptions to it: a connection that
+// matches one of them never reaches the Deny rule. admins is the number of rules in the admin tier, which come first.
+// It returns false if the exceptions cannot be expressed by addresses and ports alone.
 func (p *placer) deciding(earlier []*rule, admins int) (out []*rule, ok bool) {
-	laterTier := len(earlier) >= admins
-	passed := false
+	denyInLaterTier := len(earlier) >= admins
+	passed := false // an earlier Pass rule sends some connections on to the Deny rule
 	for i, r := range earlier {
 		hasName := slices.ContainsFunc(r.peers, func(x peer) bool { return x.kind == PeerDNSName })
 		inAdminTier := i < admins
 		switch {
 		case r.action == ActionDeny: // its matches are denied anyway
-		case !hasName && len(p.blocksOf(r)) == 0: // it matches only addresses with a role, which are not shared
-		case r.action == ActionPass && inAdminTier && laterTier: // its matches still reach the Deny rule
+		case !hasName && len(p.blocksOf(r)) == 0: // it matches only pods, nodes and the like, which are never in a SharedGroup
+		case r.action == ActionPass && inAdminTier && denyInLaterTier: // its matches still reach the Deny rule
 			passed = true
 		case hasName: // the addresses of a name are not known in advance
 			return nil, false
-		case passed && inAdminTier: // a Pass rule makes exceptions to this exception
+		case passed && inAdminTier: // some of this rule's matches skip it because of the earlier Pass rule
 			return nil, false
 		default:
 			out = append(out, r)
@@ -142,13 +145,14 @@ func (p *placer) deciding(earlier []*rule, admins int) (out []*rule, ok bool) {
 // addDenial adds the denial of a group by a rule, and reports whether its lists are within maxExceptions.
 func (p *placer) addDenial(r *rule, g *splitGroup, earlier []*rule) bool {
 	d := SharedDenial{Direction: r.dir, Group: g.shared, Ports: p.entries(identity.Everything, r)}
-	d.Except = append(p.entriesOf(earlier, g.shared), p.entries(g.late, &rule{})...)
+	allPorts := &rule{} // a rule without ports matches all of them
+	d.Except = append(p.entriesOf(earlier, g.shared), p.entries(g.late, allPorts)...)
 	if r.dir == Egress && p.ingress.isolated() {
 		allowing := slices.Concat(p.ingress.admin, p.ingress.spaces)
 		allowing = slices.DeleteFunc(allowing, func(r *rule) bool { return r.action != ActionAllow })
 		d.Answered = p.entriesOf(allowing, g.shared)
 	} else {
-		d.Answered = p.entries(identity.Everything, &rule{})
+		d.Answered = p.entries(identity.Everything, allPorts)
 	}
 	if len(d.Ports) > 0 && len(g.shared.CIDRs) > 0 {
 		p.denials = append(p.denials, d)
@@ -169,7 +173,8 @@ func (p *placer) entriesOf(rules []*rule, g *SharedGroup) (out []Entry) {
 	return out
 }
 
-// blocksOf returns the blocks by which a rule matches addresses that have no role.
+// blocksOf returns the CIDRs that a rule matches. It omits peers such as pods and nodes, whose addresses have a role (see
+// roles) and are therefore never in a SharedGroup.
 func (p *placer) blocksOf(r *rule) (out []netip.Prefix) {
 	if len(r.peers) == 0 {
 		return slices.Clone(identity.Everything)

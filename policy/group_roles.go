@@ -14,7 +14,8 @@ var unrouted = parseCIDRs([]string{
 	"0.0.0.0/32", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "255.255.255.255/32", "::/127", "fe80::/10", "ff00::/8",
 })
 
-// roles iterates over the addresses that a rule can match other than by a block, or that are translated.
+// roles iterates over the addresses that have a role in the cluster, such as those of pods, nodes and Services. Their verdict
+// cannot be derived from CIDRs alone, because a rule can match them in another way or the node translates them.
 func roles(v *identity.View) iter.Seq[netip.Prefix] {
 	return func(yield func(netip.Prefix) bool) {
 		r := roleVisitor{view: v, yield: yield}

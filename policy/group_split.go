@@ -9,8 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// Removing addresses from a Deny rule changes a verdict only where that rule decided it. A node can therefore keep a
-// large AddressGroup once, and drop what the rules of its workloads let through without the group.
+// A large AddressGroup in a Deny rule need not be copied into the rules of every workload. Removing its addresses from the
+// rule changes a verdict only where that rule decided it. The workloads' rules are therefore compiled without the group,
+// and the node keeps one copy of the group and drops those connections itself.
 //
 // The node sees only addresses and ports. A CIDR that contains a pod, a node, a Service or another address with a role
 // is "local": it stays in the rules of the workloads, where selectors, backends and built-in rules apply to it.
@@ -82,7 +83,7 @@ func (sp *GroupSplit) Next(s *Set, v *identity.View) *GroupSplit {
 }
 
 // SplitAgain reports whether a group was divided differently since an earlier split of the same policies. The rules of
-// every workload must then follow.
+// every workload must then be updated.
 func (sp *GroupSplit) SplitAgain(earlier *GroupSplit) bool {
 	return sp.set == earlier.set && sp.version != earlier.version
 }
@@ -131,9 +132,11 @@ func splitMembers(name string, version uint64, members []netip.Prefix, v *identi
 	return g
 }
 
-// follow returns the group after some addresses got a role, or g itself if they are all local or outside the group.
+// follow returns a copy of the group in which the shared CIDRs that overlap the changed addresses have become local. It
+// returns g itself if no further CIDR becomes local.
 func (g *splitGroup) follow(changed iter.Seq[netip.Prefix]) *splitGroup {
-	late := slices.DeleteFunc(overlappingAny(g.shared.CIDRs, changed), func(p netip.Prefix) bool { return inSorted(g.late, p.Addr()) })
+	alreadyLate := func(p netip.Prefix) bool { return inSorted(g.late, p.Addr()) }
+	late := slices.DeleteFunc(overlappingAny(g.shared.CIDRs, changed), alreadyLate)
 	if len(late) == 0 {
 		return g
 	}
@@ -143,8 +146,8 @@ func (g *splitGroup) follow(changed iter.Seq[netip.Prefix]) *splitGroup {
 	return &next
 }
 
-// reduce computes rest. It reuses the copies of policies that are unchanged, so that a change of shared CIDRs compiles
-// no workload again.
+// reduce computes sp.rest, the policies without the shared CIDRs. It reuses the copies of unchanged policies, so that no
+// workload is recompiled when only shared CIDRs change.
 func (sp *GroupSplit) reduce() {
 	before := sp.copies
 	sp.copies = map[*Policy]*compiled{}

@@ -44,7 +44,8 @@ func (s *Set) DeniedToItself(v *identity.View, w *identity.Workload) []Entry {
 	return out
 }
 
-// hairpin returns the query for a workload's connection to itself if q comes from a fixed hairpin source, and q otherwise.
+// hairpin recognizes a workload's connection to itself through a Service, which arrives from one of the fixed addresses
+// in [identity.HairpinSources]. It returns the query with the workload as its client in that case, and q otherwise.
 func (q *query) hairpin() *query {
 	for _, key := range q.view.HairpinPorts(q.subject, q.other.Addr) {
 		if key.Protocol == q.protocol && key.Port == q.port {

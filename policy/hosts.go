@@ -70,7 +70,10 @@ func (b *builder) endpoints(s *ServiceRef, r *rule) {
 	for _, e := range b.view.Endpoints(s.Namespace, s.Name) {
 		if b.dir == Ingress {
 			b.single(e.Addr, nil, r, byName)
-		} else if r.matchPorts(&query{dir: Egress, other: b.view.Peer(e.Addr), protocol: e.Protocol, port: e.Port}) {
+			continue
+		}
+		toEndpoint := &query{dir: Egress, other: b.view.Peer(e.Addr), protocol: e.Protocol, port: e.Port}
+		if r.matchPorts(toEndpoint) {
 			b.add(identity.Single(e.Addr), ports{protocol: e.Protocol, low: e.Port, high: e.Port}, byName)
 		}
 	}

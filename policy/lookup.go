@@ -13,15 +13,15 @@ type lookup struct {
 	singles func(netip.Addr) []ruleMatch
 	blocks  map[netip.Prefix][]ruleMatch
 	bits    []int // prefix lengths of blocks, both families together, ascending
-	open    bool
+	open    bool  // the side is not isolated, so the default allows
 }
 
 // decided is the verdict for one address and port.
 type decided struct {
 	allow  bool
 	rule   string // empty for the default
-	byRule bool
-	place  int32 // position in evaluation order; negative in the admin tier
+	byRule bool   // a rule decided, not the default
+	place  int32  // position in evaluation order; negative in the admin tier
 }
 
 // outranks reports whether d, rather than other, decides a Service port: an allowed backend wins over a denied one, and
@@ -78,6 +78,7 @@ func (l *lookup) inBlock(a netip.Addr) bool {
 	return false
 }
 
+// decide returns the verdict for an address and a port. It ignores matches that are weaker than least.
 func (l *lookup) decide(a netip.Addr, protocol identity.Protocol, port uint16, least matchKind) decided {
 	c := portRange{rest: decider{rank: rankLast}, admin: decider{rank: rankLast}}
 	singles := l.singles(a)
@@ -85,6 +86,7 @@ func (l *lookup) decide(a netip.Addr, protocol identity.Protocol, port uint16, l
 	applyAll := func(list []ruleMatch) {
 		for i := range list {
 			p := &list[i]
+			// A pod range does not match the addresses that a node has in it; see pod_ranges.go.
 			canceled := isNode && p.role == ofRange && !p.peer.IsSingleIP()
 			if !canceled && p.kind >= least && p.covers(protocol, port) {
 				c.applyMatch(p)
@@ -104,6 +106,7 @@ func (l *lookup) decide(a netip.Addr, protocol identity.Protocol, port uint16, l
 	return decided{allow: s.action != ActionDeny, rule: s.rule, byRule: true, place: placeOf(s == &c.admin, s.rank)}
 }
 
+// placeOf maps a tier and a rank to one number that orders all rules. Admin rules get negative numbers, so they come first.
 func placeOf(admin bool, rank int32) int32 {
 	if admin {
 		return rank - rankLast

@@ -23,8 +23,9 @@ func Marshal(p Policy) ([]byte, error) { return marshal(&p, false) }
 func MarshalShort(p Policy) ([]byte, error) { return marshal(&p, true) }
 
 func marshal(p *Policy, short bool) ([]byte, error) {
-	if bad := append(check(p), unwritable(p)...); len(bad) > 0 {
-		return nil, fmt.Errorf("%s: %s: %s", p.Key(), bad[0].path, bad[0].what)
+	problems := append(check(p), unwritable(p)...)
+	if len(problems) > 0 {
+		return nil, fmt.Errorf("%s: %s: %s", p.Key(), problems[0].path, problems[0].what)
 	}
 	meta := mapping()
 	meta.put("name", str(p.Name))

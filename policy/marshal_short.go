@@ -24,7 +24,8 @@ func compact(n *yaml.Node, indent int) {
 	}
 }
 
-// compactRule puts a rule on one line if it has several fields and at most one peer, and otherwise each of its parts.
+// compactRule puts a rule on one line if it fits and has several fields and at most one peer. Otherwise it puts each
+// field or peer that fits on a line of its own.
 func compactRule(rule *yaml.Node, indent int) {
 	severalPeers := false
 	for i := 0; i+1 < len(rule.Content); i += 2 {
@@ -32,7 +33,7 @@ func compactRule(rule *yaml.Node, indent int) {
 			severalPeers = true
 		}
 	}
-	severalFields := len(rule.Content) > 2
+	severalFields := len(rule.Content) > 2 // each field is two nodes, its key and its value
 	if !severalPeers && severalFields && fitsOnLine(rule, indent) {
 		rule.Style = yaml.FlowStyle
 		return

@@ -53,7 +53,7 @@ func (r *rule) match(q *query) matchKind {
 
 // matchPeers returns the strongest match among the rule's peers.
 //
-// "Items in this list are combined using a logical OR operation. If this field is empty or missing,
+// The API says: "Items in this list are combined using a logical OR operation. If this field is empty or missing,
 // this rule matches all sources (traffic not restricted by source)."
 func (r *rule) matchPeers(q *query) matchKind {
 	if len(r.peers) == 0 {
@@ -71,7 +71,7 @@ func (r *rule) matchPeers(q *query) matchKind {
 // matchPorts reports whether the query matches one of the rule's ports. A rule with ports admits no
 // other protocol, not even ICMP.
 //
-// "Each item in this list is combined using a logical OR. If this field is empty or missing, this
+// The API says: "Each item in this list is combined using a logical OR. If this field is empty or missing, this
 // rule matches all ports (traffic not restricted by port). If this field is present and contains at
 // least one item, then this rule allows traffic only if the traffic matches at least one port in
 // the list."
@@ -82,7 +82,7 @@ func (r *rule) matchPorts(q *query) bool {
 // match reports whether the query has p's protocol and port. A name refers to a container port of
 // the server: "a numerical or named port on a pod".
 //
-// "If present, only traffic on the specified protocol AND port will be matched. If this field is
+// The API says: "If present, only traffic on the specified protocol AND port will be matched. If this field is
 // not provided, this matches all port names and numbers."
 func (p *ports) match(q *query) bool {
 	if p.protocol != q.protocol || !sameFamily(p.protocol, q.other.Addr) {
@@ -152,6 +152,7 @@ func (p *peer) match(q *query) matchKind {
 // match pods or other addresses outside the world.
 func (p *peer) matchName(q *query) matchKind {
 	a := q.other.Addr
+	// The restriction to the world does not apply to the address of a Service or of its backend.
 	direct := a.IsValid() && !q.service && q.view.VIPNames[a] == ""
 	if direct && !q.view.InWorld(a) {
 		return noMatch
@@ -195,7 +196,7 @@ func (p *peer) matchService(q *query) matchKind {
 
 // matchPod matches a selector peer.
 //
-// "If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods
+// The API says: "If namespaceSelector is also set, then the NetworkPolicyPeer as a whole selects the pods
 // matching podSelector in the Namespaces selected by NamespaceSelector. Otherwise it selects the
 // pods matching podSelector in the policy's own namespace."
 func (p *peer) matchPod(q *query) matchKind {

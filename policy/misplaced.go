@@ -102,11 +102,11 @@ func (d *decoder) unknownFieldHint(f field, t reflect.Type, path string, known [
 	if t == reflect.TypeFor[metav1.LabelSelector]() && f.value.Kind == yaml.ScalarNode {
 		return `; labels belong under "matchLabels"`
 	}
-	from := t
-	if path == "metadata" {
-		from = d.levels[0].fields
+	searchRoot := t
+	if path == "metadata" { // a field that is misplaced in the metadata may belong anywhere in the document
+		searchRoot = d.levels[0].fields
 	}
-	if parents := parentsOf(from, f.key.Value); len(parents) > 0 {
+	if parents := parentsOf(searchRoot, f.key.Value); len(parents) > 0 {
 		return "; it belongs below " + list(parents)
 	}
 	for i := len(d.levels) - 2; i >= 0; i-- { // the last level is t itself
@@ -129,21 +129,21 @@ func (d *decoder) unknownFieldHint(f field, t reflect.Type, path string, known [
 func parentsOf(t reflect.Type, name string) []string {
 	for level := []reflect.Type{t}; len(level) > 0; {
 		var next []reflect.Type
-		var found []string
+		var parents []string
 		for _, t := range level {
 			for _, key := range sortedKeys(fieldTypes(t)) {
 				inner := plainStruct(fieldTypes(t)[key])
 				switch {
 				case inner == nil: // the field has no fields of its own
 				case hasField(inner, name):
-					found = append(found, fmt.Sprintf("%q", key))
+					parents = append(parents, fmt.Sprintf("%q", key))
 				default:
 					next = append(next, inner)
 				}
 			}
 		}
-		if len(found) > 0 {
-			return slices.Compact(found)
+		if len(parents) > 0 {
+			return slices.Compact(parents)
 		}
 		level = next
 	}

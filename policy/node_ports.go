@@ -58,8 +58,8 @@ func (f *finder) hostPorts(w *identity.Workload) {
 	}
 	published := func(p identity.HostPort) bool { return p.Published }
 	if f.view.IsHere(w) || f.view.HasPublishedPorts() || slices.ContainsFunc(w.HostPorts, published) {
-		f.egress = true
+		f.egress = true // any client may be affected
 	} else {
-		f.nodes = true
+		f.nodes = true // only clients on other nodes are affected
 	}
 }

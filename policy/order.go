@@ -20,7 +20,7 @@ type orderedRules struct {
 	dir       Direction
 	isolators []*compiled // the policies that isolate this side
 	admin     []*rule
-	spaces    []*rule
+	spaces    []*rule // the namespace tier
 	baseline  []*rule // empty if isolated
 	noPolicy  bool    // no policy applies to this side
 }
@@ -68,11 +68,11 @@ func denyFirst(policies []*compiled, d Direction) []*rule {
 
 // Ranks of matches that do not come from policy rules. Lower ranks are evaluated first.
 const (
-	rankAdmitted = -4
-	rankVIP      = -3
-	rankDecided  = -2 // the evaluator has already decided this port
-	rankNode     = -1
-	rankLast     = 1 << 30
+	rankAdmitted = -4      // a Service port that is allowed regardless of policy; see [Set.EgressAdmitting]
+	rankVIP      = -3      // a Service port that was decided by its backends
+	rankDecided  = -2      // the evaluator has already decided this port
+	rankNode     = -1      // the built-in rule for the node
+	rankLast     = 1 << 30 // the default, which applies if nothing matches
 )
 
 // each calls visit for every rule with its rank. The admin tier is ranked separately, because a Pass rule skips the rest

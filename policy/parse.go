@@ -80,9 +80,9 @@ type policySlot struct {
 type file struct {
 	name       string
 	policies   []Policy
-	seen       map[policySlot]string
-	among      bool // skip objects that are not policies; see ParseAmong
-	duplicates bool // a repeated key is not an error
+	seen       map[policySlot]string // the source position of each policy so far
+	among      bool                  // skip objects that are not policies; see ParseAmong
+	duplicates bool                  // a repeated key is not an error
 	bad        []fileError
 	refused    bool // the limit on policies was reached and has been reported
 	visited    int  // number of YAML nodes in all policies so far
@@ -181,10 +181,10 @@ func (f *file) policy(d *document, n *yaml.Node, text string, r documentTarget) 
 	if f.among {
 		problems = append(problems, refusedByServer(child(n, "apiVersion").Value, &p)...)
 	}
-	for _, b := range c.bad {
+	for _, b := range c.bad { // these paths refer to the document
 		f.addProblem(d, dec, dec.node(b.path), b)
 	}
-	for _, b := range problems { // their paths refer to the Policy
+	for _, b := range problems { // these paths refer to the converted Policy, and must be translated
 		f.addProblem(d, dec, dec.node(inDocument(c.places, b.path)), b)
 	}
 	p.Warnings = append(p.Warnings, p.HostBitWarnings()...)

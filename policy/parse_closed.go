@@ -34,7 +34,7 @@ func ParseClosed(name string, data []byte) (p Policy, parseErr error, ok bool) {
 	}
 	for key, value := range spec {
 		if key == "ingress" || key == "egress" || c.spec[key] != nil {
-			continue
+			continue // rules are added below, and c.subject has already added some fields
 		}
 		added := c.try(key, value)
 		if !added {
@@ -124,7 +124,7 @@ func (c *partialPolicy) subject(spec map[string]any) bool {
 func (c *partialPolicy) rule(dir string, r any) {
 	fields, _ := r.(map[string]any)
 	allows := slices.Contains([]any{nil, "Allow", "Accept"}, fields["action"])
-	if c.unknown && allows {
+	if c.unknown && allows { // the unknown field of the spec might restrict the rule
 		return
 	}
 	if c.tryRule(dir, r) {
@@ -132,7 +132,8 @@ func (c *partialPolicy) rule(dir string, r any) {
 	}
 	if fields != nil {
 		remaining := pruned(fields, allows)
-		if remaining == nil || c.tryRule(dir, remaining) {
+		matchesNothing := remaining == nil
+		if matchesNothing || c.tryRule(dir, remaining) {
 			return
 		}
 	}

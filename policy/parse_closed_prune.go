@@ -9,9 +9,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// The API's schemas accept some peers and ports that the parser rejects, and that match nothing in other engines.
-// Upstream requires a rule to deny all traffic only if a peer has no known field, so these peers and ports are omitted
-// instead.
+// The API's schemas accept some peers and ports that the parser rejects, such as invalid selectors. In other engines they
+// match nothing. [ParseClosed] therefore omits them, instead of replacing their rule with a denial of all traffic. The
+// Network Policy API requires that denial only for a peer that has no known field.
 
 // pruned returns a rule without the peers and ports that match nothing, or nil if the rule then matches nothing.
 func pruned(rule map[string]any, allows bool) map[string]any {

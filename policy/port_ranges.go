@@ -11,9 +11,9 @@ import (
 type portRange struct {
 	from, to  uint8 // first and last protocol
 	low, high uint16
-	admin     decider // the first match of the admin tier
-	rest      decider // the first match of the other tiers, or the default
-	covered   *element
+	admin     decider  // the first match of the admin tier
+	rest      decider  // the first match of the other tiers, or the default
+	covered   *element // the allowed entry that covers this range, or nil
 	denied    bool     // an enclosing block already has a denied entry for this range
 	blocked   *element // the element that keeps resolved DNS names from allowing this range
 
@@ -30,6 +30,8 @@ type decider struct {
 }
 
 // applyMatch applies a match. The result does not depend on the order of calls.
+//
+// External matches are applied provisionally: the first one saves the deciders, and a cluster marker restores them.
 func (c *portRange) applyMatch(p *ruleMatch) {
 	switch {
 	case p.scope == anywhere:

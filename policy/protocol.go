@@ -11,10 +11,11 @@ import (
 // nativeProtocol is an IP protocol, written as a name or a number.
 type nativeProtocol identity.Protocol
 
+// hasName reports whether a protocol has a name, such as GRE, and not only a number.
 func hasName(p identity.Protocol) bool { return p.Name() != strconv.Itoa(int(p)) }
 
 func (p *nativeProtocol) UnmarshalJSON(data []byte) error {
-	text := string(data)
+	text := string(data) // if data is a JSON string, the next line replaces text with its content
 	quoted := json.Unmarshal(data, &text) == nil
 	parsed, err := identity.ParseProtocol(text)
 	isExactName := err == nil && hasName(parsed) && parsed.Name() == text

@@ -31,20 +31,24 @@ func (e *element) appendTo(out []Entry) []Entry {
 // resolution converts ordered matches, where the first match wins, to the kernel's form: allowed entries, and denied
 // entries that override them.
 //
-// Blocks are either nested or disjoint, so in sorted order each block follows the blocks that enclose it and only needs
-// to express how it differs from the innermost one. A newly allowed port range becomes an allowed entry. A newly denied
-// range becomes a denied entry if nothing inside the block is allowed again, and otherwise a hole in the enclosing
-// element. A denied block therefore never contains an allowed one, and a workload in a denied block costs one element.
-// The number of elements is proportional to the number of rules, regardless of nesting.
+// Blocks are either nested or disjoint, so in sorted order each block follows the blocks that enclose it. It only needs
+// to express how it differs from the innermost one:
+//
+//   - A newly allowed port range becomes an allowed entry.
+//   - A newly denied range becomes a denied entry, if nothing inside the block is allowed again.
+//   - Otherwise a newly denied range becomes a hole in the enclosing element.
+//
+// A denied block therefore never contains an allowed one, and a workload in a denied block costs one element. The number
+// of elements is proportional to the number of rules, regardless of nesting.
 type resolution struct {
-	open    bool
+	open    bool        // the side is not isolated, so the default allows
 	base    [2]*element // for an open side, the element that allows everything, by family
 	allowed []*element
 	denied  []Entry
 	blocked []*element // denials that override DNS names, except in their holes
 	names   []nameMatch
-	places  []precedence // the positions of the name rules in the order of evaluation
-	scratch [2][]portRange
+	places  []precedence   // the positions of the name rules in the order of evaluation
+	scratch [2][]portRange // buffers that single reuses for each address
 	blocks  map[netip.Prefix]*block
 
 	holed     map[netip.Addr]bool // single addresses that are holes in an element; occurs only with DNS names
@@ -94,7 +98,7 @@ func resolve(v *identity.View, raw []ruleMatch, names []nameMatch, isolated bool
 	slices.SortFunc(raw, compareMatches)
 	inner := allowsInside(raw)
 	f.removeShadowedNames(raw)
-	var stack []*block
+	var stack []*block // the blocks that enclose the current prefix, outermost first
 	for len(raw) > 0 {
 		own := firstPeerMatches(raw)
 		raw = raw[len(own):]
@@ -102,15 +106,15 @@ func resolve(v *identity.View, raw []ruleMatch, names []nameMatch, isolated bool
 		for len(stack) > 0 && !stack[len(stack)-1].prefix.Overlaps(p) {
 			stack = stack[:len(stack)-1]
 		}
-		around := defaultRanges(f.open, f.base[familyOfAddr(p.Addr())])
+		enclosing := defaultRanges(f.open, f.base[familyOfAddr(p.Addr())])
 		if len(stack) > 0 {
-			around = stack[len(stack)-1].portRanges
+			enclosing = stack[len(stack)-1].portRanges
 		}
 		if p.IsSingleIP() {
-			f.single(p, v.Owner(p.Addr()) != nil, own, around)
+			f.single(p, v.Owner(p.Addr()) != nil, own, enclosing)
 		} else {
 			x := &block{prefix: p, allowedInside: inner[p], matches: slices.Clone(own)}
-			f.block(x, own, around)
+			f.block(x, own, enclosing)
 			stack = append(stack, x)
 			f.blocks[p] = x
 		}
@@ -145,7 +149,7 @@ func compareMatches(a, b ruleMatch) int {
 // blocks to single addresses.
 func allowsInside(raw []ruleMatch) map[netip.Prefix]netip.Prefix {
 	out := map[netip.Prefix]netip.Prefix{}
-	var stack []netip.Prefix
+	var stack []netip.Prefix // the blocks that enclose the current match, outermost first
 	for i := range raw {
 		p := raw[i].peer
 		for len(stack) > 0 && !stack[len(stack)-1].Overlaps(p) {
@@ -172,9 +176,9 @@ func allowsInside(raw []ruleMatch) map[netip.Prefix]netip.Prefix {
 }
 
 // block derives the port ranges of a block from those of the enclosing one.
-func (f *resolution) block(x *block, own []ruleMatch, around []portRange) {
+func (f *resolution) block(x *block, own []ruleMatch, enclosing []portRange) {
 	p := x.prefix
-	portRanges := refine(around, cutsOf(own), make([]portRange, 0, len(around)+2*len(own)))
+	portRanges := refine(enclosing, cutsOf(own), make([]portRange, 0, len(enclosing)+2*len(own)))
 	for i := range own {
 		apply(portRanges, &own[i])
 	}
@@ -207,15 +211,17 @@ func (f *resolution) punchHoles(p netip.Prefix, portRanges []portRange) {
 	}
 }
 
-// single adds the entries by which an address differs from its enclosing block. Most matches are
-// for single addresses. A DNS name never allows the address of a workload, so a denied entry is
-// enough for a workload. Other addresses need a hole if a name may still allow them.
-func (f *resolution) single(p netip.Prefix, ofWorkload bool, own []ruleMatch, around []portRange) {
+// single adds the entries by which an address differs from its enclosing block. own has the matches of the address, and
+// ofWorkload says whether a workload owns it. Most matches are for single addresses, so it reuses its buffers.
+//
+// A DNS name never allows the address of a workload, so a denied entry is enough for a workload. Other addresses need a
+// hole instead if a name may still allow them.
+func (f *resolution) single(p netip.Prefix, ofWorkload bool, own []ruleMatch, enclosing []portRange) {
 	touched := f.scratch[0][:0]
 	if len(f.names) > 0 {
-		touched = append(touched, around...) // a hole affects all port ranges
+		touched = append(touched, enclosing...) // a hole affects all port ranges
 	} else {
-		touched = touchedRanges(around, own, touched)
+		touched = touchedRanges(enclosing, own, touched)
 	}
 	portRanges := refine(touched, cutsOf(own), f.scratch[1][:0])
 	f.scratch = [2][]portRange{touched, portRanges}

@@ -8,10 +8,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
-// selector is a validated label selector. A null selector is a nil pointer, which imposes no
-// restriction in a peer that has another selector.
+// selector is a validated label selector. An omitted (null) selector is a nil pointer, which callers handle: in a peer, a nil
+// pod selector selects all pods, and a nil namespace selector means the policy's own namespace.
 //
-// "A label selector is a label query over a set of resources. The result of matchLabels and
+// The API says: "A label selector is a label query over a set of resources. The result of matchLabels and
 // matchExpressions are ANDed. An empty label selector matches all objects. A null label selector
 // matches no objects."
 type selector struct{ terms []term }
@@ -20,7 +20,7 @@ type term struct {
 	key     string
 	op      metav1.LabelSelectorOperator
 	values  []string
-	derived bool // the key is that of a derived label, and the policy sees those
+	derived bool // the key names a derived label, and the policy is of a kind that sees derived labels
 }
 
 // compileSelector compiles a selector that check has validated.

@@ -15,22 +15,22 @@ const maxLinkValues = 16
 // links indexes rules by the workloads and addresses that their peers can match. It is built on first use.
 type links struct {
 	once         sync.Once
-	labels       map[labelLink][]link // peers that require a pod label; without a key, those for all pods of a namespace
-	byNamespace  map[labelPair][]link // peers that require a namespace label
-	rest         []link               // selector peers that require neither kind of label
-	served       map[string][]link    // Service peers, by the namespace of the Service
-	blocks       map[netip.Prefix][]link
-	bits         [2][]int // prefix lengths in blocks, by family
-	nets         []link   // egress to named networks
-	named        []link   // egress to blocks on a named port, which is resolved at the address's owner
-	toHosts      []link   // egress to nodes, the API server and resolvers
-	toServices   []link   // egress to a Service, whose endpoints may be any addresses
-	external     []link   // CIDRs that exclude pods
-	hosts        []link   // peers that match or exclude the addresses of nodes
-	namespaces   []link   // peers that select whole namespaces, which may include OpenShift's namespace for nodes
-	world        []link
-	wholeCluster []link
-	hasNames     bool // a rule has a DNS name
+	labels       map[labelLink][]link    // peers that require a pod label; without a key, those for all pods of a namespace
+	byNamespace  map[labelPair][]link    // peers that require a namespace label
+	rest         []link                  // selector peers that require neither kind of label
+	served       map[string][]link       // Service peers, by the namespace of the Service
+	blocks       map[netip.Prefix][]link // egress to CIDRs
+	bits         [2][]int                // prefix lengths in blocks, by family
+	nets         []link                  // egress to named networks
+	named        []link                  // egress to blocks on a named port, which is resolved at the address's owner
+	toHosts      []link                  // egress to nodes, the API server and resolvers
+	toServices   []link                  // egress to a Service, whose endpoints may be any addresses
+	external     []link                  // CIDRs that exclude pods
+	hosts        []link                  // peers that match or exclude the addresses of nodes
+	namespaces   []link                  // peers that select whole namespaces, which may include OpenShift's namespace for nodes
+	world        []link                  // peers that are the network "world"
+	wholeCluster []link                  // peers that match all pods
+	hasNames     bool                    // a rule has a DNS name
 }
 
 // link is a rule with one of its peers. peer is nil if the rule has none.
@@ -187,10 +187,11 @@ func (l *links) block(x link, blocks []netip.Prefix) {
 	}
 }
 
-// selecting indexes a peer under its rarest term.
+// selecting indexes a selector peer by the first of these that it requires: a pod label (the rarest one), one namespace,
+// or a namespace label. A peer that requires none of them goes into l.rest.
 func (l *links) selecting(x link, uses map[labelPair]int) {
 	p := x.peer
-	own := ""
+	own := "" // the only namespace that the peer can match, if there is one
 	if p.spaces == nil {
 		own = p.own
 	}

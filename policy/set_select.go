@@ -45,7 +45,7 @@ func (s *Set) selecting(w *identity.Workload, d Direction) []*compiled {
 	return out
 }
 
-// cluster lists the policies of a tier that select a workload, in order of evaluation.
+// cluster lists the cluster-scoped policies of a tier that select a workload, in order of evaluation.
 func (s *Set) cluster(tier Tier, w *identity.Workload, d Direction) []*compiled {
 	if w == nil || w.HostNetwork {
 		return nil

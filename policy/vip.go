@@ -11,10 +11,10 @@ import (
 // The client's namespace sees a Service's address before the node translates it to a backend. At the client's egress:
 //
 //   - Each backend is evaluated on its own address and port. The Service port is allowed if any backend is, and the
-//     node drops connections to the others (see [Side.DeniedBackends]). Rules that match the Service's address
-//     byAddress do not apply.
-//   - Rules that match it byName do apply: a resolver is still a resolver behind a Service. Such a Deny rule applies if
-//     it precedes the rule that allows a backend, and such an Allow rule applies if no rule denies the backend.
+//     node drops connections to the others (see [Side.DeniedBackends]). Rules that match the Service's address only
+//     because it is in a CIDR (byAddress; see [matchKind]) do not apply.
+//   - Rules that identify the Service's address (byName), for example as a resolver, do apply. Such a Deny rule applies
+//     if it precedes the rule that allows a backend, and such an Allow rule applies if no rule denies the backend.
 //   - If the client is itself a backend and all other backends are denied, it needs an Allow rule like any other
 //     client. Otherwise every isolated replica would need a node filter for each of its siblings.
 //   - A port without ready backends is also allowed if its pods would be (see vip_empty.go). byAddress matches apply
@@ -26,6 +26,7 @@ func (q *query) vipKey() identity.VIPKey {
 	return identity.VIPKey{Addr: q.other.Addr, Protocol: q.protocol, Port: q.port}
 }
 
+// decidedByBackends reports whether the client's own node translates the destination to a backend.
 func decidedByBackends(to identity.Destination) bool { return to.Path != identity.Direct && !to.Remote }
 
 // weakestOwnMatch returns the weakest kind of match by which a rule for the destination address
@@ -48,18 +49,7 @@ func (s side) evaluateVIP(q *query, to identity.Destination) SideDecision {
 		}
 		return s.evaluate(q)
 	}
-	best := &results[0]
-	allowed := 0
-	for i := range results {
-		x := &results[i]
-		if x.allow {
-			allowed++
-		}
-		moreExplicit := best.rule == nil && x.rule != nil
-		if !best.allow && (x.allow || moreExplicit) {
-			best = x
-		}
-	}
+	best, allowed := decidingBackend(results)
 	if allowed == 0 {
 		if standIn, ok := s.emptyPortStandIn(q); ok {
 			return s.explainStandIn(&standIn, to)
@@ -76,6 +66,23 @@ func (s side) evaluateVIP(q *query, to identity.Destination) SideDecision {
 		s.Reason = fmt.Sprintf("service %s, all workloads behind it are allowed: %s", service, s.Reason)
 	}
 	return s.SideDecision
+}
+
+// decidingBackend returns the result that explains the verdict of a Service port, and the number of allowed backends. It
+// prefers the first allowed backend, and then the first one that a rule denies. results must not be empty.
+func decidingBackend(results []backendResult) (best *backendResult, allowed int) {
+	best = &results[0]
+	for i := range results {
+		x := &results[i]
+		if x.allow {
+			allowed++
+		}
+		moreExplicit := best.rule == nil && x.rule != nil
+		if !best.allow && (x.allow || moreExplicit) {
+			best = x
+		}
+	}
+	return best, allowed
 }
 
 // backendResult is the query that decided the egress to one backend, with its result.

@@ -85,7 +85,7 @@ func (t target) connection(backendView *identity.View, c Connection, to identity
 // A node that forwards a node port uses its tunnel address, if it has one. A network with tunnels also masquerades
 // traffic from pods to the host address of another node.
 func (t target) source(v *identity.View, client identity.Peer, to identity.Destination) netip.Addr {
-	first := func(addrs []netip.Addr) netip.Addr {
+	firstInFamily := func(addrs []netip.Addr) netip.Addr {
 		if i := slices.IndexFunc(addrs, func(a netip.Addr) bool { return a.Is4() == to.Addr.Is4() }); i >= 0 {
 			return addrs[i]
 		}
@@ -96,13 +96,17 @@ func (t target) source(v *identity.View, client identity.Peer, to identity.Desti
 		if t.Workload.HostNetwork { // reached without the tunnel
 			return to.Addr
 		}
-		return cmp.Or(first(v.Nodes[to.Node].Tunnel), to.Addr)
+		return cmp.Or(firstInFamily(v.Nodes[to.Node].Tunnel), to.Addr)
 	case client.Workload == nil:
 		return client.Addr
 	}
-	own := v.Nodes[client.Workload.Node]
-	if to.Remote && first(own.Tunnel).IsValid() && !slices.Contains(v.Nodes[to.Node].Overlay, to.Addr) {
-		return first(own.Addrs)
+	clientNode := v.Nodes[client.Workload.Node]
+	if !to.Remote || !firstInFamily(clientNode.Tunnel).IsValid() {
+		return netip.Addr{}
+	}
+	toHostAddr := !slices.Contains(v.Nodes[to.Node].Overlay, to.Addr)
+	if toHostAddr {
+		return firstInFamily(clientNode.Addrs)
 	}
 	return netip.Addr{}
 }
@@ -116,8 +120,8 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 	if !callable && v.EmptyPort(egressQuery(v, c).vipKey()) != nil {
 		return out, false
 	}
-	accepting := 0
-	reachable := 0
+	accepting := 0 // backends whose ingress allows the connection
+	reachable := 0 // backends for which both egress and ingress allow it
 	for _, b := range backends {
 		in := b.Ingress
 		if in.Verdict == Allow {
@@ -127,8 +131,9 @@ func (s *Set) BehindService(v *identity.View, c Connection, on func(node string)
 			reachable++
 		}
 		if callable && b.Egress.Verdict != Allow {
-			continue
+			continue // the client's egress keeps the connection from reaching this backend
 		}
+		// Report an allowing backend if there is one, and prefer one that a policy isolates.
 		moreSpecific := in.Verdict == Allow && in.Isolated && !out.Isolated
 		if !known || in.Verdict > out.Verdict || moreSpecific {
 			out = in
@@ -178,8 +183,8 @@ type DeniedBackend struct {
 	Backend netip.AddrPort
 }
 
-// replaceDenied returns a copy of list in which the backends of the given sorted addresses are replaced by those in
-// fresh. It appends to fresh.
+// replaceDenied returns the items of fresh, and those of list whose Service address is not in addrs, which must be
+// sorted. The result may share its memory with fresh.
 func replaceDenied(list []DeniedBackend, addrs []netip.Addr, fresh []DeniedBackend) []DeniedBackend {
 	for _, d := range list {
 		if _, replaced := slices.BinarySearchFunc(addrs, d.Service.Addr, netip.Addr.Compare); !replaced {

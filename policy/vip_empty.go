@@ -44,7 +44,7 @@ func (l *orderedRules) allowedStandIn(v *identity.View, subject *identity.Worklo
 	}
 	named := l.decide(q, byName)
 	for _, b := range l.standIns(e) {
-		// Use the Service's address, so that Deny rules for blocks apply.
+		// A stand-in without an address gets that of the Service, so that Deny rules for CIDRs can match it.
 		peer := identity.Peer{Kind: identity.Pod, Workload: b.Workload, Addr: e.Key.Addr}
 		if addrs := addrsInFamily(b.Workload, e.Key.Addr); len(addrs) > 0 {
 			peer.Addr = addrs[0]
@@ -95,8 +95,8 @@ func standInPod(e *identity.EmptyPort, labels identity.Labels, port identity.Con
 	}
 }
 
-// standInPorts lists the ways in which a pod might declare the target port. The Service has only its name or only its
-// number, and a rule may use the other.
+// standInPorts lists the ways in which a pod might declare the target port. The Service gives either the port's name or
+// its number, while a rule may use the other. Unless a former backend is known, the missing half is guessed from the rules.
 func (l *orderedRules) standInPorts(e *identity.EmptyPort) []identity.ContainerPort {
 	known := identity.ContainerPort{Name: e.Port.TargetName, Protocol: e.Key.Protocol, Port: cmp.Or(e.Port.Target, e.Port.Port)}
 	if len(e.Former) > 0 && known.Name != "" {
@@ -153,7 +153,8 @@ func (s *selector) exampleLabels(labels identity.Labels) identity.Labels {
 	return out
 }
 
-// reachesEmpty reports whether a workload may reach the pods of a port that became or stopped being empty.
+// reachesEmpty reports whether a workload may reach the pods of a Service port that lost its last ready backend or
+// gained its first.
 func (a *Affected) reachesEmpty(w *identity.Workload) bool {
 	if len(a.empty) == 0 {
 		return false

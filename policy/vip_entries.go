@@ -63,8 +63,11 @@ func (b *builder) emptyPort(matches *lookup, e *identity.EmptyPort) {
 		b.port(matches, key)
 		return
 	}
-	if b.view.Owner(key.Addr) != nil || matches.decide(key.Addr, key.Protocol, key.Port, byAddress).allow {
-		return
+	if b.view.Owner(key.Addr) != nil {
+		return // a workload owns the address, which hides the Service
+	}
+	if matches.decide(key.Addr, key.Protocol, key.Port, byAddress).allow {
+		return // the rules already allow the Service's address
 	}
 	standIn, allowed := b.orderedRules.allowedStandIn(b.view, b.subject, e)
 	if !allowed {
@@ -139,10 +142,10 @@ func (b *builder) decideTargets(matches *lookup, key identity.VIPKey, to identit
 	out := make([]decided, len(list))
 	// The lookup cannot evaluate the subject itself or a target without an address. For a metadata resolver it holds
 	// only the final result, not the individual matches.
-	unlisted := func(t target) bool {
+	needsRuleScan := func(t target) bool {
 		return !t.addr.IsValid() || slices.Contains(b.subject.Addrs, t.addr) || isMetadataResolver(b.view, b.subject, t.addr)
 	}
-	if slices.ContainsFunc(list, unlisted) || isMetadataResolver(b.view, b.subject, key.Addr) {
+	if slices.ContainsFunc(list, needsRuleScan) || isMetadataResolver(b.view, b.subject, key.Addr) {
 		q := &query{view: b.view, dir: Egress, subject: b.subject, other: to.Peer, protocol: key.Protocol, port: key.Port}
 		for i, x := range b.orderedRules.backendResults(q, to) {
 			out[i] = x.decided()

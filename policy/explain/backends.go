@@ -39,12 +39,13 @@ func BackendsNote(view *identity.View, c policy.Connection, backends []policy.Ba
 		service += fmt.Sprintf(", %d of %d backends allowed", allowed, len(backends))
 	}
 	note := fmt.Sprintf("%sbehind service %s: %s", path, service, strings.Join(names, ", "))
-	return note + proxyNote(view, c, to, 0 < allowed && allowed < len(backends))
+	partlyDenied := 0 < allowed && allowed < len(backends)
+	return note + proxyNote(view, c, to, partlyDenied)
 }
 
 // proxyNote returns the suffix of the note that says how the Service's settings limit the choice of a backend.
 func proxyNote(view *identity.View, c policy.Connection, to identity.Destination, partlyDenied bool) (note string) {
-	name, _ := identity.ParseService(to.Service) // no Service has the zero name
+	name, _ := identity.ParseService(to.Service) // after an error, name is the zero value and KubeService returns nil
 	s := view.KubeService(name)
 	if s == nil || to.Path == identity.ViaHostPort {
 		return ""

@@ -83,7 +83,9 @@ func strictest(all []policy.Connection, evaluate func(policy.Connection) policy.
 // that includes every client and every server.
 func pairs(clients, servers int) func(yield func(client, server int) bool) {
 	return func(yield func(int, int) bool) {
-		round := clients / gcd(clients, servers) * servers // after this many steps both indexes are back at the first pair
+		// Both indexes advance together, so they would repeat after their least common multiple. Each such round therefore
+		// shifts the server index by one more.
+		round := clients / gcd(clients, servers) * servers
 		for i := range min(clients*servers, maxPairs) {
 			if !yield(i%clients, (i+i/round)%servers) {
 				return

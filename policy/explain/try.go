@@ -70,7 +70,7 @@ func (a *explainer) nearPeer(p *policy.Policy, r policy.Rule) string {
 // peerMismatch is nearPeer for one peer of the rule.
 func (a *explainer) peerMismatch(p *policy.Policy, r policy.Rule, peer policy.Peer) string {
 	matchesWith := func(modified policy.Peer) bool {
-		r.Peers = []policy.Peer{modified}
+		r.Peers = []policy.Peer{modified} // r is a copy, so the policy is unchanged
 		return a.ruleMatches(p, r)
 	}
 	if peer.External && matchesWith(policy.Peer{IPBlock: peer.IPBlock, AddressGroup: peer.AddressGroup}) {

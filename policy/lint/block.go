@@ -72,7 +72,8 @@ func (l *linter) serviceBlock(r *rule, path string, block netip.Prefix) {
 	}
 	a := block.Addr()
 	if !block.IsSingleIP() {
-		if l.view.VIPNames[a.Next()] == "default/kubernetes" && l.firstIn(block) == nil {
+		startsWithAPIServer := l.view.VIPNames[a.Next()] == "default/kubernetes"
+		if startsWithAPIServer && l.firstIn(block) == nil {
 			l.add(r.owner, path, checkServiceBlock,
 				"%s is the cluster's Service range; connections to a Service are evaluated against its backends", block).
 				fix("select the workloads by labels, on their own ports")
@@ -182,7 +183,8 @@ func (l *linter) redundantItems(r *rule) {
 		if emptyBlock(r.peers[i]) {
 			continue
 		}
-		// Of two equal items, the later one is reported.
+		// An earlier item may make item i redundant. A later one may do so only if it is wider, so that of two equal
+		// items only the later one is reported.
 		takesPrecedence := func(j int) bool { return j < i || (j > i && !r.peers[j].within(r.peers[i])) }
 		j := r.covering(r.peers[i], takesPrecedence)
 		if j >= 0 {

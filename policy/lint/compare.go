@@ -72,8 +72,8 @@ func (p peer) disjoint(q peer) bool {
 
 // within reports whether list admits everything that p admits.
 func (p ports) within(list []ports) bool {
-	reach := p.low // all ports of p below reach are covered
-	// The list is not sorted, so scan it again whenever reach has advanced.
+	firstUncovered := p.low // all ports of p below this one are covered
+	// The list is not sorted, so scan it again whenever firstUncovered has advanced.
 	for again := true; again; {
 		again = false
 		for _, q := range list {
@@ -85,11 +85,11 @@ func (p ports) within(list []ports) bool {
 				if q.low <= 1 && q.high == 65535 {
 					return true // q has every port, so it includes any named one
 				}
-			case q.low <= reach && q.high >= reach:
+			case q.low <= firstUncovered && q.high >= firstUncovered:
 				if q.high >= p.high {
 					return true
 				}
-				reach = q.high + 1
+				firstUncovered = q.high + 1
 				again = true
 			}
 		}

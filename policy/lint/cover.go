@@ -12,11 +12,11 @@ func (r *rule) intersects(b *rule) bool {
 	return anyPortOverlaps(r.ports, b.ports) && slices.ContainsFunc(r.peers, b.admits)
 }
 
-// cover selects rules from by that together match every peer and port of r. It prefers rules that
-// cover r alone. all is false if there is no such selection. It sorts by.
-func cover(r *rule, by []*rule) (used []*rule, all bool) {
-	type cell struct{ peer, port int }
-	slices.SortStableFunc(by, func(a, b *rule) int {
+// cover selects candidates that together match every peer and port of r. all is false if there is no such selection.
+// It prefers a rule that covers r alone, and sorts candidates for that purpose.
+func cover(r *rule, candidates []*rule) (used []*rule, all bool) {
+	type cell struct{ peer, port int } // the indexes of one peer and one port of r
+	slices.SortStableFunc(candidates, func(a, b *rule) int {
 		return cmp.Or(ordered.CompareBool(r.coveredBy(b), r.coveredBy(a)), a.index-b.index)
 	})
 	uncovered := map[cell]bool{}
@@ -25,7 +25,7 @@ func cover(r *rule, by []*rule) (used []*rule, all bool) {
 			uncovered[cell{i, j}] = true
 		}
 	}
-	for _, b := range by {
+	for _, b := range candidates {
 		before := len(uncovered)
 		for c := range uncovered {
 			if b.admits(r.peers[c.peer]) && r.ports[c.port].within(b.ports) {

@@ -24,9 +24,9 @@ func (p ports) isDNS() bool {
 	return single && udpOrTCP && slices.Contains(dnsPorts, p.low)
 }
 
-// reachDNS reports whether in includes a resolver port for the protocol.
-func (l *linter) reachDNS(protocol identity.Protocol, in []ports) bool {
-	return slices.ContainsFunc(l.dnsPorts, func(n int32) bool { return singlePort(protocol, n).within(in) })
+// reachDNS reports whether a list of ports includes a resolver port for the protocol.
+func (l *linter) reachDNS(protocol identity.Protocol, list []ports) bool {
+	return slices.ContainsFunc(l.dnsPorts, func(n int32) bool { return singlePort(protocol, n).within(list) })
 }
 
 // opensDNS reports whether a rule may be meant to allow DNS over a protocol: it names the port, or allows all ports of
@@ -42,6 +42,7 @@ func (l *linter) opensDNS(r *rule, protocol identity.Protocol) bool {
 	if !l.reachDNS(protocol, r.ports) {
 		return false
 	}
+	// A range of at most 100 ports around the DNS port counts as naming it.
 	narrowRange := func(p ports) bool { return !p.every && p.high-p.low < 100 && l.reachDNS(protocol, []ports{p}) }
 	return slices.ContainsFunc(r.ports, narrowRange) || slices.ContainsFunc(r.peers, l.mayResolve)
 }
@@ -53,6 +54,7 @@ var clusterDNS = &identity.Workload{
 	NamespaceLabels: identity.Labels{nameLabel: "kube-system"},
 }
 
+// mayResolve reports whether a peer may include a DNS resolver.
 func (l *linter) mayResolve(p peer) bool {
 	switch p.kind {
 	case anyPeer, policy.PeerService:

@@ -36,6 +36,7 @@ func (r *rule) covering(p peer, fits func(int) bool) int {
 		r.byBlock = newIndex(r.peers)
 	}
 	first := -1
+	// try lowers first to the index of the first suitable peer in an ascending list, if that index is lower.
 	try := func(list []int) {
 		for _, i := range list {
 			if first >= 0 && i >= first {
@@ -49,8 +50,8 @@ func (r *rule) covering(p peer, fits func(int) bool) int {
 	}
 	try(r.byBlock.others)
 	if p.kind == policy.PeerIPBlock && len(p.ranges) > 0 {
-		// A block's prefixes are maximal, so a prefix that the block contains lies within one of
-		// them.
+		// A peer that contains p also contains p's first prefix. The prefixes of a peer are as large as possible, so one of
+		// them encloses that prefix, and it is enough to look up the enclosing prefix of each length.
 		x := p.ranges[0]
 		for bits := x.Bits(); bits >= 0; bits-- {
 			wider, err := x.Addr().Prefix(bits)

@@ -127,7 +127,8 @@ func (l labels) matches(have identity.Labels) bool {
 	return true
 }
 
-// matchesPod is like matches for a pod selector. It sees the derived labels; derivedLabels reports policies that cannot.
+// matchesPod is like matches for a pod selector. It always includes the workload's derived labels. A policy that uses
+// them although its kind cannot see them is reported by [linter.derivedLabels].
 func (l labels) matchesPod(w *identity.Workload) bool {
 	for k, c := range l {
 		if !c.admits(w.Label(k)) {
@@ -180,7 +181,7 @@ func (l labels) matchesAll() bool {
 // pods selects workloads by their labels and those of their namespaces.
 type pods struct {
 	namespaces labels
-	own        labels
+	own        labels // the selector for the labels of the pod itself
 }
 
 // inNamespace returns a selector for the pods in one namespace that match own.

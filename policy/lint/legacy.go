@@ -9,7 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 )
 
-// This file parses the text of errors for programs that pass their own to [Syntax], as releases up to v0.4.0 documented.
+// Releases up to v0.4.0 documented that a program may pass any error to [Syntax], with the position in its text. This file
+// parses the position from such a text.
 
 var linePrefix = regexp.MustCompile(`^(\d+)(?::(\d+))?: `)
 

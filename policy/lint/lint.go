@@ -84,8 +84,8 @@ type linter struct {
 
 	dnsPorts  []int32              // ports on which resolvers listen
 	resolvers []*identity.Workload // workloads that listen on a resolver port
-	owned     []owned              // see podsIn
-	hints     map[string]string    // see hint
+	owned     []owned              // the addresses of pods, sorted; built by podsIn on first use
+	hints     map[string]string    // the cached results of hint, by namespace
 	compared  int                  // number of values that nearest has searched
 
 	placed *policy.Policy // the policy whose positions are cached in places
@@ -121,7 +121,7 @@ func (l *linter) add(p *policy.Policy, path, check, format string, args ...any) 
 	f := Finding{Check: check, Severity: kind.Severity, Policy: p.Key().String(), Path: path, Message: fmt.Sprintf(format, args...)}
 	f.File, f.Line, f.Column = splitPlace(l.at(p, path))
 	if check != checkIgnore && ignores(p, check) {
-		return &f
+		return &f // the caller may still modify the finding, but it is not recorded
 	}
 	l.findings = append(l.findings, f)
 	return &l.findings[len(l.findings)-1]
@@ -219,13 +219,13 @@ func (l *linter) expiry(r *rule) {
 		return
 	}
 	path := r.path() + ".expires"
-	left := r.Expires.Sub(l.options.Now)
+	remaining := r.Expires.Sub(l.options.Now)
 	switch {
-	case left <= 0:
+	case remaining <= 0:
 		l.add(r.owner, path, checkExpired, "the rule expired on %s and has no effect", day(r.Expires)).
 			fix("remove it, or give it a later date")
-	case left < l.options.Soon:
-		l.add(r.owner, path, checkExpires, "the rule expires on %s, in %s", day(r.Expires), inDays(left)).
+	case remaining < l.options.Soon:
+		l.add(r.owner, path, checkExpires, "the rule expires on %s, in %s", day(r.Expires), inDays(remaining)).
 			fix("give it a later date if it is still needed")
 	}
 }

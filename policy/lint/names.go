@@ -58,7 +58,7 @@ func (l *linter) labelTypos() {
 		w := word{scope, u.key, u.value}
 		path := u.path
 		key := word{scope: scope, key: u.key}
-		if count[key] == 1 {
+		if count[key] == 1 { // if the key itself is used only once, look for a typo in the key instead of the value
 			w = key
 			path = u.keyPath
 		}

@@ -55,8 +55,8 @@ func (r *rule) tier() policy.Tier { return r.owner.Spec.Tier }
 
 var tierOrder = map[policy.Tier]int{policy.AdminTier: 0, policy.NamespaceTier: 1, policy.BaselineTier: 2}
 
-// anchor is a namespace name and a label that a rule's subject requires. A rule can be covered only
-// by rules with the same anchor or with none.
+// anchor is a namespace name and a label that a rule's subject requires. Rules are indexed by their anchor, to avoid
+// comparing all pairs: a rule can be covered only by rules whose anchor its own subject requires too.
 type anchor struct {
 	dir        policy.Direction
 	namespace  string // empty if no single namespace is required
@@ -155,7 +155,8 @@ func (o *ordering) checkRule(r *rule) {
 	if slices.ContainsFunc(r.peers, emptyBlock) {
 		return // checkExcept has already reported the empty block
 	}
-	var before, same []*rule
+	var before []*rule       // rules that are evaluated before r, and so can shadow it
+	var replacements []*rule // other rules that would give the same verdict without r
 	o.candidates(r, func(b *rule) {
 		switch {
 		case b.before(r):
@@ -164,7 +165,7 @@ func (o *ordering) checkRule(r *rule) {
 				before = append(before, b)
 			}
 		case o.canReplace(b, r):
-			same = append(same, b)
+			replacements = append(replacements, b)
 		}
 	})
 	if used, all := cover(r, before); all {
@@ -172,8 +173,8 @@ func (o *ordering) checkRule(r *rule) {
 		o.reportShadowed(r, used)
 		return
 	}
-	same = slices.DeleteFunc(append(same, before...), func(b *rule) bool { return b.Action != r.Action })
-	if used, all := cover(r, same); all {
+	sameAction := slices.DeleteFunc(append(replacements, before...), func(b *rule) bool { return b.Action != r.Action })
+	if used, all := cover(r, sameAction); all {
 		o.ineffective[r] = true
 		o.redundant(r, used)
 	}

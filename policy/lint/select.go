@@ -109,10 +109,11 @@ func (l *linter) outsideView(p *policy.Policy) bool {
 	return len(l.view.In(p.Namespace)) == 0 && policy.Nearest(p.Namespace, l.known.namespaces) == ""
 }
 
-// isExplicit reports whether the document sets a field that has a default. It compares the field's
-// position with that of its parent, and returns true if there are no positions.
-func (l *linter) isExplicit(p *policy.Policy, in, field string) bool {
-	return l.at(p, in) == l.at(p, "") || l.at(p, in+"."+field) != l.at(p, in)
+// isExplicit reports whether the document sets a field of the mapping at the path parent. A missing field has the same
+// position as its parent. If the policy has no positions, every field counts as set.
+func (l *linter) isExplicit(p *policy.Policy, parent, field string) bool {
+	noPositions := l.at(p, parent) == l.at(p, "")
+	return noPositions || l.at(p, parent+"."+field) != l.at(p, parent)
 }
 
 // jobHint returns a hint that unknown labels may belong to a job that is not running. A daemon

@@ -61,8 +61,8 @@ func (l *linter) strayPort(r *rule, i int) bool {
 	if !exactlyOneHasPort {
 		return false
 	}
-	protocol := i
-	number := i + 1
+	protocol := i   // the index of the item without a port number
+	number := i + 1 // the index of the item with one
 	if r.Ports[i].Port != nil {
 		protocol, number = number, protocol
 	}

@@ -16,7 +16,7 @@ func (l *linter) nodePortBypass(s *policy.Set) {
 	if l.view == nil || len(l.view.AddrsByNode()) < 2 {
 		return
 	}
-	var exposed []exposure
+	var exposed []exposure // computed for the first Deny rule; exposures never returns nil
 	for _, r := range l.rules {
 		if r.dir != policy.Egress || r.Action != policy.ActionDeny {
 			continue
@@ -81,6 +81,8 @@ func (l *linter) exposures() []exposure {
 	return out
 }
 
+// bypass reports the first exposed backend that rule r denies to a client, but that the client can reach through a port
+// of another node.
 func (l *linter) bypass(s *policy.Set, r *rule, client *identity.Workload, exposed []exposure) {
 	for _, e := range exposed {
 		server := identity.Peer{Kind: identity.Pod, Workload: e.backend.Workload}

@@ -98,7 +98,7 @@ func (l *linter) withoutPeers(r *rule) {
 		f := l.add(r.owner, r.path(), checkWide, "the rule allows everything %s any peer, inside and outside of the cluster", key).
 			fix("specify the ports, and the peers under %s", key)
 		if r.dir == policy.Egress && !tiered(r.owner) && !l.overridesEgress(r) {
-			f.as(Note) // this equals not isolating egress, and many charts do it by default
+			f.as(Note) // the effect is the same as not isolating egress, and many Helm charts have such a rule
 		}
 		return
 	}

@@ -17,9 +17,9 @@ var families = [2]string{"IPv4", "IPv6"}
 // link is the traffic from one class to another.
 type link struct {
 	client, server string
-	pairs          int
-	from, to       [2]netip.Addr // by family
-	allows         func(set, family int) region
+	pairs          int                                // the number of workload pairs that the link represents
+	from, to       [2]netip.Addr                      // by family
+	allows         func(set, family int) region       // the protocols and ports that oldSet or newSet allows
 	example        func(family int) policy.Connection // without protocol and port
 }
 
@@ -191,7 +191,8 @@ func (d *differ) name(c *class, name string, r region, allowed bool, side policy
 		d.rows[key] = row
 	}
 	row.Pairs += len(c.members)
-	d.totals[[2]string{c.name, server}] = 0 // result fills in the total, which is the number of workloads of the service
+	// A total of zero makes differ.result use the number of workloads of the client's service instead.
+	d.totals[[2]string{c.name, server}] = 0
 }
 
 func (d *differ) result() Difference {

@@ -108,8 +108,8 @@ func (v *vocabulary) signature(w *identity.Workload, behind map[*identity.Worklo
 	return b.String()
 }
 
-// others returns the classes that are not pods: nodes, the API server, resolvers, and each cell of
-// unowned addresses.
+// others returns the classes that are not pods: nodes, the API server, resolvers, and the remaining addresses
+// (see cells).
 func (v *vocabulary) others() []*class {
 	var out []*class
 	nodes := map[string][]netip.Addr{}
@@ -159,8 +159,8 @@ func (v *vocabulary) ownedAddrs() []netip.Prefix {
 	return owned
 }
 
-// cells returns a class for each block, represented by an unowned address that is in no smaller block. Blocks without
-// such an address are omitted.
+// cells returns a class for each block that policies name. The class stands for the block's addresses that belong to
+// neither the cluster nor a smaller block, and has one of them as an example. Blocks without such an address are omitted.
 func (v *vocabulary) cells() []*class {
 	owned := v.ownedAddrs()
 	world := map[netip.Prefix]bool{}

@@ -167,9 +167,10 @@ func (d *differ) betweenWorkloads(c, s *class) {
 	})
 }
 
-// between returns the region that a set allows from c's first member to an address of s. Both sides are compiled for
-// the first member of their class. If c and s are the same class, the ingress side is therefore queried with to, the
-// address of the second member.
+// between returns the protocols and ports that a set allows from the address from in class c to the address to in class s.
+//
+// Both sides are compiled for the first member of their class. If c and s are the same class, from is that member's own
+// address, for which its ingress has no entries. The ingress is then queried with to, the address of the second member.
 func between(c, s *class, set int, from, to netip.Addr) region {
 	if c == s {
 		from = to

@@ -7,7 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// table finds the points that one side allows for an address.
+// table finds the protocols and ports that one side allows for an address.
 type table struct {
 	open  bool // not isolated: everything is allowed unless denied
 	allow lookup

@@ -84,7 +84,8 @@ func Open(text []byte) (*Document, error) {
 	}
 	d := &Document{text: text, root: root.Content[0], content: content}
 	d.kind, _ = content["kind"].(string)
-	return d, d.strip()
+	err = d.strip()
+	return d, err
 }
 
 // strip removes the unsigned parts.
@@ -136,15 +137,15 @@ func (d *Document) canonical() ([]byte, error) {
 
 // jsonValue converts a YAML node to a JSON value. It omits nulls, as [policy.Parse] does.
 func jsonValue(n *yaml.Node, depth int) (any, error) {
-	bad := func(format string, args ...any) (any, error) {
+	fail := func(format string, args ...any) (any, error) {
 		return nil, fmt.Errorf("line %d: %s", n.Line, fmt.Sprintf(format, args...))
 	}
 	if depth > maxDepth {
-		return bad("values nested more than %d deep", maxDepth)
+		return fail("values nested more than %d deep", maxDepth)
 	}
 	switch n.Kind {
 	case yaml.AliasNode:
-		return bad("YAML aliases are not allowed in a signed document")
+		return fail("YAML aliases are not allowed in a signed document")
 	case yaml.MappingNode:
 		return mapping(n, depth)
 	case yaml.SequenceNode:
@@ -166,17 +167,17 @@ func jsonValue(n *yaml.Node, depth int) (any, error) {
 	case "!!bool":
 		var v bool
 		if err := n.Decode(&v); err != nil {
-			return bad("%q: %v", n.Value, err)
+			return fail("%q: %v", n.Value, err)
 		}
 		return v, nil
 	case "!!int":
 		var v int64
 		if err := n.Decode(&v); err != nil {
-			return bad("%q: not a 64-bit integer", n.Value)
+			return fail("%q: not a 64-bit integer", n.Value)
 		}
 		return json.Number(strconv.FormatInt(v, 10)), nil
 	default:
-		return bad("unsupported value of type %s", tag)
+		return fail("unsupported value of type %s", tag)
 	}
 }
 

@@ -15,8 +15,8 @@ const (
 	KindMode    = "Mode"
 )
 
-// Order is a document that removes a policy or sets a mode. If signatures are required, orders must be signed too, and
-// a removal cannot be undone by replaying the policy.
+// Order is a document that removes a policy or sets a mode. If policies must be signed, orders must be signed too. A
+// signed removal cannot be undone by submitting the old signed policy again.
 type Order struct {
 	Kind      string // KindRemoval or KindMode
 	Namespace string // the namespace of the policy or service; empty for a cluster-wide policy, or for all services if Name is "*"

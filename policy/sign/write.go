@@ -67,7 +67,8 @@ func Text(text []byte, key ed25519.PrivateKey, now time.Time, renew bool) ([]byt
 	return out, err == nil, err
 }
 
-// withSignature returns the text with the annotation, written in the least invasive way whose result verifies.
+// withSignature returns the text with the signature annotation. It first tries to insert a single line. If that fails or
+// the result does not verify, it encodes the whole document again.
 func (d *Document) withSignature(s Signature, public ed25519.PublicKey) ([]byte, error) {
 	trust := TrustIn(public)
 	for _, write := range []func(Signature) ([]byte, error){d.insert, d.rewrite} {
@@ -116,9 +117,8 @@ func (d *Document) insert(s Signature) ([]byte, error) {
 	return splice(lines, annotationsKey.Line, 0, indent+line), nil
 }
 
-// splice keeps the first n lines, replaces the following replaced lines with fresh, and keeps the
-// rest.
-func splice(lines []string, n, replaced int, fresh ...string) []byte {
+// splice inserts the lines fresh after the first n lines, in place of the next deleteCount lines.
+func splice(lines []string, n, deleteCount int, fresh ...string) []byte {
 	end := "\n"
 	if strings.HasSuffix(lines[0], "\r\n") {
 		end = "\r\n"
@@ -129,7 +129,7 @@ func splice(lines []string, n, replaced int, fresh ...string) []byte {
 	if n > 0 && !strings.HasSuffix(lines[n-1], "\n") {
 		lines[n-1] += end
 	}
-	return []byte(strings.Join(slices.Concat(lines[:n], fresh, lines[n+replaced:]), ""))
+	return []byte(strings.Join(slices.Concat(lines[:n], fresh, lines[n+deleteCount:]), ""))
 }
 
 // rewrite adds the annotation by encoding the document again, with its comments. It is used for

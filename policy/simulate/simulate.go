@@ -109,11 +109,11 @@ func (r *Report) Unused() []Use {
 type effect uint8
 
 const (
-	breaks effect = iota
-	denies
-	opens
-	denied
-	allowed
+	breaks  effect = iota // see Report.Breaks
+	denies                // see Report.Denies
+	opens                 // see Report.Opens
+	denied                // the edge stays denied
+	allowed               // the edge stays allowed
 )
 
 // Compare evaluates edges in two worlds and preserves their order. If from is nil, an edge counts as allowed before if
@@ -155,20 +155,14 @@ func Compare(from *World, to World, edges []Edge) Report {
 	return out
 }
 
-// compare evaluates the pairs of workloads of an edge, and records the rules of the new world that took part.
+// compare evaluates each pair of workloads of an edge, and returns the worst effect with a description of its pair. It
+// adds the names of the new world's rules that took part to rules.
 func compare(from, to *World, e *Edge, rules map[string]bool) (worst effect, out Change) {
-	worst = allowed + 1 // above every effect, so that the first pair sets out
+	worst = allowed + 1 // higher than every effect, so that the first pair is always recorded
 	for q := range e.pairs {
 		after := to.evaluate(q)
 		after.addRulesTo(rules)
-		var before evaluation // the zero value denies
-		switch {
-		case from != nil:
-			before = from.evaluate(q)
-		case e.Count > 0: // without an old world, an edge that has passed counts as allowed
-			before.Verdict = policy.Allow
-			before.outcome = policy.Allow
-		}
+		before := evaluateBefore(from, e, q)
 		if result := effectOf(&before, &after, e.Count > 0); result < worst {
 			worst = result
 			out = Change{Edge: *e, Who: q, Before: before.Verdict}
@@ -184,7 +178,21 @@ func compare(from, to *World, e *Edge, rules map[string]bool) (worst effect, out
 	return worst, out
 }
 
-// explainOpening adjusts the side, rule and reason of an edge that opens.
+// evaluateBefore evaluates a connection of an edge in the old world. If there is none (from is nil), the connection counts
+// as allowed if the edge has ever passed, and otherwise as denied.
+func evaluateBefore(from *World, e *Edge, q policy.Connection) evaluation {
+	if from != nil {
+		return from.evaluate(q)
+	}
+	var before evaluation // the zero value denies
+	if e.Count > 0 {
+		before.Verdict = policy.Allow
+		before.outcome = policy.Allow
+	}
+	return before
+}
+
+// explainOpening adjusts the side, rule and reason of an edge that was denied before and passes in the new world.
 func (c *Change) explainOpening(before, after policy.Decision) {
 	if after.Verdict == policy.Deny {
 		c.Reason = "the mode lets it pass; policy still denies it"
@@ -205,6 +213,7 @@ func (c *Change) explainOpening(before, after policy.Decision) {
 	}
 }
 
+// effectOf classifies the change of one connection. passed says whether any connection of its edge has ever passed.
 func effectOf(before, after *evaluation, passed bool) effect {
 	switch {
 	case passed && before.outcome != policy.Deny && after.outcome == policy.Deny:

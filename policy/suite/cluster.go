@@ -13,7 +13,7 @@ import (
 // server's, because "node" and "world" differ between nodes. It is not safe for concurrent use.
 type Cluster struct {
 	view  *identity.View
-	nodes map[string][]netip.Addr
+	nodes map[string][]netip.Addr // the addresses of each node
 
 	views    map[string]*identity.View // by node; built on first use
 	nodeOf   map[netip.Addr]string

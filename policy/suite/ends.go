@@ -26,9 +26,10 @@ func (u unknown) Is(target error) bool { return target == ErrUnknown }
 
 func unknownf(format string, args ...any) error { return unknown(fmt.Sprintf(format, args...)) }
 
-// probeEnd resolves an end of a probe as the lab does: "namespace/pod", an address, a node, the first address of a
-// Service that has the probe's port, the first workload of a service, or a pod's bare name. It returns ErrUnknown, or
-// another error if the name cannot be an end of a connection.
+// probeEnd resolves the name of a probe's client or server, in the same way as the test lab. It tries, in this order:
+// "namespace/pod", an address, a node, the first address of a Service that has the probe's port, the first workload of a
+// service, and a pod's name without its namespace. It returns ErrUnknown if nothing matches, or another error if the name
+// cannot be an end of a connection.
 func (c *Cluster) probeEnd(name string, p *Probe) (Member, error) {
 	if w := c.pods[name]; w != nil {
 		return c.workload(w)
@@ -118,7 +119,7 @@ var worldAddrs = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustPars
 // Find resolves a name in a test or query:
 //
 //   - an address, "world" or "kube-apiserver"
-//   - a node's name, optionally after "node:"; "node" alone means the nodes of other
+//   - a node's name, optionally after "node:"; "node" alone means the nodes on which the members in other run
 //   - "namespace/pod"
 //   - "namespace/service" or "namespace/key=value,…", for all such workloads
 //   - "namespace/name" of a Kubernetes Service, after "vip:" if a service has the same name

@@ -32,7 +32,9 @@ func (p Port) String() string {
 func ParsePort(s string) (Port, error) {
 	protocolText, port, hasPort := strings.Cut(s, "/")
 	protocol, err := identity.ParseProtocol(protocolText)
-	isBareNumber := strings.Trim(s, "0123456789") == "" // it is not read as a protocol number
+	// A protocol without ports is written as "GRE" or "47/0". A bare number such as "80" is rejected, instead of being read as
+	// a protocol number.
+	isBareNumber := strings.Trim(s, "0123456789") == ""
 	wholeProtocol := port == "0" || (!hasPort && !isBareNumber)
 	if err != nil || (portless(protocol) && !wholeProtocol) {
 		return Port{}, fmt.Errorf("port %q: want PROTOCOL/PORT with TCP, UDP, SCTP or ICMP, for example TCP/80", s)

@@ -244,15 +244,10 @@ func (p *Probe) readPort(value json.RawMessage) error {
 			return err
 		}
 	}
-	if protocol, port, ok := strings.Cut(s, "/"); ok && protocol != "" {
-		declared := p.Protocol
-		err := p.setProtocol(protocol)
-		if err == nil { // otherwise the whole text is a port name
-			if p.Protocol != declared && p.hasField(`"protocol"`) {
-				return fmt.Errorf("%s: conflicts with protocol %s", value, declared)
-			}
-			s = port
-		}
+	declared := p.Protocol
+	s = p.takeProtocolPrefix(s)
+	if p.Protocol != declared && p.hasField(`"protocol"`) {
+		return fmt.Errorf("%s: conflicts with protocol %s", value, declared)
 	}
 	n, err := strconv.ParseInt(s, 10, 64)
 	low, high := numberRange(p.Protocol)
@@ -267,6 +262,19 @@ func (p *Probe) readPort(value json.RawMessage) error {
 		p.PortName = s
 	}
 	return nil
+}
+
+// takeProtocolPrefix sets the probe's protocol from a text such as "TCP/80", and returns the part after the slash. If the
+// text does not begin with a protocol, it is returned unchanged.
+func (p *Probe) takeProtocolPrefix(s string) string {
+	protocol, port, ok := strings.Cut(s, "/")
+	if !ok || protocol == "" {
+		return s
+	}
+	if err := p.setProtocol(protocol); err != nil {
+		return s
+	}
+	return port
 }
 
 // Place returns the position of the probe in its file, such as "probes.json:14".

@@ -102,12 +102,15 @@ func (c *Cluster) EndsOn(client, server string, port Port) (from, to []Member, e
 	return c.Ends(client, server)
 }
 
+// port evaluates every pair of a client and a server on one port.
 func (r *Result) port(c *Cluster, set *policy.Set, from, to []Member, port Port) error {
 	tried := 0
 	for i := range from {
 		for j := range to {
 			s := &to[j]
-			if s.Workload != nil && s.Workload == from[i].Workload && len(from)+len(to) > 2 {
+			sameWorkload := s.Workload != nil && s.Workload == from[i].Workload
+			hasOtherPairs := len(from)+len(to) > 2
+			if sameWorkload && hasOtherPairs {
 				continue // a test between services does not cover a replica's traffic with itself
 			}
 			n, err := r.pair(c, set, &from[i], s, port)

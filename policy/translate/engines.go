@@ -99,6 +99,8 @@ type Verdict struct {
 // which its behavior is unknown. An engine that ignores NetworkPolicy altogether is reported once
 // instead of for each field.
 func (e Engine) Ask(uses []Use) (trouble []Verdict, unknown []Field) {
+	whole, hasWhole := e.Fields[FieldNetworkPolicy]
+	ignoresNetworkPolicy := hasWhole && whole.State == Ignored
 	seen := map[Field]bool{}
 	for _, u := range uses {
 		s, known := e.Fields[u.Field]
@@ -106,7 +108,7 @@ func (e Engine) Ask(uses []Use) (trouble []Verdict, unknown []Field) {
 		case !known && u.Field == FieldNative:
 			s = nativeStatement
 		case !known:
-			if whole, ok := e.Fields[FieldNetworkPolicy]; ok && whole.State == Ignored {
+			if ignoresNetworkPolicy {
 				continue
 			}
 			if !seen[u.Field] && !basic[u.Field] {

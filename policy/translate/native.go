@@ -83,8 +83,8 @@ func namesOf(p *policy.Policy) []string {
 	return nil
 }
 
-// denials converts the Deny rules of a cluster-wide policy to native ones. It reports those that follow an Accept or
-// Pass rule, because they may deny more than before.
+// denials converts the Deny rules of a cluster-wide policy to native ones. It omits each Accept or Pass rule and reports
+// it as a loss, because the Deny rules after it may then deny more than before.
 func (c *conversion) denials(d policy.Direction) []policy.Rule {
 	var out []policy.Rule
 	for i, r := range c.source.Rules(d) {

@@ -77,9 +77,9 @@ func (c *conversion) allowing(d policy.Direction) []policy.Rule {
 				"the rule is left out; add it without expires and remove it on "+r.Expires.UTC().Format("2006-01-02"))
 			continue
 		}
-		peers, peersLeft := c.peers(path, d, r.Peers, c.plainPeer)
-		ports, portsLeft := c.ports(path, r.Ports)
-		if !peersLeft || !portsLeft {
+		peers, peersUsable := c.peers(path, d, r.Peers, c.plainPeer)
+		ports, portsUsable := c.ports(path, r.Ports)
+		if !peersUsable || !portsUsable {
 			continue
 		}
 		if r.Severity != "" {
