@@ -39,7 +39,7 @@ const (
 )
 
 // Pods lists the running pods of CRI runtimes, containers of nerdctl, Podman and Docker, and allocations of Nomad,
-// except those whose ID is known. A pod is not listed during its ADD.
+// except those for which known returns true. A pod is not listed while its CNI ADD is in progress.
 //
 // If some runtimes fail, it returns their errors together with the results of the others.
 func (s *Sources) Pods(ctx context.Context, known func(id string) bool) ([]Container, error) {

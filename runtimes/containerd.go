@@ -39,8 +39,8 @@ type containerd struct {
 	socket string
 }
 
-// ask looks up the record of a container. Each query opens a new connection, which costs 3 ms of an ADD's 100 and is
-// unaffected by restarts of containerd.
+// ask looks up the record of a container. Each query opens a new connection, so that a restart of containerd does not
+// affect it. That takes about 3 ms, and a whole CNI ADD takes about 100 ms.
 func (c containerd) ask(ctx context.Context, id string) (Found, bool, error) {
 	cc, err := dial(ctx, c.socket)
 	if err != nil || cc == nil {

@@ -43,9 +43,9 @@ func (m portMap) withProxied(addrs []netip.Addr) portMap {
 	out := portMap{}
 	maps.Copy(out, m)
 	own, _ := os.Readlink("/proc/thread-self/ns/net")
-	processes, _ := os.ReadDir("/proc") // without them, the ports are added after the start
+	processes, _ := os.ReadDir("/proc") // if this fails, the ports are learned from Docker after the start
 	for _, p := range processes {
-		// Reading a command line waits for the memory of its process, which can be stuck.
+		// Check the name first. Reading a command line needs the memory of its process, and blocks if that process is stuck.
 		if name, _ := os.ReadFile("/proc/" + p.Name() + "/comm"); string(name) != "docker-proxy\n" {
 			continue
 		}
@@ -55,7 +55,8 @@ func (m portMap) withProxied(addrs []netip.Addr) portMap {
 		if to, err := netip.ParseAddr(flag("-container-ip")); err != nil || !slices.Contains(addrs, to) {
 			continue
 		}
-		if ns, _ := os.Readlink("/proc/" + p.Name() + "/ns/net"); ns == own { // a container can start any command line
+		// Trust only processes in our own network namespace, because a container could imitate docker-proxy.
+		if ns, _ := os.Readlink("/proc/" + p.Name() + "/ns/net"); ns == own {
 			key := flag("-container-port") + "/" + flag("-proto")
 			out[key] = append(out[key], binding{flag("-host-ip"), flag("-host-port")})
 		}

@@ -12,15 +12,15 @@ import (
 var hostResolvConfs = []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.conf"}
 
 // resolvers returns the servers that are queried from a container's namespace, and those that Docker may query for it
-// from the host's namespace. On a user-defined network, programs query Docker's resolver at 127.0.0.11, which forwards in
-// either way. A container can join such a network at any time.
+// from the host's namespace. On a user-defined network, programs query Docker's resolver at 127.0.0.11, which forwards the
+// query from one of the two namespaces. Both lists are always needed, because a container can join such a network at any time.
 func (i inspected) resolvers() (servers []string, onHost []netip.Addr) {
 	text := i.ResolvConf
 	if text == "" {
-		raw, _ := readPlain(i.ResolvConfPath, maxResolvConf) // a missing file names none
+		raw, _ := readPlain(i.ResolvConfPath, maxResolvConf) // a missing file counts as empty
 		text = string(raw)
 	}
-	// Since Docker 26 a comment lists them: "# ExtServers: [192.0.2.53 host(127.0.0.53)]".
+	// Since Docker 26 a comment lists the servers to which Docker forwards: "# ExtServers: [192.0.2.53 host(127.0.0.53)]".
 	_, list, listed := strings.Cut(text, "# ExtServers: [")
 	list, _, _ = strings.Cut(list, "]")
 	direct := nameServers(text)
@@ -34,9 +34,9 @@ func (i inspected) resolvers() (servers []string, onHost []netip.Addr) {
 	default:
 		servers = texts(HostResolvers())
 	}
-	if len(servers) == 0 {
-		own := allNameServers(text) // on loopback
-		servers = texts(own[:min(len(own), 1)])
+	if len(servers) == 0 { // the file can only have servers on loopback; use the first of them
+		onLoopback := allNameServers(text)
+		servers = texts(onLoopback[:min(len(onLoopback), 1)])
 	}
 	return servers, resolversOnHost(list)
 }

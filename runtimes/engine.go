@@ -100,8 +100,11 @@ func noAnswer(name string, err error) error {
 // unmanagedWait is how long a container with the network "none" is ignored, because a CNI plugin may be attaching it.
 const unmanagedWait = 5 * time.Second
 
-// container returns a running container. ok is false if it has ended, or has no network namespace of its own that the
-// engine or another program could have connected.
+// container returns a running container. ok is false if it has ended, shares another network namespace, or has no network.
+// In the last two cases, c has only its Name and NetworkMode.
+//
+// As an exception, a Docker container with the network "none" is returned after unmanagedWait unless it belongs to a pod,
+// because another program may have connected it.
 func (e engine) container(ctx context.Context, id string) (c Container, ok bool, err error) {
 	var i inspected
 	if ok, err = e.get(ctx, "/containers/"+url.PathEscape(id)+"/json", &i); !ok || err != nil {

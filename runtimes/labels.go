@@ -9,7 +9,7 @@ import (
 const (
 	maxLabels     = 256  // of one container
 	maxLabelKey   = 317  // bytes; a Kubernetes key: 253 of prefix, a slash, 63 of name
-	maxLabelValue = 1024 // bytes; selectors match 63
+	maxLabelValue = 1024 // bytes; a selector can only name values of up to 63
 )
 
 // Labels with which Kubernetes and nerdctl name a container.

@@ -115,7 +115,7 @@ func nerdctlNetwork(labels map[string]string) (network string, ok bool) {
 }
 
 // nerdctlResolvConf returns the possible paths of the resolv.conf of a container with the ID "namespace-id".
-func nerdctlResolvConf(id string) (places []string) {
+func nerdctlResolvConf(id string) (paths []string) {
 	dash := strings.LastIndexByte(id, '-')
 	if dash < 0 {
 		return nil
@@ -124,7 +124,7 @@ func nerdctlResolvConf(id string) (places []string) {
 	container := id[dash+1:]
 	roots, _ := os.ReadDir(nerdctlRoot) // most hosts have no such directory
 	for _, r := range roots {
-		places = append(places, filepath.Join(nerdctlRoot, r.Name(), "containers", namespace, container, "resolv.conf"))
+		paths = append(paths, filepath.Join(nerdctlRoot, r.Name(), "containers", namespace, container, "resolv.conf"))
 	}
-	return places
+	return paths
 }

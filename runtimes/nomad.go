@@ -13,8 +13,8 @@ import (
 	"github.com/fsnotify/fsnotify"
 )
 
-// cniResults is where libcni caches each attachment, in a file named NETWORK-CONTAINER-INTERFACE. Nomad's own bridge
-// network cannot be chained, so its allocations are found there.
+// cniResults is where libcni caches each attachment, in a file named NETWORK-CONTAINER-INTERFACE. Bulkhead's CNI
+// plugin cannot be chained to Nomad's own bridge network, so Nomad's allocations are discovered in this cache instead.
 var cniResults = "/var/lib/cni/results"
 
 var (
@@ -112,8 +112,9 @@ func readAllocation(file, id string) (c Container, ok bool) {
 // mountTable lists the mounts of the node.
 var mountTable = "/proc/self/mounts"
 
-// nomadResolvConfs returns the files that Nomad writes when it starts the tasks of a group with a dns block. Whatever the
-// agent's directory is, it mounts a file system at ALLOCATION/TASK/secrets in it.
+// nomadResolvConfs returns the resolv.conf files that Nomad writes when it starts the tasks of a group with a dns block.
+// The location of the agent's directory is not known. The tasks are found in the mount table instead, because Nomad mounts
+// a file system at ALLOCATION/TASK/secrets for each.
 func nomadResolvConfs(id string) (out []string) {
 	if !allocationFile.MatchString("-" + id + "-eth0") { // the ID is not a UUID, so it is not Nomad's
 		return nil

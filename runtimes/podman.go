@@ -20,7 +20,8 @@ const maxEvents = 4 << 20
 // eventsPath works with Podman 4 and 5.
 const eventsPath = "http://podman/v4.0.0/libpod/events"
 
-// podmanEvents all carry the container's labels. "create" precedes the ADD; the others remain if the log was truncated.
+// podmanEvents are the events that carry a container's labels. "create" is logged before the CNI ADD. The other two are
+// needed if the log was truncated and has lost that event.
 var podmanEvents = []string{"create", "start", "died"}
 
 // podmanOwn lists the attributes that Podman adds to the labels in an event. Labels with these names are lost.

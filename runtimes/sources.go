@@ -12,8 +12,8 @@ import (
 )
 
 // answerWait limits one query of a runtime. It normally takes 2 to 80 ms, but longer on a loaded machine or when
-// systemd first starts Podman's service. A short limit would assign containers to the wrong service, and an ADD has ten
-// seconds. Tests change it.
+// systemd first starts Podman's service. A query that times out leaves a container without labels, and so in the wrong
+// service. The limit is therefore generous, but well below the ten seconds that a CNI ADD may take. Tests change it.
 var answerWait = 2 * time.Second
 
 // maxID limits the length of an ID, in bytes. Runtimes use 64 hex digits, and nerdctl adds a prefix.
@@ -157,7 +157,7 @@ func (s *Sources) Await(ctx context.Context, containerID string) (Found, bool) {
 	if !slices.ContainsFunc(s.sources, source.present) {
 		return Found{}, false
 	}
-	var err error // the caller has already reported the first failure
+	var err error // of the latest attempt; it is not returned, because the caller has already reported the first failure
 	for n := 0; n < len(latePauses) || err != nil; n++ {
 		select {
 		case <-ctx.Done():

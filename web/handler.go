@@ -46,9 +46,9 @@ type Page struct {
 	// home is the URL path of the page and of its cookie. Cookies are not isolated by port: without an unguessable
 	// path, the browser would send the cookie to every local server that it visits. The path alone grants no access.
 	home    string
-	session string
+	session string // the secret value of the session cookie
 
-	link string
+	link string      // the secret part of the single-use link
 	used atomic.Bool // the link has been opened
 }
 
@@ -152,9 +152,9 @@ func loopback(host string) bool {
 	return err == nil && addr.IsLoopback()
 }
 
-// open exchanges the link for a session cookie, once. The response loads the page by a refresh and not by a redirect,
-// because a browser that followed a link on another site withholds a strict cookie from a redirect. In both cases the
-// link does not stay in the browser's history.
+// open exchanges the link for a session cookie, once. The response loads the page with a meta refresh. A redirect would
+// fail if the user clicked the link on another site, because the browser then omits a SameSite=Strict cookie from the
+// redirected request. Like a redirect, the refresh keeps the link out of the browser's history.
 func (p *Page) open(w http.ResponseWriter, r *http.Request) {
 	valid := r.Method == http.MethodGet && same(strings.TrimPrefix(r.URL.Path, linkAt), p.link)
 	if valid {

@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
-// Shared serves the map without a link to every user whom identify authenticates. identify returns the context in which
-// daemon handles that user's requests. The handler must be served over TLS.
+// Shared serves the map to every user whom identify authenticates. Unlike [Page], it needs no single-use link. identify
+// returns the context in which daemon handles that user's requests. The handler must be served over TLS.
 func Shared(identify func(*http.Request) (context.Context, error), daemon http.Handler) http.Handler {
 	var sites http.CrossOriginProtection
 	page := pageAt("/", daemon)
