@@ -6,6 +6,8 @@ export PATH := $(PATH):/usr/local/go/bin:/usr/sbin:/sbin
 export CGO_ENABLED := 0
 # gRPC's debug pages use text/template, which makes the linker keep every exported method: 7 MiB of the daemon.
 export GOFLAGS += -trimpath -tags=grpcnotrace
+# Programs and tests are linked without debug information, so the compiler need not write it.
+export GOFLAGS += -gcflags=all=-dwarf=false
 
 BIN        := $(CURDIR)/bin
 PROGRAMS   := bulkhead bulkheadd bulkhead-cni bulkhead-lab

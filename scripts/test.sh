@@ -10,6 +10,11 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 how=$1; shift
 run() { go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -p 3 -parallel 4 -timeout 25m "$@"; }
+# The build for the race detector saves the time to optimize the largest dependencies, which the tests hardly run.
+race=(-race)
+for module in k8s.io github.com/google/gnostic-models google.golang.org/grpc github.com/miekg/dns; do
+  race+=("-gcflags=$module/...=-N -l -dwarf=false")
+done
 alone() { grep -E '/(flow|policy|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }
 # The browser tests are a separate module. They run only if they are named.
 browser= patterns=()
@@ -23,10 +28,10 @@ with=$(grep -vxFf <(echo "$without") <<<"$packages" || true)
 [ -z "$with" ] || with=$(go list -tags race -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' $with)
 failed=0
 if [ "$how" = race ]; then
-  [ -z "$with" ] || CGO_ENABLED=1 run -race $with || failed=1
+  [ -z "$with" ] || CGO_ENABLED=1 run "${race[@]}" $with || failed=1
 else
   # These tests wait for much. Meanwhile what the others need is compiled, which say themselves what does not compile.
-  [ -z "$with" ] || CGO_ENABLED=1 nice -n 19 go list -race -export -test $with >/dev/null 2>&1 &
+  [ -z "$with" ] || CGO_ENABLED=1 nice -n 19 go list "${race[@]}" -export -test $with >/dev/null 2>&1 &
   [ -z "$with" ] || files=$(go list -f '{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}' $with | xargs -r grep -lx '//go:build !race' || true)
   [ -z "${files-}" ] || run -run "^($(sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' $files | paste -sd'|'))\$" $(dirname $files | sort -u) || failed=1
   [ -z "$without" ] || run $without || failed=1
