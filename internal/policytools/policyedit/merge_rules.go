@@ -150,6 +150,7 @@ func rulesOf(p policy.Policy, d policy.Direction, add []permission) (string, err
 // rulesByPeer returns one rule for each peer of the permissions.
 func rulesByPeer(list []permission) (rules []policy.Rule) {
 	ruleIndex := map[string]int{}
+	allPorts := map[string]bool{}
 	for _, x := range list {
 		peer := permission{peer: x.peer}.key()
 		i, known := ruleIndex[peer]
@@ -161,7 +162,11 @@ func rulesByPeer(list []permission) (rules []policy.Rule) {
 				rules[i].Peers = []policy.Peer{*x.peer}
 			}
 		}
-		if x.port != nil {
+		switch {
+		case x.port == nil:
+			allPorts[peer] = true
+			rules[i].Ports = nil
+		case !allPorts[peer]:
 			rules[i].Ports = append(rules[i].Ports, *x.port)
 		}
 	}
