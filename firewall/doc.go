@@ -6,7 +6,7 @@
 // guards of many workloads together.
 //
 //	namespace.go, guards.go                      own the sockets and tables
-//	apply.go                                     commits a change in phases
+//	apply*.go                                    commits a change in phases
 //	end_connections.go, udp_state.go, reply_*.go end revoked connections and keep the allowed ones
 //	check.go, takeover.go, standby.go            verify the rules and keep them across restarts
 //	kernel_*.go                                  probe the kernel and choose fallbacks
