@@ -27,12 +27,12 @@ func toNamespace(name string) string {
 func TestPruned(t *testing.T) {
 	const list = "  - to: [{namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [gone, shop]}]}}]\n"
 	const denial = "  - {action: Deny, to: [{service: {namespace: gone, name: db}}]}\n"
-	isMissing := func(name string) bool { return name == "gone" }
-	d, err := pruned(proxyPolicy(toNamespace("gone")+toNamespace("shop")+list+denial), isMissing)
+	exists := func(name string) bool { return name != "gone" }
+	d, err := pruned(proxyPolicy(toNamespace("gone")+toNamespace("shop")+list+denial), exists)
 	if want := proxyHeader + toNamespace("shop") + list + denial; err != nil || d.text != want || len(d.removes) != 1 {
 		t.Errorf("removed %q, %v; got\n%swant\n%s", d.removes, err, d.text, want)
 	}
-	if d, err := pruned(proxyPolicy(toNamespace("shop")), isMissing); err != nil || len(d.removes) > 0 {
+	if d, err := pruned(proxyPolicy(toNamespace("shop")), exists); err != nil || len(d.removes) > 0 {
 		t.Errorf("removed %q, %v; want nothing", d.removes, err)
 	}
 }
