@@ -37,7 +37,9 @@ type chain struct {
 
 func newChain(t *testing.T, version, keys string) *chain {
 	t.Helper()
-	ours, reference := plugin(t), tools(t)
+	roottest.Need(t)
+	ours := plugin(t)
+	reference := tools(t)
 	enterNode(t)
 	dir := t.TempDir()
 	c := &chain{dir: dir, daemon: &daemon{socket: filepath.Join(dir, "api.sock")}}
