@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
@@ -39,9 +40,7 @@ func needs(t *testing.T, programs ...string) {
 		}
 		t.Skipf(format, args...)
 	}
-	if os.Geteuid() != 0 {
-		missing("needs root")
-	}
+	roottest.Need(t)
 	for _, p := range append(programs, "ip", "nsenter", "busybox") {
 		path, err := exec.LookPath(p)
 		if err != nil {
