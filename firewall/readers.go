@@ -5,6 +5,7 @@ import (
 	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nswatch"
 )
 
@@ -66,10 +67,10 @@ func (o *Watcher) Watch(cfg WatchConfig) (*Watch, error) {
 	}
 	if ns := cfg.Own; ns != nil {
 		options.OwnPort = ns.workloadSock.Port
-		options.Exclusive = func(f func()) {
+		options.Exclusive = func(f func(*nft.Socket)) {
 			ns.mu.Lock()
 			defer ns.mu.Unlock()
-			f()
+			f(ns.workloadSock)
 		}
 	}
 	return o.events.Watch(options)

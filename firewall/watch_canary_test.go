@@ -138,3 +138,35 @@ func TestCanaryTaken(t *testing.T) {
 		return strings.Contains(kerneltest.In(t, path, "nft", "list", "ruleset"), nswatch.CanaryComment)
 	})
 }
+
+// TestCanaryIsNoForeignWrite checks that the start of a watch does not make a sweep read the rules again, whereas a
+// write by another program does.
+func TestCanaryIsNoForeignWrite(t *testing.T) {
+	t.Parallel()
+	for _, watchFirst := range []bool{true, false} {
+		w := newTestNode(t).workload(t)
+		w.open(t)
+		if !watchFirst {
+			w.apply(t, policy.Enforce, egress())
+		}
+		ev := testWatch(t, WatchConfig{Namespace: w.path, Own: w.ns})
+		w.apply(t, policy.Enforce, egress())
+		sweepReads := func() bool {
+			before := w.ns.verified[InWorkload].at
+			if err := w.ns.Sweep(); err != nil {
+				t.Fatal(err)
+			}
+			return w.ns.verified[InWorkload].at != before
+		}
+		if sweepReads() {
+			t.Errorf("watch first %v: the first sweep read the rules", watchFirst)
+		}
+		kerneltest.In(t, w.path, "nft", "flush", "ruleset")
+		if e := ev.next(t); !e.Flushed {
+			t.Errorf("watch first %v: a flush was reported as %+v", watchFirst, e)
+		}
+		if !sweepReads() {
+			t.Errorf("watch first %v: the sweep after a flush did not read the rules", watchFirst)
+		}
+	}
+}

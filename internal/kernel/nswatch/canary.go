@@ -45,10 +45,21 @@ func (t *canary) create() error {
 	if t.removed {
 		return nil
 	}
-	return t.commitLocked("create", unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE, func(a *nft.Attrs) {
-		a.Name(unix.NFTA_TABLE_NAME, CanaryTable)
-		a.Bytes(nftaTableUserdata, nft.Comment(udataTableComment, CanaryComment))
-	})
+	return t.commitLocked("create", unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE, describeCanary)
+}
+
+// createCanaryThrough creates the table through another socket, which does not become its owner. It fails if the table
+// exists.
+func createCanaryThrough(s *nft.Socket) error {
+	b := nft.NewBatch()
+	b.Add(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, nft.FamilyINet, "table "+canaryName, describeCanary)
+	b.Writes = true
+	return s.Commit(b)
+}
+
+func describeCanary(a *nft.Attrs) {
+	a.Name(unix.NFTA_TABLE_NAME, CanaryTable)
+	a.Bytes(nftaTableUserdata, nft.Comment(udataTableComment, CanaryComment))
 }
 
 // remove deletes the table if it exists.

@@ -28,8 +28,8 @@ type Options struct {
 	Report        func(watch.Change) // receives events one at a time; must not block or call the Watch
 	LayoutChanged func()             // is called like Report when an interface, address or qdisc changes; may be nil
 
-	OwnPort   uint32         // netlink port whose changes are ignored; 0 for none
-	Exclusive func(f func()) // runs f while that port has no transaction in progress; may be nil
+	OwnPort   uint32                        // netlink port whose changes are ignored; 0 for none
+	Exclusive func(f func(own *nft.Socket)) // lends f the socket of that port, between its transactions; may be nil
 }
 
 // watchBuffer limits the receive buffer of each of the two sockets, in bytes. The kernel allocates it on demand.
@@ -135,14 +135,26 @@ func (w *Watch) open(p *netlink.Poller) (err error) {
 			What:    "the ruleset was flushed, or " + canaryName + " deleted while the daemon was not watching",
 		})
 	}
-	if w.cfg.Exclusive != nil {
-		// Avoid overlapping transactions: while one waits for another in its namespace, the kernel starts none in any
-		// namespace.
-		w.cfg.Exclusive(func() { w.createCanary(time.Now()) })
-		return nil
-	}
-	w.createCanary(time.Now())
+	w.createFirstCanary(present)
 	return nil
+}
+
+// createFirstCanary creates the canary table when the watch starts. present is set if it exists already.
+func (w *Watch) createFirstCanary(present bool) {
+	if w.cfg.Exclusive == nil {
+		w.createCanary(time.Now())
+		return
+	}
+	// Avoid overlapping transactions: while one waits for another in its namespace, the kernel starts none in any
+	// namespace.
+	w.cfg.Exclusive(func(own *nft.Socket) {
+		// After a write by any other socket, the owner of the rules would read them all again.
+		if !present && createCanaryThrough(own) == nil {
+			w.canaryCreated = time.Now()
+			return
+		}
+		w.createCanary(time.Now())
+	})
 }
 
 // Subscribe opens a socket that receives the events of some multicast groups in the namespace at path, except those
