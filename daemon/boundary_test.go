@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -127,6 +128,28 @@ func TestGuestInPod(t *testing.T) {
 			web.serve(80)
 			a.wantRevocation(vm, guest, other, web, 22)
 		})
+	}
+}
+
+// TestGuestKeepsItsTable: the rules and records of a guest stay when the interface that it uses leaves the pod.
+func TestGuestKeepsItsTable(t *testing.T) {
+	t.Parallel()
+	a, b := dualStackNodes(t, "")
+	vm := a.dualStackPod("vm-1", b)
+	guest := vm.nested("guest")
+	vm.sh("set -e; ip link del inner; ip addr flush dev eth0")
+	a.awaitRules(vm, "-vm {")
+	table := func() string {
+		return regexp.MustCompile(`table .*-vm \{.* handle \d+`).FindString(a.n.in(a.n.name, "nft", "--handle", "list", "ruleset"))
+	}
+	before := table()
+	vm.sh("ip link set eth0 netns " + guest.nsName)
+	guest.sh(fmt.Sprintf("set -e; ip link set eth0 up; ip addr add %s/24 dev eth0; ip route add default via %s", vm.v4, a.n.v4(1)))
+	guest.serve(22)
+	b.dualStackPod("web-1", a).awaitPath([]netip.Addr{vm.v4}, 22)
+	a.isolate("vm")
+	if after := table(); after != before || before == "" {
+		t.Errorf("the guest has %q, and had %q", after, before)
 	}
 }
 

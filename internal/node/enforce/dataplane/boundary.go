@@ -76,6 +76,9 @@ func (w *workload) followLayout() {
 		w.log.Warn("interface layout not read", "err", err)
 		return
 	}
+	if layout.Missing {
+		w.locate(&w.handle) // a guest that has taken the interface must keep its rules in the next reconcile
+	}
 	w.mu.Lock()
 	previous := w.layout
 	w.layout = layout

@@ -41,6 +41,8 @@ type Layout struct {
 	Bypassed []int
 	// Addrs are the addresses on runtime interfaces that the runtime did not assign.
 	Addrs []netip.Addr
+	// Missing reports that a runtime interface was deleted or moved to another namespace.
+	Missing bool
 }
 
 // reader collects a Layout from netlink dumps.
@@ -48,6 +50,7 @@ type reader struct {
 	Layout
 	runtime  map[int][]netip.Addr
 	nodeID   int // the ID of the node's namespace in the workload's; negative if there is none
+	present  int // the number of runtime interfaces in the namespace
 	up       []int
 	assigned map[int][]netip.Addr // addresses of runtime that are still configured
 }
@@ -65,6 +68,7 @@ func Read(ns *os.File, runtime map[int][]netip.Addr) (Layout, error) {
 			r.bypass(index)
 		}
 	}
+	r.Missing = r.present < len(runtime)
 	if len(r.External) > maxExternal {
 		r.External = nil
 	}
@@ -138,6 +142,9 @@ func (r *reader) link(m []byte) error {
 	a := l.Attrs()
 	_, runtime := r.runtime[a.Index]
 	up := a.RawFlags&unix.IFF_UP != 0
+	if runtime {
+		r.present++
+	}
 	if runtime && up {
 		r.up = append(r.up, a.Index)
 	}
