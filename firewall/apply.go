@@ -16,7 +16,7 @@ import (
 
 // Apply makes a ruleset active and returns the number of changes, which is zero if nothing was written.
 //
-// A new table is created in one transaction, and later changes take several. Connections that are allowed before and
+// A new table takes effect in one transaction, and later changes take several. Connections that are allowed before and
 // after lose no packet. If permissions are revoked, Apply first records the requests that may still get responses and
 // stops new connections in the namespace. It then closes revoked connections, while their resets can still leave, and
 // restricts the guards last. A guard that stops filtering is changed first.

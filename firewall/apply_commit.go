@@ -73,19 +73,6 @@ func (ns *Namespace) commitAt(p Place, changes []Change) error {
 	return nil
 }
 
-// commitInitial creates the first tables of a workload that has no connections. Their order does not matter, so both
-// namespaces are written concurrently.
-func (ns *Namespace) commitInitial(changes []Change) error {
-	inside := ns.transaction(InWorkload, changes)
-	guards := ns.transaction(AtNode, changes)
-	defer inside.Empty()
-	defer guards.Empty()
-	done := make(chan error, 1)
-	go func() { done <- ns.nodeSock.Commit(guards) }()
-	err := ns.workloadSock.Commit(inside)
-	return errors.Join(err, <-done)
-}
-
 // transaction encodes the changes for one network namespace. The batch is reused, and the caller must empty it after
 // the commit.
 func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {

@@ -199,6 +199,12 @@ func (ns *Namespace) read(like *Ruleset) error {
 		if err != nil {
 			return err
 		}
+		if isUnfinished(got, t) {
+			if err := ns.workloadSock.CommitChanges(0, Change{Op: DeleteTable, Table: got}); err != nil {
+				return err
+			}
+			continue
+		}
 		if got != nil && ruleset.FindTable(have, got) == nil {
 			have.Tables = append(have.Tables, got)
 		}

@@ -27,7 +27,7 @@ func (e *OwnedError) Error() string {
 func (e *OwnedError) Unwrap() error { return ErrOwned }
 
 // TakeOver reads a table and makes this socket its owner, so that no other socket can change it. It returns nil if the
-// table does not exist; the first transaction then creates it together with its rules.
+// table does not exist; the first transaction then creates it.
 //
 // A table with the persist flag outlives its owner's socket, and the first socket to request it becomes the new owner.
 // A table without that flag can only be replaced.
