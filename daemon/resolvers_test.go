@@ -14,7 +14,7 @@ func TestResolversOfRuntime(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
 	lib := filepath.Join(n.dir, "lib") // stands for /var/lib
-	n.must(os.Mkdir(lib, 0o755))
+	n.must(os.MkdirAll(filepath.Join(lib, "containerd"), 0o755)) // containerd creates its root when it starts
 	n.within = []string{"unshare", "--mount", "--propagation", "slave", "sh", "-c", `mount --bind "$0" /var/lib && exec "$@"`, lib}
 	d := n.start()
 	web, dns, other := n.pod("web-1"), n.pod("dns-1"), n.pod("other-1")

@@ -53,6 +53,16 @@ func Resolvers(id string) ([]netip.Addr, bool) {
 	return nil, false
 }
 
+// KeepsResolvers reports whether the host has a directory of containerd, CRI-O, Podman or nerdctl in which [Resolvers]
+// looks. A runtime creates it before its first container, so without one there is no file to wait for.
+func KeepsResolvers() bool {
+	exists := func(dir string) bool {
+		_, err := os.Stat(dir)
+		return err == nil
+	}
+	return slices.ContainsFunc(containerdRoots, exists) || exists(containersStorage) || exists(nerdctlRoot)
+}
+
 // readPlain reads a limited number of bytes from a regular file. It rejects links and pipes.
 func readPlain(file string, limit int64) ([]byte, error) {
 	f, err := os.OpenFile(file, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)

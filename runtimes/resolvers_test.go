@@ -42,3 +42,21 @@ func TestResolvers(t *testing.T) {
 		}
 	}
 }
+
+func TestKeepsResolvers(t *testing.T) {
+	defer func(a []string, b, c string) {
+		containerdRoots, containersStorage, nerdctlRoot = a, b, c
+	}(containerdRoots, containersStorage, nerdctlRoot)
+	for name, want := range map[string]bool{"k3s": true, "storage": true, "nerdctl": true, "other": false} {
+		dir := t.TempDir()
+		containerdRoots = []string{dir + "/containerd", dir + "/k3s"}
+		containersStorage = dir + "/storage"
+		nerdctlRoot = dir + "/nerdctl"
+		if err := os.Mkdir(filepath.Join(dir, name), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		if got := KeepsResolvers(); got != want {
+			t.Errorf("with the directory %s: %v, want %v", name, got, want)
+		}
+	}
+}

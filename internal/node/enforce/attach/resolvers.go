@@ -46,8 +46,10 @@ func findResolvers(record *store.Workload, source string) (wait time.Duration) {
 		return 0
 	case source == fromNomad:
 		return nomadResolversWait
+	case runtimes.KeepsResolvers():
+		return resolversWait
 	}
-	return resolversWait
+	return 0
 }
 
 // unresolved has the workloads whose runtime has not written their resolvers yet, each with the end of its wait.
