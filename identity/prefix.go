@@ -181,20 +181,6 @@ func ComparePrefixes(a, b netip.Prefix) int {
 	return a.Bits() - b.Bits()
 }
 
-// Union sorts masked prefixes and removes those that another one contains.
-func Union(prefixes []netip.Prefix) []netip.Prefix {
-	sorted := slices.Clone(prefixes)
-	slices.SortFunc(sorted, ComparePrefixes)
-	out := sorted[:0] // filters the copy in place
-	for _, p := range sorted {
-		if n := len(out); n > 0 && out[n-1].Overlaps(p) {
-			continue
-		}
-		out = append(out, p)
-	}
-	return out
-}
-
 // Subtract returns p without the holes, as a minimal sorted list of disjoint prefixes. Holes outside p are ignored.
 func Subtract(p netip.Prefix, holes []netip.Prefix) []netip.Prefix {
 	if !slices.ContainsFunc(holes, p.Overlaps) {

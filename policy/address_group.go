@@ -57,10 +57,13 @@ func (c *checker) addressGroup(p *Policy) {
 		c.add("spec.cidrs", "%d CIDRs; want at most %d", n, maxGroupCIDRs)
 		return
 	}
+	c.members = slices.Grow(c.members, len(p.Spec.CIDRs))
 	for i, text := range p.Spec.CIDRs {
-		if _, err := parseCIDR(text); err != nil {
+		member, err := parseCIDR(text)
+		if err != nil {
 			c.add(fmt.Sprintf("spec.cidrs[%d]", i), "%s", err)
 		}
+		c.members = append(c.members, member)
 	}
 }
 

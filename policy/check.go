@@ -19,6 +19,8 @@ import (
 type checker struct {
 	kind string
 	bad  []problem
+
+	members []netip.Prefix // the CIDRs of an AddressGroup, in their order
 }
 
 func (c *checker) native() bool  { return isNative(c.kind) }
@@ -52,7 +54,10 @@ func priorityRange(kind string) (low, high int32) {
 
 // check returns the errors that an API server would report, and those for settings that Bulkhead cannot apply. A policy
 // without errors always compiles.
-func check(p *Policy) []problem {
+func check(p *Policy) []problem { return checked(p).bad }
+
+// checked returns the checker after it has examined a policy.
+func checked(p *Policy) *checker {
 	c := &checker{kind: p.Kind}
 	if !slices.Contains(kinds, p.Kind) {
 		c.add("kind", "kind %q: want one of %s", p.Kind, list(kinds))
@@ -81,7 +86,7 @@ func check(p *Policy) []problem {
 	for i, r := range p.Spec.Egress {
 		c.rule(fmt.Sprintf("spec.egress[%d]", i), Egress, r)
 	}
-	return c.bad
+	return c
 }
 
 // spec checks the fields other than rules.

@@ -76,19 +76,20 @@ type ports struct {
 }
 
 func compile(p Policy) (*compiled, error) {
-	if problems := check(&p); len(problems) > 0 {
-		errs := make([]error, len(problems))
-		for i, b := range problems {
+	result := checked(&p)
+	if len(result.bad) > 0 {
+		errs := make([]error, len(result.bad))
+		for i, b := range result.bad {
 			errs[i] = fmt.Errorf("%s%s: %s: %s", place(&p), p.Key(), b.path, b.what)
 		}
 		return nil, errors.Join(errs...)
 	}
-	return compileChecked(&p), nil
+	return compileChecked(&p, identity.Union(result.members)), nil
 }
 
-// compileChecked compiles a policy for which check found no error.
-func compileChecked(p *Policy) *compiled {
-	c := &compiled{Policy: p, selects: compilePodSelector(p, &p.Spec.PodSelector)}
+// compileChecked compiles a policy for which check found no error. members is the union of its CIDRs.
+func compileChecked(p *Policy, members []netip.Prefix) *compiled {
+	c := &compiled{Policy: p, members: members, selects: compilePodSelector(p, &p.Spec.PodSelector)}
 	if clusterScoped(p.Kind) {
 		c.spaces = &selector{}
 		c.grant, _ = parseGrant(p)
@@ -96,7 +97,6 @@ func compileChecked(p *Policy) *compiled {
 			c.spaces = compileSelector(p.Spec.NamespaceSelector)
 		}
 	}
-	c.members = parseCIDRs(p.Spec.CIDRs)
 	for _, d := range []Direction{Egress, Ingress} {
 		side := &sideRules{isolates: p.Isolates(d)}
 		for i, r := range p.Rules(d) {

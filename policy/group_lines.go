@@ -69,6 +69,8 @@ func (f *file) largeGroup(d *document) bool {
 func shortenRuns(text string) (short []byte, runs []cidrRun) {
 	lines := 0
 	runStart := -1 // the offset in short of the previous line, if that belongs to a run
+	// The runs are consecutive parts of one list.
+	cidrs := make([]string, 0, min(strings.Count(text, "/"), maxGroupCIDRs))
 	for line := range strings.Lines(text) {
 		cidr, indent, isItem := cidrItem(line)
 		switch {
@@ -77,12 +79,14 @@ func shortenRuns(text string) (short []byte, runs []cidrRun) {
 			lines++
 		case runStart >= 0 && runs[len(runs)-1].indent == indent:
 			run := &runs[len(runs)-1]
-			run.cidrs = append(run.cidrs, cidr)
+			cidrs = append(cidrs, cidr)
+			run.cidrs = cidrs[len(cidrs)-len(run.cidrs)-1:]
 			short = short[:runStart]
 		default:
 			runStart = len(short)
 			lines++
-			runs = append(runs, cidrRun{cidrs: []string{cidr}, indent: indent, line: lines})
+			cidrs = append(cidrs, cidr)
+			runs = append(runs, cidrRun{cidrs: cidrs[len(cidrs)-1:], indent: indent, line: lines})
 		}
 		short = append(short, line...)
 	}
@@ -135,6 +139,9 @@ func expandRuns(list *yaml.Node, runs []cidrRun) (cidrs []string, ok bool) {
 		} else {
 			parts = append(parts, []string{item.Value})
 		}
+	}
+	if len(parts) == 1 { // the usual case, which needs no copy
+		return slices.Clip(parts[0]), len(runs) == 0
 	}
 	return slices.Concat(parts...), len(runs) == 0
 }

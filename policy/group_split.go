@@ -118,18 +118,25 @@ func (c *compiled) deniesGroup(match func(name string) bool) bool {
 }
 
 func splitMembers(name string, version uint64, members []netip.Prefix, v *identity.View) *splitGroup {
-	g := &splitGroup{members: members, local: overlappingAny(members, roles(v))}
-	shared := make([]netip.Prefix, 0, len(members)-len(g.local))
-	local := g.local
-	for _, p := range members {
-		if len(local) > 0 && local[0] == p {
-			local = local[1:]
+	local := overlappingAny(members, roles(v))
+	shared := &SharedGroup{Name: name, Version: version, CIDRs: withoutSublist(members, local)}
+	return &splitGroup{members: members, local: local, shared: shared}
+}
+
+// withoutSublist returns list without the prefixes of sublist, which are in the same order. The result may be list itself.
+func withoutSublist(list, sublist []netip.Prefix) []netip.Prefix {
+	if len(sublist) == 0 {
+		return list
+	}
+	out := make([]netip.Prefix, 0, len(list)-len(sublist))
+	for _, p := range list {
+		if len(sublist) > 0 && sublist[0] == p {
+			sublist = sublist[1:]
 		} else {
-			shared = append(shared, p)
+			out = append(out, p)
 		}
 	}
-	g.shared = &SharedGroup{Name: name, Version: version, CIDRs: shared}
-	return g
+	return out
 }
 
 // follow returns a copy of the group in which the shared CIDRs that overlap the changed addresses have become local. It

@@ -53,7 +53,7 @@ func TestNamesAgreeWithEvaluate(t *testing.T) {
 		d.named(list)
 		var all []*compiled
 		for i := range list {
-			all = append(all, compileChecked(&list[i]))
+			all = append(all, compileChecked(&list[i], parseCIDRs(list[i].Spec.CIDRs)))
 		}
 		s, v := newSet(all), d.cluster()
 		for _, w := range v.Workloads {

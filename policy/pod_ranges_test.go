@@ -102,7 +102,7 @@ func (d dice) setForAllPods() *Set {
 				}
 			}
 		}
-		list = append(list, compileChecked(&p))
+		list = append(list, compileChecked(&p, parseCIDRs(p.Spec.CIDRs)))
 	}
 	return newSet(list)
 }

@@ -82,7 +82,7 @@ func (d dice) setWithNames(t testing.TB) *Set {
 		p := d.policy(9)
 		p.Kind, p.Namespace, p.Spec.NamespaceSelector, p.Spec.PolicyTypes = KindPolicy, d.pick(names...), nil, nil
 		p.Spec.Egress = slices.Insert(p.Spec.Egress, d.IntN(len(p.Spec.Egress)+1), Rule{Peers: []Peer{{DNSName: "example.com"}}})
-		list = append(list, compileChecked(&p))
+		list = append(list, compileChecked(&p, parseCIDRs(p.Spec.CIDRs)))
 	}
 	return newSet(list)
 }

@@ -256,7 +256,7 @@ func (d dice) set(t testing.TB) *Set {
 	}
 	var all []*compiled
 	for i := range list {
-		all = append(all, compileChecked(&list[i]))
+		all = append(all, compileChecked(&list[i], parseCIDRs(list[i].Spec.CIDRs)))
 	}
 	return newSet(all)
 }

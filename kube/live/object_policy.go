@@ -16,17 +16,16 @@ const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 
 // readPolicy converts a policy to text, including its unknown fields.
 func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
-	var raw json.RawMessage
+	var all, metadata map[string]json.RawMessage
+	if err := decode(&all); err != nil {
+		return nil, err
+	}
 	var t struct {
 		APIVersion string       `json:"apiVersion"`
 		Metadata   meta         `json:"metadata"`
 		Status     PolicyStatus `json:"status"`
 	}
-	if err := errors.Join(decode(&raw), json.Unmarshal(raw, &t)); err != nil {
-		return nil, err
-	}
-	var all, metadata map[string]json.RawMessage
-	if err := errors.Join(json.Unmarshal(raw, &all), json.Unmarshal(all["metadata"], &metadata)); err != nil {
+	if err := errors.Join(json.Unmarshal(marshal(withoutSpec(all)), &t), json.Unmarshal(all["metadata"], &metadata)); err != nil {
 		return nil, err
 	}
 	removeManagedMetadata(metadata)
@@ -36,11 +35,12 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 		all["apiVersion"] = marshal(resources[kind].group + "/" + resources[kind].versions[0])
 		all["kind"] = marshal(kind.One())
 	}
-	text, err := policyText(all)
+	doc := newPolicyDocument(all)
+	text, err := doc.text()
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", kind.One(), Key(t.Metadata.Namespace, t.Metadata.Name), err)
 	}
-	o := &Object{Kind: kind, Policy: string(text)}
+	o := &Object{Kind: kind, Policy: text}
 	if kind.Native() {
 		status := t.Status
 		o.Generation = t.Metadata.Generation
@@ -56,7 +56,7 @@ func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
 	out := itemOf(o, &t.Metadata)
 	metadata["uid"] = marshal(t.Metadata.UID) // unlike the text, Data has the UID, so that Restore can read it
 	all["metadata"] = marshal(metadata)
-	o.Data = marshal(all)
+	o.Data = doc.data()
 	return out, nil
 }
 

@@ -1,37 +1,62 @@
 package live
 
 import (
+	"bytes"
 	"encoding/json"
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	"sigs.k8s.io/yaml"
 )
 
-// policyText converts the top-level fields of a policy to YAML.
+// policyDocument is a policy that can be written as YAML and as JSON.
 //
-// The YAML library needs several microseconds for each item of a list, so the CIDRs of an AddressGroup are written directly.
-// The text is the same either way.
-func policyText(fields map[string]json.RawMessage) ([]byte, error) {
-	cidrs := onlyCIDRs(fields["spec"])
-	if len(cidrs) == 0 || !hasOnlyStandardFields(fields) {
-		return yaml.JSONToYAML(marshal(fields))
+// The libraries need microseconds for each item of a list, so the CIDRs of an AddressGroup are written directly. The
+// result is the same either way.
+type policyDocument struct {
+	fields map[string]json.RawMessage // the top-level ones
+	cidrs  string                     // see onlyCIDRs; empty if the libraries write the spec
+}
+
+// The API server sends compact JSON, in which this text surrounds and separates the CIDRs of a group.
+const (
+	cidrsBegin    = `{"cidrs":["`
+	cidrSeparator = `","`
+	cidrsEnd      = `"]}`
+)
+
+func newPolicyDocument(fields map[string]json.RawMessage) policyDocument {
+	if !hasOnlyStandardFields(fields) {
+		return policyDocument{fields: fields}
 	}
+	return policyDocument{fields: fields, cidrs: onlyCIDRs(fields["spec"])}
+}
+
+// text returns the policy as YAML.
+func (d policyDocument) text() (string, error) {
+	if d.cidrs == "" {
+		text, err := yaml.JSONToYAML(marshal(d.fields))
+		return string(text), err
+	}
+	head, err := yaml.JSONToYAML(marshal(withoutSpec(d.fields)))
+	return string(head) + "spec:\n  cidrs:\n  - " + strings.ReplaceAll(d.cidrs, cidrSeparator, "\n  - ") + "\n", err
+}
+
+// data returns the policy as JSON.
+func (d policyDocument) data() []byte {
+	if d.cidrs == "" {
+		return marshal(d.fields)
+	}
+	head := bytes.TrimSuffix(marshal(withoutSpec(d.fields)), []byte("}"))
+	return slices.Concat(head, []byte(`,"spec":`), d.fields["spec"], []byte("}"))
+}
+
+func withoutSpec(fields map[string]json.RawMessage) map[string]json.RawMessage {
 	head := maps.Clone(fields)
 	delete(head, "spec")
-	text, err := yaml.JSONToYAML(marshal(head))
-	if err != nil {
-		return nil, err
-	}
-	text = slices.Grow(text, 2*len(fields["spec"]))
-	text = append(text, "spec:\n  cidrs:\n"...)
-	for _, cidr := range cidrs {
-		text = append(text, "  - "...)
-		text = append(text, cidr...)
-		text = append(text, '\n')
-	}
-	return text, nil
+	return head
 }
 
 // hasOnlyStandardFields reports whether a document has exactly the four usual fields, of which "spec" is sorted last.
@@ -39,16 +64,18 @@ func hasOnlyStandardFields(fields map[string]json.RawMessage) bool {
 	return slices.Equal(slices.Sorted(maps.Keys(fields)), []string{"apiVersion", "kind", "metadata", "spec"})
 }
 
-// onlyCIDRs returns the list "cidrs" if that is the only field of a spec and all its items are valid.
-func onlyCIDRs(spec json.RawMessage) []string {
-	var lists map[string][]string
-	if json.Unmarshal(spec, &lists) != nil || len(lists) != 1 {
-		return nil
+// onlyCIDRs returns the items of the list "cidrs", with cidrSeparator between them. It returns "" unless that list is
+// the only field of the spec and all its items are valid.
+func onlyCIDRs(spec json.RawMessage) string {
+	list, begins := strings.CutPrefix(string(spec), cidrsBegin)
+	list, ends := strings.CutSuffix(list, cidrsEnd)
+	if !begins || !ends {
+		return ""
 	}
-	for _, cidr := range lists["cidrs"] {
+	for cidr := range strings.SplitSeq(list, cidrSeparator) {
 		if _, err := netip.ParsePrefix(cidr); err != nil {
-			return nil
+			return ""
 		}
 	}
-	return lists["cidrs"]
+	return list
 }

@@ -2,6 +2,7 @@ package main
 
 import (
 	_ "embed"
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -70,8 +71,8 @@ func (p podSpec) object() object {
 // offset returns the nth address after base.
 func offset(base string, n int) netip.Addr {
 	a := netip.MustParseAddr(base).As4()
-	n += int(a[1])<<16 | int(a[2])<<8 | int(a[3])
-	return netip.AddrFrom4([4]byte{a[0], byte(n >> 16), byte(n >> 8), byte(n)})
+	binary.BigEndian.PutUint32(a[:], binary.BigEndian.Uint32(a[:])+uint32(n))
+	return netip.AddrFrom4(a)
 }
 
 func namespaceObject(name, env string) object {

@@ -26,7 +26,8 @@ type Log struct {
 	path    string
 	max     int64
 	keep    int
-	last    api.AuditEntry // the newest line
+	last    api.AuditEntry // the position of the newest line in the chain
+	next    api.AuditEntry // that of the line that Next returned last
 	waiting []byte         // lines that could not be written yet
 	failed  error
 }
@@ -94,13 +95,13 @@ func (l *Log) Next(e api.AuditEntry) []byte {
 	line, _ := json.Marshal(e) // strings and numbers always encode
 	// The line ends with the empty hash field. Replace that by the hash of everything before it.
 	body := bytes.TrimSuffix(line, []byte(hashField+`"}`))
-	return append(body, hashField+sum(body)+"\"}\n"...)
+	l.next = api.AuditEntry{Line: e.Line, First: e.First, Hash: sum(body)}
+	return append(body, hashField+l.next.Hash+"\"}\n"...)
 }
 
-// Add writes a line from Next. If the disk is full, the line is buffered and written with the next one.
+// Add writes the line that Next returned last. If the disk is full, the line is buffered and written with the next one.
 func (l *Log) Add(line []byte) {
-	l.last = api.AuditEntry{}
-	_ = json.Unmarshal(line, &l.last) // the line comes from Next, so it is valid
+	l.last = l.next
 	l.failed = l.write(line)
 	if l.failed != nil {
 		return

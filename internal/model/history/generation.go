@@ -21,7 +21,19 @@ import (
 type Hash [sha256.Size]byte
 
 // HashOf returns the hash of a policy's text.
-func HashOf(text string) Hash { return sha256.Sum256([]byte(strings.TrimSpace(text))) }
+func HashOf(text string) Hash { return ExactHashOf(strings.TrimSpace(text)) }
+
+// ExactHashOf returns the hash of a text with its surrounding white space.
+func ExactHashOf(text string) Hash {
+	h := sha256.New()
+	var buf [4096]byte // a policy may have megabytes, which a conversion to []byte would copy
+	for text != "" {
+		n := copy(buf[:], text)
+		h.Write(buf[:n])
+		text = text[n:]
+	}
+	return Hash(h.Sum(nil))
+}
 
 func (h Hash) MarshalText() ([]byte, error) { return []byte(hex.EncodeToString(h[:])), nil }
 

@@ -145,5 +145,8 @@ func spaceAfterMarkers(data []byte) []byte {
 	if bytes.HasPrefix(data, []byte("---#")) {
 		data = append([]byte("--- "), data[3:]...)
 	}
+	if !bytes.Contains(data, []byte("---#")) { // ReplaceAll would copy the text
+		return data
+	}
 	return bytes.ReplaceAll(data, []byte("\n---#"), []byte("\n--- #"))
 }

@@ -31,7 +31,10 @@ func extractOrders(files []api.File) (out []api.File, orders []order, err error)
 		for _, o := range inFile {
 			orders = append(orders, order{Order: o.Order, text: o.Text, at: f.Name})
 		}
-		out = append(out, api.File{Name: f.Name, Data: string(remaining)})
+		if len(inFile) > 0 {
+			f.Data = string(remaining)
+		}
+		out = append(out, f)
 	}
 	return out, orders, nil
 }

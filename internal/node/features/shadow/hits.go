@@ -1,7 +1,6 @@
 package shadow
 
 import (
-	"crypto/sha256"
 	"encoding/hex"
 	"slices"
 	"sync"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -26,7 +26,7 @@ type hits struct {
 
 // textSum hashes a text including surrounding whitespace, as stored counters require.
 func textSum(text string) string {
-	sum := sha256.Sum256([]byte(text))
+	sum := history.ExactHashOf(text)
 	return hex.EncodeToString(sum[:])
 }
 

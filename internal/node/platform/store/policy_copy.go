@@ -21,7 +21,7 @@ import (
 // Without it, a restart with a damaged store would open closed workloads.
 type rulesCopy struct {
 	Generation  uint64            `json:"generation"` // the newest that it has
-	Policies    map[string]Policy `json:"policies"`
+	Policies    map[string]Policy `json:"policies,omitempty"`
 	Modes       map[string]string `json:"modes"`
 	DefaultMode *string           `json:"defaultMode"`
 	Switch      *Switch           `json:"switch,omitempty"`
@@ -34,11 +34,16 @@ const CopyFile = "policies.copy"
 var keyLost = []byte("lost")
 
 // rules reads the policies and modes from the store.
-func (s *Store) rules() (c rulesCopy, err error) {
-	c.Policies, err = s.Policies()
+func (s *Store) rules() (rulesCopy, error) {
+	c, err := s.rulesWithoutPolicies()
 	if err == nil {
-		c.Modes, c.DefaultMode, err = s.modeWords()
+		c.Policies, err = s.Policies()
 	}
+	return c, err
+}
+
+func (s *Store) rulesWithoutPolicies() (c rulesCopy, err error) {
+	c.Modes, c.DefaultMode, err = s.modeWords()
 	if err == nil {
 		err = ReadValue(s, EmergencySwitch, &c.Switch)
 	}
@@ -48,10 +53,28 @@ func (s *Store) rules() (c rulesCopy, err error) {
 	return c, err
 }
 
-func (c *rulesCopy) encode() ([]byte, error) {
-	raw, err := json.Marshal(c)
-	sum := sha256.Sum256(raw)
-	return append([]byte(hex.EncodeToString(sum[:])+"\n"), raw...), err
+// encodeRules returns the result of rules as JSON. The policies may have megabytes, so their records are not decoded.
+func (s *Store) encodeRules() ([]byte, error) {
+	c, err := s.rulesWithoutPolicies()
+	if err != nil {
+		return nil, err
+	}
+	head, err := json.Marshal(c)
+	if err != nil {
+		return nil, err
+	}
+	text := append(bytes.TrimSuffix(head, []byte("}")), `,"policies":{`...)
+	err = s.db.View(func(tx *bbolt.Tx) error {
+		separator := ""
+		return scan(tx.Bucket(bucketPolicies), func(key, record []byte) error {
+			name, err := json.Marshal(string(key))
+			text = fmt.Appendf(text, "%s%s:", separator, name)
+			text = append(text, record...)
+			separator = ","
+			return err
+		})
+	})
+	return append(text, "}}"...), err
 }
 
 // writeCopy brings the copy up to date.
@@ -59,13 +82,10 @@ func (s *Store) writeCopy() error {
 	s.copying.Lock()
 	defer s.copying.Unlock()
 	file := filepath.Join(filepath.Dir(s.db.Path()), CopyFile)
-	c, err := s.rules()
-	var raw []byte
+	text, err := s.encodeRules()
 	if err == nil {
-		raw, err = c.encode()
-	}
-	if err == nil {
-		err = WriteSecret(file, string(raw))
+		checksum := fmt.Appendf(nil, "%x\n", sha256.Sum256(text))
+		err = atomicfile.Write(file, append(checksum, text...), 0o600)
 	}
 	if err != nil { // remove the outdated copy
 		return errors.Join(fmt.Errorf("copy of policies and modes: %w", err), os.Remove(file))
@@ -142,8 +162,8 @@ func (c *rulesCopy) differs(s *Store) (bool, error) {
 	if c.Switch == nil { // earlier releases keep it in the store, but do not copy it
 		have.Switch = nil
 	}
-	stored, storedErr := have.encode()
-	copied, copiedErr := c.encode()
+	stored, storedErr := json.Marshal(have)
+	copied, copiedErr := json.Marshal(c)
 	return !bytes.Equal(stored, copied), errors.Join(storedErr, copiedErr)
 }
 

@@ -3,7 +3,6 @@ package kubesync
 import (
 	"context"
 	"crypto/sha256"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -23,7 +22,7 @@ type NativeObject struct {
 	text    [sha256.Size]byte // hash of the policy
 }
 
-func hashText(text string) [sha256.Size]byte { return sha256.Sum256([]byte(strings.TrimSpace(text))) }
+func hashText(text string) [sha256.Size]byte { return store.HashOf(text) }
 
 // Defines reports whether a policy comes from this version of the object. An earlier version stays active if this one
 // is unusable.

@@ -51,6 +51,7 @@ func (c *Client) SettleDenials(ctx context.Context, ns *firewall.Namespace) erro
 	if d.recheck {
 		err := c.endDenied(ctx, ns)
 		d.recheck = err != nil
+		d.joined = d.joined && d.recheck
 	}
 	return c.node.filter.DropInheritedDenials(d.addrs)
 }
