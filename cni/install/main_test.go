@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
+	"syscall"
 	"testing"
 
 	"github.com/containernetworking/cni/libcni"
@@ -27,6 +28,9 @@ const commandEnv = "BULKHEAD_TEST_COMMAND"
 func TestMain(m *testing.M) {
 	if os.Getenv("CNI_COMMAND") != "" { // it was copied to a runtime's folder, and is called there
 		skel.PluginMainFuncs(Funcs(), cni.Versions, "")
+		if os.Getenv("CNI_COMMAND") == "VERSION" {
+			syscall.Exit(0) // this call has no GORACE, so the race detector would sleep for a second in os.Exit
+		}
 		os.Exit(0)
 	}
 	if os.Getenv(commandEnv) != "" {
