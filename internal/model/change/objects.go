@@ -15,22 +15,22 @@ import (
 )
 
 // PutObject plans the creation or update of a policy in the Kubernetes API. An object is either active or a shadow.
-func (p *Plan) PutObject(f policy.Policy) {
+func (e *Edit) PutObject(f policy.Policy) {
 	ref := state.PolicyRefOf(&f)
-	old, exists := p.Before.ByRef[ref]
-	p.DeleteObject(ref.Key)
+	old, exists := e.existing[ref]
+	e.DeleteObject(ref.Key)
 	switch {
 	case exists && old.From != state.SourceKubernetes:
-		p.warnf("%s", Overridden(ref, old.From))
+		e.warnf("%s", Overridden(ref, old.From))
 	case exists && sameRules(&old.Policy, &f):
-		p.Wanted[ref] = old
-		p.Result.Unchanged = append(p.Result.Unchanged, ref.String())
+		e.Wanted[ref] = old
+		e.Result.Unchanged = append(e.Result.Unchanged, ref.String())
 	default:
-		p.put(f, state.SourceKubernetes)
+		e.put(f, state.SourceKubernetes)
 	}
 	active := state.PolicyRef{Key: ref.Key}
-	if ref.Shadow && p.Before.ByRef[active].From == state.SourceKubernetes {
-		p.warnf("%s would become a shadow, which ends its enforcement; to keep it enforced, name the shadow %s%s",
+	if ref.Shadow && e.existing[active].From == state.SourceKubernetes {
+		e.warnf("%s would become a shadow, which ends its enforcement; to keep it enforced, name the shadow %s%s",
 			active, ref.Name, policy.ShadowSuffix)
 	}
 }
@@ -60,10 +60,10 @@ func withDefaults(f *policy.Policy) string {
 }
 
 // DeleteObject plans the deletion of a policy from the Kubernetes API.
-func (p *Plan) DeleteObject(key policy.Key) {
+func (e *Edit) DeleteObject(key policy.Key) {
 	for _, s := range []state.PolicyRef{{Key: key}, {Key: key, Shadow: true}} {
-		if p.Wanted[s].From == state.SourceKubernetes {
-			delete(p.Wanted, s)
+		if e.Wanted[s].From == state.SourceKubernetes {
+			delete(e.Wanted, s)
 		}
 	}
 }

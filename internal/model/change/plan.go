@@ -9,14 +9,11 @@ import (
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
-	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // MaxWarnings limits the warnings of one plan.
@@ -24,38 +21,31 @@ const MaxWarnings = 100
 
 // Plan is a change of policies and modes. Its methods, or the caller, edit Wanted and Modes.
 type Plan struct {
-	At time.Time // the time of the change; rules that expire by then have no effect
+	Edit
 
 	Before      *state.Policies
-	Wanted      map[state.PolicyRef]state.Policy
 	ModesBefore *state.Modes
 	Modes       *state.Modes
-	Relabeled   []string        // namespaces whose mode label or annotations change
-	Given       []policy.Policy // the policies in the files of the request
-	NodeSees    state.NodeSees  // for the cost of large AddressGroups; nil if unknown
+	Relabeled   []string       // namespaces whose mode label or annotations change
+	NodeSees    state.NodeSees // for the cost of large AddressGroups; nil if unknown
 
 	// Finish sets After, Diff and Exhausts, and completes Result.
 	Exhausts error // why the plan needs more memory than a node may use; the caller decides whether to refuse it
 	After    *state.Policies
 	Diff     []state.PolicyChange
-	Result   api.ApplyResult
 
 	base *state.State
 }
 
 // New returns a plan that changes nothing.
 func New(s *state.State, at time.Time) Plan {
-	p := Plan{
-		At:          at,
+	return Plan{
+		Edit:        newEdit(s.Policies.ByRef, at),
 		Before:      s.Policies,
-		Wanted:      map[state.PolicyRef]state.Policy{},
 		ModesBefore: s.Modes,
 		Modes:       s.Modes,
-		Result:      api.ApplyResult{Created: []string{}, Changed: []string{}, Unchanged: []string{}, Removed: []string{}},
 		base:        s,
 	}
-	maps.Copy(p.Wanted, p.Before.ByRef)
-	return p
 }
 
 // Finish computes the difference. It fails if the policies are invalid together.
@@ -121,12 +111,6 @@ func CheckToken(requested, current string) error {
 	}
 	return api.Errorf(api.Conflict, "the preview is out of date because of another change or a new connection; "+
 		"nothing was changed; preview it again")
-}
-
-func (p *Plan) warnf(format string, args ...any) {
-	if len(p.Result.Warnings) < MaxWarnings {
-		p.Result.Warnings = append(p.Result.Warnings, fmt.Sprintf(format, args...))
-	}
 }
 
 func badRequest(format string, args ...any) error { return api.Errorf(api.BadRequest, format, args...) }

@@ -11,18 +11,18 @@ import (
 )
 
 // apply adds the given policies, and removes those that the request prunes or supersedes.
-func (p *Plan) apply(r *api.ApplyRequest, o *Options) error {
+func (e *Edit) apply(r *api.ApplyRequest, o *Options) error {
 	source := state.SourceAPI
 	if r.Kubernetes {
 		source = state.SourceKubernetes
 	}
 	for _, n := range r.Names {
-		p.DeleteObject(policy.Key(n))
+		e.DeleteObject(policy.Key(n))
 	}
 	given := map[state.PolicyRef]bool{}
-	for i := range p.Given {
-		f := &p.Given[i]
-		if err := p.nameShadow(f, o); err != nil {
+	for i := range e.Given {
+		f := &e.Given[i]
+		if err := e.nameShadow(f, o); err != nil {
 			return err
 		}
 		ref := state.PolicyRefOf(f)
@@ -31,49 +31,49 @@ func (p *Plan) apply(r *api.ApplyRequest, o *Options) error {
 			return badRequest("%s: %s is defined twice", f.Source, ref)
 		}
 		given[ref] = true
-		old, exists := p.Before.ByRef[ref]
+		old, exists := e.existing[ref]
 		previewsObject := o.Preview && old.From == state.SourceKubernetes
 		switch {
 		case r.Kubernetes || previewsObject:
-			p.PutObject(*f)
+			e.PutObject(*f)
 		case exists && old.From != state.SourceAPI:
 			return api.Errorf(api.Conflict, "%s: %s is managed by %s; change %s",
 				f.Source, ref, sourceName(old.From), whereToChange(old.From))
 		case exists && state.SameText(old.Text, f.Text):
-			p.Result.Unchanged = append(p.Result.Unchanged, ref.String())
+			e.Result.Unchanged = append(e.Result.Unchanged, ref.String())
 		default:
-			p.put(*f, source)
+			e.put(*f, source)
 		}
 	}
-	for ref, old := range p.Before.ByRef {
+	for ref, old := range e.existing {
 		if old.From != source || given[ref] {
 			continue
 		}
-		superseded := !r.Kubernetes && p.superseded(ref, given)
-		if superseded || p.pruned(ref, r, o, given) {
-			delete(p.Wanted, ref)
+		superseded := !r.Kubernetes && e.superseded(ref, given)
+		if superseded || e.pruned(ref, r, o, given) {
+			delete(e.Wanted, ref)
 		}
 	}
 	return nil
 }
 
 // put adds a policy, with warnings about likely mistakes in it.
-func (p *Plan) put(f policy.Policy, source string) {
-	p.Wanted[state.PolicyRefOf(&f)] = state.Policy{Policy: f, From: source, Applied: p.At}
+func (e *Edit) put(f policy.Policy, source string) {
+	e.Wanted[state.PolicyRefOf(&f)] = state.Policy{Policy: f, From: source, Applied: e.At}
 	for _, w := range f.Warnings {
-		p.warnf("%s: %s", f.Source, w)
+		e.warnf("%s: %s", f.Source, w)
 	}
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 		for i, r := range f.Rules(dir) {
-			if !r.Expires.IsZero() && !r.Expires.After(p.At) {
-				p.warnf("%s: rule %s[%d] expired at %s and has no effect", f.Source, dir, i, r.Expires.UTC().Format(time.RFC3339))
+			if !r.Expires.IsZero() && !r.Expires.After(e.At) {
+				e.warnf("%s: rule %s[%d] expired at %s and has no effect", f.Source, dir, i, r.Expires.UTC().Format(time.RFC3339))
 			}
 		}
 	}
 }
 
 // pruned reports whether a request removes a policy that is not in its files.
-func (p *Plan) pruned(ref state.PolicyRef, r *api.ApplyRequest, o *Options, given map[state.PolicyRef]bool) bool {
+func (e *Edit) pruned(ref state.PolicyRef, r *api.ApplyRequest, o *Options, given map[state.PolicyRef]bool) bool {
 	if !r.Prune {
 		return false
 	}
@@ -81,37 +81,37 @@ func (p *Plan) pruned(ref state.PolicyRef, r *api.ApplyRequest, o *Options, give
 	if !ref.Shadow && (r.Shadow || given[o.shadowOf(ref.Key)]) {
 		return false
 	}
-	return o.Prune == nil || o.Prune(ref, p.Given)
+	return o.Prune == nil || o.Prune(ref, e.Given)
 }
 
 // superseded reports whether a shadow ends because its active policy is replaced by a different text.
-func (p *Plan) superseded(ref state.PolicyRef, given map[state.PolicyRef]bool) bool {
+func (e *Edit) superseded(ref state.PolicyRef, given map[state.PolicyRef]bool) bool {
 	active := state.PolicyRef{Key: ref.Key}
 	if !ref.Shadow || !given[active] {
 		return false
 	}
-	before, existed := p.Before.ByRef[active]
-	return !existed || !before.Same(p.Wanted[active])
+	before, existed := e.existing[active]
+	return !existed || !before.Same(e.Wanted[active])
 }
 
 // delete removes the given and the named policies with their shadows, or with r.Shadow only the shadows.
-func (p *Plan) delete(r *api.ApplyRequest, o *Options) error {
+func (e *Edit) delete(r *api.ApplyRequest, o *Options) error {
 	isCandidate := func(ref state.PolicyRef) bool { return ref.Shadow || !r.Shadow }
 	for _, name := range r.Names {
 		key := policy.Key(name)
 		if !o.NamedShadows { // the name may be incomplete
-			keys, err := p.Before.Pick([]api.PolicyName{name}, isCandidate, notFoundReason(r, o))
+			keys, err := state.Pick(e.existing, []api.PolicyName{name}, isCandidate, notFoundReason(r, o))
 			if err != nil {
 				return err
 			}
 			key = keys[0]
 		}
-		if err := p.deleteOne(key, "", r, o); err != nil {
+		if err := e.deleteOne(key, "", r, o); err != nil {
 			return err
 		}
 	}
-	for _, f := range p.Given {
-		if err := p.deleteOne(f.Key(), f.Source+": ", r, o); err != nil {
+	for _, f := range e.Given {
+		if err := e.deleteOne(f.Key(), f.Source+": ", r, o); err != nil {
 			return err
 		}
 	}
@@ -119,10 +119,10 @@ func (p *Plan) delete(r *api.ApplyRequest, o *Options) error {
 }
 
 // deleteOne is delete for one policy. position precedes the error for a policy that does not exist.
-func (p *Plan) deleteOne(key policy.Key, position string, r *api.ApplyRequest, o *Options) error {
+func (e *Edit) deleteOne(key policy.Key, position string, r *api.ApplyRequest, o *Options) error {
 	found := false
 	for _, ref := range []state.PolicyRef{{Key: key, Shadow: r.Shadow}, {Key: key, Shadow: true}, o.shadowOf(key)} {
-		old, exists := p.Before.ByRef[ref]
+		old, exists := e.existing[ref]
 		if !exists {
 			continue
 		}
@@ -131,7 +131,7 @@ func (p *Plan) deleteOne(key policy.Key, position string, r *api.ApplyRequest, o
 		switch {
 		case r.Kubernetes && !isObject: // keep it: the request deletes only objects of the Kubernetes API
 		case old.From == state.SourceAPI || (o.Preview && isObject):
-			delete(p.Wanted, ref)
+			delete(e.Wanted, ref)
 		default:
 			return api.Errorf(api.Conflict, "%s", howToRemove(old.From, ref))
 		}

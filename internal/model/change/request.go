@@ -1,7 +1,6 @@
 package change
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -63,32 +62,6 @@ func (p *Plan) Request(r *api.ApplyRequest, o Options) error {
 		return p.setModes(r, &o)
 	}
 	return nil
-}
-
-// EditPolicies is like [Plan.Request] for a caller that has no state, only the policies that the request depends on. It
-// ignores the request's modes. It returns the policies in the request's files, and all policies after the request.
-func EditPolicies(existing map[state.PolicyRef]state.Policy, r *api.ApplyRequest, o Options) (
-	given []policy.Policy, wanted map[state.PolicyRef]state.Policy, err error) {
-	p := Plan{Before: &state.Policies{ByRef: existing}, Wanted: map[state.PolicyRef]state.Policy{}}
-	maps.Copy(p.Wanted, existing)
-	err = p.editPolicies(r, &o)
-	return p.Given, p.Wanted, err
-}
-
-// editPolicies sets Given and edits Wanted. Of the state before the change, it uses only the policies.
-func (p *Plan) editPolicies(r *api.ApplyRequest, o *Options) (err error) {
-	if p.Given, err = parseFiles(r.Files, r.Shadow); err != nil {
-		return badRequest("%v", err)
-	}
-	switch r.Do {
-	case api.DoApply:
-		return p.apply(r, o)
-	case api.DoDelete:
-		return p.delete(r, o)
-	case api.DoPromote:
-		return p.promote(r, o)
-	}
-	return badRequest("do %q: want nothing, %s, %s, %s or %s", r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoLift)
 }
 
 // Check rejects contradictory or empty requests.

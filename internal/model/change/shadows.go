@@ -21,8 +21,8 @@ func (o *Options) shadowOf(key policy.Key) state.PolicyRef {
 }
 
 // nameShadow renames a new shadow object, so that it stands beside the enforced policy and does not replace it.
-func (p *Plan) nameShadow(f *policy.Policy, o *Options) error {
-	_, exists := p.Before.ByRef[state.PolicyRefOf(f)]
+func (e *Edit) nameShadow(f *policy.Policy, o *Options) error {
+	_, exists := e.existing[state.PolicyRefOf(f)]
 	switch {
 	case !o.NamedShadows || !f.Shadow: // it keeps its name
 	case f.Kind == policy.KindAddressGroup:
@@ -34,20 +34,20 @@ func (p *Plan) nameShadow(f *policy.Policy, o *Options) error {
 }
 
 // promote replaces active policies with the named shadows.
-func (p *Plan) promote(r *api.ApplyRequest, o *Options) error {
+func (e *Edit) promote(r *api.ApplyRequest, o *Options) error {
 	isShadow := func(ref state.PolicyRef) bool { return ref.Shadow }
-	keys, err := p.Before.Pick(r.Names, isShadow, "no shadow of it; list shadows with: bulkhead policy shadow")
+	keys, err := state.Pick(e.existing, r.Names, isShadow, "no shadow of it; list shadows with: bulkhead policy shadow")
 	for _, key := range keys {
 		if !o.NamedShadows {
-			promoteErr := p.Promote(key)
+			promoteErr := e.Promote(key)
 			err = cmp.Or(err, promoteErr) // keeps the first error
 			continue
 		}
-		f := p.Before.ByRef[state.PolicyRef{Key: key, Shadow: true}].Policy
+		f := e.existing[state.PolicyRef{Key: key, Shadow: true}].Policy
 		f.Name = strings.TrimSuffix(f.Name, policy.ShadowSuffix)
 		f.Shadow = false
-		p.DeleteObject(key)
-		p.put(f, state.SourceKubernetes)
+		e.DeleteObject(key)
+		e.put(f, state.SourceKubernetes)
 	}
 	return err
 }
@@ -62,14 +62,14 @@ func (p *Plan) Promoting(shadows ...state.PolicyRef) *Plan {
 }
 
 // Promote replaces a policy that the nodes store with its shadow.
-func (p *Plan) Promote(key policy.Key) error {
+func (e *Edit) Promote(key policy.Key) error {
 	activeRef := state.PolicyRef{Key: key}
 	shadowRef := state.PolicyRef{Key: key, Shadow: true}
-	shadow := p.Wanted[shadowRef]
+	shadow := e.Wanted[shadowRef]
 	if shadow.From != state.SourceAPI {
 		return api.Errorf(api.Conflict, "%s is managed by %s; set its mode to enforce there", shadowRef, shadow.From)
 	}
-	if active, exists := p.Wanted[activeRef]; exists && active.From != state.SourceAPI {
+	if active, exists := e.Wanted[activeRef]; exists && active.From != state.SourceAPI {
 		return api.Errorf(api.Conflict, "%s is managed by %s; put the shadow's text there", activeRef, active.From)
 	}
 	if name, ok := strings.CutSuffix(key.Name, policy.ShadowSuffix); ok && key.Kind != policy.KindAddressGroup {
@@ -79,8 +79,8 @@ func (p *Plan) Promote(key policy.Key) error {
 	if err != nil {
 		return api.Errorf(api.Internal, "%v", err)
 	}
-	delete(p.Wanted, shadowRef)
-	p.Wanted[activeRef] = state.Policy{Policy: enforced, From: state.SourceAPI, Applied: p.At}
+	delete(e.Wanted, shadowRef)
+	e.Wanted[activeRef] = state.Policy{Policy: enforced, From: state.SourceAPI, Applied: e.At}
 	return nil
 }
 

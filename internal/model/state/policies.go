@@ -144,14 +144,15 @@ func MatchesName(ref PolicyRef, n api.PolicyName) bool {
 
 // Pick resolves each name to exactly one key among the references for which isCandidate is true. notFound is the error
 // text for a name without a match.
-func (snap *Policies) Pick(names []api.PolicyName, isCandidate func(PolicyRef) bool, notFound string) ([]policy.Key, error) {
+func Pick(byRef map[PolicyRef]Policy, names []api.PolicyName, isCandidate func(PolicyRef) bool, notFound string) ([]policy.Key, error) {
+	refs := slices.SortedFunc(maps.Keys(byRef), ComparePolicyRefs)
 	var out []policy.Key
 	for _, n := range names {
 		if n.Name == "" {
 			return nil, api.Errorf(api.BadRequest, "policy without a name; want [KIND/][NAMESPACE/]NAME")
 		}
 		var matches []policy.Key
-		for _, ref := range snap.Refs() {
+		for _, ref := range refs {
 			if MatchesName(ref, n) && isCandidate(ref) {
 				matches = append(matches, ref.Key)
 			}
