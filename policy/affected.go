@@ -256,7 +256,7 @@ func (f *finder) addresses(w *identity.Workload) {
 		}
 		f.markRules(f.endpointsAt(a))
 		if f.hasNames {
-			f.singleBlocks(a)
+			f.singleAddresses(a)
 		}
 		for _, x := range f.named {
 			if x.peer == nil || inBlocks(x.peer.prefixes, a) {
@@ -282,9 +282,9 @@ func (f *finder) addresses(w *identity.Workload) {
 	}
 }
 
-// singleBlocks finds the egress rules with a block of just one address. A DNS name can override them only while no
-// workload owns the address; see [resolution.single].
-func (f *finder) singleBlocks(a netip.Addr) {
+// singleAddresses finds the egress rules that match one address without regard to its owner. A DNS name can override
+// them only while no workload owns the address; see [resolution.single].
+func (f *finder) singleAddresses(a netip.Addr) {
 	block := identity.Single(a)
 	f.markRules(f.blocks[block])
 	for _, x := range f.nets {
@@ -292,4 +292,14 @@ func (f *finder) singleBlocks(a netip.Addr) {
 			f.markRule(x)
 		}
 	}
+	if isHost(f.view, a) {
+		f.egress = true // the built-in rules match these addresses too
+	}
+}
+
+// isHost reports whether an address is that of a resolver, the own node or the API server. Those of other nodes are not
+// needed, because the view reports a change of their owner in [identity.Delta.Hosts].
+func isHost(v *identity.View, a netip.Addr) bool {
+	isAPIServer := slices.ContainsFunc(v.APIServer(), func(e identity.Endpoint) bool { return e.Addr == a })
+	return isAPIServer || v.IsKnownResolver(a) || slices.Contains(v.NodeAddrs, a)
 }

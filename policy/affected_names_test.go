@@ -10,12 +10,27 @@ import (
 // A DNS name overrides a later denial of a single address only while no workload owns the address.
 func TestAffectedByOwnerOfDeniedAddress(t *testing.T) {
 	addr := netip.MustParseAddr("192.0.2.1")
-	for _, peer := range []string{"{ipBlock: {cidr: 192.0.2.1/32}}", "{network: printer}"} {
-		list, err := Parse("p.yaml", []byte(`{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: first, namespace: a},
- spec: {podSelector: {}, priority: 1, egress: [{to: [{dnsName: example.com}]}, {to: [{ipBlock: {cidr: 198.51.100.0/24}}]}]}}
+	single := []netip.Addr{addr}
+	for peer, giveRole := range map[string]func(*identity.Index){
+		"{ipBlock: {cidr: 192.0.2.1/32}}": func(*identity.Index) {},
+		"{network: printer}": func(ix *identity.Index) {
+			ix.SetNetworks(map[string][]netip.Prefix{"printer": {identity.Single(addr)}})
+		},
+		"{network: dns}": func(ix *identity.Index) {
+			ix.SetBuiltIns(true, false)
+			ix.SetResolvers(single)
+		},
+		"{network: node}": func(ix *identity.Index) {
+			ix.SetBuiltIns(false, true)
+			ix.SetNode(single)
+		},
+		"{nodes: {}}": func(ix *identity.Index) { ix.SetNodeInfo("n2", &identity.NodeInfo{Addrs: single}) },
+	} {
+		list, err := Parse("p.yaml", []byte(`{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: first},
+ spec: {namespaceSelector: {}, priority: 1, egress: [{to: [{dnsName: example.com}]}, {to: [{ipBlock: {cidr: 198.51.100.0/24}}]}]}}
 ---
-{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: second, namespace: a},
- spec: {podSelector: {}, priority: 2, egress: [{action: Deny, to: [`+peer+`]}, {to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]}}`))
+{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: second},
+ spec: {namespaceSelector: {}, priority: 2, egress: [{action: Deny, to: [`+peer+`]}, {to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]}}`))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -24,7 +39,7 @@ func TestAffectedByOwnerOfDeniedAddress(t *testing.T) {
 			t.Fatal(err)
 		}
 		ix := identity.NewIndex("n1")
-		ix.SetNetworks(map[string][]netip.Prefix{"printer": {identity.Single(addr)}})
+		giveRole(ix)
 		ix.Upsert(identity.Workload{ID: "client", Namespace: "a", Name: "client", Source: identity.SourceKube})
 		c := &pooled{Compiler: NewPool().Compiler()}
 		check := func(when string) {
@@ -35,7 +50,7 @@ func TestAffectedByOwnerOfDeniedAddress(t *testing.T) {
 			}
 		}
 		check("without an owner")
-		ix.Upsert(identity.Workload{ID: "owner", Namespace: "b", Name: "owner", Source: identity.SourceKube, Addrs: []netip.Addr{addr}})
+		ix.Upsert(identity.Workload{ID: "owner", Namespace: "b", Name: "owner", Source: identity.SourceKube, Addrs: single})
 		check("after a workload took the address")
 		ix.Withdraw("owner", identity.SourceKube)
 		check("after the workload released it")
