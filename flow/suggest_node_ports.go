@@ -11,6 +11,7 @@ import (
 // client calls. Which peer the client and the server see depends on whether they run on that node. The observed edges
 // therefore do not cover the same connection after a pod has moved.
 type nodePorts struct {
+	internal  map[servicePort]bool        // ports that a node can call at a cluster IP, wherever their pods run
 	forwarded map[servicePort]bool        // ports whose clients may appear as the entry node
 	backends  map[ports][]servicePort     // by node port
 	external  map[identity.VIPKey]bool    // ports of load balancers and external addresses that forward in this way
@@ -22,6 +23,7 @@ var otherPlacement = inferred("node-port", "a call to a node port has other ends
 // findNodePorts indexes the Services that nodes forward, and the calls to their node ports.
 func (s *suggester) findNodePorts(edges []*Edge) {
 	s.nodePorts = nodePorts{
+		internal:  map[servicePort]bool{},
 		forwarded: map[servicePort]bool{},
 		backends:  map[ports][]servicePort{},
 		external:  map[identity.VIPKey]bool{},
@@ -52,6 +54,7 @@ func (s *suggester) addServicePort(ks *identity.KubeService, p identity.ServiceP
 		key := identity.VIPKey{Addr: a, Protocol: protocol, Port: p.Port}
 		isExternal := len(ks.ClusterIPs) > 0 && !slices.Contains(ks.ClusterIPs, a)
 		if p.NodePort == 0 && !isExternal {
+			s.addClusterIP(ks, key)
 			continue
 		}
 		s.external[key] = isExternal && !ks.LocalTraffic
@@ -63,6 +66,15 @@ func (s *suggester) addServicePort(ks *identity.KubeService, p identity.ServiceP
 				s.backends[nodePort] = append(s.backends[nodePort], backend)
 			}
 		}
+	}
+}
+
+func (s *suggester) addClusterIP(ks *identity.KubeService, key identity.VIPKey) {
+	if ks.InternalLocal {
+		return
+	}
+	for _, b := range s.view.Backends(key) {
+		s.internal[servicePort{b.Workload.Service, ports{key.Protocol, b.Port}}] = true
 	}
 }
 
@@ -83,12 +95,19 @@ func (s *suggester) mayBeForwarded(e *Edge) bool {
 	})
 }
 
-// isOwnNodeCall reports whether the server's own node called it through a Service that has a node port. Such a call needs a
-// rule, because it will come from another node once the pod moves. It can be told from a probe by the node's address in
-// e.Addrs, which is recorded only for masqueraded connections.
+// isOwnNodeCall reports whether the server's own node called it through a Service. Such a call needs a rule, because it
+// will come from another node once the pod moves. It can be told from a probe by the node's address in e.Addrs, which is
+// recorded only for masqueraded connections.
 func (s *suggester) isOwnNodeCall(e *Edge) bool {
-	_, behindNodePort := s.forwarded[servicePort{e.Server.Service, portOf(e)}]
-	return behindNodePort && e.Client.Kind == identity.Node && len(e.Addrs.Items) > 0 && !s.ObservedOnly
+	if e.Client.Kind != identity.Node || len(e.Addrs.Items) == 0 || s.ObservedOnly {
+		return false
+	}
+	port := servicePort{e.Server.Service, portOf(e)}
+	if _, behindNodePort := s.forwarded[port]; behindNodePort {
+		return true
+	}
+	fromAPIServer := func(o *Edge) bool { return o.Client == apiServer && portOf(o) == port.ports }
+	return s.internal[port] && !slices.ContainsFunc(s.in[port.service], fromAPIServer) // its rule covers the call
 }
 
 // isNodePort reports whether a client dialled a node port, and not a Service port with the same number.

@@ -106,6 +106,33 @@ func TestOwnNodeCallsNodePort(t *testing.T) {
 	}
 }
 
+// TestOwnNodeCallsClusterIP verifies that such a call still passes when the pod runs on another node.
+func TestOwnNodeCallsClusterIP(t *testing.T) {
+	const otherNode = "172.16.0.2"
+	for name, tt := range map[string]struct{ probe, internalLocal, allowed bool }{
+		"through the Service": {allowed: true},
+		"probe":               {probe: true},
+		"only local backends": {internalLocal: true},
+	} {
+		h := newShopHistory()
+		h.ix.SetNodeInfo("node-b", &identity.NodeInfo{Addrs: []netip.Addr{netip.MustParseAddr(otherNode)}})
+		h.ix.SetServices([]identity.KubeService{{
+			Namespace: "shop", Name: "web", Selector: labelsOf("app=web"), Addrs: []netip.Addr{netip.MustParseAddr("10.96.0.8")},
+			Ports: []identity.ServicePort{{Protocol: identity.TCP, Port: 80, Target: 8080}}, InternalLocal: tt.internalLocal,
+		}})
+		h.pod("shop/web-1", "app=web", podAddr(10))
+		h.call(nodeAddr, podAddr(10), identity.TCP, 8080)
+		h.log[0].record.Masqueraded = !tt.probe
+		p := h.propose(t, Options{})
+		c := policy.Connection{Protocol: identity.TCP, Port: 8080}
+		c.Client = h.view.Peer(netip.MustParseAddr(otherNode))
+		c.Server = h.view.Peer(netip.MustParseAddr(podAddr(10)))
+		if allowed := parse(t, p.YAML).Evaluate(h.view, c).Verdict == policy.Allow; len(p.Questions) > 0 || allowed != tt.allowed {
+			t.Errorf("%s: %d questions, allowed from another node %v:\n%s", name, len(p.Questions), allowed, p.YAML)
+		}
+	}
+}
+
 // TestClientNextToAnotherWorkload verifies that a container on the LAN does not suppress the question about LAN clients.
 func TestClientNextToAnotherWorkload(t *testing.T) {
 	h := newShopHistory()
