@@ -96,12 +96,12 @@ type Alert struct {
 	Technique string   `json:"technique,omitempty"` // possible MITRE ATT&CK technique, such as "T1046"
 	Details   *Details `json:"details,omitempty"`   // the aggregated events and the alert's state
 
-	cause  string // deduplication key; if empty, Reason is used
-	why    string // distinguishes alerts of the same kind for rate limiting
-	known  bool   // the edge is in the baselines; copied to [Edge.Known]
-	until  string // the change that denied the connection; copied to [Edge.Until]
-	change string // until, without the command that undoes the change; copied to [Edge.Change]
-	repeat bool   // only adds to the count of an event that was already reported; never starts a new alert
+	foldKey string // deduplication key; if empty, Reason is used
+	why     string // distinguishes alerts of the same kind for rate limiting
+	known   bool   // the edge is in the baselines; copied to [Edge.Known]
+	until   string // the change that denied the connection; copied to [Edge.Until]
+	change  string // until, without the command that undoes the change; copied to [Edge.Change]
+	repeat  bool   // only adds to the count of an event that was already reported; never starts a new alert
 
 	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
 

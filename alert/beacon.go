@@ -106,7 +106,7 @@ func Beacon(c *Case, calls int, interval time.Duration) Alert {
 	a.Kind = Beaconing
 	a.Severity = High
 	a.Verdict = c.Record.Verdict
-	a.cause = "calls " + k.String()
+	a.foldKey = "calls " + k.String()
 	reason := fmt.Sprintf("%s connects to %s about every %s (%d times so far), which resembles command-and-control traffic; "+
 		"%s did not do this during learning", a.Client.name(), a.target(k), interval, calls, k.Client)
 	a.Reason = quote.Text(reason)

@@ -63,7 +63,7 @@ func spoof(c *Case) Alert {
 		sent = describeForgery(c, own)
 	}
 	a.Reason = a.Client.name() + " sent " + sent
-	a.cause = cmp.Or(message, "sender") // one alert for all forged senders
+	a.foldKey = cmp.Or(message, "sender") // one alert for all forged senders
 	a.describeFrame(c, own)
 	return a
 }
@@ -98,7 +98,7 @@ func rawSocket(c *Case) Alert {
 			to += " on " + flow.PortName(r.Protocol, r.Port)
 		}
 	}
-	a.cause = "past the rules" // one alert for all destinations
+	a.foldKey = "past the rules" // one alert for all destinations
 	a.Reason = fmt.Sprintf("%s sent %s%s past the rules of its own namespace, probably through a raw socket (AF_PACKET, AF_XDP); "+
 		"the guard dropped it", a.Client.name(), frame(r), to)
 	a.Advice = "find out what runs in " + a.Client.name() + "; consider dropping CAP_NET_RAW"

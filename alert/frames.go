@@ -184,7 +184,7 @@ func (a *Alert) describeFrame(c *Case, own bool) {
 	impersonates := ownerKnown && (owner.Kind == identity.Pod || owner.Kind == identity.Node)
 	if c.Record.Verdict == policy.Alert {
 		a.Verdict = policy.Alert
-		a.cause += ", passed" // if such frames are dropped later, that is a separate alert
+		a.foldKey += ", passed" // if such frames are dropped later, that is a separate alert
 		a.Reason += "; it passed, and mode enforce would drop it"
 		if !impersonates {
 			a.Severity = Medium

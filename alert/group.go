@@ -42,34 +42,42 @@ func keyOf(a *Alert) string {
 	parts := []string{actor(a), string(a.Kind)}
 	switch {
 	case a.isConnection():
-		parts[1] = "connections " + a.Verdict.String() // a different verdict is a separate alert
-		if a.isOutage() {
-			parts = append(parts, a.Details.Cause)
-		}
-		if a.Details != nil && a.Details.Episode != "" {
-			parts = append(parts, a.Details.Episode)
-		}
-		switch {
-		case a.Server.Service == metadata:
-			parts = append(parts, metadata)
-		case a.Server.Service == "world":
-			parts = append(parts, "world", a.Protocol.String(), fmt.Sprint(a.Port))
-		}
+		parts = connectionKey(a)
 	case a.Kind == PortScan: // one alert per client
 	case a.Kind == Shadow:
 		parts = append(parts, a.Breaks)
 	case a.Kind == Bound:
 		parts = append(parts, a.Server.Workload)
 	default:
-		parts = append(parts, cmp.Or(a.cause, a.Reason))
+		parts = append(parts, cmp.Or(a.foldKey, a.Reason))
 	}
-	return hashOf(strings.Join(parts, "\n"), 24)
+	return hashOf(strings.Join(parts, "\n"), keyLength)
+}
+
+// connectionKey returns the parts of the key of an alert about connections. All kinds of such alerts share one key, so
+// that a client has one alert for each verdict. Outages, episodes and outside ports are reported separately.
+func connectionKey(a *Alert) []string {
+	parts := []string{actor(a), "connections " + a.Verdict.String()}
+	if a.isOutage() {
+		parts = append(parts, a.Details.Cause)
+	}
+	if a.Details != nil && a.Details.Episode != "" {
+		parts = append(parts, a.Details.Episode)
+	}
+	switch a.Server.Service {
+	case metadata:
+		parts = append(parts, metadata)
+	case "world":
+		parts = append(parts, "world", a.Protocol.String(), fmt.Sprint(a.Port))
+	}
+	return parts
 }
 
 const (
 	// idAlphabet is lower-case base32 without the letters that look like digits.
 	idAlphabet = "0123456789abcdefghjkmnpqrstvwxyz"
 	idLength   = 6
+	keyLength  = 24
 )
 
 var idEncoding = base32.NewEncoding(idAlphabet).WithPadding(base32.NoPadding)
@@ -97,7 +105,7 @@ func hashOf(text string, length int) string {
 // is exceeded. after is that limit, in alerts per minute.
 func (a Alert) overflow(after int) Alert {
 	a.Reason += fmt.Sprintf("; more than %d distinct events of this kind occurred within a minute, so further ones are only counted", after)
-	a.cause = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why)
+	a.foldKey = fmt.Sprintf("the rest, %s: %s", a.Severity, a.why)
 	a.Breaks = ""
 	a.Violated = ""
 	a.Server = Party{}

@@ -133,7 +133,7 @@ func lateral(from Party, path []Edge, a *Alert) Alert {
 		Count:    1,
 		First:    path[0].First,
 		Last:     a.Last,
-		cause:    "chain",
+		foldKey:  "chain",
 		Details:  &Details{Edges: path},
 	}
 	var steps []string

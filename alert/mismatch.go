@@ -23,7 +23,7 @@ func Mismatch(c *Case, was, now string) Alert {
 	a, k := connection(c)
 	a.Kind = ProtocolMismatch
 	a.Severity = High
-	a.cause = "protocol of " + k.String()
+	a.foldKey = "protocol of " + k.String()
 	a.Reason = fmt.Sprintf("%s uses %s with %s, where %s previously always used %s", a.Client.name(), now, a.target(k), k.Client, was)
 	a.Advice = fmt.Sprintf("identify the program; if the service was replaced intentionally: bulkhead alerts ack %s",
 		quote.Shell(idOf(actor(&a))))

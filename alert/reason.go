@@ -220,14 +220,14 @@ func lateReply(c *Case, a Alert) Alert {
 		end = "passed, and would be dropped in mode enforce"
 	}
 	if c.Elsewhere {
-		a.cause = "answers from where nobody asked"
+		a.foldKey = "answers from where nobody asked"
 		a.Reason = fmt.Sprintf("%s replied to %s from %s, which had received no request; the reply %s",
 			a.Client.name(), a.Server.name(), port, end)
 		a.Advice = "if the client needs it (TFTP, SSDP, some games and voice), allow UDP ports 32768 to 60999 from that server: " +
 			"in the client's ingress, and in the server's egress"
 		return a
 	}
-	a.cause = "answers from " + port
+	a.foldKey = "answers from " + port
 	a.Reason = fmt.Sprintf("%s sent %s a reply from %s to a port that had sent no request in the last three minutes; it %s",
 		a.Client.name(), a.Server.name(), port, end)
 	a.Advice = "no action is needed unless the client expects this reply; in that case, it must repeat its request periodically"

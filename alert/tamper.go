@@ -45,7 +45,7 @@ func (t Tampering) Alert(node string) Alert {
 		where = "in " + a.Client.Workload
 	}
 	a.Reason = where + ": " + t.What
-	a.cause = t.What // omit the pod and the process, so that a script that runs many processes raises one alert
+	a.foldKey = t.What // omit the pod and the process, so that a script that runs many processes raises one alert
 	switch {
 	case t.Process != "" || t.PID != 0:
 		a.Reason += fmt.Sprintf(", by %s (pid %d)", cmp.Or(t.Process, "an unknown process"), t.PID)

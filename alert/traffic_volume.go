@@ -118,7 +118,7 @@ func (s Sent) Alert(node string) Alert {
 		First:    s.Time.Add(-s.Span),
 		Last:     s.Time,
 		Node:     node,
-		cause:    "volume",
+		foldKey:  "volume",
 	}
 	a.Reason = fmt.Sprintf("%s sent %s in %s; the most that %s sent in an equal interval during the last week is %s",
 		a.Client.name(), size(s.Bytes), s.Span.Round(time.Second), a.Client.Service, size(s.Usual))

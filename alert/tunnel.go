@@ -105,7 +105,7 @@ func (d *domainNames) alert(w *identity.Workload, domain, name string, leaked fl
 		First:    d.since,
 		Last:     now,
 		Count:    uint64(len(d.names)),
-		cause:    "names under " + domain,
+		foldKey:  "names under " + domain,
 	}
 	a.Client = workloadParty(w)
 	a.Reason = fmt.Sprintf("%s queried %d names under %s, which can carry %.1f KiB to that domain's name server; the last was %s",

@@ -33,8 +33,9 @@ func compareVIPs(a, b VIPKey) int {
 // [View.Resolve].
 func (v *View) Backends(key VIPKey) []Backend {
 	key.Addr = Normal(key.Addr)
-	if d, _ := v.resolveNodePort(nil, key); d.Path == ViaHostPort && !v.isServicePort(key) {
-		return d.Backends
+	onNode, found := v.resolveNodePort(nil, key) // as this node would resolve it
+	if found && onNode.Path == ViaHostPort && !v.isServicePort(key) {
+		return onNode.Backends
 	}
 	return v.serviceBackends(v.servicePortOf(key))
 }

@@ -116,7 +116,7 @@ func (h *Handler) followDocker(ctx context.Context) error {
 			switch c {
 			case runtimes.Runs:
 				h.docker.put(id, dockerEvent{})
-				return // ready follows
+				return // ready wakes the routine once all running containers are queued
 			case runtimes.Starts:
 				h.docker.put(id, dockerEvent{started: true})
 			case runtimes.Connects:
@@ -199,12 +199,15 @@ func (h *Handler) inspectQueued(ctx context.Context) (found map[string]runtimes.
 	found = map[string]runtimes.Container{}
 	events = map[string]dockerEvent{}
 	failed = map[string]dockerEvent{}
-	for range 2 {
+	const rounds = 2
+	for range rounds {
 		for id, e := range h.docker.take() {
 			if e.onlyConnected && !h.docker.networkless.has(id) { // SyncNetworks follows the networks of workloads
 				continue
 			}
-			e.started = e.started || e.onlyConnected // its traffic begins now
+			if e.onlyConnected { // its first network counts as its start, because its traffic begins now
+				e.started = true
+			}
 			events[id] = e
 			c, runs, err := h.runtimes.DockerContainer(ctx, id)
 			if err != nil {

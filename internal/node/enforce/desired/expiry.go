@@ -118,7 +118,7 @@ func (st *State) alertExpired(snap *Policies, now time.Time) {
 	if from == to {
 		return
 	}
-	if err := st.store.PutLooked(now); err != nil {
+	if err := st.store.PutExpiryCheck(now); err != nil {
 		st.log.Warn("time of the last expiry check not stored", "err", err)
 	}
 }

@@ -114,7 +114,7 @@ func (st *State) restoreClock() error {
 	if err != nil {
 		return err
 	}
-	checked, err := st.store.Looked()
+	checked, err := st.store.ExpiryCheck()
 	if err != nil {
 		return err
 	}

@@ -234,23 +234,5 @@ func (s *Store) LastGeneration() (n uint64, at time.Time, err error) {
 	return n, at, err
 }
 
-// PutLooked stores the time up to which expired rules were reported.
-func (s *Store) PutLooked(at time.Time) error {
-	raw, err := at.MarshalText()
-	if err != nil {
-		return err
-	}
-	return s.putMeta("time of the last expiry check", keyExpiryChecked, raw)
-}
-
-// Looked returns the time that PutLooked stored, or the zero time.
-func (s *Store) Looked() (at time.Time, err error) {
-	raw, err := s.meta(keyExpiryChecked)
-	if raw != nil {
-		err = at.UnmarshalText(raw)
-	}
-	return at, err
-}
-
 // DaemonAuthor is the author of changes that the daemon makes by itself.
 const DaemonAuthor = "bulkheadd"

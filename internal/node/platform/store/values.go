@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"encoding/json"
+	"time"
 
 	"go.etcd.io/bbolt"
 )
@@ -53,4 +54,22 @@ func (s *Store) meta(key []byte) (raw []byte, err error) {
 // putMeta writes a value to bucketMeta. what describes it in errors.
 func (s *Store) putMeta(what string, key, raw []byte) error {
 	return s.update(what, func(tx *bbolt.Tx) error { return tx.Bucket(bucketMeta).Put(key, raw) })
+}
+
+// PutExpiryCheck stores the time up to which expired rules were reported.
+func (s *Store) PutExpiryCheck(at time.Time) error {
+	raw, err := at.MarshalText()
+	if err != nil {
+		return err
+	}
+	return s.putMeta("time of the last expiry check", keyExpiryChecked, raw)
+}
+
+// ExpiryCheck returns the time that PutExpiryCheck stored, or the zero time.
+func (s *Store) ExpiryCheck() (at time.Time, err error) {
+	raw, err := s.meta(keyExpiryChecked)
+	if raw != nil {
+		err = at.UnmarshalText(raw)
+	}
+	return at, err
 }
