@@ -287,6 +287,11 @@ func (f *finder) addresses(w *identity.Workload) {
 func (f *finder) singleAddresses(a netip.Addr) {
 	block := identity.Single(a)
 	f.markRules(f.blocks[block])
+	for _, x := range f.groups {
+		if slices.Contains(containing(x.peer.prefixes, a), block) {
+			f.markRule(x)
+		}
+	}
 	for _, x := range f.nets {
 		if slices.Contains(f.view.Networks[x.peer.network], block) {
 			f.markRule(x)

@@ -13,6 +13,7 @@ func TestAffectedByOwnerOfDeniedAddress(t *testing.T) {
 	single := []netip.Addr{addr}
 	for peer, giveRole := range map[string]func(*identity.Index){
 		"{ipBlock: {cidr: 192.0.2.1/32}}": func(*identity.Index) {},
+		"{addressGroup: printers}":        func(*identity.Index) {},
 		"{network: printer}": func(ix *identity.Index) {
 			ix.SetNetworks(map[string][]netip.Prefix{"printer": {identity.Single(addr)}})
 		},
@@ -30,7 +31,9 @@ func TestAffectedByOwnerOfDeniedAddress(t *testing.T) {
  spec: {namespaceSelector: {}, priority: 1, egress: [{to: [{dnsName: example.com}]}, {to: [{ipBlock: {cidr: 198.51.100.0/24}}]}]}}
 ---
 {apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: second},
- spec: {namespaceSelector: {}, priority: 2, egress: [{action: Deny, to: [`+peer+`]}, {to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]}}`))
+ spec: {namespaceSelector: {}, priority: 2, egress: [{action: Deny, to: [`+peer+`]}, {to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]}}
+---
+{apiVersion: bulkhead.dev/v1alpha1, kind: AddressGroup, metadata: {name: printers}, spec: {cidrs: [192.0.2.1/32]}}`))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -20,6 +20,7 @@ type links struct {
 	rest         []link                  // selector peers that require neither kind of label
 	served       map[string][]link       // Service peers, by the namespace of the Service
 	blocks       map[netip.Prefix][]link // egress to CIDRs
+	groups       []link                  // egress to AddressGroups, whose sorted members are too many to index
 	bits         [2][]int                // prefix lengths in blocks, by family
 	nets         []link                  // egress to named networks
 	named        []link                  // egress to blocks on a named port, which is resolved at the address's owner
@@ -182,6 +183,10 @@ func (l *links) block(x link, blocks []netip.Prefix) {
 	if x.byPortName() {
 		l.named = append(l.named, x)
 	}
+	if x.peer != nil && x.peer.kind == PeerAddressGroup {
+		l.groups = append(l.groups, x)
+		return
+	}
 	for _, b := range blocks {
 		l.blocks[b] = append(l.blocks[b], x)
 	}
@@ -271,6 +276,11 @@ func (l *links) eachBlockAround(v *identity.View, a netip.Addr, visit func(link)
 			for _, x := range l.blocks[p] {
 				visit(x)
 			}
+		}
+	}
+	for _, x := range l.groups {
+		if inSorted(x.peer.prefixes, a) {
+			visit(x)
 		}
 	}
 	for _, x := range l.nets {

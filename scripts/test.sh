@@ -12,7 +12,8 @@ how=$1; shift
 run() { go test -json -exec 'env -u GOGC CGO_ENABLED=0' -vet=off -count=1 -p 3 -parallel 4 -timeout 25m "$@"; }
 # The build for the race detector saves the time to optimize the largest dependencies, which the tests hardly run.
 race=(-race)
-for module in k8s.io github.com/google/gnostic-models google.golang.org/grpc github.com/miekg/dns; do
+rarely_run=(k8s.io google.golang.org github.com/{containerd,gogo,google/gnostic-models,klauspost,leodido,miekg} golang.org/x/{text,tools})
+for module in "${rarely_run[@]}"; do
   race+=("-gcflags=$module/...=-N -l -dwarf=false")
 done
 alone() { grep -E '/(flow|policy|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }

@@ -93,6 +93,7 @@ func measureGroup() {
 
 	change := n.medianCost(func() { n.applyFiles(groupFile(groupCIDRs, c.next()%100)) })
 	row("CPU to replace ten of its CIDRs with `bulkhead apply`", "%s", ms(change))
+	row("memory after seven such changes", "%.0f MiB more in the daemon", anonymousMiB(n.daemon)-resident)
 	row("CPU for an ADD with that group", "%s, without it %s", ms(n.addCost()), ms(addBefore))
 	row(fmt.Sprintf("time for a packet with that group, relative to one of %d CIDRs", state.LargeGroup), "%s", n.groupPacketRatio())
 
