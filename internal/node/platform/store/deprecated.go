@@ -1,6 +1,8 @@
 package store
 
 import (
+	"time"
+
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 )
@@ -14,3 +16,9 @@ func (s *Store) PutLearned(changed []flow.Edge, removed []flow.Key, known []flow
 func (s *Store) PutServices(changed []identity.Remembered, forgotten []identity.Service) error {
 	return PutObserved(s, Observed{Services: changed, Forgotten: forgotten})
 }
+
+// PutLooked is [Store.PutExpiryCheck].
+func (s *Store) PutLooked(at time.Time) error { return s.PutExpiryCheck(at) }
+
+// Looked is [Store.ExpiryCheck].
+func (s *Store) Looked() (time.Time, error) { return s.ExpiryCheck() }
