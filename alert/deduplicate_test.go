@@ -164,6 +164,24 @@ func TestSeveralEdges(t *testing.T) {
 	}
 }
 
+// Alerts that were sent in one notification are found under each of their kinds.
+func TestListOfKindFindsParts(t *testing.T) {
+	b := newTestFolder()
+	denied := sample("shop/web", "shop/db", 80)
+	denied.Verdict, denied.Severity = policy.Deny, High
+	unseen := sample("shop/web", "shop/cart", 80)
+	unseen.Verdict, unseen.Kind = policy.Allow, NewEdge
+	const whole = "denied shop/web ×2 edges 2"
+	if got := short(b.see(3*time.Second, denied, unseen)); got != whole {
+		t.Fatalf("sent %q, want %q", got, whole)
+	}
+	for kind, want := range map[Kind]string{"": whole, DeniedBy: whole, NewEdge: "new-edge shop/web ×1", Tamper: ""} {
+		if got := short(b.ListOfKind(kind, nil)); got != want {
+			t.Errorf("kind %q: got %q, want %q", kind, got, want)
+		}
+	}
+}
+
 // A port-scan alert from another detector need not list the ports.
 func TestScanWithoutPorts(t *testing.T) {
 	b := newTestFolder()

@@ -37,7 +37,7 @@ func (f *Folder) sendLocked(r *entry, now time.Time) Alert {
 			member.With = lead
 		}
 	}
-	a := f.mergedLocked(f.leadsLocked(), lead)
+	a := f.mergedLocked(f.leadsLocked()[lead], lead)
 	for _, member := range all {
 		f.copyRemoteEdgesLocked(member)
 		f.markSentLocked(member, now)
@@ -74,10 +74,8 @@ func (f *Folder) leadsLocked() map[string][]string {
 	return out
 }
 
-// mergedLocked merges all alerts that share the notification of lead, including those of other
-// nodes.
-func (f *Folder) mergedLocked(leads map[string][]string, lead string) (out Alert) {
-	keys := leads[lead]
+// mergedLocked merges alerts that share the notification of lead, including those of other nodes. It sorts keys.
+func (f *Folder) mergedLocked(keys []string, lead string) (out Alert) {
 	slices.SortFunc(keys, func(a, b string) int { // the lead comes first
 		return cmp.Or(ordered.CompareBool(a != lead, b != lead), cmp.Compare(a, b))
 	})
@@ -114,12 +112,15 @@ func finalize(a Alert, origins map[string]origin) Alert {
 }
 
 // List returns the retained alerts of all nodes, the newest last.
-func (f *Folder) List() []Alert { return f.ListWithChanges(nil) }
+func (f *Folder) List() []Alert { return f.ListOfKind("", nil) }
 
-// ListWithChanges is like List, but replaces the [Edge.Until] of each edge by this node's text for the same change. The
-// texts differ between nodes, because the command that undoes a change names a generation, and each node numbers its own.
-// untilByChange maps an [Edge.Change] to this node's text.
-func (f *Folder) ListWithChanges(untilByChange map[string]string) []Alert {
+// ListOfKind is like List for the alerts of one kind, or of all if kind is empty. If such alerts were sent as a part of
+// another kind's notification, it returns that part.
+//
+// It also replaces the [Edge.Until] of each edge by this node's text for the same change. The texts differ between nodes,
+// because the command that undoes a change names a generation, and each node numbers its own. untilByChange maps an
+// [Edge.Change] to this node's text.
+func (f *Folder) ListOfKind(kind Kind, untilByChange map[string]string) []Alert {
 	f.lock()
 	defer f.mu.Unlock()
 	leads := f.leadsLocked()
@@ -129,7 +130,10 @@ func (f *Folder) ListWithChanges(untilByChange map[string]string) []Alert {
 		if !slices.ContainsFunc(keys, f.wasSentLocked) {
 			continue
 		}
-		a := f.mergedLocked(leads, lead)
+		a, found := f.partOfKindLocked(kind, keys, lead)
+		if !found {
+			continue
+		}
 		for i, e := range a.Details.Edges {
 			if until, known := untilByChange[e.BeganBy()]; known && e.Until != "" {
 				a.Details.Edges[i].Until = until
@@ -139,6 +143,21 @@ func (f *Folder) ListWithChanges(untilByChange map[string]string) []Alert {
 	}
 	slices.SortFunc(out, byLast)
 	return out
+}
+
+// partOfKindLocked merges the alerts of one notification. If the result is of another kind, it merges only the alerts that
+// have the wanted one.
+func (f *Folder) partOfKindLocked(kind Kind, keys []string, lead string) (part Alert, found bool) {
+	whole := f.mergedLocked(keys, lead)
+	if kind == "" || whole.Kind == kind {
+		return whole, true
+	}
+	isOther := func(key string) bool { return f.mergedLocked([]string{key}, lead).Kind != kind }
+	keys = slices.DeleteFunc(slices.Clone(keys), isOther)
+	if len(keys) == 0 {
+		return Alert{}, false
+	}
+	return f.mergedLocked(keys, lead), true
 }
 
 func (f *Folder) wasSentLocked(key string) bool {

@@ -33,7 +33,7 @@ func TestListDescribesChangesLocally(t *testing.T) {
 		list []Alert
 		want string
 	}{
-		{f.ListWithChanges(map[string]string{change: local}), local},
+		{f.ListOfKind("", map[string]string{change: local}), local},
 		{f.List(), remote},
 	} {
 		a := tt.list[0]

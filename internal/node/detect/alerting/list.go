@@ -3,7 +3,6 @@ package alerting
 import (
 	"context"
 	"encoding/json"
-	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
@@ -20,9 +19,7 @@ func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 	for _, c := range am.recentChanges() {
 		untilByChange[c.name] = c.until()
 	}
-	keep := ofKind(kind)
-	list := am.alerts.List.ListWithChanges(untilByChange)
-	list = slices.DeleteFunc(list, func(a alert.Alert) bool { return !keep(a) })
+	list := am.alerts.List.ListOfKind(alert.Kind(kind), untilByChange)
 	if limit > 0 && limit < len(list) {
 		list = list[len(list)-limit:]
 	}
