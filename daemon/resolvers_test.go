@@ -13,7 +13,7 @@ import (
 func TestResolversOfRuntime(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	lib := filepath.Join(n.dir, "lib") // stands for /var/lib
+	lib := filepath.Join(n.dir, "lib")                           // stands for /var/lib
 	n.must(os.MkdirAll(filepath.Join(lib, "containerd"), 0o755)) // containerd creates its root when it starts
 	n.within = []string{"unshare", "--mount", "--propagation", "slave", "sh", "-c", `mount --bind "$0" /var/lib && exec "$@"`, lib}
 	d := n.start()
