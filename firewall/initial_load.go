@@ -7,7 +7,7 @@ import (
 
 // The kernel allocates a page for the notification of each new element if any namespace has a listener, and frees the
 // pages only at the end of the transaction (nf_tables_setelem_notify in net/netfilter/nf_tables_api.c). A hash set also
-// grows too late for a long transaction. Short transactions load a large set in less than half the time.
+// grows too late for a long transaction. Short transactions load a large set in about half the time.
 
 // loadedAtOnce is the number of elements that one transaction adds to a large hash set of a new table.
 const loadedAtOnce = 256

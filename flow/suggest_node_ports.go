@@ -96,8 +96,8 @@ func (s *suggester) mayBeForwarded(e *Edge) bool {
 }
 
 // isOwnNodeCall reports whether the server's own node called it through a Service. Such a call needs a rule, because it
-// will come from another node once the pod moves. It can be told from a probe by the node's address in e.Addrs, which is
-// recorded only for masqueraded connections.
+// will come from another node once the pod moves. The node's address in e.Addrs distinguishes it from a probe, because
+// that is recorded only for masqueraded connections.
 func (s *suggester) isOwnNodeCall(e *Edge) bool {
 	if e.Client.Kind != identity.Node || len(e.Addrs.Items) == 0 || s.ObservedOnly {
 		return false

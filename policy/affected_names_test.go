@@ -27,11 +27,11 @@ func TestAffectedByOwnerOfDeniedAddress(t *testing.T) {
 		},
 		"{nodes: {}}": func(ix *identity.Index) { ix.SetNodeInfo("n2", &identity.NodeInfo{Addrs: single}) },
 	} {
-		list, err := Parse("p.yaml", []byte(`{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: first},
- spec: {namespaceSelector: {}, priority: 1, egress: [{to: [{dnsName: example.com}]}, {to: [{ipBlock: {cidr: 198.51.100.0/24}}]}]}}
+		list, err := Parse("p.yaml", []byte(`{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: first, namespace: a},
+ spec: {podSelector: {}, priority: 1, egress: [{to: [{dnsName: example.com}]}, {to: [{ipBlock: {cidr: 198.51.100.0/24}}]}]}}
 ---
-{apiVersion: bulkhead.dev/v1alpha1, kind: GlobalPolicy, metadata: {name: second},
- spec: {namespaceSelector: {}, priority: 2, egress: [{action: Deny, to: [`+peer+`]}, {to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]}}
+{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: second, namespace: a},
+ spec: {podSelector: {}, priority: 2, egress: [{action: Deny, to: [`+peer+`]}, {to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]}}
 ---
 {apiVersion: bulkhead.dev/v1alpha1, kind: AddressGroup, metadata: {name: printers}, spec: {cidrs: [192.0.2.1/32]}}`))
 		if err != nil {

@@ -19,15 +19,13 @@ type NativeObject struct {
 	Overridden      bool   // a policy of another source has its name
 
 	content [sha256.Size]byte // hash of everything but the status
-	text    [sha256.Size]byte // hash of the policy
+	text    store.Hash        // hash of the policy
 }
-
-func hashText(text string) [sha256.Size]byte { return store.HashOf(text) }
 
 // Defines reports whether a policy comes from this version of the object. An earlier version stays active if this one
 // is unusable.
 func (o *NativeObject) Defines(p desired.Policy) bool {
-	return p.From == store.SourceKubernetes && (o.Problem == "" || hashText(p.Text) == o.text)
+	return p.From == store.SourceKubernetes && (o.Problem == "" || store.HashOf(p.Text) == o.text)
 }
 
 // putPolicy queues a new version of a policy, unless only its status has changed. Every node receives each status, so
@@ -56,7 +54,7 @@ func (k *API) recordNative(o *live.Object) {
 		Generation:      o.Generation,
 		Status:          *o.Status,
 		content:         sha256.Sum256(o.Data),
-		text:            hashText(o.Policy),
+		text:            store.HashOf(o.Policy),
 	}
 }
 
