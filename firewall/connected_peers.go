@@ -107,16 +107,19 @@ func (ns *Namespace) noneConnected(spec Spec, revocation ruleset.Revocation) boo
 			if _, connected := c.lastSeen[k.Peer]; connected || t == nil {
 				return false
 			}
-			s := t.Set(flowlog.LogKey{Peer: k.Peer, Dir: side.dir}.Set())
+			seenName := flowlog.LogKey{Peer: k.Peer, Dir: side.dir}.Set()
+			seen := t.Set(seenName)
+			spare := t.Set(nftnames.SpareSet(seenName))
 			switch {
-			case s == nil:
+			case seen == nil || spare == nil:
 				return false
 			case !k.WholePeer():
-				exact = append(exact, permissionKey{t, s, k})
+				exact = append(exact, permissionKey{t, seen, k}, permissionKey{t, spare, k})
 			case c.seen > connectedPeersScan: // listing sockets costs less than scanning the set
 				return false
 			default:
-				wholePeers[s] = append(wholePeers[s], k.Peer)
+				wholePeers[seen] = append(wholePeers[seen], k.Peer)
+				wholePeers[spare] = append(wholePeers[spare], k.Peer)
 			}
 		}
 	}

@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
@@ -34,7 +35,7 @@ func (ns *Namespace) Fill() ([]SetFill, error) {
 	return out, nil
 }
 
-// readFill returns the fill level of a table's dynamic sets that have no counters.
+// readFill returns the fill level of a table's dynamic sets that affect verdicts.
 func readFill(s *nft.Socket, t *Table) (out []SetFill, err error) {
 	s.IgnoreInterrupted = true // changes to other workloads' guards interrupt the dump
 	defer func() { s.IgnoreInterrupted = false }()
@@ -43,7 +44,7 @@ func readFill(s *nft.Socket, t *Table) (out []SetFill, err error) {
 		return nil, err
 	}
 	for _, set := range t.Sets {
-		if !set.Dynamic || set.Counted {
+		if !set.Dynamic || ruleset.OnlyReports(set) {
 			continue
 		}
 		n := counts[set.Name]

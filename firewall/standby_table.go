@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
@@ -64,9 +65,8 @@ func standbyRule(r *Rule) *Rule {
 	return &Rule{Text: r.Text, Comment: r.Comment, Sets: r.Sets, Wire: wire, ID: nft.Identify(wire, []byte(r.Comment))}
 }
 
-// holdsState reports whether a set has elements that affect verdicts and are not part of the ruleset. That excludes
-// sets with counters, which only serve to deduplicate log messages.
-func holdsState(s *Set) bool { return nft.FilledAtRuntime(s) && !s.Counted }
+// holdsState reports whether a set has elements that affect verdicts and are not part of the ruleset.
+func holdsState(s *Set) bool { return nft.FilledAtRuntime(s) && !ruleset.OnlyReports(s) }
 
 // copyElements returns the changes that add the elements of the selected sets in one table to the same sets in
 // another. Elements keep their remaining lifetime, rounded up to a second.

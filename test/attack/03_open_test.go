@@ -37,8 +37,7 @@ func TestNotStopped(t *testing.T) {
 			}
 			a.listen()
 			defer a.stopListening()
-			run := func() { must(t, a.frames(byPacket, c.frames(a)...)) }
-			run()
+			must(t, a.frames(byPacket, c.frames(a)...))
 			must(t, a.fence())
 			for w, e := range a.watchers {
 				if received := w.count.Load() > 0; received != (e.host == at) && e.host != a.node { // the node sees all of its bridge
@@ -51,7 +50,7 @@ func TestNotStopped(t *testing.T) {
 			if taken != 0 {
 				t.Errorf("%d of them were handed to sockets", taken)
 			}
-			a.mustBeReported(run)
+			a.mustBeReported()
 		})
 	}
 }

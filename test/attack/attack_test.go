@@ -171,7 +171,7 @@ func try(t *testing.T, w *arena, tr trick, s state) {
 		}
 	}
 	if s == up {
-		a.mustBeReported(a.run)
+		a.mustBeReported()
 	}
 }
 
@@ -382,9 +382,8 @@ func (a *attempt) from() *host {
 	return a.attacker
 }
 
-// mustBeReported verifies that the daemon reports the attack, if it should. A packet for which the kernel had no memory
-// is only counted, so again sends another.
-func (a *attempt) mustBeReported(again func()) {
+// mustBeReported verifies that the daemon reports the attack, if it should.
+func (a *attempt) mustBeReported() {
 	a.Helper()
 	if a.trick.alert == "" || eventually(func() bool { return a.alerted(a.trick.alert) }) {
 		return
@@ -393,12 +392,6 @@ func (a *attempt) mustBeReported(again func()) {
 	defer c.Close()
 	status, err := c.Status(context.Background())
 	must(a, err)
-	if status.Counters.Overflow > 0 {
-		a.Logf("not told, and the kernel had no memory for %d packets: once more", status.Counters.Overflow)
-		if again(); eventually(func() bool { return a.alerted(a.trick.alert) }) {
-			return
-		}
-	}
 	a.Errorf("no alert %s about %s; the daemon counts %+v and warns: %q", a.trick.alert, a.from().name, status.Counters, status.Warnings)
 }
 

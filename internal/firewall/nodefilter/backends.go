@@ -55,12 +55,11 @@ func backendTable(canReject bool) *nft.Table {
 		dialed := s.Key(s.SrcAddr(), dialedAddr(s), ruleset.ProtocolField(), dialedPort())
 		reached := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
 		via := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), dialedAddr(s))
-		// Recording and dropping are separate rules, because a failed insertion into a full set aborts the rule.
-		c.Add("", via.In(deniedBackendSet+n), reached.Refresh(droppedSet+n, 0))
+		countIn(c, droppedSet+n, reached, via.In(deniedBackendSet+n))
 		c.Add("", via.In(deniedBackendSet+n), ruleset.Drop())
-		c.Add("", dialed.In(drainingSet+n), dialed.Refresh(droppedSet+n, 0))
+		countIn(c, droppedSet+n, dialed, dialed.In(drainingSet+n))
 		c.Add("", dialed.In(drainingSet+n), ruleset.Drop())
-		c.Add("", via.In(alertedBackendSet+n), reached.Refresh(wouldDropSet+n, 0))
+		countIn(c, wouldDropSet+n, reached, via.In(alertedBackendSet+n))
 	}
 	t.Chains = []*nft.Chain{c, input, post}
 	if canReject {
@@ -78,7 +77,7 @@ func drainingRejectChains() []*nft.Chain {
 	pre.Add("", ctStateNew(), ruleset.GoTo(c.Name))
 	for _, s := range ruleset.Families {
 		dialed := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
-		c.Add("", dialed.In(rejectedSet+s.Digit()), dialed.Refresh(droppedSet+s.Digit(), 0))
+		countIn(c, droppedSet+s.Digit(), dialed, dialed.In(rejectedSet+s.Digit()))
 		c.Add("", dialed.In(rejectedSet+s.Digit()), ruleset.GoTo(reject.Name))
 	}
 	return []*nft.Chain{pre, c, reject}
@@ -97,7 +96,7 @@ func backendSets(s ruleset.Family) []*nft.Set {
 		out = append(out, &nft.Set{Name: name + n, Key: via, Comment: "client . backend . protocol . port . Service"})
 	}
 	for _, name := range []string{droppedSet, wouldDropSet} {
-		out = append(out, recordSet(name+n, pair, "client . server . protocol . port"))
+		out = append(out, recordSets(name+n, pair, "client . server . protocol . port")...)
 	}
 	return out
 }

@@ -189,7 +189,7 @@ func denyChain(d policy.Direction, reject bool, s ruleset.Family) *nft.Chain {
 	c := &nft.Chain{Name: denyChainName(d, reject, s)}
 	if d == policy.Ingress {
 		request := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), s.SrcAddr())
-		c.Add("", request.Refresh(refusedSet+s.Digit(), 0))
+		countIn(c, refusedSet+s.Digit(), request)
 	}
 	if reject {
 		// Segments of an open connection are dropped instead of reset, because only the workload may end its connection.
@@ -209,7 +209,7 @@ func groupFrame(canReject bool) *nft.Table {
 	output := &nft.Chain{Name: "output", Hook: &nft.Hook{Number: nft.HookOutput}} // IPVS forwards through this hook
 	t.Chains = []*nft.Chain{prerouting, forward, output}
 	for _, s := range ruleset.Families {
-		t.Sets = append(t.Sets, recordSet(refusedSet+s.Digit(), flowKey(s), "server . protocol . port . client"))
+		t.Sets = append(t.Sets, recordSets(refusedSet+s.Digit(), flowKey(s), "server . protocol . port . client")...)
 		prerouting.Add("", s.Key(s.SrcAddr()).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(true, s)))
 		for _, c := range []*nft.Chain{forward, output} {
 			c.Add("", s.Key(s.DstAddr()).In(workloadsSet+s.Digit()), ruleset.GoTo(dispatchChainName(false, s)))

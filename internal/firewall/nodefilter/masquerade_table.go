@@ -133,6 +133,7 @@ func masqueradeChains(s ruleset.Family) []*nft.Chain {
 	entry := &nft.Chain{Name: "masqueraded" + n}
 	dispatch := &nft.Chain{Name: "dispatch" + n}
 	passed := &nft.Chain{Name: "passed" + n}
+	opened := &nft.Chain{Name: "opened" + n}
 	// Only denied packets return from dispatch and reach the later rules.
 	entry.Add("", ruleset.JumpTo(dispatch.Name))
 	s.AlwaysRules(entry.Add)
@@ -147,10 +148,12 @@ func masqueradeChains(s ruleset.Family) []*nft.Chain {
 	dispatch.Add("", own.In(workloadsSet+n), ruleset.GoTo("client"+n))
 	dispatch.Add("not to a workload", ruleset.Accept())
 
-	passed.Add("", ctStateNew(), ctSourceNAT(), recordPorts)
-	record(passed, s, passedSet, ctStateNew(), ctSourceNAT())
+	passed.Add("", ctStateNew(), ctSourceNAT(), ruleset.JumpTo(opened.Name))
 	passed.Add("", ruleset.Accept())
-	return []*nft.Chain{entry, dispatch, clientChain(s, "", nil), passed}
+
+	opened.Add("", recordPorts)
+	record(opened, s, passedSet)
+	return []*nft.Chain{entry, dispatch, clientChain(s, "", nil), passed, opened}
 }
 
 // loopbackClient matches IPv4 connections that the node opened to one of its ports on 127.0.0.0/8.
@@ -165,10 +168,10 @@ func loopbackClient(s ruleset.Family) nft.Clause {
 }
 
 // record adds the rules that count a packet in a set. For ICMP, the type and code take the place of the port.
-func record(c *nft.Chain, s ruleset.Family, set string, given ...nft.Clause) {
+func record(c *nft.Chain, s ruleset.Family, set string) {
 	message := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.SrcPort("th"), originalClient(s))
-	addRule(c, given, ruleset.IsNotL4(s.ICMP()), flowLookup(s).Refresh(set+s.Digit(), 0))
-	addRule(c, given, ruleset.IsL4(s.ICMP()), message.Refresh(set+s.Digit(), 0))
+	countIn(c, set+s.Digit(), flowLookup(s), ruleset.IsNotL4(s.ICMP()))
+	countIn(c, set+s.Digit(), message, ruleset.IsL4(s.ICMP()))
 }
 
 // addRule adds a rule without a comment that starts with the clauses in given.

@@ -200,7 +200,7 @@ func (f *Filter) proxied(r flow.Record) (found bool) {
 	}
 	for _, s := range f.published.table.Sets {
 		dropped := strings.HasPrefix(s.Name, refusedSet) && w.ingress.Spec.Mode == policy.Enforce
-		if !s.Counted || dropped {
+		if !ruleset.OnlyReports(s) || dropped {
 			continue
 		}
 		// After an error the connection is reported as the node's.

@@ -60,15 +60,18 @@ func publishedChains(s ruleset.Family, canReject bool) []*nft.Chain {
 	n := s.Digit()
 	request := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), s.SrcAddr())
 	client := &nft.Chain{Name: "client" + n}
+	opened := &nft.Chain{Name: "opened" + n}
 	denied := &nft.Chain{Name: "deny" + n}
 	client.Add("", request.In(deniedClientSet+n), ruleset.GoTo(denied.Name))
-	client.Add("", ctStateNew(), request.In(alertedClientSet+n), request.Refresh(refusedSet+n, 0), ruleset.Accept())
-	client.Add("", ctStateNew(), request.Refresh(passedSet+n, 0))
-	denied.Add("", request.Refresh(refusedSet+n, 0))
+	client.Add("", ctStateNew(), ruleset.GoTo(opened.Name))
+	countIn(opened, refusedSet+n, request, request.In(alertedClientSet+n))
+	opened.Add("", request.In(alertedClientSet+n), ruleset.Accept())
+	countIn(opened, passedSet+n, request)
+	countIn(denied, refusedSet+n, request)
 	denied.Add("", ctEstablished(), ruleset.GoTo("revoked"))
 	if canReject {
 		denied.Add("", nodePort(s).In(rejectingPortsSet+n), ruleset.GoTo(rejectChain().Name))
 	}
 	denied.Add("", ruleset.Drop())
-	return []*nft.Chain{client, denied}
+	return []*nft.Chain{client, opened, denied}
 }

@@ -21,9 +21,9 @@ const (
 	refusedSet = "refused"
 )
 
-// recordSet returns a set whose elements count packets.
-func recordSet(name string, key nft.Key, comment string) *nft.Set {
-	return &nft.Set{
+// recordSets returns a set whose elements count packets, and its spare set.
+func recordSets(name string, key nft.Key, comment string) []*nft.Set {
+	return ruleset.WithSpare(&nft.Set{
 		Name:    name,
 		Key:     key,
 		Dynamic: true,
@@ -31,7 +31,14 @@ func recordSet(name string, key nft.Key, comment string) *nft.Set {
 		Timeout: nftnames.SeenTime,
 		Counted: true,
 		Comment: comment,
-	}
+	})
+}
+
+// countIn adds the rules that count the packets matching given in a set of recordSets. They have no verdict, because a
+// failed insertion ends its rule.
+func countIn(c *nft.Chain, set string, key ruleset.Lookup, given ...nft.Clause) {
+	addRule(c, given, key.Refresh(set, 0))
+	addRule(c, given, key.NotIn(set), key.AddToSpare(set))
 }
 
 // flowKey is server . protocol . port . client.
@@ -42,7 +49,7 @@ func flowKey(s ruleset.Family) nft.Key {
 // clientRecordSets returns passedSet and refusedSet.
 func clientRecordSets(s ruleset.Family) []*nft.Set {
 	const comment = "server . protocol . port . client"
-	return []*nft.Set{recordSet(passedSet+s.Digit(), flowKey(s), comment), recordSet(refusedSet+s.Digit(), flowKey(s), comment)}
+	return append(recordSets(passedSet+s.Digit(), flowKey(s), comment), recordSets(refusedSet+s.Digit(), flowKey(s), comment)...)
 }
 
 // counters has the packet counts of a table at the latest reading.
@@ -56,14 +63,17 @@ type hit struct {
 	known   bool   // the previous reading had the element
 }
 
-// read calls f for each element of the table's counted sets that matched a packet since the last call.
+// read calls f for each element of the table's recordSets that matched a packet since the last call.
 func (c *counters) read(k kernel, t *nft.Table, f func(hit)) error {
 	now := counters{}
 	for _, s := range t.Sets {
-		if !s.Counted {
+		if !ruleset.OnlyReports(s) {
 			continue
 		}
 		err := k.eachElement(t, s, func(key string, packets uint64) {
+			if !s.Counted {
+				packets = 1 // an element of a spare set stands for the packet that added it
+			}
 			e := element{s.Name, nft.Element{Key: key}}
 			before, known := (*c)[e]
 			now[e] = packets

@@ -163,7 +163,7 @@ func (w chainBuilder) denyRules(add addFunc) {
 }
 
 // logOnce adds the rules that apply the verdict end to every packet. The first packet of each key is recorded in the
-// seen or denied set and logged as outcome. If that set is full, packets are only counted.
+// seen or denied set, or else in its spare set, and logged as outcome. If neither has room, packets are only counted.
 func (w chainBuilder) logOnce(add addFunc, k Lookup, outcome policy.Verdict, end nft.Clause) {
 	set := w.denied()
 	if outcome == policy.Allow {
@@ -171,6 +171,7 @@ func (w chainBuilder) logOnce(add addFunc, k Lookup, outcome policy.Verdict, end
 	}
 	add("", k.In(set), end)
 	add("", k.addTo(set, 0), w.log(outcome), end)
+	add("", k.NotIn(nftnames.SpareSet(set)), k.AddToSpare(set), w.log(outcome), end)
 	add("", Count(nftnames.CounterOverflow), end)
 }
 

@@ -52,7 +52,7 @@ func Diff(have, want *Ruleset) []nft.Change {
 		tables = have.Tables
 	}
 	// A connection that passed with an alert must be logged again when new rules drop it.
-	isDeniedSet := func(s *nft.Set) bool { return s.Dynamic && s.Size == nftnames.DeniedSize }
+	isDeniedSet := func(s *nft.Set) bool { return s.Dynamic && nftnames.IsDeniedSet(s.Name) }
 	return nft.Diff(tables, want.Tables, isDeniedSet)
 }
 

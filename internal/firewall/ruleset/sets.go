@@ -5,10 +5,11 @@ import (
 	"slices"
 	"time"
 
+	"go4.org/netipx"
+
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"go4.org/netipx"
 )
 
 // PortKeySize is the length of protocol . port, the last part of the keys of the set "served" and its fallbacks.
@@ -179,7 +180,7 @@ func (s Family) DynamicSets() []*nft.Set {
 			Timeout: deniedTime,
 			Counted: true,
 		}
-		out = append(out, seen, denied)
+		out = slices.Concat(out, WithSpare(seen), WithSpare(denied))
 	}
 	for _, replies := range []*nft.Set{s.replyAllowed(), s.pendingRequests()} {
 		out = append(out, replies, SpillSet(replies), LocalPortsSet(replies))

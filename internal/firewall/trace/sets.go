@@ -70,10 +70,9 @@ func (w *Workload) forgetUDPFlow(client netip.Addr, port uint16) error {
 
 // probeSets returns the sets that deduplicate log messages.
 func probeSets(s ruleset.Family, d policy.Direction) []*nft.Set {
-	return []*nft.Set{
-		{Name: nftnames.SeenSet(d, s.Version()), Key: s.FlowKey()},
-		{Name: nftnames.DeniedSet(d, s.Version()), Key: s.FlowKey()},
-	}
+	seen := &nft.Set{Name: nftnames.SeenSet(d, s.Version()), Key: s.FlowKey()}
+	denied := &nft.Set{Name: nftnames.DeniedSet(d, s.Version()), Key: s.FlowKey()}
+	return append(ruleset.WithSpare(seen), ruleset.WithSpare(denied)...)
 }
 
 // probeElement returns the probe's key in the seen and denied sets.

@@ -96,6 +96,7 @@ type usageSet struct {
 	dir    policy.Direction
 	family int
 	denied bool
+	spare  bool // its elements have no counters; see [nftnames.SpareSet]
 }
 
 // UsageKey identifies an element and its set.
@@ -122,7 +123,7 @@ func OpenMeter(cfg MeterOptions) (*Meter, error) {
 	return &Meter{cfg: cfg, sock: sock, sets: usageSets(), hasBaseline: tableIsNew}, nil
 }
 
-// usageSets lists the seen sets and then the denied sets, each by direction and family.
+// usageSets lists the seen sets and then the denied sets, each by direction and family, followed by their spare sets.
 func usageSets() (sets []usageSet) {
 	for _, denied := range []bool{false, true} {
 		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
@@ -140,6 +141,12 @@ func usageSets() (sets []usageSet) {
 				sets = append(sets, s)
 			}
 		}
+	}
+	for _, s := range slices.Clone(sets) {
+		s.name = nftnames.SpareSet(s.name)
+		s.index = uint8(len(sets))
+		s.spare = true
+		sets = append(sets, s)
 	}
 	return sets
 }
@@ -223,8 +230,10 @@ func (m *Meter) readOnce() (Usage, map[UsageKey]UsageCount, error) {
 			}
 		}
 		m.carryOver(seen, set, now)
-		fill.Most, fill.OfMost = peers.top()
-		u.Sets = append(u.Sets, fill)
+		if !set.spare {
+			fill.Most, fill.OfMost = peers.top()
+			u.Sets = append(u.Sets, fill)
+		}
 	}
 	for _, list := range [][]flow.Record{u.Seen, u.Denied, u.Met} {
 		slices.SortFunc(list, usageOrder)

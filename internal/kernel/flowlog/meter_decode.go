@@ -38,6 +38,12 @@ func usageElement(b []byte, family int) (k UsageKey, c UsageCount, ok bool) {
 	return k, c, ok && counted
 }
 
+// spareElement is like usageElement for an element of a spare set, which stands for the one packet that added it.
+func spareElement(b []byte, family int) (UsageKey, UsageCount, bool) {
+	k, ok := usageParseKey(nft.ReadKey(b), family)
+	return k, UsageCount{Packets: 1}, ok
+}
+
 func usageParseKey(key []byte, family int) (k UsageKey, ok bool) {
 	switch {
 	case family == 4 && len(key) == 12:
@@ -104,8 +110,12 @@ func (m *Meter) sizes() ([]usageSize, error) {
 // elements calls f for each element of a set.
 func (m *Meter) elements(set usageSet, f func(k UsageKey, c UsageCount, timeLeft time.Duration)) error {
 	table := &nft.Table{Family: nft.FamilyINet, Name: m.table}
+	decode := usageElement
+	if set.spare {
+		decode = spareElement
+	}
 	_, err := m.sock.DumpElements(table, set.name, "", func(attrs []byte) {
-		if k, c, ok := usageElement(attrs, set.family); ok {
+		if k, c, ok := decode(attrs, set.family); ok {
 			k.set = set.index
 			f(k, c, nft.ReadTimeLeft(attrs))
 		}

@@ -89,24 +89,41 @@ func (c *confirmer) close() error {
 	return c.sock.Close()
 }
 
-// confirm marks the entries whose element exists. It returns an error if any reply is lost.
+// spareSet returns the name of the set that has the element if [LogKey.Set] refused it.
+func (k LogKey) spareSet() string { return nftnames.SpareSet(k.Set()) }
+
+// confirm marks the entries whose element exists. It returns an error if the kernel did not answer every query.
 func (c *confirmer) confirm(entries []logEntry) error {
+	if err := c.confirmIn(LogKey.Set, entries); err != nil {
+		return err
+	}
+	return c.confirmIn(LogKey.spareSet, entries)
+}
+
+// confirmIn looks up each unconfirmed entry in the set that setOf returns for it.
+func (c *confirmer) confirmIn(setOf func(LogKey) string, entries []logEntry) error {
 	query := func(i int, a *nft.Attrs) nft.Family {
 		k := entries[i].key
-		if !k.Peer.IsValid() {
+		if entries[i].confirmed || !k.Peer.IsValid() {
 			return 0 // skips the entry
 		}
 		var b [24]byte // address, protocol and port, each padded to four bytes
 		n := copy(b[:], k.Peer.AsSlice())
 		b[n] = k.protocol
 		binary.BigEndian.PutUint16(b[n+4:], k.part)
-		a.Element(c.tableName(), k.Set(), nft.Element{Key: string(b[:n+8])})
+		a.Element(c.tableName(), setOf(k), nft.Element{Key: string(b[:n+8])})
 		return nft.FamilyINet
 	}
+	var noMemory unix.Errno
 	reply := func(i int, errno unix.Errno, _ string) {
-		if errno == 0 {
-			entries[i].confirmed = true
+		entries[i].confirmed = errno == 0
+		if errno == unix.ENOMEM || errno == unix.ENOBUFS { // this does not show that the record is forged
+			noMemory = errno
 		}
 	}
-	return c.sock.QueryElements(len(entries), query, reply)
+	err := c.sock.QueryElements(len(entries), query, reply)
+	if err == nil && noMemory != 0 {
+		return noMemory
+	}
+	return err
 }

@@ -3,6 +3,7 @@
 package nftnames
 
 import (
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -41,7 +42,7 @@ const (
 
 // Named counters in the table [TableName].
 const (
-	CounterOverflow = "overflow" // packets that were not recorded because a dynamic set was full
+	CounterOverflow = "overflow" // packets that were not recorded because a set and its spare set had no room
 	CounterStray    = "stray"    // segments of a workload without a guard that belong to no allowed connection
 )
 
@@ -57,6 +58,7 @@ const (
 const (
 	SeenSize         = 65535
 	DeniedSize       = 4096
+	SpareSize        = 1024
 	UDPPendingSize   = 65535
 	ReplyAllowedSize = 65535
 	UDPCacheSize     = 65535
@@ -78,6 +80,23 @@ func SeenSet(dir policy.Direction, family int) string { return dirSet("seen", di
 // DeniedSet returns the name of the dynamic set of denied connections, or of alerted ones in alert mode. It has the key
 // of [SeenSet], and counts packets.
 func DeniedSet(dir policy.Direction, family int) string { return dirSet("denied", dir, family) }
+
+const spareSuffix = "_spare"
+
+// SpareSet returns the name of the set that takes the keys that a set with counters refuses. It has no counters.
+//
+// The counter of a new element comes from a small reserve of per-CPU memory, which all namespaces share and the kernel
+// refills asynchronously. A burst of new peers in one container can therefore make an insertion fail in another, even
+// if that set is empty.
+//
+// Source: nft_counter_clone in net/netfilter/nft_counter.c, and pcpu_balance_populated in mm/percpu.c.
+func SpareSet(counted string) string { return counted + spareSuffix }
+
+// IsSpareSet reports whether a name is a result of [SpareSet].
+func IsSpareSet(name string) bool { return strings.HasSuffix(name, spareSuffix) }
+
+// IsDeniedSet reports whether a name is a result of [DeniedSet], or that of its spare set.
+func IsDeniedSet(name string) bool { return strings.HasPrefix(name, "denied_") }
 
 func dirSet(kind string, dir policy.Direction, family int) string {
 	direction := "_out"

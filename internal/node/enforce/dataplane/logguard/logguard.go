@@ -187,7 +187,9 @@ func (l *Log) check(r *firewall.Reader) {
 			"they were ignored", firewall.LogGroup)
 		l.scope.AlertTampering(alert.Tampering{Time: l.scope.Now(), Harmless: true, What: text})
 	}
-	l.missed = l.missed || now.Lost+now.Doubtful > l.reported.Lost+l.reported.Doubtful
+	lost := now.Lost+now.Doubtful > l.reported.Lost+l.reported.Doubtful
+	overrun := now.Overruns > l.reported.Overruns // Lost increases only when a later message arrives
+	l.missed = l.missed || lost || overrun
 	l.reported = now
 }
 
