@@ -23,6 +23,11 @@ func (ns *Namespace) Hold() (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("copy nftables socket of %s: %w", ns.path, err)
 	}
+	// Go polls every non-blocking file, so each reply of the kernel would wake the holder. Reads never block regardless,
+	// because they pass MSG_DONTWAIT.
+	if err := unix.SetNonblock(fd, false); err != nil {
+		return nil, errors.Join(fmt.Errorf("copy nftables socket of %s: %w", ns.path, err), unix.Close(fd))
+	}
 	return os.NewFile(uintptr(fd), "nftables socket of "+ns.path), nil
 }
 
@@ -56,9 +61,6 @@ func adoptSocket(held, ns *os.File, where string) (*nft.Socket, error) {
 		return nil, fmt.Errorf("copy the held socket of %s: %w", where, err)
 	}
 	s := &nft.Socket{FD: fd, Where: where, Seq: 1, Asked: true}
-	if err := unix.SetNonblock(fd, true); err != nil { // os.File.Fd makes it block
-		return nil, errors.Join(fmt.Errorf("set up the held socket of %s: %w", where, err), s.Close())
-	}
 	// Discard the replies to the previous daemon's requests.
 	s.Drain()
 	if err := s.Prepare(); err != nil {

@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"errors"
 	"os"
 	"testing"
 	"time"
@@ -87,4 +88,19 @@ func TestHeldSocketOfOtherNamespace(t *testing.T) {
 		_ = ns.Close()
 		t.Error("a file that is no socket was taken up")
 	}
+}
+
+// A process that polls the held socket would be woken by every reply to the daemon.
+func TestHeldSocketIsNotPolled(t *testing.T) {
+	t.Parallel()
+	w := newTestNode(t).workload(t)
+	held, err := w.open(t).Hold()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer held.Close()
+	if err := held.SetDeadline(time.Now()); !errors.Is(err, os.ErrNoDeadline) {
+		t.Errorf("SetDeadline: %v, want the error of a file that is not polled", err)
+	}
+	w.apply(t, policy.Enforce, egress()) // reads the socket until it is empty
 }
