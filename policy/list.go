@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"slices"
 	"sort"
+	"sync/atomic"
 	"weak"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -15,9 +16,15 @@ import (
 // all unchanged parts with the original, so the cost of updates and comparisons is proportional to
 // the difference. The zero value is empty.
 type List struct {
-	parts   []*part
-	n       int
-	summary *summary // nil if the list is empty; a pointer, because lists are copied often
+	parts  []*part
+	n      int
+	header *header // nil if the list is empty; a pointer, because lists are copied often
+}
+
+// header is shared by all copies of a list, and so identifies it.
+type header struct {
+	summary
+	latest atomic.Pointer[delta] // the result of the latest comparison with an earlier list
 }
 
 // summary describes the entries of a list or a part.
@@ -102,6 +109,16 @@ func (f *forms) count(sign int, entries []Entry) {
 	}
 }
 
+// sum returns the number of entries that have a family and one of some forms.
+func (f *forms) sum(family int, which []Form) (sum int) {
+	for form, n := range f[family] {
+		if slices.Contains(which, Form(form)) {
+			sum += n
+		}
+	}
+	return sum
+}
+
 func (f *forms) total() (total int) {
 	for family := range f {
 		for _, n := range f[family] {
@@ -135,14 +152,14 @@ func (s summary) list(parts []*part) List {
 	if len(parts) == 0 {
 		return List{}
 	}
-	return List{parts: parts, n: s.forms.total(), summary: &s}
+	return List{parts: parts, n: s.forms.total(), header: &header{summary: s}}
 }
 
 func (l List) summarize() summary {
-	if l.summary == nil {
+	if l.header == nil {
 		return summary{}
 	}
-	return *l.summary
+	return l.header.summary
 }
 
 // appendParts cuts sorted entries into parts.
@@ -171,10 +188,10 @@ func (l List) Len() int { return l.n }
 
 // Has returns the number of entries that have the given address family and form.
 func (l List) Has(v6 bool, f Form) int {
-	if l.summary == nil {
+	if l.header == nil {
 		return 0
 	}
-	return l.summary.forms[familyIndex(v6)][f]
+	return l.header.forms[familyIndex(v6)][f]
 }
 
 // familyIndex returns 0 for IPv4 and 1 for IPv6, the indexes of per-family arrays.
@@ -219,6 +236,38 @@ func (l List) Of(v6 bool, which ...Form) iter.Seq[Entry] {
 	}
 }
 
+// Peers iterates in order over the peers of an address family that have an entry of one of the given forms. It yields all
+// entries of each, which the caller must not modify.
+func (l List) Peers(v6 bool, which ...Form) iter.Seq[[]Entry] {
+	family := familyIndex(v6)
+	matches := func(e Entry) bool { return e.Peer.Addr().Is6() == v6 && slices.Contains(which, e.Form()) }
+	return func(yield func([]Entry) bool) {
+		for _, p := range l.parts {
+			matching := p.forms.sum(family, which)
+			if matching == 0 {
+				continue
+			}
+			allMatch := matching == len(p.entries)
+			for rest := p.entries; len(rest) > 0; {
+				entries := firstPeer(rest)
+				rest = rest[len(entries):]
+				if (allMatch || slices.ContainsFunc(entries, matches)) && !yield(entries) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// firstPeer returns the leading entries that have the same peer.
+func firstPeer(entries []Entry) []Entry {
+	n := 1
+	for n < len(entries) && entries[n].Peer == entries[0].Peer {
+		n++
+	}
+	return entries[:n:n]
+}
+
 // Slice returns a copy of the entries.
 func (l List) Slice() []Entry { return slices.AppendSeq(make([]Entry, 0, l.n), l.All()) }
 
@@ -261,7 +310,7 @@ func (p *part) last() netip.Prefix { return p.entries[len(p.entries)-1].Peer }
 
 // rangeOf returns the range of sorted entries that have exactly this peer.
 func rangeOf(entries []Entry, p netip.Prefix) (from, to int) {
-	from, _ = slices.BinarySearchFunc(entries, p, func(e Entry, p netip.Prefix) int { return identity.ComparePrefixes(e.Peer, p) })
+	from = sort.Search(len(entries), func(i int) bool { return identity.ComparePrefixes(entries[i].Peer, p) >= 0 })
 	to = from
 	for to < len(entries) && entries[to].Peer == p {
 		to++

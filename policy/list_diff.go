@@ -1,5 +1,7 @@
 package policy
 
+import "slices"
+
 // Same reports whether two lists share their storage.
 func (l List) Same(o List) bool {
 	return l.n == o.n && (l.n == 0 || &l.parts[0] == &o.parts[0])
@@ -12,6 +14,9 @@ func (l List) Equal(o List) bool {
 
 // DiffersByMore reports whether more than n entries are in only one of the two lists.
 func (l List) DiffersByMore(o List, n int) bool {
+	if d := smallDelta(l, o); d != nil {
+		return len(d.removed)+len(d.added) > n
+	}
 	count := func(Entry) bool {
 		n--
 		return n >= 0
@@ -22,6 +27,9 @@ func (l List) DiffersByMore(o List, n int) bool {
 
 // Diff returns the entries that are only in l, and those that are only in o.
 func (l List) Diff(o List) (removed, added []Entry) {
+	if d := smallDelta(l, o); d != nil {
+		return slices.Clone(d.removed), slices.Clone(d.added)
+	}
 	onRemoved := func(e Entry) bool {
 		removed = append(removed, e)
 		return true
@@ -32,6 +40,43 @@ func (l List) Diff(o List) (removed, added []Entry) {
 	}
 	differ(l, o, onRemoved, onAdded)
 	return removed, added
+}
+
+// delta is the difference between an earlier list and the one that stores it.
+type delta struct {
+	earlier        *header
+	removed, added []Entry
+}
+
+// maxDelta limits the entries of a delta.
+const maxDelta = 16
+
+// smallDelta returns the difference between two long lists, or nil if it is large or the lists are cheap to compare. Every
+// stage of an update compares the same two lists, so the later list keeps the result.
+func smallDelta(earlier, later List) *delta {
+	if len(earlier.parts) < 2 || len(later.parts) < 2 || earlier.Same(later) {
+		return nil
+	}
+	if d := later.header.latest.Load(); d != nil && d.earlier == earlier.header {
+		return d
+	}
+	d := &delta{earlier: earlier.header}
+	isSmall := func() bool { return len(d.removed)+len(d.added) <= maxDelta }
+	onRemoved := func(e Entry) bool {
+		d.removed = append(d.removed, e)
+		return isSmall()
+	}
+	onAdded := func(e Entry) bool {
+		d.added = append(d.added, e)
+		return isSmall()
+	}
+	differ(earlier, later, onRemoved, onAdded)
+	if !isSmall() {
+		return nil
+	}
+	earlier.header.latest.Store(nil) // otherwise the deltas of all updates would stay reachable
+	later.header.latest.Store(d)
+	return d
 }
 
 // differ visits the differing entries of two lists in order, until a callback returns false. It skips shared parts,

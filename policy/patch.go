@@ -17,15 +17,23 @@ func (l List) With(a netip.Addr, entries ...Entry) List {
 	return p.apply(l, &splices{})
 }
 
-// patch replaces the entries of some addresses.
+// patch replaces the entries of some addresses in a list.
 type patch struct {
+	replacements
+	forms forms // the change of the list's counts
+}
+
+// replacements are the new entries of some addresses.
+type replacements struct {
 	at  []netip.Addr // sorted
 	put [][]Entry    // put[i] holds the sorted entries of at[i]
 }
 
 // add records the new entries of an address if they differ from the list's.
 func (p *patch) add(l List, a netip.Addr, now []Entry) {
-	if !slices.Equal(l.At(a), now) {
+	if before := l.At(a); !slices.Equal(before, now) {
+		p.forms.count(-1, before)
+		p.forms.count(1, now)
 		p.at = append(p.at, a)
 		p.put = append(p.put, now)
 	}
@@ -34,7 +42,7 @@ func (p *patch) add(l List, a netip.Addr, now []Entry) {
 // splice is the replacement of some addresses in one part.
 type splice struct {
 	of *part
-	patch
+	replacements
 	result []*part
 }
 
@@ -42,7 +50,7 @@ type splice struct {
 type splices []splice
 
 // find returns the result of an equal splice, or nil.
-func (s splices) find(of *part, p patch) []*part {
+func (s splices) find(of *part, p replacements) []*part {
 	for _, x := range s {
 		if x.of == of && slices.Equal(x.at, p.at) && slices.EqualFunc(x.put, p.put, slices.Equal) {
 			return x.result
@@ -75,34 +83,34 @@ func (p *patch) apply(l List, last *splices) List {
 		for to < len(p.at) && (i == lastPart || identity.ComparePrefixes(identity.Single(p.at[to]), l.parts[i].last()) <= 0) {
 			to++
 		}
-		x := splice{of: of, patch: patch{p.at[from:to], p.put[from:to]}}
+		x := splice{of: of, replacements: replacements{p.at[from:to], p.put[from:to]}}
 		from = to
-		x.result = before.find(of, x.patch)
+		x.result = before.find(of, x.replacements)
 		if x.result == nil {
 			entries := replaced(of.entries, x.at, x.put)
 			if len(entries) < minPartSize {
 				out = joinParts(out, entries) // the result depends on the previous part, so it cannot be reused
 				continue
 			}
-			x.result = appendParts(nil, entries)
-			if len(x.result) == 1 {
-				x.result[0].origin = x.origin()
-			}
+			x.result = x.parts(entries)
 		}
 		out = append(out, x.result...)
 		*last = append(*last, x)
 	}
-	return p.summarize(l).list(append(out, l.parts[done:]...))
+	sum := l.summarize() // the patch changes no block, and so no prefix length
+	sum.forms.add(&p.forms)
+	return sum.list(append(out, l.parts[done:]...))
 }
 
-// summarize returns the summary of the patched list. The patch changes no block, and so no prefix length.
-func (p *patch) summarize(l List) summary {
-	out := l.summarize()
-	for i, a := range p.at {
-		out.forms.count(-1, l.At(a))
-		out.forms.count(1, p.put[i])
+// parts returns the parts for the spliced entries.
+func (x *splice) parts(entries []Entry) []*part {
+	if len(entries) > maxPartSize {
+		return appendParts(nil, entries)
 	}
-	return out
+	p := &part{entries: slices.Clip(entries), summary: x.of.summary, origin: x.origin()}
+	p.forms.count(-1, x.of.entries[p.origin.head:len(x.of.entries)-p.origin.tail])
+	p.forms.count(1, entries[p.origin.head:len(entries)-p.origin.tail])
+	return []*part{p}
 }
 
 // origin returns the origin of the splice's result, if that is one part.
