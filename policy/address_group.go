@@ -110,3 +110,13 @@ func (h *sideRules) resolveGroups(groups map[string][]netip.Prefix) {
 		}
 	}
 }
+
+// WithoutGroups returns a set that decides connections as s does, but does not keep the documents of its AddressGroups in
+// memory. The result is valid only for evaluating connections.
+func (s *Set) WithoutGroups() *Set {
+	isGroup := func(c *compiled) bool { return c.Kind == KindAddressGroup }
+	if !slices.ContainsFunc(s.policies, isGroup) {
+		return s
+	}
+	return indexed(slices.DeleteFunc(slices.Clone(s.policies), isGroup)) // the rules already have the members
+}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -25,12 +26,13 @@ const (
 
 // lastChange is a recent change of policies or modes, which alerts name as the cause of new denials.
 type lastChange struct {
-	before       evaluated
-	began, ended time.Time              // equal, unless several changes in the Kubernetes API count as one
-	objects      string                 // the sort of objects that changed in the Kubernetes API; empty for a generation
-	name         string                 // the same on all nodes
-	undo         string                 // how to undo the change on this node, starting with a separator; empty if a rollback cannot
-	alertIDs     func() map[string]bool // returns the IDs of all alerts; the first call's result is cached
+	policiesBefore *policy.Set
+	modesBefore    *state.Modes
+	began, ended   time.Time              // equal, unless several changes in the Kubernetes API count as one
+	objects        string                 // the sort of objects that changed in the Kubernetes API; empty for a generation
+	name           string                 // the same on all nodes
+	undo           string                 // how to undo the change on this node, starting with a separator; empty if a rollback cannot
+	alertIDs       func() map[string]bool // returns the IDs of all alerts; the first call's result is cached
 }
 
 // RememberChange records a plan that has just become current.
@@ -41,9 +43,10 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	now := am.now()
 	older := am.recentChanges()
 	c := lastChange{
-		before:   evaluated{policies: p.Before, modes: p.ModesBefore},
-		began:    now,
-		alertIDs: sync.OnceValue(am.alertIDs),
+		policiesBefore: p.Before.Set.WithoutGroups(),
+		modesBefore:    p.ModesBefore,
+		began:          now,
+		alertIDs:       sync.OnceValue(am.alertIDs),
 	}
 	c.objects, c.name, c.undo = am.describeChange(p, now)
 	if len(older) > 0 && c.continues(older[0]) {
@@ -128,7 +131,8 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 		if c.Worked.After(change.ended) {
 			continue // the edge still worked after this change
 		}
-		if change.before.restoredIn(current).Outcome(conn) > outcome { // a greater verdict is more permissive
+		before := current.With(current.Policies, change.modesBefore).WithSet(change.policiesBefore)
+		if before.Outcome(conn) > outcome { // a greater verdict is more permissive
 			return change
 		}
 	}
