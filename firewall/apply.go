@@ -133,7 +133,7 @@ func (ns *Namespace) applyOnce(want *Ruleset) (int, error) {
 			err = ns.revoke(ruleset.SpecOf(want), want.Tables, revocation)
 		}
 	case revokes:
-		err = ns.tighten(want, rules, guards, revocation)
+		err = ns.tighten(want, rules.Combined(), guards, revocation)
 	default:
 		err = ns.commitAll(guards.More, rules.More, rules.Rules, rules.Less, guards.Rules, guards.Less)
 		if err == nil && ruleset.SpecOf(want).Mode == policy.AlertMode {

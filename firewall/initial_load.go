@@ -10,7 +10,7 @@ import (
 // grows too late for a long transaction. Short transactions load a large set in about half the time.
 
 // loadedAtOnce is the number of elements that one transaction adds to a large hash set of a new table.
-const loadedAtOnce = 256
+const loadedAtOnce = 96
 
 // commitInitial creates the first tables of a workload that has no connections. Their order does not matter, so both
 // namespaces are written concurrently.
@@ -48,7 +48,7 @@ func initialSteps(changes []Change) [][]Change {
 		case c.Op == CreateTable, c.Op == AddSet:
 			declarations = append(declarations, c)
 		case c.Op == AddElements && !c.Set.Interval && len(c.Elements) > loadedAtOnce:
-			for elements := range slices.Chunk(c.Elements, loadedAtOnce) {
+			for _, elements := range loadChunks(c.Elements) {
 				part := c
 				part.Elements = elements
 				fills = append(fills, []Change{part})
@@ -61,6 +61,14 @@ func initialSteps(changes []Change) [][]Change {
 		return [][]Change{changes}
 	}
 	return slices.Concat([][]Change{declarations}, fills, [][]Change{rest})
+}
+
+// loadChunks divides the elements of a large hash set into transactions. The set begins to grow above 75 % of a power of two,
+// which is a multiple of loadedAtOnce, and insertions are slow until it has grown (rht_grow_above_75 in linux/rhashtable.h).
+// The first chunk has one more element, so that this happens at the end of a transaction.
+func loadChunks(elements []Element) [][]Element {
+	const first = loadedAtOnce + 1
+	return slices.AppendSeq([][]Element{elements[:first]}, slices.Chunk(elements[first:], loadedAtOnce))
 }
 
 // isUnfinished reports whether a table in the kernel is the result of an interrupted commitInitial. Its sets may lack

@@ -43,7 +43,7 @@ func TestManyPairs(t *testing.T) {
 	if _, err := w.ns.Apply(want); err != nil {
 		t.Fatal(err)
 	}
-	const steps = 260 // one for the sets, 258 for the elements of large hash sets, and one for the chains
+	const steps = 686 // one for the sets, 684 for the elements of large hash sets, and one for the chains
 	if in, at := generation(t, w.path)-in, generation(t, node.path)-at; in != steps || at != 1 {
 		t.Errorf("%d transactions in the namespace and %d on the node, want %d and 1", in, at, steps)
 	}

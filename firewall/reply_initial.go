@@ -110,7 +110,7 @@ func tablesToSeed(ingress func() *ruleset.SidePermissions, changes []Change) (ta
 		newGuardRules := c.Op == AddRules && c.Name == "sender"
 		guardTightens := guard && (newGuardRules || addsEgressDenials(c))
 		addsWideChain := c.Op == AddChain && c.Name == "in4_wide"
-		needed := guardTightens || addsWideChain || (widens(c, ingress) && usesRecords)
+		needed := guardTightens || addsWideChain || (usesRecords && widens(c, ingress))
 		recordAll = recordAll || needed
 		if usesRecords && removesEgress(c, ingress) { // only the connections of the removed permissions need records
 			needed = true

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // permissionKey identifies the set element that represents a permission.
@@ -47,6 +48,9 @@ const deleteRecordsTries = 3
 // deleteRevokedRecords deletes the records of revoked permissions from the reply sets. It repeats until it finds none, because a
 // listing can miss elements; see [nft.Socket.ReadElements].
 func (ns *Namespace) deleteRevokedRecords(tables []*Table, spec Spec, revocation ruleset.Revocation) error {
+	if revocation.Only(identity.TCP) && !ruleset.Filters(spec, policy.Egress) {
+		return nil // only egress rules use the records of TCP, and the change that adds such rules checks all records
+	}
 	permissions := sync.OnceValue(func() *ruleset.Permissions { return ns.permissions(spec) })
 	flushes := clearUDPCache(tables, revocation)
 	for try := 1; ; try++ {

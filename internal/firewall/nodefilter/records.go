@@ -38,7 +38,7 @@ func recordSets(name string, key nft.Key, comment string) []*nft.Set {
 // failed insertion ends its rule.
 func countIn(c *nft.Chain, set string, key ruleset.Lookup, given ...nft.Clause) {
 	addRule(c, given, key.Refresh(set, 0))
-	addRule(c, given, key.NotIn(set), key.AddToSpare(set))
+	addRule(c, given, key.AddIfNotIn(set, nftnames.SpareSet(set)))
 }
 
 // flowKey is server . protocol . port . client.

@@ -80,7 +80,8 @@ func TestSignerEqualsNewSigner(t *testing.T) {
 		sides := spec.filteredSides()
 		reused := newSigner(sides)
 		for _, a := range slices.SortedFunc(slices.Values(peers), netip.Addr.Compare) {
-			if got, want := reused.of(a), newSigner(sides).of(a); !slices.Equal(got, want) {
+			fresh := newSigner(sides)
+			if got, want := reused.of(a), fresh.of(a); !slices.Equal(got, want) {
 				t.Fatalf("step %d, %s: signature %q, want %q", step, a, got, want)
 			}
 		}

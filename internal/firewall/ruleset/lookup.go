@@ -187,6 +187,14 @@ func (k Lookup) renew(set string) nft.Clause {
 	return nft.Clause{Text: in.Text + " " + refresh.Text, Exprs: append(in.Exprs, refresh.Exprs...)}
 }
 
+// AddIfNotIn matches a key that is not in the set absent, and adds it to the dynamic set target. It loads the key once.
+func (k Lookup) AddIfNotIn(absent, target string) nft.Clause {
+	notIn := k.NotIn(absent)
+	loaded := Lookup{text: k.text}
+	add := loaded.addTo(target, 0)
+	return nft.Clause{Text: notIn.Text + " " + add.Text, Exprs: append(notIn.Exprs, add.Exprs...)}
+}
+
 // deleteFrom removes the key from a dynamic set.
 func (k Lookup) deleteFrom(set string) nft.Clause {
 	const opDelete = 2 // NFT_DYNSET_OP_DELETE

@@ -169,9 +169,10 @@ func (w chainBuilder) logOnce(add addFunc, k Lookup, outcome policy.Verdict, end
 	if outcome == policy.Allow {
 		set = w.seen()
 	}
+	spare := nftnames.SpareSet(set)
 	add("", k.In(set), end)
 	add("", k.addTo(set, 0), w.log(outcome), end)
-	add("", k.NotIn(nftnames.SpareSet(set)), k.AddToSpare(set), w.log(outcome), end)
+	add("", k.AddIfNotIn(spare, spare), w.log(outcome), end)
 	add("", Count(nftnames.CounterOverflow), end)
 }
 

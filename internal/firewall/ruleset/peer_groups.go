@@ -3,7 +3,7 @@ package ruleset
 import (
 	"cmp"
 	"crypto/sha256"
-	"fmt"
+	"encoding/hex"
 	"maps"
 	"net/netip"
 	"slices"
@@ -38,7 +38,7 @@ type PeerGroup struct {
 
 func newPeerGroup(s Signature) PeerGroup {
 	sum := sha256.Sum256([]byte(s))
-	return PeerGroup{s, fmt.Sprintf("%s%c_%x", GroupPrefix, s[0], sum[:8])}
+	return PeerGroup{s, GroupPrefix + string(s[:1]) + "_" + hex.EncodeToString(sum[:8])}
 }
 
 func sortGroups(groups []PeerGroup) []PeerGroup {
@@ -59,8 +59,8 @@ func TakeCensus(sides []Side) census {
 	s := newSigner(sides)
 	var latest Signature // most peers are like the previous one, and need no new string
 	for _, f := range Families {
-		s.eachPeer(f.V6, func(a netip.Addr) {
-			if signature := s.of(a); string(signature) != string(latest) {
+		s.eachPeer(f.V6, func(_ netip.Addr, signature []byte) {
+			if string(signature) != string(latest) {
 				latest = Signature(signature)
 			}
 			c.count(latest, 1)
@@ -151,23 +151,19 @@ func (g *grouping) groupOf(signature []byte) *PeerGroup {
 	return nil
 }
 
-// groupFinder returns a function that gives the group of a peer, or nil. It is fastest for sorted peers.
-func (g *grouping) groupFinder() func(netip.Prefix) *PeerGroup {
+// groupFinder returns a function that gives the group of a peer, or nil, from its entries in one direction. It is fastest for
+// sorted peers.
+func (g *grouping) groupFinder(d policy.Direction) func([]policy.Entry) *PeerGroup {
 	if g == nil {
-		return func(netip.Prefix) *PeerGroup { return nil }
+		return func([]policy.Entry) *PeerGroup { return nil }
 	}
 	s := newSigner(g.sides)
-	var last netip.Prefix
-	var group *PeerGroup
-	return func(peer netip.Prefix) *PeerGroup {
-		if !peer.IsSingleIP() {
+	side := slices.Index(Directions[:], d)
+	return func(entries []policy.Entry) *PeerGroup {
+		if !entries[0].Peer.IsSingleIP() {
 			return nil
 		}
-		if peer != last {
-			last = peer
-			group = g.groupOf(s.of(peer.Addr()))
-		}
-		return group
+		return g.groupOf(s.ofEntries(side, entries))
 	}
 }
 
@@ -207,8 +203,8 @@ func (m *members) is(group *PeerGroup) bool { return group != nil && group.Signa
 func (m *members) Elements() []nft.Element {
 	var p KeyBuilder
 	s := newSigner(m.of.sides)
-	s.eachPeer(m.v6(), func(a netip.Addr) {
-		if string(s.of(a)) == string(m.Signature) {
+	s.eachPeer(m.v6(), func(a netip.Addr, signature []byte) {
+		if string(signature) == string(m.Signature) {
 			p.Addr(a)
 			p.Done()
 		}

@@ -111,8 +111,7 @@ type signer struct {
 	entries [2][]policy.Entry
 }
 
-func newSigner(sides []Side) *signer {
-	s := &signer{}
+func newSigner(sides []Side) (s signer) {
 	for i, side := range sides {
 		s.allowed[i] = side.Allowed.List
 		s.cursors[i] = side.Allowed.List.Cursor()
@@ -123,7 +122,28 @@ func newSigner(sides []Side) *signer {
 
 // of returns the signature of a peer, which is valid until the next call.
 func (s *signer) of(a netip.Addr) []byte {
-	entries := [2][]policy.Entry{s.cursors[0].At(a), s.cursors[1].At(a)}
+	return s.sign(a, [2][]policy.Entry{s.at(0, a), s.at(1, a)})
+}
+
+// ofEntries is like of, for a peer whose entries in one direction are at hand.
+func (s *signer) ofEntries(i int, known []policy.Entry) []byte {
+	a := known[0].Peer.Addr()
+	var entries [2][]policy.Entry
+	entries[i] = known
+	entries[1-i] = s.at(1-i, a)
+	return s.sign(a, entries)
+}
+
+// at returns the entries of a peer in one direction.
+func (s *signer) at(i int, a netip.Addr) []policy.Entry {
+	if s.allowed[i].Len() == 0 {
+		return nil
+	}
+	return s.cursors[i].At(a)
+}
+
+// sign returns the signature of a peer with these entries, which are indexed like Directions.
+func (s *signer) sign(a netip.Addr, entries [2][]policy.Entry) []byte {
 	if s.buf != nil && s.v6 == a.Is6() && s.likeLatest(0, entries[0]) && s.likeLatest(1, entries[1]) {
 		return s.buf
 	}
@@ -138,8 +158,20 @@ func (s *signer) of(a netip.Addr) []byte {
 
 // likeLatest reports whether the entries of a peer in one direction give it the same permissions as the latest peer.
 func (s *signer) likeLatest(i int, entries []policy.Entry) bool {
-	samePorts := func(a, b policy.Entry) bool { return comparePorts(a, b) == 0 }
-	return s.denied[i].list.Len() == 0 && slices.EqualFunc(entries, s.entries[i], samePorts)
+	latest := s.entries[i]
+	if s.denied[i].list.Len() > 0 || len(entries) != len(latest) {
+		return false
+	}
+	for k := range entries {
+		if !samePorts(&entries[k], &latest[k]) {
+			return false
+		}
+	}
+	return true
+}
+
+func samePorts(a, b *policy.Entry) bool {
+	return a.Protocol == b.Protocol && a.EndProtocol == b.EndProtocol && a.Port == b.Port && a.EndPort == b.EndPort
 }
 
 // add appends the permissions of a peer in one direction to s.list.
@@ -183,19 +215,18 @@ func (s *signer) addIntervals(d policy.Direction, form policy.Form, list []inter
 	}
 }
 
-// eachPeer calls do once for every address of a family that has a single-address entry.
-func (s *signer) eachPeer(v6 bool, do func(netip.Addr)) {
+// eachPeer calls do once for every address of a family that has a single-address entry, with its signature.
+func (s *signer) eachPeer(v6 bool, do func(a netip.Addr, signature []byte)) {
 	matchesPackets := func(e policy.Entry) bool { return e.Form() != policy.FormNothing }
 	for i, list := range s.allowed {
-		var last netip.Prefix
-		for e := range list.Of(v6, peerForms...) {
-			if e.Peer == last || !e.Peer.IsSingleIP() {
+		for entries := range list.Peers(v6, peerForms...) {
+			peer := entries[0].Peer
+			if !peer.IsSingleIP() {
 				continue
 			}
-			last = e.Peer
-			seenInEgress := i > 0 && slices.ContainsFunc(s.cursors[0].At(e.Peer.Addr()), matchesPackets)
+			seenInEgress := i > 0 && slices.ContainsFunc(s.at(0, peer.Addr()), matchesPackets)
 			if !seenInEgress {
-				do(e.Peer.Addr())
+				do(peer.Addr(), s.ofEntries(i, entries))
 			}
 		}
 	}

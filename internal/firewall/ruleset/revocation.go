@@ -132,6 +132,12 @@ func (r Revocation) Affects(proto identity.Protocol) bool {
 	return r.All || slices.ContainsFunc(r.Egress, includes) || slices.ContainsFunc(r.Ingress, includes)
 }
 
+// Only reports whether all revoked permissions are for one protocol.
+func (r Revocation) Only(proto identity.Protocol) bool {
+	other := func(k Access) bool { return k.Proto != proto }
+	return !r.All && !slices.ContainsFunc(r.Egress, other) && !slices.ContainsFunc(r.Ingress, other)
+}
+
 // Element returns the access as the key peer . protocol . port.
 func (k Access) Element() nft.Element {
 	var p KeyBuilder

@@ -59,7 +59,7 @@ func (f *source) keys() []nft.Element {
 	var p KeyBuilder
 	if f.grouping == nil { // preallocate only without groups, which omit most entries
 		n := f.List.Has(f.addrFamily.V6, f.forms[0])
-		p = KeyBuilder{make([]byte, 0, n*f.addrFamily.FlowKey().Size()), make([]int, 0, n)}
+		p.Buf = make([]byte, 0, n*f.addrFamily.FlowKey().Size())
 	}
 	for e := range f.stored() {
 		p.Entry(e)
@@ -81,10 +81,16 @@ func (w *Entries) omits(e policy.Entry, group *PeerGroup) bool {
 // stored iterates over the entries that the set represents.
 func (f *source) stored() iter.Seq[policy.Entry] {
 	return func(yield func(policy.Entry) bool) {
-		groupOf := f.grouping.groupFinder()
-		for e := range f.List.Of(f.addrFamily.V6, f.forms...) {
-			if !f.omits(e, groupOf(e.Peer)) && !yield(e) {
-				return
+		groupOf := f.grouping.groupFinder(f.Dir)
+		for entries := range f.List.Peers(f.addrFamily.V6, f.forms...) {
+			group := groupOf(entries)
+			if group != nil && f.exact() && group.has(f.Dir, f.forms[0]) {
+				continue // omits would reject each entry
+			}
+			for _, e := range entries {
+				if f.belongs(e) && !f.omits(e, group) && !yield(e) {
+					return
+				}
 			}
 		}
 	}

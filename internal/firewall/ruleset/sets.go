@@ -15,10 +15,10 @@ import (
 // PortKeySize is the length of protocol . port, the last part of the keys of the set "served" and its fallbacks.
 const PortKeySize = 8
 
-// KeyBuilder collects keys in one buffer, so that ten thousand of them cost a few allocations.
+// KeyBuilder collects keys of equal length in one buffer, so that ten thousand of them cost a few allocations.
 type KeyBuilder struct {
 	Buf  []byte
-	ends []int // the offset in Buf at which each key ends
+	keys int // the number of complete keys in Buf
 }
 
 // Addr appends an address.
@@ -39,24 +39,22 @@ func (p *KeyBuilder) Proto(n uint8) { p.Buf = append(p.Buf, n, 0, 0, 0) }
 func (p *KeyBuilder) Port(n uint16) { p.Buf = append(p.Buf, byte(n>>8), byte(n), 0, 0) }
 
 // Done ends the current key.
-func (p *KeyBuilder) Done() { p.ends = append(p.ends, len(p.Buf)) }
+func (p *KeyBuilder) Done() { p.keys++ }
 
 // Keys returns the collected keys as sorted elements. If interval is set, each pair of keys becomes the start and end
 // of one element.
 func (p *KeyBuilder) Keys(interval bool) []nft.Element {
-	if len(p.ends) == 0 {
+	if p.keys == 0 {
 		return nil
 	}
-	all := string(p.Buf)
-	out := make([]nft.Element, 0, len(p.ends))
-	start := 0
-	for i := 0; i < len(p.ends); i++ {
-		e := nft.Element{Key: all[start:p.ends[i]]}
-		start = p.ends[i]
+	size := len(p.Buf) / p.keys
+	out := make([]nft.Element, 0, p.keys)
+	for rest := string(p.Buf); rest != ""; {
+		e := nft.Element{Key: rest[:size]}
+		rest = rest[size:]
 		if interval {
-			i++
-			e.End = all[start:p.ends[i]]
-			start = p.ends[i]
+			e.End = rest[:size]
+			rest = rest[size:]
 		}
 		out = append(out, e)
 	}

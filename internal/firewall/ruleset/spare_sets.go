@@ -19,6 +19,3 @@ func WithSpare(counted *nft.Set) []*nft.Set {
 
 // OnlyReports reports whether a set records connections for the daemon, and has no effect on verdicts.
 func OnlyReports(s *nft.Set) bool { return s.Counted || nftnames.IsSpareSet(s.Name) }
-
-// AddToSpare adds the key to the spare set of a set with counters. It ends the rule if the spare set is full.
-func (k Lookup) AddToSpare(counted string) nft.Clause { return k.addTo(nftnames.SpareSet(counted), 0) }

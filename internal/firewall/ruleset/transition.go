@@ -166,6 +166,39 @@ func PhasesOf(changes []nft.Change, restricts func(set string) bool) (p Phases) 
 	return p
 }
 
+// Combined returns the phases with the additions moved into the transaction of the deletions, if their order does not matter.
+// That is so if they change only the exact permissions of different peers, as when a pod is replaced.
+func (p Phases) Combined() Phases {
+	if len(p.Rules) > 0 || len(p.More) == 0 || len(p.Less) == 0 {
+		return p
+	}
+	gaining, onlyGains := peersOf(p.More, nft.AddElements)
+	losing, onlyLosses := peersOf(p.Less, nft.DeleteElements)
+	alsoLoses := func(peer string) bool { return slices.Contains(losing, peer) }
+	if !onlyGains || !onlyLosses || slices.ContainsFunc(gaining, alsoLoses) {
+		return p
+	}
+	return Phases{Less: slices.Concat(p.More, p.Less)}
+}
+
+// peersOf returns the addresses in the elements of some changes. It returns false unless each change applies op to a few exact
+// permissions.
+func peersOf(changes []nft.Change, op nft.Op) (peers []string, ok bool) {
+	for _, c := range changes {
+		if c.Op != op || len(c.Elements) > maxSingleElements {
+			return nil, false
+		}
+		hasPeers := c.Set.Source != nil && !c.Set.Interval
+		if !hasPeers || IsDenySet(c.Name) || !isPolicySet(c.Name) || slices.Contains(c.Elements, nft.Catchall) {
+			return nil, false
+		}
+		for _, e := range c.Elements {
+			peers = append(peers, e.Key[:c.Set.Key[0].Padded()])
+		}
+	}
+	return peers, true
+}
+
 // addsElements reports whether one of the changes adds elements to a set.
 func addsElements(changes []nft.Change, t *nft.Table, set string) bool {
 	return slices.ContainsFunc(changes, func(c nft.Change) bool {

@@ -221,8 +221,9 @@ func (s *Socket) QueryElements(n int, query func(i int, a *Attrs) Family, reply 
 			reply(int(i), cmp.Or(errno, unix.EPROTO), text) // errno 0 would be an acknowledgment, which was not requested
 			pending--
 		}
-		return true
+		return pending > 0
 	})
+	s.Asked = s.Asked && pending > 0 // a complete response leaves nothing to read
 	if err == nil && pending > 0 {
 		err = fmt.Errorf("%s: look up elements: %w", s.Where, ErrAgain)
 	}
