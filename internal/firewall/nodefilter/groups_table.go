@@ -3,6 +3,7 @@ package nodefilter
 import (
 	"crypto/sha256"
 	"encoding/binary"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -31,39 +32,10 @@ const GroupTable = nftnames.GuardPrefix + "shared-address-groups"
 // group reach the exceptions. A group is stored as one hash set for each prefix length, because a hash set can be updated
 // in constant time and an interval set cannot.
 
-// shortHash returns a name for some values.
-func shortHash(values ...any) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%#v", values))
-	return fmt.Sprintf("%x", sum[:8])
-}
-
-// cidrSet is the set of the CIDRs of a group that have one family and length.
-type cidrSet struct {
-	*nft.Set
-	v6   bool
-	bits int
-}
-
-// cidrSets returns the sets of a group, in a fixed order.
-func cidrSets(g *policy.SharedGroup) (out []cidrSet) {
-	var keys [2][129]ruleset.KeyBuilder // by family, as in ruleset.Families, and by prefix length
-	for _, p := range g.CIDRs {
-		k := &keys[0][p.Bits()]
-		if p.Addr().Is6() {
-			k = &keys[1][p.Bits()]
-		}
-		k.Addr(p.Addr())
-		k.Done()
-	}
-	for i, s := range ruleset.Families {
-		for bits := range keys[i] {
-			if members := keys[i][bits].Keys(false); members != nil {
-				name := fmt.Sprintf("group%s_%s_%d", s.Digit(), shortHash(g.Name), bits)
-				out = append(out, cidrSet{&nft.Set{Name: name, Key: nft.Key{s.AddrPart()}, Members: members}, s.V6, bits})
-			}
-		}
-	}
-	return out
+// shortHash returns a name for some data.
+func shortHash(data []byte) string {
+	sum := sha256.Sum256(data)
+	return hex.EncodeToString(sum[:8])
 }
 
 // denial is a SharedDenial that any number of workloads have.
@@ -75,7 +47,16 @@ type denial struct {
 
 // denialName identifies a denial by everything except the contents of its group.
 func denialName(d *policy.SharedDenial) string {
-	return d.Direction.String() + "_" + shortHash(d.Group.Name, d.OnDeny, fmt.Sprint(d.Ports, d.Except, d.Answered))
+	data := fmt.Appendf(nil, "%q %v ", d.Group.Name, d.OnDeny)
+	for _, entries := range [][]policy.Entry{d.Ports, d.Except, d.Answered} {
+		data = binary.BigEndian.AppendUint32(data, uint32(len(entries)))
+		for _, e := range entries {
+			data = append(e.Peer.AppendTo(data), ' ', byte(e.Protocol), byte(e.EndProtocol))
+			data = binary.BigEndian.AppendUint16(data, e.Port)
+			data = binary.BigEndian.AppendUint16(data, e.EndPort)
+		}
+	}
+	return d.Direction.String() + "_" + shortHash(data)
 }
 
 // packets are the packets of a denied connection in one direction and family.

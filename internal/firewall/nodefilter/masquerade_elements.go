@@ -121,11 +121,11 @@ func (c *masqueradedClients) sameAddrs(o *masqueradedClients) bool {
 	return slices.Equal(c.addrs[0], o.addrs[0]) && slices.Equal(c.addrs[1], o.addrs[1])
 }
 
-// resembles reports whether two workloads allow nearly the same clients.
+// resembles reports whether two workloads allow nearly the same clients. It is fastest if c was derived from o.
 func (c *masqueradedClients) resembles(o *masqueradedClients) bool {
 	limit := min(c.size()/4, maxClassDifference)
 	return max(c.size()-o.size(), o.size()-c.size()) <= limit &&
-		!c.allowed.DiffersByMore(o.allowed, limit) && !c.denied.DiffersByMore(o.denied, limit)
+		!o.allowed.DiffersByMore(c.allowed, limit) && !o.denied.DiffersByMore(c.denied, limit)
 }
 
 // rekeyed converts elements from the key format inside a workload's namespace to that of a set that several workloads
