@@ -32,7 +32,7 @@ spec: {namespaceSelector: {}, isolate: false, egress: [{action: Deny, to: [{addr
 	client := identity.Peer{Kind: identity.Pod, Workload: &identity.Workload{ID: "web", Namespace: "shop"}}
 	for server, want := range map[string]Verdict{"198.51.100.7": Deny, "203.0.113.7": Allow} {
 		c := Connection{Client: client, Server: identity.Peer{Addr: netip.MustParseAddr(server)}, Protocol: identity.TCP, Port: 443}
-		if got := set.Evaluate(&identity.View{}, c).Verdict; got != want {
+		if got := set.Evaluate(identity.NewIndex("node").View(), c).Verdict; got != want {
 			t.Errorf("%s: %s, want %s", server, got, want)
 		}
 	}
