@@ -194,6 +194,11 @@ func (l List) Has(v6 bool, f Form) int {
 	return l.header.forms[familyIndex(v6)][f]
 }
 
+// hasAny reports whether an entry has the given address family and one of the given forms.
+func (l List) hasAny(v6 bool, which []Form) bool {
+	return slices.ContainsFunc(which, func(f Form) bool { return l.Has(v6, f) > 0 })
+}
+
 // familyIndex returns 0 for IPv4 and 1 for IPv6, the indexes of per-family arrays.
 func familyIndex(v6 bool) int {
 	if v6 {
@@ -220,7 +225,7 @@ func (l List) All() iter.Seq[Entry] {
 func (l List) Of(v6 bool, which ...Form) iter.Seq[Entry] {
 	family := familyIndex(v6)
 	return func(yield func(Entry) bool) {
-		if !slices.ContainsFunc(which, func(f Form) bool { return l.Has(v6, f) > 0 }) {
+		if !l.hasAny(v6, which) {
 			return
 		}
 		for _, p := range l.parts {
@@ -242,6 +247,9 @@ func (l List) Peers(v6 bool, which ...Form) iter.Seq[[]Entry] {
 	family := familyIndex(v6)
 	matches := func(e Entry) bool { return e.Peer.Addr().Is6() == v6 && slices.Contains(which, e.Form()) }
 	return func(yield func([]Entry) bool) {
+		if !l.hasAny(v6, which) {
+			return
+		}
 		for _, p := range l.parts {
 			matching := p.forms.sum(family, which)
 			if matching == 0 {

@@ -1,6 +1,9 @@
 package policy
 
-import "slices"
+import (
+	"math"
+	"slices"
+)
 
 // Same reports whether two lists share their storage.
 func (l List) Same(o List) bool {
@@ -30,15 +33,20 @@ func (l List) Diff(o List) (removed, added []Entry) {
 	if d := smallDelta(l, o); d != nil {
 		return slices.Clone(d.removed), slices.Clone(d.added)
 	}
+	return diffUpTo(l, o, math.MaxInt)
+}
+
+// diffUpTo is like [List.Diff], but stops when it has found more than limit entries.
+func diffUpTo(a, b List, limit int) (removed, added []Entry) {
 	onRemoved := func(e Entry) bool {
 		removed = append(removed, e)
-		return true
+		return len(removed)+len(added) <= limit
 	}
 	onAdded := func(e Entry) bool {
 		added = append(added, e)
-		return true
+		return len(removed)+len(added) <= limit
 	}
-	differ(l, o, onRemoved, onAdded)
+	differ(a, b, onRemoved, onAdded)
 	return removed, added
 }
 
@@ -60,20 +68,11 @@ func smallDelta(earlier, later List) *delta {
 	if d := later.header.latest.Load(); d != nil && d.earlier == earlier.header {
 		return d
 	}
-	d := &delta{earlier: earlier.header}
-	isSmall := func() bool { return len(d.removed)+len(d.added) <= maxDelta }
-	onRemoved := func(e Entry) bool {
-		d.removed = append(d.removed, e)
-		return isSmall()
-	}
-	onAdded := func(e Entry) bool {
-		d.added = append(d.added, e)
-		return isSmall()
-	}
-	differ(earlier, later, onRemoved, onAdded)
-	if !isSmall() {
+	removed, added := diffUpTo(earlier, later, maxDelta)
+	if len(removed)+len(added) > maxDelta {
 		return nil
 	}
+	d := &delta{earlier: earlier.header, removed: removed, added: added}
 	earlier.header.latest.Store(nil) // otherwise the deltas of all updates would stay reachable
 	later.header.latest.Store(d)
 	return d

@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -68,30 +69,10 @@ func (s cidrSource) Changes(to nft.ElementSource, memo map[any]any) (del, add []
 	versions := [2]*policy.SharedGroup{s.group, to.(cidrSource).group}
 	changes, known := memo[versions].(cidrChanges)
 	if !known {
-		changes = compareCIDRs(versions[0].CIDRs, versions[1].CIDRs)
+		changes.removed, changes.added = ordered.Diff(versions[0].CIDRs, versions[1].CIDRs, identity.ComparePrefixes)
 		memo[versions] = changes
 	}
 	return s.kind.keys(changes.removed), s.kind.keys(changes.added)
 }
 
 type cidrChanges struct{ removed, added []netip.Prefix }
-
-// compareCIDRs compares two sorted lists.
-func compareCIDRs(have, want []netip.Prefix) (c cidrChanges) {
-	for len(have) > 0 && len(want) > 0 {
-		switch {
-		case have[0] == want[0]:
-			have = have[1:]
-			want = want[1:]
-		case identity.ComparePrefixes(have[0], want[0]) < 0:
-			c.removed = append(c.removed, have[0])
-			have = have[1:]
-		default:
-			c.added = append(c.added, want[0])
-			want = want[1:]
-		}
-	}
-	c.removed = append(c.removed, have...)
-	c.added = append(c.added, want...)
-	return c
-}

@@ -2,6 +2,8 @@ package nft
 
 import (
 	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 // differences caches the changes of sets, because the table of a namespace and its guards share sets that may
@@ -119,30 +121,7 @@ func (d *differences) diffSets(have, want *Table) []Change {
 
 // DiffElements compares two sorted lists. The results may share memory with them.
 func DiffElements(have, want []Element) (del, add []Element) {
-	if len(have) > 0 && len(have) == len(want) && &have[0] == &want[0] { // the same list
-		return nil, nil
-	}
-	if len(have) == 0 || len(want) == 0 {
-		return slices.Clip(have), slices.Clip(want)
-	}
-	for len(have) > 0 && len(want) > 0 {
-		c := 0
-		if have[0] != want[0] {
-			c = have[0].Compare(want[0])
-		}
-		switch {
-		case c == 0:
-			have = have[1:]
-			want = want[1:]
-		case c < 0:
-			del = append(del, have[0])
-			have = have[1:]
-		default:
-			add = append(add, want[0])
-			want = want[1:]
-		}
-	}
-	return append(del, have...), append(add, want...)
+	return ordered.Diff(have, want, Element.Compare)
 }
 
 func (d *differences) diffChains(have, want *Table) []Change {
