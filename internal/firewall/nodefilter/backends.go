@@ -55,13 +55,15 @@ func backendTable(canReject bool) *nft.Table {
 		dialed := s.Key(s.SrcAddr(), dialedAddr(s), ruleset.ProtocolField(), dialedPort())
 		reached := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
 		via := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), dialedAddr(s))
-		countIn(c, droppedSet+n, reached, via.In(deniedBackendSet+n))
-		c.Add("", via.In(deniedBackendSet+n), ruleset.Drop())
-		countIn(c, droppedSet+n, dialed, dialed.In(drainingSet+n))
-		c.Add("", dialed.In(drainingSet+n), ruleset.Drop())
-		countIn(c, wouldDropSet+n, reached, via.In(alertedBackendSet+n))
+		denied := countingChain(deniedBackendSet+n, droppedSet+n, reached, ruleset.Drop())
+		draining := countingChain(drainingSet+n, droppedSet+n, dialed, ruleset.Drop())
+		alerted := countingChain(alertedBackendSet+n, wouldDropSet+n, reached, ruleset.Accept())
+		c.Add("", via.In(deniedBackendSet+n), ruleset.GoTo(denied.Name))
+		c.Add("", dialed.In(drainingSet+n), ruleset.GoTo(draining.Name))
+		c.Add("", via.In(alertedBackendSet+n), ruleset.GoTo(alerted.Name))
+		t.Chains = append(t.Chains, denied, draining, alerted)
 	}
-	t.Chains = []*nft.Chain{c, input, post}
+	t.Chains = append(t.Chains, c, input, post)
 	if canReject {
 		t.Chains = append(t.Chains, drainingRejectChains()...)
 	}
@@ -74,13 +76,15 @@ func drainingRejectChains() []*nft.Chain {
 	pre := &nft.Chain{Name: "prerouting", Hook: &nft.Hook{Number: nft.HookPrerouting, Priority: beforeDestNAT}}
 	c := &nft.Chain{Name: "services"}
 	reject := rejectChain()
+	chains := []*nft.Chain{pre, c, reject}
 	pre.Add("", ctStateNew(), ruleset.GoTo(c.Name))
 	for _, s := range ruleset.Families {
 		dialed := s.Key(s.SrcAddr(), s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"))
-		countIn(c, droppedSet+s.Digit(), dialed, dialed.In(rejectedSet+s.Digit()))
-		c.Add("", dialed.In(rejectedSet+s.Digit()), ruleset.GoTo(reject.Name))
+		rejected := countingChain(rejectedSet+s.Digit(), droppedSet+s.Digit(), dialed, ruleset.GoTo(reject.Name))
+		c.Add("", dialed.In(rejectedSet+s.Digit()), ruleset.GoTo(rejected.Name))
+		chains = append(chains, rejected)
 	}
-	return []*nft.Chain{pre, c, reject}
+	return chains
 }
 
 func backendSets(s ruleset.Family) []*nft.Set {

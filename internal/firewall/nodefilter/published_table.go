@@ -61,11 +61,11 @@ func publishedChains(s ruleset.Family, canReject bool) []*nft.Chain {
 	request := s.Key(s.DstAddr(), ruleset.ProtocolField(), ruleset.DstPort("th"), s.SrcAddr())
 	client := &nft.Chain{Name: "client" + n}
 	opened := &nft.Chain{Name: "opened" + n}
+	alerted := countingChain("alert"+n, refusedSet+n, request, ruleset.Accept())
 	denied := &nft.Chain{Name: "deny" + n}
 	client.Add("", request.In(deniedClientSet+n), ruleset.GoTo(denied.Name))
 	client.Add("", ctStateNew(), ruleset.GoTo(opened.Name))
-	countIn(opened, refusedSet+n, request, request.In(alertedClientSet+n))
-	opened.Add("", request.In(alertedClientSet+n), ruleset.Accept())
+	opened.Add("", request.In(alertedClientSet+n), ruleset.GoTo(alerted.Name))
 	countIn(opened, passedSet+n, request)
 	countIn(denied, refusedSet+n, request)
 	denied.Add("", ctEstablished(), ruleset.GoTo("revoked"))
@@ -73,5 +73,5 @@ func publishedChains(s ruleset.Family, canReject bool) []*nft.Chain {
 		denied.Add("", nodePort(s).In(rejectingPortsSet+n), ruleset.GoTo(rejectChain().Name))
 	}
 	denied.Add("", ruleset.Drop())
-	return []*nft.Chain{client, opened, denied}
+	return []*nft.Chain{client, opened, alerted, denied}
 }

@@ -41,6 +41,14 @@ func countIn(c *nft.Chain, set string, key ruleset.Lookup, given ...nft.Clause) 
 	addRule(c, given, key.AddIfNotIn(set, nftnames.SpareSet(set)))
 }
 
+// countingChain returns a chain that counts every packet in a set of recordSets, and then applies a verdict.
+func countingChain(name, set string, key ruleset.Lookup, verdict nft.Clause) *nft.Chain {
+	c := &nft.Chain{Name: name}
+	countIn(c, set, key)
+	c.Add("", verdict)
+	return c
+}
+
 // flowKey is server . protocol . port . client.
 func flowKey(s ruleset.Family) nft.Key {
 	return nft.Key{s.AddrPart(), nft.InetProto, nft.InetService, s.AddrPart()}
