@@ -97,7 +97,7 @@ func (m *masquerade) flush(k kernel) {
 		return
 	}
 	m.pending = nil
-	for _, changes := range transactionsOf(netPlans(p.plans)) {
+	for _, changes := range transactionsOf(p.plans) {
 		if err := k.commit(changes...); err != nil {
 			m.layout = nil
 			p.err = fmt.Errorf("filter masqueraded clients: %w", err)
