@@ -42,7 +42,7 @@ const (
 
 // Named counters in the table [TableName].
 const (
-	CounterOverflow = "overflow" // packets that were not recorded because a set and its spare set had no room
+	CounterOverflow = "overflow" // packets that a seen or denied set refused, and that added no key to its spare set
 	CounterStray    = "stray"    // segments of a workload without a guard that belong to no allowed connection
 )
 
