@@ -9,9 +9,9 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
+	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 )
@@ -64,8 +64,17 @@ type restartPolicy struct {
 	MaximumRetryCount int // 0 means no limit
 }
 
-// nomadIdentity matches the environment variables that are sent to the daemon. Others may hold secrets.
-var nomadIdentity = regexp.MustCompile(`^NOMAD_(JOB_ID|GROUP_NAME|ALLOC_ID)=.{1,256}$`)
+// maxNomadValue is the most characters in the value of a variable that identifies a Nomad task.
+const maxNomadValue = 256
+
+// isNomadIdentity reports whether an entry of the environment is sent to the daemon. Others may hold secrets.
+func isNomadIdentity(entry string) bool {
+	name, value, _ := strings.Cut(entry, "=")
+	if name != "NOMAD_JOB_ID" && name != "NOMAD_GROUP_NAME" && name != "NOMAD_ALLOC_ID" {
+		return false
+	}
+	return value != "" && utf8.RuneCountInString(value) <= maxNomadValue && !strings.Contains(value, "\n")
+}
 
 // readContainer reads a container's directory.
 func readContainer(dir string) (c container, err error) {
@@ -74,7 +83,7 @@ func readContainer(dir string) (c container, err error) {
 	}
 	c.dir = dir
 	maps.DeleteFunc(c.Config.Labels, func(_, value string) bool { return len(value) > maxLabelValue })
-	c.Config.Env = slices.DeleteFunc(c.Config.Env, func(entry string) bool { return !nomadIdentity.MatchString(entry) })
+	c.Config.Env = slices.DeleteFunc(c.Config.Env, func(entry string) bool { return !isNomadIdentity(entry) })
 	err = readJSON(filepath.Join(dir, "hostconfig.json"), &c.HostConfig)
 	return c, err
 }

@@ -32,7 +32,7 @@ type manualRun struct {
 func (ob *Observer) reportCase(c *alert.Case, conn policy.Connection) {
 	if ob.mayBeAdvisedRun(c) {
 		select {
-		case ob.manualRuns <- manualRun{*c, conn}: // the flow log must not wait for the API server
+		case ob.manualRuns <- &manualRun{*c, conn}: // the flow log must not wait for the API server
 			return
 		default:
 		}

@@ -52,7 +52,7 @@ type Observer struct {
 	workedElsewhere workedElsewhere
 	udpRequests     udpRequests
 	retries         retries
-	manualRuns      chan manualRun
+	manualRuns      chan *manualRun
 	processes       procinfo.Finder
 	volumes         volumes
 	flows           feed.Feed[api.Flow]
@@ -122,7 +122,7 @@ func New(e env.Env, desired *desired.State, setup *netsetup.Baseline, dp *datapl
 		setup:      setup,
 		dataplane:  dp,
 		dirty:      routine.NewFlusher(),
-		manualRuns: make(chan manualRun, maxManualRuns),
+		manualRuns: make(chan *manualRun, maxManualRuns),
 	}
 	ob.Store = learned.New(learned.Options{
 		Log:        e.Log,
