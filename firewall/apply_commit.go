@@ -80,10 +80,6 @@ func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
 		ns.batches[p] = ns.features.batch()
 	}
 	b := ns.batches[p]
-	for _, c := range changes {
-		if c.Table.Place == p {
-			nft.EncodeChange(c, b, ns.features.flags(p))
-		}
-	}
+	b.EncodeAt(p, ns.features.flags(p), changes)
 	return b
 }

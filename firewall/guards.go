@@ -125,13 +125,13 @@ func (g *Guards) commitMerged(all []*guardChange) {
 	g.kernel.Lock()
 	defer g.kernel.Unlock()
 	if len(all) > 1 {
-		b := nft.NewBatch()
-		for _, c := range all { // skip the message that begins each batch, and its label
-			b.Buf = append(b.Buf, c.Buf[nft.BeginSize:]...)
-			b.Labels = append(b.Labels, c.Labels[1:]...)
-			b.Writes = b.Writes || c.Writes
+		batches := make([]*nft.Batch, len(all))
+		for i, c := range all {
+			batches[i] = c.Batch
 		}
-		err := g.sock.Commit(b)
+		merged := nft.Merge(batches)
+		err := g.sock.Commit(merged)
+		merged.Empty()
 		if err == nil || errors.Is(err, nft.ErrAgain) { // after a lost reply, every caller must read the kernel's state
 			for _, c := range all {
 				c.done <- err

@@ -73,6 +73,10 @@ func (spec Spec) shape() shape {
 	}
 }
 
+// SameShape reports whether two specs need the same chains in the workload's namespace, apart from the peer groups that
+// [Compile] chooses.
+func SameShape(a, b Spec) bool { return a.shape() == b.shape() }
+
 // maxShapes is the maximum number of shapes whose chains are cached. Chains for other shapes are rebuilt each time.
 const maxShapes = 512
 

@@ -57,6 +57,25 @@ func (b *Batch) reserve(n int) {
 	b.Buf = slices.Grow(b.Buf, max(n, len(b.Buf)))
 }
 
+// Merge returns a batch with the messages of several others. The caller should empty it after the commit.
+func Merge(batches []*Batch) *Batch {
+	size := messageBytes // for the end marker
+	messages := 1
+	for _, b := range batches {
+		size += len(b.Buf)
+		messages += len(b.Labels)
+	}
+	out := NewBatch()
+	out.reserve(size)
+	out.Labels = slices.Grow(out.Labels, messages)
+	for _, b := range batches { // skip the message that begins each batch, and its label
+		out.Buf = append(out.Buf, b.Buf[BeginSize:]...)
+		out.Labels = append(out.Labels, b.Labels[1:]...)
+		out.Writes = out.Writes || b.Writes
+	}
+	return out
+}
+
 // Empty resets a committed batch for reuse.
 func (b *Batch) Empty() {
 	clear(b.Labels)

@@ -48,6 +48,39 @@ func (b *Batch) Encode(flags uint32, changes ...Change) *Batch {
 	return b
 }
 
+// EncodeAt is like [Batch.Encode], but takes only the changes for one network namespace.
+func (b *Batch) EncodeAt(p Place, flags uint32, changes []Change) {
+	size := messageBytes // for the end marker
+	for _, c := range changes {
+		if c.Table.Place == p {
+			size += c.estimatedSize()
+		}
+	}
+	b.reserve(size)
+	for _, c := range changes {
+		if c.Table.Place == p {
+			EncodeChange(c, b, flags)
+		}
+	}
+}
+
+// ruleOverhead is about the size of a rule's message without its expressions and comment.
+const ruleOverhead = 96
+
+// estimatedSize returns about as many bytes as the messages of the change take.
+func (c Change) estimatedSize() int {
+	size := messageBytes
+	if len(c.Elements) > 0 {
+		size += len(c.Elements) * (elementOverhead + c.Set.Key.Size())
+	}
+	if c.Op == AddRules {
+		for _, r := range c.Chain.Rules {
+			size += ruleOverhead + len(r.Wire) + len(r.Comment)
+		}
+	}
+	return size
+}
+
 // EncodeChange appends a change to a batch. If it creates a table, the table gets the given flags.
 func EncodeChange(c Change, b *Batch, flags uint32) {
 	t := c.Table

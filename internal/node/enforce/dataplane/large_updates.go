@@ -5,6 +5,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -14,6 +16,9 @@ const (
 	largeUpdate = 256
 	// parallelLargeUpdates is how many of them run at once.
 	parallelLargeUpdates = 2
+	// parallelRewrites is how many workloads replace their chains at once, as all do after a change of mode. Each needs
+	// temporary memory. Their guards share transactions, so a lower limit costs CPU time.
+	parallelRewrites = 16
 	// largeUpdateTurn ends a turn early, so that a namespace that does not respond cannot delay the others for long.
 	largeUpdateTurn = 10 * time.Second
 )
@@ -30,6 +35,19 @@ func (t turns) await(ctx context.Context, active, next policy.Sides) (done func(
 	if !large(active.Egress, next.Egress) && !large(active.Ingress, next.Ingress) {
 		return func() {}
 	}
+	return t.take(ctx)
+}
+
+// awaitRewrite is like await, for an update that replaces active chains.
+func (t turns) awaitRewrite(ctx context.Context, active activeRules, next firewall.Spec) (done func()) {
+	if !active.Valid || ruleset.SameShape(active.Spec, next) {
+		return func() {}
+	}
+	return t.take(ctx)
+}
+
+// take waits for a turn, or until ctx ends.
+func (t turns) take(ctx context.Context) (done func()) {
 	select {
 	case t <- struct{}{}:
 	case <-ctx.Done():

@@ -65,6 +65,7 @@ type Manager struct {
 	holder       holderClient
 	left         shutdownState // what the previous daemon left behind, and what this one will leave
 	largeUpdates turns
+	rewrites     turns
 	sweeps       chan struct{} // signals that a namespace is gone
 
 	monitoring monitoring
@@ -103,6 +104,7 @@ func New(e env.Env, host *hostnet.Monitor, desired *desired.State, setup *netset
 		groups:        groupSplit{latest: policy.NewGroupSplit(state.LargeGroup)},
 		holder:        holderClient{path: e.Config.Holder, health: e.Health},
 		largeUpdates:  make(turns, parallelLargeUpdates),
+		rewrites:      make(turns, parallelRewrites),
 		sweeps:        make(chan struct{}, 1),
 		monitoring:    monitoring{env: e, namesDirty: routine.NewFlusher()},
 		metrics:       newMetrics(),

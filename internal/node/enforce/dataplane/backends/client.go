@@ -124,13 +124,15 @@ func (c *Client) revokes(next policy.Side) bool {
 // revokes reports whether next may deny a peer that was allowed before. It ignores pods that have ended, which is the
 // usual change, because listing connections is expensive.
 func (n *Node) revokes(before, next policy.Side) bool {
+	if next.Isolated && !before.Isolated {
+		return true
+	}
 	lost, _ := before.Entries.Diff(next.Entries)
 	_, denied := before.Denied.Diff(next.Denied)
-	newlyIsolated := next.Isolated && !before.Isolated
 	mayStillExist := func(e policy.Entry) bool {
 		return !e.Peer.IsSingleIP() || n.cfg.Index.LastOwner(e.Peer.Addr(), time.Now()) == nil
 	}
-	return newlyIsolated || len(denied) > 0 || slices.ContainsFunc(lost, mayStillExist)
+	return len(denied) > 0 || slices.ContainsFunc(lost, mayStillExist)
 }
 
 // Finish removes the filter rules that only the previous ruleset needed, and ends the connections to denied backends.
