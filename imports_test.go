@@ -85,7 +85,7 @@ var groups = []group{
 		{"internal/ordered", nil},
 		{"internal/text", nil},
 		{"internal/version", nil},
-		{"internal/lab", []string{"api", "identity", "kube", "policy", "internal/kernel", "internal/protocol", "internal/testkit"}},
+		{"internal/lab", []string{"api", "holder", "identity", "kube", "policy", "internal/kernel", "internal/protocol", "internal/testkit"}},
 		{"internal/testkit", nil},
 	}},
 }

@@ -19,6 +19,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/holder"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -116,10 +117,16 @@ func (l *Lab) startHolder(ctx context.Context, n *Node) error {
 	if err := l.spawn(n.NetNS, name, log, filepath.Join(l.Bin, "bulkheadd"), "holder", "--socket", n.holder()); err != nil {
 		return err
 	}
-	return l.awaitProcess(ctx, name, log, func() error {
-		_, err := os.Stat(n.holder())
+	return l.awaitProcess(ctx, name, log, func() error { return ProbeHolder(n.holder()) })
+}
+
+// ProbeHolder returns nil if a holder accepts connections. The socket file exists before it does.
+func ProbeHolder(socket string) error {
+	c, err := holder.Dial(socket)
+	if err != nil {
 		return err
-	})
+	}
+	return c.Close()
 }
 
 // startDaemon starts a node's bulkheadd; ready waits for it.

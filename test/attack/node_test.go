@@ -24,6 +24,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/daemon"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 )
 
@@ -150,7 +151,7 @@ func (y *testNode) holder() {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	if !eventually(func() bool { _, err := os.Stat(filepath.Join(y.dir, "holder.sock")); return err == nil }) {
+	if !eventually(func() bool { return lab.ProbeHolder(filepath.Join(y.dir, "holder.sock")) == nil }) {
 		y.Fatalf("the holder does not listen:\n%s", y.out)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
@@ -66,7 +67,7 @@ func (n *node) startHolder() {
 		holder := n.spawn(name, "holder", "--socket", holderSocket)
 		var exited atomic.Bool
 		go func() { _ = holder.Wait(); exited.Store(true) }()
-		n.await("the holder", func() bool { _, err := os.Stat(holderSocket); return err == nil || exited.Load() })
+		n.await("the holder", func() bool { return lab.ProbeHolder(holderSocket) == nil || exited.Load() })
 		if n.holder = holder; !exited.Load() {
 			return
 		}
