@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -25,7 +26,6 @@ const (
 	envDir       = "BULKHEAD_SCALE_DIR"        // for the daemon's state and log
 	envCgroup    = "BULKHEAD_SCALE_CGROUP"     // for the daemon; empty if there is none
 	envCPUCgroup = "BULKHEAD_SCALE_CPU_CGROUP" // in which a case may create others; empty if there is none
-	envBaseline  = "BULKHEAD_SCALE_BASELINE"   // the folder of another daemon and plugin; may be empty
 	envBin       = "BULKHEAD_BIN"
 )
 
@@ -49,6 +49,9 @@ func runIsolated(ctx context.Context, name, baseline string, out io.Writer) ([]s
 		return nil, err
 	}
 	defer os.RemoveAll(dir)
+	if err := installPrograms(cmp.Or(baseline, bin), dir); err != nil {
+		return nil, err
+	}
 	cgroup, cpu := makeCgroup("memory", filepath.Base(dir)), makeCgroup("cpu", filepath.Base(dir))
 	defer removeCgroup(cgroup)
 	defer removeCgroup(cpu)
@@ -56,7 +59,7 @@ func runIsolated(ctx context.Context, name, baseline string, out io.Writer) ([]s
 		check(os.WriteFile(filepath.Join(cgroup, "memory.limit_in_bytes"), fmt.Append(nil, memoryLimit), 0))
 	}
 	cmd := exec.CommandContext(ctx, "/proc/self/exe", name)
-	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envCPUCgroup+"="+cpu, envBin+"="+bin, envBaseline+"="+baseline)
+	cmd.Env = append(os.Environ(), envDir+"="+dir, envCgroup+"="+cgroup, envCPUCgroup+"="+cpu, envBin+"="+bin)
 	samples, err := os.Create(filepath.Join(dir, "samples"))
 	if err != nil {
 		return nil, err
@@ -121,9 +124,27 @@ func localRoute(lo netlink.Link, block string) *netlink.Route {
 		Type: unix.RTN_LOCAL, Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_HOST}
 }
 
+// measuredPrograms are the programs that a baseline replaces.
+var measuredPrograms = []string{"bulkheadd", "bulkhead-cni"}
+
+// installPrograms copies the measured programs. How a file entered the page cache changes the RSS of its process by
+// several MiB, so every build must enter it in the same way.
+func installPrograms(from, to string) error {
+	for _, name := range measuredPrograms {
+		content, err := os.ReadFile(filepath.Join(from, name))
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(filepath.Join(to, name), content, 0o755); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 func program(name string) string {
-	if baseline := os.Getenv(envBaseline); baseline != "" && (name == "bulkheadd" || name == "bulkhead-cni") {
-		return filepath.Join(baseline, name)
+	if slices.Contains(measuredPrograms, name) {
+		return workFile(name)
 	}
 	return filepath.Join(os.Getenv(envBin), name)
 }
