@@ -79,7 +79,9 @@ func (ns *Namespace) transaction(p Place, changes []Change) *nft.Batch {
 	if ns.batches[p] == nil {
 		ns.batches[p] = ns.features.batch()
 	}
-	b := ns.batches[p]
-	b.EncodeAt(p, ns.features.flags(p), changes)
-	return b
+	elsewhere := func(c Change) bool { return c.Table.Place != p }
+	if slices.ContainsFunc(changes, elsewhere) {
+		changes = slices.DeleteFunc(slices.Clone(changes), elsewhere)
+	}
+	return ns.batches[p].Encode(ns.features.flags(p), changes...)
 }

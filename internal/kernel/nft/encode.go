@@ -42,26 +42,15 @@ const elementOverhead = 3*unix.SizeofNlAttr + 1
 
 // Encode appends changes to the batch and returns it. Tables that they create get the given flags.
 func (b *Batch) Encode(flags uint32, changes ...Change) *Batch {
+	size := messageBytes // for the end marker
+	for _, c := range changes {
+		size += c.estimatedSize()
+	}
+	b.reserve(size)
 	for _, c := range changes {
 		EncodeChange(c, b, flags)
 	}
 	return b
-}
-
-// EncodeAt is like [Batch.Encode], but takes only the changes for one network namespace.
-func (b *Batch) EncodeAt(p Place, flags uint32, changes []Change) {
-	size := messageBytes // for the end marker
-	for _, c := range changes {
-		if c.Table.Place == p {
-			size += c.estimatedSize()
-		}
-	}
-	b.reserve(size)
-	for _, c := range changes {
-		if c.Table.Place == p {
-			EncodeChange(c, b, flags)
-		}
-	}
 }
 
 // ruleOverhead is about the size of a rule's message without its expressions and comment.

@@ -101,7 +101,6 @@ func (s *Set) describe(a *Attrs) {
 
 // elements appends elements, split into messages within the kernel's limits.
 func (b *Batch) elements(t *Table, s *Set, kind int, flags uint16, list []Element, timeout time.Duration, label any) {
-	b.reserve(len(list) * (elementOverhead + s.Key.Size()))
 	for len(list) > 0 {
 		n := 0 // the elements that fit in this message
 		b.Add(kind, flags, t.Family, label, func(a *Attrs) {

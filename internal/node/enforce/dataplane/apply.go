@@ -12,11 +12,14 @@ import (
 )
 
 // apply makes spec the active rules, and opens the namespace if necessary.
-func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, cause string) error {
-	if active := w.Active(); active.Valid && active.Spec.Equal(spec) {
+func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, quarantined bool, cause string) error {
+	active := w.Active()
+	if active.Valid && active.Spec.Equal(spec) {
 		g.backends.Finish(ctx, g.ns)
 		return nil
 	}
+	endTurn := w.dp.rewrites.awaitRewrite(ctx, active, spec, quarantined)
+	defer endTurn()
 	rules := g.ns.Compile(spec)
 	if err := w.open(ctx, g, rules); err != nil {
 		return err
@@ -39,6 +42,7 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, c
 	if err != nil {
 		return err
 	}
+	endTurn() // the workloads that finish together share one listing of the node's connections
 	g.backends.Finish(ctx, g.ns)
 	w.setActive(g, spec)
 	if changes > 0 {

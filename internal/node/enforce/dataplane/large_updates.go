@@ -18,7 +18,7 @@ const (
 	parallelLargeUpdates = 2
 	// parallelRewrites is how many workloads replace their chains at once, as all do after a change of mode. Each needs
 	// temporary memory. Their guards share transactions, so a lower limit costs CPU time.
-	parallelRewrites = 16
+	parallelRewrites = 8
 	// largeUpdateTurn ends a turn early, so that a namespace that does not respond cannot delay the others for long.
 	largeUpdateTurn = 10 * time.Second
 )
@@ -38,15 +38,17 @@ func (t turns) await(ctx context.Context, active, next policy.Sides) (done func(
 	return t.take(ctx)
 }
 
-// awaitRewrite is like await, for an update that replaces active chains.
-func (t turns) awaitRewrite(ctx context.Context, active activeRules, next firewall.Spec) (done func()) {
-	if !active.Valid || ruleset.SameShape(active.Spec, next) {
+// awaitRewrite is like await, for an update that replaces active chains. A workload's first rules, a quarantine and a
+// return to learn mode do not wait here.
+func (t turns) awaitRewrite(ctx context.Context, active activeRules, next firewall.Spec, quarantined bool) (done func()) {
+	urgent := !active.Valid || quarantined || next.Mode == policy.Learn
+	if urgent || ruleset.SameShape(active.Spec, next) {
 		return func() {}
 	}
 	return t.take(ctx)
 }
 
-// take waits for a turn, or until ctx ends.
+// take waits for a turn, or until ctx ends. Calling done more than once is safe.
 func (t turns) take(ctx context.Context) (done func()) {
 	select {
 	case t <- struct{}{}:

@@ -40,12 +40,8 @@ func (w *workload) reconcile(ctx context.Context, g *nsHandle, cause string) err
 	spec, partialErr := limits.constrain(spec) // partialErr is nil if the whole policy remains
 
 	// Write the rules: first those for masqueraded clients on the node, then the workload's own.
-	if spec.Mode != policy.Learn && !f.quarantined { // neither way out of an emergency waits
-		endTurn := w.dp.rewrites.awaitRewrite(ctx, w.Active(), spec)
-		defer endTurn()
-	}
 	g.backends.Serve(f.ingress(spec))
-	if err := w.apply(ctx, g, spec, cause); err != nil {
+	if err := w.apply(ctx, g, spec, f.quarantined, cause); err != nil {
 		return err
 	}
 
