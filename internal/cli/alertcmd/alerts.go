@@ -176,16 +176,40 @@ func (a *app) fetchAlerts(ctx context.Context, kind string, limit int) ([]alert.
 
 func alertID(al alert.Alert) string { return al.ID }
 
-func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) error {
+// followAlerts prints the newest f.limit alerts that pass the filter, and then each new one. The daemon filters only by
+// kind, so the past alerts come from a list. Those that begin the stream cover the time between the two requests.
+func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) (err error) {
+	var past []alert.Alert
+	if f.limit > 0 {
+		if past, err = a.listAlerts(cmd, f); err != nil {
+			return err
+		}
+	}
+	for _, al := range past {
+		if err := a.printAlertLine(al); err != nil {
+			return err
+		}
+	}
 	return a.Client().FollowAlerts(cmd.Context(), f.kind, f.limit, func(raw json.RawMessage) error {
 		al, err := readAlert(raw)
 		if err != nil || !f.matches(&al) {
 			return err
 		}
-		return a.PrintNext(al, func() string {
-			severity := a.Colorize(string(al.Severity))
-			return fmt.Sprintf("%s  %s  %s  %s  %s", cli.Date(al.Time), al.ID, severity, al.Kind, quote.Text(al.Reason))
-		})
+		if slices.ContainsFunc(past, func(printed alert.Alert) bool { return sameNotification(&printed, &al) }) {
+			return nil
+		}
+		return a.printAlertLine(al)
+	})
+}
+
+func sameNotification(a, b *alert.Alert) bool {
+	return a.ID == b.ID && a.Kind == b.Kind && a.Time.Equal(b.Time) && a.Reason == b.Reason
+}
+
+func (a *app) printAlertLine(al alert.Alert) error {
+	return a.PrintNext(al, func() string {
+		severity := a.Colorize(string(al.Severity))
+		return fmt.Sprintf("%s  %s  %s  %s  %s", cli.Date(al.Time), al.ID, severity, al.Kind, quote.Text(al.Reason))
 	})
 }
 
