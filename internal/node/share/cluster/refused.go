@@ -20,11 +20,11 @@ type refusals struct {
 
 	mu      sync.Mutex
 	records map[gossip.ID]refusedRecord
-	alerted map[gossip.ID]gossip.Timestamp // the writes that have already raised an alert
+	listed  map[gossip.ID]gossip.Timestamp // the writes that the status already lists
 }
 
 func newRefusals(r reporter) *refusals {
-	return &refusals{reporter: r, records: map[gossip.ID]refusedRecord{}, alerted: map[gossip.ID]gossip.Timestamp{}}
+	return &refusals{reporter: r, records: map[gossip.ID]refusedRecord{}, listed: map[gossip.ID]gossip.Timestamp{}}
 }
 
 // note records why a record cannot be applied here, or clears that if err is nil.
@@ -47,34 +47,39 @@ type refusedRecord struct {
 
 // report lists rejected records in the status and raises one alert for each.
 func (rs *refusals) report() {
-	rs.mu.Lock()
-	var errs []error
-	var fresh []refusedRecord
-	for _, id := range slices.SortedFunc(maps.Keys(rs.records), desired.CompareIDs) {
-		r := rs.records[id]
-		errs = append(errs, fmt.Errorf("cluster: %s of node %s: %w", id.Class, r.node, r.err))
-		if rs.alerted[id] != r.time {
-			rs.alerted[id] = r.time
-			fresh = append(fresh, r)
-		}
-	}
-	for id := range rs.alerted {
-		if _, refused := rs.records[id]; !refused {
-			delete(rs.alerted, id)
-		}
-	}
-	rs.health.SetErrors(refusalsKey, errs) // under the lock, so that the latest list wins
-	rs.mu.Unlock()
-	for _, r := range fresh {
+	for _, r := range rs.updateStatus() {
 		rs.alerts.Send(rs.alertFor(r))
 	}
 }
 
-// reason returns why a write was rejected, or nil.
+// updateStatus lists the rejected records in the status, and returns those that are new there.
+func (rs *refusals) updateStatus() (fresh []refusedRecord) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	var errs []error
+	for _, id := range slices.SortedFunc(maps.Keys(rs.records), desired.CompareIDs) {
+		r := rs.records[id]
+		errs = append(errs, fmt.Errorf("cluster: %s of node %s: %w", id.Class, r.node, r.err))
+		if rs.listed[id] != r.time {
+			rs.listed[id] = r.time
+			fresh = append(fresh, r)
+		}
+	}
+	for id := range rs.listed {
+		if _, refused := rs.records[id]; !refused {
+			delete(rs.listed, id)
+		}
+	}
+	rs.health.SetErrors(refusalsKey, errs) // under the lock, so that the latest list wins
+	return fresh
+}
+
+// reason returns why a write was rejected. It returns nil until the status lists the write, because the writer may look
+// there as soon as it knows.
 func (rs *refusals) reason(id gossip.ID, written gossip.Timestamp) error {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
-	if r := rs.records[id]; r.time == written {
+	if r := rs.records[id]; r.time == written && rs.listed[id] == written {
 		return r.err
 	}
 	return nil
