@@ -140,3 +140,19 @@ func TestSidesOfConcurrentWorkloads(t *testing.T) {
 	}
 	workloads.Wait()
 }
+
+// TestOneReconcileServesEarlierRequests: a request between the wake-up and the start of a reconcile needs no second one.
+func TestOneReconcileServesEarlierRequests(t *testing.T) {
+	w := &workload{dp: testManager(t), id: "cart-0", reconciles: make(chan struct{}, 1)}
+	w.schedule("first")
+	<-w.reconciles
+	w.requestSync("second")
+	r := w.takeRequests()
+	if len(r.waiters) != 1 || len(w.reconciles) != 0 {
+		t.Errorf("%d waiters are served and %d more reconciles are due, want 1 and 0", len(r.waiters), len(w.reconciles))
+	}
+	w.schedule("third")
+	if len(w.reconciles) != 1 {
+		t.Error("a request during a reconcile causes no further one")
+	}
+}

@@ -99,6 +99,10 @@ type requests struct {
 
 // takeRequests begins a reconcile.
 func (w *workload) takeRequests() requests {
+	select {
+	case <-w.reconciles: // a request that arrived since the goroutine was woken; this reconcile serves it too
+	default:
+	}
 	w.mu.Lock()
 	r := requests{cause: w.cause, waiters: w.waiters, since: w.behind, began: time.Now(), before: w.state}
 	w.applying = w.behind
