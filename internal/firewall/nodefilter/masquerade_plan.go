@@ -82,7 +82,7 @@ func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
 	var merged ruleset.Phases
 	addrs := map[string]bool{} // the workload addresses that the merged phases affect
 	flush := func() {
-		out = append(out, merged.More, merged.Rules, merged.Less)
+		out = append(out, joinElements(merged.More), merged.Rules, joinElements(merged.Less))
 		merged = ruleset.Phases{}
 		clear(addrs)
 	}
@@ -111,4 +111,24 @@ func transactionsOf(plans []*masqueradePlan) (out [][]nft.Change) {
 	}
 	flush()
 	return slices.DeleteFunc(out, func(changes []nft.Change) bool { return len(changes) == 0 })
+}
+
+// joinElements joins the changes of a phase that add elements to the same hash set, or delete them, because the kernel
+// looks up the set again for each message. Changes of interval sets depend on their order and stay separate. It reuses the
+// memory of changes.
+func joinElements(changes []nft.Change) []nft.Change {
+	out := changes[:0]
+	for _, c := range changes {
+		i := -1
+		if len(c.Elements) > 0 && !c.Set.Interval {
+			i = slices.IndexFunc(out, func(o nft.Change) bool { return o.Op == c.Op && o.Set == c.Set })
+		}
+		if i >= 0 {
+			out[i].Elements = append(out[i].Elements, c.Elements...)
+		} else {
+			c.Elements = slices.Clip(c.Elements)
+			out = append(out, c)
+		}
+	}
+	return out
 }
