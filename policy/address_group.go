@@ -76,7 +76,18 @@ func parseCIDRs(cidrs []string) []netip.Prefix {
 	for i, text := range cidrs {
 		out[i], _ = parseCIDR(text)
 	}
-	return identity.Union(out)
+	return asUnion(out)
+}
+
+// asUnion is like [identity.Union], but returns the list itself if it is sorted and disjoint already, as most feeds are.
+func asUnion(list []netip.Prefix) []netip.Prefix {
+	for i := 1; i < len(list); i++ {
+		previous, addr := list[i-1], list[i].Addr()
+		if !previous.Addr().Less(addr) || previous.Contains(addr) {
+			return identity.Union(list)
+		}
+	}
+	return list
 }
 
 // resolveGroups gives each addressGroup peer the members of the active group of that name. Sets share

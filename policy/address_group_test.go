@@ -2,6 +2,8 @@ package policy
 
 import (
 	"net/netip"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -34,6 +36,26 @@ spec: {namespaceSelector: {}, isolate: false, egress: [{action: Deny, to: [{addr
 		c := Connection{Client: client, Server: identity.Peer{Addr: netip.MustParseAddr(server)}, Protocol: identity.TCP, Port: 443}
 		if got := set.Evaluate(identity.NewIndex("node").View(), c).Verdict; got != want {
 			t.Errorf("%s: %s, want %s", server, got, want)
+		}
+	}
+}
+
+func TestAsUnion(t *testing.T) {
+	for _, text := range []string{
+		"192.0.2.0/25 192.0.2.128/25 2001:db8::/32",
+		"192.0.2.0/24 192.0.2.128/25",
+		"192.0.2.0/25 192.0.2.0/24",
+		"192.0.2.0/24 192.0.2.0/24",
+		"198.51.100.0/24 192.0.2.0/24",
+		"2001:db8::/32 192.0.2.0/24",
+	} {
+		var list []netip.Prefix
+		for _, cidr := range strings.Fields(text) {
+			list = append(list, netip.MustParsePrefix(cidr))
+		}
+		want := identity.Union(list)
+		if got := asUnion(list); !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", text, got, want)
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/cidr"
 )
 
 // checker collects the errors of a [Policy], each with its field path.
@@ -204,7 +205,7 @@ func (c *checker) block(path string, b *networkingv1.IPBlock) {
 
 // parseCIDR parses a CIDR block. It accepts and clears host bits, as older API servers did.
 func parseCIDR(text string) (netip.Prefix, error) {
-	p, err := netip.ParsePrefix(text)
+	p, err := cidr.Parse(text)
 	switch {
 	case err != nil:
 		return p, explainCIDR(text, err)

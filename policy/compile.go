@@ -84,7 +84,7 @@ func compile(p Policy) (*compiled, error) {
 		}
 		return nil, errors.Join(errs...)
 	}
-	return compileChecked(&p, identity.Union(result.members)), nil
+	return compileChecked(&p, asUnion(result.members)), nil
 }
 
 // compileChecked compiles a policy for which check found no error. members is the union of its CIDRs.

@@ -96,20 +96,31 @@ func shortenRuns(text string) (short []byte, runs []cidrRun) {
 // cidrItem parses a line such as "  - 192.0.2.0/24". The CIDR may be quoted, and an ASCII comment may follow.
 func cidrItem(line string) (cidr string, indent int, ok bool) {
 	unindented := strings.TrimLeft(line, " ")
-	item, ok := strings.CutPrefix(strings.TrimRight(unindented, " \r\n"), "- ")
+	item, ok := strings.CutPrefix(withoutLineEnd(unindented), "- ")
 	if !ok {
 		return "", 0, false
 	}
-	cidr, comment, hasComment := strings.Cut(item, " #")
-	if hasComment && strings.ContainsFunc(comment, func(r rune) bool { return r < ' ' || r > '~' }) {
+	cidr, rest, hasRest := strings.Cut(item, " ")
+	if hasRest && !isBlankOrComment(rest) {
 		return "", 0, false
 	}
-	cidr = withoutQuotes(strings.TrimRight(cidr, " "))
+	cidr = withoutQuotes(cidr)
 	if !strings.Contains(cidr, "/") {
 		return "", 0, false
 	}
 	_, err := parseCIDR(cidr)
 	return cidr, len(line) - len(unindented), err == nil
+}
+
+func withoutLineEnd(line string) string {
+	return strings.TrimSuffix(strings.TrimSuffix(line, "\n"), "\r")
+}
+
+// isBlankOrComment reports whether the rest of a line has only spaces and an optional ASCII comment.
+func isBlankOrComment(rest string) bool {
+	rest = strings.TrimLeft(rest, " ")
+	notPrintable := func(r rune) bool { return r < ' ' || r > '~' }
+	return rest == "" || rest[0] == '#' && !strings.ContainsFunc(rest, notPrintable)
 }
 
 func withoutQuotes(s string) string {
