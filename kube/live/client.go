@@ -81,34 +81,47 @@ type events struct {
 	dec  *json.Decoder // reads from r; nil until the response is known to be JSON
 }
 
-// next reads one event and returns its object as JSON.
-func (e *events) next() (watch.EventType, []byte, error) {
+// jsonEvent is a watch event whose object is decoded as T.
+type jsonEvent[T any] struct {
+	Type   watch.EventType `json:"type"`
+	Object T               `json:"object"`
+}
+
+// next reads one event, and returns a function that decodes its object.
+func (e *events) next() (_ watch.EventType, decode func(into any) error, _ error) {
 	if e.dec == nil {
 		if isProtobuf(e.r) {
-			return protobufEvent(e.f.kind, e.r)
+			kind, data, err := protobufEvent(e.f.kind, e.r)
+			return kind, decoderOf(data), err
 		}
 		e.dec = json.NewDecoder(e.r)
 	}
-	var event struct {
-		Type   watch.EventType `json:"type"`
-		Object json.RawMessage `json:"object"`
+	if e.f.kind.HoldsPolicies() { // a policy may have a megabyte, so it is split into its fields in the same pass
+		var event jsonEvent[objectFields]
+		err := e.dec.Decode(&event)
+		return event.Type, event.Object.decode, err
 	}
+	var event jsonEvent[json.RawMessage]
 	err := e.dec.Decode(&event)
-	return event.Type, event.Object, err
+	return event.Type, decoderOf(event.Object), err
+}
+
+func decoderOf(data []byte) func(into any) error {
+	return func(into any) error { return json.Unmarshal(data, into) }
 }
 
 // Decode implements watch.Decoder.
 func (e *events) Decode() (watch.EventType, runtime.Object, error) {
-	kind, data, err := e.next()
+	kind, decode, err := e.next()
 	if err != nil {
 		return "", nil, err
 	}
 	e.f.noteContact()
 	if kind == watch.Error {
 		status := &metav1.Status{}
-		return kind, status, json.Unmarshal(data, status)
+		return kind, status, decode(status)
 	}
-	i, err := read(e.f.kind, e.f.order, func(into any) error { return json.Unmarshal(data, into) })
+	i, err := read(e.f.kind, e.f.order, decode)
 	if err != nil {
 		return "", nil, err
 	}

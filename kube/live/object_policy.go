@@ -14,9 +14,21 @@ var serverManagedFields = []string{"creationTimestamp", "generation", "managedFi
 // lastApplied is the annotation in which kubectl keeps a copy of the whole object.
 const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
 
+// objectFields are the undecoded fields of a JSON object.
+type objectFields map[string]json.RawMessage
+
+// decode is like [json.Unmarshal] for the whole object.
+func (f objectFields) decode(into any) error {
+	if fields, ok := into.(*objectFields); ok {
+		*fields = f
+		return nil
+	}
+	return json.Unmarshal(marshal(f), into)
+}
+
 // readPolicy converts a policy to text, including its unknown fields.
 func readPolicy(kind Kind, decode func(into any) error) (*item, error) {
-	var all, metadata map[string]json.RawMessage
+	var all, metadata objectFields
 	if err := decode(&all); err != nil {
 		return nil, err
 	}

@@ -4,11 +4,12 @@ import (
 	"bytes"
 	"encoding/json"
 	"maps"
-	"net/netip"
 	"slices"
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/cidr"
 )
 
 // policyDocument is a policy that can be written as YAML and as JSON.
@@ -41,7 +42,18 @@ func (d policyDocument) text() (string, error) {
 		return string(text), err
 	}
 	head, err := yaml.JSONToYAML(marshal(withoutSpec(d.fields)))
-	return string(head) + "spec:\n  cidrs:\n  - " + strings.ReplaceAll(d.cidrs, cidrSeparator, "\n  - ") + "\n", err
+	const specBegin, itemBegin = "spec:\n  cidrs:", "\n  - "
+	items := strings.Count(d.cidrs, ",") + 1
+	var text strings.Builder
+	text.Grow(len(head) + len(specBegin) + len(itemBegin) + len(d.cidrs) + items*(len(itemBegin)-len(cidrSeparator)))
+	text.Write(head)
+	text.WriteString(specBegin)
+	for item := range strings.SplitSeq(d.cidrs, cidrSeparator) {
+		text.WriteString(itemBegin)
+		text.WriteString(item)
+	}
+	text.WriteString("\n")
+	return text.String(), err
 }
 
 // data returns the policy as JSON.
@@ -72,8 +84,8 @@ func onlyCIDRs(spec json.RawMessage) string {
 	if !begins || !ends {
 		return ""
 	}
-	for cidr := range strings.SplitSeq(list, cidrSeparator) {
-		if _, err := netip.ParsePrefix(cidr); err != nil {
+	for item := range strings.SplitSeq(list, cidrSeparator) {
+		if _, err := cidr.Parse(item); err != nil {
 			return ""
 		}
 	}
