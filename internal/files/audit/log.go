@@ -113,7 +113,10 @@ func (l *Log) Add(line []byte) {
 
 // write appends the waiting lines and a new one. If that fails, it writes nothing, and all of them wait.
 func (l *Log) write(line []byte) (err error) {
-	l.waiting = slices.Concat(l.waiting, line)
+	if len(l.waiting) > 0 {
+		line = slices.Concat(l.waiting, line)
+	}
+	l.waiting = line
 	for len(l.waiting) > maxWaiting {
 		l.waiting = l.waiting[bytes.IndexByte(l.waiting, '\n')+1:]
 	}

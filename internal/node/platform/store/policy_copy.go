@@ -53,8 +53,8 @@ func (s *Store) rulesWithoutPolicies() (c rulesCopy, err error) {
 	return c, err
 }
 
-// encodeRules returns the result of rules as JSON. The policies may have megabytes, so their records are not decoded.
-func (s *Store) encodeRules() ([]byte, error) {
+// appendRules appends the result of rules as JSON. The policies may have megabytes, so their records are not decoded.
+func (s *Store) appendRules(text []byte) ([]byte, error) {
 	c, err := s.rulesWithoutPolicies()
 	if err != nil {
 		return nil, err
@@ -63,7 +63,7 @@ func (s *Store) encodeRules() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	text := append(bytes.TrimSuffix(head, []byte("}")), `,"policies":{`...)
+	text = fmt.Appendf(text, `%s,"policies":{`, bytes.TrimSuffix(head, []byte("}")))
 	err = s.db.View(func(tx *bbolt.Tx) error {
 		separator := ""
 		return scan(tx.Bucket(bucketPolicies), func(key, record []byte) error {
@@ -82,10 +82,11 @@ func (s *Store) writeCopy() error {
 	s.copying.Lock()
 	defer s.copying.Unlock()
 	file := filepath.Join(filepath.Dir(s.db.Path()), CopyFile)
-	text, err := s.encodeRules()
+	const checksumLine = 2*sha256.Size + len("\n")
+	text, err := s.appendRules(make([]byte, checksumLine))
 	if err == nil {
-		checksum := fmt.Appendf(nil, "%x\n", sha256.Sum256(text))
-		err = atomicfile.Write(file, append(checksum, text...), 0o600)
+		copy(text, fmt.Sprintf("%x\n", sha256.Sum256(text[checksumLine:])))
+		err = atomicfile.Write(file, text, 0o600)
 	}
 	if err != nil { // remove the outdated copy
 		return errors.Join(fmt.Errorf("copy of policies and modes: %w", err), os.Remove(file))
