@@ -116,7 +116,6 @@ const (
 
 // triage classifies an event. If the container engine may have caused it, triage also starts a query of the engine.
 func (d *Detector) triage(at Attachment, e firewall.Event, now time.Time) eventClass {
-	linkOrAddress := e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress
 	byEngine := at.mayBeEngine(e)
 	if byEngine {
 		d.owner.QueryEngine() // even if an earlier change by the engine explains this one
@@ -128,7 +127,7 @@ func (d *Detector) triage(at Attachment, e firewall.Event, now time.Time) eventC
 		return eventExplained
 	case byEngine || at.mayPrecedeAdd(e):
 		return eventAwaitsAdd
-	case at.Outdated && linkOrAddress && now.Sub(e.Time) < UnannouncedWait:
+	case at.Outdated && configuresLink(e) && now.Sub(e.Time) < UnannouncedWait:
 		return eventAwaitsInterfaces
 	}
 	return eventForeign
@@ -153,8 +152,12 @@ type unannounced struct {
 
 // mayPrecedeAdd reports whether an event configures an interface that the host has just created.
 func (at Attachment) mayPrecedeAdd(e firewall.Event) bool {
-	configuresLink := e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress || e.Kind == firewall.EventRoute
-	return configuresLink && at.justCreatedByHost(e.Index)
+	return configuresLink(e) && at.justCreatedByHost(e.Index)
+}
+
+// configuresLink reports whether a runtime causes such events when it sets up an interface.
+func configuresLink(e firewall.Event) bool {
+	return e.Kind == firewall.EventLink || e.Kind == firewall.EventAddress || e.Kind == firewall.EventRoute
 }
 
 // awaitAnnouncement defers an event that may precede an ADD or DEL.
