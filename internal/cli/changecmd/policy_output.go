@@ -54,6 +54,9 @@ func (a *app) writePolicies(dir, text string) error {
 			return err
 		}
 	}
+	if err := a.FinishFolder(dir); err != nil {
+		return err
+	}
 	for l := range strings.Lines(summary) { // the summary lists closed directions and services without a policy
 		fmt.Fprint(a.Out, strings.TrimPrefix(l, "# "))
 	}

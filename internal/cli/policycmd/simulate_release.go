@@ -97,7 +97,10 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 		out.wrote = true
 		out.Next = a.applyCommand(o.out)
 	}
-	return out, err
+	if err != nil {
+		return out, err
+	}
+	return out, a.FinishFolder(o.out)
 }
 
 // applyCommand returns the command that applies a directory, or "" if none can be suggested. That is the

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -67,7 +68,7 @@ func Command(env *cli.Env) *cobra.Command {
 				return err
 			}
 			report, err := Run(cmd.Context(), env, o)
-			if err != nil {
+			if err := cmp.Or(err, env.FinishFolder(o.Out)); err != nil {
 				return err
 			}
 			return cli.ExitIf(!report.Done, cli.ExitNotYet)

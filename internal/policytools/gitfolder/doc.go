@@ -1,0 +1,10 @@
+// Package gitfolder keeps a folder of policy files safe to commit and to revert.
+//
+// A GitOps controller owns every object in the folder: it overwrites the object from its file, and deletes it when the
+// file goes. Bulkhead therefore writes only objects that belong to the folder, and never a Namespace.
+package gitfolder
+
+// Finish completes a command that writes to dir, which need not exist. It returns notes for the user.
+func Finish(dir string) (notes []string, err error) {
+	return guardNamespaces(dir)
+}
