@@ -1,0 +1,141 @@
+package command
+
+import (
+	"fmt"
+	"strconv"
+	"time"
+)
+
+// Kind is the path of a command in the command tree.
+type Kind string
+
+// Kinds lists all kinds. A test requires an example of each, and runs it.
+var Kinds []Kind
+
+func kind(path Kind) Kind {
+	Kinds = append(Kinds, path)
+	return path
+}
+
+var (
+	kindAllow       = kind("allow")
+	kindDeny        = kind("deny")
+	kindUndo        = kind("undo")
+	kindMode        = kind("mode")
+	kindProtect     = kind("protect")
+	kindExplain     = kind("explain")
+	kindAdopt       = kind("adopt")
+	kindDoctor      = kind("doctor")
+	kindReview      = kind("review")
+	kindAccept      = kind("review accept")
+	kindRefuse      = kind("review refuse")
+	kindShowAlert   = kind("alerts show")
+	kindAckAlert    = kind("alerts ack")
+	kindFlows       = kind("flows")
+	kindForgetFlows = kind("flows forget")
+	kindApply       = kind("policy apply")
+	kindDelete      = kind("policy delete")
+	kindGenerate    = kind("policy generate")
+	kindShadow      = kind("policy shadow")
+	kindForgetNode  = kind("cluster forget")
+)
+
+// Call names connections from a client to a server. An end is a service, a DNS name, an address or "world".
+type Call struct {
+	Client, Server string
+	Protocol       string // TCP if empty
+	Port           uint16
+	EndPort        uint16 // the last port of a range, or 0
+}
+
+func (c Call) args() []string {
+	port := strconv.Itoa(int(c.Port))
+	if c.EndPort > c.Port {
+		port += fmt.Sprintf("-%d", c.EndPort)
+	}
+	if c.Protocol != "" {
+		port = c.Protocol + "/" + port
+	}
+	return []string{c.Client, c.Server, port}
+}
+
+// Allow allows a call at both ends.
+func Allow(c Call) Command { return of(kindAllow, c.args()...) }
+
+// Deny removes the permission for a call, and refuses it in the review.
+func Deny(c Call) Command { return of(kindDeny, c.args()...) }
+
+// AllowAlert allows the named subjects of an alert, or all of them.
+func AllowAlert(id string, subjects ...string) Command {
+	return of(kindAllow, append([]string{id}, subjects...)...)
+}
+
+// DenyAlert denies the named subjects of an alert, or all of them.
+func DenyAlert(id string, subjects ...string) Command {
+	return of(kindDeny, append([]string{id}, subjects...)...)
+}
+
+// Undo reverts one change.
+func Undo(change uint64) Command { return of(kindUndo, strconv.FormatUint(change, 10)) }
+
+// Mode sets the mode of a service.
+func Mode(service, mode string) Command { return of(kindMode, service, mode) }
+
+// NamespaceMode sets the mode of a namespace.
+func NamespaceMode(namespace, mode string) Command { return of(kindMode, mode).In(namespace) }
+
+// Protect takes the next step for services. For a namespace, use [Command.In].
+func Protect(services ...string) Command { return of(kindProtect, services...) }
+
+// Trial starts a trial of services.
+func Trial(d time.Duration, services ...string) Command {
+	return Protect(services...).Option("--trial", duration(d))
+}
+
+// Explain shows the verdict for a call.
+func Explain(c Call) Command { return of(kindExplain, c.args()...) }
+
+// Adopt attaches a workload that runs without rules.
+func Adopt(workload string) Command { return of(kindAdopt, workload) }
+
+// Doctor checks a node.
+func Doctor(node string) Command { return of(kindDoctor).Option("--node", node) }
+
+// Review lists the calls of a service that need a decision.
+func Review(service string) Command { return of(kindReview).Option("--service", service) }
+
+// Accept records that a call belongs into the next proposal. It changes no policy.
+func Accept(c Call) Command { return of(kindAccept, c.args()...) }
+
+// AcceptClient is [Accept] for all calls of a client that need a decision.
+func AcceptClient(client string) Command { return of(kindAccept, client) }
+
+// Refuse records that a call does not belong into a proposal. It changes no policy.
+func Refuse(c Call) Command { return of(kindRefuse, c.args()...) }
+
+// ShowAlert shows an alert.
+func ShowAlert(id string) Command { return of(kindShowAlert, id) }
+
+// AckAlert acknowledges an alert.
+func AckAlert(id string) Command { return of(kindAckAlert, id) }
+
+// Flows lists the connections of a service.
+func Flows(service string) Command { return of(kindFlows).Option("--service", service) }
+
+// ForgetFlows deletes the recorded traffic of services. For a namespace, use [Command.In].
+func ForgetFlows(services ...string) Command { return of(kindForgetFlows, services...) }
+
+// Apply applies the policies in a file or folder.
+func Apply(path string) Command { return of(kindApply).Option("-f", path) }
+
+// Delete deletes policies.
+func Delete(policies ...string) Command { return of(kindDelete, policies...) }
+
+// Generate prints the proposed policy of a service.
+func Generate(service string) Command { return of(kindGenerate).Option("--service", service) }
+
+// Shadow lists the calls that the shadow of a policy would deny.
+func Shadow(policy string) Command { return of(kindShadow, policy) }
+
+// ForgetNode removes a node from the cluster.
+func ForgetNode(node string) Command { return of(kindForgetNode, node) }
