@@ -21,7 +21,7 @@ type group struct {
 	layers []layerRule
 }
 
-// layerRule lists the layers that a layer may import, besides the shared ones.
+// layerRule lists the layers and single packages that a layer may import, besides the shared ones.
 type layerRule struct {
 	name string
 	uses []string
@@ -37,11 +37,11 @@ func with(base []string, more ...string) []string { return slices.Concat(base, m
 var groups = []group{
 	{"The model", []layerRule{
 		{"identity", nil},
-		{"policy", []string{"identity", "internal/servicename"}},
+		{"policy", []string{"identity", "internal/model/permit", "internal/model/portset", "internal/servicename"}},
 		{"flow", []string{"identity", "policy", "api", "internal/proposal", "internal/servicename"}},
 		{"alert", with(model, "internal/aligned")},
 		{"api", nil},
-		{"internal/model", with(model, "api", "kube", "internal/servicename", "internal/servicegraph")},
+		{"internal/model", with(model, "api", "kube", "internal/proposal", "internal/reasons", "internal/servicename", "internal/servicegraph")},
 		{"internal/proposal", []string{"identity", "policy", "api"}},
 		{"internal/servicegraph", with(model, "alert")},
 		{"internal/servicename", []string{"identity"}},
@@ -184,7 +184,7 @@ func TestImportDirection(t *testing.T) {
 		}
 		allowed := slices.Concat(rule.uses, shared, []string{from, ""})
 		for _, imp := range p.Imports {
-			if ruled && !slices.Contains(allowed, layer(imp)) {
+			if ruled && !slices.Contains(allowed, layer(imp)) && !slices.Contains(allowed, strings.TrimPrefix(imp, module+"/")) {
 				t.Errorf("%s imports %s; %s may import only %v", p.ImportPath, imp, from, rule.uses)
 			}
 			for mod, owners := range only {

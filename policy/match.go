@@ -40,6 +40,7 @@ type query struct {
 	names    []string // DNS names of the other end
 	service  bool     // the other end is a backend of the called Service
 
+	unplaced     bool // the other end is a workload that will get an address when it starts; see [End.Rulings]
 	emptyService *identity.KubeService // set if the other end is a stand-in for the pods of this Service
 }
 
@@ -131,6 +132,9 @@ func (p *peer) match(q *query) matchKind {
 	case PeerPods:
 		return p.matchPod(q)
 	case PeerIPBlock, PeerAddressGroup:
+		if q.unplaced {
+			return matchIf(coversPods(q.view, p.prefixes), byAddress)
+		}
 		return p.matchBlock(q.other.Addr)
 	case PeerNetwork:
 		return matchNetwork(q, p.network)
@@ -190,6 +194,10 @@ func (p *peer) matchService(q *query) matchKind {
 	}
 	if s := q.emptyService; s != nil {
 		return matchIf(s.Namespace == p.service.Namespace && s.Name == p.service.Name && len(s.Selector) > 0, byName)
+	}
+	if q.unplaced {
+		s := q.view.KubeService(identity.Service{Namespace: p.service.Namespace, Name: p.service.Name})
+		return matchIf(s != nil && s.Selects(w), byName)
 	}
 	return matchIf(q.view.IsBehind(p.service.Namespace, p.service.Name, w), byName)
 }

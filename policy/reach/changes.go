@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -19,7 +20,7 @@ type link struct {
 	client, server string
 	pairs          int                                // the number of workload pairs that the link represents
 	from, to       [2]netip.Addr                      // by family
-	allows         func(set, family int) region       // the protocols and ports that oldSet or newSet allows
+	allows         func(set, family int) portset.Set  // the protocols and ports that oldSet or newSet allows
 	example        func(family int) policy.Connection // without protocol and port
 }
 
@@ -28,15 +29,15 @@ func (l link) hasFamily(f int) bool { return l.from[f].IsValid() && l.to[f].IsVa
 // compare records the differences between the traffic that the two sets allow, for each address family that both ends
 // have.
 func (d *differ) compare(l link) {
-	var opened, closed [2]region
+	var opened, closed [2]portset.Set
 	for f := range families {
 		if !l.hasFamily(f) {
 			continue
 		}
 		before := l.allows(oldSet, f)
 		after := l.allows(newSet, f)
-		opened[f] = after.without(before)
-		closed[f] = before.without(after)
+		opened[f] = after.Without(before)
+		closed[f] = before.Without(after)
 	}
 	d.record(l, closed, false)
 	d.record(l, opened, true)
@@ -44,14 +45,14 @@ func (d *differ) compare(l link) {
 
 // record adds the traffic that is newly allowed or newly denied: as one change if it is the same in both families, and
 // otherwise as one for each.
-func (d *differ) record(l link, byFamily [2]region, allowed bool) {
+func (d *differ) record(l link, byFamily [2]portset.Set, allowed bool) {
 	if len(byFamily[0])+len(byFamily[1]) == 0 {
 		return
 	}
 	key := rowKey{client: l.client, server: l.server, allowed: allowed}
 	dualStack := l.hasFamily(0) && l.hasFamily(1)
 	if dualStack && sameInBothFamilies(byFamily) {
-		key.traffic = union(slices.Concat(byFamily[0], byFamily[1])).String()
+		key.traffic = portset.Union(slices.Concat(byFamily[0], byFamily[1])).String()
 		d.add(key, l, byFamily[0], 0)
 		return
 	}
@@ -68,12 +69,12 @@ func (d *differ) record(l link, byFamily [2]region, allowed bool) {
 }
 
 // sameInBothFamilies reports whether both families have the same region, apart from ICMP.
-func sameInBothFamilies(r [2]region) bool {
-	return r[0].without(icmp4).equal(r[1].without(icmp6)) && len(r[0].and(icmp4)) == len(r[1].and(icmp6))
+func sameInBothFamilies(r [2]portset.Set) bool {
+	return r[0].Without(portset.ICMP4).Equal(r[1].Without(portset.ICMP6)) && len(r[0].And(portset.ICMP4)) == len(r[1].And(portset.ICMP6))
 }
 
 // add counts a link's pairs under a change. A new change takes its example from the region r of family f.
-func (d *differ) add(key rowKey, l link, r region, f int) {
+func (d *differ) add(key rowKey, l link, r portset.Set, f int) {
 	if row := d.rows[key]; row != nil {
 		row.Pairs += l.pairs
 		return
@@ -83,7 +84,7 @@ func (d *differ) add(key rowKey, l link, r region, f int) {
 		return
 	}
 	q := l.example(f)
-	q.Protocol, q.Port = r.sample()
+	q.Protocol, q.Port = r.Sample()
 	c := &Change{
 		Client:  key.client,
 		Server:  key.server,
@@ -146,27 +147,27 @@ func (d *differ) names(c *class) {
 	before := namesOf(c.sides[oldSet].Egress)
 	after := namesOf(egress)
 	for name := range before {
-		d.name(c, name, before[name].without(after[name]), false, egress)
+		d.name(c, name, before[name].Without(after[name]), false, egress)
 	}
 	for name := range after {
-		d.name(c, name, after[name].without(before[name]), true, egress)
+		d.name(c, name, after[name].Without(before[name]), true, egress)
 	}
 }
 
-func namesOf(s policy.Side) map[string]region {
-	out := map[string]region{}
+func namesOf(s policy.Side) map[string]portset.Set {
+	out := map[string]portset.Set{}
 	for _, n := range s.Names {
 		e := policy.Entry{Protocol: n.Protocol, Port: n.Port, EndPort: n.EndPort}
 		out[n.Name] = append(out[n.Name], spanOf(e))
 	}
 	for name, spans := range out {
-		out[name] = union(spans)
+		out[name] = portset.Union(spans)
 	}
 	return out
 }
 
 // name records the traffic to a DNS name that is newly allowed or newly denied.
-func (d *differ) name(c *class, name string, r region, allowed bool, side policy.Side) {
+func (d *differ) name(c *class, name string, r portset.Set, allowed bool, side policy.Side) {
 	if len(r) == 0 {
 		return
 	}

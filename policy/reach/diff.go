@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -160,7 +161,7 @@ func (d *differ) betweenWorkloads(c, s *class) {
 		pairs:  pairs,
 		from:   from,
 		to:     to,
-		allows: func(set, f int) region { return between(c, s, set, from[f], to[f]) },
+		allows: func(set, f int) portset.Set { return between(c, s, set, from[f], to[f]) },
 		example: func(f int) policy.Connection {
 			return policy.Connection{Client: podAt(client, from[f]), Server: podAt(server, to[f])}
 		},
@@ -171,11 +172,11 @@ func (d *differ) betweenWorkloads(c, s *class) {
 //
 // Both sides are compiled for the first member of their class. If c and s are the same class, from is that member's own
 // address, for which its ingress has no entries. The ingress is then queried with to, the address of the second member.
-func between(c, s *class, set int, from, to netip.Addr) region {
+func between(c, s *class, set int, from, to netip.Addr) portset.Set {
 	if c == s {
 		from = to
 	}
-	return c.sides[set].egress.at(to).and(s.sides[set].ingress.at(from))
+	return c.sides[set].egress.at(to).And(s.sides[set].ingress.at(from))
 }
 
 func podAt(w *identity.Workload, a netip.Addr) identity.Peer {
@@ -198,7 +199,7 @@ func (d *differ) outwards(c, o *class) {
 		pairs:  len(c.members),
 		from:   from,
 		to:     to,
-		allows: func(set, f int) region { return c.sides[set].egress.at(to[f]) },
+		allows: func(set, f int) portset.Set { return c.sides[set].egress.at(to[f]) },
 		example: func(f int) policy.Connection {
 			return policy.Connection{Client: podAt(w, from[f]), Server: d.view.Peer(to[f])}
 		},
@@ -224,7 +225,7 @@ func (d *differ) inwards(o, c *class) {
 		pairs:  len(c.members),
 		from:   from,
 		to:     to,
-		allows: func(set, f int) region { return c.sides[set].ingress.at(from[f]) },
+		allows: func(set, f int) portset.Set { return c.sides[set].ingress.at(from[f]) },
 		example: func(f int) policy.Connection {
 			return policy.Connection{Client: d.view.Peer(from[f]), Server: podAt(w, to[f])}
 		},

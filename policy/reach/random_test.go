@@ -4,13 +4,13 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
-	"slices"
 	"testing"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -172,7 +172,7 @@ func TestRegionsAgreeWithEvaluate(t *testing.T) {
 						if c == oc {
 							server = c.members[1]
 						}
-						got := between(c, oc, si, perFamily(client.Addrs)[f], perFamily(server.Addrs)[f]).contains(at(p, port))
+						got := between(c, oc, si, perFamily(client.Addrs)[f], perFamily(server.Addrs)[f]).Contains(portset.At(p, port))
 						q := policy.Connection{Client: podAt(w, wa[f]), Server: podAt(o, oa[f]), Protocol: p, Port: port}
 						want := set.Evaluate(view, q)
 						if p == identity.ICMPv6 && f == 0 || p == identity.ICMP && f == 1 {
@@ -198,7 +198,7 @@ func TestRegionsAgreeWithEvaluate(t *testing.T) {
 				if !stands.IsValid() {
 					t.Fatalf("no cell for %s", x)
 				}
-				got := c.sides[si].ingress.at(stands).contains(at(p, port))
+				got := c.sides[si].ingress.at(stands).Contains(portset.At(p, port))
 				want := set.Evaluate(view, policy.Connection{Client: view.Peer(x), Server: podAt(w, w.Addrs[0]), Protocol: p, Port: port})
 				if got != (want.Ingress.Verdict == policy.Allow) {
 					t.Fatalf("%s → %s %s/%d in set %d: class says %t, evaluator %s: %v", x, w.ID, p, port, si, got, want.Verdict, want.Reasons())
@@ -208,52 +208,28 @@ func TestRegionsAgreeWithEvaluate(t *testing.T) {
 	}
 }
 
-// TestRegions compares the set operations on regions with the membership of single points.
-func TestRegions(t *testing.T) {
-	d := dice{rand.New(rand.NewPCG(testseed.Get(t), 1))}
-	random := func() region {
-		var spans []span
-		for range d.IntN(6) {
-			low := point(d.IntN(40))
-			spans = append(spans, span{low, low + point(d.IntN(8))})
-		}
-		return union(spans)
-	}
-	for range 2000 {
-		a, b := random(), random()
-		and, without := a.and(b), a.without(b)
-		for x := point(0); x < 60; x++ {
-			if and.contains(x) != (a.contains(x) && b.contains(x)) || without.contains(x) != (a.contains(x) && !b.contains(x)) {
-				t.Fatalf("a %v b %v at %d: and %v without %v", a, b, x, and, without)
-			}
-		}
-	}
-}
-
 func TestRegionNames(t *testing.T) {
-	tcp := func(low, high uint16) span { return span{at(identity.TCP, low), at(identity.TCP, high)} }
+	tcp := func(low, high uint16) portset.Span {
+		return portset.Span{portset.At(identity.TCP, low), portset.At(identity.TCP, high)}
+	}
 	for _, row := range []struct {
-		r    region
+		r    portset.Set
 		want string
 	}{
 		{nil, "nothing"},
-		{everything, "everything"},
-		{everything.without(icmp6), "everything"},
-		{region{tcp(80, 80)}, "TCP/80"},
-		{region{tcp(80, 80), tcp(8000, 8100)}, "TCP/80, TCP/8000-8100"},
-		{region{tcp(0, 65535)}, "TCP (every port)"},
-		{everything.without(region{tcp(80, 80)}), "everything but TCP/80"},
-		{everything.without(region{tcp(80, 80)}).without(icmp4).without(icmp6), "everything but TCP/80, ICMP, ICMPv6"},
-		{icmp4, "ICMP"},
-		{region{{at(identity.ICMP, 8), at(identity.ICMP, 8)}}, "ICMP/8"},
-		{region{{at(47, 0), at(47, 65535)}}, "protocol 47"},
+		{portset.All, "everything"},
+		{portset.All.Without(portset.ICMP6), "everything"},
+		{portset.Set{tcp(80, 80)}, "TCP/80"},
+		{portset.Set{tcp(80, 80), tcp(8000, 8100)}, "TCP/80, TCP/8000-8100"},
+		{portset.Set{tcp(0, 65535)}, "TCP (every port)"},
+		{portset.All.Without(portset.Set{tcp(80, 80)}), "everything but TCP/80"},
+		{portset.All.Without(portset.Set{tcp(80, 80)}).Without(portset.ICMP4).Without(portset.ICMP6), "everything but TCP/80, ICMP, ICMPv6"},
+		{portset.ICMP4, "ICMP"},
+		{portset.Set{{portset.At(identity.ICMP, 8), portset.At(identity.ICMP, 8)}}, "ICMP/8"},
+		{portset.Set{{portset.At(47, 0), portset.At(47, 65535)}}, "protocol 47"},
 	} {
 		if got := row.r.String(); got != row.want {
 			t.Errorf("%v: got %q, want %q", row.r, got, row.want)
 		}
 	}
-}
-
-func (r region) contains(x point) bool {
-	return slices.ContainsFunc(r, func(s span) bool { return s.low <= x && x <= s.high })
 }

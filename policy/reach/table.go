@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -16,7 +18,7 @@ type table struct {
 
 // lookup finds the entries for an address, with one search for each prefix length.
 type lookup struct {
-	spans map[netip.Prefix][]span
+	spans map[netip.Prefix][]portset.Span
 	bits  [2][]int // the prefix lengths in use, by family
 }
 
@@ -25,7 +27,7 @@ func newTable(s policy.Side) *table {
 }
 
 func newLookup(entries policy.List) lookup {
-	l := lookup{spans: make(map[netip.Prefix][]span, entries.Len())}
+	l := lookup{spans: make(map[netip.Prefix][]portset.Span, entries.Len())}
 	for e := range entries.All() {
 		l.spans[e.Peer] = append(l.spans[e.Peer], spanOf(e))
 		f := family(e.Peer.Addr())
@@ -43,29 +45,29 @@ func family(a netip.Addr) int {
 	return 1
 }
 
-func (l *lookup) at(a netip.Addr) region {
-	var out []span
+func (l *lookup) at(a netip.Addr) portset.Set {
+	var out []portset.Span
 	for _, b := range l.bits[family(a)] {
 		if p, err := a.Prefix(b); err == nil {
 			out = append(out, l.spans[p]...)
 		}
 	}
-	return union(out)
+	return portset.Union(out)
 }
 
 // at returns the region that the side allows for a peer's address.
-func (t *table) at(a netip.Addr) region {
-	out := everything
+func (t *table) at(a netip.Addr) portset.Set {
+	out := portset.All
 	if !t.open {
 		out = t.allow.at(a)
 	}
 	if len(t.deny.spans) > 0 {
-		out = out.without(t.deny.at(a))
+		out = out.Without(t.deny.at(a))
 	}
 	if a.Is4() {
-		return out.without(icmp6)
+		return out.Without(portset.ICMP6)
 	}
-	return out.without(icmp4)
+	return out.Without(portset.ICMP4)
 }
 
 // same reports whether two sides allow and deny the same traffic, ignoring rule names.
@@ -83,4 +85,15 @@ func same(a, b policy.Side) bool {
 		slices.EqualFunc(a.Entries.Slice(), b.Entries.Slice(), sameEntry) &&
 		slices.EqualFunc(a.Denied.Slice(), b.Denied.Slice(), sameEntry) &&
 		slices.EqualFunc(a.Names, b.Names, sameName)
+}
+
+// spanOf returns the span of an entry.
+func spanOf(e policy.Entry) portset.Span {
+	switch {
+	case e.EndProtocol != 0:
+		return portset.Span{Low: portset.At(e.Protocol, 0), High: portset.At(e.EndProtocol, 65535)}
+	case e.Protocol == identity.AnyProtocol:
+		return portset.All[0]
+	}
+	return portset.Span{Low: portset.At(e.Protocol, e.Port), High: portset.At(e.Protocol, e.EndPort)}
 }

@@ -1,0 +1,168 @@
+package effect
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"go4.org/netipx"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/cidr"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// examples are documentation addresses (RFC 5737, RFC 3849), which no cluster uses.
+var examples = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
+
+// outside returns the world, and a party for each block and each pattern of DNS names.
+func (u *Universe) outside(blocks []netip.Prefix, patterns []string) []*Party {
+	blocks = slices.Concat(blocks, identity.Everything)
+	slices.SortFunc(blocks, identity.ComparePrefixes)
+	blocks = slices.Compact(blocks)
+
+	world := &Party{Kind: World, Name: policy.NetworkWorld}
+	out := []*Party{world}
+	parents := make([]*Party, len(blocks))
+	for i, b := range blocks {
+		end := i + 1 // a block precedes those that it contains
+		for end < len(blocks) && b.Overlaps(blocks[end]) {
+			end++
+		}
+
+		a, found := u.freeAddr(identity.Subtract(b, identity.Union(slices.Clone(blocks[i+1:end]))))
+		switch {
+		case !found:
+		case b.Bits() == 0:
+			world.Addrs = append(world.Addrs, a)
+		default:
+			p := &Party{Kind: Block, Name: b.String(), Addrs: []netip.Addr{a}, Parent: cmp.Or(parents[i], world)}
+			if b.IsSingleIP() {
+				p.Name = a.String()
+			}
+			out = append(out, p)
+			for inner := i + 1; inner < end; inner++ {
+				parents[inner] = p
+			}
+		}
+	}
+	return append(out, namesIn(world, patterns)...)
+}
+
+// namesIn returns a party for each pattern of DNS names.
+func namesIn(world *Party, patterns []string) (out []*Party) {
+	// No pattern has this character literally, so the example matches only the patterns that include this one.
+	wildcards := strings.NewReplacer("*", "~", "?", "~")
+	for i := range patterns {
+		patterns[i] = strings.ToLower(strings.TrimSuffix(patterns[i], "."))
+	}
+	for _, pattern := range ordered.Union(patterns) {
+		example := []string{wildcards.Replace(pattern)}
+		out = append(out, &Party{Kind: Name, Name: pattern, Addrs: world.Addrs, Parent: world, names: example})
+	}
+
+	includes := func(a, b *Party) bool {
+		return policy.MatchesName(a.Name, b.names[0]) && !policy.MatchesName(b.Name, a.names[0])
+	}
+	for _, wider := range out {
+		if !strings.Contains(wider.Name, "*") {
+			continue
+		}
+		for _, p := range out {
+			if includes(wider, p) && (p.Parent == world || includes(p.Parent, wider)) {
+				p.Parent = wider
+			}
+		}
+	}
+	return out
+}
+
+// freeAddr returns an address in the blocks that belongs to no pod, node or Service. It prefers one in the world.
+func (u *Universe) freeAddr(blocks []netip.Prefix) (free netip.Addr, found bool) {
+	candidates := slices.DeleteFunc(slices.Clone(examples), func(a netip.Addr) bool {
+		return !slices.ContainsFunc(blocks, func(b netip.Prefix) bool { return b.Contains(a) })
+	})
+	for _, b := range blocks {
+		candidates = append(candidates, b.Addr(), netipx.PrefixLastIP(b))
+	}
+
+	for _, a := range candidates {
+		if u.View.Owner(a) != nil || u.View.NodeAt(a) != "" || u.View.VIPNames[a] != "" {
+			continue
+		}
+		if u.View.InWorld(a) {
+			return a, true
+		}
+		free = cmp.Or(free, a)
+	}
+	return free, free.IsValid()
+}
+
+// maxGroupBlocks limits the members of an AddressGroup that get a party of their own.
+const maxGroupBlocks = 256
+
+// groupBlocks returns the members of two versions of an AddressGroup, either of which may be nil. Of a large group, it
+// returns those around pods, and the first of those that were removed, added and kept. They stand for the others.
+func (u *Universe) groupBlocks(before, after *policy.Policy) (out []netip.Prefix) {
+	versions := [2]*policy.Policy{before, after}
+	if cached, ok := u.groupMembers[versions]; ok {
+		return cached
+	}
+
+	in := map[netip.Prefix][2]bool{}
+	for i, group := range versions {
+		if group == nil {
+			continue
+		}
+		for _, b := range parseBlocks(group.Spec.CIDRs...) {
+			membership := in[b]
+			membership[i] = true
+			in[b] = membership
+		}
+	}
+
+	taken := map[[2]bool]int{}
+	for _, b := range slices.SortedFunc(maps.Keys(in), identity.ComparePrefixes) {
+		taken[in[b]]++
+		if taken[in[b]] <= maxGroupBlocks || len(u.podsIn(b)) > 0 {
+			out = append(out, b)
+		}
+	}
+	u.groupMembers[versions] = out
+	return out
+}
+
+// podsIn returns the running pods whose address is in a block.
+func (u *Universe) podsIn(block netip.Prefix) (out []*Party) {
+	i, _ := slices.BinarySearchFunc(u.byAddr, block.Addr(), func(x placed, a netip.Addr) int { return x.addr.Compare(a) })
+	for ; i < len(u.byAddr) && block.Contains(u.byAddr[i].addr); i++ {
+		out = append(out, u.byAddr[i].party)
+	}
+	return out
+}
+
+// blocksOf returns the blocks that a peer names. The exceptions of an ipBlock follow its CIDR.
+func blocksOf(view *identity.View, p *policy.Policy, peer policy.Peer) (out []netip.Prefix) {
+	if b := peer.IPBlock; b != nil {
+		return append(parseBlocks(b.CIDR), parseBlocks(b.Except...)...)
+	}
+	if s := peer.Service; s != nil {
+		for _, e := range view.Endpoints(cmp.Or(s.Namespace, p.Namespace), s.Name) {
+			out = append(out, identity.Single(e.Addr))
+		}
+		return out
+	}
+	return view.Networks[peer.Network]
+}
+
+func parseBlocks(texts ...string) []netip.Prefix {
+	out := make([]netip.Prefix, len(texts))
+	for i, text := range texts {
+		block, _ := cidr.Parse(text) // the set has validated it
+		out[i] = block.Masked()
+	}
+	return out
+}
