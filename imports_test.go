@@ -43,6 +43,7 @@ var groups = []group{
 		{"api", nil},
 		{"internal/model", with(model, "api", "kube", "internal/proposal", "internal/reasons", "internal/servicename", "internal/servicegraph")},
 		{"internal/proposal", []string{"identity", "policy", "api"}},
+		{"internal/reasons", []string{"identity", "policy", "api"}},
 		{"internal/servicegraph", with(model, "alert")},
 		{"internal/servicename", []string{"identity"}},
 		{"internal/policytools", with(model, "api", "kube", "internal/model", "internal/servicename")},
@@ -91,7 +92,7 @@ var groups = []group{
 }
 
 // shared lists the layers that every package may import.
-var shared = []string{"internal/files", "internal/ordered", "internal/text"}
+var shared = []string{"internal/files", "internal/ordered", "internal/reasons", "internal/text"}
 
 // ruleOf returns the rule of a layer.
 func ruleOf(name string) (layerRule, bool) {

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -58,7 +59,9 @@ type Suggestion struct {
 	Rules     []api.ProposedRule // the reasons for the policy, for each of its services
 	Questions []api.Question     // the decisions about its services, answered or not
 
-	joined []identity.Service // the services after the first
+	joined   []identity.Service // the services after the first
+	inferred int                // the number of rules that are marked as inferred
+	reasons  reasons.Table
 }
 
 // Suggest generates policies that allow the observed edges and little else. The result depends on
@@ -94,6 +97,9 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 		}
 	}
 	all = joinPolicies(all)
+	for _, suggestion := range all {
+		suggestion.reasons.Annotate(suggestion.Policy)
+	}
 	if notes := s.summary(all); len(notes) > 0 {
 		all = append(all, Suggestion{Notes: notes})
 	}
@@ -269,6 +275,8 @@ func (s *suggester) suggest(svc identity.Service) (suggestion *Suggestion, why s
 			suggestion.Rules = append(suggestion.Rules, s.describeClosed(svc, dir))
 		}
 		suggestion.Rules = append(suggestion.Rules, side.proposed...)
+		suggestion.inferred += side.inferred
+		suggestion.reasons.Merge(side.reasons)
 		if dir == policy.Ingress {
 			p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress)
 			p.Spec.Ingress = side.rules

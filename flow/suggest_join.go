@@ -37,6 +37,7 @@ func joinPolicies(list []Suggestion) []Suggestion {
 		first := &out[position[id]]
 		first.Rules = append(first.Rules, suggestion.Rules...)
 		first.Questions = append(first.Questions, suggestion.Questions...)
+		first.reasons.Merge(suggestion.reasons)
 		first.joined = append(first.joined, suggestion.Service)
 	}
 	for id, i := range position {

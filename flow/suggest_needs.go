@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -161,7 +162,7 @@ func unseenReason(e *Edge) reason {
 	case e.Client == apiServer:
 		return inferred("api-server", "the API server is a declared client, or may have called it from the pod's own node.")
 	}
-	return reason{basis: api.BasisAccepted, name: "declared", text: "declared in a manifest and accepted in review."}
+	return reason{basis: api.BasisAccepted, name: reasons.Declared, text: "declared in a manifest and accepted in review."}
 }
 
 // withoutCovered removes from the needs for single services the ports that a need for every pod already allows.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
@@ -81,6 +82,25 @@ func (r reason) sentence() string {
 		return r.text
 	}
 	return strings.ToUpper(r.text[:1]) + r.text[1:]
+}
+
+func (r reason) stored() reasons.Reason { return reasons.Reason{Basis: r.basis, Name: r.name} }
+
+// store records the reasons of a need that its traffic does not explain. Release tracks and groups of nodes need no
+// entry, because their rules are in use as long as the observed peer is. ofPeer is as in [need.describe].
+func (n *need) store(t *reasons.Table, dir policy.Direction, peers []policy.Peer, ofPeer reason) {
+	rule := n.rule(peers, nil)
+	overTCP := ports{identity.TCP, identity.DNSPort}
+	isOverTCP := func(e *Edge) bool { return portOf(e) == overTCP }
+	switch {
+	case n.reason.basis != "":
+		t.Add(dir, rule, n.reason.stored())
+	case ofPeer.basis == api.BasisWider:
+		t.Add(dir, rule, ofPeer.stored())
+	case slices.Contains(n.ports, overTCP) && !slices.ContainsFunc(n.edges, isOverTCP):
+		rule.Ports = portsOf([]ports{overTCP})
+		t.Add(dir, rule, longAnswers.stored())
+	}
 }
 
 // describe returns the proposed rules for a need. ofPeer is the reason that [suggester.peersOf] has returned.

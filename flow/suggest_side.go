@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -19,6 +20,8 @@ const minRangePorts = 16
 type side struct {
 	rules    []policy.Rule
 	proposed []api.ProposedRule
+	reasons  reasons.Table
+	inferred int  // the number of rules that are marked as inferred
 	silent   bool // no edge led to a rule
 	lost     bool // an edge cannot be expressed in the format
 }
@@ -34,6 +37,8 @@ func (s *suggester) side(svc identity.Service, dir policy.Direction) side {
 	more := s.rules(svc, dir, inferredNeeds)
 	out.rules = append(out.rules, more.rules...)
 	out.proposed = append(out.proposed, more.proposed...)
+	out.reasons.Merge(more.reasons)
+	out.inferred += more.inferred
 	inexpressible := s.noteInexpressible(svc, dir)
 	out.lost = out.lost || inexpressible
 	return out
@@ -50,6 +55,7 @@ func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []ne
 			continue
 		}
 		out.proposed = append(out.proposed, n.describe(svc, dir, why)...)
+		n.store(&out.reasons, dir, peers, why)
 		comment := slices.DeleteFunc([]string{n.reason.comment(), why.comment()}, func(line string) bool { return line == "" })
 		id := fmt.Sprint(n.ports, n.span, comment)
 		if i, found := position[id]; found {
@@ -58,6 +64,9 @@ func (s *suggester) rules(svc identity.Service, dir policy.Direction, needs []ne
 		}
 		position[id] = len(out.rules)
 		out.rules = append(out.rules, n.rule(peers, comment))
+		if n.reason.hasMark() && !n.reason.uncommented {
+			out.inferred++
+		}
 	}
 	for i := range out.rules {
 		out.rules[i].Peers = joinPeers(out.rules[i].Peers)

@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
-	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // summary describes where the policies are stricter or broader than the observation.
@@ -93,11 +92,7 @@ func firstOf(names []string) string {
 
 func inferredRules(list []Suggestion) (n int) {
 	for _, suggestion := range list {
-		for _, r := range slices.Concat(suggestion.Policy.Spec.Ingress, suggestion.Policy.Spec.Egress) {
-			if len(r.Comment) > 0 && strings.HasPrefix(r.Comment[0], simulate.InferredMark) {
-				n++
-			}
-		}
+		n += suggestion.inferred
 	}
 	return n
 }

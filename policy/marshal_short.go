@@ -1,6 +1,10 @@
 package policy
 
-import "go.yaml.in/yaml/v3"
+import (
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
 
 // lineWidth is the maximum length of a line in flow style.
 const lineWidth = 110
@@ -81,6 +85,9 @@ func fitsOnLine(n *yaml.Node, indent int) bool {
 // width returns the length of a node in flow style, without quotes.
 func width(n *yaml.Node) int {
 	if n.Kind == yaml.ScalarNode {
+		if strings.Contains(n.Value, "\n") {
+			return lineWidth // several lines are readable only in block style
+		}
 		return len(n.Value)
 	}
 	w := 2 // brackets; each item but the last is followed by ": " or ", "

@@ -2,6 +2,8 @@ package lint
 
 import (
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 )
 
 // Use records when a rule was last used.
@@ -14,7 +16,7 @@ type Use struct {
 // defaultIdle is how long a rule may be unused before it is reported. It covers monthly jobs.
 const defaultIdle = 30 * 24 * time.Hour
 
-// unused reports rules that have not been used recently.
+// unused reports rules that have not been used recently, except those for rare events such as failovers.
 func (l *linter) unused(r *rule) {
 	if l.options.Used == nil || l.options.Now.IsZero() || r.owner.Shadow {
 		return
@@ -28,6 +30,9 @@ func (l *linter) unused(r *rule) {
 	}
 	idle := l.options.Now.Sub(last)
 	if u.Counted.IsZero() || idle < l.options.Idle {
+		return
+	}
+	if reasons.Of(r.owner).Standby(r.dir, r.Rule) {
 		return
 	}
 	if u.Node != "" {

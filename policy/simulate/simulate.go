@@ -76,7 +76,7 @@ type Use struct {
 	Rule        string // "shop/cart ingress[0]"
 	Source      string // the position of the policy, such as "shop.yaml:14"
 	Action      policy.Action
-	Inferred    bool   // see InferredMark
+	Inferred    bool   // the annotation bulkhead.dev/reasons reserves the rule for rare events, such as failovers
 	Edges       int    // number of edges that the rule decides
 	Connections uint64 // number of connections on those edges
 }

@@ -2,10 +2,8 @@ package simulate
 
 import (
 	"fmt"
-	"strings"
 
-	"go.yaml.in/yaml/v3"
-
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,11 +16,11 @@ type uses struct {
 func usesOf(set *policy.Set) uses {
 	u := uses{by: map[string]*Use{}}
 	for _, p := range set.Policies() {
-		inferred := inferredRules(p)
+		why := reasons.Of(p)
 		for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 			for i, r := range p.Rules(d) {
 				use := &Use{Policy: p.Key(), Rule: RuleName(p, d, i), Source: p.Source, Action: r.Action}
-				use.Inferred = inferred[use.Rule]
+				use.Inferred = why.Standby(d, r)
 				u.all = append(u.all, use)
 				u.by[use.Rule] = use
 			}
@@ -44,22 +42,6 @@ func (u uses) list() []Use {
 	return out
 }
 
-// InferredMark is the prefix of the comment on a generated rule that allows more than was observed.
+// InferredMark is the prefix of the comment on a generated rule that allows more than was observed. The comment is
+// for readers; programs use [Use.Inferred].
 const InferredMark = "Inferred: "
-
-// inferredRules returns the names of the rules whose comment contains InferredMark.
-func inferredRules(p *policy.Policy) map[string]bool {
-	var doc struct {
-		Spec struct{ Ingress, Egress []yaml.Node }
-	}
-	if !strings.Contains(p.Text, InferredMark) || yaml.Unmarshal([]byte(p.Text), &doc) != nil {
-		return nil
-	}
-	out := map[string]bool{}
-	for d, rules := range map[policy.Direction][]yaml.Node{policy.Ingress: doc.Spec.Ingress, policy.Egress: doc.Spec.Egress} {
-		for i := range rules {
-			out[RuleName(p, d, i)] = strings.Contains(rules[i].HeadComment, InferredMark)
-		}
-	}
-	return out
-}

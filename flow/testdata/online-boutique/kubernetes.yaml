@@ -62,7 +62,12 @@ spec:
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {name: frontend, namespace: default}
+metadata:
+  name: frontend
+  namespace: default
+  annotations:
+    bulkhead.dev/reasons: |
+      wider/published ingress TCP/8080 ipBlock:0.0.0.0/0 except:10.1.0.0/16
 spec:
   podSelector: {matchLabels: {app: frontend}}
   policyTypes: [Ingress, Egress]
@@ -150,7 +155,12 @@ spec:
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
-metadata: {name: kube-dns, namespace: kube-system}
+metadata:
+  name: kube-dns
+  namespace: kube-system
+  annotations:
+    bulkhead.dev/reasons: |
+      wider/resolver ingress TCP/53,UDP/53 cluster-pods
 spec:
   podSelector: {matchLabels: {k8s-app: kube-dns}}
   policyTypes: [Ingress, Egress]

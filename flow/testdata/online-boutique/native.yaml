@@ -65,7 +65,12 @@ spec:
 ---
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
-metadata: {name: frontend, namespace: default}
+metadata:
+  name: frontend
+  namespace: default
+  annotations:
+    bulkhead.dev/reasons: |
+      wider/published ingress TCP/8080 network:world
 spec:
   podSelector: {matchLabels: {app: frontend}}
   policyTypes: [Ingress, Egress]
@@ -150,7 +155,12 @@ spec:
 ---
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
-metadata: {name: kube-dns, namespace: kube-system}
+metadata:
+  name: kube-dns
+  namespace: kube-system
+  annotations:
+    bulkhead.dev/reasons: |
+      wider/resolver ingress TCP/53,UDP/53 cluster-pods
 spec:
   podSelector: {matchLabels: {k8s-app: kube-dns}}
   policyTypes: [Ingress, Egress]
