@@ -47,9 +47,10 @@ func (u *Universe) Access(set *policy.Set, subject *Party, d policy.Direction) *
 func (a *Access) Rulings(peer *Party) []policy.Ruling { return slices.Concat(a.ByFamily(peer)...) }
 
 // Allowed returns the ports that are allowed for a peer in any address family.
-func (a *Access) Allowed(peer *Party) portset.Set { return allowed(a.Rulings(peer)) }
+func (a *Access) Allowed(peer *Party) portset.Set { return AllowedBy(a.Rulings(peer)) }
 
-func allowed(rulings []policy.Ruling) (out portset.Set) {
+// AllowedBy returns the ports that rulings allow.
+func AllowedBy(rulings []policy.Ruling) (out portset.Set) {
 	for _, r := range rulings {
 		if r.Allow {
 			out = out.Or(r.Ports)

@@ -132,7 +132,7 @@ func (u *Universe) ChangesAt(subject *Party, d policy.Direction, before, after *
 // difference returns the ports that open and close in any address family.
 func difference(before, after [][]policy.Ruling) (gained, lost portset.Set) {
 	for family := range before {
-		old, next := allowed(before[family]), allowed(after[family])
+		old, next := AllowedBy(before[family]), AllowedBy(after[family])
 		gained = gained.Or(next.Without(old))
 		lost = lost.Or(old.Without(next))
 	}
