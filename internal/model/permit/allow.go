@@ -1,0 +1,128 @@
+package permit
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var (
+	errNoService = errors.New("neither end is a service with a network of its own, so no policy applies to it")
+	errNoMatch   = errors.New("a rule for it would match no connection; name the service behind that address, " +
+		"or an address of a family that both ends have")
+)
+
+// Allow makes both ends allow the calls, or none of them. It isolates nothing, and edits no end that allows them already.
+func (w *Writer) Allow(calls ...Call) error {
+	return w.each(calls, func(c Call, sides []*side) error {
+		for _, s := range sides {
+			if err := w.allow(s, c.Explicit); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// each runs one intent for all calls.
+func (w *Writer) each(calls []Call, intent func(Call, []*side) error) error {
+	return w.atomically(func() error {
+		for _, c := range calls {
+			sides := c.sides()
+			if len(sides) == 0 && c.Only == nil {
+				return errNoService
+			}
+			for _, s := range sides {
+				if err := w.prepare(s); err != nil {
+					return err
+				}
+			}
+			if err := intent(c, sides); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+func (w *Writer) allow(s *side, explicit bool) error {
+	if explicit && s.rule.Expires.IsZero() {
+		for _, p := range w.about(s) {
+			if isSeparate(p) {
+				w.remove(s, p, policy.ActionDeny)
+			}
+		}
+	}
+
+	allowing, denying := w.rulings(s, w.set)
+	rules := slices.DeleteFunc(slices.Clone(denying), isDefault)
+	switch {
+	case len(allowing)+len(denying) == 0:
+		return errNoMatch
+	case len(rules) > 0 && !explicit && !s.isRange():
+		return deniedBy(rules[0])
+	}
+
+	if s.allowed(allowing, denying) != nil {
+		if err := w.addAllow(s, rules); err != nil {
+			return err
+		}
+		_, denying = w.rulings(s, w.set)
+	}
+
+	for _, r := range rules {
+		if slices.ContainsFunc(denying, func(o ruling) bool { return o.Rule == r.Rule }) {
+			w.notef("%s still denies a part of %s", describe(r), s.other)
+		} else {
+			w.notef("the new rule takes precedence over %s", describe(r))
+		}
+	}
+	return nil
+}
+
+// addAllow adds a rule to the service's own policy if that has the intended effect, and otherwise to a separate one.
+// denying are the Deny rules that match.
+func (w *Writer) addAllow(s *side, denying []ruling) error {
+	// An own policy stays free of rules that expire, and its priority must not get a rule past a Deny rule.
+	if s.rule.Expires.IsZero() && (len(denying) == 0 || s.isRange()) {
+		for _, p := range w.about(s) {
+			isOwn := p.Isolates(s.direction) && w.mayEdit(p) && w.selectsOnly(p, s.subject)
+			outranks := len(denying) > 0 && p.Spec.Priority != 0
+			if isOwn && !outranks && w.adopt(s, w.withRule(*p, s, policy.ActionAllow), s.allowed) == nil {
+				return nil
+			}
+		}
+	}
+	return w.adopt(s, w.withRule(w.separate(s, s.name(), 0), s, policy.ActionAllow), s.allowed)
+}
+
+// allowed returns an error unless the rulings allow a side. A Deny rule may keep a part of a range closed, as a blocklist
+// does with the world.
+func (s *side) allowed(allowing, denying []ruling) error {
+	for _, r := range denying {
+		if isDefault(r) {
+			return fmt.Errorf("the %s would still deny it", s)
+		}
+		if !r.partial || len(allowing) == 0 {
+			return deniedBy(r)
+		}
+	}
+	return nil
+}
+
+// isRange reports whether the other end has many addresses.
+func (s *side) isRange() bool {
+	return s.other.Peer.Network == policy.NetworkWorld || s.other.Peer.External
+}
+
+func isDefault(r ruling) bool { return r.Rule == "" }
+
+func deniedBy(r ruling) error {
+	if isSeparate(r.Policy) {
+		return fmt.Errorf("it was blocked by %s; to unblock it: %s", r.Policy.Key(), command.Delete(r.Policy.Namespace+"/"+r.Policy.Name))
+	}
+	return fmt.Errorf("%s denies it; edit that rule", describe(r))
+}
