@@ -13,8 +13,8 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
@@ -132,7 +132,7 @@ func (s *shop) answer(lines ...string) string {
 	var out bytes.Buffer
 	env := cli.NewEnv(strings.NewReader(strings.Join(lines, "\n")+"\n"), &out, &out)
 	env.Interactive, env.Output = true, "table"
-	_, err := protect.Run(s.t.Context(), env, protect.Options{Namespace: "shop", Scope: " -n shop", Accept: []string{"traffic"},
+	_, err := protect.Run(s.t.Context(), env, rollout.Options{Namespace: "shop", Scope: " -n shop", Accept: []string{"traffic"},
 		Selects: func(service string) bool { return strings.HasPrefix(service, "shop/") }})
 	if s.t.Logf("answers %q:\n%s", lines, &out); err != nil {
 		s.t.Fatal(err)
@@ -169,7 +169,7 @@ func TestPrintedCommands(t *testing.T) {
 
 	s.run(0, s.printed(out, "to close it:")+" --yes", "default-deny", "a new service")
 	s.expect("web api 80 allow", "api db 80 allow")
-	var report protect.Report
+	var report rollout.Report
 	if err := json.Unmarshal([]byte(s.run(0, "bulkhead protect -n shop -o json")), &report); err != nil || !report.Done || len(report.Steps)+len(report.Notes) > 0 {
 		t.Errorf("a run after the last step: %+v, %v", report, err)
 	}

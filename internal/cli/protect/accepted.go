@@ -8,20 +8,14 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// lacksAccepted reports whether the policies of a service lack a rule for an accepted connection.
-func (f *facts) lacksAccepted(service string) bool {
-	return slices.ContainsFunc(f.review.Held, func(e api.HeldEdge) bool {
-		return e.State == stateAccepted && e.Rule == "" && slices.Contains(e.DeniedBy, service)
-	})
-}
-
-// additions returns the change that allows the accepted connections of a service, and nothing else. It edits a policy
+// Additions returns the change that allows the accepted connections of a service, and nothing else. It edits a policy
 // that selects only this service, or adds one.
-func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
+func (r *run) Additions(ctx context.Context, s *rollout.Service) ([]rollout.Document, error) {
 	d, fresh, err := r.acceptedRules(ctx, s.Name, "native")
 	if err != nil {
 		return nil, err
@@ -30,13 +24,13 @@ func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
 		r.skipUpdate(s)
 		return nil, nil
 	}
-	live, text := r.facts.exclusivePolicy(s.Name, fresh)
+	live, text := exclusivePolicy(r.Facts, s.Name, fresh)
 	if live != nil && !live.Native() {
 		portable, parsed, err := r.acceptedRules(ctx, s.Name, "kubernetes")
 		if err != nil {
 			return nil, err
 		}
-		if parsed != nil && len(portable.rules) == len(d.rules) {
+		if parsed != nil && len(portable.Rules) == len(d.Rules) {
 			d = portable
 			fresh = parsed
 		} else {
@@ -44,8 +38,8 @@ func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
 		}
 	}
 	if live == nil {
-		d, err = r.facts.underFreeName(d, "-accepted")
-		return []document{d}, err
+		d, err = r.Facts.UnderFreeName(d, "-accepted")
+		return []rollout.Document{d}, err
 	}
 	existing := policyedit.Permissions(live)
 	revision := policyedit.Revision{Key: live.Key()}
@@ -57,43 +51,43 @@ func (r *run) additions(ctx context.Context, s *Service) ([]document, error) {
 	if text, err = revision.Apply(text); err != nil {
 		return nil, fmt.Errorf("add the accepted connections of %s: %w", s.Name, err)
 	}
-	return []document{{key: revision.Key, text: text, revision: &revision, rules: d.rules}}, nil
+	return []rollout.Document{{Key: revision.Key, Text: text, Revision: &revision, Rules: d.Rules}}, nil
 }
 
 // acceptedRules returns a policy with only the accepted connections that a service denies, as a document and parsed.
 // The parsed policy is nil if there are no such connections.
-func (r *run) acceptedRules(ctx context.Context, service, format string) (document, *policy.Policy, error) {
+func (r *run) acceptedRules(ctx context.Context, service, format string) (rollout.Document, *policy.Policy, error) {
 	p, err := r.env.RawClient().Propose(ctx, api.ProposalRequest{Service: service, Format: format, AcceptedOnly: true})
 	if err != nil || len(p.Policies) == 0 {
-		return document{}, nil, err
+		return rollout.Document{}, nil, err
 	}
 	own := p.Policies[0]
 	rules := slices.DeleteFunc(own.Rules, func(rule api.ProposedRule) bool { return rule.Peer == "" || rule.Reason == api.ReasonOpen })
-	return document{key: policy.Key(own.PolicyName), text: own.YAML, generated: own.YAML, rules: rules}, parseOne(own.YAML), nil
+	return rollout.Document{Key: policy.Key(own.PolicyName), Text: own.YAML, Generated: own.YAML, Rules: rules}, rollout.ParseOne(own.YAML), nil
 }
 
 // skipUpdate lets a service go on although no rule can be generated for one of its accepted connections.
-func (r *run) skipUpdate(s *Service) {
-	r.report.Notes = append(r.report.Notes, s.Name+" denies an accepted connection for which no rule can be generated; "+
+func (r *run) skipUpdate(s *rollout.Service) {
+	r.Report.Notes = append(r.Report.Notes, s.Name+" denies an accepted connection for which no rule can be generated; "+
 		"write it by hand, or refuse it; see: bulkhead review --all")
 	s.Next = ""
-	if s.Stage == Alert {
-		s.Next = Enforce
+	if s.Stage == rollout.Alert {
+		s.Next = rollout.Enforce
 		asRunning := api.ServiceMode{Service: s.Name, Workloads: 1}
-		for _, b := range r.facts.blockers(asRunning, Enforce, r.opts) {
-			s.block(r.opts.Accept, b)
+		for _, b := range r.Facts.Blockers(asRunning, rollout.Enforce, r.Opts) {
+			s.Block(r.Opts.Accept, b)
 		}
 	}
 }
 
 // exclusivePolicy returns an active policy to which the rules of fresh can be added, with its text, or nil. Such a policy
 // selects no other service, and isolates every direction that fresh isolates.
-func (f *facts) exclusivePolicy(service string, fresh *policy.Policy) (live *policy.Policy, text string) {
+func exclusivePolicy(f *rollout.Facts, service string, fresh *policy.Policy) (live *policy.Policy, text string) {
 	listsSeveral := func(x metav1.LabelSelectorRequirement) bool {
 		return x.Operator == metav1.LabelSelectorOpIn && len(x.Values) > 1
 	}
-	for _, p := range f.own(service) {
-		parsed := parseOne(p.YAML)
+	for _, p := range f.Own(service) {
+		parsed := rollout.ParseOne(p.YAML)
 		if parsed == nil || len(p.Selects) > 1 || slices.ContainsFunc(parsed.Spec.PodSelector.MatchExpressions, listsSeveral) {
 			continue
 		}
@@ -107,23 +101,4 @@ func (f *facts) exclusivePolicy(service string, fresh *policy.Policy) (live *pol
 		}
 	}
 	return live, text
-}
-
-// underFreeName returns a generated policy under a name that no active policy has. If its own is taken, it gets the suffix.
-func (f *facts) underFreeName(d document, suffix string) (_ document, err error) {
-	isTaken := func(key policy.Key) bool {
-		return slices.ContainsFunc(f.policies, func(p activePolicy) bool { return p.key() == key && !p.shadow() })
-	}
-	original := d.key
-	for n := 1; isTaken(d.key); n++ {
-		d.key.Name = original.Name + suffix
-		if n > 1 {
-			d.key.Name += fmt.Sprint("-", n)
-		}
-	}
-	if d.key != original {
-		d.text, err = policyedit.Revision{Key: original, Name: d.key.Name}.Apply(d.text)
-		d.generated = d.text
-	}
-	return d, err
 }

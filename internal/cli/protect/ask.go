@@ -3,9 +3,12 @@ package protect
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -15,8 +18,8 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 	if r.terminal == nil {
 		return false, nil
 	}
-	for _, e := range r.askable() {
-		if !r.opts.Selects(e.Client) && !r.opts.Selects(e.Server) {
+	for _, e := range r.Askable() {
+		if !r.Opts.Selects(e.Client) && !r.Opts.Selects(e.Server) {
 			continue
 		}
 		r.printEdge(e)
@@ -29,7 +32,7 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 			return false, err
 		}
 		decided = true
-		r.printf("  undo: bulkhead review %s %s\n\n", opposite, edgeArgs(e.Edge))
+		r.printf("  undo: bulkhead review %s %s\n\n", opposite, rollout.EdgeArgs(e.Edge))
 	}
 	return decided, nil
 }
@@ -52,9 +55,9 @@ func (r *run) ask(question string) string {
 }
 
 // confirm asks the user whether to take a step. Without a terminal, --yes decides.
-func (r *run) confirm(step *Step) bool {
+func (r *run) confirm(step *rollout.Step) bool {
 	if r.terminal == nil {
-		return r.opts.Yes
+		return r.Opts.Yes
 	}
 	question := "Continue? [y/N]"
 	if step.Policies != "" {
@@ -70,6 +73,39 @@ func (r *run) confirm(step *Step) bool {
 			}
 		default:
 			return answer == "y" || answer == "yes"
+		}
+	}
+}
+
+// askChoice returns the name of the choice that the user enters, or "" for an empty line.
+func (r *run) askChoice(q api.Question) string {
+	r.printQuestion(q)
+	names := proposal.ChoiceNames(q)
+	for {
+		answer := r.ask(quote.Text(strings.Join(names, ", ")) + ", or Enter to decide later:")
+		if answer == "" || slices.Contains(names, answer) {
+			return answer
+		}
+	}
+}
+
+func (r *run) printQuestion(q api.Question) {
+	r.printf("\nquestion  %s\n", quote.Text(q.Text))
+	for _, c := range q.Choices {
+		r.printf("  %-10s %s\n", quote.Text(c.Name)+":", quote.Text(c.Effect))
+	}
+}
+
+// printOpenQuestions prints the questions that a terminal has not shown already. The blocker of a required question
+// has its commands.
+func (r *run) printOpenQuestions() {
+	for _, q := range r.Report.Questions {
+		if !q.Open() || r.terminal != nil {
+			continue
+		}
+		r.printQuestion(q)
+		if !r.Report.HasBlocker(func(b rollout.Blocker) bool { return b.Question == q.ID }) {
+			r.printf("  to answer: %s\n", r.AnswerCommand(q, api.Choice{Name: "CHOICE"}))
 		}
 	}
 }

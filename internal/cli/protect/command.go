@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -44,7 +45,7 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`
 
 // flags are the values of the command's flags.
 type flags struct {
-	Options
+	rollout.Options
 	answers       []string
 	routes, prune bool
 }
@@ -89,16 +90,16 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.StringVar(&v.Out, "out", "", "write the steps to files in this directory instead of applying them")
 	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
 	f.BoolVar(&v.Yes, "yes", false, "take the steps without confirmation")
-	cli.Complete(cmd, "accept", Risks...)
+	cli.Complete(cmd, "accept", rollout.Risks...)
 }
 
 // options validates the flags and the named services, and converts them to the options of a run.
-func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o Options, err error) {
+func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rollout.Options, err error) {
 	o = v.Options
 	for i, name := range o.Accept {
 		risk, service, named := strings.Cut(name, ":")
-		if !slices.Contains(Risks, risk) {
-			return o, cli.Usage(cmd, "--accept %s: want RISK or RISK:SERVICE, where RISK is one of %s", name, strings.Join(Risks, ", "))
+		if !slices.Contains(rollout.Risks, risk) {
+			return o, cli.Usage(cmd, "--accept %s: want RISK or RISK:SERVICE, where RISK is one of %s", name, strings.Join(rollout.Risks, ", "))
 		}
 		if named {
 			o.Accept[i] = risk + ":" + env.Qualified(service)
@@ -118,7 +119,7 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o Opt
 }
 
 // offer returns the offered step that the flags name, or "".
-func (v *flags) offer(env *cli.Env) (Action, error) {
+func (v *flags) offer(env *cli.Env) (rollout.Action, error) {
 	switch {
 	case !v.routes && !v.prune:
 		return "", nil
@@ -127,13 +128,13 @@ func (v *flags) offer(env *cli.Env) (Action, error) {
 	case env.Kube == nil:
 		return "", errors.New("--routes and --prune need a Kubernetes cluster; use kubectl bulkhead")
 	case v.routes:
-		return Routes, nil
+		return rollout.Routes, nil
 	}
-	return Prune, nil
+	return rollout.Prune, nil
 }
 
 // checkScope returns a usage error if the flags do not fit the named services.
-func checkScope(cmd *cobra.Command, env *cli.Env, o *Options, names []string) error {
+func checkScope(cmd *cobra.Command, env *cli.Env, o *rollout.Options, names []string) error {
 	all, _ := cmd.Flags().GetBool("all-namespaces")
 	isTrial := cmd.Flags().Changed("trial")
 	switch {
@@ -152,7 +153,7 @@ func checkScope(cmd *cobra.Command, env *cli.Env, o *Options, names []string) er
 }
 
 // selectScope selects the named services, or else those of the namespace, or else all.
-func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) error {
+func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []string) error {
 	o.Kubernetes = env.Kube != nil
 	if o.Kubernetes {
 		env.Backend.AllowOtherNamespaces()
@@ -165,7 +166,7 @@ func selectScope(ctx context.Context, env *cli.Env, o *Options, names []string) 
 		return nil
 	}
 	if len(names) == 0 && env.Namespace() == "" {
-		o.selectAll()
+		o.SelectAll()
 		return nil
 	}
 	if len(names) == 0 {

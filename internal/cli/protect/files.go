@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -16,13 +17,13 @@ import (
 )
 
 // write puts a step into the files of the output directory, and changes nothing else.
-func (r *run) write(step *Step) error {
+func (r *run) write(step *rollout.Step) error {
 	out := io.Discard
 	if r.env.PrintsText() {
 		out = r.env.Out
 	}
-	dir := r.opts.Out
-	c := step.change
+	dir := r.Opts.Out
+	c := step.Change
 	names, err := policyedit.NewFileNames(dir)
 	if err != nil {
 		return err
@@ -30,28 +31,28 @@ func (r *run) write(step *Step) error {
 	if err := r.writeModes(out, c); err != nil {
 		return err
 	}
-	for _, d := range c.docs {
-		if err := d.write(out, names.Path(d.key)); err != nil {
+	for _, d := range c.Docs {
+		if err := writeDocument(d, out, names.Path(d.Key)); err != nil {
 			return err
 		}
 	}
-	step.State = Written
-	r.report.Notes = append(r.report.Notes, r.activation(c))
+	step.State = rollout.Written
+	r.Report.Notes = append(r.Report.Notes, r.activation(c))
 	return nil
 }
 
-// write merges a document into its file.
-func (d *document) write(out io.Writer, path string) error {
-	if d.revision == nil {
-		return policyedit.WriteGenerated(out, path, d.key.Namespace+"_"+d.key.Name+".yaml", &d.key, []byte(d.generated))
+// writeDocument merges a document into its file.
+func writeDocument(d rollout.Document, out io.Writer, path string) error {
+	if d.Revision == nil {
+		return policyedit.WriteGenerated(out, path, d.Key.Namespace+"_"+d.Key.Name+".yaml", &d.Key, []byte(d.Generated))
 	}
 	old, err := policyedit.ReadIfExists(path)
 	if err != nil {
 		return err
 	}
-	text := d.text
+	text := d.Text
 	if old != nil {
-		if text, err = d.revision.Apply(string(old)); err != nil {
+		if text, err = d.Revision.Apply(string(old)); err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 	}
@@ -64,51 +65,51 @@ func (d *document) write(out io.Writer, path string) error {
 
 // readAnswers reads the answers in the files of the output directory, which may not be applied yet.
 func (r *run) readAnswers() error {
-	if r.opts.Out == "" {
+	if r.Opts.Out == "" {
 		return nil
 	}
-	names, err := policyedit.NewFileNames(r.opts.Out)
+	names, err := policyedit.NewFileNames(r.Opts.Out)
 	if err == nil {
-		r.written = proposal.Recorded(names.Policies...)
+		r.Written = proposal.Recorded(names.Policies...)
 	}
 	return err
 }
 
 // activation describes how a written step takes effect. On a host, modes are not stored in files.
-func (r *run) activation(c change) string {
-	dir := quote.Shell(r.opts.Out)
-	if r.opts.Kubernetes {
+func (r *run) activation(c rollout.Change) string {
+	dir := quote.Shell(r.Opts.Out)
+	if r.Opts.Kubernetes {
 		return "the cluster is unchanged until you commit the files, or run: kubectl apply -f " + dir
 	}
 	var commands []string
 	// The modes come first. The present mode may be enforce, which would enforce the new policies at once.
-	for _, service := range c.services {
-		commands = append(commands, fmt.Sprintf("bulkhead mode %s %s", quote.Shell(service), c.mode))
+	for _, service := range c.Services {
+		commands = append(commands, fmt.Sprintf("bulkhead mode %s %s", quote.Shell(service), c.Mode))
 	}
-	if len(c.docs) > 0 {
+	if len(c.Docs) > 0 {
 		commands = append(commands, "bulkhead policy apply -f "+dir)
 	}
 	return "nothing is changed until you run: " + strings.Join(commands, " && ")
 }
 
 // writeModes records modes in a manifest of each Namespace.
-func (r *run) writeModes(out io.Writer, c change) error {
-	if !r.opts.Kubernetes {
+func (r *run) writeModes(out io.Writer, c rollout.Change) error {
+	if !r.Opts.Kubernetes {
 		return nil
 	}
 	edits := map[string][]func(*metav1.ObjectMeta){}
-	for _, service := range c.services {
-		namespace, name := split(service)
-		annotate := func(m *metav1.ObjectMeta) { metav1.SetMetaDataAnnotation(m, kube.ModeAnnotationPrefix+name, c.mode) }
+	for _, service := range c.Services {
+		namespace, name := rollout.Split(service)
+		annotate := func(m *metav1.ObjectMeta) { metav1.SetMetaDataAnnotation(m, kube.ModeAnnotationPrefix+name, c.Mode) }
 		edits[namespace] = append(edits[namespace], annotate)
 	}
-	if c.namespace != "" {
-		label := func(m *metav1.ObjectMeta) { metav1.SetMetaDataLabel(m, kube.ModeLabel, c.mode) }
-		edits[c.namespace] = append(edits[c.namespace], label)
+	if c.Namespace != "" {
+		label := func(m *metav1.ObjectMeta) { metav1.SetMetaDataLabel(m, kube.ModeLabel, c.Mode) }
+		edits[c.Namespace] = append(edits[c.Namespace], label)
 	}
 	for namespace, list := range edits {
 		// kubectl applies files in the order of their names, and the modes must come before the policies.
-		path := filepath.Join(r.opts.Out, "00-namespace-"+filepath.Base(namespace)+".yaml")
+		path := filepath.Join(r.Opts.Out, "00-namespace-"+filepath.Base(namespace)+".yaml")
 		if err := editNamespace(path, namespace, list); err != nil {
 			return err
 		}

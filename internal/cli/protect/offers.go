@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -13,33 +14,33 @@ import (
 type offer struct {
 	flag string
 	// plan returns nil if there is nothing to edit. summary says in a few words why the step is needed.
-	plan func(*run, context.Context, []activePolicy) (step *Step, summary string, err error)
+	plan func(*run, context.Context, []rollout.ActivePolicy) (step *rollout.Step, summary string, err error)
 }
 
-var offers = map[Action]offer{
-	Routes: {"--routes", (*run).routesStep},
-	Prune:  {"--prune", (*run).pruneStep},
+var offers = map[rollout.Action]offer{
+	rollout.Routes: {"--routes", (*run).routesStep},
+	rollout.Prune:  {"--prune", (*run).pruneStep},
 }
 
 // makeOffers offers each step after the others, or notes its command if the user cannot be asked.
 func (r *run) makeOffers(ctx context.Context) error {
-	if r.facts.team || !r.opts.Kubernetes {
+	if r.Facts.Team || !r.Opts.Kubernetes {
 		return nil
 	}
-	for _, action := range []Action{Routes, Prune} {
+	for _, action := range []rollout.Action{rollout.Routes, rollout.Prune} {
 		step, summary, err := r.planOffer(ctx, action)
 		switch {
 		case err != nil:
 			return err
 		case step == nil: // no policy needs this edit
 		case r.terminal == nil:
-			r.notef("%s; to see the step: %s", summary, r.offerCommand(action))
+			r.Notef("%s; to see the step: %s", summary, r.offerCommand(action))
 		default:
 			if err := r.take(ctx, step); err != nil {
 				return err
 			}
-			if step.State != Planned { // a declined offer leaves nothing to do
-				r.report.Steps = append(r.report.Steps, step)
+			if step.State != rollout.Planned { // a declined offer leaves nothing to do
+				r.Report.Steps = append(r.Report.Steps, step)
 			}
 		}
 	}
@@ -47,68 +48,68 @@ func (r *run) makeOffers(ctx context.Context) error {
 }
 
 // planOffer reads the policies again, because earlier steps may have changed them.
-func (r *run) planOffer(ctx context.Context, action Action) (*Step, string, error) {
-	var now facts
-	if err := now.loadPolicies(ctx, r.env.RawClient()); err != nil { // unfiltered, because a route may lead to other namespaces
+func (r *run) planOffer(ctx context.Context, action rollout.Action) (*rollout.Step, string, error) {
+	var now rollout.Facts
+	if err := now.LoadPolicies(ctx, r.env.RawClient()); err != nil { // unfiltered, because a route may lead to other namespaces
 		return nil, "", err
 	}
-	return offers[action].plan(r, ctx, now.policies)
+	return offers[action].plan(r, ctx, now.Policies)
 }
 
-func (r *run) offerCommand(action Action) string {
-	command := "bulkhead protect" + r.opts.Scope + " " + offers[action].flag
-	if r.opts.Out != "" {
-		command += " --out " + quote.Shell(r.opts.Out)
+func (r *run) offerCommand(action rollout.Action) string {
+	command := "bulkhead protect" + r.Opts.Scope + " " + offers[action].flag
+	if r.Opts.Out != "" {
+		command += " --out " + quote.Shell(r.Opts.Out)
 	}
 	return command
 }
 
 // takeOnly is a run that consists of the offered step that the options name.
 func (r *run) takeOnly(ctx context.Context) error {
-	r.facts = &facts{}
-	r.report = &Report{Services: []*Service{}, Steps: []*Step{}}
-	step, _, err := r.planOffer(ctx, r.opts.Only)
+	r.Facts = &rollout.Facts{}
+	r.Report = &rollout.Report{Services: []*rollout.Service{}, Steps: []*rollout.Step{}}
+	step, _, err := r.planOffer(ctx, r.Opts.Only)
 	if err != nil {
 		return err
 	}
 	if step != nil {
-		r.report.Steps = append(r.report.Steps, step)
+		r.Report.Steps = append(r.Report.Steps, step)
 		if err := r.take(ctx, step); err != nil {
 			return err
 		}
 	}
-	taken := step == nil || step.State == Applied
-	consented := step != nil || r.opts.Yes // without a step, the user was not asked
-	appliesRoutes := r.opts.Only == Routes && r.opts.Out == ""
+	taken := step == nil || step.State == rollout.Applied
+	consented := step != nil || r.Opts.Yes // without a step, the user was not asked
+	appliesRoutes := r.Opts.Only == rollout.Routes && r.Opts.Out == ""
 	if taken && consented && appliesRoutes {
 		if err := r.acceptRoutes(ctx); err != nil {
 			return err
 		}
 	}
-	r.report.Done = taken && !r.undecided
-	if step != nil && step.State == Planned && r.terminal == nil {
-		r.report.Next = r.offerCommand(r.opts.Only) + " --yes"
+	r.Report.Done = taken && !r.Undecided
+	if step != nil && step.State == rollout.Planned && r.terminal == nil {
+		r.Report.Next = r.offerCommand(r.Opts.Only) + " --yes"
 	}
 	r.adaptCommands()
-	return r.env.Print(r.report, r.printOnly)
+	return r.env.Print(r.Report, r.printOnly)
 }
 
 func (r *run) printOnly() {
-	for _, note := range slices.Compact(r.report.Notes) {
+	for _, note := range slices.Compact(r.Report.Notes) {
 		fmt.Fprintf(r.env.Out, "note: %s\n", note)
 	}
-	if r.report.Done && len(r.report.Steps) == 0 {
+	if r.Report.Done && len(r.Report.Steps) == 0 {
 		fmt.Fprintln(r.env.Out, "no policy needs a change")
 	}
-	if r.report.Next != "" {
-		fmt.Fprintf(r.env.Out, "next: %s\n", r.report.Next)
+	if r.Report.Next != "" {
+		fmt.Fprintf(r.env.Out, "next: %s\n", r.Report.Next)
 	}
 }
 
-func policyNames(docs []document) string {
+func policyNames(docs []rollout.Document) string {
 	var names []string
 	for _, d := range docs {
-		names = append(names, d.key.String())
+		names = append(names, d.Key.String())
 	}
-	return list(names)
+	return rollout.List(names)
 }

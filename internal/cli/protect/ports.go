@@ -1,11 +1,9 @@
 package protect
 
 import (
-	"fmt"
-
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -16,7 +14,7 @@ func overlap(a, b *policy.Port) bool {
 	}
 	aFirst, aLast := numbers(a)
 	bFirst, bLast := numbers(b)
-	return protocolOf(a) == protocolOf(b) && aFirst <= bLast && bFirst <= aLast
+	return rollout.ProtocolOf(a) == rollout.ProtocolOf(b) && aFirst <= bLast && bFirst <= aLast
 }
 
 // numbers returns the range of numbers that a port may stand for. A name may stand for any.
@@ -28,23 +26,4 @@ func numbers(p *policy.Port) (first, last int32) {
 		return p.Port.IntVal, *p.EndPort
 	}
 	return p.Port.IntVal, p.Port.IntVal
-}
-
-// portText formats a port as [api.ProposedRule] does.
-func portText(p *policy.Port) string {
-	text := protocolOf(p)
-	if p.Port != nil {
-		text += "/" + p.Port.String()
-	}
-	if p.EndPort != nil {
-		text += fmt.Sprintf("-%d", *p.EndPort)
-	}
-	return text
-}
-
-func protocolOf(p *policy.Port) string {
-	if p.Protocol == identity.AnyProtocol {
-		return identity.TCP.String()
-	}
-	return p.Protocol.String()
 }

@@ -7,15 +7,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
-
-// maxListed is the number of names in a sentence. The table has all of them.
-const maxListed = 8
-
-func list(names []string) string { return count.List(names, maxListed) }
 
 func (r *run) printf(format string, args ...any) {
 	if r.env.PrintsText() {
@@ -23,18 +18,13 @@ func (r *run) printf(format string, args ...any) {
 	}
 }
 
-// notef adds a note to the report.
-func (r *run) notef(format string, args ...any) {
-	r.report.Notes = append(r.report.Notes, fmt.Sprintf(format, args...))
-}
-
-var nextWords = map[Action]string{
-	Update:    "add the accepted connections",
-	Revise:    "revise its policy",
-	Try:       "try its policy in mode alert",
-	TryShadow: "try its policy as a shadow",
-	Enforce:   "enforce",
-	Promote:   "enforce its policy",
+var nextWords = map[rollout.Action]string{
+	rollout.Update:    "add the accepted connections",
+	rollout.Revise:    "revise its policy",
+	rollout.Try:       "try its policy in mode alert",
+	rollout.TryShadow: "try its policy as a shadow",
+	rollout.Enforce:   "enforce",
+	rollout.Promote:   "enforce its policy",
 }
 
 func (r *run) printServices() {
@@ -42,7 +32,7 @@ func (r *run) printServices() {
 		return
 	}
 	var rows [][]string
-	for _, s := range r.report.Services {
+	for _, s := range r.Report.Services {
 		next := nextWords[s.Next]
 		if len(s.Blockers) > 0 {
 			next = "blocked"
@@ -60,13 +50,13 @@ func (r *run) printServices() {
 // printBlockers prints each blocker once, with the services that it blocks.
 func (r *run) printBlockers() {
 	type group struct {
-		Blocker
+		rollout.Blocker
 		services []string
 	}
 	var groups []*group
-	for _, s := range r.report.Services {
+	for _, s := range r.Report.Services {
 		for _, b := range s.Blockers {
-			if isRestart(b) {
+			if rollout.IsRestart(b) {
 				b.Commands = nil // see printRestarts
 			}
 			i := slices.IndexFunc(groups, func(g *group) bool { return g.Reason == b.Reason && slices.Equal(g.Commands, b.Commands) })
@@ -78,14 +68,14 @@ func (r *run) printBlockers() {
 		}
 	}
 	for _, g := range groups {
-		r.printf("\nblocked  %s: %s\n", list(g.services), g.Reason)
+		r.printf("\nblocked  %s: %s\n", rollout.List(g.services), g.Reason)
 		r.printCommands(g.Commands)
 		if g.Risk != "" {
 			var names []string
 			for _, service := range g.services {
 				names = append(names, g.Risk+":"+service)
 			}
-			r.printf("  to accept the risk: %s\n", r.command("--accept "+quote.Shell(strings.Join(names, ","))))
+			r.printf("  to accept the risk: %s\n", r.Command("--accept "+quote.Shell(strings.Join(names, ","))))
 		}
 	}
 }
@@ -102,9 +92,9 @@ func (r *run) printCommands(commands []string) {
 }
 
 func (r *run) printEdge(e api.HeldEdge) {
-	r.printf("%s\n", edgeText(e.Edge))
+	r.printf("%s\n", rollout.EdgeText(e.Edge))
 	if len(e.Names) > 0 {
-		r.printf("  looked up as %s\n", list(e.Names))
+		r.printf("  looked up as %s\n", rollout.List(e.Names))
 	}
 	r.printf("  %s\n", e.Reason)
 	if e.Process != nil && e.Process.Command != "" {
@@ -112,9 +102,9 @@ func (r *run) printEdge(e api.HeldEdge) {
 	}
 }
 
-func (r *run) printStep(step *Step) {
+func (r *run) printStep(step *rollout.Step) {
 	r.printf("\nstep  %s\n", r.stepTitle(step))
-	r.printRules(step, r.opts.Details)
+	r.printRules(step, r.Opts.Details)
 	for _, line := range step.Scope {
 		r.printf("  scope: %s\n", line)
 	}
@@ -124,53 +114,53 @@ func (r *run) printStep(step *Step) {
 	r.printAccepted(step)
 }
 
-func (r *run) stepTitle(step *Step) string {
-	services := list(step.Services)
-	policies := cli.Plural(len(step.change.docs), "generated policy", "generated policies")
+func (r *run) stepTitle(step *rollout.Step) string {
+	services := rollout.List(step.Services)
+	policies := cli.Plural(len(step.Change.Docs), "generated policy", "generated policies")
 	switch step.Action {
-	case Update:
+	case rollout.Update:
 		return "add the accepted connections to the policies of " + services
-	case Revise:
+	case rollout.Revise:
 		return "revise the policies of " + services + " for your answers"
-	case Try:
-		if len(step.change.docs) == 0 {
+	case rollout.Try:
+		if len(step.Change.Docs) == 0 {
 			return "set mode alert, which blocks nothing, for " + services
 		}
 		return fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
-	case TryShadow:
+	case rollout.TryShadow:
 		return fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
-	case Enforce, Promote:
+	case rollout.Enforce, rollout.Promote:
 		return "enforce the policies of " + services
-	case StartTrial:
+	case rollout.StartTrial:
 		return fmt.Sprintf("let %s make new calls until %s (%s)", services, cli.Date(*step.Until), cli.Until(step.Until))
-	case EndTrial:
+	case rollout.EndTrial:
 		return "delete the expired policies of the trial of " + services
-	case Routes:
-		return "allow the declared routes in " + policyNames(step.change.docs)
-	case Prune:
-		return "remove the rules for namespaces that do not exist from " + policyNames(step.change.docs)
-	case Close:
-		return fmt.Sprintf("close %s for future services, with the policy %s", r.opts.Namespace, step.change.docs[0].key.Name)
+	case rollout.Routes:
+		return "allow the declared routes in " + policyNames(step.Change.Docs)
+	case rollout.Prune:
+		return "remove the rules for namespaces that do not exist from " + policyNames(step.Change.Docs)
+	case rollout.Close:
+		return fmt.Sprintf("close %s for future services, with the policy %s", r.Opts.Namespace, step.Change.Docs[0].Key.Name)
 	}
 	return ""
 }
 
 // printAccepted prints the risks that the user has accepted for the services of a step.
-func (r *run) printAccepted(step *Step) {
+func (r *run) printAccepted(step *rollout.Step) {
 	servicesByRisk := map[string][]string{}
-	for _, s := range r.report.Services {
+	for _, s := range r.Report.Services {
 		if !slices.Contains(step.Services, s.Name) {
 			continue
 		}
 		for _, b := range s.Accepted {
-			if b.Risk == riskBreaks {
+			if b.Risk == rollout.RiskBreaks {
 				r.printf("  accepted: %s\n", b.Reason)
 			} else {
 				servicesByRisk[b.Risk] = append(servicesByRisk[b.Risk], s.Name)
 			}
 		}
 	}
-	for _, risk := range Risks {
+	for _, risk := range rollout.Risks {
 		services := servicesByRisk[risk]
 		if len(services) == 0 {
 			continue
@@ -178,13 +168,13 @@ func (r *run) printAccepted(step *Step) {
 		if len(services) == len(step.Services) {
 			r.printf("  accepted risk: %s\n", risk)
 		} else {
-			r.printf("  accepted risk: %s, for %s\n", risk, list(services))
+			r.printf("  accepted risk: %s, for %s\n", risk, rollout.List(services))
 		}
 	}
 }
 
 // printRules lists what a step removes, what it allows beyond the observed traffic, and which directions it closes.
-func (r *run) printRules(step *Step, details bool) {
+func (r *run) printRules(step *rollout.Step, details bool) {
 	for _, text := range step.Removes {
 		r.printf("  removed: %s\n", quote.Text(text))
 	}
@@ -200,19 +190,21 @@ func (r *run) printRules(step *Step, details bool) {
 func (r *run) printConclusion() {
 	r.printNotes()
 	enforced := 0
-	for _, s := range r.report.Services {
-		if s.protected() {
+	for _, s := range r.Report.Services {
+		if s.Protected() {
 			enforced++
-		} else if s.Stage == Enforced {
+		} else if s.Stage == rollout.Enforced {
 			r.printf("%s: %s\n", s.Name, s.Blockers[0].Reason)
 		}
 	}
-	fmt.Fprintf(r.env.Out, "%d of %s enforced\n", enforced, cli.Plural(len(r.report.Services), "service is", "services are"))
-	if n := len(r.report.Denials); n > 0 {
+	fmt.Fprintf(r.env.Out, "%d of %s enforced\n", enforced, cli.Plural(len(r.Report.Services), "service is", "services are"))
+	if n := len(r.Report.Denials); n > 0 {
 		r.printf("%s open\n", cli.Plural(n, "denial is", "denials are"))
 	}
-	beganTrying := func(s *Step) bool { return s.State == Applied && (s.Action == Try || s.Action == TryShadow) }
-	if slices.ContainsFunc(r.report.Steps, beganTrying) {
+	beganTrying := func(s *rollout.Step) bool {
+		return s.State == rollout.Applied && (s.Action == rollout.Try || s.Action == rollout.TryShadow)
+	}
+	if slices.ContainsFunc(r.Report.Steps, beganTrying) {
 		r.printf("let the application run through its rare jobs, so that alerts show what is missing\n")
 	}
 	r.printNext()
@@ -220,13 +212,13 @@ func (r *run) printConclusion() {
 
 func (r *run) printNotes() {
 	r.printf("\n")
-	for _, note := range slices.Compact(r.report.Notes) {
+	for _, note := range slices.Compact(r.Report.Notes) {
 		fmt.Fprintf(r.env.Out, "note: %s\n", note)
 	}
 }
 
 func (r *run) printNext() {
-	if r.report.Next != "" {
-		fmt.Fprintf(r.env.Out, "next: %s\n", r.report.Next)
+	if r.Report.Next != "" {
+		fmt.Fprintf(r.env.Out, "next: %s\n", r.Report.Next)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
 const published = "published:shop/db:TCP/5432"
@@ -194,7 +194,7 @@ func TestAnswersInFiles(t *testing.T) {
 func TestReportAsJSON(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	out, _ := s.run("", "-n", "shop", "-o", "json", "--answer", published+"=outside")
-	var report protect.Report
+	var report rollout.Report
 	s.check(json.Unmarshal([]byte(out), &report))
 	isWider := func(r api.ProposedRule) bool {
 		return r.Basis == api.BasisWider && r.Question == published && len(r.Evidence) == 1

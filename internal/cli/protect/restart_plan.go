@@ -10,45 +10,37 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
-
-// Restart is a restart that some blocker needs.
-type Restart struct {
-	Service  string `json:"service"`
-	Command  string `json:"command"`
-	Downtime bool   `json:"downtime"` // the service may be unavailable meanwhile
-}
 
 // planRestarts collects the restarts that the blockers need, so that the user can run them together.
 func (r *run) planRestarts(ctx context.Context) {
 	needed := map[string]bool{}
-	for _, s := range r.report.Services {
+	for _, s := range r.Report.Services {
 		for _, b := range s.Blockers {
-			if isRestart(b) {
+			if rollout.IsRestart(b) {
 				needed[b.Commands[0]] = true
 			}
 		}
 	}
-	for _, m := range r.facts.modes {
-		commands := r.facts.restart(m.Service, r.opts.Kubernetes)
+	for _, m := range r.Facts.Modes {
+		commands := r.Facts.Restart(m.Service, r.Opts.Kubernetes)
 		if len(commands) == 0 || !needed[commands[0]] {
 			continue
 		}
 		delete(needed, commands[0]) // list each command once
-		restart := Restart{Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service)}
-		r.report.Restarts = append(r.report.Restarts, restart)
+		restart := rollout.Restart{Service: m.Service, Command: commands[0], Downtime: r.causesDowntime(ctx, m.Service)}
+		r.Report.Restarts = append(r.Report.Restarts, restart)
 	}
 }
-
-func isRestart(b Blocker) bool { return b.Risk == riskStart && len(b.Commands) > 0 }
 
 // causesDowntime reports whether a restart may leave a service without a running workload. If that cannot be
 // determined, it returns true.
 func (r *run) causesDowntime(ctx context.Context, service string) bool {
-	workloads := slices.DeleteFunc(slices.Clone(r.facts.workloads), func(w api.Workload) bool { return w.Service != service })
+	workloads := slices.DeleteFunc(slices.Clone(r.Facts.Workloads), func(w api.Workload) bool { return w.Service != service })
 	switch labels := workloads[0].Labels; {
 	case labels[appsv1.DefaultDeploymentUniqueLabelKey] != "" && r.env.Kube != nil:
-		namespace, name := split(service)
+		namespace, name := rollout.Split(service)
 		var d appsv1.Deployment
 		err := r.env.Kube.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/deployments/"+url.PathEscape(name), &d)
 		return err != nil || stopsAllPods(&d)
@@ -79,7 +71,7 @@ func stopsAllPods(d *appsv1.Deployment) bool {
 func (r *run) printRestarts() {
 	for _, downtime := range []bool{false, true} {
 		var services, commands []string
-		for _, restart := range r.report.Restarts {
+		for _, restart := range r.Report.Restarts {
 			if restart.Downtime == downtime {
 				services = append(services, restart.Service)
 				commands = append(commands, restart.Command)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
 func TestStopsAllPods(t *testing.T) {
@@ -31,22 +32,22 @@ func TestStopsAllPods(t *testing.T) {
 }
 
 func TestRestartsArePrintedTogether(t *testing.T) {
-	f := &facts{workloads: []api.Workload{
+	f := &rollout.Facts{Workloads: []api.Workload{
 		{Name: "a-1", Service: "default/a"},
 		{Name: "b-1", Service: "default/b"},
 		{Name: "c-1", Service: "default/c"},
 		{Name: "c-2", Service: "default/c"},
 	}}
-	report := &Report{}
+	report := &rollout.Report{}
 	for _, name := range []string{"default/a", "default/b", "default/c"} {
-		f.modes = append(f.modes, api.ServiceMode{Service: name})
-		blocker := Blocker{Risk: riskStart, Reason: "its start was not seen", Commands: f.restart(name, false)}
-		report.Services = append(report.Services, &Service{Name: name, Blockers: []Blocker{blocker}})
+		f.Modes = append(f.Modes, api.ServiceMode{Service: name})
+		blocker := rollout.Blocker{Risk: rollout.RiskStart, Reason: "its start was not seen", Commands: f.Restart(name, false)}
+		report.Services = append(report.Services, &rollout.Service{Name: name, Blockers: []rollout.Blocker{blocker}})
 	}
 	var out strings.Builder
 	env := cli.NewEnv(nil, &out, &out)
 	env.Output = "table"
-	r := &run{env: env, opts: &Options{Scope: " -A"}, facts: f, report: report}
+	r := &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Scope: " -A"}, Facts: f, Report: report}}
 	r.planRestarts(t.Context())
 	r.printBlockers()
 	r.printRestarts()

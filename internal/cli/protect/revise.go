@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -21,11 +22,11 @@ type comparison struct {
 	rules    []api.ProposedRule // the reasons for proposed
 }
 
-// decideRevision handles the questions about a service that has active policies. The user has already chosen those
+// DecideRevision handles the questions about a service that has active policies. The user has already chosen those
 // policies, so the generator's questions are raised only if the user agrees to narrow them. If there is a new answer, the
 // next step of the service is a revision.
-func (r *run) decideRevision(ctx context.Context, s *Service) error {
-	if s.Next == Update {
+func (r *run) DecideRevision(ctx context.Context, s *rollout.Service) error {
+	if s.Next == rollout.Update {
 		return nil
 	}
 	if err := r.raiseProxy(ctx, s.Name); err != nil {
@@ -40,23 +41,23 @@ func (r *run) decideRevision(ctx context.Context, s *Service) error {
 		wide = append(wide, c.wide()...)
 	}
 	if len(wide) > 0 {
-		q := wideQuestion(s.Name, wide)
-		q.Answer = r.allAnswers()[q.ID]
-		if q.Answer == "" && r.recorded(s.Name)[q.ID] == keepChoice {
-			q.Answer = keepChoice
+		q := rollout.WideQuestion(s.Name, wide)
+		q.Answer = r.AllAnswers()[q.ID]
+		if q.Answer == "" && r.recorded(s.Name)[q.ID] == rollout.KeepChoice {
+			q.Answer = rollout.KeepChoice
 		}
-		q = r.raise(q)
-		if q.Answer == narrowChoice {
-			required, err := r.raiseAll(ctx, s.Name)
+		q = r.Raise(q)
+		if q.Answer == rollout.NarrowChoice {
+			required, err := r.RaiseAll(ctx, s.Name)
 			if err != nil || len(required) > 0 {
-				r.undecided = true
+				r.Undecided = true
 				return err
 			}
 		}
 	}
-	docs, err := r.revisions(ctx, s.Name)
+	docs, err := r.Revisions(ctx, s.Name)
 	if len(docs) > 0 {
-		s.Next = Revise
+		s.Next = rollout.Revise
 	}
 	return err
 }
@@ -64,10 +65,10 @@ func (r *run) decideRevision(ctx context.Context, s *Service) error {
 // raiseProxy raises the question whether a service is a proxy, if it is open. Unlike other questions, it matters even if
 // the policy allows all current traffic, because a proxy's call to the backend of a new route would be denied.
 func (r *run) raiseProxy(ctx context.Context, service string) error {
-	questions, err := r.questionsOf(ctx, service)
+	questions, err := r.QuestionsOf(ctx, service)
 	for _, q := range questions {
 		if q.Open() && strings.HasPrefix(q.ID, proposal.Proxy+":") {
-			r.raise(q)
+			r.Raise(q)
 		}
 	}
 	return err
@@ -76,43 +77,35 @@ func (r *run) raiseProxy(ctx context.Context, service string) error {
 // recorded returns the answers in the active policies of a service.
 func (r *run) recorded(service string) proposal.Answers {
 	var list []*policy.Policy
-	for _, p := range r.facts.own(service) {
-		if parsed := parseOne(p.YAML); parsed != nil {
+	for _, p := range r.Facts.Own(service) {
+		if parsed := rollout.ParseOne(p.YAML); parsed != nil {
 			list = append(list, parsed)
 		}
 	}
 	return proposal.Recorded(list...).Of(service)
 }
 
-func parseOne(text string) *policy.Policy {
-	list, err := policy.Parse("policy", []byte(text))
-	if err != nil || len(list) != 1 {
-		return nil
-	}
-	return &list[0]
-}
-
 // compare returns the comparisons for those active policies of a service that a revision might change.
 func (r *run) compare(ctx context.Context, service string) (out []comparison, err error) {
-	for _, p := range r.facts.own(service) {
-		c := comparison{live: parseOne(p.YAML), text: p.YAML}
+	for _, p := range r.Facts.Own(service) {
+		c := comparison{live: rollout.ParseOne(p.YAML), text: p.YAML}
 		if c.live == nil {
 			continue
 		}
-		if len(c.wide()) == 0 && len(r.allAnswers().Of(service)) == 0 { // nothing to narrow, and no answer to apply
+		if len(c.wide()) == 0 && len(r.AllAnswers().Of(service)) == 0 { // nothing to narrow, and no answer to apply
 			continue
 		}
 		format := "native"
 		if !c.live.Native() {
 			format = "kubernetes"
 		}
-		docs, err := r.generateAs(ctx, service, format)
+		docs, err := r.GenerateAs(ctx, service, format)
 		if err != nil || len(docs) == 0 { // without evidence, there is nothing to narrow it to
 			return nil, err
 		}
-		if fresh := parseOne(docs[0].text); fresh != nil {
+		if fresh := rollout.ParseOne(docs[0].Text); fresh != nil {
 			c.proposed = policyedit.Permissions(fresh)
-			c.rules = docs[0].rules
+			c.rules = docs[0].Rules
 			out = append(out, c)
 		}
 	}
@@ -126,7 +119,7 @@ func (c *comparison) wide() (out []policyedit.Permission) {
 		leftOpen := func(r api.ProposedRule) bool {
 			return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
 		}
-		isBroad := broadPeer(x.Peer) != ""
+		isBroad := rollout.BroadPeer(x.Peer) != ""
 		if isBroad && !x.In(c.proposed) && !slices.ContainsFunc(c.rules, leftOpen) {
 			out = append(out, x)
 		}
@@ -134,13 +127,13 @@ func (c *comparison) wide() (out []policyedit.Permission) {
 	return out
 }
 
-// revisions returns the active policies of a service, edited for the answers that they do not record yet.
-func (r *run) revisions(ctx context.Context, service string) (docs []document, err error) {
+// Revisions returns the active policies of a service, edited for the answers that they do not record yet.
+func (r *run) Revisions(ctx context.Context, service string) (docs []rollout.Document, err error) {
 	list, err := r.compare(ctx, service)
 	if err != nil || len(list) == 0 {
 		return nil, err
 	}
-	questions, err := r.questionsOf(ctx, service)
+	questions, err := r.QuestionsOf(ctx, service)
 	if err != nil {
 		return nil, err
 	}
@@ -153,13 +146,13 @@ func (r *run) revisions(ctx context.Context, service string) (docs []document, e
 			answers[q.ID] = q.Answer
 		}
 	}
-	wideID := wideQuestion(service, nil).ID
-	choice := r.allAnswers()[wideID]
-	if choice == keepChoice && recorded[wideID] != keepChoice {
-		answers[wideID] = keepChoice
+	wideID := rollout.WideQuestion(service, nil).ID
+	choice := r.AllAnswers()[wideID]
+	if choice == rollout.KeepChoice && recorded[wideID] != rollout.KeepChoice {
+		answers[wideID] = rollout.KeepChoice
 	}
 	for _, c := range list {
-		revision := c.revision(newlyAnswered, choice == narrowChoice)
+		revision := c.revision(newlyAnswered, choice == rollout.NarrowChoice)
 		if len(answers) > 0 {
 			all := proposal.Recorded(c.live)
 			maps.Copy(all, answers)
@@ -172,12 +165,12 @@ func (r *run) revisions(ctx context.Context, service string) (docs []document, e
 		if err != nil {
 			return nil, fmt.Errorf("revise the policy of %s: %w", service, err)
 		}
-		docs = append(docs, document{
-			key:      revision.Key,
-			text:     text,
-			revision: &revision,
-			rules:    c.reasons(revision.Add),
-			removes:  permissionTexts(service, revision.Remove),
+		docs = append(docs, rollout.Document{
+			Key:      revision.Key,
+			Text:     text,
+			Revision: &revision,
+			Rules:    c.reasons(revision.Add),
+			Removes:  rollout.PermissionTexts(service, revision.Remove),
 		})
 	}
 	return docs, nil
@@ -195,7 +188,7 @@ func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.R
 	for _, x := range live {
 		about := func(q api.Question) bool { return isAbout(q, x) }
 		isWide := x.In(wide) && (narrow || slices.ContainsFunc(answered, about))
-		refuses := func(q api.Question) bool { return denies(q) && about(q) }
+		refuses := func(q api.Question) bool { return rollout.Denies(q) && about(q) }
 		isRefused := isOutside(x.Peer) && !x.In(c.proposed) && slices.ContainsFunc(answered, refuses)
 		if isWide || isRefused {
 			out.Remove = append(out.Remove, x)
@@ -230,7 +223,7 @@ func explains(r api.ProposedRule, x policyedit.Permission) bool {
 		return false
 	}
 	singlePort := x.Port != nil && x.Port.Port != nil && x.Port.EndPort == nil
-	return !singlePort || len(r.Ports) == 0 || slices.Contains(r.Ports, portText(x.Port))
+	return !singlePort || len(r.Ports) == 0 || slices.Contains(r.Ports, rollout.PortText(x.Port))
 }
 
 // isOutside reports whether a peer names clients that are not workloads.
@@ -248,31 +241,6 @@ func isAbout(q api.Question, x policyedit.Permission) bool {
 	}
 	first, last := numbers(x.Port)
 	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
-		return protocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
+		return rollout.ProtocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
 	})
-}
-
-// closedDirections returns a proposed rule for each direction in which the active policies of a service allow nothing.
-func (r *run) closedDirections(service string) (out []api.ProposedRule) {
-	isAllow := func(rule policy.Rule) bool { return rule.Action == policy.ActionAllow }
-	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		isolated := false
-		allows := false
-		for _, p := range r.facts.selecting(service, func(p activePolicy) bool { return !p.shadow() }) {
-			if parsed := parseOne(p.YAML); parsed != nil {
-				isolated = isolated || parsed.Isolates(d)
-				allows = allows || slices.ContainsFunc(parsed.Rules(d), isAllow)
-			}
-		}
-		if isolated && !allows {
-			out = append(out, api.ProposedRule{
-				Service:   service,
-				Direction: d.String(),
-				Basis:     api.BasisClosed,
-				Reason:    "no-rule",
-				Text:      "No rule allows a connection in this direction.",
-			})
-		}
-	}
-	return out
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/allow"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -21,7 +22,7 @@ type routeCall struct {
 }
 
 func hasCall(calls []routeCall, e api.Edge) bool {
-	return slices.ContainsFunc(calls, func(c routeCall) bool { return sameEdge(c.Edge, e) })
+	return slices.ContainsFunc(calls, func(c routeCall) bool { return rollout.SameEdge(c.Edge, e) })
 }
 
 // routeCalls returns the calls of the routes that concern the run, except those that were refused, and notes on the
@@ -35,7 +36,7 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 	for _, route := range list.Routes {
 		for _, b := range route.Backends {
 			e := api.Edge{Client: route.Controller, Server: b.Server, Protocol: b.Protocol, Port: b.Port}
-			concernsRun := route.Namespace == r.opts.Namespace || r.opts.Selects(e.Server) || r.opts.Selects(e.Client)
+			concernsRun := route.Namespace == r.Opts.Namespace || r.Opts.Selects(e.Server) || r.Opts.Selects(e.Client)
 			if b.Refused || !concernsRun {
 				continue
 			}
@@ -51,19 +52,19 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 }
 
 // routesStep adds the rules that the routes lack, at both ends.
-func (r *run) routesStep(ctx context.Context, active []activePolicy) (*Step, string, error) {
+func (r *run) routesStep(ctx context.Context, active []rollout.ActivePolicy) (*rollout.Step, string, error) {
 	calls, notes, err := r.routeCalls(ctx)
 	if err != nil {
 		return nil, "", err
 	}
-	step := &Step{Action: Routes, State: Planned}
-	var c change
+	step := &rollout.Step{Action: rollout.Routes, State: rollout.Planned}
+	var c rollout.Change
 	for _, call := range calls {
 		if call.backend.Obstacle != "" {
 			notes = append(notes, quote.Text(fmt.Sprintf("policies deny the %s: %s", call.route, call.backend.Obstacle)))
 		}
 		for _, rule := range call.backend.Rules {
-			if err := c.addRule(rule, active); err != nil {
+			if err := addRule(&c, rule, active); err != nil {
 				return nil, "", err
 			}
 		}
@@ -79,38 +80,38 @@ func (r *run) routesStep(ctx context.Context, active []activePolicy) (*Step, str
 			})
 		}
 	}
-	r.report.Notes = append(r.report.Notes, notes...)
-	if r.opts.Only == Routes && len(notes) > 0 {
-		r.undecided = true
+	r.Report.Notes = append(r.Report.Notes, notes...)
+	if r.Opts.Only == rollout.Routes && len(notes) > 0 {
+		r.Undecided = true
 	}
-	if len(c.docs) == 0 {
+	if len(c.Docs) == 0 {
 		return nil, "", nil
 	}
-	step.setChange(c)
+	step.SetChange(c)
 	return step, "policies deny " + cli.Plural(len(step.Rules), "backend of a route", "backends of routes"), nil
 }
 
 // addRule adds a rule to the document of its policy, which begins as the active policy if there is one.
-func (c *change) addRule(rule api.RouteRule, active []activePolicy) error {
+func addRule(c *rollout.Change, rule api.RouteRule, active []rollout.ActivePolicy) error {
 	key := policy.Key(rule.PolicyName)
-	i := slices.IndexFunc(c.docs, func(d document) bool { return d.key == key })
+	i := slices.IndexFunc(c.Docs, func(d rollout.Document) bool { return d.Key == key })
 	if i < 0 {
-		i = len(c.docs)
-		c.docs = append(c.docs, document{key: key, revision: &policyedit.Revision{Key: key}})
-		if at := slices.IndexFunc(active, func(p activePolicy) bool { return p.key() == key && !p.shadow() }); at >= 0 {
-			c.docs[i].text = active[at].YAML
+		i = len(c.Docs)
+		c.Docs = append(c.Docs, rollout.Document{Key: key, Revision: &policyedit.Revision{Key: key}})
+		if at := slices.IndexFunc(active, func(p rollout.ActivePolicy) bool { return p.Key() == key && !p.Shadow() }); at >= 0 {
+			c.Docs[i].Text = active[at].YAML
 		}
 	}
-	d := &c.docs[i]
+	d := &c.Docs[i]
 	added, err := policy.Parse(key.String(), []byte(rule.YAML))
 	if err != nil {
 		return err
 	}
 	for _, p := range added {
-		fresh := slices.DeleteFunc(policyedit.Permissions(&p), func(x policyedit.Permission) bool { return x.In(d.revision.Add) })
-		d.revision.Add = append(d.revision.Add, fresh...)
+		fresh := slices.DeleteFunc(policyedit.Permissions(&p), func(x policyedit.Permission) bool { return x.In(d.Revision.Add) })
+		d.Revision.Add = append(d.Revision.Add, fresh...)
 	}
-	d.text, err = allow.Edit{Key: key, Direction: rule.Direction, YAML: rule.YAML}.Apply(d.text)
+	d.Text, err = allow.Edit{Key: key, Direction: rule.Direction, YAML: rule.YAML}.Apply(d.Text)
 	return err
 }
 
@@ -134,7 +135,7 @@ func (r *run) acceptRoutes(ctx context.Context) error {
 		if _, err := r.client.Decide(ctx, request); err != nil && !api.HasCode(err, api.NotFound) { // it may have traffic by now
 			return err
 		}
-		r.printf("accepted  %s; undo: bulkhead review refuse %s\n", quote.Text(edgeText(e)), edgeArgs(e))
+		r.printf("accepted  %s; undo: bulkhead review refuse %s\n", quote.Text(rollout.EdgeText(e)), rollout.EdgeArgs(e))
 	}
 	return nil
 }

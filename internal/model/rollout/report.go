@@ -1,12 +1,11 @@
-// Package protect implements "bulkhead protect", which takes services from learning to enforcement.
+// Package rollout plans the steps that take services from learning to enforcement.
 //
-// It keeps no state and adds no operation to the daemon. Each run reads the facts through the API (facts.go), derives
-// the stage and the blockers of every service (assess.go), lists the open denials (denials.go), asks what the evidence
-// cannot decide (questions.go), and takes the next step for the services without blockers (steps.go), by applying it
-// (run.go) or by writing it to files (files.go).
+// It changes nothing, and reads only through the interfaces that it is given. From the facts (facts.go), it derives the
+// stage and the blockers of every service (assess.go), lists the open denials (denials.go), raises the questions that
+// the evidence cannot decide (questions.go), and plans the next step of the services without blockers (steps.go).
 //
-// Because it has no state, a run can be interrupted or mixed with other commands.
-package protect
+// It keeps no state between runs, so a rollout can be interrupted or mixed with other commands.
+package rollout
 
 import (
 	"slices"
@@ -55,20 +54,20 @@ type Blocker struct {
 	Commands []string `json:"commands,omitempty"` // any one of them clears it
 	Question string   `json:"question,omitempty"` // the ID of the question whose answer clears it
 
-	edge api.Edge // the edge that the blocker is about, if any
+	Edge api.Edge `json:"-"` // the edge that the blocker is about, if any
 }
 
 // The risks that a user can accept.
 const (
-	riskTraffic    = "traffic"
-	riskStart      = "start"
-	riskJob        = "job"
-	riskBreaks     = "breaks"
-	riskIncomplete = "incomplete"
+	RiskTraffic    = "traffic"
+	RiskStart      = "start"
+	RiskJob        = "job"
+	RiskBreaks     = "breaks"
+	RiskIncomplete = "incomplete"
 )
 
 // Risks lists the names that --accept takes.
-var Risks = []string{riskTraffic, riskStart, riskJob, riskBreaks, riskIncomplete}
+var Risks = []string{RiskTraffic, RiskStart, RiskJob, RiskBreaks, RiskIncomplete}
 
 // Action is the kind of a step.
 type Action string
@@ -112,23 +111,31 @@ type Step struct {
 	Scope    []string           `json:"scope,omitempty"` // what a trial opens
 	Undo     string             `json:"undo,omitempty"`  // a command
 
-	change change
-	breaks []api.PreviewRow // the edges that the step breaks; the user has accepted that risk
+	Change Change           `json:"-"`
+	Breaks []api.PreviewRow `json:"-"` // the edges that the step breaks; the user has accepted that risk
 }
 
-// hasBlocker reports whether any service has a blocker that matches.
-func (r *Report) hasBlocker(matches func(Blocker) bool) bool {
+// HasBlocker reports whether any service has a blocker that matches.
+func (r *Report) HasBlocker(matches func(Blocker) bool) bool {
 	return slices.ContainsFunc(r.Services, func(s *Service) bool { return slices.ContainsFunc(s.Blockers, matches) })
 }
 
-func (s *Service) protected() bool { return s.Stage == Enforced && len(s.Blockers) == 0 }
+// Protected reports whether the service is enforced and its rules are confirmed.
+func (s *Service) Protected() bool { return s.Stage == Enforced && len(s.Blockers) == 0 }
 
-// block records a blocker, unless it is a risk that is accepted for this or all services.
-func (s *Service) block(accept []string, b Blocker) {
+// Block records a blocker, unless it is a risk that is accepted for this or all services.
+func (s *Service) Block(accept []string, b Blocker) {
 	if b.Risk != "" && (slices.Contains(accept, b.Risk) || slices.Contains(accept, b.Risk+":"+s.Name)) {
 		s.Accepted = append(s.Accepted, b)
 		return
 	}
 	s.Blockers = append(s.Blockers, b)
 	s.Next = ""
+}
+
+// Restart is a restart that some blocker needs.
+type Restart struct {
+	Service  string `json:"service"`
+	Command  string `json:"command"`
+	Downtime bool   `json:"downtime"` // the service may be unavailable meanwhile
 }

@@ -1,4 +1,4 @@
-package protect
+package rollout
 
 import (
 	"context"
@@ -16,12 +16,12 @@ type proposalKey struct{ namespace, service, format string }
 
 // propose returns a proposal with the answers that are known so far. Each request surveys all nodes, so the result is
 // kept until another answer is given.
-func (r *run) propose(ctx context.Context, key proposalKey) (api.Proposal, error) {
+func (r *Run) propose(ctx context.Context, key proposalKey) (api.Proposal, error) {
 	if p, known := r.proposals[key]; known {
 		return p, nil
 	}
-	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: key.format, Answers: r.allAnswers()}
-	p, err := r.env.RawClient().Propose(ctx, request)
+	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: key.format, Answers: r.AllAnswers()}
+	p, err := r.Advisor.Propose(ctx, request)
 	if api.HasCode(err, api.NotFound) {
 		return p, fmt.Errorf("the daemon does not give the reasons for generated rules (%w); "+
 			"upgrade it to the version of this program", err)
@@ -33,30 +33,30 @@ func (r *run) propose(ctx context.Context, key proposalKey) (api.Proposal, error
 	return p, nil
 }
 
-// allAnswers returns the answers of this run, and those in the files of the output directory.
-func (r *run) allAnswers() proposal.Answers {
+// AllAnswers returns the answers of this run, and those in the files of the output directory.
+func (r *Run) AllAnswers() proposal.Answers {
 	all := proposal.Answers{}
-	maps.Copy(all, r.written)
-	maps.Copy(all, r.opts.Answers)
+	maps.Copy(all, r.Written)
+	maps.Copy(all, r.Opts.Answers)
 	return all
 }
 
-// questionsOf returns the generator's questions about a service, answered or not.
-func (r *run) questionsOf(ctx context.Context, service string) ([]api.Question, error) {
-	namespace, _ := split(service)
+// QuestionsOf returns the generator's questions about a service, answered or not.
+func (r *Run) QuestionsOf(ctx context.Context, service string) ([]api.Question, error) {
+	namespace, _ := Split(service)
 	p, err := r.propose(ctx, proposalKey{namespace: namespace, format: "native"})
 	return slices.DeleteFunc(slices.Clone(p.Questions), func(q api.Question) bool { return q.Service != service }), err
 }
 
 // generate returns the generated native policy of a service, if it gets one.
-func (r *run) generate(ctx context.Context, service string) ([]document, error) {
-	return r.generateAs(ctx, service, "native")
+func (r *Run) generate(ctx context.Context, service string) ([]Document, error) {
+	return r.GenerateAs(ctx, service, "native")
 }
 
-// generateAs is like generate for any format. It first uses the proposal for the whole namespace, which is cached for all
+// GenerateAs is like generate for any format. It first uses the proposal for the whole namespace, which is cached for all
 // its services. If that proposal merges the service's policy with those of others, it requests one for this service alone.
-func (r *run) generateAs(ctx context.Context, service, format string) ([]document, error) {
-	namespace, _ := split(service)
+func (r *Run) GenerateAs(ctx context.Context, service, format string) ([]Document, error) {
+	namespace, _ := Split(service)
 	for _, key := range []proposalKey{{namespace: namespace, format: format}, {service: service, format: format}} {
 		p, err := r.propose(ctx, key)
 		if err != nil {
@@ -67,7 +67,7 @@ func (r *run) generateAs(ctx context.Context, service, format string) ([]documen
 			break
 		}
 		if own := p.Policies[i]; len(own.Services) == 1 {
-			return []document{{key: policy.Key(own.PolicyName), text: own.YAML, generated: own.YAML, rules: own.Rules}}, nil
+			return []Document{{Key: policy.Key(own.PolicyName), Text: own.YAML, Generated: own.YAML, Rules: own.Rules}}, nil
 		}
 	}
 	return nil, nil

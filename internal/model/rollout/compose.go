@@ -1,9 +1,8 @@
-package protect
+package rollout
 
 import (
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -23,9 +22,6 @@ const (
 	composeDirectory = "com.docker.compose.project.working_dir"
 )
 
-// maxComposeFile limits the size of a Compose file that is read, in bytes.
-const maxComposeFile = 4 << 20
-
 // recreateProject is suggested as an alternative to "restart", because it also starts services whose containers were
 // removed. It names no project, because only the user knows the directory and variables that the project needs.
 const recreateProject = "docker compose up -d --force-recreate"
@@ -34,30 +30,30 @@ const recreateProject = "docker compose up -d --force-recreate"
 // before the installation. Their calls would be denied at the next deployment.
 type unseenServices []string
 
-// findUnseen returns the unseen services of each Compose project that has some.
-func (f *facts) findUnseen() map[string]unseenServices {
+// FindUnseen records the unseen services of each Compose project. read returns the content of a Compose file, or nil.
+func (f *Facts) FindUnseen(read func(path string) []byte) {
 	byProject := map[string][]api.Workload{}
-	for _, w := range f.workloads {
+	for _, w := range f.Workloads {
 		if project := w.Labels[composeProject]; project != "" {
 			byProject[project] = append(byProject[project], w)
 		}
 	}
 	out := map[string]unseenServices{}
 	for project, containers := range byProject {
-		starts := declaredServices(containers)
+		starts := declaredServices(containers, read)
 		for _, name := range slices.Sorted(maps.Keys(starts)) {
 			if starts[name] && !f.hasSeen(project, name, containers) {
 				out[project] = append(out[project], name)
 			}
 		}
 	}
-	return out
+	f.unseen = out
 }
 
 // declaredServices is like servicesInFiles, and adds the services that a project's containers depend on, because the
 // files may not be readable here.
-func declaredServices(containers []api.Workload) map[string]bool {
-	starts := servicesInFiles(containers[0].Labels)
+func declaredServices(containers []api.Workload, read func(string) []byte) map[string]bool {
+	starts := servicesInFiles(containers[0].Labels, read)
 	for _, w := range containers {
 		for entry := range strings.SplitSeq(w.Labels[composeDependsOn], ",") {
 			name, _, _ := strings.Cut(entry, ":")
@@ -70,17 +66,17 @@ func declaredServices(containers []api.Workload) map[string]bool {
 }
 
 // hasSeen reports whether a service of a project has a container now, or is known from an earlier one.
-func (f *facts) hasSeen(project, name string, containers []api.Workload) bool {
+func (f *Facts) hasSeen(project, name string, containers []api.Workload) bool {
 	runs := func(w api.Workload) bool { return w.Labels[composeService] == name }
 	isKnown := func(m api.ServiceMode) bool {
-		_, service := split(m.Service)
+		_, service := Split(m.Service)
 		return m.Project == project && (service == project+"-"+name || service == project+"."+name)
 	}
-	return slices.ContainsFunc(containers, runs) || slices.ContainsFunc(f.modes, isKnown)
+	return slices.ContainsFunc(containers, runs) || slices.ContainsFunc(f.Modes, isKnown)
 }
 
 // servicesInFiles reports for each service in a project's files whether "up" starts it with a network of its own.
-func servicesInFiles(labels map[string]string) map[string]bool {
+func servicesInFiles(labels map[string]string, read func(string) []byte) map[string]bool {
 	starts := map[string]bool{}
 	for path := range strings.SplitSeq(labels[composeFiles], ",") {
 		if !filepath.IsAbs(path) {
@@ -94,7 +90,7 @@ func servicesInFiles(labels map[string]string) map[string]bool {
 				Deploy      struct{ Replicas any }
 			}
 		}
-		if yaml.Unmarshal(readSmall(path), &file) != nil {
+		if yaml.Unmarshal(read(path), &file) != nil {
 			continue
 		}
 		for name, s := range file.Services {
@@ -109,17 +105,8 @@ func servicesInFiles(labels map[string]string) map[string]bool {
 	return starts
 }
 
-// readSmall returns the content of a file, or nil unless it is a readable regular file of at most maxComposeFile bytes.
-func readSmall(path string) []byte {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxComposeFile {
-		return nil
-	}
-	data, _ := os.ReadFile(path)
-	return data
-}
-
 // unseenBlockers returns a blocker if the project of a service has services that were never seen.
-func (f *facts) unseenBlockers(m api.ServiceMode) []Blocker {
+func (f *Facts) unseenBlockers(m api.ServiceMode) []Blocker {
 	unseen, found := f.unseen[m.Project]
 	if !found {
 		return nil
@@ -128,11 +115,11 @@ func (f *facts) unseenBlockers(m api.ServiceMode) []Blocker {
 	for _, name := range unseen {
 		restart += " " + quote.Shell(name)
 	}
-	return []Blocker{{Risk: riskJob, Reason: unseen.describe(m.Project), Commands: []string{restart, recreateProject}}}
+	return []Blocker{{Risk: RiskJob, Reason: unseen.describe(m.Project), Commands: []string{restart, recreateProject}}}
 }
 
 // unseenNotes is like unseenBlockers for a service that is enforced already, which gets a note instead.
-func (f *facts) unseenNotes(m api.ServiceMode) []string {
+func (f *Facts) unseenNotes(m api.ServiceMode) []string {
 	if unseen, found := f.unseen[m.Project]; found {
 		return []string{unseen.describe(m.Project) + "; check them with: docker compose config | bulkhead policy simulate -f -"}
 	}
@@ -140,6 +127,6 @@ func (f *facts) unseenNotes(m api.ServiceMode) []string {
 }
 
 func (u unseenServices) describe(project string) string {
-	text := fmt.Sprintf("the project %s has services that were never seen, so their calls would be denied: %s", project, list(u))
+	text := fmt.Sprintf("the project %s has services that were never seen, so their calls would be denied: %s", project, List(u))
 	return quote.Text(text)
 }

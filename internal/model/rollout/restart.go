@@ -1,4 +1,4 @@
-package protect
+package rollout
 
 import (
 	"fmt"
@@ -9,15 +9,15 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// restart returns the command that restarts a workload of a service. The labels that controllers and engines add
+// Restart returns the command that restarts a workload of a service. The labels that controllers and engines add
 // identify its kind.
-func (f *facts) restart(service string, kubernetes bool) []string {
-	i := slices.IndexFunc(f.workloads, func(w api.Workload) bool { return w.Service == service })
+func (f *Facts) Restart(service string, kubernetes bool) []string {
+	i := slices.IndexFunc(f.Workloads, func(w api.Workload) bool { return w.Service == service })
 	if i < 0 {
 		return nil
 	}
-	w := f.workloads[i]
-	namespace, name := split(service)
+	w := f.Workloads[i]
+	namespace, name := Split(service)
 	kubectl := "kubectl -n " + quote.Shell(namespace)
 	for _, c := range []struct{ label, command string }{
 		{"pod-template-hash", kubectl + " rollout restart deployment/" + quote.Shell(name)},
@@ -45,14 +45,14 @@ func (f *facts) restart(service string, kubernetes bool) []string {
 	return []string{"docker restart " + quote.Shell(w.Name)}
 }
 
-// lateStarts returns a note for each enforced service with a container that Docker started without waiting for its rules.
-func (f *facts) lateStarts(services []*Service) (notes []string) {
+// LateStarts returns a note for each enforced service with a container that Docker started without waiting for its rules.
+func (f *Facts) LateStarts(services []*Service) (notes []string) {
 	for _, s := range services {
 		if s.Stage != Enforced {
 			continue
 		}
 		var late []string
-		for _, w := range f.workloads {
+		for _, w := range f.Workloads {
 			if w.Service == s.Name && w.Engine == "docker" && !w.StartSeen {
 				late = append(late, w.Name)
 			}
@@ -65,3 +65,6 @@ func (f *facts) lateStarts(services []*Service) (notes []string) {
 	}
 	return notes
 }
+
+// IsRestart reports whether a restart clears a blocker.
+func IsRestart(b Blocker) bool { return b.Risk == RiskStart && len(b.Commands) > 0 }

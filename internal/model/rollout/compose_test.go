@@ -1,4 +1,4 @@
-package protect
+package rollout
 
 import (
 	"os"
@@ -34,15 +34,18 @@ services:
 		"with the file":   {"compose.yaml", nil, []string{"migrate", "seed"}},
 		"after a run":     {"missing.yaml", []api.ServiceMode{{Service: "default/mig-migrate", Project: "mig"}}, nil},
 	} {
-		f := &facts{modes: append(row.ended, web), workloads: []api.Workload{{Service: web.Service, Labels: map[string]string{
+		f := &Facts{Modes: append(row.ended, web), Workloads: []api.Workload{{Service: web.Service, Labels: map[string]string{
 			composeProject: "mig", composeService: "web", composeDirectory: dir, composeFiles: row.file,
 			composeDependsOn: "migrate:service_completed_successfully:false",
 		}}}}
-		f.unseen = f.findUnseen()
+		f.FindUnseen(func(path string) []byte {
+			data, _ := os.ReadFile(path)
+			return data
+		})
 		if got := f.unseen["mig"]; !slices.Equal(got, row.want) {
 			t.Errorf("%s: got %q, want %q", name, got, row.want)
 		}
-		report := assess(f, &Options{Selects: func(string) bool { return true }, Accept: []string{riskStart, riskTraffic}})
+		report := Assess(f, &Options{Selects: func(string) bool { return true }, Accept: []string{RiskStart, RiskTraffic}})
 		blocked := slices.ContainsFunc(report.Services[0].Blockers, func(b Blocker) bool {
 			return strings.Contains(b.Reason, "migrate") && b.Commands[0] == "docker compose -p mig restart "+strings.Join(row.want, " ")
 		})

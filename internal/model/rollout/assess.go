@@ -1,4 +1,4 @@
-package protect
+package rollout
 
 import (
 	"fmt"
@@ -7,21 +7,21 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// The names of modes in the API.
 var (
 	enforceMode = policy.Enforce.String()
 	alertMode   = policy.Alert.String()
 )
 
-// assess returns the stage, the blockers and the next action of each selected service. It does no I/O.
-func assess(f *facts, o *Options) *Report {
+// Assess returns the stage, the blockers and the next action of each selected service. It does no I/O.
+func Assess(f *Facts, o *Options) *Report {
 	r := &Report{Services: []*Service{}, Steps: []*Step{}}
-	for _, m := range f.services(o) {
+	for _, m := range f.selected(o) {
 		if f.hostNetwork(m.Service) {
 			r.Notes = append(r.Notes, m.Service+" uses the host's network, where no policy applies")
 			continue
@@ -29,8 +29,8 @@ func assess(f *facts, o *Options) *Report {
 		s := &Service{Name: m.Service, Mode: m.Mode}
 		s.Stage, s.Next = f.stage(m, o)
 		if s.Stage != Enforced {
-			for _, b := range f.blockers(m, s.Next, o) {
-				s.block(o.Accept, b)
+			for _, b := range f.Blockers(m, s.Next, o) {
+				s.Block(o.Accept, b)
 			}
 		} else {
 			s.Blockers = inactive(m)
@@ -47,10 +47,10 @@ func assess(f *facts, o *Options) *Report {
 	return r
 }
 
-// services returns the selected services that run, have run, or are CronJobs.
-func (f *facts) services(o *Options) (out []api.ServiceMode) {
-	known := slices.Clone(f.modes)
-	for _, d := range f.review.Unseen { // an entry without a server is a CronJob that never ran
+// selected returns the selected services that run, have run, or are CronJobs.
+func (f *Facts) selected(o *Options) (out []api.ServiceMode) {
+	known := slices.Clone(f.Modes)
+	for _, d := range f.Review.Unseen { // an entry without a server is a CronJob that never ran
 		if d.Server == "" && !slices.ContainsFunc(known, func(m api.ServiceMode) bool { return m.Service == d.Client }) {
 			known = append(known, api.ServiceMode{Service: d.Client})
 		}
@@ -59,8 +59,8 @@ func (f *facts) services(o *Options) (out []api.ServiceMode) {
 		if m.Service == "*" || !o.Selects(m.Service) { // "*" is the row of the default mode
 			continue
 		}
-		_, learned := f.learning[m.Service]
-		if m.Workloads > 0 || learned || f.team || f.neverRan(m.Service) {
+		_, learned := f.Learning[m.Service]
+		if m.Workloads > 0 || learned || f.Team || f.neverRan(m.Service) {
 			out = append(out, m)
 		}
 	}
@@ -69,16 +69,16 @@ func (f *facts) services(o *Options) (out []api.ServiceMode) {
 }
 
 // neverRan reports whether a service is a CronJob of which no connection was seen.
-func (f *facts) neverRan(service string) bool {
-	return slices.ContainsFunc(f.review.Unseen, func(d api.Dependency) bool { return d.Client == service && d.Server == "" })
+func (f *Facts) neverRan(service string) bool {
+	return slices.ContainsFunc(f.Review.Unseen, func(d api.Dependency) bool { return d.Client == service && d.Server == "" })
 }
 
 // stage returns the stage of a service, and the next action if nothing blocks it.
-func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
-	hasOwn := len(f.own(m.Service)) > 0
+func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
+	hasOwn := len(f.Own(m.Service)) > 0
 	enforces := m.Mode == enforceMode
-	shadows := f.selecting(m.Service, func(p activePolicy) bool { return p.shadow() && !p.wide })
-	active := f.selecting(m.Service, func(p activePolicy) bool { return !p.shadow() })
+	shadows := f.selecting(m.Service, func(p ActivePolicy) bool { return p.Shadow() && !p.wide })
+	active := f.selecting(m.Service, func(p ActivePolicy) bool { return !p.Shadow() })
 	// Even without a policy of its own, a service is done if both directions are isolated and no shadow is being tried.
 	isolatedByOthers := len(m.Isolated) == 2 && len(shadows) == 0
 	stage := Learning
@@ -90,7 +90,7 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	case enforces && len(shadows) > 0:
 		stage = Shadow
 		next = Promote
-	case enforces && (len(active) > 0 || f.team):
+	case enforces && (len(active) > 0 || f.Team):
 		// The policy is tried as a shadow instead of in mode alert. That mode would suspend the policies that are enforced
 		// now, and a user without access to the daemons cannot set it.
 		next = TryShadow
@@ -109,20 +109,20 @@ func (f *facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	return stage, next
 }
 
-// blockers returns the reasons why a service cannot take its next action.
-func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
+// Blockers returns the reasons why a service cannot take its next action.
+func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
 	for _, e := range f.undecided() {
 		if touches(e.Edge, m.Service) {
-			out = append(out, Blocker{Reason: describe(e), Commands: f.decisions(e, o), edge: e.Edge})
+			out = append(out, Blocker{Reason: describe(e), Commands: f.decisions(e, o), Edge: e.Edge})
 		}
 	}
 	switch {
-	case f.team && f.onlySetsMode(m.Service, next):
+	case f.Team && f.onlySetsMode(m.Service, next):
 		return append(out, Blocker{
 			Reason:   "only a cluster administrator can change its mode, with this command",
 			Commands: []string{"bulkhead protect" + o.Scope},
 		})
-	case f.team || next == Update:
+	case f.Team || next == Update:
 		// A user without access to the daemons cannot read whether learning is complete. The step that enforces lists
 		// that as a risk instead.
 		return out
@@ -134,33 +134,33 @@ func (f *facts) blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 }
 
 // unready returns the reasons to believe that some connections of a service were not seen yet.
-func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
-	namespace, name := split(m.Service)
+func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
+	namespace, name := Split(m.Service)
 	if f.neverRan(m.Service) {
 		run := fmt.Sprintf("kubectl -n %s create job %s --from=cronjob/%s",
 			quote.Shell(namespace), quote.Shell(name+declared.ManualSuffix), quote.Shell(name))
-		return []Blocker{{Risk: riskJob, Reason: "no connection of this CronJob was seen; run it once", Commands: []string{run}}}
+		return []Blocker{{Risk: RiskJob, Reason: "no connection of this CronJob was seen; run it once", Commands: []string{run}}}
 	}
 	out = f.unseenBlockers(m)
-	learning := f.learning[m.Service]
+	learning := f.Learning[m.Service]
 	// A stopped service with little traffic has another remedy below.
 	if !learning.StartSeen && (m.Workloads > 0 || learning.EnoughTraffic) {
 		out = append(out, Blocker{
-			Risk:     riskStart,
+			Risk:     RiskStart,
 			Reason:   "its start was not seen, so connections that it only makes then are missing",
-			Commands: f.restart(m.Service, o.Kubernetes),
+			Commands: f.Restart(m.Service, o.Kubernetes),
 		})
 	}
 	for _, server := range learning.Unsettled {
 		out = append(out, Blocker{
-			Risk:     riskStart,
+			Risk:     RiskStart,
 			Reason:   server + " listens on an undeclared ephemeral port; a restart shows whether that port changes",
-			Commands: f.restart(server, o.Kubernetes),
+			Commands: f.Restart(server, o.Kubernetes),
 		})
 	}
 	if !learning.Ready && !learning.EnoughTraffic {
 		b := Blocker{
-			Risk:   riskTraffic,
+			Risk:   RiskTraffic,
 			Reason: "too few connections were seen to expect that none is missing; wait for more traffic, and see: bulkhead learn",
 		}
 		if m.Workloads == 0 {
@@ -173,28 +173,20 @@ func (f *facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 }
 
 // enforcedNotes describes the limits of the protection of an enforced service.
-func (f *facts) enforcedNotes(m api.ServiceMode) []string {
+func (f *Facts) enforcedNotes(m api.ServiceMode) []string {
 	name := quote.Shell(m.Service)
-	denied := slices.ContainsFunc(f.review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
+	denied := slices.ContainsFunc(f.Review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
 	switch {
 	case f.lacksAccepted(m.Service): // the next step changes its policies
-	case len(f.own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
+	case len(f.Own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
 		return []string{m.Service + " has no policy of its own; allowing one of its denials creates one"}
-	case len(f.own(m.Service)) == 0:
+	case len(f.Own(m.Service)) == 0:
 		return []string{fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)}
 	case len(m.Isolated) == 1:
 		return []string{fmt.Sprintf("%s is restricted in its %s only; "+
 			"to see a policy for both directions: bulkhead policy generate --service %s", m.Service, m.Isolated[0], name)}
 	}
 	return nil
-}
-
-func edgeText(e api.Edge) string {
-	return e.Client + " → " + e.Server + " " + cli.PortOf(e.Protocol, e.Port)
-}
-
-func edgeArgs(e api.Edge) string {
-	return quote.Shell(e.Client) + " " + quote.Shell(e.Server) + " " + cli.PortOf(e.Protocol, e.Port)
 }
 
 // byName replaces the address of an outside host by its name, so that a decision does not cover other names of the address.
@@ -204,5 +196,3 @@ func byName(e api.HeldEdge) api.HeldEdge {
 	}
 	return e
 }
-
-func describe(e api.HeldEdge) string { return edgeText(e.Edge) + " needs a decision: " + e.Reason }

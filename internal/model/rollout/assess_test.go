@@ -1,4 +1,4 @@
-package protect
+package rollout
 
 import (
 	"slices"
@@ -14,12 +14,12 @@ func TestUnready(t *testing.T) {
 		want     []string
 	}{
 		{"ready", api.ServiceLearning{Ready: true, StartSeen: true}, nil},
-		{"new", api.ServiceLearning{}, []string{riskStart, riskTraffic}},
-		{"quiet for a week", api.ServiceLearning{EnoughTraffic: true, Unseen: 1}, []string{riskStart}},
-		{"busy for seconds", api.ServiceLearning{StartSeen: true, Unseen: 0.001}, []string{riskTraffic}},
+		{"new", api.ServiceLearning{}, []string{RiskStart, RiskTraffic}},
+		{"quiet for a week", api.ServiceLearning{EnoughTraffic: true, Unseen: 1}, []string{RiskStart}},
+		{"busy for seconds", api.ServiceLearning{StartSeen: true, Unseen: 0.001}, []string{RiskTraffic}},
 		{"awaits only a review", api.ServiceLearning{StartSeen: true, EnoughTraffic: true, Held: 1}, nil},
 	} {
-		f := &facts{learning: map[string]api.ServiceLearning{"shop/db": tt.learning}}
+		f := &Facts{Learning: map[string]api.ServiceLearning{"shop/db": tt.learning}}
 		var got []string
 		for _, b := range f.unready(api.ServiceMode{Service: "shop/db", Workloads: 1}, &Options{}) {
 			got = append(got, b.Risk)
@@ -32,8 +32,8 @@ func TestUnready(t *testing.T) {
 
 // A service without workloads, such as a job between two runs, needs a blocker until one of its starts was seen.
 func TestUnreadyWhileStopped(t *testing.T) {
-	for want, learning := range map[string]api.ServiceLearning{riskStart: {EnoughTraffic: true}, riskTraffic: {}} {
-		f := &facts{learning: map[string]api.ServiceLearning{"shop/backup": learning}}
+	for want, learning := range map[string]api.ServiceLearning{RiskStart: {EnoughTraffic: true}, RiskTraffic: {}} {
+		f := &Facts{Learning: map[string]api.ServiceLearning{"shop/backup": learning}}
 		if got := f.unready(api.ServiceMode{Service: "shop/backup"}, &Options{}); len(got) != 1 || got[0].Risk != want {
 			t.Errorf("%+v: got the blockers %+v, want only the risk %s", learning, got, want)
 		}
@@ -47,7 +47,7 @@ func TestRestartPod(t *testing.T) {
 		"kubectl -n shop get pod db-1 -o yaml | kubectl replace --force -f -": {},
 	} {
 		w.Name, w.Service = "db-1", "shop/db"
-		if got := (&facts{workloads: []api.Workload{w}}).restart(w.Service, true); !slices.Equal(got, []string{want}) {
+		if got := (&Facts{Workloads: []api.Workload{w}}).Restart(w.Service, true); !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}

@@ -1,4 +1,4 @@
-package protect
+package rollout
 
 import (
 	"fmt"
@@ -15,27 +15,27 @@ import (
 
 // The choices for active rules that are wider than the evidence.
 const (
-	narrowChoice = "narrow"
-	keepChoice   = "keep"
+	NarrowChoice = "narrow"
+	KeepChoice   = "keep"
 )
 
-// wideQuestion offers to narrow the permissions of a service's active policies that nothing observed needs.
-func wideQuestion(service string, wide []policyedit.Permission) api.Question {
-	namespace, name := split(service)
+// WideQuestion offers to narrow the permissions of a service's active policies that nothing observed needs.
+func WideQuestion(service string, wide []policyedit.Permission) api.Question {
+	namespace, name := Split(service)
 	return api.Question{
 		ID:      proposal.ID("wide", identity.Service{Namespace: namespace, Name: name}, ""),
 		Service: service,
 		Text: fmt.Sprintf("The active policy of %s is wider than the evidence. Narrow it? It allows: %s.",
-			service, strings.Join(permissionTexts(service, wide), "; ")),
+			service, strings.Join(PermissionTexts(service, wide), "; ")),
 		Choices: []api.Choice{
-			{Name: narrowChoice, Effect: "replace these rules by generated ones"},
-			{Name: keepChoice, Effect: "keep them, and do not ask again"},
+			{Name: NarrowChoice, Effect: "replace these rules by generated ones"},
+			{Name: KeepChoice, Effect: "keep them, and do not ask again"},
 		},
 	}
 }
 
-// broadPeer describes a peer that stands for a whole class of workloads or addresses. It returns "" for any other.
-func broadPeer(p *policy.Peer) string {
+// BroadPeer describes a peer that stands for a whole class of workloads or addresses. It returns "" for any other.
+func BroadPeer(p *policy.Peer) string {
 	selectsAll := func(s *metav1.LabelSelector) bool { return s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0 }
 	switch {
 	case p == nil:
@@ -56,12 +56,12 @@ func broadPeer(p *policy.Peer) string {
 	return "every pod of the namespaces with " + metav1.FormatLabelSelector(p.NamespaceSelector)
 }
 
-// permissionTexts describes permissions of a service, as in "every pod → shop/db TCP/5432".
-func permissionTexts(service string, list []policyedit.Permission) (out []string) {
+// PermissionTexts describes permissions of a service, as in "every pod → shop/db TCP/5432".
+func PermissionTexts(service string, list []policyedit.Permission) (out []string) {
 	for _, x := range list {
 		rule := api.ProposedRule{Service: service, Direction: x.Direction.String(), Peer: peerText(x.Peer)}
 		if x.Port != nil {
-			rule.Ports = []string{portText(x.Port)}
+			rule.Ports = []string{PortText(x.Port)}
 		}
 		out = append(out, proposal.Line(rule))
 	}
@@ -70,7 +70,7 @@ func permissionTexts(service string, list []policyedit.Permission) (out []string
 
 // peerText describes the peers that a revision can remove: broad ones, and clients that are not workloads.
 func peerText(p *policy.Peer) string {
-	switch text := broadPeer(p); {
+	switch text := BroadPeer(p); {
 	case text != "":
 		return text
 	case p.IPBlock != nil:

@@ -1,0 +1,64 @@
+package protect
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// printDenials prints the denials that no blocker has named.
+func (r *run) printDenials() {
+	var unnamed []rollout.Denial
+	for _, d := range r.Report.Denials {
+		if !r.Report.HasBlocker(func(b rollout.Blocker) bool { return rollout.SameEdge(b.Edge, d.Edge) }) {
+			unnamed = append(unnamed, d)
+		}
+	}
+	shown := rollout.FirstDenials(unnamed)
+	for _, d := range shown {
+		times := cli.Plural(int(max(d.Denied, d.Count)), "time", "times")
+		label := "denied"
+		if d.Waiver == string(flow.ByTemporaryRule) && d.Denied == 0 {
+			label = "passed"
+		}
+		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(rollout.EdgeText(d.Edge)), times, cli.Age(d.Last), quote.Text(d.Reason))
+		r.printCommands(d.Commands)
+	}
+	if more := len(unnamed) - len(shown); more > 0 {
+		r.printf("\nto list %d more denials of these clients: bulkhead review\n", more)
+	}
+	r.printAcceptAll(shown)
+}
+
+// printAcceptAll prints one command that accepts the held connections among those shown. It omits a client that has
+// further ones, because the command would accept those too.
+func (r *run) printAcceptAll(shown []rollout.Denial) {
+	listed := map[string]int{}
+	held := map[string]int{}
+	for _, d := range shown {
+		if d.State == rollout.StateHeld {
+			listed[d.Client]++
+		}
+	}
+	for _, e := range r.Facts.Review.Held {
+		if e.State == rollout.StateHeld {
+			held[e.Client]++
+		}
+	}
+	var commands []string
+	calls := 0
+	for _, client := range slices.Sorted(maps.Keys(listed)) {
+		if listed[client] == held[client] {
+			commands = append(commands, "bulkhead review accept "+quote.Shell(client))
+			calls += listed[client]
+		}
+	}
+	if calls > 1 {
+		r.printf("\nto accept the %d that passed: %s\n", calls, strings.Join(commands, " && "))
+	}
+}

@@ -1,0 +1,45 @@
+package protect
+
+import (
+	"context"
+	"net/url"
+	"os"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+)
+
+// maxComposeFile limits the size of a Compose file that is read, in bytes.
+const maxComposeFile = 4 << 20
+
+// readSmall returns the content of a file, or nil unless it is a readable regular file of at most maxComposeFile bytes.
+func readSmall(path string) []byte {
+	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() || info.Size() > maxComposeFile {
+		return nil
+	}
+	data, _ := os.ReadFile(path)
+	return data
+}
+
+// advisor asks the daemon for proposals and previews.
+type advisor struct{ env *cli.Env }
+
+func (a advisor) Propose(ctx context.Context, request api.ProposalRequest) (api.Proposal, error) {
+	return a.env.RawClient().Propose(ctx, request)
+}
+
+func (a advisor) Preview(ctx context.Context, request api.ApplyRequest) (api.Preview, error) {
+	return a.env.Client().Preview(ctx, request)
+}
+
+// pruneStep plans the pruning with the namespaces of the cluster.
+func (r *run) pruneStep(ctx context.Context, active []rollout.ActivePolicy) (*rollout.Step, string, error) {
+	step, summary := r.PruneStep(active, func(namespace string) bool {
+		err := r.env.Kube.Get(ctx, "/api/v1/namespaces/"+url.PathEscape(namespace), &corev1.Namespace{})
+		return api.HasCode(err, api.NotFound) // a namespace that the user may not read counts as present
+	})
+	return step, summary, nil
+}

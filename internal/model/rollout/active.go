@@ -1,0 +1,64 @@
+package rollout
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// inactive returns a blocker if the rules of a service in mode enforce are not known to be active.
+func inactive(m api.ServiceMode) []Blocker {
+	if status := m.Protection.Status; status != api.ProtectionUnconfirmed && status != api.ProtectionNone {
+		return nil
+	}
+	return []Blocker{{Reason: "it is " + m.Protection.Status + ": " + m.Protection.Reason, Commands: []string{"bulkhead doctor"}}}
+}
+
+// overridden returns a blocker if a service is not in mode enforce after a step that should have put it there.
+func overridden(m api.ServiceMode) []Blocker {
+	if m.Mode == enforceMode {
+		return nil
+	}
+	reason := "its mode is still " + m.Mode + "; another setting may override the step"
+	return []Blocker{{Reason: reason, Commands: []string{"bulkhead mode"}}}
+}
+
+// has reports whether a policy exists in the wanted form: as a shadow or active. The policy of a trial matches either.
+func (f *Facts) has(key policy.Key, shadow bool) bool {
+	return slices.ContainsFunc(f.Policies, func(p ActivePolicy) bool { return p.Key() == key && p.Shadow() == shadow }) ||
+		slices.ContainsFunc(f.Trials, func(p api.Policy) bool { return ActivePolicy{Policy: p}.Key() == key })
+}
+
+// HasAll reports whether all policies of a change exist.
+func (f *Facts) HasAll(c Change) bool {
+	for _, d := range c.Docs {
+		if !f.has(d.Key, c.Shadow) {
+			return false
+		}
+	}
+	return true
+}
+
+// RecheckServices updates the blockers of a step's enforced services. It reports whether all services of the step are in
+// their expected mode and have no blocker.
+func (r *Run) RecheckServices(step *Step, modes []api.ServiceMode) (active bool) {
+	active = true
+	for _, s := range r.Report.Services {
+		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool { return m.Service == s.Name })
+		affected := step.Action == Close || slices.Contains(step.Services, s.Name)
+		if i < 0 || !affected {
+			continue
+		}
+		if s.Stage == Enforced {
+			s.Blockers = overridden(modes[i])
+			if s.Blockers == nil && step.Action != Close {
+				s.Blockers = inactive(modes[i])
+			}
+		}
+		if modes[i].Mode != s.Mode || len(s.Blockers) > 0 {
+			active = false
+		}
+	}
+	return active
+}

@@ -1,0 +1,78 @@
+package rollout
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// systemNamespace has the DNS server and other parts of Kubernetes. A wrong policy there affects every application, so
+// a run covers it only if it is named.
+const systemNamespace = "kube-system"
+
+// SelectAll makes a run cover all namespaces.
+func (o *Options) SelectAll() {
+	o.All = true
+	o.Scope = " -A"
+	o.Selects = func(service string) bool {
+		namespace, _ := Split(service)
+		return namespace != systemNamespace
+	}
+}
+
+// noteSystemNamespace names the services that a run over all namespaces leaves out.
+func (r *Run) noteSystemNamespace() {
+	for _, m := range r.Facts.Modes {
+		if r.Opts.All && !r.Opts.Selects(m.Service) && m.Mode != enforceMode {
+			r.Notef("%s is left out; to protect it: bulkhead protect -n %s", systemNamespace, quote.Shell(systemNamespace))
+			return
+		}
+	}
+}
+
+// Applications divides a run into one for each namespace and Compose project. They share the services of the report.
+func (r *Run) Applications() (parts []*Run) {
+	byName := map[string]*Run{}
+	for _, s := range r.Report.Services {
+		name := r.Facts.applicationOf(s.Name)
+		if byName[name] == nil {
+			opts := *r.Opts
+			opts.Namespace = name
+			part := *r
+			part.Opts = &opts
+			part.Report = &Report{}
+			byName[name] = &part
+			parts = append(parts, &part)
+		}
+		byName[name].Report.Services = append(byName[name].Report.Services, s)
+	}
+	// Omit a namespace that contains Compose projects, because closing it would close all of those projects too.
+	return slices.DeleteFunc(parts, func(part *Run) bool { return r.Facts.hasProjects(part.Opts.Namespace) })
+}
+
+// hasProjects reports whether a namespace contains the services of a Compose project.
+func (f *Facts) hasProjects(namespace string) bool {
+	for _, m := range f.Modes {
+		if own, _ := Split(m.Service); own == namespace && m.Project != "" {
+			return true
+		}
+	}
+	return false
+}
+
+// applicationOf returns the Compose project of a present or future service, or else its namespace.
+func (f *Facts) applicationOf(service string) string {
+	namespace, name := Split(service)
+	longestMatch := "" // among the projects whose name is a prefix of the service's
+	for _, m := range f.Modes {
+		if m.Service == service {
+			return cmp.Or(m.Project, namespace)
+		}
+		if m.Project != "" && strings.HasPrefix(name, m.Project+"-") && len(m.Project) > len(longestMatch) {
+			longestMatch = m.Project
+		}
+	}
+	return cmp.Or(longestMatch, namespace)
+}

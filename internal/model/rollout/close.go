@@ -1,0 +1,147 @@
+package rollout
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	closingName   = "default-deny"
+	closingPolicy = `# Isolates every workload of %s, so that a new service is not open until it has a policy.
+apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: %s, namespace: %s}
+spec:
+  podSelector: {%s}
+  policyTypes: [Ingress, Egress]
+`
+)
+
+// closeCommands returns the command that closes the namespace or project of a service.
+func (r *Run) closeCommands(service string) []string {
+	if r.Opts.Namespace != "" {
+		return []string{r.Command("--close")}
+	}
+	name, _ := Split(service)
+	for _, w := range r.Facts.Workloads {
+		if project := servicename.Project(w.Labels); w.Service == service && project != "" {
+			name = project
+		}
+	}
+	opts := *r.Opts
+	opts.Scope = " -n " + quote.Shell(name)
+	whole := *r
+	whole.Opts = &opts
+	return []string{whole.Command("--close")}
+}
+
+// NeedsSteps reports whether a service is not enforced yet, and has connections.
+func NeedsSteps(s *Service) bool {
+	onlySilent := len(s.Blockers) == 1 && s.Blockers[0].Reason == silent
+	return s.Stage != Enforced && !onlySilent
+}
+
+// scope returns the namespace of the run's services, and their project if the run covers one.
+func (r *Run) scope() (namespace, project string) {
+	namespace, _ = Split(r.Report.Services[0].Name)
+	if namespace == r.Opts.Namespace {
+		return namespace, ""
+	}
+	return namespace, r.Opts.Namespace
+}
+
+// Closed reports whether a policy isolates both directions of every workload of the namespace or project.
+func (r *Run) Closed() bool {
+	namespace, project := r.scope()
+	return slices.ContainsFunc(r.Facts.Policies, func(p ActivePolicy) bool {
+		coversScope := p.wide && p.Namespace == namespace && (p.project == "" || p.project == project)
+		return coversScope && !p.Shadow() && len(p.Types) == 2
+	})
+}
+
+// ClosingStep returns the step that isolates future services. A preview that breaks an edge is an error.
+func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
+	name := r.Opts.Namespace
+	d, err := r.closingDocument()
+	if err != nil {
+		return nil, err
+	}
+	c := Change{Docs: []Document{d}, Mode: enforceMode}
+	if r.Opts.Kubernetes {
+		c.Namespace = name
+	}
+	for _, s := range r.Report.Services {
+		if s.Mode != enforceMode && !r.Opts.Kubernetes {
+			c.Services = append(c.Services, s.Name)
+		}
+	}
+	step := &Step{Action: Close, State: Planned}
+	step.SetChange(c)
+	p, err := r.Preview(ctx, c.Request())
+	if err != nil {
+		return nil, err
+	}
+	if len(p.Changed) > 0 {
+		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, p.Changed[0])
+	}
+	if len(p.Breaks) > 0 {
+		return nil, fmt.Errorf("close %s: it would break %s: %s", name, EdgeText(p.Breaks[0].Edge), p.Breaks[0].Reason)
+	}
+	step.Risks = append(r.risks(p, Close), r.requirement())
+	return step, nil
+}
+
+// closingDocument returns the policy that selects the whole namespace, or the project by the label of its engine.
+func (r *Run) closingDocument() (Document, error) {
+	namespace, project := r.scope()
+	key := policy.Key{Kind: policy.KindPolicy, Namespace: namespace, Name: closingName}
+	selector := ""
+	if project != "" {
+		label := r.Facts.projectLabel(project)
+		if label == "" {
+			return Document{}, fmt.Errorf("close %s: none of its containers is running; start the project first", project)
+		}
+		key.Name += "-" + strings.ToLower(strings.Trim(strings.ReplaceAll(project, "_", "."), ".-"))
+		selector = fmt.Sprintf("matchLabels: {%s: %s}", label, quote.YAML(project))
+	}
+	text := fmt.Sprintf(closingPolicy, quote.Text(r.Opts.Namespace), quote.YAML(key.Name), quote.YAML(namespace), selector)
+	return Document{Key: key, Text: text, Generated: text}, nil
+}
+
+// projectLabel returns the key of a label that names a project, or "" if no running workload has one. Of several keys it
+// returns the smallest, so that the result does not depend on the order of a map.
+func (f *Facts) projectLabel(project string) (label string) {
+	for _, w := range f.Workloads {
+		for key, value := range w.Labels {
+			namesProject := servicename.Project(identity.Labels{key: value}) == project
+			if namesProject && (label == "" || key < label) {
+				label = key
+			}
+		}
+	}
+	return label
+}
+
+// requirement describes what a closed namespace or project requires of a new service.
+func (r *Run) requirement() string {
+	namespace, project := r.scope()
+	byDefault := func(m api.ServiceMode) bool { return m.Service == "*" && m.Mode == enforceMode }
+	if !r.Opts.Kubernetes && !slices.ContainsFunc(r.Facts.Modes, byDefault) {
+		return "a new service starts in the configured mode; unless that is enforce, its connections pass; " +
+			"to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
+	}
+	prefix := "" // of the name of a service
+	if project != "" {
+		prefix = project + "-"
+	}
+	return "a new service can only use DNS until it has a policy; to let it learn one, run this before you deploy it: bulkhead mode " +
+		quote.Shell(namespace+"/"+prefix+"NAME") + " learn"
+}

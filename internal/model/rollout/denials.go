@@ -1,0 +1,207 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// The states of an edge in review that this package distinguishes.
+const (
+	StateAccepted = "accepted"
+	StateHeld     = "held"
+	StateDenied   = "denied"
+)
+
+// maxPerClient is the number of denials that are shown for one client, so that it cannot bury those of the others. All
+// outside clients count as one.
+const maxPerClient = 5
+
+// Denial is a connection from or to a service of the run that awaits a decision or a rule. It does not keep an enforced
+// service from being done.
+type Denial struct {
+	api.HeldEdge
+	Commands []string `json:"commands,omitempty"` // any one of them settles it
+}
+
+// loadAlerts reads the alerts about denials, whose commands allow a connection at both ends at once.
+func (f *Facts) loadAlerts(ctx context.Context, c Source) error {
+	if len(f.Review.Denied) == 0 {
+		return nil
+	}
+	list, err := c.Alerts(ctx, string(alert.DeniedBy), 0)
+	if err != nil {
+		return err
+	}
+	f.Alerts = make([]alert.Alert, len(list))
+	for i, raw := range list {
+		if err := json.Unmarshal(raw, &f.Alerts[i]); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// denials returns the open denials of the selected services, those most likely to be an outage first. Futile denials are
+// counted but not listed. They went to closed ports or ended pods, as scans and retries do.
+func (f *Facts) denials(o *Options) (open []Denial, futile int) {
+	for _, e := range slices.Concat(f.Review.Denied, f.Review.Alerted, f.Review.Held, f.teamDenials()) {
+		if !o.Selects(e.Client) && !o.Selects(e.Server) {
+			continue
+		}
+		d := Denial{HeldEdge: byName(e)}
+		deniersOutsideRun := slices.DeleteFunc(slices.Clone(e.DeniedBy), o.Selects)
+		switch {
+		case e.Futile:
+			futile++
+			continue
+		case e.Decided == nil && (e.State == StateDenied || len(e.DeniedBy) > 0):
+			d.Commands = f.decisions(d.HeldEdge, o)
+		case e.State == StateAccepted && e.Rule != "":
+			d.Reason = "it is accepted, but the rule " + e.Rule + " denies it; edit that rule, or refuse it"
+			d.Commands = f.decisions(d.HeldEdge, o)
+		case e.State == StateAccepted && len(deniersOutsideRun) > 0:
+			d.Reason = "it is accepted, but " + List(deniersOutsideRun) + " still lacks the rule"
+			d.Commands = []string{"bulkhead protect " + shellWords(deniersOutsideRun)}
+		default:
+			continue
+		}
+		open = append(open, d)
+	}
+	slices.SortStableFunc(open, func(a, b Denial) int {
+		return cmp.Or(ordered.CompareBool(a.fromOutside(), b.fromOutside()), cmp.Compare(b.Count+b.Denied, a.Count+a.Denied))
+	})
+	return open, futile
+}
+
+// teamDenials returns the denials in the graph, for a user who cannot read the review.
+func (f *Facts) teamDenials() (out []api.HeldEdge) {
+	if !f.Team {
+		return nil
+	}
+	for _, e := range f.Graph.Edges {
+		if e.Verdict == api.VerdictDeny && e.Denied+e.Count > 0 {
+			const reason = "policy denies it; add a rule, or ask a cluster administrator to decide it"
+			out = append(out, api.HeldEdge{Edge: e, State: StateDenied, Reason: reason})
+		}
+	}
+	return out
+}
+
+// decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule.
+func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
+	accept := "bulkhead review accept " + EdgeArgs(e.Edge)
+	refuse := "bulkhead review refuse " + EdgeArgs(e.Edge)
+	switch {
+	case f.Team:
+		return nil
+	case e.Rule != "" || e.State == StateAccepted:
+		return []string{refuse}
+	case e.State == StateDenied && o.Out == "":
+		return []string{cmp.Or(f.allowByAlert(e.Edge), accept), refuse}
+	}
+	return []string{accept, refuse}
+}
+
+// allowByAlert returns the command that allows just one connection of an alert, or "" if no alert has it.
+func (f *Facts) allowByAlert(e api.Edge) string {
+	if e.Client == "world" {
+		return ""
+	}
+	subjects := []string{e.Server + ":" + portOf(e.Protocol, e.Port)}
+	client := e.Client
+	if _, err := netip.ParseAddr(client); err == nil {
+		subjects = append(subjects, "from:"+client)
+		client = "world"
+	}
+	for _, a := range slices.Backward(f.Alerts) {
+		matching := a.Only(subjects...)
+		if a.Client.Service == client && len(matching.Subjects()) > 0 {
+			id := cmp.Or(a.Details.ClientID, a.ID)
+			return "bulkhead alerts allow " + id + " " + shellWords(subjects)
+		}
+	}
+	return ""
+}
+
+func (d Denial) fromOutside() bool { return !strings.Contains(d.Client, "/") }
+
+// FirstDenials returns the denials that are shown.
+func FirstDenials(all []Denial) (shown []Denial) {
+	perClient := map[string]int{}
+	for _, d := range all {
+		client := d.Client
+		if d.fromOutside() {
+			client = "" // all outside clients share one limit
+		}
+		perClient[client]++
+		if perClient[client] <= maxPerClient {
+			shown = append(shown, d)
+		}
+	}
+	return shown
+}
+
+// starvedBy returns a blocker for each denial of a service that has only denied connections. The usual advice does not fit
+// such a service: waiting brings no traffic, and closing its namespace would report it as protected although it never worked.
+func (f *Facts) starvedBy(service string, o *Options) (out []Blocker) {
+	if f.Learning[service].Connections > 0 {
+		return nil
+	}
+	all, _ := f.denials(o)
+	var blocking []Denial
+	for _, d := range all {
+		passesForNow := d.State != StateDenied && d.Decided == nil
+		if touches(d.Edge, service) && !passesForNow {
+			blocking = append(blocking, d)
+		}
+	}
+	for _, d := range FirstDenials(blocking) {
+		out = append(out, Blocker{Reason: EdgeText(d.Edge) + " is denied: " + quote.Text(d.Reason), Commands: d.Commands, Edge: d.Edge})
+	}
+	return out
+}
+
+// Askable returns the connections that the user of a terminal is asked to decide.
+func (r *Run) Askable() []api.HeldEdge {
+	out := r.Facts.undecided()
+	for _, d := range FirstDenials(r.Report.Denials) {
+		if d.State == StateDenied && d.Rule == "" && !r.Facts.Team {
+			out = append(out, d.HeldEdge)
+		}
+	}
+	return out
+}
+
+// futileNote describes the denials that are not listed.
+func futileNote(n int) string {
+	return count.Of(n, "further denial went", "further denials went") + " to closed ports or ended pods; see: bulkhead review --all"
+}
+
+// breakRemedies returns the review commands that keep a step from breaking an edge. It returns none for an edge that the
+// active policies allow, because a review decision applies only to connections that they deny.
+func (f *Facts) breakRemedies(e api.Edge, o *Options) []string {
+	e = byName(api.HeldEdge{Edge: e}).Edge
+	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
+		known = byName(known)
+		if SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted) {
+			return f.decisions(known, o)
+		}
+	}
+	isAlerted := func(g api.Edge) bool { // the active policies deny it, and mode alert lets it pass
+		return SameEdge(byName(api.HeldEdge{Edge: g}).Edge, e) && g.Verdict == api.VerdictAlert
+	}
+	if !slices.ContainsFunc(f.Graph.Edges, isAlerted) {
+		return nil
+	}
+	return f.decisions(api.HeldEdge{Edge: e}, o)
+}

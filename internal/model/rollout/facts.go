@@ -1,0 +1,208 @@
+package rollout
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Facts is a snapshot of the API's responses.
+type Facts struct {
+	Modes    []api.ServiceMode
+	Policies []ActivePolicy
+	Trials   []api.Policy // the policies of trials; the field policies omits them
+	Graph    api.Graph
+	// Team is set if the user has access only to a namespace, and not to the daemons. Such a user cannot set modes, and
+	// the following fields are empty.
+	Team      bool
+	Learning  map[string]api.ServiceLearning
+	Review    api.Review
+	Alerts    []alert.Alert // about denials
+	Workloads []api.Workload
+	Emergency bool
+	unseen    map[string]unseenServices // by Compose project
+}
+
+// ActivePolicy is a policy or a shadow.
+type ActivePolicy struct {
+	api.Policy
+	wide    bool   // it selects a whole namespace or project, or is cluster-wide, so it was not written for one service
+	project string // the project that it selects as a whole, if any
+}
+
+// Source provides the facts. An [api.Client] is one.
+type Source interface {
+	Modes(context.Context) ([]api.ServiceMode, error)
+	Policies(context.Context) ([]api.Policy, error)
+	Graph(context.Context) (api.Graph, error)
+	Learning(context.Context) (api.Learning, error)
+	Review(context.Context) (api.Review, error)
+	Alerts(ctx context.Context, kind string, limit int) ([]json.RawMessage, error)
+	Workloads(context.Context) ([]api.Workload, error)
+	Status(context.Context) (api.Status, error)
+}
+
+// Load reads all facts.
+func Load(ctx context.Context, c Source) (*Facts, error) {
+	f := &Facts{Learning: map[string]api.ServiceLearning{}}
+	err := f.LoadPolicies(ctx, c)
+	if err != nil {
+		return nil, err
+	}
+	if f.Graph, err = c.Graph(ctx); err != nil {
+		return nil, err
+	}
+	learning, err := c.Learning(ctx)
+	if api.HasCode(err, api.Denied) {
+		f.Team = true
+		return f, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range learning.Services {
+		f.Learning[s.Service] = s
+	}
+	if f.Review, err = c.Review(ctx); err != nil {
+		return nil, err
+	}
+	if err := f.loadAlerts(ctx, c); err != nil {
+		return nil, err
+	}
+	if f.Workloads, err = c.Workloads(ctx); err != nil {
+		return nil, err
+	}
+	status, err := c.Status(ctx)
+	f.Emergency = status.Emergency != nil
+	return f, err
+}
+
+// LoadPolicies reads only the policies and the modes.
+func (f *Facts) LoadPolicies(ctx context.Context, c Source) (err error) {
+	if f.Modes, err = c.Modes(ctx); err != nil {
+		return err
+	}
+	policies, err := c.Policies(ctx)
+	for _, p := range policies {
+		if p.Trial != "" {
+			f.Trials = append(f.Trials, p)
+		} else {
+			f.Policies = append(f.Policies, activePolicyOf(p))
+		}
+	}
+	return err
+}
+
+func activePolicyOf(p api.Policy) ActivePolicy {
+	out := ActivePolicy{Policy: p, wide: p.Namespace == ""}
+	parsed := ParseOne(p.YAML)
+	if out.wide || parsed == nil || len(parsed.Spec.PodSelector.MatchExpressions) > 0 {
+		return out
+	}
+	labels := parsed.Spec.PodSelector.MatchLabels
+	if len(labels) == 1 {
+		out.project = servicename.Project(labels)
+	}
+	out.wide = len(labels) == 0 || out.project != ""
+	return out
+}
+
+// Shadow reports whether the policy is only being tried.
+func (p ActivePolicy) Shadow() bool { return p.Mode == "shadow" }
+
+// Key returns the key that the policy has when it is active.
+func (p ActivePolicy) Key() policy.Key {
+	return policy.Key{Kind: p.Kind, Namespace: p.Namespace, Name: strings.TrimSuffix(p.Name, ".shadow")}
+}
+
+// selecting returns the policies that select a service and satisfy a condition.
+func (f *Facts) selecting(service string, wanted func(ActivePolicy) bool) (out []ActivePolicy) {
+	for _, p := range f.Policies {
+		if wanted(p) && slices.Contains(p.Selects, service) {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// Own returns the active policies that were written for a service.
+func (f *Facts) Own(service string) []ActivePolicy {
+	return f.selecting(service, func(p ActivePolicy) bool { return !p.wide && !p.Shadow() })
+}
+
+func (f *Facts) hostNetwork(service string) bool {
+	return slices.ContainsFunc(f.Graph.Nodes, func(n api.GraphNode) bool { return n.Name == service && n.HostNetwork }) ||
+		slices.ContainsFunc(f.Workloads, func(w api.Workload) bool { return w.Service == service && w.HostNetwork })
+}
+
+// undecided returns the edges that await a review decision.
+func (f *Facts) undecided() (out []api.HeldEdge) {
+	for _, e := range slices.Concat(f.Review.Held, f.Review.Alerted) {
+		if e.Decided == nil {
+			out = append(out, byName(e))
+		}
+	}
+	for _, d := range f.Review.Unseen {
+		if d.Client != "" && d.Server != "" {
+			edge := api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}
+			out = append(out, api.HeldEdge{Edge: edge, State: "unseen", Reason: d.Reason})
+		}
+	}
+	return out
+}
+
+func touches(e api.Edge, service string) bool { return e.Client == service || e.Server == service }
+
+// SameEdge reports whether two edges have the same ends and port.
+func SameEdge(a, b api.Edge) bool {
+	return a.Client == b.Client && a.Server == b.Server && a.Protocol == b.Protocol && a.Port == b.Port
+}
+
+// Split returns the parts of NAMESPACE/NAME.
+func Split(service string) (namespace, name string) {
+	namespace, name, _ = strings.Cut(service, "/")
+	return namespace, name
+}
+
+// lacksAccepted reports whether the policies of a service lack a rule for an accepted connection.
+func (f *Facts) lacksAccepted(service string) bool {
+	return slices.ContainsFunc(f.Review.Held, func(e api.HeldEdge) bool {
+		return e.State == StateAccepted && e.Rule == "" && slices.Contains(e.DeniedBy, service)
+	})
+}
+
+// UnderFreeName returns a generated policy under a name that no active policy has. If its own is taken, it gets the suffix.
+func (f *Facts) UnderFreeName(d Document, suffix string) (_ Document, err error) {
+	isTaken := func(key policy.Key) bool {
+		return slices.ContainsFunc(f.Policies, func(p ActivePolicy) bool { return p.Key() == key && !p.Shadow() })
+	}
+	original := d.Key
+	for n := 1; isTaken(d.Key); n++ {
+		d.Key.Name = original.Name + suffix
+		if n > 1 {
+			d.Key.Name += fmt.Sprint("-", n)
+		}
+	}
+	if d.Key != original {
+		d.Text, err = policyedit.Revision{Key: original, Name: d.Key.Name}.Apply(d.Text)
+		d.Generated = d.Text
+	}
+	return d, err
+}
+
+// ParseOne returns the policy in a text, or nil unless it has exactly one.
+func ParseOne(text string) *policy.Policy {
+	list, err := policy.Parse("policy", []byte(text))
+	if err != nil || len(list) != 1 {
+		return nil
+	}
+	return &list[0]
+}

@@ -1,0 +1,161 @@
+package rollout
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// Options are the arguments of a run.
+type Options struct {
+	Selects    func(service string) bool
+	Namespace  string // the namespace or project, if the run covers all of it
+	All        bool   // the run covers all namespaces
+	Scope      string // the arguments that select these services, for the commands that are printed
+	Kubernetes bool   // policies and modes are objects of the Kubernetes API
+
+	Accept []string // RISK or RISK:SERVICE
+	Yes    bool     // take the steps without confirmation
+	Close  bool     // close the namespace without an offer
+	Out    string   // write files to this directory instead of applying
+	Only   Action   // take only this offered step
+
+	Answers proposal.Answers // to questions, by their ID
+	Details bool             // print every rule of a step with its evidence
+
+	Trial         time.Duration // if set, the run only starts a trial
+	TrialServices []string      // namespace/name or project/name; they need not exist
+}
+
+// Advisor answers the questions of a run that need the recorded traffic. Its methods change nothing.
+type Advisor interface {
+	Propose(context.Context, api.ProposalRequest) (api.Proposal, error)
+	Preview(context.Context, api.ApplyRequest) (api.Preview, error)
+}
+
+// Editor plans the edits of a service's active policies.
+type Editor interface {
+	// Additions returns the edits that allow its accepted connections.
+	Additions(context.Context, *Service) ([]Document, error)
+	// DecideRevision raises the questions about its policies, and sets its next action if an answer changes them.
+	DecideRevision(context.Context, *Service) error
+	// Revisions returns the edits for those answers.
+	Revisions(ctx context.Context, service string) ([]Document, error)
+}
+
+// Run plans the next steps of some services.
+type Run struct {
+	Opts   *Options
+	Facts  *Facts
+	Report *Report
+
+	Advisor Advisor
+	Editor  Editor
+	// Ask returns the user's choice, or "" to decide later. It is nil if the user cannot be asked.
+	Ask func(api.Question) string
+
+	Written   proposal.Answers // the answers recorded in the files of the output directory
+	Undecided bool             // a revision that the user wants needs a further answer
+
+	proposals map[proposalKey]api.Proposal
+}
+
+// NewRun returns a run without facts.
+func NewRun(o Options, advisor Advisor, editor Editor) *Run {
+	given := o.Answers
+	o.Answers = proposal.Answers{} // a copy, because the user's choices are added to it
+	maps.Copy(o.Answers, given)
+	return &Run{Opts: &o, Advisor: advisor, Editor: editor, proposals: map[proposalKey]api.Proposal{}}
+}
+
+// Plan raises the questions about the assessed services, and adds their next steps to the report.
+func (r *Run) Plan(ctx context.Context) error {
+	if err := r.decide(ctx); err != nil {
+		return err
+	}
+	if err := r.planSteps(ctx); err != nil {
+		return err
+	}
+	r.planTrials()
+	r.noteSystemNamespace()
+	return nil
+}
+
+// Advance records in the report that a step was applied.
+func (r *Run) Advance(step *Step) {
+	for _, s := range r.Report.Services {
+		if step.Action == Close {
+			s.Stage = Enforced
+			s.Mode = enforceMode
+			s.Blockers = nil
+		} else if slices.Contains(step.Services, s.Name) {
+			s.Advance(step)
+		}
+	}
+}
+
+// Advance sets the stage, the next action and the mode that a service has after one of its steps.
+func (s *Service) Advance(step *Step) {
+	switch step.Action {
+	case Try:
+		s.Stage = Alert
+		s.Next = Enforce
+	case TryShadow:
+		s.Stage = Shadow
+		s.Next = Promote
+	case Enforce, Promote:
+		s.Stage = Enforced
+		s.Next = ""
+	case Update, Revise:
+		s.Next = nextAfterEdit[s.Stage]
+	}
+	if slices.Contains(step.Change.Services, s.Name) {
+		s.Mode = step.Change.Mode
+	}
+}
+
+// nextAfterEdit is the action that follows an edit of a service's policies, which does not change its stage.
+var nextAfterEdit = map[Stage]Action{Learning: Try, Alert: Enforce}
+
+// Conclude sets whether the run is done, and the command that continues.
+func (r *Run) Conclude() {
+	planned := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool {
+		optional := s.Action == EndTrial || (s.Action == Close && !r.Opts.Close)
+		return s.State == Planned && !optional
+	})
+	written := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written })
+	cannotClose := r.Opts.Close && r.Facts.Team && !r.Closed()
+	stepsRemain := planned || written || cannotClose
+	unprotected := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return !s.Protected() })
+	r.Report.Done = !stepsRemain && !unprotected && !r.Undecided
+	switch {
+	case planned && r.Ask == nil:
+		r.Report.Next = r.Command("--yes")
+	case !r.Report.Done:
+		r.Report.Next = r.Command()
+	}
+}
+
+// Command returns this command with its scope and options, and with more arguments.
+func (r *Run) Command(more ...string) string {
+	words := []string{"bulkhead protect" + r.Opts.Scope}
+	if r.Opts.Out != "" {
+		words = append(words, "--out "+quote.Shell(r.Opts.Out))
+	}
+	if len(r.Opts.Accept) > 0 {
+		words = append(words, "--accept "+quote.Shell(strings.Join(r.Opts.Accept, ",")))
+	}
+	for _, answer := range r.pendingAnswers() {
+		words = append(words, "--answer "+quote.Shell(answer))
+	}
+	if r.Opts.Close && !slices.Contains(more, "--close") {
+		words = append(words, "--close")
+	}
+	return strings.Join(append(words, more...), " ")
+}

@@ -1,0 +1,124 @@
+package rollout
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// TrialStep returns the step that starts a trial.
+func (r *Run) TrialStep(until time.Time) (*Step, error) {
+	step := &Step{Action: StartTrial, State: Planned, Until: &until}
+	var c Change
+	var t trial.Trial // after the loop, the last trial stands for all, because they differ only in their service
+	for _, name := range r.Opts.TrialServices {
+		service, err := identity.ParseService(r.Facts.serviceOfProject(name))
+		if err != nil {
+			return nil, err
+		}
+		t = trial.Trial{Service: service, Until: until, ClusterWide: !r.Facts.Team}
+		for _, p := range t.Policies() {
+			text, err := policy.MarshalShort(p)
+			if err != nil {
+				return nil, fmt.Errorf("trial of %s: %w", quote.Text(name), err)
+			}
+			c.Docs = append(c.Docs, Document{Key: p.Key(), Text: string(text), Generated: string(text)})
+		}
+		step.Services = append(step.Services, service.String())
+	}
+	step.SetChange(c)
+	step.Scope = r.Facts.trialScope(t, step.Services)
+	return step, nil
+}
+
+// serviceOfProject converts PROJECT/NAME to the name that a service of that Compose project has or will have. It
+// returns any other name unchanged.
+func (f *Facts) serviceOfProject(name string) string {
+	project, short := Split(name)
+	inNamespace := func(m api.ServiceMode) bool { return strings.HasPrefix(m.Service, project+"/") }
+	i := slices.IndexFunc(f.Modes, func(m api.ServiceMode) bool { return m.Project != "" && m.Project == project })
+	if i < 0 || slices.ContainsFunc(f.Modes, inNamespace) {
+		return name
+	}
+	namespace, _ := Split(f.Modes[i].Service)
+	return namespace + "/" + project + "-" + strings.TrimPrefix(short, project+"-")
+}
+
+// trialScope describes what a trial of some services opens, and what it leaves closed.
+func (f *Facts) trialScope(t trial.Trial, services []string) []string {
+	servers := "any workload of any namespace"
+	if !t.ClusterWide {
+		servers = "any workload of their own namespace, other workloads that admit them,"
+	}
+	out := []string{
+		"these services may call " + servers + " and any address, on all ports",
+		"all other calls stay enforced, and Deny rules and quarantines still apply",
+	}
+	if !t.ClusterWide {
+		out = append(out, "as for every policy of a namespace, "+
+			"cluster-wide Deny rules with a priority above 1000 or in the Baseline tier do not")
+	}
+	for _, p := range f.Policies {
+		if parsed := ParseOne(p.YAML); parsed != nil && !p.Shadow() && t.Overrides(parsed) {
+			out = append(out, fmt.Sprintf("the Deny rules of %s do not apply to them, because every policy overrides its tier", p.Key()))
+		}
+	}
+	var known []string
+	for _, m := range f.Modes {
+		if m.Service != "*" {
+			known = append(known, m.Service)
+		}
+	}
+	for _, service := range services {
+		if !slices.Contains(known, service) {
+			hint := nearest.Hint(service, known, "policy simulate shows the services of a manifest")
+			out = append(out, fmt.Sprintf("%s does not exist yet, and the trial applies to that exact name; %s", quote.Text(service), hint))
+		}
+	}
+	return out
+}
+
+// AfterTrial returns the command that lists the calls of a trial for a decision.
+func AfterTrial(services []string, f *Facts) string {
+	var scopes []string
+	for _, service := range services {
+		scopes = append(scopes, f.applicationOf(service))
+	}
+	slices.Sort(scopes)
+	if len(slices.Compact(scopes)) > 1 {
+		return "bulkhead protect -A"
+	}
+	return "bulkhead protect -n " + quote.Shell(scopes[0])
+}
+
+// planTrials notes the trials that are running, and adds a step that deletes the policies of those that have ended.
+func (r *Run) planTrials() {
+	step := &Step{Action: EndTrial, State: Planned}
+	for _, p := range r.Facts.Trials {
+		concernsRun := r.Opts.Selects(p.Trial) || r.Facts.applicationOf(p.Trial) == r.Opts.Namespace
+		if !concernsRun {
+			continue
+		}
+		switch {
+		case p.Expires != nil: // the trial is still running
+			until := p.Expires.Local().Format(time.Stamp)
+			r.Notef("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, until)
+		case r.Opts.Out == "":
+			step.Services = append(step.Services, p.Trial)
+			step.Change.Deletes = append(step.Change.Deletes, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
+		}
+	}
+	slices.Sort(step.Services)
+	step.Services = slices.Compact(step.Services)
+	if len(step.Services) > 0 {
+		r.Report.Steps = append(r.Report.Steps, step)
+	}
+}
