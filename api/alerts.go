@@ -20,6 +20,7 @@ type AlertMark struct {
 
 	Servers []string `json:"servers,omitempty"` // only these servers or subjects, such as "shop/db:TCP/5432": Ack waits for the others; empty: all
 	Message string   `json:"message,omitempty"` // the reason, for the audit log
+	Change  uint64   `json:"change,omitempty"`  // with Learn: the change whose undo withdraws the acceptance
 }
 
 // AlertMarked is the number of alerts that were marked.

@@ -40,6 +40,7 @@ const (
 	DoDelete   = "delete"   // delete the policies in Files and Names
 	DoPromote  = "promote"  // promote the shadows in Names
 	DoRollback = "rollback" // return to a generation
+	DoUndo     = "undo"     // revert one change, and keep the later ones
 	DoLift     = "lift"     // turn the emergency switch off
 )
 
@@ -68,6 +69,9 @@ type ApplyRequest struct {
 	Generation *uint64 `json:"generation,omitempty"` // rollback: the target; absent: undo the pending or the newest generation
 	Pending    uint64  `json:"pending,omitempty"`    // rollback: undo this generation, only if it still awaits confirmation
 	KeepFiles  bool    `json:"keepFiles,omitempty"`  // rollback: leave the policies of policyDir unchanged
+
+	Change  uint64 `json:"change,omitempty"`  // undo: the change to revert; 0: the latest one of a user that is not undone
+	Decides bool   `json:"decides,omitempty"` // apply: review decisions follow, so it is a change even if no policy differs
 
 	ConfirmWithin string `json:"confirmWithin,omitempty"` // a duration such as "60s", after which the change is undone unless it is confirmed
 	Token         string `json:"token,omitempty"`         // from a preview; the request is rejected if its effect has changed since
@@ -108,6 +112,10 @@ type ApplyResult struct {
 
 	Kubernetes bool `json:"kubernetes,omitempty"` // `kubectl bulkhead` wrote API objects, so there is no generation
 
+	Change uint64 `json:"change,omitempty"` // the number by which it can be undone; 0 if nothing changed
+	Undo   string `json:"undo,omitempty"`   // the command that reverts only this change
+	Undone uint64 `json:"undone,omitempty"` // undo: the change that was reverted
+
 	Nodes []NodeForce `json:"nodes,omitempty"` // with Wait: whether it is active on each other node
 }
 
@@ -131,6 +139,8 @@ type Preview struct {
 	Risks      []string `json:"risks,omitempty"`      // traffic that was never seen, is likely to occur, and would be denied
 
 	ModeServices []string `json:"modeServices,omitempty"` // the single services that Modes describes, such as "shop/cart"
+
+	Reversal *Reversal `json:"reversal,omitempty"` // of an undo
 
 	Token string `json:"token,omitempty"` // for ApplyRequest.Token
 }

@@ -61,11 +61,12 @@ type Probe struct {
 
 // ReviewRequest accepts or refuses one held edge. If Server is empty, it applies to all held edges of the service in Client.
 type ReviewRequest struct {
-	Decision string `json:"decision"` // accept or refuse
+	Decision string `json:"decision"` // accept, refuse or withdraw
 	Client   string `json:"client"`
 	Server   string `json:"server,omitempty"`
 	Protocol string `json:"protocol,omitempty"`
 	Port     uint16 `json:"port,omitempty"`
+	Change   uint64 `json:"change,omitempty"` // the change whose undo withdraws the decision
 }
 
 // Review lists the held edges and earlier decisions.

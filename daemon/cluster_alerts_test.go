@@ -42,7 +42,7 @@ func TestClusterAlerts(t *testing.T) {
 				return fmt.Errorf("it lists %+v", all)
 			}
 			e := all[0].Details.Edges[0]
-			if !strings.HasPrefix(e.BeganBy(), "a change made on "+a.n.name+", ") || !strings.Contains(e.Until, "on "+d.n.name+": bulkhead policy rollback ") { // whichever node reports it
+			if !strings.HasPrefix(e.BeganBy(), "a change made on "+a.n.name+", ") || !strings.Contains(e.Until, "on "+d.n.name+": bulkhead undo ") { // whichever node reports it
 				return fmt.Errorf("it passed until %q", e.Until)
 			}
 			id = all[0].ID

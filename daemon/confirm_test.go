@@ -67,7 +67,7 @@ func TestConfirm(t *testing.T) {
 		t.Fatalf("applied: %+v", r)
 	}
 	d.wantReach("while it waits", web, cart, 8080, false)
-	d.refuses(api.ApplyRequest{Files: []api.File{fixture.Allowing("b", "web")}}, api.Conflict, "generation 1 of ", "waits for confirmation until", "policy confirm", "policy rollback")
+	d.refuses(api.ApplyRequest{Files: []api.File{fixture.Allowing("b", "web")}}, api.Conflict, "generation 1 of ", "waits for confirmation until", "policy confirm", "bulkhead undo")
 	d.refuses(api.ApplyRequest{Do: api.DoDelete, Names: []api.PolicyName{{Name: "cart"}}}, api.Conflict, "waits for confirmation")
 	d.refuses(api.ApplyRequest{Do: api.DoRollback, Generation: number64(1)}, api.Conflict, "waits for confirmation")
 	if _, err := d.client.Confirm(ctx, api.ConfirmRequest{Generation: 2}); !api.HasCode(err, api.Conflict) {

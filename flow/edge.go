@@ -268,7 +268,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	if e.Held == "" {
 		e.SetHold(o.Hold())
 	}
-	if o.Decision.At.After(e.Decision.At) {
+	if o.Decision.Modified().After(e.Decision.Modified()) {
 		e.Decision = o.Decision
 	}
 	e.Addrs.merge(o.Addrs, lim.Workloads)

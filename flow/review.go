@@ -40,13 +40,6 @@ var metadata = map[netip.Addr]bool{
 	netip.MustParseAddr("100.100.100.200"): true,
 }
 
-// Decision is a user's decision on an edge. The zero value means that there is none.
-type Decision struct {
-	Accepted bool      `json:"accepted"` // false if it was refused
-	At       time.Time `json:"at"`
-	By       string    `json:"by,omitempty"`
-}
-
 // Probe is a workload that tried many closed ports.
 type Probe struct {
 	Client  Member

@@ -67,7 +67,7 @@ func (g *Graph) Restore(edges []Edge) {
 // counts the edge as refused and returns nil.
 func (g *Graph) restoreLocked(e *Edge) *graphEntry {
 	n, at := g.entryLocked(e.Key, e.isRequest())
-	if !e.Decision.At.IsZero() { // a decision applies to one host, so the edge must not be merged with those of others
+	if !e.Decision.Modified().IsZero() { // a decision applies to one host, so the edge must not be merged with those of others
 		n = g.edges[e.Key]
 		at = e.Key
 	}

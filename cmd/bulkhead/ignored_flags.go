@@ -34,7 +34,7 @@ var commandsUsing = map[flagGroups][]string{
 		"alerts", "alerts show", "explain", "export", "flows", "flows forget", "flows import", "graph", "learn", "mode", "names",
 		"policy apply", "policy delete", "policy diff", "policy generate", "policy get", "policy history", "policy promote",
 		"policy rollback", "policy shadow", "policy simulate", "protect", "review", "review accept", "review refuse", "top", "trace",
-		"workloads", "alerts allow", "alerts block",
+		"undo", "workloads", "alerts allow", "alerts block",
 	},
 	outputFlag | connectionFlags: {
 		"adopt", "alerts ack", "alerts mute", "audit", "audit verify", "cluster forget", "cluster keys install", "cluster keys list",

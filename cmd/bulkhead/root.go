@@ -97,6 +97,7 @@ func (a *app) addCommands(root *cobra.Command) {
 		nodecmd.UI(a.Env),
 		alertcmd.Alerts(a.Env),
 		trafficcmd.Explain(a.Env),
+		changecmd.Undo(a.Env),
 		changecmd.Mode(a.Env),
 		doctorcmd.Doctor(a.Env),
 	)

@@ -134,7 +134,7 @@ func fixDeniedConnection(w *workstation) {
 
 	// The outage has its own alert, beside the earlier one of the shadow.
 	id := strings.Fields(w.await(w.documented("kubectl bulkhead -n shop alerts")+" | grep '"+brokenEdge+": stopped'", brokenEdge))[0]
-	w.await("kubectl bulkhead alerts show "+id, "kubectl bulkhead policy rollback")
+	w.await("kubectl bulkhead alerts show "+id, "kubectl bulkhead undo")
 	w.run(strings.Replace(w.documented("kubectl bulkhead alerts allow ID -f db.yaml"), "ID", id, 1)+" --yes", "changed    Policy shop/db", "written  db.yaml")
 	w.awaitTraffic("shop", "api", "db", true)
 	if file := w.read("db.yaml"); !strings.HasPrefix(file, narrowDB) || file == narrowDB {

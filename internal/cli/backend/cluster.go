@@ -75,6 +75,9 @@ func (b *Cluster) previewPlan(ctx context.Context, p *plan) (api.Preview, error)
 		preview, err = graphs.Preview(ctx, r)
 	}
 	preview.Warnings = append(preview.Warnings, p.warnings...)
+	if p.undo != nil {
+		preview.Reversal = &api.Reversal{Change: p.undo.Row(), Edits: p.undo.edits}
+	}
 	return preview, err
 }
 
@@ -106,12 +109,18 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		return api.ApplyResult{}, withSuffix(err, "; nothing was changed")
 	}
 	result := resultOf(edits, changes)
-	done, err := b.writeChange(ctx, r, p, withMessage(changes, r.Message))
+	write := b.writeChange
+	if p.undo != nil {
+		write = b.writeUndo
+		result.Undone = p.undo.Number
+	}
+	done, err := write(ctx, r, p, withMessage(changes, r.Message))
 	if err != nil {
 		return api.ApplyResult{}, err
 	}
 	result.Warnings = slices.Concat(p.warnings, done.warnings)
 	result.Modes = append(result.Modes, done.cleared.Modes...)
+	done.entry = b.record(ctx, r, p, done, &result)
 	if within > 0 && (len(changes) > 0 || done.cleared.Pending != nil) {
 		result.Pending = b.awaitConfirmation(ctx, done, within)
 	}

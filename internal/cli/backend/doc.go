@@ -8,5 +8,6 @@
 // Package change plans the requests for all of them.
 //
 // Because the plugin writes the objects, daemons need no permission to write policies. They remember earlier versions
-// for undo, because only they see the changes that kubectl makes.
+// for rollbacks, because only they see the changes that kubectl makes. For undo, the plugin keeps a journal of its own
+// changes, which needs no daemon.
 package backend

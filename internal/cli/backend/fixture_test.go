@@ -98,6 +98,8 @@ func (c *cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return serve(r, q.Preview)
 	case "POST " + api.PathPolicies:
 		return serve(r, q.Apply)
+	case "POST " + api.PathReview:
+		return serve(r, c.node.Observer.Decide)
 	case "PUT " + api.PathModes:
 		return serve(r, q.SetMode)
 	case "GET " + api.PathPolicies:

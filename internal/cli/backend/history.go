@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // objectHistory returns the daemon's history of API objects, limited to the selected namespace.
@@ -20,6 +21,9 @@ func (b *Cluster) objectHistory(ctx context.Context) (history.Log, error) {
 // history merges the changes of objects with the daemon's generations, newest first.
 func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, error) {
 	list, err := b.daemon.History(ctx, limit)
+	if b.graphs.Load() != nil { // a team sees only its own journal
+		return b.journalHistory(ctx, limit)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -33,8 +37,29 @@ func (b *Cluster) history(ctx context.Context, limit int) ([]api.Generation, err
 	return list, err
 }
 
+func (b *Cluster) journalHistory(ctx context.Context, limit int) ([]api.Generation, error) {
+	j, err := b.readJournal(ctx, b.ownJournal())
+	if err != nil {
+		return nil, err
+	}
+	return history.OfEntries(j.entries, func(history.Entry) bool { return true }).List(limit)
+}
+
+// historyWith returns the history that a number belongs to.
+func (b *Cluster) historyWith(ctx context.Context, number uint64) (history.Log, error) {
+	if number < history.FirstEntry {
+		return b.objectHistory(ctx)
+	}
+	matches := func(e history.Entry) bool { return e.Number == number }
+	j, err := b.findJournal(ctx, matches)
+	if err != nil {
+		return history.Log{}, err
+	}
+	return history.OfEntries(j.entries, matches), nil
+}
+
 func (b *Cluster) objectChange(ctx context.Context, number uint64) ([]api.Generation, error) {
-	objects, err := b.objectHistory(ctx)
+	objects, err := b.historyWith(ctx, number)
 	if err != nil {
 		return nil, err
 	}
@@ -48,6 +73,10 @@ func (b *Cluster) planRollback(ctx context.Context, r api.ApplyRequest) (*plan, 
 	numbered := r.Generation != nil // the user named the generation
 	if r.Pending != 0 || (numbered && *r.Generation < history.FirstObjectChange) {
 		return nil, nil
+	}
+	if numbered && *r.Generation >= history.FirstEntry {
+		return nil, api.Errorf(api.BadRequest, "%d is the number of a single change; to revert it: %s",
+			*r.Generation, command.Undo(*r.Generation))
 	}
 	objects, err := b.objectHistory(ctx)
 	if err != nil {

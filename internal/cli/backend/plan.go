@@ -22,6 +22,7 @@ type plan struct {
 	// overrides are the services whose mode was set by command. Such a mode would override the labels, so the plan removes it.
 	overrides []string
 	warnings  []string
+	undo      *reversal // nil for other requests
 }
 
 // plan translates a request. It returns nil for a request that the daemons handle themselves: the emergency switch,
@@ -36,6 +37,9 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	}
 	if r.Do == api.DoLift {
 		return nil, nil
+	}
+	if r.Do == api.DoUndo {
+		return b.planUndo(ctx, r)
 	}
 	if r.Do == api.DoRollback {
 		return b.planRollback(ctx, r)

@@ -21,6 +21,9 @@ type written struct {
 	cleared  api.ApplyResult // the removal of modes set by command, which would override the new labels
 	last     []edit          // the edits that had to wait for that removal, if any
 	warnings []string
+
+	overrides map[string]string // the modes that cleared removed, by service
+	entry     recorded
 }
 
 // writeChange performs the edits of a plan and then removes its overrides, the modes that were set by command. On an error
@@ -49,6 +52,9 @@ func (b *Cluster) writeChange(ctx context.Context, r api.ApplyRequest, p *plan, 
 		removal.ConfirmWithin = extendDeadline(r.ConfirmWithin)
 	}
 
+	if done.overrides, err = b.modesByCommand(ctx, p.overrides); err != nil {
+		return done, err
+	}
 	if done.first, err = b.commit(ctx, firstEdits); err != nil {
 		return done, err
 	}
@@ -92,7 +98,11 @@ func (b *Cluster) takeBack(ctx context.Context, done written) error {
 	} else if c.Generation > 0 && len(c.Modes) > 0 { // if no mode was removed, the generation is not ours to undo
 		err = errors.Join(err, b.undoGeneration(ctx, c.Generation))
 	}
-	return errors.Join(err, b.revert(ctx, done.first))
+	if err := errors.Join(err, b.revert(ctx, done.first)); err != nil {
+		return err
+	}
+	b.recordDecline(ctx, done.entry)
+	return nil
 }
 
 // undoGeneration reverts a generation of the daemon if it is still the newest.

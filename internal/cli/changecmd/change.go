@@ -15,6 +15,7 @@ import (
 // if required.
 type Change struct {
 	Request  api.ApplyRequest
+	Result   api.ApplyResult // set once the change is applied
 	DryRun   bool
 	Yes      bool
 	urgent   bool          // apply the change without a preview
@@ -65,6 +66,7 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	if err != nil {
 		return err
 	}
+	c.Result = result
 	printed := preview.Warnings
 	if c.Yes { // there was no prompt, so print the warnings that the result does not include
 		printed = slices.DeleteFunc(printed, func(w string) bool { return slices.Contains(result.Warnings, w) })
@@ -94,10 +96,12 @@ func (c *Change) setDurations(cmd *cobra.Command) error {
 // finish reports an applied change, without the warnings that were already printed. It then prompts for confirmation if
 // that is required, and checks that the change is active.
 func (a *app) finish(cmd *cobra.Command, r api.ApplyResult, printed []string) error {
+	r.Undo = a.Suggest(r.Undo)
 	err := a.Print(r, func() {
 		r.Warnings = slices.DeleteFunc(r.Warnings, func(w string) bool { return slices.Contains(printed, w) })
 		a.printApplied(r)
 		a.PrintActive(r)
+		a.printUndo(r)
 	})
 	if err != nil {
 		return err

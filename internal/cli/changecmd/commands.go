@@ -43,3 +43,6 @@ func PolicyRollback(env *cli.Env) *cobra.Command { return (&app{env}).policyRoll
 
 // PolicyShadow returns the command "policy shadow".
 func PolicyShadow(env *cli.Env) *cobra.Command { return (&app{env}).policyShadow() }
+
+// Undo returns the command "undo".
+func Undo(env *cli.Env) *cobra.Command { return (&app{env}).undo() }

@@ -32,7 +32,7 @@ made them. Use --namespace to consider only one namespace.`,
 					return err
 				}
 				c.Request.Generation = &n
-			} else if err := a.checkLatestChange(cmd.Context()); err != nil {
+			} else if err := a.checkLatestChange(cmd.Context(), "policy rollback"); err != nil {
 				return err
 			}
 			return a.run(cmd, &c)
@@ -44,8 +44,8 @@ made them. Use --namespace to consider only one namespace.`,
 }
 
 // checkLatestChange refuses to revert a generation if the latest change was made in the Kubernetes API, which only the
-// plugin can revert.
-func (a *app) checkLatestChange(ctx context.Context) error {
+// plugin can revert. path names the command.
+func (a *app) checkLatestChange(ctx context.Context, path string) error {
 	if a.Kube != nil {
 		return nil
 	}
@@ -57,8 +57,8 @@ func (a *app) checkLatestChange(ctx context.Context) error {
 	if err != nil || history.GenerationIsLatest(own, history.OfObjects(objects, "")) {
 		return err
 	}
-	return cli.Refused("the latest change was made in the Kubernetes API; " +
-		"name a generation, or revert it with: kubectl bulkhead policy rollback")
+	return cli.Refused("the latest change was made in the Kubernetes API; "+
+		"name a generation, or revert it with: kubectl bulkhead %s", path)
 }
 
 func (a *app) policyConfirm() *cobra.Command {

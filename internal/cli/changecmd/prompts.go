@@ -22,10 +22,8 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 	if !a.Interactive {
 		p.Opened = nil
 	}
-	incomplete := p.Enforced && len(p.Incomplete) > 0
-	removes := removals && len(p.Removed) > 0
-	harmful := len(p.Breaks)+len(p.Opened) > 0 || incomplete || removes
-	if !harmful {
+	effects := harm(p, removals)
+	if effects == "" {
 		if fresh, text := cli.Denials(p.Denies); text != "" {
 			a.warnRows("denies", fresh)
 			fmt.Fprintf(a.Err, "nothing breaks now; %s\n", text)
@@ -39,6 +37,17 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 		fmt.Fprintf(a.Err, "would set     %s\n", m)
 	}
 	a.warnRows("breaks", p.Breaks)
+	return a.Confirm(effects)
+}
+
+// harm describes the effects of a change that need confirmation, or returns "".
+func harm(p api.Preview, removals bool) string {
+	incomplete := p.Enforced && len(p.Incomplete) > 0
+	removes := removals && len(p.Removed) > 0
+	if len(p.Breaks)+len(p.Opened) == 0 && !incomplete && !removes {
+		return ""
+	}
+
 	var effects []string
 	if n := len(p.Breaks); n > 0 {
 		effects = append(effects, "breaks "+cli.Plural(n, "seen edge", "seen edges"))
@@ -51,7 +60,7 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 	if incomplete {
 		effects = append(effects, mayBreakUnseen)
 	}
-	return a.Confirm("this " + strings.Join(effects, " and "))
+	return "this " + strings.Join(effects, " and ")
 }
 
 // promptToKeep asks whether to keep a change that awaits confirmation. Without a terminal, it prints the command that

@@ -54,7 +54,8 @@ func (e *Edit) editPolicies(r *api.ApplyRequest, o *Options) (err error) {
 	case api.DoPromote:
 		return e.promote(r, o)
 	}
-	return badRequest("do %q: want nothing, %s, %s, %s or %s", r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoLift)
+	return badRequest("do %q: want nothing, %s, %s, %s, %s or %s",
+		r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoUndo, api.DoLift)
 }
 
 func (e *Edit) warnf(format string, args ...any) {

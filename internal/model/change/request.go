@@ -73,7 +73,7 @@ func Check(r *api.ApplyRequest, preview bool) error {
 	}
 	applies := r.Do == api.DoApply
 	takesFiles := applies || r.Do == api.DoDelete
-	rejectsNames := (applies && !r.Kubernetes) || r.Do == api.DoRollback || r.Do == api.DoLift
+	rejectsNames := (applies && !r.Kubernetes) || r.Do == api.DoRollback || r.Do == api.DoUndo || r.Do == api.DoLift
 	selectsByFiles := len(r.Files) > 0 && r.Services == nil
 	switch {
 	case !preview && (r.Kubernetes || len(r.ModeLabels) > 0):
@@ -97,6 +97,10 @@ func Check(r *api.ApplyRequest, preview bool) error {
 		return badRequest("after cannot be combined with now")
 	case r.Do != api.DoRollback && (r.Generation != nil || r.Pending != 0 || r.KeepFiles):
 		return badRequest("generation, pending and keepFiles are valid only with rollback")
+	case r.Do != api.DoUndo && r.Change != 0:
+		return badRequest("change is valid only with undo")
+	case r.Decides && !applies:
+		return badRequest("decides is valid only with apply")
 	case r.Generation != nil && r.Pending != 0:
 		return badRequest("generation cannot be combined with pending")
 	case rejectsNames && len(r.Names) > 0:

@@ -92,7 +92,7 @@ func (c *Confirmation) Row() *api.Pending {
 // learn must always work.
 func (c *Confirmation) Admit(r *api.ApplyRequest) error {
 	onlyModes := r.Do == api.DoApply && len(r.Files) == 0 && !r.Prune
-	allowed := (onlyModes || r.Do == api.DoRollback) && r.ConfirmWithin == ""
+	allowed := (onlyModes || r.Do == api.DoRollback || r.Do == api.DoUndo) && r.ConfirmWithin == ""
 	if p := c.Get(); p != nil && !allowed {
 		return pendingError(p)
 	}
@@ -101,17 +101,19 @@ func (c *Confirmation) Admit(r *api.ApplyRequest) error {
 
 func pendingError(p *Pending) error {
 	return api.Errorf(api.Conflict, "generation %d of %s waits for confirmation until %s; "+
-		"keep it (bulkhead policy confirm) or undo it (bulkhead policy rollback) first",
+		"keep it (bulkhead policy confirm) or undo it (bulkhead undo) first",
 		p.Generation, p.Who, p.Deadline.Local().Format("15:04:05"))
 }
 
-// Declined returns the pending change that the rollback request r reverts, or nil if no change is pending. It returns an
+// Declined returns the pending change that the rollback or undo r reverts, or nil if no change is pending. It returns an
 // error if r refers to any other change. The log l is used only to add detail to that error.
 func (c *Confirmation) Declined(r *api.ApplyRequest, l Log) (*Pending, error) {
 	p := c.Get()
 	switch {
 	case r.Pending != 0 && (p == nil || r.Pending != p.Generation):
 		return nil, api.Errorf(api.Conflict, "%v; nothing was undone", l.notPending(r.Pending, p))
+	case p != nil && r.Change != 0 && r.Change != p.Generation:
+		return nil, pendingError(p)
 	case p != nil && r.Generation != nil && *r.Generation+1 != p.Generation: // it would not revert exactly the pending change
 		return nil, pendingError(p)
 	}

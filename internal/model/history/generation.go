@@ -59,6 +59,9 @@ type Generation struct {
 	State   string    `json:"state,omitempty"`
 	Files   []string  `json:"files,omitempty"`
 
+	Requested bool   `json:"requested,omitempty"` // a client of the API made it; the others are automatic or replicated
+	Undoes    uint64 `json:"undoes,omitempty"`    // the single generation that it reverts
+
 	Changes []PolicyChange `json:"changes,omitempty"`
 	Modes   []ModeChange   `json:"modes,omitempty"`
 }

@@ -29,7 +29,7 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 		}
 		for _, e := range c.Modes {
 			if namespace == "" || e.Namespace == namespace {
-				g.Modes = append(g.Modes, ModeChange{e.Namespace + "/" + e.Service, labelMode(e.Before), labelMode(e.Mode)})
+				g.Modes = append(g.Modes, ModeChange{e.Namespace + "/" + e.Service, LabelMode(e.Before), LabelMode(e.Mode)})
 			}
 		}
 		if len(g.Changes)+len(g.Modes) > 0 {
@@ -64,7 +64,8 @@ func (m *Memory) policyChange(e api.PolicyEdit) PolicyChange {
 	return c
 }
 
-func labelMode(word string) *policy.Mode {
+// LabelMode returns the mode of a label or annotation, or nil if it names none.
+func LabelMode(word string) *policy.Mode {
 	if mode, err := policy.ParseMode(word); err == nil {
 		return &mode
 	}

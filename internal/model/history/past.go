@@ -13,6 +13,7 @@ import (
 // Causes of the generations that revert others.
 const (
 	CauseRollback = "rollback"
+	CauseUndo     = "undo"
 	CauseDeclined = "not wanted"
 	CauseDeadline = "not confirmed"
 )

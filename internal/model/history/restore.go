@@ -65,9 +65,9 @@ func (l Log) restorePolicies(p *change.Plan, past *Past) (unrestored []string, e
 	return unrestored, nil
 }
 
-// Undo plans the reversal of generation n, except for what has changed again since. If the emergency switch has
+// Decline plans the reversal of generation n, except for what has changed again since. If the emergency switch has
 // overridden a mode in the meantime, the switch stays in effect, and the setting that it hides is reverted.
-func (l Log) Undo(p *change.Plan, n uint64) error {
+func (l Log) Decline(p *change.Plan, n uint64) error {
 	g, err := l.find(n)
 	if err != nil {
 		return err

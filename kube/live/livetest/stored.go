@@ -14,7 +14,7 @@ import (
 )
 
 // storedKinds matches the collections whose writes are stored. Writes to others and to subresources are only recorded.
-var storedKinds = regexp.MustCompile(`/(namespaces|leases|servicegraphs|addressgroups|\w*policies)$`)
+var storedKinds = regexp.MustCompile(`/(namespaces|configmaps|leases|servicegraphs|addressgroups|\w*policies)$`)
 
 // serveStored implements get, create, update, merge patch, apply and delete, with the conflicts and dry runs of a real
 // server.

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -31,7 +32,7 @@ type lastChange struct {
 	began, ended   time.Time              // equal, unless several changes in the Kubernetes API count as one
 	objects        string                 // the sort of objects that changed in the Kubernetes API; empty for a generation
 	name           string                 // the same on all nodes
-	undo           string                 // how to undo the change on this node, starting with a separator; empty if a rollback cannot
+	undo           string                 // how to undo the change on this node, starting with a separator; empty if no command can
 	alertIDs       func() map[string]bool // returns the IDs of all alerts; the first call's result is cached
 }
 
@@ -72,15 +73,15 @@ func (am *Manager) describeChange(p *desired.Plan, now time.Time) (objects, name
 	case g == nil && len(p.Diff) == 0:
 		return "labels", "a change of mode labels in the Kubernetes API, " + at, ", restore the label or annotation"
 	case g == nil:
-		undo = ": kubectl bulkhead policy rollback, with a number from kubectl bulkhead policy history"
+		undo = ": kubectl bulkhead undo, with a number from kubectl bulkhead policy history"
 		return "policies", "a change of policies in the Kubernetes API, " + at, undo
-	case p.Cause == desired.CauseFiles: // a rollback does not change files
+	case p.Cause == desired.CauseFiles: // an undo does not change files
 		return "", fmt.Sprintf("generation %d of %s, %s, by files of policyDir", g.Number, am.cfg.Node, at), ""
 	case node != "": // each node numbers its generations separately
-		undo = fmt.Sprintf(" and what came after, on %s: bulkhead policy rollback %d", am.cfg.Node, g.Number-1)
+		undo = fmt.Sprintf(", on %s: %s", am.cfg.Node, command.Undo(g.Number))
 		return "", fmt.Sprintf("a change made on %s, %s", node, written.Local().Format("Jan _2 15:04:05")), undo
 	}
-	undo = fmt.Sprintf(" and what came after: bulkhead policy rollback %d", g.Number-1)
+	undo = ": " + command.Undo(g.Number).String()
 	return "", fmt.Sprintf("generation %d of %s, %s", g.Number, am.cfg.Node, at), undo
 }
 
@@ -140,7 +141,7 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 }
 
 // blocked reports whether a policy created by the command "alerts block" denies a connection. The alert must then not
-// suggest a rollback, which would readmit an attacker. Users may also name their own policies "block-...", so the rest of
+// suggest an undo, which would readmit an attacker. Users may also name their own policies "block-...", so the rest of
 // the name must be the ID of an alert.
 func (c *lastChange) blocked(d policy.Decision) bool {
 	return slices.ContainsFunc([]policy.SideDecision{d.Egress, d.Ingress}, func(side policy.SideDecision) bool {

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -30,7 +31,7 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), change.MaxMessage)
 	}
 	if m.Learn {
-		am.learnAlerts(ctx, list)
+		am.learnAlerts(observe.ForChange(ctx, m.Change), list)
 	}
 	if m.Mute != nil {
 		am.alerts.List.Mute(m.ID, *m.Mute)

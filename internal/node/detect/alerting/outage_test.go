@@ -48,10 +48,10 @@ func TestOutageOrIntruder(t *testing.T) {
 			t.Fatalf("worked %t: alerts %q", worked, got)
 		}
 		a := n.Alerts.List.List()[0]
-		if a.Kind != alert.DeniedBy || strings.Contains(a.Advice, "policy rollback") != worked || (a.Severity != alert.Low) != worked {
+		if a.Kind != alert.DeniedBy || strings.Contains(a.Advice, "bulkhead undo") != worked || (a.Severity != alert.Low) != worked {
 			t.Errorf("worked %t: %s %s, advice %q", worked, a.Severity, a.Kind, a.Advice)
 		}
-		if e := a.Details.Edges[0]; worked && e.Until != e.Change+" (to undo it and what came after: bulkhead policy rollback 0)" {
+		if e := a.Details.Edges[0]; worked && e.Until != e.Change+" (to undo it: bulkhead undo 1)" {
 			t.Errorf("change %q, until %q", e.Change, e.Until)
 		}
 	}
@@ -84,7 +84,7 @@ func TestOutageAfterFurtherChanges(t *testing.T) {
 		if got := sentences(n, &now); len(got) != 1 {
 			t.Fatalf("refused %t: alerts %q", refused, got)
 		}
-		if advice := n.Alerts.List.List()[0].Advice; strings.Contains(advice, "policy rollback") == refused || !refused && !strings.Contains(advice, "policy rollback 1") {
+		if advice := n.Alerts.List.List()[0].Advice; strings.Contains(advice, "bulkhead undo") == refused || !refused && !strings.Contains(advice, "undo 2") {
 			t.Errorf("refused %t: advice %q", refused, advice)
 		}
 	}

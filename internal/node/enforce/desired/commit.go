@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -44,7 +45,7 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 	if err := st.pending.Admit(&r); err != nil {
 		return api.ApplyResult{}, nil, err
 	}
-	if r.Do == api.DoRollback && st.undone != nil {
+	if (r.Do == api.DoRollback || r.Do == api.DoUndo) && st.undone != nil {
 		return api.ApplyResult{}, nil, api.Errorf(api.Conflict,
 			"the unconfirmed change is undone already, which is not stored yet; see: bulkhead status")
 	}
@@ -61,6 +62,10 @@ func (st *State) Apply(ctx context.Context, r api.ApplyRequest, check func(*Plan
 	out := p.Result
 	out.Generation = st.Snapshot().Generation
 	out.Pending = st.PendingRow()
+	if p.committed != 0 {
+		out.Change = p.committed
+		out.Undo = command.Undo(p.committed).String()
+	}
 	return out, p.Records, nil
 }
 

@@ -52,13 +52,14 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 	return row, nil
 }
 
-// planUndo reverts the pending change.
-func (st *State) planUndo(pending *store.Pending, cause string) (*Plan, error) {
+// planDecline reverts the pending change.
+func (st *State) planDecline(pending *store.Pending, cause string) (*Plan, error) {
 	p := st.newPlan(fmt.Sprintf("%s: generation %d", cause, pending.Generation))
 	p.reverts = true
+	p.Result.Undone = pending.Generation
 	p.Change.Pending = new(*store.Pending) // a pointer to nil deletes the stored one
 	p.Change.Settled = map[uint64]string{pending.Generation: history.StateRolledBack}
-	return p, st.history().Undo(&p.Plan, pending.Generation)
+	return p, st.history().Decline(&p.Plan, pending.Generation)
 }
 
 // undo reverts a change whose deadline has passed, in the whole cluster, even if the store cannot be written. The change
@@ -87,7 +88,7 @@ func (st *State) tryUndo(pending *store.Pending) error {
 	if st.undone != nil {
 		return st.storeUndone()
 	}
-	p, err := st.planUndo(pending, history.CauseDeadline)
+	p, err := st.planDecline(pending, history.CauseDeadline)
 	if err == nil {
 		err = p.finish()
 	}

@@ -31,7 +31,7 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 		return nil, err
 	}
 	if pending != nil {
-		return st.planUndo(pending, history.CauseDeclined)
+		return st.planDecline(pending, history.CauseDeclined)
 	}
 	p := st.newPlan("")
 	past, err := st.history().Rollback(r.Generation)

@@ -3,6 +3,7 @@ package desired
 import (
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -34,6 +35,10 @@ type Plan struct {
 	confirm time.Duration // 0: no confirmation is required
 	Remote  bool          // other nodes wrote it
 	who     string        // the names of those nodes
+
+	Reversal  *api.Reversal // of an undo
+	requested bool          // by a client of the API
+	decides   bool          // review decisions depend on it, so it is a generation even if it changes nothing else
 
 	Automatic bool // a response to an alert, which never overrides the emergency switch
 
@@ -74,7 +79,7 @@ func (p *Plan) finish() (err error) {
 	}
 	changes := p.diffPolicies()
 	modes := p.diffModes()
-	if len(changes)+len(modes) > 0 {
+	if len(changes)+len(modes) > 0 || p.decides {
 		p.Change.Generation = &store.Generation{
 			Time:    p.At,
 			Cause:   p.Cause,
@@ -83,6 +88,9 @@ func (p *Plan) finish() (err error) {
 			Files:   p.files,
 			Changes: changes,
 			Modes:   modes,
+
+			Requested: p.requested,
+			Undoes:    p.Result.Undone,
 		}
 	}
 	dropped, _ := partition(p.unreadable, p.replaces)

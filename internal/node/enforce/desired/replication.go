@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -40,7 +41,7 @@ func (st *State) ApplyRemote(ctx context.Context, read func() []gossip.Record, r
 }
 
 // CauseCluster is the cause of a generation that another node wrote.
-const CauseCluster = "cluster"
+const CauseCluster = history.CauseCluster
 
 // CompareIDs orders replicated keys.
 func CompareIDs(a, b gossip.ID) int {

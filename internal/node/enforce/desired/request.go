@@ -19,6 +19,8 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	switch r.Do {
 	case api.DoRollback:
 		p, err = st.planRollback(r)
+	case api.DoUndo:
+		p, err = st.planUndo(r)
 	case api.DoLift:
 		p, err = st.planLift()
 	case api.DoPromote:
@@ -36,6 +38,8 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 		return nil, err
 	}
 	p.Message = r.Message
+	p.requested = true
+	p.decides = r.Decides || r.Do == api.DoUndo
 	for _, f := range r.Files[:min(len(r.Files), maxFileNames)] {
 		p.files = append(p.files, f.Name)
 	}

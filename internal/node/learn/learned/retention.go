@@ -96,6 +96,11 @@ func (s *Store) removeEdges(match func(*flow.Edge) bool) {
 	}
 }
 
+// ForgetAccepted removes those of the edges from the baseline that are there only because they were accepted.
+func (s *Store) ForgetAccepted(edges map[flow.Key]bool) {
+	s.removeKnown(func(k flow.Known) bool { return k.How == flow.Accepted && edges[k.Key] })
+}
+
 func (s *Store) removeKnown(match func(flow.Known) bool) {
 	removed := s.Baseline.Forget(match)
 	if err := store.DeleteKnown(s.o.Disk, removed); err != nil {

@@ -30,7 +30,7 @@ func (s *Store) Lacking() func(*flow.Edge) bool {
 	known := s.AllEdges()
 	return func(e *flow.Edge) bool {
 		current, found := known.Edge(e.Key)
-		lacking := !found || e.First.Before(current.First) || e.Decision.At.After(current.Decision.At)
+		lacking := !found || e.First.Before(current.First) || e.Decision.Modified().After(current.Decision.Modified())
 		return lacking && s.Accepts(e)
 	}
 }

@@ -124,6 +124,10 @@ func (ev *Evidence) heldPools() map[flow.Key]flow.Pool {
 // Decide accepts or refuses one held edge, or all of a client. A decision can be reversed and is shared with other
 // nodes.
 func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {
+	if r.Decision == api.DecisionWithdraw {
+		return api.Review{Held: []api.HeldEdge{}}, ob.Withdraw(ctx, r.Change)
+	}
+	ctx = ForChange(ctx, r.Change)
 	if r.Decision != "accept" && r.Decision != "refuse" {
 		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)
 	}
@@ -137,7 +141,7 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	var changes []api.AuditChange
 	ev := ob.Evidence(ctx)
 	for _, e := range ob.decidable(ev, r) {
-		recorded := ob.recordDecision(e.Key, decision)
+		recorded := ob.recordDecision(e.Key, decision.Replacing(e.Decision))
 		if !recorded {
 			return out, api.Errorf(api.Internal, "%s: the graph is full; the decision was not recorded", e.Key)
 		}
@@ -171,14 +175,16 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 func (ob *Observer) decision(ctx context.Context, accepted bool) flow.Decision {
 	var author store.Generation
 	auditing.SetAuthor(ctx, &author)
-	return flow.Decision{Accepted: accepted, At: ob.now().UTC(), By: author.Who}
+	return flow.Decision{Accepted: accepted, At: ob.now().UTC(), By: author.Who, Change: ob.changeOf(ctx)}
 }
 
 // Accept records that the user has allowed edges.
 func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
 	decision := ob.decision(ctx, true)
+	known := ob.AllEdges()
 	for _, k := range keys {
-		ob.recordDecision(k, decision)
+		e, _ := known.Edge(k)
+		ob.recordDecision(k, decision.Replacing(e.Decision))
 	}
 	ob.ReviewNow()
 	ob.markDirty()

@@ -92,6 +92,9 @@ func ReplaceHistory(s *Store, h History, atLeast uint64) (newest uint64, err err
 			if slices.ContainsFunc(referencedTexts(&g), badText) {
 				return fmt.Errorf("generation %d: a policy text is missing or does not match its hash", g.Number)
 			}
+			if g.Undoes != 0 {
+				g.Undoes += newest - uint64(i) - g.Number
+			}
 			g.Number = newest - uint64(i)
 			if g.State == history.StatePending { // only its own node can confirm it
 				g.State = ""

@@ -23,6 +23,11 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if err != nil {
 		return out, err
 	}
+	if r.Do == api.DoUndo {
+		if err := q.Observer.Withdraw(ctx, out.Undone); err != nil {
+			out.Warnings = append(out.Warnings, "the review decisions of the change may still apply: "+err.Error())
+		}
+	}
 	if r.Wait != "" {
 		awaited := writes
 		if r.Do == api.DoLift || slices.Contains(r.Services, desired.AllServices) {

@@ -20,6 +20,7 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 		return api.Preview{}, err
 	}
 	out := q.previewPlan(ctx, p)
+	out.Reversal = p.Reversal
 	out.Warnings = append(out.Warnings, q.lint(p)...)
 	return out, nil
 }

@@ -82,7 +82,7 @@ func sharedOf(e *flow.Edge) sharedEdge {
 		denied:    e.Denied() > 0,
 		wouldDeny: e.WouldDeny() > 0,
 		early:     e.Early,
-		decided:   e.Decision.At.UnixNano(),
+		decided:   e.Decision.Modified().UnixNano(),
 		clients:   members(e.Clients),
 		servers:   members(e.Servers),
 		vips:      len(e.VIPs.Items),

@@ -48,7 +48,7 @@ func mergeRecords(id string, old, r *record) *record {
 func (r *record) checksum(id string) uint64 {
 	e := &r.edge
 	lastDay := e.Last.Unix() / (24 * 60 * 60)
-	text := fmt.Appendln(nil, id, lastDay, e.Held != "", e.Decision.At.UnixNano(), e.Early, len(e.VIPs.Items),
+	text := fmt.Appendln(nil, id, lastDay, e.Held != "", e.Decision.Modified().UnixNano(), e.Early, len(e.VIPs.Items),
 		len(r.labels[0]) > 0, len(r.labels[1]) > 0, bits.Len64(e.Activity))
 	for _, t := range []flow.Tally{e.AtClient, e.AtServer} {
 		text = fmt.Appendln(text, bits.Len64(t.Allowed), t.Denied > 0, t.WouldDeny > 0, t.Unanswered > 0)

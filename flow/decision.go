@@ -1,0 +1,66 @@
+package flow
+
+import "time"
+
+// maxEarlier limits the replaced decisions that an edge remembers.
+const maxEarlier = 4
+
+// Decision is a user's decision on an edge. If At is zero, there is none.
+type Decision struct {
+	Accepted bool      `json:"accepted"` // false if it was refused
+	At       time.Time `json:"at"`
+	By       string    `json:"by,omitempty"`
+
+	Change    string    `json:"change,omitempty"`   // identifies the change of policies whose undo withdraws it
+	Earlier   *Decision `json:"earlier,omitempty"`  // applies again after that undo; immutable
+	Withdrawn time.Time `json:"withdrawn,omitzero"` // when another decision on the edge was last withdrawn
+}
+
+// Modified returns the time of the decision or of a later withdrawal. Between nodes, the latest one wins.
+func (d Decision) Modified() time.Time {
+	if d.Withdrawn.After(d.At) {
+		return d.Withdrawn
+	}
+	return d.At
+}
+
+// Replacing returns d as the successor of another decision.
+func (d Decision) Replacing(earlier Decision) Decision {
+	if d.Change != "" && !earlier.At.IsZero() {
+		d.Earlier = earlier.newest(maxEarlier)
+	}
+	return d
+}
+
+// newest copies the first n decisions of a chain.
+func (d *Decision) newest(n int) *Decision {
+	if d == nil || n == 0 {
+		return nil
+	}
+	out := *d
+	out.Earlier = d.Earlier.newest(n - 1)
+	return &out
+}
+
+// Without returns the decision that would apply had a change never been made, and whether that change decided the edge.
+func (d Decision) Without(change string, now time.Time) (out Decision, found bool) {
+	switch {
+	case d.Change == change && d.Earlier != nil:
+		out, found = *d.Earlier, true
+	case d.Change == change:
+		found = true
+	case d.Earlier != nil: // a later decision stays, but its undo must not bring this one back
+		out = d
+		out.Earlier = new(Decision)
+		*out.Earlier, found = d.Earlier.Without(change, now)
+	}
+	if !found {
+		return d, false
+	}
+
+	out.Withdrawn = now
+	if !now.After(d.Modified()) { // the clock of another node is ahead
+		out.Withdrawn = d.Modified().Add(time.Millisecond)
+	}
+	return out, true
+}

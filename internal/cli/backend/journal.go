@@ -1,0 +1,120 @@
+package backend
+
+import (
+	"bytes"
+	"compress/gzip"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
+)
+
+const (
+	journalName = "bulkhead-changes"
+	journalKey  = "changes.json.gz"
+
+	// centralJournal is the namespace of the administrators' journal. It exists wherever Bulkhead is installed.
+	centralJournal = metav1.NamespaceSystem
+
+	maxEntries      = 100
+	maxJournalBytes = 900 << 10 // compressed; a ConfigMap holds 1 MiB
+	maxJournalText  = 64 << 20
+)
+
+var errTooLarge = errors.New("it is too large")
+
+// journal is a ConfigMap with the recent changes that the plugin made. Users who may not write the central one keep
+// theirs in the namespace of their policies.
+type journal struct {
+	metav1.TypeMeta   `json:",inline"`
+	metav1.ObjectMeta `json:"metadata"`
+	BinaryData        map[string][]byte `json:"binaryData"`
+
+	entries []history.Entry // newest first
+}
+
+func configMaps(namespace string) string { return "/api/v1/namespaces/" + namespace + "/configmaps" }
+
+// mayHold reports whether an entry is valid in the journal of a namespace. A team can write anything into its journal,
+// and an administrator may run the undo, so such an entry must stay within what the team can change itself.
+func mayHold(namespace string, e history.Entry) bool {
+	outside := func(p api.PolicyText) bool { return p.Namespace != namespace || !kinds[p.Kind].namespaced }
+	return namespace == centralJournal || (len(e.Modes)+len(e.Overrides) == 0 && !slices.ContainsFunc(e.Policies, outside))
+}
+
+// readJournal returns the journal of a namespace, which is empty if it does not exist.
+func (b *Cluster) readJournal(ctx context.Context, namespace string) (*journal, error) {
+	j := &journal{
+		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "ConfigMap"},
+		ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: journalName},
+	}
+	if err := b.kube.Get(ctx, configMaps(namespace)+"/"+journalName, j); api.HasCode(err, api.NotFound) {
+		return j, nil
+	} else if err != nil {
+		return nil, err
+	}
+
+	text, err := gzip.NewReader(bytes.NewReader(j.BinaryData[journalKey]))
+	if err == nil {
+		err = json.NewDecoder(io.LimitReader(text, maxJournalText)).Decode(&j.entries)
+	}
+	if err != nil {
+		return nil, api.Errorf(api.Internal, "ConfigMap %s/%s is not a journal of changes: %v; delete it to start a new one",
+			namespace, journalName, err)
+	}
+	j.entries = slices.DeleteFunc(j.entries, func(e history.Entry) bool { return !mayHold(namespace, e) })
+	return j, nil
+}
+
+// encode stores the newest entries that fit.
+func (j *journal) encode() error {
+	for n := min(len(j.entries), maxEntries); n > 0; n = n * 3 / 4 {
+		text, err := json.Marshal(j.entries[:n])
+		if err != nil {
+			return err
+		}
+		var data bytes.Buffer
+		w := gzip.NewWriter(&data)
+		_, _ = w.Write(text) // a buffer cannot fail
+		_ = w.Close()
+		if data.Len() <= maxJournalBytes && len(text) <= maxJournalText {
+			j.BinaryData = map[string][]byte{journalKey: data.Bytes()}
+			return nil
+		}
+	}
+	return errTooLarge
+}
+
+// updateJournal edits the journal of a namespace. It calls edit again if another command wrote it in the meantime.
+func (b *Cluster) updateJournal(ctx context.Context, namespace string, edit func(*journal)) error {
+	const maxAttempts = 20
+	for range maxAttempts {
+		j, err := b.readJournal(ctx, namespace)
+		if err != nil {
+			return err
+		}
+		edit(j)
+		if err := j.encode(); err != nil {
+			return err
+		}
+
+		r := restclient.Request{Method: http.MethodPost, Path: configMaps(namespace), Body: j}
+		if j.ResourceVersion != "" {
+			r.Method = http.MethodPut
+			r.Path += "/" + journalName
+		}
+		if err := b.kube.Do(ctx, r, nil); !api.HasCode(err, api.Conflict) {
+			return err
+		}
+	}
+	return fmt.Errorf("other clients keep changing ConfigMap %s/%s", namespace, journalName)
+}

@@ -1,0 +1,142 @@
+package backend
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// reversal is the part of a plan that only an undo has.
+type reversal struct {
+	*target
+	edits []api.PolicyText
+}
+
+// planUndo reverts one change of objects. It returns nil if the undo is about a generation of the daemon.
+func (b *Cluster) planUndo(ctx context.Context, r api.ApplyRequest) (*plan, error) {
+	t, err := b.findTarget(ctx, r.Change)
+	if t == nil {
+		return nil, err
+	}
+	p := &plan{undo: &reversal{target: t}}
+
+	for i, x := range t.entry.Policies {
+		live, err := b.find(ctx, x.PolicyName)
+		if err != nil {
+			return nil, err
+		}
+		current := live.version()
+		text, err := t.RevertPolicy(t.Changes[i], current)
+		switch {
+		case err != nil:
+			return nil, err
+		case text == current:
+			continue
+		case text == "":
+			p.deletes = append(p.deletes, live)
+		default:
+			o, err := decode(text)
+			if err != nil || o.name() != x.PolicyName || o.GroupVersionKind().Group != kinds[o.Kind].group {
+				return nil, api.Errorf(api.Internal, "change %d: the earlier version of %s is damaged; nothing was changed",
+					t.Number, describe(x.PolicyName))
+			}
+			p.puts = append(p.puts, generated(o))
+		}
+		p.undo.edits = append(p.undo.edits, api.PolicyText{PolicyName: x.PolicyName, Before: current, After: text})
+	}
+	return p, b.planUndoOfModes(ctx, p, r)
+}
+
+func (b *Cluster) planUndoOfModes(ctx context.Context, p *plan, r api.ApplyRequest) error {
+	t := p.undo.target
+	namespaces := map[string]*object{}
+	for i, x := range t.entry.Modes {
+		live, known := namespaces[x.Namespace]
+		if !known {
+			var err error
+			if live, err = b.get(ctx, namespaceObject(x.Namespace)); err != nil {
+				return err
+			}
+			namespaces[x.Namespace] = live
+		}
+		if live == nil { // the mode was deleted with its Namespace
+			continue
+		}
+		current := kube.ModeLabels(live.Labels, live.Annotations)[x.Service]
+		if err := t.CheckMode(t.Modes[i], history.LabelMode(current)); err != nil {
+			return err
+		}
+		p.labels = append(p.labels, api.ModeLabel{Namespace: x.Namespace, Service: x.Service, Mode: x.Before})
+	}
+
+	// Modes set by command return, unless that would replace a later one, such as the emergency switch.
+	services := slices.Sorted(maps.Keys(t.entry.Overrides))
+	later, err := b.modesByCommand(ctx, services)
+	for _, service := range slices.Sorted(maps.Keys(later)) {
+		if later[service] != t.entry.Overrides[service] {
+			return api.Errorf(api.Conflict, "change %d conflicts with a later command that set the mode of %s to %s; "+
+				"nothing was changed; see: kubectl bulkhead policy history", t.Number, service, later[service])
+		}
+	}
+	if len(services) > 0 && r.ConfirmWithin != "" {
+		return api.Errorf(api.BadRequest, "change %d removed modes that the nodes store; undo it without --confirm-within", t.Number)
+	}
+	for _, service := range services {
+		p.warnings = append(p.warnings, fmt.Sprintf("%s gets back the mode %s that a command had set, which the preview omits",
+			service, t.entry.Overrides[service]))
+	}
+	return err
+}
+
+// writeUndo is writeChange for an undo. It also restores the modes that the daemons stored, and withdraws decisions.
+func (b *Cluster) writeUndo(ctx context.Context, r api.ApplyRequest, p *plan, edits []edit) (done written, err error) {
+	for _, e := range edits {
+		stale := func(x api.PolicyText) bool {
+			return x.PolicyName == e.object().name() && x.Before != e.before.version()
+		}
+		if slices.ContainsFunc(p.undo.edits, stale) {
+			return done, api.Errorf(api.Conflict, "%s was changed by another client in the meantime; nothing was changed", e.object())
+		}
+	}
+
+	// Exemptions return first, because the restored objects might otherwise be enforced for a moment.
+	exemptions := maps.Clone(p.undo.entry.Overrides)
+	maps.DeleteFunc(exemptions, func(_, mode string) bool { return mode == policy.Enforce.String() })
+	if err := b.setByCommand(ctx, exemptions); err != nil {
+		return done, err
+	}
+	if done, err = b.writeChange(ctx, r, p, edits); err != nil {
+		return done, err
+	}
+	if len(exemptions) < len(p.undo.entry.Overrides) {
+		if err := b.setByCommand(ctx, p.undo.entry.Overrides); err != nil {
+			return done, withSuffix(err, "; the objects are restored, but not the modes set by command; run the command again")
+		}
+	}
+
+	// Only users who reach the daemons can record decisions.
+	_, err = b.daemon.Decide(ctx, api.ReviewRequest{Decision: api.DecisionWithdraw, Change: p.undo.Number})
+	if err != nil && b.graphs.Load() == nil {
+		done.warnings = append(done.warnings, "the review decisions of the change may still apply: "+err.Error())
+	}
+	return done, nil
+}
+
+// setByCommand gives services modes that the daemons store. That of all services sorts first, as it replaces the others.
+func (b *Cluster) setByCommand(ctx context.Context, modes map[string]string) error {
+	for _, service := range slices.Sorted(maps.Keys(modes)) {
+		if service != allServices && modes[service] == modes[allServices] {
+			continue
+		}
+		if _, err := b.daemon.Apply(ctx, api.ApplyRequest{Mode: modes[service], Services: []string{service}}); err != nil {
+			return err
+		}
+	}
+	return nil
+}

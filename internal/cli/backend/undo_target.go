@@ -1,0 +1,148 @@
+package backend
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// target is a change of Kubernetes objects that is to be undone.
+type target struct {
+	*history.Target
+	entry   history.Entry
+	journal string // the namespace of the journal that records the undo
+}
+
+// ownJournal returns the namespace of the journal of a user who may not write the central one.
+func (b *Cluster) ownJournal() string {
+	return cmp.Or(b.options.Scope(), b.options.DefaultNamespace(), policy.DefaultNamespace)
+}
+
+// findJournal returns the first journal that the user can read and that has a matching entry, or else an empty one.
+func (b *Cluster) findJournal(ctx context.Context, matches func(history.Entry) bool) (*journal, error) {
+	for _, namespace := range []string{centralJournal, b.ownJournal()} {
+		j, err := b.readJournal(ctx, namespace)
+		if api.HasCode(err, api.Denied) {
+			continue
+		}
+		if err != nil || slices.ContainsFunc(j.entries, matches) {
+			return j, err
+		}
+	}
+	return &journal{}, nil
+}
+
+// findTarget returns change n or, if n is 0, the user's latest change in the selected namespace. It returns nil if that
+// is a generation of the daemon.
+func (b *Cluster) findTarget(ctx context.Context, n uint64) (*target, error) {
+	matches := func(e history.Entry) bool { return e.Number == n }
+	switch {
+	case n == 0:
+		user, scope := b.kube.User(ctx), b.options.Scope()
+		matches = func(e history.Entry) bool {
+			return e.Who == user && (scope == "" || e.Scope == scope || slices.Contains(e.Namespaces(), scope))
+		}
+	case n < history.FirstObjectChange:
+		return nil, nil
+	case n < history.FirstEntry:
+		return b.observedTarget(ctx, n)
+	}
+
+	j, err := b.findJournal(ctx, matches)
+	if err != nil {
+		return nil, err
+	}
+	if n == 0 && b.generationIsLatest(ctx, j) {
+		return nil, nil
+	}
+	return targetIn(j.Namespace, j.entries, n, matches)
+}
+
+func targetIn(journal string, entries []history.Entry, n uint64, own func(history.Entry) bool) (*target, error) {
+	t, err := history.OfEntries(entries, own).Target(n)
+	if err != nil {
+		return nil, err
+	}
+	return &target{t, entries[indexOf(entries, t.Number)], journal}, nil
+}
+
+// generationIsLatest reports whether the daemon has a change to undo, such as the emergency switch, that is later than
+// all entries. An earlier generation may be part of an entry.
+func (b *Cluster) generationIsLatest(ctx context.Context, j *journal) bool {
+	var since time.Time
+	if len(j.entries) > 0 {
+		since = j.entries[0].Time
+	}
+	newest, _ := b.daemon.History(ctx, 1) // objects must also be writable while no daemon answers
+	if len(newest) == 0 || !newest[0].Time.After(since) {
+		return false
+	}
+	p, err := b.daemon.Preview(ctx, api.ApplyRequest{Do: api.DoUndo})
+	return api.HasCode(err, api.Conflict) || (p.Reversal != nil && p.Reversal.Change.Time.After(since))
+}
+
+// observedTarget returns a change from the daemon's history of objects, which includes the changes of other tools.
+func (b *Cluster) observedTarget(ctx context.Context, n uint64) (*target, error) {
+	entries, err := b.observedSince(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	t, err := targetIn(centralJournal, entries, n, func(history.Entry) bool { return false })
+	if err != nil {
+		return nil, err
+	}
+
+	// If the plugin made the change, its review decisions belong to the entry in the journal.
+	same := func(e history.Entry) bool {
+		return sameItems(e.Policies, t.entry.Policies) && sameItems(e.Modes, t.entry.Modes)
+	}
+	j, err := b.findJournal(ctx, same)
+	if err != nil || len(j.entries) == 0 {
+		return t, nil
+	}
+	return targetIn(j.Namespace, j.entries, j.entries[slices.IndexFunc(j.entries, same)].Number, same)
+}
+
+func sameItems[T comparable](a, b []T) bool {
+	return len(a) == len(b) && !slices.ContainsFunc(a, func(item T) bool { return !slices.Contains(b, item) })
+}
+
+// observedSince returns the daemon's history of objects in the selected namespace, back to change n. The daemon keeps
+// only the versions that were replaced, so the result of an edit comes from the next one, or from the live object.
+func (b *Cluster) observedSince(ctx context.Context, n uint64) (entries []history.Entry, err error) {
+	h, err := b.daemon.ObjectHistory(ctx)
+	selected := func(namespace string) bool { return b.options.Scope() == "" || b.options.Scope() == namespace }
+	next := map[api.PolicyName]*object{}
+	for _, c := range h.Changes {
+		if c.Number < n {
+			break
+		}
+		e := history.Entry{Number: c.Number, Time: c.Time, Cause: state.SourceKubernetes, Who: "the Kubernetes API"}
+		e.Modes = slices.DeleteFunc(c.Modes, func(m api.ModeEdit) bool { return !selected(m.Namespace) })
+		for _, p := range slices.DeleteFunc(c.Policies, func(p api.PolicyEdit) bool { return !selected(p.Namespace) }) {
+			var before *object
+			after, known := next[p.PolicyName]
+			if !known {
+				after, err = b.find(ctx, p.PolicyName)
+			}
+			if err == nil && p.Before != "" {
+				before, err = decode(p.Before)
+			}
+			if err != nil {
+				return nil, err
+			}
+			next[p.PolicyName] = before
+			e.Policies = append(e.Policies, api.PolicyText{PolicyName: p.PolicyName, Before: before.version(), After: after.version()})
+		}
+		if len(e.Policies)+len(e.Modes) > 0 {
+			entries = append(entries, e)
+		}
+	}
+	return entries, err
+}

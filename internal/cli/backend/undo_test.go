@@ -1,0 +1,150 @@
+package backend
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+)
+
+func undoing(change uint64) api.ApplyRequest { return api.ApplyRequest{Do: api.DoUndo, Change: change} }
+
+func (c *cluster) wantObjects(want string) {
+	c.t.Helper()
+	if got := c.dump(); got != want {
+		c.t.Errorf("got the objects\n%s\nwant\n%s", got, want)
+	}
+}
+
+func (c *cluster) wantRefusal(r api.ApplyRequest, want string) {
+	c.t.Helper()
+	before := c.dump()
+	if _, err := c.client.Apply(c.t.Context(), r); err == nil || !strings.Contains(err.Error(), want) {
+		c.t.Errorf("got %v, want an error with %q", err, want)
+	}
+	c.wantObjects(before)
+}
+
+// TestUndoFollowsCommands runs commands without a pause, so that a daemon sees their writes as one change.
+func TestUndoFollowsCommands(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "api", ""))
+	var states []string
+	for _, r := range []api.ApplyRequest{
+		{Files: files(dbPolicy("db", "web", ""), dbPolicy("a", "api", "")), Mode: "enforce", Message: "three objects"},
+		{Files: files(dbPolicy("b", "api", ""))},
+		{Decides: true},
+		{Do: api.DoDelete, Files: files(dbPolicy("b", "api", ""))},
+	} {
+		states = append(states, c.dump())
+		if result := c.apply(r); result.Undo != fmt.Sprint("bulkhead undo ", result.Change) {
+			t.Fatalf("got %+v, want an undo command", result)
+		}
+	}
+	for i := range states {
+		c.apply(undoing(0))
+		c.wantObjects(states[len(states)-1-i])
+	}
+	c.wantRefusal(undoing(0), "no change left")
+}
+
+func TestUndoNamesConflict(t *testing.T) {
+	c := newCluster(t)
+	first := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "api", "")), Mode: "learn"})
+	second := c.apply(api.ApplyRequest{Mode: "enforce", Services: []string{"shop/db"}})
+	c.apply(api.ApplyRequest{Files: files(dbPolicy("later", "web", ""))})
+
+	c.wantRefusal(undoing(first.Change), second.Undo)
+	c.apply(undoing(second.Change))
+	c.apply(undoing(first.Change))
+	c.awaitPolicies("later enforce kubernetes web")
+}
+
+func TestUndoOfAnotherTool(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "api", ""))
+	c.put(dbPolicy("db", "web", ""))
+	c.awaitPolicies("db enforce kubernetes web")
+	c.wantRefusal(undoing(0), "no change left")
+
+	c.apply(undoing(c.node.Kubernetes.History(t.Context()).Changes[0].Number))
+	c.awaitPolicies("db enforce kubernetes api")
+}
+
+func TestUndoRestoresModeByCommand(t *testing.T) {
+	c := newCluster(t)
+	db := []string{"shop/db"}
+	if _, err := c.node.Query.Apply(t.Context(), api.ApplyRequest{Mode: "learn", Services: db}); err != nil {
+		t.Fatal(err)
+	}
+	c.apply(api.ApplyRequest{Mode: "enforce", Services: db})
+	c.apply(undoing(0))
+	c.wantRefusal(undoing(0), "no change left")
+	if got, err := c.backend.modesByCommand(t.Context(), db); err != nil || got["shop/db"] != "learn" {
+		t.Errorf("got %v, %v; want mode learn", got, err)
+	}
+}
+
+func TestUndoWithdrawsDecisions(t *testing.T) {
+	c := newCluster(t)
+	key := c.node.Observer.Edges()[0].Key
+	change := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "api", ""))}).Change
+	c.node.Observer.Accept(observe.ForChange(t.Context(), change), []flow.Key{key})
+
+	// The number in the daemon's history names the same change.
+	result := c.apply(undoing(c.node.Kubernetes.History(t.Context()).Changes[0].Number))
+	if e, _ := c.node.Observer.Graph.Edge(key); result.Undone != change || e.Decision.Accepted {
+		t.Errorf("got %+v and %+v, want change %d undone and no decision", result, e.Decision, change)
+	}
+}
+
+type deniedTunnel struct{}
+
+func (deniedTunnel) RoundTrip(*http.Request) (*http.Response, error) {
+	return nil, api.Errorf(api.Denied, "pods is forbidden")
+}
+
+func TestUndoByTeam(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "api", ""))
+	before := c.dump()
+	shop := func() string { return "shop" }
+	c.client = api.NewClientWithTransport("test",
+		New(c.backend.kube, deniedTunnel{}, Options{Scope: shop, DefaultNamespace: shop, Warn: t.Logf, Now: time.Now}))
+	c.setFailure(func(r *http.Request) int {
+		if strings.HasPrefix(r.URL.Path, configMaps(centralJournal)) {
+			return http.StatusForbidden
+		}
+		return 0
+	})
+
+	result := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "web", ""), dbPolicy("a", "api", ""))})
+	if want := fmt.Sprintf("bulkhead undo %d -n shop", result.Change); result.Undo != want {
+		t.Errorf("got %+v, want %s", result, want)
+	}
+	c.apply(undoing(0))
+	c.wantObjects(before)
+
+	// The journal of a namespace has no say beyond that namespace's policies.
+	elsewhere := strings.Replace(dbPolicy("x", "api", ""), "shop", "billing", 1)
+	name := func(namespace string) api.PolicyName {
+		return api.PolicyName{Kind: "Policy", Namespace: namespace, Name: "x"}
+	}
+	for _, tt := range []struct {
+		entry history.Entry
+		want  string
+	}{
+		{history.Entry{Modes: []api.ModeEdit{{ModeLabel: api.ModeLabel{Namespace: "shop"}, Before: "learn"}}}, "not known"},
+		{history.Entry{Policies: []api.PolicyText{{PolicyName: name("billing"), Before: elsewhere}}}, "not known"},
+		{history.Entry{Policies: []api.PolicyText{{PolicyName: name("shop"), Before: elsewhere}}}, "damaged"},
+	} {
+		tt.entry.Number = result.Change
+		if err := c.backend.updateJournal(t.Context(), "shop", func(j *journal) { j.entries = []history.Entry{tt.entry} }); err != nil {
+			t.Fatal(err)
+		}
+		c.wantRefusal(undoing(result.Change), tt.want)
+	}
+}

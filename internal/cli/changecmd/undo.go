@@ -1,0 +1,97 @@
+package changecmd
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+func (a *app) undo() *cobra.Command {
+	c := Change{Request: api.ApplyRequest{Do: api.DoUndo}}
+	cmd := &cobra.Command{
+		Use:   "undo [NUMBER]",
+		Short: "Revert one change, and keep the later ones",
+		Long: `Revert the policies, modes and review decisions of one change. Later changes stay, even those of the same
+policy. If a later change conflicts, the command names it and changes nothing.
+
+NUMBER is the one that the change printed, or one from "bulkhead policy history". Without it, the command reverts the
+latest change that is not undone yet, so repeating it goes further back. It skips automatic changes. In Kubernetes, it
+also skips those of other users and of other tools.
+
+On a terminal, the command asks before it breaks an observed connection or ends the isolation of a service.`,
+		Example: "  bulkhead undo\n  bulkhead undo 12 --dry-run",
+		Args:    cli.ArgCount("at most one: NUMBER", 0, 1),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if len(args) == 1 {
+				if c.Request.Change, err = strconv.ParseUint(args[0], 10, 64); err != nil || c.Request.Change == 0 {
+					return cli.Usage(cmd, "change %q: want the number that the change printed, "+
+						"or one from bulkhead policy history", args[0])
+				}
+			} else if err := a.checkLatestChange(cmd.Context(), "undo"); err != nil {
+				return err
+			}
+			return a.runUndo(cmd, &c)
+		},
+	}
+	c.Flags(cmd)
+	return cmd
+}
+
+func (a *app) runUndo(cmd *cobra.Command, c *Change) error {
+	if err := c.setDurations(cmd); err != nil {
+		return err
+	}
+	preview, err := a.Client().Preview(cmd.Context(), c.Request)
+	if err != nil {
+		return err
+	}
+	if preview.Reversal == nil {
+		return errors.New("the daemon is too old to undo a single change; upgrade it, or use: bulkhead policy rollback")
+	}
+	if c.DryRun {
+		return a.Print(preview, func() { a.printReversal(preview) })
+	}
+	if a.Output == "table" {
+		a.printReversal(preview)
+	}
+
+	// The change that was shown is the one to revert, even if another has been made since.
+	c.Request.Change = preview.Reversal.Change.Number
+	if effects := harm(preview, false); effects != "" && a.Interactive && !c.Yes {
+		if err := a.Confirm(effects); err != nil {
+			return err
+		}
+		c.Request.Token = preview.Token
+	}
+	result, err := a.Client().Apply(cmd.Context(), c.Request)
+	if err != nil {
+		return err
+	}
+	return a.finish(cmd, result, preview.Warnings)
+}
+
+func (a *app) printReversal(p api.Preview) {
+	g := p.Reversal.Change
+	text := fmt.Sprintf("change %d: %s by %s at %s", g.Number, g.Cause, g.Who, g.Time.Local().Format("2006-01-02 15:04:05"))
+	if g.Message != "" {
+		text += ": " + g.Message
+	}
+	fmt.Fprintln(a.Out, "undo of "+quote.Text(text))
+	a.PrintPreview(p)
+}
+
+// printUndo prints the command that reverts an applied change.
+func (a *app) printUndo(r api.ApplyResult) {
+	switch {
+	case r.Undone != 0:
+		fmt.Fprintf(a.Out, "change %d is undone\n", r.Undone)
+	case r.Undo != "" && r.Pending == nil:
+		fmt.Fprintf(a.Out, "undo: %s\n", r.Undo)
+	}
+}

@@ -1,0 +1,79 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// FirstEntry is below the numbers of all entries, which are Unix times in milliseconds, and above all other numbers.
+const FirstEntry = 1000 * FirstObjectChange
+
+// Entry is the plugin's own record of one command that wrote Kubernetes objects. Daemons see only the single writes, so
+// they cannot tell where a command begins and ends.
+type Entry struct {
+	Number   uint64    `json:"number"`
+	Time     time.Time `json:"time"`
+	Who      string    `json:"who,omitempty"`
+	Scope    string    `json:"scope,omitempty"` // the namespace that the command had selected
+	Cause    string    `json:"cause"`
+	Message  string    `json:"message,omitempty"`
+	Undoes   uint64    `json:"undoes,omitempty"`
+	Declined bool      `json:"declined,omitempty"` // it was not confirmed, and has been rolled back
+
+	Policies  []api.PolicyText  `json:"policies,omitempty"`
+	Modes     []api.ModeEdit    `json:"modes,omitempty"`
+	Overrides map[string]string `json:"overrides,omitempty"` // the modes set by command that it removed, by service
+}
+
+// Namespaces returns the namespaces that an entry changes. "" stands for cluster-wide policies.
+func (e *Entry) Namespaces() (out []string) {
+	for _, p := range e.Policies {
+		out = append(out, p.Namespace)
+	}
+	for _, m := range e.Modes {
+		out = append(out, m.Namespace)
+	}
+	slices.Sort(out)
+	return slices.Compact(out)
+}
+
+// OfEntries returns the history of entries, which are sorted newest first. An undo without a number considers only
+// those for which own returns true. The changes and modes of each generation are in the order of its entry.
+func OfEntries(entries []Entry, own func(Entry) bool) Log {
+	m := &Memory{texts: map[Hash]string{}}
+	version := func(text string) *PolicyState {
+		if text == "" {
+			return nil
+		}
+		m.texts[HashOf(text)] = text
+		return &PolicyState{Text: HashOf(text), From: state.SourceKubernetes}
+	}
+
+	for _, e := range entries {
+		g := Generation{Number: e.Number, Time: e.Time, Who: e.Who, Cause: e.Cause, Message: e.Message,
+			Undoes: e.Undoes, Requested: own(e)}
+		if e.Undoes != 0 {
+			g.Cause = UndoCause(e.Undoes)
+		}
+		if e.Declined {
+			g.State = StateRolledBack
+		}
+		for _, p := range e.Policies {
+			slot := state.PolicyRef{Key: policy.Key(p.PolicyName)}.StoreKey()
+			g.Changes = append(g.Changes, PolicyChange{slot, version(p.Before), version(p.After)})
+		}
+		for _, x := range e.Modes {
+			g.Modes = append(g.Modes, ModeChange{x.Namespace + "/" + x.Service, LabelMode(x.Before), LabelMode(x.Mode)})
+		}
+		m.List = append(m.List, g)
+	}
+	return Log{m, FirstObjectChange}
+}
+
+// UndoCause returns the cause of the generation that undoes change n.
+func UndoCause(n uint64) string { return fmt.Sprintf("%s of %d", CauseUndo, n) }

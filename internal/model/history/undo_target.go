@@ -1,0 +1,100 @@
+package history
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// CauseCluster is the cause of a generation that another node wrote.
+const CauseCluster = "cluster"
+
+// ErrNothingToUndo means that the history has no change of a user that is still in effect.
+var ErrNothingToUndo = api.Errorf(api.NotFound, "there is no change left to undo; see: bulkhead policy history")
+
+// Target is a change that is to be undone.
+type Target struct {
+	Generation
+	later []Generation // newest first
+	log   Log
+}
+
+// Target returns change n. If n is 0, it returns the latest change that a user requested and that is neither an undo
+// nor undone, so that repeated undos walk back through the history.
+func (l Log) Target(n uint64) (*Target, error) {
+	t := &Target{log: l}
+	undoneBy := map[uint64]uint64{}
+	g, err := l.Latest(func(g *Generation) bool {
+		inEffect := undoneBy[g.Number] == 0 && g.State != StateRolledBack
+		byUser := g.Requested || turnsSwitchOn(*g) || legacyRequested(g) || g.Cause == CauseCluster
+		if g.Number == n || (n == 0 && inEffect && byUser && g.Undoes == 0) {
+			return true
+		}
+		if inEffect && g.Undoes != 0 {
+			undoneBy[g.Undoes] = g.Number
+		}
+		t.later = append(t.later, *g)
+		return false
+	})
+
+	switch {
+	case err != nil:
+		return nil, err
+	case g == nil && n == 0:
+		return nil, ErrNothingToUndo
+	case g == nil:
+		return nil, api.Errorf(api.NotFound, "change %d is not known, or not kept any more; see: bulkhead policy history", n)
+	case undoneBy[n] != 0:
+		return nil, api.Errorf(api.Conflict, "change %d is undone already, by change %d; nothing was changed", n, undoneBy[n])
+	case n == 0 && g.Cause == CauseCluster:
+		// Only the node that wrote it knows whether it was automatic, or itself an undo.
+		return nil, api.Errorf(api.Conflict, "the latest change (%s) was made on %s; nothing was changed; "+
+			"run this command there, or name the change here: %s", changedNames(g), quote.Text(g.Who), command.Undo(g.Number))
+	}
+	t.Generation = *g
+	return t, nil
+}
+
+// Row describes the change for the API.
+func (t *Target) Row() api.Generation { return row(&t.Generation) }
+
+// conflict returns the error for a policy or mode that a later change prevents from being reverted. by is nil if that
+// change is not in the history.
+func (t *Target) conflict(subject string, by *Generation) error {
+	if by == nil {
+		return api.Errorf(api.Conflict, "change %d conflicts with a later edit of %s by another tool; nothing was changed; "+
+			"see: bulkhead policy history", t.Number, subject)
+	}
+	return api.Errorf(api.Conflict, "change %d conflicts with the later change %d (%s by %s) in %s; nothing was changed; "+
+		"to revert that one first: %s", t.Number, by.Number, by.Cause, quote.Text(by.Who), subject, command.Undo(by.Number))
+}
+
+// ID identifies change n on all nodes, although each node numbers its generations separately. It is empty if the change
+// is not known.
+func (l Log) ID(n uint64) string {
+	if n == 0 {
+		return ""
+	}
+	if n >= FirstObjectChange {
+		return strconv.FormatUint(n, 10)
+	}
+	g, err := l.find(n)
+	if err != nil {
+		return ""
+	}
+
+	var content []string
+	for _, c := range g.Changes {
+		content = append(content, fmt.Sprint(c.Slot, c.Before.hash(), c.After.hash()))
+	}
+	if len(content) == 0 { // a change of decisions alone exists only on its own node
+		content = []string{fmt.Sprint(g.Number, g.Time.UnixNano())}
+	}
+	slices.Sort(content)
+	sum := HashOf(fmt.Sprint(content))
+	return fmt.Sprintf("%x", sum[:8])
+}
