@@ -136,8 +136,12 @@ func (r *run) take(ctx context.Context, step *rollout.Step) error {
 		r.printf("  applied\n")
 		return nil
 	}
-	step.Undo = r.undo(ctx, step, result)
-	r.printf("  applied; undo: %s\n", step.Undo)
+	step.Undo = result.Undo
+	if step.Undo == "" { // the daemon is older, or the change could not be recorded
+		r.printf("  applied; to revert it, see: bulkhead policy history\n")
+	} else {
+		r.printf("  applied; undo: %s\n", step.Undo)
+	}
 	if err := r.deleteShadows(ctx, step); err != nil {
 		return err
 	}

@@ -8,11 +8,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-var errConflict = errors.New("the policy has changed since")
 
 // Undo plans the reversal of a change of the policies and modes that nodes store, and returns its edits of policies.
 func (t *Target) Undo(p *change.Plan) (edits []api.PolicyText, err error) {
@@ -76,11 +75,11 @@ func (t *Target) RevertPolicy(c PolicyChange, current string) (string, error) {
 		if onto == after || onto == before { // the exact text keeps its signature, and need not be valid
 			return before, nil
 		}
-		return "", errConflict
+		return policytext.Carry(after, before, onto)
 	}
 
 	text, err := revert(current)
-	if !errors.Is(err, errConflict) {
+	if !errors.Is(err, policytext.ErrConflict) {
 		return text, err
 	}
 

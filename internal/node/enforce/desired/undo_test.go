@@ -59,6 +59,8 @@ func TestUndoOneChange(t *testing.T) {
 		err      string // of the last request
 	}{
 		{"later policies stay", requests{admitting("a", 80), admitting("b", 81), undoing(1)}, "learn learn b:81", ""},
+		{"later rules stay", requests{admitting("a", 80), admitting("a", 80, 81), admitting("a", 80, 81, 82), undoing(2)},
+			"learn learn a:80:82", ""},
 		{"later modes stay", requests{enforce, setting("shop/web", "enforce"), undoing(1)}, "learn enforce", ""},
 		{"a deletion", requests{admitting("a", 80), deleting, undoing(0)}, "learn learn a:80", ""},
 		{"walking back", requests{admitting("a", 80), admitting("a", 81), enforce, undoing(0), undoing(0)},
