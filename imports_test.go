@@ -37,7 +37,7 @@ func with(base []string, more ...string) []string { return slices.Concat(base, m
 var groups = []group{
 	{"The model", []layerRule{
 		{"identity", nil},
-		{"policy", []string{"identity", "internal/model/permit", "internal/model/portset", "internal/servicename"}},
+		{"policy", []string{"identity", "internal/model/effect", "internal/model/permit", "internal/model/portset", "internal/servicename"}},
 		{"flow", []string{"identity", "policy", "api", "internal/proposal", "internal/servicename"}},
 		{"alert", with(model, "internal/aligned")},
 		{"api", nil},

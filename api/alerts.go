@@ -42,7 +42,9 @@ type AlertChange struct {
 	Notes []string     `json:"notes,omitempty"` // cases that need a manual change
 	Files []File       `json:"files,omitempty"` // the complete policies to apply, except those of policyDir
 
-	Reasons []ProposedRule `json:"reasons,omitempty"` // what each Allow rule permits
+	Reasons   []ProposedRule `json:"reasons,omitempty"` // what each Allow rule permits
+	Effect    *Effect        `json:"effect,omitempty"`
+	Obstacles int            `json:"obstacles,omitempty"` // the number of connections that the rules do not decide as requested; see Notes
 
 	Objects []File `json:"objects,omitempty"` // like Files, for the policies of the Kubernetes API
 }

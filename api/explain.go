@@ -22,6 +22,8 @@ type Explanation struct {
 	Seen    *Edge       `json:"seen,omitempty"`
 	Notes   []string    `json:"notes,omitempty"` // about Service backends, named ports and protection
 
+	Remedy string `json:"remedy,omitempty"` // the command that allows a connection which policy denies
+
 	Unconfirmed bool `json:"unconfirmed,omitempty"` // a node has not confirmed its rules, so the packet may have another fate; see the notes
 
 	OtherEngines []OtherEngine `json:"otherEngines,omitempty"` // that deny a connection which Bulkhead lets pass; see the notes

@@ -50,6 +50,9 @@ type ApplyRequest struct {
 	Files []File       `json:"files,omitempty"`
 	Names []PolicyName `json:"names,omitempty"` // delete, promote; apply with Kubernetes: objects to delete as well
 
+	// Edits are applied together with Files, if each of their policies is still as the edit found it; see [Patch].
+	Edits []PolicyText `json:"edits,omitempty"`
+
 	Shadow bool   `json:"shadow,omitempty"` // apply: add all policies as shadows; delete: remove only shadows
 	Prune  bool   `json:"prune,omitempty"`  // apply: remove policies of source "api" that are not in Files; without Files, all of them
 	Mode   string `json:"mode,omitempty"`   // apply: set the services that the files select to this mode, in the same step
@@ -133,6 +136,8 @@ type Preview struct {
 	Opened   []string `json:"opened,omitempty"`  // "ingress of shop/cart": enforced until now, and no policy would isolate it
 	Unused   []string `json:"unused,omitempty"`  // allow rules of created and changed policies that no observed edge needs
 	Warnings []string `json:"warnings,omitempty"`
+
+	Effect *Effect `json:"effect,omitempty"` // on all permissions, whether observed or not
 
 	Incomplete []string `json:"incomplete,omitempty"` // why connections may be missing from this preview
 	Enforced   bool     `json:"enforced,omitempty"`   // the change can drop packets as soon as it is applied

@@ -61,6 +61,9 @@ type Probe struct {
 
 // ReviewRequest accepts or refuses one held edge. If Server is empty, it applies to all held edges of the service in Client.
 type ReviewRequest struct {
+	// Edges are decided instead of Client, even if they await no decision; see [Patch].
+	Edges *[]Connection `json:"edges,omitempty"` // a pointer keeps the request comparable
+
 	Decision string `json:"decision"` // accept, refuse or withdraw
 	Client   string `json:"client"`
 	Server   string `json:"server,omitempty"`

@@ -160,6 +160,11 @@ func (d *Daemon) GenerateWith(ctx context.Context, r api.GenerateRequest) (strin
 	return d.node.Query.Generate(ctx, r)
 }
 
+// Patch turns an intent into edits of policies. It changes nothing.
+func (d *Daemon) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, error) {
+	return d.node.Query.Patch(ctx, r)
+}
+
 // Propose returns policies that allow the learned edges, with the reason for each rule.
 func (d *Daemon) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
 	return d.node.Query.Propose(ctx, r)

@@ -101,6 +101,11 @@ type proposer interface {
 	Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error)
 }
 
+// patcher is a Backend that turns intents into edits of policies.
+type patcher interface {
+	Patch(ctx context.Context, r api.PatchRequest) (api.Patch, error)
+}
+
 // objectHistorian is a Backend that remembers changes in the Kubernetes API.
 type objectHistorian interface {
 	ObjectHistory(ctx context.Context) (api.ObjectHistory, error)

@@ -75,6 +75,9 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 	if b, ok := b.(proposer); ok {
 		m.HandleFunc("POST "+api.PathProposal, serveJSON(s, b.Propose))
 	}
+	if b, ok := b.(patcher); ok {
+		m.HandleFunc("POST "+api.PathPatch, serveJSON(s, b.Patch))
+	}
 	if b, ok := b.(edgeForgetter); ok {
 		m.HandleFunc("POST "+api.PathEdgesForget, serveJSON(s, b.ForgetEdges))
 	}

@@ -92,6 +92,8 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 func (a *app) addCommands(root *cobra.Command) {
 	cli.Group(root, "Main commands:",
 		protect.Command(a.Env),
+		changecmd.Allow(a.Env),
+		changecmd.Deny(a.Env),
 		nodecmd.Status(a.Env),
 		trafficcmd.Graph(a.Env),
 		nodecmd.UI(a.Env),

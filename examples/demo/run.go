@@ -19,7 +19,7 @@ const (
 	settled      = 31 * time.Second // after their start, what one workload alone does is looked at more closely
 	alertsTime   = 8 * time.Second  // until every kind of alert must have come
 
-	acts     = 8 // in all
+	acts     = 9 // in all
 	learning = 3 // of these, from the first
 )
 
@@ -82,6 +82,7 @@ func perform(ctx context.Context, s *stage, t *teller, learn bool) error {
 		{"Protect again: all other traffic is dropped", actEnforce},
 		{"Attack: " + attackerService + " was taken over", actAttack},
 		{"Alerts: who, what, why", actAlerts},
+		{"Allow: one command opens a call, and one closes it again", actAllow},
 	} {
 		if learn && t.acts == learning {
 			break

@@ -49,6 +49,9 @@ func (env *Env) printExplanation(x api.Explanation, port string) {
 	for _, n := range x.Notes {
 		fmt.Fprintf(env.Out, "note     %s\n", n)
 	}
+	if x.Remedy != "" {
+		fmt.Fprintf(env.Out, "to allow it, run: %s\n", x.Remedy)
+	}
 }
 
 // OnDenyText returns the suffix that distinguishes a rejected connection from a dropped one.

@@ -25,6 +25,7 @@ func (env *Env) PrintPreview(p api.Preview) {
 	for _, m := range p.Modes {
 		fmt.Fprintf(env.Out, "would set     %s\n", m)
 	}
+	env.PrintEffect(env.Out, p.Effect)
 	env.PrintRows("breaks", p.Breaks)
 	fresh, denials := Denials(p.Denies)
 	env.PrintRows("denies", fresh)

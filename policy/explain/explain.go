@@ -89,7 +89,7 @@ func (a *explainer) side(d policy.SideDecision) Side {
 	}
 	if d.Verdict != policy.Allow {
 		out.Rules = append(out.Rules, a.misplacedRules(about)...)
-		out.Fix = a.fix(d)
+		out.Fix = a.fix()
 	}
 	rank := map[string]int{Decides: 0, Matches: 1, Near: 2}
 	slices.SortStableFunc(out.Rules, func(x, y Rule) int { return rank[x.Match] - rank[y.Match] })
@@ -158,3 +158,8 @@ func (a *explainer) rule(p *policy.Policy, i int, decidingRule string) (Rule, bo
 const expiryLayout = "2006-01-02 15:04 UTC"
 
 var verbs = map[policy.Action]string{policy.ActionAllow: "allows", policy.ActionDeny: "denies", policy.ActionPass: "passes on"}
+
+// expired reports whether a rule has expired.
+func (a *explainer) expired(p *policy.Policy, i int) bool {
+	return !p.Rules(a.dir)[i].Expires.IsZero() && a.set.Expired(p, a.dir, i)
+}

@@ -7,11 +7,12 @@ import (
 	"strings"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -174,7 +175,7 @@ func (a *explainer) nearSubject(p *policy.Policy) []Rule {
 		return nil
 	}
 	for _, wider := range withoutOneTerm(&p.Spec.PodSelector) {
-		if !selects(wider.selector, p.PodLabels(a.subject)) {
+		if !effect.Matches(wider.selector, labels.Set(p.PodLabels(a.subject)).Lookup) {
 			continue
 		}
 		for i, r := range p.Rules(a.dir) {
@@ -246,4 +247,13 @@ func ports(r policy.Rule) string {
 		out = append(out, p.String())
 	}
 	return strings.Join(out, ", ")
+}
+
+func withRules(p policy.Policy, d policy.Direction, rules []policy.Rule) policy.Policy {
+	if d == policy.Ingress {
+		p.Spec.Ingress = rules
+	} else {
+		p.Spec.Egress = rules
+	}
+	return p
 }

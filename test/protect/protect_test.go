@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
 	"github.com/bulkhead-firewall/bulkhead/internal/lab"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"

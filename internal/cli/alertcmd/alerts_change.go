@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
-	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -26,7 +26,7 @@ func (a *app) alertChange(allow bool) *cobra.Command {
 		short = "Add the rules that allow the connections of an alert"
 	}
 	var paths []string
-	c := changecmd.Change{}
+	c := changecmd.Change{EffectShown: true}
 	cmd := &cobra.Command{
 		Use:   word + " ID [SERVER[:PROTOCOL/PORT]...]",
 		Short: short,
@@ -124,8 +124,7 @@ func (a *app) printAdditions(plan api.AlertChange) {
 			fmt.Fprint(a.Out, "+ "+line)
 		}
 	}
-	reasons, _ := proposal.Describe(plan.Reasons, false)
-	for _, line := range reasons {
+	for _, line := range cli.EffectLines(plan.Effect) {
 		fmt.Fprintln(a.Out, line)
 	}
 	for _, l := range plan.Learn {
@@ -147,7 +146,7 @@ func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown
 		return shown, err
 	}
 	plan, err := a.Client().AlertChange(cmd.Context(), req)
-	if err == nil && (!slices.Equal(plan.Rules, shown.Rules) || !slices.Equal(plan.Learn, shown.Learn)) {
+	if err == nil && (!slices.Equal(plan.Rules, shown.Rules) || !slices.Equal(plan.Learn, shown.Learn) || !reflect.DeepEqual(plan.Effect, shown.Effect)) {
 		err = cli.Refused("the policies or the alert changed after the preview; nothing was changed; run the command again")
 	}
 	return plan, err
@@ -176,6 +175,10 @@ func (a *app) applyAlertChange(cmd *cobra.Command, c *changecmd.Change, plan api
 	}
 	if !live {
 		fmt.Fprintln(a.Err, "the cluster is unchanged until you commit or apply your files")
+	}
+	if plan.Obstacles > 0 {
+		return cli.Refused("%s could not be decided, so the alert stays open; see the notes",
+			cli.Plural(plan.Obstacles, "connection", "connections"))
 	}
 	mark := api.AlertMark{ID: req.ID, Ack: true, Learn: req.Allow, Servers: req.Servers, Message: c.Request.Message}
 	_, err = a.Client().MarkAlert(cmd.Context(), mark)

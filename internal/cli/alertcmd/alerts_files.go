@@ -8,7 +8,9 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // addRules returns the user's files with the rules added. A new policy is appended to the last file.
@@ -22,10 +24,7 @@ func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]a
 			}
 			continue
 		}
-		found, err := addToFiles(out, r, r.Namespace)
-		if err == nil && !found && r.HeldBy == "kubernetes" { // manifests often leave the namespace to Kustomize or kubectl
-			found, err = addToFiles(out, r, "")
-		}
+		found, err := addToFiles(out, r)
 		switch {
 		case err != nil:
 			return nil, err
@@ -45,21 +44,26 @@ func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]a
 	return out, nil
 }
 
-// addToFiles adds rules to the first file that has their policy in a namespace. An empty namespace matches a policy
-// that names none.
-func addToFiles(files []api.File, r api.AlertRules, namespace string) (found bool, err error) {
-	for i, f := range files {
-		text, err := policyedit.Add(f.Data, r.Kind, namespace, r.Name, r.Direction, r.YAML)
-		if errors.Is(err, policyedit.ErrNotFound) {
-			continue
-		}
-		if err != nil {
-			return false, fmt.Errorf("%s: %w", f.Name, err)
-		}
-		files[i].Data = text
-		return true, nil
+// addToFiles adds rules to the file that has their policy.
+func addToFiles(files []api.File, r api.AlertRules) (found bool, err error) {
+	d := policy.Ingress
+	if r.Direction == policy.Egress.String() {
+		d = policy.Egress
 	}
-	return false, nil
+	rules, err := policytext.ParseRules(d, r.YAML)
+	if err != nil {
+		return false, err
+	}
+
+	file, err := gitfolder.Edit(files, policy.Key(r.PolicyName), func(document string) (string, error) {
+		return policytext.Update(document, policy.Key(r.PolicyName), func(p *policy.Policy) {
+			policytext.SetRules(p, d, append(p.Rules(d), policytext.Minus(rules, p.Rules(d))...))
+		})
+	})
+	if err != nil && !errors.Is(err, policytext.ErrNotFound) {
+		return false, fmt.Errorf("%s: %w", file.Name, err)
+	}
+	return err == nil, nil
 }
 
 // writeEdited writes each edited file that differs from the original with the same index.

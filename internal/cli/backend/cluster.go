@@ -101,6 +101,9 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		return api.ApplyResult{}, err
 	}
 	edits, err := b.edits(ctx, p)
+	if err == nil {
+		err = checkVersions(r.Edits, edits)
+	}
 	if err != nil {
 		return api.ApplyResult{}, err
 	}

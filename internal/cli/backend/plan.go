@@ -44,6 +44,12 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	if r.Do == api.DoRollback {
 		return b.planRollback(ctx, r)
 	}
+	// The versions of the edits are checked against the live objects when the plan is applied.
+	files, deleted := change.ExpandEdits(r.Edits)
+	r.Files = slices.Concat(r.Files, files)
+	r.Names = slices.Concat(r.Names, deleted)
+	r.Edits = nil
+
 	docs, err := b.parse(r.Files)
 	if err != nil {
 		return nil, err

@@ -23,6 +23,8 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return serve(r, b.preview)
 	case "POST " + api.PathProposal:
 		return serve(r, b.propose)
+	case "POST " + api.PathPatch:
+		return serve(r, b.patch)
 	case "POST " + api.PathPolicies:
 		return serve(r, b.apply)
 	case "DELETE " + api.PathPolicies:

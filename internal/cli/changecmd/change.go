@@ -22,6 +22,8 @@ type Change struct {
 	within   time.Duration // 0 if the change needs no confirmation
 	wait     time.Duration // 0 means not to wait for other nodes
 	removals bool          // also prompt before removing policies
+
+	EffectShown bool // the caller has printed the change in permissions
 }
 
 // Flags adds the flags that all such commands have.
@@ -53,6 +55,9 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	}
 	if c.DryRun {
 		return a.Print(preview, func() { a.PrintPreview(preview) })
+	}
+	if !c.EffectShown && a.PrintsText() {
+		a.PrintEffect(a.Err, preview.Effect)
 	}
 	cli.PrintCaveats(a.Err, preview.Risks, preview.Incomplete)
 	if !c.Yes {
@@ -129,7 +134,7 @@ func (a *app) warnRows(verb string, rows []api.PreviewRow) {
 	stderr.PrintRows(verb, rows)
 }
 
-func (a *app) printApplied(r api.ApplyResult) {
+func (a *app) printChanged(r api.ApplyResult) {
 	for _, part := range []struct {
 		word  string
 		names []string
@@ -144,6 +149,10 @@ func (a *app) printApplied(r api.ApplyResult) {
 	for _, w := range r.Warnings {
 		fmt.Fprintf(a.Out, "warning    %s\n", w)
 	}
+}
+
+func (a *app) printApplied(r api.ApplyResult) {
+	a.printChanged(r)
 	if r.Kubernetes {
 		if len(r.Created)+len(r.Changed)+len(r.Unchanged)+len(r.Removed)+len(r.Modes) == 0 {
 			fmt.Fprintln(a.Out, "nothing to change")

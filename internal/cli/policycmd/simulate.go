@@ -14,15 +14,15 @@ import (
 
 // simulation is the output of `policy simulate`.
 type simulation struct {
+	api.Preview
+
+	// These fields replace those of the preview, and take every service to be in mode enforce.
 	Breaks  []cli.Edge   `json:"breaks"`
 	Opens   []cli.Edge   `json:"opens"`
 	Unused  []unusedRule `json:"unused"`  // rules that no seen edge needs
 	Allowed int          `json:"allowed"` // edges that stay allowed; only with --flows
 	Denied  int          `json:"denied"`  // edges that stay denied; only with --flows
 	Unknown []cli.Edge   `json:"unknown"` // edges that are not evaluated, because one end no longer exists
-
-	Risks      []string `json:"risks,omitempty"`
-	Incomplete []string `json:"incomplete,omitempty"`
 
 	Release *checkedRelease `json:"release,omitempty"`
 
@@ -131,8 +131,10 @@ func (a *app) simulateLive(ctx context.Context, files []api.File, only bool) (si
 func newSimulation(p api.Preview, r simulate.Report) simulation {
 	out := simulation{
 		Breaks: []cli.Edge{}, Opens: []cli.Edge{}, Unused: []unusedRule{}, Unknown: []cli.Edge{},
-		Allowed: r.Allowed, Denied: r.Denied, Risks: p.Risks, Incomplete: p.Incomplete,
+		Allowed: r.Allowed, Denied: r.Denied, Preview: p,
 	}
+	out.Denies = nil // they count as Breaks
+	out.Token = ""
 	for i := range r.Breaks {
 		out.Breaks = append(out.Breaks, newSimulatedEdge(&r.Breaks[i]))
 	}
@@ -167,6 +169,7 @@ func (a *app) printSimulation(s simulation) {
 }
 
 func (a *app) printEdges(s simulation) {
+	a.PrintEffect(a.Out, s.Effect)
 	for _, e := range s.Breaks {
 		a.PrintEdge("breaks", e)
 	}
@@ -183,6 +186,9 @@ func (a *app) printEdges(s simulation) {
 			where = fmt.Sprintf(" (%s, %s)", u.Action, u.Source)
 		}
 		fmt.Fprintf(a.Out, "unused  %s%s: no observed connection needs it\n", u.Rule, where)
+	}
+	for _, w := range s.Warnings {
+		fmt.Fprintf(a.Out, "warning  %s\n", w)
 	}
 	text := cli.Plural(len(s.Breaks), "seen edge", "seen edges") + " would break, " +
 		cli.Plural(len(s.Opens), "seen edge", "seen edges") + " would open"

@@ -51,6 +51,9 @@ func (a *app) simulateRecorded(ctx context.Context, paths, inForce []string, flo
 	evidence := evidenceOf(input, recording)
 	evidence.PoliciesUnknown = len(inForce) == 0
 	preview, report := impact.WithReport(&plan, evidence, api.NamespaceOf(ctx))
+	if !evidence.PoliciesUnknown {
+		preview.Effect = impact.Permissions(&plan, before.View)
+	}
 	return newSimulation(preview, report), nil
 }
 

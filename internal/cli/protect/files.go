@@ -9,7 +9,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -24,43 +26,44 @@ func (r *run) write(step *rollout.Step) error {
 	}
 	dir := r.Opts.Out
 	c := step.Change
-	names, err := policyedit.NewFileNames(dir)
-	if err != nil {
-		return err
-	}
 	if err := r.writeModes(out, c); err != nil {
 		return err
 	}
-	for _, d := range c.Docs {
-		if err := writeDocument(d, out, names.Path(d.Key)); err != nil {
-			return err
-		}
+	if err := writeDocuments(out, dir, c.Docs); err != nil {
+		return err
 	}
 	step.State = rollout.Written
 	r.Report.Notes = append(r.Report.Notes, r.activation(c))
 	return nil
 }
 
-// writeDocument merges a document into its file.
-func writeDocument(d rollout.Document, out io.Writer, path string) error {
-	if d.Revision == nil {
-		return policyedit.WriteGenerated(out, path, d.Key.Namespace+"_"+d.Key.Name+".yaml", &d.Key, []byte(d.Generated))
-	}
-	old, err := policyedit.ReadIfExists(path)
+// writeDocuments merges generated policies into their files, and makes the edits.
+func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
+	names, err := policyedit.NewFileNames(dir)
 	if err != nil {
 		return err
 	}
-	text := d.Text
-	if old != nil {
-		if text, err = d.Revision.Apply(string(old)); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
+
+	var edits []api.PolicyText
+	for _, d := range docs {
+		if d.Edit != nil {
+			edits = append(edits, *d.Edit)
+			continue
+		}
+		base := d.Key.Namespace + "_" + d.Key.Name + ".yaml"
+		if err := policyedit.WriteGenerated(out, names.Path(d.Key), base, &d.Key, []byte(d.Generated)); err != nil {
+			return err
 		}
 	}
-	if err := policyedit.WriteFile(path, []byte(text)); err != nil {
-		return err
+	if len(edits) == 0 {
+		return nil
 	}
-	fmt.Fprintf(out, "wrote  %s\n", quote.Text(path))
-	return nil
+
+	paths, err := gitfolder.Write(dir, edits)
+	for _, path := range paths {
+		fmt.Fprintf(out, "wrote  %s\n", quote.Text(path))
+	}
+	return err
 }
 
 // readAnswers reads the answers in the files of the output directory, which may not be applied yet.

@@ -105,6 +105,9 @@ func (r *run) printEdge(e api.HeldEdge) {
 func (r *run) printStep(step *rollout.Step) {
 	r.printf("\nstep  %s\n", r.stepTitle(step))
 	r.printRules(step, r.Opts.Details)
+	for _, line := range cli.EffectLines(&step.Effect) {
+		r.printf("  %s\n", line)
+	}
 	for _, line := range step.Scope {
 		r.printf("  scope: %s\n", line)
 	}

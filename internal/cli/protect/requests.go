@@ -25,7 +25,10 @@ func readSmall(path string) []byte {
 }
 
 // advisor asks the daemon for proposals and previews.
-type advisor struct{ env *cli.Env }
+type advisor struct {
+	env *cli.Env
+	out string // the output directory, if any
+}
 
 func (a advisor) Propose(ctx context.Context, request api.ProposalRequest) (api.Proposal, error) {
 	return a.env.RawClient().Propose(ctx, request)
@@ -42,4 +45,11 @@ func (r *run) pruneStep(ctx context.Context, active []rollout.ActivePolicy) (*ro
 		return api.HasCode(err, api.NotFound) // a namespace that the user may not read counts as present
 	})
 	return step, summary, nil
+}
+
+func (a advisor) Patch(ctx context.Context, intent api.PatchRequest) (p api.Patch, err error) {
+	if intent.Folder, err = a.env.Folder(a.out); err != nil {
+		return p, err
+	}
+	return a.env.Patch(ctx, intent)
 }

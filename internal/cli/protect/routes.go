@@ -8,8 +8,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/allow"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -52,23 +50,20 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 }
 
 // routesStep adds the rules that the routes lack, at both ends.
-func (r *run) routesStep(ctx context.Context, active []rollout.ActivePolicy) (*rollout.Step, string, error) {
+func (r *run) routesStep(ctx context.Context, _ []rollout.ActivePolicy) (*rollout.Step, string, error) {
 	calls, notes, err := r.routeCalls(ctx)
 	if err != nil {
 		return nil, "", err
 	}
 	step := &rollout.Step{Action: rollout.Routes, State: rollout.Planned}
-	var c rollout.Change
+	var intent api.PatchRequest
 	for _, call := range calls {
 		if call.backend.Obstacle != "" {
 			notes = append(notes, quote.Text(fmt.Sprintf("policies deny the %s: %s", call.route, call.backend.Obstacle)))
 		}
-		for _, rule := range call.backend.Rules {
-			if err := addRule(&c, rule, active); err != nil {
-				return nil, "", err
-			}
-		}
 		if len(call.backend.Rules) > 0 {
+			intent.Routes = append(intent.Routes,
+				api.Connection{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port})
 			step.Rules = append(step.Rules, api.ProposedRule{
 				Service:   call.Server,
 				Direction: policy.Ingress.String(),
@@ -84,35 +79,17 @@ func (r *run) routesStep(ctx context.Context, active []rollout.ActivePolicy) (*r
 	if r.Opts.Only == rollout.Routes && len(notes) > 0 {
 		r.Undecided = true
 	}
-	if len(c.Docs) == 0 {
+	if len(intent.Routes) == 0 {
 		return nil, "", nil
 	}
-	step.SetChange(c)
-	return step, "policies deny " + cli.Plural(len(step.Rules), "backend of a route", "backends of routes"), nil
-}
 
-// addRule adds a rule to the document of its policy, which begins as the active policy if there is one.
-func addRule(c *rollout.Change, rule api.RouteRule, active []rollout.ActivePolicy) error {
-	key := policy.Key(rule.PolicyName)
-	i := slices.IndexFunc(c.Docs, func(d rollout.Document) bool { return d.Key == key })
-	if i < 0 {
-		i = len(c.Docs)
-		c.Docs = append(c.Docs, rollout.Document{Key: key, Revision: &policyedit.Revision{Key: key}})
-		if at := slices.IndexFunc(active, func(p rollout.ActivePolicy) bool { return p.Key() == key && !p.Shadow() }); at >= 0 {
-			c.Docs[i].Text = active[at].YAML
-		}
+	docs, p, err := r.Patch(ctx, intent)
+	r.Undecided = r.Undecided || (r.Opts.Only == rollout.Routes && (len(p.Obstacles) > 0 || len(docs) == 0))
+	if len(docs) == 0 {
+		return nil, "", err
 	}
-	d := &c.Docs[i]
-	added, err := policy.Parse(key.String(), []byte(rule.YAML))
-	if err != nil {
-		return err
-	}
-	for _, p := range added {
-		fresh := slices.DeleteFunc(policyedit.Permissions(&p), func(x policyedit.Permission) bool { return x.In(d.Revision.Add) })
-		d.Revision.Add = append(d.Revision.Add, fresh...)
-	}
-	d.Text, err = allow.Edit{Key: key, Direction: rule.Direction, YAML: rule.YAML}.Apply(d.Text)
-	return err
+	step.SetChange(rollout.Change{Docs: docs})
+	return step, "policies deny " + cli.Plural(len(step.Rules), "backend of a route", "backends of routes"), nil
 }
 
 // acceptRoutes accepts the calls of routes that were not seen yet, so that they block no service and enter the policies

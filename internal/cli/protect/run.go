@@ -26,7 +26,7 @@ type run struct {
 // Run shows the stages of the selected services and takes their next steps. It prints the report and returns it.
 func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report, error) {
 	r := &run{env: env, client: env.Client()}
-	r.Run = rollout.NewRun(o, advisor{env}, r)
+	r.Run = rollout.NewRun(o, advisor{env, o.Out})
 	if err := r.readAnswers(); err != nil {
 		return nil, err
 	}

@@ -36,6 +36,9 @@ Exits with 3 if the connection would be blocked.`,
 			if err != nil {
 				return err
 			}
+			if !a.PrintsText() {
+				x.Remedy = a.Suggest(x.Remedy)
+			}
 			return a.Explain(x, args[2])
 		},
 	}

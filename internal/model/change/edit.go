@@ -43,7 +43,11 @@ func EditPolicies(existing map[state.PolicyRef]state.Policy, r *api.ApplyRequest
 
 // editPolicies sets Given and edits Wanted.
 func (e *Edit) editPolicies(r *api.ApplyRequest, o *Options) (err error) {
-	if e.Given, err = parseFiles(r.Files, r.Shadow); err != nil {
+	files, err := e.expandEdits(r, o)
+	if err != nil {
+		return err
+	}
+	if e.Given, err = parseFiles(files, r.Shadow); err != nil {
 		return badRequest("%v", err)
 	}
 	switch r.Do {

@@ -1,15 +1,12 @@
 package change
 
 import (
-	"cmp"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -22,7 +19,7 @@ func (e *Edit) PutObject(f policy.Policy) {
 	switch {
 	case exists && old.From != state.SourceKubernetes:
 		e.warnf("%s", Overridden(ref, old.From))
-	case exists && sameRules(&old.Policy, &f):
+	case exists && policytext.SameVersion(&old.Policy, &f):
 		e.Wanted[ref] = old
 		e.Result.Unchanged = append(e.Result.Unchanged, ref.String())
 	default:
@@ -33,30 +30,6 @@ func (e *Edit) PutObject(f policy.Policy) {
 		e.warnf("%s would become a shadow, which ends its enforcement; to keep it enforced, name the shadow %s%s",
 			active, ref.Name, policy.ShadowSuffix)
 	}
-}
-
-// sameRules reports whether two versions of an object have the same effect. Their texts cannot be compared: the API
-// server reformats them, fills in defaults and drops empty lists.
-func sameRules(a, b *policy.Policy) bool { return withDefaults(a) == withDefaults(b) }
-
-// withDefaults returns the rules of a policy as JSON, in a form that does not depend on how they were written.
-func withDefaults(f *policy.Policy) string {
-	spec := f.Spec
-	spec.PolicyTypes = nil
-	spec.Ingress = slices.Clone(spec.Ingress)
-	spec.Egress = slices.Clone(spec.Egress)
-	for _, rules := range [][]policy.Rule{spec.Ingress, spec.Egress} {
-		for i := range rules {
-			ports := slices.Clone(rules[i].Ports)
-			for j := range ports {
-				ports[j].Protocol = cmp.Or(ports[j].Protocol, identity.TCP)
-			}
-			rules[i].Ports = ports
-			rules[i].Comment = nil
-		}
-	}
-	text, _ := json.Marshal([]any{spec, f.Isolates(policy.Ingress), f.Isolates(policy.Egress)}) // cannot fail for a parsed policy
-	return strings.ReplaceAll(string(text), ":[]", ":null")
 }
 
 // DeleteObject plans the deletion of a policy from the Kubernetes API.

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -42,7 +43,7 @@ func TestServerDefaultsAreNoChange(t *testing.T) {
 		{"ingress: [{from: [{podSelector: {}}]}]", "ingress: [{from: [{namespaceSelector: {}}]}]", false},
 		{"ingress: []", "ingress: [{}]", false},
 	} {
-		if got := sameRules(parse(tt.file), parse(tt.stored)); got != tt.same {
+		if got := policytext.SameVersion(parse(tt.file), parse(tt.stored)); got != tt.same {
 			t.Errorf("%s and %s: same %v, want %v", tt.file, tt.stored, got, tt.same)
 		}
 	}

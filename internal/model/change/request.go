@@ -82,6 +82,8 @@ func Check(r *api.ApplyRequest, preview bool) error {
 		return badRequest("kubernetes is valid only with apply and delete")
 	case len(r.ModeLabels) > 0 && !applies:
 		return badRequest("modeLabels are valid only with apply")
+	case len(r.Edits) > 0 && (!applies || r.Shadow || r.Prune):
+		return badRequest("edits are valid only with apply, and without shadow and prune")
 	case !validWait(r.Wait):
 		return badRequest("wait %q: want a duration of up to %v, such as 30s", r.Wait, maxWait)
 	case len(r.Message) > MaxMessage:

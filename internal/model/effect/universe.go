@@ -102,6 +102,19 @@ func NewUniverse(view *identity.View, sets ...*policy.Set) *Universe {
 // Of returns the parties of a service. There are several if policies distinguish its workloads.
 func (u *Universe) Of(s identity.Service) []*Party { return u.byService[s] }
 
+// Variants returns the number of parties that have the name of p.
+func (u *Universe) Variants(p *Party) (n int) {
+	if p.IsService() {
+		return len(u.Of(p.Workload.Service))
+	}
+	for _, host := range u.hosts {
+		if host.Kind == p.Kind {
+			n++
+		}
+	}
+	return max(n, 1)
+}
+
 // Include returns the party of a workload. It adds one if the workload is a stand-in that the view does not have.
 func (u *Universe) Include(w *identity.Workload) *Party {
 	signature := u.terms.signature(w)

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -22,6 +23,9 @@ type End struct {
 	Workload *identity.Workload // any workload of the service, or a stand-in; nil if Peer is set
 	Peer     policy.Peer
 }
+
+// AllNodes is the name of the end that is every node.
+const AllNodes = "node:*"
 
 // String returns the name by which users refer to the end.
 func (e End) String() string {
@@ -36,11 +40,19 @@ func (e End) String() string {
 	case p.APIServer:
 		return identity.APIServerName
 	case p.NodeSelector != nil:
-		return "nodes"
+		return AllNodes
 	case p.Service != nil:
 		return p.Service.Namespace + "/" + p.Service.Name
 	}
 	return cmp.Or(e.Peer.DNSName, e.Peer.Network, "others")
+}
+
+// onNodes replaces a service on the host network, which has the addresses of whichever node runs it.
+func (e End) onNodes() End {
+	if e.Workload != nil && e.Workload.HostNetwork {
+		return allNodes()
+	}
+	return e
 }
 
 // Call is the connections from one end to a port or a range of ports of another.
@@ -62,6 +74,11 @@ type Call struct {
 // String returns, for example, "shop/web → shop/db TCP/5432".
 func (c Call) String() string { return fmt.Sprintf("%s → %s %s", c.Client, c.Server, c.Ports()) }
 
+// Named returns the call as the arguments of a command.
+func (c Call) Named() command.Call {
+	return command.Call{Client: c.Client.String(), Server: c.Server.String(), Protocol: c.Protocol.String(), Port: c.Port, EndPort: c.EndPort}
+}
+
 // Ports returns the ports of the call.
 func (c Call) Ports() portset.Set { return portset.Range(c.Protocol, c.Port, max(c.Port, c.EndPort)) }
 
@@ -81,8 +98,9 @@ func (c Call) sides() (out []*side) {
 			out = append(out, &side{subject: subject.Workload, direction: d, other: other, rule: rule, reason: c.Reason})
 		}
 	}
-	add(policy.Egress, c.Client, c.Server)
-	add(policy.Ingress, c.Server, c.Client)
+	client, server := c.Client.onNodes(), c.Server.onNodes()
+	add(policy.Egress, client, server)
+	add(policy.Ingress, server, client)
 	return out
 }
 

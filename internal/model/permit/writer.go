@@ -7,6 +7,7 @@
 package permit
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -80,16 +81,16 @@ func (w *Writer) Edits() (out []Edit, err error) {
 	return out, nil
 }
 
-// Added returns the rules that an edit adds in one direction as a YAML list, or "" if there are none.
-func (e Edit) Added(d policy.Direction) (string, error) {
-	if e.After == nil {
-		return "", nil
-	}
-	rules := e.After.Rules(d)
-	if e.Before != nil {
-		rules = policytext.Minus(rules, e.Before.Rules(d))
-	}
-	return policytext.MarshalRules(d, rules)
+// Added returns the rules that an edit adds in one direction.
+func (e Edit) Added(d policy.Direction) []policy.Rule {
+	var none policy.Policy
+	return policytext.Minus(cmp.Or(e.After, &none).Rules(d), cmp.Or(e.Before, &none).Rules(d))
+}
+
+// Fork returns a Writer with the edits so far, whose further edits do not affect w. It is much cheaper than [New].
+func (w *Writer) Fork() *Writer {
+	fork := *w
+	return &fork
 }
 
 // Result returns the policies after the edits.

@@ -54,6 +54,12 @@ func parse(document string) (*policy.Policy, *yaml.Node, error) {
 	return p, root, nil
 }
 
+// OmitsNamespace reports whether a document leaves its namespace to kubectl or Kustomize.
+func OmitsNamespace(document string) bool {
+	_, root, err := parse(document)
+	return err == nil && at(root, "metadata", "namespace") == nil
+}
+
 // Rewrite returns a document that defines want, and differs from the given one only where it must. An empty document
 // gives a new one. A document that leaves its namespace to kubectl or Kustomize keeps doing so.
 func Rewrite(document string, want policy.Policy) (string, error) {

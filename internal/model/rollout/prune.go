@@ -7,6 +7,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -51,7 +52,8 @@ func (r *Run) PruneStep(active []ActivePolicy, isMissing func(namespace string) 
 
 // pruned returns a policy without its permissions for missing namespaces.
 func pruned(p ActivePolicy, exists func(namespace string) bool) (d Document, err error) {
-	d = Document{Key: p.Key(), Revision: &policyedit.Revision{Key: p.Key()}}
+	d = Document{Key: p.Key()}
+	revision := policyedit.Revision{Key: p.Key()}
 	parsed, _ := policy.Parse("policy", []byte(p.YAML)) // an unreadable policy is left alone
 	for i := range parsed {
 		for _, x := range policyedit.Permissions(&parsed[i]) {
@@ -59,7 +61,7 @@ func pruned(p ActivePolicy, exists func(namespace string) bool) (d Document, err
 			if len(names) == 0 || slices.ContainsFunc(names, exists) {
 				continue
 			}
-			d.Revision.Remove = append(d.Revision.Remove, x)
+			revision.Remove = append(revision.Remove, x)
 			text := fmt.Sprintf("%s of %s with the namespace %s", x.Direction, d.Key, List(names))
 			if !slices.Contains(d.Removes, text) {
 				d.Removes = append(d.Removes, text)
@@ -67,7 +69,8 @@ func pruned(p ActivePolicy, exists func(namespace string) bool) (d Document, err
 		}
 	}
 	if len(d.Removes) > 0 {
-		d.Text, err = d.Revision.Apply(p.YAML)
+		d.Text, err = revision.Apply(p.YAML)
+		d.Edit = &api.PolicyText{PolicyName: api.PolicyName(d.Key), Before: p.YAML, After: d.Text}
 	}
 	return d, err
 }

@@ -39,7 +39,7 @@ func (r *Run) decide(ctx context.Context) error {
 // decideService raises the questions about one service, and blocks it for each required one that remains open.
 func (r *Run) decideService(ctx context.Context, s *Service) error {
 	if len(r.Facts.Own(s.Name)) > 0 {
-		return r.Editor.DecideRevision(ctx, s)
+		return r.decideRevision(ctx, s)
 	}
 	if s.Next == "" {
 		return nil

@@ -106,6 +106,7 @@ type Step struct {
 	Policies string             `json:"policies,omitempty"` // YAML
 	Rules    []api.ProposedRule `json:"rules,omitempty"`    // what it allows and closes, and why
 	Removes  []string           `json:"removes,omitempty"`  // permissions of active policies
+	Effect   api.Effect         `json:"effect,omitzero"`    // of its edits to active policies
 	Risks    []string           `json:"risks,omitempty"`
 	Until    *time.Time         `json:"until,omitempty"` // the end of a trial
 	Scope    []string           `json:"scope,omitempty"` // what a trial opens

@@ -36,17 +36,8 @@ type Options struct {
 // Advisor answers the questions of a run that need the recorded traffic. Its methods change nothing.
 type Advisor interface {
 	Propose(context.Context, api.ProposalRequest) (api.Proposal, error)
+	Patch(context.Context, api.PatchRequest) (api.Patch, error)
 	Preview(context.Context, api.ApplyRequest) (api.Preview, error)
-}
-
-// Editor plans the edits of a service's active policies.
-type Editor interface {
-	// Additions returns the edits that allow its accepted connections.
-	Additions(context.Context, *Service) ([]Document, error)
-	// DecideRevision raises the questions about its policies, and sets its next action if an answer changes them.
-	DecideRevision(context.Context, *Service) error
-	// Revisions returns the edits for those answers.
-	Revisions(ctx context.Context, service string) ([]Document, error)
 }
 
 // Run plans the next steps of some services.
@@ -56,7 +47,6 @@ type Run struct {
 	Report *Report
 
 	Advisor Advisor
-	Editor  Editor
 	// Ask returns the user's choice, or "" to decide later. It is nil if the user cannot be asked.
 	Ask func(api.Question) string
 
@@ -67,11 +57,11 @@ type Run struct {
 }
 
 // NewRun returns a run without facts.
-func NewRun(o Options, advisor Advisor, editor Editor) *Run {
+func NewRun(o Options, advisor Advisor) *Run {
 	given := o.Answers
 	o.Answers = proposal.Answers{} // a copy, because the user's choices are added to it
 	maps.Copy(o.Answers, given)
-	return &Run{Opts: &o, Advisor: advisor, Editor: editor, proposals: map[proposalKey]api.Proposal{}}
+	return &Run{Opts: &o, Advisor: advisor, proposals: map[proposalKey]api.Proposal{}}
 }
 
 // Plan raises the questions about the assessed services, and adds their next steps to the report.

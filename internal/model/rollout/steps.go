@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -17,9 +16,10 @@ type Document struct {
 	Text      string // the YAML to apply
 	Generated string // the YAML to merge into a file, which may have manual edits
 
-	Rules    []api.ProposedRule   // the reasons for what it adds
-	Removes  []string             // the permissions that it takes from an active policy
-	Revision *policyedit.Revision // if set, this edit is applied to the file instead of merging the generated YAML
+	Rules   []api.ProposedRule // the reasons for what it adds
+	Removes []string           // the permissions that it takes from an active policy
+	Edit    *api.PolicyText    // if set, this edit is applied instead of Text and Generated
+	Effect  api.Effect         // of the patch that begins with this document
 }
 
 // Change is the content of a step.
@@ -40,6 +40,10 @@ func (c Change) Request() api.ApplyRequest {
 		r.Names = c.Deletes
 	}
 	for _, d := range c.Docs {
+		if d.Edit != nil {
+			r.Edits = append(r.Edits, *d.Edit)
+			continue
+		}
 		r.Files = append(r.Files, api.File{Name: d.Key.Namespace + "-" + d.Key.Name + ".yaml", Data: d.Text})
 	}
 	if c.Namespace != "" {
@@ -75,9 +79,9 @@ func (r *Run) documents(ctx context.Context, s *Service) ([]Document, error) {
 	case s.Next == "" || r.Facts.onlySetsMode(s.Name, s.Next):
 		return nil, nil
 	case s.Next == Revise:
-		return r.Editor.Revisions(ctx, s.Name)
+		return r.answered(ctx, s)
 	case s.Next == Update:
-		return r.Editor.Additions(ctx, s)
+		return r.additions(ctx, s)
 	}
 	docs, err := r.generate(ctx, s.Name)
 	if err != nil {
@@ -143,6 +147,11 @@ func (r *Run) newStep(action Action, docs map[string][]Document) (*Step, []*Serv
 		if s.Next != action {
 			continue
 		}
+		// If two services edit the same policy, only the first edit is taken. The next run takes the second.
+		if slices.ContainsFunc(docs[s.Name], c.edits) {
+			r.Undecided = true
+			continue
+		}
 		services = append(services, s)
 		step.Services = append(step.Services, s.Name)
 		if c.Mode != "" && c.Mode != s.Mode && !r.Facts.Team {
@@ -151,7 +160,6 @@ func (r *Run) newStep(action Action, docs map[string][]Document) (*Step, []*Serv
 		if action == Enforce {
 			step.Rules = append(step.Rules, r.closedDirections(s.Name)...)
 		}
-		// If two services edit the same policy, only the first edit is taken. The next run takes the second.
 		for _, d := range docs[s.Name] {
 			if !slices.ContainsFunc(c.Docs, func(other Document) bool { return other.Key == d.Key }) {
 				c.Docs = append(c.Docs, d)
@@ -169,6 +177,8 @@ func (s *Step) SetChange(c Change) {
 		texts = append(texts, strings.TrimRight(d.Text, "\n")+"\n")
 		s.Rules = append(s.Rules, d.Rules...)
 		s.Removes = append(s.Removes, d.Removes...)
+		s.Effect.Changes = append(s.Effect.Changes, d.Effect.Changes...)
+		s.Effect.Truncated = s.Effect.Truncated || d.Effect.Truncated
 	}
 	s.Change = c
 	s.Policies = strings.Join(texts, "---\n")

@@ -73,9 +73,9 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 	fmt.Fprintf(out, "%s  %s\n", result.label, quote.Text(path))
 	switch {
 	case result.unmerged:
-		printDiff(out, path, documentOf(mine, key), fresh)
+		PrintDiff(out, path, documentOf(mine, key), fresh)
 	case mine != nil:
-		printDiff(out, path, mine, result.text)
+		PrintDiff(out, path, mine, result.text)
 	}
 	// If the changes were not merged, the old base is kept, so that the next run offers them again.
 	if result.unmerged || bytes.Equal(base, fresh) {
@@ -117,7 +117,8 @@ func reconcile(base, mine, fresh []byte, key *policy.Key) outcome {
 	return outcome{text: mine, label: "kept (manual edits conflict with the generated changes)", unmerged: true}
 }
 
-func printDiff(out io.Writer, path string, from, to []byte) {
+// PrintDiff prints the lines that differ between two versions of a file.
+func PrintDiff(out io.Writer, path string, from, to []byte) {
 	for line := range strings.Lines(string(diff.Diff(path, from, path, to))) {
 		if !strings.HasPrefix(line, "diff ") {
 			fmt.Fprintf(out, "  %s\n", quote.Text(strings.TrimRight(line, "\r\n")))

@@ -37,6 +37,7 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 		am.alerts.List.Mute(m.ID, *m.Mute)
 	}
 	m.Ack = m.Ack && am.coversAll(m) // an alert stays open while it has other subjects
+	m.Ack = m.Ack && !(m.Learn && am.stillDenied(list))
 	if m.Ack {
 		am.alerts.List.Ack(m.ID)
 	}
@@ -82,6 +83,20 @@ func (am *Manager) coversAll(m api.AlertMark) bool {
 		}
 	}
 	return true
+}
+
+// stillDenied reports whether policy denies a connection of the alerts. Accepting it must then not close them.
+func (am *Manager) stillDenied(list []alert.Alert) bool {
+	s := am.desired.Snapshot().WithoutQuarantines()
+	decide := s.World().Judge
+	for i := range list {
+		for _, e := range EdgesOf(&list[i]) {
+			if c, known := representative(s, &list[i], e); known && decide(c).Verdict != policy.Allow {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // passesNow reports whether an alert has connections, and all of them are allowed by now.

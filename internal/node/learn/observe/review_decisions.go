@@ -11,8 +11,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/auditing"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
 // Review lists the edges that await a decision, and earlier decisions.
@@ -73,6 +75,10 @@ func dependencyRow(d declared.Dependency) api.Dependency {
 
 // decidable returns the edges that a request decides. Only held edges can be selected by their client alone.
 func (ob *Observer) decidable(ev *Evidence, r api.ReviewRequest) (out []flow.Edge) {
+	if r.Edges != nil {
+		return ev.named(*r.Edges)
+	}
+
 	pools := ev.heldPools()
 	wanted := map[flow.Pool]bool{}
 	for _, e := range ev.Edges {
@@ -91,6 +97,31 @@ func (ob *Observer) decidable(ev *Evidence, r api.ReviewRequest) (out []flow.Edg
 		e := flow.Edge{Key: d.Key, Held: d.Reason}
 		if d.Complete() && namesEdge(r, &e) {
 			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// named returns the recorded and declared edges with the given names.
+func (ev *Evidence) named(names []api.Connection) (out []flow.Edge) {
+	wanted := map[api.Connection]bool{}
+	for _, name := range names {
+		wanted[name] = true
+	}
+	for _, e := range ev.WithDeclared() {
+		if wanted[patch.NameOf(e.Key)] {
+			out = append(out, e)
+		}
+	}
+	return out
+}
+
+// WithDeclared returns the recorded edges, and those that a manifest declares between known ends.
+func (ev *Evidence) WithDeclared() []flow.Edge {
+	out := slices.Clip(ev.Edges)
+	for _, d := range ev.Unseen {
+		if d.Complete() {
+			out = append(out, flow.Edge{Key: d.Key, Held: d.Reason})
 		}
 	}
 	return out
@@ -132,13 +163,14 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)
 	}
 	portWithoutServer := r.Server == "" && (r.Protocol != "" || r.Port != 0)
-	if r.Client == "" || portWithoutServer {
+	if (r.Client == "" && r.Edges == nil) || portWithoutServer {
 		return api.Review{}, api.Errorf(api.BadRequest,
 			"want only a client, to select all of its held edges, or client, server, protocol and port")
 	}
 	decision := ob.decision(ctx, r.Decision == "accept")
 	out := api.Review{Held: []api.HeldEdge{}}
 	var changes []api.AuditChange
+	var clients []string
 	ev := ob.Evidence(ctx)
 	for _, e := range ob.decidable(ev, r) {
 		recorded := ob.recordDecision(e.Key, decision.Replacing(e.Decision))
@@ -149,6 +181,7 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		e.Decision = decision
 		after := ob.reviewRow(ev, &e)
 		out.Held = append(out.Held, after)
+		clients = append(clients, e.Client.String())
 		changes = append(changes, api.AuditChange{
 			Name:   e.Key.String(),
 			Before: cmp.Or(before.State, stateHeld),
@@ -163,7 +196,9 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		return out, api.Errorf(api.NotFound, "%s is held; see: bulkhead review", missing)
 	}
 	ob.ReviewNow()
-	ob.hooks.Decided(r.Client)
+	for _, client := range ordered.Union(clients) {
+		ob.hooks.Decided(client)
+	}
 	ob.audit.Record(ctx, "review", changes...)
 	stored := ob.storeLearned()
 	if !stored {

@@ -12,8 +12,10 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
@@ -54,7 +56,27 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	explainBackends(&x, state, view, c)
 	q.explainOtherEngines(ctx, &x, state, c)
 	x.Seen = q.findEdge(view, c)
+	x.Remedy = remedy(&x, view, c)
 	return x, nil
+}
+
+// remedy returns the command that allows a denied connection, or "" if a rule is in the way.
+func remedy(x *api.Explanation, view *identity.View, c policy.Connection) string {
+	for _, side := range []api.ExplainSide{x.Egress, x.Ingress} {
+		if side.Verdict != policy.Allow.String() && (side.Fix == nil || side.Fix.YAML == "") {
+			return ""
+		}
+	}
+	calls := permit.CallsOf(view, c)
+	if x.Policy == policy.Allow.String() || len(calls) == 0 {
+		return ""
+	}
+
+	call := calls[0].Named()
+	if len(calls) > 1 { // only the Service's address stands for all of its backends
+		call.Server, call.Port = c.Server.Addr.String(), c.Port
+	}
+	return command.Allow(call).String()
 }
 
 // resolutionNotes describes how the port name, the resolver and the DNS names of a request were resolved.

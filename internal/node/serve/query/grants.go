@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -47,15 +48,18 @@ func (q *Service) droppedFrames(before, after *state.State) []api.PreviewRow {
 }
 
 // grant adds the policies that grant the source addresses recorded in spoof alerts.
-func (c *alertChange) grant(alerts []alert.Alert) error {
-	grants, err := sources.Propose(c.set, c.view, alerts)
+func grant(b *patch.Builder, alerts []alert.Alert) error {
+	grants, err := sources.Propose(b.Writer.Set, b.Writer.View, alerts)
 	for _, g := range grants {
+		e := api.PolicyText{PolicyName: api.PolicyName{Kind: policy.KindClusterNetworkPolicy, Name: g.Policy}, After: g.YAML}
+		if existing := b.Writer.Set.Find(policy.Key(e.PolicyName)); existing != nil {
+			e.Before = existing.Text
+		}
 		if g.YAML != "" {
-			name := api.PolicyName{Kind: policy.KindClusterNetworkPolicy, Name: g.Policy}
-			c.out.Rules = append(c.out.Rules, api.AlertRules{PolicyName: name, YAML: g.YAML})
+			b.Patch.Edits = append(b.Patch.Edits, e)
 		}
 		for _, note := range g.Notes {
-			c.note("%s: %s", g.Service, note)
+			b.Notef("%s: %s", g.Service, note)
 		}
 	}
 	return err

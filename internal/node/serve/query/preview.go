@@ -21,6 +21,7 @@ func (q *Service) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview,
 	}
 	out := q.previewPlan(ctx, p)
 	out.Reversal = p.Reversal
+	out.Effect = impact.Permissions(&p.Plan, q.Index.View())
 	out.Warnings = append(out.Warnings, q.lint(p)...)
 	return out, nil
 }

@@ -2,13 +2,17 @@ package query
 
 import (
 	"context"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/allow"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -35,19 +39,54 @@ func (q *Service) Routes(ctx context.Context) (api.Routes, error) {
 	return out, nil
 }
 
+// patchRoutes adds the rules for those calls of the current routes that are wanted.
+func (q *Service) patchRoutes(ctx context.Context, b *patch.Builder, wanted []api.Connection) error {
+	objects, err := q.Inventory.CurrentRoutes(ctx)
+	if len(objects) == 0 {
+		return err
+	}
+	for _, r := range routes.New(objects, b.Writer.View, q.Observer.Edges()).Routes() {
+		for _, backend := range r.Backends {
+			c := routeCall(&r, backend)
+			name := api.Connection{Client: c.Client.String(), Server: c.Server.String(), Protocol: c.Protocol.String(), Port: c.Port}
+			if slices.Contains(wanted, name) {
+				b.Write(b.Writer.Allow, c)
+			}
+		}
+	}
+	return nil
+}
+
+func routeCall(r *routes.Route, b routes.Backend) permit.Call {
+	return permit.Call{
+		Client:   permit.End{Workload: r.Controller},
+		Server:   permit.End{Workload: b.Server},
+		Protocol: b.Protocol,
+		Port:     b.Port,
+		Reason:   reasons.Reason{Basis: api.BasisAccepted, Name: reasons.Declared},
+		Comment:  "Declared by the " + r.Object.String() + ".",
+	}
+}
+
 // routeRows converts routes for the API.
 type routeRows struct {
-	allow.Planner
+	writer  *permit.Writer
 	refused map[flow.Key]bool
 }
 
 func newRouteRows(current *state.State, edges []flow.Edge, labelOrder []string) *routeRows {
-	inFile := func(p *policy.Policy) bool {
+	editable := func(p *policy.Policy) bool {
 		from := current.Policies.ByRef[state.PolicyRefOf(p)].From
-		return from != state.SourceAPI && from != state.SourceKubernetes
+		return from == state.SourceAPI || from == state.SourceKubernetes
 	}
 	rows := &routeRows{
-		Planner: allow.Planner{Set: current.Policies.Set, View: current.View, LabelOrder: labelOrder, Fixed: inFile},
+		writer: permit.New(permit.Options{
+			View:       current.View,
+			Set:        current.Policies.Full,
+			Now:        current.Policies.Time,
+			LabelOrder: labelOrder,
+			Editable:   editable,
+		}),
 		refused: map[flow.Key]bool{},
 	}
 	for i := range edges {
@@ -82,27 +121,53 @@ func (rows *routeRows) backend(r *routes.Route, b routes.Backend) api.RouteBacke
 	if r.Controller == nil {
 		return out
 	}
-	call := allow.Call{Client: r.Controller, Server: b.Server, Protocol: b.Protocol, Port: b.Port}
-	out.Refused = rows.refused[flow.Key{
-		Client:   flow.End{Kind: identity.Pod, Service: call.Client.Service},
-		Server:   flow.End{Kind: identity.Pod, Service: call.Server.Service},
+	out.Refused = r.Controller != nil && rows.refused[flow.Key{
+		Client:   flow.End{Kind: identity.Pod, Service: r.Controller.Service},
+		Server:   flow.End{Kind: identity.Pod, Service: b.Server.Service},
 		Protocol: b.Protocol,
 		Port:     b.Port,
 	}]
-	out.Denied = rows.Set.Evaluate(rows.View, call.Connection()).Verdict == policy.Deny
-	if !out.Denied {
-		return out
-	}
+
+	// While the port is unknown, only a permission for all ports allows the call.
+	call := routeCall(r, b)
 	if b.Port == 0 {
+		call.Port, call.EndPort = 1, 65535
+	}
+	rules, err := routeRules(rows.writer.Fork(), call)
+	out.Denied = err != nil || len(rules) > 0
+	switch {
+	case out.Denied && b.Port == 0:
 		out.Obstacle = "the Service " + b.Service.String() + " or its pods do not exist yet; deploy them first"
-		return out
-	}
-	edits, err := rows.Edits(call, "Declared by the "+r.Object.String()+".")
-	if err != nil {
+	case err != nil:
 		out.Obstacle = err.Error()
-	}
-	for _, e := range edits {
-		out.Rules = append(out.Rules, api.RouteRule{PolicyName: api.PolicyName(e.Key), Direction: e.Direction, YAML: e.YAML})
+	default:
+		out.Rules = rules
 	}
 	return out
+}
+
+// routeRules returns the rules that a call lacks, each in a copy of its policy that has no other rule.
+func routeRules(w *permit.Writer, call permit.Call) (out []api.RouteRule, err error) {
+	if err := w.Allow(call); err != nil {
+		return nil, err
+	}
+	edits, err := w.Edits()
+	for _, e := range edits {
+		for _, d := range []policy.Direction{policy.Egress, policy.Ingress} {
+			only := *e.After
+			policytext.SetRules(&only, policy.Egress, nil)
+			policytext.SetRules(&only, policy.Ingress, nil)
+			policytext.SetRules(&only, d, e.Added(d))
+			if len(only.Rules(d)) == 0 {
+				continue
+			}
+
+			text, err := policy.MarshalShort(only)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, api.RouteRule{PolicyName: api.PolicyName(e.Key), Direction: d.String(), YAML: string(text)})
+		}
+	}
+	return out, err
 }

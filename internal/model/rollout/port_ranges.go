@@ -1,9 +1,8 @@
-package protect
+package rollout
 
 import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -14,7 +13,7 @@ func overlap(a, b *policy.Port) bool {
 	}
 	aFirst, aLast := numbers(a)
 	bFirst, bLast := numbers(b)
-	return rollout.ProtocolOf(a) == rollout.ProtocolOf(b) && aFirst <= bLast && bFirst <= aLast
+	return ProtocolOf(a) == ProtocolOf(b) && aFirst <= bLast && bFirst <= aLast
 }
 
 // numbers returns the range of numbers that a port may stand for. A name may stand for any.

@@ -1,4 +1,4 @@
-package protect
+package rollout
 
 import (
 	"context"
@@ -8,9 +8,9 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -20,13 +20,14 @@ type comparison struct {
 	text     string // the YAML of live
 	proposed []policyedit.Permission
 	rules    []api.ProposedRule // the reasons for proposed
+	stored   reasons.Table      // the same, as a policy stores them
 }
 
-// DecideRevision handles the questions about a service that has active policies. The user has already chosen those
+// decideRevision handles the questions about a service that has active policies. The user has already chosen those
 // policies, so the generator's questions are raised only if the user agrees to narrow them. If there is a new answer, the
 // next step of the service is a revision.
-func (r *run) DecideRevision(ctx context.Context, s *rollout.Service) error {
-	if s.Next == rollout.Update {
+func (r *Run) decideRevision(ctx context.Context, s *Service) error {
+	if s.Next == Update {
 		return nil
 	}
 	if err := r.raiseProxy(ctx, s.Name); err != nil {
@@ -41,13 +42,13 @@ func (r *run) DecideRevision(ctx context.Context, s *rollout.Service) error {
 		wide = append(wide, c.wide()...)
 	}
 	if len(wide) > 0 {
-		q := rollout.WideQuestion(s.Name, wide)
+		q := WideQuestion(s.Name, wide)
 		q.Answer = r.AllAnswers()[q.ID]
-		if q.Answer == "" && r.recorded(s.Name)[q.ID] == rollout.KeepChoice {
-			q.Answer = rollout.KeepChoice
+		if q.Answer == "" && r.recorded(s.Name)[q.ID] == KeepChoice {
+			q.Answer = KeepChoice
 		}
 		q = r.Raise(q)
-		if q.Answer == rollout.NarrowChoice {
+		if q.Answer == NarrowChoice {
 			required, err := r.RaiseAll(ctx, s.Name)
 			if err != nil || len(required) > 0 {
 				r.Undecided = true
@@ -55,16 +56,16 @@ func (r *run) DecideRevision(ctx context.Context, s *rollout.Service) error {
 			}
 		}
 	}
-	docs, err := r.Revisions(ctx, s.Name)
+	docs, err := r.revisions(ctx, s.Name)
 	if len(docs) > 0 {
-		s.Next = rollout.Revise
+		s.Next = Revise
 	}
 	return err
 }
 
 // raiseProxy raises the question whether a service is a proxy, if it is open. Unlike other questions, it matters even if
 // the policy allows all current traffic, because a proxy's call to the backend of a new route would be denied.
-func (r *run) raiseProxy(ctx context.Context, service string) error {
+func (r *Run) raiseProxy(ctx context.Context, service string) error {
 	questions, err := r.QuestionsOf(ctx, service)
 	for _, q := range questions {
 		if q.Open() && strings.HasPrefix(q.ID, proposal.Proxy+":") {
@@ -75,10 +76,10 @@ func (r *run) raiseProxy(ctx context.Context, service string) error {
 }
 
 // recorded returns the answers in the active policies of a service.
-func (r *run) recorded(service string) proposal.Answers {
+func (r *Run) recorded(service string) proposal.Answers {
 	var list []*policy.Policy
 	for _, p := range r.Facts.Own(service) {
-		if parsed := rollout.ParseOne(p.YAML); parsed != nil {
+		if parsed := ParseOne(p.YAML); parsed != nil {
 			list = append(list, parsed)
 		}
 	}
@@ -86,9 +87,9 @@ func (r *run) recorded(service string) proposal.Answers {
 }
 
 // compare returns the comparisons for those active policies of a service that a revision might change.
-func (r *run) compare(ctx context.Context, service string) (out []comparison, err error) {
+func (r *Run) compare(ctx context.Context, service string) (out []comparison, err error) {
 	for _, p := range r.Facts.Own(service) {
-		c := comparison{live: rollout.ParseOne(p.YAML), text: p.YAML}
+		c := comparison{live: ParseOne(p.YAML), text: p.YAML}
 		if c.live == nil {
 			continue
 		}
@@ -103,9 +104,10 @@ func (r *run) compare(ctx context.Context, service string) (out []comparison, er
 		if err != nil || len(docs) == 0 { // without evidence, there is nothing to narrow it to
 			return nil, err
 		}
-		if fresh := rollout.ParseOne(docs[0].Text); fresh != nil {
+		if fresh := ParseOne(docs[0].Text); fresh != nil {
 			c.proposed = policyedit.Permissions(fresh)
 			c.rules = docs[0].Rules
+			c.stored = reasons.Of(fresh)
 			out = append(out, c)
 		}
 	}
@@ -119,7 +121,7 @@ func (c *comparison) wide() (out []policyedit.Permission) {
 		leftOpen := func(r api.ProposedRule) bool {
 			return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
 		}
-		isBroad := rollout.BroadPeer(x.Peer) != ""
+		isBroad := BroadPeer(x.Peer) != ""
 		if isBroad && !x.In(c.proposed) && !slices.ContainsFunc(c.rules, leftOpen) {
 			out = append(out, x)
 		}
@@ -127,8 +129,8 @@ func (c *comparison) wide() (out []policyedit.Permission) {
 	return out
 }
 
-// Revisions returns the active policies of a service, edited for the answers that they do not record yet.
-func (r *run) Revisions(ctx context.Context, service string) (docs []rollout.Document, err error) {
+// revisions returns the active policies of a service, edited for the answers that they do not record yet.
+func (r *Run) revisions(ctx context.Context, service string) (docs []Document, err error) {
 	list, err := r.compare(ctx, service)
 	if err != nil || len(list) == 0 {
 		return nil, err
@@ -146,13 +148,13 @@ func (r *run) Revisions(ctx context.Context, service string) (docs []rollout.Doc
 			answers[q.ID] = q.Answer
 		}
 	}
-	wideID := rollout.WideQuestion(service, nil).ID
+	wideID := WideQuestion(service, nil).ID
 	choice := r.AllAnswers()[wideID]
-	if choice == rollout.KeepChoice && recorded[wideID] != rollout.KeepChoice {
-		answers[wideID] = rollout.KeepChoice
+	if choice == KeepChoice && recorded[wideID] != KeepChoice {
+		answers[wideID] = KeepChoice
 	}
 	for _, c := range list {
-		revision := c.revision(newlyAnswered, choice == rollout.NarrowChoice)
+		revision := c.revision(newlyAnswered, choice == NarrowChoice)
 		if len(answers) > 0 {
 			all := proposal.Recorded(c.live)
 			maps.Copy(all, answers)
@@ -165,12 +167,12 @@ func (r *run) Revisions(ctx context.Context, service string) (docs []rollout.Doc
 		if err != nil {
 			return nil, fmt.Errorf("revise the policy of %s: %w", service, err)
 		}
-		docs = append(docs, rollout.Document{
-			Key:      revision.Key,
-			Text:     text,
-			Revision: &revision,
-			Rules:    c.reasons(revision.Add),
-			Removes:  rollout.PermissionTexts(service, revision.Remove),
+		docs = append(docs, Document{
+			Key:     revision.Key,
+			Text:    text,
+			Edit:    &api.PolicyText{PolicyName: api.PolicyName(revision.Key), Before: c.text, After: text},
+			Rules:   c.reasons(revision.Add),
+			Removes: PermissionTexts(service, revision.Remove),
 		})
 	}
 	return docs, nil
@@ -182,13 +184,13 @@ func (r *run) Revisions(ctx context.Context, service string) (docs []rollout.Doc
 // removes the permissions for outside clients that an answer denies. It then adds the generated permissions on the ports
 // of the questions and of the removed permissions.
 func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.Revision {
-	out := policyedit.Revision{Key: c.live.Key()}
+	out := policyedit.Revision{Key: c.live.Key(), Reasons: c.stored}
 	live := policyedit.Permissions(c.live)
 	wide := c.wide()
 	for _, x := range live {
 		about := func(q api.Question) bool { return isAbout(q, x) }
 		isWide := x.In(wide) && (narrow || slices.ContainsFunc(answered, about))
-		refuses := func(q api.Question) bool { return rollout.Denies(q) && about(q) }
+		refuses := func(q api.Question) bool { return Denies(q) && about(q) }
 		isRefused := isOutside(x.Peer) && !x.In(c.proposed) && slices.ContainsFunc(answered, refuses)
 		if isWide || isRefused {
 			out.Remove = append(out.Remove, x)
@@ -223,7 +225,7 @@ func explains(r api.ProposedRule, x policyedit.Permission) bool {
 		return false
 	}
 	singlePort := x.Port != nil && x.Port.Port != nil && x.Port.EndPort == nil
-	return !singlePort || len(r.Ports) == 0 || slices.Contains(r.Ports, rollout.PortText(x.Port))
+	return !singlePort || len(r.Ports) == 0 || slices.Contains(r.Ports, PortText(x.Port))
 }
 
 // isOutside reports whether a peer names clients that are not workloads.
@@ -241,6 +243,6 @@ func isAbout(q api.Question, x policyedit.Permission) bool {
 	}
 	first, last := numbers(x.Port)
 	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
-		return rollout.ProtocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
+		return ProtocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
 	})
 }

@@ -1,0 +1,89 @@
+package api
+
+import (
+	"context"
+	"net/http"
+	"time"
+)
+
+// PathPatch turns an intent into edits of policies. POST takes a [PatchRequest] and returns a [Patch]. It changes
+// nothing; to apply the patch, send its edits in an [ApplyRequest].
+const PathPatch = "/v1/patch"
+
+// PatchRequest is an intent.
+type PatchRequest struct {
+	Deny bool `json:"deny,omitempty"` // deny Calls and Alert instead of allowing them
+
+	Calls    []Call    `json:"calls,omitempty"`
+	Alert    string    `json:"alert,omitempty"`    // the ID of an alert
+	Subjects []string  `json:"subjects,omitempty"` // only these parts of the alert, such as "shop/db:TCP/5432"
+	Until    time.Time `json:"until,omitzero"`     // when the permissions for Calls and Alert end
+
+	Accepted  []string     `json:"accepted,omitempty"`  // services that get rules for the connections that a review accepted
+	Routes    []Connection `json:"routes,omitempty"`    // calls of routes, as [Routes] names them
+	Revisions []Revision   `json:"revisions,omitempty"` // edits that must apply to one service only
+
+	// Folder has the files that the patch is for. Their policies replace the active ones, and only they are edited.
+	Folder *Folder `json:"folder,omitempty"`
+	// Kubernetes edits the objects of the Kubernetes API instead of the policies that the nodes store.
+	Kubernetes bool `json:"kubernetes,omitempty"`
+	// Fixed are policies that must not be edited, because another tool would revert that.
+	Fixed []PolicyName `json:"fixed,omitempty"`
+}
+
+// Call names connections. An end is namespace/service, "world", "node", "dns", "kube-apiserver", a named network, an
+// address or a CIDR. The server may also be a Kubernetes Service, a DNS name or a pattern of names.
+type Call struct {
+	Connection
+	EndPort  uint16 `json:"endPort,omitempty"`  // the last port of a range
+	PortName string `json:"portName,omitempty"` // the name of a container port, instead of Port
+}
+
+// Revision is an edit of a policy that is meant for one of the services that it selects.
+type Revision struct {
+	Service string `json:"service"`
+	PolicyText
+}
+
+// Folder is a directory of policy files.
+type Folder struct {
+	Files     []File `json:"files,omitempty"`
+	Namespace string `json:"namespace,omitempty"` // of the policies that name none
+}
+
+// Patch is the edits for an intent, with their effect.
+type Patch struct {
+	Edits  []PolicyText `json:"edits"`
+	Effect Effect       `json:"effect"`
+
+	Obstacles []string `json:"obstacles,omitempty"` // why the edits achieve only a part of the intent, or none of it
+	Notes     []string `json:"notes,omitempty"`
+
+	Services []string     `json:"services,omitempty"` // at the ends of the calls
+	Edges    []Connection `json:"edges,omitempty"`    // the recorded or declared connections that the intent decides
+	Subjects []string     `json:"subjects,omitempty"` // the parts of the alert that the patch covers
+	Learn    []string     `json:"learn,omitempty"`    // the parts of the alert that need no rule, only a decision
+}
+
+// Effect is the difference in permissions that a change of policies makes, regardless of modes. It includes stopped
+// services and future pods.
+type Effect struct {
+	Changes   []PermissionChange `json:"changes"`
+	Truncated bool               `json:"truncated,omitempty"` // there are more changes
+}
+
+// PermissionChange is the difference for one peer at one end. A connection passes if both of its ends permit it.
+type PermissionChange struct {
+	Service   string   `json:"service"`          // or a stand-in, such as "future pods of shop"
+	Direction string   `json:"direction"`        // ingress or egress
+	Peer      string   `json:"peer"`             // such as "shop/web", "every pod of shop" or "world"
+	Except    []string `json:"except,omitempty"` // parts of the peer that have an entry of their own, or do not change
+	Gains     string   `json:"gains,omitempty"`  // such as "TCP/80, UDP/53" or "everything but TCP/22"
+	Loses     string   `json:"loses,omitempty"`
+	Temporary bool     `json:"temporary,omitempty"` // the difference ends when a rule expires
+}
+
+// Patch returns the edits for an intent. It changes nothing.
+func (c *Client) Patch(ctx context.Context, r PatchRequest) (Patch, error) {
+	return send[Patch](ctx, c, http.MethodPost, PathPatch, r)
+}

@@ -1,0 +1,224 @@
+package changecmd
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// activeWithin is how long "allow" and "deny" wait for the nodes.
+const activeWithin = 10 * time.Second
+
+// outcome is the output of "allow" and "deny".
+type outcome struct {
+	api.Patch
+	Result  *api.ApplyResult `json:"result,omitempty"`  // nil unless something was applied
+	Written []string         `json:"written,omitempty"` // the files of --out that were written or removed
+	Undo    string           `json:"undo,omitempty"`
+}
+
+// decide shows the patch for an intent, and applies or writes it.
+func (a *app) decide(cmd *cobra.Command, d *decision) error {
+	p, err := a.Patch(cmd.Context(), d.intent)
+	if err != nil {
+		return err
+	}
+	if a.PrintsText() {
+		if err := a.Print(nil, func() { a.printPatch(p, d) }); err != nil {
+			return err
+		}
+	}
+
+	o := outcome{Patch: p}
+	switch achievesNothing := len(p.Obstacles) > 0 && len(p.Edits)+len(p.Learn) == 0; {
+	case d.DryRun || achievesNothing:
+	case d.out != "":
+		if o.Written, err = gitfolder.Write(d.out, p.Edits); err == nil {
+			err = a.FinishFolder(d.out)
+		}
+	default:
+		err = a.applyPatch(cmd.Context(), d, &o)
+	}
+	if err != nil && o.Result == nil {
+		return err
+	}
+
+	if err == nil && len(o.Obstacles) > 0 {
+		err = cli.Refused("%s", strings.Join(o.Obstacles, "\n"))
+	}
+	return cmp.Or(a.Print(o, func() { a.printOutcome(o, d, err == nil) }), err)
+}
+
+// applyPatch applies a patch, records the decision, and verifies the result.
+func (a *app) applyPatch(ctx context.Context, d *decision, o *outcome) error {
+	unnamed := d.intent.Alert != "" && len(d.intent.Subjects) == 0
+	d.intent.Subjects = o.Subjects // connections that join the alert from now on are not covered
+	if unnamed && !d.Yes && len(o.Edits)+len(o.Learn) > 0 {
+		if err := a.confirmPatch(ctx, d, o); err != nil {
+			return err
+		}
+	}
+
+	d.Request.Edits = o.Edits
+	d.Request.Decides = len(o.Edges) > 0
+	var result api.ApplyResult
+	if len(o.Edits) > 0 || d.Request.Decides {
+		var err error
+		if result, err = a.Client().Apply(ctx, d.Request); err != nil {
+			return err
+		}
+		result.Undo = a.Suggest(result.Undo)
+		o.Result = &result
+		o.Undo = result.Undo
+	}
+
+	if err := a.verify(ctx, d, o); err != nil {
+		return err
+	}
+	if err := a.recordDecision(ctx, d, o, result.Change); err != nil {
+		return fmt.Errorf("record the decision: %w", err)
+	}
+	return a.awaitEnds(ctx, o)
+}
+
+// confirmPatch prompts, and then computes the patch again, so that it keeps what others have changed in the meantime.
+func (a *app) confirmPatch(ctx context.Context, d *decision, o *outcome) error {
+	if err := a.Confirm("this decides all connections of alert " + d.intent.Alert); err != nil {
+		return err
+	}
+	fresh, err := a.Patch(ctx, d.intent)
+	if err == nil && !reflect.DeepEqual(fresh.Effect, o.Effect) {
+		return cli.Refused("another change has altered the effect; nothing was changed; run the command again")
+	}
+	o.Patch = fresh
+	return err
+}
+
+// verify asks for the patch again. Nothing may be left to do, whatever other clients have changed at the same time.
+func (a *app) verify(ctx context.Context, d *decision, o *outcome) error {
+	ended := !d.intent.Until.IsZero() && time.Until(d.intent.Until) < time.Second
+	if len(o.Effect.Changes) == 0 || ended {
+		return nil
+	}
+
+	rest, err := a.Patch(ctx, d.intent)
+	switch {
+	case d.intent.Alert != "" && api.HasCode(err, api.NotFound): // the alert has closed, because its connections pass
+		return nil
+	case err != nil:
+		return fmt.Errorf("verify the change: %w", err)
+	case len(rest.Effect.Changes) > 0:
+		return cli.Refused("the change is stored, but the active policies do not have its effect; see: bulkhead status")
+	}
+	o.Obstacles = rest.Obstacles
+	return nil
+}
+
+func (a *app) recordDecision(ctx context.Context, d *decision, o *outcome, change uint64) error {
+	if len(o.Edges) > 0 {
+		request := api.ReviewRequest{Decision: "accept", Edges: &o.Edges, Change: change}
+		if d.intent.Deny {
+			request.Decision = "refuse"
+		}
+		if _, err := a.RawClient().Decide(ctx, request); err != nil {
+			return err
+		}
+	}
+
+	if d.intent.Alert == "" || len(o.Obstacles) > 0 {
+		return nil
+	}
+	_, err := a.RawClient().MarkAlert(ctx, api.AlertMark{
+		ID:      d.intent.Alert,
+		Servers: o.Subjects,
+		Ack:     true,
+		Learn:   !d.intent.Deny && d.intent.Until.IsZero(),
+		Message: d.Request.Message,
+		Change:  change,
+	})
+	if api.HasCode(err, api.NotFound) { // as in verify
+		return nil
+	}
+	return err
+}
+
+// awaitEnds waits until the nodes of the services at both ends have confirmed their rules.
+func (a *app) awaitEnds(ctx context.Context, o *outcome) error {
+	const poll = 100 * time.Millisecond
+	for deadline := time.Now().Add(activeWithin); len(o.Edits) > 0; {
+		modes, err := a.RawClient().Modes(ctx)
+		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool {
+			return m.Protection.Status == api.ProtectionUnconfirmed && slices.Contains(o.Services, m.Service)
+		})
+		switch {
+		case err != nil || i < 0:
+			return err
+		case time.Now().After(deadline):
+			return cli.Refused("the change is stored, but not confirmed for %s: %s", modes[i].Service, modes[i].Protection.Reason)
+		case !cli.Sleep(ctx, poll):
+			return ctx.Err()
+		}
+	}
+	return nil
+}
+
+// printPatch prints the effect of a patch, and with --dry-run also its edits.
+func (a *app) printPatch(p api.Patch, d *decision) {
+	for _, e := range p.Edits {
+		if grantsAddresses := e.Namespace == ""; d.DryRun || grantsAddresses { // a grant has no effect on verdicts
+			policyedit.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
+		}
+	}
+	for _, line := range cli.EffectLines(&p.Effect) {
+		fmt.Fprintln(a.Out, line)
+	}
+	for _, text := range p.Learn {
+		fmt.Fprintf(a.Out, "learns %s\n", quote.Text(text))
+	}
+	for _, text := range p.Notes {
+		fmt.Fprintf(a.Out, "note   %s\n", quote.Text(text))
+	}
+}
+
+func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
+	if o.Result != nil {
+		a.printChanged(*o.Result)
+	}
+	for _, path := range o.Written {
+		fmt.Fprintf(a.Out, "wrote  %s\n", quote.Text(path))
+	}
+
+	verdict := "allowed"
+	if d.intent.Deny {
+		verdict = "denied by policy"
+	}
+	switch {
+	case !achieved:
+	case len(o.Edits) == 0:
+		fmt.Fprintf(a.Out, "already %s; no policy needs a change\n", verdict)
+	case d.DryRun:
+		fmt.Fprintln(a.Out, "nothing was changed (dry run)")
+	case d.out != "":
+		fmt.Fprintln(a.Out, "the active policies are unchanged until you commit or apply the files")
+	case !d.intent.Until.IsZero():
+		fmt.Fprintf(a.Out, "%s until %s\n", verdict, d.intent.Until.Local().Format("2006-01-02 15:04:05 MST"))
+	default:
+		fmt.Fprintln(a.Out, verdict)
+	}
+	if o.Undo != "" {
+		fmt.Fprintf(a.Out, "undo: %s\n", o.Undo)
+	}
+}

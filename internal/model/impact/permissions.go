@@ -1,0 +1,155 @@
+package impact
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// maxChanges limits the entries of an effect.
+const maxChanges = 2000
+
+// Permissions returns the effect of a finished plan, or nil if it changes no active policy.
+func Permissions(p *change.Plan, view *identity.View) *api.Effect {
+	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return !x.Shadow }) {
+		return nil
+	}
+	out := Between(view, p.Before.Full, p.After.Full, p.At)
+	return &out
+}
+
+// Between returns the effect of replacing one set of policies by another. Both include their expired rules.
+func Between(view *identity.View, before, after *policy.Set, now time.Time) api.Effect {
+	out := api.Effect{Changes: []api.PermissionChange{}}
+	u := effect.NewUniverse(view, before, after)
+	times := timesOf(before, after, now)
+	var versions [][2]*policy.Set
+	for _, at := range times {
+		versions = append(versions, [2]*policy.Set{before.At(at), after.At(at)})
+	}
+
+	done := map[*effect.Party]bool{}
+	for _, subject := range u.Affected(before, after) {
+		if done[subject] {
+			continue
+		}
+
+		// The variants of a service are listed together, so that equal changes appear once.
+		var changes []timedChange
+		for _, variant := range variantsOf(u, subject) {
+			done[variant] = true
+			for _, d := range []policy.Direction{policy.Egress, policy.Ingress} {
+				changes = append(changes, changesOverTime(u, variant, d, versions)...)
+			}
+		}
+
+		out.Changes = append(out.Changes, rowsOf(u, changes)...)
+		if len(out.Changes) > maxChanges {
+			return api.Effect{Changes: out.Changes[:maxChanges], Truncated: true}
+		}
+	}
+	return out
+}
+
+// timesOf returns the times at which to compare two sets: first after all rules have expired, then now, and then just
+// before each new rule expires.
+func timesOf(before, after *policy.Set, now time.Time) []time.Time {
+	const maxTimes = 8
+	out := []time.Time{effect.Forever}
+	_, expired := before.NextExpiry(now)
+	at, expires := after.NextExpiry(now)
+	if expired || expires {
+		out = append(out, now)
+	}
+
+	for ; expires && len(out) < maxTimes; at, expires = after.NextExpiry(at) {
+		last := at.Add(-time.Nanosecond)
+		if known, _ := before.NextExpiry(last); !known.Equal(at) {
+			out = append(out, last)
+		}
+	}
+	return out
+}
+
+type timedChange struct {
+	effect.Change
+	temporary bool
+}
+
+// changesOverTime returns the lasting changes at one end, and what the other versions add to them.
+func changesOverTime(u *effect.Universe, subject *effect.Party, d policy.Direction, versions [][2]*policy.Set) (out []timedChange) {
+	earlier := map[string][]effect.Change{}
+	for i, sets := range versions {
+		for _, c := range u.ChangesAt(subject, d, sets[0], sets[1]) {
+			for _, known := range earlier[c.Peer.String()] {
+				c.Gained = c.Gained.Without(known.Gained)
+				c.Lost = c.Lost.Without(known.Lost)
+			}
+			if len(c.Gained)+len(c.Lost) > 0 {
+				earlier[c.Peer.String()] = append(earlier[c.Peer.String()], c)
+				out = append(out, timedChange{c, i > 0})
+			}
+		}
+	}
+	return out
+}
+
+func variantsOf(u *effect.Universe, p *effect.Party) []*effect.Party {
+	if p.IsService() {
+		return u.Of(p.Workload.Service)
+	}
+	return []*effect.Party{p}
+}
+
+// rowsOf converts the changes of one service. It names a variant only where the others change differently.
+func rowsOf(u *effect.Universe, changes []timedChange) (out []api.PermissionChange) {
+	rows := make([]api.PermissionChange, len(changes))
+	alike := map[string]int{}
+	for i, c := range changes {
+		rows[i] = rowOf(u, c)
+		alike[fmt.Sprint(rows[i])]++
+	}
+
+	listed := map[string]bool{}
+	for i, c := range changes {
+		row := rows[i]
+		if alike[fmt.Sprint(row)] < u.Variants(c.Subject)*u.Variants(c.Peer) {
+			row.Peer = c.Peer.String()
+			if c.Subject.IsService() {
+				row.Service = c.Subject.String()
+			}
+		}
+		if key := fmt.Sprint(row); !listed[key] {
+			listed[key] = true
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+func rowOf(u *effect.Universe, c timedChange) api.PermissionChange {
+	row := api.PermissionChange{Service: c.Subject.Name, Direction: c.Direction.String(), Peer: c.Peer.Name, Temporary: c.temporary}
+	if c.Subject == u.Stranger {
+		row.Service = "pods of future namespaces"
+	} else if c.Subject.Kind == effect.Future {
+		row.Service = "future pods of " + c.Subject.Workload.Namespace
+	}
+
+	for _, p := range c.Except {
+		row.Except = append(row.Except, p.String())
+	}
+	if len(c.Gained) > 0 {
+		row.Gains = c.Gained.String()
+	}
+	if len(c.Lost) > 0 {
+		row.Loses = c.Lost.String()
+	}
+	return row
+}

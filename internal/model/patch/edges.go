@@ -1,0 +1,101 @@
+package patch
+
+import (
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Accept adds the rules that one service lacks for edges that a review has accepted. The ports of a pool, which review
+// offers as a whole, become a range.
+func (b *Builder) Accept(service string, edges []flow.Edge) {
+	pools := flow.Pools(edges, func(*flow.Edge) bool { return true })
+	done := map[string]bool{}
+	for i := range edges {
+		e := &edges[i]
+		calls := callsOfEdge(b.source.State.View, e)
+		if len(calls) == 0 {
+			b.Obstaclef("%s: one of its ends is no longer known", e.Key)
+		}
+
+		for _, c := range calls {
+			c.Reason = reasons.Reason{Basis: api.BasisAccepted}
+			if c.Server.String() != service {
+				c.Only = []policy.Direction{policy.Egress}
+			} else if c.Client.String() != service {
+				c.Only = []policy.Direction{policy.Ingress}
+			}
+			if at := slices.IndexFunc(pools, func(p flow.Pool) bool { return p.Contains(e.Key) }); at >= 0 {
+				c.Port, c.EndPort = pools[at].First, pools[at].Last
+			}
+
+			if !done[c.String()] {
+				done[c.String()] = true
+				b.Write(b.Writer.Allow, c)
+			}
+		}
+	}
+}
+
+func callsOfEdge(view *identity.View, e *flow.Edge) (out []permit.Call) {
+	seen := resolve.SeenEdge(view, e)
+	for _, client := range seen.Clients {
+		for _, server := range seen.Servers {
+			c := policy.Connection{Client: client, Server: server, Protocol: seen.Protocol, Port: seen.Port, Names: seen.Names}
+			// An edge without a recorded address stands for every outside host, not for the example that represents them.
+			if e.Client == (flow.End{}) && len(e.Addrs.Items) == 0 {
+				c.Client = identity.Peer{}
+			}
+			if e.Server == (flow.End{}) && len(e.Addrs.Items) == 0 {
+				c.Server = identity.Peer{}
+			}
+			out = append(out, permit.CallsOf(view, c)...)
+		}
+	}
+	return out
+}
+
+// decidedEdges returns the edges that are part of the calls.
+func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection) {
+	for i := range edges {
+		e := &edges[i]
+		covers := func(c permit.Call) bool {
+			onPort := e.Protocol == c.Protocol && c.Port <= e.Port && e.Port <= max(c.Port, c.EndPort)
+			return onPort && includes(c.Client, e.Client) && includes(c.Server, e.Server)
+		}
+		if slices.ContainsFunc(calls, covers) {
+			out = append(out, NameOf(e.Key))
+		}
+	}
+	return out
+}
+
+func includes(end permit.End, recorded flow.End) bool {
+	switch p := end.Peer; {
+	case end.Workload != nil:
+		return recorded.Kind == identity.Pod && recorded.Service == end.Workload.Service
+	case p.Network == policy.NetworkWorld:
+		return recorded.Kind == identity.World
+	case p.DNSName != "":
+		return recorded.Kind == identity.World && policy.MatchesName(p.DNSName, recorded.Name)
+	case p.IPBlock != nil:
+		block, _ := netip.ParsePrefix(p.IPBlock.CIDR) // the writer has validated it
+		return block.Contains(recorded.Addr)
+	case p.NodeSelector != nil:
+		_, isOtherNode := recorded.NodeName()
+		return isOtherNode || recorded.Kind == identity.Node
+	}
+	return recorded.String() == end.String()
+}
+
+// NameOf returns the name of an edge in [api.Patch.Edges].
+func NameOf(k flow.Key) api.Connection {
+	return api.Connection{Client: k.Client.String(), Server: k.Server.String(), Protocol: k.Protocol.String(), Port: k.Port}
+}

@@ -1,0 +1,201 @@
+package patch
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+	"strings"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// resolve returns the calls that a user's names stand for.
+func (b *Builder) resolve(named api.Call) ([]permit.Call, error) {
+	protocol, err := identity.ParseProtocol(cmp.Or(named.Protocol, "TCP"))
+	if err != nil {
+		return nil, api.Errorf(api.BadRequest, "%v", err)
+	}
+	call := permit.Call{Protocol: protocol, Port: named.Port, EndPort: named.EndPort}
+
+	if call.Client, err = b.end(named.Client); err != nil {
+		return nil, err
+	}
+	if call.Client.Peer.DNSName != "" {
+		return nil, api.Errorf(api.BadRequest, "%s: a client cannot be a DNS name; use its address, a CIDR or world", named.Client)
+	}
+
+	if calls := b.throughService(call, named.Server); len(calls) > 0 {
+		return calls, nil
+	}
+	if call.Server, err = b.end(named.Server); err != nil {
+		return nil, err
+	}
+	if named.PortName != "" {
+		if w := call.Server.Workload; w != nil {
+			call.Port = w.PortNamed(named.PortName, protocol)
+		}
+		if call.Port == 0 {
+			return nil, api.Errorf(api.NotFound, "port %q: %s has no %s port of that name; use a number", named.PortName, call.Server, protocol)
+		}
+	}
+	return []permit.Call{call}, nil
+}
+
+// throughService returns the calls to the backends, if the server and port are those of a Kubernetes Service, a node port
+// or a published port. Policy decides such a connection by the backend and the port that it reaches.
+func (b *Builder) throughService(call permit.Call, server string) (out []permit.Call) {
+	view := b.source.State.View
+	front, err := netip.ParseAddr(server)
+	if server == identity.APIServerName {
+		server = "default/kubernetes"
+	}
+	if vips := resolve.SortedVIPs(view, server); err != nil && len(vips) > 0 {
+		front = vips[0]
+	}
+	if !front.IsValid() || call.EndPort != 0 {
+		return nil
+	}
+
+	c := policy.Connection{Server: view.Peer(front), Protocol: call.Protocol, Port: call.Port}
+	if w := call.Client.Workload; w != nil {
+		c.Client = resolve.PodPeer(w)
+	}
+	for _, backend := range permit.CallsOf(view, c) {
+		backend.Client = call.Client
+		out = append(out, backend)
+	}
+
+	// If a service has the same name, it is what the user means. Its Service then only translates a port that is not its own.
+	if end, err := b.service(server); err == nil && end.Workload != nil {
+		if servesPort(view, front, end.Workload, call) {
+			return nil
+		}
+		out = slices.DeleteFunc(out, func(c permit.Call) bool { return c.Server.String() != end.String() })
+	}
+	for _, c := range out {
+		if c.Server.String() != server || c.Port != call.Port {
+			b.Notef("%s %s leads to %s %s", server, call.Ports(), c.Server, c.Ports())
+		}
+	}
+	return out
+}
+
+// servesPort reports whether a workload declares the port of a call, or a Service leads to that port.
+func servesPort(view *identity.View, front netip.Addr, w *identity.Workload, call permit.Call) bool {
+	for _, key := range view.PortsOf(front) {
+		isTarget := func(b identity.Backend) bool { return key.Protocol == call.Protocol && b.Port == call.Port }
+		if slices.ContainsFunc(view.Backends(key), isTarget) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(w.Ports, func(p identity.ContainerPort) bool { return p.Protocol == call.Protocol && p.Port == call.Port })
+}
+
+// end resolves the name of a client or a server.
+func (b *Builder) end(name string) (permit.End, error) {
+	view := b.source.State.View
+	if a, err := netip.ParseAddr(name); err == nil {
+		return permit.EndOf(view, view.Peer(a), 0, nil), nil
+	}
+	if block, err := netip.ParsePrefix(name); err == nil {
+		if block != block.Masked() {
+			return permit.End{}, api.Errorf(api.BadRequest, "%s has host bits set; write %s or %s", name, block.Addr(), block.Masked())
+		}
+		return permit.Block(block), nil
+	}
+
+	if strings.Contains(name, "/") {
+		end, err := b.service(name)
+		// The command line puts a bare name into a namespace, without knowing the named networks.
+		if _, bare, _ := strings.Cut(name, "/"); err != nil && view.Networks[bare] != nil {
+			return permit.End{Peer: policy.Peer{Network: bare}}, nil
+		}
+		return end, err
+	}
+
+	switch blocks := view.Network(name); {
+	case name == policy.NetworkWorld, name == policy.NetworkNode, name == policy.NetworkDNS:
+		return permit.End{Peer: policy.Peer{Network: name}}, nil
+	case name == permit.AllNodes:
+		return permit.End{Peer: policy.Peer{NodeSelector: &metav1.LabelSelector{}}}, nil
+	case len(blocks) > 0:
+		return permit.EndOf(view, identity.Peer{Kind: identity.Network, Network: name, Addr: blocks[0].Addr()}, 0, nil), nil
+	}
+	return b.host(strings.ToLower(strings.TrimSuffix(name, ".")))
+}
+
+// host resolves a DNS name. A rule for a name matches only outside addresses, so an internal name is an error.
+func (b *Builder) host(name string) (permit.End, error) {
+	parts := strings.Split(name, ".")
+	if len(parts) < 2 || strings.Trim(name, "0123456789.") == "" || strings.Contains(name, ":") {
+		return permit.End{}, api.Errorf(api.NotFound, "%s: want a service, world, an address, a CIDR or a DNS name; nothing was changed", name)
+	}
+
+	view := b.source.State.View
+	inCluster := identity.Service{Namespace: parts[1], Name: parts[0]}
+	container := identity.Service{Namespace: policy.DefaultNamespace, Name: name}
+	switch {
+	case len(parts) > 2 && parts[2] == "svc", len(parts) == 2 && view.KubeService(inCluster) != nil:
+		return permit.End{}, api.Errorf(api.NotFound, "%s is a name inside the cluster; did you mean %s?", name, inCluster)
+	case view.Remembered(container) != nil:
+		return b.service(container.String())
+	}
+	return permit.End{Peer: policy.Peer{DNSName: name}}, nil
+}
+
+// service resolves namespace/name to one service: by its own name, or by that of a workload, a Compose project and
+// service, an application or a Kubernetes Service.
+func (b *Builder) service(name string) (permit.End, error) {
+	view := b.source.State.View
+	s, err := identity.ParseService(name)
+	if err != nil {
+		return permit.End{}, api.Errorf(api.BadRequest, "%v", err)
+	}
+
+	all := slices.Concat(view.Workloads, view.Past(time.Time{}))
+	for _, matches := range []func(*identity.Workload) bool{
+		func(w *identity.Workload) bool { return w.Service == s },
+		func(w *identity.Workload) bool { return w.Namespace == s.Namespace && w.Name == s.Name },
+		func(w *identity.Workload) bool { return isInProject(w, s) },
+		func(w *identity.Workload) bool { return view.KubeService(s) != nil && view.KubeService(s).Selects(w) },
+		func(w *identity.Workload) bool { return w.Application() == s },
+	} {
+		found := slices.DeleteFunc(slices.Clone(all), func(w *identity.Workload) bool { return !matches(w) })
+		switch names := servicesOf(found); {
+		case len(names) == 1:
+			return permit.EndOf(view, resolve.PodPeer(found[0]), 0, nil), nil
+		case len(names) > 1:
+			return permit.End{}, api.Errorf(api.BadRequest, "%s stands for several services; name one of %s", name, strings.Join(names, ", "))
+		}
+	}
+
+	if len(view.Endpoints(s.Namespace, s.Name)) > 0 {
+		return permit.End{Peer: policy.Peer{Service: &policy.ServiceRef{Namespace: s.Namespace, Name: s.Name}}}, nil
+	}
+	known := servicesOf(all)
+	hint := nearest.Hint(policy.DefaultNamespace+"/"+s.Namespace+"-"+s.Name, known, "list services with: bulkhead mode")
+	return permit.End{}, api.Errorf(api.NotFound, "service %s is not known, so nothing was changed; %s", name, nearest.Hint(name, known, hint))
+}
+
+// isInProject reports whether a name is the Compose project and service of a workload.
+func isInProject(w *identity.Workload, name identity.Service) bool {
+	own := w.Service.Name
+	return servicename.Project(w.Labels) == name.Namespace && (own == name.Namespace+"-"+name.Name || own == name.Namespace+"."+name.Name)
+}
+
+func servicesOf(workloads []*identity.Workload) (names []string) {
+	for _, w := range workloads {
+		names = append(names, w.Service.String())
+	}
+	return ordered.Union(names)
+}

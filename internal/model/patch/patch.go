@@ -1,0 +1,247 @@
+// Package patch answers an [api.PatchRequest] from a state. It resolves the names in the request, has package permit write
+// the rules, and reports their effect. The daemon and the commands of a team share it. It does no I/O.
+package patch
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// maxCalls limits the calls and revisions that one request names.
+const maxCalls = 10_000
+
+// Source is what a patch is computed from.
+type Source struct {
+	State      *state.State
+	Now        time.Time
+	LabelOrder []string
+	Edges      []flow.Edge // recorded or declared
+
+	// Namespace limits the edits to one namespace, for a caller that cannot read the policies of others.
+	Namespace string
+	// AnySource edits a policy wherever it is defined, for a caller that edits the user's files too.
+	AnySource bool
+}
+
+// Builder collects the intents of one request.
+type Builder struct {
+	Writer *permit.Writer
+	Patch  api.Patch // without edits and effect until Finish
+
+	source  Source
+	request *api.PatchRequest
+	decided []permit.Call
+}
+
+// New returns a Builder with the calls and revisions of a request. Its other intents need evidence, so the caller adds
+// them. Errors are of type *api.Error.
+func New(s Source, r *api.PatchRequest) (*Builder, error) {
+	switch n := len(r.Calls) + len(r.Routes) + len(r.Revisions); {
+	case n > maxCalls:
+		return nil, api.Errorf(api.BadRequest, "%d calls, limit %d", n, maxCalls)
+	case r.Deny && (!r.Until.IsZero() || len(r.Accepted)+len(r.Routes) > 0):
+		return nil, api.Errorf(api.BadRequest, "deny cannot be combined with until, accepted or routes")
+	case !r.Until.IsZero() && !r.Until.After(s.Now):
+		return nil, api.Errorf(api.BadRequest, "until %s: that time has passed; check the clocks", r.Until.Format(time.RFC3339))
+	}
+
+	b := &Builder{source: s, request: r}
+	o, err := b.options()
+	if err != nil {
+		return nil, api.Errorf(api.BadRequest, "%v", err)
+	}
+	b.Writer = permit.New(o)
+
+	for _, named := range r.Calls {
+		calls, err := b.resolve(named)
+		if err != nil {
+			return nil, err
+		}
+		b.Decide(calls...)
+	}
+	for _, revision := range r.Revisions {
+		end, err := b.end(revision.Service)
+		if err != nil || end.Workload == nil {
+			return nil, cmp.Or[error](err, api.Errorf(api.BadRequest, "%s: not a service", revision.Service))
+		}
+		if err := b.Writer.Revise(end.Workload, revision.Before, revision.After); err != nil {
+			b.Obstaclef("%s: %v", revision.Service, err)
+		}
+	}
+	return b, nil
+}
+
+// options determines the policies that the writer starts from, and those that it may edit.
+func (b *Builder) options() (o permit.Options, err error) {
+	s, r := b.source.State, b.request
+	o = permit.Options{
+		View:       s.View,
+		Set:        s.Policies.Full,
+		Now:        b.source.Now,
+		LabelOrder: b.source.LabelOrder,
+		Enforces:   s.WithoutQuarantines().Enforces,
+	}
+	if r.Folder != nil {
+		return b.inFolder(o)
+	}
+
+	store := state.SourceAPI
+	if r.Kubernetes {
+		store = state.SourceKubernetes
+	}
+	o.Editable = func(p *policy.Policy) bool {
+		stored, exists := s.Policies.ByRef[state.PolicyRefOf(p)] // the stand-in of an unreadable policy does not exist
+		return exists && (stored.From == store || b.source.AnySource) && !slices.Contains(r.Fixed, api.PolicyName(p.Key()))
+	}
+	return o, nil
+}
+
+// Decide allows or denies calls that a user has named, as the request says. It reports whether that succeeded.
+func (b *Builder) Decide(calls ...permit.Call) bool {
+	for i := range calls {
+		calls[i].Explicit = true
+		calls[i].Until = b.request.Until
+		calls[i].Reason = reasons.Reason{Basis: api.BasisAccepted}
+	}
+	if b.request.Deny {
+		return b.Write(b.Writer.Deny, calls...)
+	}
+	return b.Write(b.Writer.Allow, calls...)
+}
+
+// Write applies an intent of the Writer to calls. If that fails, it records the obstacle and returns false.
+func (b *Builder) Write(intent func(...permit.Call) error, calls ...permit.Call) bool {
+	for i := range calls {
+		b.limitToNamespace(&calls[i])
+	}
+	if err := intent(calls...); err != nil {
+		b.Obstaclef("%s: %v", calls[0], err)
+		return false
+	}
+
+	b.decided = append(b.decided, calls...)
+	for _, c := range calls {
+		for _, end := range []permit.End{c.Client, c.Server} {
+			if end.Workload != nil {
+				b.Patch.Services = append(b.Patch.Services, end.String())
+				b.checkQuarantine(c, end.Workload.Service)
+			}
+		}
+	}
+	return true
+}
+
+// checkQuarantine reports an end whose policies are suspended, so that an allowed call stays denied.
+func (b *Builder) checkQuarantine(c permit.Call, s identity.Service) {
+	if b.request.Deny || len(b.source.State.Quarantines) == 0 {
+		return
+	}
+	for _, w := range b.source.State.View.In(s.Namespace) {
+		if w.Service == s && b.source.State.QuarantinedPeer(resolve.PodPeer(w)) != nil {
+			b.Obstaclef("%s: %s/%s is quarantined, so its policies apply only once that is lifted", c, w.Namespace, w.Name)
+		}
+	}
+}
+
+// limitToNamespace leaves out the end of a call that belongs to another namespace, and names the command for its owner.
+func (b *Builder) limitToNamespace(c *permit.Call) {
+	if b.source.Namespace == "" {
+		return
+	}
+
+	c.Only = []policy.Direction{}
+	var others []string
+	add := func(d policy.Direction, w *identity.Workload) {
+		if w != nil && w.Namespace == b.source.Namespace {
+			c.Only = append(c.Only, d)
+		} else if w != nil {
+			others = append(others, w.Namespace)
+		}
+	}
+	add(policy.Egress, c.Client.Workload)
+	add(policy.Ingress, c.Server.Workload)
+
+	switch {
+	case len(c.Only) == 0:
+		b.Obstaclef("%s: neither end is in namespace %s", c, b.source.Namespace)
+	case len(others) > 0 && !b.request.Deny:
+		b.Notef("%s: it is unknown whether namespace %s allows it; its owner runs: %s", c, others[0], command.Allow(c.Named()).In(others[0]))
+	}
+}
+
+// Obstaclef records why a part of the intent cannot be achieved.
+func (b *Builder) Obstaclef(format string, args ...any) {
+	addOnce(&b.Patch.Obstacles, fmt.Sprintf(format, args...))
+}
+
+// Notef records a fact that the effect does not show.
+func (b *Builder) Notef(format string, args ...any) {
+	addOnce(&b.Patch.Notes, fmt.Sprintf(format, args...))
+}
+
+func addOnce(list *[]string, text string) {
+	if !slices.Contains(*list, text) {
+		*list = append(*list, text)
+	}
+}
+
+// Finish returns the patch.
+func (b *Builder) Finish() (api.Patch, error) {
+	edits, err := b.Writer.Edits()
+	if err != nil {
+		return api.Patch{}, err
+	}
+
+	out := b.Patch
+	out.Edits = append(Texts(edits), out.Edits...)
+	out.Notes = append(out.Notes, b.Writer.Notes()...)
+	out.Services = ordered.Union(out.Services)
+	out.Effect = api.Effect{Changes: []api.PermissionChange{}}
+	if len(edits) > 0 {
+		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, b.Writer.Result(), b.source.Now)
+	}
+	if b.request.Until.IsZero() { // accepting an edge would give it a lasting rule later
+		out.Edges = decidedEdges(b.source.Edges, b.decided)
+	}
+	return out, nil
+}
+
+// Texts converts edits for the API.
+func Texts(edits []permit.Edit) []api.PolicyText {
+	out := make([]api.PolicyText, len(edits))
+	for i, e := range edits {
+		out[i].PolicyName = api.PolicyName(e.Key)
+		if e.Before != nil {
+			out[i].Before = e.Before.Text
+		}
+		if e.After != nil {
+			out[i].After = e.After.Text
+		}
+	}
+	return out
+}
+
+// Rules describes the permissions that an effect adds in the form of proposed rules.
+func Rules(e api.Effect) (out []api.ProposedRule) {
+	for _, c := range e.Changes {
+		if c.Gains != "" {
+			rule := api.ProposedRule{Service: c.Service, Direction: c.Direction, Basis: api.BasisAccepted, Peer: c.Peer, Ports: []string{c.Gains}}
+			out = append(out, rule)
+		}
+	}
+	return out
+}

@@ -1,0 +1,162 @@
+package query
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Patch returns the edits for an intent. It changes nothing.
+func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, error) {
+	ev := q.Observer.Evidence(ctx)
+	source := q.patchSource()
+	source.Edges = ev.WithDeclared()
+	b, err := patch.New(source, &r)
+	if err != nil {
+		return api.Patch{}, err
+	}
+
+	for _, service := range r.Accepted {
+		b.Accept(service, q.Observer.AcceptedWithoutRule(ev, service))
+	}
+	if len(r.Routes) > 0 {
+		err = q.patchRoutes(ctx, b, r.Routes)
+	}
+	if r.Alert != "" && err == nil {
+		err = q.patchAlert(b, &r, b.Decide)
+	}
+	if err != nil {
+		return api.Patch{}, err
+	}
+	return b.Finish()
+}
+
+func (q *Service) patchSource() patch.Source {
+	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Now: q.Now(), LabelOrder: q.Config.LabelOrder}
+}
+
+// patchAlert passes the calls of an alert to write, which reports whether it succeeded, and adds what needs no rule.
+func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(...permit.Call) bool) error {
+	selectAlerts := q.Alerting.SelectToAllow
+	if r.Deny {
+		selectAlerts = q.Alerting.Select
+	}
+	list, err := selectAlerts(r.Alert, r.Subjects)
+	if err != nil {
+		return err
+	}
+
+	found := false
+	for i := range list {
+		a := &list[i]
+		b.Patch.Subjects = append(b.Patch.Subjects, a.Subjects()...)
+		for _, e := range alerting.EdgesOf(a) {
+			found = true
+			q.patchEdge(b, r, a, e, write)
+		}
+	}
+	b.Patch.Subjects = ordered.Union(b.Patch.Subjects, r.Subjects)
+
+	// Changes of the network setup and grants of addresses cannot expire.
+	if !r.Deny && r.Until.IsZero() {
+		for _, a := range list {
+			for _, change := range a.Details.Changes {
+				b.Patch.Learn = append(b.Patch.Learn, "in "+a.Client.Service+": "+change)
+			}
+		}
+		if err := grant(b, list); err != nil {
+			return err
+		}
+	}
+	if !found && len(b.Patch.Edits)+len(b.Patch.Learn)+len(b.Patch.Notes) == 0 {
+		return api.Errorf(api.BadRequest, "alert %s has no connection that a policy could allow or deny", r.Alert)
+	}
+	return nil
+}
+
+func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Alert, e alert.Edge, write func(...permit.Call) bool) {
+	name := fmt.Sprintf("%s → %s %s/%d", alerting.ClientOf(a, e), e.Server, e.Protocol, e.Port)
+	view := b.Writer.View
+	c, err := q.connectionOf(view, a, e)
+	if err != nil {
+		b.Obstaclef("%s: %v", name, err)
+		return
+	}
+	if r.Deny && b.Writer.Result().EvaluateSide(view, withoutNames(c), policy.Egress).Verdict == policy.Allow {
+		c = withoutNames(c) // no rule for the name allows it, and only Allow rules may have names
+	}
+	calls := permit.CallsOf(view, c)
+	if len(calls) == 0 {
+		b.Obstaclef("%s: no backend is known behind that port", name)
+		return
+	}
+
+	before := b.Writer.Result()
+	if !write(calls...) {
+		return
+	}
+
+	// The rules are for services and names. The connection itself also has addresses, which other rules may decide.
+	d := b.Writer.Result().At(q.Now()).Evaluate(view, c)
+	switch {
+	case !r.Deny && d.Egress.Verdict != policy.Allow:
+		b.Obstaclef("%s stays denied: %s", name, d.Egress.Reason)
+	case !r.Deny && d.Ingress.Verdict != policy.Allow:
+		b.Obstaclef("%s stays denied: %s", name, d.Ingress.Reason)
+	case before != b.Writer.Result() || b.Writer.Set.At(q.Now()).Evaluate(view, c).Verdict != d.Verdict:
+	case r.Deny:
+		b.Notef("%s: policy denies it already", name)
+	case e.Verdict == policy.Allow:
+		b.Patch.Learn = append(b.Patch.Learn, name)
+	default:
+		b.Notef("%s: the active policies allow it already", name)
+	}
+}
+
+func withoutNames(c policy.Connection) policy.Connection {
+	c.Names = nil
+	return c
+}
+
+// connectionOf returns a connection between current peers that stands for the edge of an alert.
+func (q *Service) connectionOf(view *identity.View, a *alert.Alert, e alert.Edge) (policy.Connection, error) {
+	client := alerting.ClientOf(a, e)
+	for _, end := range []string{client, e.Server} {
+		addr, err := netip.ParseAddr(end)
+		if err != nil {
+			continue
+		}
+		if w := q.Index.LastOwner(addr, e.Last); w != nil {
+			return policy.Connection{}, fmt.Errorf("%s was the address of %s/%s, which has terminated; "+
+				"a rule for it would apply to its next owner", addr, w.Namespace, w.Name)
+		}
+	}
+
+	clients, clientErr := alerting.Peers(view, client, 0)
+	servers, serverErr := alerting.Peers(view, e.Server, e.Port)
+	if clientErr != nil || serverErr != nil {
+		return policy.Connection{}, errors.New("one of them has no workload now; write the rule by hand")
+	}
+	// "node" and "dns" are those of the other end.
+	c := alerting.ConnectionOf(clients[0], servers[0], e)
+	c.Server = resolve.OwnResolver(view, c.Client.Workload, c.Server)
+	if own := view.NodeOf(c.Client.Workload); c.Server.Kind == identity.Node && len(own) > 0 {
+		c.Server.Addr = cmp.Or(resolve.APIServerAt(view, view.NodeNameOf(c.Client.Workload), c.Protocol, c.Port), own[0])
+	}
+	if own := view.NodeOf(c.Server.Workload); c.Client.Kind == identity.Node && len(own) > 0 {
+		c.Client.Addr = own[0]
+	}
+	return c, nil
+}
