@@ -13,6 +13,8 @@ type ServiceMode struct {
 	Project     string `json:"project,omitempty"`     // its Compose project, Swarm stack or Nomad job
 	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration
 
+	ModeOrigin
+
 	Protection  Protection `json:"protection,omitzero"`   // absent if no workload runs
 	Unconfirmed int        `json:"unconfirmed,omitempty"` // workloads that are unconfirmed or have no rules
 

@@ -9,7 +9,12 @@ const (
 	// ModeAnnotationPrefix is the prefix of the annotation with the mode of one service. The name
 	// of the service follows it.
 	ModeAnnotationPrefix = "mode.bulkhead.dev/"
+	// ModeLimitAnnotation is the annotation with the strictest mode that policies may set in the namespace.
+	ModeLimitAnnotation = "bulkhead.dev/workload-mode-limit"
 )
+
+// ModeLimit is the key of [ModeLimitAnnotation] in the result of [ModeLabels]. No service has this name.
+const ModeLimit = "*"
 
 // ModeLabels returns the unvalidated modes that a Namespace declares, by service name. The mode of the namespace
 // itself has the empty name.
@@ -23,6 +28,9 @@ func ModeLabels(labels, annotations map[string]string) map[string]string {
 	if value, ok := labels[ModeLabel]; ok {
 		out[""] = value
 	}
+	if value, ok := annotations[ModeLimitAnnotation]; ok {
+		out[ModeLimit] = value
+	}
 	return out
 }
 
@@ -30,6 +38,9 @@ func ModeLabels(labels, annotations map[string]string) map[string]string {
 func ModeLabelName(service string) string {
 	if service == "" {
 		return "label " + ModeLabel
+	}
+	if service == ModeLimit {
+		return "annotation " + ModeLimitAnnotation
 	}
 	return "annotation " + ModeAnnotationPrefix + service
 }

@@ -79,6 +79,7 @@ func checked(p *Policy) *checker {
 	}
 	_, badGrant := parseGrant(p)
 	c.bad = append(c.bad, badGrant...)
+	c.workloadMode(p)
 	c.spec(p)
 	c.addressGroup(p)
 	for i, r := range p.Spec.Ingress {

@@ -28,6 +28,7 @@ func ParseClosed(name string, data []byte) (p Policy, parseErr error, ok bool) {
 		return Policy{}, parseErr, false
 	}
 	removeGrants(c.doc)
+	removeInvalidWorkloadMode(c.doc)
 	spec, isMap := c.doc["spec"].(map[string]any)
 	if !isMap || !c.subject(spec) {
 		return Policy{}, parseErr, false

@@ -42,7 +42,8 @@ type annotations map[string]string
 func (a *annotations) UnmarshalJSON(data []byte) error {
 	err := json.Unmarshal(data, (*map[string]string)(a))
 	maps.DeleteFunc(*a, func(key, _ string) bool {
-		used := key == staticUID || key == initialEnd || kube.IsOverlayAnnotation(key) || strings.HasPrefix(key, kube.ModeAnnotationPrefix)
+		used := key == staticUID || key == initialEnd || kube.IsOverlayAnnotation(key) ||
+			key == kube.ModeLimitAnnotation || strings.HasPrefix(key, kube.ModeAnnotationPrefix)
 		return !used
 	})
 	return err

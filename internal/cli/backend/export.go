@@ -11,6 +11,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -20,7 +21,8 @@ type Export struct {
 	Warnings []string
 
 	policies   []*document
-	namespaces []edit
+	labels     []api.ModeLabel
+	namespaces []edit       // they set the labels
 	stored     []api.Policy // the nodes' copies of policies
 	services   []string     // the services whose mode was set by command
 }
@@ -35,9 +37,14 @@ func (b *Cluster) Export(ctx context.Context) (*Export, error) {
 		return nil, err
 	}
 	labels, err := b.exportModes(ctx, e)
-	if err == nil {
-		e.namespaces, err = b.namespaceEdits(ctx, labels)
+	if err != nil {
+		return nil, err
 	}
+
+	p := &plan{labels: labels}
+	b.planLimits(ctx, p)
+	e.labels = p.labels
+	e.namespaces, err = b.namespaceEdits(ctx, e.labels)
 	return e, err
 }
 
@@ -119,30 +126,41 @@ func labelsOfAll(namespaces []*object, mode string) (labels []api.ModeLabel) {
 	return labels
 }
 
-// YAML returns the objects. Namespaces include their other labels and annotations, which "kubectl apply" could
-// otherwise remove.
+// YAML returns the policies, and the modes as comments. It has no Namespace: applying one could remove its owner's
+// labels, and deleting or pruning it would delete everything in it.
 func (e *Export) YAML() (string, error) {
-	var objects []*object
+	var modes strings.Builder
 	for _, ns := range e.namespaces {
-		o := ns.after.manifest()
-		o.Spec = nil
-		objects = append(objects, o)
+		for _, change := range modeChanges(ns) {
+			fmt.Fprintf(&modes, "# export --release sets the mode of %s\n", quote.Text(change))
+		}
 	}
-	for _, d := range e.policies {
-		objects = append(objects, d.object)
-	}
+
 	var docs []string
-	for _, o := range objects {
-		data, err := yaml.Marshal(o)
+	for _, d := range e.policies {
+		data, err := yaml.Marshal(d.object)
 		if err != nil {
 			return "", err
 		}
 		docs = append(docs, string(data))
 	}
-	return strings.Join(docs, "---\n"), nil
+	return modes.String() + strings.Join(docs, "---\n"), nil
 }
 
-// Release removes the nodes' copies and returns their names. It refuses unless the exported objects exist.
+// moveModes sets the exported modes on their Namespaces. The nodes' copies still override them.
+func (b *Cluster) moveModes(ctx context.Context, e *Export) error {
+	changes, err := b.check(ctx, e.namespaces)
+	if err != nil || len(changes) == 0 {
+		return err
+	}
+	if _, err := b.commit(ctx, changes); err != nil {
+		return err
+	}
+	return b.settle(ctx, &plan{labels: e.labels, overrides: e.services})
+}
+
+// Release moves the modes to the Namespaces, removes the nodes' copies and returns their names. It refuses unless the
+// exported policies exist.
 func (b *Cluster) Release(ctx context.Context, e *Export) (released []string, err error) {
 	if err := b.checkExported(ctx, e); err != nil {
 		return nil, err
@@ -150,6 +168,10 @@ func (b *Cluster) Release(ctx context.Context, e *Export) (released []string, er
 	if err := b.checkNodes(ctx); err != nil {
 		return nil, err
 	}
+	if err := b.moveModes(ctx, e); err != nil {
+		return nil, err
+	}
+
 	remove := api.ApplyRequest{Do: api.DoDelete, Message: "moved to the Kubernetes API"}
 	for _, p := range e.stored {
 		if !slices.Contains(remove.Names, nameOf(p)) {
@@ -196,11 +218,6 @@ func (b *Cluster) checkExported(ctx context.Context, e *Export) error {
 	differs := func(o *object) error {
 		return api.Errorf(api.Conflict,
 			"%s is missing or differs from the export; nothing was changed; apply the output of: kubectl bulkhead export", o)
-	}
-	for _, ns := range e.namespaces {
-		if !sameContent(ns.before, ns.after) {
-			return differs(ns.after)
-		}
 	}
 	for _, d := range e.policies {
 		live, err := b.get(ctx, d.object)

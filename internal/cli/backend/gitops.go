@@ -125,6 +125,9 @@ func (e edit) patch() (string, error) {
 	fields["kind"] = e.before.Kind
 	fields["metadata"] = meta
 	data, err := yaml.Marshal(fields)
+	if e.before.Kind == "Namespace" {
+		return "# Merge this into your manifest of the Namespace. Do not add it as a second one.\n" + string(data), err
+	}
 	return string(data), err
 }
 

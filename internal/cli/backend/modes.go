@@ -135,6 +135,9 @@ func (o *object) setMode(service, mode string) {
 		values = o.Annotations
 		key = kube.ModeAnnotationPrefix + service
 	}
+	if service == kube.ModeLimit {
+		key = kube.ModeLimitAnnotation
+	}
 	if mode == "" {
 		delete(values, key)
 	} else {
@@ -176,8 +179,11 @@ func beginsToEnforce(e edit) bool {
 func modeChanges(e edit) (out []string) {
 	for service, c := range labelChanges(e) {
 		subject := e.after.Name + "/" + service
-		if service == "" {
+		switch service {
+		case "":
 			subject = "namespace " + e.after.Name
+		case kube.ModeLimit:
+			subject = "limit for the policies of " + e.after.Name
 		}
 		out = append(out, subject+": "+cmp.Or(c.before, api.ModeDefault)+" → "+cmp.Or(c.after, api.ModeDefault))
 	}

@@ -80,7 +80,11 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	if r.Do == api.DoPromote {
 		return p, checkEvidence(r, known)
 	}
-	return p, b.planModes(ctx, p, r)
+	if err := b.planModes(ctx, p, r); err != nil {
+		return nil, err
+	}
+	b.planLimits(ctx, p)
+	return p, nil
 }
 
 // planObjects plans the policies of a request against the live objects.

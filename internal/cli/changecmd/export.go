@@ -14,11 +14,12 @@ func (a *app) export() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "Print the policies and modes that were set by command as Kubernetes objects",
-		Long: `Print the policies and modes that were set by command, which the nodes store, as Kubernetes objects. Modes become
-labels and annotations of Namespaces. Commit the output or apply it with kubectl.
+		Long: `Print the policies that were set by command, which the nodes store, as Kubernetes objects, and such modes as
+comments. Commit the output or apply it with kubectl.
 
 The nodes' copies take precedence until you remove them with --release. It first checks that the cluster has
-every exported object, so no verdict changes.`,
+every exported policy, and sets the modes as labels and annotations of the existing Namespaces, so no verdict
+changes.`,
 		Example: "  kubectl bulkhead export > objects.yaml\n  kubectl apply -f objects.yaml\n  kubectl bulkhead export --release",
 		Args:    cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

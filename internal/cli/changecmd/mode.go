@@ -32,9 +32,10 @@ func (a *app) mode() *cobra.Command {
   learn    all traffic passes and is recorded
   alert    all traffic passes; connections that policy would deny raise an alert
   enforce  connections that policy denies are blocked and raise an alert
-  default  remove the mode set by command, so that Namespace labels and the configuration apply
+  default  remove the mode set by command, so that policies, Namespace labels and the configuration apply
 
 As "kubectl bulkhead", the command sets the label of a Namespace or, for one service, an annotation on it.
+The mode of a namespace also overrides stricter modes that its policies carry, until you set it to default.
 On a host, --namespace selects the current services of a namespace, Compose project, Swarm stack or Nomad job.
 
 If enforce would block recorded connections, the command lists them and asks for confirmation. It exits
@@ -161,10 +162,28 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 		for _, m := range kept {
 			name := cmp.Or(cli.ServiceName(m), "(new services)")
 			isolated := strings.Join(m.Isolated, ",")
-			rows = append(rows, []string{name, m.Mode, isolated, strconv.Itoa(m.Workloads), strings.Join(m.Warnings, "; ")})
+			warnings := strings.Join(m.Warnings, "; ")
+			rows = append(rows, []string{name, m.Mode, isolated, strconv.Itoa(m.Workloads), origin(m), warnings})
 		}
-		a.Table("SERVICE MODE ISOLATED WORKLOADS WARNING", rows)
+		a.Table("SERVICE MODE ISOLATED WORKLOADS FROM WARNING", rows)
 	})
+}
+
+// origin describes where a mode comes from.
+func origin(m api.ServiceMode) string {
+	switch m.Source {
+	case api.ModeFromPolicy:
+		return cmp.Or(m.Policy, m.Source)
+	case api.ModeFromLabel, api.ModeFromAnnotation, api.ModeFromLimit:
+		return "Namespace " + m.Source
+	case api.ModeFromAll, api.ModeFromApplication:
+		return "command for " + m.Source
+	case api.ModeFromService:
+		return "command"
+	case api.ModeFromSwitch:
+		return "emergency switch"
+	}
+	return m.Source
 }
 
 // mayEnforce reports whether setting a mode can block traffic. The default mode may be enforce.

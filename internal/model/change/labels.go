@@ -21,6 +21,9 @@ func (p *Plan) SetLabels(namespace string, values map[string]string, o *Options)
 	var problems []string
 	for _, service := range slices.Sorted(maps.Keys(values)) {
 		mode, err := policy.ParseMode(values[service])
+		if err == nil && service == kube.ModeLimit && o.SignedModes {
+			err = errors.New("it would weaken signed policies and cannot be signed (cluster.unsigned: refuse)")
+		}
 		if floor := p.Modes.Configured(namespace); err == nil && mode < floor && o.SignedModes {
 			err = fmt.Errorf("mode %s is weaker than the configured mode %s and cannot be signed (cluster.unsigned: refuse)", mode, floor)
 		}

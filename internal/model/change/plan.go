@@ -53,6 +53,7 @@ func (p *Plan) Finish() (err error) {
 	if p.After, p.Diff, err = p.Before.With(p.Wanted, p.At); err != nil {
 		return err
 	}
+	p.Modes = p.Modes.Under(p.After)
 	if len(p.Diff) > 0 {
 		p.Result.Warnings = append(p.Result.Warnings, p.After.NewGroupWarnings(p.Before)...)
 	}

@@ -27,7 +27,7 @@ func IsMembership(key identity.Service) bool { return strings.Contains(key.Name,
 // returns zero if the service has its own mode, has no application, or would be relaxed without being a member.
 func (m *Modes) Follows(s identity.Service) identity.Service {
 	application := m.applicationOf(s)
-	if mode, set := m.Own[application]; set && mode < m.inherited(s).Mode {
+	if mode, set := m.Own[application]; set && mode < m.inherited(s, nil).Mode {
 		if _, member := m.Own[membership(s, application)]; !member {
 			return identity.Service{} // the mode would relax a service that is not a member
 		}

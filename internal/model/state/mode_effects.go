@@ -5,6 +5,8 @@ import (
 	"maps"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,10 +27,12 @@ func (e ModeEffect) String() string {
 	return fmt.Sprintf("%s: %s → %s", subject, e.Before, e.After)
 }
 
-// ModeEffects lists the changed settings, labels and annotations that change an effective mode.
+// ModeEffects lists the changed settings, labels, annotations and policies that change an effective mode.
 func ModeEffects(before, after *Modes) (out []ModeEffect) {
+	listed := map[identity.Service]bool{}
 	add := func(subject identity.Service, from, to policy.Mode) {
-		if from != to {
+		if from != to && !listed[subject] {
+			listed[subject] = true
 			out = append(out, ModeEffect{subject, from, to})
 		}
 	}
@@ -47,6 +51,7 @@ func ModeEffects(before, after *Modes) (out []ModeEffect) {
 			add(identity.Service{Namespace: namespace}, before.defaultOf(namespace), after.defaultOf(namespace))
 		}
 	}
+	policiesDiffer := before.carriers != after.carriers || (overrideToggled && after.carriers != nil)
 	for _, namespace := range sortedKeys(before.Labels, after.Labels) {
 		oldLabels := before.Labels[namespace]
 		newLabels := after.Labels[namespace]
@@ -55,12 +60,32 @@ func ModeEffects(before, after *Modes) (out []ModeEffect) {
 		}
 		for _, name := range sortedKeys(oldLabels, newLabels) {
 			s := identity.Service{Namespace: namespace, Name: name}
-			if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // the first loop has listed changes of own modes
+			if name == kube.ModeLimit {
+				policiesDiffer = true
+			} else if name == "" || EqualModes(before.OwnOf(s), after.OwnOf(s)) { // the first loop has listed changes of own modes
 				add(s, before.Of(s), after.Of(s))
 			}
 		}
 	}
+	if policiesDiffer {
+		for _, s := range raisedServices(before, after) {
+			add(s, before.Of(s), after.Of(s))
+		}
+	}
 	return out
+}
+
+// raisedServices lists the known services, and their namespaces, whose mode a policy sets before or after a change.
+func raisedServices(before, after *Modes) []identity.Service {
+	raised := map[identity.Service]bool{}
+	for _, r := range after.catalog.Services() {
+		for _, s := range []identity.Service{r.Service(), {Namespace: r.Namespace}} {
+			if before.Resolve(s).Source == FromPolicy || after.Resolve(s).Source == FromPolicy {
+				raised[s] = true
+			}
+		}
+	}
+	return resolve.SortedServices(raised)
 }
 
 // DescribeModes returns the text of each of the [ModeEffects].

@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -14,6 +15,9 @@ type Config struct {
 	Default    policy.Mode
 	Namespaces map[string]policy.Mode
 	Kubernetes bool // modes are meant to be declared in Kubernetes, so warnings name those set by command
+
+	// Bounds replaces all settings of some services, for a user who cannot read the settings.
+	Bounds map[identity.Service]Bounds
 }
 
 // Catalog has the facts about services that modes depend on. [identity.Index] implements it.
@@ -22,10 +26,12 @@ type Catalog interface {
 	Services() []*identity.Remembered
 	Twins(identity.Service) []identity.Service
 	IsStray(*identity.Workload) bool
+	View() *identity.View
 }
 
 // Labels has the modes that Namespace objects declare, by namespace and service name. The label of a namespace has the
-// empty service name. Every node reads them from the API server, so they are not replicated.
+// empty service name, and its limit is [kube.ModeLimit].
+// Every node reads them from the API server, so they are not replicated.
 type Labels map[string]map[string]policy.Mode
 
 // Modes has the mode of each service. [Modes.Resolve] defines their precedence.
@@ -36,8 +42,9 @@ type Modes struct {
 	Labels     Labels
 	Switch     *Switch // nil: off
 
-	cfg     Config
-	catalog Catalog
+	cfg      Config
+	catalog  Catalog
+	carriers *carriers // see [Modes.Under]
 }
 
 // NewModes returns the modes of a configuration. Without a catalog, no service belongs to an application.
@@ -55,6 +62,8 @@ type Source uint8
 const (
 	FromConfig      Source = iota
 	FromLabel              // of the namespace
+	FromPolicy             // a policy that selects the service
+	FromLimit              // the namespace limits the mode of such a policy
 	FromAnnotation         // of the namespace, for the service or its application
 	FromAll                // a command for all services
 	FromApplication        // a command for the service's application, or for a service with the same labels
@@ -68,27 +77,36 @@ type Resolved struct {
 }
 
 // Resolve returns the mode of a service from the source with the highest precedence.
-func (m *Modes) Resolve(s identity.Service) Resolved {
+func (m *Modes) Resolve(s identity.Service) Resolved { return m.resolve(s, nil) }
+
+// resolve returns the mode of one workload of a service, or the strictest of them if w is nil.
+func (m *Modes) resolve(s identity.Service, w *identity.Workload) Resolved {
 	if mode, set := m.Own[s]; set {
 		return Resolved{mode, FromService}
 	}
 	if mode, set := m.Own[m.Follows(s)]; set {
 		return Resolved{mode, FromApplication}
 	}
-	return m.withTwinCommands(s, m.inherited(s))
+	return m.withTwinCommands(s, m.inherited(s, w))
 }
 
 // inherited returns the mode of a service if no command names it or its application.
-func (m *Modes) inherited(s identity.Service) Resolved {
+func (m *Modes) inherited(s identity.Service, w *identity.Workload) Resolved {
 	if m.DefaultSet {
 		return Resolved{m.Default, FromAll}
 	}
-	return m.declared(s)
+	return m.declared(s, w)
 }
 
 // declared returns the mode of a service without the modes set by command. The annotation of an application applies
 // only where it is stricter.
-func (m *Modes) declared(s identity.Service) Resolved {
+func (m *Modes) declared(s identity.Service, w *identity.Workload) Resolved {
+	if bounds, known := m.cfg.Bounds[s]; known {
+		out := m.raised(Resolved{bounds.Min, FromConfig}, s, w)
+		out.Mode = min(out.Mode, bounds.Max)
+		return out
+	}
+
 	labels := m.Labels[s.Namespace]
 	if mode, set := labels[s.Name]; set && s.Name != "" {
 		return Resolved{mode, FromAnnotation}
@@ -98,6 +116,8 @@ func (m *Modes) declared(s identity.Service) Resolved {
 	if labeled {
 		out = Resolved{mode, FromLabel}
 	}
+	out = m.raised(out, s, w)
+
 	onlyLabel := labeled && len(labels) == 1
 	if len(labels) == 0 || onlyLabel { // no service has an annotation
 		return out
@@ -113,8 +133,8 @@ func (m *Modes) declared(s identity.Service) Resolved {
 // Of returns the mode of a service.
 func (m *Modes) Of(s identity.Service) policy.Mode { return m.Resolve(s).Mode }
 
-// Declared returns the mode that Kubernetes or the configuration declares for a service.
-func (m *Modes) Declared(s identity.Service) policy.Mode { return m.declared(s).Mode }
+// Declared returns the mode that Kubernetes, a policy or the configuration declares for a service.
+func (m *Modes) Declared(s identity.Service) policy.Mode { return m.declared(s, nil).Mode }
 
 // Configured returns the mode that the configuration gives to a namespace.
 func (m *Modes) Configured(namespace string) policy.Mode {
@@ -129,7 +149,7 @@ func (m *Modes) LabeledNamespaces() []string { return slices.Sorted(maps.Keys(m.
 
 // defaultOf returns the mode of the services of a namespace that have no exception.
 func (m *Modes) defaultOf(namespace string) policy.Mode {
-	return m.inherited(identity.Service{Namespace: namespace}).Mode
+	return m.inherited(identity.Service{Namespace: namespace}, nil).Mode
 }
 
 // OwnOf returns the mode that a command has set for a service, or nil.
@@ -154,8 +174,11 @@ func (m *Modes) enforcesIn(namespace string) bool {
 			return true
 		}
 	}
-	for _, mode := range m.Labels[namespace] {
-		if mode == policy.Enforce && !m.DefaultSet {
+	if !m.DefaultSet && m.limit(namespace) == policy.Enforce && m.carriers.mayEnforce(namespace) {
+		return true
+	}
+	for name, mode := range m.Labels[namespace] {
+		if name != kube.ModeLimit && mode == policy.Enforce && !m.DefaultSet {
 			return true
 		}
 	}
@@ -168,18 +191,24 @@ func (m *Modes) Named() []identity.Service {
 	out := slices.Collect(maps.Keys(m.Own))
 	for namespace, modes := range m.Labels {
 		for name := range modes {
-			out = append(out, identity.Service{Namespace: namespace, Name: name})
+			if name != kube.ModeLimit {
+				out = append(out, identity.Service{Namespace: namespace, Name: name})
+			}
 		}
 	}
 	return out
 }
 
-// ModeOf returns the mode of a peer's service. A bare pod does not get the exception of a controller's service by
+// ModeOf returns the mode of a peer. A bare pod does not get the exception of a controller's service by
 // copying its labels.
 func (m *Modes) ModeOf(p identity.Peer) policy.Mode {
-	mode := m.ModeOfEnd(flow.EndOf(p))
+	end := flow.EndOf(p)
+	if end.Kind != identity.Pod {
+		return policy.Learn
+	}
+	mode := m.resolve(end.Service, p.Workload).Mode
 	if p.Kind == identity.Pod && p.Workload != nil && m.catalog.IsStray(p.Workload) {
-		return max(mode, m.defaultOf(p.Workload.Namespace))
+		return max(mode, m.inherited(identity.Service{Namespace: p.Workload.Namespace}, p.Workload).Mode)
 	}
 	return mode
 }

@@ -31,7 +31,8 @@ type Policies struct {
 	Expiries []Expiry  // of active rules, by time
 	Time     time.Time // rules that expire at or before this time are left out of Set
 
-	lasting *policy.Set // what Set becomes after the last expiry; nil if no expiry lies ahead
+	lasting  *policy.Set // what Set becomes after the last expiry; nil if no expiry lies ahead
+	carriers *carriers   // the policies of Set that carry a mode
 }
 
 // Policy is a policy with its source.
@@ -77,6 +78,9 @@ func (snap *Policies) At(at time.Time) (*Policies, error) {
 	next := &Policies{Full: snap.Full, Set: snap.Full.At(at), ByRef: snap.ByRef, Expiries: snap.Expiries, Time: at}
 	if n := len(snap.Expiries); snap.Ended(at) < n {
 		next.lasting = snap.Full.At(snap.Expiries[n-1].At)
+	}
+	if next.carriers = newCarriers(next.Set); next.carriers.equal(snap.carriers) {
+		next.carriers = snap.carriers // so that Modes.Under changes nothing
 	}
 	var err error
 	next.Shadows, err = newShadowSets(next)

@@ -72,7 +72,7 @@ func (snap *Policies) With(wanted map[PolicyRef]Policy, at time.Time) (*Policies
 	if err != nil {
 		return nil, nil, err
 	}
-	next := &Policies{Full: full, ByRef: wanted, Expiries: expiries(wanted)}
+	next := &Policies{Full: full, ByRef: wanted, Expiries: expiries(wanted), carriers: snap.carriers}
 	next, err = next.At(at)
 	return next, changes, err
 }

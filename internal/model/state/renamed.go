@@ -40,7 +40,7 @@ func (m *Modes) withTwinAnnotations(s identity.Service, own Resolved) Resolved {
 // joins after the twin has ended may never learn of the twin.
 func (m *Modes) borrowedMode(s identity.Service) string {
 	mode := m.Of(s)
-	if m.isNamed(s) || m.OwnOf(m.Follows(s)) != nil || mode <= m.defaultOf(s.Namespace) {
+	if m.isNamed(s) || m.OwnOf(m.Follows(s)) != nil || mode <= m.defaultOf(s.Namespace) || m.Resolve(s).Source == FromPolicy {
 		return ""
 	}
 	for _, twin := range m.catalog.Twins(s) {

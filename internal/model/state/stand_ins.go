@@ -25,6 +25,10 @@ func standIn(source string, doc []byte, s subject) (policy.Policy, bool) {
 		p, _, ok = policy.ParseClosed(source, asNative(doc, s, true))
 	}
 	p.Name = strings.ToLower(s.Metadata.Name + "." + s.Kind + ".unreadable")
+	word, _ := s.Metadata.Annotations[policy.WorkloadModeAnnotation].(string)
+	if mode, err := policy.ParseMode(word); err == nil && p.Annotations == nil {
+		p.Annotations = map[string]string{policy.WorkloadModeAnnotation: mode.String()} // asNative drops it
+	}
 	return p, ok && !p.Shadow
 }
 

@@ -35,11 +35,12 @@ func (s *State) At(view *identity.View) *State {
 func (s *State) With(policies *Policies, modes *Modes) *State {
 	next := *s
 	next.Policies = policies
-	next.Modes = modes
+	next.Modes = modes.Under(policies)
 	return &next
 }
 
-// WithSet returns the state in which set has the active policies. It is valid only for evaluating connections.
+// WithSet returns the state in which set has the active policies, with unchanged modes.
+// It is valid only for evaluating connections.
 func (s *State) WithSet(set *policy.Set) *State {
 	if set == s.Policies.Set {
 		return s
@@ -47,7 +48,9 @@ func (s *State) WithSet(set *policy.Set) *State {
 	policies := *s.Policies
 	policies.Set = set
 	policies.lasting = nil
-	return s.With(&policies, s.Modes)
+	next := *s
+	next.Policies = &policies
+	return &next
 }
 
 // Lasting returns the state without the rules that are still to expire, or s itself if there are none. It is valid only

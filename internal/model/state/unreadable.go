@@ -25,8 +25,11 @@ type Unreadable struct {
 // subject is a superset of the workloads that a document selects.
 type subject struct {
 	Kind     string
-	Metadata struct{ Namespace, Name string }
-	Spec     struct {
+	Metadata struct {
+		Namespace, Name string
+		Annotations     map[string]any
+	}
+	Spec struct {
 		PodSelector struct {
 			MatchLabels map[string]string `yaml:"matchLabels"`
 		} `yaml:"podSelector"`

@@ -14,6 +14,7 @@ import (
 	"github.com/rogpeppe/go-internal/diff"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -60,6 +61,10 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 	windows := bytes.Contains(mine, []byte("\r\n")) // Git on Windows checks files out with CRLF
 	base = unixLines(base)
 	mine = unixLines(mine)
+	if key != nil {
+		base = withModeOf(mine, base, *key)
+		fresh = withModeOf(mine, fresh, *key)
+	}
 	result := reconcile(base, mine, fresh, key)
 	if result.text != nil && !bytes.Equal(result.text, mine) {
 		text := result.text
@@ -82,6 +87,16 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 		return nil
 	}
 	return WriteFile(basePath, fresh)
+}
+
+// withModeOf gives a generated text the mode that the file carries, so that generating again neither changes that mode
+// nor takes it for a manual edit.
+func withModeOf(file, generated []byte, key policy.Key) []byte {
+	mode := policymode.Of(string(file), key)
+	if text, err := policymode.Set(string(generated), key, mode); err == nil && mode != policy.Learn {
+		return []byte(text)
+	}
+	return generated
 }
 
 // outcome is the result of reconciling a file with its newly generated version.

@@ -132,7 +132,8 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 		if c.Worked.After(change.ended) {
 			continue // the edge still worked after this change
 		}
-		before := current.With(current.Policies, change.modesBefore).WithSet(change.policiesBefore)
+		before := *current.WithSet(change.policiesBefore.At(current.Policies.Time)) // a rule that has expired since is no change
+		before.Modes = change.modesBefore
 		if before.Outcome(conn) > outcome { // a greater verdict is more permissive
 			return change
 		}

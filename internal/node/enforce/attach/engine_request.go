@@ -53,7 +53,7 @@ func (h *Handler) canPostpone(c runtimes.Container, r store.Workload) bool {
 	me := h.identityOf(&candidate{Container: c, row: api.Unprotected{Namespace: r.Namespace, Name: r.Name}})
 	snap := h.desired.Snapshot()
 	selected := len(snap.Policies.Set.About(me, policy.Ingress)) > 0 || len(snap.Policies.Set.About(me, policy.Egress)) > 0
-	enforced := selected && snap.Modes.Of(me.Service) == policy.Enforce
+	enforced := selected && snap.Enforces(me)
 	return !enforced
 }
 

@@ -28,6 +28,7 @@ func (st *State) swapSnapshot(edit func(next *Snapshot)) {
 	defer st.publishing.Unlock()
 	next := *st.current.Load()
 	edit(&next)
+	next.Modes = next.Modes.Under(next.Policies)
 	st.current.Store(&next)
 }
 

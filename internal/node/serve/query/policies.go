@@ -64,12 +64,14 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	workloads := q.workloadCounts(table.State)
 	lost := m.LostModes(view)
 	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String(), ByCommand: m.DefaultSet}}
+	out[0].ModeOrigin = m.Under(&state.Policies{}).Origin(state.All)
 	for _, s := range resolve.SortedServices(workloads) {
 		row := api.ServiceMode{
 			Service:     s.String(),
 			Mode:        m.Of(s).String(),
 			Workloads:   workloads[s],
 			Isolated:    slices.Sorted(maps.Keys(isolated[s])),
+			ModeOrigin:  m.Origin(s),
 			ByCommand:   m.Resolve(s).Source >= state.FromApplication,
 			Application: servicename.Alias(view, s),
 			Project:     servicename.ProjectOf(view, s),

@@ -1,0 +1,47 @@
+package policymode
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var db = policy.Key{Kind: policy.KindPolicy, Namespace: "default", Name: "db"}
+
+func document(metadata string) string {
+	metadata = strings.ReplaceAll(metadata, "KEY", policy.WorkloadModeAnnotation)
+	return "# comment\napiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata:" + metadata + "\nspec: {podSelector: {}}\n"
+}
+
+func TestSetChangesOnlyTheMode(t *testing.T) {
+	const block = "\n  name: db\n  annotations:"
+	other := document(" {name: db, namespace: other}") + "---\n"
+	for _, c := range []struct{ before, after string }{
+		{"\n  name: db", block + "\n    KEY: enforce"},
+		{block + "\n    KEY: 'alert' # alert", block + "\n    KEY: 'enforce' # alert"},
+		{block + "\n    a: |\n      x\n\n      y", block + "\n    a: |\n      x\n\n      y\n    KEY: enforce"},
+		{block, block + ` {"KEY": "enforce"}`},
+		{block + " {}", block + ` {"KEY": "enforce"}`},
+		{block + " {a: b}", block + ` {"KEY": "enforce", a: b}`},
+		{block + " {a: äalert, KEY: alert}", block + " {a: äalert, KEY: enforce}"},
+		{" {name: db}", ` {"annotations": {"KEY": "enforce"}, name: db}`},
+	} {
+		for _, newline := range []string{"\n", "\r\n"} {
+			file := func(metadata string) string { return strings.ReplaceAll(other+document(metadata), "\n", newline) }
+			if got, err := Set(file(c.before), db, policy.Enforce); got != file(c.after) {
+				t.Errorf("got %q, %v\nwant %q", got, err, file(c.after))
+			}
+		}
+	}
+}
+
+func FuzzSet(f *testing.F) {
+	f.Add(document("\n  name: db"))
+	f.Add(document(" {name: web}"))
+	f.Fuzz(func(t *testing.T, text string) {
+		if got, err := Set(text, db, policy.Enforce); err == nil && Of(got, db) != policy.Enforce {
+			t.Errorf("got %q, want mode enforce or an error", got)
+		}
+	})
+}
