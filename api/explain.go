@@ -25,6 +25,7 @@ type Explanation struct {
 	Remedy string `json:"remedy,omitempty"` // the command that allows a connection which policy denies
 
 	Unconfirmed bool `json:"unconfirmed,omitempty"` // a node has not confirmed its rules, so the packet may have another fate; see the notes
+	Partial     bool `json:"partial,omitempty"`     // set with Unconfirmed if the user cannot read all policies that may apply
 
 	OtherEngines []OtherEngine `json:"otherEngines,omitempty"` // that deny a connection which Bulkhead lets pass; see the notes
 }

@@ -96,7 +96,7 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 			s.without = append(s.without, svc.String()+": "+why)
 		}
 	}
-	all = joinPolicies(all)
+	all = joinKeepingModes(all, o.Active, v)
 	for _, suggestion := range all {
 		suggestion.reasons.Annotate(suggestion.Policy)
 	}

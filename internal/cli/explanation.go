@@ -22,6 +22,9 @@ func (env *Env) printExplanation(x api.Explanation, port string) {
 	if x.Unconfirmed {
 		verdict = "unknown; " + env.Colorize(x.Verdict) + " once the rules are confirmed"
 	}
+	if x.Partial {
+		verdict = "unknown; " + env.Colorize(x.Verdict) + " by the policies that you can read"
+	}
 	for _, e := range x.OtherEngines {
 		if e.Assumed {
 			verdict += ", but " + e.Name + " may deny it"

@@ -89,6 +89,13 @@ type Edge struct {
 	Verdict  string   `json:"verdict,omitempty"`  // as in api.Edge
 	Egress   Side     `json:"egress,omitzero"`
 	Ingress  Side     `json:"ingress,omitzero"`
+	Lasting  *Sides   `json:"lasting,omitempty"` // without the rules that expire, if that makes a difference
+}
+
+// Sides are the decisions at both ends of an edge.
+type Sides struct {
+	Egress  Side `json:"egress,omitzero"`
+	Ingress Side `json:"ingress,omitzero"`
 }
 
 // Observed is an edge in the format of the store.
@@ -127,6 +134,14 @@ type Service struct {
 	Listening       []identity.ContainerPort `json:"listening,omitempty"`
 	Resolvers       []netip.Addr             `json:"resolvers,omitempty"` // of its latest workload; only in its own namespace
 	Workloads       []Workload               `json:"workloads,omitempty"`
+	Modes           *Modes                   `json:"modes,omitempty"` // only in its own namespace, and from v0.6.0
+}
+
+// Modes are the bounds within which the policies of a namespace can set the mode of a service.
+type Modes struct {
+	Min    policy.Mode `json:"min"`
+	Max    policy.Mode `json:"max"`
+	Source string      `json:"source"` // of Min, as in api.ModeOrigin
 }
 
 // ID returns the namespace and the name.

@@ -241,6 +241,15 @@ func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	return actual, nil
 }
 
+// explain implements api.PathExplain.
+func (b *Cluster) explain(ctx context.Context, r api.ExplainRequest) (api.Explanation, error) {
+	x, err := b.daemon.Explain(ctx, r) // sets b.graphs if RBAC denies it
+	if graphs := b.graphs.Load(); graphs != nil {
+		return graphs.Explain(ctx, r)
+	}
+	return x, err
+}
+
 // propose implements api.PathProposal.
 func (b *Cluster) propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
 	p, err := b.daemon.Propose(ctx, r) // sets b.graphs if RBAC denies it

@@ -143,7 +143,7 @@ func TestManagedObjectsGetAPatch(t *testing.T) {
 		for patch, request := range map[string]api.ApplyRequest{
 			head + "spec:\n  ingress:\n  - from:\n    - podSelector:\n        matchLabels:\n          role: b\n": {Files: files(dbPolicy("db", "b", ""))},
 			"$patch: delete\n" + head: {Do: api.DoDelete, Names: names("db")},
-			"apiVersion: v1\nkind: Namespace\nmetadata:\n  annotations:\n    mode.bulkhead.dev/db: alert\n  name: git\n": {Mode: "alert", Services: []string{"git/db"}},
+			namespaceHint + "apiVersion: v1\nkind: Namespace\nmetadata:\n  annotations:\n    mode.bulkhead.dev/db: alert\n  name: git\n": {Mode: "alert", Services: []string{"git/db"}},
 		} {
 			_, err := c.client.Apply(t.Context(), request)
 			var refusal *api.Error
@@ -224,8 +224,8 @@ func TestExportAndRelease(t *testing.T) {
 		t.Fatalf("released without objects: %v", err)
 	}
 	text, err := export().YAML()
-	if err != nil || !strings.Contains(text, "team: a") {
-		t.Fatalf("%v: want the other labels of the Namespace in\n%s", err, text)
+	if err != nil || strings.Contains(text, "kind: Namespace") || !strings.Contains(text, "shop/db: default → enforce") {
+		t.Fatalf("%v: want the mode, but no Namespace, in\n%s", err, text)
 	}
 	for doc := range strings.SplitSeq(text, "---\n") {
 		c.put(doc)

@@ -100,6 +100,8 @@ func checkManaged(edits []edit) error {
 	return refusal
 }
 
+const namespaceHint = "# Merge this into your manifest of the Namespace. Do not add it as a second one.\n"
+
 // patch returns the edit as a Kustomize patch, or as a manifest if it creates the object.
 func (e edit) patch() (string, error) {
 	if e.before == nil {
@@ -126,7 +128,7 @@ func (e edit) patch() (string, error) {
 	fields["metadata"] = meta
 	data, err := yaml.Marshal(fields)
 	if e.before.Kind == "Namespace" {
-		return "# Merge this into your manifest of the Namespace. Do not add it as a second one.\n" + string(data), err
+		return namespaceHint + string(data), err
 	}
 	return string(data), err
 }

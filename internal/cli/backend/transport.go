@@ -25,6 +25,8 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 		return serve(r, b.propose)
 	case "POST " + api.PathPatch:
 		return serve(r, b.patch)
+	case "POST " + api.PathExplain:
+		return serve(r, b.explain)
 	case "POST " + api.PathPolicies:
 		return serve(r, b.apply)
 	case "DELETE " + api.PathPolicies:

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -15,6 +16,7 @@ import (
 func (e *Edit) PutObject(f policy.Policy) {
 	ref := state.PolicyRefOf(&f)
 	old, exists := e.existing[ref]
+	policymode.KeepIfInvalid(&f, &old.Policy)
 	e.DeleteObject(ref.Key)
 	switch {
 	case exists && old.From != state.SourceKubernetes:

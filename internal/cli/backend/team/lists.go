@@ -109,6 +109,7 @@ func (n *namespace) serviceModes() []api.ServiceMode {
 		row := api.ServiceMode{
 			Service:     s.String(),
 			Mode:        n.state.Modes.Of(s).String(),
+			ModeOrigin:  n.modeOrigin(s),
 			Workloads:   n.services[s].Replicas,
 			Application: servicename.Alias(n.view, s),
 		}
@@ -123,6 +124,17 @@ func (n *namespace) serviceModes() []api.ServiceMode {
 		out = append(out, row)
 	}
 	return out
+}
+
+func (n *namespace) modeOrigin(s identity.Service) api.ModeOrigin {
+	published := n.services[s].Modes
+	switch {
+	case published == nil: // the daemons are older
+		return api.ModeOrigin{}
+	case n.state.Modes.Of(s) > published.Min:
+		return n.state.Modes.Origin(s)
+	}
+	return api.ModeOrigin{Source: published.Source, MaxMode: published.Max.String()}
 }
 
 func (n *namespace) policyRows() []api.Policy {

@@ -138,17 +138,24 @@ func (g *Graphs) loadPolicies(ctx context.Context, n *namespace) error {
 }
 
 // buildState sets n.state from the loaded policies and the published modes.
-func (n *namespace) buildState() (err error) {
+func (n *namespace) buildState() error {
 	byRef := map[state.PolicyRef]state.Policy{}
 	for _, p := range n.policies {
 		created := n.states[p.Key()].Metadata.CreationTimestamp
 		byRef[state.PolicyRefOf(&p)] = state.Policy{Policy: p, From: state.SourceKubernetes, Applied: created}
 	}
-	modes := map[identity.Service]*policy.Mode{}
-	for id, s := range n.services {
-		modes[id] = &s.Mode
+	policies, err := state.NewPolicies(byRef, n.now)
+	if err != nil {
+		return err
 	}
-	n.state = &state.State{View: n.view, Modes: state.NewModes(state.Config{Default: policy.Learn}, nil).Edit(modes)}
-	n.state.Policies, err = state.NewPolicies(byRef, n.now)
-	return err
+
+	bounds := map[identity.Service]state.Bounds{{Namespace: n.name}: {}} // the mode of future services is not published
+	for id, s := range n.services {
+		bounds[id] = state.Bounds{Min: s.Mode, Max: s.Mode}
+		if s.Modes != nil {
+			bounds[id] = state.Bounds{Min: s.Modes.Min, Max: s.Modes.Max}
+		}
+	}
+	n.state = (&state.State{View: n.view}).With(policies, state.NewModes(state.Config{Bounds: bounds}, n.index))
+	return nil
 }

@@ -24,6 +24,7 @@ type namespace struct {
 	now  time.Time
 	gaps []string // why connections may be missing
 
+	index     *identity.Index
 	view      *identity.View // has the namespace's services and their peers
 	services  map[identity.Service]*servicegraph.Service
 	observers map[string]bool // nodes that report connections
@@ -70,7 +71,8 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 			n.edges = append(n.edges, e.Observed.Edge)
 		}
 	}
-	n.view = n.newView(graphs)
+	n.index = n.newIndex(graphs)
+	n.view = n.index.View()
 	return n
 }
 
@@ -93,7 +95,7 @@ func (n *namespace) addService(s servicegraph.Service) {
 	}
 }
 
-func (n *namespace) newView(graphs []*servicegraph.Graph) *identity.View {
+func (n *namespace) newIndex(graphs []*servicegraph.Graph) *identity.Index {
 	index := identity.NewIndex("")
 	fronts := map[string]identity.KubeService{}
 	nodes := map[string]identity.NodeInfo{}
@@ -123,7 +125,7 @@ func (n *namespace) newView(graphs []*servicegraph.Graph) *identity.View {
 	for _, id := range resolve.SortedServices(n.services) {
 		n.addWorkloads(index, n.services[id])
 	}
-	return index.View()
+	return index
 }
 
 // anyNode is a placeholder for the address of "this node", which a view built from graphs does not have. When an edge with

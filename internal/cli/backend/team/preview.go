@@ -20,7 +20,7 @@ const dryRunHint = "; for the daemons' own preview, run: kubectl apply --dry-run
 func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
 	if r.Mode != "" || len(r.ModeLabels) > 0 {
 		return api.Preview{}, api.Errorf(api.Denied, "only cluster administrators change modes; "+
-			"to see what mode enforce would deny, run: kubectl bulkhead policy simulate -f FILE")
+			"to enforce your services through their policies, run: kubectl bulkhead protect")
 	}
 	if r.Do != api.DoApply && r.Do != api.DoDelete {
 		return api.Preview{}, g.Denied

@@ -1,6 +1,7 @@
 package team
 
 import (
+	"cmp"
 	"fmt"
 	"net/netip"
 
@@ -14,7 +15,19 @@ import (
 )
 
 // world evaluates connections against policies of the namespace and the published decisions of all other policies.
-func (n *namespace) world(s *state.State) simulate.World {
+func (n *namespace) world(s *state.State) simulate.World { return n.worldWith(s, presentSides) }
+
+// lastingWorld is like world for the active policies, without the rules that expire.
+func (n *namespace) lastingWorld() simulate.World {
+	return n.worldWith(n.state.Lasting(), func(e *servicegraph.Edge) *servicegraph.Sides { return cmp.Or(e.Lasting, presentSides(e)) })
+}
+
+func presentSides(e *servicegraph.Edge) *servicegraph.Sides {
+	return &servicegraph.Sides{Egress: e.Egress, Ingress: e.Ingress}
+}
+
+// byConnection returns the published edges by the [keyOf] their connections.
+func (n *namespace) byConnection() map[flow.Key]*servicegraph.Edge {
 	edges := map[flow.Key]*servicegraph.Edge{}
 	for _, e := range n.published {
 		seen := resolve.SeenEdge(n.view, &e.Observed.Edge)
@@ -28,13 +41,18 @@ func (n *namespace) world(s *state.State) simulate.World {
 			}
 		}
 	}
+	return edges
+}
+
+func (n *namespace) worldWith(s *state.State, sides func(*servicegraph.Edge) *servicegraph.Sides) simulate.World {
+	edges := n.byConnection()
 	w := s.World()
 	own := w.Judge
 	w.Judge = func(c policy.Connection) policy.Decision {
 		d := own(c)
 		if e := edges[keyOf(c)]; e != nil {
-			d.Egress = n.combine(d.Egress, e.Egress, c.Client)
-			d.Ingress = n.combine(d.Ingress, e.Ingress, c.Server)
+			d.Egress = n.combine(d.Egress, sides(e).Egress, c.Client)
+			d.Ingress = n.combine(d.Ingress, sides(e).Ingress, c.Server)
 			d.Verdict = min(d.Egress.Verdict, d.Ingress.Verdict)
 		}
 		return d

@@ -44,7 +44,7 @@ func (am *Manager) RememberChange(p *desired.Plan) {
 	now := am.now()
 	older := am.recentChanges()
 	c := lastChange{
-		policiesBefore: p.Before.Set.WithoutGroups(),
+		policiesBefore: p.Base().Lasting().Policies.Set.WithoutGroups(), // the end of a trial is not due to a change
 		modesBefore:    p.ModesBefore,
 		began:          now,
 		alertIDs:       sync.OnceValue(am.alertIDs),
@@ -132,7 +132,7 @@ func (am *Manager) causeOf(c *alert.Case, conn policy.Connection) *lastChange {
 		if c.Worked.After(change.ended) {
 			continue // the edge still worked after this change
 		}
-		before := *current.WithSet(change.policiesBefore.At(current.Policies.Time)) // a rule that has expired since is no change
+		before := *current.WithSet(change.policiesBefore)
 		before.Modes = change.modesBefore
 		if before.Outcome(conn) > outcome { // a greater verdict is more permissive
 			return change

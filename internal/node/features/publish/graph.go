@@ -196,6 +196,7 @@ func (p *parts) service(svc identity.Service, namespace string) servicegraph.Ser
 		out.Profile = &profile
 	}
 	if svc.Namespace == namespace {
+		out.Modes = &servicegraph.Modes{Min: p.minModes.Of(svc), Max: p.modes.Max(svc), Source: p.minModes.Origin(svc).Source}
 		out.Listening = p.Services[svc].Listening
 		out.Resolvers = p.resolversOf(p.View.StandIn(svc))
 	}

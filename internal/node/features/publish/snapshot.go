@@ -25,8 +25,9 @@ type snapshot struct {
 	heartbeat string
 	modes     *desired.Modes
 	observers map[string]bool // nodes that report connections
-	active    simulate.World
-	imposed   simulate.World // without the policies that namespaces own
+	minModes  *desired.Modes  // without the policies that namespaces own
+	present   worlds
+	lasting   *worlds // without the rules that expire; nil if there are none
 
 	edges    map[identity.Service][]*edge
 	alerts   map[string][]*alert.Alert // by namespace/name of the service
@@ -36,6 +37,13 @@ type snapshot struct {
 	profiles map[identity.Service]flow.Profile
 
 	nodePorts map[nodePort][]identity.Service // the services behind each
+}
+
+// worlds evaluate edges with all policies, and without those that namespaces own.
+type worlds struct{ active, imposed simulate.World }
+
+func newWorlds(s *desired.Snapshot, namespaced []policy.Key) *worlds {
+	return &worlds{s.World(), s.WithoutQuarantines().WithSet(s.Policies.Set.Without(namespaced...)).World()}
 }
 
 type nodePort struct {
@@ -64,14 +72,17 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 		observers: p.Cluster.Observers(),
 		profiles:  flow.Profiles(ev.Edges, ev.View, p.Config.LabelOrder),
 		heartbeat: p.heartbeatName(),
-		active:    state.At(ev.View).World(),
-		imposed:   state.At(ev.View).WithoutQuarantines().WithSet(state.Policies.Set.Without(namespaced...)).World(),
+		present:   *newWorlds(state.At(ev.View), namespaced),
 		edges:     map[identity.Service][]*edge{},
 		alerts:    map[string][]*alert.Alert{},
 		members:   map[identity.Service][]*identity.Workload{},
 		fronts:    map[identity.Service][]*identity.KubeService{},
 		named:     map[string]*identity.KubeService{},
 		nodePorts: map[nodePort][]identity.Service{},
+	}
+	s.minModes = state.Modes.UnderSet(s.present.imposed.Set)
+	if lasting := state.Lasting(); lasting != state {
+		s.lasting = newWorlds(lasting.At(ev.View), namespaced)
 	}
 	s.indexWorkloads()
 	s.indexEdges()
@@ -166,13 +177,20 @@ func (s *snapshot) indexAlerts(all []alert.Alert) {
 // publishedEdge returns an edge as a namespace may see it, and the peers that represent its ends.
 func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, []identity.Peer) {
 	seen := resolve.SeenEdge(s.View, e.Edge)
+	sides := s.present.sides(&seen, namespace)
 	out := servicegraph.Edge{
 		Observed: servicegraph.Observed{Edge: learned.Abridged(*e.Edge)},
 		Declared: e.declared,
-		Verdict:  impact.Verdict(&s.active, s.View, e.Edge),
-		Egress:   s.side(&seen, policy.Egress, seen.Clients, namespace),
-		Ingress:  s.side(&seen, policy.Ingress, seen.Servers, namespace),
+		Verdict:  impact.Verdict(&s.present.active, s.View, e.Edge),
+		Egress:   sides.Egress,
+		Ingress:  sides.Ingress,
 	}
+	if s.lasting != nil {
+		if later := s.lasting.sides(&seen, namespace); later != sides {
+			out.Lasting = &later
+		}
+	}
+
 	o := &out.Observed
 	o.AtClient.Heard = 0 // the Heard fields have a meaning only on the reporting node
 	o.AtServer.Heard = 0
@@ -185,9 +203,16 @@ func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, 
 	return out, slices.Concat(seen.Clients, seen.Servers)
 }
 
+func (s *worlds) sides(e *simulate.Edge, namespace string) servicegraph.Sides {
+	return servicegraph.Sides{
+		Egress:  s.side(e, policy.Egress, e.Clients, namespace),
+		Ingress: s.side(e, policy.Ingress, e.Servers, namespace),
+	}
+}
+
 // side evaluates one end of an edge for the readers in a namespace. For an end in that namespace, it ignores the
 // policies that namespaces own and names the deciding rule. For any other end, it reveals only whether that end denies.
-func (s *snapshot) side(e *simulate.Edge, dir policy.Direction, ends []identity.Peer, namespace string) servicegraph.Side {
+func (s *worlds) side(e *simulate.Edge, dir policy.Direction, ends []identity.Peer, namespace string) servicegraph.Side {
 	inside := slices.ContainsFunc(ends, func(p identity.Peer) bool { return p.Workload != nil && p.Workload.Namespace == namespace })
 	world := &s.active
 	if inside {

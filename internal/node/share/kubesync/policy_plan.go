@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -76,6 +77,8 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 		return old, problem
 	}
 	ref := store.PolicyRefOf(&parsed)
+	previous := p.Wanted[ref]
+	policymode.KeepIfInvalid(&parsed, &previous.Policy)
 	if existing, exists := p.Wanted[ref]; exists && existing.From != store.SourceKubernetes {
 		k.mu.Lock()
 		k.refused[key] = o

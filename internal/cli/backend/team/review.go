@@ -1,0 +1,64 @@
+package team
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// review lists the calls that no lasting rule allows, including those that pass during a trial or in mode alert. A team
+// cannot record decisions, so a call leaves the list when it has its rules.
+func (n *namespace) review() api.Review {
+	out := api.Review{Held: []api.HeldEdge{}, Incomplete: n.gaps}
+	lasting := n.lastingWorld()
+	lasting.Outcome = func(d policy.Decision, _ policy.Connection) policy.Verdict { return d.Verdict } // regardless of modes
+	present := n.world(n.state)
+
+	for _, e := range n.used() {
+		seen := resolve.SeenEdge(n.view, &e)
+		d, _, known := lasting.Strictest(&seen)
+		if !known || d.Verdict == policy.Allow || e.Refused() {
+			continue
+		}
+
+		row := denialOf(&e, d)
+		switch now, outcome, _ := present.Strictest(&seen); {
+		case outcome == policy.Deny:
+			row.State = "denied"
+			out.Denied = append(out.Denied, row)
+		case now.Verdict == policy.Allow:
+			row.State = "held"
+			row.Waiver = string(flow.ByTemporaryRule)
+			row.Reason = flow.ByTemporaryRule.Reason()
+			out.Held = append(out.Held, row)
+		default:
+			row.State = "alerted"
+			row.Waiver = string(e.Waiver)
+			out.Alerted = append(out.Alerted, row)
+		}
+	}
+	return out
+}
+
+// denialOf describes which ends deny an edge, and why.
+func denialOf(e *flow.Edge, d policy.Decision) api.HeldEdge {
+	row := api.HeldEdge{Edge: apirow.Edge(e)}
+	add := func(end flow.End, side policy.SideDecision) {
+		if side.Verdict == policy.Allow || end.Kind != identity.Pod {
+			return
+		}
+		row.DeniedBy = slices.Compact(append(row.DeniedBy, end.String()))
+		if row.Reason == "" || side.Rule != "" {
+			row.Reason = side.Reason
+			row.Rule = side.Rule
+		}
+	}
+	add(e.Client, d.Egress)
+	add(e.Server, d.Ingress)
+	return row
+}

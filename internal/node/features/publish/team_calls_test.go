@@ -1,0 +1,69 @@
+package publish_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func TestTeamSeesTheCallsOfATrial(t *testing.T) {
+	for _, byAdministrator := range []bool{false, true} {
+		c := newCluster(t)
+		c.pod("shop/web")
+		c.pod("shop/db")
+		c.applyPolicies(shopPolicy("closed", "{podSelector: {}, policyTypes: [Ingress, Egress]}"))
+		web := identity.Service{Namespace: "shop", Name: "web"}
+		text, err := policy.MarshalAll(trial.Trial{Service: web, Until: c.clock().Add(time.Hour), ClusterWide: byAdministrator}.Policies())
+		c.check(err)
+		c.applyPolicies(string(text))
+		c.connect("shop/web", "shop/db", 8080, policy.Allow)
+		c.publish()
+
+		review, err := c.team("shop").Review(t.Context())
+		if want := []string{"shop/web", "shop/db"}; len(review.Held) != 1 || !slices.Equal(review.Held[0].DeniedBy, want) {
+			t.Errorf("trial of an administrator: %t: got %+v, %v; want one call that %s deny", byAdministrator, review, err, want)
+		}
+	}
+}
+
+func TestTeamExplainsLikeTheDaemon(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.applyPolicies(shopPolicy("db", "{podSelector: {matchLabels: {app: db}}, ingress: [{ports: [{port: 5432}]}]}"))
+	c.publish()
+	for r, recorded := range map[api.ExplainRequest]bool{
+		{Client: "shop/api-blue", Server: "shop/db", Port: 5432}:         true,
+		{Client: "billing/scraper", Server: "shop/db", PortName: "http"}: true,
+		{Client: "shop/web", Server: "billing/pay-stable", Port: 8443}:   true,
+		{Client: "shop/db", Server: "198.51.100.66", Port: 443}:          true,
+		{Client: "shop/db", Server: "billing/pay-stable", Port: 8443}:    false,
+	} {
+		r.Protocol = "TCP"
+		want, err := c.Query.Explain(t.Context(), r)
+		c.check(err)
+		got, err := c.team("shop").Explain(t.Context(), r)
+		if err != nil || got.Unconfirmed == recorded || (recorded && got.Policy != want.Policy) {
+			t.Errorf("%+v: got %+v, %v; want %s, confirmed: %t", r, got, err, want.Policy, recorded)
+		}
+	}
+}
+
+func TestTeamCannotWeakenAMode(t *testing.T) {
+	c := newCluster(t) // its default mode is enforce
+	c.runShop()
+	c.publish()
+	text := strings.Replace(shopPolicy("a", "{podSelector: {}}"), "name: a", "name: a, annotations: {bulkhead.dev/workload-mode: alert}", 1)
+	if p, err := c.team("shop").Preview(t.Context(), previewRequest(text)); err != nil || len(p.Modes) > 0 || !p.Enforced {
+		t.Errorf("got the preview %+v, %v; want unchanged modes", p, err)
+	}
+	c.applyPolicies(text)
+	if got := c.Desired.Snapshot().Modes.Of(identity.Service{Namespace: "shop", Name: "db"}); got != policy.Enforce {
+		t.Errorf("got mode %s, want enforce", got)
+	}
+}
