@@ -34,6 +34,9 @@ func (u *Universe) outside(blocks []netip.Prefix, patterns []string) []*Party {
 		}
 
 		a, found := u.freeAddr(identity.Subtract(b, identity.Union(slices.Clone(blocks[i+1:end]))))
+		if b.IsSingleIP() && u.View.NodeAt(b.Addr()) != "" { // a rule may name a node by its address
+			a, found = b.Addr(), true
+		}
 		switch {
 		case !found:
 		case b.Bits() == 0:

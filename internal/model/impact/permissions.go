@@ -89,6 +89,9 @@ func changesOverTime(u *effect.Universe, subject *effect.Party, d policy.Directi
 	for i, sets := range versions {
 		for _, c := range u.ChangesAt(subject, d, sets[0], sets[1]) {
 			for _, known := range earlier[c.Peer.String()] {
+				if fmt.Sprint(known.Except) != fmt.Sprint(c.Except) {
+					continue
+				}
 				c.Gained = c.Gained.Without(known.Gained)
 				c.Lost = c.Lost.Without(known.Lost)
 			}
