@@ -6,15 +6,16 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // explain returns the "bulkhead explain" command for an edge.
 func explain(k flow.Key) string {
-	client := quote.Shell(k.Client.String())
-	server := quote.Shell(k.Server.String())
-	return fmt.Sprintf("bulkhead explain %s %s %s/%d", client, server, strings.ToLower(k.Protocol.String()), k.Port)
+	protocol := strings.ToLower(k.Protocol.String())
+	call := command.Call{Client: k.Client.String(), Server: k.Server.String(), Protocol: protocol, Port: k.Port}
+	return command.Explain(call).String()
 }
 
 // fixOf returns the addition to a policy that allows a connection at the end that isolates it. The text

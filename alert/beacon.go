@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -111,6 +112,6 @@ func Beacon(c *Case, calls int, interval time.Duration) Alert {
 		"%s did not do this during learning", a.Client.name(), a.target(k), interval, calls, k.Client)
 	a.Reason = quote.Text(reason)
 	a.Advice = "identify the program; if this is expected (telemetry, a licence check), name that host in a rule: " +
-		"bulkhead policy generate --service " + quote.Shell(k.Client.String())
+		command.Generate(k.Client.String()).String()
 	return a
 }

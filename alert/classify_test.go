@@ -201,13 +201,13 @@ func TestJudge(t *testing.T) {
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "db"}, morning) },
 			func(s *scene) Case { return s.seen(policy.Ingress, evil, db, identity.TCP, 22, policy.Allow) },
 			"medium new-edge shop/evil → shop/db allow: shop/evil-1 called shop/db on TCP/22, which no workload of shop/evil did while shop/db was learning; no policy denies it and it was let through [baseline shop/db]\n" +
-				"  if this is expected: bulkhead alerts allow " + idOf("shop/evil") + "; if not: bulkhead alerts block " + idOf("shop/evil")},
+				"  if this is expected: bulkhead allow " + idOf("shop/evil") + "; if not: bulkhead deny " + idOf("shop/evil")},
 
 		{"the very first connection to a new outside address", "",
 			func(s *scene) { s.baseline.Lock(identity.Service{Namespace: "shop", Name: "web"}, morning) },
 			func(s *scene) Case { return s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Allow) },
 			"medium new-edge shop/web → world allow: shop/web-1 called 198.51.100.7 on TCP/443, which shop/web never did during learning; no policy denies it and it was let through [baseline shop/web]\n" +
-				"  if this is expected: bulkhead alerts allow " + idOf("shop/web") + "; if not: bulkhead alerts block " + idOf("shop/web")},
+				"  if this is expected: bulkhead allow " + idOf("shop/web") + "; if not: bulkhead deny " + idOf("shop/web")},
 
 		{"a frame with another's sender", "", nil, func(s *scene) Case {
 			c := s.makeCase(flow.Record{Time: morning, Event: flow.Spoof, Sensor: flow.AtGuard, Direction: policy.Egress,

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // DestinationTest configures the detection of a new outside host for a service that may call any host but rarely calls
@@ -44,6 +44,6 @@ func newDestination(c *Case) Alert {
 	a.Severity = Medium
 	a.Reason = fmt.Sprintf("%s called %s for the first time; %s may call any external host (%s) but rarely calls a new one",
 		a.Client.name(), a.target(k), k.Client, c.Decision.Egress.Rule)
-	a.Advice = "narrow that rule to the hosts that the service needs: bulkhead policy generate --service " + quote.Shell(k.Client.String())
+	a.Advice = "narrow that rule to the hosts that the service needs: " + command.Generate(k.Client.String()).String()
 	return a
 }

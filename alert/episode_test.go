@@ -27,7 +27,7 @@ func newDenials() *denials {
 func (d *denials) deny(client Party, port uint16) {
 	a := Alert{Kind: DeniedBy, Severity: Medium, Verdict: policy.Deny, Client: client, Server: Party{Service: "shop/db"},
 		Protocol: identity.TCP, Port: port, First: d.now, Last: d.now, Reason: client.name() + " was stopped"}
-	a.Advice = "bulkhead alerts allow " + a.ownID()
+	a.Advice = "bulkhead allow " + a.ownID()
 	d.Add(a, policy.Ingress)
 	d.now = d.now.Add(10 * time.Second)
 	d.Due()
@@ -61,7 +61,7 @@ func TestNewCallAfterQuietIsNewAlert(t *testing.T) {
 			t.Fatalf("%s: %d alerts, want %d", tt.name, len(list), tt.alerts)
 		}
 		if last := list[len(list)-1]; len(list) == 2 && (list[0].ID != id || len(list[0].Details.Edges) != 1 || last.ID == id ||
-			!strings.Contains(last.Advice, "alerts allow "+last.ID+" shop/db:TCP/81")) {
+			!strings.Contains(last.Advice, "bulkhead allow "+last.ID+" shop/db:TCP/81")) {
 			t.Errorf("%s: alerts %+v", tt.name, list)
 		}
 	}

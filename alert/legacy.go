@@ -1,14 +1,22 @@
 package alert
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+)
 
 // This file parses the text of alerts that lack the typed fields: those that releases up to v0.4.0 stored or sent, and the
 // advice of any stored or shared alert.
 
 // legacyRemedy derives the remedy from the advice of an alert with the given ID. Advice without a command is kept as it is.
 func legacyRemedy(advice, id string) remedy {
-	intro, outro, allow := strings.Cut(advice, "bulkhead alerts allow "+id)
-	outro, block := strings.CutPrefix(outro, "; if not: bulkhead alerts block "+id)
+	// Releases up to v0.5.0 suggested the older commands.
+	advice = strings.Replace(advice, "bulkhead alerts allow "+id, command.AllowAlert(id).String(), 1)
+	advice = strings.Replace(advice, "bulkhead alerts block "+id, command.DenyAlert(id).String(), 1)
+
+	intro, outro, allow := strings.Cut(advice, command.AllowAlert(id).String())
+	outro, block := strings.CutPrefix(outro, "; if not: "+command.DenyAlert(id).String())
 	return remedy{intro: intro, allow: allow, block: block, outro: outro}
 }
 

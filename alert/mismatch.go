@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // ProtocolTest configures the detection of an edge that changes its application protocol.
@@ -25,7 +25,7 @@ func Mismatch(c *Case, was, now string) Alert {
 	a.Severity = High
 	a.foldKey = "protocol of " + k.String()
 	a.Reason = fmt.Sprintf("%s uses %s with %s, where %s previously always used %s", a.Client.name(), now, a.target(k), k.Client, was)
-	a.Advice = fmt.Sprintf("identify the program; if the service was replaced intentionally: bulkhead alerts ack %s",
-		quote.Shell(idOf(actor(&a))))
+	a.Advice = fmt.Sprintf("identify the program; if the service was replaced intentionally: %s",
+		command.AckAlert(idOf(actor(&a))))
 	return a
 }

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"fmt"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -16,30 +16,25 @@ const maxListedSubjects = maxNamed + 1
 // alert change while events are aggregated.
 type remedy struct {
 	intro string // the text before the commands
-	allow bool   // suggest "bulkhead alerts allow"
-	block bool   // suggest "bulkhead alerts block" as the alternative
+	allow bool   // suggest "bulkhead allow"
+	block bool   // suggest "bulkhead deny" as the alternative
 	outro string // the text after the commands
 }
 
 // format returns the advice. Its commands name the subjects, so that they do not affect events that are added to the alert
 // later. If there are too many subjects to list, the advice refers to the command that shows them.
 func (r remedy) format(id string, subjects []string) string {
-	command := func(verb string) string {
-		if len(subjects) > maxListedSubjects {
-			return "bulkhead alerts show " + id
-		}
-		text := "bulkhead alerts " + verb + " " + id
-		for _, subject := range subjects {
-			text += " " + quote.Shell(subject)
-		}
-		return text
+	allow, deny := command.AllowAlert(id, subjects...), command.DenyAlert(id, subjects...)
+	if len(subjects) > maxListedSubjects {
+		allow, deny = command.ShowAlert(id), command.ShowAlert(id)
 	}
+
 	text := r.intro
 	if r.allow {
-		text += command("allow")
+		text += allow.String()
 	}
 	if r.block {
-		text += "; if not: " + command("block")
+		text += "; if not: " + deny.String()
 	}
 	return text + r.outro
 }
@@ -70,7 +65,7 @@ func (a *Alert) currentRemedy() remedy {
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
 	switch {
 	case currentEdges > maxListedSubjects:
-		return remedy{intro: "to check them, and allow the expected ones: bulkhead alerts show " + a.ID}
+		return remedy{intro: "to check them, and allow the expected ones: " + command.ShowAlert(a.ID).String()}
 	case currentEdges > 1:
 		return remedy{intro: "if these are expected: ", allow: true, block: !outage}
 	case aggregatesSeveral(edges):

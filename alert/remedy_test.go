@@ -19,6 +19,14 @@ func TestRemedySurvivesEncoding(t *testing.T) {
 	}
 }
 
+func TestRemedyOfEarlierRelease(t *testing.T) {
+	stored := "if this is expected: bulkhead alerts allow jwvnch; if not: bulkhead alerts block jwvnch"
+	want := "if this is expected: bulkhead allow jwvnch shop/db; if not: bulkhead deny jwvnch shop/db"
+	if got := legacyRemedy(stored, "jwvnch").format("jwvnch", []string{"shop/db"}); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestListDescribesChangesLocally(t *testing.T) {
 	const change = "a change made on n1"
 	const remote = change + ToUndo + ", on n1: bulkhead policy rollback 6)"

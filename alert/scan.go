@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -270,7 +270,7 @@ func (s *suspect) alert(a *Alert, nodes []string) Alert {
 		out.Reason += "; it also scanned " + strings.Join(nodes, ", ")
 	}
 	out.Advice = "find out what runs in " + a.Client.name() + "; to list its attempts: " +
-		"bulkhead flows --service " + quote.Shell(a.Client.Service)
+		command.Flows(a.Client.Service).String()
 	return out
 }
 

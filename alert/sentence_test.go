@@ -73,12 +73,12 @@ func TestAdviceQuotesInput(t *testing.T) {
 // users.
 func TestAdviceBeginsWithTheCommand(t *testing.T) {
 	a := Alert{Kind: DeniedBy, ID: "jwvnch", Advice: "if this is expected, add to ingress of policy shop/db: …", Details: &Details{}}
-	if got, want := a.forDelivery().Advice, "if this is expected: bulkhead alerts allow jwvnch, or add to ingress of policy shop/db: …"; got != want {
+	if got, want := a.forDelivery().Advice, "if this is expected: bulkhead allow jwvnch, or add to ingress of policy shop/db: …"; got != want {
 		t.Errorf("advice %q, want %q", got, want)
 	}
 	a.Advice = "in other words"
 	a.Fix = "extend policy shop/db"
-	if got, want := a.forDelivery().Advice, "if this is expected: bulkhead alerts allow jwvnch, or extend policy shop/db"; got != want {
+	if got, want := a.forDelivery().Advice, "if this is expected: bulkhead allow jwvnch, or extend policy shop/db"; got != want {
 		t.Errorf("advice %q, want %q", got, want)
 	}
 	for _, kind := range []Kind{Shadow, NewDestination} { // the allow command does not support these kinds

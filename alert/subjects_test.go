@@ -24,7 +24,7 @@ func TestOutageIsItsOwnAlert(t *testing.T) {
 	if len(sent) != 1 || sent[0].ID == wrong[0].ID {
 		t.Fatalf("sent %+v after %+v", sent, wrong)
 	}
-	want := "passed until " + db.until + "; if these are expected: bulkhead alerts allow " + sent[0].ID + " shop/db:TCP/5432 shop/cache:TCP/6379"
+	want := "passed until " + db.until + "; if these are expected: bulkhead allow " + sent[0].ID + " shop/db:TCP/5432 shop/cache:TCP/6379"
 	if sent[0].Advice != want {
 		t.Errorf("advice %q, want %q", sent[0].Advice, want)
 	}
@@ -50,7 +50,7 @@ func TestCommandsNameTheirSubjects(t *testing.T) {
 	for name, first := range map[string]Alert{"connection": denial("shop/login", 8080), "change": tamper("a table was added")} {
 		b := newTestFolder()
 		sent := b.see(time.Minute, first)[0]
-		args := strings.Fields(regexp.MustCompile(`alerts allow ([^,;]+)`).FindStringSubmatch(sent.Advice)[1])
+		args := strings.Fields(regexp.MustCompile(`bulkhead allow ([^,;]+)`).FindStringSubmatch(sent.Advice)[1])
 		b.see(time.Minute, later...)
 		var selected []string
 		for _, a := range b.List() {

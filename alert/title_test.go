@@ -36,7 +36,7 @@ func TestTitle(t *testing.T) {
 	}
 	one := to(passes, cache)
 	one.ID = "abc"
-	if reported := one.forDelivery(); reported.Reason != cache.Reason || reported.Advice != "passed until generation 7; if this is expected: bulkhead alerts allow abc shop/cache:TCP/6379; if not: bulkhead alerts block abc shop/cache:TCP/6379" {
+	if reported := one.forDelivery(); reported.Reason != cache.Reason || reported.Advice != "passed until generation 7; if this is expected: bulkhead allow abc shop/cache:TCP/6379; if not: bulkhead deny abc shop/cache:TCP/6379" {
 		t.Errorf("of two edges one passes again: %q, %q", reported.Reason, reported.Advice)
 	}
 }

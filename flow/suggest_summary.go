@@ -39,7 +39,7 @@ func (s *suggester) summary(list []Suggestion) []string {
 	if s.held > 0 {
 		out = append(out, fmt.Sprintf("Held for review and not allowed: %d, see bulkhead review.", s.held))
 	}
-	add("Seen in mode alert and not allowed: %s. To allow one: bulkhead review accept CLIENT SERVER PROTOCOL/PORT.", firstOf(s.alerted))
+	add("Seen in mode alert and not allowed: %s. To allow one: bulkhead allow CLIENT SERVER PROTOCOL/PORT.", firstOf(s.alerted))
 	out = append(out, s.doubts()...)
 	for _, w := range s.without {
 		out = append(out, "No policy for "+w+".")

@@ -5,6 +5,8 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // ClassForget is the class of the replicated keys that remove nodes permanently. The key is the name of a node, and the
@@ -28,7 +30,7 @@ func (g *Cluster) Forget(node string) {
 // isForgotten returns an error if the node with that key was removed permanently.
 func (g *Cluster) isForgotten(node string, key ed25519.PublicKey) error {
 	if rec, gone := g.State.Get(ClassForget, node); gone && bytes.Equal(rec.Value, key) {
-		return fmt.Errorf("%w; let it back with: bulkhead cluster forget --undo %s", ErrForgotten, node)
+		return fmt.Errorf("%w; let it back with: %s", ErrForgotten, command.ForgetNode(node).Flag("--undo"))
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // State is one node's copy of the cluster's state, including its own part. It is safe for concurrent use.
@@ -201,7 +203,7 @@ func (s *State) Pin(node string, key ed25519.PublicKey) error {
 	if have, ok := s.pins[node]; ok {
 		if !have.Equal(key) {
 			return fmt.Errorf("gossip: node %q presents a different key: %w; "+
-				"if it was reinstalled, forget the node first: bulkhead cluster forget %s", node, errImpostor, node)
+				"if it was reinstalled, forget the node first: %s", node, errImpostor, command.ForgetNode(node))
 		}
 		return nil
 	}

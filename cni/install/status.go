@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -96,7 +97,7 @@ func (o Options) statusOfDaemon(ctx context.Context, h host, report *statusRepor
 			report.ok("host net", "%s: on the host network, which is not filtered", name)
 			continue
 		}
-		report.problem("no rules", "%s: %s; bulkhead adopt %s, or restart it: %s", name, u.Reason, name, u.Restart)
+		report.problem("no rules", "%s: %s; %s, or restart it: %s", name, u.Reason, command.Adopt(name), u.Restart)
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ func TestOnlyAcceptedIsAdded(t *testing.T) {
 	s.expect("web db 80 allow", "web db 81 allow")
 	s.await("bulkhead review", "shop/db TCP/80", "shop/db TCP/81", "the emergency switch let it pass")
 	s.run(0, "bulkhead mode --lift --yes", "2 connections that policy denies passed under the switch")
-	s.run(0, protectShop+" --yes", "denied  shop/web → shop/db TCP/80", "run: bulkhead review accept shop/web shop/db TCP/81",
+	s.run(0, protectShop+" --yes", "denied  shop/web → shop/db TCP/80", "run: bulkhead allow shop/web shop/db TCP/81",
 		"to accept the 2 that passed: bulkhead review accept shop/web\n", "2 denials are open")
 
 	s.run(0, "bulkhead review accept shop/web shop/db TCP/81")
@@ -51,9 +51,9 @@ func TestDenials(t *testing.T) {
 	s.expect(scan...)
 	s.await("bulkhead alerts", "shop/api")
 	s.await(protectShop, "20 further denials went to closed ports")
-	out := s.run(0, protectShop+" --yes", "denied  shop/web → shop/api TCP/81", "run: bulkhead alerts allow", "1 denial is open")
+	out := s.run(0, protectShop+" --yes", "denied  shop/web → shop/api TCP/81", "run: bulkhead allow shop/web shop/api TCP/81", "1 denial is open")
 	s.expect("web api 81 deny")
-	s.run(0, s.printed(out, "run:")+" --yes")
+	s.run(0, s.printed(out, "run:"))
 	s.expect("web api 81 allow", "web db 80 deny")
 
 	s.await("bulkhead protect shop/db", "denied  shop/web → shop/db TCP/80")
@@ -77,7 +77,7 @@ func TestRemedies(t *testing.T) {
 	s.expect("web site 80 deny", "job db 80 deny")
 	s.await("bulkhead alerts", "shop/site", "shop/job")
 	out := s.run(4, "bulkhead protect shop/site --accept traffic --yes", "blocked  shop/site: shop/web → shop/site TCP/80 is denied")
-	s.run(0, s.printed(out, "run:")+" --yes")
+	s.run(0, s.printed(out, "run:"))
 	s.expect("web site 80 allow")
 	s.enforce("shop/site")
 
@@ -87,7 +87,7 @@ func TestRemedies(t *testing.T) {
 		t.Error("the advice is to wait for traffic that is denied")
 	}
 	s.run(0, "bulkhead review accept shop/job shop/db TCP/80")
-	s.run(0, s.printed(s.run(4, "bulkhead protect shop/job", "shop/db still lacks the rule"), "run:")+" --yes")
+	s.run(0, s.printed(s.run(4, "bulkhead protect shop/job", "shop/db still lacks the rule"), "run:"))
 	s.expect("job db 80 allow")
 
 	// The name of its policy is taken, and then a policy of the user would break its connection.
@@ -102,7 +102,6 @@ func TestRemedies(t *testing.T) {
 	s.run(0, `echo '{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: job, namespace: shop}, spec: {podSelector: {matchLabels: {app: job}},
 		policyTypes: [Egress], egress: [{to: [{podSelector: {matchLabels: {app: db}}}]}]}}' | bulkhead policy apply --yes -f - && bulkhead mode shop/job alert`)
 	s.run(0, s.printed(s.run(4, job, "the step would break shop/job → shop/idle TCP/80"), "run:"))
-	s.run(4, job, "accepted: shop/job → shop/idle TCP/80")
 	s.run(0, job)
 	s.expect("job idle 80 allow", "job db 80 allow", "job web 80 deny")
 

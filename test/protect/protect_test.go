@@ -151,16 +151,17 @@ func TestPrintedCommands(t *testing.T) {
 	s.run(0, `test -z "$(bulkhead policy get -o name)"`)
 
 	apply := s.printed(out, "next:")
-	s.run(0, s.printed(s.run(4, apply), "undo:")+" --yes")
+	s.run(0, s.printed(s.run(4, apply), "undo:"))
 	s.run(0, `test -z "$(bulkhead policy get -o name)" && bulkhead mode shop/db`, "learn")
 	s.run(4, apply, "applied")
 
 	// The trial finds a missing call and a wrong one. Neither is decided by --yes, and db does not wait for them.
 	s.expect("web api 81 allow", "api web 80 allow")
 	s.await("bulkhead review", "shop/api TCP/81", "shop/web TCP/80")
-	s.run(4, apply, "run: bulkhead review accept shop/web shop/api TCP/81", "or:  bulkhead review refuse shop/api shop/web TCP/80", "1 of 3 services are enforced")
+	s.run(4, apply, "run: bulkhead allow shop/web shop/api TCP/81", "or:  bulkhead deny shop/api shop/web TCP/80", "1 of 3 services are enforced")
 	s.expect("api db 80 allow", "web db 80 deny", "api web 80 allow")
-	s.run(0, "bulkhead review accept shop/web shop/api TCP/81 && bulkhead review refuse shop/api shop/web TCP/80")
+	s.run(0, "bulkhead review accept shop/web shop/api TCP/81 && bulkhead review refuse shop/api shop/web TCP/80",
+		"policy still denies it; to add the rules: bulkhead allow shop/web shop/api TCP/81")
 	s.run(4, apply, "add the accepted connections to the policies of shop/api, shop/web")
 	out = s.run(0, apply, "3 of 3 services are enforced", "future services of shop are open")
 	s.expect("web api 80 allow", "web api 81 allow", "api db 80 allow", "api web 80 deny")
@@ -251,6 +252,6 @@ func TestCloseProject(t *testing.T) {
 	if again := s.run(0, protect+" --close", "shop/my_blog-silent has no policy of its own"); strings.Contains(again, "step ") {
 		t.Error("the project was closed twice")
 	}
-	s.run(0, s.printed(out, "undo:")+" --yes")
+	s.run(0, s.printed(out, "undo:"))
 	s.expect("web silent 80 allow", "web store 80 deny")
 }

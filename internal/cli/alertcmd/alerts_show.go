@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -111,11 +112,7 @@ func (a *app) printRules(cmd *cobra.Command, id string, subjects []string) {
 	if err != nil || len(change.Rules) == 0 {
 		return
 	}
-	args := id
-	for _, s := range subjects {
-		args += " " + quote.Shell(s)
-	}
-	fmt.Fprintf(a.Out, "\nbulkhead alerts allow %s would add\n", quote.Text(args))
+	fmt.Fprintf(a.Out, "\n%s would add\n", command.AllowAlert(id, subjects...))
 	a.printAdditions(change)
 }
 

@@ -70,8 +70,8 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	switch {
 	case !slices.Contains(policyFormats, g.format):
 		return cli.Usage(cmd, "format %q: want native or kubernetes", g.format)
-	case g.namespace != "" && strings.ContainsRune(service, '/'):
-		return cli.Usage(cmd, "--service %s already includes a namespace; omit --namespace", service)
+	case strings.ContainsRune(service, '/'): // as everywhere, the namespace of a name outranks --namespace
+		g.namespace = ""
 	case service != "":
 		service = a.Qualified(service)
 	}

@@ -9,11 +9,14 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 func (a *app) undo() *cobra.Command {
 	c := Change{Request: api.ApplyRequest{Do: api.DoUndo}}
+	var out string
 	cmd := &cobra.Command{
 		Use:   "undo [NUMBER]",
 		Short: "Revert one change, and keep the later ones",
@@ -36,17 +39,23 @@ On a terminal, the command asks before it breaks an observed connection or ends 
 			} else if err := a.checkLatestChange(cmd.Context(), "undo"); err != nil {
 				return err
 			}
-			return a.runUndo(cmd, &c)
+			return a.runUndo(cmd, &c, out)
 		},
 	}
 	c.Flags(cmd)
+	cmd.Flags().StringVar(&out, "out", "", "revert the change in the policy files of this directory, not in the active policies")
+	cli.Must(cmd.MarkFlagDirname("out"))
 	return cmd
 }
 
-func (a *app) runUndo(cmd *cobra.Command, c *Change) error {
+func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 	if err := c.setDurations(cmd); err != nil {
 		return err
 	}
+	if out != "" && c.within+c.wait > 0 {
+		return cli.Usage(cmd, "--out changes only files; omit --confirm-within and --wait")
+	}
+
 	preview, err := a.Client().Preview(cmd.Context(), c.Request)
 	if err != nil {
 		return err
@@ -57,8 +66,13 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change) error {
 	if c.DryRun {
 		return a.Print(preview, func() { a.printReversal(preview) })
 	}
-	if a.Output == "table" {
-		a.printReversal(preview)
+	if out != "" {
+		return a.writeReversal(preview, out)
+	}
+	if a.PrintsText() {
+		if err := a.Print(nil, func() { a.printReversal(preview) }); err != nil {
+			return err
+		}
 	}
 
 	// The change that was shown is the one to revert, even if another has been made since.
@@ -74,6 +88,34 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change) error {
 		return err
 	}
 	return a.finish(cmd, result, preview.Warnings)
+}
+
+// writeReversal reverts a change in the files of a folder.
+func (a *app) writeReversal(p api.Preview, dir string) error {
+	if g := p.Reversal.Change; g.Modes > 0 || len(p.Reversal.Edits) == 0 {
+		return cli.Refused("policy files cannot revert change %d, which set modes or left no edit of a policy; "+
+			"nothing was written; omit --out", g.Number)
+	}
+	written, err := gitfolder.Write(dir, p.Reversal.Edits)
+	if err == nil {
+		err = a.FinishFolder(dir)
+	}
+	if err != nil {
+		return err
+	}
+
+	result := struct {
+		api.Preview
+		Written []string `json:"written"`
+	}{p, written}
+	return a.Print(result, func() {
+		a.printReversal(p)
+		for _, path := range written {
+			fmt.Fprintf(a.Out, "wrote  %s\n", quote.Text(path))
+		}
+		fmt.Fprintln(a.Out, "the active policies are unchanged until you commit or apply the files")
+		fmt.Fprintf(a.Out, "then, to withdraw the review decisions of the change: %s\n", command.Undo(p.Reversal.Change.Number))
+	})
 }
 
 func (a *app) printReversal(p api.Preview) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -141,10 +142,10 @@ func (a *app) printUnprotected(list []api.Unprotected) {
 			continue
 		}
 		if u.Node != "" {
-			fmt.Fprintf(a.Out, "no rules   %s on %s: %s; there, run bulkhead adopt %s, or restart it: %s\n",
-				name, u.Node, u.Reason, name, u.Restart)
+			fmt.Fprintf(a.Out, "no rules   %s on %s: %s; there, run %s, or restart it: %s\n",
+				name, u.Node, u.Reason, command.Adopt(name), u.Restart)
 		} else {
-			fmt.Fprintf(a.Out, "no rules   %s: %s; bulkhead adopt %s, or restart it: %s\n", name, u.Reason, name, u.Restart)
+			fmt.Fprintf(a.Out, "no rules   %s: %s; %s, or restart it: %s\n", name, u.Reason, command.Adopt(name), u.Restart)
 		}
 	}
 	if adoptable > maxNamed {

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
@@ -116,7 +117,7 @@ func (a *app) applyCommand(dir string) string {
 	case a.Kube != nil:
 		return "kubectl apply -f " + quote.Shell(dir)
 	}
-	return "bulkhead policy apply -f " + quote.Shell(dir)
+	return command.Apply(dir).String()
 }
 
 func (a *app) printRelease(r *checkedRelease) {

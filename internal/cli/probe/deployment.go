@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
@@ -164,7 +165,7 @@ func (d *deployment) remove(ctx context.Context) error {
 	})
 	_, err := d.Daemon.ForgetEdges(ctx, api.ForgetRequest{Namespace: d.namespace})
 	if err != nil && !api.HasCode(err, api.NotFound) {
-		return fmt.Errorf("%w; run: kubectl bulkhead flows forget --namespace %s", err, d.namespace)
+		return fmt.Errorf("%w; run: kubectl %s", err, command.ForgetFlows().In(d.namespace))
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 const reportIt = "if that shows nothing, report it with the output of -o json"
@@ -26,7 +27,7 @@ func (d *deployment) diagnoseDaemons(ctx context.Context) (*Finding, error) {
 				"check the daemon's pod there, and the chart values nodeSelector, affinity and tolerations"), nil
 		case !ready:
 			return fail("the daemon on "+n.name+" is not ready; unless the plugin is chained there, a new pod sends before it has rules",
-				"kubectl bulkhead doctor --node "+n.name+" shows the cause"), nil
+				"kubectl "+command.Doctor(n.name).String()+" shows the cause"), nil
 		}
 	}
 	return nil, nil
@@ -137,5 +138,5 @@ func startFinding(e *startError) *Finding {
 	if strings.Contains(e.cause, "unknown command") {
 		return fail(e.Error(), "install the plugin and the chart from the same release")
 	}
-	return fail(e.Error(), "if the message names Bulkhead, no pod can start there: run kubectl bulkhead doctor --node "+e.node)
+	return fail(e.Error(), "if the message names Bulkhead, no pod can start there: run kubectl "+command.Doctor(e.node).String())
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -32,20 +33,20 @@ func (r *run) askReviews(ctx context.Context) (decided bool, err error) {
 			return false, err
 		}
 		decided = true
-		r.printf("  undo: bulkhead review %s %s\n\n", opposite, rollout.EdgeArgs(e.Edge))
+		r.printf("  to reverse it: %s\n\n", opposite(rollout.CallOf(e.Edge)))
 	}
 	return decided, nil
 }
 
-// askDecision returns the review decision that the user enters and the one that undoes it, or "" to decide later.
-func (r *run) askDecision() (decision, opposite string) {
+// askDecision returns the review decision that the user enters and the command that reverses it, or "" to decide later.
+func (r *run) askDecision() (decision string, opposite func(command.Call) command.Command) {
 	switch r.ask("Allow it in policy? [a]ccept, [r]efuse, decide [L]ater:") {
 	case "a", "accept":
-		return "accept", "refuse"
+		return "accept", command.Deny
 	case "r", "refuse":
-		return "refuse", "accept"
+		return "refuse", command.Allow
 	}
-	return "", ""
+	return "", nil
 }
 
 func (r *run) ask(question string) string {

@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -54,7 +55,7 @@ func (r *run) printAcceptAll(shown []rollout.Denial) {
 	calls := 0
 	for _, client := range slices.Sorted(maps.Keys(listed)) {
 		if listed[client] == held[client] {
-			commands = append(commands, "bulkhead review accept "+quote.Shell(client))
+			commands = append(commands, command.AcceptClient(client).String())
 			calls += listed[client]
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -112,7 +113,7 @@ func (r *run) acceptRoutes(ctx context.Context) error {
 		if _, err := r.client.Decide(ctx, request); err != nil && !api.HasCode(err, api.NotFound) { // it may have traffic by now
 			return err
 		}
-		r.printf("accepted  %s; undo: bulkhead review refuse %s\n", quote.Text(rollout.EdgeText(e)), rollout.EdgeArgs(e))
+		r.printf("accepted  %s; undo: %s\n", quote.Text(rollout.EdgeText(e)), command.Refuse(rollout.CallOf(e)))
 	}
 	return nil
 }

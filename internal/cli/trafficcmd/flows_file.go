@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -91,13 +92,9 @@ func (a *app) printImport(r api.ImportResult) {
 		fmt.Fprintf(a.Out, "note: %s\n", note)
 	}
 	if len(r.Mapped.Shared) > 0 {
-		command := "bulkhead protect"
-		for _, service := range r.Mapped.Shared {
-			command += " " + quote.Shell(service)
-		}
-		fmt.Fprintf(a.Out, "next: %s\n", command)
+		fmt.Fprintf(a.Out, "next: %s\n", command.Protect(r.Mapped.Shared...))
 	}
 	for _, target := range r.Mapped.Targets {
-		fmt.Fprintf(a.Out, "next: bulkhead protect -n %s --accept start,traffic\n", quote.Shell(target))
+		fmt.Fprintf(a.Out, "next: %s\n", command.Protect().In(target).Option("--accept", "start,traffic"))
 	}
 }

@@ -31,7 +31,7 @@ Policies do not change. Edges that are still in use are learned again. To keep a
 				return a.forgetProject(cmd.Context(), a.ProjectServices(), yes)
 			case len(args) == 0 && namespace != "":
 				req.Namespace = namespace
-			case len(args) == 0 || (namespace != "" && strings.Contains(args[0], "/")):
+			case len(args) == 0:
 				return cli.Usage(cmd, "specify either a service or --namespace")
 			default:
 				req.Service = a.Qualified(args[0])

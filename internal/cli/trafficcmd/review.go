@@ -9,6 +9,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -26,7 +28,7 @@ under the emergency switch, or by a rule that expires.
 
 Lines that begin with "alerted" or "denied" are connections that policy denies; mode alert let the former pass. Lines
 that begin with "unseen" are dependencies that a manifest declares and that were never observed. To allow one of
-these, accept it with its client, server and port.`,
+these, run "bulkhead allow" with its client, server and port.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().Review(cmd.Context())
@@ -95,7 +97,7 @@ func (a *app) printReview(r api.Review) {
 	others += a.printGrants(r.Grants)
 	if undecided > 0 {
 		fmt.Fprintf(a.Out, "%s held for review and excluded from generated policies\n"+
-			"next: bulkhead review accept|refuse CLIENT [SERVER PROTOCOL/PORT]\n",
+			"next: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT\n",
 			cli.Plural(undecided, "connection is", "connections are"))
 	} else if others == 0 {
 		fmt.Fprintln(a.Out, "no connections need review")
@@ -109,7 +111,7 @@ func (a *app) printRequests(list []api.HeldEdge) int {
 			e.State, heldEdgeText(e), max(e.Count, e.Denied), cli.Age(e.First), quote.Text(e.Reason))
 	}
 	if len(list) > 0 {
-		fmt.Fprintln(a.Out, "to decide an alerted or denied connection: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
+		fmt.Fprintln(a.Out, "to decide an alerted or denied connection: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT")
 	}
 	return len(list)
 }
@@ -125,7 +127,7 @@ func (a *app) printUnseen(list []api.Dependency) (decidable int) {
 		fmt.Fprintf(a.Out, "unseen  %s\n  %s\n", quote.Text(subject), quote.Text(d.Reason))
 	}
 	if decidable > 0 {
-		fmt.Fprintln(a.Out, "to decide an unseen dependency: bulkhead review accept|refuse CLIENT SERVER PROTOCOL/PORT")
+		fmt.Fprintln(a.Out, "to decide an unseen dependency: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT")
 	}
 	return decidable
 }
@@ -145,9 +147,10 @@ func heldServer(e api.HeldEdge) string {
 
 func (a *app) decide(decision, short string) *cobra.Command {
 	return &cobra.Command{
-		Use:               decision + " CLIENT [SERVER PROTOCOL/PORT]",
-		Short:             short,
-		Long:              short + ". Name one connection, or only a client to select all of its connections.",
+		Use:   decision + " CLIENT [SERVER PROTOCOL/PORT]",
+		Short: short,
+		Long: short + ". Name one connection, or only a client to select all of its connections.\n" +
+			`No policy changes; "bulkhead allow" and "bulkhead deny" decide and change the policies in one step.`,
 		Example:           fmt.Sprintf("  bulkhead review %s shop/web shop/db TCP/5432\n  bulkhead review %s shop/web", decision, decision),
 		ValidArgsFunction: a.TwoEnds,
 		Args:              cli.ArgCount("CLIENT, or CLIENT SERVER PROTOCOL/PORT", 1, 3),
@@ -173,8 +176,24 @@ func (a *app) decide(decision, short string) *cobra.Command {
 				for _, e := range r.Held {
 					server := heldServer(e) + " " + cli.PortOf(e.Protocol, e.Port)
 					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(e.Client), quote.Text(server))
+					a.printNextStep(e)
 				}
 			})
 		},
+	}
+}
+
+// printNextStep names the step that puts a decision into effect, because a decision changes no policy.
+func (a *app) printNextStep(e api.HeldEdge) {
+	call := rollout.CallOf(e.Edge)
+	switch accepted := e.State == "accepted"; {
+	case accepted && e.Rule != "":
+		fmt.Fprintf(a.Out, "  the rule %s still denies it; see: %s\n", quote.Text(e.Rule), command.Explain(call))
+	case accepted && len(e.DeniedBy) > 0:
+		fmt.Fprintf(a.Out, "  policy still denies it; to add the rules: %s\n", command.Allow(call))
+	case accepted:
+		fmt.Fprintln(a.Out, "  no policy has changed; the policies that bulkhead protect generates from now on include it")
+	case len(e.DeniedBy) == 0:
+		fmt.Fprintf(a.Out, "  no policy has changed; to deny it now: %s\n", command.Deny(call))
 	}
 }

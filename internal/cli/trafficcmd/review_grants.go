@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -23,8 +24,7 @@ func (a *app) printGrants(grants []api.Grant) (proposed int) {
 		}
 		if g.YAML != "" {
 			proposed++
-			args := append([]string{g.Alert}, g.Subjects...)
-			fmt.Fprintf(a.Out, "  to grant these addresses: bulkhead alerts allow %s\n", quote.Text(strings.Join(args, " ")))
+			fmt.Fprintf(a.Out, "  to grant these addresses: %s\n", command.AllowAlert(g.Alert, g.Subjects...))
 		}
 	}
 	return proposed

@@ -2,15 +2,12 @@ package rollout
 
 import (
 	"cmp"
-	"context"
-	"encoding/json"
-	"net/netip"
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -33,24 +30,6 @@ type Denial struct {
 	Commands []string `json:"commands,omitempty"` // any one of them settles it
 }
 
-// loadAlerts reads the alerts about denials, whose commands allow a connection at both ends at once.
-func (f *Facts) loadAlerts(ctx context.Context, c Source) error {
-	if len(f.Review.Denied) == 0 {
-		return nil
-	}
-	list, err := c.Alerts(ctx, string(alert.DeniedBy), 0)
-	if err != nil {
-		return err
-	}
-	f.Alerts = make([]alert.Alert, len(list))
-	for i, raw := range list {
-		if err := json.Unmarshal(raw, &f.Alerts[i]); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // denials returns the open denials of the selected services, those most likely to be an outage first. Futile denials are
 // counted but not listed. They went to closed ports or ended pods, as scans and retries do.
 func (f *Facts) denials(o *Options) (open []Denial, futile int) {
@@ -71,7 +50,7 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 			d.Commands = f.decisions(d.HeldEdge, o)
 		case e.State == StateAccepted && len(deniersOutsideRun) > 0:
 			d.Reason = "it is accepted, but " + List(deniersOutsideRun) + " still lacks the rule"
-			d.Commands = []string{"bulkhead protect " + shellWords(deniersOutsideRun)}
+			d.Commands = []string{command.Allow(CallOf(e.Edge)).Out(o.Out).String()}
 		default:
 			continue
 		}
@@ -99,38 +78,19 @@ func (f *Facts) teamDenials() (out []api.HeldEdge) {
 
 // decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule.
 func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
-	accept := "bulkhead review accept " + EdgeArgs(e.Edge)
-	refuse := "bulkhead review refuse " + EdgeArgs(e.Edge)
+	call := CallOf(e.Edge)
+	allow, deny := command.Allow(call), command.Deny(call)
+	if o.Out != "" { // only files may change, and the next run writes the rules for a decision
+		allow, deny = command.Accept(call), command.Refuse(call)
+	}
+
 	switch {
 	case f.Team:
 		return nil
 	case e.Rule != "" || e.State == StateAccepted:
-		return []string{refuse}
-	case e.State == StateDenied && o.Out == "":
-		return []string{cmp.Or(f.allowByAlert(e.Edge), accept), refuse}
+		return []string{deny.String()}
 	}
-	return []string{accept, refuse}
-}
-
-// allowByAlert returns the command that allows just one connection of an alert, or "" if no alert has it.
-func (f *Facts) allowByAlert(e api.Edge) string {
-	if e.Client == "world" {
-		return ""
-	}
-	subjects := []string{e.Server + ":" + portOf(e.Protocol, e.Port)}
-	client := e.Client
-	if _, err := netip.ParseAddr(client); err == nil {
-		subjects = append(subjects, "from:"+client)
-		client = "world"
-	}
-	for _, a := range slices.Backward(f.Alerts) {
-		matching := a.Only(subjects...)
-		if a.Client.Service == client && len(matching.Subjects()) > 0 {
-			id := cmp.Or(a.Details.ClientID, a.ID)
-			return "bulkhead alerts allow " + id + " " + shellWords(subjects)
-		}
-	}
-	return ""
+	return []string{allow.String(), deny.String()}
 }
 
 func (d Denial) fromOutside() bool { return !strings.Contains(d.Client, "/") }

@@ -2,12 +2,10 @@ package rollout
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
@@ -25,7 +23,6 @@ type Facts struct {
 	Team      bool
 	Learning  map[string]api.ServiceLearning
 	Review    api.Review
-	Alerts    []alert.Alert // about denials
 	Workloads []api.Workload
 	Emergency bool
 	unseen    map[string]unseenServices // by Compose project
@@ -45,7 +42,6 @@ type Source interface {
 	Graph(context.Context) (api.Graph, error)
 	Learning(context.Context) (api.Learning, error)
 	Review(context.Context) (api.Review, error)
-	Alerts(ctx context.Context, kind string, limit int) ([]json.RawMessage, error)
 	Workloads(context.Context) ([]api.Workload, error)
 	Status(context.Context) (api.Status, error)
 }
@@ -72,9 +68,6 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 		f.Learning[s.Service] = s
 	}
 	if f.Review, err = c.Review(ctx); err != nil {
-		return nil, err
-	}
-	if err := f.loadAlerts(ctx, c); err != nil {
 		return nil, err
 	}
 	if f.Workloads, err = c.Workloads(ctx); err != nil {

@@ -2,13 +2,11 @@ package rollout
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -48,20 +46,12 @@ func EdgeText(e api.Edge) string {
 	return e.Client + " → " + e.Server + " " + portOf(e.Protocol, e.Port)
 }
 
-// EdgeArgs returns the arguments that name an edge in a command.
-func EdgeArgs(e api.Edge) string {
-	return quote.Shell(e.Client) + " " + quote.Shell(e.Server) + " " + portOf(e.Protocol, e.Port)
+// CallOf names an edge in a command.
+func CallOf(e api.Edge) command.Call {
+	e = byName(api.HeldEdge{Edge: e}).Edge
+	return command.Call{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
 }
 
 func describe(e api.HeldEdge) string { return EdgeText(e.Edge) + " needs a decision: " + e.Reason }
 
 func portOf(protocol string, port uint16) string { return fmt.Sprintf("%s/%d", protocol, port) }
-
-// shellWords quotes the arguments of a command.
-func shellWords(args []string) string {
-	var words []string
-	for _, arg := range args {
-		words = append(words, quote.Shell(arg))
-	}
-	return strings.Join(slices.Compact(words), " ")
-}

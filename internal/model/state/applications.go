@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -79,8 +80,8 @@ func (m *Modes) IgnoredApplication(s identity.Service) string {
 	if application == m.Follows(s) {
 		return ""
 	}
-	return fmt.Sprintf("it has the label of %s, but a label never relaxes a mode; to exempt it too: bulkhead mode %s %s",
-		application, s, m.Own[application])
+	return fmt.Sprintf("it has the label of %s, but a label never relaxes a mode; to exempt it too: %s",
+		application, command.Mode(s.String(), m.Own[application].String()))
 }
 
 // LostModes returns a warning for each running service that has a weaker mode than another release of the same
@@ -105,7 +106,7 @@ func (m *Modes) LostModes(view *identity.View) map[identity.Service]string {
 		}
 		if other, ok := strictest[r.Program()]; ok && m.Of(other) > m.Of(s) {
 			out[s] = fmt.Sprintf("%s is in mode %s, but looks like another release of %s, which is in mode %s; "+
-				"set its mode: bulkhead mode %[1]s %[4]s", s, m.Of(s), other, m.Of(other))
+				"set its mode: %s", s, m.Of(s), other, m.Of(other), command.Mode(s.String(), m.Of(other).String()))
 		}
 	}
 	return out

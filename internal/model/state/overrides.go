@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -88,7 +89,7 @@ func (m *Modes) ownOverrides(include func(identity.Service) bool) []string {
 		}
 		if declared := m.Declared(s); declared != mode {
 			out = append(out, fmt.Sprintf("%s is in mode %s by command, which overrides mode %s from Kubernetes; "+
-				"remove it: bulkhead mode %[1]s default", s, mode, declared))
+				"remove it: %s", s, mode, declared, command.Mode(s.String(), "default")))
 		}
 	}
 	slices.Sort(out)

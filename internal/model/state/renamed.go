@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -46,8 +47,8 @@ func (m *Modes) borrowedMode(s identity.Service) string {
 	for _, twin := range m.catalog.Twins(s) {
 		_, annotated := m.Labels[s.Namespace][twin.Name]
 		if (annotated || m.OwnOf(twin) != nil) && m.Of(twin) == mode {
-			return fmt.Sprintf("%s is in mode %s because it has the labels of %s; make that permanent: bulkhead mode %[1]s %[2]s",
-				s, mode, twin)
+			return fmt.Sprintf("%s is in mode %s because it has the labels of %s; make that permanent: %s",
+				s, mode, twin, command.Mode(s.String(), mode.String()))
 		}
 	}
 	return ""

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/config"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -193,7 +194,7 @@ func (am *Manager) beginResponse(ctx context.Context, rule *config.Response, r a
 	if started {
 		am.responses.seen[key] = r.Until
 		am.responses.active = append(am.responses.active, r)
-		text += fmt.Sprintf(" until %s; bulkhead alerts ack %s ends it", r.Until.Local().Format("Jan _2 15:04:05"), r.Alert)
+		text += fmt.Sprintf(" until %s; %s ends it", r.Until.Local().Format("Jan _2 15:04:05"), command.AckAlert(r.Alert))
 	}
 	am.recordResponse(r.Alert, r.Kind, text)
 }
@@ -230,8 +231,8 @@ func (am *Manager) quarantineWorkload(r *activeResponse, w dataplane.Workload, p
 
 // quarantineReason returns the text for alerts and explanations.
 func quarantineReason(alert string, until time.Time) string {
-	return fmt.Sprintf("it is in quarantine until %s for alert %s; bulkhead alerts ack %s ends that",
-		until.Local().Format("Jan _2 15:04 MST"), alert, alert)
+	return fmt.Sprintf("it is in quarantine until %s for alert %s; %s ends that",
+		until.Local().Format("Jan _2 15:04 MST"), alert, command.AckAlert(alert))
 }
 
 // setQuarantine replaces the policies of a workload with set, or restores them if set is nil.

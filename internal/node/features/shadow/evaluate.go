@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -148,8 +149,8 @@ func shadowAlert(ref store.PolicyRef, x *trackedEdge, r *comparison) alert.Alert
 		Breaks:   "shadow " + name,
 		Reason: fmt.Sprintf("%s on %s is allowed at the %s, and the shadow %s would deny it: %s",
 			r.example, flow.PortName(x.Protocol, x.Port), end, name, x.Reason),
-		Advice: "if this is expected, allow it in the shadow and apply it again; to list its denials: bulkhead policy shadow " +
-			path.Join(ref.Kind, ref.Namespace, ref.Name),
+		Advice: "if this is expected, allow it in the shadow and apply it again; to list its denials: " +
+			command.Shadow(path.Join(ref.Kind, ref.Namespace, ref.Name)).String(),
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -89,7 +90,7 @@ func (ob *Observer) alertFor(alerts map[flow.Member]*alert.Alert, client flow.Me
 			Verdict:  policy.Allow,
 			Time:     ob.now(),
 			Client:   alert.Party{Service: service.String(), Workload: client.String()},
-			Advice:   "accept or refuse the held connections: bulkhead review --service " + service.String(),
+			Advice:   "accept or refuse the held connections: " + command.Review(service.String()).String(),
 		}
 	}
 	return alerts[client]

@@ -12,7 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -53,8 +53,8 @@ func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string 
 		denials = append(denials[:maxDenials], fmt.Sprintf("and %d more denied backends", len(denials)-maxDenials))
 	}
 	if len(denials) > 0 {
-		command := "kubectl bulkhead protect -n " + quote.Shell(o.Metadata.Namespace) + " --routes --yes"
-		denials = append(denials, "to allow the routes of this namespace, run: "+command)
+		allow := command.Protect().In(o.Metadata.Namespace).Flag("--routes").Yes()
+		denials = append(denials, "to allow the routes of this namespace, run: kubectl "+allow.String())
 	}
 	return append(denials, notes...)
 }

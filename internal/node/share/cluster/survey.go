@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/fanout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // edgesRequest asks a node for the edges that the sender lacks.
@@ -49,7 +50,7 @@ func (c *Member) Survey(ctx context.Context) map[string]observe.Report {
 	})
 	for _, node := range down {
 		reports[node] = gap("it is down, so its recent connections are unknown; " +
-			"if it is gone for good, run: bulkhead cluster forget " + node)
+			"if it is gone for good, run: " + command.ForgetNode(node).String())
 	}
 	return reports
 }

@@ -5,11 +5,11 @@ import (
 	"math"
 	"net/netip"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -43,11 +43,11 @@ func Breaks(view *identity.View, before, after State, alerts []alert.Alert) (row
 
 func (s *sender) row(f alert.Frame, reason string) api.PreviewRow {
 	subject := "frames with source address " + f.Source.String()
-	remedy := "; grant it first: bulkhead alerts allow " + strings.Join(append([]string{s.alert}, subjectsOf(f)...), " ")
+	remedy := "; grant it first: " + command.AllowAlert(s.alert, subjectsOf(f)...).String()
 	switch {
 	case f.Kind == alert.OtherFrame:
 		subject = "frames with a foreign MAC, VLAN tag, EtherType or router message"
-		remedy = "; see: bulkhead alerts show " + s.alert
+		remedy = "; see: " + command.ShowAlert(s.alert).String()
 	case f.Many:
 		subject = "frames with outside source addresses such as " + f.Source.String()
 	}

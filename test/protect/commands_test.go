@@ -1,0 +1,85 @@
+package protect
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+)
+
+// TestEveryKindOfCommand runs an example of each kind of printed command through a shell, against a real daemon. The
+// plugin repeats the user's --namespace in the commands that it prints, so they must also work with that of a bystander.
+func TestEveryKindOfCommand(t *testing.T) {
+	for name, namespace := range map[string]string{"plain": "", "other namespace": "other"} {
+		t.Run(name, func(t *testing.T) { runEveryKind(newShop(t, "learn"), namespace) })
+	}
+}
+
+func runEveryKind(s *shop, namespace string) {
+	s.enforce("-n shop")
+	s.expect("web db 80 deny")
+	s.await("bulkhead alerts -o json", "bulkhead allow ")
+	s.await("bulkhead review", "shop/db TCP/80")
+	id := regexp.MustCompile(`bulkhead allow (\w+)`).FindStringSubmatch(s.run(0, "bulkhead alerts -o json"))[1]
+	call := command.Call{Client: "shop/web", Server: "shop/db", Protocol: "TCP", Port: 80}
+	s.run(0, `echo '{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: extra, namespace: shop},
+		spec: {mode: shadow, podSelector: {}}}' > "it's mine.yaml"`)
+
+	covered := map[command.Kind]bool{}
+	for _, tt := range []struct {
+		command command.Command
+		code    int
+		want    string
+	}{
+		{command.ShowAlert(id), 0, "shop/db"},
+		{command.Review("shop/web"), 0, "shop/db TCP/80"},
+		{command.Flows("shop/web"), 0, "shop/db"},
+		{command.Generate("shop/web"), 0, "name: web"},
+		{command.Refuse(call), 0, "refused"},
+		{command.Accept(call), 0, command.Allow(call).String()},
+		{command.AcceptClient("shop/api"), 1, "no edge of shop/api is held"},
+		{command.DenyAlert(id, "shop/db:TCP/80"), 0, "denied"},
+		{command.AllowAlert(id, "shop/db:TCP/80"), 0, "allowed"},
+		{command.AckAlert(id), 0, id},
+		{command.Deny(call), 0, "denied"},
+		{command.Explain(call), 3, "shop/db"},
+		{command.Allow(call), 0, "allowed"},
+		{command.Explain(call), 0, "shop/db"},
+		{command.Undo(2), 0, "change 2 is undone"},
+		{command.Apply("it's mine.yaml"), 0, "created"},
+		{command.Shadow("Policy/shop/extra"), 0, "shop/extra"},
+		{command.Delete("shop/extra").Yes(), 0, "removed"},
+		{command.Trial(time.Hour, "shop/web").Yes(), 0, "applied"},
+		{command.Protect("shop/db"), 4, "shop/db"},
+		{command.Mode("shop/web", "learn"), 0, "learn"},
+		{command.ForgetFlows("shop/web").Yes(), 0, "removed"},
+
+		// The lab has one node and no unprotected container, so the daemon's refusal shows that the name arrived.
+		{command.Adopt("shop/gone"), 1, "shop/gone"},
+		{command.Doctor("gone"), 1, "gone"},
+		{command.ForgetNode("gone"), 1, "cluster"},
+	} {
+		line := tt.command.In(namespace).String()
+		if out, code := s.try(line); code != tt.code || !strings.Contains(out, tt.want) {
+			s.t.Errorf("$ %s\n%s\ngot exit code %d, want %d and %q", line, out, code, tt.code, tt.want)
+		}
+		covered[kindOf(line)] = true
+	}
+	for _, kind := range command.Kinds {
+		if !covered[kind] {
+			s.t.Errorf("no example of the kind %q", kind)
+		}
+	}
+}
+
+// kindOf returns the longest kind that a command line begins with.
+func kindOf(line string) (longest command.Kind) {
+	for _, kind := range command.Kinds {
+		if strings.HasPrefix(line+" ", "bulkhead "+string(kind)+" ") {
+			longest = max(longest, kind)
+		}
+	}
+	return longest
+}
