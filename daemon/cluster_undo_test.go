@@ -27,7 +27,7 @@ func TestClusterUndo(t *testing.T) {
 	awaitReview := func(denied, decided int) {
 		for _, d := range []*process{a, b} {
 			eventually(t, "the review of "+d.n.name, func() error {
-				if r, err := d.Review(t.Context()); err != nil || len(r.Denied) != denied || len(r.Held) != decided {
+				if r, err := d.client.Review(t.Context()); err != nil || len(r.Denied) != denied || len(r.Held) != decided {
 					return fmt.Errorf("got %+v, %v; want %d denied and %d decided", r, err, denied, decided)
 				}
 				return nil
@@ -37,15 +37,15 @@ func TestClusterUndo(t *testing.T) {
 	wantDenied()
 	awaitReview(1, 0)
 
-	call := api.Call{Client: "shop/web", Server: "shop/cart", Protocol: "TCP", Port: 8080}
-	patch, err := a.Patch(t.Context(), api.PatchRequest{Calls: []api.Call{call}})
+	call := api.Call{Connection: api.Connection{Client: "shop/web", Server: "shop/cart", Protocol: "TCP", Port: 8080}}
+	patch, err := a.client.Patch(t.Context(), api.PatchRequest{Calls: []api.Call{call}})
 	a.n.must(err)
 	allowed := a.do(api.ApplyRequest{Edits: patch.Edits, Wait: "2m"})
-	_, err = a.Decide(t.Context(), api.ReviewRequest{Decision: "accept", Edges: &patch.Edges, Change: allowed.Change})
+	_, err = a.client.Decide(t.Context(), api.ReviewRequest{Decision: "accept", Edges: &patch.Edges, Change: allowed.Change})
 	a.n.must(err)
 	awaitReview(0, 1)
 
-	newest, err := b.History(t.Context(), 1)
+	newest, err := b.client.History(t.Context(), 1)
 	b.n.must(err)
 	b.refuses(api.ApplyRequest{Do: api.DoUndo}, api.Conflict, a.n.name, fmt.Sprint("bulkhead undo ", newest[0].Number))
 	b.do(api.ApplyRequest{Do: api.DoUndo, Change: newest[0].Number, Wait: "2m"})

@@ -225,6 +225,7 @@ func protectAsTeam(admin *workstation) {
 	dev.awaitTraffic("team", "api", "db", true)
 	dev.exits(4, protect+" --close", "only a cluster administrator can close team")
 	dev.run(dev.printed(out, "undo:"))
+	dev.run("kubectl bulkhead undo") // the step that applied the shadows
 	dev.run(`test -z "$(kubectl get bhp -o name)"`)
 }
 

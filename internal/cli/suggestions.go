@@ -46,7 +46,7 @@ func inheritsNamespace(c *cobra.Command) bool {
 		return false
 	case "protect": // it names its own namespace
 		return false
-	case "policy":
+	case "policy", "allow", "deny":
 		return true
 	}
 	return c.Annotations[namespacedAnnotation] != ""

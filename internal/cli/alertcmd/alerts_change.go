@@ -51,6 +51,9 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 
 // runAlertChange shows the rules for an alert, asks for confirmation, and applies them.
 func (a *app) runAlertChange(cmd *cobra.Command, c *changecmd.Change, req api.AlertChangeRequest, paths []string) error {
+	if a.Backend != nil {
+		a.Backend.AllowOtherNamespaces() // a call needs a rule at both of its ends
+	}
 	plan, err := a.planAlertChange(cmd, &req)
 	if err != nil {
 		return err
@@ -181,7 +184,12 @@ func (a *app) applyAlertChange(cmd *cobra.Command, c *changecmd.Change, plan api
 			cli.Plural(plan.Obstacles, "connection", "connections"))
 	}
 	mark := api.AlertMark{ID: req.ID, Ack: true, Learn: req.Allow, Servers: req.Servers, Message: c.Request.Message}
+	mark.Change = c.Result.Change
 	_, err = a.Client().MarkAlert(cmd.Context(), mark)
+	if api.HasCode(err, api.BadRequest) && mark.Change != 0 { // an older daemon rejects the field
+		mark.Change = 0
+		_, err = a.Client().MarkAlert(cmd.Context(), mark)
+	}
 	return err
 }
 
