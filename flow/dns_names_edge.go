@@ -29,3 +29,29 @@ func (e *Edge) NameList() (out []string) {
 	}
 	return out
 }
+
+// maxMergedNames limits the names of an edge that merges many hosts, so that it fits into one entry of gossip.
+const maxMergedNames = 128
+
+// MergedNames returns the first names of an edge that merges many hosts. Each stands for another host.
+func (e *Edge) MergedNames() (out []string) {
+	if e.Server != (End{}) {
+		return nil
+	}
+	for _, seen := range e.Names.Items {
+		out = append(out, string(seen.What))
+	}
+	return out
+}
+
+// mergeNames adds the names of o. An edge for many hosts omits their aliases.
+func (e *Edge) mergeNames(o *Edge, lim Limits) {
+	switch {
+	case e.Server != (End{}):
+		e.Names.merge(o.Names, lim.Names)
+	case o.Server.Name != "":
+		e.Names.note(DNSName(o.Server.Name), o.First, maxMergedNames)
+	default:
+		e.Names.merge(o.Names, maxMergedNames)
+	}
+}

@@ -260,7 +260,7 @@ func (e *Edge) merge(o *Edge, lim Limits) {
 	e.Clients.merge(o.Clients, lim.Workloads)
 	e.Servers.merge(o.Servers, lim.Workloads)
 	e.VIPs.merge(o.VIPs, lim.VIPs)
-	e.Names.merge(o.Names, lim.Names)
+	e.mergeNames(o, lim)
 	e.Times = append(slices.Clip(e.Times), o.Times...).first()
 	e.Early = e.Early || o.Early
 	e.Adopted = e.Adopted || o.Adopted

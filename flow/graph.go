@@ -270,6 +270,9 @@ func (g *Graph) recordLocked(r *Record, key Key, client, server identity.Peer, v
 	wasAllowed := n.Allowed()
 	before := n.shape()
 	n.count(r)
+	if n.Server == (End{}) && key.Server.Name != "" && !r.isRequest() {
+		n.Names.note(DNSName(key.Server.Name), r.Time, maxMergedNames)
+	}
 	if r.Event != Usage {
 		n.noteDetails(r, client, server, via, g.lim)
 	} else {

@@ -42,8 +42,11 @@ type Options struct {
 
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves
 
-	Active  *policy.Set       // the policies and shadows that record earlier answers; may be nil
+	Active  *policy.Set       // the policies whose answers and rules are kept; may be nil
 	Answers map[string]string // the name of a choice by question ID; they replace those of Active
+
+	CannotAsk bool                        // the caller shows no questions, so ports with many outside peers stay open
+	Deleted   func(namespace string) bool // reports namespaces whose active rules are not kept; may be nil
 
 	// Profiles must be set if the edges and the view cover only one namespace and its peers.
 	Profiles map[identity.Service]Profile
@@ -61,6 +64,7 @@ type Suggestion struct {
 
 	joined   []identity.Service // the services after the first
 	inferred int                // the number of rules that are marked as inferred
+	unneeded int                // see side.unneeded
 	reasons  reasons.Table
 }
 
@@ -88,6 +92,7 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	if o.Profiles != nil {
 		s.useProfiles()
 	}
+	s.findReplaced()
 	var all []Suggestion
 	for _, svc := range s.services() {
 		if suggestion, why := s.suggest(svc); suggestion != nil {
@@ -115,6 +120,8 @@ type suggester struct {
 	sharedServices
 	selectors
 	nodePorts
+	replacements
+	refused   []*Edge          // in review
 	resolvers []netip.Addr     // see sharedResolvers
 	recorded  proposal.Answers // by the active policies
 	questions map[identity.Service][]question
@@ -171,6 +178,9 @@ func (s *suggester) index(edges []Edge) (allowed []*Edge) {
 		e := &edges[i]
 		if inferNow && e.Last.After(s.Now) {
 			s.Now = e.Last
+		}
+		if e.Refused() {
+			s.refused = append(s.refused, e)
 		}
 		if e.Waits() {
 			s.held++
@@ -258,14 +268,16 @@ func (s *suggester) suggest(svc identity.Service) (suggestion *Suggestion, why s
 	if !exact {
 		return nil, missingLabel(svc)
 	}
-	p := &policy.Policy{Kind: policy.KindPolicy, Namespace: svc.Namespace, Name: objectName(svc.Name)}
+	p := &policy.Policy{Kind: policy.KindPolicy, Namespace: svc.Namespace, Name: cmp.Or(s.renamed[svc], objectName(svc.Name))}
 	if s.Format == Kubernetes {
 		p.Kind = policy.KindNetworkPolicy
 	}
 	p.Spec.PodSelector = selector
+	s.keepSettings(svc, &p.Spec)
 	suggestion = &Suggestion{Service: svc, Policy: p}
 	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 		side := s.side(svc, dir)
+		s.keepActive(svc, dir, &side)
 		if side.silent {
 			// Closing the direction could deny traffic that cannot be expressed or was not observed.
 			if side.lost || s.OpenSilent || observed < running {
@@ -276,6 +288,7 @@ func (s *suggester) suggest(svc identity.Service) (suggestion *Suggestion, why s
 		}
 		suggestion.Rules = append(suggestion.Rules, side.proposed...)
 		suggestion.inferred += side.inferred
+		suggestion.unneeded += side.unneeded
 		suggestion.reasons.Merge(side.reasons)
 		if dir == policy.Ingress {
 			p.Spec.PolicyTypes = append(p.Spec.PolicyTypes, networkingv1.PolicyTypeIngress)

@@ -18,6 +18,7 @@ var everyPod = End{Kind: identity.Pod}
 // need is a peer that must be allowed in one direction, with its ports. Rules are generated from needs.
 type need struct {
 	peer     End             // the zero End means every outside address
+	public   bool            // limits the zero End to public addresses
 	selector identity.Labels // if set, replaces the peer's own selector
 	explicit *policy.Peer    // if set, is written into the rule instead of peer
 	ports    []ports         // sorted; if both ports and span are empty, all ports
@@ -113,14 +114,19 @@ func (s *suggester) needs(svc identity.Service, dir policy.Direction) []need {
 // addEdges adds the needs of a service's edges to set. If set belongs to another service that inherits these needs, why is
 // the reason for that; otherwise it is zero.
 func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direction, why reason) {
-	canListAddrs := s.fewOutside(svc, dir)
 	nodes := s.nodeGroups(svc, dir)
 	replaced := s.addAnswers(set, svc, dir)
 	for _, e := range s.edgesOf(svc, dir) {
 		if s.builtIn(e, dir) || !s.canExpress(e) || replaced[e] {
 			continue
 		}
-		for _, end := range s.peerEnds(e, dir, canListAddrs) {
+		for _, end := range s.peerEnds(e, dir) {
+			if s.coveredByAnswer(svc, e, end) {
+				continue
+			}
+			if e.Server == (End{}) {
+				s.noteUnrecordedServers(e, end)
+			}
 			_, isNode := end.NodeName()
 			fromOwnNode := dir == policy.Ingress && s.isOwnNodeCall(e)
 			if isNode || fromOwnNode {

@@ -13,14 +13,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// maxListedAddresses limits the outside addresses per service and port that the graph and policies list individually. More
-// are treated as the whole internet.
+// maxListedAddresses limits the outside addresses per service and port that get an edge of their own.
 const maxListedAddresses = 8
 
 // peerEnds returns the peers that an edge needs a rule for, usually just its other end. Outside
 // clients are allowed by address. A host that the client looked up in DNS is allowed by name.
-// canListAddrs is the result of [suggester.fewOutside].
-func (s *suggester) peerEnds(e *Edge, dir policy.Direction, canListAddrs func(*Edge) bool) []End {
+func (s *suggester) peerEnds(e *Edge, dir policy.Direction) []End {
 	end := peerEnd(e, dir)
 	switch {
 	case end.Kind != identity.World || s.mayBeWorkload(e, dir):
@@ -29,26 +27,25 @@ func (s *suggester) peerEnds(e *Edge, dir policy.Direction, canListAddrs func(*E
 		s.noteUnrecorded(e)
 		return hostEnds(s.clientAddrs(e))
 	}
-	if isOutsideName(end.Name) {
-		return []End{end}
+	return s.serverEnds(e)
+}
+
+// serverEnds returns the outside hosts that an edge leads to: by name if it has any, and otherwise by address.
+func (s *suggester) serverEnds(e *Edge) (out []End) {
+	if isOutsideName(e.Server.Name) {
+		return []End{e.Server}
 	}
-	var out []End
-	for _, name := range e.NameList() {
-		if isOutsideName(name) {
-			out = append(out, End{Kind: identity.World, Name: name})
-		}
+	names := e.NameList()
+	if s.Format == Native { // a NetworkPolicy needs addresses, and a merged edge does not relate them to its names
+		names = append(names, e.MergedNames()...)
+	}
+	for _, name := range filter(names, isOutsideName) {
+		out = append(out, End{Kind: identity.World, Name: name})
 	}
 	if len(out) > 0 {
 		return out
 	}
-	if end.Addr.IsValid() && canListAddrs(e) {
-		return []End{end}
-	}
-	if s.ObservedOnly {
-		s.noteUnrecorded(e)
-		return hostEnds(addrsOf(e, dir))
-	}
-	return []End{{}} // every outside address
+	return hostEnds(addrsOf(e, policy.Egress))
 }
 
 func hostEnds(addrs []netip.Addr) (out []End) {
@@ -63,6 +60,15 @@ func (s *suggester) noteUnrecorded(e *Edge) {
 	if e.Addrs.More {
 		s.lost = append(s.lost, fmt.Sprintf("%s: only its first %d addresses were recorded", e.Key, len(e.Addrs.Items)))
 	}
+}
+
+// noteUnrecordedServers is like noteUnrecorded for the rule of one server of a merged edge.
+func (s *suggester) noteUnrecordedServers(e *Edge, server End) {
+	if server.Name == "" {
+		s.noteUnrecorded(e)
+		return
+	}
+	s.lost = append(s.lost, fmt.Sprintf("%s: hosts without a name, and names after the first %d", e.Key, len(e.Names.Items)))
 }
 
 // secondNames lists the edges to named hosts that may result from a lookup alone: all of their
@@ -91,22 +97,6 @@ func hasOwnAddr(e *Edge, others []*Edge) bool {
 		}
 	}
 	return false
-}
-
-// fewOutside returns a function that reports whether the outside addresses on an edge's port are few enough to list.
-func (s *suggester) fewOutside(svc identity.Service, dir policy.Direction) func(*Edge) bool {
-	addrs := map[ports]int{}
-	for _, e := range s.edgesOf(svc, dir) {
-		end := peerEnd(e, dir)
-		if end.Kind != identity.World || s.mayBeWorkload(e, dir) || len(e.NameList()) > 0 {
-			continue
-		}
-		addrs[portOf(e)]++
-		if !end.Addr.IsValid() { // the edge aggregates too many to list
-			addrs[portOf(e)] += maxListedAddresses
-		}
-	}
-	return func(e *Edge) bool { return addrs[portOf(e)] <= maxListedAddresses }
 }
 
 // mayBeWorkload reports whether the peer of an edge, which is recorded as an outside address, may be an unknown workload.
@@ -157,9 +147,8 @@ func (s *suggester) outsidePeer(svc identity.Service, n need, dir policy.Directi
 	switch {
 	case n.peer.Name != "":
 		return s.hostPeer(n)
-	case n.peer == End{} && dir == policy.Egress:
-		why := fmt.Sprintf("More than %d hosts without a name, so the whole internet.", maxListedAddresses)
-		return s.internet(), wider("many-hosts", why)
+	case n.public:
+		return s.publicPeers(), reason{}
 	case n.peer == End{} && s.Format == Kubernetes && len(s.view.PodBlocks) == 0:
 		const why = "Without podBlocks in the configuration, a NetworkPolicy cannot exclude pods from this rule."
 		return s.internet(), wider("no-pod-blocks", why)

@@ -18,6 +18,7 @@ var questionKinds = []func(*suggester, identity.Service) []question{
 	(*suggester).askShared,
 	(*suggester).askScraper,
 	(*suggester).askProxy,
+	(*suggester).askHosts,
 }
 
 // question is a decision about some edges of one service. Until it is answered, they get their usual rules.
@@ -41,6 +42,8 @@ type choice struct {
 	effect   string
 	replaces bool   // the edges of the question get no rules of their own
 	needs    []need // further rules; each must have a reason
+
+	covers func(e *Edge, server End) bool // like replaces, for single servers; may be nil
 }
 
 func (c *choice) denies() bool { return c.replaces && len(c.needs) == 0 }
@@ -54,6 +57,7 @@ func (s *suggester) questionsOf(svc identity.Service) []question {
 	for _, ask := range questionKinds {
 		for _, q := range ask(s, svc) {
 			q.id = proposal.ID(q.kind, svc, q.portID())
+			q.assumed = cmp.Or(q.assumed, s.assumeUnasked(svc, &q))
 			if s.ObservedOnly {
 				q.assumed = ""
 				q.choices = slices.DeleteFunc(q.choices, func(c choice) bool { return len(c.needs) > 0 })
@@ -61,6 +65,8 @@ func (s *suggester) questionsOf(svc identity.Service) []question {
 			for _, answer := range []string{s.recorded[q.id], s.Answers[q.id]} { // a new answer overrides a recorded one
 				if q.choice(answer) != nil {
 					q.answer = answer
+				} else if answer != "" {
+					q.assumed = "" // the choice is no longer offered, and an assumption must not overrule it
 				}
 			}
 			list = append(list, q)
@@ -135,6 +141,7 @@ func (s *suggester) noteQuestions(suggestion *Suggestion) {
 		}
 		suggestion.Questions = append(suggestion.Questions, row)
 	}
+	s.askWide(suggestion, answers)
 	if len(answers) > 0 {
 		suggestion.Policy.Annotations = map[string]string{proposal.Annotation: answers.AnnotationValue(suggestion.Service.Namespace)}
 	}

@@ -205,10 +205,10 @@ func TestReasons(t *testing.T) {
 	}
 	want := []string{
 		"wider resolver: ingress kube-system/kube-dns every pod [TCP/53 UDP/53]",
-		"wider many-hosts: egress shop/s0 every outside address [TCP/443]",
+		"wider hosts: egress shop/s0 every public address [TCP/443]",
 		"inferred dns-over-tcp: egress shop/s0 198.51.100.53 [TCP/53]",
 	}
-	if diff := cmp.Diff(want, beyondObserved(h.propose(t, Options{}))); diff != "" {
+	if diff := cmp.Diff(want, beyondObserved(h.propose(t, answer("hosts:shop/s0:TCP/443=public")))); diff != "" {
 		t.Errorf("(-want +got):\n%s", diff)
 	}
 	narrow := h.propose(t, Options{ObservedOnly: true})

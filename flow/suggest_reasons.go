@@ -205,6 +205,8 @@ func (n *need) peerName() string {
 		return "pods with " + metav1.FormatLabelSelector(selector) + " in " + n.peer.Service.Namespace
 	case n.peer == everyPod:
 		return "every pod"
+	case n.public:
+		return "every public address"
 	case n.peer == End{}:
 		return "every outside address"
 	case n.peer == anyNode:

@@ -22,6 +22,7 @@ type side struct {
 	proposed []api.ProposedRule
 	reasons  reasons.Table
 	inferred int  // the number of rules that are marked as inferred
+	unneeded int  // the number of active permissions that neither the evidence nor a decision explains
 	silent   bool // no edge led to a rule
 	lost     bool // an edge cannot be expressed in the format
 }

@@ -63,8 +63,7 @@ func decisions(list []Suggestion) (out []string) {
 	for _, suggestion := range list {
 		for _, q := range suggestion.Questions {
 			if q.Open() {
-				out = append(out, fmt.Sprintf("Question: %s Only those are allowed until you generate with %s",
-					q.Text, proposal.Flag(q)))
+				out = append(out, "Question: "+proposal.Pending(q, suggestion.Questions))
 			}
 		}
 		for _, r := range suggestion.Rules {

@@ -153,13 +153,13 @@ func TestSuggest(t *testing.T) {
 			h.callName("10.1.0.10", "kubernetes.default.svc", "198.51.100.8", 443)
 		}, []string{"cidr: 198.51.100.8/32"}, []string{"dnsName"}},
 
-		{"many addresses without a name are the internet", Options{}, func(h *shopHistory) {
+		{"many addresses without a name may be the internet", answer("hosts:shop/web:TCP/443=public"), func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
 			for i := range 9 {
 				h.call("10.1.0.10", fmt.Sprintf("198.51.100.%d", i+1), identity.TCP, 443)
 			}
 			h.call("10.1.0.10", "198.51.100.1", identity.TCP, 80)
-		}, []string{"# More than 8 hosts without a name, so the whole internet.", "network: world", "port: 443", "cidr: 198.51.100.1/32", "port: 80"}, []string{"198.51.100.2/32"}},
+		}, []string{"# It may call every public address on this port.", "cidr: 0.0.0.0/0", "port: 443", "cidr: 198.51.100.1/32", "port: 80"}, []string{"198.51.100.2/32"}},
 
 		{"a published port is open to the outside, and not to other workloads", answer("published:shop/web:TCP/8080=outside"), func(h *shopHistory) {
 			h.pod("shop/web-1", "app=web", "10.1.0.10")
@@ -434,7 +434,7 @@ func TestSizeIsBoundedByServicesTimesPorts(t *testing.T) {
 		for i := range addrs {
 			h.call("10.1.1.0", fmt.Sprintf("198.51.%d.%d", i/200, i%200), identity.TCP, 443)
 		}
-		text := generate(t, replay(t, h.log, Limits{}).Edges(), h.view, Options{})
+		text := generate(t, replay(t, h.log, Limits{}).Edges(), h.view, answer("hosts:shop/web:TCP/443=public"))
 		allowed(t, parse(t, text), h.view, h.log)
 		if strings.Contains(text, "3276") {
 			t.Error("a client's port is in the text")

@@ -58,7 +58,7 @@ func Recorded(policies ...*policy.Policy) Answers {
 	for _, p := range policies {
 		for item := range strings.FieldsSeq(p.Annotations[Annotation]) {
 			kind, rest, _ := strings.Cut(item, ":")
-			if subject, choice, found := strings.Cut(rest, "="); found {
+			if subject, choice, found := strings.Cut(rest, "="); found && choice != Narrow {
 				out[kind+":"+p.Namespace+"/"+subject] = choice
 			}
 		}

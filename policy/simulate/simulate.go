@@ -24,6 +24,9 @@ type Edge struct {
 	// Via and ViaPort are the Service address and port that the clients called, if any. See [Edge.Through].
 	Via     identity.Peer
 	ViaPort uint16
+
+	// Hosts replaces Names if the edge merges several named servers. Each of them must be allowed.
+	Hosts []string
 }
 
 // pairs yields the connections that represent the edge. If there are more than maxPairs, it yields
@@ -45,7 +48,13 @@ func (e *Edge) pairs(yield func(policy.Connection) bool) {
 			Port:     e.Port,
 			Names:    e.Names,
 		}
-		if !yield(c) {
+		for host := range e.Hosts {
+			c.Names = e.Hosts[host : host+1]
+			if !yield(c) {
+				return
+			}
+		}
+		if len(e.Hosts) == 0 && !yield(c) {
 			return
 		}
 	}

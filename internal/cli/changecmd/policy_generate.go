@@ -37,6 +37,9 @@ The summary also lists rules that are wider than the observed traffic, and quest
 published port. Until --answer decides one, only the observed connections are allowed. The policy records the
 answer, and later runs read it from the active policies and from the files of --out.
 
+A policy keeps the rules of the active policy that it replaces. --answer wide:SERVICE=narrow removes those
+that the evidence does not need.
+
 --with-evidence also generates tests for "bulkhead policy test". They expect observed connections to be
 allowed and others to be denied, so they catch edits that block or open traffic. With --out, the tests are
 written to FOLDER/tests/evidence.yaml (or to --with-evidence=FILE), and the current workloads to
@@ -134,7 +137,7 @@ func (a *app) propose(ctx context.Context, g *generateOptions, service string, g
 	}
 	for _, q := range p.Questions {
 		if q.Open() && q.Required {
-			a.Warn("%s Only those are allowed until you generate with %s", q.Text, proposal.Flag(q))
+			a.Warn("%s", proposal.Pending(q, p.Questions))
 		}
 	}
 	return p.YAML, nil

@@ -175,7 +175,7 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 	out := simulate.Edge{
 		Client: e.Client.String(), Server: e.Server.String(), Clients: ClientsOf(view, e), Servers: ServersOf(view, e),
 		Protocol: e.Protocol, Port: e.Port, Count: e.Passed(), Denied: e.Denied(), First: e.First, Last: e.Last,
-		Names: e.NameList(),
+		Names: e.NameList(), Hosts: e.MergedNames(),
 	}
 	if len(e.VIPs.Items) == 0 {
 		return out

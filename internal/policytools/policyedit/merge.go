@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -13,6 +14,15 @@ func merge(base, mine, fresh []byte, key *policy.Key) []byte {
 	if key == nil {
 		return mergeLines(base, mine, fresh)
 	}
+	if repeatsManualRules(base, mine, fresh, *key) { // merging lines would write them twice
+		text, err := policytext.Replace(string(mine), *key, func(document string) (string, error) {
+			return policytext.Carry(string(base), string(fresh), document)
+		})
+		if err != nil {
+			return nil
+		}
+		return []byte(text)
+	}
 	// In a file with several policies, the lines of another policy may be mistaken for this one's.
 	if list, err := policy.ParseAmong("mine", mine); err == nil && len(list) == 1 {
 		if text := mergeLines(base, mine, fresh); text != nil {
@@ -20,6 +30,19 @@ func merge(base, mine, fresh []byte, key *policy.Key) []byte {
 		}
 	}
 	return addLearned(base, mine, fresh, *key)
+}
+
+// repeatsManualRules reports whether fresh adds a rule that mine has already. The generator keeps manual rules once they
+// are active.
+func repeatsManualRules(base, mine, fresh []byte, key policy.Key) bool {
+	old, edited, generated := find(base, key), find(mine, key), find(fresh, key)
+	if old == nil || edited == nil || generated == nil {
+		return false
+	}
+	return slices.ContainsFunc([]policy.Direction{policy.Ingress, policy.Egress}, func(d policy.Direction) bool {
+		added := policytext.Parts(policytext.Minus(generated.Rules(d), old.Rules(d))...)
+		return len(policytext.Minus(added, edited.Rules(d))) < len(added)
+	})
 }
 
 // mergeLines is a three-way merge. It returns nil on a conflict or if the result is not a valid policy.

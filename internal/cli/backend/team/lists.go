@@ -155,15 +155,19 @@ func (n *namespace) policyRows() []api.Policy {
 
 // generate implements api.PathGenerate.
 func (g *Graphs) generate(ctx context.Context, q url.Values) (string, error) {
-	p, err := g.Propose(ctx, api.ProposalRequest{
+	p, err := g.propose(ctx, api.ProposalRequest{
 		Namespace: q.Get("namespace"), Service: q.Get("service"), Format: q.Get("format"),
 		OpenSilent: q.Get("open-silent") == "true", ObservedOnly: q.Get("observed-only") == "true",
-	})
+	}, true)
 	return p.YAML, err
 }
 
 // Propose implements api.PathProposal.
 func (g *Graphs) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
+	return g.propose(ctx, r, false)
+}
+
+func (g *Graphs) propose(ctx context.Context, r api.ProposalRequest, cannotAsk bool) (api.Proposal, error) {
 	ofService, _, _ := strings.Cut(r.Service, "/")
 	n, err := g.load(ctx, cmp.Or(ofService, r.Namespace, g.Namespace()))
 	if err != nil {
@@ -172,6 +176,7 @@ func (g *Graphs) Propose(ctx context.Context, r api.ProposalRequest) (api.Propos
 	o := flow.Options{
 		Namespace: n.name, Service: r.Service, Format: flow.Format(r.Format), Nodes: n.observers, Now: n.now,
 		OpenSilent: r.OpenSilent, ObservedOnly: r.ObservedOnly, Active: n.state.Policies.Set, Answers: r.Answers,
+		CannotAsk: cannotAsk,
 		Listening: map[identity.Service][]identity.ContainerPort{}, Profiles: map[identity.Service]flow.Profile{},
 	}
 	for id, s := range n.services {

@@ -11,20 +11,24 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 )
 
-// Generate returns policies that allow the learned edges, as YAML.
+// Generate returns policies that allow the learned edges, as YAML. Its callers predate questions.
 func (q *Service) Generate(ctx context.Context, r api.GenerateRequest) (string, error) {
-	p, err := q.Propose(ctx, api.ProposalRequest{
+	p, err := q.propose(ctx, api.ProposalRequest{
 		Namespace:    r.Namespace,
 		Service:      r.Service,
 		Format:       r.Format,
 		OpenSilent:   r.OpenSilent,
 		ObservedOnly: r.ObservedOnly,
-	})
+	}, true)
 	return p.YAML, err
 }
 
 // Propose returns policies that allow the learned edges, with the reason for each rule.
 func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
+	return q.propose(ctx, r, false)
+}
+
+func (q *Service) propose(ctx context.Context, r api.ProposalRequest, cannotAsk bool) (api.Proposal, error) {
 	format := flow.Format(r.Format)
 	if format != "" && format != flow.Native && format != flow.Kubernetes {
 		return api.Proposal{}, api.Errorf(api.BadRequest, "format %q: want native or kubernetes", r.Format)
@@ -41,6 +45,8 @@ func (q *Service) Propose(ctx context.Context, r api.ProposalRequest) (api.Propo
 		Now:          q.Now(),
 		Active:       q.Desired.Snapshot().Policies.Set,
 		Answers:      r.Answers,
+		CannotAsk:    cannotAsk,
+		Deleted:      q.Observer.IsDeleted,
 		RouteParents: ev.RouteParents,
 		Listening:    map[identity.Service][]identity.ContainerPort{},
 	}

@@ -1,0 +1,191 @@
+package flow
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"golang.org/x/net/publicsuffix"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	hostsQuestion = "hosts"
+	publicChoice  = "public"
+
+	// manyHosts is the number of names on one port from which the question is asked, and the number of names in one
+	// domain from which a wildcard is offered.
+	manyHosts = 8
+	// manyDomains is the number of unrelated domains from which a list is no safe default.
+	manyDomains = 16
+)
+
+// askHosts asks which outside hosts a service may call on each port that has many. Traffic does not show whether they
+// are a complete list, some tenants of one provider, or the first recipients of a mail server.
+func (s *suggester) askHosts(svc identity.Service) (out []question) {
+	toOutside := func(e *Edge) bool {
+		return e.Server.Kind == identity.World && s.canExpress(e) && !s.builtIn(e, policy.Egress) && !s.mayBeWorkload(e, policy.Egress)
+	}
+	for _, edges := range byPort(s.out[svc], toOutside) {
+		q := question{kind: hostsQuestion, port: portOf(edges[0]), dir: policy.Egress, edges: edges}
+		id := proposal.ID(q.kind, svc, q.portID())
+		answer := cmp.Or(s.Answers[id], s.recorded[id])
+		names, all := s.hostsOf(edges)
+		merged := slices.ContainsFunc(edges, func(e *Edge) bool { return e.Server == End{} })
+		if answer == "" && !merged && len(names) < manyHosts {
+			continue
+		}
+
+		domains := byDomain(names)
+		q.required = merged || len(domains) >= manyDomains
+		called := count.Of(len(all), "host", "hosts")
+		if merged {
+			called = "at least " + called
+		}
+		q.text = fmt.Sprintf("Which outside hosts may %s call on %s? It called %s: %s.", svc, q.port, called, count.List(all, 3))
+
+		q.choices = []choice{{name: "observed", effect: "only the recorded hosts; each further one needs a change of its policy"}}
+		// The choice is named after its patterns, so that a recorded answer never comes to mean further domains.
+		for _, patterns := range ordered.Union([]string{wildcardsFor(domains), answer}) {
+			if c, valid := wildcardChoice(patterns, q.port); valid && s.Format == Native {
+				q.choices = append(q.choices, c)
+			}
+		}
+		q.choices = append(q.choices, s.publicChoice(q.port))
+		out = append(out, q)
+	}
+	return out
+}
+
+// hostsOf returns the sorted names of the servers of edges, and those together with the addresses that have none.
+func (s *suggester) hostsOf(edges []*Edge) (names, all []string) {
+	for _, e := range edges {
+		for _, host := range s.serverEnds(e) {
+			all = append(all, host.String())
+			if host.Name != "" {
+				names = append(names, host.Name)
+			}
+		}
+	}
+	return ordered.Union(names), ordered.Union(all)
+}
+
+// byDomain groups names by their registrable domain. A name that is a public suffix is a group of its own.
+func byDomain(names []string) map[string][]string {
+	out := map[string][]string{}
+	for _, name := range names {
+		domain, _ := publicsuffix.EffectiveTLDPlusOne(name)
+		domain = cmp.Or(domain, name)
+		out[domain] = append(out[domain], name)
+	}
+	return out
+}
+
+// wildcardsFor returns the narrowest pattern for each domain with many names, joined by "+".
+func wildcardsFor(domains map[string][]string) string {
+	var patterns []string
+	for domain, names := range domains {
+		names = filter(names, func(name string) bool { return name != domain })
+		if len(names) < manyHosts {
+			continue
+		}
+		parent := names[0]
+		for parent != "" && slices.ContainsFunc(names, func(name string) bool { return !strings.HasSuffix(name, "."+parent) }) {
+			_, parent, _ = strings.Cut(parent, ".")
+		}
+		if hasOneOwner(parent) {
+			patterns = append(patterns, "*."+parent)
+		}
+	}
+	return strings.Join(ordered.Union(patterns), "+")
+}
+
+// hasOneOwner reports whether neither a domain nor its children are public suffixes, below which anybody can register.
+func hasOneOwner(domain string) bool {
+	owner, err := publicsuffix.EffectiveTLDPlusOne("any." + domain)
+	return err == nil && len(owner) <= len(domain) && len(validation.IsDNS1123Subdomain(domain)) == 0
+}
+
+// wildcardChoice returns the choice for patterns as in [wildcardsFor], and whether they are valid.
+func wildcardChoice(name string, p ports) (c choice, valid bool) {
+	patterns := strings.Split(name, "+")
+	why := wider(hostsQuestion, "It may call every name below this domain.")
+	c = choice{name: name, effect: "every name that matches, and the other recorded hosts"}
+	for _, pattern := range patterns {
+		if domain, isWildcard := strings.CutPrefix(pattern, "*."); !isWildcard || !hasOneOwner(domain) {
+			return c, false
+		}
+		c.needs = append(c.needs, need{peer: End{Kind: identity.World, Name: pattern}, ports: []ports{p}, reason: why})
+	}
+	c.covers = func(_ *Edge, host End) bool {
+		return slices.ContainsFunc(patterns, func(pattern string) bool { return policy.MatchesName(pattern, host.Name) })
+	}
+	return c, true
+}
+
+func (s *suggester) publicChoice(p ports) choice {
+	excluded := s.notPublic()
+	isExcluded := func(a netip.Addr) bool {
+		return slices.ContainsFunc(excluded, func(block netip.Prefix) bool { return block.Contains(a) })
+	}
+	return choice{
+		name:   publicChoice,
+		effect: "every public address on this port; of private networks, only the recorded hosts",
+		needs:  []need{{ports: []ports{p}, public: true, reason: wider(hostsQuestion, "It may call every public address on this port.")}},
+		covers: func(e *Edge, host End) bool {
+			if host.Addr.IsValid() {
+				return !isExcluded(host.Addr)
+			}
+			return !slices.ContainsFunc(addrsOf(e, policy.Egress), isExcluded)
+		},
+	}
+}
+
+// reservedBlocks are the private, shared, loopback, link-local and multicast addresses (RFC 6890).
+var reservedBlocks = []string{
+	"0.0.0.0/8", "10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16",
+	"224.0.0.0/3", "fc00::/6",
+}
+
+// notPublic returns the reserved blocks, those of pods, and the metadata servers.
+func (s *suggester) notPublic() []netip.Prefix {
+	out := slices.Concat(s.view.PodBlocks, s.view.Networks[policy.NetworkMetadata])
+	for _, block := range reservedBlocks {
+		out = append(out, netip.MustParsePrefix(block))
+	}
+	for a := range metadata {
+		out = append(out, identity.Single(a))
+	}
+	return identity.Union(out)
+}
+
+// publicPeers returns the peers for every public address. The network "world" would include private ones.
+func (s *suggester) publicPeers() (out []policy.Peer) {
+	for _, all := range identity.Everything {
+		b := &networkingv1.IPBlock{CIDR: all.String()}
+		for _, p := range s.notPublic() {
+			if all.Overlaps(p) && p.Bits() > 0 {
+				b.Except = append(b.Except, p.String())
+			}
+		}
+		out = append(out, policy.Peer{IPBlock: b, External: s.Format == Native})
+	}
+	return out
+}
+
+// coveredByAnswer reports whether the rules of an answer make one for a server of an edge unnecessary.
+func (s *suggester) coveredByAnswer(svc identity.Service, e *Edge, host End) bool {
+	return slices.ContainsFunc(s.questionsOf(svc), func(q question) bool {
+		c := q.choice(cmp.Or(q.answer, q.assumed))
+		return c != nil && c.covers != nil && slices.Contains(q.edges, e) && c.covers(e, host)
+	})
+}
