@@ -47,7 +47,7 @@ convertible or invalid. Unsupported conditions make a policy stricter, unless --
 --map turns the policies of one namespace or Compose project into those of another. A shared service that names
 the source as a peer gets a second policy for the target. If the files have only one, --namespace names the target.
 
-Exit codes: 0 exact conversion, 1 lossy conversion, 2 invalid usage or input, or no policies.`,
+Exit codes: 0 exact conversion, 1 lossy conversion or ambiguous --map, 2 invalid usage or input, or no policies.`,
 		Example: "  bulkhead policy convert -R -f cilium/ > policies.yaml\n" +
 			"  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
 		Args: cli.NoArgs,
@@ -136,6 +136,9 @@ func (a *app) relocated(list []policy.Policy, mapping relocate.Map) ([]policy.Po
 		return list, nil
 	}
 	list, notes, err := mapping.Policies(list)
+	if errors.Is(err, relocate.ErrAmbiguous) { // nothing is printed, because the output is often piped to apply
+		return nil, fmt.Errorf("policy convert: %w", err)
+	}
 	if err != nil {
 		return nil, cli.BadInput(fmt.Errorf("policy convert: %w", err))
 	}

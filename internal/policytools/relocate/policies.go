@@ -1,6 +1,7 @@
 package relocate
 
 import (
+	"fmt"
 	"maps"
 	"reflect"
 	"slices"
@@ -10,14 +11,18 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
 // Policies maps the policies of the source environment to the target environment. The mapped policies do not admit
-// connections from the source. The notes describe what cannot be mapped.
+// connections from the source. The notes describe what is copied unchanged. The error is [ErrAmbiguous] if the
+// result would break a promise of [checker].
 //
 // If the policy of a shared service names the source as a peer, the result has an additional policy with the same rules
 // for the target. The original policy is omitted, so that applying the result does not revert later edits of it.
@@ -37,25 +42,48 @@ func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string
 	}
 	firstTarget := slices.Min(slices.Collect(maps.Values(m)))
 	x := policyMapper{mapper: names, suffix: "-" + objectName(firstTarget)}
+	names.findProjectLabel(list)
+	out, unmoved := x.mapAll(list)
+
+	problems, err := names.check(list, out)
+	if err != nil {
+		return nil, nil, err
+	}
+	if problems = append(x.problems, problems...); len(problems) > 0 {
+		return nil, nil, ambiguous(problems)
+	}
+
+	if _, implicit := m[""]; implicit {
+		out = append(unmoved, out...)
+	}
+	if len(x.hosts) > 0 {
+		x.notes = append(x.notes, "host names and addresses are not mapped; check that these fit the target: "+
+			count.List(ordered.Union(x.hosts), maxListed))
+	}
+	return out, slices.Compact(x.notes), nil
+}
+
+// mapAll returns the policies for the target, and those of the list that do not move.
+func (x *policyMapper) mapAll(list []policy.Policy) (out, unmoved []policy.Policy) {
 	for _, p := range list {
 		if moved, ok := x.moved(p); ok {
 			out = append(out, moved)
 			continue
 		}
-		if _, implicit := m[""]; implicit {
-			out = append(out, p)
-		}
+		unmoved = append(unmoved, p)
 		if extra, ok := x.supplement(p); ok {
 			out = append(out, extra)
 		}
 	}
-	return out, slices.Compact(x.notes), nil
+	return out, unmoved
 }
 
 type policyMapper struct {
 	*mapper
-	suffix string // appended to a policy name that would otherwise stay the same
-	notes  []string
+	suffix   string // appended to a policy name that would otherwise stay the same
+	notes    []string
+	hosts    []string // the names and blocks in the rules that moved
+	problems []string // ambiguities that verdicts do not show
 }
 
 func objectName(name string) string { return strings.ToLower(strings.ReplaceAll(name, "_", "-")) }
@@ -74,7 +102,11 @@ func (x *policyMapper) moved(p policy.Policy) (policy.Policy, bool) {
 	}
 	for _, d := range directions {
 		setRules(&out, d, x.movedRules(p.Rules(d), d))
+		x.notePeers(&p, d)
 	}
+	mapReasons(&p, &out, func(peer policy.Peer, d policy.Direction) policy.Peer {
+		return x.movedPeer(peer, d, policy.ActionAllow)
+	})
 	x.noteLabels(&p)
 	return out, true
 }
@@ -85,14 +117,48 @@ func (x *policyMapper) movedRules(rules []policy.Rule, d policy.Direction) []pol
 	for i, r := range rules {
 		out[i].Peers = nil
 		for _, peer := range r.Peers {
-			mapped := x.peer(peer)
-			if d == policy.Ingress && r.Action == policy.ActionAllow {
-				mapped = x.withoutSource(mapped)
-			}
-			out[i].Peers = append(out[i].Peers, mapped)
+			out[i].Peers = append(out[i].Peers, x.movedPeer(peer, d, r.Action))
 		}
 	}
 	return out
+}
+
+func (x *policyMapper) movedPeer(peer policy.Peer, d policy.Direction, action policy.Action) policy.Peer {
+	if d == policy.Ingress && action == policy.ActionAllow {
+		return x.withoutSource(x.ownPeer(peer))
+	}
+	return x.ownPeer(peer)
+}
+
+// mapReasons gives the permissions of a mapped policy the reasons of the original ones.
+func mapReasons(from, to *policy.Policy, mapped func(policy.Peer, policy.Direction) policy.Peer) {
+	original := reasons.Of(from)
+	var table reasons.Table
+	for _, x := range reasons.Allowed(from) {
+		r := x.Rule()
+		if x.Peer != nil {
+			r.Peers[0] = mapped(*x.Peer, x.Direction)
+		}
+		table.Add(x.Direction, r, original.Permission(x.Direction, x.Peer, x.Port))
+	}
+	table.Annotate(to)
+}
+
+// notePeers collects the outside hosts of a policy that moves, and the lists that may name further environments.
+func (x *policyMapper) notePeers(p *policy.Policy, d policy.Direction) {
+	for i, r := range p.Rules(d) {
+		for _, peer := range r.Peers {
+			switch others := x.listedWithSource(peer); {
+			case peer.DNSName != "":
+				x.hosts = append(x.hosts, peer.DNSName)
+			case peer.IPBlock != nil && !strings.HasSuffix(peer.IPBlock.CIDR, "/0"):
+				x.hosts = append(x.hosts, peer.IPBlock.CIDR)
+			case len(others) > 0 && r.Action == policy.ActionAllow:
+				x.problems = append(x.problems, fmt.Sprintf("%s %s[%d]: it lists the source together with %s, "+
+					"which may be shared or another environment", p, d, i, count.List(others, maxListed)))
+			}
+		}
+	}
 }
 
 // changedPeers returns the mapped form of the peers that name the source.
@@ -135,6 +201,7 @@ func (x *policyMapper) supplement(p policy.Policy) (policy.Policy, bool) {
 		}
 	}
 	x.noteLabels(&p)
+	mapReasons(&p, &out, func(peer policy.Peer, _ policy.Direction) policy.Peer { return x.peer(peer) })
 	return out, len(out.Spec.Ingress)+len(out.Spec.Egress) > 0
 }
 

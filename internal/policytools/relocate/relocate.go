@@ -37,7 +37,10 @@ func Parse(pairs []string) (Map, error) {
 }
 
 // mapper is a Map whose sources are known to be namespaces or projects.
-type mapper struct{ namespaces, projects Map }
+type mapper struct {
+	namespaces, projects Map
+	projectLabel         string // the label by which policies name the source projects
+}
 
 // inputNames collects the namespaces and projects of an input.
 type inputNames struct {

@@ -12,8 +12,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// composeProject is the label by which a peer for all containers excludes a project.
-const composeProject = "com.docker.compose.project"
+// findProjectLabel sets the label by which a peer for all containers excludes the source.
+func (m *mapper) findProjectLabel(list []policy.Policy) {
+	for _, p := range list {
+		for key, value := range p.Spec.PodSelector.MatchLabels {
+			if isProjectLabel(key) && m.projects[value] != "" {
+				m.projectLabel = min(cmp.Or(m.projectLabel, key), key)
+			}
+		}
+	}
+}
 
 func (m *mapper) peer(p policy.Peer) policy.Peer {
 	p.PodSelector = m.podSelector(p.PodSelector)
@@ -25,30 +33,57 @@ func (m *mapper) peer(p policy.Peer) policy.Peer {
 }
 
 func (m *mapper) podSelector(s *metav1.LabelSelector) *metav1.LabelSelector {
-	return mapValues(s, m.label)
+	return mapValues(s, metav1.LabelSelectorOpIn, m.label)
 }
 
 func (m *mapper) namespaceSelector(s *metav1.LabelSelector) *metav1.LabelSelector {
-	return mapValues(s, func(key, value string) string {
-		if key == corev1.LabelMetadataName {
-			return cmp.Or(m.namespaces[value], value)
-		}
-		return value
-	})
+	return mapValues(s, metav1.LabelSelectorOpIn, m.namespaceLabel)
 }
 
-// mapValues returns a copy of a selector that requires the mapped values. Excluded values are not mapped.
-func mapValues(s *metav1.LabelSelector, mapped func(key, value string) string) *metav1.LabelSelector {
+// ownPeer maps a peer in a policy of the source. There, "all but the source" means "all but my own environment".
+func (m *mapper) ownPeer(p policy.Peer) policy.Peer {
+	p = m.peer(p)
+	p.PodSelector = mapValues(p.PodSelector, metav1.LabelSelectorOpNotIn, m.label)
+	p.NamespaceSelector = mapValues(p.NamespaceSelector, metav1.LabelSelectorOpNotIn, m.namespaceLabel)
+	return p
+}
+
+// listedWithSource returns the namespaces and projects that a peer lists beside a source.
+func (m *mapper) listedWithSource(p policy.Peer) (others []string) {
+	none := &metav1.LabelSelector{}
+	for _, e := range slices.Concat(cmp.Or(p.NamespaceSelector, none).MatchExpressions, cmp.Or(p.PodSelector, none).MatchExpressions) {
+		rest := slices.DeleteFunc(slices.Clone(e.Values), func(value string) bool {
+			return m.namespaceLabel(e.Key, value) != value || (isProjectLabel(e.Key) && m.projects[value] != "")
+		})
+		if e.Operator == metav1.LabelSelectorOpIn && len(rest) < len(e.Values) {
+			others = append(others, rest...)
+		}
+	}
+	return others
+}
+
+func (m *mapper) namespaceLabel(key, value string) string {
+	if key == corev1.LabelMetadataName {
+		return cmp.Or(m.namespaces[value], value)
+	}
+	return value
+}
+
+// mapValues returns a copy of a selector in which the values of one operator are mapped. Labels count as In.
+func mapValues(s *metav1.LabelSelector, operator metav1.LabelSelectorOperator,
+	mapped func(key, value string) string) *metav1.LabelSelector {
 	if s == nil {
 		return nil
 	}
 	out := s.DeepCopy()
 	for key, value := range out.MatchLabels {
-		out.MatchLabels[key] = mapped(key, value)
+		if operator == metav1.LabelSelectorOpIn {
+			out.MatchLabels[key] = mapped(key, value)
+		}
 	}
 	for _, e := range out.MatchExpressions {
 		for i, value := range e.Values {
-			if e.Operator == metav1.LabelSelectorOpIn {
+			if e.Operator == operator {
 				e.Values[i] = mapped(e.Key, value)
 			}
 		}
@@ -64,7 +99,7 @@ func (m *mapper) withoutSource(p policy.Peer) policy.Peer {
 	}
 	namesProject := func(key string) bool { return isProjectLabel(key) || key == identity.ServiceLabel }
 	if p.Kind() == policy.PeerPods && len(m.projects) > 0 && !limits(p.PodSelector, namesProject) {
-		p.PodSelector = excluding(p.PodSelector, composeProject, m.projects)
+		p.PodSelector = excluding(p.PodSelector, m.projectLabel, m.projects)
 	}
 	return p
 }
