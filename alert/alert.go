@@ -16,7 +16,7 @@ type Kind string
 const (
 	DeniedBy         Kind = "denied"            // medium; high for a metadata address; low in alert mode and for late replies or expired DNS names, unless working traffic is cut: policy denies a connection, or would deny it
 	NewEdge          Kind = "new-edge"          // medium; high for a metadata address: a service that has finished learning makes a new connection that no policy covers
-	PortScan         Kind = "port-scan"         // high: a client probes many closed ports, at any rate
+	PortScan         Kind = "port-scan"         // high: a client probes many closed ports, at any rate, or sweeps many that policy denies
 	DNSTunnel        Kind = "dns-tunnel"        // high: a workload encodes data in its DNS queries
 	LateralMovement  Kind = "lateral-movement"  // high: a workload connects to new servers shortly after a new client connected to it
 	Beaconing        Kind = "beacon"            // high: a workload connects to an external host at regular intervals, like command-and-control traffic
@@ -105,6 +105,8 @@ type Alert struct {
 
 	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
 
+	sharedWith string // copied to [Edge.SharedWith]
+
 	closedPort bool // the server is a workload that does not listen on the port
 
 	evidence float64 // evidence that the client is scanning, as a log-likelihood ratio; see [ScanTest]
@@ -123,6 +125,7 @@ type Details struct {
 	Cause     string     `json:"cause,omitempty"`     // denied: the change of policies or modes that cut these connections
 	Episode   string     `json:"episode,omitempty"`   // the connection that began it, after earlier alerts of the client had gone quiet
 	Scan      string     `json:"scan,omitempty"`      // ID of the possible scan that it is part of; set if it began with a port where nothing listens
+	Sweep     bool       `json:"sweep,omitempty"`     // port-scan: many of the ports listen, and policy denies them
 	Changes   []string   `json:"changes,omitempty"`   // tamper: the changes that can be allowed for the service
 	Responses []Response `json:"responses,omitempty"` // automatic responses
 
@@ -134,6 +137,8 @@ type Details struct {
 type Response struct {
 	Time time.Time `json:"time"`
 	Text string    `json:"text"`
+
+	QuarantineUntil time.Time `json:"quarantineUntil,omitzero"` // set if a user requests a quarantine
 }
 
 // Edge aggregates the connections of one service to one port of a server.
@@ -153,6 +158,7 @@ type Edge struct {
 	Passed   time.Time         `json:"passed,omitzero"`   // time since which the connection is allowed again
 
 	AppProtocol string `json:"appProtocol,omitempty"` // application protocol: "TLS", "PostgreSQL"
+	SharedWith  string `json:"sharedWith,omitempty"`  // the allowed name whose address let this denied name pass
 	Until       string `json:"until,omitempty"`       // the change that caused the denial, and the command to roll it back
 	Change      string `json:"change,omitempty"`      // that change without the command; the same on all nodes
 

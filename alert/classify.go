@@ -31,6 +31,8 @@ type Case struct {
 	OwnMAC     bool          // for frames: the source MAC is the workload's own
 	Configured bool          // for frames: the source address is configured on the workload's interface
 	NewHost    bool          // the client may call any host but rarely calls a new one, and the server is a new one
+	NodeCall   bool          // an unusual call that only the built-in rule for the node allows
+	SharedWith string        // the allowed name whose address let this denied name pass
 	Process    *flow.Process // the process that opened the connection; nil if not looked up
 	Until      string        // the policy or mode change that denied the connection, and the command that undoes it
 	Change     string        // that change without the command
@@ -58,6 +60,7 @@ type Judge struct {
 
 	mu       sync.Mutex
 	suspects map[suspectKey]*suspect
+	sweeps   map[string]*sweep   // by workload ID
 	world    int                 // number of suspects that are outside addresses
 	reached  map[string]*arrival // the latest suspicious connection to each workload, by workload ID
 
@@ -70,7 +73,7 @@ type Judge struct {
 //   - a new connection that a locked baseline lacks, unless a policy allows it or the other end denies it;
 //   - a new outside host of a service that rarely calls one.
 //
-// Attempts at many closed ports become a port-scan alert instead.
+// Attempts at many closed or denied ports become a port-scan alert instead.
 func (j *Judge) Judge(c Case) *Alert {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -81,6 +84,8 @@ func (j *Judge) Judge(c Case) *Alert {
 		return j.finish(spoof(&c))
 	case r.Event == flow.Raw:
 		return j.finish(rawSocket(&c))
+	case c.SharedWith != "":
+		return j.finish(sharedAddress(&c))
 	case r.Stopped():
 		a := j.finish(denied(&c))
 		if a.Severity == Low && a.Verdict == policy.Deny && c.isOutage() {
@@ -89,6 +94,9 @@ func (j *Judge) Judge(c Case) *Alert {
 		if c.Answer { // a late reply is not a connection attempt, so it is no evidence of a scan
 			return a
 		}
+		if sweep := j.sweepLocked(&c, a); sweep != nil {
+			return sweep
+		}
 		return j.attemptLocked(&c, a)
 	case r.Event != flow.NewConnection:
 		return nil
@@ -96,6 +104,8 @@ func (j *Judge) Judge(c Case) *Alert {
 		return nil // the end that denies the connection reports it
 	case !c.Known && !c.allowed():
 		return j.attemptLocked(&c, j.finish(newEdge(&c)))
+	case c.NodeCall:
+		return j.finish(nodeCall(&c))
 	case c.NewHost:
 		return j.finish(newDestination(&c))
 	}
@@ -158,6 +168,7 @@ func (j *Judge) defaultsLocked() {
 	j.Scan.defaults()
 	if j.suspects == nil {
 		j.suspects = make(map[suspectKey]*suspect)
+		j.sweeps = make(map[string]*sweep)
 		j.elsewhere = make(map[string]map[string]remoteEvidence)
 	}
 }

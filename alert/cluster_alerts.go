@@ -51,6 +51,7 @@ type sharedState struct {
 	last, sent     time.Time
 	acked, muted   time.Time
 	responses      int
+	responded      time.Time // of the latest response
 	with           string
 	evidenceGrowth int
 	frames         int
@@ -73,6 +74,9 @@ func sharedStateOf(r *entry) sharedState {
 		with:           r.With,
 		evidenceGrowth: r.evidenceGrowth,
 		frames:         len(d.Frames),
+	}
+	for _, response := range d.Responses {
+		s.responded = response.Time
 	}
 	for _, e := range d.Edges {
 		s.clients += len(e.Clients.List())
@@ -186,6 +190,7 @@ func (f *Folder) Hear(node, key string, s *Shared) {
 	}
 	remote := newRemoteAlert(node, s, f.Now())
 	f.remote[key][node] = remote
+	f.noteRequestsLocked(remote.Alert.Details)
 	if r := f.entries[key]; r != nil {
 		r.adoptAckAndMute(remote.Alert.Details)
 	}

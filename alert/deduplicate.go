@@ -39,6 +39,7 @@ type Folder struct {
 	lastShared map[string]sharedState             // the state in which each alert was last shared, by key
 	stale      bool                               // some alerts may need to be shared again
 	news       chan struct{}                      // buffered with capacity 1; see HasNews
+	requested  chan struct{}                      // likewise; see QuarantineRequested
 }
 
 // entry is a deduplicated alert with its delivery state.
@@ -110,7 +111,7 @@ func (f *Folder) Add(a Alert, from policy.Direction) []Alert {
 	if r == nil {
 		r = f.newEntryLocked(key, now)
 	}
-	if a.Kind == PortScan && r.Sent.IsZero() {
+	if a.Kind == PortScan && (r.Sent.IsZero() || a.Details.Sweep != r.Alert.Details.Sweep) {
 		f.absorbIntoScanLocked(&a)
 	}
 	r.noteDeniedAgain(&a, now)
@@ -262,6 +263,7 @@ func (f *Folder) lock() {
 		f.bursts = make(map[burstKey]*burst)
 		f.remote = make(map[string]map[string]*remoteAlert)
 		f.lastShared = make(map[string]sharedState)
+		f.requested = make(chan struct{}, 1)
 		f.news = make(chan struct{}, 1)
 	}
 }

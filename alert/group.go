@@ -131,6 +131,7 @@ func edgeOf(a *Alert) Edge {
 		Change:   a.change,
 		Process:  a.Client.Process,
 	}
+	e.SharedWith = a.sharedWith
 	if e.Server == "world" && a.Server.Addr.IsValid() {
 		e.Server = a.Server.Addr.String()
 	}
@@ -146,6 +147,9 @@ func (e Edge) same(o Edge) bool {
 		return false
 	}
 	sameName := e.Name != "" && e.Name == o.Name
+	if e.SharedWith != "" || o.SharedWith != "" {
+		return sameName
+	}
 	return sameName || e.Server == o.Server
 }
 

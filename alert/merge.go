@@ -34,6 +34,11 @@ func (a *Alert) mergeEvent(o *Alert) {
 		d.Changes = o.Details.Changes
 	}
 	a.Client.Process = preferRunning(a.Client.Process, o.Client.Process)
+	if o.Details.Sweep {
+		d.Sweep = true
+		a.Server = o.Server
+		a.Advice = o.Advice
+	}
 	d.Version = cmp.Or(o.Details.Version, d.Version)
 }
 

@@ -91,6 +91,7 @@ func (f *Folder) Respond(id string, kind Kind, response Response) {
 		d := r.Alert.Details
 		excess := max(0, len(d.Responses)+1-maxResponses)
 		d.Responses = append(slices.Clone(d.Responses[excess:]), response)
+		f.noteRequestsLocked(d)
 	})
 }
 

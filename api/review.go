@@ -29,7 +29,8 @@ type HeldEdge struct {
 	By      string     `json:"by,omitempty"`
 	Decided *time.Time `json:"decided,omitempty"`
 
-	// Waiver is why it passed although no lasting rule allows it: alert, learn, switch, no-rules, temporary-rule or one-off.
+	// Waiver is why it passed although no lasting rule allows it: alert, learn, switch, no-rules, temporary-rule, one-off or
+	// shared-address.
 	Waiver string `json:"waiver,omitempty"`
 	// DeniedBy lists the services at its ends whose policies deny it, apart from rules that expire.
 	DeniedBy []string `json:"deniedBy,omitempty"`

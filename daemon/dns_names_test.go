@@ -263,6 +263,9 @@ func TestNameOfAllowedAddress(t *testing.T) {
 		}
 		return err
 	})
+	d.wantAlert(alert.DeniedBy, "that the denied name passed", func(a alert.Alert) bool {
+		return a.Server.Name == "a.example.org" && strings.HasSuffix(a.Title, "let through") && strings.Contains(a.Reason, "api.example.com")
+	})
 	text, err := d.client.Generate(ctx, "", "", "native")
 	if err != nil || !strings.Contains(text, "dnsName: api.example.com") || strings.Contains(text, "dnsName: a.example.org") {
 		t.Errorf("generated (%v):\n%s", err, text)

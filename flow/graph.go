@@ -125,6 +125,7 @@ type Sighting struct {
 
 	Application Application // the known protocol of the edge
 	First       time.Time   // when the edge was first seen
+	DeniedNames []Key       // the edges of denied names that have the same address
 }
 
 // Observe adds a record to the graph. client and server identify the record's addresses, and
@@ -177,9 +178,11 @@ func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends 
 	}
 	defer g.noteNamesLocked(key, lookups, r.Time) // runs last, because it needs the edges that are created below
 	keys := g.namedLocked(key, lookups)
-	g.observeDeniedNames(r, key, keys, denied, client, server)
+	deniedKeys := g.observeDeniedNames(r, key, keys, denied, client, server)
 	if len(keys) > 0 {
-		return g.observeNames(&r, key, keys, client, server)
+		s, counted := g.observeNames(&r, key, keys, client, server)
+		s.DeniedNames = deniedKeys
+		return s, counted
 	}
 	return g.recordLocked(&r, key, client, server, via)
 }

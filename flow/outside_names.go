@@ -103,20 +103,24 @@ func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server ide
 }
 
 // observeDeniedNames records a connection for each name that policy denies but that resolves to the
-// same address as an allowed name.
-func (g *Graph) observeDeniedNames(r Record, addr Key, allowed []Key, denied [][]string, client, server identity.Peer) {
+// same address as an allowed name. It returns their keys.
+func (g *Graph) observeDeniedNames(r Record, addr Key, allowed []Key, denied [][]string,
+	client, server identity.Peer) (keys []Key) {
 	if r.Event == Usage && r.Count == 0 {
-		return
+		return nil
 	}
 	r.Event = NewConnection
 	r.Verdict = policy.Alert
+	r.Waiver = BySharedAddress
 	for _, names := range denied[:min(len(denied), maxHostNames)] {
 		k := addr
 		k.Server = hostOf(names)
 		if k.Server.Name != "" && !slices.Contains(allowed, k) {
 			g.recordLocked(&r, k, client, server, Dialled{})
+			keys = append(keys, k)
 		}
 	}
+	return keys
 }
 
 // renameLocked merges the edge of an address into the edge of its name.

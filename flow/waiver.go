@@ -12,6 +12,7 @@ const (
 	ByMissingRules  Waiver = "no-rules"       // the end whose policy denies it did not have those rules
 	ByTemporaryRule Waiver = "temporary-rule" // only a rule that expires allows it
 	ByOneOff        Waiver = "one-off"        // its client was started by hand, for one use
+	BySharedAddress Waiver = "shared-address" // policy denies its DNS name, and allows another with the same address
 )
 
 // Reason explains in one sentence why a connection with the waiver needs a decision.
@@ -27,6 +28,8 @@ func (w Waiver) Reason() string {
 		return "policy denies it, and it passed because the rules of that policy were not active"
 	case ByTemporaryRule:
 		return "only a rule that expires allowed it"
+	case BySharedAddress:
+		return "policy denies this name, and it passed because an allowed name has the same address"
 	case ByOneOff:
 		return "only a one-off pod or container called it, as in debugging"
 	}

@@ -82,6 +82,9 @@ func (ix *Index) completeLocked(r *record) Workload {
 		if len(w.Ports) == 0 {
 			w.Ports = weaker.reported.Ports
 		}
+		if len(w.ProbePorts) == 0 {
+			w.ProbePorts = weaker.reported.ProbePorts
+		}
 		if len(w.HostPorts) == 0 {
 			w.HostPorts = weaker.reported.HostPorts
 		}

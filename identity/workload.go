@@ -47,6 +47,7 @@ type Workload struct {
 	Addrs           []netip.Addr // never IPv4-mapped, and without zones; empty once the workload has ended
 	Ports           []ContainerPort
 	HostPorts       []HostPort `json:",omitempty"`
+	ProbePorts      []uint16   `json:",omitempty"` // the TCP ports that the kubelet calls for probes and hooks
 	HostNetwork     bool       // uses the node's network namespace and addresses
 	Local           bool       // attached on this node
 	Adopted         bool       // the workload was running before Since, so its start was not observed
@@ -96,6 +97,7 @@ func (w *Workload) same(o *Workload) bool {
 		w.Unready == o.Unready &&
 		slices.Equal(w.Addrs, o.Addrs) &&
 		slices.Equal(w.Ports, o.Ports) &&
+		slices.Equal(w.ProbePorts, o.ProbePorts) &&
 		slices.Equal(w.Resolvers, o.Resolvers) &&
 		w.ResolversKnown() == o.ResolversKnown() &&
 		slices.Equal(w.HostPorts, o.HostPorts) &&

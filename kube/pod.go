@@ -93,6 +93,7 @@ func workload(p *corev1.Pod, ns identity.Labels) identity.Workload {
 		Source:          identity.SourceInventory,
 	}
 	w.Ports, w.HostPorts = containerPorts(p)
+	w.ProbePorts = probePorts(p)
 	if w.Labels == nil {
 		w.Labels = identity.Labels{}
 	}

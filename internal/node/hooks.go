@@ -44,6 +44,7 @@ func (n *Node) connect(e env.Env) {
 		Decided:   n.Alerting.AckDecided,
 		Detectors: []observe.Detector{
 			beacons,
+			detectors.NodeCall{},
 			detectors.NewHost{Config: e.Config, Graph: n.Observer.Graph},
 			&detectors.Protocols{Env: e, Dataplane: n.Dataplane, Observer: n.Observer, Detected: n.Alerting.ProtocolDetected},
 		},

@@ -111,6 +111,7 @@ func (u *unready) UnmarshalJSON(data []byte) error {
 }
 
 type container struct {
+	probes
 	Ports         []corev1.ContainerPort         `json:"ports,omitempty"`
 	RestartPolicy *corev1.ContainerRestartPolicy `json:"restartPolicy,omitempty"`
 }
@@ -118,8 +119,8 @@ type container struct {
 func containers(list []container) []corev1.Container {
 	var out []corev1.Container
 	for _, c := range list {
-		if len(c.Ports) > 0 {
-			out = append(out, corev1.Container{Ports: c.Ports, RestartPolicy: c.RestartPolicy})
+		if len(c.Ports) > 0 || c.probes != (probes{}) {
+			out = append(out, c.probes.addTo(corev1.Container{Ports: c.Ports, RestartPolicy: c.RestartPolicy}))
 		}
 	}
 	return out

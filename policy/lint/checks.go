@@ -63,6 +63,7 @@ const (
 	checkTranslated    = "translated-address"
 	checkClusterName   = "cluster-dns-name"
 	checkNoResolver    = "no-resolver"
+	checkNodeDenied    = "node-not-denied"
 	checkMesh          = "mesh-port"
 	checkExpired       = "expired"
 	checkExpires       = "expires-soon"

@@ -300,6 +300,14 @@ var kinds = []Kind{
 			"On a node, set resolvers in the daemon's configuration.",
 	},
 	{
+		ID:       checkNodeDenied,
+		Severity: Warning,
+		Title:    "A Deny for the node has no effect",
+		Why:      "While allowNode is true, a node and the containers in its network reach all ports of its workloads, whatever policies say.",
+		Fix: "Allow the ports of health probes from network: node, then set allowNode: false. " +
+			"To deny only other nodes, write remoteNodes. Without a daemon, lint assumes the default.",
+	},
+	{
 		ID:       checkMesh,
 		Severity: Warning,
 		Needs:    true,

@@ -193,6 +193,7 @@ func (l *linter) rule(r *rule) {
 	l.redundantItems(r)
 	l.strayPorts(r)
 	l.deniesDNS(r)
+	l.deniesNode(r)
 	servers, known := l.servers(r)
 	for i := range r.Ports {
 		l.port(r, i, servers, known)

@@ -143,7 +143,7 @@ Use -o wide for the full message, and "bulkhead alerts show ID" for the details 
 	})
 	filter.flags(a, cmd)
 	cmd.Flags().BoolVarP(&follow, "follow", "f", false, "stream new alerts")
-	cmd.AddCommand(a.alertShow(), a.alertChange(true), a.alertChange(false), a.alertAck(), a.alertMute())
+	cmd.AddCommand(a.alertShow(), a.alertChange(true), a.alertChange(false), a.alertAck(), a.alertMute(), a.alertQuarantine())
 	return cmd
 }
 

@@ -54,6 +54,8 @@ func Verdict(world *simulate.World, view *identity.View, e *flow.Edge) string {
 	switch {
 	case !ok:
 		return ""
+	case outcome == policy.Deny && e.Waiver == flow.BySharedAddress && e.Denied() == 0:
+		return api.VerdictAlert // the kernel sees only the address, which another name allows
 	case outcome == policy.Deny:
 		return api.VerdictDeny
 	case e.Waits():

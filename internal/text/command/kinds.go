@@ -31,6 +31,7 @@ var (
 	kindRefuse      = kind("review refuse")
 	kindShowAlert   = kind("alerts show")
 	kindAckAlert    = kind("alerts ack")
+	kindQuarantine  = kind("alerts quarantine")
 	kindFlows       = kind("flows")
 	kindForgetFlows = kind("flows forget")
 	kindApply       = kind("policy apply")
@@ -118,6 +119,9 @@ func ShowAlert(id string) Command { return of(kindShowAlert, id) }
 
 // AckAlert acknowledges an alert.
 func AckAlert(id string) Command { return of(kindAckAlert, id) }
+
+// Quarantine cuts off the workloads of a port-scan alert.
+func Quarantine(id string) Command { return of(kindQuarantine, id) }
 
 // Flows lists the connections of a service.
 func Flows(service string) Command { return of(kindFlows).Option("--service", service) }

@@ -30,6 +30,11 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 	if len(m.Message) > change.MaxMessage {
 		return api.AlertMarked{}, api.Errorf(api.BadRequest, "message of %d bytes, limit %d", len(m.Message), change.MaxMessage)
 	}
+	if m.Quarantine != "" {
+		if err := am.requestQuarantine(m, list); err != nil {
+			return api.AlertMarked{}, err
+		}
+	}
 	if m.Learn {
 		am.learnAlerts(observe.ForChange(ctx, m.Change), list)
 	}
@@ -50,6 +55,9 @@ func markText(m api.AlertMark) string {
 	var out []string
 	if m.Learn {
 		out = append(out, "learned")
+	}
+	if m.Quarantine != "" {
+		out = append(out, "quarantine for "+m.Quarantine)
 	}
 	if m.Mute != nil {
 		out = append(out, "muted until "+m.Mute.UTC().Format(time.RFC3339))

@@ -74,7 +74,11 @@ func (r *activeResponse) acknowledgedIn(a alert.Alert) bool {
 // RunResponses starts and ends automatic responses until ctx ends.
 func (am *Manager) RunResponses(ctx context.Context) error {
 	if len(am.cfg.Responses)+len(am.responses.active) == 0 {
-		return nil
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-am.alerts.List.QuarantineRequested():
+		}
 	}
 	for _, r := range am.cfg.Responses {
 		for _, s := range r.Services {
@@ -87,6 +91,7 @@ func (am *Manager) RunResponses(ctx context.Context) error {
 		list := am.alerts.List.List()
 		am.endResponses(ctx, list)
 		for i := range list {
+			am.followRequests(ctx, list[i])
 			for j := range am.cfg.Responses {
 				if am.cfg.Responses[j].Fits(&list[i]) {
 					am.respond(ctx, &am.cfg.Responses[j], &list[i])
@@ -131,7 +136,7 @@ func (am *Manager) endResponse(ctx context.Context, r *activeResponse) (string, 
 	return "the quarantine ended", nil
 }
 
-// respond applies a rule to each local workload of an alert.
+// respond applies a rule to an alert that is recent, open and trusted.
 func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.Alert) {
 	now := am.now()
 	if now.Sub(a.Last) > respondWithin || !a.Details.Acked.IsZero() || a.Details.Muted.After(now) {
@@ -140,6 +145,12 @@ func (am *Manager) respond(ctx context.Context, rule *config.Response, a *alert.
 	if a.Node != am.cfg.Node && am.desired.Signing.Verifies() {
 		return // if changes must be signed, the alerts of other nodes must not trigger any either
 	}
+	am.applyRule(ctx, rule, a)
+}
+
+// applyRule applies a rule to each local workload of an alert.
+func (am *Manager) applyRule(ctx context.Context, rule *config.Response, a *alert.Alert) {
+	now := am.now()
 	service, err := identity.ParseService(a.Client.Service)
 	if err != nil {
 		return // the client is an outside host or the node

@@ -78,8 +78,9 @@ type Detector interface {
 
 // Findings are the anomalies of an event. The zero value has none.
 type Findings struct {
-	Alerts  []alert.Alert // are raised in addition to any alert about the connection itself
-	NewHost bool          // see [alert.Case]
+	Alerts   []alert.Alert // are raised in addition to any alert about the connection itself
+	NewHost  bool          // see [alert.Case]
+	NodeCall bool          // likewise
 }
 
 // detect runs every detector.
@@ -88,6 +89,7 @@ func (ob *Observer) detect(e *Event) (all Findings) {
 		found := d.Detect(e)
 		all.Alerts = append(all.Alerts, found.Alerts...)
 		all.NewHost = all.NewHost || found.NewHost
+		all.NodeCall = all.NodeCall || found.NodeCall
 	}
 	return all
 }

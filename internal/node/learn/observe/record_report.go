@@ -21,6 +21,7 @@ func (ob *Observer) report(e *Event, findings Findings) {
 	for _, a := range findings.Alerts {
 		ob.alerts.Send(a)
 	}
+	ob.reportSharedAddress(e)
 	if e.Kind == flow.Usage {
 		return
 	}
@@ -87,6 +88,7 @@ func (e *Event) Case() alert.Case {
 func (ob *Observer) caseOf(e *Event, findings Findings) alert.Case {
 	c := e.Case()
 	c.NewHost = findings.NewHost
+	c.NodeCall = findings.NodeCall
 	c.Answer = e.reply == lateReply || e.reply == strayReply
 	c.Elsewhere = e.reply == strayReply
 	if e.Kind == flow.Spoof {

@@ -74,7 +74,7 @@ func requestReason(e *flow.Edge, d policy.Decision) string {
 	switch {
 	case !e.Requested():
 		return "its alert was allowed"
-	case e.Alerted() && e.Server.Kind == identity.World && e.Server.Name != "":
+	case e.Alerted() && e.Waiver == "" && e.Server.Kind == identity.World && e.Server.Name != "":
 		return "policy denies this name; it passed in mode alert, or because an allowed name has the same address"
 	case alwaysPassed || e.Alerted():
 		return cmp.Or(e.Waiver, flow.ByAlertMode).Reason()

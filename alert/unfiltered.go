@@ -1,0 +1,32 @@
+package alert
+
+import (
+	"fmt"
+
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// These alerts are about connections that pass even in mode enforce.
+
+// sharedAddress returns the alert for a denied name that has the address of an allowed one.
+func sharedAddress(c *Case) Alert {
+	a, k := connection(c)
+	a.Kind = DeniedBy
+	a.Severity = Medium
+	a.Verdict = policy.Alert
+	a.sharedWith = c.SharedWith
+	a.Breaks, a.Violated = violation(c.Decision.Egress)
+	a.Reason = fmt.Sprintf("%s looked up and may have called %s: policy denies that name, but the connection was let through "+
+		"because the allowed name %s has the same address", a.Client.name(), a.target(k), c.SharedWith)
+	a.setRemedy(remedy{intro: "only a proxy can tell these hosts apart; if this is expected: ", allow: true})
+	return a
+}
+
+// nodeCall returns the alert for an unusual call that only the built-in rule for the node allows.
+func nodeCall(c *Case) Alert {
+	a := newEdge(c)
+	a.Reason = fmt.Sprintf("the node, or a container in its network, called %s, a port that is neither learned nor a declared probe; "+
+		"allowNode let it through", a.target(keyOfCase(c)))
+	a.setRemedy(remedy{intro: "policies apply to the node only with allowNode: false; if this is expected: ", allow: true})
+	return a
+}

@@ -1,0 +1,60 @@
+package alertcmd
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+func (a *app) alertQuarantine() *cobra.Command {
+	var duration time.Duration
+	var yes bool
+	cmd := &cobra.Command{
+		Use:   "quarantine ID",
+		Short: "Cut off the workloads of a port-scan alert for a while",
+		Long: `Cut off the workloads of a port-scan alert. They reach only their node and resolvers, and lose their clients.
+Their nodes confirm the quarantine in the alert. It ends after --for, or when you acknowledge the alert.`,
+		ValidArgsFunction: a.OneOf(a.alertIDs),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return cli.Usage(cmd, "one alert ID is required")
+			}
+			id := args[0]
+			if !yes {
+				if err := a.confirmQuarantine(cmd, id, duration); err != nil {
+					return err
+				}
+			}
+			outcome := fmt.Sprintf("quarantine requested; to check it: %s; to end it: %s", command.ShowAlert(id), command.AckAlert(id))
+			return a.mark(cmd, args, api.AlertMark{Quarantine: duration.String()}, a.Suggest(outcome))
+		},
+	}
+	cmd.Flags().DurationVar(&duration, "for", time.Hour, "duration of the quarantine, at most 24h")
+	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	return cmd
+}
+
+func (a *app) confirmQuarantine(cmd *cobra.Command, id string, duration time.Duration) error {
+	list, err := a.alertsWith(cmd, id)
+	if err != nil {
+		return err
+	}
+	var workloads []string
+	for _, al := range list {
+		if al.Kind == alert.PortScan && al.Details != nil {
+			workloads = append(workloads, al.Details.Workloads...)
+		}
+	}
+	if len(workloads) == 0 {
+		return fmt.Errorf("alert %s is not a port scan by a workload", quote.Text(id))
+	}
+	return a.Confirm(fmt.Sprintf("this cuts the connections from and to %s for %s", quote.Text(strings.Join(workloads, ", ")), duration))
+}
