@@ -17,10 +17,10 @@ func TestSweepAndQuarantine(t *testing.T) {
 	web, cart := n.pod("web-1"), n.pod("cart-1")
 	d.add(web, cart)
 	d.apply("", fixture.Allowing("cart", "nobody"))
-	for i := range uint16(25) {
+	for i := range 25 {
 		cart.serve(8000 + i)
 	}
-	for i := range uint16(25) {
+	for i := range 25 {
 		n.must(web.reaches(cart.v4, 8000+i))
 	}
 	var id string

@@ -58,13 +58,19 @@ func (s *suggester) keepActive(svc identity.Service, dir policy.Direction, out *
 	}
 }
 
-// keepSettings copies what the kept rules depend on, and what else a user has set.
+// keepSettings copies all that the generator does not decide, such as the priority, on which kept rules depend.
 func (s *suggester) keepSettings(svc identity.Service, spec *policy.Spec) {
 	for _, p := range s.replaced[svc] {
-		spec.Priority = cmp.Or(spec.Priority, p.Spec.Priority)
-		spec.Severity = cmp.Or(spec.Severity, p.Spec.Severity)
-		spec.Reason = cmp.Or(spec.Reason, p.Spec.Reason)
-		spec.OnDeny = cmp.Or(spec.OnDeny, p.Spec.OnDeny)
+		settings := p.Spec
+		settings.PodSelector = spec.PodSelector
+		settings.PolicyTypes = nil
+		settings.NoIsolation = false
+		settings.Ingress = nil
+		settings.Egress = nil
+		*spec = settings
+		if p.Name == objectName(svc.Name) { // its own policy outranks one that it shares
+			return
+		}
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // printDenials prints the denials that no blocker has named.
 func (r *run) printDenials() {
 	var unnamed []rollout.Denial
-	for _, d := range r.Report.Denials {
+	for _, d := range r.printSweeps(r.Report.Denials) {
 		if !r.Report.HasBlocker(func(b rollout.Blocker) bool { return rollout.SameEdge(b.Edge, d.Edge) }) {
 			unnamed = append(unnamed, d)
 		}
@@ -24,7 +24,8 @@ func (r *run) printDenials() {
 	for _, d := range shown {
 		times := cli.Plural(int(max(d.Denied, d.Count)), "time", "times")
 		label := "denied"
-		if d.Waiver == string(flow.ByTemporaryRule) && d.Denied == 0 {
+		waiver := flow.Waiver(d.Waiver)
+		if (waiver == flow.ByTemporaryRule || waiver == flow.BySharedAddress) && d.Denied == 0 {
 			label = "passed"
 		}
 		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(rollout.EdgeText(d.Edge)), times, cli.Age(d.Last), quote.Text(d.Reason))

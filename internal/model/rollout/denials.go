@@ -28,6 +28,7 @@ const maxPerClient = 5
 type Denial struct {
 	api.HeldEdge
 	Commands []string `json:"commands,omitempty"` // any one of them settles it
+	Sweep    string   `json:"sweep,omitempty"`    // the ID of the alert about the sweep that it is part of
 }
 
 // denials returns the open denials of the selected services, those most likely to be an outage first. Futile denials are
@@ -37,7 +38,7 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 		if !o.Selects(e.Client) && !o.Selects(e.Server) {
 			continue
 		}
-		d := Denial{HeldEdge: byName(e)}
+		d := Denial{HeldEdge: byName(e), Sweep: f.sweepOf(e)}
 		deniersOutsideRun := slices.DeleteFunc(slices.Clone(e.DeniedBy), o.Selects)
 		switch {
 		case e.Futile:
@@ -135,7 +136,7 @@ func (f *Facts) starvedBy(service string, o *Options) (out []Blocker) {
 func (r *Run) Askable() []api.HeldEdge {
 	out := r.Facts.undecided()
 	for _, d := range FirstDenials(r.Report.Denials) {
-		if d.State == StateDenied && d.Rule == "" && !r.Facts.Team {
+		if d.State == StateDenied && d.Sweep == "" && d.Rule == "" && !r.Facts.Team {
 			out = append(out, d.HeldEdge)
 		}
 	}

@@ -2,10 +2,12 @@ package rollout
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
@@ -26,6 +28,8 @@ type Facts struct {
 	Workloads []api.Workload
 	Emergency bool
 	unseen    map[string]unseenServices // by Compose project
+
+	sweeps []alert.Alert
 }
 
 // ActivePolicy is a policy or a shadow.
@@ -44,6 +48,7 @@ type Source interface {
 	Review(context.Context) (api.Review, error)
 	Workloads(context.Context) ([]api.Workload, error)
 	Status(context.Context) (api.Status, error)
+	Alerts(ctx context.Context, kind string, limit int) ([]json.RawMessage, error)
 }
 
 // Load reads all facts.
@@ -68,6 +73,9 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 		f.Learning[s.Service] = s
 	}
 	if f.Review, err = c.Review(ctx); err != nil {
+		return nil, err
+	}
+	if err := f.loadSweeps(ctx, c); err != nil {
 		return nil, err
 	}
 	if f.Workloads, err = c.Workloads(ctx); err != nil {

@@ -20,7 +20,8 @@ func (r *Run) propose(ctx context.Context, key proposalKey) (api.Proposal, error
 	if p, known := r.proposals[key]; known {
 		return p, nil
 	}
-	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: key.format, Answers: r.AllAnswers()}
+	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: key.format}
+	request.Answers = r.AllAnswers().WithoutActiveRules()
 	p, err := r.Advisor.Propose(ctx, request)
 	if api.HasCode(err, api.NotFound) {
 		return p, fmt.Errorf("the daemon does not give the reasons for generated rules (%w); "+

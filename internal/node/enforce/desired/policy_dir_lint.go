@@ -50,8 +50,8 @@ func lintPolicyDir(snap *Policies, view *identity.View) (warnings []string) {
 	return warnings
 }
 
-// TypoChecks are the lint checks that find names matching nothing. Such a rule silently allows nothing.
-var TypoChecks = []string{"never-matches", "label-typo", "unknown-port-name", "service-port"}
+// TypoChecks are the lint checks that find rules that silently have no effect, mostly because a name matches nothing.
+var TypoChecks = []string{"never-matches", "label-typo", "unknown-port-name", "service-port", "node-not-denied"}
 
 // MaxLinted limits the policies that are linted, because a preview precedes every apply.
 const MaxLinted = 2000

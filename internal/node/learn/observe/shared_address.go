@@ -25,6 +25,6 @@ func (ob *Observer) reportSharedAddress(e *Event) {
 		c.Names = slices.Clone(conn.Names)
 		c.SharedWith = e.Sighting.Key.Server.String()
 		c.Known = false
-		ob.alerts.Report(c)
+		ob.hooks.Report(c, conn)
 	}
 }

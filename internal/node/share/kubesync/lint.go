@@ -121,6 +121,9 @@ func (k *API) reportFinding(ref store.PolicyRef, uid, finding, previous string) 
 // visibleIn reports whether the users of a namespace may read a finding about one of its policies. A suggestion comes
 // from the whole cluster, so it could reveal the labels, ports or names of other namespaces.
 func visibleIn(namespace string, f *lint.Finding, view *identity.View) bool {
+	if f.Check == "node-not-denied" { // it names nothing of the cluster
+		return true
+	}
 	switch {
 	case namespace == "" || f.Check == "never-matches":
 		return true

@@ -1,0 +1,46 @@
+package rollout
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// sweepSlack covers the last attempts of a sweep, which the copy of its alert on another node may lack.
+const sweepSlack = 10 * time.Second
+
+// loadSweeps reads the alerts about sweeps, whose denials are shown as one.
+func (f *Facts) loadSweeps(ctx context.Context, c Source) error {
+	if len(f.Review.Denied)+len(f.Review.Alerted) == 0 {
+		return nil
+	}
+	list, err := c.Alerts(ctx, string(alert.PortScan), 0)
+	for _, raw := range list {
+		var a alert.Alert
+		if err := json.Unmarshal(raw, &a); err != nil {
+			return err
+		}
+		if a.Details != nil && a.Details.Sweep {
+			f.sweeps = append(f.sweeps, a)
+		}
+	}
+	return err
+}
+
+// sweepOf returns the ID of the alert about the sweep that began an undecided edge, or "".
+func (f *Facts) sweepOf(e api.HeldEdge) string {
+	if e.Decided != nil || !strings.Contains(e.Server, "/") {
+		return ""
+	}
+	for _, a := range f.sweeps {
+		if a.Client.Service == e.Client && !e.First.Before(a.First) && e.First.Sub(a.Last) <= sweepSlack {
+			return cmp.Or(a.Details.ClientID, a.ID)
+		}
+	}
+	return ""
+}
