@@ -181,7 +181,11 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		return out
 	}
 	vip := e.VIPs.Items[0].What.Key
-	if view.IsResolverOf(firstWorkload(out.Clients), vip.Addr) { // treat it as the resolver, so that rules about the network "dns" apply
+	client := firstWorkload(out.Clients)
+
+	// A call to a resolver is judged as such, so that rules about the network "dns" apply. A resolver may share its
+	// address with the published ports of a host, which lead to other servers.
+	if view.IsLookupBy(client, vip) {
 		out.Servers = []identity.Peer{view.Peer(vip.Addr)}
 		out.Port = vip.Port
 	} else {

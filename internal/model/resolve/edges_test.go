@@ -39,3 +39,20 @@ func TestAskedThroughService(t *testing.T) {
 		}
 	}
 }
+
+func TestPublishedPortAtResolver(t *testing.T) {
+	host := netip.MustParseAddr("192.0.2.1")
+	ix := identity.NewIndex("node")
+	ix.SetNode([]netip.Addr{host})
+	ix.SetResolvers([]netip.Addr{host})
+	proxy := identity.Service{Namespace: "default", Name: "proxy"}
+	ix.Upsert(identity.Workload{ID: "proxy", Namespace: "default", Name: "proxy", Service: proxy,
+		Addrs: []netip.Addr{netip.MustParseAddr("172.18.0.2")}})
+
+	e := flow.Edge{Key: flow.Key{Server: flow.End{Kind: identity.Pod, Service: proxy}, Protocol: identity.TCP, Port: 80}}
+	dialled := flow.Dialled{Key: identity.VIPKey{Addr: host, Protocol: identity.TCP, Port: 8088}}
+	e.VIPs.Items = []flow.Seen[flow.Dialled]{{What: dialled}}
+	if got := SeenEdge(ix.View(), &e); got.Servers[0].Kind != identity.Pod || got.Port != 80 {
+		t.Errorf("got port %d of %+v, want port 80 of the container", got.Port, got.Servers[0])
+	}
+}
