@@ -5,12 +5,13 @@ const (
 	WarningKernel    = "kernel"          // the kernel lacks a feature
 	WarningInterface = "interface"       // an interface of a workload has no guard on the node
 	WarningMachine   = "virtual-machine" // a virtual machine uses an interface without a guard, so ingress policy has no effect
+	WarningClients   = "clients"         // some clients cannot be identified, so policies mistake them for others
 )
 
 // Warning describes one of the warnings of a status.
 type Warning struct {
 	Text     string `json:"text"`               // as in the list of warnings
-	Kind     string `json:"kind,omitempty"`     // kernel, interface or virtual-machine; empty for other warnings
+	Kind     string `json:"kind,omitempty"`     // kernel, interface, virtual-machine or clients; empty for other warnings
 	Workload string `json:"workload,omitempty"` // interface, virtual-machine: "namespace/name"; the first one if several have the same reason
 	Reason   string `json:"reason,omitempty"`   // interface, virtual-machine: the problem, in a text that workloads can share
 }

@@ -31,9 +31,10 @@ type Workload struct {
 	Entries   int       `json:"entries"`             // active allowed (peer, protocol, port)
 	Denied    int       `json:"denied,omitempty"`    // active denied (peer, protocol, port)
 	Since     time.Time `json:"since"`
-	StartSeen bool      `json:"startSeen"`       // false: it was already running when the daemon found it
-	Start     *Start    `json:"start,omitempty"` // in a cluster: the nodes that knew it when it started
-	Applied   time.Time `json:"applied"`         // last transaction
+	StartSeen bool      `json:"startSeen"`         // false: it was already running when the daemon found it
+	Start     *Start    `json:"start,omitempty"`   // in a cluster: the nodes that knew it when it started
+	Applied   time.Time `json:"applied"`           // last transaction
+	Pending   bool      `json:"pending,omitempty"` // its first rules are being written; Error is set meanwhile
 	Error     string    `json:"error,omitempty"`
 
 	Engine  string `json:"engine,omitempty"`  // "docker", or empty

@@ -36,6 +36,7 @@ type doctor struct {
 	confDir   string // the CNI directory in the daemon's configuration, if any
 	elsewhere bool   // --node names another node
 	clustered bool   // the daemon is a member of a cluster
+	pending   bool   // a workload is getting its first rules
 }
 
 // report adds a finding. The remedy, which may be empty, comes before the format of the finding's text.
@@ -80,7 +81,7 @@ func (a *app) runChecks(ctx context.Context, confDir, hooksDir string) error {
 		own, err := a.Client().Status(ctx)
 		d.elsewhere = err == nil && own.Node != a.Node
 	}
-	d.daemon(ctx, a.Client(), a.NodesStatus)
+	d.settledDaemon(ctx, a.Client(), a.NodesStatus)
 	// The runtimes of this machine are irrelevant for a lab, a cluster or another node.
 	if a.Lab == "" && a.Kube == nil && !d.elsewhere {
 		d.host(ctx, confDir, hooksDir)

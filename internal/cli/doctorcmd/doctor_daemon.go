@@ -6,11 +6,40 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 )
+
+const (
+	// firstRulesWait limits the wait for workloads that are getting their first rules.
+	firstRulesWait = 30 * time.Second
+	firstRulesPoll = 250 * time.Millisecond
+)
+
+// settledDaemon is like daemon, but repeats the checks while workloads are getting their first rules, as they are
+// directly after the installation. Only rules that are still missing afterwards are a failure.
+func (d *doctor) settledDaemon(ctx context.Context, c *api.Client, status func(context.Context) (api.Status, error)) {
+	before := *d
+	deadline := time.After(firstRulesWait)
+	for {
+		d.daemon(ctx, c, status)
+		if !d.pending {
+			return
+		}
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-deadline:
+			return
+		case <-time.After(firstRulesPoll):
+			*d = before
+		}
+	}
+}
 
 // daemon runs all checks that query the daemon.
 func (d *doctor) daemon(ctx context.Context, c *api.Client, status func(context.Context) (api.Status, error)) {
@@ -86,7 +115,7 @@ func (d *doctor) node(s api.NodeStatus) {
 		}
 	}
 	for _, e := range s.PolicyErrors {
-		d.report(checkFail, "policies", "fix the file; its last good version is active until then", "%s", e)
+		d.report(checkFail, "policies", "fix the policy; its last good version is active until then", "%s", e)
 	}
 	if k := s.Kubernetes; k != nil {
 		if !k.Reached {
@@ -125,7 +154,10 @@ func (d *doctor) kernel(s api.NodeStatus) (others []api.Warning) {
 
 func (d *doctor) workloads(degraded []api.Workload) {
 	for _, w := range degraded {
-		if w.Error != "" {
+		if w.Pending {
+			d.pending = true
+			d.report(checkFail, "workloads", "see the log of the daemon", "%s/%s has no rules yet", w.Namespace, w.Name)
+		} else if w.Error != "" {
 			d.report(checkFail, "workloads", "its previous rules stay active, and the daemon retries automatically",
 				"%s/%s has rules that do not match policy: %s", w.Namespace, w.Name, w.Error)
 		}

@@ -18,6 +18,7 @@ func (d *doctor) nodes(nodes []api.NodeStatus) {
 		degraded = append(degraded, s.Degraded...)
 		var single doctor
 		single.node(s)
+		d.pending = d.pending || single.pending
 		total += s.Workloads
 		for _, f := range single.findings {
 			k := key{f.State, f.Check, f.Text, f.Do}

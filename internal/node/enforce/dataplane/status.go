@@ -50,6 +50,7 @@ func (w *workload) Describe(row *api.Workload) {
 		row.Error = active.err.Error()
 	} else if !active.Valid {
 		row.Error = "not active yet"
+		row.Pending = true
 	}
 }
 
