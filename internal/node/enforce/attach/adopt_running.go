@@ -57,8 +57,8 @@ func (h *Handler) adoptAll(ctx context.Context, list []adoption) []error {
 	}
 	running.Wait()
 	for i, a := range list {
-		if errs[i] == nil {
-			h.learnOpen(a.ID, open[i])
+		if errs[i] == nil && plans[i] != nil {
+			h.learnAdopted(a.ID, open[i])
 		}
 	}
 	return errs

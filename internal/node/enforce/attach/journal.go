@@ -24,9 +24,6 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 	if err != nil {
 		h.log.Error("journal of the plugin not read", "dir", journal.Dir, "err", err)
 	}
-	if len(list) > 0 {
-		defer h.LearnOpen() // once all of them have their identity
-	}
 	for _, p := range list {
 		id := p.Request.ContainerID
 		ifname := p.Request.IfName
@@ -38,6 +35,7 @@ func (h *Handler) adoptJournal(ctx context.Context, journal cni.Journal) {
 			h.log.Error("workload of the journal not adopted", "workload", id, "err", err)
 			continue
 		default:
+			defer h.learnAdopted(id, nil) // once all of them have their identity
 			a := h.missingRulesAlert(h.index.View().Workload(id))
 			a.Reason = fmt.Sprintf("%s ran without rules from %s: the daemon was unreachable (%s); its rules are active now",
 				a.Client.Workload, p.Time.UTC().Format(time.RFC3339), p.Cause)

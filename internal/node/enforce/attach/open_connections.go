@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/netip"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -13,16 +14,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// adoptionWindow is the time after adoption in which a connection is learned even if its direction is a guess.
-const adoptionWindow = time.Minute
-
 // LearnOpen reports the open connections of all workloads, and describes those that could not be read.
 func (h *Handler) LearnOpen() (gaps []string) {
 	h.sampling.Lock()
 	defer h.sampling.Unlock()
 	for _, w := range h.dataplane.Workloads() {
 		list, err := procinfo.OpenConnections(w.Record().NetNS)
-		h.learnOpen(w.ID(), list)
+		h.learnOpen(w.ID(), list, false)
 		ended := errors.Is(err, os.ErrNotExist) || h.dataplane.Lookup(w.ID()) == nil
 		logged := errors.Is(err, procinfo.ErrTooMany) && w.Record().StartSeen // no gap: the flow log has reported all of them
 		if err != nil && !ended && !logged {
@@ -32,9 +30,30 @@ func (h *Handler) LearnOpen() (gaps []string) {
 	return gaps
 }
 
+// learnAdopted reports the open connections of a workload that has just got its first rules. before has those that were
+// open earlier, which the rules may have closed.
+func (h *Handler) learnAdopted(id string, before []procinfo.OpenConnection) {
+	w := h.dataplane.Lookup(id)
+	if w == nil {
+		return
+	}
+
+	h.learnOpen(id, before, true)
+	list, _ := procinfo.OpenConnections(w.Record().NetNS) // LearnOpen reports a namespace that cannot be read
+	known := func(c procinfo.OpenConnection) bool {
+		return slices.ContainsFunc(before, func(o procinfo.OpenConnection) bool {
+			return o.Client == c.Client && o.Server == c.Server && o.Port == c.Port
+		})
+	}
+	h.learnOpen(id, slices.DeleteFunc(list, known), true)
+}
+
 // learnOpen reports open connections. They can last for days, and the flow log has only those that began after
 // adoption. If the direction or port of a connection is doubtful, it counts as use of a known edge, but creates no edge.
-func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
+//
+// A guessed direction is believed only at the adoption. Afterwards every real client is known, from that list or from the
+// flow log, so a new guess is a server that has closed its listener.
+func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection, atAdoption bool) {
 	self := h.index.View().Workload(id)
 	w := h.dataplane.Lookup(id)
 	if self == nil || w == nil {
@@ -43,6 +62,7 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 	list = h.withOriginalClients(w, list)
 	now := h.now()
 	mode := h.desired.Snapshot().Modes.Of(self.Service)
+	listeners := map[string][]procinfo.Port{}
 	for _, c := range list {
 		r := flow.Record{
 			Time:      now,
@@ -58,12 +78,12 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 			Late:      true,
 			Activity:  max(c.Exchanges, 1),
 		}
-		guessIsLate := c.Guessed && (w.Record().StartSeen || now.Sub(self.Since) > adoptionWindow)
+		badGuess := c.Guessed && (!atAdoption || w.Record().StartSeen || h.lacksListener(c, listeners))
 		atProxyPort := c.Direction == policy.Ingress && w.Active().Spec.Redirected
 		switch {
 		case h.changedOwner(c.Client, now, c.Idle) || h.changedOwner(c.Server, now, c.Idle):
 			continue // the peer is gone, and the socket has not noticed
-		case guessIsLate || atProxyPort: // it is doubtful
+		case badGuess || atProxyPort: // it is doubtful
 			r.Event = flow.Usage
 			r.Count = 0
 		case mode == policy.Learn || !h.denies(self, c, nil): // reported as allowed
@@ -74,6 +94,29 @@ func (h *Handler) learnOpen(id string, list []procinfo.OpenConnection) {
 		}
 		h.dataplane.Report(id, r)
 	}
+}
+
+// lacksListener reports whether the supposed server of a connection is a local workload that does not listen on its port.
+// listeners caches the ports by workload.
+func (h *Handler) lacksListener(c procinfo.OpenConnection, listeners map[string][]procinfo.Port) bool {
+	owner := h.index.View().Owner(c.Server)
+	if owner == nil {
+		return false
+	}
+	server := h.dataplane.Lookup(owner.ID)
+	if server == nil {
+		return false
+	}
+
+	ports, cached := listeners[owner.ID]
+	if !cached {
+		var err error
+		if ports, err = server.Listening(); err != nil {
+			return false
+		}
+		listeners[owner.ID] = ports
+	}
+	return !slices.Contains(ports, procinfo.Port{Protocol: identity.TCP, Number: c.Port})
 }
 
 // changedOwner reports whether an address has lost its workload while a connection was idle.
