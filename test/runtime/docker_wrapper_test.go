@@ -101,6 +101,7 @@ func TestDockerRestartPolicy(t *testing.T) {
 		return nil
 	})
 
+	d.listsHostNetwork(t)
 	d.crashesWithoutDaemon(t)
 	d.pluginCrashes(t)
 
@@ -108,6 +109,18 @@ func TestDockerRestartPolicy(t *testing.T) {
 	d.restartDocker()
 	d.plugin("uninstall")
 	d.wantStates("running running exited exited", "web", "sidecar", "once", "stopped")
+}
+
+// listsHostNetwork checks that every container on the host network is listed, although they share a namespace.
+func (d *docker) listsHostNetwork(t *testing.T) {
+	for _, name := range []string{"host-a", "host-b"} {
+		d.docker("run", "-d", "--name", name, "--network", "host", "bb:1", "/bin/sleep", "1000")
+	}
+	list, err := d.api.Unprotected(t.Context())
+	if err != nil || len(list) != 2 || !list[0].HostNetwork || !list[1].HostNetwork {
+		t.Errorf("got %+v, %v; want both containers on the host network", list, err)
+	}
+	d.docker("rm", "-f", "host-a", "host-b")
 }
 
 // crashesWithoutDaemon checks containers that exit while the daemon is down: their programs do not run without rules, they

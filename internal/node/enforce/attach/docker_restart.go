@@ -3,14 +3,13 @@ package attach
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/docker"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
@@ -48,30 +47,30 @@ func (n *networkless) clear() {
 	n.byID = nil
 }
 
-// restartCommand returns the command that restarts a container, and then those that share its network: they would keep
-// the old namespace, which has no interfaces left.
-func (n *networkless) restartCommand(id, name string) string {
+// sharers returns the sorted names of the containers that use the network of a container.
+func (n *networkless) sharers(id, name string) []string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var sharers []string
 	for _, c := range n.byID {
 		if c.NetworkMode == "container:"+id || c.NetworkMode == "container:"+name {
-			sharers = append(sharers, quote.Shell(c.Name))
+			sharers = append(sharers, c.Name)
 		}
 	}
-	command := "docker restart " + quote.Shell(name)
-	if len(sharers) == 0 {
-		return command
-	}
 	slices.Sort(sharers)
-	return command + " && docker restart " + strings.Join(sharers, " ")
+	return sharers
 }
 
 // Describe adds the facts about a workload's engine to an API row.
 func (h *Handler) Describe(row *api.Workload) {
 	if w := h.dataplane.Lookup(row.ID); w != nil && w.Record().Engine == fromDocker {
 		row.Engine = fromDocker
-		row.Restart = h.docker.networkless.restartCommand(row.ID, row.Name)
+		row.Restart = restart.Command(restart.Container{
+			Engine:  restart.Docker,
+			Name:    row.Name,
+			Labels:  row.Labels,
+			Sharers: h.docker.networkless.sharers(row.ID, row.Name),
+		})
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/aligned"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -104,8 +105,13 @@ func (h *Handler) withoutShared(list []runtimes.Container) []runtimes.Container 
 	}
 	var kept []runtimes.Container
 	for _, c := range list {
+		if c.HostNetwork { // no container owns the namespace of the node
+			kept = append(kept, c)
+			continue
+		}
+
 		cookie, err := netns.Cookie(c.NetNS)
-		ended := !c.HostNetwork && errors.Is(err, fs.ErrNotExist)
+		ended := errors.Is(err, fs.ErrNotExist)
 		shared := err == nil && owned[cookie]
 		if err == nil {
 			owned[cookie] = true
@@ -138,7 +144,6 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 		return cand, true
 	}
 	cand.row.Reason = "it was started before Bulkhead was installed"
-	cand.row.Restart = h.restartCommand(cand.row)
 	cand.unchained = h.startedAfterInstallation(c, installed)
 	if cand.unchained {
 		cand.row.Reason = notCalled(c.Source)
@@ -152,6 +157,7 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 		return cand, false
 	}
 	cand.identity = h.identityOf(&cand)
+	cand.row.Restart = h.restartCommand(&cand)
 	cand.row.Service = cand.identity.Service.String()
 	cand.row.Mode = h.desired.Snapshot().Modes.Of(cand.identity.Service).String()
 	if err != nil {
@@ -169,16 +175,21 @@ func (h *Handler) describeCandidate(c runtimes.Container, installed func() time.
 	return cand, true
 }
 
-func (h *Handler) restartCommand(u api.Unprotected) string {
-	switch {
-	case u.Runtime == fromNomad:
-		return "nomad alloc stop -namespace " + u.Namespace + " " + u.ID
-	case u.Namespace == h.cfg.Namespace && u.Runtime == fromDocker:
-		return h.docker.networkless.restartCommand(u.ID, u.Name)
-	case u.Namespace == h.cfg.Namespace && slices.Contains([]string{fromPodman, fromNerdctl}, u.Runtime):
-		return u.Runtime + " restart " + u.Name
+func (h *Handler) restartCommand(cand *candidate) string {
+	c := restart.Container{
+		Engine:    restart.Kubernetes,
+		ID:        cand.ID,
+		Namespace: cand.row.Namespace,
+		Name:      cand.row.Name,
+		Labels:    cand.identity.Labels,
+		Operated:  cand.identity.Operated,
+		Sharers:   h.docker.networkless.sharers(cand.ID, cand.row.Name),
 	}
-	return fmt.Sprintf("kubectl delete pod --namespace %s %s", u.Namespace, u.Name)
+	standalone := c.Namespace == h.cfg.Namespace && slices.Contains([]string{fromDocker, fromPodman, fromNerdctl}, cand.Source)
+	if standalone || cand.Source == fromNomad {
+		c.Engine = cand.Source
+	}
+	return restart.Command(c)
 }
 
 // startedAfterInstallation reports whether a container should have had rules from its start. That is so if it started

@@ -1,0 +1,31 @@
+package restart
+
+import "testing"
+
+func TestCommand(t *testing.T) {
+	type labels = map[string]string
+	migrate := labels{composeProject: "shop", composeService: "migrate"}
+	replica := labels{"pod-template-hash": "7d"}
+	for _, tt := range []struct {
+		c    Container
+		want string
+	}{
+		{Container{Engine: Docker, Name: "vpn", Sharers: []string{"a", "b c"}}, "docker restart vpn && docker restart a 'b c'"},
+		{Container{Engine: Docker, Labels: migrate}, "docker compose -p shop start migrate"},
+		{Container{Engine: Docker, Name: "web.1", Labels: labels{swarmService: "web"}}, "docker service update --force web"},
+		{Container{Engine: Podman, Name: "db", Labels: labels{systemdUnit: "podman-compose@shop.service"}}, "podman restart db"},
+		{Container{Engine: Podman, Name: "db", Labels: labels{systemdUnit: "db.service"}}, "systemctl restart db.service"},
+		{Container{Engine: Podman, Labels: migrate},
+			"podman start --filter label=com.docker.compose.project=shop --filter label=com.docker.compose.service=migrate"},
+		{Container{Engine: "nerdctl", Name: "db"}, "nerdctl restart db"},
+		{Container{Engine: Nomad, ID: "a1"}, "nomad alloc stop -namespace shop a1"},
+		{Container{Engine: Kubernetes, Name: "web-7d", Labels: replica}, "kubectl -n shop delete pod web-7d"},
+		{Container{Engine: Kubernetes, Controller: "web", Labels: replica}, "kubectl -n shop rollout restart deployment/web"},
+		{Container{Engine: Kubernetes, Name: "bare"}, "kubectl -n shop get pod bare -o yaml | kubectl replace --force -f -"},
+	} {
+		tt.c.Namespace = "shop"
+		if got := Command(tt.c); got != tt.want {
+			t.Errorf("%+v: got %q, want %q", tt.c, got, tt.want)
+		}
+	}
+}
