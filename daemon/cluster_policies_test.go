@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -118,18 +119,58 @@ func TestClusterRestart(t *testing.T) {
 	l.agree("b alone again", "cart=api new=b", b)
 }
 
-// TestClusterAloneFirst: what nodes had before they met is everybody's; of two texts of one name the
-// later counts.
+// TestClusterAloneFirst verifies that nodes share the policies that they had before they met, and that each keeps its
+// version of a policy that both had, until a user applies one.
 func TestClusterAloneFirst(t *testing.T) {
 	t.Parallel()
-	l := newClusterLab(t, 2)
-	a, b := l.nodes[0].start(), l.nodes[1].start()
-	a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "a"), fixture.Allowing("mine", "a")}})
-	b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "b"), fixture.Allowing("other", "b")}})
-	a.stop()
-	b.stop()
-	a, b = l.start(0), l.start(1)
-	l.agree("they met", "cart=b mine=a other=b", a, b)
+	for _, tt := range []struct {
+		name        string
+		established bool // a wrote its policies as a member
+		choice      string
+	}{{"two single hosts", false, "both"}, {"a host joins a cluster", true, "b"}} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			l := newClusterLab(t, 2)
+			var a *process
+			if tt.established {
+				a = l.start(0)
+			} else {
+				a = l.nodes[0].start()
+			}
+			b := l.nodes[1].start()
+			same := fixture.Allowing("same", "x")
+			a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "a"), fixture.Allowing("mine", "a"), same}})
+			b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "b"), fixture.Allowing("other", "b"), same}})
+			wantConflicts := func(want int) {
+				t.Helper()
+				eventually(t, "the conflicts", func() error {
+					ofA, errA := a.client.Status(ctx)
+					ofB, errB := b.client.Status(ctx)
+					got := append(ofA.PolicyErrors, ofB.PolicyErrors...)
+					if len(got) != want || strings.Count(fmt.Sprint(got), "shop/cart differed") != want {
+						return fmt.Errorf("got %q, want %d about cart", got, want)
+					}
+					return errors.Join(errA, errB)
+				})
+			}
+
+			for _, when := range []string{"they met", "they restarted"} {
+				a.stop()
+				b.stop()
+				a, b = l.start(0), l.start(1)
+				wantConflicts(1)
+				l.agree(when, "cart=a mine=a other=b same=x", a)
+				l.agree(when, "cart=b mine=a other=b same=x", b)
+			}
+
+			// A change in the cluster also replaces the policies of a node that is down.
+			a.stop()
+			b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", tt.choice), fixture.Allowing("mine", "b")}})
+			a = l.start(0)
+			l.agree("a user chose", "cart="+tt.choice+" mine=b other=b same=x", a, b)
+			wantConflicts(0)
+		})
+	}
 }
 
 // TestClusterRefused verifies that a node reports a policy that it rejects, and still accepts the others.

@@ -83,7 +83,7 @@ func (p *Plan) writes() []write {
 func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 	var out []gossip.Record
 	var switchTime gossip.Timestamp // 0 unless the plan writes the switch, which sorts first
-	for _, w := range p.writes() {
+	for _, w := range append(p.writes(), p.reasserted(keys)...) {
 		value := w.Value
 		if order, signed := p.Orders[w.ID]; signed {
 			value = order // replicate the signed document instead
@@ -119,7 +119,9 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 		var err error
 		switch rec.Class { // the switch is applied below, and the classes of later versions are ignored
 		case ClassPolicy:
-			err = p.applyPolicyRecord(rec)
+			if err = st.joinConflict(p, rec); err == nil {
+				err = p.applyPolicyRecord(rec)
+			}
 		case ClassMode:
 			err = addModeRecord(modes, rec)
 		}

@@ -55,7 +55,8 @@ type State struct {
 	change          sync.Mutex
 	policyFolder    folder.Folder
 	policyFiles     lastgood.Files[[]policy.Policy]
-	unreadableModes bool  // the store has modes that this release cannot read
+	unreadableModes bool // the store has modes that this release cannot read
+	brought         broughtPolicies
 	undone          *Plan // reverts pending; active but not stored yet
 
 	restoredModes []identity.Service // the services that had a stored mode at the start; see MigrateModes

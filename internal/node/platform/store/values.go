@@ -21,6 +21,7 @@ const (
 	ModeLabels      Value = "modeLabels"      // the last valid modes that Namespaces declare
 	EmergencySwitch Value = "emergencySwitch" // a [Switch]
 	PartialCache    Value = "partialCache"    // the cached Kubernetes objects are not a complete view
+	Joined          Value = "joined"          // when this node last brought policies into a cluster
 	ExcludedNodes   Value = "excludedNodes"   // the members that the chart has excluded, and that have not returned
 )
 

@@ -38,17 +38,14 @@ func (c *Member) followAll(ctx context.Context) {
 	}
 }
 
-// firstWrite is the timestamp of state from before the node joined. Any write in the cluster overrides it.
-const firstWrite = gossip.Timestamp(1) << 16
-
-// seed publishes stored policies and modes that the cluster lacks. Policies keep the time at which they were
-// applied, so the later of two versions wins; modes have no stored time and get the earliest one.
+// seed publishes stored policies and modes that the cluster lacks. Those from before the node joined get the earliest
+// timestamp, so that they replace nothing that was written in the cluster.
 func (c *Member) seed(ids []gossip.ID) error {
 	stored, err := c.store.Policies()
 	if err != nil {
 		return err
 	}
-	list := c.desired.SeedModes(c.State, firstWrite)
+	list := c.desired.SeedModes(c.State, desired.FirstWrite)
 	for _, id := range ids {
 		p, isStored := stored[id.Key]
 		if !isStored || id.Class != desired.ClassPolicy {
@@ -58,8 +55,7 @@ func (c *Member) seed(ids []gossip.ID) error {
 		if _, known := c.State.Look(id.Class, id.Key); known && wasReplicated {
 			continue
 		}
-		applied := gossip.Timestamp(max(p.Applied.UnixMilli(), 1)) << 16 // the low bits are a counter
-		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: applied}
+		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: desired.FirstWrite}
 		if wasReplicated { // the gossip state has lost it, so repeat the original write
 			rec.Time = gossip.Timestamp(p.Time)
 			rec.Node = p.Node

@@ -36,6 +36,9 @@ func (c *Member) Join(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("cluster %s: %w", c.settings.Name, err)
 	}
+	if err := c.desired.NoteJoin(conf.Stored != nil); err != nil {
+		c.log.Error("the time of joining is not stored", "err", err)
+	}
 	if conf.Stored == nil {
 		c.desired.WantHistory()
 	}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"encoding/hex"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -101,6 +102,11 @@ const refusalsKey = "cluster"
 
 // alertFor returns the alert for a rejected record.
 func (rs *refusals) alertFor(r refusedRecord) alert.Alert {
+	advice := "run the same version of bulkheadd on all nodes, and see bulkhead cluster status"
+	if errors.As(r.err, new(desired.JoinConflict)) {
+		advice = "compare the output of bulkhead policy get on both nodes"
+	}
+
 	now := rs.now()
 	return alert.Alert{
 		Kind:     alert.Cluster,
@@ -113,7 +119,7 @@ func (rs *refusals) alertFor(r refusedRecord) alert.Alert {
 		Node:     rs.node,
 		Client:   alert.Party{Service: "node"},
 		Reason:   fmt.Sprintf("a change from node %s is not active here: %v", r.node, r.err),
-		Advice:   "run the same version of bulkheadd on all nodes, and see bulkhead cluster status",
+		Advice:   advice,
 	}
 }
 
