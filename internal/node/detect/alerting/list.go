@@ -8,11 +8,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
 )
 
-// ofKind returns a test for the alerts of a kind. An empty kind matches all.
-func ofKind(kind string) func(alert.Alert) bool {
-	return func(a alert.Alert) bool { return kind == "" || string(a.Kind) == kind }
-}
-
 // alertsOf lists the newest alerts of a kind. An empty kind matches all, and a zero limit means no limit.
 func (am *Manager) alertsOf(kind string, limit int) []alert.Alert {
 	untilByChange := map[string]string{}
@@ -56,11 +51,18 @@ func (am *Manager) FollowAlerts(ctx context.Context, kind string, limit int, sen
 		}
 		return am.alertsOf(kind, limit)
 	}
-	return am.alertFollowers.Follow(ctx, past, ofKind(kind), func(a alert.Alert) error {
-		raw, err := json.Marshal(a)
-		if err != nil {
-			return err
+	filter := kindFilter{kind: alert.Kind(kind), list: func() []alert.Alert { return am.alertsOf(kind, 0) }}
+	all := func(alert.Alert) bool { return true }
+	return am.alertFollowers.Follow(ctx, past, all, func(notification alert.Alert) error {
+		for _, a := range filter.parts(notification) {
+			raw, err := json.Marshal(a)
+			if err != nil {
+				return err
+			}
+			if err := send(raw); err != nil {
+				return err
+			}
 		}
-		return send(raw)
+		return nil
 	})
 }
