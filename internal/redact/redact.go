@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 )
@@ -70,7 +71,11 @@ func (r *Redactor) Learn(key string, v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		for k, x := range v {
-			r.Learn(k, x)
+			if text, ok := x.(string); ok && describesChange(key, k) {
+				r.learnChange(text)
+			} else {
+				r.Learn(k, x)
+			}
 		}
 	case []any:
 		for _, x := range v {
@@ -81,6 +86,27 @@ func (r *Redactor) Learn(key string, v any) {
 			for _, part := range strings.FieldsFunc(v, func(c rune) bool { return c == '/' || c == ' ' }) {
 				r.names[part] = true
 			}
+		}
+	}
+}
+
+// describesChange reports whether a field of an alert describes the change that cut a connection.
+func describesChange(parent, key string) bool {
+	return parent == "details" && key == "cause" || parent == "edges" && (key == "change" || key == "until")
+}
+
+// changeWords are the words in the description of a change that are known not to be names.
+var changeWords = strings.Fields(`a after and annotation API bulkhead by came change files from generation history in it
+	kubectl Kubernetes label labels made mode number of on or policies policy policyDir restore rollback the to undo what
+	with Jan Feb Mar Apr May Jun Jul Aug Sep Oct Nov Dec`)
+
+// learnChange treats all unknown words in the description of a change as names. It names the node that made the change,
+// which may have left the cluster and appear in no other field.
+func (r *Redactor) learnChange(text string) {
+	for _, w := range word.FindAllString(text, -1) {
+		w = strings.TrimRight(w, ".:")
+		if strings.ContainsFunc(w, unicode.IsLetter) && !slices.Contains(changeWords, w) {
+			r.names[w] = true
 		}
 	}
 }
