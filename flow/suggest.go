@@ -102,6 +102,7 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 		}
 	}
 	all = joinKeepingModes(all, o.Active, v)
+	all = append(all, s.memberJobs(all)...)
 	for _, suggestion := range all {
 		suggestion.reasons.Annotate(suggestion.Policy)
 	}

@@ -1,7 +1,6 @@
 package flow
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 
@@ -9,6 +8,9 @@ import (
 )
 
 func (s *suggester) isStateful(svc identity.Service) bool {
+	if r := s.view.Remembered(svc); r != nil && len(s.members[svc]) == 0 {
+		return r.Stateful
+	}
 	return slices.ContainsFunc(s.members[svc], (*identity.Workload).IsStateful)
 }
 
@@ -24,14 +26,21 @@ func (s *suggester) memberNeeds(svc identity.Service) (out []need) {
 		selector: s.selectorsIn(svc.Namespace).Cluster(svc),
 		reason:   inferred("members", "members of a stateful set reach each other."),
 	}
-	all := map[ports]bool{}
-	maps.Copy(all, s.declared[svc])
-	for _, p := range s.Listening[svc] {
-		all[ports{p.Protocol, p.Port}] = true
+
+	// An import stands in for what the service's own workloads do not show yet.
+	declared := s.declared[svc]
+	all := portSetOf(s.Listening[svc])
+	if r := s.view.Remembered(svc); r != nil && len(all) == 0 {
+		all = portSetOf(r.Listening)
+		if len(s.members[svc]) == 0 {
+			declared = portSetOf(r.Declared)
+		}
 	}
+	maps.Copy(all, declared)
+
 	dynamic := n
 	for _, p := range slices.SortedFunc(maps.Keys(all), ports.compare) {
-		if p.protocol == identity.TCP && isEphemeral(p.port) && !s.declared[svc][p] {
+		if p.protocol == identity.TCP && isEphemeral(p.port) && !declared[p] {
 			dynamic.span = portRange{p.protocol, ephemeralFirst, ephemeralLast}
 		} else {
 			n.ports = append(n.ports, p)
@@ -72,28 +81,19 @@ func (s *suggester) memberRuleCovers(member, n *need) bool {
 	return true
 }
 
-// declaredPorts returns the container ports of each service, and the target ports of the Services in front of it.
+// declaredPorts returns [identity.View.DeclaredPorts] as sets.
 func declaredPorts(v *identity.View) map[identity.Service]map[ports]bool {
 	out := map[identity.Service]map[ports]bool{}
-	add := func(svc identity.Service, protocol identity.Protocol, port uint16) {
-		if out[svc] == nil {
-			out[svc] = map[ports]bool{}
-		}
-		out[svc][ports{cmp.Or(protocol, identity.TCP), port}] = true
+	for svc, list := range v.DeclaredPorts() {
+		out[svc] = portSetOf(list)
 	}
-	for _, w := range v.Workloads {
-		for _, p := range w.Ports {
-			add(w.Service, p.Protocol, p.Port)
-		}
-	}
-	for _, ks := range v.Services {
-		for _, w := range v.Behind(ks.Namespace, ks.Name) {
-			for _, p := range ks.Ports {
-				if p.TargetName == "" { // a named target port is already among the container ports
-					add(w.Service, p.Protocol, cmp.Or(p.Target, p.Port))
-				}
-			}
-		}
+	return out
+}
+
+func portSetOf(list []identity.ContainerPort) map[ports]bool {
+	out := map[ports]bool{}
+	for _, p := range list {
+		out[ports{p.Protocol, p.Port}] = true
 	}
 	return out
 }

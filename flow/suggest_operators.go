@@ -53,7 +53,15 @@ func (s *suggester) operatorNeeds(svc identity.Service, dir policy.Direction, ob
 
 // managedBy returns a selector for all instances of an operator, or nil if the labels of this instance do not name it.
 func (s *suggester) managedBy(instance, operator identity.Service) *metav1.LabelSelector {
-	if manager := s.members[instance][0].Labels[managedByLabel]; manager != "" && s.isNamed(operator, manager) {
+	w := s.view.StandIn(instance)
+	if len(s.members[instance]) > 0 {
+		w = s.members[instance][0]
+	}
+	if w == nil { // it was forgotten meanwhile
+		return nil
+	}
+
+	if manager := w.Labels[managedByLabel]; manager != "" && s.isNamed(operator, manager) {
 		return &metav1.LabelSelector{MatchLabels: map[string]string{managedByLabel: manager}}
 	}
 	clusterLabels := s.selectorsIn(instance.Namespace).Cluster(instance)

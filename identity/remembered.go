@@ -33,6 +33,11 @@ type Remembered struct {
 	Runs        bool      `json:"runs,omitempty"`       // its workloads are runs, as those of a Job or a workflow are
 	Successor   string    `json:"successor,omitempty"`  // the service of its later runs; see [Index.KeptService]
 
+	// An export describes a stateful set, so that another cluster can allow its members to reach each other before they run.
+	Stateful  bool            `json:"stateful,omitempty"`
+	Declared  []ContainerPort `json:"declared,omitempty"` // see [View.DeclaredPorts]
+	Listening []ContainerPort `json:"listening,omitempty"`
+
 	template uint64 // the key in registry.byTemplate
 }
 
@@ -103,12 +108,19 @@ func (ix *Index) Remember(list []Remembered) {
 	clear(ix.registry.dirty) // the services come from the store, so they need not be stored again
 }
 
-// Hear adds a service that another node remembers, unless it is known already.
+// Hear adds a service that another node remembers, unless it is known already. The description of a stateful set is
+// added to a known service too.
 func (ix *Index) Hear(r Remembered) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
-	if ix.registry.of(r.Service()) == nil {
+	if known := ix.registry.of(r.Service()); known == nil {
 		ix.registry.put(&r, ix.living)
+	} else if r.Stateful {
+		next := *known
+		next.Stateful = true
+		next.Declared = r.Declared
+		next.Listening = r.Listening
+		ix.registry.put(&next, ix.living)
 	}
 }
 

@@ -83,7 +83,7 @@ func (s *State) OrphanedPolicies(now time.Time) (out []string) {
 	}
 	for _, p := range s.Policies.Set.Policies() {
 		service, lacks := unselected[p.Namespace]
-		if lacks && !used[p] && selectsByLabel(p) && len(out) < MaxReported {
+		if lacks && !used[p] && selectsByLabel(p) && !p.Spec.NoIsolation && len(out) < MaxReported {
 			out = append(out, fmt.Sprintf("%s selects no workload, and %s is in mode enforce without a policy of its own; "+
 				"if labels or names have changed, generate the policies again", p.Key(), service))
 		}

@@ -72,6 +72,19 @@ func (x *edgeMapper) add(e flow.Edge) {
 	if !clientMoved && !serverMoved {
 		return
 	}
+
+	// The target has had no denials. An edge that only mode alert lets pass still needs its decision there.
+	switch {
+	case e.Allowed():
+		e.AtClient = asAllowed(e.AtClient)
+		e.AtServer = asAllowed(e.AtServer)
+	case e.Denied() > 0 && e.Passed() == 0:
+		return
+	default:
+		e.AtClient.Denied = 0
+		e.AtServer.Denied = 0
+	}
+
 	sharedClient := !clientMoved && client.Kind == identity.Pod
 	sharedServer := !serverMoved && server.Kind == identity.Pod
 	if clientMoved {
@@ -87,6 +100,14 @@ func (x *edgeMapper) add(e flow.Edge) {
 	if (sharedClient || sharedServer) && e.Allowed() {
 		x.out.Shared = append(x.out.Shared, e.Key)
 	}
+}
+
+// asAllowed counts the denied connections of an edge that was learned or accepted as allowed ones.
+func asAllowed(t flow.Tally) flow.Tally {
+	t.Allowed += t.Denied + t.WouldDeny
+	t.Denied = 0
+	t.WouldDeny = 0
+	return t
 }
 
 func (x *edgeMapper) inTarget(end flow.End) bool {

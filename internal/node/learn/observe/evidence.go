@@ -75,6 +75,12 @@ func (ob *Observer) Report(ctx context.Context) Report {
 	if out.References, err = ob.hooks.Manifests.LocalReferences(ctx); err != nil {
 		out.Unread = err.Error()
 	}
+	out.Services = slices.Collect(maps.Values(ob.localServices(view)))
+	return out
+}
+
+// localServices describes the workloads of this node, by service.
+func (ob *Observer) localServices(view *identity.View) map[identity.Service]ServiceReport {
 	services := map[identity.Service]ServiceReport{}
 	for _, w := range ob.dataplane.Workloads() {
 		workload := view.Workload(w.ID())
@@ -89,8 +95,7 @@ func (ob *Observer) Report(ctx context.Context) Report {
 		}
 		r.addTo(services)
 	}
-	out.Services = slices.Collect(maps.Values(services))
-	return out
+	return services
 }
 
 // addTo merges the report into the entry of its service.

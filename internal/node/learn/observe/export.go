@@ -18,7 +18,13 @@ import (
 
 // ExportEdges returns the learned edges of the cluster as a file for another cluster.
 func (ob *Observer) ExportEdges(ctx context.Context) (string, error) {
-	ob.hooks.Cluster.Survey(ctx)
+	reports := ob.localServices(ob.index.View())
+	for _, node := range ob.hooks.Cluster.Survey(ctx) {
+		for _, r := range node.Services {
+			r.addTo(reports)
+		}
+	}
+
 	ob.ReviewNow()
 	var out strings.Builder
 	edges := ob.AllEdges().Edges()
@@ -26,7 +32,7 @@ func (ob *Observer) ExportEdges(ctx context.Context) (string, error) {
 		Program:  version.Release(),
 		Node:     ob.cfg.Node,
 		Exported: ob.now().UTC(),
-		Services: ob.servicesOf(edges),
+		Services: ob.servicesOf(edges, reports),
 	}
 	err := flow.Export(&out, header, edges)
 	return out.String(), err
@@ -36,7 +42,14 @@ func (ob *Observer) ExportEdges(ctx context.Context) (string, error) {
 const maxExportedServices = 900 << 10
 
 // servicesOf describes the services at the ends of edges, so that another cluster can select them before they run.
-func (ob *Observer) servicesOf(edges []flow.Edge) *[]identity.Remembered {
+func (ob *Observer) servicesOf(edges []flow.Edge, reports map[identity.Service]ServiceReport) *[]identity.Remembered {
+	view := ob.index.View()
+	declared := view.DeclaredPorts()
+	stateful := map[identity.Service]bool{}
+	for _, w := range view.Workloads {
+		stateful[w.Service] = stateful[w.Service] || w.IsStateful()
+	}
+
 	out := []identity.Remembered{}
 	listed := map[identity.Service]bool{}
 	size := 0
@@ -48,6 +61,11 @@ func (ob *Observer) servicesOf(edges []flow.Edge) *[]identity.Remembered {
 			}
 			listed[s] = true
 			exported := *r
+			if stateful[s] {
+				exported.Stateful = true
+				exported.Declared = declared[s]
+				exported.Listening = reports[s].Listening
+			}
 			exported.Resolvers = nil          // another cluster has its own
 			text, _ := json.Marshal(exported) // strings and times always encode
 			size += len(text) + 1
