@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/containernetworking/cni/pkg/types"
@@ -102,10 +103,9 @@ func HookStart(c *Config, req api.CNIRequest) error {
 	req.Command = "ADD"
 	req.IfName = hookInterface
 	if rootless() {
-		if !c.Open {
-			return fmt.Errorf("%s; %s", rootlessReason, rootlessAdvice)
-		}
-		fmt.Fprintf(os.Stderr, "bulkhead-cni: %s runs without rules: %s\n", req.ContainerID, rootlessReason)
+		// Refusing the start would protect nothing: any user can turn off the hook, or connect without a container.
+		fmt.Fprintf(os.Stderr, "bulkhead-cni: %s runs without rules: Bulkhead cannot access the network of rootless containers\n",
+			req.ContainerID)
 		return nil
 	}
 	if e := checkNetNS(req.NetNS); e != nil {
@@ -119,14 +119,14 @@ func HookStart(c *Config, req api.CNIRequest) error {
 	return daemonError("ADD", err, c)
 }
 
-const (
-	rootlessReason = "Bulkhead cannot access the network of rootless containers"
-	rootlessAdvice = "run the container as root, or let this user's containers start without rules: " +
-		"hooks_dir = [] below [engine] in ~/.config/containers/containers.conf"
-)
-
 // rootless reports whether the caller runs in a user namespace in which the node's root is not mapped.
 func rootless() bool {
+	// The initial user namespace maps all IDs. The owner of the first process proves nothing there.
+	mapping, err := os.ReadFile("/proc/self/uid_map")
+	if err != nil || slices.Equal(strings.Fields(string(mapping)), []string{"0", "0", "4294967295"}) {
+		return false
+	}
+
 	var st unix.Stat_t
 	return unix.Stat("/proc/1", &st) != nil || st.Uid != 0
 }

@@ -103,7 +103,7 @@ func TestHookFails(t *testing.T) {
 		{"no daemon", state, []string{bin, "hook", "--socket", missingSocket}, "bulkheadd is unreachable: the container would start without its rules; try again later"},
 		{"refused", state, []string{bin, "hook", "--socket", d.socket}, "4096 workloads, limit 4096"},
 		{"policy open", state, []string{bin, "hook", "--socket", missingSocket, "--failure-policy", "open"}, "0 runs without rules until bulkheadd adopts it"},
-		{"rootless", state, append(user[:2:2], bin, "hook", "--socket", d.socket), "rootless containers; run the container as root"},
+		{"rootless", state, append(user[:2:2], bin, "hook", "--socket", d.socket), "0 web1 runs without rules"},
 		{"rootless, policy open", state, append(user[:2:2], bin, "hook", "--socket", missingSocket, "--failure-policy", "open"), "0 rootless containers"},
 		{"no state", "", []string{bin, "hook"}, "no container's state on stdin"},
 		{"no bundle", `{"id": "web1", "pid": 1, "bundle": "/nowhere"}`, []string{bin, "hook"}, "open /nowhere/config.json: no such file"},

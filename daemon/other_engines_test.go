@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -46,5 +47,26 @@ func TestOtherEngine(t *testing.T) {
 	}
 	if s, err := b.client.Status(ctx); err != nil || len(s.OtherEngines) != 1 || s.OtherEngines[0].Policies != 1 {
 		t.Errorf("status: %+v, %v", s.OtherEngines, err)
+	}
+}
+
+// TestCiliumRouterAddress verifies that the status names Cilium's setting until the Node object lists the address.
+func TestCiliumRouterAddress(t *testing.T) {
+	t.Parallel()
+	n := newNode(t)
+	n.in(n.name, "ip", "link", "add", "cilium_host", "type", "veth", "peer", "name", "cilium_net")
+	n.addr("cilium_host", "10.77.0.137/32")
+	server, key := n.serveAPI()
+	d := n.start(key, `containerd: ""`, `podman: ""`)
+
+	for _, annotation := range []string{"", "network.cilium.io/ipv4-cilium-host: 10.77.0.137"} {
+		server.Apply(t, fmt.Sprintf("apiVersion: v1\nkind: Node\nmetadata: {name: %s, annotations: {%s}}", n.name, annotation))
+		eventually(t, "a warning only without the annotation", func() error {
+			s, err := d.client.Status(ctx)
+			if warned := strings.Contains(fmt.Sprint(s.Warnings), "annotateK8sNode"); warned != (annotation == "") {
+				return fmt.Errorf("with the annotation %q, got %q", annotation, s.Warnings)
+			}
+			return err
+		})
 	}
 }

@@ -72,10 +72,7 @@ func InstallHook(out io.Writer, dir, program string, c *cni.Config) (err error) 
 		return err
 	}
 	fmt.Fprintf(out, "wrote %s: Podman calls %s for each container that it starts from now on\n", file, program)
-	if !c.Open {
-		fmt.Fprintln(out, "rootless containers will no longer start, because Bulkhead cannot access their network; "+
-			"--failure-policy open allows them")
-	}
+	fmt.Fprintln(out, "rootless containers keep starting, but are unprotected: Bulkhead cannot access their network")
 	return nil
 }
 

@@ -194,3 +194,19 @@ func (hn *Monitor) RefreshAddrs() error {
 	hn.hooks.AddrsChanged()
 	return nil
 }
+
+// CiliumAddrs returns the addresses from which this node calls pods through Cilium's tunnel, or nil without Cilium.
+func CiliumAddrs() (out []netip.Addr) {
+	link, err := netlink.LinkByName("cilium_host")
+	if err != nil {
+		return nil
+	}
+
+	list, _ := firewall.NodeAddrs() // the monitor reports this error
+	for _, a := range list {
+		if a.Link == link.Attrs().Index && a.IsGlobalUnicast() {
+			out = append(out, a.Addr)
+		}
+	}
+	return out
+}

@@ -61,6 +61,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 	s.Counters.Denied, s.Counters.WouldDeny = q.Observer.Denials()
 	s.Counters.Alerts = q.Pipeline.Stats().Sent
 	lasting, errs := q.Health.Problems()
+	lasting = append(lasting, q.clientWarnings(view)...)
 	s.PolicyErrors = errs
 	s.SetWarnings(append(lasting, apirow.PlainWarnings(q.warnings(state, view, s.Counters))...))
 	s.Unprotected = q.Attach.LastUnprotected()
