@@ -39,6 +39,7 @@ func Assess(f *Facts, o *Options) *Report {
 		}
 		r.Services = append(r.Services, s)
 	}
+	r.Notes = append(r.Notes, f.clientNotes(o)...)
 	denials, futile := f.denials(o)
 	r.Denials = denials
 	if futile > 0 {

@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -21,10 +22,6 @@ const (
 	composeFiles     = "com.docker.compose.project.config_files"
 	composeDirectory = "com.docker.compose.project.working_dir"
 )
-
-// recreateProject is suggested as an alternative to "restart", because it also starts services whose containers were
-// removed. It names no project, because only the user knows the directory and variables that the project needs.
-const recreateProject = "docker compose up -d --force-recreate"
 
 // unseenServices are the services of a Compose project that never ran under Bulkhead, such as a migration that ended
 // before the installation. Their calls would be denied at the next deployment.
@@ -69,8 +66,7 @@ func declaredServices(containers []api.Workload, read func(string) []byte) map[s
 func (f *Facts) hasSeen(project, name string, containers []api.Workload) bool {
 	runs := func(w api.Workload) bool { return w.Labels[composeService] == name }
 	isKnown := func(m api.ServiceMode) bool {
-		_, service := Split(m.Service)
-		return m.Project == project && (service == project+"-"+name || service == project+"."+name)
+		return m.Project == project && isComposeService(m.Service, project, name)
 	}
 	return slices.ContainsFunc(containers, runs) || slices.ContainsFunc(f.Modes, isKnown)
 }
@@ -111,11 +107,35 @@ func (f *Facts) unseenBlockers(m api.ServiceMode) []Blocker {
 	if !found {
 		return nil
 	}
-	restart := "docker compose -p " + quote.Shell(m.Project) + " restart"
+
+	b := Blocker{Risk: RiskJob, Reason: unseen.describe(m.Project) + "; if a container was removed, deploy it as you usually do"}
 	for _, name := range unseen {
-		restart += " " + quote.Shell(name)
+		b.Commands = append(b.Commands, f.startUnseen(m.Project, name)...)
 	}
-	return []Blocker{{Risk: RiskJob, Reason: unseen.describe(m.Project), Commands: []string{restart, recreateProject}}}
+	return []Blocker{b}
+}
+
+// startUnseen returns the commands that let Bulkhead see the start of a Compose service. The service has ended, or runs
+// without rules.
+func (f *Facts) startUnseen(project, name string) (commands []string) {
+	for _, u := range f.unprotected {
+		if isComposeService(u.Service, project, name) {
+			commands = append(commands, u.Restart)
+		}
+	}
+	if len(commands) > 0 {
+		return commands
+	}
+
+	sibling := slices.IndexFunc(f.Workloads, func(w api.Workload) bool { return w.Labels[composeProject] == project })
+	labels := map[string]string{composeProject: project, composeService: name}
+	return []string{restart.Command(restart.Container{Engine: engineOf(f.Workloads[sibling]), Labels: labels})}
+}
+
+// isComposeService reports whether NAMESPACE/NAME is the name that a service of a project gets.
+func isComposeService(service, project, name string) bool {
+	_, service = Split(service)
+	return service == project+"-"+name || service == project+"."+name
 }
 
 // unseenNotes is like unseenBlockers for a service that is enforced already, which gets a note instead.

@@ -45,9 +45,11 @@ services:
 		if got := f.unseen["mig"]; !slices.Equal(got, row.want) {
 			t.Errorf("%s: got %q, want %q", name, got, row.want)
 		}
+		commands := []string{"docker compose -p mig start migrate", "docker restart seed && docker restart sidecar"}
+		f.unprotected = []api.Unprotected{{Service: "default/mig-seed", Restart: commands[1]}}
 		report := Assess(f, &Options{Selects: func(string) bool { return true }, Accept: []string{RiskStart, RiskTraffic}})
 		blocked := slices.ContainsFunc(report.Services[0].Blockers, func(b Blocker) bool {
-			return strings.Contains(b.Reason, "migrate") && b.Commands[0] == "docker compose -p mig restart "+strings.Join(row.want, " ")
+			return strings.Contains(b.Reason, "migrate") && slices.Equal(b.Commands, commands[:len(row.want)])
 		})
 		if blocked != (row.want != nil) {
 			t.Errorf("%s: got the blockers %+v", name, report.Services[0].Blockers)

@@ -29,7 +29,9 @@ type Facts struct {
 	Emergency bool
 	unseen    map[string]unseenServices // by Compose project
 
-	sweeps []alert.Alert
+	unprotected []api.Unprotected // on the node that answers
+	warnings    []api.Warning     // of that node
+	sweeps      []alert.Alert
 }
 
 // ActivePolicy is a policy or a shadow.
@@ -82,6 +84,8 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 		return nil, err
 	}
 	status, err := c.Status(ctx)
+	f.unprotected = status.Unprotected
+	f.warnings = status.WarningDetails
 	f.Emergency = status.Emergency != nil
 	return f, err
 }

@@ -68,8 +68,29 @@ func (r *Run) GenerateAs(ctx context.Context, service, format string) ([]Documen
 			break
 		}
 		if own := p.Policies[i]; len(own.Services) == 1 {
-			return []Document{{Key: policy.Key(own.PolicyName), Text: own.YAML, Generated: own.YAML, Rules: own.Rules}}, nil
+			return append([]Document{proposed(own)}, r.companions(p, service)...), nil
 		}
 	}
 	return nil, nil
+}
+
+func proposed(p api.ProposedPolicy) Document {
+	return Document{Key: policy.Key(p.PolicyName), Text: p.YAML, Generated: p.YAML, Rules: p.Rules}
+}
+
+// companions returns the policies that follow the first of a service in a proposal and are not active yet, such as the
+// one for the Jobs of a database.
+func (r *Run) companions(proposal api.Proposal, service string) (out []Document) {
+	first := true
+	for _, p := range proposal.Policies {
+		if !slices.Contains(p.Services, service) {
+			continue
+		}
+		isActive := func(a ActivePolicy) bool { return a.Key() == policy.Key(p.PolicyName) && !a.Shadow() }
+		if !first && !slices.ContainsFunc(r.Facts.Policies, isActive) {
+			out = append(out, proposed(p))
+		}
+		first = false
+	}
+	return out
 }

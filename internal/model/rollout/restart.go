@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 )
 
 // Restart returns the command that restarts a workload of a service. The labels that controllers and engines add
@@ -17,32 +17,27 @@ func (f *Facts) Restart(service string, kubernetes bool) []string {
 		return nil
 	}
 	w := f.Workloads[i]
-	namespace, name := Split(service)
-	kubectl := "kubectl -n " + quote.Shell(namespace)
-	for _, c := range []struct{ label, command string }{
-		{"pod-template-hash", kubectl + " rollout restart deployment/" + quote.Shell(name)},
-		{"statefulset.kubernetes.io/pod-name", kubectl + " rollout restart statefulset/" + quote.Shell(name)},
-		{"pod-template-generation", kubectl + " rollout restart daemonset/" + quote.Shell(name)},
-		{"PODMAN_SYSTEMD_UNIT", "systemctl restart " + quote.Shell(w.Labels["PODMAN_SYSTEMD_UNIT"])},
-		{"com.docker.swarm.service.name", "docker service update --force " + quote.Shell(w.Labels["com.docker.swarm.service.name"])},
-	} {
-		if w.Labels[c.label] != "" {
-			return []string{c.command}
-		}
-	}
-	switch {
-	case w.Operated:
-		return []string{kubectl + " delete pod " + quote.Shell(w.Name)}
-	case kubernetes: // unlike a deletion, this also brings back a pod that has no owner
-		return []string{fmt.Sprintf("%s get pod %s -o yaml | kubectl replace --force -f -", kubectl, quote.Shell(w.Name))}
-	case w.Restart != "":
+	if w.Restart != "" { // only its daemon knows the containers that share its network
 		return []string{w.Restart}
-	case w.Labels["com.hashicorp.nomad.job_name"] != "":
-		return []string{fmt.Sprintf("nomad alloc stop -namespace %s %s", quote.Shell(namespace), quote.Shell(w.ID))}
-	case strings.Contains(w.NetNS, "/netns-"):
-		return []string{"podman restart " + quote.Shell(w.Name)}
 	}
-	return []string{"docker restart " + quote.Shell(w.Name)}
+
+	c := restart.Container{Engine: engineOf(w), ID: w.ID, Name: w.Name, Labels: w.Labels, Operated: w.Operated}
+	c.Namespace, c.Controller = Split(service)
+	if kubernetes {
+		c.Engine = restart.Kubernetes
+	}
+	return []string{restart.Command(c)}
+}
+
+// engineOf returns the engine of a workload outside of Kubernetes.
+func engineOf(w api.Workload) string {
+	switch {
+	case w.Labels["com.hashicorp.nomad.job_name"] != "":
+		return restart.Nomad
+	case strings.Contains(w.NetNS, "/netns-") || w.Labels["PODMAN_SYSTEMD_UNIT"] != "":
+		return restart.Podman
+	}
+	return restart.Docker
 }
 
 // LateStarts returns a note for each enforced service with a container that Docker started without waiting for its rules.
