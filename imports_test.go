@@ -46,6 +46,7 @@ var groups = []group{
 		{"internal/proposal", []string{"identity", "policy", "api"}},
 		{"internal/reasons", []string{"identity", "policy", "api"}},
 		{"internal/servicegraph", with(model, "alert")},
+		{"internal/published", []string{"identity"}},
 		{"internal/servicename", []string{"identity"}},
 		{"internal/policytools", with(model, "api", "kube", "internal/model", "internal/servicename")},
 	}},
@@ -93,7 +94,7 @@ var groups = []group{
 }
 
 // shared lists the layers that every package may import.
-var shared = []string{"internal/files", "internal/ordered", "internal/reasons", "internal/text"}
+var shared = []string{"internal/files", "internal/ordered", "internal/published", "internal/reasons", "internal/text"}
 
 // ruleOf returns the rule of a layer.
 func ruleOf(name string) (layerRule, bool) {
@@ -114,6 +115,7 @@ var only = map[string][]string{
 	"k8s.io/client-go":                {"kube", "internal/restclient", "internal/cli", "internal/node"},
 	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
 	"golang.org/x/net/dns":            {"flow", "internal/protocol", "examples", "test"},
+	"github.com/compose-spec":         {"internal/cli"},
 	"github.com/containerd":           {"runtimes", "test"},
 	"google.golang.org/grpc":          {"runtimes", "test"},
 	"k8s.io/cri-api":                  {"runtimes", "test"},

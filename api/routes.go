@@ -8,7 +8,7 @@ const PathRoutes = "/v1/routes"
 // Routes are the calls that Ingresses and Gateway API routes declare.
 type Routes struct {
 	Routes      []Route           `json:"routes"`
-	Controllers map[string]string `json:"controllers,omitempty"` // the service that serves each IngressClass and Gateway, if it is known
+	Controllers map[string]string `json:"controllers,omitempty"` // the service or CIDR blocks that serve each IngressClass and Gateway, if known
 	Notes       []string          `json:"notes,omitempty"`       // why routes may be missing
 }
 
@@ -18,7 +18,7 @@ type Route struct {
 	Namespace  string         `json:"namespace"`
 	Name       string         `json:"name"`
 	Parent     string         `json:"parent"`               // such as "IngressClass nginx" or "Gateway edge/public"
-	Controller string         `json:"controller,omitempty"` // the service that serves it; empty if that is not known
+	Controller string         `json:"controller,omitempty"` // the service or CIDR block that serves it; empty if that is not known
 	Note       string         `json:"note,omitempty"`       // how to make the controller known
 	Backends   []RouteBackend `json:"backends"`
 }

@@ -19,7 +19,8 @@ type Workload struct {
 
 	ServiceAccount  string            `json:"serviceAccount,omitempty"`
 	NamespaceLabels map[string]string `json:"namespaceLabels,omitempty"`
-	Ports           []string          `json:"ports,omitempty"` // that its containers declare: "http=TCP/80", "UDP/53"
+	Ports           []string          `json:"ports,omitempty"`     // that its containers declare: "http=TCP/80", "UDP/53"
+	Published       []string          `json:"published,omitempty"` // its ports behind a host port, node port or load balancer: "TCP/80"
 	HostNetwork     bool              `json:"hostNetwork,omitempty"`
 	Operated        bool              `json:"operated,omitempty"` // an operator owns the pod directly, and recreates it
 	Fronts          []Front           `json:"fronts,omitempty"`   // Kubernetes Services that select it

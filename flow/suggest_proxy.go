@@ -44,7 +44,7 @@ func (s *suggester) signOfProxy(svc identity.Service) string {
 			return fmt.Sprintf("It has outside clients, and calls %s of another application.", e.Server.Service)
 		}
 	}
-	if id := proposal.ID(proposal.Proxy, svc, ""); s.Answers[id] != "" || s.recorded[id] != "" {
+	if s.isAnswered(proposal.Proxy, svc) {
 		return "Only an answer names it as one."
 	}
 	return ""

@@ -17,8 +17,10 @@ func (s *suggester) askPublished(svc identity.Service) (out []question) {
 	for _, edges := range byPort(s.in[svc], s.isPublished) {
 		out = append(out, s.publishedPort(svc, edges))
 	}
-	return out
+	return append(out, s.askUnvisited(svc, out)...)
 }
+
+const openToOutside = "every address outside the cluster, and no further workload"
 
 // isPublished reports whether the client of an edge may be outside the cluster.
 func (s *suggester) isPublished(e *Edge) bool {
@@ -39,7 +41,7 @@ func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question 
 		edges: slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.Client.Kind == identity.Pod }),
 	}
 	public := wider("published", "The port is open to the outside.")
-	outside := choice{name: "outside", effect: "every address outside the cluster, and no further workload", replaces: true}
+	outside := choice{name: "outside", effect: openToOutside, replaces: true}
 	outside.needs = []need{{ports: []ports{p}, addrs: clients.addrs, reason: public}}
 	nobody := choice{name: "nobody", effect: "no outside client, not even these", replaces: true}
 	switch {

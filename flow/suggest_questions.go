@@ -32,6 +32,8 @@ type question struct {
 	required bool   // see api.Question
 	assumed  string // see api.Question
 
+	meanwhile []need // further rules while it is unanswered
+
 	id     string // set by questionsOf
 	answer string // the name of the choice; set by questionsOf, and empty if the question is unanswered
 }
@@ -95,6 +97,9 @@ func (s *suggester) addAnswers(set needSet, svc identity.Service, dir policy.Dir
 	replaced = map[*Edge]bool{}
 	for _, q := range s.questionsOf(svc) {
 		c := q.choice(cmp.Or(q.answer, q.assumed))
+		if c == nil && !s.ObservedOnly {
+			c = &choice{needs: q.meanwhile}
+		}
 		if c == nil || q.dir != dir {
 			continue
 		}

@@ -12,7 +12,8 @@ import (
 // askScraper asks whether a client that calls most services is a scraper. If it is, only the scraper's egress is widened.
 // A target with a policy must still admit the scraper.
 func (s *suggester) askScraper(svc identity.Service) []question {
-	if !s.clients[svc] || s.signOfProxy(svc) != "" {
+	answered := s.isAnswered("scraper", svc)
+	if !answered && (!s.clients[svc] || s.signOfProxy(svc) != "") {
 		return nil
 	}
 	q := question{kind: "scraper", dir: policy.Egress}
@@ -22,7 +23,7 @@ func (s *suggester) askScraper(svc identity.Service) []question {
 		q.edges = append(q.edges, edges...)
 		used = append(used, portOf(edges[0]))
 	}
-	if len(used) == 0 {
+	if len(used) == 0 && !answered {
 		return nil
 	}
 	for _, e := range q.edges {
@@ -41,6 +42,9 @@ func (s *suggester) askScraper(svc identity.Service) []question {
 		{name: "observed", effect: "only these services"},
 		{name: "ports", effect: "every pod that admits it, on " + portList, replaces: true, needs: []need{onPorts}},
 		{name: "all", effect: "every pod that admits it, on all ports", replaces: true, needs: []need{anyPort}},
+	}
+	if len(used) == 0 { // a need without ports would allow all of them
+		*q.choice("ports") = choice{name: "ports", effect: "every pod that admits it, on the ports that are seen; so far none"}
 	}
 	return []question{q}
 }

@@ -115,7 +115,7 @@ func (s *suggester) askShared(svc identity.Service) (out []question) {
 			},
 		})
 	}
-	return out
+	return s.withDeclaredShared(svc, out)
 }
 
 // addResolver opens a shared resolver to every pod, if it has answered a query.

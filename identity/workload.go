@@ -153,6 +153,10 @@ type KubeService struct {
 	Endpoints []Endpoint // set only for a Service without a selector
 
 	ClusterIPs []netip.Addr // the subset of Addrs that the cluster allocated, which no host can own
+	// Balancers are the host names of its load balancers, and those of their addresses that are not in Addrs.
+	Balancers []string `json:",omitempty"`
+	// ExternalName is the DNS name of which a Service of that type is an alias.
+	ExternalName string `json:",omitempty"`
 	// LocalTraffic is externalTrafficPolicy Local: a node port leads only to the backends of that node.
 	LocalTraffic bool `json:",omitempty"`
 	// InternalLocal is internalTrafficPolicy Local: a cluster IP leads only to the backends of the client's node.

@@ -62,6 +62,9 @@ func hasPodTemplate(o object) bool {
 
 func (l *loader) controller(o object) error {
 	_, builtIn := controllerKinds[o.kind]
+	if builtIn && l.skipsPatch(o) {
+		return nil
+	}
 	c := controller{kind: o.kind, file: o.file, line: o.line(o.node), custom: !builtIn}
 	if err := l.decodeNamed(o, &c); err != nil {
 		return err

@@ -34,6 +34,10 @@ type loader struct {
 	defaultNamespace string // for objects that name no namespace
 	// other, if set, receives the objects of kinds that the loader does not read; see [Reader.OnOther].
 	other func(group, kind string, decode func(any) error) (bool, error)
+
+	onService func(*corev1.Service)
+	onPatch   func(object, position string)
+	complete  map[string]bool // by the keys of seen; see skipsPatch
 }
 
 func newLoader() *loader {
@@ -45,6 +49,7 @@ func newLoader() *loader {
 		needsAddr: map[string]bool{},
 
 		controllers: map[string]controller{},
+		complete:    map[string]bool{},
 		seen:        map[string]string{},
 	}
 }

@@ -1,9 +1,15 @@
 package kube
 
+import corev1 "k8s.io/api/core/v1"
+
 // Reader is like [ReadFiles] for files that are in memory.
 type Reader struct {
 	// Namespace is that of the workloads and Services that name none. Empty means "default".
 	Namespace string
+	// OnService, if set, receives each Service with all of its fields.
+	OnService func(*corev1.Service)
+	// OnPatch, if set, receives the name and file:line of each partial controller or Service, which is then skipped.
+	OnPatch func(object, position string)
 
 	l *loader
 }
@@ -27,6 +33,8 @@ type Holds struct {
 func (r *Reader) Add(name string, data []byte) Holds {
 	r.l.holds = Holds{}
 	r.l.defaultNamespace = r.Namespace
+	r.l.onService = r.OnService
+	r.l.onPatch = r.OnPatch
 	r.l.add(name, data)
 	return r.l.holds
 }

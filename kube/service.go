@@ -13,6 +13,9 @@ import (
 )
 
 func (l *loader) service(o object) error {
+	if l.skipsPatch(o) {
+		return nil
+	}
 	var s corev1.Service
 	if err := l.decodeNamed(o, &s); err != nil {
 		return err
@@ -27,6 +30,9 @@ func (l *loader) service(o object) error {
 	out, invalid := serviceOf(&s)
 	l.noteDuplicate(o, key)
 	l.services[key] = out
+	if l.onService != nil {
+		l.onService(&s)
+	}
 	return o.fieldErrors(key, invalid)
 }
 
@@ -50,6 +56,15 @@ func serviceOf(s *corev1.Service) (out identity.KubeService, invalid []fieldErro
 			if strings.HasPrefix(field.path, "spec.clusterIP") {
 				out.ClusterIPs = append(out.ClusterIPs, a)
 			}
+		}
+	}
+	if s.Spec.Type == corev1.ServiceTypeExternalName {
+		out.ExternalName = strings.ToLower(strings.TrimSuffix(s.Spec.ExternalName, "."))
+	}
+	for _, ingress := range s.Status.LoadBalancer.Ingress {
+		a, _ := parseAddr(ingress.IP)
+		if ingress.Hostname != "" || a.IsValid() && !slices.Contains(out.Addrs, a) {
+			out.Balancers = append(out.Balancers, cmp.Or(ingress.Hostname, ingress.IP))
 		}
 	}
 	for i, p := range s.Spec.Ports {

@@ -17,6 +17,9 @@ import (
 // maxFile limits the size of an input file in bytes, so that a wrong path cannot exhaust memory.
 const maxFile = 64 << 20
 
+// maxFiles limits the size of all input files together, in bytes.
+const maxFiles = 256 << 20
+
 // ErrNoPolicies reports valid input without policies. Commands that only evaluate policies treat it as a warning.
 var ErrNoPolicies = errors.New("no policy in it")
 
@@ -43,12 +46,18 @@ func SplitPaths(value string) []string {
 // directory that belong to other tools are skipped. Names stay as the user typed them, so that the positions in
 // messages are clickable. If some files cannot be read, it returns the others along with the errors.
 func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
-	var files []api.File
+	files, _, err := env.ReadWithNeighbours(paths)
+	return files, err
+}
+
+// ReadWithNeighbours is like [Env.ReadFiles], and also returns the files of other tools.
+func (env *Env) ReadWithNeighbours(paths []string) (files, neighbours []api.File, err error) {
 	var errs []error
+	total := 0
 	for _, path := range paths {
 		names, folder, err := env.expand(path)
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		for _, name := range names {
 			text, err := env.ReadText(name, "policies", maxFile)
@@ -56,14 +65,18 @@ func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
 				errs = append(errs, err)
 				continue
 			}
+			if total += len(text); total > maxFiles {
+				return nil, nil, fmt.Errorf("read policies: the files have more than %d MiB; pass fewer of them", maxFiles>>20)
+			}
 			if folder && !offline.IsExport(name, text) && manifest.Neighbour(name, text) {
 				env.detail("%s: not a Kubernetes object; skipped", name)
+				neighbours = append(neighbours, api.File{Name: name, Data: string(text)})
 				continue
 			}
 			files = append(files, api.File{Name: name, Data: string(text)})
 		}
 	}
-	return files, errors.Join(errs...)
+	return files, neighbours, errors.Join(errs...)
 }
 
 // detail prints a message to stderr if --verbose is set.

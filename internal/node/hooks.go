@@ -38,6 +38,7 @@ func (n *Node) connect(e env.Env) {
 	n.Observer.Connect(observe.Hooks{
 		Cluster:   n.Cluster,
 		Manifests: n.Inventory,
+		Declared:  n.Attach.References,
 		LearnOpen: n.Attach.LearnOpen,
 		Counted:   n.Shadows.Count,
 		Report:    n.Alerting.Report,

@@ -154,6 +154,7 @@ func (t *trimmed) service(m metav1.ObjectMeta) corev1.Service {
 	s.Spec.Ports = t.Spec.Ports
 	s.Spec.ClusterIP = t.Spec.ClusterIP
 	s.Spec.ClusterIPs = t.Spec.ClusterIPs
+	s.Spec.ExternalName = t.Spec.ExternalName
 	s.Spec.ExternalIPs = t.Spec.ExternalIPs
 	s.Spec.ExternalTrafficPolicy = t.Spec.ExternalTrafficPolicy
 	s.Spec.InternalTrafficPolicy = t.Spec.InternalTrafficPolicy

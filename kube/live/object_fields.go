@@ -74,6 +74,7 @@ type trimmed struct {
 		ExternalIPs []string             `json:"externalIPs,omitempty"`
 		Ports       []corev1.ServicePort `json:"ports,omitempty"`
 
+		ExternalName          string                               `json:"externalName,omitempty"`
 		ExternalTrafficPolicy corev1.ServiceExternalTrafficPolicy  `json:"externalTrafficPolicy,omitempty"`
 		InternalTrafficPolicy *corev1.ServiceInternalTrafficPolicy `json:"internalTrafficPolicy,omitempty"`
 		SessionAffinity       corev1.ServiceAffinity               `json:"sessionAffinity,omitempty"`

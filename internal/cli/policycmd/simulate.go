@@ -40,7 +40,8 @@ type unusedRule struct {
 type simulateOptions struct {
 	paths, inForce []string
 	flows, out     string
-	only           bool
+	answers        []string
+	only, strict   bool
 }
 
 func (a *app) policySimulate() *cobra.Command {
@@ -55,15 +56,17 @@ traffic that was never seen, is likely to occur, and would be denied.
 By default, the daemon adds the files to the active policies, replacing those with the same name. Use --only
 to ignore previously applied policies.
 
-If the files are a release, such as the output of "helm template" or "docker compose config", the output lists
-the declared calls and routes that would be denied, and the workloads that would lose their policy or be open.
---out writes the missing rules. With --in-force, no daemon is needed.
+If the files are a release, such as a Compose file or the output of "helm template", the output lists
+the declared calls and routes that would be denied, the workloads that would lose their policy or be open, hints
+that need your decision, and unknowns that could not be checked. --out writes the missing rules, but none for a
+hint. With --in-force, no daemon is needed.
 
 With --flows, no daemon is needed either. FILE is the output of "bulkhead graph -o json" or "bulkhead flows -o json",
 and -f provides the policies and the inventory (see "bulkhead policy verdicts"). Recorded edges are assumed to
 be allowed today, unless you pass the current policies with --in-force.
 
-Exits with 1 if a call would break, a workload would lose its policy, or the preview is incomplete.`,
+Exits with 1 if a call would break, a workload would lose its policy, a new one could neither call nor be called,
+or the preview is incomplete. With --strict, every unknown does so too.`,
 		Example: `  bulkhead policy simulate -f policies/
   helm template shop ./chart | bulkhead policy simulate -n shop -f - --out policies
   docker compose config | bulkhead policy simulate -f - --in-force policies
@@ -77,6 +80,8 @@ Exits with 1 if a call would break, a workload would lose its policy, or the pre
 	f.StringSliceVar(&o.inForce, "in-force", nil, "file or directory of the currently active policies, to use instead of the daemon")
 	f.BoolVar(&o.only, "only", false, "evaluate only the files and ignore previously applied policies")
 	f.StringVar(&o.out, "out", "", "add the rules that a release lacks to the policy files in this directory")
+	f.BoolVar(&o.strict, "strict", false, "exit with 1 if anything could not be checked")
+	f.StringSliceVar(&o.answers, "answer", nil, "answer a question about a release: QUESTION=CHOICE")
 	cli.Must(cmd.MarkFlagDirname("out"))
 	return cmd
 }
@@ -97,7 +102,8 @@ func (a *app) simulate(cmd *cobra.Command, o *simulateOptions) (err error) {
 		return err
 	}
 	releaseFails := out.Release != nil && out.Release.Fails()
-	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails
+	hasUnknowns := len(out.Unknown) > 0 || out.Release != nil && len(out.Release.Unknowns) > 0
+	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails || o.strict && hasUnknowns
 	a.Sanitize(&out)
 	if err := a.Print(out, func() { a.printSimulation(out) }); err != nil {
 		return err

@@ -26,7 +26,7 @@ type checkedRelease struct {
 
 // simulateFiles previews the policies in the files, and checks the release that they deploy.
 func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation, error) {
-	manifests, err := a.readRelease(o.paths)
+	manifests, err := a.readRelease(ctx, o.paths)
 	if err != nil {
 		return simulation{}, err
 	}
@@ -55,12 +55,25 @@ func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation
 	return out, err
 }
 
-func (a *app) readRelease(paths []string) (*release.Manifests, error) {
+func (a *app) readRelease(ctx context.Context, paths []string) (*release.Manifests, error) {
+	files, neighbours, err := a.ReadWithNeighbours(paths)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	return a.parseRelease(ctx, files, neighbours)
+}
+
+// readState is like readRelease, but skips the Compose files in directories, because one may be the release itself.
+func (a *app) readState(ctx context.Context, paths []string) (*release.Manifests, error) {
 	files, err := a.ReadFiles(paths)
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
-	manifests, err := release.Read(files, a.Namespace())
+	return a.parseRelease(ctx, files, nil)
+}
+
+func (a *app) parseRelease(ctx context.Context, files, neighbours []api.File) (*release.Manifests, error) {
+	manifests, err := release.Read(ctx, release.Input{Files: files, Neighbours: neighbours, Namespace: a.Namespace()})
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
@@ -72,7 +85,7 @@ func (a *app) worldBefore(ctx context.Context, inForce []string) (*release.World
 	if len(inForce) == 0 {
 		return release.FromDaemon(ctx, a.RawClient())
 	}
-	current, err := a.readRelease(inForce)
+	current, err := a.readState(ctx, inForce)
 	if err != nil {
 		return nil, err
 	}
@@ -84,11 +97,15 @@ func (a *app) worldBefore(ctx context.Context, inForce []string) (*release.World
 }
 
 func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o *simulateOptions) (*checkedRelease, error) {
+	answers, err := release.ParseAnswers(o.answers)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
 	world, err := a.worldBefore(ctx, o.inForce)
 	if err != nil {
 		return nil, err
 	}
-	report, err := release.Check(manifests, world, release.Options{Only: o.only, Dir: o.out})
+	report, err := release.Check(manifests, world, release.Options{Only: o.only, Dir: o.out, Answers: answers})
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
@@ -96,7 +113,7 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 	if report.Fixable() && o.out != "" {
 		out.Written, err = report.Write(o.out)
 		out.wrote = true
-		out.Next = a.applyCommand(o.out)
+		out.Next = a.applyCommand(ctx, o.out)
 	}
 	if err != nil {
 		return out, err
@@ -106,8 +123,8 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 
 // applyCommand returns the command that applies a directory, or "" if none can be suggested. That is the
 // case if a namespace is selected but a policy names none, because the command would apply it to the wrong one.
-func (a *app) applyCommand(dir string) string {
-	written, err := a.readRelease([]string{dir})
+func (a *app) applyCommand(ctx context.Context, dir string) string {
+	written, err := a.readState(ctx, []string{dir})
 	lacksNamespace := func(d kube.Document) bool { return !strings.Contains(d.Name, "/") }
 	switch {
 	case err != nil:
@@ -122,36 +139,54 @@ func (a *app) applyCommand(dir string) string {
 
 func (a *app) printRelease(r *checkedRelease) {
 	for _, d := range r.Denied {
-		port := " " + cli.PortOf(d.Protocol, d.Port)
-		if d.Port == 0 {
-			port = ""
-		}
-		fmt.Fprintf(a.Out, "%s  %s → %s%s\n         %s\n", a.Colorize("breaks"), d.Client, d.Server, port, d.Reason)
-		if d.Obstacle != "" {
-			fmt.Fprintf(a.Out, "         no rule can be written: %s\n", d.Obstacle)
-		}
+		a.printDenial(a.Colorize("breaks"), d)
+	}
+	for _, d := range r.Hints {
+		a.printDenial("hint", d)
 	}
 	for _, group := range []struct {
 		verb     string
 		findings []release.Finding
-	}{{"loses", r.Lost}, {"open", r.Open}, {"closed", r.Closed}} {
+	}{{"loses", r.Lost}, {"open", r.Open}, {"closed", r.Closed}, {"cut off", r.CutOff}} {
 		for _, f := range group.findings {
 			fmt.Fprintf(a.Out, "%s  %s: %s\n", group.verb, f.Service, f.Reason)
 		}
 	}
-	for _, note := range r.Notes {
-		fmt.Fprintf(a.Out, "note: %s\n", note)
+	for _, u := range r.Unknowns {
+		fmt.Fprintf(a.Out, "unknown  %s: %s\n", u.Subject, u.Reason)
+		if u.Command != "" {
+			fmt.Fprintf(a.Out, "         to cover it: %s\n", u.Command)
+		}
 	}
+
 	for _, path := range r.Written {
 		fmt.Fprintf(a.Out, "wrote  %s\n", path)
 	}
-	fmt.Fprintf(a.Out, "%s checked, %s skipped: %s would be denied, %s, %d would be open\n",
-		cli.Plural(r.Workloads, "workload", "workloads"), cli.Plural(r.Skipped, "object", "objects"),
-		cli.Plural(len(r.Denied), "call", "calls"),
-		cli.Plural(len(r.Lost), "workload would lose its policy", "workloads would lose their policy"), len(r.Open))
 	if r.Next != "" {
 		fmt.Fprintf(a.Out, "next: %s\n", r.Next)
 	} else if r.Fixable() && !r.wrote {
 		fmt.Fprintln(a.Out, "to write the missing rules, add: --out DIRECTORY")
+	}
+
+	fmt.Fprintf(a.Out, "%s checked, %s skipped: %s would be denied, %s, %d would be open, %d cut off; "+
+		"%s, %s; undeclared new calls are not checked\n",
+		cli.Plural(r.Workloads, "workload", "workloads"), cli.Plural(r.Skipped, "object", "objects"),
+		cli.Plural(len(r.Denied), "call", "calls"),
+		cli.Plural(len(r.Lost), "workload would lose its policy", "workloads would lose their policy"),
+		len(r.Open), len(r.CutOff),
+		cli.Plural(len(r.Hints), "hint", "hints"), cli.Plural(len(r.Unknowns), "unknown", "unknowns"))
+}
+
+func (a *app) printDenial(verb string, d release.Denial) {
+	port := " " + cli.PortOf(d.Protocol, d.Port)
+	if d.Port == 0 {
+		port = ""
+	}
+	fmt.Fprintf(a.Out, "%s  %s → %s%s\n         %s\n", verb, d.Client, d.Server, port, d.Reason)
+	if d.Obstacle != "" {
+		fmt.Fprintf(a.Out, "         no rule can be written: %s\n", d.Obstacle)
+	}
+	for _, command := range d.Commands {
+		fmt.Fprintf(a.Out, "         to allow it: %s\n", command)
 	}
 }

@@ -1,153 +1,192 @@
 package release
 
 import (
-	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 
-	corev1 "k8s.io/api/core/v1"
-
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/allow"
-	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// dependency is a call that must be allowed on at least one of its ports.
-type dependency struct {
-	client, server *identity.Workload
-	ports          []identity.ContainerPort
-	morePorts      bool // the server may listen on ports that it does not declare
-	reason         string
-}
+// named returns the dependencies on the hosts that workloads name, except those that were declared and denied before.
+func (c *checker) named() (out []dependency) {
+	standing := map[api.Dependency]bool{}
+	for _, f := range c.before.read(c.before.content).Findings {
+		for _, d := range c.before.resolve(f) {
+			if !d.hint && !c.before.satisfies(d) {
+				standing[d.row()] = true
+			}
+		}
+	}
 
-func (d *dependency) call(port identity.ContainerPort) allow.Call {
-	return allow.Call{Client: d.client, Server: d.server, Protocol: port.Protocol, Port: port.Port}
-}
+	// Running workloads can be clients of the release, but their hints and unknowns are not its concern.
+	own := c.after.read(c.release)
+	c.unknowns = append(c.unknowns, own.Unknowns...)
+	findings := own.Findings
+	if len(c.world.pods)+len(c.world.containers) > 0 {
+		findings = c.after.read(c.after.content).Findings
+	}
 
-// references returns the dependencies on the Services that pods name.
-func (s *state) references(pods []corev1.Pod) (out []dependency) {
-	for _, ref := range declared.References(pods, s.view, nil) {
-		reason := "Its environment or arguments name " + ref.Service.Name + "."
-		out = append(out, s.through(ref, reason)...)
+	for _, f := range lastOfEach(findings, func(f declared.Finding) any { return f }) {
+		ofRelease := slices.Contains(c.deployed, f.Client) || slices.Contains(c.deployed, f.Server)
+		list := c.after.resolve(f)
+		if len(list) == 0 && ofRelease && !f.Hint && f.Port != identity.DNSPort && len(f.Calls(c.after.view)) == 0 {
+			c.unknowns.add(declared.UnknownHost, f.Client.String(),
+				fmt.Sprintf("it names the Service %s, whose pods are not known or use the host's network", f.Service))
+		}
+		for _, d := range list {
+			if (ofRelease || !d.hint) && !standing[d.row()] && !c.world.lacksNeedFor(d) {
+				out = append(out, d)
+			}
+		}
 	}
 	return out
 }
 
-// through returns a dependency on each service behind the Service of a reference. DNS needs no rule.
-func (s *state) through(ref declared.Reference, reason string) (out []dependency) {
-	front := s.view.KubeService(ref.Service)
-	clients := s.workloads[ref.Client]
-	if front == nil || len(clients) == 0 || clients[0].HostNetwork || ref.Port == identity.DNSPort {
+// read returns what the pods and containers of a part of the state declare.
+func (s *state) read(part content) *declared.Declarations {
+	out := declared.ReadPods(part.pods, s.content.settings, s.view, nil)
+	if len(part.containers) > 0 {
+		more := declared.ReadContainers(s.withServers(part.containers))
+		out.Findings = append(out.Findings, more.Findings...)
+		out.Unknowns = append(out.Unknowns, more.Unknowns...)
+	}
+	return out
+}
+
+// withServers adds the other containers, which those in a list may call.
+func (s *state) withServers(list []declared.Container) []declared.Container {
+	out := slices.Clone(list)
+	listed := map[identity.Service]bool{}
+	networks := map[string][]string{} // by project
+	for _, c := range list {
+		listed[c.Service] = true
+		project := c.Labels[projectLabel]
+		networks[project] = lastOfEach(append(networks[project], c.Networks...), func(name string) any { return name })
+	}
+	for _, c := range s.content.containers {
+		if !listed[c.Service] {
+			listed[c.Service] = true
+			c.OnlyServer = true
+			out = append(out, c)
+		}
+	}
+
+	// The networks of a running container are not known. It may be on those of its project, and on the external ones.
+	for _, w := range s.view.Workloads {
+		if !listed[w.Service] && !w.HostNetwork {
+			out = append(out, declared.Container{
+				Service: w.Service, Hosts: []string{w.Name, w.Labels[serviceLabel]}, Labels: w.Labels, OnlyServer: true,
+				Networks: slices.Concat(networks[w.Labels[projectLabel]], s.content.externalNetworks),
+			})
+		}
+	}
+	return out
+}
+
+// resolve returns a dependency on each server of a finding.
+func (s *state) resolve(f declared.Finding) (out []dependency) {
+	clients := s.workloads[f.Client]
+	if len(clients) == 0 || clients[0].HostNetwork {
 		return nil
 	}
-	seen := map[identity.Service]bool{ref.Client: true}
-	for _, server := range s.view.Behind(front.Namespace, front.Name) {
-		if seen[server.Service] || server.HostNetwork {
+	if f.Service == declared.APIService {
+		return []dependency{s.toAPIServer(clients[0], f.Reason)}
+	}
+
+	at := map[flow.End]int{}
+	for _, k := range f.Calls(s.view) {
+		if i, found := at[k.Server]; found {
+			out[i].ports = append(out[i].ports, on(k.Protocol, k.Port)...)
 			continue
 		}
-		seen[server.Service] = true
-		ofCompose := front.Selector[serviceLabel] != ""
-		d := dependency{
-			client:    clients[0],
-			server:    server,
-			ports:     targetPorts(front, server, ref.Port),
-			morePorts: ref.Port == 0 && ofCompose,
-			reason:    reason,
-		}
-		if len(d.ports) > 0 || d.morePorts {
-			out = append(out, d)
-		}
-	}
-	return out
-}
 
-// targetPorts returns the ports of a server to which a port of its Service leads. A servicePort of 0 stands for all ports.
-func targetPorts(front *identity.KubeService, server *identity.Workload, servicePort uint16) (out []identity.ContainerPort) {
-	for _, p := range front.Ports {
-		wanted := servicePort == 0 || servicePort == p.Port
-		if !wanted || p.Port == identity.DNSPort {
-			continue
-		}
-		port := identity.ContainerPort{Protocol: cmp.Or(p.Protocol, identity.TCP), Port: cmp.Or(p.Target, p.Port)}
-		if p.TargetName != "" {
-			port.Port = server.PortNamed(p.TargetName, port.Protocol)
-		}
-		if port.Port != 0 {
-			out = append(out, port)
-		}
-	}
-	return out
-}
-
-// dependsOn returns the dependencies in the depends_on fields of a project. It omits those whose client and server already
-// have a dependency in known.
-func (s *state) dependsOn(p *project, namespace string, known []dependency) (out []dependency) {
-	type ends struct{ client, server identity.Service }
-	named := map[ends]bool{}
-	for _, d := range known {
-		named[ends{d.client.Service, d.server.Service}] = true
-	}
-	for _, name := range slices.Sorted(maps.Keys(p.Services)) {
-		service := p.Services[name]
-		pod := p.pod(name, namespace)
-		for _, needed := range service.needs() {
-			ref := declared.Reference{
-				Client:  kube.Workload(&pod, nil).Service,
-				Service: identity.Service{Namespace: namespace, Name: needed},
-			}
-			out = append(out, s.through(ref, "Its depends_on names "+needed+".")...)
-		}
-	}
-	return slices.DeleteFunc(out, func(d dependency) bool { return named[ends{d.client.Service, d.server.Service}] })
-}
-
-// routed returns the dependencies of the routes of a release, and notes on those that cannot be checked.
-func (s *state) routed(w *World, objects []routes.Object) (out []dependency, notes []string) {
-	table := routes.New(slices.Concat(w.routes, objects), s.view, nil)
-	table.Known = w.controllers
-	for i := range objects {
-		if !objects[i].IsRoute() {
-			continue
-		}
-		for _, r := range table.Of(&objects[i]) {
-			if r.Controller == nil {
-				notes = append(notes, r.UnknownController())
+		d := dependency{ends: declared.Call{Client: clients[0]}, ports: on(k.Protocol, k.Port), reason: f.Reason, hint: f.Hint}
+		switch {
+		case k.Server.Addr.IsValid():
+			d.ends.Outside = declared.Block(identity.Single(k.Server.Addr))
+		case k.Server.Name != "":
+			d.ends.Outside = declared.Host(k.Server.Name)
+		default:
+			if d.ends.Server = s.server(k.Server.Service, f.Service, clients[0]); d.ends.Server == nil {
 				continue
 			}
-			reason := "Declared by the " + r.Object.String() + "."
-			for _, b := range r.Backends {
-				if b.Port == 0 {
-					notes = append(notes, fmt.Sprintf("the %s is not fully checked, because the Service %s is not known",
-						r.Object, b.Service))
-					continue
-				}
-				ports := []identity.ContainerPort{{Protocol: b.Protocol, Port: b.Port}}
-				out = append(out, dependency{client: r.Controller, server: b.Server, ports: ports, reason: reason})
+			d.hint = d.hint || k.Server == k.Client && !f.Member // it may only announce its own address
+		}
+		if k.Port == 0 {
+			d.ports = s.listening(d.ends.Server)
+			d.morePorts = true
+		}
+		at[k.Server] = len(out)
+		out = append(out, d)
+	}
+	return out
+}
+
+// server returns a workload of a service other than the client, or nil. It prefers one that a Service selects.
+func (s *state) server(service, front identity.Service, client *identity.Workload) *identity.Workload {
+	for _, w := range slices.Concat(s.view.Behind(front.Namespace, front.Name), s.workloads[service]) {
+		if w.Service == service && w != client && !w.HostNetwork {
+			return w
+		}
+	}
+	return nil
+}
+
+// listening returns the ports of a container by its Compose file, or else by its policy. w may be nil.
+func (s *state) listening(w *identity.Workload) []identity.ContainerPort {
+	for i := range s.content.containers {
+		if c := &s.content.containers[i]; w != nil && c.Service == w.Service && len(c.Listens()) > 0 {
+			return c.Listens()
+		}
+	}
+	if len(s.own(w, policy.Ingress)) == 0 {
+		return nil
+	}
+	return s.portsInRules(w, policy.Ingress)
+}
+
+// routed returns the dependencies of the routes of the release.
+func (c *checker) routed() (out []dependency) {
+	table := routes.New(c.after.content.routes, c.after.view, nil)
+	table.Known = c.world.controllers
+	for i := range c.release.routes {
+		if o := &c.release.routes[i]; o.IsRoute() {
+			for _, r := range table.Of(o) {
+				out = append(out, c.backends(r)...)
 			}
 		}
 	}
-	return out, notes
+	return out
 }
 
-// portsInRules returns the single ports that the policies of a workload allow in one direction.
-func (s *state) portsInRules(w *identity.Workload, d policy.Direction) (out []identity.ContainerPort) {
-	for _, p := range s.own(w, d) {
-		for _, rule := range p.Rules(d) {
-			for _, port := range rule.Ports {
-				isNumber := port.Port != nil && port.Port.IntVal != 0 && port.EndPort == nil
-				if !isNumber || rule.Action != policy.ActionAllow {
-					continue
-				}
-				allowed := identity.ContainerPort{Protocol: cmp.Or(port.Protocol, identity.TCP), Port: uint16(port.Port.IntVal)}
-				if !slices.Contains(out, allowed) {
-					out = append(out, allowed)
-				}
-			}
+func (c *checker) backends(r routes.Route) (out []dependency) {
+	name := r.Object.String()
+	for _, reason := range r.Skipped {
+		c.unknowns.add(declared.UnknownRoute, name, reason)
+	}
+	d := dependency{reason: "Declared by the " + name + "."}
+	if !r.HasClient() {
+		c.unknowns.add(declared.UnknownRoute, name, r.UnknownController())
+		if r.Likely == nil {
+			return nil
 		}
+		r.Controller = r.Likely
+		d = dependency{reason: "It may serve the " + name + ", or only configure its proxy.", hint: true}
+	}
+
+	for _, b := range r.Backends {
+		if b.Port == 0 {
+			c.unknowns.add(declared.UnknownRoute, name, fmt.Sprintf("the Service %s or its pods are not known", b.Service))
+			continue
+		}
+		d.ends = declared.OfRoute(&r, b)
+		d.ports = on(b.Protocol, b.Port)
+		out = append(out, d)
 	}
 	return out
 }

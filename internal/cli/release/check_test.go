@@ -1,50 +1,254 @@
 package release_test
 
 import (
+	"cmp"
+	"encoding/json"
 	"fmt"
+	"os"
 	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 )
 
-// chain returns a release of n Deployments with a Service each, in which each calls the next, and policies that deny that.
-func chain(n int) (manifests, policies []api.File) {
-	var objects, rules strings.Builder
-	for i := range n {
-		fmt.Fprintf(&objects, `---
-{apiVersion: apps/v1, kind: Deployment, metadata: {name: s%d}, spec: {replicas: 3, template: {metadata: {labels: {app: s%[1]d}},
- spec: {containers: [{name: c, env: [{name: NEXT, value: "http://s%d"}]}]}}}}
----
-{apiVersion: v1, kind: Service, metadata: {name: s%[1]d}, spec: {selector: {app: s%[1]d}, ports: [{port: 80}]}}
-`, i, (i+1)%n)
-		fmt.Fprintf(&rules, "---\napiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: s%d}\n"+
-			"spec:\n  podSelector: {matchLabels: {app: s%[1]d}}\n  policyTypes: [Ingress, Egress]\n", i)
+func check(t testing.TB, next, now string, o release.Options, observed ...api.Edge) *release.Report {
+	t.Helper()
+	read := func(text string) *release.Manifests {
+		m, err := release.Read(t.Context(), release.Input{Files: []api.File{{Name: "-", Data: text}}, Namespace: "shop"})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return m
 	}
-	return []api.File{{Name: "-", Data: objects.String()}}, []api.File{{Name: "policies.yaml", Data: rules.String()}}
+	world, err := release.FromFiles(read(now))
+	if err != nil {
+		t.Fatal(err)
+	}
+	world.Observe(observed)
+	report, err := release.Check(read(next), world, o)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return report
 }
 
-// BenchmarkThousandObjects checks a release in which every call lacks its rules at both ends.
-func BenchmarkThousandObjects(b *testing.B) {
-	const services = 500
-	manifests, policies := chain(services)
-	for b.Loop() {
-		next, err := release.Read(manifests, "shop")
-		if err != nil {
-			b.Fatal(err)
+// summary lists calls as CLIENT>SERVER:PORT, with "!" if no rule can be written and "?" for a hint, and then the kinds of
+// those unknowns that not every new release has.
+func summary(r *release.Report) string {
+	var words []string
+	for _, d := range r.Denied {
+		word := fmt.Sprintf("%s>%s:%d", d.Client, d.Server, d.Port)
+		if d.Obstacle != "" {
+			word += "!"
 		}
-		now, err := release.Read(policies, "shop")
-		if err != nil {
-			b.Fatal(err)
+		words = append(words, word)
+	}
+	for _, d := range r.Hints {
+		words = append(words, fmt.Sprintf("%s>%s:%d?", d.Client, d.Server, d.Port))
+	}
+	for _, u := range r.Unknowns {
+		if u.Kind != declared.UnknownState && u.Kind != declared.UnknownWorkload {
+			words = append(words, u.Kind)
 		}
-		world, err := release.FromFiles(now)
+	}
+	return strings.NewReplacer("shop/", "", "default/shop-", "").Replace(strings.Join(words, " "))
+}
+
+func object(version, kind, name, body string) string {
+	return fmt.Sprintf("---\napiVersion: %s\nkind: %s\nmetadata: {name: %s}\n%s\n", version, kind, name, body)
+}
+
+func deployment(name, container string, pod ...string) string {
+	return object("apps/v1", "Deployment", name, fmt.Sprintf(
+		"spec: {replicas: 2, selector: {}, template: {metadata: {labels: {app: %s}}, spec: {containers: [{%s}], %s}}}",
+		name, container, strings.Join(pod, ",")))
+}
+
+func service(name, spec string) string {
+	return object("v1", "Service", name, "spec: {selector: {app: "+name+"}, "+spec+"}")
+}
+
+// web returns a Deployment with variables in the form NAME=VALUE.
+func web(variables ...string) string {
+	list := ""
+	for _, v := range variables {
+		name, value, _ := strings.Cut(v, "=")
+		list += fmt.Sprintf("{name: %s, value: %q},", name, value)
+	}
+	return deployment("web", "env: ["+list+"]")
+}
+
+func closed(name, rules string) string {
+	return object("bulkhead.dev/v1alpha1", "Policy", name, "spec: {podSelector: {}, policyTypes: [Ingress, Egress], "+rules+"}")
+}
+
+var (
+	db   = deployment("db", "") + service("db", "ports: [{name: sql, port: 5432}, {name: admin, port: 8008}]")
+	wall = closed("wall", "")
+)
+
+type scenario struct {
+	name, release, want string
+
+	now      string // default: wall
+	answers  map[string]string
+	observed []api.Edge
+}
+
+// run also verifies that the written rules allow exactly the facts, and that no password is reported or written.
+func (s scenario) run(t *testing.T) {
+	now := cmp.Or(s.now, wall)
+	o := release.Options{Answers: s.answers, Dir: t.TempDir()}
+	report := check(t, s.release, now, o, s.observed...)
+	if got := summary(report); got != s.want {
+		t.Fatalf("got %q, want %q\n%+v", got, s.want, report.Unknowns)
+	}
+
+	paths, err := report.Write(o.Dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
 		if err != nil {
-			b.Fatal(err)
+			t.Fatal(err)
 		}
-		report, err := release.Check(next, world, release.Options{})
-		if err != nil || len(report.Denied) != services {
-			b.Fatalf("%+v, %v", report, err)
+		now += "---\n" + string(text)
+	}
+	if text, _ := json.Marshal(report); strings.Contains(string(text)+now, "hunter") {
+		t.Errorf("got a password in %s\n%s", text, now)
+	}
+
+	var left []string
+	for word := range strings.FieldsSeq(s.want) {
+		if strings.ContainsAny(word, "!?") || !strings.Contains(word, ">") {
+			left = append(left, word)
+		}
+	}
+	if got := summary(check(t, s.release, now, o, s.observed...)); got != strings.Join(left, " ") {
+		t.Errorf("with the written rules: got %q, want %q\n%s", got, left, now)
+	}
+}
+
+func TestSources(t *testing.T) {
+	const url = `{DB_URL: "postgres://u:hunter.two@db/x", PIN: "hunter.two.com:22"}`
+	secret := object("v1", "Secret", "s", "stringData: "+url)
+	file := object("v1", "ConfigMap", "s", `data: {a.yaml: "db:\n  host: db\n  port: 5432\n", b.yaml: ""}`)
+	mounts := func(name, volume string) string {
+		return deployment(name, "volumeMounts: [{name: v}]", "volumes: [{name: v, "+volume+"}]")
+	}
+	const fromSecret, ofMap = "envFrom: [{secretRef: {name: s}}]", "configMap: {name: s}"
+	patch := object("apps/v1", "Deployment", "web", "spec: {template: {metadata: {labels: {a: b}}, spec: {containers: []}}}")
+	const route = "spec: {defaultBackend: {service: {name: db, port: {number: $PORT}}}}"
+
+	for _, s := range []scenario{
+		{name: "variable", release: web("NAME=db", "URL=postgres://$(NAME)"), want: "web>db:5432"},
+		{name: "unresolved variable", release: web("URL=postgres://$(NAME)"), want: "variable"},
+		{name: "port beside host", release: web("DB_HOST=db", "DB_PORT=8008"), want: "web>db:8008"},
+		{name: "no port", release: web("DB_HOST=db", "PORT=8008"), want: "web>db:0!"},
+		{name: "NO_PROXY", release: web("NO_PROXY=localhost,db,db.shop.svc")},
+		{name: "Secret", release: secret + deployment("web", fromSecret), want: "web>db:5432"},
+		{name: "overridden", release: secret + deployment("web", fromSecret+", env: [{name: DB_URL}]")},
+		{name: "missing Secret", release: deployment("web", fromSecret), want: "settings"},
+		{name: "mounted Secret", release: secret + mounts("web", "secret: {secretName: s}"), want: "web>db:5432"},
+		{name: "own file", release: file + mounts("web", ofMap), want: "web>db:5432"},
+		{name: "other file", release: file + mounts("web", "configMap: {name: s, items: [{key: b.yaml}]}")},
+		{name: "shared file", release: file + mounts("a", ofMap) + mounts("b", ofMap), want: "a>db:5432? b>db:5432?"},
+		{name: "later patch", release: web("A=db:5432") + patch, want: "web>db:5432 file"},
+		{name: "earlier patch", release: patch + web("A=db:5432"), want: "web>db:5432 file"},
+		{name: "template", release: object("networking.k8s.io/v1", "Ingress", "a", route), want: "variable"},
+		{name: "unread kind", release: object("example.com/v1", "Route", "a", ""), want: "kind"},
+		{name: "unchanged", release: web("A=db:5432"), now: wall + db + web("A=db:5432")},
+		{name: "temporary rules", release: web("A=db:5432"), want: "web>db:5432",
+			now: closed("wall", "ingress: [{expires: 2999-01-01}], egress: [{expires: 2999-01-01}]")},
+	} {
+		s.release += db
+		t.Run(s.name, s.run)
+	}
+}
+
+func TestEnds(t *testing.T) {
+	const outside, port = "URL=postgres://db.example.com", "ports: [{port: 80}]"
+	alias := object("v1", "Service", "db", "spec: {type: ExternalName, externalName: db.example.com}")
+	binding := object("rbac.authorization.k8s.io/v1", "RoleBinding", "a", "subjects: [{kind: ServiceAccount, name: default}]")
+	ring := func(v ...string) string {
+		return strings.Replace(web(v...), "Deployment", "StatefulSet", 1) + service("web", "clusterIP: None, "+port)
+	}
+	balancer := web() + service("web", "type: LoadBalancer, "+port)
+	const ranges = "type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerSourceRanges: [192.0.2.0/24], "
+	scraped := strings.Replace(web(), "{labels:", `{annotations: {prometheus.io/scrape: "true", prometheus.io/port: "90"}, labels:`, 1)
+	mesh := object("v1", "Namespace", "shop, labels: {istio.io/dataplane-mode: ambient}", "")
+	route := object("networking.k8s.io/v1", "Ingress", "a, annotations: {bulkhead.dev/route-client: 192.0.2.0/24}",
+		"spec: {defaultBackend: {service: {name: db, port: {name: admin}}}}")
+
+	for _, s := range []scenario{
+		{name: "outside host", release: web(outside), want: "web>db.example.com:5432"},
+		{name: "outside address", release: web("DB_ADDR=192.0.2.1:99"), want: "web>192.0.2.1:99"},
+		{name: "allowed by address", release: web(outside), want: "host",
+			now: closed("wall", "egress: [{to: [{ipBlock: {cidr: 192.0.2.0/24}}]}]")},
+		{name: "link", release: web("URL=https://example.com/help"), want: "web>example.com:443?"},
+		{name: "ExternalName", release: alias + web("URL=postgres://db"), want: "web>db.example.com:5432"},
+		{name: "unknown namespace", release: web("URL=postgres://db.data.svc"), want: "host"},
+		{name: "unknown pods", release: web("URL=http://db") + service("db", port), want: "host"},
+		{name: "Role", release: web() + binding, want: "web>kube-apiserver:0?"},
+		{name: "allowed Role", release: web() + binding, now: closed("wall", "egress: [{to: [{apiServer: true}], ports: [{port: 443}]}]")},
+		{name: "named member", release: ring("PEERS=web-1.web:7946"), want: "web>web:7946 web>web:80?"},
+		{name: "possible member", release: ring(), want: "web>web:80?"},
+		{name: "balancer", release: balancer, want: "world>web:80 nodes>web:80"},
+		{name: "unchanged balancer", release: balancer, now: wall + balancer, want: "world>web:80?"},
+		{name: "source ranges", release: web() + service("web", ranges+port), want: "192.0.2.0/24>web:80"},
+		{name: "node port", release: web() + service("web", "type: NodePort, "+port), want: "world>web:80!"},
+		{name: "outside client of a route", release: db + route, want: "192.0.2.0/24>db:8008"},
+		{name: "unknown scraper", release: scraped, want: "client"},
+		{name: "scraper", release: scraped + db, answers: map[string]string{"scraper:shop/db": "all"}, want: "db>web:90"},
+		{name: "ambient mesh", release: mesh + db + web("DB_HOST=db"), want: "web>db:15008 mesh"},
+		{name: "moved port", release: service("db", "ports: [{port: 5432, targetPort: 6432}]"), want: "web>db:6432",
+			now:      db + web() + closed("wall", "ingress: [{ports: [{port: 5432}]}], egress: [{}]"),
+			observed: []api.Edge{{Client: "shop/web", Server: "shop/db", Protocol: "TCP", Port: 5432, Count: 1}}},
+	} {
+		t.Run(s.name, s.run)
+	}
+}
+
+func TestCompose(t *testing.T) {
+	const labels = "web: {labels: [traefik.http.services.a.loadbalancer.server.port=81]}"
+	for _, s := range []scenario{
+		{name: "port of the image", release: "web: {environment: [DB_HOST=db]}", want: "web>db:5432"},
+		{name: "host name", release: "web: {command: 'run --db store:99'}", want: "web>db:99"},
+		{name: "link", release: "web: {links: ['db:sql'], environment: [DB_HOST=sql]}", want: "web>db:5432"},
+		{name: "depends_on", release: "web: {depends_on: [db]}", want: "web>db:5432?"},
+		{name: "shared network", release: "vpn: {}, web: {network_mode: 'service:vpn', command: 'a db:1'}", want: "vpn>db:1"},
+		{name: "published", release: "web: {ports: ['8080:80', '127.0.0.1:81:81']}", want: "world>web:80!"},
+		{name: "answered", release: "web: {ports: ['8080:80']}", want: "world>web:80",
+			answers: map[string]string{"published:default/shop-web:TCP/80": "outside"}},
+		{name: "Traefik", release: "edge: {image: 'traefik:3'}, " + labels, want: "edge>web:81"},
+		{name: "no Traefik", release: labels, want: "route"},
+		{name: "variables", release: "web: {command: 'a postgres://${UNSET_A}:${UNSET_B:?}@${UNSET_C:-db}', env_file: absent}",
+			want: "web>db:5432 variable variable settings"},
+	} {
+		s.release = "services: {db: {image: 'postgres:17', hostname: store}, " + s.release + "}"
+		s.now = closed("wall, namespace: default", "")
+		t.Run(s.name, s.run)
+	}
+}
+
+func TestNewWorkload(t *testing.T) {
+	for name, tt := range map[string]struct {
+		now           string
+		listed, fails bool
+	}{
+		"open":          {db, false, false},
+		"running":       {wall + web(), false, false},
+		"cut off":       {db + wall, true, true},
+		"only DNS":      {db + closed("wall", "egress: [{ports: [{port: 53, protocol: UDP}]}]"), true, true},
+		"can be called": {db + closed("wall", "ingress: [{}]"), true, false},
+	} {
+		r := check(t, web(), tt.now, release.Options{})
+		listed := len(r.Unknowns) == 1 && r.Unknowns[0].Command == "bulkhead protect shop/web --trial 30m"
+		if listed != tt.listed || r.Fails() != tt.fails {
+			t.Errorf("%s: got %+v, want listed %t and failure %t", name, r, tt.listed, tt.fails)
 		}
 	}
 }

@@ -2,19 +2,17 @@ package release
 
 import (
 	"cmp"
-	"encoding/json"
-	"fmt"
 	"maps"
-	"regexp"
+	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
 	corev1 "k8s.io/api/core/v1"
-	"sigs.k8s.io/yaml"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
 const (
@@ -22,132 +20,136 @@ const (
 	serviceLabel = "com.docker.compose.service"
 )
 
-// project is the output of "docker compose config", in which every field has its long form.
-type project struct {
-	Name     string
-	Services map[string]composeService
-}
+// project converts a Compose project to workloads and their declarations.
+type project struct{ *types.Project }
 
-type composeService struct {
-	Command, Entrypoint []string
-	Environment, Labels map[string]string
-	ContainerName       string                                `json:"container_name"`
-	NetworkMode         string                                `json:"network_mode"`
-	DependsOn           map[string]struct{ Condition string } `json:"depends_on"`
-	Networks            map[string]struct{ Aliases []string }
-	Expose              []string
-	Ports               []struct {
-		Target   uint16
-		Protocol string
+func (p project) addTo(c *content, namespace string) {
+	for _, name := range p.ServiceNames() {
+		s := p.Services[name]
+		c.workloads = append(c.workloads, p.workload(s, namespace))
+
+		owner, known := p.networkOwner(s)
+		if !known {
+			c.unknowns.add(declared.UnknownWorkload, p.containerName(s), "it uses the network of a container that is not in the input")
+		} else if w := p.workload(owner, namespace); !w.HostNetwork {
+			c.containers = append(c.containers, p.container(s, owner, w.Service))
+		}
+	}
+	for _, network := range p.Networks {
+		if bool(network.External) || !strings.HasPrefix(network.Name, p.Name+"_") {
+			c.externalNetworks = append(c.externalNetworks, network.Name)
+		}
 	}
 }
 
-// mentionsServices is a quick test for a Compose file. It saves isCompose from parsing every Kubernetes manifest.
-var mentionsServices = regexp.MustCompile(`(?m)^services:|^\s*"services":`)
-
-func isCompose(f api.File) bool {
-	var top struct {
-		Kind     string
-		Services map[string]json.RawMessage
-	}
-	if !mentionsServices.MatchString(f.Data) || yaml.Unmarshal([]byte(f.Data), &top) != nil {
-		return false
-	}
-	return top.Kind == "" && top.Services != nil
+func (p project) containerName(s types.ServiceConfig) string {
+	return cmp.Or(s.ContainerName, p.Name+"-"+s.Name+"-1")
 }
 
-func readProject(f api.File, defaultName string) (p project, err error) {
-	const remedy = "pass the output of: docker compose config"
-	if err := yaml.Unmarshal([]byte(f.Data), &p); err != nil {
-		return p, fmt.Errorf("%s:1: %w; %s", f.Name, err, remedy)
-	}
-	p.Name = cmp.Or(p.Name, defaultName)
-	if p.Name == "" {
-		return p, fmt.Errorf("%s:1: the Compose project has no name; name it with --namespace, or %s", f.Name, remedy)
-	}
-	return p, nil
+func (p project) labels(s types.ServiceConfig) identity.Labels {
+	labels := identity.Labels{}
+	maps.Copy(labels, s.Labels)
+	labels[projectLabel] = p.Name
+	labels[serviceLabel] = s.Name
+	return labels
 }
 
-// pod describes a service as a pod. One without a network of its own counts as a host-network pod, which has no rules.
-func (p *project) pod(name, namespace string) corev1.Pod {
-	s := p.Services[name]
+// workload describes a service. One without a network of its own counts as a host-network pod, which has no rules.
+func (p project) workload(s types.ServiceConfig, namespace string) identity.Workload {
 	var pod corev1.Pod
 	pod.Namespace = namespace
-	pod.Name = cmp.Or(s.ContainerName, p.Name+"-"+name+"-1")
-	pod.Labels = map[string]string{}
-	maps.Copy(pod.Labels, s.Labels)
-	maps.Copy(pod.Labels, p.selector(name))
+	pod.Name = p.containerName(s)
+	pod.Labels = p.labels(s)
 	mode, _, _ := strings.Cut(s.NetworkMode, ":")
 	pod.Spec.HostNetwork = slices.Contains([]string{"host", "none", "service", "container"}, mode)
-	pod.Spec.Containers = []corev1.Container{{Command: s.Entrypoint, Args: s.Command, Env: environment(s.Environment)}}
-	return pod
-}
 
-func (p *project) selector(name string) identity.Labels {
-	return identity.Labels{projectLabel: p.Name, serviceLabel: name}
-}
-
-// hostPort matches a host name with a port.
-var hostPort = regexp.MustCompile(`([\w.-]+):(\d+)\b`)
-
-// hosts describes each host name of a service as a Kubernetes Service. It has the ports that the service declares, and
-// those that any service mentions with the name.
-func (p *project) hosts(namespace string) (out []identity.KubeService) {
-	mentioned := map[string][]string{}
-	for _, s := range p.Services {
-		values := slices.Collect(maps.Values(s.Environment))
-		text := strings.Join(slices.Concat(s.Entrypoint, s.Command, values), " ")
-		for _, match := range hostPort.FindAllStringSubmatch(text, -1) {
-			mentioned[match[1]] = append(mentioned[match[1]], match[2])
-		}
-	}
-	for name, s := range p.Services {
-		for _, host := range s.hostNames(name) {
-			ports := s.ports(mentioned[host])
-			out = append(out, identity.KubeService{Namespace: namespace, Name: host, Selector: p.selector(name), Ports: ports})
-		}
-	}
-	return out
-}
-
-func (s *composeService) hostNames(name string) []string {
-	names := []string{name, cmp.Or(s.ContainerName, name)}
-	for _, network := range s.Networks {
-		names = append(names, network.Aliases...)
-	}
-	slices.Sort(names)
-	return slices.Compact(names)
-}
-
-// ports returns the ports that the service declares. It adds each port number in mentioned as a TCP port, unless the service
-// declares that number.
-func (s *composeService) ports(mentioned []string) (out []identity.ServicePort) {
-	texts := slices.Clone(s.Expose)
+	w := kube.Workload(&pod, nil)
 	for _, port := range s.Ports {
-		texts = append(texts, fmt.Sprintf("%d/%s", port.Target, port.Protocol))
-	}
-	slices.Sort(mentioned)
-	for _, text := range append(texts, mentioned...) {
-		digits, protocolName, _ := strings.Cut(text, "/")
-		number, numberErr := strconv.ParseUint(digits, 10, 16) // fails for a range
-		protocol, protocolErr := identity.ParseProtocol(cmp.Or(protocolName, "tcp"))
-		known := slices.ContainsFunc(out, func(p identity.ServicePort) bool {
-			return p.Port == uint16(number) && (protocolName == "" || p.Protocol == protocol)
-		})
-		if numberErr == nil && protocolErr == nil && !known {
-			out = append(out, identity.ServicePort{Protocol: protocol, Port: uint16(number), Target: uint16(number)})
+		addr, _ := netip.ParseAddr(port.HostIP) // zero for all addresses
+		protocol, err := identity.ParseProtocol(cmp.Or(port.Protocol, "tcp"))
+		if target := uint16(port.Target); err == nil && !w.HostNetwork {
+			onHost := cmp.Or(declared.ParsePort(port.Published), target)
+			w.HostPorts = append(w.HostPorts, identity.HostPort{Addr: addr, Protocol: protocol, Port: onHost, Target: target})
 		}
 	}
-	return out
+	return w
 }
 
-// needs returns the services that must run while a service does. It omits those that must have completed before it
-// starts, because they serve no calls.
-func (s *composeService) needs() (out []string) {
-	for _, name := range slices.Sorted(maps.Keys(s.DependsOn)) {
-		if s.DependsOn[name].Condition != "service_completed_successfully" {
-			out = append(out, name)
+// networkOwner returns the service whose network namespace, and thus whose policy, a service uses.
+func (p project) networkOwner(s types.ServiceConfig) (owner types.ServiceConfig, known bool) {
+	for range len(p.Services) { // ends a cycle
+		mode, name, _ := strings.Cut(s.NetworkMode, ":")
+		if mode != "service" && mode != "container" {
+			return s, true
+		}
+		for _, other := range p.Services {
+			if mode == "service" && other.Name == name || mode == "container" && p.containerName(other) == name {
+				s = other
+			}
 		}
 	}
-	return out
+	return s, false
+}
+
+func (p project) container(s, owner types.ServiceConfig, service identity.Service) declared.Container {
+	c := declared.Container{
+		Service: service,
+		Hosts:   []string{s.Name, p.containerName(s), s.Hostname},
+		Aliases: map[string]string{},
+		Image:   s.Image,
+		Ports:   exposed(s),
+		Labels:  p.labels(s),
+		Command: slices.Concat(s.Entrypoint, s.Command),
+		Env:     s.Environment.ToMapping(),
+	}
+
+	if len(owner.Networks) == 0 {
+		c.Networks = []string{owner.NetworkMode}
+	}
+	for name, settings := range owner.Networks {
+		c.Networks = append(c.Networks, cmp.Or(p.Networks[name].Name, name))
+		if settings != nil {
+			c.Hosts = append(append(c.Hosts, settings.Aliases...), settings.Ipv4Address, settings.Ipv6Address)
+		}
+	}
+	for _, link := range slices.Concat(owner.Links, owner.ExternalLinks) {
+		if target, alias, found := strings.Cut(link, ":"); found {
+			c.Aliases[alias] = target
+		}
+	}
+	for name, addrs := range owner.ExtraHosts {
+		c.Aliases[name] = cmp.Or(addrs...)
+	}
+
+	for _, name := range slices.Sorted(maps.Keys(s.DependsOn)) {
+		if s.DependsOn[name].Condition != types.ServiceConditionCompletedSuccessfully { // that one serves no calls
+			c.Needs = append(c.Needs, name)
+		}
+	}
+	for _, config := range s.Configs {
+		file := declared.File{Name: config.Source, Text: p.Configs[config.Source].Content}
+		for _, other := range p.Services {
+			same := func(o types.ServiceConfigObjConfig) bool { return o.Source == config.Source }
+			file.Shared = file.Shared || other.Name != s.Name && slices.ContainsFunc(other.Configs, same)
+		}
+		c.Files = append(c.Files, file)
+	}
+	return c
+}
+
+// exposed returns the single ports that a service declares.
+func exposed(s types.ServiceConfig) (out []identity.ContainerPort) {
+	add := func(number uint16, protocolName string) {
+		if protocol, err := identity.ParseProtocol(cmp.Or(protocolName, "tcp")); err == nil && number != 0 {
+			out = append(out, identity.ContainerPort{Protocol: protocol, Port: number})
+		}
+	}
+	for _, text := range s.Expose {
+		number, protocol, _ := strings.Cut(text, "/")
+		add(declared.ParsePort(number), protocol)
+	}
+	for _, port := range s.Ports {
+		add(uint16(port.Target), port.Protocol)
+	}
+	return lastOfEach(out, func(p identity.ContainerPort) any { return p })
 }

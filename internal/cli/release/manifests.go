@@ -1,12 +1,14 @@
 // Package release checks manifests against policies before they are deployed. [Read] parses the Kubernetes manifests
 // or the Compose file of a release, a [World] is what runs now, and [Check] reports what the release would break, with
-// the rules that it lacks. Like the rest of "policy simulate", it assumes that every service is in mode enforce.
+// the rules that it lacks and what it could not check.
+// Like the rest of "policy simulate", it assumes that every service is in mode enforce.
 package release
 
 import (
 	"cmp"
+	"context"
 	"errors"
-	"maps"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -15,7 +17,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -25,86 +27,92 @@ type Manifests struct {
 	Inventory   *kube.Inventory
 	PolicyFiles []api.File // the files that have policies
 
-	pods       []corev1.Pod // one of each controller, with the values of ConfigMaps in its environment
-	workloads  []identity.Workload
-	listed     []api.Workload // from the output of "bulkhead workloads"
-	namespace  string         // the namespace of the objects that name none
-	routes     []routes.Object
-	projects   []project
-	configMaps map[identity.Service]map[string]string
+	content                  // without the policies and projects
+	listed    []api.Workload // from the output of "bulkhead workloads"
+	namespace string         // the namespace of the objects that name none
+	projects  []project
+	hasUnread bool // an object that may be a workload or a route could not be read
 }
 
-// Read parses files. namespace applies to the objects that name none, and to a Compose file without a project name.
-func Read(files []api.File, namespace string) (*Manifests, error) {
-	m := &Manifests{configMaps: map[identity.Service]map[string]string{}}
-	reader := kube.NewReader()
-	reader.Namespace = cmp.Or(namespace, corev1.NamespaceDefault)
-	reader.OnOther(func(group, kind string, decode func(any) error) (bool, error) {
-		return m.takeObject(group, kind, reader.Namespace, decode)
-	})
+// Input is the files of a release.
+type Input struct {
+	Files      []api.File
+	Neighbours []api.File // the files in a directory that have no Kubernetes objects
+	Namespace  string     // for the objects that name none, and the name of a Compose project that has none
+}
+
+// Read parses files.
+func Read(ctx context.Context, in Input) (*Manifests, error) {
+	m := &Manifests{namespace: cmp.Or(in.Namespace, corev1.NamespaceDefault)}
+	m.settings = declared.Settings{}
+	m.roles = map[identity.Service]string{}
+	reader := m.newReader()
+
 	var errs []error
-	for _, f := range files {
-		taken, err := m.takeFile(f, namespace)
-		errs = append(errs, err)
-		if taken {
-			continue
-		}
-		added := reader.Add(f.Name, []byte(f.Data))
-		if added.Policies {
+	var projects []composeFiles
+	for _, f := range in.Files {
+		if err := offline.RejectListing(f.Name, []byte(f.Data)); err != nil {
+			errs = append(errs, err)
+		} else if list, isExport := offline.Export([]byte(f.Data)); isExport {
+			m.listed = append(m.listed, list...)
+		} else if name, isCompose := composeName(f); isCompose {
+			projects = addCompose(projects, f, name)
+		} else if reader.Add(f.Name, []byte(f.Data)).Policies {
 			m.PolicyFiles = append(m.PolicyFiles, f)
 		}
 	}
+	for _, p := range projects {
+		errs = append(errs, m.takeProject(ctx, p.files, in.Namespace))
+	}
+	for _, f := range in.Neighbours {
+		if !slices.ContainsFunc(in.Files, func(named api.File) bool { return filepath.Clean(named.Name) == f.Name }) {
+			m.takeNeighbour(ctx, f)
+		}
+	}
+
 	var err error
 	m.Inventory, err = reader.Inventory()
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return nil, err
 	}
-	m.namespace = reader.Namespace
 	return m, m.readWorkloads()
 }
 
-// Deploys reports whether the files have workloads or routes.
-func (m *Manifests) Deploys() bool { return len(m.workloads)+len(m.routes)+len(m.projects) > 0 }
-
-// takeFile reads a list of workloads or a Compose file. taken is false for any other file, which has Kubernetes objects.
-func (m *Manifests) takeFile(f api.File, projectName string) (taken bool, err error) {
-	if err := offline.RejectListing(f.Name, []byte(f.Data)); err != nil {
-		return true, err
+func (m *Manifests) newReader() *kube.Reader {
+	reader := kube.NewReader()
+	reader.Namespace = m.namespace
+	reader.OnOther(m.takeObject)
+	reader.OnService = func(s *corev1.Service) { m.fronts = append(m.fronts, s) }
+	reader.OnPatch = func(object, position string) {
+		m.unreadable(declared.UnknownFile, position, "it is only a patch of the "+object+"; pass the rendered manifests")
 	}
-	if list, isExport := offline.Export([]byte(f.Data)); isExport {
-		m.listed = append(m.listed, list...)
-		return true, nil
-	}
-	if !isCompose(f) {
-		return false, nil
-	}
-	p, err := readProject(f, projectName)
-	m.projects = append(m.projects, p)
-	return true, err
+	return reader
 }
 
-// takeObject reads a route or a ConfigMap. taken is false for any other object.
-func (m *Manifests) takeObject(group, kind, namespace string, decode func(any) error) (taken bool, err error) {
+// takeNeighbour reads a file that the user did not name, if it is a Compose project with a name. It is never an error.
+func (m *Manifests) takeNeighbour(ctx context.Context, f api.File) {
+	name, isCompose := composeName(f)
+	isValues := strings.HasPrefix(filepath.Base(f.Name), "values")
 	switch {
-	case routes.Reads(group, kind):
-		var o routes.Object
-		err := decode(&o)
-		o.Metadata.Namespace = cmp.Or(o.Metadata.Namespace, namespace)
-		m.routes = append(m.routes, o)
-		return true, err
-	case group == "" && kind == "ConfigMap":
-		var c corev1.ConfigMap
-		if decode(&c) != nil {
-			return false, nil // an invalid ConfigMap is not an error, because it is read only to find host names
-		}
-		m.configMaps[identity.Service{Namespace: cmp.Or(c.Namespace, namespace), Name: c.Name}] = c.Data
-		return true, nil
+	case !isCompose || isValues:
+		m.unknowns.add(declared.UnknownFile, f.Name, "it has no Kubernetes objects, and is skipped")
+	case name == "" || m.takeProject(ctx, []api.File{f}, "") != nil:
+		m.unreadable(declared.UnknownFile, f.Name, "this Compose file is skipped; to check it, name it with -f")
 	}
-	return false, nil
 }
 
-// policies parses the policies in the files.
-func (m *Manifests) policies() (out []policy.Policy, err error) {
+func (m *Manifests) unreadable(kind, subject, reason string) {
+	m.unknowns.add(kind, subject, reason)
+	m.hasUnread = true
+}
+
+// Deploys reports whether the files have workloads, Services or routes, or may have.
+func (m *Manifests) Deploys() bool {
+	return len(m.workloads)+len(m.fronts)+len(m.routes)+len(m.projects) > 0 || m.hasUnread
+}
+
+// parsePolicies parses the policies in the files.
+func (m *Manifests) parsePolicies() (out []policy.Policy, err error) {
 	unplaced := map[string]bool{} // the policies that name no namespace, by file, kind and name
 	for _, d := range m.Inventory.Policies {
 		unplaced[d.File+" "+d.Kind+" "+d.Name] = !strings.Contains(d.Name, "/")
@@ -123,52 +131,26 @@ func (m *Manifests) policies() (out []policy.Policy, err error) {
 	return out, errors.Join(errs...)
 }
 
-// readWorkloads keeps one pod of each controller.
+// readWorkloads keeps one pod of each controller, and two workloads, so that calls between replicas can be evaluated.
 func (m *Manifests) readWorkloads() error {
 	if err := m.Inventory.Complete(); err != nil {
 		return err
 	}
-	owners := map[string]bool{}
+	replicas := map[string]int{}
 	for i, pod := range m.Inventory.Pods {
+		owner := "Pod " + pod.Namespace + "/" + pod.Name
 		if refs := pod.OwnerReferences; len(refs) > 0 {
-			owner := refs[0].Kind + " " + pod.Namespace + "/" + refs[0].Name
-			if owners[owner] {
-				continue
-			}
-			owners[owner] = true
+			owner = refs[0].Kind + " " + pod.Namespace + "/" + refs[0].Name
 		}
-		m.pods = append(m.pods, m.withConfigMaps(pod))
-		m.workloads = append(m.workloads, m.Inventory.Workloads[i])
+		replicas[owner]++
+		if replicas[owner] == 1 {
+			m.pods = append(m.pods, pod)
+		}
+		if replicas[owner] <= 2 {
+			m.workloads = append(m.workloads, m.Inventory.Workloads[i])
+		}
 	}
+	m.services = m.Inventory.Services
+	m.fronts = lastOfEach(m.fronts, func(s *corev1.Service) any { return [2]string{s.Namespace, s.Name} })
 	return nil
-}
-
-// withConfigMaps adds a container whose environment has the values that a pod takes from the ConfigMaps in the files.
-func (m *Manifests) withConfigMaps(pod corev1.Pod) corev1.Pod {
-	data := func(name string) map[string]string {
-		return m.configMaps[identity.Service{Namespace: pod.Namespace, Name: name}]
-	}
-	var values corev1.Container
-	for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {
-		for _, from := range c.EnvFrom {
-			if from.ConfigMapRef != nil {
-				values.Env = append(values.Env, environment(data(from.ConfigMapRef.Name))...)
-			}
-		}
-		for _, v := range c.Env {
-			if v.ValueFrom != nil && v.ValueFrom.ConfigMapKeyRef != nil {
-				ref := v.ValueFrom.ConfigMapKeyRef
-				values.Env = append(values.Env, corev1.EnvVar{Name: v.Name, Value: data(ref.Name)[ref.Key]})
-			}
-		}
-	}
-	pod.Spec.Containers = append(slices.Clip(pod.Spec.Containers), values)
-	return pod
-}
-
-func environment(values map[string]string) (out []corev1.EnvVar) {
-	for _, name := range slices.Sorted(maps.Keys(values)) {
-		out = append(out, corev1.EnvVar{Name: name, Value: values[name]})
-	}
-	return out
 }

@@ -7,13 +7,16 @@ import (
 	"net/netip"
 	"slices"
 	"strconv"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/allow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -27,7 +30,9 @@ var firstFreeAddr = netip.MustParseAddr("198.18.0.1")
 
 // state is the workloads and policies before or after a release.
 type state struct {
-	set       *policy.Set
+	content   content
+	all       *policy.Set
+	set       *policy.Set // without the rules that expire
 	view      *identity.View
 	workloads map[identity.Service][]*identity.Workload
 }
@@ -38,24 +43,29 @@ type content struct {
 	workloads  []identity.Workload
 	services   []identity.KubeService
 	namespaces map[string]identity.Labels
-	pods       []corev1.Pod
+
+	// These declare calls.
+	pods             []corev1.Pod
+	containers       []declared.Container
+	externalNetworks []string // that Compose projects share with others
+	settings         declared.Settings
+	fronts           []*corev1.Service
+	routes           []routes.Object
+	roles            map[identity.Service]string // a bound role, by service account
+	unknowns         unknowns
 }
 
 // deployed returns what a release adds to a world.
 func (m *Manifests) deployed(w *World) (content, error) {
-	policies, err := m.policies()
-	c := content{policies: policies, workloads: slices.Clone(m.workloads), services: m.Inventory.Services, pods: m.pods}
+	policies, err := m.parsePolicies()
+	c := m.content
+	c.policies = policies
+	c.workloads = slices.Clone(m.workloads)
 	for i := range c.workloads {
 		c.workloads[i].Addrs = nil // they were made up for the inventory
 	}
 	for _, p := range m.projects {
-		namespace := w.namespaceOf(p.Name)
-		c.services = slices.Concat(c.services, p.hosts(namespace))
-		for _, name := range slices.Sorted(maps.Keys(p.Services)) {
-			pod := p.pod(name, namespace)
-			c.pods = append(slices.Clip(c.pods), pod)
-			c.workloads = append(c.workloads, kube.Workload(&pod, nil))
-		}
+		p.addTo(&c, w.namespaceOf(p.Name))
 	}
 	c.namespaces = maps.Clone(m.Inventory.Namespaces)
 	// Every namespace has the label with its name. The release changes only those to which it gives further labels.
@@ -63,8 +73,8 @@ func (m *Manifests) deployed(w *World) (content, error) {
 	return c, err
 }
 
-func (w *World) content() content {
-	c := content{policies: w.policies, workloads: w.workloads, services: w.services, pods: w.pods}
+func (w *World) current() content {
+	c := w.content
 	c.namespaces = map[string]identity.Labels{}
 	for _, workload := range w.workloads {
 		c.namespaces[workload.Namespace] = workload.NamespaceLabels
@@ -85,7 +95,14 @@ func (c content) with(release content) content {
 		services:   slices.Concat(c.services, release.services),
 		pods:       slices.Clone(release.pods),
 		namespaces: maps.Clone(c.namespaces),
+		containers: slices.Clone(release.containers),
+		settings:   merged(c.settings, release.settings),
+		routes:     slices.Concat(c.routes, release.routes),
+		roles:      merged(c.roles, release.roles),
+
+		externalNetworks: release.externalNetworks,
 	}
+
 	for _, w := range c.workloads {
 		if replaced[w.Service] {
 			addrs[w.Service] = w.Addrs
@@ -103,24 +120,38 @@ func (c content) with(release content) content {
 			out.pods = append(out.pods, c.pods[i])
 		}
 	}
-	for name, labels := range release.namespaces {
-		out.namespaces[name] = identity.Labels{}
-		maps.Copy(out.namespaces[name], c.namespaces[name])
-		maps.Copy(out.namespaces[name], labels)
+	for _, container := range c.containers {
+		if !replaced[container.Service] {
+			out.containers = append(out.containers, container)
+		}
 	}
+	for name, labels := range release.namespaces {
+		out.namespaces[name] = merged(c.namespaces[name], labels)
+	}
+	return out
+}
+
+func merged[M ~map[K]V, K comparable, V any](old, next M) M {
+	out := M{}
+	maps.Copy(out, old)
+	maps.Copy(out, next)
 	return out
 }
 
 func newState(c content) (*state, error) {
 	policies := lastOfEach(c.policies, func(p policy.Policy) any { return [2]any{p.Key(), p.Shadow} })
+	// A temporary permission must not hide a missing rule.
+	policies = slices.DeleteFunc(policies, func(p policy.Policy) bool { return trial.ServiceOf(&p) != "" })
 	set, err := policy.NewSet(policies...)
 	if err != nil {
 		return nil, err
 	}
-	s := &state{set: set.At(time.Now()), workloads: map[identity.Service][]*identity.Workload{}}
+	s := &state{content: c, all: set, set: effect.Lasting(set), workloads: map[identity.Service][]*identity.Workload{}}
 	index := identity.NewIndex("")
 	index.SetNamespaceLabels(c.namespaces)
-	services := lastOfEach(c.services, func(s identity.KubeService) any { return nameOf(&s) })
+	index.SetNodeInfo("any node", &identity.NodeInfo{Addrs: []netip.Addr{someNode}})
+	services := append(slices.Clip(c.services), apiService)
+	services = lastOfEach(services, func(s identity.KubeService) any { return nameOf(&s) })
 	slices.SortFunc(services, func(a, b identity.KubeService) int { return resolve.CompareServices(nameOf(&a), nameOf(&b)) })
 	index.SetServices(services)
 	free := firstFreeAddr
@@ -179,7 +210,7 @@ func standIns(set *policy.Set, view *identity.View) (out []identity.Workload) {
 	}
 	for _, p := range set.Policies() {
 		labels := identity.Labels(p.Spec.PodSelector.MatchLabels)
-		if used[p] || allow.SelectsAll(p) || len(labels) == 0 {
+		if used[p] || p.Spec.NoIsolation || selectsAll(p) || len(labels) == 0 {
 			continue
 		}
 		service := identity.Service{Namespace: p.Namespace, Name: cmp.Or(labels[identity.ServiceLabel], p.Name)}
@@ -202,9 +233,16 @@ func standIns(set *policy.Set, view *identity.View) (out []identity.Workload) {
 
 // own returns the policies that isolate a direction of a workload and were written for its service.
 func (s *state) own(w *identity.Workload, d policy.Direction) []*policy.Policy {
-	return slices.DeleteFunc(s.set.Selecting(w, d), allow.SelectsAll)
+	return slices.DeleteFunc(s.set.Selecting(w, d), selectsAll)
 }
 
-func (s *state) allows(c allow.Call) bool {
+func (s *state) allows(c declared.Call) bool {
 	return s.set.Evaluate(s.view, c.Connection()).Verdict == policy.Allow
+}
+
+// selectsAll reports whether a policy is for whole namespaces or a whole project, and thus for no particular service.
+func selectsAll(p *policy.Policy) bool {
+	s := p.Spec.PodSelector
+	ofProject := len(s.MatchLabels) == 1 && servicename.Project(s.MatchLabels) != ""
+	return p.Namespace == "" || len(s.MatchExpressions) == 0 && (len(s.MatchLabels) == 0 || ofProject)
 }

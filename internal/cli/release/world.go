@@ -3,53 +3,85 @@ package release
 import (
 	"context"
 	"fmt"
-
-	corev1 "k8s.io/api/core/v1"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // World is what exists before a release.
 type World struct {
-	policies    []policy.Policy
-	workloads   []identity.Workload
-	services    []identity.KubeService
-	pods        []corev1.Pod
-	routes      []routes.Object
-	controllers map[string]identity.Service // by IngressClass or Gateway
+	content
+	controllers map[string]string // by IngressClass or Gateway
 	observed    []api.Edge
-	notes       []string
+	remembered  map[string]bool // the services that have run
+	published   map[string]bool // the ports that are published, by the ID of their question
 
 	// unneeded has the calls that the release need not allow: those that were refused in review, and those that the running
 	// workloads already declare but never made. The field Reason of the keys is empty.
 	unneeded map[api.Dependency]bool
 }
 
+func newWorld() *World {
+	return &World{remembered: map[string]bool{}, published: map[string]bool{}, unneeded: map[api.Dependency]bool{}}
+}
+
 // FromFiles returns the world that policy files describe, and the manifests or the list of workloads among them.
-func FromFiles(m *Manifests) (*World, error) {
-	policies, err := m.policies()
-	if err != nil {
+func FromFiles(m *Manifests) (w *World, err error) {
+	w = newWorld()
+	w.content = m.content
+	if w.policies, err = m.parsePolicies(); err != nil {
 		return nil, err
 	}
-	workloads, services, err := offline.Identities(m.listed)
-	w := &World{
-		policies: policies, pods: m.pods, routes: m.routes,
-		workloads: append(workloads, m.workloads...), services: append(services, m.Inventory.Services...),
+	if err := w.addListed(m.listed); err != nil {
+		return nil, err
 	}
+	for _, p := range m.projects {
+		p.addTo(&w.content, w.namespaceOf(p.Name))
+	}
+
+	w.unknowns = nil // they are not about the release
 	if len(w.workloads) == 0 {
-		w.notes = append(w.notes, "only the calls within the release are checked; to include other services, add the output of "+
-			"\"bulkhead workloads -o json\" to --in-force")
+		w.lacks(`only the calls within the release are checked; add the output of "bulkhead workloads -o json" to --in-force`)
 	}
-	return w, err
+	return w, nil
+}
+
+func (w *World) lacks(reason string) {
+	w.unknowns.add(declared.UnknownState, "the running services", reason)
+}
+
+func (w *World) addListed(rows []api.Workload) error {
+	workloads, services, err := offline.Identities(rows)
+	for i, workload := range workloads {
+		for _, port := range rows[i].Published {
+			w.published[publishedQuestion(workload.Service, port)] = true
+		}
+	}
+	w.workloads = append(workloads, w.workloads...)
+	w.services = append(services, w.services...)
+	return err
+}
+
+// lacksNeedFor reports whether a dependency is among the unneeded calls.
+func (w *World) lacksNeedFor(d dependency) bool {
+	row := d.row()
+	if w.unneeded[row] || d.morePorts && w.unneeded[anyPort(row)] {
+		return true
+	}
+	return slices.ContainsFunc(d.ports, func(p identity.ContainerPort) bool {
+		row.Protocol = p.Protocol.String()
+		row.Port = p.Port
+		return w.unneeded[row]
+	})
 }
 
 // FromDaemon queries the active policies, the workloads, their traffic and the controllers of routes.
 func FromDaemon(ctx context.Context, c *api.Client) (*World, error) {
-	w := &World{controllers: map[string]identity.Service{}, unneeded: map[api.Dependency]bool{}}
+	w := newWorld()
 	if err := w.loadPolicies(ctx, c); err != nil {
 		return nil, err
 	}
@@ -58,11 +90,23 @@ func FromDaemon(ctx context.Context, c *api.Client) (*World, error) {
 		return nil, err
 	}
 	w.observed = graph.Edges
+	for _, e := range graph.Edges {
+		w.remembered[e.Client] = true
+		w.remembered[e.Server] = true
+
+		// Its rule may name addresses, which the made-up API server does not have.
+		toAPI := e.Server == identity.APIServerName || e.Server == declared.APIService.String()
+		if toAPI && e.Verdict == api.VerdictAllow {
+			w.unneeded[api.Dependency{Client: e.Client, Server: identity.APIServerName}] = true
+		}
+	}
+
 	optional := []struct {
 		name string
 		load func(context.Context, *api.Client) error
 	}{
 		{"workloads", w.loadWorkloads},
+		{"modes", w.loadModes},
 		{"review decisions", w.loadReview},
 		{"controllers of routes", w.loadControllers},
 	}
@@ -70,7 +114,7 @@ func FromDaemon(ctx context.Context, c *api.Client) (*World, error) {
 		err := part.load(ctx, c)
 		switch {
 		case api.HasCode(err, api.Denied):
-			w.notes = append(w.notes, "your role cannot read the "+part.name+", so the check lacks them")
+			w.lacks("your role cannot read the " + part.name + ", so the check lacks them")
 		case api.HasCode(err, api.NotFound): // an older daemon lacks this endpoint
 		case err != nil:
 			return nil, err
@@ -87,7 +131,7 @@ func (w *World) loadPolicies(ctx context.Context, c *api.Client) error {
 		}
 		list, err := policy.Parse(row.Name, []byte(row.YAML))
 		if err != nil || len(list) != 1 {
-			w.notes = append(w.notes, fmt.Sprintf("the %s %s cannot be read and is ignored; use a newer program", row.Kind, row.Name))
+			w.lacks(fmt.Sprintf("the %s %s cannot be read and is ignored; use a newer program", row.Kind, row.Name))
 			continue
 		}
 		p := list[0]
@@ -103,7 +147,17 @@ func (w *World) loadWorkloads(ctx context.Context, c *api.Client) error {
 	if err != nil {
 		return err
 	}
-	w.workloads, w.services, err = offline.Identities(rows)
+	return w.addListed(rows)
+}
+
+// loadModes finds the services of Compose projects that have ended without a connection, such as a setup step.
+func (w *World) loadModes(ctx context.Context, c *api.Client) error {
+	rows, err := c.Modes(ctx)
+	for _, row := range rows {
+		if row.Project != "" { // known only from a container
+			w.remembered[row.Service] = true
+		}
+	}
 	return err
 }
 
@@ -112,10 +166,15 @@ func (w *World) loadReview(ctx context.Context, c *api.Client) error {
 	for _, d := range review.Unseen {
 		d.Reason = ""
 		w.unneeded[d] = true
+		w.unneeded[anyPort(d)] = true
 	}
 	for _, e := range review.Held {
 		if e.State == "refused" {
-			w.unneeded[api.Dependency{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}] = true
+			for _, server := range append(e.Names, e.Server) {
+				d := api.Dependency{Client: e.Client, Server: server, Protocol: e.Protocol, Port: e.Port}
+				w.unneeded[d] = true
+				w.unneeded[anyPort(d)] = true
+			}
 		}
 	}
 	return err
@@ -123,12 +182,10 @@ func (w *World) loadReview(ctx context.Context, c *api.Client) error {
 
 func (w *World) loadControllers(ctx context.Context, c *api.Client) error {
 	list, err := c.Routes(ctx)
-	w.notes = append(w.notes, list.Notes...)
-	for parent, name := range list.Controllers {
-		if service, err := identity.ParseService(name); err == nil {
-			w.controllers[parent] = service
-		}
+	for _, note := range list.Notes {
+		w.lacks(note)
 	}
+	w.controllers = list.Controllers
 	return err
 }
 

@@ -3,7 +3,6 @@ package trafficcmd
 import (
 	"fmt"
 	"io"
-	"math"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -43,13 +42,16 @@ individual connections.`,
 	return cmd
 }
 
+// maxImport is the largest request that a daemon accepts, in bytes.
+const maxImport = 64 << 20
+
 func (a *app) flowsImport() *cobra.Command {
 	var pairs []string
 	cmd := &cobra.Command{
 		Use:   "import FILE",
 		Short: "Import edges that another cluster or environment learned",
 		Long: `Import edges that another cluster or environment learned. Use - to read stdin. The import is atomic, and importing
-the same file again has no effect.
+the same file again has no effect. The limit is 64 MiB.
 
 --map imports only the edges of a namespace or Compose project, for another that need not run yet. Its calls from
 and to shared services count as accepted. If the file has only one, --namespace names the target.`,
@@ -61,9 +63,12 @@ and to shared services count as accepted. If the file has only one, --namespace 
 			if err != nil {
 				return err
 			}
-			data, err := a.ReadInput(args[0], math.MaxInt64) // the daemon enforces the size limit
+			data, err := a.ReadInput(args[0], maxImport+1)
 			if err != nil {
 				return fmt.Errorf("import flows: %w", err)
+			}
+			if len(data) > maxImport {
+				return cli.BadInput(fmt.Errorf("import flows: %s is larger than %d MiB", args[0], maxImport>>20))
 			}
 			request := api.ImportRequest{Name: args[0], Data: string(data)}
 			if len(names) > 0 {

@@ -177,6 +177,9 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 		Protocol: e.Protocol, Port: e.Port, Count: e.Passed(), Denied: e.Denied(), First: e.First, Last: e.Last,
 		Names: e.NameList(), Hosts: e.MergedNames(),
 	}
+	if len(out.Names) == 0 && e.Server.Kind == identity.World && e.Server.Name != "" { // declared, and never looked up
+		out.Names = []string{e.Server.Name}
+	}
 	if len(e.VIPs.Items) == 0 {
 		return out
 	}

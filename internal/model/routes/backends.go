@@ -26,12 +26,13 @@ type servicePort struct {
 	name    string
 }
 
-func (t *Table) backends(o *Object) (out []Backend) {
+func (t *Table) backends(o *Object) (out []Backend, skipped []string) {
 	protocol := identity.TCP
 	if o.Kind == "UDPRoute" {
 		protocol = identity.UDP
 	}
-	for _, named := range t.servicePorts(o) {
+	ports, skipped := t.servicePorts(o)
+	for _, named := range ports {
 		for _, b := range t.resolve(named, protocol) {
 			same := func(other Backend) bool { return other.Server.Service == b.Server.Service && other.Port == b.Port }
 			if !slices.ContainsFunc(out, same) {
@@ -39,10 +40,11 @@ func (t *Table) backends(o *Object) (out []Backend) {
 			}
 		}
 	}
-	return out
+	return out, skipped
 }
 
-func (t *Table) servicePorts(o *Object) (out []servicePort) {
+// servicePorts returns the Services of a route, and why it omits other backends.
+func (t *Table) servicePorts(o *Object) (out []servicePort, skipped []string) {
 	ingress := func(b ingressBackend) {
 		if s := b.Service; s.Name != "" {
 			out = append(out, servicePort{identity.Service{Namespace: o.Metadata.Namespace, Name: s.Name}, s.Port.Number, s.Port.Name})
@@ -51,7 +53,13 @@ func (t *Table) servicePorts(o *Object) (out []servicePort) {
 	gateway := func(ref reference) {
 		s := identity.Service{Namespace: cmp.Or(ref.Namespace, o.Metadata.Namespace), Name: ref.Name}
 		isService := ref.Group == "" && (ref.Kind == "" || ref.Kind == "Service")
-		if ref.Name != "" && isService && t.granted(o, s) {
+		switch {
+		case ref.Name == "":
+		case !isService:
+			skipped = append(skipped, "its backend "+s.String()+" is a "+ref.Kind+", which is not read")
+		case !t.granted(o, s):
+			skipped = append(skipped, "its backend "+s.String()+" needs a ReferenceGrant, which is not in the input")
+		default:
 			out = append(out, servicePort{service: s, number: ref.Port})
 		}
 	}
@@ -62,12 +70,15 @@ func (t *Table) servicePorts(o *Object) (out []servicePort) {
 		}
 		for _, ref := range r.BackendRefs {
 			gateway(ref)
+			for _, filter := range ref.Filters {
+				gateway(filter.RequestMirror.BackendRef)
+			}
 		}
 		for _, filter := range r.Filters {
 			gateway(filter.RequestMirror.BackendRef)
 		}
 	}
-	return out
+	return out, skipped
 }
 
 // granted reports whether a route may refer to a Service. Another namespace must consent with a ReferenceGrant.

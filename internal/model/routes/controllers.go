@@ -28,33 +28,88 @@ func (c candidates) add(workloads ...*identity.Workload) {
 	}
 }
 
-// controller returns a workload of the service that serves the routes of a parent, or nil.
-func (t *Table) controller(parent string) *identity.Workload {
-	w, found := t.controllers[parent]
-	if !found {
-		w = t.findController(parent)
-		t.controllers[parent] = w
+// only returns the single candidate, or nil.
+func (c candidates) only() *identity.Workload {
+	if len(c) != 1 {
+		return nil
 	}
-	return w
+	return slices.Collect(maps.Values(c))[0]
 }
 
-// findController returns a workload of a parent's controller, or nil if that is unknown or ambiguous. It tries several
-// kinds of evidence, from the most reliable to the least. The first kind that names any services provides the candidates,
-// and each later kind narrows them, unless it would rule out all of them.
-func (t *Table) findController(parent string) *identity.Workload {
+// ClientAnnotation is the user's answer to who calls the backends: a service as NAMESPACE/NAME, or a list of CIDR blocks.
+// It belongs on an IngressClass, GatewayClass or Gateway. A route can name only blocks.
+const ClientAnnotation = "bulkhead.dev/route-client"
+
+// client is the caller of a parent's backends. At most one field is set.
+type client struct {
+	controller *identity.Workload
+	outside    []netip.Prefix
+	likely     *identity.Workload
+}
+
+func (c client) String() string {
+	if c.controller != nil {
+		return c.controller.Service.String()
+	}
+	var blocks []string
+	for _, p := range c.outside {
+		blocks = append(blocks, p.String())
+	}
+	return strings.Join(blocks, ",")
+}
+
+// parseClient reads a value of [ClientAnnotation]. The result is zero if it is invalid or its service does not run.
+func (t *Table) parseClient(text string) (out client) {
+	for item := range strings.SplitSeq(text, ",") {
+		p, err := netip.ParsePrefix(strings.TrimSpace(item))
+		if err != nil {
+			service, _ := identity.ParseService(text)
+			named := candidates{}
+			named.add(t.workloadsOf(service)...)
+			return client{controller: named.only()}
+		}
+		out.outside = append(out.outside, p)
+	}
+	return out
+}
+
+func (t *Table) client(p parent) client {
+	c, found := t.clients[p]
+	if !found {
+		c = t.findClient(p)
+		t.clients[p] = c
+	}
+	return c
+}
+
+func (t *Table) findClient(p parent) client {
+	object := cmp.Or(t.objects[p.String()], &Object{})
+	class := object
+	if p.kind == "Gateway" {
+		class = cmp.Or(t.objects[parent{kind: "GatewayClass", name: object.Spec.GatewayClassName}.String()], &Object{})
+	}
+	if answer := cmp.Or(object.Metadata.Annotations.Client, class.Metadata.Annotations.Client, t.Known[p.String()]); answer != "" {
+		return t.parseClient(answer)
+	}
+
+	// The pods that were installed with a class may only configure the proxy, and a scraper also calls pods by address.
+	// Each is a hint, but pods of the class that were seen calling its backends are a fact.
+	installed := t.installedWith(class)
+	calling := t.callingBackends(p)
+
+	// The first fact that names any services provides the candidates, and each later one narrows them.
 	var remaining candidates
-	for _, fact := range []func(string) candidates{t.knownAs, t.labelledWith, t.atAddressOf, t.namedByClass, t.callingBackends} {
-		named := fact(parent)
+	for _, named := range []candidates{t.labelledWith(p), t.atAddressOf(p), intersect(installed, calling)} {
 		if len(remaining) == 0 {
 			remaining = named
 		} else if both := intersect(remaining, named); len(both) > 0 {
 			remaining = both
 		}
-		if len(remaining) == 1 {
-			return slices.Collect(maps.Values(remaining))[0]
-		}
 	}
-	return nil
+	if w := cmp.Or(remaining.only(), intersect(remaining, calling).only()); w != nil {
+		return client{controller: w}
+	}
+	return client{likely: cmp.Or(calling.only(), installed.only())}
 }
 
 func intersect(a, b candidates) candidates {
@@ -67,98 +122,70 @@ func (t *Table) workloadsOf(s identity.Service) []*identity.Workload {
 	return slices.DeleteFunc(slices.Clone(t.view.In(s.Namespace)), func(w *identity.Workload) bool { return w.Service != s })
 }
 
-// knownAs returns the service that [Table.Known] names for a parent.
-func (t *Table) knownAs(parent string) candidates {
-	out := candidates{}
-	if s, known := t.Known[parent]; known {
-		out.add(t.workloadsOf(s)...)
-	}
-	return out
-}
-
 // labelledWith returns the services in the namespace of a Gateway whose pods carry its name.
-func (t *Table) labelledWith(parent string) candidates {
+func (t *Table) labelledWith(p parent) candidates {
 	out := candidates{}
-	gateway, isGateway := strings.CutPrefix(parent, "Gateway ")
-	namespace, name, _ := strings.Cut(gateway, "/")
-	if !isGateway || name == "" {
-		return out
-	}
-	for _, w := range t.view.In(namespace) {
-		if w.Labels[gatewayLabel] == name {
+	for _, w := range t.view.In(p.namespace) {
+		if p.kind == "Gateway" && p.name != "" && w.Labels[gatewayLabel] == p.name {
 			out.add(w)
 		}
 	}
 	return out
 }
 
-// atAddressOf returns the services behind the addresses that the controller has written into the status.
-func (t *Table) atAddressOf(parent string) candidates {
-	served := t.children[parent]
-	if o := t.objects[parent]; o != nil {
+// atAddressOf returns the services behind the addresses and host names that the controller has written into the status.
+func (t *Table) atAddressOf(p parent) candidates {
+	served := t.children[p]
+	if o := t.objects[p.String()]; o != nil {
 		served = append(slices.Clip(served), o)
 	}
 	addrs := map[netip.Addr]bool{}
+	names := map[string]bool{}
 	for _, o := range served {
 		for _, text := range o.addresses() {
+			name, _, _ := strings.Cut(text, ".svc.")
+			names[name] = true
 			if a, err := netip.ParseAddr(text); err == nil {
 				addrs[a] = true
 			}
 		}
 	}
+
 	out := candidates{}
 	for _, s := range t.view.Services {
-		if slices.ContainsFunc(s.Addrs, func(a netip.Addr) bool { return addrs[a] }) {
+		byName := names[s.Name+"."+s.Namespace] || slices.ContainsFunc(s.Balancers, func(name string) bool { return names[name] })
+		if byName || slices.ContainsFunc(s.Addrs, func(a netip.Addr) bool { return addrs[a] }) {
 			out.add(t.view.Behind(s.Namespace, s.Name)...)
 		}
 	}
 	return out
 }
 
-// namedByClass returns the services that the IngressClass or GatewayClass of a parent points to. If the class has a name
-// label, those are the services with the same name and instance labels. Otherwise their application's name must occur in
-// the controller field of the class or, if that is empty, equal the name of the class.
-func (t *Table) namedByClass(parent string) candidates {
-	if o := t.objects[parent]; o != nil && o.Kind == "Gateway" {
-		parent = "GatewayClass " + o.Spec.GatewayClassName
-	}
-	kind, name, _ := strings.Cut(parent, " ")
-	if !strings.HasSuffix(kind, "Class") {
-		return nil
-	}
-	class := cmp.Or(t.objects[parent], &Object{})
+// installedWith returns the services that have the name and instance labels of a class.
+func (t *Table) installedWith(class *Object) candidates {
 	labels := class.Metadata.Labels
-	words := strings.FieldsFunc(class.Spec.Controller+"/"+class.Spec.ControllerName, func(r rune) bool { return r == '/' || r == '.' })
-	belongsToClass := func(w *identity.Workload) bool {
-		switch {
-		case labels[nameLabel] != "":
-			return w.Labels[nameLabel] == labels[nameLabel] && w.Labels[instanceLabel] == labels[instanceLabel]
-		case len(words) > 0:
-			return slices.Contains(words, w.Application().Name)
-		}
-		return w.Application().Name == name
-	}
 	out := candidates{}
 	for _, w := range t.view.Workloads {
-		if belongsToClass(w) {
+		if labels[nameLabel] != "" && w.Labels[nameLabel] == labels[nameLabel] && w.Labels[instanceLabel] == labels[instanceLabel] {
 			out.add(w)
 		}
 	}
 	return out
 }
 
-// callingBackends returns the services that called the most backends of a parent by pod address. Other clients call
+// callingBackends returns the services that called backends of a parent by pod address. Other clients call
 // the address of the Service.
-func (t *Table) callingBackends(parent string) candidates {
+func (t *Table) callingBackends(p parent) candidates {
 	ports := map[flow.Key]bool{}
-	for _, o := range t.children[parent] {
-		for _, b := range t.backends(o) {
+	for _, o := range t.children[p] {
+		backends, _ := t.backends(o)
+		for _, b := range backends {
 			server := flow.End{Kind: identity.Pod, Service: b.Server.Service}
 			ports[flow.Key{Server: server, Protocol: b.Protocol, Port: b.Port}] = true
 		}
 	}
-	called := map[identity.Service]int{}
-	most := 0
+
+	out := candidates{}
 	for i := range t.edges {
 		e := &t.edges[i]
 		byAddress := e.Client.Kind == identity.Pod && e.Client != e.Server && len(e.VIPs.Items) == 0
@@ -166,14 +193,7 @@ func (t *Table) callingBackends(parent string) candidates {
 			continue
 		}
 		if ports[flow.Key{Server: e.Server, Protocol: e.Protocol, Port: e.Port}] {
-			called[e.Client.Service]++
-			most = max(most, called[e.Client.Service])
-		}
-	}
-	out := candidates{}
-	for s, n := range called {
-		if n == most {
-			out.add(t.workloadsOf(s)...)
+			out.add(t.workloadsOf(e.Client.Service)...)
 		}
 	}
 	return out

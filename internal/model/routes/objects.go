@@ -1,8 +1,8 @@
 // Package routes finds the calls that Ingresses and Gateway API routes declare: from the service that serves a route,
 // its controller, to the workloads behind each backend. A [Table] resolves [Object] values against the identities.
 //
-// No field of the API names the pods of a controller, so controllers.go derives them from several facts, and reports
-// none if those are ambiguous. The package does no I/O.
+// No field of the API names the pods of a controller, so controllers.go derives them from facts or takes the user's
+// answer, which may also name a load balancer outside the cluster. The package does no I/O.
 package routes
 
 import (
@@ -51,6 +51,7 @@ type Object struct {
 		Annotations struct {
 			Class     string `json:"kubernetes.io/ingress.class"`
 			IsDefault string `json:"ingressclass.kubernetes.io/is-default-class"`
+			Client    string `json:"bulkhead.dev/route-client"`
 		} `json:"annotations"`
 	} `json:"metadata"`
 	Spec struct {
@@ -59,15 +60,15 @@ type Object struct {
 		Rules            []rule         `json:"rules"`
 		ParentRefs       []reference    `json:"parentRefs"`
 		GatewayClassName string         `json:"gatewayClassName"`
-		Controller       string         `json:"controller"`     // IngressClass
-		ControllerName   string         `json:"controllerName"` // GatewayClass
-		From             []reference    `json:"from"`           // ReferenceGrant
-		To               []reference    `json:"to"`             // ReferenceGrant
+		Listeners        []listener     `json:"listeners"` // Gateway
+		From             []reference    `json:"from"`      // ReferenceGrant
+		To               []reference    `json:"to"`        // ReferenceGrant
 	} `json:"spec"`
 	Status struct {
 		LoadBalancer struct {
 			Ingress []struct {
-				IP string `json:"ip"`
+				IP       string `json:"ip"`
+				Hostname string `json:"hostname"`
 			} `json:"ingress"`
 		} `json:"loadBalancer"`
 		Addresses []struct {
@@ -83,11 +84,13 @@ type rule struct {
 		} `json:"paths"`
 	} `json:"http"`
 	BackendRefs []reference `json:"backendRefs"`
-	Filters     []struct {
-		RequestMirror struct {
-			BackendRef reference `json:"backendRef"`
-		} `json:"requestMirror"`
-	} `json:"filters"`
+	Filters     []filter    `json:"filters"`
+}
+
+type filter struct {
+	RequestMirror struct {
+		BackendRef reference `json:"backendRef"`
+	} `json:"requestMirror"`
 }
 
 type ingressBackend struct {
@@ -107,6 +110,9 @@ type reference struct {
 	Namespace string `json:"namespace"`
 	Name      string `json:"name"`
 	Port      uint16 `json:"port"`
+
+	SectionName string   `json:"sectionName"` // of a parent
+	Filters     []filter `json:"filters"`     // of a backend
 }
 
 // IsRoute reports whether the object has backends.
@@ -120,10 +126,10 @@ func (o *Object) String() string {
 	return o.Kind + " " + o.Metadata.Namespace + "/" + o.Metadata.Name
 }
 
-// addresses returns the addresses at which an Ingress or a Gateway is served.
+// addresses returns the addresses and host names at which an Ingress or a Gateway is served.
 func (o *Object) addresses() (out []string) {
 	for _, in := range o.Status.LoadBalancer.Ingress {
-		out = append(out, in.IP)
+		out = append(out, in.IP, in.Hostname)
 	}
 	for _, a := range o.Status.Addresses {
 		out = append(out, a.Value)

@@ -22,7 +22,8 @@ const cluster = `
  {apiVersion: v1, kind: Service, metadata: {name: soon, namespace: shop}, spec: {selector: {app: soon}, ports: [{port: 80}]}},
  {apiVersion: v1, kind: Pod, metadata: {name: proxy-1, namespace: outer, labels: {app: proxy}}},
  {apiVersion: v1, kind: Service, metadata: {name: lb, namespace: outer},
-  spec: {selector: {app: proxy}, externalIPs: [192.0.2.1], ports: [{port: 80}]}},
+  spec: {selector: {app: proxy}, externalIPs: [192.0.2.1], ports: [{port: 80}]},
+  status: {loadBalancer: {ingress: [{hostname: lb.example.com}]}}},
  {apiVersion: v1, kind: Pod, metadata: {name: proxy-1, namespace: inner, labels: {app: proxy}}},
  {apiVersion: v1, kind: Pod,
   metadata: {name: a-lb-1, namespace: chart, labels: {app.kubernetes.io/name: lb, app.kubernetes.io/instance: a}}},
@@ -33,30 +34,43 @@ const cluster = `
 func TestRoutes(t *testing.T) {
 	const (
 		paths   = "rules: [{http: {paths: [{backend: {service: {name: web, port: {name: www}}}}]}}]"
-		ingress = "{kind: Ingress, metadata: {namespace: shop, name: a}, spec: {" + paths + "}}"
+		ingress = "{kind: Ingress, metadata: {namespace: shop, name: a, annotations: {}}, spec: {" + paths + "}}"
 		served  = "{kind: Ingress, metadata: {namespace: shop, name: b}, status: {loadBalancer: {ingress: [{ip: 192.0.2.1}]}}}"
 		meta    = "name: c, annotations: {ingressclass.kubernetes.io/is-default-class: 'true'}"
-		class   = "{kind: IngressClass, metadata: {" + meta + "}, spec: {controller: example.com/proxy}}"
+		class   = "{kind: IngressClass, metadata: {" + meta + "}, spec: {controller: example.com/gw}}"
 		ofChart = "{kind: IngressClass, metadata: {" + meta + ", labels: {app.kubernetes.io/name: lb, app.kubernetes.io/instance: b}}}"
 		route   = "{kind: HTTPRoute, metadata: {namespace: %s, name: a}, spec: {parentRefs: [%s], rules: [{backendRefs: [%s]}]}}"
 		gateway = "{namespace: edge, name: public}"
 		foreign = "{namespace: shop, name: web, port: 80}"
 		grant   = "{kind: ReferenceGrant, metadata: {namespace: shop, name: g}, " +
 			"spec: {from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: blog}], to: [{kind: Service}]}}"
+		byName  = "{kind: Ingress, metadata: {name: b}, status: {loadBalancer: {ingress: [{hostname: lb.example.com}]}}}"
+		private = "{kind: Gateway, metadata: " + gateway + ", spec: {listeners: [{name: http}]}}"
+		mirror  = "{name: soon, port: 80, filters: [{requestMirror: {backendRef: " + foreign + "}}]}"
 	)
+	answer := func(object, client string) string {
+		return strings.Replace(object, "annotations: {", "annotations: {"+routes.ClientAnnotation+": "+client+", ", 1)
+	}
 	for name, row := range map[string]struct {
 		objects []string
 		callers []string // of shop/web, by pod address
 		want    string
 	}{
-		"no fact":           {[]string{ingress}, nil, "? shop/web:8080"},
-		"traffic":           {[]string{ingress}, []string{"inner/proxy"}, "inner/proxy shop/web:8080"},
-		"ambiguous traffic": {[]string{ingress}, []string{"inner/proxy", "edge/gw"}, "? shop/web:8080"},
-		"address":           {[]string{ingress, served}, []string{"inner/proxy"}, "outer/proxy shop/web:8080"},
-		"labels of a chart": {[]string{ingress, ofChart}, nil, "chart/b-lb shop/web:8080"},
-		"ambiguous name":    {[]string{ingress, class}, nil, "? shop/web:8080"},
-		"name and traffic":  {[]string{ingress, class}, []string{"inner/proxy", "edge/gw"}, "inner/proxy shop/web:8080"},
-		"gateway":           {[]string{fmt.Sprintf(route, "shop", gateway, "{name: web, port: 80}")}, nil, "edge/gw shop/web:8080"},
+		"no fact":            {[]string{ingress}, nil, "? shop/web:8080"},
+		"traffic":            {[]string{ingress}, []string{"inner/proxy"}, "inner/proxy? shop/web:8080"},
+		"ambiguous traffic":  {[]string{ingress}, []string{"inner/proxy", "edge/gw"}, "? shop/web:8080"},
+		"address":            {[]string{ingress, served}, []string{"inner/proxy"}, "outer/proxy shop/web:8080"},
+		"host name":          {[]string{ingress, ofChart, byName}, nil, "outer/proxy shop/web:8080"},
+		"labels of a chart":  {[]string{ingress, ofChart}, nil, "chart/b-lb? shop/web:8080"},
+		"labels and traffic": {[]string{ingress, ofChart}, []string{"chart/b-lb", "edge/gw"}, "chart/b-lb shop/web:8080"},
+		"name of the class":  {[]string{ingress, class}, nil, "? shop/web:8080"},
+		"answer":             {[]string{ingress, served, answer(class, "inner/proxy")}, nil, "inner/proxy shop/web:8080"},
+		"outside":            {[]string{ingress, answer(class, "192.0.2.0/24")}, nil, "192.0.2.0/24 shop/web:8080"},
+		"service in a route": {[]string{answer(ingress, "inner/proxy")}, nil, "? shop/web:8080"},
+		"block in a route":   {[]string{answer(ingress, "192.0.2.0/24")}, nil, "192.0.2.0/24 shop/web:8080"},
+		"not admitted":       {[]string{fmt.Sprintf(route, "shop", gateway, foreign), private}, nil, ""},
+		"mirror":             {[]string{fmt.Sprintf(route, "shop", gateway, mirror)}, nil, "edge/gw shop/soon:80 shop/web:8080"},
+		"gateway":            {[]string{fmt.Sprintf(route, "shop", gateway, "{name: web, port: 80}")}, nil, "edge/gw shop/web:8080"},
 		"future pods": {[]string{fmt.Sprintf(route, "shop", gateway, "{name: soon, port: 80}, {name: later, port: 80}")}, nil,
 			"edge/gw shop/soon:80 shop/later:0"},
 		"wrong port": {[]string{fmt.Sprintf(route, "shop", gateway, "{name: web, port: 81}")}, nil, "edge/gw"},
@@ -103,9 +117,14 @@ func calls(clients []string) (out []flow.Edge) {
 func describe(list []routes.Route) string {
 	var words []string
 	for _, r := range list {
-		if r.Controller == nil {
+		switch {
+		case r.Outside.IsValid():
+			words = append(words, r.Outside.String())
+		case r.Likely != nil:
+			words = append(words, r.Likely.Service.String()+"?")
+		case r.Controller == nil:
 			words = append(words, "?")
-		} else {
+		default:
 			words = append(words, r.Controller.Service.String())
 		}
 		for _, b := range r.Backends {

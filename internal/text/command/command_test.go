@@ -13,7 +13,7 @@ func TestString(t *testing.T) {
 	}{
 		{Command{}, ""},
 		{Allow(Call{Client: "a/web", Server: "a/db", Port: 5432}), "bulkhead allow a/web a/db 5432"},
-		{Deny(Call{"a/web", "*.example.com", "UDP", 80, 90}), "bulkhead deny a/web '*.example.com' UDP/80-90"},
+		{Deny(Call{"a/web", "*.example.com", "UDP", 80, 90, false}), "bulkhead deny a/web '*.example.com' UDP/80-90"},
 		{AllowAlert("1f", "it's; true"), `bulkhead allow 1f 'it'\''s; true'`},
 		{Adopt("a\nb"), `bulkhead adopt $'a\012b'`},
 		{Delete("--all").Yes(), "bulkhead policy delete --yes -- --all"},

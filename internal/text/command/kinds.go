@@ -47,12 +47,17 @@ type Call struct {
 	Protocol       string // TCP if empty
 	Port           uint16
 	EndPort        uint16 // the last port of a range, or 0
+
+	UnknownPort bool // prints PORT, for the user to replace
 }
 
 func (c Call) args() []string {
 	port := strconv.Itoa(int(c.Port))
 	if c.EndPort > c.Port {
 		port += fmt.Sprintf("-%d", c.EndPort)
+	}
+	if c.UnknownPort {
+		port = "PORT"
 	}
 	if c.Protocol != "" {
 		port = c.Protocol + "/" + port

@@ -1,132 +1,149 @@
-// Package declared finds dependencies that manifests declare and that were never observed.
+// Package declared finds the calls that workloads declare. It is the one reader for the release check and for review.
 //
-// [References] reads the plain environment values and arguments of pods, and keeps only the Services that they
-// name. [Unseen] compares these, CronJobs and Service ports with the learned edges.
+// [ReadPods] and [ReadContainers] scan settings for hosts. Each result is a fact, a hint that needs a decision, or an
+// [Unknown]. Nothing of a setting is kept but host and port. [Reference.Calls] resolves a result to edges, and [Unseen]
+// compares those, CronJobs and Service ports with the learned edges.
 package declared
 
 import (
 	"cmp"
-	"regexp"
+	"net/netip"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
-// Reference is a Service that a client's manifest names.
+// Reference is a server that a client names. One of Service, Server and Host is set. Nodes exchange it, and versions
+// before v0.6.0 ignore it unless it has a Service.
 type Reference struct {
 	Client  identity.Service
-	Service identity.Service // namespace and name of the Service object
-	Port    uint16           // one of the Service's; 0: not specified
+	Service identity.Service // namespace and name of a Service object
+	Port    uint16           // as the client dials it; 0: not specified
+
+	Server   identity.Service  `json:",omitzero"`  // containers that are called without a Service
+	Host     string            `json:",omitempty"` // the DNS name or address of an outside host
+	Protocol identity.Protocol `json:",omitempty"` // zero: not specified
 }
 
-var (
-	// word matches a host name, address, flag or key, with an optional port.
-	word = regexp.MustCompile(`([\w.-]+)(?::(\d+)\b)?`)
-	// userinfo matches the credentials in a URL, which often equal a Service's name.
-	userinfo = regexp.MustCompile(`//[^/@\s]*@`)
-	// hostKey matches the variables and flags whose values are hosts.
-	hostKey = regexp.MustCompile(`(?i)(^-h|host(name)?|addr(ess(es)?)?|url|uri|server|endpoint|broker|upstream|backend|seed|node)s?$`)
+// Finding is a reference with its origin.
+type Finding struct {
+	Reference
+	Reason string // a sentence
+	Hint   bool   // the call may never be made
+	Member bool   // it names single pods of its Service
+}
+
+// Unknown is a part of the input that could hide a call.
+type Unknown struct {
+	Kind    string `json:"kind"`
+	Subject string `json:"subject"`
+	Reason  string `json:"reason"`
+	Command string `json:"command,omitempty"` // that covers it
+}
+
+// The kinds of [Unknown].
+const (
+	UnknownKind     = "kind"     // objects that are not read
+	UnknownFile     = "file"     // a skipped file or document
+	UnknownSettings = "settings" // a Secret, ConfigMap or file that is not in the input
+	UnknownVariable = "variable"
+	UnknownHost     = "host"
+	UnknownRoute    = "route"
+	UnknownClient   = "client"
+	UnknownMesh     = "mesh"
+	UnknownWorkload = "workload" // it was never observed
+	UnknownState    = "state"    // a part of what runs now
+	UnknownLimit    = "limit"
 )
 
-// References returns the Services that pods name, each once per client. order is the configured label order.
-// Values from Secrets and ConfigMaps are not read.
-func References(pods []corev1.Pod, v *identity.View, order []string) (out []Reference) {
-	services := indexServices(v)
+// Declarations is what a set of workloads declares. Either list may have duplicates.
+type Declarations struct {
+	Findings []Finding
+	Unknowns []Unknown
+}
+
+func (d *Declarations) unknown(kind, subject, reason string) {
+	d.Unknowns = append(d.Unknowns, Unknown{Kind: kind, Subject: subject, Reason: reason})
+}
+
+// Facts returns the references that are no hints, each once.
+func (d *Declarations) Facts() (out []Reference) {
 	found := map[Reference]bool{}
-	for i := range pods {
-		p := &pods[i]
-		if p.Spec.HostNetwork {
-			continue
+	for _, f := range d.Findings {
+		if !f.Hint && !found[f.Reference] {
+			found[f.Reference] = true
+			out = append(out, f.Reference)
 		}
-		client := kube.Workload(p, order).Service
-		for _, text := range settingsOf(p) {
-			for _, r := range services.namedIn(text, client) {
-				if !found[r] {
-					found[r] = true
-					out = append(out, r)
-				}
+	}
+	return out
+}
+
+// References returns the facts in the plain environment values and arguments of pods. order is the configured label order.
+func References(pods []corev1.Pod, v *identity.View, order []string) []Reference {
+	return ReadPods(pods, nil, v, order).Facts()
+}
+
+// Calls returns the edges of which a reference needs at least one for each server. An unknown port is 0.
+func (r Reference) Calls(v *identity.View) (out []flow.Key) {
+	direct := flow.Key{Client: podEnd(r.Client), Protocol: cmp.Or(r.Protocol, identity.TCP), Port: r.Port}
+	switch {
+	case r.Port == identity.DNSPort && r.Host == "": // lookups need no rule
+		return nil
+	case r.Host != "":
+		direct.Server = hostEnd(r.Host)
+		return []flow.Key{direct}
+	case r.Server != identity.Service{}:
+		direct.Server = podEnd(r.Server)
+		return []flow.Key{direct}
+	}
+
+	s := v.KubeService(r.Service)
+	if s == nil {
+		return nil
+	}
+	for _, p := range r.servicePorts(s) {
+		out = append(out, targets(v, s, p, direct.Client)...)
+		for _, e := range s.Endpoints {
+			if e.PortName == p.Name && v.Owner(e.Addr) == nil && v.InWorld(e.Addr) && r.Service != APIService {
+				server := flow.End{Kind: identity.World, Addr: e.Addr}
+				out = append(out, flow.Key{Client: direct.Client, Server: server, Protocol: e.Protocol, Port: e.Port})
 			}
 		}
 	}
 	return out
 }
 
-// settingsOf returns the command line of each container of a pod, and its environment variables as NAME=VALUE.
-func settingsOf(p *corev1.Pod) (texts []string) {
-	for _, c := range slices.Concat(p.Spec.InitContainers, p.Spec.Containers) {
-		texts = append(texts, strings.Join(slices.Concat(c.Command, c.Args), " "))
-		for _, env := range c.Env {
-			texts = append(texts, env.Name+"="+env.Value)
+// APIService is the Service of the API server.
+var APIService = identity.Service{Namespace: corev1.NamespaceDefault, Name: "kubernetes"}
+
+// servicePorts returns the ports of its Service that a reference may mean.
+func (r Reference) servicePorts(s *identity.KubeService) (out []identity.ServicePort) {
+	for _, p := range s.Ports {
+		sameProtocol := r.Protocol == identity.AnyProtocol || r.Protocol == cmp.Or(p.Protocol, identity.TCP)
+		if sameProtocol && (r.Port == 0 || r.Port == p.Port) {
+			out = append(out, p)
 		}
 	}
-	return texts
-}
+	if len(out) == 0 && r.Port != 0 && isHeadless(s) { // its name leads to every port of its pods
+		return []identity.ServicePort{{Protocol: r.Protocol, Port: r.Port}}
+	}
 
-// serviceIndex finds Services by "name.namespace" and by address.
-type serviceIndex map[string]*identity.KubeService
-
-func indexServices(v *identity.View) serviceIndex {
-	out := serviceIndex{}
-	for i := range v.Services {
-		s := &v.Services[i]
-		out[s.Name+"."+s.Namespace] = s
-		for _, a := range s.Addrs {
-			out[a.String()] = s
-		}
+	forScrapers := func(p identity.ServicePort) bool { return strings.Contains(p.Name, "metrics") }
+	if others := slices.DeleteFunc(slices.Clone(out), forScrapers); len(others) > 0 {
+		return others
 	}
 	return out
 }
 
-// namedIn finds Services in a text. A bare name such as "redis" is also a common word, so it counts only in a
-// URL, with one of the Service's ports, or after a key that asks for a host.
-func (ix serviceIndex) namedIn(text string, client identity.Service) (out []Reference) {
-	text = userinfo.ReplaceAllString(text, "//")
-	afterKey := false // the next word is the value of a key such as DB_HOST, or continues a list of such values
-	for _, m := range word.FindAllStringSubmatchIndex(text, -1) {
-		before := text[:m[0]]
-		host := text[m[2]:m[3]] // the first group of word; the second is the optional port
-		after := text[m[1]:]
-		port := ""
-		if m[4] >= 0 {
-			port = text[m[4]:m[5]]
-		}
-		inURL := strings.HasSuffix(before, "//")
-		isHost := afterKey || inURL
-		isKey := !isHost && hostKey.MatchString(host)
-		listContinues := afterKey && strings.HasPrefix(after, ",")
-		afterKey = isKey || listContinues
+func isHeadless(s *identity.KubeService) bool { return len(s.Addrs) == 0 }
 
-		isScheme := strings.HasPrefix(after, "://")
-		inPath := !inURL && strings.HasSuffix(before, "/")
-		s, qualified := ix.lookup(host, client.Namespace)
-		if s == nil || isScheme || inPath {
-			continue
-		}
-		r := Reference{Client: client, Service: identity.Service{Namespace: s.Namespace, Name: s.Name}}
-		for _, p := range s.Ports {
-			if port == strconv.Itoa(int(p.Port)) {
-				r.Port = p.Port
-			}
-		}
-		if qualified || isHost || r.Port != 0 {
-			out = append(out, r)
-		}
+func hostEnd(host string) flow.End {
+	if a, err := netip.ParseAddr(host); err == nil {
+		return flow.End{Kind: identity.World, Addr: a}
 	}
-	return out
-}
-
-// lookup resolves [pod.]name[.namespace[.svc[.domain]]] as the cluster's DNS would.
-func (ix serviceIndex) lookup(host, namespace string) (s *identity.KubeService, qualified bool) {
-	host, _, _ = strings.Cut(host+".", ".svc.") // the added dot lets a final ".svc" match too
-	host = strings.TrimRight(host, ".")
-	_, parent, _ := strings.Cut(host, ".")
-	if s = cmp.Or(ix[host], ix[parent]); s != nil {
-		return s, true
-	}
-	return cmp.Or(ix[host+"."+namespace], ix[parent+"."+namespace]), false
+	return flow.End{Kind: identity.World, Name: host}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/published"
 )
 
 // Dependency is declared and was not observed. The client of a Service port that nobody called is unknown, as is
@@ -34,36 +35,9 @@ func (d Dependency) String() string {
 // Unseen returns the dependencies that have neither traffic nor a review decision, sorted.
 func Unseen(edges []flow.Edge, v *identity.View, refs []Reference, cronJobs []identity.Workload) []Dependency {
 	used, decided := usage(edges)
-	out := slices.Concat(unseenReferences(v, refs, used, decided), unseenCronJobs(cronJobs, used), unseenPorts(v, used))
+	out := slices.Concat(unseenReferences(edges, v, refs, decided), unseenCronJobs(cronJobs, used), unseenPorts(v, used))
 	slices.SortFunc(out, func(a, b Dependency) int { return cmp.Or(a.Compare(b.Key), strings.Compare(a.Reason, b.Reason)) })
 	return slices.CompactFunc(out, func(a, b Dependency) bool { return a.Key == b.Key })
-}
-
-// unseenReferences returns the undecided calls of each reference that no connection has used.
-func unseenReferences(v *identity.View, refs []Reference, used, decided map[flow.Key]bool) (out []Dependency) {
-	services := indexServices(v)
-	for _, r := range refs {
-		s := services[r.Service.Name+"."+r.Service.Namespace]
-		if s == nil {
-			continue
-		}
-		var keys []flow.Key
-		for _, p := range s.Ports {
-			if r.Port == 0 || r.Port == p.Port {
-				keys = append(keys, targets(v, s, p, podEnd(r.Client))...)
-			}
-		}
-		if slices.ContainsFunc(keys, func(k flow.Key) bool { return used[k] || k.Client == k.Server }) {
-			continue // the reference is in use, or the client names its own Service
-		}
-		for _, k := range keys {
-			if !decided[k] {
-				reason := fmt.Sprintf("the client's environment or arguments name the Service %s, but no connection was seen", r.Service)
-				out = append(out, Dependency{k, reason})
-			}
-		}
-	}
-	return out
 }
 
 // unseenCronJobs returns the CronJobs that have made no connection.
@@ -79,7 +53,7 @@ func unseenCronJobs(cronJobs []identity.Workload, used map[flow.Key]bool) (out [
 	return out
 }
 
-// unseenPorts returns the ports of Services that no client has called.
+// unseenPorts returns the ports of Services and the published ports that no client has called.
 func unseenPorts(v *identity.View, used map[flow.Key]bool) (out []Dependency) {
 	isUsed := func(k flow.Key) bool { return used[k] }
 	for i := range v.Services {
@@ -88,6 +62,16 @@ func unseenPorts(v *identity.View, used map[flow.Key]bool) (out []Dependency) {
 			if keys := targets(v, s, p, flow.End{}); len(keys) > 0 && !slices.ContainsFunc(keys, isUsed) {
 				reason := fmt.Sprintf("no client was seen on port %d of the Service %s/%s", p.Port, s.Namespace, s.Name)
 				out = append(out, Dependency{keys[0], reason})
+			}
+		}
+	}
+
+	const listed = 16 // of one workload, which may publish a large range
+	for _, w := range v.Workloads {
+		ports := published.Ports(w, nil)
+		for _, p := range ports[:min(len(ports), listed)] {
+			if k := (flow.Key{Server: podEnd(w.Service), Protocol: p.Protocol, Port: p.Port}); !used[k] {
+				out = append(out, Dependency{k, "no client was seen on this published port"})
 			}
 		}
 	}

@@ -38,6 +38,7 @@ type Handler struct {
 	hooks     Hooks
 
 	runtimes    *runtimes.Sources
+	references  referenceCache
 	adding      sync.Map   // IDs of the workloads that are being added
 	adopting    sync.Mutex // serializes adoptAll
 	docker      dockerEvents

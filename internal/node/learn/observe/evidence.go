@@ -71,8 +71,10 @@ func (ob *Observer) Report(ctx context.Context) Report {
 	ob.ReviewNow()
 	ob.shareNow()
 	out.Gaps = append(out.Gaps, ob.CapacityGaps()...)
-	var err error
-	if out.References, err = ob.hooks.Manifests.LocalReferences(ctx); err != nil {
+	ofPods, podsErr := ob.hooks.Manifests.LocalReferences(ctx)
+	ofContainers, containersErr := ob.hooks.Declared(ctx)
+	out.References = slices.Concat(ofPods, ofContainers)
+	if err := cmp.Or(podsErr, containersErr); err != nil {
 		out.Unread = err.Error()
 	}
 	out.Services = slices.Collect(maps.Values(ob.localServices(view)))
@@ -146,6 +148,8 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	out.View = ob.index.View()
 	out.Edges = slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })
 	out.Edges = ob.withoutDeleted(out.Edges)
+	listening := func(s identity.Service) []identity.ContainerPort { return out.Services[s].Listening }
+	refs = declared.WithListening(refs, out.Edges, listening)
 	out.Unseen = declared.Unseen(out.Edges, out.View, refs, jobs)
 	out.Unseen = declared.AddAPIServer(out.Unseen, out.Edges, out.View, webhooks)
 	table := routes.New(routeObjects, out.View, out.Edges)

@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/netsetup"
@@ -68,6 +69,8 @@ type Observer struct {
 type Hooks struct {
 	Cluster   EdgeExchange
 	Manifests Manifests
+	// Declared returns the servers that the containers of Docker and Podman name.
+	Declared func(context.Context) ([]declared.Reference, error)
 	// LearnOpen passes the open connections of local workloads to HandleRecord, and describes any failures.
 	LearnOpen func() []string
 	// Detectors examine each record.

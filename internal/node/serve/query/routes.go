@@ -7,12 +7,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -29,9 +29,7 @@ func (q *Service) Routes(ctx context.Context) (api.Routes, error) {
 	current := q.Desired.Snapshot()
 	edges := q.Observer.Edges()
 	table := routes.New(objects, current.View, edges)
-	for parent, controller := range table.Controllers() {
-		out.Controllers[parent] = controller.String()
-	}
+	out.Controllers = table.Controllers()
 	rows := newRouteRows(current, edges, q.Config.LabelOrder)
 	for _, r := range table.Routes() {
 		out.Routes = append(out.Routes, rows.route(&r))
@@ -49,7 +47,7 @@ func (q *Service) patchRoutes(ctx context.Context, b *patch.Builder, wanted []ap
 		for _, backend := range r.Backends {
 			c := routeCall(&r, backend)
 			name := api.Connection{Client: c.Client.String(), Server: c.Server.String(), Protocol: c.Protocol.String(), Port: c.Port}
-			if slices.Contains(wanted, name) {
+			if r.HasClient() && slices.Contains(wanted, name) {
 				b.Write(b.Writer.Allow, c)
 			}
 		}
@@ -58,14 +56,7 @@ func (q *Service) patchRoutes(ctx context.Context, b *patch.Builder, wanted []ap
 }
 
 func routeCall(r *routes.Route, b routes.Backend) permit.Call {
-	return permit.Call{
-		Client:   permit.End{Workload: r.Controller},
-		Server:   permit.End{Workload: b.Server},
-		Protocol: b.Protocol,
-		Port:     b.Port,
-		Reason:   reasons.Reason{Basis: api.BasisAccepted, Name: reasons.Declared},
-		Comment:  "Declared by the " + r.Object.String() + ".",
-	}
+	return declared.OfRoute(r, b).Intent("Declared by the " + r.Object.String() + ".")
 }
 
 // routeRows converts routes for the API.
@@ -105,10 +96,10 @@ func (rows *routeRows) route(r *routes.Route) api.Route {
 		Parent:    r.Parent,
 		Backends:  []api.RouteBackend{},
 	}
-	if r.Controller == nil {
+	if !r.HasClient() {
 		out.Note = r.UnknownController()
 	} else {
-		out.Controller = r.Controller.Service.String()
+		out.Controller = declared.OfRoute(r, routes.Backend{}).Name(r.Controller)
 	}
 	for _, b := range r.Backends {
 		out.Backends = append(out.Backends, rows.backend(r, b))
@@ -118,7 +109,7 @@ func (rows *routeRows) route(r *routes.Route) api.Route {
 
 func (rows *routeRows) backend(r *routes.Route, b routes.Backend) api.RouteBackend {
 	out := api.RouteBackend{Server: b.Server.Service.String(), Protocol: b.Protocol.String(), Port: b.Port}
-	if r.Controller == nil {
+	if !r.HasClient() {
 		return out
 	}
 	out.Refused = r.Controller != nil && rows.refused[flow.Key{

@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/published"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -44,6 +45,9 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 		}
 		for _, p := range w.Ports {
 			row.Ports = append(row.Ports, portText(p.Name, p.Protocol, p.Port))
+		}
+		for _, p := range published.Ports(w, services[w.Namespace]) {
+			row.Published = append(row.Published, portText("", p.Protocol, p.Port))
 		}
 		for _, s := range services[w.Namespace] {
 			if s.Selects(w) {

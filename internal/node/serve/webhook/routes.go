@@ -9,7 +9,7 @@ import (
 	admissionv1 "k8s.io/api/admission/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -40,9 +40,9 @@ func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string 
 	var denials, notes []string
 	for _, r := range routes.New(objects, current.View, w.query.Observer.Edges()).Of(o) {
 		switch {
-		case r.Controller != nil:
+		case r.HasClient():
 			denials = append(denials, deniedBackends(current, &r)...)
-		case !isolatesBackend(current, &r): // any controller may reach the backends
+		case !isolatesAnEnd(current, &r): // any controller may reach the backends
 		case readErr != nil:
 			notes = append(notes, "Bulkhead did not check this route: "+readErr.Error())
 		default:
@@ -61,19 +61,15 @@ func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string 
 
 func deniedBackends(current *state.State, r *routes.Route) (out []string) {
 	for _, b := range r.Backends {
-		c := policy.Connection{
-			Client:   resolve.PodPeer(r.Controller),
-			Server:   resolve.PodPeer(b.Server),
-			Protocol: b.Protocol,
-			Port:     b.Port,
-		}
+		call := declared.OfRoute(r, b)
+		c := call.Connection()
 		if current.Decide(c).Verdict != policy.Deny {
 			continue
 		}
 		port := flow.PortName(b.Protocol, b.Port)
-		text := fmt.Sprintf("Bulkhead would deny %s → %s %s", r.Controller.Service, b.Server.Service, port)
+		text := fmt.Sprintf("Bulkhead would deny %s → %s %s", call.Name(call.Client), b.Server.Service, port)
 		if b.Port == 0 {
-			text = fmt.Sprintf("Bulkhead may deny %s → the future pods of the Service %s", r.Controller.Service, b.Service)
+			text = fmt.Sprintf("Bulkhead may deny %s → the future pods of the Service %s", call.Name(call.Client), b.Service)
 		}
 		if current.Outcome(c) != policy.Deny {
 			text += " in mode enforce"
@@ -83,7 +79,11 @@ func deniedBackends(current *state.State, r *routes.Route) (out []string) {
 	return out
 }
 
-func isolatesBackend(current *state.State, r *routes.Route) bool {
+// isolatesAnEnd reports whether a policy isolates a backend of a route, or its likely controller.
+func isolatesAnEnd(current *state.State, r *routes.Route) bool {
+	if r.Likely != nil && len(current.Policies.Set.Selecting(r.Likely, policy.Egress)) > 0 {
+		return true
+	}
 	for _, b := range r.Backends {
 		if len(current.Policies.Set.Selecting(b.Server, policy.Ingress)) > 0 {
 			return true

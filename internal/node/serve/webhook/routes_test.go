@@ -19,7 +19,7 @@ func ingress(class, service string) string {
 func startProxy(t *testing.T) *caller {
 	manifests := []string{
 		nodetest.Pod("edge", "proxy", 20),
-		"kind: IngressClass\nmetadata: {name: public}\nspec: {controller: example.com/proxy}",
+		"kind: IngressClass\nmetadata: {name: public, annotations: {bulkhead.dev/route-client: edge/proxy}}",
 		"apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: proxy, namespace: edge}\n" +
 			"spec: {podSelector: {matchLabels: {app: proxy}}, " +
 			"egress: [{to: [{namespaceSelector: {}, podSelector: {matchLabels: {app: web}}}]}]}",

@@ -1,0 +1,81 @@
+package flow
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// lookupPorts are the ports of a resolver. A truncated response is requested again over TCP.
+var lookupPorts = []ports{{identity.UDP, identity.DNSPort}, {identity.TCP, identity.DNSPort}}
+
+// askResolver asks who may query a service that others have as their resolver, such as by "dns:" in a Compose file.
+func (s *suggester) askResolver(svc identity.Service) (q question, isResolver bool) {
+	addrs, port := s.resolverAddrs(svc)
+	if len(addrs) == 0 || s.resolverPorts(svc) != nil { // a resolver of all workloads is open anyway
+		return question{}, false
+	}
+	var users serviceSet
+	for _, w := range s.view.Workloads {
+		if w.Service != svc && slices.ContainsFunc(w.Resolvers, func(a netip.Addr) bool { return slices.Contains(addrs, a) }) {
+			users = users.with(w.Service)
+		}
+	}
+
+	dns := []ports{{identity.UDP, port}, {identity.TCP, port}}
+	q = question{kind: "shared", port: dns[0], dir: policy.Ingress}
+	q.edges = filter(s.in[svc], func(e *Edge) bool { return e.Client.Kind == identity.Pod && slices.Contains(dns, portOf(e)) })
+	configured := choice{name: "configured", effect: "the services that have it as their resolver now"}
+	var names []string
+	for _, user := range slices.SortedFunc(maps.Keys(users), compareServices) {
+		n := need{peer: End{Kind: identity.Pod, Service: user}, ports: dns}
+		n.reason = inferred("declared", "it is the configured resolver of this client.")
+		configured.needs = append(configured.needs, n)
+		names = append(names, user.String())
+		if user.Namespace == svc.Namespace { // any pod can name any address, so other namespaces need the answer
+			q.meanwhile = append(q.meanwhile, n)
+		}
+	}
+
+	everyone := need{peer: everyPod, ports: dns, reason: wider("resolver", "It is a resolver, so every pod may query it.")}
+	q.text = fmt.Sprintf("May future workloads use %s as their resolver? It is the resolver of %s. "+
+		"Until you answer, a new service that uses it has no DNS.", svc, count.List(names, 5))
+	q.choices = []choice{
+		{name: "observed", effect: "only the services that queried it"},
+		configured,
+		{name: "cluster", effect: "every pod of every namespace", replaces: true, needs: []need{everyone}},
+	}
+	return q, len(users) > 0
+}
+
+// resolverAddrs returns the addresses that are the resolver of some workload and lead to a service, and its port there.
+func (s *suggester) resolverAddrs(svc identity.Service) (addrs []netip.Addr, port uint16) {
+	add := func(a netip.Addr, target uint16) {
+		addrs = append(addrs, a)
+		port = target
+	}
+	for _, a := range s.view.KnownResolvers() {
+		for _, b := range s.view.Backends(identity.VIPKey{Addr: a, Protocol: identity.UDP, Port: identity.DNSPort}) {
+			if b.Workload.Service == svc {
+				add(a, b.Port)
+			}
+		}
+		for _, w := range s.members[svc] {
+			if slices.Contains(w.Addrs, a) {
+				add(a, identity.DNSPort)
+			}
+			for _, p := range w.HostPorts {
+				onAll := !p.Addr.IsValid() || p.Addr.IsUnspecified()
+				if p.Port == identity.DNSPort && (p.Addr == a || onAll && slices.Contains(s.view.NodeOf(w), a)) {
+					add(a, p.Target)
+				}
+			}
+		}
+	}
+	return addrs, port
+}
