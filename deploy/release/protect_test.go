@@ -95,6 +95,7 @@ func TestProtect(t *testing.T) {
 	w.deployApplication("team")
 	t.Run("team", func(t *testing.T) { protectAsTeam(w.in(t)) })
 	t.Run("files", func(t *testing.T) { protectWithFiles(w.in(t)) })
+	t.Run("story", func(t *testing.T) { threeWays(w.in(t)) })
 }
 
 // calls returns a script that serves HTTP and calls servers once a second.
@@ -213,7 +214,7 @@ func protectAsTeam(admin *workstation) {
 	dev := admin.as(admin.t, "dev", "team")
 	dev.await("kubectl bulkhead graph", "→ team/api TCP/8080", "→ team/db TCP/8080")
 	out := dev.exits(4, protect, "apply 3 generated policies")
-	dev.exits(4, protect, "only a cluster administrator can change its mode", "run: kubectl bulkhead protect -n team\n", "0 of 3")
+	dev.await("kubectl bulkhead protect -n team", "enforce the policies of team/api, team/db, team/web", "0 of 3")
 	dev.run(dev.printed(out, "undo:"))
 
 	admin.run("kubectl label namespace team bulkhead.dev/mode=enforce")
@@ -223,7 +224,7 @@ func protectAsTeam(admin *workstation) {
 	out = dev.run(protect, "risk: your role cannot check", "3 of 3 services are enforced")
 	dev.awaitTraffic("team", "db", "web", false)
 	dev.awaitTraffic("team", "api", "db", true)
-	dev.exits(4, protect+" --close", "only a cluster administrator can close team")
+	dev.exits(4, "kubectl bulkhead protect -n team --close", "close team for future services")
 	dev.run(dev.printed(out, "undo:"))
 	dev.run("kubectl bulkhead undo") // the step that applied the shadows
 	dev.run(`test -z "$(kubectl get bhp -o name)"`)

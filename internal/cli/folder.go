@@ -1,6 +1,17 @@
 package cli
 
-import "github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
 
 // FinishFolder warns of what would go wrong if a folder of policies were committed. Every command that writes such a
 // folder calls it once, after writing. It does nothing if dir is empty.
@@ -13,4 +24,58 @@ func (env *Env) FinishFolder(dir string) error {
 		env.Warn("%s", note)
 	}
 	return err
+}
+
+// CheckFolder reports whether applying a folder would revert changes that were made to the active policies. It offers to
+// take them over. Only the user knows whether a file is behind or ahead, so --yes does not accept that offer.
+// Commands call it before they write. It does nothing if dir is empty.
+func (env *Env) CheckFolder(ctx context.Context, dir string, mayAsk bool) (stale bool, err error) {
+	return env.compareFolder(ctx, dir, func() bool { return mayAsk && env.Confirm("this adds them to the files") == nil })
+}
+
+// TakeOver accepts the offer of [Env.CheckFolder].
+func (env *Env) TakeOver(ctx context.Context, dir string) error {
+	_, err := env.compareFolder(ctx, dir, func() bool { return true })
+	return err
+}
+
+func (env *Env) compareFolder(ctx context.Context, dir string, takeOver func() bool) (stale bool, err error) {
+	folder, err := env.Folder(dir)
+	if err != nil || folder == nil || len(folder.Files) == 0 {
+		return false, err
+	}
+	active, err := env.RawClient().Policies(ctx)
+	if err != nil {
+		return false, err
+	}
+	edits, err := gitfolder.Lacking(folder, active, time.Now())
+	if err != nil || len(edits) == 0 {
+		return false, err
+	}
+
+	// A rule may only have moved or been rewritten. If the effect cannot be computed, the difference is reported.
+	if env.Backend != nil {
+		env.Backend.AllowOtherNamespaces()
+	}
+	p, err := env.RawClient().Preview(ctx, api.ApplyRequest{Files: folder.Files})
+	if err == nil && p.Effect != nil && len(p.Effect.Changes)+len(p.Modes) == 0 {
+		return false, nil
+	}
+
+	env.Warn("%s lacks these parts of the active policies, so applying it would remove them:", dir)
+	for _, e := range edits {
+		policyedit.PrintDiff(env.Err, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
+	}
+	env.PrintEffect(env.Err, p.Effect)
+
+	if !takeOver() {
+		remedy := command.Protect().In(env.Namespace()).Out(dir).Flag("--take-over")
+		env.Warn("%s", env.Suggest("unless you removed them on purpose, run: "+remedy.String()))
+		return true, nil
+	}
+	paths, err := gitfolder.Write(dir, edits)
+	for _, path := range paths {
+		fmt.Fprintf(env.Err, "wrote  %s\n", quote.Text(path))
+	}
+	return false, err
 }

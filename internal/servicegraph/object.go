@@ -90,6 +90,13 @@ type Edge struct {
 	Egress   Side     `json:"egress,omitzero"`
 	Ingress  Side     `json:"ingress,omitzero"`
 	Lasting  *Sides   `json:"lasting,omitempty"` // without the rules that expire, if that makes a difference
+	Routes   []Route  `json:"routes,omitempty"`  // of this namespace that declare it
+}
+
+// Route names an Ingress or a route of the Gateway API.
+type Route struct {
+	Kind string `json:"kind"`
+	Name string `json:"name"`
 }
 
 // Sides are the decisions at both ends of an edge.

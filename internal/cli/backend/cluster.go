@@ -122,6 +122,9 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 		return api.ApplyResult{}, err
 	}
 	result.Warnings = slices.Concat(p.warnings, done.warnings)
+	if b.graphs.Load() != nil && len(r.Edits) > 0 {
+		result.Warnings = append(result.Warnings, b.awaitConditions(ctx, changes)...)
+	}
 	result.Modes = append(result.Modes, done.cleared.Modes...)
 	done.entry = b.record(ctx, r, p, done, &result)
 	if within > 0 && (len(changes) > 0 || done.cleared.Pending != nil) {

@@ -2,6 +2,7 @@ package backend
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -164,4 +165,19 @@ func orEmpty(m map[string]string) map[string]string {
 		return map[string]string{}
 	}
 	return m
+}
+
+// IsManaged reports whether another tool would revert an edit of a policy. Errors are left to that edit.
+func (b *Cluster) IsManaged(ctx context.Context, name api.PolicyName) bool {
+	live, err := b.find(ctx, name)
+	return err == nil && managedBy(edit{live, live}) != ""
+}
+
+// ManagerOf returns the tool that would revert a new mode of a Namespace, or "". Errors are left to that edit.
+func (b *Cluster) ManagerOf(ctx context.Context, label api.ModeLabel) string {
+	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{label})
+	if err != nil || len(labelChanges(edits[0])) == 0 {
+		return ""
+	}
+	return managedBy(edits[0])
 }

@@ -112,8 +112,7 @@ func (a *app) readIntent(cmd *cobra.Command, d *decision, args []string) (err er
 
 	const maxNamed = 4 // an alert can have more subjects than a message has room for
 	d.Request.Message = cmp.Or(d.Request.Message, cmd.Name()+" "+strings.Join(args[:min(len(args), maxNamed)], " "))
-	d.intent.Folder, err = a.Folder(d.out)
-	return err
+	return nil
 }
 
 var (

@@ -32,6 +32,14 @@ type outcome struct {
 
 // decide shows the patch for an intent, and applies or writes it.
 func (a *app) decide(cmd *cobra.Command, d *decision) error {
+	_, err := a.CheckFolder(cmd.Context(), d.out, !d.Yes && !d.DryRun)
+	if err != nil {
+		return err
+	}
+	if d.intent.Folder, err = a.Folder(d.out); err != nil {
+		return err
+	}
+
 	p, err := a.Patch(cmd.Context(), d.intent)
 	if err != nil {
 		return err
@@ -149,7 +157,7 @@ func (a *app) recordDecision(ctx context.Context, d *decision, o *outcome, chang
 		Message: d.Request.Message,
 		Change:  change,
 	})
-	if api.HasCode(err, api.NotFound) { // as in verify
+	if api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied) { // as in verify; a team cannot mark alerts
 		return nil
 	}
 	return err

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
@@ -125,6 +126,9 @@ func isTestable(input *offline.Input, end string) bool {
 func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
 	if file == besidePolicies {
 		file = filepath.Join(dir, "tests", "evidence.yaml")
+		if err := gitfolder.Exclude(filepath.Dir(file)); err != nil {
+			return err
+		}
 	}
 	if err := policyedit.WriteGenerated(a.Out, file, filepath.Base(file), nil, tests); err != nil {
 		return err

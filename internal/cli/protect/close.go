@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
 
@@ -15,7 +16,7 @@ func (r *run) offerClosing(ctx context.Context) error {
 		return r.offerClosingAll(ctx)
 	case name == "" || r.Closed() || slices.ContainsFunc(r.Report.Services, rollout.NeedsSteps):
 		return nil
-	case r.Facts.Team:
+	case r.Facts.Team && !r.Facts.CarriesModes():
 		r.Notef("future services are open; only a cluster administrator can close %s: bulkhead protect%s --close", name, r.Opts.Scope)
 		return nil
 	case !r.Opts.Close && r.terminal == nil:
@@ -25,6 +26,13 @@ func (r *run) offerClosing(ctx context.Context) error {
 	step, err := r.ClosingStep(ctx)
 	if err != nil {
 		return err
+	}
+	if c := step.Change; c.Namespace != "" && r.Opts.Out == "" {
+		if reason := r.Managed(ctx, api.ModeLabel{Namespace: name, Mode: c.Mode}); reason != "" {
+			r.Notef("%s: %s", reason, r.WithFiles(name))
+			r.Undecided = r.Undecided || r.Opts.Close
+			return nil
+		}
 	}
 	r.Report.Steps = append(r.Report.Steps, step)
 	return r.take(ctx, step)
@@ -45,6 +53,8 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 		}
 		err := part.offerClosing(ctx)
 		r.Report.Steps = append(r.Report.Steps, part.Report.Steps...)
+		r.Report.Notes = append(r.Report.Notes, part.Report.Notes...)
+		r.Undecided = r.Undecided || part.Undecided
 		if err != nil {
 			return err
 		}

@@ -46,6 +46,7 @@ The exit code is 0 if every service is enforced, and 4 if steps remain.`
 // flags are the values of the command's flags.
 type flags struct {
 	rollout.Options
+	takeOver      bool
 	answers       []string
 	routes, prune bool
 }
@@ -64,6 +65,12 @@ func Command(env *cli.Env) *cobra.Command {
   bulkhead protect -n shop --out policies --yes`,
 		ValidArgsFunction: env.OneOf(env.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if values.takeOver {
+				if values.Out == "" || len(args) > 0 || values.routes || values.prune || values.Close || values.Trial > 0 {
+					return cli.Usage(cmd, "--take-over needs --out, and takes no services or other steps")
+				}
+				return env.TakeOver(cmd.Context(), values.Out)
+			}
 			o, err := values.options(cmd, env, args)
 			if err != nil {
 				return err
@@ -88,6 +95,7 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.BoolVar(&v.routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
 	f.BoolVar(&v.prune, "prune", false, "only remove the rules for namespaces that do not exist")
 	f.StringVar(&v.Out, "out", "", "write the steps to files in this directory instead of applying them")
+	f.BoolVar(&v.takeOver, "take-over", false, "only add to the files of --out the rules that their policies gained live")
 	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
 	f.BoolVar(&v.Yes, "yes", false, "take the steps without confirmation")
 	cli.Complete(cmd, "accept", rollout.Risks...)

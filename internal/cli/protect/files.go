@@ -1,21 +1,22 @@
 package protect
 
 import (
+	"cmp"
+	"context"
 	"fmt"
 	"io"
-	"path/filepath"
+	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/yaml"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
-	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // write puts a step into the files of the output directory, and changes nothing else.
@@ -26,14 +27,15 @@ func (r *run) write(step *rollout.Step) error {
 	}
 	dir := r.Opts.Out
 	c := step.Change
-	if err := r.writeModes(out, c); err != nil {
-		return err
-	}
 	if err := writeDocuments(out, dir, c.Docs); err != nil {
 		return err
 	}
+	commands, err := r.ownModes(out, c)
+	if err != nil {
+		return err
+	}
 	step.State = rollout.Written
-	r.Report.Notes = append(r.Report.Notes, r.activation(c))
+	r.Report.Notes = append(r.Report.Notes, r.activation(c, commands))
 	return nil
 }
 
@@ -66,10 +68,14 @@ func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
 	return err
 }
 
-// readAnswers reads the answers in the files of the output directory, which may not be applied yet.
-func (r *run) readAnswers() error {
-	if r.Opts.Out == "" {
-		return nil
+// openFolder compares the output directory with the active policies. It reads which policies it has, and the answers in
+// them, which may not be applied yet.
+func (r *run) openFolder(ctx context.Context) (err error) {
+	if r.Undecided, err = r.env.CheckFolder(ctx, r.Opts.Out, !r.Opts.Yes); err != nil {
+		return err
+	}
+	if r.Owners, err = newOwners(r.env, r.Opts.Out); err != nil || r.Opts.Out == "" {
+		return err
 	}
 	names, err := policyedit.NewFileNames(r.Opts.Out)
 	if err == nil {
@@ -78,66 +84,58 @@ func (r *run) readAnswers() error {
 	return err
 }
 
-// activation describes how a written step takes effect. On a host, modes are not stored in files.
-func (r *run) activation(c rollout.Change) string {
-	dir := quote.Shell(r.Opts.Out)
-	if r.Opts.Kubernetes {
-		return "the cluster is unchanged until you commit the files, or run: kubectl apply -f " + dir
-	}
-	var commands []string
-	// The modes come first. The present mode may be enforce, which would enforce the new policies at once.
+// ownModes deals with the modes that outrank those in the written policies. It edits those in the Namespace file of an
+// earlier release, and returns the commands for the others.
+func (r *run) ownModes(out io.Writer, c rollout.Change) (commands []string, err error) {
+	var paths []string
 	for _, service := range c.Services {
-		commands = append(commands, fmt.Sprintf("bulkhead mode %s %s", quote.Shell(service), c.Mode))
-	}
-	if len(c.Docs) > 0 {
-		commands = append(commands, "bulkhead policy apply -f "+dir)
-	}
-	return "nothing is changed until you run: " + strings.Join(commands, " && ")
-}
+		// Once the policy carries enforce, the mode of the service is removed, so that a revert takes effect.
+		mode := c.Mode
+		m := r.Facts.ModeOf(service)
+		isOwn := m.Source == api.ModeFromAnnotation || m.Source == api.ModeFromService
+		if isOwn && mode == policy.Enforce.String() && !r.Facts.ModeOf("*").ByCommand {
+			mode = ""
+		}
 
-// writeModes records modes in a manifest of each Namespace.
-func (r *run) writeModes(out io.Writer, c rollout.Change) error {
-	if !r.Opts.Kubernetes {
-		return nil
-	}
-	edits := map[string][]func(*metav1.ObjectMeta){}
-	for _, service := range c.Services {
 		namespace, name := rollout.Split(service)
-		annotate := func(m *metav1.ObjectMeta) { metav1.SetMetaDataAnnotation(m, kube.ModeAnnotationPrefix+name, c.Mode) }
-		edits[namespace] = append(edits[namespace], annotate)
+		path, err := gitfolder.MoveMode(r.Opts.Out, identity.Service{Namespace: namespace, Name: name}, mode)
+		if err != nil {
+			return nil, err
+		}
+		if path != "" {
+			paths = append(paths, path)
+		}
+		if path == "" || m.ByCommand {
+			commands = append(commands, command.Mode(service, cmp.Or(mode, api.ModeDefault)).String())
+		}
 	}
 	if c.Namespace != "" {
-		label := func(m *metav1.ObjectMeta) { metav1.SetMetaDataLabel(m, kube.ModeLabel, c.Mode) }
-		edits[c.Namespace] = append(edits[c.Namespace], label)
+		commands = append(commands, command.NamespaceMode(c.Namespace, c.Mode).String())
 	}
-	for namespace, list := range edits {
-		// kubectl applies files in the order of their names, and the modes must come before the policies.
-		path := filepath.Join(r.Opts.Out, "00-namespace-"+filepath.Base(namespace)+".yaml")
-		if err := editNamespace(path, namespace, list); err != nil {
-			return err
-		}
+
+	for _, path := range slices.Compact(paths) {
 		fmt.Fprintf(out, "wrote  %s\n", quote.Text(path))
 	}
-	return nil
+	return commands, nil
 }
 
-func editNamespace(path, namespace string, edits []func(*metav1.ObjectMeta)) error {
-	text, err := policyedit.ReadIfExists(path)
-	if err != nil {
-		return err
+// activation describes how a written step takes effect, with the commands for the modes that its files cannot set.
+func (r *run) activation(c rollout.Change, modes []string) string {
+	apply := command.Apply(r.Opts.Out).String()
+	if r.Opts.Kubernetes {
+		apply = "kubectl apply -f " + quote.Shell(r.Opts.Out)
 	}
-	object := metav1.PartialObjectMetadata{
-		TypeMeta:   metav1.TypeMeta{APIVersion: "v1", Kind: "Namespace"},
-		ObjectMeta: metav1.ObjectMeta{Name: namespace},
+
+	var commands []string
+	switch {
+	case len(modes) == 0 && r.Opts.Kubernetes:
+		return "the cluster is unchanged until you commit the files, or run: " + apply
+	case len(modes) > 0 && len(c.Docs) == 0:
+		commands = modes
+	case c.Mode == policy.Enforce.String():
+		commands = append([]string{apply}, modes...)
+	default: // the present mode may be enforce, which would enforce the new policies at once
+		commands = append(modes, apply)
 	}
-	if err := yaml.UnmarshalStrict(text, &object); err != nil {
-		return fmt.Errorf("%s: %w; keep only the metadata of the Namespace in this file", path, err)
-	}
-	for _, edit := range edits {
-		edit(&object.ObjectMeta)
-	}
-	if text, err = yaml.Marshal(object); err != nil {
-		return err
-	}
-	return policyedit.WriteFile(path, text)
+	return "nothing is changed until you run: " + strings.Join(commands, " && ")
 }

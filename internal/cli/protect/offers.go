@@ -24,7 +24,7 @@ var offers = map[rollout.Action]offer{
 
 // makeOffers offers each step after the others, or notes its command if the user cannot be asked.
 func (r *run) makeOffers(ctx context.Context) error {
-	if r.Facts.Team || !r.Opts.Kubernetes {
+	if !r.Opts.Kubernetes {
 		return nil
 	}
 	for _, action := range []rollout.Action{rollout.Routes, rollout.Prune} {

@@ -126,7 +126,7 @@ func (r *run) stepTitle(step *rollout.Step) string {
 	case rollout.Revise:
 		return "revise the policies of " + services + " for your answers"
 	case rollout.Try:
-		if len(step.Change.Docs) == 0 {
+		if !slices.ContainsFunc(step.Change.Docs, func(d rollout.Document) bool { return d.Edit == nil }) {
 			return "set mode alert, which blocks nothing, for " + services
 		}
 		return fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)

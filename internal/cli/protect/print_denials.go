@@ -34,7 +34,9 @@ func (r *run) printDenials() {
 	if more := len(unnamed) - len(shown); more > 0 {
 		r.printf("\nto list %d more denials of these clients: bulkhead review\n", more)
 	}
-	r.printAcceptAll(shown)
+	if !r.Facts.Team {
+		r.printAcceptAll(shown)
+	}
 }
 
 // printAcceptAll prints one command that accepts the held connections among those shown. It omits a client that has

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // maxComposeFile limits the size of a Compose file that is read, in bytes.
@@ -42,7 +43,11 @@ func (a advisor) Preview(ctx context.Context, request api.ApplyRequest) (api.Pre
 func (r *run) pruneStep(ctx context.Context, active []rollout.ActivePolicy) (*rollout.Step, string, error) {
 	step, summary := r.PruneStep(active, func(namespace string) bool {
 		err := r.env.Kube.Get(ctx, "/api/v1/namespaces/"+url.PathEscape(namespace), &corev1.Namespace{})
-		return api.HasCode(err, api.NotFound) // a namespace that the user may not read counts as present
+		if err != nil && !api.HasCode(err, api.NotFound) && r.Opts.Only == rollout.Prune {
+			r.Notef("it is unknown whether namespace %s exists, so its rules stay: %s", quote.Text(namespace), quote.Text(err.Error()))
+			r.Undecided = true
+		}
+		return api.HasCode(err, api.NotFound)
 	})
 	return step, summary, nil
 }

@@ -62,7 +62,7 @@ func (r *run) routesStep(ctx context.Context, _ []rollout.ActivePolicy) (*rollou
 		if call.backend.Obstacle != "" {
 			notes = append(notes, quote.Text(fmt.Sprintf("policies deny the %s: %s", call.route, call.backend.Obstacle)))
 		}
-		if len(call.backend.Rules) > 0 {
+		if call.backend.Denied && call.backend.Obstacle == "" {
 			intent.Routes = append(intent.Routes,
 				api.Connection{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port})
 			step.Rules = append(step.Rules, api.ProposedRule{

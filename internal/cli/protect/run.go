@@ -27,7 +27,7 @@ type run struct {
 func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report, error) {
 	r := &run{env: env, client: env.Client()}
 	r.Run = rollout.NewRun(o, advisor{env, o.Out})
-	if err := r.readAnswers(); err != nil {
+	if err := r.openFolder(ctx); err != nil {
 		return nil, err
 	}
 	if env.Interactive && !o.Yes && r.env.PrintsText() {

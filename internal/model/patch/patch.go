@@ -178,10 +178,13 @@ func (b *Builder) limitToNamespace(c *permit.Call) {
 	switch {
 	case len(c.Only) == 0:
 		b.Obstaclef("%s: neither end is in namespace %s", c, b.source.Namespace)
-	case len(others) > 0 && !b.request.Deny:
-		b.Notef("%s: it is unknown whether namespace %s allows it; its owner runs: %s", c, others[0], command.Allow(c.Named()).In(others[0]))
+	case len(others) > 0 && !b.request.Deny && len(decidedEdges(b.source.Edges, []permit.Call{*c})) == 0:
+		b.Notef("%s: it is unknown whether namespace %s allows it; its owner runs: kubectl %s", c, others[0], command.Allow(c.Named()).In(others[0]))
 	}
 }
+
+// Covered returns the edges of the source that are part of the calls written so far.
+func (b *Builder) Covered() []api.Connection { return decidedEdges(b.source.Edges, b.decided) }
 
 // Obstaclef records why a part of the intent cannot be achieved.
 func (b *Builder) Obstaclef(format string, args ...any) {

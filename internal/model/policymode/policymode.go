@@ -26,10 +26,11 @@ func Set(text string, key policy.Key, mode policy.Mode) (string, error) {
 	if Of(text, key) == mode {
 		return text, nil
 	}
-	return policytext.Update(text, key, func(p *policy.Policy) { annotate(p, mode) })
+	return policytext.Update(text, key, func(p *policy.Policy) { Annotate(p, mode) })
 }
 
-func annotate(p *policy.Policy, mode policy.Mode) {
+// Annotate makes a policy carry a mode. It replaces the map of annotations, which may be shared.
+func Annotate(p *policy.Policy, mode policy.Mode) {
 	annotations := map[string]string{}
 	maps.Copy(annotations, p.Annotations)
 	annotations[policy.WorkloadModeAnnotation] = mode.String()
@@ -47,6 +48,6 @@ func KeepIfInvalid(p, previous *policy.Policy) {
 	}
 	_ = yaml.Unmarshal([]byte(p.Text), &doc) // it was parsed before
 	if _, written := doc.Metadata.Annotations[policy.WorkloadModeAnnotation]; written {
-		annotate(p, previous.WorkloadMode())
+		Annotate(p, previous.WorkloadMode())
 	}
 }

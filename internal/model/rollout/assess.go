@@ -91,9 +91,9 @@ func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	case enforces && len(shadows) > 0:
 		stage = Shadow
 		next = Promote
-	case enforces && (len(active) > 0 || f.Team):
+	case enforces && (len(active) > 0 || f.Team || (o.Out != "" && o.Kubernetes)):
 		// The policy is tried as a shadow instead of in mode alert. That mode would suspend the policies that are enforced
-		// now, and a user without access to the daemons cannot set it.
+		// now, and neither a team nor a file can lower a mode.
 		next = TryShadow
 		if o.Out != "" {
 			next = Promote // the review of the commit takes the place of the shadow
@@ -118,7 +118,7 @@ func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 		}
 	}
 	switch {
-	case f.Team && f.onlySetsMode(m.Service, next):
+	case f.Team && f.onlySetsMode(m.Service, next) && !canCarry(m, modeAfter[next]):
 		return append(out, Blocker{
 			Reason:   "only a cluster administrator can change its mode, with this command",
 			Commands: []string{"bulkhead protect" + o.Scope},

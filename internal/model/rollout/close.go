@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -18,7 +18,9 @@ const (
 	closingPolicy = `# Isolates every workload of %s, so that a new service is not open until it has a policy.
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
-metadata: {name: %s, namespace: %s}
+metadata:
+  name: %s
+  namespace: %s
 spec:
   podSelector: {%s}
   policyTypes: [Ingress, Egress]
@@ -70,18 +72,9 @@ func (r *Run) Closed() bool {
 // ClosingStep returns the step that isolates future services. A preview that breaks an edge is an error.
 func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	name := r.Opts.Namespace
-	d, err := r.closingDocument()
+	c, err := r.closingChange()
 	if err != nil {
 		return nil, err
-	}
-	c := Change{Docs: []Document{d}, Mode: enforceMode}
-	if r.Opts.Kubernetes {
-		c.Namespace = name
-	}
-	for _, s := range r.Report.Services {
-		if s.Mode != enforceMode && !r.Opts.Kubernetes {
-			c.Services = append(c.Services, s.Name)
-		}
 	}
 	step := &Step{Action: Close, State: Planned}
 	step.SetChange(c)
@@ -89,7 +82,7 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(p.Changed) > 0 {
+	if len(p.Changed) > 0 && c.Docs[0].Edit == nil {
 		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, p.Changed[0])
 	}
 	if len(p.Breaks) > 0 {
@@ -97,6 +90,35 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	}
 	step.Risks = append(r.risks(p, Close), r.requirement())
 	return step, nil
+}
+
+// closingChange returns the closing policy, which carries the mode enforce, and the modes that go with it.
+func (r *Run) closingChange() (Change, error) {
+	c := Change{Mode: enforceMode}
+	d, err := r.closingDocument()
+	if err != nil {
+		return c, err
+	}
+	for _, p := range r.Facts.Policies {
+		// An earlier release wrote this policy without a mode.
+		if p.Key() == d.Key && !p.Shadow() {
+			if old := ParseOne(p.YAML); old != nil && policytext.SameRules(old, ParseOne(d.Text)) {
+				d = unedited(p)
+			}
+		}
+	}
+
+	// Unlike the mode of a policy, the label is out of a team's reach.
+	if r.Opts.Kubernetes && !r.Facts.Team && (r.Opts.Out == "" || !r.Facts.CarriesModes()) {
+		c.Namespace = r.Opts.Namespace
+	}
+	for _, s := range r.Report.Services {
+		if s.Mode != enforceMode && !r.Opts.Kubernetes && !canCarry(r.Facts.ModeOf(s.Name), enforceMode) {
+			c.Services = append(c.Services, s.Name)
+		}
+	}
+	err = c.carry(d)
+	return c, err
 }
 
 // closingDocument returns the policy that selects the whole namespace, or the project by the label of its engine.
@@ -133,8 +155,11 @@ func (f *Facts) projectLabel(project string) (label string) {
 // requirement describes what a closed namespace or project requires of a new service.
 func (r *Run) requirement() string {
 	namespace, project := r.scope()
-	byDefault := func(m api.ServiceMode) bool { return m.Service == "*" && m.Mode == enforceMode }
-	if !r.Opts.Kubernetes && !slices.ContainsFunc(r.Facts.Modes, byDefault) {
+	switch future := r.Facts.ModeOf("*"); {
+	case future.Mode == enforceMode || canCarry(future, enforceMode):
+	case future.ByCommand:
+		return "the mode that was set for all services overrides the policy, so a new service starts in mode " + future.Mode
+	case !r.Opts.Kubernetes: // the daemon is older
 		return "a new service starts in the configured mode; unless that is enforce, its connections pass; " +
 			"to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
 	}

@@ -34,7 +34,7 @@ type Denial struct {
 // denials returns the open denials of the selected services, those most likely to be an outage first. Futile denials are
 // counted but not listed. They went to closed ports or ended pods, as scans and retries do.
 func (f *Facts) denials(o *Options) (open []Denial, futile int) {
-	for _, e := range slices.Concat(f.Review.Denied, f.Review.Alerted, f.Review.Held, f.teamDenials()) {
+	for _, e := range slices.Concat(f.Review.Denied, f.Review.Alerted, f.Review.Held) {
 		if !o.Selects(e.Client) && !o.Selects(e.Server) {
 			continue
 		}
@@ -63,20 +63,6 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 	return open, futile
 }
 
-// teamDenials returns the denials in the graph, for a user who cannot read the review.
-func (f *Facts) teamDenials() (out []api.HeldEdge) {
-	if !f.Team {
-		return nil
-	}
-	for _, e := range f.Graph.Edges {
-		if e.Verdict == api.VerdictDeny && e.Denied+e.Count > 0 {
-			const reason = "policy denies it; add a rule, or ask a cluster administrator to decide it"
-			out = append(out, api.HeldEdge{Edge: e, State: StateDenied, Reason: reason})
-		}
-	}
-	return out
-}
-
 // decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule.
 func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 	call := CallOf(e.Edge)
@@ -87,7 +73,7 @@ func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 
 	switch {
 	case f.Team:
-		return nil
+		return teamDecision(e, o)
 	case e.Rule != "" || e.State == StateAccepted:
 		return []string{deny.String()}
 	}
@@ -154,7 +140,7 @@ func (f *Facts) breakRemedies(e api.Edge, o *Options) []string {
 	e = byName(api.HeldEdge{Edge: e}).Edge
 	for _, known := range slices.Concat(f.Review.Held, f.Review.Alerted, f.Review.Denied) {
 		known = byName(known)
-		if SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted) {
+		if SameEdge(known.Edge, e) && (known.Rule != "" || known.State == StateAccepted || f.Team) {
 			return f.decisions(known, o)
 		}
 	}

@@ -20,8 +20,8 @@ type Facts struct {
 	Policies []ActivePolicy
 	Trials   []api.Policy // the policies of trials; the field policies omits them
 	Graph    api.Graph
-	// Team is set if the user has access only to a namespace, and not to the daemons. Such a user cannot set modes, and
-	// the following fields are empty.
+	// Team is set if the user has access only to a namespace, and not to the daemons. Such a user sets modes only
+	// through policies, and has none of the following fields but Review.
 	Team      bool
 	Learning  map[string]api.ServiceLearning
 	Review    api.Review
@@ -66,7 +66,8 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 	learning, err := c.Learning(ctx)
 	if api.HasCode(err, api.Denied) {
 		f.Team = true
-		return f, nil
+		f.Review, err = c.Review(ctx)
+		return f, err
 	}
 	if err != nil {
 		return nil, err
@@ -150,6 +151,9 @@ func (f *Facts) hostNetwork(service string) bool {
 
 // undecided returns the edges that await a review decision.
 func (f *Facts) undecided() (out []api.HeldEdge) {
+	if f.Team {
+		return nil // a team cannot refuse an edge, so none may block it
+	}
 	for _, e := range slices.Concat(f.Review.Held, f.Review.Alerted) {
 		if e.Decided == nil {
 			out = append(out, byName(e))

@@ -47,6 +47,7 @@ type Run struct {
 	Report *Report
 
 	Advisor Advisor
+	Owners  Owners // nil if the run may change every object
 	// Ask returns the user's choice, or "" to decide later. It is nil if the user cannot be asked.
 	Ask func(api.Question) string
 
@@ -72,7 +73,7 @@ func (r *Run) Plan(ctx context.Context) error {
 	if err := r.planSteps(ctx); err != nil {
 		return err
 	}
-	r.planTrials()
+	r.planTrials(ctx)
 	r.noteSystemNamespace()
 	return nil
 }
@@ -105,7 +106,7 @@ func (s *Service) Advance(step *Step) {
 	case Update, Revise:
 		s.Next = nextAfterEdit[s.Stage]
 	}
-	if slices.Contains(step.Change.Services, s.Name) {
+	if slices.Contains(step.Change.Services, s.Name) || slices.Contains(step.Change.Raised, s.Name) {
 		s.Mode = step.Change.Mode
 	}
 }
@@ -120,7 +121,7 @@ func (r *Run) Conclude() {
 		return s.State == Planned && !optional
 	})
 	written := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written })
-	cannotClose := r.Opts.Close && r.Facts.Team && !r.Closed()
+	cannotClose := r.Opts.Close && r.Facts.Team && !r.Facts.CarriesModes() && !r.Closed()
 	stepsRemain := planned || written || cannotClose
 	unprotected := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return !s.Protected() })
 	r.Report.Done = !stepsRemain && !unprotected && !r.Undecided

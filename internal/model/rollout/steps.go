@@ -26,7 +26,8 @@ type Document struct {
 type Change struct {
 	Docs      []Document
 	Mode      string           // the new mode of services or of namespace
-	Services  []string         // the services whose mode changes
+	Services  []string         // the services that get the mode as their own
+	Raised    []string         // the services that get it from Docs
 	Namespace string           // the namespace whose mode label changes, if any
 	Shadow    bool             // apply docs as shadows
 	Deletes   []api.PolicyName // policies to delete; if set, the other fields are empty
@@ -59,6 +60,7 @@ func (c Change) Request() api.ApplyRequest {
 func (r *Run) planSteps(ctx context.Context) error {
 	docs := map[string][]Document{}
 	for _, s := range r.Report.Services {
+		r.checkMode(ctx, s)
 		var err error
 		if docs[s.Name], err = r.documents(ctx, s); err != nil {
 			return err
@@ -113,6 +115,9 @@ func (r *Run) planStep(ctx context.Context, action Action, docs map[string][]Doc
 		step, services := r.newStep(action, docs)
 		if len(services) == 0 {
 			return nil
+		}
+		if err := r.carryModes(ctx, step, docs); err != nil {
+			return err
 		}
 		p, err := r.Preview(ctx, step.Change.Request())
 		if err != nil {
@@ -172,16 +177,14 @@ func (r *Run) newStep(action Action, docs map[string][]Document) (*Step, []*Serv
 
 // SetChange sets the content of a step, and describes it.
 func (s *Step) SetChange(c Change) {
-	var texts []string
 	for _, d := range c.Docs {
-		texts = append(texts, strings.TrimRight(d.Text, "\n")+"\n")
 		s.Rules = append(s.Rules, d.Rules...)
 		s.Removes = append(s.Removes, d.Removes...)
 		s.Effect.Changes = append(s.Effect.Changes, d.Effect.Changes...)
 		s.Effect.Truncated = s.Effect.Truncated || d.Effect.Truncated
 	}
 	s.Change = c
-	s.Policies = strings.Join(texts, "---\n")
+	s.Policies = c.text()
 }
 
 // blockHarmed blocks the services at the ends of the edges that a preview breaks, and all of them if a step that

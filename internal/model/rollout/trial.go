@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -100,7 +101,7 @@ func AfterTrial(services []string, f *Facts) string {
 }
 
 // planTrials notes the trials that are running, and adds a step that deletes the policies of those that have ended.
-func (r *Run) planTrials() {
+func (r *Run) planTrials(ctx context.Context) {
 	step := &Step{Action: EndTrial, State: Planned}
 	for _, p := range r.Facts.Trials {
 		concernsRun := r.Opts.Selects(p.Trial) || r.Facts.applicationOf(p.Trial) == r.Opts.Namespace
@@ -111,7 +112,10 @@ func (r *Run) planTrials() {
 		case p.Expires != nil: // the trial is still running
 			until := p.Expires.Local().Format(time.Stamp)
 			r.Notef("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, until)
-		case r.Opts.Out == "":
+		case !r.editable(ctx, ActivePolicy{Policy: p}.Key()): // its owner deletes it
+		case r.Opts.Out != "":
+			r.Notef("the trial of %s has ended; you can remove its files", p.Trial)
+		default:
 			step.Services = append(step.Services, p.Trial)
 			step.Change.Deletes = append(step.Change.Deletes, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
 		}

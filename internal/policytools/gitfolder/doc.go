@@ -6,5 +6,6 @@ package gitfolder
 
 // Finish completes a command that writes to dir, which need not exist. It returns notes for the user.
 func Finish(dir string) (notes []string, err error) {
-	return guardNamespaces(dir)
+	notes, err = guardNamespaces(dir)
+	return append(notes, checkKustomization(dir)...), err
 }

@@ -13,8 +13,10 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
 // Up to v0.5.0, "protect --out" wrote modes into a Namespace manifest. Such a file is never deleted, because a
@@ -146,4 +148,26 @@ func setText(parent *yaml.Node, key, value string) bool {
 	differs := text(parent, key) != value
 	ensure(parent, key).SetString(value)
 	return differs
+}
+
+// MoveMode changes the mode of a service in the Namespace file of an earlier release, or removes it if mode is empty.
+// That mode would outrank the one in its policy. It returns the file, or "" if none has a mode for the service.
+func MoveMode(dir string, service identity.Service, mode string) (edited string, err error) {
+	path := filepath.Join(dir, namespaceFilePrefix+filepath.Base(service.Namespace)+".yaml")
+	key := kube.ModeAnnotationPrefix + service.Name
+	_, err = editNamespaces(path, func(metadata *yaml.Node) bool {
+		annotations := mapping(metadata, "annotations")
+		i := slices.Index(annotations.Content, field(annotations, key))
+		if i < 0 {
+			return false
+		}
+		if mode == "" {
+			annotations.Content = slices.Delete(annotations.Content, i-1, i+1)
+		} else {
+			setText(annotations, key, mode)
+		}
+		edited = path
+		return true
+	})
+	return edited, err
 }

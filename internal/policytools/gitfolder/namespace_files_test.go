@@ -5,6 +5,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 // folder creates a directory with files, by name.
@@ -62,4 +64,15 @@ func TestInvalidNamespaceFileStays(t *testing.T) {
 		t.Errorf("got %v, want an error that names the file", err)
 	}
 	wantFile(t, dir, "00-namespace-shop.yaml", "kind: [\n")
+}
+
+func TestModeLeavesNamespaceFile(t *testing.T) {
+	const kept = "kind: Namespace\nmetadata:\n  annotations:\n    mode.bulkhead.dev/web: alert\n"
+	dir := folder(t, map[string]string{"00-namespace-shop.yaml": kept + "    mode.bulkhead.dev/db: alert\n"})
+	for _, s := range []identity.Service{{Namespace: "shop", Name: "db"}, {Namespace: "shop", Name: "api"}, {Namespace: "pay", Name: "web"}} {
+		if path, err := MoveMode(dir, s, ""); err != nil || (path != "") != (s.Name == "db") {
+			t.Errorf("%s: got %q, %v; want an edit only for shop/db", s, path, err)
+		}
+	}
+	wantFile(t, dir, "00-namespace-shop.yaml", kept)
 }

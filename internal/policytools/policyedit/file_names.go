@@ -1,6 +1,7 @@
 package policyedit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -53,7 +54,7 @@ func NewFileNames(dir string) (*FileNames, error) {
 func (n *FileNames) Path(key policy.Key) string {
 	name, assigned := n.fileOf[key]
 	if !assigned {
-		name = key.Namespace + "-" + key.Name + ".yaml"
+		name = cmp.Or(key.Namespace, "cluster") + "-" + key.Name + ".yaml"
 		if n.used[name] {
 			name = key.Namespace + "_" + key.Name + ".yaml"
 		}

@@ -51,8 +51,11 @@ func isSidecarFile(name string) bool {
 	return strings.HasPrefix(name, "._") || strings.HasPrefix(name, ".#")
 }
 
-// kustomization has the fields of a kustomization file that refer to other files.
-type kustomization struct {
+// Kustomization has the fields of a kustomization file that refer to other files.
+type Kustomization struct {
+	Path      string `yaml:"-"` // of the file
+	Namespace string
+
 	Resources, Bases, Components []string
 
 	Patches   []struct{ Path string }
@@ -60,13 +63,15 @@ type kustomization struct {
 	JSON      []struct{ Path string } `yaml:"patchesJson6902"`
 }
 
-func kustomizationOf(dir string) (k kustomization) {
+// KustomizationOf reads the kustomization of a directory. It is zero if there is none.
+func KustomizationOf(dir string) (k Kustomization) {
 	for _, name := range []string{"kustomization.yaml", "kustomization.yml", "Kustomization"} {
 		data, err := os.ReadFile(filepath.Join(dir, name))
 		if err != nil {
 			continue
 		}
 		if err := yaml.Unmarshal(data, &k); err == nil {
+			k.Path = filepath.Join(dir, name)
 			break
 		}
 	}
@@ -81,7 +86,7 @@ func Patches(dir string) []string {
 }
 
 func patchPaths(dir string) []string {
-	k := kustomizationOf(dir)
+	k := KustomizationOf(dir)
 	out := k.Strategic
 	for _, p := range slices.Concat(k.Patches, k.JSON) {
 		out = append(out, p.Path)
@@ -94,7 +99,7 @@ func patchPaths(dir string) []string {
 
 // Elsewhere returns the resources that a directory's kustomization includes from other directories or from URLs.
 func Elsewhere(dir string) []string {
-	k := kustomizationOf(dir)
+	k := KustomizationOf(dir)
 	included := slices.Concat(k.Resources, k.Bases, k.Components)
 	return slices.DeleteFunc(included, func(name string) bool { return isFileOf(dir, filepath.Clean(name)) })
 }

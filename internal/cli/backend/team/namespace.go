@@ -64,7 +64,7 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 			n.gaps = append(n.gaps, fmt.Sprintf("%s/%s has too many peers, so its ServiceGraph lacks %s", name, g.Service, omitted))
 		}
 	}
-	for _, key := range slices.SortedFunc(maps.Keys(n.published), flow.Key.Compare) {
+	for _, key := range n.keys() {
 		if e := n.published[key]; e.Declared != "" {
 			n.unseen = append(n.unseen, declared.Dependency{Key: key, Reason: e.Declared})
 		} else {

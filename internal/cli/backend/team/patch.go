@@ -1,25 +1,183 @@
 package team
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Patch implements api.PathPatch for the ends in the user's namespace.
 func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, error) {
-	if r.Alert != "" || len(r.Accepted)+len(r.Routes) > 0 {
-		return api.Patch{}, g.refuse("without them, name the call as CLIENT SERVER PORT")
+	var ends []string
+	for _, c := range r.Calls {
+		ends = append(ends, c.Client, c.Server)
 	}
-	n, err := g.load(ctx, g.Namespace())
+	n, err := g.loadEither(ctx, ends...)
+	if err != nil {
+		return api.Patch{}, err
+	}
+	assumed := n.assumeForeign(ends)
+
+	calls, subjects, err := n.callsOfAlert(&r)
+	if err != nil {
+		return api.Patch{}, err
+	}
+	for _, c := range slices.Concat(calls, r.Routes) {
+		r.Calls = append(slices.Clip(r.Calls), api.Call{Connection: c})
+	}
+
+	source := patch.Source{Now: n.now, Namespace: n.name}
+	if source.State, err = n.withImposedIsolation(); err != nil {
+		return api.Patch{}, err
+	}
+	for _, key := range n.keys() {
+		source.Edges = append(source.Edges, n.published[key].Observed.Edge)
+	}
+	b, err := patch.New(source, &r)
 	if err != nil {
 		return api.Patch{}, err
 	}
 
-	b, err := patch.New(patch.Source{State: n.state.At(n.view), Now: n.now, Namespace: n.name}, &r)
-	if err != nil {
-		return api.Patch{}, err
+	for _, name := range assumed {
+		b.Notef("your role cannot check that %s exists; the rule applies to that exact service name and port", name)
 	}
-	return b.Finish()
+	n.checkOthers(b, r.Deny)
+	p, err := b.Finish()
+	p.Subjects = subjects
+	p.Edges = nil // only the daemons record decisions
+	return p, err
+}
+
+// keys lists the published edges, sorted.
+func (n *namespace) keys() []flow.Key {
+	return slices.SortedFunc(maps.Keys(n.published), flow.Key.Compare)
+}
+
+// assumeForeign adds the services of other namespaces that no recorded call has made known, and returns their names.
+func (n *namespace) assumeForeign(ends []string) (assumed []string) {
+	for _, end := range ends {
+		s, err := identity.ParseService(end)
+		if err != nil || s.Namespace == n.name || !strings.Contains(end, "/") || strings.ContainsAny(s.Namespace, ".:") { // a CIDR
+			continue
+		}
+		if _, err := resolve.All(n.view, end); err != nil && n.view.Remembered(s) == nil {
+			n.index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, Last: n.now})
+			assumed = append(assumed, end)
+		}
+	}
+	return assumed
+}
+
+// withImposedIsolation returns the state with a stand-in for each isolation by administrators that a denial has
+// revealed. Without it, the writer would take such an end for open and add no rule.
+func (n *namespace) withImposedIsolation() (*state.State, error) {
+	all := maps.Clone(n.state.Policies.ByRef)
+	add := func(end flow.End, side servicegraph.Side, direction networkingv1.PolicyType) {
+		if end.Service.Namespace != n.name || !side.Denied || side.Tier != servicegraph.TierDefault {
+			return
+		}
+		p := policy.Policy{Kind: policy.KindPolicy, Namespace: n.name}
+		p.Name = "imposed-" + strings.ToLower(string(direction)) + "." + servicegraph.ObjectName(end.Service.Name)
+		p.Spec.PodSelector.MatchLabels = map[string]string{identity.ServiceLabel: identity.LabelValue(end.Service.Name)}
+		p.Spec.PolicyTypes = []networkingv1.PolicyType{direction}
+		all[state.PolicyRefOf(&p)] = state.Policy{Policy: p} // without a source, it is never edited
+	}
+	for key, e := range n.published {
+		add(key.Client, lastingSides(e).Egress, networkingv1.PolicyTypeEgress)
+		add(key.Server, lastingSides(e).Ingress, networkingv1.PolicyTypeIngress)
+	}
+
+	policies, _, err := n.state.Policies.With(all, n.now)
+	return n.state.With(policies, n.state.Modes), err
+}
+
+// checkOthers reports the recorded calls for which policies outside the namespace defeat the patch.
+func (n *namespace) checkOthers(b *patch.Builder, deny bool) {
+	world := n.worldWith(n.state.WithSet(b.Writer.Result().At(n.now)), lastingSides)
+	world.Outcome = regardlessOfModes
+	covered := b.Covered()
+
+	for _, key := range n.keys() {
+		name := patch.NameOf(key)
+		if !slices.Contains(covered, name) {
+			continue
+		}
+		seen := resolve.SeenEdge(n.view, &n.published[key].Observed.Edge)
+		d, _, known := world.Strictest(&seen)
+		if known && deny && d.Verdict == policy.Allow {
+			b.Obstaclef("%s stays allowed by a policy that administrators manage", key)
+		}
+		if !known || deny {
+			continue
+		}
+
+		check := func(end flow.End, side policy.SideDecision) {
+			switch owner := end.Service.Namespace; {
+			case side.Verdict == policy.Allow:
+			case owner == n.name || owner == "":
+				b.Obstaclef("%s stays denied: %s", key, side.Reason)
+			default:
+				b.Obstaclef("%s stays denied %s", key, untilAllowed(name, owner))
+			}
+		}
+		check(key.Client, d.Egress)
+		check(key.Server, d.Ingress)
+	}
+}
+
+// untilAllowed names the command with which another namespace agrees to a call.
+func untilAllowed(c api.Connection, owner string) string {
+	allow := command.Allow(command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port})
+	return fmt.Sprintf("until the owner of namespace %s runs: kubectl %s", owner, allow.In(owner))
+}
+
+// callsOfAlert returns the calls and the subjects of the alert that a request names, if any.
+func (n *namespace) callsOfAlert(r *api.PatchRequest) (calls []api.Connection, subjects []string, err error) {
+	if r.Alert == "" {
+		return nil, nil, nil
+	}
+	for _, a := range n.alerts {
+		aboutCalls := a.Details != nil && (a.Kind == alert.DeniedBy || a.Kind == alert.NewEdge)
+		if !aboutCalls || (a.ID != r.Alert && a.Details.ClientID != r.Alert) {
+			continue
+		}
+		if len(r.Subjects) > 0 {
+			a = a.Only(r.Subjects...)
+		} else if a.NeedsOwnID(r.Alert) {
+			continue
+		}
+		if a.Client.Service == policy.NetworkWorld { // a rule for that name would admit every outside address
+			return nil, nil, api.Errorf(api.BadRequest, "alert %s has outside clients; name the call as CLIENT SERVER PORT", r.Alert)
+		}
+
+		subjects = append(subjects, a.Subjects()...)
+		for _, e := range a.Details.Edges {
+			c := api.Connection{Client: a.Client.Service, Server: e.Server, Protocol: e.Protocol.String(), Port: e.Port}
+			if !strings.Contains(e.Server, "/") {
+				c.Server = cmp.Or(e.Name, e.Server)
+			}
+			calls = append(calls, c)
+		}
+	}
+	if len(calls) == 0 {
+		return nil, nil, api.Errorf(api.NotFound, "alert %q has no such connection in %s; see: kubectl bulkhead alerts", r.Alert, n.name)
+	}
+	return calls, ordered.Union(subjects, r.Subjects), nil
 }

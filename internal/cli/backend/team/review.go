@@ -16,7 +16,6 @@ import (
 func (n *namespace) review() api.Review {
 	out := api.Review{Held: []api.HeldEdge{}, Incomplete: n.gaps}
 	lasting := n.lastingWorld()
-	lasting.Outcome = func(d policy.Decision, _ policy.Connection) policy.Verdict { return d.Verdict } // regardless of modes
 	present := n.world(n.state)
 
 	for _, e := range n.used() {

@@ -47,6 +47,8 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 		list = func(n *namespace) any { return newest(n.flows(q.Get("service"), q.Get("verdict")), limit) }
 	case route == "GET "+api.PathAlerts:
 		list = func(n *namespace) any { return newest(n.alertsOf(q.Get("kind")), limit) }
+	case route == "GET "+api.PathRoutes:
+		list = func(n *namespace) any { return g.routes(r.Context(), n) }
 	case route == "GET "+api.PathReview:
 		list = func(n *namespace) any { return n.review() }
 	case route == "POST "+api.PathReview:
@@ -59,7 +61,7 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 		return nil, api.Errorf(api.NotFound, "%v", g.refuse("to see on how many nodes a policy is active, run: kubectl get bhp"))
 	default:
 		return nil, g.refuse("in a namespace of your own, these commands work without them: " +
-			"protect, explain, review, graph, flows, alerts, and policy generate, simulate, diff, apply, get, shadow and delete")
+			"protect, allow, deny, undo, explain, review, graph, flows, alerts, and policy generate, simulate, diff, apply, get, shadow and delete")
 	}
 	n, err := g.load(r.Context(), g.Namespace())
 	if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/learned"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
@@ -37,6 +38,7 @@ type snapshot struct {
 	profiles map[identity.Service]flow.Profile
 
 	nodePorts map[nodePort][]identity.Service // the services behind each
+	routed    map[flow.Key][]*routes.Object   // the routes that declare each call
 }
 
 // worlds evaluate edges with all policies, and without those that namespaces own.
@@ -86,6 +88,7 @@ func (p *Publisher) newSnapshot(ev *observe.Evidence) *snapshot {
 	}
 	s.indexWorkloads()
 	s.indexEdges()
+	s.indexRoutes()
 	s.indexAlerts(p.Pipeline.List.List())
 	return s
 }
@@ -131,6 +134,20 @@ func (s *snapshot) indexEdges() {
 	for _, d := range s.Unseen {
 		if !seen[d.Key] {
 			s.addEdge(&edge{Edge: &flow.Edge{Key: d.Key}, declared: d.Reason})
+		}
+	}
+}
+
+func (s *snapshot) indexRoutes() {
+	s.routed = map[flow.Key][]*routes.Object{}
+	for _, r := range s.Routes {
+		if r.Controller == nil {
+			continue
+		}
+		client := flow.EndOf(resolve.PodPeer(r.Controller))
+		for _, b := range r.Backends {
+			key := flow.Key{Client: client, Server: flow.EndOf(resolve.PodPeer(b.Server)), Protocol: b.Protocol, Port: b.Port}
+			s.routed[key] = append(s.routed[key], r.Object)
 		}
 	}
 }
@@ -188,6 +205,12 @@ func (s *snapshot) publishedEdge(e *edge, namespace string) (servicegraph.Edge, 
 	if s.lasting != nil {
 		if later := s.lasting.sides(&seen, namespace); later != sides {
 			out.Lasting = &later
+		}
+	}
+
+	for _, r := range s.routed[e.Key] {
+		if r.Metadata.Namespace == namespace {
+			out.Routes = append(out.Routes, servicegraph.Route{Kind: r.Kind, Name: r.Metadata.Name})
 		}
 	}
 

@@ -67,3 +67,47 @@ func TestTeamCannotWeakenAMode(t *testing.T) {
 		t.Errorf("got mode %s, want enforce", got)
 	}
 }
+
+func TestTeamWritesOnlyItsOwnEnd(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.applyPolicies(shopPolicy("closed", "{podSelector: {}, policyTypes: [Ingress, Egress]}"))
+	c.publish()
+	for call, want := range map[api.Connection]string{
+		{Client: "shop/web", Server: "shop/db", Port: 5432}:            "",
+		{Client: "billing/scraper", Server: "shop/db", Port: 8080}:     "",
+		{Client: "shop/web", Server: "billing/pay-stable", Port: 8443}: "stays denied until the owner of namespace billing runs",
+		{Client: "shop/web", Server: "mail/relay", Port: 25}:           "it is unknown whether namespace mail allows it",
+		{Client: "shop/db", Server: "198.51.100.66", Port: 443}:        "which administrators manage, denies it",
+	} {
+		p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: []api.Call{{Connection: call}}})
+		got := strings.Join(slices.Concat(p.Obstacles, p.Notes), "\n")
+		if err != nil || !strings.Contains(got, want) || (want == "" && got != "") {
+			t.Errorf("%v: got %q, %v; want %q", call, got, err, want)
+		}
+		if len(p.Edits) == 0 || slices.ContainsFunc(p.Edits, func(e api.PolicyText) bool { return e.Namespace != "shop" }) {
+			t.Errorf("%v: got the edits %+v, want some, and only in shop", call, p.Edits)
+		}
+	}
+}
+
+func TestTeamAllowsUnderAClusterWideDefaultDeny(t *testing.T) {
+	c := newCluster(t)
+	c.pod("shop/web")
+	c.pod("shop/db")
+	c.applyPolicies("apiVersion: bulkhead.dev/v1alpha1\nkind: GlobalPolicy\nmetadata: {name: closed}\n" +
+		"spec: {namespaceSelector: {}, podSelector: {}, policyTypes: [Ingress, Egress]}\n")
+	c.connect("shop/web", "shop/db", 8080, policy.Deny)
+	c.publish()
+
+	call := api.Connection{Client: "shop/web", Server: "shop/db", Port: 8080}
+	p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: []api.Call{{Connection: call}}})
+	c.check(err)
+	for _, e := range p.Edits {
+		c.applyPolicies(e.After)
+	}
+	x, err := c.Query.Explain(t.Context(), api.ExplainRequest{Client: call.Client, Server: call.Server, Protocol: "TCP", Port: call.Port})
+	if x.Policy != "allow" || len(p.Obstacles) > 0 {
+		t.Errorf("got %s, %v after the patch %+v; want allow", x.Policy, err, p)
+	}
+}

@@ -41,6 +41,7 @@ type Evidence struct {
 	Edges        []flow.Edge // including decisions on edges without traffic
 	Services     map[identity.Service]ServiceReport
 	Unseen       []declared.Dependency
+	Routes       []routes.Route
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves, sorted
 	Gaps         []string                      // why edges may be missing, sorted
 	Unread       []string                      // why Unseen may be incomplete
@@ -153,7 +154,8 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	out.Unseen = declared.Unseen(out.Edges, out.View, refs, jobs)
 	out.Unseen = declared.AddAPIServer(out.Unseen, out.Edges, out.View, webhooks)
 	table := routes.New(routeObjects, out.View, out.Edges)
-	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, table.Routes())
+	out.Routes = table.Routes()
+	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, out.Routes)
 	out.RouteParents = table.Parents()
 	ob.rememberAccepted(out.Edges, jobs)
 	return out
