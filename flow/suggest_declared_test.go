@@ -56,6 +56,7 @@ func TestAnswersBeforeQuestions(t *testing.T) {
 		{"published:shop/db:TCP/99=addresses", "203.0.113.9", dbAddr, false},
 		{"shared:shop/db:TCP/99=cluster", strangerAddr, dbAddr, true},
 		{"shared:shop/db:TCP/99=observed", strangerAddr, dbAddr, false},
+		{"hosts:shop/db:TCP/99=public", dbAddr, "203.0.113.9", true},
 		{"scraper:shop/db=all", dbAddr, strangerAddr, true},
 		{"scraper:shop/db=ports", dbAddr, strangerAddr, false},
 	} {

@@ -3,6 +3,7 @@ package flow
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -35,8 +36,17 @@ func (s *suggester) askHosts(svc identity.Service) (out []question) {
 	toOutside := func(e *Edge) bool {
 		return e.Server.Kind == identity.World && s.canExpress(e) && !s.builtIn(e, policy.Egress) && !s.mayBeWorkload(e, policy.Egress)
 	}
+	edgesOn := map[ports][]*Edge{}
+	for _, p := range s.answeredPorts(hostsQuestion, svc) {
+		edgesOn[p] = nil
+	}
 	for _, edges := range byPort(s.out[svc], toOutside) {
-		q := question{kind: hostsQuestion, port: portOf(edges[0]), dir: policy.Egress, edges: edges}
+		edgesOn[portOf(edges[0])] = edges
+	}
+
+	for _, p := range slices.SortedFunc(maps.Keys(edgesOn), ports.compare) {
+		edges := edgesOn[p]
+		q := question{kind: hostsQuestion, port: p, dir: policy.Egress, edges: edges}
 		id := proposal.ID(q.kind, svc, q.portID())
 		answer := cmp.Or(s.Answers[id], s.recorded[id])
 		names, all := s.hostsOf(edges)
@@ -51,7 +61,10 @@ func (s *suggester) askHosts(svc identity.Service) (out []question) {
 		if merged {
 			called = "at least " + called
 		}
-		q.text = fmt.Sprintf("Which outside hosts may %s call on %s? It called %s: %s.", svc, q.port, called, count.List(all, 3))
+		if len(all) > 0 {
+			called += ": " + count.List(all, 3)
+		}
+		q.text = fmt.Sprintf("Which outside hosts may %s call on %s? It called %s.", svc, q.port, called)
 
 		q.choices = []choice{{name: "observed", effect: "only the recorded hosts; each further one needs a change of its policy"}}
 		// The choice is named after its patterns, so that a recorded answer never comes to mean further domains.

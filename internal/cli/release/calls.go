@@ -26,12 +26,17 @@ func (c *checker) named() (out []dependency) {
 	// Running workloads can be clients of the release, but their hints and unknowns are not its concern.
 	own := c.after.read(c.release)
 	c.unknowns = append(c.unknowns, own.Unknowns...)
-	findings := own.Findings
+	all := own
 	if len(c.world.pods)+len(c.world.containers) > 0 {
-		findings = c.after.read(c.after.content).Findings
+		all = c.after.read(c.after.content)
+	}
+	for _, source := range all.Unused {
+		if _, ofRelease := c.release.settings[source]; ofRelease {
+			c.unknowns.add(declared.UnknownClient, source.String(), "it names hosts, but no workload in the input refers to it")
+		}
 	}
 
-	for _, f := range lastOfEach(findings, func(f declared.Finding) any { return f }) {
+	for _, f := range lastOfEach(all.Findings, func(f declared.Finding) any { return f }) {
 		ofRelease := slices.Contains(c.deployed, f.Client) || slices.Contains(c.deployed, f.Server)
 		list := c.after.resolve(f)
 		if len(list) == 0 && ofRelease && !f.Hint && f.Port != identity.DNSPort && len(f.Calls(c.after.view)) == 0 {
@@ -112,7 +117,11 @@ func (s *state) resolve(f declared.Finding) (out []dependency) {
 		case k.Server.Name != "":
 			d.ends.Outside = declared.Host(k.Server.Name)
 		default:
-			if d.ends.Server = s.server(k.Server.Service, f.Service, clients[0]); d.ends.Server == nil {
+			d.ends.Server = s.server(k.Server.Service, f.Service, clients[0])
+			if d.ends.Server == nil && k.Server == k.Client && f.Service.Name != "" && !f.Member {
+				d.ends.Server = replicaOf(clients[0]) // a call to its own Service leaves even a single pod
+			}
+			if d.ends.Server == nil {
 				continue
 			}
 			d.hint = d.hint || k.Server == k.Client && !f.Member // it may only announce its own address
@@ -135,6 +144,13 @@ func (s *state) server(service, front identity.Service, client *identity.Workloa
 		}
 	}
 	return nil
+}
+
+func replicaOf(w *identity.Workload) *identity.Workload {
+	replica := *w
+	replica.ID += " replica"
+	replica.Addrs = nil
+	return &replica
 }
 
 // listening returns the ports of a container by its Compose file, or else by its policy. w may be nil.

@@ -90,7 +90,8 @@ func (m *Manifests) takeSettings(kind string, decode func(any) error) bool {
 			return false
 		}
 	}
-	m.settings[declared.Source{Kind: kind, Namespace: cmp.Or(c.Namespace, m.namespace), Name: c.Name}] = data
+	source := declared.Source{Kind: kind, Namespace: cmp.Or(c.Namespace, m.namespace), Name: c.Name}
+	m.settings[source] = declared.Data{Values: data, Labels: c.Labels}
 	return true
 }
 

@@ -209,6 +209,7 @@ func (s *state) mayAllowByAddress(c declared.Call) bool {
 	return slices.ContainsFunc(peers, func(p policy.Peer) bool {
 		configured := p.Network != "" && p.Network != policy.NetworkWorld && p.Network != policy.NetworkDNS
 		byAddress := p.IPBlock != nil || p.AddressGroup != ""
-		return configured || byAddress && c.Outside.Peer.DNSName != ""
+		toNodes := p.NodeSelector != nil && c.Server == nil
+		return configured || toNodes || byAddress && c.Outside.Peer.DNSName != ""
 	})
 }

@@ -3,6 +3,7 @@ package release
 import (
 	"context"
 	"fmt"
+	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -98,6 +99,10 @@ func FromDaemon(ctx context.Context, c *api.Client) (*World, error) {
 		toAPI := e.Server == identity.APIServerName || e.Server == declared.APIService.String()
 		if toAPI && e.Verdict == api.VerdictAllow {
 			w.unneeded[api.Dependency{Client: e.Client, Server: identity.APIServerName}] = true
+		}
+		// An address in the settings may lead to a workload, as a published port does. The edge is checked instead.
+		if vip, err := netip.ParseAddrPort(e.VIP); err == nil && e.Verdict == api.VerdictAllow {
+			w.unneeded[api.Dependency{Client: e.Client, Server: vip.Addr().String(), Protocol: e.Protocol, Port: vip.Port()}] = true
 		}
 	}
 

@@ -51,9 +51,7 @@ func ReadContainers(list []Container) *Declarations {
 
 func (c *Container) read(hosts engineDNS) *Declarations {
 	env := environment{newVariables()}
-	for name, value := range c.Env {
-		env[0].set(name, value, false)
-	}
+	env[0].setAll("", c.Env, false)
 	found := &Declarations{}
 	found.readOwn(env, c.Command, hosts, c.Service.String())
 	for _, f := range c.Files {

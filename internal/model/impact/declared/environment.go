@@ -1,6 +1,7 @@
 package declared
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -11,21 +12,43 @@ import (
 
 // variables is one layer of an environment: the own values of a container, a ConfigMap or a Secret.
 type variables struct {
-	values map[string]string
-	ports  map[string]uint16 // by the stem of their names
-	secret map[string]bool   // the values that come from a Secret, in whole or in part
+	values  map[string]string
+	ports   map[string]uint16   // by the stem of their names
+	further map[string][]uint16 // such as DB_ADMIN_PORT and DB_PORT_TLS, by each stem that their host may have
+	secret  map[string]bool     // the values that come from a Secret, in whole or in part
 }
 
 func newVariables() *variables {
-	return &variables{values: map[string]string{}, ports: map[string]uint16{}, secret: map[string]bool{}}
+	return &variables{
+		values: map[string]string{}, ports: map[string]uint16{}, further: map[string][]uint16{}, secret: map[string]bool{},
+	}
 }
 
 func (v *variables) set(name, value string, secret bool) {
 	v.values[name] = value
 	v.secret[name] = secret
-	// PORT alone is where the workload itself listens.
-	if port := ParsePort(strings.TrimSpace(value)); port != 0 && roleOf(name) == portValue && stem(name) != "" {
+	port := ParsePort(strings.TrimSpace(value))
+	if port == 0 {
+		return
+	}
+
+	if roleOf(name) == portValue && stem(name) != "" { // PORT alone is where the workload itself listens
 		v.ports[stem(name)] = port
+	}
+	words := strings.Split(strings.ToLower(name), "_")
+	for i := range slices.Index(words, "port") {
+		if key := strings.Join(words[:i+1], ""); len(v.further[key]) < maxFurther {
+			v.further[key] = append(v.further[key], port)
+		}
+	}
+}
+
+// maxFurther limits the further ports of one host.
+const maxFurther = 8
+
+func (v *variables) setAll(prefix string, values map[string]string, secret bool) {
+	for _, name := range slices.Sorted(maps.Keys(values)) {
+		v.set(prefix+name, values[name], secret)
 	}
 }
 
@@ -69,10 +92,17 @@ func (e environment) expand(text string) (expanded string, secret bool) {
 // scan reads the value of a variable. A host without a port gets that of the matching variable, such as DB_PORT.
 func (e environment) scan(name, value string) *scanner {
 	s := scan(name, value)
-	for i := range s.mentions {
+	for i, m := range s.mentions {
+		if m.port != 0 {
+			continue
+		}
 		for _, layer := range slices.Backward(e) {
-			if m := &s.mentions[i]; m.port == 0 {
-				m.port = layer.ports[stem(name)]
+			s.mentions[i].port = cmp.Or(s.mentions[i].port, layer.ports[stem(name)])
+			for _, m.port = range layer.further[stem(name)] {
+				if m.port != layer.ports[stem(name)] {
+					m.hint = true
+					s.mentions = append(s.mentions, m)
+				}
 			}
 		}
 	}

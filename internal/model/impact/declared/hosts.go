@@ -53,6 +53,7 @@ func (d *Declarations) resolve(s *scanner, from origin, hosts directory, subject
 		}
 
 		if !from.secret || isHost || exact {
+			f.Hint = f.Hint || m.hint
 			f.Reason = from.names + " " + m.host + "."
 			d.Findings = append(d.Findings, f)
 		}

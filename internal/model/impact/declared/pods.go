@@ -16,6 +16,8 @@ type podReader struct {
 	view     *identity.View
 	services serviceIndex
 	settings Settings
+	byLabel  map[string][]Source // by the keys of their labels
+	used     map[Source]bool
 
 	// Settings can be large and have many users, so each is scanned once, after its users are known.
 	layers map[part]*variables
@@ -28,7 +30,14 @@ func ReadPods(pods []corev1.Pod, settings Settings, v *identity.View, order []st
 	r := &podReader{
 		view: v, services: indexServices(v), settings: settings,
 		layers: map[part]*variables{}, users: map[part][]user{},
+		byLabel: map[string][]Source{}, used: map[Source]bool{},
 	}
+	for _, source := range settings.sources() {
+		for label := range settings[source].Labels {
+			r.byLabel[label] = append(r.byLabel[label], source)
+		}
+	}
+
 	for i := range pods {
 		p := &pods[i]
 		if p.Spec.HostNetwork {
@@ -66,6 +75,11 @@ func (r *podReader) readContainer(p *corev1.Pod, c *corev1.Container, client ide
 	own := newVariables()
 	env = append(env, own)
 	for _, v := range c.Env {
+		for _, source := range r.byLabel[v.Value] {
+			if source.Namespace == p.Namespace && v.Value != "app" && r.has(source) { // "app" is also a common name
+				parts = append(parts, part{Source: source, fetched: true})
+			}
+		}
 		if v.ValueFrom == nil {
 			value, secret := env.expand(v.Value)
 			own.set(v.Name, value, secret)
@@ -88,6 +102,7 @@ func (r *podReader) readContainer(p *corev1.Pod, c *corev1.Container, client ide
 // has reports whether a ConfigMap or Secret is in the input, and records an unknown otherwise.
 func (r *podReader) has(s Source) bool {
 	_, found := r.settings[s]
+	r.used[s] = true
 	if !found && s.Name != "" && s.Name != "kube-root-ca.crt" { // every namespace has that one
 		r.unknown(UnknownSettings, s.String(), "it is not in the input, and may name hosts")
 	}
@@ -111,7 +126,7 @@ func (r *podReader) valueFrom(p *corev1.Pod, from *corev1.EnvVarSource) (value s
 		return "", false
 	}
 
-	value, known = r.settings[source][key]
+	value, known = r.settings[source].Values[key]
 	if len(value) > maxExpansion {
 		r.unknown(UnknownLimit, source.String(), "its value "+key+" is too long to be read as a variable")
 		return "", false

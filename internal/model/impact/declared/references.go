@@ -60,10 +60,11 @@ const (
 	UnknownLimit    = "limit"
 )
 
-// Declarations is what a set of workloads declares. Either list may have duplicates.
+// Declarations is what a set of workloads declares. The lists may have duplicates.
 type Declarations struct {
 	Findings []Finding
 	Unknowns []Unknown
+	Unused   []Source // they name hosts, and no workload is known to read them
 }
 
 func (d *Declarations) unknown(kind, subject, reason string) {
@@ -95,6 +96,9 @@ func (r Reference) Calls(v *identity.View) (out []flow.Key) {
 		return nil
 	case r.Host != "":
 		direct.Server = hostEnd(r.Host)
+		if w := v.Owner(direct.Server.Addr); w != nil {
+			direct.Server = podEnd(w.Service)
+		}
 		return []flow.Key{direct}
 	case r.Server != identity.Service{}:
 		direct.Server = podEnd(r.Server)

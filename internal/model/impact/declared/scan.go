@@ -17,6 +17,7 @@ type mention struct {
 	scheme   string // if the word is the host of a URL
 	key      string // the variable, flag or field of which it is a value, if that asks for a host
 	role     role   // of key
+	hint     bool   // the port is only one of several that the environment has for the host
 }
 
 // isHost reports whether the context shows that the word is a host. A name such as "redis" is also a common word.
@@ -78,7 +79,7 @@ func scan(key, text string) *scanner {
 		case c == '[':
 			s.ipv6()
 		default:
-			if c == '/' || c == ';' { // a path or another field begins
+			if c == '/' || c == ';' || c == '%' { // a path, another field or a placeholder begins
 				s.endValue()
 			}
 			s.at++

@@ -22,7 +22,14 @@ type Source struct{ Kind, Namespace, Name string }
 func (s Source) String() string { return s.Kind + " " + s.Namespace + "/" + s.Name }
 
 // Settings has the data of the ConfigMaps and Secrets that a user passed. A daemon has none.
-type Settings map[Source]map[string]string
+type Settings map[Source]Data
+
+func (s Settings) sources() []Source {
+	return slices.SortedFunc(maps.Keys(s), func(a, b Source) int { return cmp.Compare(a.String(), b.String()) })
+}
+
+// Data is the content of a ConfigMap or Secret.
+type Data struct{ Values, Labels map[string]string }
 
 // part is one way to use a source: as variables, or as files.
 type part struct {
@@ -30,6 +37,7 @@ type part struct {
 	prefix  string // of the variables
 	mounted bool
 	file    string // the only key that is mounted; empty for all
+	fetched bool   // a container names one of its labels, so it may get the files from the API server
 }
 
 // user is a container that uses a part.
@@ -47,9 +55,7 @@ const (
 func (r *podReader) layer(p part) *variables {
 	if r.layers[p] == nil {
 		r.layers[p] = newVariables()
-		for name, value := range r.settings[p.Source] {
-			r.layers[p].set(p.prefix+name, value, p.Kind == Secret)
-		}
+		r.layers[p].setAll(p.prefix, r.settings[p.Source].Values, p.Kind == Secret)
 	}
 	return r.layers[p]
 }
@@ -57,10 +63,24 @@ func (r *podReader) layer(p part) *variables {
 // readSettings adds the findings in the ConfigMaps and Secrets that pods use.
 func (r *podReader) readSettings() {
 	for _, p := range r.parts {
-		if p.mounted {
+		if p.mounted || p.fetched {
 			r.readFiles(p)
 		} else {
 			r.readVariables(p)
+		}
+	}
+
+	// A program may also know the name of a ConfigMap by itself.
+	for _, source := range r.settings.sources() {
+		if r.used[source] {
+			continue
+		}
+		var found Declarations
+		for name, text := range r.settings[source].Values {
+			found.readFile(File{Name: name, Text: text}, nil, origin{file: true}, r.dns(source.Namespace), "")
+		}
+		if len(found.Facts()) > 0 {
+			r.Unused = append(r.Unused, source)
 		}
 	}
 }
@@ -116,7 +136,7 @@ func (r *podReader) readVariables(p part) {
 
 func (r *podReader) readFiles(p part) {
 	users := r.users[p]
-	files := r.settings[p.Source]
+	files := r.settings[p.Source].Values
 	names := []string{p.file}
 	if p.file == "" {
 		names = slices.Sorted(maps.Keys(files))
@@ -129,7 +149,10 @@ func (r *podReader) readFiles(p part) {
 		// A file that several services read names the servers of all of them.
 		shared := sharesAll || slices.ContainsFunc(r.users[part{Source: p.Source, mounted: true, file: name}], isOther)
 		from := origin{names: fmt.Sprintf("Its %s %s names", p.Kind, p.Name), file: true, secret: p.Kind == Secret}
-		if shared {
+		if p.fetched {
+			shared = true
+			from.names = fmt.Sprintf("It may fetch the %s %s, which names", p.Kind, p.Name)
+		} else if shared {
 			from.names = fmt.Sprintf("The shared %s %s names", p.Kind, p.Name)
 		}
 		env := users[len(users)-1].env

@@ -15,6 +15,9 @@ func unseenReferences(edges []flow.Edge, v *identity.View, refs []Reference, dec
 	for _, r := range refs {
 		keys := r.Calls(v)
 		isMet := func(k flow.Key) bool {
+			if a := k.Server.Addr; a.IsValid() && v.Peer(a).Kind != identity.World {
+				return true // the edges to a node or a published port have other ends, so its use cannot be recognized
+			}
 			return k.Client == k.Server || slices.ContainsFunc(made[r.Client], func(e *flow.Edge) bool { return r.uses(e, k) })
 		}
 		if slices.ContainsFunc(keys, isMet) {

@@ -65,3 +65,16 @@ func TestRoutesAreDependencies(t *testing.T) {
 		t.Errorf("without a permission: got %+v, %v", got, err)
 	}
 }
+
+func TestRouteFromOutside(t *testing.T) {
+	c := startProxy(t)
+	route := strings.Replace(ingress("cloud", "db"), "name: a,", "name: a, annotations: {bulkhead.dev/route-client: 198.51.100.0/24},", 1)
+	c.expect(t, "ingresses", "", route, "would deny 198.51.100.0/24 → shop/db TCP/8080", "--routes")
+
+	c.server.Refuse("Gateway", http.StatusNotFound)
+	c.server.Apply(t, route)
+	got, err := c.node.Query.Routes(t.Context())
+	if err != nil || !strings.Contains(fmt.Sprint(got.Routes), "cidr: 198.51.100.0/24") {
+		t.Errorf("got %+v, %v; want a rule for the load balancer", got, err)
+	}
+}
