@@ -107,6 +107,7 @@ bench: ## CPU ratios against no rules, in the same interleaved run; BASELINE=COM
 	@$(MAKE) --no-print-directory -s tools
 	@$(BUILD_BASELINE)
 	@BULKHEAD_BIN=$(BIN) go run ./test/bench $(if $(BASELINE),-baseline $(BASELINE_BIN),-plot .cache/rules-cost.png)
+	@go test -run '^$$' -bench QueryFilter -benchtime 1x ./firewall
 
 bench-policy: ## cost of adding one workload, by number of workloads and policies: table, .cache/policy-cost.svg
 	@scripts/need.sh build

@@ -18,6 +18,7 @@ const (
 	NewEdge          Kind = "new-edge"          // medium; high for a metadata address: a service that has finished learning makes a new connection that no policy covers
 	PortScan         Kind = "port-scan"         // high: a client probes many closed ports, at any rate, or sweeps many that policy denies
 	DNSTunnel        Kind = "dns-tunnel"        // high: a workload encodes data in its DNS queries
+	DeniedLookup     Kind = "denied-lookup"     // medium; low if it passed; high for many names under one domain: policy denies a DNS lookup, or would deny it
 	LateralMovement  Kind = "lateral-movement"  // high: a workload connects to new servers shortly after a new client connected to it
 	Beaconing        Kind = "beacon"            // high: a workload connects to an external host at regular intervals, like command-and-control traffic
 	ProtocolMismatch Kind = "protocol-mismatch" // high: an edge changes its application protocol, such as SSH on PostgreSQL's port
@@ -36,7 +37,7 @@ const (
 // Kinds lists all kinds.
 var Kinds = []Kind{
 	NewEdge, DeniedBy, PortScan, DNSTunnel, NewDestination, ProtocolMismatch, LateralMovement, Beaconing, Volume,
-	Spoof, RawSocket, Tamper, Shadow, Expired, Bound, Cluster, State,
+	Spoof, RawSocket, Tamper, Shadow, Expired, Bound, Cluster, State, DeniedLookup,
 }
 
 // Severity orders alerts.

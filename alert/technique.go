@@ -8,7 +8,7 @@ func techniqueOf(a *Alert) string {
 	switch a.Kind {
 	case PortScan:
 		return "T1046" // Network Service Discovery
-	case DNSTunnel:
+	case DNSTunnel, DeniedLookup:
 		return "T1071.004" // Application Layer Protocol: DNS
 	case ProtocolMismatch:
 		return "T1571" // Non-Standard Port

@@ -58,6 +58,9 @@ func (d *Daemon) Review(ctx context.Context) (api.Review, error) {
 	return d.node.Query.Review(ctx)
 }
 
+// Lookups returns the outside names that services look up.
+func (d *Daemon) Lookups(ctx context.Context) (api.Lookups, error) { return d.node.Query.Lookups(ctx) }
+
 // Routes evaluates the calls that Ingresses and Gateway API routes declare.
 func (d *Daemon) Routes(ctx context.Context) (api.Routes, error) {
 	return d.node.Query.Routes(ctx)

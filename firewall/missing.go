@@ -16,6 +16,9 @@ func (ns *Namespace) Missing() []string { return ns.missing }
 // findMissing compares the expected tables with those that were just read.
 func (ns *Namespace) findMissing(expected *Ruleset) (missing []string) {
 	for _, t := range ns.asLoaded(expected).Tables {
+		if strings.HasSuffix(t.Name, ruleset.QuerySuffix) {
+			continue // its policy may be newer than the previous daemon's rules
+		}
 		if ruleset.FindTable(ns.have, t) == nil && !ns.standby.covers(t) && !ns.inOtherFamily(t) {
 			missing = append(missing, t.Family.String()+" "+t.Name)
 		}
@@ -55,8 +58,8 @@ func (g *Guards) Deleted() (hosts []string, err error) {
 		return nil, err
 	}
 	for name := range absent {
-		host := strings.TrimPrefix(name, GuardPrefix)
-		hosts = append(hosts, strings.TrimSuffix(host, ruleset.MachineSuffix))
+		host, _ := ruleset.HostOfTable(name)
+		hosts = append(hosts, host)
 	}
 	if len(hosts) == 0 {
 		g.completeAt = writes

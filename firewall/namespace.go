@@ -157,7 +157,7 @@ func (ns *Namespace) tryTakeTables(cfg Config) error {
 	if err != nil {
 		return err
 	}
-	if err := ns.read(&Ruleset{Tables: slices.Concat(expected.Tables, leftover)}); err != nil {
+	if err := ns.read(&Ruleset{Tables: slices.Concat(expected.Tables, leftover, formerQueryTables(expected))}); err != nil {
 		return err
 	}
 	ns.missing = ns.findMissing(expected)

@@ -3,7 +3,6 @@ package firewall
 import (
 	"errors"
 	"slices"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -36,8 +35,7 @@ type orphan struct {
 // orphans lists the guards whose interface is not in keep and that no other socket owns.
 func orphans(s *nft.Socket, keep map[string]bool) (out []orphan, err error) {
 	err = s.EachTable(0, func(f Family, name string, owner uint32) {
-		host, ours := strings.CutPrefix(name, GuardPrefix)
-		host = strings.TrimSuffix(host, ruleset.MachineSuffix)
+		host, ours := ruleset.HostOfTable(name)
 		isGuard := ours && slices.Contains(ruleset.GuardFamilies, f)
 		deletable := owner == 0 || owner == s.Port
 		if isGuard && deletable && !keep[host] {

@@ -82,6 +82,7 @@ func checked(p *Policy) *checker {
 	c.workloadMode(p)
 	c.spec(p)
 	c.addressGroup(p)
+	c.lookups(p.Spec.Lookups)
 	for i, r := range p.Spec.Ingress {
 		c.rule(fmt.Sprintf("spec.ingress[%d]", i), Ingress, r)
 	}

@@ -75,6 +75,7 @@ func sameSettings(a, b *Spec) bool {
 	return reflect.DeepEqual(plainSelector(&a.PodSelector), plainSelector(&b.PodSelector)) &&
 		reflect.DeepEqual(plainSelector(a.NamespaceSelector), plainSelector(b.NamespaceSelector)) &&
 		slices.Equal(parseCIDRs(a.CIDRs), parseCIDRs(b.CIDRs)) &&
+		reflect.DeepEqual(a.Lookups, b.Lookups) &&
 		a.NoIsolation == b.NoIsolation &&
 		a.Tier == b.Tier &&
 		a.Severity == b.Severity &&

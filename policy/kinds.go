@@ -89,6 +89,7 @@ type Spec struct {
 
 	NoIsolation bool     // native kinds: the rules apply, but unmatched connections are not denied
 	CIDRs       []string // the members of an AddressGroup
+	Lookups     *Lookups // native kinds: if not nil, DNS lookups are restricted; see [Set.Lookups]
 
 	Severity string // native kinds: severity of denial alerts (low, medium, high, critical); empty for the default
 	Reason   string // native kinds: shown in explanations and alerts

@@ -127,6 +127,13 @@ func nativeNode(p *Policy) mappingNode {
 		spec.put("namespaceSelector", selectorNode(cmp.Or(p.Spec.NamespaceSelector, &metav1.LabelSelector{})))
 	}
 	spec.Content = append(spec.Content, namespacedNode(p).Content...)
+	if l := p.Spec.Lookups; l != nil {
+		lookups := mapping()
+		if len(l.Names) > 0 {
+			lookups.put("names", sequenceOf(l.Names, str))
+		}
+		spec.put("lookups", lookups.Node)
+	}
 	return spec
 }
 

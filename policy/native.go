@@ -69,6 +69,15 @@ type nativeSpec struct {
 	Ingress []nativeIngress `json:"ingress,omitempty"`
 	// Rules for connections from the selected workloads.
 	Egress []nativeEgress `json:"egress,omitempty"`
+	// Restricts DNS lookups to internal names, the names of the workloads' dnsName rules, and the names listed here.
+	// Other queries get NXDOMAIN. {} lists no further name. Default: the policy does not restrict lookups.
+	Lookups *Lookups `json:"lookups,omitempty"`
+}
+
+// Lookups restricts the DNS names that the selected workloads may look up.
+type Lookups struct {
+	// Names that may be looked up, with the wildcards of dnsName. They allow no connection. "*" allows every name.
+	Names []string `json:"names,omitempty"`
 }
 
 type nativeIngress struct {

@@ -15,6 +15,7 @@ type Set struct {
 	tiers    [3][]*compiled         // the cluster-wide policies by tier, in order of evaluation
 	shadows  []*compiled            // sorted by namespace, name and kind
 	grants   []*compiled            // the active policies that grant addresses
+	lookups  []*compiled            // the active policies that restrict lookups
 	links    links                  // see linked
 }
 
@@ -69,6 +70,9 @@ func indexed(list []*compiled) *Set {
 			s.spaces[c.Namespace] = append(s.spaces[c.Namespace], c)
 		}
 		s.policies = append(s.policies, c)
+		if c.Spec.Lookups != nil {
+			s.lookups = append(s.lookups, c)
+		}
 		if c.grant != nil {
 			s.grants = append(s.grants, c)
 		}

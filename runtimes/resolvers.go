@@ -32,8 +32,14 @@ var (
 // Resolvers returns the name servers in the resolv.conf that the runtime wrote for a container, and whether that file
 // exists. Call it early and only once, because the running container can change the file.
 func Resolvers(id string) ([]netip.Addr, bool) {
+	text := resolvConf(id)
+	return nameServers(text), text != ""
+}
+
+// resolvConf returns the file that the runtime wrote for a container, or "".
+func resolvConf(id string) string {
 	if id == "" || strings.Contains(id, "/") || strings.HasPrefix(id, ".") {
-		return nil, false
+		return ""
 	}
 	paths := append(nerdctlResolvConf(id), nomadResolvConfs(id)...)
 	for _, root := range containerdRoots {
@@ -47,10 +53,10 @@ func Resolvers(id string) ([]netip.Addr, bool) {
 	}
 	for _, file := range paths {
 		if text, err := readPlain(file, maxResolvConf); err == nil && len(text) > 0 {
-			return nameServers(string(text)), true
+			return string(text)
 		}
 	}
-	return nil, false
+	return ""
 }
 
 // KeepsResolvers reports whether the host has a directory of containerd, CRI-O, Podman or nerdctl in which [Resolvers]

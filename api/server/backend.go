@@ -52,6 +52,11 @@ type AlertBackend interface {
 	AlertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error)
 }
 
+// lookupLister is an optional extension of Backend that serves the DNS lookups of services.
+type lookupLister interface {
+	Lookups(ctx context.Context) (api.Lookups, error)
+}
+
 // routeLister is an optional extension of Backend that serves the routes of a Kubernetes cluster.
 type routeLister interface {
 	Routes(ctx context.Context) (api.Routes, error)

@@ -69,6 +69,9 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 	if b, ok := b.(objectHistorian); ok {
 		m.HandleFunc("GET "+api.PathObjectHistory, serveGet(s, b.ObjectHistory))
 	}
+	if b, ok := b.(lookupLister); ok {
+		m.HandleFunc("GET "+api.PathLookups, serveGet(s, b.Lookups))
+	}
 	if b, ok := b.(routeLister); ok {
 		m.HandleFunc("GET "+api.PathRoutes, serveGet(s, b.Routes))
 	}

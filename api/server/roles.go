@@ -31,6 +31,7 @@ var roles = map[string]Role{
 	"GET " + api.PathWorkloads:    Viewer,
 	"GET " + api.PathRules:        Viewer,
 	"GET " + api.PathFlows:        Viewer,
+	"GET " + api.PathLookups:      Viewer,
 	"GET " + api.PathNames:        Viewer,
 	"GET " + api.PathGraph:        Viewer,
 	"GET " + api.PathPolicies:     Viewer,

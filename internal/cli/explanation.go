@@ -41,8 +41,11 @@ func (env *Env) printExplanation(x api.Explanation, port string) {
 			env.Colorize(x.Policy), env.Colorize(x.Verdict))
 	}
 	env.printSide("egress", x.Egress)
-	env.printSide("ingress", x.Ingress)
+	if port != api.ProtocolLookup {
+		env.printSide("ingress", x.Ingress)
+	}
 	switch s := x.Seen; {
+	case port == api.ProtocolLookup: // lookups are not counted
 	case x.Egress.Mode == "" && x.Ingress.Mode == "": // the verdict was computed from files, so no traffic was observed
 	case s == nil:
 		fmt.Fprintf(env.Out, "seen     never\n")

@@ -56,6 +56,7 @@ const (
 	checkDNS           = "dns-forgotten"
 	checkDNSDenied     = "dns-denied"
 	checkDNSTCP        = "dns-without-tcp"
+	checkLookups       = "lookups-open"
 	checkHostBits      = "host-bits"
 	checkPodBlock      = "block-of-pods"
 	checkServiceBlock  = "block-of-service"

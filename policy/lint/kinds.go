@@ -62,6 +62,13 @@ var kinds = []Kind{
 		Fix:      "Set the same onDeny in both, or remove it from one.",
 	},
 	{
+		ID:       checkLookups,
+		Severity: Warning,
+		Title:    "Lookups are restricted without effect",
+		Why:      "Anyone can register a name below a public suffix, and a list beyond the limit is not applied.",
+		Fix:      "Use wildcards only below domains that you trust.",
+	},
+	{
 		ID:       checkNothing,
 		Severity: Warning,
 		Needs:    true,

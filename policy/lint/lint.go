@@ -61,6 +61,7 @@ func Check(s *policy.Set, v *identity.View, o Options) []Finding {
 	}
 	l.order()
 	l.onDenyConflicts(s)
+	l.lookups(s)
 	l.labelTypos()
 	l.derivedLabels()
 	l.recorded(s)

@@ -29,6 +29,9 @@ func (l *linter) types(p *policy.Policy) {
 	}
 	allows := slices.ContainsFunc(p.Spec.Egress, func(r policy.Rule) bool { return r.Action != policy.ActionDeny })
 	switch {
+	case p.Spec.Lookups != nil && len(p.Spec.Ingress)+len(p.Spec.Egress) == 0:
+		l.add(p, "spec", checkImplicit, "besides restricting lookups, the policy denies all ingress").
+			fix("add isolate: false, or policyTypes if that is meant")
 	case allows && len(p.Spec.Ingress) == 0:
 		l.add(p, "spec", checkImplicit,
 			"without policyTypes the policy isolates ingress as well, and without ingress rules denies all of it").

@@ -19,6 +19,9 @@ import (
 //	  port: TCP/50051            # or a list; TCP/grpc by name, ICMP/8, ICMP (echo)
 //	  expect: allow              # or deny
 //	  because: orders are paid   # printed if the test fails
+//	- client: shop/db
+//	  lookup: example.com        # or a list; replaces server and port
+//	  expect: deny
 const (
 	Kind    = "PolicyTest"
 	Version = policy.NativeVersion
@@ -37,6 +40,7 @@ type Test struct {
 	Clients []string
 	Servers []string
 	Ports   []Port
+	Lookups []string       // DNS names that the clients resolve; if set, there are no servers and ports
 	Expect  policy.Verdict // Allow or Deny
 	Because string
 	Place   string // "tests.yaml:6:3"
@@ -48,6 +52,9 @@ func (t *Test) String() string {
 		return t.Name
 	}
 	clients := strings.Join(t.Clients, ", ")
+	if len(t.Lookups) > 0 {
+		return fmt.Sprintf("%s looks up %s: %s", clients, strings.Join(t.Lookups, ", "), t.Expect)
+	}
 	servers := strings.Join(t.Servers, ", ")
 	ports := strings.Join(t.portNames(), ", ")
 	return fmt.Sprintf("%s → %s %s: %s", clients, servers, ports, t.Expect)

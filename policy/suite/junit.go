@@ -120,6 +120,10 @@ func (r *Result) Headline() string {
 func (r *Result) Lines() []string {
 	var out []string
 	for _, f := range r.Failures {
+		if len(r.Lookups) > 0 {
+			out = append(out, fmt.Sprintf("%s looks up %s: %s", f.Client, f.Server, f.Decision.Verdict), "  "+f.Decision.Egress.Reason)
+			continue
+		}
 		out = append(out, fmt.Sprintf("%s (%s) → %s (%s) %s: %s", f.Client, f.Addrs[0], f.Server, f.Addrs[1], f.Port, f.Decision.Verdict))
 		for _, reason := range f.Decision.Reasons() {
 			out = append(out, "  "+reason)

@@ -29,8 +29,12 @@ func (f *File) Marshal(comment []string) []byte {
 			write("name", quoted(t.Name))
 		}
 		write("client", listed(t.Clients))
-		write("server", listed(t.Servers))
-		write("port", listed(t.portNames()))
+		if len(t.Lookups) > 0 {
+			write("lookup", listed(t.Lookups))
+		} else {
+			write("server", listed(t.Servers))
+			write("port", listed(t.portNames()))
+		}
 		write("expect", t.Expect.String())
 		if t.Because != "" {
 			write("because", quoted(t.Because))

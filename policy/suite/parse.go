@@ -171,7 +171,7 @@ func (r *reader) testList(n *yaml.Node) (tests []Test) {
 
 func (r *reader) test(n *yaml.Node) Test {
 	t := Test{Place: r.place(n)}
-	r.fields(n, []string{"name", "client", "server", "port", "expect", "because"}, func(key string, v *yaml.Node) {
+	r.fields(n, []string{"name", "client", "server", "port", "expect", "because", "lookup"}, func(key string, v *yaml.Node) {
 		switch key {
 		case "name":
 			t.Name = r.text(v, key)
@@ -181,6 +181,8 @@ func (r *reader) test(n *yaml.Node) Test {
 			t.Servers = r.texts(v, key)
 		case "port":
 			t.Ports = r.ports(v)
+		case "lookup":
+			t.Lookups = r.texts(v, key)
 		case "because":
 			t.Because = r.text(v, key)
 		case "expect":
@@ -190,7 +192,14 @@ func (r *reader) test(n *yaml.Node) Test {
 	if n.Kind != yaml.MappingNode {
 		return t
 	}
-	for _, required := range []string{"client", "server", "port", "expect"} {
+	fields := []string{"client", "server", "port", "expect"}
+	if manifest.Value(n, "lookup") != nil {
+		fields = []string{"client", "expect"}
+		if len(t.Servers)+len(t.Ports) > 0 {
+			r.errorf(n, "lookup cannot be combined with server or port; write two tests")
+		}
+	}
+	for _, required := range fields {
 		if manifest.Value(n, required) == nil {
 			r.errorf(n, "%s is missing", required)
 		}

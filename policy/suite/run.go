@@ -52,6 +52,9 @@ func (f *File) Run(c *Cluster, set *policy.Set) []Result {
 }
 
 func (r *Result) run(c *Cluster, set *policy.Set) error {
+	if len(r.Lookups) > 0 {
+		return r.runLookups(c, set)
+	}
 	for _, client := range r.Clients {
 		for _, server := range r.Servers {
 			for _, port := range r.Ports {

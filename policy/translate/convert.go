@@ -70,6 +70,12 @@ func Convert(p *policy.Policy, kind string) Result {
 	default:
 		c.networkPolicy()
 	}
+	if p.Spec.Lookups != nil && !unchanged {
+		c.lose("spec.lookups", kind+" cannot restrict DNS lookups", "every name can be looked up")
+		for i := range c.out {
+			c.out[i].Spec.Lookups = nil
+		}
+	}
 	return Result{c.out, c.losses}
 }
 

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 cache=$PWD/.cache/kernels
 declare -A suites=([5.10]=bullseye [6.1]=bookworm [6.12]=trixie)
 read -ra kernels <<<"${KERNELS:-5.10 6.1 6.12}"
-read -ra checks <<<"${CHECKS:-demo verdicts restarts fallbacks groups attacks package refusal}"
+read -ra checks <<<"${CHECKS:-demo verdicts restarts fallbacks groups lookups attacks package refusal}"
 
 boot() { test/kernels/boot.sh "$cache/$kernel" "$disk" "$@"; }
 
@@ -22,6 +22,7 @@ check_verdicts() { go_tests test/netpol Kernel; }
 check_restarts() { go_tests test/kernels 'Restarts|MissingRulesAlert'; }
 check_fallbacks() { go_tests firewall 'Hold|Standby.*|Fallback.*|CheckKernel.*|KernelWithout.*'; }
 check_groups() { go_tests firewall 'UpgradeToGroups|RegroupingLosesNothing|GroupMemberIsRevoked|NodeFilter.*'; }
+check_lookups() { go_tests firewall 'QueryFilter.*'; }
 check_attacks() {
   local absent=
   [ "$kernel" != 6.1 ] || absent=-test.skip=TestRawFrames/./tricks/tcx_ # Linux 6.6 added the tcx hooks

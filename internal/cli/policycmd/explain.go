@@ -25,10 +25,14 @@ match and, for a denied connection, the YAML change that would allow it.
 
 Pass the policies and the inventory with -f (see "bulkhead policy verdicts"). Endpoints are written as in
 "bulkhead policy test". If any workload of a service is denied, that workload is shown. To take modes and
-observed traffic into account, use "bulkhead explain". Exits with 3 if the verdict is deny.`,
+observed traffic into account, use "bulkhead explain". Exits with 3 if the verdict is deny.
+With "lookup" in place of the port, SERVER is a DNS name that CLIENT wants to resolve.`,
 		Example: "  bulkhead policy explain shop/web shop/cart TCP/8080 -f policies/ -f cluster.yaml",
 		Args:    cli.ArgCount("CLIENT SERVER PROTOCOL/PORT", 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if args[2] == api.ProtocolLookup {
+				return a.explainLookup(paths, args[0], args[1])
+			}
 			port, err := suite.ParsePort(args[2])
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
@@ -47,6 +51,26 @@ observed traffic into account, use "bulkhead explain". Exits with 3 if the verdi
 	}
 	a.RequiredFilesFlag(cmd, &paths)
 	return cmd
+}
+
+// explainLookup explains whether a client may look up a name. If any of its workloads may not, it shows that one.
+func (a *app) explainLookup(paths []string, client, name string) error {
+	input, err := a.readForEvaluation(paths)
+	if err != nil {
+		return err
+	}
+	members, err := input.Cluster.Find(a.Endpoint(client), nil)
+	if err != nil {
+		return cli.BadInput(err)
+	}
+	var x api.Explanation
+	for _, m := range members {
+		if x.Verdict != policy.Deny.String() {
+			x = apirow.ExplainLookup(client, name, input.Current().Lookups(m.Workload))
+		}
+	}
+	a.Sanitize(&x)
+	return a.Explain(x, api.ProtocolLookup)
 }
 
 func explainOffline(input *offline.Input, client, server string, port suite.Port) (api.Explanation, error) {

@@ -20,6 +20,7 @@ func (a *app) explain() *cobra.Command {
 
 CLIENT and SERVER are each a service or workload ([namespace/]name), "node", "dns" or an IP address. PORT is
 a port number or name; for ICMP it is the message type (ICMP/8).
+With "lookup" in place of the port, SERVER is a DNS name that CLIENT wants to resolve.
 
 Exits with 3 if the connection would be blocked.`,
 		Example:           "  bulkhead explain frontend redis-cart TCP/6379\n  bulkhead explain node shop/cart TCP/grpc",
@@ -27,11 +28,14 @@ Exits with 3 if the connection would be blocked.`,
 		ValidArgsFunction: a.TwoEnds,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req, err := parsePort(args[2])
+			req.Server = a.Endpoint(args[1])
+			if args[2] == api.ProtocolLookup {
+				req, err = api.ExplainRequest{Server: args[1], Protocol: api.ProtocolLookup}, nil
+			}
 			if err != nil {
 				return cli.Usage(cmd, "%v", err)
 			}
 			req.Client = a.Endpoint(args[0])
-			req.Server = a.Endpoint(args[1])
 			x, err := a.Client().Explain(cmd.Context(), req)
 			if err != nil {
 				return err

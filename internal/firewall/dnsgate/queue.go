@@ -69,6 +69,8 @@ type AnswersStats struct {
 type Answers struct {
 	// Asked, if set before Run, is called with each queried name, even one that does not exist.
 	Asked func(name string)
+	// Heard, if set before Run, is called with each response. It must not keep the message.
+	Heard func(message []byte)
 
 	cfg       Config
 	sock      *netlink.Listener
@@ -234,6 +236,9 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 		a.messages.Add(1)
 		if name, ok := flow.Asked(message); ok && a.Asked != nil {
 			a.Asked(name)
+		}
+		if a.Heard != nil {
+			a.Heard(message)
 		}
 		answer, parseErr := flow.ReadAnswer(message)
 		if parseErr != nil {

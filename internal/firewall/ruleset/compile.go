@@ -48,6 +48,7 @@ func CompileGrouped(spec Spec) *Ruleset {
 			rs.Tables = append(rs.Tables, g.machineWithBridgeNAT(machineTable(spec, ifc, sets)))
 		}
 	}
+	rs.Tables = append(rs.Tables, spec.queryTables()...)
 	return rs
 }
 

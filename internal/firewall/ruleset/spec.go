@@ -61,6 +61,8 @@ type Spec struct {
 	// HostResolvers are the DNS servers that Docker's embedded resolver queries from the node's namespace. If there are
 	// any, its responses are read too.
 	HostResolvers []netip.Addr
+	// Queries restricts the names that the workload may look up.
+	Queries QueryFilter
 	// Hear makes the guards log DNS responses even if none are queued. The names in them label flows, and are used for
 	// generated and shadow policies.
 	Hear bool
@@ -87,6 +89,7 @@ type Spec struct {
 func (spec Spec) Equal(o Spec) bool {
 	return spec.Mode == o.Mode &&
 		spec.Redirected == o.Redirected &&
+		spec.Queries == o.Queries &&
 		spec.Hear == o.Hear &&
 		spec.NoQueue == o.NoQueue &&
 		spec.NoCut == o.NoCut &&
@@ -121,7 +124,8 @@ func (i Interface) Equal(o Interface) bool {
 
 // Enforces reports whether the spec's policy drops any traffic.
 func (spec Spec) Enforces() bool {
-	return spec.Mode == policy.Enforce && (Filters(spec, policy.Ingress) || Filters(spec, policy.Egress))
+	filters := Filters(spec, policy.Ingress) || Filters(spec, policy.Egress) || RefusesQueries(spec)
+	return spec.Mode == policy.Enforce && filters
 }
 
 // HasGuard reports whether an interface can have a guard, whose rules read Ethernet headers. Layer 3 devices such as

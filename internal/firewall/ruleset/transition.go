@@ -144,8 +144,10 @@ type Phases struct {
 func PhasesOf(changes []nft.Change, restricts func(set string) bool) (p Phases) {
 	for _, c := range changes {
 		// New intervals may overlap the old ones, so a deletion must be in the same transaction as the addition.
-		replacesIntervals := c.Op == nft.DeleteElements && c.Set.Interval && addsElements(changes, c.Table, c.Name)
-		withAdditions := c.Op == nft.AddElements || replacesIntervals
+		// The same holds for a key of a map that gets another value.
+		mayOverlap := c.Set != nil && (c.Set.Interval || c.Set.Value != 0)
+		replaces := c.Op == nft.DeleteElements && mayOverlap && addsElements(changes, c.Table, c.Name)
+		withAdditions := c.Op == nft.AddElements || replaces
 		isVerdictMap := c.Set != nil && c.Set.Verdicts
 		onlyRecords := c.Chain != nil && c.Chain.Records && c.Op != nft.DeleteChain
 		switch {

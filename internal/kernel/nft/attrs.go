@@ -51,7 +51,7 @@ func (a *Attrs) ElementsOf(table, set string) {
 // Element appends the attributes that select one element of a set.
 func (a *Attrs) Element(table, set string, e Element) {
 	a.ElementsOf(table, set)
-	a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { encodeElement(a, e, 0) })
+	a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() { encodeElement(a, &Set{}, e, 0) })
 }
 
 // Find returns the data of the first attribute of a kind, or nil. A malformed attribute ends the list.

@@ -84,6 +84,7 @@ func (t *Table) mismatch(want *Table) string {
 // SameKind reports whether two sets have the same definition, regardless of their names and elements.
 func SameKind(s *Set, o *Set) bool {
 	return slices.Equal(s.Key, o.Key) &&
+		s.Value == o.Value &&
 		s.Interval == o.Interval &&
 		s.Dynamic == o.Dynamic &&
 		s.Size == o.Size &&

@@ -181,7 +181,7 @@ func (b *Batch) newChain(t *Table, c *Chain, label any) {
 			policy = 0 // NF_DROP
 		}
 		a.U32(unix.NFTA_CHAIN_POLICY, policy)
-		a.Name(unix.NFTA_CHAIN_TYPE, "filter")
+		a.Name(unix.NFTA_CHAIN_TYPE, c.Hook.chainType())
 	})
 }
 

@@ -13,7 +13,7 @@ func (b *Batch) makeSet(t *Table, s *Set, label any) {
 	create := uint16(unix.NLM_F_CREATE | unix.NLM_F_EXCL)
 	id := uint32(len(b.Labels))
 	switch {
-	case s.Size == 0 || s.Interval:
+	case s.Size == 0 || s.Interval || s.Value != 0: // the size of a map is that of its contents
 		b.NewSet(t, s, create, id, label)
 	case b.Resizes:
 		unlimited := *s
@@ -49,7 +49,7 @@ func (s *Set) flags() uint32 {
 	if s.Timeout > 0 {
 		f |= unix.NFT_SET_TIMEOUT
 	}
-	if s.Verdicts {
+	if s.Verdicts || s.Value != 0 {
 		f |= unix.NFT_SET_MAP
 	}
 	return f
@@ -65,6 +65,10 @@ func (b *Batch) NewSet(t *Table, s *Set, flags uint16, id uint32, label any) {
 		a.U32(unix.NFTA_SET_KEY_LEN, uint32(s.Key.Size()))
 		if s.Verdicts {
 			a.U32(unix.NFTA_SET_DATA_TYPE, unix.NFT_DATA_VERDICT)
+		}
+		if s.Value != 0 {
+			a.U32(unix.NFTA_SET_DATA_TYPE, parts[s.Value].kind)
+			a.U32(unix.NFTA_SET_DATA_LEN, uint32(s.Value.Padded()))
 		}
 		if s.Timeout > 0 {
 			a.u64(unix.NFTA_SET_TIMEOUT, uint64(s.Timeout/time.Millisecond))
@@ -108,7 +112,7 @@ func (b *Batch) elements(t *Table, s *Set, kind int, flags uint16, list []Elemen
 			a.ElementsOf(t.Name, s.Name)
 			a.Nest(unix.NFTA_SET_ELEM_LIST_ELEMENTS, func() {
 				for n < len(list) && n < chunkElements && len(*a)-start < chunkBytes {
-					encodeElement(a, list[n], timeout)
+					encodeElement(a, s, list[n], timeout)
 					n++
 				}
 			})
@@ -140,14 +144,16 @@ func encodeGotoElement(a *Attrs, e Element, target *Chain) {
 	})
 }
 
-func encodeElement(a *Attrs, e Element, timeout time.Duration) {
+func encodeElement(a *Attrs, s *Set, e Element, timeout time.Duration) {
 	a.Nest(unix.NFTA_LIST_ELEM, func() {
 		if e == Catchall {
 			a.U32(unix.NFTA_SET_ELEM_FLAGS, elemCatchall)
 			return
 		}
 		a.Nest(unix.NFTA_SET_ELEM_KEY, func() { a.text(unix.NFTA_DATA_VALUE, e.Key) })
-		if e.End != "" {
+		if s.Value != 0 {
+			a.Nest(unix.NFTA_SET_ELEM_DATA, func() { a.text(unix.NFTA_DATA_VALUE, e.End) })
+		} else if e.End != "" {
 			a.Nest(nftaSetElemKeyEnd, func() { a.text(unix.NFTA_DATA_VALUE, e.End) })
 		}
 		if timeout > 0 {

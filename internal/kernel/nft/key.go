@@ -2,6 +2,7 @@ package nft
 
 import (
 	"encoding/binary"
+	"fmt"
 	"net"
 	"net/netip"
 	"strconv"
@@ -23,6 +24,7 @@ const (
 	ICMPv6Type
 	FragmentID // the IPv6 fragment ID; nft has no such type, so the mark type of the same length is used
 	EtherAddr  // cannot be concatenated with other parts
+	ClassID    // the priority of a packet, in host byte order
 )
 
 // parts has nft's name and number for the type of each part (include/datatype.h in nftables), and its size in bytes
@@ -40,6 +42,7 @@ var parts = [...]struct {
 	ICMPv6Type:  {"icmpv6_type", 29, 1},
 	FragmentID:  {"mark", 19, 4},
 	EtherAddr:   {"ether_addr", 9, 6},
+	ClassID:     {"classid", 23, 4},
 }
 
 // Key is the type of a set's key: one part, or several that are looked up together.
@@ -128,6 +131,8 @@ func (p Part) text(from, to string) string {
 		return a.String() + "-" + b.String()
 	case EtherAddr:
 		return net.HardwareAddr(from).String()
+	case ClassID:
+		return ClassText(binary.NativeEndian.Uint32([]byte(from)))
 	case InetService:
 		a := binary.BigEndian.Uint16([]byte(from))
 		b := binary.BigEndian.Uint16([]byte(to))
@@ -140,6 +145,14 @@ func (p Part) text(from, to string) string {
 		return NumberRange(int(from[0]), int(to[0]), Icmpv6Names)
 	}
 	return "?"
+}
+
+// ClassText prints the priority of a packet as nft does.
+func ClassText(n uint32) string {
+	if n == 0 {
+		return "none"
+	}
+	return fmt.Sprintf("%x:%x", n>>16, n&0xffff)
 }
 
 // NumberRange prints the range from a to b. A single number is replaced by its name if it has one.

@@ -68,6 +68,7 @@ type Set struct {
 	Timeout  time.Duration // the timeout of an element; 0 for none
 	Counted  bool          // each element counts packets and bytes
 	Verdicts bool          // the set maps its elements to a chain; such a set is only written, never read back
+	Value    Part          // if set, the set maps each key to a value of this type
 	Comment  string
 
 	// Only one of these is set; see [Set.Elements].
@@ -76,7 +77,7 @@ type Set struct {
 }
 
 // Element is a member of a set in the kernel's format: the parts of its key in network byte order, each padded to four
-// bytes. End is the last member of an interval, and empty otherwise.
+// bytes. End is the last member of an interval, the value in a map, and empty otherwise.
 type Element struct {
 	Key string
 	End string
@@ -102,6 +103,15 @@ type Hook struct {
 	Priority int32
 	Device   string // the name of the interface, in the netdev family
 	Drop     bool   // the policy is drop instead of accept
+	Reroute  bool   // on the output hook: a packet whose addresses were changed is routed again
+}
+
+// chainType returns the type of a base chain on this hook.
+func (h *Hook) chainType() string {
+	if h.Reroute {
+		return "route"
+	}
+	return "filter"
 }
 
 // sameHook compares the hooks of two chains. The hook of a regular chain is nil.

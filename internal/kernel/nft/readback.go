@@ -142,6 +142,9 @@ func ReadSet(attrs []byte) (set *Set, ok bool) {
 		Timeout:  time.Duration(BE64(Find(attrs, unix.NFTA_SET_TIMEOUT))) * time.Millisecond,
 		Comment:  string(ReadComment(Find(attrs, unix.NFTA_SET_USERDATA), udataSetComment)),
 	}
+	if BE32(Find(attrs, unix.NFTA_SET_DATA_TYPE)) == parts[ClassID].kind {
+		set.Value = ClassID
+	}
 	var knownExprs bool // the elements have either a counter or no expression at all
 	if e := Find(attrs, nftaSetExpr); e != nil {
 		set.Counted = CString(Find(e, unix.NFTA_EXPR_NAME)) == "counter"
@@ -210,13 +213,15 @@ func (s *Socket) readHook(t *Table, c *Chain, label string) (found bool, err err
 	})
 }
 
-// readChain decodes a chain without its rules. It marks the table as foreign if a base chain is not of type filter.
+// readChain decodes a chain without its rules. It marks the table as foreign if a base chain has an unknown type.
 func (t *Table) readChain(attrs []byte) *Chain {
 	c := &Chain{Name: CString(Find(attrs, unix.NFTA_CHAIN_NAME))}
 	if h := Find(attrs, unix.NFTA_CHAIN_HOOK); h != nil {
 		c.Hook = ReadHook(h)
 		c.Hook.Drop = BE32(Find(attrs, unix.NFTA_CHAIN_POLICY)) == 0
-		if string(CText(Find(attrs, unix.NFTA_CHAIN_TYPE))) != "filter" {
+		kind := CString(Find(attrs, unix.NFTA_CHAIN_TYPE))
+		c.Hook.Reroute = kind == "route"
+		if kind != c.Hook.chainType() {
 			t.Foreign = "chain " + c.Name + " is not ours"
 		}
 	}

@@ -155,6 +155,9 @@ func ReadElement(at []byte) Element {
 		return Catchall
 	}
 	end := Find(Find(at, nftaSetElemKeyEnd), unix.NFTA_DATA_VALUE)
+	if end == nil {
+		end = Find(Find(at, unix.NFTA_SET_ELEM_DATA), unix.NFTA_DATA_VALUE)
+	}
 	return Element{Key: string(ReadKey(at)), End: string(end)}
 }
 

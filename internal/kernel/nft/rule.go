@@ -69,6 +69,9 @@ func NewRule(comment string, clauses ...Clause) *Rule {
 
 // marshal encodes an expression. text is the text of its rule, for the panic message.
 func marshal(e expr.Any, text []string) []byte {
+	if f, ok := e.(*Forward); ok {
+		return f.encode()
+	}
 	if ct, ok := e.(*expr.Ct); ok && (ct.Key >= CtSourceIP || ct.Key == expr.CtKeyPROTODST) {
 		return marshalCt(ct)
 	}
@@ -100,6 +103,19 @@ func marshalCt(e *expr.Ct) []byte {
 		a.U32(unix.NFTA_CT_DREG, e.Register)
 		a.Bytes(unix.NFTA_CT_DIRECTION, []byte{byte(e.Direction)})
 	})
+	return a
+}
+
+// Forward is the expression fwd, which the library lacks.
+type Forward struct {
+	expr.Any        // always nil; it provides the library's unexported methods
+	Register uint32 // has the index of the interface
+}
+
+func (f *Forward) encode() []byte {
+	var a Attrs
+	a.Name(unix.NFTA_EXPR_NAME, "fwd")
+	a.Nest(unix.NFTA_EXPR_DATA, func() { a.U32(unix.NFTA_FWD_SREG_DEV, f.Register) })
 	return a
 }
 

@@ -18,7 +18,7 @@ const SimulationVariable = "BULKHEAD_KERNEL_WITHOUT"
 var simulatedFeatures = []string{
 	"owner", "persist", // table flags
 	"inet", "netdev", "bridge", "egress", // families and hooks
-	"log", "limit", "objref", "dynset", "queue", "reject", "ct", // expressions
+	"log", "limit", "objref", "dynset", "queue", "reject", "ct", "fwd", "notrack", // expressions
 	"cookie", "diag", "destroy", // outside nftables: only the probe's result changes
 }
 

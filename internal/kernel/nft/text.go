@@ -40,7 +40,11 @@ func (t *Table) Print(b *strings.Builder) {
 }
 
 func (s *Set) print(b *strings.Builder) {
-	fmt.Fprintf(b, "\tset %s {\n\t\ttype %s\n", s.Name, s.Key)
+	if s.Value != 0 {
+		fmt.Fprintf(b, "\tmap %s {\n\t\ttype %s : %s\n", s.Name, s.Key, Key{s.Value})
+	} else {
+		fmt.Fprintf(b, "\tset %s {\n\t\ttype %s\n", s.Name, s.Key)
+	}
 	if s.Size > 0 {
 		fmt.Fprintf(b, "\t\tsize %d\n", s.Size)
 	}
@@ -64,6 +68,9 @@ func (s *Set) print(b *strings.Builder) {
 			b.WriteString(",\n\t\t\t     ")
 		}
 		b.WriteString(s.Key.Text(e))
+		if s.Value != 0 {
+			b.WriteString(" : " + Key{s.Value}.Text(Element{Key: e.End}))
+		}
 	}
 	if len(elements) > 0 {
 		b.WriteString(" }\n")
@@ -122,7 +129,7 @@ func (h *Hook) String() string {
 	if h.Drop {
 		policy = "drop"
 	}
-	return fmt.Sprintf("type filter hook %s priority %s; policy %s;", hook, priorityText(h.Priority), policy)
+	return fmt.Sprintf("type %s hook %s priority %s; policy %s;", h.chainType(), hook, priorityText(h.Priority), policy)
 }
 
 // priorityText prints a priority as nft does: relative to the name "filter" if it is within 10 of it.

@@ -62,7 +62,11 @@ func (c *Converter) ciliumDirection(spec value, subject term, dir policy.Directi
 		rules = append(rules, ruleContext{c, dir, policy.ActionAllow}.ciliumRule(v)...)
 	}
 	isolate := wantsIsolation && hasRules
-	spec.object.emit(target{subject: subject, priority: defaultPriority, isolate: isolate}, dir, rules...)
+	t := target{subject: subject, priority: defaultPriority, isolate: isolate}
+	spec.object.emit(t, dir, rules...)
+	if dir == policy.Egress && len(rules) > 0 {
+		c.ciliumLookups(spec.object, t, allow)
+	}
 	return isolate || len(rules) > 0
 }
 

@@ -55,9 +55,8 @@ func (r ruleContext) ciliumLayer7(v value) bool {
 		case protocol == "dns" && slices.ContainsFunc(x.items(), anyName): // it permits every name
 		case protocol == "http" && slices.ContainsFunc(x.items(), anyRequest):
 			x.report(Exact, "allows every request; Bulkhead does not check that the traffic is HTTP")
-		case protocol == "dns":
-			x.report(Exact, "the pod can look up every name at its own resolvers, unless the daemon runs with allowDNS: false")
-			fallthrough
+		case protocol == "dns" && r.dir == policy.Egress && r.action == policy.ActionAllow && hasDNSPort(v):
+			// ciliumLookups converts the names.
 		default:
 			return r.ignore(x, "filtering "+strings.ToUpper(protocol)+" requests is not supported")
 		}

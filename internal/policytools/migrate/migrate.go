@@ -34,6 +34,7 @@ type Converter struct {
 	groups  []*group
 	names   map[policy.Key]bool
 	order   order
+	lookups []lookupList
 }
 
 // New returns a Converter without objects.
@@ -88,6 +89,9 @@ func (c *Converter) Convert() []Result {
 	}
 	for _, o := range cilium {
 		c.convertCilium(o)
+	}
+	c.emitLookups()
+	for _, o := range cilium {
 		c.finish(o)
 	}
 	slices.SortStableFunc(calico, compareCalico)

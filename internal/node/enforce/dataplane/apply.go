@@ -34,6 +34,7 @@ func (w *workload) apply(ctx context.Context, g *nsHandle, spec firewall.Spec, q
 		spec.Redirected = g.redirected
 		rules = firewall.Compile(spec)
 	}
+	w.lookups.Follow(spec)
 	if err := w.names.Follow(ctx, g.ns, spec); err != nil {
 		return err
 	}

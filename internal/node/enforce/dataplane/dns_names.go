@@ -2,6 +2,7 @@ package dataplane
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/names"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -31,6 +33,18 @@ func (dp *Manager) Names(context.Context) ([]api.Name, error) {
 		out = append(out, w.names.Rows()...)
 	}
 	return out, nil
+}
+
+// Lookups returns the outside names that were looked up on this node, and the reasons why a restriction of lookups is
+// not applied here. Both are by service.
+func (dp *Manager) Lookups() (records map[string]*lookups.Record, problems map[string]string) {
+	problems = map[string]string{}
+	for _, w := range dp.all() {
+		if me, err := w.scope.Identity(), w.lookups.Problem(); me != nil && err != nil {
+			problems[me.Service.String()] = err.Error()
+		}
+	}
+	return dp.monitoring.lookups.Records(), problems
 }
 
 // NamesOf returns the names under which a workload of this node knows an address.
@@ -86,7 +100,7 @@ func (dp *Manager) storeNames() (written int, ok bool) {
 			written += len(list.Names)
 		}
 	}
-	if err := dp.store.PutNames(byID); err != nil {
+	if err := errors.Join(dp.store.PutNames(byID), dp.monitoring.lookups.Store()); err != nil {
 		dp.health.Warn("names", fmt.Sprintf("learned DNS names are not stored: %v", err))
 		return 0, false
 	}

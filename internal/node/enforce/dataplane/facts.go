@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet/topology"
@@ -27,6 +28,8 @@ type facts struct {
 	groups      policy.Placement
 	sides       policy.Sides // of groups.Set, with the deny actions
 	grant       policy.Grant
+	lookups     state.Lookups
+	queries     firewall.QueryFilter
 	protected   *firewall.Protected
 
 	// The workload and its namespace.
@@ -80,6 +83,8 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f.groups = w.dp.placeGroups(f, f.me)
 	sides := w.sides(g, f.policies, f.groups.Set, f.view, f.me)
 	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, sides)
+	f.lookups = f.state.LookupsOf(f.me)
+	f.queries = w.lookups.Filter(f.me, f.lookups)
 	f.grant = sources.Granted(f.policies, f.view, f.me)
 	f.sender = w.dp.protector.IsSender(f.me.Service)
 	f.protected = w.dp.protector.For(f.view, f.state, f.me, f.expectsForeign())
@@ -94,6 +99,7 @@ func (f *facts) inputs() *inputs {
 		me:             f.me,
 		generation:     f.view.Generation,
 		mode:           f.mode,
+		lookups:        f.lookups,
 		quarantined:    f.policies != f.state.Policies.Set,
 		expectsForeign: f.expectsForeign(),
 		protected:      f.protected,

@@ -14,6 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/backends"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
@@ -109,6 +110,7 @@ func New(e env.Env, host *hostnet.Monitor, desired *desired.State, setup *netset
 		monitoring:    monitoring{env: e, namesDirty: routine.NewFlusher()},
 		metrics:       newMetrics(),
 	}
+	dp.monitoring.lookups = lookups.NewHistory(e.Store, e.Now, dp.monitoring.namesDirty.Mark)
 	dp.monitoring.tampering.Setup = setup
 	dp.monitoring.logs.IsProbe = dp.monitoring.probes.IsProbe
 	dp.protector.MACs = dp.macsOf

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/logguard"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/names"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/probes"
@@ -46,6 +47,7 @@ type monitoring struct {
 	tampering  tamper.Node
 	probes     probes.Tracer
 	namesDirty routine.Flusher
+	lookups    *lookups.History
 }
 
 // createMonitors connects the monitors of a new workload.
@@ -54,7 +56,9 @@ func (w *workload) createMonitors() {
 	w.scope = monitor.NewScope(&dp.monitoring.env, w, dp.host)
 	w.flowLog = logguard.New(w.scope, &dp.monitoring.logs, w.onLog)
 	w.Inspector = sockets.New(w, w.flowLog.Reader)
+	w.lookups = lookups.New(w.scope, dp.monitoring.lookups)
 	w.names = names.New(w.scope, dp.monitoring.namesDirty.Mark)
+	w.names.Heard = w.lookups.Heard
 	w.tamper = tamper.New(w.scope, &dp.monitoring.tampering, tamperOwner{w})
 	w.usage = usage.New(w.scope, w.flowLog, usage.Sink{
 		Flow:     func(r flow.Record) { dp.Report(w.id, r) },
@@ -63,7 +67,7 @@ func (w *workload) createMonitors() {
 	})
 	w.probes = probes.New(w.scope, &dp.monitoring.probes)
 	// The usage monitor follows the log, because it recovers the flows that the log has missed.
-	w.monitors = []monitor.Monitor{w.probes, w.flowLog, w.usage, w.names, w.tamper}
+	w.monitors = []monitor.Monitor{w.probes, w.flowLog, w.usage, w.names, w.lookups, w.tamper}
 }
 
 // pollMonitors must be called on the goroutine of the workload.

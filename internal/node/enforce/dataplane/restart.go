@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"sync"
 	"time"
 
@@ -90,7 +91,7 @@ const adoptWait = time.Minute
 // removed temporarily.
 func (dp *Manager) Restore() error {
 	learned, err := dp.store.Names()
-	if err != nil {
+	if err = errors.Join(err, dp.monitoring.lookups.Restore()); err != nil {
 		dp.log.Error("names learned from DNS answers lost", "err", err)
 	}
 	var gone []string

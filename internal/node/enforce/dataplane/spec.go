@@ -22,6 +22,7 @@ func (f *facts) spec() firewall.Spec {
 		Protected:       f.protected,
 		Resolvers:       f.resolvers,
 		HostResolvers:   f.record.HostResolvers,
+		Queries:         f.queries,
 		Hear:            true, // DNS responses name outside hosts and reveal DNS tunnels
 		AnswersClosed:   f.dropUnreadAnswers,
 		AnswersWatchdog: true,

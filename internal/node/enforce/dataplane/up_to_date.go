@@ -4,6 +4,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -15,6 +16,7 @@ type inputs struct {
 	me          *identity.Workload
 	generation  uint64 // of the view
 	mode        policy.Mode
+	lookups     state.Lookups
 	quarantined bool // set replaces the policies
 
 	expectsForeign bool // the argument of sources.Protector.For
@@ -84,7 +86,7 @@ func (c comparison) sameState(w *workload, in *inputs) bool {
 	if !set.SameFor(in.set, me) || sources.Shares(set, c.view, me) {
 		return false
 	}
-	if c.state.ModeOf(resolve.PodPeer(me)) != in.mode {
+	if c.state.ModeOf(resolve.PodPeer(me)) != in.mode || !c.state.LookupsOf(me).Same(in.lookups) {
 		return false
 	}
 	return c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)

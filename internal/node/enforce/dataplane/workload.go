@@ -19,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/logguard"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/names"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/probes"
@@ -59,6 +60,7 @@ type workload struct {
 	flowLog  *logguard.Log
 	usage    *usage.Meter
 	names    *names.Tracker
+	lookups  *lookups.Watcher
 	tamper   *tamper.Detector
 	probes   *probes.Endpoint
 	*sockets.Inspector

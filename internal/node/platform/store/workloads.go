@@ -42,6 +42,8 @@ type Workload struct {
 	Published []PublishedPort `json:"published,omitempty"`
 	// HostResolvers are the servers that Docker's embedded resolver may query from the host's namespace.
 	HostResolvers []netip.Addr `json:"hostResolvers,omitempty"`
+	// Search has the search domains that the runtime configured, if they are known.
+	Search []string `json:"search,omitempty"`
 }
 
 // PublishedPort is a port of the host that the engine forwards to a workload.

@@ -22,6 +22,9 @@ import (
 
 // Explain returns the verdict for a connection and the reasons.
 func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explanation, error) {
+	if r.Protocol == api.ProtocolLookup {
+		return q.explainLookup(ctx, r)
+	}
 	view := q.Index.View()
 	protocol, err := identity.ParseProtocol(r.Protocol)
 	if err != nil {
@@ -51,6 +54,7 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 		x.Notes = append(x.Notes, note)
 	}
 	x.Notes = append(x.Notes, resolutionNotes(view, r, c)...)
+	x.Notes = append(x.Notes, lookupNotes(state, c)...)
 	q.explainVerdict(&x, state, view, c)
 	explainProtection(&x, table, c)
 	explainBackends(&x, state, view, c)

@@ -24,6 +24,8 @@ import (
 // Tracker has the names of one workload. It implements [monitor.Monitor]. Like the methods of that interface,
 // Follow is for the goroutine of the workload; the others are safe for concurrent use.
 type Tracker struct {
+	Heard func(response []byte) // if set before Follow, it is called with each DNS response
+
 	scope   monitor.Scope
 	changed func() // called when there are names to store
 	known   *flow.Names
@@ -125,6 +127,7 @@ func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firew
 	}
 	t.scope.Warn("answers", warning)
 	a.Asked = t.Query
+	a.Heard = t.Heard
 	t.startReader(ctx, ns, a, cfg)
 }
 

@@ -1,0 +1,63 @@
+package alert
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Lookup is a DNS query that policy denies.
+type Lookup struct {
+	Time     time.Time
+	Workload *identity.Workload
+	Name     string // empty if the filter could not read the query
+	Domain   string // set if the name is one of many under this domain, which share an alert
+	Policy   string // a policy that restricts the workload's lookups
+	Stopped  bool
+}
+
+// Alert describes the lookup. Server.Name is set only if the alert is about one name that can be allowed.
+func (l Lookup) Alert(node string) Alert {
+	a := Alert{
+		Kind:     DeniedLookup,
+		Severity: Low,
+		Verdict:  policy.Alert,
+		Client:   workloadParty(l.Workload),
+		Server:   Party{Service: "dns"},
+		Breaks:   "policy " + l.Policy,
+		Violated: l.Policy,
+		Time:     l.Time,
+		First:    l.Time,
+		Last:     l.Time,
+		Count:    1,
+		Node:     node,
+	}
+	outcome := "let through"
+	if l.Stopped {
+		a.Severity, a.Verdict, outcome = Medium, policy.Deny, "stopped"
+	}
+	client := a.Client.Service
+	a.Advice = "find out what runs in " + a.Client.name()
+
+	switch {
+	case l.Domain != "":
+		if l.Stopped {
+			a.Severity = High
+		}
+		a.foldKey = l.Domain + " " + outcome
+		a.Reason = fmt.Sprintf("%s looks up many names under %s that policy denies, such as %s: %s",
+			client, l.Domain, l.Name, outcome)
+		a.Advice += "; if this is expected, add *." + l.Domain + " to spec.lookups.names of " + l.Policy
+	case l.Name == "":
+		a.Reason = fmt.Sprintf("%s sends DNS queries that are malformed or too long for the filter: %s", client, outcome)
+	default:
+		a.Server.Name = l.Name
+		a.Reason = fmt.Sprintf("%s looks up %s, which policy denies: %s", client, l.Name, outcome)
+		a.Advice = "if this is expected, allow the name with the port of the call: " +
+			command.Allow(command.Call{Client: client, Server: l.Name, Protocol: "TCP", Port: 443}).String()
+	}
+	return a
+}

@@ -1,0 +1,279 @@
+package firewall
+
+import (
+	"context"
+	"math/rand/v2"
+	"net"
+	"net/netip"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/google/gopacket"
+	"github.com/google/gopacket/layers"
+	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var testPatterns = []string{
+	"?*", "*.cluster.local", "api.example.com", "example.com", "*.cdn.example.com", "?*.one.example",
+	"api-*.example.org", "*a*b.example.org", "db?.example.org", "_ldap._tcp.example.org", "*.x.*.example",
+}
+
+// queryLab is a workload whose lookups are restricted, and a resolver on its node.
+type queryLab struct {
+	*testWorkload
+	resolver *dnstest.Resolver
+	servers  []netip.AddrPort
+	embedded bool
+}
+
+func newQueryLab(t testing.TB) *queryLab {
+	l := &queryLab{testWorkload: newTestNode(t).workload(t)}
+	for _, a := range testGateways {
+		l.servers = append(l.servers, netip.AddrPortFrom(a, 53))
+	}
+	l.resolver = dnstest.Serve(t, l.node.path, l.servers...)
+	return l
+}
+
+// restrict isolates the workload except for its resolvers. Without patterns, its lookups are not restricted.
+func (l *queryLab) restrict(t testing.TB, mode policy.Mode, patterns ...string) (changes int) {
+	t.Helper()
+	var entries []policy.Entry
+	for _, a := range testGateways {
+		entries = append(entries, testEntry(a.String(), identity.TCP, 53, 53), testEntry(a.String(), identity.UDP, 53, 53))
+	}
+	spec := l.spec(mode, both(egress(entries...), ingress()))
+	var err error
+	if len(patterns) > 0 {
+		if spec.Queries, err = NewQueryFilter(patterns, l.embedded); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if l.ns == nil {
+		l.open(t)
+	}
+	if changes, err = l.ns.Apply(Compile(spec)); err != nil {
+		t.Fatal(err)
+	}
+	return changes
+}
+
+// expect checks the response to the queries of one packet, and that the resolver receives all of them or none.
+func (l *queryLab) expect(t testing.TB, c net.Conn, want bool, queries ...[]byte) {
+	t.Helper()
+	received := l.resolver.Received.Load()
+	if want {
+		received += int64(len(queries))
+	}
+	got, err := dnstest.Ask(c, queries...)
+	if n := l.resolver.Received.Load(); err != nil || got != want || n != received {
+		t.Fatalf("%q to %s %s: got answered %t, error %v, %d received; want %t, %d received",
+			queries, c.RemoteAddr().Network(), c.RemoteAddr(), got, err, n, want, received)
+	}
+}
+
+func (l *queryLab) useFallback(t *testing.T, d Detour) {
+	kernelWithout(t, "persist,egress")
+	l.useHooks(t, d)
+}
+
+// useEmbedded imitates Docker's resolver, which listens on another port behind NAT.
+func (l *queryLab) useEmbedded(t *testing.T) {
+	l.embedded = true
+	l.servers = []netip.AddrPort{netip.MustParseAddrPort("127.0.0.11:53"), netip.MustParseAddrPort("127.0.0.11:5300")}
+	l.resolver = dnstest.Serve(t, l.path, l.servers[1])
+	kerneltest.Load(t, l.path, `table ip nat { chain out { type nat hook output priority -100
+		ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat to 127.0.0.11:5300; }; }`)
+}
+
+// verifyChecksums turns off the checksum offload of the workload's interface, so that a wrong checksum is noticed.
+func (l *queryLab) verifyChecksums(t *testing.T) {
+	for _, command := range []uint32{unix.ETHTOOL_STXCSUM, unix.ETHTOOL_SRXCSUM} {
+		request := struct { // struct ifreq
+			name  [unix.IFNAMSIZ]byte
+			value *[2]uint32
+			_     [16]byte
+		}{value: &[2]uint32{command, 0}}
+		copy(request.name[:], l.ifc.Name)
+		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(l.sniffer(t)), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
+		if errno != 0 {
+			t.Fatal(errno)
+		}
+	}
+}
+
+// nameNear returns a name that matches a pattern, or nearly does.
+func nameNear(r *rand.Rand, pattern string) string {
+	pick := func(list ...string) string { return list[r.IntN(len(list))] }
+	for {
+		star := pick("", "a", "ab", "x.y", "example", "\x07cluster", strings.Repeat("b", 63))
+		name := strings.NewReplacer("*", star, "?", pick("1", "a")).Replace(pattern)
+		switch at := r.IntN(len(name)); r.IntN(7) {
+		case 0:
+			name = name[:at] + name[at+1:]
+		case 1:
+			name = name[:at] + pick("a", ".", "-", "\x03") + name[at:]
+		case 2:
+			name += pick(".example", ".cluster.local", ".com")
+		case 3:
+			name = name[:at] + strings.ToUpper(name[at:])
+		}
+		if !slices.ContainsFunc(strings.Split(name, "."), func(s string) bool { return s == "" || len(s) > 63 }) {
+			return name
+		}
+	}
+}
+
+func TestQueryFilterAgreesWithMatcher(t *testing.T) {
+	for name, setUp := range map[string]func(*queryLab, *testing.T){
+		"guard":      func(*queryLab, *testing.T) {},
+		"no offload": (*queryLab).verifyChecksums,
+		"no guard":   func(l *queryLab, _ *testing.T) { l.unguarded() },
+		"bridge":     func(l *queryLab, t *testing.T) { l.useFallback(t, ToBridge) },
+		"routed":     func(l *queryLab, t *testing.T) { l.useFallback(t, ToRouting) },
+		"Docker":     (*queryLab).useEmbedded,
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newQueryLab(t)
+			setUp(l, t)
+			l.restrict(t, policy.Enforce, testPatterns...)
+			if err := l.ns.Check(); err != nil {
+				t.Fatal(err)
+			}
+			kerneltest.In(t, l.path, "nft", "list", "ruleset")
+			kerneltest.In(t, l.node.path, "nft", "list", "ruleset")
+
+			r := rand.New(rand.NewPCG(testseed.Get(t), 0))
+			for _, server := range l.servers {
+				udp := dnstest.Dial(t, l.path, "udp", server)
+				for i := range 500 {
+					name := nameNear(r, testPatterns[r.IntN(len(testPatterns))])
+					want := slices.ContainsFunc(testPatterns, func(p string) bool {
+						return policy.MatchesName(p, strings.ToLower(name))
+					})
+					query := dnstest.Query(name, r.IntN(2) == 0)
+					l.expect(t, udp, want, query)
+					if i%20 == 0 {
+						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, query)
+					}
+					if i%20 == 1 && len(name) < 100 {
+						first := dnstest.Query("example.com", r.IntN(2) == 0)
+						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, first, query)
+					}
+				}
+			}
+		})
+	}
+}
+
+func TestQueryFilterStopsMalformedQueries(t *testing.T) {
+	l := newQueryLab(t)
+	l.restrict(t, policy.Enforce, testPatterns...)
+	good, other := dnstest.Query("example.com", false), dnstest.Query("example.net", false)
+	with := func(at int, value byte) []byte { return slices.Replace(slices.Clone(good), at, at+1, value) }
+	messages := [][]byte{
+		with(2, 0x81), with(2, 0x28), with(5, 2), with(7, 1), with(11, 9), with(12, 0xc0),
+		slices.Concat(good, other),
+		slices.Concat(dnstest.Query("example.com", true), other),
+		dnstest.Query(string(other)+".cluster.local", false),
+		slices.Concat(dnstest.Query("example.com", true), make([]byte, 400)),
+		slices.Concat(dnstest.Query("example.com", true), make([]byte, 4000)),
+	}
+	for n := range good {
+		messages = append(messages, good[:n])
+	}
+
+	for i, server := range l.servers {
+		c := dnstest.Dial(t, l.path, "udp", server)
+		for _, m := range messages {
+			if _, err := c.Write(m); err != nil {
+				t.Fatal(err)
+			}
+		}
+		longest := strings.Repeat("a.", 96) + "b.cluster.local"
+		l.expect(t, dnstest.Dial(t, l.path, "udp", server), true, dnstest.Query(longest[2:], true))
+		if got := l.resolver.Received.Load(); got != int64(i+1) {
+			t.Errorf("the resolver got %d messages, want only the %d valid ones", got, i+1)
+		}
+	}
+}
+
+func TestQueryFilterSeesPacketSockets(t *testing.T) {
+	for _, detour := range []Detour{NoDetour, ToBridge} {
+		l := newQueryLab(t)
+		if detour != NoDetour {
+			l.useFallback(t, detour)
+		}
+		l.restrict(t, policy.Enforce, testPatterns...)
+		fd := l.sniffer(t)
+		eth0 := &unix.SockaddrLinklayer{Ifindex: hostIndex(t, &testNode{path: l.path}, l.ifc.Name)}
+		for _, name := range []string{"example.net", "example.org", "example.com"} {
+			ip := kerneltest.IPv4(layers.IPProtocolUDP)
+			ip.SrcIP, ip.DstIP = l.v4.AsSlice(), l.servers[0].Addr().AsSlice()
+			udp := &layers.UDP{SrcPort: 40000, DstPort: 53}
+			_ = udp.SetNetworkLayerForChecksum(ip)
+			ether := &layers.Ethernet{SrcMAC: l.ifc.MAC, DstMAC: l.bridgeMAC(t), EthernetType: layers.EthernetTypeIPv4}
+			frame := forger{t: t}.build(ether, ip, udp, gopacket.Payload(dnstest.Query(name, false)))
+			if err := unix.Sendto(fd, frame, 0, eth0); err != nil {
+				t.Fatal(err)
+			}
+		}
+		_, err := dnstest.Ask(dnstest.Dial(t, l.path, "udp", l.servers[0]), dnstest.Query("example.com", false))
+		if got := l.resolver.Received.Load(); got != 2 || err != nil {
+			t.Errorf("detour %d: the resolver got %d queries (%v), want the 2 allowed ones", detour, got, err)
+		}
+	}
+}
+
+func (l *queryLab) bridgeMAC(t *testing.T) net.HardwareAddr {
+	mac, err := net.ParseMAC(strings.TrimSpace(kerneltest.In(t, l.node.path, "cat", "/sys/class/net/br0/address")))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return mac
+}
+
+func TestQueryFilterChangesUnderTraffic(t *testing.T) {
+	l := newQueryLab(t)
+	l.restrict(t, policy.Enforce, testPatterns...)
+	c := dnstest.Dial(t, l.path, "udp", l.servers[0])
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	var traffic sync.WaitGroup
+	defer traffic.Wait()
+	defer cancel()
+	traffic.Go(func() {
+		for ctx.Err() == nil {
+			for name, want := range map[string]bool{"api.example.com": true, "api.example.net": false} {
+				if got, err := dnstest.Ask(c, dnstest.Query(name, false)); got != want || err != nil {
+					t.Errorf("%s: got answered %t, error %v; want %t", name, got, err, want)
+					return
+				}
+			}
+		}
+	})
+	for i := range 10 {
+		l.restrict(t, policy.Enforce, strings.Repeat("a", i+1)+".example", "api.example.com")
+	}
+	cancel()
+	traffic.Wait()
+
+	// The filter outlasts its daemon. The next daemon removes it if the policy is gone.
+	other := dnstest.Query("example.net", false)
+	l.close(t)
+	l.expect(t, c, false, other)
+	l.open(t)
+	l.restrict(t, policy.Enforce)
+	l.expect(t, c, true, other)
+	l.restrict(t, policy.AlertMode, testPatterns...)
+	l.expect(t, c, true, other)
+}

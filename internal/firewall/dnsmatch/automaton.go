@@ -1,0 +1,94 @@
+// Package dnsmatch compiles DNS name patterns to an automaton that accepts the packets in which every query is for one
+// of those names. The automaton reads one byte at a time, so nftables can run it with two map lookups for each byte.
+//
+// It reads the whole packet and not only the first name, because one packet can become several queries: TCP clients
+// pipeline them, and the kernel divides a datagram that was sent with UDP_SEGMENT only after the filter. The sender
+// chooses where, so nothing that resembles the header of a query may pass unless an allowed name follows it.
+package dnsmatch
+
+import (
+	"errors"
+	"slices"
+)
+
+// State is a state of an [Automaton].
+type State uint32
+
+// These states have the same number in every automaton.
+const (
+	Denied State = iota + 1 // final
+	Name                    // before the name of a query
+	stream                  // before the length of a query over TCP; see [Stream]
+)
+
+// Accepting is the bit of the states in which a packet may end.
+const Accepting State = 1 << 29
+
+// maxSkip is the greatest size of TCP's options.
+const maxSkip = 40
+
+// Stream returns the state that skips up to 40 bytes and then reads queries over TCP.
+func Stream(skip int) State { return stream + State(skip) }
+
+// maxEdges limits the kernel memory of an automaton. An ordinary name needs 100 to 400 edges.
+const maxEdges = 1 << 17
+
+// ErrTooLarge means that the patterns need more states than the limit allows.
+var ErrTooLarge = errors.New("the names are too complex; use fewer wildcards within labels")
+
+// Edge is a state and the next byte.
+type Edge struct {
+	From State
+	Byte byte
+}
+
+// Automaton is a deterministic finite automaton. Reading beyond the end of a packet follows Otherwise, which never
+// changes whether the packet is accepted.
+type Automaton struct {
+	Edges     map[Edge]State
+	Otherwise map[State]State // the next state if no edge has the byte
+}
+
+// builder numbers the states of an automaton.
+type builder struct {
+	Automaton
+	last State
+}
+
+// Compile returns the automaton for patterns in the syntax of policy.MatchesName. Equal lists give equal results.
+func Compile(patterns []string) (*Automaton, error) {
+	b := &builder{Automaton{Edges: map[Edge]State{}, Otherwise: map[State]State{}}, Stream(maxSkip)}
+	if err := b.addNames(patterns, b.addMessage()); err != nil {
+		return nil, err
+	}
+	return &b.Automaton, nil
+}
+
+// skip returns a new state that ignores one byte.
+func (b *builder) skip(next State) State {
+	b.last++
+	b.Otherwise[b.last] = next
+	return b.last
+}
+
+// accepting returns a new state in which a packet may end.
+func (b *builder) accepting() State {
+	b.last++
+	return b.last | Accepting
+}
+
+// connect adds edges for the bytes from low to high.
+func (b *builder) connect(from State, low, high int, to State) State {
+	for c := low; c <= high; c++ {
+		b.Edges[Edge{from, byte(c)}] = to
+	}
+	return from
+}
+
+// expect returns a new state that requires a sequence of bytes, and then continues with next.
+func (b *builder) expect(next State, sequence ...int) State {
+	for _, c := range slices.Backward(sequence) {
+		next = b.connect(b.skip(Denied), c, c, next)
+	}
+	return next
+}

@@ -1,0 +1,174 @@
+package ruleset
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsmatch"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	// QuerySuffix ends the names of the tables that filter DNS queries. It is longer than the name of any interface.
+	QuerySuffix = "-dns-query-filter"
+
+	// PrefixQuery is the log prefix of denied queries, and QueryGroup their NFLOG group in a workload's namespace.
+	PrefixQuery = "bh lookup"
+	QueryGroup  = 4713
+	// QuerySnapLen is the number of bytes that are logged of a denied query.
+	QuerySnapLen = 512
+
+	queryLogsPerSecond = 200
+
+	afterPolicy     = 10   // the priority that follows the workload's other rules and their standby copy
+	beforeConntrack = -310 // the priority that precedes the NAT rules of Docker's resolver
+)
+
+// QueryGroupOf returns the NFLOG group of an interface's denied queries in the node's namespace; compare [AnswerGroup].
+func QueryGroupOf(ifc Interface) uint16 { return 1<<14 + uint16(ifc.HostIndex)&0x3fff }
+
+// QueryFilter restricts the DNS queries of a workload. The zero value restricts none, and adds no table.
+type QueryFilter struct {
+	Allowed   *QueryMatcher
+	LogOnly   bool // other queries pass even in enforce mode
+	Embedded  bool // the namespace may have Docker's resolver, whose queries no guard sees
+	NoForward bool // the kernel cannot send a frame back from the node
+}
+
+// RefusesQueries reports whether the rules stop some DNS queries.
+func RefusesQueries(spec Spec) bool {
+	return spec.Queries.Allowed != nil && spec.Mode == policy.Enforce && !spec.Queries.LogOnly
+}
+
+// QueryTableOf returns an empty table that identifies the query filter beside a workload's own table, or beside a guard.
+func QueryTableOf(t *nft.Table) *nft.Table {
+	return &nft.Table{Place: t.Place, Family: t.Family, Name: t.Name + QuerySuffix}
+}
+
+// HostOfTable returns the interface that a table on the node belongs to.
+func HostOfTable(name string) (host string, ours bool) {
+	host, ours = strings.CutPrefix(name, nftnames.GuardPrefix)
+	return strings.TrimSuffix(strings.TrimSuffix(host, QuerySuffix), MachineSuffix), ours
+}
+
+// queryTables returns the tables that filter DNS queries. Each guard on the node gets one, which also sees raw sockets.
+// The namespace gets one only for the queries that the node cannot see or cannot answer, so that most are read once.
+func (spec Spec) queryTables() (tables []*nft.Table) {
+	if spec.Queries.Allowed == nil {
+		return nil
+	}
+	nodeAnswers := IsGuarded(spec)
+	for _, ifc := range spec.Interfaces {
+		if GuardedOnNode(ifc) {
+			answers := ifc.Detour == NoDetour && !spec.Queries.NoForward
+			nodeAnswers = nodeAnswers && answers
+			tables = append(tables, spec.nodeQueryTable(ifc, answers))
+		}
+	}
+	if !nodeAnswers || spec.Queries.Embedded {
+		tables = append(tables, spec.insideQueryTable(nodeAnswers))
+	}
+	return tables
+}
+
+func (spec Spec) nodeQueryTable(ifc Interface, answers bool) *nft.Table {
+	t := QueryTableOf(&nft.Table{Place: nft.AtNode, Family: GuardFamily(ifc), Name: nftnames.GuardPrefix + ifc.Host})
+	sent := &nft.Chain{Name: "sent", Hook: &nft.Hook{Device: ifc.Host, Number: nft.HookIngress, Priority: afterPolicy}}
+	sent.Add("", toPort53(), GoTo("query"))
+	t.Chains = ifc.moveHook([]*nft.Chain{sent})
+
+	var sendBack []nft.Clause
+	if answers {
+		sendBack = []nft.Clause{swap("ll", expr.PayloadBaseLLHeader, 0, 6, 6), ForwardBack()}
+	}
+	return spec.withQueryChains(t, frameFamilies, QueryGroupOf(ifc), sendBack)
+}
+
+func (spec Spec) insideQueryTable(nodeAnswers bool) *nft.Table {
+	t := QueryTableOf(&nft.Table{Place: nft.InWorkload, Family: nft.FamilyINet, Name: nftnames.TableName})
+	sendBack := []nft.Clause{Accept()}
+	if !nodeAnswers {
+		c := &nft.Chain{Name: "sent", Hook: &nft.Hook{Number: nft.HookOutput, Priority: afterPolicy, Reroute: true}}
+		c.Add("", OnLoopback(true), Accept())
+		c.Add("", toPort53(), GoTo("query"))
+		t.Chains = append(t.Chains, c)
+	}
+	if spec.Queries.Embedded {
+		// The rule has no port, because the resolver can also be reached at the one that NAT leads to.
+		c := &nft.Chain{Name: "embedded", Hook: &nft.Hook{Number: nft.HookOutput, Priority: beforeConntrack, Reroute: true}}
+		s := Families[0]
+		c.Add("", s.Key(s.DstAddr()).Is(EmbeddedResolver.String(), EmbeddedResolver.AsSlice()), GoTo("query"))
+		t.Chains = append(t.Chains, c)
+		// If the response were tracked, the socket's next query would count as its reply and miss the NAT rule.
+		sendBack = []nft.Clause{NoTrack(), Accept()}
+	}
+	return spec.withQueryChains(t, Families, QueryGroup, sendBack)
+}
+
+// withQueryChains completes a table whose base chains lead to the chain "query". sendBack delivers the response to a
+// denied query. If it is nil, such a query is dropped.
+func (spec Spec) withQueryChains(t *nft.Table, families []Family, group uint16, sendBack []nft.Clause) *nft.Table {
+	decide := &nft.Chain{Name: "decide"}
+	decide.Add("", JumpTo(readChain))
+	decide.Add("", inAcceptingState(), setState(0), Accept())
+	decide.Add("", setState(0), GoTo("denied"))
+
+	denied := &nft.Chain{Name: "denied"}
+	malformed := &nft.Chain{Name: "malformed"}
+	for _, c := range []*nft.Chain{denied, malformed} {
+		c.Add("", AtMost(queryLogsPerSecond), logToGroup(PrefixQuery, group, QuerySnapLen))
+	}
+	if RefusesQueries(spec) {
+		if sendBack != nil {
+			responseRules(denied.Add, families, sendBack)
+		}
+		denied.Add("", Drop())
+		malformed.Add("", Drop())
+	}
+
+	t.Sets = slices.Clone(spec.Queries.Allowed.maps)
+	t.Chains = append(t.Chains, queryChain(families), decide, denied, malformed, spec.Queries.Allowed.chain)
+	t.Sort()
+	return t
+}
+
+// queryChain checks the headers of a packet and chooses the automaton's first state.
+func queryChain(families []Family) *nft.Chain {
+	c := &nft.Chain{Name: "query"}
+	for _, s := range families {
+		c.Add("decided by the first fragment", s.IsFamily(), s.laterFragment(), Accept())
+	}
+	c.Add("", families[0].IsFamily(), inFragments(), GoTo("malformed"))
+	c.Add("", families[1].IsFamily(), moreFragments(), GoTo("malformed"))
+
+	standardQuery := maskedBytes(dnsFlagsAt, []byte{0xf8}, 0)
+	oneQuestion := maskedBytes(dnsFlagsAt+2, []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfe}, 0, 1, 0, 0, 0, 0, 0, 0)
+	c.Add("", IsL4(identity.UDP), standardQuery, oneQuestion, setState(dnsmatch.Name), GoTo("decide"))
+	c.Add("", IsL4(identity.UDP), GoTo("malformed"))
+
+	const tcpURG = 0x20
+	c.Add("", IsNotL4(identity.TCP), Accept())
+	c.Add("it would remove a byte", tcpFlags("tcp flags urg", tcpURG, 0, expr.CmpOpNeq), GoTo("malformed"))
+	for words := 5; words <= 15; words++ { // a segment without data matches none of these rules, and passes
+		headerSize := maskedBytes(tcpSizeAt, []byte{0xf0}, byte(words<<4))
+		c.Add("", headerSize, hasByte(4*words), setState(dnsmatch.Stream(4*words-firstRead)), GoTo("decide"))
+	}
+	return c
+}
+
+func toPort53() nft.Clause { return Family{}.known().Key(DstPort("th")).Is("53", []byte{0, 53}) }
+
+// maskedBytes compares some bits at an offset from the transport header.
+func maskedBytes(at int, mask []byte, want ...byte) nft.Clause {
+	f := transportField(at, len(mask))
+	return nft.Clause{
+		Text:  fmt.Sprintf("%s & %#x == %#x", f.Text, mask, want),
+		Exprs: []expr.Any{f.Load(1), Mask(mask...), Equal(want...)},
+	}
+}

@@ -1,0 +1,146 @@
+package ruleset
+
+import (
+	"crypto/sha256"
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsmatch"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// Offsets from the start of the transport header.
+const (
+	firstRead  = 20  // the name of a query over UDP, or the options of TCP
+	beyondRead = 255 // the first byte that is not read; most kernels keep the offset of a field in eight bits
+)
+
+// moved marks a state that an edge led to, so that the map of default transitions only removes the mark.
+const moved dnsmatch.State = 1 << 30
+
+const readChain = "read"
+
+// QueryMatcher runs a [dnsmatch.Automaton] in nftables, and keeps its state in the packet's priority. It is immutable.
+//
+// The names of its maps derive from their contents. Another list therefore gets new maps, and one chain switches to them.
+// If the maps changed in place, a query that is being read could continue in another automaton.
+type QueryMatcher struct {
+	maps  []*nft.Set
+	chain *nft.Chain
+	err   error
+}
+
+var queryMatchers nft.Interner[string, QueryMatcher]
+
+// NewQueryMatcher returns the matcher for name patterns. Equal lists share one.
+func NewQueryMatcher(patterns []string) (*QueryMatcher, error) {
+	key := strings.Join(patterns, " ")
+	m := queryMatchers.Get(key, func() *QueryMatcher {
+		a, err := dnsmatch.Compile(patterns)
+		if err != nil {
+			return &QueryMatcher{err: err}
+		}
+		edges, defaults := transitionMaps(a)
+		return &QueryMatcher{maps: []*nft.Set{edges, defaults}, chain: readingChain(edges.Name, defaults.Name)}
+	})
+	if m.err != nil {
+		return nil, m.err
+	}
+	return m, nil
+}
+
+func stateBytes(s dnsmatch.State) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(s)) }
+
+func transitionMaps(a *dnsmatch.Automaton) (edges, defaults *nft.Set) {
+	// nft has no type for a plain byte, so the key uses another of that size.
+	edges = &nft.Set{Name: "edges", Key: nft.Key{nft.ClassID, nft.InetProto}, Value: nft.ClassID}
+	defaults = &nft.Set{Name: "defaults", Key: nft.Key{nft.ClassID}, Value: nft.ClassID}
+	add := func(s *nft.Set, key []byte, to dnsmatch.State) {
+		s.Members = append(s.Members, nft.Element{Key: string(key), End: string(stateBytes(to))})
+	}
+	for e, to := range a.Edges {
+		add(edges, append(stateBytes(e.From), e.Byte, 0, 0, 0), to|moved)
+		add(defaults, stateBytes(to|moved), to)
+	}
+	for from, to := range a.Otherwise {
+		add(defaults, stateBytes(from), to)
+	}
+
+	for _, s := range []*nft.Set{edges, defaults} {
+		nft.SortElements(s.Members)
+		s.Members = slices.Clone(slices.Compact(s.Members))
+		s.Size = uint32(len(s.Members))
+		sum := sha256.New()
+		for _, e := range s.Members {
+			sum.Write([]byte(e.Key + e.End))
+		}
+		s.Name = fmt.Sprintf("%s_%x", s.Name, sum.Sum(nil)[:8])
+	}
+	return edges, defaults
+}
+
+// readingChain returns the chain that feeds a packet to the automaton.
+func readingChain(edges, defaults string) *nft.Chain {
+	const ipv4Header, ipv6Header, checkEvery = 20, 40, 8
+	state := Field{Text: "meta priority", Size: 4, Load: func(uint32) expr.Any { return load(expr.MetaKeyPRIORITY) }}
+	key := Family{}.known().Key
+
+	c := &nft.Chain{Name: readChain}
+	for at := firstRead; at < beyondRead; at++ {
+		if at%checkEvery == 0 { // these rules only save time
+			c.Add("", lengthAtMost(ipv4Header+at), Return())
+			c.Add("", frameFamilies[1].IsFamily(), lengthAtMost(ipv6Header+at), Return())
+		}
+		c.Add("", key(state, transportField(at, 1)).nextState(edges))
+		c.Add("", key(state).nextState(defaults))
+	}
+	c.Add("too long", hasByte(beyondRead), setState(dnsmatch.Denied))
+	return c
+}
+
+func transportField(at, size int) Field {
+	return packetField(bits("th", at, size), expr.PayloadBaseTransportHeader, at, size)
+}
+
+// hasByte matches packets that have a byte at an offset from the transport header.
+func hasByte(at int) nft.Clause {
+	f := transportField(at, 1)
+	always := &expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: []byte{0}}
+	return nft.Clause{Text: f.Text + " >= 0x0", Exprs: []expr.Any{f.Load(1), always}}
+}
+
+// lengthAtMost compares the real length of a packet, which its headers cannot misstate.
+func lengthAtMost(n int) nft.Clause {
+	return nft.Clause{Text: fmt.Sprintf("meta length <= %d", n), Exprs: []expr.Any{
+		load(expr.MetaKeyLEN),
+		&expr.Byteorder{SourceRegister: 1, DestRegister: 1, Op: expr.ByteorderHton, Len: 4, Size: 4},
+		&expr.Cmp{Op: expr.CmpOpLte, Register: 1, Data: binary.BigEndian.AppendUint32(nil, uint32(n))},
+	}}
+}
+
+var storeState = &expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: 1}
+
+// nextState sets the state to the key's value in a map, if it has one.
+func (k Lookup) nextState(set string) nft.Clause {
+	find := &expr.Lookup{SourceRegister: 1, DestRegister: 1, IsDestRegSet: true, SetName: set}
+	c := k.then("meta priority set "+k.text+" map @"+set, find)
+	c.Exprs = append(c.Exprs, storeState)
+	return c
+}
+
+func setState(s dnsmatch.State) nft.Clause {
+	value := &expr.Immediate{Register: 1, Data: stateBytes(s)}
+	return nft.Clause{Text: "meta priority set " + nft.ClassText(uint32(s)), Exprs: []expr.Any{value, storeState}}
+}
+
+func inAcceptingState() nft.Clause {
+	bit := stateBytes(dnsmatch.Accepting)
+	return nft.Clause{
+		Text:  fmt.Sprintf("meta priority & %s == %[1]s", nft.ClassText(uint32(dnsmatch.Accepting))),
+		Exprs: []expr.Any{load(expr.MetaKeyPRIORITY), Mask(bit...), Equal(bit...)},
+	}
+}

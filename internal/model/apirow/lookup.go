@@ -1,0 +1,19 @@
+package apirow
+
+import (
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// ExplainLookup explains the verdict of policies for the lookup of a name. A lookup has no ingress side.
+func ExplainLookup(client, name string, rules policy.LookupRules) api.Explanation {
+	allowed, reason := rules.Decide(name)
+	side := api.ExplainSide{Isolated: rules.Restricted(), Verdict: policy.Allow.String(), Reason: reason}
+	if !allowed {
+		side.Verdict = policy.Deny.String()
+		side.Fix = &api.ExplainFix{
+			Text: "add a dnsName rule or, if the name is only resolved, add it to spec.lookups.names of " + rules.Policies[0].String(),
+		}
+	}
+	return api.Explanation{Client: client, Server: name, Verdict: side.Verdict, Policy: side.Verdict, Egress: side}
+}

@@ -1,0 +1,67 @@
+package state
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Lookups is what decides about the DNS lookups of one workload.
+type Lookups struct {
+	Mode   policy.Mode
+	Active policy.LookupRules
+	Tried  policy.LookupRules // with all shadows promoted
+}
+
+// LookupsOf returns the rules for the lookups of a workload.
+func (s *State) LookupsOf(w *identity.Workload) Lookups {
+	l := Lookups{Active: s.Policies.Set.Lookups(w)}
+	l.Tried = l.Active
+	if shadows := s.Policies.Shadows; shadows != nil {
+		l.Tried = shadows.Set.Lookups(w)
+	}
+	l.Mode = s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
+	if l.Mode == policy.Enforce && s.UnreadableFor(w.ID) != "" {
+		l.Mode = policy.AlertMode // the unreadable policy may allow more names
+	}
+	return l
+}
+
+// Enforced reports whether some lookups are stopped.
+func (l Lookups) Enforced() bool {
+	return l.Mode == policy.Enforce && l.Active.Restricted() && l.Active.Suspended == ""
+}
+
+// Verdict returns what happens to the lookup of a name.
+func (l Lookups) Verdict(name string) policy.Verdict {
+	switch allowed, _ := l.Active.Decide(name); {
+	case allowed || l.Mode == policy.Learn:
+		return policy.Allow
+	case l.Mode == policy.Enforce:
+		return policy.Deny
+	}
+	return policy.Alert
+}
+
+// DeniedBy returns a policy that denies a name, or will after a trial or the promotion of a shadow. It returns nil if
+// there is none, and in learn mode.
+func (l Lookups) DeniedBy(name string) *policy.Policy {
+	for _, rules := range []policy.LookupRules{l.Active, l.Tried} {
+		rules.Suspended = ""
+		if allowed, _ := rules.Decide(name); !allowed && l.Mode != policy.Learn {
+			return rules.Policies[0]
+		}
+	}
+	return nil
+}
+
+// Same reports whether both have the same effect.
+func (l Lookups) Same(o Lookups) bool {
+	same := func(a, b policy.LookupRules) bool {
+		sameName := func(p, q *policy.Policy) bool { return p.Key() == q.Key() }
+		return slices.EqualFunc(a.Policies, b.Policies, sameName) && a.Suspended == b.Suspended && maps.Equal(a.Names, b.Names)
+	}
+	return l.Mode == o.Mode && same(l.Active, o.Active) && same(l.Tried, o.Tried)
+}

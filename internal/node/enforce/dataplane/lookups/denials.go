@@ -1,0 +1,126 @@
+package lookups
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/net/publicsuffix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+)
+
+const (
+	// searchTime is how long a resolver library may take to try the names of its search list.
+	searchTime = time.Second
+
+	maxRecent  = 2048
+	maxPending = 256
+	maxDomains = 128
+	// namesPerDomain is the number of denied names under one domain that get an alert of their own.
+	namesPerDomain = 3
+)
+
+// sighting is the latest query for a name.
+type sighting struct {
+	at       time.Time
+	answered bool
+	exists   bool
+	stopped  bool
+}
+
+// denial is a denied name that is not a result of the search list.
+type denial struct {
+	sighting
+	name   string
+	domain string // set if many names under this domain were denied
+}
+
+// denials separates the names that an application wanted from those that its resolver library derived from them. It
+// delays each denied name until the other queries of the same search have been seen. It is not safe for concurrent use.
+type denials struct {
+	search  []string // the workload's search list, if it is known
+	recent  map[string]sighting
+	pending map[string]time.Time
+	domains map[string][]string // the first denied names under each domain
+	seen    chan struct{}       // signaled while due has work to do
+}
+
+func newDenials(search []string) *denials {
+	return &denials{search, map[string]sighting{}, map[string]time.Time{}, map[string][]string{}, make(chan struct{}, 1)}
+}
+
+// see records a query or its response.
+func (d *denials) see(name string, s sighting, denied bool) {
+	routine.Wake(d.seen)
+	before, known := d.recent[name]
+	if known || len(d.recent) < maxRecent || (denied && len(d.pending) < maxPending) {
+		d.recent[name] = sighting{s.at, s.answered || before.answered, s.exists || before.exists, s.stopped}
+	}
+	if _, waiting := d.pending[name]; denied && !waiting && len(d.pending) < maxPending {
+		d.pending[name] = s.at
+	}
+}
+
+// due removes and returns the denials whose search is over. unheard reports the names whose queries cannot be seen.
+func (d *denials) due(now time.Time, unheard func(name string) bool) (out []denial) {
+	for _, name := range slices.Sorted(maps.Keys(d.pending)) {
+		if now.Sub(d.pending[name]) < searchTime {
+			continue
+		}
+		delete(d.pending, name)
+		if s := d.recent[name]; s.exists || !d.isExpansion(name, unheard) {
+			out = append(out, denial{sighting: s, name: name})
+		}
+	}
+	maps.DeleteFunc(d.recent, func(_ string, s sighting) bool { return now.Sub(s.at) > 3*searchTime })
+	if len(d.recent)+len(d.pending) > 0 {
+		routine.Wake(d.seen)
+	}
+	return out
+}
+
+// isExpansion reports whether the first labels of a name were also queried alone, or under another search domain.
+func (d *denials) isExpansion(name string, unheard func(string) bool) bool {
+	queried := func(other string) bool { return other != name && !d.recent[other].at.IsZero() }
+	for i := range len(name) {
+		if name[i] != '.' {
+			continue
+		}
+		stem, inList := name[:i], slices.Contains(d.search, name[i+1:])
+		switch {
+		case queried(stem), unheard(stem) && (inList || strings.Contains(stem, ".")):
+			return true
+		case inList && slices.ContainsFunc(d.search, func(domain string) bool { return queried(stem + "." + domain) }):
+			return true
+		}
+	}
+	return false
+}
+
+// group sets the domain of the denials that are some of many under it, as those of a tunnel are.
+func (d *denials) group(list []denial) {
+	if len(d.domains) >= maxDomains {
+		clear(d.domains)
+	}
+	for i, x := range list {
+		domain, _ := publicsuffix.EffectiveTLDPlusOne(x.name) // empty for a public suffix
+		list[i].domain = domain
+		if names := d.domains[domain]; len(names) <= namesPerDomain && !slices.Contains(names, x.name) {
+			d.domains[domain] = append(names, x.name)
+		}
+	}
+	for i, x := range list {
+		if len(d.domains[x.domain]) <= namesPerDomain {
+			list[i].domain = ""
+		}
+	}
+}
+
+// forget stops counting the names that policy has allowed since they were denied.
+func (d *denials) forget(allowed func(name string) bool) {
+	for domain, names := range d.domains {
+		d.domains[domain] = slices.DeleteFunc(names, allowed)
+	}
+}

@@ -1,0 +1,50 @@
+package lookups
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/runtimes"
+)
+
+func TestOnlyWantedNamesAreReported(t *testing.T) {
+	for _, row := range []struct{ what, queries, want string }{ // "!" marks a denied query
+		{"an allowed name", "api.example.cluster.local !api.example.other.test api.example", ""},
+		{"a denied name", "!x.example.a.test !x.example.b.test !x.example", "x.example"},
+		{"the plain name first", "!x.example !x.example.a.test", "x.example"},
+		{"a later search domain", "!db.a.test db.b.test", ""},
+		{"a full name in a search domain", "!db.a.test", "db.a.test"},
+		{"an equal first label", "api.vendor.example !api.x.example", "api.x.example"},
+		{"a tunnel", "!a.x.example !b.x.example !c.x.example !d.x.example !y.example", "x.example y.example"},
+	} {
+		d, now := newDenials([]string{"a.test", "b.test"}), time.Now()
+		for query := range strings.FieldsSeq(row.queries) {
+			name, denied := strings.CutPrefix(query, "!")
+			d.see(name, sighting{at: now}, denied)
+		}
+		list := d.due(now.Add(searchTime), func(string) bool { return false })
+		d.group(list)
+		var names []string
+		for _, x := range list {
+			names = append(names, cmp.Or(x.domain, x.name))
+		}
+		if got := strings.Join(slices.Compact(names), " "); got != row.want {
+			t.Errorf("%s: got alerts for %q, want %q", row.what, got, row.want)
+		}
+	}
+}
+
+func TestClusterDomain(t *testing.T) {
+	for search, want := range map[string]string{
+		`"shop.svc.K8s.example.", "svc.k8s.example", "k8s.example", "corp.example"`: "k8s.example",
+		`"a.example", "b.example", "example"`:                                       "",
+		`"shop.svc.*", "svc.*", "*"`:                                                "",
+	} {
+		if got := clusterDomain(runtimes.SearchDomains("", []byte(`{"dns": {"Searches": [`+search+`]}}`))); got != want {
+			t.Errorf("%s: got %q, want %q", search, got, want)
+		}
+	}
+}

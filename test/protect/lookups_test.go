@@ -1,0 +1,165 @@
+package protect
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var (
+	resolverAddr = netip.MustParseAddrPort("192.0.2.53:53")
+	vendorAddr   = netip.MustParseAddr("198.51.100.7")
+)
+
+// dnsShop is a lab in which web calls db, and a resolver outside knows a few names.
+type dnsShop struct {
+	*shop
+	resolver *dnstest.Resolver
+	db       string // the path of its network namespace
+}
+
+func newDNSShop(t *testing.T, mode string) *dnsShop {
+	roottest.Need(t)
+	o := lab.Options{Mode: mode, AllowDNS: true, Resolvers: []netip.Addr{resolverAddr.Addr()}}
+	for _, name := range []string{"web", "db"} {
+		o.Manifests += fmt.Sprintf("---\n{apiVersion: v1, kind: Pod, metadata: {name: %s-1, namespace: shop, "+
+			"labels: {app: %[1]s}}, spec: {containers: [{name: c, ports: [{containerPort: 80}]}]}}\n", name)
+	}
+	s := &dnsShop{shop: upShop(t, o)}
+	s.must(s.AddOutside(t.Context(), resolverAddr.Addr(), vendorAddr))
+	s.resolver = dnstest.Serve(t, s.Outside.NetNS, resolverAddr)
+	s.resolver.Zone.Store(&map[string]netip.Addr{
+		"api.vendor.example": vendorAddr, "new.partner.example": vendorAddr, "_ldap._tcp.corp.example": vendorAddr,
+		"unrelated.example": vendorAddr, "web.shop.svc.cluster.local": vendorAddr,
+	})
+	db, err := s.Pod("shop/db-1")
+	s.must(err)
+	s.db = db.NetNS
+	return s
+}
+
+func (s *dnsShop) must(err error) {
+	s.t.Helper()
+	if err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// resolves checks whether db can look up an existing name.
+func (s *dnsShop) resolves(name string, want bool) {
+	s.t.Helper()
+	for _, network := range []string{"udp", "tcp"} {
+		got, err := dnstest.Ask(dnstest.Dial(s.t, s.db, network, resolverAddr), dnstest.Query(name, false))
+		if got != want || err != nil {
+			s.t.Fatalf("%s over %s: got answered %t, error %v; want %t", name, network, got, err, want)
+		}
+	}
+}
+
+// restrict applies a policy for db that allows api.vendor.example, and the lookups of more names.
+func (s *dnsShop) restrict(names ...string) {
+	s.t.Helper()
+	text := `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: db, namespace: shop}, spec: {
+  podSelector: {matchLabels: {app: db}}, policyTypes: [Egress], egress: [{to: [{dnsName: api.vendor.example}]}],
+  lookups: {names: [` + strings.Join(names, ", ") + `]}}}`
+	s.must(os.WriteFile(filepath.Join(s.dir, "db.yaml"), []byte("---\n"+text), 0o644))
+	s.run(0, "bulkhead policy apply -f db.yaml --yes --wait")
+}
+
+// getent returns a script that resolves a name in db with the C library and a search list.
+func (s *dnsShop) getent(name, options string) string {
+	conf := fmt.Sprintf("nameserver %s\nsearch shop.svc.cluster.local corp.example\noptions ndots:5 %s\n",
+		resolverAddr.Addr(), options)
+	s.must(os.WriteFile(filepath.Join(s.dir, "resolv.conf"), []byte(conf), 0o644))
+	return fmt.Sprintf("nsenter --net=%s unshare -m sh -c 'mount --bind resolv.conf /etc/resolv.conf && getent -s dns ahosts %s'",
+		s.db, name)
+}
+
+func TestRestrictedLookups(t *testing.T) {
+	s := newDNSShop(t, "enforce")
+	s.restrict("_ldap._tcp.corp.example")
+	s.resolves("_ldap._tcp.corp.example", true)
+	s.run(0, s.getent("web", ""), vendorAddr.String())
+	for _, options := range []string{"", "edns0", "use-vc"} {
+		s.run(0, s.getent("api.vendor.example", options), vendorAddr.String())
+	}
+	s.run(2, s.getent("unrelated.example", ""))
+	s.await("bulkhead alerts", "looks up unrelated.example,")
+	if out := s.run(0, "bulkhead alerts -o json"); strings.Count(out, `"kind"`) != 1 {
+		t.Errorf("got alerts %s, want only the one for unrelated.example", out)
+	}
+	s.run(3, "bulkhead explain shop/db unrelated.example lookup", "shop/db restricts lookups")
+	s.run(0, "bulkhead explain shop/db api.vendor.example lookup", "shop/db egress[0]")
+
+	for _, step := range [][2]string{
+		{"bulkhead mode shop/db alert --yes --wait", "bulkhead mode shop/db enforce --yes --wait"},
+		{"bulkhead mode --all learn --yes --wait", "bulkhead mode --lift --yes --wait"},
+	} {
+		s.run(0, step[0])
+		s.resolves("unrelated.example", true)
+		s.run(0, step[1])
+		s.resolves("unrelated.example", false)
+	}
+
+	var tooMany []string
+	for i := range policy.MaxLookupNames {
+		tooMany = append(tooMany, fmt.Sprintf("host%d.example", i))
+	}
+	s.restrict(tooMany...)
+	s.resolves("unrelated.example", true)
+	s.await("bulkhead status", "lookups of shop/db-1 are not restricted")
+	s.restrict(tooMany[1:]...)
+	s.resolves("unrelated.example", false)
+
+	s.run(0, "bulkhead protect shop/db --trial 1h --yes")
+	s.resolves("unrelated.example", true)
+}
+
+func TestLookupsNeedNoDaemon(t *testing.T) {
+	s := newDNSShop(t, "enforce")
+	// The name has no dnsName rule, whose responses would wait for the daemon.
+	s.run(0, `echo '--- {apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: db, namespace: shop}, spec: {`+
+		`podSelector: {}, policyTypes: [Egress], lookups: {names: [api.vendor.example]}}}' | bulkhead policy apply -f - --wait`)
+
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	var traffic sync.WaitGroup
+	defer traffic.Wait()
+	defer cancel()
+	for _, network := range []string{"udp", "tcp"} {
+		c := dnstest.Dial(t, s.db, network, resolverAddr)
+		traffic.Go(func() {
+			for n := 0; ctx.Err() == nil; n++ {
+				if ok, err := dnstest.Ask(c, dnstest.Query("api.vendor.example", false)); !ok {
+					t.Errorf("lookup %d over %s got no answer: %v", n, network, err)
+					return
+				}
+				time.Sleep(time.Millisecond)
+			}
+		})
+	}
+
+	node := s.Nodes[0].Name
+	for _, end := range []func(string) error{s.KillDaemon, s.StopDaemon, s.KillDaemon} {
+		s.must(end(node))
+		s.resolves("api.vendor.example", true)
+		s.resolves("unrelated.example", false)
+		s.must(s.StartDaemon(t.Context(), node))
+		s.resolves("unrelated.example", false)
+	}
+	s.resolves("new.partner.example", false)
+	s.await("bulkhead alerts", "looks up new.partner.example,")
+	if out := s.run(0, "bulkhead alerts"); strings.Contains(out, "tamper") {
+		t.Errorf("got a tamper alert, want none:\n%s", out)
+	}
+}
