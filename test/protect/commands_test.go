@@ -42,6 +42,7 @@ func runEveryKind(s *shop, namespace string) {
 		{command.AcceptClient("shop/api"), 1, "no edge of shop/api is held"},
 		{command.DenyAlert(id, "shop/db:TCP/80"), 0, "denied"},
 		{command.AllowAlert(id, "shop/db:TCP/80"), 0, "allowed"},
+		{command.Quarantine(id).Yes(), 1, "is not a port scan"},
 		{command.AckAlert(id), 0, id},
 		{command.Deny(call), 0, "denied"},
 		{command.Explain(call), 3, "shop/db"},
