@@ -42,3 +42,26 @@ func TestSweep(t *testing.T) {
 		}
 	}
 }
+
+func TestQuarantineRequestReachesOtherNodes(t *testing.T) {
+	now := &clock{morning}
+	own := testFolder{&Folder{Node: "a", Now: now.read}, now}
+	other := &Folder{Node: "b", Now: now.read}
+	share := func(from, to *Folder) {
+		changed, _ := from.News()
+		for i := range changed {
+			to.Hear(from.Node, changed[i].Key, &changed[i])
+		}
+	}
+	own.Add(Alert{Kind: PortScan, Severity: High, Client: Party{Service: "shop/db"}, First: morning, Last: morning}, 0)
+	own.see(time.Minute)
+	share(own.Folder, other)
+
+	until := morning.Add(time.Hour)
+	other.Respond(idOf("shop/db"), PortScan, Response{Time: now.read(), QuarantineUntil: until})
+	share(other, own.Folder)
+	got := own.List()[0].Details.Responses
+	if signals := len(own.QuarantineRequested()); signals != 1 || len(got) != 1 || !got[0].QuarantineUntil.Equal(until) {
+		t.Errorf("got %d signals and the responses %+v, want one of each", signals, got)
+	}
+}

@@ -90,7 +90,8 @@ func TestAnswersOutlastTheirEvidence(t *testing.T) {
 		h.pod(fmt.Sprintf("shop/n%d-1", i), fmt.Sprintf("app=n%d", i), a)
 		h.call(dbAddr, a, identity.TCP, 80)
 	}
-	if !h.allows(h.applied(t, active, Options{}), "10.1.0.11", strangerAddr, 9100) {
+	evidenceOnly := Options{Answers: proposal.Answers{}.WithoutActiveRules()}
+	if !h.allows(h.applied(t, active, evidenceOnly), "10.1.0.11", strangerAddr, 9100) {
 		t.Error("in a larger cluster, the scraper's call to a new pod is denied; want it allowed")
 	}
 

@@ -33,8 +33,12 @@ Their nodes confirm the quarantine in the alert. It ends after --for, or when yo
 					return err
 				}
 			}
-			outcome := fmt.Sprintf("quarantine requested; to check it: %s; to end it: %s", command.ShowAlert(id), command.AckAlert(id))
-			return a.mark(cmd, args, api.AlertMark{Quarantine: duration.String()}, a.Suggest(outcome))
+			r, err := a.Client().MarkAlert(cmd.Context(), api.AlertMark{ID: id, Quarantine: duration.String()})
+			if err != nil {
+				return err
+			}
+			text := fmt.Sprintf("quarantine requested\nto check it: %s\nto end it: %s", command.ShowAlert(id), command.AckAlert(id))
+			return a.Print(r, func() { fmt.Fprintln(a.Out, a.Suggest(text)) })
 		},
 	}
 	cmd.Flags().DurationVar(&duration, "for", time.Hour, "duration of the quarantine, at most 24h")

@@ -153,7 +153,7 @@ func (c *checker) report(ports portset.Set, problem string, compared ...verdict)
 type portNumbers map[string]uint16
 
 // setOf returns policies in a form that can be evaluated without a cluster: Services become labels, port names become
-// numbers, and shadows are promoted.
+// numbers, shadows are promoted, and rules that expire are left out.
 func (numbers portNumbers) setOf(list []policy.Policy) (*policy.Set, error) {
 	list = slices.Clone(list)
 	var shadows []policy.Key
@@ -174,7 +174,7 @@ func (numbers portNumbers) setOf(list []policy.Policy) (*policy.Set, error) {
 	if err != nil {
 		return nil, err
 	}
-	return set.Promoted(shadows...), nil
+	return effect.Lasting(set.Promoted(shadows...)), nil
 }
 
 func (numbers portNumbers) resolve(r policy.Rule) policy.Rule {

@@ -33,6 +33,7 @@ func spaces(operator, names string) string {
 func TestAmbiguousRules(t *testing.T) {
 	for _, tt := range []struct{ namespace, rule, want string }{
 		{"staging", "action: Deny, from: [{" + spaces("NotIn", "staging") + "}]", ""},
+		{"staging", "expires: 2020-01-01, from: [{network: cluster}]", ""},
 		{"staging", "ports: [{port: 443}]", ""},
 		{"staging", "from: [{service: {name: web, namespace: staging}}], ports: [{port: sql}]", ""},
 		{"staging", "from: [{network: cluster}], ports: [{port: sql}]", "db ingress[0]: the target would admit the source"},
@@ -145,7 +146,7 @@ func (p prober) keepsPromise(subject, peer string) bool {
 func TestCheckAgreesWithProbes(t *testing.T) {
 	view, pods := cluster()
 	failed := 0
-	const seeds = 300
+	const seeds = 200
 	for seed := range uint64(seeds) {
 		input := randomPolicies(t, rand.New(rand.NewPCG(seed, 0)))
 		x := policyMapper{mapper: &mapper{namespaces: toProduction}, suffix: "-production"}

@@ -29,6 +29,7 @@ func TestNodeCall(t *testing.T) {
 	} {
 		now := time.Now()
 		n := nodetest.New(t, t.TempDir(), &now)
+		n.Alerts.List.Now = func() time.Time { return now }
 		n.Index.SetNode([]netip.Addr{node})
 		web := *n.Index.View().Find("shop", "web-1")
 		web.ProbePorts = []uint16{8081}
@@ -36,7 +37,10 @@ func TestNodeCall(t *testing.T) {
 		call := func(port uint16) {
 			n.Observer.HandleRecord("web-1", flow.Record{Time: now, Event: flow.NewConnection, Direction: policy.Ingress,
 				Verdict: policy.Allow, Client: node, Server: web.Addrs[0], Protocol: identity.TCP, Port: port, Count: 1})
-			n.Alerts.Work()
+			for range 2 { // an alert is listed once it has settled
+				now = now.Add(30 * time.Second)
+				n.Alerts.Work()
+			}
 		}
 
 		call(80)
