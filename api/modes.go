@@ -9,6 +9,8 @@ type ServiceMode struct {
 	Warnings  []string `json:"warnings,omitempty"`
 	Token     string   `json:"token,omitempty"` // in a request; see ApplyRequest.Token
 
+	Stage string `json:"stage,omitempty"` // on its way to enforcement: learning, alert, shadow or enforced
+
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
 	Project     string `json:"project,omitempty"`     // its Compose project, Swarm stack or Nomad job
 	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration

@@ -168,6 +168,11 @@ func (d *Daemon) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 	return d.node.Query.Patch(ctx, r)
 }
 
+// Exposure compares what policies and modes permit with the learned edges.
+func (d *Daemon) Exposure(ctx context.Context, r api.ExposureRequest) (api.Exposure, error) {
+	return d.node.Query.Exposure(ctx, r)
+}
+
 // Propose returns policies that allow the learned edges, with the reason for each rule.
 func (d *Daemon) Propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
 	return d.node.Query.Propose(ctx, r)

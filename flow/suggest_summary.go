@@ -47,9 +47,6 @@ func (s *suggester) summary(list []Suggestion) []string {
 	for _, l := range slices.Compact(s.lost) {
 		out = append(out, "Left out, "+l+".")
 	}
-	if s.Namespace == "" && s.Service == "" {
-		out = append(out, s.excess(list))
-	}
 	for i := range out {
 		out[i] = clean(out[i])
 	}

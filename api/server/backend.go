@@ -116,6 +116,11 @@ type objectHistorian interface {
 	ObjectHistory(ctx context.Context) (api.ObjectHistory, error)
 }
 
+// exposureMeasurer is a Backend that compares permissions with traffic.
+type exposureMeasurer interface {
+	Exposure(ctx context.Context, r api.ExposureRequest) (api.Exposure, error)
+}
+
 // edgeForgetter is a Backend that can remove learned edges.
 type edgeForgetter interface {
 	ForgetEdges(ctx context.Context, r api.ForgetRequest) (api.ForgetResult, error)

@@ -81,6 +81,9 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 	if b, ok := b.(patcher); ok {
 		m.HandleFunc("POST "+api.PathPatch, serveJSON(s, b.Patch))
 	}
+	if b, ok := b.(exposureMeasurer); ok {
+		m.HandleFunc("POST "+api.PathExposure, serveJSON(s, b.Exposure))
+	}
 	if b, ok := b.(edgeForgetter); ok {
 		m.HandleFunc("POST "+api.PathEdgesForget, serveJSON(s, b.ForgetEdges))
 	}

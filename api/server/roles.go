@@ -50,6 +50,7 @@ var roles = map[string]Role{
 	"GET " + api.PathClusterForce: Viewer,
 	"POST " + api.PathPreview:     Viewer, // these four change nothing
 	"POST " + api.PathPatch:       Viewer,
+	"POST " + api.PathExposure:    Viewer,
 	"POST " + api.PathProposal:    Viewer,
 	"POST " + api.PathExplain:     Viewer,
 	"POST " + api.PathAlertChange: Viewer,

@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/clustercmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/doctorcmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/nodecmd"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/policycmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/trafficcmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/upgradecheck"
@@ -84,7 +85,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 	a.GlobalFlags(root)
 	a.addCommands(root)
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
-		"policy get", "policy shadow", "policy delete", "policy promote")
+		"exposure", "policy get", "policy shadow", "policy delete", "policy promote")
 	moveRareFlagsToTopic(root)
 	return root
 }
@@ -92,6 +93,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 func (a *app) addCommands(root *cobra.Command) {
 	cli.Group(root, "Main commands:",
 		protect.Command(a.Env),
+		policycmd.Exposure(a.Env),
 		changecmd.Allow(a.Env),
 		changecmd.Deny(a.Env),
 		nodecmd.Status(a.Env),

@@ -83,7 +83,7 @@ func TestProtect(t *testing.T) {
 		w.await("kubectl bulkhead -n shop graph", "→ shop/api TCP/8080", "→ shop/orders TCP/8080", "→ shop/billing TCP/8080", "→ shop/hook TCP/8080")
 		followProtect(w)
 		changeEverything(w, load(t, built, "v0.0.2"))
-		checkNothingDenied(w)
+		checkNothingDenied(w, "shop")
 
 		w.awaitTraffic("shop", "web", "orders", false)
 		w.await("kubectl bulkhead -n shop alerts", "shop/orders")
@@ -92,6 +92,7 @@ func TestProtect(t *testing.T) {
 		}
 		w.run("kubectl delete namespace shop --wait=false")
 	})
+	t.Run("takeover", func(t *testing.T) { takeOverNamespace(w.in(t)) })
 	w.deployApplication("team")
 	t.Run("team", func(t *testing.T) { protectAsTeam(w.in(t)) })
 	t.Run("files", func(t *testing.T) { protectWithFiles(w.in(t)) })
@@ -176,14 +177,14 @@ func followProtect(w *workstation) {
 	w.t.Fatal("protect did not finish")
 }
 
-func checkNothingDenied(w *workstation) {
+func checkNothingDenied(w *workstation, namespace string) {
 	var graph struct {
 		Edges []struct {
 			Client, Server, Verdict string
 			Denied                  int
 		}
 	}
-	if err := json.Unmarshal([]byte(w.run("kubectl bulkhead -n shop graph -o json")), &graph); err != nil || len(graph.Edges) == 0 {
+	if err := json.Unmarshal([]byte(w.run("kubectl bulkhead graph -o json -n "+namespace)), &graph); err != nil || len(graph.Edges) == 0 {
 		w.t.Fatalf("graph: %v, %v", graph, err)
 	}
 	for _, e := range graph.Edges {
@@ -191,8 +192,8 @@ func checkNothingDenied(w *workstation) {
 			w.t.Errorf("the map has a red line: %+v", e)
 		}
 	}
-	if alerts := w.run("kubectl bulkhead -n shop alerts -o name"); alerts != "" {
-		w.t.Errorf("alerts:\n%s", w.run("kubectl bulkhead -n shop alerts -o wide"))
+	if alerts := w.run("kubectl bulkhead alerts -o name -n " + namespace); alerts != "" {
+		w.t.Errorf("alerts:\n%s", w.run("kubectl bulkhead alerts -o wide -n "+namespace))
 	}
 }
 

@@ -18,6 +18,7 @@ const (
 // longRequests describes the requests whose time grows with the cluster. Only these are reported in a log.
 var longRequests = map[string]string{
 	"GET " + api.PathGenerate:  "generating policies",
+	"POST " + api.PathExposure: "measuring exposure",
 	"POST " + api.PathProposal: "generating policies",
 	"POST " + api.PathPreview:  "evaluating the change against recorded connections",
 	"POST " + api.PathPolicies: "applying the change",

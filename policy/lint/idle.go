@@ -11,6 +11,7 @@ type Use struct {
 	Counted time.Time // when counting began; zero if the rule is not counted
 	Last    time.Time // zero if the rule was not used since Counted
 	Node    string    // the node that was queried, if the data covers only one node of a cluster
+	Part    string    // the permissions that the times are about, if that is not the whole rule
 }
 
 // defaultIdle is how long a rule may be unused before it is reported. It covers monthly jobs.
@@ -38,6 +39,11 @@ func (l *linter) unused(r *rule) {
 	if u.Node != "" {
 		l.add(r.owner, r.path(), checkIdle, "on node %s, the rule %s %s, %s ago", u.Node, usage, day(last), inDays(idle)).
 			fix("other nodes may use it; check again without --node")
+		return
+	}
+	if u.Part != "" {
+		l.add(r.owner, r.path(), checkIdle, "the permission for %s %s %s, %s ago", u.Part, usage, day(last), inDays(idle)).
+			fix("remove that part of the rule")
 		return
 	}
 	l.add(r.owner, r.path(), checkIdle, "the rule %s %s, %s ago", usage, day(last), inDays(idle)).

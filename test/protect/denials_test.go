@@ -76,7 +76,7 @@ func TestRemedies(t *testing.T) {
 	// The enforced caller of a new service denies its only traffic.
 	s.expect("web site 80 deny", "job db 80 deny")
 	s.await("bulkhead alerts", "shop/site", "shop/job")
-	out := s.run(4, "bulkhead protect shop/site --accept traffic --yes", "blocked  shop/site: shop/web → shop/site TCP/80 is denied")
+	out := s.run(4, "bulkhead protect shop/site --accept traffic --yes", "waiting  shop/site: shop/web → shop/site TCP/80 is denied")
 	s.run(0, s.printed(out, "run:"))
 	s.expect("web site 80 allow")
 	s.enforce("shop/site")

@@ -146,7 +146,7 @@ const protectShop = "bulkhead protect -n shop --accept traffic"
 // TestPrintedCommands reaches enforcement with only the commands that the output contains, and undoes each step.
 func TestPrintedCommands(t *testing.T) {
 	s := newShop(t, "learn")
-	out := s.run(4, "bulkhead protect -n shop --yes", "blocked  shop/api, shop/db, shop/web: too few connections", "0 of 3 services are enforced")
+	out := s.run(4, "bulkhead protect -n shop --yes", "waiting  shop/api, shop/db, shop/web: too few connections", "0 of 3 services are enforced")
 	out = s.run(4, s.printed(out, "to accept the risk:"), "apply 3 generated policies in mode alert")
 	s.run(0, `test -z "$(bulkhead policy get -o name)"`)
 

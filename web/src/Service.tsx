@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { get, type Edge, type GraphNode, type Learning, type Mode, type Policy, type Workload } from './api';
 import { Change } from './Change';
 import { download } from './download';
+import { Exposure } from './Exposure';
 import type { Live } from './live';
 import { useAnswer } from './live';
 import { marks } from './Map';
@@ -67,6 +68,7 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
       <Neighbours of={name} title="Called by" edges={edges.filter((e) => ends.has(e.server))} end="client" actions={actions} />
       <Neighbours of={name} title="Calls" edges={edges.filter((e) => ends.has(e.client))} end="server" actions={actions} />
       {filtered && <Policies name={name} generation={live.status.generation} actions={actions} />}
+      {filtered && <Exposure name={name} version={`${live.status.generation} ${live.status.policies} ${node.mode}`} />}
       {node.kind === 'service' && <Workloads name={name} count={node.workloads} />}
     </Panel>
   );

@@ -62,11 +62,11 @@ function App() {
   version.current ??= present?.status.version;
 
   const selected = place.at === 'service' ? place.name : undefined;
-  const { value: modes } = useAnswer(() => get<ServiceMode[]>('modes'), [present?.status.generation, present?.status.policies, present?.graph.nodes.length]);
-  const isolated = useMemo(() => (live === present && modes ? new Set(modes.filter((m) => m.isolated?.length).map((m) => m.service)) : undefined), [modes, live === present]);
+  const { value: modes } = useAnswer(() => get<ServiceMode[]>('modes'), [present?.status.generation, present?.status.policies, present?.graph.nodes.map((n) => n.mode).join()]);
+  const stages = useMemo(() => (live === present && modes ? new Map(modes.map((m) => [m.service, m])) : undefined), [modes, live === present]);
   const drawn = useMemo(
-    () => live && picture(live.graph, { focus, open, selected, isolated, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
-    [live?.graph, focus, open, selected, isolated, preview],
+    () => live && picture(live.graph, { focus, open, selected, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
+    [live?.graph, focus, open, selected, stages, preview],
   );
   const onCard = useCallback((c: Card) => {
     if (c.kind === 'namespace') setOpen((o) => new Map(o).set(c.id, true));

@@ -1,6 +1,6 @@
 // From the service graph to what is drawn: cards in groups, and lines between them.
 
-import type { Edge, Graph, GraphNode, Mode, Verdict } from './api';
+import type { Edge, Graph, GraphNode, Mode, Verdict, ServiceMode } from './api';
 import { between } from './layout';
 import { stepOf, type Step } from './step';
 import { short, show } from './text';
@@ -100,7 +100,7 @@ export interface View {
   focus?: string; // a service, drawn with its neighbours alone
   open: ReadonlyMap<string, boolean>; // what somebody folded or unfolded, by group
   selected?: string; // a card whose lines are drawn even where it is everybody's
-  isolated?: ReadonlySet<string>; // the services that a policy isolates
+  stages?: ReadonlyMap<string, ServiceMode>; // by service, as the daemon reports them
   changed?: Edge[]; // edges of a preview, which are always drawn
 }
 
@@ -142,7 +142,7 @@ export function picture(observed: Graph, view: View): Picture {
   };
   const add = (g: Group, id: string, label: string, n: GraphNode) => {
     const at = g.folded ? g.id : id;
-    const step = stepOf(n, view.isolated);
+    const step = stepOf(n, view.stages?.get(n.name));
     let card = cards.get(at);
     if (!card) {
       card = { id: at, label: g.folded ? g.title : label, kind: g.folded ? 'namespace' : n.kind, mode: n.mode, step, services: 0, workloads: 0, shared: [], hosts: [], inner: [] };

@@ -1,12 +1,13 @@
 // How far a service is on its way to enforcement, as its card shows it.
 
-import type { GraphNode } from './api';
+import type { GraphNode, ServiceMode } from './api';
 
 /** steps has a sign for each step, so that they differ without color. */
 export const steps = {
-  learning: { sign: '●○○', word: 'learning', hint: 'Mode learn: all traffic passes and is recorded' },
+  learning: { sign: '●○○', word: 'learning', hint: 'No policy of its own is tried or enforced yet; its traffic is recorded' },
   open: { sign: '○○○', word: 'no policy', hint: 'No policy isolates it, so its traffic passes in every mode' },
   alert: { sign: '●●○', word: 'alert', hint: 'Mode alert: its policy raises alerts and blocks nothing' },
+  shadow: { sign: '●●○', word: 'shadow', hint: 'Its policy is tried as a shadow and blocks nothing' },
   enforced: { sign: '●●●', word: 'enforced', hint: 'Its policy is enforced' },
   unconfirmed: { sign: '?', word: 'unconfirmed', hint: 'A node has not confirmed its rules' },
   unprotected: { sign: '!', word: 'no rules', hint: 'A workload runs without rules' },
@@ -15,12 +16,16 @@ export const steps = {
 
 export type Step = keyof typeof steps;
 
-/** stepOf returns the step of a service. isolated has the services that a policy isolates, if that is known. */
-export function stepOf(n: GraphNode, isolated?: ReadonlySet<string>): Step | undefined {
+/**
+ * stepOf returns the step of a service. row has the stage that `bulkhead protect` shows. An earlier time and an older
+ * daemon have none, so only the mode and the protection are known there.
+ */
+export function stepOf(n: GraphNode, row?: ServiceMode): Step | undefined {
   const status = n.protection?.status;
   if (!n.mode) return undefined;
   if (status === 'unconfirmed' || status === 'unprotected') return status;
-  if (n.mode === 'learn') return 'learning';
-  if (isolated?.has(n.name) === false || (n.mode === 'enforce' && status === 'open')) return 'open';
-  return n.mode === 'alert' ? 'alert' : 'enforced';
+  if (row?.stage === 'learning' && n.mode !== 'learn' && !row.isolated?.length) return 'open';
+  if (row?.stage && row.stage in steps) return row.stage as Step;
+  if (n.mode === 'enforce') return status === 'open' ? 'open' : 'enforced';
+  return n.mode === 'alert' ? 'alert' : 'learning';
 }

@@ -38,14 +38,14 @@ test('packed parts do not overlap', () => {
 });
 
 test.each([
-  ['learn', 'open', true, 'learning'],
-  ['alert', 'open', true, 'alert'],
-  ['alert', 'open', false, 'open'],
-  ['enforce', 'open', false, 'open'],
-  ['enforce', 'enforced', true, 'enforced'],
-  ['enforce', 'unconfirmed', true, 'unconfirmed'],
-  ['learn', 'unprotected', false, 'unprotected'],
-] as const)('mode %s, protection %s and isolated %s is the step %s', (mode, status, isolated, want) => {
+  ['alert', 'open', 'alert', 'alert'],
+  ['alert', 'open', 'learning', 'open'],
+  ['enforce', 'enforced', 'shadow', 'shadow'],
+  ['enforce', 'open', undefined, 'open'],
+  ['enforce', 'enforced', undefined, 'enforced'],
+  ['enforce', 'unconfirmed', 'enforced', 'unconfirmed'],
+  ['learn', 'unprotected', 'learning', 'unprotected'],
+] as const)('mode %s, protection %s and stage %s is the step %s', (mode, status, stage, want) => {
   const node: GraphNode = { name: 'shop/web', kind: 'service', workloads: 1, mode, protection: { status } };
-  expect(stepOf(node, new Set(isolated ? [node.name] : []))).toBe(want);
+  expect(stepOf(node, { service: node.name, mode, stage })).toBe(want);
 });

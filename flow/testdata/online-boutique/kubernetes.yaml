@@ -174,4 +174,3 @@ spec:
 # Egress closed, never seen to call out: default/currencyservice (watched 2h), default/emailservice (watched 2h), default/paymentservice (watched 2h), default/productcatalogservice (watched 2h), default/redis-cart (watched 2h), default/shippingservice (watched 2h), kube-system/kube-dns (watched 2h).
 # Ingress closed, never seen to be called: default/loadgenerator (watched 2h).
 # Left out, egress of default/adservice: a kubernetes policy cannot express ICMP/8.
-# Seen between services: 21 edges. Allowed beyond these: 0; one policy for each namespace would allow 105.

@@ -173,4 +173,3 @@ spec:
 # Egress closed, never seen to call out: default/currencyservice (watched 2h), default/emailservice (watched 2h), default/paymentservice (watched 2h), default/productcatalogservice (watched 2h), default/redis-cart (watched 2h), default/shippingservice (watched 2h), kube-system/kube-dns (watched 2h).
 # Ingress closed, never seen to be called: default/loadgenerator (watched 2h).
 # Fragile, allowed by address: default/adservice → 198.51.100.77. If the client uses a name, restart it and generate again.
-# Seen between services: 21 edges. Allowed beyond these: 0; one policy for each namespace would allow 105.

@@ -253,6 +253,15 @@ func (b *Cluster) explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	return x, err
 }
 
+// exposure implements api.PathExposure.
+func (b *Cluster) exposure(ctx context.Context, r api.ExposureRequest) (api.Exposure, error) {
+	x, err := b.daemon.Exposure(ctx, r) // sets b.graphs if RBAC denies it
+	if graphs := b.graphs.Load(); graphs != nil {
+		return graphs.Exposure(ctx, r)
+	}
+	return x, err
+}
+
 // propose implements api.PathProposal.
 func (b *Cluster) propose(ctx context.Context, r api.ProposalRequest) (api.Proposal, error) {
 	p, err := b.daemon.Propose(ctx, r) // sets b.graphs if RBAC denies it

@@ -21,6 +21,8 @@ func (b *Cluster) RoundTrip(r *http.Request) (*http.Response, error) {
 	switch r.Method + " " + r.URL.Path {
 	case "POST " + api.PathPreview:
 		return serve(r, b.preview)
+	case "POST " + api.PathExposure:
+		return serve(r, b.exposure)
 	case "POST " + api.PathProposal:
 		return serve(r, b.propose)
 	case "POST " + api.PathPatch:

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
@@ -97,6 +98,8 @@ func explainOffline(input *offline.Input, client, server string, port suite.Port
 		}
 		x.Notes = append(x.Notes, fmt.Sprintf("port %q of %s is %s", port.Name, owner, cli.PortOf(q.Protocol.String(), q.Port)))
 	}
+	q, limits := exposure.OnTheWire(cluster.View(), q)
+	x.Notes = append(x.Notes, limits...)
 	detail := explain.Explain(cluster.View(), set, cluster.Evaluate, q)
 	d := detail.Decision
 	x.Client = client

@@ -29,7 +29,9 @@ func (a *app) lint(ctx context.Context, f *lintFlags) (findings []lint.Finding, 
 		}
 		a.WarnMissing(coverage)
 		if len(coverage.Gaps()) == 0 {
-			o.Used = usedRules(active, a.Node)
+			if o.Used, err = a.usage(ctx, active, f.idle); err != nil {
+				return nil, 0, err
+			}
 		}
 		defer func() { err = errors.Join(err, uncounted(active, coverage)) }()
 	}

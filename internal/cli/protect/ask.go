@@ -69,9 +69,7 @@ func (r *run) confirm(step *rollout.Step) bool {
 		case "d":
 			r.printRules(step, true)
 		case "s":
-			for line := range strings.Lines(step.Policies) {
-				fmt.Fprintln(r.env.Out, "  "+quote.Text(strings.TrimSuffix(line, "\n")))
-			}
+			r.printYAML(step.Policies)
 		default:
 			return answer == "y" || answer == "yes"
 		}

@@ -52,6 +52,7 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 			continue
 		}
 		err := part.offerClosing(ctx)
+		r.changed = r.changed || part.changed
 		r.Report.Steps = append(r.Report.Steps, part.Report.Steps...)
 		r.Report.Notes = append(r.Report.Notes, part.Report.Notes...)
 		r.Undecided = r.Undecided || part.Undecided

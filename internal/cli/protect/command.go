@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
@@ -28,7 +29,8 @@ It also lists the denied connections from and to its services, each with the com
 
 A step lists what it allows beyond the observed traffic, and the directions that it closes. Where the traffic cannot
 decide, such as who may call a published port, the command asks. Without a terminal it prints the question, which
---answer answers. The policy records the answer.
+--answer answers. The policy records the answer. It also asks about each policy that keeps a service open, and
+tries a narrower one without blocking. See "bulkhead exposure".
 
 --trial prepares a hook, a restore or a new dependency: for a limited time, the named services may make new calls.
 They need not exist yet. The next run lists the calls that they made, and keeps only those that you accept.
@@ -93,7 +95,9 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.BoolVar(&v.Details, "details", false, "list every rule of a step with its evidence")
 	f.BoolVar(&v.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
 	f.BoolVar(&v.routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
-	f.BoolVar(&v.prune, "prune", false, "only remove the rules for namespaces that do not exist")
+	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that were refused, are unused, or name missing namespaces")
+	f.DurationVar(&v.Idle, "idle", exposure.DefaultIdle, "count a permission as unused after this long")
+	f.BoolVar(&v.DryRun, "dry-run", false, "only print the plan; ask nothing and change nothing")
 	f.StringVar(&v.Out, "out", "", "write the steps to files in this directory instead of applying them")
 	f.BoolVar(&v.takeOver, "take-over", false, "only add to the files of --out the rules that their policies gained live")
 	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
@@ -104,6 +108,10 @@ func (v *flags) register(cmd *cobra.Command) {
 // options validates the flags and the named services, and converts them to the options of a run.
 func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rollout.Options, err error) {
 	o = v.Options
+	o.Yes = o.Yes && !o.DryRun
+	if o.Idle <= 0 {
+		return o, cli.Usage(cmd, "--idle %v: want a positive duration, such as 720h", o.Idle)
+	}
 	for i, name := range o.Accept {
 		risk, service, named := strings.Cut(name, ":")
 		if !slices.Contains(rollout.Risks, risk) {
@@ -133,8 +141,8 @@ func (v *flags) offer(env *cli.Env) (rollout.Action, error) {
 		return "", nil
 	case (v.routes && v.prune) || v.Close || v.Trial > 0:
 		return "", errors.New("--routes, --prune, --close and --trial cannot be combined")
-	case env.Kube == nil:
-		return "", errors.New("--routes and --prune need a Kubernetes cluster; use kubectl bulkhead")
+	case v.routes && env.Kube == nil:
+		return "", errors.New("--routes needs a Kubernetes cluster; use kubectl bulkhead")
 	case v.routes:
 		return rollout.Routes, nil
 	}

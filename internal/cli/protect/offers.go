@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// offer is an optional step that adapts active policies to Kubernetes objects. It needs a decision, so --yes alone does not
+// offer is an optional step that adapts active policies to what has changed. It needs a decision, so --yes alone does not
 // take it. On a terminal, the user is asked. A script selects it with a flag, and the run then takes only this step.
 type offer struct {
 	flag string
@@ -24,10 +25,10 @@ var offers = map[rollout.Action]offer{
 
 // makeOffers offers each step after the others, or notes its command if the user cannot be asked.
 func (r *run) makeOffers(ctx context.Context) error {
-	if !r.Opts.Kubernetes {
-		return nil
-	}
 	for _, action := range []rollout.Action{rollout.Routes, rollout.Prune} {
+		if action == rollout.Routes && !r.Opts.Kubernetes {
+			continue
+		}
 		step, summary, err := r.planOffer(ctx, action)
 		switch {
 		case err != nil:
@@ -49,6 +50,9 @@ func (r *run) makeOffers(ctx context.Context) error {
 
 // planOffer reads the policies again, because earlier steps may have changed them.
 func (r *run) planOffer(ctx context.Context, action rollout.Action) (*rollout.Step, string, error) {
+	if err := r.remeasure(ctx); err != nil {
+		return nil, "", err
+	}
 	var now rollout.Facts
 	if err := now.LoadPolicies(ctx, r.env.RawClient()); err != nil { // unfiltered, because a route may lead to other namespaces
 		return nil, "", err
@@ -61,6 +65,9 @@ func (r *run) offerCommand(action rollout.Action) string {
 	if r.Opts.Out != "" {
 		command += " --out " + quote.Shell(r.Opts.Out)
 	}
+	if action == rollout.Prune && r.Opts.Idle != exposure.DefaultIdle {
+		command += " --idle " + r.Opts.Idle.String()
+	}
 	return command
 }
 
@@ -68,6 +75,15 @@ func (r *run) offerCommand(action rollout.Action) string {
 func (r *run) takeOnly(ctx context.Context) error {
 	r.Facts = &rollout.Facts{}
 	r.Report = &rollout.Report{Services: []*rollout.Service{}, Steps: []*rollout.Step{}}
+	if r.Opts.Only == rollout.Prune {
+		var err error
+		if r.Facts, err = rollout.Load(ctx, r.client); err != nil {
+			return err
+		}
+		if err := r.Measure(ctx); err != nil {
+			return err
+		}
+	}
 	step, _, err := r.planOffer(ctx, r.Opts.Only)
 	if err != nil {
 		return err

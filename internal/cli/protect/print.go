@@ -7,8 +7,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -34,8 +36,8 @@ func (r *run) printServices() {
 	var rows [][]string
 	for _, s := range r.Report.Services {
 		next := nextWords[s.Next]
-		if len(s.Blockers) > 0 {
-			next = "blocked"
+		if len(s.Blockers) > 0 || (len(s.Narrowing) > 0 && next == "") {
+			next = "waiting"
 		} else if next == "" {
 			next = "-"
 		}
@@ -55,7 +57,7 @@ func (r *run) printBlockers() {
 	}
 	var groups []*group
 	for _, s := range r.Report.Services {
-		for _, b := range s.Blockers {
+		for _, b := range s.Waits() {
 			if rollout.IsRestart(b) {
 				b.Commands = nil // see printRestarts
 			}
@@ -64,11 +66,11 @@ func (r *run) printBlockers() {
 				i = len(groups)
 				groups = append(groups, &group{Blocker: b})
 			}
-			groups[i].services = append(groups[i].services, s.Name)
+			groups[i].services = slices.Compact(append(groups[i].services, s.Name))
 		}
 	}
 	for _, g := range groups {
-		r.printf("\nblocked  %s: %s\n", rollout.List(g.services), g.Reason)
+		r.printf("\nwaiting  %s: %s\n", rollout.List(g.services), g.Reason)
 		r.printCommands(g.Commands)
 		if g.Risk != "" {
 			var names []string
@@ -141,7 +143,13 @@ func (r *run) stepTitle(step *rollout.Step) string {
 	case rollout.Routes:
 		return "allow the declared routes in " + policyNames(step.Change.Docs)
 	case rollout.Prune:
-		return "remove the rules for namespaces that do not exist from " + policyNames(step.Change.Docs)
+		return "remove the permissions that nothing needs from " + policyNames(step.Change.Docs)
+	case rollout.TryNarrow:
+		return "try narrower policies as shadows, which block nothing: " + policyNames(step.Change.Docs)
+	case rollout.Narrow:
+		return "narrow the policies of " + services
+	case rollout.Discard:
+		return "delete the shadows that tried narrower policies for " + services
 	case rollout.Close:
 		return fmt.Sprintf("close %s for future services, with the policy %s", r.Opts.Namespace, step.Change.Docs[0].Key.Name)
 	}
@@ -181,6 +189,9 @@ func (r *run) printRules(step *rollout.Step, details bool) {
 	for _, text := range step.Removes {
 		r.printf("  removed: %s\n", quote.Text(text))
 	}
+	for _, text := range step.Adds {
+		r.printf("  added: %s\n", quote.Text(text))
+	}
 	lines, abridged := proposal.Describe(step.Rules, details)
 	for _, line := range lines {
 		r.printf("  %s\n", quote.Text(line))
@@ -204,13 +215,42 @@ func (r *run) printConclusion() {
 	if n := len(r.Report.Denials); n > 0 {
 		r.printf("%s open\n", cli.Plural(n, "denial is", "denials are"))
 	}
+	if enforced > 0 {
+		r.printExposure()
+	}
 	beganTrying := func(s *rollout.Step) bool {
-		return s.State == rollout.Applied && (s.Action == rollout.Try || s.Action == rollout.TryShadow)
+		return s.State == rollout.Applied && (s.Action == rollout.Try || s.Action == rollout.TryShadow || s.Action == rollout.TryNarrow)
 	}
 	if slices.ContainsFunc(r.Report.Steps, beganTrying) {
 		r.printf("let the application run through its rare jobs, so that alerts show what is missing\n")
 	}
 	r.printNext()
+}
+
+// printExposure prints what enforcement has gained, and counts the services with excess.
+func (r *run) printExposure() {
+	if r.Report.Pairs == nil {
+		return
+	}
+	excess := 0
+	for _, s := range r.Report.Services {
+		excess += min(s.Excess, 1)
+	}
+	line := cli.Plural(excess, "service has", "services have") + " excess permissions"
+	if excess > 0 && r.Opts.Namespace != "" {
+		line += "; see: " + command.Exposure().In(r.Opts.Namespace).String()
+	} else if excess > 0 {
+		line += "; see: " + command.Exposure().Flag("-A").String()
+	}
+	r.printf("%s\n%s\n", exposure.Summary(*r.Report.Pairs), line)
+}
+
+func (r *run) printYAML(text string) {
+	for line := range strings.Lines(text) {
+		if r.env.PrintsText() {
+			fmt.Fprintln(r.env.Out, "  "+quote.Text(strings.TrimSuffix(line, "\n")))
+		}
+	}
 }
 
 func (r *run) printNotes() {

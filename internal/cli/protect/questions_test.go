@@ -150,7 +150,9 @@ func newWideShop(t *testing.T) *scene {
 func TestNarrow(t *testing.T) {
 	s := newWideShop(t)
 	s.protect("", "--yes --answer wide:shop/db=narrow", "Who may call TCP/5432", "!step", "!"+finished)
-	s.protect("narrow\nnobody\ny\nn\n", "", "removed: every pod → shop/db TCP/9187", "applied")
+	s.protect("narrow\nnobody\ny\nn\n", "", "removed: every pod → shop/db TCP/9187", "as shadows", "applied")
+	s.expect(true, strangerCall)
+	s.protect("", "--yes", "narrow the policies of shop/db", "1 service has excess", finished)
 	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
 	s.expect(false, strangerCall, firstVisitor, call{"staging/api", "shop/db", 9187})
 	s.protect("", "--yes", "!question", "!step", finished)

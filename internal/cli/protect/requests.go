@@ -39,9 +39,16 @@ func (a advisor) Preview(ctx context.Context, request api.ApplyRequest) (api.Pre
 	return a.env.Client().Preview(ctx, request)
 }
 
+func (a advisor) Exposure(ctx context.Context, request api.ExposureRequest) (api.Exposure, error) {
+	return a.env.RawClient().Exposure(ctx, request)
+}
+
 // pruneStep plans the pruning with the namespaces of the cluster.
 func (r *run) pruneStep(ctx context.Context, active []rollout.ActivePolicy) (*rollout.Step, string, error) {
-	step, summary := r.PruneStep(active, func(namespace string) bool {
+	return r.PruneStep(active, func(namespace string) bool {
+		if r.env.Kube == nil {
+			return false
+		}
 		err := r.env.Kube.Get(ctx, "/api/v1/namespaces/"+url.PathEscape(namespace), &corev1.Namespace{})
 		if err != nil && !api.HasCode(err, api.NotFound) && r.Opts.Only == rollout.Prune {
 			r.Notef("it is unknown whether namespace %s exists, so its rules stay: %s", quote.Text(namespace), quote.Text(err.Error()))
@@ -49,7 +56,6 @@ func (r *run) pruneStep(ctx context.Context, active []rollout.ActivePolicy) (*ro
 		}
 		return api.HasCode(err, api.NotFound)
 	})
-	return step, summary, nil
 }
 
 func (a advisor) Patch(ctx context.Context, intent api.PatchRequest) (p api.Patch, err error) {

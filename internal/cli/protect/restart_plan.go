@@ -17,7 +17,7 @@ import (
 func (r *run) planRestarts(ctx context.Context) {
 	needed := map[string]bool{}
 	for _, s := range r.Report.Services {
-		for _, b := range s.Blockers {
+		for _, b := range s.Waits() {
 			if rollout.IsRestart(b) {
 				needed[b.Commands[0]] = true
 			}

@@ -52,7 +52,7 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	r.printBlockers()
 	r.printRestarts()
 	const want = `
-blocked  default/a, default/b, default/c: its start was not seen
+waiting  default/a, default/b, default/c: its start was not seen
   to accept the risk: bulkhead protect -A --accept start:default/a,start:default/b,start:default/c
 
 restart  without downtime: default/c

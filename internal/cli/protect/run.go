@@ -7,12 +7,14 @@ package protect
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // run is the state of one call of [Run].
@@ -21,6 +23,7 @@ type run struct {
 	env      *cli.Env
 	client   *api.Client
 	terminal *bufio.Reader // reads the user's replies; nil if the user cannot be asked
+	changed  bool          // a step was applied after the last measurement
 }
 
 // Run shows the stages of the selected services and takes their next steps. It prints the report and returns it.
@@ -30,7 +33,7 @@ func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report,
 	if err := r.openFolder(ctx); err != nil {
 		return nil, err
 	}
-	if env.Interactive && !o.Yes && r.env.PrintsText() {
+	if env.Interactive && !o.Yes && !o.DryRun && r.env.PrintsText() {
 		r.terminal = bufio.NewReader(env.In)
 		r.Ask = r.askChoice
 	}
@@ -51,6 +54,10 @@ func Run(ctx context.Context, env *cli.Env, o rollout.Options) (*rollout.Report,
 		return nil, err
 	}
 	r.Report.Notes = append(r.Report.Notes, r.Facts.LateStarts(r.Report.Services)...)
+	if err := r.remeasure(ctx); err != nil {
+		return nil, err
+	}
+	r.NoteExposure()
 	r.Conclude()
 	r.adaptCommands()
 	return r.Report, env.Print(r.Report, r.printConclusion)
@@ -84,8 +91,14 @@ func (r *run) takeSteps(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := r.remeasure(ctx); err != nil {
+		return err
+	}
 	if err := r.makeOffers(ctx); err != nil {
 		return err
+	}
+	for _, name := range r.KeptOpenBy() {
+		r.Notef("%s keeps future services open too; closing the namespace does not change that", name)
 	}
 	return r.offerClosing(ctx)
 }
@@ -115,24 +128,23 @@ func (r *run) take(ctx context.Context, step *rollout.Step) error {
 	if r.Opts.Out != "" {
 		return r.write(step)
 	}
-	// The traffic and the policies may have changed while the user was reading.
-	request := step.Change.Request()
-	p, err := r.Preview(ctx, request)
+	request, err := r.checkedRequest(ctx, step)
 	if err != nil {
 		return err
 	}
-	for _, row := range p.Breaks {
-		if !slices.ContainsFunc(step.Breaks, func(accepted api.PreviewRow) bool { return rollout.SameEdge(accepted.Edge, row.Edge) }) {
-			return cli.Refused("the step would now break %s; nothing was changed; run the command again", rollout.EdgeText(row.Edge))
-		}
-	}
-	request.Token = p.Token
 	result, err := r.client.Apply(ctx, request)
+	var refusal *api.Error
+	if errors.As(err, &refusal) && refusal.Patch != "" && step.Action == rollout.Narrow {
+		step.Patch = refusal.Patch
+		r.printf("  %s\n\n", quote.Text(refusal.Message))
+		r.printYAML(step.Patch)
+		return nil
+	}
 	if err != nil {
 		return err
 	}
 	step.State = rollout.Applied
-	if step.Action == rollout.EndTrial { // the policies had no effect, so there is nothing to undo
+	if step.Action == rollout.EndTrial || step.Action == rollout.Discard { // the policies had no effect, so there is nothing to undo
 		r.printf("  applied\n")
 		return nil
 	}
@@ -146,23 +158,46 @@ func (r *run) take(ctx context.Context, step *rollout.Step) error {
 		return err
 	}
 	r.Advance(step)
+	r.changed = true
 	return r.awaitActive(ctx, step)
+}
+
+// checkedRequest returns the request of a step, unless the traffic or the policies have changed while the user was
+// reading. Its token covers the time after this check.
+func (r *run) checkedRequest(ctx context.Context, step *rollout.Step) (api.ApplyRequest, error) {
+	const again = "; nothing was changed; run the command again"
+	request := step.Change.Request()
+	p, err := r.Preview(ctx, request)
+	if err != nil {
+		return request, err
+	}
+	for _, row := range p.Breaks {
+		if !step.MayBreak(row.Edge) {
+			return request, cli.Refused("the step would now break %s"+again, rollout.EdgeText(row.Edge))
+		}
+	}
+
+	var now rollout.Facts
+	if err := now.LoadPolicies(ctx, r.client); err != nil {
+		return request, err
+	}
+	if what := r.Facts.Outdated(step, &now); what != "" {
+		return request, cli.Refused("%s was changed after the step was planned"+again, what)
+	}
+	request.Token = p.Token
+	return request, nil
 }
 
 // deleteShadows removes the shadows whose policies a step has made active.
 func (r *run) deleteShadows(ctx context.Context, step *rollout.Step) error {
-	if step.Action != rollout.Promote {
+	if len(step.Shadows) == 0 {
 		return nil
 	}
 	policies, err := r.client.Policies(ctx)
-	if err != nil {
-		return err
-	}
 	request := api.ApplyRequest{Do: api.DoDelete, Shadow: true, Message: "bulkhead protect"}
-	for _, row := range policies {
-		p := rollout.ActivePolicy{Policy: row}
-		if p.Shadow() && slices.ContainsFunc(step.Change.Docs, func(d rollout.Document) bool { return d.Key == p.Key() }) {
-			request.Names = append(request.Names, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
+	for _, p := range cli.OnlyShadows(policies) {
+		if name := (api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}); slices.Contains(step.Shadows, name) {
+			request.Names = append(request.Names, name)
 		}
 	}
 	if len(request.Names) > 0 {
@@ -171,10 +206,19 @@ func (r *run) deleteShadows(ctx context.Context, step *rollout.Step) error {
 	return err
 }
 
+// remeasure measures the exposure again if a step has changed it.
+func (r *run) remeasure(ctx context.Context) error {
+	if !r.changed {
+		return nil
+	}
+	r.changed = false
+	return r.Measure(ctx)
+}
+
 // adaptCommands makes the commands of the report begin as this invocation did.
 func (r *run) adaptCommands() {
 	for _, s := range r.Report.Services {
-		for _, b := range slices.Concat(s.Blockers, s.Accepted) {
+		for _, b := range slices.Concat(s.Waits(), s.Accepted) {
 			for i, command := range b.Commands {
 				b.Commands[i] = r.env.Suggest(command) // b is a copy, but shares this slice with the report
 			}

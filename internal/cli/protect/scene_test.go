@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"log/slog"
 	"net/netip"
 	"os"
@@ -32,11 +33,26 @@ import (
 // scene is a node without a kernel, and its API. Connections get the verdicts that its rules would give them.
 type scene struct {
 	*node.Node
-	t      *testing.T
+	t      testing.TB
 	socket string
 	client *api.Client
 	addrs  map[string]netip.Addr // by service
 	clock  atomic.Int64          // Unix seconds
+
+	atPrompt func() // runs before the user's input is read; may be nil
+}
+
+// keyboard is the input of a terminal.
+type keyboard struct {
+	io.Reader
+	before func()
+}
+
+func (k keyboard) Read(p []byte) (int, error) {
+	if k.before != nil {
+		k.before()
+	}
+	return k.Reader.Read(p)
 }
 
 // backend serves the calls that protect makes.
@@ -66,7 +82,7 @@ func (b backend) Alerts(ctx context.Context, kind string, limit int) ([]json.Raw
 	return b.node.Alerting.Alerts(ctx, kind, limit)
 }
 
-func newScene(t *testing.T, services ...string) *scene {
+func newScene(t testing.TB, services ...string) *scene {
 	s := &scene{t: t, addrs: map[string]netip.Addr{}}
 	s.clock.Store(time.Now().Add(-time.Hour).Unix())
 	s.Node = nodetest.Open(t, t.TempDir(), s.now)
@@ -99,7 +115,7 @@ func (s *scene) check(err error) {
 func (s *scene) start(service string) {
 	id, err := identity.ParseService(service)
 	s.check(err)
-	s.addrs[service] = netip.AddrFrom4([4]byte{10, 88, 0, byte(2 + len(s.addrs))})
+	s.addrs[service] = netip.AddrFrom4([4]byte{10, 88, byte(len(s.addrs) / 250), byte(2 + len(s.addrs)%250)})
 	s.Index.Upsert(identity.Workload{
 		ID: service, Namespace: id.Namespace, Name: id.Name + "-1", Service: id, Labels: identity.Labels{"app": id.Name},
 		Addrs: []netip.Addr{s.addrs[service]}, Local: true, Source: identity.SourceCNI, Since: s.now(),
@@ -177,7 +193,7 @@ func (s *scene) apply(mode, policies string) {
 // run runs "bulkhead protect" and returns its output and its error. Unless input is empty, it runs as if on a terminal.
 func (s *scene) run(input string, args ...string) (string, error) {
 	var out bytes.Buffer
-	env := cli.NewEnv(strings.NewReader(input), &out, &out)
+	env := cli.NewEnv(keyboard{strings.NewReader(input), s.atPrompt}, &out, &out)
 	env.Interactive = input != ""
 	root := &cobra.Command{Use: "bulkhead", SilenceErrors: true, SilenceUsage: true}
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return env.CheckGlobals(cmd) }

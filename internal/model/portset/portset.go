@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"strings"
 
@@ -134,7 +135,12 @@ func (r Set) Sample() (identity.Protocol, uint16) {
 const maxRanges = 8
 
 // String describes the set: "TCP/80, UDP/53-54", "everything", "everything but TCP/80".
-func (r Set) String() string {
+func (r Set) String() string { return r.describe(maxRanges) }
+
+// Text is like String, but lists all ranges.
+func (r Set) Text() string { return r.describe(math.MaxInt) }
+
+func (r Set) describe(limit int) string {
 	if len(r) == 0 {
 		return "nothing"
 	}
@@ -143,9 +149,9 @@ func (r Set) String() string {
 	case len(complement) == 0:
 		return "everything"
 	case len(r.names()) > len(complement.names())+1:
-		return "everything but " + complement.list()
+		return "everything but " + complement.list(limit)
 	}
-	return r.list()
+	return r.list(limit)
 }
 
 // withBothICMP adds the other family's ICMP to a set that contains all ICMP of one family,
@@ -157,10 +163,10 @@ func withBothICMP(r Set) Set {
 	return r
 }
 
-func (r Set) list() string {
+func (r Set) list(limit int) string {
 	names := r.names()
-	if len(names) > maxRanges {
-		return fmt.Sprintf("%s and %d more ranges", strings.Join(names[:maxRanges], ", "), len(names)-maxRanges)
+	if len(names) > limit {
+		return fmt.Sprintf("%s and %d more ranges", strings.Join(names[:limit], ", "), len(names)-limit)
 	}
 	return strings.Join(names, ", ")
 }

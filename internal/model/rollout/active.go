@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -30,10 +31,22 @@ func (f *Facts) has(key policy.Key, shadow bool) bool {
 		slices.ContainsFunc(f.Trials, func(p api.Policy) bool { return ActivePolicy{Policy: p}.Key() == key })
 }
 
-// HasAll reports whether all policies of a change exist.
+// shows reports whether a document has taken effect.
+func (f *Facts) shows(d Document, shadow bool) bool {
+	if d.Edit == nil {
+		return f.has(d.Key, shadow)
+	}
+	active, wanted := f.active(d.Key), ParseOne(d.Text)
+	if active == nil || wanted == nil {
+		return active == nil && wanted == nil
+	}
+	return policytext.SameRules(active.parsed, wanted)
+}
+
+// HasAll reports whether all policies of a change are as it leaves them.
 func (f *Facts) HasAll(c Change) bool {
 	for _, d := range c.Docs {
-		if !f.has(d.Key, c.Shadow) {
+		if !f.shows(d, c.Shadow) {
 			return false
 		}
 	}

@@ -78,7 +78,7 @@ func (f *Facts) neverRan(service string) bool {
 func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	hasOwn := len(f.Own(m.Service)) > 0
 	enforces := m.Mode == enforceMode
-	shadows := f.selecting(m.Service, func(p ActivePolicy) bool { return p.Shadow() && !p.wide })
+	shadows := f.tried(m.Service)
 	active := f.selecting(m.Service, func(p ActivePolicy) bool { return !p.Shadow() })
 	// Even without a policy of its own, a service is done if both directions are isolated and no shadow is being tried.
 	isolatedByOthers := len(m.Isolated) == 2 && len(shadows) == 0

@@ -60,7 +60,8 @@ func (r *Run) scope() (namespace, project string) {
 	return namespace, r.Opts.Namespace
 }
 
-// Closed reports whether a policy isolates both directions of every workload of the namespace or project.
+// Closed reports whether a policy isolates both directions of every workload of the namespace or project. What they
+// are still allowed is in [Run.KeptOpenBy].
 func (r *Run) Closed() bool {
 	namespace, project := r.scope()
 	return slices.ContainsFunc(r.Facts.Policies, func(p ActivePolicy) bool {

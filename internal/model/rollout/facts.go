@@ -4,13 +4,15 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -32,13 +34,20 @@ type Facts struct {
 	unprotected []api.Unprotected // on the node that answers
 	warnings    []api.Warning     // of that node
 	sweeps      []alert.Alert
+	engines     []api.OtherEngine
+
+	// These index Policies.
+	byService map[string][]int
+	byKey     map[policy.Key]int // without shadows
+	answers   proposal.Answers   // that the active ones record
 }
 
 // ActivePolicy is a policy or a shadow.
 type ActivePolicy struct {
 	api.Policy
-	wide    bool   // it selects a whole namespace or project, or is cluster-wide, so it was not written for one service
-	project string // the project that it selects as a whole, if any
+	wide    bool           // it selects a whole namespace or project, or is cluster-wide, so it was not written for one service
+	project string         // the project that it selects as a whole, if any
+	parsed  *policy.Policy // nil if it is unreadable
 }
 
 // Source provides the facts. An [api.Client] is one.
@@ -87,6 +96,7 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 	status, err := c.Status(ctx)
 	f.unprotected = status.Unprotected
 	f.warnings = status.WarningDetails
+	f.engines = status.OtherEngines
 	f.Emergency = status.Emergency != nil
 	return f, err
 }
@@ -98,28 +108,47 @@ func (f *Facts) LoadPolicies(ctx context.Context, c Source) (err error) {
 	}
 	policies, err := c.Policies(ctx)
 	for _, p := range policies {
-		if p.Trial != "" {
-			f.Trials = append(f.Trials, p)
-		} else {
-			f.Policies = append(f.Policies, activePolicyOf(p))
-		}
+		f.add(p, ParseOne(p.YAML))
 	}
 	return err
 }
 
-func activePolicyOf(p api.Policy) ActivePolicy {
-	out := ActivePolicy{Policy: p, wide: p.Namespace == ""}
-	parsed := ParseOne(p.YAML)
-	if out.wide || parsed == nil || len(parsed.Spec.PodSelector.MatchExpressions) > 0 {
-		return out
+// add adds a policy, a shadow or the policy of a trial.
+func (f *Facts) add(row api.Policy, parsed *policy.Policy) {
+	if row.Trial != "" {
+		f.Trials = append(f.Trials, row)
+		return
 	}
-	labels := parsed.Spec.PodSelector.MatchLabels
-	if len(labels) == 1 {
-		out.project = servicename.Project(labels)
+	if f.byKey == nil {
+		f.byKey = map[policy.Key]int{}
+		f.byService = map[string][]int{}
+		f.answers = proposal.Answers{}
 	}
-	out.wide = len(labels) == 0 || out.project != ""
-	return out
+
+	p := ActivePolicy{Policy: row, parsed: parsed, wide: row.Namespace == ""}
+	if parsed != nil {
+		p.project, p.wide = exposure.SelectsAll(parsed)
+	}
+	if parsed != nil && !p.Shadow() {
+		f.byKey[p.Key()] = len(f.Policies)
+		maps.Copy(f.answers, proposal.Recorded(parsed))
+	}
+	for _, service := range p.Selects {
+		f.byService[service] = append(f.byService[service], len(f.Policies))
+	}
+	f.Policies = append(f.Policies, p)
 }
+
+// active returns the readable active policy with a key, or nil.
+func (f *Facts) active(key policy.Key) *ActivePolicy {
+	if i, found := f.byKey[key]; found {
+		return &f.Policies[i]
+	}
+	return nil
+}
+
+// exclusive reports whether the policy was written for exactly one service.
+func (p ActivePolicy) exclusive() bool { return !p.wide && len(p.Selects) == 1 && p.parsed != nil }
 
 // Shadow reports whether the policy is only being tried.
 func (p ActivePolicy) Shadow() bool { return p.Mode == "shadow" }
@@ -131,17 +160,17 @@ func (p ActivePolicy) Key() policy.Key {
 
 // selecting returns the policies that select a service and satisfy a condition.
 func (f *Facts) selecting(service string, wanted func(ActivePolicy) bool) (out []ActivePolicy) {
-	for _, p := range f.Policies {
-		if wanted(p) && slices.Contains(p.Selects, service) {
+	for _, i := range f.byService[service] {
+		if p := f.Policies[i]; wanted(p) {
 			out = append(out, p)
 		}
 	}
 	return out
 }
 
-// Own returns the active policies that were written for a service.
+// Own returns the active policies that were written for a service, and isolate it.
 func (f *Facts) Own(service string) []ActivePolicy {
-	return f.selecting(service, func(p ActivePolicy) bool { return !p.wide && !p.Shadow() })
+	return f.selecting(service, func(p ActivePolicy) bool { return !p.wide && !p.Shadow() && len(p.Types) > 0 })
 }
 
 func (f *Facts) hostNetwork(service string) bool {

@@ -17,6 +17,9 @@ type proposalKey struct{ namespace, service, format string }
 // propose returns a proposal with the answers that are known so far. Each request surveys all nodes, so the result is
 // kept until another answer is given.
 func (r *Run) propose(ctx context.Context, key proposalKey) (api.Proposal, error) {
+	if r.Opts.All { // one survey serves all namespaces
+		key.namespace = ""
+	}
 	if p, known := r.proposals[key]; known {
 		return p, nil
 	}

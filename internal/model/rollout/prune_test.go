@@ -1,9 +1,11 @@
 package rollout
 
 import (
+	"cmp"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
 const proxyHeader = `apiVersion: bulkhead.dev/v1alpha1
@@ -15,10 +17,6 @@ spec:
   egress:
 `
 
-func proxyPolicy(rules string) ActivePolicy {
-	return ActivePolicy{Policy: api.Policy{Kind: "Policy", Namespace: "edge", Name: "proxy", YAML: proxyHeader + rules}}
-}
-
 func toNamespace(name string) string {
 	return "  - to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: " + name + "}}}]\n"
 }
@@ -26,12 +24,16 @@ func toNamespace(name string) string {
 func TestPruned(t *testing.T) {
 	const list = "  - to: [{namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: [gone, shop]}]}}]\n"
 	const denial = "  - {action: Deny, to: [{service: {namespace: gone, name: db}}]}\n"
-	exists := func(name string) bool { return name != "gone" }
-	d, err := pruned(proxyPolicy(toNamespace("gone")+toNamespace("shop")+list+denial), exists)
-	if want := proxyHeader + toNamespace("shop") + list + denial; err != nil || d.Text != want || len(d.Removes) != 1 {
-		t.Errorf("removed %q, %v; got\n%swant\n%s", d.Removes, err, d.Text, want)
-	}
-	if d, err := pruned(proxyPolicy(toNamespace("shop")), exists); err != nil || len(d.Removes) > 0 {
-		t.Errorf("removed %q, %v; want nothing", d.Removes, err)
+	for rules, want := range map[string]string{
+		toNamespace("gone") + toNamespace("shop") + list + denial: proxyHeader + toNamespace("shop") + list + denial,
+		toNamespace("shop"): "",
+	} {
+		r := &Run{Opts: &Options{Namespace: "edge"}, Facts: &Facts{}}
+		text := proxyHeader + rules
+		r.Facts.add(api.Policy{Kind: "Policy", Namespace: "edge", Name: "proxy", Source: state.SourceAPI, YAML: text}, ParseOne(text))
+		step, _, err := r.PruneStep(r.Facts.Policies, func(name string) bool { return name == "gone" })
+		if got := cmp.Or(step, &Step{}).Policies; err != nil || got != want {
+			t.Errorf("got %v and\n%swant\n%s", err, got, want)
+		}
 	}
 }

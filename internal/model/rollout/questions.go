@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -14,7 +15,10 @@ import (
 // decide asks the questions that the next steps depend on, and puts them into the report. A required question without
 // an answer blocks its service. Neither --yes nor --accept answers one.
 func (r *Run) decide(ctx context.Context) error {
-	var all []api.Question
+	all, err := r.decideWide(ctx)
+	if err != nil {
+		return err
+	}
 	for _, s := range r.Report.Services {
 		if err := r.decideService(ctx, s); err != nil {
 			return err
@@ -25,7 +29,7 @@ func (r *Run) decide(ctx context.Context) error {
 				return err
 			}
 			all = append(all, questions...)
-			all = append(all, WideQuestion(s.Name, nil))
+			all = append(all, api.Question{ID: exposure.ServiceQuestion(s.Name), Choices: wideChoices})
 		}
 	}
 	unasked, err := r.Opts.Answers.Check(all)
@@ -121,7 +125,12 @@ func (r *Run) pendingAnswers() []string {
 	pending := maps.Clone(r.Opts.Answers)
 	for _, step := range r.Report.Steps {
 		if step.State == Applied && step.Action != Update {
-			maps.DeleteFunc(pending, func(id, _ string) bool { return slices.Contains(step.Services, proposal.ServiceOf(id)) })
+			maps.DeleteFunc(pending, func(id, _ string) bool {
+				if strings.HasPrefix(id, exposure.ServiceQuestion("")) {
+					return slices.Contains(step.settles, id)
+				}
+				return slices.Contains(step.Services, proposal.ServiceOf(id))
+			})
 		}
 	}
 	return pending.List()

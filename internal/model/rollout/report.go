@@ -27,14 +27,15 @@ const (
 
 // Report is the result of a run, and the JSON output of the command.
 type Report struct {
-	Done      bool           `json:"done"` // every service is enforced
-	Services  []*Service     `json:"services"`
-	Steps     []*Step        `json:"steps"`
-	Questions []api.Question `json:"questions,omitempty"` // that the steps depend on, answered or not
-	Restarts  []Restart      `json:"restarts,omitempty"`  // that the blockers need
-	Denials   []Denial       `json:"denials,omitempty"`
-	Notes     []string       `json:"notes,omitempty"`
-	Next      string         `json:"next,omitempty"` // the command that continues
+	Done      bool              `json:"done"` // every service is enforced
+	Services  []*Service        `json:"services"`
+	Steps     []*Step           `json:"steps"`
+	Questions []api.Question    `json:"questions,omitempty"` // that the steps depend on, answered or not
+	Restarts  []Restart         `json:"restarts,omitempty"`  // that the blockers need
+	Denials   []Denial          `json:"denials,omitempty"`
+	Pairs     *api.ServicePairs `json:"pairs,omitempty"` // nil if exposure was not measured
+	Notes     []string          `json:"notes,omitempty"`
+	Next      string            `json:"next,omitempty"` // the command that continues
 }
 
 // Service is the state of one service.
@@ -45,6 +46,9 @@ type Service struct {
 	Next     Action    `json:"next,omitempty"` // empty if it is blocked or done
 	Blockers []Blocker `json:"blockers,omitempty"`
 	Accepted []Blocker `json:"accepted,omitempty"` // risks that the user has accepted
+
+	Excess    int       `json:"excess,omitempty"`    // the number of its excess permissions
+	Narrowing []Blocker `json:"narrowing,omitempty"` // why its narrower policies remain shadows
 }
 
 // Blocker is a reason why a service does not take its next step.
@@ -82,7 +86,11 @@ const (
 	Promote   Action = "promote" // replace shadows by active policies
 	Close     Action = "close"   // deny everything that no policy of the namespace allows
 	Routes    Action = "routes"  // allow the calls that Ingresses and Gateway API routes declare
-	Prune     Action = "prune"   // remove the rules for namespaces that do not exist
+	Prune     Action = "prune"   // remove the permissions that nothing needs
+
+	TryNarrow Action = "try-narrow" // apply narrower policies as shadows
+	Narrow    Action = "narrow"     // give the active policies the rules of those shadows
+	Discard   Action = "discard"    // only delete those shadows
 
 	StartTrial Action = "trial"     // let services make new calls for a limited time
 	EndTrial   Action = "end-trial" // delete the policies of trials that have ended
@@ -106,20 +114,29 @@ type Step struct {
 	Policies string             `json:"policies,omitempty"` // YAML
 	Rules    []api.ProposedRule `json:"rules,omitempty"`    // what it allows and closes, and why
 	Removes  []string           `json:"removes,omitempty"`  // permissions of active policies
+	Adds     []string           `json:"adds,omitempty"`     // the permissions that replace those
+	Patch    string             `json:"patch,omitempty"`    // the change as YAML, if another tool owns one of the policies
 	Effect   api.Effect         `json:"effect,omitzero"`    // of its edits to active policies
 	Risks    []string           `json:"risks,omitempty"`
 	Until    *time.Time         `json:"until,omitempty"` // the end of a trial
 	Scope    []string           `json:"scope,omitempty"` // what a trial opens
 	Undo     string             `json:"undo,omitempty"`  // a command
 
-	Change Change           `json:"-"`
-	Breaks []api.PreviewRow `json:"-"` // the edges that the step breaks; the user has accepted that risk
+	Change  Change           `json:"-"`
+	Breaks  []api.PreviewRow `json:"-"` // the edges that the step breaks; the user has accepted that risk
+	Shadows []api.PolicyName `json:"-"` // to delete afterwards
+
+	settles   []string  // the IDs of the questions about excess that it implements
+	idleSince time.Time // it may break the edges that were not used after this time
 }
 
 // HasBlocker reports whether any service has a blocker that matches.
 func (r *Report) HasBlocker(matches func(Blocker) bool) bool {
-	return slices.ContainsFunc(r.Services, func(s *Service) bool { return slices.ContainsFunc(s.Blockers, matches) })
+	return slices.ContainsFunc(r.Services, func(s *Service) bool { return slices.ContainsFunc(s.Waits(), matches) })
 }
+
+// Waits returns everything that the service waits for.
+func (s *Service) Waits() []Blocker { return slices.Concat(s.Blockers, s.Narrowing) }
 
 // Protected reports whether the service is enforced and its rules are confirmed.
 func (s *Service) Protected() bool { return s.Stage == Enforced && len(s.Blockers) == 0 }

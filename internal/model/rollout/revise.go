@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
@@ -27,34 +28,11 @@ type comparison struct {
 // policies, so the generator's questions are raised only if the user agrees to narrow them. If there is a new answer, the
 // next step of the service is a revision.
 func (r *Run) decideRevision(ctx context.Context, s *Service) error {
-	if s.Next == Update {
+	if s.Next == Update || r.isNarrowed(s.Name) { // narrowing applies the answers itself
 		return nil
 	}
 	if err := r.raiseProxy(ctx, s.Name); err != nil {
 		return err
-	}
-	list, err := r.compare(ctx, s.Name)
-	if err != nil {
-		return err
-	}
-	var wide []policyedit.Permission
-	for _, c := range list {
-		wide = append(wide, c.wide()...)
-	}
-	if len(wide) > 0 {
-		q := WideQuestion(s.Name, wide)
-		q.Answer = r.AllAnswers()[q.ID]
-		if q.Answer == "" && r.recorded(s.Name)[q.ID] == KeepChoice {
-			q.Answer = KeepChoice
-		}
-		q = r.Raise(q)
-		if q.Answer == NarrowChoice {
-			required, err := r.RaiseAll(ctx, s.Name)
-			if err != nil || len(required) > 0 {
-				r.Undecided = true
-				return err
-			}
-		}
 	}
 	docs, err := r.revisions(ctx, s.Name)
 	if len(docs) > 0 {
@@ -88,12 +66,12 @@ func (r *Run) recorded(service string) proposal.Answers {
 
 // compare returns the comparisons for those active policies of a service that a revision might change.
 func (r *Run) compare(ctx context.Context, service string) (out []comparison, err error) {
+	if len(r.AllAnswers().Of(service)) == 0 {
+		return nil, nil
+	}
 	for _, p := range r.Facts.Own(service) {
 		c := comparison{live: ParseOne(p.YAML), text: p.YAML}
 		if c.live == nil {
-			continue
-		}
-		if len(c.wide()) == 0 && len(r.AllAnswers().Of(service)) == 0 { // nothing to narrow, and no answer to apply
 			continue
 		}
 		format := "native"
@@ -121,8 +99,7 @@ func (c *comparison) wide() (out []policyedit.Permission) {
 		leftOpen := func(r api.ProposedRule) bool {
 			return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
 		}
-		isBroad := BroadPeer(x.Peer) != ""
-		if isBroad && !x.In(c.proposed) && !slices.ContainsFunc(c.rules, leftOpen) {
+		if isBroad(x.Peer) && !x.In(c.proposed) && !slices.ContainsFunc(c.rules, leftOpen) {
 			out = append(out, x)
 		}
 	}
@@ -148,13 +125,8 @@ func (r *Run) revisions(ctx context.Context, service string) (docs []Document, e
 			answers[q.ID] = q.Answer
 		}
 	}
-	wideID := WideQuestion(service, nil).ID
-	choice := r.AllAnswers()[wideID]
-	if choice == KeepChoice && recorded[wideID] != KeepChoice {
-		answers[wideID] = KeepChoice
-	}
 	for _, c := range list {
-		revision := c.revision(newlyAnswered, choice == NarrowChoice)
+		revision := c.revision(newlyAnswered)
 		if len(answers) > 0 {
 			all := proposal.Recorded(c.live)
 			maps.Copy(all, answers)
@@ -172,7 +144,7 @@ func (r *Run) revisions(ctx context.Context, service string) (docs []Document, e
 			Text:    text,
 			Edit:    &api.PolicyText{PolicyName: api.PolicyName(revision.Key), Before: c.text, After: text},
 			Rules:   c.reasons(revision.Add),
-			Removes: PermissionTexts(service, revision.Remove),
+			Removes: permissionTexts(service, revision.Remove),
 		})
 	}
 	return docs, nil
@@ -180,16 +152,16 @@ func (r *Run) revisions(ctx context.Context, service string) (docs []Document, e
 
 // revision returns the edit of the active policy for newly answered questions.
 //
-// It removes the wide permissions on the ports of those questions, or all wide permissions if narrow is set. It also
+// It removes the wide permissions on the ports of those questions. It also
 // removes the permissions for outside clients that an answer denies. It then adds the generated permissions on the ports
 // of the questions and of the removed permissions.
-func (c *comparison) revision(answered []api.Question, narrow bool) policyedit.Revision {
+func (c *comparison) revision(answered []api.Question) policyedit.Revision {
 	out := policyedit.Revision{Key: c.live.Key(), Reasons: c.stored}
 	live := policyedit.Permissions(c.live)
 	wide := c.wide()
 	for _, x := range live {
 		about := func(q api.Question) bool { return isAbout(q, x) }
-		isWide := x.In(wide) && (narrow || slices.ContainsFunc(answered, about))
+		isWide := x.In(wide) && slices.ContainsFunc(answered, about)
 		refuses := func(q api.Question) bool { return Denies(q) && about(q) }
 		isRefused := isOutside(x.Peer) && !x.In(c.proposed) && slices.ContainsFunc(answered, refuses)
 		if isWide || isRefused {
@@ -245,4 +217,23 @@ func isAbout(q api.Question, x policyedit.Permission) bool {
 	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
 		return ProtocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
 	})
+}
+
+// isBroad reports whether a peer stands for a whole class of workloads or addresses.
+func isBroad(p *policy.Peer) bool {
+	switch {
+	case p == nil || p.Network == policy.NetworkWorld || p.Network == policy.NetworkCluster:
+		return true
+	case p.IPBlock != nil:
+		return strings.HasSuffix(p.IPBlock.CIDR, "/0")
+	}
+	s := p.PodSelector
+	return p.Kind() == policy.PeerPods && (s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0)
+}
+
+func permissionTexts(service string, list []policyedit.Permission) (out []string) {
+	for _, x := range list {
+		out = append(out, exposure.Describe(service, reasons.Permission(x)))
+	}
+	return out
 }

@@ -20,11 +20,13 @@ type Options struct {
 	Scope      string // the arguments that select these services, for the commands that are printed
 	Kubernetes bool   // policies and modes are objects of the Kubernetes API
 
-	Accept []string // RISK or RISK:SERVICE
-	Yes    bool     // take the steps without confirmation
-	Close  bool     // close the namespace without an offer
-	Out    string   // write files to this directory instead of applying
-	Only   Action   // take only this offered step
+	Accept []string      // RISK or RISK:SERVICE
+	Yes    bool          // take the steps without confirmation
+	Close  bool          // close the namespace without an offer
+	Out    string        // write files to this directory instead of applying
+	Only   Action        // take only this offered step
+	DryRun bool          // only print the plan
+	Idle   time.Duration // after which a permission counts as unused; 0: never
 
 	Answers proposal.Answers // to questions, by their ID
 	Details bool             // print every rule of a step with its evidence
@@ -35,6 +37,7 @@ type Options struct {
 
 // Advisor answers the questions of a run that need the recorded traffic. Its methods change nothing.
 type Advisor interface {
+	Exposure(context.Context, api.ExposureRequest) (api.Exposure, error)
 	Propose(context.Context, api.ProposalRequest) (api.Proposal, error)
 	Patch(context.Context, api.PatchRequest) (api.Patch, error)
 	Preview(context.Context, api.ApplyRequest) (api.Preview, error)
@@ -55,6 +58,9 @@ type Run struct {
 	Undecided bool             // a revision that the user wants needs a further answer
 
 	proposals map[proposalKey]api.Proposal
+	exposure  api.Exposure
+	exposures map[string]*api.ServiceExposure // by service
+	wide      []*wideness                     // the answered questions about excess
 }
 
 // NewRun returns a run without facts.
@@ -67,10 +73,16 @@ func NewRun(o Options, advisor Advisor) *Run {
 
 // Plan raises the questions about the assessed services, and adds their next steps to the report.
 func (r *Run) Plan(ctx context.Context) error {
+	if err := r.Measure(ctx); err != nil {
+		return err
+	}
 	if err := r.decide(ctx); err != nil {
 		return err
 	}
 	if err := r.planSteps(ctx); err != nil {
+		return err
+	}
+	if err := r.planWide(ctx); err != nil {
 		return err
 	}
 	r.planTrials(ctx)
@@ -80,6 +92,13 @@ func (r *Run) Plan(ctx context.Context) error {
 
 // Advance records in the report that a step was applied.
 func (r *Run) Advance(step *Step) {
+	for _, m := range r.Facts.Modes {
+		if step.Action == Narrow && slices.Contains(step.Services, m.Service) {
+			outdated := r.Facts.enforcedNotes(m)
+			r.Report.Notes = slices.DeleteFunc(r.Report.Notes, func(note string) bool { return slices.Contains(outdated, note) })
+		}
+	}
+
 	for _, s := range r.Report.Services {
 		if step.Action == Close {
 			s.Stage = Enforced
@@ -120,9 +139,9 @@ func (r *Run) Conclude() {
 		optional := s.Action == EndTrial || (s.Action == Close && !r.Opts.Close)
 		return s.State == Planned && !optional
 	})
-	written := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written })
-	cannotClose := r.Opts.Close && r.Facts.Team && !r.Facts.CarriesModes() && !r.Closed()
-	stepsRemain := planned || written || cannotClose
+	continues := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written || s.Action == TryNarrow })
+	cannotClose := r.Opts.Close && ((r.Facts.Team && !r.Facts.CarriesModes() && !r.Closed()) || len(r.KeptOpenBy()) > 0)
+	stepsRemain := planned || continues || cannotClose
 	unprotected := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return !s.Protected() })
 	r.Report.Done = !stepsRemain && !unprotected && !r.Undecided
 	switch {

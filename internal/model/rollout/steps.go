@@ -84,6 +84,8 @@ func (r *Run) documents(ctx context.Context, s *Service) ([]Document, error) {
 		return r.answered(ctx, s)
 	case s.Next == Update:
 		return r.additions(ctx, s)
+	case s.Stage == Shadow:
+		return r.promotions(ctx, s.Name)
 	}
 	docs, err := r.generate(ctx, s.Name)
 	if err != nil {
@@ -94,6 +96,7 @@ func (r *Run) documents(ctx context.Context, s *Service) ([]Document, error) {
 	}
 	// An active policy with the same name would be one for other workloads, so it must not be replaced.
 	for i, d := range docs {
+		d.Rules = r.withoutFalseClaims(d.Rules)
 		if docs[i], err = r.Facts.UnderFreeName(d, "-generated"); err != nil {
 			return nil, err
 		}
@@ -162,8 +165,13 @@ func (r *Run) newStep(action Action, docs map[string][]Document) (*Step, []*Serv
 		if c.Mode != "" && c.Mode != s.Mode && !r.Facts.Team {
 			c.Services = append(c.Services, s.Name)
 		}
-		if action == Enforce {
-			step.Rules = append(step.Rules, r.closedDirections(s.Name)...)
+		if action == Promote {
+			for _, p := range r.Facts.shadowsOf(docs[s.Name]) {
+				step.Shadows = append(step.Shadows, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
+			}
+		}
+		if action == Enforce || (action == Promote && s.Stage == Shadow) {
+			step.Rules = append(step.Rules, r.closedDirections(s.Name, docs[s.Name])...)
 		}
 		for _, d := range docs[s.Name] {
 			if !slices.ContainsFunc(c.Docs, func(other Document) bool { return other.Key == d.Key }) {
@@ -198,10 +206,14 @@ func (r *Run) blockHarmed(services []*Service, p api.Preview, enforces bool) (bl
 			// none of the step's services. Such an edge blocks all of them.
 			touchesAny := slices.ContainsFunc(services, func(other *Service) bool { return touches(row.Edge, other.Name) })
 			if touches(row.Edge, s.Name) || !touchesAny {
+				remedies := r.Facts.breakRemedies(row.Edge, r.Opts)
+				if s.Stage == Shadow && remedies == nil {
+					remedies = r.shadowRemedies(row.Edge)
+				}
 				s.Block(r.Opts.Accept, Blocker{
 					Risk:     RiskBreaks,
 					Reason:   fmt.Sprintf("the step would break %s: %s", EdgeText(row.Edge), row.Reason),
-					Commands: r.Facts.breakRemedies(row.Edge, r.Opts),
+					Commands: remedies,
 					Edge:     row.Edge,
 				})
 			}
@@ -236,31 +248,6 @@ func (r *Run) risks(p api.Preview, action Action) []string {
 	}
 	if len(learning) > 0 && action != Close {
 		out = append(out, "these services are still learning, and a first call from them to an enforced one will be denied: "+List(learning))
-	}
-	return out
-}
-
-// closedDirections returns a proposed rule for each direction in which the active policies of a service allow nothing.
-func (r *Run) closedDirections(service string) (out []api.ProposedRule) {
-	isAllow := func(rule policy.Rule) bool { return rule.Action == policy.ActionAllow }
-	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		isolated := false
-		allows := false
-		for _, p := range r.Facts.selecting(service, func(p ActivePolicy) bool { return !p.Shadow() }) {
-			if parsed := ParseOne(p.YAML); parsed != nil {
-				isolated = isolated || parsed.Isolates(d)
-				allows = allows || slices.ContainsFunc(parsed.Rules(d), isAllow)
-			}
-		}
-		if isolated && !allows {
-			out = append(out, api.ProposedRule{
-				Service:   service,
-				Direction: d.String(),
-				Basis:     api.BasisClosed,
-				Reason:    "no-rule",
-				Text:      "No rule allows a connection in this direction.",
-			})
-		}
 	}
 	return out
 }

@@ -1,82 +1,224 @@
 package rollout
 
 import (
+	"context"
 	"fmt"
+	"slices"
 	"strings"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// The choices for active rules that are wider than the evidence.
+// The choices for policies that are wider than the evidence, besides [exposure.Keep].
 const (
-	NarrowChoice = "narrow"
-	KeepChoice   = "keep"
+	narrowChoice = "narrow"
+	removeChoice = "remove"
 )
 
-// WideQuestion offers to narrow the permissions of a service's active policies that nothing observed needs.
-func WideQuestion(service string, wide []policyedit.Permission) api.Question {
-	namespace, name := Split(service)
-	return api.Question{
-		ID:      proposal.ID("wide", identity.Service{Namespace: namespace, Name: name}, ""),
-		Service: service,
-		Text: fmt.Sprintf("The active policy of %s is wider than the evidence. Narrow it? It allows: %s.",
-			service, strings.Join(PermissionTexts(service, wide), "; ")),
-		Choices: []api.Choice{
-			{Name: NarrowChoice, Effect: "replace these rules by generated ones"},
-			{Name: KeepChoice, Effect: "keep them, and do not ask again"},
-		},
-	}
+// wideness is the subject of a question about excess: the policies of one service, or a policy that several share.
+type wideness struct {
+	api.Question
+	namespace string
+	services  []string
+	policies  []api.PolicyExcess // with only their wide parts
+	open      []policy.Direction // that no policy of the service isolates
 }
 
-// BroadPeer describes a peer that stands for a whole class of workloads or addresses. It returns "" for any other.
-func BroadPeer(p *policy.Peer) string {
-	selectsAll := func(s *metav1.LabelSelector) bool { return s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0 }
-	switch {
-	case p == nil:
-		return "every address and every pod"
-	case p.Network == policy.NetworkWorld:
-		return "every outside address"
-	case p.Network == policy.NetworkCluster:
-		return "every pod"
-	case p.IPBlock != nil && strings.HasSuffix(p.IPBlock.CIDR, "/0"):
-		return p.IPBlock.CIDR
-	case p.Kind() != policy.PeerPods || !selectsAll(p.PodSelector):
-		return ""
-	case p.NamespaceSelector == nil:
-		return "every pod of its namespace"
-	case selectsAll(p.NamespaceSelector):
-		return "every pod"
-	}
-	return "every pod of the namespaces with " + metav1.FormatLabelSelector(p.NamespaceSelector)
-}
-
-// PermissionTexts describes permissions of a service, as in "every pod → shop/db TCP/5432".
-func PermissionTexts(service string, list []policyedit.Permission) (out []string) {
-	for _, x := range list {
-		rule := api.ProposedRule{Service: service, Direction: x.Direction.String(), Peer: peerText(x.Peer)}
-		if x.Port != nil {
-			rule.Ports = []string{PortText(x.Port)}
+// findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
+func (r *Run) findWide() (out []*wideness) {
+	own := map[string][]api.PolicyExcess{}
+	for _, x := range r.exposure.Policies {
+		x.Parts = slices.DeleteFunc(slices.Clone(x.Parts), func(p api.ExcessPart) bool { return !p.Wide })
+		p := r.Facts.active(policy.Key(x.PolicyName))
+		if len(x.Parts) == 0 || p == nil || !slices.ContainsFunc(p.Selects, r.Opts.Selects) {
+			continue
 		}
-		out = append(out, proposal.Line(rule))
+		coversAll := !slices.ContainsFunc(p.Selects, func(service string) bool { return !r.Opts.Selects(service) })
+		switch {
+		case p.Namespace == "":
+			r.Notef("%s keeps services open; it is cluster-wide, so edit it by hand. It allows: %s", p.Key(), quote.Text(partsText(x)))
+		case p.exclusive():
+			own[p.Selects[0]] = append(own[p.Selects[0]], x)
+		case coversAll:
+			out = append(out, sharedWideness(p, x))
+		default:
+			r.Notef("%s keeps several services open; to narrow it: %s", p.Key(), command.Protect().In(p.Namespace))
+		}
+	}
+
+	for _, s := range r.Report.Services {
+		w := &wideness{services: []string{s.Name}, policies: own[s.Name]}
+		for _, d := range directions {
+			x := r.exposures[s.Name]
+			if x != nil && !exposure.Side(x, d).Isolated && len(r.Facts.Own(s.Name)) > 0 {
+				w.open = append(w.open, d)
+			}
+		}
+		id := exposure.ServiceQuestion(s.Name)
+		kept := r.Facts.answers[id] == exposure.Keep && r.Opts.Answers[id] != narrowChoice
+		if len(w.policies)+len(w.open) > 0 && !kept {
+			w.askAboutService(s.Name)
+			out = append(out, w)
+		}
 	}
 	return out
 }
 
-// peerText describes the peers that a revision can remove: broad ones, and clients that are not workloads.
-func peerText(p *policy.Peer) string {
-	switch text := BroadPeer(p); {
-	case text != "":
-		return text
-	case p.IPBlock != nil:
-		return p.IPBlock.CIDR
-	case p.Network != "":
-		return p.Network
+var wideChoices = []api.Choice{
+	{Name: narrowChoice, Effect: "replace these rules by generated ones, after a trial that blocks nothing"},
+	{Name: exposure.Keep, Effect: "keep them, and do not ask again"},
+}
+
+func (w *wideness) askAboutService(service string) {
+	text := "The active policy of " + service + " is wider than the evidence. Narrow it?"
+	for _, x := range w.policies {
+		text += fmt.Sprintf(" %s allows: %s.", policy.Key(x.PolicyName), partsText(x))
 	}
-	return "nodes"
+	for _, d := range w.open {
+		text += fmt.Sprintf(" No policy isolates its %s.", d)
+	}
+	w.namespace, _ = Split(service)
+	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: wideChoices}
+}
+
+func sharedWideness(p *ActivePolicy, x api.PolicyExcess) *wideness {
+	w := &wideness{namespace: p.Namespace, services: p.Selects, policies: []api.PolicyExcess{x}}
+	w.Question = api.Question{
+		ID:      exposure.PolicyQuestion(p.Key()),
+		Service: p.Selects[0],
+		Text:    fmt.Sprintf("%s is wider than the evidence, and keeps %s open. Narrow it? It allows: %s.", p.Key(), List(p.Selects), partsText(x)),
+		Choices: wideChoices,
+	}
+	if len(x.Parts) == len(policytext.Parts(slices.Concat(p.parsed.Spec.Ingress, p.parsed.Spec.Egress)...)) {
+		remove := api.Choice{Name: removeChoice, Effect: "like narrow, and delete the policy, so that it no longer isolates future pods"}
+		w.Choices = append(slices.Clip(w.Choices), remove)
+	}
+	return w
+}
+
+func partsText(x api.PolicyExcess) string {
+	var texts []string
+	for _, part := range x.Parts {
+		texts = append(texts, part.Text)
+	}
+	return strings.Join(texts, "; ")
+}
+
+// decideWide raises the questions about excess, and returns them. While narrower policies are tried in a namespace, its
+// questions wait.
+func (r *Run) decideWide(ctx context.Context) (questions []api.Question, err error) {
+	trying := r.narrowingShadows()
+	for _, w := range r.findWide() {
+		questions = append(questions, w.Question)
+		if len(trying[w.namespace]) > 0 {
+			continue
+		}
+		w.Answer = r.AllAnswers()[w.ID]
+		w.Question = r.Raise(w.Question)
+
+		ready := w.Answer != ""
+		for _, service := range w.services {
+			if w.Answer == narrowChoice || w.Answer == removeChoice {
+				required, err := r.RaiseAll(ctx, service)
+				if err != nil {
+					return nil, err
+				}
+				ready = ready && len(required) == 0
+			}
+		}
+		if ready {
+			r.wide = append(r.wide, w)
+		} else if w.Answer != "" {
+			r.Undecided = true
+		}
+	}
+	return questions, nil
+}
+
+// planWide adds the steps for the answers about excess. An answer waits for the next run if another step writes the
+// policies of its services, or if they are still being tried.
+func (r *Run) planWide(ctx context.Context) error {
+	busy := map[string]bool{}
+	for _, s := range r.Report.Services {
+		busy[s.Name] = s.Stage == Shadow
+	}
+	for _, step := range r.Report.Steps {
+		for _, service := range step.Services {
+			busy[service] = busy[service] || len(step.Change.Docs) > 0
+		}
+	}
+	if err := r.planNarrowed(ctx, busy); err != nil {
+		return err
+	}
+
+	var kept, narrowed []*wideness
+	isBusy := func(service string) bool { return busy[service] }
+	for _, w := range r.wide {
+		switch {
+		case slices.ContainsFunc(w.services, isBusy):
+			r.Undecided = true
+		case w.Answer == exposure.Keep:
+			kept = append(kept, w)
+		default:
+			narrowed = append(narrowed, w)
+		}
+	}
+	if err := r.planKeep(kept); err != nil {
+		return err
+	}
+	return r.planNarrowing(ctx, narrowed)
+}
+
+// planKeep adds the step that records the answer keep.
+func (r *Run) planKeep(list []*wideness) error {
+	step := &Step{Action: Revise, State: Planned}
+	all := drafts{}
+	for _, w := range list {
+		// A service's native policy is preferred, because a NetworkPolicy often belongs to a chart.
+		candidates := r.Facts.Own(w.services[0])
+		i := slices.IndexFunc(candidates, func(p ActivePolicy) bool { return p.Kind == policy.KindPolicy })
+		if i < 0 && len(w.policies) > 0 {
+			candidates = []ActivePolicy{*r.Facts.active(policy.Key(w.policies[0].PolicyName))}
+		}
+		holder := candidates[max(i, 0)]
+
+		d, err := all.open(holder.Key(), holder.YAML)
+		if err != nil {
+			return err
+		}
+		d.record(proposal.Answers{w.ID: exposure.Keep})
+		step.Services = ordered.Union(step.Services, w.services)
+		step.settles = append(step.settles, w.ID)
+	}
+
+	edits, err := all.edits()
+	if len(edits) > 0 {
+		step.SetChange(changeOf(edits))
+		r.Report.Steps = append(r.Report.Steps, step)
+	}
+	return err
+}
+
+// KeptOpenBy returns the policies that give the future pods of the run's namespace or project excess.
+func (r *Run) KeptOpenBy() (names []string) {
+	for _, x := range r.exposure.Policies {
+		p := r.Facts.active(policy.Key(x.PolicyName))
+		isWide := slices.ContainsFunc(x.Parts, func(part api.ExcessPart) bool { return part.Wide })
+		if isWide && p != nil && p.wide && p.Namespace != "" && slices.ContainsFunc(p.Selects, r.Opts.Selects) {
+			names = append(names, p.Key().String())
+		}
+	}
+	return names
+}
+
+// isNarrowed reports whether the user has chosen in this run to narrow a policy of a service.
+func (r *Run) isNarrowed(service string) bool {
+	return slices.ContainsFunc(r.wide, func(w *wideness) bool { return w.Answer != exposure.Keep && slices.Contains(w.services, service) })
 }

@@ -20,13 +20,13 @@ import (
 )
 
 // Open returns a node with the default configuration and its state in dir, restored but not running.
-func Open(t *testing.T, dir string, now func() time.Time, edits ...func(*config.Config)) *node.Node {
+func Open(t testing.TB, dir string, now func() time.Time, edits ...func(*config.Config)) *node.Node {
 	t.Helper()
 	return restore(t, Create(t, dir, now, edits...))
 }
 
 // Create is like [Open], but does not restore the components or connect to Kubernetes.
-func Create(t *testing.T, dir string, now func() time.Time, edits ...func(*config.Config)) *node.Node {
+func Create(t testing.TB, dir string, now func() time.Time, edits ...func(*config.Config)) *node.Node {
 	t.Helper()
 	cfg := config.Default()
 	cfg.StateDir = dir
@@ -46,7 +46,7 @@ func Create(t *testing.T, dir string, now func() time.Time, edits ...func(*confi
 	return n
 }
 
-func restore(t *testing.T, n *node.Node) *node.Node {
+func restore(t testing.TB, n *node.Node) *node.Node {
 	t.Helper()
 	if err := n.Kubernetes.Open(); err != nil {
 		t.Fatal(err)
@@ -58,7 +58,7 @@ func restore(t *testing.T, n *node.Node) *node.Node {
 }
 
 // Run runs components until stop is called or the test ends.
-func Run(t *testing.T, components ...func(context.Context)) (stop func()) {
+func Run(t testing.TB, components ...func(context.Context)) (stop func()) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	running.Go(func() { routine.All(ctx, components...) })
@@ -71,7 +71,7 @@ func Run(t *testing.T, components ...func(context.Context)) (stop func()) {
 }
 
 // New returns a node with the pods shop/web-1 and shop/cart-1, whose clock the test sets.
-func New(t *testing.T, dir string, now *time.Time) *node.Node {
+func New(t testing.TB, dir string, now *time.Time) *node.Node {
 	t.Helper()
 	n := Create(t, dir, func() time.Time { return *now })
 	for i, app := range []string{"web", "cart"} {

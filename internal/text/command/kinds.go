@@ -23,6 +23,7 @@ var (
 	kindUndo        = kind("undo")
 	kindMode        = kind("mode")
 	kindProtect     = kind("protect")
+	kindExposure    = kind("exposure")
 	kindExplain     = kind("explain")
 	kindAdopt       = kind("adopt")
 	kindDoctor      = kind("doctor")
@@ -97,6 +98,9 @@ func Protect(services ...string) Command { return of(kindProtect, services...) }
 func Trial(d time.Duration, services ...string) Command {
 	return Protect(services...).Option("--trial", duration(d))
 }
+
+// Exposure shows the exposure of one service, or of all.
+func Exposure(service ...string) Command { return of(kindExposure, service...) }
 
 // Explain shows the verdict for a call.
 func Explain(c Call) Command { return of(kindExplain, c.args()...) }

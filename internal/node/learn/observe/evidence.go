@@ -42,6 +42,7 @@ type Evidence struct {
 	Services     map[identity.Service]ServiceReport
 	Unseen       []declared.Dependency
 	Routes       []routes.Route
+	CronJobs     []identity.Workload           // one for each
 	RouteParents map[identity.Service][]string // the IngressClasses and Gateways that each controller serves, sorted
 	Gaps         []string                      // why edges may be missing, sorted
 	Unread       []string                      // why Unseen may be incomplete
@@ -156,6 +157,7 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	table := routes.New(routeObjects, out.View, out.Edges)
 	out.Routes = table.Routes()
 	out.Unseen = declared.AddRoutes(out.Unseen, out.Edges, out.Routes)
+	out.CronJobs = jobs
 	out.RouteParents = table.Parents()
 	ob.rememberAccepted(out.Edges, jobs)
 	return out

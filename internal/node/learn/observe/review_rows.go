@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -107,26 +108,37 @@ func denyRule(d policy.Decision) string {
 	return ""
 }
 
-// AcceptedWithoutRule returns the accepted edges for which the policies of a service lack a rule.
+// AcceptedWithoutRule returns the accepted edges for which the policies or shadows of a service lack a rule.
 func (ob *Observer) AcceptedWithoutRule(ev *Evidence, service string) (out []flow.Edge) {
 	for _, e := range ev.Edges {
 		if !e.Decision.Accepted {
 			continue
 		}
-		if row := ob.reviewRow(ev, &e); row.Rule == "" && slices.Contains(row.DeniedBy, service) {
+		row := ob.reviewRow(ev, &e)
+		if row.Rule == "" && slices.Contains(append(row.DeniedBy, ob.shadowDeniers(ev.View, &e)...), service) {
 			out = append(out, e)
 		}
 	}
 	return out
 }
 
-// isDecidable reports whether review lists an edge, or policy denies it although it was learned.
+// isDecidable reports whether review lists an edge, or a policy or shadow denies it although it was learned.
 func (ob *Observer) isDecidable(ev *Evidence, e *flow.Edge) bool {
 	if ob.reviewRow(ev, e).State != "" {
 		return true
 	}
 	d, known := ob.lastingDecision(ev.View, e)
-	return known && d.Verdict != policy.Allow
+	return (known && d.Verdict != policy.Allow) || len(ob.shadowDeniers(ev.View, e)) > 0
+}
+
+// shadowDeniers returns the services that would deny an edge if all shadows were promoted.
+func (ob *Observer) shadowDeniers(view *identity.View, e *flow.Edge) []string {
+	s := ob.desired.Snapshot().At(view).WithoutQuarantines()
+	if s.Policies.Shadows == nil {
+		return nil
+	}
+	d, known := decideEdge(s.WithSet(s.Policies.Shadows.Set), e)
+	return deniedBy(e, d, known)
 }
 
 // isFutile reports whether a denied edge would reach no server even if it were allowed.
@@ -147,9 +159,13 @@ func (ob *Observer) isFutile(ev *Evidence, e *flow.Edge) bool {
 // lastingDecision evaluates an edge without quarantines and without the rules that expire. It returns the first denial
 // among the workloads of its ends, and false if an end is unknown.
 func (ob *Observer) lastingDecision(view *identity.View, e *flow.Edge) (d policy.Decision, known bool) {
-	world := ob.desired.Snapshot().At(view).WithoutQuarantines().Lasting().World()
+	return decideEdge(ob.desired.Snapshot().At(view).WithoutQuarantines().Lasting(), e)
+}
+
+func decideEdge(s *state.State, e *flow.Edge) (d policy.Decision, known bool) {
+	world := s.World()
 	world.Outcome = func(d policy.Decision, _ policy.Connection) policy.Verdict { return d.Verdict } // regardless of modes
-	seen := resolve.SeenEdge(view, e)
+	seen := resolve.SeenEdge(s.View, e)
 	d, _, known = world.Strictest(&seen)
 	return d, known
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -55,6 +56,8 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	}
 	x.Notes = append(x.Notes, resolutionNotes(view, r, c)...)
 	x.Notes = append(x.Notes, lookupNotes(state, c)...)
+	c, limits := exposure.OnTheWire(view, c)
+	x.Notes = append(x.Notes, limits...)
 	q.explainVerdict(&x, state, view, c)
 	explainProtection(&x, table, c)
 	explainBackends(&x, state, view, c)

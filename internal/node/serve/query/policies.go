@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -91,6 +92,7 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 		}
 		out = append(out, row)
 	}
+	rollout.SetStages(out, table.State.Policies, view, q.Now())
 	return out, nil
 }
 

@@ -1,0 +1,196 @@
+package policycmd
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const exposureHelp = `Show what can reach each service and what it can reach, under all policies and modes.
+
+Without an argument, it prints one line for each service, the worst first. For one service, it lists each permission
+with the rule that grants it:
+
+  used      observed connections need it
+  decided   it was answered, accepted or inferred, or it expires
+  implicit  it needs no rule: the workload's node, and DNS
+  excess    nothing explains it; to remove it, run "bulkhead protect"
+
+With -f, it needs no daemon. It reads policies and workloads from the files and traffic from --flows, and assumes
+mode enforce. With --fail-on-excess, the exit code is 1 if a service has excess or the traffic is incomplete.`
+
+type exposureFlags struct {
+	paths []string
+	flows string
+	fail  bool
+}
+
+// Exposure returns the command "exposure".
+func Exposure(env *cli.Env) *cobra.Command {
+	var f exposureFlags
+	cmd := &cobra.Command{
+		Use:   "exposure [SERVICE]",
+		Short: "Show who can reach each service, and which permissions are excess",
+		Long:  exposureHelp,
+		Example: `  bulkhead exposure -n shop
+  bulkhead exposure shop/db
+  bulkhead exposure -f policies -f manifests --flows flows.jsonl --fail-on-excess`,
+		ValidArgsFunction: env.OneOf(env.ServiceNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case len(args) > 1:
+				return cli.Usage(cmd, "want at most one SERVICE; repeat -f for several files")
+			case f.flows != "" && len(f.paths) == 0:
+				return cli.Usage(cmd, "--flows needs the policies and workloads; add them with -f")
+			}
+			return (&app{env}).exposure(cmd.Context(), &f, args)
+		},
+	}
+	env.FilesFlag(cmd, &f.paths)
+	cmd.Flags().StringVar(&f.flows, "flows", "", `with -f, the traffic that "bulkhead flows export" wrote`)
+	cmd.Flags().BoolVar(&f.fail, "fail-on-excess", false, "exit with 1 if a service has excess")
+	return cmd
+}
+
+func (a *app) exposure(ctx context.Context, f *exposureFlags, args []string) (err error) {
+	measure := a.Client().Exposure
+	if len(f.paths) > 0 {
+		in, err := a.exposureInput(f)
+		if err != nil {
+			return err
+		}
+		measure = func(_ context.Context, r api.ExposureRequest) (api.Exposure, error) {
+			x, err := exposure.Of(in, r)
+			a.Sanitize(&x)
+			return x, err
+		}
+	}
+
+	request := api.ExposureRequest{Namespace: a.Namespace(), Details: len(args) > 0}
+	for _, name := range args {
+		request.Services = append(request.Services, a.Qualified(name))
+	}
+	x, err := measure(ctx, request)
+	switch {
+	case api.HasCode(err, api.NotFound):
+		return fmt.Errorf("the daemon cannot measure exposure (%w); upgrade it to the version of this program", err)
+	case err != nil:
+		return err
+	case len(x.Services) == 0:
+		all, _ := measure(ctx, api.ExposureRequest{}) // only for the hint
+		return nothingSelected(request, all)
+	}
+
+	if err := a.Print(x, func() { a.printExposure(x, request.Details) }); err != nil {
+		return err
+	}
+	return cli.ExitIf(f.fail && (x.Services[0].Excess > 0 || len(x.Incomplete) > 0), cli.ExitError)
+}
+
+func nothingSelected(r api.ExposureRequest, all api.Exposure) error {
+	const advice = "list services with: bulkhead exposure -A"
+	switch {
+	case len(r.Services) > 0:
+		names := cli.Names(all.Services, func(s api.ServiceExposure) string { return s.Service })
+		return fmt.Errorf("service %s: not known, or on the host's network; %s", r.Services[0], nearest.Hint(r.Services[0], names, advice))
+	case len(all.Services) > 0:
+		return fmt.Errorf("namespace or project %s has no known services; %s", r.Namespace, advice)
+	}
+	return errors.New("no service is known; start the workloads, or add their manifests with -f")
+}
+
+// exposureInput reads the files.
+func (a *app) exposureInput(f *exposureFlags) (*exposure.Input, error) {
+	input, err := a.readForEvaluation(f.paths)
+	if err != nil {
+		return nil, err
+	}
+	recording := &flowfile.Recording{}
+	if f.flows == "" {
+		a.Warn("without --flows, no permission counts as used")
+	} else if recording, err = a.readRecording(f.flows); err != nil {
+		return nil, err
+	}
+
+	now := time.Now()
+	ev := evidenceOf(input, recording)
+	policies := map[state.PolicyRef]state.Policy{}
+	addPolicies(policies, input.Set)
+	s := &state.State{View: ev.View, Modes: state.NewModes(state.Config{Default: policy.Enforce}, nil)}
+	if s.Policies, err = state.NewPolicies(policies, now); err != nil {
+		return nil, cli.BadInput(err)
+	}
+	return &exposure.Input{State: s, Edges: ev.Edges, Unseen: ev.Unseen, Gaps: ev.Gaps, Resolve: ev.Resolve, Now: now}, nil
+}
+
+func (a *app) printExposure(x api.Exposure, details bool) {
+	if details {
+		a.printPermissions(x.Services[0])
+	} else {
+		var rows [][]string
+		for _, s := range x.Services {
+			clients, servers := strconv.Itoa(s.Ingress.Services), strconv.Itoa(s.Egress.Services)
+			rows = append(rows, []string{s.Service, s.Mode, clients, servers, strconv.Itoa(s.Excess), worstText(s.Worst)})
+		}
+		a.Table("SERVICE MODE CLIENTS SERVERS EXCESS WORST", rows)
+	}
+
+	fmt.Fprintln(a.Out)
+	for _, limit := range slices.Concat(x.Limits, exposure.ServiceLimits(x.Services)) {
+		fmt.Fprintln(a.Out, "note:", limit)
+	}
+	for _, gap := range x.Incomplete {
+		fmt.Fprintln(a.Out, "incomplete:", gap)
+	}
+	fmt.Fprintln(a.Out, exposure.Summary(x.Pairs))
+}
+
+func (a *app) printPermissions(s api.ServiceExposure) {
+	var rows [][]string
+	for _, p := range s.Permissions {
+		rows = append(rows, []string{p.Class, peerOf(&p), p.Ports, cmp.Or(p.Rule, "-"), cmp.Or(p.Reason, "-")})
+	}
+	a.Table("CLASS PEER PORTS RULE REASON", rows)
+
+	list := func(e api.EndExposure) string {
+		names := cli.Names(e.Peers, func(r api.Reach) string { return r.Service + " (" + r.Ports + ")" })
+		return cmp.Or(count.List(names, 20), "no other service")
+	}
+	fmt.Fprintf(a.Out, "\nat both ends, %s\n  is reachable from %s\n  can reach %s\n", s.Service, list(s.Ingress), list(s.Egress))
+}
+
+func peerOf(p *api.Permission) string {
+	text := "to " + p.Peer
+	if p.Direction == policy.Ingress.String() {
+		text = "from " + p.Peer
+	}
+	if len(p.Except) > 0 {
+		text += " except " + count.List(p.Except, 3)
+	}
+	if p.Workload != "" {
+		text += ", for " + p.Workload
+	}
+	return text
+}
+
+func worstText(p *api.Permission) string {
+	if p == nil {
+		return "-"
+	}
+	return fmt.Sprintf("%s: %s (%s)", peerOf(p), p.Ports, cmp.Or(p.Rule, p.Reason))
+}

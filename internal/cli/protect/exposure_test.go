@@ -1,0 +1,181 @@
+package protect_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+func networkPolicy(name, spec string) string {
+	return fmt.Sprintf("---\n{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: %s, namespace: shop}, spec: {%s}}\n", name, spec)
+}
+
+func nativePolicy(name, spec string) string {
+	return fmt.Sprintf("---\n{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: %s, namespace: shop}, spec: {%s}}\n", name, spec)
+}
+
+const (
+	selectsDB      = "podSelector: {matchLabels: {app: db}}"
+	sharedQuestion = "wide:shop/same-namespace:NetworkPolicy"
+)
+
+var (
+	sameNamespace = networkPolicy("same-namespace", "podSelector: {}, ingress: [{from: [{podSelector: {}}]}], egress: [{}]")
+	chartPolicy   = networkPolicy("chart", selectsDB+", ingress: [{ports: [{port: 5432}]}]")
+	webCall       = call{"shop/web", "shop/api", 80}
+	shortcut      = call{"shop/web", "shop/db", 5432}
+)
+
+func (s *scene) decideEdge(decision string, c call) {
+	s.t.Helper()
+	_, err := s.client.Decide(s.t.Context(), api.ReviewRequest{Decision: decision, Client: c.client, Server: c.server, Protocol: "TCP", Port: c.port})
+	s.check(err)
+}
+
+func TestTakeOverNamespace(t *testing.T) {
+	for mode, choice := range map[string]string{"alert": "narrow", "enforce": "remove"} {
+		t.Run(mode, func(t *testing.T) {
+			s := newShop(t, webCall)
+			s.apply(mode, sameNamespace+chartPolicy)
+			s.protect("", "--yes", "!closed:", sharedQuestion, "NetworkPolicy shop/chart allows")
+			s.protect("", "--yes", "!closed:", "3 of 3", "3 services have excess", finished)
+			s.protect("", "--yes --close", "same-namespace keeps future services open", "!"+finished)
+
+			answers := "--yes --answer wide:shop/db=narrow," + sharedQuestion + "=" + choice
+			s.protect("", answers+" --dry-run", "try narrower policies", "!applied")
+			s.protect("", answers, "try narrower policies", "applied", "!--answer", "!"+finished)
+			rare := call{"shop/db", "shop/api", 81}
+			if !s.dial(rare) || !s.dial(shortcut) {
+				t.Fatal("got a denial while the narrower policies were tried, want none")
+			}
+			s.protect("", "--yes", "review accept shop/db shop/api TCP/81", "review refuse shop/web shop/db TCP/5432", "!applied", "!"+finished)
+			s.decideEdge("accept", rare)
+			s.decideEdge("refuse", shortcut)
+
+			t.Log(s.protect("", "--yes", "narrow the policies", "3 of 12 pairs", "0 services have excess", finished))
+			s.expect(true, webCall, apiCall, rare)
+			s.expect(false, shortcut, strangerCall, nextVisitor, call{"shop/db", "203.0.113.7", 443})
+			s.protect("", "--yes", "!step", "!question", finished)
+			s.protect("", "--yes --close", finished)
+		})
+	}
+}
+
+func TestKeepSharedPolicy(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", networkPolicy("same-namespace", "podSelector: {}, ingress: [{}], egress: [{}]"))
+	s.protect("", "--yes", "its policies deny nothing", "0 of 2", "!"+finished)
+	s.protect("", "--yes --answer "+sharedQuestion+"=keep", "applied", "0 services have excess", finished)
+	s.protect("", "--yes", "!question", finished)
+	s.protect("", "--yes --answer "+sharedQuestion+"=narrow", "try narrower policies")
+}
+
+func TestNarrowingKeepsLaterChange(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", sameNamespace)
+	s.protect("", "--yes --answer "+sharedQuestion+"=narrow", "applied")
+	s.apply("", strings.Replace(sameNamespace, "from: [", "from: [{ipBlock: {cidr: 203.0.113.7/32}}, ", 1))
+	s.protect("", "--yes", "has changed since", "delete the shadows", "!"+finished)
+	s.expect(true, nextVisitor)
+	s.protect("", "", sharedQuestion)
+}
+
+func TestPolicyWithoutIsolationIsNoStage(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", nativePolicy("extra", selectsDB+", isolate: false, ingress: [{from: [{ipBlock: {cidr: 203.0.113.7/32}}]}]"))
+	s.protect("", "--yes", "as shadows, which block nothing: shop/db", "0 of 2")
+
+	modes, err := s.client.Modes(t.Context())
+	s.check(err)
+	want := map[string]string{"shop/api": "alert", "shop/db": "shadow", "staging/api": "learning"}
+	for _, m := range modes {
+		if m.Stage != want[m.Service] {
+			t.Errorf("%s: the API has the stage %q, want %q", m.Service, m.Stage, want[m.Service])
+		}
+	}
+}
+
+func TestPromotionEnforcesTheShadow(t *testing.T) {
+	s := newShop(t, webCall)
+	s.apply("enforce", nativePolicy("no-mail", "podSelector: {}, egress: [{action: Deny, ports: [{port: 25}]}]"))
+	s.protect("", "--yes", "as shadows")
+	s.dial(shortcut)
+	s.dial(strangerCall)
+	s.protect("", "--yes", "review accept shop/web shop/db TCP/5432", "review refuse staging/api shop/db TCP/5432", "1 of 3")
+	s.decideEdge("accept", shortcut)
+	s.decideEdge("refuse", strangerCall)
+	s.protect("", "--yes", "3 of 3", "0 services have excess", finished)
+	s.expect(true, apiCall, shortcut)
+	s.expect(false, strangerCall)
+}
+
+func TestChangeDuringPromptIsKept(t *testing.T) {
+	s := newShop(t)
+	s.atPrompt = func() {
+		s.apply("", nativePolicy("db", selectsDB+", ingress: [{from: [{ipBlock: {cidr: 203.0.113.7/32}}]}]"))
+	}
+	s.protect("y\n", "", "shop/db was changed after the step was planned", "!applied")
+	s.expect(true, nextVisitor)
+}
+
+func TestPruneRefusedAndUnused(t *testing.T) {
+	s := newShop(t, webCall)
+	s.protect("", "--yes")
+	s.dial(shortcut)
+	s.decideEdge("accept", shortcut)
+	s.protect("", "--yes")
+	s.protect("", "--yes", "0 services have excess", finished)
+	s.protect("", "--yes --prune", "no policy needs a change")
+
+	s.decideEdge("refuse", shortcut)
+	s.protect("", "--yes", "shop/web → shop/db TCP/5432 is refused but still allowed", "2 services have excess", "!applied")
+	s.protect("", "--yes --prune", "refused", "applied", finished)
+	s.expect(false, shortcut)
+	s.expect(true, apiCall, webCall)
+
+	s.protect("", "--yes --prune --idle 24h", "no policy needs a change")
+	s.clock.Add(2 * 24 * 60 * 60)
+	s.dial(apiCall)
+	s.protect("", "--yes --prune --idle 24h", "unused since", "applied", finished)
+	s.expect(false, webCall)
+	s.expect(true, apiCall)
+}
+
+// BenchmarkAllNamespaces measures "exposure -A" and "protect -A" through the API. Each namespace has ten enforced services,
+// of which each calls two others.
+func BenchmarkAllNamespaces(b *testing.B) {
+	for _, n := range []int{100, 1000} {
+		name := func(i, offset int) string { return fmt.Sprintf("team%d/app%c", i/10, 'a'+(i+offset)%10) }
+		s := newScene(b)
+		for i := range n {
+			s.start(name(i, 0))
+		}
+		for i := range n {
+			s.dial(call{name(i, 0), name(i, 1), 80})
+			s.dial(call{name(i, 0), name(i, 2), 80})
+			s.clock.Add(-2) // a late first call would be held
+		}
+		protect := func(b *testing.B, want string) {
+			for b.Loop() {
+				if out, _ := s.run("", "-A"); !strings.Contains(out, want) {
+					b.Fatalf("got\n%.2000s\nwant %q", out, want)
+				}
+			}
+		}
+		b.Run(fmt.Sprint("protect-first/", n), func(b *testing.B) { protect(b, fmt.Sprintf("apply %d generated", n)) })
+
+		p, err := s.client.Propose(b.Context(), api.ProposalRequest{})
+		s.check(err)
+		s.apply("enforce", p.YAML)
+		b.Run(fmt.Sprint("protect-enforced/", n), func(b *testing.B) { protect(b, "\n0 services have excess") })
+		b.Run(fmt.Sprint("exposure/", n), func(b *testing.B) {
+			for b.Loop() {
+				if x, err := s.client.Exposure(b.Context(), api.ExposureRequest{}); err != nil || x.Pairs.Connect != 2*n {
+					b.Fatalf("got %+v, %v; want %d pairs", x.Pairs, err, 2*n)
+				}
+			}
+		})
+	}
+}

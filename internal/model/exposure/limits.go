@@ -1,0 +1,77 @@
+package exposure
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// nodeLimit describes the implicit permission of a node.
+const nodeLimit = "every process and host-network container of a node can reach all ports of the workloads on that node"
+
+// meshLimit describes the tunnel of an ambient mesh.
+const meshLimit = "in an ambient mesh, a peer that may use the tunnel on TCP/15008 reaches every TCP port; " +
+	"only the mesh's own policy can restrict those"
+
+// limits returns what applies to all services.
+func (s *survey) limits() (out []string) {
+	if !s.State.View.NoNode {
+		var names []string
+		for _, w := range s.State.View.Workloads {
+			if w.HostNetwork && w.IsRunning() {
+				names = append(names, w.Service.String())
+			}
+		}
+		out = append(out, strings.TrimSuffix(nodeLimit+": "+count.List(ordered.Union(names), 5), ": "))
+	}
+	if len(s.State.Quarantines) > 0 {
+		out = append(out, "quarantined workloads are shown with the permissions that they have when they are released")
+	}
+	return out
+}
+
+func (s *survey) limitsOf(service identity.Service) (out []string) {
+	if slices.ContainsFunc(s.universe.Of(service), func(p *effect.Party) bool { return declared.InMesh(p.Workload) }) {
+		out = append(out, meshLimit)
+	}
+	if p := s.Protection[service]; p.Status == api.ProtectionUnconfirmed {
+		out = append(out, "its active rules may differ: "+p.Reason)
+	}
+	return out
+}
+
+// ServiceLimits describes the limits of single services, each once with the services that have it.
+func ServiceLimits(list []api.ServiceExposure) (out []string) {
+	services := map[string][]string{}
+	for _, s := range list {
+		for _, limit := range s.Limits {
+			services[limit] = append(services[limit], s.Service)
+		}
+	}
+	for _, limit := range slices.Sorted(maps.Keys(services)) {
+		out = append(out, count.List(ordered.Union(services[limit]), 5)+": "+limit)
+	}
+	return out
+}
+
+// OnTheWire returns the connection that policies see for a call, and notes on what they cannot stop.
+func OnTheWire(view *identity.View, c policy.Connection) (policy.Connection, []string) {
+	client, server := c.Client.Workload, c.Server.Workload
+	if c.Protocol == identity.TCP && declared.InMesh(client) && declared.InMesh(server) {
+		c.Port = declared.TunnelPort
+		return c, []string{"this is the verdict for the tunnel: " + meshLimit}
+	}
+	fromNode := c.Client.Kind == identity.Node || (client != nil && client.HostNetwork)
+	if fromNode && isPod(c.Server) && !view.NoNode {
+		return c, []string{nodeLimit}
+	}
+	return c, nil
+}

@@ -1,0 +1,138 @@
+package exposure
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// gate has the ports that one end lets pass for each pod, under its mode.
+type gate struct {
+	named map[*effect.Party]portset.Set
+	rest  portset.Set
+}
+
+func (e *end) gate() gate {
+	if e.unenforced() != "" {
+		return gate{rest: portset.All}
+	}
+	g := gate{named: map[*effect.Party]portset.Set{}, rest: e.allowed(e.survey.universe.Stranger)}
+	for _, peer := range e.peers {
+		if peer.IsService() {
+			g.named[peer] = e.allowed(peer)
+		}
+	}
+	return g
+}
+
+func (g gate) ports(peer *effect.Party) portset.Set {
+	if ports, named := g.named[peer]; named {
+		return ports
+	}
+	return g.rest
+}
+
+// member is a service with the gates of its parties.
+type member struct {
+	service         identity.Service
+	row             *api.ServiceExposure // nil unless it is selected
+	parties         []*effect.Party
+	ingress, egress []gate
+}
+
+// countPairs counts the pairs that can connect, in total and in the row of each selected service.
+func (s *survey) countPairs(rows map[identity.Service]*api.ServiceExposure, details bool) api.ServicePairs {
+	var all, selected []*member
+	byService := map[identity.Service]*member{}
+	for _, service := range s.services {
+		m := &member{service: service, row: rows[service], parties: s.universe.Of(service)}
+		for _, p := range m.parties {
+			m.ingress = append(m.ingress, s.end(p, policy.Ingress).gate())
+			m.egress = append(m.egress, s.end(p, policy.Egress).gate())
+		}
+		byService[service] = m
+		all = append(all, m)
+		if m.row != nil {
+			selected = append(selected, m)
+		}
+	}
+
+	others := len(all) - len(selected)
+	out := api.ServicePairs{All: len(all)*(len(all)-1) - others*(others-1)}
+	for _, client := range all {
+		servers := all
+		if client.row == nil {
+			servers = selected
+		}
+		for _, server := range client.candidates(servers, byService) {
+			if ports := client.reaches(server); len(ports) > 0 {
+				out.Connect++
+				client.note(policy.Egress, server, ports, details)
+				server.note(policy.Ingress, client, ports, details)
+				if !s.hasCalled(client, server) {
+					out.Never++
+				}
+			}
+		}
+	}
+	return out
+}
+
+// candidates returns the servers that a client's rules name, or all of them if it may call pods that no rule names.
+func (m *member) candidates(all []*member, byService map[identity.Service]*member) (out []*member) {
+	named := map[identity.Service]bool{}
+	for _, g := range m.egress {
+		if len(g.rest) > 0 {
+			return all
+		}
+		for p := range g.named {
+			named[p.Workload.Service] = true
+		}
+	}
+	for _, service := range resolve.SortedServices(named) {
+		if server := byService[service]; server != nil && (m.row != nil || server.row != nil) {
+			out = append(out, server)
+		}
+	}
+	return out
+}
+
+// reaches returns the ports on which some workload of a client reaches some workload of another service.
+func (m *member) reaches(server *member) (out portset.Set) {
+	if m == server {
+		return nil
+	}
+	for i, from := range m.parties {
+		for j, to := range server.parties {
+			out = append(out, m.egress[i].ports(to).And(server.ingress[j].ports(from))...)
+		}
+	}
+	return portset.Union(out)
+}
+
+func (m *member) note(d policy.Direction, peer *member, ports portset.Set, details bool) {
+	if m.row == nil {
+		return
+	}
+	side := Side(m.row, d)
+	side.Services++
+	if details {
+		side.Peers = append(side.Peers, api.Reach{Service: peer.parties[0].Name, Ports: ports.Text()})
+	}
+}
+
+func (s *survey) hasCalled(client, server *member) bool {
+	uses := s.trafficOf(client.service, policy.Egress).byName[server.parties[0].Name]
+	return slices.ContainsFunc(uses, func(u use) bool { return u.edge.Passed() > 0 })
+}
+
+// Summary describes what enforcement has gained.
+func Summary(p api.ServicePairs) string {
+	return fmt.Sprintf("%d of %d pairs of services can connect; %d of them never did", p.Connect, p.All, p.Never)
+}

@@ -1,0 +1,262 @@
+package exposure
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// DefaultIdle is how long a permission may be unused before it is offered for removal.
+const DefaultIdle = 30 * 24 * time.Hour
+
+// part is one peer and one port of an Allow rule.
+type part struct {
+	policy    *policy.Policy
+	direction policy.Direction
+	index     int // of its rule
+	position  int // within the rule
+	of        int // the number of parts of the rule
+	reasons.Permission
+	reason reasons.Reason
+	alone  *policy.Set // see setOf
+}
+
+// partsOf returns the parts of a policy's lasting rules. A rule that expires removes itself.
+func (s *survey) partsOf(p *policy.Policy) []*part {
+	out, known := s.parts[p]
+	if known {
+		return out
+	}
+	table := reasons.Of(p)
+	for _, d := range directions {
+		for i, r := range p.Rules(d) {
+			if r.Action != policy.ActionAllow || !r.Expires.IsZero() {
+				continue
+			}
+			all := reasons.Split(d, r)
+			for j, x := range all {
+				why := table.Permission(d, x.Peer, x.Port)
+				out = append(out, &part{policy: p, direction: d, index: i, position: j, of: len(all), Permission: x, reason: why})
+			}
+		}
+	}
+	s.parts[p] = out
+	return out
+}
+
+// setOf returns a set whose only rule is a part.
+func (s *survey) setOf(x *part) *policy.Set {
+	if x.alone != nil {
+		return x.alone
+	}
+	rule := policy.Rule{Action: policy.ActionAllow}
+	if x.Port != nil {
+		rule.Ports = []policy.Port{*x.Port}
+	}
+	var list []policy.Policy
+	if x.Peer != nil {
+		rule.Peers = []policy.Peer{*x.Peer}
+		if group := s.set.Find(policy.Key{Kind: policy.KindAddressGroup, Name: x.Peer.AddressGroup}); group != nil {
+			list = append(list, *group)
+		}
+	}
+
+	p := policy.Policy{Kind: x.policy.Kind, Namespace: x.policy.Namespace, Name: x.policy.Name, Spec: x.policy.Spec}
+	p.Spec.Ingress, p.Spec.Egress = []policy.Rule{rule}, nil
+	if x.direction == policy.Egress {
+		p.Spec.Ingress, p.Spec.Egress = nil, p.Spec.Ingress
+	}
+
+	// A part that is invalid by itself grants nothing here, so it is never offered for removal.
+	set, _ := policy.NewSet(append(list, p)...)
+	x.alone = cmp.Or(set, &policy.Set{})
+	return x.alone
+}
+
+// finding is what a part allows at all ends that its policy selects.
+type finding struct {
+	grants  bool      // more than the implicit permissions
+	other   bool      // more than refused connections
+	toClass bool      // it has excess for a whole namespace, the cluster or the world
+	toPods  bool      // it has excess for single services
+	spared  bool      // it serves rare events, so a lack of traffic says nothing
+	needed  bool      // the generator would write it
+	used    bool      // a connection that was not refused has used it
+	last    time.Time // of those connections, or of the decision to accept one
+	refused []api.Connection
+}
+
+// policyExcess lists the parts that could be narrowed or removed, of the policies that concern the selected services.
+func (s *survey) policyExcess(idle time.Duration) (out []api.PolicyExcess) {
+	namespaces := map[string]bool{}
+	for service := range s.selected {
+		namespaces[service.Namespace] = true
+	}
+	everything := len(s.selected) == len(s.services)
+
+	for _, p := range s.set.Policies() {
+		stored, exists := s.State.Policies.ByRef[state.PolicyRefOf(p)]
+		if !exists || (p.Namespace != "" && !namespaces[p.Namespace] && !everything) {
+			continue
+		}
+		subjects := s.universe.Selected(p)
+		limit := idle
+		if p.Namespace == "" && !everything { // other namespaces may use it
+			subjects = slices.DeleteFunc(subjects, func(x *effect.Party) bool { return !namespaces[x.Workload.Namespace] })
+			limit = 0
+		}
+		if parts := s.excessParts(p, subjects, limit); len(parts) > 0 {
+			out = append(out, api.PolicyExcess{PolicyName: api.PolicyName(p.Key()), YAML: stored.Text, Parts: parts})
+		}
+	}
+	return out
+}
+
+func (s *survey) excessParts(p *policy.Policy, subjects []*effect.Party, idle time.Duration) (out []api.ExcessPart) {
+	type ruleID struct {
+		direction policy.Direction
+		index     int
+	}
+	parts := s.partsOf(p)
+	findings := make([]finding, len(parts))
+	lastOfRule := map[ruleID]time.Time{}
+	for i, x := range parts {
+		for _, subject := range subjects {
+			findings[i].examine(s.end(subject, x.direction), x)
+		}
+		id := ruleID{x.direction, x.index}
+		lastOfRule[id] = ordered.Later(lastOfRule[id], findings[i].last)
+	}
+
+	for i, x := range parts {
+		f := &findings[i]
+		row := api.ExcessPart{
+			Direction: x.direction.String(), Rule: x.index, Part: x.position, Parts: x.of,
+			Wide:        f.toClass || (f.toPods && f.used),
+			Refused:     f.refused,
+			OnlyRefused: len(f.refused) > 0 && !f.other && !f.used,
+			UnusedSince: s.unusedSince(x, f, lastOfRule[ruleID{x.direction, x.index}], idle),
+		}
+		if row.Wide || len(row.Refused) > 0 || row.UnusedSince != nil {
+			row.Text = Describe(subjectText(p, subjects), x.Permission)
+			out = append(out, row)
+		}
+	}
+	return out
+}
+
+// examine adds what a part allows at one end.
+func (f *finding) examine(e *end, x *part) {
+	e.prepare()
+	s := e.survey
+	set := s.setOf(x)
+	access := s.universe.Access(set, e.subject, e.direction)
+	peers := s.universe.Peers(e.subject, e.direction, set)
+	if len(granted(access, s.universe.Stranger)) > 0 {
+		peers = e.withTraffic(peers)
+	}
+
+	for _, peer := range peers {
+		if ports := granted(access, peer); len(ports) > 0 {
+			f.examinePeer(e, x, peer, ports)
+		}
+	}
+	for _, u := range e.traffic.others {
+		if r := e.rulingOn(set, u); r.Allow && r.Policy != nil {
+			f.note(u, e.rulingOn(s.set, u).Allow)
+		}
+	}
+}
+
+func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset.Set) {
+	if ports = ports.Without(e.implicit.Allowed(peer)); len(ports) == 0 {
+		return
+	}
+	keptClass := e.isKept(x.policy) && e.survey.widthOf(peer) > onePeer
+	f.grants = true
+	f.needed = f.needed || len(ports.And(granted(e.generated, peer))) > 0
+	f.spared = f.spared || keptClass || e.survey.isJob(e.subject) || e.survey.isJob(peer)
+	for _, d := range e.decisions {
+		f.spared = f.spared || (d.reason.Standby() && len(ports.And(granted(d.access, peer))) > 0)
+	}
+
+	notRefused := ports
+	for _, u := range e.traffic.byName[peer.Name] {
+		if len(ports.And(u.port)) > 0 {
+			f.note(u, len(e.allowed(peer).And(u.port)) > 0)
+		}
+		if u.edge.Refused() {
+			notRefused = notRefused.Without(u.port)
+		}
+	}
+	f.other = f.other || len(notRefused) > 0
+
+	// What a Deny rule takes away is not excess.
+	for _, share := range e.judge(peer, policy.Ruling{Ports: ports.And(e.allowed(peer)), Policy: x.policy, Index: x.index}) {
+		if share.class == api.ClassExcess {
+			f.toClass = f.toClass || e.survey.widthOf(peer) > onePeer
+			f.toPods = f.toPods || (peer.IsService() && e.subject.IsService())
+		}
+	}
+}
+
+// note records a use of the part. allowed is the verdict of all policies.
+func (f *finding) note(u use, allowed bool) {
+	e := u.edge
+	if !e.Refused() {
+		f.used = f.used || !e.Waits()
+		f.spared = f.spared || u.declared
+		f.last = ordered.Later(f.last, ordered.Later(e.Last, e.Decision.At))
+		return
+	}
+	c := api.Connection{Client: e.Client.String(), Server: e.Server.String(), Protocol: e.Protocol.String(), Port: e.Port}
+	if allowed && !slices.Contains(f.refused, c) {
+		f.refused = append(f.refused, c)
+	}
+}
+
+// isJob reports whether a party runs only from time to time.
+func (s *survey) isJob(p *effect.Party) bool {
+	if !p.IsService() {
+		return false
+	}
+	service := p.Workload.Service
+	if r := s.State.View.Remembered(service); r != nil && r.Runs {
+		return true
+	}
+	return slices.ContainsFunc(s.CronJobs, func(w identity.Workload) bool { return w.Service == service })
+}
+
+// unusedSince returns since when a part is known to be unused, or nil if that is less than idle. An open connection keeps
+// its edge current, so a pool counts as use. lastOfRule is the latest use of any part of its rule.
+func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle time.Duration) *time.Time {
+	unknown := idle == 0 || s.Counted == nil || len(s.Gaps) > 0 || (f.needed && !f.used)
+	if unknown || !f.grants || f.spared {
+		return nil
+	}
+	stats := s.Counted(x.policy.Key())
+	if stats == nil || stats.Since.IsZero() || len(stats.Uncounted) > 0 {
+		return nil
+	}
+
+	// If the kernel has counted connections for the rule that no edge explains, any part may have had them.
+	since := ordered.Later(stats.Since, f.last)
+	for _, r := range stats.Rules {
+		if r.Direction == x.direction.String() && r.Index == x.index && r.Last != nil && s.Now.Sub(lastOfRule) >= idle {
+			since = ordered.Later(since, *r.Last)
+		}
+	}
+	if s.Now.Sub(since) < idle {
+		return nil
+	}
+	return &since
+}

@@ -1,0 +1,164 @@
+package exposure
+
+import (
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// anyone is the peer of an end that blocks nothing.
+const anyone = "anyone"
+
+// permission is an [api.Permission] whose ports are still a set.
+type permission struct {
+	api.Permission
+	ports portset.Set
+	width int // orders excess by how many peers it admits; 0 for the other classes
+}
+
+func (p permission) row() api.Permission {
+	p.Ports = p.ports.Text()
+	return p.Permission
+}
+
+// The widths of excess.
+const (
+	onePeer = iota + 1
+	namespaceWide
+	clusterWide
+	worldWide
+	unlimited
+)
+
+func (s *survey) widthOf(peer *effect.Party) int {
+	switch {
+	case peer.Kind == effect.World:
+		return worldWide
+	case peer == s.universe.Stranger:
+		return clusterWide
+	case peer.Kind == effect.Future:
+		return namespaceWide
+	}
+	return onePeer
+}
+
+// listing collects the permissions of an end, and merges those that differ only in their ports.
+type listing struct {
+	*end
+	list  []permission
+	index map[[4]string]int
+}
+
+func (l *listing) add(peer, rule string, x share, width int) {
+	key := [4]string{peer, rule, x.class, x.reason}
+	if i, found := l.index[key]; found {
+		l.list[i].ports = l.list[i].ports.Or(x.ports)
+		return
+	}
+	if x.class != api.ClassExcess {
+		width = 0
+	}
+	l.index[key] = len(l.list)
+	l.list = append(l.list, permission{ports: x.ports, width: width, Permission: api.Permission{
+		Direction: l.direction.String(), Workload: l.subject.Variant, Peer: peer, Class: x.class, Rule: rule, Reason: x.reason,
+	}})
+}
+
+// permissions lists everything that an end lets pass.
+func (e *end) permissions() []permission {
+	l := listing{end: e, index: map[[4]string]int{}}
+	if why := e.unenforced(); why != "" {
+		l.add(anyone, "", share{judgement{api.ClassExcess, why}, portset.All}, unlimited)
+	}
+
+	except := map[string][]string{}
+	listed := map[string]bool{}
+	for _, peer := range e.withTraffic(e.peers) {
+		listed[peer.Name] = true
+		inherited, isException := e.inherited(peer)
+		for wider := peer.Parent; isException && wider != nil; wider = wider.Parent {
+			except[wider.String()] = append(except[wider.String()], peer.String())
+		}
+		l.addPeer(peer, inherited)
+	}
+	l.addHosts(listed)
+
+	for i := range l.list {
+		l.list[i].Except = except[l.list[i].Peer]
+	}
+	return l.list
+}
+
+// withTraffic returns some peers, the services that the end has traffic with, and the ancestors of all of them.
+func (e *end) withTraffic(peers []*effect.Party) (out []*effect.Party) {
+	peers = slices.Clip(peers)
+	for _, service := range e.traffic.pods {
+		peers = append(peers, e.survey.universe.Of(service)...)
+	}
+	seen := map[*effect.Party]bool{}
+	for _, p := range peers {
+		for ; p != nil && !seen[p]; p = p.Parent {
+			seen[p] = true
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// inherited returns the ports that a peer has as a member of its parent. A peer that lacks some of them is an exception,
+// and inherits none.
+func (e *end) inherited(peer *effect.Party) (ports portset.Set, isException bool) {
+	if peer.Parent == nil {
+		return nil, false
+	}
+	ports = e.allowed(peer.Parent)
+	for _, r := range e.rulingsFor(peer) {
+		if !r.Allow && len(ports.And(r.Ports).Without(e.allowed(peer))) > 0 {
+			return nil, true
+		}
+	}
+	return ports, false
+}
+
+// addPeer lists the permissions of a peer. It omits the inherited ports, except those that its own edges explain.
+func (l *listing) addPeer(peer *effect.Party, inherited portset.Set) {
+	for _, u := range l.traffic.byName[peer.Name] {
+		inherited = inherited.Without(u.port)
+	}
+	for _, r := range l.rulingsFor(peer) {
+		if r.Ports = r.Ports.Without(inherited); r.Allow && len(r.Ports) > 0 {
+			for _, x := range l.judge(peer, r) {
+				l.add(peer.String(), r.Rule, x, l.survey.widthOf(peer))
+			}
+		}
+	}
+}
+
+// addHosts lists the outside hosts with traffic that no rule names by themselves.
+func (l *listing) addHosts(listed map[string]bool) {
+	for _, u := range l.traffic.others {
+		names := u.hostNames()
+		isExample := u.peer.Addr == resolve.SomeWorld && len(u.names) == 0
+		if u.peer.Kind != identity.World || isExample || slices.ContainsFunc(names, func(name string) bool { return listed[name] }) {
+			continue
+		}
+		if r := l.rulingOn(l.survey.set, u); r.Allow {
+			l.add(names[0], r.Rule, share{u.judgement(), u.port}, onePeer)
+		}
+	}
+}
+
+// rulingOn decides a use whose peer is not a pod.
+func (e *end) rulingOn(set *policy.Set, u use) policy.Ruling {
+	for _, r := range set.End(e.survey.State.View, e.subject.Workload, e.direction).Rulings(u.peer, u.names) {
+		if len(r.Ports.And(u.port)) > 0 {
+			return r
+		}
+	}
+	return policy.Ruling{}
+}

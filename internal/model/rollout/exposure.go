@@ -1,0 +1,141 @@
+package rollout
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Measure asks for the exposure of the run's services. Without it, a run calls nothing closed and offers no narrowing.
+func (r *Run) Measure(ctx context.Context) error {
+	request := api.ExposureRequest{Namespace: r.Opts.Namespace, Policies: true}
+	// The choice to narrow replaces an earlier one to keep.
+	request.Answers = maps.Clone(r.Opts.Answers)
+	maps.DeleteFunc(request.Answers, func(_, choice string) bool { return choice != narrowChoice && choice != removeChoice })
+	if r.Opts.Idle > 0 {
+		request.Idle = r.Opts.Idle.String()
+	}
+	for _, m := range r.Facts.Modes {
+		if r.Opts.Namespace == "" && !r.Opts.All && r.Opts.Selects(m.Service) {
+			request.Services = append(request.Services, m.Service)
+		}
+	}
+
+	x, err := r.Advisor.Exposure(ctx, request)
+	if api.HasCode(err, api.NotFound) {
+		r.Notef("exposure was not measured, because the daemons are older than this program")
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	r.exposure = x
+	r.exposures = map[string]*api.ServiceExposure{}
+	for i, s := range x.Services {
+		r.exposures[s.Service] = &x.Services[i]
+	}
+	r.Report.Pairs = &x.Pairs
+	return nil
+}
+
+// NoteExposure adds the latest measurement to the report.
+func (r *Run) NoteExposure() {
+	var measured []api.ServiceExposure
+	for _, s := range r.Report.Services {
+		x := r.exposures[s.Name]
+		if x == nil {
+			continue
+		}
+		s.Excess = x.Excess
+		measured = append(measured, *x)
+		if s.Protected() && x.Ingress.Open && x.Egress.Open && x.Excess > 0 {
+			reason := "its policies deny nothing; see: " + command.Exposure(s.Name).String()
+			s.Blockers = append(s.Blockers, Blocker{Reason: reason})
+		}
+	}
+	for _, limit := range exposure.ServiceLimits(measured) {
+		r.Notef("%s", quote.Text(limit))
+	}
+
+	// Pruning removes a part that allows nothing else. Wider parts need a change that leaves the rest.
+	for _, p := range r.exposure.Policies {
+		for _, part := range p.Parts {
+			for _, c := range part.Refused {
+				if !part.OnlyRefused && !part.Wide && (r.Opts.Selects(c.Client) || r.Opts.Selects(c.Server)) {
+					call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
+					r.Notef("%s still allows a refused connection; to remove it: %s", policy.Key(p.PolicyName), command.Deny(call))
+				}
+			}
+		}
+	}
+}
+
+var directions = []policy.Direction{policy.Ingress, policy.Egress}
+
+// grantsNothing reports whether no active rule allows a service more than its implicit permissions in a direction.
+func (r *Run) grantsNothing(service string, d policy.Direction) bool {
+	x := r.exposures[service]
+	return x != nil && len(exposure.Side(x, d).Rules) == 0
+}
+
+// withoutFalseClaims removes the directions that a generated policy would close if it were the only one.
+func (r *Run) withoutFalseClaims(rules []api.ProposedRule) []api.ProposedRule {
+	return slices.DeleteFunc(slices.Clone(rules), func(rule api.ProposedRule) bool {
+		closed := func(d policy.Direction) bool { return d.String() == rule.Direction && r.grantsNothing(rule.Service, d) }
+		return rule.Basis == api.BasisClosed && !slices.ContainsFunc(directions, closed)
+	})
+}
+
+// closedDirections returns a proposed rule for each direction in which the active policies of a service, together with
+// some new ones, allow nothing.
+func (r *Run) closedDirections(service string, added []Document) (out []api.ProposedRule) {
+	for _, d := range directions {
+		if !r.grantsNothing(service, d) {
+			continue
+		}
+		isolated := exposure.Side(r.exposures[service], d).Isolated
+		rules := 0
+		for _, doc := range added {
+			if p := ParseOne(doc.Text); p != nil {
+				isolated = isolated || p.Isolates(d)
+				rules += len(p.Rules(d))
+			}
+		}
+		if isolated && rules == 0 {
+			out = append(out, api.ProposedRule{
+				Service:   service,
+				Direction: d.String(),
+				Basis:     api.BasisClosed,
+				Reason:    "no-rule",
+				Text:      "No rule allows a connection in this direction.",
+			})
+		}
+	}
+	return out
+}
+
+// removeParts removes parts from the version of a policy that they refer to, and returns them as permissions.
+func removeParts(p *policy.Policy, parts []api.ExcessPart) (removed []reasons.Permission) {
+	table := reasons.Of(p)
+	for _, d := range directions {
+		var rules []policy.Rule
+		for _, x := range parts {
+			if x.Direction == d.String() {
+				rules = append(rules, policytext.Parts(p.Rules(d)[x.Rule])[x.Part])
+				removed = append(removed, reasons.Split(d, p.Rules(d)[x.Rule])[x.Part])
+			}
+		}
+		policytext.SetRules(p, d, policytext.Minus(p.Rules(d), rules))
+	}
+	table.Annotate(p)
+	return removed
+}

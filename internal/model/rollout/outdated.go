@@ -1,0 +1,55 @@
+package rollout
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Outdated names a policy or mode that a step would replace, promote or enforce, and that is no longer as it was
+// when the step was planned. It returns "" if there is none.
+func (f *Facts) Outdated(step *Step, now *Facts) string {
+	written := map[policy.Key]bool{}
+	for _, d := range step.Change.Docs {
+		written[d.Key] = d.Edit == nil // an edit names its version itself
+	}
+	versions := map[string][2]string{}
+	for i, facts := range []*Facts{f, now} {
+		for _, p := range facts.Policies {
+			inStep := func(service string) bool { return slices.Contains(step.Services, service) }
+			if written[p.Key()] || (step.Action == Enforce && len(p.Selects) == 1 && inStep(p.Selects[0])) {
+				name := state.PolicyRef{Key: p.Key(), Shadow: p.Shadow()}.String()
+				both := versions[name]
+				both[i] = p.YAML
+				versions[name] = both
+			}
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(versions)) {
+		if both := versions[name]; both[0] != both[1] && !policytext.SameVersion(ParseOne(both[0]), ParseOne(both[1])) {
+			return name
+		}
+	}
+
+	modes := map[string]string{}
+	for _, m := range f.Modes {
+		modes[m.Service] = m.Mode
+	}
+	for _, m := range now.Modes {
+		changed := modes[m.Service] != "" && modes[m.Service] != m.Mode && m.Mode != step.Change.Mode
+		if changed && step.Action != Close && slices.Contains(step.Change.Services, m.Service) {
+			return "the mode of " + m.Service
+		}
+	}
+	return ""
+}
+
+// MayBreak reports whether the user was shown that a step denies a recorded connection.
+func (s *Step) MayBreak(e api.Edge) bool {
+	isUnused := !s.idleSince.IsZero() && !e.Last.After(s.idleSince)
+	return isUnused || slices.ContainsFunc(s.Breaks, func(shown api.PreviewRow) bool { return SameEdge(shown.Edge, e) })
+}

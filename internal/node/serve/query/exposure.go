@@ -1,0 +1,48 @@
+package query
+
+import (
+	"context"
+	"sync"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+)
+
+// Exposure compares what policies and modes permit with the traffic of all nodes.
+func (q *Service) Exposure(ctx context.Context, r api.ExposureRequest) (api.Exposure, error) {
+	var table *state.Table
+	var running sync.WaitGroup
+	running.Go(func() { table, _ = q.Protection.All(ctx) }) // ev.Gaps reports the nodes that do not answer
+	ev := q.Observer.Evidence(ctx)
+	running.Wait()
+
+	in := &exposure.Input{
+		State:      table.State.At(ev.View),
+		Edges:      ev.Edges,
+		Unseen:     ev.Unseen,
+		CronJobs:   ev.CronJobs,
+		Gaps:       ev.Gaps,
+		Now:        q.Now(),
+		Protection: table.Services(),
+		Generator: flow.Options{
+			LabelOrder:   q.Config.LabelOrder,
+			Nodes:        q.Cluster.Observers(),
+			RouteParents: ev.RouteParents,
+			Listening:    map[identity.Service][]identity.ContainerPort{},
+		},
+	}
+	for s, report := range ev.Services {
+		in.Generator.Listening[s] = report.Listening
+	}
+	if r.Idle != "" {
+		counts, err := q.Shadows.Collect(ctx, api.AllNodes)
+		if err != nil {
+			return api.Exposure{}, err
+		}
+		in.Counted = counts.RuleStats
+	}
+	return exposure.Of(in, r)
+}
