@@ -101,7 +101,7 @@ func (a *app) simulate(cmd *cobra.Command, o *simulateOptions) (err error) {
 	if err != nil {
 		return err
 	}
-	releaseFails := out.Release != nil && out.Release.Fails()
+	releaseFails := out.Release != nil && (out.Release.Fails() || out.Release.Stale)
 	hasUnknowns := len(out.Unknown) > 0 || out.Release != nil && len(out.Release.Unknowns) > 0
 	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails || o.strict && hasUnknowns
 	a.Sanitize(&out)

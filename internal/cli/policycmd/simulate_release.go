@@ -20,6 +20,7 @@ type checkedRelease struct {
 	*release.Report
 	Written []string `json:"written,omitempty"` // files
 	Next    string   `json:"next,omitempty"`
+	Stale   bool     `json:"stale,omitempty"` // applying the directory would remove active rules
 
 	wrote bool // the directory has the missing rules now
 }
@@ -110,10 +111,17 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 		return nil, cli.BadInput(err)
 	}
 	out := &checkedRelease{Report: report}
+	if len(o.inForce) == 0 {
+		if out.Stale, err = a.CheckFolder(ctx, o.out, !slices.Contains(o.paths, "-")); err != nil {
+			return nil, err
+		}
+	}
 	if report.Fixable() && o.out != "" {
 		out.Written, err = report.Write(o.out)
 		out.wrote = true
-		out.Next = a.applyCommand(ctx, o.out)
+		if !out.Stale {
+			out.Next = a.applyCommand(ctx, o.out)
+		}
 	}
 	if err != nil {
 		return out, err
@@ -147,7 +155,7 @@ func (a *app) printRelease(r *checkedRelease) {
 	for _, group := range []struct {
 		verb     string
 		findings []release.Finding
-	}{{"loses", r.Lost}, {"open", r.Open}, {"closed", r.Closed}, {"cut off", r.CutOff}} {
+	}{{"loses", r.Lost}, {"open", r.Open}, {"closed", r.Closed}, {"hook", r.Hooks}, {"cut off", r.CutOff}} {
 		for _, f := range group.findings {
 			fmt.Fprintf(a.Out, "%s  %s: %s\n", group.verb, f.Service, f.Reason)
 		}

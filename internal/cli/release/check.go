@@ -83,6 +83,7 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 				"calls within its ambient mesh are checked only on the tunnel's port, which reaches all other ports")
 		}
 	}
+	c.checkHooks(m.hooks, all)
 	c.report.Workloads = len(c.deployed)
 	c.report.setUnknowns(c.unknowns)
 	if c.writer != nil {

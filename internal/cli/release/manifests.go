@@ -31,7 +31,8 @@ type Manifests struct {
 	listed    []api.Workload // from the output of "bulkhead workloads"
 	namespace string         // the namespace of the objects that name none
 	projects  []project
-	hasUnread bool // an object that may be a workload or a route could not be read
+	hooks     []identity.Service // that run before the policies of the release are applied
+	hasUnread bool               // an object that may be a workload or a route could not be read
 }
 
 // Input is the files of a release.
@@ -75,7 +76,11 @@ func Read(ctx context.Context, in Input) (*Manifests, error) {
 	if err := errors.Join(append(errs, err)...); err != nil {
 		return nil, err
 	}
-	return m, m.readWorkloads()
+	if err := m.readWorkloads(); err != nil {
+		return nil, err
+	}
+	m.readHooks(in.Files)
+	return m, nil
 }
 
 func (m *Manifests) newReader() *kube.Reader {

@@ -20,6 +20,8 @@ type Report struct {
 	Closed    []Finding          `json:"closed"`   // workloads that only the policy of their whole namespace selects
 	CutOff    []Finding          `json:"cutOff"`   // new workloads that can neither call nor be called
 
+	Hooks []Finding `json:"hooks,omitempty"` // hooks that need their rules before the release
+
 	// Notes repeats the unknowns about routes, kinds and the running state, for programs that predate Unknowns.
 	Notes []string `json:"notes,omitempty"`
 

@@ -5,10 +5,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -21,14 +21,8 @@ func (c *checker) newWriter(dir, namespace string) (*permit.Writer, error) {
 		return nil, err
 	}
 	keys := map[policy.Key]bool{}
-	for _, f := range files {
-		list, _ := policy.ParseAmong(f.Name, []byte(f.Data)) // Read has validated it
-		for _, p := range list {
-			if p.Namespace == policy.DefaultNamespace && policytext.OmitsNamespace(p.Text) {
-				p.Namespace = namespace
-			}
-			keys[p.Key()] = true
-		}
+	for _, p := range gitfolder.Policies(&api.Folder{Files: files, Namespace: namespace}) {
+		keys[p.Key()] = true
 	}
 
 	inDir := func(p *policy.Policy) bool { return keys[p.Key()] && !strings.HasPrefix(p.Source, "-:") }
