@@ -27,6 +27,11 @@ kind: Policy
 metadata: {name: ledger, namespace: %s, annotations: {bulkhead.dev/workload-mode: enforce}}
 spec: {podSelector: {matchLabels: {app: ledger}}, policyTypes: [Ingress, Egress]}
 `
+	ledgerClass = `apiVersion: networking.k8s.io/v1
+kind: IngressClass
+metadata: {name: ledger, annotations: {bulkhead.dev/route-client: %s/ledger}}
+spec: {controller: example.com/ledger}
+`
 	nextRelease = `apiVersion: apps/v1
 kind: Deployment
 metadata: {name: api}
@@ -186,6 +191,12 @@ func withRoleEdit(s *story) {
 	s.user.await(s.bulkhead("explain "+s.args(dependency)), "ask the owners of namespace "+s.other)
 	s.allowListed(owner, "kubectl bulkhead protect -n "+s.other, dependency)
 	s.finish(s.undoTrial)
+
+	s.admin.write("class.yaml", fmt.Sprintf(ledgerClass, s.other))
+	s.admin.run("kubectl apply -f class.yaml")
+	defer kubectl("", "delete", "ingressclass", "ledger")
+	s.user.run("kubectl create ingress site --class ledger --default-backend web:8080")
+	s.user.await(s.bulkhead("protect --routes --yes"), "applied", "until the owner of namespace "+s.other+" runs")
 
 	s.user.run("! " + s.bulkhead("mode alert"))
 	s.user.exits(4, s.bulkhead("protect --prune"), "it is unknown whether namespace "+s.other+" exists")

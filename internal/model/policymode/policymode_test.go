@@ -18,7 +18,7 @@ func TestSetChangesOnlyTheMode(t *testing.T) {
 	const block = "\n  name: db\n  annotations:"
 	other := document(" {name: db, namespace: other}") + "---\n"
 	for _, c := range []struct{ before, after string }{
-		{"\n  name: db", block + "\n    KEY: enforce"},
+		{"\n  name: db", block + " {KEY: enforce}"},
 		{block + "\n    KEY: alert", block + "\n    KEY: enforce"},
 		{block + "\n    a: b", block + "\n    a: b\n    KEY: enforce"},
 	} {
