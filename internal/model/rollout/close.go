@@ -77,6 +77,17 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// A database whose policy was written by hand or by an earlier release has none for the Jobs that add its members.
+	for _, s := range r.Report.Services {
+		namespace, _ := Split(s.Name)
+		proposal, err := r.propose(ctx, proposalKey{namespace: namespace, format: "native"})
+		if err != nil {
+			return nil, err
+		}
+		c.Docs = append(c.Docs, r.companions(proposal, s.Name)...)
+	}
+
 	step := &Step{Action: Close, State: Planned}
 	step.SetChange(c)
 	p, err := r.Preview(ctx, c.Request())

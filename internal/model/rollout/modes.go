@@ -113,6 +113,7 @@ func (r *Run) carryModes(ctx context.Context, step *Step, generated map[string][
 		}
 
 		docs := generated[service]
+		docs = docs[:min(len(docs), 1)] // its companions select other pods
 		if len(docs) == 0 {
 			var err error
 			if docs, err = r.carriers(ctx, service, step.Services); err != nil {
