@@ -201,7 +201,7 @@ func TestEnds(t *testing.T) {
 		{name: "possible member", release: ring(), want: "web>web:80?"},
 		{name: "own Service", want: "web>web:80?",
 			release: strings.Replace(web("A=http://web"), "replicas: 2", "replicas: 1", 1) + service("web", port)},
-		{name: "balancer", release: balancer, want: "world>web:80 nodes>web:80"},
+		{name: "balancer", release: balancer, want: "world>web:80 node:*>web:80"},
 		{name: "unchanged balancer", release: balancer, now: wall + balancer, want: "world>web:80?"},
 		{name: "source ranges", release: web() + service("web", ranges+port), want: "192.0.2.0/24>web:80"},
 		{name: "node port", release: web() + service("web", "type: NodePort, "+port), want: "world>web:80!"},
