@@ -99,7 +99,7 @@ func TestOwnNodeCallsNodePort(t *testing.T) {
 		c := policy.Connection{Protocol: identity.TCP, Port: 8080}
 		c.Client = h.view.Peer(netip.MustParseAddr(otherNode))
 		c.Server = h.view.Peer(netip.MustParseAddr(podAddr(10)))
-		asked := len(p.Questions) == 1 && p.Questions[0].ID == question
+		asked := len(p.Questions) == 1 && p.Questions[0].ID == question && p.Questions[0].Required
 		if allowed := parse(t, p.YAML).Evaluate(h.view, c).Verdict == policy.Allow; asked != tt.asked || allowed != tt.allowed {
 			t.Errorf("%s: asked %v, allowed from another node %v:\n%s", name, asked, allowed, p.YAML)
 		}

@@ -104,7 +104,7 @@ func TestBadAnswers(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	s.protect("", "--yes --answer "+published+"=all", "want one of addresses, outside, nobody", "!applied")
 	s.protect("", "--yes --answer outside", "want QUESTION=CHOICE", "!applied")
-	s.protect("", "--answer published:shop/db:TCP/543=outside", "TCP/543 has no effect", "needs an answer")
+	s.protect("", "--answer published:shop/db:TCP/sql=outside", "TCP/sql has no effect", "needs an answer")
 }
 
 // TestAnswerIsChanged also covers a question that blocks nothing and is answered after enforcement.

@@ -65,7 +65,7 @@ func dependencyRow(d declared.Dependency) api.Dependency {
 	if d.Client.Kind == identity.Pod {
 		row.Client = d.Client.String()
 	}
-	if d.Server.Kind == identity.Pod {
+	if d.Server != (flow.End{}) {
 		row.Server = d.Server.String()
 		row.Protocol = d.Protocol.String()
 		row.Port = d.Port
