@@ -184,6 +184,6 @@ func (s *scene) alert(c call) string {
 		Client: alert.Party{Service: c.client}, Server: alert.Party{Service: c.server},
 	})
 	s.Alerts.Work()
-	list := s.Alerts.List.List()
+	list := s.Alerts.List.Flush()
 	return list[slices.IndexFunc(list, func(a alert.Alert) bool { return a.Kind == alert.DeniedBy })].ID
 }
