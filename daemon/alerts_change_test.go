@@ -7,7 +7,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // TestAllowAndBlock: what an alert offers does what it says, and no more.
@@ -40,7 +41,9 @@ func TestAllowAndBlock(t *testing.T) {
 	all, err := d.client.Policies(ctx)
 	n.must(err)
 	text := all[slices.IndexFunc(all, func(p api.Policy) bool { return p.Name == "cart" })].YAML
-	text, err = policyedit.Add(text, r.Kind, r.Namespace, r.Name, r.Direction, r.YAML)
+	rules, err := policytext.ParseRules(policy.Ingress, r.YAML)
+	n.must(err)
+	text, err = policytext.Update(text, policy.Key(r.PolicyName), func(p *policy.Policy) { p.Spec.Ingress = append(p.Spec.Ingress, rules...) })
 	n.must(err)
 	if len(allow.Files) != 1 || allow.Files[0].Data != text {
 		t.Errorf("files to apply: %q, want one with %q", allow.Files, text)

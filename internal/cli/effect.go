@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -89,5 +90,12 @@ func (env *Env) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, error
 	if env.Backend != nil {
 		env.Backend.AllowOtherNamespaces() // a call needs a rule at both of its ends
 	}
-	return env.RawClient().Patch(ctx, r)
+	p, err := env.RawClient().Patch(ctx, r)
+	if api.HasCode(err, api.NotFound) {
+		// An empty intent names nothing that could be missing.
+		if _, probe := env.RawClient().Patch(ctx, api.PatchRequest{}); api.HasCode(probe, api.NotFound) {
+			err = errors.New("the daemon is older than v0.6.0 and cannot write this change; upgrade it, or use its own version of this program")
+		}
+	}
+	return p, err
 }

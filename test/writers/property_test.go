@@ -97,15 +97,21 @@ func TestWritersChangeWhatTheyShow(t *testing.T) {
 func playRound(s *scene, w writer) bool {
 	s.applyRandomPolicies()
 	before := s.probe()
-	generation := s.Desired.Snapshot().Generation
 	c := s.chooseCall(w, before[lasting])
+	if w.prepare != nil {
+		w.prepare(s, c)
+		before = s.probe()
+	}
+	generation := s.Desired.Snapshot().Generation
 
 	result := w.run(s, c)
 	after := s.probe()
 
 	for when := range after {
 		for p, allowed := range after[when] {
-			if allowed != before[when][p] && (!c.includes(p) || allowed == w.denies || (w.temporary && when == lasting)) {
+			intended := c.includes(p) && allowed != w.denies && (when == now || !w.temporary)
+			narrowed := w.narrows && !allowed && p.Subject == c.server && p.Direction == policy.Ingress
+			if allowed != before[when][p] && !intended && !narrowed {
 				s.t.Fatalf("%+v: got allowed %v, want no change for %v", p, allowed, c)
 			}
 		}
@@ -161,7 +167,7 @@ func (s *scene) compare(shown *api.Effect, before, after [2]verdicts) {
 			at := slices.Index(names, c.Peer)
 			excepted := func(name string) bool { return slices.Contains(c.Except, name) }
 			sameEnd := c.Service == p.Subject && c.Direction == p.Direction.String()
-			if sameEnd && at >= 0 && !slices.ContainsFunc(names[:at], excepted) && c.Gains+c.Loses == fmt.Sprint("TCP/", p.Port) {
+			if sameEnd && at >= 0 && !slices.ContainsFunc(names[:at], excepted) && (hasPort(c.Gains, p.Port) || hasPort(c.Loses, p.Port)) {
 				rows = append(rows, c)
 			}
 		}
@@ -172,4 +178,16 @@ func (s *scene) compare(shown *api.Effect, before, after [2]verdicts) {
 			s.t.Fatalf("%+v: got %+v, want a change now: %v, lasting: %v", p, rows, changes(now), changes(lasting))
 		}
 	}
+}
+
+// hasPort reads the ports of an effect as a user does.
+func hasPort(text string, port uint16) bool {
+	if exceptions, all := strings.CutPrefix(text, "everything"); all {
+		return !hasPort(strings.TrimPrefix(exceptions, " but "), port)
+	}
+	return slices.ContainsFunc(strings.Split(text, ", "), func(item string) bool {
+		var first, last uint16
+		n, _ := fmt.Sscanf(item, "TCP/%d-%d", &first, &last)
+		return n > 0 && first <= port && port <= max(first, last)
+	})
 }

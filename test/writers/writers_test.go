@@ -20,7 +20,9 @@ type writer struct {
 	clients, servers []string
 	denies           bool
 	temporary        bool
+	narrows          bool // the answer also replaces the wider rules of the server
 	routes           bool
+	prepare          func(*scene, call)
 	run              func(*scene, call) result
 }
 
@@ -49,7 +51,7 @@ var writers = []writer{
 	{name: "the map", clients: services, servers: services, run: allowInMap},
 	{name: "explain", clients: services, servers: services, run: followExplain},
 	{name: "review and protect", clients: services, servers: services, run: acceptAndProtect},
-	{name: "protect --answer", clients: []string{"world"}, servers: services, run: answerPublished},
+	{name: "protect --answer", clients: []string{"world"}, servers: services, prepare: visit, run: answerPublished, narrows: true},
 	{name: "simulate --out", clients: services, servers: services, run: prepareRelease},
 	{name: "routes", clients: services, servers: services, run: allowRoute, routes: true},
 }
@@ -103,13 +105,15 @@ func acceptAndProtect(s *scene, c call) result {
 	return s.takeStep("update", c.client, c.server)
 }
 
+// visit lets an outside client call the server, so that there is a question about its port.
+func visit(s *scene, c call) {
+	c.client = "198.51.100.7"
+	s.run(nil, c.args("allow")...)
+	s.observe(c, policy.Ingress, policy.Allow)
+}
+
 func answerPublished(s *scene, c call) result {
-	s.observe(call{"198.51.100.7", c.server, c.port}, policy.Ingress, policy.Allow)
-	s.run(nil, call{"198.51.100.7", c.server, c.port}.args("review", "accept")...)
-	s.takeStep("update", c.server)
-	out := s.takeStep("revise", c.server, "--answer", fmt.Sprintf("published:%s:TCP/%d=outside", c.server, c.port))
-	out.shown = nil // the first step has changed verdicts too
-	return out
+	return s.takeStep("revise", c.server, "--answer", fmt.Sprintf("published:%s:TCP/%d=outside", c.server, c.port))
 }
 
 // takeStep runs protect for those of the services whose next step is the given one.

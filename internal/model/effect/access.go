@@ -108,7 +108,7 @@ func (a *Access) examples(p *Party) (out []identity.Peer) {
 
 	for _, addr := range addrs {
 		switch {
-		case len(a.families) > 0 && !hasFamily(a.families, addr):
+		case len(a.families) > 0 && !hasFamily(a.families, addr) && p.Kind != Block: // a rule that names a block always shows
 		case w != nil:
 			out = append(out, identity.Peer{Kind: identity.Pod, Addr: addr, Workload: w})
 		default:

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -78,7 +79,7 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 		if err != nil || end.Workload == nil {
 			return nil, cmp.Or[error](err, api.Errorf(api.BadRequest, "%s: not a service", revision.Service))
 		}
-		if err := b.Writer.Revise(end.Workload, revision.Before, revision.After); err != nil {
+		if err := b.Writer.Revise(end.Workload, policy.Key(revision.PolicyName), revision.Before, revision.After); err != nil {
 			b.Obstaclef("%s: %v", revision.Service, err)
 		}
 	}
@@ -112,7 +113,13 @@ func (b *Builder) options() (o permit.Options, err error) {
 
 // Decide allows or denies calls that a user has named, as the request says. It reports whether that succeeded.
 func (b *Builder) Decide(calls ...permit.Call) bool {
-	for i := range calls {
+	for i, c := range calls {
+		inTunnel := c.Protocol == identity.TCP && declared.InMesh(c.Client.Workload) && declared.InMesh(c.Server.Workload)
+		if inTunnel && c.Port != declared.TunnelPort {
+			b.Obstaclef("%s: an ambient mesh carries all TCP between them on port %d, so policy cannot decide one port; "+
+				"name that port to decide all of them", c, declared.TunnelPort)
+			return false
+		}
 		calls[i].Explicit = true
 		calls[i].Until = b.request.Until
 		calls[i].Reason = reasons.Reason{Basis: api.BasisAccepted}
@@ -144,6 +151,9 @@ func (b *Builder) Write(intent func(...permit.Call) error, calls ...permit.Call)
 	}
 	return true
 }
+
+// Decided returns the calls whose intent has succeeded.
+func (b *Builder) Decided() []permit.Call { return b.decided }
 
 // checkQuarantine reports an end whose policies are suspended, so that an allowed call stays denied.
 func (b *Builder) checkQuarantine(c permit.Call, s identity.Service) {

@@ -144,7 +144,7 @@ func TestIntents(t *testing.T) {
 		{"a blocklist stays", native("p", db+", policyTypes: [Ingress], ingress: [{action: Deny, from: [{ipBlock: {cidr: 203.0.113.0/24}}]}]"),
 			"allow world shop/db 465", "p; shop/db +TCP/465 kube-apiserver; shop/db +TCP/465 world", ""},
 		{"a Deny rule", native("p", db+", ingress: [{action: Deny}]"), allow,
-			"shop/web → shop/db TCP/5432: rule shop/p ingress[0] (random.yaml:1) denies it; edit that rule", ""},
+			"shop/web → shop/db TCP/5432: rule shop/p ingress[0] (random.yaml:4:57) denies it; edit that rule", ""},
 		{"a typo", closedWeb, "allow shop/web shop/cahce 1", "service shop/cahce is not known, so nothing was changed; did you mean shop/cache?", ""},
 		{"an internal name", closedWeb, "allow shop/web db.shop.svc 80", "db.shop.svc is a name inside the cluster; did you mean shop/db?", ""},
 
@@ -170,9 +170,10 @@ func TestAllowLiftsDeny(t *testing.T) {
 }
 
 func TestRevisionAppliesToOneService(t *testing.T) {
+	name := api.PolicyName{Kind: policy.KindNetworkPolicy, Namespace: "shop", Name: "p"}
 	for _, selector := range []string{"{matchExpressions: [{key: app, operator: In, values: [cache, db]}]}", "{matchLabels: {tier: back}}"} {
 		spec := "podSelector: " + selector + ", ingress: [{" + fromWeb + ", ports: [{port: %d}]}]"
-		edit := api.PolicyText{Before: portable("p", fmt.Sprintf(spec, 1)), After: portable("p", fmt.Sprintf(spec, 2))}
+		edit := api.PolicyText{PolicyName: name, Before: portable("p", fmt.Sprintf(spec, 1)), After: portable("p", fmt.Sprintf(spec, 2))}
 		r := api.PatchRequest{Revisions: []api.Revision{{Service: "shop/db", PolicyText: edit}}}
 		if got, texts := summary(sourceOf(t, cluster(), edit.Before), r); got != "db; p; shop/db +TCP/2TCP/1 shop/web" {
 			t.Errorf("%s: got %s\n%s\nwant that only db changes", selector, got, texts)

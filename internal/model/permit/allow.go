@@ -11,8 +11,7 @@ import (
 
 var (
 	errNoService = errors.New("neither end is a service with a network of its own, so no policy applies to it")
-	errNoMatch   = errors.New("a rule for it would match no connection; name the service behind that address, " +
-		"or an address of a family that both ends have")
+	errNoMatch   = errors.New("a rule for it would match no connection; name the service behind that address")
 )
 
 // Allow makes both ends allow the calls, or none of them. It isolates nothing, and edits no end that allows them already.

@@ -83,7 +83,8 @@ func (w *Writer) horizons(s *side, set *policy.Set) (out []*policy.Set) {
 // ruling is the verdict on some connections of a side.
 type ruling struct {
 	policy.Ruling
-	partial bool // it concerns only a block inside the range of addresses that is the other end
+	direction policy.Direction
+	partial   bool // it concerns only a block inside the range of addresses that is the other end
 }
 
 // rulings returns the rules of a set that decide the connections of a side, in all horizons.
@@ -121,7 +122,7 @@ func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out
 		for family, list := range actual.ByFamily(peer) {
 			for _, r := range list {
 				if r.Ports = r.Ports.And(effect.AllowedBy(meant[family])); len(r.Ports) > 0 {
-					out = append(out, ruling{r, s.isRange() && peer.Name != s.other.String()})
+					out = append(out, ruling{r, s.direction, s.isRange() && peer.Name != s.other.String()})
 				}
 			}
 		}
@@ -227,5 +228,5 @@ func describe(r ruling) string {
 	if r.Policy == nil || r.Policy.Source == "" {
 		return "rule " + r.Rule
 	}
-	return fmt.Sprintf("rule %s (%s)", r.Rule, r.Policy.Source)
+	return fmt.Sprintf("rule %s (%s)", r.Rule, r.Policy.At(fmt.Sprintf("spec.%s[%d]", r.direction, r.Index)))
 }

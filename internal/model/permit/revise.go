@@ -17,55 +17,90 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Revise replaces a policy by another version, but only for one service. If the policy selects others too, the service
-// leaves it and gets a policy of its own.
-func (w *Writer) Revise(service *identity.Workload, before, after string) error {
+// Revise makes the change between two versions of a policy, but only for one service. If the policy selects others too,
+// the service leaves it and gets a policy of its own.
+//
+// The versions of a NetworkPolicy may be of the native kind. The rules that it cannot express go into a separate policy.
+func (w *Writer) Revise(service *identity.Workload, key policy.Key, before, after string) error {
 	return w.atomically(func() error {
-		base, err := policytext.Parse(before)
-		if err != nil || base == nil {
-			return cmp.Or(err, policytext.ErrNotFound)
-		}
-		current := w.set.Find(base.Key())
+		current := w.set.Find(key)
 		if current == nil {
-			return fmt.Errorf("%s: %w", base.Key(), policytext.ErrNotFound)
+			return fmt.Errorf("%s: %w", key, policytext.ErrNotFound)
+		}
+		next, err := carried(before, after, current)
+		if err != nil {
+			return err
+		}
+		if w.Editable != nil && !w.Editable(current) {
+			return w.reviseSeparately(service, current, next)
 		}
 
-		next, err := carried(base, after, current)
-		switch {
-		case err != nil:
-			return err
-		case w.Editable != nil && !w.Editable(current):
-			return w.reviseSeparately(service, current, next)
-		case policytext.SameRules(current, next) || !w.selectsOthers(current, service):
-			w.draft, err = w.with(*next)
-			return err
+		if expressed := expressible(*next); !policytext.SameRules(expressed, next) {
+			if err := w.reviseSeparately(service, expressed, next); err != nil {
+				return err
+			}
+			next = expressed
 		}
-		return w.split(service, current, next)
+		if !policytext.SameRules(current, next) && w.selectsOthers(current, service) {
+			return w.split(service, current, next)
+		}
+		w.draft, err = w.with(*next)
+		return err
 	})
 }
 
-// carried returns a policy with the change between two of its versions. Its selector may have lost other services since.
-func carried(base *policy.Policy, after string, current *policy.Policy) (*policy.Policy, error) {
+// expressible returns a policy without the parts of rules that its kind cannot express.
+func expressible(p policy.Policy) *policy.Policy {
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		policytext.SetRules(&p, d, policytext.Without(p.Rules(d), func(part policy.Rule) bool {
+			alone := policy.Policy{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}
+			policytext.SetRules(&alone, d, []policy.Rule{part})
+			_, err := policy.Marshal(alone)
+			derived := func(x policy.Peer) bool { return x.PodSelector != nil && identity.UsesDerivedLabel(*x.PodSelector) }
+			return p.Kind == policy.KindNetworkPolicy && (err != nil || slices.ContainsFunc(part.Peers, derived))
+		}))
+	}
+	reasons.Of(&p).Annotate(&p)
+	return &p
+}
+
+// carried returns a policy with the rules and annotations that the change between two of its versions gives it. Its
+// selector may have lost other services since.
+func carried(before, after string, current *policy.Policy) (*policy.Policy, error) {
+	base, err := policytext.Parse(before)
+	if err != nil || base == nil {
+		return nil, cmp.Or(err, policytext.ErrNotFound)
+	}
 	onto := *current
+	onto.Kind = base.Kind
 	onto.Spec.PodSelector = base.Spec.PodSelector
 	text, err := policytext.Rewrite(current.Text, onto)
 	if err == nil {
-		text, err = policytext.Carry(base.Text, after, text)
+		text, err = policytext.Carry(before, after, text)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	next, err := policytext.Parse(text)
-	if err != nil || next == nil {
-		return nil, cmp.Or(err, errors.New("a revision cannot delete a policy"))
+	merged, err := policytext.Parse(text)
+	if err != nil {
+		return nil, err
 	}
-	next.Namespace = current.Namespace
+	if merged == nil { // it has lost its last rule
+		merged = &policy.Policy{Annotations: current.Annotations, Spec: policy.Spec{NoIsolation: true}}
+		if !isSeparate(current) {
+			return nil, errors.New("a revision cannot delete a policy")
+		}
+	}
+
+	next := *current
+	next.Annotations = merged.Annotations
+	next.Spec = merged.Spec
 	next.Spec.PodSelector = current.Spec.PodSelector
-	return next, nil
+	return &next, nil
 }
 
-// reviseSeparately puts what a revision adds into a separate policy, because the revised one cannot be edited.
+// reviseSeparately puts what a revision adds into a separate policy, because the revised one cannot take it.
 func (w *Writer) reviseSeparately(service *identity.Workload, current, next *policy.Policy) (err error) {
 	p := w.separate(&side{subject: service, direction: policy.Ingress}, service.Service.Name+" answers", 0)
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
@@ -17,8 +18,9 @@ import (
 
 // comparison is an active policy of a service beside the one that would be generated now.
 type comparison struct {
-	live     *policy.Policy
-	text     string // the YAML of live
+	key      policy.Key
+	live     *policy.Policy // as the native kind
+	text     string         // the YAML of live
 	proposed []policyedit.Permission
 	rules    []api.ProposedRule // the reasons for proposed
 	stored   reasons.Table      // the same, as a policy stores them
@@ -53,10 +55,25 @@ func (r *Run) raiseProxy(ctx context.Context, service string) error {
 	return err
 }
 
+// revisable returns the own policies of a service, followed by the separate ones that the writer added for it.
+func (f *Facts) revisable(service string) []ActivePolicy {
+	own := f.Own(service)
+	if len(own) == 0 {
+		return nil
+	}
+	return append(own, f.selecting(service, func(p ActivePolicy) bool {
+		if p.wide || p.Shadow() || len(p.Types) > 0 {
+			return false
+		}
+		parsed := ParseOne(p.YAML)
+		return parsed != nil && parsed.Annotations[policytext.SeparateAnnotation] != ""
+	})...)
+}
+
 // recorded returns the answers in the active policies of a service.
 func (r *Run) recorded(service string) proposal.Answers {
 	var list []*policy.Policy
-	for _, p := range r.Facts.Own(service) {
+	for _, p := range r.Facts.revisable(service) {
 		if parsed := ParseOne(p.YAML); parsed != nil {
 			list = append(list, parsed)
 		}
@@ -69,16 +86,20 @@ func (r *Run) compare(ctx context.Context, service string) (out []comparison, er
 	if len(r.AllAnswers().Of(service)) == 0 {
 		return nil, nil
 	}
-	for _, p := range r.Facts.Own(service) {
+	for _, p := range r.Facts.revisable(service) {
 		c := comparison{live: ParseOne(p.YAML), text: p.YAML}
 		if c.live == nil {
 			continue
 		}
-		format := "native"
-		if !c.live.Native() {
-			format = "kubernetes"
+
+		// Only the native kind can express every answer exactly. The writer decides where its rules go.
+		c.key = p.Key()
+		c.live.Kind = policy.KindPolicy
+		if c.text, err = policytext.Rewrite(c.text, *c.live); err != nil {
+			return nil, err
 		}
-		docs, err := r.GenerateAs(ctx, service, format)
+
+		docs, err := r.generate(ctx, service)
 		if err != nil || len(docs) == 0 { // without evidence, there is nothing to narrow it to
 			return nil, err
 		}
@@ -127,7 +148,8 @@ func (r *Run) revisions(ctx context.Context, service string) (docs []Document, e
 	}
 	for _, c := range list {
 		revision := c.revision(newlyAnswered)
-		if len(answers) > 0 {
+		keepsAnswers := !c.live.Spec.NoIsolation || c.live.Annotations[proposal.Annotation] != ""
+		if len(answers) > 0 && keepsAnswers {
 			all := proposal.Recorded(c.live)
 			maps.Copy(all, answers)
 			revision.Annotations = map[string]string{proposal.Annotation: all.AnnotationValue(c.live.Namespace)}
@@ -140,9 +162,9 @@ func (r *Run) revisions(ctx context.Context, service string) (docs []Document, e
 			return nil, fmt.Errorf("revise the policy of %s: %w", service, err)
 		}
 		docs = append(docs, Document{
-			Key:     revision.Key,
+			Key:     c.key,
 			Text:    text,
-			Edit:    &api.PolicyText{PolicyName: api.PolicyName(revision.Key), Before: c.text, After: text},
+			Edit:    &api.PolicyText{PolicyName: api.PolicyName(c.key), Before: c.text, After: text},
 			Rules:   c.reasons(revision.Add),
 			Removes: permissionTexts(service, revision.Remove),
 		})

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -76,7 +77,8 @@ func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 		}
 		missing := without(after, before, permissions(myPolicy, d))
 		var err error
-		if text, err = addPermissions(text, *freshPolicy, d, missing); err != nil {
+		add := func(p *policy.Policy) { policytext.SetRules(p, d, append(p.Rules(d), rulesByPeer(missing)...)) }
+		if text, err = policytext.Update(text, key, add); err != nil {
 			return nil
 		}
 	}
@@ -136,15 +138,6 @@ func find(text []byte, key policy.Key) *policy.Policy {
 		return &list[i]
 	}
 	return nil
-}
-
-// rulesOf formats permissions as a list of rules, with one rule for each peer.
-func rulesOf(p policy.Policy, d policy.Direction, add []permission) (string, error) {
-	text, err := policy.MarshalShort(*withRules(p, d, rulesByPeer(add)))
-	if err == nil {
-		text, err = Rules(text, d.String())
-	}
-	return string(text), err
 }
 
 // rulesByPeer returns one rule for each peer of the permissions.

@@ -28,11 +28,11 @@ func (x Permission) In(list []Permission) bool {
 
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
-// Permissions lists the permissions of a policy in the directions that it isolates.
+// Permissions lists the permissions of a policy in the directions to which it applies.
 func Permissions(p *policy.Policy) (out []Permission) {
 	for _, d := range directions {
 		for _, x := range permissions(p, d) {
-			if p.Isolates(d) {
+			if p.Isolates(d) || p.Spec.NoIsolation {
 				out = append(out, Permission{d, x.peer, x.port})
 			}
 		}
@@ -49,15 +49,15 @@ type Revision struct {
 	Name        string            // the new name, if it is not empty
 }
 
-// Apply edits the policy in text, which may contain further documents. It changes no direction that the policy does not
-// isolate.
+// Apply edits the policy in text, which may contain further documents. It changes no direction to which the policy does
+// not apply.
 func (r Revision) Apply(text string) (string, error) {
 	return policytext.Update(text, r.Key, func(p *policy.Policy) {
 		p.Name = cmp.Or(r.Name, p.Name)
 		p.Annotations = labels.Merge(p.Annotations, r.Annotations)
 
 		for _, d := range directions {
-			if !p.Isolates(d) {
+			if !p.Isolates(d) && !p.Spec.NoIsolation {
 				continue
 			}
 			var removed []policy.Rule
@@ -84,16 +84,4 @@ func inDirection(list []Permission, d policy.Direction) (out []permission) {
 		}
 	}
 	return out
-}
-
-// withRules returns a copy of a policy that has only the given rules.
-func withRules(p policy.Policy, d policy.Direction, rules []policy.Rule) *policy.Policy {
-	p.Spec.Ingress = nil
-	p.Spec.Egress = nil
-	if d == policy.Ingress {
-		p.Spec.Ingress = rules
-	} else {
-		p.Spec.Egress = rules
-	}
-	return &p
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -40,7 +41,36 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 	if err != nil {
 		return api.Patch{}, err
 	}
+	if !r.Deny && q.Config.Kubernetes != nil {
+		q.checkOtherEngines(ctx, b, source.State)
+	}
 	return b.Finish()
+}
+
+// checkOtherEngines reports the calls that stay denied because another engine enforces the NetworkPolicies too.
+func (q *Service) checkOtherEngines(ctx context.Context, b *patch.Builder, current *state.State) {
+	after := current.WithSet(b.Writer.Result())
+	peer := func(end permit.End) identity.Peer {
+		if end.Workload != nil {
+			return resolve.PodPeer(end.Workload)
+		}
+		if known, err := resolve.All(after.View, end.String()); err == nil {
+			return known[0]
+		}
+		return identity.Peer{Addr: resolve.SomeWorld}
+	}
+
+	for _, c := range b.Decided() {
+		x := api.Explanation{}
+		q.explainOtherEngines(ctx, &x, after, policy.Connection{Client: peer(c.Client), Server: peer(c.Server), Protocol: c.Protocol, Port: c.Port})
+		for i, engine := range x.OtherEngines {
+			if engine.Assumed {
+				b.Notef("%s: %s", c, x.Notes[i])
+			} else {
+				b.Obstaclef("%s: %s", c, x.Notes[i])
+			}
+		}
+	}
 }
 
 func (q *Service) patchSource() patch.Source {
