@@ -4,8 +4,17 @@ package identity
 //
 // In v0.4.0 and earlier, the name of a service included the parts that identify one run (see nameOfRun). If the index
 // remembers the workload under such a name, the workload keeps it, so that its edges, decisions, mutes and modes still
-// apply. Later runs get the name without those parts (see lastingName).
+// apply. Later runs get the name without those parts (see lastingName). A service that v0.5.0 merged is kept too; see
+// [Workload.MergedService].
 func (ix *Index) KeptService(w *Workload) Service {
+	if merged, kept := ix.keptMergedService(w); kept {
+		return merged
+	}
+	return ix.keptRunService(w)
+}
+
+// keptRunService returns the remembered service that is named after the workload's run, or else w.Service.
+func (ix *Index) keptRunService(w *Workload) Service {
 	if w.Labels[ServiceNameLabel] != "" {
 		return w.Service
 	}
@@ -15,7 +24,7 @@ func (ix *Index) KeptService(w *Workload) Service {
 			continue
 		}
 		r := ix.registry.of(former)
-		if r == nil {
+		if r == nil || strip(numberSuffix, w.Service.Name) == former.Name { // see givenName
 			continue
 		}
 		// A service that was remembered without labels was named before the workload's labels were known. That name is not kept.

@@ -103,7 +103,9 @@ func (ix *Index) publishLocked(r *record) {
 
 	// Tell the registry about the workload's service.
 	seen := sighting{Workload: &w}
-	if kept := ix.KeptService(&w); kept != w.Service { // the workload keeps an earlier name; later runs get the new one
+	if merged, ok := ix.keptMergedService(&w); ok {
+		w.Service = merged
+	} else if kept := ix.keptRunService(&w); kept != w.Service { // later runs get the new name
 		seen.successor = w.Service.Name
 		w.Service = kept
 	}

@@ -56,7 +56,7 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 	}
 	m.noteOwner(w.Workload)
 	old := m.of(w.Service)
-	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name}
+	next := Remembered{Namespace: w.Service.Namespace, Name: w.Service.Name, Unmerged: true}
 	if old != nil {
 		next = *old
 	}
@@ -66,7 +66,13 @@ func (m *registry) note(w sighting, now time.Time, living func() map[Service]boo
 		next.Resolvers = w.Resolvers
 	}
 	next.Successor = cmp.Or(w.successor, next.Successor)
-	next.Runs = w.isRun()
+	if next.Successor != "" {
+		if merged, ok := w.MergedService(); ok && merged.Name == next.Successor {
+			next.Successor = "" // v0.5.0 took the workload for a run
+		}
+	}
+	staysMerged := next.Runs && !next.Unmerged && !next.hasController() // see keptMergedService
+	next.Runs = staysMerged || w.isRun()
 	if old == nil || !next.sameFacts(old) || now.Sub(old.Last) >= rememberEvery {
 		changed := next // the copy keeps next from escaping to the heap if nothing changed
 		changed.Last = now

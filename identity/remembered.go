@@ -32,6 +32,7 @@ type Remembered struct {
 	LabelsSince time.Time `json:"labelsSince,omitzero"` // the start of the workload that last changed Labels
 	Runs        bool      `json:"runs,omitempty"`       // its workloads are runs, as those of a Job or a workflow are
 	Successor   string    `json:"successor,omitempty"`  // the service of its later runs; see [Index.KeptService]
+	Unmerged    bool      `json:"unmerged,omitempty"`   // first stored after v0.5.0; see [Workload.MergedService]
 
 	// An export describes a stateful set, so that another cluster can allow its members to reach each other before they run.
 	Stateful  bool            `json:"stateful,omitempty"`
@@ -99,6 +100,7 @@ func (ix *Index) Remember(list []Remembered) {
 	}
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
+	ix.restoreMergedLocked()
 	if len(ix.services) > 0 { // rebuild the Services, because EmptyPort.Remembered depends on these labels
 		ix.pending.allServices = true
 		ix.changedLocked()
@@ -114,6 +116,7 @@ func (ix *Index) Hear(r Remembered) {
 	ix.mu.Lock()
 	defer ix.mu.Unlock()
 	if known := ix.registry.of(r.Service()); known == nil {
+		r.Unmerged = true
 		ix.registry.put(&r, ix.living)
 	} else if r.Stateful {
 		next := *known

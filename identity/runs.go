@@ -9,8 +9,9 @@ import (
 )
 
 // Workflow engines, CI runners and serverless platforms create a pod or an owner for each run or revision. This file
-// removes the parts of a name that identify the run, so that all runs are one service. It removes only parts that no
-// person would choose. [Selectors.Doubt] reports the names for which that cannot be decided.
+// removes the parts of a name that identify the run, so that all runs are one service. That needs evidence of a run: an
+// owner or a label. The name alone is none, because its number may be that of a customer. [Selectors.Doubt] reports the
+// names that may still identify a run.
 
 var (
 	// generatedPart matches a part of a name that is a random suffix of Kubernetes, a timestamp or long counter, a hash, or
@@ -22,6 +23,13 @@ var (
 	runKey        = regexp.MustCompile(`(?i)(^|[^a-z])(run|execution)[-_.]?u?id$`)
 	revisionKey   = regexp.MustCompile(`(?i)(^|/)(revision|deployment)$`)
 	revisionValue = regexp.MustCompile(`^(.+)-[0-9]+$`)
+	// launcherKey matches the labels that workflow engines and CI runners set on the workloads of a run.
+	launcherKey = regexp.MustCompile(`(?i)/(workflow|pipelinerun|taskrun)$|(^|[^a-z])job[-_.]?id$|` +
+		`^(spark-app-selector|jenkins/label|job\.runner\.gitlab\.com/pod)$`)
+	// analysisJob matches the name of a Job that measures a metric for Argo Rollouts: UID.METRIC.NUMBER.
+	analysisJob = regexp.MustCompile(`^` + uuidPattern + `\.(.+)\.[0-9]+$`)
+	// numberSuffix matches a number that is as long as a random suffix of Kubernetes.
+	numberSuffix = regexp.MustCompile(`-[0-9]{5}$`)
 )
 
 // minGenerated is the length of the shortest generated part of a name, in bytes.
@@ -46,10 +54,33 @@ func lastingName(pod string, owner Owner, l Labels) string {
 		return withoutJobRun(name, job, l)
 	case hasLastingOwner(pod, owner, l):
 		return name
+	case owner.Name == "" && !hasRunLabel(l):
+		return givenName(pod, name, l)
 	case owner.Name == "" && name == pod:
 		name = withoutRunID(name, l)
 	}
 	return withoutGeneratedParts(name)
+}
+
+// hasRunLabel reports whether a label shows that a workload was created for one run.
+func hasRunLabel(l Labels) bool {
+	for key := range l {
+		if runKey.MatchString(key) || launcherKey.MatchString(key) {
+			return true
+		}
+	}
+	return false
+}
+
+// givenName returns the service of a workload that a person named. name is the result of nameOfRun, which takes some
+// numbers, as in db-24567, for a random suffix.
+func givenName(pod, name string, l Labels) string {
+	stem := strip(numberSuffix, pod)
+	lostNumber := stem != pod && stem == baseName(pod) && hasParts(name, stem)
+	if lostNumber && application("", l) == (Service{}) {
+		return pod
+	}
+	return name
 }
 
 // nameOfRun returns the name of a workload's service with the parts that identify a run. Up to v0.4.0, that was the name
@@ -127,6 +158,9 @@ func hasControllerLabels(l Labels) bool {
 
 // withoutJobRun removes the end of a Job's name if it identifies a run. name is the result of jobOwner.
 func withoutJobRun(name, job string, l Labels) string {
+	if m := analysisJob.FindStringSubmatch(job); m != nil {
+		return "analysis-" + m[len(m)-1]
+	}
 	if cronSuffix.MatchString(job) || strings.Contains(job, "-manual") {
 		return name // the name of a CronJob
 	}

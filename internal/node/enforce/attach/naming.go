@@ -11,9 +11,7 @@ import (
 )
 
 const (
-	// nameLabel lets policies select a container that has no label for its application. The daemon adds it in its own
-	// records, because an engine cannot add labels to an existing container. The value is the name of the service.
-	nameLabel = "bulkhead.dev/container"
+	nameLabel = servicename.ContainerLabel
 	// maxProjectClaims limits the names that are remembered in projectClaims.
 	maxProjectClaims = 4096
 )

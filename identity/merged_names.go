@@ -1,0 +1,58 @@
+package identity
+
+// v0.5.0 removed numbers and hashes from the names of workloads without evidence that they were runs, so that c-10001-db
+// and c-10003-db were the service c-db. Its policies and modes use such names. Splitting the service during an upgrade
+// would leave its workloads unprotected or cut off, so a node that stored a merged service keeps it.
+
+// MergedService returns the service that v0.5.0 derived from the name of a workload without an owner. ok is false if this
+// release derives the same one.
+func (w *Workload) MergedService() (merged Service, ok bool) {
+	if w.Operated || w.Ownership == ByOwner || w.Labels[ServiceNameLabel] != "" {
+		return Service{}, false
+	}
+	if jobName(w.Labels) != "" || hasLastingOwner(w.Name, Owner{}, w.Labels) || hasRunLabel(w.Labels) {
+		return Service{}, false
+	}
+
+	own := serviceNamed(w.Namespace, lastingName(w.Name, Owner{}, w.Labels))
+	merged = serviceNamed(w.Namespace, withoutGeneratedParts(nameOfRun(w.Name, Owner{}, withoutPlacement(w.Labels))))
+	derived := w.Service == own || w.Service == merged // and not taken from a configured label
+	return merged, derived && merged != own
+}
+
+// keptMergedService returns the merged service of a workload, if an earlier release stored it.
+func (ix *Index) keptMergedService(w *Workload) (Service, bool) {
+	merged, ok := w.MergedService()
+	if !ok {
+		return Service{}, false
+	}
+	if own := ix.registry.of(w.Service); own != nil && !own.Unmerged {
+		return Service{}, false // the earlier release knew the workload by its present name
+	}
+	r := ix.registry.of(merged)
+	if r == nil || r.Unmerged || r.hasController() {
+		return Service{}, false
+	}
+
+	// The service db may only ever have had a container of that name, and db-10001 must not join it. If v0.5.0 removed a
+	// number or hash, it set Runs, and it labelled a container with the result.
+	return merged, r.Runs || hasLabelValue(merged.Name, w.Labels) || !namesRun(w.Name, merged.Name)
+}
+
+func (r *Remembered) hasController() bool {
+	l := r.PortableLabels()
+	return hasControllerLabels(l) || jobName(l) != ""
+}
+
+// restoreMergedLocked moves the workloads that were reported before the stored services into their merged services.
+func (ix *Index) restoreMergedLocked() {
+	for _, r := range ix.records {
+		if r.published == nil {
+			continue
+		}
+		if _, kept := ix.keptMergedService(r.published); kept {
+			ix.publishLocked(r)
+			ix.changedLocked()
+		}
+	}
+}
