@@ -56,3 +56,21 @@ func TestRollbackToRelease(t *testing.T) {
 		}
 	}
 }
+
+// TestRollbackToReleaseWithHolder verifies that the release takes over the node's tables, which the holder owns.
+func TestRollbackToReleaseWithHolder(t *testing.T) {
+	l := newBlocklistLab(t, "1")
+	holder := l.withHolder()
+	for _, program := range []string{filepath.Join(os.Getenv("BULKHEAD_OLD_BIN"), "bulkheadd"), ""} {
+		l.d.apply("enforce", withBad, denyEgress)
+		l.d.stop()
+		l.n.program = program
+		l.d = l.n.start("holder: " + holder)
+		l.n.must(l.web.isDenied(l.bad.v4, 80))
+		l.n.must(l.web.reaches(l.good.v4, 80))
+
+		l.d.apply("", largeGroup(300, "203.0.113.8/30"))
+		eventually(t, "the new group is denied", func() error { return l.web.isDenied(l.good.v4, 80) })
+		eventually(t, "the former group is allowed", func() error { return l.web.reaches(l.bad.v4, 80) })
+	}
+}

@@ -36,7 +36,7 @@ func (n *node) holder() string {
 	return path
 }
 
-// held counts the sockets in a holder.
+// held counts the sockets in a holder: one for each workload, and the node's.
 func (n *node) held(path string) int {
 	n.t.Helper()
 	c, err := holder.Dial(path)
@@ -98,12 +98,12 @@ func TestHolder(t *testing.T) {
 	}
 	n.must(web.reaches(cart.v4, 8080))
 
-	if got := n.held(path); got != 3 {
-		t.Errorf("%d sockets are held, want 3", got)
+	if got := n.held(path); got != 4 {
+		t.Errorf("%d sockets are held, want 4", got)
 	}
 	d.cni(bad.request("DEL"))
-	if got := n.held(path); got != 2 {
-		t.Errorf("%d sockets are held after a DEL, want 2", got)
+	if got := n.held(path); got != 3 {
+		t.Errorf("%d sockets are held after a DEL, want 3", got)
 	}
 }
 
@@ -124,7 +124,7 @@ func TestHolderComesLater(t *testing.T) {
 	}
 	path := n.holder()
 	eventually(t, "the socket is held", func() error {
-		if held := n.held(path); held != 1 {
+		if held := n.held(path); held != 2 {
 			return fmt.Errorf("%d sockets are held", held)
 		}
 		return nil

@@ -185,3 +185,6 @@ func (ns *Namespace) Warnings() []string {
 	}
 	return out
 }
+
+// NewGuards returns a Guards for the caller's network namespace. Close it after its Namespaces.
+func NewGuards() (*Guards, error) { return ResumeGuards(nil) }

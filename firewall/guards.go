@@ -40,15 +40,6 @@ type guardChange struct {
 	done chan error
 }
 
-// NewGuards returns a Guards for the caller's network namespace. Close it after its Namespaces.
-func NewGuards() (*Guards, error) {
-	s, err := nft.OpenNode()
-	if err != nil {
-		return nil, err
-	}
-	return newGuards(s)
-}
-
 func newGuards(s *nft.Socket) (*Guards, error) {
 	if _, err := s.ForeignChanges(); err != nil {
 		return nil, errors.Join(err, s.Close())

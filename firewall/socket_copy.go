@@ -19,16 +19,44 @@ func (ns *Namespace) Hold() (*os.File, error) {
 	if ns.closed {
 		return nil, fmt.Errorf("network namespace %s: %w", ns.path, os.ErrClosed)
 	}
-	fd, err := unix.FcntlInt(uintptr(ns.workloadSock.FD), unix.F_DUPFD_CLOEXEC, 0)
+	return copyForHolder(ns.workloadSock)
+}
+
+// Hold returns a copy of the socket that owns the tables on the node. While a copy is open, a flush of the node's
+// ruleset skips them, even after this process ends. The next daemon passes it to [ResumeGuards].
+func (g *Guards) Hold() (*os.File, error) {
+	g.kernel.Lock()
+	defer g.kernel.Unlock()
+	return copyForHolder(g.sock)
+}
+
+// ResumeGuards is like [NewGuards], but continues with a socket from [Guards.Hold] unless held is nil. The caller
+// closes held.
+func ResumeGuards(held *os.File) (*Guards, error) {
+	node, err := netns.OpenNode("")
 	if err != nil {
-		return nil, fmt.Errorf("copy nftables socket of %s: %w", ns.path, err)
+		return nil, err
+	}
+	defer node.Close()
+
+	s, _, err := insideSocket(held, node, "the node's namespace")
+	if err != nil {
+		return nil, err
+	}
+	return newGuards(s)
+}
+
+func copyForHolder(s *nft.Socket) (*os.File, error) {
+	fd, err := unix.FcntlInt(uintptr(s.FD), unix.F_DUPFD_CLOEXEC, 0)
+	if err != nil {
+		return nil, fmt.Errorf("copy nftables socket of %s: %w", s.Where, err)
 	}
 	// Go polls every non-blocking file, so each reply of the kernel would wake the holder. Reads never block regardless,
 	// because they pass MSG_DONTWAIT.
 	if err := unix.SetNonblock(fd, false); err != nil {
-		return nil, errors.Join(fmt.Errorf("copy nftables socket of %s: %w", ns.path, err), unix.Close(fd))
+		return nil, errors.Join(fmt.Errorf("copy nftables socket of %s: %w", s.Where, err), unix.Close(fd))
 	}
-	return os.NewFile(uintptr(fd), "nftables socket of "+ns.path), nil
+	return os.NewFile(uintptr(fd), "nftables socket of "+s.Where), nil
 }
 
 // insideSocket returns the held socket if it belongs to the namespace, and otherwise opens a new one.

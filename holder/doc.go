@@ -3,7 +3,8 @@
 // A table in a container's namespace is owned by the netlink socket that created it, and no other process can change
 // it, not even root in the container. When the daemon exits, its sockets close, and the tables have no owner until the
 // next daemon takes them over. The holder is a small process that keeps a copy of each socket. While it runs, the
-// tables stay owned whether or not a daemon runs, and the next daemon reuses the same sockets.
+// tables stay owned whether or not a daemon runs, and the next daemon reuses the same sockets. One more socket owns
+// the tables on the node, so that a flush of the host's ruleset skips them.
 //
 // The holder does nothing else, so it rarely needs a restart, even for an upgrade. Its protocol uses datagrams on a
 // Unix socket (SOCK_SEQPACKET). The requests are "keep NAME" with a descriptor, "drop NAME" and "list". The response is

@@ -68,12 +68,12 @@ func TestRestarts(t *testing.T) {
 
 func testRestarts(t *testing.T, s shop) {
 	s.do(t, "stop holder", "start holder", "stop daemon")
-	if got := s.heldSockets(t); got != len(s.Pods) {
-		t.Errorf("the new holder has %d sockets, want %d", got, len(s.Pods))
+	if got := s.heldSockets(t); got != len(s.Pods)+1 { // one is the node's
+		t.Errorf("the new holder has %d sockets, want %d", got, len(s.Pods)+1)
 	}
 	s.checkVerdicts(t, "only the holder runs")
 	s.do(t, "stop holder", "start daemon", "start holder")
-	wait.Until(t, "the holder has all sockets", func() bool { return s.heldSockets(t) == len(s.Pods) })
+	wait.Until(t, "the holder has all sockets", func() bool { return s.heldSockets(t) == len(s.Pods)+1 })
 	s.do(t, "kill daemon", "stop holder")
 	s.checkVerdicts(t, "neither runs")
 	s.do(t, "start holder", "start daemon")

@@ -47,7 +47,9 @@ func New(cfg Config) *Filter {
 func (f *Filter) Inherit() error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return errors.Join(f.backends.inherit(f.kernel, firstAddr), f.published.inherit(f.kernel, slotOf), f.groups.inherit(f.kernel))
+	// A holder that has not responded yet may still own the table. The next flush retries, and reports an error.
+	f.groups.lost = f.groups.inherit(f.kernel) != nil
+	return errors.Join(f.backends.inherit(f.kernel, firstAddr), f.published.inherit(f.kernel, slotOf))
 }
 
 // Start activates the table for masqueraded clients, or restores it if it was lost. Until then [Filter.PutIngress] only

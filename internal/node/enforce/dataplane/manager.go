@@ -146,6 +146,7 @@ func (dp *Manager) Open(policiesLost bool) (closeAll func(), err error) {
 		return nil, err
 	}
 	opened = append(opened, dp.monitoring.tampering.Watcher)
+	dp.holder.open()
 	if err := dp.readShutdownState(); err != nil {
 		return nil, err
 	}
@@ -154,7 +155,6 @@ func (dp *Manager) Open(policiesLost bool) (closeAll func(), err error) {
 		return nil, err
 	}
 	opened = append(opened, dp.backends)
-	dp.holder.open()
 	return release, nil
 }
 

@@ -38,7 +38,7 @@ func (l *shutdownState) take(cookie uint64) string {
 
 // readShutdownState opens the guards of the node, and loads the state of the previous shutdown before any rule is changed.
 func (dp *Manager) readShutdownState() (err error) {
-	if dp.hostGuards, err = firewall.NewGuards(); err != nil {
+	if dp.hostGuards, err = dp.holder.openGuards(); err != nil {
 		return err
 	}
 	if dp.left.former, err = dp.store.TakeLeft(); err != nil {

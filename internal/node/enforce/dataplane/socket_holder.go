@@ -10,15 +10,18 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/holder"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 )
 
 // holderClient gives the holder a copy of the nftables socket of each workload. While the copy exists, the container
-// cannot change its rules, even if the daemon is down.
+// cannot change its rules, even if the daemon is down. A copy of the node's socket likewise protects the guards and
+// the node filter from a flush of the host's ruleset.
 type holderClient struct {
 	path   string         // the path of the holder's socket
 	client *holder.Client // nil: none is configured
 	health *health.Status
+	node   uint64 // the cookie of the node's namespace
 
 	mu     sync.Mutex
 	former map[string]*os.File // the sockets of the previous daemon, until their workloads take them over
@@ -39,6 +42,43 @@ func (h *holderClient) open() {
 	var err error
 	if h.former, err = h.client.List(); err != nil {
 		h.former = map[string]*os.File{}
+	}
+	h.warn(err)
+}
+
+// NodeCookie returns the cookie of the node's namespace.
+func NodeCookie() (uint64, error) {
+	node, err := netns.OpenNode("")
+	if err != nil {
+		return 0, err
+	}
+	defer node.Close()
+	return netns.CookieFile(node)
+}
+
+// openGuards opens the owner of the node's tables, with the previous daemon's socket if the holder has it.
+func (h *holderClient) openGuards() (guards *firewall.Guards, err error) {
+	if h.node, err = NodeCookie(); err != nil {
+		return nil, err
+	}
+	defer h.closeInherited(h.node)
+
+	if guards, err = firewall.ResumeGuards(h.inherited(h.node)); err != nil {
+		return nil, err
+	}
+	h.giveNode(guards)
+	return guards, nil
+}
+
+// giveNode sends the node's socket to the holder. If the holder did not respond when this daemon started, that replaces
+// the previous daemon's socket, whose tables can then be taken over.
+func (h *holderClient) giveNode(guards *firewall.Guards) {
+	if h.client == nil {
+		return
+	}
+	file, err := guards.Hold()
+	if err == nil {
+		err = errors.Join(h.client.Keep(HolderKey(h.node), file), file.Close())
 	}
 	h.warn(err)
 }
@@ -131,6 +171,7 @@ func (h *holderClient) closeInherited(cookie uint64) {
 // sweepHolder reconciles the holder with the workloads. It may have restarted, and a stale socket keeps a namespace
 // alive.
 func (dp *Manager) sweepHolder(ctx context.Context) {
+	dp.holder.giveNode(dp.hostGuards)
 	if dp.holder.client == nil || dp.lost {
 		return
 	}
@@ -155,6 +196,9 @@ func (dp *Manager) sweepHolder(ctx context.Context) {
 	}
 	for name, f := range sockets { // the remaining ones belong to no workload
 		_ = f.Close()
+		if name == HolderKey(dp.holder.node) {
+			continue
+		}
 		if err := dp.holder.client.Drop(name); err != nil {
 			dp.holder.warn(err)
 		}

@@ -42,7 +42,15 @@ func Release(cfg config.Config, paths []string, out io.Writer) error {
 func releaseAll(cfg config.Config, paths []string, out io.Writer) error {
 	list, errs := managedNamespaces(cfg, paths)
 	released := 0
+	node, err := dataplane.NodeCookie()
+	errs = append(errs, err)
+	var guards []string
 	for _, c := range list {
+		if c.cookie == node && c.owner != nil {
+			guards, err = sweepHeldGuards(c.owner)
+			errs = append(errs, err, c.holder.Drop(dataplane.HolderKey(node)), c.close())
+			continue
+		}
 		tables, err := firewall.Release(c.ns, c.owner)
 		if err == nil && c.owner != nil {
 			err = c.holder.Drop(dataplane.HolderKey(c.cookie)) // the next daemon must not trust this namespace's rules
@@ -56,11 +64,23 @@ func releaseAll(cfg config.Config, paths []string, out io.Writer) error {
 			fmt.Fprintf(out, "%s: no rules any more\n", c.name)
 		}
 	}
-	guards, err := firewall.SweepGuards(nil)
+
+	unowned, err := firewall.SweepGuards(nil)
+	guards = append(guards, unowned...)
 	errs = append(errs, err)
 	fmt.Fprintf(out, "%s and %s released; nothing is enforced on this node until bulkheadd starts again\n",
 		count.Of(released, "workload", "workloads"), count.Of(len(guards), "guard", "guards"))
 	return errors.Join(errs...)
+}
+
+// sweepHeldGuards deletes the node's tables through the socket that owns them, of which a second holder may have a copy.
+func sweepHeldGuards(owner *os.File) ([]string, error) {
+	guards, err := firewall.ResumeGuards(owner)
+	if err != nil {
+		return nil, err
+	}
+	defer guards.Close()
+	return guards.Sweep(nil)
 }
 
 // managedNamespace is a namespace with Bulkhead's rules.
