@@ -93,7 +93,7 @@ func (o Options) dockerStatus(ctx context.Context, report *statusReport) bool {
 		if f.Remedy != "" {
 			f.Text += ": " + f.Remedy
 		}
-		report.line(f.Level == docker.OK, "docker", "%s", f.Text)
+		report.line(f.Level <= docker.Risk, "docker", "%s", f.Text)
 	}
 	return true
 }

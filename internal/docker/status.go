@@ -13,7 +13,8 @@ type Level int
 
 const (
 	OK      Level = iota
-	Warning       // a risk, or a setup that cannot wait for rules
+	Risk          // containers start and wait for their rules, but depend on daemon.json
+	Warning       // a setup that cannot be checked, or cannot wait for rules
 	Failure       // containers do not start, or start without waiting for their rules
 )
 
@@ -109,9 +110,9 @@ func (h *host) checkRegistration(all []container) []Finding {
 		return []Finding{{Failure, affected + ", which dockerd has not loaded", restartCommand}}
 	case isDefault && h.settings.defaultRuntime() != runtimeName:
 		text := fmt.Sprintf(registrationRisk+"; new containers get it until dockerd restarts", h.settingsFile())
-		return []Finding{{Warning, text, restartCommand}}
+		return []Finding{{Risk, text, restartCommand}}
 	case isDefault: // Check reports this case
 		return nil
 	}
-	return recreateFindings(Warning, fmt.Sprintf(registrationRisk, h.settingsFile()), users, all)
+	return recreateFindings(Risk, fmt.Sprintf(registrationRisk, h.settingsFile()), users, all)
 }

@@ -16,7 +16,7 @@ func (d *doctor) docker(ctx context.Context) bool {
 		switch f.Level {
 		case docker.OK:
 			d.report(checkOK, "docker", "", "%s", f.Text)
-		case docker.Warning:
+		case docker.Risk, docker.Warning:
 			d.report(checkWarn, "docker", f.Remedy, "%s", f.Text)
 		case docker.Failure:
 			d.report(checkFail, "docker", f.Remedy, "%s", f.Text)
