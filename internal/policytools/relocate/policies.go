@@ -40,6 +40,9 @@ func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string
 	if err != nil {
 		return nil, nil, err
 	}
+	if len(names.namespaces)+len(names.projects) == 0 {
+		return list, nil, nil
+	}
 	firstTarget := slices.Min(slices.Collect(maps.Values(m)))
 	x := policyMapper{mapper: names, suffix: "-" + objectName(firstTarget)}
 	names.findProjectLabel(list)
@@ -53,8 +56,13 @@ func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string
 		return nil, nil, ambiguous(problems)
 	}
 
-	if _, implicit := m[""]; implicit {
+	if to, implicit := m[""]; implicit {
 		out = append(unmoved, out...)
+		for from := range input.environments {
+			if names.namespaces[from] != "" || names.projects[from] != "" {
+				x.notes = append(x.notes, fmt.Sprintf("moved the policies of %s to %s; omit --namespace to leave them", from, to))
+			}
+		}
 	}
 	if len(x.hosts) > 0 {
 		x.notes = append(x.notes, "host names and addresses are not mapped; check that these fit the target: "+

@@ -17,7 +17,7 @@ import (
 )
 
 // Map gives the new name of each namespace or project. If the input has only one namespace or project, the key ""
-// stands for it.
+// stands for it. That key maps nothing if the input already has its target.
 type Map map[string]string
 
 // Parse reads arguments of the form FROM=TO.
@@ -69,12 +69,12 @@ const maxListed = 8
 func (m Map) resolve(p inputNames) (*mapper, error) {
 	environments := slices.Sorted(maps.Keys(p.environments))
 	if to, implicit := m[""]; implicit {
+		if len(environments) == 0 || p.namespaces[to] || p.projects[to] { // there is nothing to map
+			return &mapper{}, nil
+		}
 		if len(environments) > 1 {
 			return nil, fmt.Errorf("the input has several namespaces or projects (%s); name the source with: --map FROM=%s",
 				count.List(environments, maxListed), to)
-		}
-		if len(environments) == 0 || environments[0] == to { // there is nothing to map
-			return &mapper{}, nil
 		}
 		m = Map{environments[0]: to}
 	}
