@@ -1,7 +1,7 @@
 // Command bulkhead is the command-line client that inspects traffic and manages policies and modes. It has no state of
 // its own. All commands except those that work on files use the daemon's unix socket.
 //
-// Exit codes: 0 done, 1 an error, 2 wrong usage, 3 refused or denied.
+// Exit codes: 0 done, 1 an error, 2 wrong usage, 3 refused or denied. An interrupted command dies from its signal.
 package main
 
 import (
@@ -23,7 +23,12 @@ func main() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
 	go exitOnSignal(signals, stop)
-	os.Exit(run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr))
+
+	code := run(ctx, os.Args[1:], os.Stdin, os.Stdout, os.Stderr)
+	if code == cli.ExitInterrupted {
+		select {} // exitOnSignal ends the process with the signal that it received
+	}
+	os.Exit(code)
 }
 
 // grace is how long a command has to end after a signal. A request to the daemon is canceled within milliseconds.

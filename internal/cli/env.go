@@ -45,6 +45,7 @@ type Env struct {
 	project       projectCache
 
 	Watch         bool // --watch was given
+	UntilStopped  bool // the command runs until a signal ends it, which is then no failure
 	WatchInterval time.Duration
 	lastWarning   string     // see Warn
 	lastMissing   string     // see WarnMissing

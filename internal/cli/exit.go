@@ -19,7 +19,11 @@ const (
 	exitUsage   = 2
 	ExitRefused = 3 // the daemon or the user declined, or the verdict is deny
 	ExitNotYet  = 4 // protect has steps left
+
+	ExitInterrupted = 130 // as a shell reports SIGINT
 )
+
+var errInterrupted = errors.New("interrupted; a change that was already sent may still apply")
 
 // codeError is an error with an exit code. If cause is nil, no message is printed.
 type codeError struct {
@@ -52,12 +56,17 @@ func Refused(format string, args ...any) error {
 
 // Exit prints err and returns the exit code of the process.
 func (env *Env) Exit(ctx context.Context, err error) int {
+	// A command may have skipped the requests that were canceled, so even a result without an error is incomplete.
+	if ctx.Err() != nil && (err == nil || errors.Is(err, context.Canceled)) {
+		if env.UntilStopped || env.Watch {
+			return exitOK
+		}
+		err = &codeError{ExitInterrupted, errors.Join(errInterrupted, err)}
+	}
 	if err == nil {
 		return exitOK
 	}
-	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
-		return exitOK // Ctrl-C is the normal way to stop --follow
-	}
+
 	var apiErr *api.Error
 	if errors.As(err, &apiErr) {
 		fmt.Fprint(env.Out, apiErr.Patch) // a refused change may come with a patch for the user to commit instead

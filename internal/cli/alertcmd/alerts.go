@@ -190,6 +190,7 @@ func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) (err error) {
 			return err
 		}
 	}
+	a.UntilStopped = true
 	return a.Client().FollowAlerts(cmd.Context(), f.kind, f.limit, func(raw json.RawMessage) error {
 		al, err := readAlert(raw)
 		if err != nil || !f.matches(&al) {

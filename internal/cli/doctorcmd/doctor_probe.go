@@ -72,6 +72,7 @@ func (a *app) probeAgent() *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
 			case len(args) == 1 && args[0] == "serve":
+				a.UntilStopped = true
 				return probe.Serve(cmd.Context())
 			case len(args) != 2 || args[0] != "dial":
 				return cli.Usage(cmd, "want serve, or dial and a list of calls")

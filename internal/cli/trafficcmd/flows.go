@@ -60,6 +60,7 @@ func (a *app) followFlows(ctx context.Context, q api.FlowQuery) error {
 	if a.Output == "table" || a.Output == "wide" {
 		show = oncePerConnection(show)
 	}
+	a.UntilStopped = true
 	return a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), q, show)
 }
 
