@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netlink"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nflog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // decodeBuffer is scratch space, shared by all logs that one goroutine reads.
@@ -59,8 +60,8 @@ func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration)
 	if r.cfg.Probe != nil && r.cfg.Probe(&e.record) {
 		return false
 	}
+	trusted := r.forged.Load()+r.foreign.Load() == 0
 	if lag >= lateAfter {
-		trusted := r.forged.Load()+r.foreign.Load() == 0
 		if !trusted {
 			r.doubtful.Add(1)
 		}
@@ -69,8 +70,12 @@ func (r *Reader) admitUnconfirmed(e *logEntry, now time.Time, lag time.Duration)
 	justFlushed := e.key.denied && now.UnixNano()-r.emptied.Load() < int64(emptiedWait+lag)
 	if !justFlushed {
 		r.forged.Add(1)
+		return false
 	}
-	return false
+
+	// A change of rules has removed the element, and the client may never try again. A workload gains nothing by forging
+	// a denial of its own call, but a record of an incoming call would accuse another workload.
+	return trusted && e.record.Direction == policy.Egress && e.record.Event == flow.Denied
 }
 
 // lateAfter is the lag beyond which a missing set element may simply have expired. Elements live for a minute.

@@ -3,6 +3,9 @@ package flowlog
 import (
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // TestLateRecords checks that a record without its set element counts as forged only if it was read before the element
@@ -25,6 +28,18 @@ func TestLateRecords(t *testing.T) {
 		admitted := r.admitUnconfirmed(&logEntry{key: LogKey{denied: true}}, now, tt.lag)
 		if forged := r.Stats().Forged; admitted != tt.admitted || forged != tt.wantForged {
 			t.Errorf("%s: admitted %t, %d forged; want %t, %d", tt.name, admitted, forged, tt.admitted, tt.wantForged)
+		}
+	}
+}
+
+// TestDenialBeforeChangeOfRules checks that a workload's own denied call is reported although its element was flushed.
+func TestDenialBeforeChangeOfRules(t *testing.T) {
+	for dir, want := range map[policy.Direction]bool{policy.Egress: true, policy.Ingress: false} {
+		r, now := &Reader{}, time.Now()
+		r.Emptied()
+		e := logEntry{key: LogKey{denied: true}, record: flow.Record{Event: flow.Denied, Direction: dir}}
+		if got := r.admitUnconfirmed(&e, now, 0); got != want {
+			t.Errorf("%s: admitted %t, want %t", dir, got, want)
 		}
 	}
 }
