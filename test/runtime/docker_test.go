@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -55,23 +54,24 @@ func (d *docker) argv(args ...string) []string {
 
 func (d *docker) docker(args ...string) string { d.t.Helper(); return d.run(d.argv(args...)...) }
 
-// start runs a container, and waits until it has its rules.
+// start runs a container, and waits until it has its rules. They must follow from its start, before the periodic search
+// for unprotected containers finds it. That search may win by chance, but not every time.
 func (d *docker) start(name string, args ...string) {
 	d.t.Helper()
-	for tries := 1; ; tries++ { // a busy machine is late now and then, not each time
+	foundBySearch := func() int {
+		return strings.Count(d.run("cat", d.daemon.log), `msg="running container adopted" workload=default/`+name+" ")
+	}
+	for range 5 {
+		before := foundBySearch()
 		d.docker(append([]string{"run", "-d", "--name", name}, args...)...)
-		began := time.Now()
 		d.wantRules(name)
-		took := time.Since(began)
-		if took <= time.Second {
-			return
-		}
-		if tries == 5 {
-			d.t.Errorf("%s ran for %v without rules", name, took)
+		if foundBySearch() == before {
 			return
 		}
 		d.docker("rm", "-f", name)
+		d.wantGone("default/" + name)
 	}
+	d.t.Fatalf("%s got its rules from the periodic search, want them from its start", name)
 }
 
 func (d *docker) wantRules(name string) {
