@@ -17,6 +17,10 @@ DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
 EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
 LINT_TAGS  := grpcnotrace,docker,e2e,faults,man,nomad,rollback,threenodes,upgrade
+# The previous release, for `make upgrade` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
+PREVIOUS   ?= 78287be6
+PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
+BUILD_PREVIOUS = $(if $(OLD_BIN),,scripts/build-release.sh $(PREVIOUS) $(PREVIOUS_BIN))
 FUZZTIME   ?= 20s
 PKG        ?= ./firewall ./daemon ./test/... ./... # those that take long start first
 BUDGET     ?= 10m
@@ -151,12 +155,12 @@ e2e: ## upstream's NetworkPolicy and ClusterNetworkPolicy suites on real cluster
 	@test/kube/build.sh $(KUBE_BIN)
 	@test/kube/e2e.sh $(KINDS)
 
-upgrade: ## an upgrade from v0.3.0 under traffic on every path; OLD_BIN=DIR has its programs, or Git's history builds them (root)
+upgrade: ## an upgrade from the previous release under traffic on every path; PREVIOUS=COMMIT or OLD_BIN=DIR (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s tools
-	@$(if $(OLD_BIN),,scripts/build-release.sh 18300e4 .cache/18300e4)
+	@$(BUILD_PREVIOUS)
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,upgrade ./test/netpol -run TestUpgrade -count=1 -timeout 30m -v \
-	  -old $(abspath $(or $(OLD_BIN),.cache/18300e4))
+	  -old $(PREVIOUS_BIN)
 
 docker: ## the .deb and a Compose estate on a systemd host: learning, enforcement, redeploy, restarts, outages, removal, an upgrade from v0.4.0 (OLD_BIN=DIR) (root)
 	@scripts/need.sh test-system
@@ -215,8 +219,9 @@ attack: ## every attack that is promised to fail, in every state of the daemon, 
 	@for chain in $(CHAINS); do echo; echo "on the chain $$chain"; BULKHEAD_CHAIN=$$chain BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) \
 	  go test ./test/attack -run 'TestDeniedConnections|TestRawFrames' -count=1 -timeout 30m -v | grep -vE '^ *(=== |--- PASS)'; done
 
-lint: ## gofmt, go.mod, vet, staticcheck, incomplete switches, functions that nothing calls
-	@scripts/need.sh build
+lint: ## gofmt, go.mod, vet, staticcheck, incomplete switches, functions that nothing calls, ShellCheck
+	@scripts/need.sh lint
+	scripts/shellcheck.sh
 	@mkdir -p .cache
 	@test -z "$$(gofmt -l $$(git ls-files '*.go'))" || { gofmt -l $$(git ls-files '*.go'); echo "not formatted; run: gofmt -w"; exit 1; }
 	for module in . deploy/release test/ui test/bench/plot; do \
@@ -253,10 +258,10 @@ soak: ## random attacks and crashes, traffic with and without Bulkhead, and the 
 	  go test -p 1 ./test/attack ./test/traffic -run 'TestDifferential|TestSoak|TestReusedAddresses|TestFlood' -count=1 -timeout 0 -v | grep -vE '^ *=== '
 	BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) go run ./test/scale age
 
-rollback: ## run v0.3.0, built from the Git history, on the state that this code stores (root)
+rollback: ## run the previous release on the state and rules that this code leaves; PREVIOUS=COMMIT or OLD_BIN=DIR (root)
 	@scripts/need.sh test
-	@scripts/build-release.sh 18300e4 .cache/18300e4
-	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_OLD_BIN=$(CURDIR)/.cache/18300e4 go test -tags rollback ./daemon -run TestRollbackToRelease -count=1
+	@$(BUILD_PREVIOUS)
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_OLD_BIN=$(PREVIOUS_BIN) go test -tags rollback ./daemon -run TestRollbackToRelease -count=1
 
 age: ## memory and disk over 100,000 uniquely named jobs, on a simulated clock and kernel; JOBS=N
 	@scripts/need.sh build

@@ -1,7 +1,7 @@
 #!/bin/sh
 # need.sh checks the prerequisites of a make target. As root with apt-get it installs the missing Debian or Ubuntu
 # packages; otherwise it lists them.
-# usage: need.sh build | web | kernel-tests | test | test-system | demo | bench | daytwo | e2e | kernels
+# usage: need.sh build | lint | web | kernel-tests | test | test-system | demo | bench | daytwo | e2e | kernels
 set -eu
 want=1.25
 
@@ -28,6 +28,14 @@ install_packages() {
   apt-get install -y -qq --no-install-recommends $packages >/dev/null || die "apt-get install$packages: see above"
 }
 
+if [ "$1" = lint ]; then
+  command -v shellcheck >/dev/null 2>&1 && exit 0
+  [ "$(id -u)" = 0 ] || die "make lint: needs ShellCheck; install the package shellcheck"
+  packages=" shellcheck"
+  install_packages lint
+  exit 0
+fi
+
 if [ "$1" = web ]; then
   if ! command -v npm >/dev/null 2>&1 && [ "$(id -u)" = 0 ]; then
     packages=" nodejs npm"
@@ -39,7 +47,7 @@ if [ "$1" = web ]; then
 fi
 
 target=$1
-[ "$target" != kernel-tests ] || target=test
+[ "$target" != kernel-tests ] || target='test'
 [ "$(id -u)" = 0 ] || die "make $target: needs root (network namespaces, nftables); run: sudo make $target"
 [ "$(uname -s)" = Linux ] || die "make $target: needs Linux; this is $(uname -s)"
 

@@ -1,7 +1,7 @@
 #!/bin/bash
 # quick.sh [PACKAGE...]: vets and tests packages with -short, which skips the tests that need root, a cluster or a
 # browser. Go's test cache applies. Without arguments, it takes the packages that differ from $BASE (default: HEAD),
-# or those of the last commit if nothing differs.
+# or those of the last commit if nothing differs. For a package without tests, it adds the direct importers.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -20,6 +20,15 @@ package_of() {
   [ "$(cd "$dir" && go env GOMOD)" != "$PWD/go.mod" ] || echo "./$dir"
 }
 
+# importers_of_untested prints the packages whose code or tests import one of the given packages that has no tests.
+importers_of_untested() {
+  local untested
+  untested=$(go list -f '{{if not (or .TestGoFiles .XTestGoFiles)}} {{.ImportPath}} {{end}}' "$@")
+  [ -n "$untested" ] || return 0
+  go list -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./... |
+    grep -F "$untested" | cut -d ' ' -f 1
+}
+
 packages=("$@")
 if [ $# = 0 ]; then
   files=$(changed_files "${BASE:-HEAD}")
@@ -33,4 +42,5 @@ if [ ${#packages[@]} = 0 ]; then
   echo "no package of this module has changed"
   exit 0
 fi
-go test -short -vet=all "${packages[@]}"
+mapfile -t importers < <(importers_of_untested "${packages[@]}")
+go test -short -vet=all "${packages[@]}" "${importers[@]}"

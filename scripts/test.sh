@@ -18,7 +18,7 @@ for module in "${rarely_run[@]}"; do
 done
 alone() { grep -E '/(flow|policy|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }
 # The browser tests are a separate module. They run only if they are named.
-browser= patterns=()
+browser='' patterns=()
 for p; do
   case $p in ./test/ui*) browser=1 ;; *) patterns+=("$p") ;; esac
 done
@@ -34,6 +34,7 @@ else
   # These tests wait for much. Meanwhile what the others need is compiled, which say themselves what does not compile.
   [ -z "$with" ] || CGO_ENABLED=1 nice -n 19 go list "${race[@]}" -export -test $with >/dev/null 2>&1 &
   [ -z "$with" ] || files=$(go list -f '{{range .TestGoFiles}}{{$.Dir}}/{{.}} {{end}}{{range .XTestGoFiles}}{{$.Dir}}/{{.}} {{end}}' $with | xargs -r grep -lx '//go:build !race' || true)
+  # shellcheck disable=SC2046 # one argument for each folder
   [ -z "${files-}" ] || run -run "^($(sed -n 's/^func \(Test[A-Za-z0-9]*\)(t .*/\1/p' $files | paste -sd'|'))\$" $(dirname $files | sort -u) || failed=1
   [ -z "$without" ] || run $without || failed=1
   [ -z "$browser" ] || (cd test/ui && run ./...) || failed=1

@@ -7,7 +7,13 @@ on:
 permissions: {}
 
 jobs:
+  test:
+    uses: ./.github/workflows/ci.yml
+    permissions:
+      contents: read
+
   publish:
+    needs: test
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     permissions:
@@ -22,7 +28,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
         with:
-          go-version: stable
+          go-version-file: .go-version
           cache: false # a release takes nothing from the caches of other runs
       - name: Log in to the registry
         env:

@@ -7,6 +7,7 @@ bulkhead-cni uninstall
 if [ -d /run/systemd/system ]; then
   systemctl stop bulkheadd.service
 fi
+# shellcheck disable=SC3013 # dash, bash and busybox have -ef
 if [ /proc/1/root -ef / ]; then # else it is an image's folder, and the rules are those of the host that makes it
   if bulkheadd --check-config >/dev/null; then
     bulkheadd release

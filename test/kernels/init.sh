@@ -1,4 +1,5 @@
 #!/bin/busybox sh
+# shellcheck shell=dash
 # The first process of a guest of boot.sh. It assembles the root file system and starts the command.
 set -e
 /bin/busybox --install -s /bin
@@ -33,6 +34,7 @@ share repo repo
 cp /command /bin/busybox .
 hostname guest
 
+# shellcheck disable=SC2154 # the kernel passes its command line in the environment
 if [ "$guest_init" = systemd ]; then
   mkdir -p etc/systemd/system/multi-user.target.wants
   cat >etc/systemd/system/command.service <<END

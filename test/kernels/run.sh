@@ -39,7 +39,7 @@ check_refusal() {
 }
 
 for check in "${checks[@]}"; do
-  declare -F "check_$check" >/dev/null || { echo "unknown check $check; use" $(compgen -A function check_ | cut -d_ -f2) >&2; exit 2; }
+  declare -F "check_$check" >/dev/null || { echo "unknown check $check; use $(compgen -A function check_ | cut -d_ -f2 | xargs)" >&2; exit 2; }
 done
 for kernel in "${kernels[@]}"; do
   test/kernels/fetch.sh "${suites[$kernel]:?unknown kernel $kernel; use ${!suites[*]}}" "$cache/$kernel"

@@ -30,6 +30,7 @@ for kind; do
   "$root/test/kube/engine.sh" >&2
   echo "running the suite on $kind: $report/out.txt" >&2
   suite "$report" || failed=1
+  # shellcheck disable=SC2046 # one argument for each column
   rows+=("$(row NetworkPolicy $(awk '/^Ran /{seconds=$7} /^(SUCCESS|FAIL)!/{passed=$3; bad=$6}
     END{print passed==""?"none":passed, bad==""?"all":bad, int(seconds)}' "$report/out.txt"))")
   grep -aE '^\s+\[FAIL\]' "$report/out.txt" | sort -u >&2 || true
@@ -37,6 +38,7 @@ for kind; do
     echo "running the ClusterNetworkPolicy suite on $kind: $report/conformance.txt" >&2
     SECONDS=0
     "$root/test/kube/conformance.sh" >"$report/conformance.txt" 2>&1 || failed=1
+    # shellcheck disable=SC2046
     rows+=("$(row ClusterNetworkPolicy $(awk '/^    --- PASS/{passed++} /^    --- FAIL/{bad++}
       END{print passed+0, passed+bad?bad+0:"all"}' "$report/conformance.txt") $SECONDS)")
     grep -aE 'no SCTP sockets|--- FAIL' "$report/conformance.txt" >&2 || true

@@ -1,4 +1,5 @@
 # ports: 2379 2380
+# shellcheck shell=bash
 serve() {
 	export ETCD_INITIAL_CLUSTER=$POD=http://$IP:2380
 	if [ -n "$1" ]; then

@@ -1,4 +1,5 @@
 # ports: 3306 4444 4567 4568
+# shellcheck shell=bash
 # MariaDB Galera Cluster. A member listens on 4444 and 4568 only while it joins.
 serve() {
 	cat >my.cnf <<-END

@@ -1,4 +1,5 @@
 # ports: 4222
+# shellcheck shell=bash
 # The port for routes between servers is not declared.
 serve() {
 	echo 'ping_interval: 2s' >nats.conf

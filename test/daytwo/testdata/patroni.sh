@@ -1,4 +1,5 @@
 # ports: 5432 8008
+# shellcheck shell=bash
 # PostgreSQL under Patroni, with etcd in another pod.
 export PGUSER=postgres PGCONNECT_TIMEOUT=5
 

@@ -1,4 +1,5 @@
 # ports: 6379
+# shellcheck shell=bash
 # Redis with a Sentinel in each pod. Sentinel's port is not declared.
 cli() { timeout 5 redis-cli "$@"; }
 master() { cli -h "$1" -p 26379 sentinel get-master-addr-by-name db | head -n 1 | grep .; }

@@ -31,5 +31,5 @@ app) # It keeps one connection to its database, and writes a line when an establ
     sleep .3
   done
   ;;
-job) (echo done; sleep 1) | timeout 2 nc db 5432 | grep done ;;
+job) (echo 'done'; sleep 1) | timeout 2 nc db 5432 | grep 'done' ;;
 esac
