@@ -26,7 +26,16 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 			return nil, err
 		}
 		t = trial.Trial{Service: service, Until: until, ClusterWide: !r.Facts.Team}
-		for _, p := range t.Policies() {
+		policies := t.Policies()
+
+		known := slices.ContainsFunc(r.Facts.Modes, func(m api.ServiceMode) bool { return m.Service == service.String() })
+		if job, differs := t.AsJob(); differs && !known {
+			policies = append(policies, job.Policies()...)
+			step.Scope = append(step.Scope,
+				fmt.Sprintf("a Job named %s is covered too; its service is %s", job.Job, quote.Text(job.Service.String())))
+		}
+
+		for _, p := range policies {
 			text, err := policy.MarshalShort(p)
 			if err != nil {
 				return nil, fmt.Errorf("trial of %s: %w", quote.Text(name), err)
@@ -36,7 +45,7 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 		step.Services = append(step.Services, service.String())
 	}
 	step.SetChange(c)
-	step.Scope = r.Facts.trialScope(t, step.Services)
+	step.Scope = append(r.Facts.trialScope(t, step.Services), step.Scope...)
 	return step, nil
 }
 

@@ -30,13 +30,32 @@ const MaxDuration = 7 * 24 * time.Hour
 // Trial permits the calls of a service for a limited time. The service need not exist yet.
 type Trial struct {
 	Service     identity.Service
+	Job         string // if set, the trial covers only the pods of this Job
 	Until       time.Time
 	ClusterWide bool // servers in all namespaces admit the service, not only those in its own
+}
+
+// jobLabel names the Job of a pod in every version of Kubernetes.
+const jobLabel = "job-name"
+
+// AsJob returns the trial for a Job that has the name of t's service. ok is false if t already covers that Job.
+//
+// The Job restore-20261228 belongs to the service restore, but a Deployment of that name does not. The kind of a future
+// workload is unknown, so it needs both trials. Neither covers other workloads of restore.
+func (t Trial) AsJob() (job Trial, ok bool) {
+	name := t.Service.Name
+	job = t
+	job.Job = name
+	job.Service = identity.ServiceOfPod(t.Service.Namespace, name, identity.Owner{Kind: "Job", Name: name}, nil, nil)
+	return job, job.Service != t.Service && identity.LabelValue(name) == name
 }
 
 // Policies returns the policy for the service and the policy for its servers.
 func (t Trial) Policies() []policy.Policy {
 	pods := metav1.LabelSelector{MatchLabels: map[string]string{identity.ServiceLabel: identity.LabelValue(t.Service.Name)}}
+	if t.Job != "" {
+		pods.MatchLabels[jobLabel] = t.Job
+	}
 	namespace := &metav1.LabelSelector{MatchLabels: map[string]string{corev1.LabelMetadataName: t.Service.Namespace}}
 	rule := policy.Rule{Name: "trial", Action: policy.ActionAllow, Expires: t.Until}
 
@@ -58,6 +77,9 @@ func (t Trial) newPolicy(side string, namespaces *metav1.LabelSelector) policy.P
 		Name:        namePrefix(t.Service) + side,
 		Annotations: map[string]string{Annotation: t.Service.String()},
 		Spec:        policy.Spec{NoIsolation: true},
+	}
+	if t.Job != "" {
+		p.Name = namePrefix(identity.Service{Namespace: t.Service.Namespace, Name: t.Job}) + "job-" + side
 	}
 	if t.ClusterWide {
 		p.Kind = policy.KindGlobalPolicy

@@ -88,3 +88,31 @@ func TestOverrides(t *testing.T) {
 		}
 	}
 }
+
+func TestTrialOfJob(t *testing.T) {
+	if job, ok := (Trial{Service: identity.Service{Namespace: "shop", Name: "migrate"}}).AsJob(); ok {
+		t.Errorf("migrate: got a second trial %+v, want none", job)
+	}
+
+	typed := Trial{Service: identity.Service{Namespace: "shop", Name: "restore-20261228"}, Until: end}
+	job, _ := typed.AsJob()
+	set, err := policy.NewSet(append(parsed(t, typed), parsed(t, job)...)...)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for owner, want := range map[identity.Owner]bool{
+		{Kind: "Job", Name: "restore-20261228"}:         true,
+		{Kind: "StatefulSet", Name: "restore-20261228"}: true,
+		{Kind: "Job", Name: "restore-20261229"}:         false,
+		{Kind: "StatefulSet", Name: "restore"}:          false,
+	} {
+		w := &identity.Workload{ID: owner.Kind + owner.Name, Namespace: "shop", Name: owner.Name + "-0"}
+		if owner.Kind == "Job" {
+			w.Labels = identity.Labels{jobLabel: owner.Name}
+		}
+		w.Service = identity.ServiceOfPod(w.Namespace, w.Name, owner, w.Labels, nil)
+		if got := len(set.About(w, policy.Egress)) > 0; got != want {
+			t.Errorf("%v: selected %t, want %t", owner, got, want)
+		}
+	}
+}
