@@ -43,6 +43,9 @@ func TestQuarantine(t *testing.T) {
 	db.serve(8080)
 	web.serve(8080)
 	d.apply("", fixture.Allowing("cart", "nobody"))
+	open, err := web.dial(db.v4, 8080)
+	n.must(err)
+	defer open.Close()
 	for _, p := range []*pod{web, ad} { // in mode alert it passes
 		n.must(p.reaches(db.v4, 8080))
 		n.must(p.reaches(cart.v4, 8080))
@@ -60,6 +63,15 @@ func TestQuarantine(t *testing.T) {
 		n.must(reachesFromNode(n, web))
 		n.must(ad.reaches(db.v4, 8080))
 	}
+
+	// A call that begins before the rules are active is ended instead of denied, which is a flow but not an alert.
+	eventually(t, "the open connection is ended", func() error {
+		flows, err := d.client.Flows(ctx, api.FlowQuery{})
+		if !slices.ContainsFunc(flows, func(f api.Flow) bool { return f.Event == "ended" && f.Server == "shop/db" }) {
+			return fmt.Errorf("not among %+v: %v", flows, err)
+		}
+		return nil
+	})
 	cut("at first")
 	s, err := d.client.Status(ctx)
 	if err != nil || len(s.Expiring) != 1 || !strings.HasPrefix(s.Expiring[0], "shop/web-1 is in quarantine until ") || !strings.HasSuffix(s.Expiring[0], "; bulkhead alerts ack "+a.ID+" ends that") {
