@@ -70,7 +70,7 @@ func TestRollbackToReleaseWithHolder(t *testing.T) {
 		l.n.must(l.web.reaches(l.good.v4, 80))
 
 		l.d.apply("", largeGroup(300, "203.0.113.8/30"))
-		eventually(t, "the new group is denied", func() error { return l.web.isDenied(l.good.v4, 80) })
-		eventually(t, "the former group is allowed", func() error { return l.web.reaches(l.bad.v4, 80) })
+		l.n.must(l.web.isDenied(l.good.v4, 80))
+		l.n.must(l.web.reaches(l.bad.v4, 80))
 	}
 }

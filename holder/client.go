@@ -57,6 +57,15 @@ func (c *Client) Keep(name string, socket *os.File) error {
 	return err
 }
 
+// KeepNode is like Keep for [NodeKey]. A holder of v0.5.0 or earlier fails with [errors.ErrUnsupported].
+func (c *Client) KeepNode(socket *os.File) error {
+	_, err := c.call("keep-node", socket)
+	if errors.As(err, new(refusal)) {
+		return errors.Join(errors.ErrUnsupported, err)
+	}
+	return err
+}
+
 // Drop makes the holder close a socket. An unknown name is not an error.
 func (c *Client) Drop(name string) error {
 	_, err := c.call("drop "+name, nil)
@@ -64,7 +73,7 @@ func (c *Client) Drop(name string) error {
 }
 
 // List returns copies of all sockets, by name. The caller closes them.
-func (c *Client) List() (map[string]*os.File, error) { return c.call("list", nil) }
+func (c *Client) List() (map[string]*os.File, error) { return c.call("list all", nil) }
 
 // call sends a request. It retries once on a new connection, in case the holder has restarted.
 func (c *Client) call(request string, file *os.File) (map[string]*os.File, error) {

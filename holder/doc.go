@@ -7,8 +7,12 @@
 // the tables on the node, so that a flush of the host's ruleset skips them.
 //
 // The holder does nothing else, so it rarely needs a restart, even for an upgrade. Its protocol uses datagrams on a
-// Unix socket (SOCK_SEQPACKET). The requests are "keep NAME" with a descriptor, "drop NAME" and "list". The response is
-// "ok" or "error TEXT"; for "list", it is preceded by "item NAME" with a descriptor for each socket.
+// Unix socket (SOCK_SEQPACKET). The requests are "keep NAME" and "keep-node" with a descriptor, "drop NAME" and
+// "list all". The response is "ok" or "error TEXT"; for a list, it is preceded by "item NAME" with a descriptor for each
+// socket.
+//
+// A daemon of v0.5.0 or earlier neither uses nor closes the node's socket, so it could never change the node's tables
+// after a rollback. Such releases send a plain "list", at which the holder drops that socket, and they refuse "keep-node".
 //
 // The descriptor store of systemd could replace the holder, but only under systemd.
 package holder

@@ -129,3 +129,27 @@ func TestRefused(t *testing.T) {
 		t.Error("a second holder took the socket of the first")
 	}
 }
+
+func TestEarlierReleaseFreesNodeSocket(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "holder.sock")
+	h, err := Listen(path, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := make(chan error)
+	go func() { served <- h.Run(t.Context()) }()
+	t.Cleanup(func() { <-served })
+	c := New(path)
+	defer c.Close()
+	if err := c.KeepNode(os.Stdin); err != nil {
+		t.Fatal(err)
+	}
+
+	for i, request := range []string{"list all", "list", "list all"} {
+		sockets, err := c.call(request, nil)
+		if got, want := sockets[NodeKey] != nil, i == 0; err != nil || got != want {
+			t.Errorf("request %d, %q: has the node's socket: %t, %v; want %t", i, request, got, err, want)
+		}
+		_ = sockets[NodeKey].Close()
+	}
+}

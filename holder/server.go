@@ -24,6 +24,9 @@ const (
 	maxMessage = 512
 )
 
+// NodeKey is the name of the socket that owns the tables on the node.
+const NodeKey = "node"
+
 // Holder holds sockets by name.
 type Holder struct {
 	log    *slog.Logger
@@ -115,19 +118,21 @@ func (h *Holder) serve(conn *net.UnixConn) {
 func (h *Holder) handle(conn *net.UnixConn, verb, name string, file *os.File) error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if verb != "keep" && file != nil {
+	if verb != "keep" && verb != "keep-node" && file != nil {
 		_ = file.Close()
 	}
 	switch verb {
 	case "keep":
 		return h.keep(name, file)
+	case "keep-node":
+		return h.keep(NodeKey, file)
 	case "drop":
-		if f := h.held[name]; f != nil {
-			_ = f.Close()
-			delete(h.held, name)
-		}
+		h.drop(name)
 		return nil
 	case "list":
+		if name != "all" {
+			h.drop(NodeKey) // a rollback; see the package comment
+		}
 		for _, name := range slices.Sorted(maps.Keys(h.held)) {
 			if err := send(conn, "item "+name, h.held[name]); err != nil {
 				return err
@@ -136,6 +141,13 @@ func (h *Holder) handle(conn *net.UnixConn, verb, name string, file *os.File) er
 		return nil
 	}
 	return fmt.Errorf("%q is not a valid request; want keep, drop or list", verb)
+}
+
+func (h *Holder) drop(name string) {
+	if f := h.held[name]; f != nil {
+		_ = f.Close()
+		delete(h.held, name)
+	}
 }
 
 func (h *Holder) keep(name string, file *os.File) error {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/holder"
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/health"
 )
 
@@ -21,7 +20,6 @@ type holderClient struct {
 	path   string         // the path of the holder's socket
 	client *holder.Client // nil: none is configured
 	health *health.Status
-	node   uint64 // the cookie of the node's namespace
 
 	mu     sync.Mutex
 	former map[string]*os.File // the sockets of the previous daemon, until their workloads take them over
@@ -46,24 +44,17 @@ func (h *holderClient) open() {
 	h.warn(err)
 }
 
-// NodeCookie returns the cookie of the node's namespace.
-func NodeCookie() (uint64, error) {
-	node, err := netns.OpenNode("")
-	if err != nil {
-		return 0, err
-	}
-	defer node.Close()
-	return netns.CookieFile(node)
-}
-
 // openGuards opens the owner of the node's tables, with the previous daemon's socket if the holder has it.
 func (h *holderClient) openGuards() (guards *firewall.Guards, err error) {
-	if h.node, err = NodeCookie(); err != nil {
-		return nil, err
+	h.mu.Lock()
+	held := h.former[holder.NodeKey]
+	delete(h.former, holder.NodeKey)
+	h.mu.Unlock()
+	if held != nil {
+		defer held.Close()
 	}
-	defer h.closeInherited(h.node)
 
-	if guards, err = firewall.ResumeGuards(h.inherited(h.node)); err != nil {
+	if guards, err = firewall.ResumeGuards(held); err != nil {
 		return nil, err
 	}
 	h.giveNode(guards)
@@ -78,9 +69,15 @@ func (h *holderClient) giveNode(guards *firewall.Guards) {
 	}
 	file, err := guards.Hold()
 	if err == nil {
-		err = errors.Join(h.client.Keep(HolderKey(h.node), file), file.Close())
+		err = errors.Join(h.client.KeepNode(file), file.Close())
 	}
-	h.warn(err)
+
+	outdated := errors.Is(err, errors.ErrUnsupported)
+	h.health.WarnIf("holder release", outdated, "the holder at %s is of an earlier release: while bulkheadd is down, "+
+		"a flush of the host's ruleset deletes the tables on the node; restart the holder while bulkheadd runs", h.path)
+	if !outdated {
+		h.warn(err)
+	}
 }
 
 // warn sets the warning about a missing holder, or clears it if err is nil.
@@ -196,7 +193,7 @@ func (dp *Manager) sweepHolder(ctx context.Context) {
 	}
 	for name, f := range sockets { // the remaining ones belong to no workload
 		_ = f.Close()
-		if name == HolderKey(dp.holder.node) {
+		if name == holder.NodeKey {
 			continue
 		}
 		if err := dp.holder.client.Drop(name); err != nil {

@@ -42,13 +42,12 @@ func Release(cfg config.Config, paths []string, out io.Writer) error {
 func releaseAll(cfg config.Config, paths []string, out io.Writer) error {
 	list, errs := managedNamespaces(cfg, paths)
 	released := 0
-	node, err := dataplane.NodeCookie()
-	errs = append(errs, err)
 	var guards []string
 	for _, c := range list {
-		if c.cookie == node && c.owner != nil {
-			guards, err = sweepHeldGuards(c.owner)
-			errs = append(errs, err, c.holder.Drop(dataplane.HolderKey(node)), c.close())
+		if c.isNode {
+			swept, err := sweepHeldGuards(c.owner)
+			guards = swept
+			errs = append(errs, err, c.holder.Drop(holder.NodeKey), c.close())
 			continue
 		}
 		tables, err := firewall.Release(c.ns, c.owner)
@@ -90,6 +89,7 @@ type managedNamespace struct {
 	ns     *os.File
 	owner  *os.File // the socket from the holder, or nil
 	holder *holder.Client
+	isNode bool // owner owns the tables on the node
 }
 
 func (c *managedNamespace) close() error {
@@ -180,5 +180,6 @@ func (s *namespaceSearch) addHeld(client *holder.Client) {
 		}
 		managed.owner = owner
 		managed.holder = client
+		managed.isNode = name == holder.NodeKey
 	}
 }
