@@ -32,7 +32,8 @@ func goTool(root string, p platform, args ...string) error {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = root
 	// The same settings as in the Makefile.
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch, "GOFLAGS=-trimpath -tags=grpcnotrace")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+p.os, "GOARCH="+p.arch,
+		"GOFLAGS=-trimpath -tags=grpcnotrace -gcflags=all=-dwarf=false")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return fmt.Errorf("go %s for %s: %w: %s", args[0], p, err, out)
 	}
