@@ -16,11 +16,16 @@ type fieldTree map[protowire.Number]fieldTree
 var (
 	unusedOfMetadata = fieldTree{17: nil} // managedFields
 
+	// Of a probe or hook, only the port is read.
+	unusedOfHandler = fieldTree{1: nil, 2: {1: nil, 3: nil, 4: nil, 5: nil}} // exec; path, host, scheme and headers of httpGet
+	unusedOfProbe   = fieldTree{1: unusedOfHandler}
+
 	unusedOfContainer = fieldTree{
 		2: nil, 3: nil, 4: nil, // image, command, args
 		7: nil, 8: nil, 9: nil, // env, resources, volumeMounts
-		10: nil, 11: nil, 22: nil, // probes
-		12: nil, 13: nil, 15: nil, 19: nil, // lifecycle, terminationMessagePath, securityContext, envFrom
+		10: unusedOfProbe, 11: unusedOfProbe, 22: unusedOfProbe, // probes
+		12: {1: unusedOfHandler, 2: unusedOfHandler}, // lifecycle
+		13: nil, 15: nil, 19: nil,                    // terminationMessagePath, securityContext, envFrom
 	}
 	unusedOfPod = fieldTree{
 		1: unusedOfMetadata,
