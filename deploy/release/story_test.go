@@ -152,6 +152,10 @@ func (s *story) undoTrial(started string) { s.user.run(s.user.printed(started, "
 
 func throughGit(s *story) {
 	s.admin.run("kubectl label namespace " + s.namespace + " pod-security.kubernetes.io/warn=baseline")
+	s.admin.run("kubectl label namespace " + s.namespace + " kustomize.toolkit.fluxcd.io/name=apps")
+	s.admin.await("kubectl bulkhead protect -A --accept traffic", "is managed by Flux", "protect -n "+s.namespace+" --out policies")
+	s.admin.run("kubectl label namespace " + s.namespace + " kustomize.toolkit.fluxcd.io/name-")
+
 	r := newRepository(s)
 	s.flags = " --out policies"
 	s.commit = r.commit

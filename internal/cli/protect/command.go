@@ -71,6 +71,10 @@ func Command(env *cli.Env) *cobra.Command {
 				if values.Out == "" || len(args) > 0 || values.routes || values.prune || values.Close || values.Trial > 0 {
 					return cli.Usage(cmd, "--take-over needs --out, and takes no services or other steps")
 				}
+				if values.DryRun {
+					_, err := env.CheckFolder(cmd.Context(), values.Out, false)
+					return err
+				}
 				return env.TakeOver(cmd.Context(), values.Out)
 			}
 			o, err := values.options(cmd, env, args)
@@ -78,7 +82,10 @@ func Command(env *cli.Env) *cobra.Command {
 				return err
 			}
 			report, err := Run(cmd.Context(), env, o)
-			if err := cmp.Or(err, env.FinishFolder(o.Out)); err != nil {
+			if !o.DryRun {
+				err = cmp.Or(err, env.FinishFolder(o.Out))
+			}
+			if err != nil {
 				return err
 			}
 			return cli.ExitIf(!report.Done, cli.ExitNotYet)

@@ -96,3 +96,15 @@ func TestFolderTakesOverALiveRule(t *testing.T) {
 	s.expect(true, added, apiCall)
 	s.wantMode(policy.Enforce, "shop/db")
 }
+
+func TestClosingAgainAddsTheMode(t *testing.T) {
+	s := newShop(t)
+	s.protect("", "--yes")
+	s.protect("", "--yes")
+	s.apply("", "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: default-deny, namespace: shop}\n"+
+		"spec: {podSelector: {}, policyTypes: [Ingress, Egress]}\n")
+	s.protect("", "--yes --close", "close shop")
+	s.protect("", "--yes --close", "!close shop")
+	s.start("shop/new")
+	s.wantMode(policy.Enforce, "shop/new")
+}

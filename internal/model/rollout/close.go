@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -66,8 +67,26 @@ func (r *Run) Closed() bool {
 	namespace, project := r.scope()
 	return slices.ContainsFunc(r.Facts.Policies, func(p ActivePolicy) bool {
 		coversScope := p.wide && p.Namespace == namespace && (p.project == "" || p.project == project)
-		return coversScope && !p.Shadow() && len(p.Types) == 2
+		return coversScope && !p.Shadow() && len(p.Types) == 2 && !r.lacksMode(p)
 	})
+}
+
+// lacksMode reports whether --close must still give its mode to a closing policy that an earlier release wrote on a host.
+func (r *Run) lacksMode(p ActivePolicy) bool {
+	if !r.Opts.Close || r.Opts.Kubernetes || !r.Facts.CarriesModes() || r.Facts.ModeOf("*").Mode == enforceMode {
+		return false
+	}
+	d, err := r.closingDocument()
+	return err == nil && isVersionOf(p, d) && policymode.Of(p.YAML, d.Key) != policy.Enforce
+}
+
+// isVersionOf reports whether an active policy has the name and the rules of a document.
+func isVersionOf(p ActivePolicy, d Document) bool {
+	if p.Key() != d.Key || p.Shadow() {
+		return false
+	}
+	old := ParseOne(p.YAML)
+	return old != nil && policytext.SameRules(old, ParseOne(d.Text))
 }
 
 // ClosingStep returns the step that isolates future services. A preview that breaks an edge is an error.
@@ -112,11 +131,8 @@ func (r *Run) closingChange() (Change, error) {
 		return c, err
 	}
 	for _, p := range r.Facts.Policies {
-		// An earlier release wrote this policy without a mode.
-		if p.Key() == d.Key && !p.Shadow() {
-			if old := ParseOne(p.YAML); old != nil && policytext.SameRules(old, ParseOne(d.Text)) {
-				d = unedited(p)
-			}
+		if isVersionOf(p, d) {
+			d = unedited(p)
 		}
 	}
 
