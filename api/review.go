@@ -39,6 +39,14 @@ type HeldEdge struct {
 	// Futile is set for a denial that no rule would turn into a connection: nothing listens on the port, or the
 	// address belonged to a pod that has ended.
 	Futile bool `json:"futile,omitempty"`
+	// Pool is set if one decision covers a range of ports, from which the server picks one for each transfer.
+	Pool *PortPool `json:"pool,omitempty"`
+}
+
+// PortPool is a range of ports.
+type PortPool struct {
+	First uint16 `json:"first"`
+	Last  uint16 `json:"last"`
 }
 
 // Dependency is declared in a manifest and was never observed. It can be accepted if both ends are known.

@@ -61,7 +61,7 @@ func runEveryKind(s *shop, namespace string) {
 		// The lab has one node and no unprotected container, so the daemon's refusal shows that the name arrived.
 		{command.Adopt("shop/gone"), 1, "shop/gone"},
 		{command.Doctor("gone"), 1, "gone"},
-		{command.ForgetNode("gone"), 1, "cluster"},
+		{command.ForgetNode("gone").Yes(), 1, "cluster"},
 	} {
 		line := tt.command.In(namespace).String()
 		if out, code := s.try(line); code != tt.code || !strings.Contains(out, tt.want) {

@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // shop is a lab in which web calls api, api calls db, and the namespace other is a bystander.
@@ -133,7 +134,7 @@ func (s *shop) answer(lines ...string) string {
 	var out bytes.Buffer
 	env := cli.NewEnv(strings.NewReader(strings.Join(lines, "\n")+"\n"), &out, &out)
 	env.Interactive, env.Output = true, "table"
-	_, err := protect.Run(s.t.Context(), env, rollout.Options{Namespace: "shop", Scope: " -n shop", Accept: []string{"traffic"},
+	_, err := protect.Run(s.t.Context(), env, rollout.Options{Namespace: "shop", Scope: command.Protect().In("shop"), Accept: []string{"traffic"},
 		Selects: func(service string) bool { return strings.HasPrefix(service, "shop/") }})
 	if s.t.Logf("answers %q:\n%s", lines, &out); err != nil {
 		s.t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -26,7 +27,7 @@ func (b *Cluster) planLimits(ctx context.Context, p *plan) {
 		if err == nil && mode != policy.Enforce && (unknown != nil || carried[l.Namespace] > mode) {
 			limit.Mode = l.Mode
 			p.warnings = append(p.warnings, "policies cannot raise a mode in "+l.Namespace+
-				" until you run: kubectl bulkhead mode -n "+l.Namespace+" default")
+				" until you run: kubectl "+command.NamespaceMode(l.Namespace, api.ModeDefault).String())
 		}
 		p.labels = append(p.labels, limit)
 	}

@@ -72,8 +72,8 @@ func targetIn(journal string, entries []history.Entry, n uint64, own func(histor
 	return &target{t, entries[indexOf(entries, t.Number)], journal}, nil
 }
 
-// generationIsLatest reports whether the daemon has a change to undo, such as the emergency switch, that is later than
-// all entries. An earlier generation may be part of an entry.
+// generationIsLatest reports whether the daemon has a change by the user, such as the emergency switch, that is later
+// than all entries. An earlier generation may be part of an entry.
 func (b *Cluster) generationIsLatest(ctx context.Context, j *journal) bool {
 	var since time.Time
 	if len(j.entries) > 0 {
@@ -84,7 +84,10 @@ func (b *Cluster) generationIsLatest(ctx context.Context, j *journal) bool {
 		return false
 	}
 	p, err := b.daemon.Preview(ctx, api.ApplyRequest{Do: api.DoUndo})
-	return api.HasCode(err, api.Conflict) || (p.Reversal != nil && p.Reversal.Change.Time.After(since))
+	if p.Reversal == nil {
+		return api.HasCode(err, api.Conflict) // the user needs to see why
+	}
+	return p.Reversal.Change.Time.After(since) && p.Reversal.Change.Who == b.kube.User(ctx)
 }
 
 // observedTarget returns a change from the daemon's history of objects, which includes the changes of other tools.

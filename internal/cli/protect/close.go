@@ -17,10 +17,10 @@ func (r *run) offerClosing(ctx context.Context) error {
 	case name == "" || r.Closed() || slices.ContainsFunc(r.Report.Services, rollout.NeedsSteps):
 		return nil
 	case r.Facts.Team && !r.Facts.CarriesModes():
-		r.Notef("future services are open; only a cluster administrator can close %s: bulkhead protect%s --close", name, r.Opts.Scope)
+		r.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
 		return nil
 	case !r.Opts.Close && r.terminal == nil:
-		r.Notef("future services of %s are open; to close it: %s", name, r.Command("--close"))
+		r.Notef("future services of %s are open; to close it: %s", name, r.Command().Flag("--close"))
 		return nil
 	}
 	step, err := r.ClosingStep(ctx)
@@ -61,7 +61,7 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 		}
 	}
 	if len(open) > 0 {
-		r.Notef("future services of %s are open; to close them: %s", rollout.List(open), r.Command("--close"))
+		r.Notef("future services of %s are open; to close them: %s", rollout.List(open), r.Command().Flag("--close"))
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 const longHelp = `Take the services of a namespace or Compose project, or the named ones, from learning to enforcement. With -A, take
@@ -177,6 +177,7 @@ func checkScope(cmd *cobra.Command, env *cli.Env, o *rollout.Options, names []st
 
 // selectScope selects the named services, or else those of the namespace, or else all.
 func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []string) error {
+	o.Scope = command.Protect(cli.Names(names, env.Qualified)...)
 	o.Kubernetes = env.Kube != nil
 	if o.Kubernetes {
 		env.Backend.AllowOtherNamespaces()
@@ -184,7 +185,6 @@ func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []
 	if o.Trial > 0 {
 		for _, name := range names {
 			o.TrialServices = append(o.TrialServices, env.Qualified(name))
-			o.Scope += " " + quote.Shell(env.Qualified(name))
 		}
 		return nil
 	}
@@ -194,7 +194,7 @@ func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []
 	}
 	if len(names) == 0 {
 		o.Namespace = env.Namespace()
-		o.Scope = " -n " + quote.Shell(o.Namespace)
+		o.Scope = command.Protect().In(o.Namespace)
 		o.Selects = func(service string) bool { return env.InNamespace(service) }
 		return nil
 	}
@@ -209,7 +209,6 @@ func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []
 			return cli.ExitWith(cli.ExitError)
 		}
 		selected = append(selected, filter...)
-		o.Scope += " " + quote.Shell(env.Qualified(name))
 	}
 	o.Selects = selected.Matches
 	return nil

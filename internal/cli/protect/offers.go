@@ -5,9 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // offer is an optional step that adapts active policies to what has changed. It needs a decision, so --yes alone does not
@@ -61,14 +59,7 @@ func (r *run) planOffer(ctx context.Context, action rollout.Action) (*rollout.St
 }
 
 func (r *run) offerCommand(action rollout.Action) string {
-	command := "bulkhead protect" + r.Opts.Scope + " " + offers[action].flag
-	if r.Opts.Out != "" {
-		command += " --out " + quote.Shell(r.Opts.Out)
-	}
-	if action == rollout.Prune && r.Opts.Idle != exposure.DefaultIdle {
-		command += " --idle " + r.Opts.Idle.String()
-	}
-	return command
+	return r.Opts.Scope.Flag(offers[action].flag).Out(r.Opts.Out).String()
 }
 
 // takeOnly is a run that consists of the offered step that the options name.

@@ -77,7 +77,7 @@ func (r *run) printBlockers() {
 			for _, service := range g.services {
 				names = append(names, g.Risk+":"+service)
 			}
-			r.printf("  to accept the risk: %s\n", r.Command("--accept "+quote.Shell(strings.Join(names, ","))))
+			r.printf("  to accept the risk: %s\n", r.Command().Option("--accept", strings.Join(names, ",")))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 func TestStopsAllPods(t *testing.T) {
@@ -47,7 +48,7 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	var out strings.Builder
 	env := cli.NewEnv(nil, &out, &out)
 	env.Output = "table"
-	r := &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Scope: " -A"}, Facts: f, Report: report}}
+	r := &run{env: env, Run: &rollout.Run{Opts: &rollout.Options{Scope: command.Protect().Flag("-A")}, Facts: f, Report: report}}
 	r.planRestarts(t.Context())
 	r.printBlockers()
 	r.printRestarts()

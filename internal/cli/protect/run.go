@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
@@ -114,7 +115,7 @@ func (r *run) refresh(ctx context.Context) (err error) {
 	}
 	r.Report = rollout.Assess(r.Facts, r.Opts)
 	if len(r.Report.Services) == 0 {
-		return fmt.Errorf("protect%s: no service is known; list services with: bulkhead mode", r.Opts.Scope)
+		return fmt.Errorf("%s: no service is known; list services with: bulkhead mode", strings.Join(r.Opts.Scope.Args(), " "))
 	}
 	return nil
 }

@@ -27,7 +27,7 @@ func (r *run) startTrial(ctx context.Context) error {
 	case step.State != rollout.Planned:
 		r.Report.Next = rollout.AfterTrial(step.Services, r.Facts)
 	case r.terminal == nil:
-		r.Report.Next = r.Command("--trial "+r.Opts.Trial.String(), "--yes")
+		r.Report.Next = r.Command().Option("--trial", r.Opts.Trial.String()).Yes().String()
 	}
 	r.adaptCommands()
 	return r.env.Print(r.Report, func() {

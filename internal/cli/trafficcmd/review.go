@@ -190,7 +190,7 @@ func (a *app) printNextStep(e api.HeldEdge) {
 	case accepted && e.Rule != "":
 		fmt.Fprintf(a.Out, "  the rule %s still denies it; see: %s\n", quote.Text(e.Rule), command.Explain(call))
 	case accepted && len(e.DeniedBy) > 0:
-		fmt.Fprintf(a.Out, "  policy still denies it; to add the rules: %s\n", command.Allow(call))
+		fmt.Fprintf(a.Out, "  policy still denies it; to add the rules: %s\n", rollout.AllowCommand(e))
 	case accepted:
 		fmt.Fprintln(a.Out, "  no policy has changed; the policies that bulkhead protect generates from now on include it")
 	case len(e.DeniedBy) == 0:

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // systemNamespace has the DNS server and other parts of Kubernetes. A wrong policy there affects every application, so
@@ -15,7 +15,7 @@ const systemNamespace = "kube-system"
 // SelectAll makes a run cover all namespaces.
 func (o *Options) SelectAll() {
 	o.All = true
-	o.Scope = " -A"
+	o.Scope = command.Protect().Flag("-A")
 	o.Selects = func(service string) bool {
 		namespace, _ := Split(service)
 		return namespace != systemNamespace
@@ -26,7 +26,7 @@ func (o *Options) SelectAll() {
 func (r *Run) noteSystemNamespace() {
 	for _, m := range r.Facts.Modes {
 		if r.Opts.All && !r.Opts.Selects(m.Service) && m.Mode != enforceMode {
-			r.Notef("%s is left out; to protect it: bulkhead protect -n %s", systemNamespace, quote.Shell(systemNamespace))
+			r.Notef("%s is left out; to protect it: %s", systemNamespace, command.Protect().In(systemNamespace))
 			return
 		}
 	}

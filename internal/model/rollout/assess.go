@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -121,7 +122,7 @@ func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Bloc
 	case f.Team && f.onlySetsMode(m.Service, next) && !canCarry(m, modeAfter[next]):
 		return append(out, Blocker{
 			Reason:   "only a cluster administrator can change its mode, with this command",
-			Commands: []string{"bulkhead protect" + o.Scope},
+			Commands: []string{o.Scope.String()},
 		})
 	case f.Team || next == Update:
 		// A user without access to the daemons cannot read whether learning is complete. The step that enforces lists
@@ -166,7 +167,7 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 		}
 		if m.Workloads == 0 {
 			b.Reason = "too few runs were seen; wait for the next ones, or forget the service if it is gone"
-			b.Commands = []string{"bulkhead flows forget " + quote.Shell(m.Service)}
+			b.Commands = []string{command.ForgetFlows(m.Service).String()}
 		}
 		out = append(out, b)
 	}
@@ -175,17 +176,16 @@ func (f *Facts) unready(m api.ServiceMode, o *Options) (out []Blocker) {
 
 // enforcedNotes describes the limits of the protection of an enforced service.
 func (f *Facts) enforcedNotes(m api.ServiceMode) []string {
-	name := quote.Shell(m.Service)
 	denied := slices.ContainsFunc(f.Review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
 	switch {
 	case f.lacksAccepted(m.Service): // the next step changes its policies
 	case len(f.Own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
 		return []string{m.Service + " has no policy of its own; allowing one of its denials creates one"}
 	case len(f.Own(m.Service)) == 0:
-		return []string{fmt.Sprintf("%s has no policy of its own; to learn one: bulkhead mode %s learn", m.Service, name)}
+		return []string{fmt.Sprintf("%s has no policy of its own; to learn one: %s", m.Service, command.Mode(m.Service, "learn"))}
 	case len(m.Isolated) == 1:
 		return []string{fmt.Sprintf("%s is restricted in its %s only; "+
-			"to see a policy for both directions: bulkhead policy generate --service %s", m.Service, m.Isolated[0], name)}
+			"to see a policy for both directions: %s", m.Service, m.Isolated[0], command.Generate(m.Service))}
 	}
 	return nil
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -31,7 +32,7 @@ spec:
 // closeCommands returns the command that closes the namespace or project of a service.
 func (r *Run) closeCommands(service string) []string {
 	if r.Opts.Namespace != "" {
-		return []string{r.Command("--close")}
+		return []string{r.Command().Flag("--close").String()}
 	}
 	name, _ := Split(service)
 	for _, w := range r.Facts.Workloads {
@@ -40,10 +41,10 @@ func (r *Run) closeCommands(service string) []string {
 		}
 	}
 	opts := *r.Opts
-	opts.Scope = " -n " + quote.Shell(name)
+	opts.Scope = command.Protect().In(name)
 	whole := *r
 	whole.Opts = &opts
-	return []string{whole.Command("--close")}
+	return []string{whole.Command().Flag("--close").String()}
 }
 
 // NeedsSteps reports whether a service is not enforced yet, and has connections.
@@ -195,6 +196,6 @@ func (r *Run) requirement() string {
 	if project != "" {
 		prefix = project + "-"
 	}
-	return "a new service can only use DNS until it has a policy; to let it learn one, run this before you deploy it: bulkhead mode " +
-		quote.Shell(namespace+"/"+prefix+"NAME") + " learn"
+	return "a new service can only use DNS until it has a policy; to let it learn one, run this before you deploy it: " +
+		command.Mode(namespace+"/"+prefix+"NAME", "learn").String()
 }

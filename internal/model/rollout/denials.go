@@ -51,7 +51,7 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 			d.Commands = f.decisions(d.HeldEdge, o)
 		case e.State == StateAccepted && len(deniersOutsideRun) > 0:
 			d.Reason = "it is accepted, but " + List(deniersOutsideRun) + " still lacks the rule"
-			d.Commands = []string{command.Allow(CallOf(e.Edge)).Out(o.Out).String()}
+			d.Commands = []string{AllowCommand(e).Out(o.Out).String()}
 		default:
 			continue
 		}
@@ -66,7 +66,10 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 // decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule.
 func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 	call := CallOf(e.Edge)
-	allow, deny := command.Allow(call), command.Deny(call)
+	allow, deny := AllowCommand(e), command.Deny(call)
+	if e.Pool != nil { // denying the range would also deny other calls within it
+		deny = command.Refuse(call)
+	}
 	if o.Out != "" { // only files may change, and the next run writes the rules for a decision
 		allow, deny = command.Accept(call), command.Refuse(call)
 	}
@@ -78,6 +81,15 @@ func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
 		return []string{deny.String()}
 	}
 	return []string{allow.String(), deny.String()}
+}
+
+// AllowCommand returns the command that allows a connection in review, with all ports that its decision covers.
+func AllowCommand(e api.HeldEdge) command.Command {
+	call := CallOf(e.Edge)
+	if e.Pool != nil {
+		call.Port, call.EndPort = e.Pool.First, e.Pool.Last
+	}
+	return command.Allow(call)
 }
 
 func (d Denial) fromOutside() bool { return !strings.Contains(d.Client, "/") }

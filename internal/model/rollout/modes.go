@@ -92,11 +92,11 @@ func (r *Run) Managed(ctx context.Context, label api.ModeLabel) string {
 // WithFiles returns the command that writes the steps of one namespace to files.
 func (r *Run) WithFiles(namespace string) string {
 	opts := *r.Opts
-	opts.Scope = " -n " + quote.Shell(namespace)
+	opts.Scope = command.Protect().In(namespace)
 	opts.Out = "policies"
 	other := *r
 	other.Opts = &opts
-	return other.Command()
+	return other.Command().String()
 }
 
 func (r *Run) editable(ctx context.Context, key policy.Key) bool {

@@ -220,7 +220,7 @@ func (n *narrowing) finish(ctx context.Context, edits []api.PolicyText) error {
 	step.SetChange(changeOf(edits))
 	p, err := n.Preview(ctx, step.Change.Request())
 	if api.HasCode(err, api.Conflict) { // a file of the daemon defines one of the policies
-		n.Notef("%v; to get the change as files: %s", err, n.Command("--out DIR"))
+		n.Notef("%v; to get the change as files: %s", err, n.Command().Option("--out", "DIR").String())
 		n.Undecided = true
 		return nil
 	}

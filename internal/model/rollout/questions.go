@@ -89,7 +89,7 @@ func (r *Run) Raise(q api.Question) api.Question {
 
 // AnswerCommand returns the command that answers a question.
 func (r *Run) AnswerCommand(q api.Question, c api.Choice) string {
-	return r.Command("--answer " + quote.Shell(q.ID+"="+c.Name))
+	return r.Command().Option("--answer", q.ID+"="+c.Name).String()
 }
 
 // decidedAgainst reports whether the user has answered that an edge should be denied, so that no step needs to keep it.

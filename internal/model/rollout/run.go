@@ -9,16 +9,16 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
 // Options are the arguments of a run.
 type Options struct {
 	Selects    func(service string) bool
-	Namespace  string // the namespace or project, if the run covers all of it
-	All        bool   // the run covers all namespaces
-	Scope      string // the arguments that select these services, for the commands that are printed
-	Kubernetes bool   // policies and modes are objects of the Kubernetes API
+	Namespace  string          // the namespace or project, if the run covers all of it
+	All        bool            // the run covers all namespaces
+	Scope      command.Command // the command that selects the same services
+	Kubernetes bool            // policies and modes are objects of the Kubernetes API
 
 	Accept []string      // RISK or RISK:SERVICE
 	Yes    bool          // take the steps without confirmation
@@ -146,26 +146,20 @@ func (r *Run) Conclude() {
 	r.Report.Done = !stepsRemain && !unprotected && !r.Undecided
 	switch {
 	case planned && r.Ask == nil:
-		r.Report.Next = r.Command("--yes")
+		r.Report.Next = r.Command().Yes().String()
 	case !r.Report.Done:
-		r.Report.Next = r.Command()
+		r.Report.Next = r.Command().String()
 	}
 }
 
-// Command returns this command with its scope and options, and with more arguments.
-func (r *Run) Command(more ...string) string {
-	words := []string{"bulkhead protect" + r.Opts.Scope}
-	if r.Opts.Out != "" {
-		words = append(words, "--out "+quote.Shell(r.Opts.Out))
-	}
-	if len(r.Opts.Accept) > 0 {
-		words = append(words, "--accept "+quote.Shell(strings.Join(r.Opts.Accept, ",")))
-	}
+// Command returns this command with its scope and options.
+func (r *Run) Command() command.Command {
+	c := r.Opts.Scope.Out(r.Opts.Out).Option("--accept", strings.Join(r.Opts.Accept, ","))
 	for _, answer := range r.pendingAnswers() {
-		words = append(words, "--answer "+quote.Shell(answer))
+		c = c.Option("--answer", answer)
 	}
-	if r.Opts.Close && !slices.Contains(more, "--close") {
-		words = append(words, "--close")
+	if r.Opts.Close {
+		c = c.Flag("--close")
 	}
-	return strings.Join(append(words, more...), " ")
+	return c
 }

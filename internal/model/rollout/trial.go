@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -106,7 +107,7 @@ func AfterTrial(services []string, f *Facts) string {
 	if len(slices.Compact(scopes)) > 1 {
 		return "bulkhead protect -A"
 	}
-	return "bulkhead protect -n " + quote.Shell(scopes[0])
+	return command.Protect().In(scopes[0]).String()
 }
 
 // planTrials notes the trials that are running, and adds a step that deletes the policies of those that have ended.

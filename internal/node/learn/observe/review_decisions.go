@@ -42,6 +42,7 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 		case stateDenied:
 			out.Denied = append(out.Denied, row)
 		default:
+			row.Pool = poolRow(pools[e.Key])
 			out.Held = append(out.Held, row)
 		}
 	}
@@ -58,6 +59,13 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 		})
 	}
 	return out, nil
+}
+
+func poolRow(p flow.Pool) *api.PortPool {
+	if p.Last == 0 {
+		return nil
+	}
+	return &api.PortPool{First: p.First, Last: p.Last}
 }
 
 func dependencyRow(d declared.Dependency) api.Dependency {
@@ -172,6 +180,7 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	var changes []api.AuditChange
 	var clients []string
 	ev := ob.Evidence(ctx)
+	pools := ev.heldPools()
 	for _, e := range ob.decidable(ev, r) {
 		recorded := ob.recordDecision(e.Key, decision.Replacing(e.Decision))
 		if !recorded {
@@ -180,6 +189,7 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		before := ob.reviewRow(ev, &e)
 		e.Decision = decision
 		after := ob.reviewRow(ev, &e)
+		after.Pool = poolRow(pools[e.Key])
 		out.Held = append(out.Held, after)
 		clients = append(clients, e.Client.String())
 		changes = append(changes, api.AuditChange{
