@@ -3,6 +3,7 @@ package cli
 import (
 	"io"
 	"regexp"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,8 +15,8 @@ import (
 
 // suggestion matches the start of a suggested command. Group 1 is the character before the program name, and group 2 is
 // the name of the command. A line that starts with # is a comment in a document and must stay unchanged, so the pattern
-// consumes it as a whole, with empty groups.
-var suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)`)
+// consumes it as a whole, with empty groups. Group 3 is a call that names its own namespace.
+var suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)( \S+ \S+ \w+/[\d-]+ -n )?`)
 
 // adaptSuggestions determines how suggested commands must begin.
 func (env *Env) adaptSuggestions(cmd *cobra.Command) {
@@ -56,7 +57,11 @@ func inheritsNamespace(c *cobra.Command) bool {
 func (env *Env) Suggest(text string) string {
 	return suggestion.ReplaceAllStringFunc(text, func(match string) string {
 		if m := suggestion.FindStringSubmatch(match); env.commands[m[2]] != "" {
-			return m[1] + env.commands[m[2]]
+			start := env.commands[m[2]]
+			if m[3] != "" {
+				start = strings.Replace(start, " -n "+quote.Shell(env.namespace)+" ", " ", 1)
+			}
+			return m[1] + start + m[3]
 		}
 		return match
 	})
