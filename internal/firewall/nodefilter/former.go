@@ -21,10 +21,11 @@ type formerTable struct {
 	addrs map[netip.Addr][]*nft.Set // the sets that list each address
 }
 
-// takeFormerTables takes ownership of all tables whose names begin with prefix.
-func takeFormerTables(k kernel, prefix string) (tables []formerTable, err error) {
+// takeFormerTables takes ownership of all tables whose names begin with one of the prefixes.
+func takeFormerTables(k kernel, prefixes ...string) (tables []formerTable, err error) {
 	err = k.EachTable(nft.FamilyINet, func(f nft.Family, name string, _ uint32) {
-		if f == nft.FamilyINet && strings.HasPrefix(name, prefix) {
+		begins := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
+		if f == nft.FamilyINet && slices.ContainsFunc(prefixes, begins) {
 			table := &nft.Table{Place: nft.AtNode, Family: f, Name: name}
 			tables = append(tables, formerTable{table: table, addrs: map[netip.Addr][]*nft.Set{}})
 		}

@@ -199,7 +199,7 @@ func (g *groups) write(k kernel) error {
 
 // inherit makes all existing tables former tables.
 func (g *groups) inherit(k kernel) (err error) {
-	g.former, err = takeFormerTables(k, GroupTable)
+	g.former, err = takeFormerTables(k, GroupTable, legacyGroupTable)
 	return err
 }
 

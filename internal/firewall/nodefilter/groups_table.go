@@ -20,7 +20,11 @@ import (
 
 // GroupTable is the name of the table for large AddressGroups. If a former table still has this name, the new table
 // gets a numeric suffix.
-const GroupTable = nftnames.GuardPrefix + "shared-address-groups"
+const GroupTable = nftnames.GuardPrefix + "denied-address-groups"
+
+// legacyGroupTable is the name in v0.5.0. That release does not start if the holder owns a table with this name, so
+// using it would prevent a rollback.
+const legacyGroupTable = nftnames.GuardPrefix + "shared-address-groups"
 
 // A packet of a workload passes these chains, here for IPv4 and an egress denial:
 //
