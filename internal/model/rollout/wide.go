@@ -115,12 +115,20 @@ func partsText(x api.PolicyExcess) string {
 // questions wait.
 func (r *Run) decideWide(ctx context.Context) (questions []api.Question, err error) {
 	trying := r.narrowingShadows()
+	updated := map[string]bool{} // a denied call is more urgent than any question
+	for _, s := range r.Report.Services {
+		updated[s.Name] = s.Next == Update
+	}
+
 	for _, w := range r.findWide() {
 		questions = append(questions, w.Question)
 		if len(trying[w.namespace]) > 0 {
 			continue
 		}
 		w.Answer = r.AllAnswers()[w.ID]
+		if w.Answer == "" && slices.ContainsFunc(w.services, func(service string) bool { return updated[service] }) {
+			continue
+		}
 		w.Question = r.Raise(w.Question)
 
 		ready := w.Answer != ""
