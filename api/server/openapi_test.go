@@ -6,6 +6,7 @@ import (
 	"flag"
 	"go/ast"
 	"go/token"
+	"maps"
 	"net/netip"
 	"os"
 	"reflect"
@@ -191,7 +192,14 @@ func (d *description) structs(t reflect.Type, known map[reflect.Type]*jsonschema
 	if !strings.HasSuffix(t.PkgPath(), "/api") && name != "Alert" {
 		name = "Alert" + name // its Edge is another than the graph's
 	}
-	s := d.of(t, known)
+	// The fields of an embedded struct are inlined, so it cannot be a reference here.
+	inlined := maps.Clone(known)
+	for _, f := range reflect.VisibleFields(t) {
+		if f.Anonymous {
+			delete(inlined, f.Type)
+		}
+	}
+	s := d.of(t, inlined)
 	s.AdditionalProperties = nil // later versions add fields
 	s.Description = d.code.comments[t.Name()]
 	for field, p := range s.Properties {
