@@ -53,11 +53,11 @@ func TestExposureFromFiles(t *testing.T) {
 	s.run(1, "bulkhead exposure -n shop --fail-on-excess", "no policy isolates it", "12 of 12 pairs", "10 of them never did")
 	s.run(1, "bulkhead exposure shop/dbb", "shop/db?")
 	s.run(0, "bulkhead policy generate >policies.yaml && bulkhead policy apply --yes -f policies.yaml && "+
-		"bulkhead workloads -o json >workloads.json && bulkhead flows export --out flows.jsonl")
+		"bulkhead workloads -o json >workloads.json && bulkhead graph -o json >graph.json")
 
 	const exposure = "bulkhead exposure shop/db --fail-on-excess"
 	live := s.run(0, exposure, "used", "from shop/api", "shop/db ingress[0]", "implicit", "1 of 6 pairs")
-	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows flows.jsonl", live[strings.Index(live, "at both ends"):])
+	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", live[strings.Index(live, "at both ends"):])
 	s.run(1, exposure+" -f policies.yaml -f workloads.json", "excess")
 
 	s.await("bulkhead policy lint --used --idle 1s", "shop/db", "never used")

@@ -49,7 +49,7 @@ func Exposure(env *cli.Env) *cobra.Command {
 		Long:  exposureHelp,
 		Example: `  bulkhead exposure -n shop
   bulkhead exposure shop/db
-  bulkhead exposure -f policies -f manifests --flows flows.jsonl --fail-on-excess`,
+  bulkhead exposure -f policies -f manifests --flows graph.json --fail-on-excess`,
 		ValidArgsFunction: env.OneOf(env.ServiceNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch {
@@ -62,7 +62,7 @@ func Exposure(env *cli.Env) *cobra.Command {
 		},
 	}
 	env.FilesFlag(cmd, &f.paths)
-	cmd.Flags().StringVar(&f.flows, "flows", "", `with -f, the traffic that "bulkhead flows export" wrote`)
+	cmd.Flags().StringVar(&f.flows, "flows", "", `with -f, the traffic that "bulkhead graph -o json" wrote`)
 	cmd.Flags().BoolVar(&f.fail, "fail-on-excess", false, "exit with 1 if a service has excess")
 	return cmd
 }
