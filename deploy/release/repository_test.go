@@ -45,9 +45,10 @@ func (r *repository) commit() {
 
 func (r *repository) sync() {
 	var objects []string
-	for file := range strings.FieldsSeq(r.user.run(git + "ls-files '*.yaml'")) {
-		objects = append(objects, r.user.run("kubectl apply --server-side --force-conflicts --field-manager kustomize-controller "+
-			"-o jsonpath='{.kind}/{.metadata.name} --namespace={.metadata.namespace}' 2>/dev/null -f policies/"+file))
+	if r.user.run(git+"ls-files '*.yaml'") != "" {
+		const each = `{range .items[*]}{.kind}/{.metadata.name} --namespace={.metadata.namespace}{"\n"}{end}`
+		objects = slices.Collect(strings.Lines(r.user.run("kubectl apply --server-side --force-conflicts " +
+			"--field-manager kustomize-controller -f policies -o jsonpath='" + each + "' 2>/dev/null")))
 	}
 	for _, old := range r.applied {
 		if !slices.Contains(objects, old) {
@@ -61,6 +62,7 @@ func (r *repository) sync() {
 func (r *repository) revertAll() {
 	t := r.user.t
 	commits := strings.Fields(r.user.run(git + "rev-list HEAD"))
+	last := r.verdicts()
 	for i, want := range slices.Backward(r.before) {
 		r.user.run(git + "revert --no-edit " + commits[len(r.before)-1-i])
 		r.sync()
@@ -69,8 +71,11 @@ func (r *repository) revertAll() {
 			t.Fatalf("after the revert of commit %d: got %v, want %v", i+1, r.verdicts(), want)
 		}
 		for p, verdict := range want {
-			r.awaitCall(p, verdict != "deny")
+			if verdict != last[p] {
+				r.awaitCall(p, verdict != "deny")
+			}
 		}
+		last = want
 		if got := r.foreignObjects(); got != r.foreign {
 			t.Fatalf("after the revert of commit %d: got\n%s\nwant\n%s", i+1, got, r.foreign)
 		}

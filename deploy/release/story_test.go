@@ -103,7 +103,7 @@ func (s *story) awaitCall(p pair, passes bool) {
 func (s *story) allowListed(user *workstation, protect string, p pair) {
 	user.t.Helper()
 	allow := regexp.MustCompile(fmt.Sprintf(`run: (kubectl .*allow .*%s/%s %s/%s .*)`, s.namespace, p.client, s.namespaceOf(p.server), p.server))
-	user.run(allow.FindStringSubmatch(user.awaitMatch(protect, allow.String(), allow.MatchString))[1])
+	user.run(allow.FindStringSubmatch(user.awaitMatch(protect, allow.String(), allow.MatchString))[1] + s.flags)
 }
 
 func (s *story) protect() {
@@ -135,7 +135,7 @@ func (s *story) finish(endTrial func(started string)) {
 	started := s.user.await(s.bulkhead("protect --trial 1h web --yes"+s.flags), "make new calls")
 	s.commit()
 	s.awaitCall(tried, true)
-	s.allowListed(s.user, s.bulkhead("protect"+s.flags), tried)
+	s.allowListed(s.user, s.bulkhead("protect"), tried)
 	s.commit()
 	endTrial(started)
 	s.admin.awaitMatch(s.bulkhead("protect"), "no trial", func(out string) bool { return !strings.Contains(out, "runs until") })
