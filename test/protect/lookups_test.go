@@ -38,14 +38,14 @@ func newDNSShop(t *testing.T, mode string) *dnsShop {
 	}
 	s := &dnsShop{shop: upShop(t, o)}
 	s.must(s.AddOutside(t.Context(), resolverAddr.Addr(), vendorAddr))
-	s.resolver = dnstest.Serve(t, s.Outside.NetNS, resolverAddr)
+	s.resolver = dnstest.Serve(t, "/run/netns/"+s.Outside.NetNS, resolverAddr)
 	s.resolver.Zone.Store(&map[string]netip.Addr{
 		"api.vendor.example": vendorAddr, "new.partner.example": vendorAddr, "_ldap._tcp.corp.example": vendorAddr,
 		"unrelated.example": vendorAddr, "web.shop.svc.cluster.local": vendorAddr,
 	})
 	db, err := s.Pod("shop/db-1")
 	s.must(err)
-	s.db = db.NetNS
+	s.db = "/run/netns/" + db.NetNS
 	return s
 }
 
