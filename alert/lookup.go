@@ -56,8 +56,20 @@ func (l Lookup) Alert(node string) Alert {
 	default:
 		a.Server.Name = l.Name
 		a.Reason = fmt.Sprintf("%s looks up %s, which policy denies: %s", client, l.Name, outcome)
-		a.Advice = "if this is expected, allow the name with the port of the call: " +
-			command.Allow(command.Call{Client: client, Server: l.Name, Protocol: "TCP", Port: 443}).String()
+		a.Advice = "if this is expected: " + command.Allow(a.LookupCall()).String()
 	}
 	return a
+}
+
+// LookupCall returns the call that most likely follows the lookup in an alert of kind [DeniedLookup].
+func (a *Alert) LookupCall() command.Call {
+	return command.AfterLookup(a.Client.Service, a.Server.Name)
+}
+
+// lookupSubject returns the name that an alert about a lookup can allow, or "".
+func (a *Alert) lookupSubject() string {
+	if a.Kind != DeniedLookup {
+		return ""
+	}
+	return a.Server.Name
 }

@@ -25,6 +25,9 @@ func (a *Alert) Subjects() (out []string) {
 			add(clientSubject(edges[0].deniedClients()[0]))
 		}
 	}
+	if name := a.lookupSubject(); name != "" {
+		add(name)
+	}
 	for _, f := range a.Details.Frames {
 		if f.Kind != OtherFrame {
 			add(f.subject())
@@ -49,6 +52,9 @@ func (a *Alert) Only(subjects ...string) Alert {
 		onlyClients = onlyClients && isClientSubject(s)
 	}
 	out := a.clone()
+	if name := a.lookupSubject(); name != "" && !named(name) {
+		out.Server.Name = ""
+	}
 	d := out.Details
 	d.Edges = nil
 	for _, e := range a.Details.Edges {

@@ -1106,6 +1106,19 @@ spec:
                 description: 'If false, the rules apply but the policy denies nothing
                   by default. Cannot be combined with policyTypes. Default: true.'
                 type: boolean
+              lookups:
+                description: 'Restricts DNS lookups to internal names, the names of
+                  the workloads'' dnsName rules, and the names listed here. Other
+                  queries get NXDOMAIN. {} lists no further name. Default: the policy
+                  does not restrict lookups.'
+                properties:
+                  names:
+                    description: Names that may be looked up, with the wildcards of
+                      dnsName. They allow no connection. "*" allows every name.
+                    items:
+                      type: string
+                    type: array
+                type: object
               mode:
                 description: 'enforce makes the policy active. shadow denies nothing
                   and reports the connections that the policy would deny. Default:
@@ -2277,6 +2290,19 @@ spec:
                 description: 'If false, the rules apply but the policy denies nothing
                   by default. Cannot be combined with policyTypes. Default: true.'
                 type: boolean
+              lookups:
+                description: 'Restricts DNS lookups to internal names, the names of
+                  the workloads'' dnsName rules, and the names listed here. Other
+                  queries get NXDOMAIN. {} lists no further name. Default: the policy
+                  does not restrict lookups.'
+                properties:
+                  names:
+                    description: Names that may be looked up, with the wildcards of
+                      dnsName. They allow no connection. "*" allows every name.
+                    items:
+                      type: string
+                    type: array
+                type: object
               mode:
                 description: 'enforce makes the policy active. shadow denies nothing
                   and reports the connections that the policy would deny. Default:

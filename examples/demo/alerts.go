@@ -39,7 +39,8 @@ func actAlerts(ctx context.Context, s *stage, t *teller) error {
 	t.command("bulkhead alerts")
 	innocent := 0
 	for _, a := range all {
-		if a.Client.Workload != podName(attacker) && a.Server.Addr != outsideHost.Addr() && a.Server.Service != identity.MetadataNetwork {
+		theft := a.Server.Addr == outsideHost.Addr() || strings.HasSuffix(a.Server.Name, leakDomain)
+		if a.Client.Workload != podName(attacker) && !theft && a.Server.Service != identity.MetadataNetwork {
 			innocent++
 		}
 		for _, line := range describe(a) {

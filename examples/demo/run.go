@@ -80,6 +80,7 @@ func perform(ctx context.Context, s *stage, t *teller, learn bool) error {
 		{"Review: suspicious connections are kept out of policy", actReview},
 		{"Protect: generated policies are tried, and nothing is dropped", actAlert},
 		{"Protect again: all other traffic is dropped", actEnforce},
+		{"Lookups: data can no longer leave by DNS", actLookups},
 		{"Attack: " + attackerService + " was taken over", actAttack},
 		{"Alerts: who, what, why", actAlerts},
 		{"Allow: one command opens a call, and one closes it again", actAllow},

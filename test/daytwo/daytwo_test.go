@@ -199,13 +199,19 @@ func (s *set) wantOnlyAlertOf(client string) {
 // enforce accepts nothing in review, and requires a clean preview.
 func (s *set) enforce() {
 	dir := s.t.TempDir()
+	lookups := filepath.Join(s.t.TempDir(), "lookups.yaml")
+	const onlyInternal = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: lookups, namespace: shop}\n" +
+		"spec: {podSelector: {}, isolate: false, lookups: {}}\n"
+	if err := os.WriteFile(lookups, []byte(onlyInternal), 0o644); err != nil {
+		s.t.Fatal(err)
+	}
 	s.await("generate and enforce", "db-0", func(context.Context) (out string, err error) {
 		if out, err = s.bulkhead("graph"); !strings.Contains(out, "shop/client") {
 			return out, errors.Join(err, errors.New("the client's edge is missing"))
 		}
 		for _, args := range [][]string{
 			{"policy", "generate", "--out", dir, fmt.Sprint("--observed-only=", *observedOnly)},
-			{"policy", "apply", "-f", dir, "--mode", "enforce", "--wait"},
+			{"policy", "apply", "-f", dir, "-f", lookups, "--mode", "enforce", "--wait"},
 		} {
 			if out, err = s.bulkhead(args...); err != nil {
 				break

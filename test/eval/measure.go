@@ -231,8 +231,21 @@ func (c *course) enforced() error {
 	if _, err := w.cli("mode", "--all", "enforce", "--yes"); err != nil {
 		return err
 	}
+	if err := c.restrictLookups(); err != nil {
+		return err
+	}
 	c.broken("true edges broken by enforce", w.check(w.edges(true)))
 	return nil
+}
+
+// restrictLookups tries the learned lists of DNS names and activates them, so that all later figures include them.
+func (c *course) restrictLookups() error {
+	for range 2 {
+		_, _ = c.testbed.cli("protect", "-A", "--lookups", "--yes") // it fails while steps remain; the result is counted below
+	}
+	out, err := c.testbed.cli("policy", "get", "-o", "name")
+	c.r.put("services with a list of lookups", "%d", strings.Count(out, "-lookups"))
+	return err
 }
 
 // restarted rolls out every service again, and scales three out.

@@ -6,6 +6,7 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -95,7 +96,7 @@ func TestRestrictedLookups(t *testing.T) {
 		s.run(0, s.getent("api.vendor.example", options), vendorAddr.String())
 	}
 	s.run(2, s.getent("unrelated.example", ""))
-	s.await("bulkhead alerts", "looks up unrelated.example,")
+	s.await("bulkhead alerts -o json", "looks up unrelated.example,")
 	if out := s.run(0, "bulkhead alerts -o json"); strings.Count(out, `"kind"`) != 1 {
 		t.Errorf("got alerts %s, want only the one for unrelated.example", out)
 	}
@@ -103,8 +104,8 @@ func TestRestrictedLookups(t *testing.T) {
 	s.run(0, "bulkhead explain shop/db api.vendor.example lookup", "shop/db egress[0]")
 
 	for _, step := range [][2]string{
-		{"bulkhead mode shop/db alert --yes --wait", "bulkhead mode shop/db enforce --yes --wait"},
-		{"bulkhead mode --all learn --yes --wait", "bulkhead mode --lift --yes --wait"},
+		{"bulkhead mode shop/db alert --yes", "bulkhead mode shop/db enforce --yes"},
+		{"bulkhead mode --all learn --yes", "bulkhead mode --lift --yes"},
 	} {
 		s.run(0, step[0])
 		s.resolves("unrelated.example", true)
@@ -158,8 +159,64 @@ func TestLookupsNeedNoDaemon(t *testing.T) {
 		s.resolves("unrelated.example", false)
 	}
 	s.resolves("new.partner.example", false)
-	s.await("bulkhead alerts", "looks up new.partner.example,")
-	if out := s.run(0, "bulkhead alerts"); strings.Contains(out, "tamper") {
+	s.await("bulkhead alerts -o json", "looks up new.partner.example,")
+	if out := s.run(0, "bulkhead alerts -o json"); strings.Contains(out, "tamper") {
 		t.Errorf("got a tamper alert, want none:\n%s", out)
 	}
+}
+
+func TestProtectRestrictsLookups(t *testing.T) {
+	s := newDNSShop(t, "learn")
+	s.expect("web db 80 allow")
+	s.resolves("_ldap._tcp.corp.example", true)
+	s.resolves("absent.example", false)
+	s.await("bulkhead graph", "→ shop/db TCP/80")
+	s.run(4, protectShop+" --lookups --yes", "it is not enforced yet")
+	s.run(4, protectShop+" --yes", "DNS stays open")
+	out := s.run(0, protectShop+" --yes", "DNS stays open for shop/db, shop/web")
+	step := s.printed(out, "to see the step:") + " --yes"
+	s.run(0, "bulkhead exposure -n shop", "DNS lookups")
+
+	// The names outlast the daemon. The first run only reports other names.
+	s.must(s.StopDaemon(s.Nodes[0].Name))
+	s.must(s.StartDaemon(t.Context(), s.Nodes[0].Name))
+	s.run(4, step+" --out files", "wrote")
+	s.run(0, "cat files/*db-lookups*", "mode: shadow", "_ldap._tcp.corp.example")
+	s.run(4, step, "shop/db may also look up _ldap._tcp.corp.example\n")
+	s.resolves("api.vendor.example", true)
+	s.await("bulkhead alerts -o json", "looks up api.vendor.example,")
+	out = s.run(4, step, "it also looked up api.vendor.example")
+	s.run(0, s.printed(out, "to allow it:"))
+	s.run(4, step+" --out files", "wrote")
+	s.run(1, "grep 'mode: shadow' files/*db-lookups*")
+	out = s.run(0, step)
+	s.run(0, step, "no policy needs a change")
+	s.run(0, protectShop)
+	if text := s.run(0, "bulkhead exposure -n shop"); strings.Contains(text, "DNS lookups") {
+		t.Error("exposure calls the lookups open, want them restricted")
+	}
+	s.resolves("_ldap._tcp.corp.example", true)
+	s.resolves("api.vendor.example", true)
+
+	// One command makes a new call work.
+	dnstest.Serve(t, "/run/netns/"+s.Outside.NetNS, netip.AddrPortFrom(vendorAddr, 443))
+	s.resolves("absent.example", false)
+	s.resolves("new.partner.example", false)
+	s.await("bulkhead alerts -o json", "looks up new.partner.example,")
+	alerts := s.run(0, "bulkhead alerts -o json")
+	if strings.Contains(alerts, "absent.example") {
+		t.Error("got an alert for a name that never existed, want none")
+	}
+	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
+	s.run(0, "bulkhead allow "+id+" new.partner.example", "443 is assumed")
+	s.resolves("new.partner.example", true)
+	dnstest.Dial(t, s.db, "tcp", netip.AddrPortFrom(vendorAddr, 443))
+
+	s.run(0, "bulkhead allow shop/db unrelated.example lookup", "DNS lookups to unrelated.example")
+	s.resolves("unrelated.example", true)
+	s.run(0, "bulkhead deny shop/db unrelated.example lookup")
+	s.resolves("unrelated.example", false)
+	s.run(3, "bulkhead deny shop/db api.vendor.example lookup", "allowed by shop/db egress")
+	s.run(0, s.printed(out, "undo:"))
+	s.resolves("unrelated.example", true)
 }

@@ -26,6 +26,7 @@ type decision struct {
 
 const callHelp = `CLIENT and SERVER are each a service ([NAMESPACE/]NAME), "world", "node", an address or a CIDR. SERVER may also be a
 DNS name, a Kubernetes Service or "kube-apiserver". PORT is 5432, UDP/53, 8000-8100 or the name of a container port.
+With "lookup" in place of the port, SERVER is a DNS name that CLIENT only resolves.
 The ID of an alert stands for its connections; SUBJECT limits them, as in shop/db or shop/db:TCP/5432.
 
 The command prints the exact change in permissions, and returns when it is active. It records the decision for
@@ -95,6 +96,9 @@ func (a *app) readIntent(cmd *cobra.Command, d *decision, args []string) (err er
 		}
 		call.Client = a.Endpoint(args[0])
 		call.Server = a.Endpoint(args[1])
+		if call.Protocol == api.ProtocolLookup {
+			call.Server = args[1]
+		}
 		d.intent.Calls = []api.Call{call}
 	case len(args) > 0 && alertID.MatchString(args[0]):
 		d.intent.Alert = args[0]
@@ -122,6 +126,10 @@ var (
 
 // parsePorts reads 80, UDP/53, 8000-8100, http or ICMP/8.
 func parsePorts(text string) (call api.Call, err error) {
+	if text == api.ProtocolLookup {
+		call.Protocol = text
+		return call, nil
+	}
 	protocol := identity.TCP
 	if name, rest, found := strings.Cut(text, "/"); found {
 		if protocol, err = identity.ParseProtocol(name); err != nil || strings.EqualFold(rest, "tcp") || strings.EqualFold(rest, "udp") {

@@ -51,6 +51,7 @@ type flags struct {
 	takeOver      bool
 	answers       []string
 	routes, prune bool
+	lookups       bool
 }
 
 // Command returns the command "protect".
@@ -101,6 +102,7 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.StringSliceVar(&v.answers, "answer", nil, "answer a question: QUESTION=CHOICE")
 	f.BoolVar(&v.Details, "details", false, "list every rule of a step with its evidence")
 	f.BoolVar(&v.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
+	f.BoolVar(&v.lookups, "lookups", false, "only restrict the DNS lookups of enforced services; the first run blocks nothing")
 	f.BoolVar(&v.routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
 	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that were refused, are unused, or name missing namespaces")
 	f.DurationVar(&v.Idle, "idle", exposure.DefaultIdle, "count a permission as unused after this long")
@@ -144,6 +146,10 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rol
 // offer returns the offered step that the flags name, or "".
 func (v *flags) offer(env *cli.Env) (rollout.Action, error) {
 	switch {
+	case v.lookups && (v.routes || v.prune || v.Close || v.Trial > 0):
+		return "", errors.New("--lookups cannot be combined with --routes, --prune, --close or --trial")
+	case v.lookups:
+		return rollout.RestrictLookups, nil
 	case !v.routes && !v.prune:
 		return "", nil
 	case (v.routes && v.prune) || v.Close || v.Trial > 0:

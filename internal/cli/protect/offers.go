@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 )
@@ -17,13 +18,14 @@ type offer struct {
 }
 
 var offers = map[rollout.Action]offer{
-	rollout.Routes: {"--routes", (*run).routesStep},
-	rollout.Prune:  {"--prune", (*run).pruneStep},
+	rollout.Routes:          {"--routes", (*run).routesStep},
+	rollout.Prune:           {"--prune", (*run).pruneStep},
+	rollout.RestrictLookups: {"--lookups", (*run).lookupStep},
 }
 
 // makeOffers offers each step after the others, or notes its command if the user cannot be asked.
 func (r *run) makeOffers(ctx context.Context) error {
-	for _, action := range []rollout.Action{rollout.Routes, rollout.Prune} {
+	for _, action := range []rollout.Action{rollout.Routes, rollout.Prune, rollout.RestrictLookups} {
 		if action == rollout.Routes && !r.Opts.Kubernetes {
 			continue
 		}
@@ -59,14 +61,18 @@ func (r *run) planOffer(ctx context.Context, action rollout.Action) (*rollout.St
 }
 
 func (r *run) offerCommand(action rollout.Action) string {
-	return r.Opts.Scope.Flag(offers[action].flag).Out(r.Opts.Out).String()
+	c := r.Opts.Scope.Flag(offers[action].flag)
+	if r.Opts.Only == rollout.RestrictLookups && len(r.Opts.Accept) > 0 {
+		c = c.Option("--accept", strings.Join(r.Opts.Accept, ","))
+	}
+	return c.Out(r.Opts.Out).String()
 }
 
 // takeOnly is a run that consists of the offered step that the options name.
 func (r *run) takeOnly(ctx context.Context) error {
 	r.Facts = &rollout.Facts{}
 	r.Report = &rollout.Report{Services: []*rollout.Service{}, Steps: []*rollout.Step{}}
-	if r.Opts.Only == rollout.Prune {
+	if r.Opts.Only != rollout.Routes {
 		var err error
 		if r.Facts, err = rollout.Load(ctx, r.client); err != nil {
 			return err
@@ -94,6 +100,10 @@ func (r *run) takeOnly(ctx context.Context) error {
 		}
 	}
 	r.Report.Done = taken && !r.Undecided
+	if step != nil && step.Action == rollout.TryLookups { // the promotion remains
+		r.Report.Done = false
+		r.Report.Next = r.offerCommand(r.Opts.Only)
+	}
 	if step != nil && step.State == rollout.Planned && r.terminal == nil {
 		r.Report.Next = r.offerCommand(r.Opts.Only) + " --yes"
 	}

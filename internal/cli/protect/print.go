@@ -107,6 +107,7 @@ func (r *run) printEdge(e api.HeldEdge) {
 func (r *run) printStep(step *rollout.Step) {
 	r.printf("\nstep  %s\n", r.stepTitle(step))
 	r.printRules(step, r.Opts.Details)
+	r.printOpenDNS(step)
 	for _, line := range cli.EffectLines(&step.Effect) {
 		r.printf("  %s\n", line)
 	}
@@ -136,6 +137,10 @@ func (r *run) stepTitle(step *rollout.Step) string {
 		return fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
 	case rollout.Enforce, rollout.Promote:
 		return "enforce the policies of " + services
+	case rollout.TryLookups:
+		return "report DNS lookups other than internal names and those of dnsName rules, and block none: " + services
+	case rollout.RestrictLookups:
+		return "restrict DNS lookups to internal names and those of dnsName rules: " + services
 	case rollout.StartTrial:
 		return fmt.Sprintf("let %s make new calls until %s (%s)", services, cli.Date(*step.Until), cli.Until(step.Until))
 	case rollout.EndTrial:

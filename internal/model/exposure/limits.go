@@ -32,10 +32,25 @@ func (s *survey) limits() (out []string) {
 		}
 		out = append(out, strings.TrimSuffix(nodeLimit+": "+count.List(ordered.Union(names), 5), ": "))
 	}
+	if open := s.withOpenLookups(); len(open) > 0 {
+		out = append(out, "data can leave in DNS lookups, which are not restricted for "+count.List(open, 5))
+	}
 	if len(s.State.Quarantines) > 0 {
 		out = append(out, "quarantined workloads are shown with the permissions that they have when they are released")
 	}
 	return out
+}
+
+// withOpenLookups returns the selected services that may look up any name.
+func (s *survey) withOpenLookups() (names []string) {
+	open := func(p *effect.Party) bool { return !s.State.LookupsOf(p.Workload).Enforced() }
+	for service := range s.selected {
+		if slices.ContainsFunc(s.universe.Of(service), open) {
+			names = append(names, service.String())
+		}
+	}
+	slices.Sort(names)
+	return names
 }
 
 func (s *survey) limitsOf(service identity.Service) (out []string) {

@@ -68,11 +68,9 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 	b.Writer = permit.New(o)
 
 	for _, named := range r.Calls {
-		calls, err := b.resolve(named)
-		if err != nil {
+		if err := b.DecideNamed(named); err != nil {
 			return nil, err
 		}
-		b.Decide(calls...)
 	}
 	for _, revision := range r.Revisions {
 		end, err := b.end(revision.Service)
@@ -127,7 +125,11 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 	if b.request.Deny {
 		return b.Write(b.Writer.Deny, calls...)
 	}
-	return b.Write(b.Writer.Allow, calls...)
+	if !b.Write(b.Writer.Allow, calls...) {
+		return false
+	}
+	b.allowLookups(calls)
+	return true
 }
 
 // Write applies an intent of the Writer to calls. If that fails, it records the obstacle and returns false.

@@ -92,6 +92,9 @@ const (
 	Narrow    Action = "narrow"     // give the active policies the rules of those shadows
 	Discard   Action = "discard"    // only delete those shadows
 
+	TryLookups      Action = "shadow-lookups" // apply lists of DNS names as shadows
+	RestrictLookups Action = "lookups"        // make those lists active
+
 	StartTrial Action = "trial"     // let services make new calls for a limited time
 	EndTrial   Action = "end-trial" // delete the policies of trials that have ended
 )

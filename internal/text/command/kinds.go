@@ -3,6 +3,7 @@ package command
 import (
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -53,6 +54,9 @@ type Call struct {
 }
 
 func (c Call) args() []string {
+	if c.Protocol == lookup {
+		return []string{c.Client, c.Server, lookup}
+	}
 	port := strconv.Itoa(int(c.Port))
 	if c.EndPort > c.Port {
 		port += fmt.Sprintf("-%d", c.EndPort)
@@ -64,6 +68,18 @@ func (c Call) args() []string {
 		port = c.Protocol + "/" + port
 	}
 	return []string{c.Client, c.Server, port}
+}
+
+// lookup takes the place of the port for a name that is only resolved.
+const lookup = "lookup"
+
+// AfterLookup returns the call that most likely follows the lookup of a name: HTTPS for a host, and nothing but the
+// lookup for a service record or a reverse name.
+func AfterLookup(client, name string) Call {
+	if strings.Contains("."+name, "._") || strings.HasSuffix(name, ".arpa") {
+		return Call{Client: client, Server: name, Protocol: lookup}
+	}
+	return Call{Client: client, Server: name, Protocol: "TCP", Port: 443}
 }
 
 // Allow allows a call at both ends.

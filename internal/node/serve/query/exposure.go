@@ -44,5 +44,9 @@ func (q *Service) Exposure(ctx context.Context, r api.ExposureRequest) (api.Expo
 		}
 		in.Counted = counts.RuleStats
 	}
-	return exposure.Of(in, r)
+	out, err := exposure.Of(in, r)
+	if err == nil {
+		err = q.addLookupProblems(ctx, out.Services)
+	}
+	return out, err
 }

@@ -127,6 +127,24 @@ func namedEgress(set *policy.Set, w *identity.Workload) (patterns []string, open
 	return sortedWithout(patterns, func(name string) bool { return name == "" }), open
 }
 
+// addLookupProblems adds a limit to each service whose restriction of lookups some node does not apply.
+func (q *Service) addLookupProblems(ctx context.Context, services []api.ServiceExposure) error {
+	restricts := func(p *policy.Policy) bool { return p.Spec.Lookups != nil }
+	if !slices.ContainsFunc(q.Desired.Snapshot().Policies.Set.Policies(), restricts) {
+		return nil
+	}
+	all, err := q.Lookups(ctx)
+	for _, row := range all.Services {
+		if len(row.Policies) == 0 || row.Problem == "" {
+			continue
+		}
+		if i := slices.IndexFunc(services, func(s api.ServiceExposure) bool { return s.Service == row.Service }); i >= 0 {
+			services[i].Limits = append(services[i].Limits, "its DNS lookups are not restricted: "+row.Problem)
+		}
+	}
+	return err
+}
+
 // explainLookup explains whether a client may look up a name. Of several workloads it shows the most restricted.
 func (q *Service) explainLookup(ctx context.Context, r api.ExplainRequest) (api.Explanation, error) {
 	view := q.Index.View()

@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -92,6 +93,10 @@ func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(.
 	for i := range list {
 		a := &list[i]
 		b.Patch.Subjects = append(b.Patch.Subjects, a.Subjects()...)
+		if a.Kind == alert.DeniedLookup && a.Server.Name != "" {
+			found = true
+			patchLookup(b, r, a)
+		}
 		for _, e := range alerting.EdgesOf(a) {
 			found = true
 			q.patchEdge(b, r, a, e, write)
@@ -152,6 +157,20 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 		b.Patch.Learn = append(b.Patch.Learn, name)
 	default:
 		b.Notef("%s: the active policies allow it already", name)
+	}
+}
+
+// patchLookup decides the name in an alert about a lookup. The call that would have followed was never made, so its port
+// is a guess, which the patch states.
+func patchLookup(b *patch.Builder, r *api.PatchRequest, a *alert.Alert) {
+	call := api.Call{Connection: api.Connection{Client: a.Client.Service, Server: a.Server.Name, Protocol: api.ProtocolLookup}}
+	if guess := a.LookupCall(); guess.Port != 0 && !r.Deny {
+		call.Protocol, call.Port = guess.Protocol, guess.Port
+		guess.UnknownPort = true
+		b.Notef("a lookup shows no port, so %d is assumed; for another: %s", guess.Port, command.Allow(guess))
+	}
+	if err := b.DecideNamed(call); err != nil {
+		b.Obstaclef("%s: %v", a.Server.Name, err)
 	}
 }
 
