@@ -2,7 +2,6 @@ package main
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 )
@@ -52,7 +51,7 @@ var commandsUsing = map[flagGroups][]string{
 // usedFlags returns the global flags that a command uses. It returns false for a command that only prints help or is
 // run by other programs.
 func usedFlags(cmd *cobra.Command) (flagGroups, bool) {
-	path := strings.TrimPrefix(cmd.CommandPath(), cmd.Root().CommandPath()+" ")
+	path := pathOf(cmd)
 	for groups, paths := range commandsUsing {
 		if slices.Contains(paths, path) {
 			return groups, true

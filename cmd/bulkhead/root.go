@@ -88,6 +88,7 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 	cli.Namespaced(root, "workloads", "graph", "flows", "top", "names", "alerts", "learn", "review", "mode", "protect",
 		"exposure", "policy get", "policy shadow", "policy delete", "policy promote")
 	moveRareFlagsToTopic(root)
+	shortenHelp(root)
 	return root
 }
 
@@ -104,12 +105,12 @@ func (a *app) addCommands(root *cobra.Command) {
 		trafficcmd.Explain(a.Env),
 		changecmd.Undo(a.Env),
 		changecmd.Mode(a.Env),
+		a.policy(),
 		doctorcmd.Doctor(a.Env),
 	)
 	cli.Group(root, "Roll out policy step by step:",
 		trafficcmd.Learn(a.Env),
 		trafficcmd.Review(a.Env),
-		a.policy(),
 		changecmd.Export(a.Env),
 	)
 	cli.Group(root, "Inspect traffic and rules:",

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -32,9 +33,21 @@ func Must(err error) {
 	}
 }
 
+// FlagAlias makes a command accept another name for a flag. The help does not show the alias.
+func FlagAlias(cmd *cobra.Command, alias, name string) {
+	next := cmd.Flags().GetNormalizeFunc()
+	cmd.Flags().SetNormalizeFunc(func(f *pflag.FlagSet, given string) pflag.NormalizedName {
+		if given == alias {
+			given = name
+		}
+		return next(f, given)
+	})
+}
+
 // FilesFlag adds the --file, --recursive and --verbose flags.
 func (env *Env) FilesFlag(cmd *cobra.Command, files *[]string) {
 	cmd.Flags().VarP((*pathList)(files), "file", "f", "file, directory of .yaml files, or - for stdin; may be repeated")
+	FlagAlias(cmd, "filename", "file")
 	Must(cmd.MarkFlagFilename("file", "yaml", "yml", "json"))
 	cmd.Flags().BoolVarP(&env.recursive, "recursive", "R", false, "also read subdirectories")
 	cmd.Flags().BoolVarP(&env.verbose, "verbose", "v", false, "report every file and object that was skipped")

@@ -122,7 +122,7 @@ func (a *app) alerts() *cobra.Command {
 	var follow bool
 	cmd := a.Listing(&cobra.Command{
 		Use:   "alerts",
-		Short: "List alerts",
+		Short: "List denied connections and unusual traffic",
 		Long: `List alerts, one line for each client and behavior, newest last.
 
 Use -o wide for the full message, and "bulkhead alerts show ID" for the details of one alert.`,

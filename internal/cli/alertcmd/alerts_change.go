@@ -44,7 +44,8 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 			return a.runAlertChange(cmd, &c, api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}, paths)
 		},
 	}
-	cmd.Flags().StringArrayVarP(&paths, "filename", "f", nil, "policy file or directory to update as well; may be repeated")
+	cmd.Flags().StringArrayVarP(&paths, "file", "f", nil, "policy file or directory to update as well; may be repeated")
+	cli.FlagAlias(cmd, "filename", "file")
 	c.Flags(cmd)
 	return cmd
 }

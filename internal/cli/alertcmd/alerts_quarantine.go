@@ -16,7 +16,7 @@ import (
 
 func (a *app) alertQuarantine() *cobra.Command {
 	var duration time.Duration
-	var yes bool
+	var yes, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "quarantine ID",
 		Short: "Cut off the workloads of a port-scan alert for a while",
@@ -28,8 +28,17 @@ Their nodes confirm the quarantine in the alert. It ends after --for, or when yo
 				return cli.Usage(cmd, "one alert ID is required")
 			}
 			id := args[0]
-			if !yes {
-				if err := a.confirmQuarantine(cmd, id, duration); err != nil {
+			if !yes || dryRun {
+				workloads, err := a.scanners(cmd, id)
+				if err != nil {
+					return err
+				}
+				names := quote.Text(strings.Join(workloads, ", "))
+				effect := fmt.Sprintf("the connections from and to %s for %s", names, duration)
+				if dryRun {
+					return a.Print(workloads, func() { fmt.Fprintln(a.Out, "would cut", effect) })
+				}
+				if err := a.Confirm("this cuts " + effect); err != nil {
 					return err
 				}
 			}
@@ -43,13 +52,15 @@ Their nodes confirm the quarantine in the alert. It ends after --for, or when yo
 	}
 	cmd.Flags().DurationVar(&duration, "for", time.Hour, "duration of the quarantine, at most 24h")
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the workloads without cutting them off")
 	return cmd
 }
 
-func (a *app) confirmQuarantine(cmd *cobra.Command, id string, duration time.Duration) error {
+// scanners returns the workloads of a port-scan alert.
+func (a *app) scanners(cmd *cobra.Command, id string) ([]string, error) {
 	list, err := a.alertsWith(cmd, id)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var workloads []string
 	for _, al := range list {
@@ -58,7 +69,7 @@ func (a *app) confirmQuarantine(cmd *cobra.Command, id string, duration time.Dur
 		}
 	}
 	if len(workloads) == 0 {
-		return fmt.Errorf("alert %s is not a port scan by a workload", quote.Text(id))
+		return nil, fmt.Errorf("alert %s is not a port scan by a workload", quote.Text(id))
 	}
-	return a.Confirm(fmt.Sprintf("this cuts the connections from and to %s for %s", quote.Text(strings.Join(workloads, ", ")), duration))
+	return workloads, nil
 }

@@ -235,6 +235,9 @@ func TestExportAndRelease(t *testing.T) {
 		t.Fatalf("released while a node is cut off from the API server: %v", err)
 	}
 	c.otherNode = api.Kubernetes{Reached: true, Synced: true}
+	if names, err := c.backend.PreviewRelease(t.Context(), export()); err != nil || len(names) == 0 {
+		t.Errorf("got the preview %q, %v; want the stored copies", names, err)
+	}
 	if _, err := c.backend.Release(t.Context(), export()); err != nil {
 		t.Fatal(err)
 	}

@@ -196,6 +196,26 @@ func (b *Cluster) Release(ctx context.Context, e *Export) (released []string, er
 	return released, nil
 }
 
+// PreviewRelease checks the objects and nodes as [Cluster.Release] does, and returns what it would release.
+func (b *Cluster) PreviewRelease(ctx context.Context, e *Export) (names []string, err error) {
+	if err := b.checkExported(ctx, e); err != nil {
+		return nil, err
+	}
+	if err := b.checkNodes(ctx); err != nil {
+		return nil, err
+	}
+
+	for _, p := range e.stored {
+		if name := describe(nameOf(p)); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	for _, service := range e.services {
+		names = append(names, "mode of "+service)
+	}
+	return names, nil
+}
+
 // checkNodes fails if a node may lack the objects, because it would then have neither copy.
 func (b *Cluster) checkNodes(ctx context.Context) error {
 	var behind []string

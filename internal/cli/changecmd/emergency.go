@@ -45,8 +45,8 @@ func (a *app) emergencySwitch(cmd *cobra.Command) error {
 
 // liftSwitch turns the emergency switch off.
 func (a *app) liftSwitch(cmd *cobra.Command, f modeFlags) error {
-	c := Change{Request: api.ApplyRequest{Do: api.DoLift}, Yes: f.yes, within: f.within, wait: switchWait}
-	if err := a.run(cmd, &c); err != nil {
+	c := Change{Request: api.ApplyRequest{Do: api.DoLift}, DryRun: f.dryRun, Yes: f.yes, within: f.within, wait: switchWait}
+	if err := a.run(cmd, &c); err != nil || f.dryRun {
 		return err
 	}
 	a.printWaived(cmd.Context())

@@ -10,7 +10,7 @@ import (
 )
 
 func (a *app) export() *cobra.Command {
-	var release bool
+	var release, dryRun bool
 	cmd := &cobra.Command{
 		Use:   "export",
 		Short: "Print the policies and modes that were set by command as Kubernetes objects",
@@ -42,6 +42,13 @@ changes.`,
 				}
 				return a.printPolicies(text)
 			}
+			if dryRun {
+				names, err := a.Backend.PreviewRelease(cmd.Context(), export)
+				for _, name := range names {
+					fmt.Fprintf(a.Out, "would release  %s\n", quote.Text(name))
+				}
+				return err
+			}
 			released, err := a.Backend.Release(cmd.Context(), export)
 			for _, name := range released {
 				fmt.Fprintf(a.Out, "released  %s\n", quote.Text(name))
@@ -50,5 +57,6 @@ changes.`,
 		},
 	}
 	cmd.Flags().BoolVar(&release, "release", false, "remove the nodes' copies, once the objects exist")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "with --release, list the copies without removing them")
 	return cmd
 }

@@ -19,6 +19,7 @@ type modeFlags struct {
 	all    bool
 	lift   bool
 	yes    bool
+	dryRun bool
 	within time.Duration
 }
 
@@ -52,6 +53,7 @@ without the Kubernetes API, and exits with 3 if a node did not apply it. --lift 
 	cmd.Flags().BoolVar(&f.all, "all", false, "all current and future services")
 	cmd.Flags().BoolVar(&f.lift, "lift", false, "turn the emergency switch off and restore the modes from before")
 	cmd.Flags().DurationVar(&f.within, "confirm-within", 0, "roll back after this time (1s to 24h) unless confirmed")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "preview the change without applying it")
 	cmd.Flags().BoolVar(&f.yes, "yes", false, "do not prompt before enforcing")
 	return cmd
 }
@@ -72,7 +74,7 @@ func (a *app) runMode(cmd *cobra.Command, args []string, f modeFlags) error {
 	case f.all:
 		return a.setServiceMode(cmd, "*", args[0], f)
 	case a.startsWithMode(args):
-		return a.setNamespaceMode(cmd, args, &Change{Yes: f.yes, within: f.within})
+		return a.setNamespaceMode(cmd, args, &Change{DryRun: f.dryRun, Yes: f.yes, within: f.within})
 	case len(args) == 1:
 		return a.listModes(cmd, a.Qualified(args[0]))
 	}
@@ -99,6 +101,8 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 	request := api.ApplyRequest{Mode: mode, Services: []string{service}}
 	emergency := service == "*" && mode == policy.Learn.String()
 	switch {
+	case f.dryRun:
+		return a.run(cmd, &Change{Request: request, DryRun: true, within: f.within})
 	case emergency && f.within == 0:
 		return a.emergencySwitch(cmd)
 	case emergency:

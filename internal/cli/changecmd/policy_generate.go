@@ -3,7 +3,6 @@ package changecmd
 import (
 	"context"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,7 +14,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-var policyFormats = []string{"native", "kubernetes"}
+var policyFormats = []string{"native", "networkpolicy"}
 
 // generateOptions are the flags of `policy generate`.
 type generateOptions struct {
@@ -49,7 +48,7 @@ inventory.json in the same directory. Without --out, the tests are printed after
 	}
 	f := cmd.Flags()
 	f.StringVar(&g.service, "service", "", "only this service")
-	f.StringVar(&g.format, "format", "native", "native, or kubernetes for networking.k8s.io/v1 NetworkPolicy")
+	f.StringVar(&g.format, "format", "native", "native, or networkpolicy for networking.k8s.io/v1 NetworkPolicy")
 	f.BoolVar(&g.openSilent, "open-silent", false, "do not restrict a direction in which a service had no traffic")
 	f.BoolVar(&g.observedOnly, "observed-only", false, "write nothing wider than the observed traffic")
 	f.StringSliceVar(&g.answers, "answer", nil, "answer a question: QUESTION=CHOICE")
@@ -70,9 +69,14 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	if service == "" {
 		g.namespace = a.Namespace()
 	}
+	switch g.format {
+	case "native":
+	case "networkpolicy", "kubernetes":
+		g.format = "kubernetes" // its name in the API
+	default:
+		return cli.Usage(cmd, "format %q: want native or networkpolicy", g.format)
+	}
 	switch {
-	case !slices.Contains(policyFormats, g.format):
-		return cli.Usage(cmd, "format %q: want native or kubernetes", g.format)
 	case strings.ContainsRune(service, '/'): // as everywhere, the namespace of a name outranks --namespace
 		g.namespace = ""
 	case service != "":

@@ -30,10 +30,10 @@ type converted struct {
 func (a *app) policyConvert() *cobra.Command {
 	var paths, ingress, pairs []string
 	var options migrate.Options
-	var to string
+	var format string
 	names := slices.Sorted(maps.Keys(translate.Targets))
 	cmd := &cobra.Command{
-		Use:   "convert -f FILE [--to KIND]",
+		Use:   "convert -f FILE [--format KIND]",
 		Short: "Convert policies, including Cilium's and Calico's, and report what changes",
 		Long: `Convert policies to another kind: native (bulkhead.dev/v1alpha1), networkpolicy (networking.k8s.io/v1)
 or clusternetworkpolicy (policy.networking.k8s.io/v1alpha2, also from AdminNetworkPolicy and
@@ -49,12 +49,15 @@ the source as a peer gets a second policy for the target. If the files have only
 
 Exit codes: 0 exact conversion, 1 lossy conversion or ambiguous --map, 2 invalid usage or input, or no policies.`,
 		Example: "  bulkhead policy convert -R -f cilium/ > policies.yaml\n" +
-			"  bulkhead policy convert -f policies/ --to networkpolicy > networkpolicies.yaml",
+			"  bulkhead policy convert -f policies/ --format networkpolicy > networkpolicies.yaml",
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			kind, ok := translate.Targets[to]
+			if format == "kubernetes" { // as in "policy generate"
+				format = "networkpolicy"
+			}
+			kind, ok := translate.Targets[format]
 			if !ok {
-				return cli.Usage(cmd, "--to %q: want one of %s", to, strings.Join(names, ", "))
+				return cli.Usage(cmd, "--format %q: want one of %s", format, strings.Join(names, ", "))
 			}
 			var err error
 			if options.Ingress, err = parsePods(ingress); err != nil {
@@ -68,13 +71,14 @@ Exit codes: 0 exact conversion, 1 lossy conversion or ambiguous --map, 2 invalid
 		},
 	}
 	a.RequiredFilesFlag(cmd, &paths)
-	cmd.Flags().StringVar(&to, "to", "native", "target kind: "+strings.Join(names, ", "))
+	cmd.Flags().StringVar(&format, "format", "native", "target kind: "+strings.Join(names, ", "))
 	cmd.Flags().BoolVar(&options.AllowLooser, "allow-looser", false,
 		"approximate unsupported Cilium and Calico conditions by allowing more instead of less")
 	cmd.Flags().StringArrayVar(&ingress, "ingress-pods", nil,
 		"pods that replace Cilium's ingress entity, as NAMESPACE/KEY=VALUE[,...]; may be repeated")
 	cli.MapFlag(cmd, &pairs)
-	cli.Complete(cmd, "to", names...)
+	cli.FlagAlias(cmd, "to", "format")
+	cli.Complete(cmd, "format", names...)
 	return cmd
 }
 
@@ -91,7 +95,7 @@ func (a *app) convert(paths []string, kind string, options migrate.Options, mapp
 	a.reportIgnored(input)
 	switch {
 	case len(c.Objects) > 0 && kind != policy.KindPolicy:
-		return cli.BadInput(fmt.Errorf("%s: %s can be converted only with --to native", c.Objects[0].Source, c.Objects[0].Key()))
+		return cli.BadInput(fmt.Errorf("%s: %s can be converted only with --format native", c.Objects[0].Source, c.Objects[0].Key()))
 	case len(c.Objects) > 0: // report them even if other files of the repository are invalid
 	case inputErr != nil:
 		return cli.BadInput(inputErr)

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -43,13 +44,42 @@ func (r *run) printServices() {
 		}
 		rows = append(rows, []string{s.Name, string(s.Stage), next})
 	}
-	r.env.Table("SERVICE STAGE NEXT", rows)
+	if r.abridges() {
+		r.env.Table("SERVICES STAGE NEXT", foldServices(rows))
+		r.printf("to list each service, add --details\n")
+	} else {
+		r.env.Table("SERVICE STAGE NEXT", rows)
+	}
 	r.printOpenQuestions()
 	r.printBlockers()
 	r.printRestarts()
 }
 
-// printBlockers prints each blocker once, with the services that it blocks.
+// maxServiceRows is the number of services up to which each has a row of its own.
+const maxServiceRows = 20
+
+// abridges reports whether there are too many services to list each one.
+func (r *run) abridges() bool { return len(r.Report.Services) > maxServiceRows && !r.Opts.Details }
+
+// foldServices merges the rows that differ only in their first column, the service.
+func foldServices(rows [][]string) (folded [][]string) {
+	var names [][]string
+	for _, row := range rows {
+		i := slices.IndexFunc(folded, func(f []string) bool { return slices.Equal(f[1:], row[1:]) })
+		if i < 0 {
+			i = len(folded)
+			folded = append(folded, slices.Clone(row))
+			names = append(names, nil)
+		}
+		names[i] = append(names[i], row[0])
+	}
+	for i := range folded {
+		folded[i][0] = count.List(names[i], 2)
+	}
+	return folded
+}
+
+// printBlockers prints each blocker once, with the services that wait for it.
 func (r *run) printBlockers() {
 	type group struct {
 		rollout.Blocker
@@ -70,12 +100,19 @@ func (r *run) printBlockers() {
 		}
 	}
 	for _, g := range groups {
-		r.printf("\nwaiting  %s: %s\n", rollout.List(g.services), g.Reason)
+		services := rollout.List(g.services)
+		if r.Opts.Details {
+			services = strings.Join(g.services, ", ")
+		}
+		r.printf("\nwaiting  %s: %s\n", services, g.Reason)
 		r.printCommands(g.Commands)
 		if g.Risk != "" {
 			var names []string
 			for _, service := range g.services {
 				names = append(names, g.Risk+":"+service)
+			}
+			if r.abridges() && len(g.services) == len(r.Report.Services) {
+				names = []string{g.Risk}
 			}
 			r.printf("  to accept the risk: %s\n", r.Command().Option("--accept", strings.Join(names, ",")))
 		}

@@ -84,6 +84,6 @@ func (r *run) printRestarts() {
 		if downtime {
 			effect = "with downtime"
 		}
-		r.printf("\nrestart  %s: %s\n  run: %s\n", effect, strings.Join(services, ", "), strings.Join(commands, " && "))
+		r.printf("\nrestart  %s: %s\n  run: %s\n", effect, rollout.List(services), strings.Join(commands, " && "))
 	}
 }

@@ -53,7 +53,7 @@ these, run "bulkhead allow" with its client, server and port.`,
 	a.CompleteServices(cmd, "service")
 	cmd.AddCommand(
 		a.decide("accept", "Include held connections in generated policies"),
-		a.decide("refuse", "Permanently exclude held connections from generated policies"),
+		a.decide("refuse", "Exclude held connections from generated policies"),
 	)
 	return cmd
 }
