@@ -51,7 +51,9 @@ Exits with 3 if the connection would be blocked.`,
 // parsePort reads TCP/80, UDP/dns or ICMP/8.
 func parsePort(s string) (api.ExplainRequest, error) {
 	protocol, port, found := strings.Cut(s, "/")
-	if !found || port == "" {
+	if _, err := strconv.Atoi(s); err == nil { // a bare number means TCP, as in "allow"
+		protocol, port = "TCP", s
+	} else if !found || port == "" {
 		return api.ExplainRequest{}, fmt.Errorf("port %q: want PROTOCOL/PORT, for example TCP/80", s)
 	}
 	p, err := identity.ParseProtocol(protocol)
