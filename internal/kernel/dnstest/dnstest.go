@@ -160,13 +160,17 @@ func Ask(c net.Conn, queries ...[]byte) (bool, error) {
 	}
 	if _, isStream := c.(*net.TCPConn); isStream {
 		_, err := c.Write(Framed(queries...))
+		var response []byte
 		for i := 0; i < len(queries) && err == nil; i++ {
-			_, err = readFramed(c)
+			response, err = readFramed(c)
 		}
 		if errors.Is(err, unix.ECONNRESET) {
 			return false, nil
 		}
-		return err == nil, err
+		if err != nil {
+			return false, err
+		}
+		return succeeded(response)
 	}
 
 	if _, err := c.Write(slices.Concat(queries...)); err != nil {
@@ -176,7 +180,11 @@ func Ask(c net.Conn, queries ...[]byte) (bool, error) {
 	if _, err := c.Read(header[:]); err != nil {
 		return false, err
 	}
-	if header[2]&0x80 == 0 {
+	return succeeded(header[:])
+}
+
+func succeeded(header []byte) (bool, error) {
+	if len(header) < 4 || header[2]&0x80 == 0 {
 		return false, fmt.Errorf("got header %x, want that of a response", header)
 	}
 	return dnsmessage.RCode(header[3]&0xf) != dnsmessage.RCodeNameError, nil
