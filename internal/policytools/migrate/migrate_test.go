@@ -121,7 +121,7 @@ func TestRefused(t *testing.T) {
 func TestNotes(t *testing.T) {
 	for _, tt := range []struct{ input, want string }{
 		{web(`ingress: [], egress: [{}]`), "has no ingress rules"},
-		{web(`egress: [{toPorts: [{ports: [{port: "53"}], rules: {dns: [{matchName: a.example}]}}]}]`), "can look up every name"},
+		{web(`egress: [{toPorts: [{ports: [{port: "53"}], rules: {dns: [{matchName: a.example}]}}]}]`), "other names get NXDOMAIN"},
 		{global("a", `egress: [{action: Allow, protocol: 47}]`), "does not track replies of GRE"},
 	} {
 		if results, _ := convert(t, tt.input, false); !strings.Contains(fmt.Sprint(results[0].Reasons), tt.want) {
