@@ -41,7 +41,7 @@ func followQuickStart(w *workstation) {
 
 // repeatable matches the commands that change nothing. Their output lags, because nodes apply changes and share their
 // records asynchronously.
-var repeatable = regexp.MustCompile(`^kubectl (bulkhead graph|bulkhead alerts|-n sample exec) `)
+var repeatable = regexp.MustCompile(`^kubectl (bulkhead (graph|alerts|explain|exposure)|-n sample exec) `)
 
 // followStep runs a command of the quick start. One that changes something must work the first time.
 func (w *workstation) followStep(command, want string) {

@@ -26,6 +26,9 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead-cni install --watch", "cni/install/watch_test.go", "Watch"},
 	{"bulkhead-lab", "cmd/bulkhead-lab/testdata/life.txtar", "bulkhead-lab up"},
 	{"bulkhead alerts -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead allow default/quickstart-", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead explain default/quickstart-", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
+	{"bulkhead exposure default/quickstart-", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead flows forget -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead graph -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead mode -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
@@ -33,6 +36,7 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead protect -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead top", "cmd/bulkhead/testdata/top.txtar", "bulkhead top"},
 	{"bulkhead ui", "test/ui/ui_test.go", "package ui"},
+	{"bulkhead undo --yes", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkheadd release", "daemon/release_test.go", `"release"`},
 	{"cd examples/quickstart", "test/runtime/quickstart_test.go", "examples/quickstart"},
 	{"ctr ", "test/kube/cluster", "images import"},
@@ -55,7 +59,7 @@ var placeholders = map[string]string{
 }
 
 // named are commands that the text only names; their help is asked for.
-var named = []string{"bulkhead protect", "bulkhead alerts allow", "bulkhead policy apply", "bulkhead policy delete", "bulkhead policy convert --to clusternetworkpolicy",
+var named = []string{"bulkhead protect", "bulkhead policy apply", "bulkhead policy delete", "bulkhead policy convert --to clusternetworkpolicy",
 	"bulkhead policy lint", "bulkhead policy verdicts", "bulkheadd cleanup", "bulkheadd holder"}
 
 // codes are exit codes beside 0 that a command may have here. 3 is for what is denied, or asks where nobody answers.
@@ -180,7 +184,7 @@ const script = `set -u
 mount --make-rprivate /
 mkdir -p /usr/share/containers
 for d in /etc /opt /usr/local/sbin /usr/share/containers; do mkdir -p "$W$d"; cp -a $d/. "$W$d/"; mount --bind "$W$d" $d; done
-mkdir -p "$W/state" "$W/run/bulkhead" "$W/run/bulkhead-lab" /opt/cni/bin /etc/cni/net.d /etc/bulkhead
+mkdir -p "$W/state/bulkhead" "$W/run/bulkhead" "$W/run/bulkhead-lab" /opt/cni/bin /etc/cni/net.d /etc/bulkhead
 ln -s "$BULKHEAD_SOCKET" "$W/run/bulkhead/api.sock"
 mount --bind /run/bulkhead-lab "$W/run/bulkhead-lab"
 mount --rbind "$W/run" /run

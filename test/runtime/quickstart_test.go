@@ -70,6 +70,9 @@ func (d *docker) typeInSample(command, want string) error {
 	if strings.Contains(want, "0 of 3 services are enforced") {
 		script += "; test $? = 4" // steps remain
 	}
+	if strings.HasPrefix(command, "bulkhead explain") {
+		script += "; test $? = 3" // the call is denied
+	}
 	out, exit := d.try("env", "PATH="+programsDir(d.t)+":"+os.Getenv("PATH"), "BULKHEAD_SOCKET="+d.path("api.sock"),
 		"DOCKER_HOST=unix://"+d.path("docker.sock"), "sh", "-c", `cd "$0" && `+script, dir)
 	if out != "" {
@@ -87,7 +90,7 @@ func (d *docker) typeInSample(command, want string) error {
 func outputPattern(want string) *regexp.Regexp {
 	pattern := regexp.QuoteMeta(want)
 	for _, r := range [][2]string{
-		{`\b(x|last |rollback |generation )[0-9]+`, `${1}[0-9]+`},
+		{`\b(x|last |undo |generation )[0-9]+`, `${1}[0-9]+`},
 		{`(?m)^…\n`, `(?:.*\n)*`},
 		{`…`, `.*`},
 		{` +`, ` +`},
