@@ -54,9 +54,7 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	switch achievesNothing := len(p.Obstacles) > 0 && len(p.Edits)+len(p.Learn) == 0; {
 	case d.DryRun || achievesNothing:
 	case d.out != "":
-		if o.Written, err = gitfolder.Write(d.out, p.Edits); err == nil {
-			err = a.FinishFolder(d.out)
-		}
+		err = a.writePatch(cmd.Context(), d, &o)
 	default:
 		err = a.applyPatch(cmd.Context(), d, &o)
 	}
@@ -68,6 +66,20 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 		err = cli.Refused("%s", strings.Join(o.Obstacles, "\n"))
 	}
 	return cmp.Or(a.Print(o, func() { a.printOutcome(o, d, err == nil) }), err)
+}
+
+// writePatch edits the files of --out. It records a refusal, so that "protect" does not offer the rule again. It records
+// no acceptance, which would let "protect" apply a rule that nobody has committed.
+func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err error) {
+	if o.Written, err = gitfolder.Write(d.out, o.Edits); err != nil {
+		return err
+	}
+	if d.intent.Deny {
+		if err := a.decideEdges(ctx, d, o, 0); err != nil && !api.HasCode(err, api.Denied) { // a reader may write files
+			return fmt.Errorf("record the decision: %w", err)
+		}
+	}
+	return a.FinishFolder(d.out)
 }
 
 // applyPatch applies a patch, records the decision, and verifies the result.
@@ -135,15 +147,21 @@ func (a *app) verify(ctx context.Context, d *decision, o *outcome) error {
 	return nil
 }
 
+func (a *app) decideEdges(ctx context.Context, d *decision, o *outcome, change uint64) error {
+	if len(o.Edges) == 0 {
+		return nil
+	}
+	request := api.ReviewRequest{Decision: "accept", Edges: &o.Edges, Change: change}
+	if d.intent.Deny {
+		request.Decision = "refuse"
+	}
+	_, err := a.RawClient().Decide(ctx, request)
+	return err
+}
+
 func (a *app) recordDecision(ctx context.Context, d *decision, o *outcome, change uint64) error {
-	if len(o.Edges) > 0 {
-		request := api.ReviewRequest{Decision: "accept", Edges: &o.Edges, Change: change}
-		if d.intent.Deny {
-			request.Decision = "refuse"
-		}
-		if _, err := a.RawClient().Decide(ctx, request); err != nil {
-			return err
-		}
+	if err := a.decideEdges(ctx, d, o, change); err != nil {
+		return err
 	}
 
 	if d.intent.Alert == "" || len(o.Obstacles) > 0 {
@@ -215,6 +233,8 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	}
 	switch {
 	case !achieved:
+	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun:
+		fmt.Fprintln(a.Out, "the call is refused; no policy needs a change")
 	case len(o.Edits) == 0:
 		fmt.Fprintf(a.Out, "already %s; no policy needs a change\n", verdict)
 	case d.DryRun:

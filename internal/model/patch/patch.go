@@ -4,6 +4,7 @@ package patch
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -123,13 +124,24 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 		calls[i].Reason = reasons.Reason{Basis: api.BasisAccepted}
 	}
 	if b.request.Deny {
-		return b.Write(b.Writer.Deny, calls...)
+		return b.Write(b.deny, calls...)
 	}
 	if !b.Write(b.Writer.Allow, calls...) {
 		return false
 	}
 	b.allowLookups(calls)
 	return true
+}
+
+// deny is [permit.Writer.Deny], except that a recorded call to a name can be refused before its client has a policy. The
+// refusal then keeps it out of that policy.
+func (b *Builder) deny(calls ...permit.Call) error {
+	err := b.Writer.Deny(calls...)
+	if errors.Is(err, permit.ErrOpenEgress) && len(calls) == 1 && len(decidedEdges(b.source.Edges, calls)) > 0 {
+		b.Notef("%v", err)
+		return nil
+	}
+	return err
 }
 
 // Write applies an intent of the Writer to calls. If that fails, it records the obstacle and returns false.

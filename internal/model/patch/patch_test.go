@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/modeltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -211,5 +212,34 @@ func BenchmarkAllow(b *testing.B) {
 				}
 			}
 		})
+	}
+}
+
+func TestDenyNameBeforeIsolation(t *testing.T) {
+	edge := flow.Edge{Key: flow.Key{
+		Client:   flow.End{Kind: identity.Pod, Service: identity.Service{Namespace: "shop", Name: "web"}},
+		Server:   flow.End{Kind: identity.World, Name: "ads.example"},
+		Protocol: identity.TCP,
+		Port:     443,
+	}}
+	for _, c := range []struct {
+		name                 string
+		recorded             []flow.Edge
+		decisions, obstacles int
+	}{
+		{"a recorded call", []flow.Edge{edge}, 1, 0},
+		{"nothing to refuse", nil, 0, 1},
+	} {
+		source, r := sourceOf(t, cluster()), request(t, "deny shop/web ads.example 443")
+		source.Edges = c.recorded
+		b, err := New(source, &r)
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		p, err := b.Finish()
+		if err != nil || len(p.Edits) > 0 || len(p.Edges) != c.decisions || len(p.Obstacles) != c.obstacles {
+			t.Errorf("%s: got %+v, %v; want %d decisions and %d obstacles", c.name, p, err, c.decisions, c.obstacles)
+		}
 	}
 }

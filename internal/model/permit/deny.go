@@ -12,6 +12,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// ErrOpenEgress means that a call to a DNS name stops only once its client is isolated.
+var ErrOpenEgress = errors.New("the call passes while no policy isolates the client's egress, because a Deny rule cannot have a DNS name")
+
 // Deny takes the permission for the calls away at both ends. It removes the parts of rules that allow nothing else. Where
 // a wider rule remains, or no end is isolated, it adds a Deny rule in a separate policy.
 func (w *Writer) Deny(calls ...Call) error {
@@ -83,8 +86,7 @@ func (w *Writer) addDeny(s *side, name string) error {
 			return fmt.Errorf("%s allows more than this call, and a Deny rule cannot have a DNS name; narrow that rule",
 				describe(allowing[i]))
 		}
-		return fmt.Errorf("no policy isolates the %s, and a Deny rule cannot have a DNS name; first run: %s",
-			s, command.Protect(s.subject.Service.String()))
+		return fmt.Errorf("%w; to isolate it: %s", ErrOpenEgress, command.Protect(s.subject.Service.String()))
 	}
 
 	var priority int32 // 0 is the default, which is the last priority
