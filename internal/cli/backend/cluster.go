@@ -109,7 +109,7 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	}
 	changes, err := b.check(ctx, edits)
 	if err != nil {
-		return api.ApplyResult{}, withSuffix(err, "; nothing was changed")
+		return api.ApplyResult{}, b.withModeRemedy(ctx, p, withSuffix(err, "; nothing was changed"))
 	}
 	result := resultOf(edits, changes)
 	write := b.writeChange

@@ -141,7 +141,7 @@ func TestManagedObjectsGetAPatch(t *testing.T) {
 		c := newCluster(t, dbPolicy("db", "a", metadata), "{apiVersion: v1, kind: Namespace, metadata: {name: git"+metadata+"}}")
 		before := c.dump()
 		for patch, request := range map[string]api.ApplyRequest{
-			head + "spec:\n  ingress:\n  - from:\n    - podSelector:\n        matchLabels:\n          role: b\n": {Files: files(dbPolicy("db", "b", ""))},
+			patchHint + head + "spec:\n  ingress:\n  - from:\n    - podSelector:\n        matchLabels:\n          role: b\n": {Files: files(dbPolicy("db", "b", ""))},
 			"$patch: delete\n" + head: {Do: api.DoDelete, Names: names("db")},
 			namespaceHint + "apiVersion: v1\nkind: Namespace\nmetadata:\n  annotations:\n    mode.bulkhead.dev/db: alert\n  name: git\n": {Mode: "alert", Services: []string{"git/db"}},
 		} {

@@ -45,7 +45,7 @@ var controllers = []struct {
 // both cases, the tool is returned only if it has itself set a label or annotation that the edit changes.
 func managedBy(e edit) string {
 	o := e.before
-	if o == nil {
+	if o == nil || isLiveLimit(e) {
 		return ""
 	}
 	for _, c := range controllers {
@@ -103,6 +103,9 @@ func checkManaged(edits []edit) error {
 
 const namespaceHint = "# Merge this into your manifest of the Namespace. Do not add it as a second one.\n"
 
+// patchHint precedes the patch of a policy, which looks like a manifest that selects every pod.
+const patchHint = "# A patch, not a whole policy: replace these fields, remove those that are null, and keep all others.\n"
+
 // patch returns the edit as a Kustomize patch, or as a manifest if it creates the object.
 func (e edit) patch() (string, error) {
 	if e.before == nil {
@@ -130,6 +133,9 @@ func (e edit) patch() (string, error) {
 	data, err := yaml.Marshal(fields)
 	if e.before.Kind == "Namespace" {
 		return namespaceHint + string(data), err
+	}
+	if e.after != nil {
+		return patchHint + string(data), err
 	}
 	return string(data), err
 }

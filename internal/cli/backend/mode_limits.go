@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -29,6 +31,9 @@ func (b *Cluster) planLimits(ctx context.Context, p *plan) {
 			p.warnings = append(p.warnings, "policies cannot raise a mode in "+l.Namespace+
 				" until you run: kubectl "+command.NamespaceMode(l.Namespace, api.ModeDefault).String())
 		}
+		if b.limitSuffices(ctx, l, limit) {
+			p.labels = slices.DeleteFunc(p.labels, func(other api.ModeLabel) bool { return other == l })
+		}
 		p.labels = append(p.labels, limit)
 	}
 }
@@ -48,4 +53,45 @@ func (b *Cluster) carriedModes(ctx context.Context) (map[string]policy.Mode, err
 		}
 	}
 	return carried, err
+}
+
+// limitManager is the field manager of edits that set a limit. Flux removes the fields of managers whose names begin
+// with "kubectl", and keeps those of others.
+const limitManager = "bulkhead"
+
+// changesLimit reports whether an edit sets or lifts the limit of a Namespace.
+func changesLimit(e edit) bool {
+	return e.isUpdate() && e.before.Kind == "Namespace" &&
+		e.before.Annotations[kube.ModeLimitAnnotation] != e.after.Annotations[kube.ModeLimitAnnotation]
+}
+
+// isLiveLimit reports whether an edit only sets or lifts a limit and the label that goes with it, and no other client
+// has set these. A controller leaves such keys alone, because they are not in its manifest.
+func isLiveLimit(e edit) bool {
+	removesOwnLabel := slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
+		return f.Manager == limitManager && e.isUpdate() && e.after.Labels[kube.ModeLabel] == "" && ownsChangedMode(f, e)
+	})
+	if !changesLimit(e) && !removesOwnLabel {
+		return false
+	}
+	for service, c := range labelChanges(e) {
+		isOfService := service != "" && service != kube.ModeLimit
+		if isOfService || c.after == policy.Enforce.String() {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(e.before.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
+		return f.Manager != limitManager && f.Manager != fieldManager && ownsChangedMode(f, e)
+	})
+}
+
+// limitSuffices reports whether a controller owns the label of a namespace, and changing only the limit has the wanted
+// effect: it stops the blocking, or restores the declared modes.
+func (b *Cluster) limitSuffices(ctx context.Context, label, limit api.ModeLabel) bool {
+	edits, err := b.namespaceEdits(ctx, []api.ModeLabel{label, limit})
+	if err != nil || !changesLimit(edits[0]) || managedBy(edits[0]) == "" {
+		return false // the edit itself reports an error
+	}
+	declared := api.ModeLabel{Mode: edits[0].before.Labels[kube.ModeLabel]}
+	return label.Mode == "" || limit.Mode != "" && stopsBlocking(declared)
 }

@@ -84,6 +84,7 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 		return nil, err
 	}
 	b.planLimits(ctx, p)
+	b.warnOfOwnModes(ctx, p, r.ModeLabels)
 	return p, nil
 }
 

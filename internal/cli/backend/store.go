@@ -91,6 +91,9 @@ func (b *Cluster) send(ctx context.Context, e edit, dryRun bool) (edit, error) {
 		if err != nil {
 			return e, err
 		}
+		if changesLimit(e) {
+			r.Query.Set("fieldManager", limitManager)
+		}
 		r.Patch = types.MergePatchType
 		r.Body = patch
 	}

@@ -1,0 +1,77 @@
+package backend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Users lower a mode to end an outage. Where that cannot work, they are told what does.
+
+// stopsBlocking reports whether a label sets a namespace or service to a mode in which all traffic passes.
+func stopsBlocking(l api.ModeLabel) bool {
+	mode, err := policy.ParseMode(l.Mode)
+	return err == nil && mode != policy.Enforce && l.Service != kube.ModeLimit
+}
+
+// warnOfOwnModes names the services that go on enforcing, because their own modes override that of their namespace.
+func (b *Cluster) warnOfOwnModes(ctx context.Context, p *plan, labels []api.ModeLabel) {
+	own := []string{api.ModeFromAnnotation, api.ModeFromAll, api.ModeFromApplication, api.ModeFromService}
+	for _, l := range labels {
+		if l.Service != "" || !stopsBlocking(l) {
+			continue
+		}
+		modes, _ := b.daemon.Modes(ctx) // the label must also be writable while no daemon answers
+		for _, m := range modes {
+			inNamespace := strings.HasPrefix(m.Service, l.Namespace+"/")
+			if inNamespace && m.Mode == policy.Enforce.String() && slices.Contains(own, m.Source) {
+				p.warnings = append(p.warnings, fmt.Sprintf("%s still blocks, because it has its own mode; run: kubectl %s",
+					m.Service, command.Mode(m.Service, l.Mode)))
+			}
+		}
+	}
+}
+
+// withModeRemedy adds to the refusal of a lower mode what the user can do instead.
+func (b *Cluster) withModeRemedy(ctx context.Context, p *plan, err error) error {
+	var refusal *api.Error
+	i := slices.IndexFunc(p.labels, stopsBlocking)
+	if i < 0 || len(p.puts)+len(p.deletes) > 0 || !errors.As(err, &refusal) {
+		return err
+	}
+
+	out := *refusal
+	label := p.labels[i]
+	switch {
+	case refusal.Patch != "":
+		out.Message += "; to end an outage now, turn on the emergency switch: kubectl bulkhead mode --all learn"
+	case refusal.Code == api.Denied:
+		if names := b.enforcingPolicies(ctx, label); len(names) > 0 {
+			out.Message += fmt.Sprintf("; to lower the mode that your own policies set for all pods that they select, "+
+				"run: kubectl -n %s annotate --overwrite %s %s=alert",
+				label.Namespace, strings.Join(names, " "), policy.WorkloadModeAnnotation)
+		}
+	}
+	return &out
+}
+
+// enforcingPolicies returns kubectl's names of the policies that carry enforce for the subject of a label.
+func (b *Cluster) enforcingPolicies(ctx context.Context, l api.ModeLabel) (names []string) {
+	resources := map[string]string{policy.KindPolicy: "bhp", policy.KindNetworkPolicy: "netpol"}
+	policies, _ := b.daemon.Policies(ctx) // the caller reports the refusal either way
+	for _, p := range policies {
+		selects := l.Service == "" || slices.Contains(p.Selects, l.Namespace+"/"+l.Service)
+		if p.Namespace == l.Namespace && selects && policymode.Of(p.YAML, policy.Key(nameOf(p))) == policy.Enforce {
+			names = append(names, resources[p.Kind]+"/"+p.Name)
+		}
+	}
+	return names
+}

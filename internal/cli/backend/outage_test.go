@@ -1,0 +1,90 @@
+package backend
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+func modeOfShop(mode string) api.ApplyRequest {
+	return api.ApplyRequest{ModeLabels: []api.ModeLabel{{Namespace: "shop", Mode: mode}}}
+}
+
+// managedShop returns the Namespace as Flux applies it. An empty mode is not in its manifest.
+func managedShop(mode string) string {
+	const head = "{apiVersion: v1, kind: Namespace, metadata: {name: shop, labels: {kustomize.toolkit.fluxcd.io/name: store"
+	if mode == "" {
+		return head + "}}}"
+	}
+	return head + ", bulkhead.dev/mode: " + mode + "}, managedFields: [{manager: kustomize-controller, operation: Apply, " +
+		"fieldsV1: {'f:metadata': {'f:labels': {'f:bulkhead.dev/mode': {}}}}}]}}"
+}
+
+func TestOutageEndsInManagedNamespace(t *testing.T) {
+	for _, declared := range []string{"", "learn", "alert"} {
+		t.Run("label="+declared, func(t *testing.T) {
+			c := newCluster(t, managedShop(declared), dbPolicy("db", "a", carrying("enforce")))
+			c.setFailure(func(r *http.Request) int {
+				manager := r.URL.Query().Get("fieldManager")
+				if strings.HasSuffix(r.URL.Path, "/namespaces/shop") && strings.HasPrefix(manager, "kubectl") {
+					t.Errorf("got the field manager %s, want one whose fields Flux keeps", manager)
+				}
+				return 0
+			})
+			before := c.dump()
+
+			c.apply(modeOfShop("alert"))
+			c.wantMode("shop/db", "alert", api.ModeFromLimit)
+			if _, err := c.client.Apply(t.Context(), modeOfShop("enforce")); !api.HasCode(err, api.Conflict) {
+				t.Errorf("got %v, want a refusal to enforce outside of Git", err)
+			}
+
+			c.apply(modeOfShop(""))
+			c.wantMode("shop/db", "enforce", api.ModeFromPolicy)
+			if after := c.dump(); after != before {
+				t.Errorf("got the objects\n%s\nwant\n%s", after, before)
+			}
+		})
+	}
+}
+
+func TestLabelThatOutlastsItsLimitCanBeRemoved(t *testing.T) {
+	c := newCluster(t, strings.Replace(managedShop("learn"), "kustomize-controller", limitManager, 1))
+	c.apply(modeOfShop(""))
+	c.wantMode("shop/db", "alert", api.ModeFromConfig)
+}
+
+func TestDeclaredEnforceNamesTheEmergencySwitch(t *testing.T) {
+	c := newCluster(t, managedShop("enforce"), dbPolicy("db", "a", carrying("enforce")))
+	_, err := c.client.Apply(t.Context(), modeOfShop("alert"))
+	if want := "kubectl bulkhead mode --all learn"; err == nil || !strings.HasSuffix(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
+
+func TestModeOfNamespaceNamesServicesThatStillBlock(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "a", ""))
+	c.apply(api.ApplyRequest{Mode: "enforce", Services: []string{"shop/db"}})
+	got := c.apply(modeOfShop("alert")).Warnings
+	if want := "kubectl bulkhead mode shop/db alert"; len(got) != 1 || !strings.HasSuffix(got[0], want) {
+		t.Errorf("got the warnings %q, want one with %q", got, want)
+	}
+}
+
+func TestForbiddenModeNamesOwnPolicies(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "a", carrying("enforce")), dbPolicy("other", "b", ""))
+	c.setFailure(func(r *http.Request) int {
+		if r.Method == http.MethodPatch {
+			return http.StatusForbidden
+		}
+		return 0
+	})
+	const want = "kubectl -n shop annotate --overwrite bhp/db bulkhead.dev/workload-mode=alert"
+	for _, r := range []api.ApplyRequest{modeOfShop("alert"), {Mode: "alert", Services: []string{"shop/db"}}} {
+		if _, err := c.client.Apply(t.Context(), r); !api.HasCode(err, api.Denied) || !strings.HasSuffix(err.Error(), want) {
+			t.Errorf("got %v, want a denial with %q", err, want)
+		}
+	}
+}
