@@ -25,7 +25,7 @@ var mainCommands = map[string][]string{
 
 // shortenHelp limits the help to mainCommands, and adds the topic "help all".
 func shortenHelp(root *cobra.Command) {
-	all := &cobra.Command{Use: "all", Short: "List all commands and the exit codes"}
+	all := &cobra.Command{Use: "all", Short: "Show all commands and the exit codes"}
 	root.AddCommand(all)
 
 	fullHelp := root.HelpFunc()

@@ -98,7 +98,8 @@ func TestSpecEqual(t *testing.T) {
 			case reflect.Slice:
 				f.Set(reflect.MakeSlice(f.Type(), f.Len()+1, f.Len()+1))
 			default:
-				f.Set(reflect.ValueOf(policy.Sides{Ingress: policy.Side{Isolated: true}}))
+				other := ruleset.Spec{Sides: policy.Sides{Ingress: policy.Side{Isolated: true}}, Queries: ruleset.QueryFilter{LogOnly: true}}
+				f.Set(reflect.ValueOf(other).FieldByName(name))
 			}
 			if full.Equal(before) {
 				t.Errorf("%s.%s is another, and the specs are equal", of.Type().Name(), name)

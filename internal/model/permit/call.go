@@ -115,9 +115,16 @@ func CallsOf(view *identity.View, c policy.Connection) (out []Call) {
 	}
 
 	client := EndOf(view, c.Client, 0, nil)
+	if isOtherNode(view, c.Client, c.Server.Workload) {
+		client = allNodes()
+	}
 	to := c.Destination(view)
 	if to.Path == identity.Direct || c.Server.Kind == identity.Resolver {
-		add(client, EndOf(view, c.Server, c.Port, c.Names), c.Port)
+		server := EndOf(view, c.Server, c.Port, c.Names)
+		if !server.Peer.APIServer && isOtherNode(view, c.Server, c.Client.Workload) {
+			server = allNodes()
+		}
+		add(client, server, c.Port)
 		return out
 	}
 
@@ -131,6 +138,12 @@ func CallsOf(view *identity.View, c policy.Connection) (out []Call) {
 		add(client, backendEnd(view, to.Service, b), b.Port, only...)
 	}
 	return out
+}
+
+// isOtherNode reports whether a peer is a node that does not run a workload, which may be nil. In the policy of that
+// workload, the network "node" would not match it.
+func isOtherNode(view *identity.View, p identity.Peer, w *identity.Workload) bool {
+	return p.Kind == identity.Node && w != nil && view.NodeAt(p.Addr) != "" && !slices.Contains(view.NodeOf(w), p.Addr)
 }
 
 func backendEnd(view *identity.View, service string, b identity.Backend) End {

@@ -77,7 +77,13 @@ func addLearned(base, mine, fresh []byte, key policy.Key) []byte {
 		}
 		missing := without(after, before, permissions(myPolicy, d))
 		var err error
-		add := func(p *policy.Policy) { policytext.SetRules(p, d, append(p.Rules(d), rulesByPeer(missing)...)) }
+		add := func(p *policy.Policy) {
+			written := p.Spec.PolicyTypes
+			policytext.SetRules(p, d, append(p.Rules(d), rulesByPeer(missing)...))
+			if freshPolicy.Isolates(d) && !basePolicy.Isolates(d) { // the first rules imply it, as they do in fresh
+				p.Spec.PolicyTypes = written
+			}
+		}
 		if text, err = policytext.Update(text, key, add); err != nil {
 			return nil
 		}
