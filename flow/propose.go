@@ -13,6 +13,7 @@ func Propose(list []Suggestion) (api.Proposal, error) {
 	out := api.Proposal{Policies: []api.ProposedPolicy{}}
 	var documents []string
 	for _, s := range list {
+		out.Questions = append(out.Questions, s.Questions...)
 		if s.Policy == nil {
 			var comment strings.Builder
 			for _, n := range s.Notes {
@@ -37,7 +38,6 @@ func Propose(list []Suggestion) (api.Proposal, error) {
 		}
 		documents = append(documents, p.YAML)
 		out.Policies = append(out.Policies, p)
-		out.Questions = append(out.Questions, s.Questions...)
 	}
 	out.YAML = strings.Join(documents, "---\n")
 	return out, nil

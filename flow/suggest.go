@@ -53,7 +53,7 @@ type Options struct {
 }
 
 // Suggestion is the policy of one service, or of several with the same rules. The last suggestion may have no policy
-// and holds the summary in Notes.
+// and holds the summary in Notes, and the questions about services without a policy.
 type Suggestion struct {
 	Service identity.Service // the first of the services; zero for the summary
 	Policy  *policy.Policy   // nil if there is no policy; Notes then gives the reason
@@ -74,8 +74,8 @@ type Suggestion struct {
 // peers that were not observed needs the answer to a question, unless the evidence leaves no doubt.
 //
 // A service with traffic in only one direction is closed in the other, and the summary reports
-// that. A service gets no policy if it has no traffic or no labels can select it. No rules are
-// generated for DNS and for probes from the local node, which are allowed by default.
+// that. A service gets no policy if it has neither traffic nor answers, or no labels can select it.
+// No rules are generated for DNS and for probes from the local node, which are allowed by default.
 func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	if len(o.LabelOrder) == 0 {
 		o.LabelOrder = identity.DefaultLabelOrder
@@ -107,7 +107,7 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 		suggestion.reasons.Annotate(suggestion.Policy)
 	}
 	if notes := s.summary(all); len(notes) > 0 {
-		all = append(all, Suggestion{Notes: notes})
+		all = append(all, Suggestion{Notes: notes, Questions: s.undecided})
 	}
 	return all
 }
@@ -133,6 +133,7 @@ type suggester struct {
 	begun     time.Time                 // when the first edge was seen
 	denied    map[identity.Service]bool // services with connections that policy denies, in any mode
 	without   []string                  // services without a policy, and why
+	undecided []api.Question            // about services that get no policy until all have an answer
 	lost      []string                  // observed traffic that the format cannot express
 	fragile   []string                  // edges to addresses without a name
 	movable   []string                  // edges from private addresses
@@ -255,14 +256,16 @@ func (s *suggester) countWorkloads(svc identity.Service) (running, observed int)
 // suggest returns the policy of one service, or the reason why it gets none.
 func (s *suggester) suggest(svc identity.Service) (suggestion *Suggestion, why string) {
 	running, observed := s.countWorkloads(svc)
+	silent := !slices.ContainsFunc(slices.Concat(s.in[svc], s.out[svc]), (*Edge).Allowed)
 	switch {
 	case !s.isKnown(svc):
 		return nil, "nothing is known of its workloads"
 	case running > 0 && observed == 0:
 		return nil, "its workloads run on other nodes, and their traffic was not observed here"
+	case silent && s.askSilent(svc): // its answers take the place of traffic
 	case len(s.in[svc])+len(s.out[svc]) == 0 && s.denied[svc]:
 		return nil, "policy denies all of its observed traffic, see bulkhead alerts"
-	case !slices.ContainsFunc(slices.Concat(s.in[svc], s.out[svc]), (*Edge).Allowed):
+	case silent:
 		return nil, "no traffic was observed"
 	}
 	selector, exact := s.selectorOf(svc)

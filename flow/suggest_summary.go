@@ -20,7 +20,7 @@ func (s *suggester) summary(list []Suggestion) []string {
 	if s.Format == Kubernetes && !s.view.NoDNS {
 		out = append(out, "Bulkhead allows DNS by default. Other engines need a rule for that: UDP and TCP port 53.")
 	}
-	out = append(out, decisions(list)...)
+	out = append(out, decisions(append(slices.Clip(list), Suggestion{Questions: s.undecided}))...)
 	if n := inferredRules(list); n > 0 {
 		out = append(out, fmt.Sprintf("Inferred rules, each marked with a comment: %d; --observed-only omits them.", n))
 	}

@@ -45,6 +45,14 @@ func (r *Run) decideService(ctx context.Context, s *Service) error {
 	if len(r.Facts.Own(s.Name)) > 0 {
 		return r.decideRevision(ctx, s)
 	}
+	if s.Stage == Enforced && s.Next == "" && len(s.Blockers) == 0 && !r.isNarrowed(s.Name) {
+		// Only shared policies isolate the service, so an answer needs a first policy of its own.
+		questions, err := r.newlyAnswered(ctx, s.Name)
+		if err != nil || len(questions) == 0 {
+			return err
+		}
+		s.Next = Revise
+	}
 	if s.Next == "" {
 		return nil
 	}
@@ -57,6 +65,17 @@ func (r *Run) decideService(ctx context.Context, s *Service) error {
 		s.Block(nil, b)
 	}
 	return err
+}
+
+// newlyAnswered returns the generator's questions about the peers of a service that this run answers.
+func (r *Run) newlyAnswered(ctx context.Context, service string) ([]api.Question, error) {
+	answers := r.Opts.Answers.Of(service)
+	delete(answers, exposure.ServiceQuestion(service))
+	if len(answers) == 0 {
+		return nil, nil
+	}
+	questions, err := r.QuestionsOf(ctx, service)
+	return slices.DeleteFunc(questions, func(q api.Question) bool { return answers[q.ID] == "" }), err
 }
 
 // RaiseAll raises the generator's questions about a service, and returns the required ones that remain open.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -194,13 +195,21 @@ func (c *comparison) revision(answered []api.Question) policyedit.Revision {
 		replaces := func(removed policyedit.Permission) bool {
 			return removed.Direction == x.Direction && overlap(removed.Port, x.Port)
 		}
-		about := func(q api.Question) bool { return isAbout(q, x) }
+		about := func(q api.Question) bool { return isAbout(q, x) || c.implements(q, x) }
 		needed := slices.ContainsFunc(out.Remove, replaces) || slices.ContainsFunc(answered, about)
 		if needed && c.live.Isolates(x.Direction) && !x.In(live) {
 			out.Add = append(out.Add, x)
 		}
 	}
 	return out
+}
+
+// implements reports whether a permission has a port of the rules for an answer. Those can cover more ports than the
+// question names, such as a short range.
+func (c *comparison) implements(q api.Question, x policyedit.Permission) bool {
+	return x.Port != nil && slices.ContainsFunc(c.rules, func(r api.ProposedRule) bool {
+		return r.Question == q.ID && r.Direction == x.Direction.String() && slices.Contains(r.Ports, PortText(x.Port))
+	})
 }
 
 // reasons returns the proposed rules for the directions and ports of added permissions.
@@ -227,7 +236,7 @@ func isOutside(p *policy.Peer) bool {
 	return p != nil && (p.Kind() == policy.PeerIPBlock || p.Kind() == policy.PeerNetwork || p.Kind() == policy.PeerNodes)
 }
 
-// isAbout reports whether a permission has the direction and the port of a question's evidence.
+// isAbout reports whether a permission has the direction and the port of a question or of its evidence.
 func isAbout(q api.Question, x policyedit.Permission) bool {
 	if q.Direction != x.Direction.String() {
 		return false
@@ -236,9 +245,24 @@ func isAbout(q api.Question, x policyedit.Permission) bool {
 		return true
 	}
 	first, last := numbers(x.Port)
-	return slices.ContainsFunc(q.Evidence, func(c api.Connection) bool {
+	return slices.ContainsFunc(slices.Concat(q.Evidence, namedPorts(q)), func(c api.Connection) bool {
 		return ProtocolOf(x.Port) == c.Protocol && first <= int32(c.Port) && int32(c.Port) <= last
 	})
+}
+
+// namedPorts returns the ports that the ID of a question stands for. A port without traffic has no evidence.
+func namedPorts(q api.Question) []api.Connection {
+	kind, port, _ := strings.Cut(q.ID, ":"+q.Service+":")
+	protocol, digits, _ := strings.Cut(port, "/")
+	number, err := strconv.ParseUint(digits, 10, 16)
+	if err != nil {
+		return nil
+	}
+	out := []api.Connection{{Protocol: protocol, Port: uint16(number)}}
+	if kind == "shared" && port == "UDP/53" { // a resolver
+		out = append(out, api.Connection{Protocol: "TCP", Port: uint16(number)})
+	}
+	return out
 }
 
 // isBroad reports whether a peer stands for a whole class of workloads or addresses.

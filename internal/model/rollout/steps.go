@@ -80,7 +80,7 @@ func (r *Run) documents(ctx context.Context, s *Service) ([]Document, error) {
 	switch {
 	case s.Next == "" || r.Facts.onlySetsMode(s.Name, s.Next):
 		return nil, nil
-	case s.Next == Revise:
+	case s.Next == Revise && len(r.Facts.Own(s.Name)) > 0:
 		return r.answered(ctx, s)
 	case s.Next == Update:
 		return r.additions(ctx, s)
