@@ -194,6 +194,9 @@ func (a *app) printDenial(verb string, d release.Denial) {
 	if d.Obstacle != "" {
 		fmt.Fprintf(a.Out, "         no rule can be written: %s\n", d.Obstacle)
 	}
+	if d.IfUnused != "" {
+		fmt.Fprintf(a.Out, "         if the call is never made, add: --answer %s\n", quote.Shell(d.IfUnused))
+	}
 	for _, command := range d.Commands {
 		fmt.Fprintf(a.Out, "         to allow it: %s\n", command)
 	}

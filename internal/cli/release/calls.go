@@ -36,6 +36,7 @@ func (c *checker) named() (out []dependency) {
 		}
 	}
 
+	undated := c.undated(own.Findings)
 	for _, f := range lastOfEach(all.Findings, func(f declared.Finding) any { return f }) {
 		ofRelease := slices.Contains(c.deployed, f.Client) || slices.Contains(c.deployed, f.Server)
 		list := c.after.resolve(f)
@@ -45,6 +46,8 @@ func (c *checker) named() (out []dependency) {
 		}
 		for _, d := range list {
 			if (ofRelease || !d.hint) && !standing[d.row()] && !c.world.lacksNeedFor(d) {
+				d.hint = d.hint || c.answers[declaredQuestion(d.row())] == unusedChoice
+				d.undated = undated[f.Reference]
 				out = append(out, d)
 			}
 		}

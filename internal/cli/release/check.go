@@ -23,6 +23,7 @@ type Options struct {
 // choices has the answers of each kind of question that matters to a check.
 var choices = map[string][]string{
 	"published": {"outside", "addresses", "nobody"},
+	"declared":  {unusedChoice},
 	"scraper":   {"observed", "ports", "all"},
 }
 
@@ -32,7 +33,7 @@ func ParseAnswers(list []string) (proposal.Answers, error) {
 	for _, id := range slices.Sorted(maps.Keys(answers)) {
 		kind, _, _ := strings.Cut(id, ":")
 		if choices[kind] == nil {
-			return nil, fmt.Errorf("answer %q: want a question of the kind published or scraper", id)
+			return nil, fmt.Errorf("answer %q: want a question of the kind declared, published or scraper", id)
 		}
 		if !slices.Contains(choices[kind], answers[id]) {
 			return nil, fmt.Errorf("answer %q: want one of %s", id, strings.Join(choices[kind], ", "))
@@ -68,7 +69,7 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	}
 
 	// Facts come first, so that a call is a hint only if nothing else declares it.
-	all := slices.Concat(c.named(), c.routed(), c.published(), c.observed(), c.implied())
+	all := slices.Concat(c.named(), c.lookups(), c.routed(), c.published(), c.observed(), c.implied())
 	for _, hints := range []bool{false, true} {
 		for _, d := range all {
 			if d.hint == hints {

@@ -153,6 +153,8 @@ func TestSources(t *testing.T) {
 		{name: "no port", release: web("DB_HOST=db", "PORT=8008"), want: "web>db:0!"},
 		{name: "NO_PROXY", release: web("NO_PROXY=localhost,db,db.shop.svc")},
 		{name: "Secret", release: secret + deployment("web", fromSecret), want: "web>db:5432"},
+		{name: "addresses in a Secret", want: "web>192.0.2.1:99? web>2001:db8::1:99?", release: deployment("web", fromSecret) +
+			object("v1", "Secret", "s", `stringData: {A: "192.0.2.1:99", B: "[2001:db8::1]:99"}`)},
 		{name: "overridden", release: secret + deployment("web", fromSecret+", env: [{name: DB_URL}]")},
 		{name: "missing Secret", release: deployment("web", fromSecret), want: "settings"},
 		{name: "mounted Secret", release: secret + mounts("web", "secret: {secretName: s}"), want: "web>db:5432"},
@@ -256,4 +258,35 @@ func TestNewWorkload(t *testing.T) {
 			t.Errorf("%s: got %+v, want listed %t and failure %t", name, r, tt.listed, tt.fails)
 		}
 	}
+}
+
+func TestResolvers(t *testing.T) {
+	const project = "services: {dns: {networks: {default: {ipv4_address: 192.0.2.53}}}, web: {dns: [192.0.2.53, 192.0.2.9]}}"
+	for _, s := range []scenario{
+		{name: "closed", want: "web>dns:53 web>dns:53"},
+		{name: "only UDP", now: "ingress: [{ports: [{protocol: UDP, port: 53}]}]", want: "web>dns:53?"},
+		{name: "the client needs no rule", now: "ingress: [{}]"},
+	} {
+		s.release = project
+		s.now = closed("wall, namespace: default", s.now)
+		t.Run(s.name, s.run)
+	}
+}
+
+func TestUnusedCallInSettings(t *testing.T) {
+	next := object("v1", "ConfigMap", "s", `data: {A: "db:5432"}`) +
+		deployment("web", `envFrom: [{configMapRef: {name: s}}], args: [--admin, "db:8008"]`)
+	now := wall + db + web()
+
+	var offered []string
+	for _, d := range check(t, next, now, release.Options{}).Denied {
+		if d.IfUnused != "" {
+			offered = append(offered, d.IfUnused)
+		}
+	}
+	answers, err := release.ParseAnswers(offered)
+	if err != nil {
+		t.Fatal(err)
+	}
+	scenario{release: next, now: now, answers: answers, want: "web>db:8008 web>db:5432?"}.run(t)
 }

@@ -101,6 +101,8 @@ func (p project) container(s, owner types.ServiceConfig, service identity.Servic
 		Labels:  p.labels(s),
 		Command: slices.Concat(s.Entrypoint, s.Command),
 		Env:     s.Environment.ToMapping(),
+
+		Resolvers: owner.DNS,
 	}
 
 	if len(owner.Networks) == 0 {

@@ -33,6 +33,7 @@ type Denial struct {
 	api.Dependency
 	Obstacle string   `json:"obstacle,omitempty"` // why no rule can be written
 	Commands []string `json:"commands,omitempty"` // that allow a call without a rule, one for each possible port
+	IfUnused string   `json:"ifUnused,omitempty"` // the answer that makes it a hint, if it may predate the release
 }
 
 // Finding is about the policies of one service.

@@ -25,6 +25,9 @@ type dependency struct {
 	reason    string
 	hint      bool
 	obstacle  string // why it gets no rule although it is a fact
+
+	onlyServer bool // the client needs no rule, as for queries to its resolver
+	undated    bool // the running client may declare it too
 }
 
 func on(protocol identity.Protocol, port uint16) []identity.ContainerPort {
@@ -68,6 +71,13 @@ func anyPort(d api.Dependency) api.Dependency {
 }
 
 func (s *state) satisfies(d dependency) bool {
+	if d.onlyServer {
+		return slices.ContainsFunc(d.calls(d.ports), func(c declared.Call) bool {
+			decision := s.set.Evaluate(s.view, c.Connection())
+			return decision.Side(policy.Ingress).Verdict == policy.Allow
+		})
+	}
+
 	possible := d.ports
 	if d.morePorts {
 		admitted := s.portsInRules(d.ends.Server, policy.Ingress)
@@ -97,6 +107,9 @@ func (c *checker) check(d dependency) {
 	calls := d.calls(d.ports)
 	denial := Denial{Dependency: row, Obstacle: d.obstacle}
 	denial.Reason = d.reason
+	if d.undated && !d.hint {
+		denial.IfUnused = declaredQuestion(row) + "=" + unusedChoice
+	}
 	switch {
 	case d.hint || d.obstacle != "":
 		denial.Commands = allowCommands(calls)

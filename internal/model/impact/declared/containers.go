@@ -26,6 +26,8 @@ type Container struct {
 	Files   []File
 	Needs   []string // the hosts in depends_on
 
+	Resolvers []string // the addresses in dns
+
 	OnlyServer bool // its own declarations are not read
 }
 

@@ -42,6 +42,8 @@ func (d *Declarations) resolve(s *scanner, from origin, hosts directory, subject
 			continue
 		case isOutside(m.host) && !hosts.isLocal(m.host) && (isHost || m.port != 0 && !from.file):
 			f = outside(m.host, m)
+			_, err := netip.ParseAddr(m.host)
+			exact = err == nil                                           // unlike a name, an address with a port is no password
 			f.Hint = f.Hint || !isHost || m.port == 0 && isWeb(m.scheme) // such a URL is often only a link
 		case hostName.MatchString(m.host) && (m.scheme != "" || isHost && (m.port != 0 || m.role == hostValue && !from.file)):
 			if !slices.Contains([]string{"true", "false", "none", "null"}, m.host) {

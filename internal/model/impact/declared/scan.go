@@ -288,7 +288,7 @@ func (s *scanner) variable() {
 // ipv6 consumes an address in brackets, or else only the opening bracket.
 func (s *scanner) ipv6() {
 	s.at++
-	if inside, _, closed := strings.Cut(s.ahead(), "]"); closed && s.wantsHost() {
+	if inside, after, closed := strings.Cut(s.ahead(), "]"); closed && (s.wantsHost() || strings.HasPrefix(after, ":")) {
 		if a, err := netip.ParseAddr(inside); err == nil && a.Is6() {
 			s.at += len(inside) + 1
 			s.host(a.String(), true)
