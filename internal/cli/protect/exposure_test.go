@@ -138,6 +138,7 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 	s.protect("", "--yes --prune --idle 24h", "no policy needs a change")
 	s.clock.Add(2 * 24 * 60 * 60)
 	s.dial(apiCall)
+	s.protect("", "--prune --idle 24h", "--prune --idle 24h0m0s --yes")
 	s.protect("", "--yes --prune --idle 24h", "unused since", "applied", finished)
 	s.expect(false, webCall)
 	s.expect(true, apiCall)

@@ -61,6 +61,9 @@ func (r *run) planOffer(ctx context.Context, action rollout.Action) (*rollout.St
 }
 
 func (r *run) offerCommand(action rollout.Action) string {
+	if action == rollout.Prune {
+		return r.PruneCommand().String()
+	}
 	c := r.Opts.Scope.Flag(offers[action].flag)
 	if r.Opts.Only == rollout.RestrictLookups && len(r.Opts.Accept) > 0 {
 		c = c.Option("--accept", strings.Join(r.Opts.Accept, ","))

@@ -214,7 +214,7 @@ func (r *run) printAccepted(step *rollout.Step) {
 		}
 	}
 	for _, risk := range rollout.Risks {
-		services := servicesByRisk[risk]
+		services := slices.Compact(servicesByRisk[risk]) // a service accepts a risk once for each of its steps
 		if len(services) == 0 {
 			continue
 		}

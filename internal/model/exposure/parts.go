@@ -87,7 +87,7 @@ type finding struct {
 	grants  bool      // more than the implicit permissions
 	other   bool      // more than refused connections
 	toClass bool      // it has excess for a whole namespace, the cluster or the world
-	toPods  bool      // it has excess for single services
+	toPeers bool      // it has excess for single services, address blocks or DNS names
 	spared  bool      // it serves rare events, so a lack of traffic says nothing
 	needed  bool      // the generator would write it
 	used    bool      // a connection that was not refused has used it
@@ -141,7 +141,7 @@ func (s *survey) excessParts(p *policy.Policy, subjects []*effect.Party, idle ti
 		f := &findings[i]
 		row := api.ExcessPart{
 			Direction: x.direction.String(), Rule: x.index, Part: x.position, Parts: x.of,
-			Wide:        f.toClass || (f.toPods && f.used),
+			Wide:        f.toClass || (f.toPeers && f.used),
 			Refused:     f.refused,
 			OnlyRefused: len(f.refused) > 0 && !f.other && !f.used,
 			UnusedSince: s.unusedSince(x, f, lastOfRule[ruleID{x.direction, x.index}], idle),
@@ -204,7 +204,8 @@ func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset
 	for _, share := range e.judge(peer, policy.Ruling{Ports: ports.And(e.allowed(peer)), Policy: x.policy, Index: x.index}) {
 		if share.class == api.ClassExcess {
 			f.toClass = f.toClass || e.survey.widthOf(peer) > onePeer
-			f.toPods = f.toPods || (peer.IsService() && e.subject.IsService())
+			named := peer.IsService() || peer.Kind == effect.Block || peer.Kind == effect.Name
+			f.toPeers = f.toPeers || (named && e.subject.IsService())
 		}
 	}
 }

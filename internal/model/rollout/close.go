@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
@@ -191,6 +192,10 @@ func (r *Run) requirement() string {
 	case !r.Opts.Kubernetes: // the daemon is older
 		return "a new service starts in the configured mode; unless that is enforce, its connections pass; " +
 			"to deny them until it has a policy, set enforce for " + quote.Shell(namespace) + " in namespaceModes"
+	}
+	if r.Facts.Team { // it cannot lower a mode
+		return "a new service can only use DNS until it has a policy; to try it, run this before you deploy it: " +
+			command.Trial(time.Hour, namespace+"/NAME").String()
 	}
 	prefix := "" // of the name of a service
 	if project != "" {

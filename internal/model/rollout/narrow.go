@@ -103,36 +103,40 @@ func (n *narrowing) replace(ctx context.Context, service string, d policy.Direct
 		return nil
 	}
 
-	// A NetworkPolicy gets its replacement in place if it can express it, so that other engines see the rules too.
-	formats := []string{"native"}
+	docs, err := n.generate(ctx, service)
+	if err != nil || len(docs) == 0 {
+		return err
+	}
+	fresh, err := policytext.Parse(docs[0].Text)
+	if err != nil || !fresh.Isolates(d) {
+		return err
+	}
+	for _, companion := range docs[1:] {
+		n.drafts[companion.Key] = &draft{text: companion.Text, policy: ParseOne(companion.Text)}
+		n.step.Adds = ordered.Union(n.step.Adds, []string{companion.Key.String()})
+	}
+
+	rules := policytext.Without(fresh.Rules(d), func(part policy.Rule) bool {
+		port := reasons.Split(d, part)[0].Port
+		return !slices.ContainsFunc(lost, func(x reasons.Permission) bool { return overlap(x.Port, port) })
+	})
+	if rules, err = n.withoutDenied(ctx, service, d, rules, fresh); err != nil {
+		return err
+	}
+
+	// A NetworkPolicy gets its replacement in place, so that other engines see the rules too, but only if it can express
+	// them exactly. A DNS name, for example, would become one address or the whole internet.
 	if n.home(service, d, policy.KindPolicy) == nil && n.home(service, d, policy.KindNetworkPolicy) != nil {
-		formats = []string{"kubernetes", "native"}
-	}
-	for _, format := range formats {
-		docs, err := n.GenerateAs(ctx, service, format)
-		if err != nil || len(docs) == 0 {
+		if docs, err = n.GenerateAs(ctx, service, "kubernetes"); err != nil {
 			return err
 		}
-		fresh, err := policytext.Parse(docs[0].Text)
-		if err != nil {
-			return err
+		if len(docs) > 0 {
+			if plain := ParseOne(docs[0].Text); plain != nil && len(policytext.Minus(rules, plain.Rules(d))) == 0 {
+				fresh = plain
+			}
 		}
-		if !fresh.Isolates(d) {
-			continue
-		}
-
-		for _, companion := range docs[1:] {
-			n.drafts[companion.Key] = &draft{text: companion.Text, policy: ParseOne(companion.Text)}
-			n.step.Adds = ordered.Union(n.step.Adds, []string{companion.Key.String()})
-		}
-
-		rules := policytext.Without(fresh.Rules(d), func(part policy.Rule) bool {
-			port := reasons.Split(d, part)[0].Port
-			return !slices.ContainsFunc(lost, func(x reasons.Permission) bool { return overlap(x.Port, port) })
-		})
-		return n.add(service, d, rules, fresh)
 	}
-	return nil
+	return n.add(service, d, rules, fresh)
 }
 
 // home returns an active policy of a kind that isolates a direction of only this service, or nil.

@@ -19,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -98,6 +99,25 @@ func (r *Run) narrowingShadows() map[string][]ActivePolicy {
 	return out
 }
 
+// contradicts reports whether a shadow tries another choice for a question than the given answer.
+func (r *Run) contradicts(shadow ActivePolicy, w *wideness, answer string) bool {
+	if answer == "" {
+		return false
+	}
+	if answer != exposure.Keep {
+		removes := shadow.parsed.Annotations[removesAnnotation] != ""
+		return w.ID == exposure.PolicyQuestion(shadow.Key()) && removes != (answer == removeChoice)
+	}
+
+	// A policy also has a shadow if it only receives the replacements for the rules of another.
+	asked := slices.ContainsFunc(w.policies, func(x api.PolicyExcess) bool { return policy.Key(x.PolicyName) == shadow.Key() })
+	return slices.ContainsFunc(directions, func(d policy.Direction) bool {
+		isolates := slices.Contains(w.open, d) && shadow.parsed.Isolates(d) && slices.Contains(shadow.Selects, w.Service)
+		loses := asked && len(policytext.Minus(r.Facts.active(shadow.Key()).parsed.Rules(d), shadow.parsed.Rules(d))) > 0
+		return isolates || loses
+	})
+}
+
 // planNarrowed adds a step for each namespace that makes its narrower policies active.
 func (r *Run) planNarrowed(ctx context.Context, busy map[string]bool) error {
 	trials := r.narrowingShadows()
@@ -111,6 +131,11 @@ func (r *Run) planNarrowed(ctx context.Context, busy map[string]bool) error {
 		switch {
 		case slices.ContainsFunc(n.step.Services, func(service string) bool { return !r.Opts.Selects(service) }):
 			r.Notef("narrower policies are being tried for further services; to continue: %s", command.Protect().In(namespace))
+		case r.retracted[namespace]:
+			r.Notef("your answer differs from the one that is being tried in %s; "+
+				"once its shadows are deleted, the next run applies it and asks the other questions again", namespace)
+			r.Undecided = true
+			n.discard()
 		case slices.ContainsFunc(n.step.Services, func(service string) bool { return busy[service] }):
 			r.Undecided = true
 		case !isComplete(trials[namespace]):
@@ -220,7 +245,12 @@ func (n *narrowing) finish(ctx context.Context, edits []api.PolicyText) error {
 	step.SetChange(changeOf(edits))
 	p, err := n.Preview(ctx, step.Change.Request())
 	if api.HasCode(err, api.Conflict) { // a file of the daemon defines one of the policies
-		n.Notef("%v; to get the change as files: %s", err, n.Command().Option("--out", "DIR").String())
+		remedy := "to try the narrower policies as shadows, omit --out"
+		if len(step.Shadows) > 0 {
+			remedy = "check what the shadows would deny, then copy their rules by hand, the added ones first; " +
+				"see: bulkhead policy get -n " + quote.Shell(step.Shadows[0].Namespace) + " -o yaml"
+		}
+		n.Notef("%v; %s", err, remedy)
 		n.Undecided = true
 		return nil
 	}

@@ -11,10 +11,12 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -68,6 +70,15 @@ func (r *Run) PruneStep(active []ActivePolicy, isMissing func(namespace string) 
 	n.step.Risks = ordered.Union(n.step.Risks)
 	n.step.SetChange(changeOf(edits))
 	return n.step, quote.Text(count.List(ordered.Union(n.causes), 4)), nil
+}
+
+// PruneCommand returns the command that plans the same step as [Run.PruneStep].
+func (r *Run) PruneCommand() command.Command {
+	c := r.Opts.Scope.Flag("--prune")
+	if r.Opts.Idle > 0 && r.Opts.Idle != exposure.DefaultIdle {
+		c = c.Option("--idle", r.Opts.Idle.String())
+	}
+	return c.Out(r.Opts.Out)
 }
 
 // mayPrune reports whether a policy belongs to the run, and can be edited in the way that the run makes its changes.

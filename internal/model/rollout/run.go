@@ -61,6 +61,7 @@ type Run struct {
 	exposure  api.Exposure
 	exposures map[string]*api.ServiceExposure // by service
 	wide      []*wideness                     // the answered questions about excess
+	retracted map[string]bool                 // the namespaces whose narrower policies contradict an answer of this run
 }
 
 // NewRun returns a run without facts.

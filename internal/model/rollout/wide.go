@@ -63,9 +63,15 @@ func (r *Run) findWide() (out []*wideness) {
 		}
 		id := exposure.ServiceQuestion(s.Name)
 		kept := r.Facts.answers[id] == exposure.Keep && r.Opts.Answers[id] != narrowChoice
-		if len(w.policies)+len(w.open) > 0 && !kept {
+		// A rule for a single peer without traffic raises no question, but the user may still decide to keep it.
+		hasExcess := r.exposures[s.Name] != nil && r.exposures[s.Name].Excess > 0 && len(r.Facts.Own(s.Name)) > 0
+		switch {
+		case kept:
+		case len(w.policies)+len(w.open) > 0, hasExcess && r.Opts.Answers[id] == exposure.Keep:
 			w.askAboutService(s.Name)
 			out = append(out, w)
+		case hasExcess && r.Opts.Answers[id] == narrowChoice:
+			r.Notef("the policies of %s have no wide rule; to remove those that stay unused: %s", s.Name, r.PruneCommand())
 		}
 	}
 	return out
@@ -112,9 +118,10 @@ func partsText(x api.PolicyExcess) string {
 }
 
 // decideWide raises the questions about excess, and returns them. While narrower policies are tried in a namespace, its
-// questions wait.
+// questions wait, and an answer that contradicts the trial ends it.
 func (r *Run) decideWide(ctx context.Context) (questions []api.Question, err error) {
 	trying := r.narrowingShadows()
+	r.retracted = map[string]bool{}
 	updated := map[string]bool{} // a denied call is more urgent than any question
 	for _, s := range r.Report.Services {
 		updated[s.Name] = s.Next == Update
@@ -122,7 +129,10 @@ func (r *Run) decideWide(ctx context.Context) (questions []api.Question, err err
 
 	for _, w := range r.findWide() {
 		questions = append(questions, w.Question)
-		if len(trying[w.namespace]) > 0 {
+		if shadows := trying[w.namespace]; len(shadows) > 0 {
+			if slices.ContainsFunc(shadows, func(p ActivePolicy) bool { return r.contradicts(p, w, r.Opts.Answers[w.ID]) }) {
+				r.retracted[w.namespace] = true
+			}
 			continue
 		}
 		w.Answer = r.AllAnswers()[w.ID]
@@ -171,6 +181,7 @@ func (r *Run) planWide(ctx context.Context) error {
 	for _, w := range r.wide {
 		switch {
 		case slices.ContainsFunc(w.services, isBusy):
+			r.Notef("the answer to %s waits for the other steps of its services", quote.Text(w.ID))
 			r.Undecided = true
 		case w.Answer == exposure.Keep:
 			kept = append(kept, w)

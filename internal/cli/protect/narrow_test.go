@@ -1,0 +1,95 @@
+package protect_test
+
+import (
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+const (
+	narrowShared = "--yes --answer " + sharedQuestion + "=narrow"
+	narrowDB     = "--yes --answer wide:shop/db=narrow"
+	narrowed     = "narrow the policies"
+	discarded    = "delete the shadows"
+)
+
+func TestNarrowingAddsNoDeniedCall(t *testing.T) {
+	s := newShop(t, strangerCall, webCall, shortcut)
+	s.apply("enforce", sameNamespace)
+	s.expect(false, strangerCall)
+	s.protect("", narrowShared, "the active policies deny it", "applied")
+	s.protect("", "--yes", narrowed, "!gains")
+	s.expect(false, strangerCall)
+	s.expect(true, apiCall, webCall, shortcut)
+}
+
+func TestNarrowingOverridesNoDeny(t *testing.T) {
+	s := newShop(t, shortcut)
+	s.apply("enforce", sameNamespace+
+		nativePolicy("db", selectsDB+", priority: 100, policyTypes: [Ingress]")+
+		nativePolicy("no-web", selectsDB+", ingress: [{action: Deny, from: [{podSelector: {matchLabels: {app: web}}}]}]"))
+	s.protect("", narrowShared, "applied")
+	s.protect("", "--yes", narrowed, "!gains")
+	s.expect(false, shortcut)
+	s.expect(true, apiCall)
+}
+
+// In a NetworkPolicy, the outside would be 0.0.0.0/0, which includes every pod.
+func TestNarrowingNeedsNativePeer(t *testing.T) {
+	s := newShop(t, firstVisitor)
+	s.apply("enforce", chartPolicy)
+	s.protect("", narrowDB+","+published+"=outside", "try narrower policies", "!0.0.0.0/0")
+	s.protect("", "--yes", narrowed)
+	s.expect(true, apiCall, nextVisitor)
+	s.expect(false, strangerCall)
+}
+
+func TestOtherAnswerEndsTrial(t *testing.T) {
+	for choice, then := range map[string]string{"keep": "0 services have excess", "remove": "try narrower policies"} {
+		t.Run(choice, func(t *testing.T) {
+			s := newShop(t)
+			s.apply("enforce", sameNamespace)
+			s.protect("", narrowShared, "applied")
+			s.protect("", narrowShared+" --dry-run", narrowed, "!"+discarded)
+
+			answer := "--answer " + sharedQuestion + "=" + choice
+			s.protect("", "--yes "+answer, discarded, answer, "!"+narrowed, "!"+finished)
+			s.protect("", "--yes "+answer, then)
+			s.expect(true, call{"shop/db", "shop/api", 81})
+		})
+	}
+}
+
+func TestExcessOfAddressBlocks(t *testing.T) {
+	mail, backup := call{"shop/db", "198.51.100.25", 25}, call{"shop/db", "192.0.2.5", 22}
+	s := newShop(t, mail)
+	s.apply("enforce", nativePolicy("db", selectsDB+`,
+  ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}],
+  egress: [{to: [{ipBlock: {cidr: 198.51.100.0/24}}], ports: [{port: 25}]},
+    {to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 22}]}]`))
+	s.protect("", "--yes", "allows: shop/db → 198.51.100.0/24 TCP/25.")
+	s.protect("", narrowDB, "try narrower policies")
+	s.protect("", "--yes", narrowed, "1 service has excess")
+	s.expect(true, mail, backup)
+	s.expect(false, call{"shop/db", "198.51.100.26", 25})
+
+	s.protect("", narrowDB, "--prune", "!question")
+	s.protect("", "--yes --answer wide:shop/db=keep", "0 services have excess", finished)
+}
+
+func TestNarrowingKeepsDNSName(t *testing.T) {
+	s := newShop(t)
+	names := []string{"backup.example.com"}
+	for _, addr := range []string{"198.51.100.1", "198.51.100.2"} {
+		c := s.connection(call{"shop/db", addr, 443})
+		s.Observer.Graph.ObserveNamed(flow.Record{
+			Time: s.now(), Event: flow.NewConnection, Workload: "shop/db", Direction: policy.Egress, Count: 1,
+			Client: c.Client.Addr, Server: c.Server.Addr, Protocol: c.Protocol, Port: c.Port, Verdict: policy.Allow,
+		}, c.Client, c.Server, nil, names)
+	}
+	s.apply("enforce", networkPolicy("chart", selectsDB+", ingress: [{}], egress: [{}]"))
+	s.protect("", narrowDB, "added: shop/db → backup.example.com TCP/443", "!0.0.0.0/0")
+	s.protect("", "--yes", narrowed)
+	s.expect(false, call{"shop/db", "203.0.113.7", 443})
+}
