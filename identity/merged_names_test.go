@@ -12,6 +12,12 @@ func TestNamesMergeOnlyWithEvidence(t *testing.T) {
 		{name: "c-10001-db", want: "c-10001-db"},
 		{name: "c-10001-db-2", want: "c-10001-db"},
 		{name: "db-10001", labels: "run=db-10001", want: "db-10001"},
+		{name: "db-101", want: "db-101"},
+		{name: "db-1001", want: "db-1001"},
+		{name: "db-1001", labels: "bulkhead.dev/container=db-1001", want: "db-1001"},
+		{name: "db-1001", labels: "app=db", want: "db"},
+		{name: "db-1001", owner: Owner{"StatefulSet", "db"}, want: "db"},
+		{name: "db-12", want: "db"},
 		{name: "db-24567", want: "db-24567"},
 		{name: "db-24567", labels: "bulkhead.dev/container=db-24567 team=a", want: "db-24567"},
 		{name: "t-3f9a2c1-db", want: "t-3f9a2c1-db"},
@@ -62,6 +68,18 @@ func TestMergedServiceIsKept(t *testing.T) {
 			}
 		})
 	}
+
+	t.Run("a final number", func(t *testing.T) {
+		for unmerged, want := range map[bool]string{false: "db", true: "db-1001"} {
+			ix := NewIndex("n1")
+			ix.Remember([]Remembered{{Namespace: "shop", Name: "db", Unmerged: unmerged}})
+			w := podOf("db-1001", "", "").workload(0)
+			ix.Upsert(w)
+			if got := ix.View().Workload(w.ID).Service.Name; got != want {
+				t.Errorf("db was first stored by this release: %t: got %s, want %s", unmerged, got, want)
+			}
+		}
+	})
 
 	t.Run("reported before the store is read", func(t *testing.T) {
 		ix := NewIndex("n1")

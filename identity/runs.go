@@ -28,8 +28,8 @@ var (
 		`^(spark-app-selector|jenkins/label|job\.runner\.gitlab\.com/pod)$`)
 	// analysisJob matches the name of a Job that measures a metric for Argo Rollouts: UID.METRIC.NUMBER.
 	analysisJob = regexp.MustCompile(`^` + uuidPattern + `\.(.+)\.[0-9]+$`)
-	// numberSuffix matches a number that is as long as a random suffix of Kubernetes.
-	numberSuffix = regexp.MustCompile(`-[0-9]{5}$`)
+	// numberSuffix matches a number that baseName removes, but that is too high for a replica that a person named.
+	numberSuffix = regexp.MustCompile(`-([1-9][0-9]{2}|[0-9]{4,5})$`)
 )
 
 // minGenerated is the length of the shortest generated part of a name, in bytes.
@@ -73,7 +73,7 @@ func hasRunLabel(l Labels) bool {
 }
 
 // givenName returns the service of a workload that a person named. name is the result of nameOfRun, which takes some
-// numbers, as in db-24567, for a random suffix.
+// numbers, as in db-1001 and db-24567, for the suffix of a replica.
 func givenName(pod, name string, l Labels) string {
 	stem := strip(numberSuffix, pod)
 	lostNumber := stem != pod && stem == baseName(pod) && hasParts(name, stem)
