@@ -73,7 +73,7 @@ func TestAllowAndBlock(t *testing.T) {
 	n.must(friend.reaches(cart.v4, 8080))
 	again, err := d.client.AlertChange(ctx, api.AlertChangeRequest{ID: id, Allow: true, Servers: []string{"shop/cart"}})
 	if err != nil || !slices.ContainsFunc(again.Notes, func(s string) bool {
-		return strings.HasSuffix(s, "to unblock it: bulkhead policy delete shop/block-"+id)
+		return strings.HasSuffix(s, "to unblock it: bulkhead allow shop/web shop/cart TCP/8080")
 	}) {
 		t.Errorf("to allow what was blocked: %+v, %v", again, err)
 	}

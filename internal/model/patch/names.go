@@ -40,6 +40,8 @@ func (b *Builder) resolve(named api.Call) ([]permit.Call, error) {
 	if call.Server, err = b.end(named.Server); err != nil {
 		return nil, err
 	}
+	b.noteAllNodes(named.Client, call.Client)
+	b.noteAllNodes(named.Server, call.Server)
 	if named.PortName != "" {
 		if w := call.Server.Workload; w != nil {
 			call.Port = w.PortNamed(named.PortName, protocol)
@@ -49,6 +51,13 @@ func (b *Builder) resolve(named api.Call) ([]permit.Call, error) {
 		}
 	}
 	return []permit.Call{call}, nil
+}
+
+// noteAllNodes says so if the rule for a name applies to every node.
+func (b *Builder) noteAllNodes(name string, end permit.End) {
+	if end.String() == permit.AllNodes && name != permit.AllNodes {
+		b.Notef("%s stands for every node, because pods move between nodes", name)
+	}
 }
 
 // throughService returns the calls to the backends, if the server and port are those of a Kubernetes Service, a node port
@@ -110,6 +119,9 @@ func (b *Builder) end(name string) (permit.End, error) {
 	if block, err := netip.ParsePrefix(name); err == nil {
 		if block != block.Masked() {
 			return permit.End{}, api.Errorf(api.BadRequest, "%s has host bits set; write %s or %s", name, block.Addr(), block.Masked())
+		}
+		if block.IsSingleIP() {
+			return b.end(block.Addr().String())
 		}
 		return permit.Block(block), nil
 	}

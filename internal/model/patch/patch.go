@@ -156,6 +156,9 @@ func (b *Builder) Write(intent func(...permit.Call) error, calls ...permit.Call)
 
 	b.decided = append(b.decided, calls...)
 	for _, c := range calls {
+		if c.Explicit {
+			b.checkBlock(c)
+		}
 		for _, end := range []permit.End{c.Client, c.Server} {
 			if end.Workload != nil {
 				b.Patch.Services = append(b.Patch.Services, end.String())

@@ -153,6 +153,11 @@ func TestIntents(t *testing.T) {
 		{"one of several values", portable("p", db+", ingress: [{from: [{podSelector: {matchExpressions: "+
 			"[{key: app, operator: In, values: [web, cache]}]}}], "+sql+"}]"), deny, "p" + closes, "app: cache"},
 		{"a wide rule with precedence", native("p", db+", priority: 7, ingress: [{}]"), deny, "deny-db-from-web" + closes, "priority: 7"},
+		{"a block with an allowed pod", portable("p", db+", ingress: [{"+fromWeb+"}]"), "deny 10.0.0.0/24 shop/db 5432",
+			"10.0.0.0/24 → shop/db TCP/5432: a CIDR stands only for outside addresses, so the call stays allowed for shop/web; " +
+				"deny each service by name", ""},
+		{"a block with denied pods", portable("p", db), "deny 10.0.0.0/24 shop/db 5432", "", ""},
+		{"a block of one pod", portable("p", db), "allow 10.0.0.2/32 shop/db 5432", "p" + opens, "app: web"},
 		{"no isolation", "", deny, "deny-web-to-db; shop/web -TCP/5432 shop/db", ""},
 	} {
 		got, texts := summary(sourceOf(t, cluster(), c.policies), request(t, c.intent))
@@ -167,6 +172,33 @@ func TestAllowLiftsDeny(t *testing.T) {
 	got, texts := summary(sourceOf(t, cluster(), blocking), request(t, "allow shop/web shop/db 5432"))
 	if want := "deny-web-to-db; shop/web +TCP/5432 shop/db"; got != want || texts != "" {
 		t.Errorf("got %s\n%s\nwant %s, and the policy deleted", got, texts, want)
+	}
+}
+
+func TestRemedyForEarlierDeny(t *testing.T) {
+	for _, c := range []struct{ deny, allow, want string }{
+		{"deny shop/web shop/db 5432,deny shop/web shop/db 22", "allow shop/web shop/db 5432",
+			"to unblock it permanently: bulkhead allow shop/web shop/db TCP/5432"},
+		{"deny 203.0.113.0/24 shop/db 22", "allow 203.0.113.9 shop/db 22", "edit that policy"},
+	} {
+		_, blocking := summary(sourceOf(t, cluster()), request(t, c.deny))
+		r := request(t, c.allow)
+		r.Until = time.Now().Add(time.Hour)
+		if got, texts := summary(sourceOf(t, cluster(), blocking), r); !strings.HasSuffix(got, c.want) || texts != "" {
+			t.Errorf("%s: got %s\n%s\nwant no edit, and %q", c.allow, got, texts, c.want)
+		}
+	}
+}
+
+func TestAllowNamesPodsInBlock(t *testing.T) {
+	r := request(t, "allow 10.0.0.0/30 shop/db 5432")
+	b, err := New(sourceOf(t, cluster(), portable("p", db)), &r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := []string{"10.0.0.0/30 stands only for outside addresses, so nothing changes for shop/web"}
+	if !slices.Equal(b.Patch.Notes, want) || len(b.Patch.Obstacles) > 0 {
+		t.Errorf("got %+v, want only the notes %q", b.Patch, want)
 	}
 }
 

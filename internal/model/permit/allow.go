@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -12,18 +13,46 @@ import (
 var (
 	errNoService = errors.New("neither end is a service with a network of its own, so no policy applies to it")
 	errNoMatch   = errors.New("a rule for it would match no connection; name the service behind that address")
+	errBlocked   = errors.New("it was blocked") // by an earlier Deny or Block
 )
 
 // Allow makes both ends allow the calls, or none of them. It isolates nothing, and edits no end that allows them already.
 func (w *Writer) Allow(calls ...Call) error {
 	return w.each(calls, func(c Call, sides []*side) error {
-		for _, s := range sides {
-			if err := w.allow(s, c.Explicit); err != nil {
-				return err
-			}
+		err := w.allowSides(c, sides)
+		if errors.Is(err, errBlocked) {
+			return w.withRemedy(c, err)
 		}
-		return nil
+		return err
 	})
+}
+
+func (w *Writer) allowSides(c Call, sides []*side) error {
+	for _, s := range sides {
+		if err := w.allow(s, c.Explicit); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// withRemedy adds to errBlocked the command that lifts the block, after trying it. Deleting the policy is no remedy: it
+// may deny other calls too, and the other end may have one as well.
+func (w *Writer) withRemedy(c Call, blocked error) error {
+	lasting := c
+	lasting.Explicit, lasting.Until = true, time.Time{}
+	trial := w.Fork()
+
+	switch err := trial.each([]Call{lasting}, trial.allowSides); {
+	case errors.Is(err, errBlocked):
+		return fmt.Errorf("%w, which denies more than this call or is defined elsewhere; edit that policy", err)
+	case err != nil:
+		return err
+	case !c.Until.IsZero():
+		return fmt.Errorf("%w, which a rule that expires cannot override; to unblock it permanently: %s",
+			blocked, command.Allow(c.Named()))
+	}
+	return fmt.Errorf("%w; to unblock it: %s", blocked, command.Allow(c.Named()))
 }
 
 // each runs one intent for all calls.
@@ -121,7 +150,7 @@ func isDefault(r ruling) bool { return r.Rule == "" }
 
 func deniedBy(r ruling) error {
 	if isSeparate(r.Policy) {
-		return fmt.Errorf("it was blocked by %s; to unblock it: %s", r.Policy.Key(), command.Delete(r.Policy.Namespace+"/"+r.Policy.Name))
+		return fmt.Errorf("%w by %s", errBlocked, r.Policy.Key())
 	}
 	return fmt.Errorf("%s denies it; edit that rule", describe(r))
 }

@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/intstr"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -47,6 +48,23 @@ func (w *Writer) Deny(calls ...Call) error {
 // in a policy with the given name.
 func (w *Writer) Block(name string, calls ...Call) error {
 	return w.each(calls, func(_ Call, sides []*side) error { return w.stop(sides, name) })
+}
+
+// Passes reports whether both ends allow a port of a call after the edits so far.
+func (w *Writer) Passes(c Call) bool {
+	open := c.Ports()
+	for _, s := range c.sides() {
+		if len(open) == 0 || w.prepare(s) != nil {
+			return false
+		}
+		var allowed portset.Set
+		allowing, _ := w.rulings(s, w.set)
+		for _, r := range allowing {
+			allowed = allowed.Or(r.Ports)
+		}
+		open = open.And(allowed)
+	}
+	return len(open) > 0
 }
 
 // stop makes sure that one of the sides denies, preferably one that enforces. name may be empty.
