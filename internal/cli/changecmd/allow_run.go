@@ -41,6 +41,9 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	}
 
 	p, err := a.Patch(cmd.Context(), d.intent)
+	if api.HasCode(err, api.NotFound) && len(d.intent.Subjects) > 0 { // a service can have a name like an ID
+		return fmt.Errorf("%w\nto name a call instead, give CLIENT SERVER PORT", err)
+	}
 	if err != nil {
 		return err
 	}
@@ -92,12 +95,15 @@ func (a *app) applyPatch(ctx context.Context, d *decision, o *outcome) error {
 		}
 	}
 
-	d.Request.Edits = o.Edits
-	d.Request.Decides = len(o.Edges) > 0
 	var result api.ApplyResult
-	if len(o.Edits) > 0 || d.Request.Decides {
-		var err error
-		if result, err = a.Client().Apply(ctx, d.Request); err != nil {
+	if len(o.Edits) > 0 || len(o.Edges) > 0 {
+		apply := func(p api.Patch) (err error) {
+			d.Request.Edits = p.Edits
+			d.Request.Decides = len(p.Edges) > 0
+			result, err = a.Client().Apply(ctx, d.Request)
+			return err
+		}
+		if err := applyRebased(&o.Patch, apply, func() (api.Patch, error) { return a.Patch(ctx, d.intent) }); err != nil {
 			return err
 		}
 		result.Undo = a.Suggest(result.Undo)
@@ -112,6 +118,24 @@ func (a *app) applyPatch(ctx context.Context, d *decision, o *outcome) error {
 		return fmt.Errorf("record the decision: %w", err)
 	}
 	return a.awaitEnds(ctx, o)
+}
+
+// applyRebased applies a patch. If another client has edited one of its policies in the meantime, it computes the patch
+// again, and applies that instead if it has the effect that was shown.
+func applyRebased(p *api.Patch, apply func(api.Patch) error, compute func() (api.Patch, error)) error {
+	const maxAttempts = 20
+	for attempt := 1; ; attempt++ {
+		err := apply(*p)
+		if !api.HasCode(err, api.Conflict) || attempt == maxAttempts {
+			return err
+		}
+
+		fresh, computeErr := compute()
+		if computeErr != nil || reflect.DeepEqual(fresh.Edits, p.Edits) || !reflect.DeepEqual(fresh.Effect, p.Effect) {
+			return err
+		}
+		*p = fresh
+	}
 }
 
 // confirmPatch prompts, and then computes the patch again, so that it keeps what others have changed in the meantime.
@@ -223,9 +247,7 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	if o.Result != nil {
 		a.printChanged(*o.Result)
 	}
-	for _, path := range o.Written {
-		fmt.Fprintf(a.Out, "wrote  %s\n", quote.Text(path))
-	}
+	printWritten(a.Out, o.Written, o.Edits)
 
 	verdict := "allowed"
 	if d.intent.Deny {
@@ -235,6 +257,8 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	case !achieved:
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun:
 		fmt.Fprintln(a.Out, "the call is refused; no policy needs a change")
+	case len(o.Edits) == 0 && !d.intent.Until.IsZero():
+		fmt.Fprintln(a.Out, "already allowed; no policy needs a change, and --for does not shorten a permission")
 	case len(o.Edits) == 0:
 		fmt.Fprintf(a.Out, "already %s; no policy needs a change\n", verdict)
 	case d.DryRun:

@@ -2,8 +2,11 @@ package changecmd
 
 import (
 	"fmt"
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 func TestParsePorts(t *testing.T) {
@@ -17,6 +20,45 @@ func TestParsePorts(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
+		}
+	}
+}
+
+func TestRemovedFileNeedsDeletion(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "gone.yaml")
+	edit := api.PolicyText{PolicyName: api.PolicyName{Kind: "Policy", Namespace: "shop", Name: "db-from-web"}}
+	var out strings.Builder
+	printWritten(&out, []string{file}, []api.PolicyText{edit})
+	for _, want := range []string{"removed  " + file, "bulkhead policy delete Policy/shop/db-from-web\n"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("got %q, want %q in it", &out, want)
+		}
+	}
+}
+
+func TestApplyRebased(t *testing.T) {
+	patch := func(before, gains string) api.Patch {
+		return api.Patch{Edits: []api.PolicyText{{Before: before}}, Effect: api.Effect{Changes: []api.PermissionChange{{Gains: gains}}}}
+	}
+	apply := func(p api.Patch) error {
+		if p.Edits[0].Before != "current" {
+			return api.Errorf(api.Conflict, "changed")
+		}
+		return nil
+	}
+
+	for _, c := range []struct {
+		name    string
+		fresh   api.Patch
+		applied bool
+	}{
+		{"the same effect", patch("current", "TCP/80"), true},
+		{"another effect", patch("current", "TCP/80-81"), false},
+		{"another cause", patch("old", "TCP/80"), false},
+	} {
+		shown := patch("old", "TCP/80")
+		if err := applyRebased(&shown, apply, func() (api.Patch, error) { return c.fresh, nil }); (err == nil) != c.applied {
+			t.Errorf("%s: got %v, want applied=%v", c.name, err, c.applied)
 		}
 	}
 }

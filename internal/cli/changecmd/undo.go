@@ -110,9 +110,7 @@ func (a *app) writeReversal(p api.Preview, dir string) error {
 	}{p, written}
 	return a.Print(result, func() {
 		a.printReversal(p)
-		for _, path := range written {
-			fmt.Fprintf(a.Out, "wrote  %s\n", quote.Text(path))
-		}
+		printWritten(a.Out, written, p.Reversal.Edits)
 		fmt.Fprintln(a.Out, "the active policies are unchanged until you commit or apply the files")
 		fmt.Fprintf(a.Out, "then, to withdraw the review decisions of the change: %s\n", command.Undo(p.Reversal.Change.Number))
 	})
