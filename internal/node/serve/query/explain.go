@@ -64,7 +64,26 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	q.explainOtherEngines(ctx, &x, state, c)
 	x.Seen = q.findEdge(view, c)
 	x.Remedy = remedy(&x, view, c)
+	if x.Remedy != "" && (r.Client == policy.NetworkWorld || r.Server == policy.NetworkWorld) {
+		decide := func(s *policy.Set, _ policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
+		whole := withoutExample(r, c)
+		why := explain.Explain(view, state.Policies.Set, decide, whole)
+		x.Egress.Fix = apirow.ExplainSide(why.Decision.Egress, why.Egress, c.Client).Fix
+		x.Ingress.Fix = apirow.ExplainSide(why.Decision.Ingress, why.Ingress, c.Server).Fix
+		x.Remedy = remedy(&x, view, whole)
+	}
 	return x, nil
+}
+
+// withoutExample removes the address that represents the world in a verdict. Advice for it would help no real host.
+func withoutExample(r api.ExplainRequest, c policy.Connection) policy.Connection {
+	if r.Client == policy.NetworkWorld {
+		c.Client.Addr = netip.Addr{}
+	}
+	if r.Server == policy.NetworkWorld {
+		c.Server.Addr = netip.Addr{}
+	}
+	return c
 }
 
 // remedy returns the command that allows a denied connection, or "" if a rule is in the way.
