@@ -1,11 +1,9 @@
 package desired
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -24,17 +22,9 @@ type JoinConflict struct {
 	Policy store.PolicyRef
 	Node   string // that keeps its version
 	Other  string // that wrote or deleted the other one
-
-	Denies *flow.Key // set if Node has no version: a learned edge that the policy would deny
 }
 
 func (c JoinConflict) Error() string {
-	if c.Denies != nil {
-		return fmt.Sprintf("%s of %s is not active on %s, because it would deny %s, which %[3]s learned before it joined; "+
-			"equal names are one service in a cluster, and the next change of this policy applies to all nodes; "+
-			"on %[2]s, apply a version for both, which bulkhead policy generate writes from their traffic",
-			c.Policy, c.Other, c.Node, *c.Denies)
-	}
 	return fmt.Sprintf("%s differed between %s and %s when they joined, so %[2]s keeps its version; "+
 		"equal names are one service in a cluster, and the next change of this policy applies to both nodes; "+
 		"on %[2]s, apply a version with the rules of both, which bulkhead policy generate writes from their traffic",
@@ -45,21 +35,14 @@ func (c JoinConflict) Error() string {
 type broughtPolicies struct {
 	joined time.Time
 	texts  map[string]store.Hash // by key in the store
-
-	aloneUntil time.Time   // when this node first joined
-	edges      []flow.Edge // learned until then
 }
 
-// NoteJoin records which of the stored policies and edges this node brings into the cluster. wasMember is set if the
-// node has stored the state of a cluster before. Call it before ApplyRemote.
+// NoteJoin records which of the stored policies this node brings into the cluster. wasMember is set if the node has stored
+// the state of a cluster before. Call it before ApplyRemote.
 func (st *State) NoteJoin(wasMember bool) error {
 	st.change.Lock()
 	defer st.change.Unlock()
 
-	return errors.Join(st.notePoliciesAlone(wasMember), st.noteEdgesAlone(wasMember))
-}
-
-func (st *State) notePoliciesAlone(wasMember bool) error {
 	stored, err := st.store.Policies()
 	if err != nil {
 		return err
@@ -88,15 +71,12 @@ func (st *State) notePoliciesAlone(wasMember bool) error {
 	return store.PutValue(st.store, store.Joined, b.joined)
 }
 
-// joinConflict returns an error if a record would replace or delete a policy that its writer cannot have known, or add one
-// that is withheld. The caller holds the change lock.
-func (st *State) joinConflict(p *Plan, rec gossip.Record, withheld map[store.PolicyRef]flow.Key) error {
+// joinConflict returns an error if a record would replace or delete a policy that its writer cannot have known. The caller
+// holds the change lock.
+func (st *State) joinConflict(p *Plan, rec gossip.Record) error {
 	ref, err := store.ParsePolicyRef(rec.Key)
 	if err != nil {
 		return err
-	}
-	if edge, ok := withheld[ref]; ok {
-		return JoinConflict{Policy: ref, Node: st.cfg.Node, Other: rec.Node, Denies: &edge}
 	}
 	active, exists := p.Wanted[ref]
 	if !exists || active.From != store.SourceAPI {

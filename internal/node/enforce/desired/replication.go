@@ -115,12 +115,11 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	p := st.newPlan(CauseCluster)
 	p.Remote = true
 	modes := map[identity.Service]*policy.Mode{}
-	withheld := st.withheld(records)
 	for _, rec := range records {
 		var err error
 		switch rec.Class { // the switch is applied below, and the classes of later versions are ignored
 		case ClassPolicy:
-			if err = st.joinConflict(p, rec, withheld); err == nil {
+			if err = st.joinConflict(p, rec); err == nil {
 				err = p.applyPolicyRecord(rec)
 			}
 		case ClassMode:

@@ -22,7 +22,6 @@ const (
 	EmergencySwitch Value = "emergencySwitch" // a [Switch]
 	PartialCache    Value = "partialCache"    // the cached Kubernetes objects are not a complete view
 	Joined          Value = "joined"          // when this node last brought policies into a cluster
-	AloneUntil      Value = "aloneUntil"      // when this node first joined a cluster, if it had learned edges by then
 	ExcludedNodes   Value = "excludedNodes"   // the members that the chart has excluded, and that have not returned
 )
 
