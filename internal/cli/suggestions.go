@@ -15,8 +15,8 @@ import (
 
 // suggestion matches the start of a suggested command. Group 1 is the character before the program name, and group 2 is
 // the name of the command. A line that starts with # is a comment in a document and must stay unchanged, so the pattern
-// consumes it as a whole, with empty groups. Group 3 is a call that names its own namespace.
-var suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)( \S+ \S+ \w+/[\d-]+ -n )?`)
+// consumes it as a whole, with empty groups. Group 3 is set if the command names its own namespace.
+var suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)((?: \S+ \S+ \w+/[\d-]+)? -n )?`)
 
 // adaptSuggestions determines how suggested commands must begin.
 func (env *Env) adaptSuggestions(cmd *cobra.Command) {

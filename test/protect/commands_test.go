@@ -40,7 +40,7 @@ func runEveryKind(s *shop, namespace string) {
 		{command.Refuse(call), 0, "refused"},
 		{command.Accept(call), 0, command.Allow(call).String()},
 		{command.AcceptClient("shop/api"), 1, "no edge of shop/api is held"},
-		{command.DenyAlert(id, "shop/db:TCP/80"), 0, "denied"},
+		{command.DenyAlert(id, "shop/db:TCP/80"), 0, "the call is refused"},
 		{command.AllowAlert(id, "shop/db:TCP/80"), 0, "allowed"},
 		{command.Quarantine(id).Yes(), 1, "is not a port scan"},
 		{command.AckAlert(id), 0, id},

@@ -52,6 +52,9 @@ func New(kube *clusterconn.Client, tunnel http.RoundTripper, o Options) *Cluster
 // Call it before the first request.
 func (b *Cluster) AllowOtherNamespaces() { b.options.OnlyNamespace = "" }
 
+// IsTeam reports whether the requests so far were answered from one namespace, because RBAC denies access to the daemons.
+func (b *Cluster) IsTeam() bool { return b.graphs.Load() != nil }
+
 func (b *Cluster) preview(ctx context.Context, r api.ApplyRequest) (api.Preview, error) {
 	p, err := b.plan(ctx, r)
 	if err != nil {

@@ -252,6 +252,8 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	verdict := "allowed"
 	if d.intent.Deny {
 		verdict = "denied by policy"
+	} else if a.Backend != nil && a.Backend.IsTeam() { // it cannot read the policies of others
+		verdict = "allowed by the policies of your namespace"
 	}
 	switch {
 	case !achieved:
