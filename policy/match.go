@@ -40,7 +40,7 @@ type query struct {
 	names    []string // DNS names of the other end
 	service  bool     // the other end is a backend of the called Service
 
-	unplaced     bool // the other end is a workload that will get an address when it starts; see [End.Rulings]
+	unplaced     bool                  // the other end is a workload that will get an address when it starts; see [End.Rulings]
 	emptyService *identity.KubeService // set if the other end is a stand-in for the pods of this Service
 }
 

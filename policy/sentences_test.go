@@ -485,6 +485,12 @@ default/api > 203.0.113.9=api.example.com TCP/80: deny
 default/api > 203.0.113.9=a.b.cdn.example.com TCP/443: allow
 default/api > 203.0.113.9=cdn.example.com TCP/443: deny
 default/api > 203.0.113.9 TCP/443: deny`},
+	{"a name in lookups may be resolved, but that allows no connection", KindPolicy, `
+podSelector: {matchLabels: {role: api}}
+policyTypes: [Egress]
+lookups: {names: [api.example.com]}`, `
+default/api > 10.96.0.10 UDP/53: allow
+default/api > 203.0.113.9=api.example.com TCP/443: deny`},
 }
 
 func TestSentences(t *testing.T) {
