@@ -175,6 +175,24 @@ func TestAllowLiftsDeny(t *testing.T) {
 	}
 }
 
+func TestOnlyTheSameRangeLiftsDeny(t *testing.T) {
+	for _, c := range []struct {
+		denied, allowed string
+		lifted          bool
+	}{
+		{"198.51.100.128/25", "world", false},
+		{"198.51.100.200", "198.51.100.128/25", false},
+		{"198.51.100.128/25", "198.51.100.128/25", true},
+		{"world", "world", true},
+	} {
+		_, blocking := summary(sourceOf(t, cluster()), request(t, "deny "+c.denied+" shop/db 443"))
+		got, _ := summary(sourceOf(t, cluster(), blocking), request(t, "allow "+c.allowed+" shop/db 443"))
+		if lifted := strings.Contains(got, "+TCP/443 "+c.denied); lifted != c.lifted || (!lifted && got != "") {
+			t.Errorf("deny %s, allow %s: got %q, want lifted %v", c.denied, c.allowed, got, c.lifted)
+		}
+	}
+}
+
 func TestRemedyForEarlierDeny(t *testing.T) {
 	for _, c := range []struct{ deny, allow, want string }{
 		{"deny shop/web shop/db 5432,deny shop/web shop/db 22", "allow shop/web shop/db 5432",

@@ -79,7 +79,7 @@ func (w *Writer) each(calls []Call, intent func(Call, []*side) error) error {
 func (w *Writer) allow(s *side, explicit bool) error {
 	if explicit && s.rule.Expires.IsZero() {
 		for _, p := range w.about(s) {
-			if isSeparate(p) {
+			if isSeparate(p) && !s.keepsBlock(p) {
 				w.remove(s, p, policy.ActionDeny)
 			}
 		}
@@ -144,6 +144,17 @@ func (s *side) allowed(allowing, denying []ruling) error {
 // isRange reports whether the other end has many addresses.
 func (s *side) isRange() bool {
 	return s.other.Peer.Network == policy.NetworkWorld || s.other.Peer.External
+}
+
+// keepsBlock reports whether a policy is about other addresses than exactly the range of a side. Opening a port to the
+// world must not admit the addresses that were denied one by one.
+func (s *side) keepsBlock(p *policy.Policy) bool {
+	isOther := func(peer policy.Peer) bool {
+		return peer.IPBlock != nil && End{Peer: peer}.String() != s.other.String()
+	}
+	return s.isRange() && slices.ContainsFunc(p.Rules(s.direction), func(r policy.Rule) bool {
+		return slices.ContainsFunc(r.Peers, isOther)
+	})
 }
 
 func isDefault(r ruling) bool { return r.Rule == "" }
