@@ -5,6 +5,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -256,13 +257,23 @@ func BenchmarkAllow(b *testing.B) {
 
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
 			const want = "s1; s500; shop/s1 +TCP/80 shop/s500; shop/s500 +TCP/80 shop/s1"
+			start := cpuTime(b)
 			for b.Loop() {
 				if got, _ := summary(s, request(b, "allow shop/s1 shop/s500 80")); got != want {
 					b.Fatalf("got %s, want %s", got, want)
 				}
 			}
+			b.ReportMetric((cpuTime(b)-start).Seconds()/float64(b.N), "cpu-s/op")
 		})
 	}
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
+		b.Fatal(err)
+	}
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 
 func TestDenyNameBeforeIsolation(t *testing.T) {
