@@ -13,9 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/wait"
 )
 
-// repository is a Git repository in the folder "policies", with a controller that applies it on the server side,
+// gitRepository is a Git repository in the folder "policies", with a controller that applies it on the server side,
 // corrects drift and prunes.
-type repository struct {
+type gitRepository struct {
 	*story
 	applied []string          // the objects of the last sync, as arguments of kubectl
 	before  []map[pair]string // the verdicts before each commit
@@ -24,26 +24,26 @@ type repository struct {
 
 const git = "git -C policies -c user.name=test -c user.email=test@example.com "
 
-func newRepository(s *story) *repository {
+func newRepository(s *story) *gitRepository {
 	s.user.run("git init -q policies; " + git + "commit -q --allow-empty -m start")
-	r := &repository{story: s}
+	r := &gitRepository{story: s}
 	r.foreign = r.foreignObjects()
 	return r
 }
 
-func (r *repository) foreignObjects() string {
+func (r *gitRepository) foreignObjects() string {
 	const fields = `{.uid} {.generation} {.labels} {.annotations} {.deletionTimestamp}{"\n"}`
 	return r.admin.run(fmt.Sprintf("kubectl -n %[2]s get namespace/%[1]s namespace/%[2]s bhp/ledger deployment/ledger "+
 		"-o jsonpath='{range .items[*].metadata}%[3]s{end}'", r.namespace, r.other, fields))
 }
 
-func (r *repository) commit() {
+func (r *gitRepository) commit() {
 	r.before = append(r.before, r.verdicts())
 	r.user.run(git + "add -A; " + git + "commit -q -m step; " + git + "show --stat")
 	r.sync()
 }
 
-func (r *repository) sync() {
+func (r *gitRepository) sync() {
 	var objects []string
 	if r.user.run(git+"ls-files '*.yaml'") != "" {
 		const each = `{range .items[*]}{.kind}/{.metadata.name} --namespace={.metadata.namespace}{"\n"}{end}`
@@ -59,7 +59,7 @@ func (r *repository) sync() {
 }
 
 // revertAll reverts every commit, the latest first. Each revert must restore the verdicts, and touch nothing else.
-func (r *repository) revertAll() {
+func (r *gitRepository) revertAll() {
 	t := r.user.t
 	commits := strings.Fields(r.user.run(git + "rev-list HEAD"))
 	last := r.verdicts()
@@ -83,7 +83,7 @@ func (r *repository) revertAll() {
 }
 
 // verdicts asks the daemons instead of sending packets, which would be learned.
-func (r *repository) verdicts() map[pair]string {
+func (r *gitRepository) verdicts() map[pair]string {
 	out := map[pair]string{}
 	for _, p := range []pair{usual, dependency, tried, stranger, backward} {
 		text, _ := r.admin.try("kubectl bulkhead explain " + r.args(p) + " -o json 2>/dev/null")
