@@ -37,7 +37,7 @@ func with(base []string, more ...string) []string { return slices.Concat(base, m
 var groups = []group{
 	{"The model", []layerRule{
 		{"identity", nil},
-		{"policy", []string{"identity", "internal/model/effect", "internal/model/permit", "internal/model/portset", "internal/servicename"}},
+		{"policy", []string{"identity", "internal/model/effect", "internal/model/permit", "internal/model/policytext", "internal/model/portset", "internal/servicename"}},
 		{"flow", []string{"identity", "policy", "api", "internal/proposal", "internal/servicename"}},
 		{"alert", with(model, "internal/aligned")},
 		{"api", nil},
@@ -114,7 +114,7 @@ var only = map[string][]string{
 	"github.com/hashicorp/memberlist": {"gossip"},
 	"k8s.io/client-go":                {"kube", "internal/restclient", "internal/cli", "internal/node"},
 	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
-	"golang.org/x/net/dns":            {"flow", "internal/protocol", "examples", "test"},
+	"golang.org/x/net/dns":            {"flow", "internal/kernel/dnstest", "internal/protocol", "examples", "test"},
 	"github.com/compose-spec":         {"internal/cli"},
 	"github.com/containerd":           {"runtimes", "test"},
 	"google.golang.org/grpc":          {"runtimes", "test"},
