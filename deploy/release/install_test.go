@@ -22,10 +22,12 @@ func TestGoInstall(t *testing.T) {
 		t.Fatal(err)
 	}
 	const module = "github.com/bulkhead-firewall/bulkhead"
+	// The dependencies come from the Makefile's build cache. The module itself is compiled again, so it is not optimized.
+	const flags = "-modcacherw -trimpath -ldflags=-w -gcflags=all=-dwarf=false '-gcflags=" + module + "/...=-N -l -dwarf=false'"
 	bin := t.TempDir()
 	cmd := exec.Command("go", "install", module+"/cmd/...@"+strings.TrimSpace(string(commit)))
 	cmd.Dir = bin
-	cmd.Env = append(os.Environ(), "GOBIN="+bin, "CGO_ENABLED=0", "GOFLAGS=-modcacherw -trimpath", "GOPRIVATE="+module,
+	cmd.Env = append(os.Environ(), "GOBIN="+bin, "CGO_ENABLED=0", "GOFLAGS="+flags, "GOPRIVATE="+module,
 		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+root+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
