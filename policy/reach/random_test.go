@@ -210,7 +210,7 @@ func TestRegionsAgreeWithEvaluate(t *testing.T) {
 
 func TestRegionNames(t *testing.T) {
 	tcp := func(low, high uint16) portset.Span {
-		return portset.Span{portset.At(identity.TCP, low), portset.At(identity.TCP, high)}
+		return portset.Span{Low: portset.At(identity.TCP, low), High: portset.At(identity.TCP, high)}
 	}
 	for _, row := range []struct {
 		r    portset.Set
@@ -225,8 +225,8 @@ func TestRegionNames(t *testing.T) {
 		{portset.All.Without(portset.Set{tcp(80, 80)}), "everything but TCP/80"},
 		{portset.All.Without(portset.Set{tcp(80, 80)}).Without(portset.ICMP4).Without(portset.ICMP6), "everything but TCP/80, ICMP, ICMPv6"},
 		{portset.ICMP4, "ICMP"},
-		{portset.Set{{portset.At(identity.ICMP, 8), portset.At(identity.ICMP, 8)}}, "ICMP/8"},
-		{portset.Set{{portset.At(47, 0), portset.At(47, 65535)}}, "protocol 47"},
+		{portset.Set{{Low: portset.At(identity.ICMP, 8), High: portset.At(identity.ICMP, 8)}}, "ICMP/8"},
+		{portset.Set{{Low: portset.At(47, 0), High: portset.At(47, 65535)}}, "protocol 47"},
 	} {
 		if got := row.r.String(); got != row.want {
 			t.Errorf("%v: got %q, want %q", row.r, got, row.want)
