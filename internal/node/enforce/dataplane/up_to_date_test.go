@@ -26,7 +26,7 @@ func TestChangesWakeSelectedWorkloads(t *testing.T) {
 	dp := testManager(t)
 	for _, app := range []string{"cart", "db", "web"} {
 		dp.index.Upsert(shopWorkload(0, app))
-		dp.insert(&workload{dp: dp, id: app + "-0"})
+		dp.insert(monitoredWorkload(dp, app + "-0"))
 	}
 	apply := func(text string) func() { return func() { applyPolicy(t, dp.desired, text) } }
 	for _, step := range []struct {
@@ -68,7 +68,7 @@ func TestOtherWorkloadChangesMode(t *testing.T) {
 	bare, owned := shopWorkload(0, "cart"), shopWorkload(1, "cart")
 	bare.Ownership, owned.Ownership = identity.ByLabels, identity.ByOwner
 	dp.index.Upsert(bare)
-	w := &workload{dp: dp, id: bare.ID}
+	w := monitoredWorkload(dp, bare.ID)
 	dp.insert(w)
 	if _, err := dp.desired.Mirror(func(p *desired.Plan) {
 		p.ProposeLabels("shop", map[string]string{"": "enforce", "cart": "alert"}, &change.Options{})
@@ -92,7 +92,7 @@ func TestAppliedChangesWakeNoWorkload(t *testing.T) {
 	dp := testManager(t)
 	applyPolicy(t, dp.desired, cartFromWeb)
 	dp.index.Upsert(shopWorkload(0, "cart"))
-	w := &workload{dp: dp, id: "cart-0"}
+	w := monitoredWorkload(dp, "cart-0")
 	dp.insert(w)
 	var active policy.Sides
 	reconcile := func() {
@@ -175,4 +175,11 @@ func TestTableStaysSorted(t *testing.T) {
 			t.Fatalf("step %d: the list differs from the table", step)
 		}
 	}
+}
+
+// monitoredWorkload returns a workload without a namespace, whose facts can be gathered.
+func monitoredWorkload(dp *Manager, id string) *workload {
+	w := &workload{dp: dp, id: id, log: dp.log}
+	w.createMonitors()
+	return w
 }
