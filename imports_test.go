@@ -114,7 +114,7 @@ var only = map[string][]string{
 	"github.com/hashicorp/memberlist": {"gossip"},
 	"k8s.io/client-go":                {"kube", "internal/restclient", "internal/cli", "internal/node"},
 	"github.com/google/gopacket":      {"internal/kernel", "test", "examples"},
-	"golang.org/x/net/dns":            {"flow", "internal/kernel/dnstest", "internal/protocol", "examples", "test"},
+	"golang.org/x/net/dns":            {"flow", "internal/kernel", "internal/protocol", "examples", "test"},
 	"github.com/compose-spec":         {"internal/cli"},
 	"github.com/containerd":           {"runtimes", "test"},
 	"google.golang.org/grpc":          {"runtimes", "test"},
