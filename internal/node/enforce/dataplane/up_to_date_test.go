@@ -26,7 +26,7 @@ func TestChangesWakeSelectedWorkloads(t *testing.T) {
 	dp := testManager(t)
 	for _, app := range []string{"cart", "db", "web"} {
 		dp.index.Upsert(shopWorkload(0, app))
-		dp.insert(monitoredWorkload(dp, app + "-0"))
+		dp.insert(monitoredWorkload(dp, app+"-0"))
 	}
 	apply := func(text string) func() { return func() { applyPolicy(t, dp.desired, text) } }
 	for _, step := range []struct {
