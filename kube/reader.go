@@ -6,10 +6,6 @@ import corev1 "k8s.io/api/core/v1"
 type Reader struct {
 	// Namespace is that of the workloads and Services that name none. Empty means "default".
 	Namespace string
-	// OnService, if set, receives each Service with all of its fields.
-	OnService func(*corev1.Service)
-	// OnPatch, if set, receives the name and file:line of each partial controller or Service, which is then skipped.
-	OnPatch func(object, position string)
 
 	l *loader
 }
@@ -22,6 +18,12 @@ func (r *Reader) OnOther(take func(group, kind string, decode func(into any) err
 	r.l.other = take
 }
 
+// OnService sets a function that receives each Service with all of its fields.
+func (r *Reader) OnService(take func(*corev1.Service)) { r.l.onService = take }
+
+// OnPatch sets a function that receives the name and file:line of each partial controller or Service, which is then skipped.
+func (r *Reader) OnPatch(take func(object, position string)) { r.l.onPatch = take }
+
 // Holds reports which documents for other packages a file contains. A document with a misspelled
 // kind counts too, so that those packages can reject it.
 type Holds struct {
@@ -33,8 +35,6 @@ type Holds struct {
 func (r *Reader) Add(name string, data []byte) Holds {
 	r.l.holds = Holds{}
 	r.l.defaultNamespace = r.Namespace
-	r.l.onService = r.OnService
-	r.l.onPatch = r.OnPatch
 	r.l.add(name, data)
 	return r.l.holds
 }

@@ -87,10 +87,10 @@ func (m *Manifests) newReader() *kube.Reader {
 	reader := kube.NewReader()
 	reader.Namespace = m.namespace
 	reader.OnOther(m.takeObject)
-	reader.OnService = func(s *corev1.Service) { m.fronts = append(m.fronts, s) }
-	reader.OnPatch = func(object, position string) {
+	reader.OnService(func(s *corev1.Service) { m.fronts = append(m.fronts, s) })
+	reader.OnPatch(func(object, position string) {
 		m.unreadable(declared.UnknownFile, position, "it is only a patch of the "+object+"; pass the rendered manifests")
-	}
+	})
 	return reader
 }
 
