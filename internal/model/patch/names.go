@@ -175,6 +175,9 @@ func (b *Builder) service(name string) (permit.End, error) {
 	}
 
 	all := slices.Concat(view.Workloads, view.Past(time.Time{}))
+	for i := range b.source.CronJobs {
+		all = append(all, &b.source.CronJobs[i])
+	}
 	for _, matches := range []func(*identity.Workload) bool{
 		func(w *identity.Workload) bool { return w.Service == s },
 		func(w *identity.Workload) bool { return w.Namespace == s.Namespace && w.Name == s.Name },

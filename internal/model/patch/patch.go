@@ -31,7 +31,8 @@ type Source struct {
 	State      *state.State
 	Now        time.Time
 	LabelOrder []string
-	Edges      []flow.Edge // recorded or declared
+	Edges      []flow.Edge         // recorded or declared
+	CronJobs   []identity.Workload // one for each, so that it can be named before its first run
 
 	// Namespace limits the edits to one namespace, for a caller that cannot read the policies of others.
 	Namespace string

@@ -168,6 +168,19 @@ func TestIntents(t *testing.T) {
 	}
 }
 
+func TestAllowCronJobBeforeItsFirstRun(t *testing.T) {
+	source := sourceOf(t, cluster(), native("p", db))
+	source.CronJobs = []identity.Workload{{
+		Namespace: "shop", Name: "report", Labels: identity.Labels{"app": "report"},
+		Service: identity.Service{Namespace: "shop", Name: "report"},
+	}}
+
+	got, texts := summary(source, request(t, "allow shop/report shop/db 5432"))
+	if !strings.HasPrefix(got, "p; shop/db +TCP/5432 ") || !strings.Contains(texts, ": report") {
+		t.Errorf("got %s\n%s\nwant a rule for the job in p", got, texts)
+	}
+}
+
 func TestAllowLiftsDeny(t *testing.T) {
 	_, blocking := summary(sourceOf(t, cluster()), request(t, "deny shop/web shop/db 5432"))
 	got, texts := summary(sourceOf(t, cluster(), blocking), request(t, "allow shop/web shop/db 5432"))

@@ -25,6 +25,7 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 	ev := q.Observer.Evidence(ctx)
 	source := q.patchSource()
 	source.Edges = ev.WithDeclared()
+	source.CronJobs = ev.CronJobs
 	b, err := patch.New(source, &r)
 	if err != nil {
 		return api.Patch{}, err
