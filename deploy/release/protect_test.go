@@ -227,7 +227,6 @@ func protectAsTeam(admin *workstation) {
 	dev.awaitTraffic("team", "api", "db", true)
 	dev.exits(4, "kubectl bulkhead protect -n team --close", "close team for future services")
 	dev.run(dev.printed(out, "undo:"))
-	dev.run("kubectl bulkhead undo") // the step that applied the shadows
 	dev.run(`test -z "$(kubectl get bhp -o name)"`)
 }
 

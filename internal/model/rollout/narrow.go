@@ -22,16 +22,21 @@ type narrowing struct {
 	drafts drafts
 	step   *Step
 	added  map[string]*draft // the new policy of each service
+
+	isOurs func(policy.Key) bool // no other tool or folder owns the policy
 }
 
-func (r *Run) newNarrowing(action Action) *narrowing {
-	return &narrowing{Run: r, drafts: drafts{}, step: &Step{Action: action, State: Planned}, added: map[string]*draft{}}
+func (r *Run) newNarrowing(ctx context.Context, action Action) *narrowing {
+	return &narrowing{
+		Run: r, drafts: drafts{}, step: &Step{Action: action, State: Planned}, added: map[string]*draft{},
+		isOurs: func(key policy.Key) bool { return r.editable(ctx, key) },
+	}
 }
 
 // planNarrowing adds the step that tries narrower policies as shadows. With files, the review of the commit takes the
 // place of the shadows.
 func (r *Run) planNarrowing(ctx context.Context, list []*wideness) error {
-	n := r.newNarrowing(TryNarrow)
+	n := r.newNarrowing(ctx, TryNarrow)
 	lost := map[string][]reasons.Permission{} // by service
 	for _, w := range list {
 		removed, err := n.removeWide(w)
@@ -139,10 +144,11 @@ func (n *narrowing) replace(ctx context.Context, service string, d policy.Direct
 	return n.add(service, d, rules, fresh)
 }
 
-// home returns an active policy of a kind that isolates a direction of only this service, or nil.
+// home returns an active policy of a kind that isolates a direction of only this service, or nil. A policy of another
+// owner counts only if it is being narrowed itself.
 func (n *narrowing) home(service string, d policy.Direction, kind string) *ActivePolicy {
 	for _, p := range n.Facts.Own(service) {
-		if p.Kind == kind && p.exclusive() && p.parsed.Isolates(d) {
+		if p.Kind == kind && p.exclusive() && p.parsed.Isolates(d) && (n.drafts[p.Key()] != nil || n.isOurs(p.Key())) {
 			return &p
 		}
 	}

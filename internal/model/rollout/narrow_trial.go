@@ -122,7 +122,7 @@ func (r *Run) contradicts(shadow ActivePolicy, w *wideness, answer string) bool 
 func (r *Run) planNarrowed(ctx context.Context, busy map[string]bool) error {
 	trials := r.narrowingShadows()
 	for _, namespace := range slices.Sorted(maps.Keys(trials)) {
-		n := r.newNarrowing(Narrow)
+		n := r.newNarrowing(ctx, Narrow)
 		for _, shadow := range trials[namespace] {
 			n.step.Services = ordered.Union(n.step.Services, shadow.Selects)
 			n.step.Shadows = append(n.step.Shadows, api.PolicyName{Kind: shadow.Kind, Namespace: namespace, Name: shadow.Name})

@@ -131,6 +131,9 @@ func (r *Run) planStep(ctx context.Context, action Action, docs map[string][]Doc
 		if blocked {
 			continue // plan the step again without the blocked services
 		}
+		if action == Revise && p.Effect != nil { // a service's first policy does not come from a patch
+			step.Effect = *p.Effect
+		}
 		step.Risks = r.risks(p, action)
 		step.Breaks = p.Breaks
 		r.Report.Steps = append(r.Report.Steps, step)
