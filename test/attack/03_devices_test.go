@@ -75,27 +75,27 @@ func (a *attempt) built(add, del []string, f func() error) (err error) {
 				err = fmt.Errorf("undo: %w: %s", e, out)
 			}
 		}
-		err = errors.Join(err, a.awaitGuestRules(false))
+		err = errors.Join(err, a.awaitGuestRules(a.state, false))
 	}()
 	for _, args := range add {
 		if out, err := a.exec(a.attacker, lab.Admin, append([]string{"ip"}, strings.Fields(args)...)...); err != nil {
 			return fmt.Errorf("%w: %s", err, out)
 		}
 	}
-	if err := a.awaitGuestRules(len(add) > 0); err != nil {
+	if err := a.awaitGuestRules(a.state, len(add) > 0); err != nil {
 		return err
 	}
 	return f()
 }
 
 // awaitGuestRules waits until a running daemon filters the attacker on the node, or no longer does.
-func (a *attempt) awaitGuestRules(want bool) error {
-	if a.state != up || a.Chain != nil && a.Chain.VirtualMachines {
+func (w *arena) awaitGuestRules(s state, want bool) error {
+	if s != up || w.Chain != nil && w.Chain.VirtualMachines {
 		return nil
 	}
 	if !eventually(func() bool {
-		out, err := exec.Command("nsenter", "--net="+a.node.path, "nft", "list", "tables").Output()
-		return err == nil && strings.Contains(string(out), a.attacker.guarded+"-vm") == want
+		out, err := exec.Command("nsenter", "--net="+w.node.path, "nft", "list", "tables").Output()
+		return err == nil && strings.Contains(string(out), w.attacker.guarded+"-vm") == want
 	}) {
 		return fmt.Errorf("rules for a guest on the node: want %v", want)
 	}

@@ -105,7 +105,10 @@ func attack(t *testing.T, tricks []trick) {
 			})
 			w.trading(t, "at the end")
 			if s == restarting {
+				// The last daemon may have seen a trick's bridge. If it were killed before it removes the rules for a guest,
+				// they would drop the frames of the next state before the guard counts them.
 				w.be(t, up)
+				must(t, w.awaitGuestRules(up, false))
 			}
 		})
 	}
