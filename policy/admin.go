@@ -90,7 +90,7 @@ func fromAdmin(d *adminDocument) (Policy, *converter) {
 		p.Spec.Priority = c.requiredPriority(d.Spec.Priority)
 	}
 	const warning = "%s is the older kind; it is read as a %s of tier %s with priority %d; " +
-		"bulkhead policy convert --to clusternetworkpolicy writes that"
+		"bulkhead policy convert --format clusternetworkpolicy writes that"
 	p.Warnings = append(p.Warnings, fmt.Sprintf(warning, d.Kind, KindClusterNetworkPolicy, tierName, p.Spec.Priority))
 	c.subject(&p, d.Spec.Subject)
 	c.items("spec.ingress", "ingress rules", len(d.Spec.Ingress), 0, maxAdminItems)

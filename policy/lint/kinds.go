@@ -350,7 +350,7 @@ var kinds = []Kind{
 		Severity: Note,
 		Title:    "Read as another kind",
 		Why:      "An older kind was converted to the current one.",
-		Fix:      "Run `bulkhead policy convert --to clusternetworkpolicy`.",
+		Fix:      "Run `bulkhead policy convert --format clusternetworkpolicy`.",
 	},
 	{
 		ID:       checkWorld,

@@ -59,7 +59,7 @@ var placeholders = map[string]string{
 }
 
 // named are commands that the text only names; their help is asked for.
-var named = []string{"bulkhead protect", "bulkhead policy apply", "bulkhead policy delete", "bulkhead policy convert --to clusternetworkpolicy",
+var named = []string{"bulkhead protect", "bulkhead policy apply", "bulkhead policy delete", "bulkhead policy convert --format clusternetworkpolicy",
 	"bulkhead policy lint", "bulkhead policy verdicts", "bulkheadd cleanup", "bulkheadd holder"}
 
 // codes are exit codes beside 0 that a command may have here. 3 is for what is denied, or asks where nobody answers.
