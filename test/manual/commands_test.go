@@ -34,7 +34,6 @@ var elsewhere = []struct{ command, file, says string }{
 	{"bulkhead mode -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead policy delete quickstart-", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkhead protect -n quickstart", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
-	{"bulkhead top", "cmd/bulkhead/testdata/top.txtar", "bulkhead top"},
 	{"bulkhead ui", "test/ui/ui_test.go", "package ui"},
 	{"bulkhead undo --yes", "test/runtime/quickstart_test.go", "quickstart-compose.md"},
 	{"bulkheadd release", "daemon/release_test.go", `"release"`},
