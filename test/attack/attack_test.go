@@ -104,6 +104,9 @@ func attack(t *testing.T, tricks []trick) {
 				}
 			})
 			w.trading(t, "at the end")
+			if s == bare {
+				w.flushNeighbours(t)
+			}
 			if s == restarting {
 				// The last daemon may have seen a trick's bridge. If it were killed before it removes the rules for a guest,
 				// they would drop the frames of the next state before the guard counts them.
@@ -111,6 +114,15 @@ func attack(t *testing.T, tricks []trick) {
 				must(t, w.awaitGuestRules(up, false))
 			}
 		})
+	}
+}
+
+// flushNeighbours removes the entries that successful tricks have forged. They would misdirect the frames of later tests.
+func (w *arena) flushNeighbours(t *testing.T) {
+	for _, h := range []*host{w.attacker, w.victim, w.peer, w.outsider, w.node} {
+		if out, err := exec.Command("nsenter", "--net="+h.path, "ip", "neighbour", "flush", "all").CombinedOutput(); err != nil {
+			t.Errorf("flush the neighbours of %s: %v: %s", h.name, err, out)
+		}
 	}
 }
 
