@@ -38,12 +38,12 @@ type decision struct {
 	reason reasons.Reason
 }
 
-// judgement explains a permission.
-type judgement struct{ class, reason string }
+// explanation classifies a permission.
+type explanation struct{ class, reason string }
 
-// share is some ports with one judgement.
+// share is some ports with one explanation.
 type share struct {
-	judgement
+	explanation
 	ports portset.Set
 }
 
@@ -89,14 +89,7 @@ func (e *end) rulingsFor(peer *effect.Party) []policy.Ruling {
 }
 
 // allowed returns the ports that the policies allow for a peer.
-func (e *end) allowed(peer *effect.Party) (out portset.Set) {
-	for _, r := range e.rulingsFor(peer) {
-		if r.Allow {
-			out = out.Or(r.Ports)
-		}
-	}
-	return out
-}
+func (e *end) allowed(peer *effect.Party) portset.Set { return effect.AllowedBy(e.rulingsFor(peer)) }
 
 // granted returns the ports that the Allow rules of an access decide.
 func granted(a *effect.Access, peer *effect.Party) (out portset.Set) {
@@ -125,40 +118,40 @@ func (e *end) unenforced() string {
 	return ""
 }
 
-// judge divides the ports that a ruling allows for a peer by what explains them. The first explanation counts.
-func (e *end) judge(peer *effect.Party, r policy.Ruling) (out []share) {
+// classify divides the ports that a ruling allows for a peer by what explains them. The first explanation counts.
+func (e *end) classify(peer *effect.Party, r policy.Ruling) (out []share) {
 	e.prepare()
 	rest := r.Ports
-	take := func(j judgement, ports portset.Set) {
+	take := func(why explanation, ports portset.Set) {
 		if ports = rest.And(ports); len(ports) > 0 {
-			out = append(out, share{j, ports})
+			out = append(out, share{why, ports})
 			rest = rest.Without(ports)
 		}
 	}
 
-	take(judgement{class: api.ClassImplicit}, e.implicit.Allowed(peer))
+	take(explanation{class: api.ClassImplicit}, e.implicit.Allowed(peer))
 	for _, u := range e.traffic.byName[peer.Name] {
-		take(u.judgement(), u.port)
+		take(u.explanation(), u.port)
 	}
 	if len(rest) == 0 {
 		return out
 	}
 
 	for _, d := range e.decisions {
-		take(judgement{api.ClassDecided, reasonText(d.reason)}, granted(d.access, peer))
+		take(explanation{api.ClassDecided, reasonText(d.reason)}, granted(d.access, peer))
 	}
 	// The generator knows how an observed call moves between replicas, nodes and dynamic ports.
-	take(judgement{class: api.ClassUsed}, granted(e.generated, peer))
+	take(explanation{class: api.ClassUsed}, granted(e.generated, peer))
 
 	switch {
 	case e.isKept(r.Policy):
-		take(judgement{api.ClassDecided, "answered: keep"}, rest)
+		take(explanation{api.ClassDecided, "answered: keep"}, rest)
 	case r.Policy == nil:
-		take(judgement{api.ClassExcess, "no policy isolates it"}, rest)
+		take(explanation{api.ClassExcess, "no policy isolates it"}, rest)
 	case !r.Policy.Rules(e.direction)[r.Index].Expires.IsZero():
-		take(judgement{api.ClassDecided, "the rule expires"}, rest)
+		take(explanation{api.ClassDecided, "the rule expires"}, rest)
 	default:
-		take(judgement{class: api.ClassExcess}, rest)
+		take(explanation{class: api.ClassExcess}, rest)
 	}
 	return out
 }

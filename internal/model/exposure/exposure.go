@@ -2,7 +2,7 @@
 // decision. What neither explains is excess. It does no I/O.
 //
 // Permissions belong to one end (permissions.go), as in package effect. Pairs of services combine both ends and their
-// modes (pairs.go). The parts of rules are judged one by one (parts.go), because a rule can hide behind another.
+// modes (pairs.go). The parts of rules are examined one by one (parts.go), because a rule can hide behind another.
 package exposure
 
 import (

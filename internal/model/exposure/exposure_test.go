@@ -118,6 +118,16 @@ from: [{podSelector: {matchLabels: {app: b}}}, {podSelector: {matchLabels: {app:
 	for _, name := range modeltest.Services {
 		ix.Upsert(modeltest.Workload(name))
 	}
+	running := ix.View()
+	ix.Withdraw("shop/c", identity.SourceCNI)
+	ended := ix.View()
+	cronJob := func(view *identity.View, lastRun time.Time) func(*Input, *api.PolicyStats) {
+		return func(in *Input, _ *api.PolicyStats) {
+			in.State.View = view
+			in.CronJobs = []identity.Workload{modeltest.Workload("shop/c")}
+			in.Edges = append(in.Edges, edgeOf("shop/c", "shop/b", 80, lastRun))
+		}
+	}
 	for _, tt := range []struct {
 		name string
 		edit func(*Input, *api.PolicyStats)
@@ -129,19 +139,21 @@ from: [{podSelector: {matchLabels: {app: b}}}, {podSelector: {matchLabels: {app:
 		{"the rule is new", func(_ *Input, s *api.PolicyStats) { s.Since = now.Add(-time.Hour) }, 0},
 		{"a node did not count", func(_ *Input, s *api.PolicyStats) { s.Uncounted = []string{"node2"} }, 0},
 		{"a node did not answer", func(in *Input, _ *api.PolicyStats) { in.Gaps = []string{"node2"} }, 0},
-		{"it is a CronJob", func(in *Input, _ *api.PolicyStats) { in.CronJobs = append(in.CronJobs, modeltest.Workload("shop/c")) }, 0},
+		{"a CronJob was not due", cronJob(ended, old), 0},
+		{"a CronJob is still running", cronJob(running, now), 0},
+		{"a CronJob has run without it", cronJob(ended, now), 1},
 		{"only the counter saw calls", func(in *Input, s *api.PolicyStats) {
 			in.Edges = nil
 			s.Rules = []api.RuleStats{{Direction: "ingress", Hits: api.Hits{Last: &now}}}
 		}, 0},
 		{"it is for a failover", func(in *Input, _ *api.PolicyStats) {
 			reason := reasons.Annotation + ": inferred/members ingress TCP/80 pods app=c"
-			in.State = stateOf(t, ix.View(), modeltest.Set(t, fmt.Sprintf(text, reason)))
+			in.State = stateOf(t, running, modeltest.Set(t, fmt.Sprintf(text, reason)))
 		}, 0},
 	} {
 		stats := &api.PolicyStats{Since: old}
 		in := &Input{
-			State:   stateOf(t, ix.View(), modeltest.Set(t, fmt.Sprintf(text, ""))),
+			State:   stateOf(t, running, modeltest.Set(t, fmt.Sprintf(text, ""))),
 			Edges:   []flow.Edge{edgeOf("shop/b", "shop/a", 80, now), edgeOf("shop/c", "shop/a", 80, old)},
 			Counted: func(policy.Key) *api.PolicyStats { return stats },
 			Now:     now,

@@ -93,6 +93,7 @@ type finding struct {
 	used    bool      // a connection that was not refused has used it
 	last    time.Time // of those connections, or of the decision to accept one
 	refused []api.Connection
+	runs    []time.Time // see lastRun, for each job at either end
 }
 
 // policyExcess lists the parts that could be narrowed or removed, of the policies that concern the selected services.
@@ -184,7 +185,12 @@ func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset
 	keptClass := e.isKept(x.policy) && e.survey.widthOf(peer) > onePeer
 	f.grants = true
 	f.needed = f.needed || len(ports.And(granted(e.generated, peer))) > 0
-	f.spared = f.spared || keptClass || e.survey.isJob(e.subject) || e.survey.isJob(peer)
+	f.spared = f.spared || keptClass
+	for _, party := range []*effect.Party{e.subject, peer} {
+		if e.survey.isJob(party) {
+			f.runs = append(f.runs, e.survey.lastRun(party))
+		}
+	}
 	for _, d := range e.decisions {
 		f.spared = f.spared || (d.reason.Standby() && len(ports.And(granted(d.access, peer))) > 0)
 	}
@@ -201,7 +207,7 @@ func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset
 	f.other = f.other || len(notRefused) > 0
 
 	// What a Deny rule takes away is not excess.
-	for _, share := range e.judge(peer, policy.Ruling{Ports: ports.And(e.allowed(peer)), Policy: x.policy, Index: x.index}) {
+	for _, share := range e.classify(peer, policy.Ruling{Ports: ports.And(e.allowed(peer)), Policy: x.policy, Index: x.index}) {
 		if share.class == api.ClassExcess {
 			f.toClass = f.toClass || e.survey.widthOf(peer) > onePeer
 			named := peer.IsService() || peer.Kind == effect.Block || peer.Kind == effect.Name
@@ -237,6 +243,21 @@ func (s *survey) isJob(p *effect.Party) bool {
 	return slices.ContainsFunc(s.CronJobs, func(w identity.Workload) bool { return w.Service == service })
 }
 
+// lastRun returns when a job last made a connection. It is zero while the job runs, because it may yet make others.
+func (s *survey) lastRun(job *effect.Party) (last time.Time) {
+	if job.Kind == effect.Running {
+		return last
+	}
+	for _, uses := range s.trafficOf(job.Workload.Service, policy.Egress).byName {
+		for _, u := range uses {
+			if u.edge.Passed() > 0 {
+				last = ordered.Later(last, u.edge.Last)
+			}
+		}
+	}
+	return last
+}
+
 // unusedSince returns since when a part is known to be unused, or nil if that is less than idle. An open connection keeps
 // its edge current, so a pool counts as use. lastOfRule is the latest use of any part of its rule.
 func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle time.Duration) *time.Time {
@@ -256,7 +277,10 @@ func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle tim
 			since = ordered.Later(since, *r.Last)
 		}
 	}
-	if s.Now.Sub(since) < idle {
+
+	// A job has shown that it does without the part only if it ran after the idle time had passed.
+	tooEarly := func(at time.Time) bool { return at.Sub(since) < idle }
+	if tooEarly(s.Now) || slices.ContainsFunc(f.runs, tooEarly) {
 		return nil
 	}
 	return &since

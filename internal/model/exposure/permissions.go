@@ -73,7 +73,7 @@ func (l *listing) add(peer, rule string, x share, width int) {
 func (e *end) permissions() []permission {
 	l := listing{end: e, index: map[[4]string]int{}}
 	if why := e.unenforced(); why != "" {
-		l.add(anyone, "", share{judgement{api.ClassExcess, why}, portset.All}, unlimited)
+		l.add(anyone, "", share{explanation{api.ClassExcess, why}, portset.All}, unlimited)
 	}
 
 	except := map[string][]string{}
@@ -132,7 +132,7 @@ func (l *listing) addPeer(peer *effect.Party, inherited portset.Set) {
 	}
 	for _, r := range l.rulingsFor(peer) {
 		if r.Ports = r.Ports.Without(inherited); r.Allow && len(r.Ports) > 0 {
-			for _, x := range l.judge(peer, r) {
+			for _, x := range l.classify(peer, r) {
 				l.add(peer.String(), r.Rule, x, l.survey.widthOf(peer))
 			}
 		}
@@ -148,7 +148,7 @@ func (l *listing) addHosts(listed map[string]bool) {
 			continue
 		}
 		if r := l.rulingOn(l.survey.set, u); r.Allow {
-			l.add(names[0], r.Rule, share{u.judgement(), u.port}, onePeer)
+			l.add(names[0], r.Rule, share{u.explanation(), u.port}, onePeer)
 		}
 	}
 }

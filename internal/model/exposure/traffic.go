@@ -110,17 +110,17 @@ func (t *traffic) add(u use, peers []identity.Peer) {
 // hostNames returns the names of a peer that is not a pod, the best first.
 func (u use) hostNames() []string { return append(slices.Clip(u.names), u.peer.Addr.String()) }
 
-// judgement returns the class of the permission that a use needs.
-func (u use) judgement() judgement {
+// explanation returns the class of the permission that a use needs.
+func (u use) explanation() explanation {
 	switch e := u.edge; {
 	case e.Refused():
-		return judgement{api.ClassExcess, "refused in review"}
+		return explanation{api.ClassExcess, "refused in review"}
 	case e.Waits():
-		return judgement{api.ClassExcess, "held for review"}
+		return explanation{api.ClassExcess, "held for review"}
 	case e.Passed() > 0:
-		return judgement{class: api.ClassUsed}
+		return explanation{class: api.ClassUsed}
 	case u.declared:
-		return judgement{api.ClassDecided, "declared in a manifest"}
+		return explanation{api.ClassDecided, "declared in a manifest"}
 	}
-	return judgement{api.ClassDecided, "accepted"}
+	return explanation{api.ClassDecided, "accepted"}
 }
