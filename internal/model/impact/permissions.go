@@ -86,8 +86,12 @@ type timedChange struct {
 
 // changesOverTime returns the lasting changes at one end, and what the other versions add to them.
 func changesOverTime(u *effect.Universe, subject *effect.Party, d policy.Direction, versions [][2]*policy.Set) (out []timedChange) {
-	earlier := map[string][]effect.Change{}
 	for i, sets := range versions {
+		earlier := map[string][]effect.Change{}
+		for _, c := range out {
+			earlier[c.Peer.String()] = append(earlier[c.Peer.String()], c.Change)
+		}
+
 		for _, c := range u.ChangesAt(subject, d, sets[0], sets[1]) {
 			for _, known := range earlier[c.Peer.String()] {
 				if fmt.Sprint(known.Except) != fmt.Sprint(c.Except) {
@@ -97,7 +101,6 @@ func changesOverTime(u *effect.Universe, subject *effect.Party, d policy.Directi
 				c.Lost = c.Lost.Without(known.Lost)
 			}
 			if len(c.Gained)+len(c.Lost) > 0 {
-				earlier[c.Peer.String()] = append(earlier[c.Peer.String()], c)
 				out = append(out, timedChange{c, i > 0})
 			}
 		}
