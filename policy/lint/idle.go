@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // Use records when a rule was last used.
@@ -17,9 +18,10 @@ type Use struct {
 // defaultIdle is how long a rule may be unused before it is reported. It covers monthly jobs.
 const defaultIdle = 30 * 24 * time.Hour
 
-// unused reports rules that have not been used recently, except those for rare events such as failovers.
+// unused reports permissions that have not been used recently, except those for rare events such as failovers. A Deny
+// rule that matches nothing still protects.
 func (l *linter) unused(r *rule) {
-	if l.options.Used == nil || l.options.Now.IsZero() || r.owner.Shadow {
+	if l.options.Used == nil || l.options.Now.IsZero() || r.owner.Shadow || r.Action == policy.ActionDeny {
 		return
 	}
 	u := l.options.Used(r.owner, r.dir, r.position)
