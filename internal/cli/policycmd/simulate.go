@@ -14,15 +14,20 @@ import (
 
 // simulation is the output of `policy simulate`.
 type simulation struct {
-	api.Preview
-
-	// These fields replace those of the preview, and take every service to be in mode enforce.
+	// The edges are evaluated as if every service were in mode enforce.
 	Breaks  []cli.Edge   `json:"breaks"`
 	Opens   []cli.Edge   `json:"opens"`
 	Unused  []unusedRule `json:"unused"`  // rules that no seen edge needs
 	Allowed int          `json:"allowed"` // edges that stay allowed; only with --flows
 	Denied  int          `json:"denied"`  // edges that stay denied; only with --flows
 	Unknown []cli.Edge   `json:"unknown"` // edges that are not evaluated, because one end no longer exists
+
+	// These are as in [api.Preview].
+	Effect     *api.Effect `json:"effect,omitempty"`
+	Opened     []string    `json:"opened,omitempty"`
+	Warnings   []string    `json:"warnings,omitempty"`
+	Risks      []string    `json:"risks,omitempty"`
+	Incomplete []string    `json:"incomplete,omitempty"`
 
 	Release *checkedRelease `json:"release,omitempty"`
 
@@ -137,10 +142,9 @@ func (a *app) simulateLive(ctx context.Context, files []api.File, only bool) (si
 func newSimulation(p api.Preview, r simulate.Report) simulation {
 	out := simulation{
 		Breaks: []cli.Edge{}, Opens: []cli.Edge{}, Unused: []unusedRule{}, Unknown: []cli.Edge{},
-		Allowed: r.Allowed, Denied: r.Denied, Preview: p,
+		Allowed: r.Allowed, Denied: r.Denied,
+		Effect: p.Effect, Opened: p.Opened, Warnings: p.Warnings, Risks: p.Risks, Incomplete: p.Incomplete,
 	}
-	out.Denies = nil // they count as Breaks
-	out.Token = ""
 	for i := range r.Breaks {
 		out.Breaks = append(out.Breaks, newSimulatedEdge(&r.Breaks[i]))
 	}
