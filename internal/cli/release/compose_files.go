@@ -92,7 +92,7 @@ func (m *Manifests) takeProject(ctx context.Context, files []api.File, defaultNa
 	}
 
 	for _, name := range names {
-		m.unknowns.add(declared.UnknownVariable, first, "the variable "+name+" is not set")
+		m.unknowns.add(declared.UnknownVariable, "project "+p.Name, "the variable "+name+" is not set")
 	}
 	for _, name := range slices.Sorted(maps.Keys(p.DisabledServices)) {
 		m.unknowns.add(declared.UnknownFile, first, "the service "+name+" has a profile; to check it, set COMPOSE_PROFILES")

@@ -12,11 +12,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -240,9 +240,8 @@ func (s *state) allows(c declared.Call) bool {
 	return s.set.Evaluate(s.view, c.Connection()).Verdict == policy.Allow
 }
 
-// selectsAll reports whether a policy is for whole namespaces or a whole project, and thus for no particular service.
+// selectsAll reports whether a policy is for no particular service.
 func selectsAll(p *policy.Policy) bool {
-	s := p.Spec.PodSelector
-	ofProject := len(s.MatchLabels) == 1 && servicename.Project(s.MatchLabels) != ""
-	return p.Namespace == "" || len(s.MatchExpressions) == 0 && (len(s.MatchLabels) == 0 || ofProject)
+	_, all := exposure.SelectsAll(p)
+	return all
 }

@@ -72,6 +72,7 @@ func TestNamedIn(t *testing.T) {
 		{"--cache-host=redis --port=80", "shop/redis:0"},
 		{"--servers=other,redis", "shop/redis:0"},
 		{"X=redis://user:secret@redis:6379/0", "shop/redis:6379"},
+		{"X=REDIS:6379", "shop/redis:6379"},
 		{"X=redis://redis", "shop/redis:6379"},
 		{"X=redis-0.redis:6379", "shop/redis:6379"},
 		{"X=mail.infra.svc.cluster.local.:25", "infra/mail:25"},

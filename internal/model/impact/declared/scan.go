@@ -214,7 +214,7 @@ func (s *scanner) host(word string, wholeValue bool) {
 		m.key = s.key
 		m.role = s.role
 	}
-	if m.isHost() {
+	if m.isHost() || strings.HasPrefix(s.ahead(), ":") {
 		m.host = strings.ToLower(m.host)
 	}
 	if parts := srvName.FindStringSubmatch(m.host); parts != nil {
