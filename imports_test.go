@@ -42,7 +42,7 @@ var groups = []group{
 		{"alert", with(model, "internal/aligned")},
 		{"api", nil},
 		{"internal/model", with(model, "alert", "internal/policytools", "internal/proposal",
-			"api", "kube", "internal/proposal", "internal/reasons", "internal/servicename", "internal/servicegraph")},
+			"api", "kube", "internal/servicename", "internal/servicegraph")},
 		{"internal/proposal", []string{"identity", "policy", "api"}},
 		{"internal/reasons", []string{"identity", "policy", "api"}},
 		{"internal/servicegraph", with(model, "alert")},

@@ -186,7 +186,7 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 	vip := e.VIPs.Items[0].What.Key
 	client := firstWorkload(out.Clients)
 
-	// A call to a resolver is judged as such, so that rules about the network "dns" apply. A resolver may share its
+	// A call to a resolver is evaluated as such, so that rules about the network "dns" apply. A resolver may share its
 	// address with the published ports of a host, which lead to other servers.
 	if view.IsLookupBy(client, vip) {
 		out.Servers = []identity.Peer{view.Peer(vip.Addr)}
