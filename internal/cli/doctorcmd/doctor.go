@@ -32,11 +32,12 @@ type finding struct {
 
 // doctor gathers findings.
 type doctor struct {
-	findings  []finding
-	confDir   string // the CNI directory in the daemon's configuration, if any
-	elsewhere bool   // --node names another node
-	clustered bool   // the daemon is a member of a cluster
-	pending   bool   // a workload is getting its first rules
+	findings   []finding
+	confDir    string // the CNI directory in the daemon's configuration, if any
+	elsewhere  bool   // --node names another node
+	kubernetes bool   // the daemons are pods
+	clustered  bool   // the daemon is a member of a cluster
+	pending    bool   // a workload is getting its first rules
 }
 
 // report adds a finding. The remedy, which may be empty, comes before the format of the finding's text.
@@ -76,7 +77,10 @@ Exit codes: 0 no check failed (there may be warnings), 1 a check failed.`,
 
 // runChecks runs doctor without --probe.
 func (a *app) runChecks(ctx context.Context, confDir, hooksDir string) error {
-	d := &doctor{}
+	d := &doctor{kubernetes: a.Kube != nil}
+	if d.kubernetes {
+		d.platforms(ctx, a.Kube.Client, a.Node)
+	}
 	if a.Node != "" {
 		own, err := a.Client().Status(ctx)
 		d.elsewhere = err == nil && own.Node != a.Node

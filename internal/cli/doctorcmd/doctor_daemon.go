@@ -69,7 +69,8 @@ func (d *doctor) unreachable(err error) {
 	case errors.As(err, &dial) && dial.Unsupported() != "":
 		const remedy = "if the plugin is already installed, let containers start without it: bulkhead-cni uninstall"
 		d.report(checkFail, "kernel", remedy, "%s", dial.Unsupported())
-	case api.HasCode(err, api.NotReady), api.HasCode(err, api.Denied), d.elsewhere: // the message includes the remedy
+	case api.HasCode(err, api.NotReady), api.HasCode(err, api.Denied), d.elsewhere, d.kubernetes:
+		// The message includes the remedy.
 		d.report(checkFail, "daemon", "", "%v", err)
 	default:
 		d.report(checkFail, "daemon", "systemctl status bulkheadd; journalctl -u bulkheadd -n 50", "%v", err)

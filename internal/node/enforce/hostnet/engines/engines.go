@@ -34,7 +34,7 @@ var signs = []sign{
 	{"Calico", table, "calico", ""},
 	{"Azure Network Policy Manager", chain, "AZURE-NPM", ""},
 	{"Weave Net", chain, "WEAVE-NPC", ""},
-	{"Cilium", link, "cilium_host", "set its value policyEnforcementMode to never"},
+	{"Cilium", link, "cilium_host", "set its value policyEnforcementMode to never, unless your provider manages it"},
 	{"Antrea", link, "antrea-gw0", ""},
 	{"OVN-Kubernetes", link, "ovn-k8s-mp0", ""},
 }
