@@ -33,6 +33,7 @@ func runEveryKind(s *shop, namespace string) {
 		code    int
 		want    string
 	}{
+		{command.Alerts(), 0, ""},
 		{command.ShowAlert(id), 0, "shop/db"},
 		{command.Review("shop/web"), 0, "shop/db TCP/80"},
 		{command.Flows("shop/web"), 0, "shop/db"},

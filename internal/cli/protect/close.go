@@ -21,6 +21,7 @@ func (r *run) offerClosing(ctx context.Context) error {
 		return nil
 	case !r.Opts.Close && r.terminal == nil:
 		r.Notef("future services of %s are open; to close it: %s", name, r.Command().Flag("--close"))
+		r.closable = true
 		return nil
 	}
 	step, err := r.ClosingStep(ctx)
@@ -62,6 +63,7 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 	}
 	if len(open) > 0 {
 		r.Notef("future services of %s are open; to close them: %s", rollout.List(open), r.Command().Flag("--close"))
+		r.closable = true
 	}
 	return nil
 }

@@ -40,7 +40,7 @@ func TestTakeOverNamespace(t *testing.T) {
 			s := newShop(t, webCall)
 			s.apply(mode, sameNamespace+chartPolicy)
 			s.protect("", "--yes", "!closed:", sharedQuestion, "NetworkPolicy shop/chart allows")
-			s.protect("", "--yes", "!closed:", "3 of 3", "3 services have excess", finished)
+			s.protect("", "--yes", "!closed:", "3 of 3", "3 services have excess permissions; next: bulkhead exposure -n shop\n"+finished)
 			s.protect("", "--yes --close", "same-namespace keeps future services open", "!"+finished)
 
 			answers := "--yes --answer wide:shop/db=narrow," + sharedQuestion + "=" + choice

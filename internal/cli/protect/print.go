@@ -7,10 +7,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -77,46 +75,6 @@ func foldServices(rows [][]string) (folded [][]string) {
 		folded[i][0] = count.List(names[i], 2)
 	}
 	return folded
-}
-
-// printBlockers prints each blocker once, with the services that wait for it.
-func (r *run) printBlockers() {
-	type group struct {
-		rollout.Blocker
-		services []string
-	}
-	var groups []*group
-	for _, s := range r.Report.Services {
-		for _, b := range s.Waits() {
-			if rollout.IsRestart(b) {
-				b.Commands = nil // see printRestarts
-			}
-			i := slices.IndexFunc(groups, func(g *group) bool { return g.Reason == b.Reason && slices.Equal(g.Commands, b.Commands) })
-			if i < 0 {
-				i = len(groups)
-				groups = append(groups, &group{Blocker: b})
-			}
-			groups[i].services = slices.Compact(append(groups[i].services, s.Name))
-		}
-	}
-	for _, g := range groups {
-		services := rollout.List(g.services)
-		if r.Opts.Details {
-			services = strings.Join(g.services, ", ")
-		}
-		r.printf("\nwaiting  %s: %s\n", services, g.Reason)
-		r.printCommands(g.Commands)
-		if g.Risk != "" {
-			var names []string
-			for _, service := range g.services {
-				names = append(names, g.Risk+":"+service)
-			}
-			if r.abridges() && len(g.services) == len(r.Report.Services) {
-				names = []string{g.Risk}
-			}
-			r.printf("  to accept the risk: %s\n", r.Command().Option("--accept", strings.Join(names, ",")))
-		}
-	}
 }
 
 // printCommands prints alternative commands.
@@ -241,50 +199,6 @@ func (r *run) printRules(step *rollout.Step, details bool) {
 	if abridged && r.terminal == nil {
 		r.printf("  to list each rule, add --details\n")
 	}
-}
-
-func (r *run) printConclusion() {
-	r.printNotes()
-	enforced := 0
-	for _, s := range r.Report.Services {
-		if s.Protected() {
-			enforced++
-		} else if s.Stage == rollout.Enforced {
-			r.printf("%s: %s\n", s.Name, s.Blockers[0].Reason)
-		}
-	}
-	fmt.Fprintf(r.env.Out, "%d of %s enforced\n", enforced, cli.Plural(len(r.Report.Services), "service is", "services are"))
-	if n := len(r.Report.Denials); n > 0 {
-		r.printf("%s open\n", cli.Plural(n, "denial is", "denials are"))
-	}
-	if enforced > 0 {
-		r.printExposure()
-	}
-	beganTrying := func(s *rollout.Step) bool {
-		return s.State == rollout.Applied && (s.Action == rollout.Try || s.Action == rollout.TryShadow || s.Action == rollout.TryNarrow)
-	}
-	if slices.ContainsFunc(r.Report.Steps, beganTrying) {
-		r.printf("let the application run through its rare jobs, so that alerts show what is missing\n")
-	}
-	r.printNext()
-}
-
-// printExposure prints what enforcement has gained, and counts the services with excess.
-func (r *run) printExposure() {
-	if r.Report.Pairs == nil {
-		return
-	}
-	excess := 0
-	for _, s := range r.Report.Services {
-		excess += min(s.Excess, 1)
-	}
-	line := cli.Plural(excess, "service has", "services have") + " excess permissions"
-	if excess > 0 && r.Opts.Namespace != "" {
-		line += "; see: " + command.Exposure().In(r.Opts.Namespace).String()
-	} else if excess > 0 {
-		line += "; see: " + command.Exposure().Flag("-A").String()
-	}
-	r.printf("%s\n%s\n", exposure.Summary(*r.Report.Pairs), line)
 }
 
 func (r *run) printYAML(text string) {

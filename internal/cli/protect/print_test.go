@@ -18,8 +18,18 @@ func TestFortyServicesFitOnTwoScreens(t *testing.T) {
 	}
 
 	s.protect("", "--details", "\n"+services[39]+" ")
-	for _, want := range []string{"apply 40 generated policies", "40 of 40 services are enforced"} {
-		out := s.protect("", "--yes", want)
+	s.accept = ""
+	for _, run := range []struct{ args, once, ending string }{
+		{"--yes", "too few connections", "\nnext: bulkhead protect -n shop"},
+		{"--accept traffic,start", "apply 40 generated", "\nnext: bulkhead protect -n shop --accept traffic,start --yes"},
+		{"--accept traffic,start --yes", "apply 40 generated", "\nnext: bulkhead protect -n shop --accept traffic,start"},
+		{"--accept traffic,start --yes", "40 of 40 services are enforced", " --close"},
+		{"--close --yes", "close shop", "\n0 services have excess permissions; next: bulkhead alerts -n shop"},
+	} {
+		out, _ := s.run("", strings.Fields("-n shop "+run.args)...)
+		if strings.Count(out, run.once) != 1 || !strings.HasSuffix(out, run.ending+"\n") {
+			t.Errorf("protect %s: want %q once, and the ending %q:\n%s", run.args, run.once, run.ending, out)
+		}
 		used := 0
 		for line := range strings.Lines(out) {
 			used += 1 + len(line)/columns

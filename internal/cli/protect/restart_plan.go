@@ -67,6 +67,9 @@ func stopsAllPods(d *appsv1.Deployment) bool {
 	return unavailable >= replicas
 }
 
+// maxRestarts limits the restarts of one command in abridged output.
+const maxRestarts = 5
+
 // printRestarts prints one command for the restarts without downtime, and one for the others.
 func (r *run) printRestarts() {
 	for _, downtime := range []bool{false, true} {
@@ -84,6 +87,13 @@ func (r *run) printRestarts() {
 		if downtime {
 			effect = "with downtime"
 		}
-		r.printf("\nrestart  %s: %s\n  run: %s\n", effect, rollout.List(services), strings.Join(commands, " && "))
+		n := len(services)
+		if r.abridges() {
+			n = min(n, maxRestarts)
+		}
+		r.printf("\nrestart  %s: %s\n  run: %s\n", effect, rollout.List(services[:n]), strings.Join(commands[:n], " && "))
+		if n < len(services) {
+			r.printf("  for a command that restarts all %d, add --details\n", len(services))
+		}
 	}
 }

@@ -25,6 +25,9 @@ type run struct {
 	client   *api.Client
 	terminal *bufio.Reader // reads the user's replies; nil if the user cannot be asked
 	changed  bool          // a step was applied after the last measurement
+	closable bool          // --close would take a step, which the user was not asked about
+
+	reported map[serviceReason]bool // the blockers that were printed
 }
 
 // Run shows the stages of the selected services and takes their next steps. It prints the report and returns it.

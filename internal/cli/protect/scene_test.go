@@ -39,6 +39,7 @@ type scene struct {
 	addrs  map[string]netip.Addr // by service
 	clock  atomic.Int64          // Unix seconds
 
+	accept   string // the risks that each run accepts
 	atPrompt func() // runs before the user's input is read; may be nil
 }
 
@@ -83,7 +84,7 @@ func (b backend) Alerts(ctx context.Context, kind string, limit int) ([]json.Raw
 }
 
 func newScene(t testing.TB, services ...string) *scene {
-	s := &scene{t: t, addrs: map[string]netip.Addr{}}
+	s := &scene{t: t, accept: "traffic,start", addrs: map[string]netip.Addr{}}
 	s.clock.Store(time.Now().Add(-time.Hour).Unix())
 	s.Node = nodetest.Open(t, t.TempDir(), s.now)
 	for _, service := range services {
@@ -200,7 +201,7 @@ func (s *scene) run(input string, args ...string) (string, error) {
 	env.GlobalFlags(root)
 	root.AddCommand(protect.Command(env))
 	cli.Namespaced(root, "protect")
-	root.SetArgs(append([]string{"protect", "--socket", s.socket, "--accept", "traffic,start"}, args...))
+	root.SetArgs(append([]string{"protect", "--socket", s.socket, "--accept", s.accept}, args...))
 	err := root.ExecuteContext(s.t.Context())
 	return out.String(), err
 }

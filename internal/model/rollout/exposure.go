@@ -58,7 +58,8 @@ func (r *Run) NoteExposure() {
 		s.Excess = x.Excess
 		measured = append(measured, *x)
 		if s.Protected() && x.Ingress.Open && x.Egress.Open && x.Excess > 0 {
-			reason := "its policies deny nothing; see: " + command.Exposure(s.Name).String()
+			namespace, _ := Split(s.Name)
+			reason := "its policies deny nothing; see: " + command.Exposure().In(namespace).String()
 			s.Blockers = append(s.Blockers, Blocker{Reason: reason})
 		}
 	}

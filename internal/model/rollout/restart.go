@@ -1,7 +1,6 @@
 package rollout
 
 import (
-	"fmt"
 	"slices"
 	"strings"
 
@@ -40,25 +39,21 @@ func engineOf(w api.Workload) string {
 	return restart.Docker
 }
 
-// LateStarts returns a note for each enforced service with a container that Docker started without waiting for its rules.
-func (f *Facts) LateStarts(services []*Service) (notes []string) {
+// LateStarts returns a note if Docker started containers of enforced services without waiting for their rules.
+func (f *Facts) LateStarts(services []*Service) []string {
+	var late []string
 	for _, s := range services {
-		if s.Stage != Enforced {
-			continue
-		}
-		var late []string
 		for _, w := range f.Workloads {
-			if w.Service == s.Name && w.Engine == "docker" && !w.StartSeen {
+			if s.Stage == Enforced && w.Service == s.Name && w.Engine == "docker" && !w.StartSeen {
 				late = append(late, w.Name)
 			}
 		}
-		if len(late) > 0 {
-			notes = append(notes, fmt.Sprintf("%s: the first packets of %s were not filtered, "+
-				"because the last start did not wait for rules; to check the next start: bulkhead doctor",
-				s.Name, strings.Join(late, ", ")))
-		}
 	}
-	return notes
+	if len(late) == 0 {
+		return nil
+	}
+	return []string{"the first packets of " + List(late) + " were not filtered, " +
+		"because the last start did not wait for rules; to check the next start: bulkhead doctor"}
 }
 
 // IsRestart reports whether a restart clears a blocker.

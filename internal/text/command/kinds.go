@@ -25,6 +25,7 @@ var (
 	kindMode        = kind("mode")
 	kindProtect     = kind("protect")
 	kindExposure    = kind("exposure")
+	kindAlerts      = kind("alerts")
 	kindExplain     = kind("explain")
 	kindAdopt       = kind("adopt")
 	kindDoctor      = kind("doctor")
@@ -141,6 +142,9 @@ func Refuse(c Call) Command { return of(kindRefuse, c.args()...) }
 
 // ShowAlert shows an alert.
 func ShowAlert(id string) Command { return of(kindShowAlert, id) }
+
+// Alerts lists alerts.
+func Alerts() Command { return of(kindAlerts) }
 
 // AckAlert acknowledges an alert.
 func AckAlert(id string) Command { return of(kindAckAlert, id) }

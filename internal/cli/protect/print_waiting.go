@@ -1,0 +1,71 @@
+package protect
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+)
+
+// waitGroup is a reason, with the services that wait for it.
+type waitGroup struct {
+	reason, risk string
+	services     []string
+	remedies     [][]string // all are needed; each is a list of alternative commands
+}
+
+// serviceReason is one reason why one service waits.
+type serviceReason struct{ service, reason string }
+
+// printBlockers prints each reason once, with the services that wait for it. A later call prints only new ones.
+func (r *run) printBlockers() {
+	groups := r.newWaitGroups()
+	for _, g := range groups {
+		services := rollout.List(g.services)
+		if r.Opts.Details {
+			services = strings.Join(g.services, ", ")
+		}
+		r.printf("\nwaiting  %s: %s\n", services, g.reason)
+		for _, commands := range g.remedies {
+			r.printCommands(commands)
+		}
+		if g.risk == "" {
+			continue
+		}
+
+		// The risk alone is shorter than a list of services, but it would also cover the other reasons with that risk.
+		accept := g.risk
+		if !r.abridges() || slices.ContainsFunc(groups, func(o *waitGroup) bool { return o != g && o.risk == g.risk }) {
+			accept += ":" + strings.Join(g.services, ","+g.risk+":")
+		}
+		r.printf("  to accept the risk: %s\n", r.Command().Option("--accept", accept))
+	}
+}
+
+// newWaitGroups groups the blockers that no earlier call has returned.
+func (r *run) newWaitGroups() (groups []*waitGroup) {
+	earlier := r.reported
+	r.reported = map[serviceReason]bool{}
+	for _, s := range r.Report.Services {
+		for _, b := range s.Waits() {
+			key := serviceReason{s.Name, b.Reason}
+			r.reported[key] = true
+			if earlier[key] {
+				continue
+			}
+
+			i := slices.IndexFunc(groups, func(g *waitGroup) bool { return g.reason == b.Reason })
+			if i < 0 {
+				i = len(groups)
+				groups = append(groups, &waitGroup{reason: b.Reason, risk: b.Risk})
+			}
+			g := groups[i]
+			g.services = slices.Compact(append(g.services, s.Name))
+			known := slices.ContainsFunc(g.remedies, func(c []string) bool { return slices.Equal(c, b.Commands) })
+			if !known && !rollout.IsRestart(b) { // see printRestarts
+				g.remedies = append(g.remedies, b.Commands)
+			}
+		}
+	}
+	return groups
+}
