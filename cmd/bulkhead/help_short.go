@@ -20,7 +20,7 @@ var mainCommands = map[string][]string{
 		"status", "doctor",
 	},
 	"alerts": {"show", "ack", "mute", "quarantine"},
-	"policy": {"get", "apply", "delete", "generate", "simulate", "lint", "test"},
+	"policy": {"get", "apply", "delete", "generate", "simulate", "lint", "test", "convert"},
 }
 
 // shortenHelp limits the help to mainCommands, and adds the topic "help all".

@@ -51,7 +51,7 @@ Their nodes confirm the quarantine in the alert. It ends after --for, or when yo
 		},
 	}
 	cmd.Flags().DurationVar(&duration, "for", time.Hour, "duration of the quarantine, at most 24h")
-	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not prompt for confirmation")
 	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "list the workloads without cutting them off")
 	return cmd
 }
