@@ -35,9 +35,10 @@ type loader struct {
 	// other, if set, receives the objects of kinds that the loader does not read; see [Reader.OnOther].
 	other func(group, kind string, decode func(any) error) (bool, error)
 
-	onService func(*corev1.Service)
-	onPatch   func(object, position string)
-	complete  map[string]bool // by the keys of seen; see skipsPatch
+	onService  func(*corev1.Service)
+	onPatch    func(object, position string)
+	onTemplate func(object string)
+	complete   map[string]bool // by the keys of seen; see skipsPatch
 }
 
 func newLoader() *loader {
@@ -91,8 +92,12 @@ func (l *loader) take(o object) error {
 		group = ""
 	}
 	controllerGroup, isController := controllerKinds[o.kind]
+	isController = isController && controllerGroup == group
+	hasPorts := isController || !hasGroup && (o.kind == "Pod" || o.kind == "Service")
 	switch {
-	case isController && controllerGroup == group:
+	case hasPorts && l.skipsTemplate(o):
+		return nil
+	case isController:
 		return l.controller(o)
 	case o.kind == "Endpoints" && group == "":
 		return l.endpoints(o)

@@ -24,6 +24,9 @@ func (r *Reader) OnService(take func(*corev1.Service)) { r.l.onService = take }
 // OnPatch sets a function that receives the name and file:line of each partial controller or Service, which is then skipped.
 func (r *Reader) OnPatch(take func(object, position string)) { r.l.onPatch = take }
 
+// OnTemplate sets a function that receives each workload or Service whose port is a variable, which is then skipped.
+func (r *Reader) OnTemplate(take func(object string)) { r.l.onTemplate = take }
+
 // Holds reports which documents for other packages a file contains. A document with a misspelled
 // kind counts too, so that those packages can reject it.
 type Holds struct {

@@ -142,6 +142,7 @@ func TestSources(t *testing.T) {
 	const fromSecret, ofMap = "envFrom: [{secretRef: {name: s}}]", "configMap: {name: s}"
 	patch := object("apps/v1", "Deployment", "web", "spec: {template: {metadata: {labels: {a: b}}, spec: {containers: []}}}")
 	const route = "spec: {defaultBackend: {service: {name: db, port: {number: $PORT}}}}"
+	front := func(port string) string { return object("v1", "Service", "a", "spec: {ports: [{"+port+"}]}") }
 
 	for _, s := range []scenario{
 		{name: "variable", release: web("NAME=db", "URL=postgres://$(NAME)"), want: "web>db:5432"},
@@ -164,6 +165,10 @@ func TestSources(t *testing.T) {
 		{name: "later patch", release: web("A=db:5432") + patch, want: "web>db:5432 file"},
 		{name: "earlier patch", release: patch + web("A=db:5432"), want: "web>db:5432 file"},
 		{name: "template", release: object("networking.k8s.io/v1", "Ingress", "a", route), want: "variable"},
+		{name: "variable port", release: front("port: $PORT"), want: "variable"},
+		{name: "variable target", release: front("port: 80, targetPort: '${PORT}'"), want: "variable"},
+		{name: "port of a chart", release: front("port: {{ .Values.port }}"), want: "variable"},
+		{name: "variable container port", release: deployment("web", "ports: [{containerPort: $PORT}]"), want: "variable"},
 		{name: "unread kind", release: object("example.com/v1", "Route", "a", ""), want: "kind"},
 		{name: "unchanged", release: web("A=db:5432"), now: wall + db + web("A=db:5432")},
 		{name: "temporary rules", release: web("A=db:5432"), want: "web>db:5432",

@@ -88,6 +88,7 @@ func (m *Manifests) newReader() *kube.Reader {
 	reader.Namespace = m.namespace
 	reader.OnOther(m.takeObject)
 	reader.OnService(func(s *corev1.Service) { m.fronts = append(m.fronts, s) })
+	reader.OnTemplate(m.takeTemplate)
 	reader.OnPatch(func(object, position string) {
 		m.unreadable(declared.UnknownFile, position, "it is only a patch of the "+object+"; pass the rendered manifests")
 	})

@@ -61,8 +61,12 @@ func (m *Manifests) takeRoute(kind string, decode func(any) error) error {
 	if decode(&text) == nil && !bytes.ContainsRune(text, '$') && !bytes.Contains(text, []byte("{{")) {
 		return err
 	}
-	m.unreadable(declared.UnknownVariable, objectName(kind, decode), "it has variables; expand them first")
+	m.takeTemplate(objectName(kind, decode))
 	return nil
+}
+
+func (m *Manifests) takeTemplate(object string) {
+	m.unreadable(declared.UnknownVariable, object, "it has variables; expand them first")
 }
 
 // takeSettings reads a ConfigMap or Secret. An invalid one counts as missing, because its error could quote a value.
