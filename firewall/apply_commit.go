@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/flowlog"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
@@ -52,6 +53,9 @@ func (ns *Namespace) commitAt(p Place, changes []Change) error {
 		rest, bulk := nft.SplitBulk(p, changes)
 		b := ns.transaction(p, rest)
 		defer b.Empty()
+		if p == InWorkload {
+			flowlog.SaveDenials(ns.reader, ns.socket(p), rest)
+		}
 		if err := ns.socket(p).Commit(b); err != nil {
 			return err
 		}

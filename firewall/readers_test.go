@@ -3,9 +3,9 @@ package firewall
 import (
 	"context"
 	"fmt"
-	"net/netip"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -198,10 +198,10 @@ func TestReadersDrainOnRemove(t *testing.T) {
 	}
 }
 
-// confirmNamespace returns a namespace with Bulkhead's rules, and the address of a peer.
-func confirmNamespace(t *testing.T) (path string, peer netip.Addr) {
+// confirmNamespace returns a namespace with Bulkhead's rules, and its node.
+func confirmNamespace(t *testing.T) (path, node string, ns *Namespace) {
 	t.Helper()
-	node := kerneltest.Namespace(t)
+	node = kerneltest.Namespace(t)
 	path = kerneltest.Namespace(t)
 	n, w := filepath.Base(node), filepath.Base(path)
 	quickIPv6(t, node)
@@ -220,14 +220,14 @@ func confirmNamespace(t *testing.T) (path string, peer netip.Addr) {
 	if _, err := ns.Apply(Compile(Spec{Mode: policy.Learn})); err != nil {
 		t.Fatal(err)
 	}
-	return path, netip.MustParseAddr("10.1.0.9")
+	return path, node, ns
 }
 
 // Records from Bulkhead's rules are confirmed for every protocol. Records from another rule that logs with the same
 // prefix to the same group are dropped.
 func TestReadersRefuseForgedRules(t *testing.T) {
 	t.Parallel()
-	path, _ := confirmNamespace(t)
+	path, _, _ := confirmNamespace(t)
 	p := testReaders(t)
 	var sink recordSink
 	r := sink.join(t, p, ReaderConfig{Namespace: path, Workload: "cart", Confirm: true})
@@ -268,6 +268,46 @@ table ip evil {
 	wait.Until(t, "forged records are counted", func() bool { return r.Stats().Forged == 12 })
 	if got := sink.all(); len(got) != honest {
 		t.Errorf("forged records were handed on:\n%s", recordText(got[honest:]))
+	}
+}
+
+// A denial is reported although the rules change, and flush its element, before its message is read.
+func TestDenialBeforeChangeOfRules(t *testing.T) {
+	t.Parallel()
+	path, node, ns := confirmNamespace(t)
+	r, err := NewReader(ReaderConfig{Namespace: path, Confirm: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	ns.LogTo(r)
+	apply := func(mode policy.Mode) {
+		if _, err := ns.Apply(Compile(Spec{Mode: mode, Sides: policy.Sides{Ingress: policy.Side{Isolated: true}}})); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	apply(policy.Enforce)
+	kerneltest.Send(t, node, "10.1.0.5:71", 1)
+	apply(policy.AlertMode)
+	kerneltest.Send(t, node, "[fd00::5]:72", 1)
+	apply(policy.Learn)
+	const last = 73
+	kerneltest.Send(t, node, fmt.Sprint("[fd00::5]:", last), 1)
+
+	ctx, cancel := context.WithTimeout(t.Context(), wait.Patience)
+	defer cancel()
+	var denied []uint16
+	err = r.Run(ctx, func(rec flow.Record) {
+		if rec.Verdict != policy.Allow {
+			denied = append(denied, rec.Port)
+		}
+		if rec.Port == last {
+			cancel()
+		}
+	})
+	if want := []uint16{71, 72}; err != nil || !slices.Equal(denied, want) {
+		t.Errorf("got denials of ports %v, %v; want %v", denied, err, want)
 	}
 }
 

@@ -84,8 +84,8 @@ const lateAfter = 45 * time.Second
 // emptiedWait is how long after a flush of the denied sets a message from before the flush may still arrive.
 const emptiedWait = time.Second
 
-// Emptied records that a change of rules is about to flush the denied sets. Messages that were logged just before can
-// no longer be confirmed, and must not count as forged. The next packet is logged again.
+// Emptied records that a change of rules is about to flush the denied sets. Messages that were logged just before may
+// lack an element, and must not count as forged. The next packet is logged again.
 func (r *Reader) Emptied() {
 	if r != nil {
 		r.emptied.Store(time.Now().UnixNano())

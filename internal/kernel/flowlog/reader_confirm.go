@@ -64,6 +64,8 @@ func (k LogKey) Set() string {
 type confirmer struct {
 	sock  *nft.Socket
 	table atomic.Pointer[string] // name of the table with the sets; nil for the default
+
+	flushed flushedDenials
 }
 
 // tableName returns the name of the table with the sets. c may be nil.
@@ -97,7 +99,9 @@ func (c *confirmer) confirm(entries []logEntry) error {
 	if err := c.confirmIn(LogKey.Set, entries); err != nil {
 		return err
 	}
-	return c.confirmIn(LogKey.spareSet, entries)
+	err := c.confirmIn(LogKey.spareSet, entries)
+	c.flushed.confirm(entries) // last, because the sets may have been flushed meanwhile
+	return err
 }
 
 // confirmIn looks up each unconfirmed entry in the set that setOf returns for it.
