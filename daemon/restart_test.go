@@ -1,7 +1,9 @@
 package daemon
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -108,7 +110,7 @@ func TestKill(t *testing.T) {
 	}
 }
 
-// TestStop: a clean stop leaves the active rules and ends with 0.
+// TestStop: a clean stop does not wait for a client that follows flows, leaves the active rules and ends with 0.
 func TestStop(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
@@ -117,17 +119,16 @@ func TestStop(t *testing.T) {
 	d.add(web, cart, bad)
 	cart.serve(8080)
 	d.apply("", api.File{Name: "cart.yaml", Data: fixture.CartOnly})
-	for tries := 1; ; tries++ { // one that waits for something does so each time, a busy disk does not
-		begin := time.Now()
+	n.must(web.reaches(cart.v4, 8080))
+	err := d.client.FollowFlows(ctx, api.FlowQuery{}, func(api.Flow) error {
 		d.stop()
-		took := time.Since(begin)
-		if d.cmd.ProcessState.ExitCode() != 0 || took > 3*time.Second && tries == 5 {
-			t.Errorf("stopped after %v with %v", took, d.cmd.ProcessState)
-		}
-		if took <= 3*time.Second || tries == 5 {
-			break
-		}
-		d = n.start("defaultMode: enforce")
+		return io.EOF
+	})
+	if !errors.Is(err, io.EOF) {
+		t.Fatalf("following flows: got %v, want a flow", err)
+	}
+	if d.cmd.ProcessState.ExitCode() != 0 {
+		t.Errorf("stopped with %v, want exit code 0", d.cmd.ProcessState)
 	}
 	n.must(web.reaches(cart.v4, 8080))
 	if bad.reaches(cart.v4, 8080) == nil {

@@ -3,7 +3,6 @@ package cluster
 import (
 	"bufio"
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -118,16 +117,4 @@ func (s *Stream) Stop() error {
 		return fmt.Errorf("%s: last answer at %s: %w", s.from, s.answered.Format(time.TimeOnly), s.err)
 	}
 	return nil
-}
-
-// Ended waits until a stream is cut, and returns the time of its last response.
-func (s *Stream) Ended(ctx context.Context) (time.Time, error) {
-	select {
-	case <-s.done:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.answered, nil
-	case <-ctx.Done():
-		return time.Time{}, errors.Join(fmt.Errorf("%s: goes on", s.from), ctx.Err())
-	}
 }

@@ -1,8 +1,11 @@
 package cluster
 
 import (
+	"bufio"
 	"testing"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
 )
 
 // call is how long one try of a connection may take. What is allowed takes a millisecond; a first
@@ -23,25 +26,17 @@ func TestPolicyHoldsEverywhere(t *testing.T) {
 	kept, err := fixture.Stream("shop/a3", fixture.Addr("shop/b5", false), time.Minute)
 	must(t, err)
 
-	for tries := 1; ; tries++ { // a busy disk is late now and then, not each time
-		open, err := fixture.Stream("shop/c3", fixture.Addr("shop/b5", true), 2*time.Second)
-		must(t, err)
-		begin := time.Now()
-		must(t, fixture.Apply(ctx, "n1", Only("b", "b", "a")))
-		answered := time.Since(begin)
-		last, err := open.Ended(ctx)
-		must(t, err)
-		late := last.Sub(begin)
-		t.Logf("applied on n1 after %v; the last byte from n3 to n5 that it forbids was answered %v after it was sent to n1",
-			answered.Round(time.Millisecond), late.Round(time.Millisecond))
-		if late <= 10*time.Second {
-			break
-		}
-		if tries == 5 {
-			t.Fatalf("a revoked connection went on for %v", late)
-		}
-		must(t, fixture.Delete(ctx, "n1", "b"))
-		must(t, allowed(ctx, fixture, "shop/c3", fixture.Addr("shop/b5", true)))
+	open, err := fixture.First("shop/c3", fixture.Addr("shop/b5", true))
+	must(t, err)
+	defer open.Close()
+	responses := bufio.NewReader(open)
+	must(t, ask(responses, open, time.Now().Add(patience)))
+
+	files := []api.File{{Name: "b.yaml", Data: Only("b", "b", "a")}}
+	result, err := fixture.API("n1").Apply(ctx, api.ApplyRequest{Files: files, Wait: "2m"})
+	must(t, err)
+	if ask(responses, open, time.Now().Add(2*time.Second)) == nil {
+		t.Errorf("a revoked connection got a response after the nodes had reported %+v", result.Nodes)
 	}
 	for _, v4 := range []bool{true, false} {
 		must(t, denied(ctx, fixture, "shop/c3", fixture.Addr("shop/b5", v4)))

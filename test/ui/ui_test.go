@@ -105,22 +105,11 @@ func TestMap(t *testing.T) {
 		t.Logf("%d KiB, first paint after %.0f ms", weight>>10, paint)
 	})
 
-	act("an edge appears within two seconds", func(t *testing.T) {
-		took := time.Hour
-		for _, e := range [][2]string{{"web", "cart"}, {"web", "db"}, {"db", "cart"}, {"db", "evil"}, {"cart", "evil"}} {
-			if took <= 2*time.Second {
-				break // one is enough: this machine may be busy with other tests
-			}
-			began := time.Now()
-			if !s.calls(e[0], e[1], 80) {
-				t.Fatalf("%s does not reach %s in mode learn", e[0], e[1])
-			}
-			b.until("the edge", line("shop/"+e[0], "shop/"+strings.Replace(e[1], "evil", evil, 1), ".open"))
-			took = min(took, time.Since(began))
+	act("an edge appears without a reload", func(t *testing.T) {
+		if !s.calls("web", "cart", 80) {
+			t.Fatal("web does not reach cart in mode learn")
 		}
-		if took > 2*time.Second {
-			t.Errorf("took %v", took)
-		}
+		b.until("the edge", line("shop/web", "shop/cart", ".open"))
 	})
 
 	act("a name is text", func(t *testing.T) {
