@@ -42,6 +42,7 @@ const (
 	DoRollback = "rollback" // return to a generation
 	DoUndo     = "undo"     // revert one change, and keep the later ones
 	DoLift     = "lift"     // turn the emergency switch off
+	DoMerge    = "merge"    // activate the cluster's version of the policies and modes that differed when hosts joined
 )
 
 // ApplyRequest is one atomic change of policies and modes.

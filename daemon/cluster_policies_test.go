@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -120,7 +119,7 @@ func TestClusterRestart(t *testing.T) {
 }
 
 // TestClusterAloneFirst verifies that nodes share the policies that they had before they met, and that each keeps its
-// version of a policy that both had, until a user applies one.
+// version of a policy that both had, until a user makes them equal.
 func TestClusterAloneFirst(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
@@ -141,34 +140,25 @@ func TestClusterAloneFirst(t *testing.T) {
 			same := fixture.Allowing("same", "x")
 			a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "a"), fixture.Allowing("mine", "a"), same}})
 			b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", "b"), fixture.Allowing("other", "b"), same}})
-			wantConflicts := func(want int) {
-				t.Helper()
-				eventually(t, "the conflicts", func() error {
-					ofA, errA := a.client.Status(ctx)
-					ofB, errB := b.client.Status(ctx)
-					got := append(ofA.PolicyErrors, ofB.PolicyErrors...)
-					if len(got) != want || strings.Count(fmt.Sprint(got), "shop/cart differed") != want {
-						return fmt.Errorf("got %q, want %d about cart", got, want)
-					}
-					return errors.Join(errA, errB)
-				})
-			}
 
 			for _, when := range []string{"they met", "they restarted"} {
 				a.stop()
 				b.stop()
 				a, b = l.start(0), l.start(1)
-				wantConflicts(1)
+				b.wantConflicts("shop/cart")
 				l.agree(when, "cart=a mine=a other=b same=x", a)
 				l.agree(when, "cart=b mine=a other=b same=x", b)
 			}
 
-			// A change in the cluster also replaces the policies of a node that is down.
+			// A change in the cluster also replaces the policies of a node that is down, except one with a conflict.
 			a.stop()
 			b.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", tt.choice), fixture.Allowing("mine", "b")}})
 			a = l.start(0)
+			l.agree("b changed its version", "cart=a mine=b other=b same=x", a)
+			a.do(api.ApplyRequest{Files: []api.File{fixture.Allowing("cart", tt.choice)}})
 			l.agree("a user chose", "cart="+tt.choice+" mine=b other=b same=x", a, b)
-			wantConflicts(0)
+			a.wantConflicts()
+			b.wantConflicts()
 		})
 	}
 }

@@ -38,7 +38,8 @@ var commandsUsing = map[flagGroups][]string{
 	},
 	outputFlag | connectionFlags: {
 		"adopt", "alerts ack", "alerts mute", "audit", "audit verify", "cluster forget", "cluster keys install", "cluster keys list",
-		"cluster keys remove", "cluster keys use", "cluster leave", "cluster status", "doctor", "policy confirm", "policy lint", "rules",
+		"cluster keys remove", "cluster keys use", "cluster leave", "cluster merge",
+		"cluster status", "doctor", "policy confirm", "policy lint", "rules",
 		"status", "upgrade-check", "alerts quarantine",
 	},
 	scopeFlags | connectionFlags: {"ui"},

@@ -35,7 +35,7 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	if err := change.Check(&r, isPreview); err != nil {
 		return nil, err
 	}
-	if r.Do == api.DoLift {
+	if r.Do == api.DoLift || r.Do == api.DoMerge {
 		return nil, nil
 	}
 	if r.Do == api.DoUndo {

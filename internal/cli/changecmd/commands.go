@@ -11,6 +11,9 @@ import (
 // app builds the commands, one method for each.
 type app struct{ *cli.Env }
 
+// ClusterMerge returns the command "cluster merge".
+func ClusterMerge(env *cli.Env) *cobra.Command { return (&app{env}).clusterMerge() }
+
 // Export returns the command "export".
 func Export(env *cli.Env) *cobra.Command { return (&app{env}).export() }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 )
 
 func (a *app) cluster() *cobra.Command {
@@ -13,6 +14,6 @@ func (a *app) cluster() *cobra.Command {
 		Args:  cli.NoArgs,
 		RunE:  func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(a.clusterStatus(), a.clusterForget(), a.clusterLeave(), a.clusterKeys())
+	cmd.AddCommand(a.clusterStatus(), changecmd.ClusterMerge(a.Env), a.clusterForget(), a.clusterLeave(), a.clusterKeys())
 	return cmd
 }

@@ -58,8 +58,8 @@ func (e *Edit) editPolicies(r *api.ApplyRequest, o *Options) (err error) {
 	case api.DoPromote:
 		return e.promote(r, o)
 	}
-	return badRequest("do %q: want nothing, %s, %s, %s, %s or %s",
-		r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoUndo, api.DoLift)
+	return badRequest("do %q: want nothing, %s, %s, %s, %s, %s or %s",
+		r.Do, api.DoDelete, api.DoPromote, api.DoRollback, api.DoUndo, api.DoMerge, api.DoLift)
 }
 
 func (e *Edit) warnf(format string, args ...any) {

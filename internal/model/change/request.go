@@ -73,7 +73,8 @@ func Check(r *api.ApplyRequest, preview bool) error {
 	}
 	applies := r.Do == api.DoApply
 	takesFiles := applies || r.Do == api.DoDelete
-	rejectsNames := (applies && !r.Kubernetes) || r.Do == api.DoRollback || r.Do == api.DoUndo || r.Do == api.DoLift
+	rejectsNames := (applies && !r.Kubernetes) ||
+		r.Do == api.DoRollback || r.Do == api.DoUndo || r.Do == api.DoLift || r.Do == api.DoMerge
 	selectsByFiles := len(r.Files) > 0 && r.Services == nil
 	switch {
 	case !preview && (r.Kubernetes || len(r.ModeLabels) > 0):

@@ -234,6 +234,7 @@ func (st *State) makeCurrent(p *Plan) {
 	st.alertExpired(p.Before, p.At)
 	st.installPlan(p)
 	st.dropUnreadable(p.replaces)
+	st.updateKept()
 	st.notify(p)
 }
 

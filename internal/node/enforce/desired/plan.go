@@ -19,6 +19,7 @@ const (
 	CauseEvidence = "promoted on evidence"
 	CauseMode     = "mode"
 	causeLift     = "emergency switch lifted"
+	causeMerge    = "cluster merge"
 	CauseFiles    = "policyDir"
 )
 
@@ -51,7 +52,8 @@ type Plan struct {
 	Change          store.Change
 	Records         []gossip.Record // the writes that replicate the plan
 
-	modeWrites []write // the replicated mode keys that the plan changes
+	modeWrites []write     // the replicated mode keys that the plan changes
+	kept       []gossip.ID // see [State.KeptKeys]
 	unreadable []state.Unreadable
 
 	overridden func() map[store.PolicyRef]policy.Policy // see Hooks
@@ -63,6 +65,7 @@ func (st *State) newPlan(cause string) *Plan {
 		Plan:       change.New(st.Snapshot(), st.ExpiryNow()),
 		Cause:      cause,
 		Began:      time.Now(),
+		kept:       st.KeptKeys(),
 		overridden: st.hooks.Overridden,
 		unreadable: st.current.Load().Unreadable,
 	}

@@ -83,7 +83,7 @@ func (p *Plan) writes() []write {
 func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 	var out []gossip.Record
 	var switchTime gossip.Timestamp // 0 unless the plan writes the switch, which sorts first
-	for _, w := range append(p.writes(), p.reasserted(keys)...) {
+	for _, w := range p.sharedWrites() {
 		value := w.Value
 		if order, signed := p.Orders[w.ID]; signed {
 			value = order // replicate the signed document instead
@@ -115,21 +115,21 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	p := st.newPlan(CauseCluster)
 	p.Remote = true
 	modes := map[identity.Service]*policy.Mode{}
+	var kept []gossip.ID
 	for _, rec := range records {
-		var err error
-		switch rec.Class { // the switch is applied below, and the classes of later versions are ignored
-		case ClassPolicy:
-			if err = st.joinConflict(p, rec); err == nil {
-				err = p.applyPolicyRecord(rec)
-			}
-		case ClassMode:
-			err = addModeRecord(modes, rec)
+		if st.conflicts(p, modes, rec) {
+			kept = append(kept, rec.ID())
+			report(rec, JoinConflict{ID: rec.ID(), Node: st.cfg.Node})
+			continue
 		}
+		err := p.addRecord(modes, rec)
 		report(rec, err)
 		if err == nil {
 			p.Records = append(p.Records, rec)
 		}
 	}
+	st.updateKept(kept...)
+
 	if len(modes) > 0 {
 		p.Modes = p.Modes.Rewrite(modes)
 	}
@@ -145,6 +145,17 @@ func (st *State) applyRecords(ctx context.Context, records []gossip.Record,
 	_, err = st.commitAndApply(ctx, p)
 	st.health.WarnIf("cluster follow", err != nil, "a change from another node is not active: %v", err)
 	return err == nil, nil
+}
+
+// addRecord adds a policy to the plan, or a mode to modes. It ignores the switch and the classes of later versions.
+func (p *Plan) addRecord(modes map[identity.Service]*policy.Mode, rec gossip.Record) error {
+	switch rec.Class {
+	case ClassPolicy:
+		return p.applyPolicyRecord(rec)
+	case ClassMode:
+		return addModeRecord(modes, rec)
+	}
+	return nil
 }
 
 // applyPolicyRecord adds a policy that another node wrote or removed to the plan.
@@ -227,7 +238,7 @@ func (p *Plan) Written() (node string, at time.Time) {
 		if rec.Class == ClassSwitch { // the mode records that it rewrites keep their time
 			return rec.Node, rec.Time.Time()
 		}
-		undated := rec.Time.Time().Unix() == 0 // a mask for a default mode that was never set; see Masks
+		undated := rec.Time < 2*lastBrought // brought by a joining node, or a mask for a default mode that was never set
 		relevant := rec.Class == ClassPolicy || rec.Class == ClassMode
 		earliest := node == "" || rec.Time.Time().Before(at)
 		if relevant && !undated && earliest {

@@ -23,6 +23,8 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 		p, err = st.planUndo(r)
 	case api.DoLift:
 		p, err = st.planLift()
+	case api.DoMerge:
+		p, err = st.planMerge(r)
 	case api.DoPromote:
 		p, err = st.planPromote(r, o)
 	case api.DoApply:
@@ -51,6 +53,9 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	}
 	if p.Exhausts != nil && !o.Preview && r.Do != api.DoLift { // lifting the switch restores what was accepted before
 		return nil, api.Errorf(api.BadRequest, "%v; nothing was changed", p.Exhausts)
+	}
+	if r.Do == api.DoMerge {
+		return p, nil // its records were verified when they arrived
 	}
 	return p, st.Signing.allow(p)
 }

@@ -17,6 +17,7 @@ import (
 // Restore loads the stored modes and policies; addExternal adds the cached policies of the Kubernetes API. Records that
 // cannot be read are reported and open nothing.
 func (st *State) Restore(addExternal func(map[store.PolicyRef]Policy) error) error {
+	st.noteAlone()
 	st.reportModes(st.restoreModes())
 	byRef := st.storedPolicies()
 	if err := addExternal(byRef); err != nil {

@@ -55,8 +55,7 @@ type State struct {
 	change          sync.Mutex
 	policyFolder    folder.Folder
 	policyFiles     lastgood.Files[[]policy.Policy]
-	unreadableModes bool // the store has modes that this release cannot read
-	brought         broughtPolicies
+	unreadableModes bool  // the store has modes that this release cannot read
 	undone          *Plan // reverts pending; active but not stored yet
 
 	restoredModes []identity.Service // the services that had a stored mode at the start; see MigrateModes
@@ -66,6 +65,7 @@ type State struct {
 	publishing sync.Mutex
 	current    atomic.Pointer[Snapshot]
 
+	joining     atomic.Pointer[joining]
 	storedModes atomic.Pointer[Modes] // as the store has them
 	unstored    atomic.Pointer[unstoredSwitch]
 
@@ -134,6 +134,7 @@ func New(e env.Env) *State {
 	none, _ := state.NewPolicies(map[store.PolicyRef]Policy{}, st.now()) // an empty set is always valid
 	st.current.Store(&Snapshot{Policies: none, Modes: st.newModes()})
 	st.storedModes.Store(st.current.Load().Modes)
+	st.joining.Store(&joining{})
 	return st
 }
 

@@ -279,8 +279,8 @@ func (st *State) Reflects(rec gossip.Record) bool {
 }
 
 // SeedModes returns records for the modes and the switch from before the node joined, where the cluster has none. They
-// get the early timestamp first, so that they replace no mode that was set in the cluster. Modes that override the
-// switch get first+1, because they must be later than the switch.
+// get the early timestamp first, so that they replace no mode that was set in the cluster. The switch is later than
+// the modes that any node brings, except those that override it.
 func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []gossip.Record) {
 	m := st.current.Load().Modes
 	add := func(id gossip.ID, t gossip.Timestamp, value []byte) {
@@ -290,8 +290,8 @@ func (st *State) SeedModes(keys *gossip.State, first gossip.Timestamp) (out []go
 	}
 	later := first
 	if m.Switch != nil {
-		later++
-		add(SwitchID, first, encodeSwitch(m.Switch))
+		later = lastBrought + 1
+		add(SwitchID, lastBrought, encodeSwitch(m.Switch))
 	}
 	for _, s := range state.Keys(m) {
 		switch mode := m.Underlying(s); {

@@ -32,31 +32,41 @@ func (c *Member) followAll(ctx context.Context) {
 	if err := c.seed(list); err != nil {
 		c.log.Error("existing local state not sent to the cluster", "err", err)
 	}
+
+	// Whether the state of a later member conflicts depends on the local workloads, which are not restored yet.
+	list = slices.DeleteFunc(list, func(id gossip.ID) bool {
+		rec, _ := c.State.Look(id.Class, id.Key)
+		later := c.desired.BroughtLater(rec)
+		if later {
+			c.queue.add(id)
+		}
+		return later
+	})
 	stored := c.follow(ctx, list)
 	if !stored {
 		c.queue.add(list...)
 	}
 }
 
-// seed publishes stored policies and modes that the cluster lacks. Those from before the node joined get the earliest
+// seed publishes stored policies and modes that the cluster lacks. Those from before the node joined get an early
 // timestamp, so that they replace nothing that was written in the cluster.
 func (c *Member) seed(ids []gossip.ID) error {
 	stored, err := c.store.Policies()
 	if err != nil {
 		return err
 	}
-	list := c.desired.SeedModes(c.State, desired.FirstWrite)
+	list := c.desired.SeedModes(c.State, c.desired.BroughtTime())
 	for _, id := range ids {
 		p, isStored := stored[id.Key]
 		if !isStored || id.Class != desired.ClassPolicy {
 			continue
 		}
-		wasReplicated := p.Time != 0
-		if _, known := c.State.Look(id.Class, id.Key); known && wasReplicated {
+		if _, known := c.State.Look(id.Class, id.Key); known {
 			continue
 		}
-		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text), Time: desired.FirstWrite}
-		if wasReplicated { // the gossip state has lost it, so repeat the original write
+		rec := gossip.Record{Class: id.Class, Key: id.Key, Node: c.cfg.Node, Value: []byte(p.Text)}
+		rec.Time = c.desired.BroughtTime()
+		if p.Time != 0 { // the gossip state has lost it, so repeat the original write
 			rec.Time = gossip.Timestamp(p.Time)
 			rec.Node = p.Node
 		}

@@ -104,7 +104,7 @@ const refusalsKey = "cluster"
 func (rs *refusals) alertFor(r refusedRecord) alert.Alert {
 	advice := "run the same version of bulkheadd on all nodes, and see bulkhead cluster status"
 	if errors.As(r.err, new(desired.JoinConflict)) {
-		advice = "compare the output of bulkhead policy get on both nodes"
+		advice = "rename one project if the hosts run different applications; see bulkhead cluster merge --help"
 	}
 
 	now := rs.now()

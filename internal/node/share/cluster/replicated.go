@@ -26,6 +26,7 @@ func (c *Member) Prepare(p *desired.Plan) ([]gossip.Record, error) {
 	if c == nil || p.Remote {
 		return nil, nil
 	}
+	c.queue.add(c.desired.KeptKeys()...) // the plan may end their conflicts
 	out, err := p.Draft(c.State)
 	if err != nil {
 		return nil, err
