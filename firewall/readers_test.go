@@ -287,6 +287,9 @@ func TestDenialBeforeChangeOfRules(t *testing.T) {
 		}
 	}
 
+	for _, addr := range []string{"10.1.0.5", "fd00::5"} { // so that no datagram waits for neighbor discovery
+		kerneltest.Run(t, "ip", "netns", "exec", filepath.Base(node), "busybox", "ping", "-c1", "-W60", addr)
+	}
 	apply(policy.Enforce)
 	kerneltest.Send(t, node, "10.1.0.5:71", 1)
 	apply(policy.AlertMode)
