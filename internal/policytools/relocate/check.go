@@ -30,6 +30,7 @@ type checker struct {
 	*mapper
 	universe      *effect.Universe
 	before, after *policy.Set
+	overriding    []*metav1.LabelSelector
 	problems      []string
 	blamed        map[string]bool // the rules that problems name
 }
@@ -48,9 +49,9 @@ func (m *mapper) check(input, mapped []policy.Policy) ([]string, error) {
 		return nil, err
 	}
 
-	c := checker{mapper: m, before: before, after: after, blamed: map[string]bool{}}
+	c := checker{mapper: m, before: before, after: after, overriding: overriding(after), blamed: map[string]bool{}}
 	c.universe = effect.NewUniverse(identity.NewIndex("").View(), before, after)
-	shared, pairs := m.divide(c.universe.Pods)
+	shared, pairs := m.divide(c.withOverlaps(c.universe.Pods))
 	for _, d := range directions {
 		for _, subject := range pairs {
 			if !subject.assumed || len(m.projects) == 0 { // on a host, a policy without a project is that of a shared service
@@ -118,7 +119,7 @@ func (c *checker) checkUnmoved(subject *effect.Party, d policy.Direction, isShar
 }
 
 func (c *checker) peers(subject *effect.Party, d policy.Direction) []*effect.Party {
-	return append(c.universe.Peers(subject, d, c.before, c.after), subject)
+	return append(c.withOverlaps(c.universe.Peers(subject, d, c.before, c.after)), subject)
 }
 
 func differing(a, b portset.Set) portset.Set { return a.Without(b).Or(b.Without(a)) }

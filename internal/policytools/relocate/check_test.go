@@ -51,6 +51,26 @@ func TestAmbiguousRules(t *testing.T) {
 	}
 }
 
+// Only a pod with both labels shows that the shared service's Deny rule defeats the copy of its Allow rule.
+func TestOverlapAcrossLabelKeys(t *testing.T) {
+	const app, tier = "podSelector: {matchLabels: {app: a}}", "podSelector: {matchLabels: {tier: x}}"
+	for name, tt := range map[string]struct{ allowAt, allowFrom, denyAt, denyFrom string }{
+		"peers":    {app, app, app, tier},
+		"subjects": {app, app, tier, app},
+	} {
+		_, _, err := toProduction.Policies([]policy.Policy{
+			policyIn(t, "staging", "web", app),
+			policyIn(t, "shared", "allow", tt.allowAt+", ingress: [{from: [{"+spaces("In", "staging")+", "+tt.allowFrom+"}]}]"),
+			policyIn(t, "shared", "closed", "podSelector: {}"),
+			policyIn(t, "shared", "deny",
+				tt.denyAt+", ingress: [{action: Deny, from: [{"+spaces("In", "production")+", "+tt.denyFrom+"}]}]"),
+		})
+		if !errors.Is(err, ErrAmbiguous) {
+			t.Errorf("%s: got %v, want %v", name, err, ErrAmbiguous)
+		}
+	}
+}
+
 func TestReasonsAndHostNames(t *testing.T) {
 	p := policyIn(t, "staging", "db", "podSelector: {}, ingress: [{from: [{namespaceSelector: {}}]}], egress: [{to: [{dnsName: pay.example}]}]")
 	p.Annotations = map[string]string{reasons.Annotation: "inferred ingress * cluster-pods"}
@@ -69,7 +89,7 @@ func TestReasonsAndHostNames(t *testing.T) {
 func randomPolicies(t *testing.T, r *rand.Rand) (out []policy.Policy) {
 	pick := func(list ...string) string { return list[r.IntN(len(list))] }
 	pods := func() string {
-		return "podSelector: " + pick("{}", "{matchLabels: {app: a}}", "{matchLabels: {app: b}}")
+		return "podSelector: " + pick("{}", "{matchLabels: {app: a}}", "{matchLabels: {app: b}}", "{matchLabels: {tier: x}}")
 	}
 	namespace := "staging"
 	for i := range 1 + r.IntN(3) {
@@ -88,17 +108,17 @@ func randomPolicies(t *testing.T, r *rand.Rand) (out []policy.Policy) {
 	return out
 }
 
-// cluster has two replicas of three services in four namespaces.
+// cluster has two replicas of six services in four namespaces. Their names consist of their two labels.
 func cluster() (view *identity.View, pods []string) {
 	index := identity.NewIndex("node")
 	a := netip.MustParseAddr("10.1.0.1")
 	for _, namespace := range []string{"staging", "production", "shared", "other"} {
-		for _, app := range []string{"a", "b", "c"} {
+		for _, app := range []string{"ax", "ay", "bx", "by", "cx", "cy"} {
 			pods = append(pods, namespace+"/"+app)
 			for _, replica := range []string{"1", "2"} {
 				a = a.Next()
 				index.Upsert(identity.Workload{ID: a.String(), Namespace: namespace, Name: app + replica, Addrs: []netip.Addr{a},
-					Labels: identity.Labels{"app": app}, Local: true, Source: identity.SourceCNI})
+					Labels: identity.Labels{"app": app[:1], "tier": app[1:]}, Local: true, Source: identity.SourceCNI})
 			}
 		}
 	}
@@ -127,8 +147,9 @@ func (p prober) allows(set *policy.Set, subject, peer string) bool {
 	return set.EvaluateSide(p.view, c, p.direction).Verdict == policy.Allow
 }
 
+var swap = strings.NewReplacer("staging", "production", "production", "staging").Replace
+
 func (p prober) keepsPromise(subject, peer string) bool {
-	swap := strings.NewReplacer("staging", "production", "production", "staging").Replace
 	got := p.allows(p.after, subject, peer)
 	mirrored := p.allows(p.before, swap(subject), swap(peer))
 	switch inTarget := strings.HasPrefix(subject, "production"); {
