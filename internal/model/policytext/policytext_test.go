@@ -57,7 +57,7 @@ var layouts = []struct {
 	{
 		"a narrowed rule keeps its comment", removeFirst,
 		"spec:\n  podSelector: {}\n  egress:\n  # why\n  - ports: [{port: 1}, {port: 2}]\n",
-		"spec:\n  podSelector: {}\n  egress:\n  # why\n  - ports: [{protocol: TCP, port: 2}]\n",
+		"spec:\n  podSelector: {}\n  egress:\n  # why\n  - ports: [{port: 2}]\n",
 	},
 }
 
@@ -132,6 +132,24 @@ func TestCarry(t *testing.T) {
 		}
 		if err != nil || got != c.want {
 			t.Errorf("%s: got %v\n%s\nwant\n%s", c.name, err, got, c.want)
+		}
+	}
+}
+
+func TestNarrowedRuleKeepsComments(t *testing.T) {
+	const head = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: db}\nspec:\n  podSelector: {}\n  ingress:\n"
+	for _, tt := range []struct{ before, removed, after string }{
+		{"  # clients\n  - from: # two\n", "    - network: world # gone\n",
+			"    # the host\n    - network: node # ticket 12\n    ports: [{port: 80}] # http\n  # next\n  - ports: [{port: 81}]\n"},
+		{"  - from: [", "{network: world}, ", "{network: node}] # ticket 12\n    ports:\n    - port: 80 # http\n"},
+		{"  - {from: [", "{network: world}, ", "{network: node}]} # ticket 12\n"},
+	} {
+		key := policy.Key{Kind: policy.KindPolicy, Name: "db"}
+		got, err := Update(head+tt.before+tt.removed+tt.after, key, func(p *policy.Policy) {
+			p.Spec.Ingress[0].Peers = p.Spec.Ingress[0].Peers[1:]
+		})
+		if want := head + tt.before + tt.after; err != nil || got != want {
+			t.Errorf("got %v and\n%s\nwant\n%s", err, got, want)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package policytext
 
 import (
+	"cmp"
 	"encoding/json"
 	"slices"
 	"strconv"
@@ -51,22 +52,51 @@ func mergeFields(user, old, fresh *yaml.Node) *yaml.Node {
 }
 
 func mergeItems(user, old, fresh *yaml.Node) *yaml.Node {
-	written := map[string][]*yaml.Node{}
+	written := map[string][]int{}
 	for i, item := range old.Content {
 		value := valueOf(item)
-		written[value] = append(written[value], user.Content[i])
+		written[value] = append(written[value], i)
 	}
 
 	out := *user
-	out.Style &= fresh.Style
+	if len(fresh.Content) == 0 || len(fresh.Content) > len(old.Content) {
+		out.Style &= fresh.Style
+	}
 	out.Content = slices.Clone(fresh.Content)
+	gone := slices.Clone(old.Content) // nil for those that stay
 	for i, item := range fresh.Content {
 		if value := valueOf(item); len(written[value]) > 0 {
-			out.Content[i] = written[value][0]
+			out.Content[i] = user.Content[written[value][0]]
+			gone[written[value][0]] = nil
 			written[value] = written[value][1:]
 		}
 	}
+
+	// A rule that has lost some peers or ports keeps the comments on the others.
+	for i, item := range fresh.Content {
+		if out.Content[i] != item {
+			continue
+		}
+		if from := slices.IndexFunc(gone, func(o *yaml.Node) bool { return remainsOf(item, o) }); from >= 0 {
+			rest := *merge(user.Content[from], old.Content[from], item)
+			rest.HeadComment = cmp.Or(item.HeadComment, rest.HeadComment)
+			out.Content[i] = &rest
+		}
+	}
 	return &out
+}
+
+// remainsOf reports whether two canonical nodes differ only in their lists, each of which has kept an item. old may be nil.
+func remainsOf(fresh, old *yaml.Node) bool {
+	switch {
+	case old == nil || old.Kind != fresh.Kind || old.Value != fresh.Value:
+		return false
+	case fresh.Kind == yaml.SequenceNode:
+		return slices.ContainsFunc(fresh.Content, func(item *yaml.Node) bool {
+			return slices.ContainsFunc(old.Content, func(o *yaml.Node) bool { return remainsOf(item, o) })
+		})
+	}
+	return slices.EqualFunc(fresh.Content, old.Content, remainsOf)
 }
 
 // valueOf returns a text that is equal for canonical nodes with the same content.
