@@ -20,6 +20,12 @@ type Permission struct {
 	Port      *policy.Port
 }
 
+// In reports whether a list has the same permission.
+func (x Permission) In(list []Permission) bool {
+	key := x.Key()
+	return slices.ContainsFunc(list, func(o Permission) bool { return o.Key() == key })
+}
+
 // Split returns the permissions of a rule, ordered by peer.
 func Split(d policy.Direction, r policy.Rule) (out []Permission) {
 	for _, listed := range pointers(r.Peers) {

@@ -22,7 +22,7 @@ type comparison struct {
 	key      policy.Key
 	live     *policy.Policy // as the native kind
 	text     string         // the YAML of live
-	proposed []policyedit.Permission
+	proposed []reasons.Permission
 	rules    []api.ProposedRule // the reasons for proposed
 	stored   reasons.Table      // the same, as a policy stores them
 }
@@ -116,7 +116,7 @@ func (r *Run) compare(ctx context.Context, service string) (out []comparison, er
 
 // wide returns the permissions of the active policy that are wider than the evidence: they have a broad peer, and the
 // generated policy lacks them. Directions that the generated policy leaves open are ignored.
-func (c *comparison) wide() (out []policyedit.Permission) {
+func (c *comparison) wide() (out []reasons.Permission) {
 	for _, x := range policyedit.Permissions(c.live) {
 		leftOpen := func(r api.ProposedRule) bool {
 			return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
@@ -192,7 +192,7 @@ func (c *comparison) revision(answered []api.Question) policyedit.Revision {
 		}
 	}
 	for _, x := range c.proposed {
-		replaces := func(removed policyedit.Permission) bool {
+		replaces := func(removed reasons.Permission) bool {
 			return removed.Direction == x.Direction && overlap(removed.Port, x.Port)
 		}
 		about := func(q api.Question) bool { return isAbout(q, x) || c.implements(q, x) }
@@ -206,16 +206,16 @@ func (c *comparison) revision(answered []api.Question) policyedit.Revision {
 
 // implements reports whether a permission has a port of the rules for an answer. Those can cover more ports than the
 // question names, such as a short range.
-func (c *comparison) implements(q api.Question, x policyedit.Permission) bool {
+func (c *comparison) implements(q api.Question, x reasons.Permission) bool {
 	return x.Port != nil && slices.ContainsFunc(c.rules, func(r api.ProposedRule) bool {
 		return r.Question == q.ID && r.Direction == x.Direction.String() && slices.Contains(r.Ports, PortText(x.Port))
 	})
 }
 
 // reasons returns the proposed rules for the directions and ports of added permissions.
-func (c *comparison) reasons(added []policyedit.Permission) (out []api.ProposedRule) {
+func (c *comparison) reasons(added []reasons.Permission) (out []api.ProposedRule) {
 	for _, r := range c.rules {
-		if r.Peer != "" && slices.ContainsFunc(added, func(x policyedit.Permission) bool { return explains(r, x) }) {
+		if r.Peer != "" && slices.ContainsFunc(added, func(x reasons.Permission) bool { return explains(r, x) }) {
 			out = append(out, r)
 		}
 	}
@@ -223,7 +223,7 @@ func (c *comparison) reasons(added []policyedit.Permission) (out []api.ProposedR
 }
 
 // explains reports whether a proposed rule has the direction and the port of a permission. Only single ports are compared.
-func explains(r api.ProposedRule, x policyedit.Permission) bool {
+func explains(r api.ProposedRule, x reasons.Permission) bool {
 	if x.Direction.String() != r.Direction {
 		return false
 	}
@@ -237,7 +237,7 @@ func isOutside(p *policy.Peer) bool {
 }
 
 // isAbout reports whether a permission has the direction and the port of a question or of its evidence.
-func isAbout(q api.Question, x policyedit.Permission) bool {
+func isAbout(q api.Question, x reasons.Permission) bool {
 	if q.Direction != x.Direction.String() {
 		return false
 	}
@@ -277,9 +277,9 @@ func isBroad(p *policy.Peer) bool {
 	return p.Kind() == policy.PeerPods && (s == nil || len(s.MatchLabels)+len(s.MatchExpressions) == 0)
 }
 
-func permissionTexts(service string, list []policyedit.Permission) (out []string) {
+func permissionTexts(service string, list []reasons.Permission) (out []string) {
 	for _, x := range list {
-		out = append(out, exposure.Describe(service, reasons.Permission(x)))
+		out = append(out, exposure.Describe(service, x))
 	}
 	return out
 }

@@ -6,39 +6,27 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// permission is a [Permission] without its direction: one peer and one port of a rule. A nil peer or port stands for all.
-type permission struct {
-	peer *policy.Peer
-	port *policy.Port
-}
-
-func (p permission) key() string {
-	text, err := json.Marshal([]any{p.peer, p.port})
-	if err != nil {
-		panic(err) // strings and numbers always encode
-	}
-	return string(text)
-}
-
-// permissions lists the permissions of a policy in a direction, in order.
-func permissions(p *policy.Policy, d policy.Direction) []permission {
-	var out []permission
+// permissions lists the permissions of a policy in a direction, in order. Unlike [reasons.Split], it leaves each peer as
+// it is written.
+func permissions(p *policy.Policy, d policy.Direction) []reasons.Permission {
+	var out []reasons.Permission
 	for _, r := range p.Rules(d) {
 		if r.Action != policy.ActionAllow {
 			continue
 		}
 		for i := range max(len(r.Peers), 1) {
 			for j := range max(len(r.Ports), 1) {
-				var x permission
+				x := reasons.Permission{Direction: d}
 				if len(r.Peers) > 0 {
-					x.peer = &r.Peers[i]
+					x.Peer = &r.Peers[i]
 				}
 				if len(r.Ports) > 0 {
-					x.port = &r.Ports[j]
+					x.Port = &r.Ports[j]
 				}
 				out = append(out, x)
 			}
@@ -48,12 +36,12 @@ func permissions(p *policy.Policy, d policy.Direction) []permission {
 }
 
 // without returns the permissions of list that are in none of the others.
-func without(list []permission, others ...[]permission) []permission {
+func without(list []reasons.Permission, others ...[]reasons.Permission) []reasons.Permission {
 	known := map[string]bool{}
 	for _, x := range slices.Concat(others...) {
-		known[x.key()] = true
+		known[x.Key()] = true
 	}
-	return slices.DeleteFunc(slices.Clone(list), func(x permission) bool { return known[x.key()] })
+	return slices.DeleteFunc(slices.Clone(list), func(x reasons.Permission) bool { return known[x.Key()] })
 }
 
 // addLearned appends rules to mine for the permissions that fresh adds to base. It returns nil if fresh has other
@@ -147,26 +135,26 @@ func find(text []byte, key policy.Key) *policy.Policy {
 }
 
 // rulesByPeer returns one rule for each peer of the permissions.
-func rulesByPeer(list []permission) (rules []policy.Rule) {
+func rulesByPeer(list []reasons.Permission) (rules []policy.Rule) {
 	ruleIndex := map[string]int{}
 	allPorts := map[string]bool{}
 	for _, x := range list {
-		peer := permission{peer: x.peer}.key()
+		peer := reasons.Permission{Peer: x.Peer}.Key()
 		i, known := ruleIndex[peer]
 		if !known {
 			i = len(rules)
 			ruleIndex[peer] = i
 			rules = append(rules, policy.Rule{})
-			if x.peer != nil {
-				rules[i].Peers = []policy.Peer{*x.peer}
+			if x.Peer != nil {
+				rules[i].Peers = []policy.Peer{*x.Peer}
 			}
 		}
 		switch {
-		case x.port == nil:
+		case x.Port == nil:
 			allPorts[peer] = true
 			rules[i].Ports = nil
 		case !allPorts[peer]:
-			rules[i].Ports = append(rules[i].Ports, *x.port)
+			rules[i].Ports = append(rules[i].Ports, *x.Port)
 		}
 	}
 	return rules

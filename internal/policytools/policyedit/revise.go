@@ -2,7 +2,6 @@ package policyedit
 
 import (
 	"cmp"
-	"slices"
 
 	"k8s.io/apimachinery/pkg/labels"
 
@@ -11,30 +10,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Permission is one peer and one port of an Allow rule. A nil peer or port stands for all.
-type Permission struct {
-	Direction policy.Direction
-	Peer      *policy.Peer
-	Port      *policy.Port
-}
-
-// In reports whether a list has the same permission.
-func (x Permission) In(list []Permission) bool {
-	key := permission{x.Peer, x.Port}.key()
-	return slices.ContainsFunc(list, func(o Permission) bool {
-		return o.Direction == x.Direction && permission{o.Peer, o.Port}.key() == key
-	})
-}
-
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
 // Permissions lists the permissions of a policy in the directions to which it applies.
-func Permissions(p *policy.Policy) (out []Permission) {
+func Permissions(p *policy.Policy) (out []reasons.Permission) {
 	for _, d := range directions {
-		for _, x := range permissions(p, d) {
-			if p.Isolates(d) || p.Spec.NoIsolation {
-				out = append(out, Permission{d, x.peer, x.port})
-			}
+		if p.Isolates(d) || p.Spec.NoIsolation {
+			out = append(out, permissions(p, d)...)
 		}
 	}
 	return out
@@ -43,7 +25,7 @@ func Permissions(p *policy.Policy) (out []Permission) {
 // Revision is an edit of one policy.
 type Revision struct {
 	Key         policy.Key
-	Remove, Add []Permission
+	Remove, Add []reasons.Permission
 	Reasons     reasons.Table     // for Add
 	Annotations map[string]string // to set
 	Name        string            // the new name, if it is not empty
@@ -62,7 +44,7 @@ func (r Revision) Apply(text string) (string, error) {
 			}
 			var removed []policy.Rule
 			for _, x := range inDirection(r.Remove, d) {
-				removed = append(removed, rulesByPeer([]permission{x})...)
+				removed = append(removed, rulesByPeer([]reasons.Permission{x})...)
 			}
 			kept := policytext.Without(p.Rules(d), func(part policy.Rule) bool {
 				bare := policy.Rule{Action: part.Action, Peers: part.Peers, Ports: part.Ports}
@@ -77,10 +59,10 @@ func (r Revision) Apply(text string) (string, error) {
 	})
 }
 
-func inDirection(list []Permission, d policy.Direction) (out []permission) {
+func inDirection(list []reasons.Permission, d policy.Direction) (out []reasons.Permission) {
 	for _, x := range list {
 		if x.Direction == d {
-			out = append(out, permission{x.Peer, x.Port})
+			out = append(out, x)
 		}
 	}
 	return out
