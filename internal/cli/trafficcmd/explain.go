@@ -18,8 +18,8 @@ func (a *app) explain() *cobra.Command {
 		Short: "Show whether CLIENT may connect to SERVER, and which rule decides",
 		Long: `Show whether CLIENT may connect to SERVER, and which rule decides.
 
-CLIENT and SERVER are each a service or workload ([namespace/]name), "node", "dns" or an IP address. PORT is
-a port number or name; for ICMP it is the message type (ICMP/8).
+CLIENT and SERVER are each a service or workload ([namespace/]name), "node", "dns" or an IP address. SERVER may
+also be a DNS name. PORT is a port number or name; for ICMP it is the message type (ICMP/8).
 With "lookup" in place of the port, SERVER is a DNS name that CLIENT wants to resolve.
 
 Exits with 3 if the connection would be blocked.`,

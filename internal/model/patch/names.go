@@ -143,23 +143,17 @@ func (b *Builder) end(name string) (permit.End, error) {
 	case len(blocks) > 0:
 		return permit.EndOf(view, identity.Peer{Kind: identity.Network, Network: name, Addr: blocks[0].Addr()}, 0, nil), nil
 	}
-	return b.host(strings.ToLower(strings.TrimSuffix(name, ".")))
+	return b.host(name)
 }
 
-// host resolves a DNS name. A rule for a name matches only outside addresses, so an internal name is an error.
+// host resolves a DNS name, or the name of a container that looks like one.
 func (b *Builder) host(name string) (permit.End, error) {
-	parts := strings.Split(name, ".")
-	if len(parts) < 2 || strings.Trim(name, "0123456789.") == "" || strings.Contains(name, ":") {
-		return permit.End{}, api.Errorf(api.NotFound, "%s: want a service, world, an address, a CIDR or a DNS name; nothing was changed", name)
-	}
-
 	view := b.source.State.View
-	inCluster := identity.Service{Namespace: parts[1], Name: parts[0]}
-	container := identity.Service{Namespace: policy.DefaultNamespace, Name: name}
-	switch {
-	case len(parts) > 2 && parts[2] == "svc", len(parts) == 2 && view.KubeService(inCluster) != nil:
-		return permit.End{}, api.Errorf(api.NotFound, "%s is a name inside the cluster; did you mean %s?", name, inCluster)
-	case view.Remembered(container) != nil:
+	name, err := resolve.HostName(view, name)
+	if err != nil {
+		return permit.End{}, err
+	}
+	if container := (identity.Service{Namespace: policy.DefaultNamespace, Name: name}); view.Remembered(container) != nil {
 		return b.service(container.String())
 	}
 	return permit.End{Peer: policy.Peer{DNSName: name}}, nil

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
 
@@ -106,3 +107,28 @@ func SortedServices[V any](m map[identity.Service]V) []identity.Service {
 
 // CompareServices orders services by name.
 func CompareServices(a, b identity.Service) int { return strings.Compare(a.String(), b.String()) }
+
+// HostName returns the DNS name of an outside host in its canonical form. A rule for a name matches only outside
+// addresses, so a name inside the cluster is an error.
+func HostName(view *identity.View, name string) (string, error) {
+	name = strings.ToLower(strings.TrimSuffix(name, "."))
+	parts := strings.Split(name, ".")
+	if len(parts) < 2 || strings.Trim(name, "0123456789.") == "" || strings.ContainsAny(name, ":/") {
+		return "", api.Errorf(api.NotFound, "%s: want a service, world, an address, a CIDR or a DNS name; nothing was changed", name)
+	}
+
+	inCluster := identity.Service{Namespace: parts[1], Name: parts[0]}
+	if (len(parts) > 2 && parts[2] == "svc") || (len(parts) == 2 && view.KubeService(inCluster) != nil) {
+		return "", api.Errorf(api.NotFound, "%s is a name inside the cluster; did you mean %s?", name, inCluster)
+	}
+	return name, nil
+}
+
+// Host returns a stand-in for the outside host with a DNS name, and that name. It returns nil for any other name.
+func Host(view *identity.View, name string) (peers []identity.Peer, names []string) {
+	name, err := HostName(view, name)
+	if err != nil || view.Remembered(identity.Service{Namespace: policy.DefaultNamespace, Name: name}) != nil {
+		return nil, nil
+	}
+	return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}}, []string{name}
+}

@@ -91,6 +91,9 @@ func (n *namespace) connection(r api.ExplainRequest) (c policy.Connection, note 
 	}
 	clients, _, clientErr := n.peers(r.Client)
 	servers, names, serverErr := n.peers(r.Server)
+	if host, name := resolve.Host(n.view, r.Server); serverErr != nil && host != nil {
+		servers, names, serverErr = host, name, nil
+	}
 	if err := cmp.Or(clientErr, serverErr); err != nil {
 		return c, "", err
 	}

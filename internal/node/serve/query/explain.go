@@ -37,14 +37,21 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 		return x, err
 	}
 	servers, err := q.resolveServers(view, clients[0], r, &x.Notes)
+	var unresolved []string // a DNS name whose address this node does not know
 	if err != nil {
-		return x, err
+		if servers, unresolved = resolve.Host(view, r.Server); servers == nil {
+			return x, err
+		}
 	}
 	table := q.protectionOf(ctx, view, slices.Concat(clients, servers))
 	state := table.State.At(view)
 	pair := func(i, j int) (policy.Connection, error) {
 		port, err := portOf(r, protocol, servers[j])
-		return q.connection(view, clients[i], servers[j], protocol, port), err
+		c := q.connection(view, clients[i], servers[j], protocol, port)
+		if unresolved != nil {
+			c.Names = unresolved
+		}
+		return c, err
 	}
 	verdict := func(c policy.Connection) policy.Verdict { return state.WithSet(state.Policies.Set).Decide(c).Verdict }
 	c, note, err := explain.StandIn(len(clients), len(servers), pair, verdict)
@@ -117,7 +124,10 @@ func resolutionNotes(view *identity.View, r api.ExplainRequest, c policy.Connect
 		notes = append(notes, fmt.Sprintf("no node has reported the resolvers of %s, so %s is assumed to be one",
 			explain.NameOf(c.Client), c.Server.Addr))
 	}
-	if len(c.Names) > 0 {
+	if len(c.Names) > 0 && c.Server.Addr == resolve.SomeWorld {
+		notes = append(notes, fmt.Sprintf("this node knows no address of %s for %s, so %s stands for it; "+
+			"a rule for its real address may decide otherwise", c.Names[0], r.Client, c.Server.Addr))
+	} else if len(c.Names) > 0 {
 		notes = append(notes, fmt.Sprintf("%s knows %s as %s", r.Client, c.Server.Addr, strings.Join(c.Names, ", ")))
 	}
 	return notes
