@@ -45,7 +45,7 @@ func (a advisor) Exposure(ctx context.Context, request api.ExposureRequest) (api
 
 // pruneStep plans the pruning with the namespaces of the cluster.
 func (r *run) pruneStep(ctx context.Context, active []rollout.ActivePolicy) (*rollout.Step, string, error) {
-	return r.PruneStep(active, func(namespace string) bool {
+	return r.PruneStep(ctx, active, func(namespace string) bool {
 		if r.env.Kube == nil {
 			return false
 		}

@@ -54,15 +54,23 @@ func (u *Universe) matching(s scope) (out []*Party) {
 
 func (n *namespace) matching(s scope) (out []*Party) {
 	for _, p := range n.candidates(s.pods) {
-		label := p.Workload.Label
-		if !s.native {
-			label = lookup(p.Workload.Labels)
-		}
-		if Matches(s.pods, label) {
+		if s.matchesLabels(p) {
 			out = append(out, p)
 		}
 	}
 	return out
+}
+
+func (s scope) matchesLabels(pod *Party) bool {
+	if s.native {
+		return Matches(s.pods, pod.Workload.Label)
+	}
+	return Matches(s.pods, lookup(pod.Workload.Labels))
+}
+
+// MaySelect reports whether a policy selects a pod, assuming that a cluster-wide one selects its namespace.
+func MaySelect(p *policy.Policy, pod *Party) bool {
+	return (p.Namespace == "" || p.Namespace == pod.Workload.Namespace) && subjectsOf(p).matchesLabels(pod)
 }
 
 // namespacesOf returns the namespaces of a scope.

@@ -74,13 +74,24 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 			return nil, err
 		}
 	}
+
+	var narrowed []api.PolicyText
 	for _, revision := range r.Revisions {
+		if revision.Service == "" { // it is meant for all pods of its policy
+			narrowed = append(narrowed, revision.PolicyText)
+			continue
+		}
 		end, err := b.end(revision.Service)
 		if err != nil || end.Workload == nil {
 			return nil, cmp.Or[error](err, api.Errorf(api.BadRequest, "%s: not a service", revision.Service))
 		}
 		if err := b.Writer.Revise(end.Workload, policy.Key(revision.PolicyName), revision.Before, revision.After); err != nil {
 			b.Obstaclef("%s: %v", revision.Service, err)
+		}
+	}
+	if len(narrowed) > 0 {
+		if err := b.Writer.Narrow(narrowed...); err != nil {
+			b.Obstaclef("%v", err)
 		}
 	}
 	return b, nil
@@ -134,15 +145,19 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 	return true
 }
 
-// deny is [permit.Writer.Deny], except that a recorded call to a name can be refused before its client has a policy. The
-// refusal then keeps it out of that policy.
+// deny is [permit.Writer.Deny], except that a recorded call to a name can be refused before its client has a policy, or a
+// narrow one. The refusal then keeps it out of that policy.
 func (b *Builder) deny(calls ...permit.Call) error {
 	err := b.Writer.Deny(calls...)
-	if errors.Is(err, permit.ErrOpenEgress) && len(calls) == 1 && len(decidedEdges(b.source.Edges, calls)) > 0 {
+	switch recorded := len(calls) == 1 && len(decidedEdges(b.source.Edges, calls)) > 0; {
+	case recorded && errors.Is(err, permit.ErrOpenEgress):
 		b.Notef("%v", err)
-		return nil
+	case recorded && errors.Is(err, permit.ErrWideRule):
+		b.Obstaclef("%s still passes: %v", calls[0], err)
+	default:
+		return err
 	}
-	return err
+	return nil
 }
 
 // Write applies an intent of the Writer to calls. If that fails, it records the obstacle and returns false.

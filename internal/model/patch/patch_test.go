@@ -317,3 +317,22 @@ func TestDenyNameBeforeIsolation(t *testing.T) {
 		}
 	}
 }
+
+func TestNarrowingOpensOnlyWhatItStates(t *testing.T) {
+	const refused = "would also open the ingress of shop/db"
+	rules := func(list string) string { return native("p", db+", ingress: ["+list+"]") }
+	narrow := rules("{" + fromWeb + ", " + sql + "}")
+	for name, tt := range map[string]struct{ before, after, want string }{
+		"removed rule":   {narrow, rules(""), "p; shop/db -TCP/5432 shop/web"},
+		"added rule":     {rules(""), narrow, "p; shop/db +TCP/5432 shop/web"},
+		"lost isolation": {narrow, "", refused},
+		"lost Deny rule": {rules("{action: Deny, " + fromWeb + "}, {" + sql + "}"), rules("{" + sql + "}"), refused},
+	} {
+		edit := api.PolicyText{Before: tt.before, After: tt.after}
+		edit.PolicyName = api.PolicyName{Kind: policy.KindPolicy, Namespace: "shop", Name: "p"}
+		got, _ := summary(sourceOf(t, cluster(), tt.before), api.PatchRequest{Revisions: []api.Revision{{PolicyText: edit}}})
+		if !strings.Contains(got, tt.want) {
+			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}

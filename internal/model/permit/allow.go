@@ -6,6 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -16,7 +19,8 @@ var (
 	errBlocked   = errors.New("it was blocked") // by an earlier Deny or Block
 )
 
-// Allow makes both ends allow the calls, or none of them. It isolates nothing, and edits no end that allows them already.
+// Allow makes both ends allow the calls, or none of them. It isolates nothing. An end that allows a call already is
+// edited only if the call is explicit and relies on a wider decision.
 func (w *Writer) Allow(calls ...Call) error {
 	return w.each(calls, func(c Call, sides []*side) error {
 		err := w.allowSides(c, sides)
@@ -85,7 +89,7 @@ func (w *Writer) allow(s *side, explicit bool) error {
 		}
 	}
 
-	allowing, denying := w.rulings(s, w.set)
+	allowing, denying := w.rulings(s, w.setOf(s))
 	rules := slices.DeleteFunc(slices.Clone(denying), isDefault)
 	switch {
 	case len(allowing)+len(denying) == 0:
@@ -98,7 +102,12 @@ func (w *Writer) allow(s *side, explicit bool) error {
 		if err := w.addAllow(s, rules); err != nil {
 			return err
 		}
-		_, denying = w.rulings(s, w.set)
+		_, denying = w.rulings(s, w.setOf(s))
+	} else if explicit && s.rule.Expires.IsZero() && w.reliesOnWiderDecision(s) {
+		if err := w.addAllow(s, rules); err != nil {
+			return err
+		}
+		w.notef("a wider decision allows it already; it gets a rule of its own, which stays if that one is undone")
 	}
 
 	for _, r := range rules {
@@ -109,6 +118,26 @@ func (w *Writer) allow(s *side, explicit bool) error {
 		}
 	}
 	return nil
+}
+
+// reliesOnWiderDecision reports whether a side has no rule of its own, and a rule for a user's decision on more
+// connections matches it. Undoing that decision must not also revert this one.
+func (w *Writer) reliesOnWiderDecision(s *side) (relies bool) {
+	var own []policy.Rule
+	for _, p := range w.about(s) {
+		own = append(own, p.Rules(s.direction)...)
+
+		table := reasons.Of(p)
+		for _, part := range policytext.Parts(p.Rules(s.direction)...) {
+			x := reasons.Split(s.direction, part)[0]
+			decided := part.Action == policy.ActionAllow && part.Expires.IsZero() &&
+				table.Permission(s.direction, x.Peer, x.Port).Basis == api.BasisAccepted
+			relies = relies || (decided && w.matchesAny(s, p, part) && !w.matchesOnly(s, p, part))
+		}
+	}
+
+	exact := policy.Rule{Action: policy.ActionAllow, Peers: w.peers(s), Ports: s.rule.Ports}
+	return relies && len(policytext.Minus([]policy.Rule{exact}, own)) > 0
 }
 
 // addAllow adds a rule to the service's own policy if that has the intended effect, and otherwise to a separate one.

@@ -2,6 +2,8 @@ package permit
 
 import (
 	"fmt"
+	"iter"
+	"slices"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -62,22 +64,37 @@ func (w *Writer) withoutBuiltIns() *effect.Universe {
 	return &u
 }
 
-// horizons returns the states of a set in which a side must have its effect. The list has the same length for every set.
-func (w *Writer) horizons(s *side, set *policy.Set) (out []*policy.Set) {
-	times := []time.Time{w.Now}
-	if _, expires := w.set.NextExpiry(w.Now); expires && s.rule.Expires.IsZero() {
-		times = append(times, effect.Forever)
-	} else if expires {
-		times = append(times, s.rule.Expires.Add(-time.Nanosecond))
+// horizons returns the states of a set in which an intent must have its effect. until is zero unless the intent expires.
+// The list has the same length for every set.
+func (w *Writer) horizons(until time.Time, set *policy.Set) (out []*policy.Set) {
+	last := effect.Forever
+	if !until.IsZero() {
+		last = until.Add(-time.Nanosecond)
 	}
 
-	for _, at := range times {
-		out = append(out, set.At(at))
-		if len(w.set.Shadows()) > 0 {
-			out = append(out, set.Promoted().At(at))
-		}
+	out = []*policy.Set{set.At(w.Now), set.At(last)}
+	if len(w.Set.Shadows()) > 0 {
+		promoted := set.Promoted()
+		out = append(out, promoted.At(w.Now), promoted.At(last))
 	}
 	return out
+}
+
+// changes yields the effect of a draft in all horizons. pods must include those that its new edits select.
+func (w *Writer) changes(until time.Time, next draft, pods []*effect.Party) iter.Seq[effect.Change] {
+	return func(yield func(effect.Change) bool) {
+		before, after := w.horizons(until, w.setFor(pods)), w.horizons(until, next.setFor(pods))
+		for i := range before {
+			if i > 0 && before[i] == before[i-1] && after[i] == after[i-1] { // no rule expires
+				continue
+			}
+			for c := range w.universe.Changes(before[i], after[i]) {
+				if !yield(c) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // ruling is the verdict on some connections of a side.
@@ -89,7 +106,7 @@ type ruling struct {
 
 // rulings returns the rules of a set that decide the connections of a side, in all horizons.
 func (w *Writer) rulings(s *side, full *policy.Set) (allowing, denying []ruling) {
-	for _, set := range w.horizons(s, full) {
+	for _, set := range slices.Compact(w.horizons(s.rule.Expires, full)) {
 		for _, subject := range w.universe.Of(s.subject.Service) {
 			for _, r := range w.rulingsAt(s, subject, set) {
 				if r.Allow {
@@ -130,24 +147,22 @@ func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out
 	return out
 }
 
-// adopt makes p part of the draft if that changes no verdict outside a side, and reaches the goal.
+// adopt makes p part of the draft if that changes no verdict outside a side, and reaches the goal. p must
+// have the selector of its current version.
 func (w *Writer) adopt(s *side, p policy.Policy, goal func(allowing, denying []ruling) error) error {
 	next, err := w.with(p)
 	if err != nil {
 		return err
 	}
 
-	after := w.horizons(s, next.set)
-	for i, before := range w.horizons(s, w.set) {
-		for c := range w.universe.Changes(before, after[i]) {
-			if !w.covers(s, c) {
-				return fmt.Errorf("a rule in %s would also change the %s of %s for %s", p.Key(), c.Direction, c.Subject, c.Peer)
-			}
+	for c := range w.changes(s.rule.Expires, next, w.universe.Selected(&p)) {
+		if !w.covers(s, c) {
+			return fmt.Errorf("a rule in %s would also change the %s of %s for %s", p.Key(), c.Direction, c.Subject, c.Peer)
 		}
 	}
 
 	if goal != nil {
-		if err := goal(w.rulings(s, next.set)); err != nil {
+		if err := goal(w.rulings(s, next.setFor(w.universe.Of(s.subject.Service)))); err != nil {
 			return err
 		}
 	}
@@ -179,6 +194,16 @@ func (w *Writer) belongs(p *effect.Party, to *identity.Workload) bool {
 		return r != nil && r.Successor == p.Workload.Service.Name
 	}
 	return effect.Matches(w.selectorsOf(to)[0], p.Workload.Label)
+}
+
+// matchesAny reports whether a rule of p matches a connection of a side, whatever other rules decide.
+func (w *Writer) matchesAny(s *side, p *policy.Policy, rule policy.Rule) bool {
+	open, err := onlyAllowing(*p, s.direction, rule)
+	if err != nil {
+		return false
+	}
+	allowing, _ := w.rulings(s, open)
+	return slices.ContainsFunc(allowing, func(r ruling) bool { return r.Policy != nil })
 }
 
 // matchesOnly reports whether a rule of p matches connections of a side and no others, whatever other rules decide.

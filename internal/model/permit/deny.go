@@ -16,6 +16,9 @@ import (
 // ErrOpenEgress means that a call to a DNS name stops only once its client is isolated.
 var ErrOpenEgress = errors.New("the call passes while no policy isolates the client's egress, because a Deny rule cannot have a DNS name")
 
+// ErrWideRule means that a call to a DNS name stops only once a wider rule is narrowed.
+var ErrWideRule = errors.New("allows more than this call, and a Deny rule cannot have a DNS name")
+
 // Deny takes the permission for the calls away at both ends. It removes the parts of rules that allow nothing else. Where
 // a wider rule remains, or no end is isolated, it adds a Deny rule in a separate policy.
 func (w *Writer) Deny(calls ...Call) error {
@@ -26,7 +29,7 @@ func (w *Writer) Deny(calls ...Call) error {
 				w.remove(s, p, policy.ActionAllow)
 			}
 
-			allowing, _ := w.rulings(s, w.set)
+			allowing, _ := w.rulings(s, w.setOf(s))
 			if len(slices.DeleteFunc(allowing, isDefault)) > 0 || w.mayAllowByName(s) {
 				obstacles = append(obstacles, w.addDeny(s, "deny "+s.name()))
 			}
@@ -58,7 +61,7 @@ func (w *Writer) Passes(c Call) bool {
 			return false
 		}
 		var allowed portset.Set
-		allowing, _ := w.rulings(s, w.set)
+		allowing, _ := w.rulings(s, w.setOf(s))
 		for _, r := range allowing {
 			allowed = allowed.Or(r.Ports)
 		}
@@ -85,7 +88,7 @@ func (w *Writer) stop(sides []*side, name string) (err error) {
 			command.Protect(others[len(others)-1].subject.Service.String()))
 	}
 
-	if slices.ContainsFunc(candidates, func(s *side) bool { return denied(w.rulings(s, w.set)) == nil }) {
+	if slices.ContainsFunc(candidates, func(s *side) bool { return denied(w.rulings(s, w.setOf(s))) == nil }) {
 		return nil
 	}
 	for _, s := range candidates {
@@ -98,11 +101,10 @@ func (w *Writer) stop(sides []*side, name string) (err error) {
 
 // addDeny adds a Deny rule with the priority of the first policy that allows the side. At equal priority, Deny wins.
 func (w *Writer) addDeny(s *side, name string) error {
-	allowing, _ := w.rulings(s, w.set)
+	allowing, _ := w.rulings(s, w.setOf(s))
 	if s.other.Peer.DNSName != "" {
 		if i := slices.IndexFunc(allowing, func(r ruling) bool { return !isDefault(r) }); i >= 0 {
-			return fmt.Errorf("%s allows more than this call, and a Deny rule cannot have a DNS name; narrow that rule",
-				describe(allowing[i]))
+			return fmt.Errorf("%s %w; narrow that rule", describe(allowing[i]), ErrWideRule)
 		}
 		return fmt.Errorf("%w; to isolate it: %s", ErrOpenEgress, command.Protect(s.subject.Service.String()))
 	}
@@ -127,7 +129,7 @@ func (w *Writer) mayAllowByName(s *side) bool {
 		return false
 	}
 
-	_, denying := w.rulings(s, w.set)
+	_, denying := w.rulings(s, w.setOf(s))
 	isNamed := func(p policy.Port) bool { return p.Port != nil && p.Port.Type == intstr.String }
 	hasName := func(r policy.Rule) bool {
 		return r.Action == policy.ActionAllow && slices.ContainsFunc(r.Ports, isNamed)

@@ -52,19 +52,19 @@ func IsLookupPolicy(p *policy.Policy, s identity.Service) bool {
 // would deny other names.
 func (w *Writer) SetLookup(client *identity.Workload, name string, allow bool) error {
 	name = strings.ToLower(strings.TrimSuffix(name, "."))
-	rules := effect.Lasting(w.set).Lookups(client)
+	rules := effect.Lasting(w.result()).Lookups(client)
 	if allowed, _ := rules.Decide(name); allowed == allow {
 		return nil
 	}
 
 	p := LookupPolicy(client.Service, nil)
 	own := slices.IndexFunc(rules.Policies, func(p *policy.Policy) bool {
-		return IsLookupPolicy(p, client.Service) && (slices.Contains(w.edited, p.Key()) || w.Editable == nil || w.Editable(p))
+		return IsLookupPolicy(p, client.Service) && (w.indexOf(p.Key()) >= 0 || w.Editable == nil || w.Editable(p))
 	})
 	if own >= 0 {
 		p = *rules.Policies[own]
 	}
-	for n, base := 2, p.Name; own < 0 && (w.set.Find(p.Key()) != nil || w.set.FindShadow(p.Key()) != nil); n++ {
+	for n, base := 2, p.Name; own < 0 && (w.find(p.Key()) != nil || w.Set.FindShadow(p.Key()) != nil); n++ {
 		p.Name = fmt.Sprintf("%s-%d", base, n)
 	}
 	names := slices.DeleteFunc(slices.Clone(p.Spec.Lookups.Names), func(listed string) bool { return listed == name })
@@ -73,19 +73,16 @@ func (w *Writer) SetLookup(client *identity.Workload, name string, allow bool) e
 	}
 	p.Spec.Lookups = &policy.Lookups{Names: names}
 
-	set, err := w.set.With(p)
+	next, err := w.with(p)
 	if err != nil {
 		return err
 	}
 	if allow || own >= 0 {
-		rules = effect.Lasting(set).Lookups(client)
+		rules = effect.Lasting(next.result()).Lookups(client)
 	}
 	if allowed, reason := rules.Decide(name); allowed != allow {
 		return errors.New(reason)
 	}
-	w.set = set
-	if !slices.Contains(w.edited, p.Key()) {
-		w.edited = append(slices.Clip(w.edited), p.Key())
-	}
+	w.draft = next
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 // The versions of a NetworkPolicy may be of the native kind. The rules that it cannot express go into a separate policy.
 func (w *Writer) Revise(service *identity.Workload, key policy.Key, before, after string) error {
 	return w.atomically(func() error {
-		current := w.set.Find(key)
+		current := w.find(key)
 		if current == nil {
 			return fmt.Errorf("%s: %w", key, policytext.ErrNotFound)
 		}
@@ -51,7 +51,7 @@ func (w *Writer) Revise(service *identity.Workload, key policy.Key, before, afte
 
 // expressible returns a policy without the parts of rules that its kind cannot express.
 func expressible(p policy.Policy) *policy.Policy {
-	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+	for _, d := range directions {
 		policytext.SetRules(&p, d, policytext.Without(p.Rules(d), func(part policy.Rule) bool {
 			alone := policy.Policy{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}
 			policytext.SetRules(&alone, d, []policy.Rule{part})
@@ -103,7 +103,7 @@ func carried(before, after string, current *policy.Policy) (*policy.Policy, erro
 // reviseSeparately puts what a revision adds into a separate policy, because the revised one cannot take it.
 func (w *Writer) reviseSeparately(service *identity.Workload, current, next *policy.Policy) (err error) {
 	p := w.separate(&side{subject: service, direction: policy.Ingress}, service.Service.Name+" answers", 0)
-	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+	for _, d := range directions {
 		if len(policytext.Minus(current.Rules(d), next.Rules(d))) > 0 {
 			return fmt.Errorf("%s must lose a rule, and is defined elsewhere; edit it there", current.Key())
 		}

@@ -92,10 +92,14 @@ func (w *Writer) peers(s *side) []policy.Peer {
 	return []policy.Peer{peer}
 }
 
+// setOf returns a set that decides a side as the whole draft does.
+func (w *Writer) setOf(s *side) *policy.Set { return w.setFor(w.universe.Of(s.subject.Service)) }
+
 // about returns the policies that apply to any workload of the subject of a side.
 func (w *Writer) about(s *side) (out []*policy.Policy) {
+	set := w.setOf(s)
 	for _, subject := range w.universe.Of(s.subject.Service) {
-		for _, p := range w.set.About(subject.Workload, s.direction) {
+		for _, p := range set.About(subject.Workload, s.direction) {
 			if !slices.Contains(out, p) {
 				out = append(out, p)
 			}
@@ -119,7 +123,7 @@ func (w *Writer) separate(s *side, name string, priority int32) policy.Policy {
 	}
 
 	p.Name = w.freeName(p.Key(), name, fits)
-	if existing := w.set.Find(p.Key()); existing != nil {
+	if existing := w.find(p.Key()); existing != nil {
 		p = *existing
 		expired := func(r policy.Rule) bool { return !r.Expires.IsZero() && !r.Expires.After(w.Now) }
 		policytext.SetRules(&p, s.direction, policytext.Without(p.Rules(s.direction), expired))
@@ -153,7 +157,7 @@ func (w *Writer) freeName(key policy.Key, name string, reusable func(*policy.Pol
 
 	key.Name = name
 	for n := 2; ; n++ {
-		if p := w.set.Find(key); !w.hasShadow(key) && (p == nil || reusable(p)) {
+		if p := w.find(key); !w.hasShadow(key) && (p == nil || reusable(p)) {
 			return key.Name
 		}
 		key.Name = fmt.Sprint(name, "-", n)

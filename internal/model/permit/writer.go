@@ -39,18 +39,13 @@ type Writer struct {
 	selectors map[string]*identity.Selectors // by namespace
 }
 
-// draft is the policies with the edits so far. It is immutable, so that an attempt is discarded by dropping it.
-type draft struct {
-	set    *policy.Set
-	edited []policy.Key
-	notes  []string
-}
+var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
 // New returns a Writer without edits.
 func New(o Options) *Writer {
 	return &Writer{
 		Options:   o,
-		draft:     draft{set: o.Set},
+		draft:     newDraft(o.Set),
 		universe:  effect.NewUniverse(o.View, o.Set),
 		selectors: map[string]*identity.Selectors{},
 	}
@@ -64,8 +59,8 @@ type Edit struct {
 
 // Edits returns the policies that changed, in the order of their first edit.
 func (w *Writer) Edits() (out []Edit, err error) {
-	for _, key := range w.edited {
-		e := Edit{Key: key, Before: w.Set.Find(key), After: w.set.Find(key)}
+	for _, v := range w.edits {
+		e := Edit{Key: v.key, Before: w.Set.Find(v.key), After: v.policy}
 		if policytext.SameVersion(e.Before, e.After) {
 			continue
 		}
@@ -94,7 +89,7 @@ func (w *Writer) Fork() *Writer {
 }
 
 // Result returns the policies after the edits.
-func (w *Writer) Result() *policy.Set { return w.set }
+func (w *Writer) Result() *policy.Set { return w.result() }
 
 // Notes returns facts about the intents that their effect does not show.
 func (w *Writer) Notes() []string { return w.notes }
@@ -115,23 +110,6 @@ func (w *Writer) atomically(intent func() error) error {
 	return err
 }
 
-// with returns the draft with a new version of a policy. It fails if the policy's kind cannot express that version.
-func (d draft) with(p policy.Policy) (draft, error) {
-	if !slices.Contains(d.edited, p.Key()) {
-		d.edited = append(slices.Clip(d.edited), p.Key())
-	}
-	if isSeparate(&p) && policytext.Pointless(&p) {
-		d.set = d.set.Without(p.Key())
-		return d, nil
-	}
-
-	_, err := policy.Marshal(p)
-	if err == nil {
-		d.set, err = d.set.With(p)
-	}
-	return d, err
-}
-
 // mayEdit reports whether a policy can take an edit. One that has a shadow cannot, because the promotion would drop it.
 func (w *Writer) mayEdit(p *policy.Policy) bool {
 	original := w.Set.Find(p.Key())
@@ -145,5 +123,5 @@ func (w *Writer) mayEdit(p *policy.Policy) bool {
 func (w *Writer) hasShadow(key policy.Key) bool {
 	named := key
 	named.Name += policy.ShadowSuffix
-	return w.set.FindShadow(key) != nil || w.set.FindShadow(named) != nil
+	return w.Set.FindShadow(key) != nil || w.Set.FindShadow(named) != nil
 }

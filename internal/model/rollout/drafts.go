@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -72,6 +73,20 @@ func (all drafts) edits() (out []api.PolicyText, err error) {
 		}
 	}
 	return out, nil
+}
+
+// checkNarrowing has the writer check edits that remove or replace rules, and returns their effect. If it refuses them, the
+// effect is nil, and a note says why.
+func (r *Run) checkNarrowing(ctx context.Context, edits []api.PolicyText) (*api.Effect, error) {
+	var intent api.PatchRequest
+	for _, e := range edits {
+		intent.Revisions = append(intent.Revisions, api.Revision{PolicyText: e})
+	}
+	_, p, err := r.Patch(ctx, intent)
+	if err != nil || len(p.Obstacles) > 0 {
+		return nil, err
+	}
+	return &p.Effect, nil
 }
 
 func changeOf(edits []api.PolicyText) (c Change) {

@@ -69,6 +69,11 @@ func (r *Run) planNarrowing(ctx context.Context, list []*wideness) error {
 		return n.finish(ctx, edits)
 	}
 
+	if effect, err := r.checkNarrowing(ctx, edits); effect == nil {
+		r.Undecided = true
+		return err
+	}
+
 	c := Change{Shadow: true}
 	for _, e := range edits {
 		doc, err := n.drafts[policy.Key(e.PolicyName)].shadow(groupOf(edits, e.Namespace))

@@ -283,6 +283,11 @@ func (n *narrowing) finish(ctx context.Context, edits []api.PolicyText) error {
 		return nil
 	}
 
+	if effect, err := n.checkNarrowing(ctx, edits); effect == nil {
+		n.Undecided = true
+		return err
+	}
+
 	step.Breaks = p.Breaks
 	if p.Effect != nil {
 		step.Effect = *p.Effect

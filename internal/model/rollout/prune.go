@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"reflect"
@@ -33,7 +34,9 @@ type pruning struct {
 
 // PruneStep returns the step that removes the permissions of the run's services that were refused, are unused or name
 // only missing namespaces, and the policies that this leaves pointless. summary says why. The step is nil if there are none.
-func (r *Run) PruneStep(active []ActivePolicy, isMissing func(namespace string) bool) (_ *Step, summary string, err error) {
+func (r *Run) PruneStep(
+	ctx context.Context, active []ActivePolicy, isMissing func(namespace string) bool,
+) (_ *Step, summary string, err error) {
 	n := pruning{Run: r, drafts: drafts{}, step: &Step{Action: Prune, State: Planned}, missing: map[string]bool{}}
 	measured := map[policy.Key]api.PolicyExcess{}
 	for _, x := range r.exposure.Policies {
@@ -62,6 +65,13 @@ func (r *Run) PruneStep(active []ActivePolicy, isMissing func(namespace string) 
 	if err != nil || len(edits) == 0 {
 		return nil, "", err
 	}
+	effect, err := r.checkNarrowing(ctx, edits)
+	if effect == nil {
+		r.Undecided = r.Undecided || r.Opts.Only == Prune
+		return nil, "", err
+	}
+	n.step.Effect = *effect
+
 	maps.DeleteFunc(n.missing, func(_ string, missing bool) bool { return !missing })
 	if len(n.missing) > 0 {
 		n.causes = append(n.causes, "rules name namespaces that do not exist: "+List(slices.Sorted(maps.Keys(n.missing))))
