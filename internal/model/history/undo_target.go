@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -97,4 +98,19 @@ func (l Log) ID(n uint64) string {
 	slices.Sort(content)
 	sum := HashOf(fmt.Sprint(content))
 	return fmt.Sprintf("%x", sum[:8])
+}
+
+// Time returns when change n was made, or the zero time if it is not known.
+func (l Log) Time(n uint64) time.Time {
+	switch {
+	case n >= FirstEntry:
+		return time.UnixMilli(int64(n))
+	case n >= FirstObjectChange:
+		return time.Unix(int64(n), 0)
+	}
+	g, err := l.find(n)
+	if err != nil {
+		return time.Time{}
+	}
+	return g.Time
 }

@@ -1,6 +1,8 @@
 package desired
 
 import (
+	"time"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
@@ -39,3 +41,6 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 
 // ChangeID returns the [history.Log.ID] of a change.
 func (st *State) ChangeID(n uint64) string { return st.history().ID(n) }
+
+// ChangeTime returns the [history.Log.Time] of a change.
+func (st *State) ChangeTime(n uint64) time.Time { return st.history().Time(n) }

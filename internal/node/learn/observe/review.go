@@ -109,6 +109,7 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 		if _, held := holds[e.Key]; held && e.Requested() && ob.hasRule(view, e) {
 			delete(holds, e.Key) // adding a rule for an edge that policy denied counts as accepting it
 		}
+		ob.holdUndone(holds, view, e)
 	}
 	newlyHeld = ob.Graph.SetHolds(holds)
 	masked := make(map[flow.Key]string, len(holds))

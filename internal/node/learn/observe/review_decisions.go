@@ -84,7 +84,7 @@ func dependencyRow(d declared.Dependency) api.Dependency {
 // decidable returns the edges that a request decides. Only held edges can be selected by their client alone.
 func (ob *Observer) decidable(ev *Evidence, r api.ReviewRequest) (out []flow.Edge) {
 	if r.Edges != nil {
-		return ev.named(*r.Edges)
+		return ev.named(*r.Edges, r.Decision == "refuse")
 	}
 
 	pools := ev.heldPools()
@@ -110,14 +110,24 @@ func (ob *Observer) decidable(ev *Evidence, r api.ReviewRequest) (out []flow.Edg
 	return out
 }
 
-// named returns the recorded and declared edges with the given names.
-func (ev *Evidence) named(names []api.Connection) (out []flow.Edge) {
+// named returns the recorded and declared edges with the given names. withPools adds the undecided ports of their pools,
+// which review lists as one entry.
+func (ev *Evidence) named(names []api.Connection, withPools bool) (out []flow.Edge) {
 	wanted := map[api.Connection]bool{}
 	for _, name := range names {
 		wanted[name] = true
 	}
+
+	pools := ev.heldPools()
+	wantedPools := map[flow.Pool]bool{}
+	for key, p := range pools {
+		if withPools && wanted[patch.NameOf(key)] {
+			wantedPools[p] = true
+		}
+	}
+
 	for _, e := range ev.WithDeclared() {
-		if wanted[patch.NameOf(e.Key)] {
+		if wanted[patch.NameOf(e.Key)] || (wantedPools[pools[e.Key]] && e.Waits()) {
 			out = append(out, e)
 		}
 	}

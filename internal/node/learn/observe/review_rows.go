@@ -127,8 +127,7 @@ func (ob *Observer) isDecidable(ev *Evidence, e *flow.Edge) bool {
 	if ob.reviewRow(ev, e).State != "" {
 		return true
 	}
-	d, known := ob.lastingDecision(ev.View, e)
-	return (known && d.Verdict != policy.Allow) || len(ob.shadowDeniers(ev.View, e)) > 0
+	return ob.isDenied(ev.View, e) || len(ob.shadowDeniers(ev.View, e)) > 0
 }
 
 // shadowDeniers returns the services that would deny an edge if all shadows were promoted.
@@ -168,6 +167,12 @@ func decideEdge(s *state.State, e *flow.Edge) (d policy.Decision, known bool) {
 	seen := resolve.SeenEdge(s.View, e)
 	d, _, known = world.Strictest(&seen)
 	return d, known
+}
+
+// isDenied reports whether the lasting rules deny an edge.
+func (ob *Observer) isDenied(view *identity.View, e *flow.Edge) bool {
+	d, known := ob.lastingDecision(view, e)
+	return known && d.Verdict != policy.Allow
 }
 
 // hasRule reports whether a lasting rule allows an edge.
