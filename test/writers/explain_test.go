@@ -2,7 +2,6 @@ package writers
 
 import (
 	"cmp"
-	"math/rand/v2"
 	"strings"
 	"testing"
 
@@ -10,13 +9,7 @@ import (
 )
 
 func TestAdviceForWorldNamesNoExample(t *testing.T) {
-	s := newScene(t, rand.New(rand.NewPCG(1, 1)), false)
-	namespace, _, _ := strings.Cut(services[0], "/")
-	closed := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: closed, namespace: " + namespace +
-		"}, spec: {podSelector: {}, policyTypes: [Ingress, Egress]}}\n"
-	_, err := s.Query.Apply(t.Context(), api.ApplyRequest{Files: []api.File{{Name: "closed.yaml", Data: closed}}})
-	s.check(err)
-
+	s, _ := closedScene(t)
 	for _, c := range []call{{"world", services[0], 443}, {services[0], "world", 443}} {
 		s.start(call{services[0], services[0], c.port})
 		var x api.Explanation

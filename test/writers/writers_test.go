@@ -49,7 +49,7 @@ var writers = []writer{
 	{name: "alerts allow", clients: services, servers: services, run: decideAlert("alerts", "allow")},
 	{name: "alerts block", clients: services, servers: services, run: decideAlert("alerts", "block"), denies: true},
 	{name: "the map", clients: services, servers: services, run: allowInMap},
-	{name: "explain", clients: services, servers: services, run: followExplain},
+	{name: "explain", clients: services, servers: anyServer, run: followExplain},
 	{name: "review and protect", clients: services, servers: services, run: acceptAndProtect},
 	{name: "protect --answer", clients: []string{"world"}, servers: services, prepare: visit, run: answerPublished, narrows: true},
 	{name: "simulate --out", clients: services, servers: services, run: prepareRelease},

@@ -27,7 +27,8 @@ type decision struct {
 const callHelp = `CLIENT and SERVER are each a service ([NAMESPACE/]NAME), "world", "node", an address or a CIDR. SERVER may also be a
 DNS name, a Kubernetes Service or "kube-apiserver". PORT is 5432, UDP/53, 8000-8100 or the name of a container port.
 With "lookup" in place of the port, SERVER is a DNS name that CLIENT only resolves.
-The ID of an alert stands for its connections; SUBJECT limits them, as in shop/db or shop/db:TCP/5432.
+The ID of an alert stands for its connections; SUBJECT limits them, as in shop/db, shop/db:TCP/5432 or
+from:198.51.100.7. Subjects that name no outside client cover only the first.
 
 The command prints the exact change in permissions, and returns when it is active. It records the decision for
 "bulkhead review", and "bulkhead undo" reverts both. It asks for confirmation only for an alert without subjects, which
@@ -59,7 +60,8 @@ func Deny(env *cli.Env) *cobra.Command {
 		Use:   "deny CLIENT SERVER PORT | ID [SUBJECT...]",
 		Short: "Remove the permission for a call",
 		Long: `Remove the permission for a call at both of its ends, and nothing else. Where a rule allows more than this call, it
-stays, and a separate policy gets a Deny rule. "bulkhead allow" removes that again.
+stays, and a separate policy gets a Deny rule. "bulkhead allow" removes that again. The output lists the observed
+calls that stop working.
 
 ` + callHelp,
 		Example: "  bulkhead deny shop/web shop/db 5432\n  bulkhead deny 198.51.100.0/24 shop/web 443 --dry-run",

@@ -25,6 +25,8 @@ const activeWithin = 10 * time.Second
 // outcome is the output of "allow" and "deny".
 type outcome struct {
 	api.Patch
+	Breaks  []api.PreviewRow `json:"breaks,omitempty"`  // the observed calls that "deny" stops
+	Denies  []api.PreviewRow `json:"denies,omitempty"`  // those that a mode still lets pass
 	Result  *api.ApplyResult `json:"result,omitempty"`  // nil unless something was applied
 	Written []string         `json:"written,omitempty"` // the files of --out that were written or removed
 	Undo    string           `json:"undo,omitempty"`
@@ -47,14 +49,18 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	if err != nil {
 		return err
 	}
+	o := outcome{Patch: p}
+	if d.intent.Deny && len(p.Edits) > 0 {
+		a.findBreaks(cmd.Context(), &o)
+	}
 	if a.PrintsText() {
-		if err := a.Print(nil, func() { a.printPatch(p, d) }); err != nil {
+		if err := a.Print(nil, func() { a.printPatch(o, d) }); err != nil {
 			return err
 		}
 	}
 
-	o := outcome{Patch: p}
-	switch achievesNothing := len(p.Obstacles) > 0 && len(p.Edits)+len(p.Learn) == 0; {
+	refuses := d.intent.Deny && len(p.Edges) > 0
+	switch achievesNothing := len(p.Obstacles) > 0 && len(p.Edits)+len(p.Learn) == 0 && !refuses; {
 	case d.DryRun || achievesNothing:
 	case d.out != "":
 		err = a.writePatch(cmd.Context(), d, &o)
@@ -71,18 +77,43 @@ func (a *app) decide(cmd *cobra.Command, d *decision) error {
 	return cmp.Or(a.Print(o, func() { a.printOutcome(o, d, err == nil) }), err)
 }
 
-// writePatch edits the files of --out. It records a refusal, so that "protect" does not offer the rule again. It records
-// no acceptance, which would let "protect" apply a rule that nobody has committed.
+// findBreaks adds the observed calls that a patch denies. A failure is only noted, because a denial may be urgent.
+func (a *app) findBreaks(ctx context.Context, o *outcome) {
+	p, err := a.Client().Preview(ctx, api.ApplyRequest{Edits: o.Edits})
+	switch {
+	case api.HasCode(err, api.Conflict):
+		p.Incomplete = []string{"the edits cannot be previewed on the active policies"}
+	case err != nil:
+		p.Incomplete = []string{err.Error()}
+	}
+	for _, gap := range p.Incomplete {
+		o.Notes = append(o.Notes, "it may break calls that are not listed: "+gap)
+	}
+	o.Breaks = p.Breaks
+	o.Denies, _ = cli.Denials(p.Denies)
+}
+
+// writePatch edits the files of --out, and records the decision, so that "protect" does not ask again. It records no
+// acceptance of a call that the active policies deny, which would let "protect" apply a rule that is not committed.
 func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err error) {
 	if o.Written, err = gitfolder.Write(d.out, o.Edits); err != nil {
 		return err
 	}
-	if d.intent.Deny {
-		if err := a.decideEdges(ctx, d, o, 0); err != nil && !api.HasCode(err, api.Denied) { // a reader may write files
-			return fmt.Errorf("record the decision: %w", err)
+	if err := a.FinishFolder(d.out); err != nil || len(o.Edges) == 0 {
+		return err
+	}
+
+	if !d.intent.Deny {
+		live := d.intent
+		live.Folder = nil
+		if p, err := a.Patch(ctx, live); err != nil || len(p.Effect.Changes)+len(p.Obstacles) > 0 {
+			return err
 		}
 	}
-	return a.FinishFolder(d.out)
+	if err := a.decideEdges(ctx, d, o, 0); err != nil && !api.HasCode(err, api.Denied) { // a reader may write files
+		return fmt.Errorf("record the decision: %w", err)
+	}
+	return nil
 }
 
 // applyPatch applies a patch, records the decision, and verifies the result.
@@ -226,7 +257,7 @@ func (a *app) awaitEnds(ctx context.Context, o *outcome) error {
 }
 
 // printPatch prints the effect of a patch, and with --dry-run also its edits.
-func (a *app) printPatch(p api.Patch, d *decision) {
+func (a *app) printPatch(p outcome, d *decision) {
 	for _, e := range p.Edits {
 		if grantsAddresses := e.Namespace == ""; d.DryRun || grantsAddresses { // a grant has no effect on verdicts
 			policyedit.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
@@ -235,6 +266,8 @@ func (a *app) printPatch(p api.Patch, d *decision) {
 	for _, line := range cli.EffectLines(&p.Effect) {
 		fmt.Fprintln(a.Out, line)
 	}
+	a.PrintRows("breaks", p.Breaks)
+	a.PrintRows("denies", p.Denies)
 	for _, text := range p.Learn {
 		fmt.Fprintf(a.Out, "learns %s\n", quote.Text(text))
 	}
@@ -256,6 +289,8 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 		verdict = "allowed by the policies of your namespace"
 	}
 	switch {
+	case !achieved && d.intent.Deny && len(o.Edges) > 0 && o.Result != nil && len(o.Obstacles) > 0:
+		fmt.Fprintln(a.Out, "the call is refused, so generated policies leave it out")
 	case !achieved:
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun:
 		fmt.Fprintln(a.Out, "the call is refused; no policy needs a change")

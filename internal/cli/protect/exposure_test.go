@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
 )
 
 func networkPolicy(name, spec string) string {
@@ -50,9 +51,9 @@ func TestTakeOverNamespace(t *testing.T) {
 			if !s.dial(rare) || !s.dial(shortcut) {
 				t.Fatal("got a denial while the narrower policies were tried, want none")
 			}
-			s.protect("", "--yes", "review accept shop/db shop/api TCP/81", "review refuse shop/web shop/db TCP/5432", "!applied", "!"+finished)
-			s.decideEdge("accept", rare)
-			s.decideEdge("refuse", shortcut)
+			s.protect("", "--yes", "bulkhead allow shop/db shop/api TCP/81", "bulkhead deny shop/web shop/db TCP/5432", "!applied", "!"+finished)
+			s.command("allow shop/db shop/api TCP/81")
+			s.command("deny shop/web shop/db TCP/5432")
 
 			t.Log(s.protect("", "--yes", "narrow the policies", "3 of 12 pairs", "0 services have excess", finished))
 			s.expect(true, webCall, apiCall, rare)
@@ -103,9 +104,9 @@ func TestPromotionEnforcesTheShadow(t *testing.T) {
 	s.protect("", "--yes", "as shadows")
 	s.dial(shortcut)
 	s.dial(strangerCall)
-	s.protect("", "--yes", "review accept shop/web shop/db TCP/5432", "review refuse staging/api shop/db TCP/5432", "1 of 3")
-	s.decideEdge("accept", shortcut)
-	s.decideEdge("refuse", strangerCall)
+	s.protect("", "--yes", "bulkhead allow shop/web shop/db TCP/5432", "bulkhead deny staging/api shop/db TCP/5432", "1 of 3")
+	s.command("allow shop/web shop/db TCP/5432")
+	s.command("deny staging/api shop/db TCP/5432")
 	s.protect("", "--yes", "3 of 3", "0 services have excess", finished)
 	s.expect(true, apiCall, shortcut)
 	s.expect(false, strangerCall)
@@ -131,7 +132,7 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 
 	s.decideEdge("refuse", shortcut)
 	s.protect("", "--yes", "shop/web → shop/db TCP/5432 is refused but still allowed", "2 services have excess", "!applied")
-	s.protect("", "--yes --prune", "refused", "applied", finished)
+	s.protect("", "--yes --prune", "refused", "loses  ingress of shop/db: TCP/5432 from shop/web", "applied", finished)
 	s.expect(false, shortcut)
 	s.expect(true, apiCall, webCall)
 
@@ -179,4 +180,26 @@ func BenchmarkAllNamespaces(b *testing.B) {
 			}
 		})
 	}
+}
+
+func TestRemediesForFiles(t *testing.T) {
+	s := newShop(t, webCall)
+	s.protect("", "--yes")
+	s.dial(shortcut)
+	s.dial(strangerCall)
+
+	dir := t.TempDir()
+	allow, deny := "allow shop/web shop/db TCP/5432 --out "+dir, "deny staging/api shop/db TCP/5432 --out "+dir
+	s.protect("", "--dry-run --out "+dir, allow, deny)
+	s.command(allow)
+	s.command(deny)
+	s.expect(false, shortcut)
+
+	files, err := gitfolder.Read(dir)
+	s.check(err)
+	_, err = s.client.Apply(t.Context(), api.ApplyRequest{Files: files})
+	s.check(err)
+	s.protect("", "--yes", "3 of 3", finished)
+	s.expect(true, shortcut)
+	s.expect(false, strangerCall)
 }

@@ -1,14 +1,11 @@
 package protect
 
 import (
-	"maps"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -39,30 +36,15 @@ func (r *run) printDenials() {
 	}
 }
 
-// printAcceptAll prints one command that accepts the held connections among those shown. It omits a client that has
-// further ones, because the command would accept those too.
+// printAcceptAll prints one line that allows the held connections among those shown.
 func (r *run) printAcceptAll(shown []rollout.Denial) {
-	listed := map[string]int{}
-	held := map[string]int{}
-	for _, d := range shown {
-		if d.State == rollout.StateHeld {
-			listed[d.Client]++
-		}
-	}
-	for _, e := range r.Facts.Review.Held {
-		if e.State == rollout.StateHeld {
-			held[e.Client]++
-		}
-	}
 	var commands []string
-	calls := 0
-	for _, client := range slices.Sorted(maps.Keys(listed)) {
-		if listed[client] == held[client] {
-			commands = append(commands, command.AcceptClient(client).String())
-			calls += listed[client]
+	for _, d := range shown {
+		if d.State == rollout.StateHeld && d.Rule == "" {
+			commands = append(commands, rollout.AllowCommand(d.HeldEdge).Out(r.Opts.Out).String())
 		}
 	}
-	if calls > 1 {
-		r.printf("\nto accept the %d that passed: %s\n", calls, strings.Join(commands, " && "))
+	if len(commands) > 1 {
+		r.printf("\nto accept the %d that passed: %s\n", len(commands), strings.Join(commands, " && "))
 	}
 }

@@ -113,7 +113,8 @@ func (r *run) acceptRoutes(ctx context.Context) error {
 		if _, err := r.client.Decide(ctx, request); err != nil && !api.HasCode(err, api.NotFound) { // it may have traffic by now
 			return err
 		}
-		r.printf("accepted  %s; undo: %s\n", quote.Text(rollout.EdgeText(e)), command.Refuse(rollout.CallOf(e)))
+		deny := command.Deny(rollout.CallOf(e)).Out(r.Opts.Out)
+		r.printf("accepted  %s; to revoke it: %s\n", quote.Text(rollout.EdgeText(e)), deny)
 	}
 	return nil
 }

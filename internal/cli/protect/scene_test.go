@@ -22,6 +22,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/changecmd"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/protect"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
@@ -193,15 +194,27 @@ func (s *scene) apply(mode, policies string) {
 
 // run runs "bulkhead protect" and returns its output and its error. Unless input is empty, it runs as if on a terminal.
 func (s *scene) run(input string, args ...string) (string, error) {
+	return s.execute(input, append([]string{"protect", "--accept", s.accept}, args...))
+}
+
+// command runs a remedy, which must succeed.
+func (s *scene) command(line string) {
+	s.t.Helper()
+	if out, err := s.execute("", strings.Fields(line)); err != nil {
+		s.t.Fatalf("bulkhead %s: %v\n%s", line, err, out)
+	}
+}
+
+func (s *scene) execute(input string, args []string) (string, error) {
 	var out bytes.Buffer
 	env := cli.NewEnv(keyboard{strings.NewReader(input), s.atPrompt}, &out, &out)
 	env.Interactive = input != ""
 	root := &cobra.Command{Use: "bulkhead", SilenceErrors: true, SilenceUsage: true}
 	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return env.CheckGlobals(cmd) }
 	env.GlobalFlags(root)
-	root.AddCommand(protect.Command(env))
+	root.AddCommand(protect.Command(env), changecmd.Allow(env), changecmd.Deny(env))
 	cli.Namespaced(root, "protect")
-	root.SetArgs(append([]string{"protect", "--socket", s.socket, "--accept", s.accept}, args...))
+	root.SetArgs(append([]string{"--socket", s.socket}, args...))
 	err := root.ExecuteContext(s.t.Context())
 	return out.String(), err
 }

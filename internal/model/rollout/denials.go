@@ -65,14 +65,8 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 
 // decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule.
 func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
-	call := CallOf(e.Edge)
-	allow, deny := AllowCommand(e), command.Deny(call)
-	if e.Pool != nil { // denying the range would also deny other calls within it
-		deny = command.Refuse(call)
-	}
-	if o.Out != "" { // only files may change, and the next run writes the rules for a decision
-		allow, deny = command.Accept(call), command.Refuse(call)
-	}
+	// Denying one port refuses its whole pool. Denying the range would also deny other calls within it.
+	allow, deny := AllowCommand(e).Out(o.Out), command.Deny(CallOf(e.Edge)).Out(o.Out)
 
 	switch {
 	case f.Team:
@@ -146,7 +140,7 @@ func futileNote(n int) string {
 	return count.Of(n, "further denial went", "further denials went") + " to closed ports or ended pods; see: bulkhead review --all"
 }
 
-// breakRemedies returns the review commands that keep a step from breaking an edge. It returns none for an edge that the
+// breakRemedies returns the commands that keep a step from breaking an edge. It returns none for an edge that the
 // active policies allow, because a review decision applies only to connections that they deny.
 func (f *Facts) breakRemedies(e api.Edge, o *Options) []string {
 	e = byName(api.HeldEdge{Edge: e}).Edge

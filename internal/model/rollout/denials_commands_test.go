@@ -14,9 +14,9 @@ func TestDecisionCommands(t *testing.T) {
 		out, want string
 	}{
 		{nil, "", "bulkhead allow a/web a/ftp TCP/30007, bulkhead deny a/web a/ftp TCP/30007"},
-		{nil, "dir", "bulkhead review accept a/web a/ftp TCP/30007, bulkhead review refuse a/web a/ftp TCP/30007"},
+		{nil, "dir", "bulkhead allow a/web a/ftp TCP/30007 --out dir, bulkhead deny a/web a/ftp TCP/30007 --out dir"},
 		{&api.PortPool{First: 30000, Last: 30100}, "",
-			"bulkhead allow a/web a/ftp TCP/30000-30100, bulkhead review refuse a/web a/ftp TCP/30007"},
+			"bulkhead allow a/web a/ftp TCP/30000-30100, bulkhead deny a/web a/ftp TCP/30007"},
 	} {
 		commands := new(Facts).decisions(api.HeldEdge{Edge: edge, Pool: tt.pool}, &Options{Out: tt.out})
 		if got := strings.Join(commands, ", "); got != tt.want {

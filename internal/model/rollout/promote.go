@@ -89,7 +89,7 @@ func (r *Run) accepted(ctx context.Context, service string) (*policy.Policy, []a
 func (r *Run) shadowRemedies(e api.Edge) []string {
 	call := CallOf(e)
 	if r.Facts.Team {
-		return []string{command.Allow(call).String()}
+		return []string{command.Allow(call).Out(r.Opts.Out).String()}
 	}
-	return []string{command.Accept(call).String(), command.Refuse(call).String()}
+	return []string{command.Allow(call).Out(r.Opts.Out).String(), command.Deny(call).Out(r.Opts.Out).String()}
 }

@@ -30,8 +30,6 @@ var (
 	kindAdopt       = kind("adopt")
 	kindDoctor      = kind("doctor")
 	kindReview      = kind("review")
-	kindAccept      = kind("review accept")
-	kindRefuse      = kind("review refuse")
 	kindShowAlert   = kind("alerts show")
 	kindAckAlert    = kind("alerts ack")
 	kindQuarantine  = kind("alerts quarantine")
@@ -130,15 +128,6 @@ func Doctor(node string) Command { return of(kindDoctor).Option("--node", node) 
 
 // Review lists the calls of a service that need a decision.
 func Review(service string) Command { return of(kindReview).Option("--service", service) }
-
-// Accept records that a call belongs into the next proposal. It changes no policy.
-func Accept(c Call) Command { return of(kindAccept, c.args()...) }
-
-// AcceptClient is [Accept] for all calls of a client that need a decision.
-func AcceptClient(client string) Command { return of(kindAccept, client) }
-
-// Refuse records that a call does not belong into a proposal. It changes no policy.
-func Refuse(c Call) Command { return of(kindRefuse, c.args()...) }
 
 // ShowAlert shows an alert.
 func ShowAlert(id string) Command { return of(kindShowAlert, id) }

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"net/netip"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -17,6 +19,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -38,6 +41,7 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 		err = q.patchRoutes(ctx, b, r.Routes)
 	}
 	if r.Alert != "" && err == nil {
+		q.selectOutsideClients(b, &r)
 		err = q.patchAlert(b, &r, b.Decide)
 	}
 	if err != nil {
@@ -79,13 +83,51 @@ func (q *Service) patchSource() patch.Source {
 	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Now: q.Now(), LabelOrder: q.Config.LabelOrder}
 }
 
+func (q *Service) selectAlerts(r *api.PatchRequest, subjects []string) ([]alert.Alert, error) {
+	if r.Deny {
+		return q.Alerting.Select(r.Alert, subjects)
+	}
+	return q.Alerting.SelectToAllow(r.Alert, subjects)
+}
+
+// selectOutsideClients makes an ID without subjects stand for all outside clients of its alert, which the user has to
+// confirm. With subjects, it notes the clients that they leave out.
+func (q *Service) selectOutsideClients(b *patch.Builder, r *api.PatchRequest) {
+	whole, _ := q.selectAlerts(r, nil) // patchAlert reports the errors
+	clients := outsideClients(whole)
+	if len(clients) < 2 {
+		return
+	}
+
+	if len(r.Subjects) == 0 {
+		for i := range whole {
+			r.Subjects = ordered.Union(r.Subjects, whole[i].Subjects(), clients)
+		}
+		return
+	}
+
+	selected, _ := q.selectAlerts(r, r.Subjects)
+	if rest := sets.New(clients...).Delete(outsideClients(selected)...); len(rest) > 0 {
+		const maxNamed = 5
+		b.Notef("nothing changes for the other outside clients of the alert: %s", count.List(sets.List(rest), maxNamed))
+	}
+}
+
+// outsideClients returns the subject of each outside client of some alerts.
+func outsideClients(list []alert.Alert) (subjects []string) {
+	for i := range list {
+		for _, e := range alerting.EdgesOf(&list[i]) {
+			for _, addr := range e.Clients.List() {
+				subjects = append(subjects, "from:"+addr.String())
+			}
+		}
+	}
+	return ordered.Union(subjects)
+}
+
 // patchAlert passes the calls of an alert to write, which reports whether it succeeded, and adds what needs no rule.
 func (q *Service) patchAlert(b *patch.Builder, r *api.PatchRequest, write func(...permit.Call) bool) error {
-	selectAlerts := q.Alerting.SelectToAllow
-	if r.Deny {
-		selectAlerts = q.Alerting.Select
-	}
-	list, err := selectAlerts(r.Alert, r.Subjects)
+	list, err := q.selectAlerts(r, r.Subjects)
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,133 @@
+package writers
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// closedScene returns a scene whose first namespace allows nothing, and a call between two of its services.
+func closedScene(t *testing.T) (*scene, call) {
+	s := newScene(t, rand.New(rand.NewPCG(1, 1)), false)
+	namespace, _, _ := strings.Cut(services[0], "/")
+	closed := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: closed, namespace: " + namespace +
+		"}, spec: {podSelector: {}, policyTypes: [Ingress, Egress]}}\n"
+	_, err := s.Query.Apply(t.Context(), api.ApplyRequest{Files: []api.File{{Name: "closed.yaml", Data: closed}}})
+	s.check(err)
+
+	c := call{services[0], services[1], 8005}
+	s.start(c)
+	return s, c
+}
+
+func (s *scene) must(result any, args ...string) {
+	s.t.Helper()
+	if !s.succeeds(result, args...) {
+		s.t.Fatal("got a refusal, want success")
+	}
+}
+
+func (s *scene) expect(want string, c call) {
+	s.t.Helper()
+	var x api.Explanation
+	if s.run(&x, c.args("explain")...); x.Policy != want {
+		s.t.Errorf("%v: got %s, want %s", c, x.Policy, want)
+	}
+}
+
+func TestUndoKeepsLaterNarrowAllow(t *testing.T) {
+	a, b := services[0], services[1]
+	for _, tt := range []struct {
+		wide         string
+		narrow, rest call
+	}{
+		{a + " " + b + " 8000-8100", call{a, b, 8005}, call{a, b, 8006}},
+		{"world " + b + " 443", call{"198.51.100.7", b, 443}, call{"198.51.100.8", b, 443}},
+		{a + " *.pay.example 443", call{a, "api.pay.example", 443}, call{a, "www.pay.example", 443}},
+	} {
+		s, _ := closedScene(t)
+		var wide struct{ Undo string }
+		s.must(&wide, strings.Fields("allow "+tt.wide)...)
+		s.must(nil, tt.narrow.args("allow")...)
+		var again api.Patch
+		if s.must(&again, tt.narrow.args("allow")...); len(again.Edits) > 0 {
+			t.Errorf("got the edits %v for a repeated command, want none", again.Edits)
+		}
+
+		s.must(nil, strings.Fields(wide.Undo)[1:]...)
+		s.expect("allow", tt.narrow)
+		s.expect("deny", tt.rest)
+		s.must(nil, "undo")
+		s.expect("deny", tt.narrow)
+	}
+}
+
+func TestDenyListsObservedCalls(t *testing.T) {
+	s, c := closedScene(t)
+	s.must(nil, c.args("allow")...)
+	s.observe(c, policy.Egress, policy.Allow)
+
+	var got struct{ Breaks []api.PreviewRow }
+	if s.must(&got, "deny", c.client, c.server, "8000-8100"); len(got.Breaks) != 1 || got.Breaks[0].Port != c.port {
+		t.Errorf("got the breaks %+v, want %v", got.Breaks, c)
+	}
+}
+
+func TestUndoneCallIsNotProposed(t *testing.T) {
+	for _, deniedFirst := range []bool{false, true} {
+		s, c := closedScene(t)
+		expect := func(want bool) {
+			t.Helper()
+			text, err := s.Query.Generate(t.Context(), api.GenerateRequest{Service: c.client})
+			if err != nil || strings.Contains(text, "port: 8005") != want {
+				t.Fatalf("got %v and\n%s\nwant a rule for the call: %v", err, text, want)
+			}
+		}
+		if deniedFirst {
+			s.observe(c, policy.Egress, policy.Deny)
+		}
+		s.must(nil, c.args("allow")...)
+		s.observe(c, policy.Egress, policy.Allow)
+		expect(true)
+
+		var undone api.ApplyResult
+		s.must(&undone, "undo")
+		expect(false)
+		s.must(nil, "undo", fmt.Sprint(undone.Change))
+		expect(true)
+	}
+}
+
+func TestAlertCoversAllOutsideClients(t *testing.T) {
+	s, c := closedScene(t)
+	first, second := call{"198.51.100.7", c.server, 443}, call{"198.51.100.8", c.server, 443}
+	for _, c := range []call{first, second} {
+		now := time.Now()
+		s.Alerts.Send(alert.Alert{
+			Kind: alert.DeniedBy, Severity: alert.Medium, First: now, Last: now, Protocol: identity.TCP, Port: c.port,
+			Client: alert.Party{Service: "world", Addr: netip.MustParseAddr(c.client)}, Server: alert.Party{Service: c.server},
+		})
+	}
+	s.Alerts.Work()
+	id := s.Alerts.List.Flush()[0].ID
+
+	var p api.Patch
+	s.must(&p, "allow", id, "from:"+first.client, "--dry-run")
+	if len(p.Effect.Changes) != 1 || !strings.Contains(fmt.Sprint(p.Notes), second.client) {
+		t.Errorf("got %+v and the notes %q, want one client, and a note on the other", p.Effect, p.Notes)
+	}
+	for _, verdict := range []string{"allow", "deny"} {
+		s.must(nil, verdict, id, "--yes")
+		s.expect(verdict, first)
+		s.expect(verdict, second)
+		s.expect("deny", call{"198.51.100.9", c.server, 443})
+	}
+}
