@@ -58,20 +58,25 @@ func Write(dir string, edits []api.PolicyText) (paths []string, err error) {
 		return nil, err
 	}
 
+	docs := splitFiles(files)
 	changed := map[string]string{}
+	edited := map[string]bool{}
 	for _, e := range edits {
 		key := policy.Key(e.PolicyName)
-		file, err := Edit(files, key, func(document string) (string, error) { return policytext.Carry(e.Before, e.After, document) })
+		path, err := docs.edit(key, func(document string) (string, error) { return policytext.Carry(e.Before, e.After, document) })
 		switch {
 		case errors.Is(err, policytext.ErrNotFound) && e.Before == "":
 			changed[names.Path(key)] = e.After
 		case errors.Is(err, policytext.ErrNotFound):
 			return nil, fmt.Errorf("%s is not in %s; nothing was written", key, dir)
 		case err != nil:
-			return nil, fmt.Errorf("%s: %w; nothing was written", file.Name, err)
+			return nil, fmt.Errorf("%s: %w; nothing was written", path, err)
 		default:
-			changed[file.Name] = file.Data
+			edited[path] = true
 		}
+	}
+	for path := range edited {
+		changed[path] = docs.text(path)
 	}
 
 	paths = slices.Sorted(maps.Keys(changed))
