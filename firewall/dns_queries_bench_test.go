@@ -88,7 +88,6 @@ func BenchmarkQueryFilterMemory(b *testing.B) {
 	b.ReportMetric(float64((kerneltest.ProcessTime(b)-began).Milliseconds())/pods, "CPU-ms/pod")
 	time.Sleep(time.Second) // the kernel frees the transactions in the background
 	b.ReportMetric((unreclaimableKiB(b)-before)/1024, "MiB/110-pods")
-	b.ReportMetric(float64(tables[0].Sets[0].Size+tables[0].Sets[1].Size), "elements/pod")
 	b.ReportMetric(0, "ns/op")
 }
 

@@ -2,6 +2,7 @@ package firewall
 
 import (
 	"context"
+	"errors"
 	"math/rand/v2"
 	"net"
 	"net/netip"
@@ -98,6 +99,11 @@ func (l *queryLab) useEmbedded(t *testing.T) {
 
 // verifyChecksums turns off the checksum offload of the workload's interface, so that a wrong checksum is noticed.
 func (l *queryLab) verifyChecksums(t *testing.T) {
+	socket, err := dnstest.Dial(t, l.path, "udp", l.servers[0]).(*net.UDPConn).File()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer socket.Close()
 	for _, command := range []uint32{unix.ETHTOOL_STXCSUM, unix.ETHTOOL_SRXCSUM} {
 		request := struct { // struct ifreq
 			name  [unix.IFNAMSIZ]byte
@@ -105,7 +111,7 @@ func (l *queryLab) verifyChecksums(t *testing.T) {
 			_     [16]byte
 		}{value: &[2]uint32{command, 0}}
 		copy(request.name[:], l.ifc.Name)
-		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(l.sniffer(t)), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
+		_, _, errno := unix.Syscall(unix.SYS_IOCTL, socket.Fd(), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
 		if errno != 0 {
 			t.Fatal(errno)
 		}
@@ -134,6 +140,60 @@ func nameNear(r *rand.Rand, pattern string) string {
 	}
 }
 
+// checkSegments sends TCP segments that have more or less than one query.
+func (l *queryLab) checkSegments(t *testing.T) {
+	good, other := dnstest.Query("example.com", false), dnstest.Query("other.example", false)
+	dial := func() net.Conn { return dnstest.Dial(t, l.path, "tcp", l.servers[0]) }
+	l.expect(t, dial(), true, dnstest.Query("api.example.com", true), good)
+
+	// An allowed name gets no NXDOMAIN because of another query.
+	answered := dial()
+	l.expect(t, answered, true, good)
+	l.expect(t, answered, false, other)
+	before := l.resolver.Received.Load()
+	for c, queries := range map[net.Conn][][]byte{dial(): {good, other}, dial(): {other, good}, answered: {good}} {
+		if _, err := dnstest.Ask(c, queries...); !errors.Is(err, unix.ECONNRESET) {
+			t.Errorf("%q: got error %v, want a reset", queries, err)
+		}
+	}
+
+	var clients sync.WaitGroup
+	for want, q := range map[bool][]byte{true: dnstest.Framed(good), false: dnstest.Framed(other)} {
+		for _, pieces := range [][][]byte{{q[:1], q[1:2], q[2:]}, {q[:2], q[2:]}, {q[:18], q[18:]}} {
+			for _, noDelay := range []bool{false, true} {
+				c := dial()
+				_ = c.(*net.TCPConn).SetNoDelay(noDelay)
+				clients.Go(func() {
+					if got, err := dnstest.AskInPieces(c, 1, pieces...); got != want || err != nil {
+						t.Errorf("%q, no delay %t: got answered %t, error %v; want %t", pieces, noDelay, got, err, want)
+					}
+				})
+			}
+		}
+	}
+	clients.Wait()
+	if got := l.resolver.Received.Load() - before; got != 6 {
+		t.Errorf("the resolver got %d queries, want the 6 allowed ones", got)
+	}
+}
+
+func TestQueryFilterReadsLongNames(t *testing.T) {
+	l := newQueryLab(t)
+	l.restrict(t, policy.Enforce, testPatterns...)
+	for _, server := range l.servers {
+		udp := dnstest.Dial(t, l.path, "udp", server)
+		for size := 200; size <= 253; size++ {
+			for want, domain := range map[bool]string{true: ".cluster.local", false: ".cluster.locax"} {
+				name := strings.Repeat("a.", 90) + strings.Repeat("b", size-180-len(domain)) + domain
+				l.expect(t, udp, want, dnstest.Query(name, true))
+				if q := dnstest.Query(name, false); len(q) != 256 {
+					l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, q)
+				}
+			}
+		}
+	}
+}
+
 func TestQueryFilterAgreesWithMatcher(t *testing.T) {
 	for name, setUp := range map[string]func(*queryLab, *testing.T){
 		"guard":      func(*queryLab, *testing.T) {},
@@ -150,8 +210,12 @@ func TestQueryFilterAgreesWithMatcher(t *testing.T) {
 			if err := l.ns.Check(); err != nil {
 				t.Fatal(err)
 			}
-			kerneltest.In(t, l.path, "nft", "list", "ruleset")
-			kerneltest.In(t, l.node.path, "nft", "list", "ruleset")
+			for _, path := range []string{l.path, l.node.path} {
+				if out := kerneltest.In(t, path, "sh", "-c", "nft list ruleset 2>&1 >/dev/null"); strings.Contains(out, "Error") {
+					t.Errorf("nft cannot list the rules: %.500s", out)
+				}
+			}
+			l.checkSegments(t)
 
 			r := rand.New(rand.NewPCG(testseed.Get(t), 0))
 			for _, server := range l.servers {
@@ -167,8 +231,7 @@ func TestQueryFilterAgreesWithMatcher(t *testing.T) {
 						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, query)
 					}
 					if i%20 == 1 && len(name) < 100 {
-						first := dnstest.Query("example.com", r.IntN(2) == 0)
-						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, first, query)
+						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, query, query)
 					}
 				}
 			}

@@ -16,9 +16,10 @@ type State uint32
 
 // These states have the same number in every automaton.
 const (
-	Denied State = iota + 1 // final
-	Name                    // before the name of a query
-	stream                  // before the length of a query over TCP; see [Stream]
+	Denied  State = iota + 1 // final
+	Refused                  // final: the packet has a whole question for another name
+	Name                     // before the name of a query
+	stream                   // before the length of a query over TCP; see [Stream]
 )
 
 // Accepting is the bit of the states in which a packet may end.

@@ -18,6 +18,8 @@ func (b *builder) addMessage() State {
 
 	b.Otherwise[stream] = Denied
 	b.connect(stream, 0, 0, lowLength())
+	// The bytes of the length 256 could continue a countsPattern that the previous segment began.
+	b.connect(stream, 1, 1, b.connect(b.skip(header), 0, 0, Denied))
 	for n := 1; n <= maxSkip; n++ {
 		b.Otherwise[Stream(n)] = Stream(n - 1)
 	}

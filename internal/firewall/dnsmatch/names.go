@@ -22,11 +22,13 @@ type nameBuilder struct {
 	suffixes []string // the patterns after "*.", which may begin after any label
 	states   map[string]State
 	pending  []position
+	refused  State // follows a name that no pattern matches
 }
 
 // addNames adds the states from [Name] to the end of an allowed name, after which the automaton continues with end.
 func (b *builder) addNames(patterns []string, end State) error {
 	n := nameBuilder{builder: b, states: map[string]State{}}
+	n.refused = b.skip(b.skip(b.expect(Refused, 0, classIN)))
 	start := position{state: Name}
 	for _, p := range patterns {
 		if suffix, ok := strings.CutPrefix(p+".", "*."); ok {
@@ -57,6 +59,8 @@ func (n *nameBuilder) addLengths(p position, end State) {
 	}
 	if slices.Contains(p.rests, "") {
 		n.connect(p.state, 0, 0, end)
+	} else {
+		n.connect(p.state, 0, 0, n.refused)
 	}
 	for length := 1; length <= maxLabel; length++ {
 		n.connect(p.state, length, length, n.stateAt(length, p.rests))

@@ -2,7 +2,6 @@ package ruleset
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/google/nftables/expr"
@@ -117,29 +116,35 @@ func (spec Spec) withQueryChains(t *nft.Table, families []Family, group uint16, 
 	decide := &nft.Chain{Name: "decide"}
 	decide.Add("", JumpTo(readChain))
 	decide.Add("", inAcceptingState(), setState(0), Accept())
-	decide.Add("", setState(0), GoTo("denied"))
+	decide.Add("", GoTo("denied"))
 
 	denied := &nft.Chain{Name: "denied"}
 	malformed := &nft.Chain{Name: "malformed"}
 	for _, c := range []*nft.Chain{denied, malformed} {
 		c.Add("", AtMost(queryLogsPerSecond), logToGroup(PrefixQuery, group, QuerySnapLen))
 	}
+
+	responds := RefusesQueries(spec) && sendBack != nil
+	if responds {
+		responseRules(denied.Add)
+		t.Sets = segmentSets(families)
+		t.Chains = append(t.Chains, answerSegmentChain(families), resetSegmentChain(), returningChain(families, sendBack))
+	}
 	if RefusesQueries(spec) {
-		if sendBack != nil {
-			responseRules(denied.Add, families, sendBack)
-		}
 		denied.Add("", Drop())
 		malformed.Add("", Drop())
+	} else {
+		denied.Add("", setState(0))
 	}
 
-	t.Sets = slices.Clone(spec.Queries.Allowed.maps)
-	t.Chains = append(t.Chains, queryChain(families), decide, denied, malformed, spec.Queries.Allowed.chain)
+	t.Sets = append(t.Sets, spec.Queries.Allowed.maps...)
+	t.Chains = append(t.Chains, queryChain(families, responds), decide, denied, malformed, spec.Queries.Allowed.chain)
 	t.Sort()
 	return t
 }
 
 // queryChain checks the headers of a packet and chooses the automaton's first state.
-func queryChain(families []Family) *nft.Chain {
+func queryChain(families []Family, responds bool) *nft.Chain {
 	c := &nft.Chain{Name: "query"}
 	for _, s := range families {
 		c.Add("decided by the first fragment", s.IsFamily(), s.laterFragment(), Accept())
@@ -154,10 +159,12 @@ func queryChain(families []Family) *nft.Chain {
 
 	const tcpURG = 0x20
 	c.Add("", IsNotL4(identity.TCP), Accept())
+	if responds {
+		answeredRules(c.Add, families)
+	}
 	c.Add("it would remove a byte", tcpFlags("tcp flags urg", tcpURG, 0, expr.CmpOpNeq), GoTo("malformed"))
 	for words := 5; words <= 15; words++ { // a segment without data matches none of these rules, and passes
-		headerSize := maskedBytes(tcpSizeAt, []byte{0xf0}, byte(words<<4))
-		c.Add("", headerSize, hasByte(4*words), setState(dnsmatch.Stream(4*words-firstRead)), GoTo("decide"))
+		c.Add("", tcpHeaderSize(4*words), hasByte(4*words), setState(dnsmatch.Stream(4*words-firstRead)), GoTo("decide"))
 	}
 	return c
 }

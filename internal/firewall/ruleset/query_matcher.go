@@ -16,7 +16,8 @@ import (
 // Offsets from the start of the transport header.
 const (
 	firstRead  = 20  // the name of a query over UDP, or the options of TCP
-	beyondRead = 255 // the first byte that is not read; most kernels keep the offset of a field in eight bits
+	maxOffset  = 255 // most kernels keep the offset of a field in eight bits
+	beyondRead = 316 // the first byte that is not read; see [farByte]
 )
 
 // moved marks a state that an edge led to, so that the map of default transitions only removes the mark.
@@ -86,7 +87,6 @@ func transitionMaps(a *dnsmatch.Automaton) (edges, defaults *nft.Set) {
 // readingChain returns the chain that feeds a packet to the automaton.
 func readingChain(edges, defaults string) *nft.Chain {
 	const ipv4Header, ipv6Header, checkEvery = 20, 40, 8
-	state := Field{Text: "meta priority", Size: 4, Load: func(uint32) expr.Any { return load(expr.MetaKeyPRIORITY) }}
 	key := Family{}.known().Key
 
 	c := &nft.Chain{Name: readChain}
@@ -95,11 +95,31 @@ func readingChain(edges, defaults string) *nft.Chain {
 			c.Add("", lengthAtMost(ipv4Header+at), Return())
 			c.Add("", frameFamilies[1].IsFamily(), lengthAtMost(ipv6Header+at), Return())
 		}
-		c.Add("", key(state, transportField(at, 1)).nextState(edges))
-		c.Add("", key(state).nextState(defaults))
+		if at <= maxOffset {
+			c.Add("", key(stateField, transportField(at, 1)).nextState(edges))
+		} else {
+			c.Add("", farByte(at, edges))
+		}
+		c.Add("", key(stateField).nextState(defaults))
 	}
 	c.Add("too long", hasByte(beyondRead), setState(dnsmatch.Denied))
 	return c
+}
+
+// farByte follows the edge for a byte beyond maxOffset. It loads a field that ends with this byte into the 64
+// bytes of the registers, so that the byte is alone in the last register, and puts the state before it.
+func farByte(at int, edges string) nft.Clause {
+	before := (at - maxOffset + 3) &^ 3
+	return nft.Clause{
+		Text: fmt.Sprintf("meta priority set meta priority . %s map @%s", bits("th", at, 1), edges),
+		Exprs: []expr.Any{
+			transportField(maxOffset, 1).Load(register(before)), // without this, nft cannot list the rule
+			transportField(at-before, before+1).Load(1),
+			stateField.Load(register(before - 4)),
+			&expr.Lookup{SourceRegister: register(before - 4), DestRegister: 1, IsDestRegSet: true, SetName: edges},
+			storeState,
+		},
+	}
 }
 
 func transportField(at, size int) Field {
@@ -108,6 +128,12 @@ func transportField(at, size int) Field {
 
 // hasByte matches packets that have a byte at an offset from the transport header.
 func hasByte(at int) nft.Clause {
+	if at > maxOffset { // a failed load ends the rule
+		c := hasByte(maxOffset)
+		c.Exprs = slices.Insert(c.Exprs, 0, transportField(maxOffset, at-maxOffset+1).Load(1))
+		c.Text = bits("th", at, 1) + " >= 0x0"
+		return c
+	}
 	f := transportField(at, 1)
 	always := &expr.Cmp{Op: expr.CmpOpGte, Register: 1, Data: []byte{0}}
 	return nft.Clause{Text: f.Text + " >= 0x0", Exprs: []expr.Any{f.Load(1), always}}
@@ -122,6 +148,10 @@ func lengthAtMost(n int) nft.Clause {
 	}}
 }
 
+var stateField = Field{Text: "meta priority", Size: 4, Load: func(r uint32) expr.Any {
+	return &expr.Meta{Key: expr.MetaKeyPRIORITY, Register: r}
+}}
+
 var storeState = &expr.Meta{Key: expr.MetaKeyPRIORITY, SourceRegister: true, Register: 1}
 
 // nextState sets the state to the key's value in a map, if it has one.
@@ -135,6 +165,10 @@ func (k Lookup) nextState(set string) nft.Clause {
 func setState(s dnsmatch.State) nft.Clause {
 	value := &expr.Immediate{Register: 1, Data: stateBytes(s)}
 	return nft.Clause{Text: "meta priority set " + nft.ClassText(uint32(s)), Exprs: []expr.Any{value, storeState}}
+}
+
+func inState(s dnsmatch.State) nft.Clause {
+	return Family{}.known().Key(stateField).Is(nft.ClassText(uint32(s)), stateBytes(s))
 }
 
 func inAcceptingState() nft.Clause {

@@ -20,25 +20,32 @@ const (
 	tcpChecksumAt = 16
 )
 
-// responseRules turn a denied query into its own response: NXDOMAIN for a datagram, and a reset for a segment. NXDOMAIN
-// is the only response after which all common resolver libraries continue with their search list.
-func responseRules(add addFunc, families []Family, sendBack []nft.Clause) {
+const returnChain = "send_back"
+
+// nameError has the flags of a response: recursion desired and available, NXDOMAIN. It is the only response after which
+// all common resolver libraries continue with their search list.
+var nameError = []byte{0x81, 0x83}
+
+// responseRules turn a denied query into its own response.
+func responseRules(add addFunc) {
+	checksum := Family{}.known().Key(packetField("udp checksum", expr.PayloadBaseTransportHeader, udpChecksumAt, 2))
+	add("", udp(), checksum.Is("0", []byte{0, 0}), overwrite(dnsFlagsAt, 0, nameError...), GoTo(returnChain))
+	add("", udp(), overwrite(dnsFlagsAt, udpChecksumAt, nameError...), GoTo(returnChain))
+	add("", IsNotL4(identity.TCP), Drop())
+	deniedSegmentRules(add)
+}
+
+// returningChain sends a packet back to its sender.
+func returningChain(families []Family, sendBack []nft.Clause) *nft.Chain {
 	const transport, network = expr.PayloadBaseTransportHeader, expr.PayloadBaseNetworkHeader
-	nameError := []byte{0x81, 0x83} // a response, recursion desired and available, NXDOMAIN
-
-	checksum := Family{}.known().Key(packetField("udp checksum", transport, udpChecksumAt, 2))
-	add("", udp(), checksum.Is("0", []byte{0, 0}), overwrite(dnsFlagsAt, 0, nameError...))
-	add("", udp(), checksum.IsNot("0", []byte{0, 0}), overwrite(dnsFlagsAt, udpChecksumAt, nameError...))
-
-	// Only a write of whole 16-bit words corrects the checksum, and recent kernels protect the byte before the flags.
-	// The new flags are therefore written to the window, which a reset does not use, and then moved.
-	add("", IsL4(identity.TCP), overwrite(tcpWindowAt, tcpChecksumAt, 0, tcpRST),
-		swap("th", transport, tcpFlagsAt, tcpWindowAt+1, 1), swap("th", transport, tcpSequenceAt, tcpSequenceAt+4, 4))
-
-	add("", swap("th", transport, 0, 2, 2))
-	add("", families[0].IsFamily(), swap("nh", network, 12, 16, 4))
-	add("", families[1].IsFamily(), swap("nh", network, 8, 24, 16))
-	add("", sendBack...)
+	c := &nft.Chain{Name: returnChain}
+	c.Add("", IsL4(identity.TCP), swap("th", transport, tcpSequenceAt, tcpSequenceAt+4, 4))
+	c.Add("", setState(0), swap("th", transport, 0, 2, 2))
+	c.Add("", families[0].IsFamily(), swap("nh", network, 12, 16, 4))
+	c.Add("", families[1].IsFamily(), swap("nh", network, 8, 24, 16))
+	c.Add("", sendBack...)
+	c.Add("", Drop())
+	return c
 }
 
 // swap exchanges two fields at an even distance, which changes no checksum. nft prints it as two assignments.
@@ -54,21 +61,26 @@ func swap(header string, base expr.PayloadBase, at, other, size uint32) nft.Clau
 
 // overwrite sets bytes at an offset from the transport header, and corrects the checksum unless checksumAt is zero.
 func overwrite(at, checksumAt uint32, value ...byte) nft.Clause {
+	return nft.Clause{
+		Text:  fmt.Sprintf("%s set %#x", bits("th", int(at), len(value)), value),
+		Exprs: []expr.Any{&expr.Immediate{Register: 1, Data: value}, storeBytes(at, uint32(len(value)), checksumAt)},
+	}
+}
+
+// storeBytes is like overwrite for the bytes in the first register.
+func storeBytes(at, size, checksumAt uint32) expr.Any {
 	write := &expr.Payload{
 		OperationType:  expr.PayloadWrite,
 		SourceRegister: 1,
 		Base:           expr.PayloadBaseTransportHeader,
 		Offset:         at,
-		Len:            uint32(len(value)),
+		Len:            size,
 	}
 	if checksumAt != 0 {
 		write.CsumType = expr.CsumTypeInet
 		write.CsumOffset = checksumAt
 	}
-	return nft.Clause{
-		Text:  fmt.Sprintf("%s set %#x", bits("th", int(at), len(value)), value),
-		Exprs: []expr.Any{&expr.Immediate{Register: 1, Data: value}, write},
-	}
+	return write
 }
 
 // ForwardBack sends a frame out of the interface on which it arrived.

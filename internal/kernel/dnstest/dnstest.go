@@ -4,7 +4,6 @@ package dnstest
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,7 +15,6 @@ import (
 	"time"
 
 	"golang.org/x/net/dns/dnsmessage"
-	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
@@ -152,25 +150,14 @@ func Dial(t testing.TB, namespace, network string, server netip.AddrPort) (c net
 
 const patience = 20 * time.Second
 
-// Ask sends queries in one write, and reports whether they were answered with success. It returns false for NXDOMAIN
-// and for a reset, and an error if there is no response.
+// Ask sends queries in one write, and reports whether they were answered with success. It returns false for NXDOMAIN,
+// and an error if there is no response.
 func Ask(c net.Conn, queries ...[]byte) (bool, error) {
 	if err := c.SetDeadline(time.Now().Add(patience)); err != nil {
 		return false, err
 	}
 	if _, isStream := c.(*net.TCPConn); isStream {
-		_, err := c.Write(Framed(queries...))
-		var response []byte
-		for i := 0; i < len(queries) && err == nil; i++ {
-			response, err = readFramed(c)
-		}
-		if errors.Is(err, unix.ECONNRESET) {
-			return false, nil
-		}
-		if err != nil {
-			return false, err
-		}
-		return succeeded(response)
+		return AskInPieces(c, len(queries), Framed(queries...))
 	}
 
 	if _, err := c.Write(slices.Concat(queries...)); err != nil {
@@ -181,6 +168,21 @@ func Ask(c net.Conn, queries ...[]byte) (bool, error) {
 		return false, err
 	}
 	return succeeded(header[:])
+}
+
+// AskInPieces is like Ask for a number of framed queries over TCP, with one write for each piece.
+func AskInPieces(c net.Conn, queries int, pieces ...[]byte) (ok bool, err error) {
+	err = c.SetDeadline(time.Now().Add(patience))
+	for i := 0; i < len(pieces) && err == nil; i++ {
+		_, err = c.Write(pieces[i])
+	}
+	for i := 0; i < queries && err == nil; i++ {
+		var response []byte
+		if response, err = readFramed(c); err == nil {
+			ok, err = succeeded(response)
+		}
+	}
+	return ok, err
 }
 
 func succeeded(header []byte) (bool, error) {

@@ -1,0 +1,141 @@
+package ruleset
+
+import (
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/google/nftables/expr"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsmatch"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+)
+
+// A denied TCP segment returns to its sender as NXDOMAIN. nftables cannot add numbers, so the response does not
+// acknowledge the query, and the resolver knows of neither. The connection cannot continue, and the client's next segment
+// gets a reset. Linux lets the client read the response first.
+//
+// A segment without a whole question is dropped. Linux merges unacknowledged segments when it retransmits them
+// (tcp_retrans_collapse), so a query that was written in pieces arrives again in one, and the automaton needs no state
+// between segments.
+
+const (
+	answerChain = "answer_segment"
+	resetChain  = "reset_segment"
+
+	sameLengthSet = "same_length"
+
+	// Offsets from the start of a query over TCP.
+	lowLengthAt   = 1
+	framedFlagsAt = 4
+	framedCountAt = 6
+)
+
+// tcpHeaderSizes are the sizes without options and with timestamps. Other options occur only after a loss.
+var tcpHeaderSizes = []int{20, 32}
+
+func tcpHeaderSize(size int) nft.Clause { return maskedBytes(tcpSizeAt, []byte{0xf0}, byte(size/4<<4)) }
+
+func (s Family) answeredSet() string { return "answered" + s.Digit() }
+
+func (s Family) connection() Lookup { return s.Key(s.DstAddr(), SrcPort("th")) }
+
+// segmentSets returns the sets that the chains for denied segments use.
+func segmentSets(families []Family) []*nft.Set {
+	// nftables compares two fields only by a lookup.
+	same := &nft.Set{Name: sameLengthSet, Key: nft.Key{nft.ClassID, nft.InetProto}, Size: 256}
+	for n := range same.Size {
+		same.Members = append(same.Members, nft.Element{Key: string([]byte{byte(n), 0, 0, 0, byte(n), 0, 0, 0})})
+	}
+
+	sets := []*nft.Set{same}
+	for _, s := range families {
+		sets = append(sets, &nft.Set{
+			Name:    s.answeredSet(),
+			Key:     nft.Key{s.AddrPart(), nft.InetService},
+			Dynamic: true,
+			Size:    65535,
+			Timeout: 10 * time.Second,
+			Comment: "resolver . client port: the filter has answered on this connection",
+		})
+	}
+	return sets
+}
+
+// answeredRules reset the connections on which the filter has answered.
+func answeredRules(add addFunc, families []Family) {
+	for _, s := range families {
+		answered := s.connection().In(s.answeredSet())
+		add("the port is used again", TCPOpens(), answered, s.connection().deleteFrom(s.answeredSet()))
+		add("", answered, TCPLater(), GoTo(resetChain))
+	}
+}
+
+// deniedSegmentRules choose the response to a denied segment by the automaton's last state.
+func deniedSegmentRules(add addFunc) {
+	add("", hasByte(beyondRead), GoTo(resetChain))
+	for _, size := range tcpHeaderSizes {
+		length := transportField(size+lowLengthAt, 1)
+		keepLength := nft.Clause{Text: "meta priority set " + length.Text, Exprs: []expr.Any{length.Load(1), storeState}}
+		add("", inState(dnsmatch.Refused), tcpHeaderSize(size), keepLength, GoTo(answerChain))
+	}
+	add("", inState(dnsmatch.Refused), GoTo(resetChain))
+}
+
+// answerSegmentChain answers all queries of a segment. The packet's priority has the length of the first.
+//
+// Libraries send the queries for the IPv4 and IPv6 addresses of a name together. A query of another length is for
+// another name, which may be allowed, so its segment gets a reset instead.
+func answerSegmentChain(families []Family) *nft.Chain {
+	c := &nft.Chain{Name: answerChain, Rules: slices.Clone(nameErrorRules())}
+
+	const optionsAt, timestampAt = 20, 24
+	hasTimestamps := Family{}.known().Key(transportField(optionsAt, 4)).Is("0x101080a", []byte{1, 1, 8, 10})
+	c.Add("", hasTimestamps, swap("th", expr.PayloadBaseTransportHeader, timestampAt, timestampAt+4, 4))
+	for _, s := range families {
+		c.Add("", s.connection().Refresh(s.answeredSet(), 0), GoTo(returnChain))
+	}
+	c.Add("the set is full", GoTo(resetChain))
+	return c
+}
+
+// nameErrorRules has a rule for each offset at which a query can begin.
+var nameErrorRules = sync.OnceValue(func() []*nft.Rule {
+	key := Family{}.known().Key
+	oneQuestion := []byte{0, 1, 0, 0, 0, 0, 0}
+
+	var c nft.Chain
+	for at := firstRead; at+framedCountAt <= maxOffset; at++ {
+		isQuery := key(transportField(at+framedCountAt, len(oneQuestion))).Is("0x10000000000", oneQuestion)
+		otherLength := key(stateField, transportField(at+lowLengthAt, 1)).NotIn(sameLengthSet)
+		c.Add("", isQuery, setNameError(at+framedFlagsAt), otherLength, GoTo(resetChain))
+	}
+	return c.Rules
+})
+
+// setNameError sets the flags of a message in a segment. Only a write of whole 16-bit words corrects the checksum.
+func setNameError(at int) nft.Clause {
+	if at%2 == 0 {
+		return overwrite(uint32(at), tcpChecksumAt, nameError...)
+	}
+	words := transportField(at-1, 4)
+	edit := Mask(0xff, 0, 0, 0xff)
+	copy(edit.Xor[1:], nameError)
+	return nft.Clause{
+		Text:  fmt.Sprintf("%s set %[1]s & %#x | %#x", words.Text, edit.Mask, edit.Xor),
+		Exprs: []expr.Any{words.Load(1), edit, storeBytes(uint32(at-1), 4, tcpChecksumAt)},
+	}
+}
+
+// resetSegmentChain turns a segment into the reset of its connection.
+func resetSegmentChain() *nft.Chain {
+	c := &nft.Chain{Name: resetChain}
+	c.Add("", TCPReset(), Drop())
+	// Recent kernels protect the byte that shares a word with the flags. The new flags are therefore written to the
+	// window, which a reset does not use, and then moved.
+	c.Add("", overwrite(tcpWindowAt, tcpChecksumAt, 0, tcpRST),
+		swap("th", expr.PayloadBaseTransportHeader, tcpFlagsAt, tcpWindowAt+1, 1), GoTo(returnChain))
+	c.Add("", Drop())
+	return c
+}
