@@ -2948,7 +2948,7 @@ spec:
         startupProbe: {exec: {command: [bulkheadd, --version]}, initialDelaySeconds: 5, periodSeconds: 2, timeoutSeconds: 10, failureThreshold: 30}
         securityContext:
           runAsUser: 0 # its socket is for root alone
-          capabilities: {drop: [ALL]}
+          capabilities: {drop: [ALL], add: [NET_ADMIN]} # delivering the DNS responses that a killed daemon has queued
           allowPrivilegeEscalation: false
           readOnlyRootFilesystem: true
           seccompProfile: {type: RuntimeDefault}
