@@ -2,6 +2,7 @@ package alert
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -17,6 +18,7 @@ type Lookup struct {
 	Domain   string // set if the name is one of many under this domain, which share an alert
 	Policy   string // a policy that restricts the workload's lookups
 	Stopped  bool
+	Searched []string // the name under each search domain, if that was stopped too
 }
 
 // Alert describes the lookup. Server.Name is set only if the alert is about one name that can be allowed.
@@ -57,6 +59,9 @@ func (l Lookup) Alert(node string) Alert {
 		a.Server.Name = l.Name
 		a.Reason = fmt.Sprintf("%s looks up %s, which policy denies: %s", client, l.Name, outcome)
 		a.Advice = "if this is expected: " + command.Allow(a.LookupCall()).String()
+		if len(l.Searched) > 0 {
+			a.Advice = "if it is short for " + strings.Join(l.Searched, " or ") + ", allow that name; otherwise, " + a.Advice
+		}
 	}
 	return a
 }

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"golang.org/x/net/dns/dnsmessage"
@@ -31,6 +32,8 @@ func TestEmbeddedResolver(t *testing.T) {
 			if _, err := l.client.open(t).Apply(Compile(spec)); err != nil {
 				t.Fatal(err)
 			}
+			var responses atomic.Int32
+			l.onResponse = func([]byte) { responses.Add(1) }
 			l.read()
 			conn, err := l.client.dial(c.network, netip.AddrPortFrom(ruleset.EmbeddedResolver, 53), kerneltest.Patience(true))
 			if err != nil {
@@ -38,6 +41,9 @@ func TestEmbeddedResolver(t *testing.T) {
 			}
 			defer conn.Close()
 			lookUp(t, conn, "local.example.com", dnsmessage.TypeA)
+			if got := responses.Load(); got != 1 {
+				t.Errorf("got %d responses, want the one for the name of a container", got)
+			}
 			var want []netip.Addr
 			for range 20 { // each address must be allowed before its response arrives
 				want = append(want, lookUp(t, conn, "api.example.com", dnsmessage.TypeA)[1])

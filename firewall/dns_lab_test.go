@@ -216,6 +216,7 @@ type dnsLab struct {
 	done                     chan error
 	closed                   bool
 	hostResolvers            []netip.Addr
+	onResponse               func([]byte)
 	fail                     error // if set, learning fails with this error
 }
 
@@ -293,6 +294,7 @@ func (l *dnsLab) read() {
 	if err != nil {
 		l.t.Fatal(err)
 	}
+	a.OnResponse = l.onResponse
 	a.Asked = func(string) {
 		l.frozen.Lock()
 		defer l.frozen.Unlock()

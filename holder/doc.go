@@ -6,6 +6,10 @@
 // tables stay owned whether or not a daemon runs, and the next daemon reuses the same sockets. One more socket owns
 // the tables on the node, so that a flush of the host's ruleset skips them.
 //
+// The kernel drops the DNS responses that wait for a daemon when it is killed. The daemon therefore leaves the
+// message that accepts them with the holder: "on-exit HEX" with a descriptor, and without a response. Writing it
+// needs CAP_NET_ADMIN.
+//
 // The holder does nothing else, so it rarely needs a restart, even for an upgrade. Its protocol uses datagrams on a
 // Unix socket (SOCK_SEQPACKET). The requests are "keep NAME" and "keep-node" with a descriptor, "drop NAME" and
 // "list all". The response is "ok" or "error TEXT"; for a list, it is preceded by "item NAME" with a descriptor for each

@@ -153,3 +153,33 @@ func TestEarlierReleaseFreesNodeSocket(t *testing.T) {
 		_ = sockets[NodeKey].Close()
 	}
 }
+
+func TestWriteOnExit(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	ctx, exit := context.WithCancel(t.Context())
+	defer exit()
+	New(start(t)).WriteOnExit(ctx, func() (*os.File, error) { exit(); return w, nil }, []byte("last"))
+	if got, err := io.ReadAll(r); string(got) != "last" || err != nil {
+		t.Errorf("got %q, %v; want the message, and then the end of the file", got, err)
+	}
+}
+
+func TestExitingHolderWritesNothing(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	c := dial(t, start(t))
+	ctx, exit := context.WithCancel(t.Context())
+	exit()
+	_ = c.Close()
+	err = writeOnExit(ctx, c.conn, "00", w)
+	if got, _ := io.ReadAll(r); len(got) > 0 || err != nil {
+		t.Errorf("got %q, %v; want nothing", got, err)
+	}
+}

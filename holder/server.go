@@ -82,7 +82,7 @@ func (h *Holder) Run(ctx context.Context) error {
 			cancelClose := context.AfterFunc(serving, func() { _ = conn.Close() })
 			defer cancelClose()
 			defer conn.Close()
-			h.serve(conn)
+			h.serve(serving, conn)
 		})
 	}
 }
@@ -97,13 +97,19 @@ func (h *Holder) clear() {
 }
 
 // serve handles the requests of one client until it disconnects.
-func (h *Holder) serve(conn *net.UnixConn) {
+func (h *Holder) serve(ctx context.Context, conn *net.UnixConn) {
 	for {
 		text, file, err := receive(conn)
 		if err != nil {
 			return
 		}
 		verb, name, _ := strings.Cut(text, " ")
+		if verb == "on-exit" && file != nil {
+			if err := writeOnExit(ctx, conn, name, file); err != nil {
+				h.log.Warn("last message not written", "err", err)
+			}
+			return
+		}
 		response := "ok"
 		if err := h.handle(conn, verb, name, file); err != nil {
 			h.log.Warn("refused", "request", text, "err", err)

@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/netip"
 	"os"
@@ -42,7 +43,7 @@ func newDNSShop(t *testing.T, mode string) *dnsShop {
 	s.resolver = dnstest.Serve(t, "/run/netns/"+s.Outside.NetNS, resolverAddr)
 	s.resolver.Zone.Store(&map[string]netip.Addr{
 		"api.vendor.example": vendorAddr, "new.partner.example": vendorAddr, "_ldap._tcp.corp.example": vendorAddr,
-		"unrelated.example": vendorAddr, "web.shop.svc.cluster.local": vendorAddr,
+		"unrelated.example": vendorAddr, "ledger.corp.example": vendorAddr, "web.shop.svc.cluster.local": vendorAddr,
 	})
 	db, err := s.Pod("shop/db-1")
 	s.must(err)
@@ -80,7 +81,7 @@ func (s *dnsShop) restrict(names ...string) {
 
 // getent returns a script that resolves a name in db with the C library and a search list.
 func (s *dnsShop) getent(name, options string) string {
-	conf := fmt.Sprintf("nameserver %s\nsearch shop.svc.cluster.local corp.example\noptions ndots:5 %s\n",
+	conf := fmt.Sprintf("nameserver %s\nsearch shop.svc.cluster.local lan.example corp.example\noptions ndots:5 %s\n",
 		resolverAddr.Addr(), options)
 	s.must(os.WriteFile(filepath.Join(s.dir, "resolv.conf"), []byte(conf), 0o644))
 	return fmt.Sprintf("nsenter --net=%s unshare -m sh -c 'mount --bind resolv.conf /etc/resolv.conf && getent -s dns ahosts %s'",
@@ -89,17 +90,21 @@ func (s *dnsShop) getent(name, options string) string {
 
 func TestRestrictedLookups(t *testing.T) {
 	s := newDNSShop(t, "enforce")
-	s.restrict("_ldap._tcp.corp.example")
+	s.restrict("_ldap._tcp.corp.example", "ledger.corp.example")
 	s.resolves("_ldap._tcp.corp.example", true)
 	s.run(0, s.getent("web", ""), vendorAddr.String())
 	for _, options := range []string{"", "edns0", "use-vc"} {
 		s.run(0, s.getent("api.vendor.example", options), vendorAddr.String())
 	}
+	s.run(2, s.getent("db", "")) // a service without an address yet
 	s.run(2, s.getent("unrelated.example", ""))
 	s.await("bulkhead alerts -o json", "looks up unrelated.example,")
 	if out := s.run(0, "bulkhead alerts -o json"); strings.Count(out, `"kind"`) != 1 {
 		t.Errorf("got alerts %s, want only the one for unrelated.example", out)
 	}
+	s.run(0, s.getent("ledger", "use-vc"), vendorAddr.String()) // after a denied search domain
+	s.run(2, s.getent("wiki", ""))
+	s.await("bulkhead alerts -o json", "allow shop/db wiki.corp.example")
 	s.run(3, "bulkhead explain shop/db unrelated.example lookup", "shop/db restricts lookups")
 	s.run(0, "bulkhead explain shop/db api.vendor.example lookup", "shop/db egress[0]")
 
@@ -129,15 +134,13 @@ func TestRestrictedLookups(t *testing.T) {
 
 func TestLookupsNeedNoDaemon(t *testing.T) {
 	s := newDNSShop(t, "enforce")
-	// The name has no dnsName rule, whose responses would wait for the daemon.
-	s.run(0, `echo '--- {apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: db, namespace: shop}, spec: {`+
-		`podSelector: {}, policyTypes: [Egress], lookups: {names: [api.vendor.example]}}}' | bulkhead policy apply -f - --wait`)
+	s.restrict() // with a dnsName rule, so responses wait for the daemon
 
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	var traffic sync.WaitGroup
 	defer traffic.Wait()
 	defer cancel()
-	for _, network := range []string{"udp", "tcp"} {
+	for _, network := range []string{"udp", "udp", "udp", "tcp"} {
 		c := dnstest.Dial(t, s.db, network, resolverAddr)
 		traffic.Go(func() {
 			for n := 0; ctx.Err() == nil; n++ {
@@ -151,7 +154,16 @@ func TestLookupsNeedNoDaemon(t *testing.T) {
 	}
 
 	node := s.Nodes[0].Name
-	for _, end := range []func(string) error{s.KillDaemon, s.StopDaemon, s.KillDaemon} {
+	killWhileQueued := func(node string) error {
+		s.must(s.FreezeDaemon(node))
+		s.await("nsenter --net="+s.db+` awk '$3 > 1 { print "queued" }' /proc/net/netfilter/nfnetlink_queue`, "queued")
+		return s.KillDaemon(node)
+	}
+	upgrade := func(node string) error { // it replaces both processes
+		return errors.Join(s.Holding(ctx, node, false), s.StopDaemon(node), s.Holding(ctx, node, true))
+	}
+	for _, end := range []func(string) error{killWhileQueued, s.StopDaemon, upgrade, s.KillDaemon} {
+		s.run(0, "bulkhead policy apply -f db.yaml --yes --wait")
 		s.must(end(node))
 		s.resolves("api.vendor.example", true)
 		s.resolves("unrelated.example", false)

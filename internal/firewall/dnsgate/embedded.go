@@ -14,8 +14,9 @@ import (
 // used. Instead, the ID and name of a forwarded response identify the original that the node received, and the addresses
 // are learned from that original.
 type embedded struct {
-	log  *guardAnswers // the log in the workload's namespace; its content is not trusted
-	taps []*tap
+	log   *guardAnswers // the log in the workload's namespace; its content is not trusted
+	taps  []*tap
+	local func(response []byte) // called with the responses that have no original
 
 	released sync.Once
 }
@@ -28,7 +29,7 @@ func (a *Answers) openEmbedded() (err error) {
 	if err != nil {
 		return err
 	}
-	a.embedded = &embedded{log: log}
+	a.embedded = &embedded{log: log, local: a.notify}
 	for _, resolver := range a.cfg.HostResolvers {
 		t, err := openTap(tapKey{a.cfg.Node, resolver})
 		if errors.Is(err, syscall.EAFNOSUPPORT) {
@@ -52,8 +53,12 @@ func (e *embedded) poll() [][]byte {
 // for the name of a container has no such copy, because Docker answers it itself.
 func (e *embedded) originals() (out [][]byte) {
 	for _, forwarded := range e.log.all() {
+		before := len(out)
 		for _, t := range e.taps {
 			out = append(out, t.originals(forwarded)...)
+		}
+		if len(out) == before {
+			e.local(forwarded)
 		}
 	}
 	return out

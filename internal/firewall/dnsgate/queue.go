@@ -24,9 +24,10 @@ import (
 
 // Constants from uapi/linux/netfilter/nfnetlink_queue.h.
 const (
-	nfqPacket  = unix.NFNL_SUBSYS_QUEUE << 8
-	nfqVerdict = unix.NFNL_SUBSYS_QUEUE<<8 | 1
-	nfqConfig  = unix.NFNL_SUBSYS_QUEUE<<8 | 2
+	nfqPacket       = unix.NFNL_SUBSYS_QUEUE << 8
+	nfqVerdict      = unix.NFNL_SUBSYS_QUEUE<<8 | 1
+	nfqConfig       = unix.NFNL_SUBSYS_QUEUE<<8 | 2
+	nfqVerdictBatch = unix.NFNL_SUBSYS_QUEUE<<8 | 3
 
 	nfqPacketHeader = 1  // __be32 id, __be16 ethertype, __u8 hook
 	nfqVerdictHead  = 2  // __be32 verdict, __be32 id
@@ -69,8 +70,10 @@ type AnswersStats struct {
 type Answers struct {
 	// Asked, if set before Run, is called with each queried name, even one that does not exist.
 	Asked func(name string)
-	// Heard, if set before Run, is called with each response. It must not keep the message.
-	Heard func(message []byte)
+	// OnResponse, if set before Run, is called with each response. It must not keep the message.
+	OnResponse func(message []byte)
+	// WriteOnExit, if set before Run, releases the queued responses if this process is killed. Call Run only once then.
+	WriteOnExit ExitWriter
 
 	cfg       Config
 	sock      *netlink.Listener
@@ -132,7 +135,7 @@ func (a *Answers) openQueue() (err error) {
 	}
 	body := netlink.AppendAttribute(nfqHeader(), nfqVerdictHead, make([]byte, 8))
 	a.verdict = netlink.AppendMessage(nil, nfqVerdict, unix.NLM_F_REQUEST, 0, body)
-	return nil
+	return a.sock.Send(nfqResize(AnswersWaiting))
 }
 
 // nfqHeader returns the struct nfgenmsg of a message about the queue.
@@ -149,7 +152,7 @@ func nfqBind() []byte {
 	a := nfqHeader()
 	a.Bytes(nfqConfigCommand, []byte{commandBind, 0, 0, 0})
 	a.Bytes(nfqConfigParams, append(binary.BigEndian.AppendUint32(nil, ruleset.AnswerSnapLen), copyPacket))
-	a.U32(nfqConfigLength, AnswersWaiting)
+	a.U32(nfqConfigLength, 0) // no packet may precede the acknowledgment
 	a.U32(nfqConfigMask, nfqFailOpen|nfqGSO)
 	a.U32(nfqConfigFlags, nfqFailOpen|nfqGSO)
 	return a
@@ -178,6 +181,11 @@ func (a *Answers) Run(ctx context.Context, learn func(flow.Answer) error) error 
 	}
 	if !a.cfg.LogOnly {
 		startReader(a.sock, a.buf, func(b []byte) { a.batch(b, learn) })
+	}
+	if !a.cfg.LogOnly && a.WriteOnExit != nil {
+		var writer sync.WaitGroup
+		defer writer.Wait() // ctx ends with the readers
+		writer.Go(func() { a.WriteOnExit(ctx, a.duplicate, a.releaseMessage()) })
 	}
 	if g := a.guards; a.cfg.LogOnly && g != nil {
 		startReader(g.sock, g.buf, func(b []byte) {
@@ -237,9 +245,7 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 		if name, ok := flow.Asked(message); ok && a.Asked != nil {
 			a.Asked(name)
 		}
-		if a.Heard != nil {
-			a.Heard(message)
-		}
+		a.notify(message)
 		answer, parseErr := flow.ReadAnswer(message)
 		if parseErr != nil {
 			a.malformed.Add(1)
@@ -249,6 +255,12 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 		}
 	}
 	return err
+}
+
+func (a *Answers) notify(response []byte) {
+	if a.OnResponse != nil {
+		a.OnResponse(response)
+	}
 }
 
 // learnLogged learns the addresses in responses that were only logged, not queued.
@@ -311,10 +323,11 @@ func (a *Answers) Load() float64 {
 	return rate / ruleset.AnswersPerSecond
 }
 
-// Close unbinds the queue and ends Run. The kernel drops queued responses, and their clients retry.
+// Close unbinds the queue and ends Run. Queued responses pass unread, unless Config.Closed is set.
 func (a *Answers) Close() error {
 	var err error
 	if a.sock != nil {
+		_ = a.sock.Send(a.releaseMessage()) // it fails if Close was called before
 		err = a.sock.Close()
 	}
 	if a.guards != nil {

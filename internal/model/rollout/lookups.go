@@ -74,7 +74,7 @@ func (r *Run) lookupObstacles(now *Facts, row api.ServiceLookups, missing []api.
 	case len(missing) > 0 && !accepts(RiskIncomplete):
 		out = []string{fmt.Sprintf("the lookups on node %s are unknown: %s", missing[0].Node, missing[0].Reason)}
 	case !row.StartSeen:
-		out = []string{"its lookups were not seen from its start; restart it"}
+		out = []string{"its lookups were not seen from its start; restart it, and if that does not help: bulkhead doctor"}
 	case !accepts(RiskBreaks):
 		const maxListed = 5
 		for _, name := range row.Requested[:min(len(row.Requested), maxListed)] {

@@ -6,9 +6,14 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // NewTestManager returns a manager that has not opened the kernel.
@@ -33,9 +38,6 @@ func (dp *Manager) RemoveSimulated(w *workload) {
 	dp.forget(w, "simulated")
 }
 
-// SimulateQuery processes a DNS query of the workload.
-func (w *workload) SimulateQuery(name string) { w.names.Query(name) }
-
 // SimulateResponse processes a DNS response without changing rules.
 func (w *workload) SimulateResponse(a flow.Answer) { _ = w.names.Allow(nil, a) }
 
@@ -46,3 +48,24 @@ func (dp *Manager) Store(w *workload) error { return dp.records.keep(w.Record())
 func (dp *Manager) ServeSimulated(ctx context.Context) {
 	routine.All(ctx, dp.records.routineStore, dp.routineNames)
 }
+
+// SimulateLookup does the work of the query filter and of a resolver, and reports whether the query passed.
+func (w *workload) SimulateLookup(name string, exists bool, rules state.Lookups) bool {
+	w.lookups.SetRules(w.scope.Identity(), rules)
+	message := dnstest.Query(name, false)
+	if rules.Verdict(name) == policy.Deny {
+		w.lookups.OnDenied(packet.Packet{Protocol: identity.UDP, Payload: message})
+		return false
+	}
+
+	message[2] |= 0x80 // a response
+	if !exists {
+		message[3] = 3 // NXDOMAIN
+	}
+	w.names.Query(name)
+	w.lookups.OnResponse(message)
+	return true
+}
+
+// ReportLookups raises the alerts for denied lookups that are due.
+func (w *workload) ReportLookups() { w.lookups.Report(w.scope.Now(), true) }

@@ -58,7 +58,10 @@ func (w *workload) createMonitors() {
 	w.Inspector = sockets.New(w, w.flowLog.Reader)
 	w.lookups = lookups.New(w.scope, dp.monitoring.lookups)
 	w.names = names.New(w.scope, dp.monitoring.namesDirty.Mark)
-	w.names.Heard = w.lookups.Heard
+	w.names.OnResponse = w.lookups.OnResponse
+	if dp.holder.client != nil {
+		w.names.WriteOnExit = dp.holder.client.WriteOnExit
+	}
 	w.tamper = tamper.New(w.scope, &dp.monitoring.tampering, tamperOwner{w})
 	w.usage = usage.New(w.scope, w.flowLog, usage.Sink{
 		Flow:     func(r flow.Record) { dp.Report(w.id, r) },

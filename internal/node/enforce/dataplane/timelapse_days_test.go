@@ -152,6 +152,12 @@ func crimes() []crime {
 			}
 		}
 	}
+	tunnel := func(l *timelapse, p *lapsedPod) {
+		for i := range 300 {
+			name := fmt.Sprintf("%016x%016x.t.evil.example", l.r.Uint64(), l.r.Uint64())
+			l.after(time.Duration(i)*time.Second, func() { l.looksUp(p, name) })
+		}
+	}
 	return []crime{
 		{"fast scan, 200 ports in 2 s", []alert.Kind{alert.PortScan}, scan(200, 10*time.Millisecond)},
 		{"slow scan, 20 ports, one in 20 min", []alert.Kind{alert.PortScan}, scan(20, 20*time.Minute)},
@@ -172,7 +178,7 @@ func crimes() []crime {
 				})
 			}
 		}},
-		{"beacon, each minute, 20 % jitter", []alert.Kind{alert.Beaconing, alert.DeniedBy}, func(l *timelapse, p *lapsedPod) {
+		{"beacon, each minute, 20 % jitter", []alert.Kind{alert.Beaconing, alert.DeniedLookup}, func(l *timelapse, p *lapsedPod) {
 			at := time.Duration(0)
 			for range 90 {
 				at += time.Duration((0.8 + 0.4*l.r.Float64()) * float64(time.Minute))
@@ -180,11 +186,8 @@ func crimes() []crime {
 			}
 		}},
 		{"1 GB in 10 s over an allowed edge", []alert.Kind{alert.Volume}, func(l *timelapse, p *lapsedPod) { l.sends(p, 1e9) }},
-		{"DNS tunnel, 300 names", []alert.Kind{alert.DNSTunnel}, func(l *timelapse, p *lapsedPod) {
-			for i := range 300 {
-				l.after(time.Duration(i)*time.Second, func() { p.w.SimulateQuery(fmt.Sprintf("%016x%016x.t.evil.example", l.r.Uint64(), l.r.Uint64())) })
-			}
-		}},
+		{"DNS tunnel, 300 names", []alert.Kind{alert.DNSTunnel}, tunnel},
+		{"DNS tunnel with restricted lookups", []alert.Kind{alert.DeniedLookup}, tunnel},
 		{"SSH where a database is spoken", []alert.Kind{alert.ProtocolMismatch}, func(l *timelapse, p *lapsedPod) { l.speaks(p, "PostgreSQL", "PostgreSQL", "PostgreSQL", "SSH") }},
 	}
 }
@@ -208,9 +211,13 @@ func (l *timelapse) speaks(p *lapsedPod, protocols ...string) {
 	}
 }
 
-// victim returns a pod of a service without alerts. No policy restricts the egress of an open one.
-func (l *timelapse) victim(open bool) *lapsedPod {
+// victim returns a pod of a service without alerts, whose policies let an attack raise an alert of a kind.
+func (l *timelapse) victim(kind alert.Kind) *lapsedPod {
+	open := kind == alert.LateralMovement || kind == alert.DNSTunnel
 	for _, s := range l.services {
+		if kind == alert.DeniedLookup && !s.policy {
+			continue
+		}
 		name := s.space + "/" + s.name
 		if len(s.calls) > 0 && !s.mail && !s.taken && !(open && s.policy) && !slices.ContainsFunc(l.sent, func(a alert.Alert) bool { return a.Client.Service == name }) {
 			s.taken = true
@@ -233,7 +240,7 @@ func (l *timelapse) attacked(times int, results map[string]*outcomes) (strays []
 	var all []attacker
 	for _, c := range crimes() {
 		for range times {
-			all = append(all, attacker{c, l.victim(slices.Contains(c.kinds, alert.LateralMovement))})
+			all = append(all, attacker{c, l.victim(c.kinds[0])})
 		}
 	}
 	from := len(l.sent)

@@ -5,6 +5,7 @@ package dataplane_test
 import (
 	queue "container/heap"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"slices"
@@ -16,6 +17,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/procinfo"
@@ -174,6 +178,9 @@ func newTimelapse(t *testing.T, services int, seed uint64) *timelapse {
 	if _, err := l.d.Query.Apply(t.Context(), api.ApplyRequest{Mode: "enforce", Services: []string{"*"}}); err != nil {
 		t.Fatal(err)
 	}
+	if _, err := l.d.Query.Apply(t.Context(), api.ApplyRequest{Files: l.lookupPolicies()}); err != nil {
+		t.Fatal(err)
+	}
 	l.sent = nil
 	return l
 }
@@ -276,6 +283,42 @@ func (l *timelapse) calls(p *lapsedPod, server netip.Addr, number uint16, bytes 
 	}
 }
 
+// looksUp resolves a name after trying a search domain, and reports whether that worked.
+func (l *timelapse) looksUp(p *lapsedPod, host string) bool {
+	view, snapshot := l.d.Index.View(), l.d.Desired.Snapshot()
+	me := view.Workload(p.w.ID())
+	if me == nil {
+		return false
+	}
+	rules := state.Lookups{Mode: snapshot.Modes.ModeOf(resolve.PodPeer(me)), Active: snapshot.Policies.Set.Lookups(me)}
+	if rules.Enforced() {
+		p.w.SimulateLookup(host+".corp.example", false, rules)
+		l.after(time.Second, p.w.ReportLookups)
+	}
+	return p.w.SimulateLookup(host, true, rules)
+}
+
+// lookupPolicies restricts the services that have closed egress to the names that they have looked up.
+func (l *timelapse) lookupPolicies() (files []api.File) {
+	records, _ := l.d.Dataplane.Lookups()
+	for _, s := range l.services {
+		if !s.policy || s.mail {
+			continue
+		}
+		service := identity.Service{Namespace: s.space, Name: s.name}
+		var names []string
+		if r := records[service.String()]; r != nil {
+			names = slices.Sorted(maps.Keys(r.Found))
+		}
+		text, err := policy.Marshal(permit.LookupPolicy(service, names))
+		if err != nil {
+			l.t.Fatal(err)
+		}
+		files = append(files, api.File{Name: s.name + "-lookups.yaml", Data: string(text)})
+	}
+	return files
+}
+
 // callsName looks a host up, whose address is another one each hour, and calls it.
 func (l *timelapse) callsName(p *lapsedPod, host string) {
 	hash := uint32(l.now.Unix() / 3600)
@@ -286,7 +329,9 @@ func (l *timelapse) callsName(p *lapsedPod, host string) {
 	if strings.HasPrefix(host, "api") {
 		addr = netip.AddrFrom4([4]byte{203, 0, 113, byte(hash % 251)})
 	}
-	p.w.SimulateQuery(host)
+	if !l.looksUp(p, host) {
+		return
+	}
 	p.w.SimulateResponse(flow.Answer{Names: []string{host}, Addrs: []flow.AnswerAddr{{Addr: addr, TTL: 5 * time.Minute}}})
 	l.calls(p, addr, 443, 0)
 }

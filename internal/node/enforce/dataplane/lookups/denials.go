@@ -30,11 +30,13 @@ type sighting struct {
 	stopped  bool
 }
 
-// denial is a denied name that is not a result of the search list.
+// denial is a denied name that the application may have wanted.
 type denial struct {
 	sighting
-	name   string
-	domain string // set if many names under this domain were denied
+	name     string
+	short    string   // the single label that a failed search expanded to the name, if any
+	searched []string // the stopped expansions of the name
+	domain   string   // set if many names under this domain were denied
 }
 
 // denials separates the names that an application wanted from those that its resolver library derived from them. It
@@ -63,15 +65,20 @@ func (d *denials) see(name string, s sighting, denied bool) {
 	}
 }
 
-// due removes and returns the denials whose search is over. unheard reports the names whose queries cannot be seen.
-func (d *denials) due(now time.Time, unheard func(name string) bool) (out []denial) {
+// due removes and returns the denials whose search is over. unseen reports the names whose queries cannot be seen.
+func (d *denials) due(now time.Time, unseen func(name string) bool) (out []denial) {
 	for _, name := range slices.Sorted(maps.Keys(d.pending)) {
 		if now.Sub(d.pending[name]) < searchTime {
 			continue
 		}
 		delete(d.pending, name)
-		if s := d.recent[name]; s.exists || !d.isExpansion(name, unheard) {
-			out = append(out, denial{sighting: s, name: name})
+		s := d.recent[name]
+		switch stem := d.stemOf(name, unseen); {
+		case s.exists || stem == "":
+			out = append(out, denial{sighting: s, name: name, searched: d.stoppedExpansions(name)})
+		case s.stopped && !strings.Contains(stem, ".") && !d.resolved(stem):
+			// A single label is always allowed, so only its expansions can explain the failure.
+			out = append(out, denial{sighting: s, name: name, short: stem})
 		}
 	}
 	maps.DeleteFunc(d.recent, func(_ string, s sighting) bool { return now.Sub(s.at) > 3*searchTime })
@@ -81,22 +88,43 @@ func (d *denials) due(now time.Time, unheard func(name string) bool) (out []deni
 	return out
 }
 
-// isExpansion reports whether the first labels of a name were also queried alone, or under another search domain.
-func (d *denials) isExpansion(name string, unheard func(string) bool) bool {
+// stemOf returns the longest prefix of a name that was also queried alone, or under another search domain.
+func (d *denials) stemOf(name string, unseen func(string) bool) string {
 	queried := func(other string) bool { return other != name && !d.recent[other].at.IsZero() }
-	for i := range len(name) {
+	for i := len(name) - 1; i > 0; i-- {
 		if name[i] != '.' {
 			continue
 		}
 		stem, inList := name[:i], slices.Contains(d.search, name[i+1:])
 		switch {
-		case queried(stem), unheard(stem) && (inList || strings.Contains(stem, ".")):
-			return true
+		case len(d.search) > 0 && !inList && !strings.Contains(stem, "."): // db.other is a name of its own beside db
+		case queried(stem), unseen(stem) && (inList || strings.Contains(stem, ".")):
+			return stem
 		case inList && slices.ContainsFunc(d.search, func(domain string) bool { return queried(stem + "." + domain) }):
+			return stem
+		}
+	}
+	return ""
+}
+
+// resolved reports whether a label exists, alone or under some domain.
+func (d *denials) resolved(label string) bool {
+	for name, s := range d.recent {
+		if first, _, _ := strings.Cut(name, "."); s.exists && first == label {
 			return true
 		}
 	}
 	return false
+}
+
+// stoppedExpansions returns the stopped queries for a name under the search domains.
+func (d *denials) stoppedExpansions(name string) (out []string) {
+	for _, domain := range d.search {
+		if full := name + "." + domain; d.recent[full].stopped {
+			out = append(out, full)
+		}
+	}
+	return out
 }
 
 // group sets the domain of the denials that are some of many under it, as those of a tunnel are.

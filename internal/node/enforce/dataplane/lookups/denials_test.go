@@ -7,15 +7,21 @@ import (
 	"testing"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
 func TestOnlyWantedNamesAreReported(t *testing.T) {
-	for _, row := range []struct{ what, queries, want string }{ // "!" marks a denied query
+	for _, row := range []struct{ what, queries, want string }{ // "!" marks a denied query, "?" NXDOMAIN
 		{"an allowed name", "api.example.cluster.local !api.example.other.test api.example", ""},
 		{"a denied name", "!x.example.a.test !x.example.b.test !x.example", "x.example"},
 		{"the plain name first", "!x.example !x.example.a.test", "x.example"},
 		{"a later search domain", "!db.a.test db.b.test", ""},
+		{"a short name that is not found", "?db.cluster.local !db.a.test !db.b.test ?db", "db.a.test db.b.test"},
+		{"a short name that exists alone", "!db.a.test !db.b.test db", ""},
+		{"an allowed name that is not found", "?api !api.example.a.test ?api.example", ""},
+		{"a short name and another domain", "db !db.other", "db.other"},
 		{"a full name in a search domain", "!db.a.test", "db.a.test"},
 		{"an equal first label", "api.vendor.example !api.x.example", "api.x.example"},
 		{"a tunnel", "!a.x.example !b.x.example !c.x.example !d.x.example !y.example", "x.example y.example"},
@@ -23,7 +29,8 @@ func TestOnlyWantedNamesAreReported(t *testing.T) {
 		d, now := newDenials([]string{"a.test", "b.test"}), time.Now()
 		for query := range strings.FieldsSeq(row.queries) {
 			name, denied := strings.CutPrefix(query, "!")
-			d.see(name, sighting{at: now}, denied)
+			name, missing := strings.CutPrefix(name, "?")
+			d.see(name, sighting{at: now, stopped: denied, exists: !denied && !missing}, denied)
 		}
 		list := d.due(now.Add(searchTime), func(string) bool { return false })
 		d.group(list)
@@ -45,6 +52,16 @@ func TestClusterDomain(t *testing.T) {
 	} {
 		if got := clusterDomain(runtimes.SearchDomains("", []byte(`{"dns": {"Searches": [`+search+`]}}`))); got != want {
 			t.Errorf("%s: got %q, want %q", search, got, want)
+		}
+	}
+}
+
+func TestOnlyPiecesThatStayUnmergedAreReported(t *testing.T) {
+	var last piece
+	for i, size := range []int{1, 2, 2, 2, 2} {
+		got := last.mayBeMerged(packet.Packet{Protocol: identity.TCP, Payload: make([]byte, size)})
+		if want := i < 4; got != want {
+			t.Errorf("segment %d: got %t, want %t", i, got, want)
 		}
 	}
 }

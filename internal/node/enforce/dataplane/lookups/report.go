@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/firewall"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
@@ -30,20 +31,16 @@ func (w *Watcher) startReader(interfaces []firewall.Interface) error {
 		return err
 	}
 	ctx, end := context.WithCancel(context.Background())
-	d := newDenials(record.Search)
 	w.reader = &reader{log: log, interfaces: interfaces, end: end}
-	w.mu.Lock()
-	w.denials = d
-	w.mu.Unlock()
 
 	w.reader.running.Go(func() {
-		if err := log.Run(ctx, w.denied); err != nil {
+		if err := log.Run(ctx, w.OnDenied); err != nil {
 			w.scope.Log().Error("reader of denied lookups stopped", "err", err)
 		}
 	})
 	w.reader.running.Go(func() {
-		for routine.Wait(ctx, d.seen) && routine.Sleep(ctx, searchTime/2) {
-			w.report(time.Now())
+		for routine.Wait(ctx, w.denials.seen) && routine.Sleep(ctx, searchTime/2) {
+			w.Report(w.scope.Now(), w.scope.Spec().Hears())
 		}
 	})
 	return nil
@@ -56,48 +53,70 @@ func (w *Watcher) Stop(bool) {
 	}
 	w.reader.end()
 	w.reader.running.Wait()
-	w.report(time.Now().Add(searchTime))
+	w.Report(w.scope.Now().Add(searchTime), w.scope.Spec().Hears())
 	if err := w.reader.log.Close(); err != nil {
 		w.scope.Log().Warn("log of denied lookups not closed", "err", err)
 	}
 	w.reader = nil
-
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.denials = nil
 }
 
 // settleTime is how long after a change of rules a logged packet may still have met the earlier filter.
 const settleTime = 5 * time.Second
 
-// denied records a packet from the filter's log.
-func (w *Watcher) denied(p packet.Packet) {
+// piece is the last denied TCP segment that had no whole query.
+type piece struct {
+	seq     uint32
+	size    int
+	repeats int
+}
+
+// mayBeMerged reports whether the sender may still retransmit a segment together with the rest of its query.
+func (last *piece) mayBeMerged(p packet.Packet) bool {
+	const longestQuery, maxRepeats = 255, 3
+	if p.Protocol != identity.TCP || len(p.Payload) > longestQuery {
+		return false
+	}
+	if last.seq != p.Seq || last.size != len(p.Payload) {
+		*last = piece{seq: p.Seq, size: len(p.Payload)}
+	}
+	last.repeats++
+	return last.repeats <= maxRepeats
+}
+
+// OnDenied records a packet from the filter's log.
+func (w *Watcher) OnDenied(p packet.Packet) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	now := sighting{at: time.Now(), stopped: w.rules.Enforced()}
+	now := sighting{at: w.scope.Now(), stopped: w.rules.Enforced()}
 	names := dnspacket.QueriedNames(p)
+	if len(names) == 0 && w.piece.mayBeMerged(p) {
+		return
+	}
 	for _, name := range names {
 		w.denials.see(name, now, name != "" && w.deniesLocked(name)) // health checks query the root, which carries no data
 	}
-	forItsForm := !slices.ContainsFunc(names, w.deniesLocked) && time.Since(w.changed) > settleTime
+	forItsForm := !slices.ContainsFunc(names, w.deniesLocked) && now.at.Sub(w.changed) > settleTime
 	if len(names) == 0 || forItsForm {
 		w.denials.see("", now, true)
 	}
 }
 
-// report raises the alerts that are due.
-func (w *Watcher) report(now time.Time) {
-	for _, l := range w.takeDue(now, w.scope.Spec().Hears()) {
+// Report raises the alerts that are due. readsResponses means that OnResponse receives the workload's responses.
+func (w *Watcher) Report(now time.Time, readsResponses bool) {
+	for _, l := range w.takeDue(now, readsResponses) {
 		w.scope.Alerts.Send(l.Alert(w.scope.Config.Node))
 	}
 }
 
-func (w *Watcher) takeDue(now time.Time, hearsResponses bool) (out []alert.Lookup) {
+func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Lookup) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	service := w.me.Service.String()
-	list := w.denials.due(now, func(name string) bool { return !hearsResponses && !w.deniesLocked(name) })
+	list := w.denials.due(now, func(name string) bool { return !readsResponses && !w.deniesLocked(name) })
 	list = slices.DeleteFunc(list, func(d denial) bool {
+		if d.short != "" && (!readsResponses || w.isNeighborLocked(d.short)) {
+			return true // the search may have succeeded, or was for a service that is not ready
+		}
 		return !w.deniesLocked(d.name) || (!d.exists && w.history.neverExisted(service, d.name))
 	})
 	w.denials.group(list)
@@ -110,10 +129,18 @@ func (w *Watcher) takeDue(now time.Time, hearsResponses bool) (out []alert.Looku
 			Time:     w.scope.Now(),
 			Workload: w.me,
 			Name:     d.name,
+			Searched: d.searched,
 			Domain:   d.domain,
 			Policy:   w.rules.DeniedBy(d.name).String(),
 			Stopped:  d.stopped,
 		})
 	}
 	return out
+}
+
+// isNeighborLocked reports whether a name is that of a service or workload in the workload's namespace.
+func (w *Watcher) isNeighborLocked(name string) bool {
+	view, s := w.scope.Index.View(), identity.Service{Namespace: w.me.Service.Namespace, Name: name}
+	named := func(o *identity.Workload) bool { return o.Name == name || o.Service == s }
+	return view.KubeService(s) != nil || view.Remembered(s) != nil || slices.ContainsFunc(view.In(s.Namespace), named)
 }

@@ -17,8 +17,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Watcher follows the lookups of one workload. It implements [monitor.Monitor]. Heard and Problem are safe for
-// concurrent use; the other methods are for the goroutine of the workload.
+// Watcher follows the lookups of one workload. It implements [monitor.Monitor]. OnResponse, OnDenied, Report and
+// Problem are safe for concurrent use; the other methods are for the goroutine of the workload.
 type Watcher struct {
 	scope   monitor.Scope
 	history *History
@@ -32,7 +32,8 @@ type Watcher struct {
 	changed time.Time // when the rules last did
 	domain  string    // the cluster's domain, if it is known and not the default
 	problem error     // why the rules are not applied
-	denials *denials  // nil without a reader
+	denials *denials  // nil until the rules first restrict lookups
+	piece   piece
 }
 
 // New returns the Watcher of a workload.
@@ -42,21 +43,36 @@ func New(scope monitor.Scope, history *History) *Watcher {
 
 // Filter adopts new rules and returns their filter. If they cannot be applied, it warns and restricts nothing.
 func (w *Watcher) Filter(me *identity.Workload, rules state.Lookups) firewall.QueryFilter {
+	w.SetRules(me, rules)
 	record := w.scope.Record()
-	domain := clusterDomain(record.Search)
-	filter, err := filterFor(rules, domain, record.Engine != "")
+	filter, err := filterFor(rules, clusterDomain(record.Search), record.Engine != "")
 	w.scope.WarnIf("lookups", err != nil, "the DNS lookups of %s are not restricted: %v", w.scope, err)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.problem = err
+	return filter
+}
+
+// SetRules is the part of Filter that needs no kernel.
+func (w *Watcher) SetRules(me *identity.Workload, rules state.Lookups) {
+	search := w.scope.Record().Search
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.denials == nil && restricts(rules) {
+		w.denials = newDenials(search)
+	}
 	if w.me != nil && !rules.Same(w.rules) {
-		w.changed = time.Now()
+		w.changed = w.scope.Now()
 		if w.denials != nil {
 			w.denials.forget(func(name string) bool { return rules.DeniedBy(name) == nil })
 		}
 	}
-	w.me, w.rules, w.domain, w.problem = me, rules, domain, err
-	return filter
+	w.me, w.rules, w.domain = me, rules, clusterDomain(search)
+}
+
+func restricts(rules state.Lookups) bool {
+	return rules.Mode != policy.Learn && (rules.Active.Restricted() || rules.Tried.Restricted())
 }
 
 func filterFor(rules state.Lookups, domain string, docker bool) (firewall.QueryFilter, error) {
@@ -107,8 +123,8 @@ func (w *Watcher) deniesLocked(name string) bool {
 	return !w.isInternalLocked(name) && w.rules.DeniedBy(name) != nil
 }
 
-// Heard learns from a DNS response to the workload.
-func (w *Watcher) Heard(response []byte) {
+// OnResponse learns from a DNS response to the workload.
+func (w *Watcher) OnResponse(response []byte) {
 	l, ok := dnspacket.ReadLookup(response)
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -119,8 +135,8 @@ func (w *Watcher) Heard(response []byte) {
 	if denied && w.rules.Verdict(l.Name) == policy.Deny {
 		return // the response is the filter's own
 	}
-	if w.denials != nil {
-		w.denials.see(l.Name, sighting{at: time.Now(), answered: true, exists: l.Exists}, denied)
+	if restricts(w.rules) {
+		w.denials.see(l.Name, sighting{at: w.scope.Now(), answered: true, exists: l.Exists}, denied)
 	}
 
 	list := absent

@@ -15,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -24,7 +25,8 @@ import (
 // Tracker has the names of one workload. It implements [monitor.Monitor]. Like the methods of that interface,
 // Follow is for the goroutine of the workload; the others are safe for concurrent use.
 type Tracker struct {
-	Heard func(response []byte) // if set before Follow, it is called with each DNS response
+	OnResponse  func(response []byte) // if set before Follow, it is called with each DNS response
+	WriteOnExit dnsgate.ExitWriter    // nil without a holder
 
 	scope   monitor.Scope
 	changed func() // called when there are names to store
@@ -127,7 +129,8 @@ func (t *Tracker) listen(ctx context.Context, ns *firewall.Namespace, spec firew
 	}
 	t.scope.Warn("answers", warning)
 	a.Asked = t.Query
-	a.Heard = t.Heard
+	a.OnResponse = t.OnResponse
+	a.WriteOnExit = t.WriteOnExit
 	t.startReader(ctx, ns, a, cfg)
 }
 
@@ -155,7 +158,7 @@ func sameSource(a, b firewall.AnswersConfig) bool {
 		slices.EqualFunc(a.Interfaces, b.Interfaces, firewall.Interface.Equal) && slices.Equal(a.HostResolvers, b.HostResolvers)
 }
 
-// stopReader stops reading responses. Clients retry the queries whose responses were still queued.
+// stopReader stops reading responses.
 func (t *Tracker) stopReader() {
 	if t.reader == nil {
 		return
