@@ -112,7 +112,7 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
       {alerts.map((o) => <Cause key={keyOf(o)} alert={o} />)}
       <div class="buttons">
         <button onClick={() => ask(true)}>Allow…</button>
-        <button onClick={() => ask(false)}>Block…</button>
+        <button onClick={() => ask(false)}>Deny…</button>
         <Act onClick={() => mark({ ack: true })}>Acknowledge</Act>
         <Act onClick={() => mark({ mute: new Date(Date.now() + 8 * 3600_000) })}>Mute for 8 h</Act>
       </div>
@@ -120,7 +120,7 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
       {change && (
         <Rules
           plan={change.plan}
-          word={change.allow ? 'Allow' : 'Block'}
+          word={change.allow ? 'Allow' : 'Deny'}
           id={a.id}
           actions={actions}
           onDone={() => (setChange(undefined), void mark({ ack: true, learn: change.allow, servers: change.servers }))}
@@ -164,7 +164,7 @@ interface RulesProps {
   onDone: () => void;
 }
 
-/** Rules shows what goes to which policy; the same as `bulkhead alerts allow` and `block`. */
+/** Rules shows what goes to which policy; the same as `bulkhead allow` and `deny`. */
 function Rules({ plan, word, id, actions, onDone }: RulesProps) {
   const files = plan.files ?? [];
   const learn = (plan.learn ?? []).length > 0;

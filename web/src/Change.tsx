@@ -1,9 +1,10 @@
 // A change that was not made yet: what it would break and open, then the change itself, with a way back.
 
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import { send, type ApplyRequest, type ApplyResult, type Preview, type PreviewRow, type Refused } from './api';
 import type { Code } from './code';
 import { download } from './download';
+import { Permissions, Totals } from './Effect';
 import { edgeID } from './model';
 import { Act, Told } from './Panel';
 import type { Actions } from './navigation';
@@ -75,14 +76,21 @@ export function Change({ request, does, confirms = true, urgent = false, actions
     setBusy(false);
   };
 
+  const details = useRef<HTMLDivElement>(null);
+  const showDetails = () => {
+    for (const list of details.current!.querySelectorAll('details')) list.open = true;
+    details.current!.scrollIntoView();
+  };
+
   const line = error?.match(/:(\d+)(:\d+)?: /)?.[1];
   return (
     <div class="change">
-      <Told error={error} />
-      {code && line && <button onClick={() => code.current?.goTo(Number(line))}>Go to line {line}</button>}
-      {preview && <Summary p={preview} actions={actions} />}
+      {preview && <div class="summary" ref={details}><Summary p={preview} actions={actions} /></div>}
       {patch && <pre tabIndex={0}>{patch}</pre>}
       <div class="buttons commit">
+        {preview && <Totals p={preview} onDetails={showDetails} />}
+        <Told error={error} />
+        {code && line && <button onClick={() => code.current?.goTo(Number(line))}>Go to line {line}</button>}
         {refused !== error && <Told error={refused} />}
         {patch && <button onClick={() => download({ name: 'patch.yaml', data: patch })}>Download the patch</button>}
         <Act class={preview?.breaks.length || preview?.incomplete ? 'primary bad' : 'primary'} disabled={(!preview && !urgent) || busy} onClick={apply}>
@@ -110,11 +118,7 @@ function Summary({ p, actions }: { p: Preview; actions: Actions }) {
     ...(p.modes ?? []).map((m) => `sets ${m}`),
   ];
   return (
-    <div class="summary">
-      <p class="totals" aria-live="polite">
-        <strong class={p.breaks.length || p.incomplete ? 'breaks' : 'good'}>{p.breaks.length ? '×' : p.incomplete ? '?' : '✓'} {count(p.breaks.length, 'seen edge')} would break</strong>
-        <strong class={p.opens.length ? 'opens' : ''}>{p.opens.length ? '+ ' : ''}{count(p.opens.length, 'seen edge')} would open</strong>
-      </p>
+    <>
       {p.incomplete?.map((gap) => <p key={gap} class="breaks">Incomplete: {show(gap)}</p>)}
       {p.risks && (
         <details open={p.risks.length <= 3}>
@@ -125,6 +129,9 @@ function Summary({ p, actions }: { p: Preview; actions: Actions }) {
       <Rows title="Would break" class="breaks" rows={p.breaks} actions={actions} />
       <Rows title="Newly open" class="opens" rows={p.opens} actions={actions} />
       <Rows title="Denied by policy, passes until enforce" class="denies" rows={(p.denies ?? []).filter((r) => !r.already)} actions={actions} />
+      {p.effect && <Permissions effect={p.effect} kind="gains" />}
+      {p.effect && <Permissions effect={p.effect} kind="loses" />}
+      {p.effect?.truncated && <p>There are more changes than one preview can list; preview the change in parts.</p>}
       {changed.length > 0 && (
         <details>
           <summary>{count(changed.length, 'change')}</summary>
@@ -137,7 +144,7 @@ function Summary({ p, actions }: { p: Preview; actions: Actions }) {
           <ul class="plain">{p.warnings!.map((w) => <li key={w}>{show(w)}</li>)}</ul>
         </details>
       )}
-    </div>
+    </>
   );
 }
 

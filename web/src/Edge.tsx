@@ -4,7 +4,7 @@ import { send, type Edge, type Explanation } from './api';
 import type { Live, Sample } from './live';
 import { useAnswer } from './live';
 import { marks } from './Map';
-import { edgeID, stateOf } from './model';
+import { edgeID, stateOf, type Line } from './model';
 import { Panel, Told } from './Panel';
 import { Sparkline } from './Sparkline';
 import type { Actions } from './navigation';
@@ -13,14 +13,16 @@ import { ago, bytes, clock, count, named, port, process, short, show } from './t
 interface Props {
   client: string;
   server: string;
+  line?: Line; // that of a collapsed group also has the edges of other services
   live: Live;
   samplesOf: (edge: string) => Sample[];
   now: boolean; // what is shown is not of an earlier time
   actions: Actions;
 }
 
-export function EdgePanel({ client, server, live, samplesOf, now, actions }: Props) {
+export function EdgePanel({ client, server, line, live, samplesOf, now, actions }: Props) {
   const edges = live.graph.edges.filter((e) => e.client === client && e.server === server);
+  const others = line?.edges.filter((e) => e.client !== client || e.server !== server) ?? [];
   const name = edges[0]?.names?.[0] ?? server;
   return (
     <Panel title={`${short(client)} → ${short(name)}`} kind="connections" onClose={actions.close}>
@@ -30,6 +32,21 @@ export function EdgePanel({ client, server, live, samplesOf, now, actions }: Pro
       </p>
       {!edges.length && <p>This edge is no longer in the graph.</p>}
       {edges.map((e) => <Port key={edgeID(e)} edge={e} samples={samplesOf(edgeID(e))} generation={live.status.generation} now={now} actions={actions} />)}
+      {others.length > 0 && (
+        <section>
+          <h2>Also on this line</h2>
+          <ul class="rows">
+            {others.map((e) => (
+              <li key={edgeID(e)}>
+                <button onClick={() => actions.go({ at: 'edge', client: e.client, server: e.server })}>
+                  <span>{named(e.client)} → {named(e.names?.[0] ?? e.server)}</span>
+                  <span class={'state ' + stateOf(e)}>{port(e)} · {marks[stateOf(e)].word}</span>
+                </button>
+              </li>
+            ))}
+          </ul>
+        </section>
+      )}
     </Panel>
   );
 }

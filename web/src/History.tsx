@@ -1,7 +1,7 @@
 // Every change of policies and modes, and the way back to before it.
 
 import { useState } from 'preact/hooks';
-import { get, type Generation } from './api';
+import { get, type ApplyRequest, type Generation } from './api';
 import { Change } from './Change';
 import type { Live } from './live';
 import { useAnswer } from './live';
@@ -11,7 +11,9 @@ import { clock, count, show } from './text';
 
 export function HistoryPanel({ live, actions }: { live: Live; actions: Actions }) {
   const { value, error } = useAnswer(() => get<Generation[]>('history?limit=100'), [live.status.generation, live.status.pending?.generation]);
-  const [back, setBack] = useState<number>();
+  const [back, setBack] = useState<{ of: number; does: string; request: ApplyRequest }>();
+  const undo = (of: number) => setBack({ of, does: 'Undo', request: { do: 'undo', change: of } });
+  const rollBack = (of: number) => setBack({ of, does: 'Roll back', request: { do: 'rollback', generation: of - 1 } });
   return (
     <Panel title="History" kind="policies and modes" onClose={actions.close}>
       <Told error={error} />
@@ -21,10 +23,12 @@ export function HistoryPanel({ live, actions }: { live: Live; actions: Actions }
           <h3>{g.number}: {show(g.message || g.cause)}</h3>
           <p class="hint">{clock(g.time)}, {show(g.who)}{g.state && `, ${g.state}`}</p>
           <p>{what(g)}</p>
-          {back === g.number - 1 ? (
-            <Change request={{ do: 'rollback', generation: back }} does="Roll back" actions={actions} onDone={() => setBack(undefined)} />
-          ) : (
-            <button onClick={() => setBack(g.number - 1)}>Roll back to before this…</button>
+          <div class="buttons">
+            <button onClick={() => undo(g.number)} title="Later changes stay">Undo…</button>
+            <button onClick={() => rollBack(g.number)}>Roll back to before this…</button>
+          </div>
+          {back?.of === g.number && (
+            <Change key={back.does} {...back} actions={actions} onDone={() => setBack(undefined)} />
           )}
         </article>
       ))}

@@ -1,10 +1,11 @@
 // The map itself: cards are buttons, lines are drawn behind them. It scrolls as any page does.
 
 import type { ComponentChildren } from 'preact';
-import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { badges } from './cardSize';
 import { clusterNodes, outside, type Card, type Group, type Line, type Picture, type State } from './model';
-import { Places, type Place, type Scene } from './places';
+import { zoomToFit, type Size } from './pack';
+import { leastZoom, loopRoom, maxZoom, Places, type Place, type Scene } from './places';
 import { steps } from './step';
 import { count, port, short, show } from './text';
 import { wirePath, type Path } from './wire';
@@ -25,7 +26,7 @@ export const marks: Record<Mark, { sign: string; word: string }> = {
   opens: { sign: '+', word: 'newly open' },
 };
 
-const crowded = 150; // lines from which on they are faint until a card is selected
+const crowded = 80; // lines from which on they are faint until a card is selected
 const crowdedRoutes = 20;
 
 export interface Selection {
@@ -35,6 +36,7 @@ export interface Selection {
 
 interface Props {
   picture: Picture;
+  room: Size;
   focus?: string; // the service that is drawn with its neighbours alone
   selection: Selection;
   markOf: (l: Line) => Mark;
@@ -54,10 +56,19 @@ export function ServiceMap(p: Props) {
   const part = useMemo(() => new Places(), [p.focus]);
   const places = p.focus === undefined ? whole.current : part;
   const [tidied, setTidied] = useState(0);
-  const scene = useMemo(() => places.place(p.picture), [p.picture, tidied]);
   const frame = useRef<HTMLDivElement>(null);
-  const zoom = useZoom(frame, scene);
+  const visible = useSize(frame) ?? p.room;
+  const width = Math.min(p.room.w, visible.w - loopRoom);
+  const scene = useMemo(() => places.place(p.picture, p.room, width), [p.picture, p.room, width, tidied]);
+  const zoom = useZoom(frame, scene, visible, leastZoom(0.97 * zoomToFit(p.room, visible)));
   const near = useMemo(() => neighbours(p.picture.lines, p.selection), [p.picture, p.selection.card, p.selection.line]);
+  const [pointed, setPointed] = useState<string>(); // the card under the pointer, or with the keyboard's focus
+  const point = (e: Event) => setPointed((e.target as Element).closest<HTMLElement>('.card')?.dataset.card);
+  const emphasis = (l: Line) => {
+    if (p.selection.line === l.id) return ' selected';
+    if (l.from === pointed || l.to === pointed) return ' traced';
+    return (near && !near.has(l.id)) || p.faded(l) ? ' faded' : '';
+  };
   const paths = useMemo(() => {
     // In a crowded map, only some of the lines that stand out are routed around cards.
     const { lines } = p.picture;
@@ -68,10 +79,27 @@ export function ServiceMap(p: Props) {
   useEffect(() => {
     frame.current!.querySelector('.card.selected, .wire.selected .line')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
   }, [p.selection.card, p.selection.line]);
+
+  // Expanding a group rearranges the map, which may then be larger than the window.
+  const expanded = useRef<string | undefined>(undefined);
+  const pick = (c: Card) => {
+    if (c.kind === 'namespace') expanded.current = c.id;
+    p.onCard(c);
+  };
+  useEffect(() => {
+    const group = [...frame.current!.querySelectorAll('section')].find((g) => g.dataset.group === expanded.current);
+    if (!group) return;
+    group.scrollIntoView({ block: 'nearest', inline: 'nearest' });
+    expanded.current = undefined;
+  }, [scene]);
+
   const cards = new Map(p.picture.groups.flatMap((g) => g.cards.map((c) => [c.id, c])));
   const name = (id: string) => cards.get(id)?.label ?? id;
   return (
-    <div class="map" ref={frame} {...drag} tabIndex={0} role="region" aria-label="Service map">
+    <div
+      class="map" ref={frame} {...drag} tabIndex={0} role="region" aria-label="Service map"
+      onPointerOver={point} onFocusIn={point} onFocusOut={() => setPointed(undefined)}
+    >
       <div class={p.picture.lines.length > crowded ? 'canvas crowded' : 'canvas'} style={{ width: scene.w + 'px', height: scene.h + 'px', zoom: zoom.value }}>
         {p.picture.groups.filter((g) => !g.folded).map((g) => (
           <GroupBox key={g.id} group={g} place={scene.groups.get(g.id)!} onFold={p.onFold} onNamespace={p.onNamespace} />
@@ -84,7 +112,7 @@ export function ServiceMap(p: Props) {
               mark={p.markOf(l)}
               path={paths[i]}
               title={`${name(l.from)} → ${name(l.to)}`}
-              class={(p.selection.line === l.id ? ' selected' : '') + ((near && !near.has(l.id)) || p.faded(l) ? ' faded' : '')}
+              class={emphasis(l)}
               onPick={p.onLine}
             />
           ))}
@@ -98,7 +126,7 @@ export function ServiceMap(p: Props) {
             breaks={p.breaksIn(c)}
             selected={p.selection.card === c.id}
             faded={near !== undefined && !near.has(c.id)}
-            onPick={p.onCard}
+            onPick={pick}
           />
         ))}
       </div>
@@ -106,7 +134,7 @@ export function ServiceMap(p: Props) {
         <button onClick={() => zoom.by(1 / 1.2)} aria-label="Zoom out">−</button>
         <button onClick={zoom.fit} title="Fit to window">Fit</button>
         <button onClick={() => zoom.by(1.2)} aria-label="Zoom in">+</button>
-        <button onClick={() => (places.tidy(), setTidied(tidied + 1), zoom.fit())} title="Reset the layout">Tidy</button>
+        <button onClick={() => (places.tidy(), setTidied(tidied + 1), zoom.reset())} title="Reset the layout">Tidy</button>
       </div>
       {p.children}
     </div>
@@ -115,7 +143,7 @@ export function ServiceMap(p: Props) {
 
 function GroupBox({ group: g, place, onFold, onNamespace }: { group: Group; place: Place } & Pick<Props, 'onFold' | 'onNamespace'>) {
   return (
-    <section class={'group' + (g.id.startsWith(' ') ? ' apart' : '')} style={box(place)} aria-label={g.title}>
+    <section class={'group' + (g.id.startsWith(' ') ? ' apart' : '')} style={box(place)} aria-label={g.title} data-group={g.id}>
       {g.folds ? (
         <button class="fold" aria-expanded="true" onClick={() => onFold(g.id, false)} title="Fold">
           <span aria-hidden="true">▾</span> {g.title}
@@ -191,7 +219,7 @@ function Wire({ line: l, mark, path, title, class: more, onPick }: WireProps) {
   const width = Math.min(6, 1.4 + Math.log10(1 + l.rate));
   const sign = marks[mark].sign;
   return (
-    <g class={`wire ${mark || 'unknown'}${more}`} data-line={l.id.replace('\0', ' → ')} onClick={() => onPick(l)}>
+    <g class={`wire ${mark || 'unknown'}${path.detour && !sign ? ' detour' : ''}${more}`} data-line={l.id.replace('\0', ' → ')} onClick={() => onPick(l)}>
       <title>{`${title}: ${l.edges.map(port).join(', ')}, ${marks[mark].word}`}</title>
       <path class="reach" d={path.d} />
       <path class="line" d={path.d} stroke-width={width} />
@@ -216,19 +244,22 @@ function neighbours(lines: Line[], s: Selection): Set<string> | undefined {
   return out.size ? out : undefined;
 }
 
-/** useZoom shows all of it until somebody zooms. */
-function useZoom(frame: { current: HTMLDivElement | null }, scene: Scene) {
-  const [chosen, setChosen] = useState<number>();
-  const [room, setRoom] = useState({ w: 0, h: 0 });
-  useEffect(() => {
-    const see = new ResizeObserver(([e]) => setRoom({ w: e.contentRect.width, h: e.contentRect.height }));
-    see.observe(frame.current!);
-    return () => see.disconnect();
+/** useSize follows the size of an element's content. */
+function useSize(element: { current: HTMLDivElement | null }): Size | undefined {
+  const [size, setSize] = useState<Size>();
+  useLayoutEffect(() => {
+    const observer = new ResizeObserver(([e]) => setSize({ w: e.contentRect.width, h: e.contentRect.height }));
+    observer.observe(element.current!);
+    return () => observer.disconnect();
   }, []);
-  const fitting = (w: number) => Math.max(0.35, Math.min(1.35, w / scene.w, room.h / scene.h));
-  // A panel beside the map makes it a little smaller, not unreadable.
-  const fit = scene.w && room.w ? Math.max(fitting(room.w), 0.72 * fitting(innerWidth - 40)) : 1;
-  const value = chosen ?? fit;
+  return size;
+}
+
+/** useZoom shows the whole map, but not below the least zoom, until the user zooms. */
+function useZoom(frame: { current: HTMLDivElement | null }, scene: Scene, room: Size, least: number) {
+  const [chosen, setChosen] = useState<number | 'whole'>();
+  const whole = Math.min(maxZoom, zoomToFit(scene, { w: room.w - 1, h: room.h - 1 })); // rounding must not scroll
+  const value = chosen === 'whole' ? whole : (chosen ?? Math.max(whole, least));
   const by = (f: number) => setChosen(Math.max(0.2, Math.min(3, value * f)));
   useEffect(() => {
     const wheel = (e: WheelEvent) => {
@@ -240,7 +271,7 @@ function useZoom(frame: { current: HTMLDivElement | null }, scene: Scene) {
     el.addEventListener('wheel', wheel, { passive: false });
     return () => el.removeEventListener('wheel', wheel);
   });
-  return { value, by, fit: () => setChosen(undefined) };
+  return { value, by, fit: () => setChosen('whole'), reset: () => setChosen(undefined) };
 }
 
 /** useDrag moves the map with the pointer; a click beside everything selects nothing. */

@@ -75,7 +75,7 @@ export function ServiceRows({ services, live, actions }: { services: GraphNode[]
             <li key={n.name}>
               <button onClick={() => actions.go({ at: 'service', name: n.name })}>
                 <span>{show(n.name)} <span class={'mode ' + n.mode}>{n.mode}</span></span>
-                {l && <span class="hint">{l.ready ? '✓ ready' : `… ${l.missing?.map(show).join('; ')}`}</span>}
+                {l && <span class="hint">{l.ready ? '✓ ready' : `… waiting: ${show(l.missing?.join('; ') ?? '')}`}</span>}
               </button>
             </li>
           );

@@ -1,7 +1,7 @@
 // Generated policies: their questions, and what they allow or close beyond the observed traffic.
 
 import { useState } from 'preact/hooks';
-import { send, type File, type Proposal, type ProposalRequest, type ProposedRule } from './api';
+import { send, type File, type Proposal, type ProposalRequest, type ProposedRule, type Question } from './api';
 import { Told } from './Panel';
 import { show } from './text';
 
@@ -29,21 +29,34 @@ export function Reasons({ file, onEdit }: { file: File; onEdit: (f: File) => voi
       (e: Error) => setError(e.message),
     );
   const rules = proposal.policies.flatMap((p) => p.rules);
+
+  const choiceOf = (q: Question) => q.answer ?? q.assumed;
+  const questions = proposal.questions ?? [];
+  const answered = questions.filter(choiceOf);
+  const assumed = answered.filter((q) => !q.answer).length;
+  const question = (q: Question) => (
+    <div key={q.id} class={q.required && !choiceOf(q) ? 'case held' : 'case'} role="group" aria-label={show(q.id)}>
+      <p>{show(q.text)}</p>
+      <div class="buttons">
+        {q.choices.map(({ name, effect }) => (
+          <button key={name} disabled={edited} aria-pressed={name === choiceOf(q)} onClick={() => answer(q.id, name)}>
+            {show(effect)}
+          </button>
+        ))}
+      </div>
+      {!choiceOf(q) && <p class="hint">Until you answer, only the observed connections are allowed.</p>}
+    </div>
+  );
+
   return (
     <>
-      {proposal.questions?.map((q) => (
-        <div key={q.id} class={q.required && !q.answer && !q.assumed ? 'case held' : 'case'} role="group" aria-label={show(q.id)}>
-          <p>{show(q.text)}</p>
-          <div class="buttons">
-            {q.choices.map((c) => (
-              <button key={c.name} disabled={edited} aria-pressed={c.name === (q.answer ?? q.assumed)} onClick={() => answer(q.id, c.name)}>
-                {show(c.effect)}
-              </button>
-            ))}
-          </div>
-          {!q.answer && !q.assumed && <p class="hint">Until you answer, only the observed connections are allowed.</p>}
-        </div>
-      ))}
+      {questions.filter((q) => !choiceOf(q)).map(question)}
+      {answered.length > 0 && (
+        <details class="answered">
+          <summary>Answered questions ({answered.length}){assumed > 0 && `, ${assumed} from the evidence`}</summary>
+          {answered.map(question)}
+        </details>
+      )}
       <Told error={error} />
       {Object.entries(titles).map(([basis, title]) => {
         const list = rules.filter((r) => r.basis === basis);

@@ -84,10 +84,10 @@ function Readiness({ name, at }: { name: string; at: number }) {
       {l && (
         <>
           <p>
-            <strong class={l.ready ? 'good' : 'wait'}>{l.ready ? '✓ ready' : '… not ready yet'}</strong>: {count(l.edges, 'edge')} from {count(l.connections, 'connection')}
+            <strong class={l.ready ? 'good' : 'wait'}>{l.ready ? '✓ ready' : '… waiting'}</strong>: {count(l.edges, 'edge')} from {count(l.connections, 'connection')}
           </p>
           {l.missing?.map((m) => <p class="hint" key={m}>{show(m)}</p>)}
-          {l.uncalled && <p class="hint">listens, and nobody called: {l.uncalled.join(', ')}</p>}
+          {l.uncalled && <p class="hint">listening, but never called: {l.uncalled.join(', ')}</p>}
         </>
       )}
     </section>

@@ -4,6 +4,7 @@ import type { Card } from './model';
 import { short } from './text';
 
 export const cardH = 46;
+export const minCardW = 112;
 
 const padding = 22;
 const nameChar = 10.7;
@@ -14,9 +15,9 @@ const moreW = 30; // "+2"
 
 /** cardW depends only on the name, so that a card keeps its place while its state changes. */
 export function cardW(c: Card): number {
-  const round = !['service', 'namespace'].includes(c.kind);
-  const least = c.kind === 'service' ? 240 : c.kind === 'namespace' || c.kind === 'host' ? 184 : 112;
-  return Math.round(Math.min(270, Math.max(least, c.label.length * nameChar + padding + (round ? 18 : 0))));
+  const indent = c.kind === 'service' ? 0 : 18; // for a round end, or the sign of a collapsed group
+  const least = c.kind === 'service' ? 240 : c.kind === 'namespace' ? 216 : c.kind === 'host' ? 184 : minCardW;
+  return Math.round(Math.min(400, Math.max(least, c.label.length * nameChar + padding + indent)));
 }
 
 /** badges splits the shared services of a card into those that fit with their whole name and the rest. */

@@ -64,7 +64,7 @@ export function layered(boxes: Box[], lines: [string, string][]): Drawing {
 }
 
 /** ranks gives each box its column: right of all that call it, but for circles. */
-function ranks(boxes: Box[], pairs: [string, string][]): Map<string, number> {
+export function ranks(boxes: Box[], pairs: [string, string][]): Map<string, number> {
   const out = new Map<string, string[]>(boxes.map((b) => [b.id, []]));
   const callers = new Map<string, number>(boxes.map((b) => [b.id, 0]));
   for (const [a, b] of pairs) {

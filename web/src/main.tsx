@@ -5,11 +5,12 @@ import { AlertsPanel, incidents, waits } from './Alerts';
 import { ClusterBars } from './Cluster';
 import { EdgePanel } from './Edge';
 import { EditorPanel, read } from './Editor';
+import { foldingFor, useRoom } from './fit';
 import { Footer } from './Footer';
 import { Header } from './Header';
 import { useAnswer, useLive, usePast } from './live';
 import { ServiceMap, type Mark, type Selection } from './Map';
-import { clientCard, edgeID, nameOfCard, picture, type Card, type Line } from './model';
+import { clientCard, edgeID, nameOfCard, picture, stateOf, type Card, type Line } from './model';
 import { between } from './layout';
 import { LiftPanel, ModesPanel } from './Modes';
 import { NamespacePanel } from './Namespace';
@@ -64,15 +65,22 @@ function App() {
   const selected = place.at === 'service' ? place.name : undefined;
   const { value: modes } = useAnswer(() => get<ServiceMode[]>('modes'), [present?.status.generation, present?.status.policies, present?.graph.nodes.map((n) => n.mode).join()]);
   const stages = useMemo(() => (live === present && modes ? new Map(modes.map((m) => [m.service, m])) : undefined), [modes, live === present]);
+  // Groups must not collapse and expand with every job, so the choice is made again only for a graph of another size.
+  const room = useRoom();
+  const magnitude = present && Math.floor(Math.log2(present.graph.nodes.length + present.graph.edges.length));
+  const folding = useMemo(() => present && foldingFor(present.graph, room), [magnitude, room]);
   const drawn = useMemo(
-    () => live && picture(live.graph, { focus, open, selected, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
-    [live?.graph, focus, open, selected, stages, preview],
+    () => live && picture(live.graph, { folding, focus, open, selected, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
+    [live?.graph, folding, focus, open, selected, stages, preview],
   );
   const onCard = useCallback((c: Card) => {
     if (c.kind === 'namespace') setOpen((o) => new Map(o).set(c.id, true));
     else actions.go({ at: 'service', name: nameOfCard(c.id) });
   }, []);
-  const onLine = useCallback((l: Line) => actions.go({ at: 'edge', client: l.edges[0].client, server: l.edges[0].server }), []);
+  const onLine = useCallback((l: Line) => {
+    const { client, server } = l.edges.find((e) => stateOf(e) === l.verdict)!;
+    actions.go({ at: 'edge', client, server });
+  }, []);
   const onFold = useCallback((g: string, to: boolean) => setOpen((o) => new Map(o).set(g, to)), []);
 
   if (!live || !drawn) {
@@ -117,6 +125,7 @@ function App() {
         <main>
           <ServiceMap
             picture={drawn}
+            room={room}
             focus={focus}
             selection={selection}
             markOf={markOf}
@@ -130,7 +139,7 @@ function App() {
             onClear={actions.close}
           />
           {place.at === 'service' && node && <ServicePanel key={node.name} node={node} live={live} actions={actions} focus={focus} onFocus={setFocus} />}
-          {place.at === 'edge' && <EdgePanel key={place.client + ' ' + place.server} {...place} live={live} samplesOf={samplesOf} now={live === present} actions={actions} />}
+          {place.at === 'edge' && <EdgePanel key={place.client + ' ' + place.server} {...place} line={drawn.lines.find((l) => l.id === selection.line)} live={live} samplesOf={samplesOf} now={live === present} actions={actions} />}
           {place.at === 'modes' && <ModesPanel live={live} actions={actions} />}
           {place.at === 'namespace' && <NamespacePanel key={place.name} name={place.name} live={live} actions={actions} />}
           {place.at === 'lift' && <LiftPanel actions={actions} />}

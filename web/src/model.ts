@@ -51,8 +51,6 @@ export const clusterNodes = ' nodes';
 const controlPlane = ' control plane';
 const visitors = '→ ';
 const many = 5; // from how many others on a service can be everybody's
-const unfolded = 40; // services that are drawn one by one unless somebody asks for more
-
 const fewNodes = 8; // that are drawn one by one
 
 export const severity: State[] = ['', 'open', 'closed', 'allow', 'held', 'alert', 'deny'];
@@ -63,7 +61,7 @@ export const edgeID = (e: Edge) => [e.client, e.server, e.protocol, e.port].join
 
 /**
  * sharedServices finds the services that most clients of the cluster or of their namespace call, and those that call
- * most servers, in other namespaces too.
+ * most servers or most namespaces, as a scraper does.
  */
 export function sharedServices(graph: Graph): Set<string> {
   const kinds = new Map(graph.nodes.map((n) => [n.name, n.kind]));
@@ -89,14 +87,29 @@ export function sharedServices(graph: Graph): Set<string> {
     const layered = () => [...by].filter((client) => [...(callers.get(client) ?? [])].some((c) => by.has(c)));
     if (most(by.size, calls.size) || (by.size >= many && most(within(home, layered()), within(home, calls.keys())))) out.add(name);
   }
+
+  // A gateway calls as widely as a scraper, but its lines show the way of requests from outside.
+  const fromOutside = (e: Edge) => !isService(e.client) && kinds.get(e.client) !== 'node';
+  const gateways = new Set(graph.edges.filter(fromOutside).map((e) => e.server));
+  const namespaces = (names: string[]) => new Set(names.filter((n) => !resolvers.get(n)).map(namespaceOf));
+  const allNamespaces = namespaces([...callers.keys()]).size;
   for (const [name, to] of calls) {
-    const elsewhere = [...to].some((t) => namespaceOf(t) !== namespaceOf(name) && !resolvers.get(t));
+    const elsewhere = [...namespaces([...to])].filter((namespace) => namespace !== namespaceOf(name)).length;
     if (elsewhere && most(to.size, callers.size)) out.add(name);
+    if (gateways.has(name)) continue;
+
+    // Unlike a frontend, it also calls the servers of its servers.
+    const indirect = [...to].filter((server) => [...callers.get(server)!].some((c) => to.has(c))).length;
+    if (most(elsewhere, allNamespaces) || (indirect >= 2 * many && most(indirect, callers.size))) out.add(name);
   }
   return out;
 }
 
+/** Folding names the groups that start collapsed. Hosts are the nodes and the servers outside. */
+export type Folding = 'none' | 'hosts' | 'all';
+
 export interface View {
+  folding?: Folding;
   focus?: string; // a service, drawn with its neighbours alone
   open: ReadonlyMap<string, boolean>; // what somebody folded or unfolded, by group
   selected?: string; // a card whose lines are drawn even where it is everybody's
@@ -126,7 +139,6 @@ export function picture(observed: Graph, view: View): Picture {
   const shown = view.focus === undefined ? undefined : neighbours(edges, view.focus);
   for (const e of view.changed ?? []) shown?.add(e.client).add(e.server);
   const nodes = graph.nodes.filter((n) => shown?.has(n.name) ?? true);
-  const services = nodes.filter((n) => n.kind === 'service' && !n.hostNetwork && !shared.has(n.name)).length;
   const hosts = new Set(nodes.map(hostOf).filter((name) => name !== undefined)).size;
   const groups = new Map<string, Group>();
   const cards = new Map<string, Card>();
@@ -134,8 +146,11 @@ export function picture(observed: Graph, view: View): Picture {
 
   const group = (id: string, title: string): Group => {
     if (!groups.has(id)) {
-      const folds = !id.startsWith(' ') || id === outside || id === clusterNodes;
-      const folded = folds && view.focus === undefined && !(view.open.get(id) ?? (id === clusterNodes ? hosts <= fewNodes : services <= unfolded));
+      const ofHosts = id === outside || id === clusterNodes;
+      const folds = !id.startsWith(' ') || ofHosts;
+      const starts =
+        view.folding === 'all' || (view.folding === 'hosts' && ofHosts) || (id === clusterNodes && hosts > fewNodes);
+      const folded = folds && view.focus === undefined && !(view.open.get(id) ?? !starts);
       groups.set(id, { id, title, folds, folded, cards: [] });
     }
     return groups.get(id)!;

@@ -1,15 +1,22 @@
 // Where cards and groups stand. What stands somewhere stays there while others come and go.
 
-import { cardH, cardW } from './cardSize';
-import { between, layered, type Drawing, type Point } from './layout';
-import { everybody, type Card, type Group, type Line, type Picture } from './model';
-import { components, extent, pack } from './pack';
+import { arrange, arrangeGroups, groupPadding, groupTitle, linksOf, readable, roomy, withRows } from './arrange';
+import type { Arrangement } from './arrange';
+import { cardH, cardW, minCardW } from './cardSize';
+import type { Point } from './layout';
+import type { Group, Line, Picture } from './model';
+import { zoomToFit, type Size } from './pack';
 import { Router } from './route';
 
-const pad = 10;
-const title = 22;
-const gap = 12; // between cards without lines
-const tall = 9; // cards without lines in a column
+/** maxZoom is the zoom of a map that is much smaller than the window. */
+export const maxZoom = 1.35;
+const maxStretch = 5;
+
+/** loopRoom is the space on the right for lines between the cards of the last column. */
+export const loopRoom = 24;
+
+/** leastZoom lets a map that has only this share of its room shrink a little, so that a panel hides no card. */
+export const leastZoom = (share: number) => readable * Math.max(0.65, Math.min(1, share));
 
 export interface Place extends Point {
   w: number;
@@ -27,13 +34,8 @@ export interface Scene {
   h: number;
 }
 
-interface Kept {
-  drawing: Drawing;
-  lines: number;
-}
-
 export class Places {
-  private kept = new Map<string, Kept>();
+  private kept?: Arrangement & { key: string; lines: number };
   private routed?: { layout: string; router: Router };
 
   /** routerFor keeps the routes while the cards stay where they are. */
@@ -45,68 +47,78 @@ export class Places {
 
   /** tidy forgets where everything stood. */
   tidy() {
-    this.kept.clear();
+    this.kept = undefined;
   }
 
-  place(p: Picture): Scene {
+  /** place arranges the map for room. Beside a panel, the same arrangement is spread over a smaller width. */
+  place(p: Picture, room: Size, width = room.w): Scene {
+    const { inner, outer } = this.arrangement(p, room);
+    const { spread, w, h } = filling(outer, { w: width, h: room.h }, leastZoom(width / room.w));
     const groupOf = new Map(p.groups.flatMap((g) => g.cards.map((c) => [c.id, g.id])));
-    const inner = new Map<string, [string, string][]>(p.groups.map((g) => [g.id, []]));
-    const outer = new Map<string, [string, string]>();
-    for (const l of p.lines) {
-      const [a, b] = [groupOf.get(l.from)!, groupOf.get(l.to)!];
-      if (a === b) inner.get(a)!.push([l.from, l.to]);
-      else if (a !== everybody && b !== everybody) {
-        outer.set(between(a, b), [a, b]);
-        inner.get(a)!.push([l.from, '']);
-        inner.get(b)!.push(['', l.to]);
-      }
-    }
-    let found: Router | undefined;
-    const router = () => (found ??= this.routerFor([...scene.cards.values()]));
-    const scene: Scene = { cards: new Map(), groups: new Map(), groupOf, bends: new Map(), ports: new Map(), router, w: 0, h: 0 };
-    const drawings = new Map(p.groups.map((g) => [g.id, this.drawing(g, inner.get(g.id)!)]));
-    const size = (g: Group, d = drawings.get(g.id)!) => (g.folded ? { id: g.id, w: d.w, h: d.h } : { id: g.id, w: d.w + 2 * pad, h: d.h + 2 * pad + title });
-    const apart = p.groups.find((g) => g.id === everybody);
-    const boxes = p.groups.filter((g) => g !== apart).map((g) => size(g));
-    const pairs = [...outer.values()];
-    const parts = components(boxes.map((b) => b.id), pairs).map((ids) => layered(boxes.filter((b) => ids.includes(b.id)), pairs));
-    if (apart) {
-      // The shared services form a row or a column, whichever leaves the map larger.
-      const whole = (d: Drawing) => extent(pack([...parts, size(apart, d)]));
-      const [row, column] = [6, Math.ceil(apart.cards.length / tall)].map((wide) => grid(apart.cards, wide));
-      drawings.set(apart.id, whole(column) < whole(row) ? column : row);
-      parts.push(layered([size(apart)], []));
-    }
-    const packed = pack(parts);
-    const corners = new Map<string, Point>();
-    parts.forEach((part, i) => {
-      const move = (q: Point) => ({ x: q.x + packed.at[i].x, y: q.y + packed.at[i].y });
-      for (const [id, corner] of part.at) corners.set(id, move(corner));
-      for (const [id, bends] of part.bends) scene.bends.set(id, bends.map(move));
-    });
-    [scene.w, scene.h] = [packed.w, packed.h];
+    const cards = new Map<string, Place>();
+    const groups = new Map<string, Place>();
+    const bends = new Map([...outer.bends].map(([id, points]) => [id, points.map(spread)]));
+
     for (const g of p.groups) {
-      const { x, y } = corners.get(g.id)!;
-      const { w, h } = size(g);
-      scene.groups.set(g.id, { x, y, w, h });
-      const d = drawings.get(g.id)!;
-      const move = (q: Point) => (g.folded ? { x: q.x + x, y: q.y + y } : { x: q.x + x + pad, y: q.y + y + pad + title });
-      for (const c of g.cards) scene.cards.set(c.id, { ...move(d.at.get(c.id)!), w: cardW(c), h: cardH });
-      for (const [id, bends] of d.bends) scene.bends.set(id, bends.map(move));
+      const [corner, d] = [outer.at.get(g.id)!, inner.get(g.id)!];
+      const origin = g.folded ? corner : { x: corner.x + groupPadding, y: corner.y + groupPadding + groupTitle };
+      const move = (q: Point) => spread({ x: origin.x + q.x, y: origin.y + q.y });
+      for (const c of g.cards) {
+        const { x, y } = d.at.get(c.id)!;
+        const middle = move({ x: x + cardW(c) / 2, y: y + cardH / 2 });
+        cards.set(c.id, { x: middle.x - cardW(c) / 2, y: middle.y - cardH / 2, w: cardW(c), h: cardH });
+      }
+      for (const [id, points] of d.bends) if (!g.folded) bends.set(id, points.map(move));
+      groups.set(g.id, around(g.cards.map((c) => cards.get(c.id)!)));
     }
-    scene.ports = ports(p.lines, scene.cards);
-    return scene;
+
+    let found: Router | undefined;
+    const router = () => (found ??= this.routerFor([...cards.values()]));
+    return { cards, groups, groupOf, bends, ports: ports(p.lines, cards), router, w: w + loopRoom, h };
   }
 
-  /** drawing keeps a group as it was, with newcomers below, until half as many lines again have come. */
-  private drawing(g: Group, lines: [string, string][]): Drawing {
-    const key = g.id + (g.folded ? ' folded' : '');
-    const before = this.kept.get(key);
-    const stays = before !== undefined && lines.length <= 1.5 * before.lines && g.cards.some((c) => before.drawing.at.has(c.id));
-    const kept = stays ? { drawing: keep(before.drawing, g), lines: before.lines } : { drawing: draw(g, lines), lines: lines.length };
-    this.kept.set(key, kept);
-    return kept.drawing;
+  /**
+   * arrangement keeps the cards in place, with new ones at the bottom of their group. It starts over when the groups or
+   * the window change, when the number of lines has grown by half, or when new cards no longer fit.
+   */
+  private arrangement(p: Picture, room: Size): Arrangement {
+    const links = linksOf(p);
+    const lines = [...links.inner.values()].flat().length;
+    const key = JSON.stringify([room, p.groups.map((g) => [g.id, g.folded].join()).sort()]);
+    const kept = this.kept;
+
+    if (kept?.key === key && lines <= 1.5 * kept.lines) {
+      const added = (g: Group) => g.cards.filter((c) => !kept.inner.get(g.id)!.at.has(c.id));
+      if (!p.groups.some((g) => added(g).length)) return kept;
+      const inner = new Map(p.groups.map((g) => [g.id, withRows(kept.inner.get(g.id)!, added(g), 3)]));
+      const grown = arrangeGroups(p.groups, inner, links, room);
+      if (zoomToFit(grown.outer, room) >= readable) return (this.kept = { ...kept, ...grown });
+    }
+    this.kept = { ...arrange(p.groups, links, room), key, lines };
+    return this.kept;
   }
+}
+
+/** filling gives a drawing the shape of room. spread moves the middles of cards apart; the cards keep their size. */
+function filling(d: Size, room: Size, least: number): Size & { spread: (p: Point) => Point } {
+  const fit = Math.max(least, zoomToFit(d, room));
+  const zoom = Math.min(fit, maxZoom, Math.max(1, fit / roomy));
+  const axis = (has: number, wants: number, card: number) => {
+    const factor = has > card ? Math.min(maxStretch, Math.max(1, (wants - card) / (has - card))) : 1;
+    const move = (v: number) => v + Math.max(0, Math.min(has - card, v - card / 2)) * (factor - 1);
+    return { length: move(has), move };
+  };
+  const [x, y] = [axis(d.w, room.w / zoom, minCardW), axis(d.h, room.h / zoom, cardH + 2 * groupPadding)];
+  return { w: x.length, h: y.length, spread: (p) => ({ x: Math.round(x.move(p.x)), y: Math.round(y.move(p.y)) }) };
+}
+
+/** around returns the box of a group with these cards. */
+function around(cards: Place[]): Place {
+  const x = Math.min(...cards.map((c) => c.x)) - groupPadding;
+  const y = Math.min(...cards.map((c) => c.y)) - groupPadding - groupTitle;
+  const right = Math.max(...cards.map((c) => c.x + c.w)) + groupPadding;
+  const bottom = Math.max(...cards.map((c) => c.y + c.h)) + groupPadding;
+  return { x, y, w: right - x, h: bottom - y };
 }
 
 /** ports spreads the lines of a card over its side, in the order of their other ends, so that they do not merge. */
@@ -122,34 +134,4 @@ function ports(lines: Line[], cards: Map<string, Place>): Scene['ports'] {
     }
   }
   return out;
-}
-
-function keep(old: Drawing, g: Group): Drawing {
-  const fresh = g.cards.filter((c) => !old.at.has(c.id));
-  if (!fresh.length) return old;
-  const at = new Map(old.at);
-  const size = rows(fresh, 3, old.h + gap, at);
-  return { ...old, at, w: Math.max(old.w, size.w), h: size.h };
-}
-
-function draw(g: Group, lines: [string, string][]): Drawing {
-  const lined = new Set(lines.flat());
-  const drawing = layered(g.cards.filter((c) => lined.has(c.id)).map((c) => ({ id: c.id, w: cardW(c), h: cardH })), lines);
-  const alone = g.cards.filter((c) => !lined.has(c.id));
-  if (!alone.length) return drawing;
-  const wide = Math.max(1, Math.round(drawing.w / 260), Math.ceil(alone.length / tall));
-  const size = rows(alone, wide, drawing.h ? drawing.h + gap : 0, drawing.at);
-  return { ...drawing, w: Math.max(drawing.w, size.w), h: size.h };
-}
-
-function grid(cards: Card[], wide: number): Drawing {
-  const at = new Map<string, Point>();
-  return { at, bends: new Map(), ...rows(cards, wide, 0, at) };
-}
-
-/** rows places cards side by side, so many in a row, from a height on. */
-function rows(cards: Card[], wide: number, top: number, at: Map<string, Point>): { w: number; h: number } {
-  const step = Math.max(...cards.map(cardW)) + 2 * gap;
-  cards.forEach((c, i) => at.set(c.id, { x: (i % wide) * step, y: top + Math.floor(i / wide) * (cardH + gap) }));
-  return { w: Math.max(...cards.map((c) => at.get(c.id)!.x + cardW(c))), h: top + Math.ceil(cards.length / wide) * (cardH + gap) - gap };
 }

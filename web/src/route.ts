@@ -7,17 +7,20 @@ import type { Place } from './places';
 export const margin = 9;
 const marginY = 5; // half of the gap between two cards of a column
 const bendCost = 40;
+const offLaneCost = 1.5; // factor for a vertical step that could touch the arrowheads of other lines
 
 /** Router finds orthogonal routes on a grid whose lines run along the cards. */
 export class Router {
   private readonly xs: number[];
+  private readonly lanes: Set<number>; // those of xs that are clear of arrowheads
   private readonly ys: number[];
   private readonly blocked: [Uint8Array, Uint8Array]; // the step to the right of a grid point, and the step down
   private readonly known = new Map<string, Point[] | undefined>();
 
   constructor(private readonly cards: Place[]) {
     const sorted = (values: number[]) => [...new Set(values.map(Math.round))].sort((a, b) => a - b);
-    this.xs = sorted(cards.flatMap((c) => [c.x - margin, c.x + c.w + margin]));
+    this.lanes = new Set(sorted(cards.map((c) => c.x + c.w + 2 * margin)));
+    this.xs = sorted([...this.lanes, ...cards.flatMap((c) => [c.x - margin, c.x + c.w + margin])]);
     this.ys = sorted(cards.flatMap((c) => [c.y - marginY, c.y + c.h / 2, c.y + c.h + marginY]));
     const width = this.xs.length;
     this.blocked = [new Uint8Array(width * this.ys.length), new Uint8Array(width * this.ys.length)];
@@ -64,7 +67,8 @@ export class Router {
         const outside = next < 0 || next >= width * this.ys.length || (axis === 0 && Math.floor(next / width) !== Math.floor(i / width));
         if (outside || this.blocked[axis][Math.min(i, next)]) continue;
         const state = 2 * next + axis;
-        const cost = best.get(top.state)!.cost + distance(at(i), at(next)) + ((top.state & 1) === axis ? 0 : bendCost);
+        const step = distance(at(i), at(next)) * (axis === 1 && !this.lanes.has(at(i).x) ? offLaneCost : 1);
+        const cost = best.get(top.state)!.cost + step + ((top.state & 1) === axis ? 0 : bendCost);
         if (cost >= (best.get(state)?.cost ?? Infinity)) continue;
         best.set(state, { cost, before: top.state });
         const estimate = cost + distance(at(next), to);

@@ -1,13 +1,14 @@
 // The shape of a line between two cards.
 
 import { between, type Point } from './layout';
-import type { Scene } from './places';
+import type { Place, Scene } from './places';
 import { margin } from './route';
 
 export interface Path {
   d: string;
   tip: string; // the arrowhead
   middle: Point;
+  detour?: boolean; // it was routed around cards
   points: Point[]; // along the line, a few pixels apart; only if it was checked against the cards
 }
 
@@ -21,6 +22,9 @@ export function wirePath(scene: Scene, from: string, to: string, avoid: boolean)
   const [a, b] = [scene.cards.get(from)!, scene.cards.get(to)!];
   const forward = a.x + a.w <= b.x;
   const backward = b.x + b.w <= a.x;
+  const direct = forward || backward ? undefined : vertical(scene, a, b);
+  if (direct) return direct;
+
   const port = scene.ports.get(between(from, to))!;
   const start = { x: backward ? a.x : a.x + a.w, y: a.y + a.h / 2 + port.from };
   const into = { x: forward ? b.x : b.x + b.w, y: b.y + b.h / 2 + port.to };
@@ -28,10 +32,11 @@ export function wirePath(scene: Scene, from: string, to: string, avoid: boolean)
   const through = (p: string, q: string) => scene.bends.get(between(p, q)) ?? [];
   const [home, away] = [scene.groupOf.get(from)!, scene.groupOf.get(to)!];
   const bends = home === away ? through(from, to) : forward ? [...through(from, ''), ...through(home, away), ...through('', to)] : [];
-  const out = Math.max(start.x, end.x) + 46;
+  const out = Math.max(start.x, end.x) + 30;
   let curves: Curve[] = forward || backward ? smooth([start, ...bends, end]) : [[start, { x: out, y: start.y }, { x: out, y: end.y }, end]];
   let points = avoid ? curves.flatMap(sample) : [];
-  if (avoid && scene.router().crosses(points)) {
+  const detour = avoid && scene.router().crosses(points);
+  if (detour) {
     const corners = scene.router().route({ x: start.x + (backward ? -margin : margin), y: start.y - port.from }, { x: end.x, y: end.y - port.to });
     if (corners) {
       start.y -= port.from; // routes begin and end at the middle of a side
@@ -44,6 +49,25 @@ export function wirePath(scene: Scene, from: string, to: string, avoid: boolean)
     tip: `M${into.x} ${into.y}l${forward ? -margin : margin} -4.5v9z`,
     middle: avoid ? points[points.length >> 1] : pointAt(curves[(curves.length - 1) >> 1], 0.5),
     points,
+    detour,
+  };
+}
+
+/** vertical returns a straight line to the card above or below, unless another card is in the way. */
+function vertical(scene: Scene, a: Place, b: Place): Path | undefined {
+  const [left, right] = [Math.max(a.x, b.x), Math.min(a.x + a.w, b.x + b.w)];
+  const [down, start, end] = a.y < b.y ? [1, a.y + a.h, b.y] : [-1, a.y, b.y + b.h];
+  const x = (left + right) / 2 + down * margin; // apart from a line in the other direction
+  const inWay = (c: Place) => c.x <= x && x <= c.x + c.w && (c.y - a.y) * (c.y - b.y) < 0;
+  const cramped = right - left < 8 * margin || Math.abs(end - start) < 2 * margin;
+  if (cramped || [...scene.cards.values()].some(inWay)) return undefined;
+
+  const [p, q] = [{ x, y: start }, { x, y: end - down * margin }];
+  return {
+    d: `M${x} ${p.y}V${q.y}`,
+    tip: `M${x} ${end}l-4.5 ${-down * margin}h9z`,
+    middle: { x: x + 1.6 * down * margin, y: (start + end) / 2 }, // a sign on the line would hide a short arrow
+    points: sample([p, p, q, q]),
   };
 }
 

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Edge, Graph } from '../src/api';
+import { foldingFor, roomIn } from '../src/fit';
 import { clientCard, nameOfCard, picture, sharedServices, type View } from '../src/model';
 
 function edge(client: string, server: string, fields: Partial<Edge> = {}): Edge {
@@ -43,8 +44,12 @@ test('a collapsed namespace is one card that summarizes its services', () => {
   expect(p.lines).toMatchObject([{ from: 'shop', to: 'bank/api' }]);
 });
 
-test('large graphs start collapsed', () => {
-  expect([40, 41].map((n) => draw(graph(...fanIn(n))).groups[0].folded)).toEqual([false, true]);
+test('groups start collapsed only if the window is too small for them', () => {
+  expect([40, 150].map((n) => foldingFor(graph(...fanIn(n)), roomIn(1440, 900)))).toEqual(['none', 'all']);
+  expect(foldingFor(graph(...fanIn(150)), roomIn(3840, 2160))).toBe('none');
+
+  const crawler = graph(...Array.from({ length: 300 }, (_, i) => edge('shop/crawler', `host${i}.example`)));
+  expect(foldingFor(crawler, roomIn(1440, 900))).toBe('hosts');
 });
 
 test('focus shows only direct neighbours', () => {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Edge, Graph } from '../src/api';
+import { roomIn } from '../src/fit';
 import { picture } from '../src/model';
 import { Places } from '../src/places';
 import { wirePath } from '../src/wire';
@@ -19,7 +20,7 @@ test.each(Array.from({ length: 12 }, (_, i) => i + 1))('no line crosses a card i
   const places = new Places();
   for (let round = 0; round < 2; round++) {
     const drawn = picture(graph, { open: new Map() });
-    const scene = places.place(drawn);
+    const scene = places.place(drawn, roomIn(1440, 900));
     for (const l of drawn.lines) {
       const { points } = wirePath(scene, l.from, l.to, true);
       const crossed = [...scene.cards].filter(([, c]) => points.some((p) => p.x > c.x + 1 && p.x < c.x + c.w - 1 && p.y > c.y && p.y < c.y + c.h));

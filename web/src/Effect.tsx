@@ -1,0 +1,42 @@
+// The effect of a change on all permissions, whether or not a connection has used them.
+
+import type { Effect, Preview } from './api';
+import { count, show } from './text';
+
+/** Totals is the whole preview in a few words. It stays in view with the button that applies the change. */
+export function Totals({ p, onDetails }: { p: Preview; onDetails: () => void }) {
+  const gained = p.effect?.changes.filter((c) => c.gains).length ?? 0;
+  const lost = p.effect?.changes.filter((c) => c.loses).length ?? 0;
+  const denied = p.denies?.filter((r) => !r.already).length ?? 0;
+  return (
+    <p class="totals" aria-live="polite">
+      <strong class={p.breaks.length || p.incomplete ? 'breaks' : 'good'}>
+        {p.breaks.length ? '×' : p.incomplete ? '?' : '✓'} {count(p.breaks.length, 'seen edge')} would break
+      </strong>
+      {p.opens.length > 0 && <strong class="opens">+ {count(p.opens.length, 'seen edge')} would open</strong>}
+      {denied > 0 && <strong class="denies">! {count(denied, 'seen edge')} would break in mode enforce</strong>}
+      {p.risks && <span>{count(p.risks.length, 'risk')} in traffic that was never seen</span>}
+      {p.effect && <span>{p.effect.truncated && 'At least '}{count(gained, 'permission')} gained, {lost} lost</span>}
+      <button class="link" onClick={onDetails}>Details</button>
+    </p>
+  );
+}
+
+/** Permissions lists the gains or the losses. Peers that change in the same way at one end share a line. */
+export function Permissions({ effect, kind }: { effect: Effect; kind: 'gains' | 'loses' }) {
+  const changes = effect.changes.filter((c) => c[kind]);
+  if (!changes.length) return null;
+
+  const lines = new Map<string, string[]>();
+  for (const c of changes) {
+    const ports = c[kind] + (c.temporary ? ', for a limited time,' : '');
+    const head = `${c.direction} of ${c.service}: ${ports} ${c.direction === 'ingress' ? 'from' : 'to'}`;
+    lines.set(head, [...(lines.get(head) ?? []), c.except ? `${c.peer} (except ${c.except.join(', ')})` : c.peer]);
+  }
+  return (
+    <details class={'effect ' + kind} open={lines.size <= 6}>
+      <summary>Permissions {kind === 'gains' ? 'gained' : 'lost'}: {changes.length}</summary>
+      <ul>{[...lines].map(([head, peers]) => <li key={head}>{show(`${head} ${peers.join(', ')}`)}</li>)}</ul>
+    </details>
+  );
+}
