@@ -49,10 +49,16 @@ func openMap(t testing.TB, bin, socket string, gid uint32) *browser {
 	if !ok {
 		t.Fatalf("bulkhead ui said %q", line)
 	}
-	ctx, stop := chromedp.NewContext(context.Background(), chromedp.WithAllocatorOptions(chromedp.NoSandbox, chromedp.WindowSize(1280, 800)))
+	return openLink(t, "http://"+link)
+}
+
+// openLink shows the map in a window of 1440 by 900 pixels.
+func openLink(t testing.TB, link string) *browser {
+	t.Helper()
+	ctx, stop := chromedp.NewContext(context.Background(), chromedp.WithAllocatorOptions(chromedp.NoSandbox))
 	t.Cleanup(stop)
 	b := &browser{t: t, ctx: ctx, said: chromedp.Console(ctx)}
-	b.do(chromedp.Navigate("http://" + link))
+	b.do(chromedp.EmulateViewport(1440, 900), chromedp.Navigate(link))
 	b.until("the map", `document.querySelector(".card") !== null`)
 	return b
 }
