@@ -1,6 +1,7 @@
 package protect_test
 
 import (
+	"os"
 	"strings"
 	"testing"
 
@@ -107,4 +108,32 @@ func TestClosingAgainAddsTheMode(t *testing.T) {
 	s.protect("", "--yes --close", "!close shop")
 	s.start("shop/new")
 	s.wantMode(policy.Enforce, "shop/new")
+}
+
+func TestRevertedRuleIsNotWrittenAgain(t *testing.T) {
+	s, dir := newShop(t), t.TempDir()
+	for range 2 {
+		s.protect("", "--yes --out "+dir)
+		s.sync(dir)
+	}
+	added := call{"shop/api", "shop/db", 9187}
+	s.dial(added)
+
+	for range 2 { // it can be accepted again
+		s.clock.Add(1)
+		_, err := s.client.Decide(t.Context(), api.ReviewRequest{
+			Decision: "accept", Client: added.client, Server: added.server, Protocol: "TCP", Port: added.port,
+		})
+		s.check(err)
+		commit := t.TempDir()
+		s.check(os.CopyFS(commit, os.DirFS(dir)))
+		s.protect("", "--yes --out "+commit, "wrote")
+		s.sync(commit)
+		s.expect(true, added)
+		s.dial(added)
+		s.Observer.ReviewNow()
+
+		s.sync(dir) // the revert
+		s.protect("", "--yes --out "+dir, "!wrote", added.String(), "1 denial is open")
+	}
 }

@@ -79,6 +79,9 @@ func (ob *Observer) reviewLocked() {
 	began := time.Now()
 	ob.Refresh()
 	ob.nameLate()
+	if rv.ready && policies != rv.policies {
+		ob.withdrawReverted(rv.policies)
+	}
 	newlyHeld, probes := ob.updateHolds()
 	ob.health.Warn("edges", strings.Join(ob.CapacityGaps(), "; "))
 	if rv.ready {
