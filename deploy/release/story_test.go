@@ -202,6 +202,7 @@ func withRoleEdit(s *story) {
 	s.user.run("kubectl create ingress site --class ledger --default-backend web:8080")
 	s.user.await(s.bulkhead("protect --routes --yes"), "applied", "until the owner of namespace "+s.other+" runs")
 
+	s.user.run(s.bulkhead("mode"), "enforce", "changes by administrators")
 	s.user.run("! " + s.bulkhead("mode alert"))
 	s.user.exits(4, s.bulkhead("protect --prune"), "it is unknown whether namespace "+s.other+" exists")
 }

@@ -111,6 +111,7 @@ func (n *Node) create(e env.Env) {
 	// These serve and publish the state of the others.
 	n.Publisher = publish.New(publish.Options{
 		Env: e, Pipeline: n.Alerts, Desired: n.Desired, Observer: n.Observer, Kubernetes: n.Kubernetes, Cluster: n.Cluster,
+		Inventory: n.Inventory,
 	})
 	n.Tracing = tracing.New(e, n.Desired, n.Dataplane)
 	n.HTTP = httpserve.New(e, n.Metrics, n.Dataplane)

@@ -80,6 +80,14 @@ func (b *Cluster) forward(r *http.Request) (*http.Response, error) {
 	return resp, err
 }
 
+// Caveats returns the reasons why the answers so far may be outdated. There are none if they came from a daemon.
+func (b *Cluster) Caveats(ctx context.Context) ([]string, error) {
+	if b == nil || b.graphs.Load() == nil {
+		return nil, nil
+	}
+	return b.graphs.Load().Caveats(ctx)
+}
+
 // forwarder is the transport of Cluster.daemon.
 type forwarder struct{ *Cluster }
 

@@ -161,6 +161,14 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	if len(kept) == 0 && service != "*" {
 		return cli.UnknownService(service, modes)
 	}
+
+	caveats, err := a.Backend.Caveats(cmd.Context())
+	if err != nil {
+		return err
+	}
+	for _, text := range caveats {
+		a.Warn("%s", text)
+	}
 	return cli.PrintList(a.Env, kept, kept, cli.ServiceName, func() {
 		var rows [][]string
 		for _, m := range kept {

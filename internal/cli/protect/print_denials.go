@@ -22,7 +22,8 @@ func (r *run) printDenials() {
 		times := cli.Plural(int(max(d.Denied, d.Count)), "time", "times")
 		label := "denied"
 		waiver := flow.Waiver(d.Waiver)
-		if (waiver == flow.ByTemporaryRule || waiver == flow.BySharedAddress) && d.Denied == 0 {
+		passesNow := r.Facts.Team && d.State == rollout.StateHeld // even if it was denied before the trial
+		if (waiver == flow.ByTemporaryRule || waiver == flow.BySharedAddress) && (d.Denied == 0 || passesNow) {
 			label = "passed"
 		}
 		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(rollout.EdgeText(d.Edge)), times, cli.Age(d.Last), quote.Text(d.Reason))

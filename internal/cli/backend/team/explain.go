@@ -66,6 +66,7 @@ func (g *Graphs) Explain(ctx context.Context, r api.ExplainRequest) (api.Explana
 	}
 	x.Partial = len(x.Notes) > 0
 	x.Unconfirmed = x.Partial
+	x.Notes = append(x.Notes, n.lag()...)
 	if note != "" {
 		x.Notes = append(x.Notes, note)
 	}

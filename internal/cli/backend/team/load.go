@@ -53,32 +53,51 @@ func (g *Graphs) load(ctx context.Context, name string) (*namespace, error) {
 		heartbeat = graphs[len(graphs)-1].Heartbeat
 	}
 	n := newNamespace(name, graphs, g.Now())
-	n.gaps = slices.Concat(g.checkHeartbeat(ctx, heartbeat, name), gaps, n.gaps)
+	n.gaps = slices.Concat(g.checkHeartbeat(ctx, heartbeat, n), gaps, n.gaps)
 	if err := g.loadPolicies(ctx, n); err != nil {
 		return nil, err
 	}
 	return n, n.buildState()
 }
 
-// checkHeartbeat returns the reasons why the objects of a namespace may lack connections.
-func (g *Graphs) checkHeartbeat(ctx context.Context, name, namespace string) (gaps []string) {
+// checkHeartbeat sets n.asOf, and returns the reasons why the objects of a namespace may lack connections.
+func (g *Graphs) checkHeartbeat(ctx context.Context, name string, n *namespace) (gaps []string) {
 	const remedy = "; ask a cluster administrator to run: kubectl bulkhead status"
 	var lease coordinationv1.Lease
 	if err := g.Kube.Get(ctx, servicegraph.LeasePath(name), &lease); err != nil {
 		return []string{fmt.Sprintf("the age of the published connections is unknown (%v)%s", err, remedy)}
 	}
 	beat := servicegraph.HeartbeatOf(&lease)
+	n.asOf = beat.At
 	if age := g.Now().Sub(beat.At); age > beat.ValidFor {
 		age = age.Round(time.Second)
 		return []string{fmt.Sprintf("the published connections are stale: no daemon has updated them for %v%s", age, remedy)}
 	}
-	if beat.Pending(namespace) {
-		gaps = append(gaps, "recent changes in namespace "+namespace+" are not published yet; try again in a minute")
+	if beat.Pending(n.name) {
+		gaps = append(gaps, "recent changes in namespace "+n.name+" are not published yet; try again in a minute")
 	}
 	if beat.Incomplete {
 		gaps = append(gaps, "some nodes did not report all of their connections"+remedy)
 	}
 	return gaps
+}
+
+// lag describes how far the published facts may be behind. The policies of the namespace itself are always current.
+func (n *namespace) lag() []string {
+	if n.asOf.IsZero() { // a gap reports that
+		return nil
+	}
+	age := max(n.now.Sub(n.asOf), time.Second).Round(time.Second)
+	return []string{fmt.Sprintf("changes by administrators and other namespaces in the last %v may be missing", age)}
+}
+
+// Caveats returns the reasons why an answer about the namespace of the command may be outdated.
+func (g *Graphs) Caveats(ctx context.Context) ([]string, error) {
+	n, err := g.load(ctx, g.Namespace())
+	if err != nil {
+		return nil, err
+	}
+	return append(n.gaps, n.lag()...), nil
 }
 
 func (g *Graphs) list(ctx context.Context, path string) (items []json.RawMessage, err error) {

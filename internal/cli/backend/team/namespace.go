@@ -22,7 +22,8 @@ import (
 type namespace struct {
 	name string
 	now  time.Time
-	gaps []string // why connections may be missing
+	gaps []string  // why connections may be missing
+	asOf time.Time // when the daemons last checked the graphs; zero if that is unknown
 
 	index     *identity.Index
 	view      *identity.View // has the namespace's services and their peers

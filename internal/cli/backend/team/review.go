@@ -26,11 +26,14 @@ func (n *namespace) review() api.Review {
 		}
 
 		row := denialOf(&e, d)
-		switch now, outcome, _ := present.Strictest(&seen); {
-		case outcome == policy.Deny:
+		now, outcome, _ := present.Strictest(&seen)
+		inTrial := now.Verdict == policy.Allow
+		passedInTrial := e.Waiver == flow.ByTemporaryRule && e.Passed() > 0
+		switch {
+		case outcome == policy.Deny, inTrial && !passedInTrial && e.Denied() > 0:
 			row.State = "denied"
 			out.Denied = append(out.Denied, row)
-		case now.Verdict == policy.Allow:
+		case inTrial && passedInTrial:
 			row.State = "held"
 			row.Waiver = string(flow.ByTemporaryRule)
 			row.Reason = flow.ByTemporaryRule.Reason()

@@ -36,7 +36,7 @@ func versionOf(g *servicegraph.Graph, raw []byte, at time.Time) version {
 		v.denials += o.Denied() + o.WouldDeny()
 		shape = fmt.Appendln(shape, o.ID(), e.Declared, e.Verdict, e.Egress, e.Ingress, o.Allowed(), o.Held != "", o.Decision.At.Unix(),
 			magnitude(o.Passed()), magnitude(o.Denied()), o.WouldDeny() > 0, len(o.VIPs.Items), o.NameList(), len(o.Addrs.Items),
-			len(o.MergedNames()), e.Lasting, e.Routes)
+			len(o.MergedNames()), e.Lasting, e.Routes, o.Waiver)
 	}
 	for _, a := range g.Alerts {
 		shape = fmt.Appendln(shape, a.ID, a.Kind, a.First.Unix(), a.Title)

@@ -3,6 +3,7 @@ package publish
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
 	"slices"
 	"time"
 
@@ -43,6 +44,7 @@ type Options struct {
 	Desired    *desired.State
 	Observer   *observe.Observer
 	Kubernetes *kubesync.API
+	Inventory  *kubesync.Inventory
 	Cluster    *cluster.Member
 }
 
@@ -61,9 +63,10 @@ type Publisher struct {
 	extent   extent // before that survey
 }
 
-// extent is the size of the cluster. A change of it makes a survey due sooner.
+// extent is the size of the cluster and a hash of its routes. A change of it makes a survey due sooner.
 type extent struct {
 	edges, services, absentNodes int
+	routes                       [sha256.Size]byte
 }
 
 // New creates the Publisher.
@@ -127,27 +130,29 @@ func (p *Publisher) round(ctx context.Context) (time.Duration, error) {
 
 // updateSurvey queries all nodes for the facts that gossip does not carry, if that is due.
 func (p *Publisher) updateSurvey(ctx context.Context, absent int) {
-	current := extent{edges: len(p.Observer.Edges()), services: len(p.Index.Services()), absentNodes: absent}
-	if !p.surveyDue(current) {
+	age := p.Now().Sub(p.surveyed)
+	minAge := max(surveyGap, time.Duration(p.Kubernetes.NodeCount())*surveyPerNode)
+	if p.survey != nil && age < minAge {
 		return
 	}
+
+	// Routes are not watched, so they are polled. A team sees those that could not be read as unknown.
+	routes, _ := p.Inventory.Routes(ctx)
+	current := extent{
+		edges:       len(p.Observer.Edges()),
+		services:    len(p.Index.Services()),
+		absentNodes: absent,
+		routes:      sha256.Sum256(encode(routes)),
+	}
+	if p.survey != nil && age < surveyEvery && current == p.extent && len(p.survey.Gaps) == 0 {
+		return
+	}
+
 	p.survey = p.Observer.Evidence(ctx)
 	p.survey.View = nil
 	p.survey.Edges = nil
 	p.surveyed = p.Now()
 	p.extent = current
-}
-
-func (p *Publisher) surveyDue(current extent) bool {
-	if p.survey == nil {
-		return true
-	}
-	age := p.Now().Sub(p.surveyed)
-	minAge := max(surveyGap, time.Duration(p.Kubernetes.NodeCount())*surveyPerNode)
-	if age < minAge {
-		return false
-	}
-	return age >= surveyEvery || current != p.extent || len(p.survey.Gaps) > 0
 }
 
 // evidence combines the last survey with the current edges and workloads.

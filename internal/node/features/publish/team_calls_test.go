@@ -18,6 +18,8 @@ func TestTeamSeesTheCallsOfATrial(t *testing.T) {
 		c.pod("shop/web")
 		c.pod("shop/db")
 		c.applyPolicies(shopPolicy("closed", "{podSelector: {}, policyTypes: [Ingress, Egress]}"))
+		c.connect("shop/web", "shop/db", 8080, policy.Deny)
+		c.connect("shop/web", "shop/db", 22, policy.Deny) // only before the trial
 		web := identity.Service{Namespace: "shop", Name: "web"}
 		text, err := policy.MarshalAll(trial.Trial{Service: web, Until: c.clock().Add(time.Hour), ClusterWide: byAdministrator}.Policies())
 		c.check(err)
@@ -29,6 +31,55 @@ func TestTeamSeesTheCallsOfATrial(t *testing.T) {
 		if want := []string{"shop/web", "shop/db"}; len(review.Held) != 1 || !slices.Equal(review.Held[0].DeniedBy, want) {
 			t.Errorf("trial of an administrator: %t: got %+v, %v; want one call that %s deny", byAdministrator, review, err, want)
 		}
+		if len(review.Denied) != 1 || review.Denied[0].Port != 22 {
+			t.Errorf("trial of an administrator: %t: got the denials %+v, want port 22", byAdministrator, review.Denied)
+		}
+	}
+}
+
+func TestTeamSeesChangedRoutes(t *testing.T) {
+	c := newCluster(t)
+	c.pod("billing/proxy")
+	c.pod("shop/api-blue", "app=api", "track=blue") // it has had no call
+	c.applyPolicies(shopPolicy("closed", "{podSelector: {}}"))
+	c.server.Apply(t, "kind: IngressClass\nmetadata: {name: proxy, annotations: {bulkhead.dev/route-client: billing/proxy}}")
+	c.publish()
+
+	for _, step := range []struct {
+		class  string
+		routes int
+	}{{"proxy", 1}, {"other", 0}} {
+		c.server.Apply(t, "kind: Ingress\nmetadata: {name: site, namespace: shop}\n"+
+			"spec: {ingressClassName: "+step.class+", defaultBackend: {service: {name: api, port: {number: 80}}}}")
+		_, err := c.Inventory.CurrentRoutes(t.Context()) // its cache does not follow the clock of the test
+		c.check(err)
+		c.advance(30 * time.Second)
+		c.publish()
+
+		got, err := c.team("shop").Routes(t.Context())
+		if len(got.Routes) != step.routes {
+			t.Fatalf("class %s: got %+v, %v; want %d routes", step.class, got, err, step.routes)
+		}
+		for _, r := range got.Routes {
+			b := r.Backends[0]
+			call := api.Connection{Client: r.Controller, Server: b.Server, Protocol: b.Protocol, Port: b.Port}
+			p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Routes: []api.Connection{call}})
+			if !b.Denied || len(p.Edits) != 1 || len(p.Obstacles) > 0 {
+				t.Errorf("got %+v and the patch %+v, %v; want a denied backend and one edit", b, p, err)
+			}
+		}
+	}
+}
+
+func TestTeamSeesTheAgeOfAnExplanation(t *testing.T) {
+	c := newCluster(t)
+	c.runShop()
+	c.publish()
+	c.advance(40 * time.Second)
+	r := api.ExplainRequest{Client: "shop/web", Server: "billing/pay-stable", Protocol: "TCP", Port: 8443}
+	x, err := c.team("shop").Explain(t.Context(), r)
+	if want := "in the last 40s may be missing"; !strings.Contains(strings.Join(x.Notes, "\n"), want) {
+		t.Errorf("got the notes %q, %v; want %q", x.Notes, err, want)
 	}
 }
 

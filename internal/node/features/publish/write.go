@@ -55,9 +55,11 @@ func (c *change) isDeletion() bool { return c.service == (identity.Service{}) }
 func (p *Publisher) changes(s *snapshot) (out []*change) {
 	namespaces := p.Kubernetes.Namespaces()
 	wanted := map[objectKey]bool{}
+	// A team must be able to admit a route before its backend gets the first call.
+	needsObject := func(e *edge) bool { return e.declared == "" || len(s.routed[e.Key]) > 0 }
 	for svc, edges := range s.edges {
 		uid, exists := namespaces[svc.Namespace]
-		if !exists || !slices.ContainsFunc(edges, func(e *edge) bool { return e.declared == "" }) {
+		if !exists || !slices.ContainsFunc(edges, needsObject) {
 			continue
 		}
 		c := &change{key: objectKey{svc.Namespace, servicegraph.ObjectName(svc.Name)}, service: svc, namespaceUID: uid}
