@@ -109,8 +109,8 @@ func (n *namespace) connection(r api.ExplainRequest) (c policy.Connection, note 
 		}
 		return c, nil
 	}
-	judge := n.world(n.state).Judge
-	return explain.StandIn(len(clients), len(servers), pair, func(c policy.Connection) policy.Verdict { return judge(c).Verdict })
+	evaluate := n.world(n.state).Judge
+	return explain.StandIn(len(clients), len(servers), pair, func(c policy.Connection) policy.Verdict { return evaluate(c).Verdict })
 }
 
 // peers resolves one end, which may be a DNS name that a service has called.
