@@ -42,6 +42,16 @@ func renameBases(dir string) error {
 	return err
 }
 
+// hideBases keeps "kustomize create --autodetect", which ignores suffixes, from listing the files in a generatedFolder.
+// The kustomization has no suffix, so that "kubectl apply -R" skips it.
+func hideBases(dir string) error {
+	path := filepath.Join(dir, "Kustomization")
+	if text, err := ReadIfExists(path); text != nil || err != nil {
+		return err
+	}
+	return WriteFile(path, []byte("# These files are merge bases, not manifests.\nresources: []\n"))
+}
+
 // WriteGenerated writes the generated text fresh to path, preserving manual edits, and prints the outcome and a diff to
 // out. It also stores fresh under name in generatedFolder, so that the next run finds its merge base even if the user
 // has renamed the file. key is nil if the file is not a policy.
@@ -81,6 +91,10 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 		PrintDiff(out, path, documentOf(mine, key), fresh)
 	case mine != nil:
 		PrintDiff(out, path, mine, result.text)
+	}
+
+	if err := hideBases(filepath.Dir(basePath)); err != nil {
+		return err
 	}
 	// If the changes were not merged, the old base is kept, so that the next run offers them again.
 	if result.unmerged || bytes.Equal(base, fresh) {

@@ -26,7 +26,8 @@ func TestMergeBasesAreNoManifests(t *testing.T) {
 		t.Errorf("a.yaml is %q; want it updated from its earlier base", text)
 	}
 	hidden, _ := fs.Glob(os.DirFS(dir), ".generated/*")
-	if want := []string{".generated/a.yaml.base", ".generated/b.yaml.base", ".generated/other.yaml.base"}; !slices.Equal(hidden, want) {
+	want := []string{".generated/Kustomization", ".generated/a.yaml.base", ".generated/b.yaml.base", ".generated/other.yaml.base"}
+	if !slices.Equal(hidden, want) {
 		t.Errorf("got %q, want %q", hidden, want)
 	}
 }
