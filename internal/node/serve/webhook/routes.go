@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"reflect"
+	"slices"
 
 	admissionv1 "k8s.io/api/admission/v1"
 
@@ -37,8 +38,18 @@ func readRoute(r *admissionv1.AdmissionRequest) (*request, error) {
 func (w *Webhook) routeWarnings(ctx context.Context, o *routes.Object) []string {
 	objects, readErr := w.query.Inventory.Routes(ctx)
 	current := w.desired.Snapshot().WithoutQuarantines()
+	edges := w.query.Observer.Edges()
+	resolved := routes.New(objects, current.View, edges).Of(o)
+
+	// The class or the earlier route that identifies the controller may be newer than the cached objects.
+	unchecked := func(r routes.Route) bool { return !r.HasClient() && isolatesAnEnd(current, &r) }
+	if readErr == nil && slices.ContainsFunc(resolved, unchecked) {
+		objects, readErr = w.query.Inventory.CurrentRoutes(ctx)
+		resolved = routes.New(objects, current.View, edges).Of(o)
+	}
+
 	var denials, notes []string
-	for _, r := range routes.New(objects, current.View, w.query.Observer.Edges()).Of(o) {
+	for _, r := range resolved {
 		switch {
 		case r.HasClient():
 			denials = append(denials, deniedBackends(current, &r)...)

@@ -41,6 +41,9 @@ func TestRouteWarnings(t *testing.T) {
 	c.expect(t, "ingresses", ingress("public", "db"), ingress("public", "db"))
 	c.expect(t, "ingresses", "", ingress("other", "db"), "IngressClass other are not checked")
 	c.expect(t, "ingresses", "", ingress("other", "web"))
+
+	c.server.Apply(t, "kind: IngressClass\nmetadata: {name: other, annotations: {bulkhead.dev/route-client: edge/proxy}}")
+	c.expect(t, "ingresses", "", ingress("other", "db"), "would deny edge/proxy → shop/db TCP/8080", remedy)
 }
 
 func TestRoutesAreDependencies(t *testing.T) {
