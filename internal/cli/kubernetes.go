@@ -74,16 +74,14 @@ func (env *Env) defaultNamespace() string {
 	return env.namespace
 }
 
-// Qualified returns namespace/name. A bare name is in the selected namespace, or else in "default".
+// Qualified returns namespace/name. A bare name is in the selected namespace, or else in "default". On a host,
+// a project can take the place of the namespace.
 func (env *Env) Qualified(name string) string {
 	isBare := Qualified(name) != name
 	if namespace := env.defaultNamespace(); namespace != "" && isBare {
-		if service, ok := env.projectService(name); ok {
-			return service
-		}
-		return namespace + "/" + name
+		name = namespace + "/" + name
 	}
-	return Qualified(name)
+	return env.resolveProject(Qualified(name))
 }
 
 // Endpoint is like the function [Endpoint], but a bare name is in the selected namespace.
@@ -91,5 +89,5 @@ func (env *Env) Endpoint(s string) string {
 	if Endpoint(s) == "default/"+s { // s is a bare name
 		return env.Qualified(s)
 	}
-	return Endpoint(s)
+	return env.resolveProject(Endpoint(s))
 }

@@ -33,45 +33,60 @@ func ServicesIn(modes []api.ServiceMode, name string) []string {
 	return ofProject
 }
 
-// projectCache stores the services that --namespace selects on a host.
+// projectCache stores the services of a host with their projects.
 type projectCache struct {
 	mu       sync.Mutex
 	read     time.Time
-	services []string
+	modes    []api.ServiceMode
+	services map[string][]string // by the projects that the command line names
 }
 
 // ProjectServices returns the services of the project that --namespace names, or nil if it names none.
-func (env *Env) ProjectServices() []string {
-	if env.Kube != nil || env.namespace == "" {
+func (env *Env) ProjectServices() []string { return env.servicesOfProject(env.namespace) }
+
+// IgnoreProjects makes NAMESPACE/NAME independent of the daemon, for a command that works on files. Only --namespace
+// still selects a project.
+func (env *Env) IgnoreProjects() { env.noProjects = true }
+
+func (env *Env) servicesOfProject(project string) []string {
+	if env.Kube != nil || project == "" || project == "default" || (env.noProjects && project != env.namespace) {
 		return nil
 	}
 	c := &env.project
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
 	if time.Since(c.read) > projectMaxAge {
 		ctx, cancel := context.WithTimeout(context.Background(), projectWait)
 		defer cancel()
 		client := env.RawClient()
 		defer client.Close()
 		if modes, err := client.Modes(ctx); err == nil { // otherwise the command's own request reports the error
-			// If the name selects a namespace instead of a project, no service remains.
-			inNamespace := func(service string) bool { return strings.HasPrefix(service, env.namespace+"/") }
-			c.services = slices.DeleteFunc(ServicesIn(modes, env.namespace), inNamespace)
+			c.modes = modes
 		}
-		c.read = time.Now()
+		c.read, c.services = time.Now(), map[string][]string{}
 	}
-	return c.services
+
+	if _, cached := c.services[project]; !cached {
+		// If the name selects a namespace instead of a project, no service remains.
+		inNamespace := func(service string) bool { return strings.HasPrefix(service, project+"/") }
+		c.services[project] = slices.DeleteFunc(ServicesIn(c.modes, project), inNamespace)
+	}
+	return c.services[project]
 }
 
-// projectService looks up a service of the selected project by name. The name may omit the project's prefix, so that
-// "db" finds "shop-db" in the project "shop".
-func (env *Env) projectService(name string) (string, bool) {
-	candidates := []string{name, env.namespace + "-" + name, env.namespace + "_" + name, env.namespace + "." + name}
-	for _, s := range env.ProjectServices() {
-		_, full, _ := strings.Cut(s, "/")
-		if slices.Contains(candidates, full) {
-			return s, true
+// resolveProject returns the service that PROJECT/NAME stands for, and any other name unchanged. NAME may omit the
+// project's prefix, so that "shop/db" finds "default/shop-db".
+func (env *Env) resolveProject(qualified string) string {
+	project, name, found := strings.Cut(qualified, "/")
+	if !found {
+		return qualified
+	}
+	candidates := []string{name, project + "-" + name, project + "_" + name, project + "." + name}
+	for _, s := range env.servicesOfProject(project) {
+		if _, full, _ := strings.Cut(s, "/"); slices.Contains(candidates, full) {
+			return s
 		}
 	}
-	return "", false
+	return qualified
 }

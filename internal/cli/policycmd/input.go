@@ -36,6 +36,7 @@ func (a *app) reportIgnored(input *offline.Input) {
 
 // readForEvaluation is [app.readOffline] for commands that evaluate connections.
 func (a *app) readForEvaluation(paths []string) (*offline.Input, error) {
+	a.IgnoreProjects()
 	input, err := a.readOffline(paths)
 	if err == nil {
 		a.warnDefaultNamespace(input)
