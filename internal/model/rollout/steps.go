@@ -250,7 +250,7 @@ func (r *Run) risks(p api.Preview, action Action) []string {
 		}
 	}
 	if len(learning) > 0 && action != Close {
-		out = append(out, "these services are still learning, and a first call from them to an enforced one will be denied: "+List(learning))
+		out = append(out, "these services are still learning, and their calls to enforced ones pass only with a rule: "+List(learning))
 	}
 	return out
 }
