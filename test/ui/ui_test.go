@@ -250,8 +250,8 @@ func TestMap(t *testing.T) {
 	})
 
 	act("a policy that somebody else changes while it is edited", func(t *testing.T) {
-		b.until("the service", `(location.hash = "at=service&name=shop/db", document.querySelector(".panel details summary") !== null)`)
-		b.until("its policy", `(document.querySelector(".panel details").open = true)`)
+		b.until("the service", `(location.hash = "at=service&name=shop/db", document.querySelector(".panel details pre") !== null)`)
+		b.until("its policy", `(document.querySelector(".panel details:has(pre)").open = true)`)
 		b.click("Edit")
 		b.until("the editor", inEditor(`editor.querySelector(".cm-content")?.innerText.includes("kind: Policy")`))
 		p, err := s.client.Policies(context.Background())
