@@ -179,10 +179,15 @@ func TestUnconfirmedChangeIsRolledBack(t *testing.T) {
 		c.awaitPolicies("db enforce kubernetes kept")
 	}
 	change("late", "1s")
+	next := api.ApplyRequest{Files: files(dbPolicy("db", "b", "")), ConfirmWithin: "1h"}
+	wait.For(t, "the end of the rollback", func() error { return c.backend.pending.Admit(&next) })
+	if got := c.dump(); got != kept {
+		t.Errorf("after the deadline, got\n%s\nwant\n%s", got, kept)
+	}
 	c.awaitPolicies("db enforce kubernetes kept")
 
 	c.backend.options.Attended = false
-	if _, err := c.client.Apply(t.Context(), api.ApplyRequest{Files: files(dbPolicy("db", "b", "")), ConfirmWithin: "1h"}); !api.HasCode(err, api.BadRequest) {
+	if _, err := c.client.Apply(t.Context(), next); !api.HasCode(err, api.BadRequest) {
 		t.Errorf("with no process to roll it back: %v", err)
 	}
 }
