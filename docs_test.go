@@ -39,14 +39,14 @@ func listOrNone(names []string) string {
 
 // contents returns the synopsis of the package in a folder, and the names of the packages below it.
 func contents(all []goPackage, folder string) string {
-	below := subpackages(all, folder)
+	below := subpackages(all, strings.TrimSuffix(folder, "/*"))
 	i := slices.IndexFunc(all, func(p goPackage) bool { return p.ImportPath == module+"/"+folder })
 	if i < 0 {
 		return below
 	}
 	synopsis := regexp.MustCompile(`\[(\w[\w.]*)\]`).ReplaceAllString(all[i].Doc, "$1")
 	synopsis = strings.SplitN(strings.TrimSuffix(synopsis, "."), " ", 3)[2] // after "Package name"
-	if below == "" {
+	if _, separate := ruleOf(folder + "/*"); separate || below == "" {
 		return synopsis
 	}
 	return synopsis + "; also " + below

@@ -11,7 +11,7 @@ import (
 // TestNoGoroutines verifies that the packages that scripts/test.sh runs without the race detector start no goroutine.
 func TestNoGoroutines(t *testing.T) {
 	start := regexp.MustCompile(`(?m)^\s*(defer )?go [\w.]+[({\[]|t\.Parallel\(|\.Go\(|AfterFunc\(`)
-	files, err := exec.Command("git", "ls-files", "flow/*.go", "policy/*.go", "internal/model/*.go").Output()
+	files, err := exec.Command("git", "ls-files", "flow/*.go", "policy/*.go", "internal/model/*.go", "internal/rules/*.go", "internal/portset/*.go").Output()
 	if err != nil || len(files) == 0 {
 		t.Fatalf("git ls-files: %q, %v", files, err)
 	}

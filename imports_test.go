@@ -16,6 +16,7 @@ import (
 const module = "github.com/bulkhead-firewall/bulkhead"
 
 // group is a set of layers with a common purpose. A layer is a top-level folder or a folder of internal.
+// The subpackages of policy and cni are layers of their own, named policy/* and cni/*.
 type group struct {
 	title  string
 	layers []layerRule
@@ -36,19 +37,20 @@ func with(base []string, more ...string) []string { return slices.Concat(base, m
 // groups has a rule for every layer but test and examples, which may import everything.
 var groups = []group{
 	{"The model", []layerRule{
-		{"identity", nil},
-		{"policy", []string{"identity", "internal/model/effect", "internal/model/permit", "internal/model/policytext", "internal/model/portset", "internal/servicename"}},
-		{"flow", []string{"identity", "policy", "api", "internal/proposal", "internal/servicename"}},
-		{"alert", with(model, "internal/aligned")},
-		{"api", nil},
-		{"internal/model", with(model, "alert", "internal/policytools", "internal/proposal",
-			"api", "kube", "internal/servicename", "internal/servicegraph")},
-		{"internal/proposal", []string{"identity", "policy", "api"}},
-		{"internal/reasons", []string{"identity", "policy", "api"}},
+		{"internal/policytools", with(model, "policy/*", "api", "kube", "internal/model", "internal/portset", "internal/rules", "internal/servicename")},
+		{"internal/model", with(model, "policy/*", "alert", "internal/policytools", "internal/rules",
+			"api", "kube", "internal/portset", "internal/servicename", "internal/servicegraph")},
 		{"internal/servicegraph", with(model, "alert")},
+		{"alert", with(model, "internal/aligned")},
+		{"flow", []string{"identity", "policy", "policy/*", "api", "internal/rules", "internal/servicename"}},
+		{"policy/*", []string{"identity", "policy", "internal/portset", "internal/rules", "internal/servicename"}},
+		{"internal/rules", []string{"identity", "policy", "api", "internal/portset"}},
+		{"policy", []string{"identity", "internal/portset", "internal/servicename"}},
+		{"internal/portset", []string{"identity"}},
 		{"internal/published", []string{"identity"}},
 		{"internal/servicename", []string{"identity"}},
-		{"internal/policytools", with(model, "api", "kube", "internal/model", "internal/servicename")},
+		{"identity", nil},
+		{"api", nil},
 	}},
 	{"The kernel", []layerRule{
 		{"firewall", with(model, "internal/firewall", "internal/kernel", "internal/protocol")},
@@ -59,7 +61,8 @@ var groups = []group{
 		{"internal/holdercmd", []string{"holder", "internal/idle"}},
 	}},
 	{"Runtimes, Kubernetes and other nodes", []layerRule{
-		{"cni", []string{"api", "internal/docker"}},
+		{"cni/*", []string{"api", "cni", "internal/docker"}},
+		{"cni", []string{"api"}},
 		{"internal/docker", []string{"api", "cni"}},
 		{"runtimes", nil},
 		{"kube", []string{"identity", "policy", "internal/protocol", "internal/restclient"}},
@@ -69,17 +72,17 @@ var groups = []group{
 	}},
 	{"The daemon", []layerRule{
 		{"daemon", with(model, "alert", "api", "internal/holdercmd", "internal/node", "internal/version")},
-		{"internal/node", with(model, "alert", "api", "cni", "firewall", "gossip", "holder", "kube", "runtimes", "web",
+		{"internal/node", with(model, "policy/*", "alert", "api", "cni", "cni/*", "firewall", "gossip", "holder", "kube", "runtimes", "web",
 			"internal/aligned", "internal/docker", "internal/firewall", "internal/holdercmd", "internal/idle", "internal/kernel",
-			"internal/model", "internal/policytools", "internal/protocol", "internal/restclient", "internal/rpc",
+			"internal/model", "internal/policytools", "internal/protocol", "internal/restclient", "internal/rpc", "internal/rules",
 			"internal/servicegraph", "internal/servicename", "internal/testkit", "internal/version")},
 	}},
 	{"The command line and the map", []layerRule{
-		{"cmd", []string{"cni", "daemon", "examples", "internal/cli", "internal/docker", "internal/holdercmd", "internal/lab", "internal/version"}},
-		{"internal/cli", with(model, "alert", "api", "cni", "kube", "web", "internal/docker", "internal/model", "internal/policytools",
-			"internal/proposal", "internal/redact", "internal/restclient", "internal/servicegraph", "internal/servicename", "internal/version")},
+		{"cmd", []string{"cni", "cni/*", "daemon", "examples", "internal/cli", "internal/docker", "internal/holdercmd", "internal/lab", "internal/version"}},
+		{"internal/cli", with(model, "policy/*", "alert", "api", "cni", "cni/*", "kube", "web", "internal/docker", "internal/model", "internal/policytools",
+			"internal/redact", "internal/restclient", "internal/rules", "internal/servicegraph", "internal/servicename", "internal/version")},
 		{"internal/redact", []string{"alert"}},
-		{"web", []string{"api", "policy"}}, // the schema of policies, for the editor
+		{"web", []string{"api", "policy/*"}}, // the schema of policies, for the editor
 	}},
 	{"Support", []layerRule{
 		{"internal/aligned", nil},
@@ -94,7 +97,7 @@ var groups = []group{
 }
 
 // shared lists the layers that every package may import.
-var shared = []string{"internal/files", "internal/ordered", "internal/published", "internal/reasons", "internal/text"}
+var shared = []string{"internal/files", "internal/ordered", "internal/published", "internal/text"}
 
 // ruleOf returns the rule of a layer.
 func ruleOf(name string) (layerRule, bool) {
@@ -172,9 +175,12 @@ func layer(path string) string {
 		return ""
 	}
 	first, rest, _ := strings.Cut(rest, "/")
-	if first == "internal" {
+	switch {
+	case first == "internal":
 		second, _, _ := strings.Cut(rest, "/")
 		return first + "/" + second
+	case rest != "" && (first == "policy" || first == "cni"):
+		return first + "/*"
 	}
 	return first
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 )
 
 // End decides one direction of one workload for all ports at once. It agrees with [Set.EvaluateSide] for connections that

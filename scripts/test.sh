@@ -1,7 +1,7 @@
 #!/bin/bash
 # test.sh race|norace PACKAGE...: the tests of these packages as `go test -json` prints them, in two parts.
 # norace has what the race detector is left out of, since it takes several times the CPU time, and a build of its own:
-#   - flow, policy and internal/model: nothing there starts a goroutine (goroutines_test.go checks that);
+#   - flow, policy and internal/{model,rules,portset}: nothing there starts a goroutine (goroutines_test.go checks that);
 #   - examples, test/... and bulkhead-lab, which drive our programs from outside; but test/attack has daemons of its own;
 #   - tests in files that begin with "//go:build !race": they bring much data to code whose goroutines smaller tests
 #     watch, or measure memory.
@@ -16,7 +16,7 @@ rarely_run=(k8s.io google.golang.org github.com/{containerd,gogo,google/gnostic-
 for module in "${rarely_run[@]}"; do
   race+=("-gcflags=$module/...=-N -l -dwarf=false")
 done
-alone() { grep -E '/(flow|policy|internal/model|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }
+alone() { grep -E '/(flow|policy|internal/(model|rules|portset)|examples|test|cmd/bulkhead-lab)(/|$)' | grep -v '/test/attack$'; }
 # The browser tests are a separate module. They run only if they are named.
 browser='' patterns=()
 for p; do

@@ -26,7 +26,7 @@ func runSuggested(ts *testscript.TestScript, _ bool, args []string) {
 // TestSuggestedCommandsAreValid runs the commands that the daemon's messages suggest, without a daemon. They must fail
 // only for that reason.
 func TestSuggestedCommandsAreValid(t *testing.T) {
-	source, err := exec.Command("git", "grep", "-h", ": bulkhead ", "--", ":/internal/node/*.go", ":/internal/model/*.go", ":(top,exclude)*_test.go").Output()
+	source, err := exec.Command("git", "grep", "-h", ": bulkhead ", "--", ":/internal/node/*.go", ":/internal/model/*.go", ":/internal/rules/*.go", ":(top,exclude)*_test.go").Output()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -77,7 +77,7 @@ func (env *Env) Folder(dir string) (*api.Folder, error) {
 	if dir == "" {
 		return nil, nil
 	}
-	files, err := gitfolder.Read(dir)
+	files, err := folder.Read(dir)
 	folder := &api.Folder{Files: files}
 	if env.Kube != nil {
 		folder.Namespace = env.defaultNamespace()

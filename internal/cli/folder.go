@@ -6,8 +6,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -19,7 +18,7 @@ func (env *Env) FinishFolder(dir string) error {
 	if dir == "" {
 		return nil
 	}
-	notes, err := gitfolder.Finish(dir)
+	notes, err := folder.Finish(dir)
 	for _, note := range notes {
 		env.Warn("%s", note)
 	}
@@ -40,15 +39,15 @@ func (env *Env) TakeOver(ctx context.Context, dir string) error {
 }
 
 func (env *Env) compareFolder(ctx context.Context, dir string, takeOver func() bool) (stale bool, err error) {
-	folder, err := env.Folder(dir)
-	if err != nil || folder == nil || len(folder.Files) == 0 {
+	read, err := env.Folder(dir)
+	if err != nil || read == nil || len(read.Files) == 0 {
 		return false, err
 	}
 	active, err := env.RawClient().Policies(ctx)
 	if err != nil {
 		return false, err
 	}
-	edits, err := gitfolder.Lacking(folder, active, time.Now())
+	edits, err := folder.Lacking(read, active, time.Now())
 	if err != nil || len(edits) == 0 {
 		return false, err
 	}
@@ -57,14 +56,14 @@ func (env *Env) compareFolder(ctx context.Context, dir string, takeOver func() b
 	if env.Backend != nil {
 		env.Backend.AllowOtherNamespaces()
 	}
-	p, err := env.RawClient().Preview(ctx, api.ApplyRequest{Files: folder.Files})
+	p, err := env.RawClient().Preview(ctx, api.ApplyRequest{Files: read.Files})
 	if err == nil && p.Effect != nil && len(p.Effect.Changes)+len(p.Modes) == 0 {
 		return false, nil
 	}
 
 	env.Warn("%s lacks these parts of the active policies, so applying it would remove them:", dir)
 	for _, e := range edits {
-		policyedit.PrintDiff(env.Err, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
+		folder.PrintDiff(env.Err, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
 	}
 	env.PrintEffect(env.Err, p.Effect)
 
@@ -73,7 +72,7 @@ func (env *Env) compareFolder(ctx context.Context, dir string, takeOver func() b
 		env.Warn("%s", env.Suggest("unless you removed them on purpose, run: "+remedy.String()))
 		return true, nil
 	}
-	paths, err := gitfolder.Write(dir, edits)
+	paths, err := folder.Write(dir, edits)
 	for _, path := range paths {
 		fmt.Fprintf(env.Err, "wrote  %s\n", quote.Text(path))
 	}

@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/model/effect"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -55,7 +55,7 @@ func addToFiles(files []api.File, r api.AlertRules) (found bool, err error) {
 		return false, err
 	}
 
-	file, err := gitfolder.Edit(files, policy.Key(r.PolicyName), func(document string) (string, error) {
+	file, err := folder.Edit(files, policy.Key(r.PolicyName), func(document string) (string, error) {
 		return policytext.Update(document, policy.Key(r.PolicyName), func(p *policy.Policy) {
 			policytext.SetRules(p, d, append(p.Rules(d), policytext.Minus(rules, p.Rules(d))...))
 		})

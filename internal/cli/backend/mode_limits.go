@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -46,7 +46,7 @@ func (b *Cluster) carriedModes(ctx context.Context) (map[string]policy.Mode, err
 		if !strings.Contains(p.YAML, policy.WorkloadModeAnnotation) {
 			continue // saves parsing it
 		}
-		mode := policymode.Of(p.YAML, policy.Key(nameOf(p)))
+		mode := policytext.ModeOf(p.YAML, policy.Key(nameOf(p)))
 		for _, service := range append(p.Selects, p.Namespace) {
 			namespace, _, _ := strings.Cut(service, "/")
 			carried[namespace] = max(carried[namespace], mode)

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -69,7 +69,7 @@ func (b *Cluster) enforcingPolicies(ctx context.Context, l api.ModeLabel) (names
 	policies, _ := b.daemon.Policies(ctx) // the caller reports the refusal either way
 	for _, p := range policies {
 		selects := l.Service == "" || slices.Contains(p.Selects, l.Namespace+"/"+l.Service)
-		if p.Namespace == l.Namespace && selects && policymode.Of(p.YAML, policy.Key(nameOf(p))) == policy.Enforce {
+		if p.Namespace == l.Namespace && selects && policytext.ModeOf(p.YAML, policy.Key(nameOf(p))) == policy.Enforce {
 			names = append(names, resources[p.Kind]+"/"+p.Name)
 		}
 	}

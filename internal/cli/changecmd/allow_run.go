@@ -13,8 +13,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -96,7 +95,7 @@ func (a *app) findBreaks(ctx context.Context, o *outcome) {
 // writePatch edits the files of --out, and records the decision, so that "protect" does not ask again. It records no
 // acceptance of a call that the active policies deny, which would let "protect" apply a rule that is not committed.
 func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err error) {
-	if o.Written, err = gitfolder.Write(d.out, o.Edits); err != nil {
+	if o.Written, err = folder.Write(d.out, o.Edits); err != nil {
 		return err
 	}
 	if err := a.FinishFolder(d.out); err != nil || len(o.Edges) == 0 {
@@ -260,7 +259,7 @@ func (a *app) awaitEnds(ctx context.Context, o *outcome) error {
 func (a *app) printPatch(p outcome, d *decision) {
 	for _, e := range p.Edits {
 		if grantsAddresses := e.Namespace == ""; d.DryRun || grantsAddresses { // a grant has no effect on verdicts
-			policyedit.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
+			folder.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
 		}
 	}
 	for _, line := range cli.EffectLines(&p.Effect) {

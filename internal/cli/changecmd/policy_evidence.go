@@ -12,8 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
 
@@ -126,17 +125,17 @@ func isTestable(input *offline.Input, end string) bool {
 func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
 	if file == besidePolicies {
 		file = filepath.Join(dir, "tests", "evidence.yaml")
-		if err := gitfolder.Exclude(filepath.Dir(file)); err != nil {
+		if err := folder.Exclude(filepath.Dir(file)); err != nil {
 			return err
 		}
 	}
-	if err := policyedit.WriteGenerated(a.Out, file, filepath.Base(file), nil, tests); err != nil {
+	if err := folder.WriteGenerated(a.Out, file, filepath.Base(file), nil, tests); err != nil {
 		return err
 	}
 	// The inventory is a snapshot of the running workloads, which is never edited by hand.
 	inventory := filepath.Join(filepath.Dir(file), "inventory.json")
 	word := "wrote"
-	switch old, err := policyedit.ReadIfExists(inventory); {
+	switch old, err := folder.ReadIfExists(inventory); {
 	case err != nil:
 		return fmt.Errorf("write evidence: %w", err)
 	case old != nil && bytes.Equal(old, workloads):
@@ -145,7 +144,7 @@ func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
 		word = "changed"
 	}
 	if word != "unchanged" {
-		if err := policyedit.WriteFile(inventory, workloads); err != nil {
+		if err := folder.WriteFile(inventory, workloads); err != nil {
 			return err
 		}
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
-	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -113,7 +113,7 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 func (a *app) propose(ctx context.Context, g *generateOptions, service string, given proposal.Answers) (string, error) {
 	answers := proposal.Answers{}
 	if g.dir != "" {
-		names, err := policyedit.NewFileNames(g.dir)
+		names, err := folder.NewFileNames(g.dir)
 		if err != nil {
 			return "", err
 		}

@@ -7,7 +7,7 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -35,7 +35,7 @@ func (a *app) printPolicies(text string) error {
 
 // writePolicies writes each policy to its own file, and prints which files changed.
 func (a *app) writePolicies(dir, text string) error {
-	names, err := policyedit.NewFileNames(dir)
+	names, err := folder.NewFileNames(dir)
 	if err != nil {
 		return err
 	}
@@ -50,7 +50,7 @@ func (a *app) writePolicies(dir, text string) error {
 			continue
 		}
 		mergeBaseName := key.Namespace + "_" + key.Name + ".yaml"
-		if err := policyedit.WriteGenerated(a.Out, names.Path(*key), mergeBaseName, key, []byte(doc)); err != nil {
+		if err := folder.WriteGenerated(a.Out, names.Path(*key), mergeBaseName, key, []byte(doc)); err != nil {
 			return err
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -96,7 +96,7 @@ func (a *app) writeReversal(p api.Preview, dir string) error {
 		return cli.Refused("policy files cannot revert change %d, which set modes or left no edit of a policy; "+
 			"nothing was written; omit --out", g.Number)
 	}
-	written, err := gitfolder.Write(dir, p.Reversal.Edits)
+	written, err := folder.Write(dir, p.Reversal.Edits)
 	if err == nil {
 		err = a.FinishFolder(dir)
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/sign"
 )
@@ -149,7 +149,7 @@ func (a *app) signFiles(key ed25519.PrivateKey, paths []string, renew bool) erro
 			continue
 		}
 		if counts[i] > 0 {
-			if err := policyedit.ReplaceFile(f.Name, texts[i]); err != nil {
+			if err := folder.ReplaceFile(f.Name, texts[i]); err != nil {
 				return fmt.Errorf("sign: %w", err)
 			}
 		}

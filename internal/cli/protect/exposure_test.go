@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 )
 
 func networkPolicy(name, spec string) string {
@@ -195,7 +195,7 @@ func TestRemediesForFiles(t *testing.T) {
 	s.command(deny)
 	s.expect(false, shortcut)
 
-	files, err := gitfolder.Read(dir)
+	files, err := folder.Read(dir)
 	s.check(err)
 	_, err = s.client.Apply(t.Context(), api.ApplyRequest{Files: files})
 	s.check(err)

@@ -11,9 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
-	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -41,7 +40,7 @@ func (r *run) write(step *rollout.Step) error {
 
 // writeDocuments merges generated policies into their files, and makes the edits.
 func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
-	names, err := policyedit.NewFileNames(dir)
+	names, err := folder.NewFileNames(dir)
 	if err != nil {
 		return err
 	}
@@ -53,7 +52,7 @@ func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
 			continue
 		}
 		base := d.Key.Namespace + "_" + d.Key.Name + ".yaml"
-		if err := policyedit.WriteGenerated(out, names.Path(d.Key), base, &d.Key, []byte(d.Generated)); err != nil {
+		if err := folder.WriteGenerated(out, names.Path(d.Key), base, &d.Key, []byte(d.Generated)); err != nil {
 			return err
 		}
 	}
@@ -61,7 +60,7 @@ func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
 		return nil
 	}
 
-	paths, err := gitfolder.Write(dir, edits)
+	paths, err := folder.Write(dir, edits)
 	for _, path := range paths {
 		fmt.Fprintf(out, "wrote  %s\n", quote.Text(path))
 	}
@@ -77,7 +76,7 @@ func (r *run) openFolder(ctx context.Context) (err error) {
 	if r.Owners, err = newOwners(r.env, r.Opts.Out); err != nil || r.Opts.Out == "" {
 		return err
 	}
-	names, err := policyedit.NewFileNames(r.Opts.Out)
+	names, err := folder.NewFileNames(r.Opts.Out)
 	if err == nil {
 		r.Written = proposal.Recorded(names.Policies...)
 	}
@@ -98,7 +97,7 @@ func (r *run) ownModes(out io.Writer, c rollout.Change) (commands []string, err 
 		}
 
 		namespace, name := rollout.Split(service)
-		path, err := gitfolder.MoveMode(r.Opts.Out, identity.Service{Namespace: namespace, Name: name}, mode)
+		path, err := folder.MoveMode(r.Opts.Out, identity.Service{Namespace: namespace, Name: name}, mode)
 		if err != nil {
 			return nil, err
 		}

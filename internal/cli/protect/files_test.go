@@ -6,14 +6,14 @@ import (
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // sync applies the files of a folder, and returns their text.
 func (s *scene) sync(dir string) string {
 	s.t.Helper()
-	files, err := gitfolder.Read(dir)
+	files, err := folder.Read(dir)
 	s.check(err)
 	var texts []string
 	for _, f := range files {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,11 +18,11 @@ type owners struct {
 
 func newOwners(env *cli.Env, out string) (*owners, error) {
 	o := &owners{env: env, out: out, editable: map[policy.Key]bool{}}
-	folder, err := env.Folder(out)
-	if folder == nil || err != nil {
+	read, err := env.Folder(out)
+	if read == nil || err != nil {
 		return o, err
 	}
-	for _, p := range gitfolder.Policies(folder) {
+	for _, p := range folder.Policies(read) {
 		o.editable[p.Key()] = true
 	}
 	return o, nil

@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 )
 
 // Report is the result of a check.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 )
 
 // A daemon reads no ConfigMaps or Secrets, so it cannot tell a new call in them from one that was always there and is

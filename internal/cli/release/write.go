@@ -6,22 +6,22 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/impact/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/gitfolder"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // newWriter returns a writer that edits only the policies in a directory. A copy of any other policy would compete with
 // its source, such as a chart on stdin. namespace is that of the policies that name none.
 func (c *checker) newWriter(dir, namespace string) (*permit.Writer, error) {
-	files, err := gitfolder.Read(dir)
+	files, err := folder.Read(dir)
 	if err != nil {
 		return nil, err
 	}
 	keys := map[policy.Key]bool{}
-	for _, p := range gitfolder.Policies(&api.Folder{Files: files, Namespace: namespace}) {
+	for _, p := range folder.Policies(&api.Folder{Files: files, Namespace: namespace}) {
 		keys[p.Key()] = true
 	}
 
@@ -46,5 +46,5 @@ func (c *checker) plan(call declared.Call, reason string) error {
 // Write adds the missing rules to the policy files in a directory, and returns the files that it changed. A policy
 // that is not there yet gets a file. If a rule cannot be added, no file is changed.
 func (r *Report) Write(dir string) ([]string, error) {
-	return gitfolder.Write(dir, patch.Texts(r.edits))
+	return folder.Write(dir, patch.Texts(r.edits))
 }

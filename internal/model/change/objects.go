@@ -6,9 +6,8 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -16,7 +15,7 @@ import (
 func (e *Edit) PutObject(f policy.Policy) {
 	ref := state.PolicyRefOf(&f)
 	old, exists := e.existing[ref]
-	policymode.KeepIfInvalid(&f, &old.Policy)
+	policytext.KeepModeIfInvalid(&f, &old.Policy)
 	e.DeleteObject(ref.Key)
 	switch {
 	case exists && old.From != state.SourceKubernetes:

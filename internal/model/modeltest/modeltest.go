@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/trial"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 )
 
 // DecideNamed allows or denies a call or a lookup that a user has named, as the request says.

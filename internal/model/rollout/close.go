@@ -8,8 +8,7 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -79,7 +78,7 @@ func (r *Run) lacksMode(p ActivePolicy) bool {
 		return false
 	}
 	d, err := r.closingDocument()
-	return err == nil && isVersionOf(p, d) && policymode.Of(p.YAML, d.Key) != policy.Enforce
+	return err == nil && isVersionOf(p, d) && policytext.ModeOf(p.YAML, d.Key) != policy.Enforce
 }
 
 // isVersionOf reports whether an active policy has the name and the rules of a document.

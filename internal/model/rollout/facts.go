@@ -11,8 +11,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
-	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -230,7 +230,7 @@ func (f *Facts) UnderFreeName(d Document, suffix string) (_ Document, err error)
 		}
 	}
 	if d.Key != original {
-		d.Text, err = policyedit.Revision{Key: original, Name: d.Key.Name}.Apply(d.Text)
+		d.Text, err = folder.Revision{Key: original, Name: d.Key.Name}.Apply(d.Text)
 		d.Generated = d.Text
 	}
 	return d, err

@@ -10,7 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -183,7 +183,7 @@ func modePolicy(service string) policy.Policy {
 
 // carry adds or replaces a document, with at least the mode of the change.
 func (c *Change) carry(d Document) (err error) {
-	if d.Text, err = policymode.Set(d.Text, d.Key, max(modeNamed(c.Mode), policymode.Of(d.Text, d.Key))); err != nil {
+	if d.Text, err = policytext.SetMode(d.Text, d.Key, max(modeNamed(c.Mode), policytext.ModeOf(d.Text, d.Key))); err != nil {
 		return err
 	}
 	d.Generated = d.Text

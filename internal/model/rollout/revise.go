@@ -10,10 +10,10 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/policyedit"
-	"github.com/bulkhead-firewall/bulkhead/internal/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -105,7 +105,7 @@ func (r *Run) compare(ctx context.Context, service string) (out []comparison, er
 			return nil, err
 		}
 		if fresh := ParseOne(docs[0].Text); fresh != nil {
-			c.proposed = policyedit.Permissions(fresh)
+			c.proposed = folder.Permissions(fresh)
 			c.rules = docs[0].Rules
 			c.stored = reasons.Of(fresh)
 			out = append(out, c)
@@ -117,7 +117,7 @@ func (r *Run) compare(ctx context.Context, service string) (out []comparison, er
 // wide returns the permissions of the active policy that are wider than the evidence: they have a broad peer, and the
 // generated policy lacks them. Directions that the generated policy leaves open are ignored.
 func (c *comparison) wide() (out []reasons.Permission) {
-	for _, x := range policyedit.Permissions(c.live) {
+	for _, x := range folder.Permissions(c.live) {
 		leftOpen := func(r api.ProposedRule) bool {
 			return r.Reason == api.ReasonOpen && r.Direction == x.Direction.String()
 		}
@@ -178,9 +178,9 @@ func (r *Run) revisions(ctx context.Context, service string) (docs []Document, e
 // It removes the wide permissions on the ports of those questions. It also
 // removes the permissions for outside clients that an answer denies. It then adds the generated permissions on the ports
 // of the questions and of the removed permissions.
-func (c *comparison) revision(answered []api.Question) policyedit.Revision {
-	out := policyedit.Revision{Key: c.live.Key(), Reasons: c.stored}
-	live := policyedit.Permissions(c.live)
+func (c *comparison) revision(answered []api.Question) folder.Revision {
+	out := folder.Revision{Key: c.live.Key(), Reasons: c.stored}
+	live := folder.Permissions(c.live)
 	wide := c.wide()
 	for _, x := range live {
 		about := func(q api.Question) bool { return isAbout(q, x) }

@@ -7,7 +7,7 @@ import (
 	"sort"
 	"time"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/model/trial"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/trial"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/policymode"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -78,7 +78,7 @@ func (k *API) planOne(p *desired.Plan, key string, o *live.Object, old []store.P
 	}
 	ref := store.PolicyRefOf(&parsed)
 	previous := p.Wanted[ref]
-	policymode.KeepIfInvalid(&parsed, &previous.Policy)
+	policytext.KeepModeIfInvalid(&parsed, &previous.Policy)
 	if existing, exists := p.Wanted[ref]; exists && existing.From != store.SourceKubernetes {
 		k.mu.Lock()
 		k.refused[key] = o

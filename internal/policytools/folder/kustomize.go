@@ -1,0 +1,59 @@
+package folder
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// checkKustomization describes the policy files that the kustomization of a folder would leave out or alter.
+func checkKustomization(dir string) (notes []string) {
+	k := manifest.KustomizationOf(dir)
+	if k.Path == "" {
+		return nil
+	}
+
+	listed := map[string]bool{}
+	for _, name := range k.Resources {
+		path := filepath.Join(dir, name)
+		listed[path] = true
+		if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) && filepath.Dir(name) == "." {
+			notes = append(notes, fmt.Sprintf("%s lists %s, which does not exist; remove it from resources", k.Path, name))
+		}
+	}
+
+	paths, _ := manifest.Folder(dir) // errors are those of the command that has written it
+	for _, path := range paths {
+		data, _ := os.ReadFile(path)
+		list, _ := policy.ParseAmong(path, data)
+		if len(list) > 0 && !listed[path] {
+			notes = append(notes, fmt.Sprintf("%s lacks %s, so that file is not applied; add it to resources", k.Path, filepath.Base(path)))
+		}
+		for _, p := range list {
+			if k.Namespace != "" && p.Namespace != "" && p.Namespace != k.Namespace && !policytext.OmitsNamespace(p.Text) {
+				notes = append(notes, fmt.Sprintf("%s would move %s into namespace %s; apply %s from another folder",
+					k.Path, p.Key(), k.Namespace, filepath.Base(path)))
+			}
+		}
+	}
+	return notes
+}
+
+// Exclude keeps Flux and Kustomize from taking the files of a subfolder for manifests.
+func Exclude(dir string) error {
+	const empty = `# These files are not Kubernetes objects. Flux and Kustomize skip them because of this empty list.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: []
+`
+	if manifest.KustomizationOf(dir).Path != "" {
+		return nil
+	}
+	return WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(empty))
+}

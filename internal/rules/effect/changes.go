@@ -1,0 +1,140 @@
+package effect
+
+import (
+	"cmp"
+	"iter"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Change is the difference at one end for one peer.
+type Change struct {
+	Subject   *Party
+	Direction policy.Direction
+	// Peer includes the parties that have it as an ancestor, except for those in Except and their descendants. These
+	// have a Change of their own, or did not change.
+	Peer         *Party
+	Except       []*Party
+	Gained, Lost portset.Set
+}
+
+// Changes yields the differences between two sets, by subject, direction and peer. Both sets must be as of the same time;
+// see [Lasting].
+func (u *Universe) Changes(before, after *policy.Set) iter.Seq[Change] {
+	return func(yield func(Change) bool) {
+		for _, subject := range u.Affected(before, after) {
+			for _, d := range directions {
+				for _, c := range u.ChangesAt(subject, d, before, after) {
+					if !yield(c) {
+						return
+					}
+				}
+			}
+		}
+	}
+}
+
+// Affected returns the pods that a changed policy selects, before or after. No other end can differ.
+func (u *Universe) Affected(before, after *policy.Set) (out []*Party) {
+	changed := changedPolicies(before.Policies(), after.Policies())
+	groups := map[string]bool{}
+	for _, p := range changed {
+		if p.Kind == policy.KindAddressGroup {
+			groups[p.Name] = true
+		}
+	}
+
+	if len(groups) > 0 {
+		usesGroup := func(r policy.Rule) bool {
+			return slices.ContainsFunc(r.Peers, func(peer policy.Peer) bool { return groups[peer.AddressGroup] })
+		}
+		for _, p := range after.Policies() {
+			if slices.ContainsFunc(p.Spec.Ingress, usesGroup) || slices.ContainsFunc(p.Spec.Egress, usesGroup) {
+				changed = append(changed, p)
+			}
+		}
+	}
+
+	for _, p := range changed {
+		out = append(out, u.Selected(p)...)
+	}
+	return sorted(out)
+}
+
+// changedPolicies returns both versions of the policies that differ between two sorted lists.
+func changedPolicies(before, after []*policy.Policy) (out []*policy.Policy) {
+	for len(before) > 0 && len(after) > 0 {
+		a, b := before[0], after[0]
+		order := cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind))
+		differs := order != 0 || (a != b && !reflect.DeepEqual(a.Spec, b.Spec))
+		if order <= 0 {
+			before = before[1:]
+			if differs {
+				out = append(out, a)
+			}
+		}
+		if order >= 0 {
+			after = after[1:]
+			if differs {
+				out = append(out, b)
+			}
+		}
+	}
+	return slices.Concat(out, before, after)
+}
+
+// ChangesAt returns the differences between two sets at one end.
+func (u *Universe) ChangesAt(subject *Party, d policy.Direction, before, after *policy.Set) (out []Change) {
+	old := u.Access(before, subject, d)
+	next := u.Access(after, subject, d)
+	changes := map[*Party]*Change{}
+	changeOf := func(peer *Party) *Change {
+		if changes[peer] == nil {
+			c := &Change{Subject: subject, Direction: d, Peer: peer}
+			c.Gained, c.Lost = difference(old.ByFamily(peer), next.ByFamily(peer))
+			changes[peer] = c
+		}
+		return changes[peer]
+	}
+	followsParent := func(p *Party) bool {
+		if p.Parent == nil {
+			return false
+		}
+		own, wider := changeOf(p), changeOf(p.Parent)
+		return own.Gained.Equal(wider.Gained) && own.Lost.Equal(wider.Lost)
+	}
+
+	// A party that differs from its parent is an exception of the change that includes the parent.
+	unreachable := func(p *Party) bool { return len(old.examples(p)) == 0 }
+	listed := slices.DeleteFunc(u.Peers(subject, d, before, after), func(p *Party) bool { return unreachable(p) || followsParent(p) })
+	for _, peer := range listed {
+		wider := peer.Parent
+		for wider != nil && followsParent(wider) {
+			wider = wider.Parent
+		}
+		if wider != nil {
+			changeOf(wider).Except = append(changeOf(wider).Except, peer)
+		}
+	}
+
+	for _, peer := range listed {
+		if c := changeOf(peer); len(c.Gained)+len(c.Lost) > 0 {
+			out = append(out, *c)
+		}
+	}
+	return out
+}
+
+// difference returns the ports that open and close in any address family.
+func difference(before, after [][]policy.Ruling) (gained, lost portset.Set) {
+	for family := range before {
+		old, next := AllowedBy(before[family]), AllowedBy(after[family])
+		gained = gained.Or(next.Without(old))
+		lost = lost.Or(old.Without(next))
+	}
+	return gained, lost
+}

@@ -1,0 +1,127 @@
+// Package permit is the one writer of rules. It turns an intent into edits of policies, and alone chooses their peers, the
+// policy that receives a rule, and the names of new policies. It does no I/O.
+//
+// A [Writer] tries the most readable edit first, and computes its effect. If that differs from the intent, it tries a
+// narrower one, and finally refuses with the rule that is in the way. An edit must have the intended effect now, after
+// all rules that expire have done so, and after the shadows are promoted.
+package permit
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Options describe the policies that a [Writer] starts from.
+type Options struct {
+	View       *identity.View
+	Set        *policy.Set // with shadows and expired rules
+	Now        time.Time
+	LabelOrder []string
+
+	Editable func(*policy.Policy) bool     // nil means that all policies are
+	Enforces func(*identity.Workload) bool // nil means that all workloads do
+}
+
+// Writer collects the edits for a series of intents, each of which sees those before it. An intent that fails leaves no
+// edit. A Writer is not safe for concurrent use.
+type Writer struct {
+	Options
+	draft
+
+	universe  *effect.Universe
+	selectors map[string]*identity.Selectors // by namespace
+}
+
+var directions = []policy.Direction{policy.Ingress, policy.Egress}
+
+// New returns a Writer without edits.
+func New(o Options) *Writer {
+	return &Writer{
+		Options:   o,
+		draft:     newDraft(o.Set),
+		universe:  effect.NewUniverse(o.View, o.Set),
+		selectors: map[string]*identity.Selectors{},
+	}
+}
+
+// Edit is one policy before and after all intents, with its text. nil means that it does not exist.
+type Edit struct {
+	Key           policy.Key
+	Before, After *policy.Policy
+}
+
+// Edits returns the policies that changed, in the order of their first edit.
+func (w *Writer) Edits() (out []Edit, err error) {
+	for _, v := range w.edits {
+		e := Edit{Key: v.key, Before: w.Set.Find(v.key), After: v.policy}
+		if policytext.SameVersion(e.Before, e.After) {
+			continue
+		}
+		if e.After != nil {
+			after := *e.After
+			if after.Text, err = policytext.Rewrite(after.Text, after); err != nil {
+				return nil, err
+			}
+			e.After = &after
+		}
+		out = append(out, e)
+	}
+	return out, nil
+}
+
+// Added returns the rules that an edit adds in one direction.
+func (e Edit) Added(d policy.Direction) []policy.Rule {
+	var none policy.Policy
+	return policytext.Minus(cmp.Or(e.After, &none).Rules(d), cmp.Or(e.Before, &none).Rules(d))
+}
+
+// Fork returns a Writer with the edits so far, whose further edits do not affect w. It is much cheaper than [New].
+func (w *Writer) Fork() *Writer {
+	fork := *w
+	return &fork
+}
+
+// Result returns the policies after the edits.
+func (w *Writer) Result() *policy.Set { return w.result() }
+
+// Notes returns facts about the intents that their effect does not show.
+func (w *Writer) Notes() []string { return w.notes }
+
+func (w *Writer) notef(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(w.notes, text) {
+		w.notes = append(slices.Clip(w.notes), text)
+	}
+}
+
+// atomically runs an intent, and discards its edits if it fails.
+func (w *Writer) atomically(intent func() error) error {
+	saved := w.draft
+	err := intent()
+	if err != nil {
+		w.draft = saved
+	}
+	return err
+}
+
+// mayEdit reports whether a policy can take an edit. One that has a shadow cannot, because the promotion would drop it.
+func (w *Writer) mayEdit(p *policy.Policy) bool {
+	original := w.Set.Find(p.Key())
+	if original == nil {
+		return true
+	}
+	namespaced := p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy
+	return namespaced && !w.hasShadow(p.Key()) && (w.Editable == nil || w.Editable(original))
+}
+
+func (w *Writer) hasShadow(key policy.Key) bool {
+	named := key
+	named.Name += policy.ShadowSuffix
+	return w.Set.FindShadow(key) != nil || w.Set.FindShadow(named) != nil
+}
