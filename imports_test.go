@@ -45,7 +45,8 @@ var groups = []group{
 		{"flow", []string{"identity", "policy", "policy/*", "api", "internal/rules", "internal/servicename"}},
 		{"policy/*", []string{"identity", "policy", "internal/portset", "internal/rules", "internal/servicename"}},
 		{"internal/rules", []string{"identity", "policy", "api", "internal/portset"}},
-		{"policy", []string{"identity", "internal/portset", "internal/servicename"}},
+		{"policy", []string{"identity", "internal/dnsmatch", "internal/portset", "internal/servicename"}},
+		{"internal/dnsmatch", nil},
 		{"internal/portset", []string{"identity"}},
 		{"internal/published", []string{"identity"}},
 		{"internal/servicename", []string{"identity"}},
@@ -54,7 +55,7 @@ var groups = []group{
 	}},
 	{"The kernel", []layerRule{
 		{"firewall", with(model, "internal/firewall", "internal/kernel", "internal/protocol")},
-		{"internal/firewall", with(model, "internal/kernel", "internal/protocol")},
+		{"internal/firewall", with(model, "internal/dnsmatch", "internal/kernel", "internal/protocol")},
 		{"internal/kernel", with(model, "internal/protocol", "internal/testkit")},
 		{"internal/protocol", []string{"identity"}},
 		{"holder", nil},

@@ -7,7 +7,7 @@ import (
 	"github.com/google/nftables/expr"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsmatch"
+	"github.com/bulkhead-firewall/bulkhead/internal/dnsmatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nftnames"
 	"github.com/bulkhead-firewall/bulkhead/policy"

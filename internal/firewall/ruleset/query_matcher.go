@@ -9,7 +9,7 @@ import (
 
 	"github.com/google/nftables/expr"
 
-	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsmatch"
+	"github.com/bulkhead-firewall/bulkhead/internal/dnsmatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 

@@ -1,0 +1,87 @@
+package dnsmatch_test
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/dnsmatch"
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
+	"github.com/bulkhead-firewall/bulkhead/internal/protocol/packet"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+func accepts(a *dnsmatch.Automaton, s dnsmatch.State, data []byte) bool {
+	for _, c := range data {
+		s = cmp.Or(a.Edges[dnsmatch.Edge{From: s, Byte: c}], a.Otherwise[s], s)
+	}
+	return s&dnsmatch.Accepting != 0
+}
+
+// The kernel follows the default transitions for some bytes beyond the end of a packet.
+func TestDefaultsKeepTheVerdict(t *testing.T) {
+	a, err := dnsmatch.Compile(append(policy.LookupRules{}.Patterns(), "a*b?.example"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for from, to := range a.Otherwise {
+		if from&dnsmatch.Accepting != to&dnsmatch.Accepting {
+			t.Errorf("state %#x leads to %#x, want the same verdict", from, to)
+		}
+	}
+}
+
+func TestLimit(t *testing.T) {
+	patterns := policy.LookupRules{}.Patterns()
+	for i := range policy.MaxLookupNames {
+		patterns = append(patterns, fmt.Sprintf("%sservice-%d.eu-west-1.api.vendor%[2]d.example", []string{"", "*."}[i%2], i))
+	}
+	if err := dnsmatch.Fits(patterns); err != nil {
+		t.Errorf("the longest list: got %v, want no error", err)
+	}
+	if _, err := dnsmatch.Compile([]string{"*a??????????????????b*.example"}); !errors.Is(err, dnsmatch.ErrTooLarge) {
+		t.Errorf("got %v, want %v", err, dnsmatch.ErrTooLarge)
+	}
+}
+
+// Whatever fits must compile together with the name of a cluster's domain.
+func TestFitsAgreesWithCompile(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	label := func() string { return "abababababababababab"[random.IntN(2) : 2+random.IntN(18)] }
+	for _, n := range []int{1, 30, 90, 256} {
+		patterns := policy.LookupRules{}.Patterns()
+		for range n {
+			patterns = append(patterns, []string{"", "*."}[random.IntN(2)]+label()+"."+label()+"."+label())
+		}
+		_, err := dnsmatch.Compile(append(patterns, "*.k8s.corp.example"))
+		if fits := dnsmatch.Fits(patterns); fits != nil || err != nil {
+			t.Errorf("%d names: got %v from Fits and %v from Compile, want no error", n, fits, err)
+		}
+	}
+	for range 2 { // the second result is cached
+		if err := dnsmatch.Fits([]string{"*a??????????????????b*.example"}); !errors.Is(err, dnsmatch.ErrTooLarge) {
+			t.Errorf("got %v, want %v", err, dnsmatch.ErrTooLarge)
+		}
+	}
+}
+
+// FuzzQuery checks that a resolver finds an allowed name in whatever the automaton accepts.
+func FuzzQuery(f *testing.F) {
+	const pattern = "*.a?c*.example"
+	a, err := dnsmatch.Compile([]string{pattern})
+	if err != nil {
+		f.Fatal(err)
+	}
+	f.Add(dnstest.Framed(dnstest.Query("x.abc.example", true)))
+	f.Add(dnstest.Framed(dnstest.Query("x.abd.example", false)))
+	f.Fuzz(func(t *testing.T, data []byte) {
+		names := dnspacket.QueriedNames(packet.Packet{Protocol: identity.TCP, Payload: data})
+		if len(names) > 0 && accepts(a, dnsmatch.Stream(0), data) && !policy.MatchesName(pattern, names[0]) {
+			t.Errorf("a query for %q is accepted", names[0])
+		}
+	})
+}
