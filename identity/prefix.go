@@ -89,13 +89,13 @@ func (w *Workload) Neighbourhoods() (out []netip.Prefix) {
 }
 
 // serviceRanges estimates the Service CIDR. For each /16 or /112, it returns the smallest block
-// that contains all private cluster IPs there. Cluster IPs are allocated from one CIDR, so that
-// CIDR contains the block.
-func serviceRanges(services []KubeService) []netip.Prefix {
+// that contains all private, or all public, cluster IPs there. Cluster IPs are allocated from one
+// CIDR, so that CIDR contains the block.
+func serviceRanges(services []KubeService, private bool) []netip.Prefix {
 	ranges := map[netip.Prefix]netip.Prefix{}
 	for i := range services {
 		for _, a := range services[i].clusterIPs() {
-			if !a.IsPrivate() {
+			if a.IsPrivate() != private {
 				continue
 			}
 			group := blockAround(a, 16, 112)

@@ -58,7 +58,14 @@ func (ix *Index) nodeOf(r *record) string {
 func (ix *Index) completeLocked(r *record) Workload {
 	w := *r.reported
 	w.NamespaceLabels = r.namespaceLabels
-	w.Resolvers = ix.reportedResolversLocked(r)
+	w.Resolvers = r.ownResolvers()
+	if report := ix.nodeReportLocked(r); report != nil {
+		if !r.hasResolvers {
+			w.Resolvers = report.ownResolvers()
+		}
+		w.ClusterDomain = report.reported.ClusterDomain
+		w.OpenLookups = report.reported.OpenLookups
+	}
 	hasService := w.Service != (Service{})
 	for _, weaker := range ix.groups[spaceName{w.Namespace, w.Name}] {
 		weakerObject := fromPodObject(weaker) && weaker.reported.Source < r.reported.Source

@@ -34,6 +34,27 @@ func (v *View) ResolversOf(w *Workload) []netip.Addr {
 	return normalAddrs(slices.Concat(v.Resolvers, w.Resolvers))
 }
 
+// ResolverBackends returns the pods and target ports behind those of a workload's resolvers that are Services. Socket
+// load balancers send queries directly there. With port 53 of [View.ResolversOf], they are the workload's set of
+// resolvers. Host-network backends are omitted, because their addresses are those of nodes.
+func (v *View) ResolverBackends(w *Workload) (out []Endpoint) {
+	for _, r := range v.ResolversOf(w) {
+		for _, key := range v.PortsOf(r) {
+			if key.Port != DNSPort || (key.Protocol != UDP && key.Protocol != TCP) {
+				continue
+			}
+			for _, b := range v.Backends(key) {
+				for _, a := range b.Workload.Addrs {
+					if a.Is4() == r.Is4() && !b.Workload.HostNetwork {
+						out = append(out, Endpoint{Addr: a, Protocol: key.Protocol, Port: b.Port})
+					}
+				}
+			}
+		}
+	}
+	return out
+}
+
 // IsResolverOf reports whether an address is among [View.ResolversOf]. It does not allocate.
 func (v *View) IsResolverOf(w *Workload, a netip.Addr) bool {
 	if w != nil && !w.ResolversKnown() {
@@ -105,16 +126,16 @@ func (u resolverUsers) update(changes []Change, before []netip.Addr) []netip.Add
 	return slices.SortedFunc(maps.Keys(u), netip.Addr.Compare)
 }
 
-// reportedResolversLocked returns the resolvers of a record. A Pod object has none, so it takes them from the report of
-// the pod's node.
-func (ix *Index) reportedResolversLocked(r *record) []netip.Addr {
-	if r.hasResolvers || r.reported.Source != SourceKube {
-		return r.ownResolvers()
+// nodeReportLocked returns what the node of a Pod object has reported about that pod, or nil. Only the node knows its
+// resolvers, and whether its lookups can be filtered. A report that has resolvers is preferred.
+func (ix *Index) nodeReportLocked(r *record) (report *record) {
+	if r.reported.Source != SourceKube {
+		return nil
 	}
 	for _, o := range ix.groups[spaceName{r.reported.Namespace, r.reported.Name}] {
-		if o.reported.Source == SourceGossip && o.hasResolvers && ix.samePod(r, o) {
-			return o.ownResolvers()
+		if o.reported.Source == SourceGossip && ix.samePod(r, o) && (report == nil || !report.hasResolvers) {
+			report = o
 		}
 	}
-	return nil
+	return report
 }

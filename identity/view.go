@@ -40,11 +40,13 @@ type View struct {
 	registry  *registry
 
 	egressWorld       []netip.Prefix // see WorldWithoutAPIServer
+	reverseZones      []string       // see InternalNames
 	reportedResolvers []netip.Addr   // the union of the workloads' own resolvers, sorted
 
 	endpoints      map[Service][]Endpoint // the endpoints of Services without a selector
 	podRanges      []netip.Prefix         // see PodRanges
 	nodeRanges     []netip.Prefix         // the pod ranges of all Node objects, unless the network plugin ignores them
+	publicServices []netip.Prefix         // like serviceBlocks, for the other cluster IPs
 	serviceBlocks  []netip.Prefix         // see serviceRanges
 	nodePorts      nodePortTable
 	stale          []StaleBackend

@@ -76,7 +76,8 @@ func (ix *Index) snapshotLocked(last *View, p pending) *View {
 	d.VIPs = ix.serviceTable.updateBackends(&v.snapshot, d.Changes)
 	servicesChanged := ix.updateServicesLocked(v, p, &d)
 	if servicesChanged {
-		v.serviceBlocks = serviceRanges(v.Services)
+		v.serviceBlocks = serviceRanges(v.Services, true)
+		v.publicServices = serviceRanges(v.Services, false)
 		v.nodePorts = newNodePortTable(v.Services)
 	}
 	d.EmptyPorts = ix.trackEmptyLocked(v, before, d.VIPs)
@@ -187,6 +188,9 @@ func (v *View) updateAddressBlocks(before *View, p pending, ranges *podRanges, d
 	if d.Whole || nodeAddrsChanged || !slices.Equal(v.nodeRanges, before.nodeRanges) || !slices.Equal(v.serviceBlocks, before.serviceBlocks) {
 		v.world = worldBlocks(v)
 		d.World = !slices.Equal(v.world, before.world) || !slices.Equal(v.nodeRanges, before.nodeRanges)
+	}
+	if d.Whole || !slices.Equal(v.nodeRanges, before.nodeRanges) || !slices.Equal(v.publicServices, before.publicServices) {
+		v.reverseZones = reverseZones(slices.Concat(v.PodBlocks, v.nodeRanges, v.publicServices))
 	}
 	d.Neighbourhoods = !slices.Equal(v.around, before.around)
 	if d.Whole || d.World {

@@ -63,6 +63,11 @@ type Workload struct {
 	// Resolvers are the DNS servers that the runtime configured, sorted. Nil means that they were not reported; see
 	// [View.ResolversOf].
 	Resolvers []netip.Addr `json:",omitzero"`
+	// ClusterDomain is the DNS domain of its cluster, if that is known and not cluster.local.
+	ClusterDomain string `json:",omitempty"`
+	// OpenLookups is the reason why its node cannot filter its DNS lookups, whatever policy says. It is empty if the
+	// node can, or has not reported it.
+	OpenLookups string `json:",omitempty"`
 }
 
 // NodeInfo is the relevant part of a Node object.
@@ -95,6 +100,8 @@ func (w *Workload) same(o *Workload) bool {
 		w.Operated == o.Operated &&
 		w.Ownership == o.Ownership &&
 		w.Unready == o.Unready &&
+		w.ClusterDomain == o.ClusterDomain &&
+		w.OpenLookups == o.OpenLookups &&
 		slices.Equal(w.Addrs, o.Addrs) &&
 		slices.Equal(w.Ports, o.Ports) &&
 		slices.Equal(w.ProbePorts, o.ProbePorts) &&

@@ -57,20 +57,11 @@ type resolverPort struct {
 	port uint16
 }
 
-// resolverPorts returns the backends of the Services that a client uses as resolvers, except host-network backends.
+// resolverPorts returns the client's [identity.View.ResolverBackends] for one protocol.
 func resolverPorts(v *identity.View, client *identity.Workload, protocol identity.Protocol) (out []resolverPort) {
-	for _, r := range v.ResolversOf(client) {
-		key := identity.VIPKey{Addr: r, Protocol: protocol, Port: dnsPort}
-		if !slices.Contains(v.PortsOf(r), key) {
-			continue
-		}
-		for _, b := range v.Backends(key) {
-			if b.Workload.HostNetwork {
-				continue
-			}
-			for _, a := range addrsInFamily(b.Workload, r) {
-				out = append(out, resolverPort{a, b.Port})
-			}
+	for _, b := range v.ResolverBackends(client) {
+		if b.Protocol == protocol {
+			out = append(out, resolverPort{b.Addr, b.Port})
 		}
 	}
 	return out

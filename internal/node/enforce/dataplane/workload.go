@@ -236,6 +236,8 @@ func (w *workload) identity(listed, inAPI bool) identity.Workload {
 		Adopted:   !r.StartSeen && !r.JustStarted,
 		Resolvers: r.Resolvers,
 	}
+	me.ClusterDomain = identity.ClusterDomainOf(r.Search)
+	me.OpenLookups = r.OpenLookups
 	me.Networks = networksOf(r.Interfaces)
 	for _, p := range r.Published {
 		me.HostPorts = append(me.HostPorts, identity.HostPort{

@@ -44,6 +44,8 @@ type Workload struct {
 	HostResolvers []netip.Addr `json:"hostResolvers,omitempty"`
 	// Search has the search domains that the runtime configured, if they are known.
 	Search []string `json:"search,omitempty"`
+	// OpenLookups is the reason why its DNS lookups cannot be filtered, if there is one.
+	OpenLookups string `json:"openLookups,omitempty"`
 }
 
 // PublishedPort is a port of the host that the engine forwards to a workload.

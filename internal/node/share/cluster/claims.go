@@ -141,6 +141,8 @@ func identityText(w *identity.Workload) string {
 	same.Addrs = nil
 	same.HostPorts = nil
 	same.Resolvers = []netip.Addr{}
+	same.ClusterDomain = ""
+	same.OpenLookups = ""
 	value, err := encodeEndpoint(&same)
 	if err != nil {
 		return w.ID // distinct from all other workloads

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -29,6 +30,8 @@ type endpoint struct {
 	Published []publishedPort   `cbor:"10,keyasint,omitempty"`
 	Account   string            `cbor:"11,keyasint,omitempty"` // the service account
 	Resolvers *[][]byte         `cbor:"12,keyasint,omitempty"` // 4 or 16 bytes each; nil from versions that do not report them
+	Domain    string            `cbor:"13,keyasint,omitempty"` // see identity.Workload.ClusterDomain
+	Open      string            `cbor:"14,keyasint,omitempty"` // see identity.Workload.OpenLookups
 }
 
 type endpointPort struct {
@@ -56,6 +59,9 @@ const (
 // namespaceNameLabel is the label that every namespace has.
 const namespaceNameLabel = "kubernetes.io/metadata.name"
 
+// plainDomain matches a domain without wildcards.
+var plainDomain = regexp.MustCompile(`^[-\w.]{1,253}$`)
+
 // endpointCodec gives equal workloads equal encodings.
 var endpointCodec = rpc.CBOR(cbor.DecOptions{MaxNestedLevels: 4, MaxArrayElements: maxEndpointPorts, MaxMapPairs: attach.MaxLabels})
 
@@ -70,6 +76,8 @@ func encodeEndpoint(w *identity.Workload) ([]byte, error) {
 		Owned:     true,
 		Operated:  w.Operated,
 		Account:   w.ServiceAccount.String(),
+		Domain:    w.ClusterDomain,
+		Open:      w.OpenLookups,
 	}
 	delete(e.Space, namespaceNameLabel)
 	for _, a := range w.Addrs {
@@ -154,6 +162,10 @@ func decodeEndpoint(owner, key string, value []byte) (identity.Workload, error) 
 		}
 	}
 	w.Resolvers = e.resolvers()
+	w.OpenLookups = plainText(e.Open)
+	if plainDomain.MatchString(e.Domain) {
+		w.ClusterDomain = e.Domain
+	}
 	return w, nil
 }
 
