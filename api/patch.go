@@ -22,6 +22,7 @@ type PatchRequest struct {
 	Accepted  []string     `json:"accepted,omitempty"`  // services that get rules for the connections that a review accepted
 	Routes    []Connection `json:"routes,omitempty"`    // calls of routes, as [Routes] names them
 	Revisions []Revision   `json:"revisions,omitempty"` // edits that must apply to one service only
+	Reworks   []Rework     `json:"reworks,omitempty"`
 
 	// Folder has the files that the patch is for. Their policies replace the active ones, and only they are edited.
 	Folder *Folder `json:"folder,omitempty"`
@@ -63,6 +64,8 @@ type Patch struct {
 	Edges    []Connection `json:"edges,omitempty"`    // the recorded or declared connections that the intent decides
 	Subjects []string     `json:"subjects,omitempty"` // the parts of the alert that the patch covers
 	Learn    []string     `json:"learn,omitempty"`    // the parts of the alert that need no rule, only a decision
+
+	Reworked []Reworked `json:"reworked,omitempty"` // for each of the request's Reworks
 }
 
 // Effect is the difference in permissions that a change of policies makes, regardless of modes. It includes stopped

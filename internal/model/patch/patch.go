@@ -53,7 +53,7 @@ type Builder struct {
 // New returns a Builder with the calls and revisions of a request. Its other intents need evidence, so the caller adds
 // them. Errors are of type *api.Error.
 func New(s Source, r *api.PatchRequest) (*Builder, error) {
-	switch n := len(r.Calls) + len(r.Routes) + len(r.Revisions); {
+	switch n := len(r.Calls) + len(r.Routes) + len(r.Revisions) + len(r.Reworks); {
 	case n > maxCalls:
 		return nil, api.Errorf(api.BadRequest, "%d calls, limit %d", n, maxCalls)
 	case r.Deny && (!r.Until.IsZero() || len(r.Accepted)+len(r.Routes) > 0):
@@ -94,6 +94,7 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 			b.Obstaclef("%v", err)
 		}
 	}
+	b.rework(r.Reworks)
 	return b, nil
 }
 

@@ -13,22 +13,35 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Narrow makes edits that remove rules or replace them, for all pods that their policies select. A service may gain only
-// what an added Allow rule states, and nothing by the loss of its isolation or of a Deny rule. Future pods may, because a
-// user can choose to remove the policy of a whole namespace.
-func (w *Writer) Narrow(texts ...api.PolicyText) (err error) {
-	next := w.draft
-	var edits []Edit
-	var pods []*effect.Party
-	for _, text := range texts {
-		e := Edit{Key: policy.Key(text.PolicyName)}
-		e.Before = w.find(e.Key)
-		if next, err = next.carrying(text); err != nil {
-			return err
+// Narrow makes edits that a caller has written, for all pods that their policies select. They are checked like a [Rework].
+func (w *Writer) Narrow(texts ...api.PolicyText) error {
+	_, err := w.narrowing(func() (err error) {
+		for i := 0; i < len(texts) && err == nil; i++ {
+			w.draft, err = w.carrying(texts[i])
 		}
-		e.After = next.find(e.Key)
-		edits = append(edits, e)
+		return err
+	})
+	return err
+}
 
+// narrowing runs an intent that removes or replaces rules, and returns its edits. A service may gain only what an added
+// Allow rule states, and nothing by the loss of its isolation or of a Deny rule. Future pods may, because a user can
+// choose to remove the policy of a whole namespace.
+func (w *Writer) narrowing(intent func() error) (edits []Edit, err error) {
+	start := w.draft
+	err = intent()
+	next := w.draft
+	if w.draft = start; err != nil {
+		return nil, err
+	}
+
+	var pods []*effect.Party
+	for i, v := range next.edits {
+		if i < len(start.edits) && start.edits[i] == v {
+			continue
+		}
+		e := Edit{Key: v.key, Before: start.find(v.key), After: v.policy}
+		edits = append(edits, e)
 		for _, p := range []*policy.Policy{e.Before, e.After} {
 			if p != nil {
 				pods = append(pods, w.universe.Selected(p)...)
@@ -41,12 +54,12 @@ func (w *Writer) Narrow(texts ...api.PolicyText) (err error) {
 			continue
 		}
 		if unstated := c.Gained.Without(w.stated(edits, c)); len(unstated) > 0 {
-			return fmt.Errorf("the edit would also open the %s of %s for %s (%s); give %[2]s a policy that denies that first",
+			return nil, fmt.Errorf("the edit would also open the %s of %s for %s (%s); give %[2]s a policy that denies that first",
 				c.Direction, c.Subject, c.Peer, unstated)
 		}
 	}
 	w.draft = next
-	return nil
+	return edits, nil
 }
 
 // carrying returns the draft with the change between two versions of a policy.

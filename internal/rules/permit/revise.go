@@ -31,22 +31,25 @@ func (w *Writer) Revise(service *identity.Workload, key policy.Key, before, afte
 		if err != nil {
 			return err
 		}
-		if w.Editable != nil && !w.Editable(current) {
-			return w.reviseSeparately(service, current, next)
-		}
-
-		if expressed := expressible(*next); !policytext.SameRules(expressed, next) {
+		if expressed := expressible(*next); w.owns(current) && !policytext.SameRules(expressed, next) {
 			if err := w.reviseSeparately(service, expressed, next); err != nil {
 				return err
 			}
 			next = expressed
 		}
-		if !policytext.SameRules(current, next) && w.selectsOthers(current, service) {
-			return w.split(service, current, next)
-		}
-		w.draft, err = w.with(*next)
-		return err
+		return w.revise(service, current, next)
 	})
+}
+
+// revise gives one service the next version of a policy.
+func (w *Writer) revise(service *identity.Workload, current, next *policy.Policy) error {
+	switch {
+	case !w.owns(current):
+		return w.reviseSeparately(service, current, next)
+	case !policytext.SameRules(current, next) && w.selectsOthers(current, service):
+		return w.split(service, current, next)
+	}
+	return w.put(*next)
 }
 
 // expressible returns a policy without the parts of rules that its kind cannot express.
@@ -101,7 +104,7 @@ func carried(before, after string, current *policy.Policy) (*policy.Policy, erro
 }
 
 // reviseSeparately puts what a revision adds into a separate policy, because the revised one cannot take it.
-func (w *Writer) reviseSeparately(service *identity.Workload, current, next *policy.Policy) (err error) {
+func (w *Writer) reviseSeparately(service *identity.Workload, current, next *policy.Policy) error {
 	p := w.separate(&side{subject: service, direction: policy.Ingress}, service.Service.Name+" answers", 0)
 	for _, d := range directions {
 		if len(policytext.Minus(current.Rules(d), next.Rules(d))) > 0 {
@@ -116,8 +119,7 @@ func (w *Writer) reviseSeparately(service *identity.Workload, current, next *pol
 	table := reasons.Of(&p)
 	table.Merge(reasons.Of(next))
 	table.Annotate(&p)
-	w.draft, err = w.with(p)
-	return err
+	return w.put(p)
 }
 
 // split takes a service out of a shared policy, and gives it the next version as its own.
@@ -127,7 +129,7 @@ func (w *Writer) split(service *identity.Workload, shared, next *policy.Policy) 
 	if identity.UsesDerivedLabel(own.Spec.PodSelector) {
 		own.Kind = policy.KindPolicy
 	}
-	own.Name = w.freeName(own.Key(), service.Service.Name, func(*policy.Policy) bool { return false })
+	own.Name = w.freeName(own.Key(), service.Service.Name, nil)
 
 	// The answers for the service move with it.
 	moved := proposal.Recorded(next).Of(service.Service.String())

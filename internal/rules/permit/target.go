@@ -2,7 +2,6 @@ package permit
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"reflect"
 	"regexp"
@@ -150,18 +149,16 @@ var notInName = regexp.MustCompile(`[^a-z0-9]+`)
 const maxName = 120
 
 // freeName returns a valid name like the given one that no policy of the key's kind and namespace has, except for one that
-// is reusable.
+// is reusable. reusable may be nil.
 func (w *Writer) freeName(key policy.Key, name string, reusable func(*policy.Policy) bool) string {
 	name = notInName.ReplaceAllString(strings.ToLower(name), "-")
 	name = cmp.Or(strings.Trim(name[:min(len(name), maxName)], "-"), "service")
 
 	key.Name = name
-	for n := 2; ; n++ {
-		if p := w.find(key); !w.hasShadow(key) && (p == nil || reusable(p)) {
-			return key.Name
-		}
-		key.Name = fmt.Sprint(name, "-", n)
-	}
+	return policytext.FreeName(key, func(key policy.Key) bool {
+		p := w.find(key)
+		return w.shadowOf(key) != nil || (p != nil && (reusable == nil || !reusable(p)))
+	})
 }
 
 // withRule returns a policy with a rule for a side. It joins the rules that this Writer has added, and no others.

@@ -112,16 +112,25 @@ func (w *Writer) atomically(intent func() error) error {
 
 // mayEdit reports whether a policy can take an edit. One that has a shadow cannot, because the promotion would drop it.
 func (w *Writer) mayEdit(p *policy.Policy) bool {
-	original := w.Set.Find(p.Key())
-	if original == nil {
-		return true
-	}
 	namespaced := p.Kind == policy.KindPolicy || p.Kind == policy.KindNetworkPolicy
-	return namespaced && !w.hasShadow(p.Key()) && (w.Editable == nil || w.Editable(original))
+	return w.Set.Find(p.Key()) == nil || (namespaced && w.shadowOf(p.Key()) == nil && w.owns(p))
 }
 
-func (w *Writer) hasShadow(key policy.Key) bool {
+// owns reports whether a policy is new, or is defined where the edits go.
+func (w *Writer) owns(p *policy.Policy) bool {
+	original := w.Set.Find(p.Key())
+	return original == nil || w.Editable == nil || w.Editable(original)
+}
+
+// shadowOf returns the shadow of a policy, or nil.
+func (w *Writer) shadowOf(key policy.Key) *policy.Policy {
 	named := key
 	named.Name += policy.ShadowSuffix
-	return w.Set.FindShadow(key) != nil || w.Set.FindShadow(named) != nil
+	return cmp.Or(w.Set.FindShadow(key), w.Set.FindShadow(named))
+}
+
+// put makes a version of a policy part of the draft, without a check.
+func (w *Writer) put(p policy.Policy) (err error) {
+	w.draft, err = w.with(p)
+	return err
 }

@@ -57,6 +57,22 @@ func Minus(rules, others []policy.Rule) []policy.Rule {
 	return Without(rules, func(part policy.Rule) bool { return known[keyOf(part)] })
 }
 
+// Only returns the parts of the lasting Allow rules that have one of the given permissions; see [reasons.Permission.Key].
+func Only(rules []policy.Rule, d policy.Direction, permissions []string) []policy.Rule {
+	return Without(rules, func(part policy.Rule) bool {
+		lasting := part.Action == policy.ActionAllow && part.Expires.IsZero()
+		return !lasting || !slices.Contains(permissions, reasons.Split(d, part)[0].Key())
+	})
+}
+
+// FreeName returns the name of a key, or the first of NAME-2, NAME-3 and so on that is not taken.
+func FreeName(key policy.Key, taken func(policy.Key) bool) string {
+	for n, name := 2, key.Name; taken(key); n++ {
+		key.Name = fmt.Sprint(name, "-", n)
+	}
+	return key.Name
+}
+
 // Join merges the rules that differ only in their ports, and then those that differ only in their peers.
 func Join(rules []policy.Rule) []policy.Rule {
 	rules = joinField(rules, func(r *policy.Rule) *[]policy.Port { return &r.Ports })

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -39,6 +42,38 @@ func peerCovers(outer, inner *policy.Peer) bool {
 		return !strings.ContainsAny(inner.DNSName, "*?") && policy.MatchesName(outer.DNSName, inner.DNSName)
 	}
 	return false
+}
+
+// Keys returns the key of each permission.
+func Keys(list []Permission) (keys []string) {
+	for _, x := range list {
+		keys = append(keys, x.Key())
+	}
+	return keys
+}
+
+// Namespaces returns the namespaces to which the peer is limited by name, or nil if it is not.
+func (x Permission) Namespaces() []string {
+	switch p := x.Peer; {
+	case p == nil:
+	case p.Service != nil && p.Service.Namespace != "":
+		return []string{p.Service.Namespace}
+	case p.NamespaceSelector != nil:
+		if name := p.NamespaceSelector.MatchLabels[corev1.LabelMetadataName]; name != "" {
+			return []string{name}
+		}
+		for _, e := range p.NamespaceSelector.MatchExpressions {
+			if e.Key == corev1.LabelMetadataName && e.Operator == metav1.LabelSelectorOpIn {
+				return e.Values
+			}
+		}
+	}
+	return nil
+}
+
+// SpansNamespaces reports whether the peer can match pods of namespaces that it does not name.
+func (x Permission) SpansNamespaces() bool {
+	return x.Peer != nil && x.Peer.NamespaceSelector != nil && len(x.Namespaces()) == 0
 }
 
 // Addr returns the address of a permission for a single one, or the zero value.

@@ -1,0 +1,85 @@
+package patch
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// rework has the writer make each rework, and records its result.
+func (b *Builder) rework(list []api.Rework) {
+	known := &evidence{b: b}
+	for i := range list {
+		var out api.Reworked
+		done, err := b.Writer.Rework(&list[i], known)
+		if err != nil {
+			b.Patch.Reworked = append(b.Patch.Reworked, api.Reworked{Obstacle: err.Error()})
+			continue
+		}
+
+		for _, e := range done.Edits {
+			out.Policies = append(out.Policies, api.PolicyName(e.Key))
+		}
+		for _, x := range done.Added {
+			out.Added = append(out.Added, exposure.Describe(x.Service, x.Permission))
+		}
+		for _, x := range done.Withheld {
+			_, ports := x.Text()
+			gain := api.PermissionChange{Service: x.Service, Direction: x.Direction.String(), Peer: x.Denied, Gains: strings.Join(ports, "")}
+			out.Withheld = append(out.Withheld, gain)
+		}
+		b.Patch.Reworked = append(b.Patch.Reworked, out)
+	}
+}
+
+// evidence implements [permit.Evidence].
+type evidence struct {
+	b       *Builder
+	outside map[serviceEnd][]*flow.Edge // nil until it is needed
+}
+
+type serviceEnd struct {
+	service   identity.Service
+	direction policy.Direction
+}
+
+func (v *evidence) Workload(service string) (*identity.Workload, error) {
+	end, err := v.b.end(service)
+	if end.Workload == nil {
+		return nil, cmp.Or(err, fmt.Errorf("%s: not a service", service))
+	}
+	return end.Workload, nil
+}
+
+func (v *evidence) Outside(s identity.Service, d policy.Direction) (out []policy.Connection) {
+	if v.outside == nil {
+		v.outside = map[serviceEnd][]*flow.Edge{}
+		for i := range v.b.source.Edges {
+			e := &v.b.source.Edges[i]
+			end := serviceEnd{e.Client.Service, policy.Egress}
+			if e.Client.Kind != identity.Pod {
+				end = serviceEnd{e.Server.Service, policy.Ingress}
+			}
+			if e.Client.Kind != identity.Pod || e.Server.Kind != identity.Pod {
+				v.outside[end] = append(v.outside[end], e)
+			}
+		}
+	}
+
+	for _, e := range v.outside[serviceEnd{s, d}] {
+		seen := resolve.SeenEdge(v.b.Writer.View, e)
+		for _, client := range seen.Clients {
+			for _, server := range seen.Servers {
+				out = append(out, policy.Connection{Client: client, Server: server, Protocol: seen.Protocol, Port: seen.Port, Names: seen.Names})
+			}
+		}
+	}
+	return out
+}

@@ -1,0 +1,203 @@
+package permit
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+var policyTypes = map[policy.Direction]networkingv1.PolicyType{
+	policy.Ingress: networkingv1.PolicyTypeIngress,
+	policy.Egress:  networkingv1.PolicyTypeEgress,
+}
+
+func parseGenerated(text string) (*policy.Policy, error) {
+	p, err := policytext.Parse(text)
+	if err == nil && (p == nil || p.Kind != policy.KindPolicy) {
+		err = errors.New("want one generated Policy")
+	}
+	return p, err
+}
+
+// create adds a whole generated policy.
+func (r *rework) create(text string) error {
+	p, err := parseGenerated(text)
+	if err != nil {
+		return err
+	}
+	if r.find(p.Key()) != nil { // that policy is for other workloads
+		p.Name = r.freeName(p.Key(), p.Name+"-generated", nil)
+	}
+	r.withholdEnforced(p, reasons.Keys(reasons.Allowed(p)))
+	return r.put(*p)
+}
+
+// add gives a service the generated permissions that it lacks.
+func (r *rework) add(a api.Addition) error {
+	service, err := r.evidence.Workload(a.Service)
+	fresh, parseErr := parseGenerated(a.YAML)
+	if err := cmp.Or(err, parseErr); err != nil {
+		return err
+	}
+
+	forEach(&err, directions, func(d policy.Direction) error {
+		s := &side{subject: service, direction: d}
+		rules := policytext.Only(fresh.Rules(d), d, a.Permissions)
+		isolated, mustIsolate := false, slices.Contains(a.Isolate, d.String())
+		for _, p := range r.about(s) {
+			isolated = isolated || p.Isolates(d)
+			if p.Namespace != "" && r.selectsAll(p, service) {
+				rules = policytext.Minus(rules, p.Rules(d))
+			}
+		}
+
+		target := r.target(s, fresh, rules)
+		rules = policytext.Minus(rules, r.opening(&target, d, rules, reasons.Of(fresh), nil))
+		if !mustIsolate && (!isolated || len(rules) == 0) {
+			return nil
+		}
+		policytext.SetRules(&target, d, slices.Concat(target.Rules(d), rules))
+		table := reasons.Of(&target)
+		table.Merge(reasons.Of(fresh))
+		table.Annotate(&target)
+		return cmp.Or(r.put(target), r.checkAdded(s, rules, table))
+	})
+	return err
+}
+
+// checkAdded records added rules. It returns an error if a Deny rule defeats one that implements an answer.
+func (r *rework) checkAdded(s *side, rules []policy.Rule, table reasons.Table) error {
+	for _, part := range policytext.Parts(rules...) {
+		x := reasons.Split(s.direction, part)[0]
+		r.Added = append(r.Added, Part{Service: s.subject.Service.String(), Permission: x})
+		if x.Peer == nil || table.Permission(s.direction, x.Peer, x.Port).Basis != api.BasisWider {
+			continue
+		}
+		answered := &side{subject: s.subject, direction: s.direction, other: End{Peer: *x.Peer}, rule: policy.Rule{Ports: part.Ports}}
+		if err := r.prepare(answered); err != nil {
+			return err
+		}
+		if allowing, denying := r.rulings(answered, r.setOf(answered)); len(allowing) == 0 && len(denying) > 0 && !isDefault(denying[0]) {
+			return deniedBy(denying[0])
+		}
+	}
+	return nil
+}
+
+// home returns a policy of a kind that isolates a side and may take its rules, or nil.
+func (r *rework) home(s *side, kind string) *policy.Policy {
+	for _, p := range r.about(s) {
+		// A NetworkPolicy that loses rules gets their replacement, whichever labels it selects by.
+		replacing := kind == policy.KindNetworkPolicy && r.isEdited(p) && !r.selectsOthers(p, s.subject)
+		isOwn := p.Kind == kind && r.selectsAll(p, s.subject) && (replacing || r.selectsOnly(p, s.subject))
+		if isOwn && p.Isolates(s.direction) && r.mayChange(p) {
+			return p
+		}
+	}
+	return nil
+}
+
+// target returns the policy that takes generated rules. A NetworkPolicy does so only if it can express them exactly: a DNS
+// name, for example, would become one address or the whole internet.
+func (r *rework) target(s *side, fresh *policy.Policy, rules []policy.Rule) policy.Policy {
+	if p := r.home(s, policy.KindPolicy); p != nil {
+		return withComments(p)
+	}
+	if p := r.home(s, policy.KindNetworkPolicy); p != nil {
+		added := policy.Policy{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name}
+		policytext.SetRules(&added, s.direction, rules)
+		if policytext.SameRules(expressible(added), &added) {
+			return withComments(p)
+		}
+	}
+
+	// The two directions share a new policy.
+	p := policy.Policy{Kind: fresh.Kind, Namespace: fresh.Namespace, Name: fresh.Name}
+	p.Spec.PodSelector = fresh.Spec.PodSelector
+	isNew := func(o *policy.Policy) bool { return r.start.find(o.Key()) == nil && r.selectsOnly(o, s.subject) }
+	p.Name = r.freeName(p.Key(), fresh.Name, isNew)
+	if existing := r.find(p.Key()); existing != nil {
+		p = *existing
+	}
+	p.Spec.PolicyTypes = append(slices.Clip(p.Spec.PolicyTypes), policyTypes[s.direction])
+	return p
+}
+
+// withholdEnforced removes the generated permissions of a policy that would open what an end in mode enforce denies.
+func (r *rework) withholdEnforced(p *policy.Policy, generated []string) {
+	table := reasons.Of(p)
+	for _, d := range directions {
+		denied := r.opening(p, d, policytext.Only(p.Rules(d), d, generated), table, r.Enforces)
+		policytext.SetRules(p, d, policytext.Minus(p.Rules(d), denied))
+	}
+	table.Annotate(p)
+}
+
+// opening returns the parts of generated rules that, as rules of p, would admit a service or a recorded connection that
+// the lasting rules denied before the intent. Those that implement a decision may. counts limits the pods, or is nil.
+func (r *rework) opening(
+	p *policy.Policy, d policy.Direction, rules []policy.Rule, table reasons.Table, counts func(*identity.Workload) bool,
+) (out []policy.Rule) {
+	subjects := slices.DeleteFunc(r.universe.Selected(p), func(x *effect.Party) bool {
+		return !x.IsService() || (counts != nil && !counts(x.Workload))
+	})
+	before := effect.Lasting(r.start.setFor(subjects))
+	probe := policy.Policy{Kind: policy.KindPolicy, Namespace: p.Namespace}
+	probe.Name = r.freeName(probe.Key(), "probe", nil)
+	probe.Spec = policy.Spec{PodSelector: p.Spec.PodSelector, Priority: p.Spec.Priority, NoIsolation: true}
+
+	for _, part := range policytext.Parts(rules...) {
+		x := reasons.Split(d, part)[0]
+		if basis := table.Permission(d, x.Peer, x.Port).Basis; basis == api.BasisAccepted || basis == api.BasisWider {
+			continue
+		}
+		policytext.SetRules(&probe, d, []policy.Rule{part})
+		after, err := before.With(probe)
+		for _, subject := range subjects {
+			if err != nil { // the rule is invalid, which its policy reports
+				break
+			}
+			if peer := r.admitted(subject, d, before, after); peer != "" {
+				r.Withheld = append(r.Withheld, Part{subject.Name, x, peer})
+				out = append(out, part)
+				break
+			}
+		}
+	}
+	return out
+}
+
+// admitted returns a known peer that an end denies in one set and allows in another, or "". Outside ends are compared by
+// their recorded connections, because a rule for a name may replace one for the addresses that the name had.
+func (r *rework) admitted(subject *effect.Party, d policy.Direction, before, after *policy.Set) string {
+	old, next := r.universe.Access(before, subject, d), r.universe.Access(after, subject, d)
+	peers := r.universe.Peers(subject, d, after)
+	if len(next.Allowed(r.universe.Stranger).Without(old.Allowed(r.universe.Stranger))) > 0 {
+		peers = r.universe.Pods
+	}
+	for _, peer := range peers {
+		if peer.IsService() && len(next.Allowed(peer).Without(old.Allowed(peer))) > 0 {
+			return peer.Name
+		}
+	}
+
+	for _, c := range r.evidence.Outside(subject.Workload.Service, d) {
+		if before.EvaluateSide(r.View, c, d).Verdict == policy.Allow || after.EvaluateSide(r.View, c, d).Verdict != policy.Allow {
+			continue
+		}
+		if d == policy.Ingress {
+			return EndOf(r.View, c.Client, 0, nil).String()
+		}
+		return EndOf(r.View, c.Server, c.Port, c.Names).String()
+	}
+	return ""
+}
