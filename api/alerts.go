@@ -49,6 +49,8 @@ type AlertChange struct {
 	Obstacles int            `json:"obstacles,omitempty"` // the number of connections that the rules do not decide as requested; see Notes
 
 	Objects []File `json:"objects,omitempty"` // like Files, for the policies of the Kubernetes API
+
+	Decisions *Decisions `json:"decisions,omitempty"` // for the [ApplyRequest] that carries Files
 }
 
 // AlertRules are rules for one policy.

@@ -77,11 +77,12 @@ type Effect struct {
 
 // PermissionChange is the difference for one peer at one end. A connection passes if both of its ends permit it.
 type PermissionChange struct {
-	Service   string   `json:"service"`          // or a stand-in, such as "future pods of shop"
-	Direction string   `json:"direction"`        // ingress or egress
-	Peer      string   `json:"peer"`             // such as "shop/web", "every pod of shop" or "world"
-	Except    []string `json:"except,omitempty"` // parts of the peer that have an entry of their own, or do not change
-	Gains     string   `json:"gains,omitempty"`  // such as "TCP/80, UDP/53" or "everything but TCP/22"
+	Service   string   `json:"service"`           // or a stand-in, such as "future pods of shop"
+	Subject   string   `json:"subject,omitempty"` // the service, if Service names only some of its workloads
+	Direction string   `json:"direction"`         // ingress or egress
+	Peer      string   `json:"peer"`              // such as "shop/web", "every pod of shop" or "world"
+	Except    []string `json:"except,omitempty"`  // parts of the peer that have an entry of their own, or do not change
+	Gains     string   `json:"gains,omitempty"`   // such as "TCP/80, UDP/53" or "everything but TCP/22"
 	Loses     string   `json:"loses,omitempty"`
 	Temporary bool     `json:"temporary,omitempty"` // the difference ends when a rule expires
 }

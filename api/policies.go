@@ -45,7 +45,7 @@ const (
 	DoMerge    = "merge"    // activate the cluster's version of the policies and modes that differed when hosts joined
 )
 
-// ApplyRequest is one atomic change of policies and modes.
+// ApplyRequest is one change of policies, modes and review decisions. It gets one number, and an undo reverts all of it.
 type ApplyRequest struct {
 	Do    string       `json:"do,omitempty"` // one of the Do constants
 	Files []File       `json:"files,omitempty"`
@@ -53,6 +53,10 @@ type ApplyRequest struct {
 
 	// Edits are applied together with Files, if each of their policies is still as the edit found it; see [Patch].
 	Edits []PolicyText `json:"edits,omitempty"`
+	// Shadows are deleted together with an apply. Those that do not exist are ignored.
+	Shadows []PolicyName `json:"shadows,omitempty"`
+	// Decisions are recorded together with an apply, even if no policy differs.
+	Decisions *Decisions `json:"decisions,omitempty"`
 
 	Shadow bool   `json:"shadow,omitempty"` // apply: add all policies as shadows; delete: remove only shadows
 	Prune  bool   `json:"prune,omitempty"`  // apply: remove policies of source "api" that are not in Files; without Files, all of them
@@ -75,7 +79,7 @@ type ApplyRequest struct {
 	KeepFiles  bool    `json:"keepFiles,omitempty"`  // rollback: leave the policies of policyDir unchanged
 
 	Change  uint64 `json:"change,omitempty"`  // undo: the change to revert; 0: the latest one of a user that is not undone
-	Decides bool   `json:"decides,omitempty"` // apply: review decisions follow, so it is a change even if no policy differs
+	Decides bool   `json:"decides,omitempty"` // apply: it is a change even if no policy differs, for clients that send decisions separately
 
 	ConfirmWithin string `json:"confirmWithin,omitempty"` // a duration such as "60s", after which the change is undone unless it is confirmed
 	Token         string `json:"token,omitempty"`         // from a preview; the request is rejected if its effect has changed since

@@ -40,9 +40,7 @@ func TestClusterUndo(t *testing.T) {
 	call := api.Call{Connection: api.Connection{Client: "shop/web", Server: "shop/cart", Protocol: "TCP", Port: 8080}}
 	patch, err := a.client.Patch(t.Context(), api.PatchRequest{Calls: []api.Call{call}})
 	a.n.must(err)
-	allowed := a.do(api.ApplyRequest{Edits: patch.Edits, Wait: "2m"})
-	_, err = a.client.Decide(t.Context(), api.ReviewRequest{Decision: "accept", Edges: &patch.Edges, Change: allowed.Change})
-	a.n.must(err)
+	a.do(api.ApplyRequest{Edits: patch.Edits, Decisions: &api.Decisions{Accept: patch.Edges}, Wait: "2m"})
 	awaitReview(0, 1)
 
 	newest, err := b.client.History(t.Context(), 1)

@@ -12,7 +12,7 @@ type Decision struct {
 	By       string    `json:"by,omitempty"`
 
 	Change    string    `json:"change,omitempty"`   // identifies the change of policies whose undo withdraws it
-	Earlier   *Decision `json:"earlier,omitempty"`  // applies again after that undo; immutable
+	Earlier   *Decision `json:"earlier,omitempty"`  // applies again after that undo or, if At is zero, when its rule returns; immutable
 	Withdrawn time.Time `json:"withdrawn,omitzero"` // when another decision on the edge was last withdrawn
 }
 
@@ -26,7 +26,11 @@ func (d Decision) Modified() time.Time {
 
 // Replacing returns d as the successor of another decision.
 func (d Decision) Replacing(earlier Decision) Decision {
-	if d.Change != "" && !earlier.At.IsZero() {
+	switch {
+	case d.Change == "" || (earlier.At.IsZero() && earlier.Earlier == nil):
+	case d.Change == earlier.Change: // one change decides an edge once
+		d.Earlier = earlier.Earlier
+	default:
 		d.Earlier = earlier.newest(maxEarlier)
 	}
 	return d
@@ -46,7 +50,8 @@ func (d *Decision) newest(n int) *Decision {
 func (d Decision) Without(change string, now time.Time) (out Decision, found bool) {
 	switch {
 	case d.Change == change && d.Earlier != nil:
-		out, found = *d.Earlier, true
+		out, _ = d.Earlier.Without(change, now) // stored chains may have the same change twice
+		found = true
 	case d.Change == change:
 		found = true
 	case d.Earlier != nil: // a later decision stays, but its undo must not bring this one back

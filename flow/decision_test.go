@@ -9,6 +9,11 @@ func TestDecisionWithout(t *testing.T) {
 	at := time.Unix(1_800_000_000, 0)
 	allow := Decision{Accepted: true, At: at, Change: "allow"}
 	deny := Decision{At: at.Add(time.Hour), Change: "deny"}.Replacing(allow)
+	twice := Decision{Accepted: true, At: at, Change: "allow", Earlier: &allow} // as earlier releases stored it
+	if got, _ := twice.Without("allow", at); got.Accepted {
+		t.Errorf("got %+v, want no decision", got)
+	}
+
 	for _, tt := range []struct {
 		undone []string
 		want   string // the change whose decision remains

@@ -66,7 +66,7 @@ func (n *Node) connect(e env.Env) {
 	})
 	n.Desired.Subscribe(n.Alerting.RememberChange)
 	n.Desired.Subscribe(n.Shadows.PoliciesChanged)
-	n.Desired.Subscribe(func(*desired.Plan) { n.Observer.LockBaselines() })
+	n.Desired.Subscribe(n.Observer.PlanApplied)
 
 	n.Protection.Connect(n.Dataplane.ActiveRules)
 	if n.Cluster != nil {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -129,5 +130,121 @@ func TestAlertCoversAllOutsideClients(t *testing.T) {
 		s.expect(verdict, first)
 		s.expect(verdict, second)
 		s.expect("deny", call{"198.51.100.9", c.server, 443})
+	}
+}
+
+// state returns the state of a call in the review, or "" if it is not listed.
+func (s *scene) state(c call) string {
+	s.t.Helper()
+	review, err := s.Query.Review(s.t.Context())
+	s.check(err)
+	for _, e := range slices.Concat(review.Held, review.Denied, review.Alerted) {
+		if e.Client == c.client && e.Server == c.server && e.Port == c.port {
+			return e.State
+		}
+	}
+	return ""
+}
+
+func (s *scene) expectState(want string, c call) {
+	s.t.Helper()
+	if got := s.state(c); got != want {
+		s.t.Errorf("%v: got the state %q, want %q", c, got, want)
+	}
+}
+
+// alertFor raises the alert of a denied call, and returns its ID.
+func (s *scene) alertFor(c call) string {
+	now := time.Now()
+	s.Alerts.Send(alert.Alert{
+		Kind: alert.DeniedBy, Severity: alert.Medium, First: now, Last: now, Protocol: identity.TCP, Port: c.port,
+		Client: alert.Party{Service: c.client}, Server: alert.Party{Service: c.server},
+	})
+	s.Alerts.Work()
+	return s.Alerts.List.Flush()[0].ID
+}
+
+// reversals are the ways to take back the next change. Each is prepared before that change.
+var reversals = map[string]func(*scene) api.ApplyRequest{
+	"undo":     func(*scene) api.ApplyRequest { return api.ApplyRequest{Do: api.DoUndo} },
+	"rollback": func(*scene) api.ApplyRequest { return api.ApplyRequest{Do: api.DoRollback} },
+	"earlier files": func(s *scene) api.ApplyRequest {
+		r := api.ApplyRequest{Prune: true}
+		for ref, p := range s.Desired.Snapshot().Policies.ByRef {
+			r.Files = append(r.Files, api.File{Name: ref.String(), Data: p.Text})
+		}
+		return r
+	},
+}
+
+func TestReversalWithdrawsDecision(t *testing.T) {
+	for name, prepare := range reversals {
+		for _, tt := range []struct {
+			name    string
+			allowed bool     // at first
+			command []string // without the call or the alert
+			byAlert bool
+			decided string
+			want    string
+		}{
+			{"allow", false, []string{"allow"}, false, "accepted", "denied"},
+			{"allow ID", false, []string{"allow"}, true, "accepted", "denied"},
+			{"alerts allow", false, []string{"alerts", "allow"}, true, "accepted", "denied"},
+			{"deny", true, []string{"deny"}, false, "refused", "accepted"},
+			{"alerts block", true, []string{"alerts", "block"}, true, "refused", "accepted"},
+		} {
+			t.Run(name+"/"+tt.name, func(t *testing.T) {
+				s, c := closedScene(t)
+				s.observe(c, policy.Egress, policy.Deny)
+				args := c.args(tt.command[0])
+				if tt.byAlert {
+					args = append(slices.Clone(tt.command), s.alertFor(c), "--yes")
+				}
+				if tt.allowed {
+					s.must(nil, c.args("allow")...)
+				}
+				request := prepare(s)
+				generation := s.Desired.Snapshot().Generation
+
+				s.must(nil, args...)
+				s.expectState(tt.decided, c)
+				if got := s.Desired.Snapshot().Generation - generation; got != 1 {
+					t.Errorf("got %d changes, want 1", got)
+				}
+				_, err := s.Query.Apply(t.Context(), request)
+				s.check(err)
+				s.expectState(tt.want, c)
+			})
+		}
+	}
+}
+
+// TestReversalHoldsLaterCall allows a call before it happens, so that no decision can be recorded on its edge.
+func TestReversalHoldsLaterCall(t *testing.T) {
+	for name, prepare := range reversals {
+		t.Run(name, func(t *testing.T) {
+			s, c := closedScene(t)
+			request := prepare(s)
+			s.must(nil, c.args("allow")...)
+			s.observe(c, policy.Egress, policy.Allow)
+			s.expectState("", c)
+
+			_, err := s.Query.Apply(t.Context(), request)
+			s.check(err)
+			s.expectState("held", c)
+		})
+	}
+}
+
+func TestReversalOfDecisionAlone(t *testing.T) {
+	for _, do := range []string{api.DoUndo, api.DoRollback} {
+		s, c := closedScene(t)
+		s.observe(c, policy.Egress, policy.Deny)
+		s.must(nil, c.args("deny")...)
+		s.expectState("refused", c)
+
+		_, err := s.Query.Apply(t.Context(), api.ApplyRequest{Do: do})
+		s.check(err)
+		s.expectState("denied", c)
 	}
 }

@@ -184,27 +184,31 @@ func (a *app) applyAlertChange(cmd *cobra.Command, c *changecmd.Change, plan api
 		return cli.Refused("%s could not be decided, so the alert stays open; see the notes",
 			cli.Plural(plan.Obstacles, "connection", "connections"))
 	}
-	mark := api.AlertMark{ID: req.ID, Ack: true, Learn: req.Allow, Servers: req.Servers, Message: c.Request.Message}
-	mark.Change = c.Result.Change
-	_, err = a.Client().MarkAlert(cmd.Context(), mark)
-	if api.HasCode(err, api.BadRequest) && mark.Change != 0 { // an older daemon rejects the field
-		mark.Change = 0
+	if plan.Decisions == nil { // an older daemon takes the decision only as a mark
+		mark := api.AlertMark{ID: req.ID, Ack: true, Learn: req.Allow, Servers: req.Servers, Message: c.Request.Message}
 		_, err = a.Client().MarkAlert(cmd.Context(), mark)
 	}
 	return err
 }
 
-// applyRules applies the changed policies. live is false if some are Kubernetes objects that only the user's files can
-// change.
+// applyRules applies the changed policies with their decisions. live is false if some are Kubernetes objects that only the
+// user's files can change.
 func (a *app) applyRules(cmd *cobra.Command, c *changecmd.Change, plan api.AlertChange, id string, hasFiles bool) (live bool, err error) {
-	c.Request.Files = plan.Files
+	c.Request.Decisions = plan.Decisions
+	live = len(plan.Objects) == 0
 	if len(plan.Files) > 0 {
+		c.Request.Files = plan.Files
 		c.Request.Message = cmp.Or(c.Request.Message, "alert "+id)
 		err = c.Run(cmd, a.Env)
+		var refusal *api.Error
+		if managed := errors.As(err, &refusal) && refusal.Patch != ""; !managed || !hasFiles {
+			return live, err
+		}
+		live = false // another tool manages the object, so only the files change
 	}
-	var refusal *api.Error
-	if hasFiles && errors.As(err, &refusal) && refusal.Patch != "" { // another tool manages the object, so only the files change
-		return false, nil
+	if plan.Decisions == nil {
+		return live, nil
 	}
-	return len(plan.Objects) == 0, err
+	_, err = a.Client().Apply(cmd.Context(), api.ApplyRequest{Decisions: plan.Decisions, Message: c.Request.Message})
+	return live, err
 }

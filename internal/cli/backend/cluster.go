@@ -133,6 +133,9 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if within > 0 && (len(changes) > 0 || done.cleared.Pending != nil) {
 		result.Pending = b.awaitConfirmation(ctx, done, within)
 	}
+	if err := change.RecordDecisions(ctx, b.daemon, &r, &result); err != nil && !b.IsTeam() { // a team's rules are its decisions
+		return result, err
+	}
 	return result, nil
 }
 

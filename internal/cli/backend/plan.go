@@ -58,6 +58,9 @@ func (b *Cluster) plan(ctx context.Context, r api.ApplyRequest) (*plan, error) {
 	for _, d := range docs {
 		names = append(names, d.name())
 	}
+	if len(names) == 0 {
+		names = r.Shadows
+	}
 	var known []api.Policy
 	if r.Do == api.DoPromote { // a promotion needs the evidence of all nodes
 		if known, err = b.daemon.Policies(api.WithScope(ctx, api.Scope{Node: api.AllNodes})); err != nil {
@@ -125,7 +128,7 @@ func (b *Cluster) planObjects(ctx context.Context, r api.ApplyRequest, docs []*d
 
 // load reads the objects that the plan of a request depends on. A plain apply needs none.
 func (b *Cluster) load(ctx context.Context, r *api.ApplyRequest, docs []*document) (map[policy.Key]*object, error) {
-	names := slices.Clone(r.Names)
+	names := slices.Concat(r.Names, r.Shadows)
 	listed := map[string]bool{}
 	live := map[policy.Key]*object{}
 	for _, d := range docs {

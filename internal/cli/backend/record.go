@@ -10,6 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
@@ -25,7 +26,7 @@ type recorded struct {
 func (b *Cluster) record(ctx context.Context, r api.ApplyRequest, p *plan, done written, result *api.ApplyResult) recorded {
 	e := entryOf(r, done)
 	e.Undoes = result.Undone
-	if len(e.Policies)+len(e.Modes)+len(e.Overrides) == 0 && !r.Decides && e.Undoes == 0 {
+	if len(e.Policies)+len(e.Modes)+len(e.Overrides) == 0 && !change.Decides(&r) && e.Undoes == 0 {
 		return recorded{}
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleTime)
@@ -104,6 +105,8 @@ func (b *Cluster) recordDecline(ctx context.Context, at recorded) {
 	if at.number == 0 {
 		return
 	}
+	_ = b.withdraw(ctx, at.number) // after an error, the daemons still withdraw the decisions whose rules are gone
+
 	// After an error, an undo of the change merely finds nothing left to revert.
 	_ = b.updateJournal(ctx, at.journal, func(j *journal) {
 		if i := indexOf(j.entries, at.number); i >= 0 {

@@ -120,12 +120,20 @@ func (b *Cluster) writeUndo(ctx context.Context, r api.ApplyRequest, p *plan, ed
 		}
 	}
 
-	// Only users who reach the daemons can record decisions.
-	_, err = b.daemon.Decide(ctx, api.ReviewRequest{Decision: api.DecisionWithdraw, Change: p.undo.Number})
-	if err != nil && b.graphs.Load() == nil {
-		done.warnings = append(done.warnings, "the review decisions of the change may still apply: "+err.Error())
+	if err := b.withdraw(ctx, p.undo.Number); err != nil {
+		done.warnings = append(done.warnings, err.Error())
 	}
 	return done, nil
+}
+
+// withdraw reports a reverted change to a daemon. Daemons notice the rules that are gone, but not that a change of
+// decisions alone is. A team cannot reach them, and records no decisions.
+func (b *Cluster) withdraw(ctx context.Context, change uint64) error {
+	_, err := b.daemon.Decide(ctx, api.ReviewRequest{Decision: api.DecisionWithdraw, Change: change})
+	if err != nil && !b.IsTeam() {
+		return fmt.Errorf("the review decisions of the change may still apply: %w", err)
+	}
+	return nil
 }
 
 // setByCommand gives services modes that the daemons store. That of all services sorts first, as it replaces the others.

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 )
 
 func undoing(change uint64) api.ApplyRequest { return api.ApplyRequest{Do: api.DoUndo, Change: change} }
@@ -92,14 +91,31 @@ func TestUndoRestoresModeByCommand(t *testing.T) {
 func TestUndoWithdrawsDecisions(t *testing.T) {
 	c := newCluster(t)
 	key := c.node.Observer.Edges()[0].Key
-	change := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "api", ""))}).Change
-	c.node.Observer.Accept(observe.ForChange(t.Context(), change), []flow.Key{key})
+	decisions := &api.Decisions{Accept: []api.Connection{patch.NameOf(key)}}
+	change := c.apply(api.ApplyRequest{Files: files(dbPolicy("db", "api", "")), Decisions: decisions}).Change
+	if e, _ := c.node.Observer.Graph.Edge(key); !e.Decision.Accepted {
+		t.Fatalf("got %+v, want the edge accepted", e.Decision)
+	}
 
 	// The number in the daemon's history names the same change.
 	result := c.apply(undoing(c.node.Kubernetes.History(t.Context()).Changes[0].Number))
 	if e, _ := c.node.Observer.Graph.Edge(key); result.Undone != change || e.Decision.Accepted {
 		t.Errorf("got %+v and %+v, want change %d undone and no decision", result, e.Decision, change)
 	}
+}
+
+// TestUndoRevertsWholeStep activates a policy and deletes its shadow in one request, as a step of "protect" does.
+func TestUndoRevertsWholeStep(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "api", ""))
+	narrower := files(dbPolicy("db", "web", ""))
+	c.apply(api.ApplyRequest{Files: narrower, Shadow: true})
+	before := c.dump()
+
+	shadows := []api.PolicyName{{Kind: "Policy", Namespace: "shop", Name: "db.shadow"}, {Kind: "Policy", Namespace: "shop", Name: "db"}}
+	c.apply(api.ApplyRequest{Files: narrower, Shadows: shadows})
+	c.awaitPolicies("db enforce kubernetes web")
+	c.apply(undoing(0))
+	c.wantObjects(before)
 }
 
 type deniedTunnel struct{}

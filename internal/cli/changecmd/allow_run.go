@@ -13,13 +13,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// activeWithin is how long "allow" and "deny" wait for the nodes.
-const activeWithin = 10 * time.Second
 
 // outcome is the output of "allow" and "deny".
 type outcome struct {
@@ -109,13 +107,15 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err erro
 			return err
 		}
 	}
-	if err := a.decideEdges(ctx, d, o, 0); err != nil && !api.HasCode(err, api.Denied) { // a reader may write files
-		return fmt.Errorf("record the decision: %w", err)
+	request := api.ApplyRequest{Decisions: change.DecisionsOf(&d.intent, &o.Patch)}
+	request.Decisions.Alert = nil                                                                                       // it stays open until the files are applied
+	if err := change.RecordDecisions(ctx, a.RawClient(), &request, &api.ApplyResult{}); !api.HasCode(err, api.Denied) { // a reader may write files
+		return err
 	}
 	return nil
 }
 
-// applyPatch applies a patch, records the decision, and verifies the result.
+// applyPatch applies a patch with its decisions, and verifies the result.
 func (a *app) applyPatch(ctx context.Context, d *decision, o *outcome) error {
 	unnamed := d.intent.Alert != "" && len(d.intent.Subjects) == 0
 	d.intent.Subjects = o.Subjects // connections that join the alert from now on are not covered
@@ -126,28 +126,30 @@ func (a *app) applyPatch(ctx context.Context, d *decision, o *outcome) error {
 	}
 
 	var result api.ApplyResult
-	if len(o.Edits) > 0 || len(o.Edges) > 0 {
-		apply := func(p api.Patch) (err error) {
-			d.Request.Edits = p.Edits
-			d.Request.Decides = len(p.Edges) > 0
-			result, err = a.Client().Apply(ctx, d.Request)
-			return err
-		}
-		if err := applyRebased(&o.Patch, apply, func() (api.Patch, error) { return a.Patch(ctx, d.intent) }); err != nil {
-			return err
-		}
-		result.Undo = a.Suggest(result.Undo)
-		o.Result = &result
-		o.Undo = result.Undo
-	}
-
-	if err := a.verify(ctx, d, o); err != nil {
+	apply := func(p api.Patch) (err error) {
+		d.Request.Edits = p.Edits
+		d.Request.Decisions = change.DecisionsOf(&d.intent, &p)
+		result, err = a.Client().Apply(ctx, d.Request)
 		return err
 	}
-	if err := a.recordDecision(ctx, d, o, result.Change); err != nil {
-		return fmt.Errorf("record the decision: %w", err)
+	if len(o.Edits)+len(o.Edges) == 0 { // at most an alert is answered, which is no change
+		d.Request.Decisions = change.DecisionsOf(&d.intent, &o.Patch)
+		if err := change.RecordDecisions(ctx, a.RawClient(), &d.Request, &result); !api.HasCode(err, api.Denied) { // a team cannot
+			return err
+		}
+		return nil
 	}
-	return a.awaitEnds(ctx, o)
+	if err := applyRebased(&o.Patch, apply, func() (api.Patch, error) { return a.Patch(ctx, d.intent) }); err != nil {
+		return err
+	}
+	result.Undo = a.Suggest(result.Undo)
+	o.Result = &result
+	o.Undo = result.Undo
+
+	if err := a.verify(ctx, d, o); err != nil || len(o.Edits) == 0 {
+		return err
+	}
+	return a.awaitServices(ctx, func(m api.ServiceMode) bool { return slices.Contains(o.Services, m.Service) })
 }
 
 // applyRebased applies a patch. If another client has edited one of its policies in the meantime, it computes the patch
@@ -198,60 +200,6 @@ func (a *app) verify(ctx context.Context, d *decision, o *outcome) error {
 		return cli.Refused("the change is stored, but the active policies do not have its effect; see: bulkhead status")
 	}
 	o.Obstacles = rest.Obstacles
-	return nil
-}
-
-func (a *app) decideEdges(ctx context.Context, d *decision, o *outcome, change uint64) error {
-	if len(o.Edges) == 0 {
-		return nil
-	}
-	request := api.ReviewRequest{Decision: "accept", Edges: &o.Edges, Change: change}
-	if d.intent.Deny {
-		request.Decision = "refuse"
-	}
-	_, err := a.RawClient().Decide(ctx, request)
-	return err
-}
-
-func (a *app) recordDecision(ctx context.Context, d *decision, o *outcome, change uint64) error {
-	if err := a.decideEdges(ctx, d, o, change); err != nil {
-		return err
-	}
-
-	if d.intent.Alert == "" || len(o.Obstacles) > 0 {
-		return nil
-	}
-	_, err := a.RawClient().MarkAlert(ctx, api.AlertMark{
-		ID:      d.intent.Alert,
-		Servers: o.Subjects,
-		Ack:     true,
-		Learn:   !d.intent.Deny && d.intent.Until.IsZero(),
-		Message: d.Request.Message,
-		Change:  change,
-	})
-	if api.HasCode(err, api.NotFound) || api.HasCode(err, api.Denied) { // as in verify; a team cannot mark alerts
-		return nil
-	}
-	return err
-}
-
-// awaitEnds waits until the nodes of the services at both ends have confirmed their rules.
-func (a *app) awaitEnds(ctx context.Context, o *outcome) error {
-	const poll = 100 * time.Millisecond
-	for deadline := time.Now().Add(activeWithin); len(o.Edits) > 0; {
-		modes, err := a.RawClient().Modes(ctx)
-		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool {
-			return m.Protection.Status == api.ProtectionUnconfirmed && slices.Contains(o.Services, m.Service)
-		})
-		switch {
-		case err != nil || i < 0:
-			return err
-		case time.Now().After(deadline):
-			return cli.Refused("the change is stored, but not confirmed for %s: %s", modes[i].Service, modes[i].Protection.Reason)
-		case !cli.Sleep(ctx, poll):
-			return ctx.Err()
-		}
-	}
 	return nil
 }
 

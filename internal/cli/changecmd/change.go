@@ -15,7 +15,6 @@ import (
 // if required.
 type Change struct {
 	Request  api.ApplyRequest
-	Result   api.ApplyResult // set once the change is applied
 	DryRun   bool
 	Yes      bool
 	urgent   bool          // apply the change without a preview
@@ -71,7 +70,6 @@ func (a *app) run(cmd *cobra.Command, c *Change) error {
 	if err != nil {
 		return err
 	}
-	c.Result = result
 	printed := preview.Warnings
 	if c.Yes { // there was no prompt, so print the warnings that the result does not include
 		printed = slices.DeleteFunc(printed, func(w string) bool { return slices.Contains(result.Warnings, w) })

@@ -5,11 +5,34 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
+
+// activeWithin is how long "allow", "deny" and "undo" wait for the nodes.
+const activeWithin = 10 * time.Second
+
+// awaitServices waits until the nodes of the services that a change affects have confirmed their rules.
+func (a *app) awaitServices(ctx context.Context, affected func(api.ServiceMode) bool) error {
+	const poll = 100 * time.Millisecond
+	for deadline := time.Now().Add(activeWithin); ; {
+		modes, err := a.RawClient().Modes(ctx)
+		i := slices.IndexFunc(modes, func(m api.ServiceMode) bool {
+			return m.Protection.Status == api.ProtectionUnconfirmed && affected(m)
+		})
+		switch {
+		case err != nil || i < 0:
+			return err
+		case time.Now().After(deadline):
+			return cli.Refused("the change is stored, but not confirmed for %s: %s", modes[i].Service, modes[i].Protection.Reason)
+		case !cli.Sleep(ctx, poll):
+			return ctx.Err()
+		}
+	}
+}
 
 // reportFailedWorkloads warns if a stored change could not be applied to some of the node's workloads, and returns an
 // error if it could be applied to none.

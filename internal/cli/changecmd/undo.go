@@ -1,8 +1,11 @@
 package changecmd
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -27,7 +30,8 @@ NUMBER is the one that the change printed, or one from "bulkhead policy history"
 latest change that is not undone yet, so repeating it goes further back. It skips automatic changes. In Kubernetes, it
 also skips those of other users and of other tools.
 
-On a terminal, the command asks before it breaks an observed connection or ends the isolation of a service.`,
+On a terminal, the command asks before it breaks an observed connection or ends the isolation of a service.
+It exits with 3 if the node of an affected service does not confirm the change.`,
 		Example: "  bulkhead undo\n  bulkhead undo 12 --dry-run",
 		Args:    cli.ArgCount("at most one: NUMBER", 0, 1),
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
@@ -83,11 +87,41 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 		}
 		c.Request.Token = preview.Token
 	}
+	affected := a.affectedBy(cmd.Context(), preview)
 	result, err := a.Client().Apply(cmd.Context(), c.Request)
 	if err != nil {
 		return err
 	}
+
+	// --wait reports the nodes itself, and a prompt for confirmation must not be delayed.
+	if affected != nil && c.within+c.wait == 0 {
+		if err := a.awaitServices(cmd.Context(), affected); err != nil {
+			return cmp.Or(a.Print(result, func() { a.printChanged(result) }), err)
+		}
+	}
 	return a.finish(cmd, result, preview.Warnings)
+}
+
+// affectedBy returns a test for the services whose permissions or mode a previewed change alters, or nil if there are
+// none. Call it before the change is applied.
+func (a *app) affectedBy(ctx context.Context, p api.Preview) func(api.ServiceMode) bool {
+	effect := cmp.Or(p.Effect, &api.Effect{})
+	if len(effect.Changes)+len(p.Modes) == 0 {
+		return nil
+	}
+	modes := map[string]string{}
+	if len(p.Modes) > 0 {
+		rows, _ := a.RawClient().Modes(ctx) // an undo must work without them
+		for _, m := range rows {
+			modes[m.Service] = m.Mode
+		}
+	}
+
+	return func(m api.ServiceMode) bool {
+		before, known := modes[m.Service]
+		names := func(c api.PermissionChange) bool { return c.Service == m.Service || c.Subject == m.Service }
+		return effect.Truncated || (known && before != m.Mode) || slices.ContainsFunc(effect.Changes, names)
+	}
 }
 
 // writeReversal reverts a change in the files of a folder.

@@ -1,5 +1,5 @@
 // Package change turns requests into changes of policies and modes. The daemon, the admission webhook and the kubectl
-// plugin all use it, so a request means the same everywhere. It does no I/O.
+// plugin all use it, so a request means the same everywhere. It does no I/O of its own.
 //
 // [New] starts a [Plan] from a state, [Plan.Request] or one of the narrower methods edits it, and [Plan.Finish] computes
 // the difference. Package impact previews a finished plan; storing it is up to the caller.

@@ -19,6 +19,15 @@ func (e *Edit) apply(r *api.ApplyRequest, o *Options) error {
 	for _, n := range r.Names {
 		e.DeleteObject(policy.Key(n))
 	}
+	for _, n := range r.Shadows {
+		ref := state.PolicyRef{Key: policy.Key(n), Shadow: true}
+		old, exists := e.existing[ref]
+		if removable := old.From == source || (o.Preview && old.From == state.SourceKubernetes); exists && !removable {
+			return api.Errorf(api.Conflict, "%s", howToRemove(old.From, ref))
+		}
+		delete(e.Wanted, ref)
+	}
+
 	given := map[state.PolicyRef]bool{}
 	for i := range e.Given {
 		f := &e.Given[i]

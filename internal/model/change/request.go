@@ -102,8 +102,8 @@ func Check(r *api.ApplyRequest, preview bool) error {
 		return badRequest("generation, pending and keepFiles are valid only with rollback")
 	case r.Do != api.DoUndo && r.Change != 0:
 		return badRequest("change is valid only with undo")
-	case r.Decides && !applies:
-		return badRequest("decides is valid only with apply")
+	case !applies && (r.Decides || r.Decisions != nil || len(r.Shadows) > 0):
+		return badRequest("decides, decisions and shadows are valid only with apply")
 	case r.Generation != nil && r.Pending != 0:
 		return badRequest("generation cannot be combined with pending")
 	case rejectsNames && len(r.Names) > 0:

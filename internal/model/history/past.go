@@ -23,6 +23,8 @@ type Past struct {
 	Generation uint64                  // the last generation that this state includes
 	Modes      map[string]*policy.Mode // by [ModeChange.Service]
 	Warnings   []string
+	Reverted   []Identity // the generations that it lacks
+	Decides    bool       // one of them consists only of review decisions
 
 	policies map[state.PolicyRef]*PolicyState // a nil value means that the policy did not exist
 }
@@ -33,6 +35,8 @@ func (past *Past) revert(g *Generation) error {
 		past.Modes = map[string]*policy.Mode{}
 		past.policies = map[state.PolicyRef]*PolicyState{}
 	}
+	past.Reverted = append(past.Reverted, g.Identity())
+	past.Decides = past.Decides || (len(g.Changes)+len(g.Modes) == 0 && !g.Reverts)
 	for _, c := range g.Changes {
 		ref, err := state.ParsePolicyRef(c.Slot)
 		if err != nil {

@@ -1,11 +1,6 @@
 package history
 
 import (
-	"fmt"
-	"slices"
-	"strconv"
-	"time"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -72,45 +67,4 @@ func (t *Target) conflict(subject string, by *Generation) error {
 	}
 	return api.Errorf(api.Conflict, "change %d conflicts with the later change %d (%s by %s) in %s; nothing was changed; "+
 		"to revert that one first: %s", t.Number, by.Number, by.Cause, quote.Text(by.Who), subject, command.Undo(by.Number))
-}
-
-// ID identifies change n on all nodes, although each node numbers its generations separately. It is empty if the change
-// is not known.
-func (l Log) ID(n uint64) string {
-	if n == 0 {
-		return ""
-	}
-	if n >= FirstObjectChange {
-		return strconv.FormatUint(n, 10)
-	}
-	g, err := l.find(n)
-	if err != nil {
-		return ""
-	}
-
-	var content []string
-	for _, c := range g.Changes {
-		content = append(content, fmt.Sprint(c.Slot, c.Before.hash(), c.After.hash()))
-	}
-	if len(content) == 0 { // a change of decisions alone exists only on its own node
-		content = []string{fmt.Sprint(g.Number, g.Time.UnixNano())}
-	}
-	slices.Sort(content)
-	sum := HashOf(fmt.Sprint(content))
-	return fmt.Sprintf("%x", sum[:8])
-}
-
-// Time returns when change n was made, or the zero time if it is not known.
-func (l Log) Time(n uint64) time.Time {
-	switch {
-	case n >= FirstEntry:
-		return time.UnixMilli(int64(n))
-	case n >= FirstObjectChange:
-		return time.Unix(int64(n), 0)
-	}
-	g, err := l.find(n)
-	if err != nil {
-		return time.Time{}
-	}
-	return g.Time
 }

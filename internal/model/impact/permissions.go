@@ -132,6 +132,9 @@ func rowsOf(u *effect.Universe, changes []timedChange) (out []api.PermissionChan
 			if c.Subject.IsService() {
 				row.Service = c.Subject.String()
 			}
+			if c.Subject.IsService() && c.Subject.Variant != "" {
+				row.Subject = c.Subject.Name
+			}
 		}
 		if key := fmt.Sprint(row); !listed[key] {
 			listed[key] = true

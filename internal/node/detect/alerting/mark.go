@@ -10,7 +10,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -36,7 +35,7 @@ func (am *Manager) MarkAlert(ctx context.Context, m api.AlertMark) (api.AlertMar
 		}
 	}
 	if m.Learn {
-		am.learnAlerts(observe.ForChange(ctx, m.Change), list)
+		am.learnAlerts(ctx, m.Change, list)
 	}
 	if m.Mute != nil {
 		am.alerts.List.Mute(m.ID, *m.Mute)
@@ -114,7 +113,7 @@ func passesNow(a *alert.Alert) bool {
 }
 
 // learnAlerts accepts the changes and edges of alerts, so that baselines and generated policies include them.
-func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert) {
+func (am *Manager) learnAlerts(ctx context.Context, change uint64, list []alert.Alert) {
 	known := am.observer.AllEdges().Edges()
 	var accepted []flow.Key
 	for _, a := range list {
@@ -127,7 +126,7 @@ func (am *Manager) learnAlerts(ctx context.Context, list []alert.Alert) {
 			}
 		}
 	}
-	am.observer.Accept(ctx, accepted)
+	am.observer.Accept(ctx, change, accepted)
 }
 
 // acceptable reports whether accepting a learned edge generates a rule for the alert's connection and no broader one.

@@ -55,7 +55,7 @@ func (st *State) Confirm(ctx context.Context, r api.ConfirmRequest) (api.Pending
 // planDecline reverts the pending change.
 func (st *State) planDecline(pending *store.Pending, cause string) (*Plan, error) {
 	p := st.newPlan(fmt.Sprintf("%s: generation %d", cause, pending.Generation))
-	p.reverts = true
+	p.Reverted = []history.Identity{st.Identify(pending.Generation)}
 	p.Result.Undone = pending.Generation
 	p.Change.Pending = new(*store.Pending) // a pointer to nil deletes the stored one
 	p.Change.Settled = map[uint64]string{pending.Generation: history.StateRolledBack}

@@ -39,7 +39,8 @@ func (st *State) planRollback(r api.ApplyRequest) (*Plan, error) {
 		return nil, err
 	}
 	p.Cause = fmt.Sprintf("%s to %d", history.CauseRollback, past.Generation)
-	p.reverts = true
+	p.Reverted = past.Reverted
+	p.decides = past.Decides
 	inFiles, err := st.history().Restore(&p.Plan, past)
 	if len(inFiles) > 0 && !r.KeepFiles {
 		return nil, api.Errorf(api.Conflict, "%s; policies in policyDir are defined by their files: "+

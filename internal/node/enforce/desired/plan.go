@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -30,16 +31,16 @@ const maxFileNames = 20
 type Plan struct {
 	change.Plan
 	Cause   string
-	reverts bool // it restores an earlier state
 	Message string
 	files   []string      // as the caller named them
 	confirm time.Duration // 0: no confirmation is required
 	Remote  bool          // other nodes wrote it
 	who     string        // the names of those nodes
 
-	Reversal  *api.Reversal // of an undo
-	requested bool          // by a client of the API
-	decides   bool          // review decisions depend on it, so it is a generation even if it changes nothing else
+	Reverted  []history.Identity // the changes that an undo or a rollback reverts
+	Reversal  *api.Reversal      // of an undo
+	requested bool               // by a client of the API
+	decides   bool               // review decisions depend on it, so it is a generation even if it changes nothing else
 
 	Automatic bool // a response to an alert, which never overrides the emergency switch
 
@@ -86,7 +87,7 @@ func (p *Plan) finish() (err error) {
 		p.Change.Generation = &store.Generation{
 			Time:    p.At,
 			Cause:   p.Cause,
-			Reverts: p.reverts,
+			Reverts: len(p.Reverted) > 0,
 			Message: p.Message,
 			Files:   p.files,
 			Changes: changes,

@@ -41,7 +41,7 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	}
 	p.Message = r.Message
 	p.requested = true
-	p.decides = r.Decides || r.Do == api.DoUndo
+	p.decides = p.decides || change.Decides(&r) || r.Do == api.DoUndo
 	for _, f := range r.Files[:min(len(r.Files), maxFileNames)] {
 		p.files = append(p.files, f.Name)
 	}

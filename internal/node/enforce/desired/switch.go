@@ -171,7 +171,7 @@ func (st *State) storeModes(m *Modes) error {
 	if u.produced(m) {
 		ctx = u.caller
 		p.Cause = u.plan.Cause
-		p.reverts = u.plan.reverts
+		p.Reverted = u.plan.Reverted
 		p.Message = u.plan.Message
 		p.Records = u.plan.Records
 	} else if rec, known := st.replicated().get(SwitchID); known {

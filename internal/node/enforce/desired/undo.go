@@ -1,8 +1,6 @@
 package desired
 
 import (
-	"time"
-
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
 )
@@ -31,7 +29,7 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 		p, err = st.planDecline(pending, history.CauseDeclined)
 	} else {
 		p = st.newPlan(history.UndoCause(target.Number))
-		p.reverts = true
+		p.Reverted = []history.Identity{target.Identity()}
 		p.Result.Undone = target.Number
 		reversal.Edits, err = target.Undo(&p.Plan)
 	}
@@ -39,8 +37,5 @@ func (st *State) planUndo(r api.ApplyRequest) (*Plan, error) {
 	return p, err
 }
 
-// ChangeID returns the [history.Log.ID] of a change.
-func (st *State) ChangeID(n uint64) string { return st.history().ID(n) }
-
-// ChangeTime returns the [history.Log.Time] of a change.
-func (st *State) ChangeTime(n uint64) time.Time { return st.history().Time(n) }
+// Identify returns the identity of a change, which is zero if the change is not known.
+func (st *State) Identify(n uint64) history.Identity { return st.history().Identify(n) }

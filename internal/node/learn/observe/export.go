@@ -97,7 +97,7 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 	}
 	added, refused := ob.Graph.Import(edges)
 	undecided := slices.DeleteFunc(slices.Clone(mapped.Shared), ob.isDecided)
-	ob.Accept(ctx, undecided)
+	ob.Accept(ctx, 0, undecided)
 	now := ob.now()
 	for i := range edges {
 		if e, found := ob.Graph.Edge(edges[i].Key); found && e.Allowed() {

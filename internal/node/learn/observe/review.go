@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -39,6 +40,8 @@ type review struct {
 	reported   []flow.Probe // the probes that were already alerted
 	reportAt   time.Time    // when to alert about new edges and probes; zero if there are none
 
+	reverted revertedChanges // has its own lock
+
 	storing sync.Mutex // held while the learned state is written
 }
 
@@ -73,14 +76,16 @@ func (ob *Observer) reviewLocked() {
 	seen := ob.Graph.News()
 	remote := fmt.Sprint(ob.hooks.Cluster.RemoteEdgesVersion(), ob.ArchiveVersion())
 	policies := ob.desired.Snapshot().Policies
-	if rv.ready && seen == rv.seen && remote == rv.remote && policies == rv.policies {
+	reverted := rv.reverted.take()
+	changed := policies != rv.policies || len(reverted) > 0
+	if rv.ready && seen == rv.seen && remote == rv.remote && !changed {
 		return
 	}
 	began := time.Now()
 	ob.Refresh()
 	ob.nameLate()
-	if rv.ready && policies != rv.policies {
-		ob.withdrawReverted(rv.policies)
+	if changed {
+		ob.withdraw(cmp.Or(rv.policies, policies), reverted)
 	}
 	newlyHeld, probes := ob.updateHolds()
 	ob.health.Warn("edges", strings.Join(ob.CapacityGaps(), "; "))

@@ -174,9 +174,8 @@ func (ev *Evidence) heldPools() map[flow.Key]flow.Pool {
 // nodes.
 func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review, error) {
 	if r.Decision == api.DecisionWithdraw {
-		return api.Review{Held: []api.HeldEdge{}}, ob.Withdraw(ctx, r.Change)
+		return api.Review{Held: []api.HeldEdge{}}, ob.objectsReverted(ctx, r.Change)
 	}
-	ctx = ForChange(ctx, r.Change)
 	if r.Decision != "accept" && r.Decision != "refuse" {
 		return api.Review{}, api.Errorf(api.BadRequest, "decision %q: want accept or refuse", r.Decision)
 	}
@@ -185,11 +184,15 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		return api.Review{}, api.Errorf(api.BadRequest,
 			"want only a client, to select all of its held edges, or client, server, protocol and port")
 	}
-	decision := ob.decision(ctx, r.Decision == "accept")
+	ev := ob.Evidence(ctx)
+	decision := ob.decision(ctx, r.Decision == "accept", r.Change)
+	if r.Edges != nil {
+		decision.Change = cmp.Or(decision.Change, changeOfFiles)
+	}
+
 	out := api.Review{Held: []api.HeldEdge{}}
 	var changes []api.AuditChange
 	var clients []string
-	ev := ob.Evidence(ctx)
 	pools := ev.heldPools()
 	for _, e := range ob.decidable(ev, r) {
 		recorded := ob.recordDecision(e.Key, decision.Replacing(e.Decision))
@@ -227,15 +230,19 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	return out, nil
 }
 
-func (ob *Observer) decision(ctx context.Context, accepted bool) flow.Decision {
+// changeOfFiles stands for the change of a decision whose patch was written to files, and therefore has no number.
+const changeOfFiles = "files"
+
+func (ob *Observer) decision(ctx context.Context, accepted bool, change uint64) flow.Decision {
 	var author store.Generation
 	auditing.SetAuthor(ctx, &author)
-	return flow.Decision{Accepted: accepted, At: ob.now().UTC(), By: author.Who, Change: ob.changeOf(ctx)}
+	return flow.Decision{Accepted: accepted, At: ob.now().UTC(), By: author.Who, Change: ob.desired.Identify(change).ID}
 }
 
-// Accept records that the user has allowed edges.
-func (ob *Observer) Accept(ctx context.Context, keys []flow.Key) {
-	decision := ob.decision(ctx, true)
+// Accept records that the user has allowed edges, with a change unless that is 0.
+func (ob *Observer) Accept(ctx context.Context, change uint64, keys []flow.Key) {
+	ob.ReviewNow() // earlier changes of policies must not withdraw this decision
+	decision := ob.decision(ctx, true, change)
 	known := ob.AllEdges()
 	for _, k := range keys {
 		e, _ := known.Edge(k)

@@ -36,11 +36,8 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 		row.Waiver = string(e.Waiver)
 	}
 	switch {
-	case e.Decision.Accepted:
-		row.State = stateAccepted
-		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
 	case decided:
-		row.State = stateRefused
+		row.State = decidedState(e.Decision)
 		row.Reason = cmp.Or(e.Held, requestReason(e, decision))
 	case e.Waits():
 		row.State = stateHeld
@@ -61,6 +58,17 @@ func (ob *Observer) reviewRow(ev *Evidence, e *flow.Edge) api.HeldEdge {
 		row.Decided = &e.Decision.At
 	}
 	return row
+}
+
+// decidedState returns the state of an edge that has a decision, or "".
+func decidedState(d flow.Decision) string {
+	switch {
+	case d.Accepted:
+		return stateAccepted
+	case !d.At.IsZero():
+		return stateRefused
+	}
+	return ""
 }
 
 // outlivedPolicy reports whether an edge is in review only because of a policy that no longer isolates its ends.

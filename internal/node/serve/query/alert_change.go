@@ -17,9 +17,10 @@ import (
 // AlertChange computes the rules that would allow or deny the connections of an alert. It changes nothing.
 //
 // Unlike [Service.Patch], it only adds rules, and it also edits policies that only the user's files can change.
-func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
+func (q *Service) AlertChange(ctx context.Context, r api.AlertChangeRequest) (api.AlertChange, error) {
 	request := api.PatchRequest{Alert: r.ID, Subjects: r.Servers, Deny: !r.Allow}
 	source := q.patchSource()
+	source.Edges = q.Observer.Evidence(ctx).WithDeclared()
 	source.AnySource = true
 	b, err := patch.New(source, &request)
 	if err != nil {
@@ -44,6 +45,7 @@ func (q *Service) AlertChange(_ context.Context, r api.AlertChangeRequest) (api.
 		Obstacles: len(p.Obstacles),
 		Reasons:   patch.Rules(p.Effect),
 		Effect:    &p.Effect,
+		Decisions: change.DecisionsOf(&request, &p),
 	}
 	for _, e := range p.Edits {
 		if err := addEdit(&out, source.State.Policies, e); err != nil {

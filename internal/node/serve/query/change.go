@@ -11,11 +11,19 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/gossip"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/detect/alerting"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Apply changes policies and modes atomically.
+// reviewer is the [change.Reviewer] of this node.
+type reviewer struct {
+	*observe.Observer
+	*alerting.Manager
+}
+
+// Apply changes policies and modes atomically, and records the decisions of the request with that change.
 func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
 	begin := time.Now()
 	q.preparePromotion(ctx, r)
@@ -23,11 +31,15 @@ func (q *Service) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if err != nil {
 		return out, err
 	}
-	if r.Do == api.DoUndo {
-		if err := q.Observer.Withdraw(ctx, out.Undone); err != nil {
-			out.Warnings = append(out.Warnings, "the review decisions of the change may still apply: "+err.Error())
+	if err := change.RecordDecisions(ctx, reviewer{q.Observer, q.Alerting}, &r, &out); err != nil {
+		return out, err
+	}
+	if r.Do == api.DoUndo || r.Do == api.DoRollback {
+		if err := q.Observer.StoreWithdrawals(); err != nil {
+			out.Warnings = append(out.Warnings, err.Error())
 		}
 	}
+
 	if r.Wait != "" {
 		awaited := writes
 		if r.Do == api.DoLift || slices.Contains(r.Services, desired.AllServices) {
