@@ -16,7 +16,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
 EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
-LINT_TAGS  := grpcnotrace,docker,e2e,faults,man,nomad,rollback,threenodes,upgrade
+LINT_TAGS  := grpcnotrace,compose,docker,e2e,faults,man,nomad,rollback,threenodes,upgrade
 # The previous release, for `make upgrade` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
 PREVIOUS   ?= 78287be6
 PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose race nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test test-system lint docs web demo release clean
@@ -181,6 +181,18 @@ probe: ## break an installation on a real cluster in five ways, which `doctor --
 	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
 	test/kube/chart.sh -tags e2e,faults -run TestProbeFaults -v
+
+compose: export PATH := $(CURDIR)/.cache/compose/bin:$(PATH)
+compose: ## the release check of Compose files against that of `docker compose config`; without Docker's plugin, it installs conda-forge's
+	@scripts/need.sh build
+	@[ -x .cache/compose/bin/docker-compose ] || docker compose version >/dev/null 2>&1 || \
+	  micromamba create -y -q -p $(CURDIR)/.cache/compose -c conda-forge docker-compose || \
+	  { echo "docker compose: not found; install it, or install micromamba"; exit 1; }
+	go test -tags grpcnotrace,compose ./internal/cli/release -run TestSameAsComposeConfig -count=1
+
+race: ## the race detector on internal/model and internal/rules, which `make test` runs without it
+	@scripts/need.sh test
+	CGO_ENABLED=1 go test -race -count=1 -timeout 30m ./internal/model/... ./internal/rules/...
 
 nomad: export PATH := $(PATH):$(CURDIR)/.cache/nomad/bin
 nomad: ## allocations of a real Nomad agent: the one in PATH, or conda-forge's if micromamba is installed (root)

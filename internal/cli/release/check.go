@@ -84,7 +84,9 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 				"calls within its ambient mesh are checked only on the tunnel's port, which reaches all other ports")
 		}
 	}
-	c.checkHooks(m.hooks, all)
+	if err := c.checkStages(m.stages(), all); err != nil {
+		return nil, err
+	}
 	c.report.Workloads = len(c.deployed)
 	c.report.setUnknowns(c.unknowns)
 	if c.writer != nil {

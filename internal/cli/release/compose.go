@@ -101,6 +101,7 @@ func (p project) container(s, owner types.ServiceConfig, service identity.Servic
 		Labels:  p.labels(s),
 		Command: slices.Concat(s.Entrypoint, s.Command),
 		Env:     s.Environment.ToMapping(),
+		Execs:   execs(s),
 
 		Resolvers: owner.DNS,
 	}
@@ -109,18 +110,20 @@ func (p project) container(s, owner types.ServiceConfig, service identity.Servic
 		c.Networks = []string{owner.NetworkMode}
 	}
 	for name, settings := range owner.Networks {
-		c.Networks = append(c.Networks, cmp.Or(p.Networks[name].Name, name))
+		network := cmp.Or(p.Networks[name].Name, name)
+		c.Networks = append(c.Networks, network)
+		c.Hosts = append(c.Hosts, s.Name+"."+network, p.containerName(s)+"."+network) // Docker's resolver answers these too
 		if settings != nil {
 			c.Hosts = append(append(c.Hosts, settings.Aliases...), settings.Ipv4Address, settings.Ipv6Address)
 		}
 	}
 	for _, link := range slices.Concat(owner.Links, owner.ExternalLinks) {
-		if target, alias, found := strings.Cut(link, ":"); found {
+		if target, alias, found := strings.Cut(strings.ToLower(link), ":"); found { // DNS ignores case
 			c.Aliases[alias] = target
 		}
 	}
 	for name, addrs := range owner.ExtraHosts {
-		c.Aliases[name] = cmp.Or(addrs...)
+		c.Aliases[strings.ToLower(name)] = cmp.Or(addrs...)
 	}
 
 	for _, name := range slices.Sorted(maps.Keys(s.DependsOn)) {
@@ -137,6 +140,24 @@ func (p project) container(s, owner types.ServiceConfig, service identity.Servic
 		c.Files = append(c.Files, file)
 	}
 	return c
+}
+
+// execs returns the health check and the hooks that run in a service's container.
+func execs(s types.ServiceConfig) (out []declared.Exec) {
+	if h := s.HealthCheck; h != nil && !h.Disable && len(h.Test) > 1 { // the first word is CMD or CMD-SHELL
+		command := []string(h.Test[1:])
+		if h.Test[0] == "CMD-SHELL" {
+			command = append([]string{"sh", "-c"}, command...)
+		}
+		out = append(out, declared.Exec{Name: "healthcheck", Command: command})
+	}
+	for _, hook := range s.PostStart {
+		out = append(out, declared.Exec{Name: "post_start hook", Command: hook.Command, Env: hook.Environment.ToMapping()})
+	}
+	for _, hook := range s.PreStop {
+		out = append(out, declared.Exec{Name: "pre_stop hook", Command: hook.Command, Env: hook.Environment.ToMapping()})
+	}
+	return out
 }
 
 // exposed returns the single ports that a service declares.

@@ -3,68 +3,149 @@ package release
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// earlyHooks has, by annotation, the hooks that run before the other objects of their release are applied.
-var earlyHooks = map[string][]string{
-	"helm.sh/hook":            {"pre-install", "pre-upgrade", "pre-rollback"},
-	"argocd.argoproj.io/hook": {"PreSync"},
+// The annotations that order the objects of a release.
+const (
+	argoHook   = "argocd.argoproj.io/hook"
+	argoWave   = "argocd.argoproj.io/sync-wave"
+	helmHook   = "helm.sh/hook"
+	helmWeight = "helm.sh/hook-weight"
+)
+
+// The phases of a release.
+const (
+	beforeSync = iota - 1
+	duringSync
+	afterSync
+)
+
+// hookPhases has the hooks of Helm and Argo CD that do not run after the other objects.
+var hookPhases = map[string]int{
+	"pre-install": beforeSync, "pre-upgrade": beforeSync, "pre-rollback": beforeSync, "PreSync": beforeSync,
+	"Sync": duringSync,
 }
 
-// readHooks records the services of the early hooks in some files. A pod template does not have these annotations.
-func (m *Manifests) readHooks(files []api.File) {
-	hooks := map[identity.Service]bool{} // by the name of the Job or Pod
-	for _, f := range files {
-		if !strings.Contains(f.Data, "/hook") {
+// stage is when an object is applied. Helm and Argo CD wait for each stage before they begin the next. The zero value is
+// that of an object without annotations.
+type stage struct {
+	phase, wave int
+	name        string // of a hook of Helm, which runs those of one weight in the order of their names
+}
+
+func (s stage) compare(other stage) int {
+	return cmp.Or(cmp.Compare(s.phase, other.phase), cmp.Compare(s.wave, other.wave), cmp.Compare(s.name, other.name))
+}
+
+// stageOf returns the earliest stage of an object. Argo CD prefers its own annotations to those of Helm.
+func stageOf(name string, annotations map[string]string) (s stage) {
+	s.wave, _ = strconv.Atoi(cmp.Or(annotations[argoWave], annotations[helmWeight])) // both tools take anything else for 0
+	hooks := cmp.Or(annotations[argoHook], annotations[helmHook])
+	if hooks == "" {
+		return s
+	}
+
+	s.phase = afterSync
+	for hook := range strings.SplitSeq(hooks, ",") {
+		if phase, found := hookPhases[strings.TrimSpace(hook)]; found {
+			s.phase = min(s.phase, phase)
+		}
+	}
+	if annotations[argoHook] == "" {
+		s.name = name
+	}
+	return s
+}
+
+// staged is the part of an object, or of a list, that determines its stage.
+type staged struct {
+	Kind     string
+	Metadata struct {
+		Namespace, Name string
+		GenerateName    string `yaml:"generateName"`
+		Annotations     map[string]string
+	}
+	Items []staged
+}
+
+// stages returns the earliest stage of each service. A pod template does not have the annotations of its controller.
+func (m *Manifests) stages() map[identity.Service]stage {
+	type object struct{ kind, namespace, name string }
+	byObject := map[object]stage{}
+	var add func(o staged, kind string)
+	add = func(o staged, kind string) {
+		kind = cmp.Or(o.Kind, kind)
+		name := cmp.Or(o.Metadata.Name, strings.TrimRight(o.Metadata.GenerateName, "-")) // as package kube names it
+		byObject[object{kind, cmp.Or(o.Metadata.Namespace, m.namespace), name}] = stageOf(name, o.Metadata.Annotations)
+		for _, item := range o.Items {
+			add(item, strings.TrimSuffix(kind, "List"))
+		}
+	}
+	for _, f := range m.objectFiles {
+		if !strings.Contains(f.Data, "/hook") && !strings.Contains(f.Data, argoWave) {
 			continue
 		}
 		for _, d := range manifest.Split([]byte(f.Data)) {
-			var o struct {
-				Kind     string
-				Metadata struct {
-					Namespace, Name string
-					Annotations     map[string]string
-				}
-			}
-			if yaml.Unmarshal(d.Text, &o) == nil && (o.Kind == "Job" || o.Kind == "Pod") && isEarlyHook(o.Metadata.Annotations) {
-				hooks[identity.Service{Namespace: cmp.Or(o.Metadata.Namespace, m.namespace), Name: o.Metadata.Name}] = true
-			}
+			var o staged
+			_ = yaml.Unmarshal(d.Text, &o) // Read has validated the workloads
+			add(o, "")
 		}
 	}
 
+	out := map[identity.Service]stage{}
 	for i, pod := range m.Inventory.Pods {
-		if hooks[identity.Service{Namespace: pod.Namespace, Name: cmp.Or(pod.Labels["job-name"], pod.Name)}] {
-			m.hooks = append(m.hooks, m.Inventory.Workloads[i].Service)
+		s, found := byObject[object{"Pod", pod.Namespace, pod.Name}]
+		if refs := pod.OwnerReferences; !found && len(refs) > 0 {
+			s = byObject[object{refs[0].Kind, pod.Namespace, refs[0].Name}]
+		}
+		service := m.Inventory.Workloads[i].Service
+		if earlier, found := out[service]; !found || s.compare(earlier) < 0 {
+			out[service] = s
 		}
 	}
+	return out
 }
 
-func isEarlyHook(annotations map[string]string) bool {
-	for key, early := range earlyHooks {
-		for phase := range strings.SplitSeq(annotations[key], ",") {
-			if slices.Contains(early, strings.TrimSpace(phase)) {
-				return true
-			}
-		}
-	}
-	return false
-}
+// checkStages lists the workloads with a call that is denied until a later stage of the release applies its rule.
+func (c *checker) checkStages(stages map[identity.Service]stage, all []dependency) error {
+	states := map[int]*state{} // by the number of policies that the release has applied
+	policies := slices.Clone(c.release.policies)
+	stageOfPolicy := func(p policy.Policy) stage { return stageOf(p.Name, p.Annotations) }
+	slices.SortStableFunc(policies, func(a, b policy.Policy) int { return stageOfPolicy(a).compare(stageOfPolicy(b)) })
 
-// checkHooks lists the early hooks with a call that the policies from before the release deny.
-func (c *checker) checkHooks(hooks []identity.Service, all []dependency) {
-	meanwhile := *c.after
-	meanwhile.set = c.before.set
 	for _, d := range all {
-		if w := d.ends.Client; w != nil && !d.hint && slices.Contains(hooks, w.Service) && !meanwhile.satisfies(d) {
-			addFinding(&c.report.Hooks, w.Service, []string{d.row().Server}, "it runs before the policies of the same release; "+
-				"apply its rules for %s first, in a commit or release of their own, and deploy once they are active")
+		if d.hint || d.ends.Client == nil {
+			continue
+		}
+		at, deployed := stages[d.ends.Client.Service]
+		applied, _ := slices.BinarySearchFunc(policies, at, func(p policy.Policy, at stage) int {
+			return cmp.Or(stageOfPolicy(p).compare(at), -1) // those of the same stage do not wait for the workload
+		})
+
+		// A rule that is still missing will be in a policy without annotations.
+		isEarly := at.compare(stage{}) < 0
+		if !deployed || !isEarly && (applied == len(policies) || !c.after.satisfies(d)) {
+			continue
+		}
+		if states[applied] == nil {
+			meanwhile, err := c.after.withPolicies(slices.Concat(c.before.content.policies, policies[:applied]))
+			if err != nil {
+				return err
+			}
+			states[applied] = meanwhile
+		}
+		if !states[applied].satisfies(d) {
+			addFinding(&c.report.Hooks, d.ends.Client.Service, []string{d.row().Server}, "it runs before the policies of the same release; "+
+				"apply its rules for %s first, in an earlier wave or in a commit or release of their own")
 		}
 	}
+	return nil
 }

@@ -6,21 +6,56 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
 )
 
-func TestEarlyHookNeedsItsRulesFirst(t *testing.T) {
-	open := closed("open", "ingress: [{}], egress: [{}]")
+func TestEarlyWorkloadNeedsItsRulesFirst(t *testing.T) {
+	const (
+		hook   = "argocd.argoproj.io/hook: "
+		wave   = "argocd.argoproj.io/sync-wave: "
+		helm   = "helm.sh/hook: pre-upgrade, helm.sh/hook-weight: "
+		noRule = "none"
+		pod    = "{containers: [{env: [{name: URL, value: 'postgres://db:5432'}]}]}"
+	)
+	job := func(name, annotations string) string {
+		return "{apiVersion: batch/v1, kind: Job, metadata: {" + name + ", annotations: {" + annotations + "}}, spec: {template: {spec: " + pod + "}}}"
+	}
+	named := func(annotations string) string { return job("name: migrate", annotations) }
+	open := func(annotations string) string {
+		return closed("open, annotations: {"+annotations+"}", "ingress: [{}], egress: [{}]")
+	}
+
 	for _, c := range []struct {
-		annotation, active, released string
-		want                         int
+		workload, rule string // rule has the annotations of the release's policy
+		early          bool
 	}{
-		{"helm.sh/hook: 'post-install, pre-upgrade'", wall, "", 1},
-		{"argocd.argoproj.io/hook: PreSync", wall, open, 1},
-		{"argocd.argoproj.io/hook: PreSync", open, "", 0},
-		{"helm.sh/hook: post-install", wall, "", 0},
+		{named("helm.sh/hook: 'post-install, pre-upgrade'"), noRule, true},
+		{named("helm.sh/hook: post-install"), noRule, false},
+		{named(""), noRule, false},
+		{named(""), "", false},
+		{named(hook + "PreSync"), "", true},
+		{job("generateName: migrate-", hook+"PreSync"), "", true},
+		{named(hook + "PreSync"), wave + "'-5'", true},
+		{named(hook + "PreSync"), hook + "PreSync", false},
+		{named(hook + "Sync, " + wave + "'-1'"), "", true},
+		{named(hook + "PostSync, " + wave + "'-1'"), "", false},
+		{named(wave + "'-1'"), "", true},
+		{named(wave + "'-1'"), wave + "'-1'", false},
+		{named(wave + "'1'"), "", false},
+		{named(""), wave + "'1'", true},
+		{named(helm + "'0'"), helm + "'-1'", false},
+		{named(helm + "'0'"), helm + "'0'", true}, // "migrate" precedes "open"
+		{"{apiVersion: v1, kind: List, items: [" + named(hook+"PreSync") + "]}", "", true},
+		{"{apiVersion: v1, kind: Pod, metadata: {generateName: check-, annotations: {" + hook + "PreSync}}, spec: " + pod + "}", "", true},
+		{"{apiVersion: apps/v1, kind: Deployment, metadata: {name: api, annotations: {" + wave + "'-1'}}, " +
+			"spec: {selector: {}, template: {metadata: {labels: {app: api}}, spec: " + pod + "}}}", "", true},
 	} {
-		job := object("batch/v1", "Job", "migrate, annotations: {"+c.annotation+"}",
-			"spec: {template: {spec: {containers: [{env: [{name: URL, value: 'postgres://db:5432'}]}]}}}")
-		if got := check(t, db+job+c.released, c.active, release.Options{}).Hooks; len(got) != c.want {
-			t.Errorf("%+v: got %v, want %d", c, got, c.want)
+		next := db + "---\n" + c.workload + "\n"
+		if c.rule != noRule {
+			next += open(c.rule)
+		}
+		if r := check(t, next, wall, release.Options{}); len(r.Hooks) > 0 != c.early || c.early && !r.Fails() {
+			t.Errorf("%+v: got %v and failure %t", c, r.Hooks, r.Fails())
+		}
+		if r := check(t, next, wall+open(""), release.Options{}); len(r.Hooks) > 0 {
+			t.Errorf("%+v with the rule in force: got %v, want none", c, r.Hooks)
 		}
 	}
 }

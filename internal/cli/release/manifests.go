@@ -12,12 +12,14 @@ import (
 	"slices"
 	"strings"
 
+	composecli "github.com/compose-spec/compose-go/v2/cli"
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -27,12 +29,12 @@ type Manifests struct {
 	Inventory   *kube.Inventory
 	PolicyFiles []api.File // the files that have policies
 
-	content                  // without the policies and projects
-	listed    []api.Workload // from the output of "bulkhead workloads"
-	namespace string         // the namespace of the objects that name none
-	projects  []project
-	hooks     []identity.Service // that run before the policies of the release are applied
-	hasUnread bool               // an object that may be a workload or a route could not be read
+	content                    // without the policies and projects
+	listed      []api.Workload // from the output of "bulkhead workloads"
+	namespace   string         // the namespace of the objects that name none
+	projects    []project
+	objectFiles []api.File // the files that have Kubernetes objects
+	hasUnread   bool       // an object that may be a workload or a route could not be read
 }
 
 // Input is the files of a release.
@@ -50,20 +52,25 @@ func Read(ctx context.Context, in Input) (*Manifests, error) {
 	reader := m.newReader()
 
 	var errs []error
-	var projects []composeFiles
+	var compose composeGroup
 	for _, f := range in.Files {
 		if err := offline.RejectListing(f.Name, []byte(f.Data)); err != nil {
 			errs = append(errs, err)
 		} else if list, isExport := offline.Export([]byte(f.Data)); isExport {
 			m.listed = append(m.listed, list...)
-		} else if name, isCompose := composeName(f); isCompose {
-			projects = addCompose(projects, f, name)
-		} else if reader.Add(f.Name, []byte(f.Data)).Policies {
-			m.PolicyFiles = append(m.PolicyFiles, f)
+		} else if outline, isCompose := outlineCompose(f); isCompose {
+			compose = append(compose, outline)
+		} else {
+			m.takeObjects(reader, f)
 		}
 	}
-	for _, p := range projects {
-		errs = append(errs, m.takeProject(ctx, p.files, in.Namespace))
+	for _, files := range m.groupCompose(compose) {
+		if files.deploys() {
+			errs = append(errs, m.takeProject(ctx, files, in.Namespace))
+		} else {
+			errs = append(errs, manifest.Errorf(files[0].Name, 1, 0,
+				"neither Kubernetes objects nor Compose services; if it is an override, also pass the file that it overrides"))
+		}
 	}
 	for _, f := range in.Neighbours {
 		if !slices.ContainsFunc(in.Files, func(named api.File) bool { return filepath.Clean(named.Name) == f.Name }) {
@@ -79,8 +86,14 @@ func Read(ctx context.Context, in Input) (*Manifests, error) {
 	if err := m.readWorkloads(); err != nil {
 		return nil, err
 	}
-	m.readHooks(in.Files)
 	return m, nil
+}
+
+func (m *Manifests) takeObjects(reader *kube.Reader, f api.File) {
+	m.objectFiles = append(m.objectFiles, f)
+	if reader.Add(f.Name, []byte(f.Data)).Policies {
+		m.PolicyFiles = append(m.PolicyFiles, f)
+	}
 }
 
 func (m *Manifests) newReader() *kube.Reader {
@@ -97,12 +110,13 @@ func (m *Manifests) newReader() *kube.Reader {
 
 // takeNeighbour reads a file that the user did not name, if it is a Compose project with a name. It is never an error.
 func (m *Manifests) takeNeighbour(ctx context.Context, f api.File) {
-	name, isCompose := composeName(f)
+	outline, isCompose := outlineCompose(f)
+	isOverride := slices.Contains(composecli.DefaultOverrideFileNames, filepath.Base(f.Name))
 	isValues := strings.HasPrefix(filepath.Base(f.Name), "values")
 	switch {
-	case !isCompose || isValues:
+	case !isCompose || !outline.deploys() || isValues:
 		m.unknowns.add(declared.UnknownFile, f.Name, "it has no Kubernetes objects, and is skipped")
-	case name == "" || m.takeProject(ctx, []api.File{f}, "") != nil:
+	case outline.project == "" || isOverride || m.takeProject(ctx, composeGroup{outline}, "") != nil:
 		m.unreadable(declared.UnknownFile, f.Name, "this Compose file is skipped; to check it, name it with -f")
 	}
 }

@@ -20,7 +20,7 @@ type Report struct {
 	Closed    []Finding          `json:"closed"`   // workloads that only the policy of their whole namespace selects
 	CutOff    []Finding          `json:"cutOff"`   // new workloads that can neither call nor be called
 
-	Hooks []Finding `json:"hooks,omitempty"` // hooks that need their rules before the release
+	Hooks []Finding `json:"hooks,omitempty"` // workloads that the release starts before it applies their rules
 
 	// Notes repeats the unknowns about routes, kinds and the running state, for programs that predate Unknowns.
 	Notes []string `json:"notes,omitempty"`
@@ -42,8 +42,9 @@ type Finding struct {
 	Reason  string `json:"reason"`
 }
 
-// Fails reports whether the release would break a call, take a policy from a workload, or start one that is cut off.
-func (r *Report) Fails() bool { return len(r.Denied)+len(r.Lost)+len(r.CutOff) > 0 }
+// Fails reports whether the release would break a call, take a policy from a workload, or start one that is cut off or
+// does not have its rules yet.
+func (r *Report) Fails() bool { return len(r.Denied)+len(r.Lost)+len(r.CutOff)+len(r.Hooks) > 0 }
 
 // Fixable reports whether rules can be written for some calls.
 func (r *Report) Fixable() bool {

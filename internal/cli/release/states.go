@@ -138,15 +138,25 @@ func merged[M ~map[K]V, K comparable, V any](old, next M) M {
 	return out
 }
 
-func newState(c content) (*state, error) {
-	policies := lastOfEach(c.policies, func(p policy.Policy) any { return [2]any{p.Key(), p.Shadow} })
+// withPolicies returns the state with other policies. A later policy replaces an earlier one with its name.
+func (s state) withPolicies(policies []policy.Policy) (*state, error) {
+	policies = lastOfEach(policies, func(p policy.Policy) any { return [2]any{p.Key(), p.Shadow} })
 	// A temporary permission must not hide a missing rule.
 	policies = slices.DeleteFunc(policies, func(p policy.Policy) bool { return trial.ServiceOf(&p) != "" })
 	set, err := policy.NewSet(policies...)
 	if err != nil {
 		return nil, err
 	}
-	s := &state{content: c, all: set, set: effect.Lasting(set), workloads: map[identity.Service][]*identity.Workload{}}
+	s.all = set
+	s.set = effect.Lasting(set)
+	return &s, nil
+}
+
+func newState(c content) (*state, error) {
+	s, err := state{content: c, workloads: map[identity.Service][]*identity.Workload{}}.withPolicies(c.policies)
+	if err != nil {
+		return nil, err
+	}
 	index := identity.NewIndex("")
 	index.SetNamespaceLabels(c.namespaces)
 	index.SetNodeInfo("any node", &identity.NodeInfo{Addrs: []netip.Addr{someNode}})

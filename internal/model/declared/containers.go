@@ -23,6 +23,7 @@ type Container struct {
 	Labels  identity.Labels
 	Command []string
 	Env     map[string]string
+	Execs   []Exec
 	Files   []File
 	Needs   []string // the hosts in depends_on
 
@@ -55,7 +56,8 @@ func (c *Container) read(hosts engineDNS) *Declarations {
 	env := environment{newVariables()}
 	env[0].setAll("", c.Env, false)
 	found := &Declarations{}
-	found.readOwn(env, c.Command, hosts, c.Service.String())
+	found.readOwn(env, c.Command, ownSettings, hosts, c.Service.String())
+	found.readExecs(env, c.Execs, hosts, c.Service.String())
 	for _, f := range c.Files {
 		found.readFile(f, env, origin{names: "Its config " + f.Name + " names", file: true}, hosts, c.Service.String())
 	}

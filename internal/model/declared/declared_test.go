@@ -44,8 +44,11 @@ var web = identity.Service{Namespace: "shop", Name: "web"}
 
 // namedIn describes the findings of shop/web in a text. A hint ends with "?", and an unknown is its kind.
 func namedIn(v *identity.View, text string, from origin) string {
+	return describe(v, scan("", text), from)
+}
+
+func describe(v *identity.View, s *scanner, from origin) string {
 	var d Declarations
-	s := scan("", text)
 	d.resolve(s, from, clusterDNS{v, indexServices(v), web.Namespace}, "")
 	d.unresolved(s, from, "")
 
@@ -98,6 +101,10 @@ func TestNamedIn(t *testing.T) {
 		{"URL=jdbc:postgresql://db.example.com/x", "db.example.com:5432"},
 		{"URL=mongodb://a.example.com:1,b.example.com:2/x", "a.example.com:1 b.example.com:2"},
 		{"URL=postgres://[2001:db8::1]:6432", "2001:db8::1:6432"},
+		{"URL=http://localhost/probe?target=redis:6379", "shop/redis:6379?"},
+		{"URL=http://redis:80/login?next=https://app.example.com:8443/x", "shop/redis:80 app.example.com:8443?"},
+		{"URL=http://localhost/?a=1,http://redis:80/?b=2 redis:6379", "shop/redis:80 shop/redis:6379"},
+		{"URL=http://localhost/,http://redis:80/?host=mail.infra", "shop/redis:80 infra/mail:0?"},
 		{"URL=redis://redis:6379@cache.example.com/redis", "cache.example.com:6379"},
 	} {
 		if got := namedIn(v, tt[0], ownSettings); got != tt[1] {
@@ -183,6 +190,7 @@ func FuzzNamedIn(f *testing.F) {
 	f.Add("X=redis://user:secret@redis:6379/0")
 	f.Add("hosts:\n- '[::1]:$(PORT)' # a+b://")
 	f.Fuzz(func(t *testing.T, text string) {
+		describe(v, scan("", "#!/bin/sh\n"+text), ownSettings) // it must not panic
 		named := strings.Contains(strings.ToLower(text), "redis") || strings.Contains(text, "10.96.0.7")
 		if got := namedIn(v, text, ownSettings); strings.Contains(got, "shop/redis") && !named {
 			t.Errorf("%q: got %s, want no Service", text, got)

@@ -110,21 +110,41 @@ func (e environment) scan(name, value string) *scanner {
 }
 
 // readOwn adds the findings in the last layer of an environment and in a command line.
-func (d *Declarations) readOwn(e environment, command []string, hosts directory, subject string) {
+func (d *Declarations) readOwn(e environment, command []string, from origin, hosts directory, subject string) {
 	read := func(s *scanner, secret bool) {
-		from := ownSettings
 		from.secret = secret
 		d.resolve(s, from, hosts, subject)
 		d.unresolved(s, from, subject)
 	}
 
 	if len(command) > 1 || len(command) == 1 && strings.ContainsAny(command[0], " =:.$") { // more than a program's name
-		line, secret := e.expand(strings.Join(command, " "))
-		read(scan("", line), secret)
+		args := make([]string, len(command))
+		anySecret := false
+		for i := range command {
+			var secret bool
+			args[i], secret = e.expand(command[i])
+			anySecret = anySecret || secret
+		}
+		read(scanAs("", strings.Join(args, " "), commandSyntax(args)), anySecret)
 	}
 	own := e[len(e)-1]
 	for _, name := range own.names() {
 		read(e.scan(name, own.values[name]), own.secret[name])
+	}
+}
+
+// Exec is a further command that runs in a container, such as a health check.
+type Exec struct {
+	Name    string // as in "Its healthcheck names db."
+	Command []string
+	Env     map[string]string // in addition to that of the container
+}
+
+func (d *Declarations) readExecs(e environment, execs []Exec, hosts directory, subject string) {
+	for _, exec := range execs {
+		own := newVariables()
+		own.setAll("", exec.Env, false)
+		d.readOwn(append(slices.Clip(e), own), exec.Command, origin{names: "Its " + exec.Name + " names"}, hosts, subject)
 	}
 }
 

@@ -37,8 +37,8 @@ func (d *Declarations) resolve(s *scanner, from origin, hosts directory, subject
 		f, exact, found := hosts.inside(m)
 		switch {
 		case found:
-			f.Hint = f.Hint || !isHost && !exact
-		case isOwnHost(m.host):
+			f.Hint = f.Hint || !isHost && !exact || m.prose
+		case isOwnHost(m.host) || m.prose:
 			continue
 		case isOutside(m.host) && !hosts.isLocal(m.host) && (isHost || m.port != 0 && !from.file):
 			f = outside(m.host, m)

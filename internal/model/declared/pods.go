@@ -18,6 +18,7 @@ type podReader struct {
 	settings Settings
 	byLabel  map[string][]Source // by the keys of their labels
 	used     map[Source]bool
+	links    map[string]*variables // by namespace; see serviceLinks
 
 	// Settings can be large and have many users, so each is scanned once, after its users are known.
 	layers map[part]*variables
@@ -30,7 +31,7 @@ func ReadPods(pods []corev1.Pod, settings Settings, v *identity.View, order []st
 	r := &podReader{
 		view: v, services: indexServices(v), settings: settings,
 		layers: map[part]*variables{}, users: map[part][]user{},
-		byLabel: map[string][]Source{}, used: map[Source]bool{},
+		byLabel: map[string][]Source{}, used: map[Source]bool{}, links: linksByNamespace(v),
 	}
 	for _, source := range settings.sources() {
 		for label := range settings[source].Labels {
@@ -57,7 +58,7 @@ func (r *podReader) dns(namespace string) clusterDNS {
 }
 
 func (r *podReader) readContainer(p *corev1.Pod, c *corev1.Container, client identity.Service) {
-	var env environment
+	env := environment{r.serviceLinks(p)}
 	var parts []part
 	for _, from := range c.EnvFrom {
 		whole := part{prefix: from.Prefix}
@@ -88,7 +89,8 @@ func (r *podReader) readContainer(p *corev1.Pod, c *corev1.Container, client ide
 		}
 	}
 	var found Declarations
-	found.readOwn(env, slices.Concat(c.Command, c.Args), r.dns(p.Namespace), client.String())
+	found.readOwn(env, slices.Concat(c.Command, c.Args), ownSettings, r.dns(p.Namespace), client.String())
+	found.readExecs(env, execsOf(c), r.dns(p.Namespace), client.String())
 	r.add(client, &found)
 
 	for _, used := range append(parts, r.mounted(p, c)...) {
@@ -97,6 +99,23 @@ func (r *podReader) readContainer(p *corev1.Pod, c *corev1.Container, client ide
 		}
 		r.users[used] = append(r.users[used], user{client, env})
 	}
+}
+
+// execsOf returns the probes and hooks that run in a container. The kubelet makes the others from outside of the pod.
+func execsOf(c *corev1.Container) (out []Exec) {
+	for _, probe := range []*corev1.Probe{c.StartupProbe, c.ReadinessProbe, c.LivenessProbe} {
+		if probe != nil && probe.Exec != nil {
+			out = append(out, Exec{Name: "probe", Command: probe.Exec.Command})
+		}
+	}
+	if c.Lifecycle != nil {
+		for _, hook := range []*corev1.LifecycleHandler{c.Lifecycle.PostStart, c.Lifecycle.PreStop} {
+			if hook != nil && hook.Exec != nil {
+				out = append(out, Exec{Name: "lifecycle hook", Command: hook.Exec.Command})
+			}
+		}
+	}
+	return out
 }
 
 // has reports whether a ConfigMap or Secret is in the input, and records an unknown otherwise.

@@ -17,7 +17,8 @@ type mention struct {
 	scheme   string // if the word is the host of a URL
 	key      string // the variable, flag or field of which it is a value, if that asks for a host
 	role     role   // of key
-	hint     bool   // the port is only one of several that the environment has for the host
+	hint     bool   // it is in the query of a URL, or its port is only one of several that the environment has for the host
+	prose    bool   // it is an argument of a program that makes no connection, so it counts only as a hint of a known server
 }
 
 // isHost reports whether the context shows that the word is a host. A name such as "redis" is also a common word.
@@ -25,8 +26,10 @@ func (m *mention) isHost() bool { return m.scheme != "" || m.key != "" }
 
 // scanner finds hosts in a text of any format: a variable, a command line, a script or a configuration file.
 type scanner struct {
-	text string
-	at   int
+	text   string
+	at     int
+	syntax syntax
+	query  struct{ start, end int } // of the latest URL
 
 	// These apply to the next word.
 	scheme, key string
@@ -55,13 +58,20 @@ var (
 	placeholder = regexp.MustCompile(`^\$[({]?(?:env:)?([A-Za-z_]\w*)[)}]?[\w.-]*`)
 	// hostAndPath matches the part of a URL before an "@" that is not the end of credentials.
 	hostAndPath = regexp.MustCompile(`^[\w.-]+(?:[/?;]|:\d+(?:/$|.*[?;].*=))`)
+	// urlQuery matches a URL from its host on, and captures the query.
+	urlQuery = regexp.MustCompile(`^[^\s"'?]*(\?[^\s"'|]*)`)
+	// nextURL matches the beginning of the next URL in a list.
+	nextURL = regexp.MustCompile(`[,;][\w+]+://`)
 	// srvName matches _PORT._PROTOCOL.HOST (RFC 2782).
 	srvName = regexp.MustCompile(`^_([\w-]+)\._(tcp|udp|sctp)\.(.+)`)
 )
 
 // scan reads a text. key is the name of the variable whose value it is, if any.
-func scan(key, text string) *scanner {
-	s := &scanner{text: text}
+func scan(key, text string) *scanner { return scanAs(key, text, fileSyntax("", text)) }
+
+// scanAs is like scan for a text whose syntax is known.
+func scanAs(key, text string, syntax syntax) *scanner {
+	s := &scanner{text: text, syntax: syntax}
 	s.setKey(key)
 	if s.role == noCall {
 		return s
@@ -143,6 +153,9 @@ func (s *scanner) word() {
 		}
 	case s.role == portValue:
 		s.completeHost(ParsePort(word))
+	case s.scheme == "" && (s.syntax.at(len(before)) == code || strings.HasPrefix(after, "[") ||
+		word != "tcp" && strings.HasPrefix(after, "(")): // a command, a variable or a function
+		s.endValue()
 	case s.scheme == "" && credentials(after) > 0: // USER:PASSWORD@HOST
 		s.at += credentials(after)
 	case strings.HasPrefix(after, "@"): // USER@HOST
@@ -200,6 +213,7 @@ func (s *scanner) url(scheme string) {
 	for { // a password may have an unescaped "@" too
 		user, more, found := strings.Cut(rest, "@")
 		if !found || hostAndPath.MatchString(user) {
+			s.findQuery()
 			return
 		}
 		s.at += len(user) + 1
@@ -207,9 +221,30 @@ func (s *scanner) url(scheme string) {
 	}
 }
 
+// findQuery locates the query of the URL whose host comes next, unless that URL is itself in a query.
+func (s *scanner) findQuery() {
+	if s.inQuery() {
+		return
+	}
+	if at := urlQuery.FindStringSubmatchIndex(s.ahead()); at != nil {
+		query := s.ahead()[at[2]:at[3]]
+		if next := nextURL.FindStringIndex(query); next != nil && !strings.Contains(query[:next[0]], "://") {
+			query = query[:next[0]]
+		}
+		if !strings.Contains(s.ahead()[:at[2]], "://") { // otherwise it belongs to a later URL of a list
+			s.query.start = s.at + at[2]
+			s.query.end = s.query.start + len(query)
+		}
+	}
+}
+
+func (s *scanner) inQuery() bool { return s.query.start < s.at && s.at <= s.query.end }
+
 // host records a word that may be a host, and consumes its port.
 func (s *scanner) host(word string, wholeValue bool) {
 	m := mention{host: strings.TrimRight(word, "."), scheme: s.scheme, protocol: schemeProtocol(s.scheme)}
+	m.hint = s.inQuery()
+	m.prose = s.scheme == "" && s.syntax.at(s.at-1) == prose
 	if s.role == hostValue || s.role == peerValue {
 		m.key = s.key
 		m.role = s.role

@@ -117,6 +117,13 @@ func (r *podReader) readVariables(p part) {
 		}
 	}
 
+	// Variables that several services take name the servers of all of them.
+	users := slices.Concat(r.users[p], r.users[part{Source: p.Source}], r.users[part{Source: p.Source, mounted: true}])
+	shared := slices.ContainsFunc(users, func(u user) bool { return u.service != users[0].service })
+	if shared {
+		from.names = fmt.Sprintf("The shared %s %s names", p.Kind, p.Name)
+	}
+
 	// A container may override a variable, or define its port.
 	names := limited(r, p, append(facts, hints...))
 	for _, u := range r.users[p] {
@@ -129,6 +136,9 @@ func (r *podReader) readVariables(p part) {
 				found.resolve(s, from, r.dns(p.Namespace), p.String())
 				found.unresolved(s, from, p.String())
 			}
+		}
+		for i := range found.Findings {
+			found.Findings[i].Hint = found.Findings[i].Hint || shared
 		}
 		r.add(u.service, &found)
 	}
@@ -187,7 +197,7 @@ func (d *Declarations) readFile(f File, env environment, from origin, hosts dire
 	}
 	text, secret := env.expand(f.Text)
 	from.secret = from.secret || secret
-	s := scan(key, text)
+	s := scanAs(key, text, fileSyntax(f.Name, text))
 
 	first := len(d.Findings)
 	d.resolve(s, from, hosts, subject)

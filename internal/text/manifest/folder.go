@@ -138,7 +138,7 @@ func Neighbour(name string, text []byte) bool {
 	if neighbours.MatchString(filepath.Base(name)) {
 		return true
 	}
-	if beginsObject.Match(text) { // avoids parsing a large dump of a cluster twice
+	if BeginsObject(text) { // avoids parsing a large dump of a cluster twice
 		return false
 	}
 	hasContent := false
@@ -158,6 +158,9 @@ func Neighbour(name string, text []byte) bool {
 	}
 	return hasContent
 }
+
+// BeginsObject reports whether the first key of a text is apiVersion or kind.
+func BeginsObject(text []byte) bool { return beginsObject.Match(text) }
 
 // beginsObject matches the first lines of most manifests.
 var beginsObject = regexp.MustCompile(`^(?:---[^\n]*\n|#[^\n]*\n|\s)*\{?\s*"?(?:apiVersion|kind)"?\s*:`)
