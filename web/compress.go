@@ -2,6 +2,8 @@ package web
 
 import (
 	"compress/gzip"
+	"io"
+	"io/fs"
 	"net/http"
 	"strings"
 )
@@ -24,8 +26,35 @@ func compressed(h http.Handler) http.Handler {
 	})
 }
 
+// storedScript serves a script that is stored compressed, which keeps the programs small. It streams the file, so no
+// copy of it stays in memory.
+func storedScript(files fs.FS, name string) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		f, err := files.Open(name)
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		defer f.Close()
+
+		var body io.Reader = f
+		if acceptsGzip(r) {
+			w.Header().Set("Content-Encoding", "gzip")
+		} else if body, err = gzip.NewReader(f); err != nil {
+			http.Error(w, err.Error(), http.StatusInternalServerError)
+			return
+		}
+		w.Header().Set("Content-Type", "text/javascript; charset=utf-8")
+		_, _ = io.Copy(w, body) // fails only if the browser has left
+	})
+}
+
+func acceptsGzip(r *http.Request) bool {
+	return strings.Contains(r.Header.Get("Accept-Encoding"), "gzip")
+}
+
 func mayCompress(r *http.Request) bool {
-	if r.Method != http.MethodGet || !strings.Contains(r.Header.Get("Accept-Encoding"), "gzip") {
+	if r.Method != http.MethodGet || !acceptsGzip(r) {
 		return false
 	}
 	return r.Header.Get("Range") == "" && !r.URL.Query().Has("follow")

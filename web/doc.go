@@ -6,6 +6,8 @@
 // "bulkhead ui" serves the page instead of the daemon, so the kernel identifies the caller and nodes need no additional
 // port.
 //
-// The page has its own layout (src/layout.ts), which takes 2 s for 500 services and 5,000 edges without a GPU. For the
-// same graph, Cytoscape.js needs 7.7 s, sigma.js 3.6 s, and dagre and elkjs more than two minutes.
+// The page lays out the map with elkjs, in a worker. Its time grows quickly with the number of lines, so it gets only
+// what is open, and a limited number of lines (src/arrange.ts). elkjs is under the Eclipse Public License 2.0, which
+// allows shipping it with Apache-2.0 code if its license and the location of its source go with it. It is therefore a
+// separate, unmodified file, and dist/licences.md is part of every release artifact.
 package web

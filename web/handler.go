@@ -31,9 +31,11 @@ var paths = []string{
 	api.PathLearning, api.PathReview, api.PathProposal, api.PathExposure,
 }
 
-// contentPolicy allows only the page's own resources, and prevents text from being interpreted as markup or code.
+// contentPolicy allows only the page's own resources, and prevents text from being interpreted as markup or code. The
+// one trusted type is the address of the worker that lays out the map.
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
-	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'"
+	"worker-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
+	"require-trusted-types-for 'script'; trusted-types layout-worker"
 
 const (
 	cookie = "bulkhead"
@@ -102,7 +104,14 @@ func pageAt(home string, daemon http.Handler) http.Handler {
 	for _, p := range paths {
 		m.Handle(folder+p, http.StripPrefix(folder, daemon))
 	}
-	return compressed(m)
+
+	outer := http.NewServeMux()
+	outer.Handle("/", compressed(m))
+	stored, _ := fs.Glob(built, "*.js.gz") // the pattern is valid
+	for _, name := range stored {
+		outer.Handle("GET "+home+strings.TrimSuffix(name, ".gz"), storedScript(built, name))
+	}
+	return outer
 }
 
 func refuse(w http.ResponseWriter, e *api.Error) {

@@ -135,6 +135,41 @@ func TestCompressed(t *testing.T) {
 	}
 }
 
+// The large scripts are stored compressed, and a client gets them in an encoding that it accepts.
+func TestStoredScripts(t *testing.T) {
+	p := New(daemon(t))
+	v := &visitor{t: t, page: p}
+	v.cookie = v.ask("GET", p.Link()).Cookies()[0]
+	for _, name := range []string{"code.js", "elk-worker.min.js"} {
+		plain := v.ask("GET", p.home+name)
+		want, _ := io.ReadAll(plain.Body)
+		if h := plain.Header; h.Get("Content-Encoding") != "" || !strings.HasPrefix(h.Get("Content-Type"), "text/javascript") {
+			t.Errorf("%s: got the header %v, want an uncompressed script", name, h)
+		}
+
+		r := v.ask("GET", p.home+name, func(r *http.Request) { r.Header.Set("Accept-Encoding", "gzip") })
+		z, err := gzip.NewReader(r.Body)
+		if err != nil || r.Header.Get("Content-Encoding") != "gzip" {
+			t.Fatalf("%s: got %v and the header %v, want gzip", name, err, r.Header)
+		}
+		if got, err := io.ReadAll(z); err != nil || string(got) != string(want) || !strings.Contains(string(got), "function") {
+			t.Errorf("%s: got %.40q and %v, want the script %.40q", name, got, err, want)
+		}
+	}
+}
+
+func TestLicenses(t *testing.T) {
+	text, err := dist.ReadFile("dist/licences.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, want := range []string{"## preact", "## elkjs", "Eclipse Public License - v 2.0", "https://github.com/kieler/elkjs"} {
+		if !strings.Contains(string(text), want) {
+			t.Errorf("licences.md lacks %q", want)
+		}
+	}
+}
+
 // A daemon that is away is told as every error of the API is.
 func TestDaemonAway(t *testing.T) {
 	p := New(filepath.Join(t.TempDir(), "none.sock"))

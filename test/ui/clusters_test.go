@@ -57,21 +57,67 @@ func (c *cluster) services(suffix string) (names []string) {
 	return names
 }
 
+// rows adds calls within a namespace. Each row is a client, followed by its servers.
+func (c *cluster) rows(namespace string, rows ...string) {
+	for _, row := range rows {
+		names := strings.Fields(row)
+		c.calls(namespace+"/"+names[0], 8080, names[1:]...)
+	}
+}
+
+// demoShop has 13 services: the shop of the demo and its resolver.
+func demoShop() *cluster {
+	c := &cluster{}
+	c.calls("world", 8080, "shop/frontend")
+	c.rows("shop", "loadgenerator frontend", "cartservice redis-cart", "recommendationservice productcatalogservice",
+		"frontend adservice cartservice checkoutservice currencyservice productcatalogservice",
+		"frontend recommendationservice shippingservice",
+		"checkoutservice cartservice currencyservice emailservice paymentservice productcatalogservice shippingservice")
+	for _, name := range c.services("") {
+		c.calls(name, 53, "kube-system/coredns")
+	}
+	c.denied("shop/recommendationservice", "redis-cart")
+	c.denied("shop/frontend", "evil.example")
+	return c
+}
+
+// twins has 50 services. Two of its namespaces run the same application, and all their services probe each other.
+func twins() *cluster {
+	c := &cluster{}
+	c.calls("world", 443, "travel/gateway", "library/front", "staging/front")
+	c.rows("travel", "gateway web mobile-api sessions", "web booking search sessions reviews",
+		"mobile-api booking search sessions loyalty", "search search-index pricing seats",
+		"booking bookings-db seats pricing loyalty billing/payments people/profiles", "reviews people/profiles")
+	c.rows("billing", "payments ledger fraud queue api.pay.example", "refunds payments ledger queue",
+		"invoices ledger tax queue billing-db", "ledger billing-db", "fraud data/features")
+	c.rows("data", "collector stream", "stream warehouse", "features warehouse", "scheduler exporter reports",
+		"exporter warehouse objects billing/billing-db", "dashboard reports", "reports warehouse objects")
+	c.rows("people", "login tokens directory profiles", "profiles people-db consent", "consent people-db")
+	for _, namespace := range []string{"library", "staging"} {
+		c.rows(namespace, "front loans catalog search", "loans pg redis mailer", "catalog pg", "search catalog")
+	}
+	for _, a := range strings.Fields("front loans catalog search pg redis mailer") {
+		for _, b := range strings.Fields("front loans catalog search pg redis mailer") {
+			c.denied("library/"+a, "staging/"+b)
+			c.denied("staging/"+a, "library/"+b)
+		}
+	}
+	c.calls("monitoring/prometheus", 9090, c.services("")...)
+	return c
+}
+
 // oneNamespace has 35 services in calls up to eight deep. One of them scrapes all others.
 func oneNamespace() *cluster {
 	c := &cluster{}
 	c.calls("world", 443, "shop/proxy")
-	for _, row := range []string{
+	c.rows("shop",
 		"proxy storefront admin", "storefront catalog search cart checkout accounts reviews", "admin catalog reports",
 		"catalog catalog-db images", "search elasticsearch", "cart cart-valkey pricing", "checkout cart orders",
 		"accounts accounts-db sessions", "reviews reviews-db", "orders orders-db payments shipping inventory",
 		"payments ledger fraud-detection api.pay.example", "ledger ledger-db kafka", "shipping kafka api.geo.example",
 		"inventory inventory-db", "kafka zookeeper", "notifications kafka mailer", "mailer api.mail.example",
 		"images minio", "reports orders-db", "indexer elasticsearch catalog", "backup orders-db minio",
-	} {
-		names := strings.Fields(row)
-		c.calls("shop/"+names[0], 8080, names[1:]...)
-	}
+	)
 	c.denied("shop/reviews", "accounts-db")
 	c.calls("shop/prometheus", 8080, c.services("")...)
 	return c

@@ -52,12 +52,12 @@ func BenchmarkFrames(b *testing.B) {
 	for _, c := range []struct{ what, open string }{
 		{"folded", ""},
 		{"one-namespace-open", `.card.namespace[data-card="team-07"]`},
-		{"all-open", ".card.namespace"},
 	} {
 		b.Run(c.what, func(b *testing.B) {
 			if c.open != "" {
 				page.until("unfolded", fmt.Sprintf(`(cards => (cards.forEach(c => c.click()), cards.length === 0))(document.querySelectorAll(%q))`, c.open))
 			}
+			page.until("the layout", `document.querySelector(".map[aria-busy=false]")`)
 			page.until("near enough to be moved", `(document.querySelector("[aria-label='Zoom in']").click(),
 				(m => m.scrollWidth > 1.5 * m.clientWidth && m.scrollHeight > 1.5 * m.clientHeight)(document.querySelector(".map")))`)
 			rate := 0.0

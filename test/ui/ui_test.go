@@ -95,8 +95,8 @@ func TestMap(t *testing.T) {
 
 	act("it is light", func(t *testing.T) {
 		weight, err := ask[int](b, `performance.getEntriesByType("resource").filter(r => !r.name.includes("/v1/")).reduce((n, r) => n + r.encodedBodySize, 0)`)
-		if err != nil || weight == 0 || weight > 500<<10 {
-			t.Errorf("%d bytes, %v; want no more than 500 KiB", weight, err)
+		if err != nil || weight == 0 || weight > 550<<10 {
+			t.Errorf("%d bytes, %v; want no more than 550 KiB", weight, err)
 		}
 		paint, err := ask[float64](b, `performance.getEntriesByName("first-contentful-paint")[0].startTime`)
 		if err != nil {
@@ -133,7 +133,7 @@ func TestMap(t *testing.T) {
 		b.write(onlyCart)
 		b.set(".mode select", "change", "enforce")
 		b.until("the break", line("shop/web", "shop/db", ".breaks"))
-		if got := b.text(".totals"); !strings.HasPrefix(got, "× 1 seen edge would break") {
+		if got := b.text(".totals"); !strings.HasPrefix(got, "× 1 observed call would break") {
 			t.Errorf("totals: %q", got)
 		}
 		b.until("Apply without scrolling", `document.querySelector(".commit .primary").getBoundingClientRect().bottom <= document.querySelector(".panel").getBoundingClientRect().bottom`)
@@ -143,7 +143,7 @@ func TestMap(t *testing.T) {
 		if !s.calls("web", "db", 80) {
 			t.Error("a preview broke the connection")
 		}
-		b.click("Apply, and break 1 edge")
+		b.click("Apply, and break 1 call")
 		b.until("the countdown", `document.querySelector(".pending strong")?.innerText.endsWith(" s")`)
 		if s.calls("web", "db", 80) || !s.calls("cart", "db", 80) {
 			t.Error("what is enforced is not what the preview showed")
@@ -313,11 +313,13 @@ func TestMap(t *testing.T) {
 		defer cancel()
 		must(t, s.StartDaemon(ctx, s.Nodes[0].Name))
 		b.until("no notice", `document.querySelector(".lost") === null`)
+		s.calls("web", "cart", 81)
+		b.until("a new port on a line", `document.querySelector(".wire[data-line='shop/web → shop/cart'] title").textContent.includes("TCP/81")`)
+		if after, err := ask[string](b, places); err != nil || after != before {
+			t.Errorf("a new port moved cards: %v\n%s\n%s", err, before, after)
+		}
 		s.calls("evil", "web", 81)
 		b.until("a new edge", line(`shop/`+evil, "shop/web", ""))
-		if after, err := ask[string](b, places); err != nil || after != before {
-			t.Errorf("a new edge moved cards: %v\n%s\n%s", err, before, after)
-		}
 	})
 	act("a slow line is enough", func(t *testing.T) {
 		b.slow(40 << 10)

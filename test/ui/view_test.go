@@ -9,6 +9,8 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/chromedp/chromedp"
@@ -22,10 +24,18 @@ var pictures = flag.String("pictures", "", "directory for screenshots of the vie
 
 // serveGraph returns the link of a map whose daemon is a stand-in that knows only this graph.
 func serveGraph(t *testing.T, graph api.Graph) string {
-	status := api.Status{Node: "node1"}
+	return serveGraphs(t, func() api.Graph { return graph })
+}
+
+// serveGraphs is like serveGraph, but calls graph for each request.
+func serveGraphs(t *testing.T, graph func() api.Graph) string {
 	routes := http.NewServeMux()
-	for path, body := range map[string]any{api.PathGraph: graph, api.PathStatus: status, api.PathAlerts: []any{}} {
-		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(body) })
+	for path, body := range map[string]func() any{
+		api.PathGraph:  func() any { return graph() },
+		api.PathStatus: func() any { return api.Status{Node: "node1"} },
+		api.PathAlerts: func() any { return []any{} },
+	} {
+		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(body()) })
 	}
 	daemon := httptest.NewServer(routes)
 	t.Cleanup(daemon.Close)
@@ -47,7 +57,11 @@ type view struct {
 	Cut           []string // texts that do not fit their card
 	Overlapping   []string // cards that touch another card
 	Collapsed     int      // namespaces
+	Open          int      // namespaces
+	Lines         int      // that are drawn
 	Scraped       int      // lines of the scraper
+	Bright        int      // cards that are not faded
+	Places        string   // of all cards
 }
 
 const measureView = `(() => {
@@ -63,16 +77,50 @@ const measureView = `(() => {
 		Height: span("top", "bottom") / frame.height,
 		Clipped: texts(".card, .group, .map .wire", e => leaves(box(e))).concat(
 			texts(".card", e => touch(box(e), box(all(".zoom")[0])))),
-		Cut: texts(".card .name, .card .facts", e => e.scrollWidth > e.clientWidth + 1),
+		Cut: texts(".card .name, .card .facts, .fold", e => e.scrollWidth > e.clientWidth + 1),
 		Overlapping: texts(".card", e => all(".card").some(o => o !== e && touch(box(e), box(o)))),
 		Collapsed: all(".card.namespace:not([data-card^=' '])").length,
+		Open: all(".group:not(.apart)").length,
+		Lines: all(".map .wire").length,
+		Bright: all(".card:not(.faded)").length,
+		Places: all(".card").map(c => c.dataset.card + " " + c.style.cssText).sort().join("\n"),
 		Scraped: all(".wire[data-line*='prometheus →'], .wire[data-line^='monitoring →']").length,
 	};
 })()`
 
-// view measures the map when it has adapted to its frame.
+// findTangles lists the lines that pass under a card, and the pairs of lines that share a stretch. It reads the drawn
+// paths: each straight stretch becomes a rectangle in the coordinates of the cards.
+const findTangles = `(() => {
+	const all = s => [...document.querySelectorAll(s)], out = new Set(), near = 4;
+	const common = (a, b) => [Math.min(a.right, b.right) - Math.max(a.left, b.left), Math.min(a.bottom, b.bottom) - Math.max(a.top, b.top)];
+	const cards = all(".card").map(c => {
+		const [left, top, width, height] = ["left", "top", "width", "height"].map(p => parseFloat(c.style[p]));
+		return {name: c.dataset.card, left: left + 1, top: top + 1, right: left + width - 1, bottom: top + height - 1};
+	});
+	const stretches = all(".map .wire").flatMap(wire => {
+		const numbers = wire.querySelector(".line").getAttribute("d").match(/-?[\d.]+/g).map(Number), list = [];
+		for (let i = 0; i + 3 < numbers.length; i += 2) {
+			const [x1, y1, x2, y2] = numbers.slice(i, i + 4);
+			list.push({name: wire.dataset.line, left: Math.min(x1, x2), right: Math.max(x1, x2), top: Math.min(y1, y2), bottom: Math.max(y1, y2)});
+		}
+		if (!list.length) out.add(wire.dataset.line + " has no path");
+		return list;
+	});
+	for (const s of stretches) {
+		for (const c of cards) if (Math.min(...common(s, c)) >= 0) out.add(s.name + " passes under " + c.name);
+		for (const t of stretches) {
+			if (s.name >= t.name) continue;
+			const both = common(s, t);
+			if (Math.max(...both) > near + 0.1 && Math.min(...both) > 0.1 - near) out.add(s.name + " shares a stretch with " + t.name);
+		}
+	}
+	return [...out];
+})()`
+
+// view measures the map when it has adapted to its frame. It reports cut texts, and cards or lines that overlap.
 func (b *browser) view(name string) view {
 	b.t.Helper()
+	b.until("the layout", `document.querySelector(".map[aria-busy=false]")`)
 	b.until("a count of frames", `(window.drawn = 0,
 		requestAnimationFrame(function next() { if (++window.drawn < 4) requestAnimationFrame(next) }))`)
 	b.until("four frames", `window.drawn === 4`)
@@ -84,11 +132,24 @@ func (b *browser) view(name string) view {
 
 	v, err := ask[view](b, measureView)
 	must(b.t, err)
-	b.t.Logf("%s: names of %.1f px; %.0f%% of the width, %.0f%% of the height", name, v.Label, 100*v.Width, 100*v.Height)
+	b.t.Logf("%s: %d lines, names of %.1f px; %.0f%% of the width, %.0f%% of the height",
+		name, v.Lines, v.Label, 100*v.Width, 100*v.Height)
 	if len(v.Cut)+len(v.Overlapping) > 0 {
 		b.t.Errorf("%s: texts %q are cut and cards %q overlap; want neither", name, v.Cut, v.Overlapping)
 	}
+	tangles, err := ask[[]string](b, findTangles)
+	must(b.t, err)
+	if len(tangles) > 0 {
+		b.t.Errorf("%s: got %q; want lines that are apart from cards and from each other", name, tangles)
+	}
 	return v
+}
+
+// open expands a collapsed namespace.
+func (b *browser) open(namespace string) {
+	b.t.Helper()
+	b.click("▸\n" + namespace)
+	b.until("its services", `document.querySelector(".card[data-card^='`+namespace+`/']")`)
 }
 
 func TestFirstView(t *testing.T) {
@@ -99,13 +160,16 @@ func TestFirstView(t *testing.T) {
 		cluster  *cluster
 		services int
 		expand   string // a namespace that starts collapsed; empty if none does
+		lines    int    // in the first view
 	}{
-		{"35 in one namespace", oneNamespace(), 35, ""},
-		{"35 in ten namespaces", severalNamespaces(), 35, "shop"},
-		{"300 in 3 namespaces", teams(1), 300, "team-00"},
-		{"300 in 8 namespaces", teams(6), 300, "team-03"},
-		{"300 in 25 namespaces", teams(23), 300, "team-03"},
-		{"300 in 75 namespaces", teams(73), 300, "team-03"},
+		{"13 in the demo", demoShop(), 13, "", 19},
+		{"35 in one namespace", oneNamespace(), 35, "", 44},
+		{"35 in ten namespaces", severalNamespaces(), 35, "shop", 18},
+		{"50 in 7 namespaces", twins(), 50, "travel", 10},
+		{"300 in 3 namespaces", teams(1), 300, "team-00", 3},
+		{"300 in 8 namespaces", teams(6), 300, "team-03", 28},
+		{"300 in 25 namespaces", teams(23), 300, "team-03", 66},
+		{"300 in 75 namespaces", teams(73), 300, "team-03", 2}, // the others do not fit
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			b.t = t
@@ -115,32 +179,33 @@ func TestFirstView(t *testing.T) {
 			b.do(chromedp.Navigate(serveGraph(t, c.cluster.Graph)))
 			b.until("the denied call", `document.querySelector(".map .wire.deny")`)
 
-			v := b.view("first")
-			if v.Label < 12 || v.Width < 0.85 || v.Height < 0.75 || len(v.Clipped) > 0 {
-				t.Errorf("got %+v; want names of 12 px, 85%% of the width, 75%% of the height and nothing clipped", v)
+			first := b.view("first")
+			fills := max(first.Width, first.Height) >= 0.85 || first.Label > 20 // names do not grow beyond that
+			if first.Label < 12 || !fills || len(first.Clipped) > 0 {
+				t.Errorf("got %+v; want names of 12 px, 85%% of the width or height, and nothing clipped", first)
 			}
-			if v.Scraped > 0 {
-				t.Errorf("the scraper has %d lines, want none until it is selected", v.Scraped)
+			if first.Lines != c.lines || first.Scraped > 0 {
+				t.Errorf("got %d lines, %d of the scraper; want %d and none", first.Lines, first.Scraped, c.lines)
 			}
-			if (v.Collapsed > 0) != (c.expand != "") {
-				t.Fatalf("%d namespaces are collapsed; want any: %t", v.Collapsed, c.expand != "")
+			if (first.Collapsed > 0) != (c.expand != "") {
+				t.Fatalf("%d namespaces are collapsed; want any: %t", first.Collapsed, c.expand != "")
 			}
 
-			b.click("prometheus")
+			b.click("History")
 			b.until("its panel", `document.querySelector(".panel")`)
-			if v := b.view("panel"); v.Scraped == 0 || len(v.Clipped) > 0 {
-				t.Errorf("with the scraper selected: got %+v; want its lines and nothing clipped", v)
+			if v := b.view("panel"); v.Places != first.Places || len(v.Clipped) > 0 {
+				t.Errorf("beside a panel: got %+v; want the same places and nothing clipped", v)
 			}
 			b.click("×")
 			b.until("no panel", `!document.querySelector(".panel")`)
 
 			if c.expand != "" {
-				b.until("its lines in bold", `(document.querySelector("[data-card='`+c.expand+`']").dispatchEvent(
-					new FocusEvent("focusin", {bubbles: true})), document.querySelector(".wire.traced"))`)
-				b.click("▸\n" + c.expand)
-				b.until("its services", `document.querySelector(".card[data-card^='`+c.expand+`/']")`)
-				if v := b.view("expanded"); v.Label < 11.5 {
-					t.Errorf("with %s expanded, names have %.1f px; want 11.5", c.expand, v.Label)
+				b.until("its peers", `(document.querySelector("[data-card='`+c.expand+`']").dispatchEvent(
+					new FocusEvent("focusin", {bubbles: true})), document.querySelector(".card.peer"))`)
+				b.open(c.expand)
+				if v := b.view("expanded"); v.Label < 11.5 || v.Collapsed != first.Collapsed-1 {
+					t.Errorf("with %s expanded, names have %.1f px and %d namespaces are collapsed; want 11.5 and %d",
+						c.expand, v.Label, v.Collapsed, first.Collapsed-1)
 				}
 			}
 		})
@@ -153,6 +218,59 @@ func TestFirstView(t *testing.T) {
 		`document.querySelector(".map .wire.deny")?.dispatchEvent(new MouseEvent("click", {bubbles: true}))`)
 	b.shows(".panel h1", "shop-web → evil.example")
 	b.shows(".panel .rows li", "shop/shop-api → api.pay.example")
+
+	for _, e := range b.errors() {
+		t.Errorf("the page reported: %s", e)
+	}
+}
+
+func TestOpenNamespace(t *testing.T) {
+	roottest.Need(t)
+	var busy atomic.Bool
+	b := openLink(t, serveGraphs(t, func() api.Graph {
+		c := twins()
+		if busy.Load() {
+			for i := range c.Edges {
+				c.Edges[i].Count *= 1000
+			}
+			for i := range c.Nodes {
+				c.Nodes[i].Workloads *= 12
+			}
+			slices.Reverse(c.Nodes)
+			slices.Reverse(c.Edges)
+		}
+		return c.Graph
+	}))
+
+	// Opening a namespace collapses the previous one, and denied probes move no service out of it.
+	b.open("travel")
+	b.open("library")
+	before := b.view("library")
+	services, err := ask[int](b, `document.querySelectorAll(".card[data-card^='library/']").length`)
+	if err != nil || services != 7 || before.Open != 1 || before.Collapsed != 6 {
+		t.Errorf("got %d services, %d open and %d collapsed namespaces, %v; want 7, 1 and 6",
+			services, before.Open, before.Collapsed, err)
+	}
+
+	busy.Store(true)
+	b.until("the new counts", `document.querySelector(".card [title='12 replicas']")`)
+	if after := b.view("counts"); after.Places != before.Places {
+		t.Errorf("new counts moved cards: got\n%s\nwant\n%s", after.Places, before.Places)
+	}
+
+	b.click("All lines")
+	b.until("a line between two others", line("travel", "billing", ""))
+	b.view("all")
+
+	// A link to a service opens its namespace. The scraper has no lines, but its peers stay bright.
+	b.until("a link", `location.hash = "at=service&name=monitoring/prometheus"`)
+	b.until("its card", `document.querySelector(".card.service.selected")`)
+	if v := b.view("scraper"); v.Scraped != 0 || v.Bright != 7 {
+		t.Errorf("got %d lines of the scraper and %d bright cards; want none and 7", v.Scraped, v.Bright)
+	}
+	b.click("Show only its neighbours")
+	b.until("its lines", line("monitoring/prometheus", "travel/web", ""))
+	b.view("neighbours")
 
 	for _, e := range b.errors() {
 		t.Errorf("the page reported: %s", e)

@@ -97,7 +97,7 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
   const [change, setChange] = useState<{ plan: AlertChange; allow: boolean; servers?: string[] }>();
   const [error, setError] = useState<string>();
   const ask = (allow: boolean) => {
-    // The change covers the connections that are shown now, and none that join the alert later.
+    // The change covers the calls that are shown now, and none that join the alert later.
     const servers = edges.length && alerts.every((o) => o.kind === 'denied' || o.kind === 'new-edge') ? edges.map((e) => `${e.server}:${port(e)}`) : undefined;
     return send<AlertChange>('alerts/change', { id: a.id, allow, servers }).then(
       (plan) => (setChange({ plan, allow, servers }), setError(undefined)),
@@ -123,7 +123,11 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
           word={change.allow ? 'Allow' : 'Deny'}
           id={a.id}
           actions={actions}
-          onDone={() => (setChange(undefined), void mark({ ack: true, learn: change.allow, servers: change.servers }))}
+          onDone={() => {
+            setChange(undefined);
+            // An older daemon takes the decision only as a mark.
+            if (!change.plan.decisions && !change.plan.obstacles) void mark({ ack: true, learn: change.allow, servers: change.servers });
+          }}
         />
       )}
       <h2>Timeline</h2>
@@ -167,8 +171,13 @@ interface RulesProps {
 /** Rules shows what goes to which policy; the same as `bulkhead allow` and `deny`. */
 function Rules({ plan, word, id, actions, onDone }: RulesProps) {
   const files = plan.files ?? [];
-  const learn = (plan.learn ?? []).length > 0;
   const elsewhere = plan.rules.filter((r) => r.direction && !files.some((f) => f.name === `${r.kind?.toLowerCase()}-${r.namespace ?? ''}-${r.name}.yaml`));
+
+  // One request carries the rules and the decisions, so that one undo reverts both.
+  const request = { files, decisions: plan.decisions, message: `alert ${id}` };
+  const decidesOnly = !files.length && (plan.decisions ? !elsewhere.length : (plan.learn ?? []).length > 0);
+  const [error, setError] = useState<string>();
+  const decide = () => (plan.decisions ? send('policies', request).then(actions.refresh) : Promise.resolve()).then(onDone, (e: Error) => setError(e.message));
   return (
     <section class="rules">
       {plan.rules.map((r) => (
@@ -180,11 +189,9 @@ function Rules({ plan, word, id, actions, onDone }: RulesProps) {
       {plan.learn?.map((l) => <p key={l}>Add to the baseline: {show(l)}</p>)}
       {plan.notes?.map((n) => <p class="hint" key={n}>{show(n)}</p>)}
       {elsewhere.map((r) => <p key={r.name + r.direction}>{r.kind} {show(r.name)} is kept in a file{r.source && ` (${show(r.source)})`}: add these lines there.</p>)}
-      {files.length > 0 ? (
-        <Change request={{ files, message: `alert ${id}` }} does={word} confirms={false} actions={actions} onDone={onDone} />
-      ) : (
-        learn && <Act class="primary" onClick={onDone}>{word}</Act>
-      )}
+      {files.length > 0 && <Change request={request} does={word} confirms={false} actions={actions} onDone={onDone} />}
+      {decidesOnly && <Act class="primary" onClick={decide}>{word}</Act>}
+      <Told error={error} />
     </section>
   );
 }

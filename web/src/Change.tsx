@@ -95,7 +95,7 @@ export function Change({ request, does, confirms = true, urgent = false, actions
         {patch && <button onClick={() => download({ name: 'patch.yaml', data: patch })}>Download the patch</button>}
         <Act class={preview?.breaks.length || preview?.incomplete ? 'primary bad' : 'primary'} disabled={(!preview && !urgent) || busy} onClick={apply}>
           {does}
-          {preview && preview.breaks.length > 0 && `, and break ${count(preview.breaks.length, 'edge')}`}
+          {preview && preview.breaks.length > 0 && `, and break ${count(preview.breaks.length, 'call')}`}
           {preview?.incomplete && ', despite the incomplete preview'}
         </Act>
         <label>

@@ -30,7 +30,7 @@ export function ClusterBars({ live, actions }: { live: Live; actions: Actions })
       {missing.length > 0 && (
         <p class="bar incomplete" role="status">
           No answer from {missing.slice(0, listed).join(', ')}{missing.length > listed && ` and ${missing.length - listed} more`}. The map may lack
-          connections of {missing.length === 1 ? 'that node' : 'these nodes'}; see bulkhead status.
+          calls of {missing.length === 1 ? 'that node' : 'these nodes'}; see bulkhead status.
         </p>
       )}
     </>

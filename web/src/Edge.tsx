@@ -25,12 +25,12 @@ export function EdgePanel({ client, server, line, live, samplesOf, now, actions 
   const others = line?.edges.filter((e) => e.client !== client || e.server !== server) ?? [];
   const name = edges[0]?.names?.[0] ?? server;
   return (
-    <Panel title={`${short(client)} → ${short(name)}`} kind="connections" onClose={actions.close}>
+    <Panel title={`${short(client)} → ${short(name)}`} kind="calls" onClose={actions.close}>
       <p class="ends">
         <button onClick={() => actions.go({ at: 'service', name: client })}>{named(client)}</button> calls{' '}
         <button onClick={() => actions.go({ at: 'service', name: server })}>{named(name)}</button>
       </p>
-      {!edges.length && <p>This edge is no longer in the graph.</p>}
+      {!edges.length && <p>This call is no longer on the map.</p>}
       {edges.map((e) => <Port key={edgeID(e)} edge={e} samples={samplesOf(edgeID(e))} generation={live.status.generation} now={now} actions={actions} />)}
       {others.length > 0 && (
         <section>

@@ -1,4 +1,4 @@
-// The effect of a change on all permissions, whether or not a connection has used them.
+// The effect of a change on all permissions, whether or not a call has used them.
 
 import type { Effect, Preview } from './api';
 import { count, show } from './text';
@@ -11,10 +11,10 @@ export function Totals({ p, onDetails }: { p: Preview; onDetails: () => void }) 
   return (
     <p class="totals" aria-live="polite">
       <strong class={p.breaks.length || p.incomplete ? 'breaks' : 'good'}>
-        {p.breaks.length ? '×' : p.incomplete ? '?' : '✓'} {count(p.breaks.length, 'seen edge')} would break
+        {p.breaks.length ? '×' : p.incomplete ? '?' : '✓'} {count(p.breaks.length, 'observed call')} would break
       </strong>
-      {p.opens.length > 0 && <strong class="opens">+ {count(p.opens.length, 'seen edge')} would open</strong>}
-      {denied > 0 && <strong class="denies">! {count(denied, 'seen edge')} would break in mode enforce</strong>}
+      {p.opens.length > 0 && <strong class="opens">+ {count(p.opens.length, 'observed call')} would open</strong>}
+      {denied > 0 && <strong class="denies">! {count(denied, 'observed call')} would break in mode enforce</strong>}
       {p.risks && <span>{count(p.risks.length, 'risk')} in traffic that was never seen</span>}
       {p.effect && <span>{p.effect.truncated && 'At least '}{count(gained, 'permission')} gained, {lost} lost</span>}
       <button class="link" onClick={onDetails}>Details</button>

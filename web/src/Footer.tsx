@@ -47,6 +47,7 @@ export function Footer({ lines, markOf, edges, until, onUntil }: Props) {
           }}
         />
       </label>
+      <a class="hint" href="licences.md" target="_blank">Licenses</a>
     </footer>
   );
 }

@@ -27,7 +27,7 @@ export function Header({ live, place, focus, onFocus, actions }: Props) {
       <img src="./icon.svg" alt="" width="26" height="26" />
       <strong>Bulkhead</strong>
       <span class="hint where">
-        {live.status.cluster ? count(live.status.cluster.alive, 'node') : show(live.status.node)} · {count(live.graph.nodes.filter((n) => n.kind === 'service').length, 'service')}, {count(live.graph.edges.length, 'edge')},{' '}
+        {live.status.cluster ? count(live.status.cluster.alive, 'node') : show(live.status.node)} · {count(live.graph.nodes.filter((n) => n.kind === 'service').length, 'service')}, {count(live.graph.edges.length, 'call')},{' '}
         {count(live.status.policies, 'policy', 'policies')}
         {live.status.role === 'viewer' && ' · read-only'}
       </span>

@@ -2,13 +2,14 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
+import { readable, zoomToFit } from './arrange';
 import { badges } from './cardSize';
-import { clusterNodes, outside, type Card, type Group, type Line, type Picture, type State } from './model';
-import { zoomToFit, type Size } from './pack';
-import { leastZoom, loopRoom, maxZoom, Places, type Place, type Scene } from './places';
-import { steps } from './step';
+import type { Place, Point, Size } from './layout';
+import { isNamespace, type Card, type Group, type Line, type State } from './model';
+import type { Drawing } from './scene';
+import { State as StateLabel } from './State';
 import { count, port, short, show } from './text';
-import { wirePath, type Path } from './wire';
+import { wirePath } from './wire';
 
 export type Mark = State | 'now' | 'breaks' | 'opens';
 
@@ -27,7 +28,7 @@ export const marks: Record<Mark, { sign: string; word: string }> = {
 };
 
 const crowded = 80; // lines from which on they are faint until a card is selected
-const crowdedRoutes = 20;
+const maxZoom = 1.35; // of a map that is much smaller than the window
 
 export interface Selection {
   card?: string;
@@ -35,9 +36,8 @@ export interface Selection {
 }
 
 interface Props {
-  picture: Picture;
+  drawing: Drawing;
   room: Size;
-  focus?: string; // the service that is drawn with its neighbours alone
   selection: Selection;
   markOf: (l: Line) => Mark;
   alertsOf: (card: Card) => number;
@@ -48,39 +48,31 @@ interface Props {
   onFold: (g: string, open: boolean) => void;
   onNamespace: (name: string) => void;
   onClear: () => void;
-  children?: ComponentChildren;
+  children?: ComponentChildren; // shown beside the zoom buttons
 }
 
 export function ServiceMap(p: Props) {
-  const whole = useRef(new Places());
-  const part = useMemo(() => new Places(), [p.focus]);
-  const places = p.focus === undefined ? whole.current : part;
-  const [tidied, setTidied] = useState(0);
+  const { picture, scene } = p.drawing;
   const frame = useRef<HTMLDivElement>(null);
   const visible = useSize(frame) ?? p.room;
-  const width = Math.min(p.room.w, visible.w - loopRoom);
-  const scene = useMemo(() => places.place(p.picture, p.room, width), [p.picture, p.room, width, tidied]);
-  const zoom = useZoom(frame, scene, visible, leastZoom(0.97 * zoomToFit(p.room, visible)));
-  const near = useMemo(() => neighbours(p.picture.lines, p.selection), [p.picture, p.selection.card, p.selection.line]);
+  const opened = picture.boxes.map((g) => g.id).sort().join();
+  const zoom = useZoom(frame, scene, visible, leastZoom(0.97 * zoomToFit(p.room, visible)), opened);
+  const all = useMemo(() => [...picture.lines, ...picture.hidden], [picture]);
+  const near = useMemo(() => neighbours(all, p.selection), [all, p.selection.card, p.selection.line]);
   const [pointed, setPointed] = useState<string>(); // the card under the pointer, or with the keyboard's focus
   const point = (e: Event) => setPointed((e.target as Element).closest<HTMLElement>('.card')?.dataset.card);
+  const peers = useMemo(() => neighbours(all, { card: pointed }), [all, pointed]);
   const emphasis = (l: Line) => {
     if (p.selection.line === l.id) return ' selected';
     if (l.from === pointed || l.to === pointed) return ' traced';
     return (near && !near.has(l.id)) || p.faded(l) ? ' faded' : '';
   };
-  const paths = useMemo(() => {
-    // In a crowded map, only some of the lines that stand out are routed around cards.
-    const { lines } = p.picture;
-    const avoiding = new Set(lines.length <= crowded ? lines : lines.filter((l) => marks[p.markOf(l)].sign).slice(0, crowdedRoutes));
-    return lines.map((l) => wirePath(scene, l.from, l.to, avoiding.has(l)));
-  }, [scene]);
   const drag = useDrag(frame, p.onClear);
   useEffect(() => {
     frame.current!.querySelector('.card.selected, .wire.selected .line')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
-  }, [p.selection.card, p.selection.line]);
+  }, [p.selection.card, p.selection.line, opened]);
 
-  // Expanding a group rearranges the map, which may then be larger than the window.
+  // Opening a group rearranges the map, which may then be larger than the window.
   const expanded = useRef<string | undefined>(undefined);
   const pick = (c: Card) => {
     if (c.kind === 'namespace') expanded.current = c.id;
@@ -93,31 +85,31 @@ export function ServiceMap(p: Props) {
     expanded.current = undefined;
   }, [scene]);
 
-  const cards = new Map(p.picture.groups.flatMap((g) => g.cards.map((c) => [c.id, c])));
+  const cards = new Map(picture.cards.map((c) => [c.id, c]));
   const name = (id: string) => cards.get(id)?.label ?? id;
   return (
     <div
-      class="map" ref={frame} {...drag} tabIndex={0} role="region" aria-label="Service map"
+      class="map" ref={frame} {...drag} tabIndex={0} role="region" aria-label="Service map" aria-busy={p.drawing.busy}
       onPointerOver={point} onFocusIn={point} onFocusOut={() => setPointed(undefined)}
     >
-      <div class={p.picture.lines.length > crowded ? 'canvas crowded' : 'canvas'} style={{ width: scene.w + 'px', height: scene.h + 'px', zoom: zoom.value }}>
-        {p.picture.groups.filter((g) => !g.folded).map((g) => (
-          <GroupBox key={g.id} group={g} place={scene.groups.get(g.id)!} onFold={p.onFold} onNamespace={p.onNamespace} />
+      <div class={picture.lines.length > crowded ? 'canvas crowded' : 'canvas'} style={{ width: scene.w + 'px', height: scene.h + 'px', zoom: zoom.value }}>
+        {picture.boxes.map((g) => (
+          <GroupBox key={g.id} group={g} place={scene.boxes.get(g.id)!} onFold={p.onFold} onNamespace={p.onNamespace} />
         ))}
         <svg width={scene.w} height={scene.h} aria-hidden="true">
-          {p.picture.lines.map((l, i) => (
+          {picture.lines.map((l) => (
             <Wire
               key={l.id}
               line={l}
               mark={p.markOf(l)}
-              path={paths[i]}
+              route={scene.routes.get(l.id)!}
               title={`${name(l.from)} → ${name(l.to)}`}
               class={emphasis(l)}
               onPick={p.onLine}
             />
           ))}
         </svg>
-        {[...cards.values()].map((c) => (
+        {picture.cards.map((c) => (
           <CardButton
             key={c.id}
             card={c}
@@ -126,32 +118,29 @@ export function ServiceMap(p: Props) {
             breaks={p.breaksIn(c)}
             selected={p.selection.card === c.id}
             faded={near !== undefined && !near.has(c.id)}
+            peer={c.id !== pointed && (peers?.has(c.id) ?? false)}
+            flat={scene.compact && c.kind === 'namespace'}
             onPick={pick}
           />
         ))}
       </div>
-      <div class="zoom" role="group" aria-label="Zoom">
+      <div class="zoom" role="group" aria-label="View">
         <button onClick={() => zoom.by(1 / 1.2)} aria-label="Zoom out">−</button>
         <button onClick={zoom.fit} title="Fit to window">Fit</button>
         <button onClick={() => zoom.by(1.2)} aria-label="Zoom in">+</button>
-        <button onClick={() => (places.tidy(), setTidied(tidied + 1), zoom.reset())} title="Reset the layout">Tidy</button>
+        {p.children}
       </div>
-      {p.children}
     </div>
   );
 }
 
 function GroupBox({ group: g, place, onFold, onNamespace }: { group: Group; place: Place } & Pick<Props, 'onFold' | 'onNamespace'>) {
   return (
-    <section class={'group' + (g.id.startsWith(' ') ? ' apart' : '')} style={box(place)} aria-label={g.title} data-group={g.id}>
-      {g.folds ? (
-        <button class="fold" aria-expanded="true" onClick={() => onFold(g.id, false)} title="Fold">
-          <span aria-hidden="true">▾</span> {g.title}
-        </button>
-      ) : (
-        <h2>{g.title}</h2>
-      )}
-      {!g.id.startsWith(' ') && <button class="settings" onClick={() => onNamespace(g.id)} aria-label={`Mode of namespace ${g.title}`}>Mode…</button>}
+    <section class={'group' + (isNamespace(g.id) ? '' : ' apart')} style={box(place)} aria-label={g.title} data-group={g.id}>
+      <button class="fold" aria-expanded="true" onClick={() => onFold(g.id, false)} title={`Collapse ${g.title}`}>
+        <span aria-hidden="true">▾</span> {g.title}
+      </button>
+      {isNamespace(g.id) && <button class="settings" onClick={() => onNamespace(g.id)} aria-label={`Mode of namespace ${g.title}`}>Mode…</button>}
     </section>
   );
 }
@@ -163,20 +152,17 @@ interface CardProps {
   breaks: number; // edges inside the card that a preview would break
   selected: boolean;
   faded: boolean;
+  flat: boolean; // it has one line of text
+  peer: boolean; // of the card under the pointer
   onPick: (c: Card) => void;
 }
 
-function CardButton({ card: c, place, alerts, breaks, selected, faded, onPick }: CardProps) {
-  const step = c.step && (
-    <span class={'step ' + c.step} data-mode={c.mode} title={steps[c.step].hint}>
-      <span class="dots" aria-hidden="true">{steps[c.step].sign}</span> {steps[c.step].word}
-    </span>
-  );
-  const { shown, more } = c.kind === 'namespace' ? { shown: [], more: [] } : badges(c);
+function CardButton({ card: c, place, alerts, breaks, selected, faded, peer, flat, onPick }: CardProps) {
+  const { shown, more } = badges(c, place.w);
   const uses = (names: string[]) => `Also connects with ${names.map(show).join(', ')}`;
   return (
     <button
-      class={`card ${c.kind}${c.step === 'open' ? ' unrestricted' : ''}${selected ? ' selected' : ''}${faded ? ' faded' : ''}${alerts || breaks ? ' alerting' : ''}`}
+      class={`card ${c.kind}${c.step === 'open' ? ' unrestricted' : ''}${selected ? ' selected' : ''}${faded ? ' faded' : ''}${peer ? ' peer' : ''}${flat ? ' flat' : ''}${alerts || breaks ? ' alerting' : ''}`}
       style={box(place)}
       aria-pressed={selected}
       data-card={c.id}
@@ -186,13 +172,13 @@ function CardButton({ card: c, place, alerts, breaks, selected, faded, onPick }:
       {c.kind === 'namespace' && <span class="unfold" aria-hidden="true">▸</span>}
       <span class="title">
         <span class="name">{c.label}</span>
-        {c.kind === 'service' && c.workloads !== 1 && <span class="replicas">{c.workloads ? count(c.workloads, 'replica') : 'not running'}</span>}
+        {c.kind === 'service' && c.workloads !== 1 && <Amount n={`×${c.workloads}`} says={c.workloads ? count(c.workloads, 'replica') : 'not running'} />}
+        {c.kind === 'namespace' && <Amount n={`${c.services}`} says={count(c.services, isNamespace(c.id) ? 'service' : 'host')} />}
       </span>
       {breaks > 0 && <span class="badge bad inner">× {breaks} would break</span>}
       {alerts > 0 && <span class="badge bad" title={count(alerts, 'alert')} aria-label={count(alerts, 'alert')}>▲ {alerts}</span>}
       <span class="facts">
-        {step}
-        {c.kind === 'namespace' && <span>{count(c.services, c.id === outside || c.id === clusterNodes ? 'host' : 'service')}</span>}
+        <StateLabel step={c.step} mode={c.mode} />
         {c.kind === 'host' && !c.id.startsWith('node:') && <span>host network</span>}
         {c.kind === 'host' && c.hosts.length > 0 && (
           <span class="hosted" title={`On the host network: ${c.hosts.map(show).join(', ')}`}>{c.hosts.map(short).join(', ')}</span>
@@ -204,29 +190,32 @@ function CardButton({ card: c, place, alerts, breaks, selected, faded, onPick }:
   );
 }
 
+const Amount = ({ n, says }: { n: string; says: string }) => <span class="amount" role="img" title={says} aria-label={says}>{n}</span>;
+
 const box = (p: Place) => ({ left: p.x + 'px', top: p.y + 'px', width: p.w + 'px', height: p.h + 'px' });
 
 interface WireProps {
   line: Line;
   mark: Mark;
-  path: Path;
+  route: Point[];
   title: string;
   class: string;
   onPick: (l: Line) => void;
 }
 
-function Wire({ line: l, mark, path, title, class: more, onPick }: WireProps) {
-  const width = Math.min(6, 1.4 + Math.log10(1 + l.rate));
+function Wire({ line: l, mark, route, title, class: more, onPick }: WireProps) {
+  const path = useMemo(() => wirePath(route), [route]);
+  const width = Math.min(3.5, 1.4 + 0.6 * Math.log10(1 + l.rate));
   const sign = marks[mark].sign;
   return (
-    <g class={`wire ${mark || 'unknown'}${path.detour && !sign ? ' detour' : ''}${more}`} data-line={l.id.replace('\0', ' → ')} onClick={() => onPick(l)}>
+    <g class={`wire ${mark || 'unknown'}${more}`} data-line={l.id.replace('\0', ' → ')} onClick={() => onPick(l)}>
       <title>{`${title}: ${l.edges.map(port).join(', ')}, ${marks[mark].word}`}</title>
       <path class="reach" d={path.d} />
       <path class="line" d={path.d} stroke-width={width} />
       <path class="tip" d={path.tip} />
       {sign && (
         <g class="sign" transform={`translate(${path.middle.x} ${path.middle.y})`}>
-          <circle r="8" />
+          <circle r="7" />
           <text text-anchor="middle" dy="0.36em">{sign}</text>
         </g>
       )}
@@ -255,9 +244,13 @@ function useSize(element: { current: HTMLDivElement | null }): Size | undefined 
   return size;
 }
 
-/** useZoom shows the whole map, but not below the least zoom, until the user zooms. */
-function useZoom(frame: { current: HTMLDivElement | null }, scene: Scene, room: Size, least: number) {
+/** leastZoom lets a map that has only this share of its room shrink a little, so that a panel hides no card. */
+const leastZoom = (share: number) => readable * Math.max(0.65, Math.min(1, share));
+
+/** useZoom shows the whole map, but not below the least zoom, until the user zooms. It starts over for another view. */
+function useZoom(frame: { current: HTMLDivElement | null }, scene: Size, room: Size, least: number, view: string) {
   const [chosen, setChosen] = useState<number | 'whole'>();
+  useLayoutEffect(() => setChosen(undefined), [view]);
   const whole = Math.min(maxZoom, zoomToFit(scene, { w: room.w - 1, h: room.h - 1 })); // rounding must not scroll
   const value = chosen === 'whole' ? whole : (chosen ?? Math.max(whole, least));
   const by = (f: number) => setChosen(Math.max(0.2, Math.min(3, value * f)));
@@ -271,7 +264,7 @@ function useZoom(frame: { current: HTMLDivElement | null }, scene: Scene, room: 
     el.addEventListener('wheel', wheel, { passive: false });
     return () => el.removeEventListener('wheel', wheel);
   });
-  return { value, by, fit: () => setChosen('whole'), reset: () => setChosen(undefined) };
+  return { value, by, fit: () => setChosen('whole') };
 }
 
 /** useDrag moves the map with the pointer; a click beside everything selects nothing. */

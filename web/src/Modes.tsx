@@ -1,4 +1,4 @@
-// All services at a glance: in which mode each is, and whether it is ready for the next; and a mode for all.
+// All services at a glance: in which state each is, and whether it is ready for the next; and a mode for all.
 
 import { useState } from 'preact/hooks';
 import { get, type GraphNode, type Learning, type Mode } from './api';
@@ -8,6 +8,7 @@ import { useAnswer } from './live';
 import { namespaceOf } from './model';
 import { Panel, Told } from './Panel';
 import type { Actions } from './navigation';
+import { ServiceState, State, useStepOf } from './State';
 import { show } from './text';
 
 /** allNodes is how long the emergency switch waits for other nodes. */
@@ -17,6 +18,7 @@ export function ModesPanel({ live, actions }: { live: Live; actions: Actions }) 
   const [next, setNext] = useState<Mode>();
   const services = live.graph.nodes.filter((n) => n.kind === 'service' && !n.hostNetwork);
   const namespaces = [...new Set(services.map((n) => namespaceOf(n.name)))];
+  const stepOf = useStepOf();
   const emergency = next === 'learn';
   return (
     <Panel title="Modes" kind="all services" onClose={actions.close}>
@@ -37,10 +39,10 @@ export function ModesPanel({ live, actions }: { live: Live; actions: Actions }) 
         <h2>Namespaces</h2>
         <div class="buttons">
           {namespaces.map((name) => {
-            const mode = commonMode(services.filter((n) => namespaceOf(n.name) === name));
+            const [step, ...others] = new Set(services.filter((n) => namespaceOf(n.name) === name).map(stepOf));
             return (
               <button key={name} onClick={() => actions.go({ at: 'namespace', name })}>
-                {show(name)} <span class={'mode ' + mode}>{mode ?? 'mixed'}</span>
+                {show(name)} <State step={others.length ? 'mixed' : step} />
               </button>
             );
           })}
@@ -74,7 +76,7 @@ export function ServiceRows({ services, live, actions }: { services: GraphNode[]
           return (
             <li key={n.name}>
               <button onClick={() => actions.go({ at: 'service', name: n.name })}>
-                <span>{show(n.name)} <span class={'mode ' + n.mode}>{n.mode}</span></span>
+                <span>{show(n.name)} <ServiceState node={n} /></span>
                 {l && <span class="hint">{l.ready ? '✓ ready' : `… waiting: ${show(l.missing?.join('; ') ?? '')}`}</span>}
               </button>
             </li>

@@ -44,7 +44,7 @@ export function Reasons({ file, onEdit }: { file: File; onEdit: (f: File) => voi
           </button>
         ))}
       </div>
-      {!choiceOf(q) && <p class="hint">Until you answer, only the observed connections are allowed.</p>}
+      {!choiceOf(q) && <p class="hint">Until you answer, only the observed calls are allowed.</p>}
     </div>
   );
 

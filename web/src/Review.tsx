@@ -14,9 +14,9 @@ export function ReviewPanel({ live, actions }: { live: Live; actions: Actions })
   const decided = value?.held.filter((e) => e.decided) ?? [];
   return (
     <Panel title="Review" kind="held, or found in mode alert" onClose={actions.close}>
-      <p class="hint">These connections look like an attack, or policy denies them. No generated policy allows them until you accept them.</p>
+      <p class="hint">These calls look like an attack, or policy denies them. No generated policy allows them until you accept them.</p>
       <Told error={error} />
-      {value && !waits.length && <p>No connections need review.</p>}
+      {value && !waits.length && <p>No calls need review.</p>}
       {waits.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}
       {decided.length > 0 && <h2>Decided</h2>}
       {decided.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}

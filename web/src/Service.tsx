@@ -13,6 +13,7 @@ import { ModeButtons, modes } from './Modes';
 import { Panel, Told } from './Panel';
 import { generated } from './Proposal';
 import { AlertLines, waits } from './Alerts';
+import { ServiceState } from './State';
 import type { Actions } from './navigation';
 import { ago, count, named, port, short, show } from './text';
 
@@ -38,12 +39,13 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
     <Panel title={named(name)} kind={host === undefined ? node.kind : 'node'} onClose={actions.close}>
       <button aria-pressed={focus === name} onClick={() => onFocus(focus === name ? undefined : name)}>Show only its neighbours</button>
       {node.hostNetwork && (
-        <p class="hint">It uses the network of its nodes, so no policy or mode applies to it. The connections below are those of its nodes, and may belong to other programs there.</p>
+        <p class="hint">It uses the network of its nodes, so no policy or mode applies to it. The calls below are those of its nodes, and may belong to other programs there.</p>
       )}
-      {hosted.length > 0 && <p class="hint">These connections include those of its host-network pods: {hosted.map((n) => show(n.name)).join(', ')}.</p>}
+      {hosted.length > 0 && <p class="hint">These calls include those of its host-network pods: {hosted.map((n) => show(n.name)).join(', ')}.</p>}
       {node.kind === 'node' && <p class="hint">The node of the workload at the other end: probes of the kubelet, and pods on that node's network.</p>}
       {filtered && (
         <>
+          <p><ServiceState node={node} explained /></p>
           <ModeButtons mode={next ?? node.mode} onPick={(m) => setNext(m === node.mode ? undefined : m)} />
           <p class="hint">{modes.find((m) => m.mode === (next ?? node.mode))?.does}</p>
           {next && next !== node.mode && (
@@ -84,7 +86,7 @@ function Readiness({ name, at }: { name: string; at: number }) {
       {l && (
         <>
           <p>
-            <strong class={l.ready ? 'good' : 'wait'}>{l.ready ? '✓ ready' : '… waiting'}</strong>: {count(l.edges, 'edge')} from {count(l.connections, 'connection')}
+            <strong class={l.ready ? 'good' : 'wait'}>{l.ready ? '✓ ready' : '… waiting'}</strong>: {count(l.edges, 'call')} from {count(l.connections, 'connection')}
           </p>
           {l.missing?.map((m) => <p class="hint" key={m}>{show(m)}</p>)}
           {l.uncalled && <p class="hint">listening, but never called: {l.uncalled.join(', ')}</p>}

@@ -1,158 +1,114 @@
-// Chooses the drawings of the groups, and of the cards in each, so that the map is readable in a window.
+// Chooses what to draw, and in which style, so that the map is readable in the window.
 
-import { cardH, cardW } from './cardSize';
-import { clientsFirst, inColumns, rowGap, untangle } from './columns';
-import { between, layered, type Box, type Drawing, type Point } from './layout';
-import { everybody, type Card, type Group, type Picture } from './model';
-import { components, pack, zoomToFit, type Size } from './pack';
+import type { Graph } from './api';
+import { layOut, outline, type Engine, type Outline, type Scene, type Size, type Style } from './layout';
+import { picture, troubled, type Line, type Picture } from './model';
+import { overlaps } from './overlap';
 
-/** readable is the zoom at which the names on cards have 12 pixels. */
+/** readable is the zoom at which names have 12 pixels. */
 export const readable = 0.8;
-const comfortable = 0.87; // 13 pixels; larger names do not justify fewer columns
 
-/** roomy is the zoom from which spare room goes to the lines instead of larger cards. */
-export const roomy = 1.25;
+/** maxLines limits the time of a layout to a few seconds. */
+export const maxLines = 400;
 
-export const groupPadding = 10;
-export const groupTitle = 22;
-const gap = 12; // between cards without lines
-const tall = 9; // cards without lines in a column
-const maxEvenW = 270;
-const columnW = 300; // a typical card, and the gap after it
+const manyLines = 120; // above this, only the fastest style is tried
+const hopeless = 0.45; // no compact style fits if the roomy ones need less zoom than this
+const seeds = 8;
+const fewServices = 15; // are always shown
+const manyServices = 40; // are never all shown at first
 
-type Pair = [string, string];
+const roomy: Style[] = [
+  { direction: 'RIGHT', placement: 'NETWORK_SIMPLEX' },
+  { direction: 'DOWN', placement: 'NETWORK_SIMPLEX' },
+];
+const compact: Style[] = [
+  { direction: 'DOWN', placement: 'NETWORK_SIMPLEX', compact: true },
+  { direction: 'DOWN', placement: 'SIMPLE', compact: true },
+  { direction: 'RIGHT', placement: 'NETWORK_SIMPLEX', compact: true },
+];
+const fastest: Style = { direction: 'RIGHT', placement: 'BRANDES_KOEPF' };
 
-export interface Arrangement {
-  inner: Map<string, Drawing>; // the cards of each group
-  outer: Drawing; // the groups
-}
+export const zoomToFit = (content: Size, room: Size) => Math.min(room.w / content.w, room.h / content.h);
 
-export interface Links {
-  inner: Map<string, Pair[]>; // by group; '' stands for a card of another group
-  outer: Pair[];
-}
-
-/** linksOf returns the lines that determine the layout. Those of shared services come and go with the selection. */
-export function linksOf(p: Picture): Links {
-  const groupOf = new Map(p.groups.flatMap((g) => g.cards.map((c) => [c.id, g.id])));
-  const inner = new Map<string, Pair[]>(p.groups.map((g) => [g.id, []]));
-  const outer = new Map<string, Pair>();
-  for (const l of p.lines) {
-    const [a, b] = [groupOf.get(l.from)!, groupOf.get(l.to)!];
-    if (a === everybody || b === everybody) continue;
-    if (a === b) inner.get(a)!.push([l.from, l.to]);
-    else {
-      outer.set(between(a, b), [a, b]);
-      inner.get(a)!.push([l.from, '']);
-      inner.get(b)!.push(['', l.to]);
-    }
-  }
-  return { inner, outer: [...outer.values()] };
+/** only hides the other lines of a picture. */
+function only(p: Picture, lines: Line[]): Picture {
+  const drawn = new Set(lines);
+  const omitted = p.lines.filter((l) => !drawn.has(l));
+  return { ...p, lines, hidden: [...p.hidden, ...omitted], omitted: omitted.length };
 }
 
 /**
- * arrange returns an arrangement that is readable in room, or else the one that comes closest. Layered drawings show
- * the direction of calls best, so large groups are confined to fewer columns only where that helps.
+ * variants returns the ways to draw a picture, the preferred one first. Lines between two collapsed groups are hidden
+ * while another group is open, or if they do not fit. Lines that need attention are hidden last.
  */
-export function arrange(groups: Group[], links: Links, room: Size): Arrangement {
-  const natural = new Map(groups.map((g) => [g.id, layeredCards(g.cards, links.inner.get(g.id)!)]));
-  const confined = (g: Group, columns: number) => {
-    const d = natural.get(g.id)!;
-    if (d.w <= columns * columnW && groupBox(g, d).h * readable <= room.h) return d;
-    const height = Math.ceil(g.cards.length / columns) * (cardH + rowGap);
-    return inColumns(clientsFirst(evenBoxes(g.cards), links.inner.get(g.id)!), height);
+export function variants(p: Picture, allLines: boolean): Picture[] {
+  const collapsed = new Set(p.cards.filter((c) => c.kind === 'namespace').map((c) => c.id));
+  const urgent = (l: Line) => l.previewed || troubled(l.verdict);
+  const near = only(p, p.lines.filter((l) => urgent(l) || !collapsed.has(l.from) || !collapsed.has(l.to)));
+  if (near.lines.length > maxLines) {
+    const first = p.lines.filter(urgent).sort((a, b) => Number(b.previewed) - Number(a.previewed) || (a.id < b.id ? -1 : 1));
+    return [only(p, first.slice(0, maxLines))];
+  }
+
+  if (allLines && p.lines.length <= maxLines) return [p];
+  return near.omitted === 0 || p.boxes.length > 0 || p.lines.length > manyLines ? [near] : [p, near];
+}
+
+export interface Arrangement {
+  variant: number;
+  style: Style;
+  scene: Scene;
+  zoom: number; // at which it fits the room
+  shared: number; // stretches that two lines share
+}
+
+/**
+ * arrange returns the first variant that is readable in room, or else the last one. It keeps the choices of before, an
+ * arrangement of the same view, while they still serve, so that a new line changes the map as little as possible.
+ */
+export async function arrange(engine: Engine, outlines: Outline[], room: Size, before?: Arrangement): Promise<Arrangement> {
+  const attempt = async (variant: number, style: Style): Promise<Arrangement> => {
+    // If ELK fails in one style, its default style is better than no map.
+    const scene = await layOut(engine, outlines[variant], room, style).catch(() => layOut(engine, outlines[variant], room, fastest));
+    return { variant, style, scene, zoom: zoomToFit(scene, room), shared: overlaps([...scene.routes.values()]) };
+  };
+  const larger = (a: Arrangement, b: Arrangement) => (b.zoom > a.zoom ? b : a);
+
+  // In about one layout of ten, ELK lets two lines share a stretch between two layers. Another seed reorders the layers.
+  const untangled = async (a: Arrangement) => {
+    for (let seed = 2; seed <= seeds && a.shared > 0; seed++) {
+      const other = await attempt(a.variant, { ...a.style, seed });
+      if (other.shared < a.shared) a = other;
+    }
+    return a;
   };
 
-  const legibility = (a: Arrangement) => Math.min(readable, zoomToFit(a.outer, room));
-  const size = (a: Arrangement) => Math.min(comfortable, zoomToFit(a.outer, room));
-  const rightward = ({ inner, outer }: Arrangement) =>
-    links.outer.filter(([a, b]) => outer.at.get(a)!.x + inner.get(a)!.w < outer.at.get(b)!.x).length;
+  // best returns a readable arrangement of a variant, or else the largest.
+  const best = async (variant: number) => {
+    if (outlines[variant].lines.length > manyLines) return attempt(variant, fastest);
+    const checked = (a: Arrangement) => (a.zoom >= readable ? untangled(a) : a);
+    let found = await checked(larger(await attempt(variant, roomy[0]), await attempt(variant, roomy[1])));
+    for (const style of compact) {
+      if (found.zoom >= readable || found.zoom < hopeless) break;
+      found = larger(found, await checked(await attempt(variant, style)));
+    }
+    return found;
+  };
 
-  let best = arrangeGroups(groups, natural, links, room);
-  if (legibility(best) === readable) return best;
-
-  const widest = Math.max(room.w / readable / columnW, ...groups.map((g) => Math.sqrt(g.cards.length / 2)));
-  for (let columns = Math.floor(widest); columns >= 2; columns--) {
-    const next = arrangeGroups(groups, new Map(groups.map((g) => [g.id, confined(g, columns)])), links, room);
-    const gains = [legibility, rightward, size].map((measure) => measure(next) - measure(best));
-    if ((gains.find((gain) => gain !== 0) ?? 0) > 0) best = next;
+  if (before && before.variant < outlines.length && outlines[before.variant].lines.length <= manyLines) {
+    const same = await untangled(await attempt(before.variant, before.style));
+    if (same.zoom >= readable) return same;
   }
-
-  for (const g of groups) {
-    const d = best.inner.get(g.id)!;
-    if (d !== natural.get(g.id)) best.inner.set(g.id, untangle(d, evenBoxes(g.cards), links.inner.get(g.id)!));
+  for (let variant = 0; ; variant++) {
+    const found = await best(variant);
+    if (found.zoom >= readable || variant === outlines.length - 1) return untangled(found);
   }
-  return best;
 }
 
-/** arrangeGroups places groups whose cards are drawn: in layers if that is readable, or else in columns. */
-export function arrangeGroups(groups: Group[], drawn: Map<string, Drawing>, links: Links, room: Size): Arrangement {
-  const boxesOf = (inner: Map<string, Drawing>) => groups.map((g) => groupBox(g, inner.get(g.id)!));
-  const zoom = (a: Arrangement) => Math.min(roomy, zoomToFit(a.outer, room));
-  const largest = (list: Arrangement[]) => list.reduce((a, b) => (zoom(b) > zoom(a) ? b : a));
-
-  // The shared services form a row or a column.
-  const shared = groups.find((g) => g.id === everybody)?.cards;
-  const variants = shared
-    ? [6, Math.ceil(shared.length / tall)].map((wide) => new Map(drawn).set(everybody, withRows(empty, shared, wide)))
-    : [new Map(drawn)];
-  const layers = largest(variants.map((inner) => ({ inner, outer: layeredGroups(boxesOf(inner), links.outer, room) })));
-  if (zoom(layers) >= readable) return layers;
-
-  const inner = variants.at(-1)!;
-  const boxes = clientsFirst(boxesOf(inner), links.outer);
-  const heights = Array.from({ length: 75 }, (_, i) => (room.h / 4) * 1.05 ** i);
-  const best = largest([layers, ...heights.map((h) => ({ inner, outer: inColumns(boxes, h) }))]);
-  return best === layers ? best : { inner, outer: untangle(best.outer, boxes, links.outer) };
-}
-
-const empty: Drawing = { at: new Map(), bends: new Map(), w: 0, h: 0 };
-
-const cardBox = (c: Card): Box => ({ id: c.id, w: cardW(c), h: cardH });
-
-/** evenBoxes gives all cards but those with very long names the same width, so that they fit any column. */
-function evenBoxes(cards: Card[]): Box[] {
-  const common = Math.max(...cards.map(cardW).filter((w) => w <= maxEvenW));
-  return cards.map((c) => ({ ...cardBox(c), w: Math.max(common, cardW(c)) }));
-}
-
-function groupBox(g: Group, d: Drawing): Box {
-  if (g.folded) return cardBox(g.cards[0]);
-  return { id: g.id, w: d.w + 2 * groupPadding, h: d.h + 2 * groupPadding + groupTitle };
-}
-
-/** layeredGroups draws each connected part in layers, and packs the parts. */
-function layeredGroups(boxes: Box[], pairs: Pair[], room: Size): Drawing {
-  const sets = components(boxes.map((b) => b.id), pairs);
-  const parts = sets.map((ids) => layered(boxes.filter((b) => ids.includes(b.id)), pairs));
-  const packed = pack(parts, room);
-  const out: Drawing = { at: new Map(), bends: new Map(), w: packed.w, h: packed.h };
-  parts.forEach((part, i) => {
-    const move = (q: Point) => ({ x: q.x + packed.at[i].x, y: q.y + packed.at[i].y });
-    for (const [id, corner] of part.at) out.at.set(id, move(corner));
-    for (const [id, bends] of part.bends) out.bends.set(id, bends.map(move));
-  });
-  return out;
-}
-
-/** layeredCards draws the cards that have lines in layers, and the others below them. */
-function layeredCards(cards: Card[], lines: Pair[]): Drawing {
-  const lined = new Set(lines.flat());
-  const drawing = layered(cards.filter((c) => lined.has(c.id)).map(cardBox), lines);
-  const alone = cards.filter((c) => !lined.has(c.id));
-  return withRows(drawing, alone, Math.max(1, Math.round(drawing.w / 260), Math.ceil(alone.length / tall)));
-}
-
-/** withRows returns a drawing with more cards below it, in rows of the given length. */
-export function withRows(d: Drawing, cards: Card[], wide: number): Drawing {
-  const out = { ...d, at: new Map(d.at) };
-  const top = d.h ? d.h + gap : 0;
-  const step = Math.max(...cards.map(cardW)) + 2 * gap;
-  cards.forEach((c, i) => {
-    const corner = { x: (i % wide) * step, y: top + Math.floor(i / wide) * (cardH + gap) };
-    out.at.set(c.id, corner);
-    out.w = Math.max(out.w, corner.x + cardW(c));
-    out.h = corner.y + cardH;
-  });
-  return out;
+/** startsCollapsed reports whether the first view is the graph of namespaces, because the services do not fit room. */
+export async function startsCollapsed(engine: Engine, graph: Graph, room: Size): Promise<boolean> {
+  const services = graph.nodes.filter((n) => n.kind === 'service' && !n.hostNetwork).length;
+  if (services <= fewServices || services > manyServices) return services > manyServices;
+  const all = outline(picture(graph, { open: new Map() }));
+  return all.lines.length > manyLines || (await arrange(engine, [all], room)).zoom < readable;
 }

@@ -1,31 +1,49 @@
 // The size of a card, and the badges that fit on it. Text is estimated, with the widest common system font.
 
+import type { Size } from './layout';
 import type { Card } from './model';
 import { short } from './text';
 
-export const cardH = 46;
-export const minCardW = 112;
+const cardH = 42;
+const flatH = 24; // of a card with one line of text
 
-const padding = 22;
-const nameChar = 10.7;
+const padding = 18;
+const indent = 14; // for a round end, or the sign of a collapsed group
+const nameChar = 10.4;
+const amountW: Record<string, number> = { service: 18, namespace: 32 }; // the estimate of a name has some room too
+const stateW = 104;
+const dotsW = 30;
+const hostedW = 140;
 const badgeChar = 7;
 const badgeExtra = 14; // padding and gap
-const stepW = 104;
 const moreW = 30; // "+2"
+const maxBadgesW = 130;
+const maxW = 420;
 
-/** cardW depends only on the name, so that a card keeps its place while its state changes. */
-export function cardW(c: Card): number {
-  const indent = c.kind === 'service' ? 0 : 18; // for a round end, or the sign of a collapsed group
-  const least = c.kind === 'service' ? 240 : c.kind === 'namespace' ? 216 : c.kind === 'host' ? 184 : minCardW;
-  return Math.round(Math.min(400, Math.max(least, c.label.length * nameChar + padding + indent)));
+const badgesW = (services: string[]) => services.reduce((sum, s) => sum + short(s).length * badgeChar + badgeExtra, 0);
+const margins = (c: Card) => padding + (c.kind === 'service' ? 0 : indent);
+const factsW = (c: Card) => (c.kind === 'host' ? hostedW : c.kind === 'service' || c.kind === 'namespace' ? stateW : 0);
+const badged = (c: Card) => (c.kind === 'namespace' || c.kind === 'host' ? [] : c.shared);
+
+/**
+ * cardSize depends on no count and no state, so that a card keeps its place while those change. A compact card only has
+ * room for the number of its badges. A compact collapsed group has one line of text.
+ */
+export function cardSize(c: Card, compact: boolean): Size {
+  const flat = compact && c.kind === 'namespace';
+  const name = c.label.length * nameChar + (amountW[c.kind] ?? 0);
+  const facts = factsW(c) + Math.min(badgesW(badged(c)), compact ? moreW : maxBadgesW);
+  return { w: Math.ceil(Math.min(maxW, (flat ? name + dotsW : Math.max(name, facts)) + margins(c))), h: flat ? flatH : cardH };
 }
 
-/** badges splits the shared services of a card into those that fit with their whole name and the rest. */
-export function badges(c: Card): { shown: string[]; more: string[] } {
-  const all = c.shared.toSorted((a, b) => short(a).length - short(b).length || (a < b ? -1 : 1));
-  let room = cardW(c) - padding - (c.step ? stepW : 0);
-  const width = (s: string) => short(s).length * badgeChar + badgeExtra;
-  if (all.reduce((sum, s) => sum + width(s), 0) > room) room -= moreW;
-  const shown = all.filter((s) => (room -= width(s)) >= 0);
+/** titleW is the width of a box that shows its whole title and its button. */
+export const titleW = (title: string) => Math.min(maxW, title.length * 9.6 + 116);
+
+/** badges splits the shared services of a card of this width into those that fit with their whole name and the rest. */
+export function badges(c: Card, width: number): { shown: string[]; more: string[] } {
+  const all = badged(c).toSorted((a, b) => short(a).length - short(b).length || (a < b ? -1 : 1));
+  let room = width - margins(c) - factsW(c);
+  if (badgesW(all) > room) room -= moreW;
+  const shown = all.filter((s) => (room -= badgesW([s])) >= 0);
   return { shown, more: all.slice(shown.length) };
 }

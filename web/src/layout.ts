@@ -1,219 +1,171 @@
-// A layered drawing (Sugiyama, Tagawa, Toda 1981): who calls stands left of whom it calls. It takes
-// milliseconds where libraries for it take minutes, with 500 services and 5,000 edges.
+// Translates a picture into a graph for ELK, and ELK's result into places on the map.
 
-export interface Box {
-  id: string;
-  w: number;
-  h: number;
-}
+import type { ElkExtendedEdge, ElkNode, LayoutOptions } from 'elkjs/lib/elk-api';
+import { cardSize, titleW } from './cardSize';
+import type { Picture } from './model';
 
 export interface Point {
   x: number;
   y: number;
 }
 
-export interface Drawing {
-  at: Map<string, Point>; // upper left corners
-  bends: Map<string, Point[]>; // by "from\0to": where a long line passes between boxes
+export interface Size {
   w: number;
   h: number;
 }
 
-export const between = (from: string, to: string) => from + '\0' + to;
+export type Place = Point & Size;
 
-const gapX = 40; // between columns with one line
-const gapPerLine = 7; // more lines need more room to stay apart
-const gapMax = 120;
-const gapY = 10;
-const lane = 8; // height of a line that passes a column
-
-interface Item {
-  id: string;
-  w: number;
-  h: number;
-  left: Item[];
-  right: Item[];
-  y: number;
-  lineOf?: string;
+export interface Scene extends Size {
+  cards: Map<string, Place>;
+  boxes: Map<string, Place>;
+  routes: Map<string, Point[]>; // by line: its start, its corners and its end
+  compact: boolean;
 }
 
-/**
- * layered places boxes so that most lines lead from left to right, and few cross. Lines from outside the drawing
- * come in from its left, where no box is called '', and leave at its right.
- */
-export function layered(boxes: Box[], lines: [string, string][]): Drawing {
-  const ids = new Set(boxes.map((b) => b.id));
-  const pairs = lines.filter(([a, b]) => a !== b && ids.has(a) && ids.has(b));
-  const rank = ranks(boxes, pairs);
-  const dense = boxes.length > 12 && pairs.length > 3 * boxes.length;
-  if (dense) square(rank);
-  const columns: Item[][] = [];
-  const items = new Map<string, Item>();
-  for (const b of boxes) {
-    const item = { ...b, left: [], right: [], y: 0 };
-    items.set(b.id, item);
-    (columns[rank.get(b.id)!] ??= []).push(item);
-  }
-  const chains = connect(pairs, rank, items, columns, !dense);
-  for (const [a, b] of lines) {
-    if (a === '' && ids.has(b)) pass(chains, between(a, b), undefined, items.get(b), 0, dense ? 0 : rank.get(b)!, columns);
-    if (b === '' && ids.has(a)) pass(chains, between(a, b), items.get(a), undefined, rank.get(a)! + 1, dense ? 0 : columns.length, columns);
-  }
-  order(columns);
-  return coordinates(columns, chains);
+/** Outline is the part of a picture that decides its layout. It has no counts or states, and a fixed order. */
+export interface Outline {
+  cards: { id: string; roomy: Size; compact: Size; box?: string }[];
+  boxes: { id: string; w: number }[]; // with their least width
+  lines: { id: string; from: string; to: string }[];
 }
 
-/** ranks gives each box its column: right of all that call it, but for circles. */
-export function ranks(boxes: Box[], pairs: [string, string][]): Map<string, number> {
-  const out = new Map<string, string[]>(boxes.map((b) => [b.id, []]));
-  const callers = new Map<string, number>(boxes.map((b) => [b.id, 0]));
-  for (const [a, b] of pairs) {
-    out.get(a)!.push(b);
-    callers.set(b, callers.get(b)! + 1);
-  }
-  // Who calls most and is called least comes first, so that a circle is broken where it goes back to it.
-  const lead = (id: string) => callers.get(id)! - out.get(id)!.length;
-  const first = boxes.map((b) => b.id).sort((a, b) => lead(a) - lead(b) || (a < b ? -1 : 1));
-  const done: string[] = [];
-  const state = new Map<string, 'open' | 'done'>();
-  const forward = new Map<string, string[]>();
-  const visit = (start: string) => {
-    const stack = [{ id: start, next: 0 }];
-    state.set(start, 'open');
-    forward.set(start, []);
-    while (stack.length) {
-      const top = stack[stack.length - 1];
-      const to = out.get(top.id)![top.next++];
-      if (to === undefined) {
-        state.set(top.id, 'done');
-        done.push(top.id);
-        stack.pop();
-      } else if (state.get(to) !== 'open') {
-        forward.get(top.id)!.push(to);
-        if (!state.has(to)) {
-          state.set(to, 'open');
-          forward.set(to, []);
-          stack.push({ id: to, next: 0 });
-        }
-      }
-    }
+export function outline(p: Picture): Outline {
+  const byID = (a: { id: string }, b: { id: string }) => (a.id < b.id ? -1 : 1);
+  const boxOf = new Map(p.boxes.flatMap((g) => g.cards.map((c) => [c.id, g.id])));
+  return {
+    cards: p.cards.map((c) => ({ id: c.id, roomy: cardSize(c, false), compact: cardSize(c, true), box: boxOf.get(c.id) })).sort(byID),
+    boxes: p.boxes.map((g) => ({ id: g.id, w: titleW(g.title) })).sort(byID),
+    lines: p.lines.map(({ id, from, to }) => ({ id, from, to })).sort(byID),
   };
-  for (const id of first) if (!state.has(id)) visit(id);
-  const rank = new Map<string, number>(boxes.map((b) => [b.id, 0]));
-  for (const id of done.reverse()) {
-    for (const to of forward.get(id)!) rank.set(to, Math.max(rank.get(to)!, rank.get(id)! + 1));
-  }
-  // Whom nobody calls stands next to the first that it calls.
-  for (const b of boxes) {
-    const to = forward.get(b.id)!;
-    if (callers.get(b.id) === 0 && to.length) rank.set(b.id, Math.min(...to.map((t) => rank.get(t)!)) - 1);
-  }
-  return rank;
 }
 
-/** square makes as many columns as rows where everybody calls everybody: there no order can be seen anyway. */
-function square(rank: Map<string, number>) {
-  const sorted = [...rank].sort(([, a], [, b]) => a - b);
-  const rows = Math.ceil(Math.sqrt(sorted.length * 1.6));
-  sorted.forEach(([id], i) => rank.set(id, Math.floor(i / rows)));
+/** Style is one way to draw a graph. */
+export interface Style {
+  direction: 'RIGHT' | 'DOWN'; // from clients to servers
+  placement: 'NETWORK_SIMPLEX' | 'BRANDES_KOEPF' | 'SIMPLE'; // the fewest bends, nearly as few in less time, or the least space
+  compact?: boolean; // small cards and gaps
+  seed?: number; // of the random choices that reduce crossings
 }
 
-/** connect links neighbours; a longer line gets an item in each column that it passes, if lanes are wanted. */
-function connect(pairs: [string, string][], rank: Map<string, number>, items: Map<string, Item>, columns: Item[][], lanes: boolean) {
-  const chains = new Map<string, Item[]>();
-  for (const [a, b] of pairs) {
-    const [from, to] = rank.get(a)! < rank.get(b)! ? [a, b] : [b, a];
-    if (rank.get(from) === rank.get(to)) continue;
-    pass(chains, between(a, b), items.get(from), items.get(to), rank.get(from)! + 1, lanes ? rank.get(to)! : 0, columns);
-    if (from !== a) chains.get(between(a, b))!.reverse();
-  }
-  return chains;
-}
+/** Engine runs ELK. */
+export type Engine = (graph: ElkNode) => Promise<ElkNode>;
 
-/** pass leads a line through the columns from first to before last. */
-function pass(chains: Map<string, Item[]>, key: string, from: Item | undefined, to: Item | undefined, first: number, last: number, columns: Item[][]) {
-  if (chains.has(key)) return;
-  const chain: Item[] = [];
-  const link = (next: Item) => {
-    if (from) {
-      from.right.push(next);
-      next.left.push(from);
-    }
-    from = next;
+/** portGap is the distance between the ends of lines on a card. It fits an arrowhead. */
+const portGap = 10;
+
+function layered({ direction, placement, compact, seed = 1 }: Style): LayoutOptions {
+  const gap = (roomy: number, narrow: number) => String(compact ? narrow : roomy);
+  return {
+    'elk.algorithm': 'layered',
+    'elk.edgeRouting': 'ORTHOGONAL',
+    'elk.direction': direction,
+    'elk.randomSeed': String(seed),
+    'elk.layered.nodePlacement.strategy': placement,
+    'elk.spacing.nodeNode': gap(20, 12),
+    'elk.spacing.edgeNode': gap(12, 8),
+    'elk.spacing.edgeEdge': gap(10, 7),
+    'elk.layered.spacing.nodeNodeBetweenLayers': gap(36, 24),
+    'elk.layered.spacing.edgeNodeBetweenLayers': gap(16, 11),
+    'elk.layered.spacing.edgeEdgeBetweenLayers': gap(10, 6),
   };
-  for (let r = first; r < last; r++) {
-    const item: Item = { id: key + r, w: 0, h: lane, left: [], right: [], y: 0, lineOf: key };
-    link(item);
-    columns[r].push(item);
-    chain.push(item);
-  }
-  if (to) link(to);
-  chains.set(key, chain);
 }
 
-/** order sorts each column by the middle of its neighbours, to and fro, so that few lines cross. */
-function order(columns: Item[][]) {
-  const number = (column: Item[]) => column.forEach((item, i) => (item.y = i / column.length));
-  columns.forEach(number);
-  for (let sweep = 0; sweep <= 16; sweep++) { // the last one follows the clients, so that a tree has no crossings
-    const side = sweep % 2 === 0 ? 'left' : 'right';
-    for (const column of side === 'left' ? columns : columns.toReversed()) {
-      const middle = new Map(column.map((item) => [item, mean(item[side].map((n) => n.y)) ?? item.y]));
-      column.sort((a, b) => middle.get(a)! - middle.get(b)!);
-      number(column);
-    }
-  }
-}
+const boxPadding = 14;
+const titleH = 38;
+const padding = (all: number, top = all, right = all) => ({ 'elk.padding': `[top=${top},left=${all},bottom=${all},right=${right}]` });
 
-const mean = (list: number[]) => (list.length ? list.reduce((a, b) => a + b, 0) / list.length : undefined);
+/** packed arranges nodes that no line connects, in the shape of room. */
+const packed = (id: string, children: ElkNode[], room: Size): ElkNode => ({
+  id,
+  children,
+  layoutOptions: {
+    'elk.algorithm': 'rectpacking',
+    'elk.hierarchyHandling': 'SEPARATE_CHILDREN',
+    'elk.aspectRatio': String(room.w / room.h),
+    'elk.spacing.nodeNode': '18',
+    ...padding(0),
+  },
+});
 
-/** coordinates puts every item as near to the middle of its neighbours as the order allows. */
-function coordinates(columns: Item[][], chains: Map<string, Item[]>): Drawing {
-  for (const column of columns) settle(column, column.map(() => 0));
-  for (let sweep = 0; sweep < 12; sweep++) {
-    const side = sweep % 2 === 0 ? 'left' : 'right';
-    for (const column of side === 'left' ? columns : columns.toReversed()) {
-      const near = (i: Item) => (i[side].length ? i[side] : sweep < 10 ? i.left.concat(i.right) : []);
-      settle(column, column.map((i) => (mean(near(i).map((n) => n.y + n.h / 2)) ?? i.y + i.h / 2) - i.h / 2));
-    }
-  }
-  const top = Math.min(...columns.flat().map((i) => i.y));
-  const drawing: Drawing = { at: new Map(), bends: new Map(), w: 0, h: 0 };
-  const passes = new Map<Item, Point[]>();
-  let x = 0;
-  for (const column of columns) {
-    const w = Math.max(...column.map((i) => i.w));
-    for (const i of column) {
-      i.y -= top;
-      if (i.lineOf === undefined) drawing.at.set(i.id, { x: x + (w - i.w) / 2, y: i.y });
-      else passes.set(i, [{ x, y: i.y + i.h / 2 }, { x: x + w, y: i.y + i.h / 2 }]);
-      drawing.h = Math.max(drawing.h, i.y + i.h);
-    }
-    drawing.w = x + w;
-    x += w + Math.min(gapMax, gapX + gapPerLine * Math.max(0, column.flatMap((i) => i.right).length - 1));
-  }
-  for (const [key, chain] of chains) {
-    const leftward = chain.length > 1 && passes.get(chain[0])![0].x > passes.get(chain[1])![0].x;
-    drawing.bends.set(key, chain.flatMap((i) => (leftward ? passes.get(i)!.toReversed() : passes.get(i)!)));
-  }
-  return drawing;
-}
-
-/**
- * settle gives the items of a column the places that are nearest to those wanted, in their order and without
- * overlap: isotonic regression by pooling neighbours that are too near.
- */
-function settle(column: Item[], wanted: number[]) {
-  const pools: { sum: number; n: number; items: { item: Item; offset: number }[] }[] = [];
-  let offset = 0;
-  column.forEach((item, i) => {
-    let pool = { sum: wanted[i] - offset, n: 1, items: [{ item, offset }] };
-    while (pools.length && pools[pools.length - 1].sum / pools[pools.length - 1].n > pool.sum / pool.n) {
-      const before = pools.pop()!;
-      pool = { sum: before.sum + pool.sum, n: before.n + pool.n, items: before.items.concat(pool.items) };
-    }
-    pools.push(pool);
-    offset += item.h + (item.lineOf !== undefined && column[i + 1]?.lineOf !== undefined ? 2 : gapY);
+/** elkGraph has one node for each part of the map that lines connect. The layered algorithm places each on its own. */
+function elkGraph(o: Outline, room: Size, style: Style): ElkNode {
+  const options = layered(style);
+  const cards = new Map(o.cards.map((c) => [c.id, cardNode(c.id, style.compact ? c.compact : c.roomy)]));
+  const edges = o.lines.map((l): ElkExtendedEdge => {
+    // Each line has its own ports, so lines never merge, and a card grows until they fit.
+    const [source, target] = [`from:${l.id}`, `to:${l.id}`];
+    cards.get(l.from)!.ports!.push({ id: source });
+    cards.get(l.to)!.ports!.push({ id: target });
+    return { id: `line:${l.id}`, sources: [source], targets: [target] };
   });
-  for (const pool of pools) for (const { item, offset } of pool.items) item.y = pool.sum / pool.n + offset;
+
+  // A top node is a box, or a card that is in none.
+  const topOf = new Map(o.cards.map((c) => [c.id, c.box === undefined ? `card:${c.id}` : `box:${c.box}`]));
+  const topNode = (id: string): ElkNode => {
+    const inside = o.cards.filter((c) => topOf.get(c.id) === id).map((c) => cards.get(c.id)!);
+    if (id.startsWith('card:')) return inside[0];
+    const loose = inside.filter((c) => !c.ports!.length);
+    const children = inside.filter((c) => c.ports!.length);
+    if (loose.length) children.push(packed(`loose:${id}`, loose, room));
+
+    // The padding makes room for the title, because ELK's minimum size of a box depends on the direction.
+    const spare = o.boxes.find((b) => `box:${b.id}` === id)!.w - Math.max(...inside.map((c) => c.width!)) - boxPadding;
+    return { id, children, layoutOptions: { ...options, ...padding(boxPadding, titleH, Math.max(boxPadding, spare)) } };
+  };
+
+  const parts = connected([...new Set(topOf.values())], o.lines.map((l) => [topOf.get(l.from)!, topOf.get(l.to)!]));
+  const partNode = (tops: Set<string>, i: number): ElkNode => ({
+    id: `part:${i}`,
+    children: [...tops].map(topNode),
+    edges: edges.filter((_, j) => tops.has(topOf.get(o.lines[j].from)!)),
+    layoutOptions: { ...options, 'elk.hierarchyHandling': 'INCLUDE_CHILDREN', ...padding(0) },
+  });
+  return packed('map', parts.map(partNode), room);
+}
+
+const cardNode = (id: string, { w, h }: Size): ElkNode => ({
+  id: `card:${id}`,
+  width: w,
+  height: h,
+  ports: [],
+  layoutOptions: {
+    'elk.nodeSize.constraints': 'PORTS MINIMUM_SIZE',
+    'elk.nodeSize.minimum': `(${w},${h})`,
+    'elk.spacing.portPort': String(portGap),
+  },
+});
+
+/** connected returns the sets of nodes that the pairs connect, the largest first. */
+function connected(nodes: string[], pairs: [string, string][]): Set<string>[] {
+  const partOf = new Map(nodes.map((n) => [n, new Set([n])]));
+  for (const [a, b] of pairs) {
+    const [into, from] = [partOf.get(a)!, partOf.get(b)!];
+    if (into !== from) for (const n of from) partOf.set(n, into.add(n));
+  }
+  return [...new Set(partOf.values())].sort((a, b) => b.size - a.size);
+}
+
+/** sceneOf converts ELK's coordinates, which are relative to the enclosing node, to those of the map. */
+function sceneOf(root: ElkNode, compact: boolean): Scene {
+  const places = new Map<string, Place>();
+  const edges: ElkExtendedEdge[] = [];
+  const visit = (n: ElkNode, origin: Point) => {
+    const place = { x: origin.x + (n.x ?? 0), y: origin.y + (n.y ?? 0), w: n.width ?? 0, h: n.height ?? 0 };
+    places.set(n.id, place);
+    edges.push(...(n.edges ?? []));
+    for (const child of n.children ?? []) visit(child, place);
+  };
+  visit(root, { x: 0, y: 0 });
+
+  const routes = edges.map((e): [string, Point[]] => {
+    const [{ startPoint, bendPoints = [], endPoint }, origin] = [e.sections![0], places.get(e.container!)!];
+    return [e.id, [startPoint, ...bendPoints, endPoint].map((p) => ({ x: origin.x + p.x, y: origin.y + p.y }))];
+  });
+  const only = <T>(prefix: string, all: Iterable<[string, T]>) => new Map([...all].filter(([id]) => id.startsWith(prefix)).map(([id, v]) => [id.slice(prefix.length), v]));
+  return { cards: only('card:', places), boxes: only('box:', places), routes: only('line:', routes), w: root.width ?? 0, h: root.height ?? 0, compact };
+}
+
+export async function layOut(engine: Engine, o: Outline, room: Size, style: Style): Promise<Scene> {
+  return sceneOf(await engine(elkGraph(o, room, style)), style.compact ?? false);
 }

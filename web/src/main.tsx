@@ -5,13 +5,12 @@ import { AlertsPanel, incidents, waits } from './Alerts';
 import { ClusterBars } from './Cluster';
 import { EdgePanel } from './Edge';
 import { EditorPanel, read } from './Editor';
-import { foldingFor, useRoom } from './fit';
+import { useRoom } from './room';
 import { Footer } from './Footer';
 import { Header } from './Header';
 import { useAnswer, useLive, usePast } from './live';
 import { ServiceMap, type Mark, type Selection } from './Map';
-import { clientCard, edgeID, nameOfCard, picture, stateOf, type Card, type Line } from './model';
-import { between } from './layout';
+import { between, clientCard, edgeID, isNamespace, nameOfCard, picture, stateOf, type Card, type Line } from './model';
 import { LiftPanel, ModesPanel } from './Modes';
 import { NamespacePanel } from './Namespace';
 import { readPlace, writePlace, type Actions, type Place } from './navigation';
@@ -20,8 +19,10 @@ import { HistoryPanel } from './History';
 import { Looking } from './Panel';
 import { PastBar } from './Past';
 import { ReviewPanel } from './Review';
+import { useCollapsed, useDrawing } from './scene';
 import { ServicePanel } from './Service';
-import { show } from './text';
+import { Stages } from './State';
+import { count, show } from './text';
 import './style.css';
 
 function App() {
@@ -32,6 +33,7 @@ function App() {
   const [pointed, setPointed] = useState<[string, string]>();
   const [open, setOpen] = useState<ReadonlyMap<string, boolean>>(new Map());
   const [focus, setFocus] = useState<string>();
+  const [allLines, setAllLines] = useState(false);
   const [until, setUntil] = useState<number>();
   const { past, error: pastError } = usePast(present, until);
   const live = (!preview && past) || present; // a preview is of now
@@ -65,28 +67,36 @@ function App() {
   const selected = place.at === 'service' ? place.name : undefined;
   const { value: modes } = useAnswer(() => get<ServiceMode[]>('modes'), [present?.status.generation, present?.status.policies, present?.graph.nodes.map((n) => n.mode).join()]);
   const stages = useMemo(() => (live === present && modes ? new Map(modes.map((m) => [m.service, m])) : undefined), [modes, live === present]);
-  // Groups must not collapse and expand with every job, so the choice is made again only for a graph of another size.
   const room = useRoom();
-  const magnitude = present && Math.floor(Math.log2(present.graph.nodes.length + present.graph.edges.length));
-  const folding = useMemo(() => present && foldingFor(present.graph, room), [magnitude, room]);
-  const drawn = useMemo(
-    () => live && picture(live.graph, { folding, focus, open, selected, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] }),
-    [live?.graph, folding, focus, open, selected, stages, preview],
-  );
-  const onCard = useCallback((c: Card) => {
-    if (c.kind === 'namespace') setOpen((o) => new Map(o).set(c.id, true));
-    else actions.go({ at: 'service', name: nameOfCard(c.id) });
-  }, []);
+  const collapsed = useCollapsed(present?.graph, room);
+  const wanted = useMemo(() => {
+    if (!live || collapsed === undefined) return undefined;
+    return picture(live.graph, { collapsed, focus, open, stages, changed: preview && [...preview.breaks, ...preview.opens, ...(preview.denies ?? [])] });
+  }, [live?.graph, collapsed, focus, open, stages, preview]);
+  const { drawing, error: layoutError } = useDrawing(wanted, room, allLines);
+
+  // In a large cluster, opening a namespace collapses the one that was open.
+  const onFold = (group: string, to: boolean) => {
+    const alone = collapsed && to && isNamespace(group);
+    setOpen((o) => new Map([...o].filter(([g]) => !alone || !isNamespace(g))).set(group, to));
+    setAllLines(false);
+  };
+  const onCard = (c: Card) => (c.kind === 'namespace' ? onFold(c.id, true) : actions.go({ at: 'service', name: nameOfCard(c.id) }));
+  useEffect(() => {
+    const card = wanted?.cards.find((c) => selected !== undefined && c.id === wanted.cardOf.get(selected));
+    if (card?.kind === 'namespace' && isNamespace(card.id)) onFold(card.id, true);
+  }, [selected, wanted === undefined]);
   const onLine = useCallback((l: Line) => {
     const { client, server } = l.edges.find((e) => stateOf(e) === l.verdict)!;
     actions.go({ at: 'edge', client, server });
   }, []);
-  const onFold = useCallback((g: string, to: boolean) => setOpen((o) => new Map(o).set(g, to)), []);
 
-  if (!live || !drawn) {
-    return <main class="asking">{error ? <p role="alert">{error}</p> : <p>Connecting to the daemon…</p>}</main>;
+  if (!live || !drawing) {
+    const problem = error ?? layoutError;
+    return <main class="asking">{problem ? <p role="alert">{problem}</p> : <p>{live ? 'Arranging the map…' : 'Connecting to the daemon…'}</p>}</main>;
   }
 
+  const drawn = drawing.picture;
   const cardOf = (name: string, client: boolean) => (client ? clientCard(drawn, name) : drawn.cardOf.get(name));
   const lineOf = (client: string, server: string) => between(cardOf(client, true) ?? '', cardOf(server, false) ?? '');
   const selection: Selection = {
@@ -104,52 +114,62 @@ function App() {
   const alertsOf = (c: Card) => (c.kind === 'service' || c.kind === 'namespace' ? alerting.filter((a) => drawn.cardOf.get(a.worst.client.service) === c.id).length : 0);
   const node = live.graph.nodes.find((n) => n.name === selected) ?? live.graph.nodes.find((n) => selected !== undefined && drawn.cardOf.get(n.name) === selected);
 
+  const page = (
+    <div
+      class="app"
+      onDragOver={(e) => e.preventDefault()}
+      onDrop={async (e) => {
+        e.preventDefault();
+        if (e.dataTransfer?.files.length) actions.go({ at: 'change' }, await read(e.dataTransfer.files));
+      }}
+    >
+      <Header live={live} place={place} focus={focus} onFocus={setFocus} actions={actions} />
+      {error && <p class="bar lost" role="alert">No answer: {error}. What you see is from {new Date(live.at).toLocaleTimeString('en-GB')}; trying again.</p>}
+      {live.status.version !== version.current && (
+        <p class="bar lost" role="alert">bulkheadd now runs version {show(live.status.version)}: <button onClick={() => location.reload()}>Reload the page</button></p>
+      )}
+      {layoutError && <p class="bar lost" role="alert">{layoutError}</p>}
+      {until !== undefined && <PastBar at={until} past={past} error={pastError} onNow={() => setUntil(undefined)} />}
+      <ClusterBars live={present!} actions={actions} />
+      <PendingBar pending={present!.status.pending} at={present!.at} actions={actions} />
+      <main>
+        <ServiceMap
+          drawing={drawing}
+          room={room}
+          selection={selection}
+          markOf={markOf}
+          alertsOf={alertsOf}
+          breaksIn={(c) => (changes ? c.inner.filter((e) => changes.get(edgeID(e)) === 'breaks').length : 0)}
+          faded={(l) => changed > 0 && !l.edges.some((e) => changes!.has(edgeID(e)))}
+          onCard={onCard}
+          onLine={onLine}
+          onFold={onFold}
+          onNamespace={(name) => actions.go({ at: 'namespace', name })}
+          onClear={actions.close}
+        >
+          {(allLines || drawn.omitted > 0) && (
+            <button aria-pressed={allLines} disabled={!drawing.canShowAll && !allLines} onClick={() => setAllLines(!allLines)}>All lines</button>
+          )}
+          <span class="hint" role="status">
+            {drawing.busy ? 'Arranging…' : drawn.omitted > 0 && `${count(drawn.omitted, 'line')} hidden; point at a card to see its peers`}
+          </span>
+        </ServiceMap>
+        {place.at === 'service' && node && <ServicePanel key={node.name} node={node} live={live} actions={actions} focus={focus} onFocus={setFocus} />}
+        {place.at === 'edge' && <EdgePanel key={place.client + ' ' + place.server} {...place} line={[...drawn.lines, ...drawn.hidden].find((l) => l.id === selection.line)} live={live} samplesOf={samplesOf} now={live === present} actions={actions} />}
+        {place.at === 'modes' && <ModesPanel live={live} actions={actions} />}
+        {place.at === 'namespace' && <NamespacePanel key={place.name} name={place.name} live={live} actions={actions} />}
+        {place.at === 'lift' && <LiftPanel actions={actions} />}
+        {place.at === 'review' && <ReviewPanel live={live} actions={actions} />}
+        {place.at === 'alerts' && <AlertsPanel id={place.id} live={live} actions={actions} />}
+        {place.at === 'change' && <EditorPanel file={file} generation={present!.status.generation} onEdit={setFile} actions={actions} />}
+        {place.at === 'history' && <HistoryPanel live={live} actions={actions} />}
+      </main>
+      <Footer lines={drawn.lines} markOf={markOf} edges={present!.graph.edges} until={until} onUntil={setUntil} />
+    </div>
+  );
   return (
     <Looking.Provider value={live.status.role === 'viewer'}>
-      <div
-        class="app"
-        onDragOver={(e) => e.preventDefault()}
-        onDrop={async (e) => {
-          e.preventDefault();
-          if (e.dataTransfer?.files.length) actions.go({ at: 'change' }, await read(e.dataTransfer.files));
-        }}
-      >
-        <Header live={live} place={place} focus={focus} onFocus={setFocus} actions={actions} />
-        {error && <p class="bar lost" role="alert">No answer: {error}. What you see is from {new Date(live.at).toLocaleTimeString('en-GB')}; trying again.</p>}
-        {live.status.version !== version.current && (
-          <p class="bar lost" role="alert">bulkheadd now runs version {show(live.status.version)}: <button onClick={() => location.reload()}>Reload the page</button></p>
-        )}
-        {until !== undefined && <PastBar at={until} past={past} error={pastError} onNow={() => setUntil(undefined)} />}
-        <ClusterBars live={present!} actions={actions} />
-        <PendingBar pending={present!.status.pending} at={present!.at} actions={actions} />
-        <main>
-          <ServiceMap
-            picture={drawn}
-            room={room}
-            focus={focus}
-            selection={selection}
-            markOf={markOf}
-            alertsOf={alertsOf}
-            breaksIn={(c) => (changes ? c.inner.filter((e) => changes.get(edgeID(e)) === 'breaks').length : 0)}
-            faded={(l) => changed > 0 && !l.edges.some((e) => changes!.has(edgeID(e)))}
-            onCard={onCard}
-            onLine={onLine}
-            onFold={onFold}
-            onNamespace={(name) => actions.go({ at: 'namespace', name })}
-            onClear={actions.close}
-          />
-          {place.at === 'service' && node && <ServicePanel key={node.name} node={node} live={live} actions={actions} focus={focus} onFocus={setFocus} />}
-          {place.at === 'edge' && <EdgePanel key={place.client + ' ' + place.server} {...place} line={drawn.lines.find((l) => l.id === selection.line)} live={live} samplesOf={samplesOf} now={live === present} actions={actions} />}
-          {place.at === 'modes' && <ModesPanel live={live} actions={actions} />}
-          {place.at === 'namespace' && <NamespacePanel key={place.name} name={place.name} live={live} actions={actions} />}
-          {place.at === 'lift' && <LiftPanel actions={actions} />}
-          {place.at === 'review' && <ReviewPanel live={live} actions={actions} />}
-          {place.at === 'alerts' && <AlertsPanel id={place.id} live={live} actions={actions} />}
-          {place.at === 'change' && <EditorPanel file={file} generation={present!.status.generation} onEdit={setFile} actions={actions} />}
-          {place.at === 'history' && <HistoryPanel live={live} actions={actions} />}
-        </main>
-        <Footer lines={drawn.lines} markOf={markOf} edges={present!.graph.edges} until={until} onUntil={setUntil} />
-      </div>
+      <Stages.Provider value={stages}>{page}</Stages.Provider>
     </Looking.Provider>
   );
 }

@@ -1,9 +1,8 @@
 // From the service graph to what is drawn: cards in groups, and lines between them.
 
 import type { Edge, Graph, GraphNode, Mode, Verdict, ServiceMode } from './api';
-import { between } from './layout';
 import { stepOf, type Step } from './step';
-import { short, show } from './text';
+import { named, short, show } from './text';
 
 export interface Card {
   id: string;
@@ -18,11 +17,10 @@ export interface Card {
   inner: Edge[]; // with both ends in this card
 }
 
+/** Group is a namespace, the nodes or the servers outside. If it is open, it is a box around its cards. */
 export interface Group {
   id: string;
   title: string;
-  folds: boolean;
-  folded: boolean;
   cards: Card[];
 }
 
@@ -36,32 +34,36 @@ export interface Line {
   edges: Edge[];
   verdict: State;
   rate: number; // connections a minute since it was first seen
+  previewed: boolean; // a preview changes one of its edges
 }
 
 export interface Picture {
-  groups: Group[];
+  cards: Card[];
+  boxes: Group[];
   lines: Line[];
+  hidden: Line[]; // not drawn; selecting one of their cards highlights the other
+  omitted: number; // how many of them are hidden only because there are too many lines
   cardOf: Map<string, string>; // by name of the graph's node
 }
 
 export const outside = ' outside';
-export const inside = ' internet';
-export const everybody = ' everybody';
 export const clusterNodes = ' nodes';
-const controlPlane = ' control plane';
 const visitors = '→ ';
 const many = 5; // from how many others on a service can be everybody's
-const fewNodes = 8; // that are drawn one by one
+const fewHosts = 8; // that are drawn one by one
 
 export const severity: State[] = ['', 'open', 'closed', 'allow', 'held', 'alert', 'deny'];
 export const troubled = (v?: string) => v === 'held' || v === 'alert' || v === 'deny';
 export const stateOf = (e: Edge): State => (e.verdict === 'deny' && !e.denied ? 'closed' : (e.verdict ?? ''));
 export const namespaceOf = (service: string) => service.slice(0, service.indexOf('/'));
+export const isNamespace = (group: string) => group !== outside && group !== clusterNodes;
+export const between = (from: string, to: string) => from + '\0' + to;
 export const edgeID = (e: Edge) => [e.client, e.server, e.protocol, e.port].join('\0');
 
 /**
  * sharedServices finds the services that most clients of the cluster or of their namespace call, and those that call
- * most servers or most namespaces, as a scraper does.
+ * most servers or most namespaces, as a scraper does. Calls that are denied or held do not count: a scan makes no
+ * service a scraper.
  */
 export function sharedServices(graph: Graph): Set<string> {
   const kinds = new Map(graph.nodes.map((n) => [n.name, n.kind]));
@@ -69,7 +71,8 @@ export function sharedServices(graph: Graph): Set<string> {
   const callers = new Map<string, Set<string>>();
   const calls = new Map<string, Set<string>>();
   const resolvers = new Map<string, boolean>();
-  for (const e of graph.edges) {
+  const edges = graph.edges.filter((e) => !troubled(e.verdict));
+  for (const e of edges) {
     if (!isService(e.client) || !isService(e.server) || e.client === e.server) continue;
     resolvers.set(e.server, e.port === 53 && resolvers.get(e.server) !== false);
     if (!callers.has(e.server)) callers.set(e.server, new Set());
@@ -90,7 +93,7 @@ export function sharedServices(graph: Graph): Set<string> {
 
   // A gateway calls as widely as a scraper, but its lines show the way of requests from outside.
   const fromOutside = (e: Edge) => !isService(e.client) && kinds.get(e.client) !== 'node';
-  const gateways = new Set(graph.edges.filter(fromOutside).map((e) => e.server));
+  const gateways = new Set(edges.filter(fromOutside).map((e) => e.server));
   const namespaces = (names: string[]) => new Set(names.filter((n) => !resolvers.get(n)).map(namespaceOf));
   const allNamespaces = namespaces([...callers.keys()]).size;
   for (const [name, to] of calls) {
@@ -105,14 +108,10 @@ export function sharedServices(graph: Graph): Set<string> {
   return out;
 }
 
-/** Folding names the groups that start collapsed. Hosts are the nodes and the servers outside. */
-export type Folding = 'none' | 'hosts' | 'all';
-
 export interface View {
-  folding?: Folding;
+  collapsed?: boolean; // groups start collapsed
   focus?: string; // a service, drawn with its neighbours alone
   open: ReadonlyMap<string, boolean>; // what somebody folded or unfolded, by group
-  selected?: string; // a card whose lines are drawn even where it is everybody's
   stages?: ReadonlyMap<string, ServiceMode>; // by service, as the daemon reports them
   changed?: Edge[]; // edges of a preview, which are always drawn
 }
@@ -134,35 +133,37 @@ function withEdges(graph: Graph, edges: Edge[]): Graph {
 
 export function picture(observed: Graph, view: View): Picture {
   const graph = withEdges(observed, view.changed ?? []);
-  const shared = sharedServices(graph);
+  const shared = sharedServices(observed);
   const edges = graph.edges;
   const shown = view.focus === undefined ? undefined : neighbours(edges, view.focus);
   for (const e of view.changed ?? []) shown?.add(e.client).add(e.server);
   const nodes = graph.nodes.filter((n) => shown?.has(n.name) ?? true);
   const hosts = new Set(nodes.map(hostOf).filter((name) => name !== undefined)).size;
-  const groups = new Map<string, Group>();
+  const called = new Map(edges.map((e) => [e.server, e]));
+  const servers = nodes.filter((n) => n.kind !== 'service' && hostOf(n) === undefined && !shared.has(n.name) && called.has(n.name)).length;
+  const boxes = new Map<string, Group>();
   const cards = new Map<string, Card>();
   const cardOf = new Map<string, string>();
 
-  const group = (id: string, title: string): Group => {
-    if (!groups.has(id)) {
-      const ofHosts = id === outside || id === clusterNodes;
-      const folds = !id.startsWith(' ') || ofHosts;
-      const starts =
-        view.folding === 'all' || (view.folding === 'hosts' && ofHosts) || (id === clusterNodes && hosts > fewNodes);
-      const folded = folds && view.focus === undefined && !(view.open.get(id) ?? !starts);
-      groups.set(id, { id, title, folds, folded, cards: [] });
-    }
-    return groups.get(id)!;
+  const isFolded = (id: string) => {
+    const starts = view.collapsed || (id === clusterNodes && hosts > fewHosts) || (id === outside && servers > fewHosts);
+    return view.focus === undefined && !(view.open.get(id) ?? !starts);
   };
-  const add = (g: Group, id: string, label: string, n: GraphNode) => {
-    const at = g.folded ? g.id : id;
+  const add = (group: string | undefined, id: string, label: string, n: GraphNode) => {
+    const folded = group !== undefined && isFolded(group);
+    const title = show(group?.trim() ?? '');
+    const at = folded ? group : id;
     const step = stepOf(n, view.stages?.get(n.name));
     let card = cards.get(at);
     if (!card) {
-      card = { id: at, label: g.folded ? g.title : label, kind: g.folded ? 'namespace' : n.kind, mode: n.mode, step, services: 0, workloads: 0, shared: [], hosts: [], inner: [] };
+      card = { id: at, label: folded ? title : label, kind: folded ? 'namespace' : n.kind, mode: n.mode, step, services: 0, workloads: 0, shared: [], hosts: [], inner: [] };
       cards.set(at, card);
-      g.cards.push(card);
+
+      // Hosts stand next to the services that they connect with, unless the user has opened their group.
+      if (group !== undefined && !folded && (isNamespace(group) || view.open.get(group))) {
+        if (!boxes.has(group)) boxes.set(group, { id: group, title, cards: [] });
+        boxes.get(group)!.cards.push(card);
+      }
     }
     card.services++;
     card.workloads += n.workloads;
@@ -174,26 +175,25 @@ export function picture(observed: Graph, view: View): Picture {
 
   const onHosts = graph.nodes.filter((n) => n.hostNetwork).sort((a, b) => isSystem(a) - isSystem(b)); // applications first
   const callsIn = new Set(edges.map((e) => e.client));
-  const called = new Map(edges.map((e) => [e.server, e]));
   for (const n of nodes) {
     const host = hostOf(n);
     if (n.hostNetwork) {
       // No rules apply to it, and most of its connections are those of its nodes.
-      if (callsIn.has(n.name) || called.has(n.name)) add(group(clusterNodes, 'nodes'), n.name, short(n.name), { ...n, kind: 'host', mode: undefined });
+      if (callsIn.has(n.name) || called.has(n.name)) add(clusterNodes, n.name, short(n.name), { ...n, kind: 'host', mode: undefined });
     } else if (host !== undefined) {
-      const card = add(group(clusterNodes, 'nodes'), `node:${host}`, show(host), { ...n, kind: 'host' });
+      const card = add(clusterNodes, `node:${host}`, show(host), { ...n, kind: 'host' });
       card.hosts = onHosts.filter((s) => s.nodes?.includes(host)).map((s) => s.name);
       cardOf.set(n.name, card.id);
     } else if (n.name === 'kube-apiserver' || (n.name === 'default/kubernetes' && n.kind !== 'service')) {
-      cardOf.set(n.name, add(group(controlPlane, 'Kubernetes'), 'kube-apiserver', 'API server', n).id);
-    } else if (shared.has(n.name) && n.name !== view.focus) add(group(everybody, 'shared services'), n.name, n.kind === 'node' ? 'own node' : short(n.name), n);
-    else if (n.kind === 'service') add(group(namespaceOf(n.name), show(namespaceOf(n.name))), n.name, short(n.name), n);
+      cardOf.set(n.name, add(undefined, 'kube-apiserver', 'API server', n).id);
+    } else if (n.kind === 'service') add(namespaceOf(n.name), n.name, short(n.name), n);
+    else if (shared.has(n.name)) add(undefined, n.name, n.kind === 'node' ? 'own node' : short(n.name), n);
     else {
-      if (callsIn.has(n.name)) add(group(inside, 'internet'), visitors + n.name, n.kind === 'world' ? 'visitors' : show(n.name), n);
-      if (called.has(n.name)) add(group(outside, 'outside'), n.name, show(called.get(n.name)!.names?.[0] ?? n.name), n);
+      if (callsIn.has(n.name)) add(undefined, visitors + n.name, n.kind === 'world' ? 'internet' : named(n.name), n);
+      if (called.has(n.name)) add(outside, n.name, named(called.get(n.name)!.names?.[0] ?? n.name), n);
     }
   }
-  return { groups: [...groups.values()], lines: lines(edges, cardOf, cards, shared, view), cardOf };
+  return { cards: [...cards.values()], boxes: [...boxes.values()], ...lines(edges, cardOf, cards, shared, view), omitted: 0, cardOf };
 }
 
 export const clientCard = (p: Picture, name: string) => p.cardOf.get(visitors + name) ?? p.cardOf.get(name);
@@ -211,8 +211,8 @@ function neighbours(edges: Edge[], focus: string): Set<string> {
 /** always reports whether an edge passes without a rule, as DNS and the node's probes do. It gets no badge. */
 const always = (common: string, e: Edge) => !common.includes('/') || e.port === 53;
 
-function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Card>, shared: Set<string>, view: View): Line[] {
-  const out = new Map<string, Line>();
+function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Card>, shared: Set<string>, view: View): Pick<Picture, 'lines' | 'hidden'> {
+  const [drawn, hidden] = [new Map<string, Line>(), new Map<string, Line>()];
   const now = Date.now();
   const changed = new Set(view.changed?.map(edgeID));
   for (const e of edges) {
@@ -224,17 +224,21 @@ function lines(edges: Edge[], cardOf: Map<string, string>, cards: Map<string, Ca
       continue;
     }
     const common = shared.has(e.client) ? e.client : shared.has(e.server) ? e.server : undefined;
-    if (common !== undefined && !troubled(e.verdict) && !(changed.size && changed.has(edgeID(e))) && common !== view.focus && view.selected !== cardOf.get(common)) {
+    const previewed = changed.size > 0 && changed.has(edgeID(e));
+    const hide = common !== undefined && !troubled(e.verdict) && !previewed && e.client !== view.focus && e.server !== view.focus;
+    if (hide) {
       const other = cards.get(common === e.client ? to : from)!;
       if (!other.shared.includes(common) && !always(common, e)) other.shared.push(common);
-      continue;
     }
+
+    const out = hide ? hidden : drawn;
     const id = between(from, to);
     let line = out.get(id);
-    if (!line) out.set(id, (line = { id, from, to, edges: [], verdict: '', rate: 0 }));
+    if (!line) out.set(id, (line = { id, from, to, edges: [], verdict: '', rate: 0, previewed }));
     line.edges.push(e);
+    line.previewed ||= previewed;
     line.rate += e.count / Math.max(1, (now - Date.parse(e.first)) / 60_000);
     if (severity.indexOf(stateOf(e)) > severity.indexOf(line.verdict)) line.verdict = stateOf(e);
   }
-  return [...out.values()];
+  return { lines: [...drawn.values()], hidden: [...hidden.values()] };
 }

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import type { Edge, Graph } from '../src/api';
-import { foldingFor, roomIn } from '../src/fit';
 import { clientCard, nameOfCard, picture, sharedServices, type View } from '../src/model';
 
 function edge(client: string, server: string, fields: Partial<Edge> = {}): Edge {
@@ -30,26 +29,38 @@ test.each([
   expect([...sharedServices(graph(...edges))]).toEqual(want);
 });
 
-test('lines to a shared service are hidden unless they are denied or it is selected', () => {
+test('lines to a shared service are hidden unless they are denied or it has the focus', () => {
   const g = graph(...fanIn(5), edge('shop/job', 'ops/log', { verdict: 'deny' }));
   expect(draw(g).lines.map((l) => l.from)).toEqual(['shop/job']);
-  expect(draw(g, { selected: 'ops/log' }).lines).toHaveLength(6);
+  expect(draw(g, { focus: 'ops/log' }).lines).toHaveLength(6);
+  expect(draw(g).hidden).toHaveLength(5);
+});
+
+test.each(['deny', 'alert', 'held'] as const)('probes with the verdict %s move no service and hide no call', (verdict) => {
+  const names = ['library', 'staging'].flatMap((namespace) => ['front', 'loans', 'catalog', 'pg', 'redis', 'search'].map((name) => `${namespace}/${name}`));
+  const calls = [edge('library/front', 'library/loans'), edge('library/loans', 'library/pg'), edge('staging/loans', 'staging/pg')];
+  const g = graph(...calls, ...names.flatMap((a) => names.map((b) => edge(a, b, { port: 22, verdict }))));
+  const p = draw(g);
+  expect(p.boxes.map((box) => box.cards.map((c) => c.id).sort())).toEqual([names.slice(0, 6).sort(), names.slice(6).sort()]);
+  expect([...sharedServices(g)]).toEqual([]);
+  expect(p.hidden).toEqual([]);
+});
+
+test('a shared service stays in its namespace', () => {
+  expect(draw(graph(...fanIn(5))).boxes.find((box) => box.id === 'ops')!.cards).toMatchObject([{ id: 'ops/log' }]);
 });
 
 test('a collapsed namespace is one card that summarizes its services', () => {
   const g = graph(edge('shop/web', 'shop/db'), edge('shop/web', 'bank/api'));
   g.nodes[0].mode = 'enforce';
   const p = draw(g, { open: new Map([['shop', false]]) });
-  expect(p.groups[0].cards).toMatchObject([{ id: 'shop', services: 2, workloads: 4, mode: 'mixed' }]);
+  expect(p.cards).toMatchObject([{ id: 'shop', services: 2, workloads: 4, mode: 'mixed' }, { id: 'bank/api' }]);
   expect(p.lines).toMatchObject([{ from: 'shop', to: 'bank/api' }]);
 });
 
-test('groups start collapsed only if the window is too small for them', () => {
-  expect([40, 150].map((n) => foldingFor(graph(...fanIn(n)), roomIn(1440, 900)))).toEqual(['none', 'all']);
-  expect(foldingFor(graph(...fanIn(150)), roomIn(3840, 2160))).toBe('none');
-
-  const crawler = graph(...Array.from({ length: 300 }, (_, i) => edge('shop/crawler', `host${i}.example`)));
-  expect(foldingFor(crawler, roomIn(1440, 900))).toBe('hosts');
+test('many servers outside start as one card', () => {
+  const crawler = (n: number) => graph(...Array.from({ length: n }, (_, i) => edge('shop/crawler', `host${i}.example`)));
+  expect([8, 300].map((n) => draw(crawler(n)).cards.length)).toEqual([9, 2]);
 });
 
 test('focus shows only direct neighbours', () => {
@@ -76,7 +87,7 @@ test('a preview draws its edges even if they are shared, out of focus or not in 
 
 test('a card has the edges between its own services', () => {
   const p = draw(graph(edge('shop/web', 'shop/db')), { open: new Map([['shop', false]]) });
-  expect(p.groups[0].cards[0].inner).toHaveLength(1);
+  expect(p.cards[0].inner).toHaveLength(1);
 });
 
 test('nodes, the API server and host-network pods are not visitors or isolated services', () => {
@@ -85,8 +96,8 @@ test('nodes, the API server and host-network pods are not visitors or isolated s
   Object.assign(g.nodes.find((n) => n.name === '192.0.2.2')!, { kind: 'world', nodes: ['b'] });
   g.nodes.push({ name: 'ops/proxy', kind: 'service', workloads: 2, hostNetwork: true, nodes: ['a', 'b'] });
   const p = draw(g);
-  expect(p.groups.map((x) => x.title).sort()).toEqual(['Kubernetes', 'nodes', 'shop']);
-  expect(p.groups.find((x) => x.title === 'nodes')!.cards.map((c) => [c.label, c.hosts])).toEqual([['a', ['ops/proxy']], ['b', ['ops/proxy']]]);
+  expect(p.boxes.map((x) => x.title)).toEqual(['shop']);
+  expect(p.cards.filter((c) => c.kind === 'host').map((c) => [c.label, c.hosts])).toEqual([['a', ['ops/proxy']], ['b', ['ops/proxy']]]);
   expect(p.cardOf.get('default/kubernetes')).toBe(p.cardOf.get('kube-apiserver'));
   expect(p.lines).toHaveLength(4);
 });
