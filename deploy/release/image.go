@@ -19,10 +19,10 @@ import (
 )
 
 // imageIndex returns the image for each architecture. builds has the folders of their programs.
-func imageIndex(builds map[string]string, r release) (v1.ImageIndex, error) {
+func imageIndex(root string, builds map[string]string, r release) (v1.ImageIndex, error) {
 	index := mutate.IndexMediaType(empty.Index, types.OCIImageIndex)
 	for _, arch := range slices.Sorted(maps.Keys(builds)) {
-		img, err := image(builds[arch], arch, r)
+		img, err := image(root, builds[arch], arch, r)
 		if err != nil {
 			return nil, err
 		}
@@ -33,8 +33,8 @@ func imageIndex(builds map[string]string, r release) (v1.ImageIndex, error) {
 }
 
 // imageArchive returns the images as a tar of an OCI layout, which containerd, Podman, skopeo and crane read.
-func imageArchive(builds map[string]string, r release) ([]byte, error) {
-	index, err := imageIndex(builds, r)
+func imageArchive(root string, builds map[string]string, r release) ([]byte, error) {
+	index, err := imageIndex(root, builds, r)
 	if err != nil {
 		return nil, err
 	}
@@ -68,14 +68,19 @@ func imageArchive(builds map[string]string, r release) ([]byte, error) {
 
 // imageLayer returns the only layer of the image. It has our programs and the CA certificates for webhooks, but no
 // operating system.
-func imageLayer(programs string, r release) (v1.Layer, error) {
+func imageLayer(root, programs string, r release) (v1.Layer, error) {
 	bom, err := sbom(programs, r)
+	if err != nil {
+		return nil, err
+	}
+	notices, err := os.ReadFile(filepath.Join(root, noticesSource))
 	if err != nil {
 		return nil, err
 	}
 	files := []file{
 		{"etc/ssl/certs/ca-certificates.crt", 0o644, []byte(embedded.MozillaCACertificatesPEM())},
 		{"usr/share/doc/bulkhead/sbom.cdx.json", 0o644, bom},
+		{"usr/share/doc/bulkhead/" + noticesFile, 0o644, notices},
 		{"tmp/", 0o1777, nil},
 		{"run/", 0o755, nil},
 		{"var/run", link, []byte("../run")}, // runtimes report the paths of namespaces below /var/run
@@ -93,8 +98,8 @@ func imageLayer(programs string, r release) (v1.Layer, error) {
 }
 
 // image returns the image of one architecture. programs is the folder of its programs.
-func image(programs, arch string, r release) (v1.Image, error) {
-	layer, err := imageLayer(programs, r)
+func image(root, programs, arch string, r release) (v1.Image, error) {
+	layer, err := imageLayer(root, programs, r)
 	if err != nil {
 		return nil, err
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/json"
+	"io"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -37,11 +38,11 @@ func TestImage(t *testing.T) {
 	built := smallPrograms(t)
 	r := release{version: "v1.2.3+meta", date: time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)}
 	builds := map[string]string{"amd64": built, "arm64": built}
-	first, err := imageArchive(builds, r)
+	first, err := imageArchive("../..", builds, r)
 	if err != nil {
 		t.Fatal(err)
 	}
-	second, err := imageArchive(builds, r)
+	second, err := imageArchive("../..", builds, r)
 	if err != nil || sha256.Sum256(first) != sha256.Sum256(second) {
 		t.Errorf("made again it differs, %v", err)
 	}
@@ -69,6 +70,18 @@ func TestImage(t *testing.T) {
 	images, err := inner.IndexManifest()
 	if err != nil || len(images.Manifests) != 2 || images.Manifests[1].Platform.Architecture != "arm64" {
 		t.Errorf("%+v, %v", images, err)
+	}
+	layer, err := imageLayer("../..", built, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	contents, err := layer.Uncompressed()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer contents.Close()
+	if data, err := io.ReadAll(contents); err != nil || !bytes.Contains(data, []byte("usr/share/doc/bulkhead/"+noticesFile)) {
+		t.Errorf("the image lacks %s: %v", noticesFile, err)
 	}
 	bom, err := sbom(built, r)
 	if err != nil || !json.Valid(bom) || !bytes.Contains(bom, []byte("pkg:golang/github.com/containernetworking/cni@")) || !strings.Contains(string(bom), "v1.2.3+meta") {

@@ -163,7 +163,7 @@ func TestLife(t *testing.T) {
 func load(t *testing.T, built, version string) (chart string) {
 	t.Helper()
 	r, dir := release{version: version, date: time.Unix(0, 0)}, t.TempDir()
-	image, err := imageArchive(map[string]string{runtime.GOARCH: built}, r)
+	image, err := imageArchive("../..", map[string]string{runtime.GOARCH: built}, r)
 	if err != nil {
 		t.Fatal(err)
 	}

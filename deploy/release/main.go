@@ -19,6 +19,12 @@ import (
 	"helm.sh/helm/v3/pkg/chart/loader"
 )
 
+// The programs embed the map, which includes third-party libraries. Every artifact with a program has their licenses.
+const (
+	noticesSource = "web/dist/licences.md"
+	noticesFile   = "THIRD-PARTY-NOTICES.md"
+)
+
 // release identifies a release.
 type release struct {
 	origin
@@ -96,7 +102,7 @@ func run(o options) error {
 	for _, step := range []func() error{
 		func() error { return chartFiles(root, r, files) },
 		func() error { return pluginFiles(root, plugins, r, files) },
-		func() error { return imageFiles(builds, r, files) },
+		func() error { return imageFiles(root, builds, r, files) },
 		func() error { return packageFiles(root, work, builds, r, files) },
 	} {
 		if err := step(); err != nil {
@@ -106,7 +112,7 @@ func run(o options) error {
 	if err := write(o.out, files); err != nil || o.publish == "" {
 		return err
 	}
-	return publish(os.Stdout, builds, files[r.chartFile()], r)
+	return publish(os.Stdout, root, builds, files[r.chartFile()], r)
 }
 
 // buildAll builds the programs. It returns the path of the CLI for each platform, and the folder of all programs for
@@ -147,7 +153,7 @@ func chartFiles(root string, r release, files map[string][]byte) error {
 }
 
 // imageFiles adds the image and its SBOM.
-func imageFiles(builds map[string]string, r release, files map[string][]byte) error {
+func imageFiles(root string, builds map[string]string, r release, files map[string][]byte) error {
 	if len(builds) == 0 {
 		return nil
 	}
@@ -157,7 +163,7 @@ func imageFiles(builds map[string]string, r release, files map[string][]byte) er
 		return err
 	}
 	files["bulkhead-"+r.tag()+".cdx.json"] = bom
-	files["bulkhead-image-"+r.tag()+".tar"], err = imageArchive(builds, r)
+	files["bulkhead-image-"+r.tag()+".tar"], err = imageArchive(root, builds, r)
 	return err
 }
 

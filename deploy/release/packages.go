@@ -121,6 +121,7 @@ func pack(format, arch, root, programsDir, assetsDir string, sources map[string]
 	add("/usr/share/fish/vendor_completions.d/bulkhead.fish", filepath.Join(assetsDir, "completion.fish"), 0o644)
 	add(formats[format].zsh, filepath.Join(assetsDir, "completion.zsh"), 0o644)
 	add(formats[format].license, filepath.Join(root, "LICENSE"), 0o644)
+	add(filepath.Join(filepath.Dir(formats[format].license), noticesFile), filepath.Join(root, noticesSource), 0o644)
 	// When an rpm is uninstalled, it removes only the folders that it lists. The first two folders hold the Podman hook.
 	dirs := []string{"/usr/share/containers/oci", "/usr/share/containers/oci/hooks.d", filepath.Dir(formats[format].license)}
 	for _, dir := range dirs {

@@ -37,6 +37,10 @@ func pluginFiles(root string, plugins map[platform]string, r release, files map[
 	if err != nil {
 		return err
 	}
+	notices, err := os.ReadFile(filepath.Join(root, noticesSource))
+	if err != nil {
+		return err
+	}
 	manifest := fmt.Appendf(nil, krewHeader, r.version, r.homepage())
 	for _, p := range platforms {
 		if plugins[p] == "" {
@@ -48,7 +52,7 @@ func pluginFiles(root string, plugins map[platform]string, r release, files map[
 		}
 		bin := p.executable("kubectl-bulkhead")
 		name := fmt.Sprintf("kubectl-bulkhead_%s_%s_%s.tar.gz", r.tag(), p.os, p.arch)
-		contents := []file{{bin, 0o755, program}, {"LICENSE", 0o644, license}}
+		contents := []file{{bin, 0o755, program}, {"LICENSE", 0o644, license}, {noticesFile, 0o644, notices}}
 		if files[name], err = gzipped(archive(contents, r.date)); err != nil {
 			return err
 		}

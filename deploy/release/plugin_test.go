@@ -62,7 +62,11 @@ func TestKrewManifest(t *testing.T) {
 		if sum := fmt.Sprintf("%x", sha256.Sum256(data)); sum != p.SHA256 {
 			t.Errorf("%s has the checksum %s, want %s", p.URI, sum, p.SHA256)
 		}
-		program, err := os.ReadFile(filepath.Join(unpackGzip(t, data), p.Bin))
+		dir := unpackGzip(t, data)
+		if text, err := os.ReadFile(filepath.Join(dir, noticesFile)); !bytes.Contains(text, []byte("elkjs")) {
+			t.Errorf("%s lacks the license of elkjs: %v", p.URI, err)
+		}
+		program, err := os.ReadFile(filepath.Join(dir, p.Bin))
 		if string(program) != on.OS+"/"+on.Arch || strings.HasSuffix(p.Bin, ".exe") != (on.OS == "windows") {
 			t.Errorf("%s in %s is %q: %v", p.Bin, p.URI, program, err)
 		}

@@ -39,11 +39,11 @@ func checkVersion(root, published string) error {
 }
 
 // publish pushes the image and then the chart that refers to it. It prints their names and digests as KEY=VALUE lines.
-func publish(out io.Writer, builds map[string]string, chart []byte, r release) error {
+func publish(out io.Writer, root string, builds map[string]string, chart []byte, r release) error {
 	if len(builds) == 0 {
 		return errors.New("publish: the image needs a Linux platform")
 	}
-	index, err := imageIndex(builds, r)
+	index, err := imageIndex(root, builds, r)
 	if err != nil {
 		return err
 	}

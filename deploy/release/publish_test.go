@@ -38,7 +38,7 @@ func publishTo(t *testing.T, builds map[string]string, r release) (string, error
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	err = publish(&out, builds, chart, r)
+	err = publish(&out, "../..", builds, chart, r)
 	return out.String(), err
 }
 
