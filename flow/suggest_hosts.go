@@ -8,13 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/net/publicsuffix"
 	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/wildcard"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -25,7 +24,7 @@ const (
 
 	// manyHosts is the number of names on one port from which the question is asked, and the number of names in one
 	// domain from which a wildcard is offered.
-	manyHosts = 8
+	manyHosts = wildcard.Many
 	// manyDomains is the number of unrelated domains from which a list is no safe default.
 	manyDomains = 16
 )
@@ -55,7 +54,7 @@ func (s *suggester) askHosts(svc identity.Service) (out []question) {
 			continue
 		}
 
-		domains := byDomain(names)
+		domains := wildcard.ByDomain(names)
 		q.required = merged || len(domains) >= manyDomains
 		called := count.Of(len(all), "host", "hosts")
 		if merged {
@@ -68,7 +67,7 @@ func (s *suggester) askHosts(svc identity.Service) (out []question) {
 
 		q.choices = []choice{{name: "observed", effect: "only the recorded hosts; each further one needs a change of its policy"}}
 		// The choice is named after its patterns, so that a recorded answer never comes to mean further domains.
-		for _, patterns := range ordered.Union([]string{wildcardsFor(domains), answer}) {
+		for _, patterns := range ordered.Union([]string{strings.Join(wildcard.For(names, manyHosts), "+"), answer}) {
 			if c, valid := wildcardChoice(patterns, q.port); valid && s.Format == Native {
 				q.choices = append(q.choices, c)
 			}
@@ -92,49 +91,13 @@ func (s *suggester) hostsOf(edges []*Edge) (names, all []string) {
 	return ordered.Union(names), ordered.Union(all)
 }
 
-// byDomain groups names by their registrable domain. A name that is a public suffix is a group of its own.
-func byDomain(names []string) map[string][]string {
-	out := map[string][]string{}
-	for _, name := range names {
-		domain, _ := publicsuffix.EffectiveTLDPlusOne(name)
-		domain = cmp.Or(domain, name)
-		out[domain] = append(out[domain], name)
-	}
-	return out
-}
-
-// wildcardsFor returns the narrowest pattern for each domain with many names, joined by "+".
-func wildcardsFor(domains map[string][]string) string {
-	var patterns []string
-	for domain, names := range domains {
-		names = filter(names, func(name string) bool { return name != domain })
-		if len(names) < manyHosts {
-			continue
-		}
-		parent := names[0]
-		for parent != "" && slices.ContainsFunc(names, func(name string) bool { return !strings.HasSuffix(name, "."+parent) }) {
-			_, parent, _ = strings.Cut(parent, ".")
-		}
-		if hasOneOwner(parent) {
-			patterns = append(patterns, "*."+parent)
-		}
-	}
-	return strings.Join(ordered.Union(patterns), "+")
-}
-
-// hasOneOwner reports whether neither a domain nor its children are public suffixes, below which anybody can register.
-func hasOneOwner(domain string) bool {
-	owner, err := publicsuffix.EffectiveTLDPlusOne("any." + domain)
-	return err == nil && len(owner) <= len(domain) && len(validation.IsDNS1123Subdomain(domain)) == 0
-}
-
-// wildcardChoice returns the choice for patterns as in [wildcardsFor], and whether they are valid.
+// wildcardChoice returns the choice for patterns that are joined by "+", and whether they are valid.
 func wildcardChoice(name string, p ports) (c choice, valid bool) {
 	patterns := strings.Split(name, "+")
 	why := wider(hostsQuestion, "It may call every name below this domain.")
 	c = choice{name: name, effect: "every name that matches, and the other recorded hosts"}
 	for _, pattern := range patterns {
-		if domain, isWildcard := strings.CutPrefix(pattern, "*."); !isWildcard || !hasOneOwner(domain) {
+		if domain, isWildcard := strings.CutPrefix(pattern, "*."); !isWildcard || !wildcard.HasOneOwner(domain) {
 			return c, false
 		}
 		c.needs = append(c.needs, need{peer: End{Kind: identity.World, Name: pattern}, ports: []ports{p}, reason: why})

@@ -2,19 +2,22 @@ package policy
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/dnsmatch"
 )
 
 // MaxLookupNames is the number of names, besides the internal ones, to which a workload's lookups can be restricted.
 const MaxLookupNames = 256
 
-// everyName is the entry of spec.lookups.names that lifts the restriction.
-const everyName = "*"
+// EveryName is the entry of spec.lookups.names that lifts the restriction.
+const EveryName = "*"
 
 // internalNames may always be looked up, because no outside party can run their name servers.
 var internalNames = func() []string {
@@ -45,9 +48,15 @@ type LookupRules struct {
 	Names    map[string]string // the allowed patterns, each with the first rule that has it
 	// Suspended names a temporary rule that allows all egress, as that of a trial does. All lookups pass until it expires.
 	Suspended string
+	// Internal has the patterns that are internal for this workload, besides those of [IsInternalName].
+	Internal []string
+	// Problem says why all lookups pass although the policies restrict them: their names exceed the limits of the
+	// kernel's filter, or the workload cannot have one.
+	Problem string
 }
 
 // Lookups returns the names that a workload may look up. The names of all its policies add up.
+// Unlike [Set.LookupsIn], it does not know the names that are internal only in the workload's cluster.
 func (s *Set) Lookups(w *identity.Workload) LookupRules {
 	var out LookupRules
 	for _, c := range s.lookups {
@@ -77,6 +86,19 @@ func (s *Set) Lookups(w *identity.Workload) LookupRules {
 			allow(normalName(name), p.String()+" lookups")
 		}
 	}
+
+	if out.Names[EveryName] == "" {
+		out.Problem = cmp.Or(out.excess(), w.OpenLookups)
+	}
+	return out
+}
+
+// LookupsIn is like [Set.Lookups] for a workload in a view.
+func (s *Set) LookupsIn(v *identity.View, w *identity.Workload) LookupRules {
+	out := s.Lookups(w)
+	if w != nil {
+		out.Internal = v.InternalNames(w)
+	}
 	return out
 }
 
@@ -84,16 +106,48 @@ func normalName(name string) string { return strings.ToLower(strings.TrimSuffix(
 
 // Restricted reports whether some names are denied, at least when no suspension applies.
 func (l LookupRules) Restricted() bool {
-	return len(l.Policies) > 0 && l.Names[everyName] == "" && !l.OverLimit()
+	return len(l.Policies) > 0 && l.Names[EveryName] == "" && l.Problem == "" && len(l.Names) <= MaxLookupNames
 }
 
-// OverLimit reports whether lookups are unrestricted only because the policies have too many names.
-func (l LookupRules) OverLimit() bool {
-	return len(l.Names) > MaxLookupNames && l.Names[everyName] == ""
+// Stops reports whether some names are denied now.
+func (l LookupRules) Stops() bool { return l.Restricted() && l.Suspended == "" }
+
+// OverLimit reports whether lookups are unrestricted because the names exceed the limits of the kernel's filter.
+func (l LookupRules) OverLimit() bool { return l.Names[EveryName] == "" && l.excess() != "" }
+
+// excess says how the names exceed the limits of the kernel's filter, or returns "".
+func (l LookupRules) excess() string {
+	if len(l.Names) > MaxLookupNames {
+		return fmt.Sprintf("%d names exceed the limit of %d", len(l.Names), MaxLookupNames)
+	}
+	if dnsmatch.Fits(slices.AppendSeq(slices.Clone(internalNames), maps.Keys(l.Names))) != nil {
+		return "the names have too many wildcards within labels for the filter"
+	}
+	return ""
+}
+
+// CheckLookupNames returns an error if a list of distinct names exceeds the limits of the kernel's filter.
+func CheckLookupNames(names []string) error {
+	l := LookupRules{Names: map[string]string{}}
+	for _, name := range names {
+		l.Names[normalName(name)] = name
+	}
+	if l.OverLimit() {
+		return errors.New(l.excess())
+	}
+	return nil
 }
 
 // Patterns returns all allowed patterns, including the internal ones, in a stable order.
-func (l LookupRules) Patterns() []string { return slices.Concat(internalNames, sortedKeys(l.Names)) }
+func (l LookupRules) Patterns() []string {
+	return slices.Concat(internalNames, l.Internal, sortedKeys(l.Names))
+}
+
+// IsInternal reports whether the workload may look up a name whatever its policies say. The name is in lower case and has
+// no final dot.
+func (l LookupRules) IsInternal(name string) bool {
+	return IsInternalName(name) || slices.ContainsFunc(l.Internal, func(pattern string) bool { return MatchesName(pattern, name) })
+}
 
 // Decide returns whether a name may be looked up, and why.
 func (l LookupRules) Decide(name string) (allowed bool, reason string) {
@@ -101,9 +155,9 @@ func (l LookupRules) Decide(name string) (allowed bool, reason string) {
 	switch {
 	case len(l.Policies) == 0:
 		return true, "no policy restricts lookups"
-	case l.OverLimit():
-		return true, fmt.Sprintf("lookups are not restricted, because the policies have more than %d names", MaxLookupNames)
-	case IsInternalName(name):
+	case !l.Restricted() && l.Names[EveryName] == "":
+		return true, "lookups are not restricted: " + cmp.Or(l.Problem, l.excess())
+	case l.IsInternal(name):
 		return true, "it is an internal name"
 	}
 	for _, pattern := range sortedKeys(l.Names) {
@@ -115,6 +169,40 @@ func (l LookupRules) Decide(name string) (allowed bool, reason string) {
 		return true, "allowed by " + l.Suspended
 	}
 	return false, fmt.Sprintf("%s restricts lookups, and no policy has this name", l.Policies[0])
+}
+
+// Evaluate decides the lookup of a name. A lookup has only an egress side.
+func (l LookupRules) Evaluate(name string) SideDecision {
+	allowed, reason := l.Decide(name)
+	d := SideDecision{Isolated: l.Restricted(), Reason: reason, LookupDenied: !allowed}
+	if allowed {
+		d.Verdict = Allow
+	}
+	return d
+}
+
+// afterLookup returns the decision at the client's egress, given the one for the connection alone.
+func (s *Set) afterLookup(v *identity.View, c Connection, d SideDecision) SideDecision {
+	if c.Lookup == "" || len(s.lookups) == 0 {
+		return d
+	}
+	rules := s.LookupsIn(v, c.Client.Workload)
+	allowed, reason := rules.Decide(c.Lookup)
+	if allowed {
+		return d
+	}
+
+	list := rules.Policies[0]
+	reason = fmt.Sprintf("the lookup of %s is denied: %s", c.Lookup, reason)
+	d.Steps = append(d.Steps, Step{Tier: "lookups", Policy: list.String(), Source: list.Source, Outcome: "deny", Text: reason})
+	if d.Verdict == Allow {
+		d = SideDecision{Isolated: d.Isolated, Policies: d.Policies, Narrow: d.Narrow, Steps: d.Steps, Reason: reason}
+		d.Isolators = []Key{list.Key()}
+	} else {
+		d.Reason += "; " + reason
+	}
+	d.LookupDenied = true
+	return d
 }
 
 // lookupLabel is a label of a name in spec.lookups. Unlike that of a host, it may begin with an underscore.

@@ -16,6 +16,9 @@ type Connection struct {
 	Protocol identity.Protocol
 	Port     uint16
 	Names    []string // DNS names that the client resolved to the server's address, in lower case
+	// Lookup is the name that the client has to resolve first. The call is then denied if that lookup is. It is empty for a
+	// client that has the address already.
+	Lookup string
 }
 
 // Decision is the result of evaluating a connection against policies, regardless of modes. The zero
@@ -48,6 +51,8 @@ type SideDecision struct {
 	Note     string   // the reason field of the deciding rule or policy, if it has one
 	OnDeny   OnDeny   // if denied: Drop or Reject
 
+	LookupDenied bool // the client may not resolve [Connection.Lookup]
+
 	By        Key   // the policy whose rule decided; zero for a built-in rule or the default
 	Index     int   // index of that rule among the policy's rules for this direction
 	Isolators []Key // if denied by default: the policies that isolate this end in this direction
@@ -70,7 +75,7 @@ func (s SideDecision) Under(m Mode) Verdict {
 
 // Step is one step of an evaluation: a tier without a match, a Pass rule, the deciding rule or a near miss.
 type Step struct {
-	Tier    string `json:"tier"`             // "built-in", "admin", "namespace", "baseline", "default"
+	Tier    string `json:"tier"`             // "built-in", "admin", "namespace", "baseline", "default", "lookups"
 	Policy  string `json:"policy,omitempty"` // "shop/cart", or only the name of a cluster-wide policy
 	Rule    string `json:"rule,omitempty"`   // "shop/cart ingress[0]"
 	Source  string `json:"source,omitempty"` // "shop.yaml:14"
@@ -96,8 +101,8 @@ func (d Decision) Reasons() []string {
 	return out
 }
 
-// Evaluate decides a connection at the client's egress and the server's ingress. It agrees with [Set.Entries] for every
-// address, protocol and port.
+// Evaluate decides a connection at the client's egress and the server's ingress. Apart from [Connection.Lookup], it agrees
+// with [Set.Entries] for every address, protocol and port.
 //
 // "For a connection from a source pod to a destination pod to be allowed, both the egress policy on the source pod and
 // the ingress policy on the destination pod need to allow the connection. If either side does not allow the connection,
@@ -137,6 +142,11 @@ func egressQuery(v *identity.View, c Connection) *query {
 }
 
 func (s *Set) egress(v *identity.View, c Connection) SideDecision {
+	return s.afterLookup(v, c, s.egressTo(v, c))
+}
+
+// egressTo decides the connection alone, without its lookup.
+func (s *Set) egressTo(v *identity.View, c Connection) SideDecision {
 	q := egressQuery(v, c)
 	side, open := s.newSide(q, c.Client)
 	if open {

@@ -27,6 +27,22 @@ func (s *Set) About(w *identity.Workload, d Direction) []*Policy {
 	return policiesOf(slices.Concat(s.cluster(AdminTier, w, d), s.selecting(w, d), s.cluster(BaselineTier, w, d)))
 }
 
+// Applying returns each policy that applies to a direction of a workload or restricts its lookups, once.
+func (s *Set) Applying(w *identity.Workload) (out []*Policy) {
+	all := slices.Concat(s.About(w, Ingress), s.About(w, Egress))
+	for _, c := range s.lookups {
+		if w != nil && c.selected(w) {
+			all = append(all, c.Policy)
+		}
+	}
+	for _, p := range all {
+		if !slices.Contains(out, p) {
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
 // selecting lists the namespaced policies and GlobalPolicies that select a workload, by priority.
 func (s *Set) selecting(w *identity.Workload, d Direction) []*compiled {
 	if w == nil || w.HostNetwork {

@@ -40,6 +40,9 @@ func (a *explainer) fix() *Fix {
 	if e.Before == nil {
 		return &Fix{Text: "add a policy", YAML: e.After.Text}
 	}
+	if e.After.Spec.Lookups != nil && len(e.Added(a.dir)) == 0 {
+		return &Fix{Text: "add to " + where(e.Before, "spec.lookups.names"), YAML: "- " + a.c.Lookup + "\n"}
+	}
 	rules, err := policytext.MarshalRules(a.dir, e.Added(a.dir))
 	if err != nil {
 		return nil

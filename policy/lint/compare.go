@@ -28,7 +28,7 @@ func (p peer) within(q peer) bool {
 	case policy.PeerIPBlock:
 		return !slices.ContainsFunc(p.ranges, func(x netip.Prefix) bool { return !covered(x, q.ranges) })
 	case policy.PeerDNSName:
-		return p.name == q.name || wildcard(q.name, p.name)
+		return p.name == q.name || coversName(q.name, p.name)
 	case policy.PeerNodes:
 		return p.nodes.within(q.nodes)
 	case policy.PeerNetwork, policy.PeerService, policy.PeerAPIServer, policy.PeerAddressGroup, policy.PeerNone: // compared by name
@@ -46,8 +46,8 @@ func covered(x netip.Prefix, blocks []netip.Prefix) bool {
 	return len(identity.Subtract(x, blocks)) == 0
 }
 
-// wildcard reports whether a pattern certainly covers a name or another pattern.
-func wildcard(pattern, name string) bool {
+// coversName reports whether a pattern certainly covers a name or another pattern.
+func coversName(pattern, name string) bool {
 	if !strings.ContainsAny(name, "*?") {
 		return policy.MatchesName(pattern, name)
 	}

@@ -2,21 +2,44 @@ package lint
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
 	"golang.org/x/net/publicsuffix"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/wildcard"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // lookups reports restrictions of lookups through which data can still leave.
 func (l *linter) lookups(s *policy.Set) {
-	sizes := map[*policy.Policy]int{} // of the lists that exceed the limit
+	reported := map[*policy.Policy]bool{}
+	tooLarge := func(p *policy.Policy, whose string, names []string) {
+		err := policy.CheckLookupNames(names)
+		if err == nil || reported[p] {
+			return
+		}
+		reported[p] = true
+		path := "spec.lookups"
+		if p.Spec.Lookups == nil {
+			path = "spec.egress"
+		}
+		l.add(p, path, checkLookups, "lookups%s are not restricted: %v", whose, err).fix("%s", wildcard.Remedy(names))
+	}
+
+	// The names of all policies of a workload add up, so any of them may be the one that was changed.
 	if l.view != nil {
-		for _, w := range l.view.Workloads {
-			if rules := s.Lookups(w); rules.OverLimit() {
-				sizes[rules.Policies[0]] = len(rules.Names)
+		for _, w := range slices.Concat(l.view.Workloads, l.past) {
+			rules := s.Lookups(w)
+			if rules.Problem == "" {
+				continue
+			}
+			for _, p := range s.Applying(w) {
+				if len(namesOf(p)) > 0 {
+					tooLarge(p, " of "+w.Service.String(), slices.Collect(maps.Keys(rules.Names)))
+				}
 			}
 		}
 	}
@@ -25,10 +48,7 @@ func (l *linter) lookups(s *policy.Set) {
 		if p.Spec.Lookups == nil {
 			continue
 		}
-		if n := max(sizes[p], len(p.Spec.Lookups.Names)); n > policy.MaxLookupNames {
-			l.add(p, "spec.lookups", checkLookups, "lookups are not restricted: %d names exceed the limit of %d",
-				n, policy.MaxLookupNames).fix("combine names with wildcards")
-		}
+		tooLarge(p, "", namesOf(p))
 		for i, name := range p.Spec.Lookups.Names {
 			if anyoneCanRegister(name) {
 				l.add(p, fmt.Sprintf("spec.lookups.names[%d]", i), checkLookups,
@@ -36,6 +56,21 @@ func (l *linter) lookups(s *policy.Set) {
 			}
 		}
 	}
+}
+
+// namesOf returns the names whose lookup a policy allows.
+func namesOf(p *policy.Policy) (names []string) {
+	if p.Spec.Lookups != nil {
+		names = slices.Clone(p.Spec.Lookups.Names)
+	}
+	for _, r := range p.Spec.Egress {
+		for _, peer := range r.Peers {
+			if peer.DNSName != "" {
+				names = append(names, peer.DNSName)
+			}
+		}
+	}
+	return ordered.Union(names)
 }
 
 // anyoneCanRegister reports whether a pattern has a wildcard in a public suffix or directly below one. "*" alone is

@@ -26,6 +26,9 @@ func (l *linter) blank(p *policy.Policy) {
 		case path == "spec.podSelector":
 			l.add(p, path, checkBlank, "podSelector is missing: the policy selects every workload%s", namespaceSuffix(p)).
 				fix("add a selector, or write podSelector: {}")
+		case path == "spec.lookups.names":
+			l.add(p, path, checkBlank, "names has no value, so the lookup of every outside name without a dnsName rule is denied").
+				fix(`list the names, or write names: [] if that is meant; "*" allows all`)
 		case isLabel:
 			label = strings.TrimSuffix(label, "]")
 			l.add(p, path, checkBlank, "label %s has no value, so only an empty value matches", label).

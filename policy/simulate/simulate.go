@@ -27,6 +27,8 @@ type Edge struct {
 
 	// Hosts replaces Names if the edge merges several named servers. Each of them must be allowed.
 	Hosts []string
+	// Lookup is the name that the clients have to resolve, if that is known.
+	Lookup string
 }
 
 // pairs yields the connections that represent the edge. If there are more than maxPairs, it yields
@@ -47,6 +49,7 @@ func (e *Edge) pairs(yield func(policy.Connection) bool) {
 			Protocol: e.Protocol,
 			Port:     e.Port,
 			Names:    e.Names,
+			Lookup:   e.Lookup,
 		}
 		for host := range e.Hosts {
 			c.Names = e.Hosts[host : host+1]

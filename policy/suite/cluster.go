@@ -86,6 +86,7 @@ type Member struct {
 	Node     string             // the workload's node, or the node itself; empty if unknown
 	Addrs    []netip.Addr       // addresses that the member may use; never empty
 	VIP      bool               // the member is a Service address
+	Host     string             // the DNS name by which an outside host is called, if any
 }
 
 // String describes the member.
@@ -93,6 +94,8 @@ func (m Member) String() string {
 	switch {
 	case m.Workload != nil:
 		return m.Workload.Namespace + "/" + m.Workload.Name
+	case m.Host != "":
+		return m.Host
 	case len(m.Addrs) > 0:
 		return m.Addrs[0].String()
 	}
@@ -105,6 +108,14 @@ func (m Member) peer(v *identity.View, a netip.Addr) identity.Peer {
 		return identity.Peer{Kind: identity.Pod, Addr: a, Workload: m.Workload}
 	}
 	return v.Peer(a)
+}
+
+// called adds the member's DNS name to a connection of which it is the server.
+func (m Member) called(c policy.Connection) policy.Connection {
+	if m.Host != "" {
+		c.Names, c.Lookup = []string{m.Host}, m.Host
+	}
+	return c
 }
 
 // Judge evaluates a connection between two members. from and to are their addresses (see [Family]).
@@ -120,7 +131,7 @@ func (c *Cluster) Judge(
 		clientView = serverView
 	}
 	return c.evaluate(set, clientView, serverView, func(v *identity.View) policy.Connection {
-		return policy.Connection{Client: client.peer(v, from), Server: server.peer(v, to), Protocol: protocol, Port: port}
+		return server.called(policy.Connection{Client: client.peer(v, from), Server: server.peer(v, to), Protocol: protocol, Port: port})
 	})
 }
 

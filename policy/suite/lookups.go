@@ -17,7 +17,7 @@ func (r *Result) runLookups(c *Cluster, set *policy.Set) error {
 			if m.Workload == nil {
 				return fmt.Errorf("client: %s is not a workload, so no policy restricts its lookups", client)
 			}
-			r.lookUp(m, set.Lookups(m.Workload))
+			r.lookUp(m, set.LookupsIn(c.view, m.Workload))
 		}
 	}
 	return nil
@@ -25,11 +25,7 @@ func (r *Result) runLookups(c *Cluster, set *policy.Set) error {
 
 func (r *Result) lookUp(client Member, rules policy.LookupRules) {
 	for _, name := range r.Lookups {
-		allowed, reason := rules.Decide(name)
-		side := policy.SideDecision{Verdict: policy.Deny, Reason: reason}
-		if allowed {
-			side.Verdict = policy.Allow
-		}
+		side := rules.Evaluate(name)
 		r.Tried++
 		if side.Verdict == r.Expect {
 			continue

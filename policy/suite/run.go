@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -71,7 +72,7 @@ func (r *Result) run(c *Cluster, set *policy.Set) error {
 	return nil
 }
 
-// Ends resolves the names of both ends (see [Cluster.Find]).
+// Ends resolves the names of both ends (see [Cluster.Find]). The server may also be the DNS name of an outside host.
 func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 	if client == NameNode { // "node" is the node of the server, so resolve the server first
 		if to, err = c.Find(server, nil); err != nil {
@@ -85,11 +86,22 @@ func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 		return nil, nil, fmt.Errorf("client: %s: a Service address cannot be a client", client)
 	}
 	if to == nil {
-		if to, err = c.Find(server, from); err != nil {
+		if to, err = c.Find(server, from); errors.Is(err, ErrUnknown) && c.isHostName(server) {
+			to = []Member{{Addrs: worldAddrs, Host: strings.ToLower(strings.TrimSuffix(server, "."))}}
+		} else if err != nil {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}
 	}
 	return from, to, nil
+}
+
+// hostName matches a DNS name of several labels, the last of which is no number.
+var hostName = regexp.MustCompile(`^(?i:([-\w]+\.)+[a-z][-\w]*\.?)$`)
+
+// isHostName reports whether a name is that of an outside host, and not the DNS name of a Service.
+func (c *Cluster) isHostName(name string) bool {
+	service, rest, _ := strings.Cut(name, ".")
+	return hostName.MatchString(name) && !strings.Contains(name+".", ".svc.") && len(c.vips[rest+"/"+service]) == 0
 }
 
 // EndsOn is like [Cluster.Ends] for one port. If server names both an application and a Kubernetes
@@ -212,10 +224,10 @@ func (c *Cluster) Connection(client, server Member, port Port) (policy.Connectio
 	if err != nil {
 		return policy.Connection{}, err
 	}
-	return policy.Connection{
+	return server.called(policy.Connection{
 		Client:   client.peer(c.on(client.Node), from),
 		Server:   server.peer(c.on(server.Node), to),
 		Protocol: protocol,
 		Port:     number,
-	}, nil
+	}), nil
 }

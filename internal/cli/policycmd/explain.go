@@ -67,7 +67,7 @@ func (a *app) explainLookup(paths []string, client, name string) error {
 	var x api.Explanation
 	for _, m := range members {
 		if x.Verdict != policy.Deny.String() {
-			x = apirow.ExplainLookup(client, name, input.Current().Lookups(m.Workload))
+			x = apirow.ExplainLookup(client, name, input.Current().LookupsIn(input.Cluster.View(), m.Workload))
 		}
 	}
 	a.Sanitize(&x)

@@ -14,11 +14,12 @@ import (
 
 // named returns the dependencies on the hosts that workloads name, except those that were declared and denied before.
 func (c *checker) named() (out []dependency) {
-	standing := map[api.Dependency]bool{}
+	standing, resolved := map[api.Dependency]bool{}, map[api.Dependency]bool{}
 	for _, f := range c.before.read(c.before.content).Findings {
 		for _, d := range c.before.resolve(f) {
 			if !d.hint && !c.before.satisfies(d) {
 				standing[d.row()] = true
+				resolved[d.row()] = c.before.resolves(d.ends)
 			}
 		}
 	}
@@ -45,7 +46,9 @@ func (c *checker) named() (out []dependency) {
 				fmt.Sprintf("it names the Service %s, whose pods are not known or use the host's network", f.Service))
 		}
 		for _, d := range list {
-			if (ofRelease || !d.hint) && !standing[d.row()] && !c.world.lacksNeedFor(d) {
+			// A rule for addresses may have allowed the call, but not if its lookup is denied from now on.
+			isNew := !standing[d.row()] || (resolved[d.row()] && !c.after.resolves(d.ends))
+			if (ofRelease || !d.hint) && isNew && !c.world.lacksNeedFor(d) {
 				d.hint = d.hint || c.answers[declaredQuestion(d.row())] == unusedChoice
 				d.undated = undated[f.Reference]
 				out = append(out, d)
@@ -119,6 +122,9 @@ func (s *state) resolve(f declared.Finding) (out []dependency) {
 			d.ends.Outside = declared.Block(identity.Single(k.Server.Addr))
 		case k.Server.Name != "":
 			d.ends.Outside = declared.Host(k.Server.Name)
+			if f.Alias {
+				d.ends.Outside.Lookup = ""
+			}
 		default:
 			d.ends.Server = s.server(k.Server.Service, f.Service, clients[0])
 			if d.ends.Server == nil && k.Server == k.Client && f.Service.Name != "" && !f.Member {

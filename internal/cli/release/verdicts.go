@@ -86,6 +86,11 @@ func (s *state) satisfies(d dependency) bool {
 	return slices.ContainsFunc(d.calls(possible), s.allows)
 }
 
+// resolves reports whether the client of a call may look up its server.
+func (s *state) resolves(c declared.Call) bool {
+	return c.Outside.Lookup == "" || !s.set.EvaluateSide(s.view, c.Connection(), policy.Egress).LookupDenied
+}
+
 // check reports a dependency that is allowed on none of its ports. It plans rules only for a fact with one port.
 func (c *checker) check(d dependency) {
 	list := &c.report.Denied
@@ -107,6 +112,9 @@ func (c *checker) check(d dependency) {
 	calls := d.calls(d.ports)
 	denial := Denial{Dependency: row, Obstacle: d.obstacle}
 	denial.Reason = d.reason
+	if !c.after.resolves(calls[0]) {
+		denial.Reason += " Its lookup would be denied."
+	}
 	if d.undated && !d.hint {
 		denial.IfUnused = declaredQuestion(row) + "=" + unusedChoice
 	}
@@ -116,7 +124,7 @@ func (c *checker) check(d dependency) {
 	case row.Port == 0 && calls[0].Protocol.HasPorts():
 		denial.Obstacle = unknownPort(calls)
 		denial.Commands = allowCommands(calls)
-	case c.after.mayAllowByAddress(calls[0]):
+	case c.after.mayAllowByAddress(calls[0]) && c.after.resolves(calls[0]):
 		c.unknowns = append(c.unknowns, declared.Unknown{
 			Kind:    declared.UnknownHost,
 			Subject: row.Client + " → " + row.Server + " " + flow.PortName(calls[0].Protocol, row.Port),

@@ -32,11 +32,47 @@ func (c *checker) checkPolicies(service identity.Service) {
 				closed = append(closed, d.String())
 			}
 		}
+		if list := c.lostLookups(old, w); list != nil {
+			lost = append(lost, list.Key().String()+", which restricts its lookups,")
+		}
 		addFinding(&c.report.Lost, service, lost,
 			"%s no longer selects it; keep its labels, or add a copy of the policy that selects the new ones")
 		addFinding(&c.report.Open, service, open, "no policy isolates its %s")
 		addFinding(&c.report.Closed, service, closed, "it has no policy of its own, so its namespace's policies restrict its %s")
 	}
+}
+
+// lostLookups returns a policy that restricted the lookups of a workload's predecessor, if none restricts its own. old is
+// nil for a new service, which may still be a renamed one.
+func (c *checker) lostLookups(old, w *identity.Workload) *policy.Policy {
+	if old == nil {
+		old = c.renamedFrom(w)
+	}
+	before := c.before.set.Lookups(old)
+	if w.HostNetwork || !before.Restricted() || len(c.after.set.Lookups(w).Policies) > 0 {
+		return nil
+	}
+	return before.Policies[0]
+}
+
+// renamedFrom returns a workload of the only service that the own policy of a new one has selected so far, or nil.
+func (c *checker) renamedFrom(w *identity.Workload) (old *identity.Workload) {
+	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
+		own := c.after.own(w, d)
+		isOwn := func(p *policy.Policy) bool {
+			return slices.ContainsFunc(own, func(o *policy.Policy) bool { return o.Key() == p.Key() })
+		}
+		for _, other := range c.before.view.In(w.Namespace) {
+			if !slices.ContainsFunc(c.before.own(other, d), isOwn) {
+				continue
+			}
+			if old != nil && old.Service != other.Service {
+				return nil
+			}
+			old = other
+		}
+	}
+	return old
 }
 
 // addFinding adds a finding whose reason has names in place of the %s of format. It adds none without names, and no duplicate.

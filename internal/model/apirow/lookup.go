@@ -7,10 +7,9 @@ import (
 
 // ExplainLookup explains the verdict of policies for the lookup of a name. A lookup has no ingress side.
 func ExplainLookup(client, name string, rules policy.LookupRules) api.Explanation {
-	allowed, reason := rules.Decide(name)
-	side := api.ExplainSide{Isolated: rules.Restricted(), Verdict: policy.Allow.String(), Reason: reason}
-	if !allowed {
-		side.Verdict = policy.Deny.String()
+	d := rules.Evaluate(name)
+	side := api.ExplainSide{Isolated: d.Isolated, Verdict: d.Verdict.String(), Reason: d.Reason}
+	if d.LookupDenied {
 		side.Fix = &api.ExplainFix{
 			Text: "add a dnsName rule or, if the name is only resolved, add it to spec.lookups.names of " + rules.Policies[0].String(),
 		}

@@ -101,7 +101,7 @@ func (p *Plan) selected() ([]identity.Service, error) {
 	}
 	isSelected := map[identity.Service]bool{}
 	for _, w := range slices.Concat(p.base.View.Workloads, p.base.View.Past(p.At)) {
-		if !isSelected[w.Service] && len(set.About(w, policy.Egress))+len(set.About(w, policy.Ingress)) > 0 {
+		if !isSelected[w.Service] && len(set.Applying(w)) > 0 {
 			isSelected[w.Service] = true
 		}
 	}

@@ -31,6 +31,7 @@ func (c Call) Connection() policy.Connection {
 	}
 	if name := c.Outside.Peer.DNSName; name != "" {
 		out.Names = []string{name}
+		out.Lookup = c.Outside.Lookup
 	}
 	return out
 }
@@ -57,11 +58,12 @@ func (c Call) end(w *identity.Workload) permit.End {
 type Outside struct {
 	Peer   policy.Peer   // as a rule names it
 	Sample identity.Peer // one of its addresses, for evaluation
+	Lookup string        // the name that a client resolves; empty if it uses an address or the name of a Service
 }
 
 // Host returns the outside host with a DNS name.
 func Host(name string) Outside {
-	return Outside{Peer: policy.Peer{DNSName: name}, Sample: identity.Peer{Addr: resolve.SomeWorld}}
+	return Outside{Peer: policy.Peer{DNSName: name}, Sample: identity.Peer{Addr: resolve.SomeWorld}, Lookup: name}
 }
 
 // World returns all outside addresses.

@@ -115,6 +115,7 @@ func (c clusterDNS) inside(m *mention) (f Finding, exact, found bool) {
 		target, _, _ := c.lookup(s.ExternalName)
 		if target == nil {
 			f = outside(s.ExternalName, m)
+			f.Alias = true
 			if f.Port == 0 && len(s.Ports) == 1 {
 				f.Port = s.Ports[0].Port
 			}

@@ -35,6 +35,7 @@ type Finding struct {
 	Reason string // a sentence
 	Hint   bool   // the call may never be made
 	Member bool   // it names single pods of its Service
+	Alias  bool   // it names a Service of type ExternalName, so the client does not look up Host itself
 }
 
 // Unknown is a part of the input that could hide a call.

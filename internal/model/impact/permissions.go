@@ -51,7 +51,7 @@ func Between(view *identity.View, before, after *policy.Set, now time.Time) api.
 		}
 
 		out.Changes = append(out.Changes, rowsOf(u, changes)...)
-		out.Changes = append(out.Changes, lookupChanges(u, subject, versions[0][0], versions[0][1])...)
+		out.Changes = append(out.Changes, lookupRows(u, subject, versions)...)
 		if len(out.Changes) > maxChanges {
 			return api.Effect{Changes: out.Changes[:maxChanges], Truncated: true}
 		}

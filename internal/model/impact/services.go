@@ -58,26 +58,33 @@ func (c *comparison) notReady() (out []string) {
 	return out
 }
 
-// Unisolated returns a warning for each service that loses its last isolating policy in a direction. The learned edges
-// would not reveal such a change. enforced names the affected directions of the services in enforce mode.
+// Unisolated returns a warning for each service that loses its last isolating policy in a direction, or its last list of
+// lookups. The learned edges would not reveal such a change. enforced names the affected parts of the services in enforce mode.
 func Unisolated(p *change.Plan) (warnings, enforced []string) {
 	if !slices.ContainsFunc(p.Diff, func(x state.PolicyChange) bool { return x.Before != nil && !x.Shadow }) {
 		return nil, nil
 	}
+	add := func(w *identity.Workload, side, outcome string) {
+		if slices.Contains(warnings, side+outcome) || len(warnings) >= change.MaxWarnings {
+			return
+		}
+		warnings = append(warnings, side+outcome)
+		if p.ModesBefore.Of(w.Service) == policy.Enforce {
+			enforced = append(enforced, side)
+		}
+	}
+
 	for _, w := range p.Base().View.Workloads {
 		for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
 			if len(p.Before.Set.Selecting(w, dir)) == 0 || len(p.After.Set.Selecting(w, dir)) > 0 {
 				continue
 			}
-			side := fmt.Sprintf("%s of %s", dir, w.Service)
-			text := side + " is no longer isolated: all traffic passes unless a policy denies it"
-			if slices.Contains(warnings, text) || len(warnings) >= change.MaxWarnings {
-				continue
-			}
-			warnings = append(warnings, text)
-			if p.ModesBefore.Of(w.Service) == policy.Enforce {
-				enforced = append(enforced, side)
-			}
+			add(w, fmt.Sprintf("%s of %s", dir, w.Service), " is no longer isolated: all traffic passes unless a policy denies it")
+		}
+
+		// A list that allows every name is a decision, and one with too many names has a warning of its own.
+		if len(p.After.Set.Lookups(w).Policies) == 0 && p.Before.Set.Lookups(w).Restricted() {
+			add(w, "the lookups of "+w.Service.String(), " are no longer restricted: data can leave in DNS names")
 		}
 	}
 	return warnings, enforced

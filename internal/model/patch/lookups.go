@@ -3,10 +3,15 @@ package patch
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // DecideNamed allows or denies a call or a lookup that a user has named, as the request says.
@@ -27,20 +32,14 @@ func (b *Builder) DecideNamed(named api.Call) error {
 	return nil
 }
 
-// allowLookups lets the clients of calls to DNS names resolve them. A new dnsName rule does that already, but a call
-// that an address rule allows gets none.
-func (b *Builder) allowLookups(calls []permit.Call) {
-	for _, c := range calls {
-		if c.Client.Workload != nil && c.Server.Peer.DNSName != "" {
-			b.decideLookup(c.Client.Workload, c.Server.Peer.DNSName)
-		}
-	}
-}
-
 func (b *Builder) decideLookup(client *identity.Workload, name string) {
 	subject := fmt.Sprintf("the lookup of %s by %s", name, client.Service)
+	decide := b.Writer.AllowLookup
+	if b.request.Deny {
+		decide = b.Writer.DenyLookup
+	}
 	if b.request.Until.IsZero() {
-		if err := b.Writer.SetLookup(client, name, !b.request.Deny); err != nil {
+		if err := decide(client, name); err != nil {
 			b.Obstaclef("%s: %v", subject, err)
 			return
 		}
@@ -49,11 +48,30 @@ func (b *Builder) decideLookup(client *identity.Workload, name string) {
 		return
 	}
 
+	name = strings.ToLower(strings.TrimSuffix(name, "."))
 	result := b.Writer.Result().At(b.source.Now)
-	active, tried := result.Lookups(client), result.Promoted().Lookups(client)
-	if allowed, _ := active.Decide(name); !allowed {
+	active, tried := result.LookupsIn(b.Writer.View, client), result.Promoted().LookupsIn(b.Writer.View, client)
+	switch {
+	case !effect.MayLookUp(active, name):
 		b.Obstaclef("%s stays denied: the names in spec.lookups cannot expire; omit --for", subject)
-	} else if allowed, _ := tried.Decide(name); !allowed {
-		b.Notef("%s: a shadow would deny it; add the name to spec.lookups.names of %s", subject, tried.Policies[0])
+	case !effect.MayLookUp(tried, name):
+		b.Notef("%s: the shadow %s would deny it; to add the name when it is activated: %s",
+			subject, tried.Policies[0], command.ListLookups(client.Service.String(), name))
+	case active.Problem != "":
+		b.Notef("the lookups of %s are not restricted: %s", client.Service, active.Problem)
 	}
+}
+
+// addrsOf returns the recorded addresses of the outside hosts whose name matches a pattern.
+func (b *Builder) addrsOf(pattern string) (out []netip.Addr) {
+	for i := range b.source.Edges {
+		e := &b.source.Edges[i]
+		if e.Server.Kind == identity.World && e.Server.Name != "" && policy.MatchesName(pattern, e.Server.Name) {
+			for _, seen := range e.Addrs.Items {
+				out = append(out, seen.What)
+			}
+		}
+	}
+	slices.SortFunc(out, netip.Addr.Compare)
+	return slices.Compact(out)
 }

@@ -135,15 +135,14 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 		calls[i].Explicit = true
 		calls[i].Until = b.request.Until
 		calls[i].Reason = reasons.Reason{Basis: api.BasisAccepted}
+		if name := c.Server.Peer.DNSName; name != "" {
+			calls[i].Addrs = b.addrsOf(name)
+		}
 	}
 	if b.request.Deny {
 		return b.Write(b.deny, calls...)
 	}
-	if !b.Write(b.Writer.Allow, calls...) {
-		return false
-	}
-	b.allowLookups(calls)
-	return true
+	return b.Write(b.Writer.Allow, calls...)
 }
 
 // deny is [permit.Writer.Deny], except that a recorded call to a name can be refused before its client has a policy, or a
@@ -151,6 +150,12 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 func (b *Builder) deny(calls ...permit.Call) error {
 	err := b.Writer.Deny(calls...)
 	switch recorded := len(calls) == 1 && len(decidedEdges(b.source.Edges, calls)) > 0; {
+	case err == nil:
+		for _, c := range calls {
+			if doubt := b.Writer.Doubt(c); doubt != nil {
+				b.Obstaclef("%s may still pass: %v", c, doubt)
+			}
+		}
 	case recorded && errors.Is(err, permit.ErrOpenEgress):
 		b.Notef("%v", err)
 	case recorded && errors.Is(err, permit.ErrWideRule):

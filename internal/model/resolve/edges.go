@@ -3,9 +3,11 @@ package resolve
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
@@ -170,6 +172,12 @@ func SortedVIPs(view *identity.View, name string) []netip.Addr {
 	return out
 }
 
+// isInternalName reports whether a name is that of a Service or container. An outside host with such a name among its
+// own is reached through an alias, so its clients do not look it up.
+func isInternalName(name string) bool {
+	return policy.IsInternalName(name) || strings.Contains(name, ".svc.")
+}
+
 // SeenEdge converts a learned edge for package simulate.
 func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 	out := simulate.Edge{
@@ -179,6 +187,8 @@ func SeenEdge(view *identity.View, e *flow.Edge) simulate.Edge {
 	}
 	if len(out.Names) == 0 && e.Server.Kind == identity.World && e.Server.Name != "" { // declared, and never looked up
 		out.Names = []string{e.Server.Name}
+	} else if e.Server.Kind == identity.World && !slices.ContainsFunc(out.Names, isInternalName) {
+		out.Lookup = e.Server.Name
 	}
 	if len(e.VIPs.Items) == 0 {
 		return out

@@ -26,12 +26,12 @@ func (r *Run) LookupStep(now *Facts, seen api.Lookups) (_ *Step, waiting []strin
 		if err != nil || !r.Opts.Selects(row.Service) || (len(row.Policies) > 0 && row.Problem == "") {
 			continue
 		}
-		p := permit.LookupPolicy(service, row.Names)
+		p := permit.LookupPolicy(service, nil, row.Names)
 		step, shadow := try, ActivePolicy{}
 		obstacles := r.lookupObstacles(now, row, seen.Missing)
 		if i := slices.IndexFunc(now.Policies, func(x ActivePolicy) bool { return x.Key() == p.Key() }); i >= 0 {
 			step, shadow = restrict, now.Policies[i]
-			if tried := ParseOne(shadow.YAML); shadow.Shadow() && permit.IsLookupPolicy(tried, service) {
+			if tried := ParseOne(shadow.YAML); shadow.Shadow() && permit.IsLookupPolicy(tried) {
 				p.Spec = tried.Spec
 			} else if len(obstacles) == 0 {
 				obstacles = []string{fmt.Sprintf("another policy has the name %s; rename it", p.Name)}

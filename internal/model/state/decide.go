@@ -87,6 +87,9 @@ func (s *State) World() simulate.World {
 // view in which it is the local node. It also replaces a Resolver peer with one of the client's own resolvers.
 func (s *State) resolveNode(c policy.Connection) (*identity.View, policy.Connection) {
 	c.Server = resolve.OwnResolver(s.View, c.Client.Workload, c.Server)
+	if w := c.Client.Workload; c.Lookup != "" && w != nil && s.UnreadableFor(w.ID) != "" {
+		c.Lookup = "" // no lookup is stopped, because the unreadable policy may allow it
+	}
 	view := s.View
 	node := &c.Client      // the end that may be a node
 	w := c.Server.Workload // the workload at the other end

@@ -17,10 +17,10 @@ type Lookups struct {
 
 // LookupsOf returns the rules for the lookups of a workload.
 func (s *State) LookupsOf(w *identity.Workload) Lookups {
-	l := Lookups{Active: s.Policies.Set.Lookups(w)}
+	l := Lookups{Active: s.Policies.Set.LookupsIn(s.View, w)}
 	l.Tried = l.Active
 	if shadows := s.Policies.Shadows; shadows != nil {
-		l.Tried = shadows.Set.Lookups(w)
+		l.Tried = shadows.Set.LookupsIn(s.View, w)
 	}
 	l.Mode = s.ModeOf(identity.Peer{Kind: identity.Pod, Workload: w})
 	if l.Mode == policy.Enforce && s.UnreadableFor(w.ID) != "" {
@@ -31,7 +31,7 @@ func (s *State) LookupsOf(w *identity.Workload) Lookups {
 
 // Enforced reports whether some lookups are stopped.
 func (l Lookups) Enforced() bool {
-	return l.Mode == policy.Enforce && l.Active.Restricted() && l.Active.Suspended == ""
+	return l.Mode == policy.Enforce && l.Active.Stops()
 }
 
 // Verdict returns what happens to the lookup of a name.
@@ -61,7 +61,8 @@ func (l Lookups) DeniedBy(name string) *policy.Policy {
 func (l Lookups) Same(o Lookups) bool {
 	same := func(a, b policy.LookupRules) bool {
 		sameName := func(p, q *policy.Policy) bool { return p.Key() == q.Key() }
-		return slices.EqualFunc(a.Policies, b.Policies, sameName) && a.Suspended == b.Suspended && maps.Equal(a.Names, b.Names)
+		return slices.EqualFunc(a.Policies, b.Policies, sameName) && maps.Equal(a.Names, b.Names) &&
+			a.Suspended == b.Suspended && a.Problem == b.Problem && slices.Equal(a.Internal, b.Internal)
 	}
 	return l.Mode == o.Mode && same(l.Active, o.Active) && same(l.Tried, o.Tried)
 }

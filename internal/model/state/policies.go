@@ -126,14 +126,14 @@ func (snap *Policies) selectsOf(workloads []*identity.Workload) map[PolicyRef]ma
 	return out
 }
 
-// Selecting lists the active policies and the shadows that select a workload, once for each direction.
+// Selecting lists the active policies and the shadows that select a workload.
 func (snap *Policies) Selecting(w *identity.Workload) (out []PolicyRef) {
-	for _, dir := range []policy.Direction{policy.Ingress, policy.Egress} {
-		for _, p := range snap.Set.About(w, dir) {
-			out = append(out, PolicyRef{Key: p.Key()})
-		}
-		if snap.Shadows != nil {
-			out = append(out, snap.Shadows.Selecting(w, dir)...)
+	for _, p := range snap.Set.Applying(w) {
+		out = append(out, PolicyRef{Key: p.Key()})
+	}
+	if snap.Shadows != nil {
+		for _, p := range snap.Shadows.only.Applying(w) {
+			out = append(out, PolicyRef{Key: p.Key(), Shadow: true})
 		}
 	}
 	return out

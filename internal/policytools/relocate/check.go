@@ -80,7 +80,7 @@ func (c *checker) checkTarget(subject pair, d policy.Direction) {
 	for _, peer := range shared {
 		requireSame(peer, peer)
 		if peer.Kind == effect.World {
-			public = target.Allowed(peer)
+			public = public.Or(target.Allowed(peer))
 		}
 	}
 	for _, peer := range pairs {

@@ -31,15 +31,20 @@ func (u *Universe) Access(set *policy.Set, subject *Party, d policy.Direction) *
 	a := &Access{
 		view:      u.View,
 		subject:   subject,
-		families:  subject.Addrs,
+		families:  u.familiesOf(subject),
 		end:       set.End(u.View, subject.Workload, d),
 		elsewhere: set.End(u.View, &moved, d),
 	}
 	a.Isolated = a.end.Isolated()
-	if len(a.families) == 0 {
-		a.families = u.families
-	}
 	return a
+}
+
+// familiesOf returns an address of each family that a pod has or will get. It is empty if that is unknown.
+func (u *Universe) familiesOf(pod *Party) []netip.Addr {
+	if len(pod.Addrs) > 0 {
+		return pod.Addrs
+	}
+	return u.families
 }
 
 // Rulings returns the rules that decide for a peer, with their ports. The rulings of two address families may overlap.
@@ -108,7 +113,7 @@ func (a *Access) examples(p *Party) (out []identity.Peer) {
 
 	for _, addr := range addrs {
 		switch {
-		case len(a.families) > 0 && !hasFamily(a.families, addr) && p.Kind != Block: // a rule that names a block always shows
+		case len(a.families) > 0 && !hasFamily(a.families, addr) && p.Kind != Block && p.Kind != Overlap: // a rule that names a block always shows
 		case w != nil:
 			out = append(out, identity.Peer{Kind: identity.Pod, Addr: addr, Workload: w})
 		default:

@@ -23,12 +23,12 @@ type Change struct {
 }
 
 // Changes yields the differences between two sets, by subject, direction and peer. Both sets must be as of the same time;
-// see [Lasting].
-func (u *Universe) Changes(before, after *policy.Set) iter.Seq[Change] {
+// see [Lasting]. No peer of a change lies partly inside and partly outside of a block or name in the further sets.
+func (u *Universe) Changes(before, after *policy.Set, further ...*policy.Set) iter.Seq[Change] {
 	return func(yield func(Change) bool) {
 		for _, subject := range u.Affected(before, after) {
 			for _, d := range directions {
-				for _, c := range u.ChangesAt(subject, d, before, after) {
+				for _, c := range u.ChangesAt(subject, d, before, after, further...) {
 					if !yield(c) {
 						return
 					}
@@ -87,8 +87,8 @@ func changedPolicies(before, after []*policy.Policy) (out []*policy.Policy) {
 	return slices.Concat(out, before, after)
 }
 
-// ChangesAt returns the differences between two sets at one end.
-func (u *Universe) ChangesAt(subject *Party, d policy.Direction, before, after *policy.Set) (out []Change) {
+// ChangesAt is like [Universe.Changes] for one end.
+func (u *Universe) ChangesAt(subject *Party, d policy.Direction, before, after *policy.Set, further ...*policy.Set) (out []Change) {
 	old := u.Access(before, subject, d)
 	next := u.Access(after, subject, d)
 	changes := map[*Party]*Change{}
@@ -110,7 +110,8 @@ func (u *Universe) ChangesAt(subject *Party, d policy.Direction, before, after *
 
 	// A party that differs from its parent is an exception of the change that includes the parent.
 	unreachable := func(p *Party) bool { return len(old.examples(p)) == 0 }
-	listed := slices.DeleteFunc(u.Peers(subject, d, before, after), func(p *Party) bool { return unreachable(p) || followsParent(p) })
+	peers := u.Peers(subject, d, slices.Concat([]*policy.Set{before}, further, []*policy.Set{after})...)
+	listed := slices.DeleteFunc(slices.Clone(peers), func(p *Party) bool { return unreachable(p) || followsParent(p) })
 	for _, peer := range listed {
 		wider := peer.Parent
 		for wider != nil && followsParent(wider) {
@@ -124,6 +125,22 @@ func (u *Universe) ChangesAt(subject *Party, d policy.Direction, before, after *
 	for _, peer := range listed {
 		if c := changeOf(peer); len(c.Gained)+len(c.Lost) > 0 {
 			out = append(out, *c)
+		}
+	}
+
+	// Where a name leads into a block, a change may show in neither of them, as when an address of an allowed name is denied.
+	var ofNames Change
+	for _, peer := range peers {
+		if peer.Kind == Name {
+			ofNames.Gained, ofNames.Lost = ofNames.Gained.Or(changeOf(peer).Gained), ofNames.Lost.Or(changeOf(peer).Lost)
+		}
+	}
+	for _, peer := range Overlaps(peers) {
+		c, block := *changeOf(peer), changeOf(peer.Parent)
+		c.Gained = c.Gained.Without(block.Gained).Without(ofNames.Gained)
+		c.Lost = c.Lost.Without(block.Lost).Without(ofNames.Lost)
+		if len(c.Gained)+len(c.Lost) > 0 {
+			out = append(out, c)
 		}
 	}
 	return out

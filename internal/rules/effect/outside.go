@@ -18,16 +18,25 @@ import (
 // examples are documentation addresses (RFC 5737, RFC 3849), which no cluster uses.
 var examples = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
-// outside returns the world, and a party for each block and each pattern of DNS names.
-func (u *Universe) outside(blocks []netip.Prefix, patterns []string) []*Party {
+// outside returns the world, and a party for each block and each pattern of DNS names. If a block is a whole address
+// family and the other end has both, the world and the names have a variant for each family.
+func (u *Universe) outside(blocks []netip.Prefix, patterns []string, families []netip.Addr) []*Party {
+	world := &Party{Kind: World, Name: policy.NetworkWorld}
+	out := []*Party{world}
+	if len(families) != 1 && slices.ContainsFunc(blocks, func(b netip.Prefix) bool { return b.Bits() == 0 }) {
+		world.Variant = "0.0.0.0/0"
+		out = append(out, &Party{Kind: World, Name: policy.NetworkWorld, Variant: "::/0"})
+	}
+	worlds := slices.Clip(out)
+
 	blocks = slices.Concat(blocks, identity.Everything)
 	slices.SortFunc(blocks, identity.ComparePrefixes)
 	blocks = slices.Compact(blocks)
-
-	world := &Party{Kind: World, Name: policy.NetworkWorld}
-	out := []*Party{world}
 	parents := make([]*Party, len(blocks))
 	for i, b := range blocks {
+		if b.Addr().Is6() { // these come last
+			world = worlds[len(worlds)-1]
+		}
 		end := i + 1 // a block precedes those that it contains
 		for end < len(blocks) && b.Overlaps(blocks[end]) {
 			end++
@@ -52,19 +61,20 @@ func (u *Universe) outside(blocks []netip.Prefix, patterns []string) []*Party {
 			}
 		}
 	}
-	return append(out, namesIn(world, patterns)...)
+	for _, world := range worlds {
+		out = append(out, namesIn(world, patterns)...)
+	}
+	return out
 }
 
 // namesIn returns a party for each pattern of DNS names.
 func namesIn(world *Party, patterns []string) (out []*Party) {
-	// No pattern has this character literally, so the example matches only the patterns that include this one.
-	wildcards := strings.NewReplacer("*", "~", "?", "~")
 	for i := range patterns {
 		patterns[i] = strings.ToLower(strings.TrimSuffix(patterns[i], "."))
 	}
 	for _, pattern := range ordered.Union(patterns) {
-		example := []string{wildcards.Replace(pattern)}
-		out = append(out, &Party{Kind: Name, Name: pattern, Addrs: world.Addrs, Parent: world, names: example})
+		example := namesLike(pattern)[:1]
+		out = append(out, &Party{Kind: Name, Name: pattern, Variant: world.Variant, Addrs: world.Addrs, Parent: world, names: example})
 	}
 
 	includes := func(a, b *Party) bool {
@@ -78,6 +88,28 @@ func namesIn(world *Party, patterns []string) (out []*Party) {
 			if includes(wider, p) && (p.Parent == world || includes(p.Parent, wider)) {
 				p.Parent = wider
 			}
+		}
+	}
+	return out
+}
+
+// HostAt returns the party of the outside hosts that match a pattern and have one address.
+func HostAt(pattern string, a netip.Addr) *Party {
+	return &Party{Kind: Overlap, Name: pattern + " at " + a.String(), Addrs: []netip.Addr{a}, names: namesLike(pattern)[:1]}
+}
+
+// Overlaps returns a party for each block among the peers of an end, if that also has names. Any name may lead into any
+// block, so the party stands for the block's addresses under all of those names. Its Parent is the block.
+func Overlaps(peers []*Party) (out []*Party) {
+	var names []string
+	for _, p := range peers {
+		if p.Kind == Name {
+			names = append(names, p.names...)
+		}
+	}
+	for _, p := range peers {
+		if p.Kind == Block && len(names) > 0 {
+			out = append(out, &Party{Kind: Overlap, Name: p.Name + " under a DNS name", Addrs: p.Addrs, Parent: p, names: names})
 		}
 	}
 	return out

@@ -24,6 +24,7 @@ const (
 	Resolver               // a resolver of the other end that is not a pod
 	Name                   // outside hosts whose DNS name matches a pattern
 	Block                  // the addresses of a block that belong to no pod, no node and no smaller block
+	Overlap                // outside hosts that rules can match both by name and by address
 	World                  // all other outside addresses
 )
 
@@ -31,7 +32,8 @@ const (
 type Party struct {
 	Kind Kind
 	Name string // "shop/db", "every pod of shop", "node", "world", "192.0.2.0/24", "api.example.com"
-	// Variant distinguishes parties that have the same Name by one of their workloads or nodes. It is usually empty.
+	// Variant distinguishes parties that have the same Name by one of their workloads or nodes, or by the
+	// block of their address family. It is usually empty.
 	Variant  string
 	Workload *identity.Workload // of a pod; a stand-in unless it is running
 	Addrs    []netip.Addr       // examples, at most one for each address family
@@ -48,10 +50,15 @@ func (p *Party) IsService() bool { return p.Kind == Running || p.Kind == Stopped
 
 // String returns the name with its variant.
 func (p *Party) String() string {
-	if p.Variant != "" {
-		return p.Name + " (such as " + p.Variant + ")"
+	switch {
+	case p.Variant == "":
+		return p.Name
+	case p.Kind == World:
+		return p.Variant
+	case p.Kind == Name:
+		return p.Name + " in " + p.Variant
 	}
-	return p.Name
+	return p.Name + " (such as " + p.Variant + ")"
 }
 
 // sorted sorts parties for output, and removes duplicates.

@@ -2,7 +2,8 @@
 //
 // A [Universe] has a [Party] for everything that policies can tell apart: running and stopped services, future pods,
 // nodes, and outside addresses and names. [Universe.Access] decides one end for each of them, and [Universe.Changes]
-// compares two sets of policies. Ends are compared separately and regardless of modes, because a permission that only
+// compares two sets of policies, as [Universe.LookupChanges] does for DNS lookups.
+// Ends are compared separately and regardless of modes, because a permission that only
 // the other end or a mode holds back is still a permission.
 //
 // The cost follows the rules of the ends that are evaluated. A pod that no rule of an end names has the verdicts of
@@ -106,6 +107,9 @@ func (u *Universe) Of(s identity.Service) []*Party { return u.byService[s] }
 func (u *Universe) Variants(p *Party) (n int) {
 	if p.IsService() {
 		return len(u.Of(p.Workload.Service))
+	}
+	if (p.Kind == World || p.Kind == Name) && p.Variant != "" {
+		return len(identity.Everything)
 	}
 	for _, host := range u.hosts {
 		if host.Kind == p.Kind {

@@ -21,6 +21,7 @@ type vocabulary struct {
 	blocks    map[netip.Prefix]bool
 	lengths   []int // of the blocks, longest first
 	scopes    []scope
+	lookups   bool // a policy restricts them
 }
 
 var directions = []policy.Direction{policy.Ingress, policy.Egress}
@@ -48,6 +49,7 @@ func (v *vocabulary) addPolicy(p *policy.Policy) {
 		return
 	}
 
+	v.lookups = v.lookups || p.Spec.Lookups != nil
 	v.addKeys(&p.Spec.PodSelector)
 	v.scopes = append(v.scopes, subjectsOf(p))
 	for _, d := range directions {
@@ -98,6 +100,9 @@ func (v *vocabulary) addBlocks(blocks []netip.Prefix) {
 // signature is equal for the workloads of a service that no policy distinguishes.
 func (v *vocabulary) signature(w *identity.Workload) string {
 	parts := append(v.labelsOf(w.Labels), w.Service.String())
+	if v.lookups {
+		parts = append(parts, w.OpenLookups)
+	}
 	if v.keys[identity.ServiceAccountLabel] {
 		parts = append(parts, w.ServiceAccount.String())
 	}

@@ -117,7 +117,7 @@ func (w *Writer) allow(s *side, explicit bool) error {
 			w.notef("the new rule takes precedence over %s", describe(r))
 		}
 	}
-	return nil
+	return w.allowName(s, explicit)
 }
 
 // reliesOnWiderDecision reports whether a side has no rule of its own, and a rule for a user's decision on more

@@ -61,6 +61,8 @@ type Call struct {
 	Protocol       identity.Protocol
 	Port, EndPort  uint16 // EndPort is 0 for a single port
 
+	Addrs []netip.Addr // the known addresses of a server that is a DNS name
+
 	Only    []policy.Direction // the ends to write; nil means both
 	Until   time.Time          // when the permission ends; zero means never
 	Reason  reasons.Reason
@@ -95,7 +97,10 @@ func (c Call) sides() (out []*side) {
 
 	add := func(d policy.Direction, subject, other End) {
 		if subject.Workload != nil && (c.Only == nil || slices.Contains(c.Only, d)) {
-			out = append(out, &side{subject: subject.Workload, direction: d, other: other, rule: rule, reason: c.Reason})
+			out = append(out, &side{
+				subject: subject.Workload, direction: d, other: other, rule: rule, reason: c.Reason,
+				ports: c.Ports(), addrs: c.Addrs, named: c.Named(),
+			})
 		}
 	}
 	client, server := c.Client.onNodes(), c.Server.onNodes()

@@ -3,15 +3,18 @@ package permit
 import (
 	"fmt"
 	"iter"
+	"net/netip"
 	"slices"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -22,6 +25,13 @@ type side struct {
 	other     End
 	rule      policy.Rule // without peers
 	reason    reasons.Reason
+	ports     portset.Set
+	addrs     []netip.Addr // see [Call.Addrs]
+	named     command.Call
+
+	// stopping adds the connections that reach the other end under another name or address. A denial must cover them, but
+	// a permission cannot rely on them.
+	stopping bool
 
 	scope *policy.Set // allows exactly the ports and, unless that is a service, the other end; see prepare
 }
@@ -81,14 +91,14 @@ func (w *Writer) horizons(until time.Time, set *policy.Set) (out []*policy.Set) 
 }
 
 // changes yields the effect of a draft in all horizons. pods must include those that its new edits select.
-func (w *Writer) changes(until time.Time, next draft, pods []*effect.Party) iter.Seq[effect.Change] {
+func (w *Writer) changes(until time.Time, next draft, pods []*effect.Party, scopes ...*policy.Set) iter.Seq[effect.Change] {
 	return func(yield func(effect.Change) bool) {
 		before, after := w.horizons(until, w.setFor(pods)), w.horizons(until, next.setFor(pods))
 		for i := range before {
 			if i > 0 && before[i] == before[i-1] && after[i] == after[i-1] { // no rule expires
 				continue
 			}
-			for c := range w.universe.Changes(before[i], after[i]) {
+			for c := range w.universe.Changes(before[i], after[i], scopes...) {
 				if !yield(c) {
 					return
 				}
@@ -126,6 +136,9 @@ func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out
 		peers = w.universe.Of(other.Service)
 	} else {
 		peers = w.universe.Peers(subject, s.direction, set, s.scope)
+		if s.stopping {
+			peers = append(peers, s.overlaps(peers)...)
+		}
 	}
 
 	actual := w.universe.Access(set, subject, s.direction)
@@ -139,7 +152,7 @@ func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out
 		for family, list := range actual.ByFamily(peer) {
 			for _, r := range list {
 				if r.Ports = r.Ports.And(effect.AllowedBy(meant[family])); len(r.Ports) > 0 {
-					out = append(out, ruling{r, s.direction, s.isRange() && peer.Name != s.other.String()})
+					out = append(out, ruling{r, s.direction, s.isRange() && peer.Name != s.other.String() && peer.String() != s.other.String()})
 				}
 			}
 		}
@@ -155,7 +168,7 @@ func (w *Writer) adopt(s *side, p policy.Policy, goal func(allowing, denying []r
 		return err
 	}
 
-	for c := range w.changes(s.rule.Expires, next, w.universe.Selected(&p)) {
+	for c := range w.changes(s.rule.Expires, next, w.universe.Selected(&p), s.scope) {
 		if !w.covers(s, c) {
 			return fmt.Errorf("a rule in %s would also change the %s of %s for %s", p.Key(), c.Direction, c.Subject, c.Peer)
 		}
@@ -214,7 +227,7 @@ func (w *Writer) matchesOnly(s *side, p *policy.Policy, rule policy.Rule) (found
 		return false
 	}
 
-	for c := range w.withoutBuiltIns().Changes(closed, open) {
+	for c := range w.withoutBuiltIns().Changes(closed, open, s.scope) {
 		if !w.covers(s, c) {
 			return false
 		}

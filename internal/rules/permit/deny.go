@@ -25,8 +25,18 @@ func (w *Writer) Deny(calls ...Call) error {
 	return w.each(calls, func(_ Call, sides []*side) error {
 		var obstacles []error
 		for _, s := range sides {
+			s.stopping = true
+			resolved := w.resolves(s)
 			for _, p := range w.about(s) {
 				w.remove(s, p, policy.ActionAllow)
+			}
+			if resolved {
+				if err := w.keepLookup(s); err != nil {
+					return err
+				}
+			}
+			if w.cannotResolve(s) {
+				return nil // a name has no side of its own
 			}
 
 			allowing, _ := w.rulings(s, w.setOf(s))
@@ -74,6 +84,7 @@ func (w *Writer) Passes(c Call) bool {
 func (w *Writer) stop(sides []*side, name string) (err error) {
 	var enforcing, others []*side
 	for _, s := range sides {
+		s.stopping = true
 		if w.Enforces == nil || w.Enforces(s.subject) {
 			enforcing = append(enforcing, s)
 		} else {
@@ -104,7 +115,7 @@ func (w *Writer) addDeny(s *side, name string) error {
 	allowing, _ := w.rulings(s, w.setOf(s))
 	if s.other.Peer.DNSName != "" {
 		if i := slices.IndexFunc(allowing, func(r ruling) bool { return !isDefault(r) }); i >= 0 {
-			return fmt.Errorf("%s %w; narrow that rule", describe(allowing[i]), ErrWideRule)
+			return fmt.Errorf("%s %w; narrow that rule%s", describe(allowing[i]), ErrWideRule, s.denyAddress())
 		}
 		return fmt.Errorf("%w; to isolate it: %s", ErrOpenEgress, command.Protect(s.subject.Service.String()))
 	}

@@ -57,10 +57,8 @@ func (o *origin) about(pod *effect.Party) []policy.Key {
 	if index == nil {
 		index = &partyIndex{}
 		o.byParty[pod] = index
-		for _, d := range directions {
-			for _, p := range o.all.About(pod.Workload, d) {
-				index.keys = append(index.keys, p.Key())
-			}
+		for _, p := range o.all.Applying(pod.Workload) {
+			index.keys = append(index.keys, p.Key())
 		}
 	}
 

@@ -104,6 +104,9 @@ func (w *Writer) notef(format string, args ...any) {
 func (w *Writer) atomically(intent func() error) error {
 	saved := w.draft
 	err := intent()
+	if err == nil {
+		err = w.checkLookupLimits(saved)
+	}
 	if err != nil {
 		w.draft = saved
 	}

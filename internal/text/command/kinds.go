@@ -72,11 +72,14 @@ func (c Call) args() []string {
 // lookup takes the place of the port for a name that is only resolved.
 const lookup = "lookup"
 
+// Lookup returns the call that only resolves a name.
+func Lookup(client, name string) Call { return Call{Client: client, Server: name, Protocol: lookup} }
+
 // AfterLookup returns the call that most likely follows the lookup of a name: HTTPS for a host, and nothing but the
 // lookup for a service record or a reverse name.
 func AfterLookup(client, name string) Call {
 	if strings.Contains("."+name, "._") || strings.HasSuffix(name, ".arpa") {
-		return Call{Client: client, Server: name, Protocol: lookup}
+		return Lookup(client, name)
 	}
 	return Call{Client: client, Server: name, Protocol: "TCP", Port: 443}
 }
@@ -108,6 +111,11 @@ func NamespaceMode(namespace, mode string) Command { return of(kindMode, mode).I
 
 // Protect takes the next step for services. For a namespace, use [Command.In].
 func Protect(services ...string) Command { return of(kindProtect, services...) }
+
+// ListLookups takes the next step toward restricted lookups for a service, with an answer to the question about its list.
+func ListLookups(service, choice string) Command {
+	return Protect(service).Flag("--lookups").Option("--answer", "lookups:"+service+"="+choice)
+}
 
 // Trial starts a trial of services.
 func Trial(d time.Duration, services ...string) Command {

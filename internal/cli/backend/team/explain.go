@@ -101,6 +101,9 @@ func (n *namespace) connection(r api.ExplainRequest) (c policy.Connection, note 
 
 	pair := func(i, j int) (policy.Connection, error) {
 		c := policy.Connection{Client: clients[i], Server: servers[j], Protocol: protocol, Port: r.Port, Names: names}
+		if len(names) > 0 {
+			c.Lookup = names[0]
+		}
 		if r.PortName != "" && c.Server.Workload != nil {
 			c.Port = c.Server.Workload.PortNamed(r.PortName, protocol)
 		}

@@ -310,7 +310,7 @@ func (l *timelapse) lookupPolicies() (files []api.File) {
 		if r := records[service.String()]; r != nil {
 			names = slices.Sorted(maps.Keys(r.Found))
 		}
-		text, err := policy.Marshal(permit.LookupPolicy(service, names))
+		text, err := policy.Marshal(permit.LookupPolicy(service, nil, names))
 		if err != nil {
 			l.t.Fatal(err)
 		}

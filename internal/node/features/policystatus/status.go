@@ -2,7 +2,6 @@ package policystatus
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -52,7 +51,7 @@ func newFacts(counts *shadow.Counts, table *state.Table, now time.Time) *facts {
 		if !table.Counts(w) || !state.InDoubt(table.Of(w)) {
 			continue
 		}
-		for _, p := range slices.Concat(s.Policies.Set.About(w, policy.Ingress), s.Policies.Set.About(w, policy.Egress)) {
+		for _, p := range s.Policies.Set.Applying(w) {
 			f.doubts[p.Key()] = append(f.doubts[p.Key()], w)
 		}
 	}

@@ -51,6 +51,9 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 		if unresolved != nil {
 			c.Names = unresolved
 		}
+		if name := strings.ToLower(strings.TrimSuffix(r.Server, ".")); slices.Contains(c.Names, name) {
+			c.Lookup = name
+		}
 		return c, err
 	}
 	verdict := func(c policy.Connection) policy.Verdict { return state.WithSet(state.Policies.Set).Decide(c).Verdict }
@@ -62,7 +65,6 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 		x.Notes = append(x.Notes, note)
 	}
 	x.Notes = append(x.Notes, resolutionNotes(view, r, c)...)
-	x.Notes = append(x.Notes, lookupNotes(state, c)...)
 	c, limits := exposure.OnTheWire(view, c)
 	x.Notes = append(x.Notes, limits...)
 	q.explainVerdict(&x, state, view, c)

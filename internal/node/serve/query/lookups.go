@@ -175,13 +175,3 @@ func (q *Service) explainLookup(ctx context.Context, r api.ExplainRequest) (api.
 	}
 	return x, err
 }
-
-// lookupNotes warns if the client of a connection may not look up the names of its server.
-func lookupNotes(current *state.State, c policy.Connection) (notes []string) {
-	for _, name := range c.Names {
-		if w := c.Client.Workload; w != nil && current.LookupsOf(w).Verdict(name) == policy.Deny {
-			notes = append(notes, "the lookup of "+name+" is denied, so a client that uses this name cannot connect")
-		}
-	}
-	return notes
-}

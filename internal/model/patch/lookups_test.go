@@ -1,0 +1,162 @@
+package patch
+
+import (
+	"fmt"
+	"net/netip"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+)
+
+func egressTo(peer string, ports ...int) string {
+	var list []string
+	for _, port := range ports {
+		list = append(list, fmt.Sprintf("{port: %d}", port))
+	}
+	return "{to: [{" + peer + "}], ports: [" + strings.Join(list, ", ") + "]}"
+}
+
+func webCalls(rules ...string) string {
+	return native("p", web+", policyTypes: [Egress], egress: ["+strings.Join(rules, ", ")+"]")
+}
+
+func webLooksUp(names ...string) string {
+	return native("web-lookups", web+", isolate: false, lookups: {names: ["+strings.Join(names, ", ")+"]}")
+}
+
+// outcome is an intent of shop/web, such as "allow a.example 443" or "deny a.example lookup", with its result.
+type outcome struct {
+	name     string
+	policies []string
+	intent   string
+	address  string // at which shop/web has called a.cdn.example on port 443, if any
+	want     string // the summary; "…" stands for the rest of it
+}
+
+func (c outcome) run(t *testing.T) {
+	words := strings.Fields(c.intent)
+	r := api.PatchRequest{Deny: words[0] == "deny"}
+	if words[2] == api.ProtocolLookup {
+		r.Calls = []api.Call{{Connection: api.Connection{Client: "shop/web", Server: words[1], Protocol: api.ProtocolLookup}}}
+	} else {
+		r = request(t, words[0]+" shop/web "+words[1]+" "+words[2])
+	}
+	if len(words) > 3 {
+		r.Until = time.Now().Add(time.Hour)
+	}
+
+	source := sourceOf(t, cluster(), c.policies...)
+	if c.address != "" {
+		e := flow.Edge{Key: flow.Key{
+			Client:   flow.End{Kind: identity.Pod, Service: identity.Service{Namespace: "shop", Name: "web"}},
+			Server:   flow.End{Kind: identity.World, Name: "a.cdn.example"},
+			Protocol: identity.TCP,
+			Port:     443,
+		}}
+		e.Addrs.Items = []flow.Seen[netip.Addr]{{What: netip.MustParseAddr(c.address)}}
+		source.Edges = []flow.Edge{e}
+	}
+
+	got, _ := summary(source, r)
+	rest := got
+	for part := range strings.SplitSeq(c.want, "…") {
+		_, after, found := strings.Cut(rest, part)
+		if !found || (!strings.Contains(c.want, "…") && got != c.want) {
+			t.Fatalf("got  %s\nwant %s", got, c.want)
+		}
+		rest = after
+	}
+}
+
+func TestLookups(t *testing.T) {
+	var full []string
+	for i := range 256 {
+		full = append(full, fmt.Sprintf("host%d.pay.example", i))
+	}
+	var inner []string
+	for _, word := range []string{"static", "assets", "images"} {
+		inner = append(inner, fmt.Sprintf("'*%s*.%[1]s.example'", word))
+	}
+	world := egressTo("network: world", 443)
+	name := egressTo("dnsName: a.cdn.example", 8443)
+	shadow := native("web-lookups", web+", mode: shadow, isolate: false, lookups: {}")
+	const gains, loses = "; shop/web +DNS lookups ", "; shop/web -DNS lookups "
+
+	for _, c := range []outcome{
+		{"a name", []string{webLooksUp()}, "allow a.example lookup", "", "web-lookups" + gains + "a.example"},
+		{"a covered name", []string{webLooksUp("'*.cdn.example'")}, "allow a.cdn.example lookup", "", ""},
+		{"a wider pattern", []string{webLooksUp("'?.cdn.example'")}, "allow *.cdn.example lookup", "", "web-lookups" + gains + "*.cdn.example"},
+		{"every name", []string{webLooksUp("a.example")}, "allow * lookup", "", "web-lookups" + gains + "every outside name"},
+		{"not every name", []string{webLooksUp("a.example", "'*'")}, "deny * lookup", "", "web-lookups" + loses + "every outside name"},
+		{"a pattern takes its names", []string{webLooksUp("a.cdn.example")}, "deny *.cdn.example lookup", "", "web-lookups" + loses + "a.cdn.example"},
+		{"a pattern and a rule", []string{webLooksUp(), webCalls(name)}, "deny *.cdn.example lookup", "", "…allowed by shop/p egress[0]"},
+		{"no list", nil, "deny a.example lookup", "", "…no policy restricts lookups…"},
+
+		{"too many names", []string{webLooksUp(full...)}, "allow a.example lookup", "", "the lookup of…257 names…*.pay.example"},
+		{"too many by a rule", []string{webLooksUp(full...), webCalls()}, "allow a.example 443", "", "shop/web → …257 names…*.pay.example"},
+		{"a wildcard for them", []string{webLooksUp(full...)}, "allow *.pay.example lookup", "", "web-lookups" + gains + "*.pay.example"},
+		{"too complex", []string{webLooksUp(inner...)}, "allow *a??????????????????b*.up.example lookup", "", "the lookup of…wildcards within labels…such as *."},
+
+		{"a call that a range allows", []string{webLooksUp(), webCalls(world)}, "allow a.example 443", "", "web-lookups" + gains + "a.example"},
+		{"for an hour", []string{webLooksUp(), webCalls(world)}, "allow a.example 443 1h", "", "web-to-a-example" + gains + "a.example"},
+		{"with a shadow", []string{shadow, webCalls(world)}, "allow a.example 443", "", "p"},
+		{"other ports keep the lookup", []string{webLooksUp(), webCalls(world, name)}, "deny a.cdn.example 8443", "", "p; web-lookups; shop/web -TCP/8443 a.cdn.example"},
+		{"the lookup stops the call", []string{webLooksUp(), webCalls(world)}, "deny a.example 443", "", ""},
+	} {
+		t.Run(c.name, c.run)
+	}
+}
+
+func TestNamesOverlapAddresses(t *testing.T) {
+	pattern := egressTo("dnsName: '*.cdn.example'", 443)
+	name := egressTo("dnsName: a.cdn.example", 443)
+	block := egressTo("ipBlock: {cidr: 203.0.113.0/24}", 443)
+	blocked := native("block", web+", isolate: false, egress: [{action: Deny, to: [{ipBlock: {cidr: 203.0.113.9/32}}]}]")
+
+	for _, c := range []outcome{
+		{"an address", []string{webCalls(pattern)}, "deny 203.0.113.9 443", "",
+			"deny-web-to-203-0-113-9; shop/web -TCP/443 203.0.113.9 under a DNS name"},
+		{"a range", []string{webCalls(pattern)}, "deny 203.0.113.0/24 443", "",
+			"deny-web-to-203-0-113-0-24; shop/web -TCP/443 203.0.113.0/24 under a DNS name"},
+		{"another port", []string{webCalls(pattern)}, "deny 203.0.113.9 80", "", ""},
+		{"a name does not allow its address", []string{webCalls(pattern)}, "allow 203.0.113.9 443", "", "p; shop/web +TCP/443 203.0.113.9"},
+		{"a name in a range", []string{webCalls(block)}, "deny a.cdn.example 443", "203.0.113.9",
+			"…still passes: rule shop/p egress[0]…bulkhead deny shop/web 203.0.113.9 TCP/443"},
+		{"a name elsewhere", []string{webCalls(name, block)}, "deny a.cdn.example 443", "198.51.100.9", "p; shop/web -TCP/443 a.cdn.example"},
+		{"an unknown address", []string{webCalls(name, block)}, "deny a.cdn.example 443", "", "p; …may still pass…203.0.113.0/24…"},
+		{"a denied address", []string{webCalls(), blocked}, "allow a.cdn.example 443", "203.0.113.9", "…denies its address 203.0.113.9…"},
+	} {
+		t.Run(c.name, c.run)
+	}
+}
+
+func TestPartOfARange(t *testing.T) {
+	world := []string{webCalls(egressTo("network: world", 443))}
+	for _, c := range []outcome{
+		{"one family opens", []string{webCalls()}, "allow ::/0 443", "", "p; shop/web +TCP/443 ::/0"},
+		{"one family closes", world, "deny ::/0 443", "", "deny-web-to-0; shop/web -TCP/443 ::/0"},
+		{"without a policy", nil, "deny 0.0.0.0/0 443", "", "deny-web-to-0-0-0-0-0; shop/web -TCP/443 kube-apiserver; shop/web -TCP/443 0.0.0.0/0"},
+		{"the other family", []string{webCalls(egressTo("ipBlock: {cidr: '::/0'}, external: true", 443))}, "allow world 443", "",
+			"p; shop/web +TCP/443 0.0.0.0/0…"},
+		{"the first half of a block", []string{webCalls(egressTo("ipBlock: {cidr: 100.64.0.0/24}", 443))}, "deny 100.64.0.0/25 443", "",
+			"deny-web-to-100-64-0-0-25; shop/web -TCP/443 100.64.0.0/25"},
+	} {
+		t.Run(c.name, c.run)
+	}
+}
+
+func TestAllowWorldNamesTheRestriction(t *testing.T) {
+	r := request(t, "allow shop/web world 443")
+	b, err := New(sourceOf(t, cluster(), webCalls(), webLooksUp()), &r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = "bulkhead allow shop/web '*' lookup"
+	if p, err := b.Finish(); err != nil || len(p.Notes) != 1 || !strings.HasSuffix(p.Notes[0], want) {
+		t.Errorf("got %q, %v; want a note that ends with %s", p.Notes, err, want)
+	}
+}

@@ -1,0 +1,165 @@
+package permit
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// A call to a name is a lookup and a connection, and its server has addresses too, which other rules may decide.
+
+// host returns the pattern of DNS names that is the other end, or "".
+func (s *side) host() string { return normalName(s.other.Peer.DNSName) }
+
+// overlaps returns the parties that are part of a side under both an address and a name. peers are those of its end.
+func (s *side) overlaps(peers []*effect.Party) (out []*effect.Party) {
+	if s.host() == "" {
+		return effect.Overlaps(peers)
+	}
+	for _, a := range s.addrs {
+		out = append(out, effect.HostAt(s.host(), a))
+	}
+	return out
+}
+
+// allowName completes a side whose connections are allowed.
+func (w *Writer) allowName(s *side, explicit bool) error {
+	pods := w.universe.Of(s.subject.Service)
+	if s.host() == "" {
+		toRange := s.direction == policy.Egress && s.isRange()
+		if explicit && toRange && slices.ContainsFunc(pods, func(p *effect.Party) bool {
+			return effect.Lasting(w.setOf(s)).LookupsIn(w.View, p.Workload).Stops()
+		}) {
+			service := s.subject.Service.String()
+			w.notef("the lookups of %s stay restricted, so calls to new names still fail; allow each name, or all of them: %s",
+				service, command.Allow(command.Lookup(service, policy.EveryName)))
+		}
+		return nil
+	}
+
+	// The list takes a lasting name. Only a rule can expire, or add to a list that is still a shadow.
+	if s.rule.Expires.IsZero() {
+		if err := w.allowLookup(s.subject, s.host()); err != nil {
+			return err
+		}
+	}
+	for _, set := range w.horizons(s.rule.Expires, w.setOf(s)) {
+		if !mayLookUp(w.lookupsIn(set, pods), s.host()) {
+			if err := w.addAllow(s, nil); err != nil {
+				return err
+			}
+			break
+		}
+	}
+	return w.checkAddrs(s)
+}
+
+// checkAddrs returns an error if Deny rules block all known addresses of an allowed name.
+func (w *Writer) checkAddrs(s *side) error {
+	var blocked []ruling
+	for _, a := range s.addrs {
+		rulings := w.rulingsFor(s, effect.HostAt(s.host(), a))
+		if i := slices.IndexFunc(rulings, func(r ruling) bool { return !r.Allow && !isDefault(r) }); i >= 0 {
+			blocked = append(blocked, rulings[i])
+			w.notef("%s still denies %s, an address of %s", describe(rulings[i]), a, s.host())
+		}
+	}
+	if len(blocked) > 0 && len(blocked) == len(s.addrs) {
+		return fmt.Errorf("%s denies its address %s; edit that rule, or allow the address", describe(blocked[0]), s.addrs[0])
+	}
+	return nil
+}
+
+// rulingsFor returns the lasting rulings for the ports of a side and one outside host.
+func (w *Writer) rulingsFor(s *side, host *effect.Party) (out []ruling) {
+	for _, r := range w.allPortsFor(s, host) {
+		if r.Ports = r.Ports.And(s.ports); len(r.Ports) > 0 {
+			out = append(out, r)
+		}
+	}
+	return out
+}
+
+func (w *Writer) allPortsFor(s *side, host *effect.Party) (out []ruling) {
+	set := effect.Lasting(w.setOf(s))
+	for _, subject := range w.universe.Of(s.subject.Service) {
+		for _, r := range w.universe.Access(set, subject, s.direction).Rulings(host) {
+			out = append(out, ruling{Ruling: r, direction: s.direction})
+		}
+	}
+	return out
+}
+
+// resolves reports whether the other end of a side is a name that all workloads of its subject may look up.
+func (w *Writer) resolves(s *side) bool {
+	return s.host() != "" && mayLookUp(w.lookupsOf(s.subject), s.host())
+}
+
+// keepLookup lists a name whose dnsName rule was removed, if rules for addresses still allow other ports of it.
+func (w *Writer) keepLookup(s *side) error {
+	notOther := portset.Range(identity.UDP, identity.DNSPort, identity.DNSPort).
+		Or(portset.Range(identity.TCP, identity.DNSPort, identity.DNSPort)).Or(s.ports)
+	allowsOther := func(r ruling) bool { return r.Allow && len(r.Ports.Without(notOther)) > 0 }
+
+	isName := func(p *effect.Party) bool { return p.Kind == effect.Name && p.Name == s.host() }
+	peers := w.universe.Peers(w.universe.Of(s.subject.Service)[0], s.direction, s.scope)
+	for _, host := range append(slices.DeleteFunc(peers, func(p *effect.Party) bool { return !isName(p) }), s.overlaps(nil)...) {
+		if slices.ContainsFunc(w.allPortsFor(s, host), allowsOther) {
+			return w.allowLookup(s.subject, s.host())
+		}
+	}
+	return nil
+}
+
+// cannotResolve reports whether a call to a name stops at its lookup, now and later, and no client is known to have an
+// address of it.
+func (w *Writer) cannotResolve(s *side) bool {
+	if s.host() == "" || len(s.addrs) > 0 || (w.Enforces != nil && !w.Enforces(s.subject)) {
+		return false
+	}
+	for _, set := range w.horizons(s.rule.Expires, w.setOf(s)) {
+		for _, pod := range w.universe.Of(s.subject.Service) {
+			if rules := set.LookupsIn(w.View, pod.Workload); !rules.Stops() || deniesLookup(rules, s.host()) != nil {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+// Doubt returns an error if a denied call to a name without a known address may still pass by a rule for addresses.
+func (w *Writer) Doubt(c Call) error {
+	for _, s := range c.sides() {
+		if s.host() == "" || len(s.addrs) > 0 || w.cannotResolve(s) {
+			continue
+		}
+		for _, subject := range w.universe.Of(s.subject.Service) {
+			for _, block := range w.universe.Peers(subject, s.direction, effect.Lasting(w.setOf(s))) {
+				if block.Kind != effect.Block || !w.View.InWorld(block.Addrs[0]) {
+					continue
+				}
+				rulings := w.rulingsFor(s, block)
+				if i := slices.IndexFunc(rulings, func(r ruling) bool { return r.Allow && r.Policy != nil }); i >= 0 {
+					return fmt.Errorf("no address of %s is known, and %s allows %s; if the name leads there, deny its address",
+						s.host(), describe(rulings[i]), block.Name)
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// denyAddress returns the advice to deny a known address of a side's name in its place, or "".
+func (s *side) denyAddress() string {
+	if len(s.addrs) != 1 {
+		return ""
+	}
+	call := s.named
+	call.Server = s.addrs[0].String()
+	return ", or deny the address, which other names may share: " + command.Deny(call).String()
+}
