@@ -16,7 +16,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
 EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
-LINT_TAGS  := grpcnotrace,compose,docker,e2e,faults,man,nomad,rollback,threenodes,upgrade
+LINT_TAGS  := grpcnotrace,compose,docker,e2e,faults,man,nomad,rollback,stories,threenodes,upgrade
 # The previous release, for `make upgrade` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
 PREVIOUS   ?= 78287be6
 PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose race nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose race nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test test-system lint docs web demo release clean
@@ -261,6 +261,12 @@ netpol: ## random policies, kernel against evaluator, for BUDGET (10m); SEED=N r
 	@$(MAKE) --no-print-directory -s tools
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_BUDGET=$(BUDGET) BULKHEAD_SEED=$(or $(SEED),new) \
 	  go test ./test/netpol -run 'TestEvaluator|TestKernel|TestRandom' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
+
+stories: ## generated stories against ten laws, for BUDGET (10m); SEED=N is the first seed, and with BUDGET=0 the only one; STORY=FILE plays a file; PLATFORMS=compose,cni (root)
+	@scripts/need.sh test
+	@$(MAKE) --no-print-directory -s build
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_SEED=$(or $(SEED),new) go test -tags grpcnotrace,stories ./test/story -run TestExplore \
+	  -count=1 -timeout 0 -v -budget $(BUDGET) -platforms '$(PLATFORMS)' -story '$(abspath $(STORY))' $(FLAGS)
 
 soak: ## random attacks and crashes, traffic with and without Bulkhead, and the growth of memory, descriptors and disk, each for BUDGET (10m); SEED=N repeats a run; CHURN, FLOWS, REUSES (root)
 	@scripts/need.sh test

@@ -1,0 +1,297 @@
+package story
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os/exec"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// The exit codes of bulkhead.
+const (
+	exitError   = 1
+	exitUsage   = 2
+	exitRefused = 3
+)
+
+// A command is one run of bulkhead.
+type command struct {
+	verb  string // "allow", "policy apply"
+	args  []string
+	flags map[string][]string
+	fresh bool // an output printed it, and nothing has happened since
+	host  *host
+
+	code           int
+	stdout, stderr string
+	output
+	preview *effect // of --dry-run, for commands whose result has no effect
+}
+
+// output has the fields of all commands that the laws read.
+type output struct {
+	Effect  *effect
+	Edges   []edge
+	Notes   []string
+	Undo    string
+	Undone  int
+	Written []string
+
+	Done      bool
+	Next      string
+	Steps     []protectStep
+	Questions []question
+	Denials   []edge
+}
+
+type edge struct {
+	Client, Server, Protocol string
+	Port                     int
+	Names                    []string
+	Denied                   int
+}
+
+type protectStep struct {
+	Action, State, Undo, Patch string
+	Services                   []string
+	Effect                     effect
+	Rules                      []struct{ Service, Direction, Basis string }
+}
+
+type question struct {
+	ID, Service, Answer string
+	Choices             []choice
+}
+
+type choice struct {
+	Name   string
+	Denies bool
+}
+
+// listedService is a row of protect, exposure or mode.
+type listedService struct {
+	Name, Service, Stage string
+	Blockers, Narrowing  []json.RawMessage
+	Egress, Ingress      struct {
+		Peers []struct{ Service, Ports string }
+	}
+}
+
+func (s listedService) name() string { return cmp.Or(s.Name, s.Service) }
+
+var (
+	flagsWithValues = []string{"-n", "-f", "-m", "-o", "--accept", "--answer", "--for", "--idle", "--mode", "--out", "--trial"}
+	commandGroups   = []string{"policy", "alerts", "review", "flows"}
+	// writers are the commands that change something. All of them take --yes.
+	writers = []string{"allow", "deny", "undo", "mode", "protect", "policy apply", "policy delete", "alerts allow", "alerts block"}
+)
+
+func parseCommand(words []string) *command {
+	c := &command{flags: map[string][]string{}}
+	for i := 0; i < len(words); i++ {
+		switch word := words[i]; {
+		case slices.Contains(flagsWithValues, word) && i+1 < len(words):
+			i++
+			c.flags[word] = append(c.flags[word], words[i])
+		case strings.HasPrefix(word, "-"):
+			c.flags[word] = []string{""}
+		case c.verb == "":
+			c.verb = word
+		case slices.Contains(commandGroups, c.verb):
+			c.verb += " " + word
+		default:
+			c.args = append(c.args, word)
+		}
+	}
+	return c
+}
+
+func (c *command) has(flag string) bool { return c.flags[flag] != nil }
+
+func (c *command) flag(name string) string { return strings.Join(c.flags[name], ",") }
+
+func (c *command) project() string { return c.flag("-n") }
+
+// mode returns the mode that the command sets, or "".
+func (c *command) mode() string {
+	if n := len(c.args); c.verb == "mode" && n > 0 && slices.Contains([]string{"learn", "alert", "enforce", "default"}, c.args[n-1]) {
+		return c.args[n-1]
+	}
+	return ""
+}
+
+// writes reports whether the command may change something.
+func (c *command) writes() bool {
+	return slices.Contains(writers, c.verb) && !c.has("--dry-run") && (c.verb != "mode" || c.mode() != "")
+}
+
+func (c *command) allows() bool  { return c.verb == "allow" || c.verb == "alerts allow" }
+func (c *command) denies() bool  { return c.verb == "deny" || c.verb == "alerts block" }
+func (c *command) decides() bool { return (c.allows() || c.denies()) && c.writes() }
+
+// plainProtect reports whether it is a run of protect that takes the usual steps.
+func (c *command) plainProtect() bool {
+	return c.verb == "protect" && !slices.ContainsFunc([]string{"--lookups", "--prune", "--trial", "--routes"}, c.has)
+}
+
+// takenSteps returns the steps that protect applied or wrote.
+func (c *command) takenSteps() []protectStep {
+	return filter(c.Steps, func(s protectStep) bool { return s.State != "planned" })
+}
+
+// changes returns the numbers of the changes that the command reported.
+func (c *command) changes() (numbers []int) {
+	undos := []string{c.Undo}
+	for _, s := range c.Steps {
+		undos = append(undos, s.Undo)
+	}
+	for _, undo := range undos {
+		for _, word := range strings.Fields(undo) {
+			if n, err := strconv.Atoi(word); err == nil {
+				numbers = append(numbers, n)
+			}
+		}
+	}
+	return numbers
+}
+
+// listed returns the services that the command lists.
+func (c *command) listed() []listedService {
+	var report struct{ Services []listedService }
+	if json.Unmarshal([]byte(c.stdout), &report) != nil {
+		_ = json.Unmarshal([]byte(c.stdout), &report.Services) // or it lists none
+	}
+	return filter(report.Services, func(s listedService) bool { return isService(s.name()) })
+}
+
+// outcome returns the exit code and the messages, for a failure.
+func (c *command) outcome() string {
+	return strings.TrimSpace(fmt.Sprintf("exit code %d %s", c.code, strings.TrimSpace(c.stderr)))
+}
+
+// execute runs bulkhead without checking a law.
+func (p *player) execute(words ...string) *command {
+	c := parseCommand(words)
+	ctx, cancel := context.WithTimeout(context.Background(), 2*patience)
+	defer cancel()
+
+	var stdout, stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, program("bulkhead"), slices.Concat(words, []string{"-o", "json"})...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &stdout, &stderr
+	cmd.Env = []string{"HOME=" + p.dir, "GOGC=400", "BULKHEAD_SOCKET=" + p.terminal.socket()}
+	if p.kubernetes {
+		cmd.Args[0], cmd.Env[2] = "kubectl-bulkhead", "KUBECONFIG="+p.dir+"/kubeconfig"
+	}
+	p.terminal.enter(cmd.Start)
+	_ = cmd.Wait() // the exit code is the result
+	must(ctx.Err())
+	p.counts[commandCPU] += milliseconds(cmd.ProcessState)
+
+	c.host = p.terminal
+	c.code, c.stdout, c.stderr = cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()
+	_ = json.Unmarshal(stdout.Bytes(), &c.output) // a list has none of the fields
+	return c
+}
+
+// run runs bulkhead as a turn. If the command allowed or denied calls, the user then tries some of them.
+func (p *player) run(words []string, fresh bool) *turn {
+	typed := parseCommand(words)
+	if typed.writes() && !typed.has("--yes") {
+		words = append(slices.Clone(words), "--yes")
+	}
+
+	t := p.turn(typed.verb, func(t *turn) {
+		var preview *effect
+		if typed.writes() && (typed.verb == "undo" || strings.HasPrefix(typed.verb, "policy ")) {
+			preview = p.execute(append(slices.Clone(words), "--dry-run")...).Effect
+		}
+		c := p.execute(words...)
+		c.fresh, c.preview = fresh, preview
+		t.command, t.rewrites = c, c.writes() && strings.HasPrefix(c.verb, "policy ")
+		p.noteCommand(words, c)
+		p.engine.commit()
+		if !c.writes() {
+			t.after = t.before
+		}
+	})
+	c := t.command
+	p.collect(c)
+
+	// Where a mode lets everything pass, the attempt would only teach.
+	named := filter(sortedCalls(t.after.verdicts), func(x call) bool { return p.names(c, x) && t.after.enforced(x) })
+	if c.decides() && c.code == 0 && len(named) > 0 && !p.partitioned {
+		p.turn(c.verb, func(t *turn) {
+			t.verifies = c
+			p.makeCalls(t, named[max(0, len(named)-4):])
+		})
+	}
+	return t
+}
+
+func (p *player) noteCommand(words []string, c *command) {
+	var steps []string
+	for _, s := range c.takenSteps() {
+		steps = append(steps, s.Action)
+	}
+	message, _, _ := strings.Cut(c.outcome(), "\n")
+	if len(steps) > 0 {
+		message += fmt.Sprint(", steps ", steps)
+	}
+	p.note("$ bulkhead %s   # %s", strings.Join(words, " "), message)
+	if verbose {
+		p.note("%s", strings.Join(strings.Fields(c.stdout+c.stderr), " "))
+	}
+}
+
+// verbose adds the output of each command to the transcripts.
+var verbose bool
+
+// names reports whether a command that allows or denies names a call, by its arguments or by the connections of an alert.
+func (p *player) names(c *command, x call) bool {
+	if !c.decides() {
+		return false
+	}
+	if !c.fromAlert() {
+		first, last := parsePorts(c.args[2])
+		return first <= x.port && x.port <= last && p.includes(c.args[0], c.project(), x.client) && p.includes(c.args[1], c.project(), x.server)
+	}
+	return slices.ContainsFunc(c.Edges, func(e edge) bool {
+		return e.Port == x.port && p.includes(e.Client, "", x.client) && p.includes(e.Server, "", x.server)
+	})
+}
+
+// fromAlert reports whether the arguments are the ID of an alert and its subjects, which are no ports.
+func (c *command) fromAlert() bool {
+	if len(c.args) != 3 {
+		return true
+	}
+	first, _ := parsePorts(c.args[2])
+	return strings.Contains(c.args[2], ":") || first == 0 && c.args[2] != "lookup"
+}
+
+// includes reports whether a word of a command or of an output stands for the end of a call, among others.
+func (w *world) includes(word, project, end string) bool {
+	if s := w.named(word, project); s != nil {
+		return cmp.Or(s.shares, s).id == end
+	}
+	if isService(end) {
+		return false
+	}
+
+	addr, _ := netip.ParseAddr(end) // invalid for a name
+	if isName(end) {
+		if matches, _ := path.Match(word, end); matches {
+			return true
+		}
+		addr, _ = w.zone.resolve(end)
+	}
+	block, _ := netip.ParsePrefix(word) // an invalid one contains nothing
+	return word == "world" || word == addr.String() || block.Contains(addr)
+}

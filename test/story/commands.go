@@ -1,0 +1,239 @@
+package story
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// commands are what the user types. Most draw a step "bulkhead ARGUMENTS", which the laws interpret themselves.
+var commands = []*action{
+	{name: "bulkhead", take: func(p *player, args []string) { p.run(args, false) }},
+
+	{name: "allow", weight: 8, draw: func(g *generator) []string { return []string{g.decide("allow") + g.maybe(0.1, " --for 2h")} }},
+	{name: "deny", weight: 7, draw: func(g *generator) []string { return []string{g.decide("deny")} }},
+	{name: "allow-patterns", weight: 1, draw: func(g *generator) (steps []string) {
+		s := g.service()
+		for range 2 + g.IntN(4) {
+			word := g.pick("static", "media", "images", "assets", "mirror", "bucket")
+			steps = append(steps, g.command(s.project, "allow %s *%s*.%[2]s.example lookup", g.spell(s.id, ""), word)+g.out())
+		}
+		return steps
+	}},
+	{name: "undo", weight: 7, draw: func(g *generator) []string {
+		undo := g.command(g.pick("", "", g.project()), "undo")
+		return g.only(g.changed && !g.folder, append([]string{undo}, g.only(g.chance(0.4), g.protect(""))...)...)
+	}},
+	{name: "mode", weight: 3, draw: func(g *generator) []string {
+		mode := g.pick("alert", "enforce", "enforce", "learn")
+		switch project := g.project(); {
+		case g.team || g.folder:
+			return nil
+		case g.chance(0.3):
+			return []string{g.command(project, "mode %s", mode)}
+		case g.chance(0.2): // a typo, or a service that is not deployed yet
+			return []string{g.command("", "mode %s/later %s", project, mode)}
+		}
+		return []string{g.command("", "mode %s %s", g.spell(g.anyService().id, ""), mode)}
+	}},
+
+	{name: "protect", weight: 6, draw: func(g *generator) []string { return []string{g.protect(g.answers())} }},
+	{name: "protect-one", weight: 1, draw: func(g *generator) []string {
+		return []string{g.command("", "protect %s --accept %s", g.spell(g.anyService().id, ""), risks) + g.out()}
+	}},
+	{name: "protect-lookups", weight: 3, draw: func(g *generator) []string { return slices.Repeat([]string{g.protect(" --lookups")}, 2) }},
+	{name: "protect-close", weight: 1, draw: func(g *generator) []string { return []string{g.protect(" --close")} }},
+	{name: "protect-prune", weight: 2, draw: func(g *generator) []string { return []string{"wait 2s", g.protect(" --prune --idle 1s")} }},
+	{name: "protect-trial", weight: 1, draw: func(g *generator) []string {
+		s := g.service()
+		return g.only(!g.folder, g.command(s.project, "protect --trial 1h %s", s.name))
+	}},
+	// finish PROJECT CHOICE: run protect and follow it to its end, preferring a choice in its questions
+	{name: "finish", weight: 3, take: (*player).finish, draw: func(g *generator) []string { return []string{g.finish(g.project())} }},
+
+	// policy KIND PROJECT VARIANT: apply one of policyKinds
+	{name: "policy", weight: 3, take: (*player).applyPolicy, draw: func(g *generator) []string { return []string{g.policy()} }},
+	// release SERVICE rename|HOST: check a release, and deploy it if the check passes
+	{name: "release", weight: 4, take: (*player).deployRelease, draw: func(g *generator) []string {
+		s, other := g.service(), g.service()
+		return g.only(!s.job && !s.resolves, "release "+s.id+" "+g.pick("rename", "rename", other.id, g.pick(outsideNames...), g.pick(outsideNames...)))
+	}},
+
+	{name: "explain", weight: 3, draw: func(g *generator) []string {
+		c, project := g.call(), g.pick("", g.project())
+		if isService(c.client) {
+			c.client = g.anyService().id // also between the runs of a job
+		}
+		return g.only(c.client != c.server, g.command(project, "explain %s %s %s", g.spell(c.client, project), g.spell(c.server, project), c.portWord()))
+	}},
+	{name: "exposure", weight: 3, draw: func(g *generator) []string {
+		return []string{g.pick(g.command("", "exposure %s", g.spell(g.anyService().id, "")), g.command(g.project(), "exposure"), g.command("", "exposure"))}
+	}},
+	{name: "list", weight: 2, draw: func(g *generator) []string {
+		return []string{g.command(g.project(), "%s", g.pick("mode", "mode", "alerts", "graph", "policy get"))}
+	}},
+
+	// follow VERB N: run the Nth latest printed command that has this verb
+	{name: "follow", weight: 8, take: (*player).follow, draw: func(g *generator) []string {
+		if len(g.printed) == 0 {
+			return nil
+		}
+		verb := g.printed[g.IntN(1+g.IntN(len(g.printed)))].verb()
+		return []string{fmt.Sprint("follow ", verb, " ", g.IntN(1+g.IntN(len(g.printedWith(verb)))))}
+	}},
+	{name: "follow-denial", weight: 5, draw: func(g *generator) []string {
+		c := g.callThat(no)
+		project, _, _ := strings.Cut(g.ownEnd(c), "/")
+		asks := g.pick("alerts", "alerts", "protect --dry-run")
+		return []string{"stranger " + c.String(), g.command(project, "%s", asks), "follow " + g.pick("allow", "allow", "deny") + " 0"}
+	}},
+}
+
+// risks are those that a short story has to accept.
+const risks = "traffic,start,job"
+
+// command returns a step that runs bulkhead, with -n unless project is empty.
+func (g *generator) command(project, format string, args ...any) string {
+	if g.team {
+		project = projects[0]
+	}
+	if project != "" {
+		format += " -n " + project
+	}
+	return "bulkhead " + fmt.Sprintf(format, args...)
+}
+
+// out returns the flag that makes a command write to the folder, on a platform that has one.
+func (w *world) out() string {
+	if w.folder {
+		return " --out " + folderName
+	}
+	return ""
+}
+
+const folderName = "policies"
+
+func (g *generator) protect(flags string) string {
+	return g.command(g.project(), "protect --accept %s%s", risks, flags) + g.out()
+}
+
+func (g *generator) finish(project string) string {
+	return "finish " + project + " " + g.pick("narrow", "narrow", "keep")
+}
+
+func (g *generator) policy() string {
+	kind := policyKinds[g.IntN(len(policyKinds))].name
+	g.met("policy " + kind)
+	return fmt.Sprint("policy ", kind, " ", g.project(), " ", g.IntN(1000))
+}
+
+// answers returns flags that answer some of the latest questions, with any spelling of their services.
+func (g *generator) answers() (flags string) {
+	for _, q := range g.questions {
+		if s := g.named(q.Service, ""); s != nil && g.chance(0.8) {
+			flags += " --answer " + strings.Replace(q.ID, q.Service, g.spell(s.id, ""), 1) + "=" + q.Choices[g.IntN(len(q.Choices))].Name
+		}
+	}
+	return flags
+}
+
+func (g *generator) decision() string { return g.decide(g.pick("allow", "deny")) }
+
+// decide returns a step that allows or denies a call, mostly one whose verdict it has to change.
+func (g *generator) decide(verb string) string {
+	c := g.callThat(answerOf(verb == "deny"))
+	project := ""
+	if g.chance(0.4) {
+		project, _, _ = strings.Cut(g.ownEnd(c), "/")
+	}
+
+	end := func(end string) string {
+		if s := g.world.service(end); s != nil {
+			if guest := find(g.services, func(o *service) bool { return o.shares == s }); guest != nil && g.chance(0.3) {
+				end = guest.id
+			}
+			return g.spell(end, project)
+		}
+		return g.widen(end, c.port == lookup)
+	}
+	port := c.portWord()
+	if c.port == webPort {
+		port = g.pick(port, port, "TCP/"+port, "8000-8100")
+	}
+	return g.command(project, "%s %s %s %s", verb, end(c.client), end(c.server), port) + g.out()
+}
+
+// widen returns a word that stands for an outside end, and maybe for more.
+func (g *generator) widen(end string, onlyNames bool) string {
+	if !isName(end) {
+		f := ipv4
+		if strings.Contains(end, ":") {
+			f = ipv6
+		}
+		return g.pick(end, end, f.officeRange, f.everything, "world")
+	}
+
+	pattern := "*" + end[strings.Index(end, "."):]
+	if onlyNames {
+		return g.pick(end, end, pattern)
+	}
+	addr, _ := g.zone.resolve(end)
+	return g.pick(end, end, end, pattern, addr.String(), g.zone.family.namedRange, "world")
+}
+
+func (p *player) follow(args []string) {
+	n, _ := parsePorts(args[1])
+	if list := p.printedWith(args[0]); len(list) > 0 {
+		c := list[n%len(list)]
+		p.run(c.words, c.turn == p.turns)
+	}
+}
+
+// maxRounds is more than the runs of protect that any service needs.
+const maxRounds = 10
+
+func (p *player) finish(args []string) {
+	words := strings.Fields("protect -n " + args[0] + " --accept " + risks + p.out())
+	answered := map[string]bool{}
+	for round := 1; !p.partitioned; round++ {
+		t := p.run(words, round > 1)
+		c := t.command
+
+		var answers []string
+		for _, q := range c.Questions {
+			if q.Answer == "" && !answered[q.ID] {
+				answered[q.ID] = true
+				chosen := q.Choices[max(0, slices.IndexFunc(q.Choices, func(c choice) bool { return c.Name == args[1] }))]
+				answers = append(answers, "--answer", q.ID+"="+chosen.Name)
+			}
+		}
+		ended := len(answers) == 0 && (c.Next == "" || len(c.takenSteps()) == 0)
+		p.judge(6, func(j *judge) { j.checkRound(t, round, ended) })
+		if ended {
+			return
+		}
+
+		if next := suggestion.FindStringSubmatch(c.Next); next != nil {
+			words = strings.Fields(strings.ReplaceAll(next[1], "'", ""))
+		}
+		words = append(words, answers...)
+	}
+}
+
+func (p *player) applyPolicy(args []string) {
+	if p.partitioned {
+		return
+	}
+	o := p.writePolicy(args)
+	p.note("  # policy.json: %s", toJSON(o))
+
+	if cluster, ok := p.engine.(interface{ applyAsOther(object) }); ok {
+		p.turn("policy", func(t *turn) {
+			t.rewrites = true
+			cluster.applyAsOther(o)
+		})
+		return
+	}
+	writeFile(p.dir+"/policy.json", toJSON(o))
+	p.run([]string{"policy", "apply", "-f", "policy.json"}, false)
+}

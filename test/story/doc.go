@@ -1,0 +1,25 @@
+// Package story finds faults between features. From a seed it builds a platform, an application and existing policies,
+// mixes events, commands and the commands that Bulkhead printed, and checks ten laws after each step.
+//
+// A story is text (story.go): a platform, a network, and one step on each line. The generator (generate.go) draws each
+// step from the state that the earlier ones left, and the player (play.go) takes it. A story that breaks a law is
+// shrunk (shrink.go), and can be played again without the generator.
+//
+// Each of these files has one table, and a new feature adds its rows:
+//
+//	platform.go  where the containers run, and how the user reaches Bulkhead
+//	network.go   how the containers are connected
+//	parts.go     what an application consists of
+//	policies.go  the policies that a user wrote
+//	events.go    what happens to the application
+//	commands.go  what the user types
+//	laws.go      what must be true after each step
+//
+// The package runs the programs of BULKHEAD_BIN, and knows only their JSON and exit codes. It imports nothing that
+// decides or writes policy.
+//
+// The laws compare matrices of calls (matrix.go). Bulkhead learns from every packet, so a matrix that is sent after each
+// step would become policy. The matrix of a step therefore comes from the daemon's explanations. Law 1 ties those to real
+// connections and DNS queries (packets.go): for all traffic of the story, for each call that a command names, and for
+// the whole matrix at each audit and at the end.
+package story

@@ -1,0 +1,279 @@
+package story
+
+import (
+	"encoding/hex"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// events are what happens to the application. The comments show their steps.
+var events = []*action{
+	// deploy SERVICE [tier=T] [job] [stateful] [published] [resolver] [shares=SERVICE] [host=N] [cookie=HEX]
+	{name: "deploy", weight: 2, take: (*player).deploy, draw: func(g *generator) []string {
+		id := g.pick("shop/new", "ops/web", "ops/api") // a future pod, or one with the labels of another namespace's
+		return []string{"deploy " + id + " tier=front", "calls " + id + " shop/db 5432", "traffic " + id}
+	}},
+	// calls CLIENT SERVER PORT: from now on, the application makes this call
+	{name: "calls", weight: 2, take: func(p *player, args []string) { p.declared = append(p.declared, parseCall(args)) },
+		draw: func(g *generator) []string {
+			c := g.call()
+			return []string{"calls " + c.String(), "traffic"}
+		}},
+	// traffic [CLIENT]: the application makes its calls
+	{name: "traffic", weight: 5, take: (*player).traffic, draw: always("traffic")},
+	// stranger CLIENT SERVER PORT: one call that is not the application's
+	{name: "stranger", weight: 3, take: (*player).stranger, draw: func(g *generator) []string { return []string{"stranger " + g.call().String()} }},
+	// audit: every call of the matrix
+	{name: "audit", weight: 1, take: (*player).audit, draw: always("audit")},
+
+	// scale SERVICE PODS
+	{name: "scale", weight: 2, take: (*player).scale, draw: func(g *generator) []string {
+		s := g.service()
+		return g.only(!s.resolves && !s.job, fmt.Sprint("scale ", s.id, " ", 1+g.IntN(2)))
+	}},
+	// stop SERVICE
+	{name: "stop", weight: 1, take: func(p *player, args []string) { p.scale([]string{args[0], "0"}) }, draw: func(g *generator) []string {
+		return g.only(len(g.running()) > 2, "stop "+g.service().id)
+	}},
+	// restart SERVICE: new pods replace the old ones
+	{name: "restart", weight: 3, take: (*player).restart, draw: func(g *generator) []string { return []string{"restart " + g.service().id} }},
+	{name: "job-run", weight: 4, draw: func(g *generator) []string {
+		return g.only(g.world.service("shop/backup") != nil, "scale shop/backup 1", "traffic shop/backup", "stop shop/backup")
+	}},
+	// delete SERVICE
+	{name: "delete", weight: 1, take: (*player).delete, draw: func(g *generator) []string {
+		return g.only(len(g.running()) > 2, "delete "+g.service().id)
+	}},
+	{name: "visit", weight: 1, draw: always("deploy "+visitor+" tier=batch", "delete "+visitor)},
+
+	// move NAME: the name gets another address
+	{name: "move", weight: 2, take: (*player).move, draw: func(g *generator) []string { return []string{"move " + g.pick(outsideNames[:2]...), "traffic"} }},
+	// use-resolver: containers that start from now on query the application's resolver
+	{name: "use-resolver", take: (*player).useResolver},
+	// restart-daemon stop|kill
+	{name: "restart-daemon", weight: 2, take: (*player).restartDaemon, draw: func(g *generator) []string {
+		return []string{"restart-daemon " + g.pick("stop", "stop", "kill")}
+	}},
+	// wait DURATION
+	{name: "wait", take: func(p *player, args []string) {
+		d, err := time.ParseDuration(args[0])
+		must(err)
+		p.turn("wait", func(t *turn) { time.Sleep(d); t.after = t.before })
+	}},
+
+	// login HOST: the user types on another host
+	{name: "login", weight: 3, take: func(p *player, args []string) { p.terminal = p.hostNumbered(args[0]) }, draw: func(g *generator) []string {
+		return g.only(len(g.hosts) > 1, "login "+g.pick("1", "2"))
+	}},
+	// partition: the hosts cannot gossip
+	{name: "partition", weight: 12, take: func(p *player, _ []string) { p.partition(true) }, draw: func(g *generator) []string {
+		return g.only(len(g.hosts) > 1, "partition", "login 1", g.decision(), "login 2", g.decision(), "heal")
+	}},
+	{name: "heal", take: func(p *player, _ []string) { p.partition(false) }},
+}
+
+// visitor is a container that comes and goes without a call.
+const visitor = "tmp/once"
+
+func always(steps ...string) func(*generator) []string {
+	return func(*generator) []string { return steps }
+}
+
+func (w *world) hostNumbered(number string) *host {
+	if number == "2" {
+		return w.hosts[len(w.hosts)-1]
+	}
+	return w.hosts[0]
+}
+
+func (p *player) deploy(args []string) {
+	project, name, _ := strings.Cut(args[0], "/")
+	s := &service{id: args[0], project: project, name: name, app: name, host: p.hosts[0]}
+	for _, option := range args[1:] {
+		switch key, value, _ := strings.Cut(option, "="); key {
+		case "tier":
+			s.tier = value
+		case "job":
+			s.job = true
+		case "stateful":
+			s.stateful = true
+		case "published":
+			s.published = true
+		case "resolver":
+			s.resolves = true
+		case "host":
+			s.host = p.hostNumbered(value)
+		case "cookie":
+			s.cookie, _ = hex.DecodeString(value) // the generator wrote it
+		case "shares":
+			if s.shares = p.service(value); s.shares == nil || !p.compose {
+				return
+			}
+			s.host = s.shares.host
+		default:
+			must(fmt.Errorf("deploy: unknown option %q", option))
+		}
+	}
+
+	if p.service(s.id) == nil && !p.partitioned {
+		p.services = append(p.services, s)
+		p.replacePods("deploy", s, 0, 1)
+	}
+}
+
+// replacePods keeps the newest pods of a service, and starts new ones up to a total.
+func (p *player) replacePods(verb string, s *service, keep, total int) {
+	if s == nil || p.partitioned || s.shares != nil && len(s.shares.pods) == 0 {
+		return
+	}
+	happen := func(t *turn) {
+		p.stopPods(s, keep)
+		for len(s.pods) < total && t.refused == nil {
+			t.refused = p.startPod(s)
+		}
+	}
+
+	if p.turns == 0 { // the application is still being set up, and nothing can be observed yet
+		var t turn
+		happen(&t)
+		must(t.refused)
+		p.now = matrix{}
+		return
+	}
+	p.turn(verb, happen)
+}
+
+func (p *player) scale(args []string) {
+	total, _ := parsePorts(args[1])
+	p.replacePods("scale", p.service(args[0]), total, total)
+}
+
+func (p *player) restart(args []string) {
+	if s := p.service(args[0]); s != nil {
+		p.replacePods("restart", s, 0, len(s.pods))
+	}
+}
+
+func (p *player) delete(args []string) {
+	if s := p.service(args[0]); s != nil && !p.partitioned {
+		p.forget(s.id)
+		p.replacePods("delete", s, 0, 0)
+		p.declared = filter(p.declared, func(c call) bool { return !c.touches(s.id) })
+		p.services = filter(p.services, func(other *service) bool { return other != s && other.shares != s })
+	}
+}
+
+func (p *player) traffic(args []string) {
+	p.sendTurn("traffic", filter(p.declared, func(c call) bool { return len(args) == 0 || c.client == args[0] }))
+}
+
+func (p *player) stranger(args []string) { p.sendTurn("stranger", []call{parseCall(args)}) }
+
+// sendTurn makes those calls whose ends are running.
+func (p *player) sendTurn(verb string, calls []call) {
+	calls = filter(p.calls(), func(c call) bool { return slices.Contains(calls, c) })
+	if len(calls) > 0 && !p.partitioned {
+		p.turn(verb, func(t *turn) { p.makeCalls(t, calls) })
+	}
+}
+
+func (p *player) audit(args []string) {
+	if p.partitioned {
+		return
+	}
+	p.audited = true
+	p.turn("audit", func(t *turn) {
+		t.sent = p.send(p.calls(), t.before)
+		t.after = p.observeAgain(t.before, filter(p.calls(), call.byName))
+		if len(args) == 0 { // it is not the last step
+			p.awaitRecords(t)
+		}
+	})
+}
+
+// makeCalls sends real packets. Afterwards, explanations know the addresses of the names.
+func (p *player) makeCalls(t *turn, calls []call) {
+	t.sent = p.send(calls, t.before)
+	t.after = p.observeAgain(t.before, filter(calls, call.byName))
+	p.awaitRecords(t)
+}
+
+// awaitRecords waits until Bulkhead has recorded the connections of a turn, so that the next step does not depend on
+// timing. It does not require them, because the laws are about what happens next.
+func (p *player) awaitRecords(t *turn) {
+	missing := filter(sortedCalls(t.sent), func(c call) bool {
+		return c.protocol() == "TCP" && (!c.byName() || t.after.verdicts[c.lookup()].passes == yes)
+	})
+	poll(10*time.Second, func() bool {
+		edges := p.recorded()
+		missing = filter(missing, func(c call) bool {
+			return !slices.ContainsFunc(edges, func(e edge) bool {
+				sameName := !c.byName() || len(e.Names) > 0
+				return e.Port == c.port && sameName && (t.sent[c] || e.Denied > 0) && p.includes(e.Client, "", c.client) && p.includes(e.Server, "", c.server)
+			})
+		})
+		return len(missing) == 0
+	})
+	if len(missing) > 0 {
+		p.note("  # not recorded: %v", missing)
+	}
+}
+
+// recorded returns the edges that the user's commands know.
+func (p *player) recorded() []edge {
+	var graph struct{ Edges []edge }
+	p.terminal.get("/v1/graph", &graph)
+	return graph.Edges
+}
+
+func (p *player) move(args []string) {
+	p.turn("move", func(t *turn) {
+		t.moved = args[0]
+		p.zone.move(t.moved)
+	})
+}
+
+func (p *player) useResolver([]string) {
+	if s := find(p.running(), func(s *service) bool { return s.resolves }); s != nil {
+		p.resolver = s.pods[0].addrs[0]
+		if !p.compose {
+			p.resolver = netip.MustParseAddr(p.zone.family.dnsService)
+		}
+	}
+}
+
+func (p *player) restartDaemon(args []string) {
+	p.turn("restart-daemon", func(*turn) {
+		signal := syscall.SIGTERM
+		if args[0] == "kill" { // it loses what it has learned since it last wrote its store
+			signal = syscall.SIGKILL
+			clear(p.observed)
+			clear(p.blocked)
+		}
+		p.printed = nil // alerts are not stored
+		p.terminal.stopDaemon(signal)
+		p.terminal.startDaemon()
+	})
+}
+
+// partition stops or restores the gossip between the hosts. The calls of the application still pass.
+func (p *player) partition(cut bool) {
+	if len(p.hosts) < 2 || p.partitioned == cut {
+		return
+	}
+	verb, rules := "heal", "delete table inet cut"
+	if cut {
+		verb, rules = "partition", fmt.Sprintf(`table inet cut {
+			chain in { type filter hook input priority 0; th dport %s reject; }
+			chain out { type filter hook output priority 0; th dport %[1]s reject; }
+		}`, gossipPort)
+	}
+	p.turn(verb, func(*turn) {
+		p.hosts[1].run("nft -f -", rules)
+		p.partitioned = cut
+	})
+}

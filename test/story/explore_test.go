@@ -1,0 +1,121 @@
+//go:build stories
+
+package story
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
+)
+
+var (
+	budget     = flag.Duration("budget", 0, "begin new stories for this long (default: one story)")
+	shrinkTime = flag.Duration("shrink", 2*time.Minute, "shrink each new failure for at most this long")
+	workers    = flag.Int("workers", 3, "stories to play concurrently")
+	only       = flag.String("platforms", "", "platforms to draw from, separated by commas (default: all)")
+	storyFile  = flag.String("story", "", "play this file instead of generated stories")
+	foundDir   = flag.String("found", "../../.cache/stories", "folder for the stories that fail")
+)
+
+// An exploration plays the stories of consecutive seeds.
+type exploration struct {
+	*testing.T
+	on  []string
+	end time.Time
+
+	mu       sync.Mutex
+	next     uint64
+	report   *report
+	reported map[string]bool // signatures that are known, or were shrunk already
+}
+
+func TestExplore(t *testing.T) {
+	roottest.Need(t)
+	if *storyFile != "" {
+		playFile(t, *storyFile)
+		return
+	}
+
+	e := &exploration{T: t, on: platformNames(*only), end: time.Now().Add(*budget), next: testseed.Get(t), report: newReport(), reported: map[string]bool{}}
+	for _, signature := range readKnown(t) {
+		e.reported[signature] = true
+	}
+	if *budget == 0 {
+		fmt.Println(e.explore())
+		return
+	}
+
+	var wg sync.WaitGroup
+	for range *workers {
+		wg.Go(func() {
+			for time.Now().Before(e.end) {
+				e.explore()
+			}
+		})
+	}
+	wg.Wait()
+	fmt.Println(e.report.text(e.on))
+}
+
+func playFile(t *testing.T, path string) {
+	r := play(readStory(t, path))
+	if r.failure != nil && flagIsSet("shrink") {
+		r = shrink(r, time.Now().Add(*shrinkTime), play)
+		fmt.Println(r.story)
+	}
+	fmt.Println(r)
+	if r.failure != nil || r.mishap != nil {
+		t.Fail()
+	}
+}
+
+func flagIsSet(name string) (set bool) {
+	flag.Visit(func(f *flag.Flag) { set = set || f.Name == name })
+	return set
+}
+
+// explore plays the next story. If it is the first to fail in its way, it is shrunk, printed and saved.
+func (e *exploration) explore() result {
+	e.mu.Lock()
+	seed := e.next
+	e.next++
+	e.mu.Unlock()
+
+	r := generate(seed, e.on)
+	name := fmt.Sprint("mishap-", seed)
+	if r.failure != nil {
+		name = r.failure.signature()
+	}
+
+	e.mu.Lock()
+	e.report.add(r)
+	isNew := (r.failure != nil || r.mishap != nil) && !e.reported[name]
+	e.reported[name] = true
+	e.mu.Unlock()
+	if !isNew {
+		return r
+	}
+
+	found := r
+	if r.failure != nil {
+		found = shrink(r, time.Now().Add(*shrinkTime), play)
+	}
+	path, _ := filepath.Abs(filepath.Join(*foundDir, strings.ReplaceAll(name, "/", "_")+".story")) // the working directory exists
+	text := fmt.Sprintf("%s\n# %s\n", found.story, strings.ReplaceAll(found.String(), "\n", "\n# "))
+	if err := os.MkdirAll(*foundDir, 0o755); err != nil {
+		e.Error(err)
+	}
+	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
+		e.Error(err)
+	}
+	e.Errorf("seed %d:\n%v\nto play it again: make stories STORY=%s", seed, found, path)
+	return r
+}

@@ -1,0 +1,196 @@
+package story
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// dice make random choices.
+type dice struct{ *rand.Rand }
+
+func (d dice) chance(p float64) bool      { return d.Float64() < p }
+func (d dice) pick(list ...string) string { return list[d.IntN(len(list))] }
+
+// maybe sometimes returns a text.
+func (d dice) maybe(p float64, text string) string {
+	if d.chance(p) {
+		return text
+	}
+	return ""
+}
+
+// weighted returns an index, with a probability in proportion to its weight.
+func (d dice) weighted(weights []int) int {
+	total := 0
+	for _, w := range weights {
+		total += w
+	}
+	n := d.IntN(total)
+	return slices.IndexFunc(weights, func(w int) bool { n -= w; return n < 0 })
+}
+
+// A generator draws the steps of a story while it is played.
+type generator struct {
+	*player
+	dice
+	recent []call // that were drawn; a fault often needs several steps about one call
+}
+
+// drawsPerStory is the number of actions after the setup.
+const drawsPerStory = 14
+
+// generate plays the story of a seed on one of some platforms.
+func generate(seed uint64, on []string) result {
+	d := dice{rand.New(rand.NewPCG(seed, 0))}
+	var weights []int
+	for _, name := range on {
+		weights = append(weights, platforms[name].weight)
+	}
+	s := story{platform: on[d.weighted(weights)]}
+	for _, o := range networkOptions {
+		if d.chance(o.chance) && !slices.Contains(s.network, o.excludes) {
+			s.network = append(s.network, o.name)
+		}
+	}
+
+	return perform(s, func(p *player, take func(steps ...string)) {
+		g := &generator{player: p, dice: d}
+		g.met("platform " + s.platform)
+		for _, name := range s.network {
+			g.met("network " + name)
+		}
+		g.setUp(take)
+
+		// Each story favours some actions and lacks others, which finds more than an even mix.
+		all := slices.Concat(events, commands)
+		weights = nil
+		for _, a := range all {
+			weights = append(weights, a.weight*[]int{0, 1, 1, 4}[g.IntN(4)])
+		}
+		for i := 0; i < drawsPerStory; {
+			a := all[g.weighted(weights)]
+			if steps := a.draw(g); len(steps) > 0 {
+				g.met(a.name)
+				take(steps...)
+				i++
+			}
+		}
+	})
+}
+
+// setUp deploys an application and existing policies. Most stories then protect it, because that is where they get interesting.
+func (g *generator) setUp(take func(steps ...string)) {
+	for _, part := range parts {
+		if steps := part.steps(g); g.chance(part.chance) && len(steps) > 0 {
+			g.met(part.name)
+			take(steps...)
+		}
+	}
+	take(g.only(g.chance(0.95), "traffic")...)
+
+	for range []int{0, 0, 1, 1, 2, 3}[g.IntN(6)] {
+		take(g.policy())
+	}
+	if !g.team && !g.folder && g.chance(0.2) {
+		take(g.command(projects[0], "mode enforce"))
+	}
+
+	if g.chance(0.75) {
+		take(g.finish(projects[0]))
+		take(g.only(g.world.service("ops/mon") != nil && !g.team && g.chance(0.5), g.finish("ops"))...)
+		if g.chance(0.4) {
+			g.met("protect-lookups")
+			take(slices.Repeat([]string{g.command(projects[0], "protect --accept %s --lookups", risks) + g.out()}, 2)...)
+		}
+	}
+}
+
+// met records that the story has a part, for the report.
+func (g *generator) met(name string) { g.counts[partCounter(name)] = 1 }
+
+// only returns steps if a condition holds.
+func (g *generator) only(condition bool, steps ...string) []string {
+	if condition {
+		return steps
+	}
+	return nil
+}
+
+func (g *generator) family() family { return g.families()[g.IntN(len(g.families()))] }
+
+// own returns the services that the user may manage.
+func (g *generator) own(list []*service) []*service {
+	if mine := filter(list, func(s *service) bool { return s.project == projects[0] }); g.team && len(mine) > 0 {
+		return mine
+	}
+	return list
+}
+
+// service returns a running service.
+func (g *generator) service() *service {
+	list := g.own(g.running())
+	return list[g.IntN(len(list))]
+}
+
+// anyService returns a service, which may be stopped or have no network of its own.
+func (g *generator) anyService() *service {
+	list := g.own(g.services)
+	return list[g.IntN(len(list))]
+}
+
+func (g *generator) project() string { return g.service().project }
+
+// ownEnd returns an end of a call that is a service.
+func (g *generator) ownEnd(c call) string {
+	if isService(c.client) {
+		return c.client
+	}
+	return c.server
+}
+
+// spell returns one of the names of an end, for a command with -n project.
+func (g *generator) spell(end, project string) string {
+	if g.team {
+		project = projects[0]
+	}
+	if s := g.world.service(end); s != nil {
+		return g.pick(g.spellings(s, project)...)
+	}
+	return end
+}
+
+// call returns a call of the matrix. It prefers those of the application, and those that were drawn before.
+func (g *generator) call() call {
+	cells := filter(g.calls(), func(c call) bool { return !g.team || c.inProject(projects[0]) })
+	among := func(list []call) []call { return filter(cells, func(c call) bool { return slices.Contains(list, c) }) }
+	between := filter(cells, func(c call) bool { return isService(c.client) && isService(c.server) })
+	nearby := filter(cells, func(c call) bool {
+		return slices.ContainsFunc(g.recent, func(r call) bool { return r.server == c.server && r.port == c.port })
+	})
+
+	list := [][]call{among(g.declared), among(g.recent), nearby, between, cells, cells}[g.IntN(6)]
+	if len(list) == 0 {
+		list = g.calls()
+	}
+	return list[g.IntN(len(list))]
+}
+
+// callThat returns a call, mostly one that policy allows or one that it denies.
+func (g *generator) callThat(allowed answer) call {
+	c := g.call()
+	for tries := 0; tries < 6 && g.matrix().verdicts[c].allowed() != allowed; tries++ {
+		c = g.call()
+	}
+	g.recent = append(g.recent, c)
+	return c
+}
+
+// platformNames returns the platforms of a list with commas, or all.
+func platformNames(list string) []string {
+	if list != "" {
+		return strings.Split(list, ",")
+	}
+	return slices.Sorted(maps.Keys(platforms))
+}

@@ -1,0 +1,175 @@
+package story
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// An effect is the change of permissions that a command printed.
+type effect struct {
+	Changes   []permissionChange
+	Truncated bool
+}
+
+type permissionChange struct {
+	Service, Direction, Peer string
+	Except                   []string
+	Gains, Loses             string
+	Temporary                bool
+}
+
+// hasPort reports whether a list such as "TCP/80, UDP/53" or "everything but TCP/22" has the port of a call.
+func hasPort(list string, c call) bool {
+	if c.port == lookup {
+		return strings.Contains(list, "lookups")
+	}
+	if exceptions, all := strings.CutPrefix(list, "everything"); all {
+		return !hasPort(strings.TrimPrefix(exceptions, " but "), c)
+	}
+	return slices.ContainsFunc(strings.Split(list, ", "), func(item string) bool {
+		first, last := parsePorts(item)
+		return item == c.protocol() || strings.HasPrefix(item, c.protocol()+"/") && first <= c.port && c.port <= last
+	})
+}
+
+// covers reports whether a party of an effect includes an end.
+func (w *world) covers(party, end string) bool {
+	if s := w.service(end); s != nil {
+		namespace, _, _ := strings.Cut(w.stored(s), "/")
+		if party == "every pod" || party == "every pod of "+namespace {
+			return true
+		}
+	}
+	return w.includes(party, "", end)
+}
+
+// rowsFor returns the rows of an effect that are about one end of a call.
+func (w *world) rowsFor(e effect, c call, direction string) []permissionChange {
+	subject, peer := c.client, c.server
+	if direction == "ingress" {
+		subject, peer = peer, subject
+	}
+	return filter(e.Changes, func(row permissionChange) bool {
+		excepted := slices.ContainsFunc(row.Except, func(party string) bool { return w.covers(party, peer) })
+		anyName := c.port == lookup && !isName(row.Peer) // such as all names that no list has
+		return row.Direction == direction && w.covers(row.Service, subject) && (w.covers(row.Peer, peer) || anyName) && !excepted &&
+			(hasPort(row.Gains, c) || hasPort(row.Loses, c))
+	})
+}
+
+// shows reports whether an effect shows that an end of a call gains or loses its permission. For a call to a name, the
+// lookup counts too.
+func (w *world) shows(e effect, c call, direction string, gains bool) bool {
+	shown := slices.ContainsFunc(w.rowsFor(e, c, direction), func(row permissionChange) bool {
+		return gains && hasPort(row.Gains, c) || !gains && hasPort(row.Loses, c)
+	})
+	return shown || e.Truncated || c.byName() && w.shows(e, c.lookup(), direction, gains)
+}
+
+func (v verdict) at(direction string) answer {
+	if direction == "egress" {
+		return v.egress
+	}
+	return v.ingress
+}
+
+var directions = []string{"egress", "ingress"}
+
+// effectIsExact is law 2.
+func (j *judge) effectIsExact(t *turn) {
+	switch c := t.command; {
+	case c == nil || !c.writes() || j.partitioned:
+	case c.verb == "protect":
+		j.stepsAreExact(t, c)
+	case c.verb == "mode":
+		for _, x := range t.before.changed(t.after) {
+			before, after := t.before.verdicts[x], t.after.verdicts[x]
+			j.require(t, "mode-keeps-policy", !before.allowed().differs(after.allowed()), "%v: got %v, want %v as before", x, after, before)
+		}
+		if s := j.named(c.args[0], c.project()); s != nil && s.shares == nil {
+			others := filter(t.before.changedModes(t.after), func(id string) bool { return id != s.id })
+			j.require(t, "mode-of-others", len(others) == 0, "the modes of %v changed too", others)
+		}
+	case c.decides() && c.Effect != nil:
+		j.compare(t, *c.Effect, c.code == 0)
+		for _, x := range t.before.changed(t.after) {
+			before, after := t.before.verdicts[x], t.after.verdicts[x]
+			if !c.fromAlert() && before.allowed().differs(after.allowed()) {
+				j.require(t, "only-the-call", j.related(c, x), "%v changed from %v to %v, and the command does not name it", x, before, after)
+			}
+		}
+	case c.preview != nil && c.code == 0:
+		j.compare(t, *c.preview, true)
+	}
+}
+
+// compare requires that an effect shows every change of a turn and, if it was applied, nothing else.
+func (j *judge) compare(t *turn, e effect, applied bool) {
+	for _, x := range sortedCalls(t.after.verdicts) {
+		for _, direction := range directions {
+			before, after := t.before.verdicts[x].at(direction), t.after.verdicts[x].at(direction)
+			if before.differs(after) {
+				j.require(t, "unprinted-"+j.kindOf(x), j.shows(e, x, direction, after == yes),
+					"the %s of %v changed from allowed: %s to %s; the effect is %s", direction, x, before, after, e)
+			}
+			if applied {
+				j.printedIsTrue(t, e, x, direction)
+			}
+		}
+	}
+}
+
+func (j *judge) printedIsTrue(t *turn, e effect, x call, direction string) {
+	after := t.after.verdicts[x].at(direction)
+	rows := j.rowsFor(e, x, direction)
+	if isName(x.server) { // a row about addresses leaves the rules for names alone, and a connection also needs its lookup
+		rows = filter(rows, func(row permissionChange) bool {
+			matches, _ := path.Match(row.Peer, x.server)
+			return matches && (x.port == lookup || t.after.verdicts[x.lookup()].egress == yes)
+		})
+	}
+	// A lasting loss is printed even if a rule that expires still allows the call.
+	if len(rows) != 1 || j.temporary && after == yes || rows[0].Temporary {
+		return
+	}
+	printed := answerOf(hasPort(rows[0].Gains, x))
+	j.require(t, "untrue-"+j.kindOf(x), !printed.differs(after), "the %s of %v is allowed: %s; the effect is %s", direction, x, after, e)
+}
+
+// stepsAreExact checks the steps of protect. A step that isolates or enforces a service names that instead of its losses.
+func (j *judge) stepsAreExact(t *turn, c *command) {
+	var printed effect
+	var named []string
+	for _, step := range c.takenSteps() {
+		printed.Changes = append(printed.Changes, step.Effect.Changes...)
+		printed.Truncated = printed.Truncated || step.Effect.Truncated
+		named = append(named, step.Services...)
+	}
+	if c.stdout == "" || c.has("--trial") { // a trial prints its scope
+		return
+	}
+
+	for _, x := range t.before.changed(t.after) {
+		before, after := t.before.verdicts[x], t.after.verdicts[x]
+		opens := after.passes == yes
+		shown := slices.ContainsFunc(directions, func(d string) bool { return j.shows(printed, x, d, opens) })
+		isNamed := slices.ContainsFunc(named, func(name string) bool { return j.includes(name, "", x.client) || j.includes(name, "", x.server) })
+		switch {
+		case !before.passes.differs(after.passes), isName(x.server) && j.newest(x.client).resolver.String() != j.zone.family.router:
+		case opens:
+			j.require(t, "opens-"+j.kindOf(x), shown, "%v was blocked and passes now; the effect is %s", x, printed)
+		default:
+			j.require(t, "closes-"+j.kindOf(x), shown || isNamed || c.has("--close"), "%v is blocked now; the steps are about %v", x, named)
+		}
+	}
+}
+
+func (e effect) String() string {
+	var rows []string
+	for _, row := range e.Changes[:min(len(e.Changes), 12)] {
+		rows = append(rows, fmt.Sprintf("%s %s %s except %v gains %q loses %q", row.Service, row.Direction, row.Peer, row.Except, row.Gains, row.Loses))
+	}
+	return "{" + strings.Join(rows, "; ") + "}"
+}

@@ -1,0 +1,139 @@
+package story
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+)
+
+// outputsAgree is law 1.
+func (j *judge) outputsAgree(t *turn) {
+	j.packetsAgree(t)
+
+	switch c := t.command; {
+	case c == nil || c.stdout == "" || j.partitioned:
+	case c.verb == "explain":
+		j.explainAgrees(t, c)
+	case c.verb == "exposure":
+		j.exposureAgrees(t, c)
+	case c.verb == "protect":
+		j.wordsAgree(t, c)
+	}
+}
+
+func (j *judge) packetsAgree(t *turn) {
+	for _, x := range sortedCalls(t.sent) {
+		// The sender waits only for packets that it expects, so a verdict that was unknown before proves nothing.
+		v, passed := t.after.verdicts[x], t.sent[x]
+		if needs := t.before.verdicts[x.lookup()]; isName(x.server) && needs.passes == unknown {
+			continue
+		}
+		check := map[bool]string{true: "passing-", false: "blocked-"}[passed] + j.kindOf(x)
+		j.require(t, check, !v.passes.differs(answerOf(passed)), "%v: the packets pass: %v; explain says %v", x, passed, v)
+
+		// Without a connection, only an alert shows that Bulkhead is the cause.
+		if needs := t.after.verdicts[x.lookup()]; !passed && needs.egress == no && t.verb != "audit" && !j.audited && j.reachesResolver(j.service(x.client)) == yes {
+			j.require(t, "denied-lookup-alert", j.awaitAlert(x), "the lookup of %v is denied, and no alert names it", x)
+		}
+	}
+}
+
+// An alert is one of the daemon's alerts.
+type alert struct {
+	Kind string
+	text string
+}
+
+func (h *host) alerts() (out []alert) {
+	var list []json.RawMessage
+	h.get("/v1/alerts", &list)
+	for _, raw := range list {
+		a := alert{text: string(raw)}
+		must(json.Unmarshal(raw, &a))
+		out = append(out, a)
+	}
+	return out
+}
+
+// awaitAlert reports whether an alert names the client of a call and the name that it looks up.
+func (j *judge) awaitAlert(x call) bool {
+	client := j.service(x.client)
+	return poll(2*longWait, func() bool {
+		return slices.ContainsFunc(client.host.alerts(), func(a alert) bool {
+			return strings.Contains(a.text, j.stored(client)) && strings.Contains(a.text, x.server)
+		})
+	})
+}
+
+// explainAgrees compares the command with the matrix, whatever the spelling of its names.
+func (j *judge) explainAgrees(t *turn, c *command) {
+	var x explanation
+	if len(c.args) != 3 || json.Unmarshal([]byte(c.stdout), &x) != nil {
+		return
+	}
+	asked := parseCall(c.args)
+	for _, end := range []*string{&asked.client, &asked.server} {
+		if s := j.named(*end, c.project()); s != nil {
+			*end = s.id
+		}
+	}
+	if v, known := t.after.verdicts[asked]; known && !isName(asked.server) {
+		j.require(t, "explain", !x.verdict().passes.differs(v.passes), "%v: the command says %v, the matrix %v", asked, x.verdict(), v)
+	}
+}
+
+func (j *judge) exposureAgrees(t *turn, c *command) {
+	for _, row := range c.listed() {
+		gone := j.stored(&service{project: projects[2], name: strings.TrimPrefix(visitor, projects[2]+"/")})
+		j.require(t, "exposure-lists-gone", row.name() != gone || j.service(visitor) != nil || j.audited, "it lists %s, which ended without a call", gone)
+
+		s := j.named(row.name(), "")
+		if s == nil || len(c.args) == 0 || j.team { // only the details list peers, and a team knows only some
+			continue
+		}
+		for x, v := range t.after.verdicts {
+			peers, other := row.Egress.Peers, x.server
+			if x.server == s.id {
+				peers, other = row.Ingress.Peers, x.client
+			}
+			if !x.touches(s.id) || !isService(other) {
+				continue
+			}
+			listed := slices.ContainsFunc(peers, func(p struct{ Service, Ports string }) bool {
+				return j.includes(p.Service, "", other) && hasPort(p.Ports, x)
+			})
+			j.require(t, "exposure", !v.passes.differs(answerOf(listed)), "%v: exposure lists it: %v; the matrix has %v", x, listed, v)
+		}
+	}
+}
+
+// wordsAgree checks what protect calls enforced, closed and restricted.
+func (j *judge) wordsAgree(t *turn, c *command) {
+	for _, row := range c.listed() {
+		if s := j.named(row.name(), ""); s != nil && len(s.pods) > 0 && row.Stage == "enforced" {
+			j.require(t, "enforced", t.after.modes[s.id] == "enforce", "%s is called enforced, and its mode is %s", s.id, t.after.modes[s.id])
+		}
+	}
+
+	for _, step := range c.takenSteps() {
+		for _, name := range step.Services {
+			if s := j.named(name, ""); s != nil && step.Action == "lookups" && t.after.modes[s.id] == "enforce" && !j.trials[s.id] {
+				x := call{s.id, "unlisted.example", lookup}
+				j.require(t, "restricted", j.explain(x).Verdict == "deny" || len(c.Notes) > 0, "%v passes, although the step restricted it", x)
+			}
+		}
+
+		for _, rule := range step.Rules {
+			s := j.named(rule.Service, "")
+			if s == nil || rule.Basis != "closed" || step.Action != "enforce" {
+				continue
+			}
+			for _, x := range sortedCalls(t.after.verdicts) {
+				end := map[string]string{"egress": x.client, "ingress": x.server}[rule.Direction]
+				if end == s.id && x.protocol() == "TCP" {
+					j.require(t, "closed", t.after.verdicts[x].passes != yes, "%v passes, although the %s of %s is called closed", x, rule.Direction, s.id)
+				}
+			}
+		}
+	}
+}

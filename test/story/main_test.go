@@ -1,0 +1,33 @@
+package story
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestMain(m *testing.M) {
+	flag.BoolVar(&verbose, "outputs", false, "add the output of each command to the transcripts")
+	flag.Parse()
+
+	if os.Geteuid() == 0 && !testing.Short() {
+		bin := os.Getenv("BULKHEAD_BIN")
+		if bin == "" {
+			bin = "../../bin"
+		}
+		bin, err := filepath.Abs(bin)
+		if err == nil {
+			err = os.Setenv("BULKHEAD_BIN", bin)
+		}
+		if err == nil {
+			err = enterSandbox()
+		}
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "prepare the stories:", err)
+			os.Exit(1)
+		}
+	}
+	m.Run()
+}

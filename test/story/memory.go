@@ -1,0 +1,220 @@
+package story
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// memory is what the user may expect because of earlier turns.
+type memory struct {
+	observed  map[call]bool   // calls that passed, and that nobody refused (law 7)
+	refused   map[call]bool   // calls that the user does not expect to pass
+	blocked   map[call]bool   // calls that were blocked, and that no command has named since (law 6)
+	confirmed map[call]answer // whether policy allows a call, as a command confirmed (law 9)
+	undone    map[call]bool   // calls that an undo blocked (law 3)
+	history   []*change       // those that are not undone, the latest last (law 3)
+
+	changed   bool            // there is something to undo
+	temporary bool            // a rule that expires was written
+	trials    map[string]bool // the services for which one was started
+	audited   bool            // every call was tried, so lists of denials are cut short
+}
+
+// A change is a command that can be undone.
+type change struct {
+	*turn
+	numbers []int // that are not undone yet; none if the command printed none
+}
+
+func newMemory() memory {
+	return memory{
+		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
+		trials: map[string]bool{},
+	}
+}
+
+// drop forgets all expectations about some calls.
+func (m *memory) drop(matches func(call) bool) {
+	maps.DeleteFunc(m.observed, func(c call, _ bool) bool { return matches(c) })
+	maps.DeleteFunc(m.blocked, func(c call, _ bool) bool { return matches(c) })
+	maps.DeleteFunc(m.undone, func(c call, _ bool) bool { return matches(c) })
+	maps.DeleteFunc(m.confirmed, func(c call, _ answer) bool { return matches(c) })
+}
+
+// forget forgets a service that no longer exists under its name.
+func (m *memory) forget(id string) {
+	m.drop(func(c call) bool { return c.touches(id) })
+	m.history = nil
+}
+
+// excuse drops the expectations that the user gave up in a turn. It runs before the laws.
+func (p *player) excuse(t *turn) {
+	// The matrix has no cell for a stopped service, so such a call may have changed too.
+	mayHaveChanged := func(c call) bool {
+		after, known := t.after.verdicts[c]
+		return !known || after != t.before.verdicts[c]
+	}
+
+	switch c := t.command; {
+	case t.rewrites:
+		p.drop(mayHaveChanged)
+	case t.release != nil:
+		p.forget(t.release.service.id)
+	case t.moved != "":
+		// A rule for the former address does not follow the name. Only calls that Bulkhead learned by name must.
+		p.drop(func(c call) bool {
+			return c.server == t.moved && (p.refused[c] || !p.observed[c] || p.confirmed[c] != unknown)
+		})
+		p.history = nil
+	case c == nil || !c.writes():
+	case c.decides():
+		p.excuseDecision(c)
+	case c.verb == "undo" && c.code == 0:
+		p.drop(mayHaveChanged)
+		clear(p.blocked)
+	case c.verb == "mode":
+		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return mayHaveChanged(c) })
+		clear(p.undone)
+	case c.verb == "protect":
+		p.excuseProtect(c, mayHaveChanged)
+	}
+
+	if t.sent == nil && t.command == nil { // without the application's resolver, its clients resolve nothing
+		resolver := find(p.services, func(s *service) bool { return s.resolves })
+		if resolver == nil || len(resolver.pods) == 0 {
+			maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return isName(c.server) && t.after.verdicts[c.lookup()].passes == unknown })
+		}
+	}
+}
+
+// related reports whether a command that allows or denies names a call, or the other half of a call to a name.
+func (p *player) related(c *command, x call) bool {
+	return p.names(c, x) || isName(x.server) && (p.names(c, x.lookup()) || p.names(c, call{x.client, x.server, outsidePort}))
+}
+
+func (p *player) excuseDecision(c *command) {
+	cutsResolver := func(x call) bool {
+		return isName(x.server) && p.names(c, call{x.client, p.zone.family.router, dnsPort})
+	}
+	for _, x := range slices.Concat(p.calls(), p.declared, sortedCalls(p.observed), sortedCalls(p.confirmed)) {
+		if !p.related(c, x) && !cutsResolver(x) {
+			continue
+		}
+		delete(p.blocked, x)
+		delete(p.undone, x)
+		delete(p.confirmed, x)
+		if c.denies() {
+			delete(p.observed, x)
+			p.refused[x] = true
+		}
+	}
+}
+
+func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
+	isJob := func(end string) bool { return p.service(end) != nil && p.service(end).job }
+	switch {
+	case c.has("--prune"): // every call of a story is idle, but a job may just not have run
+		p.drop(func(x call) bool { return mayHaveChanged(x) && !isJob(x.client) && !isJob(x.server) })
+		maps.DeleteFunc(p.confirmed, func(x call, allowed answer) bool { return allowed == yes && mayHaveChanged(x) })
+	case c.has("--trial"), strings.Contains(c.flag("--accept"), "breaks"):
+		p.drop(mayHaveChanged)
+	}
+
+	// An answer may refuse the calls of its service, or open it.
+	for _, q := range slices.Concat(p.questions, c.Questions) {
+		s := p.named(q.Service, "")
+		for _, choice := range q.Choices {
+			if s == nil || !strings.Contains(c.flag("--answer"), "="+choice.Name) {
+				continue
+			}
+			maps.DeleteFunc(p.confirmed, func(x call, _ answer) bool { return x.touches(s.id) })
+			maps.DeleteFunc(p.undone, func(x call, _ bool) bool { return x.touches(s.id) })
+			for _, x := range slices.Concat(p.calls(), p.declared) {
+				if choice.Denies && x.touches(s.id) {
+					delete(p.observed, x)
+					delete(p.blocked, x)
+					p.refused[x] = true
+				}
+			}
+		}
+	}
+}
+
+// remember records the expectations that a turn raises. It runs after the laws.
+func (p *player) remember(t *turn) {
+	for c, passed := range t.sent {
+		switch {
+		case p.refused[c] || t.verifies != nil && !passed:
+		case passed:
+			p.observed[c] = true
+			delete(p.blocked, c)
+		default:
+			p.blocked[c] = true
+		}
+	}
+
+	c := t.command
+	if t.rewrites && c == nil {
+		p.history = nil
+	}
+	if c == nil || !c.writes() {
+		return
+	}
+
+	p.temporary = p.temporary || c.has("--for") || c.has("--trial")
+	for _, word := range c.args {
+		if s := p.named(word, c.project()); s != nil && c.has("--trial") {
+			p.trials[s.id] = true
+		}
+	}
+	if c.decides() && c.code == 0 {
+		for x, before := range t.before.verdicts {
+			wanted := answerOf(c.allows())
+			if p.names(c, x) && !isName(x.server) && before.allowed().differs(wanted) && (p.partitioned || t.after.verdicts[x].allowed() == wanted) {
+				p.confirmed[x] = wanted
+			}
+		}
+	}
+	p.rememberChange(t)
+}
+
+func (p *player) rememberChange(t *turn) {
+	c := t.command
+	numbers := c.changes()
+	p.changed = p.changed || len(numbers) > 0
+
+	switch reverted := p.reverted(t); {
+	case p.partitioned:
+		p.history = nil
+	case c.verb == "undo" && reverted != nil && len(reverted.numbers) > 1:
+		reverted.numbers = reverted.numbers[:len(reverted.numbers)-1]
+	case c.verb == "undo" && reverted != nil:
+		p.history = p.history[:len(p.history)-1]
+		for _, x := range t.before.changed(t.after) {
+			if reverted.command.allows() && t.after.verdicts[x].passes == no {
+				p.undone[x] = true
+			}
+		}
+	case c.verb == "undo" && c.code != 0:
+	case c.verb != "undo" && (len(numbers) > 0 || !t.before.same(t.after)):
+		p.history = append(p.history, &change{t, numbers})
+	case c.verb == "undo" || c.verb == "mode": // it is not known which changes are left
+		p.history = nil
+	}
+}
+
+// reverted returns the latest change if a turn is its undo, and otherwise nil.
+func (p *player) reverted(t *turn) *change {
+	c := t.command
+	if c == nil || c.verb != "undo" || !c.writes() || c.code != 0 || len(p.history) == 0 {
+		return nil
+	}
+	latest := p.history[len(p.history)-1]
+	isNamed := len(latest.numbers) > 0 && c.Undone == latest.numbers[len(latest.numbers)-1]
+	isImplied := len(c.args) == 0 && (c.project() == "" || p.team)
+	if sameHost := latest.command.host == c.host; sameHost && (isNamed || isImplied) {
+		return latest
+	}
+	return nil
+}

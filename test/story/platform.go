@@ -1,0 +1,33 @@
+package story
+
+// A platform is where the containers run, and how the user reaches Bulkhead.
+type platform struct {
+	weight    int // how often it is drawn
+	newEngine func(*world) engine
+	hostCount int // default: 1
+
+	compose    bool // services belong to Compose projects instead of namespaces
+	kubernetes bool // it needs the programs of KUBE_BIN
+	team       bool // the user has the role edit in the main project, and nothing else
+	folder     bool // commands write to a folder, which another tool applies
+}
+
+var platforms = map[string]platform{
+	"compose":   {weight: 6, newEngine: newImitatedDocker, compose: true},
+	"cni":       {weight: 6, newEngine: newCNIHost},
+	"two-hosts": {weight: 2, newEngine: newImitatedDocker, compose: true, hostCount: 2},
+}
+
+// An engine starts and stops the containers of a platform.
+type engine interface {
+	// prepare completes the configuration of the hosts, before their daemons start.
+	prepare()
+	// start names a pod, creates its network and has Bulkhead attach it. The error is Bulkhead's.
+	start(*pod) error
+	stop(*pod)
+	// commit does what the user does after each command.
+	commit()
+	// settle waits until the daemons have received what was written elsewhere.
+	settle()
+	close()
+}

@@ -1,0 +1,190 @@
+package story
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+)
+
+// imitatedDocker runs Compose projects. It serves Docker's API, and makes the request of the wrapper of runc.
+type imitatedDocker struct {
+	w    *world
+	apis map[*host]*dockerAPI
+}
+
+func newImitatedDocker(w *world) engine { return &imitatedDocker{w, map[*host]*dockerAPI{}} }
+
+func (d *imitatedDocker) prepare() {
+	for _, h := range d.w.hosts {
+		h.config["docker"] = h.dir + "/docker.sock"
+		d.apis[h] = serveDockerAPI(h.dir + "/docker.sock")
+
+		if f := d.w.families()[0]; len(d.w.hosts) > 1 {
+			address := func(number int) string { return net.JoinHostPort(fmt.Sprintf(f.link, number), gossipPort) }
+			h.config["cluster"] = object{"name": "story", "bind": address(h.number), "seeds": []string{address(1), address(2)}}
+		}
+	}
+}
+
+const gossipPort = "7946"
+
+// composeLabels returns the labels of a service's containers.
+func composeLabels(s *service) map[string]string {
+	oneOff := "False"
+	if s.job {
+		oneOff = "True"
+	}
+	return map[string]string{
+		"com.docker.compose.project": s.project, "com.docker.compose.service": s.name, "com.docker.compose.oneoff": oneOff,
+		"app": s.app, "tier": s.tier,
+	}
+}
+
+func composeName(p *pod) string {
+	s := p.service
+	if s.job {
+		return fmt.Sprintf("%s-%s-run-%.12s", s.project, s.name, p.id)
+	}
+	return fmt.Sprintf("%s-%s-%d", s.project, s.name, p.serial)
+}
+
+func (d *imitatedDocker) start(p *pod) error {
+	s := p.service
+	p.name = composeName(p)
+	mode, networks, ports := s.project+"_default", object{}, object{}
+	if s.shares != nil {
+		owner := s.shares.pods[0]
+		mode, p.space = "container:"+owner.id, &space{pid: owner.pid}
+	} else {
+		d.w.wirePod(p)
+		addresses := object{}
+		for _, a := range p.addrs {
+			addresses[map[bool]string{true: "IPAddress", false: "GlobalIPv6Address"}[a.Is4()]] = a
+		}
+		networks[mode] = addresses
+	}
+	if s.published {
+		ports[fmt.Sprint(webPort, "/tcp")] = []object{{"HostPort": fmt.Sprint(30000 + p.serial)}}
+	}
+
+	resolvConf := fmt.Sprintln("nameserver", p.resolver)
+	container := object{
+		"Id": p.id, "Name": "/" + p.name,
+		"Config":          object{"Labels": composeLabels(s), "Image": s.app},
+		"State":           object{"Running": true, "Pid": p.pid, "StartedAt": time.Now()},
+		"HostConfig":      object{"NetworkMode": mode, "PortBindings": ports, "AutoRemove": s.job},
+		"NetworkSettings": object{"Networks": networks, "Ports": ports},
+		"ResolvConf":      resolvConf, "ResolvConfPath": writeFile(p.host.dir+"/"+p.name+".conf", []byte(resolvConf)),
+	}
+	if s.shares == nil {
+		add := object{"command": "ADD", "containerID": p.id, "netns": p.path(), "ifName": "all", "runtimeConfig": object{"docker": container}}
+		if err := p.host.request("/v1/cni", add, nil); err != nil {
+			return err
+		}
+	}
+	d.apis[p.host].set(p.id, container)
+	return nil
+}
+
+func (d *imitatedDocker) stop(p *pod) {
+	if p.service.shares == nil {
+		unwirePod(p)
+	}
+	d.apis[p.host].set(p.id, nil)
+}
+
+func (d *imitatedDocker) commit() {}
+func (d *imitatedDocker) settle() {}
+
+func (d *imitatedDocker) close() {
+	for _, api := range d.apis {
+		api.server.Close()
+	}
+}
+
+// dockerAPI serves the part of Docker's API that the daemon reads.
+type dockerAPI struct {
+	server *http.Server
+
+	mu         sync.Mutex
+	containers map[string]object
+	events     []object
+	changed    chan struct{} // closed and replaced with each event
+}
+
+func serveDockerAPI(socket string) *dockerAPI {
+	api := &dockerAPI{containers: map[string]object{}, changed: make(chan struct{})}
+	mux := http.NewServeMux()
+	mux.HandleFunc("/containers/json", api.list)
+	mux.HandleFunc("/containers/{id}/json", api.inspect)
+	mux.HandleFunc("/events", api.follow)
+
+	l, err := net.Listen("unix", socket)
+	must(err)
+	api.server = &http.Server{Handler: mux}
+	go func() { _ = api.server.Serve(l) }() // until it is closed
+	return api
+}
+
+// set adds a running container, or removes it if that is nil.
+func (api *dockerAPI) set(id string, container object) {
+	api.mu.Lock()
+	defer api.mu.Unlock()
+
+	action := "start"
+	api.containers[id] = container
+	if container == nil {
+		action = "die"
+		delete(api.containers, id)
+	}
+	api.events = append(api.events, object{"Type": "container", "Action": action, "Actor": object{"ID": id}})
+	close(api.changed)
+	api.changed = make(chan struct{})
+}
+
+func (api *dockerAPI) list(w http.ResponseWriter, _ *http.Request) {
+	api.mu.Lock()
+	defer api.mu.Unlock()
+
+	list := []object{}
+	for _, id := range slices.Sorted(maps.Keys(api.containers)) {
+		list = append(list, object{"Id": id})
+	}
+	_ = json.NewEncoder(w).Encode(list) // the daemon may have ended
+}
+
+func (api *dockerAPI) inspect(w http.ResponseWriter, r *http.Request) {
+	api.mu.Lock()
+	defer api.mu.Unlock()
+
+	container := api.containers[r.PathValue("id")]
+	if container == nil {
+		w.WriteHeader(http.StatusNotFound)
+	}
+	_ = json.NewEncoder(w).Encode(container)
+}
+
+func (api *dockerAPI) follow(w http.ResponseWriter, r *http.Request) {
+	for sent := -1; ; {
+		api.mu.Lock()
+		events, changed := api.events, api.changed
+		api.mu.Unlock()
+
+		for ; sent >= 0 && sent < len(events); sent++ {
+			_ = json.NewEncoder(w).Encode(events[sent])
+		}
+		sent = len(events)
+		_ = http.NewResponseController(w).Flush()
+
+		select {
+		case <-changed:
+		case <-r.Context().Done():
+			return
+		}
+	}
+}

@@ -1,0 +1,207 @@
+package story
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// An action is an event or a command.
+type action struct {
+	name   string
+	weight int // how often it is drawn; 0 if only other actions and parts use it
+	// draw returns the next steps, or none if the action makes no sense now.
+	draw func(g *generator) []string
+	// take takes a step that begins with the action's name. It does nothing if the step makes no sense, which happens
+	// while a story is shrunk.
+	take func(p *player, args []string)
+}
+
+// actions has the actions that can be taken, by name.
+var actions = map[string]*action{}
+
+func init() {
+	for _, a := range slices.Concat(events, commands) {
+		if a.take != nil {
+			actions[a.name] = a
+		}
+	}
+}
+
+// A turn is one thing that happened, with the matrices around it. The laws are about turns. A step has any number of them.
+type turn struct {
+	verb          string // the event, or the command without its arguments
+	before, after matrix
+
+	command  *command      // nil for an event
+	sent     map[call]bool // the calls that were made with real packets, and whether they passed
+	verifies *command      // the command that named those calls
+	refused  error         // why a container did not start
+	rewrites bool          // the user wrote or deleted a policy, and is responsible for the result
+	release  *release      // that was deployed
+	moved    string        // the name that has a new address
+}
+
+// A player takes the steps of a story, and checks the laws.
+type player struct {
+	world
+	memory
+	terminal *host  // where the user types
+	now      matrix // its verdicts are nil until a turn needs it
+	turns    int
+
+	printed    []printedCommand // the latest first
+	questions  []question       // of the latest run of protect
+	transcript []string
+	counts     counts
+}
+
+// A failure is a broken law.
+type failure struct {
+	law    int
+	check  string // which part of the law
+	verb   string // of the turn
+	detail string
+}
+
+// signature identifies the failures that are probably the same fault.
+func (f *failure) signature() string {
+	return fmt.Sprintf("law%d/%s/%s", f.law, f.check, strings.ReplaceAll(f.verb, " ", "-"))
+}
+
+// A result is the outcome of a story.
+type result struct {
+	story      story    // up to the step that failed
+	failure    *failure // nil if all laws held
+	mishap     error
+	transcript []string
+	counts     counts
+}
+
+func (r result) String() string {
+	text := strings.Join(r.transcript, "\n")
+	switch f := r.failure; {
+	case f != nil:
+		return fmt.Sprintf("%s\nbreaks law %d (%s)\n%s: %s", text, f.law, laws[f.law-1].text, f.signature(), f.detail)
+	case r.mishap != nil:
+		return fmt.Sprintf("%s\ncannot continue: %v", text, r.mishap)
+	}
+	return text
+}
+
+// play plays a story until it breaks a law.
+func play(s story) result {
+	return perform(s, func(_ *player, take func(steps ...string)) { take(s.steps...) })
+}
+
+// perform creates the world of a story, and lets a script take steps in it. It ends with an audit.
+func perform(s story, script func(p *player, take func(steps ...string))) (r result) {
+	p := &player{memory: newMemory(), counts: counts{}}
+	r.story = story{platform: s.platform, network: s.network}
+	p.note("%s", strings.TrimSpace(r.story.String()))
+
+	defer func() {
+		p.close()
+		for _, h := range p.hosts {
+			if h.daemon != nil {
+				p.counts[daemonCPU] += milliseconds(h.daemon.ProcessState)
+			}
+		}
+		r.transcript, r.counts = p.transcript, p.counts
+		switch cause := recover().(type) {
+		case nil:
+		case *failure:
+			r.failure = cause
+		case mishap:
+			r.mishap = cause.error
+		default:
+			panic(cause)
+		}
+	}()
+
+	p.open(s)
+	p.terminal = p.hosts[0]
+	script(p, func(steps ...string) {
+		for _, step := range steps {
+			r.story.steps = append(r.story.steps, step)
+			p.take(step)
+		}
+	})
+	p.take("heal")
+	p.take("audit last")
+	return r
+}
+
+func (p *player) take(step string) {
+	words := strings.Fields(step)
+	if words[0] != "bulkhead" { // a command notes itself
+		p.note("%s", step)
+	}
+	actions[words[0]].take(p, words[1:])
+}
+
+// note adds to the transcript.
+func (p *player) note(format string, args ...any) {
+	p.transcript = append(p.transcript, fmt.Sprintf(format, args...))
+}
+
+// matrix returns the current matrix.
+func (p *player) matrix() matrix {
+	if p.now.verdicts == nil {
+		p.settle()
+		p.now = p.observe()
+	}
+	return p.now
+}
+
+// turn lets something happen, and checks the laws. The matrix is observed again unless happen sets t.after.
+func (p *player) turn(verb string, happen func(t *turn)) *turn {
+	t := &turn{verb: verb, before: p.matrix()}
+	happen(t)
+	if t.after.verdicts == nil {
+		t.after = t.before
+		if !p.partitioned && t.refused == nil { // the hosts of a partition have no common matrix
+			p.settle()
+			t.after = p.observe()
+		}
+	}
+	p.now = t.after
+	p.turns++
+
+	p.counts["steps"]++
+	if !t.before.same(t.after) || len(t.before.modes) != len(t.after.modes) || t.command != nil && len(t.command.changes()) > 0 {
+		p.counts["steps that changed something"]++
+	}
+
+	p.excuse(t)
+	for i := range laws {
+		p.judge(i+1, func(j *judge) { laws[i].check(j, t) })
+	}
+	p.remember(t)
+	return t
+}
+
+// A judge checks one law.
+type judge struct {
+	*player
+	law     int
+	applied bool
+}
+
+func (p *player) judge(law int, check func(*judge)) {
+	j := &judge{player: p, law: law}
+	defer func() {
+		if j.applied {
+			p.counts[lawCounter(law)]++
+		}
+	}()
+	check(j)
+}
+
+// require ends the story unless a part of the law holds. A call of it counts as an application of the law.
+func (j *judge) require(t *turn, check string, holds bool, format string, args ...any) {
+	j.applied = true
+	if !holds {
+		panic(&failure{j.law, check, t.verb, fmt.Sprintf(format, args...)})
+	}
+}

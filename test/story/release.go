@@ -1,0 +1,107 @@
+package story
+
+import (
+	"fmt"
+	"slices"
+)
+
+// A release is a new version of one service.
+type release struct {
+	service *service
+	name    string
+	calls   []call // that its settings declare
+	host    string // the name of their server in those settings
+}
+
+func (p *player) deployRelease(args []string) {
+	s := p.service(args[0])
+	if s == nil || len(s.pods) == 0 || args[1] == s.id || p.partitioned {
+		return
+	}
+
+	r := &release{service: s, name: s.name}
+	switch server := p.service(args[1]); {
+	case args[1] == "rename":
+		r.name += "x"
+	case isName(args[1]):
+		r.host, r.calls = args[1], []call{{s.id, args[1], outsidePort}}
+	case server != nil && server.project == s.project && len(server.pods) > 0:
+		r.host, r.calls = server.name, []call{{s.id, server.id, dataPort}}
+	default:
+		return
+	}
+
+	manifest := p.kubernetesRelease(r)
+	if p.compose {
+		manifest = p.composeRelease(r)
+	}
+	writeFile(p.dir+"/release.yaml", toJSON(manifest))
+	p.note("  # release.yaml: %s", toJSON(manifest))
+	if p.run([]string{"policy", "simulate", "--strict", "-f", "release.yaml", "-n", s.project}, false).command.code != 0 {
+		return
+	}
+
+	p.turn("release", func(t *turn) {
+		t.release = r
+		p.stopPods(s, 0)
+		s.name = r.name
+		t.refused = p.startPod(s)
+		p.declared = append(p.declared, r.calls...)
+	})
+	p.traffic([]string{s.id})
+}
+
+// settings returns the environment of the release.
+func (r *release) settings() map[string]string {
+	env := map[string]string{}
+	for _, c := range r.calls {
+		env["SERVER_URL"] = fmt.Sprintf("%s://%s:%d/", map[int]string{outsidePort: "https", dataPort: "postgres"}[c.port], r.host, c.port)
+	}
+	return env
+}
+
+func (w *world) composeRelease(r *release) object {
+	services := object{}
+	for _, s := range w.running() {
+		o := object{"image": s.app, "labels": object{"app": s.app, "tier": s.tier}}
+		if s == r.service {
+			o["environment"] = r.settings()
+			services[r.name] = o
+		} else if s.project == r.service.project {
+			services[s.name] = o
+		}
+	}
+	return object{"name": r.service.project, "services": services}
+}
+
+func (w *world) kubernetesRelease(r *release) object {
+	s := r.service
+	env := []object{}
+	for name, value := range r.settings() {
+		env = append(env, object{"name": name, "value": value})
+	}
+	kind := "Deployment"
+	if s.stateful {
+		kind = "StatefulSet"
+	}
+
+	items := []object{{
+		"apiVersion": "apps/v1", "kind": kind, "metadata": object{"name": r.name, "namespace": s.project},
+		"spec": object{
+			"selector": object{"matchLabels": object{"app": s.app}},
+			"template": object{
+				"metadata": object{"labels": object{"app": s.app, "tier": s.tier}},
+				"spec":     object{"containers": []object{{"name": "main", "image": "main", "env": env, "ports": containerPorts(s)}}},
+			},
+		},
+	}}
+	for _, server := range w.running() {
+		if slices.Contains(r.calls, call{s.id, server.id, dataPort}) {
+			items = append(items, object{
+				"apiVersion": "v1", "kind": "Service", "metadata": object{"name": server.name, "namespace": s.project},
+				"spec": object{"selector": object{"app": server.app}, "ports": tcp(dataPort)},
+			})
+		}
+	}
+	return object{"apiVersion": "v1", "kind": "List", "items": items}
+}

@@ -1,0 +1,111 @@
+package story
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+)
+
+// counts are the counters of a story, by name.
+type counts map[string]int
+
+// The counters of CPU time, in milliseconds. Speed decides how much the stories find.
+const (
+	commandCPU = "CPU time of commands"
+	daemonCPU  = "CPU time of the last daemons"
+)
+
+func milliseconds(p *os.ProcessState) int {
+	if p == nil {
+		return 0
+	}
+	return int((p.UserTime() + p.SystemTime()).Milliseconds())
+}
+
+func lawCounter(law int) string      { return fmt.Sprint("law ", law) }
+func partCounter(name string) string { return "part " + name }
+
+// A report sums up stories, and shows what they did not try.
+type report struct {
+	stories  int
+	counts   counts
+	met      map[[2]string]bool // the pairs of parts that were in one story
+	failures counts             // by signature
+	broken   counts             // by law
+}
+
+func newReport() *report {
+	return &report{counts: counts{}, met: map[[2]string]bool{}, failures: counts{}, broken: counts{}}
+}
+
+func (r *report) add(story result) {
+	r.stories++
+	for name, n := range story.counts {
+		r.counts[name] += n
+		for other := range story.counts {
+			r.met[[2]string{name, other}] = true
+		}
+	}
+	if f := story.failure; f != nil {
+		r.failures[f.signature()]++
+		r.broken[lawCounter(f.law)]++
+	}
+}
+
+// partNames returns everything that the generator can draw on some platforms.
+func partNames(on []string) (names []string) {
+	for _, name := range on {
+		names = append(names, "platform "+name)
+	}
+	for _, o := range networkOptions {
+		names = append(names, "network "+o.name)
+	}
+	for _, p := range parts {
+		names = append(names, p.name)
+	}
+	for _, k := range policyKinds {
+		names = append(names, "policy "+k.name)
+	}
+	for _, a := range slices.Concat(events, commands) {
+		if a.weight > 0 {
+			names = append(names, a.name)
+		}
+	}
+	return names
+}
+
+func (r *report) text(on []string) string {
+	var b strings.Builder
+	fmt.Fprintf(&b, "%d stories, %d steps, %d of which changed something\n", r.stories, r.counts["steps"], r.counts["steps that changed something"])
+	for _, name := range on {
+		fmt.Fprintf(&b, "  %s: %d\n", name, r.counts[partCounter("platform "+name)])
+	}
+
+	for _, name := range []string{commandCPU, daemonCPU} {
+		fmt.Fprintf(&b, "%s: %d ms for each story\n", name, r.counts[name]/max(r.stories, 1))
+	}
+
+	fmt.Fprintln(&b, "law  applied  broken")
+	for i, l := range laws {
+		fmt.Fprintf(&b, "%3d %8d %7d  %s\n", i+1, r.counts[lawCounter(i+1)], r.broken[lawCounter(i+1)], l.text)
+	}
+	for _, signature := range slices.Sorted(maps.Keys(r.failures)) {
+		fmt.Fprintf(&b, "%5d × %s\n", r.failures[signature], signature)
+	}
+
+	names := partNames(on)
+	var lines []string
+	pairs, apart := 0, 0
+	for i, a := range names {
+		others := filter(names[i+1:], func(b string) bool { return !strings.HasPrefix(b, "platform ") }) // a story has one
+		missing := filter(others, func(b string) bool { return !r.met[[2]string{partCounter(a), partCounter(b)}] })
+		pairs, apart = pairs+len(others), apart+len(missing)
+		if len(missing) > 0 {
+			lines = append(lines, "  "+a+": "+strings.Join(missing, ", "))
+		}
+	}
+	fmt.Fprintf(&b, "%d of %d pairs of parts never met\n%s", apart, pairs, strings.Join(lines, "\n"))
+	return b.String()
+}

@@ -1,0 +1,299 @@
+package story
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"time"
+)
+
+// The ports of the calls. Every container listens on both of its ports, and every outside host on its one.
+const (
+	webPort     = 8080
+	dataPort    = 5432
+	outsidePort = 443
+	dnsPort     = 53
+)
+
+var servicePorts = []int{webPort, dataPort}
+
+// A world is the machines and the application of one story.
+type world struct {
+	platform
+	engine  engine
+	network []string
+	dir     string
+
+	outside *space
+	zone    *zone
+	hosts   []*host
+
+	services    []*service
+	declared    []call     // the calls that the application makes
+	resolver    netip.Addr // of the containers that start from now on
+	started     int        // the number of pods so far
+	partitioned bool
+}
+
+// A service is one part of the application.
+type service struct {
+	id            string // PROJECT/NAME at its first deployment; steps use it
+	project, name string // the project is a namespace in Kubernetes
+	app, tier     string // labels
+	host          *host
+	pods          []*pod
+
+	job, stateful, published, resolves bool
+
+	shares *service // it has no network of its own, and uses this service's
+	cookie []byte   // the DNS cookie of its queries
+}
+
+// A pod is a running container.
+type pod struct {
+	*space
+	service   *service
+	host      *host
+	id, name  string
+	serial    int
+	veth, mac string
+	addrs     []netip.Addr // one for each family
+	resolver  netip.Addr
+}
+
+// open creates the machines of a story. Call close even if it fails.
+func (w *world) open(s story) {
+	w.platform, w.network = platforms[s.platform], s.network
+	var err error
+	w.dir, err = os.MkdirTemp(scratch, "story")
+	must(err)
+
+	first := w.families()[0]
+	w.resolver = netip.MustParseAddr(first.router)
+	w.zone = &zone{family: first, moves: map[string]int{}}
+	w.outside = newSpace(false)
+	w.wireOutside()
+	listen(w.outside, outsidePort)
+	w.zone.serve(w.outside, netip.AddrPortFrom(w.resolver, dnsPort))
+
+	for i := range max(w.hostCount, 1) {
+		w.hosts = append(w.hosts, newHost(w.dir, i+1))
+	}
+	for _, h := range w.hosts {
+		w.wireHost(h)
+	}
+
+	w.engine = w.newEngine(w)
+	w.engine.prepare()
+	for _, h := range w.hosts {
+		h.startDaemon()
+	}
+}
+
+func (w *world) close() {
+	for _, h := range w.hosts {
+		kill(h.daemon) // first, so that it spends no time on what follows
+	}
+	if w.engine != nil {
+		w.engine.close()
+	}
+	for _, s := range w.services {
+		for _, p := range s.pods {
+			p.close()
+		}
+	}
+	for _, h := range w.hosts {
+		h.close()
+	}
+	if w.outside != nil {
+		w.outside.close()
+	}
+	os.RemoveAll(w.dir)
+}
+
+// listen accepts and closes connections, until the namespace is closed.
+func listen(s *space, port int) {
+	var l net.Listener
+	s.enter(func() (err error) {
+		l, err = net.Listen("tcp", fmt.Sprint(":", port))
+		return err
+	})
+	s.open = append(s.open, l)
+
+	go func() {
+		for {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			conn.Close()
+		}
+	}()
+}
+
+// service returns the service with an ID, or nil.
+func (w *world) service(id string) *service {
+	return find(w.services, func(s *service) bool { return s.id == id })
+}
+
+// running returns the services that have a pod with a network of its own.
+func (w *world) running() []*service {
+	return filter(w.services, func(s *service) bool { return len(s.pods) > 0 && s.shares == nil })
+}
+
+// stored returns the name under which Bulkhead stores a service.
+func (w *world) stored(s *service) string {
+	if w.compose {
+		return "default/" + s.project + "-" + s.name
+	}
+	return s.project + "/" + s.name
+}
+
+// spellings returns the names of a service that a user may type, with -n project.
+func (w *world) spellings(s *service, project string) []string {
+	out := []string{s.project + "/" + s.name, w.stored(s)}
+	if project == s.project {
+		out = append(out, s.name)
+	}
+	return out
+}
+
+// named returns the service that a name stands for, or nil.
+func (w *world) named(name, project string) *service {
+	return find(w.services, func(s *service) bool { return slices.Contains(w.spellings(s, project), name) })
+}
+
+// startPod starts one more pod of a service. It returns the error of the container runtime.
+func (w *world) startPod(s *service) error {
+	w.started++
+	p := &pod{
+		service: s, host: s.host, serial: w.started, resolver: w.resolver,
+		id:   fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, w.started))),
+		veth: fmt.Sprint("veth", w.started), mac: fmt.Sprintf("02:00:00:00:00:%02x", w.started),
+	}
+	slot := 10 + w.started
+	if s.resolves { // its clients know its address
+		slot = 2
+	}
+	for _, f := range w.families() {
+		p.addrs = append(p.addrs, netip.MustParseAddr(fmt.Sprintf(f.pods, s.host.number, slot)))
+	}
+
+	err := w.engine.start(p)
+	s.pods = append(s.pods, p)
+	if err != nil || s.shares != nil {
+		return err
+	}
+	for _, port := range servicePorts {
+		listen(p.space, port)
+	}
+	if s.resolves {
+		w.zone.serve(p.space, netip.AddrPortFrom(p.addrs[0], w.resolverPort()))
+	}
+	return nil
+}
+
+// resolverPort is the port of a resolver in a container. In Kubernetes, a Service leads to it.
+func (w *world) resolverPort() uint16 {
+	if w.compose {
+		return dnsPort
+	}
+	return 5353
+}
+
+// stopPods stops the oldest pods of a service, until keep are left.
+func (w *world) stopPods(s *service, keep int) {
+	for _, other := range w.services {
+		if other.shares == s && len(s.pods) > keep {
+			w.stopPods(other, 0)
+		}
+	}
+	for len(s.pods) > keep {
+		p := s.pods[0]
+		s.pods = s.pods[1:]
+		w.engine.stop(p)
+	}
+}
+
+// settle waits until all daemons know the same pods, policies and modes, and have applied them.
+func (w *world) settle() {
+	if w.partitioned {
+		return
+	}
+	w.engine.settle()
+
+	var want []string
+	for _, s := range w.running() {
+		for _, p := range s.pods {
+			want = append(want, w.stored(s)+" "+p.name)
+		}
+	}
+	slices.Sort(want)
+
+	var got []string
+	confirmed := false
+	agree := func() bool {
+		confirmed = true
+		for _, h := range w.hosts {
+			var ok bool
+			got, ok = w.podsKnownTo(h)
+			confirmed = confirmed && ok
+			if !slices.Equal(got, want) {
+				return false
+			}
+		}
+		return len(w.hosts) == 1 || w.hosts[0].intent() == w.hosts[1].intent()
+	}
+	if !poll(patience, agree) {
+		must(fmt.Errorf("the daemons do not agree on policies, modes and pods: got %q, want %q", got, want))
+	}
+
+	// Rules that the kernel refuses stay unconfirmed. The laws decide whether that is right.
+	poll(10*time.Second, func() bool { return confirmed || agree() && confirmed })
+}
+
+// podsKnownTo returns the pods that a daemon knows completely, and whether their rules are confirmed.
+func (w *world) podsKnownTo(h *host) (pods []string, confirmed bool) {
+	var workloads []struct {
+		Name, Service string
+		Ports         []string
+		Protection    struct{ Status string }
+	}
+	h.get("/v1/workloads", &workloads)
+
+	confirmed = true
+	for _, l := range workloads {
+		if strings.HasPrefix(l.Service, daemonNamespace+"/") || !w.compose && len(l.Ports) == 0 { // ports come with the Pod object
+			continue
+		}
+		pods = append(pods, l.Service+" "+l.Name)
+		confirmed = confirmed && l.Protection.Status != "unconfirmed"
+	}
+	slices.Sort(pods)
+	return pods, confirmed
+}
+
+// intent returns the policies and modes of a daemon in a form that can be compared.
+func (h *host) intent() string {
+	var policies []struct{ Mode, YAML string }
+	var modes []struct{ Service, Mode string }
+	h.get("/v1/policies", &policies)
+	h.get("/v1/modes", &modes)
+	return fmt.Sprint(policies, modes)
+}
+
+// find returns the first element that matches, or the zero value.
+func find[T any](list []T, matches func(T) bool) (found T) {
+	if i := slices.IndexFunc(list, matches); i >= 0 {
+		found = list[i]
+	}
+	return found
+}
+
+func filter[T any](list []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(v T) bool { return !keep(v) })
+}
