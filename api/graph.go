@@ -46,10 +46,11 @@ type Graph struct {
 
 // GraphNode is one service or named peer.
 type GraphNode struct {
-	Name      string `json:"name"`
-	Kind      string `json:"kind"` // service, node, dns, world, network
-	Workloads int    `json:"workloads"`
-	Mode      string `json:"mode,omitempty"`
+	Name        string `json:"name"`
+	Kind        string `json:"kind"`                  // service, node, dns, world, network
+	DisplayName string `json:"displayName,omitempty"` // see Service.DisplayName
+	Workloads   int    `json:"workloads"`
+	Mode        string `json:"mode,omitempty"`
 
 	Protection Protection `json:"protection,omitzero"` // of a service with running workloads
 

@@ -13,6 +13,8 @@ type ServiceMode struct {
 
 	Application string `json:"application,omitempty"` // "namespace/name" from the application label, if that name also selects the service
 	Project     string `json:"project,omitempty"`     // its Compose project, Swarm stack or Nomad job
+	DisplayName string `json:"displayName,omitempty"` // see Service.DisplayName
+	Life        string `json:"life,omitempty"`        // see Service.Life
 	ByCommand   bool   `json:"byCommand,omitempty"`   // the nodes store the mode, so it overrides Kubernetes and the configuration
 
 	ModeOrigin

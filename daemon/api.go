@@ -61,6 +61,11 @@ func (d *Daemon) Review(ctx context.Context) (api.Review, error) {
 // Lookups returns the outside names that services look up.
 func (d *Daemon) Lookups(ctx context.Context) (api.Lookups, error) { return d.node.Query.Lookups(ctx) }
 
+// Services lists the known services with their names.
+func (d *Daemon) Services(ctx context.Context, namespace string) ([]api.Service, error) {
+	return d.node.Query.Services(ctx, namespace)
+}
+
 // Routes evaluates the calls that Ingresses and Gateway API routes declare.
 func (d *Daemon) Routes(ctx context.Context) (api.Routes, error) {
 	return d.node.Query.Routes(ctx)

@@ -6,15 +6,16 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -122,13 +123,15 @@ type suggester struct {
 	selectors
 	nodePorts
 	replacements
-	refused   []*Edge          // in review
-	resolvers []netip.Addr     // see sharedResolvers
-	recorded  proposal.Answers // by the active policies
-	questions map[identity.Service][]question
-	declared  map[identity.Service]map[ports]bool
-	dynamic   map[*Edge]dynamicPort
-	standbyOf map[identity.Service][]identity.Service // for each idle release track, the active tracks that it may replace
+	directory  *directory.Directory
+	refused    []*Edge // in review
+	asResolver func() map[identity.Service]*directory.Resolver
+	resolvers  []netip.Addr     // see sharedResolvers
+	recorded   proposal.Answers // by the active policies
+	questions  map[identity.Service][]question
+	declared   map[identity.Service]map[ports]bool
+	dynamic    map[*Edge]dynamicPort
+	standbyOf  map[identity.Service][]identity.Service // for each idle release track, the active tracks that it may replace
 
 	begun     time.Time                 // when the first edge was seen
 	denied    map[identity.Service]bool // services with connections that policy denies, in any mode
@@ -144,16 +147,18 @@ type suggester struct {
 
 func newSuggester(v *identity.View, o Options) *suggester {
 	s := &suggester{
-		view:      v,
-		Options:   o,
-		members:   map[identity.Service][]*identity.Workload{},
-		declared:  declaredPorts(v),
-		in:        map[identity.Service][]*Edge{},
-		out:       map[identity.Service][]*Edge{},
-		standbyOf: map[identity.Service][]identity.Service{},
-		resolvers: sharedResolvers(v),
-		questions: map[identity.Service][]question{},
-		denied:    map[identity.Service]bool{},
+		view:       v,
+		directory:  directory.OfView(v),
+		Options:    o,
+		members:    map[identity.Service][]*identity.Workload{},
+		declared:   declaredPorts(v),
+		in:         map[identity.Service][]*Edge{},
+		out:        map[identity.Service][]*Edge{},
+		standbyOf:  map[identity.Service][]identity.Service{},
+		resolvers:  sharedResolvers(v),
+		asResolver: sync.OnceValue(func() map[identity.Service]*directory.Resolver { return directory.Resolvers(v) }),
+		questions:  map[identity.Service][]question{},
+		denied:     map[identity.Service]bool{},
 		selectors: selectors{
 			namespaces: map[string]*identity.Selectors{},
 			own:        map[identity.Service]selector{},
@@ -234,8 +239,8 @@ func (s *suggester) isSelected(end End) bool {
 	if end.Kind != identity.Pod {
 		return false
 	}
-	inNamespace := s.Namespace == "" || servicename.In(s.view, s.Namespace, end.Service)
-	return inNamespace && servicename.Matches(s.view, s.Service, end.String())
+	inNamespace := s.Namespace == "" || s.directory.Contains(s.Namespace, end.Service)
+	return inNamespace && directory.Selects(s.view, s.Service, end.String())
 }
 
 // countWorkloads returns how many workloads of a service are running, and how many run on nodes whose observations the

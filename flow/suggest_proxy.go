@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -52,5 +52,5 @@ func (s *suggester) signOfProxy(svc identity.Service) string {
 
 // sameApplication reports whether two services share their namespace and their Compose project.
 func (s *suggester) sameApplication(a, b identity.Service) bool {
-	return a.Namespace == b.Namespace && servicename.ProjectOf(s.view, a) == servicename.ProjectOf(s.view, b)
+	return a.Namespace == b.Namespace && directory.ProjectOf(s.view, a) == directory.ProjectOf(s.view, b)
 }

@@ -16,18 +16,18 @@ var lookupPorts = []ports{{identity.UDP, identity.DNSPort}, {identity.TCP, ident
 
 // askResolver asks who may query a service that others have as their resolver, such as by "dns:" in a Compose file.
 func (s *suggester) askResolver(svc identity.Service) (q question, isResolver bool) {
-	addrs, port := s.resolverAddrs(svc)
-	if len(addrs) == 0 || s.resolverPorts(svc) != nil { // a resolver of all workloads is open anyway
+	resolver := s.asResolver()[svc]
+	if resolver == nil || s.resolverPorts(svc) != nil { // a resolver of all workloads is open anyway
 		return question{}, false
 	}
 	var users serviceSet
 	for _, w := range s.view.Workloads {
-		if w.Service != svc && slices.ContainsFunc(w.Resolvers, func(a netip.Addr) bool { return slices.Contains(addrs, a) }) {
+		if w.Service != svc && slices.ContainsFunc(w.Resolvers, func(a netip.Addr) bool { return slices.Contains(resolver.Addrs, a) }) {
 			users = users.with(w.Service)
 		}
 	}
 
-	dns := []ports{{identity.UDP, port}, {identity.TCP, port}}
+	dns := []ports{{identity.UDP, resolver.Port}, {identity.TCP, resolver.Port}}
 	q = question{kind: "shared", port: dns[0], dir: policy.Ingress}
 	q.edges = filter(s.in[svc], func(e *Edge) bool { return e.Client.Kind == identity.Pod && slices.Contains(dns, portOf(e)) })
 	configured := choice{name: "configured", effect: "the services that have it as their resolver now"}
@@ -51,31 +51,4 @@ func (s *suggester) askResolver(svc identity.Service) (q question, isResolver bo
 		{name: "cluster", effect: "every pod of every namespace", replaces: true, needs: []need{everyone}},
 	}
 	return q, len(users) > 0
-}
-
-// resolverAddrs returns the addresses that are the resolver of some workload and lead to a service, and its port there.
-func (s *suggester) resolverAddrs(svc identity.Service) (addrs []netip.Addr, port uint16) {
-	add := func(a netip.Addr, target uint16) {
-		addrs = append(addrs, a)
-		port = target
-	}
-	for _, a := range s.view.KnownResolvers() {
-		for _, b := range s.view.Backends(identity.VIPKey{Addr: a, Protocol: identity.UDP, Port: identity.DNSPort}) {
-			if b.Workload.Service == svc {
-				add(a, b.Port)
-			}
-		}
-		for _, w := range s.members[svc] {
-			if slices.Contains(w.Addrs, a) {
-				add(a, identity.DNSPort)
-			}
-			for _, p := range w.HostPorts {
-				onAll := !p.Addr.IsValid() || p.Addr.IsUnspecified()
-				if p.Port == identity.DNSPort && (p.Addr == a || onAll && slices.Contains(s.view.NodeOf(w), a)) {
-					add(a, p.Target)
-				}
-			}
-		}
-	}
-	return addrs, port
 }

@@ -150,8 +150,17 @@ func (v *View) Remembered(s Service) *Remembered {
 }
 
 // Services returns all remembered services, in no particular order.
-func (ix *Index) Services() []*Remembered {
-	m := ix.registry
+func (ix *Index) Services() []*Remembered { return ix.registry.all() }
+
+// AllRemembered is like [Index.Services]. It returns the index's current data, which may be newer than the view.
+func (v *View) AllRemembered() []*Remembered {
+	if v.registry == nil {
+		return nil
+	}
+	return v.registry.all()
+}
+
+func (m *registry) all() []*Remembered {
 	m.mu.RLock()
 	defer m.mu.RUnlock()
 	out := make([]*Remembered, 0, m.size)

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 )
 
 // Connection is the input of an evaluation. Port is the server's port, or the message type for ICMP.
@@ -223,7 +223,7 @@ func (s *Set) newSide(q *query, end identity.Peer) (out side, isOpen bool) {
 	for _, c := range out.isolators {
 		out.Policies = append(out.Policies, c.String())
 		hasSelector := len(c.Spec.PodSelector.MatchLabels)+len(c.Spec.PodSelector.MatchExpressions) > 0
-		isOfProject := len(c.Spec.PodSelector.MatchLabels) == 1 && servicename.Project(c.Spec.PodSelector.MatchLabels) != ""
+		isOfProject := len(c.Spec.PodSelector.MatchLabels) == 1 && directory.Project(c.Spec.PodSelector.MatchLabels) != ""
 		if out.Narrow == "" && c.Namespace != "" && hasSelector && !isOfProject {
 			out.Narrow = c.String()
 		}

@@ -54,7 +54,7 @@ func (d *dockerd) hasPidfile() bool {
 }
 
 // DockerContainer returns a container of Docker, and whether it is running with a network namespace of its own. If it runs
-// without one, only Name and NetworkMode are set.
+// without one, only Name, Labels and NetworkMode are set.
 func (s *Sources) DockerContainer(ctx context.Context, id string) (Container, bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, answerWait)
 	defer cancel()

@@ -101,7 +101,7 @@ func noAnswer(name string, err error) error {
 const unmanagedWait = 5 * time.Second
 
 // container returns a running container. ok is false if it has ended, shares another network namespace, or has no network.
-// In the last two cases, c has only its Name and NetworkMode.
+// In the last two cases, c has only its Name, Labels and NetworkMode.
 //
 // As an exception, a Docker container with the network "none" is returned after unmanagedWait unless it belongs to a pod,
 // because another program may have connected it.
@@ -120,6 +120,7 @@ func (e engine) container(ctx context.Context, id string) (c Container, ok bool,
 	}
 	if sharesNetwork || (withoutNetwork && !unmanaged) {
 		c.Name = strings.TrimPrefix(i.Name, "/")
+		c.Labels = ofContainer(i.Config.Labels)
 		c.NetworkMode = i.HostConfig.NetworkMode
 		return c, false, nil
 	}

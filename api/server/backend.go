@@ -57,6 +57,11 @@ type lookupLister interface {
 	Lookups(ctx context.Context) (api.Lookups, error)
 }
 
+// serviceLister is an optional extension of Backend that serves the directory of services.
+type serviceLister interface {
+	Services(ctx context.Context, namespace string) ([]api.Service, error)
+}
+
 // routeLister is an optional extension of Backend that serves the routes of a Kubernetes cluster.
 type routeLister interface {
 	Routes(ctx context.Context) (api.Routes, error)

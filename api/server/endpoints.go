@@ -31,6 +31,16 @@ func (s *Server) audit(w http.ResponseWriter, r *http.Request) {
 	s.answer(w, r, list, err)
 }
 
+func (s *Server) services(w http.ResponseWriter, r *http.Request) {
+	q := parseQuery(r, "namespace")
+	if q.err != nil {
+		s.fail(w, r, q.err)
+		return
+	}
+	list, err := s.backend.(serviceLister).Services(r.Context(), q.Get("namespace"))
+	s.answer(w, r, list, err)
+}
+
 func (s *Server) rules(w http.ResponseWriter, r *http.Request) {
 	q := parseQuery(r, "workload", "guard")
 	guard := q.flag("guard")

@@ -72,6 +72,9 @@ func (s *Server) addOptionalRoutes(m *http.ServeMux) {
 	if b, ok := b.(lookupLister); ok {
 		m.HandleFunc("GET "+api.PathLookups, serveGet(s, b.Lookups))
 	}
+	if _, ok := b.(serviceLister); ok {
+		m.HandleFunc("GET "+api.PathServices, s.services)
+	}
 	if b, ok := b.(routeLister); ok {
 		m.HandleFunc("GET "+api.PathRoutes, serveGet(s, b.Routes))
 	}

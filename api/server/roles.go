@@ -42,6 +42,7 @@ var roles = map[string]Role{
 	"GET " + api.PathAudit:        Viewer,
 	"GET " + api.PathAuditVerify:  Viewer,
 	"GET " + api.PathLearning:     Viewer,
+	"GET " + api.PathServices:     Viewer,
 	"GET " + api.PathRoutes:       Viewer,
 	"GET " + api.PathReview:       Viewer,
 	"GET " + api.PathEdges:        Viewer,

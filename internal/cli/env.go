@@ -42,8 +42,7 @@ type Env struct {
 	namespace     string
 	allNamespaces bool
 	only          string // the namespace that responses are filtered by; empty means no filter
-	project       projectCache
-	noProjects    bool
+	directories   directories
 
 	Watch         bool // --watch was given
 	UntilStopped  bool // the command runs until a signal ends it, which is then no failure

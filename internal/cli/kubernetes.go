@@ -73,21 +73,3 @@ func (env *Env) defaultNamespace() string {
 	}
 	return env.namespace
 }
-
-// Qualified returns namespace/name. A bare name is in the selected namespace, or else in "default". On a host,
-// a project can take the place of the namespace.
-func (env *Env) Qualified(name string) string {
-	isBare := Qualified(name) != name
-	if namespace := env.defaultNamespace(); namespace != "" && isBare {
-		name = namespace + "/" + name
-	}
-	return env.resolveProject(Qualified(name))
-}
-
-// Endpoint is like the function [Endpoint], but a bare name is in the selected namespace.
-func (env *Env) Endpoint(s string) string {
-	if Endpoint(s) == "default/"+s { // s is a bare name
-		return env.Qualified(s)
-	}
-	return env.resolveProject(Endpoint(s))
-}

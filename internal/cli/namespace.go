@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 )
 
 const namespacedAnnotation = "namespaced"
@@ -50,8 +51,13 @@ func isQualified(name string) bool {
 
 // InNamespace reports whether any of the services or workloads is in the namespace that the command is limited to.
 func (env *Env) InNamespace(names ...string) bool {
-	return env.only == "" || slices.ContainsFunc(names, func(name string) bool {
-		return strings.HasPrefix(name, env.only+"/") || slices.Contains(env.ProjectServices(), name)
+	if env.only == "" {
+		return true
+	}
+	d := env.projects(env.only)
+	return slices.ContainsFunc(names, func(name string) bool {
+		namespace, base, found := strings.Cut(name, "/")
+		return found && d.Contains(env.only, identity.Service{Namespace: namespace, Name: base})
 	})
 }
 

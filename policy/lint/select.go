@@ -8,7 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -99,7 +99,7 @@ func (l *linter) reportEmptyNamespace(p *policy.Policy, subject pods) {
 		return
 	}
 	f.fix("correct the namespace, or deploy the workloads")
-	inProject := func(w *identity.Workload) bool { return servicename.Project(w.Labels) == p.Namespace }
+	inProject := func(w *identity.Workload) bool { return directory.Project(w.Labels) == p.Namespace }
 	if slices.ContainsFunc(l.view.In("default"), inProject) {
 		f.fix("%s is a project; use the namespace default, and select its containers by their labels", p.Namespace)
 		return

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -17,9 +18,10 @@ type Cluster struct {
 
 	views    map[string]*identity.View // by node; built on first use
 	nodeOf   map[netip.Addr]string
-	pods     map[string]*identity.Workload // by namespace/name
-	bare     map[string]*identity.Workload // by name, without the namespace
-	services map[identity.Service][]*identity.Workload
+	pods     map[string]*identity.Workload             // by namespace/name
+	bare     map[string]*identity.Workload             // by name, without the namespace
+	services map[identity.Service][]*identity.Workload // with an address
+	names    *directory.Directory
 	vips     map[string][]netip.Addr // by namespace/name of the Service
 }
 
@@ -34,6 +36,7 @@ func NewCluster(view *identity.View) *Cluster {
 		pods:     map[string]*identity.Workload{},
 		bare:     map[string]*identity.Workload{},
 		services: map[identity.Service][]*identity.Workload{},
+		names:    directory.OfView(view),
 		vips:     map[string][]netip.Addr{},
 	}
 	for name := range view.Nodes {

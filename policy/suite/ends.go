@@ -11,7 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -40,19 +40,18 @@ func (c *Cluster) probeEnd(name string, p *Probe) (Member, error) {
 	if addrs, ok := c.nodes[name]; ok {
 		return c.node(name, addrs)
 	}
-	namespace, rest, _ := strings.Cut(name, "/")
-	workloads := c.services[identity.Service{Namespace: namespace, Name: rest}]
-	if len(workloads) == 0 {
-		workloads = servicename.Workloads(c.view, name)
+	workloads, by, err := c.workloadsOf(name)
+	if err != nil {
+		return Member{}, err
 	}
 	if addrs := c.vips[name]; len(addrs) > 0 {
 		callsService := name == p.Server && c.hasPort(addrs[0], p)
-		if callsService || len(workloads) == 0 {
+		if callsService || len(workloads) == 0 || by == directory.ByFront {
 			return Member{Addrs: addrs[:1], VIP: true}, nil
 		}
 	}
 	if len(workloads) > 0 {
-		return c.workload(workloads[0])
+		return workloads[0], nil
 	}
 	if w := c.bare[name]; w != nil {
 		return c.workload(w)
@@ -121,7 +120,7 @@ var worldAddrs = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustPars
 //   - an address, "world" or "kube-apiserver"
 //   - a node's name, optionally after "node:"; "node" alone means the nodes on which the members in other run
 //   - "namespace/pod"
-//   - "namespace/service" or "namespace/key=value,…", for all such workloads
+//   - "namespace/service", "project/service" or "namespace/key=value,…", for all such workloads
 //   - "namespace/name" of a Kubernetes Service, after "vip:" if a service has the same name
 //
 // For an unknown name it returns ErrUnknown, with the nearest known one.
@@ -159,19 +158,28 @@ func (c *Cluster) findInNamespace(name string) ([]Member, error) {
 	if strings.Contains(rest, "=") {
 		return c.labelled(namespace, rest)
 	}
-	if list := c.services[identity.Service{Namespace: namespace, Name: rest}]; len(list) > 0 {
-		return members(list), nil
-	}
-	if list := servicename.Workloads(c.view, name); len(list) > 0 {
-		return members(list), nil
-	}
-	if len(c.vips[name]) > 0 {
+	switch list, by, err := c.workloadsOf(name); {
+	case err != nil:
+		return nil, err
+	case len(c.vips[name]) > 0 && (len(list) == 0 || by == directory.ByFront):
 		return c.vip(name)
+	case len(list) > 0:
+		return list, nil
 	}
 	if block, err := netip.ParsePrefix(name); err == nil {
 		return nil, unknownf("%q is a CIDR block; use an address in it, such as %s", name, block.Masked().Addr().Next())
 	}
 	return nil, unknownf("%q: no pod, service or Service of that name%s", name, c.hint(name))
+}
+
+// workloadsOf returns the workloads with an address that any name of a service stands for. It fails only if the name is
+// ambiguous.
+func (c *Cluster) workloadsOf(name string) ([]Member, directory.Spelling, error) {
+	m, err := c.names.Find(name)
+	if e := new(directory.Error); errors.As(err, &e) && e.Ambiguous {
+		return nil, 0, err
+	}
+	return members(c.names.Members(m)), m.By, nil
 }
 
 func (c *Cluster) apiServer() ([]Member, error) {
@@ -246,8 +254,8 @@ func (c *Cluster) labelled(namespace, selector string) ([]Member, error) {
 func (c *Cluster) hint(name string) string {
 	known := slices.AppendSeq(c.Nodes(), maps.Keys(c.pods))
 	known = slices.AppendSeq(known, maps.Keys(c.vips))
-	for s := range c.services {
-		known = append(known, s.String())
+	for _, e := range c.names.All() {
+		known = append(known, e.Display)
 	}
 	slices.Sort(known)
 	return didYouMean(name, slices.Compact(known))

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -111,7 +111,7 @@ func (c *Cluster) EndsOn(client, server string, port Port) (from, to []Member, e
 	probe := Probe{Protocol: port.Protocol, Port: port.Number, PortName: port.Name}
 	vips := c.vips[server]
 	exposesPort := len(vips) > 0 && c.hasPort(vips[0], &probe)
-	if exposesPort && client != NameNode && len(servicename.Workloads(c.view, server)) > 0 {
+	if m, _ := c.names.Find(server); exposesPort && client != NameNode && m.By == directory.ByApplication {
 		server = "vip:" + server
 	}
 	return c.Ends(client, server)

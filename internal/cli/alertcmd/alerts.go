@@ -128,6 +128,7 @@ func (a *app) alerts() *cobra.Command {
 Use -o wide for the full message, and "bulkhead alerts show ID" for the details of one alert.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			a.UntilStopped = follow
 			if err := filter.check(a, cmd); err != nil {
 				return err
 			}
@@ -190,7 +191,6 @@ func (a *app) followAlerts(cmd *cobra.Command, f *alertFilter) (err error) {
 			return err
 		}
 	}
-	a.UntilStopped = true
 	return a.Client().FollowAlerts(cmd.Context(), f.kind, f.limit, func(raw json.RawMessage) error {
 		al, err := readAlert(raw)
 		if err != nil || !f.matches(&al) {

@@ -2,6 +2,7 @@ package changecmd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -76,9 +78,9 @@ func (a *app) runMode(cmd *cobra.Command, args []string, f modeFlags) error {
 	case a.startsWithMode(args):
 		return a.setNamespaceMode(cmd, args, &Change{DryRun: f.dryRun, Yes: f.yes, within: f.within})
 	case len(args) == 1:
-		return a.listModes(cmd, a.Qualified(args[0]))
+		return a.listModes(cmd, args[0])
 	}
-	return a.setServiceMode(cmd, a.Qualified(args[0]), args[1], f)
+	return a.setServiceMode(cmd, args[0], args[1], f)
 }
 
 // startsWithMode reports whether the first argument is a mode and not the name of a service. "default" can be either.
@@ -98,7 +100,12 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 	if err := cli.CheckMode(cmd, mode); err != nil && mode != api.ModeDefault {
 		return err
 	}
-	request := api.ApplyRequest{Mode: mode, Services: []string{service}}
+	services, err := a.modeTargets(cmd.Context(), service, mode)
+	if err != nil {
+		return err
+	}
+
+	request := api.ApplyRequest{Mode: mode, Services: services}
 	emergency := service == "*" && mode == policy.Learn.String()
 	switch {
 	case f.dryRun:
@@ -107,10 +114,38 @@ func (a *app) setServiceMode(cmd *cobra.Command, service, mode string, f modeFla
 		return a.emergencySwitch(cmd)
 	case emergency:
 		return a.run(cmd, &Change{Request: request, urgent: true, Yes: true, within: f.within, wait: switchWait})
-	case f.within != 0:
+	case f.within != 0 || len(services) > 1:
 		return a.run(cmd, &Change{Request: request, Yes: f.yes || !mayEnforce(mode), within: f.within})
 	}
-	return a.setMode(cmd, api.ServiceMode{Service: service, Mode: mode}, f.yes)
+	return a.setMode(cmd, api.ServiceMode{Service: services[0], Mode: mode}, f.yes)
+}
+
+// modeTargets returns the stored names whose mode a command sets: that of a service, an application or a future service.
+// The mode "default" also removes one that an earlier version stored under the name as it was typed.
+func (a *app) modeTargets(ctx context.Context, name, mode string) ([]string, error) {
+	if name == "*" {
+		return []string{name}, nil
+	}
+	m, err := a.FindOrFuture(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+
+	targets := []string{m.Name}
+	if len(m.Services) > 0 && m.By != directory.ByApplication {
+		e, err := m.One()
+		if err != nil {
+			return nil, err
+		}
+		targets[0] = e.Service.String()
+	}
+	if stale := a.OnlyNamed(ctx, name); mode == api.ModeDefault && stale != "" && stale != targets[0] {
+		if len(m.Services) == 0 {
+			targets = nil
+		}
+		targets = append(targets, stale)
+	}
+	return targets, nil
 }
 
 // setNamespaceMode sets or removes the mode label of the namespace of --namespace. A host has no such labels, so there
@@ -148,18 +183,27 @@ func (a *app) completeMode(cmd *cobra.Command, args []string, typed string) ([]s
 }
 
 func (a *app) listModes(cmd *cobra.Command, service string) error {
+	var selected cli.ServiceFilter
+	if service != "*" {
+		m, err := a.FindServices(cmd.Context(), service)
+		if err != nil {
+			return err
+		}
+		selected = append(directory.Names(m.Services), m.Name) // an application may have a mode of its own
+	}
+
 	modes, err := a.Client().Modes(cmd.Context())
 	if err != nil {
 		return err
 	}
 	kept := []api.ServiceMode{} // not nil, so that JSON has an empty list
 	for _, m := range modes {
-		if service == "*" || m.Service == service || m.Application == service {
+		if selected.Matches(m.Service) {
 			kept = append(kept, m)
 		}
 	}
 	if len(kept) == 0 && service != "*" {
-		return cli.UnknownService(service, modes)
+		return fmt.Errorf("service %s: has no mode, because it is gone or has not run yet; list services with: bulkhead mode", service)
 	}
 
 	caveats, err := a.Backend.Caveats(cmd.Context())

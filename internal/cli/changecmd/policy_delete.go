@@ -55,7 +55,7 @@ func (a *app) named(cmd *cobra.Command, args []string, shadows bool) ([]api.Poli
 	}
 	var names []api.PolicyName
 	for _, arg := range args {
-		p, err := findPolicy(all, arg)
+		p, err := a.findPolicy(cmd.Context(), all, arg)
 		if err != nil {
 			return nil, err
 		}

@@ -64,11 +64,6 @@ inventory.json in the same directory. Without --out, the tests are printed after
 
 func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	service := g.service
-	g.namespace = a.NamespaceFlag()
-	// The namespace of the kubeconfig context applies only without --service, whose value may name another namespace.
-	if service == "" {
-		g.namespace = a.Namespace()
-	}
 	switch g.format {
 	case "native":
 	case "networkpolicy", "kubernetes":
@@ -76,16 +71,21 @@ func (a *app) generate(cmd *cobra.Command, g *generateOptions) error {
 	default:
 		return cli.Usage(cmd, "format %q: want native or networkpolicy", g.format)
 	}
-	switch {
-	case strings.ContainsRune(service, '/'): // as everywhere, the namespace of a name outranks --namespace
-		g.namespace = ""
-	case service != "":
-		service = a.Qualified(service)
+	if service == "" { // as everywhere, the namespace of a name outranks --namespace
+		g.namespace = a.Namespace()
 	}
-	if err := a.CheckScope(cmd.Context(), g.namespace, service); err != nil {
+	if err := a.CheckNamespace(cmd.Context(), g.namespace); err != nil {
 		return err
 	}
-	answers, err := proposal.Parse(g.answers)
+	service, err := a.SelectService(cmd.Context(), service)
+	if err != nil {
+		return err
+	}
+	given, err := a.Answers(cmd.Context(), g.answers)
+	if err != nil {
+		return err
+	}
+	answers, err := proposal.Parse(given)
 	if err != nil {
 		return cli.Usage(cmd, "--answer %v", err)
 	}

@@ -2,6 +2,7 @@ package changecmd
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -34,7 +37,7 @@ func (a *app) policyGet() *cobra.Command {
 				return err
 			}
 			if len(args) == 1 {
-				p, err := findPolicy(all, args[0])
+				p, err := a.findPolicy(cmd.Context(), all, args[0])
 				if err != nil {
 					return err
 				}
@@ -93,12 +96,49 @@ func (a *app) policies(ctx context.Context, counts bool) ([]api.Policy, error) {
 // refOf formats a policy as commands accept it, such as "Policy/shop/cart".
 func refOf(p api.Policy) string { return p.Kind + "/" + cli.PolicyName(p) }
 
-// findPolicy finds [KIND/][NAMESPACE/]NAME. A bare name is searched in all namespaces and must be unique. An active
-// policy is preferred to its shadow.
-func findPolicy(all []api.Policy, name string) (api.Policy, error) {
-	var matches []api.Policy
+// findPolicy finds [KIND/][NAMESPACE/]NAME, or else the policy of the service with that name. A bare name is searched in
+// all namespaces and must be unique. An active policy is preferred to its shadow.
+func (a *app) findPolicy(ctx context.Context, all []api.Policy, name string) (api.Policy, error) {
+	matches := matchingPolicies(all, func(p api.Policy) bool { return hasName(p, name) })
+	if len(matches) == 0 {
+		m, err := a.FindServices(ctx, name)
+		if e := new(directory.Error); errors.As(err, &e) && e.Ambiguous {
+			return api.Policy{}, err
+		}
+		for _, service := range directory.Names(m.Services) { // any other error means that it names no service either
+			matches = append(matches, policiesOf(all, service)...)
+		}
+	}
+
+	switch len(matches) {
+	case 1:
+		return matches[0], nil
+	case 0:
+		return api.Policy{}, fmt.Errorf("policy %s: not active; list policies with: bulkhead policy get", name)
+	}
+	candidates := strings.Join(cli.Names(matches, refOf), " or ")
+	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, candidates)
+}
+
+// policiesOf returns the policy that is named after a service, or else those that select only that service. A policy
+// for its whole namespace or project is not among them, even if the service is the only one there.
+func policiesOf(all []api.Policy, service string) []api.Policy {
+	if named := matchingPolicies(all, func(p api.Policy) bool { return p.Namespace != "" && hasName(p, service) }); len(named) > 0 {
+		return named
+	}
+	return matchingPolicies(all, func(p api.Policy) bool {
+		if p.Trial != "" || !slices.Equal(p.Selects, []string{service}) {
+			return false
+		}
+		parsed, err := policy.Parse(p.Name, []byte(p.YAML))
+		return err == nil && len(parsed) == 1 && state.SelectsOwnLabel(&parsed[0])
+	})
+}
+
+// matchingPolicies returns the policies that match, without the shadows of the active ones among them.
+func matchingPolicies(all []api.Policy, wanted func(api.Policy) bool) (matches []api.Policy) {
 	for _, p := range all {
-		if !hasName(p, name) {
+		if !wanted(p) {
 			continue
 		}
 		i := slices.IndexFunc(matches, func(other api.Policy) bool { return samePolicy(other, p) })
@@ -109,14 +149,7 @@ func findPolicy(all []api.Policy, name string) (api.Policy, error) {
 			matches[i] = p
 		}
 	}
-	switch len(matches) {
-	case 1:
-		return matches[0], nil
-	case 0:
-		return api.Policy{}, fmt.Errorf("policy %s: not active; list policies with: bulkhead policy get", name)
-	}
-	candidates := strings.Join(cli.Names(matches, refOf), " or ")
-	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, candidates)
+	return matches
 }
 
 // hasName reports whether KIND/NAMESPACE/NAME of a policy ends with the parts of name. A shadow also matches without

@@ -24,7 +24,7 @@ func (a *app) policyShadow() *cobra.Command {
 			}
 			all = cli.OnlyShadows(all)
 			if len(args) == 1 {
-				p, err := findPolicy(all, args[0])
+				p, err := a.findPolicy(cmd.Context(), all, args[0])
 				if err != nil {
 					return fmt.Errorf("policy %s: has no shadow; list shadows with: bulkhead policy shadow", args[0])
 				}

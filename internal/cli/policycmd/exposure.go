@@ -13,11 +13,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -92,24 +92,30 @@ func (a *app) exposure(ctx context.Context, f *exposureFlags, args []string) (er
 	case err != nil:
 		return err
 	case len(x.Services) == 0:
-		all, _ := measure(ctx, api.ExposureRequest{}) // only for the hint
-		return nothingSelected(request, all)
+		return a.nothingSelected(ctx, request)
 	}
 
 	if err := a.Print(x, func() { a.printExposure(x, request.Details) }); err != nil {
 		return err
 	}
-	return cli.ExitIf(f.fail && (x.Services[0].Excess > 0 || len(x.Incomplete) > 0), cli.ExitError)
+	hasExcess := func(s api.ServiceExposure) bool { return s.Excess > 0 }
+	return cli.ExitIf(f.fail && (slices.ContainsFunc(x.Services, hasExcess) || len(x.Incomplete) > 0), cli.ExitError)
 }
 
-func nothingSelected(r api.ExposureRequest, all api.Exposure) error {
-	const advice = "list services with: bulkhead exposure -A"
+// nothingSelected returns the reason why a request has an empty answer.
+func (a *app) nothingSelected(ctx context.Context, r api.ExposureRequest) error {
 	switch {
 	case len(r.Services) > 0:
-		names := cli.Names(all.Services, func(s api.ServiceExposure) string { return s.Service })
-		return fmt.Errorf("service %s: not known, or on the host's network; %s", r.Services[0], nearest.Hint(r.Services[0], names, advice))
-	case len(all.Services) > 0:
-		return fmt.Errorf("namespace or project %s has no known services; %s", r.Namespace, advice)
+		m, err := a.FindServices(ctx, r.Services[0])
+		switch {
+		case err != nil:
+			return err
+		case m.Services[0].Life == directory.Gone:
+			return fmt.Errorf("service %s: gone, so it has no exposure", m.Services[0].Display)
+		}
+		return fmt.Errorf("service %s: on the host's network, where no policy applies", m.Services[0].Display)
+	case r.Namespace != "":
+		return fmt.Errorf("namespace or project %s has no known services; list services with: bulkhead exposure -A", r.Namespace)
 	}
 	return errors.New("no service is known; start the workloads, or add their manifests with -f")
 }
@@ -129,6 +135,7 @@ func (a *app) exposureInput(f *exposureFlags) (*exposure.Input, error) {
 
 	now := time.Now()
 	ev := evidenceOf(input, recording)
+	a.UseDirectory(directory.OfView(ev.View))
 	policies := map[state.PolicyRef]state.Policy{}
 	addPolicies(policies, input.Set)
 	s := &state.State{View: ev.View, Modes: state.NewModes(state.Config{Default: policy.Enforce}, nil)}
@@ -139,7 +146,7 @@ func (a *app) exposureInput(f *exposureFlags) (*exposure.Input, error) {
 }
 
 func (a *app) printExposure(x api.Exposure, details bool) {
-	if details {
+	if details && len(x.Services) == 1 {
 		a.printPermissions(x.Services[0])
 	} else {
 		var rows [][]string

@@ -8,6 +8,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -36,9 +37,9 @@ func (a *app) reportIgnored(input *offline.Input) {
 
 // readForEvaluation is [app.readOffline] for commands that evaluate connections.
 func (a *app) readForEvaluation(paths []string) (*offline.Input, error) {
-	a.IgnoreProjects()
 	input, err := a.readOffline(paths)
 	if err == nil {
+		a.UseDirectory(directory.OfView(input.Cluster.View()))
 		a.warnDefaultNamespace(input)
 	}
 	return input, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
@@ -121,26 +123,51 @@ func (v *flags) options(cmd *cobra.Command, env *cli.Env, names []string) (o rol
 	if o.Idle <= 0 {
 		return o, cli.Usage(cmd, "--idle %v: want a positive duration, such as 720h", o.Idle)
 	}
-	for i, name := range o.Accept {
-		risk, service, named := strings.Cut(name, ":")
+	for _, name := range o.Accept {
+		risk, _, _ := strings.Cut(name, ":")
 		if !slices.Contains(rollout.Risks, risk) {
 			return o, cli.Usage(cmd, "--accept %s: want RISK or RISK:SERVICE, where RISK is one of %s", name, strings.Join(rollout.Risks, ", "))
 		}
-		if named {
-			o.Accept[i] = risk + ":" + env.Qualified(service)
-		}
-	}
-	if o.Answers, err = proposal.Parse(v.answers); err != nil {
-		return o, cli.Usage(cmd, "--answer %v", err)
 	}
 	if o.Only, err = v.offer(env); err != nil {
 		return o, cli.Usage(cmd, "%v", err)
 	}
-	if err := checkScope(cmd, env, &o, names); err != nil {
+	if err := checkScope(cmd, env, &o, names, len(v.answers)); err != nil {
 		return o, err
+	}
+
+	if o.Accept, err = storedRisks(cmd.Context(), env, o.Accept); err != nil {
+		return o, err
+	}
+	answers, err := env.Answers(cmd.Context(), v.answers)
+	if err != nil {
+		return o, err
+	}
+	if o.Answers, err = proposal.Parse(answers); err != nil {
+		return o, cli.Usage(cmd, "--answer %v", err)
 	}
 	err = selectScope(cmd.Context(), env, &o, names)
 	return o, err
+}
+
+// storedRisks replaces the services in the values of --accept by their stored names.
+func storedRisks(ctx context.Context, env *cli.Env, values []string) (out []string, err error) {
+	for _, value := range values {
+		risk, name, named := strings.Cut(value, ":")
+		if !named {
+			out = append(out, value)
+			continue
+		}
+
+		m, err := env.FindServices(ctx, name)
+		if err != nil {
+			return nil, fmt.Errorf("--accept %s: %w", value, err)
+		}
+		for _, service := range directory.Names(m.Services) {
+			out = append(out, risk+":"+service)
+		}
+	}
+	return out, nil
 }
 
 // offer returns the offered step that the flags name, or "".
@@ -163,7 +190,7 @@ func (v *flags) offer(env *cli.Env) (rollout.Action, error) {
 }
 
 // checkScope returns a usage error if the flags do not fit the named services.
-func checkScope(cmd *cobra.Command, env *cli.Env, o *rollout.Options, names []string) error {
+func checkScope(cmd *cobra.Command, env *cli.Env, o *rollout.Options, names []string, answers int) error {
 	all, _ := cmd.Flags().GetBool("all-namespaces")
 	isTrial := cmd.Flags().Changed("trial")
 	switch {
@@ -171,7 +198,7 @@ func checkScope(cmd *cobra.Command, env *cli.Env, o *rollout.Options, names []st
 		return cli.Usage(cmd, "--trial %v: want 1s to 168h", o.Trial)
 	case isTrial && len(names) == 0:
 		return cli.Usage(cmd, "--trial needs the services that may make new calls; they need not exist yet")
-	case isTrial && len(o.Accept)+len(o.Answers) > 0:
+	case isTrial && len(o.Accept)+answers > 0:
 		return cli.Usage(cmd, "--trial takes no other step; omit --accept and --answer")
 	case o.Close && len(names) > 0:
 		return cli.Usage(cmd, "--close applies to a whole namespace or project; omit the services")
@@ -190,7 +217,11 @@ func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []
 	}
 	if o.Trial > 0 {
 		for _, name := range names {
-			o.TrialServices = append(o.TrialServices, env.Qualified(name))
+			service, err := env.OneOrFuture(ctx, name)
+			if err != nil {
+				return err
+			}
+			o.TrialServices = append(o.TrialServices, service)
 		}
 		return nil
 	}
@@ -206,15 +237,14 @@ func selectScope(ctx context.Context, env *cli.Env, o *rollout.Options, names []
 	}
 	var selected cli.ServiceFilter
 	for _, name := range names {
-		filter, err := env.SelectServices(ctx, name)
+		m, err := env.FindServices(ctx, name)
 		if err != nil {
 			return err
 		}
-		unknown := len(filter) == 1 // the filter has only the name itself
-		if unknown {                // SelectServices has already printed a warning with the nearest known name
-			return cli.ExitWith(cli.ExitError)
+		if e := m.Services[0]; e.Life == directory.Gone {
+			return fmt.Errorf("service %s: gone, so there is nothing to protect; start it first", e.Display)
 		}
-		selected = append(selected, filter...)
+		selected = append(selected, directory.Names(m.Services)...)
 	}
 	o.Selects = selected.Matches
 	return nil

@@ -27,9 +27,14 @@ func (a *app) flows() *cobra.Command {
 			if q.Verdict != "" && !slices.Contains(verdicts, q.Verdict) {
 				return cli.Usage(cmd, "verdict %q: want allow, alert or deny", q.Verdict)
 			}
-			if q.Service != "" {
-				q.Service = a.Qualified(q.Service)
+			a.UntilStopped = follow
+			service, err := a.SelectService(cmd.Context(), q.Service)
+			if err != nil {
+				return err
 			}
+
+			q := q // --watch runs the command again
+			q.Service = service
 			if follow {
 				return a.followFlows(cmd.Context(), q)
 			}
@@ -48,9 +53,6 @@ func (a *app) flows() *cobra.Command {
 }
 
 func (a *app) followFlows(ctx context.Context, q api.FlowQuery) error {
-	if err := a.CheckScope(ctx, "", q.Service); err != nil {
-		return err
-	}
 	show := func(f api.Flow) error {
 		if !a.InNamespace(f.Client, f.Server, f.Workload) {
 			return nil
@@ -60,15 +62,11 @@ func (a *app) followFlows(ctx context.Context, q api.FlowQuery) error {
 	if a.Output == "table" || a.Output == "wide" {
 		show = oncePerConnection(show)
 	}
-	a.UntilStopped = true
 	return a.Client().FollowFlows(a.Scope(ctx, a.WarnMissing), q, show)
 }
 
 func (a *app) listFlows(ctx context.Context, q api.FlowQuery) error {
 	flows, err := cli.FromNodes(ctx, a.Env, func(ctx context.Context) ([]api.Flow, error) { return a.Client().Flows(ctx, q) })
-	if err == nil && len(flows) == 0 {
-		err = a.CheckScope(ctx, "", q.Service)
-	}
 	if err != nil {
 		return err
 	}

@@ -34,7 +34,15 @@ Policies do not change. Edges that are still in use are learned again. To keep a
 			case len(args) == 0:
 				return cli.Usage(cmd, "specify either a service or --namespace")
 			default:
-				req.Service = a.Qualified(args[0])
+				m, err := a.FindServices(cmd.Context(), args[0])
+				if err != nil {
+					return err
+				}
+				e, err := m.One()
+				if err != nil {
+					return err
+				}
+				req.Service = e.Service.String()
 			}
 			return a.forgetEdges(cmd.Context(), req, yes)
 		},

@@ -155,7 +155,7 @@ func (a *app) decide(decision, short string) *cobra.Command {
 		ValidArgsFunction: a.TwoEnds,
 		Args:              cli.ArgCount("CLIENT, or CLIENT SERVER PROTOCOL/PORT", 1, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			req := api.ReviewRequest{Decision: decision, Client: a.Endpoint(args[0])}
+			req := api.ReviewRequest{Decision: decision}
 			if len(args) == 3 {
 				p, err := parsePort(args[2])
 				if err == nil && p.PortName != "" {
@@ -164,9 +164,16 @@ func (a *app) decide(decision, short string) *cobra.Command {
 				if err != nil {
 					return cli.Usage(cmd, "%v", err)
 				}
-				req.Server = a.Endpoint(args[1])
+				if req.Server, err = a.StoredEnd(cmd.Context(), args[1]); err != nil {
+					return err
+				}
 				req.Protocol = p.Protocol
 				req.Port = p.Port
+			}
+
+			var err error
+			if req.Client, err = a.StoredEnd(cmd.Context(), args[0]); err != nil {
+				return err
 			}
 			r, err := a.Client().Decide(cmd.Context(), req)
 			if err != nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	services "github.com/bulkhead-firewall/bulkhead/internal/directory"
 )
 
 // Container is a service of a Compose file, or a container of Docker or Podman.
@@ -104,7 +104,7 @@ func (e engineDNS) inside(m *mention) (f Finding, exact, found bool) {
 	for _, c := range e.byHost[host] {
 		switch {
 		case !c.sharesNetwork(e.client):
-		case servicename.Project(c.Labels) == servicename.Project(e.client.Labels):
+		case services.Project(c.Labels) == services.Project(e.client.Labels):
 			own = append(own, c)
 		default:
 			others = append(others, c)

@@ -18,25 +18,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // Input is what an exposure is computed from.
 type Input struct {
-	State    *state.State
-	Edges    []flow.Edge // including decisions on edges without traffic
-	Unseen   []declared.Dependency
-	CronJobs []identity.Workload
-	Gaps     []string // why edges may be missing
-	Now      time.Time
+	State  *state.State
+	Edges  []flow.Edge // including decisions on edges without traffic
+	Unseen []declared.Dependency
+	Gaps   []string // why edges may be missing
+	Now    time.Time
 
 	// Generator has the options with which policies would be generated. A permission that the generator would write is
 	// not excess, even if its policy records no reason.
@@ -44,6 +42,7 @@ type Input struct {
 
 	// The remaining fields are optional.
 
+	Services   *directory.Directory           // of State.View; without it, no service is gone
 	Resolve    func(*flow.Edge) simulate.Edge // replaces [resolve.SeenEdge]
 	Protection map[identity.Service]state.Service
 	Counted    func(policy.Key) *api.PolicyStats // without counts, no rule is called unused
@@ -62,6 +61,7 @@ type survey struct {
 
 	services []identity.Service // all of them, sorted
 	selected map[identity.Service]bool
+	notes    []string // about the names in the request
 	traffic  map[serviceEnd]*traffic
 	ends     map[partyEnd]*end
 	parts    map[*policy.Policy][]*part
@@ -80,7 +80,7 @@ func Of(in *Input, r api.ExposureRequest) (api.Exposure, error) {
 		return api.Exposure{}, err
 	}
 
-	out := api.Exposure{Services: []api.ServiceExposure{}, Limits: s.limits(), Incomplete: in.Gaps}
+	out := api.Exposure{Services: []api.ServiceExposure{}, Limits: append(s.notes, s.limits()...), Incomplete: in.Gaps}
 	rows := map[identity.Service]*api.ServiceExposure{}
 	widths := map[string]int{}
 	for service := range s.selected {
@@ -101,6 +101,7 @@ func Of(in *Input, r api.ExposureRequest) (api.Exposure, error) {
 }
 
 func newSurvey(in *Input, r api.ExposureRequest) (_ *survey, err error) {
+	in = withoutGone(in)
 	set := in.State.Policies.Set
 	s := &survey{
 		Input:    in,
@@ -113,12 +114,9 @@ func newSurvey(in *Input, r api.ExposureRequest) (_ *survey, err error) {
 		parts:    map[*policy.Policy][]*part{},
 	}
 	maps.Copy(s.answers, r.Answers)
-	for i, job := range in.CronJobs {
-		if len(s.universe.Of(job.Service)) == 0 && !job.HostNetwork {
-			s.universe.Include(&in.CronJobs[i])
-		}
+	if err := s.selectServices(r); err != nil {
+		return nil, err
 	}
-	s.selectServices(r)
 	s.indexTraffic()
 
 	both := []networkingv1.PolicyType{networkingv1.PolicyTypeIngress, networkingv1.PolicyTypeEgress}
@@ -128,32 +126,6 @@ func newSurvey(in *Input, r api.ExposureRequest) (_ *survey, err error) {
 	}
 	s.generated, err = s.generate()
 	return s, err
-}
-
-func (s *survey) selectServices(r api.ExposureRequest) {
-	known := map[identity.Service]bool{}
-	isNamespace := false // a namespace takes precedence over a project of the same name
-	for _, p := range s.universe.Pods {
-		if p.IsService() {
-			known[p.Workload.Service] = true
-			isNamespace = isNamespace || p.Workload.Namespace == r.Namespace
-		}
-	}
-
-	for _, service := range resolve.SortedServices(known) {
-		wanted := r.Namespace == "" || service.Namespace == r.Namespace
-		if len(r.Services) > 0 {
-			wanted = slices.Contains(r.Services, service.String())
-		} else if !wanted && !isNamespace {
-			wanted = servicename.ProjectOf(s.State.View, service) == r.Namespace
-		}
-		if wanted {
-			s.selected[service] = true
-		}
-		if !s.OnlySelected || service.Namespace == r.Namespace {
-			s.services = append(s.services, service)
-		}
-	}
 }
 
 // generate returns the generated policies of at least the namespaces of the selected services.

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/modeltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
@@ -124,7 +125,7 @@ from: [{podSelector: {matchLabels: {app: b}}}, {podSelector: {matchLabels: {app:
 	cronJob := func(view *identity.View, lastRun time.Time) func(*Input, *api.PolicyStats) {
 		return func(in *Input, _ *api.PolicyStats) {
 			in.State.View = view
-			in.CronJobs = []identity.Workload{modeltest.Workload("shop/c")}
+			in.Services = directory.Of(directory.Snapshot{View: view, CronJobs: []identity.Workload{modeltest.Workload("shop/c")}})
 			in.Edges = append(in.Edges, edgeOf("shop/c", "shop/b", 80, lastRun))
 		}
 	}

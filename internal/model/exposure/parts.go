@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
@@ -236,11 +235,8 @@ func (s *survey) isJob(p *effect.Party) bool {
 	if !p.IsService() {
 		return false
 	}
-	service := p.Workload.Service
-	if r := s.State.View.Remembered(service); r != nil && r.Runs {
-		return true
-	}
-	return slices.ContainsFunc(s.CronJobs, func(w identity.Workload) bool { return w.Service == service })
+	e := s.Services.Lookup(p.Workload.Service)
+	return e != nil && e.Job
 }
 
 // lastRun returns when a job last made a connection. It is zero while the job runs, because it may yet make others.

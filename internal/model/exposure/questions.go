@@ -1,7 +1,7 @@
 package exposure
 
 import (
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -23,7 +23,7 @@ func SelectsAll(p *policy.Policy) (project string, all bool) {
 		return "", p.Namespace == ""
 	}
 	if len(selector.MatchLabels) == 1 {
-		project = servicename.Project(selector.MatchLabels)
+		project = directory.Project(selector.MatchLabels)
 	}
 	return project, len(selector.MatchLabels) == 0 || project != ""
 }

@@ -4,6 +4,7 @@ import (
 	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
@@ -54,4 +55,11 @@ func withWorkload(c permit.Call, w *identity.Workload) permit.Call {
 		c.Server = permit.End{Workload: w}
 	}
 	return c
+}
+
+func servicesOf(workloads []*identity.Workload) (names []string) {
+	for _, w := range workloads {
+		names = append(names, w.Service.String())
+	}
+	return ordered.Union(names)
 }

@@ -2,20 +2,18 @@ package patch
 
 import (
 	"cmp"
+	"errors"
 	"net/netip"
 	"slices"
 	"strings"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
-	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -34,6 +32,9 @@ func (b *Builder) resolve(named api.Call) ([]permit.Call, error) {
 		return nil, api.Errorf(api.BadRequest, "%s: a client cannot be a DNS name; use its address, a CIDR or world", named.Client)
 	}
 
+	for _, note := range resolve.Notes(b.source.Services, named.Client, named.Server) {
+		b.Notef("%s", note)
+	}
 	if calls := b.throughService(call, named.Server); len(calls) > 0 {
 		return calls, nil
 	}
@@ -159,8 +160,7 @@ func (b *Builder) host(name string) (permit.End, error) {
 	return permit.End{Peer: policy.Peer{DNSName: name}}, nil
 }
 
-// service resolves namespace/name to one service: by its own name, or by that of a workload, a Compose project and
-// service, an application or a Kubernetes Service.
+// service resolves any name of one service, or that of a Kubernetes Service without a selector.
 func (b *Builder) service(name string) (permit.End, error) {
 	view := b.source.State.View
 	s, err := identity.ParseService(name)
@@ -168,43 +168,15 @@ func (b *Builder) service(name string) (permit.End, error) {
 		return permit.End{}, api.Errorf(api.BadRequest, "%v", err)
 	}
 
-	all := slices.Concat(view.Workloads, view.Past(time.Time{}))
-	for i := range b.source.CronJobs {
-		all = append(all, &b.source.CronJobs[i])
-	}
-	for _, matches := range []func(*identity.Workload) bool{
-		func(w *identity.Workload) bool { return w.Service == s },
-		func(w *identity.Workload) bool { return w.Namespace == s.Namespace && w.Name == s.Name },
-		func(w *identity.Workload) bool { return isInProject(w, s) },
-		func(w *identity.Workload) bool { return view.KubeService(s) != nil && view.KubeService(s).Selects(w) },
-		func(w *identity.Workload) bool { return w.Application() == s },
-	} {
-		found := slices.DeleteFunc(slices.Clone(all), func(w *identity.Workload) bool { return !matches(w) })
-		switch names := servicesOf(found); {
-		case len(names) == 1:
-			return permit.EndOf(view, resolve.PodPeer(found[0]), 0, nil), nil
-		case len(names) > 1:
-			return permit.End{}, api.Errorf(api.BadRequest, "%s stands for several services; name one of %s", name, strings.Join(names, ", "))
-		}
-	}
-
-	if len(view.Endpoints(s.Namespace, s.Name)) > 0 {
+	m, err := b.source.Services.One(name)
+	var unresolved *directory.Error
+	switch {
+	case errors.As(err, &unresolved) && unresolved.Ambiguous:
+		return permit.End{}, resolve.Error(err)
+	case (err != nil || m.Services[0].OnlyNamed) && len(view.Endpoints(s.Namespace, s.Name)) > 0:
 		return permit.End{Peer: policy.Peer{Service: &policy.ServiceRef{Namespace: s.Namespace, Name: s.Name}}}, nil
+	case err != nil:
+		return permit.End{}, api.Errorf(api.NotFound, "service %s is not known, so nothing was changed; %s", name, unresolved.Hint())
 	}
-	known := servicesOf(all)
-	hint := nearest.Hint(policy.DefaultNamespace+"/"+s.Namespace+"-"+s.Name, known, "list services with: bulkhead mode")
-	return permit.End{}, api.Errorf(api.NotFound, "service %s is not known, so nothing was changed; %s", name, nearest.Hint(name, known, hint))
-}
-
-// isInProject reports whether a name is the Compose project and service of a workload.
-func isInProject(w *identity.Workload, name identity.Service) bool {
-	own := w.Service.Name
-	return servicename.Project(w.Labels) == name.Namespace && (own == name.Namespace+"-"+name.Name || own == name.Namespace+"."+name.Name)
-}
-
-func servicesOf(workloads []*identity.Workload) (names []string) {
-	for _, w := range workloads {
-		names = append(names, w.Service.String())
-	}
-	return ordered.Union(names)
+	return permit.EndOf(view, resolve.PodPeer(b.source.Services.Members(m)[0]), 0, nil), nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -31,8 +32,8 @@ type Source struct {
 	State      *state.State
 	Now        time.Time
 	LabelOrder []string
-	Edges      []flow.Edge         // recorded or declared
-	CronJobs   []identity.Workload // one for each, so that it can be named before its first run
+	Edges      []flow.Edge          // recorded or declared
+	Services   *directory.Directory // of State.View; nil means the services that State knows
 
 	// Namespace limits the edits to one namespace, for a caller that cannot read the policies of others.
 	Namespace string
@@ -62,6 +63,9 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 		return nil, api.Errorf(api.BadRequest, "until %s: that time has passed; check the clocks", r.Until.Format(time.RFC3339))
 	}
 
+	if s.Services == nil {
+		s.Services = directory.Of(directory.Snapshot{View: s.State.View, Named: s.State.NamedServices(s.Now)})
+	}
 	b := &Builder{source: s, request: r}
 	o, err := b.options()
 	if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/modeltest"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -170,10 +171,11 @@ func TestIntents(t *testing.T) {
 
 func TestAllowCronJobBeforeItsFirstRun(t *testing.T) {
 	source := sourceOf(t, cluster(), native("p", db))
-	source.CronJobs = []identity.Workload{{
+	cronJobs := []identity.Workload{{
 		Namespace: "shop", Name: "report", Labels: identity.Labels{"app": "report"},
 		Service: identity.Service{Namespace: "shop", Name: "report"},
 	}}
+	source.Services = directory.Of(directory.Snapshot{View: source.State.View, CronJobs: cronJobs})
 
 	got, texts := summary(source, request(t, "allow shop/report shop/db 5432"))
 	if !strings.HasPrefix(got, "p; shop/db +TCP/5432 ") || !strings.Contains(texts, ": report") {

@@ -2,6 +2,7 @@
 package resolve
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -10,14 +11,16 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/explain"
 )
 
-// All resolves an address, "node", "dns", "world", a named network, or the namespace/name of a workload,
-// service or Kubernetes Service. It returns at least one peer or an error.
-func All(view *identity.View, name string) ([]identity.Peer, error) {
+// All resolves an address, "node", "dns", "world", a named network, a Kubernetes Service, or any name of a service that
+// the directory accepts. A service that does not run is represented by a stand-in. It returns at least one peer or an
+// error.
+func All(services *directory.Directory, name string) ([]identity.Peer, error) {
+	view := services.View()
 	if a, err := netip.ParseAddr(name); err == nil {
 		return []identity.Peer{view.Peer(a)}, nil
 	}
@@ -39,47 +42,74 @@ func All(view *identity.View, name string) ([]identity.Peer, error) {
 	if p := view.Network(name); len(p) > 0 {
 		return []identity.Peer{{Kind: identity.Network, Network: name, Addr: p[0].Addr()}}, nil
 	}
-	s, err := identity.ParseService(name)
+	if _, err := identity.ParseService(name); err != nil {
+		if view.Remembered(identity.Service{Namespace: policy.DefaultNamespace, Name: name}) == nil {
+			return nil, api.Errorf(api.BadRequest, "%v, node, dns, world, a named network or an address", err)
+		}
+		name = policy.DefaultNamespace + "/" + name // a container whose name looks like a DNS name
+	}
+
+	m, err := services.Find(name)
+	if err != nil || m.Services[0].OnlyNamed {
+		if front := frontPeers(view, name); front != nil {
+			return front, nil
+		}
+	}
 	if err != nil {
-		return nil, api.Errorf(api.BadRequest, "%v, node, dns, world, a named network or an address", err)
+		return nil, Error(err)
 	}
-	if w := view.Find(s.Namespace, s.Name); w != nil {
-		return []identity.Peer{PodPeer(w)}, nil
-	}
-	if list := servicePeers(view, s); len(list) > 0 {
-		return list, nil
-	}
-	if list := applicationPeers(view, name); len(list) > 0 {
-		return list, nil
-	}
-	if vips := SortedVIPs(view, name); len(vips) > 0 {
-		return []identity.Peer{{Kind: identity.VIP, Network: name, Addr: vips[0]}}, nil
-	}
-	return nil, api.Errorf(api.NotFound,
-		"%s: no workload, service or Service of that name is known; list workloads with: bulkhead workloads", name)
-}
-
-// Servers is like [All] for the server of a request. If its name is both an application and a Kubernetes Service,
-// it means the Service on the ports that the Service exposes, and the application's workloads on other ports.
-func Servers(view *identity.View, name string, port uint16) ([]identity.Peer, error) {
-	vips := SortedVIPs(view, name)
-	exposed := len(vips) > 0 && slices.ContainsFunc(view.PortsOf(vips[0]), func(k identity.VIPKey) bool { return k.Port == port })
-	if exposed && len(applicationPeers(view, name)) > 0 {
-		return []identity.Peer{{Kind: identity.VIP, Network: name, Addr: vips[0]}}, nil
-	}
-	return All(view, name)
-}
-
-func applicationPeers(view *identity.View, name string) (out []identity.Peer) {
-	for _, w := range servicename.Workloads(view, name) {
+	var out []identity.Peer
+	for _, w := range services.Members(m) {
 		out = append(out, PodPeer(w))
+	}
+	return out, nil
+}
+
+// Servers is like [All] for the server of a request. The name of a Kubernetes Service means that Service, unless it is
+// also that of a running service or a workload. If it is also that of an application or a stopped service, it means the
+// Service on the ports that the Service exposes.
+func Servers(services *directory.Directory, name string, port uint16) ([]identity.Peer, error) {
+	view := services.View()
+	front := frontPeers(view, name)
+	m, err := services.Find(name)
+	if front == nil || err != nil || m.By == directory.ByWorkload || (m.By == directory.ByName && m.Services[0].Life == directory.Running) {
+		return All(services, name)
+	}
+
+	exposed := slices.ContainsFunc(view.PortsOf(front[0].Addr), func(k identity.VIPKey) bool { return k.Port == port })
+	if exposed || m.By == directory.ByFront {
+		return front, nil
+	}
+	return All(services, name)
+}
+
+// frontPeers returns the Kubernetes Service with a name as the only peer, or nil.
+func frontPeers(view *identity.View, name string) []identity.Peer {
+	return addrPeers(identity.Peer{Kind: identity.VIP, Network: name}, SortedVIPs(view, name))
+}
+
+// Error converts an error of the directory for the API.
+func Error(err error) *api.Error {
+	if e := new(directory.Error); errors.As(err, &e) && e.Ambiguous {
+		return api.Errorf(api.BadRequest, "%v", err)
+	}
+	return api.Errorf(api.NotFound, "%v", err)
+}
+
+// Notes returns what the user should know about the meaning of some names, which need not be those of services.
+func Notes(services *directory.Directory, names ...string) (out []string) {
+	for _, name := range slices.Compact(names) {
+		if _, err := netip.ParsePrefix(name); err != nil && strings.Contains(name, "/") {
+			m, _ := services.Find(name) // any other name has no notes
+			out = append(out, m.Notes()...)
+		}
 	}
 	return out
 }
 
 // First resolves a name to one peer and adds a note if there are more.
-func First(view *identity.View, name string, notes *[]string) (identity.Peer, error) {
-	list, err := All(view, name)
+func First(services *directory.Directory, name string, notes *[]string) (identity.Peer, error) {
+	list, err := All(services, name)
 	if err != nil {
 		return identity.Peer{}, err
 	}

@@ -3,8 +3,8 @@ package rollout
 import (
 	"cmp"
 	"slices"
-	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -64,15 +64,6 @@ func (f *Facts) hasProjects(namespace string) bool {
 
 // applicationOf returns the Compose project of a present or future service, or else its namespace.
 func (f *Facts) applicationOf(service string) string {
-	namespace, name := Split(service)
-	longestMatch := "" // among the projects whose name is a prefix of the service's
-	for _, m := range f.Modes {
-		if m.Service == service {
-			return cmp.Or(m.Project, namespace)
-		}
-		if m.Project != "" && strings.HasPrefix(name, m.Project+"-") && len(m.Project) > len(longestMatch) {
-			longestMatch = m.Project
-		}
-	}
-	return cmp.Or(longestMatch, namespace)
+	s, _ := identity.ParseService(service) // the zero value has no project
+	return cmp.Or(f.directory().ProjectFor(s), s.Namespace)
 }

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -36,7 +36,7 @@ func (r *Run) closeCommands(service string) []string {
 	}
 	name, _ := Split(service)
 	for _, w := range r.Facts.Workloads {
-		if project := servicename.Project(w.Labels); w.Service == service && project != "" {
+		if project := directory.Project(w.Labels); w.Service == service && project != "" {
 			name = project
 		}
 	}
@@ -172,7 +172,7 @@ func (r *Run) closingDocument() (Document, error) {
 func (f *Facts) projectLabel(project string) (label string) {
 	for _, w := range f.Workloads {
 		for key, value := range w.Labels {
-			namesProject := servicename.Project(identity.Labels{key: value}) == project
+			namesProject := directory.Project(identity.Labels{key: value}) == project
 			if namesProject && (label == "" || key < label) {
 				label = key
 			}

@@ -10,6 +10,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
@@ -65,10 +67,8 @@ func declaredServices(containers []api.Workload, read func(string) []byte) map[s
 // hasSeen reports whether a service of a project has a container now, or is known from an earlier one.
 func (f *Facts) hasSeen(project, name string, containers []api.Workload) bool {
 	runs := func(w api.Workload) bool { return w.Labels[composeService] == name }
-	isKnown := func(m api.ServiceMode) bool {
-		return m.Project == project && isComposeService(m.Service, project, name)
-	}
-	return slices.ContainsFunc(containers, runs) || slices.ContainsFunc(f.Modes, isKnown)
+	m, err := f.directory().Find(project + "/" + name)
+	return slices.ContainsFunc(containers, runs) || (err == nil && !m.Services[0].OnlyNamed)
 }
 
 // servicesInFiles reports for each service in a project's files whether "up" starts it with a network of its own.
@@ -119,7 +119,7 @@ func (f *Facts) unseenBlockers(m api.ServiceMode) []Blocker {
 // without rules.
 func (f *Facts) startUnseen(project, name string) (commands []string) {
 	for _, u := range f.unprotected {
-		if isComposeService(u.Service, project, name) {
+		if s, err := identity.ParseService(u.Service); err == nil && directory.IsNamed(s, project, name) {
 			commands = append(commands, u.Restart)
 		}
 	}
@@ -130,12 +130,6 @@ func (f *Facts) startUnseen(project, name string) (commands []string) {
 	sibling := slices.IndexFunc(f.Workloads, func(w api.Workload) bool { return w.Labels[composeProject] == project })
 	labels := map[string]string{composeProject: project, composeService: name}
 	return []string{restart.Command(restart.Container{Engine: engineOf(f.Workloads[sibling]), Labels: labels})}
-}
-
-// isComposeService reports whether NAMESPACE/NAME is the name that a service of a project gets.
-func isComposeService(service, project, name string) bool {
-	_, service = Split(service)
-	return service == project+"-"+name || service == project+"."+name
 }
 
 // unseenNotes is like unseenBlockers for a service that is enforced already, which gets a note instead.

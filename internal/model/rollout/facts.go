@@ -10,6 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
@@ -18,7 +20,7 @@ import (
 
 // Facts is a snapshot of the API's responses.
 type Facts struct {
-	Modes    []api.ServiceMode
+	Modes    []api.ServiceMode // without the services that are gone
 	Policies []ActivePolicy
 	Trials   []api.Policy // the policies of trials; the field policies omits them
 	Graph    api.Graph
@@ -29,6 +31,7 @@ type Facts struct {
 	Review    api.Review
 	Workloads []api.Workload
 	Emergency bool
+	services  *directory.Directory      // those of projects, if any runs
 	unseen    map[string]unseenServices // by Compose project
 
 	unprotected []api.Unprotected // on the node that answers
@@ -53,6 +56,7 @@ type ActivePolicy struct {
 // Source provides the facts. An [api.Client] is one.
 type Source interface {
 	Modes(context.Context) ([]api.ServiceMode, error)
+	Services(ctx context.Context, namespace string) ([]api.Service, error)
 	Policies(context.Context) ([]api.Policy, error)
 	Graph(context.Context) (api.Graph, error)
 	Learning(context.Context) (api.Learning, error)
@@ -93,6 +97,9 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 	if f.Workloads, err = c.Workloads(ctx); err != nil {
 		return nil, err
 	}
+	if err := f.loadProjects(ctx, c); err != nil {
+		return nil, err
+	}
 	status, err := c.Status(ctx)
 	f.unprotected = status.Unprotected
 	f.warnings = status.WarningDetails
@@ -101,11 +108,33 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 	return f, err
 }
 
+// loadProjects reads the services of projects. Unlike the modes, they include those that ran without leaving a trace.
+func (f *Facts) loadProjects(ctx context.Context, c Source) error {
+	if !slices.ContainsFunc(f.Workloads, func(w api.Workload) bool { return directory.Project(w.Labels) != "" }) {
+		return nil
+	}
+	rows, err := c.Services(ctx, policy.DefaultNamespace)
+	if api.HasCode(err, api.NotFound) { // the modes of an older daemon have all services
+		return nil
+	}
+	f.services = apirow.Directory(rows)
+	return err
+}
+
+// directory returns at least the services of projects.
+func (f *Facts) directory() *directory.Directory {
+	if f.services == nil {
+		f.services = apirow.DirectoryOfModes(f.Modes)
+	}
+	return f.services
+}
+
 // LoadPolicies reads only the policies and the modes.
 func (f *Facts) LoadPolicies(ctx context.Context, c Source) (err error) {
 	if f.Modes, err = c.Modes(ctx); err != nil {
 		return err
 	}
+	f.Modes = slices.DeleteFunc(f.Modes, func(m api.ServiceMode) bool { return m.Life == string(directory.Gone) })
 	policies, err := c.Policies(ctx)
 	for _, p := range policies {
 		f.add(p, ParseOne(p.YAML))

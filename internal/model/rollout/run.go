@@ -32,7 +32,7 @@ type Options struct {
 	Details bool             // print every rule of a step with its evidence
 
 	Trial         time.Duration // if set, the run only starts a trial
-	TrialServices []string      // namespace/name or project/name; they need not exist
+	TrialServices []string      // stored names; they need not exist
 }
 
 // Advisor answers the questions of a run that need the recorded traffic. Its methods change nothing.

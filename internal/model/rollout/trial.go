@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -22,7 +21,7 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 	var c Change
 	var t trial.Trial // after the loop, the last trial stands for all, because they differ only in their service
 	for _, name := range r.Opts.TrialServices {
-		service, err := identity.ParseService(r.Facts.serviceOfProject(name))
+		service, err := identity.ParseService(name)
 		if err != nil {
 			return nil, err
 		}
@@ -48,19 +47,6 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 	step.SetChange(c)
 	step.Scope = append(r.Facts.trialScope(t, step.Services), step.Scope...)
 	return step, nil
-}
-
-// serviceOfProject converts PROJECT/NAME to the name that a service of that Compose project has or will have. It
-// returns any other name unchanged.
-func (f *Facts) serviceOfProject(name string) string {
-	project, short := Split(name)
-	inNamespace := func(m api.ServiceMode) bool { return strings.HasPrefix(m.Service, project+"/") }
-	i := slices.IndexFunc(f.Modes, func(m api.ServiceMode) bool { return m.Project != "" && m.Project == project })
-	if i < 0 || slices.ContainsFunc(f.Modes, inNamespace) {
-		return name
-	}
-	namespace, _ := Split(f.Modes[i].Service)
-	return namespace + "/" + project + "-" + strings.TrimPrefix(short, project+"-")
 }
 
 // trialScope describes what a trial of some services opens, and what it leaves closed.

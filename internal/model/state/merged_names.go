@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -60,9 +60,9 @@ func (s *State) selectingOnlyAs(w *identity.Workload, merged identity.Service) m
 	former := *w
 	former.ID = "merged:" + w.ID
 	former.Service = merged
-	if w.Labels[servicename.ContainerLabel] != "" {
+	if w.Labels[directory.ContainerLabel] != "" {
 		former.Labels = maps.Clone(w.Labels)
-		former.Labels[servicename.ContainerLabel] = merged.Name
+		former.Labels[directory.ContainerLabel] = merged.Name
 	}
 
 	before := map[*policy.Policy]bool{}

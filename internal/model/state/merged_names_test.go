@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -24,9 +24,9 @@ func TestMergedNames(t *testing.T) {
 	} {
 		ix := identity.NewIndex("n1")
 		for name, service := range c.services {
-			startPod(ix, name, service, identity.Labels{servicename.ContainerLabel: service})
+			startPod(ix, name, service, identity.Labels{directory.ContainerLabel: service})
 		}
-		for _, key := range []string{identity.ServiceLabel, servicename.ContainerLabel} {
+		for _, key := range []string{identity.ServiceLabel, directory.ContainerLabel} {
 			spec := policy.Spec{PodSelector: metav1.LabelSelector{MatchLabels: identity.Labels{key: "c-db"}}}
 			set, err := policy.NewSet(policy.Policy{Kind: policy.KindPolicy, Namespace: "shop", Name: "db", Spec: spec})
 			if err != nil {

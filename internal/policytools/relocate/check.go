@@ -11,9 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -40,7 +40,7 @@ func (m *mapper) check(input, mapped []policy.Policy) ([]string, error) {
 	// The input may have the result of an earlier run, or policies that the target has in addition.
 	input = slices.DeleteFunc(slices.Clone(input), func(p policy.Policy) bool {
 		replaced := slices.ContainsFunc(mapped, func(o policy.Policy) bool { return o.Key() == p.Key() })
-		return replaced || m.namespaces.hasTarget(p.Namespace) || m.projects.hasTarget(servicename.Project(p.Spec.PodSelector.MatchLabels))
+		return replaced || m.namespaces.hasTarget(p.Namespace) || m.projects.hasTarget(directory.Project(p.Spec.PodSelector.MatchLabels))
 	})
 	ports := portNumbers{}
 	before, beforeErr := ports.setOf(input)

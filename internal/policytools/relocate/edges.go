@@ -7,7 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 )
 
 // Learned is a mapped set of edges.
@@ -23,7 +23,7 @@ type Learned struct {
 func (m Map) Edges(edges []flow.Edge, describe func(identity.Service) *identity.Remembered) (Learned, error) {
 	projectOf := func(s identity.Service) string {
 		if r := describe(s); r != nil {
-			return servicename.Project(r.Labels)
+			return directory.Project(r.Labels)
 		}
 		return ""
 	}

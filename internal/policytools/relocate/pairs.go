@@ -9,8 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 )
 
 const nameLabel = corev1.LabelMetadataName
@@ -81,7 +81,7 @@ func (m *mapper) inEachSource(w *identity.Workload) (out []*identity.Workload) {
 		moved.NamespaceLabels = identity.Labels{nameLabel: from}
 		out = append(out, moved)
 	}
-	if servicename.Project(w.Labels) == "" && w.Labels[identity.ServiceLabel] == "" {
+	if directory.Project(w.Labels) == "" && w.Labels[identity.ServiceLabel] == "" {
 		for _, from := range slices.Sorted(maps.Keys(m.projects)) {
 			out = append(out, m.placed(w, w.Namespace, from))
 		}

@@ -11,9 +11,9 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -33,7 +33,7 @@ func (m Map) Policies(list []policy.Policy) (out []policy.Policy, notes []string
 	input := newInputNames()
 	for _, p := range list {
 		if p.Namespace != "" {
-			input.add(p.Namespace, servicename.Project(p.Spec.PodSelector.MatchLabels))
+			input.add(p.Namespace, directory.Project(p.Spec.PodSelector.MatchLabels))
 		}
 	}
 	names, err := m.resolve(input)

@@ -12,7 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 )
 
@@ -97,7 +97,7 @@ func (m Map) resolve(p inputNames) (*mapper, error) {
 }
 
 // isProjectLabel reports whether the value of a label is a project.
-func isProjectLabel(key string) bool { return servicename.Project(identity.Labels{key: "any"}) != "" }
+func isProjectLabel(key string) bool { return directory.Project(identity.Labels{key: "any"}) != "" }
 
 // prefixed replaces the project at the start of a name such as "staging-web", and reports whether the name starts with a
 // mapped project and a separator. If several projects match, the longest one is used.

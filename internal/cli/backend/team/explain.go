@@ -90,8 +90,8 @@ func (n *namespace) connection(r api.ExplainRequest) (c policy.Connection, note 
 	if err != nil {
 		return c, "", api.Errorf(api.BadRequest, "%v", err)
 	}
-	clients, _, clientErr := n.peers(r.Client)
-	servers, names, serverErr := n.peers(r.Server)
+	clients, _, clientErr := n.peers(r.Client, 0)
+	servers, names, serverErr := n.peers(r.Server, r.Port)
 	if host, name := resolve.Host(n.view, r.Server); serverErr != nil && host != nil {
 		servers, names, serverErr = host, name, nil
 	}
@@ -116,8 +116,8 @@ func (n *namespace) connection(r api.ExplainRequest) (c policy.Connection, note 
 	return explain.StandIn(len(clients), len(servers), pair, func(c policy.Connection) policy.Verdict { return evaluate(c).Verdict })
 }
 
-// peers resolves one end, which may be a DNS name that a service has called.
-func (n *namespace) peers(end string) (peers []identity.Peer, names []string, err error) {
+// peers resolves one end, which may be a DNS name that a service has called. port is 0 for the client.
+func (n *namespace) peers(end string, port uint16) (peers []identity.Peer, names []string, err error) {
 	for i := range n.edges {
 		if e := &n.edges[i]; e.Server.Kind == identity.World && end != "" && e.Server.Name == end {
 			if peers := resolve.SeenEdge(n.view, e).Servers; len(peers) > 0 {
@@ -125,7 +125,11 @@ func (n *namespace) peers(end string) (peers []identity.Peer, names []string, er
 			}
 		}
 	}
-	peers, err = resolve.All(n.view, end)
+	if port == 0 {
+		peers, err = resolve.All(n.directory(), end)
+	} else {
+		peers, err = resolve.Servers(n.directory(), end, port)
+	}
 	if api.HasCode(err, api.NotFound) {
 		err = api.Errorf(api.NotFound, "%s is unknown: your role sees only the services with recorded calls in %s, and their peers; "+
 			"list them with: kubectl bulkhead -n %[2]s graph", end, n.name)

@@ -27,6 +27,7 @@ func (g *Graphs) Exposure(ctx context.Context, r api.ExposureRequest) (api.Expos
 	r.Namespace = n.name
 
 	in := &exposure.Input{State: n.state, Edges: n.edges, Unseen: n.unseen, Gaps: n.gaps, Now: n.now, OnlySelected: true}
+	in.Services = n.directory()
 	in.Generator = flow.Options{
 		Nodes:     n.observers,
 		Listening: map[identity.Service][]identity.ContainerPort{},

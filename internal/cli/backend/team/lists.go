@@ -11,11 +11,11 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
@@ -40,7 +40,7 @@ func (n *namespace) flows(service, verdict string) []api.Flow {
 	world := n.world(n.state)
 	for _, e := range n.used() {
 		row := n.flowRow(&world, &e)
-		involved := servicename.Matches(n.view, service, row.Client) || servicename.Matches(n.view, service, row.Server)
+		involved := directory.Selects(n.view, service, row.Client) || directory.Selects(n.view, service, row.Server)
 		if involved && (verdict == "" || verdict == row.Verdict) {
 			out = append(out, row)
 		}
@@ -103,6 +103,11 @@ func (n *namespace) own() []identity.Service {
 	return slices.DeleteFunc(resolve.SortedServices(n.services), func(s identity.Service) bool { return s.Namespace != n.name })
 }
 
+// directory returns the services of the namespace and their peers.
+func (n *namespace) directory() *directory.Directory {
+	return directory.Of(directory.Snapshot{View: n.view, Named: n.state.NamedServices(n.now)})
+}
+
 func (n *namespace) serviceModes() []api.ServiceMode {
 	out := []api.ServiceMode{}
 	for _, s := range n.own() {
@@ -111,7 +116,7 @@ func (n *namespace) serviceModes() []api.ServiceMode {
 			Mode:        n.state.Modes.Of(s).String(),
 			ModeOrigin:  n.modeOrigin(s),
 			Workloads:   n.services[s].Replicas,
-			Application: servicename.Alias(n.view, s),
+			Application: directory.Application(n.view, s),
 		}
 		for _, dir := range []policy.Direction{policy.Egress, policy.Ingress} {
 			isolated := func(w *identity.Workload) bool {

@@ -77,7 +77,7 @@ func (n *namespace) assumeForeign(ends []string) (assumed []string) {
 		if err != nil || s.Namespace == n.name || !strings.Contains(end, "/") || strings.ContainsAny(s.Namespace, ".:") { // a CIDR
 			continue
 		}
-		if _, err := resolve.All(n.view, end); err != nil && n.view.Remembered(s) == nil {
+		if _, err := resolve.All(n.directory(), end); err != nil && n.view.Remembered(s) == nil {
 			n.index.Hear(identity.Remembered{Namespace: s.Namespace, Name: s.Name, Last: n.now})
 			assumed = append(assumed, end)
 		}

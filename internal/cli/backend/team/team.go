@@ -3,12 +3,14 @@
 package team
 
 import (
+	"cmp"
 	"net/http"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/restclient"
 )
 
@@ -53,6 +55,12 @@ func (g *Graphs) Answer(r *http.Request) (any, error) {
 		list = func(n *namespace) any { return n.review() }
 	case route == "POST "+api.PathReview:
 		return nil, g.refuse("without them, no decision is recorded; to keep a call, run: kubectl bulkhead allow CLIENT SERVER PORT")
+	case route == "GET "+api.PathServices:
+		n, err := g.load(r.Context(), cmp.Or(q.Get("namespace"), g.Namespace()))
+		if err != nil {
+			return nil, err
+		}
+		return apirow.Services(n.directory(), ""), nil
 	case route == "GET "+api.PathModes:
 		list = func(n *namespace) any { return n.serviceModes() }
 	case route == "GET "+api.PathPolicies:

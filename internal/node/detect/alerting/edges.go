@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -88,13 +89,17 @@ func ClientOf(a *alert.Alert, e alert.Edge) string {
 // Peers resolves the name of an alert's client or server. port is 0 for the client. An address of this node resolves to
 // an outside host: such an alert comes from another node, for whose workloads that address is external.
 func Peers(view *identity.View, name string, port uint16) ([]identity.Peer, error) {
-	list, err := resolve.Servers(view, name, port)
-	s, parseErr := identity.ParseService(name)
-	if parseErr == nil && (err != nil || list[0].Kind == identity.VIP) {
-		if w := view.StandIn(s); w != nil { // a finished job, or a service that is scaled to zero
-			return []identity.Peer{resolve.PodPeer(w)}, nil
+	services := directory.OfView(view)
+	if s, err := identity.ParseService(name); err == nil && view.Remembered(s) != nil {
+		// This is the stored name of the service that was reached, even if a Kubernetes Service has the same.
+		var list []identity.Peer
+		for _, w := range services.Workloads(s) {
+			list = append(list, resolve.PodPeer(w))
 		}
+		return list, nil
 	}
+
+	list, err := resolve.Servers(services, name, port)
 	for i := range list {
 		if list[i].Kind == identity.Node && name != "node" {
 			list[i].Kind = identity.World

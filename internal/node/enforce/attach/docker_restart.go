@@ -1,15 +1,21 @@
 package attach
 
 import (
+	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/docker"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/restart"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
@@ -31,7 +37,7 @@ func (n *networkless) set(id string, c runtimes.Container) {
 	if n.byID == nil {
 		n.byID = map[string]runtimes.Container{}
 	}
-	n.byID[id] = runtimes.Container{Found: runtimes.Found{Name: c.Name}, NetworkMode: c.NetworkMode}
+	n.byID[id] = runtimes.Container{Found: runtimes.Found{Name: c.Name, Labels: c.Labels}, NetworkMode: c.NetworkMode}
 }
 
 func (n *networkless) has(id string) bool {
@@ -59,6 +65,21 @@ func (n *networkless) sharers(id, name string) []string {
 	}
 	slices.Sort(sharers)
 	return sharers
+}
+
+// Sharers returns the names of the containers that use the network of each workload of a view, by its ID.
+func (h *Handler) Sharers(view *identity.View) map[string][]string {
+	n := &h.docker.networkless
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	out := map[string][]string{}
+	for _, c := range n.byID {
+		owner, shares := strings.CutPrefix(c.NetworkMode, "container:")
+		if w := cmp.Or(view.Workload(owner), view.Find(policy.DefaultNamespace, owner)); shares && w != nil {
+			out[w.ID] = ordered.Union(out[w.ID], directory.SharerNames(c.Name, c.Labels))
+		}
+	}
+	return out
 }
 
 // Describe adds the facts about a workload's engine to an API row.

@@ -6,12 +6,12 @@ import (
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
 const (
-	nameLabel = servicename.ContainerLabel
+	nameLabel = directory.ContainerLabel
 	// maxProjectClaims limits the names that are remembered in projectClaims.
 	maxProjectClaims = 4096
 )
@@ -49,7 +49,7 @@ func (h *Handler) serviceOf(namespace, name string, labels identity.Labels) (ser
 	service = identity.ServiceOfPod(namespace, name, identity.Owner{}, labels, h.cfg.LabelOrder)
 	service = h.index.KeptService(&identity.Workload{Namespace: namespace, Name: name, Labels: labels, Service: service})
 	named := slices.ContainsFunc(identity.DefaultLabelOrder, func(key string) bool { return labels[key] != "" && key != "name" })
-	managed := servicename.Project(labels) != "" || labels["PODMAN_SYSTEMD_UNIT"] != ""
+	managed := directory.Project(labels) != "" || labels["PODMAN_SYSTEMD_UNIT"] != ""
 	nameIsLabelValue := slices.Contains(slices.Collect(maps.Values(labels)), service.Name)
 	return service, named || managed || nameIsLabelValue
 }
@@ -77,7 +77,7 @@ func (c *projectClaims) claim(service identity.Service, project string) (owner s
 // withDistinctService keeps apart services of different projects that would have the same name, such as service "c" of
 // project "a-b" and service "b-c" of project "a". The first one keeps the name, and later ones get a qualified name.
 func (h *Handler) withDistinctService(namespace, name string, labels identity.Labels) identity.Labels {
-	project := servicename.Project(labels)
+	project := directory.Project(labels)
 	if project == "" {
 		return labels
 	}
@@ -91,7 +91,7 @@ func (h *Handler) withDistinctService(namespace, name string, labels identity.La
 	if view.Remembered(distinct) != nil {
 		return qualified
 	}
-	owner := servicename.ProjectOf(view, plain)
+	owner := directory.ProjectOf(view, plain)
 	if owner == "" {
 		owner = h.projects.claim(plain, project)
 	}

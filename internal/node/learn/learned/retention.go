@@ -2,7 +2,6 @@ package learned
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
@@ -22,8 +21,6 @@ const (
 	PruneEvery = 10 * time.Minute
 	// ForgetHint follows a message about a full graph.
 	ForgetHint = "; remove unused services with: bulkhead flows forget"
-	// shownFor is how long a service without workloads stays in the default views. It covers a monthly job.
-	shownFor = 40 * 24 * time.Hour
 )
 
 // Refresh removes the obsolete edges from the local graph, and corrects the ends of the others.
@@ -58,33 +55,8 @@ func (s *Store) Expire() {
 	s.o.Changed()
 }
 
-// LongGone returns the services that have neither had a workload nor used one of the given edges for 40 days. The
-// default views omit them; generated policies, previews and exports do not.
-func (s *Store) LongGone(edges []flow.Edge) map[identity.Service]bool {
-	gone := map[identity.Service]bool{}
-	cutoff := s.o.Now().Add(-shownFor)
-	for _, r := range s.o.Index.Services() {
-		gone[r.Service()] = r.Last.Before(cutoff)
-	}
-	for i := range edges {
-		e := &edges[i]
-		for _, end := range []flow.End{e.Client, e.Server} {
-			if end.Kind != identity.Pod || e.Last.IsZero() {
-				continue
-			}
-			if goneSoFar, known := gone[end.Service]; goneSoFar || !known {
-				gone[end.Service] = e.Last.Before(cutoff)
-			}
-		}
-	}
-	for _, w := range s.o.Index.View().Workloads {
-		if w.IsRunning() {
-			delete(gone, w.Service)
-		}
-	}
-	maps.DeleteFunc(gone, func(_ identity.Service, isGone bool) bool { return !isGone })
-	return gone
-}
+// IsForgotten reports whether Forget was called for a service or its namespace.
+func (s *Store) IsForgotten(service identity.Service) bool { return s.archive.IsForgotten(service) }
 
 // removeEdges removes edges from the local graph and baseline.
 func (s *Store) removeEdges(match func(*flow.Edge) bool) {

@@ -9,9 +9,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/feed"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -29,7 +29,7 @@ func (ob *Observer) FollowFlows(ctx context.Context, q api.FlowQuery, send func(
 func (ob *Observer) matches(q api.FlowQuery) func(api.Flow) bool {
 	view := ob.index.View() // its remembered services stay current
 	return func(f api.Flow) bool {
-		involved := servicename.Matches(view, q.Service, f.Client) || servicename.Matches(view, q.Service, f.Server)
+		involved := directory.Selects(view, q.Service, f.Client) || directory.Selects(view, q.Service, f.Server)
 		return involved && (q.Verdict == "" || f.Verdict == q.Verdict)
 	}
 }

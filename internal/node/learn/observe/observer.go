@@ -174,11 +174,12 @@ func (ob *Observer) Edges() []flow.Edge {
 	return ob.withoutDeleted(answered)
 }
 
-// CurrentEdges is like Edges, without the services that ended long ago.
+// CurrentEdges is like Edges, without the services that are gone. Generated policies, previews and exports
+// keep them.
 func (ob *Observer) CurrentEdges() []flow.Edge {
 	edges := ob.Edges()
-	gone := ob.LongGone(edges)
-	return slices.DeleteFunc(edges, func(e flow.Edge) bool { return gone[e.Client.Service] || gone[e.Server.Service] })
+	services := ob.services(edges)
+	return slices.DeleteFunc(edges, func(e flow.Edge) bool { return services.IsGone(e.Client.Service) || services.IsGone(e.Server.Service) })
 }
 
 // LockBaselines ends learning for the services that left mode learn, and opens it for those that

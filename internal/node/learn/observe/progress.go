@@ -90,8 +90,8 @@ func (ob *Observer) progress(ev *Evidence) (total flow.Progress, services []flow
 		running[s] = r.Since
 	}
 	total, services = flow.ProgressOf(ev.Edges, started, ob.now())
-	gone := ob.LongGone(ev.Edges)
-	services = slices.DeleteFunc(services, func(p flow.Progress) bool { return gone[p.Service] })
+	known := ob.services(ev.Edges)
+	services = slices.DeleteFunc(services, func(p flow.Progress) bool { return known.IsGone(p.Service) })
 	for _, p := range services {
 		delete(running, p.Service)
 	}

@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -55,16 +56,14 @@ func (ob *Observer) isOneOff(w *identity.Workload) bool {
 	if kubectlRun || unnamed || ob.index.IsStray(w) {
 		return true
 	}
-	return isComposeRun(w) && hasOrdinaryContainer(ob.index.View(), w.Service)
+	return directory.IsComposeRun(w.Labels) && hasOrdinaryContainer(ob.index.View(), w.Service)
 }
-
-func isComposeRun(w *identity.Workload) bool { return w.Labels["com.docker.compose.oneoff"] == "True" }
 
 // hasOrdinaryContainer reports whether a service has a container that "docker compose run" did not start. A service
 // without one is a job, for which that command is the normal way to run.
 func hasOrdinaryContainer(view *identity.View, service identity.Service) bool {
 	return slices.ContainsFunc(view.In(service.Namespace), func(w *identity.Workload) bool {
-		return w.Service == service && !isComposeRun(w)
+		return w.Service == service && !directory.IsComposeRun(w.Labels)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -31,12 +32,13 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	if err != nil {
 		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
 	}
-	x := api.Explanation{}
-	clients, err := resolve.All(view, r.Client)
+	services := q.directory(ctx, view)
+	x := api.Explanation{Notes: resolve.Notes(services, r.Client, r.Server)}
+	clients, err := resolve.All(services, r.Client)
 	if err != nil {
 		return x, err
 	}
-	servers, err := q.resolveServers(view, clients[0], r, &x.Notes)
+	servers, err := q.resolveServers(services, clients[0], r, &x.Notes)
 	var unresolved []string // a DNS name whose address this node does not know
 	if err != nil {
 		if servers, unresolved = resolve.Host(view, r.Server); servers == nil {
@@ -223,9 +225,10 @@ func portOf(r api.ExplainRequest, protocol identity.Protocol, server identity.Pe
 }
 
 // resolveServers resolves the server of a request, which may be a DNS name that the client has resolved.
-func (q *Service) resolveServers(view *identity.View, client identity.Peer, r api.ExplainRequest,
+func (q *Service) resolveServers(services *directory.Directory, client identity.Peer, r api.ExplainRequest,
 	notes *[]string) ([]identity.Peer, error) {
 	name := r.Server
+	view := services.View()
 	resolver, hasResolver := resolve.NodeResolver(view, client.Workload)
 	if hasResolver && name == "node" && r.Port == 53 {
 		return []identity.Peer{resolver}, nil
@@ -239,7 +242,7 @@ func (q *Service) resolveServers(view *identity.View, client identity.Peer, r ap
 		}
 	}
 	if len(addrs) == 0 {
-		return resolve.Servers(view, name, r.Port)
+		return resolve.Servers(services, name, r.Port)
 	}
 	if len(addrs) > 1 {
 		*notes = append(*notes, fmt.Sprintf("%s has %d addresses; showing %s", name, len(addrs), addrs[0]))

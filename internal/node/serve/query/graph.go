@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
@@ -42,6 +43,11 @@ func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
 	world := s.At(view).World()
 	out := impact.Graph(edges, running, s.Modes.Of, func(e *flow.Edge) string { return impact.Verdict(&world, view, e) })
 	markHosts(out.Nodes, view)
+	for i, n := range out.Nodes {
+		if s, err := identity.ParseService(n.Name); err == nil && directory.DisplayName(view, s) != n.Name {
+			out.Nodes[i].DisplayName = directory.DisplayName(view, s)
+		}
+	}
 	return out
 }
 

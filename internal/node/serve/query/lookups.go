@@ -148,7 +148,7 @@ func (q *Service) addLookupProblems(ctx context.Context, services []api.ServiceE
 // explainLookup explains whether a client may look up a name. Of several workloads it shows the most restricted.
 func (q *Service) explainLookup(ctx context.Context, r api.ExplainRequest) (api.Explanation, error) {
 	view := q.Index.View()
-	clients, err := resolve.All(view, r.Client)
+	clients, err := resolve.All(q.directory(ctx, view), r.Client)
 	if err != nil {
 		return api.Explanation{}, err
 	}

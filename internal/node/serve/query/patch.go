@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -28,7 +29,7 @@ func (q *Service) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, err
 	ev := q.Observer.Evidence(ctx)
 	source := q.patchSource()
 	source.Edges = ev.WithDeclared()
-	source.CronJobs = ev.CronJobs
+	source.Services = q.directoryOf(source.State.View, ev)
 	b, err := patch.New(source, &r)
 	if err != nil {
 		return api.Patch{}, err
@@ -60,7 +61,7 @@ func (q *Service) checkOtherEngines(ctx context.Context, b *patch.Builder, curre
 		if end.Workload != nil {
 			return resolve.PodPeer(end.Workload)
 		}
-		if known, err := resolve.All(after.View, end.String()); err == nil {
+		if known, err := resolve.All(directory.OfView(after.View), end.String()); err == nil {
 			return known[0]
 		}
 		return identity.Peer{Addr: resolve.SomeWorld}

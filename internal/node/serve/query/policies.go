@@ -9,12 +9,14 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/sources"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
-	"github.com/bulkhead-firewall/bulkhead/internal/servicename"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -62,25 +64,32 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	view := table.State.View
 	active := table.Services()
 	selected, isolated := policyCoverage(table.State, slices.Concat(view.Workloads, view.Past(q.Now())))
-	workloads := q.workloadCounts(table.State)
+	services := directory.Of(q.serviceSnapshot(view, q.Observer.AllEdges().Edges(), nil))
+	workloads := workloadCounts(table.State, services)
 	lost := m.LostModes(view)
 	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String(), ByCommand: m.DefaultSet}}
 	out[0].ModeOrigin = m.Under(&state.Policies{}).Origin(state.All)
 	for _, s := range resolve.SortedServices(workloads) {
+		e := cmp.Or(services.Lookup(s), &directory.Entry{})
 		row := api.ServiceMode{
 			Service:     s.String(),
+			DisplayName: apirow.DisplayName(services.Lookup(s)),
+			Life:        string(e.Life),
 			Mode:        m.Of(s).String(),
 			Workloads:   workloads[s],
 			Isolated:    slices.Sorted(maps.Keys(isolated[s])),
 			ModeOrigin:  m.Origin(s),
 			ByCommand:   m.Resolve(s).Source >= state.FromApplication,
-			Application: servicename.Alias(view, s),
-			Project:     servicename.ProjectOf(view, s),
+			Application: e.Application,
+			Project:     e.Project,
 			Protection:  active[s].Protection,
 			Unconfirmed: active[s].Unconfirmed,
 		}
 		if quarantines := q.quarantineRows(s); len(quarantines) > 0 {
 			row.Warnings = quarantines
+		} else if e.OnlyNamed && e.Life == directory.Gone {
+			row.Warnings = append(row.Warnings, "it has no effect, because it was stored under the name of a project; remove it: "+
+				command.Mode(s.String(), api.ModeDefault).String())
 		} else if m.Of(s) != policy.Learn && !selected[s] {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
 		}
@@ -120,8 +129,9 @@ func policyCoverage(s *state.State,
 	return selected, isolated
 }
 
-// workloadCounts returns the number of workloads of each service that Modes lists, which may be 0.
-func (q *Service) workloadCounts(s *state.State) map[identity.Service]int {
+// workloadCounts returns the number of workloads of each service that Modes lists, which may be 0. A service that is
+// gone is listed only while a command's mode is stored for it.
+func workloadCounts(s *state.State, services *directory.Directory) map[identity.Service]int {
 	counts := map[identity.Service]int{}
 	followers := map[identity.Service]int{} // workloads of other services that have an application's mode
 	for _, w := range s.View.Workloads {
@@ -134,11 +144,15 @@ func (q *Service) workloadCounts(s *state.State) map[identity.Service]int {
 			followers[app]++
 		}
 	}
-	gone := q.Observer.LongGone(q.Observer.Edges())
-	for service := range q.Desired.Services() {
-		listed := !gone[service] || s.Modes.OwnOf(service) != nil
-		if _, running := counts[service]; listed && !running {
-			counts[service] = 0
+	hasMode := map[identity.Service]bool{}
+	for _, service := range s.Modes.Named() {
+		hasMode[service] = true
+	}
+	for _, e := range services.All() {
+		onlyTrial := e.OnlyNamed && !hasMode[e.Service]
+		listed := (e.Life != directory.Gone && !onlyTrial) || s.Modes.OwnOf(e.Service) != nil
+		if _, running := counts[e.Service]; listed && !running {
+			counts[e.Service] = 0
 		}
 	}
 	for app, n := range followers {

@@ -21,7 +21,7 @@ import (
 func (q *Service) Trace(ctx context.Context, r api.TraceRequest) (api.Trace, error) {
 	node := selectedNode(ctx, q.Config.Node)
 	note := ""
-	if clients, err := resolve.All(q.Index.View(), r.Client); err == nil && clients[0].Workload != nil {
+	if clients, err := resolve.All(q.directory(ctx, q.Index.View()), r.Client); err == nil && clients[0].Workload != nil {
 		client := clients[0]
 		onNode := func(p identity.Peer) bool { return q.nodeOf(p.Workload) == node }
 		if i := slices.IndexFunc(clients, onNode); i >= 0 {
@@ -51,7 +51,7 @@ func (q *Service) nodeOf(w *identity.Workload) string {
 // localTrace traces a packet from a workload of this node.
 func (q *Service) localTrace(ctx context.Context, r api.TraceRequest) (out api.Trace, err error) {
 	view := q.Index.View()
-	c, err := q.resolveProbe(view, r, &out.Notes)
+	c, err := q.resolveProbe(ctx, view, r, &out.Notes)
 	if err == nil {
 		err = q.sendTrace(ctx, &out, view, c)
 	}
@@ -123,16 +123,18 @@ func allowForDraining(d policy.Decision, traced firewall.Traced) policy.Decision
 }
 
 // resolveProbe resolves the ends of a probe, and picks addresses of one family.
-func (q *Service) resolveProbe(view *identity.View, r api.TraceRequest, notes *[]string) (policy.Connection, error) {
+func (q *Service) resolveProbe(ctx context.Context, view *identity.View, r api.TraceRequest, notes *[]string) (policy.Connection, error) {
 	var c policy.Connection
 	var err error
 	if c.Protocol, err = identity.ParseProtocol(r.Protocol); err != nil {
 		return c, api.Errorf(api.BadRequest, "%v", err)
 	}
-	if c.Client, err = resolve.First(view, r.Client, notes); err != nil {
+	services := q.directory(ctx, view)
+	*notes = append(*notes, resolve.Notes(services, r.Client, r.Server)...)
+	if c.Client, err = resolve.First(services, r.Client, notes); err != nil {
 		return c, err
 	}
-	servers, err := q.resolveServers(view, c.Client, r, notes)
+	servers, err := q.resolveServers(services, c.Client, r, notes)
 	if err != nil {
 		return c, err
 	}
@@ -143,6 +145,12 @@ func (q *Service) resolveProbe(view *identity.View, r api.TraceRequest, notes *[
 	}
 	if c.Port, err = portOf(r, c.Protocol, c.Server); err != nil {
 		return c, err
+	}
+	for _, end := range []identity.Peer{c.Client, c.Server} {
+		if w := end.Workload; w != nil && !w.IsRunning() {
+			return c, api.Errorf(api.NotFound, "%s does not run, so no packet can be sent; see the verdict with: bulkhead explain",
+				services.Display(w.Service.String()))
+		}
 	}
 	switch w := c.Client.Workload; {
 	case w == nil:

@@ -59,6 +59,16 @@ func (a *Archive) AddHour() {
 // used again.
 func (a *Archive) Forget(scope string) { a.mergeMeta(0, map[string]tombstone{scope: {At: a.now()}}) }
 
+// IsForgotten reports whether Forget was called for a service or its namespace, and not revoked.
+func (a *Archive) IsForgotten(s identity.Service) bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return slices.ContainsFunc([]string{s.Namespace, s.String()}, func(scope string) bool {
+		t, found := a.meta.Forgotten[scope]
+		return found && !t.Revoked
+	})
+}
+
 // Readmit revokes the Forget calls that would remove imported edges, and reports whether there were any.
 func (a *Archive) Readmit(edges []flow.Edge) bool {
 	revoked := map[string]tombstone{}

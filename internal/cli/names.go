@@ -1,0 +1,204 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+)
+
+// inNamespace puts a bare name into the selected namespace or project, or else into "default".
+func (env *Env) inNamespace(name string) string {
+	if namespace := env.defaultNamespace(); namespace != "" && Qualified(name) != name {
+		return namespace + "/" + name
+	}
+	return Qualified(name)
+}
+
+// Qualified returns NAMESPACE/NAME for a request in which the daemon resolves the name. A bare name is in the selected
+// namespace or project, or else in "default". PROJECT/NAME is translated here, because older daemons do not know it.
+func (env *Env) Qualified(name string) string {
+	name = env.inNamespace(name)
+	project, base, _ := strings.Cut(name, "/")
+	if _, err := netip.ParsePrefix(name); err == nil || base == "" {
+		return name
+	}
+
+	switch m, err := env.projects(project).Find(name); {
+	case err != nil:
+	case m.By == directory.ByName:
+		return m.Services[0].Service.String()
+	case m.By == directory.ByWorkload:
+		return m.Services[0].Service.Namespace + "/" + base
+	}
+	return name
+}
+
+// Endpoint is like the function [Endpoint], with [Env.Qualified] for the name of a service.
+func (env *Env) Endpoint(s string) string {
+	if end := Endpoint(s); !strings.Contains(end, "/") {
+		return end
+	}
+	return env.Qualified(s)
+}
+
+// StoredEnd is like [Env.Endpoint] for a request that compares names with those of recorded calls.
+func (env *Env) StoredEnd(ctx context.Context, s string) (string, error) {
+	end := Endpoint(s)
+	if _, err := netip.ParsePrefix(end); err == nil || !strings.Contains(end, "/") {
+		return end, nil
+	}
+	m, err := env.FindServices(ctx, s)
+	switch {
+	case isUnknown(err): // such as a named network, or a Kubernetes Service without pods
+		return env.inNamespace(s), nil
+	case err != nil:
+		return "", err
+	case m.By == directory.ByApplication && len(m.Services) > 1:
+		return m.Name, nil
+	}
+	e, err := m.One()
+	if err != nil {
+		return "", err
+	}
+	return e.Service.String(), nil
+}
+
+// FindServices resolves any name of a service. It tells the user if the name is that of a container that shares the
+// service's network. An unknown or ambiguous name gives a [*directory.Error].
+func (env *Env) FindServices(ctx context.Context, name string) (directory.Match, error) {
+	name = env.inNamespace(name)
+	namespace, _, _ := strings.Cut(name, "/")
+	d, err := env.directory(ctx, namespace)
+	if err != nil {
+		return directory.Match{}, err
+	}
+
+	m, err := d.Find(name)
+	if isUnknown(err) { // the candidates may be anywhere
+		if all, allErr := env.directory(ctx, ""); allErr == nil {
+			m, err = all.Find(name)
+		}
+	}
+	if err == nil && m.By == directory.BySharer {
+		env.Warn("%s", m.Sharing())
+	}
+	return m, err
+}
+
+func isUnknown(err error) bool {
+	var e *directory.Error
+	return errors.As(err, &e) && !e.Ambiguous
+}
+
+// FindOrFuture is like [Env.FindServices] for a setting that may precede its service. If the name stands for nothing,
+// the match has no services, and its name is the stored one that the service will get.
+func (env *Env) FindOrFuture(ctx context.Context, name string) (directory.Match, error) {
+	m, err := env.FindServices(ctx, name)
+	if !isUnknown(err) && !api.HasCode(err, api.Denied) { // a team may name a service that it cannot see
+		return m, err
+	}
+
+	s, err := identity.ParseService(env.inNamespace(name))
+	if err != nil {
+		return m, Usage(nil, "%v", err)
+	}
+	d, _ := env.directory(ctx, "") // FindServices has reported a failure
+	return directory.Match{Name: d.Future(s).String()}, nil
+}
+
+// OneOrFuture returns the stored name of the one service that a name stands for, now or when it is deployed.
+func (env *Env) OneOrFuture(ctx context.Context, name string) (string, error) {
+	m, err := env.FindOrFuture(ctx, name)
+	if err != nil || len(m.Services) == 0 {
+		return m.Name, err
+	}
+	e, err := m.One()
+	if err != nil {
+		return "", err
+	}
+	return e.Service.String(), nil
+}
+
+// OnlyNamed returns the stored name under which a mode was set for a name, if no such service has run, or else "". An
+// earlier version may have stored it although the name stands for another service.
+func (env *Env) OnlyNamed(ctx context.Context, name string) string {
+	s, _ := identity.ParseService(env.inNamespace(name))
+	d, _ := env.directory(ctx, s.Namespace) // resolving the name has reported a failure
+	if e := d.Lookup(s); e != nil && e.OnlyNamed {
+		return s.String()
+	}
+	return ""
+}
+
+// ServiceFilter is the set of services selected by a --service flag. An empty filter selects all services.
+type ServiceFilter []string
+
+// Matches reports whether the filter selects the service.
+func (f ServiceFilter) Matches(service string) bool {
+	return len(f) == 0 || slices.Contains(f, service)
+}
+
+// SelectServices resolves the value of --service, which may be empty. A command that keeps running may wait for a
+// service that is not deployed yet, so there an unknown name is only a warning.
+func (env *Env) SelectServices(ctx context.Context, name string) (ServiceFilter, error) {
+	if name == "" {
+		return nil, nil
+	}
+	m, err := env.FindServices(ctx, name)
+	if isUnknown(err) && (env.Watch || env.UntilStopped) {
+		env.Warn("%v", err)
+		m, err = env.FindOrFuture(ctx, name)
+		return ServiceFilter{m.Name}, err
+	}
+	return directory.Names(m.Services), err
+}
+
+// SelectService is like [Env.SelectServices] for a request that takes the stored name of a service or an application.
+func (env *Env) SelectService(ctx context.Context, name string) (string, error) {
+	selected, err := env.SelectServices(ctx, name)
+	switch {
+	case err != nil || len(selected) == 0:
+		return "", err
+	case len(selected) == 1:
+		return selected[0], nil
+	}
+
+	m, err := env.FindServices(ctx, name)
+	if err == nil && m.By != directory.ByApplication {
+		_, err = m.One()
+	}
+	return m.Name, err
+}
+
+// Answers replaces the services in the values of --answer by their stored names. It leaves invalid values
+// for the command to report.
+func (env *Env) Answers(ctx context.Context, values []string) ([]string, error) {
+	var out []string
+	for _, value := range values {
+		id, _, _ := strings.Cut(value, "=")
+		subject := proposal.ServiceOf(id)
+		switch aboutPolicy := strings.HasPrefix(id, proposal.Wide+":"+subject+":"); {
+		case subject == "":
+			out = append(out, value)
+			continue
+		case aboutPolicy: // which may be named after its service
+			out = append(out, strings.Replace(value, ":"+subject, ":"+env.Qualified(subject), 1))
+			continue
+		}
+
+		service, err := env.OneOrFuture(ctx, subject)
+		if err != nil {
+			return nil, fmt.Errorf("--answer %s: %w", value, err)
+		}
+		out = append(out, strings.Replace(value, ":"+subject, ":"+service, 1))
+	}
+	return out, nil
+}

@@ -1,0 +1,37 @@
+package query
+
+import (
+	"context"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
+)
+
+// Services lists the known services. See [api.PathServices] for namespace.
+func (q *Service) Services(ctx context.Context, namespace string) ([]api.Service, error) {
+	return apirow.Services(q.directory(ctx, q.Index.View()), namespace), nil
+}
+
+// directory returns the directory of a view, for one request.
+func (q *Service) directory(ctx context.Context, view *identity.View) *directory.Directory {
+	return directory.Lazy(view, func() directory.Snapshot {
+		jobs, _, _ := q.Inventory.CronJobs(ctx) // the commands that depend on all of them report the error
+		return q.serviceSnapshot(view, q.Observer.AllEdges().Edges(), jobs)
+	})
+}
+
+// directoryOf is like directory for a request that has gathered the evidence already.
+func (q *Service) directoryOf(view *identity.View, ev *observe.Evidence) *directory.Directory {
+	return directory.Lazy(view, func() directory.Snapshot { return q.serviceSnapshot(view, ev.Edges, ev.CronJobs) })
+}
+
+func (q *Service) serviceSnapshot(view *identity.View, edges []flow.Edge, cronJobs []identity.Workload) directory.Snapshot {
+	s := q.Observer.ServiceSnapshot(view, edges)
+	s.CronJobs = cronJobs
+	s.Sharers = q.Attach.Sharers(view)
+	return s
+}
