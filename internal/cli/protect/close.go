@@ -17,10 +17,10 @@ func (r *run) offerClosing(ctx context.Context) error {
 	case name == "" || r.Closed() || slices.ContainsFunc(r.Report.Services, rollout.NeedsSteps):
 		return nil
 	case r.Facts.Team && !r.Facts.CarriesModes():
-		r.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
+		r.Report.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
 		return nil
 	case !r.Opts.Close && r.terminal == nil:
-		r.Notef("future services of %s are open; to close it: %s", name, r.Command().Flag("--close"))
+		r.Report.Notef("future services of %s are open; to close it: %s", name, r.Command().Flag("--close"))
 		r.closable = true
 		return nil
 	}
@@ -30,8 +30,11 @@ func (r *run) offerClosing(ctx context.Context) error {
 	}
 	if c := step.Change; c.Namespace != "" && r.Opts.Out == "" {
 		if reason := r.Managed(ctx, api.ModeLabel{Namespace: name, Mode: c.Mode}); reason != "" {
-			r.Notef("%s: %s", reason, r.WithFiles(name))
-			r.Undecided = r.Undecided || r.Opts.Close
+			var plan rollout.Plan
+			if plan.Waitf("", "%s: %s", reason, r.WithFiles(name)); !r.Opts.Close {
+				plan = plan.Optional()
+			}
+			r.Report.Add(plan)
 			return nil
 		}
 	}
@@ -54,15 +57,13 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 		}
 		err := part.offerClosing(ctx)
 		r.changed = r.changed || part.changed
-		r.Report.Steps = append(r.Report.Steps, part.Report.Steps...)
-		r.Report.Notes = append(r.Report.Notes, part.Report.Notes...)
-		r.Undecided = r.Undecided || part.Undecided
+		r.Report.Add(part.Report.Plan)
 		if err != nil {
 			return err
 		}
 	}
 	if len(open) > 0 {
-		r.Notef("future services of %s are open; to close them: %s", rollout.List(open), r.Command().Flag("--close"))
+		r.Report.Notef("future services of %s are open; to close them: %s", rollout.List(open), r.Command().Flag("--close"))
 		r.closable = true
 	}
 	return nil

@@ -1,7 +1,6 @@
 package protect
 
 import (
-	"cmp"
 	"context"
 	"slices"
 
@@ -10,26 +9,23 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// lookupStep plans the restriction of DNS lookups. Only a run that asks for it explains why services are left out.
-func (r *run) lookupStep(ctx context.Context, policies []rollout.ActivePolicy) (*rollout.Step, string, error) {
+// planLookups plans the restriction of DNS lookups. Only a run that asks for it explains why services are left out.
+func (r *run) planLookups(ctx context.Context, now *rollout.Facts) (plan rollout.Plan, summary string, err error) {
 	asked := r.Opts.Only == rollout.RestrictLookups
 	seen, err := r.env.RawClient().Lookups(ctx)
 	if err != nil && !asked {
-		return nil, "", nil // an older daemon, or a role without access to it, must not fail the other steps
+		return plan, "", nil // an older daemon, or a role without access to it, must not fail the other steps
 	}
-	modes, modesErr := r.client.Modes(ctx)
-	if err := cmp.Or(err, modesErr); err != nil {
-		return nil, "", err
+	if err == nil {
+		plan, err = r.PlanLookups(now, seen)
 	}
-
-	step, waiting, err := r.LookupStep(&rollout.Facts{Modes: modes, Policies: policies}, seen)
-	if asked {
-		r.Report.Notes = append(r.Report.Notes, waiting...)
+	if !asked {
+		plan = rollout.Plan{Steps: plan.Steps}
 	}
-	if step == nil {
-		return nil, "", err
+	if len(plan.Steps) > 0 {
+		summary = "DNS stays open for " + rollout.List(plan.Steps[0].Services) + ", so data can leave in the names of lookups"
 	}
-	return step, "DNS stays open for " + rollout.List(step.Services) + ", so data can leave in the names of lookups", nil
+	return plan, summary, err
 }
 
 // printOpenDNS qualifies a step that calls the egress of a service closed.

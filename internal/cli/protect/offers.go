@@ -2,25 +2,24 @@ package protect
 
 import (
 	"context"
-	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
 // offer is an optional step that adapts active policies to what has changed. It needs a decision, so --yes alone does not
 // take it. On a terminal, the user is asked. A script selects it with a flag, and the run then takes only this step.
 type offer struct {
 	flag string
-	// plan returns nil if there is nothing to edit. summary says in a few words why the step is needed.
-	plan func(*run, context.Context, []rollout.ActivePolicy) (step *rollout.Step, summary string, err error)
+	// plan returns no step if there is nothing to edit. summary says in a few words why the steps are needed.
+	plan func(*run, context.Context, *rollout.Facts) (_ rollout.Plan, summary string, err error)
 }
 
 var offers = map[rollout.Action]offer{
-	rollout.Routes:          {"--routes", (*run).routesStep},
-	rollout.Prune:           {"--prune", (*run).pruneStep},
-	rollout.RestrictLookups: {"--lookups", (*run).lookupStep},
+	rollout.Routes:          {"--routes", (*run).planRoutes},
+	rollout.Prune:           {"--prune", (*run).planPruning},
+	rollout.RestrictLookups: {"--lookups", (*run).planLookups},
 }
 
 // makeOffers offers each step after the others, or notes its command if the user cannot be asked.
@@ -29,19 +28,25 @@ func (r *run) makeOffers(ctx context.Context) error {
 		if action == rollout.Routes && !r.Opts.Kubernetes {
 			continue
 		}
-		step, summary, err := r.planOffer(ctx, action)
-		switch {
-		case err != nil:
+		plan, summary, err := r.planOffer(ctx, action)
+		if err != nil {
 			return err
-		case step == nil: // no policy needs this edit
-		case r.terminal == nil:
-			r.Notef("%s; to see the step: %s", summary, r.offerCommand(action))
-		default:
-			if err := r.take(ctx, step); err != nil {
-				return err
-			}
-			if step.State != rollout.Planned { // a declined offer leaves nothing to do
+		}
+		steps := plan.Steps
+		plan.Steps = nil
+		r.Report.Add(plan.Optional())
+		if r.terminal == nil && len(steps) > 0 {
+			r.Report.Notef("%s; to see the step: %s", summary, r.offerCommand(action))
+			continue
+		}
+
+		for _, step := range steps {
+			err := r.take(ctx, step)
+			if step.State != rollout.Planned || step.Patch != "" { // a declined offer leaves nothing to do
 				r.Report.Steps = append(r.Report.Steps, step)
+			}
+			if err != nil {
+				return err
 			}
 		}
 	}
@@ -49,15 +54,15 @@ func (r *run) makeOffers(ctx context.Context) error {
 }
 
 // planOffer reads the policies again, because earlier steps may have changed them.
-func (r *run) planOffer(ctx context.Context, action rollout.Action) (*rollout.Step, string, error) {
+func (r *run) planOffer(ctx context.Context, action rollout.Action) (rollout.Plan, string, error) {
 	if err := r.remeasure(ctx); err != nil {
-		return nil, "", err
+		return rollout.Plan{}, "", err
 	}
 	var now rollout.Facts
 	if err := now.LoadPolicies(ctx, r.env.RawClient()); err != nil { // unfiltered, because a route may lead to other namespaces
-		return nil, "", err
+		return rollout.Plan{}, "", err
 	}
-	return offers[action].plan(r, ctx, now.Policies)
+	return offers[action].plan(r, ctx, &now)
 }
 
 func (r *run) offerCommand(action rollout.Action) string {
@@ -71,59 +76,41 @@ func (r *run) offerCommand(action rollout.Action) string {
 	return c.Out(r.Opts.Out).String()
 }
 
-// takeOnly is a run that consists of the offered step that the options name.
+// takeOnly is a run that consists of the offered steps that the options name.
 func (r *run) takeOnly(ctx context.Context) error {
-	r.Facts = &rollout.Facts{}
-	r.Report = &rollout.Report{Services: []*rollout.Service{}, Steps: []*rollout.Step{}}
-	if r.Opts.Only != rollout.Routes {
-		var err error
-		if r.Facts, err = rollout.Load(ctx, r.client); err != nil {
-			return err
-		}
-		if err := r.Measure(ctx); err != nil {
-			return err
-		}
+	if err := r.load(ctx, false); err != nil {
+		return err
 	}
-	step, _, err := r.planOffer(ctx, r.Opts.Only)
+	for _, answer := range r.Opts.Answers.List() {
+		r.Report.Waitf("", "the answer %s has no effect with %s; give it in a run of its own", quote.Text(answer), offers[r.Opts.Only].flag)
+	}
+	r.changed = r.Opts.Only != rollout.Routes // which needs no measurement
+	plan, _, err := r.planOffer(ctx, r.Opts.Only)
 	if err != nil {
 		return err
 	}
-	if step != nil {
-		r.Report.Steps = append(r.Report.Steps, step)
+	r.Report.Add(plan)
+
+	r.Report.Done = true
+	for _, step := range plan.Steps {
 		if err := r.take(ctx, step); err != nil {
 			return err
 		}
-	}
-	taken := step == nil || step.State == rollout.Applied
-	consented := step != nil || r.Opts.Yes // without a step, the user was not asked
-	appliesRoutes := r.Opts.Only == rollout.Routes && r.Opts.Out == ""
-	if taken && consented && appliesRoutes {
-		if err := r.acceptRoutes(ctx); err != nil {
-			return err
+		switch {
+		case step.State == rollout.Planned && step.Patch == "" && r.terminal == nil:
+			r.Report.Next = r.offerCommand(r.Opts.Only) + " --yes"
+		case step.Action == rollout.TryLookups: // the promotion remains
+			r.Report.Next = r.offerCommand(r.Opts.Only)
 		}
+		r.Report.Done = r.Report.Done && step.Taken() && step.Action != rollout.TryLookups
 	}
-	r.Report.Done = taken && !r.Undecided
-	if step != nil && step.Action == rollout.TryLookups { // the promotion remains
-		r.Report.Done = false
-		r.Report.Next = r.offerCommand(r.Opts.Only)
-	}
-	if step != nil && step.State == rollout.Planned && r.terminal == nil {
-		r.Report.Next = r.offerCommand(r.Opts.Only) + " --yes"
-	}
-	r.adaptCommands()
-	return r.env.Print(r.Report, r.printOnly)
-}
 
-func (r *run) printOnly() {
-	for _, note := range slices.Compact(r.Report.Notes) {
-		fmt.Fprintf(r.env.Out, "note: %s\n", note)
+	// Without a step, the user was not asked.
+	if r.Opts.Only == rollout.Routes && r.Opts.Out == "" && len(plan.Steps) == 0 && r.Opts.Yes {
+		err = r.acceptRoutes(ctx)
 	}
-	if r.Report.Done && len(r.Report.Steps) == 0 {
-		fmt.Fprintln(r.env.Out, "no policy needs a change")
-	}
-	if r.Report.Next != "" {
-		fmt.Fprintf(r.env.Out, "next: %s\n", r.Report.Next)
-	}
+	r.Report.Done = r.Report.Done && len(r.Report.Waits) == 0
+	return err
 }
 
 func policyNames(docs []rollout.Document) string {

@@ -103,9 +103,7 @@ func (r *run) printStep(step *rollout.Step) {
 	r.printf("\nstep  %s\n", r.stepTitle(step))
 	r.printRules(step, r.Opts.Details)
 	r.printOpenDNS(step)
-	for _, line := range cli.EffectLines(&step.Effect) {
-		r.printf("  %s\n", line)
-	}
+	r.printEffect(step)
 	for _, line := range step.Scope {
 		r.printf("  scope: %s\n", line)
 	}
@@ -113,6 +111,37 @@ func (r *run) printStep(step *rollout.Step) {
 		r.printf("  risk: %s\n", risk)
 	}
 	r.printAccepted(step)
+}
+
+// maxTrialGains limits the lines for the gains of a trial, which has one for every server. Its scope sums them up.
+const maxTrialGains = 10
+
+// printEffect prints all gains of a step. A whole new policy takes away everything that it does not list, so losses are
+// printed only for edits.
+func (r *run) printEffect(step *rollout.Step) {
+	lines := gainLines(&step.Effect)
+	if r.Opts.Details || slices.Contains([]rollout.Action{rollout.Update, rollout.Revise, rollout.Routes, rollout.Prune, rollout.Narrow}, step.Action) {
+		lines = cli.EffectLines(&step.Effect)
+	}
+	if more := len(lines) - maxTrialGains; more > 1 && step.Action == rollout.StartTrial && !r.Opts.Details {
+		lines = append(lines[:maxTrialGains], fmt.Sprintf("to list %d more gains, add --details", more))
+	}
+	for _, line := range lines {
+		r.printf("  %s\n", line)
+	}
+}
+
+// gainLines describes the gains of an effect, which may be nil.
+func gainLines(e *api.Effect) []string {
+	if e == nil {
+		return nil
+	}
+	gains := api.Effect{Truncated: e.Truncated}
+	for _, c := range e.Changes {
+		c.Loses = ""
+		gains.Changes = append(gains.Changes, c)
+	}
+	return cli.EffectLines(&gains)
 }
 
 func (r *run) stepTitle(step *rollout.Step) string {
@@ -213,6 +242,32 @@ func (r *run) printNotes() {
 	r.printf("\n")
 	for _, note := range slices.Compact(r.Report.Notes) {
 		fmt.Fprintf(r.env.Out, "note: %s\n", note)
+	}
+	for _, w := range r.Report.Waits {
+		fmt.Fprintf(r.env.Out, "waiting  %s\n", w.Reason)
+	}
+}
+
+// printEnd ends the output of a run that takes one kind of step.
+func (r *run) printEnd() {
+	r.printNotes()
+	if r.Report.Done && len(r.Report.Steps) == 0 {
+		r.printf("no policy needs a change\n")
+	}
+	r.printNext()
+}
+
+// printStopped ends the output of a run that has failed after some of its steps.
+func (r *run) printStopped() {
+	var undo []string
+	for _, step := range slices.Backward(r.Report.Steps) {
+		if step.Undo != "" {
+			undo = append(undo, step.Undo)
+		}
+	}
+	r.printNotes()
+	if len(undo) > 0 {
+		fmt.Fprintf(r.env.Out, "stopped after %s; to revert: %s\n", cli.Plural(len(undo), "applied step", "applied steps"), strings.Join(undo, " && "))
 	}
 }
 

@@ -70,7 +70,7 @@ func (r *run) precondition() string {
 	switch {
 	case slices.ContainsFunc(r.Report.Steps, beganTrying):
 		return "let the application run through its rare jobs, so that alerts show what is missing"
-	case slices.ContainsFunc(r.Report.Steps, func(s *rollout.Step) bool { return s.State != rollout.Applied }):
+	case slices.ContainsFunc(r.Report.Steps, func(s *rollout.Step) bool { return !s.Taken() }):
 		return ""
 	case r.Report.HasBlocker(func(b rollout.Blocker) bool { return b.Question != "" }):
 		return "first answer the questions above"

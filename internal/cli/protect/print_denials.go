@@ -41,7 +41,7 @@ func (r *run) printDenials() {
 func (r *run) printAcceptAll(shown []rollout.Denial) {
 	var commands []string
 	for _, d := range shown {
-		if d.State == rollout.StateHeld && d.Rule == "" {
+		if d.State == rollout.StateHeld && d.Rule == "" && d.Sweep == "" {
 			commands = append(commands, rollout.AllowCommand(d.HeldEdge).Out(r.Opts.Out).String())
 		}
 	}

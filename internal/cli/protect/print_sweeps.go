@@ -14,10 +14,12 @@ import (
 func (r *run) printSweeps(all []rollout.Denial) (others []rollout.Denial) {
 	byAlert := map[string][]rollout.Denial{}
 	for _, d := range all {
-		byAlert[d.Sweep] = append(byAlert[d.Sweep], d)
+		if d.Sweep == "" || d.OfTrial() {
+			others = append(others, d)
+		} else {
+			byAlert[d.Sweep] = append(byAlert[d.Sweep], d)
+		}
 	}
-	others = byAlert[""]
-	delete(byAlert, "")
 
 	if len(byAlert) > 0 {
 		r.printf("\n")

@@ -26,10 +26,7 @@ func readSmall(path string) []byte {
 }
 
 // advisor asks the daemon for proposals and previews.
-type advisor struct {
-	env *cli.Env
-	out string // the output directory, if any
-}
+type advisor struct{ env *cli.Env }
 
 func (a advisor) Propose(ctx context.Context, request api.ProposalRequest) (api.Proposal, error) {
 	return a.env.RawClient().Propose(ctx, request)
@@ -43,24 +40,27 @@ func (a advisor) Exposure(ctx context.Context, request api.ExposureRequest) (api
 	return a.env.RawClient().Exposure(ctx, request)
 }
 
-// pruneStep plans the pruning with the namespaces of the cluster.
-func (r *run) pruneStep(ctx context.Context, active []rollout.ActivePolicy) (*rollout.Step, string, error) {
-	return r.PruneStep(ctx, active, func(namespace string) bool {
-		if r.env.Kube == nil {
-			return false
-		}
-		err := r.env.Kube.Get(ctx, "/api/v1/namespaces/"+url.PathEscape(namespace), &corev1.Namespace{})
-		if err != nil && !api.HasCode(err, api.NotFound) && r.Opts.Only == rollout.Prune {
-			r.Notef("it is unknown whether namespace %s exists, so its rules stay: %s", quote.Text(namespace), quote.Text(err.Error()))
-			r.Undecided = true
-		}
-		return api.HasCode(err, api.NotFound)
-	})
-}
-
-func (a advisor) Patch(ctx context.Context, intent api.PatchRequest) (p api.Patch, err error) {
-	if intent.Folder, err = a.env.Folder(a.out); err != nil {
+func (a advisor) Patch(ctx context.Context, intent api.PatchRequest, dir string) (p api.Patch, err error) {
+	if intent.Folder, err = a.env.Folder(dir); err != nil {
 		return p, err
 	}
 	return a.env.Patch(ctx, intent)
+}
+
+// planPruning plans the pruning with the namespaces of the cluster.
+func (r *run) planPruning(ctx context.Context, now *rollout.Facts) (rollout.Plan, string, error) {
+	var unknown rollout.Plan
+	missing := map[string]bool{}
+	plan, summary, err := r.PlanPruning(ctx, now, func(namespace string) bool {
+		if _, known := missing[namespace]; known || r.env.Kube == nil {
+			return missing[namespace]
+		}
+		err := r.env.Kube.Get(ctx, "/api/v1/namespaces/"+url.PathEscape(namespace), &corev1.Namespace{})
+		if missing[namespace] = api.HasCode(err, api.NotFound); err != nil && !missing[namespace] && r.Opts.Only == rollout.Prune {
+			unknown.Waitf("", "it is unknown whether namespace %s exists, so its rules stay: %s", quote.Text(namespace), quote.Text(err.Error()))
+		}
+		return missing[namespace]
+	})
+	plan.Add(unknown)
+	return plan, summary, err
 }

@@ -34,20 +34,20 @@ func (r *run) planRestarts(ctx context.Context) {
 	}
 }
 
-// causesDowntime reports whether a restart may leave a service without a running workload. If that cannot be
-// determined, it returns true.
+// causesDowntime reports whether a restart may make a service unavailable. Only a Deployment declares that its pods are
+// interchangeable, and waits for a new one. The clients of a StatefulSet, a DaemonSet or several containers may depend on
+// one of them.
 func (r *run) causesDowntime(ctx context.Context, service string) bool {
-	workloads := slices.DeleteFunc(slices.Clone(r.Facts.Workloads), func(w api.Workload) bool { return w.Service != service })
-	switch labels := workloads[0].Labels; {
-	case labels[appsv1.DefaultDeploymentUniqueLabelKey] != "" && r.env.Kube != nil:
-		namespace, name := rollout.Split(service)
-		var d appsv1.Deployment
-		err := r.env.Kube.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/deployments/"+url.PathEscape(name), &d)
-		return err != nil || stopsAllPods(&d)
-	case labels["pod-template-generation"] != "": // the clients of a DaemonSet depend on the pod of their own node
+	hasOtherOwner := func(w api.Workload) bool {
+		return w.Service == service && w.Labels[appsv1.DefaultDeploymentUniqueLabelKey] == ""
+	}
+	if r.env.Kube == nil || slices.ContainsFunc(r.Facts.Workloads, hasOtherOwner) {
 		return true
 	}
-	return len(workloads) == 1
+	namespace, name := rollout.Split(service)
+	var d appsv1.Deployment
+	err := r.env.Kube.Get(ctx, "/apis/apps/v1/namespaces/"+namespace+"/deployments/"+url.PathEscape(name), &d)
+	return err != nil || stopsAllPods(&d)
 }
 
 // stopsAllPods reports whether the strategy of a Deployment may stop its last pod before a new one is ready.

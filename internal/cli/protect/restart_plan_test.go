@@ -56,11 +56,8 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 waiting  default/a, default/b, default/c: its start was not seen
   to accept the risk: bulkhead protect -A --accept start:default/a,start:default/b,start:default/c
 
-restart  without downtime: default/c
-  run: docker restart c-1
-
-restart  with downtime: default/a, default/b
-  run: docker restart a-1 && docker restart b-1
+restart  with downtime: default/a, default/b, default/c
+  run: docker restart a-1 && docker restart b-1 && docker restart c-1
 `
 	if out.String() != want {
 		t.Errorf("got:%swant:%s", &out, want)

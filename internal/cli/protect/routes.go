@@ -50,11 +50,11 @@ func (r *run) routeCalls(ctx context.Context) (calls []routeCall, notes []string
 	return calls, slices.Compact(notes), err
 }
 
-// routesStep adds the rules that the routes lack, at both ends.
-func (r *run) routesStep(ctx context.Context, _ []rollout.ActivePolicy) (*rollout.Step, string, error) {
+// planRoutes returns the step that adds the rules that the routes lack, at both ends.
+func (r *run) planRoutes(ctx context.Context, _ *rollout.Facts) (plan rollout.Plan, summary string, err error) {
 	calls, notes, err := r.routeCalls(ctx)
 	if err != nil {
-		return nil, "", err
+		return plan, "", err
 	}
 	step := &rollout.Step{Action: rollout.Routes, State: rollout.Planned}
 	var intent api.PatchRequest
@@ -76,45 +76,61 @@ func (r *run) routesStep(ctx context.Context, _ []rollout.ActivePolicy) (*rollou
 			})
 		}
 	}
-	r.Report.Notes = append(r.Report.Notes, notes...)
-	if r.Opts.Only == rollout.Routes && len(notes) > 0 {
-		r.Undecided = true
+	for _, text := range notes {
+		plan.Waitf("", "%s", text)
 	}
 	if len(intent.Routes) == 0 {
-		return nil, "", nil
+		return plan, "", nil
 	}
 
-	docs, p, err := r.Patch(ctx, intent)
-	r.Undecided = r.Undecided || (r.Opts.Only == rollout.Routes && (len(p.Obstacles) > 0 || len(docs) == 0))
+	docs, p, err := r.Patch(ctx, &plan, intent)
+	for _, text := range p.Obstacles {
+		plan.Waitf("", "%s", quote.Text(text))
+	}
+	if len(docs) == 0 && len(p.Obstacles) == 0 {
+		plan.Waitf("", "the rules for the routes are written, but not active yet")
+	}
 	if len(docs) == 0 {
-		return nil, "", err
+		return plan, "", err
 	}
 	step.SetChange(rollout.Change{Docs: docs})
-	return step, "policies deny " + cli.Plural(len(step.Rules), "backend of a route", "backends of routes"), nil
+	step.Change.Accepts, err = r.unseenCalls(ctx, calls)
+	plan.Steps = append(plan.Steps, step)
+	return plan, "policies deny " + cli.Plural(len(step.Rules), "backend of a route", "backends of routes"), err
 }
 
-// acceptRoutes accepts the calls of routes that were not seen yet, so that they block no service and enter the policies
-// that are generated later.
+// unseenCalls returns the calls of routes that were not seen yet. Once they are accepted, they block no service and enter
+// the policies that are generated later.
+func (r *run) unseenCalls(ctx context.Context, calls []routeCall) (out []api.Connection, err error) {
+	review, err := r.env.RawClient().Review(ctx)
+	for _, d := range review.Unseen {
+		if hasCall(calls, api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}) {
+			out = append(out, api.Connection{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port})
+		}
+	}
+	return out, err
+}
+
+// acceptRoutes accepts the unseen calls of routes that need no rule.
 func (r *run) acceptRoutes(ctx context.Context) error {
 	calls, _, err := r.routeCalls(ctx)
 	if err != nil {
 		return err
 	}
-	review, err := r.env.RawClient().Review(ctx)
-	if err != nil {
+	var c rollout.Change
+	if c.Accepts, err = r.unseenCalls(ctx, calls); len(c.Accepts) == 0 {
 		return err
 	}
-	for _, d := range review.Unseen {
-		e := api.Edge{Client: d.Client, Server: d.Server, Protocol: d.Protocol, Port: d.Port}
-		if !hasCall(calls, e) {
-			continue
-		}
-		request := api.ReviewRequest{Decision: "accept", Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
-		if _, err := r.client.Decide(ctx, request); err != nil && !api.HasCode(err, api.NotFound) { // it may have traffic by now
-			return err
-		}
-		deny := command.Deny(rollout.CallOf(e)).Out(r.Opts.Out)
-		r.printf("accepted  %s; to revoke it: %s\n", quote.Text(rollout.EdgeText(e)), deny)
+	if _, err = r.client.Apply(ctx, c.Request()); err == nil {
+		r.printAccepts(c)
 	}
-	return nil
+	return err
+}
+
+// printAccepts prints the decisions of a change that was applied.
+func (r *run) printAccepts(c rollout.Change) {
+	for _, call := range c.Accepts {
+		e := api.Edge{Client: call.Client, Server: call.Server, Protocol: call.Protocol, Port: call.Port}
+		r.printf("accepted  %s; to revoke it: %s\n", quote.Text(rollout.EdgeText(e)), command.Deny(rollout.CallOf(e)))
+	}
 }

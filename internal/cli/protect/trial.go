@@ -10,15 +10,14 @@ import (
 // startTrial lets the named services make new calls for a limited time. It takes no other step, because the services
 // may not exist yet.
 func (r *run) startTrial(ctx context.Context) error {
-	var err error
-	if r.Facts, err = rollout.Load(ctx, r.client); err != nil {
+	if err := r.load(ctx, false); err != nil {
 		return err
 	}
 	step, err := r.TrialStep(time.Now().Add(r.Opts.Trial).Truncate(time.Second))
 	if err != nil {
 		return err
 	}
-	r.Report = &rollout.Report{Services: []*rollout.Service{}, Steps: []*rollout.Step{step}}
+	r.Report.Steps = append(r.Report.Steps, step)
 	if err := r.take(ctx, step); err != nil {
 		return err
 	}
@@ -29,9 +28,5 @@ func (r *run) startTrial(ctx context.Context) error {
 	case r.terminal == nil:
 		r.Report.Next = r.Command().Option("--trial", r.Opts.Trial.String()).Yes().String()
 	}
-	r.adaptCommands()
-	return r.env.Print(r.Report, func() {
-		r.printNotes()
-		r.printNext()
-	})
+	return nil
 }

@@ -21,7 +21,7 @@ var (
 
 // Assess returns the stage, the blockers and the next action of each selected service. It does no I/O.
 func Assess(f *Facts, o *Options) *Report {
-	r := &Report{Services: []*Service{}, Steps: []*Step{}}
+	r := NewReport()
 	for _, m := range f.selected(o) {
 		if f.hostNetwork(m.Service) {
 			r.Notes = append(r.Notes, m.Service+" uses the host's network, where no policy applies")

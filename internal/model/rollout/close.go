@@ -101,7 +101,7 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	// A database whose policy was written by hand or by an earlier release has none for the Jobs that add its members.
 	for _, s := range r.Report.Services {
 		namespace, _ := Split(s.Name)
-		proposal, err := r.propose(ctx, proposalKey{namespace: namespace, format: "native"})
+		proposal, err := r.propose(ctx, proposalKey{namespace: namespace})
 		if err != nil {
 			return nil, err
 		}
@@ -120,6 +120,7 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 	if len(p.Breaks) > 0 {
 		return nil, fmt.Errorf("close %s: it would break %s: %s", name, EdgeText(p.Breaks[0].Edge), p.Breaks[0].Reason)
 	}
+	step.SetEffect(p)
 	step.Risks = append(r.risks(p, Close), r.requirement())
 	return step, nil
 }

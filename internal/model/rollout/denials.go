@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
@@ -31,8 +32,8 @@ type Denial struct {
 	Sweep    string   `json:"sweep,omitempty"`    // the ID of the alert about the sweep that it is part of
 }
 
-// denials returns the open denials of the selected services, those most likely to be an outage first. Futile denials are
-// counted but not listed. They went to closed ports or ended pods, as scans and retries do.
+// denials returns the open denials of the selected services, first those of trials, then those most likely to be an
+// outage. Futile denials are counted but not listed. They went to closed ports or ended pods, as scans and retries do.
 func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 	for _, e := range slices.Concat(f.Review.Denied, f.Review.Alerted, f.Review.Held) {
 		if !o.Selects(e.Client) && !o.Selects(e.Server) {
@@ -58,7 +59,8 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 		open = append(open, d)
 	}
 	slices.SortStableFunc(open, func(a, b Denial) int {
-		return cmp.Or(ordered.CompareBool(a.fromOutside(), b.fromOutside()), cmp.Compare(b.Count+b.Denied, a.Count+a.Denied))
+		return cmp.Or(ordered.CompareBool(b.OfTrial(), a.OfTrial()),
+			ordered.CompareBool(a.fromOutside(), b.fromOutside()), cmp.Compare(b.Count+b.Denied, a.Count+a.Denied))
 	})
 	return open, futile
 }
@@ -88,7 +90,11 @@ func AllowCommand(e api.HeldEdge) command.Command {
 
 func (d Denial) fromOutside() bool { return !strings.Contains(d.Client, "/") }
 
-// FirstDenials returns the denials that are shown.
+// OfTrial reports whether the connection has passed because of a trial or another rule that expires. It breaks when that
+// ends.
+func (d Denial) OfTrial() bool { return flow.Waiver(d.Waiver) == flow.ByTemporaryRule }
+
+// FirstDenials returns the denials that are shown: all of a trial, and the first of each client.
 func FirstDenials(all []Denial) (shown []Denial) {
 	perClient := map[string]int{}
 	for _, d := range all {
@@ -96,8 +102,10 @@ func FirstDenials(all []Denial) (shown []Denial) {
 		if d.fromOutside() {
 			client = "" // all outside clients share one limit
 		}
-		perClient[client]++
-		if perClient[client] <= maxPerClient {
+		if !d.OfTrial() {
+			perClient[client]++
+		}
+		if d.OfTrial() || perClient[client] <= maxPerClient {
 			shown = append(shown, d)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -31,7 +29,7 @@ func (r *Run) Measure(ctx context.Context) error {
 
 	x, err := r.Advisor.Exposure(ctx, request)
 	if api.HasCode(err, api.NotFound) {
-		r.Notef("exposure was not measured, because the daemons are older than this program")
+		r.Report.Notef("exposure was not measured, because the daemons are older than this program")
 		return nil
 	}
 	if err != nil {
@@ -64,7 +62,7 @@ func (r *Run) NoteExposure() {
 		}
 	}
 	for _, limit := range exposure.ServiceLimits(measured) {
-		r.Notef("%s", quote.Text(limit))
+		r.Report.Notef("%s", quote.Text(limit))
 	}
 
 	// Pruning removes a part that allows nothing else. Wider parts need a change that leaves the rest.
@@ -73,14 +71,12 @@ func (r *Run) NoteExposure() {
 			for _, c := range part.Refused {
 				if !part.OnlyRefused && !part.Wide && (r.Opts.Selects(c.Client) || r.Opts.Selects(c.Server)) {
 					call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
-					r.Notef("%s still allows a refused connection; to remove it: %s", policy.Key(p.PolicyName), command.Deny(call))
+					r.Report.Notef("%s still allows a refused connection; to remove it: %s", policy.Key(p.PolicyName), command.Deny(call))
 				}
 			}
 		}
 	}
 }
-
-var directions = []policy.Direction{policy.Ingress, policy.Egress}
 
 // grantsNothing reports whether no active rule allows a service more than its implicit permissions in a direction.
 func (r *Run) grantsNothing(service string, d policy.Direction) bool {
@@ -122,21 +118,4 @@ func (r *Run) closedDirections(service string, added []Document) (out []api.Prop
 		}
 	}
 	return out
-}
-
-// removeParts removes parts from the version of a policy that they refer to, and returns them as permissions.
-func removeParts(p *policy.Policy, parts []api.ExcessPart) (removed []reasons.Permission) {
-	table := reasons.Of(p)
-	for _, d := range directions {
-		var rules []policy.Rule
-		for _, x := range parts {
-			if x.Direction == d.String() {
-				rules = append(rules, policytext.Parts(p.Rules(d)[x.Rule])[x.Part])
-				removed = append(removed, reasons.Split(d, p.Rules(d)[x.Rule])[x.Part])
-			}
-		}
-		policytext.SetRules(p, d, policytext.Minus(p.Rules(d), rules))
-	}
-	table.Annotate(p)
-	return removed
 }

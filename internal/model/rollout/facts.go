@@ -3,7 +3,6 @@ package rollout
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -25,7 +23,7 @@ type Facts struct {
 	Trials   []api.Policy // the policies of trials; the field policies omits them
 	Graph    api.Graph
 	// Team is set if the user has access only to a namespace, and not to the daemons. Such a user sets modes only
-	// through policies, and has none of the following fields but Review.
+	// through policies, and has none of the following fields but Review and Emergency.
 	Team      bool
 	Learning  map[string]api.ServiceLearning
 	Review    api.Review
@@ -104,7 +102,7 @@ func Load(ctx context.Context, c Source) (*Facts, error) {
 	f.unprotected = status.Unprotected
 	f.warnings = status.WarningDetails
 	f.engines = status.OtherEngines
-	f.Emergency = status.Emergency != nil
+	f.Emergency = f.Emergency || status.Emergency != nil
 	return f, err
 }
 
@@ -135,6 +133,7 @@ func (f *Facts) LoadPolicies(ctx context.Context, c Source) (err error) {
 		return err
 	}
 	f.Modes = slices.DeleteFunc(f.Modes, func(m api.ServiceMode) bool { return m.Life == string(directory.Gone) })
+	f.Emergency = slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Source == api.ModeFromSwitch })
 	policies, err := c.Policies(ctx)
 	for _, p := range policies {
 		f.add(p, ParseOne(p.YAML))
@@ -244,25 +243,6 @@ func (f *Facts) lacksAccepted(service string) bool {
 	return slices.ContainsFunc(f.Review.Held, func(e api.HeldEdge) bool {
 		return e.State == StateAccepted && e.Rule == "" && slices.Contains(e.DeniedBy, service)
 	})
-}
-
-// UnderFreeName returns a generated policy under a name that no active policy has. If its own is taken, it gets the suffix.
-func (f *Facts) UnderFreeName(d Document, suffix string) (_ Document, err error) {
-	isTaken := func(key policy.Key) bool {
-		return slices.ContainsFunc(f.Policies, func(p ActivePolicy) bool { return p.Key() == key && !p.Shadow() })
-	}
-	original := d.Key
-	for n := 1; isTaken(d.Key); n++ {
-		d.Key.Name = original.Name + suffix
-		if n > 1 {
-			d.Key.Name += fmt.Sprint("-", n)
-		}
-	}
-	if d.Key != original {
-		d.Text, err = folder.Revision{Key: original, Name: d.Key.Name}.Apply(d.Text)
-		d.Generated = d.Text
-	}
-	return d, err
 }
 
 // ParseOne returns the policy in a text, or nil unless it has exactly one.

@@ -12,7 +12,7 @@ import (
 )
 
 // proposalKey identifies a request for a proposal.
-type proposalKey struct{ namespace, service, format string }
+type proposalKey struct{ namespace, service string }
 
 // propose returns a proposal with the answers that are known so far. Each request surveys all nodes, so the result is
 // kept until another answer is given.
@@ -23,8 +23,8 @@ func (r *Run) propose(ctx context.Context, key proposalKey) (api.Proposal, error
 	if p, known := r.proposals[key]; known {
 		return p, nil
 	}
-	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: key.format}
-	request.Answers = r.AllAnswers().WithoutActiveRules()
+	request := api.ProposalRequest{Namespace: key.namespace, Service: key.service, Format: "native"}
+	request.Answers = r.allAnswers().WithoutActiveRules()
 	p, err := r.Advisor.Propose(ctx, request)
 	if api.HasCode(err, api.NotFound) {
 		return p, fmt.Errorf("the daemon does not give the reasons for generated rules (%w); "+
@@ -37,31 +37,27 @@ func (r *Run) propose(ctx context.Context, key proposalKey) (api.Proposal, error
 	return p, nil
 }
 
-// AllAnswers returns the answers of this run, and those in the files of the output directory.
-func (r *Run) AllAnswers() proposal.Answers {
+// allAnswers returns the answers of this run, and those in the files of the output directory.
+func (r *Run) allAnswers() proposal.Answers {
 	all := proposal.Answers{}
 	maps.Copy(all, r.Written)
 	maps.Copy(all, r.Opts.Answers)
 	return all
 }
 
-// QuestionsOf returns the generator's questions about a service, answered or not.
-func (r *Run) QuestionsOf(ctx context.Context, service string) ([]api.Question, error) {
+// questionsOf returns the generator's questions about a service, answered or not.
+func (r *Run) questionsOf(ctx context.Context, service string) ([]api.Question, error) {
 	namespace, _ := Split(service)
-	p, err := r.propose(ctx, proposalKey{namespace: namespace, format: "native"})
+	p, err := r.propose(ctx, proposalKey{namespace: namespace})
 	return slices.DeleteFunc(slices.Clone(p.Questions), func(q api.Question) bool { return q.Service != service }), err
 }
 
-// generate returns the generated native policy of a service, if it gets one.
+// generate returns the generated policy of a service, if it gets one, and its companions. It first uses the proposal for
+// the whole namespace, which is cached for all its services. If that proposal merges the service's policy with those of
+// others, it requests one for this service alone.
 func (r *Run) generate(ctx context.Context, service string) ([]Document, error) {
-	return r.GenerateAs(ctx, service, "native")
-}
-
-// GenerateAs is like generate for any format. It first uses the proposal for the whole namespace, which is cached for all
-// its services. If that proposal merges the service's policy with those of others, it requests one for this service alone.
-func (r *Run) GenerateAs(ctx context.Context, service, format string) ([]Document, error) {
 	namespace, _ := Split(service)
-	for _, key := range []proposalKey{{namespace: namespace, format: format}, {service: service, format: format}} {
+	for _, key := range []proposalKey{{namespace: namespace}, {service: service}} {
 		p, err := r.propose(ctx, key)
 		if err != nil {
 			return nil, err

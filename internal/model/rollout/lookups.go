@@ -13,9 +13,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// LookupStep plans the next step toward restricted DNS lookups for the enforced services of the run: a shadow with the
-// names that each has looked up or, once all have one, its promotion. waiting says why other services cannot take it.
-func (r *Run) LookupStep(now *Facts, seen api.Lookups) (_ *Step, waiting []string, _ error) {
+// PlanLookups plans the next step toward restricted DNS lookups for the enforced services of the run: a shadow with the
+// names that each has looked up or, once all have one, its promotion. It also says why other services cannot take it.
+func (r *Run) PlanLookups(now *Facts, seen api.Lookups) (plan Plan, _ error) {
 	try := &Step{Action: TryLookups, State: Planned, Change: Change{Shadow: true}}
 	restrict := &Step{Action: RestrictLookups, State: Planned, Risks: []string{
 		"a name that was not looked up yet will get NXDOMAIN; clients cache addresses, so first restart each service and run its jobs",
@@ -39,11 +39,15 @@ func (r *Run) LookupStep(now *Facts, seen api.Lookups) (_ *Step, waiting []strin
 		}
 
 		for _, text := range obstacles {
-			waiting = append(waiting, "DNS stays open for "+row.Service+": "+text)
+			if text == row.Open { // no user can remove this one
+				plan.Notef("DNS stays open for %s: %s", row.Service, text)
+			} else {
+				plan.Waitf("", "DNS stays open for %s: %s", row.Service, text)
+			}
 		}
 		if len(obstacles) == 0 {
 			if err := r.addLookups(step, row.Service, p, shadow); err != nil {
-				return nil, nil, err
+				return plan, err
 			}
 		}
 	}
@@ -51,14 +55,14 @@ func (r *Run) LookupStep(now *Facts, seen api.Lookups) (_ *Step, waiting []strin
 	for _, step := range []*Step{try, restrict} {
 		if len(step.Services) > 0 {
 			step.SetChange(step.Change)
-			return step, waiting, nil
+			plan.Steps = []*Step{step}
+			break
 		}
 	}
-	return nil, waiting, nil
+	return plan, nil
 }
 
-// lookupObstacles returns the reasons why the names of a service cannot be restricted now. It marks the run as
-// undecided if the user asked for the step and can remove them.
+// lookupObstacles returns the reasons why the names of a service cannot be restricted now.
 func (r *Run) lookupObstacles(now *Facts, row api.ServiceLookups, missing []api.MissingNode) (out []string) {
 	enforced := slices.ContainsFunc(now.Modes, func(m api.ServiceMode) bool { return m.Service == row.Service && m.Mode == enforceMode })
 	accepts := func(risk string) bool {
@@ -82,7 +86,6 @@ func (r *Run) lookupObstacles(now *Facts, row api.ServiceLookups, missing []api.
 				name, RiskBreaks, row.Service, command.Allow(command.AfterLookup(row.Service, name))))
 		}
 	}
-	r.Undecided = r.Undecided || (len(out) > 0 && r.Opts.Only == RestrictLookups)
 	return out
 }
 

@@ -154,12 +154,9 @@ func (r *Run) carriers(ctx context.Context, service string, step []string) (docs
 			return []Document{unedited(p)}, nil
 		}
 	}
+	separate.Name = policytext.FreeName(separate.Key(), func(key policy.Key) bool { return r.Facts.active(key) != nil })
 	text, err := policy.MarshalShort(separate)
-	if err != nil {
-		return nil, err
-	}
-	d, err := r.Facts.UnderFreeName(Document{Key: separate.Key(), Text: string(text)}, "-next")
-	return []Document{Edited(api.PolicyText{PolicyName: api.PolicyName(d.Key), After: d.Text})}, err
+	return []Document{Edited(api.PolicyText{PolicyName: api.PolicyName(separate.Key()), After: string(text)})}, err
 }
 
 func unedited(p ActivePolicy) Document {

@@ -3,255 +3,172 @@ package rollout
 import (
 	"cmp"
 	"context"
-	"crypto/sha256"
 	"fmt"
-	"maps"
 	"slices"
-	"strings"
-
-	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// The annotations of a shadow that tries a narrower policy. They are all that a later run knows about the trial.
-const (
-	narrowsAnnotation = "bulkhead.dev/narrows"    // the version of the active policy that the shadow was made from
-	removesAnnotation = "bulkhead.dev/removes"    // the active policy is to be deleted
-	groupAnnotation   = "bulkhead.dev/tried-with" // the number of shadows that were applied together, and their digest
-)
+// narrowTrial is the shadows that try narrower policies for some services. They depend on each other, so they are promoted
+// together.
+type narrowTrial struct {
+	shadows  []ActivePolicy
+	services []string
 
-// narrows returns the value of narrowsAnnotation.
-func (p ActivePolicy) narrows() string {
+	settles   []string // the IDs of the questions whose answers it tries
+	retracted bool     // an answer of this run contradicts it
+}
+
+// tries returns what a shadow of a narrowing tries. It is zero for any other policy.
+func (p ActivePolicy) tries() permit.Tried {
 	if p.parsed == nil || !p.Shadow() {
-		return ""
+		return permit.Tried{}
 	}
-	return p.parsed.Annotations[narrowsAnnotation]
+	return permit.TriedBy(p.parsed)
 }
 
-// versionOf returns a digest of the spec in a text, which may be empty.
-func versionOf(text string) string {
-	var spec []byte
-	if p := ParseOne(text); p != nil {
-		spec, _ = policy.MarshalShort(policy.Policy{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name, Spec: p.Spec}) // it is valid
-	}
-	return fmt.Sprintf("sha256-%.8x", sha256.Sum256(spec))
-}
-
-// shadow returns the policy that tries a draft. It has no metadata of other tools, which would take it for their object.
-func (d *draft) shadow(group string) (Document, error) {
-	p := *d.policy
-	p.Labels = nil
-	p.Annotations = labels.Merge(p.Annotations, labels.Set{narrowsAnnotation: versionOf(d.before), groupAnnotation: group})
-	maps.DeleteFunc(p.Annotations, func(key, _ string) bool { return !strings.HasPrefix(key, "bulkhead.dev/") })
-	if d.remove {
-		p.Annotations[removesAnnotation] = "true"
-	}
-	text, err := policytext.Rewrite(d.text, p)
-	return Document{Key: p.Key(), Text: text, Generated: text}, err
-}
-
-// groupOf returns the value of groupAnnotation for the edits in one namespace.
-func groupOf(edits []api.PolicyText, namespace string) string {
-	var own []api.PolicyText
-	for _, e := range edits {
-		if e.Namespace == namespace {
-			own = append(own, e)
-		}
-	}
-	return fmt.Sprintf("%d/%.8x", len(own), sha256.Sum256(fmt.Append(nil, own)))
-}
-
-// isComplete reports whether no shadow of a trial is gone. On a host, applying a policy deletes its shadow.
-func isComplete(shadows []ActivePolicy) bool {
-	sizes := map[string]int{}
-	for _, p := range shadows {
-		sizes[p.parsed.Annotations[groupAnnotation]]++
-	}
-	for group, size := range sizes {
-		if !strings.HasPrefix(group, fmt.Sprint(size, "/")) {
-			return false
-		}
-	}
-	return true
-}
-
-// narrowingShadows returns the shadows that try narrower policies for the run's services, by namespace. Those of one
-// namespace depend on each other, so they are promoted together.
-func (r *Run) narrowingShadows() map[string][]ActivePolicy {
-	out := map[string][]ActivePolicy{}
+// narrowTrials returns the trials that concern the services of the run.
+func (r *Run) narrowTrials() (out []*narrowTrial) {
+	byGroup := map[string]*narrowTrial{}
 	for _, p := range r.Facts.Policies {
-		if p.narrows() != "" {
-			out[p.Namespace] = append(out[p.Namespace], p)
+		group := p.tries().Group
+		if group == "" {
+			continue
 		}
+		if byGroup[group] == nil {
+			byGroup[group] = &narrowTrial{}
+			out = append(out, byGroup[group])
+		}
+		byGroup[group].shadows = append(byGroup[group].shadows, p)
+		byGroup[group].services = ordered.Union(byGroup[group].services, p.Selects)
 	}
-	concernsRun := func(p ActivePolicy) bool { return slices.ContainsFunc(p.Selects, r.Opts.Selects) }
-	maps.DeleteFunc(out, func(_ string, list []ActivePolicy) bool { return !slices.ContainsFunc(list, concernsRun) })
-	return out
+	return slices.DeleteFunc(out, func(t *narrowTrial) bool { return !slices.ContainsFunc(t.services, r.Opts.Selects) })
 }
 
-// contradicts reports whether a shadow tries another choice for a question than the given answer.
-func (r *Run) contradicts(shadow ActivePolicy, w *wideness, answer string) bool {
-	if answer == "" {
-		return false
-	}
-	if answer != exposure.Keep {
-		removes := shadow.parsed.Annotations[removesAnnotation] != ""
-		return w.ID == exposure.PolicyQuestion(shadow.Key()) && removes != (answer == removeChoice)
-	}
-
-	// A policy also has a shadow if it only receives the replacements for the rules of another.
-	asked := slices.ContainsFunc(w.policies, func(x api.PolicyExcess) bool { return policy.Key(x.PolicyName) == shadow.Key() })
-	return slices.ContainsFunc(directions, func(d policy.Direction) bool {
-		isolates := slices.Contains(w.open, d) && shadow.parsed.Isolates(d) && slices.Contains(shadow.Selects, w.Service)
-		loses := asked && len(policytext.Minus(r.Facts.active(shadow.Key()).parsed.Rules(d), shadow.parsed.Rules(d))) > 0
-		return isolates || loses
-	})
-}
-
-// planNarrowed adds a step for each namespace that makes its narrower policies active.
-func (r *Run) planNarrowed(ctx context.Context, busy map[string]bool) error {
-	trials := r.narrowingShadows()
-	for _, namespace := range slices.Sorted(maps.Keys(trials)) {
-		n := r.newNarrowing(ctx, Narrow)
-		for _, shadow := range trials[namespace] {
-			n.step.Services = ordered.Union(n.step.Services, shadow.Selects)
-			n.step.Shadows = append(n.step.Shadows, api.PolicyName{Kind: shadow.Kind, Namespace: namespace, Name: shadow.Name})
-		}
-
-		switch {
-		case slices.ContainsFunc(n.step.Services, func(service string) bool { return !r.Opts.Selects(service) }):
-			r.Notef("narrower policies are being tried for further services; to continue: %s", command.Protect().In(namespace))
-		case r.retracted[namespace]:
-			r.Notef("your answer differs from the one that is being tried in %s; "+
-				"once its shadows are deleted, the next run applies it and asks the other questions again", namespace)
-			r.Undecided = true
-			n.discard()
-		case slices.ContainsFunc(n.step.Services, func(service string) bool { return busy[service] }):
-			r.Undecided = true
-		case !isComplete(trials[namespace]):
-			n.abandon("a policy of " + namespace)
-		default:
-			if err := n.promote(ctx, trials[namespace]); err != nil {
-				return err
+// choiceFor returns the choice for a question that a trial tries, or "". A policy also has a shadow if it only receives
+// the replacements for the rules of another.
+func (t *narrowTrial) choiceFor(w *wideness) string {
+	for _, shadow := range t.shadows {
+		for _, x := range w.policies {
+			switch {
+			case policy.Key(x.PolicyName) != shadow.Key():
+			case shadow.tries().Removes:
+				return removeChoice
+			case len(without(permissionsOf(x), reasons.Allowed(shadow.parsed))) > 0:
+				return narrowChoice
 			}
 		}
+		if slices.ContainsFunc(w.open, shadow.parsed.Isolates) && slices.Contains(shadow.Selects, w.Service) {
+			return narrowChoice
+		}
 	}
-	return nil
+	return ""
 }
 
-// promote plans the edits that give the active policies the rules of their shadows, and the accepted connections.
-func (n *narrowing) promote(ctx context.Context, shadows []ActivePolicy) error {
-	for _, shadow := range shadows {
-		active := cmp.Or(n.Facts.active(shadow.Key()), &ActivePolicy{})
-		removes := shadow.parsed.Annotations[removesAnnotation] != ""
+// planNarrowed returns the step that makes the narrower policies of a trial active, or that deletes its shadows.
+func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]bool) (plan Plan, err error) {
+	step := &Step{State: Planned, Services: t.services, settles: t.settles}
+	for _, shadow := range t.shadows {
+		step.Shadows = append(step.Shadows, api.PolicyName{Kind: shadow.Kind, Namespace: shadow.Namespace, Name: shadow.Name})
+	}
+	discard := func() (Plan, error) {
+		if r.Opts.Out == "" {
+			c := Change{Deletes: step.Shadows, Shadow: true}
+			plan.Steps = append(plan.Steps, &Step{Action: Discard, State: Planned, Services: t.services, Change: c})
+		}
+		return plan, nil
+	}
+
+	intent, changed := r.Facts.adoption(t)
+	switch {
+	case slices.ContainsFunc(t.services, func(service string) bool { return !r.Opts.Selects(service) }):
+		plan.Notef("narrower policies are being tried for further services; to continue: %s", command.Protect().In(t.shadows[0].Namespace))
+		return plan, nil
+	case t.retracted:
+		plan.Waitf("", "your answer differs from the one that is being tried for %s; "+
+			"once its shadows are deleted, the next run applies it and asks the other questions again", List(t.services))
+		return discard()
+	case slices.ContainsFunc(t.services, func(service string) bool { return busy[service] }):
+		plan.Waitf("", "the narrower policies of %s wait for the other steps of these services", List(t.services))
+		return plan, nil
+	case changed != "":
+		plan.Waitf("", "%s has changed since a narrower version was tried; if it is still wide, the next run asks again", changed)
+		return discard()
+	}
+
+	for _, service := range t.services {
+		accepted, _, err := r.accepted(ctx, service)
+		if err != nil {
+			return plan, err
+		}
+		intent.Add = append(intent.Add, accepted...)
+	}
+	results, err := r.rework(ctx, &plan, "", intent)
+	switch {
+	case err != nil:
+		return plan, err
+	case results[0].Obstacle != "":
+		plan.Waitf("", "the policies of %s cannot be narrowed: %s", List(t.services), results[0].Obstacle)
+		return plan, nil
+	case len(results[0].docs) == 0:
+		return discard()
+	}
+
+	step.Adds = results[0].Added
+	for _, shadow := range t.shadows {
+		before := cmp.Or(r.Facts.active(shadow.Key()), &ActivePolicy{}).YAML
+		for _, x := range without(permissionsIn(before), reasons.Allowed(shadow.parsed)) {
+			step.Removes = append(step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(List(shadow.Selects), x), shadow.Key()))
+		}
+		if shadow.wide && !shadow.tries().Removes {
+			step.Risks = append(step.Risks, shadow.Key().String()+" still isolates future pods, which lose these permissions too")
+		}
+	}
+	step.SetChange(Change{Docs: results[0].docs})
+	err = r.finishNarrowing(ctx, &plan, step)
+	return plan, err
+}
+
+// adoption returns the intent that promotes the shadows of a trial. If its result no longer applies, changed says where.
+func (f *Facts) adoption(t *narrowTrial) (intent api.Rework, changed string) {
+	for _, shadow := range t.shadows {
+		active, tried := cmp.Or(f.active(shadow.Key()), &ActivePolicy{}), shadow.tries()
 		switch {
-		case versionOf(active.YAML) == shadow.narrows():
-			if err := n.adopt(shadow, active.YAML, removes); err != nil {
-				return err
-			}
-		case active.parsed == nil && removes, active.parsed != nil && policytext.SameRules(active.parsed, shadow.parsed):
+		case !tried.IsComplete(len(t.shadows)):
+			return intent, "a policy of " + List(t.services)
+		case tried.StartsFrom(active.parsed):
+			added := without(reasons.Allowed(shadow.parsed), permissionsIn(active.YAML))
+			intent.Promote = append(intent.Promote, api.Promotion{PolicyName: api.PolicyName(shadow.Key()), Generated: reasons.Keys(added)})
+		case active.parsed == nil && tried.Removes, active.parsed != nil && policytext.SameRules(active.parsed, shadow.parsed):
 			// The owner of the policy has made the change.
 		default:
-			n.abandon(shadow.Key().String())
-			return nil
+			return intent, shadow.Key().String()
 		}
 	}
-
-	for _, service := range n.step.Services {
-		accepted, _, err := n.accepted(ctx, service)
-		for _, d := range directions {
-			if err == nil && accepted != nil && len(accepted.Rules(d)) > 0 {
-				err = n.add(service, d, accepted.Rules(d), accepted)
-			}
-		}
-		if err != nil {
-			return err
-		}
-	}
-
-	edits, err := n.drafts.edits()
-	if err != nil || len(edits) == 0 {
-		n.discard()
-		return err
-	}
-	return n.finish(ctx, edits)
+	return intent, ""
 }
 
-// adopt drafts an active policy, which may not exist yet, with the rules of its shadow.
-func (n *narrowing) adopt(shadow ActivePolicy, active string, removes bool) error {
-	tried, err := policytext.Parse(shadow.YAML)
-	if err != nil {
-		return err
-	}
-	key := shadow.Key()
-	if active == "" {
-		n.drafts[key] = &draft{policy: &policy.Policy{Kind: key.Kind, Namespace: key.Namespace, Name: key.Name}}
-		if shadow.exclusive() {
-			n.added[shadow.Selects[0]] = n.drafts[key]
-		}
-	}
-	d, err := n.drafts.open(key, active)
-	if err != nil {
-		return err
-	}
-
-	for _, dir := range directions {
-		for _, rule := range policytext.Minus(d.policy.Rules(dir), tried.Rules(dir)) {
-			for _, x := range reasons.Split(dir, rule) {
-				n.step.Removes = append(n.step.Removes, fmt.Sprintf("%s (%s)", exposure.Describe(List(shadow.Selects), x), key))
-			}
-		}
-	}
-	if shadow.wide && !removes {
-		n.step.Risks = append(n.step.Risks, key.String()+" still isolates future pods, which lose these permissions too")
-	}
-
-	d.remove = removes
-	d.policy.Spec = tried.Spec
-	d.record(proposal.Recorded(tried))
-	reasons.Of(tried).Annotate(d.policy)
-	return nil
-}
-
-// abandon ends a trial whose result no longer applies.
-func (n *narrowing) abandon(changed string) {
-	n.Notef("%s has changed since a narrower version was tried; if it is still wide, the next run asks again", changed)
-	n.Undecided = true
-	n.discard()
-}
-
-// discard adds the step that only deletes the shadows.
-func (n *narrowing) discard() {
-	if n.Opts.Out == "" {
-		c := Change{Deletes: n.step.Shadows, Shadow: true}
-		n.Report.Steps = append(n.Report.Steps, &Step{Action: Discard, State: Planned, Services: n.step.Services, Change: c})
-	}
-}
-
-// finish adds the step that makes the edits, unless a service is not ready or a connection needs a decision.
-func (n *narrowing) finish(ctx context.Context, edits []api.PolicyText) error {
-	step := n.step
+// finishNarrowing adds the step that makes narrower policies active, unless a service is not ready or a connection needs a
+// decision.
+func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step) error {
 	step.Action = Narrow
-	step.SetChange(changeOf(edits))
-	p, err := n.Preview(ctx, step.Change.Request())
+	p, err := r.Preview(ctx, step.Change.Request())
 	if api.HasCode(err, api.Conflict) { // a file of the daemon defines one of the policies
 		remedy := "to try the narrower policies as shadows, omit --out"
 		if len(step.Shadows) > 0 {
 			remedy = "check what the shadows would deny, then copy their rules by hand, the added ones first; " +
 				"see: bulkhead policy get -n " + quote.Shell(step.Shadows[0].Namespace) + " -o yaml"
 		}
-		n.Notef("%v; %s", err, remedy)
-		n.Undecided = true
+		plan.Waitf("", "%v; %s", err, remedy)
 		return nil
 	}
 	if err != nil {
@@ -260,83 +177,72 @@ func (n *narrowing) finish(ctx context.Context, edits []api.PolicyText) error {
 
 	// A call that the edits deny needs a decision in every mode.
 	for _, row := range p.Denies {
-		if !row.Already && !n.decidedAgainst(ctx, row.Edge) {
+		if !row.Already && !r.decidedAgainst(ctx, row.Edge) {
 			p.Breaks = append(p.Breaks, row)
 		}
 	}
 	waiting := false
-	for _, s := range n.Report.Services {
+	for _, s := range r.Report.Services {
 		if !slices.Contains(step.Services, s.Name) {
 			continue
 		}
 		// Other steps of the service are planned already, and these blockers do not hold them back.
 		gate := Service{Name: s.Name}
-		for _, b := range n.blockers(s.Name, p) {
-			gate.Block(n.Opts.Accept, b)
+		for _, b := range r.narrowingBlockers(step, s.Name, p) {
+			gate.Block(r.Opts.Accept, b)
 		}
 		s.Accepted = append(s.Accepted, gate.Accepted...)
-		s.Narrowing = gate.Blockers
+		s.Narrowing = append(s.Narrowing, gate.Blockers...)
 		waiting = waiting || len(gate.Blockers) > 0
 	}
-	if waiting || n.endangersOtherEngine() {
-		n.Undecided = true
+	if waiting || r.endangersOtherEngine(plan, step) {
 		return nil
 	}
 
-	if effect, err := n.checkNarrowing(ctx, edits); effect == nil {
-		n.Undecided = true
-		return err
-	}
-
+	step.SetEffect(p)
 	step.Breaks = p.Breaks
-	if p.Effect != nil {
-		step.Effect = *p.Effect
-	}
-	step.Risks = append(step.Risks, n.risks(p, Promote)...)
+	step.Risks = append(step.Risks, r.risks(p, Promote)...)
 	for _, end := range p.Opened {
 		step.Risks = append(step.Risks, "no policy would isolate the "+end)
 	}
-	n.Report.Steps = append(n.Report.Steps, step)
+	plan.Steps = append(plan.Steps, step)
 	return nil
 }
 
-// blockers returns the reasons why the policies of a service cannot be narrowed yet.
-func (n *narrowing) blockers(service string, p api.Preview) (out []Blocker) {
+// narrowingBlockers returns the reasons why the policies of a service cannot be narrowed yet.
+func (r *Run) narrowingBlockers(step *Step, service string, p api.Preview) (out []Blocker) {
 	for _, row := range p.Breaks {
-		ofStep := slices.ContainsFunc(n.step.Services, func(other string) bool { return touches(row.Edge, other) })
-		if touches(row.Edge, service) || !ofStep {
+		if step.concerns(service, row.Edge) {
 			reason := EdgeText(row.Edge) + " needs a decision: only the wider rules allow it"
-			out = append(out, Blocker{Risk: RiskBreaks, Reason: reason, Commands: n.shadowRemedies(row.Edge), Edge: row.Edge})
+			out = append(out, Blocker{Risk: RiskBreaks, Reason: reason, Commands: r.shadowRemedies(row.Edge), Edge: row.Edge})
 		}
 	}
 	if len(p.Incomplete) > 0 {
-		out = append(out, Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + strings.Join(p.Incomplete, "; ")})
+		out = append(out, incomplete(p))
 	}
-	if n.Facts.Team {
+	if r.Facts.Team {
 		return out
 	}
-	m := api.ServiceMode{Service: service}
-	if i := slices.IndexFunc(n.Facts.Modes, func(m api.ServiceMode) bool { return m.Service == service }); i >= 0 {
-		m = n.Facts.Modes[i]
-	}
-	return append(out, n.Facts.unready(m, n.Opts)...)
+	m := r.Facts.ModeOf(service)
+	m.Service = service
+	return append(out, r.Facts.unready(m, r.Opts)...)
 }
 
 // endangersOtherEngine reports whether another engine would see a NetworkPolicy lose its rules. It would then deny the
 // calls that native policies and the built-in rule for DNS allow.
-func (n *narrowing) endangersOtherEngine() bool {
-	if !slices.ContainsFunc(n.step.Change.Docs, func(d Document) bool { return d.Key.Kind == policy.KindNetworkPolicy }) {
+func (r *Run) endangersOtherEngine(plan *Plan, step *Step) bool {
+	if !slices.ContainsFunc(step.Change.Docs, func(d Document) bool { return d.Key.Kind == policy.KindNetworkPolicy }) {
 		return false
 	}
-	for _, engine := range n.Facts.engines {
+	for _, engine := range r.Facts.engines {
 		if !engine.Assumed {
-			n.Notef("the NetworkPolicies are not narrowed, because %s enforces them without Bulkhead's policies; %s",
+			plan.Waitf("", "the NetworkPolicies are not narrowed, because %s enforces them without Bulkhead's policies; %s",
 				engine.Name, apirow.OtherEngineRemedy(engine))
 			return true
 		}
 	}
-	if n.Opts.Kubernetes {
-		n.step.Risks = append(n.step.Risks, "another engine that enforces NetworkPolicies would not see Bulkhead's policies, and deny their calls")
+	if r.Opts.Kubernetes {
+		step.Risks = append(step.Risks, "another engine that enforces NetworkPolicies would not see Bulkhead's policies, and deny their calls")
 	}
 	return false
 }

@@ -12,7 +12,8 @@ import (
 
 // Outdated names a policy or mode that a step would replace, promote or enforce, and that is no longer as it was
 // when the step was planned. It returns "" if there is none.
-func (f *Facts) Outdated(step *Step, now *Facts) string {
+func (r *Run) Outdated(step *Step, now *Facts) string {
+	f := r.Facts
 	written := map[policy.Key]bool{}
 	for _, d := range step.Change.Docs {
 		written[d.Key] = d.Edit == nil // an edit names its version itself
@@ -26,6 +27,15 @@ func (f *Facts) Outdated(step *Step, now *Facts) string {
 				both := versions[name]
 				both[i] = p.YAML
 				versions[name] = both
+			}
+		}
+	}
+	// A shadow or a mode leaves the active policy as it is, so an earlier step of the run may have edited that.
+	for _, earlier := range r.Report.Steps {
+		for _, d := range earlier.Change.Docs {
+			name := state.PolicyRef{Key: d.Key}.String()
+			if both, found := versions[name]; found && earlier.Taken() && !earlier.Change.Shadow && (step.Change.Shadow || !written[d.Key]) {
+				versions[name] = [2]string{d.Text, both[1]}
 			}
 		}
 	}

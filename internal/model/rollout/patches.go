@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -15,44 +16,94 @@ func Edited(e api.PolicyText) Document {
 	return Document{Key: policy.Key(e.PolicyName), Text: e.After, Edit: &e}
 }
 
-// Patch has the writer turn an intent into documents, for the active policies or for the output directory. It notes what
-// is in the way.
-func (r *Run) Patch(ctx context.Context, intent api.PatchRequest) (docs []Document, p api.Patch, err error) {
-	if p, err = r.Advisor.Patch(ctx, intent); err != nil {
-		return nil, p, err
+// Patch has the writer turn an intent into documents, for the active policies or for the output directory. Its notes go
+// into a plan.
+func (r *Run) Patch(ctx context.Context, plan *Plan, intent api.PatchRequest) (docs []Document, p api.Patch, err error) {
+	p, err = r.Advisor.Patch(ctx, intent, r.Opts.Out)
+	for _, text := range p.Notes {
+		plan.Notef("%s", quote.Text(text))
 	}
-	for _, text := range slices.Concat(p.Obstacles, p.Notes) {
-		r.Notef("%s", quote.Text(text))
-	}
-
 	for _, e := range p.Edits {
 		docs = append(docs, Edited(e))
 	}
 	if len(docs) > 0 {
 		docs[0].Effect = p.Effect
 	}
-	return docs, p, nil
+	return docs, p, err
+}
+
+// reworked is the writer's result for one intent.
+type reworked struct {
+	api.Reworked
+	docs   []Document
+	effect api.Effect // of all intents of the request
+}
+
+// rework has the writer make some intents, for the files of a directory or, without one, for the active policies. It notes
+// the generated rules that were withheld.
+func (r *Run) rework(ctx context.Context, plan *Plan, dir string, intents ...api.Rework) (out []reworked, err error) {
+	if len(intents) == 0 {
+		return nil, nil
+	}
+	p, err := r.Advisor.Patch(ctx, api.PatchRequest{Reworks: intents}, dir)
+	for _, text := range p.Notes {
+		plan.Notef("%s", quote.Text(text))
+	}
+	edits := map[api.PolicyName]api.PolicyText{}
+	for _, e := range p.Edits {
+		edits[e.PolicyName] = e
+	}
+
+	for _, result := range p.Reworked {
+		x := reworked{Reworked: result, effect: p.Effect}
+		x.Obstacle = quote.Text(x.Obstacle)
+		for _, name := range result.Policies {
+			if e, changed := edits[name]; changed {
+				x.docs = append(x.docs, Edited(e))
+			}
+		}
+		for _, rule := range patch.Rules(api.Effect{Changes: result.Withheld}) {
+			plan.Notef("%s gets no rule, because the active policies deny it", quote.Text(proposal.Line(rule)))
+		}
+		out = append(out, x)
+	}
+	return out, err
+}
+
+// written returns the reasons for generated rules, without the ports for which the writer has withheld them.
+func (x *reworked) written(rules []api.ProposedRule) (out []api.ProposedRule) {
+	for _, rule := range rules {
+		ports := slices.DeleteFunc(slices.Clone(rule.Ports), func(port string) bool {
+			return slices.ContainsFunc(x.Withheld, func(c api.PermissionChange) bool {
+				return c.Service == rule.Service && c.Direction == rule.Direction && c.Peer == rule.Peer && c.Gains == port
+			})
+		})
+		if len(ports) > 0 || len(rule.Ports) == 0 {
+			rule.Ports = ports
+			out = append(out, rule)
+		}
+	}
+	return out
 }
 
 // additions returns the edits that allow the accepted connections of a service, and nothing else.
-func (r *Run) additions(ctx context.Context, s *Service) ([]Document, error) {
-	docs, p, err := r.Patch(ctx, api.PatchRequest{Accepted: []string{s.Name}})
+func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document, error) {
+	docs, p, err := r.Patch(ctx, plan, api.PatchRequest{Accepted: []string{s.Name}})
 	if err != nil {
 		return nil, err
 	}
-
-	alreadyInFiles := r.Opts.Out != "" && len(p.Obstacles) == 0
+	for _, text := range p.Obstacles {
+		plan.Notef("%s", quote.Text(text))
+	}
 	if len(docs) > 0 {
 		docs[0].Rules = patch.Rules(p.Effect)
-	} else if !alreadyInFiles {
-		r.skipUpdate(s)
 	}
-	return docs, nil
-}
+	if alreadyInFiles := r.Opts.Out != "" && len(p.Obstacles) == 0; len(docs) > 0 || alreadyInFiles {
+		return docs, nil
+	}
 
-// skipUpdate lets a service go on although no rule can be written for one of its accepted connections.
-func (r *Run) skipUpdate(s *Service) {
-	r.Notef("%s denies an accepted connection for which no rule can be generated; "+
+	// The service goes on without the rule.
+	plan.Notef("%s denies an accepted connection for which no rule can be generated; "+
 		"write it by hand, or refuse it; see: bulkhead review --all", s.Name)
 	s.Next = ""
 	if s.Stage == Alert {
@@ -62,31 +113,7 @@ func (r *Run) skipUpdate(s *Service) {
 			s.Block(r.Opts.Accept, b)
 		}
 	}
-}
-
-// answered returns the edits that apply the new answers about a service to that service alone.
-func (r *Run) answered(ctx context.Context, s *Service) ([]Document, error) {
-	wanted, err := r.revisions(ctx, s.Name)
-	if err != nil {
-		return nil, err
-	}
-	var intent api.PatchRequest
-	for _, d := range wanted {
-		intent.Revisions = append(intent.Revisions, api.Revision{Service: s.Name, PolicyText: *d.Edit})
-	}
-
-	docs, p, err := r.Patch(ctx, intent)
-	if len(p.Obstacles) > 0 {
-		s.Block(nil, Blocker{Reason: "your answer cannot be applied to its policies; see the note"})
-		return nil, nil
-	}
-	for _, d := range wanted {
-		if len(docs) > 0 {
-			docs[0].Rules = append(docs[0].Rules, d.Rules...)
-			docs[0].Removes = append(docs[0].Removes, d.Removes...)
-		}
-	}
-	return docs, err
+	return nil, nil
 }
 
 // edits reports whether the change already edits the policy of a document.

@@ -5,15 +5,14 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // tried returns the shadows that are tried as the policies of a service.
 func (f *Facts) tried(service string) []ActivePolicy {
 	return f.selecting(service, func(p ActivePolicy) bool {
-		return p.Shadow() && !p.wide && len(p.Types) > 0 && p.narrows() == "" && p.parsed != nil
+		return p.Shadow() && !p.wide && len(p.Types) > 0 && p.parsed != nil && p.tries().Group == ""
 	})
 }
 
@@ -27,51 +26,27 @@ func (f *Facts) shadowsOf(docs []Document) (out []ActivePolicy) {
 	return out
 }
 
-// promotions returns the shadows of a service as active policies. They gain only the connections that were accepted.
-func (r *Run) promotions(ctx context.Context, service string) (docs []Document, err error) {
-	// The companions of a generated policy select other pods, so only the generator knows that they belong to it.
+// promotion returns the intent that makes the shadows of a service active. They gain only the accepted connections.
+func (r *Run) promotion(ctx context.Context, service string) (intent api.Rework, rules []api.ProposedRule, err error) {
 	generated, err := r.generate(ctx, service)
 	if err != nil {
-		return nil, err
+		return intent, nil, err
 	}
-	shadows := r.Facts.tried(service)
-	if len(generated) > 1 {
-		shadows = append(shadows, r.Facts.shadowsOf(generated[1:])...)
+	var permissions []string
+	for _, d := range generated {
+		permissions = append(permissions, reasons.Keys(permissionsIn(d.Text))...)
 	}
 
-	for _, shadow := range shadows {
-		d := &draft{text: shadow.YAML}
-		if d.policy, err = policytext.Parse(shadow.YAML); err != nil {
-			return nil, err
-		}
-		d.policy.Name = shadow.Key().Name
-		d.policy.Shadow = false
-		delete(d.policy.Annotations, policy.ModeAnnotation)
-
-		doc := Document{Key: shadow.Key()}
-		if shadow.exclusive() && len(shadow.Types) > 0 && d.policy.Native() {
-			accepted, rules, err := r.accepted(ctx, service)
-			if err != nil {
-				return nil, err
-			}
-			for _, dir := range directions {
-				if accepted != nil && d.policy.Isolates(dir) {
-					d.add(dir, accepted.Rules(dir), accepted)
-				}
-			}
-			doc.Rules = rules
-		}
-		if doc.Text, err = policytext.Rewrite(d.text, *d.policy); err != nil {
-			return nil, err
-		}
-		doc.Generated = doc.Text
-		docs = append(docs, doc)
+	// The companions of a generated policy select other pods, so only the generator knows that they belong to it.
+	for _, shadow := range append(r.Facts.tried(service), r.Facts.shadowsOf(generated[min(len(generated), 1):])...) {
+		intent.Promote = append(intent.Promote, api.Promotion{PolicyName: api.PolicyName(shadow.Key()), Generated: permissions})
 	}
-	return docs, nil
+	intent.Add, rules, err = r.accepted(ctx, service)
+	return intent, rules, err
 }
 
-// accepted returns a policy with the accepted connections that a service's policies or shadows deny, or nil.
-func (r *Run) accepted(ctx context.Context, service string) (*policy.Policy, []api.ProposedRule, error) {
+// accepted returns the addition of the accepted connections that a service's policies or shadows deny, if there are any.
+func (r *Run) accepted(ctx context.Context, service string) ([]api.Addition, []api.ProposedRule, error) {
 	isAccepted := func(e api.HeldEdge) bool { return e.State == StateAccepted && touches(e.Edge, service) }
 	if !slices.ContainsFunc(r.Facts.Review.Held, isAccepted) {
 		return nil, nil, nil
@@ -80,9 +55,9 @@ func (r *Run) accepted(ctx context.Context, service string) (*policy.Policy, []a
 	if err != nil || len(p.Policies) == 0 {
 		return nil, nil, err
 	}
-	rules := slices.DeleteFunc(p.Policies[0].Rules, func(rule api.ProposedRule) bool { return rule.Basis != api.BasisAccepted })
-	parsed, err := policytext.Parse(p.Policies[0].YAML)
-	return parsed, rules, err
+	own := p.Policies[0]
+	rules := slices.DeleteFunc(own.Rules, func(rule api.ProposedRule) bool { return rule.Basis != api.BasisAccepted })
+	return []api.Addition{{Service: service, YAML: own.YAML, Permissions: reasons.Keys(permissionsIn(own.YAML))}}, rules, nil
 }
 
 // shadowRemedies returns the commands that decide a connection which a shadow would deny.

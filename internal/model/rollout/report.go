@@ -1,5 +1,7 @@
 // Package rollout plans the steps that take services from learning to enforcement.
 //
+// It edits no rule: it states intents to the writer (patches.go), and each planner returns a [Plan].
+//
 // It changes nothing, and reads only through the interfaces that it is given. From the facts (facts.go), it derives the
 // stage and the blockers of every service (assess.go), lists the open denials (denials.go), raises the questions that
 // the evidence cannot decide (questions.go), and plans the next step of the services without blockers (steps.go).
@@ -27,16 +29,18 @@ const (
 
 // Report is the result of a run, and the JSON output of the command.
 type Report struct {
-	Done      bool              `json:"done"` // every service is enforced
-	Services  []*Service        `json:"services"`
-	Steps     []*Step           `json:"steps"`
-	Questions []api.Question    `json:"questions,omitempty"` // that the steps depend on, answered or not
-	Restarts  []Restart         `json:"restarts,omitempty"`  // that the blockers need
-	Denials   []Denial          `json:"denials,omitempty"`
-	Pairs     *api.ServicePairs `json:"pairs,omitempty"` // nil if exposure was not measured
-	Notes     []string          `json:"notes,omitempty"`
-	Next      string            `json:"next,omitempty"` // the command that continues
+	Done     bool       `json:"done"` // every service is enforced, and nothing that the user asked for waits
+	Services []*Service `json:"services"`
+	Plan
+	Restarts []Restart         `json:"restarts,omitempty"` // that the blockers need
+	Denials  []Denial          `json:"denials,omitempty"`
+	Pairs    *api.ServicePairs `json:"pairs,omitempty"` // nil if exposure was not measured
+	Next     string            `json:"next,omitempty"`  // the command that continues
+	Error    string            `json:"error,omitempty"` // why the run stopped midway
 }
+
+// NewReport returns a report without services and steps.
+func NewReport() *Report { return &Report{Services: []*Service{}, Plan: Plan{Steps: []*Step{}}} }
 
 // Service is the state of one service.
 type Service struct {
@@ -107,6 +111,8 @@ const (
 	Planned State = "planned"
 	Written State = "written" // to files
 	Applied State = "applied"
+	// Recorded means that the step was applied for an answer, and changed no verdict.
+	Recorded State = "recorded"
 )
 
 // Step is one change, for all services that are ready for it.
@@ -119,7 +125,7 @@ type Step struct {
 	Removes  []string           `json:"removes,omitempty"`  // permissions of active policies
 	Adds     []string           `json:"adds,omitempty"`     // the permissions that replace those
 	Patch    string             `json:"patch,omitempty"`    // the change as YAML, if another tool owns one of the policies
-	Effect   api.Effect         `json:"effect,omitzero"`    // of its edits to active policies
+	Effect   api.Effect         `json:"effect,omitzero"`    // on the permissions of active policies
 	Risks    []string           `json:"risks,omitempty"`
 	Until    *time.Time         `json:"until,omitempty"` // the end of a trial
 	Scope    []string           `json:"scope,omitempty"` // what a trial opens
@@ -127,11 +133,14 @@ type Step struct {
 
 	Change  Change           `json:"-"`
 	Breaks  []api.PreviewRow `json:"-"` // the edges that the step breaks; the user has accepted that risk
-	Shadows []api.PolicyName `json:"-"` // to delete afterwards
+	Shadows []api.PolicyName `json:"-"` // to delete with it
 
 	settles   []string  // the IDs of the questions about excess that it implements
 	idleSince time.Time // it may break the edges that were not used after this time
 }
+
+// Taken reports whether the step has changed the active policies or modes.
+func (s *Step) Taken() bool { return s.State == Applied || s.State == Recorded }
 
 // HasBlocker reports whether any service has a blocker that matches.
 func (r *Report) HasBlocker(matches func(Blocker) bool) bool {

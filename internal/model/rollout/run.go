@@ -39,7 +39,8 @@ type Options struct {
 type Advisor interface {
 	Exposure(context.Context, api.ExposureRequest) (api.Exposure, error)
 	Propose(context.Context, api.ProposalRequest) (api.Proposal, error)
-	Patch(context.Context, api.PatchRequest) (api.Patch, error)
+	// Patch returns the edits for the files of a directory or, if that is empty, for the active policies.
+	Patch(ctx context.Context, intent api.PatchRequest, dir string) (api.Patch, error)
 	Preview(context.Context, api.ApplyRequest) (api.Preview, error)
 }
 
@@ -54,14 +55,13 @@ type Run struct {
 	// Ask returns the user's choice, or "" to decide later. It is nil if the user cannot be asked.
 	Ask func(api.Question) string
 
-	Written   proposal.Answers // the answers recorded in the files of the output directory
-	Undecided bool             // a revision that the user wants needs a further answer
+	Written proposal.Answers // the answers recorded in the files of the output directory
 
 	proposals map[proposalKey]api.Proposal
 	exposure  api.Exposure
 	exposures map[string]*api.ServiceExposure // by service
-	wide      []*wideness                     // the answered questions about excess
-	retracted map[string]bool                 // the namespaces whose narrower policies contradict an answer of this run
+	wide      []*wideness                     // the answered questions about excess that can have a step
+	trials    []*narrowTrial
 }
 
 // NewRun returns a run without facts.
@@ -77,22 +77,29 @@ func (r *Run) Plan(ctx context.Context) error {
 	if err := r.Measure(ctx); err != nil {
 		return err
 	}
-	if err := r.decide(ctx); err != nil {
-		return err
+	// Each planner sees the steps of those before it.
+	for _, planner := range []func(context.Context) (Plan, error){r.decide, r.planSteps, r.planWide, r.planTrials} {
+		plan, err := planner(ctx)
+		if err != nil {
+			return err
+		}
+		r.Report.Add(plan)
 	}
-	if err := r.planSteps(ctx); err != nil {
-		return err
-	}
-	if err := r.planWide(ctx); err != nil {
-		return err
-	}
-	r.planTrials(ctx)
 	r.noteSystemNamespace()
 	return nil
 }
 
 // Advance records in the report that a step was applied.
 func (r *Run) Advance(step *Step) {
+	isAnswer := step.Action == Narrow || (step.Action == Revise && len(step.settles) == 0)
+	if step.State = Applied; isAnswer && len(step.Effect.Changes) == 0 {
+		step.State = Recorded
+	}
+	if step.Action == Narrow && step.State == Recorded {
+		r.Report.Waitf("", "the narrower policies of %s change no verdict, because others allow the same; see: %s",
+			List(step.Services), command.Exposure(step.Services[0]))
+	}
+
 	for _, m := range r.Facts.Modes {
 		if step.Action == Narrow && slices.Contains(step.Services, m.Service) {
 			outdated := r.Facts.enforcedNotes(m)
@@ -136,15 +143,18 @@ var nextAfterEdit = map[Stage]Action{Learning: Try, Alert: Enforce}
 
 // Conclude sets whether the run is done, and the command that continues.
 func (r *Run) Conclude() {
+	r.checkClosedPorts()
+	r.accountForAnswers()
+
 	planned := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool {
 		optional := s.Action == EndTrial || (s.Action == Close && !r.Opts.Close)
-		return s.State == Planned && !optional
+		return s.State == Planned && !optional && s.Patch == ""
 	})
 	continues := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.State == Written || s.Action == TryNarrow })
 	cannotClose := r.Opts.Close && ((r.Facts.Team && !r.Facts.CarriesModes() && !r.Closed()) || len(r.KeptOpenBy()) > 0)
 	stepsRemain := planned || continues || cannotClose
-	unprotected := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return !s.Protected() })
-	r.Report.Done = !stepsRemain && !unprotected && !r.Undecided
+	unprotected := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return !s.Protected() || len(s.Narrowing) > 0 })
+	r.Report.Done = !stepsRemain && !unprotected && len(r.Report.Waits) == 0
 	switch {
 	case planned && r.Ask == nil:
 		r.Report.Next = r.Command().Yes().String()
@@ -156,7 +166,7 @@ func (r *Run) Conclude() {
 // Command returns this command with its scope and options.
 func (r *Run) Command() command.Command {
 	c := r.Opts.Scope.Out(r.Opts.Out).Option("--accept", strings.Join(r.Opts.Accept, ","))
-	for _, answer := range r.pendingAnswers() {
+	for _, answer := range r.pendingAnswers().List() {
 		c = c.Option("--answer", answer)
 	}
 	if r.Opts.Close {

@@ -31,6 +31,7 @@ type Change struct {
 	Namespace string           // the namespace whose mode label changes, if any
 	Shadow    bool             // apply docs as shadows
 	Deletes   []api.PolicyName // policies to delete; if set, the other fields are empty
+	Accepts   []api.Connection // calls to accept in review
 }
 
 // Request returns the request that applies the change.
@@ -39,6 +40,9 @@ func (c Change) Request() api.ApplyRequest {
 	if len(c.Deletes) > 0 {
 		r.Do = api.DoDelete
 		r.Names = c.Deletes
+	}
+	if len(c.Accepts) > 0 {
+		r.Decisions = &api.Decisions{Accept: c.Accepts}
 	}
 	for _, d := range c.Docs {
 		if d.Edit != nil {
@@ -56,52 +60,84 @@ func (c Change) Request() api.ApplyRequest {
 	return r
 }
 
-// planSteps determines the steps of the report. A service whose step would cause harm gets a blocker instead.
-func (r *Run) planSteps(ctx context.Context) error {
-	docs := map[string][]Document{}
-	for _, s := range r.Report.Services {
-		r.checkMode(ctx, s)
-		var err error
-		if docs[s.Name], err = r.documents(ctx, s); err != nil {
-			return err
-		}
-	}
+// planSteps returns the next step of each service. One whose step would cause harm gets a blocker instead.
+func (r *Run) planSteps(ctx context.Context) (plan Plan, err error) {
+	docs, err := r.documents(ctx, &plan)
 	for _, action := range []Action{Update, Revise, Try, TryShadow, Enforce, Promote} {
-		if err := r.planStep(ctx, action, docs); err != nil {
-			return err
+		if err == nil {
+			err = r.planStep(ctx, &plan, action, docs)
 		}
 	}
-	return nil
+	return plan, err
 }
 
-// documents returns the policies that the next action of a service applies. It blocks a service for which none can be
-// generated.
-func (r *Run) documents(ctx context.Context, s *Service) ([]Document, error) {
-	switch {
-	case s.Next == "" || r.Facts.onlySetsMode(s.Name, s.Next):
-		return nil, nil
-	case s.Next == Revise && len(r.Facts.Own(s.Name)) > 0:
-		return r.answered(ctx, s)
-	case s.Next == Update:
-		return r.additions(ctx, s)
-	case s.Stage == Shadow:
-		return r.promotions(ctx, s.Name)
-	}
-	docs, err := r.generate(ctx, s.Name)
-	if err != nil {
-		return nil, err
-	}
-	if len(docs) == 0 {
-		s.Block(nil, Blocker{Reason: silent, Commands: r.closeCommands(s.Name)})
-	}
-	// An active policy with the same name would be one for other workloads, so it must not be replaced.
-	for i, d := range docs {
-		d.Rules = r.withoutFalseClaims(d.Rules)
-		if docs[i], err = r.Facts.UnderFreeName(d, "-generated"); err != nil {
+// documents returns the policies that the next action of each service applies.
+func (r *Run) documents(ctx context.Context, plan *Plan) (docs map[string][]Document, err error) {
+	docs = map[string][]Document{}
+	var intents []api.Rework // the writer gets them together, because each request surveys all nodes
+	var owners []*Service
+	rules := map[string][]api.ProposedRule{}
+	for _, s := range r.Report.Services {
+		var intent api.Rework
+		switch r.checkMode(ctx, s); {
+		case s.Next == "" || r.Facts.onlySetsMode(s.Name, s.Next):
+		case s.Next == Revise && len(r.Facts.Own(s.Name)) > 0:
+			docs[s.Name], err = r.answered(ctx, plan, s)
+		case s.Next == Update:
+			docs[s.Name], err = r.additions(ctx, plan, s)
+		case s.Stage == Shadow:
+			intent, rules[s.Name], err = r.promotion(ctx, s.Name)
+		default:
+			docs[s.Name], intent, err = r.firstPolicies(ctx, s)
+		}
+		if err != nil {
 			return nil, err
 		}
+		if len(intent.Promote)+len(intent.Create) > 0 {
+			intents = append(intents, intent)
+			owners = append(owners, s)
+		}
 	}
-	return docs, nil
+
+	results, err := r.rework(ctx, plan, "", intents...)
+	for i, result := range results {
+		s := owners[i]
+		if result.Obstacle != "" {
+			s.Block(nil, Blocker{Reason: "its policy cannot be written: " + result.Obstacle})
+		}
+		for _, d := range docs[s.Name] {
+			rules[s.Name] = append(rules[s.Name], d.Rules...)
+		}
+		for j, d := range result.docs {
+			if d.Edit.Before == "" { // a new policy is merged into its file
+				d = Document{Key: d.Key, Text: d.Text, Generated: d.Text}
+			}
+			if j == 0 {
+				d.Rules = result.written(rules[s.Name])
+			}
+			result.docs[j] = d
+		}
+		docs[s.Name] = result.docs
+	}
+	return docs, err
+}
+
+// firstPolicies returns the generated policies of a service, and blocks it if there are none. If active policies could be
+// in their way, it also returns the intent with which the writer fits them in.
+func (r *Run) firstPolicies(ctx context.Context, s *Service) (docs []Document, intent api.Rework, err error) {
+	if docs, err = r.generate(ctx, s.Name); err == nil && len(docs) == 0 {
+		s.Block(nil, Blocker{Reason: silent, Commands: r.closeCommands(s.Name)})
+	}
+	collides := s.Mode == enforceMode && s.Next != Try
+	for i, d := range docs {
+		docs[i].Rules = r.withoutFalseClaims(d.Rules)
+		intent.Create = append(intent.Create, d.Text)
+		collides = collides || r.Facts.active(d.Key) != nil
+	}
+	if !collides {
+		intent = api.Rework{}
+	}
+	return docs, intent, err
 }
 
 // onlySetsMode reports whether an action changes the mode of a service and none of its policies.
@@ -113,9 +149,9 @@ func (f *Facts) onlySetsMode(service string, action Action) bool {
 const silent = "it has no connections to generate a policy from; closing the namespace isolates it"
 
 // planStep previews an action for the services that are ready for it, and drops services until the rest is safe.
-func (r *Run) planStep(ctx context.Context, action Action, docs map[string][]Document) error {
+func (r *Run) planStep(ctx context.Context, plan *Plan, action Action, docs map[string][]Document) error {
 	for {
-		step, services := r.newStep(action, docs)
+		step, services := r.newStep(plan, action, docs)
 		if len(services) == 0 {
 			return nil
 		}
@@ -127,22 +163,20 @@ func (r *Run) planStep(ctx context.Context, action Action, docs map[string][]Doc
 			return err
 		}
 		enforces := action == Enforce || action == Promote || action == Revise
-		blocked := r.blockHarmed(services, p, enforces)
+		blocked := r.blockHarmed(step, services, p, enforces)
 		if blocked {
 			continue // plan the step again without the blocked services
 		}
-		if action == Revise && p.Effect != nil { // a service's first policy does not come from a patch
-			step.Effect = *p.Effect
-		}
-		step.Risks = r.risks(p, action)
+		step.SetEffect(p)
 		step.Breaks = p.Breaks
-		r.Report.Steps = append(r.Report.Steps, step)
+		step.Risks = r.risks(p, action)
+		plan.Steps = append(plan.Steps, step)
 		return nil
 	}
 }
 
 // newStep returns the step for an action, and the services that are ready for it. docs has their policies by name.
-func (r *Run) newStep(action Action, docs map[string][]Document) (*Step, []*Service) {
+func (r *Run) newStep(plan *Plan, action Action, docs map[string][]Document) (*Step, []*Service) {
 	step := &Step{Action: action, State: Planned}
 	var c Change
 	switch action {
@@ -160,7 +194,7 @@ func (r *Run) newStep(action Action, docs map[string][]Document) (*Step, []*Serv
 		}
 		// If two services edit the same policy, only the first edit is taken. The next run takes the second.
 		if slices.ContainsFunc(docs[s.Name], c.edits) {
-			r.Undecided = true
+			plan.Waitf("", "%s waits for the next run, because another service edits its policy", s.Name)
 			continue
 		}
 		services = append(services, s)
@@ -198,17 +232,31 @@ func (s *Step) SetChange(c Change) {
 	s.Policies = c.text()
 }
 
+// SetEffect gives a step the effect of its preview.
+func (s *Step) SetEffect(p api.Preview) {
+	if p.Effect != nil {
+		s.Effect = *p.Effect
+	}
+}
+
+// concerns reports whether an edge that the step breaks holds back one of its services. A policy can select more services
+// than the one that it was generated for, and so break an edge that touches none of them. Such an edge holds back all.
+func (s *Step) concerns(service string, e api.Edge) bool {
+	return touches(e, service) || !slices.ContainsFunc(s.Services, func(other string) bool { return touches(e, other) })
+}
+
+func incomplete(p api.Preview) Blocker {
+	return Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + strings.Join(p.Incomplete, "; ")}
+}
+
 // blockHarmed blocks the services at the ends of the edges that a preview breaks, and all of them if a step that
 // enforces has an incomplete preview. It reports whether it blocked any.
-func (r *Run) blockHarmed(services []*Service, p api.Preview, enforces bool) (blocked bool) {
+func (r *Run) blockHarmed(step *Step, services []*Service, p api.Preview, enforces bool) (blocked bool) {
 	for _, s := range services {
 		// Forget the risks that were accepted for an earlier preview.
 		s.Accepted = slices.DeleteFunc(s.Accepted, func(b Blocker) bool { return b.Risk == RiskBreaks || b.Risk == RiskIncomplete })
 		for _, row := range p.Breaks {
-			// A policy can select more services than the one that it was generated for, and so break an edge that touches
-			// none of the step's services. Such an edge blocks all of them.
-			touchesAny := slices.ContainsFunc(services, func(other *Service) bool { return touches(row.Edge, other.Name) })
-			if touches(row.Edge, s.Name) || !touchesAny {
+			if step.concerns(s.Name, row.Edge) {
 				remedies := r.Facts.breakRemedies(row.Edge, r.Opts)
 				if s.Stage == Shadow && remedies == nil {
 					remedies = r.shadowRemedies(row.Edge)
@@ -222,7 +270,7 @@ func (r *Run) blockHarmed(services []*Service, p api.Preview, enforces bool) (bl
 			}
 		}
 		if enforces && len(p.Incomplete) > 0 {
-			s.Block(r.Opts.Accept, Blocker{Risk: RiskIncomplete, Reason: "the preview is incomplete: " + strings.Join(p.Incomplete, "; ")})
+			s.Block(r.Opts.Accept, incomplete(p))
 		}
 		blocked = blocked || s.Next == "" // block clears Next unless the risk is accepted
 	}

@@ -4,42 +4,15 @@ import (
 	"fmt"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// PortText formats a port as [api.ProposedRule] does.
-func PortText(p *policy.Port) string {
-	text := ProtocolOf(p)
-	if p.Port != nil {
-		text += "/" + p.Port.String()
-	}
-	if p.EndPort != nil {
-		text += fmt.Sprintf("-%d", *p.EndPort)
-	}
-	return text
-}
-
-// ProtocolOf returns the protocol of a port, which defaults to TCP.
-func ProtocolOf(p *policy.Port) string {
-	if p.Protocol == identity.AnyProtocol {
-		return identity.TCP.String()
-	}
-	return p.Protocol.String()
-}
 
 // maxListed is the number of names in a sentence. The table has all of them.
 const maxListed = 8
 
 // List joins names for a sentence.
 func List(names []string) string { return count.List(names, maxListed) }
-
-// Notef adds a note to the report.
-func (r *Run) Notef(format string, args ...any) {
-	r.Report.Notes = append(r.Report.Notes, fmt.Sprintf(format, args...))
-}
 
 // EdgeText describes an edge.
 func EdgeText(e api.Edge) string {

@@ -96,8 +96,8 @@ func AfterTrial(services []string, f *Facts) string {
 	return command.Protect().In(scopes[0]).String()
 }
 
-// planTrials notes the trials that are running, and adds a step that deletes the policies of those that have ended.
-func (r *Run) planTrials(ctx context.Context) {
+// planTrials notes the trials that are running, and returns a step that deletes the policies of those that have ended.
+func (r *Run) planTrials(ctx context.Context) (plan Plan, _ error) {
 	step := &Step{Action: EndTrial, State: Planned}
 	for _, p := range r.Facts.Trials {
 		concernsRun := r.Opts.Selects(p.Trial) || r.Facts.applicationOf(p.Trial) == r.Opts.Namespace
@@ -107,10 +107,10 @@ func (r *Run) planTrials(ctx context.Context) {
 		switch {
 		case p.Expires != nil: // the trial is still running
 			until := p.Expires.Local().Format(time.Stamp)
-			r.Notef("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, until)
+			plan.Notef("the trial of %s runs until %s; only calls that you accept are kept", p.Trial, until)
 		case !r.editable(ctx, ActivePolicy{Policy: p}.Key()): // its owner deletes it
 		case r.Opts.Out != "":
-			r.Notef("the trial of %s has ended; you can remove its files", p.Trial)
+			plan.Notef("the trial of %s has ended; you can remove its files", p.Trial)
 		default:
 			step.Services = append(step.Services, p.Trial)
 			step.Change.Deletes = append(step.Change.Deletes, api.PolicyName{Kind: p.Kind, Namespace: p.Namespace, Name: p.Name})
@@ -119,6 +119,7 @@ func (r *Run) planTrials(ctx context.Context) {
 	slices.Sort(step.Services)
 	step.Services = slices.Compact(step.Services)
 	if len(step.Services) > 0 {
-		r.Report.Steps = append(r.Report.Steps, step)
+		plan.Steps = append(plan.Steps, step)
 	}
+	return plan, nil
 }

@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -10,7 +11,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -25,14 +25,13 @@ const (
 // wideness is the subject of a question about excess: the policies of one service, or a policy that several share.
 type wideness struct {
 	api.Question
-	namespace string
-	services  []string
-	policies  []api.PolicyExcess // with only their wide parts
-	open      []policy.Direction // that no policy of the service isolates
+	services []string
+	policies []api.PolicyExcess // with only their wide parts
+	open     []policy.Direction // that no policy of the service isolates
 }
 
 // findWide returns the questions about the excess of the run's services, and notes the policies that it cannot change.
-func (r *Run) findWide() (out []*wideness) {
+func (r *Run) findWide(plan *Plan) (out []*wideness) {
 	own := map[string][]api.PolicyExcess{}
 	for _, x := range r.exposure.Policies {
 		x.Parts = slices.DeleteFunc(slices.Clone(x.Parts), func(p api.ExcessPart) bool { return !p.Wide })
@@ -43,13 +42,13 @@ func (r *Run) findWide() (out []*wideness) {
 		coversAll := !slices.ContainsFunc(p.Selects, func(service string) bool { return !r.Opts.Selects(service) })
 		switch {
 		case p.Namespace == "":
-			r.Notef("%s keeps services open; it is cluster-wide, so edit it by hand. It allows: %s", p.Key(), quote.Text(partsText(x)))
+			plan.Notef("%s keeps services open; it is cluster-wide, so edit it by hand. It allows: %s", p.Key(), quote.Text(partsText(x)))
 		case p.exclusive():
 			own[p.Selects[0]] = append(own[p.Selects[0]], x)
 		case coversAll:
 			out = append(out, sharedWideness(p, x))
 		default:
-			r.Notef("%s keeps several services open; to narrow it: %s", p.Key(), command.Protect().In(p.Namespace))
+			plan.Notef("%s keeps several services open; to narrow it: %s", p.Key(), command.Protect().In(p.Namespace))
 		}
 	}
 
@@ -65,13 +64,9 @@ func (r *Run) findWide() (out []*wideness) {
 		kept := r.Facts.answers[id] == exposure.Keep && r.Opts.Answers[id] != narrowChoice
 		// A rule for a single peer without traffic raises no question, but the user may still decide to keep it.
 		hasExcess := r.exposures[s.Name] != nil && r.exposures[s.Name].Excess > 0 && len(r.Facts.Own(s.Name)) > 0
-		switch {
-		case kept:
-		case len(w.policies)+len(w.open) > 0, hasExcess && r.Opts.Answers[id] == exposure.Keep:
+		if !kept && (len(w.policies)+len(w.open) > 0 || (hasExcess && r.Opts.Answers[id] == exposure.Keep)) {
 			w.askAboutService(s.Name)
 			out = append(out, w)
-		case hasExcess && r.Opts.Answers[id] == narrowChoice:
-			r.Notef("the policies of %s have no wide rule; to remove those that stay unused: %s", s.Name, r.PruneCommand())
 		}
 	}
 	return out
@@ -90,12 +85,11 @@ func (w *wideness) askAboutService(service string) {
 	for _, d := range w.open {
 		text += fmt.Sprintf(" No policy isolates its %s.", d)
 	}
-	w.namespace, _ = Split(service)
 	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: wideChoices}
 }
 
 func sharedWideness(p *ActivePolicy, x api.PolicyExcess) *wideness {
-	w := &wideness{namespace: p.Namespace, services: p.Selects, policies: []api.PolicyExcess{x}}
+	w := &wideness{services: p.Selects, policies: []api.PolicyExcess{x}}
 	w.Question = api.Question{
 		ID:      exposure.PolicyQuestion(p.Key()),
 		Service: p.Selects[0],
@@ -117,52 +111,74 @@ func partsText(x api.PolicyExcess) string {
 	return strings.Join(texts, "; ")
 }
 
-// decideWide raises the questions about excess, and returns them. While narrower policies are tried in a namespace, its
+// decideWide raises the questions about excess, and returns them. While narrower policies are tried for a service, its
 // questions wait, and an answer that contradicts the trial ends it.
-func (r *Run) decideWide(ctx context.Context) (questions []api.Question, err error) {
-	trying := r.narrowingShadows()
-	r.retracted = map[string]bool{}
+func (r *Run) decideWide(ctx context.Context, plan *Plan) (questions []api.Question, err error) {
+	r.trials = r.narrowTrials()
 	updated := map[string]bool{} // a denied call is more urgent than any question
 	for _, s := range r.Report.Services {
 		updated[s.Name] = s.Next == Update
 	}
 
-	for _, w := range r.findWide() {
+	for _, w := range r.findWide(plan) {
 		questions = append(questions, w.Question)
-		if shadows := trying[w.namespace]; len(shadows) > 0 {
-			if slices.ContainsFunc(shadows, func(p ActivePolicy) bool { return r.contradicts(p, w, r.Opts.Answers[w.ID]) }) {
-				r.retracted[w.namespace] = true
-			}
+		if r.waitsForTrial(plan, w) {
 			continue
 		}
-		w.Answer = r.AllAnswers()[w.ID]
+		w.Answer = r.allAnswers()[w.ID]
 		if w.Answer == "" && slices.ContainsFunc(w.services, func(service string) bool { return updated[service] }) {
 			continue
 		}
-		w.Question = r.Raise(w.Question)
+		if w.Question = r.raise(plan, w.Question); w.Answer == "" {
+			continue
+		}
 
-		ready := w.Answer != ""
+		var open []string
 		for _, service := range w.services {
-			if w.Answer == narrowChoice || w.Answer == removeChoice {
-				required, err := r.RaiseAll(ctx, service)
-				if err != nil {
-					return nil, err
-				}
-				ready = ready && len(required) == 0
+			if w.Answer == exposure.Keep {
+				break
+			}
+			required, err := r.raiseAll(ctx, plan, service)
+			if err != nil {
+				return nil, err
+			}
+			for _, q := range required {
+				open = append(open, quote.Text(q.ID))
 			}
 		}
-		if ready {
+		if len(open) > 0 {
+			plan.Waitf(w.ID, "the answer to %s waits for one to %s", quote.Text(w.ID), List(open))
+		} else {
 			r.wide = append(r.wide, w)
-		} else if w.Answer != "" {
-			r.Undecided = true
 		}
 	}
 	return questions, nil
 }
 
-// planWide adds the steps for the answers about excess. An answer waits for the next run if another step writes the
+// waitsForTrial reports whether narrower policies are being tried for a service of a question, and relates its answer to
+// that trial.
+func (r *Run) waitsForTrial(plan *Plan, w *wideness) (waits bool) {
+	answer := r.Opts.Answers[w.ID]
+	for _, t := range r.trials {
+		if !intersect(t.services, w.services) {
+			continue
+		}
+		waits = true
+		switch tried := t.choiceFor(w); {
+		case answer == "":
+		case tried == answer:
+			t.settles = append(t.settles, w.ID)
+		default:
+			t.retracted = t.retracted || tried != ""
+			plan.Waitf(w.ID, "the answer to %s waits until the trial of narrower policies for %s has ended", quote.Text(w.ID), List(t.services))
+		}
+	}
+	return waits
+}
+
+// planWide returns the steps for the answers about excess. An answer waits for the next run if another step writes the
 // policies of its services, or if they are still being tried.
-func (r *Run) planWide(ctx context.Context) error {
+func (r *Run) planWide(ctx context.Context) (plan Plan, err error) {
 	busy := map[string]bool{}
 	for _, s := range r.Report.Services {
 		busy[s.Name] = s.Stage == Shadow
@@ -172,57 +188,62 @@ func (r *Run) planWide(ctx context.Context) error {
 			busy[service] = busy[service] || len(step.Change.Docs) > 0
 		}
 	}
-	if err := r.planNarrowed(ctx, busy); err != nil {
-		return err
+	for _, t := range r.trials {
+		narrowed, err := r.planNarrowed(ctx, t, busy)
+		if err != nil {
+			return plan, err
+		}
+		plan.Add(narrowed)
 	}
 
 	var kept, narrowed []*wideness
-	isBusy := func(service string) bool { return busy[service] }
 	for _, w := range r.wide {
 		switch {
-		case slices.ContainsFunc(w.services, isBusy):
-			r.Notef("the answer to %s waits for the other steps of its services", quote.Text(w.ID))
-			r.Undecided = true
+		case slices.ContainsFunc(w.services, func(service string) bool { return busy[service] }):
+			plan.Waitf(w.ID, "the answer to %s waits for the other steps of its services", quote.Text(w.ID))
 		case w.Answer == exposure.Keep:
 			kept = append(kept, w)
 		default:
 			narrowed = append(narrowed, w)
 		}
 	}
-	if err := r.planKeep(kept); err != nil {
-		return err
-	}
-	return r.planNarrowing(ctx, narrowed)
+	keeping, keepErr := r.planKeep(ctx, kept)
+	narrowing, err := r.planNarrowing(ctx, narrowed)
+	plan.Add(keeping)
+	plan.Add(narrowing)
+	return plan, cmp.Or(keepErr, err)
 }
 
-// planKeep adds the step that records the answer keep.
-func (r *Run) planKeep(list []*wideness) error {
+// planKeep returns the step that records the answer keep.
+func (r *Run) planKeep(ctx context.Context, list []*wideness) (plan Plan, err error) {
+	if len(list) == 0 {
+		return plan, nil
+	}
 	step := &Step{Action: Revise, State: Planned}
-	all := drafts{}
+	var intent api.Rework
 	for _, w := range list {
-		// A service's native policy is preferred, because a NetworkPolicy often belongs to a chart.
-		candidates := r.Facts.Own(w.services[0])
-		i := slices.IndexFunc(candidates, func(p ActivePolicy) bool { return p.Kind == policy.KindPolicy })
-		if i < 0 && len(w.policies) > 0 {
-			candidates = []ActivePolicy{*r.Facts.active(policy.Key(w.policies[0].PolicyName))}
+		answer := api.Answer{Service: w.services[0], Question: w.ID, Choice: exposure.Keep}
+		if w.ID != exposure.ServiceQuestion(w.Service) { // the answer for a shared policy goes with it
+			answer.Policy = w.policies[0].PolicyName
 		}
-		holder := candidates[max(i, 0)]
-
-		d, err := all.open(holder.Key(), holder.YAML)
-		if err != nil {
-			return err
-		}
-		d.record(proposal.Answers{w.ID: exposure.Keep})
+		intent.Record = append(intent.Record, answer)
 		step.Services = ordered.Union(step.Services, w.services)
 		step.settles = append(step.settles, w.ID)
 	}
 
-	edits, err := all.edits()
-	if len(edits) > 0 {
-		step.SetChange(changeOf(edits))
-		r.Report.Steps = append(r.Report.Steps, step)
+	results, err := r.rework(ctx, &plan, r.Opts.Out, intent)
+	if err != nil {
+		return plan, err
 	}
-	return err
+	if docs := results[0].docs; len(docs) > 0 {
+		step.SetChange(Change{Docs: docs})
+		return Plan{Steps: []*Step{step}, Notes: plan.Notes}, nil
+	}
+	for _, w := range list {
+		reason := cmp.Or(results[0].Obstacle, "the files that have it are not applied yet")
+		plan.Waitf(w.ID, "the answer to %s is not recorded: %s", quote.Text(w.ID), reason)
+	}
+	return plan, nil
 }
 
 // KeptOpenBy returns the policies that give the future pods of the run's namespace or project excess.

@@ -8,38 +8,35 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// merge combines manual edits (mine) and newly generated text (fresh), line by line if possible and otherwise by
-// adding rules. It returns nil on a conflict.
+// merge combines manual edits (mine) and newly generated text (fresh). Merging lines keeps the order and the comments of
+// both. Where that fails, [policytext.Carry] merges the rules. It returns nil on a conflict.
 func merge(base, mine, fresh []byte, key *policy.Key) []byte {
 	if key == nil {
 		return mergeLines(base, mine, fresh)
 	}
-	if repeatsManualRules(base, mine, fresh, *key) { // merging lines would write them twice
-		text, err := policytext.Replace(string(mine), *key, func(document string) (string, error) {
-			return policytext.Carry(string(base), string(fresh), document)
-		})
-		if err != nil {
-			return nil
-		}
-		return []byte(text)
-	}
 	// In a file with several policies, the lines of another policy may be mistaken for this one's.
-	if list, err := policy.ParseAmong("mine", mine); err == nil && len(list) == 1 {
+	if list, err := policy.ParseAmong("mine", mine); err == nil && len(list) == 1 && !repeatsManualRules(base, mine, fresh, *key) {
 		if text := mergeLines(base, mine, fresh); text != nil {
 			return text
 		}
 	}
-	return addLearned(base, mine, fresh, *key)
+	text, err := policytext.Replace(string(mine), *key, func(document string) (string, error) {
+		return policytext.Carry(string(base), string(fresh), document)
+	})
+	if err != nil {
+		return nil
+	}
+	return []byte(text)
 }
 
 // repeatsManualRules reports whether fresh adds a rule that mine has already. The generator keeps manual rules once they
-// are active.
+// are active, and merging lines would write them twice.
 func repeatsManualRules(base, mine, fresh []byte, key policy.Key) bool {
 	old, edited, generated := find(base, key), find(mine, key), find(fresh, key)
 	if old == nil || edited == nil || generated == nil {
 		return false
 	}
-	return slices.ContainsFunc([]policy.Direction{policy.Ingress, policy.Egress}, func(d policy.Direction) bool {
+	return slices.ContainsFunc(directions, func(d policy.Direction) bool {
 		added := policytext.Parts(policytext.Minus(generated.Rules(d), old.Rules(d))...)
 		return len(policytext.Minus(added, edited.Rules(d))) < len(added)
 	})

@@ -1,0 +1,108 @@
+package protect
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+)
+
+// take shows a step with its effect, and applies or writes it if it is confirmed.
+func (r *run) take(ctx context.Context, step *rollout.Step) error {
+	// Earlier steps may have changed the effect. Edits of files keep the one that was planned.
+	request := step.Change.Request()
+	request.Shadows = step.Shadows
+	var p api.Preview
+	var err error
+	if r.Opts.Out == "" || len(request.Edits) == 0 {
+		if p, err = r.Preview(ctx, request); err != nil {
+			return err
+		}
+		step.SetEffect(p)
+	}
+
+	r.printStep(step)
+	if !r.confirm(step) {
+		return nil
+	}
+	if r.Opts.Out != "" {
+		return r.write(step)
+	}
+	if r.terminal != nil { // the user may have read for a long time
+		if p, err = r.Preview(ctx, request); err != nil {
+			return err
+		}
+	}
+	if err := r.checkUnchanged(ctx, step, p); err != nil {
+		return err
+	}
+	request.Token = p.Token // it covers the time after this check
+	return r.apply(ctx, step, request)
+}
+
+// checkUnchanged returns an error if the traffic, the policies or the modes have changed in a way that the user has not
+// seen with a step. p is its latest preview.
+func (r *run) checkUnchanged(ctx context.Context, step *rollout.Step, p api.Preview) error {
+	const again = "; the step changed nothing; run the command again"
+	var now rollout.Facts
+	if err := now.LoadPolicies(ctx, r.client); err != nil {
+		return err
+	}
+	if now.Emergency {
+		return errEmergency
+	}
+	if what := r.Outdated(step, &now); what != "" {
+		return cli.Refused("%s was changed after the step was planned"+again, what)
+	}
+
+	for _, row := range p.Breaks {
+		if !step.MayBreak(row.Edge) {
+			return cli.Refused("the step would now break %s"+again, rollout.EdgeText(row.Edge))
+		}
+	}
+	shown := gainLines(&step.Effect)
+	for _, line := range gainLines(p.Effect) {
+		if !slices.Contains(shown, line) && step.Action != rollout.StartTrial { // a trial is open toward any new workload
+			return cli.Refused("the step now has another effect (%s)"+again, line)
+		}
+	}
+	return nil
+}
+
+// apply sends a step as one change.
+func (r *run) apply(ctx context.Context, step *rollout.Step, request api.ApplyRequest) error {
+	result, err := r.client.Apply(ctx, request)
+	var refusal *api.Error
+	if errors.As(err, &refusal) && refusal.Patch != "" && (step.Action == rollout.Narrow || step.Action == rollout.Prune) {
+		step.Patch = refusal.Patch
+		r.printf("  %s\n\n", quote.Text(refusal.Message))
+		r.printYAML(step.Patch)
+		r.Report.Waitf("", "the step for %s waits until its patch is applied where the policies are defined", policyNames(step.Change.Docs))
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+
+	r.Advance(step)
+	if step.Action == rollout.EndTrial || step.Action == rollout.Discard { // the policies had no effect, so there is nothing to undo
+		r.printf("  applied\n")
+		return nil
+	}
+	outcome := "applied"
+	if step.State == rollout.Recorded {
+		outcome = "recorded, but it changes no verdict"
+	}
+	if step.Undo = result.Undo; step.Undo == "" { // the daemon is older, or the change could not be recorded
+		r.printf("  %s; to revert it, see: bulkhead policy history\n", outcome)
+	} else {
+		r.printf("  %s; undo: %s\n", outcome, step.Undo)
+	}
+	r.printAccepts(step.Change)
+	r.changed = true
+	return r.awaitActive(ctx, step)
+}

@@ -1,0 +1,138 @@
+package rollout
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// Every answer of a run ends in one of three ways: a policy records it or a step implements it, the report says what it
+// waits for, or the report says that it has no effect. This file accounts for them.
+
+func isAboutExcess(id string) bool { return strings.HasPrefix(id, exposure.ServiceQuestion("")) }
+
+// checkAnswers verifies the choices of the given answers, and drops those that match no question. asked are the questions
+// about excess.
+func (r *Run) checkAnswers(ctx context.Context, plan *Plan, asked []api.Question) error {
+	known := slices.Clone(asked)
+	for _, s := range r.Report.Services {
+		if len(r.Opts.Answers.Of(s.Name)) == 0 {
+			continue
+		}
+		questions, err := r.questionsOf(ctx, s.Name)
+		if err != nil {
+			return err
+		}
+		known = slices.Concat(known, questions, []api.Question{{ID: exposure.ServiceQuestion(s.Name), Choices: wideChoices}})
+	}
+	unknown, err := r.Opts.Answers.Check(known)
+
+	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
+		isAsked := slices.ContainsFunc(asked, func(q api.Question) bool { return q.ID == id })
+		if isUnknown := slices.Contains(unknown, id); isUnknown || (isAboutExcess(id) && !isAsked) {
+			r.explainUnasked(plan, id, isUnknown, asked)
+			delete(r.Opts.Answers, id)
+		}
+	}
+	return err
+}
+
+// explainUnasked says why an answer has no effect. A script that repeats its answers until it is done must end, so an
+// answer whose outcome holds already is only noted.
+func (r *Run) explainUnasked(plan *Plan, id string, isUnknown bool, asked []api.Question) {
+	choice, service := r.Opts.Answers[id], proposal.ServiceOf(id)
+	namesPolicy := slices.ContainsFunc(r.Facts.Policies, func(p ActivePolicy) bool { return exposure.PolicyQuestion(p.Key()) == id })
+	shared := slices.IndexFunc(asked, func(q api.Question) bool {
+		return slices.ContainsFunc(r.Facts.selecting(service, func(ActivePolicy) bool { return true }),
+			func(p ActivePolicy) bool {
+				return exposure.PolicyQuestion(p.Key()) == q.ID && r.Opts.Answers[q.ID] == ""
+			})
+	})
+	switch x := r.exposures[service]; {
+	case r.Facts.answers[id] == choice:
+	case isUnknown && (namesPolicy || (choice == removeChoice && isAboutExcess(id))):
+		plan.Notef("the answer to %s has no effect: no such policy has a wide rule", quote.Text(id))
+	case isUnknown:
+		plan.Waitf(id, "the answer to %s has no effect: there is no such question", quote.Text(id))
+	case shared >= 0:
+		plan.Waitf(id, "the answer to %s has no effect: a shared policy keeps it open; answer %s", quote.Text(id), quote.Text(asked[shared].ID))
+	case x != nil && x.Excess > 0 && len(r.Facts.Own(service)) > 0:
+		plan.Notef("the policies of %s have no wide rule; to remove those that stay unused: %s", service, r.PruneCommand())
+	default:
+		plan.Notef("the answer to %s has no effect: it has no policy with a wide rule", quote.Text(id))
+	}
+}
+
+// implements reports whether a step does what an answer says.
+func (s *Step) implements(id, choice string) bool {
+	if isAboutExcess(id) {
+		return slices.Contains(s.settles, id)
+	}
+	return slices.Contains(s.Services, proposal.ServiceOf(id)) && slices.ContainsFunc(s.Change.Docs, func(d Document) bool {
+		p := ParseOne(d.Text)
+		return p != nil && proposal.Recorded(p)[id] == choice
+	})
+}
+
+// pendingAnswers returns the answers of this run that no policy records, and that no step has applied.
+func (r *Run) pendingAnswers() proposal.Answers {
+	pending := maps.Clone(r.Opts.Answers)
+	maps.DeleteFunc(pending, func(id, choice string) bool {
+		recorded := r.Facts.answers[id] == choice || slices.ContainsFunc(r.Facts.Policies, func(p ActivePolicy) bool {
+			return p.Shadow() && p.parsed != nil && !isAboutExcess(id) && proposal.Recorded(p.parsed)[id] == choice
+		})
+		return recorded || slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.Taken() && s.implements(id, choice) })
+	})
+	return pending
+}
+
+// accountForAnswers gives a reason for each pending answer that has neither a step nor a reason yet.
+func (r *Run) accountForAnswers() {
+	pending := r.pendingAnswers()
+	for _, id := range slices.Sorted(maps.Keys(pending)) {
+		services := []string{proposal.ServiceOf(id)}
+		if i := slices.IndexFunc(r.wide, func(w *wideness) bool { return w.ID == id }); i >= 0 {
+			services = r.wide[i].services
+		}
+		hasStep := slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return intersect(s.Services, services) })
+		isBlocked := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return slices.Contains(services, s.Name) && len(s.Waits()) > 0 })
+		isTried := slices.ContainsFunc(r.trials, func(t *narrowTrial) bool { return slices.Contains(t.settles, id) })
+
+		switch {
+		case slices.ContainsFunc(r.Report.Steps, func(s *Step) bool { return s.implements(id, pending[id]) }):
+		case isTried || slices.ContainsFunc(r.Report.Plan.Waits, func(w Wait) bool { return w.Answer == id }):
+		case hasStep || isBlocked || r.Written[id] == pending[id]:
+			r.Report.Waitf(id, "the answer to %s waits for the other steps of %s", quote.Text(id), List(services))
+		default:
+			r.Report.Waitf(id, "the answer to %s has no effect: no rule can be generated for it", quote.Text(id))
+			delete(r.Opts.Answers, id)
+		}
+	}
+}
+
+// checkClosedPorts gives a reason for each answer that closes a published port which another rule keeps open.
+func (r *Run) checkClosedPorts() {
+	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
+		q := api.Question{ID: id, Service: proposal.ServiceOf(id), Direction: policy.Ingress.String()}
+		if !strings.HasPrefix(id, "published:") || r.Opts.Answers[id] == "outside" || r.pendingAnswers()[id] != "" {
+			continue
+		}
+		for _, x := range r.exposure.Policies {
+			p := r.Facts.active(policy.Key(x.PolicyName))
+			for i, permission := range permissionsOf(x) {
+				admitsOutside := permission.Peer == nil || isOutside(permission.Peer)
+				if p != nil && slices.Contains(p.Selects, q.Service) && x.Parts[i].Wide && admitsOutside && isAbout(q, permission) {
+					r.Report.Waitf(id, "the answer to %s waits until %s is narrowed, which still allows %s",
+						quote.Text(id), p.Key(), quote.Text(x.Parts[i].Text))
+				}
+			}
+		}
+	}
+}

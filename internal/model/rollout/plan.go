@@ -1,0 +1,53 @@
+package rollout
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+// Plan is what a planner returns.
+type Plan struct {
+	Steps     []*Step        `json:"steps"`
+	Questions []api.Question `json:"questions,omitempty"` // that the steps depend on, answered or not
+	Waits     []Wait         `json:"waits,omitempty"`
+	Notes     []string       `json:"notes,omitempty"`
+}
+
+// Wait is the reason why something that the user asked for has not happened yet. It keeps a run from being done.
+type Wait struct {
+	Reason string `json:"reason"`
+	Answer string `json:"answer,omitempty"` // the ID of the question whose answer waits
+}
+
+// Add appends another plan.
+func (p *Plan) Add(other Plan) {
+	p.Steps = append(p.Steps, other.Steps...)
+	p.Questions = append(p.Questions, other.Questions...)
+	p.Waits = append(p.Waits, other.Waits...)
+	p.Notes = append(p.Notes, other.Notes...)
+}
+
+// Notef adds a fact that needs no action.
+func (p *Plan) Notef(format string, args ...any) {
+	if text := fmt.Sprintf(format, args...); !slices.Contains(p.Notes, text) {
+		p.Notes = append(p.Notes, text)
+	}
+}
+
+// Waitf adds a reason to wait. answer is the ID of the question that it concerns, or empty.
+func (p *Plan) Waitf(answer, format string, args ...any) {
+	if w := (Wait{fmt.Sprintf(format, args...), answer}); !slices.Contains(p.Waits, w) {
+		p.Waits = append(p.Waits, w)
+	}
+}
+
+// Optional returns a plan that the user did not ask for. Its reasons to wait become notes.
+func (p Plan) Optional() Plan {
+	for _, w := range p.Waits {
+		p.Notef("%s", w.Reason)
+	}
+	p.Waits = nil
+	return p
+}
