@@ -49,7 +49,14 @@ type ServiceExposure struct {
 	Worst   *Permission `json:"worst,omitempty"`  // the widest of them
 	Limits  []string    `json:"limits,omitempty"` // what Bulkhead cannot see or stop for this service
 
+	Lookups *LookupExposure `json:"lookups,omitempty"` // nil if it may look up every name
+
 	Permissions []Permission `json:"permissions,omitempty"` // with Details
+}
+
+// LookupExposure describes restricted DNS lookups. A call to another name fails even if a rule allows its address.
+type LookupExposure struct {
+	Names []string `json:"names"` // the outside names and patterns that may be looked up
 }
 
 // EndExposure describes one direction of a service.

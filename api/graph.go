@@ -55,6 +55,8 @@ type GraphNode struct {
 	Protection Protection `json:"protection,omitzero"` // of a service with running workloads
 
 	HostNetwork bool `json:"hostNetwork,omitempty"` // a service whose connections appear as those of its nodes
+	// RestrictsLookups is set for a service whose workloads can resolve only the outside names that policy lists.
+	RestrictsLookups bool `json:"restrictsLookups,omitempty"`
 
 	// A pointer keeps GraphNode comparable.
 

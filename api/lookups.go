@@ -23,10 +23,20 @@ type ServiceLookups struct {
 	Restricted bool     `json:"restricted,omitempty"` // other names are stopped for all of its workloads
 	Problem    string   `json:"problem,omitempty"`    // why a node does not apply the restriction
 	StartSeen  bool     `json:"startSeen,omitempty"`  // its lookups were seen from the start of a workload
-	Open       string   `json:"open,omitempty"`       // why it needs names that cannot be listed
+	Open       string   `json:"open,omitempty"`       // why no list can restrict its lookups
 
 	Names     []string `json:"names,omitempty"`     // existing names that it looked up, and that no lasting dnsName rule has
 	Requested []string `json:"requested,omitempty"` // names that it looked up, and that a policy or shadow denies
+	Ruled     []string `json:"ruled,omitempty"`     // the patterns of its lasting dnsName rules
+}
+
+// DeniedLookup is a name that a service has looked up, and that policy denies. No connection follows such a lookup.
+type DeniedLookup struct {
+	Client string `json:"client"`
+	Name   string `json:"name"`  // or a pattern, for many names under one domain
+	State  string `json:"state"` // denied, or alerted if a mode or a trial lets it pass
+	Reason string `json:"reason"`
+	Trial  bool   `json:"trial,omitempty"` // it passes until a trial ends
 }
 
 // Lookups returns the outside names that services look up.

@@ -19,6 +19,8 @@ type Review struct {
 	Unseen     []Dependency `json:"unseen,omitempty"`
 	Incomplete []string     `json:"incomplete,omitempty"` // why entries may be missing
 	Grants     []Grant      `json:"grants,omitempty"`
+
+	Lookups []DeniedLookup `json:"lookups,omitempty"` // that nobody has allowed or refused yet
 }
 
 // HeldEdge is an edge that `policy generate` omits until it is accepted.

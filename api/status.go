@@ -58,4 +58,9 @@ type Counters struct {
 	WouldDeny    uint64 `json:"wouldDeny"`    // connections that mode alert let through
 	Alerts       uint64 `json:"alerts"`       // alerts sent, after deduplication
 	Transactions uint64 `json:"transactions"` // nftables transactions committed
+
+	// These count DNS lookups. Repeats of a name within about a second count once.
+
+	DeniedLookups    uint64 `json:"deniedLookups,omitempty"`
+	WouldDenyLookups uint64 `json:"wouldDenyLookups,omitempty"`
 }

@@ -84,6 +84,7 @@ func (env *Env) filter(response any) {
 		keep(&v.Held, func(e api.HeldEdge) bool { return in(e.Client, e.Server) })
 		keep(&v.Alerted, func(e api.HeldEdge) bool { return in(e.Client, e.Server) })
 		keep(&v.Denied, func(e api.HeldEdge) bool { return in(e.Client, e.Server) })
+		keep(&v.Lookups, func(l api.DeniedLookup) bool { return in(l.Client) })
 		keep(&v.Unseen, func(d api.Dependency) bool { return in(d.Client, d.Server) })
 		keep(&v.Probes, func(p api.Probe) bool { return in(p.Service, p.Server) })
 		keep(&v.Grants, func(g api.Grant) bool { return in(g.Service) })

@@ -85,8 +85,19 @@ func (a *app) printTotals(s api.Status) {
 	}
 	fmt.Fprintf(a.Out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
 	fmt.Fprintf(a.Out, "graph      %s seen on %s\n", cli.Plural(s.Edges, "edge", "edges"), nodes)
-	fmt.Fprintf(a.Out, "verdicts   %d denied, %d would be denied in mode enforce, %s sent; on %s, since %s started\n",
-		s.Counters.Denied, s.Counters.WouldDeny, count.Of(s.Counters.Alerts, "alert", "alerts"), nodes, daemons)
+	fmt.Fprintf(a.Out, "verdicts   %s, %s, %s sent; on %s, since %s started\n",
+		denials(s.Counters.Denied, s.Counters.DeniedLookups, "denied"),
+		denials(s.Counters.WouldDeny, s.Counters.WouldDenyLookups, "would be denied in mode enforce"),
+		count.Of(s.Counters.Alerts, "alert", "alerts"), nodes, daemons)
+}
+
+// denials returns a text such as "3 denied (1 lookup)".
+func denials(connections, lookups uint64, outcome string) string {
+	text := fmt.Sprintf("%d %s", connections+lookups, outcome)
+	if lookups > 0 {
+		text += " (" + count.Of(lookups, "lookup", "lookups") + ")"
+	}
+	return text
 }
 
 // printDeadlines prints the unconfirmed change, the trials and the rules that expire.

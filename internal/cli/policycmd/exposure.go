@@ -161,6 +161,10 @@ func (a *app) printExposure(x api.Exposure, details bool) {
 	for _, limit := range slices.Concat(x.Limits, exposure.ServiceLimits(x.Services)) {
 		fmt.Fprintln(a.Out, "note:", limit)
 	}
+	restricted := slices.DeleteFunc(slices.Clone(x.Services), func(s api.ServiceExposure) bool { return s.Lookups == nil })
+	if names := cli.Names(restricted, func(s api.ServiceExposure) string { return s.Service }); len(names) > 0 {
+		fmt.Fprintf(a.Out, "note: the lookups of %s are restricted, so calls to other names fail\n", count.List(names, 5))
+	}
 	for _, gap := range x.Incomplete {
 		fmt.Fprintln(a.Out, "incomplete:", gap)
 	}
@@ -179,6 +183,9 @@ func (a *app) printPermissions(s api.ServiceExposure) {
 		return cmp.Or(count.List(names, 20), "no other service")
 	}
 	fmt.Fprintf(a.Out, "\nat both ends, %s\n  is reachable from %s\n  can reach %s\n", s.Service, list(s.Ingress), list(s.Egress))
+	if s.Lookups != nil {
+		fmt.Fprintf(a.Out, "  can look up %s\n", cmp.Or(count.List(s.Lookups.Names, 20), "no outside name"))
+	}
 }
 
 func peerOf(p *api.Permission) string {

@@ -26,9 +26,9 @@ An attack must not become policy. Suspicious connections are therefore held for 
 omits them until you accept them. So are connections that passed although no lasting rule allows them: in mode learn,
 under the emergency switch, or by a rule that expires.
 
-Lines that begin with "alerted" or "denied" are connections that policy denies; mode alert let the former pass. Lines
-that begin with "unseen" are dependencies that a manifest declares and that were never observed. To allow one of
-these, run "bulkhead allow" with its client, server and port.`,
+Lines that begin with "alerted" or "denied" are connections or DNS lookups that policy denies; mode alert let the former
+pass. Lines that begin with "unseen" are dependencies that a manifest declares and that were never observed. To allow
+one of these, run "bulkhead allow" with its client, server and port.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := a.Client().Review(cmd.Context())
@@ -64,6 +64,7 @@ func keepServices(r *api.Review, selected cli.ServiceFilter) {
 	r.Held = slices.DeleteFunc(r.Held, func(e api.HeldEdge) bool { return !selected.Matches(e.Client) })
 	r.Alerted = slices.DeleteFunc(r.Alerted, neitherEnd)
 	r.Denied = slices.DeleteFunc(r.Denied, neitherEnd)
+	r.Lookups = slices.DeleteFunc(r.Lookups, func(l api.DeniedLookup) bool { return !selected.Matches(l.Client) })
 	r.Probes = slices.DeleteFunc(r.Probes, func(p api.Probe) bool { return !selected.Matches(p.Service) })
 	r.Grants = slices.DeleteFunc(r.Grants, func(g api.Grant) bool { return !selected.Matches(g.Service) })
 	r.Unseen = slices.DeleteFunc(r.Unseen, func(d api.Dependency) bool { return !selected.Matches(cmp.Or(d.Client, d.Server)) })
@@ -93,6 +94,7 @@ func (a *app) printReview(r api.Review) {
 	cli.PrintCaveats(a.Out, nil, r.Incomplete)
 	// others counts the entries, apart from held connections, that need the user's attention.
 	others := a.printRequests(slices.Concat(r.Alerted, r.Denied))
+	others += a.printLookups(r.Lookups)
 	others += a.printUnseen(r.Unseen)
 	others += a.printGrants(r.Grants)
 	if undecided > 0 {
@@ -112,6 +114,17 @@ func (a *app) printRequests(list []api.HeldEdge) int {
 	}
 	if len(list) > 0 {
 		fmt.Fprintln(a.Out, "to decide an alerted or denied connection: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT")
+	}
+	return len(list)
+}
+
+// printLookups prints the DNS lookups that policy denies, and returns their number.
+func (a *app) printLookups(list []api.DeniedLookup) int {
+	for _, l := range list {
+		fmt.Fprintf(a.Out, "%s  %s → %s lookup\n  %s\n", l.State, quote.Text(l.Client), quote.Text(l.Name), quote.Text(l.Reason))
+	}
+	if len(list) > 0 {
+		fmt.Fprintln(a.Out, "to allow the call behind a lookup: bulkhead allow CLIENT NAME PORT; to refuse it: bulkhead deny CLIENT NAME lookup")
 	}
 	return len(list)
 }

@@ -154,6 +154,7 @@ func (s *survey) generate() (*policy.Set, error) {
 // describe returns the exposure of a service without its pairs, and the width of its worst excess.
 func (s *survey) describe(service identity.Service, details bool) (out *api.ServiceExposure, width int) {
 	out = &api.ServiceExposure{Service: service.String(), Mode: s.State.Modes.Of(service).String(), Limits: s.limitsOf(service)}
+	out.Lookups = s.lookupsOf(service)
 	var all []permission
 	for _, d := range directions {
 		side := Side(out, d)

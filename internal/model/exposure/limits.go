@@ -43,14 +43,28 @@ func (s *survey) limits() (out []string) {
 
 // withOpenLookups returns the selected services that may look up any name.
 func (s *survey) withOpenLookups() (names []string) {
-	open := func(p *effect.Party) bool { return !s.State.LookupsOf(p.Workload).Enforced() }
 	for service := range s.selected {
-		if slices.ContainsFunc(s.universe.Of(service), open) {
+		if s.lookupsOf(service) == nil {
 			names = append(names, service.String())
 		}
 	}
 	slices.Sort(names)
 	return names
+}
+
+// lookupsOf returns the names that a service may look up, or nil if some workload of it may look up all.
+func (s *survey) lookupsOf(service identity.Service) *api.LookupExposure {
+	out := &api.LookupExposure{Names: []string{}}
+	for _, p := range s.universe.Of(service) {
+		rules := s.State.LookupsOf(p.Workload)
+		if !rules.Enforced() {
+			return nil
+		}
+		out.Names = slices.AppendSeq(out.Names, maps.Keys(rules.Active.Names))
+	}
+	slices.Sort(out.Names)
+	out.Names = slices.Compact(out.Names)
+	return out
 }
 
 func (s *survey) limitsOf(service identity.Service) (out []string) {

@@ -172,6 +172,8 @@ func addCounters(sum *api.Counters, c api.Counters) {
 	sum.Overflow += c.Overflow
 	sum.Denied += c.Denied
 	sum.WouldDeny += c.WouldDeny
+	sum.DeniedLookups += c.DeniedLookups
+	sum.WouldDenyLookups += c.WouldDenyLookups
 	sum.Alerts += c.Alerts
 	sum.Transactions += c.Transactions
 }

@@ -66,6 +66,12 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	if note != "" {
 		x.Notes = append(x.Notes, note)
 	}
+	if c.Lookup != "" && state.DecideSide(c, policy.Egress).LookupDenied {
+		if why, _ := q.passesAnyway(ctx, c.Client.Workload, c.Lookup); why != "" {
+			x.Notes = append(x.Notes, "the lookup of "+c.Lookup+" passes: "+why)
+			c.Lookup = ""
+		}
+	}
 	x.Notes = append(x.Notes, resolutionNotes(view, r, c)...)
 	c, limits := exposure.OnTheWire(view, c)
 	x.Notes = append(x.Notes, limits...)

@@ -12,11 +12,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Review lists held edges, earlier decisions and proposed grants of source addresses.
+// Review lists held edges, earlier decisions, denied lookups and proposed grants of source addresses.
 func (q *Service) Review(ctx context.Context) (api.Review, error) {
 	out, err := q.Observer.Review(ctx)
 	if err == nil {
 		out.Grants, err = q.proposedGrants()
+	}
+	if err == nil {
+		out.Lookups, err = q.deniedLookups(ctx)
 	}
 	return out, err
 }

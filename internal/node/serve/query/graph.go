@@ -48,6 +48,7 @@ func (q *Service) graphOf(edges []flow.Edge, s *desired.Snapshot) api.Graph {
 			out.Nodes[i].DisplayName = directory.DisplayName(view, s)
 		}
 	}
+	markLookups(out.Nodes, s.At(view))
 	return out
 }
 

@@ -14,6 +14,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -21,6 +24,7 @@ import (
 type nodeLookups struct {
 	Records  map[string]*lookups.Record
 	Problems map[string]string
+	Aliases  map[string]map[string]string // the targets of allowed names that pass now, each with that name
 }
 
 func (q *Service) localLookups(context.Context, struct{}) (out nodeLookups, _ error) {
@@ -28,21 +32,39 @@ func (q *Service) localLookups(context.Context, struct{}) (out nodeLookups, _ er
 	return out, nil
 }
 
-// Lookups returns the outside names that services look up on any node, and whether they are restricted.
-func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
+func (q *Service) gatherLookups(ctx context.Context) (map[string]nodeLookups, []api.MissingNode, error) {
 	nodes := map[string]nodeLookups{}
 	coverage, err := q.calls.lookups.Gather(ctx, api.AllNodes, struct{}{}, func(node string, l nodeLookups) { nodes[node] = l })
+	return nodes, coverage.Missing, err
+}
+
+// restrictsLookups reports whether any active policy does.
+func restrictsLookups(s *state.State) bool {
+	return slices.ContainsFunc(s.Policies.Set.Policies(), func(p *policy.Policy) bool { return p.Spec.Lookups != nil })
+}
+
+// membersOf returns the workloads that policies can select, by service.
+func membersOf(view *identity.View) map[string][]*identity.Workload {
+	members := map[string][]*identity.Workload{}
+	for _, w := range view.Workloads {
+		if !w.HostNetwork {
+			members[w.Service.String()] = append(members[w.Service.String()], w)
+		}
+	}
+	return members
+}
+
+// Lookups returns the outside names that services look up on any node, and whether they are restricted.
+func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
+	nodes, missing, err := q.gatherLookups(ctx)
 	if err != nil {
 		return api.Lookups{}, err
 	}
 
 	current := q.Desired.Snapshot().At(q.Index.View())
-	members := map[string][]*identity.Workload{}
-	for _, w := range current.View.Workloads {
-		if !w.HostNetwork {
-			members[w.Service.String()] = append(members[w.Service.String()], w)
-		}
-	}
+	members := membersOf(current.View)
+	lasting := effect.Lasting(current.Policies.Set)
+	universe := effect.NewUniverse(current.View, lasting)
 	resolvers := map[identity.Service]bool{}
 	for _, e := range q.Observer.Edges() {
 		if e.Port == identity.DNSPort && e.Allowed() {
@@ -50,13 +72,20 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 		}
 	}
 
-	out := api.Lookups{Services: []api.ServiceLookups{}, Missing: coverage.Missing}
+	out := api.Lookups{Services: []api.ServiceLookups{}, Missing: missing}
 	for _, service := range slices.Sorted(maps.Keys(members)) {
 		w := members[service][0]
 		row := lookupRow(current, w, nodes)
+		row.Ruled, row.Open = namedEgress(universe, lasting, w)
+		row.Names = sortedWithout(row.Names, func(name string) bool {
+			return slices.ContainsFunc(row.Ruled, func(pattern string) bool { return policy.MatchesName(pattern, name) })
+		})
 		for _, member := range members[service] {
 			if _, answered := nodes[member.Node]; !answered && !member.Local && member.Node != "" {
 				row.Problem = "node " + member.Node + " did not answer, or runs no daemon that can filter lookups"
+			}
+			if member.OpenLookups != "" {
+				row.Open = "the lookups of " + member.Name + " cannot be filtered: " + member.OpenLookups
 			}
 			row.Restricted = row.Restricted && row.Problem == "" && current.LookupsOf(member).Enforced()
 		}
@@ -86,15 +115,7 @@ func lookupRow(current *state.State, w *identity.Workload, nodes map[string]node
 		}
 	}
 
-	var patterns []string
-	patterns, row.Open = namedEgress(current.Policies.Set, w)
 	row.Requested = sortedWithout(row.Requested, func(name string) bool { return rules.DeniedBy(name) == nil })
-	row.Names = sortedWithout(row.Names, func(name string) bool {
-		return slices.ContainsFunc(patterns, func(pattern string) bool { return policy.MatchesName(pattern, name) })
-	})
-	if len(row.Names)+len(patterns) > policy.MaxLookupNames {
-		row.Open = fmt.Sprintf("it uses more than %d names", policy.MaxLookupNames)
-	}
 	return row
 }
 
@@ -103,34 +124,67 @@ func sortedWithout(names []string, omit func(string) bool) []string {
 	return slices.DeleteFunc(slices.Compact(names), omit)
 }
 
-// namedEgress returns the names in the lasting egress rules of a workload, and a reason if it may call any host.
-func namedEgress(set *policy.Set, w *identity.Workload) (patterns []string, open string) {
-	if len(set.Selecting(w, policy.Egress)) == 0 {
-		open = "its egress is not isolated"
-	}
-	anyHost := func(p policy.Peer) bool {
-		return p.Network == policy.NetworkWorld || (p.IPBlock != nil && strings.HasSuffix(p.IPBlock.CIDR, "/0"))
-	}
-	for _, p := range set.About(w, policy.Egress) {
-		for _, r := range p.Spec.Egress {
-			if r.Action != policy.ActionAllow || !r.Expires.IsZero() {
-				continue
-			}
-			if len(r.Peers) == 0 || slices.ContainsFunc(r.Peers, anyHost) {
-				open = "it may call any outside host"
-			}
-			for _, peer := range r.Peers {
-				patterns = append(patterns, strings.ToLower(strings.TrimSuffix(peer.DNSName, ".")))
+// namedEgress returns the names in the egress rules of a workload, and a reason if it may call any host. A rule for
+// port 53 is none, because the filter reads the queries to every address.
+func namedEgress(u *effect.Universe, set *policy.Set, w *identity.Workload) (patterns []string, open string) {
+	dns := portset.Range(identity.UDP, identity.DNSPort, identity.DNSPort).Or(portset.Range(identity.TCP, identity.DNSPort, identity.DNSPort))
+	pod := u.Include(w)
+	access := u.Access(set, pod, policy.Egress)
+	for _, peer := range u.Peers(pod, policy.Egress, set) {
+		if peer.Kind == effect.Name {
+			patterns = append(patterns, peer.Name)
+		}
+		if peer.Kind != effect.World {
+			continue
+		}
+		for _, r := range access.Rulings(peer) {
+			switch ports := r.Ports.Without(dns); {
+			case !r.Allow || len(ports) == 0:
+			case r.Policy == nil:
+				open = "its egress is not isolated"
+			default:
+				open = fmt.Sprintf("it may call any outside host on %s, by rule %s", r.Ports, r.Rule)
 			}
 		}
 	}
-	return sortedWithout(patterns, func(name string) bool { return name == "" }), open
+	return ordered.Union(patterns), open
+}
+
+// deniedLookups returns the lookups that await a decision.
+func (q *Service) deniedLookups(ctx context.Context) (out []api.DeniedLookup, _ error) {
+	current := q.Desired.Snapshot().At(q.Index.View())
+	if !restrictsLookups(current) {
+		return nil, nil
+	}
+	nodes, _, err := q.gatherLookups(ctx) // the review names the nodes that do not answer
+
+	// A job that failed for a denied lookup no longer runs.
+	seen := map[identity.Service]bool{}
+	for _, w := range slices.Concat(current.View.Workloads, current.View.Past(q.Now())) {
+		if rules := current.LookupsOf(w); rules.Active.Restricted() && !seen[w.Service] {
+			seen[w.Service] = true
+			out = append(out, apirow.DeniedLookups(w.Service, lookupRow(current, w, nodes).Requested, rules.Active, rules.Enforced())...)
+		}
+	}
+	slices.SortStableFunc(out, func(a, b api.DeniedLookup) int { return strings.Compare(a.Client, b.Client) })
+	return out, err
+}
+
+// markLookups marks the services of a graph whose lookups are restricted.
+func markLookups(nodes []api.GraphNode, current *state.State) {
+	if !restrictsLookups(current) {
+		return
+	}
+	members := membersOf(current.View)
+	isOpen := func(w *identity.Workload) bool { return !current.LookupsOf(w).Enforced() }
+	for i, n := range nodes {
+		nodes[i].RestrictsLookups = len(members[n.Name]) > 0 && !slices.ContainsFunc(members[n.Name], isOpen)
+	}
 }
 
 // addLookupProblems adds a limit to each service whose restriction of lookups some node does not apply.
 func (q *Service) addLookupProblems(ctx context.Context, services []api.ServiceExposure) error {
-	restricts := func(p *policy.Policy) bool { return p.Spec.Lookups != nil }
-	if !slices.ContainsFunc(q.Desired.Snapshot().Policies.Set.Policies(), restricts) {
+	if !restrictsLookups(q.Desired.Snapshot().At(q.Index.View())) {
 		return nil
 	}
 	all, err := q.Lookups(ctx)
@@ -139,6 +193,7 @@ func (q *Service) addLookupProblems(ctx context.Context, services []api.ServiceE
 			continue
 		}
 		if i := slices.IndexFunc(services, func(s api.ServiceExposure) bool { return s.Service == row.Service }); i >= 0 {
+			services[i].Lookups = nil
 			services[i].Limits = append(services[i].Limits, "its DNS lookups are not restricted: "+row.Problem)
 		}
 	}
@@ -166,12 +221,32 @@ func (q *Service) explainLookup(ctx context.Context, r api.ExplainRequest) (api.
 	if verdict(client) != policy.Deny {
 		return x, nil
 	}
-	all, err := q.Lookups(ctx)
-	for _, row := range all.Services {
-		if row.Service == client.Workload.Service.String() && row.Problem != "" {
-			x.Unconfirmed = true
-			x.Notes = append(x.Notes, "the restriction is not applied: "+row.Problem)
-		}
+
+	switch why, known := q.passesAnyway(ctx, client.Workload, r.Server); {
+	case why != "":
+		x.Verdict, x.Policy = policy.Allow.String(), policy.Allow.String()
+		x.Egress.Verdict, x.Egress.Reason, x.Egress.Fix = x.Verdict, why, nil
+	case !known:
+		x.Unconfirmed = true
+		x.Notes = append(x.Notes, "node "+client.Workload.Node+" did not answer, or runs no daemon that can filter lookups")
 	}
-	return x, err
+	return x, nil
+}
+
+// passesAnyway asks the node of a workload why a lookup passes that the rules deny. It returns "" if it does not, or if
+// the node is not known to apply them.
+func (q *Service) passesAnyway(ctx context.Context, w *identity.Workload, name string) (why string, known bool) {
+	if w.Node == "" && !w.Local {
+		return "", true // it does not run
+	}
+	nodes, _, _ := q.gatherLookups(ctx) // an error leaves the node unknown
+	node, known := nodes[cmp.Or(w.Node, q.Config.Node)]
+	service := w.Service.String()
+	if problem := node.Problems[service]; problem != "" {
+		return "lookups are not restricted: " + problem, true
+	}
+	if source := node.Aliases[service][strings.ToLower(strings.TrimSuffix(name, "."))]; source != "" {
+		return "the answer for " + source + " leads to it, and is still valid", true
+	}
+	return "", known || w.Local
 }
