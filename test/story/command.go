@@ -185,9 +185,13 @@ func (p *player) execute(words ...string) *command {
 	var stdout, stderr bytes.Buffer
 	cmd := exec.CommandContext(ctx, program("bulkhead"), slices.Concat(words, []string{"-o", "json"})...)
 	cmd.Dir, cmd.Stdout, cmd.Stderr = p.dir, &stdout, &stderr
-	cmd.Env = []string{"HOME=" + p.dir, "GOGC=400", "BULKHEAD_SOCKET=" + p.terminal.socket()}
+	target := "BULKHEAD_SOCKET=" + p.terminal.socket()
 	if p.kubernetes {
-		cmd.Args[0], cmd.Env[2] = "kubectl-bulkhead", "KUBECONFIG="+p.dir+"/kubeconfig"
+		cmd.Args[0], target = "kubectl-bulkhead", "KUBECONFIG="+p.dir+"/kubeconfig"
+	}
+	cmd.Env = append(frugal(), "HOME="+p.dir, target)
+	if p.team {
+		p.engine.(*cluster).awaitPublication(p.lastNews)
 	}
 	p.terminal.enter(cmd.Start)
 	_ = cmd.Wait() // the exit code is the result

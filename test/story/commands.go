@@ -56,7 +56,8 @@ var commands = []*action{
 	// release SERVICE rename|HOST: check a release, and deploy it if the check passes
 	{name: "release", weight: 4, take: (*player).deployRelease, draw: func(g *generator) []string {
 		s, other := g.service(), g.service()
-		return g.only(!s.job && !s.resolves, "release "+s.id+" "+g.pick("rename", "rename", other.id, g.pick(outsideNames...), g.pick(outsideNames...)))
+		release := g.pick(s.id+" rename", s.id+" rename", s.id+" "+other.id, s.id+" "+outsideNames[0], "shop/web "+g.pick(outsideNames...))
+		return g.only(!s.job && !s.resolves, "release "+release)
 	}},
 
 	{name: "explain", weight: 3, draw: func(g *generator) []string {
@@ -227,7 +228,7 @@ func (p *player) applyPolicy(args []string) {
 	o := p.writePolicy(args)
 	p.note("  # policy.json: %s", toJSON(o))
 
-	if cluster, ok := p.engine.(interface{ applyAsOther(object) }); ok {
+	if cluster, ok := p.engine.(*cluster); ok {
 		p.turn("policy", func(t *turn) {
 			t.rewrites = true
 			cluster.applyAsOther(o)

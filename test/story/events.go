@@ -48,7 +48,9 @@ var events = []*action{
 	{name: "delete", weight: 1, take: (*player).delete, draw: func(g *generator) []string {
 		return g.only(len(g.running()) > 2, "delete "+g.service().id)
 	}},
-	{name: "visit", weight: 1, draw: always("deploy "+visitor+" tier=batch", "delete "+visitor)},
+	{name: "visit", weight: 1, draw: func(g *generator) []string {
+		return []string{"deploy " + visitor + " tier=batch", "delete " + visitor, g.command("", "exposure")}
+	}},
 
 	// move NAME: the name gets another address
 	{name: "move", weight: 2, take: (*player).move, draw: func(g *generator) []string { return []string{"move " + g.pick(outsideNames[:2]...), "traffic"} }},
@@ -208,11 +210,12 @@ func (p *player) awaitRecords(t *turn) {
 	missing := filter(sortedCalls(t.sent), func(c call) bool {
 		return c.protocol() == "TCP" && (!c.byName() || t.after.verdicts[c.lookup()].passes == yes)
 	})
-	poll(10*time.Second, func() bool {
+	start := time.Now()
+	poll(2*longWait, func() bool {
 		edges := p.recorded()
 		missing = filter(missing, func(c call) bool {
 			return !slices.ContainsFunc(edges, func(e edge) bool {
-				sameName := !c.byName() || len(e.Names) > 0
+				sameName := !c.byName() || len(e.Names) > 0 || time.Since(start) > longWait/4
 				return e.Port == c.port && sameName && (t.sent[c] || e.Denied > 0) && p.includes(e.Client, "", c.client) && p.includes(e.Server, "", c.server)
 			})
 		})

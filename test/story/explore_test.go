@@ -19,7 +19,7 @@ import (
 var (
 	budget     = flag.Duration("budget", 0, "begin new stories for this long (default: one story)")
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "shrink each new failure for at most this long")
-	workers    = flag.Int("workers", 3, "stories to play concurrently")
+	workers    = flag.Int("workers", 3, "stories to play concurrently, besides one on a slow platform")
 	only       = flag.String("platforms", "", "platforms to draw from, separated by commas (default: all)")
 	storyFile  = flag.String("story", "", "play this file instead of generated stories")
 	foundDir   = flag.String("found", "../../.cache/stories", "folder for the stories that fail")
@@ -49,17 +49,20 @@ func TestExplore(t *testing.T) {
 		e.reported[signature] = true
 	}
 	if *budget == 0 {
-		fmt.Println(e.explore())
+		fmt.Println(e.explore(e.on))
 		return
 	}
 
+	// Stories take turns on one API server and one dockerd, so those get a worker of their own.
 	var wg sync.WaitGroup
+	work := func(on []string) {
+		for len(on) > 0 && time.Now().Before(e.end) {
+			e.explore(on)
+		}
+	}
+	wg.Go(func() { work(filter(e.on, func(name string) bool { return platforms[name].slow })) })
 	for range *workers {
-		wg.Go(func() {
-			for time.Now().Before(e.end) {
-				e.explore()
-			}
-		})
+		wg.Go(func() { work(filter(e.on, func(name string) bool { return !platforms[name].slow })) })
 	}
 	wg.Wait()
 	fmt.Println(e.report.text(e.on))
@@ -83,13 +86,13 @@ func flagIsSet(name string) (set bool) {
 }
 
 // explore plays the next story. If it is the first to fail in its way, it is shrunk, printed and saved.
-func (e *exploration) explore() result {
+func (e *exploration) explore(on []string) result {
 	e.mu.Lock()
 	seed := e.next
 	e.next++
 	e.mu.Unlock()
 
-	r := generate(seed, e.on)
+	r := generate(seed, drawPlatform(seed, on))
 	name := fmt.Sprint("mishap-", seed)
 	if r.failure != nil {
 		name = r.failure.signature()
@@ -116,6 +119,7 @@ func (e *exploration) explore() result {
 	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
 		e.Error(err)
 	}
-	e.Errorf("seed %d:\n%v\nto play it again: make stories STORY=%s", seed, found, path)
+	e.Errorf("\n%v\nto play it again: make stories STORY=%s\nto generate it again: make stories BUDGET=0 SEED=%d PLATFORMS=%s",
+		found, path, seed, r.story.platform)
 	return r
 }

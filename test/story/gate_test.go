@@ -33,7 +33,7 @@ func TestStories(t *testing.T) {
 	roottest.Need(t)
 	stories := map[string]func() result{}
 	for seed, platform := range fixedSeeds {
-		stories[fmt.Sprint("seed-", seed)] = func() result { return generate(seed, []string{platform}) }
+		stories[fmt.Sprint("seed-", seed)] = func() result { return generate(seed, platform) }
 	}
 	addFiles(t, stories, "testdata/*.story")
 	playAll(t, stories)

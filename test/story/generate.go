@@ -41,16 +41,21 @@ type generator struct {
 // drawsPerStory is the number of actions after the setup.
 const drawsPerStory = 14
 
-// generate plays the story of a seed on one of some platforms.
-func generate(seed uint64, on []string) result {
-	d := dice{rand.New(rand.NewPCG(seed, 0))}
+// drawPlatform returns one of some platforms.
+func drawPlatform(seed uint64, names []string) string {
 	var weights []int
-	for _, name := range on {
+	for _, name := range names {
 		weights = append(weights, platforms[name].weight)
 	}
-	s := story{platform: on[d.weighted(weights)]}
+	return names[dice{rand.New(rand.NewPCG(seed, 1))}.weighted(weights)]
+}
+
+// generate plays the story of a seed on a platform.
+func generate(seed uint64, platform string) result {
+	d := dice{rand.New(rand.NewPCG(seed, 0))}
+	s := story{platform: platform}
 	for _, o := range networkOptions {
-		if d.chance(o.chance) && !slices.Contains(s.network, o.excludes) {
+		if d.chance(o.chance) && !slices.Contains(s.network, o.excludes) && !platforms[platform].ownNetwork {
 			s.network = append(s.network, o.name)
 		}
 	}
@@ -65,11 +70,15 @@ func generate(seed uint64, on []string) result {
 
 		// Each story favours some actions and lacks others, which finds more than an even mix.
 		all := slices.Concat(events, commands)
-		weights = nil
+		var weights []int
 		for _, a := range all {
 			weights = append(weights, a.weight*[]int{0, 1, 1, 4}[g.IntN(4)])
 		}
-		for i := 0; i < drawsPerStory; {
+		draws := drawsPerStory
+		if g.slow {
+			draws = draws * 3 / 2
+		}
+		for i := 0; i < draws; {
 			a := all[g.weighted(weights)]
 			if steps := a.draw(g); len(steps) > 0 {
 				g.met(a.name)

@@ -38,6 +38,9 @@ func writeFile(path string, data []byte) string {
 // program returns the path of one of Bulkhead's programs.
 func program(name string) string { return filepath.Join(os.Getenv("BULKHEAD_BIN"), name) }
 
+// frugal returns an environment in which a Go program spends memory to save CPU time.
+func frugal() []string { return []string{"GOGC=400", "GOMAXPROCS=1", "PATH=" + os.Getenv("PATH")} }
+
 // A host is a machine with a daemon.
 type host struct {
 	*space
@@ -80,11 +83,18 @@ func (h *host) launch(cmd *exec.Cmd) *exec.Cmd {
 
 func (h *host) startDaemon() {
 	config := writeFile(h.dir+"/config.yaml", toJSON(h.config))
-	h.daemon = h.launch(exec.Command(program("bulkheadd"), "--config", config))
+	cmd := exec.Command(program("bulkheadd"), "--config", config)
+	cmd.Env = frugal()
+	h.daemon = h.launch(cmd)
 	if !poll(patience, func() bool { return h.request("/v1/workloads", nil, nil) == nil }) {
-		log, _ := os.ReadFile(h.dir + "/log") // only for the message
-		must(fmt.Errorf("the daemon does not start: %s", log))
+		must(fmt.Errorf("the daemon does not start: %s", h.log()))
 	}
+}
+
+// log returns the end of the host's log.
+func (h *host) log() []byte {
+	text, _ := os.ReadFile(h.dir + "/log") // it only explains another error
+	return text[max(0, len(text)-2000):]
 }
 
 func (h *host) stopDaemon(signal syscall.Signal) {

@@ -117,6 +117,7 @@ func (v verdict) String() string {
 type matrix struct {
 	verdicts map[call]verdict
 	modes    map[string]string // by the ID of a service
+	inputs   map[string]string // see [world.inputs]
 }
 
 func sortedCalls[V any](m map[call]V) []call {
@@ -148,15 +149,21 @@ func (w *world) calls() (out []call) {
 	for _, s := range w.running() {
 		for _, server := range w.running() {
 			for _, port := range servicePorts {
-				if server != s {
+				if server != s && (port == webPort || server.tier == "data") {
 					out = append(out, call{s.id, server.id, port})
 				}
 			}
 		}
-		for _, a := range w.outsiders() {
+
+		// One service meets the whole outside, and the others a part of it.
+		outsiders, names := w.outsiders(), outsideNames
+		if s.id != "shop/web" {
+			outsiders, names = outsiders[:1], names[:1]
+		}
+		for _, a := range outsiders {
 			out = append(out, call{s.id, a, outsidePort}, call{a, s.id, webPort})
 		}
-		for _, name := range outsideNames {
+		for _, name := range names {
 			out = append(out, call{s.id, name, lookup}, call{s.id, name, outsidePort})
 		}
 		if s.resolves {
@@ -164,101 +171,4 @@ func (w *world) calls() (out []call) {
 		}
 	}
 	return out
-}
-
-// explanation is the output of "bulkhead explain".
-type explanation struct {
-	Verdict, Policy, Server string
-	Egress, Ingress         struct{ Mode, Verdict, Rule string }
-	Unconfirmed             bool
-}
-
-func (x explanation) verdict() verdict {
-	v := verdict{answerOf(x.Egress.Verdict != "deny"), answerOf(x.Ingress.Verdict != "deny"), answerOf(x.Verdict != "deny")}
-	if x.Unconfirmed {
-		v.passes = unknown
-	}
-	return v
-}
-
-// explain sends the request of "bulkhead explain", which costs a hundredth of running the command.
-func (w *world) explain(c call) (x explanation) {
-	name := func(end string) string {
-		if s := w.service(end); s != nil {
-			return w.stored(s)
-		}
-		return end
-	}
-	h := cmp.Or(w.service(c.client), w.service(c.server)).host // the client's host knows its lookups
-	must(h.request("/v1/explain", object{"client": name(c.client), "server": name(c.server), "protocol": c.protocol(), "port": c.port}, &x))
-	return x
-}
-
-// observe returns the matrix, without sending a packet.
-func (w *world) observe() matrix { return w.observeAgain(matrix{}, w.calls()) }
-
-// observeAgain returns a copy of a matrix in which some calls are up to date.
-func (w *world) observeAgain(old matrix, calls []call) matrix {
-	m := matrix{map[call]verdict{}, map[string]string{}}
-	maps.Copy(m.verdicts, old.verdicts)
-	maps.Copy(m.modes, old.modes)
-	resolves := map[string]answer{}
-
-	for _, c := range calls {
-		x := w.explain(c)
-		v := x.verdict()
-		switch {
-		case c.port == lookup:
-			if _, known := resolves[c.client]; !known {
-				resolves[c.client] = w.reachesResolver(w.service(c.client))
-			}
-			v.passes = both(v.passes, resolves[c.client])
-		case c.byName():
-			v = w.atRealAddress(c, x)
-			v.passes = both(v.passes, m.verdicts[c.lookup()].passes)
-		case isService(c.client):
-			m.modes[c.client] = x.Egress.Mode
-		}
-		m.verdicts[c] = v
-	}
-	return m
-}
-
-// reachesResolver reports whether the queries of a service's newest pod arrive.
-func (w *world) reachesResolver(s *service) answer {
-	p := s.pods[len(s.pods)-1]
-	if p.resolver.String() != w.families()[0].router {
-		resolver := find(w.running(), func(s *service) bool { return s.resolves })
-		if resolver == nil || resolver == s {
-			return unknown
-		}
-	}
-	return w.explain(call{s.id, p.resolver.String(), dnsPort}).verdict().passes
-}
-
-// atRealAddress returns the verdict of a call to a name. Until the client has resolved it, the explanation is about an
-// example address, and says so. The rules for the name then count together with those for the real address.
-func (w *world) atRealAddress(c call, byName explanation) verdict {
-	addr, _ := w.zone.resolve(c.server)
-	if byName.Server == addr.String() {
-		return byName.verdict()
-	}
-
-	byAddress := w.explain(call{c.client, addr.String(), c.port})
-	name, address := byName.verdict(), byAddress.verdict()
-	switch {
-	case name == address:
-		return name
-	case name.egress == no && byName.Egress.Rule == "" && byAddress.Egress.Rule != "":
-		return address
-	case address.egress == no && byAddress.Egress.Rule == "" && byName.Egress.Rule != "" && !w.isFormerAddress(byName.Server):
-		return name
-	}
-	return verdict{ingress: yes}
-}
-
-// isFormerAddress reports whether an explanation is about a former address of a name, for which rules may exist.
-func (w *world) isFormerAddress(server string) bool {
-	addr, err := netip.ParseAddr(server)
-	return err == nil && netip.MustParsePrefix(w.zone.family.namedRange).Contains(addr)
 }

@@ -21,7 +21,7 @@ var parts = []part{
 		return []string{"deploy shop/web tier=front" + g.maybe(0.3, " published") + g.cookie(), db + g.elsewhere(), "calls shop/web shop/db 5432"}
 	}},
 	{"third-service", 0.6, func(g *generator) []string {
-		return []string{"deploy shop/api tier=" + g.pick("front", "data") + g.elsewhere(), "calls shop/web shop/api 8080", "calls shop/api shop/db 5432"}
+		return []string{"deploy shop/api tier=" + g.pick("front", "front", "data") + g.elsewhere(), "calls shop/web shop/api 8080", "calls shop/api shop/db 5432"}
 	}},
 	{"second-project", 0.55, func(g *generator) []string {
 		steps := []string{"deploy ops/mon tier=front", "calls ops/mon shop/web 8080"}

@@ -7,6 +7,8 @@ type platform struct {
 	hostCount int // default: 1
 
 	compose    bool // services belong to Compose projects instead of namespaces
+	ownNetwork bool // the engine connects the containers, so there are no network options
+	slow       bool // it takes long to start, so its stories are longer, and one is played at a time
 	kubernetes bool // it needs the programs of KUBE_BIN
 	team       bool // the user has the role edit in the main project, and nothing else
 	folder     bool // commands write to a folder, which another tool applies
@@ -16,6 +18,11 @@ var platforms = map[string]platform{
 	"compose":   {weight: 6, newEngine: newImitatedDocker, compose: true},
 	"cni":       {weight: 6, newEngine: newCNIHost},
 	"two-hosts": {weight: 2, newEngine: newImitatedDocker, compose: true, hostCount: 2},
+	"dockerd":   {weight: 1, newEngine: newRealDocker, compose: true, ownNetwork: true, slow: true},
+
+	"kubernetes": {weight: 3, newEngine: newCluster, kubernetes: true, slow: true},
+	"team":       {weight: 1, newEngine: newCluster, kubernetes: true, slow: true, team: true},
+	"folder":     {weight: 2, newEngine: newCluster, kubernetes: true, slow: true, folder: true},
 }
 
 // An engine starts and stops the containers of a platform.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 )
 
 // An action is an event or a command.
@@ -49,6 +50,7 @@ type player struct {
 	terminal *host  // where the user types
 	now      matrix // its verdicts are nil until a turn needs it
 	turns    int
+	lastNews time.Time // of the last turn that a team only sees after a delay
 
 	printed    []printedCommand // the latest first
 	questions  []question       // of the latest run of protect
@@ -149,7 +151,7 @@ func (p *player) note(format string, args ...any) {
 func (p *player) matrix() matrix {
 	if p.now.verdicts == nil {
 		p.settle()
-		p.now = p.observe()
+		p.now = p.observe(matrix{})
 	}
 	return p.now
 }
@@ -162,11 +164,14 @@ func (p *player) turn(verb string, happen func(t *turn)) *turn {
 		t.after = t.before
 		if !p.partitioned && t.refused == nil { // the hosts of a partition have no common matrix
 			p.settle()
-			t.after = p.observe()
+			t.after = p.observe(t.before)
 		}
 	}
 	p.now = t.after
 	p.turns++
+	if t.command == nil || !t.before.same(t.after) {
+		p.lastNews = time.Now()
+	}
 
 	p.counts["steps"]++
 	if !t.before.same(t.after) || len(t.before.modes) != len(t.after.modes) || t.command != nil && len(t.command.changes()) > 0 {

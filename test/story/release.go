@@ -25,7 +25,7 @@ func (p *player) deployRelease(args []string) {
 		r.name += "x"
 	case isName(args[1]):
 		r.host, r.calls = args[1], []call{{s.id, args[1], outsidePort}}
-	case server != nil && server.project == s.project && len(server.pods) > 0:
+	case server != nil && server.project == s.project && server.tier == "data" && len(server.pods) > 0:
 		r.host, r.calls = server.name, []call{{s.id, server.id, dataPort}}
 	default:
 		return

@@ -1,0 +1,187 @@
+package story
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/netip"
+	"strings"
+
+	"sigs.k8s.io/yaml"
+)
+
+// observe returns the matrix, without sending a packet.
+//
+// Explaining a denied call takes the daemon milliseconds, and most steps are about one or two services. So a verdict of
+// the old matrix is kept if nothing has changed at either end. If it has changed all the same, an audit finds that.
+func (w *world) observe(old matrix) matrix {
+	inputs := w.inputs()
+	changed := func(end string) bool { return inputs[end] != old.inputs[end] }
+	resolver := find(w.services, func(s *service) bool { return s.resolves })
+
+	kept := matrix{verdicts: map[call]verdict{}, modes: map[string]string{}, inputs: inputs}
+	var stale []call
+	for _, c := range w.calls() {
+		v, known := old.verdicts[c]
+		if !known || changed(c.client) || changed(c.server) || isName(c.server) && resolver != nil && changed(resolver.id) {
+			stale = append(stale, c)
+			continue
+		}
+		kept.verdicts[c] = v
+		if isService(c.client) {
+			kept.modes[c.client] = old.modes[c.client]
+		}
+	}
+	return w.observeAgain(kept, stale)
+}
+
+// inputs returns, for each end, a text that changes with everything that its verdicts may depend on.
+func (w *world) inputs() map[string]string {
+	out := map[string]string{}
+	for _, name := range outsideNames {
+		addr, _ := w.zone.resolve(name)
+		out[name] = addr.String()
+	}
+
+	var policies []struct{ Mode, YAML string }
+	var workloads []struct {
+		Name, Service, Mode string
+		Protection          struct{ Status string }
+	}
+	w.hosts[0].get("/v1/policies", &policies)
+	w.hosts[0].get("/v1/workloads", &workloads)
+
+	for _, s := range w.running() {
+		out[s.id] = fmt.Sprint(s.host.daemon.Process.Pid, w.newest(s.id).id)
+		for _, l := range workloads {
+			if l.Service == w.stored(s) {
+				out[s.id] += fmt.Sprint(l)
+			}
+		}
+	}
+	for _, p := range policies {
+		var scope policyScope
+		must(yaml.Unmarshal([]byte(p.YAML), &scope))
+		for _, s := range w.running() {
+			if p.Mode != "shadow" && !w.excludes(scope, s) {
+				out[s.id] += p.YAML
+			}
+		}
+	}
+	return out
+}
+
+// policyScope is the part of a policy that limits its subjects.
+type policyScope struct {
+	Metadata struct{ Namespace string }
+	Spec     struct {
+		PodSelector struct{ MatchLabels map[string]string }
+	}
+}
+
+// excludes reports whether a policy obviously does not select a service.
+func (w *world) excludes(p policyScope, s *service) bool {
+	namespace, name, _ := strings.Cut(w.stored(s), "/")
+	labels := composeLabels(s)
+	labels["bulkhead.dev/service"] = name
+	for key, value := range p.Spec.PodSelector.MatchLabels {
+		if own, has := labels[key]; has && own != value {
+			return true
+		}
+	}
+	return p.Metadata.Namespace != "" && p.Metadata.Namespace != namespace
+}
+
+// explanation is the output of "bulkhead explain".
+type explanation struct {
+	Verdict, Policy, Server string
+	Egress, Ingress         struct{ Mode, Verdict, Rule string }
+	Unconfirmed             bool
+}
+
+func (x explanation) verdict() verdict {
+	v := verdict{answerOf(x.Egress.Verdict != "deny"), answerOf(x.Ingress.Verdict != "deny"), answerOf(x.Verdict != "deny")}
+	if x.Unconfirmed {
+		v.passes = unknown
+	}
+	return v
+}
+
+// explain sends the request of "bulkhead explain", which costs a hundredth of running the command.
+func (w *world) explain(c call) (x explanation) {
+	name := func(end string) string {
+		if s := w.service(end); s != nil {
+			return w.stored(s)
+		}
+		return end
+	}
+	h := cmp.Or(w.service(c.client), w.service(c.server)).host // the client's host knows its lookups
+	must(h.request("/v1/explain", object{"client": name(c.client), "server": name(c.server), "protocol": c.protocol(), "port": c.port}, &x))
+	return x
+}
+
+// observeAgain returns a copy of a matrix in which some calls are up to date.
+func (w *world) observeAgain(old matrix, calls []call) matrix {
+	m := matrix{map[call]verdict{}, map[string]string{}, old.inputs}
+	maps.Copy(m.verdicts, old.verdicts)
+	maps.Copy(m.modes, old.modes)
+	resolves := map[string]answer{}
+
+	for _, c := range calls {
+		x := w.explain(c)
+		v := x.verdict()
+		switch {
+		case c.port == lookup:
+			if _, known := resolves[c.client]; !known {
+				resolves[c.client] = w.reachesResolver(w.service(c.client))
+			}
+			v.passes = both(v.passes, resolves[c.client])
+		case c.byName():
+			v = w.atRealAddress(c, x)
+			v.passes = both(v.passes, m.verdicts[c.lookup()].passes)
+		case isService(c.client):
+			m.modes[c.client] = x.Egress.Mode
+		}
+		m.verdicts[c] = v
+	}
+	return m
+}
+
+// reachesResolver reports whether the queries of a service's newest pod arrive.
+func (w *world) reachesResolver(s *service) answer {
+	p := s.pods[len(s.pods)-1]
+	if p.resolver.String() != w.families()[0].router {
+		resolver := find(w.running(), func(s *service) bool { return s.resolves })
+		if resolver == nil || resolver == s {
+			return unknown
+		}
+	}
+	return w.explain(call{s.id, p.resolver.String(), dnsPort}).verdict().passes
+}
+
+// atRealAddress returns the verdict of a call to a name. Until the client has resolved it, the explanation is about an
+// example address, and says so. The rules for the name then count together with those for the real address.
+func (w *world) atRealAddress(c call, byName explanation) verdict {
+	addr, _ := w.zone.resolve(c.server)
+	if byName.Server == addr.String() {
+		return byName.verdict()
+	}
+
+	byAddress := w.explain(call{c.client, addr.String(), c.port})
+	name, address := byName.verdict(), byAddress.verdict()
+	switch {
+	case name == address:
+		return name
+	case name.egress == no && byName.Egress.Rule == "" && byAddress.Egress.Rule != "":
+		return address
+	case address.egress == no && byAddress.Egress.Rule == "" && byName.Egress.Rule != "" && !w.isFormerAddress(byName.Server):
+		return name
+	}
+	return verdict{ingress: yes}
+}
+
+// isFormerAddress reports whether an explanation is about a former address of a name, for which rules may exist.
+func (w *world) isFormerAddress(server string) bool {
+	addr, err := netip.ParseAddr(server)
+	return err == nil && netip.MustParsePrefix(w.zone.family.namedRange).Contains(addr)
+}

@@ -1,0 +1,220 @@
+package story
+
+import (
+	"fmt"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/httpstream"
+	"k8s.io/apimachinery/pkg/util/httpstream/spdy"
+	"sigs.k8s.io/yaml"
+)
+
+// A cluster is one node of Kubernetes. The API server is real, and the story plays the kubelet and the controllers.
+type cluster struct {
+	cniHost
+	api     *apiServer
+	fronts  []*http.Server
+	applied map[string]object // from the folder, by path
+}
+
+func newCluster(w *world) engine {
+	api := sharedAPIServer()
+	api.turn.Lock()
+	return &cluster{cniHost: cniHost{w, api}, api: api}
+}
+
+func (c *cluster) prepare() {
+	c.api.reset()
+	h := c.w.hosts[0]
+	address := fmt.Sprintf(c.w.families()[0].link, h.number)
+	c.api.put(object{
+		"apiVersion": "v1", "kind": "Node", "metadata": object{"name": h.name()},
+		"status": object{"addresses": []object{{"type": "InternalIP", "address": address}}},
+	})
+	labels := object{"app.kubernetes.io/name": "bulkhead", "app.kubernetes.io/component": "daemon"}
+	c.api.put(object{
+		"apiVersion": "v1", "kind": "Pod", "metadata": object{"name": "bulkhead-node", "namespace": daemonNamespace, "labels": labels},
+		"spec": object{"nodeName": h.name(), "hostNetwork": true, "containers": []object{{"name": "bulkheadd", "image": "bulkhead"}}},
+		"status": object{
+			"phase": "Running", "conditions": []object{{"type": "Ready", "status": "True"}},
+			"containerStatuses": []object{{"name": "bulkheadd", "state": object{"running": object{}}}},
+		},
+	})
+
+	user := adminUser
+	if c.w.team {
+		user = teamUser
+	}
+	c.front(user, c.w.dir+"/kubeconfig")
+	h.config["kubernetes"] = object{"kubeconfig": c.front(daemonUser, h.dir+"/kubeconfig"), "daemonSet": daemonNamespace + "/bulkhead"}
+}
+
+// front leads a port of the node to the API server, as one user, and writes a kubeconfig for it.
+func (c *cluster) front(user, kubeconfig string) string {
+	var l net.Listener
+	c.w.hosts[0].enter(func() (err error) {
+		l, err = net.Listen("tcp", "127.0.0.1:0")
+		return err
+	})
+	target, err := url.Parse(apiServerURL)
+	must(err)
+	proxy := &httputil.ReverseProxy{
+		Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(target) }, Transport: asUser{c.api, user}, FlushInterval: -1,
+		ErrorHandler: func(w http.ResponseWriter, _ *http.Request, _ error) { w.WriteHeader(http.StatusBadGateway) },
+		ErrorLog:     log.New(io.Discard, "", 0),
+	}
+
+	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if user == adminUser && strings.HasSuffix(r.URL.Path, "/exec") {
+			c.exec(w, r)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	})}
+	c.fronts = append(c.fronts, server)
+	go func() { _ = server.Serve(l) }() // until it is closed
+
+	return writeFile(kubeconfig, toJSON(object{
+		"apiVersion": "v1", "kind": "Config", "current-context": "story",
+		"clusters": []object{{"name": "story", "cluster": object{"server": "http://" + l.Addr().String()}}},
+		"contexts": []object{{"name": "story", "context": object{"cluster": "story"}}},
+	}))
+}
+
+// exec plays the kubelet for "kubectl exec" into the daemon's pod. Like an older one, it only speaks SPDY.
+func (c *cluster) exec(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodPost {
+		w.WriteHeader(http.StatusBadRequest)
+		return
+	}
+	if _, err := httpstream.Handshake(r, w, []string{"v4.channel.k8s.io"}); err != nil {
+		return
+	}
+
+	opened, streams := make(chan func(), 4), map[string]httpstream.Stream{} // error, stdin, stdout and stderr
+	conn := spdy.NewResponseUpgrader().UpgradeResponse(w, r, func(s httpstream.Stream, replied <-chan struct{}) error {
+		opened <- func() { <-replied; streams[s.Headers().Get("streamType")] = s }
+		return nil
+	})
+	if conn == nil {
+		return
+	}
+	defer conn.Close()
+	for range cap(opened) {
+		select {
+		case register := <-opened:
+			register()
+		case <-conn.CloseChan():
+			return
+		}
+	}
+
+	cmd := exec.Command(program("bulkhead"), r.URL.Query()["command"][1:]...)
+	cmd.Env = append(frugal(), "BULKHEAD_SOCKET="+c.w.hosts[0].socket())
+	cmd.Stdin, cmd.Stdout, cmd.Stderr, cmd.WaitDelay = streams["stdin"], streams["stdout"], streams["stderr"], time.Second
+	if err := cmd.Run(); err != nil {
+		_, _ = io.WriteString(streams["stderr"], err.Error()) // the client may be gone
+	}
+}
+
+// applyAsOther applies a policy without Bulkhead. Where there is a folder, it goes through that.
+func (c *cluster) applyAsOther(o object) {
+	meta := o["metadata"].(object)
+	if !c.w.folder || meta["labels"] != nil { // a chart has its own
+		c.api.put(o)
+		return
+	}
+	text, err := yaml.Marshal(o)
+	must(err)
+	writeFile(filepath.Join(c.w.dir, folderName, fmt.Sprint(meta["name"], ".yaml")), text)
+	c.commit()
+}
+
+// commit applies the folder, and deletes the objects that have left it.
+func (c *cluster) commit() {
+	files, err := filepath.Glob(filepath.Join(c.w.dir, folderName, "*.yaml"))
+	must(err)
+
+	current := map[string]object{}
+	for _, file := range files {
+		for _, o := range readObjects(file) {
+			if o["kind"] == "Kustomization" {
+				continue
+			}
+			current[pathOf(o)] = o
+			if string(toJSON(o)) != string(toJSON(c.applied[pathOf(o)])) {
+				c.api.put(o)
+			}
+		}
+	}
+	for path, o := range c.applied {
+		if current[path] == nil {
+			c.api.remove(o)
+		}
+	}
+	c.applied = current
+}
+
+// settle waits until the daemon has the policies of the API server.
+func (c *cluster) settle() {
+	essence := func(o object) string {
+		annotations, _ := o["metadata"].(object)["annotations"].(object)
+		return string(toJSON([]any{o["spec"], annotations["bulkhead.dev/workload-mode"]}))
+	}
+	var want, got []string
+	for _, kind := range policyTypes {
+		for _, o := range c.api.list(kind[0], kind[1]) {
+			want = append(want, essence(o))
+		}
+	}
+	slices.Sort(want)
+
+	h := c.w.hosts[0]
+	synced := poll(patience, func() bool {
+		var status struct{ Kubernetes struct{ Synced bool } }
+		var policies []struct{ Source, YAML string }
+		h.get("/v1/status", &status)
+		h.get("/v1/policies", &policies)
+
+		got = nil
+		for _, p := range policies {
+			var o object
+			must(yaml.Unmarshal([]byte(p.YAML), &o))
+			got = append(got, essence(o))
+		}
+		slices.Sort(got)
+		return status.Kubernetes.Synced && slices.Equal(got, want)
+	})
+	if !synced {
+		must(fmt.Errorf("the daemon has the policies %s, want %s", got, want))
+	}
+}
+
+// publishInterval is how often the daemons publish what teams can read.
+const publishInterval = 5 * time.Second
+
+// awaitPublication waits until the daemon has published everything that it knew at some time.
+func (c *cluster) awaitPublication(known time.Time) {
+	await("the published service graphs", func() bool {
+		var lease struct{ Spec struct{ RenewTime time.Time } }
+		err := c.api.do(http.MethodGet, "/apis/coordination.k8s.io/v1/namespaces/"+daemonNamespace+"/leases/bulkhead-graphs", nil, &lease)
+		return err == nil && lease.Spec.RenewTime.After(known.Add(publishInterval))
+	})
+}
+
+func (c *cluster) close() {
+	for _, server := range c.fronts {
+		server.Close()
+	}
+	c.api.turn.Unlock()
+}
