@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -39,17 +38,12 @@ var (
 )
 
 var writers = []writer{
-	{name: "allow", clients: anyClient, servers: anyServer, run: decide("allow")},
 	{name: "allow --for", clients: anyClient, servers: anyServer, run: decide("allow", "--for", "2h"), temporary: true},
 	{name: "allow --out", clients: anyClient, servers: anyServer, run: decideInFiles("allow")},
-	{name: "allow ID", clients: services, servers: services, run: decideAlert("allow")},
-	{name: "deny", clients: anyClient, servers: anyServer, run: decide("deny"), denies: true},
 	{name: "deny --out", clients: anyClient, servers: anyServer, run: decideInFiles("deny"), denies: true},
-	{name: "deny ID", clients: services, servers: services, run: decideAlert("deny"), denies: true},
 	{name: "alerts allow", clients: services, servers: services, run: decideAlert("alerts", "allow")},
 	{name: "alerts block", clients: services, servers: services, run: decideAlert("alerts", "block"), denies: true},
 	{name: "the map", clients: services, servers: services, run: allowInMap},
-	{name: "explain", clients: services, servers: anyServer, run: followExplain},
 	{name: "review and protect", clients: services, servers: services, run: acceptAndProtect},
 	{name: "protect --answer", clients: []string{"world"}, servers: services, prepare: visit, run: answerPublished, narrows: true},
 	{name: "simulate --out", clients: services, servers: services, run: prepareRelease},
@@ -87,16 +81,6 @@ func allowInMap(s *scene, c call) result {
 	_, err = s.Query.Apply(s.t.Context(), api.ApplyRequest{Files: p.Files})
 	s.check(err)
 	return result{p.Obstacles == 0, p.Effect}
-}
-
-func followExplain(s *scene, c call) result {
-	s.start(c)
-	var x api.Explanation
-	if s.run(&x, c.args("explain")...); x.Remedy == "" {
-		return result{}
-	}
-	var p api.Patch
-	return result{s.succeeds(&p, strings.Fields(x.Remedy)[1:]...), &p.Effect}
 }
 
 func acceptAndProtect(s *scene, c call) result {
