@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 
@@ -84,10 +85,10 @@ func startAPIServer() *apiServer {
 	return s
 }
 
-// install creates the resource definitions of the release, and what a team needs.
+// install creates the resource definitions, roles and DaemonSets of the release, and what a team needs.
 func (s *apiServer) install() {
 	for _, o := range readObjects("../../deploy/kustomize/bulkhead.yaml") {
-		if kind := o["kind"]; kind == "Namespace" || kind == "CustomResourceDefinition" || kind == "ClusterRole" || kind == "Role" || kind == "RoleBinding" {
+		if kind := o["kind"]; slices.Contains([]any{"Namespace", "CustomResourceDefinition", "ClusterRole", "Role", "RoleBinding", "DaemonSet"}, kind) {
 			s.put(o)
 		}
 	}

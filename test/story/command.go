@@ -296,6 +296,9 @@ func (w *world) includes(word, project, end string) bool {
 		}
 		addr, _ = w.zone.resolve(end)
 	}
+	if end == w.zone.family.router { // a resolver is no part of the world
+		return word == end || word == "dns"
+	}
 	block, _ := netip.ParsePrefix(word) // an invalid one contains nothing
 	return word == "world" || word == addr.String() || block.Contains(addr)
 }

@@ -10,12 +10,11 @@ import (
 var commands = []*action{
 	{name: "bulkhead", take: func(p *player, args []string) { p.run(args, false) }},
 
-	{name: "allow", weight: 8, draw: func(g *generator) []string { return []string{g.decide("allow") + g.maybe(0.1, " --for 2h")} }},
-	{name: "deny", weight: 7, draw: func(g *generator) []string { return []string{g.decide("deny")} }},
-	{name: "allow-patterns", weight: 1, draw: func(g *generator) (steps []string) {
+	{name: "allow", weight: 8, draw: func(g *generator) []string { return g.regret(0.2, g.decide("allow")+g.maybe(0.1, " --for 2h")) }},
+	{name: "deny", weight: 7, draw: func(g *generator) []string { return g.regret(0.2, g.decide("deny")) }},
+	{name: "allow-patterns", weight: 2, draw: func(g *generator) (steps []string) {
 		s := g.service()
-		for range 2 + g.IntN(4) {
-			word := g.pick("static", "media", "images", "assets", "mirror", "bucket")
+		for _, word := range []string{"static", "media", "images", "assets", "mirror", "bucket"}[g.IntN(4):] {
 			steps = append(steps, g.command(s.project, "allow %s *%s*.%[2]s.example lookup", g.spell(s.id, ""), word)+g.out())
 		}
 		return steps
@@ -41,9 +40,13 @@ var commands = []*action{
 	{name: "protect-one", weight: 1, draw: func(g *generator) []string {
 		return []string{g.command("", "protect %s --accept %s", g.spell(g.anyService().id, ""), risks) + g.out()}
 	}},
-	{name: "protect-lookups", weight: 3, draw: func(g *generator) []string { return slices.Repeat([]string{g.protect(" --lookups")}, 2) }},
+	{name: "protect-lookups", weight: 3, draw: func(g *generator) []string {
+		return g.regret(0.3, slices.Repeat([]string{g.protect(" --lookups")}, 2)...)
+	}},
 	{name: "protect-close", weight: 1, draw: func(g *generator) []string { return []string{g.protect(" --close")} }},
-	{name: "protect-prune", weight: 2, draw: func(g *generator) []string { return []string{"wait 2s", g.protect(" --prune --idle 1s")} }},
+	{name: "protect-prune", weight: 3, draw: func(g *generator) []string {
+		return append([]string{"traffic", "wait 3s", g.protect(" --prune --idle 2s")}, g.jobRun()...)
+	}},
 	{name: "protect-trial", weight: 1, draw: func(g *generator) []string {
 		s := g.service()
 		return g.only(!g.folder, g.command(s.project, "protect --trial 1h %s", s.name))
@@ -63,7 +66,7 @@ var commands = []*action{
 	{name: "explain", weight: 3, draw: func(g *generator) []string {
 		c, project := g.call(), g.pick("", g.project())
 		if isService(c.client) {
-			c.client = g.anyService().id // also between the runs of a job
+			c.client = g.anyService().id
 		}
 		return g.only(c.client != c.server, g.command(project, "explain %s %s %s", g.spell(c.client, project), g.spell(c.server, project), c.portWord()))
 	}},
@@ -86,7 +89,7 @@ var commands = []*action{
 		c := g.callThat(no)
 		project, _, _ := strings.Cut(g.ownEnd(c), "/")
 		asks := g.pick("alerts", "alerts", "protect --dry-run")
-		return []string{"stranger " + c.String(), g.command(project, "%s", asks), "follow " + g.pick("allow", "allow", "deny") + " 0"}
+		return g.regret(0.4, "stranger "+c.String(), g.command(project, "%s", asks), "follow "+g.pick("allow", "allow", "deny")+" 0")
 	}},
 }
 
@@ -138,11 +141,29 @@ func (g *generator) answers() (flags string) {
 	return flags
 }
 
-func (g *generator) decision() string { return g.decide(g.pick("allow", "deny")) }
+// regret returns steps, and sometimes an undo and a run of protect after them.
+func (g *generator) regret(chance float64, steps ...string) []string {
+	if !g.folder && g.chance(chance) {
+		return append(steps, g.command("", "undo"), g.protect(""))
+	}
+	return steps
+}
 
 // decide returns a step that allows or denies a call, mostly one whose verdict it has to change.
 func (g *generator) decide(verb string) string {
-	c := g.callThat(answerOf(verb == "deny"))
+	return g.decideAbout(verb, g.callThat(answerOf(verb == "deny")))
+}
+
+// conflict returns two decisions about the same service.
+func (g *generator) conflict() (first, second string) {
+	a := g.callThat(yes)
+	others := filter(g.calls(), func(c call) bool { return c != a && c.touches(g.ownEnd(a)) && !isName(c.server) })
+	b := others[g.IntN(len(others))]
+	verb := map[bool]string{true: "deny", false: "allow"}[g.matrix().verdicts[b].allowed() == yes]
+	return g.decideAbout("deny", a), g.decideAbout(verb, b)
+}
+
+func (g *generator) decideAbout(verb string, c call) string {
 	project := ""
 	if g.chance(0.4) {
 		project, _, _ = strings.Cut(g.ownEnd(c), "/")

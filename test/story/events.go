@@ -41,9 +41,7 @@ var events = []*action{
 	}},
 	// restart SERVICE: new pods replace the old ones
 	{name: "restart", weight: 3, take: (*player).restart, draw: func(g *generator) []string { return []string{"restart " + g.service().id} }},
-	{name: "job-run", weight: 4, draw: func(g *generator) []string {
-		return g.only(g.world.service("shop/backup") != nil, "scale shop/backup 1", "traffic shop/backup", "stop shop/backup")
-	}},
+	{name: "job-run", weight: 4, draw: (*generator).jobRun},
 	// delete SERVICE
 	{name: "delete", weight: 1, take: (*player).delete, draw: func(g *generator) []string {
 		return g.only(len(g.running()) > 2, "delete "+g.service().id)
@@ -73,13 +71,21 @@ var events = []*action{
 	}},
 	// partition: the hosts cannot gossip
 	{name: "partition", weight: 12, take: func(p *player, _ []string) { p.partition(true) }, draw: func(g *generator) []string {
-		return g.only(len(g.hosts) > 1, "partition", "login 1", g.decision(), "login 2", g.decision(), "heal")
+		if len(g.hosts) == 1 {
+			return nil
+		}
+		first, second := g.conflict()
+		return []string{"partition", "login 1", first, "login 2", second, "heal"}
 	}},
 	{name: "heal", take: func(p *player, _ []string) { p.partition(false) }},
 }
 
 // visitor is a container that comes and goes without a call.
 const visitor = "tmp/once"
+
+func (g *generator) jobRun() []string {
+	return g.only(g.world.service("shop/backup") != nil, "scale shop/backup 1", "traffic shop/backup", "stop shop/backup")
+}
 
 func always(steps ...string) func(*generator) []string {
 	return func(*generator) []string { return steps }

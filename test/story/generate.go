@@ -102,14 +102,14 @@ func (g *generator) setUp(take func(steps ...string)) {
 	for range []int{0, 0, 1, 1, 2, 3}[g.IntN(6)] {
 		take(g.policy())
 	}
-	if !g.team && !g.folder && g.chance(0.2) {
+	if !g.team && !g.folder && g.chance(0.3) {
 		take(g.command(projects[0], "mode enforce"))
 	}
 
 	if g.chance(0.75) {
 		take(g.finish(projects[0]))
 		take(g.only(g.world.service("ops/mon") != nil && !g.team && g.chance(0.5), g.finish("ops"))...)
-		if g.chance(0.4) {
+		if g.chance(0.5) {
 			g.met("protect-lookups")
 			take(slices.Repeat([]string{g.command(projects[0], "protect --accept %s --lookups", risks) + g.out()}, 2)...)
 		}
@@ -146,6 +146,9 @@ func (g *generator) service() *service {
 // anyService returns a service, which may be stopped or have no network of its own.
 func (g *generator) anyService() *service {
 	list := g.own(g.services)
+	if unusual := filter(list, func(s *service) bool { return len(s.pods) == 0 || s.shares != nil }); len(unusual) > 0 && g.chance(0.5) {
+		list = unusual
+	}
 	return list[g.IntN(len(list))]
 }
 
@@ -178,8 +181,10 @@ func (g *generator) call() call {
 	nearby := filter(cells, func(c call) bool {
 		return slices.ContainsFunc(g.recent, func(r call) bool { return r.server == c.server && r.port == c.port })
 	})
+	named := filter(cells, call.byName)
 
-	list := [][]call{among(g.declared), among(g.recent), nearby, between, cells, cells}[g.IntN(6)]
+	lists := [][]call{among(g.declared), among(g.recent), nearby, between, named, cells}
+	list := lists[g.IntN(len(lists))]
 	if len(list) == 0 {
 		list = g.calls()
 	}

@@ -131,7 +131,7 @@ func (j *judge) printedIsTrue(t *turn, e effect, x call, direction string) {
 		})
 	}
 	// A lasting loss is printed even if a rule that expires still allows the call.
-	if len(rows) != 1 || j.temporary && after == yes || rows[0].Temporary {
+	if len(rows) != 1 || x.port == dnsPort || j.temporary && after == yes || rows[0].Temporary {
 		return
 	}
 	printed := answerOf(hasPort(rows[0].Gains, x))

@@ -159,7 +159,9 @@ func (j *judge) releaseIsSafe(t *turn) {
 		return
 	}
 	for _, x := range j.declared {
-		if t.before.verdicts[x].passes == yes || slices.Contains(t.release.calls, x) {
+		// A Compose file names the project's calls. In Kubernetes, the labels stay, and with them every call.
+		declares := !j.compose || slices.Contains(t.release.kept, x)
+		if declares && t.before.verdicts[x].passes == yes || slices.Contains(t.release.calls, x) {
 			j.require(t, "breaks-"+j.kindOf(x), t.after.verdicts[x].passes != no, "%v gets %v after the release", x, t.after.verdicts[x])
 		}
 	}
@@ -213,7 +215,8 @@ func (j *judge) staysInProject(t *turn) {
 	}
 	project := c.project()
 	for _, x := range t.before.changed(t.after) {
-		j.require(t, "changes", x.inProject(project), "%v: got %v, want %v as before", x, t.after.verdicts[x], t.before.verdicts[x])
+		viaResolver := isName(x.server) && slices.ContainsFunc(j.services, func(s *service) bool { return s.resolves && s.project == project })
+		j.require(t, "changes", x.inProject(project) || viaResolver, "%v: got %v, want %v as before", x, t.after.verdicts[x], t.before.verdicts[x])
 	}
 
 	lists := c.plainProtect() || c.verb == "exposure" || c.verb == "mode"

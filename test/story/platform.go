@@ -17,7 +17,7 @@ type platform struct {
 var platforms = map[string]platform{
 	"compose":   {weight: 6, newEngine: newImitatedDocker, compose: true},
 	"cni":       {weight: 6, newEngine: newCNIHost},
-	"two-hosts": {weight: 2, newEngine: newImitatedDocker, compose: true, hostCount: 2},
+	"two-hosts": {weight: 2, newEngine: newCNIHost, hostCount: 2},
 	"dockerd":   {weight: 1, newEngine: newRealDocker, compose: true, ownNetwork: true, slow: true},
 
 	"kubernetes": {weight: 3, newEngine: newCluster, kubernetes: true, slow: true},

@@ -20,7 +20,7 @@ type objectStore interface {
 	remove(object)
 }
 
-// newCNIHost returns a host whose daemon reads the objects from its inventory folder.
+// newCNIHost returns hosts whose daemons read the objects from an inventory folder.
 func newCNIHost(w *world) engine { return &cniHost{w, inventory(w.dir + "/inventory")} }
 
 // inventory is a folder with a file for each object.
@@ -35,7 +35,9 @@ func (dir inventory) put(o object)    { writeFile(dir.file(o), toJSON(o)) }
 func (dir inventory) remove(o object) { must(os.Remove(dir.file(o))) }
 
 func (c *cniHost) prepare() {
-	c.w.hosts[0].config["inventoryDir"] = c.objects
+	for _, h := range c.w.hosts {
+		h.config["inventoryDir"] = c.objects
+	}
 	for _, name := range projects {
 		c.objects.put(object{"apiVersion": "v1", "kind": "Namespace", "metadata": object{"name": name}})
 	}
@@ -119,9 +121,11 @@ func (c *cniHost) exposeResolver(p *pod) {
 	})
 
 	version := map[bool]string{true: "ip", false: "ip6"}[p.addrs[0].Is4()]
-	p.host.run("nft -f -", "table "+version+" proxy { chain services { type nat hook prerouting priority -100; }; }",
-		fmt.Sprintf("add rule %s proxy services %[1]s daddr %s udp dport %d dnat to %s", version, vip, dnsPort,
-			netip.AddrPortFrom(p.addrs[0], c.w.resolverPort())))
+	for _, h := range c.w.hosts {
+		h.run("nft -f -", "table "+version+" proxy { chain services { type nat hook prerouting priority -100; }; }",
+			fmt.Sprintf("add rule %s proxy services %[1]s daddr %s udp dport %d dnat to %s", version, vip, dnsPort,
+				netip.AddrPortFrom(p.addrs[0], c.w.resolverPort())))
+	}
 }
 
 func (c *cniHost) stop(p *pod) {

@@ -13,25 +13,15 @@ import (
 
 // imitatedDocker runs Compose projects. It serves Docker's API, and makes the request of the wrapper of runc.
 type imitatedDocker struct {
-	w    *world
-	apis map[*host]*dockerAPI
+	w   *world
+	api *dockerAPI
 }
 
-func newImitatedDocker(w *world) engine { return &imitatedDocker{w, map[*host]*dockerAPI{}} }
-
-func (d *imitatedDocker) prepare() {
-	for _, h := range d.w.hosts {
-		h.config["docker"] = h.dir + "/docker.sock"
-		d.apis[h] = serveDockerAPI(h.dir + "/docker.sock")
-
-		if f := d.w.families()[0]; len(d.w.hosts) > 1 {
-			address := func(number int) string { return net.JoinHostPort(fmt.Sprintf(f.link, number), gossipPort) }
-			h.config["cluster"] = object{"name": "story", "bind": address(h.number), "seeds": []string{address(1), address(2)}}
-		}
-	}
+func newImitatedDocker(w *world) engine {
+	return &imitatedDocker{w, serveDockerAPI(w.dir + "/docker.sock")}
 }
 
-const gossipPort = "7946"
+func (d *imitatedDocker) prepare() { d.w.hosts[0].config["docker"] = d.w.dir + "/docker.sock" }
 
 // composeLabels returns the labels of a service's containers.
 func composeLabels(s *service) map[string]string {
@@ -87,7 +77,7 @@ func (d *imitatedDocker) start(p *pod) error {
 			return err
 		}
 	}
-	d.apis[p.host].set(p.id, container)
+	d.api.set(p.id, container)
 	return nil
 }
 
@@ -95,17 +85,12 @@ func (d *imitatedDocker) stop(p *pod) {
 	if p.service.shares == nil {
 		unwirePod(p)
 	}
-	d.apis[p.host].set(p.id, nil)
+	d.api.set(p.id, nil)
 }
 
 func (d *imitatedDocker) commit() {}
 func (d *imitatedDocker) settle() {}
-
-func (d *imitatedDocker) close() {
-	for _, api := range d.apis {
-		api.server.Close()
-	}
-}
+func (d *imitatedDocker) close()  { d.api.server.Close() }
 
 // dockerAPI serves the part of Docker's API that the daemon reads.
 type dockerAPI struct {

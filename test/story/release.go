@@ -9,8 +9,8 @@ import (
 type release struct {
 	service *service
 	name    string
-	calls   []call // that its settings declare
-	host    string // the name of their server in those settings
+	calls   []call // that its settings add
+	kept    []call // that the settings of the project's services declared before
 }
 
 func (p *player) deployRelease(args []string) {
@@ -24,12 +24,19 @@ func (p *player) deployRelease(args []string) {
 	case args[1] == "rename":
 		r.name += "x"
 	case isName(args[1]):
-		r.host, r.calls = args[1], []call{{s.id, args[1], outsidePort}}
+		r.calls = []call{{s.id, args[1], outsidePort}}
 	case server != nil && server.project == s.project && server.tier == "data" && len(server.pods) > 0:
-		r.host, r.calls = server.name, []call{{s.id, server.id, dataPort}}
+		r.calls = []call{{s.id, server.id, dataPort}}
 	default:
 		return
 	}
+
+	r.kept = filter(p.declared, func(c call) bool {
+		inProject := func(end string) bool {
+			return p.service(end) != nil && p.service(end).project == s.project && len(p.service(end).pods) > 0
+		}
+		return p.compose && inProject(c.client) && inProject(c.server)
+	})
 
 	manifest := p.kubernetesRelease(r)
 	if p.compose {
@@ -51,11 +58,26 @@ func (p *player) deployRelease(args []string) {
 	p.traffic([]string{s.id})
 }
 
-// settings returns the environment of the release.
-func (r *release) settings() map[string]string {
+// nameIn returns the name of a service in a release.
+func (s *service) nameIn(r *release) string {
+	if s == r.service {
+		return r.name
+	}
+	return s.name
+}
+
+// settings returns the environment of a service in a release.
+func (w *world) settings(r *release, client *service) map[string]string {
+	schemes := map[int]string{outsidePort: "https", webPort: "http", dataPort: "postgres"}
 	env := map[string]string{}
-	for _, c := range r.calls {
-		env["SERVER_URL"] = fmt.Sprintf("%s://%s:%d/", map[int]string{outsidePort: "https", dataPort: "postgres"}[c.port], r.host, c.port)
+	for i, c := range slices.Concat(r.calls, r.kept) {
+		host := c.server
+		if server := w.service(c.server); server != nil {
+			host = server.nameIn(r)
+		}
+		if c.client == client.id {
+			env[fmt.Sprintf("SERVER%d_URL", i)] = fmt.Sprintf("%s://%s:%d/", schemes[c.port], host, c.port)
+		}
 	}
 	return env
 }
@@ -63,12 +85,8 @@ func (r *release) settings() map[string]string {
 func (w *world) composeRelease(r *release) object {
 	services := object{}
 	for _, s := range w.running() {
-		o := object{"image": s.app, "labels": object{"app": s.app, "tier": s.tier}}
-		if s == r.service {
-			o["environment"] = r.settings()
-			services[r.name] = o
-		} else if s.project == r.service.project {
-			services[s.name] = o
+		if s.project == r.service.project {
+			services[s.nameIn(r)] = object{"image": s.app, "labels": object{"app": s.app, "tier": s.tier}, "environment": w.settings(r, s)}
 		}
 	}
 	return object{"name": r.service.project, "services": services}
@@ -77,7 +95,7 @@ func (w *world) composeRelease(r *release) object {
 func (w *world) kubernetesRelease(r *release) object {
 	s := r.service
 	env := []object{}
-	for name, value := range r.settings() {
+	for name, value := range w.settings(r, s) {
 		env = append(env, object{"name": name, "value": value})
 	}
 	kind := "Deployment"

@@ -19,6 +19,8 @@ const (
 	dnsPort     = 53
 )
 
+const gossipPort = "7946"
+
 var servicePorts = []int{webPort, dataPort}
 
 // A world is the machines and the application of one story.
@@ -85,6 +87,9 @@ func (w *world) open(s story) {
 	}
 	for _, h := range w.hosts {
 		w.wireHost(h)
+		if address := func(number int) string { return net.JoinHostPort(fmt.Sprintf(first.link, number), gossipPort) }; len(w.hosts) > 1 {
+			h.config["cluster"] = object{"name": "story", "bind": address(h.number), "seeds": []string{address(1), address(2)}}
+		}
 	}
 
 	w.engine = w.newEngine(w)
