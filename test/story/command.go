@@ -62,6 +62,7 @@ type protectStep struct {
 	Action, State, Undo, Patch string
 	Services                   []string
 	Effect                     effect
+	Risks                      []string
 	Rules                      []struct{ Service, Direction, Basis string }
 }
 

@@ -21,6 +21,7 @@ var (
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "shrink each new failure for at most this long")
 	workers    = flag.Int("workers", 3, "stories to play concurrently, besides one on a slow platform")
 	only       = flag.String("platforms", "", "platforms to draw from, separated by commas (default: all)")
+	skip       = flag.String("skip", "", "checks to leave out, separated by commas, so that a frequent fault hides no other")
 	storyFile  = flag.String("story", "", "play this file instead of generated stories")
 	foundDir   = flag.String("found", "../../.cache/stories", "folder for the stories that fail")
 )
@@ -44,6 +45,7 @@ func TestExplore(t *testing.T) {
 		return
 	}
 
+	skippedChecks = strings.Split(*skip, ",")
 	e := &exploration{T: t, on: platformNames(*only), end: time.Now().Add(*budget), next: testseed.Get(t), report: newReport(), reported: map[string]bool{}}
 	for _, signature := range readKnown(t) {
 		e.reported[signature] = true
@@ -66,6 +68,12 @@ func TestExplore(t *testing.T) {
 	}
 	wg.Wait()
 	fmt.Println(e.report.text(e.on))
+}
+
+// TestSlowStories is like TestStories, for the platforms that need an API server or dockerd.
+func TestSlowStories(t *testing.T) {
+	roottest.Need(t)
+	playAll(t, fixedStories(t, true))
 }
 
 func playFile(t *testing.T, path string) {

@@ -26,28 +26,33 @@ const knownHeader = `# Stories that break a law because of a fault that is not f
 `
 
 // The seeds of the generated stories that each run plays, and their platforms.
-var fixedSeeds = map[uint64]string{1: "compose", 2: "cni"}
+var fixedSeeds = map[uint64]string{1: "compose", 2: "compose", 3: "cni", 4: "cni", 5: "two-hosts", 6: "kubernetes", 7: "folder", 8: "team", 9: "dockerd"}
 
 // TestStories plays the stories that once broke a law, and some generated ones.
 func TestStories(t *testing.T) {
 	roottest.Need(t)
-	stories := map[string]func() result{}
-	for seed, platform := range fixedSeeds {
-		stories[fmt.Sprint("seed-", seed)] = func() result { return generate(seed, platform) }
-	}
-	addFiles(t, stories, "testdata/*.story")
-	playAll(t, stories)
+	playAll(t, fixedStories(t, false))
 }
 
-func addFiles(t *testing.T, stories map[string]func() result, pattern string) {
-	paths, err := filepath.Glob(pattern)
+// fixedStories returns the stories for the slow platforms, or for the others, by name.
+func fixedStories(t *testing.T, slow bool) map[string]func() result {
+	stories := map[string]func() result{}
+	for seed, platform := range fixedSeeds {
+		if platforms[platform].slow == slow {
+			stories[fmt.Sprint("seed-", seed)] = func() result { return generate(seed, platform) }
+		}
+	}
+
+	paths, err := filepath.Glob("testdata/*.story")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, path := range paths {
-		s := readStory(t, path)
-		stories[strings.TrimSuffix(strings.TrimPrefix(path, "testdata/"), ".story")] = func() result { return play(s) }
+		if s := readStory(t, path); platforms[s.platform].slow == slow {
+			stories[strings.TrimSuffix(filepath.Base(path), ".story")] = func() result { return play(s) }
+		}
 	}
+	return stories
 }
 
 // playAll requires that exactly the known stories fail.

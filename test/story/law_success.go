@@ -23,7 +23,11 @@ func (j *judge) successIsTrue(t *turn) {
 	case c.decides() && c.code == 0:
 		for _, x := range sortedCalls(t.after.verdicts) {
 			if v := t.after.verdicts[x]; j.names(c, x) && (c.denies() || j.mustPass(c, x, t.after)) {
-				j.require(t, "verdict-"+j.kindOf(x), !v.allowed().differs(answerOf(c.allows())), "%v gets %v after exit code 0", x, v)
+				allowed := v.allowed()
+				if x.byName() {
+					allowed = both(allowed, t.after.verdicts[x.lookup()].egress)
+				}
+				j.require(t, "verdict-"+j.kindOf(x), !allowed.differs(answerOf(c.allows())), "%v gets %v after exit code 0", x, v)
 			}
 		}
 	case c.verb == "mode" && c.code == 0:

@@ -1,6 +1,7 @@
 package story
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -13,11 +14,7 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 
 	if os.Geteuid() == 0 && !testing.Short() {
-		bin := os.Getenv("BULKHEAD_BIN")
-		if bin == "" {
-			bin = "../../bin"
-		}
-		bin, err := filepath.Abs(bin)
+		bin, err := filepath.Abs(cmp.Or(os.Getenv("BULKHEAD_BIN"), "../../bin"))
 		if err == nil {
 			err = os.Setenv("BULKHEAD_BIN", bin)
 		}

@@ -13,6 +13,7 @@ type memory struct {
 	blocked   map[call]bool   // calls that were blocked, and that no command has named since (law 6)
 	confirmed map[call]answer // whether policy allows a call, as a command confirmed (law 9)
 	undone    map[call]bool   // calls that an undo blocked (law 3)
+	byAddress map[call]bool   // calls to names that a command or a printed risk named by address (law 7)
 	history   []*change       // those that are not undone, the latest last (law 3)
 
 	changed   bool            // there is something to undo
@@ -30,7 +31,7 @@ type change struct {
 func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
-		trials: map[string]bool{},
+		byAddress: map[call]bool{}, trials: map[string]bool{},
 	}
 }
 
@@ -62,9 +63,9 @@ func (p *player) excuse(t *turn) {
 	case t.release != nil:
 		p.forget(t.release.service.id)
 	case t.moved != "":
-		// A rule for the former address does not follow the name. Only calls that Bulkhead learned by name must.
+		// A rule for the former address does not follow the name. That is right if the user wrote it or was warned.
 		p.drop(func(c call) bool {
-			return c.server == t.moved && (p.refused[c] || !p.observed[c] || p.confirmed[c] != unknown)
+			return c.server == t.moved && (p.byAddress[c] || !p.observed[c])
 		})
 		p.history = nil
 	case c == nil || !c.writes():
@@ -162,6 +163,14 @@ func (p *player) remember(t *turn) {
 		return
 	}
 
+	for x := range t.after.verdicts {
+		if addr, _ := p.zone.resolve(x.server); x.byName() {
+			warns := func(s protectStep) bool { return strings.Contains(strings.Join(s.Risks, " "), addr.String()) }
+			if p.names(c, x) && (c.fromAlert() || !isName(c.args[1])) || slices.ContainsFunc(c.Steps, warns) {
+				p.byAddress[x] = true
+			}
+		}
+	}
 	p.temporary = p.temporary || c.has("--for") || c.has("--trial")
 	for _, word := range c.args {
 		if s := p.named(word, c.project()); s != nil && c.has("--trial") {

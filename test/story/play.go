@@ -203,10 +203,13 @@ func (p *player) judge(law int, check func(*judge)) {
 	check(j)
 }
 
+// skippedChecks never end a story.
+var skippedChecks []string
+
 // require ends the story unless a part of the law holds. A call of it counts as an application of the law.
 func (j *judge) require(t *turn, check string, holds bool, format string, args ...any) {
 	j.applied = true
-	if !holds {
+	if !holds && !slices.Contains(skippedChecks, check) {
 		panic(&failure{j.law, check, t.verb, fmt.Sprintf(format, args...)})
 	}
 }
