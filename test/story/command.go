@@ -37,12 +37,13 @@ type command struct {
 
 // output has the fields of all commands that the laws read.
 type output struct {
-	Effect  *effect
-	Edges   []edge
-	Notes   []string
-	Undo    string
-	Undone  int
-	Written []string
+	Effect    *effect
+	Edges     []edge
+	Notes     []string
+	Undo      string
+	Undone    int
+	Obstacles []string
+	Result    *struct{} // nil unless something was stored
 
 	Done      bool
 	Next      string

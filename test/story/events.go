@@ -1,6 +1,7 @@
 package story
 
 import (
+	"cmp"
 	"encoding/hex"
 	"fmt"
 	"net/netip"
@@ -70,7 +71,7 @@ var events = []*action{
 		return g.only(len(g.hosts) > 1, "login "+g.pick("1", "2"))
 	}},
 	// partition: the hosts cannot gossip
-	{name: "partition", weight: 12, take: func(p *player, _ []string) { p.partition(true) }, draw: func(g *generator) []string {
+	{name: "partition", weight: 6, take: func(p *player, _ []string) { p.partition(true) }, draw: func(g *generator) []string {
 		if len(g.hosts) == 1 {
 			return nil
 		}
@@ -179,7 +180,20 @@ func (p *player) traffic(args []string) {
 	p.sendTurn("traffic", filter(p.declared, func(c call) bool { return len(args) == 0 || c.client == args[0] }))
 }
 
-func (p *player) stranger(args []string) { p.sendTurn("stranger", []call{parseCall(args)}) }
+// stranger makes a call. If policy denies it, the next step may be about its alert, which takes a moment.
+func (p *player) stranger(args []string) {
+	c := parseCall(args)
+	p.sendTurn("stranger", []call{c})
+
+	s := cmp.Or(p.service(c.client), p.service(c.server))
+	if v := p.matrix().verdicts[c]; v.passes == no && v.allowed() == no && c.protocol() == "TCP" && !p.partitioned {
+		poll(longWait, func() bool {
+			return slices.ContainsFunc(p.terminal.alerts(), func(a alert) bool {
+				return strings.Contains(a.text, p.stored(s)) && (strings.Contains(a.text, fmt.Sprint(`"port":`, c.port)) || c.byName() && strings.Contains(a.text, c.server))
+			})
+		})
+	}
+}
 
 // sendTurn makes those calls whose ends are running.
 func (p *player) sendTurn(verb string, calls []call) {
@@ -214,7 +228,8 @@ func (p *player) makeCalls(t *turn, calls []call) {
 // timing. It does not require them, because the laws are about what happens next.
 func (p *player) awaitRecords(t *turn) {
 	missing := filter(sortedCalls(t.sent), func(c call) bool {
-		return c.protocol() == "TCP" && (!c.byName() || t.after.verdicts[c.lookup()].passes == yes)
+		connects := !c.byName() || t.sent[c] || t.after.verdicts[c].egress == no && t.after.verdicts[c.lookup()].passes == yes
+		return c.protocol() == "TCP" && connects
 	})
 	start := time.Now()
 	poll(2*longWait, func() bool {

@@ -42,6 +42,9 @@ func (w *world) covers(party, end string) bool {
 			return true
 		}
 	}
+	if addresses, overlap := strings.CutSuffix(party, " under a DNS name"); overlap {
+		return isName(end) && w.includes(addresses, "", end)
+	}
 	return w.includes(party, "", end)
 }
 

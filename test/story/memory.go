@@ -177,7 +177,8 @@ func (p *player) remember(t *turn) {
 			p.trials[s.id] = true
 		}
 	}
-	if c.decides() && c.code == 0 {
+	// During a partition, a change is stored although the other host cannot confirm it.
+	if c.decides() && (c.code == 0 || p.partitioned && c.Result != nil && len(c.Obstacles) == 0) {
 		for x, before := range t.before.verdicts {
 			wanted := answerOf(c.allows())
 			if p.names(c, x) && !isName(x.server) && before.allowed().differs(wanted) && (p.partitioned || t.after.verdicts[x].allowed() == wanted) {

@@ -66,7 +66,9 @@ func stringsIn(v any) (out []string) {
 		}
 	case object:
 		for _, key := range slices.Sorted(maps.Keys(v)) {
-			out = append(out, stringsIn(v[key])...)
+			if key != "message" { // of a past change, which names its command
+				out = append(out, stringsIn(v[key])...)
+			}
 		}
 	}
 	return out
