@@ -30,7 +30,7 @@ const (
 	Shadow           Kind = "shadow"            // low: a shadow policy would deny a connection
 	Expired          Kind = "expired"           // low: a rule expired
 	Bound            Kind = "bound"             // high: a workload exceeded maxEntries, or its record of peers is full; low if a reply set stays full
-	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected
+	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected, or a concurrent change was lost
 	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned edges are lost
 )
 

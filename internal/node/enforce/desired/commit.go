@@ -164,6 +164,9 @@ func (st *State) noteStored(p *Plan) {
 // activate makes a plan current and returns how many workloads have applied it.
 func (st *State) activate(ctx context.Context, p *Plan) int {
 	st.makeCurrent(p)
+	if p.Remote {
+		st.mergeLost(ctx, p.Records) // first, so that the workloads do not lose a change of this node for a moment
+	}
 	return st.syncWorkloads(ctx, p)
 }
 

@@ -105,7 +105,11 @@ func (p *Plan) Draft(keys *gossip.State) ([]gossip.Record, error) {
 	if switchTime != 0 {
 		out = append(out, Masks(keys, out)...)
 	}
-	return out, nil
+	lineages, err := p.draftLineages(keys, out)
+	if err != nil {
+		return nil, api.Errorf(api.Internal, "%v; nothing was changed", err)
+	}
+	return append(lineages, out...), nil
 }
 
 // applyRecords applies records as one change. An error means that they are invalid and nothing was changed. stored is

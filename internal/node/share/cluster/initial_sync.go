@@ -14,7 +14,7 @@ import (
 // followAll applies all replicated keys, after publishing the policies and modes from before the node joined.
 func (c *Member) followAll(ctx context.Context) {
 	ids := map[gossip.ID]struct{}{}
-	for _, class := range []string{desired.ClassPolicy, desired.ClassMode, desired.ClassSwitch, gossip.ClassForget} {
+	for _, class := range []string{desired.ClassPolicy, desired.ClassLineage, desired.ClassMode, desired.ClassSwitch, gossip.ClassForget} {
 		for _, rec := range c.State.List(class) {
 			ids[rec.ID()] = struct{}{}
 		}

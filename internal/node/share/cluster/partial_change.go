@@ -2,9 +2,11 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
 
 // The keys of one change reach other nodes one by one, and a mode applied before its policies would cut allowed
@@ -33,6 +35,9 @@ type partialChanges struct {
 
 // groupWrites drafts the record that lists the parts of a change. It returns false if none is needed.
 func (c *Member) groupWrites(list []gossip.Record) (gossip.Record, bool, error) {
+	if len(list) > maxGrouped { // a late lineage only delays a merge
+		list = slices.DeleteFunc(slices.Clone(list), func(rec gossip.Record) bool { return rec.Class == desired.ClassLineage })
+	}
 	if len(list) < 2 || len(list) > maxGrouped {
 		return gossip.Record{}, false, nil
 	}

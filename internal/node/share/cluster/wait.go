@@ -131,7 +131,7 @@ func (c *Member) Overwritten(writes []gossip.Record) (out []string) {
 		if s, err := store.ParsePolicyRef(rec.Key); rec.Class == desired.ClassPolicy && err == nil {
 			subject = s.String()
 		}
-		out = append(out, fmt.Sprintf("%s was changed on %s at the same time, and that change wins: bulkhead policy history",
+		out = append(out, fmt.Sprintf("%s was changed on %s at the same time; for the result, see: bulkhead policy history",
 			subject, current.Node))
 	}
 	return out

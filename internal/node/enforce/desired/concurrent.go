@@ -1,0 +1,239 @@
+package desired
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/impact"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// If two nodes write one policy without having seen each other's write, the later write wins everywhere. The node that
+// lost then carries its change onto the winner, and writes the result as a new version. Only that node merges, so all
+// nodes end with one text, including those of earlier releases. If the changes conflict, it raises an alert.
+
+// causeConcurrent is the cause of a generation that merges two concurrent writes.
+const causeConcurrent = "merge of concurrent changes"
+
+// lineageLife is how long a write stays unsettled. It equals the life of a deletion in gossip.
+const lineageLife = 30 * 24 * time.Hour
+
+// lostWrite is a write of this node that the current record of its policy does not include.
+type lostWrite struct {
+	ref          state.PolicyRef
+	winner       gossip.Record
+	own, winning lineage
+}
+
+// lostWrites returns the lost writes of the policies that records concern, and settles those that are included.
+func (st *State) lostWrites(records []gossip.Record) (out []lostWrite) {
+	keys := st.hooks.Replicator.ReplicatedKeys()
+	seen := map[string]bool{}
+	for _, rec := range records {
+		key := rec.Key
+		if rec.Class == ClassLineage { // it may arrive after its policy
+			_, key, _ = strings.Cut(key, " ")
+		}
+		ref, err := store.ParsePolicyRef(key)
+		if keys == nil || err != nil || seen[key] {
+			continue
+		}
+		seen[key] = true
+		own, unsettled := lineageBy(keys, st.cfg.Node, key)
+		if !unsettled {
+			continue
+		}
+
+		written := own.Recent[0].Time
+		winner, exists := keys.Look(ClassPolicy, key)
+		winning, known := lineageOf(keys, winner)
+		switch {
+		case !exists || st.now().Sub(written.Time()) > lineageLife:
+			st.settle(key)
+		case winner.Node == st.cfg.Node || !known: // its own write wins, or that cannot be decided yet
+		case winning.lacks(st.cfg.Node, written) && !slices.Contains(st.KeptKeys(), winner.ID()):
+			out = append(out, lostWrite{ref, winner, own, winning})
+		default:
+			st.settle(key)
+		}
+	}
+	return out
+}
+
+// settle deletes this node's lineage of a policy. After an error, the next record of the policy repeats the check.
+func (st *State) settle(policyKey string) {
+	_, _ = st.hooks.Replicator.ReplicatedKeys().Set(ClassLineage, lineageKey(st.cfg.Node, policyKey), nil)
+}
+
+// mergeLost merges the lost writes of the policies that some applied records concern, or reports them.
+func (st *State) mergeLost(ctx context.Context, records []gossip.Record) {
+	for _, w := range st.lostWrites(records) {
+		if !st.agrees(w.winner) {
+			continue // the winner is not active here yet
+		}
+		merged, err := st.merge(ctx, w)
+		if err != nil {
+			st.alertLost(w, err)
+		}
+		if !merged {
+			st.settle(w.winner.Key)
+		}
+	}
+}
+
+// merge writes the active winner of a lost write with the lost change. It returns false and no error if the winner has
+// that change already.
+func (st *State) merge(ctx context.Context, w lostWrite) (merged bool, err error) {
+	p := st.newPlan(causeConcurrent)
+	winner := p.Wanted[w.ref]
+	if winner.From != "" && !isFromAPI(&winner) {
+		return false, nil // another source has replaced both
+	}
+	versions, err := st.versionsOf(w)
+	if err != nil {
+		return false, err
+	}
+	text, err := policytext.Carry(versions[len(versions)-1], versions[0], winner.Text)
+	if err == nil {
+		err = st.checkMerge(w.ref, text, winner.Text, versions)
+	}
+	switch {
+	case err != nil || state.SameText(text, winner.Text):
+		return false, err
+	case st.Signing.Verifies():
+		return false, errors.New("the merged policy would have no signature")
+	case st.pending.Get() != nil:
+		return false, errors.New("a change awaits confirmation")
+	}
+
+	p.Message = "with the change from " + w.winner.Node
+	p.merges = []lineage{w.own, w.winning}
+	if err := p.put(w.ref, text); err != nil {
+		return false, err
+	}
+	if err := p.finish(); err != nil {
+		return false, err
+	}
+	_, err = st.commitAndApply(ctx, p)
+	return err == nil, err
+}
+
+// checkMerge verifies a merged text by its effect, because rules that differ as text can still name the same call. It
+// must keep what the winner has changed, and what this node has changed since any of its versions.
+func (st *State) checkMerge(ref state.PolicyRef, merged, winner string, versions []string) error {
+	sets, err := st.setsWith(ref, append([]string{merged, winner}, versions...)...)
+	if err != nil {
+		return err
+	}
+	view := st.index.View()
+	result, other, own, earlier := sets[0], sets[1], sets[2], sets[3:]
+	dropsOwn := func(from *policy.Set) bool { return !impact.Keeps(view, from, own, result) }
+	if !impact.Keeps(view, sets[len(sets)-1], other, result) || slices.ContainsFunc(earlier, dropsOwn) {
+		return errors.New("they decide the same call differently")
+	}
+	return nil
+}
+
+// versionsOf returns the texts of a lost write and of its predecessors, back to the newest one that the winner includes.
+// It skips those that were never active on this node.
+func (st *State) versionsOf(w lostWrite) (texts []string, err error) {
+	for i, v := range w.own.Recent {
+		text, known := st.textOf(w.ref, v.Text)
+		if !known && i == 0 {
+			break
+		}
+		if !known {
+			continue
+		}
+		texts = append(texts, text)
+		if i > 0 && slices.ContainsFunc(w.winning.Recent, v.is) {
+			return texts, nil
+		}
+	}
+	return nil, errors.New("their common version is not in the history")
+}
+
+// textOf returns a version of a policy that is or was active on this node.
+func (st *State) textOf(ref state.PolicyRef, hash store.Hash) (text string, known bool) {
+	for _, text := range []string{"", st.Snapshot().Policies.ByRef[ref].Text} {
+		if store.HashOf(text) == hash {
+			return text, true
+		}
+	}
+	texts, err := st.store.Texts([]store.Hash{hash})
+	return texts[hash], err == nil
+}
+
+// put sets the text of a policy of the API, or deletes the policy if the text is empty.
+func (p *Plan) put(ref state.PolicyRef, text string) error {
+	if text == "" {
+		delete(p.Wanted, ref)
+		return nil
+	}
+	parsed, err := state.ParseStored(ref, ref.StoreKey(), text)
+	p.Wanted[ref] = Policy{Policy: parsed, From: store.SourceAPI, Applied: p.At}
+	return err
+}
+
+// setsWith returns the active rules with each of some versions of one policy.
+func (st *State) setsWith(ref state.PolicyRef, texts ...string) (out []*policy.Set, err error) {
+	for _, text := range texts {
+		p := st.newPlan("")
+		if err := p.put(ref, text); err != nil {
+			return nil, err
+		}
+		if err := p.Finish(); err != nil {
+			return nil, err
+		}
+		out = append(out, p.After.Set)
+	}
+	return out, nil
+}
+
+// alertLost reports a write that could not be merged.
+func (st *State) alertLost(w lostWrite, cause error) {
+	now := st.now()
+	st.alerts.Send(alert.Alert{
+		Kind:     alert.Cluster,
+		Severity: alert.High,
+		Time:     now,
+		First:    now,
+		Last:     now,
+		Count:    1,
+		Node:     st.cfg.Node,
+		Client:   alert.Party{Service: "node"},
+		Verdict:  policy.Alert,
+		Reason: fmt.Sprintf("the change of %s on %s is lost, because %s changed it concurrently: %v",
+			w.ref, st.cfg.Node, w.winner.Node, cause),
+		Advice: st.remedy(w),
+	})
+}
+
+// remedy returns the commands that repeat a lost write. If it is more than a few calls, they restore its text instead.
+func (st *State) remedy(w lostWrite) string {
+	if versions, err := st.versionsOf(w); err == nil {
+		if sets, err := st.setsWith(w.ref, versions[len(versions)-1], versions[0]); err == nil {
+			if commands := impact.Commands(st.index.View(), sets[0], sets[1]); len(commands) > 0 {
+				return "to repeat it: " + strings.Join(commands, " && ")
+			}
+		}
+	}
+
+	replaces := func(c history.PolicyChange) bool { return c.Slot == w.winner.Key }
+	g, _ := st.history().Latest(func(g *history.Generation) bool { return slices.ContainsFunc(g.Changes, replaces) })
+	if g == nil || g.Cause != CauseCluster {
+		return "apply it again; see: bulkhead policy history"
+	}
+	return fmt.Sprintf("to restore it instead of the other change, run on %s: %s", st.cfg.Node, command.Undo(g.Number))
+}

@@ -1,0 +1,213 @@
+package desired_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/gossip"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+)
+
+// hosts are nodes that exchange their records only when the test says so.
+type hosts struct {
+	t     *testing.T
+	now   time.Time
+	nodes []*modelNode
+}
+
+// newHosts returns nodes that agree on a policy, which lets web call cart on the ports 80 and 81.
+func newHosts(t *testing.T, n int) *hosts {
+	h := &hosts{t: t, now: time.Now()}
+	for i := range n {
+		node := newModelNode(t, fmt.Sprint("node", i), &h.now)
+		node.Query.Config.Node = node.name
+		h.nodes = append(h.nodes, node)
+	}
+	h.apply(0, api.ApplyRequest{Files: []api.File{{Name: "cart.yaml", Data: `apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: cart, namespace: shop}
+spec:
+  podSelector: {matchLabels: {app: cart}}
+  policyTypes: [Ingress]
+  ingress: [{from: [{podSelector: {matchLabels: {app: web}}}], ports: [{port: 80}, {port: 81}]}]
+`}}})
+	h.heal()
+	return h
+}
+
+func (h *hosts) apply(node int, r api.ApplyRequest) {
+	h.t.Helper()
+	h.now = h.now.Add(time.Second)
+	if _, _, err := h.nodes[node].Desired.Apply(h.t.Context(), r, func(*desired.Plan) error { return nil }); err != nil {
+		h.t.Fatal(err)
+	}
+}
+
+// patch returns the edits for a call from web to cart, such as "allow 80" or "deny 80-90".
+func (h *hosts) patch(node int, command string) []api.PolicyText {
+	h.t.Helper()
+	call := api.Call{Connection: api.Connection{Client: "shop/web", Server: "shop/cart", Protocol: "TCP"}}
+	var verb string
+	_, _ = fmt.Sscanf(command, "%s %d-%d", &verb, &call.Port, &call.EndPort) // the range is optional
+	p, err := h.nodes[node].Query.Patch(h.t.Context(), api.PatchRequest{Deny: verb == "deny", Calls: []api.Call{call}})
+	if err != nil || len(p.Obstacles) > 0 {
+		h.t.Fatalf("%s: got %v, %v; want a patch", command, err, p.Obstacles)
+	}
+	return p.Edits
+}
+
+func (h *hosts) run(node int, command string) {
+	h.t.Helper()
+	h.apply(node, api.ApplyRequest{Edits: h.patch(node, command)})
+}
+
+// records returns the records of some classes, including deletions.
+func (h *hosts) records(node int, classes ...string) (out []gossip.Record) {
+	ids := map[gossip.ID]bool{}
+	for _, n := range h.nodes {
+		for _, class := range classes {
+			for _, rec := range n.keys.List(class) {
+				ids[rec.ID()] = true
+			}
+		}
+	}
+	for id := range ids {
+		if rec, known := h.nodes[node].keys.Look(id.Class, id.Key); known {
+			out = append(out, rec)
+		}
+	}
+	return out
+}
+
+var bothClasses = []string{desired.ClassPolicy, desired.ClassLineage}
+
+func (h *hosts) send(from, to int, classes ...string) {
+	h.nodes[to].Publish(h.records(from, classes...))
+	read := func() []gossip.Record { return h.records(to, classes...) }
+	h.nodes[to].Desired.ApplyRemote(h.t.Context(), read, func(rec gossip.Record, err error) {
+		if err != nil {
+			h.t.Fatalf("%s: %v", rec.Key, err)
+		}
+	})
+}
+
+func (h *hosts) heal() {
+	for range 2 * len(h.nodes) {
+		for from := range h.nodes {
+			for to := range h.nodes {
+				h.send(from, to, bothClasses...)
+			}
+		}
+	}
+}
+
+// expect verifies that commands have their effect on every node, and the advice of the alerts.
+func (h *hosts) expect(commands []string, advice ...string) {
+	h.t.Helper()
+	var got []string
+	for i, n := range h.nodes {
+		for _, command := range commands {
+			if edits := h.patch(i, command); len(edits) > 0 {
+				h.t.Errorf("%s: got the policy\n%s\nwant the effect of %q", n.name, edits[0].Before, command)
+			}
+		}
+		n.Alerts.Work()
+		for _, a := range n.Alerts.List.List() {
+			if a.Kind == alert.Cluster {
+				got = append(got, a.Reason+"; "+a.Advice)
+			}
+		}
+	}
+	if !slices.EqualFunc(got, advice, strings.HasSuffix) {
+		h.t.Errorf("got the alerts %q, want the advice %q", got, advice)
+	}
+}
+
+func TestConcurrentEdits(t *testing.T) {
+	for _, tt := range []struct {
+		name           string
+		earlier, later []string // on two nodes
+		want, advice   []string
+	}{
+		{"a deny loses", []string{"deny 80"}, []string{"allow 90"}, []string{"deny 80", "allow 81", "allow 90"}, nil},
+		{"an allow loses", []string{"allow 90"}, []string{"deny 80"}, []string{"deny 80", "allow 81", "allow 90"}, nil},
+		{"the same edit", []string{"deny 80"}, []string{"deny 80"}, []string{"deny 80", "allow 81"}, nil},
+		{"several edits", []string{"allow 90", "allow 91", "deny 90"}, []string{"allow 92", "deny 81"},
+			[]string{"deny 90", "allow 91", "allow 92", "deny 81"}, nil},
+		{"the same call", []string{"deny 80"}, []string{"allow 70-85"},
+			[]string{"allow 80"}, []string{"bulkhead deny shop/web shop/cart TCP/80"}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			h := newHosts(t, 2)
+			for node, commands := range [][]string{tt.earlier, tt.later} {
+				for _, command := range commands {
+					h.run(node, command)
+				}
+			}
+			h.heal()
+			h.expect(tt.want, tt.advice...)
+		})
+	}
+}
+
+func TestConcurrentEditsInAnyOrderOfArrival(t *testing.T) {
+	for name, arrive := range map[string]func(*hosts){
+		"the lineage is late": func(h *hosts) { h.run(1, "allow 90"); h.send(1, 0, desired.ClassPolicy) },
+		"the record has arrived, but is not applied": func(h *hosts) {
+			h.nodes[1].Publish(h.records(0, bothClasses...))
+			h.run(1, "allow 90")
+		},
+		"the loser restarts": func(h *hosts) {
+			h.run(1, "allow 90")
+			n := h.nodes[0]
+			_ = n.Store.Close()
+			n.start(h.t, &h.now)
+			n.Query.Config.Node = n.name
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHosts(t, 2)
+			h.run(0, "deny 80")
+			arrive(h)
+			h.heal()
+			h.expect([]string{"deny 80", "allow 90"})
+		})
+	}
+}
+
+func TestLaterEditIsNotConcurrent(t *testing.T) {
+	h := newHosts(t, 3)
+	h.run(0, "deny 80")
+	h.send(0, 1, bothClasses...)
+	h.run(1, "allow 80")
+	h.send(1, 2, bothClasses...)
+	h.run(2, "allow 90")
+	h.send(2, 0, bothClasses...)
+	h.heal()
+	h.expect([]string{"allow 80", "allow 90"})
+}
+
+// Each node edits its own ports, and records travel at random.
+func TestConcurrentEditsLoseNothing(t *testing.T) {
+	for seed := range uint64(4) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			dice := rand.New(rand.NewPCG(seed, 1))
+			h := newHosts(t, 3)
+			var want []string
+			for port := 100; port < 116; port += 2 {
+				want = append(want, fmt.Sprint("allow ", port))
+				h.run(dice.IntN(3), want[len(want)-1])
+				h.send(dice.IntN(3), dice.IntN(3), bothClasses...)
+			}
+			h.run(dice.IntN(3), "deny 80")
+			h.heal()
+			h.expect(append(want, "deny 80", "allow 81"))
+		})
+	}
+}
