@@ -61,6 +61,7 @@ type Patch struct {
 	Notes     []string `json:"notes,omitempty"`
 
 	Services []string     `json:"services,omitempty"` // at the ends of the calls
+	Calls    []Connection `json:"calls,omitempty"`    // that the edits are for, with the first port of a range
 	Edges    []Connection `json:"edges,omitempty"`    // the recorded or declared connections that the intent decides
 	Subjects []string     `json:"subjects,omitempty"` // the parts of the alert that the patch covers
 	Learn    []string     `json:"learn,omitempty"`    // the parts of the alert that need no rule, only a decision

@@ -48,6 +48,7 @@ type Options struct {
 
 	CannotAsk bool                        // the caller shows no questions, so ports with many outside peers stay open
 	Deleted   func(namespace string) bool // reports namespaces whose active rules are not kept; may be nil
+	Retired   func(identity.Service) bool // reports services whose permissions in active rules are not kept; may be nil
 
 	// Profiles must be set if the edges and the view cover only one namespace and its peers.
 	Profiles map[identity.Service]Profile

@@ -104,7 +104,7 @@ func (k *keeper) keep(r policy.Rule) {
 			}
 			continue
 		}
-		if k.isObsolete(x) || k.isWithdrawn(x, why) {
+		if k.isObsolete(x) || k.isWithdrawn(x, why) || k.isRetired(x, why) {
 			continue
 		}
 
@@ -173,6 +173,28 @@ func (k *keeper) isWithdrawn(x reasons.Permission, why reasons.Reason) bool {
 	return false
 }
 
+// isRetired reports whether a permission is only for services that a user has forgotten. One that was accepted stays
+// while such a service runs, because it may have been granted since.
+func (k *keeper) isRetired(x reasons.Permission, why reasons.Reason) bool {
+	if k.Retired == nil || x.Peer == nil || selectsAll(x.Peer.PodSelector) {
+		return false
+	}
+	selected := k.selectedByPeer(x.Peer)
+	return len(selected) > 0 && !slices.ContainsFunc(selected, func(s identity.Service) bool {
+		runs := func(w *identity.Workload) bool { return w.Service == s && w.IsRunning() }
+		return !k.Retired(s) || (why.Basis == api.BasisAccepted && slices.ContainsFunc(k.view.In(s.Namespace), runs))
+	})
+}
+
+// selectedByPeer returns the services that a peer selects, if it names one namespace.
+func (k *keeper) selectedByPeer(p *policy.Peer) []identity.Service {
+	namespace := k.svc.Namespace
+	if p.NamespaceSelector != nil {
+		namespace = p.NamespaceSelector.MatchLabels[corev1.LabelMetadataName]
+	}
+	return k.selectedBy(namespace, p.PodSelector)
+}
+
 // awaitsAnswer reports whether a permission may be what a required question that is still open would grant.
 func (k *keeper) awaitsAnswer(x reasons.Permission) bool {
 	return slices.ContainsFunc(k.questionsOf(k.svc), func(q question) bool {
@@ -216,11 +238,7 @@ func (k *keeper) isOnlyFor(x reasons.Permission, e *Edge) bool {
 	case x.Addr().IsValid():
 		return slices.Contains(addrsOf(e, k.dir), x.Addr())
 	case other.Kind == identity.Pod && !selectsAll(x.Peer.PodSelector):
-		namespace := k.svc.Namespace
-		if x.Peer.NamespaceSelector != nil {
-			namespace = x.Peer.NamespaceSelector.MatchLabels[corev1.LabelMetadataName]
-		}
-		return slices.Equal(k.selectedBy(namespace, x.Peer.PodSelector), []identity.Service{other.Service})
+		return slices.Equal(k.selectedByPeer(x.Peer), []identity.Service{other.Service})
 	default:
 		return other.Name != "" && other.Name == cmp.Or(x.Peer.DNSName, x.Peer.Network)
 	}

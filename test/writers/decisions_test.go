@@ -153,17 +153,6 @@ func (s *scene) expectState(want string, c call) {
 	}
 }
 
-// alertFor raises the alert of a denied call, and returns its ID.
-func (s *scene) alertFor(c call) string {
-	now := time.Now()
-	s.Alerts.Send(alert.Alert{
-		Kind: alert.DeniedBy, Severity: alert.Medium, First: now, Last: now, Protocol: identity.TCP, Port: c.port,
-		Client: alert.Party{Service: c.client}, Server: alert.Party{Service: c.server},
-	})
-	s.Alerts.Work()
-	return s.Alerts.List.Flush()[0].ID
-}
-
 // reversals are the ways to take back the next change. Each is prepared before that change.
 var reversals = map[string]func(*scene) api.ApplyRequest{
 	"undo":     func(*scene) api.ApplyRequest { return api.ApplyRequest{Do: api.DoUndo} },
@@ -198,7 +187,7 @@ func TestReversalWithdrawsDecision(t *testing.T) {
 				s.observe(c, policy.Egress, policy.Deny)
 				args := c.args(tt.command[0])
 				if tt.byAlert {
-					args = append(slices.Clone(tt.command), s.alertFor(c), "--yes")
+					args = append(slices.Clone(tt.command), s.alert(c), "--yes")
 				}
 				if tt.allowed {
 					s.must(nil, c.args("allow")...)
@@ -247,4 +236,39 @@ func TestReversalOfDecisionAlone(t *testing.T) {
 		s.check(err)
 		s.expectState("denied", c)
 	}
+}
+
+func TestAcceptedRulesHaveEvidence(t *testing.T) {
+	s, c := closedScene(t)
+	got, err := s.Query.AlertChange(t.Context(), api.AlertChangeRequest{ID: s.alert(c), Allow: true})
+	s.check(err)
+
+	want := []api.Connection{{Client: c.client, Server: c.server, Protocol: "TCP", Port: c.port}}
+	for _, service := range []string{c.client, c.server} {
+		i := slices.IndexFunc(got.Reasons, func(r api.ProposedRule) bool { return r.Service == service })
+		if i < 0 || !slices.Equal(got.Reasons[i].Evidence, want) {
+			t.Errorf("got %+v, want a rule of %s with the evidence %v", got.Reasons, service, want)
+		}
+	}
+}
+
+func TestForgottenServiceLosesAccess(t *testing.T) {
+	s := newScene(t, rand.New(rand.NewPCG(1, 1)), false)
+	retired := call{services[0], services[1], 8005}
+	s.observe(retired, policy.Ingress, policy.Allow)
+	s.observe(call{services[2], retired.server, 443}, policy.Ingress, policy.Allow)
+	generate := func(want bool) {
+		t.Helper()
+		text, err := s.Query.Generate(t.Context(), api.GenerateRequest{Service: retired.server})
+		if err != nil || strings.Contains(text, "port: 8005") != want || !strings.Contains(text, "port: 443") {
+			t.Fatalf("got %v and\n%s\nwant a rule for the other client, and for the retired one: %v", err, text, want)
+		}
+		_, err = s.Query.Apply(t.Context(), api.ApplyRequest{Files: []api.File{{Name: "generated.yaml", Data: text}}})
+		s.check(err)
+	}
+	generate(true)
+
+	_, err := s.Observer.ForgetEdges(t.Context(), api.ForgetRequest{Service: retired.client})
+	s.check(err)
+	generate(false)
 }

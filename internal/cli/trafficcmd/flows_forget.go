@@ -20,8 +20,8 @@ func (a *app) flowsForget() *cobra.Command {
 		Short: "Remove the learned edges of a service or namespace",
 		Long: `Remove the learned edges from and to a service, namespace or Compose project, with their review decisions, on all nodes.
 
-Policies do not change. Edges that are still in use are learned again. To keep a copy, run
-"bulkhead flows export" first.`,
+Policies do not change, but "bulkhead policy generate" no longer keeps the rules for a forgotten service. Edges that are
+still in use are learned again. To keep a copy, run "bulkhead flows export" first.`,
 		Example:           "  bulkhead flows forget shop/old-cart\n  bulkhead flows forget --namespace preview-1234 --yes",
 		Args:              cli.ArgCount("at most one: SERVICE", 0, 1),
 		ValidArgsFunction: a.OneOf(a.ServiceNames),

@@ -266,6 +266,14 @@ func (b *Builder) Finish() (api.Patch, error) {
 	out.Edits = append(Texts(edits), out.Edits...)
 	out.Notes = append(out.Notes, b.Writer.Notes()...)
 	out.Services = ordered.Union(out.Services)
+	listed := map[api.Connection]bool{}
+	for _, c := range b.decided {
+		call := api.Connection{Client: c.Client.String(), Server: c.Server.String(), Protocol: c.Protocol.String(), Port: c.Port}
+		if !listed[call] {
+			listed[call] = true
+			out.Calls = append(out.Calls, call)
+		}
+	}
 	out.Effect = api.Effect{Changes: []api.PermissionChange{}}
 	if len(edits) > 0 {
 		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, b.Writer.Result(), b.source.Now)
@@ -291,13 +299,36 @@ func Texts(edits []permit.Edit) []api.PolicyText {
 	return out
 }
 
-// Rules describes the permissions that an effect adds in the form of proposed rules.
-func Rules(e api.Effect) (out []api.ProposedRule) {
+// Rules describes the permissions that an effect adds in the form of proposed rules. Their evidence is among calls.
+func Rules(e api.Effect, calls ...api.Connection) (out []api.ProposedRule) {
 	for _, c := range e.Changes {
 		if c.Gains != "" {
 			rule := api.ProposedRule{Service: c.Service, Direction: c.Direction, Basis: api.BasisAccepted, Peer: c.Peer, Ports: []string{c.Gains}}
+			rule.Evidence = evidenceOf(c, calls)
 			out = append(out, rule)
 		}
 	}
 	return out
+}
+
+// evidenceOf returns the calls that led to a gain: those with its peer or, if the peer is a group, all at its end.
+func evidenceOf(c api.PermissionChange, calls []api.Connection) []api.Connection {
+	var atEnd, withPeer []api.Connection
+	for _, call := range calls {
+		own, peer := call.Server, call.Client
+		if c.Direction == policy.Egress.String() {
+			own, peer = peer, own
+		}
+		if own != cmp.Or(c.Subject, c.Service) {
+			continue
+		}
+		atEnd = append(atEnd, call)
+		if peer == c.Peer {
+			withPeer = append(withPeer, call)
+		}
+	}
+	if len(withPeer) > 0 {
+		return withPeer
+	}
+	return atEnd
 }

@@ -96,7 +96,7 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 		plan.Notef("%s", quote.Text(text))
 	}
 	if len(docs) > 0 {
-		docs[0].Rules = patch.Rules(p.Effect)
+		docs[0].Rules = patch.Rules(p.Effect, p.Calls...)
 	}
 	if alreadyInFiles := r.Opts.Out != "" && len(p.Obstacles) == 0; len(docs) > 0 || alreadyInFiles {
 		return docs, nil

@@ -42,6 +42,16 @@ func (s *Store) CountEdges(scope string) (n int) {
 // Forget makes the edges from and to a "namespace" or "namespace/name" obsolete until they are used again.
 func (s *Store) Forget(scope string) { s.archive.Forget(scope) }
 
+// Retired returns a test for the services that were forgotten and have none of the given edges.
+func (s *Store) Retired(edges []flow.Edge) func(identity.Service) bool {
+	used := map[identity.Service]bool{}
+	for i := range edges {
+		used[edges[i].Client.Service] = true
+		used[edges[i].Server.Service] = true
+	}
+	return func(service identity.Service) bool { return !used[service] && s.archive.IsForgotten(service) }
+}
+
 // Readmit revokes the Forget calls that would remove imported edges, and reports whether there were any.
 func (s *Store) Readmit(edges []flow.Edge) bool { return s.archive.Readmit(edges) }
 

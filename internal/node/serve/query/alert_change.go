@@ -43,7 +43,7 @@ func (q *Service) AlertChange(ctx context.Context, r api.AlertChangeRequest) (ap
 		Learn:     p.Learn,
 		Notes:     slices.Concat(p.Obstacles, p.Notes),
 		Obstacles: len(p.Obstacles),
-		Reasons:   patch.Rules(p.Effect),
+		Reasons:   patch.Rules(p.Effect, p.Calls...),
 		Effect:    &p.Effect,
 		Decisions: change.DecisionsOf(&request, &p),
 	}

@@ -47,6 +47,7 @@ func (q *Service) propose(ctx context.Context, r api.ProposalRequest, cannotAsk 
 		Answers:      r.Answers,
 		CannotAsk:    cannotAsk,
 		Deleted:      q.Observer.IsDeleted,
+		Retired:      q.Observer.Retired(ev.Edges),
 		RouteParents: ev.RouteParents,
 		Listening:    map[identity.Service][]identity.ContainerPort{},
 	}
