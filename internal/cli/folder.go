@@ -5,12 +5,30 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// OutFlag adds the flag --out for a folder of policies. The command then has the folder to itself from its first read to
+// its last write, so that concurrent commands lose no edit. Call it after setting cmd.RunE.
+func (env *Env) OutFlag(cmd *cobra.Command, dir *string, usage string) {
+	cmd.Flags().StringVar(dir, "out", "", usage)
+	Must(cmd.MarkFlagDirname("out"))
+
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if dryRun, _ := cmd.Flags().GetBool("dry-run"); dryRun || *dir == "" {
+			return run(cmd, args)
+		}
+		waiting := func() { fmt.Fprintf(env.Err, "waiting for another command that writes to %s\n", quote.Text(*dir)) }
+		return folder.Exclusively(cmd.Context(), *dir, waiting, func() error { return run(cmd, args) })
+	}
+}
 
 // FinishFolder warns of what would go wrong if a folder of policies were committed. Every command that writes such a
 // folder calls it once, after writing. It does nothing if dir is empty.

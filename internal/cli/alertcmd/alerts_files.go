@@ -3,7 +3,6 @@ package alertcmd
 import (
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 
@@ -66,15 +65,13 @@ func addToFiles(files []api.File, r api.AlertRules) (found bool, err error) {
 	return err == nil, nil
 }
 
-// writeEdited writes each edited file that differs from the original with the same index.
+// writeEdited writes the edited files that differ from their originals.
 func (a *app) writeEdited(originals, edited []api.File) error {
-	for i, f := range edited {
-		if f.Data == originals[i].Data {
-			continue
-		}
-		if err := os.WriteFile(f.Name, []byte(f.Data), 0o644); err != nil {
-			return err
-		}
+	edited = slices.DeleteFunc(edited, func(f api.File) bool { return slices.Contains(originals, f) })
+	if err := folder.WriteFiles(edited...); err != nil {
+		return err
+	}
+	for _, f := range edited {
 		fmt.Fprintf(a.Err, "written  %s\n", f.Name)
 	}
 	return nil

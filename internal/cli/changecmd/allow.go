@@ -81,8 +81,7 @@ func (a *app) decisionCommand(d *decision, cmd *cobra.Command) *cobra.Command {
 	f.BoolVar(&d.DryRun, "dry-run", false, "preview the change without applying it")
 	f.BoolVar(&d.Yes, "yes", false, "do not prompt for confirmation")
 	f.StringVarP(&d.Request.Message, "message", "m", "", "reason to record in the policy history and the audit log")
-	f.StringVar(&d.out, "out", "", "edit the policy files in this directory instead of the active policies")
-	cli.Must(cmd.MarkFlagDirname("out"))
+	a.OutFlag(cmd, &d.out, "edit the policy files in this directory instead of the active policies")
 	return cmd
 }
 

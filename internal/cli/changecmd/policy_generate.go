@@ -36,8 +36,8 @@ The summary also lists rules that are wider than the observed traffic, and quest
 published port. Until --answer decides one, only the observed connections are allowed. The policy records the
 answer, and later runs read it from the active policies and from the files of --out.
 
-A policy keeps the rules of the active policy that it replaces. --answer wide:SERVICE=narrow removes those
-that the evidence does not need.
+A policy keeps the rules of the active policy that it replaces, except for refused calls and forgotten services.
+--answer wide:SERVICE=narrow removes the rules that the evidence does not need.
 
 --with-evidence also generates tests for "bulkhead policy test". They expect observed connections to be
 allowed and others to be denied, so they catch edits that block or open traffic. With --out, the tests are
@@ -52,13 +52,12 @@ inventory.json in the same directory. Without --out, the tests are printed after
 	f.BoolVar(&g.openSilent, "open-silent", false, "do not restrict a direction in which a service had no traffic")
 	f.BoolVar(&g.observedOnly, "observed-only", false, "write nothing wider than the observed traffic")
 	f.StringSliceVar(&g.answers, "answer", nil, "answer a question: QUESTION=CHOICE")
-	f.StringVar(&g.dir, "out", "", "write one file per policy to this directory (default: stdout)")
+	a.OutFlag(cmd, &g.dir, "write one file per policy to this directory (default: stdout)")
 	f.StringVar(&g.evidence, "with-evidence", "", "also generate policy tests from the observed traffic")
 	f.Lookup("with-evidence").NoOptDefVal = besidePolicies
 	cmd.MarkFlagsMutuallyExclusive("observed-only", "answer")
 	cli.Complete(cmd, "format", policyFormats...)
 	a.CompleteServices(cmd, "service")
-	cli.Must(cmd.MarkFlagDirname("out"))
 	return cmd
 }
 

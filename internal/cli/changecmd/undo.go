@@ -13,7 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -47,8 +46,7 @@ It exits with 3 if the node of an affected service does not confirm the change.`
 		},
 	}
 	c.Flags(cmd)
-	cmd.Flags().StringVar(&out, "out", "", "revert the change in the policy files of this directory, not in the active policies")
-	cli.Must(cmd.MarkFlagDirname("out"))
+	a.OutFlag(cmd, &out, "revert the change in the policy files of this directory, not in the active policies")
 	return cmd
 }
 
@@ -146,7 +144,6 @@ func (a *app) writeReversal(p api.Preview, dir string) error {
 		a.printReversal(p)
 		printWritten(a.Out, written, p.Reversal.Edits)
 		fmt.Fprintln(a.Out, "the active policies are unchanged until you commit or apply the files")
-		fmt.Fprintf(a.Out, "then, to withdraw the review decisions of the change: %s\n", command.Undo(p.Reversal.Change.Number))
 	})
 }
 

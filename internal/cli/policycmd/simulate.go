@@ -84,10 +84,9 @@ or the preview is incomplete. With --strict, every unknown does so too.`,
 	f.StringVar(&o.flows, "flows", "", "file of recorded edges or flows to use instead of the daemon; - for stdin")
 	f.StringSliceVar(&o.inForce, "in-force", nil, "file or directory of the currently active policies, to use instead of the daemon")
 	f.BoolVar(&o.only, "only", false, "evaluate only the files and ignore previously applied policies")
-	f.StringVar(&o.out, "out", "", "add the rules that a release lacks to the policy files in this directory")
+	a.OutFlag(cmd, &o.out, "add the rules that a release lacks to the policy files in this directory")
 	f.BoolVar(&o.strict, "strict", false, "exit with 1 if anything could not be checked")
 	f.StringSliceVar(&o.answers, "answer", nil, "answer a question about a release: QUESTION=CHOICE")
-	cli.Must(cmd.MarkFlagDirname("out"))
 	return cmd
 }
 

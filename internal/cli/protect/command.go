@@ -95,6 +95,7 @@ func Command(env *cli.Env) *cobra.Command {
 		},
 	}
 	values.register(cmd)
+	env.OutFlag(cmd, &values.Out, "write the steps to files in this directory instead of applying them")
 	return cmd
 }
 
@@ -109,7 +110,6 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that were refused, are unused, or name missing namespaces")
 	f.DurationVar(&v.Idle, "idle", exposure.DefaultIdle, "count a permission as unused after this long")
 	f.BoolVar(&v.DryRun, "dry-run", false, "only print the plan; ask nothing and change nothing")
-	f.StringVar(&v.Out, "out", "", "write the steps to files in this directory instead of applying them")
 	f.BoolVar(&v.takeOver, "take-over", false, "only add to the files of --out the rules that their policies gained live")
 	f.DurationVar(&v.Trial, "trial", 0, "let the named services make new calls for this long (1s to 168h)")
 	f.BoolVar(&v.Yes, "yes", false, "take the steps without confirmation")

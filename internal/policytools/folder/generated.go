@@ -175,20 +175,6 @@ func ReadIfExists(path string) ([]byte, error) {
 	return data, err
 }
 
-// WriteFile writes a file atomically and creates its directory if needed.
-func WriteFile(path string, data []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		return fmt.Errorf("write policies: %w", err)
-	}
-	if _, err := os.Stat(path); err == nil {
-		return ReplaceFile(path, data)
-	}
-	if err := os.WriteFile(path, data, 0o644); err != nil {
-		return fmt.Errorf("write policies: %w", err)
-	}
-	return nil
-}
-
 // ReplaceFile atomically replaces an existing file and keeps its permissions.
 func ReplaceFile(name string, text []byte) error {
 	info, err := os.Stat(name)

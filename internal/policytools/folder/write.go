@@ -78,15 +78,22 @@ func Write(dir string, edits []api.PolicyText) (paths []string, err error) {
 		changed[path] = docs.text(path)
 	}
 
+	var writes []api.File
+	var empty []string
 	paths = slices.Sorted(maps.Keys(changed))
 	for _, path := range paths {
 		if strings.TrimSpace(changed[path]) == "" {
-			err = os.Remove(path)
+			empty = append(empty, path)
 		} else {
-			err = WriteFile(path, []byte(changed[path]))
+			writes = append(writes, api.File{Name: path, Data: changed[path]})
 		}
-		if err != nil {
-			return nil, err
+	}
+	if err := WriteFiles(writes...); err != nil {
+		return nil, err
+	}
+	for _, path := range empty {
+		if err := os.Remove(path); err != nil {
+			return nil, &writeError{err}
 		}
 	}
 	return paths, nil
