@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"time"
 )
@@ -124,4 +125,16 @@ func readEvents(r io.Reader, kind, id string) (attributes map[string]string, kno
 			return e.Actor.Attributes, true, nil
 		}
 	}
+}
+
+// PodmanContainer returns a container of Podman, and whether it is running with a network of its own. Do not call it
+// during an ADD: Podman holds the container's lock then.
+func (s *Sources) PodmanContainer(ctx context.Context, id string) (Container, bool, error) {
+	i := slices.IndexFunc(s.engines, func(e engine) bool { return e.name == "podman" })
+	if i < 0 {
+		return Container{}, false, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, answerWait)
+	defer cancel()
+	return s.engines[i].container(ctx, id)
 }

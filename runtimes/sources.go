@@ -135,13 +135,10 @@ func (s *Sources) Labels(ctx context.Context, containerID string) (Found, error)
 // was lost in a reboot. Do not call it during an ADD: Podman holds the container's lock then.
 func (s *Sources) LabelsOfStarted(ctx context.Context, containerID string) (Found, error) {
 	found, err := s.Labels(ctx, containerID)
-	i := slices.IndexFunc(s.engines, func(e engine) bool { return e.name == "podman" })
-	if found.Source != "" || i < 0 {
+	if found.Source != "" {
 		return found, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, answerWait)
-	defer cancel()
-	c, running, inspectErr := s.engines[i].container(ctx, containerID)
+	c, running, inspectErr := s.PodmanContainer(ctx, containerID)
 	if running {
 		return c.Found, nil
 	}

@@ -39,8 +39,7 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, othersErr 
 	if d == nil {
 		return changed, othersErr
 	}
-	noPluginDir := errors.Is(othersErr, fs.ErrNotExist) && !h.there(defaultBinDirs...)
-	withoutCNI := noPluginDir || errors.Is(othersErr, errNoNetwork)
+	withoutCNI := h.lacksCNI(othersErr)
 	automatic := o.upgrade || o.watching
 	if automatic && !d.Installed() { // the wrapper changes how containers start, so only an explicit install adds it
 		if o.upgrade {
@@ -73,6 +72,12 @@ func (o Options) withDocker(ctx context.Context, h host, changed int, othersErr 
 		return changed, err
 	}
 	return changed, cmp.Or(othersErr, err)
+}
+
+// lacksCNI reports whether an error of installLists means that the host has no CNI network or no CNI plugins.
+func (h host) lacksCNI(err error) bool {
+	noPluginDir := errors.Is(err, fs.ErrNotExist) && !h.there(defaultBinDirs...)
+	return noPluginDir || errors.Is(err, errNoNetwork)
 }
 
 // uninstallDocker removes Docker's runtime wrapper.

@@ -79,6 +79,10 @@ func (o Options) install(ctx context.Context) (changed int, err error) {
 		var lists int
 		lists, err = o.installLists(ctx, h)
 		changed += lists
+		awaitsNetwork := o.Wait > 0 || o.watching
+		if o.podman == "netavark" && !awaitsNetwork && h.lacksCNI(err) { // as with a containerd that runs no pods
+			err = nil
+		}
 	}
 	changed, err = o.withDocker(ctx, h, changed, err)
 	if err != nil || o.DryRun {

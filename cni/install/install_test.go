@@ -1,7 +1,9 @@
 package install
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -112,6 +114,22 @@ func TestPodmanWithCNI(t *testing.T) {
 	} {
 		if got := c.options.withPodman(t.Context()).All; got != c.all {
 			t.Errorf("%+v: all networks %t, want %t", c.options, got, c.all)
+		}
+	}
+}
+
+// TestOnlyNetavark verifies that a containerd without a CNI network does not fail the installation for Podman.
+func TestOnlyNetavark(t *testing.T) {
+	root := t.TempDir()
+	for _, file := range []string{hookFile, cni.ContainerdSockets[0]} {
+		if err := errors.Join(os.MkdirAll(filepath.Dir(root+file), 0o755), os.WriteFile(root+file, nil, 0o644)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for backend, want := range map[string]error{"netavark": nil, "": errNoNetwork} {
+		o := Options{Root: root, StateDir: "/state", Out: io.Discard, podman: backend}
+		if err := o.Install(t.Context()); !errors.Is(err, want) {
+			t.Errorf("with the backend %q: got %v, want %v", backend, err, want)
 		}
 	}
 }

@@ -48,8 +48,8 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 	hasDocker := o.dockerStatus(ctx, report)
 	for _, f := range runtimeFolders {
 		networks, err := o.networks(h, f)
-		onlyDocker := hasDocker && errors.Is(err, errNoNetwork)
-		if err != nil && !onlyDocker {
+		needsNoCNI := (hasDocker || hasHook) && errors.Is(err, errNoNetwork)
+		if err != nil && !needsNoCNI {
 			report.problem("chain", "%v", err)
 		}
 		for _, n := range networks {
@@ -62,7 +62,7 @@ func (o Options) Status(ctx context.Context) (good bool, err error) {
 				}
 			case hasHook && !h.runsPods():
 				report.ok("chain", "%s: not in use, because only Podman runs here", title)
-			case hasDocker && !h.there(n.bins...):
+			case (hasDocker || hasHook) && !h.there(n.bins...):
 				report.ok("chain", "%s: not in use, because no CNI plugins are installed", title)
 			default:
 				report.problem("chain", "%s: %s; bulkhead-cni is not in it: bulkhead-cni install", title, n.list.kinds())

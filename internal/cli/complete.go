@@ -32,7 +32,7 @@ func (env *Env) OneOf(names func(context.Context) []string) cobra.CompletionFunc
 // ServiceNames returns the names of the known services.
 func (env *Env) ServiceNames(ctx context.Context) []string {
 	modes, _ := env.Client().Modes(ctx)
-	return Names(modes, ServiceName)
+	return Names(modes, func(m api.ServiceMode) string { return cmp.Or(m.DisplayName, ServiceName(m)) })
 }
 
 // WorkloadNames returns the names of the node's own workloads.

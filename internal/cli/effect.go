@@ -18,7 +18,7 @@ const maxEffectLines = 20
 
 // PrintEffect prints the beginning of an effect, which may be nil.
 func (env *Env) PrintEffect(w io.Writer, e *api.Effect) {
-	lines := EffectLines(e)
+	lines := EffectLines(env.ShowEffect(e))
 	if more := len(lines) - maxEffectLines; more > 1 && env.Output != "wide" {
 		lines = append(lines[:maxEffectLines], fmt.Sprintf("… and %d more changes of permissions; -o wide lists them", more))
 	}

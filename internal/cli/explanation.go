@@ -32,7 +32,7 @@ func (env *Env) printExplanation(x api.Explanation, port string) {
 			verdict += ", but " + e.Name + " denies it"
 		}
 	}
-	fmt.Fprintf(env.Out, "%s → %s %s: %s\n", x.Client, x.Server, port, verdict)
+	fmt.Fprintf(env.Out, "%s → %s %s: %s\n", env.Show(x.Client), env.Show(x.Server), port, verdict)
 	unprotected := x.Egress.Protection.Status == api.ProtectionNone || x.Ingress.Protection.Status == api.ProtectionNone
 	if x.Policy != x.Verdict && unprotected {
 		fmt.Fprintf(env.Out, "the policy verdict is %s, but a workload without rules denies nothing\n", env.Colorize(x.Policy))

@@ -178,6 +178,18 @@ func (env *Env) SelectService(ctx context.Context, name string) (string, error) 
 	return m.Name, err
 }
 
+// QualifiedAnswers puts the bare names in the values of --answer into their namespace, for a command that resolves them.
+func (env *Env) QualifiedAnswers(values []string) []string {
+	out := slices.Clone(values)
+	for i, value := range out {
+		id, _, _ := strings.Cut(value, "=")
+		if subject := proposal.ServiceOf(id); subject != "" {
+			out[i] = strings.Replace(value, ":"+subject, ":"+env.inNamespace(subject), 1)
+		}
+	}
+	return out
+}
+
 // Answers replaces the services in the values of --answer by their stored names. It leaves invalid values
 // for the command to report.
 func (env *Env) Answers(ctx context.Context, values []string) ([]string, error) {

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -8,6 +9,9 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 const namespacedAnnotation = "namespaced"
@@ -73,7 +77,7 @@ func (env *Env) filter(response any) {
 	case *[]api.Flow:
 		keep(v, func(f api.Flow) bool { return in(f.Client, f.Server, f.Workload) })
 	case *[]api.Policy:
-		keep(v, func(p api.Policy) bool { return p.Namespace == "" || in(p.Namespace+"/"+p.Name) || in(p.Selects...) })
+		keep(v, func(p api.Policy) bool { return env.concernsNamespace(&p) })
 	case *[]api.ServiceMode:
 		keep(v, func(m api.ServiceMode) bool { return m.Service == "*" || in(m.Service) })
 	case *[]api.Name:
@@ -97,6 +101,68 @@ func (env *Env) filter(response any) {
 		}
 		keep(&v.Nodes, func(n api.GraphNode) bool { return peers[n.Name] || in(n.Name) })
 	}
+}
+
+// concernsNamespace reports whether a policy is in the selected namespace or project, or can apply to it.
+func (env *Env) concernsNamespace(p *api.Policy) bool {
+	switch {
+	case p.Trial != "": // it selects the servers everywhere
+		return env.InNamespace(p.Trial)
+	case p.Namespace == "" && env.projects(env.only).IsProject(env.only):
+		return len(p.Selects) == 0 || env.InNamespace(p.Selects...)
+	}
+	return p.Namespace == "" || env.InNamespace(p.Namespace+"/"+p.Name) || env.InNamespace(p.Selects...)
+}
+
+// CheckWithinNamespace refuses a change that reaches beyond the namespace or project of --namespace, other than at the
+// far end of one of its calls. It is for a daemon's own history, which has no namespaces.
+func (env *Env) CheckWithinNamespace(p api.Preview, change string) error {
+	if env.Kube != nil || env.namespace == "" {
+		return nil
+	}
+	d := env.projects(env.namespace)
+	inside := func(name string) bool {
+		s, err := identity.ParseService(name)
+		return err == nil && d.Contains(env.namespace, s)
+	}
+
+	// The modes of all services and the permissions of future workloads have no service to name.
+	var outside []string
+	concerned := slices.ContainsFunc(p.ModeServices, inside)
+	if len(p.Modes) > 0 && len(p.ModeServices) == 0 {
+		outside = append(outside, "all services")
+	}
+	outside = append(outside, slices.DeleteFunc(slices.Clone(p.ModeServices), inside)...)
+	for _, c := range cmp.Or(p.Effect, &api.Effect{}).Changes {
+		switch {
+		case inside(c.Service) || inside(c.Peer):
+			concerned = true
+		case isService(c.Service):
+			outside = append(outside, c.Service)
+		}
+	}
+
+	// A shadow or a redundant rule has no effect, so its policy's name decides.
+	for _, name := range slices.Concat(p.Created, p.Changed, p.Removed) {
+		if ref := strings.Fields(name); len(ref) > 1 && inside(strings.TrimSuffix(ref[1], policy.ShadowSuffix)) {
+			concerned = true
+		}
+	}
+
+	switch {
+	case len(outside) > 0:
+		return Refused("%s concerns %s, outside of %s; nothing was changed; omit --namespace, or name a change of %[3]s from: "+
+			"bulkhead policy history", change, count.List(env.ShowAll(ordered.Union(outside)), 5), env.namespace)
+	case !concerned:
+		return Refused("%s does not concern a service of %s; nothing was changed; omit --namespace, or name a change of %[2]s from: "+
+			"bulkhead policy history", change, env.namespace)
+	}
+	return nil
+}
+
+func isService(name string) bool {
+	_, err := identity.ParseService(name)
+	return err == nil
 }
 
 // keep filters a list in place.

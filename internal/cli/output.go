@@ -123,6 +123,9 @@ func (env *Env) Table(header string, rows [][]string) {
 	w := tabwriter.NewWriter(env.Out, 0, 0, 2, ' ', 0)
 	for _, row := range append([][]string{names}, rows...) {
 		for i, cell := range row {
+			if i < len(names) && slices.Contains(serviceColumns, names[i]) {
+				cell = env.Show(cell)
+			}
 			cell = env.cell(cell, i == len(row)-1)
 			if i > 0 {
 				fmt.Fprint(w, "\t")

@@ -95,7 +95,8 @@ func (env *Env) PrintRows(verb string, rows []api.PreviewRow) {
 
 // PrintEdge prints the effect on one edge, followed by the reason. Scripts match on verb.
 func (env *Env) PrintEdge(verb string, e Edge) {
-	fmt.Fprintf(env.Out, "%s  %s → %s %s (%s)\n", env.Colorize(verb), e.Client, e.Server, PortOf(e.Protocol, e.Port), seenText(e))
+	fmt.Fprintf(env.Out, "%s  %s → %s %s (%s)\n", env.Colorize(verb),
+		env.Show(e.Client), env.Show(e.Server), PortOf(e.Protocol, e.Port), seenText(e))
 	for part := range strings.SplitSeq(e.Reason, "; ") {
 		fmt.Fprintf(env.Out, "         %s\n", part)
 	}

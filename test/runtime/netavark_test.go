@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -23,9 +24,24 @@ func TestNetavark(t *testing.T) {
 	p.userNamespace(t)
 	p.connect(t)
 	p.published(t, func(name string, args ...string) { p.serve(name, args...) })
+	p.unusedPort()
 	p.hookWithoutDaemon(t)
 	p.run(append(hook, "uninstall", "--dir", p.path("hooks.d"))...)
 	p.adoptedLater(t)
+}
+
+// unusedPort verifies that a published port is known although it has had no client, so that protect asks about it.
+func (p podman) unusedPort() {
+	p.serve("mail", "-p", "2465:465")
+	p.eventually("its published port", func() error {
+		w, err := p.workload("default/mail")
+		if err == nil && (w == nil || !slices.Equal(w.Published, []string{"TCP/465"})) {
+			err = fmt.Errorf("got %+v, want the published port TCP/465", w)
+		}
+		return err
+	})
+	p.pod("rm", "-f", "-t", "0", "mail")
+	p.wantGone("default/mail")
 }
 
 // adoptedLater verifies that a container that Podman started without the hook gets its rules while it runs, and is

@@ -128,7 +128,7 @@ func (a *app) printAdditions(plan api.AlertChange) {
 			fmt.Fprint(a.Out, "+ "+line)
 		}
 	}
-	for _, line := range cli.EffectLines(plan.Effect) {
+	for _, line := range cli.EffectLines(a.ShowEffect(plan.Effect)) {
 		fmt.Fprintln(a.Out, line)
 	}
 	for _, l := range plan.Learn {

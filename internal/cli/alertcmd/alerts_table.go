@@ -34,7 +34,7 @@ func (a *app) printAlerts(all []alert.Alert) {
 			if i == 0 && hidden > 0 {
 				more = fmt.Sprintf(" (+%d)", hidden)
 			}
-			title := quote.Text(alert.TitleOf(&al))
+			title := quote.Text(alert.TitleOf(a.withDisplayNames(al)))
 			if columns := cli.TerminalWidth(a.Out); columns > 0 {
 				title = shortened(title, max(columns-otherColumnsWidth, minTitleWidth)-len(more))
 			}
@@ -55,6 +55,24 @@ func (a *app) printAlertsWide(all []alert.Alert) {
 		})
 	}
 	a.Table("ID FIRST LAST SEVERITY KIND CLIENT SERVER PORT VERDICT COUNT NODE WHY", rows)
+}
+
+// withDisplayNames returns a copy of an alert with the display names of its services.
+func (a *app) withDisplayNames(al alert.Alert) *alert.Alert {
+	al.Client.Service = a.Show(al.Client.Service)
+	al.Server.Service = a.Show(al.Server.Service)
+	if al.Details == nil {
+		return &al
+	}
+
+	details := *al.Details
+	details.Edges = slices.Clone(details.Edges)
+	for i, e := range details.Edges {
+		details.Edges[i].Client = a.Show(e.Client)
+		details.Edges[i].Server = a.Show(e.Server)
+	}
+	al.Details = &details
+	return &al
 }
 
 // representatives returns the worst alert of an incident, and also the latest one if that is of another kind.

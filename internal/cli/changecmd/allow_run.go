@@ -210,7 +210,7 @@ func (a *app) printPatch(p outcome, d *decision) {
 			folder.PrintDiff(a.Out, policy.Key(e.PolicyName).String(), []byte(e.Before), []byte(e.After))
 		}
 	}
-	for _, line := range cli.EffectLines(&p.Effect) {
+	for _, line := range cli.EffectLines(a.ShowEffect(&p.Effect)) {
 		fmt.Fprintln(a.Out, line)
 	}
 	a.PrintRows("breaks", p.Breaks)

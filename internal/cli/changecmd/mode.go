@@ -280,9 +280,14 @@ func (a *app) printMode(m api.ServiceMode) {
 	for _, w := range m.Warnings {
 		fmt.Fprintf(a.Out, "warning  %s\n", w)
 	}
+	if m.Life == string(directory.Announced) && m.Workloads == 0 {
+		fmt.Fprintf(a.Out, "%s: %s; no such service is known yet, so the mode applies once it is deployed\n",
+			a.Show(m.Service), a.Colorize(m.Mode))
+		return
+	}
 	workloads := cli.Plural(m.Workloads, "workload", "workloads")
 	if m.Unconfirmed > 0 {
 		workloads = fmt.Sprintf("%d of %s", max(m.Workloads-m.Unconfirmed, 0), workloads)
 	}
-	fmt.Fprintf(a.Out, "%s: %s, active in %s\n", cmp.Or(cli.ServiceName(m), "all services"), a.Colorize(m.Mode), workloads)
+	fmt.Fprintf(a.Out, "%s: %s, active in %s\n", cmp.Or(a.Show(cli.ServiceName(m)), "all services"), a.Colorize(m.Mode), workloads)
 }

@@ -70,7 +70,7 @@ func (a *app) listPolicies(all []api.Policy, force api.ClusterForce, clustered b
 		if state == "enforce" { // shown as "active", so that it is not confused with the mode of a service
 			state = "active"
 		}
-		row := []string{p.Kind, cli.PolicyName(p), state, strings.Join(p.Types, ","), strings.Join(p.Selects, ","),
+		row := []string{p.Kind, cli.PolicyName(p), state, strings.Join(p.Types, ","), strings.Join(a.ShowAll(p.Selects), ","),
 			p.Source, cli.Until(p.Expires), cli.Age(p.Applied)}
 		if clustered {
 			row = append(row, cli.NodesOf(p.Force))

@@ -35,6 +35,15 @@ made them. Use --namespace to consider only one namespace.`,
 			} else if err := a.checkLatestChange(cmd.Context(), "policy rollback"); err != nil {
 				return err
 			}
+			if a.Kube == nil && a.NamespaceFlag() != "" {
+				preview, err := a.Client().Preview(cmd.Context(), c.Request)
+				if err == nil {
+					err = a.CheckWithinNamespace(preview, "the rollback")
+				}
+				if err != nil {
+					return err
+				}
+			}
 			return a.run(cmd, &c)
 		},
 	}

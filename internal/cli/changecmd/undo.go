@@ -27,7 +27,7 @@ policy. If a later change conflicts, the command names it and changes nothing.
 
 NUMBER is the one that the change printed, or one from "bulkhead policy history". Without it, the command reverts the
 latest change that is not undone yet, so repeating it goes further back. It skips automatic changes. In Kubernetes, it
-also skips those of other users and of other tools.
+also skips those of other users and of other tools. On a host, --namespace refuses a change that reaches beyond that project.
 
 On a terminal, the command asks before it breaks an observed connection or ends the isolation of a service.
 It exits with 3 if the node of an affected service does not confirm the change.`,
@@ -64,6 +64,9 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 	}
 	if preview.Reversal == nil {
 		return errors.New("the daemon is too old to undo a single change; upgrade it, or use: bulkhead policy rollback")
+	}
+	if err := a.CheckWithinNamespace(preview, fmt.Sprint("change ", preview.Reversal.Change.Number)); err != nil {
+		return err
 	}
 	if c.DryRun {
 		return a.Print(preview, func() { a.printReversal(preview) })

@@ -152,7 +152,7 @@ func (a *app) printExposure(x api.Exposure, details bool) {
 		var rows [][]string
 		for _, s := range x.Services {
 			clients, servers := strconv.Itoa(s.Ingress.Services), strconv.Itoa(s.Egress.Services)
-			rows = append(rows, []string{s.Service, s.Mode, clients, servers, strconv.Itoa(s.Excess), worstText(s.Worst)})
+			rows = append(rows, []string{s.Service, s.Mode, clients, servers, strconv.Itoa(s.Excess), a.worstText(s.Worst)})
 		}
 		a.Table("SERVICE MODE CLIENTS SERVERS EXCESS WORST", rows)
 	}
@@ -174,27 +174,27 @@ func (a *app) printExposure(x api.Exposure, details bool) {
 func (a *app) printPermissions(s api.ServiceExposure) {
 	var rows [][]string
 	for _, p := range s.Permissions {
-		rows = append(rows, []string{p.Class, peerOf(&p), p.Ports, cmp.Or(p.Rule, "-"), cmp.Or(p.Reason, "-")})
+		rows = append(rows, []string{p.Class, a.peerOf(&p), p.Ports, cmp.Or(p.Rule, "-"), cmp.Or(p.Reason, "-")})
 	}
 	a.Table("CLASS PEER PORTS RULE REASON", rows)
 
 	list := func(e api.EndExposure) string {
-		names := cli.Names(e.Peers, func(r api.Reach) string { return r.Service + " (" + r.Ports + ")" })
+		names := cli.Names(e.Peers, func(r api.Reach) string { return a.Show(r.Service) + " (" + r.Ports + ")" })
 		return cmp.Or(count.List(names, 20), "no other service")
 	}
-	fmt.Fprintf(a.Out, "\nat both ends, %s\n  is reachable from %s\n  can reach %s\n", s.Service, list(s.Ingress), list(s.Egress))
+	fmt.Fprintf(a.Out, "\nat both ends, %s\n  is reachable from %s\n  can reach %s\n", a.Show(s.Service), list(s.Ingress), list(s.Egress))
 	if s.Lookups != nil {
 		fmt.Fprintf(a.Out, "  can look up %s\n", cmp.Or(count.List(s.Lookups.Names, 20), "no outside name"))
 	}
 }
 
-func peerOf(p *api.Permission) string {
-	text := "to " + p.Peer
+func (a *app) peerOf(p *api.Permission) string {
+	text := "to " + a.Show(p.Peer)
 	if p.Direction == policy.Ingress.String() {
-		text = "from " + p.Peer
+		text = "from " + a.Show(p.Peer)
 	}
 	if len(p.Except) > 0 {
-		text += " except " + count.List(p.Except, 3)
+		text += " except " + count.List(a.ShowAll(p.Except), 3)
 	}
 	if p.Workload != "" {
 		text += ", for " + p.Workload
@@ -202,9 +202,9 @@ func peerOf(p *api.Permission) string {
 	return text
 }
 
-func worstText(p *api.Permission) string {
+func (a *app) worstText(p *api.Permission) string {
 	if p == nil {
 		return "-"
 	}
-	return fmt.Sprintf("%s: %s (%s)", peerOf(p), p.Ports, cmp.Or(p.Rule, p.Reason))
+	return fmt.Sprintf("%s: %s (%s)", a.peerOf(p), p.Ports, cmp.Or(p.Rule, p.Reason))
 }

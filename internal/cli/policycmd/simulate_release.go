@@ -98,7 +98,7 @@ func (a *app) worldBefore(ctx context.Context, inForce []string) (*release.World
 }
 
 func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o *simulateOptions) (*checkedRelease, error) {
-	answers, err := release.ParseAnswers(o.answers)
+	answers, err := release.ParseAnswers(a.QualifiedAnswers(o.answers))
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}

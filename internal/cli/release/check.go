@@ -8,6 +8,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
@@ -42,6 +43,28 @@ func ParseAnswers(list []string) (proposal.Answers, error) {
 	return answers, err
 }
 
+// storedAnswers returns the answers under the stored names of their services.
+func storedAnswers(given proposal.Answers, services *directory.Directory) (proposal.Answers, error) {
+	out := proposal.Answers{}
+	for _, id := range slices.Sorted(maps.Keys(given)) {
+		parts := strings.Split(id, ":")
+		m, err := services.One(parts[1])
+		if err != nil {
+			return nil, fmt.Errorf("answer %q: %w", id, err)
+		}
+		parts[1] = m.Services[0].Service.String()
+
+		// The question about a declared call names its server too, which need not be a service.
+		if parts[0] == "declared" && len(parts) > 2 {
+			if m, err := services.One(parts[2]); err == nil && m.By == directory.ByName {
+				parts[2] = m.Services[0].Service.String()
+			}
+		}
+		out[strings.Join(parts, ":")] = given[id]
+	}
+	return out, nil
+}
+
 // checker is one call of [Check].
 type checker struct {
 	world         *World
@@ -61,6 +84,9 @@ type checker struct {
 func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	c, err := newChecker(m, w, o)
 	if err != nil {
+		return nil, err
+	}
+	if c.answers, err = storedAnswers(c.answers, directory.OfView(c.after.view)); err != nil {
 		return nil, err
 	}
 	for _, service := range c.deployed {

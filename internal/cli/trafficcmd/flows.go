@@ -122,8 +122,8 @@ func processText(p *api.Process) string {
 func (a *app) flowLine(f api.Flow) string {
 	verdict := fmt.Sprintf("%-5s", f.Verdict+cli.OnDenyText(f.Verdict, f.OnDeny))
 	verdict = strings.Replace(verdict, f.Verdict, a.Colorize(f.Verdict), 1)
-	return fmt.Sprintf("%s  %-6s  %s  %s → %s %s  x%d  %s", cli.Clock(f.Time), eventText(f.Event), verdict, f.Client, serverOf(f),
-		cli.PortOf(f.Protocol, f.Port), f.Count, f.Rule)
+	return fmt.Sprintf("%s  %-6s  %s  %s → %s %s  x%d  %s", cli.Clock(f.Time), eventText(f.Event), verdict,
+		a.Show(f.Client), a.Show(serverOf(f)), cli.PortOf(f.Protocol, f.Port), f.Count, f.Rule)
 }
 
 // eventText returns the display name of an event. The API calls a new connection "birth".

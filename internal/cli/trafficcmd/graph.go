@@ -1,6 +1,7 @@
 package trafficcmd
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -47,13 +48,17 @@ func (a *app) graph() *cobra.Command {
 	return cmd
 }
 
-// renameWorld gives a display name to the node for all outside hosts, which the API calls "world". It edits the nodes
-// and edges in place, so the caller sees the change.
-func renameWorld(g api.Graph) {
-	name := func(s *string) {
-		if *s == "world" {
-			*s = "internet"
+// useDisplayNames gives display names to services, and to the node for all outside hosts, which the API calls "world".
+// It edits the nodes and edges in place, so the caller sees the change.
+func useDisplayNames(g api.Graph) {
+	display := map[string]string{"world": "internet"}
+	for _, n := range g.Nodes {
+		if n.DisplayName != "" {
+			display[n.Name] = n.DisplayName
 		}
+	}
+	name := func(s *string) {
+		*s = cmp.Or(display[*s], *s)
 	}
 	for i := range g.Nodes {
 		name(&g.Nodes[i].Name)
@@ -66,7 +71,7 @@ func renameWorld(g api.Graph) {
 
 // printGraph lists each client once, followed by its servers.
 func (a *app) printGraph(g api.Graph) {
-	renameWorld(g)
+	useDisplayNames(g)
 	nodes := map[string]api.GraphNode{}
 	for _, n := range g.Nodes {
 		nodes[n.Name] = n
@@ -170,7 +175,7 @@ func (a *app) describe(n api.GraphNode, name string) string {
 
 // writeDot writes Graphviz. Edges with denied connections are red.
 func writeDot(w io.Writer, g api.Graph) error {
-	renameWorld(g)
+	useDisplayNames(g)
 	var b strings.Builder
 	b.WriteString("digraph bulkhead {\n  rankdir=LR;\n  node [shape=box];\n")
 	for _, n := range g.Nodes {
@@ -195,7 +200,7 @@ func writeDot(w io.Writer, g api.Graph) error {
 // writeMermaid writes a flowchart for Markdown. Mermaid's IDs must be plain words, so nodes are numbered and labeled
 // with their names.
 func writeMermaid(w io.Writer, g api.Graph) error {
-	renameWorld(g)
+	useDisplayNames(g)
 	ids := map[string]string{}
 	var b strings.Builder
 	b.WriteString("flowchart LR\n")

@@ -73,7 +73,7 @@ func keepServices(r *api.Review, selected cli.ServiceFilter) {
 func (a *app) printReview(r api.Review) {
 	undecided := 0
 	for _, e := range r.Held {
-		fmt.Fprintf(a.Out, "%s  x%d, first %s ago", heldEdgeText(e), e.Count, cli.Age(e.First))
+		fmt.Fprintf(a.Out, "%s  x%d, first %s ago", a.heldEdgeText(e), e.Count, cli.Age(e.First))
 		if len(e.Clients) > 0 {
 			fmt.Fprintf(a.Out, ", by %s", quote.Text(e.Clients[0]))
 		}
@@ -89,7 +89,7 @@ func (a *app) printReview(r api.Review) {
 	}
 	for _, p := range r.Probes {
 		fmt.Fprintf(a.Out, "%s tried %d closed ports, starting with %s, %s ago\n",
-			quote.Text(p.Workload), p.Ports, quote.Text(p.Server), cli.Age(p.First))
+			quote.Text(p.Workload), p.Ports, quote.Text(a.Show(p.Server)), cli.Age(p.First))
 	}
 	cli.PrintCaveats(a.Out, nil, r.Incomplete)
 	// others counts the entries, apart from held connections, that need the user's attention.
@@ -110,7 +110,7 @@ func (a *app) printReview(r api.Review) {
 func (a *app) printRequests(list []api.HeldEdge) int {
 	for _, e := range list {
 		fmt.Fprintf(a.Out, "%s  %s  x%d, first %s ago\n  %s\n",
-			e.State, heldEdgeText(e), max(e.Count, e.Denied), cli.Age(e.First), quote.Text(e.Reason))
+			e.State, a.heldEdgeText(e), max(e.Count, e.Denied), cli.Age(e.First), quote.Text(e.Reason))
 	}
 	if len(list) > 0 {
 		fmt.Fprintln(a.Out, "to decide an alerted or denied connection: bulkhead allow|deny CLIENT SERVER PROTOCOL/PORT")
@@ -132,6 +132,7 @@ func (a *app) printLookups(list []api.DeniedLookup) int {
 // printUnseen prints declared dependencies, and returns how many of them can be accepted.
 func (a *app) printUnseen(list []api.Dependency) (decidable int) {
 	for _, d := range list {
+		d.Client, d.Server = a.Show(d.Client), a.Show(d.Server)
 		subject := cmp.Or(d.Client, d.Server+" "+cli.PortOf(d.Protocol, d.Port))
 		if d.Client != "" && d.Server != "" {
 			subject += " → " + d.Server + " " + cli.PortOf(d.Protocol, d.Port)
@@ -146,9 +147,9 @@ func (a *app) printUnseen(list []api.Dependency) (decidable int) {
 }
 
 // heldEdgeText formats an edge for a terminal, with its application protocol.
-func heldEdgeText(e api.HeldEdge) string {
-	server := heldServer(e) + " " + cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)
-	return quote.Text(e.Client) + " → " + quote.Text(server)
+func (a *app) heldEdgeText(e api.HeldEdge) string {
+	server := a.Show(heldServer(e)) + " " + cli.PortWithApp(e.Protocol, e.Port, e.AppProtocol)
+	return quote.Text(a.Show(e.Client)) + " → " + quote.Text(server)
 }
 
 func heldServer(e api.HeldEdge) string {
@@ -194,8 +195,8 @@ func (a *app) decide(decision, short string) *cobra.Command {
 			}
 			return a.Print(r, func() {
 				for _, e := range r.Held {
-					server := heldServer(e) + " " + cli.PortOf(e.Protocol, e.Port)
-					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(e.Client), quote.Text(server))
+					server := a.Show(heldServer(e)) + " " + cli.PortOf(e.Protocol, e.Port)
+					fmt.Fprintf(a.Out, "%s  %s → %s\n", e.State, quote.Text(a.Show(e.Client)), quote.Text(server))
 					a.printNextStep(e)
 				}
 			})

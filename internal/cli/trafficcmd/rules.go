@@ -2,6 +2,7 @@ package trafficcmd
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +17,11 @@ func (a *app) rules() *cobra.Command {
 		Args:              cli.ArgCount("WORKLOAD", 1),
 		ValidArgsFunction: a.OneOf(a.WorkloadNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			text, err := a.Client().Rules(a.Scope(cmd.Context(), nil), args[0], guard)
+			name := args[0]
+			if strings.Contains(name, "/") { // a bare word is an ID
+				name = a.Qualified(name)
+			}
+			text, err := a.Client().Rules(a.Scope(cmd.Context(), nil), name, guard)
 			if err != nil {
 				return err
 			}

@@ -66,6 +66,7 @@ type plan struct {
 	generation uint64        // of the identity index, before the workload was in it
 	late       bool          // no runtime knows its labels yet
 	unresolved time.Duration // how long its runtime may take to write its resolvers; zero if it has
+	ofPodman   bool          // Podman knows it, or its hook has sent it
 	postponed  bool          // see [Handler.canPostpone]
 }
 
@@ -107,7 +108,9 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 	p.record.StartSeen = a.startSeen
 	p.record.JustStarted = a.justStarted
 	if a.container.Source == "" {
-		p.late = h.identify(ctx, sent, &p.record)
+		var source string
+		source, p.late = h.identify(ctx, sent, &p.record)
+		p.ofPodman = source == fromPodman || (len(sent.Interfaces) == 0 && (p.late || source == "store"))
 	} else {
 		h.nameByRuntime(&p.record, req, a.container.Found)
 	}
@@ -145,6 +148,9 @@ func (h *Handler) activate(ctx context.Context, p *plan) error {
 		h.releaseWhenIdentified(w, req)
 	} else if p.late && p.record.AwaitsLabels == "" {
 		h.awaitLabels(w, req)
+	}
+	if p.ofPodman {
+		h.awaitPodmanPorts(w)
 	}
 	if p.unresolved > 0 && !known {
 		h.awaitResolvers(w, p.unresolved)

@@ -77,15 +77,15 @@ func globalAddrs(path string) (out []netip.Addr, err error) {
 	return out, err
 }
 
-// describeByEngine copies the fields that only Docker and Nomad report to a record.
+// describeByEngine copies the fields that only Docker, Podman and Nomad report to a record.
 func describeByEngine(r *store.Workload, c runtimes.Container) {
-	if c.Source != fromDocker && c.Source != fromNomad {
+	if c.Source != fromDocker && c.Source != fromPodman && c.Source != fromNomad {
 		return
 	}
 	if c.Source == fromDocker {
 		r.Engine = fromDocker
 	}
-	if len(r.HostResolvers) == 0 && hasRawSockets() { // only once, because the running container can change its resolv.conf
+	if c.Source != fromPodman && len(r.HostResolvers) == 0 && hasRawSockets() { // only once, because the running container can change its resolv.conf
 		r.HostResolvers = c.HostResolvers
 	}
 	r.Published = nil

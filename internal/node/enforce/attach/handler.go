@@ -101,7 +101,7 @@ func (h *Handler) Run(ctx context.Context) error {
 		return routine.Every(ctx, journalEvery, func() { h.AdoptJournals(ctx) })
 	}
 	return routine.Group(ctx, journal, h.chain.Run, h.routineUnprotected,
-		h.followDocker, h.routineDocker, h.routineRefused, h.followNomad)
+		h.followDocker, h.routineDocker, h.routineRefused, h.followNomad, h.restorePodmanPorts)
 }
 
 // LastUnprotected returns the containers that had no rules at the last check.

@@ -11,13 +11,13 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/runtimes"
 )
 
-// identify adds labels from the runtime if neither the request nor the inventory has any. late means that no runtime
-// knows the container yet.
-func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *store.Workload) (late bool) {
+// identify adds labels from the runtime if neither the request nor the inventory has any. source is the runtime that
+// knows the container, if one was asked. late means that none does yet.
+func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *store.Workload) (source string, late bool) {
 	pod := resolve.PodKey(record.Namespace, record.Name)
 	hasObject := h.hooks.AwaitPod(ctx, pod, req.Args["K8S_POD_UID"])
 	if hasObject || len(record.Labels) > 0 || h.hooks.InInventory(pod) {
-		return false
+		return "", false
 	}
 	former := h.dataplane.Lookup(record.ID)
 	// A known container is getting another interface or was restarted. Reuse its labels, which a runtime never changes.
@@ -27,7 +27,8 @@ func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *stor
 		if len(old.RuntimeLabels) > 0 {
 			record.Namespace = old.Namespace
 			record.Name = old.Name
-			return false
+			record.Published = old.Published
+			return "store", false
 		}
 	}
 	found, err := h.runtimes.Labels(ctx, record.ID)
@@ -36,10 +37,10 @@ func (h *Handler) identify(ctx context.Context, req api.CNIRequest, record *stor
 	}
 	if found.Source == "" {
 		record.AwaitsLabels = h.expectedSource(req, err)
-		return true
+		return "", true
 	}
 	h.nameByRuntime(record, req, found)
-	return false
+	return found.Source, false
 }
 
 // nameByRuntime copies labels and names from the runtime to a record. Names from CNI_ARGS take precedence.

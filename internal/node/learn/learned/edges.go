@@ -37,8 +37,9 @@ type Store struct {
 	Graph    *flow.Graph // the edges that this node has observed or decided
 	Baseline *flow.Baseline
 
-	o       Options
-	archive *archive.Archive
+	o         Options
+	archive   *archive.Archive
+	forgotten forgottenEnds
 }
 
 // New returns an empty Store.

@@ -25,7 +25,7 @@ const (
 
 // Refresh removes the obsolete edges from the local graph, and corrects the ends of the others.
 func (s *Store) Refresh() {
-	s.removeEdges(s.archive.Obsolete)
+	s.forgotten.add(s.removeEdges(s.archive.Obsolete), s.o.Now())
 	s.attributeLocal()
 }
 
@@ -68,14 +68,15 @@ func (s *Store) Expire() {
 // IsForgotten reports whether Forget was called for a service or its namespace.
 func (s *Store) IsForgotten(service identity.Service) bool { return s.archive.IsForgotten(service) }
 
-// removeEdges removes edges from the local graph and baseline.
-func (s *Store) removeEdges(match func(*flow.Edge) bool) {
+// removeEdges removes edges from the local graph and baseline, and returns their keys.
+func (s *Store) removeEdges(match func(*flow.Edge) bool) map[flow.Key]bool {
 	removed := s.Graph.Forget(match)
 	if len(removed) > 0 {
 		s.removeKnown(func(k flow.Known) bool { return removed[k.Key] })
 		s.o.Log.Info("edges removed", "count", len(removed))
 		s.o.Changed()
 	}
+	return removed
 }
 
 // ForgetAccepted removes those of the edges from the baseline that are there only because they were accepted.

@@ -18,6 +18,13 @@ func (ob *Observer) HandleRecord(id string, r flow.Record) {
 	}
 	ruling := ob.decide(&call)
 	lesson := ob.learn(&call, &ruling)
+	if r.Event == flow.Usage && !lesson.counted && call.isEvidence() && ob.Relearns(lesson.Sighting.Key) {
+		// The kernel does not log a call that it has logged recently, so only its counter shows that the edge is in use.
+		r.Event = flow.NewConnection
+		r.Count = 1
+		ob.HandleRecord(id, r)
+		return
+	}
 	if r.Late && !lesson.counted {
 		return // it was already reported
 	}

@@ -152,6 +152,7 @@ func (ob *Observer) Run(ctx context.Context) {
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Minute, ob.storeVolumes) },
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Hour, ob.expire) },
 		ob.routinePrune,
+		ob.routineRelearn,
 		ob.routineManualRuns,
 		func(ctx context.Context) { _ = routine.Every(ctx, time.Second, ob.FollowClock) })
 }

@@ -1,0 +1,73 @@
+package cli
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
+	"github.com/bulkhead-firewall/bulkhead/policy"
+)
+
+// serviceColumns are the columns of a table whose cells [Env.Table] shows as display names.
+var serviceColumns = []string{"SERVICE", "CLIENT", "SERVER"}
+
+// Show returns the display name of a service for text output: shop/db for default/shop-db. It returns any other name
+// unchanged. Every command accepts the result.
+func (env *Env) Show(name string) string {
+	if !env.PrintsText() || !strings.HasPrefix(name, policy.DefaultNamespace+"/") {
+		return name
+	}
+	if display := env.projects(onlyProjects).Display(name); display != name {
+		return quote.Text(display)
+	}
+	return name
+}
+
+// ShowAll is [Env.Show] for a list.
+func (env *Env) ShowAll(names []string) []string {
+	out := slices.Clone(names)
+	for i, name := range out {
+		out[i] = env.Show(name)
+	}
+	return out
+}
+
+// ShowEdge returns a copy of an edge with display names.
+func (env *Env) ShowEdge(e api.Edge) api.Edge {
+	e.Client = env.Show(e.Client)
+	e.Server = env.Show(e.Server)
+	return e
+}
+
+// ShowEffect returns a copy of an effect, which may be nil, with display names.
+func (env *Env) ShowEffect(e *api.Effect) *api.Effect {
+	if e == nil {
+		return nil
+	}
+	out := *e
+	out.Changes = slices.Clone(e.Changes)
+	for i := range out.Changes {
+		c := &out.Changes[i]
+		c.Service = env.Show(c.Service)
+		c.Peer = env.Show(c.Peer)
+		c.Except = env.ShowAll(c.Except)
+	}
+	return &out
+}
+
+// ShowRules returns a copy of proposed rules with display names.
+func (env *Env) ShowRules(rules []api.ProposedRule) []api.ProposedRule {
+	out := slices.Clone(rules)
+	for i := range out {
+		r := &out[i]
+		r.Service = env.Show(r.Service)
+		r.Peer = env.Show(r.Peer)
+		r.Evidence = slices.Clone(r.Evidence)
+		for j, c := range r.Evidence {
+			r.Evidence[j].Client = env.Show(c.Client)
+			r.Evidence[j].Server = env.Show(c.Server)
+		}
+	}
+	return out
+}
