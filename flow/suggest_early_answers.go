@@ -59,10 +59,10 @@ func (s *suggester) withDeclaredShared(svc identity.Service, asked []question) [
 		}
 		asked = append(asked, question{
 			kind: "shared", port: p, dir: policy.Ingress,
-			text: "May future workloads call " + p.String() + " of " + svc.String() + "? Only an answer names it as shared.",
+			text: "May future workloads call " + p.String() + " of " + s.display(svc) + "? Only an answer names it as shared.",
 			choices: []choice{
 				{name: "observed", effect: "only the services that were seen"},
-				{name: "cluster", effect: "every pod of every namespace", needs: []need{everyone}},
+				{name: "cluster", effect: s.wordsOf(svc).everywhere, needs: []need{everyone}},
 			},
 		})
 	}

@@ -63,7 +63,7 @@ func (s *suggester) askHosts(svc identity.Service) (out []question) {
 		if len(all) > 0 {
 			called += ": " + count.List(all, 3)
 		}
-		q.text = fmt.Sprintf("Which outside hosts may %s call on %s? It called %s.", svc, q.port, called)
+		q.text = fmt.Sprintf("Which outside hosts may %s call on %s? It called %s.", s.display(svc), q.port, called)
 
 		q.choices = []choice{{name: "observed", effect: "only the recorded hosts; each further one needs a change of its policy"}}
 		// The choice is named after its patterns, so that a recorded answer never comes to mean further domains.

@@ -23,7 +23,7 @@ func (s *suggester) askProxy(svc identity.Service) []question {
 	return []question{{
 		kind:  proposal.Proxy,
 		dir:   policy.Egress,
-		text:  fmt.Sprintf("Is %s a proxy that may call future backends? %s Until you answer, new backends will be denied.", svc, sign),
+		text:  fmt.Sprintf("Is %s a proxy that may call future backends? %s Until you answer, new backends will be denied.", s.display(svc), sign),
 		edges: filter(s.out[svc], s.isPodCall),
 		choices: []choice{
 			{name: "observed", effect: "only its present backends; each new one needs a change of its policy"},
@@ -41,7 +41,7 @@ func (s *suggester) signOfProxy(svc identity.Service) string {
 	published := slices.ContainsFunc(s.in[svc], s.isPublished)
 	for _, e := range s.out[svc] {
 		if published && s.isPodCall(e) && !s.sameApplication(svc, e.Server.Service) {
-			return fmt.Sprintf("It has outside clients, and calls %s of another application.", e.Server.Service)
+			return fmt.Sprintf("It has outside clients, and calls %s of another application.", s.display(e.Server.Service))
 		}
 	}
 	if s.isAnswered(proposal.Proxy, svc) {

@@ -20,8 +20,6 @@ func (s *suggester) askPublished(svc identity.Service) (out []question) {
 	return append(out, s.askUnvisited(svc, out)...)
 }
 
-const openToOutside = "every address outside the cluster, and no further workload"
-
 // isPublished reports whether the client of an edge may be outside the cluster.
 func (s *suggester) isPublished(e *Edge) bool {
 	return s.canExpress(e) && (s.isFromOutside(e) || s.mayBeForwarded(e))
@@ -36,12 +34,12 @@ func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question 
 	clients := s.outsideClientsOf(edges)
 	q := question{
 		kind: "published", port: p, dir: policy.Ingress, required: true,
-		text: fmt.Sprintf("Who may call %s of %s from outside? It was called by %s.", p, svc, clients),
+		text: fmt.Sprintf("Who may call %s of %s from outside? It was called by %s.", p, s.display(svc), clients),
 		// A pod that calls a node port is evidence for the question, but keeps its own rule.
 		edges: slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.Client.Kind == identity.Pod }),
 	}
 	public := wider("published", "The port is open to the outside.")
-	outside := choice{name: "outside", effect: openToOutside, replaces: true}
+	outside := choice{name: "outside", effect: s.wordsOf(svc).outside, replaces: true}
 	outside.needs = []need{{ports: []ports{p}, addrs: clients.addrs, reason: public}}
 	nobody := choice{name: "nobody", effect: "no outside client, not even these", replaces: true}
 	switch {

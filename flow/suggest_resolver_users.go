@@ -36,7 +36,7 @@ func (s *suggester) askResolver(svc identity.Service) (q question, isResolver bo
 		n := need{peer: End{Kind: identity.Pod, Service: user}, ports: dns}
 		n.reason = inferred("declared", "it is the configured resolver of this client.")
 		configured.needs = append(configured.needs, n)
-		names = append(names, user.String())
+		names = append(names, s.display(user))
 		if user.Namespace == svc.Namespace { // any pod can name any address, so other namespaces need the answer
 			q.meanwhile = append(q.meanwhile, n)
 		}
@@ -44,11 +44,11 @@ func (s *suggester) askResolver(svc identity.Service) (q question, isResolver bo
 
 	everyone := need{peer: everyPod, ports: dns, reason: wider("resolver", "It is a resolver, so every pod may query it.")}
 	q.text = fmt.Sprintf("May future workloads use %s as their resolver? It is the resolver of %s. "+
-		"Until you answer, a new service that uses it has no DNS.", svc, count.List(names, 5))
+		"Until you answer, a new service that uses it has no DNS.", s.display(svc), count.List(names, 5))
 	q.choices = []choice{
 		{name: "observed", effect: "only the services that queried it"},
 		configured,
-		{name: "cluster", effect: "every pod of every namespace", replaces: true, needs: []need{everyone}},
+		{name: "cluster", effect: s.wordsOf(svc).everywhere, replaces: true, needs: []need{everyone}},
 	}
 	return q, len(users) > 0
 }

@@ -108,10 +108,10 @@ func (s *suggester) askShared(svc identity.Service) (out []question) {
 			dir:   policy.Ingress,
 			edges: edges,
 			text: fmt.Sprintf("May future workloads call %s of %s, as they would a collector? It is called by %d services of %s.",
-				p, svc, len(clients), count.List(clients.namespaces(), 5)),
+				p, s.display(svc), len(clients), count.List(clients.namespaces(), 5)),
 			choices: []choice{
 				{name: "observed", effect: "only these services"},
-				{name: "cluster", effect: "every pod of every namespace", replaces: true, needs: []need{everyone}},
+				{name: "cluster", effect: s.wordsOf(svc).everywhere, replaces: true, needs: []need{everyone}},
 			},
 		})
 	}

@@ -31,7 +31,7 @@ func (s *suggester) askUnvisited(svc identity.Service, visited []question) (out 
 		}
 
 		q := question{kind: "published", port: first, dir: policy.Ingress}
-		q.text = fmt.Sprintf("Who may call %s of %s from outside? No outside client was seen.", name, svc)
+		q.text = fmt.Sprintf("Who may call %s of %s from outside? No outside client was seen.", name, s.display(svc))
 		if slices.Contains(declared, first) {
 			q.text += " The port is published, and closes unless you answer outside."
 			// A port that has other clients serves a known purpose, so the question does not block its service.
@@ -43,7 +43,7 @@ func (s *suggester) askUnvisited(svc identity.Service, visited []question) (out 
 			needs = append(needs, need{peer: anyNode, ports: all[:n], reason: public})
 		}
 		q.choices = []choice{
-			{name: "outside", effect: openToOutside, needs: needs},
+			{name: "outside", effect: s.wordsOf(svc).outside, needs: needs},
 			{name: "addresses", effect: "only the addresses that are seen; so far none"},
 			{name: "nobody", effect: "no outside client", replaces: true},
 		}

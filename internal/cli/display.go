@@ -12,9 +12,15 @@ import (
 // serviceColumns are the columns of a table whose cells [Env.Table] shows as display names.
 var serviceColumns = []string{"SERVICE", "CLIENT", "SERVER"}
 
-// Show returns the display name of a service for text output: shop/db for default/shop-db. It returns any other name
-// unchanged. Every command accepts the result.
+// everyPod are the peers by which the API names all future workloads of a host.
+var everyPod = []string{"every pod", "every pod of " + policy.DefaultNamespace}
+
+// Show returns the display name of a service for text output: shop/db for default/shop-db. Every command accepts the
+// result. A host with projects has containers instead of pods. Any other name is returned unchanged.
 func (env *Env) Show(name string) string {
+	if env.PrintsText() && slices.Contains(everyPod, name) && len(env.projects(onlyProjects).All()) > 0 {
+		return "every container"
+	}
 	if !env.PrintsText() || !strings.HasPrefix(name, policy.DefaultNamespace+"/") {
 		return name
 	}
