@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -26,6 +27,8 @@ const (
 
 // directories caches the daemon's directory of services.
 type directories struct {
+	usesDaemon atomic.Bool // the command has a client, so the names in its output are those of the daemon
+
 	mu          sync.Mutex
 	byNamespace map[string]cachedDirectory // see [api.PathServices]
 	ofFiles     *directory.Directory       // replaces the daemon's

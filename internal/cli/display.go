@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -18,13 +19,17 @@ var everyPod = []string{"every pod", "every pod of " + policy.DefaultNamespace}
 // Show returns the display name of a service for text output: shop/db for default/shop-db. Every command accepts the
 // result. A host with projects has containers instead of pods. Any other name is returned unchanged.
 func (env *Env) Show(name string) string {
-	if env.PrintsText() && slices.Contains(everyPod, name) && len(env.projects(onlyProjects).All()) > 0 {
-		return "every container"
-	}
-	if !env.PrintsText() || !strings.HasPrefix(name, policy.DefaultNamespace+"/") {
+	isFuture := slices.Contains(everyPod, name)
+	hasDirectory := env.directories.usesDaemon.Load() || env.directories.ofFiles != nil
+	if !env.PrintsText() || !hasDirectory || !(isFuture || strings.HasPrefix(name, policy.DefaultNamespace+"/")) {
 		return name
 	}
-	if display := env.projects(onlyProjects).Display(name); display != name {
+
+	d := env.projects(onlyProjects)
+	if isFuture && slices.ContainsFunc(d.All(), func(e *directory.Entry) bool { return e.Project != "" }) {
+		return "every container"
+	}
+	if display := d.Display(name); display != name {
 		return quote.Text(display)
 	}
 	return name

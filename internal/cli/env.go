@@ -118,6 +118,7 @@ func (env *Env) Client() *api.Client {
 
 // RawClient is like Client, but it does not make text safe for a terminal.
 func (env *Env) RawClient() *api.Client {
+	env.directories.usesDaemon.Store(true)
 	if env.Backend != nil {
 		return api.NewClientWithTransport("the cluster", env.Backend)
 	}

@@ -23,8 +23,8 @@ import (
 
 const exposureHelp = `Show what can reach each service and what it can reach, under all policies and modes.
 
-Without an argument, it prints one line for each service, the worst first. For one service, it lists each permission
-with the rule that grants it:
+Without an argument, it prints one line for each service, the worst first and those that do not run last. For one
+service, it lists each permission with the rule that grants it:
 
   used      observed connections need it
   decided   it was answered, accepted or inferred, or it expires

@@ -23,7 +23,7 @@ func (r *run) planLookups(ctx context.Context, now *rollout.Facts) (plan rollout
 		plan = rollout.Plan{Steps: plan.Steps}
 	}
 	if len(plan.Steps) > 0 {
-		summary = "DNS stays open for " + rollout.List(plan.Steps[0].Services) + ", so data can leave in the names of lookups"
+		summary = "DNS stays open for " + rollout.List(r.env.ShowAll(plan.Steps[0].Services)) + ", so data can leave in the names of lookups"
 	}
 	return plan, summary, err
 }

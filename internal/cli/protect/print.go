@@ -40,7 +40,7 @@ func (r *run) printServices() {
 		} else if next == "" {
 			next = "-"
 		}
-		rows = append(rows, []string{s.Name, string(s.Stage), next})
+		rows = append(rows, []string{r.env.Show(s.Name), string(s.Stage), next})
 	}
 	if r.abridges() {
 		r.env.Table("SERVICES STAGE NEXT", foldServices(rows))
@@ -89,7 +89,7 @@ func (r *run) printCommands(commands []string) {
 }
 
 func (r *run) printEdge(e api.HeldEdge) {
-	r.printf("%s\n", rollout.EdgeText(e.Edge))
+	r.printf("%s\n", rollout.EdgeText(r.env.ShowEdge(e.Edge)))
 	if len(e.Names) > 0 {
 		r.printf("  looked up as %s\n", rollout.List(e.Names))
 	}
@@ -119,9 +119,9 @@ const maxTrialGains = 10
 // printEffect prints all gains of a step. A whole new policy takes away everything that it does not list, so losses are
 // printed only for edits.
 func (r *run) printEffect(step *rollout.Step) {
-	lines := gainLines(&step.Effect)
+	lines := gainLines(r.env.ShowEffect(&step.Effect))
 	if r.Opts.Details || slices.Contains([]rollout.Action{rollout.Update, rollout.Revise, rollout.Routes, rollout.Prune, rollout.Narrow}, step.Action) {
-		lines = cli.EffectLines(&step.Effect)
+		lines = cli.EffectLines(r.env.ShowEffect(&step.Effect))
 	}
 	if more := len(lines) - maxTrialGains; more > 1 && step.Action == rollout.StartTrial && !r.Opts.Details {
 		lines = append(lines[:maxTrialGains], fmt.Sprintf("to list %d more gains, add --details", more))
@@ -145,7 +145,7 @@ func gainLines(e *api.Effect) []string {
 }
 
 func (r *run) stepTitle(step *rollout.Step) string {
-	services := rollout.List(step.Services)
+	services := rollout.List(r.env.ShowAll(step.Services))
 	policies := cli.Plural(len(step.Change.Docs), "generated policy", "generated policies")
 	switch step.Action {
 	case rollout.Update:
@@ -208,7 +208,7 @@ func (r *run) printAccepted(step *rollout.Step) {
 		if len(services) == len(step.Services) {
 			r.printf("  accepted risk: %s\n", risk)
 		} else {
-			r.printf("  accepted risk: %s, for %s\n", risk, rollout.List(services))
+			r.printf("  accepted risk: %s, for %s\n", risk, rollout.List(r.env.ShowAll(services)))
 		}
 	}
 }
@@ -221,7 +221,7 @@ func (r *run) printRules(step *rollout.Step, details bool) {
 	for _, text := range step.Adds {
 		r.printf("  added: %s\n", quote.Text(text))
 	}
-	lines, abridged := proposal.Describe(step.Rules, details)
+	lines, abridged := proposal.Describe(r.env.ShowRules(step.Rules), details)
 	for _, line := range lines {
 		r.printf("  %s\n", quote.Text(line))
 	}

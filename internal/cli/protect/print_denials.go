@@ -26,7 +26,7 @@ func (r *run) printDenials() {
 		if (waiver == flow.ByTemporaryRule || waiver == flow.BySharedAddress) && (d.Denied == 0 || passesNow) {
 			label = "passed"
 		}
-		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(rollout.EdgeText(d.Edge)), times, cli.Age(d.Last), quote.Text(d.Reason))
+		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(rollout.EdgeText(r.env.ShowEdge(d.Edge))), times, cli.Age(d.Last), quote.Text(d.Reason))
 		r.printCommands(d.Commands)
 	}
 	if more := len(unnamed) - len(shown); more > 0 {

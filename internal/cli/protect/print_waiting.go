@@ -21,9 +21,9 @@ type serviceReason struct{ service, reason string }
 func (r *run) printBlockers() {
 	groups := r.newWaitGroups()
 	for _, g := range groups {
-		services := rollout.List(g.services)
+		services := rollout.List(r.env.ShowAll(g.services))
 		if r.Opts.Details {
-			services = strings.Join(g.services, ", ")
+			services = strings.Join(r.env.ShowAll(g.services), ", ")
 		}
 		r.printf("\nwaiting  %s: %s\n", services, g.reason)
 		for _, commands := range g.remedies {
@@ -36,7 +36,7 @@ func (r *run) printBlockers() {
 		// The risk alone is shorter than a list of services, but it would also cover the other reasons with that risk.
 		accept := g.risk
 		if !r.abridges() || slices.ContainsFunc(groups, func(o *waitGroup) bool { return o != g && o.risk == g.risk }) {
-			accept += ":" + strings.Join(g.services, ","+g.risk+":")
+			accept += ":" + strings.Join(r.env.ShowAll(g.services), ","+g.risk+":")
 		}
 		r.printf("  to accept the risk: %s\n", r.Command().Option("--accept", accept))
 	}

@@ -91,7 +91,7 @@ func (r *run) printRestarts() {
 		if r.abridges() {
 			n = min(n, maxRestarts)
 		}
-		r.printf("\nrestart  %s: %s\n  run: %s\n", effect, rollout.List(services[:n]), strings.Join(commands[:n], " && "))
+		r.printf("\nrestart  %s: %s\n  run: %s\n", effect, rollout.List(r.env.ShowAll(services[:n])), strings.Join(commands[:n], " && "))
 		if n < len(services) {
 			r.printf("  for a command that restarts all %d, add --details\n", len(services))
 		}

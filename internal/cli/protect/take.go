@@ -61,7 +61,7 @@ func (r *run) checkUnchanged(ctx context.Context, step *rollout.Step, p api.Prev
 
 	for _, row := range p.Breaks {
 		if !step.MayBreak(row.Edge) {
-			return cli.Refused("the step would now break %s"+again, rollout.EdgeText(row.Edge))
+			return cli.Refused("the step would now break %s"+again, rollout.EdgeText(r.env.ShowEdge(row.Edge)))
 		}
 	}
 	shown := gainLines(&step.Effect)

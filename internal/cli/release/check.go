@@ -86,9 +86,6 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
-	if c.answers, err = storedAnswers(c.answers, directory.OfView(c.after.view)); err != nil {
-		return nil, err
-	}
 	for _, service := range c.deployed {
 		c.checkPolicies(service)
 		c.checkNew(service)
@@ -140,6 +137,9 @@ func newChecker(m *Manifests, w *World, o Options) (c *checker, err error) {
 		return nil, err
 	}
 	if c.after, err = newState(next); err != nil {
+		return nil, err
+	}
+	if o.Answers, err = storedAnswers(o.Answers, directory.OfView(c.after.view)); err != nil {
 		return nil, err
 	}
 	c.answers = proposal.Recorded(c.after.set.Policies()...)

@@ -94,8 +94,17 @@ func Of(in *Input, r api.ExposureRequest) (api.Exposure, error) {
 	for _, row := range rows {
 		out.Services = append(out.Services, *row)
 	}
+
+	// Nothing can reach a service while it does not run, so those that do come first.
+	idleRank := map[string]int{}
+	for service := range s.selected {
+		if s.Services.Lookup(service).Life != directory.Running {
+			idleRank[service.String()] = 1
+		}
+	}
 	slices.SortFunc(out.Services, func(a, b api.ServiceExposure) int {
-		return cmp.Or(widths[b.Service]-widths[a.Service], b.Excess-a.Excess, strings.Compare(a.Service, b.Service))
+		return cmp.Or(idleRank[a.Service]-idleRank[b.Service],
+			widths[b.Service]-widths[a.Service], b.Excess-a.Excess, strings.Compare(a.Service, b.Service))
 	})
 	return out, nil
 }
