@@ -251,11 +251,13 @@ var serviceUses = []struct {
 	{line: "trace NAME shop/hub 80", fails: states}, // it needs a kernel
 	{line: "mode NAME", fails: []string{gone}},
 	{line: "mode NAME enforce --dry-run", future: true},
-	{line: "protect NAME --dry-run", fails: []string{gone}},
+	{line: "protect NAME --dry-run", fails: []string{announced, gone}},
 	{line: "protect shop/hub --accept traffic:NAME --dry-run"},
 	{line: "protect shop/hub --answer wide:NAME=keep --dry-run", future: true},
 	{line: "protect --trial 1m NAME --dry-run", future: true},
 	{line: "alerts --service NAME"},
+	{line: "alerts allow 000000 NAME", fails: states, quiet: true}, // there is no such alert
+	{line: "alerts block 000000 NAME", fails: states, quiet: true},
 	{line: "flows --service NAME"},
 	{line: "flows forget NAME", fails: []string{announced, gone}},
 	{line: "review --service NAME"},
@@ -270,7 +272,7 @@ var serviceUses = []struct {
 	{line: "policy promote NAME --now --dry-run", quiet: true},
 	{line: "policy delete NAME --dry-run", quiet: true},
 	{line: "policy simulate -f DIR/release.yaml --answer scraper:NAME=all"},
-	{line: "policy explain NAME shop/hub 80 -f DIR/policy.yaml -f DIR/workloads.json", fails: states[1:]},
+	{line: "policy explain NAME shop/hub TCP/80 -f DIR/policy.yaml -f DIR/workloads.json", fails: states[1:]},
 	{line: "exposure NAME -f DIR/policy.yaml -f DIR/workloads.json", fails: states[1:]},
 }
 
@@ -300,7 +302,7 @@ func isFailure(code int) bool { return code == cli.ExitError || code == 2 }
 // trySpellings compares the result of each spelling with that of the stored name.
 func (h *liveHost) trySpellings(t *testing.T, line, state string, fails bool) {
 	stored := h.stored("shop/" + state)
-	namesIt := regexp.MustCompile(stored + `([^-]|$)`)
+	namesIt := regexp.MustCompile(stored + `(-app)?([^-]|$)`) // an application can have a mode of its own
 	wantCode, want := h.run(strings.ReplaceAll(line, "NAME", stored) + " -o json")
 	if isFailure(wantCode) != fails {
 		t.Errorf("%s, for %s: exit code %d; want failure: %t\n%s", line, stored, wantCode, fails, want)

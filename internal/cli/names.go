@@ -49,6 +49,17 @@ func (env *Env) Endpoint(s string) string {
 	return env.Qualified(s)
 }
 
+// Subjects is [Env.Qualified] for the subjects of an alert, which have the form SERVER[:PROTOCOL/PORT].
+func (env *Env) Subjects(given []string) []string {
+	out := slices.Clone(given)
+	for i, subject := range out {
+		if server, _, _ := strings.Cut(subject, ":"); strings.Contains(server, "/") {
+			out[i] = env.Qualified(server) + subject[len(server):]
+		}
+	}
+	return out
+}
+
 // StoredEnd is like [Env.Endpoint] for a request that compares names with those of recorded calls.
 func (env *Env) StoredEnd(ctx context.Context, s string) (string, error) {
 	end := Endpoint(s)

@@ -41,7 +41,7 @@ If Argo CD or Flux manages a policy, only your files change. Without -f, the com
 		Args:              someArgs("an alert ID is required"),
 		ValidArgsFunction: a.completeAlert,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.runAlertChange(cmd, &c, api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: args[1:]}, paths)
+			return a.runAlertChange(cmd, &c, api.AlertChangeRequest{ID: args[0], Allow: allow, Servers: a.Subjects(args[1:])}, paths)
 		},
 	}
 	cmd.Flags().StringArrayVarP(&paths, "file", "f", nil, "policy file or directory to update as well; may be repeated")

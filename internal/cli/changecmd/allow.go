@@ -103,7 +103,7 @@ func (a *app) readIntent(cmd *cobra.Command, d *decision, args []string) (err er
 		d.intent.Calls = []api.Call{call}
 	case len(args) > 0 && alertID.MatchString(args[0]):
 		d.intent.Alert = args[0]
-		d.intent.Subjects = args[1:]
+		d.intent.Subjects = a.Subjects(args[1:])
 	default:
 		return cli.Usage(cmd, "%s: want CLIENT SERVER PORT, or the ID of an alert", cmd.CommandPath())
 	}

@@ -282,7 +282,7 @@ func (a *app) printMode(m api.ServiceMode) {
 	}
 	if m.Life == string(directory.Announced) && m.Workloads == 0 {
 		fmt.Fprintf(a.Out, "%s: %s; no such service is known yet, so the mode applies once it is deployed\n",
-			a.Show(m.Service), a.Colorize(m.Mode))
+			cmp.Or(m.DisplayName, m.Service), a.Colorize(m.Mode))
 		return
 	}
 	workloads := cli.Plural(m.Workloads, "workload", "workloads")

@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -106,7 +107,8 @@ func (a *app) checkRelease(ctx context.Context, manifests *release.Manifests, o 
 	if err != nil {
 		return nil, err
 	}
-	report, err := release.Check(manifests, world, release.Options{Only: o.only, Dir: o.out, Answers: answers})
+	find := func(name string) (directory.Match, error) { return a.FindServices(ctx, name) }
+	report, err := release.Check(manifests, world, release.Options{Only: o.only, Dir: o.out, Answers: answers, FindService: find})
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}

@@ -16,6 +16,9 @@ import (
 
 // Options adjust a check.
 type Options struct {
+	// FindService resolves a name in an answer that the release and the running workloads do not know. It may be nil.
+	FindService func(name string) (directory.Match, error)
+
 	Only    bool             // the policies of the release replace all others
 	Dir     string           // the directory for [Report.Write], if any
 	Answers proposal.Answers // they replace those that the policies record
@@ -44,11 +47,21 @@ func ParseAnswers(list []string) (proposal.Answers, error) {
 }
 
 // storedAnswers returns the answers under the stored names of their services.
-func storedAnswers(given proposal.Answers, services *directory.Directory) (proposal.Answers, error) {
+func storedAnswers(o *Options, services *directory.Directory) (proposal.Answers, error) {
+	find := func(name string) (directory.Match, error) {
+		m, err := services.One(name)
+		if err != nil && o.FindService != nil { // the state lacks the labels of stopped services
+			if known, knownErr := o.FindService(name); knownErr == nil && len(known.Services) == 1 {
+				return known, nil
+			}
+		}
+		return m, err
+	}
+
 	out := proposal.Answers{}
-	for _, id := range slices.Sorted(maps.Keys(given)) {
+	for _, id := range slices.Sorted(maps.Keys(o.Answers)) {
 		parts := strings.Split(id, ":")
-		m, err := services.One(parts[1])
+		m, err := find(parts[1])
 		if err != nil {
 			return nil, fmt.Errorf("answer %q: %w", id, err)
 		}
@@ -56,11 +69,11 @@ func storedAnswers(given proposal.Answers, services *directory.Directory) (propo
 
 		// The question about a declared call names its server too, which need not be a service.
 		if parts[0] == "declared" && len(parts) > 2 {
-			if m, err := services.One(parts[2]); err == nil && m.By == directory.ByName {
+			if m, err := find(parts[2]); err == nil && m.By == directory.ByName {
 				parts[2] = m.Services[0].Service.String()
 			}
 		}
-		out[strings.Join(parts, ":")] = given[id]
+		out[strings.Join(parts, ":")] = o.Answers[id]
 	}
 	return out, nil
 }
@@ -139,7 +152,7 @@ func newChecker(m *Manifests, w *World, o Options) (c *checker, err error) {
 	if c.after, err = newState(next); err != nil {
 		return nil, err
 	}
-	if o.Answers, err = storedAnswers(o.Answers, directory.OfView(c.after.view)); err != nil {
+	if o.Answers, err = storedAnswers(&o, directory.OfView(c.after.view)); err != nil {
 		return nil, err
 	}
 	c.answers = proposal.Recorded(c.after.set.Policies()...)
