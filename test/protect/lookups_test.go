@@ -219,6 +219,9 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	if strings.Contains(alerts, "absent.example") {
 		t.Error("got an alert for a name that never existed, want none")
 	}
+	s.run(0, protectShop, "denied  shop/db → new.partner.example lookup", "allow shop/db new.partner.example TCP/443")
+	s.run(0, "bulkhead review", "denied  shop/db → new.partner.example lookup")
+	s.run(0, "bulkhead status", " lookup")
 	id := regexp.MustCompile(`"id": ?"(\w+)"`).FindStringSubmatch(alerts)[1]
 	s.run(0, "bulkhead allow "+id+" new.partner.example", "443 is assumed")
 	s.resolves("new.partner.example", true)
@@ -228,6 +231,10 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.resolves("unrelated.example", true)
 	s.run(0, "bulkhead deny shop/db unrelated.example lookup")
 	s.resolves("unrelated.example", false)
+	s.await("bulkhead alerts -o json", "looks up unrelated.example,")
+	s.run(0, "bulkhead review", "no connections need review") // one name is allowed, and the other refused
+	s.run(0, "bulkhead policy get shop/db-lookups -o json", `"shop/db"`)
+	s.run(0, "bulkhead exposure shop/db", "can look up _ldap._tcp.corp.example")
 	s.run(3, "bulkhead deny shop/db api.vendor.example lookup", "allowed by shop/db egress")
 	s.run(0, s.printed(out, "undo:"))
 	s.resolves("unrelated.example", true)

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -20,7 +21,13 @@ func (r *run) planLookups(ctx context.Context, now *rollout.Facts) (plan rollout
 		plan, err = r.PlanLookups(now, seen)
 	}
 	if !asked {
+		questions := plan.Questions
 		plan = rollout.Plan{Steps: plan.Steps}
+		if len(questions) > 0 {
+			services := cli.Names(questions, func(q api.Question) string { return q.Service })
+			plan.Notef("DNS stays open for %s until a question about its names is answered: %s",
+				rollout.List(services), r.Opts.Scope.Flag("--lookups").Out(r.Opts.Out))
+		}
 	}
 	if len(plan.Steps) > 0 {
 		summary = "DNS stays open for " + rollout.List(r.env.ShowAll(plan.Steps[0].Services)) + ", so data can leave in the names of lookups"

@@ -73,6 +73,11 @@ func (r *run) offerCommand(action rollout.Action) string {
 	if r.Opts.Only == rollout.RestrictLookups && len(r.Opts.Accept) > 0 {
 		c = c.Option("--accept", strings.Join(r.Opts.Accept, ","))
 	}
+	for _, q := range r.Report.Questions {
+		if r.Opts.Only == rollout.RestrictLookups && q.Answer != "" {
+			c = c.Option("--answer", q.ID+"="+q.Answer)
+		}
+	}
 	return c.Out(r.Opts.Out).String()
 }
 
@@ -82,6 +87,9 @@ func (r *run) takeOnly(ctx context.Context) error {
 		return err
 	}
 	for _, answer := range r.Opts.Answers.List() {
+		if r.Opts.Only == rollout.RestrictLookups && rollout.IsLookupsQuestion(answer) {
+			continue
+		}
 		r.Report.Waitf("", "the answer %s has no effect with %s; give it in a run of its own", quote.Text(answer), offers[r.Opts.Only].flag)
 	}
 	r.changed = r.Opts.Only != rollout.Routes // which needs no measurement

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
@@ -19,14 +20,17 @@ func (r *run) printDenials() {
 	}
 	shown := rollout.FirstDenials(unnamed)
 	for _, d := range shown {
-		times := cli.Plural(int(max(d.Denied, d.Count)), "time", "times")
+		seen := fmt.Sprintf(" (%s, last %s ago)", cli.Plural(int(max(d.Denied, d.Count)), "time", "times"), cli.Age(d.Last))
+		if d.IsLookup() {
+			seen = ""
+		}
 		label := "denied"
 		waiver := flow.Waiver(d.Waiver)
 		passesNow := r.Facts.Team && d.State == rollout.StateHeld // even if it was denied before the trial
 		if (waiver == flow.ByTemporaryRule || waiver == flow.BySharedAddress) && (d.Denied == 0 || passesNow) {
 			label = "passed"
 		}
-		r.printf("\n%s  %s (%s, last %s ago): %s\n", label, quote.Text(rollout.EdgeText(r.env.ShowEdge(d.Edge))), times, cli.Age(d.Last), quote.Text(d.Reason))
+		r.printf("\n%s  %s%s: %s\n", label, quote.Text(rollout.EdgeText(r.env.ShowEdge(d.Edge))), seen, quote.Text(d.Reason))
 		r.printCommands(d.Commands)
 	}
 	if more := len(unnamed) - len(shown); more > 0 {

@@ -58,12 +58,36 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 		}
 		open = append(open, d)
 	}
+	for _, l := range f.Review.Lookups {
+		if o.Selects(l.Client) {
+			open = append(open, lookupDenial(l, o))
+		}
+	}
 	slices.SortStableFunc(open, func(a, b Denial) int {
 		return cmp.Or(ordered.CompareBool(b.OfTrial(), a.OfTrial()),
 			ordered.CompareBool(a.fromOutside(), b.fromOutside()), cmp.Compare(b.Count+b.Denied, a.Count+a.Denied))
 	})
 	return open, futile
 }
+
+// lookupDenial converts a denied lookup. The call that would have followed was never made, so its port is a guess.
+func lookupDenial(l api.DeniedLookup, o *Options) Denial {
+	edge := api.Edge{Client: l.Client, Server: l.Name, Protocol: api.ProtocolLookup}
+	d := Denial{HeldEdge: api.HeldEdge{Edge: edge, State: l.State, Reason: l.Reason}}
+	if l.Trial {
+		d.Waiver = string(flow.ByTemporaryRule)
+	}
+
+	lookup := command.Lookup(l.Client, l.Name)
+	if call := command.AfterLookup(l.Client, l.Name); call != lookup {
+		d.Commands = []string{command.Allow(call).Out(o.Out).String()}
+	}
+	d.Commands = append(d.Commands, command.Allow(lookup).Out(o.Out).String(), command.Deny(lookup).Out(o.Out).String())
+	return d
+}
+
+// IsLookup reports whether the denial is that of a DNS lookup, which has no counts and no decision in the review.
+func (d Denial) IsLookup() bool { return d.Protocol == api.ProtocolLookup }
 
 // decisions returns the commands that allow and refuse a connection. No command overrides a Deny rule.
 func (f *Facts) decisions(e api.HeldEdge, o *Options) []string {
@@ -136,7 +160,7 @@ func (f *Facts) starvedBy(service string, o *Options) (out []Blocker) {
 func (r *Run) Askable() []api.HeldEdge {
 	out := r.Facts.undecided()
 	for _, d := range FirstDenials(r.Report.Denials) {
-		if d.State == StateDenied && d.Sweep == "" && d.Rule == "" && !r.Facts.Team {
+		if d.State == StateDenied && d.Sweep == "" && d.Rule == "" && !d.IsLookup() && !r.Facts.Team {
 			out = append(out, d.HeldEdge)
 		}
 	}

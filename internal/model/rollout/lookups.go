@@ -3,13 +3,16 @@ package rollout
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -23,35 +26,48 @@ func (r *Run) PlanLookups(now *Facts, seen api.Lookups) (plan Plan, _ error) {
 
 	for _, row := range seen.Services {
 		service, err := identity.ParseService(row.Service)
-		if err != nil || !r.Opts.Selects(row.Service) || (len(row.Policies) > 0 && row.Problem == "") {
+		if err != nil || !r.Opts.Selects(row.Service) {
 			continue
 		}
-		p := permit.LookupPolicy(service, nil, row.Names)
-		step, shadow := try, ActivePolicy{}
-		obstacles := r.lookupObstacles(now, row, seen.Missing)
-		if i := slices.IndexFunc(now.Policies, func(x ActivePolicy) bool { return x.Key() == p.Key() }); i >= 0 {
-			step, shadow = restrict, now.Policies[i]
-			if tried := ParseOne(shadow.YAML); shadow.Shadow() && permit.IsLookupPolicy(tried) {
-				p.Spec = tried.Spec
-			} else if len(obstacles) == 0 {
-				obstacles = []string{fmt.Sprintf("another policy has the name %s; rename it", p.Name)}
+		if len(row.Policies) > 0 && row.Problem == "" && (row.Restricted || row.Open == "") {
+			now.noteListsByName(&plan, service)
+			continue
+		}
+		if reason := now.lookupObstacle(r.Opts, row, seen.Missing); reason != "" {
+			if reason == row.Open { // no user can remove this one
+				plan.Notef("DNS stays open for %s: %s", row.Service, reason)
+			} else {
+				plan.Waitf("", "DNS stays open for %s: %s", row.Service, reason)
 			}
+			continue
 		}
 
-		for _, text := range obstacles {
-			if text == row.Open { // no user can remove this one
-				plan.Notef("DNS stays open for %s: %s", row.Service, text)
-			} else {
-				plan.Waitf("", "DNS stays open for %s: %s", row.Service, text)
-			}
+		p, shadow, err := now.listOf(service, row.Names)
+		if err != nil {
+			plan.Waitf("", "DNS stays open for %s: %v", row.Service, err)
+			continue
 		}
-		if len(obstacles) == 0 {
-			if err := r.addLookups(step, row.Service, p, shadow); err != nil {
-				return plan, err
-			}
+		names, complete := r.completeList(&plan, row, p.Spec.Lookups.Names, shadow != nil)
+		if !complete {
+			continue
+		}
+		p.Spec.Lookups = &policy.Lookups{Names: names}
+
+		step := try
+		if shadow != nil {
+			step = restrict
+		}
+		if err := r.addLookups(step, row.Service, p, shadow); err != nil {
+			return plan, err
 		}
 	}
 
+	for _, id := range slices.Sorted(maps.Keys(r.Opts.Answers)) {
+		raised := slices.ContainsFunc(plan.Questions, func(q api.Question) bool { return q.ID == id })
+		if !raised && IsLookupsQuestion(id) {
+			plan.Waitf(id, "the answer to %s has no effect, because that service gets no new list now", quote.Text(id))
+		}
+	}
 	for _, step := range []*Step{try, restrict} {
 		if len(step.Services) > 0 {
 			step.SetChange(step.Change)
@@ -62,35 +78,71 @@ func (r *Run) PlanLookups(now *Facts, seen api.Lookups) (plan Plan, _ error) {
 	return plan, nil
 }
 
-// lookupObstacles returns the reasons why the names of a service cannot be restricted now.
-func (r *Run) lookupObstacles(now *Facts, row api.ServiceLookups, missing []api.MissingNode) (out []string) {
-	enforced := slices.ContainsFunc(now.Modes, func(m api.ServiceMode) bool { return m.Service == row.Service && m.Mode == enforceMode })
-	accepts := func(risk string) bool {
-		return slices.Contains(r.Opts.Accept, risk) || slices.Contains(r.Opts.Accept, risk+":"+row.Service)
-	}
+// lookupObstacle returns the reason why a service cannot get a list of names now, or "".
+func (f *Facts) lookupObstacle(o *Options, row api.ServiceLookups, missing []api.MissingNode) string {
+	enforced := slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Service == row.Service && m.Mode == enforceMode })
 	switch {
 	case !enforced:
-		out = []string{"it is not enforced yet"}
+		return "it is not enforced yet"
 	case row.Open != "":
-		return []string{row.Open}
+		return row.Open
 	case row.Problem != "":
-		out = []string{row.Problem}
-	case len(missing) > 0 && !accepts(RiskIncomplete):
-		out = []string{fmt.Sprintf("the lookups on node %s are unknown: %s", missing[0].Node, missing[0].Reason)}
+		return row.Problem
+	case len(missing) > 0 && !o.acceptsForLookups(RiskIncomplete, row.Service):
+		return fmt.Sprintf("the lookups on node %s are unknown: %s", missing[0].Node, missing[0].Reason)
 	case !row.StartSeen:
-		out = []string{"its lookups were not seen from its start; restart it, and if that does not help: bulkhead doctor"}
-	case !accepts(RiskBreaks):
-		const maxListed = 5
-		for _, name := range row.Requested[:min(len(row.Requested), maxListed)] {
-			out = append(out, fmt.Sprintf("it also looked up %s; to deny that, add --accept %s:%s; to allow it: %s",
-				name, RiskBreaks, row.Service, command.Allow(command.AfterLookup(row.Service, name))))
+		return "its lookups were not seen from its start; restart it, and if that does not help: bulkhead doctor"
+	}
+	return ""
+}
+
+func (o *Options) acceptsForLookups(risk, service string) bool {
+	return slices.Contains(o.Accept, risk) || slices.Contains(o.Accept, risk+":"+service)
+}
+
+// ownSelector returns the selector of a service's own policy, or nil. A list that has it selects the same workloads,
+// also after a rename.
+func (f *Facts) ownSelector(service string) (selector *metav1.LabelSelector) {
+	for _, p := range f.Own(service) {
+		if p.exclusive() && (selector == nil || p.parsed.Isolates(policy.Egress)) {
+			selector = &p.parsed.Spec.PodSelector
 		}
 	}
-	return out
+	return selector
+}
+
+// listOf returns the list that is being tried for a service, with its shadow, or else a new one with some names.
+func (f *Facts) listOf(service identity.Service, names []string) (policy.Policy, *ActivePolicy, error) {
+	p := permit.LookupPolicy(service, f.ownSelector(service.String()), names)
+	for i, x := range f.Policies {
+		selects := slices.Equal(x.Selects, []string{service.String()})
+		if x.Shadow() && selects && !x.wide && permit.IsLookupPolicy(x.parsed) {
+			p.Name, p.Spec = x.Key().Name, x.parsed.Spec
+			return p, &f.Policies[i], nil
+		}
+	}
+	if slices.ContainsFunc(f.Policies, func(x ActivePolicy) bool { return x.Key() == p.Key() }) {
+		return p, nil, fmt.Errorf("another policy has the name %s, and is no list for only this service; delete or rename it", p.Name)
+	}
+	return p, nil, nil
+}
+
+// noteListsByName reports the lists that would not follow a service's own policy through a rename.
+func (f *Facts) noteListsByName(plan *Plan, service identity.Service) {
+	own := f.ownSelector(service.String())
+	if own == nil || own.MatchLabels[identity.ServiceLabel] != "" {
+		return
+	}
+	for _, p := range f.selecting(service.String(), func(p ActivePolicy) bool { return permit.IsLookupPolicy(p.parsed) }) {
+		if p.parsed.Spec.PodSelector.MatchLabels[identity.ServiceLabel] != "" {
+			plan.Notef("%s selects %s by its name, so a rename would end the restriction; to prevent that, select %s",
+				p.Key(), service, metav1.FormatLabelSelector(own))
+		}
+	}
 }
 
 // addLookups adds the policy of one service to a step. shadow is its tried version, if there is one.
-func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow ActivePolicy) error {
+func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow *ActivePolicy) error {
 	p.Shadow = true
 	tried, triedErr := policy.Marshal(p)
 	p.Shadow = false
@@ -101,7 +153,12 @@ func (r *Run) addLookups(step *Step, service string, p policy.Policy, shadow Act
 
 	d := Document{Key: p.Key(), Text: string(active)}
 	edit := api.PolicyText{PolicyName: api.PolicyName(p.Key()), After: string(tried)}
-	if step.Action == RestrictLookups {
+	if shadow != nil {
+		before := p
+		before.Shadow, before.Spec = true, shadow.parsed.Spec
+		if tried, err = policy.Marshal(before); err != nil {
+			return err
+		}
 		edit.Before, edit.After = string(tried), string(active)
 		step.Shadows = append(step.Shadows, api.PolicyName{Kind: shadow.Kind, Namespace: shadow.Namespace, Name: shadow.Name})
 	}

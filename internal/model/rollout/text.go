@@ -27,4 +27,9 @@ func CallOf(e api.Edge) command.Call {
 
 func describe(e api.HeldEdge) string { return EdgeText(e.Edge) + " needs a decision: " + e.Reason }
 
-func portOf(protocol string, port uint16) string { return fmt.Sprintf("%s/%d", protocol, port) }
+func portOf(protocol string, port uint16) string {
+	if protocol == api.ProtocolLookup {
+		return protocol
+	}
+	return fmt.Sprintf("%s/%d", protocol, port)
+}

@@ -1,0 +1,77 @@
+package rollout
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+)
+
+func numberedNames(format string, n int) (out []string) {
+	for i := range n {
+		out = append(out, fmt.Sprintf(format, i))
+	}
+	return out
+}
+
+func TestPlanLookups(t *testing.T) {
+	const head = "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata: {name: %s, namespace: shop}\nspec: {podSelector: {matchLabels: {%s}}, %s}"
+	cdn := numberedNames("n%d.cdn.example", 257)
+
+	for _, c := range []struct {
+		name   string
+		row    api.ServiceLookups
+		shadow string // the labels of a list that is being tried, with the name a.example
+		answer string
+		want   []string
+	}{
+		{"the selector of the own policy", api.ServiceLookups{Names: []string{"a.example"}}, "", "", []string{"shadow-lookups", "app: site", "a.example"}},
+		{"a shadow of an earlier release", api.ServiceLookups{}, "bulkhead.dev/service: web", "", []string{"step lookups", "bulkhead.dev/service: web"}},
+		{"no filter", api.ServiceLookups{Open: "cannot be filtered"}, "", "", []string{"note DNS stays open for shop/web: cannot be filtered"}},
+		{"many names", api.ServiceLookups{Names: cdn}, "", "", []string{"wait", "--answer 'lookups:shop/web=*.cdn.example'"}},
+		{"a wildcard", api.ServiceLookups{Names: cdn}, "", "*.cdn.example", []string{"may also look up *.cdn.example]"}},
+		{"too many to list", api.ServiceLookups{Names: cdn}, "", "listed", []string{"wait", "257 names"}},
+		{"few enough", api.ServiceLookups{Names: cdn[:9]}, "", "listed", []string{"shadow-lookups", "n8.cdn.example"}},
+		{"a public suffix", api.ServiceLookups{Names: numberedNames("user%d.github.io", 9)}, "", "", []string{"shadow-lookups", "user8.github.io"}},
+		{"a public suffix as the answer", api.ServiceLookups{}, "", "*.github.io", []string{"wait", "anyone can register"}},
+		{"names that change while tried", api.ServiceLookups{Requested: cdn[:9]}, "app: site", "", []string{"wait", "*.cdn.example"}},
+		{"a record while tried", api.ServiceLookups{Requested: []string{"_x._tcp.a.example"}}, "app: site", "", []string{"wait", "=_x._tcp.a.example"}},
+		{"its answer", api.ServiceLookups{Requested: []string{"_x._tcp.a.example"}}, "app: site", "_x._tcp.a.example",
+			[]string{"step lookups", "a.example, _x._tcp.a.example"}},
+	} {
+		now := &Facts{Modes: []api.ServiceMode{{Service: "shop/web", Mode: enforceMode}}}
+		add := func(name, mode, labels, spec string, types ...string) {
+			text := fmt.Sprintf(head, name, labels, spec)
+			now.add(api.Policy{Kind: "Policy", Namespace: "shop", Name: name, Mode: mode, YAML: text, Selects: []string{"shop/web"}, Types: types}, ParseOne(text))
+		}
+		add("web", "enforce", "app: site", "policyTypes: [Egress]", "Egress")
+		if c.shadow != "" {
+			add("web-lookups", "shadow", c.shadow, "isolate: false, lookups: {names: [a.example]}")
+		}
+
+		r := &Run{Opts: &Options{Only: RestrictLookups, Selects: func(string) bool { return true }, Answers: proposal.Answers{}}}
+		if c.answer != "" {
+			r.Opts.Answers["lookups:shop/web"] = c.answer
+		}
+		c.row.Service, c.row.StartSeen = "shop/web", true
+		plan, err := r.PlanLookups(now, api.Lookups{Services: []api.ServiceLookups{c.row}})
+
+		got := fmt.Sprintln(err)
+		for _, step := range plan.Steps {
+			got += fmt.Sprintln("step", step.Action, step.Scope, step.Change.Docs[0].Text)
+		}
+		for _, w := range plan.Waits {
+			got += fmt.Sprintln("wait", w.Reason)
+		}
+		for _, note := range plan.Notes {
+			got += fmt.Sprintln("note", note)
+		}
+		for _, want := range c.want {
+			if !strings.Contains(got, want) || len(plan.Steps)+len(plan.Waits)+len(plan.Notes) != 1 {
+				t.Errorf("%s: got %s, want one item with %q", c.name, got, want)
+			}
+		}
+	}
+}
