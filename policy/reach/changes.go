@@ -10,6 +10,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -18,9 +19,9 @@ var families = [2]string{"IPv4", "IPv6"}
 // link is the traffic from one class to another.
 type link struct {
 	client, server string
-	pairs          int                                // the number of workload pairs that the link represents
-	from, to       [2]netip.Addr                      // by family
-	allows         func(set, family int) portset.Set  // the protocols and ports that oldSet or newSet allows
+	pairs          int           // the number of workload pairs that the link represents
+	from, to       [2]netip.Addr // by family
+	allows         verdicts
 	example        func(family int) policy.Connection // without protocol and port
 }
 
@@ -34,8 +35,8 @@ func (d *differ) compare(l link) {
 		if !l.hasFamily(f) {
 			continue
 		}
-		before := l.allows(oldSet, f)
-		after := l.allows(newSet, f)
+		before := l.allows[oldSet][f]
+		after := l.allows[newSet][f]
 		opened[f] = after.Without(before)
 		closed[f] = before.Without(after)
 	}
@@ -138,75 +139,90 @@ func (d *differ) asResolver(q policy.Connection) (passes bool) {
 	return passes
 }
 
-// names compares the DNS names that a class may reach.
+// names compares the DNS names that a class may reach by its dnsName rules.
 func (d *differ) names(c *class) {
-	if !c.egressChanged {
-		return
-	}
-	egress := c.sides[newSet].Egress
-	before := namesOf(c.sides[oldSet].Egress)
-	after := namesOf(egress)
-	for name := range before {
-		d.name(c, name, before[name].Without(after[name]), false, egress)
-	}
-	for name := range after {
-		d.name(c, name, after[name].Without(before[name]), true, egress)
-	}
-}
-
-func namesOf(s policy.Side) map[string]portset.Set {
-	out := map[string]portset.Set{}
-	for _, n := range s.Names {
-		e := policy.Entry{Protocol: n.Protocol, Port: n.Port, EndPort: n.EndPort}
-		out[n.Name] = append(out[n.Name], spanOf(e))
-	}
-	for name, spans := range out {
-		out[name] = portset.Union(spans)
-	}
-	return out
-}
-
-// name records the traffic to a DNS name that is newly allowed or newly denied.
-func (d *differ) name(c *class, name string, r portset.Set, allowed bool, side policy.Side) {
-	if len(r) == 0 {
-		return
-	}
-	server := "name " + name
-	key := rowKey{client: c.name, server: server, traffic: r.String(), allowed: allowed}
-	row := d.rows[key]
-	if row == nil {
-		row = &Change{
-			Client:  c.name,
-			Server:  server,
-			Allowed: allowed,
-			What:    key.traffic,
-			Side:    policy.Egress,
-			Reason:  "no rule names it any more",
+	e := c.egress
+	done := map[string]bool{}
+	for _, name := range e.names {
+		if done[name.Name] || !e.changed {
+			continue
 		}
-		for _, n := range side.Names {
-			if allowed && n.Name == name {
-				row.Rule = n.Rule
-				row.Reason = fmt.Sprintf("%s allows %s", n.Rule, name)
+		done[name.Name] = true
+
+		var allowed, byName, byRule [2]portset.Set
+		var rule string
+		for _, variant := range e.names {
+			if variant.Name != name.Name {
+				continue
+			}
+			for set, access := range e.access {
+				for _, r := range access.Rulings(variant) {
+					if r.Allow {
+						allowed[set] = allowed[set].Or(r.Ports)
+					}
+					if r.Allow && r.Policy != nil {
+						byRule[set] = byRule[set].Or(r.Ports)
+					}
+					if r.Allow && r.Policy != nil && slices.ContainsFunc(r.Policy.Spec.Egress[r.Index].Peers, isName) {
+						byName[set] = byName[set].Or(r.Ports)
+						if set == newSet && len(r.Ports.Without(byRule[oldSet])) > 0 {
+							rule = r.Rule
+						}
+					}
+				}
 			}
 		}
-		d.rows[key] = row
+
+		if lost := byName[oldSet].Without(allowed[newSet]); len(lost) > 0 {
+			d.addNamed(c, Change{Server: "name " + name.Name, What: lost.String(), Reason: "no rule names it any more"})
+		}
+		if gained := byName[newSet].Without(byRule[oldSet]); len(gained) > 0 {
+			reason := fmt.Sprintf("%s allows %s", rule, name.Name)
+			d.addNamed(c, Change{Server: "name " + name.Name, Allowed: true, What: gained.String(), Rule: rule, Reason: reason})
+		}
 	}
-	row.Pairs += len(c.members)
-	// A total of zero makes differ.result use the number of workloads of the client's service instead.
-	d.totals[[2]string{c.name, server}] = 0
+}
+
+func isName(p policy.Peer) bool { return p.DNSName != "" }
+
+// lookups compares the names that a class may look up.
+func (d *differ) lookups(c *class) {
+	var rules [2]policy.LookupRules
+	for set, u := range d.universes {
+		rules[set] = d.sets[set].LookupsIn(u.View, c.egress.subject[set].Workload)
+	}
+	for _, x := range effect.CompareLookups(rules[oldSet], rules[newSet]) {
+		_, reason := rules[newSet].Decide(strings.Replace(x.Name, "*", "any.name", 1))
+		d.addNamed(c, Change{Server: "name " + x.Name, Allowed: x.Gained, What: "DNS lookups", Reason: reason})
+	}
+}
+
+// addNamed counts the members of a class under a change whose server is a DNS name.
+func (d *differ) addNamed(c *class, change Change) {
+	key := rowKey{client: c.name, server: change.Server, traffic: change.What, allowed: change.Allowed}
+	if d.rows[key] == nil {
+		change.Client, change.Side = c.name, policy.Egress
+		d.rows[key] = &change
+	}
+	d.rows[key].Pairs += len(c.members)
+}
+
+// pairsOf returns the number of pairs between two ends.
+func (d *differ) pairsOf(client, server string) int {
+	clients, servers := d.members[client], d.members[server]
+	switch {
+	case client == server:
+		return clients * (clients - 1)
+	case clients > 0 && servers > 0:
+		return clients * servers
+	}
+	return cmp.Or(d.totals[[2]string{client, server}], d.totals[[2]string{server, client}], clients)
 }
 
 func (d *differ) result() Difference {
 	out := Difference{Classes: len(d.workloads), Cut: d.cut}
-	members := map[string]int{}
-	for _, c := range d.workloads {
-		members[c.name] += len(c.members)
-	}
 	for _, row := range d.rows {
-		row.Of = d.totals[[2]string{row.Client, row.Server}]
-		if row.Of == 0 {
-			row.Of = members[row.Client]
-		}
+		row.Of = d.pairsOf(row.Client, row.Server)
 		out.Changes = append(out.Changes, *row)
 	}
 	slices.SortFunc(out.Changes, func(a, b Change) int {

@@ -1,10 +1,12 @@
 package reach
 
 import (
+	"fmt"
 	"net/netip"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -42,26 +44,41 @@ func DiffViews(
 	from, to *policy.Set,
 	judge func(*policy.Set, policy.Connection) policy.Decision,
 ) Difference {
-	v := newVocabulary(after, from, to)
-	v.before = before
 	d := &differ{
-		view:      after,
-		before:    before,
-		sets:      [2]*policy.Set{oldSet: from, newSet: to},
-		judge:     judge,
-		workloads: v.workloads(),
-		others:    v.others(),
-		rows:      map[rowKey]*Change{},
-		totals:    map[[2]string]int{},
+		view:    after,
+		before:  before,
+		sets:    [2]*policy.Set{oldSet: from, newSet: to},
+		judge:   judge,
+		members: map[string]int{},
+		rows:    map[rowKey]*Change{},
+		totals:  map[[2]string]int{},
+		onNodes: map[nodeKey]*effect.Universe{},
+	}
+	u := effect.NewUniverse(after, from, to)
+	d.universes = [2]*effect.Universe{u, u}
+	if before != after {
+		d.universes[oldSet] = effect.NewUniverse(before, from, to)
+	}
+
+	// If labels differ, so may the verdicts of an unchanged policy.
+	byParty := d.classify()
+	changed := map[*class]bool{}
+	for _, p := range u.Affected(from, to) {
+		for _, c := range byParty[p] {
+			changed[c] = true
+		}
 	}
 	for _, c := range d.workloads {
-		d.compile(c)
+		c.egress = d.newEnd(c, policy.Egress, changed[c] || before != after, byParty)
+		c.ingress = d.newEnd(c, policy.Ingress, changed[c] || before != after, byParty)
 	}
-	d.pairs()
+
+	d.compareWorkloads()
+	d.compareOthers()
 	return d.result()
 }
 
-// The indexes of the two sets, in differ.sets and class.sides.
+// The indexes of the two sets.
 const (
 	oldSet = iota
 	newSet
@@ -72,12 +89,14 @@ type differ struct {
 	view      *identity.View
 	before    *identity.View // the view for the first set
 	sets      [2]*policy.Set
+	universes [2]*effect.Universe
+	onNodes   map[nodeKey]*effect.Universe
 	judge     func(*policy.Set, policy.Connection) policy.Decision
+
 	workloads []*class
-	others    []*class
+	members   map[string]int // the number of workloads, by service
 	rows      map[rowKey]*Change
-	totals    map[[2]string]int // the number of pairs, by names of client and server
-	onNodes   map[viewKey]*identity.View
+	totals    map[[2]string]int // the number of pairs of a service and an end that is no workload, by their names
 	cut       bool
 }
 
@@ -88,154 +107,121 @@ type rowKey struct {
 	allowed        bool
 }
 
-func (d *differ) compile(c *class) {
-	w := c.members[0]
-	previous := d.before.Workload(w.ID)
-	before := d.sets[oldSet].Entries(d.onNodeOf(d.before, previous), previous)
-	after := d.sets[newSet].Entries(d.onNodeOf(d.view, w), w)
-	c.sides = [2]*sides{oldSet: {Sides: before}, newSet: {Sides: after}}
-	c.egressChanged = !same(before.Egress, after.Egress)
-	c.ingressChanged = !same(before.Ingress, after.Ingress)
-	for _, s := range c.sides {
-		s.egress = newTable(s.Egress)
-		s.ingress = newTable(s.Ingress)
-	}
-}
-
-// onNodeOf returns the view from a workload's node.
-func (d *differ) onNodeOf(view *identity.View, w *identity.Workload) *identity.View {
-	addrs := view.NodeOf(w)
-	if w.Node == "" || len(addrs) == 0 {
-		return view
-	}
-	key := viewKey{view, w.Node}
-	if d.onNodes[key] == nil {
-		if d.onNodes == nil {
-			d.onNodes = map[viewKey]*identity.View{}
+// compareWorkloads visits the pairs in which one end names the other. All other pairs depend only on what their ends allow
+// the rest, so servers that are alike in that are skipped together.
+func (d *differ) compareWorkloads() {
+	var groups [][]int
+	groupOf := map[string]int{}
+	position := map[*class]int{}
+	namedBy := map[*class][]int{}
+	for i, s := range d.workloads {
+		position[s] = i
+		for c := range s.ingress.named {
+			namedBy[c] = append(namedBy[c], i)
 		}
-		d.onNodes[key] = view.On(w.Node, addrs)
+		key := fmt.Sprintf("%d", s.ingress.rest)
+		if _, known := groupOf[key]; !known {
+			groupOf[key] = len(groups)
+			groups = append(groups, nil)
+		}
+		groups[groupOf[key]] = append(groups[groupOf[key]], i)
 	}
-	return d.onNodes[key]
-}
 
-type viewKey struct {
-	view *identity.View
-	node string
-}
-
-func (d *differ) pairs() {
 	for _, c := range d.workloads {
-		for _, s := range d.workloads {
-			d.betweenWorkloads(c, s)
+		servers := namedBy[c]
+		for s := range c.egress.named {
+			servers = append(servers, position[s])
 		}
-		for _, o := range d.others {
-			d.outwards(c, o)
-			d.inwards(o, c)
+		for _, group := range groups {
+			if c.egress.rest.and(d.workloads[group[0]].ingress.rest).differ() {
+				servers = append(servers, group...)
+			}
 		}
-		d.names(c)
+
+		slices.Sort(servers)
+		for _, i := range slices.Compact(servers) {
+			d.betweenWorkloads(c, d.workloads[i])
+		}
+		if d.cut {
+			return
+		}
 	}
 }
 
 // betweenWorkloads compares the connectivity between two classes of workloads. Within one class it
 // uses two members, because a workload's traffic with itself is not filtered.
 func (d *differ) betweenWorkloads(c, s *class) {
-	server := s.members[0]
-	pairs := len(c.members) * len(s.members)
-	if c == s {
-		if len(c.members) < 2 {
-			return
-		}
-		server = c.members[1]
-		pairs = len(c.members) * (len(c.members) - 1)
-	}
-	d.totals[[2]string{c.name, s.name}] += pairs
-	if !c.egressChanged && !s.ingressChanged {
+	if (!c.egress.changed && !s.ingress.changed) || (c == s && len(c.members) < 2) {
 		return
 	}
-	client := c.members[0]
-	from := perFamily(client.Addrs)
-	to := perFamily(server.Addrs)
+	client, server := c.members[0], s.members[0]
+	seenByServer := client
+	pairs := len(c.members) * len(s.members)
+	if c == s { // both ends are those of the first member
+		server, seenByServer = c.members[1], c.members[1]
+		pairs -= len(c.members)
+	}
+
+	from, to := c.addrs, perFamily(server.Addrs)
 	d.compare(link{
 		client: c.name,
 		server: s.name,
 		pairs:  pairs,
 		from:   from,
 		to:     to,
-		allows: func(set, f int) portset.Set { return between(c, s, set, from[f], to[f]) },
+		allows: d.allowsMember(c.egress, s, server).and(d.allowsMember(s.ingress, c, seenByServer)),
 		example: func(f int) policy.Connection {
 			return policy.Connection{Client: podAt(client, from[f]), Server: podAt(server, to[f])}
 		},
 	})
 }
 
-// between returns the protocols and ports that a set allows from the address from in class c to the address to in class s.
-//
-// Both sides are compiled for the first member of their class. If c and s are the same class, from is that member's own
-// address, for which its ingress has no entries. The ingress is then queried with to, the address of the second member.
-func between(c, s *class, set int, from, to netip.Addr) portset.Set {
-	if c == s {
-		from = to
-	}
-	return c.sides[set].egress.at(to).And(s.sides[set].ingress.at(from))
-}
-
 func podAt(w *identity.Workload, a netip.Addr) identity.Peer {
 	return identity.Peer{Kind: identity.Pod, Addr: a, Workload: w}
 }
 
-// outwards compares a class's egress to an end that no policy selects.
-func (d *differ) outwards(c, o *class) {
-	name := o.nameFor(c.members[0])
+// compareOthers compares the connectivity between workloads and the ends that no policy selects.
+func (d *differ) compareOthers() {
+	others := d.hosts()
+	others = append(others, d.outside(others)...)
+	changed := map[string]bool{}
+	for _, c := range d.workloads {
+		changed[c.name] = changed[c.name] || c.egress.changed || c.ingress.changed
+	}
+
+	for _, c := range d.workloads {
+		if !changed[c.name] {
+			continue
+		}
+		for _, o := range others {
+			d.withOther(c, o)
+		}
+		d.names(c)
+		d.lookups(c)
+	}
+}
+
+// withOther compares both directions between a class of workloads and another end. Resolvers open no connections.
+func (d *differ) withOther(c, o *class) {
+	w := c.members[0]
+	name := o.nameFor(w)
 	d.totals[[2]string{c.name, name}] += len(c.members)
-	if !c.egressChanged {
-		return
+	if c.egress.changed {
+		d.compare(link{
+			client: c.name, server: name, pairs: len(c.members), from: c.addrs, to: o.addrs,
+			allows: d.allows(c.egress, nil, o.addrs),
+			example: func(f int) policy.Connection {
+				return policy.Connection{Client: podAt(w, c.addrs[f]), Server: d.view.Peer(o.addrs[f])}
+			},
+		})
 	}
-	w := c.members[0]
-	from := perFamily(w.Addrs)
-	to := perFamily(o.addrs)
-	d.compare(link{
-		client: c.name,
-		server: name,
-		pairs:  len(c.members),
-		from:   from,
-		to:     to,
-		allows: func(set, f int) portset.Set { return c.sides[set].egress.at(to[f]) },
-		example: func(f int) policy.Connection {
-			return policy.Connection{Client: podAt(w, from[f]), Server: d.view.Peer(to[f])}
-		},
-	})
-}
-
-// inwards compares a class's ingress from an end that no policy selects. Resolvers open no connections.
-func (d *differ) inwards(o, c *class) {
-	if o.name == DNS {
-		return
+	if c.ingress.changed && o.name != DNS {
+		d.compare(link{
+			client: name, server: c.name, pairs: len(c.members), from: o.addrs, to: c.addrs,
+			allows: d.allows(c.ingress, nil, o.addrs),
+			example: func(f int) policy.Connection {
+				return policy.Connection{Client: d.view.Peer(o.addrs[f]), Server: podAt(w, c.addrs[f])}
+			},
+		})
 	}
-	name := o.nameFor(c.members[0])
-	d.totals[[2]string{name, c.name}] += len(c.members)
-	if !c.ingressChanged {
-		return
-	}
-	w := c.members[0]
-	from := perFamily(o.addrs)
-	to := perFamily(w.Addrs)
-	d.compare(link{
-		client: name,
-		server: c.name,
-		pairs:  len(c.members),
-		from:   from,
-		to:     to,
-		allows: func(set, f int) portset.Set { return c.sides[set].ingress.at(from[f]) },
-		example: func(f int) policy.Connection {
-			return policy.Connection{Client: d.view.Peer(from[f]), Server: podAt(w, to[f])}
-		},
-	})
-}
-
-// nameFor returns the name of c relative to w: OwnNode if c is the node that w runs on.
-func (c *class) nameFor(w *identity.Workload) string {
-	if c.node != "" && c.node == w.Node {
-		return OwnNode
-	}
-	return c.name
 }

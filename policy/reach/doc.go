@@ -1,7 +1,6 @@
-// Package reach computes how connectivity differs between two sets of policies. [DiffViews] compares compiled entries
-// instead of trying ports: all protocols and ports form one number line, of which each end allows some ranges. Unowned
-// addresses are divided into cells by the policies' blocks, and workloads that no selector, block or named port
-// distinguishes are evaluated once.
+// Package reach computes how connectivity differs between two sets of policies. [DiffViews] takes the parties that
+// policies distinguish, and the verdicts of each end for all ports, from the engine that also previews changes. It adds
+// what that leaves apart: it combines both ends of a connection, and counts workloads.
 //
-// The package does no I/O.
+// The cost follows the rules and the differences, not the number of pairs. The package does no I/O.
 package reach

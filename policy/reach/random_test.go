@@ -2,6 +2,7 @@ package reach
 
 import (
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"net/netip"
 	"testing"
@@ -130,81 +131,126 @@ func (d dice) set(t *testing.T) *policy.Set {
 	return s
 }
 
-// TestRegionsAgreeWithEvaluate compares the regions of classes with the evaluator, for every pair
-// of workloads and random ports. This also shows that grouping workloads into classes loses
-// nothing.
-func TestRegionsAgreeWithEvaluate(t *testing.T) {
+// The changes between services are exactly those that the evaluator finds for all pairs of workloads, on one port of
+// each range that the policies can distinguish. Each change for an outside address has its row too.
+func TestChangesAgreeWithEvaluate(t *testing.T) {
+	type row struct {
+		client, server string
+		allowed        bool
+	}
+	type probe struct {
+		protocol identity.Protocol
+		port     uint16
+	}
+	probes := []probe{{identity.SCTP, 22}, {identity.ICMP, 8}, {identity.ICMPv6, 128}, {47, 0}}
+	for _, port := range []uint16{22, 53, 80, 8050, 8080} {
+		probes = append(probes, probe{identity.TCP, port}, probe{identity.UDP, port})
+	}
+
 	d := dice{rand.New(rand.NewPCG(testseed.Get(t), 0))}
-	rounds := 30
-	for range rounds {
-		view := d.view()
-		a, b := d.set(t), d.set(t)
-		v := newVocabulary(view, a, b)
-		df := &differ{view: view, before: view, sets: [2]*policy.Set{a, b}, workloads: v.workloads(), others: v.others()}
-		of := map[string]*class{}
-		for _, c := range df.workloads {
-			df.compile(c)
-			for _, w := range c.members {
-				of[w.ID] = c
+	for round := range 20 {
+		view, a, b := d.view(), d.set(t), d.set(t)
+		judge := func(set *policy.Set, q policy.Connection) policy.Decision { return set.Evaluate(view, q) }
+		got, outside := map[row]bool{}, map[row]bool{}
+		for _, c := range DiffViews(view, view, a, b, judge).Changes {
+			if e := c.Example; e.Client.Workload != nil && e.Server.Workload != nil &&
+				!e.Client.Workload.HostNetwork && !e.Server.Workload.HostNetwork {
+				got[row{c.Client, c.Server, c.Allowed}] = true
+			} else {
+				outside[row{"", c.Server, c.Allowed}] = true
+			}
+			if c.Pairs < 1 || c.Pairs > c.Of {
+				t.Errorf("round %d: got %d of %d pairs for %s → %s", round, c.Pairs, c.Of, c.Client, c.Server)
 			}
 		}
-		ends := []netip.Addr{netip.MustParseAddr("192.0.2.9"), netip.MustParseAddr("192.0.2.200"), netip.MustParseAddr("8.8.8.8"), netip.MustParseAddr("2001:db8::9"), netip.MustParseAddr("10.244.1.250")}
-		for range 300 {
-			p := pick(d, []identity.Protocol{identity.TCP, identity.UDP, identity.SCTP, identity.ICMP, identity.ICMPv6, 47})
-			port := pick(d, []uint16{53, 80, 8080, 8050, 8, 200, 22})
-			if !p.HasPorts() && !p.IsICMP() {
-				port = 0
-			}
-			w := pick(d, view.Workloads)
-			o := pick(d, view.Workloads)
-			if of[w.ID] == nil || o == w {
-				continue
-			}
-			for si, set := range df.sets {
-				c := of[w.ID]
-				if oc := of[o.ID]; oc != nil {
-					wa, oa := perFamily(w.Addrs), perFamily(o.Addrs)
-					for f := range families {
-						if !wa[f].IsValid() || !oa[f].IsValid() {
-							continue
-						}
-						client, server := c.members[0], oc.members[0]
-						if c == oc {
-							server = c.members[1]
-						}
-						got := between(c, oc, si, perFamily(client.Addrs)[f], perFamily(server.Addrs)[f]).Contains(portset.At(p, port))
-						q := policy.Connection{Client: podAt(w, wa[f]), Server: podAt(o, oa[f]), Protocol: p, Port: port}
-						want := set.Evaluate(view, q)
-						if p == identity.ICMPv6 && f == 0 || p == identity.ICMP && f == 1 {
-							continue
-						}
-						if got != (want.Verdict == policy.Allow) {
-							t.Fatalf("%s → %s %s/%d in set %d: class says %t, evaluator %s: %v", w.ID, o.ID, p, port, si, got, want.Verdict, want.Reasons())
-						}
-					}
-				}
-				x := pick(d, ends)
-				if p == identity.ICMPv6 && x.Is4() || p == identity.ICMP && x.Is6() {
+
+		want := map[row]bool{}
+		compare := func(into map[row]bool, name string, client, server identity.Peer) {
+			for _, p := range probes {
+				q := policy.Connection{Client: client, Server: server, Protocol: p.protocol, Port: p.port}
+				fits := client.Addr.Is4() == server.Addr.Is4() && (!p.protocol.IsICMP() || client.Addr.Is4() == (p.protocol == identity.ICMP))
+				if !fits {
 					continue
 				}
-				var stands netip.Addr
-				for _, o := range df.others {
-					for _, a := range o.addrs {
-						if o.node == "" && o.name != DNS && v.innermost(a) == v.innermost(x) {
-							stands = a
-						}
-					}
-				}
-				if !stands.IsValid() {
-					t.Fatalf("no cell for %s", x)
-				}
-				got := c.sides[si].ingress.at(stands).Contains(portset.At(p, port))
-				want := set.Evaluate(view, policy.Connection{Client: view.Peer(x), Server: podAt(w, w.Addrs[0]), Protocol: p, Port: port})
-				if got != (want.Ingress.Verdict == policy.Allow) {
-					t.Fatalf("%s → %s %s/%d in set %d: class says %t, evaluator %s: %v", x, w.ID, p, port, si, got, want.Verdict, want.Reasons())
+				if after := judge(b, q).Verdict; judge(a, q).Verdict != after {
+					into[row{name, server.Workload.Service.String(), after == policy.Allow}] = true
 				}
 			}
 		}
+		fromOutside := map[row]bool{}
+		for addr, server := range view.Owned() {
+			for from, client := range view.Owned() {
+				if client != server {
+					compare(want, client.Service.String(), podAt(client, from), podAt(server, addr))
+				}
+			}
+			for _, from := range []string{"192.0.2.9", "192.0.2.200", "198.51.100.8", "2001:db8::9"} {
+				compare(fromOutside, "", view.Peer(netip.MustParseAddr(from)), podAt(server, addr))
+			}
+		}
+
+		if !maps.Equal(got, want) {
+			t.Fatalf("round %d: got %v, want %v", round, got, want)
+		}
+		for r := range fromOutside {
+			if !outside[r] {
+				t.Fatalf("round %d: got no change like %v", round, r)
+			}
+		}
+	}
+}
+
+// BenchmarkDiff moves a port of every tenth service. Each service has two pods, calls three others and has a policy.
+func BenchmarkDiff(b *testing.B) {
+	for _, n := range []int{100, 1000, 5000} {
+		b.Run(fmt.Sprint(n), func(b *testing.B) {
+			const perNamespace = 50
+			ix := identity.NewIndex("")
+			var policies [2][]policy.Policy
+			for i := range n {
+				namespace := fmt.Sprint("ns", i/perNamespace)
+				labels := func(offset int) map[string]string {
+					return map[string]string{"app": fmt.Sprint("s", (i+offset+perNamespace)%perNamespace)}
+				}
+				for replica := range 2 {
+					ix.Upsert(identity.Workload{
+						ID: fmt.Sprint(i, "-", replica), Namespace: namespace, Name: fmt.Sprint("p", i, "-", replica), Labels: labels(0),
+						Addrs: []netip.Addr{netip.AddrFrom4([4]byte{10, byte(replica), byte(i >> 8), byte(i)})}, Source: identity.SourceInventory,
+					})
+				}
+				for set := range policies {
+					p := policy.Policy{Kind: policy.KindPolicy, Namespace: namespace, Name: fmt.Sprint("s", i)}
+					p.Spec.PodSelector.MatchLabels = labels(0)
+					port := uint16(80)
+					if set == newSet && i%10 == 0 {
+						port = 81
+					}
+					rule := func(offset int, port uint16) policy.Rule {
+						peer := policy.Peer{PodSelector: &metav1.LabelSelector{MatchLabels: labels(offset)}}
+						return policy.Rule{Peers: []policy.Peer{peer}, Ports: []policy.Port{policy.PortNumber(identity.TCP, port)}}
+					}
+					for offset := 1; offset <= 3; offset++ {
+						p.Spec.Egress = append(p.Spec.Egress, rule(offset, 80))
+						p.Spec.Ingress = append(p.Spec.Ingress, rule(-offset, port))
+					}
+					policies[set] = append(policies[set], p)
+				}
+			}
+			from, fromErr := policy.NewSet(policies[oldSet]...)
+			to, err := policy.NewSet(policies[newSet]...)
+			if err != nil || fromErr != nil {
+				b.Fatal(err, fromErr)
+			}
+
+			view := ix.View()
+			judge := func(set *policy.Set, q policy.Connection) policy.Decision { return set.Evaluate(view, q) }
+			b.ReportAllocs()
+			for b.Loop() {
+				if got := len(DiffViews(view, view, from, to, judge).Changes); got != n/10*3 {
+					b.Fatalf("got %d changes, want %d", got, n/10*3)
+				}
+			}
+		})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"net/netip"
 	"slices"
+	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
@@ -18,22 +19,26 @@ type Access struct {
 	subject   *Party
 	families  []netip.Addr // an address of each family that the subject has or will get; empty if that is unknown
 	end       *policy.End
-	elsewhere *policy.End // the same end on an unknown node
+	elsewhere func() *policy.End // the same end on an unknown node
 }
 
 // Access returns one end of a pod.
 func (u *Universe) Access(set *policy.Set, subject *Party, d policy.Direction) *Access {
-	moved := *subject.Workload
-	moved.Node = unnamed
-	moved.Local = false
-	moved.Resolvers = append([]netip.Addr{}, u.View.ResolversOf(subject.Workload)...)
+	view := u.View
+	elsewhere := sync.OnceValue(func() *policy.End {
+		moved := *subject.Workload
+		moved.Node = unnamed
+		moved.Local = false
+		moved.Resolvers = append([]netip.Addr{}, view.ResolversOf(subject.Workload)...)
+		return set.End(view, &moved, d)
+	})
 
 	a := &Access{
 		view:      u.View,
 		subject:   subject,
 		families:  u.familiesOf(subject),
 		end:       set.End(u.View, subject.Workload, d),
-		elsewhere: set.End(u.View, &moved, d),
+		elsewhere: elsewhere,
 	}
 	a.Isolated = a.end.Isolated()
 	return a
@@ -68,7 +73,7 @@ func AllowedBy(rulings []policy.Ruling) (out portset.Set) {
 func (a *Access) ByFamily(peer *Party) (out [][]policy.Ruling) {
 	end := a.end
 	if peer.Kind == OtherNodes || peer.Kind == APIServer {
-		end = a.elsewhere
+		end = a.elsewhere()
 	}
 
 	for _, other := range a.examples(peer) {

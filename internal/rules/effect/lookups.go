@@ -17,7 +17,11 @@ type LookupChange struct {
 
 // LookupChanges returns the differences between two sets in the lookups of a pod. Losing a restriction is a gain.
 func (u *Universe) LookupChanges(subject *Party, before, after *policy.Set) []LookupChange {
-	old, next := before.LookupsIn(u.View, subject.Workload), after.LookupsIn(u.View, subject.Workload)
+	return CompareLookups(before.LookupsIn(u.View, subject.Workload), after.LookupsIn(u.View, subject.Workload))
+}
+
+// CompareLookups is like [Universe.LookupChanges] for two versions of the rules.
+func CompareLookups(old, next policy.LookupRules) []LookupChange {
 	return slices.Concat(additions(old, next, true), additions(next, old, false))
 }
 

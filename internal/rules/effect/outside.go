@@ -18,12 +18,17 @@ import (
 // examples are documentation addresses (RFC 5737, RFC 3849), which no cluster uses.
 var examples = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
+// Outside returns the world, and a party for each block that any policy names and for some further ones.
+func (u *Universe) Outside(further []netip.Prefix) []*Party {
+	return u.outside(slices.AppendSeq(slices.Clone(further), maps.Keys(u.terms.blocks)), nil, false)
+}
+
 // outside returns the world, and a party for each block and each pattern of DNS names. If a block is a whole address
 // family and the other end has both, the world and the names have a variant for each family.
-func (u *Universe) outside(blocks []netip.Prefix, patterns []string, families []netip.Addr) []*Party {
+func (u *Universe) outside(blocks []netip.Prefix, patterns []string, dualStack bool) []*Party {
 	world := &Party{Kind: World, Name: policy.NetworkWorld}
 	out := []*Party{world}
-	if len(families) != 1 && slices.ContainsFunc(blocks, func(b netip.Prefix) bool { return b.Bits() == 0 }) {
+	if dualStack && slices.ContainsFunc(blocks, func(b netip.Prefix) bool { return b.Bits() == 0 }) {
 		world.Variant = "0.0.0.0/0"
 		out = append(out, &Party{Kind: World, Name: policy.NetworkWorld, Variant: "::/0"})
 	}
@@ -121,6 +126,9 @@ func (u *Universe) freeAddr(blocks []netip.Prefix) (free netip.Addr, found bool)
 		return !slices.ContainsFunc(blocks, func(b netip.Prefix) bool { return b.Contains(a) })
 	})
 	for _, b := range blocks {
+		if !b.IsSingleIP() {
+			candidates = append(candidates, b.Addr().Next()) // it reads like a host
+		}
 		candidates = append(candidates, b.Addr(), netipx.PrefixLastIP(b))
 	}
 

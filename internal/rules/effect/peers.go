@@ -31,7 +31,7 @@ func (u *Universe) Peers(subject *Party, d policy.Direction, sets ...*policy.Set
 		c.parties = append(c.parties, u.Pods...)
 	}
 	node := &Party{Kind: OwnNode, Name: policy.NetworkNode, Addrs: perFamily(u.View.NodeOf(subject.Workload))}
-	return sorted(slices.Concat(c.parties, []*Party{u.Stranger, node}, u.hosts, u.outside(c.blocks, c.names, u.familiesOf(subject))))
+	return sorted(slices.Concat(c.parties, []*Party{u.Stranger, node}, u.hosts, u.outside(c.blocks, c.names, len(u.familiesOf(subject)) != 1)))
 }
 
 // collector is one call of [Universe.Peers].
