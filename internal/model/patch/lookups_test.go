@@ -88,6 +88,8 @@ func TestLookups(t *testing.T) {
 
 	for _, c := range []outcome{
 		{"a name", []string{webLooksUp()}, "allow a.example lookup", "", "web-lookups" + gains + "a.example"},
+		{"a list that selects by name", []string{native("web-lookups", "podSelector: {matchLabels: {bulkhead.dev/service: web}}, isolate: false, lookups: {}")},
+			"allow a.example lookup", "", "web-lookups" + gains + "a.example"},
 		{"a covered name", []string{webLooksUp("'*.cdn.example'")}, "allow a.cdn.example lookup", "", ""},
 		{"a wider pattern", []string{webLooksUp("'?.cdn.example'")}, "allow *.cdn.example lookup", "", "web-lookups" + gains + "*.cdn.example"},
 		{"every name", []string{webLooksUp("a.example")}, "allow * lookup", "", "web-lookups" + gains + "every outside name"},

@@ -50,11 +50,13 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	pair := func(i, j int) (policy.Connection, error) {
 		port, err := portOf(r, protocol, servers[j])
 		c := q.connection(view, clients[i], servers[j], protocol, port)
-		if unresolved != nil {
-			c.Names = unresolved
+		// A replica that has not resolved the name yet will do so before it calls.
+		names := unresolved
+		if names == nil {
+			names = q.Dataplane.NamesKnown(clients[0], servers[j])
 		}
-		if name := strings.ToLower(strings.TrimSuffix(r.Server, ".")); slices.Contains(c.Names, name) {
-			c.Lookup = name
+		if name := strings.ToLower(strings.TrimSuffix(r.Server, ".")); slices.Contains(names, name) {
+			c.Names, c.Lookup = names, name
 		}
 		return c, err
 	}

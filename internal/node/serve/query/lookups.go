@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
@@ -218,6 +219,9 @@ func (q *Service) explainLookup(ctx context.Context, r api.ExplainRequest) (api.
 	x := apirow.ExplainLookup(client.String(), r.Server, rules.Active)
 	x.Verdict = verdict(client).String()
 	x.Egress.Mode = rules.Mode.String()
+	if x.Policy == policy.Deny.String() {
+		x.Remedy = command.Allow(command.Lookup(client.Workload.Service.String(), r.Server)).String()
+	}
 	if verdict(client) != policy.Deny {
 		return x, nil
 	}
@@ -225,7 +229,7 @@ func (q *Service) explainLookup(ctx context.Context, r api.ExplainRequest) (api.
 	switch why, known := q.passesAnyway(ctx, client.Workload, r.Server); {
 	case why != "":
 		x.Verdict, x.Policy = policy.Allow.String(), policy.Allow.String()
-		x.Egress.Verdict, x.Egress.Reason, x.Egress.Fix = x.Verdict, why, nil
+		x.Egress.Verdict, x.Egress.Reason, x.Egress.Fix, x.Remedy = x.Verdict, why, nil, ""
 	case !known:
 		x.Unconfirmed = true
 		x.Notes = append(x.Notes, "node "+client.Workload.Node+" did not answer, or runs no daemon that can filter lookups")
