@@ -117,8 +117,9 @@ func (d draft) setFor(pods []*effect.Party) *policy.Set {
 	seen := map[policy.Key]bool{}
 	for _, pod := range pods {
 		for _, key := range d.origin.about(pod) {
-			if !seen[key] && (d.origin.common.Find(key) == nil || d.indexOf(key) >= 0) {
-				list = append(list, &version{key, d.find(key)})
+			// A key that only another draft has is left alone, because deleting it would delete its shadow too.
+			if p := d.find(key); !seen[key] && p != d.origin.common.Find(key) {
+				list = append(list, &version{key, p})
 			}
 			seen[key] = true
 		}
