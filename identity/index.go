@@ -57,6 +57,7 @@ type Index struct {
 	networks   map[string][]netip.Prefix
 	podBlocks  []netip.Prefix
 	nodes      map[string]NodeInfo
+	labelOrder []string
 	noBuiltIn  [2]bool              // whether the built-in rules for the node and for DNS are disabled
 	partial    bool                 // see [View.Partial]
 	view       atomic.Pointer[View] // the current view; nil if it must be rebuilt

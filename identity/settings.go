@@ -67,6 +67,13 @@ func (ix *Index) SetBuiltIns(node, dns bool) {
 	replaceSetting(ix, &ix.noBuiltIn, [2]bool{!node, !dns})
 }
 
+// SetLabelOrder sets [View.LabelOrder].
+func (ix *Index) SetLabelOrder(order []string) {
+	ix.mu.Lock()
+	defer ix.mu.Unlock()
+	replaceSetting(ix, &ix.labelOrder, slices.Clone(order))
+}
+
 // SetPartial sets [View.Partial].
 func (ix *Index) SetPartial(partial bool) {
 	ix.mu.Lock()

@@ -23,6 +23,7 @@ type View struct {
 	PodBlocks  []netip.Prefix            // the cluster's pod ranges, may be empty
 	Services   []KubeService             // all Services, in the order given
 	Nodes      map[string]NodeInfo       // Node objects by name
+	LabelOrder []string                  // the labels that name a service, preferred first; nil means [DefaultLabelOrder]
 	NoNode     bool                      // the built-in rule for traffic from the node is disabled
 	NoDNS      bool                      // the built-in rule for DNS queries is disabled
 	Partial    bool                      // the first list of pods is still being read, so a missing workload may exist

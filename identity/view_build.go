@@ -106,6 +106,7 @@ func (ix *Index) copyViewLocked(before *View) *View {
 	v.Resolvers = ix.resolvers
 	v.Networks = ix.networks
 	v.PodBlocks = ix.podBlocks
+	v.LabelOrder = ix.labelOrder
 	v.NoNode = ix.noBuiltIn[0]
 	v.NoDNS = ix.noBuiltIn[1]
 	v.Services = ix.services

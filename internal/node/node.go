@@ -136,6 +136,7 @@ func newIndex(cfg *config.Config) *identity.Index {
 	index.SetNetworks(cfg.Networks)
 	index.SetPodBlocks(cfg.PodBlocks)
 	index.SetResolvers(cfg.Resolvers)
+	index.SetLabelOrder(cfg.LabelOrder)
 	index.SetBuiltIns(cfg.AllowNode, cfg.AllowDNS)
 	return index
 }

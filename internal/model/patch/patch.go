@@ -29,11 +29,10 @@ const maxCalls = 10_000
 
 // Source is what a patch is computed from.
 type Source struct {
-	State      *state.State
-	Now        time.Time
-	LabelOrder []string
-	Edges      []flow.Edge          // recorded or declared
-	Services   *directory.Directory // of State.View; nil means the services that State knows
+	State    *state.State
+	Now      time.Time
+	Edges    []flow.Edge          // recorded or declared
+	Services *directory.Directory // of State.View; nil means the services that State knows
 
 	// Namespace limits the edits to one namespace, for a caller that cannot read the policies of others.
 	Namespace string
@@ -102,16 +101,20 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 	return b, nil
 }
 
+// Options returns the options of a writer for the policies of a state. It edits those that the nodes or the Kubernetes API
+// store.
+func Options(s *state.State, now time.Time) permit.Options {
+	editable := func(p *policy.Policy) bool {
+		from := s.Policies.ByRef[state.PolicyRefOf(p)].From
+		return from == state.SourceAPI || from == state.SourceKubernetes
+	}
+	return permit.Options{View: s.View, Set: s.Policies.Full, Now: now, Editable: editable, Enforces: s.WithoutQuarantines().Enforces}
+}
+
 // options determines the policies that the writer starts from, and those that it may edit.
 func (b *Builder) options() (o permit.Options, err error) {
 	s, r := b.source.State, b.request
-	o = permit.Options{
-		View:       s.View,
-		Set:        s.Policies.Full,
-		Now:        b.source.Now,
-		LabelOrder: b.source.LabelOrder,
-		Enforces:   s.WithoutQuarantines().Enforces,
-	}
+	o = Options(s, b.source.Now)
 	if r.Folder != nil {
 		return b.inFolder(o)
 	}

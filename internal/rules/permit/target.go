@@ -29,7 +29,7 @@ func (w *Writer) selectorsOf(workload *identity.Workload) []*metav1.LabelSelecto
 	}
 
 	if w.selectors[s.Namespace] == nil {
-		w.selectors[s.Namespace] = w.View.Selectors(s.Namespace, w.LabelOrder)
+		w.selectors[s.Namespace] = w.View.Selectors(s.Namespace, w.View.LabelOrder)
 	}
 	usual := w.selectors[s.Namespace].Native(s)
 	return []*metav1.LabelSelector{&usual, exact}

@@ -20,10 +20,9 @@ import (
 
 // Options describe the policies that a [Writer] starts from.
 type Options struct {
-	View       *identity.View
-	Set        *policy.Set // with shadows and expired rules
-	Now        time.Time
-	LabelOrder []string
+	View *identity.View
+	Set  *policy.Set // with shadows and expired rules
+	Now  time.Time
 
 	Editable func(*policy.Policy) bool     // nil means that all policies are
 	Enforces func(*identity.Workload) bool // nil means that all workloads do

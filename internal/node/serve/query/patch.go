@@ -81,7 +81,7 @@ func (q *Service) checkOtherEngines(ctx context.Context, b *patch.Builder, curre
 }
 
 func (q *Service) patchSource() patch.Source {
-	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Now: q.Now(), LabelOrder: q.Config.LabelOrder}
+	return patch.Source{State: q.Desired.Snapshot().At(q.Index.View()), Now: q.Now()}
 }
 
 func (q *Service) selectAlerts(r *api.PatchRequest, subjects []string) ([]alert.Alert, error) {

@@ -30,7 +30,7 @@ func (q *Service) Routes(ctx context.Context) (api.Routes, error) {
 	edges := q.Observer.Edges()
 	table := routes.New(objects, current.View, edges)
 	out.Controllers = table.Controllers()
-	rows := newRouteRows(current, edges, q.Config.LabelOrder)
+	rows := newRouteRows(current, edges)
 	for _, r := range table.Routes() {
 		out.Routes = append(out.Routes, rows.route(&r))
 	}
@@ -65,21 +65,8 @@ type routeRows struct {
 	refused map[flow.Key]bool
 }
 
-func newRouteRows(current *state.State, edges []flow.Edge, labelOrder []string) *routeRows {
-	editable := func(p *policy.Policy) bool {
-		from := current.Policies.ByRef[state.PolicyRefOf(p)].From
-		return from == state.SourceAPI || from == state.SourceKubernetes
-	}
-	rows := &routeRows{
-		writer: permit.New(permit.Options{
-			View:       current.View,
-			Set:        current.Policies.Full,
-			Now:        current.Policies.Time,
-			LabelOrder: labelOrder,
-			Editable:   editable,
-		}),
-		refused: map[flow.Key]bool{},
-	}
+func newRouteRows(current *state.State, edges []flow.Edge) *routeRows {
+	rows := &routeRows{writer: permit.New(patch.Options(current, current.Policies.Time)), refused: map[flow.Key]bool{}}
 	for i := range edges {
 		if edges[i].Refused() {
 			rows.refused[edges[i].Key] = true
