@@ -26,6 +26,9 @@ func (e *Edge) count(r *Record) {
 	}
 	allowedBefore := t.Allowed
 	switch {
+	case r.Unanswered && r.Direction == policy.Egress:
+		// Only the server's end knows whether it arrived, and whether it was dropped there.
+		return
 	case r.Event == Usage && t.Allowed == 0 && t.WouldDeny > 0:
 		// A Usage record comes from the kernel's counters and has no verdict. All earlier connections passed only because of
 		// mode alert, so assume the same for these. Likewise, if none of those was answered, assume that these were not.

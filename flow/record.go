@@ -48,7 +48,8 @@ type Record struct {
 	// Late is set for a record that was recovered from the kernel's sets because the log may have
 	// missed it. It counts only if it is newer than this end's last report of the edge.
 	Late bool
-	// Unanswered is set if the server's end reports a connection to a port without a listener.
+	// Unanswered is set if the server's end reports a connection to a port without a listener, or if the client's end
+	// reports one that the rules of its server deny.
 	Unanswered bool
 	// Masqueraded is set if the server's node replaced the client's address, and made the record with the original one.
 	Masqueraded bool

@@ -19,10 +19,14 @@ func (ob *Observer) decide(c *Call) Ruling {
 	return Ruling{State: state, Decision: decision, Waiver: ob.waiver(state, c, decision)}
 }
 
+// passedReporter reports whether a record is about connections that the reporting end has let pass.
+func (c *Call) passedReporter() bool {
+	return c.Record.Event == flow.Usage || (c.Record.Event == flow.NewConnection && c.Record.Verdict != policy.Deny)
+}
+
 // waiver returns why a connection passed the reporting end although no lasting rule allows it.
 func (ob *Observer) waiver(state *desired.Snapshot, c *Call, d policy.Decision) flow.Waiver {
-	opened := c.Record.Event == flow.NewConnection && c.Record.Verdict != policy.Deny
-	if !opened && c.Record.Event != flow.Usage {
+	if !c.passedReporter() {
 		return ""
 	}
 	switch {
@@ -79,6 +83,16 @@ func (ob *Observer) egressIsCertain(state *desired.Snapshot, c *Call) bool {
 // hasRules reports whether a peer is a workload of this node or of another that runs a daemon.
 func (ob *Observer) hasRules(p identity.Peer) bool {
 	return p.Workload != nil && (ob.dataplane.OfPeer(p) != nil || ob.hooks.Cluster.Observers()[p.Workload.Node])
+}
+
+// serverDrops reports whether a call has left its client for a server whose rules deny it. It may not even arrive there.
+func (ob *Observer) serverDrops(c *Call, r *Ruling) bool {
+	server := c.Server
+	if len(c.Backends) > 0 {
+		server = identity.Peer{Kind: identity.Pod, Workload: c.Backends[0].Workload}
+	}
+	hasLeft := c.Record.Direction == policy.Egress && c.passedReporter()
+	return hasLeft && r.Decision.Ingress.Verdict != policy.Allow && serverMode(r.State, c) == policy.Enforce && ob.hasRules(server)
 }
 
 func serverMode(state *desired.Snapshot, c *Call) policy.Mode {

@@ -49,6 +49,7 @@ func (ob *Observer) addToGraph(c *Call, r *Ruling) (flow.Sighting, bool) {
 	allowed, denied := splitLookups(c, r.State)
 	record := c.Record
 	record.Waiver = r.Waiver
+	record.Unanswered = record.Unanswered || ob.serverDrops(c, r)
 	seen, counted := ob.Graph.ObserveLookups(record, c.Client, c.Server, c.Backends, allowed, denied)
 	if counted {
 		ob.markDirty()

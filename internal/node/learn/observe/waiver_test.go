@@ -187,3 +187,27 @@ func TestOneOffClientIsHeld(t *testing.T) {
 		}
 	}
 }
+
+// The network may drop a call before the rules of its server see it.
+func TestUnansweredCallHasNotPassed(t *testing.T) {
+	sent := []flow.Record{egress(cart, 81), egress(cart, 81, usage)}
+	for name, tt := range map[string]struct {
+		records []flow.Record
+		want    []string
+	}{
+		"it never arrives":          {sent, nil},
+		"an alert lets it leave":    {[]flow.Record{egress(cart, 81, alerted)}, nil},
+		"the server drops it":       {append(sent, egress(cart, 81, atCart, dropped)), []string{"denied shop/web → shop/cart:81  [shop/cart]"}},
+		"the server has lost rules": {append(sent, egress(cart, 81, atCart)), []string{"held shop/web → shop/cart:81 no-rules [shop/cart]"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newScene(t)
+			s.Observer.AssumeRules(s.Index.View().Workload("cart-1").Node)
+			s.apply("enforce", cartFromWeb)
+			s.handle(tt.records...)
+			if got := s.undecided(); !slices.Equal(got, tt.want) || len(s.evidence()) > 0 {
+				t.Errorf("got %q and the evidence %q, want only %q", got, s.evidence(), tt.want)
+			}
+		})
+	}
+}
