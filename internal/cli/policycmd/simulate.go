@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
@@ -105,9 +106,17 @@ func (a *app) simulate(cmd *cobra.Command, o *simulateOptions) (err error) {
 	if err != nil {
 		return err
 	}
+	unasked := o.answers // only a release has questions
+	if out.Release != nil {
+		unasked = out.Release.Unasked
+	}
+	for _, answer := range unasked {
+		a.Warn("the answer %s has no effect: there is no such question", quote.Text(answer))
+	}
+
 	releaseFails := out.Release != nil && (out.Release.Fails() || out.Release.Stale)
 	hasUnknowns := len(out.Unknown) > 0 || out.Release != nil && len(out.Release.Unknowns) > 0
-	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails || o.strict && hasUnknowns
+	fails := len(out.Breaks)+len(out.Incomplete) > 0 || releaseFails || o.strict && (hasUnknowns || len(unasked) > 0)
 	a.Sanitize(&out)
 	if err := a.Print(out, func() { a.printSimulation(out) }); err != nil {
 		return err

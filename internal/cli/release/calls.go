@@ -49,7 +49,7 @@ func (c *checker) named() (out []dependency) {
 			// A rule for addresses may have allowed the call, but not if its lookup is denied from now on.
 			isNew := !standing[d.row()] || (resolved[d.row()] && !c.after.resolves(d.ends))
 			if (ofRelease || !d.hint) && isNew && !c.world.lacksNeedFor(d) {
-				d.hint = d.hint || c.answers[declaredQuestion(d.row())] == unusedChoice
+				d.hint = c.answer(declaredQuestion(d.row())) == unusedChoice || d.hint
 				d.undated = undated[f.Reference]
 				out = append(out, d)
 			}

@@ -85,7 +85,8 @@ type checker struct {
 	before, after *state
 	deployed      []identity.Service // sorted as in the manifests
 	answers       proposal.Answers
-	writer        *permit.Writer // nil without a directory
+	unasked       proposal.Answers // the given answers whose question has not come up
+	writer        *permit.Writer   // nil without a directory
 
 	report   *Report
 	unknowns unknowns
@@ -124,11 +125,18 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 		return nil, err
 	}
 	c.report.Workloads = len(c.deployed)
+	c.report.Unasked = c.unasked.List()
 	c.report.setUnknowns(c.unknowns)
 	if c.writer != nil {
 		c.report.edits, err = c.writer.Edits()
 	}
 	return c.report, err
+}
+
+// answer returns the choice for a question that has come up, or "".
+func (c *checker) answer(id string) string {
+	delete(c.unasked, id)
+	return c.answers[id]
 }
 
 func newChecker(m *Manifests, w *World, o Options) (c *checker, err error) {
@@ -157,6 +165,7 @@ func newChecker(m *Manifests, w *World, o Options) (c *checker, err error) {
 	}
 	c.answers = proposal.Recorded(c.after.set.Policies()...)
 	maps.Copy(c.answers, o.Answers)
+	c.unasked = maps.Clone(o.Answers)
 
 	if o.Dir != "" {
 		c.writer, err = c.newWriter(o.Dir, m.namespace)

@@ -64,7 +64,7 @@ func (c *checker) published() (out []dependency) {
 
 	for _, e := range c.after.entrances(c.release) {
 		id := e.question()
-		open := c.answers[id] == "outside"
+		open := c.answer(id) == "outside"
 		if !open && (c.answers[id] != "" || c.after.admitsOutside(e.server, e.port)) {
 			continue
 		}

@@ -22,6 +22,8 @@ type Report struct {
 
 	Hooks []Finding `json:"hooks,omitempty"` // workloads that the release starts before it applies their rules
 
+	Unasked []string `json:"unasked,omitempty"` // the given answers that match no question
+
 	// Notes repeats the unknowns about routes, kinds and the running state, for programs that predate Unknowns.
 	Notes []string `json:"notes,omitempty"`
 

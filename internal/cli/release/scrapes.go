@@ -76,7 +76,7 @@ func (c *checker) scrapers(convention scrapeConvention) map[identity.Service]boo
 		}
 	}
 	for service := range c.after.workloads {
-		if answer := c.answers[proposal.ID("scraper", service, "")]; answer != "" {
+		if answer := c.answer(proposal.ID("scraper", service, "")); answer != "" {
 			out[service] = answer != "observed"
 		}
 	}
