@@ -9,6 +9,10 @@ type PolicyStats struct {
 	Rest  Hits        `json:"rest"` // connections that the policy isolates and no rule allows
 
 	Uncounted []string `json:"uncounted,omitempty"` // nodes in the scope that did not answer or have another version of the policy
+
+	// UnobservedSeconds is the most time after Since for which the daemon of one node was down. The latest outage ended at Resumed.
+	UnobservedSeconds float64   `json:"unobservedSeconds,omitempty"`
+	Resumed           time.Time `json:"resumed,omitzero"`
 }
 
 // RuleStats counts the connections that one rule decided.

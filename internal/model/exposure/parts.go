@@ -181,10 +181,11 @@ func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset
 	if ports = ports.Without(e.implicit.Allowed(peer)); len(ports) == 0 {
 		return
 	}
-	keptClass := e.isKept(x.policy) && e.survey.widthOf(peer) > onePeer
+	// Whoever may create a pod in another namespace can give it any label.
+	isClass := e.survey.widthOf(peer) > onePeer || (peer.Kind == effect.Labelled && x.SpansNamespaces())
 	f.grants = true
 	f.needed = f.needed || len(ports.And(granted(e.generated, peer))) > 0
-	f.spared = f.spared || keptClass
+	f.spared = f.spared || (isClass && e.isKept(x.policy))
 	for _, party := range []*effect.Party{e.subject, peer} {
 		if e.survey.isJob(party) {
 			f.runs = append(f.runs, e.survey.lastRun(party))
@@ -208,7 +209,7 @@ func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset
 	// What a Deny rule takes away is not excess.
 	for _, share := range e.classify(peer, policy.Ruling{Ports: ports.And(e.allowed(peer)), Policy: x.policy, Index: x.index}) {
 		if share.class == api.ClassExcess {
-			f.toClass = f.toClass || e.survey.widthOf(peer) > onePeer
+			f.toClass = f.toClass || isClass
 			named := peer.IsService() || peer.Kind == effect.Block || peer.Kind == effect.Name
 			f.toPeers = f.toPeers || (named && e.subject.IsService())
 		}
@@ -273,6 +274,9 @@ func (s *survey) unusedSince(x *part, f *finding, lastOfRule time.Time, idle tim
 			since = ordered.Later(since, *r.Last)
 		}
 	}
+
+	// Time in which a daemon was down is not idle time. It may all have been after the last use.
+	idle += max(0, min(time.Duration(stats.UnobservedSeconds*float64(time.Second)), stats.Resumed.Sub(since)))
 
 	// A job has shown that it does without the part only if it ran after the idle time had passed.
 	tooEarly := func(at time.Time) bool { return at.Sub(since) < idle }

@@ -66,8 +66,10 @@ func peerText(p *policy.Peer) string {
 		return cmp.Or(p.Network, p.DNSName, "nodes")
 	case p.NamespaceSelector == nil && isEmpty(p.PodSelector):
 		return "every pod of its namespace"
-	case isEmpty(p.NamespaceSelector):
+	case p.NamespaceSelector == nil, isEmpty(p.NamespaceSelector) && isEmpty(p.PodSelector):
 		return podsText(p.PodSelector)
+	case isEmpty(p.NamespaceSelector):
+		return podsText(p.PodSelector) + " of any namespace"
 	}
 	return podsText(p.PodSelector) + " of the namespaces with " + metav1.FormatLabelSelector(p.NamespaceSelector)
 }

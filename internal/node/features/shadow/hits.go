@@ -22,6 +22,7 @@ type hits struct {
 	byPolicy map[policy.Key]*store.PolicyHits
 	dirty    map[policy.Key]bool
 	stored   time.Time
+	vouched  time.Time // the stored value of [store.CountedUntil]
 }
 
 // textSum hashes a text including surrounding whitespace, as stored counters require.
@@ -60,6 +61,19 @@ func (h *hits) restore(stored map[policy.Key]store.PolicyHits) {
 	h.dirty = map[policy.Key]bool{}
 	for key, p := range stored {
 		h.byPolicy[key] = &p
+	}
+}
+
+// resume notes in all counters that no daemon was counting between two times. The first is zero if it is not known.
+func (h *hits) resume(stopped, now time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	for key, p := range h.byPolicy {
+		if gap := now.Sub(ordered.Later(stopped, ordered.Later(p.Since, p.Resumed))); gap > 0 && !stopped.IsZero() {
+			p.Unobserved += gap
+			p.Resumed = now
+			h.dirty[key] = true
+		}
 	}
 }
 
@@ -132,11 +146,12 @@ func (c *Counts) RuleStats(key policy.Key) *api.PolicyStats {
 	if !known || local == nil {
 		return nil
 	}
-	counters := &store.PolicyHits{Since: local.Since} // if no node has reported any
+	counters := &store.PolicyHits{Since: local.Since, Unobserved: local.Unobserved, Resumed: local.Resumed} // if no node has reported any
 	if u := c.used[ref.StoreKey()]; u != nil && u.Hits != nil {
 		counters = u.Hits
 	}
 	out := &api.PolicyStats{Since: counters.Since, Rest: hitRow(&counters.Rest), Uncounted: c.uncounted(ref)}
+	out.UnobservedSeconds, out.Resumed = counters.Unobserved.Seconds(), counters.Resumed
 	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
 		for i, r := range p.Rules(d) {
 			row := api.RuleStats{Direction: d.String(), Index: i, Name: r.Name, Action: r.Action.String()}
@@ -177,14 +192,30 @@ const hitsEvery = 30 * time.Second
 // storeHits writes changed counters, at most once in hitsEvery unless force is set.
 func (tr *Tracker) storeHits(force bool) {
 	changed := tr.hits.takeChanged(tr.now(), force)
-	if len(changed) == 0 {
+	err := tr.store.PutHits(changed)
+	if err == nil && tr.hits.takeVouch(tr.now(), force) {
+		err = store.PutValue(tr.store, store.CountedUntil, tr.now())
+	} else if len(changed) == 0 {
 		return
 	}
-	err := tr.store.PutHits(changed)
 	tr.health.WarnIf("hits", err != nil, "rule counters are not stored: %v", err)
 	if err != nil {
 		tr.hits.redo(changed)
 	}
+}
+
+// vouchEvery is the interval at which the daemon stores that it is counting, and so how much longer a crash can seem.
+const vouchEvery = 5 * time.Minute
+
+// takeVouch reports whether it is time to store that the daemon is counting.
+func (h *hits) takeVouch(now time.Time, force bool) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	due := len(h.byPolicy) > 0 && (force || now.Sub(h.vouched) >= vouchEvery)
+	if due {
+		h.vouched = now
+	}
+	return due
 }
 
 // takeChanged returns copies of the changed counters if a write is due. Those of a removed policy are nil.

@@ -44,6 +44,8 @@ func commonSince(a, b *use) time.Time {
 
 func addHits(sum, o *store.PolicyHits) {
 	sum.Since = ordered.Later(sum.Since, o.Since)
+	sum.Unobserved = max(sum.Unobserved, o.Unobserved)
+	sum.Resumed = ordered.Later(sum.Resumed, o.Resumed)
 	addHit(&sum.Rest, o.Rest)
 	for _, r := range o.Rules {
 		dir := policy.Egress

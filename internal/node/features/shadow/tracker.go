@@ -78,6 +78,11 @@ func (tr *Tracker) Restore() {
 	tr.shadows.restore(evidence)
 	tr.shadows.follow(policies)
 	tr.hits.restore(counted)
+	var stopped time.Time
+	if err := store.ReadValue(tr.store, store.CountedUntil, &stopped); err != nil {
+		tr.log.Error("time of the last count lost", "err", err)
+	}
+	tr.hits.resume(stopped, tr.now())
 	tr.hits.follow(policies, tr.now())
 }
 

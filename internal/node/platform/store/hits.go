@@ -40,6 +40,10 @@ type PolicyHits struct {
 	Since time.Time `json:"since"`
 	Rules []RuleHit `json:"rules,omitempty"` // only the rules that matched a connection
 	Rest  Hit       `json:"rest"`            // connections that the policy denies by isolation, without a rule
+
+	// Unobserved is how long no daemon has counted after Since. The latest such time ended at Resumed.
+	Unobserved time.Duration `json:"unobserved,omitempty"`
+	Resumed    time.Time     `json:"resumed,omitzero"`
 }
 
 // RuleHit is the counts of the rule with a direction and an index.

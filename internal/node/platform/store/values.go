@@ -23,6 +23,7 @@ const (
 	PartialCache    Value = "partialCache"    // the cached Kubernetes objects are not a complete view
 	Joined          Value = "joined"          // when this node joined its cluster, and the conflicts since
 	ExcludedNodes   Value = "excludedNodes"   // the members that the chart has excluded, and that have not returned
+	CountedUntil    Value = "countedUntil"    // when a daemon last was counting the hits of rules
 )
 
 // PutValue stores a value as JSON.
