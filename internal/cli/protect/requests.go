@@ -2,6 +2,7 @@ package protect
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"os"
 
@@ -44,7 +45,13 @@ func (a advisor) Patch(ctx context.Context, intent api.PatchRequest, dir string)
 	if intent.Folder, err = a.env.Folder(dir); err != nil {
 		return p, err
 	}
-	return a.env.Patch(ctx, intent)
+	if p, err = a.env.Patch(ctx, intent); len(intent.Reworks) > 0 && api.HasCode(err, api.BadRequest) {
+		// An empty rework is invalid only for a daemon that does not know the field.
+		if _, probe := a.env.Patch(ctx, api.PatchRequest{Reworks: []api.Rework{{}}}); api.HasCode(probe, api.BadRequest) {
+			err = errors.New("the daemon is older than this program and cannot write this step; upgrade it")
+		}
+	}
+	return p, err
 }
 
 // planPruning plans the pruning with the namespaces of the cluster.

@@ -32,6 +32,16 @@ func TestStopsAllPods(t *testing.T) {
 	}
 }
 
+func TestStatefulSetHasDowntime(t *testing.T) {
+	pod := func(name string) api.Workload {
+		return api.Workload{Name: name, Service: "shop/db", Labels: map[string]string{appsv1.StatefulSetPodNameLabel: name}}
+	}
+	r := &run{env: &cli.Env{}, Run: &rollout.Run{Facts: &rollout.Facts{Workloads: []api.Workload{pod("db-0"), pod("db-1")}}}}
+	if !r.causesDowntime(t.Context(), "shop/db") {
+		t.Error("got no downtime for two pods of a StatefulSet, want downtime")
+	}
+}
+
 func TestRestartsArePrintedTogether(t *testing.T) {
 	f := &rollout.Facts{Workloads: []api.Workload{
 		{Name: "a-1", Service: "default/a"},

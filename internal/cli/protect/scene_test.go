@@ -35,6 +35,7 @@ import (
 type scene struct {
 	*node.Node
 	t      testing.TB
+	state  string // the daemon's directory
 	socket string
 	client *api.Client
 	addrs  map[string]netip.Addr // by service
@@ -42,6 +43,8 @@ type scene struct {
 
 	accept   string // the risks that each run accepts
 	atPrompt func() // runs before the user's input is read; may be nil
+
+	afterApply func() // runs after each change of policies; may be nil
 }
 
 // keyboard is the input of a terminal.
@@ -63,6 +66,7 @@ type backend struct {
 	unimplemented
 	observer *observe.Observer
 	node     *node.Node
+	scene    *scene
 }
 
 type unimplemented struct {
@@ -72,6 +76,14 @@ type unimplemented struct {
 
 func (b backend) Generate(ctx context.Context, namespace, service, format string) (string, error) {
 	return b.Service.Generate(ctx, api.GenerateRequest{Namespace: namespace, Service: service, Format: format})
+}
+
+func (b backend) Apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResult, error) {
+	result, err := b.Service.Apply(ctx, r)
+	if b.scene.afterApply != nil {
+		b.scene.afterApply()
+	}
+	return result, err
 }
 
 func (b backend) Learning(ctx context.Context) (api.Learning, error) { return b.observer.Learning(ctx) }
@@ -87,7 +99,16 @@ func (b backend) Alerts(ctx context.Context, kind string, limit int) ([]json.Raw
 func newScene(t testing.TB, services ...string) *scene {
 	s := &scene{t: t, accept: "traffic,start", addrs: map[string]netip.Addr{}}
 	s.clock.Store(time.Now().Add(-time.Hour).Unix())
-	s.Node = nodetest.Open(t, t.TempDir(), s.now)
+	s.state = t.TempDir()
+	s.open(services...)
+	return s
+}
+
+// open starts the daemon and some services.
+func (s *scene) open(services ...string) {
+	t := s.t
+	s.Node = nodetest.Open(t, s.state, s.now)
+	clear(s.addrs)
 	for _, service := range services {
 		s.start(service)
 	}
@@ -95,13 +116,12 @@ func newScene(t testing.TB, services ...string) *scene {
 	s.check(err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	s.socket = filepath.Join(dir, "api.sock")
-	b := backend{Service: s.Query, observer: s.Observer, node: s.Node}
+	b := backend{Service: s.Query, observer: s.Observer, node: s.Node, scene: s}
 	served, err := server.Open(server.Config{Socket: s.socket, Log: slog.New(slog.DiscardHandler)}, b)
 	s.check(err)
 	nodetest.Run(t, func(ctx context.Context) { _ = served.Run(ctx) })
 	s.client = api.NewClient(s.socket)
 	t.Cleanup(s.client.Close)
-	return s
 }
 
 func (s *scene) now() time.Time { return time.Unix(s.clock.Load(), 0) }

@@ -1,0 +1,175 @@
+package protect_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+)
+
+const (
+	fromAPI = "ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]"
+	notYet  = "!" + finished
+)
+
+// report runs the command for namespace shop, and returns its JSON output.
+func (s *scene) report(args string) (report rollout.Report, err error) {
+	s.t.Helper()
+	out, err := s.run("", strings.Fields("-n shop -o json "+args)...)
+	if json.Unmarshal([]byte(out), &report) != nil {
+		s.t.Fatalf("protect %s: got %v and the output %q, want a report", args, err, out)
+	}
+	return report, err
+}
+
+func TestGeneratedRuleOpensNoDeniedCall(t *testing.T) {
+	onlyAPI := networkPolicy("only-api", "podSelector: {}, "+fromAPI)
+	for name, tt := range map[string]struct{ before, between string }{
+		"denied before the shadow": {onlyAPI, onlyAPI},
+		"denied during the shadow": {networkPolicy("only-api", "podSelector: {}, ingress: [{}]"), onlyAPI},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newShop(t, shortcut, firstVisitor)
+			s.apply("enforce", tt.before)
+			out := s.protect("", "--yes --answer "+published+"=addresses", "as shadows")
+			s.apply("", tt.between)
+			out += s.protect("", "--yes", "enforce the policies", "!from shop/web")
+			if want := "shop/web → shop/db TCP/5432 gets no rule"; !strings.Contains(out, want) {
+				t.Errorf("want %q in:\n%s", want, out)
+			}
+			s.expect(true, apiCall)
+			s.expect(false, shortcut, firstVisitor)
+		})
+	}
+}
+
+func TestStepPrintsItsGains(t *testing.T) {
+	s := newShop(t, firstVisitor)
+	s.apply("enforce", networkPolicy("only-api", "podSelector: {}, "+fromAPI))
+	s.protect("", "--yes --answer "+published+"=outside", "as shadows", "!gains")
+	s.protect("", "", "gains  ingress of shop/db: TCP/5432 from ", "!loses")
+
+	report, _ := s.report("--yes")
+	gains := func(c api.PermissionChange) bool { return c.Service == "shop/db" && c.Gains == "TCP/5432" }
+	if !slices.ContainsFunc(report.Steps[0].Effect.Changes, gains) {
+		t.Errorf("got the effect %+v, want the gain of the answer", report.Steps[0].Effect)
+	}
+	s.expect(true, nextVisitor)
+}
+
+func TestAnswerWaitsForTrial(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", networkPolicy("same-namespace", "podSelector: {}, ingress: [{from: [{podSelector: {}}]}]")+chartPolicy)
+	s.protect("", narrowDB, "try narrower policies")
+	s.protect("", narrowShared, narrowed, "waits until the trial", sharedQuestion+"=narrow", notYet)
+	s.protect("", narrowShared, "try narrower policies")
+	s.protect("", narrowShared, narrowed, finished)
+	s.protect("", narrowShared, "no such policy has a wide rule", finished)
+}
+
+func TestIndependentTrials(t *testing.T) {
+	s := newShop(t, webCall)
+	s.apply("enforce", chartPolicy+networkPolicy("api", "podSelector: {matchLabels: {app: api}}, ingress: [{}]"))
+	s.protect("", "--yes")
+	s.protect("", narrowDB, "try narrower policies")
+	s.dial(strangerCall) // it needs a decision, which holds back only db
+
+	s.protect("", "--yes --answer wide:shop/api=narrow", "try narrower policies", "shop/api", "applied")
+	s.protect("", "--yes", "narrow the policies of shop/api\n", "bulkhead allow staging/api shop/db", notYet)
+	s.expect(false, call{"shop/web", "shop/api", 81})
+	s.expect(true, strangerCall, webCall)
+}
+
+func TestAnswerWithoutEffect(t *testing.T) {
+	s := newShop(t, firstVisitor)
+	s.protect("", "--yes --answer "+published+"=addresses")
+	s.protect("", "--yes", finished)
+	s.protect("", "--yes --answer published:shop/typo:TCP/5432=nobody", "there is no such question", "!--answer", notYet)
+	s.protect("", "--yes --prune --answer "+published+"=nobody", "has no effect with --prune", notYet)
+
+	s.apply("", nativePolicy("no-visitors", selectsDB+", ingress: [{action: Deny, from: [{network: world}]}]"))
+	s.protect("", "--yes --answer "+published+"=outside", "no-visitors", "denies it", "!applied;", notYet)
+
+	s.apply("", nativePolicy("no-visitors", "podSelector: {}, ingress: [{}]"))
+	s.protect("", "--yes --answer "+published+"=nobody", "changes no verdict", "waits until Policy shop/no-visitors is narrowed", "!applied", notYet)
+}
+
+func TestLabelOfAnyNamespaceIsWide(t *testing.T) {
+	s := newScene(t, "shop/db", "edge/gateway")
+	gateway := call{"edge/gateway", "shop/db", 80}
+	s.dial(gateway)
+	s.apply("enforce", networkPolicy("chart", selectsDB+", policyTypes: [Ingress, Egress], "+
+		"ingress: [{from: [{namespaceSelector: {}, podSelector: {matchLabels: {app: gateway}}}], ports: [{port: 80}]}]"))
+	s.protect("", "--yes", "pods with app=gateway of any namespace")
+	s.protect("", narrowDB, "try narrower policies")
+	s.protect("", "--yes", narrowed, "0 services have excess", finished)
+
+	s.start("tenant/gateway")
+	s.expect(true, gateway)
+	s.expect(false, call{"tenant/gateway", "shop/db", 80})
+}
+
+func TestStepsOfOneRunEditOnePolicy(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", sameNamespace+nativePolicy("db", selectsDB+", ingress: [{ports: [{port: 22}]}]"))
+	s.protect("", narrowShared+",wide:shop/db=keep", "revise the policies", "try narrower policies", "!was changed")
+	s.protect("", "--yes", narrowed)
+}
+
+func TestStoppedRunReportsItsSteps(t *testing.T) {
+	s := newShop(t)
+	s.protect("", "--yes")
+	s.start("shop/web")
+	s.dial(call{"shop/web", "198.51.100.7", 443})
+
+	// The first step tries web, and the second enforces the others.
+	s.afterApply = func() { s.setSwitch() }
+	report, err := s.report("--yes")
+	if err == nil || report.Error != err.Error() || len(report.Steps) != 2 {
+		t.Fatalf("got %v and %+v, want two steps and the error", err, report)
+	}
+	if first, second := report.Steps[0], report.Steps[1]; first.State != rollout.Applied || first.Undo == "" || second.State != rollout.Planned {
+		t.Errorf("got %+v and %+v, want only the first applied, with its undo", first, second)
+	}
+}
+
+func (s *scene) setSwitch() {
+	if _, err := s.Query.SetMode(s.t.Context(), api.ServiceMode{Service: "*", Mode: "learn"}); err != nil {
+		s.t.Error(err)
+	}
+}
+
+func TestEmergencySwitchStopsEveryStep(t *testing.T) {
+	s := newShop(t)
+	s.atPrompt = s.setSwitch
+	s.protect("y\n", "", "the emergency switch is on", "!applied")
+
+	s.accept = ""
+	for _, args := range []string{"--prune", "--lookups", "--close", "--trial 5m shop/api"} {
+		s.protect("", "--yes "+args, "the emergency switch is on", "!step")
+	}
+}
+
+func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
+	s := newShop(t)
+	s.protect("", "--yes")
+	s.protect("", "--yes", finished)
+	for i := range 14 {
+		s.dial(call{"shop/api", fmt.Sprint("203.0.113.", 1+i%7), 443})
+	}
+	s.accept = ""
+	s.protect("", "--yes --trial 10m shop/api", "gains  egress of shop/api", "applied")
+	for i := range uint16(6) {
+		s.clock.Add(60)
+		s.dial(call{"shop/api", "shop/db", 100 + 100*i})
+	}
+
+	out := s.protect("", "", "to accept the 6 that passed")
+	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\ndenied  ") {
+		t.Errorf("want six calls that passed before the first denial:\n%s", out)
+	}
+}
