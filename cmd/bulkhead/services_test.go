@@ -403,6 +403,12 @@ func TestModeUnderTheNameOfAProject(t *testing.T) {
 	h.expect("mode", 0, "stored under the name of a project")
 	h.must("mode shop/hub default --yes")
 	h.expect("mode", 0, "!stored under the name of a project")
+
+	if _, err := h.SetMode(t.Context(), api.ServiceMode{Service: "shop/typo", Mode: "enforce"}); err != nil {
+		t.Fatal(err)
+	}
+	h.must("mode -n shop default --yes")
+	h.expect("mode", 0, "!shop/typo")
 }
 
 func TestProjectLimitsCommands(t *testing.T) {

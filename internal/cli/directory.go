@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -107,16 +106,28 @@ func (env *Env) ProjectServices() []string {
 	return nil
 }
 
-// KnownServicesIn returns the services of a namespace or project that are not gone. It fails if there are none.
+// KnownServicesIn returns the services of a namespace or project, including those that are gone, because a mode must
+// apply if one comes back. It fails if there are none.
 func (env *Env) KnownServicesIn(ctx context.Context, name string) ([]string, error) {
 	d, err := env.directory(ctx, name)
 	if err != nil {
 		return nil, err
 	}
-	if list := slices.DeleteFunc(slices.Clone(d.In(name)), func(e *directory.Entry) bool { return e.Life == directory.Gone }); len(list) > 0 {
+	if list := d.In(name); len(list) > 0 {
 		return directory.Names(list), nil
 	}
 	return nil, fmt.Errorf("namespace or project %s has no known services; %s", name, env.scopeHint(ctx, name))
+}
+
+// MisplacedModes returns the names under which an earlier version stored modes in the "namespace" of a project.
+func (env *Env) MisplacedModes(project string) (out []string) {
+	d := env.projects(project)
+	for _, e := range d.All() {
+		if e.OnlyNamed && e.Service.Namespace == project && d.IsProject(project) {
+			out = append(out, e.Service.String())
+		}
+	}
+	return out
 }
 
 // CheckNamespace warns if a namespace or project that the daemon will filter by is unknown.

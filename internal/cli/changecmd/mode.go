@@ -161,6 +161,9 @@ func (a *app) setNamespaceMode(cmd *cobra.Command, args []string, c *Change) err
 		if err != nil {
 			return err
 		}
+		if args[0] == api.ModeDefault {
+			services = append(services, a.MisplacedModes(a.NamespaceFlag())...)
+		}
 		c.Request.Mode = args[0]
 		c.Request.Services = services
 		c.Yes = c.Yes || !mayEnforce(args[0])
