@@ -94,8 +94,10 @@ test-system: ## the tests that need a Kubernetes cluster, a systemd host or a br
 	go run $(GOTESTSUM) --jsonfile .cache/test-ui.json --raw-command -- scripts/test.sh norace ./test/ui || failed=1; \
 	go run $(GOTESTSUM) --jsonfile .cache/test-cluster.json --raw-command --ignore-non-json-output-lines -- \
 	  sh -c 'test/kube/chart.sh -json 2>&1' || failed=1; \
+	go run $(GOTESTSUM) --jsonfile .cache/test-stories.json --raw-command -- \
+	  go test -json -count=1 -timeout 25m -tags grpcnotrace,stories ./test/story -run TestSlowStories || failed=1; \
 	[ -z "$$failed" ]
-	@scripts/noskips.sh .cache/test-ui.json .cache/test-cluster.json
+	@scripts/noskips.sh .cache/test-ui.json .cache/test-cluster.json .cache/test-stories.json
 
 slow: ## the slowest tests of the last `make test`
 	@scripts/need.sh build
@@ -265,6 +267,7 @@ netpol: ## random policies, kernel against evaluator, for BUDGET (10m); SEED=N r
 stories: ## generated stories against ten laws, for BUDGET (10m); SEED=N is the first seed, and with BUDGET=0 the only one; STORY=FILE plays a file; PLATFORMS=compose,cni (root)
 	@scripts/need.sh test
 	@$(MAKE) --no-print-directory -s build
+	@test/kube/programs.sh $(KUBE_BIN)
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_SEED=$(or $(SEED),new) go test -tags grpcnotrace,stories ./test/story -run TestExplore \
 	  -count=1 -timeout 0 -v -budget $(BUDGET) -platforms '$(PLATFORMS)' -story '$(abspath $(STORY))' $(FLAGS)
 

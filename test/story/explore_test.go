@@ -22,6 +22,7 @@ var (
 	workers    = flag.Int("workers", 3, "stories to play concurrently, besides one on a slow platform")
 	only       = flag.String("platforms", "", "platforms to draw from, separated by commas (default: all)")
 	skip       = flag.String("skip", "", "checks to leave out, separated by commas, so that a frequent fault hides no other")
+	favour     = flag.String("favour", "", "events and commands to draw more often, separated by commas")
 	storyFile  = flag.String("story", "", "play this file instead of generated stories")
 	foundDir   = flag.String("found", "../../.cache/stories", "folder for the stories that fail")
 )
@@ -45,7 +46,7 @@ func TestExplore(t *testing.T) {
 		return
 	}
 
-	skippedChecks = strings.Split(*skip, ",")
+	skippedChecks, favoured = strings.Split(*skip, ","), strings.Split(*favour, ",")
 	e := &exploration{T: t, on: platformNames(*only), end: time.Now().Add(*budget), next: testseed.Get(t), report: newReport(), reported: map[string]bool{}}
 	for _, signature := range readKnown(t) {
 		e.reported[signature] = true

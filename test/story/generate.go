@@ -38,6 +38,9 @@ type generator struct {
 	recent []call // that were drawn; a fault often needs several steps about one call
 }
 
+// favoured are the actions that every story favours.
+var favoured []string
+
 // drawsPerStory is the number of actions after the setup.
 const drawsPerStory = 14
 
@@ -72,7 +75,11 @@ func generate(seed uint64, platform string) result {
 		all := slices.Concat(events, commands)
 		var weights []int
 		for _, a := range all {
-			weights = append(weights, a.weight*[]int{0, 1, 1, 4}[g.IntN(4)])
+			factor := []int{0, 1, 1, 4}[g.IntN(4)]
+			if slices.Contains(favoured, a.name) {
+				factor = 16
+			}
+			weights = append(weights, a.weight*factor)
 		}
 		draws := drawsPerStory
 		if g.slow {

@@ -160,7 +160,7 @@ func (j *judge) releaseIsSafe(t *turn) {
 	}
 	for _, x := range j.declared {
 		// A Compose file names the project's calls. In Kubernetes, the labels stay, and with them every call.
-		declares := !j.compose || slices.Contains(t.release.kept, x)
+		declares := !j.compose && !t.release.warned || slices.Contains(t.release.kept, x)
 		if declares && t.before.verdicts[x].passes == yes || slices.Contains(t.release.calls, x) {
 			j.require(t, "breaks-"+j.kindOf(x), t.after.verdicts[x].passes != no, "%v gets %v after the release", x, t.after.verdicts[x])
 		}

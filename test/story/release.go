@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 )
@@ -11,6 +12,7 @@ type release struct {
 	name    string
 	calls   []call // that its settings add
 	kept    []call // that the settings of the project's services declared before
+	warned  bool   // the check could not vouch for the calls that it does not declare
 }
 
 func (p *player) deployRelease(args []string) {
@@ -44,7 +46,8 @@ func (p *player) deployRelease(args []string) {
 	}
 	writeFile(p.dir+"/release.yaml", toJSON(manifest))
 	p.note("  # release.yaml: %s", toJSON(manifest))
-	if p.run([]string{"policy", "simulate", "--strict", "-f", "release.yaml", "-n", s.project}, false).command.code != 0 {
+	check := p.run([]string{"policy", "simulate", "--strict", "-f", "release.yaml", "-n", s.project}, false).command
+	if r.warned = check.onlyWarnsOfUndeclaredCalls(); check.code != 0 && !r.warned {
 		return
 	}
 
@@ -56,6 +59,21 @@ func (p *player) deployRelease(args []string) {
 		p.declared = append(p.declared, r.calls...)
 	})
 	p.traffic([]string{s.id})
+}
+
+// onlyWarnsOfUndeclaredCalls reports whether a check objects to nothing but workloads that were never observed. It does
+// that for every renamed workload, so a user deploys such a release all the same.
+func (c *command) onlyWarnsOfUndeclaredCalls() bool {
+	var report struct {
+		Release struct {
+			Denied, Lost, Open, CutOff []any
+			Unknowns                   []struct{ Kind string }
+		}
+	}
+	_ = json.Unmarshal([]byte(c.stdout), &report) // without a report there are no unknowns
+	r := report.Release
+	other := slices.ContainsFunc(r.Unknowns, func(u struct{ Kind string }) bool { return u.Kind != "workload" })
+	return len(r.Unknowns) > 0 && !other && len(r.Denied)+len(r.Lost)+len(r.Open)+len(r.CutOff) == 0
 }
 
 // nameIn returns the name of a service in a release.
