@@ -162,7 +162,7 @@ func (a *app) printExposure(x api.Exposure, details bool) {
 		fmt.Fprintln(a.Out, "note:", limit)
 	}
 	restricted := slices.DeleteFunc(slices.Clone(x.Services), func(s api.ServiceExposure) bool { return s.Lookups == nil })
-	if names := cli.Names(restricted, func(s api.ServiceExposure) string { return s.Service }); len(names) > 0 {
+	if names := cli.Names(restricted, func(s api.ServiceExposure) string { return a.Show(s.Service) }); len(names) > 0 {
 		fmt.Fprintf(a.Out, "note: the lookups of %s are restricted, so calls to other names fail\n", count.List(names, 5))
 	}
 	for _, gap := range x.Incomplete {

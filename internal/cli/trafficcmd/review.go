@@ -121,7 +121,7 @@ func (a *app) printRequests(list []api.HeldEdge) int {
 // printLookups prints the DNS lookups that policy denies, and returns their number.
 func (a *app) printLookups(list []api.DeniedLookup) int {
 	for _, l := range list {
-		fmt.Fprintf(a.Out, "%s  %s → %s lookup\n  %s\n", l.State, quote.Text(l.Client), quote.Text(l.Name), quote.Text(l.Reason))
+		fmt.Fprintf(a.Out, "%s  %s → %s lookup\n  %s\n", l.State, quote.Text(a.Show(l.Client)), quote.Text(l.Name), quote.Text(l.Reason))
 	}
 	if len(list) > 0 {
 		fmt.Fprintln(a.Out, "to allow the call behind a lookup: bulkhead allow CLIENT NAME PORT; to refuse it: bulkhead deny CLIENT NAME lookup")

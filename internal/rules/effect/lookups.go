@@ -5,8 +5,14 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
+
+// DNSPorts are those on which the filter for lookups reads queries, to any address.
+var DNSPorts = portset.Range(identity.UDP, identity.DNSPort, identity.DNSPort).
+	Or(portset.Range(identity.TCP, identity.DNSPort, identity.DNSPort))
 
 // LookupChange is a difference in the DNS names that a pod may look up.
 type LookupChange struct {

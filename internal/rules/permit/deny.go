@@ -36,7 +36,7 @@ func (w *Writer) Deny(calls ...Call) error {
 				}
 			}
 			if w.cannotResolve(s) {
-				return nil // a name has no side of its own
+				return nil // the client is the only side of a call to a name
 			}
 
 			allowing, _ := w.rulings(s, w.setOf(s))

@@ -121,19 +121,24 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 		}
 
 		for _, rules := range w.lookupsOf(client) {
+			if len(rules.Policies) == 0 {
+				return fmt.Errorf("no policy restricts lookups, and a list has only the allowed names; to write one: %s",
+					command.Protect(client.Service.String()).Flag("--lookups"))
+			}
 			if err := deniesLookup(rules, pattern); err != nil {
 				return err
 			}
 		}
 
-		// The list is as intended, but no node may be applying it.
+		// The list would be as intended, but without effect.
 		for _, pod := range w.universe.Of(client.Service) {
 			if reason := pod.Workload.OpenLookups; reason != "" {
 				return fmt.Errorf("the lookups of %s cannot be filtered: %s", pod.Workload.Name, reason)
 			}
 		}
 		if w.Enforces != nil && !w.Enforces(client) {
-			w.notef("%s is not in mode enforce, so the lookup still passes; to enforce it: %s", client.Service, command.Protect(client.Service.String()))
+			w.notef("%s is not in mode enforce, so the lookup still passes; to enforce it: %s",
+				client.Service, command.Protect(client.Service.String()))
 		}
 		return nil
 	})
@@ -141,9 +146,6 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 
 // deniesLookup returns an error unless rules deny all outside names that match a pattern.
 func deniesLookup(rules policy.LookupRules, pattern string) error {
-	if len(rules.Policies) == 0 {
-		return errors.New("no policy restricts lookups, and a list cannot deny single names; to write one: bulkhead protect --lookups")
-	}
 	if pattern == policy.EveryName && rules.Restricted() {
 		return nil
 	}

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -31,10 +29,8 @@ func (s *side) overlaps(peers []*effect.Party) (out []*effect.Party) {
 func (w *Writer) allowName(s *side, explicit bool) error {
 	pods := w.universe.Of(s.subject.Service)
 	if s.host() == "" {
-		toRange := s.direction == policy.Egress && s.isRange()
-		if explicit && toRange && slices.ContainsFunc(pods, func(p *effect.Party) bool {
-			return effect.Lasting(w.setOf(s)).LookupsIn(w.View, p.Workload).Stops()
-		}) {
+		isRestricted := func(p *effect.Party) bool { return effect.Lasting(w.setOf(s)).Lookups(p.Workload).Restricted() }
+		if explicit && s.direction == policy.Egress && s.isRange() && slices.ContainsFunc(pods, isRestricted) {
 			service := s.subject.Service.String()
 			w.notef("the lookups of %s stay restricted, so calls to new names still fail; allow each name, or all of them: %s",
 				service, command.Allow(command.Lookup(service, policy.EveryName)))
@@ -102,8 +98,7 @@ func (w *Writer) resolves(s *side) bool {
 
 // keepLookup lists a name whose dnsName rule was removed, if rules for addresses still allow other ports of it.
 func (w *Writer) keepLookup(s *side) error {
-	notOther := portset.Range(identity.UDP, identity.DNSPort, identity.DNSPort).
-		Or(portset.Range(identity.TCP, identity.DNSPort, identity.DNSPort)).Or(s.ports)
+	notOther := effect.DNSPorts.Or(s.ports)
 	allowsOther := func(r ruling) bool { return r.Allow && len(r.Ports.Without(notOther)) > 0 }
 
 	isName := func(p *effect.Party) bool { return p.Kind == effect.Name && p.Name == s.host() }

@@ -15,7 +15,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
-	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -128,7 +127,6 @@ func sortedWithout(names []string, omit func(string) bool) []string {
 // namedEgress returns the names in the egress rules of a workload, and a reason if it may call any host. A rule for
 // port 53 is none, because the filter reads the queries to every address.
 func namedEgress(u *effect.Universe, set *policy.Set, w *identity.Workload) (patterns []string, open string) {
-	dns := portset.Range(identity.UDP, identity.DNSPort, identity.DNSPort).Or(portset.Range(identity.TCP, identity.DNSPort, identity.DNSPort))
 	pod := u.Include(w)
 	access := u.Access(set, pod, policy.Egress)
 	for _, peer := range u.Peers(pod, policy.Egress, set) {
@@ -139,7 +137,7 @@ func namedEgress(u *effect.Universe, set *policy.Set, w *identity.Workload) (pat
 			continue
 		}
 		for _, r := range access.Rulings(peer) {
-			switch ports := r.Ports.Without(dns); {
+			switch ports := r.Ports.Without(effect.DNSPorts); {
 			case !r.Allow || len(ports) == 0:
 			case r.Policy == nil:
 				open = "its egress is not isolated"
