@@ -167,6 +167,8 @@ func unseenReason(e *Edge) reason {
 		return reason{}
 	case e.Client == apiServer:
 		return inferred("api-server", "the API server is a declared client, or may have called it from the pod's own node.")
+	case e.Decision.Change != "":
+		return reason{basis: api.BasisAccepted, name: reasons.Declared, text: "allowed by a user before it was used."}
 	}
 	return reason{basis: api.BasisAccepted, name: reasons.Declared, text: "declared in a manifest and accepted in review."}
 }

@@ -272,3 +272,23 @@ func TestForgottenServiceLosesAccess(t *testing.T) {
 	s.check(err)
 	generate(false)
 }
+
+// TestAllowBeforeFirstPolicy allows a call that has not happened, while no policy isolates its client.
+func TestAllowBeforeFirstPolicy(t *testing.T) {
+	s := newScene(t, rand.New(rand.NewPCG(1, 1)), false)
+	c := call{services[0], services[1], 8005}
+	s.start(c)
+	s.observe(call{c.client, services[2], 443}, policy.Egress, policy.Allow)
+	expect := func(want bool) {
+		t.Helper()
+		text, err := s.Query.Generate(t.Context(), api.GenerateRequest{Service: c.client})
+		if err != nil || strings.Contains(text, "port: 8005") != want {
+			t.Fatalf("got %v and\n%s\nwant a rule for the call: %v", err, text, want)
+		}
+	}
+
+	s.must(nil, c.args("allow")...)
+	expect(true)
+	s.must(nil, "undo")
+	expect(false)
+}

@@ -77,6 +77,29 @@ func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection)
 	return out
 }
 
+// unwritten returns the named calls between services that have not happened, and that got no rule at an end because
+// nothing isolates it yet. Only a decision gets such a call into the policy that is generated for that end later.
+func (b *Builder) unwritten() (out []api.Connection) {
+	if b.request.Deny || len(b.request.Calls) == 0 {
+		return nil
+	}
+	isolated := func(w *identity.Workload, d policy.Direction) bool {
+		return slices.ContainsFunc(b.Writer.Result().About(w, d), func(p *policy.Policy) bool { return p.Isolates(d) })
+	}
+	for _, c := range b.decided {
+		client, server := c.Client.Workload, c.Server.Workload
+		if !c.Explicit || client == nil || server == nil || c.EndPort > c.Port {
+			continue
+		}
+		name := api.Connection{Client: client.Service.String(), Server: server.Service.String(), Protocol: c.Protocol.String(), Port: c.Port}
+		written := isolated(client, policy.Egress) && isolated(server, policy.Ingress)
+		if !written && !slices.Contains(out, name) && len(decidedEdges(b.source.Edges, []permit.Call{c})) == 0 {
+			out = append(out, name)
+		}
+	}
+	return out
+}
+
 func includes(end permit.End, recorded flow.End) bool {
 	switch p := end.Peer; {
 	case end.Workload != nil:

@@ -282,7 +282,7 @@ func (b *Builder) Finish() (api.Patch, error) {
 		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, b.Writer.Result(), b.source.Now)
 	}
 	if b.request.Until.IsZero() { // accepting an edge would give it a lasting rule later
-		out.Edges = decidedEdges(b.source.Edges, b.decided)
+		out.Edges = append(decidedEdges(b.source.Edges, b.decided), b.unwritten()...)
 	}
 	return out, nil
 }

@@ -110,8 +110,8 @@ func (ob *Observer) decidable(ev *Evidence, r api.ReviewRequest) (out []flow.Edg
 	return out
 }
 
-// named returns the recorded and declared edges with the given names. withPools adds the undecided ports of their pools,
-// which review lists as one entry.
+// named returns the edges with the given names. One between known services need not be recorded or declared. withPools
+// adds the undecided ports of their pools, which review lists as one entry.
 func (ev *Evidence) named(names []api.Connection, withPools bool) (out []flow.Edge) {
 	wanted := map[api.Connection]bool{}
 	for _, name := range names {
@@ -131,7 +131,31 @@ func (ev *Evidence) named(names []api.Connection, withPools bool) (out []flow.Ed
 			out = append(out, e)
 		}
 	}
+
+	for i := range out {
+		delete(wanted, patch.NameOf(out[i].Key))
+	}
+	for _, name := range names {
+		if key, valid := ev.betweenServices(name); valid && wanted[name] {
+			delete(wanted, name)
+			out = append(out, flow.Edge{Key: key})
+		}
+	}
 	return out
+}
+
+// betweenServices returns the key of an edge if its name has two known services.
+func (ev *Evidence) betweenServices(name api.Connection) (flow.Key, bool) {
+	end := func(name string) (flow.End, bool) {
+		s, err := identity.ParseService(name)
+		runs := func(w *identity.Workload) bool { return w.Service == s }
+		known := err == nil && s.String() == name && (ev.View.Remembered(s) != nil || slices.ContainsFunc(ev.View.In(s.Namespace), runs))
+		return flow.End{Kind: identity.Pod, Service: s}, known
+	}
+	client, knownClient := end(name.Client)
+	server, knownServer := end(name.Server)
+	protocol, err := identity.ParseProtocol(name.Protocol)
+	return flow.Key{Client: client, Server: server, Protocol: protocol, Port: name.Port}, knownClient && knownServer && err == nil
 }
 
 // WithDeclared returns the recorded edges, and those that a manifest declares between known ends.

@@ -81,6 +81,8 @@ func outlivedPolicy(e *flow.Edge, d policy.Decision) bool {
 func requestReason(e *flow.Edge, d policy.Decision) string {
 	alwaysPassed := e.Passed() > 0 && e.Denied() == 0
 	switch {
+	case !e.Requested() && e.Last.IsZero():
+		return "it was decided before it was used"
 	case !e.Requested():
 		return "its alert was allowed"
 	case e.Alerted() && e.Waiver == "" && e.Server.Kind == identity.World && e.Server.Name != "":
