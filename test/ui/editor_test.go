@@ -76,7 +76,7 @@ func TestEditor(t *testing.T) {
 	b.click("Undo…")
 	b.shows(".commit .totals", "0 permissions gained, 1 lost")
 	b.view("undo")
-	b.click("Undo, and break 1 edge")
+	b.click("Undo, and break 1 call")
 	b.click("Keep it")
 	b.until("the confirmation", `!document.querySelector(".pending")`)
 	if old, added := s.calls("cart", "db", 80), s.calls("cart", "db", 81); !old || added {

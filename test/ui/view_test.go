@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"flag"
+	"maps"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -24,18 +25,17 @@ var pictures = flag.String("pictures", "", "directory for screenshots of the vie
 
 // serveGraph returns the link of a map whose daemon is a stand-in that knows only this graph.
 func serveGraph(t *testing.T, graph api.Graph) string {
-	return serveGraphs(t, func() api.Graph { return graph })
+	return serveAPI(t, func() api.Graph { return graph }, nil)
 }
 
-// serveGraphs is like serveGraph, but calls graph for each request.
-func serveGraphs(t *testing.T, graph func() api.Graph) string {
+// serveAPI is like serveGraph, but calls graph for each request, and has more responses by path.
+func serveAPI(t *testing.T, graph func() api.Graph, more map[string]any) string {
 	routes := http.NewServeMux()
-	for path, body := range map[string]func() any{
-		api.PathGraph:  func() any { return graph() },
-		api.PathStatus: func() any { return api.Status{Node: "node1"} },
-		api.PathAlerts: func() any { return []any{} },
-	} {
-		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(body()) })
+	routes.HandleFunc(api.PathGraph, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(graph()) })
+	bodies := map[string]any{api.PathStatus: api.Status{Node: "node1"}, api.PathAlerts: []any{}}
+	maps.Copy(bodies, more)
+	for path, body := range bodies {
+		routes.HandleFunc(path, func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(body) })
 	}
 	daemon := httptest.NewServer(routes)
 	t.Cleanup(daemon.Close)
@@ -227,7 +227,7 @@ func TestFirstView(t *testing.T) {
 func TestOpenNamespace(t *testing.T) {
 	roottest.Need(t)
 	var busy atomic.Bool
-	b := openLink(t, serveGraphs(t, func() api.Graph {
+	b := openLink(t, serveAPI(t, func() api.Graph {
 		c := twins()
 		if busy.Load() {
 			for i := range c.Edges {
@@ -240,7 +240,7 @@ func TestOpenNamespace(t *testing.T) {
 			slices.Reverse(c.Edges)
 		}
 		return c.Graph
-	}))
+	}, nil))
 
 	// Opening a namespace collapses the previous one, and denied probes move no service out of it.
 	b.open("travel")

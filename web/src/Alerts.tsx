@@ -7,7 +7,7 @@ import { legacyChange } from './legacy';
 import type { Live } from './live';
 import { Act, Panel, Told } from './Panel';
 import type { Actions } from './navigation';
-import { ago, clock, count, port, process, show } from './text';
+import { ago, clock, count, named, port, process, show } from './text';
 
 const signs = { low: '○', medium: '△', high: '▲', critical: '◆' };
 
@@ -134,7 +134,7 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
       <ol class="timeline">
         {edges.map((e) => (
           <li key={e.server + port(e) + e.first}>
-            <time dateTime={e.first}>{clock(e.first)}</time> {show(e.name ?? e.server)} {port(e)}: {e.verdict === 'deny' ? '× stopped' : 'let through'},{' '}
+            <time dateTime={e.first}>{clock(e.first)}</time> {named(e.name ?? e.server)} {port(e)}: {e.verdict === 'deny' ? '× stopped' : 'let through'},{' '}
             {count(e.count, 'time')}, last {ago(e.last)}
           </li>
         ))}

@@ -8,7 +8,7 @@ import { Permissions, Totals } from './Effect';
 import { edgeID } from './model';
 import { Act, Told } from './Panel';
 import type { Actions } from './navigation';
-import { count, named, port, show } from './text';
+import { count, named, port, show, words } from './text';
 
 interface Props {
   request: ApplyRequest;
@@ -67,7 +67,7 @@ export function Change({ request, does, confirms = true, urgent = false, actions
       actions.overlay(undefined);
       actions.refresh();
       const missed = (result.nodes ?? []).filter((n) => !n.inForce).map((n) => show(`${n.node}: ${n.error}`));
-      if (missed.length) setRefused(`The change did not reach ${count(missed.length, 'node')}:\n${missed.join('\n')}`);
+      if (missed.length) setRefused(`The change did not reach ${count(missed.length, words.node)}:\n${missed.join('\n')}`);
       else onDone?.();
     } catch (e) {
       setRefused((e as Refused).message);

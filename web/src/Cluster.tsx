@@ -3,7 +3,7 @@
 import { get, type Status } from './api';
 import { useAnswer, type Live } from './live';
 import type { Actions } from './navigation';
-import { ago, count, show } from './text';
+import { ago, count, show, words } from './text';
 
 const checkEvery = 30_000; // each check queries all nodes
 const listed = 5;
@@ -30,7 +30,7 @@ export function ClusterBars({ live, actions }: { live: Live; actions: Actions })
       {missing.length > 0 && (
         <p class="bar incomplete" role="status">
           No answer from {missing.slice(0, listed).join(', ')}{missing.length > listed && ` and ${missing.length - listed} more`}. The map may lack
-          calls of {missing.length === 1 ? 'that node' : 'these nodes'}; see bulkhead status.
+          calls of {missing.length === 1 ? `that ${words.node}` : `these ${words.node}s`}; see bulkhead status.
         </p>
       )}
     </>

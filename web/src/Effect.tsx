@@ -1,7 +1,7 @@
 // The effect of a change on all permissions, whether or not a call has used them.
 
 import type { Effect, Preview } from './api';
-import { count, show } from './text';
+import { count, displayName, show } from './text';
 
 /** Totals is the whole preview in a few words. It stays in view with the button that applies the change. */
 export function Totals({ p, onDetails }: { p: Preview; onDetails: () => void }) {
@@ -30,8 +30,8 @@ export function Permissions({ effect, kind }: { effect: Effect; kind: 'gains' | 
   const lines = new Map<string, string[]>();
   for (const c of changes) {
     const ports = c[kind] + (c.temporary ? ', for a limited time,' : '');
-    const head = `${c.direction} of ${c.service}: ${ports} ${c.direction === 'ingress' ? 'from' : 'to'}`;
-    lines.set(head, [...(lines.get(head) ?? []), c.except ? `${c.peer} (except ${c.except.join(', ')})` : c.peer]);
+    const head = `${c.direction} of ${displayName(c.service)}: ${ports} ${c.direction === 'ingress' ? 'from' : 'to'}`;
+    lines.set(head, [...(lines.get(head) ?? []), c.except ? `${c.peer} (except ${c.except.map(displayName).join(', ')})` : displayName(c.peer)]);
   }
   return (
     <details class={'effect ' + kind} open={lines.size <= 6}>

@@ -3,7 +3,7 @@
 import { send, type Exposure as Measured, type Permission } from './api';
 import { useAnswer } from './live';
 import { Told } from './Panel';
-import { count, show } from './text';
+import { count, named, show } from './text';
 
 /** Exposure asks again when version changes, because each answer surveys all nodes. */
 export function Exposure({ name, version }: { name: string; version: string }) {
@@ -21,6 +21,7 @@ export function Exposure({ name, version }: { name: string; version: string }) {
             <strong class={own.excess ? 'wait' : 'good'}>{own.excess ? count(own.excess, 'excess permission') : '✓ no excess'}</strong>
             : {count(own.ingress.services, 'service')} can reach it, and it can reach {own.egress.services}
           </p>
+          {own.lookups && <p>It can look up {own.lookups.names.length ? `only these outside names: ${show(own.lookups.names.join(', '))}` : 'no outside name'}.</p>}
           <Permissions list={all.filter((p) => p.class === 'excess')} />
           <details>
             <summary>{count(explained.length, 'explained permission')}</summary>
@@ -38,7 +39,7 @@ function Permissions({ list }: { list: Permission[] }) {
     <ul class="plain">
       {list.map((p) => (
         <li key={JSON.stringify(p)}>
-          {p.direction === 'ingress' ? 'from' : 'to'} {show(p.peer)}{p.except && ` except ${show(p.except.join(', '))}`}: {p.ports}{' '}
+          {p.direction === 'ingress' ? 'from' : 'to'} {named(p.peer)}{p.except && ` except ${show(p.except.join(', '))}`}: {p.ports}{' '}
           <span class="hint">{show([p.class, p.rule, p.reason, p.workload].filter(Boolean).join(' · '))}</span>
         </li>
       ))}

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { incidents, waits } from './Alerts';
 import type { Live } from './live';
 import type { Actions, Place } from './navigation';
-import { count, show } from './text';
+import { count, named, show, words } from './text';
 
 interface Props {
   live: Live;
@@ -27,13 +27,13 @@ export function Header({ live, place, focus, onFocus, actions }: Props) {
       <img src="./icon.svg" alt="" width="26" height="26" />
       <strong>Bulkhead</strong>
       <span class="hint where">
-        {live.status.cluster ? count(live.status.cluster.alive, 'node') : show(live.status.node)} · {count(live.graph.nodes.filter((n) => n.kind === 'service').length, 'service')}, {count(live.graph.edges.length, 'call')},{' '}
+        {live.status.cluster ? count(live.status.cluster.alive, words.node) : show(live.status.node)} · {count(live.graph.nodes.filter((n) => n.kind === 'service').length, 'service')}, {count(live.graph.edges.length, 'call')},{' '}
         {count(live.status.policies, 'policy', 'policies')}
         {live.status.role === 'viewer' && ' · read-only'}
       </span>
       <Search live={live} actions={actions} />
       {focus && (
-        <button class="focus" onClick={() => onFocus(undefined)} title={`Only ${show(focus)} and its neighbours are drawn (Esc)`}>
+        <button class="focus" onClick={() => onFocus(undefined)} title={`Only ${named(focus)} and its neighbours are drawn (Esc)`}>
           Show all services
         </button>
       )}
@@ -61,7 +61,7 @@ function Search({ live, actions }: { live: Live; actions: Actions }) {
     addEventListener('keydown', key);
     return () => removeEventListener('keydown', key);
   }, []);
-  const found = typed ? live.graph.nodes.filter((n) => n.name.toLowerCase().includes(typed.toLowerCase())).slice(0, 8) : [];
+  const found = typed ? live.graph.nodes.filter((n) => [n.name, named(n.name)].some((name) => name.toLowerCase().includes(typed.toLowerCase()))).slice(0, 8) : [];
   const pick = (name: string) => (setTyped(''), actions.go({ at: 'service', name }));
   return (
     <form class="search" role="search" onSubmit={(e) => (e.preventDefault(), found[0] && pick(found[0].name))}>
@@ -76,7 +76,7 @@ function Search({ live, actions }: { live: Live; actions: Actions }) {
       {found.length > 0 && (
         <ul>
           {found.map((n) => (
-            <li key={n.name}><button type="button" onClick={() => pick(n.name)}>{show(n.name)}</button></li>
+            <li key={n.name}><button type="button" onClick={() => pick(n.name)}>{named(n.name)}</button></li>
           ))}
         </ul>
       )}

@@ -8,7 +8,7 @@ import type { Place, Point, Size } from './layout';
 import { isNamespace, type Card, type Group, type Line, type State } from './model';
 import type { Drawing } from './scene';
 import { State as StateLabel } from './State';
-import { count, port, short, show } from './text';
+import { count, named, port, short, words } from './text';
 import { wirePath } from './wire';
 
 export type Mark = State | 'now' | 'breaks' | 'opens';
@@ -140,7 +140,7 @@ function GroupBox({ group: g, place, onFold, onNamespace }: { group: Group; plac
       <button class="fold" aria-expanded="true" onClick={() => onFold(g.id, false)} title={`Collapse ${g.title}`}>
         <span aria-hidden="true">▾</span> {g.title}
       </button>
-      {isNamespace(g.id) && <button class="settings" onClick={() => onNamespace(g.id)} aria-label={`Mode of namespace ${g.title}`}>Mode…</button>}
+      {isNamespace(g.id) && <button class="settings" onClick={() => onNamespace(g.id)} aria-label={`Mode of ${words.namespace} ${g.title}`}>Mode…</button>}
     </section>
   );
 }
@@ -159,7 +159,7 @@ interface CardProps {
 
 function CardButton({ card: c, place, alerts, breaks, selected, faded, peer, flat, onPick }: CardProps) {
   const { shown, more } = badges(c, place.w);
-  const uses = (names: string[]) => `Also connects with ${names.map(show).join(', ')}`;
+  const uses = (names: string[]) => `Also connects with ${names.map(named).join(', ')}`;
   return (
     <button
       class={`card ${c.kind}${c.step === 'open' ? ' unrestricted' : ''}${selected ? ' selected' : ''}${faded ? ' faded' : ''}${peer ? ' peer' : ''}${flat ? ' flat' : ''}${alerts || breaks ? ' alerting' : ''}`}
@@ -181,7 +181,7 @@ function CardButton({ card: c, place, alerts, breaks, selected, faded, peer, fla
         <StateLabel step={c.step} mode={c.mode} />
         {c.kind === 'host' && !c.id.startsWith('node:') && <span>host network</span>}
         {c.kind === 'host' && c.hosts.length > 0 && (
-          <span class="hosted" title={`On the host network: ${c.hosts.map(show).join(', ')}`}>{c.hosts.map(short).join(', ')}</span>
+          <span class="hosted" title={`On the host network: ${c.hosts.map(named).join(', ')}`}>{c.hosts.map(short).join(', ')}</span>
         )}
         {shown.map((s) => <span class="badge" key={s} title={uses([s])}>{short(s)}</span>)}
         {more.length > 0 && <span class="badge" title={uses(more)}>+{more.length}</span>}

@@ -9,7 +9,7 @@ import { namespaceOf } from './model';
 import { Panel, Told } from './Panel';
 import type { Actions } from './navigation';
 import { ServiceState, State, useStepOf } from './State';
-import { show } from './text';
+import { named, show, words } from './text';
 
 /** allNodes is how long the emergency switch waits for other nodes. */
 const allNodes = '8s';
@@ -36,7 +36,7 @@ export function ModesPanel({ live, actions }: { live: Live; actions: Actions }) 
         />
       )}
       <section>
-        <h2>Namespaces</h2>
+        <h2>{words.Namespaces}</h2>
         <div class="buttons">
           {namespaces.map((name) => {
             const [step, ...others] = new Set(services.filter((n) => namespaceOf(n.name) === name).map(stepOf));
@@ -76,7 +76,7 @@ export function ServiceRows({ services, live, actions }: { services: GraphNode[]
           return (
             <li key={n.name}>
               <button onClick={() => actions.go({ at: 'service', name: n.name })}>
-                <span>{show(n.name)} <ServiceState node={n} /></span>
+                <span>{named(n.name)} <ServiceState node={n} /></span>
                 {l && <span class="hint">{l.ready ? '✓ ready' : `… waiting: ${show(l.missing?.join('; ') ?? '')}`}</span>}
               </button>
             </li>

@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { send, type File, type Proposal, type ProposalRequest, type ProposedRule, type Question } from './api';
 import { Told } from './Panel';
-import { show } from './text';
+import { displayName, show } from './text';
 
 /** generated returns the editor's file for a proposal. */
 export async function generated(name: string, request: ProposalRequest): Promise<File> {
@@ -14,8 +14,9 @@ export async function generated(name: string, request: ProposalRequest): Promise
 const titles = { wider: 'Wider than observed', closed: 'Closed directions', accepted: 'Accepted in review', inferred: 'Inferred' };
 
 function line(r: ProposedRule): string {
-  if (!r.peer) return `${r.direction} of ${r.service}`;
-  const ends = r.direction === 'egress' ? `${r.service} → ${r.peer}` : `${r.peer} → ${r.service}`;
+  const service = displayName(r.service);
+  if (!r.peer) return `${r.direction} of ${service}`;
+  const ends = r.direction === 'egress' ? `${service} → ${displayName(r.peer)}` : `${displayName(r.peer)} → ${service}`;
   return `${ends} ${r.ports?.join(', ') ?? 'on all ports'}`;
 }
 

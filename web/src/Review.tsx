@@ -4,6 +4,7 @@ import { useState } from 'preact/hooks';
 import { get, send, type HeldEdge, type Review } from './api';
 import type { Live } from './live';
 import { useAnswer } from './live';
+import { DeniedLookups } from './Lookups';
 import { Act, Panel, Told } from './Panel';
 import type { Actions } from './navigation';
 import { ago, count, named, port, show } from './text';
@@ -16,8 +17,9 @@ export function ReviewPanel({ live, actions }: { live: Live; actions: Actions })
     <Panel title="Review" kind="held, or found in mode alert" onClose={actions.close}>
       <p class="hint">These calls look like an attack, or policy denies them. No generated policy allows them until you accept them.</p>
       <Told error={error} />
-      {value && !waits.length && <p>No calls need review.</p>}
+      {value && !waits.length && !value.lookups?.length && <p>No calls need review.</p>}
       {waits.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}
+      <DeniedLookups list={value?.lookups ?? []} />
       {decided.length > 0 && <h2>Decided</h2>}
       {decided.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}
     </Panel>

@@ -7,6 +7,7 @@ import { download } from './download';
 import { Exposure } from './Exposure';
 import type { Live } from './live';
 import { useAnswer } from './live';
+import { ServiceLookups } from './Lookups';
 import { marks } from './Map';
 import { hostOf, stateOf } from './model';
 import { ModeButtons, modes } from './Modes';
@@ -15,7 +16,7 @@ import { generated } from './Proposal';
 import { AlertLines, waits } from './Alerts';
 import { ServiceState } from './State';
 import type { Actions } from './navigation';
-import { ago, count, named, port, short, show } from './text';
+import { ago, count, named, port, short, show, words } from './text';
 
 interface Props {
   node: GraphNode;
@@ -36,13 +37,13 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
   const ends = new Set([name, ...hosts.map((n) => n.name)]);
   const alerts = live.alerts.toReversed().filter((a) => waits(a) && (a.client.service === name || a.details?.edges?.some((e) => e.server === name)));
   return (
-    <Panel title={named(name)} kind={host === undefined ? node.kind : 'node'} onClose={actions.close}>
+    <Panel title={named(name)} kind={host === undefined ? node.kind : words.node} onClose={actions.close}>
       <button aria-pressed={focus === name} onClick={() => onFocus(focus === name ? undefined : name)}>Show only its neighbours</button>
       {node.hostNetwork && (
-        <p class="hint">It uses the network of its nodes, so no policy or mode applies to it. The calls below are those of its nodes, and may belong to other programs there.</p>
+        <p class="hint">It uses the network of its {words.node}s, so no policy or mode applies to it. The calls below are those of its {words.node}s, and may belong to other programs there.</p>
       )}
-      {hosted.length > 0 && <p class="hint">These calls include those of its host-network pods: {hosted.map((n) => show(n.name)).join(', ')}.</p>}
-      {node.kind === 'node' && <p class="hint">The node of the workload at the other end: probes of the kubelet, and pods on that node's network.</p>}
+      {hosted.length > 0 && <p class="hint">These calls include those of its host-network {words.pod}s: {hosted.map((n) => named(n.name)).join(', ')}.</p>}
+      {node.kind === 'node' && <p class="hint">The {words.node} of the workload at the other end: its health checks, and {words.pod}s on its network.</p>}
       {filtered && (
         <>
           <p><ServiceState node={node} explained /></p>
@@ -69,6 +70,7 @@ export function ServicePanel({ node, live, actions, focus, onFocus }: Props) {
       )}
       <Neighbours of={name} title="Called by" edges={edges.filter((e) => ends.has(e.server))} end="client" actions={actions} />
       <Neighbours of={name} title="Calls" edges={edges.filter((e) => ends.has(e.client))} end="server" actions={actions} />
+      {filtered && <ServiceLookups node={node} at={live.at} />}
       {filtered && <Policies name={name} generation={live.status.generation} actions={actions} />}
       {filtered && <Exposure name={name} version={`${live.status.generation} ${live.status.policies} ${node.mode}`} />}
       {node.kind === 'service' && <Workloads name={name} count={node.workloads} />}
@@ -106,7 +108,7 @@ function Neighbours({ of, title, edges, end, actions }: { of: string; title: str
         {edges.map((e) => (
           <li key={e.client + e.server + port(e)}>
             <button onClick={() => actions.go({ at: 'edge', client: e.client, server: e.server })}>
-              <span>{named(e.names?.[0] ?? e[end])}{e[other] !== of && <span class="hint"> at {show(e[other])}</span>}</span>
+              <span>{named(e.names?.[0] ?? e[end])}{e[other] !== of && <span class="hint"> at {named(e[other])}</span>}</span>
               <span class={'state ' + stateOf(e)}>
                 {port(e)} · {marks[stateOf(e)].word}
               </span>

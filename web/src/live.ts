@@ -3,6 +3,7 @@
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { get, type Alert, type Graph, type Status } from './api';
 import { edgeID } from './model';
+import { learnNames } from './text';
 
 export interface Live {
   graph: Graph;
@@ -65,6 +66,7 @@ export function useLive() {
       try {
         const [graph, status, alerts] = await Promise.all([get<Graph>('graph'), get<Status>('status'), get<Alert[]>('alerts')]);
         if (gone) return;
+        learnNames(graph.nodes, status.kubernetes !== undefined);
         samples.current = new Map(graph.edges.map((e) => {
           const id = edgeID(e);
           return [id, [...(samples.current.get(id) ?? []).slice(1 - samplesMost), { at: asked, count: e.count }]];

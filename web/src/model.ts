@@ -2,7 +2,7 @@
 
 import type { Edge, Graph, GraphNode, Mode, Verdict, ServiceMode } from './api';
 import { stepOf, type Step } from './step';
-import { named, short, show } from './text';
+import { displayName, named, short, show, words } from './text';
 
 export interface Card {
   id: string;
@@ -55,7 +55,8 @@ const fewHosts = 8; // that are drawn one by one
 export const severity: State[] = ['', 'open', 'closed', 'allow', 'held', 'alert', 'deny'];
 export const troubled = (v?: string) => v === 'held' || v === 'alert' || v === 'deny';
 export const stateOf = (e: Edge): State => (e.verdict === 'deny' && !e.denied ? 'closed' : (e.verdict ?? ''));
-export const namespaceOf = (service: string) => service.slice(0, service.indexOf('/'));
+/** namespaceOf is the namespace or the project that a service is shown in. */
+export const namespaceOf = (service: string) => displayName(service).match(/^([^/]*)\//)?.[1] ?? '';
 export const isNamespace = (group: string) => group !== outside && group !== clusterNodes;
 export const between = (from: string, to: string) => from + '\0' + to;
 export const edgeID = (e: Edge) => [e.client, e.server, e.protocol, e.port].join('\0');
@@ -151,7 +152,7 @@ export function picture(observed: Graph, view: View): Picture {
   };
   const add = (group: string | undefined, id: string, label: string, n: GraphNode) => {
     const folded = group !== undefined && isFolded(group);
-    const title = show(group?.trim() ?? '');
+    const title = group === clusterNodes ? `${words.node}s` : show(group?.trim() ?? '');
     const at = folded ? group : id;
     const step = stepOf(n, view.stages?.get(n.name));
     let card = cards.get(at);
@@ -187,7 +188,7 @@ export function picture(observed: Graph, view: View): Picture {
     } else if (n.name === 'kube-apiserver' || (n.name === 'default/kubernetes' && n.kind !== 'service')) {
       cardOf.set(n.name, add(undefined, 'kube-apiserver', 'API server', n).id);
     } else if (n.kind === 'service') add(namespaceOf(n.name), n.name, short(n.name), n);
-    else if (shared.has(n.name)) add(undefined, n.name, n.kind === 'node' ? 'own node' : short(n.name), n);
+    else if (shared.has(n.name)) add(undefined, n.name, n.kind === 'node' ? `own ${words.node}` : short(n.name), n);
     else {
       if (callsIn.has(n.name)) add(undefined, visitors + n.name, n.kind === 'world' ? 'internet' : named(n.name), n);
       if (called.has(n.name)) add(outside, n.name, named(called.get(n.name)!.names?.[0] ?? n.name), n);

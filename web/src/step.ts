@@ -9,7 +9,7 @@ export const steps = {
   alert: { sign: '●●○', word: 'alert', hint: 'Mode alert: its policy raises alerts and blocks nothing' },
   shadow: { sign: '●●○', word: 'shadow', hint: 'Its policy is a shadow, which reports and blocks nothing' },
   enforced: { sign: '●●●', word: 'enforced', hint: 'Its policy is enforced' },
-  unconfirmed: { sign: '?', word: 'unconfirmed', hint: 'A node has not confirmed its rules' },
+  unconfirmed: { sign: '?', word: 'unconfirmed', hint: 'A daemon has not confirmed its rules' },
   unprotected: { sign: '!', word: 'no rules', hint: 'A workload runs without rules' },
   mixed: { sign: '◌', word: 'mixed', hint: 'Its services are in different states' },
 };

@@ -1,17 +1,34 @@
 // Names, labels and reasons are others' words. The page only ever sets them as text; what could still reorder or
 // hide letters on the screen is written out.
 
-import type { Process } from './api';
+import type { GraphNode, Process } from './api';
 
 const hidden = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
 export const show = (s: string) => s.replace(hidden, (c) => `\\u{${c.codePointAt(0)!.toString(16)}}`);
 
+const ofClusters = { namespace: 'namespace', Namespaces: 'Namespaces', pod: 'pod', node: 'node' };
+const ofProjects = { namespace: 'project', Namespaces: 'Projects', pod: 'container', node: 'host' };
+
+/** words are those of the user's platform. */
+export let words = ofClusters;
+
+let displayNames = new Map<string, string>();
+
+/** learnNames takes the display names and the words for all text from the newest graph. */
+export function learnNames(nodes: GraphNode[], kubernetes: boolean) {
+  displayNames = new Map(nodes.flatMap((n) => (n.displayName ? [[n.name, n.displayName]] : [])));
+  words = displayNames.size > 0 && !kubernetes ? ofProjects : ofClusters;
+}
+
+/** displayName is "shop/db" for the service db of the Compose project shop. Requests use its stored name. */
+export const displayName = (service: string) => displayNames.get(service) ?? service;
+
 /** named is an end of an edge; what the API calls the world is every host of the internet. */
-export const named = (end: string) => (end === 'world' ? 'internet' : show(end));
+export const named = (end: string) => (end === 'world' ? 'internet' : show(displayName(end)));
 
 /** short is a service without its namespace. */
-export const short = (service: string) => named(service.slice(service.indexOf('/') + 1));
+export const short = (service: string) => named(displayName(service).replace(/^[^/]*\//, ''));
 
 /** process is who opened a connection. */
 export const process = (p: Process) => [p.command ?? 'an exited process', p.user && `user ${p.user}`, p.image].filter(Boolean).map((s) => show(s!)).join(', ');

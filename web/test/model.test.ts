@@ -1,6 +1,9 @@
-import { expect, test } from 'vitest';
+import { afterEach, expect, test } from 'vitest';
 import type { Edge, Graph } from '../src/api';
 import { clientCard, nameOfCard, picture, sharedServices, type View } from '../src/model';
+import { learnNames, named, words } from '../src/text';
+
+afterEach(() => learnNames([], false));
 
 function edge(client: string, server: string, fields: Partial<Edge> = {}): Edge {
   const time = '2026-01-01T00:00:00Z';
@@ -61,6 +64,17 @@ test('a collapsed namespace is one card that summarizes its services', () => {
 test('many servers outside start as one card', () => {
   const crawler = (n: number) => graph(...Array.from({ length: n }, (_, i) => edge('shop/crawler', `host${i}.example`)));
   expect([8, 300].map((n) => draw(crawler(n)).cards.length)).toEqual([9, 2]);
+});
+
+test('Compose services are shown in their projects, under their display names', () => {
+  const g = graph(edge('default/shop-web', 'default/shop-db'), edge('default/blog-web', 'default/cache'), edge('node', 'default/shop-web'));
+  for (const n of g.nodes) if (n.name.includes('-')) n.displayName = n.name.slice('default/'.length).replace('-', '/');
+  learnNames(g.nodes, false);
+
+  const p = draw(g);
+  expect(p.boxes.map((box) => [box.title, ...box.cards.map((c) => c.label)])).toEqual([['shop', 'web', 'db'], ['blog', 'web'], ['default', 'cache']]);
+  expect(p.lines[0]).toMatchObject({ from: 'default/shop-web', to: 'default/shop-db' });
+  expect([named('default/shop-db'), words.namespace, p.cards.at(-1)!.label]).toEqual(['shop/db', 'project', 'own host']);
 });
 
 test('focus shows only direct neighbours', () => {
