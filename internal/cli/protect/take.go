@@ -19,7 +19,9 @@ func (r *run) take(ctx context.Context, step *rollout.Step) error {
 	var p api.Preview
 	var err error
 	if r.Opts.Out == "" || len(request.Edits) == 0 {
-		if p, err = r.Preview(ctx, request); err != nil {
+		p, err = r.Preview(ctx, request)
+		definedByFile := r.Opts.Out != "" && api.HasCode(err, api.Conflict) // the directory may be the daemon's policyDir
+		if err != nil && !definedByFile {
 			return err
 		}
 		step.SetEffect(p)
