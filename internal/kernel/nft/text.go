@@ -67,9 +67,10 @@ func (s *Set) print(b *strings.Builder) {
 		} else {
 			b.WriteString(",\n\t\t\t     ")
 		}
-		b.WriteString(s.Key.Text(e))
-		if s.Value != 0 {
-			b.WriteString(" : " + Key{s.Value}.Text(Element{Key: e.End}))
+		if s.Value != 0 { // End is the value, and not the end of a range
+			b.WriteString(s.Key.Text(Element{Key: e.Key}) + " : " + Key{s.Value}.Text(Element{Key: e.End}))
+		} else {
+			b.WriteString(s.Key.Text(e))
 		}
 	}
 	if len(elements) > 0 {
