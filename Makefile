@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose race nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose limits race nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test test-system lint docs web demo release clean
@@ -191,6 +191,10 @@ compose: ## the release check of Compose files against that of `docker compose c
 	  micromamba create -y -q -p $(CURDIR)/.cache/compose -c conda-forge docker-compose || \
 	  { echo "docker compose: not found; install it, or install micromamba"; exit 1; }
 	go test -tags grpcnotrace,compose ./internal/cli/release -run TestSameAsComposeConfig -count=1
+
+limits: ## memory and CPU time of the commands for input just within the limits, and above them
+	@scripts/need.sh build
+	go test ./cmd/bulkhead -run 'TestInputLimits$$' -count=1 -timeout 0 -v -at-limits
 
 race: ## the race detector on internal/model and internal/rules, which `make test` runs without it
 	@scripts/need.sh test

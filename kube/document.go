@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	maxFileSize  = 64 << 20 // bytes of one manifest file; a dump of 10,000 pods has about 40 MiB
-	maxListDepth = 4        // maximum nesting of Lists
-	maxItemNodes = 500_000  // YAML values of one List item, with aliases expanded
+	maxFileSize  = manifest.MaxFileBytes
+	maxListDepth = 4       // maximum nesting of Lists
+	maxItemNodes = 500_000 // YAML values of one List item, with aliases expanded
 )
 
 // object is a Kubernetes object as a YAML tree with line numbers.
@@ -28,18 +28,17 @@ type object struct {
 	kind string
 }
 
-// objects returns the objects of a file. A List is replaced by its items.
-func objects(file string, data []byte) ([]object, error) {
+// eachObject calls take for the objects of a file, so that only one tree is in memory. A List is replaced by its items.
+func eachObject(file string, data []byte, take func(object)) error {
 	if len(data) > maxFileSize {
-		return nil, fmt.Errorf("%s: %d bytes: more than %d; split the file", file, len(data), maxFileSize)
+		return fmt.Errorf("%s: %d bytes: more than %d; split the file", file, len(data), maxFileSize)
 	}
 	text, err := manifest.Text(file, data)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var out []object
 	var errs []error
-	for _, d := range manifest.Split(text) {
+	for d := range manifest.Batches(text) {
 		root, err := d.Root()
 		if err != nil {
 			errs = append(errs, manifest.InFile(file, err))
@@ -48,10 +47,12 @@ func objects(file string, data []byte) ([]object, error) {
 			continue
 		}
 		list, err := object{file: file, doc: &d, node: root}.expand("", "", 0)
-		out = append(out, list...)
 		errs = append(errs, err)
+		for _, o := range list {
+			take(o)
+		}
 	}
-	return out, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 // expand reads the object's apiVersion and kind, and returns the object itself or, for a List, its items. The items of a

@@ -59,7 +59,7 @@ func (l *loader) finish() (*Inventory, error) {
 	if err := errors.Join(l.errs...); err != nil {
 		return nil, err
 	}
-	l.inv.Pods = slices.AppendSeq(l.inv.Pods, maps.Values(l.pods))
+	l.inv.Pods = slices.AppendSeq(slices.Grow(l.inv.Pods, len(l.pods)), maps.Values(l.pods))
 	for name, s := range l.services {
 		if len(s.Selector) == 0 {
 			s.Endpoints = l.backends[name]
@@ -74,15 +74,16 @@ func (l *loader) finish() (*Inventory, error) {
 }
 
 func (l *loader) add(file string, data []byte) {
-	list, err := objects(file, data)
+	var invalid []error
+	err := eachObject(file, data, func(o object) {
+		if err := l.take(o); err != nil {
+			invalid = append(invalid, err)
+		}
+	})
 	if err != nil {
 		l.errs = append(l.errs, err)
 	}
-	for _, o := range list {
-		if err := l.take(o); err != nil {
-			l.errs = append(l.errs, err)
-		}
-	}
+	l.errs = append(l.errs, invalid...)
 }
 
 // take adds an object to the inventory, according to its kind.

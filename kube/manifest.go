@@ -31,7 +31,7 @@ func ReadFiles(paths ...string) (*Inventory, error) {
 			return nil, err
 		}
 		for _, f := range files {
-			data, err := os.ReadFile(f)
+			data, err := manifest.ReadFile(f)
 			if err != nil {
 				return nil, err
 			}

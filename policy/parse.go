@@ -14,7 +14,7 @@ import (
 // Limits of one call of Parse. An API server stores up to 1.5 MiB for one object (the limit of
 // etcd), and the export of a whole cluster may be tens of MiB.
 const (
-	maxFile     = 64 << 20
+	maxFile     = manifest.MaxFileBytes
 	maxPolicies = 100_000
 	maxErrors   = 100
 
@@ -57,7 +57,7 @@ func (f *file) parse(data []byte) ([]Policy, error) {
 		return nil, err
 	}
 	f.seen = map[policySlot]string{}
-	for _, d := range manifest.Split(text) {
+	for d := range manifest.Batches(text) {
 		f.document(&document{Document: d})
 		if f.visited > maxFileNodes {
 			f.add(d.Line, 1, "more than %d values with all aliases expanded; the rest of the file was not read", maxFileNodes)

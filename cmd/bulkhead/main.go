@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"runtime/debug"
 	"syscall"
 	"time"
 
@@ -17,8 +18,14 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 )
 
+// heapTarget makes the garbage collector work harder before the largest permitted input takes 1 GiB, in bytes.
+const heapTarget = 768 << 20
+
 func main() {
 	klog.SetSlogLogger(slog.New(slog.DiscardHandler)) // client-go also logs the errors that it returns
+	if os.Getenv("GOMEMLIMIT") == "" {
+		debug.SetMemoryLimit(heapTarget)
+	}
 	ctx, stop := context.WithCancel(context.Background())
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)

@@ -68,7 +68,10 @@ Exit codes: 0 success, 1 error, 2 invalid usage, 3 refused or denied, 4 protect 
 				return err
 			}
 			a.warnOfIgnoredFlags(cmd)
-			return a.CheckGlobals(cmd)
+			if err := a.CheckGlobals(cmd); err != nil {
+				return err
+			}
+			return cli.CheckOutLimits(cmd)
 		},
 	}
 	if a.Plugin {

@@ -3,8 +3,9 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"io"
+	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -13,12 +14,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
-
-// maxFile limits the size of an input file in bytes, so that a wrong path cannot exhaust memory.
-const maxFile = 64 << 20
-
-// maxFiles limits the size of all input files together, in bytes.
-const maxFiles = 256 << 20
 
 // ErrNoPolicies reports valid input without policies. Commands that only evaluate policies treat it as a warning.
 var ErrNoPolicies = errors.New("no policy in it")
@@ -52,28 +47,36 @@ func (env *Env) ReadFiles(paths []string) ([]api.File, error) {
 
 // ReadWithNeighbours is like [Env.ReadFiles], and also returns the files of other tools.
 func (env *Env) ReadWithNeighbours(paths []string) (files, neighbours []api.File, err error) {
+	// All limits are checked before anything is parsed.
 	var errs []error
-	total := 0
+	var budget manifest.Budget
+	var all []api.File
+	inFolder := map[int]bool{} // by the index in all
 	for _, path := range paths {
 		names, folder, err := env.expand(path)
 		if err != nil {
 			return nil, nil, err
 		}
 		for _, name := range names {
-			text, err := env.ReadText(name, "policies", maxFile)
+			text, err := env.ReadText(name, "policies", manifest.MaxFileBytes)
 			if err != nil {
 				errs = append(errs, err)
 				continue
 			}
-			if total += len(text); total > maxFiles {
-				return nil, nil, fmt.Errorf("read policies: the files have more than %d MiB; pass fewer of them", maxFiles>>20)
+			if err := budget.Add(name, text); err != nil {
+				return nil, nil, err
 			}
-			if folder && !offline.IsExport(name, text) && manifest.Neighbour(name, text) {
-				env.detail("%s: not a Kubernetes object; skipped", name)
-				neighbours = append(neighbours, api.File{Name: name, Data: string(text)})
-				continue
-			}
-			files = append(files, api.File{Name: name, Data: string(text)})
+			inFolder[len(all)] = folder
+			all = append(all, api.File{Name: name, Data: string(text)})
+		}
+	}
+
+	for i, f := range all {
+		if inFolder[i] && manifest.Neighbour(f.Name, []byte(f.Data)) && !offline.IsExport(f.Name, []byte(f.Data)) {
+			env.detail("%s: not a Kubernetes object; skipped", f.Name)
+			neighbours = append(neighbours, f)
+		} else {
+			files = append(files, f)
 		}
 	}
 	return files, neighbours, errors.Join(errs...)
@@ -100,6 +103,11 @@ func (env *Env) expand(path string) (names []string, folder bool, err error) {
 		return []string{path}, false, nil
 	}
 	info, err := os.Stat(path)
+	if renamed := manifest.AsTestFile(path); errors.Is(err, fs.ErrNotExist) && filepath.Base(filepath.Dir(path)) == "tests" {
+		if _, err := os.Stat(renamed); err == nil { // a script has the name that an earlier release gave to the file
+			return []string{renamed}, false, nil
+		}
+	}
 	if err != nil && strings.Contains(path, "://") {
 		return nil, false, fmt.Errorf("read policies: %s is a URL; run: curl -fsSL %s | %s", path, path, env.piped())
 	}
@@ -153,27 +161,27 @@ func (env *Env) listTree(path string) ([]string, error) {
 	return names, err
 }
 
-// ReadInput reads at most limit bytes of a file, or of stdin if name is "-".
+// ReadInput reads a file, or stdin if name is "-". It refuses more than limit bytes, which is a whole number of MiB.
 func (env *Env) ReadInput(name string, limit int64) ([]byte, error) {
 	if name == "-" {
-		return io.ReadAll(io.LimitReader(env.In, limit))
+		return manifest.ReadAll(name, env.In, limit)
 	}
 	f, err := os.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	return io.ReadAll(io.LimitReader(f, limit))
+	return manifest.ReadAll(name, f, limit)
 }
+
+// MaxKeyFile limits a file of keys, in bytes.
+const MaxKeyFile = 1 << 20
 
 // ReadText reads a file or stdin and decodes it with [manifest.Text]. content names the expected data in errors.
 func (env *Env) ReadText(name, content string, limit int64) ([]byte, error) {
-	data, err := env.ReadInput(name, limit+1)
+	data, err := env.ReadInput(name, limit)
 	if err != nil {
 		return nil, fmt.Errorf("read %s: %w", content, err)
-	}
-	if int64(len(data)) > limit {
-		return nil, fmt.Errorf("read %s: %s is larger than %d MiB; split it", content, name, limit>>20)
 	}
 	if len(data) == 0 && name != os.DevNull {
 		env.Warn("%s is empty; check the command that generated it", name)
@@ -186,6 +194,9 @@ func (env *Env) ReadText(name, content string, limit int64) ([]byte, error) {
 func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 	files, err := env.ReadFiles(paths)
 	if err != nil {
+		return nil, err
+	}
+	if err := CheckRequestSize(files); err != nil {
 		return nil, err
 	}
 	for _, f := range files {
@@ -209,7 +220,7 @@ func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 	if len(withPolicies) == 0 {
 		return nil, fmt.Errorf("%s: %w", strings.Join(paths, ", "), ErrNoPolicies)
 	}
-	return withPolicies, nil
+	return ForRequest(withPolicies, inv), nil
 }
 
 // migrationGuide explains how to convert Calico and Cilium policies.

@@ -28,7 +28,7 @@ func Parse(name string, data []byte) ([]File, error) {
 	}
 	r := &reader{name: name}
 	var files []File
-	for _, d := range manifest.Split(text) {
+	for d := range manifest.Batches(text) {
 		root, err := d.Root()
 		if err != nil {
 			r.errs = append(r.errs, manifest.InFile(name, err))

@@ -21,7 +21,6 @@ var update = flag.Bool("update", false, "write the generated parts of pages unde
 
 // limits are bounds that a user can meet: where the constant is, its name, its unit, and what is bounded.
 var limits = []struct{ dir, name, unit, what, then string }{
-	{"policy", "maxFile", "bytes", "one policy file", "refused"},
 	{"policy", "maxNodes", "", "values of one policy", "refused"},
 	{"internal/model", "MaxPolicyBytes", "bytes", "policies of one request", "refused"},
 	{"internal/model", "MaxPolicies", "", "policies and shadows of a node", "refused"},
@@ -40,19 +39,42 @@ var limits = []struct{ dir, name, unit, what, then string }{
 	{"gossip", "maxNodes", "", "members of a cluster", "refused"},
 }
 
+// inputLimits are those of the files that a command reads.
+var inputLimits = []struct{ dir, name, unit, what string }{
+	{"internal/text/manifest", "MaxFileBytes", "bytes", "one file of manifests or policies"},
+	{"internal/text/manifest", "MaxInputBytes", "bytes", "all such files"},
+	{"internal/text/manifest", "maxInputPolicyBytes", "bytes", "their policies; [fewer](#other-limits) for a daemon or a cluster"},
+	{"internal/text/manifest", "maxInputObjects", "", "their objects"},
+	{"internal/text/manifest", "maxInputValues", "", "their values"},
+	{"internal/text/manifest", "maxObjectValues", "", "values of one object, or of one item of a list"},
+	{"internal/cli/release", "maxComposeFile", "bytes", "the files of a Compose project, or one that they refer to"},
+	{"internal/cli", "maxProbesFile", "bytes", "a file of `--probes` or `--flows`"},
+	{"internal/cli", "maxImport", "bytes", "a file of `flows import`"},
+	{"internal/cli", "maxLintConfig", "bytes", "the configuration of `policy lint`"},
+	{"internal/cli", "MaxKeyFile", "bytes", "a file of keys"},
+}
+
 // TestLimits: docs/reference/configuration.md has the values that the code has.
 func TestLimits(t *testing.T) {
 	all := constants(t)
 	page := "| limit | value | beyond it |\n|---|---|---|\n"
 	for _, l := range limits {
-		v := constantOf(t, all, l.dir, l.name)
-		text := commas(v)
-		if l.unit == "bytes" {
-			text = fmt.Sprintf("%d MiB", v>>20)
-		}
-		page += fmt.Sprintf("| %s | %s | %s |\n", l.what, text, l.then)
+		page += fmt.Sprintf("| %s | %s | %s |\n", l.what, inUnit(constantOf(t, all, l.dir, l.name), l.unit), l.then)
 	}
 	manual.Generated(t, root+"docs/reference/configuration.md", "go test ./test/manual -run TestLimits -update", page, *update)
+
+	page = "| limit | value |\n|---|---|\n"
+	for _, l := range inputLimits {
+		page += fmt.Sprintf("| %s | %s |\n", l.what, inUnit(constantOf(t, all, l.dir, l.name), l.unit))
+	}
+	manual.Generated(t, root+"docs/reference/configuration.md", "go test ./test/manual -update -run TestLimits", page, *update)
+}
+
+func inUnit(n int64, unit string) string {
+	if unit == "bytes" {
+		return fmt.Sprintf("%d MiB", n>>20)
+	}
+	return commas(n)
 }
 
 func commas(n int64) string {

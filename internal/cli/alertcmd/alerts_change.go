@@ -55,6 +55,10 @@ func (a *app) runAlertChange(cmd *cobra.Command, c *changecmd.Change, req api.Al
 	if a.Backend != nil {
 		a.Backend.AllowOtherNamespaces() // a call needs a rule at both of its ends
 	}
+	// Unusable files end the command before its question. They are read again afterwards, because they may have been edited.
+	if _, err := a.ReadFiles(slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return path == "-" })); err != nil {
+		return err
+	}
 	plan, err := a.planAlertChange(cmd, &req)
 	if err != nil {
 		return err

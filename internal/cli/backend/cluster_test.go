@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	"sigs.k8s.io/yaml"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -294,6 +296,38 @@ func TestOwnership(t *testing.T) {
 		after.setMode("", "alert")
 		if got := managedBy(edit{&before, after}); got != tt.want {
 			t.Errorf("%s with %s: managed by %q, want %q", tt.kind, tt.metadata, got, tt.want)
+		}
+	}
+}
+
+func TestRetiredNamespaceCanBeReleased(t *testing.T) {
+	guide, err := os.ReadFile("../../../docs/guides/upgrade.md")
+	if err != nil || !strings.Contains(string(guide), removeMarks) {
+		t.Errorf("the upgrade guide lacks the patch %s: %v", removeMarks, err)
+	}
+	for metadata, want := range map[string]bool{
+		"annotations: {argocd.argoproj.io/tracking-id: 'a:/Namespace:a/a', argocd.argoproj.io/sync-options: 'Prune=false,Delete=false'}": true,
+		"labels: {kustomize.toolkit.fluxcd.io/name: a}, annotations: {kustomize.toolkit.fluxcd.io/prune: disabled}":                      true,
+		"labels: {kustomize.toolkit.fluxcd.io/name: a}":                                                                                  false,
+	} {
+		text, err := yaml.YAMLToJSON([]byte("{kind: Namespace, metadata: {name: a, " + metadata + "}}"))
+		if err != nil {
+			t.Fatal(err)
+		}
+		setMode := func(text []byte) error {
+			var before object
+			if err := yaml.Unmarshal(text, &before); err != nil {
+				t.Fatal(err)
+			}
+			after := before.clone()
+			after.setMode("db", "alert")
+			return checkManaged([]edit{{&before, after}})
+		}
+		if err := setMode(text); err == nil || strings.Contains(err.Error(), removeMarks) != want {
+			t.Errorf("%s: got %v, want a refusal; with the patch: %t", metadata, err, want)
+		}
+		if text, err = jsonpatch.MergePatch(text, []byte(removeMarks)); err != nil || setMode(text) != nil {
+			t.Errorf("%s: got %s and %v after the patch, want an unmanaged Namespace", metadata, text, err)
 		}
 	}
 }

@@ -95,10 +95,27 @@ func checkManaged(edits []edit) error {
 		patches = append(patches, text)
 	}
 	refusal := api.Errorf(api.Conflict,
-		"%s is managed by %s, which would revert a live edit; nothing was changed; commit the patch to your repository",
-		edits[i].before, managedBy(edits[i]))
+		"%s is managed by %s, which would revert a live edit; nothing was changed; commit the patch to your repository%s",
+		edits[i].before, managedBy(edits[i]), retirementHint(edits[i].before))
 	refusal.Patch = strings.Join(patches, "---\n")
 	return refusal
+}
+
+// removeMarks is a merge patch that removes the marks of Argo CD and Flux. A list with one empty entry resets the managers.
+const removeMarks = `{"metadata":{"managedFields":[{}],"annotations":{"argocd.argoproj.io/tracking-id":null},` +
+	`"labels":{"app.kubernetes.io/instance":null,"argocd.argoproj.io/instance":null,` +
+	`"kustomize.toolkit.fluxcd.io/name":null,"kustomize.toolkit.fluxcd.io/namespace":null}}}`
+
+// retirementHint continues the refusal for a Namespace that is protected against pruning. Such a Namespace keeps the
+// marks of its controller when its file is removed, and only the user knows whether that has happened.
+func retirementHint(o *object) string {
+	outlivesFile := strings.Contains(o.Annotations["argocd.argoproj.io/sync-options"], "Prune=false") ||
+		o.Annotations["kustomize.toolkit.fluxcd.io/prune"] == "disabled"
+	if o.Kind != "Namespace" || !outlivesFile {
+		return ""
+	}
+	return "; if that no longer has this Namespace, remove the controller's marks and try again: " +
+		"kubectl patch namespace " + o.Name + " --type=merge -p '" + removeMarks + "'"
 }
 
 const namespaceHint = "# Merge this into your manifest of the Namespace. Do not add it as a second one.\n"

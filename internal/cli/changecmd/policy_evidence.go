@@ -13,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
 
@@ -124,16 +125,26 @@ func isTestable(input *offline.Input, end string) bool {
 // writeEvidence writes the tests and, for a directory, the inventory that they need.
 func (a *app) writeEvidence(file, dir string, tests, workloads []byte) error {
 	if file == besidePolicies {
-		file = filepath.Join(dir, "tests", "evidence.yaml")
-		if err := folder.Exclude(filepath.Dir(file)); err != nil {
-			return err
+		generated, renamed, err := folder.PrepareTests(dir)
+		if err != nil {
+			return fmt.Errorf("write evidence: %w", err)
 		}
+		for _, path := range renamed {
+			fmt.Fprintf(a.Out, "renamed  %s to %s\n", path, filepath.Base(manifest.AsTestFile(path)))
+		}
+		file = generated
 	}
+	inventory := filepath.Join(filepath.Dir(file), "inventory.json")
+	if filepath.Ext(file) == manifest.TestSuffix {
+		inventory = manifest.AsTestFile(inventory)
+	} else if within, err := filepath.Rel(dir, file); dir != "" && err == nil && filepath.IsLocal(within) {
+		a.Warn("kubectl, Argo CD and Flux may take %s for a manifest; name it %s", file, manifest.AsTestFile(file))
+	}
+
 	if err := folder.WriteGenerated(a.Out, file, filepath.Base(file), nil, tests); err != nil {
 		return err
 	}
 	// The inventory is a snapshot of the running workloads, which is never edited by hand.
-	inventory := filepath.Join(filepath.Dir(file), "inventory.json")
 	word := "wrote"
 	switch old, err := folder.ReadIfExists(inventory); {
 	case err != nil:

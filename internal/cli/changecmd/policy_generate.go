@@ -41,8 +41,9 @@ A policy keeps the rules of the active policy that it replaces, except for refus
 
 --with-evidence also generates tests for "bulkhead policy test". They expect observed connections to be
 allowed and others to be denied, so they catch edits that block or open traffic. With --out, the tests are
-written to FOLDER/tests/evidence.yaml (or to --with-evidence=FILE), and the current workloads to
-inventory.json in the same directory. Without --out, the tests are printed after the policies.`,
+written to FOLDER/tests/evidence.policytest, and the current workloads to inventory.policytest beside it;
+kubectl, Argo CD and Flux skip these names. --with-evidence=FILE writes FILE and inventory.json instead.
+Without --out, the tests are printed after the policies.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return a.generate(cmd, &g) },
 	}

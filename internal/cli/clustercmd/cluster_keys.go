@@ -97,7 +97,7 @@ func fingerprint(_ *app, o *api.KeyOrder, arg string) error {
 
 // readNewKey reads the key from a file, because other users can see the command line.
 func readNewKey(a *app, o *api.KeyOrder, arg string) error {
-	text, err := a.ReadInput(arg, 4096)
+	text, err := a.ReadInput(arg, cli.MaxKeyFile)
 	if err != nil {
 		return fmt.Errorf("read key: %w", err)
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -39,8 +40,30 @@ func IsExport(name string, data []byte) bool {
 
 // Export parses the output of "bulkhead workloads". It returns false for other data.
 func Export(data []byte) (list []api.Workload, ok bool) {
-	ok = looksLikeExport(data) && yaml.UnmarshalStrict(data, &list) == nil
-	return list, ok
+	if !looksLikeExport(data) {
+		return nil, false
+	}
+	list, err := decodeWorkloads(data)
+	return list, err == nil
+}
+
+func decodeWorkloads(data []byte) (list []api.Workload, err error) {
+	for d := range manifest.Batches(data) {
+		var batch []api.Workload
+		if err := yaml.UnmarshalStrict(d.Text, &batch); err != nil {
+			return nil, err
+		}
+		list = append(list, batch...)
+	}
+	return list, nil
+}
+
+// decodeFirst decodes the beginning of a list, and reports whether it could.
+func decodeFirst(data []byte, into any) bool {
+	for d := range manifest.Batches(data) {
+		return yaml.Unmarshal(d.Text, into) == nil
+	}
+	return false
 }
 
 // Identities converts a list of workloads, and the Kubernetes Services that select them.
@@ -70,7 +93,7 @@ func Identities(list []api.Workload) (workloads []identity.Workload, services []
 // describes policies but is not a policy file.
 func RejectListing(name string, data []byte) error {
 	var rows []api.Policy
-	isList := looksLikeExport(data) && yaml.Unmarshal(data, &rows) == nil
+	isList := looksLikeExport(data) && decodeFirst(data, &rows)
 	if !isList || len(rows) == 0 || rows[0].YAML == "" {
 		return nil
 	}
@@ -80,8 +103,8 @@ func RejectListing(name string, data []byte) error {
 
 // importWorkloads converts a workload list to Namespace, Pod and Service objects and adds them to in.
 func importWorkloads(in *kube.Reader, name string, data []byte) error {
-	var list []api.Workload
-	if err := yaml.UnmarshalStrict(data, &list); err != nil {
+	list, err := decodeWorkloads(data)
+	if err != nil {
 		return otherListError(name, data, err)
 	}
 	var items []any
@@ -114,11 +137,14 @@ func importWorkloads(in *kube.Reader, name string, data []byte) error {
 			items = append(items, s)
 		}
 	}
-	text, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
+	const batch = 1000
+	for items := range slices.Chunk(items, batch) {
+		text, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
+		if err != nil {
+			return fmt.Errorf("%s: %w", name, err)
+		}
+		in.Add(name, text)
 	}
-	in.Add(name, text)
 	return nil
 }
 
@@ -128,7 +154,7 @@ func otherListError(name string, data []byte, decodeErr error) error {
 		return err
 	}
 	var objects []metav1.TypeMeta
-	if yaml.Unmarshal(data, &objects) == nil && len(objects) > 0 && objects[0].APIVersion != "" {
+	if decodeFirst(data, &objects) && len(objects) > 0 && objects[0].APIVersion != "" {
 		return manifest.Errorf(name, 1, 0, "a bare list of Kubernetes objects; wrap it in {apiVersion: v1, kind: List, items: [...]}")
 	}
 	return manifest.Errorf(name, 1, 0, "neither a Kubernetes object nor the output of `bulkhead workloads -o json`: %w", decodeErr)

@@ -97,7 +97,7 @@ The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the 
 			if hasFiles == hasOrders { // exactly one is required
 				return cli.Usage(cmd, "%s: want -f FILE to sign, or --removal and --mode", cmd.CommandPath())
 			}
-			key, err := readKey(keyFile)
+			key, err := a.readKey(keyFile)
 			if err != nil {
 				return err
 			}
@@ -116,8 +116,8 @@ The annotation ` + sign.ClusterAnnotation + `: NAME restricts a document to the 
 	return cmd
 }
 
-func readKey(name string) (ed25519.PrivateKey, error) {
-	text, err := os.ReadFile(name)
+func (a *app) readKey(name string) (ed25519.PrivateKey, error) {
+	text, err := a.ReadInput(name, cli.MaxKeyFile)
 	if err != nil {
 		return nil, fmt.Errorf("sign: %w", err)
 	}

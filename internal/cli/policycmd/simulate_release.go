@@ -28,7 +28,7 @@ type checkedRelease struct {
 
 // simulateFiles previews the policies in the files, and checks the release that they deploy.
 func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation, error) {
-	manifests, err := a.readRelease(ctx, o.paths)
+	manifests, err := a.readRelease(ctx, o)
 	if err != nil {
 		return simulation{}, err
 	}
@@ -44,12 +44,12 @@ func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation
 		if len(manifests.PolicyFiles) == 0 {
 			a.Warn("%s: %v", strings.Join(o.paths, ", "), cli.ErrNoPolicies)
 		}
-		return a.simulateLive(ctx, manifests.PolicyFiles, o.only)
+		return a.simulateLive(ctx, cli.ForRequest(manifests.PolicyFiles, manifests.Inventory), o.only)
 	}
 	out := newSimulation(api.Preview{}, simulate.Report{})
 	out.releaseOnly = offline || len(manifests.PolicyFiles) == 0
 	if !out.releaseOnly {
-		if out, err = a.simulateLive(ctx, manifests.PolicyFiles, o.only); err != nil {
+		if out, err = a.simulateLive(ctx, cli.ForRequest(manifests.PolicyFiles, manifests.Inventory), o.only); err != nil {
 			return out, err
 		}
 	}
@@ -57,8 +57,11 @@ func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation
 	return out, err
 }
 
-func (a *app) readRelease(ctx context.Context, paths []string) (*release.Manifests, error) {
-	files, neighbours, err := a.ReadWithNeighbours(paths)
+func (a *app) readRelease(ctx context.Context, o *simulateOptions) (*release.Manifests, error) {
+	files, neighbours, err := a.ReadWithNeighbours(o.paths)
+	if err == nil && len(o.inForce) == 0 {
+		err = cli.CheckRequestSize(files)
+	}
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}

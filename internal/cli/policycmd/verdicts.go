@@ -12,8 +12,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
 
-// maxProbesFile limits a file of probes, in bytes. It allows about two million probes.
-const maxProbesFile = 256 << 20
+// maxProbesFile limits a file of probes or of recorded flows, in bytes.
+const maxProbesFile = 64 << 20
 
 func (a *app) policyVerdicts() *cobra.Command {
 	var paths []string

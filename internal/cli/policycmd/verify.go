@@ -3,7 +3,6 @@ package policycmd
 import (
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -40,7 +39,7 @@ Exit codes: 0 all signatures are valid, 1 some are not, 2 invalid usage.`,
 			if len(args) == 0 || len(trust) == 0 {
 				return cli.Usage(cmd, "%s: want --trust KEY and -f FILE", cmd.CommandPath())
 			}
-			keys, err := readTrust(trust)
+			keys, err := a.readTrust(trust)
 			if err != nil {
 				return cli.Usage(cmd, "--trust: %v", err)
 			}
@@ -71,14 +70,14 @@ Exit codes: 0 all signatures are valid, 1 some are not, 2 invalid usage.`,
 }
 
 // readTrust parses public keys, which are given directly or as file names.
-func readTrust(list []string) (sign.Trust, error) {
+func (a *app) readTrust(list []string) (sign.Trust, error) {
 	var keys []string
 	for _, text := range list {
 		if _, err := sign.ParsePublic(text); err == nil {
 			keys = append(keys, text)
 			continue
 		}
-		data, err := os.ReadFile(text)
+		data, err := a.ReadInput(text, cli.MaxKeyFile)
 		if err != nil {
 			return sign.Trust{}, fmt.Errorf("neither a public key nor a readable file: %w", err)
 		}

@@ -93,7 +93,7 @@ func (m *Manifests) stages() map[identity.Service]stage {
 		if !strings.Contains(f.Data, "/hook") && !strings.Contains(f.Data, argoWave) {
 			continue
 		}
-		for _, d := range manifest.Split([]byte(f.Data)) {
+		for d := range manifest.Batches([]byte(f.Data)) {
 			var o staged
 			_ = yaml.Unmarshal(d.Text, &o) // Read has validated the workloads
 			add(o, "")

@@ -1,8 +1,10 @@
 package trafficcmd
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -51,7 +53,7 @@ func (a *app) flowsImport() *cobra.Command {
 		Use:   "import FILE",
 		Short: "Import edges that another cluster or environment learned",
 		Long: `Import edges that another cluster or environment learned. Use - to read stdin. The import is atomic, and importing
-the same file again has no effect. The limit is 64 MiB.
+the same file again has no effect.
 
 --map imports only the edges of a namespace or Compose project, for another that need not run yet. Its calls from
 and to shared services count as accepted. If the file has only one, --namespace names the target.`,
@@ -63,12 +65,12 @@ and to shared services count as accepted. If the file has only one, --namespace 
 			if err != nil {
 				return err
 			}
-			data, err := a.ReadInput(args[0], maxImport+1)
-			if err != nil {
+			data, err := a.ReadInput(args[0], maxImport)
+			if errors.As(err, new(*fs.PathError)) {
 				return fmt.Errorf("import flows: %w", err)
 			}
-			if len(data) > maxImport {
-				return cli.BadInput(fmt.Errorf("import flows: %s is larger than %d MiB", args[0], maxImport>>20))
+			if err != nil {
+				return cli.BadInput(fmt.Errorf("import flows: %w", err))
 			}
 			request := api.ImportRequest{Name: args[0], Data: string(data)}
 			if len(names) > 0 {

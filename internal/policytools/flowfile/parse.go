@@ -29,11 +29,11 @@ func Parse(data []byte) (*Recording, error) {
 		if errors.Is(err, io.EOF) {
 			return &all.Recording, nil
 		}
-		line := 1 + bytes.Count(data[:dec.InputOffset()-int64(len(raw))], []byte{'\n'})
 		if err == nil {
 			err = all.addJSON(raw)
 		}
 		if err != nil {
+			line := 1 + bytes.Count(data[:dec.InputOffset()-int64(len(raw))], []byte{'\n'})
 			return nil, fmt.Errorf("%d: want the output of `bulkhead graph -o json` or `bulkhead flows -o json`: %w", line, err)
 		}
 	}
@@ -65,12 +65,16 @@ func (f *aggregator) addJSON(raw json.RawMessage) error {
 }
 
 func (f *aggregator) addFlowList(raw json.RawMessage) error {
-	var flows []api.Flow
-	if err := json.Unmarshal(raw, &flows); err != nil {
+	dec := json.NewDecoder(bytes.NewReader(raw))
+	if _, err := dec.Token(); err != nil {
 		return err
 	}
-	for i := range flows {
-		if err := f.addFlow(&flows[i]); err != nil {
+	for i := 0; dec.More(); i++ {
+		var x api.Flow
+		if err := dec.Decode(&x); err != nil {
+			return err
+		}
+		if err := f.addFlow(&x); err != nil {
 			return fmt.Errorf("flow %d: %w", i, err)
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
@@ -25,25 +24,25 @@ type FileNames struct {
 // NewFileNames indexes the policies in dir, which need not exist.
 func NewFileNames(dir string) (*FileNames, error) {
 	n := &FileNames{dir: dir, fileOf: map[policy.Key]string{}, used: map[string]bool{}}
-	files, err := manifest.Folder(dir)
+	paths, err := manifest.Folder(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return n, nil
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write policies: %w", err)
 	}
+	files, err := readAll(paths)
+	if err != nil {
+		return nil, fmt.Errorf("write policies: %w", err)
+	}
 	for _, f := range files {
-		n.used[filepath.Base(f)] = true
-		data, err := os.ReadFile(f)
-		if err != nil {
-			return nil, fmt.Errorf("write policies: %w", err)
-		}
-		list, err := policy.ParseAmong(f, data)
+		n.used[filepath.Base(f.Name)] = true
+		list, err := policy.ParseAmong(f.Name, []byte(f.Data))
 		if err != nil {
 			continue // the name of an invalid file stays reserved, so that the file is not overwritten
 		}
 		for _, p := range list {
-			n.fileOf[p.Key()] = filepath.Base(f)
+			n.fileOf[p.Key()] = filepath.Base(f.Name)
 			n.Policies = append(n.Policies, &p)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/internal/files/atomicfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -40,16 +41,6 @@ func renameBases(dir string) error {
 		}
 	}
 	return err
-}
-
-// hideBases keeps "kustomize create --autodetect", which ignores suffixes, from listing the files in a generatedFolder.
-// The kustomization has no suffix, so that "kubectl apply -R" skips it.
-func hideBases(dir string) error {
-	path := filepath.Join(dir, "Kustomization")
-	if text, err := ReadIfExists(path); text != nil || err != nil {
-		return err
-	}
-	return WriteFile(path, []byte("# These files are merge bases, not manifests.\nresources: []\n"))
 }
 
 // WriteGenerated writes the generated text fresh to path, preserving manual edits, and prints the outcome and a diff to
@@ -93,7 +84,7 @@ func WriteGenerated(out io.Writer, path, name string, key *policy.Key, fresh []b
 		PrintDiff(out, path, mine, result.text)
 	}
 
-	if err := hideBases(filepath.Dir(basePath)); err != nil {
+	if err := hide(filepath.Dir(basePath), "merge bases"); err != nil {
 		return err
 	}
 	// If the changes were not merged, the old base is kept, so that the next run offers them again.
@@ -165,7 +156,7 @@ func unixLines(text []byte) []byte {
 
 // ReadIfExists reads a file. It returns nil if the file does not exist.
 func ReadIfExists(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
+	data, err := manifest.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}

@@ -30,7 +30,7 @@ func checkKustomization(dir string) (notes []string) {
 
 	paths, _ := manifest.Folder(dir) // errors are those of the command that has written it
 	for _, path := range paths {
-		data, _ := os.ReadFile(path)
+		data, _ := manifest.ReadFile(path)
 		list, _ := policy.ParseAmong(path, data)
 		if len(list) > 0 && !listed[path] {
 			notes = append(notes, fmt.Sprintf("%s lacks %s, so that file is not applied; add it to resources", k.Path, filepath.Base(path)))
@@ -45,15 +45,12 @@ func checkKustomization(dir string) (notes []string) {
 	return notes
 }
 
-// Exclude keeps Flux and Kustomize from taking the files of a subfolder for manifests.
-func Exclude(dir string) error {
-	const empty = `# These files are not Kubernetes objects. Flux and Kustomize skip them because of this empty list.
-apiVersion: kustomize.config.k8s.io/v1beta1
-kind: Kustomization
-resources: []
-`
-	if manifest.KustomizationOf(dir).Path != "" {
-		return nil
+// hide keeps "kustomize create --autodetect", which ignores suffixes, from listing the files of a subfolder. The
+// kustomization has no suffix, so that "kubectl apply -R" and Argo CD skip it.
+func hide(dir, content string) error {
+	path := filepath.Join(dir, "Kustomization")
+	if text, err := ReadIfExists(path); text != nil || err != nil {
+		return err
 	}
-	return WriteFile(filepath.Join(dir, "kustomization.yaml"), []byte(empty))
+	return WriteFile(path, []byte("# These files are "+content+", not manifests.\nresources: []\n"))
 }

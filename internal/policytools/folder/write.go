@@ -25,11 +25,12 @@ func Read(dir string) (out []api.File, err error) {
 		return nil, err
 	}
 
-	for _, path := range paths {
-		data, err := os.ReadFile(path)
-		if err != nil {
-			return nil, err
-		}
+	files, err := readAll(paths)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range files {
+		path, data := f.Name, []byte(f.Data)
 		if manifest.Neighbour(path, data) {
 			continue
 		}
@@ -38,7 +39,7 @@ func Read(dir string) (out []api.File, err error) {
 			return nil, err
 		}
 		if len(list) > 0 {
-			out = append(out, api.File{Name: path, Data: string(data)})
+			out = append(out, f)
 		}
 	}
 	return out, nil

@@ -37,7 +37,7 @@ const (
 // Add reads the objects of a UTF-8 file, including the items of lists. It returns YAML syntax errors.
 func (c *Converter) Add(file string, text []byte) error {
 	var errs []error
-	for _, doc := range manifest.Split(text) {
+	for doc := range manifest.Batches(text) {
 		root, err := doc.Root()
 		if err != nil {
 			errs = append(errs, fmt.Errorf("%s:%w", file, err))

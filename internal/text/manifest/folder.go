@@ -12,7 +12,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// Folder lists the .yaml, .yml and .json files of a directory, sorted. Like kubectl, it ignores subdirectories. It
+// TestSuffix ends the names of tests and their inventory in a folder of policies. No other tool reads such files.
+const TestSuffix = ".policytest"
+
+// AsTestFile returns a path with TestSuffix in place of its extension.
+func AsTestFile(path string) string { return strings.TrimSuffix(path, filepath.Ext(path)) + TestSuffix }
+
+// Folder lists the .yaml, .yml, .json and [TestSuffix] files of a directory, sorted. Like kubectl, it ignores subdirectories. It
 // omits [Patches], and also pipes and sockets, because reading them would block. A Helm chart is an error, because its
 // templates must be rendered first.
 func Folder(dir string) ([]string, error) {
@@ -27,7 +33,7 @@ func Folder(dir string) ([]string, error) {
 	var out []string
 	for _, e := range entries {
 		switch strings.ToLower(filepath.Ext(e.Name())) {
-		case ".yaml", ".yml", ".json":
+		case ".yaml", ".yml", ".json", TestSuffix:
 			isFile := e.Type().IsRegular() || isLink(dir, e)
 			if isFile && !slices.Contains(patches, e.Name()) && !isSidecarFile(e.Name()) {
 				out = append(out, filepath.Join(dir, e.Name()))
@@ -66,8 +72,8 @@ type Kustomization struct {
 // KustomizationOf reads the kustomization of a directory. It is zero if there is none.
 func KustomizationOf(dir string) (k Kustomization) {
 	for _, name := range []string{"kustomization.yaml", "kustomization.yml", "Kustomization"} {
-		data, err := os.ReadFile(filepath.Join(dir, name))
-		if err != nil {
+		data, err := ReadFile(filepath.Join(dir, name))
+		if err != nil || isTooLarge(data) {
 			continue
 		}
 		if err := yaml.Unmarshal(data, &k); err == nil {
@@ -142,7 +148,7 @@ func Neighbour(name string, text []byte) bool {
 		return false
 	}
 	hasContent := false
-	for _, d := range Split(text) {
+	for d := range Batches(text) {
 		root, err := d.Root()
 		if err != nil {
 			brokenManifest := bytes.Contains(text, []byte("kind")) || bytes.Contains(text, []byte("apiVersion"))

@@ -22,7 +22,7 @@ func jsonAsYAML(text []byte) []byte {
 	done := 0
 	for _, s := range documentSpans(text) {
 		doc := text[s.start:s.end]
-		if !looksLikeJSON(doc) || !beginsWithJSON(doc) {
+		if !looksLikeJSON(doc) || !differsFromYAML(doc) || !beginsWithJSON(doc) {
 			continue
 		}
 		out = append(out, text[done:s.start]...)
@@ -33,6 +33,16 @@ func jsonAsYAML(text []byte) []byte {
 		return text
 	}
 	return append(out, text[done:]...)
+}
+
+// differsFromYAML is a quick test for anything that appendAsYAML would change.
+func differsFromYAML(text []byte) bool {
+	for i, c := range text {
+		if c == '\t' || c >= 0x7f || c == '\\' && i+2 < len(text) && (text[i+1] == '/' || text[i+1] == 'u' && text[i+2] != '0') {
+			return true
+		}
+	}
+	return false
 }
 
 // span is a range of byte offsets.

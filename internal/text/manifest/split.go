@@ -68,7 +68,7 @@ func onlyDirectives(text []byte) bool {
 
 // splitJSONValues splits a document that is a sequence of JSON values.
 func splitJSONValues(d Document) []Document {
-	if !looksLikeJSON(d.Text) {
+	if !looksLikeJSON(d.Text) || isOneCollection(d.Text) {
 		return []Document{d}
 	}
 	skip := 0

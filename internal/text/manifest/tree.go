@@ -25,6 +25,9 @@ func (e *SyntaxError) Error() string { return fmt.Sprintf("%d:%d: %s", e.Line, e
 // Root parses the document. It returns nil if the document is empty. The line numbers of nodes count from 1 at the
 // first line of the document. An error is a *[SyntaxError].
 func (d Document) Root() (*yaml.Node, error) {
+	if isTooLarge(d.Text) {
+		return nil, errTooLarge(d.Line)
+	}
 	dec := yaml.NewDecoder(bytes.NewReader(d.Text))
 	var root, more yaml.Node
 	switch err := dec.Decode(&root); {

@@ -1,0 +1,79 @@
+package cli
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
+	"github.com/bulkhead-firewall/bulkhead/kube"
+)
+
+// CheckOutLimits refuses a folder of --out that exceeds the limits of input, before the command does anything else.
+func CheckOutLimits(cmd *cobra.Command) error {
+	out := cmd.Flags().Lookup("out")
+	if out == nil || out.Value.String() == "" {
+		return nil
+	}
+	if err := folder.CheckLimits(out.Value.String()); err != nil {
+		return BadInput(err)
+	}
+	return nil
+}
+
+func fitsRequest(files []api.File) bool {
+	size := 0
+	for _, f := range files {
+		size += len(f.Data)
+	}
+	return size <= change.MaxPolicyBytes
+}
+
+// CheckRequestSize refuses files with more policies than one request may have. It parses none of them.
+func CheckRequestSize(files []api.File) error {
+	if fitsRequest(files) {
+		return nil
+	}
+	var budget manifest.Budget
+	for _, f := range files {
+		if err := budget.Add(f.Name, []byte(f.Data)); err != nil {
+			return err
+		}
+		if budget.PolicyBytes > change.MaxPolicyBytes {
+			return fmt.Errorf("%s: more than %d MiB of policies with the files before it; apply them in parts",
+				f.Name, change.MaxPolicyBytes>>20)
+		}
+	}
+	return nil
+}
+
+// ForRequest returns the files to send. If they are too large, it omits their other objects, and keeps the line numbers of
+// the policies where it can.
+func ForRequest(files []api.File, inv *kube.Inventory) (out []api.File) {
+	if fitsRequest(files) {
+		return files
+	}
+	byFile := map[string][]kube.Document{}
+	for _, d := range inv.Policies {
+		byFile[d.File] = append(byFile[d.File], d)
+	}
+	for _, f := range files {
+		var text strings.Builder
+		line := 1
+		for _, d := range byFile[f.Name] {
+			part := d.Text
+			if d.Line > 1 || text.Len() > 0 {
+				part = strings.Repeat("\n", max(d.Line-line-1, 0)) + "---\n" + part
+			}
+			part = strings.TrimSuffix(part, "\n") + "\n"
+			text.WriteString(part)
+			line += strings.Count(part, "\n")
+		}
+		out = append(out, api.File{Name: f.Name, Data: text.String()})
+	}
+	return out
+}

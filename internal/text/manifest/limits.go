@@ -1,0 +1,152 @@
+package manifest
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"os"
+)
+
+// The limits of the input of one command. Together they keep it within 1 GiB of memory. Each is checked without parsing,
+// so that a refusal is quick.
+const (
+	MaxFileBytes  = 64 << 20 // a dump of 10,000 pods has about 40 MiB
+	MaxInputBytes = 128 << 20
+
+	maxInputValues      = 10_000_000 // a dump has a value in every 14 bytes
+	maxInputObjects     = 100_000
+	maxInputPolicyBytes = 32 << 20
+
+	// maxObjectValues limits what is parsed at once, because each value takes about 200 bytes in a tree. An API server stores
+	// up to 1.5 MiB for one object.
+	maxObjectValues = 1_000_000
+)
+
+// ReadFile reads a file of at most MaxFileBytes.
+func ReadFile(path string) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return ReadAll(path, f, MaxFileBytes)
+}
+
+// ReadAll reads a file or stream of at most limit bytes, which is a whole number of MiB.
+func ReadAll(name string, r io.Reader, limit int64) ([]byte, error) {
+	var size int64
+	if f, ok := r.(*os.File); ok {
+		if info, err := f.Stat(); err == nil && info.Mode().IsRegular() {
+			size = info.Size()
+		}
+	}
+
+	var data bytes.Buffer
+	if size <= limit {
+		data.Grow(int(size) + bytes.MinRead)
+		read, err := data.ReadFrom(io.LimitReader(r, limit+1))
+		if err != nil {
+			return nil, err
+		}
+		size = read
+	}
+	if size > limit {
+		return nil, fmt.Errorf("%s is larger than %d MiB; split it", name, limit>>20)
+	}
+	return data.Bytes(), nil
+}
+
+// Budget adds up the files of one command. The zero value is empty.
+type Budget struct {
+	bytes, values, objects int
+
+	PolicyBytes int // of the objects whose kind is that of a policy
+}
+
+// Add counts the result of [Text], and returns an error that names the limit if the files exceed one.
+func (b *Budget) Add(name string, text []byte) error {
+	exceeds := func(limit int, what string) error {
+		return fmt.Errorf("%s: more than %d %s with the files before it; pass fewer objects", name, limit, what)
+	}
+	if b.bytes += len(text); b.bytes > MaxInputBytes {
+		return exceeds(MaxInputBytes>>20, "MiB")
+	}
+	if b.values += countValues(text); b.values > maxInputValues {
+		return exceeds(maxInputValues, "values")
+	}
+	if bytes.Count(text, []byte("\n---"))+bytes.Count(text, []byte("\n...")) > 2*maxInputObjects { // too many to split
+		return exceeds(maxInputObjects, "objects")
+	}
+
+	for _, d := range Split(text) {
+		objects := []span{{0, len(d.Text)}}
+		if l := d.largeList(); l != nil {
+			objects = l.items
+		}
+		if b.objects += len(objects); b.objects > maxInputObjects {
+			return exceeds(maxInputObjects, "objects")
+		}
+		for _, s := range objects {
+			object := d.Text[s.start:s.end]
+			if isTooLarge(object) {
+				return InFile(name, errTooLarge(d.Line+bytes.Count(d.Text[:s.start], []byte{'\n'})))
+			}
+			if hasPolicyKind(object) {
+				b.PolicyBytes += len(object)
+			}
+		}
+		if b.PolicyBytes > maxInputPolicyBytes {
+			return exceeds(maxInputPolicyBytes>>20, "MiB of policies")
+		}
+	}
+	return nil
+}
+
+// countValues estimates the keys, scalars and collections of a text by the indicators that begin them. The parser finds at
+// most twice as many.
+func countValues(text []byte) (n int) {
+	for i, c := range text {
+		switch c {
+		case ',', '[', '{':
+			n++
+		case '-', '?':
+			if i+1 < len(text) && text[i+1] <= ' ' {
+				n++
+			}
+		case ':':
+			if i+1 < len(text) && text[i+1] <= ' ' || i > 0 && text[i-1] == '"' {
+				n += 2
+			}
+		}
+	}
+	return n
+}
+
+func isTooLarge(text []byte) bool {
+	return len(text) > maxObjectValues && countValues(text) > maxObjectValues
+}
+
+func errTooLarge(line int) error {
+	return &SyntaxError{line, 1, fmt.Sprintf("more than %d values in one object; split it", maxObjectValues)}
+}
+
+// hasPolicyKind reports whether the first kind in an object is that of a policy. In a list, that is the kind of its first item.
+func hasPolicyKind(object []byte) bool {
+	const longest = 64
+	for {
+		_, rest, found := bytes.Cut(object, []byte("kind"))
+		if !found {
+			return false
+		}
+		object = rest
+		if rest, found = bytes.CutPrefix(bytes.TrimLeft(rest, `"' `), []byte(":")); found {
+			kind := bytes.TrimLeft(rest[:min(len(rest), longest)], `"' `)
+			if end := bytes.IndexAny(kind, "\"', }\r\n"); end >= 0 {
+				kind = kind[:end]
+			}
+			if kind = bytes.TrimSuffix(kind, []byte("List")); len(kind) > 0 {
+				return bytes.HasSuffix(kind, []byte("Policy")) || string(kind) == "AddressGroup"
+			}
+		}
+	}
+}
