@@ -166,7 +166,7 @@ type Edge struct {
 	Activity uint64               // the highest [Record.Activity] of its long-lived connections
 	Held     string               // why the edge awaits a decision; empty if it does not; see [Holds] and [Edge.SetHold]
 	Decision Decision             // the user's decision in review
-	Addrs    Earliest[netip.Addr] // the first addresses of a remote node, a masqueraded local one, or an outside host without End.Addr
+	Addrs    Earliest[netip.Addr] // the first addresses of a remote node, a masqueraded local one, a resolver, or an outside host without End.Addr
 	Process  Process              // the first process that is known to have opened a connection
 
 	Application Application // the detected application protocol

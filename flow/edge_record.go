@@ -95,7 +95,7 @@ func (e *Edge) noteAddr(r *Record, via Dialled, lim Limits) {
 	directlyToNode := toNode && !via.Key.Addr.IsValid()
 	masqueraded := e.Client.Kind == identity.Node && r.Masqueraded
 	switch {
-	case directlyToNode || e.Server.isHostWithoutAddr():
+	case directlyToNode || e.Server.Kind == identity.Resolver || e.Server.isHostWithoutAddr():
 		e.Addrs.note(r.Server, r.Time, lim.Workloads)
 	case fromNode || masqueraded || e.Client.isHostWithoutAddr():
 		e.Addrs.note(r.Client, r.Time, lim.Workloads)

@@ -117,6 +117,11 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 	nodes := s.nodeGroups(svc, dir)
 	replaced := s.addAnswers(set, svc, dir)
 	for _, e := range s.edgesOf(svc, dir) {
+		if dir == policy.Egress && s.builtIn(e, dir) && s.servesDNS(svc) {
+			for _, end := range s.upstreamEnds(svc, e) {
+				s.addEdge(set, needKey{peer: end, reason: cmp.Or(why, upstream)}, e, dir)
+			}
+		}
 		if s.builtIn(e, dir) || !s.canExpress(e) || replaced[e] {
 			continue
 		}

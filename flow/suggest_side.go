@@ -120,7 +120,21 @@ func (s *suggester) builtIn(e *Edge, dir policy.Direction) bool {
 		return e.Client.Kind == identity.Node && !s.view.NoNode && !s.isOwnNodeCall(e)
 	}
 	isDNS := e.Port == identity.DNSPort && (e.Protocol == identity.UDP || e.Protocol == identity.TCP)
-	return isDNS && !s.view.NoDNS && s.callsOwnResolver(e)
+	return !s.view.NoDNS && ((isDNS && s.callsOwnResolver(e)) || s.callsResolverBackend(e))
+}
+
+// callsResolverBackend reports whether an edge leads to the target port of a Service that is a resolver of all of its
+// client's workloads.
+func (s *suggester) callsResolverBackend(e *Edge) bool {
+	isServer := func(b identity.Endpoint) bool {
+		owner := s.view.Owner(b.Addr)
+		return b.Protocol == e.Protocol && b.Port == e.Port && owner != nil && owner.Service == e.Server.Service
+	}
+	needsRule := func(w *identity.Workload) bool {
+		return !w.ResolversKnown() || !slices.ContainsFunc(s.view.ResolverBackends(w), isServer)
+	}
+	clients := s.members[e.Client.Service]
+	return e.Server.Kind == identity.Pod && len(clients) > 0 && !slices.ContainsFunc(clients, needsRule)
 }
 
 // callsOwnResolver reports whether the server of an edge is one of its client's resolvers.
