@@ -61,14 +61,9 @@ func (ns *Namespace) resetWatchdog() error {
 func (ns *Namespace) queried(q netip.AddrPort) bool {
 	ns.mu.Lock()
 	defer ns.mu.Unlock()
-	if ns.closed {
+	if ns.closed || ns.applied == nil {
 		return false
 	}
-	var key ruleset.KeyBuilder
-	key.Addr(q.Addr())
-	key.Port(53)
-	key.Port(q.Port())
-	request := Element{Key: string(key.Buf)}
 	t := ns.ownTable()
 	clients := "clients" + ruleset.Family{V6: q.Addr().Is6()}.Digit()
 	localPort := portOf(ruleset.Access{Peer: q.Addr(), Proto: identity.UDP, Port: q.Port()}.Element())
@@ -76,9 +71,23 @@ func (ns *Namespace) queried(q netip.AddrPort) bool {
 		found, _ := ns.workloadSock.HasElement(t, set, e)
 		return found
 	}
-	if contains(clients, request) {
-		return true
+	ports := []uint16{identity.DNSPort}
+	for _, b := range ruleset.SpecOf(ns.applied).ResolverBackends {
+		if b.Addr() == q.Addr() {
+			ports = append(ports, b.Port())
+		}
 	}
+
 	// A query that did not fit into the reply set is recorded in one of its fallback sets.
-	return contains(ruleset.SpillPrefix+clients, request) || contains(nftnames.PortsPrefix+clients, localPort)
+	for _, port := range ports {
+		var key ruleset.KeyBuilder
+		key.Addr(q.Addr())
+		key.Port(port)
+		key.Port(q.Port())
+		request := Element{Key: string(key.Buf)}
+		if contains(clients, request) || contains(ruleset.SpillPrefix+clients, request) {
+			return true
+		}
+	}
+	return contains(nftnames.PortsPrefix+clients, localPort)
 }

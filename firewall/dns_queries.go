@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"net"
@@ -23,68 +24,137 @@ type QueryFilter = ruleset.QueryFilter
 //
 // If the kernel cannot filter queries or the patterns are too complex, it returns the zero value and an error.
 func NewQueryFilter(patterns []string, embedded bool) (QueryFilter, error) {
+	filter, err := emptyQueryFilter(embedded)
+	if err != nil {
+		return QueryFilter{}, err
+	}
+	if filter.Allowed, err = ruleset.NewQueryMatcher(patterns); err != nil {
+		return QueryFilter{}, err
+	}
+	return filter, nil
+}
+
+// CheckQueryFilter returns nil if a workload can have a query filter. Otherwise applying one would fail, and the error
+// matches [errors.ErrUnsupported], unless the kernel could not be probed. It changes no rule.
+func CheckQueryFilter(netNS string, interfaces []Interface, embedded bool) error {
+	filter, err := emptyQueryFilter(embedded)
+	if err != nil || !ruleset.FiltersQueriesInside(Spec{Interfaces: interfaces, Queries: filter}) {
+		return err
+	}
+	switch allowed, err := mayRewrite(netNS); {
+	case err != nil:
+		return fmt.Errorf("probe the network namespace: %w", err)
+	case allowed:
+		return nil
+	case embedded:
+		return noFilter("this kernel does not let nftables answer queries in a user namespace, where Docker's resolver gets them")
+	}
+	return noFilter("this kernel does not let nftables answer queries in a user namespace, and the node cannot answer them")
+}
+
+// noFilter is a lasting reason why queries cannot be filtered.
+type noFilter string
+
+func (e noFilter) Error() string { return string(e) }
+func (noFilter) Unwrap() error   { return errors.ErrUnsupported }
+
+// emptyQueryFilter returns a filter without its names, or the feature that the kernel lacks for it.
+func emptyQueryFilter(embedded bool) (QueryFilter, error) {
 	support, err := queryFeatures()
 	switch {
 	case err != nil:
 		return QueryFilter{}, fmt.Errorf("probe the kernel: %w", err)
 	case !support.filters:
-		return QueryFilter{}, errors.New("this kernel does not let nftables rewrite packets")
-	case embedded && !support.untracks:
-		return QueryFilter{}, errors.New("this kernel lacks module nft_ct (CONFIG_NFT_CT), needed for Docker's resolver")
+		return QueryFilter{}, noFilter("this kernel does not let nftables rewrite packets")
+	case !embedded:
+		return QueryFilter{NoForward: !support.forwards}, nil
 	}
-	matcher, err := ruleset.NewQueryMatcher(patterns)
+
+	switch untracks, err := canUntrack(); {
+	case err != nil:
+		return QueryFilter{}, fmt.Errorf("probe the kernel: %w", err)
+	case !untracks:
+		return QueryFilter{}, noFilter("this kernel lacks module nft_ct (CONFIG_NFT_CT), needed for Docker's resolver")
+	}
+	return QueryFilter{Embedded: true, NoForward: !support.forwards}, nil
+}
+
+// mayRewrite reports whether nftables may rewrite packets in a network namespace. Linux 7.1 and recent stable kernels
+// forbid that if a user namespace other than the initial one owns it.
+func mayRewrite(path string) (bool, error) {
+	ns, err := netns.Open(path)
 	if err != nil {
-		return QueryFilter{}, err
+		return false, err
 	}
-	return QueryFilter{Allowed: matcher, Embedded: embedded, NoForward: !support.forwards}, nil
+	defer ns.Close()
+	if netns.InOurUserNamespace(ns) {
+		return true, nil // as in the scratch namespace
+	}
+	sock, err := nft.OpenSocket(ns, path)
+	if err != nil {
+		return false, err
+	}
+	defer sock.Close()
+
+	// The last change fails, so the kernel checks the rule and then aborts the transaction. The container cannot guess
+	// the names.
+	c := &Chain{Name: "rule"}
+	c.Add("", ruleset.Rewrite())
+	t := &Table{Family: FamilyINet, Name: rand.Text(), Chains: []*Chain{c}}
+	abort := Change{Op: DeleteTable, Table: &Table{Family: FamilyINet, Name: rand.Text()}}
+	err = sock.CommitChanges(0, append(Diff(nil, &Ruleset{Tables: []*Table{t}}), abort)...)
+	if errors.Is(err, unix.EPERM) || errors.Is(err, unix.ENOENT) {
+		return errors.Is(err, unix.ENOENT), nil
+	}
+	return false, err
 }
 
 // querySupport has the kernel features that only query filters need.
-type querySupport struct{ filters, forwards, untracks bool }
+type querySupport struct{ filters, forwards bool }
 
-// queryKernel caches the first conclusive probe. It runs on demand, because most nodes filter no queries.
-var queryKernel struct {
-	sync.Mutex
-	known *querySupport
-}
-
-func queryFeatures() (querySupport, error) {
-	queryKernel.Lock()
-	defer queryKernel.Unlock()
-	if queryKernel.known == nil {
-		s, err := probeQueries()
-		if err != nil {
-			return s, err
-		}
-		queryKernel.known = &s
-	}
-	return *queryKernel.known, nil
-}
-
-func probeQueries() (s querySupport, err error) {
+var queryFeatures = probeOnce(func(p *prober) (s querySupport) {
 	matcher, err := ruleset.NewQueryMatcher(nil)
-	if err != nil {
-		return s, err
+	if !p.works(err) {
+		return s
 	}
-	p := &prober{}
-	if p.ns, err = netns.Scratch(); err != nil {
-		return s, err
-	}
-	defer p.ns.Close()
-	if p.sock, err = nft.OpenSocket(p.ns, scratchName); err != nil {
-		return s, err
-	}
-	defer p.sock.Close()
-
 	loads := func(interfaces ...Interface) bool {
 		tables := Compile(Spec{Mode: policy.Enforce, Interfaces: interfaces, Queries: QueryFilter{Allowed: matcher}}).Tables
 		err := p.load(tables[len(tables)-1], 0)
-		return !errors.Is(err, unix.EPERM) && p.works(err) // some kernels forbid rewriting in a user namespace
+		return !errors.Is(err, unix.EPERM) && p.works(err) // the daemon itself may be in a user namespace
 	}
 	s.filters = loads()
 	s.forwards = loads(Interface{Host: "lo", MAC: make(net.HardwareAddr, 6)})
-	s.untracks = p.hasRule(ruleset.NoTrack())
-	return s, p.err
+	return s
+})
+
+// canUntrack is a probe of its own, because it loads the module for connection tracking.
+var canUntrack = probeOnce(func(p *prober) bool { return p.hasRule(ruleset.NoTrack()) })
+
+// probeOnce returns a function that runs a probe in a scratch namespace on demand, and keeps the first conclusive result.
+func probeOnce[T any](probe func(*prober) T) func() (T, error) {
+	var mu sync.Mutex
+	var known *T
+	return func() (result T, err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if known != nil {
+			return *known, nil
+		}
+
+		p := &prober{}
+		if p.ns, err = netns.Scratch(); err != nil {
+			return result, err
+		}
+		defer p.ns.Close()
+		if p.sock, err = nft.OpenSocket(p.ns, scratchName); err != nil {
+			return result, err
+		}
+		defer p.sock.Close()
+		if result = probe(p); p.err == nil {
+			known = &result
+		}
+		return result, p.err
+	}
 }
 
 // formerQueryTables returns the query filters that a previous daemon may have left beside the expected tables.

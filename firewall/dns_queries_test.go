@@ -3,12 +3,15 @@ package firewall
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"os/exec"
 	"slices"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 	"unsafe"
@@ -18,8 +21,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/dnstest"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/kerneltest"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/testseed"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -29,12 +34,17 @@ var testPatterns = []string{
 	"api-*.example.org", "*a*b.example.org", "db?.example.org", "_ldap._tcp.example.org", "*.x.*.example",
 }
 
+// The sizes of the longest queries that the filter reads. The one for TCP leaves room for timestamps.
+const longestOverUDP, longestOverTCP = 308, 282
+
 // queryLab is a workload whose lookups are restricted, and a resolver on its node.
 type queryLab struct {
 	*testWorkload
 	resolver *dnstest.Resolver
 	servers  []netip.AddrPort
 	embedded bool
+	aliases  []string
+	backends []netip.AddrPort
 }
 
 func newQueryLab(t testing.TB) *queryLab {
@@ -53,6 +63,12 @@ func (l *queryLab) restrict(t testing.TB, mode policy.Mode, patterns ...string) 
 	for _, a := range testGateways {
 		entries = append(entries, testEntry(a.String(), identity.TCP, 53, 53), testEntry(a.String(), identity.UDP, 53, 53))
 	}
+	for _, s := range l.servers {
+		if s.Port() != 53 && !l.embedded {
+			entries = append(entries, testEntry(s.Addr().String(), identity.TCP, s.Port(), s.Port()),
+				testEntry(s.Addr().String(), identity.UDP, s.Port(), s.Port()))
+		}
+	}
 	spec := l.spec(mode, both(egress(entries...), ingress()))
 	var err error
 	if len(patterns) > 0 {
@@ -60,6 +76,10 @@ func (l *queryLab) restrict(t testing.TB, mode policy.Mode, patterns ...string) 
 			t.Fatal(err)
 		}
 	}
+	if spec.Queries.Aliases, err = ruleset.NewAliasMatcher(l.aliases); err != nil {
+		t.Fatal(err)
+	}
+	spec.ResolverBackends = l.backends
 	if l.ns == nil {
 		l.open(t)
 	}
@@ -95,6 +115,15 @@ func (l *queryLab) useEmbedded(t *testing.T) {
 	l.resolver = dnstest.Serve(t, l.path, l.servers[1])
 	kerneltest.Load(t, l.path, `table ip nat { chain out { type nat hook output priority -100
 		ip daddr 127.0.0.11 meta l4proto { tcp, udp } th dport 53 dnat to 127.0.0.11:5300; }; }`)
+}
+
+// useTargetPort makes the resolver the backend of a Service, on another port than 53.
+func (l *queryLab) useTargetPort(t *testing.T) {
+	for _, a := range testGateways {
+		l.backends = append(l.backends, netip.AddrPortFrom(a, 5353))
+	}
+	l.servers = l.backends
+	l.resolver = dnstest.Serve(t, l.node.path, l.servers...)
 }
 
 // verifyChecksums turns off the checksum offload of the workload's interface, so that a wrong checksum is noticed.
@@ -186,9 +215,7 @@ func TestQueryFilterReadsLongNames(t *testing.T) {
 			for want, domain := range map[bool]string{true: ".cluster.local", false: ".cluster.locax"} {
 				name := strings.Repeat("a.", 90) + strings.Repeat("b", size-180-len(domain)) + domain
 				l.expect(t, udp, want, dnstest.Query(name, true))
-				if q := dnstest.Query(name, false); len(q) != 256 {
-					l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, q)
-				}
+				l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, dnstest.Query(name, false))
 			}
 		}
 	}
@@ -196,16 +223,23 @@ func TestQueryFilterReadsLongNames(t *testing.T) {
 
 func TestQueryFilterAgreesWithMatcher(t *testing.T) {
 	for name, setUp := range map[string]func(*queryLab, *testing.T){
-		"guard":      func(*queryLab, *testing.T) {},
-		"no offload": (*queryLab).verifyChecksums,
-		"no guard":   func(l *queryLab, _ *testing.T) { l.unguarded() },
-		"bridge":     func(l *queryLab, t *testing.T) { l.useFallback(t, ToBridge) },
-		"routed":     func(l *queryLab, t *testing.T) { l.useFallback(t, ToRouting) },
-		"Docker":     (*queryLab).useEmbedded,
+		"guard":       func(*queryLab, *testing.T) {},
+		"no offload":  (*queryLab).verifyChecksums,
+		"no guard":    func(l *queryLab, _ *testing.T) { l.unguarded() },
+		"bridge":      func(l *queryLab, t *testing.T) { l.useFallback(t, ToBridge) },
+		"routed":      func(l *queryLab, t *testing.T) { l.useFallback(t, ToRouting) },
+		"Docker":      (*queryLab).useEmbedded,
+		"target port": (*queryLab).useTargetPort,
+		"target port without a guard": func(l *queryLab, t *testing.T) {
+			l.unguarded()
+			l.useTargetPort(t)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := newQueryLab(t)
 			setUp(l, t)
+			l.aliases = []string{"edge-7.provider.example", "a.b.provider.example"}
+			allowed := slices.Concat(testPatterns, l.aliases)
 			l.restrict(t, policy.Enforce, testPatterns...)
 			if err := l.ns.Check(); err != nil {
 				t.Fatal(err)
@@ -221,16 +255,16 @@ func TestQueryFilterAgreesWithMatcher(t *testing.T) {
 			for _, server := range l.servers {
 				udp := dnstest.Dial(t, l.path, "udp", server)
 				for i := range 500 {
-					name := nameNear(r, testPatterns[r.IntN(len(testPatterns))])
-					want := slices.ContainsFunc(testPatterns, func(p string) bool {
+					name := nameNear(r, allowed[r.IntN(len(allowed))])
+					want := slices.ContainsFunc(allowed, func(p string) bool {
 						return policy.MatchesName(p, strings.ToLower(name))
 					})
-					query := dnstest.Query(name, r.IntN(2) == 0)
-					l.expect(t, udp, want, query)
-					if i%20 == 0 {
-						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, query)
+					l.expect(t, udp, want, dnstest.RandomQuery(r, name, longestOverUDP))
+					if i%10 == 0 {
+						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, dnstest.RandomQuery(r, name, longestOverTCP))
 					}
 					if i%20 == 1 && len(name) < 100 {
+						query := dnstest.Query(name, r.IntN(2) == 0)
 						l.expect(t, dnstest.Dial(t, l.path, "tcp", server), want, query, query)
 					}
 				}
@@ -339,4 +373,41 @@ func TestQueryFilterChangesUnderTraffic(t *testing.T) {
 	l.expect(t, c, true, other)
 	l.restrict(t, policy.AlertMode, testPatterns...)
 	l.expect(t, c, true, other)
+}
+
+// Some kernels forbid rewriting packets in a namespace that a user namespace owns. The check must predict what Apply does.
+func TestQueryFilterInUserNamespace(t *testing.T) {
+	roottest.Need(t)
+	owner := exec.Command("cat")
+	owner.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNET}
+	input, err := owner.StdinPipe()
+	if err = errors.Join(err, owner.Start()); err != nil {
+		t.Fatal(err)
+	}
+	defer owner.Wait()
+	defer input.Close()
+	path := fmt.Sprintf("/proc/%d/ns/net", owner.Process.Pid)
+
+	guarded := []Interface{{Name: "eth0", Host: "veth0", MAC: make(net.HardwareAddr, 6)}}
+	if err := CheckQueryFilter(path, guarded, false); err != nil {
+		t.Errorf("with a guard that answers: got %v, want no error", err)
+	}
+	predicted := CheckQueryFilter(path, nil, false)
+	if rules, err := exec.Command("nsenter", "--net="+path, "nft", "list", "ruleset").Output(); len(rules) > 0 || err != nil {
+		t.Errorf("after the check: got rules %q, error %v; want neither", rules, err)
+	}
+
+	ns, err := Open(Config{NetNS: path, Node: newTestNode(t).path})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ns.Close()
+	filter, err := NewQueryFilter(testPatterns, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_, err = ns.Apply(Compile(Spec{Mode: policy.Enforce, Queries: filter}))
+	if (err == nil) != (predicted == nil) || (predicted != nil && !errors.Is(predicted, errors.ErrUnsupported)) {
+		t.Errorf("the check returned %v, but Apply %v", predicted, err)
+	}
 }

@@ -22,6 +22,7 @@ type Container struct {
 	Interfaces  []string
 	Addrs       []netip.Addr // that Docker or Podman assigned; they identify interfaces on overlay networks
 	Resolvers   []string     // addresses; if nil, see [Resolvers]
+	Search      []string     // the search list that Docker configured; nil if it is not known
 	Since       time.Time    // when it was created or started; zero if unknown
 
 	// NetworkMode is "none" or "container:ID" for a container to which its engine gave no network of its own.

@@ -15,11 +15,7 @@ var hostResolvConfs = []string{"/etc/resolv.conf", "/run/systemd/resolve/resolv.
 // from the host's namespace. On a user-defined network, programs query Docker's resolver at 127.0.0.11, which forwards the
 // query from one of the two namespaces. Both lists are always needed, because a container can join such a network at any time.
 func (i inspected) resolvers() (servers []string, onHost []netip.Addr) {
-	text := i.ResolvConf
-	if text == "" {
-		raw, _ := readPlain(i.ResolvConfPath, maxResolvConf) // a missing file counts as empty
-		text = string(raw)
-	}
+	text := i.resolvConf()
 	// Since Docker 26 a comment lists the servers to which Docker forwards: "# ExtServers: [192.0.2.53 host(127.0.0.53)]".
 	_, list, listed := strings.Cut(text, "# ExtServers: [")
 	list, _, _ = strings.Cut(list, "]")
@@ -39,6 +35,15 @@ func (i inspected) resolvers() (servers []string, onHost []netip.Addr) {
 		servers = texts(onLoopback[:min(len(onLoopback), 1)])
 	}
 	return servers, resolversOnHost(list)
+}
+
+// resolvConf returns the text of the container's resolv.conf.
+func (i inspected) resolvConf() string {
+	if i.ResolvConf != "" {
+		return i.ResolvConf
+	}
+	raw, _ := readPlain(i.ResolvConfPath, maxResolvConf) // a missing file counts as empty
+	return string(raw)
 }
 
 // resolversOnHost returns the servers that Docker's ExtServers list marks with host(), and the node's own, sorted.

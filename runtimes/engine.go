@@ -149,6 +149,7 @@ func (i *inspected) describe(engine string, ports portMap) Container {
 		Published: ports.list(),
 	}
 	c.Resolvers, c.HostResolvers = i.resolvers()
+	c.Search = searchList(i.resolvConf())
 	return c
 }
 

@@ -3,7 +3,7 @@
 //
 // It reads the whole packet and not only the first name, because one packet can become several queries: TCP clients
 // pipeline them, and the kernel divides a datagram that was sent with UDP_SEGMENT only after the filter. The sender
-// chooses where, so nothing that resembles the header of a query may pass unless an allowed name follows it.
+// chooses where, so the records after a question are searched for further queries (scanner.go).
 package dnsmatch
 
 import (
@@ -22,8 +22,21 @@ const (
 	stream                   // before the length of a query over TCP; see [Stream]
 )
 
-// Accepting is the bit of the states in which a packet may end.
-const Accepting State = 1 << 29
+// Bits of states.
+const (
+	// Accepting marks the states in which a packet may end.
+	Accepting State = 1 << 29
+	// Scanning marks the states for the records after a question. For a datagram, the reader of the automaton must add
+	// InDatagram to such a state at least every [ScanEvery] bytes. A datagram may end in any state that has that bit.
+	Scanning   State = 1 << 28
+	InDatagram State = 1 << 27
+)
+
+// ScanEvery is the least number of bytes for which the states are [Scanning].
+const ScanEvery = 8
+
+// Accepts reports whether a packet may end in a state.
+func (s State) Accepts() bool { return s&(Accepting|InDatagram) != 0 }
 
 // maxSkip is the greatest size of TCP's options.
 const maxSkip = 40
@@ -31,8 +44,13 @@ const maxSkip = 40
 // Stream returns the state that skips up to 40 bytes and then reads queries over TCP.
 func Stream(skip int) State { return stream + State(skip) }
 
-// maxEdges limits the kernel memory of an automaton. An ordinary name needs 100 to 400 edges.
-const maxEdges = 1 << 17
+const (
+	// maxEdges limits the kernel memory for a policy's names, and for the states around them. An ordinary name needs 100
+	// to 400 edges.
+	maxEdges = 1<<17 + 1<<12
+	// maxNodeEdges leaves room for the names that a node adds. A wildcard within a label multiplies their cost.
+	maxNodeEdges = 4 * maxEdges
+)
 
 // ErrTooLarge means that the patterns need more states than the limit allows.
 var ErrTooLarge = errors.New("the names are too complex; use fewer wildcards within labels")
@@ -44,7 +62,7 @@ type Edge struct {
 }
 
 // Automaton is a deterministic finite automaton. Reading beyond the end of a packet follows Otherwise, which never
-// changes whether the packet is accepted.
+// changes the result of [State.Accepts].
 type Automaton struct {
 	Edges     map[Edge]State
 	Otherwise map[State]State // the next state if no edge has the byte
@@ -57,9 +75,11 @@ type builder struct {
 }
 
 // Compile returns the automaton for patterns in the syntax of policy.MatchesName. Equal lists give equal results.
-func Compile(patterns []string) (*Automaton, error) {
+func Compile(patterns []string) (*Automaton, error) { return compile(patterns, maxNodeEdges) }
+
+func compile(patterns []string, limit int) (*Automaton, error) {
 	b := &builder{Automaton{Edges: map[Edge]State{}, Otherwise: map[State]State{}}, Stream(maxSkip)}
-	if err := b.addNames(patterns, b.addMessage()); err != nil {
+	if err := b.addNames(patterns, b.addMessage(), limit); err != nil {
 		return nil, err
 	}
 	return &b.Automaton, nil

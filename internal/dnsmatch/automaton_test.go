@@ -19,7 +19,7 @@ func accepts(a *dnsmatch.Automaton, s dnsmatch.State, data []byte) bool {
 	for _, c := range data {
 		s = cmp.Or(a.Edges[dnsmatch.Edge{From: s, Byte: c}], a.Otherwise[s], s)
 	}
-	return s&dnsmatch.Accepting != 0
+	return s.Accepts()
 }
 
 // The kernel follows the default transitions for some bytes beyond the end of a packet.
@@ -29,7 +29,7 @@ func TestDefaultsKeepTheVerdict(t *testing.T) {
 		t.Fatal(err)
 	}
 	for from, to := range a.Otherwise {
-		if from&dnsmatch.Accepting != to&dnsmatch.Accepting {
+		if from.Accepts() != to.Accepts() {
 			t.Errorf("state %#x leads to %#x, want the same verdict", from, to)
 		}
 	}
@@ -42,9 +42,6 @@ func TestLimit(t *testing.T) {
 	}
 	if err := dnsmatch.Fits(patterns); err != nil {
 		t.Errorf("the longest list: got %v, want no error", err)
-	}
-	if _, err := dnsmatch.Compile([]string{"*a??????????????????b*.example"}); !errors.Is(err, dnsmatch.ErrTooLarge) {
-		t.Errorf("got %v, want %v", err, dnsmatch.ErrTooLarge)
 	}
 }
 

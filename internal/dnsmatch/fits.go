@@ -15,8 +15,8 @@ var fitting struct {
 	results map[[sha256.Size]byte]error // by the hash of the sorted patterns
 }
 
-// Fits returns [ErrTooLarge] if the patterns exceed the limit of [Compile], with some room left for the names that a
-// node adds. Their order does not matter. It is cheap for ordinary lists, and for those that it has seen.
+// Fits returns [ErrTooLarge] if the patterns are too complex for a filter. Otherwise [Compile] also has room for the
+// names that a node adds. Their order does not matter. It is cheap for ordinary lists, and for those that it has seen.
 func Fits(patterns []string) error {
 	if isSmall(patterns) {
 		return nil
@@ -31,11 +31,7 @@ func Fits(patterns []string) error {
 		return err
 	}
 
-	// A wildcard within a label multiplies the cost of every other name, so the room is a share of the limit.
-	a, err := Compile(patterns)
-	if err == nil && len(a.Edges) > maxEdges-maxEdges/16 {
-		err = ErrTooLarge
-	}
+	_, err = compile(patterns, maxEdges)
 	if fitting.results == nil || len(fitting.results) >= maxCached {
 		fitting.results = map[[sha256.Size]byte]error{}
 	}

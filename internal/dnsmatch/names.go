@@ -26,9 +26,9 @@ type nameBuilder struct {
 }
 
 // addNames adds the states from [Name] to the end of an allowed name, after which the automaton continues with end.
-func (b *builder) addNames(patterns []string, end State) error {
+func (b *builder) addNames(patterns []string, end State, limit int) error {
 	n := nameBuilder{builder: b, states: map[string]State{}}
-	n.refused = b.skip(b.skip(b.expect(Refused, 0, classIN)))
+	n.refused = b.addTypeAndClass(Refused)
 	start := position{state: Name}
 	for _, p := range patterns {
 		if suffix, ok := strings.CutPrefix(p+".", "*."); ok {
@@ -45,7 +45,7 @@ func (b *builder) addNames(patterns []string, end State) error {
 		} else {
 			n.addLetters(p)
 		}
-		if len(b.Edges) > maxEdges {
+		if len(b.Edges) > limit {
 			return ErrTooLarge
 		}
 	}

@@ -53,17 +53,19 @@ type guardDatagram struct {
 	learned bool // learnBypassed has learned its addresses
 }
 
-// openGuards binds the log groups of the guards, if every interface has a guard on the node.
+// openGuards binds the log groups of the guards, if every interface has a guard on the node. Otherwise responses
+// that are not queued come from the log in the namespace.
 func (a *Answers) openGuards() (err error) {
 	var groups []uint16
 	for _, ifc := range a.cfg.Interfaces {
-		if !ruleset.GuardedOnNode(ifc) {
-			return nil
+		if ruleset.GuardedOnNode(ifc) {
+			groups = append(groups, ruleset.AnswerGroup(ifc))
 		}
-		groups = append(groups, ruleset.AnswerGroup(ifc))
 	}
-	if len(groups) > 0 {
+	if len(groups) > 0 && len(groups) == len(a.cfg.Interfaces) {
 		a.guards, err = a.openLog(a.cfg.Node, groups...)
+	} else if a.cfg.LogOnly {
+		a.guards, err = a.openLog(a.cfg.Namespace, ruleset.InsideGroup)
 	}
 	return err
 }

@@ -72,6 +72,9 @@ type Answers struct {
 	Asked func(name string)
 	// OnResponse, if set before Run, is called with each response. It must not keep the message.
 	OnResponse func(message []byte)
+	// OnTrusted is like OnResponse, but omits the responses of Docker's resolver that any process could have forged. A
+	// queued response waits until it returns.
+	OnTrusted func(message []byte)
 	// WriteOnExit, if set before Run, releases the queued responses if this process is killed. Call Run only once then.
 	WriteOnExit ExitWriter
 
@@ -113,10 +116,6 @@ func Open(cfg Config) (*Answers, error) {
 	err := errors.Join(a.openGuards(), a.openEmbedded())
 	if err == nil && !cfg.LogOnly {
 		err = a.openQueue()
-	}
-	hasLog := a.guards != nil || a.embedded != nil
-	if err == nil && cfg.LogOnly && !hasLog {
-		err = fmt.Errorf("an interface in %s has no guard that reports DNS responses", cfg.Namespace)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("DNS answers: %w", err), a.Close())
@@ -246,6 +245,9 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 			a.Asked(name)
 		}
 		a.notify(message)
+		if a.OnTrusted != nil {
+			a.OnTrusted(message)
+		}
 		answer, parseErr := flow.ReadAnswer(message)
 		if parseErr != nil {
 			a.malformed.Add(1)

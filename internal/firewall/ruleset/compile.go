@@ -116,8 +116,8 @@ func namespaceTable(spec Spec, sets []*nft.Set) *nft.Table {
 	for _, s := range Families {
 		t.Sets = append(t.Sets, s.DynamicSets()...)
 		t.Sets = append(t.Sets, s.ownSet(spec), s.acceptedSet())
-		if spec.queuesDNS() {
-			t.Sets = append(t.Sets, s.resolverSet(spec))
+		if spec.readsInside() {
+			t.Sets = append(t.Sets, s.resolverSets(spec)...)
 		}
 	}
 	t.Sets = append(t.Sets, watchdogSets()...)

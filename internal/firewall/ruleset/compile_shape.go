@@ -1,6 +1,7 @@
 package ruleset
 
 import (
+	"strconv"
 	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
@@ -19,6 +20,8 @@ type shape struct {
 	blocksRevoked     bool
 	names             bool
 	queuesDNS, closed bool // DNS responses are queued; queued responses are dropped if there is no reader
+	logsInside        bool
+	targetPorts       string // the result of Spec.targetPorts, as text
 	embedded          bool
 	noQueue           bool
 	watchdog          bool
@@ -53,7 +56,13 @@ func (spec Spec) shape() shape {
 	for _, g := range spec.groups {
 		groups += g.Name
 	}
+	targetPorts := ""
+	for _, port := range spec.targetPorts() {
+		targetPorts += strconv.Itoa(int(port)) + " "
+	}
 	return shape{
+		targetPorts:    targetPorts,
+		logsInside:     spec.logsInside(),
 		groups:         groups,
 		mode:           spec.Mode,
 		egress:         spec.sideShape(policy.Egress),

@@ -16,6 +16,8 @@ import (
 const (
 	// AnswerQueue is the kernel queue in which DNS responses wait, in each workload's namespace.
 	AnswerQueue = 4711
+	// InsideGroup is the NFLOG group of the DNS responses in the namespace of a workload without guards.
+	InsideGroup = 4714
 	// AnswersPerSecond limits the DNS responses that are read for a workload whose policy allows names, and thus the
 	// load that it can cause. Responses above the limit pass unread.
 	AnswersPerSecond = 10000
@@ -26,26 +28,33 @@ const (
 )
 
 // queuesDNS reports whether DNS responses are queued. If policy has DNS names they are queued in every mode, so that the
-// addresses are already known when the mode changes.
+// addresses are already known when the mode changes. If queries are refused, a response waits until its aliases may be
+// looked up.
 func (spec Spec) queuesDNS() bool {
-	hasResolvers := len(spec.Resolvers)+len(spec.HostResolvers) > 0
-	return len(spec.Sides.Egress.Names) > 0 && hasResolvers && !spec.NoQueue
+	needed := len(spec.Sides.Egress.Names) > 0 || RefusesQueries(spec)
+	return needed && spec.hasResolvers() && !spec.NoQueue
 }
 
-// Hears reports whether DNS responses are read, from the queue or from the guards' log.
+func (spec Spec) hasResolvers() bool { return len(spec.Resolvers)+len(spec.HostResolvers) > 0 }
+
+// Hears reports whether DNS responses are read, from the queue or from a log.
 func (spec Spec) Hears() bool { return spec.queuesDNS() || spec.HearsOnly() }
 
-// HearsOnly reports whether DNS responses are read from the guards' log without being delayed.
+// HearsOnly reports whether DNS responses are read from a log without being delayed.
 func (spec Spec) HearsOnly() bool {
 	wanted := spec.Hear || len(spec.Sides.Egress.Names) > 0
-	if !wanted || spec.queuesDNS() {
-		return false
-	}
-	loggedByGuards := len(spec.Resolvers) > 0 && IsGuarded(spec)
-	return loggedByGuards || len(spec.HostResolvers) > 0
+	return wanted && spec.hasResolvers() && !spec.queuesDNS()
 }
 
-// answersChain queues the responses of the workload's resolvers. A packet that returns from the queue is accepted, so
+// logsInside reports whether the namespace logs DNS responses, because some interface has no guard that could.
+func (spec Spec) logsInside() bool {
+	return spec.HearsOnly() && len(spec.Resolvers) > 0 && !IsGuarded(spec) && !spec.machine
+}
+
+// readsInside reports whether the namespace has the chains that queue or log DNS responses.
+func (spec Spec) readsInside() bool { return spec.queuesDNS() || spec.logsInside() }
+
+// answersChain selects the responses of the workload's resolvers. A packet that returns from the queue is accepted, so
 // only packets that the other chains would accept are queued: datagrams that match a request, and segments of
 // established connections. If the namespace evaluates every TCP segment, and not only SYNs, a segment is queued only
 // if egress policy has an exact permission for its sender.
@@ -103,6 +112,9 @@ func (g guard) answerLogChain() *nft.Chain {
 		for _, p := range []identity.Protocol{identity.TCP, identity.UDP} {
 			sport := sourcePort53(nft.ProtocolNames[int(p)])
 			c.Add("", L4(p, ""), sport, from, g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc)))
+			for _, fromBackend := range s.fromTargetPorts(g.spec) {
+				c.Add("", append(fromBackend, IsL4(p), g.spec.answerLimit(), logAnswer(AnswerGroup(g.ifc)))...)
+			}
 		}
 	}
 	return c
@@ -167,10 +179,14 @@ func watchdogSets() []*nft.Set {
 	}
 }
 
-// queueChain returns the chain that queues DNS responses. A response that it does not queue continues with the other
-// rules.
+// queueChain returns the chain that queues DNS responses, or only logs them. A response that it does not queue continues
+// with the other rules.
 func queueChain(spec Spec) *nft.Chain {
 	c := &nft.Chain{Name: queueChainName}
+	if spec.logsInside() {
+		c.Add("", spec.answerLimit(), logAnswer(InsideGroup))
+		return c
+	}
 	if !spec.AnswersWatchdog || spec.AnswersClosed {
 		c.Add("", AtMost(AnswersPerSecond), Queue(spec))
 		return c

@@ -79,16 +79,3 @@ func NameElements(a netip.Addr, entries []policy.Entry) map[string][]nft.Element
 	}
 	return out
 }
-
-// resolverSet returns the set of the workload's resolvers. It omits loopback addresses, from which any process in the
-// namespace can respond.
-func (s Family) resolverSet(spec Spec) *nft.Set {
-	var addrs []netip.Addr
-	for _, a := range spec.Resolvers {
-		a = a.Unmap().WithZone("")
-		if !a.IsLoopback() {
-			addrs = append(addrs, a)
-		}
-	}
-	return s.addrSet("resolvers", addrs, nil)
-}

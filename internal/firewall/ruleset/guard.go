@@ -59,7 +59,7 @@ func guardTable(spec Spec, ifc Interface, sets []*nft.Set) *nft.Table {
 	}
 	if g.logsDNS() {
 		for _, s := range Families {
-			t.Sets = append(t.Sets, s.resolverSet(g.spec))
+			t.Sets = append(t.Sets, s.resolverSets(g.spec)...)
 		}
 	}
 	t.Sets = append(t.Sets, g.foreignSets()...)
@@ -95,7 +95,7 @@ func (g guard) buildChains() []*nft.Chain {
 func (g guard) ruleFamilies() []Family { return g.spec.activeFamilies(frameFamilies) }
 
 // logsDNS reports whether the guard logs DNS responses.
-func (g guard) logsDNS() bool { return g.spec.Hears() && !g.inside }
+func (g guard) logsDNS() bool { return g.spec.Hears() && !g.inside && !g.spec.logsInside() }
 
 // policyChains returns the chains that evaluate policy, which do not depend on the interface.
 func (g guard) policyChains() []*nft.Chain {

@@ -137,9 +137,12 @@ func (g guard) bridgedDNSTable() *nft.Table {
 	// Routed packets have an input interface, and reach the guard with their final address.
 	notRouted := nft.Clause{Text: "iif 0", Exprs: []expr.Any{load(expr.MetaKeyIIF), Equal(0, 0, 0, 0)}}
 	for _, s := range g.ruleFamilies() {
-		t.Sets = append(t.Sets, s.resolverSet(g.spec))
+		t.Sets = append(t.Sets, s.resolverSets(g.spec)...)
 		for _, own := range s.toEach(g.ifc.Addrs) {
 			to.Add("", fromPort53(), notRouted, own, JumpTo(responses.Name))
+			for _, port := range g.spec.targetPorts() {
+				to.Add("", isPort(SrcPort("th"), port), notRouted, own, JumpTo(responses.Name))
+			}
 		}
 	}
 	t.Chains = []*nft.Chain{responses, to}

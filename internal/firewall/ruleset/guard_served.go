@@ -20,6 +20,9 @@ func (g guard) replyAllowedChain() *nft.Chain {
 	}
 	if g.logsDNS() {
 		c.Add("", fromPort53(), JumpTo("answers"))
+		for _, port := range g.spec.targetPorts() {
+			c.Add("", isPort(SrcPort("th"), port), JumpTo("answers"))
+		}
 		g.answerFragmentRules(c)
 	}
 	if !g.filters() {
@@ -94,8 +97,10 @@ func (g guard) skipRecordRules(s Family) []*nft.Rule {
 	}
 	clauses = append(clauses, IsNotL4(s.ICMP()))
 	if g.logsDNS() {
-		notDNS := s.known().Key(SrcPort("th")).IsNot("53", []byte{0, 53})
-		clauses = append(clauses, notDNS, s.noLaterFragment())
+		for _, port := range append(g.spec.targetPorts(), identity.DNSPort) {
+			clauses = append(clauses, isNotPort(SrcPort("th"), port))
+		}
+		clauses = append(clauses, s.noLaterFragment())
 	}
 	return []*nft.Rule{nft.NewRule("needs no reply state or logging", append(clauses, Accept())...)}
 }

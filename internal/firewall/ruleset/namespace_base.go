@@ -24,7 +24,7 @@ func buildNamespaceChains(spec Spec) []*nft.Chain {
 			out = append(out, RejectChain(spec, d))
 		}
 	}
-	if spec.queuesDNS() {
+	if spec.readsInside() {
 		out = append(out, answersChain(spec), queueChain(spec))
 	}
 	if spec.readsEmbedded() {
@@ -40,8 +40,11 @@ func baseChain(spec Spec, d policy.Direction) *nft.Chain {
 	if d == policy.Ingress && !spec.atBoundary() {
 		spec.jumpToEmbedded(c)
 	}
-	if d == policy.Ingress && spec.queuesDNS() {
+	if d == policy.Ingress && spec.readsInside() {
 		c.Add("", fromPort53(), JumpTo("answers"))
+		for _, s := range spec.ruleFamilies() {
+			addEach(s.fromTargetPorts(spec), JumpTo("answers"), c.Add)
+		}
 	}
 	for _, s := range spec.ruleFamilies() {
 		chainBuilder{Family: s, spec: spec, dir: d}.acceptedRules(c.Add)
@@ -82,7 +85,7 @@ func (w chainBuilder) dispatchRules(add addFunc) {
 	// The hooks of a virtual machine or of a boundary, which see no loopback traffic, can see fragments of any kind.
 	incoming6 := !w.out() && w.V6
 	if incoming6 || !seesLoopback {
-		if !w.out() && w.spec.queuesDNS() { // queue later fragments too: any of them may complete a DNS response
+		if !w.out() && w.spec.readsInside() { // read later fragments too: any of them may complete a DNS response
 			add("", append(w.answerFragment(), JumpTo(queueChainName))...)
 		}
 		add("decided by the first fragment", w.laterFragment(), Accept())

@@ -2,6 +2,7 @@ package ruleset
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/google/nftables/expr"
@@ -34,7 +35,10 @@ func QueryGroupOf(ifc Interface) uint16 { return 1<<14 + uint16(ifc.HostIndex)&0
 
 // QueryFilter restricts the DNS queries of a workload. The zero value restricts none, and adds no table.
 type QueryFilter struct {
-	Allowed   *QueryMatcher
+	Allowed *QueryMatcher
+	// Aliases has the targets of the CNAME and SRV records that the workload received for allowed names. It reads only the
+	// queries that Allowed refuses, and is separate so that a new target does not reload a long list. It may be nil.
+	Aliases   *QueryMatcher
 	LogOnly   bool // other queries pass even in enforce mode
 	Embedded  bool // the namespace may have Docker's resolver, whose queries no guard sees
 	NoForward bool // the kernel cannot send a frame back from the node
@@ -62,40 +66,49 @@ func (spec Spec) queryTables() (tables []*nft.Table) {
 	if spec.Queries.Allowed == nil {
 		return nil
 	}
-	nodeAnswers := IsGuarded(spec)
 	for _, ifc := range spec.Interfaces {
 		if GuardedOnNode(ifc) {
-			answers := ifc.Detour == NoDetour && !spec.Queries.NoForward
-			nodeAnswers = nodeAnswers && answers
-			tables = append(tables, spec.nodeQueryTable(ifc, answers))
+			tables = append(tables, spec.nodeQueryTable(ifc))
 		}
 	}
-	if !nodeAnswers || spec.Queries.Embedded {
-		tables = append(tables, spec.insideQueryTable(nodeAnswers))
+	if FiltersQueriesInside(spec) {
+		tables = append(tables, spec.insideQueryTable())
 	}
 	return tables
 }
 
-func (spec Spec) nodeQueryTable(ifc Interface, answers bool) *nft.Table {
+// FiltersQueriesInside reports whether a query filter needs a table in the workload's namespace.
+func FiltersQueriesInside(spec Spec) bool { return spec.Queries.Embedded || !spec.nodeAnswersAll() }
+
+// nodeAnswers reports whether the node can send a response back into a guarded interface.
+func (spec Spec) nodeAnswers(ifc Interface) bool {
+	return ifc.Detour == NoDetour && !spec.Queries.NoForward
+}
+
+func (spec Spec) nodeAnswersAll() bool {
+	return IsGuarded(spec) && !slices.ContainsFunc(spec.Interfaces, func(ifc Interface) bool { return !spec.nodeAnswers(ifc) })
+}
+
+func (spec Spec) nodeQueryTable(ifc Interface) *nft.Table {
 	t := QueryTableOf(&nft.Table{Place: nft.AtNode, Family: GuardFamily(ifc), Name: nftnames.GuardPrefix + ifc.Host})
 	sent := &nft.Chain{Name: "sent", Hook: &nft.Hook{Device: ifc.Host, Number: nft.HookIngress, Priority: afterPolicy}}
-	sent.Add("", toPort53(), GoTo("query"))
+	spec.selectQueries(t, sent, frameFamilies)
 	t.Chains = ifc.moveHook([]*nft.Chain{sent})
 
 	var sendBack []nft.Clause
-	if answers {
+	if spec.nodeAnswers(ifc) {
 		sendBack = []nft.Clause{swap("ll", expr.PayloadBaseLLHeader, 0, 6, 6), ForwardBack()}
 	}
 	return spec.withQueryChains(t, frameFamilies, QueryGroupOf(ifc), sendBack)
 }
 
-func (spec Spec) insideQueryTable(nodeAnswers bool) *nft.Table {
+func (spec Spec) insideQueryTable() *nft.Table {
 	t := QueryTableOf(&nft.Table{Place: nft.InWorkload, Family: nft.FamilyINet, Name: nftnames.TableName})
 	sendBack := []nft.Clause{Accept()}
-	if !nodeAnswers {
+	if !spec.nodeAnswersAll() {
 		c := &nft.Chain{Name: "sent", Hook: &nft.Hook{Number: nft.HookOutput, Priority: afterPolicy, Reroute: true}}
 		c.Add("", OnLoopback(true), Accept())
-		c.Add("", toPort53(), GoTo("query"))
+		spec.selectQueries(t, c, Families)
 		t.Chains = append(t.Chains, c)
 	}
 	if spec.Queries.Embedded {
@@ -110,11 +123,31 @@ func (spec Spec) insideQueryTable(nodeAnswers bool) *nft.Table {
 	return spec.withQueryChains(t, Families, QueryGroup, sendBack)
 }
 
+// selectQueries adds the rules that send queries from a base chain to the chain "query": those to port 53 of any address,
+// and those to the target ports of the workload's resolvers.
+func (spec Spec) selectQueries(t *nft.Table, c *nft.Chain, families []Family) {
+	c.Add("", isPort(DstPort("th"), identity.DNSPort), GoTo("query"))
+	for _, s := range families {
+		t.Sets = append(t.Sets, s.targetPortSets(spec)...)
+		for _, port := range spec.targetPorts() {
+			c.Add("", isPort(DstPort("th"), port), s.Key(s.DstAddr(), DstPort("th")).In(s.targetPortSet()), GoTo("query"))
+		}
+	}
+}
+
 // withQueryChains completes a table whose base chains lead to the chain "query". sendBack delivers the response to a
 // denied query. If it is nil, such a query is dropped.
 func (spec Spec) withQueryChains(t *nft.Table, families []Family, group uint16, sendBack []nft.Clause) *nft.Table {
 	decide := &nft.Chain{Name: "decide"}
-	decide.Add("", JumpTo(readChain))
+	decide.Add("", JumpTo(spec.Queries.Allowed.chain.Name))
+	if aliases := spec.Queries.Aliases; aliases != nil {
+		again := &nft.Chain{Name: "read_again"}
+		again.Add("", IsL4(identity.UDP), setState(dnsmatch.Name), GoTo(aliases.chain.Name))
+		startSegmentRules(again.Add, GoTo(aliases.chain.Name))
+		decide.Add("", inState(dnsmatch.Refused), JumpTo(again.Name))
+		t.Sets = append(t.Sets, aliases.maps...)
+		t.Chains = append(t.Chains, again, aliases.chain)
+	}
 	decide.Add("", inAcceptingState(), setState(0), Accept())
 	decide.Add("", GoTo("denied"))
 
@@ -127,7 +160,7 @@ func (spec Spec) withQueryChains(t *nft.Table, families []Family, group uint16, 
 	responds := RefusesQueries(spec) && sendBack != nil
 	if responds {
 		responseRules(denied.Add)
-		t.Sets = segmentSets(families)
+		t.Sets = append(t.Sets, segmentSets(families)...)
 		t.Chains = append(t.Chains, answerSegmentChain(families), resetSegmentChain(), returningChain(families, sendBack))
 	}
 	if RefusesQueries(spec) {
@@ -153,7 +186,7 @@ func queryChain(families []Family, responds bool) *nft.Chain {
 	c.Add("", families[1].IsFamily(), moreFragments(), GoTo("malformed"))
 
 	standardQuery := maskedBytes(dnsFlagsAt, []byte{0xf8}, 0)
-	oneQuestion := maskedBytes(dnsFlagsAt+2, []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfe}, 0, 1, 0, 0, 0, 0, 0, 0)
+	oneQuestion := maskedBytes(dnsFlagsAt+2, []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xfc}, 0, 1, 0, 0, 0, 0, 0, 0)
 	c.Add("", IsL4(identity.UDP), standardQuery, oneQuestion, setState(dnsmatch.Name), GoTo("decide"))
 	c.Add("", IsL4(identity.UDP), GoTo("malformed"))
 
@@ -163,13 +196,16 @@ func queryChain(families []Family, responds bool) *nft.Chain {
 		answeredRules(c.Add, families)
 	}
 	c.Add("it would remove a byte", tcpFlags("tcp flags urg", tcpURG, 0, expr.CmpOpNeq), GoTo("malformed"))
-	for words := 5; words <= 15; words++ { // a segment without data matches none of these rules, and passes
-		c.Add("", tcpHeaderSize(4*words), hasByte(4*words), setState(dnsmatch.Stream(4*words-firstRead)), GoTo("decide"))
-	}
+	startSegmentRules(c.Add, GoTo("decide"))
 	return c
 }
 
-func toPort53() nft.Clause { return Family{}.known().Key(DstPort("th")).Is("53", []byte{0, 53}) }
+// startSegmentRules set the automaton's first state for TCP. A segment without data matches none of them.
+func startSegmentRules(add addFunc, next nft.Clause) {
+	for words := 5; words <= 15; words++ {
+		add("", tcpHeaderSize(4*words), hasByte(4*words), setState(dnsmatch.Stream(4*words-firstRead)), next)
+	}
+}
 
 // maskedBytes compares some bits at an offset from the transport header.
 func maskedBytes(at int, mask []byte, want ...byte) nft.Clause {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/nftables/expr"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/dnsmatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
@@ -23,30 +24,39 @@ const (
 // moved marks a state that an edge led to, so that the map of default transitions only removes the mark.
 const moved dnsmatch.State = 1 << 30
 
-const readChain = "read"
-
 // QueryMatcher runs a [dnsmatch.Automaton] in nftables, and keeps its state in the packet's priority. It is immutable.
 //
 // The names of its maps derive from their contents. Another list therefore gets new maps, and one chain switches to them.
 // If the maps changed in place, a query that is being read could continue in another automaton.
 type QueryMatcher struct {
 	maps  []*nft.Set
-	chain *nft.Chain
+	chain *nft.Chain // feeds a packet to the automaton
 	err   error
 }
 
 var queryMatchers nft.Interner[string, QueryMatcher]
 
 // NewQueryMatcher returns the matcher for name patterns. Equal lists share one.
-func NewQueryMatcher(patterns []string) (*QueryMatcher, error) {
-	key := strings.Join(patterns, " ")
+func NewQueryMatcher(patterns []string) (*QueryMatcher, error) { return newMatcher("", patterns) }
+
+// NewAliasMatcher returns the value of QueryFilter.Aliases for some names, or nil if there are none.
+func NewAliasMatcher(names []string) (*QueryMatcher, error) {
+	if len(names) == 0 {
+		return nil, nil
+	}
+	return newMatcher("alias_", names)
+}
+
+// newMatcher returns a matcher whose chain and maps have names with a prefix.
+func newMatcher(prefix string, patterns []string) (*QueryMatcher, error) {
+	key := prefix + " " + strings.Join(patterns, " ")
 	m := queryMatchers.Get(key, func() *QueryMatcher {
 		a, err := dnsmatch.Compile(patterns)
 		if err != nil {
 			return &QueryMatcher{err: err}
 		}
-		edges, defaults := transitionMaps(a)
-		return &QueryMatcher{maps: []*nft.Set{edges, defaults}, chain: readingChain(edges.Name, defaults.Name)}
+		edges, defaults := transitionMaps(a, prefix)
+		return &QueryMatcher{maps: []*nft.Set{edges, defaults}, chain: readingChain(prefix+"read", edges.Name, defaults.Name)}
 	})
 	if m.err != nil {
 		return nil, m.err
@@ -56,10 +66,10 @@ func NewQueryMatcher(patterns []string) (*QueryMatcher, error) {
 
 func stateBytes(s dnsmatch.State) []byte { return binary.NativeEndian.AppendUint32(nil, uint32(s)) }
 
-func transitionMaps(a *dnsmatch.Automaton) (edges, defaults *nft.Set) {
+func transitionMaps(a *dnsmatch.Automaton, prefix string) (edges, defaults *nft.Set) {
 	// nft has no type for a plain byte, so the key uses another of that size.
-	edges = &nft.Set{Name: "edges", Key: nft.Key{nft.ClassID, nft.InetProto}, Value: nft.ClassID}
-	defaults = &nft.Set{Name: "defaults", Key: nft.Key{nft.ClassID}, Value: nft.ClassID}
+	edges = &nft.Set{Name: prefix + "edges", Key: nft.Key{nft.ClassID, nft.InetProto}, Value: nft.ClassID}
+	defaults = &nft.Set{Name: prefix + "defaults", Key: nft.Key{nft.ClassID}, Value: nft.ClassID}
 	add := func(s *nft.Set, key []byte, to dnsmatch.State) {
 		s.Members = append(s.Members, nft.Element{Key: string(key), End: string(stateBytes(to))})
 	}
@@ -85,13 +95,15 @@ func transitionMaps(a *dnsmatch.Automaton) (edges, defaults *nft.Set) {
 }
 
 // readingChain returns the chain that feeds a packet to the automaton.
-func readingChain(edges, defaults string) *nft.Chain {
-	const ipv4Header, ipv6Header, checkEvery = 20, 40, 8
+func readingChain(name, edges, defaults string) *nft.Chain {
+	const ipv4Header, ipv6Header = 20, 40
 	key := Family{}.known().Key
 
-	c := &nft.Chain{Name: readChain}
+	c := &nft.Chain{Name: name}
 	for at := firstRead; at < beyondRead; at++ {
-		if at%checkEvery == 0 { // these rules only save time
+		if at%dnsmatch.ScanEvery == 0 {
+			c.Add("", hasStateBit(dnsmatch.Scanning), IsL4(identity.UDP), addStateBit(dnsmatch.InDatagram))
+			// These two rules only save time.
 			c.Add("", lengthAtMost(ipv4Header+at), Return())
 			c.Add("", frameFamilies[1].IsFamily(), lengthAtMost(ipv6Header+at), Return())
 		}
@@ -171,10 +183,22 @@ func inState(s dnsmatch.State) nft.Clause {
 	return Family{}.known().Key(stateField).Is(nft.ClassText(uint32(s)), stateBytes(s))
 }
 
-func inAcceptingState() nft.Clause {
-	bit := stateBytes(dnsmatch.Accepting)
+// inAcceptingState is [dnsmatch.State.Accepts].
+func inAcceptingState() nft.Clause { return hasStateBit(dnsmatch.Accepting | dnsmatch.InDatagram) }
+
+// hasStateBit matches the states that have one of some bits.
+func hasStateBit(bits dnsmatch.State) nft.Clause {
 	return nft.Clause{
-		Text:  fmt.Sprintf("meta priority & %s == %[1]s", nft.ClassText(uint32(dnsmatch.Accepting))),
-		Exprs: []expr.Any{load(expr.MetaKeyPRIORITY), Mask(bit...), Equal(bit...)},
+		Text:  fmt.Sprintf("meta priority & %s != none", nft.ClassText(uint32(bits))),
+		Exprs: []expr.Any{load(expr.MetaKeyPRIORITY), Mask(stateBytes(bits)...), Unequal(stateBytes(0)...)},
+	}
+}
+
+func addStateBit(bit dnsmatch.State) nft.Clause {
+	or := Mask(stateBytes(^bit)...)
+	or.Xor = stateBytes(bit)
+	return nft.Clause{
+		Text:  "meta priority set meta priority | " + nft.ClassText(uint32(bit)),
+		Exprs: []expr.Any{load(expr.MetaKeyPRIORITY), or, storeState},
 	}
 }

@@ -83,6 +83,9 @@ func storeBytes(at, size, checksumAt uint32) expr.Any {
 	return write
 }
 
+// Rewrite returns a clause that rewrites a packet as the filter does, for probes.
+func Rewrite() nft.Clause { return overwrite(dnsFlagsAt, udpChecksumAt, nameError...) }
+
 // ForwardBack sends a frame out of the interface on which it arrived.
 func ForwardBack() nft.Clause {
 	return nft.Clause{Text: "fwd to iif", Exprs: []expr.Any{load(expr.MetaKeyIIF), &nft.Forward{Register: 1}}}

@@ -30,6 +30,7 @@ func RevokedBy(changes []nft.Change) (r Revocation) {
 	for _, c := range changes {
 		switch {
 		case c.Op == nft.AddSet, c.Op == nft.AddCounter: // these revoke nothing
+		case c.Table != nil && strings.HasSuffix(c.Table.Name, QuerySuffix): // it reads every packet, and keeps no connection open
 		case c.Op != nft.AddElements && c.Op != nft.DeleteElements:
 			r.All = true
 		case tightens(c) && isPolicySet(c.Name):

@@ -56,14 +56,17 @@ type Spec struct {
 	// them are dropped, as in enforce mode.
 	Protected *Protected
 	// Resolvers are the workload's configured DNS servers. Only their responses are read. They are queued if the egress
-	// side has DNS names.
+	// side has DNS names, or if queries are refused.
 	Resolvers []netip.Addr
+	// ResolverBackends are the pods and target ports behind those Resolvers that are Services. They count as resolvers too,
+	// because a socket load balancer sends queries directly there.
+	ResolverBackends []netip.AddrPort
 	// HostResolvers are the DNS servers that Docker's embedded resolver queries from the node's namespace. If there are
 	// any, its responses are read too.
 	HostResolvers []netip.Addr
 	// Queries restricts the names that the workload may look up.
 	Queries QueryFilter
-	// Hear makes the guards log DNS responses even if none are queued. The names in them label flows, and are used for
+	// Hear makes the rules log DNS responses even if none are queued. The names in them label flows, and are used for
 	// generated and shadow policies.
 	Hear bool
 	// NoQueue means that the kernel has no packet queue; see firewall.NoAnswerQueue. Names are then learned from the
@@ -99,6 +102,7 @@ func (spec Spec) Equal(o Spec) bool {
 		spec.AnswersWatchdog == o.AnswersWatchdog &&
 		slices.Equal(spec.HostResolvers, o.HostResolvers) &&
 		slices.Equal(spec.Resolvers, o.Resolvers) &&
+		slices.Equal(spec.ResolverBackends, o.ResolverBackends) &&
 		slices.EqualFunc(spec.Interfaces, o.Interfaces, Interface.Equal) &&
 		slices.Equal(spec.Boundary, o.Boundary) &&
 		slices.Equal(spec.Sources, o.Sources) &&

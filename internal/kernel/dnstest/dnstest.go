@@ -10,6 +10,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -45,7 +46,15 @@ func Framed(messages ...[]byte) (out []byte) {
 type Resolver struct {
 	Received atomic.Int64                          // messages, valid or not
 	Zone     atomic.Pointer[map[string]netip.Addr] // the names that exist, with their IPv4 addresses
+	Aliases  atomic.Pointer[map[string]string]     // the names that have a CNAME record, with their targets
+	Queried  sync.Map                              // has the queried names as its keys, if there is a zone
 }
+
+// The TTLs of a Resolver's records, in seconds.
+const (
+	AddressTTL = 1
+	AliasTTL   = 8
+)
 
 // Serve runs a resolver for UDP and TCP in a network namespace until the test ends.
 func Serve(t testing.TB, namespace string, addrs ...netip.AddrPort) *Resolver {
@@ -87,11 +96,19 @@ func (r *Resolver) answer(query []byte) []byte {
 	}
 
 	q := m.Questions[0]
-	if addr, exists := (*zone)[strings.TrimSuffix(q.Name.String(), ".")]; !exists {
+	name := strings.ToLower(strings.TrimSuffix(q.Name.String(), "."))
+	r.Queried.Store(name, true)
+	if aliases := r.Aliases.Load(); aliases != nil && (*aliases)[name] != "" {
+		header := dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class, TTL: AliasTTL}
+		name = (*aliases)[name]
+		q.Name = dnsmessage.MustNewName(name + ".")
+		m.Answers = append(m.Answers, dnsmessage.Resource{Header: header, Body: &dnsmessage.CNAMEResource{CNAME: q.Name}})
+	}
+	if addr, exists := (*zone)[name]; !exists {
 		m.RCode = dnsmessage.RCodeNameError
 	} else if q.Type == dnsmessage.TypeA {
-		header := dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class, TTL: 60}
-		m.Answers = []dnsmessage.Resource{{Header: header, Body: &dnsmessage.AResource{A: addr.As4()}}}
+		header := dnsmessage.ResourceHeader{Name: q.Name, Class: q.Class, TTL: AddressTTL}
+		m.Answers = append(m.Answers, dnsmessage.Resource{Header: header, Body: &dnsmessage.AResource{A: addr.As4()}})
 	}
 	response, _ := m.Pack() // it was just unpacked
 	return response

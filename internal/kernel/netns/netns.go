@@ -149,6 +149,20 @@ func Same(a, b *os.File) (bool, error) {
 	return os.SameFile(ia, ib), nil
 }
 
+// InOurUserNamespace reports whether the user namespace of this process is known to own a network namespace.
+func InOurUserNamespace(ns *os.File) bool {
+	fd, err := unix.IoctlRetInt(int(ns.Fd()), unix.NS_GET_USERNS)
+	if err != nil {
+		return false
+	}
+	defer unix.Close(fd)
+	var owner, ours unix.Stat_t
+	if unix.Fstat(fd, &owner) != nil || unix.Stat("/proc/self/ns/user", &ours) != nil {
+		return false
+	}
+	return owner.Dev == ours.Dev && owner.Ino == ours.Ino
+}
+
 // Stay permanently moves the calling thread into the network namespace at path. The thread must be locked, and its
 // goroutine must end without unlocking it.
 func Stay(path string) error {

@@ -73,7 +73,7 @@ func (fs *Fragments) Read(b []byte, now time.Time) (p packet.Packet, ok, pending
 		return p, false, false
 	}
 	p = d.packet()
-	return p, p.SrcPort == 53, false
+	return p, p.Payload != nil, false
 }
 
 // add stores a fragment, unless it is a duplicate. It returns false for any other overlap, for which Linux discards the

@@ -21,7 +21,7 @@ func TestRead(t *testing.T) {
 	}{
 		{"UDP", good, "10.0.0.53 5353 hello"},
 		{"bytes behind the packet", append(bytes.Clone(good), "padding"...), "10.0.0.53 5353 hello"},
-		{"from another port", edit(20, 0, 54), ""},
+		{"from a target port", edit(20, 0, 54), "10.0.0.53 5353 hello"},
 		{"a first fragment", edit(6, 0x20), "10.0.0.53 5353 hello"},
 		{"a later fragment", edit(7, 1), ""},
 		{"a header longer than the packet", edit(0, 0x4f), ""},

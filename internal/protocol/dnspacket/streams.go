@@ -1,6 +1,7 @@
 package dnspacket
 
 import (
+	"bytes"
 	"encoding/binary"
 	"net/netip"
 	"slices"
@@ -61,10 +62,23 @@ func (t *Streams) Take(p packet.Packet) [][]byte {
 		return nil
 	}
 	out := s.messages()
+	if mayBeEcho(p.Payload) {
+		out = slices.DeleteFunc(out, func(m []byte) bool { return !bytes.HasPrefix(m[min(2, len(m)):], bareNameError) })
+	}
 	if p.Flags&fin != 0 && len(s.ahead) == 0 {
 		delete(t.open, k)
 	}
 	return out
+}
+
+// bareNameError has the flags and the first counts of NXDOMAIN without records.
+var bareNameError = []byte{0x81, 0x83, 0, 1, 0, 0, 0, 0}
+
+// mayBeEcho reports whether a segment begins like one that the query filter has sent back. The workload has written the
+// rest of such a segment, so no answer in it can be trusted.
+func mayBeEcho(segment []byte) bool {
+	const flagsAt = 4 // after the length and the ID
+	return len(segment) > flagsAt && bytes.HasPrefix(segment[flagsAt:], bareNameError)
 }
 
 // Follows reports whether the connection of a packet is tracked.

@@ -115,7 +115,9 @@ func (h *Handler) prepare(ctx context.Context, a attachment) (p *plan, err error
 		h.nameByRuntime(&p.record, req, a.container.Found)
 	}
 	describeByEngine(&p.record, a.container)
-	p.record.Search = runtimes.SearchDomains(p.record.ID, req.RuntimeConfig)
+	if p.record.Search = runtimes.SearchDomains(p.record.ID, req.RuntimeConfig); p.record.Search == nil {
+		p.record.Search = a.container.Search
+	}
 	p.unresolved = findResolvers(&p.record, a.container.Source)
 	p.postponed = a.startSeen && h.canPostpone(a.container, p.record)
 	return p, nil

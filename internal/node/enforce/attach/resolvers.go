@@ -143,6 +143,9 @@ func (h *Handler) applyResolvers(w dataplane.Workload) bool {
 	}
 	h.dataplane.Update(w, "resolvers", func(r *store.Workload) bool {
 		r.Resolvers = ordered.Addrs(r.Resolvers, found)
+		if r.Search == nil {
+			r.Search = runtimes.SearchDomains(r.ID, nil)
+		}
 		return true
 	})
 	return true

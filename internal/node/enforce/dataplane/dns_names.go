@@ -11,7 +11,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/names"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -33,18 +32,6 @@ func (dp *Manager) Names(context.Context) ([]api.Name, error) {
 		out = append(out, w.names.Rows()...)
 	}
 	return out, nil
-}
-
-// Lookups returns the outside names that were looked up on this node, and the reasons why a restriction of lookups is
-// not applied here. Both are by service.
-func (dp *Manager) Lookups() (records map[string]*lookups.Record, problems map[string]string) {
-	problems = map[string]string{}
-	for _, w := range dp.all() {
-		if me, err := w.scope.Identity(), w.lookups.Problem(); me != nil && err != nil {
-			problems[me.Service.String()] = err.Error()
-		}
-	}
-	return dp.monitoring.lookups.Records(), problems
 }
 
 // NamesOf returns the names under which a workload of this node knows an address.

@@ -30,6 +30,7 @@ type facts struct {
 	grant       policy.Grant
 	lookups     state.Lookups
 	queries     firewall.QueryFilter
+	dns         dnsInputs
 	protected   *firewall.Protected
 
 	// The workload and its namespace.
@@ -83,8 +84,9 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 	f.groups = w.dp.placeGroups(f, f.me)
 	sides := w.sides(g, f.policies, f.groups.Set, f.view, f.me)
 	f.sides = desired.WithDenyActions(w.dp.cfg.OnDeny, sides)
-	f.lookups = f.state.LookupsOf(f.me)
-	f.queries = w.lookups.Filter(f.me, f.lookups)
+	f.dns = w.takeDNSInputs(f.view, f.me)
+	f.lookups = f.state.At(f.view).LookupsOf(f.me)
+	f.queries = w.lookups.Filter(f.me, f.lookups, f.filteredInterfaces)
 	f.grant = sources.Granted(f.policies, f.view, f.me)
 	f.sender = w.dp.protector.IsSender(f.me.Service)
 	f.protected = w.dp.protector.For(f.view, f.state, f.me, f.expectsForeign())

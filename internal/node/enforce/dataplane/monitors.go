@@ -56,8 +56,9 @@ func (w *workload) createMonitors() {
 	w.scope = monitor.NewScope(&dp.monitoring.env, w, dp.host)
 	w.flowLog = logguard.New(w.scope, &dp.monitoring.logs, w.onLog)
 	w.Inspector = sockets.New(w, w.flowLog.Reader)
-	w.lookups = lookups.New(w.scope, dp.monitoring.lookups)
 	w.names = names.New(w.scope, dp.monitoring.namesDirty.Mark)
+	w.lookups = lookups.New(w.scope, dp.monitoring.lookups, &w.names.Aliases, lookupOwner{w})
+	w.names.OnAlias = w.awaitAliases
 	w.names.OnResponse = w.lookups.OnResponse
 	if dp.holder.client != nil {
 		w.names.WriteOnExit = dp.holder.client.WriteOnExit

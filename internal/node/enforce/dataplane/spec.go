@@ -13,30 +13,41 @@ import (
 // spec returns the specification of the desired rules. Like the rest of this file, it is a pure function of the facts.
 func (f *facts) spec() firewall.Spec {
 	spec := firewall.Spec{
-		Mode:            f.mode,
-		Sides:           f.sides,
-		Interfaces:      f.interfacesWithOthers(),
-		Redirected:      f.redirected,
-		Sources:         f.grant.Sources,
-		Shared:          f.grant.Shared,
-		Protected:       f.protected,
-		Resolvers:       f.resolvers,
-		HostResolvers:   f.record.HostResolvers,
-		Queries:         f.queries,
-		Hear:            true, // DNS responses name outside hosts and reveal DNS tunnels
-		AnswersClosed:   f.dropUnreadAnswers,
-		AnswersWatchdog: true,
-		NoQueue:         f.noQueue,
-		NoCut:           f.noCut,
+		Mode:             f.mode,
+		Sides:            f.sides,
+		Interfaces:       f.filteredInterfaces(),
+		Redirected:       f.redirected,
+		Sources:          f.grant.Sources,
+		Shared:           f.grant.Shared,
+		Protected:        f.protected,
+		Resolvers:        f.resolvers,
+		ResolverBackends: f.dns.backends,
+		HostResolvers:    f.record.HostResolvers,
+		Queries:          f.queries,
+		Hear:             true, // DNS responses name outside hosts and reveal DNS tunnels
+		AnswersClosed:    f.dropUnreadAnswers,
+		AnswersWatchdog:  true,
+		NoQueue:          f.noQueue,
+		NoCut:            f.noCut,
 	}
 	if filtered := f.notExempt(); len(filtered) > 0 {
 		spec.Boundary = filtered
-		spec.Interfaces = slices.DeleteFunc(spec.Interfaces, f.isExempt) // they get no guard
 	} else if f.filtersAtBoundary() {
 		spec.Boundary = f.layout.External
 	}
+	if f.queries.Allowed != nil && len(f.sides.Egress.Names) == 0 {
+		spec.AnswersClosed = false // responses wait only for their aliases, and an unread one allows nothing
+	}
 	spec.IPv6Later = f.startsWithout6(spec.Interfaces)
 	return spec
+}
+
+// filteredInterfaces returns the interfaces to which policy applies. The others get no guard.
+func (f *facts) filteredInterfaces() []firewall.Interface {
+	if len(f.notExempt()) > 0 {
+		return slices.DeleteFunc(f.interfacesWithOthers(), f.isExempt)
+	}
+	return f.interfacesWithOthers()
 }
 
 // interfacesWithOthers returns the interfaces, each with the addresses of the others. It omits an address that another

@@ -86,7 +86,10 @@ func (c comparison) sameState(w *workload, in *inputs) bool {
 	if !set.SameFor(in.set, me) || sources.Shares(set, c.view, me) {
 		return false
 	}
-	if c.state.ModeOf(resolve.PodPeer(me)) != in.mode || !c.state.LookupsOf(me).Same(in.lookups) {
+	if c.state.ModeOf(resolve.PodPeer(me)) != in.mode || !c.state.At(c.view).LookupsOf(me).Same(in.lookups) {
+		return false
+	}
+	if w.hasOtherDNS(c.view, me) {
 		return false
 	}
 	return c.dp.protector.For(c.view, c.state, me, in.expectsForeign).Equal(in.protected)

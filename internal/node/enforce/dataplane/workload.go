@@ -67,6 +67,7 @@ type workload struct {
 
 	legacy       legacyWatch
 	untouched    atomic.Pointer[untouched]
+	dns          atomic.Pointer[dnsInputs]     // of the latest reconcile
 	basis        atomic.Pointer[basis]         // nil until the first compilation
 	denials      atomic.Pointer[sharedDenials] // nil before the first reconcile
 	copies       atomic.Int64                  // CIDRs of large groups in the active rules

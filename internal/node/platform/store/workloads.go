@@ -42,8 +42,8 @@ type Workload struct {
 	Published []PublishedPort `json:"published,omitempty"`
 	// HostResolvers are the servers that Docker's embedded resolver may query from the host's namespace.
 	HostResolvers []netip.Addr `json:"hostResolvers,omitempty"`
-	// Search has the search domains that the runtime configured, if they are known.
-	Search []string `json:"search,omitempty"`
+	// Search has the search domains that the runtime configured. Nil means that they are not known.
+	Search []string `json:"search,omitzero"`
 	// OpenLookups is the reason why its DNS lookups cannot be filtered, if there is one.
 	OpenLookups string `json:"openLookups,omitempty"`
 }

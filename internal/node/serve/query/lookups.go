@@ -29,6 +29,7 @@ type nodeLookups struct {
 
 func (q *Service) localLookups(context.Context, struct{}) (out nodeLookups, _ error) {
 	out.Records, out.Problems = q.Dataplane.Lookups()
+	out.Aliases = q.Dataplane.Aliases()
 	return out, nil
 }
 

@@ -59,6 +59,7 @@ func (q *Service) localStatus(ctx context.Context, _ struct{}) (api.Status, erro
 		s.Modes[m.Of(service).String()]++
 	}
 	s.Counters.Denied, s.Counters.WouldDeny = q.Observer.Denials()
+	s.Counters.DeniedLookups, s.Counters.WouldDenyLookups = q.Dataplane.LookupDenials()
 	s.Counters.Alerts = q.Pipeline.Stats().Sent
 	lasting, errs := q.Health.Problems()
 	lasting = append(lasting, q.clientWarnings(view)...)

@@ -37,12 +37,29 @@ type denial struct {
 	short    string   // the single label that a failed search expanded to the name, if any
 	searched []string // the stopped expansions of the name
 	domain   string   // set if many names under this domain were denied
+
+	host        string // the host whose optional settings the name stands for, if any; see settingPrefixes
+	hostQueried bool
+}
+
+// settingPrefixes begin the names that gRPC's clients look up beside the address of each host, and do without if they do
+// not exist (gRFC A2 and A5).
+var settingPrefixes = []string{"_grpc_config.", "_grpclb._tcp."}
+
+// hostOfSettings returns the host whose settings a name stands for, or "".
+func hostOfSettings(name string) string {
+	for _, prefix := range settingPrefixes {
+		if host, found := strings.CutPrefix(name, prefix); found {
+			return host
+		}
+	}
+	return ""
 }
 
 // denials separates the names that an application wanted from those that its resolver library derived from them. It
 // delays each denied name until the other queries of the same search have been seen. It is not safe for concurrent use.
 type denials struct {
-	search  []string // the workload's search list, if it is known
+	search  []string // the workload's search list; nil if it is not known
 	recent  map[string]sighting
 	pending map[string]time.Time
 	domains map[string][]string // the first denied names under each domain
@@ -75,7 +92,9 @@ func (d *denials) due(now time.Time, unseen func(name string) bool) (out []denia
 		s := d.recent[name]
 		switch stem := d.stemOf(name, unseen); {
 		case s.exists || stem == "":
-			out = append(out, denial{sighting: s, name: name, searched: d.stoppedExpansions(name)})
+			x := denial{sighting: s, name: name, searched: d.stoppedExpansions(name), host: hostOfSettings(name)}
+			x.hostQueried = !d.recent[x.host].at.IsZero()
+			out = append(out, x)
 		case s.stopped && !strings.Contains(stem, ".") && !d.resolved(stem):
 			// A single label is always allowed, so only its expansions can explain the failure.
 			out = append(out, denial{sighting: s, name: name, short: stem})
@@ -88,7 +107,8 @@ func (d *denials) due(now time.Time, unseen func(name string) bool) (out []denia
 	return out
 }
 
-// stemOf returns the longest prefix of a name that was also queried alone, or under another search domain.
+// stemOf returns the longest prefix of a name that was also queried alone, or under another search domain. If the
+// search list is not known, any domain may be in it.
 func (d *denials) stemOf(name string, unseen func(string) bool) string {
 	queried := func(other string) bool { return other != name && !d.recent[other].at.IsZero() }
 	for i := len(name) - 1; i > 0; i-- {
@@ -97,7 +117,7 @@ func (d *denials) stemOf(name string, unseen func(string) bool) string {
 		}
 		stem, inList := name[:i], slices.Contains(d.search, name[i+1:])
 		switch {
-		case len(d.search) > 0 && !inList && !strings.Contains(stem, "."): // db.other is a name of its own beside db
+		case d.search != nil && !inList: // db.other is a name of its own beside db
 		case queried(stem), unseen(stem) && (inList || strings.Contains(stem, ".")):
 			return stem
 		case inList && slices.ContainsFunc(d.search, func(domain string) bool { return queried(stem + "." + domain) }):

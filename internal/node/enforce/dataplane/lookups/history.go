@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
@@ -49,6 +50,8 @@ type History struct {
 	store   *store.Store
 	now     func() time.Time
 	changed func()
+
+	stopped, passed atomic.Uint64 // the denials that were reported
 
 	mu       sync.Mutex
 	records  map[string]*Record
@@ -98,6 +101,9 @@ func (h *History) Records() map[string]*Record {
 	}
 	return out
 }
+
+// Denials returns how many lookups were reported as stopped, and as let through. They are not stored.
+func (h *History) Denials() (stopped, passed uint64) { return h.stopped.Load(), h.passed.Load() }
 
 // update edits the record of a service, and stores it if edit returns true.
 func (h *History) update(service string, edit func(*Record) bool) {
@@ -159,4 +165,12 @@ func (h *History) neverExisted(service, name string) bool {
 	defer h.mu.Unlock()
 	r := h.records[service]
 	return r != nil && !r.Absent[name].IsZero() && r.Found[name].IsZero() && r.Requested[name].IsZero()
+}
+
+// existed reports whether the service has received an answer for a name while that was allowed.
+func (h *History) existed(service, name string) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	r := h.records[service]
+	return r != nil && !r.Found[name].IsZero()
 }

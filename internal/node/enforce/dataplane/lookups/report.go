@@ -117,11 +117,16 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Looku
 		if d.short != "" && (!readsResponses || w.isNeighborLocked(d.short)) {
 			return true // the search may have succeeded, or was for a service that is not ready
 		}
-		return !w.deniesLocked(d.name) || (!d.exists && w.history.neverExisted(service, d.name))
+		return !w.deniesLocked(d.name) || (!d.exists && (w.history.neverExisted(service, d.name) || w.isOptionalLocked(d)))
 	})
 	w.denials.group(list)
 
 	for _, d := range list {
+		if d.stopped {
+			w.history.stopped.Add(1)
+		} else {
+			w.history.passed.Add(1)
+		}
 		if d.exists || !d.answered {
 			w.history.add(service, d.name, requested)
 		}
@@ -136,6 +141,15 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Looku
 		})
 	}
 	return out
+}
+
+// isOptionalLocked reports whether a library looked up a name only for the optional settings of a host. That needs no
+// alert if the host is allowed, or gets an alert of its own, unless the service is known to have such settings.
+func (w *Watcher) isOptionalLocked(d denial) bool {
+	if d.host == "" || w.history.existed(w.me.Service.String(), d.name) {
+		return false
+	}
+	return d.hostQueried || !w.deniesLocked(d.host)
 }
 
 // isNeighborLocked reports whether a name is that of a service or workload in the workload's namespace.

@@ -1,57 +1,56 @@
 // Package lookups chooses the DNS query filter of each workload, reports the queries that it denies, and records the
-// outside names that services look up. No verdict depends on it: the kernel decides alone.
+// outside names that services look up. The kernel decides alone, and needs the daemon only to learn new aliases.
 package lookups
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/aliases"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/dnspacket"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// Watcher follows the lookups of one workload. It implements [monitor.Monitor]. OnResponse, OnDenied, Report and
-// Problem are safe for concurrent use; the other methods are for the goroutine of the workload.
+// Watcher follows the lookups of one workload. It implements [monitor.Monitor]. The methods of that interface, Filter and
+// Follow are for the goroutine of the workload; the others are safe for concurrent use.
 type Watcher struct {
 	scope   monitor.Scope
 	history *History
+	aliases *aliases.Table
+	owner   Owner
 
 	reader    *reader // nil: the workload has no filter
 	startedAs string  // the service for which the workload's start was recorded
+	site      site
+	lifted    bool // an alert has said that the names exceed the filter's limits
 
 	mu      sync.Mutex
 	me      *identity.Workload
 	rules   state.Lookups
-	changed time.Time // when the rules last did
-	domain  string    // the cluster's domain, if it is known and not the default
+	targets targets
+	changed time.Time // when the rules or the targets last did
+	open    string    // why the workload cannot have a filter
 	problem error     // why the rules are not applied
 	denials *denials  // nil until the rules first restrict lookups
 	piece   piece
 }
 
-// New returns the Watcher of a workload.
-func New(scope monitor.Scope, history *History) *Watcher {
-	return &Watcher{scope: scope, history: history}
+// Owner is the workload of a Watcher. Its methods do not wait.
+type Owner interface {
+	// Reconcile schedules a call of [Watcher.Filter].
+	Reconcile()
+	// PublishOpenLookups copies the result of [Watcher.Open] to the workload's identity.
+	PublishOpenLookups()
 }
 
-// Filter adopts new rules and returns their filter. If they cannot be applied, it warns and restricts nothing.
-func (w *Watcher) Filter(me *identity.Workload, rules state.Lookups) firewall.QueryFilter {
-	w.SetRules(me, rules)
-	record := w.scope.Record()
-	filter, err := filterFor(rules, clusterDomain(record.Search), record.Engine != "")
-	w.scope.WarnIf("lookups", err != nil, "the DNS lookups of %s are not restricted: %v", w.scope, err)
-
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.problem = err
-	return filter
+// New returns the Watcher of a workload.
+func New(scope monitor.Scope, history *History, aliases *aliases.Table, owner Owner) *Watcher {
+	return &Watcher{scope: scope, history: history, aliases: aliases, owner: owner, open: scope.Record().OpenLookups}
 }
 
 // SetRules is the part of Filter that needs no kernel.
@@ -62,65 +61,28 @@ func (w *Watcher) SetRules(me *identity.Workload, rules state.Lookups) {
 	if w.denials == nil && restricts(rules) {
 		w.denials = newDenials(search)
 	}
-	if w.me != nil && !rules.Same(w.rules) {
-		w.changed = w.scope.Now()
+	if w.denials != nil {
+		w.denials.search = search // Podman reports it after the start
+	}
+	if !rules.Same(w.rules) {
+		w.targets.current = false
+		if w.me != nil {
+			w.changed = w.scope.Now()
+		}
 		if w.denials != nil {
 			w.denials.forget(func(name string) bool { return rules.DeniedBy(name) == nil })
 		}
 	}
-	w.me, w.rules, w.domain = me, rules, clusterDomain(search)
+	w.me, w.rules = me, rules
 }
 
 func restricts(rules state.Lookups) bool {
 	return rules.Mode != policy.Learn && (rules.Active.Restricted() || rules.Tried.Restricted())
 }
 
-func filterFor(rules state.Lookups, domain string, docker bool) (firewall.QueryFilter, error) {
-	list := rules.Active
-	if !list.Restricted() && !list.OverLimit() {
-		list = rules.Tried
-	}
-	if list.OverLimit() {
-		return firewall.QueryFilter{}, fmt.Errorf("its policies have %d names, and the limit is %d; use wildcards",
-			len(list.Names), policy.MaxLookupNames)
-	}
-	if !list.Restricted() || rules.Mode == policy.Learn {
-		return firewall.QueryFilter{}, nil
-	}
-
-	patterns := list.Patterns()
-	if domain != "" {
-		patterns = append(patterns, "*."+domain)
-	}
-	filter, err := firewall.NewQueryFilter(patterns, docker)
-	filter.LogOnly = err == nil && !rules.Enforced()
-	return filter, err
-}
-
-// clusterDomain returns the domain of a search list that the kubelet wrote, unless it is the default.
-func clusterDomain(search []string) string {
-	if len(search) < 3 || search[1] != "svc."+search[2] || !strings.HasSuffix(search[0], "."+search[1]) {
-		return ""
-	}
-	if search[2] == "cluster.local" {
-		return ""
-	}
-	return search[2]
-}
-
-// Problem returns why the workload's lookups are not restricted although policy says so, or nil.
-func (w *Watcher) Problem() error {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	return w.problem
-}
-
-func (w *Watcher) isInternalLocked(name string) bool {
-	return policy.IsInternalName(name) || (w.domain != "" && strings.HasSuffix(name, "."+w.domain))
-}
-
+// deniesLocked reports whether a policy or shadow denies a name, and no allowed name leads to it.
 func (w *Watcher) deniesLocked(name string) bool {
-	return !w.isInternalLocked(name) && w.rules.DeniedBy(name) != nil
+	return w.rules.DeniedBy(name) != nil && w.targetsLocked()[name] == ""
 }
 
 // OnResponse learns from a DNS response to the workload.
@@ -138,13 +100,23 @@ func (w *Watcher) OnResponse(response []byte) {
 	if restricts(w.rules) {
 		w.denials.see(l.Name, sighting{at: w.scope.Now(), answered: true, exists: l.Exists}, denied)
 	}
+	if denied {
+		return
+	}
 
 	list := absent
 	if l.Exists {
 		list = found
 	}
-	for _, name := range append(l.Targets, l.Name) {
-		if !denied && !w.isInternalLocked(name) && !w.deniesLocked(name) {
+	// Clients keep the hosts of SRV records beyond their TTL, so a list needs them. It needs no target of a CNAME.
+	names := []string{l.Name}
+	for _, t := range l.Targets {
+		if t.SRV {
+			names = append(names, t.Name)
+		}
+	}
+	for _, name := range names {
+		if !w.rules.Active.IsInternal(name) && w.rules.DeniedBy(name) == nil {
 			w.history.add(w.me.Service.String(), name, list)
 		}
 	}
@@ -163,8 +135,12 @@ func (w *Watcher) Follow(spec firewall.Spec) {
 	w.scope.WarnIf("lookup log", err != nil, "the denied DNS lookups of %s raise no alert: %v", w.scope, err)
 }
 
-// Applied records the start of a workload whose DNS responses are read.
+// Applied finds out whether the workload can have a filter, so that this is known before a policy asks for one. It also
+// records the start of a workload whose DNS responses are read.
 func (w *Watcher) Applied(*firewall.Namespace) {
+	if spec := w.scope.Spec(); len(spec.Interfaces) > 0 { // otherwise no rules are active yet
+		_ = w.checkSite(spec.Interfaces) // Filter reports the error if it matters
+	}
 	me := w.scope.Identity()
 	if me == nil || w.scope.Adopted() || !w.scope.Record().StartSeen || !w.scope.Spec().Hears() {
 		return
@@ -175,11 +151,16 @@ func (w *Watcher) Applied(*firewall.Namespace) {
 	}
 }
 
-// Poll retries a log that could not be opened, and follows a workload whose service has changed.
+// Poll retries what has failed, follows a workload whose service has changed, and removes the expired targets.
 func (w *Watcher) Poll(ns *firewall.Namespace, due monitor.Due) {
-	if due&monitor.Counters != 0 {
-		w.Follow(w.scope.Spec())
-		w.Applied(ns)
+	if due&monitor.Counters == 0 {
+		return
+	}
+	w.Follow(w.scope.Spec())
+	wasInconclusive := !w.site.checked && w.Problem() != nil
+	w.Applied(ns)
+	if wasInconclusive || w.outdated() {
+		w.owner.Reconcile()
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/dnsgate"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/aliases"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/telemetry"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
@@ -26,7 +27,9 @@ import (
 // Follow is for the goroutine of the workload; the others are safe for concurrent use.
 type Tracker struct {
 	OnResponse  func(response []byte) // if set before Follow, it is called with each DNS response
-	WriteOnExit dnsgate.ExitWriter    // nil without a holder
+	OnAlias     func(context.Context) // if set before Follow, it is called before a response with a new alias is delivered
+	Aliases     aliases.Table
+	WriteOnExit dnsgate.ExitWriter // nil without a holder
 
 	scope   monitor.Scope
 	changed func() // called when there are names to store
@@ -43,6 +46,9 @@ type Tracker struct {
 	entries []policy.NameEntry
 	applied bool   // the namespace has the addresses for entries
 	stored  uint64 // the version that is in the store
+
+	usesAliases  bool   // the workload has dnsName rules or a query filter
+	aliasVersion uint64 // of the aliases when they last had to be stored
 }
 
 // reader reads the DNS responses of one namespace.
@@ -86,7 +92,9 @@ func (t *Tracker) Follow(ctx context.Context, ns *firewall.Namespace, spec firew
 	}
 	err := ns.Learn(t.openingsLocked(touched))
 	t.applied = err == nil
+	t.usesAliases = len(t.entries) > 0 || spec.Queries.Allowed != nil
 	t.mu.Unlock()
+	t.noteAliases()
 	if err != nil {
 		return fmt.Errorf("names: %w", err)
 	}
@@ -139,6 +147,7 @@ func (t *Tracker) startReader(ctx context.Context, ns *firewall.Namespace, answe
 	ctx, end := context.WithCancel(ctx)
 	r := &reader{Answers: answers, cfg: cfg, end: end, done: make(chan struct{})}
 	t.reader = r
+	answers.OnTrusted = func(response []byte) { t.learnAliases(ctx, response) }
 	allow := func(answer flow.Answer) error {
 		err := t.Allow(ns, answer)
 		t.scope.NetlinkErrors.Count(telemetry.NetlinkNames, err)
@@ -184,8 +193,11 @@ func (t *Tracker) Query(name string) {
 func (t *Tracker) Allow(ns *firewall.Namespace, a flow.Answer) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	touched := t.known.Learn(a, t.opens(), t.scope.Now())
-	if t.known.Version() != t.stored {
+	var touched []netip.Addr
+	for _, asked := range t.asAskedLocked(a) {
+		touched = ordered.Addrs(touched, t.known.Learn(asked, t.opens(), t.scope.Now()))
+	}
+	if t.versionLocked() != t.stored {
 		t.changed()
 	}
 	if len(touched) == 0 || ns == nil {
@@ -227,6 +239,9 @@ func (t *Tracker) Poll(ns *firewall.Namespace, due monitor.Due) {
 		return
 	}
 	t.reportErrors()
+	if t.Aliases.Expire(t.scope.Now()) {
+		t.noteAliases()
+	}
 	if t.known.Idle(t.scope.Now()) {
 		return
 	}
@@ -245,7 +260,7 @@ func (t *Tracker) sweep(ns *firewall.Namespace) error {
 	revoked := t.known.Keep(t.opens())
 	swept := t.known.Sweep(func(a netip.Addr) bool { return used[a] }, t.scope.Now())
 	touched := ordered.Addrs(revoked, swept)
-	if t.known.Version() != t.stored {
+	if t.versionLocked() != t.stored {
 		t.changed()
 	}
 	return ns.Learn(t.openingsLocked(touched))
