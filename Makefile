@@ -16,7 +16,7 @@ STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
 EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
 # All build tags, so that the tests of the long evaluations are linted too.
-LINT_TAGS  := grpcnotrace,compose,docker,e2e,faults,man,nomad,rollback,stories,threenodes,upgrade
+LINT_TAGS  := grpcnotrace,compose,docker,e2e,faults,man,nomad,resolvers,rollback,stories,threenodes,upgrade
 # The previous release, for `make upgrade` and `make rollback`. OLD_BIN=DIR supplies its programs instead of Git's history.
 PREVIOUS   ?= 78287be6
 PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
@@ -28,7 +28,7 @@ SEED       ?=
 CHAINS     ?= bandwidth calico kata
 export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 
-.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose limits race nomad engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
+.PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
 EVERYDAY := build quick test test-system lint docs web demo release clean
@@ -207,6 +207,11 @@ nomad: ## allocations of a real Nomad agent: the one in PATH, or conda-forge's i
 	  { echo "nomad: not found, and Debian has no package; put it in PATH, or install micromamba"; exit 1; }
 	@$(MAKE) --no-print-directory -s tools
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags nomad ./test/runtime -run TestNomad -count=1
+
+resolvers: ## glibc, musl, Go, c-ares, Netty and Unbound resolve an allowed name whose alias moves, with restricted lookups (root)
+	@scripts/need.sh resolvers
+	@$(MAKE) --no-print-directory -s tools
+	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -tags grpcnotrace,resolvers ./test/protect -run TestRealResolvers -count=1
 
 engines: ## containers, and a cluster with our chart, under CRI-O, nerdctl and a newer Podman than the distribution's (root)
 	@scripts/need.sh test-system

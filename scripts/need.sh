@@ -1,7 +1,7 @@
 #!/bin/sh
 # need.sh checks the prerequisites of a make target. As root with apt-get it installs the missing Debian or Ubuntu
 # packages; otherwise it lists them.
-# usage: need.sh build | lint | web | kernel-tests | test | test-system | demo | bench | daytwo | e2e | kernels
+# usage: need.sh build | lint | web | kernel-tests | test | test-system | demo | bench | daytwo | e2e | kernels | resolvers
 set -eu
 want=1.25
 
@@ -77,6 +77,14 @@ if wanted daytwo; then
   need pg_ctlcluster postgresql
   need nats-server nats-server
   need mariadbd "mariadb-server galera-4 rsync lsof"
+fi
+if wanted resolvers; then
+  need gcc gcc
+  need musl-gcc musl-tools
+  need javac default-jdk-headless
+  need unbound unbound
+  [ -e /usr/include/ares.h ] || packages="$packages libc-ares-dev"
+  [ -e /usr/share/java/netty-all.jar ] || packages="$packages libnetty-java"
 fi
 if wanted bench; then
   need iptables iptables
