@@ -59,7 +59,7 @@ func BenchmarkFrames(b *testing.B) {
 			}
 			page.until("the layout", `document.querySelector(".map[aria-busy=false]")`)
 			page.until("near enough to be moved", `(document.querySelector("[aria-label='Zoom in']").click(),
-				(m => m.scrollWidth > 1.5 * m.clientWidth && m.scrollHeight > 1.5 * m.clientHeight)(document.querySelector(".map")))`)
+				(m => m.scrollWidth > m.clientWidth + 200 && m.scrollHeight > m.clientHeight + 200)(document.querySelector(".map")))`)
 			rate := 0.0
 			for range b.N {
 				page.until("two seconds of moving", `(() => {
