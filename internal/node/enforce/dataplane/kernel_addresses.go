@@ -2,7 +2,6 @@ package dataplane
 
 import (
 	"bytes"
-	"context"
 	"net"
 	"net/netip"
 	"slices"
@@ -11,10 +10,8 @@ import (
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
-	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/internal/protocol/subnet"
 )
@@ -101,40 +98,6 @@ func (w *workload) isElsewhere(a netip.Addr) bool {
 	}
 	owner := w.dp.index.View().Owner(a)
 	return owner != nil && owner.ID != w.id
-}
-
-// formedWait is how long a frame from an unknown IPv6 address waits before it is reported as forged, because the
-// kernel uses a generated address as soon as it announces it. The wait extends to UnannouncedWait while an
-// inspection is due.
-const formedWait = time.Second
-
-// awaitAddress reports a forged frame unless its source turns out to be a new kernel-generated address.
-func (dp *Manager) awaitAddress(ctx context.Context, w *workload, r flow.Record) {
-	dp.Go(func() {
-		began := time.Now()
-		for {
-			routine.Sleep(ctx, formedWait)
-			if w.justFormed(r) {
-				return
-			}
-			if ctx.Err() != nil || !w.needsPolling.Load() || time.Since(began) >= UnannouncedWait {
-				break
-			}
-		}
-		dp.Report(w.id, r)
-	})
-}
-
-// justFormed reports whether the kernel formed the sender's address around the time when it sent.
-func (w *workload) justFormed(r flow.Record) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if w.formed.Sub(r.Time).Abs() >= UnannouncedWait+formedWait {
-		return false
-	}
-	return slices.ContainsFunc(w.record.Interfaces, func(i store.Interface) bool {
-		return i.MAC == net.HardwareAddr(r.SourceMAC[:]).String() && slices.Contains(i.Formed, r.Client)
-	})
 }
 
 // ownInterfaces reads the announced interfaces from the kernel.

@@ -128,6 +128,7 @@ func (w *workload) notify(g *nsHandle, r requests, err error) {
 		result <- err // the channel is buffered
 	}
 	if updated {
+		w.formed.admit(w.Active().Spec.Interfaces, time.Now())
 		w.catchUp(g)
 	}
 	if err == nil && w.Active().Spec.IPv6Later {

@@ -45,9 +45,6 @@ func (w *workload) adoptDiscovered(g *nsHandle, before store.Workload, found, ow
 	if err := w.dp.records.keep(r); err != nil {
 		w.log.Warn("interface not stored", "err", err)
 	}
-	w.mu.Lock()
-	w.formed = time.Now()
-	w.mu.Unlock()
 	w.replace(r)
 	w.dp.announce(w)
 	if first {

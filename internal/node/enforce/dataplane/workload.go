@@ -71,10 +71,11 @@ type workload struct {
 	basis        atomic.Pointer[basis]         // nil until the first compilation
 	denials      atomic.Pointer[sharedDenials] // nil before the first reconcile
 	copies       atomic.Int64                  // CIDRs of large groups in the active rules
-	needsPolling atomic.Bool                   // the goroutine has something to check every second
-	inode        atomic.Uint64                 // of the namespace; 0 until it is open
-	rewirings    atomic.Int32                  // network changes about which the engine is being queried
-	leaving      atomic.Int32                  // DELs that wait for their turn; the runtime may continue meanwhile
+	formed       formedSources
+	needsPolling atomic.Bool   // the goroutine has something to check every second
+	inode        atomic.Uint64 // of the namespace; 0 until it is open
+	rewirings    atomic.Int32  // network changes about which the engine is being queried
+	leaving      atomic.Int32  // DELs that wait for their turn; the runtime may continue meanwhile
 
 	mu       sync.Mutex
 	record   store.Workload
@@ -87,7 +88,6 @@ type workload struct {
 	places   map[string]tamper.Place // the locations of the interfaces, by their CNI name; replaced, never modified
 	found    map[string]time.Time    // when each interface without an ADD was discovered
 	attached time.Time               // time of the last ADD; zero if it was before this daemon started
-	formed   time.Time               // when the kernel last changed the addresses that it generates
 	rewired  time.Time               // when an ADD, a DEL or the engine last changed the interfaces
 
 	layout     topology.Layout

@@ -129,6 +129,8 @@ func (d *Detector) triage(at Attachment, e firewall.Event, now time.Time) eventC
 		return eventAwaitsAdd
 	case at.Outdated && configuresLink(e) && now.Sub(e.Time) < UnannouncedWait:
 		return eventAwaitsInterfaces
+	case at.Outdated && e.Kind == firewall.EventAddress && now.Sub(e.Time) < engineWait:
+		return eventAwaitsInterfaces // the kernel may have formed it, and a busy daemon takes long to record that
 	}
 	return eventForeign
 }

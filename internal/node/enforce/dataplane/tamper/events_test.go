@@ -22,6 +22,8 @@ func TestEventsWaitForNewInterfaces(t *testing.T) {
 		{firewall.EventAddress, true, 0, eventAwaitsInterfaces},
 		{firewall.EventRoute, true, 0, eventAwaitsInterfaces},
 		{firewall.EventRoute, true, UnannouncedWait, eventForeign},
+		{firewall.EventAddress, true, UnannouncedWait, eventAwaitsInterfaces},
+		{firewall.EventAddress, true, engineWait, eventForeign},
 		{firewall.EventRoute, false, 0, eventForeign},
 		{firewall.EventNftables, true, 0, eventForeign},
 	} {
