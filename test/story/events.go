@@ -237,7 +237,8 @@ func (p *player) awaitRecords(t *turn) {
 		missing = filter(missing, func(c call) bool {
 			return !slices.ContainsFunc(edges, func(e edge) bool {
 				sameName := !c.byName() || len(e.Names) > 0 || time.Since(start) > longWait/4
-				return e.Port == c.port && sameName && (t.sent[c] || e.Denied > 0) && p.includes(e.Client, "", c.client) && p.includes(e.Server, "", c.server)
+				sameServer := sameName && p.includes(e.Server, "", c.server) || slices.Contains(e.Names, c.server) // it may have moved
+				return e.Port == c.port && sameServer && (t.sent[c] || e.Denied > 0) && p.includes(e.Client, "", c.client)
 			})
 		})
 		return len(missing) == 0

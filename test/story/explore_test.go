@@ -5,8 +5,11 @@ package story
 import (
 	"flag"
 	"fmt"
+	"maps"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -131,4 +134,21 @@ func (e *exploration) explore(on []string) result {
 	e.Errorf("\n%v\nto play it again: make stories STORY=%s\nto generate it again: make stories BUDGET=0 SEED=%d PLATFORMS=%s",
 		found, path, seed, r.story.platform)
 	return r
+}
+
+// drawPlatform returns one of some platforms.
+func drawPlatform(seed uint64, names []string) string {
+	var weights []int
+	for _, name := range names {
+		weights = append(weights, platforms[name].weight)
+	}
+	return names[dice{rand.New(rand.NewPCG(seed, 1))}.weighted(weights)]
+}
+
+// platformNames returns the platforms of a list with commas, or all.
+func platformNames(list string) []string {
+	if list != "" {
+		return strings.Split(list, ",")
+	}
+	return slices.Sorted(maps.Keys(platforms))
 }

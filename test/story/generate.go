@@ -1,10 +1,8 @@
 package story
 
 import (
-	"maps"
 	"math/rand/v2"
 	"slices"
-	"strings"
 )
 
 // dice make random choices.
@@ -43,15 +41,6 @@ var favoured []string
 
 // drawsPerStory is the number of actions after the setup.
 const drawsPerStory = 14
-
-// drawPlatform returns one of some platforms.
-func drawPlatform(seed uint64, names []string) string {
-	var weights []int
-	for _, name := range names {
-		weights = append(weights, platforms[name].weight)
-	}
-	return names[dice{rand.New(rand.NewPCG(seed, 1))}.weighted(weights)]
-}
 
 // generate plays the story of a seed on a platform.
 func generate(seed uint64, platform string) result {
@@ -206,12 +195,4 @@ func (g *generator) callThat(allowed answer) call {
 	}
 	g.recent = append(g.recent, c)
 	return c
-}
-
-// platformNames returns the platforms of a list with commas, or all.
-func platformNames(list string) []string {
-	if list != "" {
-		return strings.Split(list, ",")
-	}
-	return slices.Sorted(maps.Keys(platforms))
 }

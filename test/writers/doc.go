@@ -1,2 +1,3 @@
-// Package writers tests every command that writes rules, over random policies, against the evaluator.
+// Package writers tests the commands that write rules, over random policies, against the evaluator. Package story does
+// that for the plain forms of allow and deny.
 package writers
