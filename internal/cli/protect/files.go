@@ -52,7 +52,7 @@ func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
 			continue
 		}
 		base := d.Key.Namespace + "_" + d.Key.Name + ".yaml"
-		if err := folder.WriteGenerated(out, names.Path(d.Key), base, &d.Key, []byte(d.Generated)); err != nil {
+		if err := folder.WriteGenerated(out, names.Path(d.Key), base, &d.Key, []byte(d.Text)); err != nil {
 			return err
 		}
 	}

@@ -165,7 +165,7 @@ func (r *Run) closingDocument() (Document, error) {
 		selector = fmt.Sprintf("matchLabels: {%s: %s}", label, quote.YAML(project))
 	}
 	text := fmt.Sprintf(closingPolicy, quote.Text(r.Opts.Namespace), quote.YAML(key.Name), quote.YAML(namespace), selector)
-	return Document{Key: key, Text: text, Generated: text}, nil
+	return Document{Key: key, Text: text}, nil
 }
 
 // projectLabel returns the key of a label that names a project, or "" if no running workload has one. Of several keys it

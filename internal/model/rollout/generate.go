@@ -74,7 +74,7 @@ func (r *Run) generate(ctx context.Context, service string) ([]Document, error) 
 }
 
 func proposed(p api.ProposedPolicy) Document {
-	return Document{Key: policy.Key(p.PolicyName), Text: p.YAML, Generated: p.YAML, Rules: p.Rules}
+	return Document{Key: policy.Key(p.PolicyName), Text: p.YAML, Rules: p.Rules}
 }
 
 // companions returns the policies that follow the first of a service in a proposal and are not active yet, such as the

@@ -183,7 +183,6 @@ func (c *Change) carry(d Document) (err error) {
 	if d.Text, err = policytext.SetMode(d.Text, d.Key, max(modeNamed(c.Mode), policytext.ModeOf(d.Text, d.Key))); err != nil {
 		return err
 	}
-	d.Generated = d.Text
 	if d.Edit != nil {
 		d.Edit = &api.PolicyText{PolicyName: d.Edit.PolicyName, Before: d.Edit.Before, After: d.Text}
 	}

@@ -12,13 +12,12 @@ import (
 
 // Document is the YAML of one policy.
 type Document struct {
-	Key       policy.Key
-	Text      string // the YAML to apply
-	Generated string // the YAML to merge into a file, which may have manual edits
+	Key  policy.Key
+	Text string // the YAML to apply, or to merge into a file
 
 	Rules   []api.ProposedRule // the reasons for what it adds
 	Removes []string           // the permissions that it takes from an active policy
-	Edit    *api.PolicyText    // if set, this edit is applied instead of Text and Generated
+	Edit    *api.PolicyText    // if set, this edit is applied instead of Text
 	Effect  api.Effect         // of the patch that begins with this document
 }
 
@@ -110,7 +109,7 @@ func (r *Run) documents(ctx context.Context, plan *Plan) (docs map[string][]Docu
 		}
 		for j, d := range result.docs {
 			if d.Edit.Before == "" { // a new policy is merged into its file
-				d = Document{Key: d.Key, Text: d.Text, Generated: d.Text}
+				d = Document{Key: d.Key, Text: d.Text}
 			}
 			if j == 0 {
 				d.Rules = result.written(rules[s.Name])

@@ -40,7 +40,7 @@ func (r *Run) TrialStep(until time.Time) (*Step, error) {
 			if err != nil {
 				return nil, fmt.Errorf("trial of %s: %w", quote.Text(name), err)
 			}
-			c.Docs = append(c.Docs, Document{Key: p.Key(), Text: string(text), Generated: string(text)})
+			c.Docs = append(c.Docs, Document{Key: p.Key(), Text: string(text)})
 		}
 		step.Services = append(step.Services, service.String())
 	}
