@@ -14,11 +14,18 @@ func merge(base, mine, fresh []byte, key *policy.Key) []byte {
 	if key == nil {
 		return mergeLines(base, mine, fresh)
 	}
+	repeats := repeatsManualRules(base, mine, fresh, *key)
+
 	// In a file with several policies, the lines of another policy may be mistaken for this one's.
-	if list, err := policy.ParseAmong("mine", mine); err == nil && len(list) == 1 && !repeatsManualRules(base, mine, fresh, *key) {
+	if list, err := policy.ParseAmong("mine", mine); err == nil && len(list) == 1 && !repeats {
 		if text := mergeLines(base, mine, fresh); text != nil {
 			return text
 		}
+	}
+
+	// A lost permission or a new selector in a policy that was rewritten by hand is left to its author.
+	if onlyAdds := allowsAll(fresh, base, key); !onlyAdds && !repeats {
+		return nil
 	}
 	text, err := policytext.Replace(string(mine), *key, func(document string) (string, error) {
 		return policytext.Carry(string(base), string(fresh), document)
