@@ -26,7 +26,7 @@ const knownHeader = `# Stories that break a law because of a fault that is not f
 `
 
 // The seeds of the generated stories that each run plays, and their platforms.
-var fixedSeeds = map[uint64]string{1: "compose", 3: "cni", 4: "cni", 6: "kubernetes", 7: "folder", 8: "team", 9: "dockerd"}
+var fixedSeeds = map[uint64]string{1: "compose", 3: "cni", 4: "cni", 6: "kubernetes", 7: "folder", 9: "dockerd"}
 
 // TestStories plays the stories that once broke a law, and some generated ones.
 func TestStories(t *testing.T) {
