@@ -1,15 +1,12 @@
 package alertcmd
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // addRules returns the user's files with the rules added. A new policy is appended to the last file.
@@ -23,7 +20,7 @@ func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]a
 			}
 			continue
 		}
-		found, err := addToFiles(out, r)
+		found, err := folder.AddRules(out, r)
 		switch {
 		case err != nil:
 			return nil, err
@@ -41,28 +38,6 @@ func addRules(files []api.File, rules []api.AlertRules, writesObjects bool) ([]a
 		}
 	}
 	return out, nil
-}
-
-// addToFiles adds rules to the file that has their policy.
-func addToFiles(files []api.File, r api.AlertRules) (found bool, err error) {
-	d := policy.Ingress
-	if r.Direction == policy.Egress.String() {
-		d = policy.Egress
-	}
-	rules, err := policytext.ParseRules(d, r.YAML)
-	if err != nil {
-		return false, err
-	}
-
-	file, err := folder.Edit(files, policy.Key(r.PolicyName), func(document string) (string, error) {
-		return policytext.Update(document, policy.Key(r.PolicyName), func(p *policy.Policy) {
-			policytext.SetRules(p, d, append(p.Rules(d), policytext.Minus(rules, p.Rules(d))...))
-		})
-	})
-	if err != nil && !errors.Is(err, policytext.ErrNotFound) {
-		return false, fmt.Errorf("%s: %w", file.Name, err)
-	}
-	return err == nil, nil
 }
 
 // writeEdited writes the edited files that differ from their originals.
