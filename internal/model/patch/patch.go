@@ -115,6 +115,7 @@ func Options(s *state.State, now time.Time) permit.Options {
 func (b *Builder) options() (o permit.Options, err error) {
 	s, r := b.source.State, b.request
 	o = Options(s, b.source.Now)
+	o.IsGone = b.source.Services.IsGone
 	if r.Folder != nil {
 		return b.inFolder(o)
 	}

@@ -25,8 +25,8 @@ func (w *Writer) Narrow(texts ...api.PolicyText) error {
 }
 
 // narrowing runs an intent that removes or replaces rules, and returns its edits. A service may gain only what an added
-// Allow rule states, and nothing by the loss of its isolation or of a Deny rule. Future pods may, because a user can
-// choose to remove the policy of a whole namespace.
+// Allow rule states, and nothing by the loss of its isolation or of a Deny rule. Future pods and gone services may,
+// because a user can choose to remove the policy of a whole namespace.
 func (w *Writer) narrowing(intent func() error) (edits []Edit, err error) {
 	start := w.draft
 	err = intent()
@@ -50,7 +50,7 @@ func (w *Writer) narrowing(intent func() error) (edits []Edit, err error) {
 	}
 
 	for c := range w.changes(time.Time{}, next, pods) {
-		if !c.Subject.IsService() || len(c.Gained) == 0 {
+		if !c.Subject.IsService() || len(c.Gained) == 0 || (w.IsGone != nil && w.IsGone(c.Subject.Workload.Service)) {
 			continue
 		}
 		if unstated := c.Gained.Without(w.stated(edits, c)); len(unstated) > 0 {

@@ -26,6 +26,7 @@ type Options struct {
 
 	Editable func(*policy.Policy) bool     // nil means that all policies are
 	Enforces func(*identity.Workload) bool // nil means that all workloads do
+	IsGone   func(identity.Service) bool   // nil means that no service is
 }
 
 // Writer collects the edits for a series of intents, each of which sees those before it. An intent that fails leaves no
