@@ -62,6 +62,11 @@ func (r *Run) scope() (namespace, project string) {
 	return namespace, r.Opts.Namespace
 }
 
+func (r *Run) coversOnlyProject() bool {
+	_, project := r.scope()
+	return project != ""
+}
+
 // Closed reports whether a policy isolates both directions of every workload of the namespace or project. What they
 // are still allowed is in [Run.KeptOpenBy].
 func (r *Run) Closed() bool {

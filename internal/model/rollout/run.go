@@ -158,6 +158,10 @@ func (r *Run) Conclude() {
 	switch {
 	case planned && r.Ask == nil:
 		r.Report.Next = r.Command().Yes().String()
+	case cannotClose && !planned && !continues && !unprotected && r.coversOnlyProject():
+		// Only a run for the whole namespace asks about the policy that keeps the project open.
+		namespace, _ := r.scope()
+		r.Report.Next = command.Protect().In(namespace).String()
 	case !r.Report.Done:
 		r.Report.Next = r.Command().String()
 	}
