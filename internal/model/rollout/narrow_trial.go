@@ -213,7 +213,7 @@ func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step) error
 func (r *Run) narrowingBlockers(step *Step, service string, p api.Preview) (out []Blocker) {
 	for _, row := range p.Breaks {
 		if step.concerns(service, row.Edge) {
-			reason := EdgeText(row.Edge) + " needs a decision: only the wider rules allow it"
+			reason := "the step would break " + EdgeText(row.Edge) + ": only the wider rules allow it"
 			out = append(out, Blocker{Risk: RiskBreaks, Reason: reason, Commands: r.shadowRemedies(row.Edge), Edge: row.Edge})
 		}
 	}
