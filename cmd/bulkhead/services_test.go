@@ -302,7 +302,7 @@ func isFailure(code int) bool { return code == cli.ExitError || code == 2 }
 // trySpellings compares the result of each spelling with that of the stored name.
 func (h *liveHost) trySpellings(t *testing.T, line, state string, fails bool) {
 	stored := h.stored("shop/" + state)
-	namesIt := regexp.MustCompile(stored + `(-app)?([^-]|$)`) // an application can have a mode of its own
+	namesIt := regexp.MustCompile(stored + `(-app|-1)?([^-]|$)`) // or its application, which can have a mode, or its workload
 	wantCode, want := h.run(strings.ReplaceAll(line, "NAME", stored) + " -o json")
 	if isFailure(wantCode) != fails {
 		t.Errorf("%s, for %s: exit code %d; want failure: %t\n%s", line, stored, wantCode, fails, want)
