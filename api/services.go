@@ -7,6 +7,7 @@ import (
 
 // PathServices is for the directory of services. GET returns a list of [Service]. With the parameter namespace, the list
 // has only the services of that namespace, those of projects, and those whose network another container uses.
+// If the parameter is "namespace/name" instead, the list has only the names of that service, or is empty if it never ran.
 const PathServices = "/v1/services"
 
 // Service describes a service and all of its names.

@@ -374,6 +374,8 @@ func TestGoneServices(t *testing.T) {
 
 	h.expect("exposure -A", 0, "^shop/between ", "!^shop/(gone|once|announced)", "of 12 pairs")
 	h.expect("exposure shop/hub", 0, `^excess +from shop/gone`, `^used +from shop/between`)
+	h.expect("explain default/shop-between default/shop-hub 80", 0, "^shop/between → shop/hub ")
+	h.expect("explain default/shop-announced default/shop-hub 81", 0, "^shop/announced → shop/hub ")
 	h.expect("graph", 0, "^shop/between ", "!gone|once")
 	h.expect("protect -n shop --dry-run", cli.ExitNotYet, "^shop/between ", "!^shop/(gone|once)")
 

@@ -30,6 +30,7 @@ type directories struct {
 
 	mu          sync.Mutex
 	byNamespace map[string]cachedDirectory // see [api.PathServices]
+	displayed   map[string]string          // by stored name; see [Env.displayOfFew]
 	ofFiles     *directory.Directory       // replaces the daemon's
 }
 

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -25,6 +27,10 @@ func (env *Env) Show(name string) string {
 		return name
 	}
 
+	if display, known := env.displayOfFew(name); known {
+		return display
+	}
+
 	d := env.projects(onlyProjects)
 	if isFuture && slices.ContainsFunc(d.All(), func(e *directory.Entry) bool { return e.Project != "" }) {
 		return "every container"
@@ -33,6 +39,39 @@ func (env *Env) Show(name string) string {
 		return quote.Text(display)
 	}
 	return name
+}
+
+// maxSingleNames is the number of display names that a command requests one by one, before it requests all.
+const maxSingleNames = 4
+
+// displayOfFew returns one of the first display names that a command needs. An output with few services, such as that
+// of explain, then costs the same however many services there are.
+func (env *Env) displayOfFew(name string) (display string, known bool) {
+	c := &env.directories
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if display, known = c.displayed[name]; known {
+		return display, true
+	}
+	needsRequest := env.Kube == nil && c.ofFiles == nil && len(c.byNamespace) == 0
+	if !needsRequest || len(c.displayed) >= maxSingleNames || !isService(name) {
+		return "", false
+	}
+
+	ctx, cancel := context.WithTimeout(context.Background(), directoryWait)
+	defer cancel()
+	client := env.RawClient()
+	defer client.Close()
+	rows, err := client.Services(ctx, name)
+	if err != nil || len(rows) != 1 {
+		return "", false
+	}
+
+	if c.displayed == nil {
+		c.displayed = map[string]string{}
+	}
+	c.displayed[name] = cmp.Or(quote.Text(rows[0].DisplayName), name)
+	return c.displayed[name], true
 }
 
 // ShowAll is [Env.Show] for a list.

@@ -219,7 +219,7 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	return cli.PrintList(a.Env, kept, kept, cli.ServiceName, func() {
 		var rows [][]string
 		for _, m := range kept {
-			name := cmp.Or(cli.ServiceName(m), "(new services)")
+			name := cmp.Or(m.DisplayName, cli.ServiceName(m), "(new services)")
 			isolated := strings.Join(m.Isolated, ",")
 			warnings := strings.Join(m.Warnings, "; ")
 			rows = append(rows, []string{name, m.Mode, isolated, strconv.Itoa(m.Workloads), origin(m), warnings})

@@ -13,7 +13,15 @@ import (
 
 // Services lists the known services. See [api.PathServices] for namespace.
 func (q *Service) Services(ctx context.Context, namespace string) ([]api.Service, error) {
-	return apirow.Services(q.directory(ctx, q.Index.View()), namespace), nil
+	view := q.Index.View()
+	if s, err := identity.ParseService(namespace); err == nil { // this needs no directory, so its cost is constant
+		if view.Remembered(s) == nil { // only the directory knows the project of a future service
+			return []api.Service{}, nil
+		}
+		e := &directory.Entry{Service: s, Display: directory.DisplayName(view, s)}
+		return []api.Service{{Name: namespace, DisplayName: apirow.DisplayName(e)}}, nil
+	}
+	return apirow.Services(q.directory(ctx, view), namespace), nil
 }
 
 // directory returns the directory of a view, for one request.
