@@ -249,7 +249,7 @@ var serviceUses = []struct {
 	{line: "deny NAME shop/hub 80 --dry-run"},
 	{line: "exposure NAME", fails: []string{gone}},
 	{line: "trace NAME shop/hub 80", fails: states}, // it needs a kernel
-	{line: "mode NAME", fails: []string{gone}},
+	{line: "mode NAME"},
 	{line: "mode NAME enforce --dry-run", future: true},
 	{line: "protect NAME --dry-run", fails: []string{announced, gone}},
 	{line: "protect shop/hub --accept traffic:NAME --dry-run"},
@@ -376,6 +376,8 @@ func TestGoneServices(t *testing.T) {
 	h.expect("exposure shop/hub", 0, `^excess +from shop/gone`, `^used +from shop/between`)
 	h.expect("explain default/shop-between default/shop-hub 80", 0, "^shop/between → shop/hub ")
 	h.expect("explain default/shop-announced default/shop-hub 81", 0, "^shop/announced → shop/hub ")
+	h.expect("mode", 0, "^shop/gone ", "!once")
+	h.expect("mode shop/once -o json", 0, `"life": "gone"`)
 	h.expect("graph", 0, "^shop/between ", "!gone|once")
 	h.expect("protect -n shop --dry-run", cli.ExitNotYet, "^shop/between ", "!^shop/(gone|once)")
 

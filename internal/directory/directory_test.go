@@ -213,7 +213,7 @@ func TestLifeAndKind(t *testing.T) {
 	forgotten := func(h *host) { h.History.Forgotten = func(identity.Service) bool { return true } }
 	deleted := func(h *host) { h.History.LacksNamespace = func(string) bool { return true } }
 	selected := func(h *host) { h.History.HasPolicy = func(*identity.Workload) bool { return true } }
-	later := func(h *host) { h.History.Now = now.Add(goneAfter + time.Hour) }
+	later := func(h *host) { h.History.Now = now.Add(GoneAfter + time.Hour) }
 	cronJob := func(h *host) { h.CronJobs = []identity.Workload{{Service: s}} }
 	runs := func(labels ...string) func(*host) { return func(h *host) { h.start(name, labels...) } }
 	ran := func(labels ...string) func(*host) { return func(h *host) { h.ran(name, labels...) } }

@@ -7,8 +7,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 )
 
-// goneAfter is how long a service may neither run nor have traffic before it is gone. It covers a monthly job.
-const goneAfter = 40 * 24 * time.Hour
+// GoneAfter is how long a service may neither run nor have traffic before it is gone. It covers a monthly job.
+const GoneAfter = 40 * 24 * time.Hour
 
 // Snapshot is what a directory is built from. Only View is required.
 type Snapshot struct {
@@ -209,7 +209,7 @@ func (s *Snapshot) isGone(f *facts, lastCall time.Time, called bool) bool {
 	if f.remembered != nil {
 		last = ordered.Later(last, f.remembered.Last)
 	}
-	if s.isRemoved(f.Service, called) || (!last.IsZero() && h.Now.Sub(last) > goneAfter) {
+	if s.isRemoved(f.Service, called) || (!last.IsZero() && h.Now.Sub(last) > GoneAfter) {
 		return true
 	}
 

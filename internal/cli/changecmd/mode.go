@@ -219,6 +219,9 @@ func (a *app) listModes(cmd *cobra.Command, service string) error {
 	return cli.PrintList(a.Env, kept, kept, cli.ServiceName, func() {
 		var rows [][]string
 		for _, m := range kept {
+			if m.Life == string(directory.Gone) && !m.ByCommand && service == "*" {
+				continue
+			}
 			name := cmp.Or(m.DisplayName, cli.ServiceName(m), "(new services)")
 			isolated := strings.Join(m.Isolated, ",")
 			warnings := strings.Join(m.Warnings, "; ")

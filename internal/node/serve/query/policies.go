@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -65,7 +66,7 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	active := table.Services()
 	selected, isolated := policyCoverage(table.State, slices.Concat(view.Workloads, view.Past(q.Now())))
 	services := directory.Of(q.serviceSnapshot(view, q.Observer.AllEdges().Edges(), nil))
-	workloads := workloadCounts(table.State, services)
+	workloads := workloadCounts(table.State, services, q.Now())
 	lost := m.LostModes(view)
 	out := []api.ServiceMode{{Service: desired.AllServices, Mode: m.Default.String(), ByCommand: m.DefaultSet}}
 	out[0].ModeOrigin = m.Under(&state.Policies{}).Origin(state.All)
@@ -130,8 +131,8 @@ func policyCoverage(s *state.State,
 }
 
 // workloadCounts returns the number of workloads of each service that Modes lists, which may be 0. A service that is
-// gone is listed only while a command's mode is stored for it.
-func workloadCounts(s *state.State, services *directory.Directory) map[identity.Service]int {
+// gone stays listed for a while, as its mode still applies if it comes back.
+func workloadCounts(s *state.State, services *directory.Directory, now time.Time) map[identity.Service]int {
 	counts := map[identity.Service]int{}
 	followers := map[identity.Service]int{} // workloads of other services that have an application's mode
 	for _, w := range s.View.Workloads {
@@ -150,7 +151,9 @@ func workloadCounts(s *state.State, services *directory.Directory) map[identity.
 	}
 	for _, e := range services.All() {
 		onlyTrial := e.OnlyNamed && !hasMode[e.Service]
-		listed := (e.Life != directory.Gone && !onlyTrial) || s.Modes.OwnOf(e.Service) != nil
+		r := s.View.Remembered(e.Service)
+		ranRecently := r != nil && now.Sub(r.Last) < directory.GoneAfter && !strings.HasPrefix(r.Namespace, resolve.ProbePrefix)
+		listed := (e.Life != directory.Gone && !onlyTrial) || ranRecently || s.Modes.OwnOf(e.Service) != nil
 		if _, running := counts[e.Service]; listed && !running {
 			counts[e.Service] = 0
 		}
