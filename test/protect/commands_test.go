@@ -62,6 +62,12 @@ func runEveryKind(s *shop, namespace string) {
 		{command.ForgetNode("gone").Yes(), 1, "cluster"},
 	} {
 		line := tt.command.In(namespace).String()
+		if namespace != "" && kindOf(line) == kindOf(command.Undo(2).String()) { // a number names no namespace, so -n limits it
+			if out, code := s.try(line); code != 3 || !strings.Contains(out, "outside of "+namespace) {
+				s.t.Errorf("$ %s\n%s\ngot exit code %d, want 3 and a refusal", line, out, code)
+			}
+			line = tt.command.String()
+		}
 		if out, code := s.try(line); code != tt.code || !strings.Contains(out, tt.want) {
 			s.t.Errorf("$ %s\n%s\ngot exit code %d, want %d and %q", line, out, code, tt.code, tt.want)
 		}
