@@ -127,6 +127,7 @@ func (q *Service) SetMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	if want.Service == desired.AllServices {
 		out.Warnings = unconfirmedWarnings(nodes)
 	} else {
+		out.Workloads = 0 // unless the service has a row
 		rows, err := q.Modes(ctx)
 		if err != nil {
 			return out, err

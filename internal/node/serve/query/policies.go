@@ -91,7 +91,7 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 		} else if e.OnlyNamed && e.Life == directory.Gone {
 			row.Warnings = append(row.Warnings, "it has no effect, because it was stored under the name of a project; remove it: "+
 				command.Mode(s.String(), api.ModeDefault).String())
-		} else if m.Of(s) != policy.Learn && !selected[s] {
+		} else if m.Of(s) != policy.Learn && !selected[s] && !willBeSelected(table.State, services, e) {
 			row.Warnings = append(row.Warnings, "no policy selects it: everything passes")
 		}
 		if row.Unconfirmed > 0 {
@@ -104,6 +104,15 @@ func (q *Service) Modes(ctx context.Context) ([]api.ServiceMode, error) {
 	}
 	rollout.SetStages(out, table.State.Policies, view, q.Now())
 	return out, nil
+}
+
+// willBeSelected reports whether a policy will select a service that has not run yet, whatever its own labels are.
+func willBeSelected(s *state.State, services *directory.Directory, e *directory.Entry) bool {
+	if e.Life != directory.Announced {
+		return false
+	}
+	selected, _ := policyCoverage(s, services.Workloads(e.Service))
+	return selected[e.Service]
 }
 
 // policyCoverage returns the services and applications of workloads that a policy selects, and the directions in
