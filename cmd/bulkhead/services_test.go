@@ -239,7 +239,7 @@ var serviceUses = []struct {
 	line   string
 	fails  []string // the states in which it fails
 	future bool     // it accepts a service that is not known yet
-	quiet  bool     // its error for an unknown name has no candidates, because that may also be a policy or another peer
+	quiet  bool     // its error for an unknown name has no candidates, because that may also be another peer
 }{
 	{line: "explain NAME shop/hub 80"},
 	{line: "explain shop/hub NAME 81"},
@@ -267,10 +267,10 @@ var serviceUses = []struct {
 	{line: "workloads --service NAME"},
 	{line: "policy generate --service NAME"},
 	{line: "policy generate --service shop/hub --answer wide:NAME=keep", future: true},
-	{line: "policy get NAME", quiet: true},
-	{line: "policy shadow NAME", quiet: true},
-	{line: "policy promote NAME --now --dry-run", quiet: true},
-	{line: "policy delete NAME --dry-run", quiet: true},
+	{line: "policy get NAME"},
+	{line: "policy shadow NAME"},
+	{line: "policy promote NAME --now --dry-run"},
+	{line: "policy delete NAME --dry-run"},
 	{line: "policy simulate -f DIR/release.yaml --answer scraper:NAME=all"},
 	{line: "policy explain NAME shop/hub TCP/80 -f DIR/policy.yaml -f DIR/workloads.json", fails: states[1:]},
 	{line: "exposure NAME -f DIR/policy.yaml -f DIR/workloads.json", fails: states[1:]},

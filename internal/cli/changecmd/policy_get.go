@@ -100,10 +100,16 @@ func refOf(p api.Policy) string { return p.Kind + "/" + cli.PolicyName(p) }
 // all namespaces and must be unique. An active policy is preferred to its shadow.
 func (a *app) findPolicy(ctx context.Context, all []api.Policy, name string) (api.Policy, error) {
 	matches := matchingPolicies(all, func(p api.Policy) bool { return hasName(p, name) })
+	hint := "list policies with: bulkhead policy get"
 	if len(matches) == 0 {
 		m, err := a.FindServices(ctx, name)
-		if e := new(directory.Error); errors.As(err, &e) && e.Ambiguous {
+		var unresolved *directory.Error
+		switch {
+		case !errors.As(err, &unresolved):
+		case unresolved.Ambiguous:
 			return api.Policy{}, err
+		case len(unresolved.Candidates) > 0:
+			hint += "; if it is a service, " + unresolved.Hint()
 		}
 		for _, service := range directory.Names(m.Services) { // any other error means that it names no service either
 			matches = append(matches, policiesOf(all, service)...)
@@ -114,7 +120,7 @@ func (a *app) findPolicy(ctx context.Context, all []api.Policy, name string) (ap
 	case 1:
 		return matches[0], nil
 	case 0:
-		return api.Policy{}, fmt.Errorf("policy %s: not active; list policies with: bulkhead policy get", name)
+		return api.Policy{}, fmt.Errorf("policy %s: not active; %s", name, hint)
 	}
 	candidates := strings.Join(cli.Names(matches, refOf), " or ")
 	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, candidates)
