@@ -424,7 +424,9 @@ func TestProjectLimitsCommands(t *testing.T) {
 	h.must("protect --trial 1m blog/next --yes")
 	h.must("allow shop/running shop/hub 81")
 
-	h.expect("policy get -n shop", 0, "shop-hub", "!blog-hub|trial-default-blog")
+	h.expect("policy get -n shpo", 0, "no project or namespace shpo is known; did you mean shop")
+	h.expect("alerts -n shpo", 0, "no project or namespace shpo is known")
+	h.expect("policy get -n shop", 0, "shop-hub", "!warning", "!blog-hub|trial-default-blog")
 	h.expect("policy delete -n shop blog-hub --yes", cli.ExitError, "not active")
 	h.expect("undo -n blog --yes", cli.ExitRefused, "shop/hub, outside of blog")
 	h.expect("policy rollback -n blog --yes", cli.ExitRefused, "shop/hub, outside of blog")

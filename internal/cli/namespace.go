@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -70,6 +72,7 @@ func (env *Env) filter(response any) {
 	if env.only == "" {
 		return
 	}
+	env.warnOfUnknownProject()
 	in := env.InNamespace
 	switch v := response.(type) {
 	case *[]api.Workload:
@@ -101,6 +104,16 @@ func (env *Env) filter(response any) {
 		}
 		keep(&v.Nodes, func(n api.GraphNode) bool { return peers[n.Name] || in(n.Name) })
 	}
+}
+
+// warnOfUnknownProject explains an empty list on a host with projects, where --namespace is probably misspelled.
+func (env *Env) warnOfUnknownProject() {
+	env.directories.warned.Do(func() {
+		d := env.projects(env.only)
+		if len(d.In(env.only)) == 0 && slices.ContainsFunc(d.All(), func(e *directory.Entry) bool { return e.Project != "" }) {
+			env.Warn("no project or namespace %s is known; %s", env.only, env.scopeHint(context.Background(), env.only))
+		}
+	})
 }
 
 // concernsNamespace reports whether a policy is in the selected namespace or project, or can apply to it.
