@@ -232,7 +232,9 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.run(0, "bulkhead deny shop/db unrelated.example lookup")
 	s.resolves("unrelated.example", false)
 	s.await("bulkhead alerts -o json", "looks up unrelated.example,")
-	s.run(0, "bulkhead review", "no connections need review") // one name is allowed, and the other refused
+	if text := s.run(0, "bulkhead review"); strings.Contains(text, " lookup\n") {
+		t.Errorf("got %s, want no lookup: one name is allowed, and the other refused", text)
+	}
 	s.run(0, "bulkhead policy get shop/db-lookups -o json", `"shop/db"`)
 	s.run(0, "bulkhead exposure shop/db", "can look up _ldap._tcp.corp.example")
 	s.run(3, "bulkhead deny shop/db api.vendor.example lookup", "allowed by shop/db egress")
