@@ -33,7 +33,7 @@ type outcome struct {
 	name     string
 	policies []string
 	intent   string
-	address  string // at which shop/web has called a.cdn.example on port 443, if any
+	address  string // at which shop/web has called a.cdn.example (an alias for edge.example) on port 443, if any
 	want     string // the summary; "…" stands for the rest of it
 }
 
@@ -58,6 +58,7 @@ func (c outcome) run(t *testing.T) {
 			Port:     443,
 		}}
 		e.Addrs.Items = []flow.Seen[netip.Addr]{{What: netip.MustParseAddr(c.address)}}
+		e.Names.Items = []flow.Seen[flow.DNSName]{{What: "a.cdn.example"}, {What: "edge.example"}}
 		source.Edges = []flow.Edge{e}
 	}
 
@@ -130,6 +131,9 @@ func TestNamesOverlapAddresses(t *testing.T) {
 			"…still passes: rule shop/p egress[0]…bulkhead deny shop/web 203.0.113.9 TCP/443"},
 		{"a name elsewhere", []string{webCalls(name, block)}, "deny a.cdn.example 443", "198.51.100.9", "p; shop/web -TCP/443 a.cdn.example"},
 		{"an unknown address", []string{webCalls(name, block)}, "deny a.cdn.example 443", "", "p; …may still pass…203.0.113.0/24…"},
+		{"the target of an alias", []string{webCalls(name)}, "deny edge.example 443", "203.0.113.9", "…still passes…deny shop/web a.cdn.example TCP/443"},
+		{"its other ports", []string{webCalls(name)}, "deny edge.example 80", "203.0.113.9", ""},
+		{"its lookup", []string{webCalls(name), webLooksUp()}, "deny edge.example lookup", "203.0.113.9", "…still passes…shop/p egress[0]…"},
 		{"a denied address", []string{webCalls(), blocked}, "allow a.cdn.example 443", "203.0.113.9", "…denies its address 203.0.113.9…"},
 	} {
 		t.Run(c.name, c.run)

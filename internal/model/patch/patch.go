@@ -163,6 +163,7 @@ func (b *Builder) deny(calls ...permit.Call) error {
 			if doubt := b.Writer.Doubt(c); doubt != nil {
 				b.Obstaclef("%s may still pass: %v", c, doubt)
 			}
+			b.checkAliases(c)
 		}
 	case recorded && errors.Is(err, permit.ErrOpenEgress):
 		b.Notef("%v", err)
