@@ -16,6 +16,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -243,8 +244,14 @@ func (q *Service) resolveServers(services *directory.Directory, client identity.
 	}
 	var addrs []netip.Addr
 	if w := q.Dataplane.OfPeer(client); w != nil {
-		for _, k := range w.DNSNames().Known(false) {
-			if k.Name == strings.ToLower(strings.TrimSuffix(name, ".")) {
+		// The name may be the target of an alias. An address that a newer answer has replaced comes last.
+		host := strings.ToLower(strings.TrimSuffix(name, "."))
+		hasHost := func(names []string) bool { return slices.Contains(names, host) }
+		known := w.DNSNames().Known(false)
+		slices.SortStableFunc(known, func(a, b flow.KnownName) int { return ordered.CompareBool(a.Replaced, b.Replaced) })
+		for _, k := range known {
+			isHost := k.Name == host || (view.InWorld(k.Addr) && slices.ContainsFunc(w.DNSNames().Lookups(k.Addr), hasHost))
+			if isHost && !slices.Contains(addrs, k.Addr) {
 				addrs = append(addrs, k.Addr)
 			}
 		}
