@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
@@ -64,6 +65,12 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 
 	current := q.Desired.Snapshot().At(q.Index.View())
 	members := membersOf(current.View)
+	services := q.directory(ctx, current.View)
+	for _, e := range services.All() {
+		if list := services.Workloads(e.Service); e.Job && e.Life == directory.BetweenRuns && len(list) > 0 && !list[0].HostNetwork {
+			members[e.Service.String()] = list[:1]
+		}
+	}
 	lasting := effect.Lasting(current.Policies.Set)
 	universe := effect.NewUniverse(current.View, lasting)
 	resolvers := map[identity.Service]bool{}
@@ -82,7 +89,7 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 			return slices.ContainsFunc(row.Ruled, func(pattern string) bool { return policy.MatchesName(pattern, name) })
 		})
 		for _, member := range members[service] {
-			if _, answered := nodes[member.Node]; !answered && !member.Local && member.Node != "" {
+			if _, answered := nodes[member.Node]; !answered && !member.Local && member.Node != "" && len(member.Addrs) > 0 {
 				row.Problem = "node " + member.Node + " did not answer, or runs no daemon that can filter lookups"
 			}
 			if member.OpenLookups != "" {
