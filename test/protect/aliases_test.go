@@ -55,6 +55,7 @@ func TestTargetsOfAllowedNames(t *testing.T) {
 	s.resolves("ledger.cdn.example", true)
 	s.resolves("_grpc_config.api.vendor.example", false)
 	s.resolves("_grpc_config.web", false)
+	s.resolves("web.shop.svc.cluster.local.corp.example", false) // a search whose result is cached
 	s.expectNoAlerts()
 
 	// It outlasts the daemon, but not the permission for the name that leads to it.

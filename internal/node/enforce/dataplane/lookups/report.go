@@ -3,6 +3,7 @@ package lookups
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -112,7 +113,9 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Looku
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	service := w.me.Service.String()
-	list := w.denials.due(now, func(name string) bool { return !readsResponses && !w.deniesLocked(name) })
+	list := w.denials.due(now, func(name string) bool {
+		return !w.deniesLocked(name) && (!readsResponses || w.mayBeCachedLocked(name))
+	})
 	list = slices.DeleteFunc(list, func(d denial) bool {
 		if d.short != "" && (!readsResponses || w.isNeighborLocked(d.short)) {
 			return true // the search may have succeeded, or was for a service that is not ready
@@ -141,6 +144,12 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Looku
 		})
 	}
 	return out
+}
+
+// mayBeCachedLocked reports whether the workload may have the answer for a full name. A caching library then queries only
+// the name's expansions, because the filter's NXDOMAIN cannot be cached.
+func (w *Watcher) mayBeCachedLocked(name string) bool {
+	return strings.Contains(name, ".") && (w.rules.Active.IsInternal(name) || w.history.existed(w.me.Service.String(), name))
 }
 
 // isOptionalLocked reports whether a library looked up a name only for the optional settings of a host. That needs no
