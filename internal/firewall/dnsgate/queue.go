@@ -245,15 +245,15 @@ func (a *Answers) learn(messages [][]byte, learn func(flow.Answer) error) (err e
 			a.Asked(name)
 		}
 		a.notify(message)
-		if a.OnTrusted != nil {
-			a.OnTrusted(message)
-		}
 		answer, parseErr := flow.ReadAnswer(message)
 		if parseErr != nil {
 			a.malformed.Add(1)
 		}
 		if len(answer.Addrs)+len(answer.Targets) > 0 {
 			err = errors.Join(err, learn(answer))
+		}
+		if a.OnTrusted != nil { // last, because learn would have to wait for a change of rules that this starts
+			a.OnTrusted(message)
 		}
 	}
 	return err

@@ -43,10 +43,11 @@ func (dp *Manager) LookupDenials() (denied, wouldDeny uint64) { return dp.monito
 // awaitAliases returns when the workload may look up the targets that it has received. ctx ends when the workload's
 // goroutine stops the reader of responses, so neither waits for the other.
 func (w *workload) awaitAliases(ctx context.Context) {
-	w.lookups.FollowAliases(func() {
+	w.lookups.FollowAliases(func() bool {
 		ctx, cancel := context.WithTimeout(ctx, aliasWait)
 		defer cancel()
 		_ = w.sync(ctx, "alias") // the reconcile reports its error
+		return ctx.Err() == nil
 	})
 }
 

@@ -24,6 +24,7 @@ type targets struct {
 
 	// busyUntil limits the share of its time that the workload spends on reloading them; see [Watcher.FollowAliases].
 	busyUntil time.Time
+	stalled   time.Time // when a response last gave up waiting for them
 }
 
 // targetsLocked returns the targets of the allowed names, each with such a name. Callers must not modify the result.
@@ -93,19 +94,30 @@ const (
 	reloadBurst = 3 * time.Second
 )
 
-// FollowAliases calls reload if the filter lacks a target. If the workload has received too many new targets, it leaves
-// them to the next poll instead, so that they delay no responses.
-func (w *Watcher) FollowAliases(reload func()) {
+// stallPause is how long responses do not wait after one has given up. They are read in order, so their waits would add up.
+const stallPause = 5 * time.Second
+
+// FollowAliases calls reload if the filter lacks a target. reload returns false if it gave up waiting. If the workload
+// has received too many new targets, they are left to the next poll instead, so that they delay no responses.
+func (w *Watcher) FollowAliases(reload func() bool) {
 	began := time.Now()
 	w.mu.Lock()
 	exhausted := w.targets.busyUntil.Sub(began) > reloadShare*reloadBurst
+	stalled := began.Sub(w.targets.stalled) < stallPause
 	w.mu.Unlock()
 	if exhausted || !w.outdated() {
 		return
 	}
+	if stalled {
+		w.owner.Reconcile()
+		return
+	}
 
-	reload()
+	finished := reload()
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.targets.busyUntil = ordered.Later(w.targets.busyUntil, began).Add(reloadShare * time.Since(began))
+	if !finished {
+		w.targets.stalled = time.Now()
+	}
 }
