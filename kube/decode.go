@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
-	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -39,10 +38,13 @@ func (l *loader) decode(o object, into any) error {
 	return nil
 }
 
-// decodeNamed is like decode for an object that must have a name. A generated name is represented by its prefix.
+// decodeNamed is like decode for an object that must have a name. It generates one from a generateName.
 func (l *loader) decodeNamed(o object, into metav1.Object) error {
 	err := l.decode(o, into)
-	into.SetName(cmp.Or(into.GetName(), strings.TrimRight(into.GetGenerateName(), "-")))
+	if into.GetName() == "" {
+		namespace := cmp.Or(into.GetNamespace(), l.defaultNamespace, metav1.NamespaceDefault)
+		into.SetName(l.names.Generate(o.kind, namespace, into.GetGenerateName()))
+	}
 	if err == nil && into.GetName() == "" {
 		return o.errorf(o.at("metadata"), "%s: metadata.name: missing", o.kind)
 	}

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -25,6 +26,7 @@ type loader struct {
 	backends  map[string][]identity.Endpoint // endpoints by Service
 	needsAddr map[string]bool                // Services to which a cluster would assign an address
 	seen      map[string]string              // the file:line of each object, by kind and name
+	names     manifest.Names
 	errs      []error
 	holds     Holds // document types found in the current file
 	plain     bool  // unquoted words such as "yes" are strings, not booleans; see [manifest.Settle]
@@ -52,6 +54,7 @@ func newLoader() *loader {
 		controllers: map[string]controller{},
 		complete:    map[string]bool{},
 		seen:        map[string]string{},
+		names:       manifest.Names{},
 	}
 }
 

@@ -39,6 +39,15 @@ var hookPhases = map[string]int{
 type stage struct {
 	phase, wave int
 	name        string // of a hook of Helm, which runs those of one weight in the order of their names
+	operations  operations
+}
+
+// operations are those of Helm for which an object is an early hook. The zero value is that of any other object.
+type operations struct{ install, upgrade bool }
+
+// include reports whether an object is applied in each operation in which another one is.
+func (o operations) include(other operations) bool {
+	return o == operations{} || (o.install || !other.install) && (o.upgrade || !other.upgrade)
 }
 
 func (s stage) compare(other stage) int {
@@ -61,6 +70,7 @@ func stageOf(name string, annotations map[string]string) (s stage) {
 	}
 	if annotations[argoHook] == "" {
 		s.name = name
+		s.operations = operations{strings.Contains(hooks, "pre-install"), strings.Contains(hooks, "pre-upgrade")}
 	}
 	return s
 }
@@ -80,17 +90,21 @@ type staged struct {
 func (m *Manifests) stages() map[identity.Service]stage {
 	type object struct{ kind, namespace, name string }
 	byObject := map[object]stage{}
+	names := manifest.Names{}
 	var add func(o staged, kind string)
 	add = func(o staged, kind string) {
 		kind = cmp.Or(o.Kind, kind)
-		name := cmp.Or(o.Metadata.Name, strings.TrimRight(o.Metadata.GenerateName, "-")) // as package kube names it
-		byObject[object{kind, cmp.Or(o.Metadata.Namespace, m.namespace), name}] = stageOf(name, o.Metadata.Annotations)
+		namespace, name := cmp.Or(o.Metadata.Namespace, m.namespace), o.Metadata.Name
+		if name == "" {
+			name = names.Generate(kind, namespace, o.Metadata.GenerateName) // as package kube names it
+		}
+		byObject[object{kind, namespace, name}] = stageOf(name, o.Metadata.Annotations)
 		for _, item := range o.Items {
 			add(item, strings.TrimSuffix(kind, "List"))
 		}
 	}
 	for _, f := range m.objectFiles {
-		if !strings.Contains(f.Data, "/hook") && !strings.Contains(f.Data, argoWave) {
+		if !strings.Contains(f.Data, "/hook") && !strings.Contains(f.Data, argoWave) && !strings.Contains(f.Data, "generateName") {
 			continue
 		}
 		for d := range manifest.Batches([]byte(f.Data)) {
@@ -116,7 +130,11 @@ func (m *Manifests) stages() map[identity.Service]stage {
 
 // checkStages lists the workloads with a call that is denied until a later stage of the release applies its rule.
 func (c *checker) checkStages(stages map[identity.Service]stage, all []dependency) error {
-	states := map[int]*state{} // by the number of policies that the release has applied
+	type progress struct {
+		applied int // the number of policies that precede a stage
+		in      operations
+	}
+	states := map[progress]*state{}
 	policies := slices.Clone(c.release.policies)
 	stageOfPolicy := func(p policy.Policy) stage { return stageOf(p.Name, p.Annotations) }
 	slices.SortStableFunc(policies, func(a, b policy.Policy) int { return stageOfPolicy(a).compare(stageOfPolicy(b)) })
@@ -135,14 +153,17 @@ func (c *checker) checkStages(stages map[identity.Service]stage, all []dependenc
 		if !deployed || !isEarly && (applied == len(policies) || !c.after.satisfies(d)) {
 			continue
 		}
-		if states[applied] == nil {
-			meanwhile, err := c.after.withPolicies(slices.Concat(c.before.content.policies, policies[:applied]))
+		now := progress{applied, at.operations}
+		if states[now] == nil {
+			skipped := func(p policy.Policy) bool { return !stageOfPolicy(p).operations.include(at.operations) }
+			earlier := slices.DeleteFunc(slices.Clone(policies[:applied]), skipped)
+			meanwhile, err := c.after.withPolicies(slices.Concat(c.before.content.policies, earlier))
 			if err != nil {
 				return err
 			}
-			states[applied] = meanwhile
+			states[now] = meanwhile
 		}
-		if !states[applied].satisfies(d) {
+		if !states[now].satisfies(d) {
 			addFinding(&c.report.Hooks, d.ends.Client.Service, []string{d.row().Server}, "it runs before the policies of the same release; "+
 				"apply its rules for %s first, in an earlier wave or in a commit or release of their own")
 		}

@@ -1,6 +1,7 @@
 package release_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
@@ -18,6 +19,9 @@ func TestEarlyWorkloadNeedsItsRulesFirst(t *testing.T) {
 		return "{apiVersion: batch/v1, kind: Job, metadata: {" + name + ", annotations: {" + annotations + "}}, spec: {template: {spec: " + pod + "}}}"
 	}
 	named := func(annotations string) string { return job("name: migrate", annotations) }
+	idle := func(annotations string) string {
+		return strings.Replace(job("generateName: migrate-", annotations), pod, "{containers: [{}]}", 1)
+	}
 	open := func(annotations string) string {
 		return closed("open, annotations: {"+annotations+"}", "ingress: [{}], egress: [{}]")
 	}
@@ -32,6 +36,10 @@ func TestEarlyWorkloadNeedsItsRulesFirst(t *testing.T) {
 		{named(""), "", false},
 		{named(hook + "PreSync"), "", true},
 		{job("generateName: migrate-", hook+"PreSync"), "", true},
+		{job("generateName: migrate-", hook+"PreSync") + "\n---\n" + idle(hook+"PostSync"), "", true},
+		{idle(hook+"PostSync") + "\n---\n" + job("generateName: migrate-", hook+"PreSync"), "", true},
+		{named("helm.sh/hook: 'pre-install,pre-upgrade'"), "helm.sh/hook: pre-install, helm.sh/hook-weight: '-1'", true},
+		{named("helm.sh/hook: pre-install"), "helm.sh/hook: 'pre-install,pre-upgrade', helm.sh/hook-weight: '-1'", false},
 		{named(hook + "PreSync"), wave + "'-5'", true},
 		{named(hook + "PreSync"), hook + "PreSync", false},
 		{named(hook + "Sync, " + wave + "'-1'"), "", true},
