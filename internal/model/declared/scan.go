@@ -17,7 +17,7 @@ type mention struct {
 	scheme   string // if the word is the host of a URL
 	key      string // the variable, flag or field of which it is a value, if that asks for a host
 	role     role   // of key
-	hint     bool   // it is in the query of a URL, or its port is only one of several that the environment has for the host
+	hint     bool   // its context is weak, such as the query of a URL, or the environment has several ports for the host
 	prose    bool   // it is an argument of a program that makes no connection, so it counts only as a hint of a known server
 }
 
@@ -62,6 +62,10 @@ var (
 	urlQuery = regexp.MustCompile(`^[^\s"'?]*(\?[^\s"'|]*)`)
 	// nextURL matches the beginning of the next URL in a list.
 	nextURL = regexp.MustCompile(`[,;][\w+]+://`)
+	// portArgument matches the end of a string that is followed by a number, as in connect(("HOST", PORT)).
+	portArgument = regexp.MustCompile(`^["'], *(\d{2,5})[,)]`)
+	// socketFile matches the part after /dev/ of the path that Bash opens as a socket, and captures the host and port.
+	socketFile = regexp.MustCompile(`^(tcp|udp)/([\w.-]+)/(\d+)`)
 	// srvName matches _PORT._PROTOCOL.HOST (RFC 2782).
 	srvName = regexp.MustCompile(`^_([\w-]+)\._(tcp|udp|sctp)\.(.+)`)
 )
@@ -151,6 +155,12 @@ func (s *scanner) word() {
 			s.at += len(value.FindString(after))
 			s.endValue()
 		}
+	case strings.HasSuffix(before, "/dev/") && socketFile.MatchString(word+after):
+		parts := socketFile.FindStringSubmatch(word + after)
+		s.at += len(parts[0]) - len(word)
+		m := mention{host: strings.ToLower(parts[2]), port: ParsePort(parts[3]), scheme: word, protocol: schemeProtocol(word)}
+		s.mentions = append(s.mentions, m)
+		s.endValue()
 	case s.role == portValue:
 		s.completeHost(ParsePort(word))
 	case s.scheme == "" && (s.syntax.at(len(before)) == code || strings.HasPrefix(after, "[") ||
@@ -243,8 +253,8 @@ func (s *scanner) inQuery() bool { return s.query.start < s.at && s.at <= s.quer
 // host records a word that may be a host, and consumes its port.
 func (s *scanner) host(word string, wholeValue bool) {
 	m := mention{host: strings.TrimRight(word, "."), scheme: s.scheme, protocol: schemeProtocol(s.scheme)}
-	m.hint = s.inQuery()
 	m.prose = s.scheme == "" && s.syntax.at(s.at-1) == prose
+	m.hint = s.inQuery() || s.syntax.at(s.at-1) == prose // a printed URL may still be piped to a client
 	if s.role == hostValue || s.role == peerValue {
 		m.key = s.key
 		m.role = s.role
@@ -267,6 +277,10 @@ func (s *scanner) host(word string, wholeValue bool) {
 		if m.scheme != "" {
 			m.scheme = "tcp"
 		}
+		wholeValue = true
+	case s.syntax != nil && portArgument.MatchString(after):
+		m.port = ParsePort(portArgument.FindStringSubmatch(after)[1])
+		m.hint = m.hint || !m.isHost()
 	case strings.HasPrefix(after, ":") || strings.HasPrefix(after, " ") && m.scheme == "": // also "nc HOST PORT"
 		digits := leadingWord(after[1:])
 		if m.port = ParsePort(digits); m.port != 0 {

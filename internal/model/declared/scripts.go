@@ -87,11 +87,16 @@ func commandSyntax(args []string) syntax {
 	return s
 }
 
-// markPython marks everything but strings as code.
+// markPython marks everything but strings as code. A long string that begins a line is documentation.
 func (s syntax) markPython(text string) {
 	s[:len(text)].fill(code)
 	for _, at := range pythonText.FindAllStringIndex(text, -1) {
 		s[at[0]:at[1]].fill(data)
+		before := strings.TrimRight(text[:at[0]], " \t")
+		isLong := strings.HasPrefix(text[at[0]:], `"""`) || strings.HasPrefix(text[at[0]:], "'''")
+		if isLong && (before == "" || strings.HasSuffix(before, "\n")) {
+			s[at[0]:at[1]].fill(prose)
+		}
 	}
 }
 
