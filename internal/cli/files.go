@@ -207,6 +207,9 @@ func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 	in := kube.NewReader()
 	var withPolicies []api.File
 	for _, f := range files {
+		if filepath.Ext(f.Name) == manifest.TestSuffix && offline.IsExport(f.Name, []byte(f.Data)) {
+			continue // the inventory of a folder's tests
+		}
 		content := in.Add(f.Name, []byte(f.Data))
 		if content.Policies {
 			withPolicies = append(withPolicies, f)

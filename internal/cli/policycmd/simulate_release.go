@@ -42,7 +42,11 @@ func (a *app) simulateFiles(ctx context.Context, o *simulateOptions) (simulation
 			a.Warn("this command ignores --out, because the files have no workloads or routes")
 		}
 		if len(manifests.PolicyFiles) == 0 {
-			a.Warn("%s: %v", strings.Join(o.paths, ", "), cli.ErrNoPolicies)
+			err := fmt.Errorf("%s: %w", strings.Join(o.paths, ", "), cli.ErrNoPolicies)
+			if o.strict { // the command that renders the release may have failed
+				return simulation{}, fmt.Errorf("%w, and no workload; nothing was checked", err)
+			}
+			a.Warn("%v", err)
 		}
 		return a.simulateLive(ctx, cli.ForRequest(manifests.PolicyFiles, manifests.Inventory), o.only)
 	}

@@ -61,6 +61,9 @@ func (m *Manifests) takeProject(ctx context.Context, files composeGroup, default
 		return fmt.Errorf("%s:1: %w; pass the output of: docker compose config", first, err)
 	}
 
+	if err := checkEnvFileSizes(p); err != nil {
+		return err
+	}
 	unread := unreadParts(p, unset)
 	if p, err = p.WithServicesEnvironmentResolved(true); err != nil {
 		return fmt.Errorf("%s:1: an env_file is invalid; for details, run: docker compose config", first) // err quotes values
@@ -123,6 +126,17 @@ func composeDetails(files composeGroup, rendered bool, unset unsetVariables) (de
 	details.Environment = options.Environment
 	details.WorkingDir, err = options.GetWorkingDir()
 	return details, err
+}
+
+func checkEnvFileSizes(p *types.Project) error {
+	for _, name := range p.ServiceNames() {
+		for _, f := range p.Services[name].EnvFiles {
+			if (largeFiles{p.WorkingDir}).Accept(f.Path) {
+				return errLargeCompose(f.Path)
+			}
+		}
+	}
+	return nil
 }
 
 func errLargeCompose(name string) error {

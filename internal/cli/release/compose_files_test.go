@@ -89,3 +89,16 @@ func TestComposeFiles(t *testing.T) {
 		})
 	}
 }
+
+func TestLargeEnvFileIsRefused(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "api.env"), make([]byte, maxComposeFile+1), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	project := api.File{Name: filepath.Join(dir, "compose.yaml"), Data: "services: {api: {image: api, env_file: api.env}}"}
+
+	const want = "api.env: the files of a Compose project may have at most 4 MiB"
+	if _, err := Read(t.Context(), Input{Files: []api.File{project}}); err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("got %v, want %q", err, want)
+	}
+}
