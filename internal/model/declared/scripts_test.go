@@ -15,7 +15,7 @@ func TestScripts(t *testing.T) {
 		{"sh", `echo "see http://redis:6379/docs"`, "shop/redis:6379?"},
 		{"sh", "exec 3<>/dev/tcp/redis/6379", "shop/redis:6379"},
 		{"python3", `socket.create_connection(("redis", 6379))`, "shop/redis:6379?"},
-		{"python3", `"""Calls http://redis:6379 no more."""`, "shop/redis:6379?"},
+		{"python3", `"""Calls http://redis:6379 no more.""" # old`, "shop/redis:6379?"},
 		{"sh", "echo 'host: redis' >app.yaml", "shop/redis:0"},
 		{"sh", "echo \"$(redis-cli -h redis ping)\"", "shop/redis:0"},
 		{"sh", "wait-for \\\n  redis:6379\nHOSTS=(\n  mail.infra:25\n)", "shop/redis:6379 infra/mail:25"},
