@@ -20,9 +20,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// refusedAnnotation lists the patterns whose lookup a user has denied, so that they await no further decision.
-const refusedAnnotation = "bulkhead.dev/refused-lookups"
-
 // LookupPolicy returns the policy that restricts the lookups of one service. It is separate from the service's other
 // rules, because a daemon that does not know spec.lookups ignores the permissions of a policy that has it. Without a
 // selector, it selects the service by its name.
@@ -58,7 +55,7 @@ func IsLookupPolicy(p *policy.Policy) bool {
 // RefusesLookup reports whether a user has denied a name with [Writer.DenyLookup].
 func RefusesLookup(rules policy.LookupRules, name string) bool {
 	return slices.ContainsFunc(rules.Policies, func(p *policy.Policy) bool {
-		return slices.ContainsFunc(strings.Fields(p.Annotations[refusedAnnotation]), func(pattern string) bool {
+		return slices.ContainsFunc(strings.Fields(p.Annotations[policytext.RefusedLookupsAnnotation]), func(pattern string) bool {
 			return policy.MatchesName(pattern, name)
 		})
 	})
@@ -169,12 +166,12 @@ func withoutIncluded(list []string, pattern string) []string {
 
 // withRefusals returns a policy with an edited list of refused patterns. It keeps only the latest ones.
 func withRefusals(p policy.Policy, edit func([]string) []string) policy.Policy {
-	list := edit(strings.Fields(p.Annotations[refusedAnnotation]))
+	list := edit(strings.Fields(p.Annotations[policytext.RefusedLookupsAnnotation]))
 	annotations := map[string]string{}
 	maps.Copy(annotations, p.Annotations)
-	annotations[refusedAnnotation] = strings.Join(list[max(0, len(list)-policy.MaxLookupNames):], " ")
+	annotations[policytext.RefusedLookupsAnnotation] = strings.Join(list[max(0, len(list)-policy.MaxLookupNames):], " ")
 	if len(list) == 0 {
-		delete(annotations, refusedAnnotation)
+		delete(annotations, policytext.RefusedLookupsAnnotation)
 	}
 	p.Annotations = annotations
 	return p

@@ -22,6 +22,9 @@ var ErrConflict = errors.New("the changes conflict")
 // SeparateAnnotation marks a policy that Bulkhead added for the rules between one service and one peer.
 const SeparateAnnotation = "bulkhead.dev/separate"
 
+// RefusedLookupsAnnotation lists the patterns whose lookup a user has denied, so that they await no further decision.
+const RefusedLookupsAnnotation = "bulkhead.dev/refused-lookups"
+
 // Carry applies the change between two versions of a policy to a third one. An empty text means that the policy does not
 // exist. Rules are merged by their [Parts], so edits of different permissions never conflict.
 func Carry(before, after, onto string) (string, error) {
@@ -41,7 +44,7 @@ func Carry(before, after, onto string) (string, error) {
 	switch {
 	case SameVersion(current, changed):
 		return onto, nil
-	case changed == nil && SameVersion(current, base):
+	case changed == nil && SameVersion(withoutRefusals(current), withoutRefusals(base)):
 		return "", nil
 	}
 
@@ -64,6 +67,18 @@ func Carry(before, after, onto string) (string, error) {
 		return "", nil
 	}
 	return Rewrite(onto, *merged)
+}
+
+// withoutRefusals returns a policy, which may be nil, without its refused lookups. They change no verdict and end with
+// their list, so they do not keep it from being deleted.
+func withoutRefusals(p *policy.Policy) *policy.Policy {
+	if p == nil {
+		return nil
+	}
+	out := *p
+	out.Annotations = maps.Clone(p.Annotations)
+	delete(out.Annotations, RefusedLookupsAnnotation)
+	return &out
 }
 
 // Pointless reports whether a policy has no rule, isolates nothing and sets nothing.
@@ -169,11 +184,11 @@ func mergeMaps(base, changed, current map[string]string) (out map[string]string,
 			continue
 		case current[key] == base[key]:
 			out[key] = changed[key]
-		case key == proposal.Annotation:
-			answers := mergeLists(strings.Fields(base[key]), strings.Fields(changed[key]), strings.Fields(current[key]))
-			out[key] = strings.Join(answers, " ")
-			if len(proposal.Recorded(&policy.Policy{Annotations: out})) < len(answers) { // two answers to one question
-				return current, false
+		case key == proposal.Annotation, key == RefusedLookupsAnnotation:
+			list := mergeLists(strings.Fields(base[key]), strings.Fields(changed[key]), strings.Fields(current[key]))
+			out[key] = strings.Join(list, " ")
+			if key == proposal.Annotation && len(proposal.Recorded(&policy.Policy{Annotations: out})) < len(list) {
+				return current, false // two answers to one question
 			}
 		case isSetting(key):
 			return current, false

@@ -153,3 +153,18 @@ func TestNarrowedRuleKeepsComments(t *testing.T) {
 		}
 	}
 }
+
+func TestRefusedLookupsNeverConflict(t *testing.T) {
+	list := func(refused string) string {
+		return "apiVersion: bulkhead.dev/v1alpha1\nkind: Policy\nmetadata:\n  name: db\n  annotations:\n    " +
+			RefusedLookupsAnnotation + ": " + refused + "\nspec: {podSelector: {}, isolate: false, lookups: {}}\n"
+	}
+	for _, c := range []struct{ name, before, after, onto, want string }{
+		{"a deletion", list("a.example"), "", list("a.example b.example"), ""},
+		{"two refusals", list("a.example"), list("a.example b.example"), list("a.example c.example"), list("a.example c.example b.example")},
+	} {
+		if got, err := Carry(c.before, c.after, c.onto); err != nil || got != c.want {
+			t.Errorf("%s: got %v\n%s\nwant\n%s", c.name, err, got, c.want)
+		}
+	}
+}
