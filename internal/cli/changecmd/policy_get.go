@@ -99,8 +99,12 @@ func refOf(p api.Policy) string { return p.Kind + "/" + cli.PolicyName(p) }
 // findPolicy finds [KIND/][NAMESPACE/]NAME, or else the policy of the service with that name. A bare name is searched in
 // all namespaces and must be unique. An active policy is preferred to its shadow.
 func (a *app) findPolicy(ctx context.Context, all []api.Policy, name string) (api.Policy, error) {
+	return a.findAmong(ctx, all, name, "not active; list policies with: bulkhead policy get")
+}
+
+// findAmong is like findPolicy. missing is the cause and the remedy if the name matches none of the policies.
+func (a *app) findAmong(ctx context.Context, all []api.Policy, name, missing string) (api.Policy, error) {
 	matches := matchingPolicies(all, func(p api.Policy) bool { return hasName(p, name) })
-	hint := "list policies with: bulkhead policy get"
 	if len(matches) == 0 {
 		m, err := a.FindServices(ctx, name)
 		var unresolved *directory.Error
@@ -109,7 +113,7 @@ func (a *app) findPolicy(ctx context.Context, all []api.Policy, name string) (ap
 		case unresolved.Ambiguous:
 			return api.Policy{}, err
 		case len(unresolved.Candidates) > 0:
-			hint += "; if it is a service, " + unresolved.Hint()
+			missing += "; if it is a service, " + unresolved.Hint()
 		}
 		for _, service := range directory.Names(m.Services) { // any other error means that it names no service either
 			matches = append(matches, policiesOf(all, service)...)
@@ -120,7 +124,7 @@ func (a *app) findPolicy(ctx context.Context, all []api.Policy, name string) (ap
 	case 1:
 		return matches[0], nil
 	case 0:
-		return api.Policy{}, fmt.Errorf("policy %s: not active; %s", name, hint)
+		return api.Policy{}, fmt.Errorf("policy %s: %s", name, missing)
 	}
 	candidates := strings.Join(cli.Names(matches, refOf), " or ")
 	return api.Policy{}, fmt.Errorf("policy %s: could be %s; specify KIND/NAMESPACE/NAME", name, candidates)

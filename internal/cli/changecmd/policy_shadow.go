@@ -24,9 +24,9 @@ func (a *app) policyShadow() *cobra.Command {
 			}
 			all = cli.OnlyShadows(all)
 			if len(args) == 1 {
-				p, err := a.findPolicy(cmd.Context(), all, args[0])
+				p, err := a.findAmong(cmd.Context(), all, args[0], "has no shadow; list shadows with: bulkhead policy shadow")
 				if err != nil {
-					return fmt.Errorf("policy %s: has no shadow; list shadows with: bulkhead policy shadow", args[0])
+					return err
 				}
 				if p.Shadow == nil && a.PrintsText() {
 					return fmt.Errorf("policy %s: no evidence has been recorded yet; try again later", cli.PolicyName(p))
