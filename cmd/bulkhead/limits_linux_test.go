@@ -40,6 +40,9 @@ var readers = []string{
 	"policy verdicts -f YAML --probes probes.json", "policy verdicts -f small.yaml --probes OTHER",
 	"policy simulate -f YAML", "policy simulate -f small.yaml --in-force YAML", "policy simulate -f small.yaml --flows OTHER",
 	"policy simulate -f small.yaml --in-force small.yaml --out DIR",
+	"policy simulate -f YAML --in-force small.yaml", "policy simulate -f YAML --flows /dev/null",
+	"policy simulate -f small.yaml --in-force YAML --flows /dev/null",
+	"exposure -f small.yaml --flows OTHER", "policy lint -f small.yaml --flows OTHER",
 }
 
 // readNoInput has the commands and flags that mention a file, but name an output, a setting of the host, or no file at all.
@@ -109,6 +112,25 @@ spec:
     - protocol: TCP
       port: 8080
 `
+	ciliumInput = `---
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata:
+  name: app-%[1]d
+  namespace: team-%[2]d
+spec:
+  endpointSelector:
+    matchLabels:
+      app: app-%[1]d
+  ingress:
+  - fromEndpoints:
+    - matchLabels:
+        app: client-%[1]d
+    toPorts:
+    - ports:
+      - protocol: TCP
+        port: "8080"
+`
 )
 
 // podItem is an item of a cluster's dump, with about the size and density of a real one.
@@ -135,6 +157,9 @@ type largeInput struct {
 	opening, item, closing string // the item may have verbs for its number and that of its group
 	limit                  string // matches the refusal; empty if the file must be read
 	commands               string // matches the readers that get it
+
+	// twoFiles, if set, adds a second such file. It has a word of the readers, and its replacement that names that file.
+	twoFiles []string
 }
 
 // write numbers the items from first.
@@ -163,33 +188,64 @@ func (in largeInput) write(t *testing.T, path string, first int) {
 	}
 }
 
-// TestInputLimits runs the commands with 1 GiB of memory. It measures CPU time, which does not depend on other tests.
-func TestInputLimits(t *testing.T) {
+// largeInputs returns the inputs above a limit, and those just within the limits if they were requested.
+func largeInputs() []largeInput {
 	const (
 		list      = smallInput + "---\napiVersion: v1\nkind: List\nitems:\n"
+		typedList = "apiVersion: networking.k8s.io/v1\nkind: NetworkPolicyList\nitems:\n"
+
 		manifests = "YAML|DIR"
 		requests  = "(apply|simulate) -f YAML$"
-		offline   = "(convert|engines|explain|lint|verdicts|exposure).* -f YAML|--in-force YAML|--in-force .* DIR"
+		ofNode    = "(apply|delete|diff|simulate|exposure) -f YAML$|YAML --flows"
+		offline   = "(convert|engines|explain|lint|verdicts).* -f YAML|--in-force YAML$|--in-force .* DIR"
+		compose   = "simulate -f YAML$"
 	)
 	values := strings.Repeat("a,", 1000)
+	service := func(padding int) string { return "  s%d-%d: {image: " + strings.Repeat("a", padding) + "}\n" }
 	inputs := []largeInput{
 		{name: "large file", size: 1 << 30, limit: `larger than \d+ MiB`},
-		{"dense object", 3 << 20, denseObject, values, "]\n", "more than 1000000 values in one object", manifests},
-		{"many objects", 2 << 20, "", "---\nkind: Pod\n", "", "more than 100000 objects", "lint -f YAML|generate"},
-		{"many policies", 27 << 20, "", policyInput, "", "more than 80 MiB, counting policies", "generate"},
-		{"large request", 17 << 20, "", policyInput, "", "more than 16 MiB of policies", requests},
-		{"large Compose file", 5 << 20, "services:\n", "  s%d-%d: {image: a}\n", "", "at most 4 MiB", "simulate -f YAML"},
-		{"dense Compose file", 2 << 20, "services:\n", "  s%d-%d: {image: a}\n", "", "at most 100000 values", "simulate -f YAML"},
-		{"full object", 1_900_000, smallInput + denseObject, values, "]\n", "", "lint -f YAML"},
+		{"dense object", 3 << 20, denseObject, values, "]\n", "more than 1000000 values in one object", manifests, nil},
+		{"many objects", 2 << 20, "", "---\nkind: Pod\n", "", "more than 100000 objects", "lint -f YAML|generate", nil},
+		{"many items", 2 << 20, list, "- kind: Pod\n", "", "more than 100000 objects", "lint -f YAML", nil},
+		{"many policies", 27 << 20, "", policyInput, "", "more than 80 MiB, counting policies", "generate", nil},
+		{"large request", 17 << 20, "", policyInput, "", "more than 16 MiB of policies", requests, nil},
+		{"policies beyond a node", 9 << 20, "", policyInput, "", "more than 20000 policies", ofNode, nil},
+		{"list beyond a node", 1 << 20, typedList, "- metadata: {name: a-%d-%d}\n", "", "more than 20000 policies", "exposure -f YAML", nil},
+		{"large Compose file", 5 << 20, "services:\n", service(1), "", "at most 4 MiB", compose, nil},
+		{"dense Compose file", 2 << 20, "services:\n", service(1), "", "at most 100000 values", compose, nil},
+		{"many Compose services", 4000 << 10, "services:\n", service(80), "", "at most 2000 services", compose, nil},
+		{"full object", 1_900_000, smallInput + denseObject, values, "]\n", "", "lint -f YAML", nil},
+
+		// The limit of all files takes two of them. It applies to the command, whichever options name them.
+		{"two options", 41 << 20, smallInput + "---\n", "# " + strings.Repeat("a", 1<<20) + "\n", "", "more than 80 MiB with",
+			"diff YAML|--in-force YAML", []string{"small.yaml", "dir/second.yaml"}},
+		{"two Compose files", 2200 << 10, "services:\n", service(4000), "", "at most 4 MiB",
+			compose, []string{"YAML", "dir/large.yaml -f dir/second.yaml"}},
 	}
-	if *atLimits {
-		inputs = append(inputs, []largeInput{
-			{"full dump", 63 << 20, list, podItem, "", "", offline + "|apply"},
-			{"full of objects", 8 << 20, list, "- {apiVersion: v1, kind: Pod, metadata: {name: a-%d, namespace: b, labels: {app: a-%d}}}\n", "", "", offline},
-			{"full of policies", 26 << 20, smallInput, policyInput, "", "", offline},
-		}...)
+	if !*atLimits {
+		return inputs
 	}
 
+	const (
+		pod     = "- {apiVersion: v1, kind: Pod, metadata: {name: a-%d, namespace: b, labels: {app: a-%d}}}\n"
+		cluster = offline + "|exposure -f YAML"
+	)
+	return append(inputs, []largeInput{
+		{"full dump", 63 << 20, list, podItem, "", "", cluster + "|apply", nil},
+		{"full of objects", 8 << 20, list, pod, "", "", cluster, nil},
+		{"full of policies", 26 << 20, smallInput, policyInput, "", "", offline, nil},
+		{"full node", 8 << 20, smallInput, policyInput, "", "", ofNode, nil},
+		{"full directory", 39 << 20, list, podItem, "", "", cluster + "|apply", []string{"YAML", "dir"}},
+		{"full of Cilium policies", 26 << 20, smallInput, ciliumInput, "", "", "(convert|lint) -f YAML", nil},
+		{"full directory for Cilium", 39 << 20, fmt.Sprintf(ciliumInput, 0, 0) + "---\n" + list, podItem, "", "",
+			"(convert|lint) -f YAML", []string{"YAML", "dir"}},
+		{"full Compose file", 4000 << 10, "services:\n", service(2040), "", "",
+			"simulate -f YAML --in-force small.yaml$", nil},
+	}...)
+}
+
+// TestInputLimits runs the commands with 1 GiB of memory. It measures CPU time, which does not depend on other tests.
+func TestInputLimits(t *testing.T) {
 	t.Chdir(t.TempDir())
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	public := sign.FormatPublic(key.Public().(ed25519.PublicKey))
@@ -206,49 +262,38 @@ func TestInputLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	paths := strings.NewReplacer("YAML", "dir/large.yaml", "OTHER", "dir/large.yaml", "DIR", "dir")
-	for _, in := range inputs {
-		in.write(t, "dir/large.yaml", 0)
-		in.check(t, paths)
-	}
-
-	// The limit of all files takes two of them. It applies to the command, whichever options name them.
-	both := largeInput{"two options", 41 << 20, smallInput + "---\n", "# " + strings.Repeat("a", 1<<20) + "\n", "", "more than 80 MiB with", "diff YAML|--in-force YAML"}
-	both.write(t, "dir/large.yaml", 0)
-	both.write(t, "dir/second.yaml", 0)
-	both.check(t, strings.NewReplacer("YAML", "dir/large.yaml", "small.yaml", "dir/second.yaml"))
-	project := largeInput{"two Compose files", 2200 << 10, "services:\n", "  s%d-%d: {image: a, command: " + strings.Repeat("a", 60) + "}\n", "", "at most 4 MiB", "simulate -f YAML"}
-	project.write(t, "dir/large.yaml", 0)
-	project.write(t, "dir/second.yaml", 0)
-	project.check(t, strings.NewReplacer("YAML", "dir/large.yaml -f dir/second.yaml"))
-	if *atLimits {
-		in := largeInput{"full directory", 39 << 20, list, podItem, "", "", offline + "|apply"}
-		in.write(t, "dir/large.yaml", 0)
-		in.write(t, "dir/second.yaml", 1_000_000)
-		in.check(t, strings.NewReplacer("YAML", "dir", "DIR", "dir"))
+	for _, in := range largeInputs() {
+		t.Run(in.name, func(t *testing.T) {
+			in.write(t, "dir/large.yaml", 0)
+			if in.twoFiles != nil {
+				in.write(t, "dir/second.yaml", 1_000_000)
+				defer os.Remove("dir/second.yaml")
+			}
+			paths := slices.Concat(in.twoFiles, []string{"YAML", "dir/large.yaml", "OTHER", "dir/large.yaml", "DIR", "dir"})
+			for _, line := range readers {
+				if regexp.MustCompile(in.commands).MatchString(line) {
+					t.Run(line, func(t *testing.T) { in.check(t, strings.NewReplacer(paths...).Replace(line)) })
+				}
+			}
+		})
 	}
 }
 
-// check runs the readers that get the input. paths replaces the words that stand for it.
-func (in largeInput) check(t *testing.T, paths *strings.Replacer) {
-	for _, line := range readers {
-		if !regexp.MustCompile(in.commands).MatchString(line) {
-			continue
-		}
-		cmd := exec.Command("sh", "-c", "ulimit -d 1048576 && exec bulkhead "+paths.Replace(line))
-		cmd.Env = append(os.Environ(), "BULKHEAD_SOCKET=absent.sock", "GOMEMLIMIT=")
-		output, err := cmd.CombinedOutput()
-		if cmd.ProcessState == nil {
-			t.Fatal(err)
-		}
-		took := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
-		t.Logf("%s: %s: %v, %d MiB", in.name, line, took, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss>>10)
+// check runs a command that reads the input.
+func (in largeInput) check(t *testing.T, args string) {
+	cmd := exec.Command("sh", "-c", "ulimit -d 1048576 && exec bulkhead "+args)
+	cmd.Env = append(os.Environ(), "BULKHEAD_SOCKET=absent.sock", "GOMEMLIMIT=", "GOGC=")
+	output, err := cmd.CombinedOutput()
+	if cmd.ProcessState == nil {
+		t.Fatal(err)
+	}
+	took := cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()
+	t.Logf("%v, %d MiB", took, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss>>10)
 
-		switch code := cmd.ProcessState.ExitCode(); {
-		case in.limit == "" && (code < 0 || code == 2): // invalid input, or a crash
-			t.Errorf("%s: %s: got %v, want it to be read\n%.400s", in.name, line, err, output)
-		case in.limit != "" && (code <= 0 || !regexp.MustCompile(in.limit).Match(output) || took > 2*time.Second):
-			t.Errorf("%s: %s: got %v after %v, want %q within 2 s\n%.400s", in.name, line, err, took, in.limit, output)
-		}
+	switch code := cmd.ProcessState.ExitCode(); {
+	case in.limit == "" && (code < 0 || code == 2): // invalid input, or a crash
+		t.Errorf("got %v, want it to be read\n%.400s", err, output)
+	case in.limit != "" && (code <= 0 || !regexp.MustCompile(in.limit).Match(output) || took > 2*time.Second):
+		t.Errorf("got %v after %v, want %q within 2 s\n%.400s", err, took, in.limit, output)
 	}
 }

@@ -195,7 +195,7 @@ func (env *Env) ReadPolicies(paths []string) ([]api.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckRequestSize(files); err != nil {
+	if err := env.CheckRequestSize(files); err != nil {
 		return nil, err
 	}
 	for _, f := range files {

@@ -8,9 +8,11 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/kube"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // CheckOutLimits refuses a folder of --out that exceeds the limits of input, before the command does anything else.
@@ -28,19 +30,37 @@ func CheckOutLimits(cmd *cobra.Command) error {
 // inputBudget adds up the files that one command reads. A file that it reads twice counts once.
 type inputBudget struct {
 	manifest.Budget
-	counted map[string]bool
+	counted map[string]policyShare // by file
+}
+
+// policyShare is the part of a file that consists of policies.
+type policyShare struct{ bytes, count int }
+
+// policies returns the totals of the files so far. The count excludes the policies of other engines.
+func (b *inputBudget) policies() policyShare {
+	total := policyShare{bytes: b.PolicyBytes}
+	for t, n := range b.Policies {
+		if policy.IsPolicy(t.APIVersion, t.Kind) {
+			total.count += n
+		}
+	}
+	return total
 }
 
 func (b *inputBudget) add(name string, text []byte) error {
-	if b.counted[name] {
+	if _, found := b.counted[name]; found {
 		return nil
 	}
 	if b.counted == nil {
-		b.counted = map[string]bool{}
+		b.counted = map[string]policyShare{}
 	}
-	err := b.Add(name, text)
-	b.counted[name] = err == nil
-	return err
+	before := b.policies()
+	if err := b.Add(name, text); err != nil {
+		return err
+	}
+	after := b.policies()
+	b.counted[name] = policyShare{after.bytes - before.bytes, after.count - before.count}
+	return nil
 }
 
 func fitsRequest(files []api.File) bool {
@@ -51,19 +71,25 @@ func fitsRequest(files []api.File) bool {
 	return size <= change.MaxPolicyBytes
 }
 
-// CheckRequestSize refuses files with more policies than one request may have. It parses none of them.
-func CheckRequestSize(files []api.File) error {
-	if fitsRequest(files) {
-		return nil
-	}
-	var budget manifest.Budget
+// CheckRequestSize refuses a result of [Env.ReadFiles] with more policies than one request may have. It parses nothing.
+func (env *Env) CheckRequestSize(files []api.File) error {
+	size := 0
 	for _, f := range files {
-		if err := budget.Add(f.Name, []byte(f.Data)); err != nil {
-			return err
-		}
-		if budget.PolicyBytes > change.MaxPolicyBytes {
+		if size += env.input.counted[f.Name].bytes; size > change.MaxPolicyBytes {
 			return fmt.Errorf("%s: more than %d MiB of policies with the files before it; apply them in parts",
 				f.Name, change.MaxPolicyBytes>>20)
+		}
+	}
+	return env.CheckPolicyCount(files)
+}
+
+// CheckPolicyCount refuses a result of [Env.ReadFiles] with more policies than a node may have. It parses nothing.
+func (env *Env) CheckPolicyCount(files []api.File) error {
+	count := 0
+	for _, f := range files {
+		if count += env.input.counted[f.Name].count; count > state.MaxPolicies {
+			return fmt.Errorf("%s: more than %d policies with the files before it, which is the limit of a node; pass fewer policies",
+				f.Name, state.MaxPolicies)
 		}
 	}
 	return nil

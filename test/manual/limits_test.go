@@ -42,12 +42,13 @@ var limits = []struct{ dir, name, unit, what, then string }{
 // inputLimits are those of the files that a command reads.
 var inputLimits = []struct{ dir, name, unit, what string }{
 	{"internal/text/manifest", "MaxFileBytes", "bytes", "one file of manifests or policies"},
-	{"internal/text/manifest", "MaxInputBytes", "bytes", "all such files, counting policies three times; a daemon or a cluster takes [fewer](#other-limits)"},
+	{"internal/text/manifest", "MaxInputBytes", "bytes", "all such files, counting policies three times; a daemon, a cluster, `exposure` and `policy simulate --flows` take [fewer](#other-limits)"},
 	{"internal/text/manifest", "maxInputObjects", "", "their objects"},
 	{"internal/text/manifest", "maxInputValues", "", "their values"},
 	{"internal/text/manifest", "maxObjectValues", "", "values of one object, or of one item of a list"},
 	{"internal/cli/release", "maxComposeFile", "bytes", "the files of a Compose project, or one that they refer to"},
 	{"internal/cli/release", "maxComposeValues", "", "values of one Compose file, as in Compose"},
+	{"internal/cli/release", "maxComposeServices", "", "services of a Compose project"},
 	{"internal/cli", "maxProbesFile", "bytes", "a file of `--probes` or `--flows`"},
 	{"internal/cli", "maxImport", "bytes", "a file of `flows import`"},
 	{"internal/cli", "maxLintConfig", "bytes", "the configuration of `policy lint`"},

@@ -20,8 +20,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/kube"
 )
 
-// StandInPrefix begins the ID of a listed workload that stands for a service between its runs. Like a pod of a manifest,
-// it gets a made-up address.
+// StandInPrefix begins the ID of a workload that stands for a service between its runs. In a list of workloads, it gets a
+// made-up address, like a pod of a manifest.
 const StandInPrefix = "stand-in:"
 
 // looksLikeExport reports whether data starts like a list, as "bulkhead workloads" output does. Kubernetes

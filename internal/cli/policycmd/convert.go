@@ -1,6 +1,7 @@
 package policycmd
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"maps"
@@ -125,8 +126,11 @@ func convertAll(input *offline.Input, files []api.File, kind string, options mig
 	for i := range out {
 		options.Reserved = append(options.Reserved, out[i].Key())
 	}
-	options.Inventory = input.Cluster.View()
-	c.Objects = convertForeign(files, options)
+	// A policy of another engine is among the objects that were not read, or in an invalid file.
+	if len(input.Inventory.Unread)+len(input.Skipped) > 0 {
+		options.Inventory = input.Cluster.View()
+		c.Objects = convertForeign(files, options)
+	}
 	for _, r := range c.Objects {
 		out = append(out, r.Policies...)
 	}
@@ -168,6 +172,7 @@ func (c *converted) outcome(kind string, inputErr error) error {
 	return nil
 }
 
+// printConverted prints nothing unless it can marshal all policies, because the output is often piped to apply.
 func (a *app) printConverted(c *converted, out []policy.Policy) error {
 	for _, p := range out {
 		text, err := policy.Marshal(p)
@@ -188,6 +193,12 @@ func (a *app) printConverted(c *converted, out []policy.Policy) error {
 			fmt.Fprintln(a.Err, " ", quote.Text(reason.String()))
 		}
 	}
-	_, err := fmt.Fprint(a.Out, strings.Join(c.Policies, "---\n"))
-	return err
+	w := bufio.NewWriter(a.Out) // it keeps its first error for Flush
+	for i, text := range c.Policies {
+		if i > 0 {
+			fmt.Fprint(w, "---\n")
+		}
+		fmt.Fprint(w, text)
+	}
+	return w.Flush()
 }

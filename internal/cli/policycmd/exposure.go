@@ -16,7 +16,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
-	"github.com/bulkhead-firewall/bulkhead/internal/policytools/flowfile"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -130,15 +129,25 @@ func (a *app) nothingSelected(ctx context.Context, r api.ExposureRequest) error 
 
 // exposureInput reads the files.
 func (a *app) exposureInput(f *exposureFlags) (*exposure.Input, error) {
-	input, err := a.readForEvaluation(f.paths)
+	files, err := a.readNodeState(f.paths)
 	if err != nil {
 		return nil, err
 	}
-	recording := &flowfile.Recording{}
+	flows, err := a.readFlows(f.flows)
+	if err != nil {
+		return nil, err
+	}
+
+	recording, err := parseRecording(f.flows, flows)
+	if err != nil {
+		return nil, err
+	}
+	input, err := a.parseForEvaluation(files)
+	if err != nil {
+		return nil, err
+	}
 	if f.flows == "" {
 		a.Warn("without --flows, no permission counts as used")
-	} else if recording, err = a.readRecording(f.flows); err != nil {
-		return nil, err
 	}
 
 	now := time.Now()

@@ -20,6 +20,12 @@ func (a *app) readOffline(paths []string) (*offline.Input, error) {
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
+	return a.parseOffline(files)
+}
+
+// parseOffline is the second half of [app.readOffline]. A command with several inputs reads all before it parses any, so
+// that it refuses large input quickly.
+func (a *app) parseOffline(files []api.File) (*offline.Input, error) {
 	input, err := offline.Parse(files)
 	if err != nil {
 		return nil, cli.BadInput(err)
@@ -37,7 +43,15 @@ func (a *app) reportIgnored(input *offline.Input) {
 
 // readForEvaluation is [app.readOffline] for commands that evaluate connections.
 func (a *app) readForEvaluation(paths []string) (*offline.Input, error) {
-	input, err := a.readOffline(paths)
+	files, err := a.ReadFiles(paths)
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	return a.parseForEvaluation(files)
+}
+
+func (a *app) parseForEvaluation(files []api.File) (*offline.Input, error) {
+	input, err := a.parseOffline(files)
 	if err == nil {
 		a.UseDirectory(directory.OfView(input.Cluster.View()))
 		a.warnDefaultNamespace(input)
@@ -79,12 +93,32 @@ func (a *app) readProposed(paths []string) ([]api.File, error) {
 	return files, err
 }
 
-// readRecording reads saved output of "bulkhead graph -o json" or "bulkhead flows -o json".
-func (a *app) readRecording(name string) (*flowfile.Recording, error) {
+// readNodeState reads files that a command evaluates as a node would, so that a node's limit of policies applies.
+func (a *app) readNodeState(paths []string) ([]api.File, error) {
+	files, err := a.ReadFiles(paths)
+	if err == nil {
+		err = a.CheckPolicyCount(files)
+	}
+	if err != nil {
+		return nil, cli.BadInput(err)
+	}
+	return files, nil
+}
+
+// readFlows reads the file of --flows. It returns nil if none is named.
+func (a *app) readFlows(name string) ([]byte, error) {
+	if name == "" {
+		return nil, nil
+	}
 	data, err := a.ReadText(name, "flows", maxProbesFile)
 	if err != nil {
 		return nil, cli.BadInput(err)
 	}
+	return data, nil
+}
+
+// parseRecording parses saved output of "bulkhead graph -o json" or "bulkhead flows -o json".
+func parseRecording(name string, data []byte) (*flowfile.Recording, error) {
 	recording, err := flowfile.Parse(data)
 	if err != nil {
 		return nil, cli.BadInput(fmt.Errorf("%s:%w", name, err))

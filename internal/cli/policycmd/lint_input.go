@@ -46,6 +46,10 @@ func (a *app) lint(ctx context.Context, f *lintFlags) (findings []lint.Finding, 
 }
 
 func (a *app) lintFiles(f *lintFlags, o lint.Options) (findings []lint.Finding, policies int, err error) {
+	flows, err := a.readFlows(f.flows)
+	if err != nil {
+		return nil, 0, err
+	}
 	files, readErr := a.ReadFiles(f.paths)
 	input, parseErr := a.parseRepository(f.paths, files)
 	readFindings, readErr := syntaxFindings(readErr)
@@ -63,7 +67,7 @@ func (a *app) lintFiles(f *lintFlags, o lint.Options) (findings []lint.Finding, 
 		err = needPolicies(input, f.paths)
 	}
 	if f.flows != "" && err == nil {
-		o.Recorded, err = a.recordedConnections(input.Cluster, f.flows)
+		o.Recorded, err = recordedConnections(input.Cluster, f.flows, flows)
 	}
 	view := input.Cluster.View()
 	if len(view.Workloads) == 0 {
@@ -99,12 +103,12 @@ func syntaxFindings(err error) ([]lint.Finding, error) {
 }
 
 // recordedConnections returns a connection from one client to each server of every edge that passed.
-func (a *app) recordedConnections(c *suite.Cluster, file string) ([]policy.Connection, error) {
+func recordedConnections(c *suite.Cluster, file string, flows []byte) ([]policy.Connection, error) {
 	view := c.View()
 	if len(view.Workloads) == 0 {
 		return nil, cli.BadInput(errors.New("--flows needs an inventory with pods, nodes, Services and endpoints; add it with -f"))
 	}
-	recording, err := a.readRecording(file)
+	recording, err := parseRecording(file, flows)
 	if err != nil {
 		return nil, err
 	}

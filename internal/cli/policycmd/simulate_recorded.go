@@ -22,17 +22,30 @@ import (
 
 // simulateRecorded previews the files with the traffic that is recorded in another file.
 func (a *app) simulateRecorded(ctx context.Context, paths, inForce []string, flows string) (simulation, error) {
-	recording, err := a.readRecording(flows)
+	flowsText, err := a.readFlows(flows)
 	if err != nil {
 		return simulation{}, err
 	}
-	input, err := a.readForEvaluation(paths)
+	files, err := a.readNodeState(paths)
+	if err != nil {
+		return simulation{}, err
+	}
+	inForceFiles, err := a.readNodeState(inForce)
+	if err != nil {
+		return simulation{}, err
+	}
+
+	recording, err := parseRecording(flows, flowsText)
+	if err != nil {
+		return simulation{}, err
+	}
+	input, err := a.parseForEvaluation(files)
 	if err != nil {
 		return simulation{}, err
 	}
 	active := map[state.PolicyRef]state.Policy{}
 	if len(inForce) > 0 {
-		base, err := a.readOffline(inForce)
+		base, err := a.parseOffline(inForceFiles)
 		if err != nil {
 			return simulation{}, err
 		}

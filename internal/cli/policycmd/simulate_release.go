@@ -91,7 +91,7 @@ func (a *app) reportEmpty(o *simulateOptions) error {
 func (a *app) readRelease(ctx context.Context, o *simulateOptions) (*release.Manifests, error) {
 	files, neighbours, err := a.ReadWithNeighbours(o.paths)
 	if err == nil && len(o.inForce) == 0 {
-		err = cli.CheckRequestSize(files)
+		err = a.CheckRequestSize(files)
 	} else if err == nil {
 		o.inForceFiles, err = a.ReadFiles(o.inForce) // without the Compose files in directories, which may be the release
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/policy/suite"
 )
 
@@ -39,11 +40,7 @@ DNS needs a rule, and an unknown address belongs to the world. Exits with 1 if a
 			if probes == "" {
 				return cli.Usage(cmd, "%s: no probes given, want --probes FILE or --probes -", cmd.CommandPath())
 			}
-			list, err := a.readProbes(probes)
-			if err != nil {
-				return cli.BadInput(err)
-			}
-			input, err := a.readForEvaluation(paths)
+			list, input, err := a.readProbesAndFiles(probes, paths)
 			if err != nil {
 				return err
 			}
@@ -64,12 +61,22 @@ DNS needs a rule, and an unknown address belongs to the world. Exits with 1 if a
 	return cmd
 }
 
-func (a *app) readProbes(name string) ([]suite.Probe, error) {
-	data, err := a.ReadText(name, "probes", maxProbesFile)
+func (a *app) readProbesAndFiles(probes string, paths []string) ([]suite.Probe, *offline.Input, error) {
+	data, err := a.ReadText(probes, "probes", maxProbesFile)
 	if err != nil {
-		return nil, err
+		return nil, nil, cli.BadInput(err)
 	}
-	return suite.ParseProbes(name, data)
+	files, err := a.ReadFiles(paths)
+	if err != nil {
+		return nil, nil, cli.BadInput(err)
+	}
+
+	list, err := suite.ParseProbes(probes, data)
+	if err != nil {
+		return nil, nil, cli.BadInput(err)
+	}
+	input, err := a.parseForEvaluation(files)
+	return list, input, err
 }
 
 // maxUnknown limits the probes with an unknown end that an error lists.

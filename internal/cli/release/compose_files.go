@@ -26,6 +26,9 @@ const maxComposeFile = 4 << 20
 // maxComposeValues is the limit of Compose's library for one document, which it takes a minute to notice.
 const maxComposeValues = 100_000
 
+// maxComposeServices limits a project, because the time to load and check it grows with the square of its services.
+const maxComposeServices = 2000
+
 // envFilesVariable lists the files that replace .env. The compose command reads it, and passes it to its library.
 const envFilesVariable = "COMPOSE_ENV_FILES"
 
@@ -64,6 +67,9 @@ func (m *Manifests) takeProject(ctx context.Context, files composeGroup, default
 		return fmt.Errorf("%s:1: %w; pass the output of: docker compose config", first, err)
 	}
 
+	if len(p.Services)+len(p.DisabledServices) > maxComposeServices { // with those of "include"
+		return errManyServices(first)
+	}
 	if err := checkEnvFileSizes(p); err != nil {
 		return err
 	}
@@ -91,12 +97,16 @@ func (m *Manifests) takeProject(ctx context.Context, files composeGroup, default
 func composeDetails(files composeGroup, rendered bool, unset unsetVariables) (details types.ConfigDetails, err error) {
 	var paths []string
 	size := 0
+	services := map[string]bool{}
 	for _, f := range files {
 		if size += len(f.Data); size > maxComposeFile {
 			return details, errLargeCompose(f.Name)
 		}
 		if f.values > maxComposeValues {
 			return details, fmt.Errorf("%s: a Compose file may have at most %d values; split the project", f.Name, maxComposeValues)
+		}
+		if maps.Copy(services, f.services); len(services) > maxComposeServices {
+			return details, errManyServices(f.Name)
 		}
 		paths = append(paths, f.Name)
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: f.Name, Content: []byte(f.Data)})
@@ -147,6 +157,10 @@ func checkEnvFileSizes(p *types.Project) error {
 
 func errLargeCompose(name string) error {
 	return fmt.Errorf("%s: the files of a Compose project may have at most %d MiB", name, maxComposeFile>>20)
+}
+
+func errManyServices(name string) error {
+	return fmt.Errorf("%s: a Compose project may have at most %d services; split it", name, maxComposeServices)
 }
 
 // largeFiles is a loader that refuses the files of "include" and "extends" that exceed the limit, and leaves others alone.

@@ -45,8 +45,20 @@ func outlineCompose(f api.File) (out composeFile, isCompose bool) {
 			return out, false
 		}
 		root, err := d.Root()
+		if err != nil {
+			return out, false
+		}
+		if root == nil {
+			continue
+		}
+		if out.values = max(out.values, countValues(root)); out.values > maxComposeValues { // takeProject refuses it
+			has := func(key string) bool { return manifest.Value(root, key) != nil }
+			out.includes = out.deploys() || !has("kind") && slices.ContainsFunc(composeKeys, has)
+			return out, out.includes
+		}
+
 		var top map[string]yaml.Node
-		if err != nil || root != nil && root.Decode(&top) != nil || top["kind"].Value != "" {
+		if root.Decode(&top) != nil || top["kind"].Value != "" {
 			return out, false
 		}
 		for key := range top {
@@ -56,9 +68,6 @@ func outlineCompose(f api.File) (out composeFile, isCompose bool) {
 			}
 		}
 		out.add(top)
-		if root != nil {
-			out.values = max(out.values, countValues(root))
-		}
 	}
 	return out, out.deploys() || keys > 0 && foreign == 0
 }

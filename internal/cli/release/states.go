@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -20,9 +21,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
-
-// standInPrefix begins the ID of a workload that is known only from the selector of a policy.
-const standInPrefix = "policy:"
 
 // firstFreeAddr is the first of the addresses that are made up for workloads that do not run yet. The range is reserved
 // for benchmarks (RFC 2544).
@@ -229,7 +227,7 @@ func standIns(set *policy.Set, view *identity.View) (out []identity.Workload) {
 		}
 		if view.Remembered(service) == nil {
 			out = append(out, identity.Workload{
-				ID:             standInPrefix + p.Key().String(),
+				ID:             offline.StandInPrefix + p.Key().String(),
 				Namespace:      p.Namespace,
 				Name:           service.Name,
 				Service:        service,

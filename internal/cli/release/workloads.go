@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -28,7 +29,7 @@ func (c *checker) checkPolicies(service identity.Service) {
 			case w.HostNetwork || len(c.after.own(w, d)) > 0: // it needs no policy, or has one
 			case len(c.before.own(old, d)) > 0:
 				lost = append(lost, c.before.own(old, d)[0].Key().String())
-			case old != nil && !strings.HasPrefix(old.ID, standInPrefix): // it had no policy before the release either
+			case old != nil && !strings.HasPrefix(old.ID, offline.StandInPrefix): // it had no policy before the release either
 			case len(c.after.set.Selecting(w, d)) == 0:
 				open = append(open, d.String())
 			default:
@@ -41,7 +42,7 @@ func (c *checker) checkPolicies(service identity.Service) {
 		addFinding(&c.report.Lost, service, lost,
 			"%s no longer selects it; keep its labels, or add a copy of the policy that selects the new ones")
 		addFinding(&c.report.Open, service, open, "no policy isolates its %s")
-		if len(lost) == 0 && (old == nil || strings.HasPrefix(old.ID, standInPrefix)) {
+		if len(lost) == 0 && (old == nil || strings.HasPrefix(old.ID, offline.StandInPrefix)) {
 			c.checkReplaced(w, len(open) > 0)
 		}
 		addFinding(&c.report.Closed, service, closed, "it has no policy of its own, so its "+c.words.Namespace()+"'s policies restrict its %s")
@@ -58,7 +59,7 @@ func (c *checker) checkReplaced(w *identity.Workload, isOpen bool) {
 		if project == "" {
 			related = len(w.Labels) > 0 && labels.SelectorFromValidatedSet(labels.Set(w.Labels)).Matches(labels.Set(old.Labels))
 		}
-		if !related || strings.HasPrefix(old.ID, standInPrefix) || slices.Contains(c.deployed, old.Service) {
+		if !related || strings.HasPrefix(old.ID, offline.StandInPrefix) || slices.Contains(c.deployed, old.Service) {
 			continue
 		}
 		wasIsolated := len(c.before.own(old, policy.Ingress))+len(c.before.own(old, policy.Egress)) > 0
@@ -121,7 +122,7 @@ const suggestedTrial = 30 * time.Minute
 func (c *checker) checkNew(service identity.Service) {
 	w := c.after.workloads[service][0]
 	runs := slices.ContainsFunc(c.before.workloads[service], func(old *identity.Workload) bool {
-		return !strings.HasPrefix(old.ID, standInPrefix)
+		return !strings.HasPrefix(old.ID, offline.StandInPrefix)
 	})
 	isolated := len(c.after.set.Selecting(w, policy.Ingress))+len(c.after.set.Selecting(w, policy.Egress)) > 0
 	if runs || c.world.remembered[service.String()] || w.HostNetwork || !isolated {

@@ -11,6 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/manifest"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -28,17 +29,27 @@ func ParseFolder(files *api.Folder) (*Folder, error) {
 		if err != nil {
 			return nil, err
 		}
-		lines := "\n" + strings.TrimPrefix(f.Data, "\ufeff")
+		lines := strings.Split(strings.TrimPrefix(f.Data, "\ufeff"), "\n")
 		for _, p := range parsed {
 			if p.Namespace == policy.DefaultNamespace && policytext.OmitsNamespace(p.Text) {
 				p.Namespace = cmp.Or(files.Namespace, p.Namespace)
 			}
-			// A document begins a line, unlike an item of a List.
-			out.editable[p.Key()] = strings.Contains(lines, "\n"+strings.TrimRight(p.Text, "\n"))
+			out.editable[p.Key()] = isDocument(&p, lines)
 			out.Policies = append(out.Policies, p)
 		}
 	}
 	return out, nil
+}
+
+// isDocument reports whether the text of a policy begins one of a file's lines, unlike that of an item of a List. It
+// searches only around the policy's position, because a file may have thousands of policies.
+func isDocument(p *policy.Policy, lines []string) bool {
+	text := strings.TrimRight(p.Text, "\n")
+	height := strings.Count(text, "\n") + 1
+	_, line, _ := manifest.CutSource(p.Source)
+	end := min(line+height, len(lines))
+	around := lines[min(max(line-height, 0), end):end]
+	return strings.Contains("\n"+strings.Join(around, "\n"), "\n"+text)
 }
 
 // Editable reports whether a policy is a document of the folder. No other policy may be copied into it, because the copy

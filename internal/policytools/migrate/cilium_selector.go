@@ -79,7 +79,7 @@ func (r ruleContext) ciliumEndpoints(v value) []policy.Peer {
 	peers := r.podPeers(v, t)
 	// Cilium requires the namespace label only in cluster-wide selectors that do not mention it. Otherwise,
 	// purely negative selectors also match identities without pod labels: nodes and the world.
-	podsOnly := v.object.Namespace == "" && !strings.Contains(fmt.Sprint(v.data), ciliumNamespace)
+	podsOnly := v.object.Namespace == "" && !strings.Contains(fmt.Sprint(v.plain()), ciliumNamespace)
 	if !podsOnly && t.matches(nil) {
 		v.report(Exact, "has only negative conditions, so it also matches nodes and the world, as in Cilium")
 		peers = append(peers, notPods(nil)...)

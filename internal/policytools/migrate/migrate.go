@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -48,10 +49,25 @@ func New(options Options) *Converter {
 
 // IsForeign reports whether a kind is a network policy or address group that Bulkhead does not read directly.
 func IsForeign(group, kind string) bool {
-	if isGroup(group, kind) {
+	if isGroup(group, kind) || isMistyped(group, kind) {
 		return true
 	}
 	return strings.HasSuffix(kind, "NetworkPolicy") && strings.Contains(group, ".") && !policy.IsPolicy(group+"/v1", kind)
+}
+
+// convertedKinds are the kinds of Cilium and Calico that have a conversion.
+var convertedKinds = []string{
+	"CiliumNetworkPolicy", "CiliumClusterwideNetworkPolicy", "CiliumCIDRGroup",
+	"NetworkPolicy", "GlobalNetworkPolicy", "NetworkSet", "GlobalNetworkSet",
+}
+
+// isMistyped reports whether a kind of Cilium or Calico is a typo. Skipping it would silently omit a policy.
+func isMistyped(group, kind string) bool {
+	if group != "cilium.io" && !isCalico(group) || slices.Contains(convertedKinds, kind) {
+		return false
+	}
+	nonASCII := strings.ContainsFunc(kind, func(r rune) bool { return r > unicode.MaxASCII })
+	return nonASCII || policy.Nearest(kind, convertedKinds) != ""
 }
 
 // Reads reports whether a kind of another engine is converted, or describes the cluster to the converter.
@@ -117,7 +133,9 @@ func (c *Converter) withoutDuplicates() []*object {
 	seen := map[policy.Key]*object{}
 	for _, o := range c.objects {
 		first := seen[o.Key()]
-		same := func(field string) bool { return reflect.DeepEqual(first.root.get(field).data, o.root.get(field).data) }
+		same := func(field string) bool {
+			return reflect.DeepEqual(first.root.get(field).plain(), o.root.get(field).plain())
+		}
 		switch {
 		case o.Status == Invalid: // decode has reported why
 		case first == nil:

@@ -118,6 +118,26 @@ func TestRefused(t *testing.T) {
 	}
 }
 
+func TestMistypedKinds(t *testing.T) {
+	for _, tt := range []struct {
+		apiVersion, kind string
+		reported         bool
+	}{
+		{"cilium.io/v2", "CiliumNetworkPolicy.", true},
+		{"cilium.io/v2", "ciliumnetworkpolicy", true},
+		{"cilium.io/v2", "ＣｉｌｉｕｍＮｅｔｗｏｒｋＰｏｌｉｃｙ", true},
+		{"projectcalico.org/v3", "GlobalNetworkPolcy", true},
+		{"cilium.io/v2", "CiliumNode", false},
+		{"cilium.io/v2", "CiliumLocalRedirectPolicy", false},
+		{"projectcalico.org/v3", "IPPool", false},
+	} {
+		results, _ := convert(t, doc(tt.apiVersion, tt.kind, "name: a", ""), false)
+		if got := len(results) == 1 && results[0].Status == NotConvertible; got != tt.reported {
+			t.Errorf("%s: got %v, want it reported as not convertible: %t", tt.kind, results, tt.reported)
+		}
+	}
+}
+
 func TestNotes(t *testing.T) {
 	for _, tt := range []struct{ input, want string }{
 		{web(`ingress: [], egress: [{}]`), "has no ingress rules"},

@@ -93,13 +93,15 @@ func isContext(apiVersion, group, kind string) bool {
 }
 
 func (o *object) decode(doc manifest.Document, n *yaml.Node) {
-	o.root = value{object: o, node: n}
+	o.root = value{object: o, tree: tree{line: n.Line}}
 	o.Source = o.root.source()
 	manifest.Settle(n, false)
-	if err := n.Decode(&o.root.data); err != nil {
+	var decoded any
+	if err := n.Decode(&decoded); err != nil {
 		o.root.invalid("line %s", doc.Place(err))
 		return
 	}
+	o.root.tree = newTree("", decoded, n)
 	meta := o.root.get("metadata")
 	o.Name = meta.get("name").text()
 	if o.Name == "" {

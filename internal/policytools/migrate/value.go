@@ -3,7 +3,6 @@ package migrate
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"net/netip"
 	"reflect"
 	"slices"
@@ -21,13 +20,12 @@ import (
 // invalid and return a zero value, so callers need no error handling.
 type value struct {
 	object *object
-	data   any        // nil if absent or null
-	node   *yaml.Node // the value's node, or its nearest ancestor that is written out
-	path   string
+	tree
+	path string
 }
 
 func (v value) source() string {
-	return fmt.Sprintf("%s:%d", v.object.file, v.object.offset+v.node.Line)
+	return fmt.Sprintf("%s:%d", v.object.file, v.object.offset+v.line)
 }
 
 // child returns a field of a mapping, or n if there is no such field.
@@ -43,11 +41,18 @@ func as[T any](v value, want string) T {
 	return out
 }
 
-func (v value) present() bool          { return v.data != nil }
-func (v value) text() string           { return as[string](v, "a string") }
-func (v value) boolean() bool          { return as[bool](v, "true or false") }
-func (v value) fields() map[string]any { return as[map[string]any](v, "a mapping") }
-func (v value) keys() []string         { return slices.Sorted(maps.Keys(v.fields())) }
+func (v value) present() bool   { return v.data != nil }
+func (v value) text() string    { return as[string](v, "a string") }
+func (v value) boolean() bool   { return as[bool](v, "true or false") }
+func (v value) fields() mapping { return as[mapping](v, "a mapping") }
+
+// keys returns the keys of a mapping, sorted.
+func (v value) keys() (out []string) {
+	for _, field := range v.fields() {
+		out = append(out, field.key)
+	}
+	return out
+}
 
 // filled reports whether the value is present and is not an empty string, list or mapping.
 func (v value) filled() bool {
@@ -59,21 +64,17 @@ func (v value) filled() bool {
 }
 
 func (v value) get(key string) value {
-	return value{
-		object: v.object,
-		data:   v.fields()[key],
-		node:   child(v.node, key),
-		path:   strings.TrimPrefix(v.path+"."+key, "."),
+	field, found := v.fields().find(key)
+	if !found {
+		field.line = v.line
 	}
+	return value{object: v.object, tree: field, path: strings.TrimPrefix(v.path+"."+key, ".")}
 }
 
 func (v value) items() []value {
 	var out []value
-	for i, data := range as[[]any](v, "a list") {
-		item := value{object: v.object, data: data, node: v.node, path: fmt.Sprintf("%s[%d]", v.path, i)}
-		if v.node.Kind == yaml.SequenceNode && i < len(v.node.Content) {
-			item.node = v.node.Content[i]
-		}
+	for i, t := range as[sequence](v, "a list") {
+		item := value{object: v.object, tree: t, path: fmt.Sprintf("%s[%d]", v.path, i)}
 		if !item.present() {
 			item.invalid("the list item is empty")
 		}

@@ -51,6 +51,11 @@ func (d Document) largeList() *list {
 	if !isTooLarge(d.Text) {
 		return nil
 	}
+	return d.outline()
+}
+
+// outline returns the outline of a list that has items, and nil for any other document.
+func (d Document) outline() *list {
 	outline := outlineYAML
 	if looksLikeJSON(d.Text) {
 		outline = outlineJSON

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 )
 
 // The limits of the input of one command. Together they keep it within 1 GiB of memory. Each is checked without parsing,
@@ -62,7 +63,9 @@ func ReadAll(name string, r io.Reader, limit int64) ([]byte, error) {
 type Budget struct {
 	bytes, values, objects int
 
-	PolicyBytes int // of the objects whose kind is that of a policy
+	// These cover the objects whose kind is that of a policy, of any engine.
+	PolicyBytes int
+	Policies    map[Type]int
 }
 
 // Add counts the result of [Text], and returns an error that names the limit if the files exceed one.
@@ -84,10 +87,14 @@ func (b *Budget) Add(name string, text []byte) error {
 		return exceeds(maxInputObjects, "objects")
 	}
 
+	if b.Policies == nil {
+		b.Policies = map[Type]int{}
+	}
 	for _, d := range Split(text) {
 		objects := []span{{0, len(d.Text)}}
-		if l := d.largeList(); l != nil {
-			objects = l.items
+		var ofItems Type // the items of a typed list need not repeat it
+		if l := d.outline(); l != nil {
+			objects, ofItems = l.items, typeOf(l.opening)
 		}
 		if b.objects += len(objects); b.objects > maxInputObjects {
 			return exceeds(maxInputObjects, "objects")
@@ -97,8 +104,13 @@ func (b *Budget) Add(name string, text []byte) error {
 			if isTooLarge(object) {
 				return InFile(name, errTooLarge(d.Line+bytes.Count(d.Text[:s.start], []byte{'\n'})))
 			}
-			if hasPolicyKind(object) {
+			t := ofItems
+			if t.Kind == "" {
+				t = typeOf(object)
+			}
+			if t.isPolicy() {
 				b.PolicyBytes += len(object)
+				b.Policies[t]++
 			}
 		}
 		if b.bytes+(policyWeight-1)*b.PolicyBytes > MaxInputBytes {
@@ -136,22 +148,33 @@ func errTooLarge(line int) error {
 	return &SyntaxError{line, 1, fmt.Sprintf("more than %d values in one object; split it", maxObjectValues)}
 }
 
-// hasPolicyKind reports whether the first kind in an object is that of a policy. In a list, that is the kind of its first item.
-func hasPolicyKind(object []byte) bool {
+// Type is the apiVersion and the kind of an object.
+type Type struct{ APIVersion, Kind string }
+
+// typeOf returns the first apiVersion and the first kind in an object, without parsing it. For a list, the kind is that of
+// its items, or empty if the text does not have it.
+func typeOf(object []byte) Type {
+	return Type{firstValue(object, "apiVersion"), strings.TrimSuffix(firstValue(object, "kind"), "List")}
+}
+
+func (t Type) isPolicy() bool { return strings.HasSuffix(t.Kind, "Policy") || t.Kind == "AddressGroup" }
+
+// firstValue returns the word after the first occurrence of a key, or "".
+func firstValue(object []byte, key string) string {
 	const longest = 64
 	for {
-		_, rest, found := bytes.Cut(object, []byte("kind"))
+		_, rest, found := bytes.Cut(object, []byte(key))
 		if !found {
-			return false
+			return ""
 		}
 		object = rest
 		if rest, found = bytes.CutPrefix(bytes.TrimLeft(rest, `"' `), []byte(":")); found {
-			kind := bytes.TrimLeft(rest[:min(len(rest), longest)], `"' `)
-			if end := bytes.IndexAny(kind, "\"', }\r\n"); end >= 0 {
-				kind = kind[:end]
+			word := bytes.TrimLeft(rest[:min(len(rest), longest)], `"' `)
+			if end := bytes.IndexAny(word, "\"', }\r\n"); end >= 0 {
+				word = word[:end]
 			}
-			if kind = bytes.TrimSuffix(kind, []byte("List")); len(kind) > 0 {
-				return bytes.HasSuffix(kind, []byte("Policy")) || string(kind) == "AddressGroup"
+			if len(word) > 0 && string(word) != "List" {
+				return string(word)
 			}
 		}
 	}

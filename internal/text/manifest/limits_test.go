@@ -2,6 +2,7 @@ package manifest
 
 import (
 	"fmt"
+	"maps"
 	"strconv"
 	"strings"
 	"testing"
@@ -68,6 +69,8 @@ func TestBudget(t *testing.T) {
 		{"a: '" + strings.Repeat(commas, 49) + "'\n", 8, "more than 7000000 values with"},
 		{strings.Repeat("---\na: b\n", 50_000), 3, "more than 100000 objects"},
 		{`{"kind": "NetworkPolicy", "a": "` + strings.Repeat("a", 11<<20) + `"}`, 3, "more than 80 MiB, counting policies 3 times"},
+		{"kind: List\nitems:\n" + strings.Repeat("- a: b\n", 50_000), 3, "more than 100000 objects"},
+		{`{"kind": "NetworkPolicyList", "items": [{"a": "` + strings.Repeat("a", 11<<20) + `"}]}`, 3, "counting policies 3 times"},
 		{"a: b\n---\n" + large, 1, "a.yaml:2:1: more than 1000000 values in one object"},
 		{"kind: List\nitems:\n- a: b\n- " + large, 1, "a.yaml:4:1: more than 1000000 values in one object"},
 		{"kind: Pod\nitems:\n" + strings.Repeat("- '"+commas+"'\n", 51), 1, "values in one object"},
@@ -79,6 +82,20 @@ func TestBudget(t *testing.T) {
 			if n < tt.files && err != nil || n == tt.files && (err == nil || !strings.Contains(err.Error(), tt.want)) {
 				t.Errorf("file %d: got %v, want %q at file %d", n, err, tt.want, tt.files)
 			}
+		}
+	}
+}
+
+func TestBudgetCountsPolicies(t *testing.T) {
+	want := map[Type]int{{"a.example/v1", "Policy"}: 2}
+	for name, text := range map[string]string{
+		"documents":  "apiVersion: a.example/v1\nkind: Policy\n---\nkind: Pod\n---\n{kind: 'Policy', apiVersion: a.example/v1}\n",
+		"list":       "apiVersion: v1\nitems:\n- kind: Pod\n" + strings.Repeat("- apiVersion: a.example/v1\n  kind: Policy\n", 2) + "kind: List\n",
+		"typed list": `{"kind": "PolicyList", "apiVersion": "a.example/v1", "items": [{}, {"owner": {"kind": "Job"}}]}`,
+	} {
+		var b Budget
+		if err := b.Add("a.yaml", []byte(text)); err != nil || !maps.Equal(b.Policies, want) {
+			t.Errorf("%s: got %v, %v; want %v", name, b.Policies, err, want)
 		}
 	}
 }

@@ -51,6 +51,7 @@ func TestDocuments(t *testing.T) {
 		{"half of JSON", "{\"kind\":\"A\"}\n{\"kind\":\n", "f:3:1: not JSON: unexpected EOF"},
 		{"a tab", "kind: A\nspec:\n\ta: b\n", "f:3:2: not YAML: found character that cannot start any token; the line is indented with a tab, but YAML requires spaces"},
 		{"a no-break space", "kind: A\nspec:\u00a0\n  a: b\n", "f:2:1: not YAML: could not find expected ':'; the line contains a no-break space, often copied from a web page; use a plain space"},
+		{"an earlier no-break space", "name:\u00a0a\n# b\nc:\n  d: e\n", "f:4:3: not YAML: did not find expected <document start>; line 1 has a no-break space after its colon; use a plain space"},
 		{"a merge conflict", "a:\n<<<<<<< HEAD\n  b: 1\n=======\n  b: 2\n>>>>>>> x\n", "f:2:1: not YAML: could not find expected ':'; the file has a merge conflict at the line that begins with <<<<<<<; resolve it"},
 		{"a web page", "<!DOCTYPE html>\n<html>\n", "f:1:1: a web page; download the raw file instead"},
 		{"no such file", "404: Not Found", "f:1:1: a server's \"not found\" response; check the download URL"},

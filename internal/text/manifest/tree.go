@@ -178,6 +178,10 @@ func (d Document) likelyCause(message string, lines [][]byte, line int) string {
 	case strings.HasPrefix(message, "mapping values"):
 		return `; the line is indented deeper than the one above, or has a second ": "`
 	}
+	if at := bytes.Index(d.Text, []byte(":\u00a0")); at >= 0 { // the parser may fail many lines later
+		line, _ := positionOf(d.Text, at)
+		return fmt.Sprintf("; line %d has a no-break space after its colon; use a plain space", d.Line+line-1)
+	}
 	return ""
 }
 
