@@ -196,8 +196,8 @@ func largeInputs() []largeInput {
 
 		manifests = "YAML|DIR"
 		requests  = "(apply|simulate) -f YAML$"
-		ofNode    = "(apply|delete|diff|simulate|exposure) -f YAML$|YAML --flows"
-		offline   = "(convert|engines|explain|lint|verdicts).* -f YAML|--in-force YAML$|--in-force .* DIR"
+		ofNode    = "(apply|delete|diff|simulate|exposure) -f YAML|--in-force YAML|--out DIR"
+		offline   = "(convert|engines|explain|lint|verdicts).* -f YAML"
 		compose   = "simulate -f YAML$"
 	)
 	values := strings.Repeat("a,", 1000)
@@ -228,13 +228,13 @@ func largeInputs() []largeInput {
 
 	const (
 		pod     = "- {apiVersion: v1, kind: Pod, metadata: {name: a-%d, namespace: b, labels: {app: a-%d}}}\n"
-		cluster = offline + "|exposure -f YAML"
+		cluster = offline + "|exposure -f YAML|--in-force YAML$|--in-force .* DIR"
 	)
 	return append(inputs, []largeInput{
 		{"full dump", 63 << 20, list, podItem, "", "", cluster + "|apply", nil},
 		{"full of objects", 8 << 20, list, pod, "", "", cluster, nil},
 		{"full of policies", 26 << 20, smallInput, policyInput, "", "", offline, nil},
-		{"full node", 8 << 20, smallInput, policyInput, "", "", ofNode, nil},
+		{"full node", 7600 << 10, smallInput, policyInput, "", "", "exposure -f YAML|simulate.*(YAML|DIR)", nil},
 		{"full directory", 39 << 20, list, podItem, "", "", cluster + "|apply", []string{"YAML", "dir"}},
 		{"full of Cilium policies", 26 << 20, smallInput, ciliumInput, "", "", "(convert|lint) -f YAML", nil},
 		{"full directory for Cilium", 39 << 20, fmt.Sprintf(ciliumInput, 0, 0) + "---\n" + list, podItem, "", "",
@@ -279,6 +279,9 @@ func TestInputLimits(t *testing.T) {
 	}
 }
 
+// namesLimit matches a refusal. The commands that change policies exit with 1 after it, as they do without a daemon.
+var namesLimit = regexp.MustCompile(`(?m)^bulkhead: .*(more than|larger than|at most) \d+`)
+
 // check runs a command that reads the input.
 func (in largeInput) check(t *testing.T, args string) {
 	cmd := exec.Command("sh", "-c", "ulimit -d 1048576 && exec bulkhead "+args)
@@ -291,7 +294,7 @@ func (in largeInput) check(t *testing.T, args string) {
 	t.Logf("%v, %d MiB", took, cmd.ProcessState.SysUsage().(*syscall.Rusage).Maxrss>>10)
 
 	switch code := cmd.ProcessState.ExitCode(); {
-	case in.limit == "" && (code < 0 || code == 2): // invalid input, or a crash
+	case in.limit == "" && (code < 0 || code == 2 || namesLimit.Match(output)): // invalid input, a crash or a refusal
 		t.Errorf("got %v, want it to be read\n%.400s", err, output)
 	case in.limit != "" && (code <= 0 || !regexp.MustCompile(in.limit).Match(output) || took > 2*time.Second):
 		t.Errorf("got %v after %v, want %q within 2 s\n%.400s", err, took, in.limit, output)

@@ -21,8 +21,13 @@ func CheckOutLimits(cmd *cobra.Command) error {
 	if out == nil || out.Value.String() == "" {
 		return nil
 	}
-	if err := folder.CheckLimits(out.Value.String()); err != nil {
+	budget, err := folder.CheckLimits(out.Value.String())
+	if err != nil {
 		return BadInput(err)
+	}
+	if policiesOf(&budget).count > state.MaxPolicies {
+		return BadInput(fmt.Errorf("%s: more than %d policies, which is the limit of a node; use a directory with fewer",
+			out.Value, state.MaxPolicies))
 	}
 	return nil
 }
@@ -36,8 +41,8 @@ type inputBudget struct {
 // policyShare is the part of a file that consists of policies.
 type policyShare struct{ bytes, count int }
 
-// policies returns the totals of the files so far. The count excludes the policies of other engines.
-func (b *inputBudget) policies() policyShare {
+// policiesOf returns the totals of the files so far. The count excludes the policies of other engines.
+func policiesOf(b *manifest.Budget) policyShare {
 	total := policyShare{bytes: b.PolicyBytes}
 	for t, n := range b.Policies {
 		if policy.IsPolicy(t.APIVersion, t.Kind) {
@@ -54,11 +59,11 @@ func (b *inputBudget) add(name string, text []byte) error {
 	if b.counted == nil {
 		b.counted = map[string]policyShare{}
 	}
-	before := b.policies()
+	before := policiesOf(&b.Budget)
 	if err := b.Add(name, text); err != nil {
 		return err
 	}
-	after := b.policies()
+	after := policiesOf(&b.Budget)
 	b.counted[name] = policyShare{after.bytes - before.bytes, after.count - before.count}
 	return nil
 }

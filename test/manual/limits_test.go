@@ -42,7 +42,7 @@ var limits = []struct{ dir, name, unit, what, then string }{
 // inputLimits are those of the files that a command reads.
 var inputLimits = []struct{ dir, name, unit, what string }{
 	{"internal/text/manifest", "MaxFileBytes", "bytes", "one file of manifests or policies"},
-	{"internal/text/manifest", "MaxInputBytes", "bytes", "all such files, counting policies three times; a daemon, a cluster, `exposure` and `policy simulate --flows` take [fewer](#other-limits)"},
+	{"internal/text/manifest", "MaxInputBytes", "bytes", "all such files, counting policies three times; a daemon, a cluster, `--out`, `exposure` and `policy simulate` take [fewer](#other-limits)"},
 	{"internal/text/manifest", "maxInputObjects", "", "their objects"},
 	{"internal/text/manifest", "maxInputValues", "", "their values"},
 	{"internal/text/manifest", "maxObjectValues", "", "values of one object, or of one item of a list"},

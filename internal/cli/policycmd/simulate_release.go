@@ -93,10 +93,14 @@ func (a *app) readRelease(ctx context.Context, o *simulateOptions) (*release.Man
 	if err == nil && len(o.inForce) == 0 {
 		err = a.CheckRequestSize(files)
 	} else if err == nil {
-		o.inForceFiles, err = a.ReadFiles(o.inForce) // without the Compose files in directories, which may be the release
+		err = a.CheckPolicyCount(files)
 	}
 	if err != nil {
 		return nil, cli.BadInput(err)
+	}
+	// This omits the Compose files in directories, which may be the release.
+	if o.inForceFiles, err = a.readNodeState(o.inForce); err != nil {
+		return nil, err
 	}
 	return a.parseRelease(ctx, files, neighbours)
 }

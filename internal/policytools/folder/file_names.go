@@ -31,7 +31,7 @@ func NewFileNames(dir string) (*FileNames, error) {
 	if err != nil {
 		return nil, fmt.Errorf("write policies: %w", err)
 	}
-	files, err := readAll(paths)
+	files, err := readAll(paths, &manifest.Budget{})
 	if err != nil {
 		return nil, fmt.Errorf("write policies: %w", err)
 	}

@@ -10,17 +10,17 @@ import (
 
 // CheckLimits refuses a folder whose files exceed the limits of a command's input. It accepts a path that is no folder, and
 // leaves other errors to [Read].
-func CheckLimits(dir string) error {
+// It returns what it has counted.
+func CheckLimits(dir string) (budget manifest.Budget, err error) {
 	paths, _, _ := manifest.Tree(dir)
-	if _, err := readAll(paths); !errors.As(err, new(*fs.PathError)) {
-		return err
+	if _, err := readAll(paths, &budget); !errors.As(err, new(*fs.PathError)) {
+		return budget, err
 	}
-	return nil
+	return budget, nil
 }
 
 // readAll reads files within the limits of a command's input. It parses none, so that a refusal is quick.
-func readAll(paths []string) (out []api.File, err error) {
-	var budget manifest.Budget
+func readAll(paths []string, budget *manifest.Budget) (out []api.File, err error) {
 	for _, path := range paths {
 		data, err := manifest.ReadFile(path)
 		if err != nil {

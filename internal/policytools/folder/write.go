@@ -25,7 +25,7 @@ func Read(dir string) (out []api.File, err error) {
 		return nil, err
 	}
 
-	files, err := readAll(paths)
+	files, err := readAll(paths, &manifest.Budget{})
 	if err != nil {
 		return nil, err
 	}
