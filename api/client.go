@@ -136,6 +136,11 @@ func (c *Client) History(ctx context.Context, limit int) ([]Generation, error) {
 	return get[[]Generation](ctx, c, PathHistory, values("limit", number(limit)))
 }
 
+// HistoryIn is like [Client.History], without the generations that only concern other namespaces or projects.
+func (c *Client) HistoryIn(ctx context.Context, namespace string, limit int) ([]Generation, error) {
+	return get[[]Generation](ctx, c, PathHistory, values("namespace", namespace, "limit", number(limit)))
+}
+
 // Generation returns one generation with all of its changes.
 func (c *Client) Generation(ctx context.Context, n uint64) (Generation, error) {
 	list, err := get[[]Generation](ctx, c, PathHistory, url.Values{"generation": {strconv.FormatUint(n, 10)}})

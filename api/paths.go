@@ -33,8 +33,8 @@ const (
 	// POST takes an [ApplyRequest] and returns a [Preview]. It changes nothing.
 	PathPreview = "/v1/preview"
 
-	// GET returns a list of [Generation], newest first, and takes the parameter limit. With the parameter generation, the
-	// list has only that generation, including all of its changes.
+	// GET returns a list of [Generation], newest first, and takes the parameters limit and namespace, which may name a
+	// project. With the parameter generation, the list has only that generation, including all of its changes.
 	PathHistory = "/v1/history"
 
 	// POST takes a [ConfirmRequest] and returns the confirmed change as a [Pending].

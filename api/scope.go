@@ -84,7 +84,7 @@ func ScopeOf(ctx context.Context) (Scope, bool) {
 type namespaceKey struct{}
 
 // WithNamespace returns a context that limits the result of [Client.Preview] to one namespace. The limit applies only if
-// the previewed change is confined to that namespace.
+// the previewed change is confined to that namespace. A server also passes the namespace of [Client.HistoryIn] in this way.
 func WithNamespace(ctx context.Context, namespace string) context.Context {
 	return context.WithValue(ctx, namespaceKey{}, namespace)
 }

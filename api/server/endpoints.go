@@ -153,14 +153,14 @@ func (s *Server) alerts(w http.ResponseWriter, r *http.Request) {
 }
 
 func (s *Server) history(w http.ResponseWriter, r *http.Request) {
-	q := parseQuery(r, "generation", "limit")
+	q := parseQuery(r, "generation", "limit", "namespace")
 	limit := q.count("limit")
 	if q.err != nil {
 		s.fail(w, r, q.err)
 		return
 	}
 	if q.Get("generation") == "" {
-		list, err := s.backend.History(r.Context(), limit)
+		list, err := s.backend.History(api.WithNamespace(r.Context(), q.Get("namespace")), limit)
 		s.answer(w, r, list, err)
 		return
 	}

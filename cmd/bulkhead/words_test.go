@@ -158,6 +158,16 @@ func TestUndoFindsTheChangeOfAProject(t *testing.T) {
 	h.must("mode blog/hub alert")
 	h.must("mode blog/hub enforce --yes")
 
+	h.expect("policy history -n shop", 0, "allow shop/running shop/hub 81")
+	ofBlog := regexp.MustCompile(`(?m)^\d+ `).FindAllString(h.must("policy history -n blog"), -1)
+	if len(ofBlog) != 3 {
+		t.Errorf("got the generations %q of blog, want three", ofBlog)
+	}
+	for _, number := range ofBlog {
+		h.expect("policy history -n shop", 0, "!^"+number)
+	}
+	h.expect("policy history -n blgo", cli.ExitError, "project blgo: not known; did you mean blog")
+
 	h.expect("undo -n shop --yes", 0, "shop/next: alert → learn")
 	h.expect("undo -n shop --yes", 0, "allow shop/running shop/hub 81")
 	h.expect("mode blog/hub", 0, "enforce")

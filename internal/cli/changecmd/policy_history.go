@@ -1,6 +1,7 @@
 package changecmd
 
 import (
+	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -29,7 +30,7 @@ func (a *app) policyHistory() *cobra.Command {
 				}
 				return a.Print(g, func() { a.printGeneration(g) })
 			}
-			list, err := a.Client().History(cmd.Context(), limit)
+			list, err := a.history(cmd.Context(), limit)
 			if err != nil {
 				return err
 			}
@@ -38,6 +39,23 @@ func (a *app) policyHistory() *cobra.Command {
 	})
 	cmd.Flags().IntVar(&limit, "limit", 0, "maximum number of recent changes")
 	return cmd
+}
+
+// history lists the changes. On a host, --namespace limits them to a project; the plugin limits those of objects itself.
+func (a *app) history(ctx context.Context, limit int) ([]api.Generation, error) {
+	if a.Kube != nil || a.NamespaceFlag() == "" {
+		return a.Client().History(ctx, limit)
+	}
+	if err := a.CheckProject(ctx); err != nil {
+		return nil, err
+	}
+
+	list, err := a.Client().HistoryIn(ctx, a.NamespaceFlag(), limit)
+	if api.HasCode(err, api.BadRequest) {
+		a.Warn("the daemon is older than this program, and lists the changes of all projects")
+		return a.Client().History(ctx, limit)
+	}
+	return list, err
 }
 
 func generationName(g api.Generation) string { return strconv.FormatUint(g.Number, 10) }

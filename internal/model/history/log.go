@@ -22,8 +22,15 @@ type Log struct {
 
 // List returns the newest generations without their changes, or all if limit is 0.
 func (l Log) List(limit int) ([]api.Generation, error) {
+	return l.list(limit, func(*Generation) bool { return true })
+}
+
+func (l Log) list(limit int, wanted func(*Generation) bool) ([]api.Generation, error) {
 	out := []api.Generation{}
 	err := l.Generations(func(g Generation) bool {
+		if !wanted(&g) {
+			return true
+		}
 		r := row(&g)
 		r.Changes = nil
 		out = append(out, r)

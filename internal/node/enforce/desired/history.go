@@ -13,8 +13,11 @@ import (
 
 func (st *State) history() history.Log { return history.Log{Storage: st.store} }
 
-// History lists the generations that are kept, newest first.
-func (st *State) History(_ context.Context, limit int) ([]api.Generation, error) {
+// History lists the generations that are kept, newest first. [api.WithNamespace] limits them.
+func (st *State) History(ctx context.Context, limit int) ([]api.Generation, error) {
+	if name := api.NamespaceOf(ctx); name != "" {
+		return st.history().ListIn(name, st.Snapshot().At(st.index.View()), limit)
+	}
 	return st.history().List(limit)
 }
 

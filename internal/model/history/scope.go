@@ -14,16 +14,16 @@ import (
 
 // LatestIn is like [Log.Target] for change 0, but skips the changes that only concern other namespaces or projects.
 func (l Log) LatestIn(name string, current *state.State) (*Target, error) {
-	s := scope{log: l, name: name, current: current, services: directory.OfView(current.View)}
-	for _, e := range s.services.In(name) {
-		s.workloads = append(s.workloads, s.services.Workloads(e.Service)...)
-	}
-
-	t, err := l.target(0, s.concerns)
+	t, err := l.target(0, l.scope(name, current).concerns)
 	if errors.Is(err, ErrNothingToUndo) {
 		err = api.Errorf(api.NotFound, "there is no change of %s left to undo; see: bulkhead policy history", name)
 	}
 	return t, err
+}
+
+// ListIn is like [Log.List], but skips the changes that only concern other namespaces or projects.
+func (l Log) ListIn(name string, current *state.State, limit int) ([]api.Generation, error) {
+	return l.list(limit, l.scope(name, current).concerns)
 }
 
 // scope is a namespace or a project.
@@ -33,6 +33,14 @@ type scope struct {
 	current   *state.State
 	services  *directory.Directory
 	workloads []*identity.Workload // running ones, or stand-ins
+}
+
+func (l Log) scope(name string, current *state.State) *scope {
+	s := &scope{log: l, name: name, current: current, services: directory.OfView(current.View)}
+	for _, e := range s.services.In(name) {
+		s.workloads = append(s.workloads, s.services.Workloads(e.Service)...)
+	}
+	return s
 }
 
 // concerns reports whether a change may concern the scope. One that only records decisions does not show whose they are.
