@@ -104,6 +104,7 @@ type Alert struct {
 	known   bool   // the edge is in the baselines; copied to [Edge.Known]
 	until   string // the change that denied the connection; copied to [Edge.Until]
 	change  string // until, without the command that undoes the change; copied to [Edge.Change]
+	ruled   bool   // a Deny rule matches the connection
 	repeat  bool   // only adds to the count of an event that was already reported; never starts a new alert
 
 	remedy remedy // the typed form of Advice; zero if it suggests no command, or the alert was decoded
@@ -168,6 +169,7 @@ type Edge struct {
 
 	Clients Addresses `json:"clients,omitempty"` // the first outside clients
 
+	ruled    bool      // a Deny rule matches it, so no command allows it
 	admitted Addresses // the addresses in Clients that the current policies allow
 	closed   bool      // the edge was allowed for a while and is denied again, but no connection has been denied yet
 

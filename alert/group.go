@@ -130,6 +130,7 @@ func edgeOf(a *Alert) Edge {
 		Until:    a.until,
 		Change:   a.change,
 		Process:  a.Client.Process,
+		ruled:    a.ruled,
 	}
 	e.SharedWith = a.sharedWith
 	if e.Server == "world" && a.Server.Addr.IsValid() {

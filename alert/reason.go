@@ -168,9 +168,13 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 	if side.Severity != "" {
 		a.Severity = Severity(side.Severity)
 	}
-	if side.Rule != "" {
-		a.Advice = fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", side.Rule, a.explain(k))
-		return
+
+	// A Deny rule at the other end also defeats the command that allows the call.
+	for _, end := range []policy.SideDecision{side, c.Decision.Egress, c.Decision.Ingress} {
+		if a.ruled = end.Rule != "" && end.Verdict != policy.Allow; a.ruled {
+			a.Advice = fmt.Sprintf("if this is expected, narrow rule %s, which denies it; details: %s", end.Rule, a.explain(k))
+			return
+		}
 	}
 	a.Fix = a.fixOf(c, k, dir, side)
 	a.Advice = "if this is expected, " + a.Fix

@@ -3,6 +3,7 @@ package alert
 import (
 	"cmp"
 	"fmt"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -71,8 +72,9 @@ func (a *Alert) currentRemedy() remedy {
 	currentEdges := len(a.Details.current())
 	outage := a.isOutage()
 	fix := cmp.Or(a.Fix, legacyFix(a.Advice))
+	anyRuled := slices.ContainsFunc(a.Details.current(), func(e Edge) bool { return e.ruled })
 	switch {
-	case currentEdges > maxListedSubjects:
+	case currentEdges > maxListedSubjects, anyRuled && aggregatesSeveral(edges):
 		return remedy{intro: "to check them, and allow the expected ones: ", show: true}
 	case currentEdges > 1:
 		return remedy{intro: "if these are expected: ", allow: true, block: !outage}
