@@ -39,15 +39,13 @@ func compareExcess(a, b permission) int {
 func (p permission) portCount() (n int) {
 	ports := p.ports
 	if p.Direction == policy.Egress.String() {
-		ports = ports.Without(dnsPorts)
+		ports = ports.Without(effect.DNSPorts)
 	}
 	for _, span := range ports {
 		n += int(span.High-span.Low) + 1
 	}
 	return n
 }
-
-var dnsPorts = portset.Range(identity.TCP, 53, 53).Or(portset.Range(identity.UDP, 53, 53))
 
 // The widths of excess.
 const (

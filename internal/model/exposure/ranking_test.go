@@ -6,6 +6,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 )
 
 func TestExcessOrder(t *testing.T) {
@@ -16,7 +17,7 @@ func TestExcessOrder(t *testing.T) {
 	ascending := []permission{
 		egress(0, portset.All),
 		egress(namespaceWide, portset.All),
-		egress(worldWide, dnsPorts),
+		egress(worldWide, effect.DNSPorts),
 		egress(worldWide, https),
 		egress(worldWide, https.Or(portset.Range(identity.TCP, 5432, 5432))),
 		egress(worldWide, portset.All),
