@@ -90,17 +90,48 @@ func (b *Builder) allowedOrigins(client *identity.Workload, pattern string) (out
 	return out
 }
 
-// checkAliases reports a denied call to a name that still passes, because an allowed name leads to it.
+// otherNames returns the further names under which a client knows the current addresses of a name.
+func (b *Builder) otherNames(client *identity.Workload, pattern string) (names []string) {
+	for _, r := range b.resolutions(client, pattern) {
+		if r.Addr.IsValid() && !r.Replaced {
+			names = append(names, r.Names...)
+		}
+	}
+
+	// Recorded calls also have former names, so they count only if no response is known.
+	for i := 0; i < len(b.source.Edges) && b.source.Resolutions == nil; i++ {
+		if e := &b.source.Edges[i]; e.Client.Service == client.Service && e.Server.Name != "" && policy.MatchesName(pattern, e.Server.Name) {
+			names = append(names, e.NameList()...)
+		}
+	}
+	return slices.DeleteFunc(ordered.Union(names), func(name string) bool { return policy.MatchesName(pattern, name) })
+}
+
+// checkAliases reports a denied call to a name that still passes, because an allowed name leads to it, or has its address.
 func (b *Builder) checkAliases(c permit.Call) {
 	if c.Client.Workload == nil || c.Server.Peer.DNSName == "" {
 		return
 	}
 	rules := b.Writer.Result().At(b.source.Now).LookupsIn(b.Writer.View, c.Client.Workload)
-	for _, o := range b.origins(c.Client.Workload, c.Server.Peer.DNSName) {
+	byName := func(name string) permit.Call {
 		other := c
-		other.Server.Peer.DNSName, other.Addrs = o.name, nil
-		if resolves, _ := rules.Decide(o.name); resolves && !o.srv && b.Writer.Passes(other) {
-			b.Obstaclef("%s still passes: it is %s, which policy allows; to deny that name: %s", c, o, command.Deny(other.Named()))
+		other.Server.Peer.DNSName, other.Addrs = name, nil
+		return other
+	}
+
+	for _, o := range b.origins(c.Client.Workload, c.Server.Peer.DNSName) {
+		if resolves, _ := rules.Decide(o.name); resolves && !o.srv && b.Writer.Passes(byName(o.name)) {
+			b.Obstaclef("%s still passes: it is %s, which policy allows; to deny that name: %s", c, o, command.Deny(byName(o.name).Named()))
+			return
+		}
+	}
+	if !effect.MayLookUp(rules, c.Server.Peer.DNSName) {
+		return
+	}
+	for _, name := range b.otherNames(c.Client.Workload, c.Server.Peer.DNSName) {
+		if b.Writer.Passes(byName(name)) {
+			b.Obstaclef("%s still passes: it has the address of %s, which policy allows; to deny that name: %s",
+				c, name, command.Deny(byName(name).Named()))
 		}
 	}
 }

@@ -77,6 +77,20 @@ func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection)
 	return out
 }
 
+// fitsDecision reports whether a review decision can stand for a call. It has one port, and its ends are services or those
+// of a recorded edge.
+func (b *Builder) fitsDecision(c permit.Call) bool {
+	if c.EndPort > c.Port {
+		return false
+	}
+	if c.Client.Workload != nil && c.Server.Workload != nil {
+		return true
+	}
+	return slices.ContainsFunc(decidedEdges(b.source.Edges, []permit.Call{c}), func(e api.Connection) bool {
+		return e.Client == c.Client.String() && e.Server == c.Server.String()
+	})
+}
+
 // unwritten returns the named calls between services that have not happened, and that got no rule at an end because
 // nothing isolates it yet. Only a decision gets such a call into the policy that is generated for that end later.
 func (b *Builder) unwritten() (out []api.Connection) {

@@ -152,6 +152,8 @@ func TestHostsWithoutRecordedCalls(t *testing.T) {
 	records := webLooksUp("_db._tcp.corp.example", "db1.corp.example")
 
 	alias := []resolve.Resolution{{Asked: "a.cdn.example"}}
+	target := egressTo("dnsName: edge.example", 443)
+	leads := []resolve.Resolution{{Asked: "a.cdn.example", Addr: netip.MustParseAddr("203.0.113.9"), Names: []string{"a.cdn.example", "edge.example"}}}
 	srv := []resolve.Resolution{{Asked: "_db._tcp.corp.example", SRV: true}}
 	moved := []resolve.Resolution{
 		{Asked: "a.cdn.example", Addr: netip.MustParseAddr("198.51.100.7"), Replaced: true},
@@ -163,6 +165,10 @@ func TestHostsWithoutRecordedCalls(t *testing.T) {
 		outcome
 	}{
 		{alias, outcome{"an alias", []string{webCalls(name), webLooksUp()}, "deny edge.example 443", "", "…still passes…deny shop/web a.cdn.example TCP/443"}},
+		{leads, outcome{"a name whose target is allowed", []string{webCalls(name, target)}, "deny a.cdn.example 443", "",
+			"p; …still passes: it has the address of edge.example…deny shop/web edge.example TCP/443…"}},
+		{leads, outcome{"and that cannot be looked up", []string{webCalls(name, target), webLooksUp()}, "deny a.cdn.example 443", "",
+			"p; shop/web -TCP/443 a.cdn.example; shop/web -DNS lookups a.cdn.example"}},
 		{alias, outcome{"its lookup", []string{webCalls(name), webLooksUp()}, "deny edge.example lookup", "", "…an alias of a.cdn.example…shop/p egress[0]…"}},
 		{alias, outcome{"the alias of a denied name", []string{webCalls(world), webLooksUp()}, "deny edge.example 443", "", ""}},
 		{srv, outcome{"a listed SRV target", []string{records}, "deny db1.corp.example lookup", "", "…the target of _db._tcp.corp.example…web-lookups lookups…"}},

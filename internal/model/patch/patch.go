@@ -147,6 +147,7 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 		}
 		calls[i].Explicit = true
 		calls[i].Until = b.request.Until
+		calls[i].Ahead = b.request.Until.IsZero() && !b.fitsDecision(c)
 		calls[i].Reason = reasons.Reason{Basis: api.BasisAccepted}
 		if name := c.Server.Peer.DNSName; name != "" {
 			calls[i].Addrs = b.addrsOf(c.Client.Workload, name)
@@ -171,8 +172,10 @@ func (b *Builder) deny(calls ...permit.Call) error {
 			}
 			b.checkAliases(c)
 		}
+	case recorded && errors.Is(err, permit.ErrOpenEgress) && !b.Writer.Enforces(calls[0].Client.Workload):
+		b.Notef("%v", err) // its mode lets every denied call pass
 	case recorded && errors.Is(err, permit.ErrOpenEgress):
-		b.Notef("%v", err)
+		b.Obstaclef("%s: %v", calls[0], err)
 	case recorded && errors.Is(err, permit.ErrWideRule):
 		b.Obstaclef("%s still passes: %v", calls[0], err)
 	default:

@@ -81,7 +81,7 @@ func request(t testing.TB, intents string) (r api.PatchRequest) {
 	for intent := range strings.SplitSeq(intents, ",") {
 		var word string
 		var c api.Call
-		if _, err := fmt.Sscan(intent, &word, &c.Client, &c.Server, &c.Port); err != nil {
+		if _, err := fmt.Sscan(strings.Replace(intent, "..", " ", 1)+" 0", &word, &c.Client, &c.Server, &c.Port, &c.EndPort); err != nil {
 			t.Fatal(err)
 		}
 		r.Deny = word == "deny"
@@ -203,7 +203,7 @@ func TestOnlyTheSameRangeLiftsDeny(t *testing.T) {
 	} {
 		_, blocking := summary(sourceOf(t, cluster()), request(t, "deny "+c.denied+" shop/db 443"))
 		got, _ := summary(sourceOf(t, cluster(), blocking), request(t, "allow "+c.allowed+" shop/db 443"))
-		if lifted := strings.Contains(got, "+TCP/443 "+c.denied); lifted != c.lifted || (!lifted && got != "") {
+		if lifted := strings.Contains(got, "+TCP/443 "+c.denied); lifted != c.lifted || (!lifted && strings.Contains(got, ";")) {
 			t.Errorf("deny %s, allow %s: got %q, want lifted %v", c.denied, c.allowed, got, c.lifted)
 		}
 	}
@@ -301,13 +301,15 @@ func TestDenyNameBeforeIsolation(t *testing.T) {
 	for _, c := range []struct {
 		name                 string
 		recorded             []flow.Edge
+		mode                 policy.Mode
 		decisions, obstacles int
 	}{
-		{"a recorded call", []flow.Edge{edge}, 1, 0},
-		{"nothing to refuse", nil, 0, 1},
+		{"a recorded call", []flow.Edge{edge}, policy.Learn, 1, 0},
+		{"its client is enforced, and open", []flow.Edge{edge}, policy.Enforce, 1, 1},
+		{"nothing to refuse", nil, policy.Learn, 0, 1},
 	} {
 		source, r := sourceOf(t, cluster()), request(t, "deny shop/web ads.example 443")
-		source.Edges = c.recorded
+		source.Edges, source.State.Modes = c.recorded, state.NewModes(state.Config{Default: c.mode}, nil)
 		b, err := New(source, &r)
 		if err != nil {
 			t.Fatal(err)
@@ -335,6 +337,25 @@ func TestNarrowingOpensOnlyWhatItStates(t *testing.T) {
 		got, _ := summary(sourceOf(t, cluster(), tt.before), api.PatchRequest{Revisions: []api.Revision{{PolicyText: edit}}})
 		if !strings.Contains(got, tt.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tt.want)
+		}
+	}
+}
+
+func TestOpenEndGetsTheRuleThatNoDecisionKeeps(t *testing.T) {
+	for intent, want := range map[string]string{
+		"allow shop/web shop/db 5432":       "",
+		"allow shop/web shop/db 8000..8100": "web-to-db; db-from-web",
+		"allow shop/web a.example 443":      "web-to-a-example",
+		"allow world shop/web 80":           "web-from-world",
+	} {
+		got, texts := summary(sourceOf(t, cluster()), request(t, intent))
+		if got != want {
+			t.Errorf("%s: got %q, want %q", intent, got, want)
+		}
+
+		written := strings.ReplaceAll(texts, "apiVersion:", "---\napiVersion:")
+		if again, _ := summary(sourceOf(t, cluster(), written), request(t, intent)); again != "" {
+			t.Errorf("%s again: got %q, want no edit", intent, again)
 		}
 	}
 }

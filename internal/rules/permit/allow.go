@@ -20,7 +20,7 @@ var (
 )
 
 // Allow makes both ends allow the calls, or none of them. It isolates nothing. An end that allows a call already is
-// edited only if the call is explicit and relies on a wider decision.
+// edited only if the call is explicit and relies on a wider decision, or for [Call.Ahead].
 func (w *Writer) Allow(calls ...Call) error {
 	return w.each(calls, func(c Call, sides []*side) error {
 		err := w.allowSides(c, sides)
@@ -33,7 +33,7 @@ func (w *Writer) Allow(calls ...Call) error {
 
 func (w *Writer) allowSides(c Call, sides []*side) error {
 	for _, s := range sides {
-		if err := w.allow(s, c.Explicit); err != nil {
+		if err := w.allow(s, c); err != nil {
 			return err
 		}
 	}
@@ -80,7 +80,8 @@ func (w *Writer) each(calls []Call, intent func(Call, []*side) error) error {
 	})
 }
 
-func (w *Writer) allow(s *side, explicit bool) error {
+func (w *Writer) allow(s *side, c Call) error {
+	explicit := c.Explicit
 	if explicit && s.rule.Expires.IsZero() {
 		for _, p := range w.about(s) {
 			if isSeparate(p) && !s.keepsBlock(p) {
@@ -98,7 +99,7 @@ func (w *Writer) allow(s *side, explicit bool) error {
 		return deniedBy(rules[0])
 	}
 
-	if s.allowed(allowing, denying) != nil {
+	if s.allowed(allowing, denying) != nil || (c.Ahead && w.isOnlyOpen(s)) {
 		if err := w.addAllow(s, rules); err != nil {
 			return err
 		}
@@ -120,13 +121,24 @@ func (w *Writer) allow(s *side, explicit bool) error {
 	return w.allowName(s, explicit)
 }
 
+// isOnlyOpen reports whether no policy isolates a side, and it has no rule of its own.
+func (w *Writer) isOnlyOpen(s *side) bool {
+	return !slices.ContainsFunc(w.about(s), func(p *policy.Policy) bool { return p.Isolates(s.direction) }) && w.lacksOwnRule(s)
+}
+
+func (w *Writer) lacksOwnRule(s *side) bool {
+	var rules []policy.Rule
+	for _, p := range w.about(s) {
+		rules = append(rules, p.Rules(s.direction)...)
+	}
+	exact := policy.Rule{Action: policy.ActionAllow, Peers: w.peers(s), Ports: s.rule.Ports}
+	return len(policytext.Minus([]policy.Rule{exact}, rules)) > 0
+}
+
 // reliesOnWiderDecision reports whether a side has no rule of its own, and a rule for a user's decision on more
 // connections matches it. Undoing that decision must not also revert this one.
 func (w *Writer) reliesOnWiderDecision(s *side) (relies bool) {
-	var own []policy.Rule
 	for _, p := range w.about(s) {
-		own = append(own, p.Rules(s.direction)...)
-
 		table := reasons.Of(p)
 		for _, part := range policytext.Parts(p.Rules(s.direction)...) {
 			x := reasons.Split(s.direction, part)[0]
@@ -135,9 +147,7 @@ func (w *Writer) reliesOnWiderDecision(s *side) (relies bool) {
 			relies = relies || (decided && w.matchesAny(s, p, part) && !w.matchesOnly(s, p, part))
 		}
 	}
-
-	exact := policy.Rule{Action: policy.ActionAllow, Peers: w.peers(s), Ports: s.rule.Ports}
-	return relies && len(policytext.Minus([]policy.Rule{exact}, own)) > 0
+	return relies && w.lacksOwnRule(s)
 }
 
 // addAllow adds a rule to the service's own policy if that has the intended effect, and otherwise to a separate one.
