@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // The exit codes of bulkhead.
@@ -33,6 +34,9 @@ type command struct {
 	stdout, stderr string
 	output
 	preview *effect // of --dry-run, for commands whose result has no effect
+
+	ended       time.Time
+	interrupted map[call]string // the observed calls that were blocked after one of its writes, and that write
 }
 
 // output has the fields of all commands that the laws read.
@@ -206,14 +210,44 @@ func (p *player) execute(words ...string) *command {
 		p.engine.(*cluster).awaitPublication(p.lastNews)
 	}
 	p.terminal.enter(cmd.Start)
-	_ = cmd.Wait() // the exit code is the result
+	p.watchWrites(c, cmd)
 	must(ctx.Err())
+	c.ended = time.Now()
 	p.counts[commandCPU] += milliseconds(cmd.ProcessState)
 
 	c.host = p.terminal
 	c.code, c.stdout, c.stderr = cmd.ProcessState.ExitCode(), stdout.String(), stderr.String()
 	_ = json.Unmarshal(stdout.Bytes(), &c.output) // a list has none of the fields
 	return c
+}
+
+// watchWrites waits for the end of a command, and observes the state after each of its writes.
+func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
+	ended := make(chan struct{})
+	go func() {
+		_ = cmd.Wait() // the exit code is the result
+		close(ended)
+	}()
+
+	c.interrupted = map[call]string{}
+	observe := func(w write) {
+		defer close(w.resume)
+		p.settle()
+		between := p.observe(p.now)
+		for x := range p.observed {
+			if between.verdicts[x].passes == no && c.interrupted[x] == "" {
+				c.interrupted[x] = w.request
+			}
+		}
+	}
+	for {
+		select {
+		case w := <-p.writes:
+			observe(w)
+		case <-ended:
+			return
+		}
+	}
 }
 
 // run runs bulkhead as a turn. If the command allowed or denied calls, the user then tries some of them.

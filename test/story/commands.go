@@ -55,7 +55,8 @@ var commands = []*action{
 	}},
 	{name: "protect-close", weight: 1, draw: func(g *generator) []string { return []string{g.protect(" --close")} }},
 	{name: "protect-prune", weight: 2, apt: (*generator).hasIdleService, draw: func(g *generator) []string {
-		return append([]string{"traffic", "wait 3s", g.protect(" --prune --idle 2s")}, g.jobRun()...)
+		active := g.only(g.chance(0.6), "traffic "+g.service().id)
+		return slices.Concat([]string{"traffic", "wait 4s"}, active, []string{g.protect(" --prune --idle 3s")}, g.jobRun())
 	}},
 	{name: "protect-trial", weight: 1, draw: func(g *generator) []string {
 		s := g.service()
@@ -90,6 +91,11 @@ var commands = []*action{
 		c, project := g.call(), g.pick("", g.project())
 		if isService(c.client) {
 			c.client = g.anyService().id
+		}
+		if named := filter(g.declared, call.byName); len(named) > 0 && g.chance(0.4) { // only the client's host has seen the answer
+			c = named[g.IntN(len(named))]
+			addr, _ := g.zone.resolve(c.server)
+			c.server = addr.String()
 		}
 		return g.only(c.client != c.server, g.command(project, "explain %s %s %s", g.spell(c.client, project), g.spell(c.server, project), c.portWord()))
 	}},

@@ -80,6 +80,23 @@ func (k *checker) explainAgrees(t *turn, c *command) {
 	if v, known := t.after.verdicts[asked]; known && !isName(asked.server) {
 		k.require(t, "explain", !x.verdict().passes.differs(v.passes), "%v: the command says %v, the matrix %v", asked, x.verdict(), v)
 	}
+
+	// The matrix has no cell for the address of a name, so a packet decides. It teaches nothing if the call is a known one.
+	for _, name := range outsideNames {
+		named := call{asked.client, name, asked.port}
+		_, runs := t.after.verdicts[named]
+		if addr, _ := k.zone.resolve(name); addr.String() == asked.server && runs && k.observed[named] && k.isResolved(named) && !k.team {
+			passed := k.send([]call{asked}, matrix{verdicts: map[call]verdict{asked: t.after.verdicts[named]}})[asked]
+			k.require(t, "explain-address", !x.verdict().passes.differs(answerOf(passed)),
+				"%v: the packets pass: %v; the command says %v", asked, passed, x.verdict())
+		}
+	}
+}
+
+// isResolved reports whether the only pod of a call's client has received the current address of its name.
+func (k *checker) isResolved(x call) bool {
+	addr, _ := k.zone.resolve(x.server)
+	return len(k.service(x.client).pods) == 1 && k.explain(x).Server == addr.String()
 }
 
 func (k *checker) exposureAgrees(t *turn, c *command) {

@@ -9,7 +9,7 @@ import (
 func (k *checker) successIsTrue(t *turn) {
 	if c := t.verifies; c != nil {
 		for _, x := range sortedCalls(t.sent) {
-			if c.denies() || k.mustPass(c, x, t.after) {
+			if c.denies() && !k.waitsForPolicy(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after) {
 				k.require(t, "packets-"+k.kindOf(x), t.sent[x] == c.allows(), "%v: the packets pass: %v, after exit code 0", x, t.sent[x])
 			}
 		}
@@ -22,7 +22,7 @@ func (k *checker) successIsTrue(t *turn) {
 			t.before.changed(t.after), t.before.changedModes(t.after), c.outcome())
 	case c.decides() && c.code == 0:
 		for _, x := range sortedCalls(t.after.verdicts) {
-			if v := t.after.verdicts[x]; k.names(c, x) && (c.denies() || k.mustPass(c, x, t.after)) {
+			if v := t.after.verdicts[x]; k.names(c, x) && (c.denies() && !k.waitsForPolicy(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after)) {
 				allowed := v.allowed()
 				if x.byName() {
 					allowed = both(allowed, t.after.verdicts[x.lookup()].egress)
@@ -35,6 +35,12 @@ func (k *checker) successIsTrue(t *turn) {
 	case c.verb == "protect":
 		k.answersAreTaken(t, c)
 	}
+}
+
+// waitsForPolicy reports whether the output of a denial says why a name cannot be denied yet. Only a client whose mode
+// lets every call pass has that excuse. Law 9 requires that its first policy leaves the call out.
+func (p *player) waitsForPolicy(c *command, x call, m matrix) bool {
+	return x.byName() && len(c.Notes) > 0 && m.modes[x.client] != "enforce" && !p.explain(x).Egress.Isolated
 }
 
 // mustPass reports whether an allowed call has to pass. The output may name a limit instead, and a name needs its resolver.

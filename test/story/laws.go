@@ -131,6 +131,10 @@ func (k *checker) observedCallsPass(t *turn) {
 		passed, sent := t.sent[x]
 		v := t.after.verdicts[x]
 		k.require(t, "passes-"+k.kindOf(x), v.passes != no && (passed || !sent || v.passes == unknown), "%v passed before, and now gets %v", x, v)
+
+		if c := t.command; c != nil && t.before.verdicts[x].passes == yes && v.passes == yes {
+			k.require(t, "no-gap", c.interrupted[x] == "", "%v passes before and after the command, but not after its %s", x, c.interrupted[x])
+		}
 	}
 }
 
@@ -185,6 +189,16 @@ func (k *checker) changesStay(t *turn) {
 		}
 		check := map[answer]string{yes: "allow-stays", no: "deny-stays"}[wanted]
 		k.require(t, check, !got.differs(wanted), "%v: got allowed: %s, but a command confirmed: %s", x, got, wanted)
+	}
+
+	for _, x := range sortedCalls(k.deferred) {
+		switch v, runs := t.after.verdicts[x]; {
+		case !runs || t.verb != "protect":
+		case k.deferred[x] == yes:
+			k.require(t, "early-allow-stays", v.allowed() != no, "%v was allowed before protect, and now gets %v", x, v)
+		case k.explain(x).Egress.Isolated:
+			k.require(t, "early-deny-stays", v.egress != yes, "%v was denied, and the first policy of its client allows it", x)
+		}
 	}
 
 	// No event changes a permission, except for what it is about.

@@ -1,20 +1,24 @@
 package story
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // memory is what the user may expect because of earlier turns.
 type memory struct {
-	observed  map[call]bool   // calls that passed, and that nobody refused (law 7)
-	refused   map[call]bool   // calls that the user does not expect to pass
-	blocked   map[call]bool   // calls that were blocked, and that no command has named since (law 6)
-	confirmed map[call]answer // whether policy allows a call, as a command confirmed (law 9)
-	undone    map[call]bool   // calls that an undo blocked (law 3)
-	byAddress map[call]bool   // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
-	history   []*change       // those that are not undone, the latest last (law 3)
+	lastUsed  map[call]time.Time // when the latest attempt of a call that passed began (law 7)
+	observed  map[call]bool      // calls that passed, and that nobody refused (law 7)
+	refused   map[call]bool      // calls that the user does not expect to pass
+	blocked   map[call]bool      // calls that were blocked, and that no command has named since (law 6)
+	confirmed map[call]answer    // whether policy allows a call, as a command confirmed (law 9)
+	undone    map[call]bool      // calls that an undo blocked (law 3)
+	byAddress map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
+	deferred  map[call]answer    // what a command decided for an end that had no policy yet (law 9)
+	history   []*change          // those that are not undone, the latest last (law 3)
 
 	changed   bool            // there is something to undo
 	temporary bool            // a rule that expires was written
@@ -31,7 +35,7 @@ type change struct {
 func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
-		byAddress: map[call]bool{}, trials: map[string]bool{},
+		byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
 	}
 }
 
@@ -40,6 +44,7 @@ func (m *memory) drop(matches func(call) bool) {
 	maps.DeleteFunc(m.observed, func(c call, _ bool) bool { return matches(c) })
 	maps.DeleteFunc(m.blocked, func(c call, _ bool) bool { return matches(c) })
 	maps.DeleteFunc(m.undone, func(c call, _ bool) bool { return matches(c) })
+	maps.DeleteFunc(m.deferred, func(c call, _ answer) bool { return matches(c) })
 	maps.DeleteFunc(m.confirmed, func(c call, _ answer) bool { return matches(c) })
 }
 
@@ -60,6 +65,7 @@ func (p *player) excuse(t *turn) {
 	switch c := t.command; {
 	case t.rewrites:
 		p.drop(mayHaveChanged)
+		clear(p.deferred) // the user's policy may allow them
 	case t.release != nil:
 		p.forget(t.release.service.id)
 	case t.moved != "":
@@ -74,6 +80,7 @@ func (p *player) excuse(t *turn) {
 	case c.verb == "undo" && c.code == 0:
 		p.drop(mayHaveChanged)
 		clear(p.blocked)
+		clear(p.deferred)
 	case c.verb == "mode":
 		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return mayHaveChanged(c) })
 		clear(p.undone)
@@ -96,8 +103,8 @@ func (p *player) excuse(t *turn) {
 // related reports whether a command that allows or denies names a call, the other half of a call to a name, or the
 // target of an alias.
 func (p *player) related(c *command, x call) bool {
-	if !isName(x.server) {
-		return p.names(c, x)
+	if !isName(x.server) { // the router is a part of the world until Bulkhead knows it as a resolver
+		return p.names(c, x) || x.server == p.zone.family.router && p.names(c, call{x.client, p.zone.family.stranger, x.port})
 	}
 	_, canonical := p.zone.resolve(x.server)
 	return p.names(c, x.lookup()) || p.names(c, call{x.client, x.server, outsidePort}) || p.names(c, call{x.client, canonical, outsidePort})
@@ -114,6 +121,7 @@ func (p *player) excuseDecision(c *command) {
 		delete(p.blocked, x)
 		delete(p.undone, x)
 		delete(p.confirmed, x)
+		delete(p.deferred, x)
 		if c.denies() {
 			delete(p.observed, x)
 			p.refused[x] = true
@@ -124,9 +132,12 @@ func (p *player) excuseDecision(c *command) {
 func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 	isJob := func(end string) bool { return p.service(end) != nil && p.service(end).job }
 	switch {
-	case c.has("--prune"): // every call of a story is idle, but a job may just not have run
-		p.drop(func(x call) bool { return mayHaveChanged(x) && !isJob(x.client) && !isJob(x.server) })
+	case c.has("--prune"): // a job may just not have run
+		idle, _ := time.ParseDuration(cmp.Or(c.flag("--idle"), "1h")) // the default is longer than any story
+		mayBeIdle := func(x call) bool { return c.ended.Sub(p.lastUsed[x]) >= idle && !isJob(x.client) && !isJob(x.server) }
+		p.drop(func(x call) bool { return mayHaveChanged(x) && mayBeIdle(x) })
 		maps.DeleteFunc(p.confirmed, func(x call, allowed answer) bool { return allowed == yes && mayHaveChanged(x) })
+		maps.DeleteFunc(p.deferred, func(_ call, allowed answer) bool { return allowed == yes })
 	case c.has("--trial"), strings.Contains(c.flag("--accept"), "breaks"):
 		p.drop(mayHaveChanged)
 	}
@@ -139,6 +150,7 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 				continue
 			}
 			maps.DeleteFunc(p.confirmed, func(x call, _ answer) bool { return x.touches(s.id) })
+			maps.DeleteFunc(p.deferred, func(x call, _ answer) bool { return x.touches(s.id) })
 			maps.DeleteFunc(p.undone, func(x call, _ bool) bool { return x.touches(s.id) })
 			for _, x := range slices.Concat(p.calls(), p.declared) {
 				if choice.Denies && x.touches(s.id) {
@@ -157,7 +169,7 @@ func (p *player) remember(t *turn) {
 		switch {
 		case p.refused[c] || t.verifies != nil && !passed:
 		case passed:
-			p.observed[c] = true
+			p.observed[c], p.lastUsed[c] = true, t.began
 			delete(p.blocked, c)
 		default:
 			p.blocked[c] = true
@@ -194,9 +206,24 @@ func (p *player) remember(t *turn) {
 			if p.names(c, x) && !isName(x.server) && before.allowed().differs(wanted) && (p.partitioned || t.after.verdicts[x].allowed() == wanted) {
 				p.confirmed[x] = wanted
 			}
+			if !p.partitioned && !c.has("--for") && p.names(c, x) && p.isDeferred(c, x, t) {
+				p.deferred[x] = wanted
+			}
 		}
 	}
 	p.rememberChange(t)
+}
+
+// isDeferred reports whether a decision can only show once protect has isolated the ends of its call.
+func (p *player) isDeferred(c *command, x call, t *turn) bool {
+	if c.denies() {
+		return p.waitsForPolicy(c, x, t.after)
+	}
+	if isName(x.server) && (c.fromAlert() || !isName(c.args[1])) || x.protocol() != "TCP" || p.team {
+		return false
+	}
+	why := p.explain(x)
+	return t.before.verdicts[x].allowed() == yes && !why.Egress.Isolated && !why.Ingress.Isolated
 }
 
 func (p *player) rememberChange(t *turn) {

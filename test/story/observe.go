@@ -95,8 +95,11 @@ func (w *world) excludes(p policyScope, s *service) bool {
 // explanation is the output of "bulkhead explain".
 type explanation struct {
 	Verdict, Policy, Server string
-	Egress, Ingress         struct{ Mode, Verdict, Rule string }
-	Unconfirmed             bool
+	Egress, Ingress         struct {
+		Mode, Verdict, Rule string
+		Isolated            bool
+	}
+	Unconfirmed bool
 }
 
 func (x explanation) verdict() verdict {

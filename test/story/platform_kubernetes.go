@@ -29,6 +29,7 @@ type cluster struct {
 func newCluster(w *world) engine {
 	api := sharedAPIServer()
 	api.turn.Lock()
+	w.writes = make(chan write)
 	return &cluster{cniHost: cniHost{w, api}, api: api}
 }
 
@@ -73,6 +74,10 @@ func (c *cluster) front(user, kubeconfig string) string {
 		ErrorLog:     log.New(io.Discard, "", 0),
 	}
 
+	if user != daemonUser {
+		proxy.ModifyResponse = c.holdWrite
+	}
+
 	server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user == adminUser && strings.HasSuffix(r.URL.Path, "/exec") {
 			podexec.Serve(w, r, program("bulkhead"), append(frugal(), "BULKHEAD_SOCKET="+c.w.hosts[0].socket()))
@@ -88,6 +93,30 @@ func (c *cluster) front(user, kubeconfig string) string {
 		"clusters": []object{{"name": "story", "cluster": object{"server": "http://" + l.Addr().String()}}},
 		"contexts": []object{{"name": "story", "context": object{"cluster": "story"}}},
 	}))
+}
+
+// A write is a request with which a command has changed a policy. Kubernetes has no transactions, so the daemons enforce
+// the state after each one.
+type write struct {
+	request string
+	resume  chan struct{} // the command gets its response when this is closed
+}
+
+// holdWrite delays the response to a write until the story has seen the state that it leaves.
+func (c *cluster) holdWrite(response *http.Response) error {
+	r := response.Request
+	isDryRun := r.URL.Query().Has("dryRun")
+	if r.Method == http.MethodGet || isDryRun || !strings.Contains(r.URL.Path, "policies") {
+		return nil
+	}
+
+	w := write{r.Method + " " + r.URL.Path, make(chan struct{})}
+	select {
+	case c.w.writes <- w:
+		<-w.resume
+	case <-r.Context().Done():
+	}
+	return nil
 }
 
 // applyAsOther applies a policy without Bulkhead. Where there is a folder, it goes through that.

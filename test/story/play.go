@@ -35,6 +35,7 @@ func init() {
 type turn struct {
 	verb          string // the event, or the command without its arguments
 	before, after matrix
+	began         time.Time
 
 	command  *command      // nil for an event
 	sent     map[call]bool // the calls that were made with real packets, and whether they passed
@@ -160,7 +161,7 @@ func (p *player) matrix() matrix {
 
 // turn lets something happen, and checks the laws. The matrix is observed again unless happen sets t.after.
 func (p *player) turn(verb string, happen func(t *turn)) *turn {
-	t := &turn{verb: verb, before: p.matrix()}
+	t := &turn{verb: verb, before: p.matrix(), began: time.Now()}
 	happen(t)
 	if t.after.verdicts == nil {
 		t.after = t.before

@@ -2,6 +2,7 @@ package story
 
 import (
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -143,13 +144,16 @@ func (d draft) random() object {
 		var rules []object
 		for range d.IntN(3) {
 			rule := object{}
-			if egress := direction == "Egress"; d.chance(0.85) {
-				rule[map[bool]string{true: "to", false: "from"}[egress]] = []object{peer(egress), peer(egress)}[:1+d.IntN(2)]
+			egress := direction == "Egress"
+			peers := []object{peer(egress), peer(egress)}[:1+d.IntN(2)]
+			if d.chance(0.85) {
+				rule[map[bool]string{true: "to", false: "from"}[egress]] = peers
 			}
 			if d.chance(0.7) {
 				rule["ports"] = []object{{"port": d.port()}, {"port": outsidePort}, {"port": 8000, "endPort": 8100}}[:1+d.IntN(3)]
 			}
-			if native && d.chance(0.15) {
+			hasName := slices.ContainsFunc(peers, func(p object) bool { return p["dnsName"] != nil }) // it can only be allowed
+			if native && !hasName && d.chance(0.15) {
 				rule["action"] = "Deny"
 			}
 			rules = append(rules, rule)

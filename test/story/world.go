@@ -33,6 +33,7 @@ type world struct {
 	outside *space
 	zone    *zone
 	hosts   []*host
+	writes  chan write // of the running command; nil where a change is one transaction
 
 	services    []*service
 	declared    []call     // the calls that the application makes
