@@ -2,6 +2,7 @@ package story
 
 import (
 	"fmt"
+	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -256,14 +257,22 @@ func (p *player) emergency(args []string) {
 	if p.partitioned {
 		return
 	}
+	resolvers := map[string]netip.Addr{}
+	for _, s := range p.running() {
+		resolvers[s.id] = p.newest(s.id).resolver
+	}
 	on := p.run([]string{"mode", "--all", "learn"}, false)
 	p.take(strings.Join(args, " "))
 	off := p.run([]string{"mode", "--lift"}, false)
 	p.history = nil // the switch is no change that undo reverts
 
 	p.checkLaw(3, func(k *checker) {
-		k.require(off, "lift-restores", on.before.same(off.after), "%v and the modes of %v are not as before the switch",
-			on.before.changed(off.after), on.before.changedModes(off.after))
+		// A restart can give a service another resolver, which has a policy of its own.
+		calls := filter(on.before.changed(off.after), func(x call) bool {
+			return !isName(x.server) || p.newest(x.client).resolver == resolvers[x.client]
+		})
+		modes := on.before.changedModes(off.after)
+		k.require(off, "lift-restores", len(calls)+len(modes) == 0, "%v and the modes of %v are not as before the switch", calls, modes)
 	})
 }
 

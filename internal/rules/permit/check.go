@@ -141,7 +141,7 @@ func (w *Writer) rulingsAt(s *side, subject *effect.Party, set *policy.Set) (out
 	} else {
 		peers = w.universe.Peers(subject, s.direction, set, s.scope)
 		if s.stopping {
-			peers = append(peers, s.overlaps(peers)...)
+			peers = append(s.inKnownFamilies(peers), s.overlaps(peers)...)
 		}
 	}
 

@@ -2,7 +2,9 @@ package permit
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
@@ -21,6 +23,27 @@ func (s *side) overlaps(peers []*effect.Party) (out []*effect.Party) {
 	}
 	for _, a := range s.addrs {
 		out = append(out, effect.HostAt(s.host(), a))
+	}
+	return out
+}
+
+// inKnownFamilies limits the parties for a host to the address families that it is known to have, so that a rule for all
+// of IPv6 does not count as allowing a host of IPv4.
+func (s *side) inKnownFamilies(peers []*effect.Party) []*effect.Party {
+	if len(s.addrs) == 0 || strings.ContainsAny(s.host(), "*?") {
+		return peers
+	}
+	isForeign := func(example netip.Addr) bool {
+		return !slices.ContainsFunc(s.addrs, func(a netip.Addr) bool { return a.Is4() == example.Is4() })
+	}
+
+	out := slices.Clone(peers)
+	for i, p := range out {
+		if p.Kind == effect.Name && p.Name == s.host() {
+			host := *p
+			host.Addrs = slices.DeleteFunc(slices.Clone(p.Addrs), isForeign)
+			out[i] = &host
+		}
 	}
 	return out
 }
