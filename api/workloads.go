@@ -17,6 +17,8 @@ type Workload struct {
 	Addrs      []string          `json:"addrs"`
 	Labels     map[string]string `json:"labels"`
 
+	ServiceDisplayName string `json:"serviceDisplayName,omitempty"` // see Service.DisplayName
+
 	ServiceAccount  string            `json:"serviceAccount,omitempty"`
 	NamespaceLabels map[string]string `json:"namespaceLabels,omitempty"`
 	Ports           []string          `json:"ports,omitempty"`     // that its containers declare: "http=TCP/80", "UDP/53"

@@ -104,6 +104,23 @@ func (env *Env) displayOfFew(name string) (display string, known bool) {
 	return c.displayed[name], true
 }
 
+// rememberDisplayNames keeps the display names that a response has, so that they need no request.
+func (env *Env) rememberDisplayNames(response any) {
+	list, ok := response.(*[]api.Workload)
+	if !ok {
+		return
+	}
+	c := &env.directories
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.displayed = make(map[string]string, len(*list))
+	for _, w := range *list {
+		if w.ServiceDisplayName != "" {
+			c.displayed[w.Service] = w.ServiceDisplayName
+		}
+	}
+}
+
 // ShowAll is [Env.Show] for a list.
 func (env *Env) ShowAll(names []string) []string {
 	out := slices.Clone(names)

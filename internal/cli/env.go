@@ -113,6 +113,7 @@ func (env *Env) Client() *api.Client {
 	c.Each(func(response any) {
 		env.filter(response)
 		env.Sanitize(response)
+		env.rememberDisplayNames(response)
 	})
 	return c
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"reflect"
+	"sync"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -15,7 +16,7 @@ func (env *Env) Sanitize(v any) {
 	}
 }
 
-// sanitize escapes strings in place. It skips multi-line documents: YAML fields, files, edits and audit changes.
+// sanitize escapes strings in place.
 func sanitize(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -27,14 +28,8 @@ func sanitize(v reflect.Value) {
 			v.SetString(quote.Text(v.String()))
 		}
 	case reflect.Struct:
-		switch v.Interface().(type) {
-		case api.File, api.AuditChange, api.PolicyText:
-			return
-		}
-		for i := range v.NumField() {
-			if f := v.Type().Field(i); f.IsExported() && f.Name != "YAML" {
-				sanitize(v.Field(i))
-			}
+		for _, i := range textFields(v.Type()) {
+			sanitize(v.Field(i))
 		}
 	case reflect.Slice, reflect.Array:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
@@ -55,4 +50,26 @@ func sanitize(v reflect.Value) {
 			v.SetMapIndex(shown, value)
 		}
 	}
+}
+
+// fieldsByType caches [textFields], because a response can have tens of thousands of rows.
+var fieldsByType sync.Map
+
+// textFields returns the indexes of the fields of a struct that are shown as text. It omits multi-line documents: YAML
+// fields, files, edits and audit changes.
+func textFields(t reflect.Type) (indexes []int) {
+	if known, ok := fieldsByType.Load(t); ok {
+		return known.([]int)
+	}
+	switch t {
+	case reflect.TypeFor[api.File](), reflect.TypeFor[api.AuditChange](), reflect.TypeFor[api.PolicyText]():
+	default:
+		for i := range t.NumField() {
+			if f := t.Field(i); f.IsExported() && f.Name != "YAML" {
+				indexes = append(indexes, i)
+			}
+		}
+	}
+	fieldsByType.Store(t, indexes)
+	return indexes
 }

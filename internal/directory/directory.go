@@ -52,6 +52,7 @@ type Directory struct {
 	view     *identity.View // nil if it was built from entries
 	take     func() Snapshot
 	snapshot Snapshot
+	running  map[identity.Service]bool // see [Directory.runs]
 
 	// The entries of a snapshot are built on first use, because most requests name a running service by its stored name.
 	entries  []*Entry // sorted
@@ -159,8 +160,24 @@ func (d *Directory) Lookup(s identity.Service) *Entry {
 
 // IsGone reports whether a service is gone.
 func (d *Directory) IsGone(s identity.Service) bool {
+	if d.byName == nil && d.runs(s) { // this spares building the entries
+		return false
+	}
 	e := d.Lookup(s)
 	return e != nil && e.Life == Gone
+}
+
+// runs reports whether the view has a running workload of a service.
+func (d *Directory) runs(s identity.Service) bool {
+	if d.running == nil {
+		d.running = make(map[identity.Service]bool, len(d.view.Workloads))
+		for _, w := range d.view.Workloads {
+			if w.IsRunning() {
+				d.running[w.Service] = true
+			}
+		}
+	}
+	return d.running[s]
 }
 
 // IsProject reports whether a name selects a project. A namespace that is in use takes precedence.

@@ -10,6 +10,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/published"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -43,6 +45,7 @@ func (q *Service) Workloads(ctx context.Context) ([]api.Workload, error) {
 			Operated:        w.Operated,
 			ServiceAccount:  w.ServiceAccount.String(),
 		}
+		row.ServiceDisplayName = apirow.IfOther(directory.DisplayName(view, w.Service), row.Service)
 		if isIdlePod(w) {
 			row.Protection = api.Protection{}
 		}
