@@ -185,6 +185,10 @@ func (l *queryLab) checkSegments(t *testing.T) {
 	dial := func() net.Conn { return dnstest.Dial(t, l.path, "tcp", l.servers[0]) }
 	l.expect(t, dial(), true, dnstest.Query("api.example.com", true), good)
 
+	// These options spell the header of a query.
+	subnet := slices.Concat(dnstest.Option(8, 0, 1, 8, 0, 1), dnstest.Option(3), dnstest.Option(12, make([]byte, 20)...))
+	l.expect(t, dial(), true, dnstest.WithOptions(good, subnet), good)
+
 	// An allowed name gets no NXDOMAIN because of another query.
 	answered := dial()
 	l.expect(t, answered, true, good)
@@ -370,7 +374,15 @@ func (l *queryLab) bridgeMAC(t *testing.T) net.HardwareAddr {
 }
 
 func TestQueryFilterChangesUnderTraffic(t *testing.T) {
-	l := newQueryLab(t)
+	t.Run("on the node", func(t *testing.T) { newQueryLab(t).changeUnderTraffic(t) })
+	t.Run("in the namespace", func(t *testing.T) {
+		l := newQueryLab(t)
+		l.unguarded()
+		l.changeUnderTraffic(t)
+	})
+}
+
+func (l *queryLab) changeUnderTraffic(t *testing.T) {
 	l.restrict(t, policy.Enforce, testPatterns...)
 	c := dnstest.Dial(t, l.path, "udp", l.servers[0])
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

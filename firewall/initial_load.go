@@ -3,8 +3,6 @@ package firewall
 import (
 	"errors"
 	"slices"
-
-	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 )
 
 // The kernel allocates a page for the notification of each new element if any namespace has a listener, and frees the
@@ -49,7 +47,7 @@ func initialSteps(changes []Change) [][]Change {
 			continue
 		case c.Op == CreateTable, c.Op == AddSet:
 			declarations = append(declarations, c)
-		case c.Op == AddElements && !c.Set.Interval && !nft.FillsMap(c) && len(c.Elements) > loadedAtOnce:
+		case c.Op == AddElements && !c.Set.Interval && len(c.Elements) > loadedAtOnce:
 			for _, elements := range loadChunks(c.Elements) {
 				part := c
 				part.Elements = elements

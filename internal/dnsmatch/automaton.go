@@ -1,5 +1,5 @@
 // Package dnsmatch compiles DNS name patterns to an automaton that accepts the packets in which every query is for one
-// of those names. The automaton reads one byte at a time, so nftables can run it with two map lookups for each byte.
+// of those names. The automaton reads one byte at a time, so nftables can run it with a few map lookups for each.
 //
 // It reads the whole packet and not only the first name, because one packet can become several queries: TCP clients
 // pipeline them, and the kernel divides a datagram that was sent with UDP_SEGMENT only after the filter. The sender
@@ -10,8 +10,10 @@ package dnsmatch
 
 import (
 	"errors"
+	"maps"
 	"math"
 	"slices"
+	"sync"
 )
 
 // State is a state of an [Automaton].
@@ -19,31 +21,34 @@ type State uint32
 
 // These states have the same number in every automaton.
 const (
-	Denied  State = iota + 1 // final
-	Refused                  // final: the packet has a whole question for another name
-	Name                     // before the name of a query
-	stream                   // before the length of a query over TCP; see [Stream]
+	Denied   State = iota + 1 // final
+	Refused                   // final: the packet has a whole question for another name
+	Name                      // before the name of a query
+	datagram                  // see [InDatagram]
+	stream                    // before the length of a query over TCP; see [Stream]
 )
 
 // Bits of states.
 const (
-	// Accepting marks the states in which a packet may end.
+	// Accepting marks the states in which any packet may end.
 	Accepting State = 1 << 29
-	// Scanning marks the states for the records after a question. For a datagram, the reader of the automaton must add
-	// InDatagram to such a state at least every [ScanEvery] bytes. A datagram may end in any state that has that bit.
-	Scanning   State = 1 << 28
-	InDatagram State = 1 << 27
+	// Scanning marks the states that search the records after a question. A datagram may end in all of them.
+	Scanning State = 1 << 28
+	// AfterHeader marks those that have found what resembles the header of a query. In a datagram, the reader of the
+	// automaton must replace such a state by [InDatagram] before the next byte.
+	AfterHeader State = 1 << 27
 
 	// AfterQuestion has the bits of the states between a question and the next query. These states too have the same
 	// number in every automaton, so another automaton can continue from them.
-	AfterQuestion = Accepting | Scanning | InDatagram
+	AfterQuestion = Accepting | Scanning | AfterHeader
 )
 
-// ScanEvery is the least number of bytes for which the states are [Scanning].
-const ScanEvery = 8
+// Retry marks a state in [Automaton.Otherwise] that must read the same byte again, without this bit. Its own default has
+// no such mark. Similar states thus share their edges, each of which takes memory in the kernel.
+const Retry State = 1 << 30
 
-// Accepts reports whether a packet may end in a state.
-func (s State) Accepts() bool { return s&(Accepting|InDatagram) != 0 }
+// InDatagram is the state that follows a header in the records of a datagram.
+const InDatagram = datagram | Accepting
 
 // maxSkip is the greatest size of TCP's options.
 const maxSkip = 40
@@ -68,11 +73,10 @@ type Edge struct {
 	Byte byte
 }
 
-// Automaton is a deterministic finite automaton. Reading beyond the end of a packet follows Otherwise, which never
-// changes the result of [State.Accepts].
+// Automaton is a deterministic finite automaton.
 type Automaton struct {
 	Edges     map[Edge]State
-	Otherwise map[State]State // the next state if no edge has the byte
+	Otherwise map[State]State // the next state if no edge has the byte; see [Retry]
 }
 
 func newAutomaton() *Automaton {
@@ -89,12 +93,18 @@ type builder struct {
 
 // newBuilder returns a builder that has all states but those within names.
 func newBuilder() *builder {
+	b := *aroundNames()
+	b.Automaton = &Automaton{Edges: maps.Clone(b.Edges), Otherwise: maps.Clone(b.Otherwise)}
+	return &b
+}
+
+var aroundNames = sync.OnceValue(func() *builder {
 	b := &builder{Automaton: newAutomaton(), last: Stream(maxSkip)}
 	b.allowed = b.addMessage()
 	b.refused = b.addTypeAndClass(Refused)
 	b.Otherwise[Name] = Denied
 	return b
-}
+})
 
 // Compile returns the automaton for a list. Equal lists give equal results.
 func Compile(l List) *Automaton {

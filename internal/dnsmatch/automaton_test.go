@@ -24,19 +24,29 @@ func listOf(t testing.TB, patterns []string) dnsmatch.List {
 	return l
 }
 
-func accepts(a *dnsmatch.Automaton, s dnsmatch.State, data []byte) bool {
-	for _, c := range data {
+// next reads one byte as the kernel does.
+func next(a *dnsmatch.Automaton, s dnsmatch.State, c byte) dnsmatch.State {
+	s = cmp.Or(a.Edges[dnsmatch.Edge{From: s, Byte: c}], a.Otherwise[s], s)
+	if s&dnsmatch.Retry != 0 {
+		s &^= dnsmatch.Retry
 		s = cmp.Or(a.Edges[dnsmatch.Edge{From: s, Byte: c}], a.Otherwise[s], s)
 	}
-	return s.Accepts()
+	return s
 }
 
-// The kernel follows the default transitions for some bytes beyond the end of a packet.
-func TestDefaultsKeepTheVerdict(t *testing.T) {
-	a := dnsmatch.Compile(listOf(t, append(policy.LookupRules{}.Patterns(), "a*b?.example")))
+func accepts(a *dnsmatch.Automaton, s dnsmatch.State, data []byte) bool {
+	for _, c := range data {
+		s = next(a, s, c)
+	}
+	return s&dnsmatch.Accepting != 0
+}
+
+// A reader retries a byte only once.
+func TestRetriesDoNotRepeat(t *testing.T) {
+	a := dnsmatch.Compile(listOf(t, append(policy.LookupRules{}.Patterns(), "a*b?.example", "*.x.*.example")))
 	for from, to := range a.Otherwise {
-		if from.Accepts() != to.Accepts() {
-			t.Errorf("state %#x leads to %#x, want the same verdict", from, to)
+		if then := a.Otherwise[to&^dnsmatch.Retry]; to&dnsmatch.Retry != 0 && (then == 0 || then&dnsmatch.Retry != 0) {
+			t.Errorf("state %#x retries %#x, whose default is %#x; want a plain one", from, to, then)
 		}
 	}
 }

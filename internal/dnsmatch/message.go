@@ -38,8 +38,7 @@ func (b *builder) addMessage() State {
 	// the length of another query.
 	inOptions, inKey := b.addScanner()
 	end := b.accepting()
-	b.Otherwise[end] = end
-	b.connect(end, 1, 255, inKey)
+	b.Otherwise[end] = inKey
 	b.connect(end, 0, 0, b.connect(lowLength(), 0, 0, b.expect(inOptions, typeOPT)))
 	return b.addTypeAndClass(end)
 }

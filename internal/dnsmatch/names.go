@@ -60,14 +60,17 @@ func (k stateKey) with(n int, list []string) stateKey {
 // nameBuilder adds the states for the names of a list by subset construction.
 type nameBuilder struct {
 	*builder
-	suffixes  []string
-	suffixKey stateKey
-	number    func(stateKey) (s State, isNew bool)
-	pending   []position // the new states that have no transitions yet
+	suffixesOfAnyLength []string
+	suffixesByLength    map[int][]string
+	suffixKey           stateKey
+	number              func(stateKey) (s State, isNew bool)
+	pending             []position // the new states that have no transitions yet
 }
 
 func newNameBuilder(b *builder, l List, number func(stateKey) (State, bool)) *nameBuilder {
-	return &nameBuilder{builder: b, suffixes: l.suffixes, suffixKey: stateKey{}.with(0, l.suffixes), number: number}
+	n := &nameBuilder{builder: b, suffixKey: stateKey{}.with(0, l.suffixes), number: number}
+	n.suffixesOfAnyLength, n.suffixesByLength = byLabelLength(l.suffixes)
+	return n
 }
 
 // addPending adds the transitions of the pending states, and of the new states that those lead to.
@@ -87,29 +90,44 @@ func (n *nameBuilder) addPending(limit int) error {
 
 // addLengths adds the edges for the byte that begins a label or ends the name.
 func (n *nameBuilder) addLengths(p position) {
+	anyLength, byLength := byLabelLength(p.rests)
+
+	// Few lengths continue a pattern. For the others, every label is like one at which only the suffixes may begin.
 	n.Otherwise[p.state] = Denied
-	if !p.first {
-		p.rests = slices.Concat(p.rests, n.suffixes)
+	shares := !p.first && len(p.rests) > 0 && len(anyLength) == 0
+	if shares {
+		n.Otherwise[p.state] = n.stateOf(position{}) | Retry
 	}
-	if slices.Contains(p.rests, "") {
+	if slices.Contains(p.rests, "") || (!p.first && slices.Contains(n.suffixesByLength[0], "")) {
 		n.connect(p.state, 0, 0, n.allowed)
-	} else {
+	} else if !shares {
 		n.connect(p.state, 0, 0, n.refused)
 	}
 
-	// Most labels have only one possible length. Sorting them out first saves time.
-	var anyLength []string
-	byLength := map[int][]string{}
-	for _, rest := range p.rests {
+	for length := 1; length <= maxLabel; length++ {
+		if shares && len(byLength[length]) == 0 {
+			continue
+		}
+		rests := slices.Concat(byLength[length], anyLength)
+		if !p.first {
+			rests = slices.Concat(rests, n.suffixesByLength[length], n.suffixesOfAnyLength)
+		}
+		n.connect(p.state, length, length, n.stateAt(length, rests))
+	}
+}
+
+// byLabelLength groups rests by the length of their first label. Most have only one possible length, and sorting them out
+// first saves time.
+func byLabelLength(rests []string) (anyLength []string, byLength map[int][]string) {
+	byLength = map[int][]string{}
+	for _, rest := range rests {
 		if label, _, _ := strings.Cut(rest, "."); strings.Contains(label, "*") {
 			anyLength = append(anyLength, rest)
 		} else {
 			byLength[len(label)] = append(byLength[len(label)], rest)
 		}
 	}
-	for length := 1; length <= maxLabel; length++ {
-		n.connect(p.state, length, length, n.stateAt(length, append(byLength[length], anyLength...)))
-	}
+	return anyLength, byLength
 }
 
 // addLetters adds the edges for a byte within a label.

@@ -13,7 +13,7 @@ import (
 //
 // A Pool is not safe for concurrent use.
 type Pool struct {
-	common *builder // has the states around names
+	common *builder // has the states around names; it is never changed
 	byKey  map[stateKey]State
 	states map[State]*pooled
 	last   State
@@ -32,7 +32,7 @@ type pooledEdge struct {
 
 // NewPool returns a Pool without lists.
 func NewPool() *Pool {
-	common := newBuilder()
+	common := aroundNames()
 	return &Pool{common: common, byKey: map[stateKey]State{}, states: map[State]*pooled{}, last: common.last}
 }
 
@@ -80,7 +80,7 @@ func (p *Pool) Keep(starts []State) (removed *Automaton) {
 			return
 		}
 		used[s] = true
-		visit(p.states[s].otherwise)
+		visit(p.states[s].otherwise &^ Retry)
 		for _, e := range p.states[s].edges {
 			visit(e.to)
 		}

@@ -18,11 +18,11 @@ import (
 func poolAccepts(a *dnsmatch.Automaton, start dnsmatch.State, data []byte) bool {
 	s := dnsmatch.Stream(0)
 	for _, c := range data {
-		if s = cmp.Or(a.Edges[dnsmatch.Edge{From: s, Byte: c}], a.Otherwise[s], s); s == dnsmatch.Name {
+		if s = next(a, s, c); s == dnsmatch.Name {
 			s = start
 		}
 	}
-	return s.Accepts()
+	return s&dnsmatch.Accepting != 0
 }
 
 // While lists come and go, each accepts its own names and no others. The reader has only the changes that the pool reports.
@@ -92,7 +92,7 @@ func TestPoolSharesStates(t *testing.T) {
 	}
 }
 
-// The kernel marks the target of an edge, and has a default transition that removes the mark only for these states.
+// A state without a default would ignore the bytes for which it has no edge.
 func TestEdgesLeadToStatesWithDefaults(t *testing.T) {
 	a := dnsmatch.Compile(listOf(t, append(policy.LookupRules{}.Patterns(), "a*b?.example")))
 	for e, to := range a.Edges {

@@ -1,7 +1,6 @@
 package dnsmatch_test
 
 import (
-	"cmp"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,17 +12,16 @@ import (
 
 const dnsHeader = 12
 
-// acceptsDatagram reads a query as the kernel does. phase shifts the offsets at which it switches to the states for
-// datagrams.
-func acceptsDatagram(a *dnsmatch.Automaton, query []byte, phase int) bool {
+// acceptsDatagram reads a query as the kernel does.
+func acceptsDatagram(a *dnsmatch.Automaton, query []byte) bool {
 	s := dnsmatch.Name
-	for i, c := range query[dnsHeader:] {
-		if (i+phase)%dnsmatch.ScanEvery == 0 && s&dnsmatch.Scanning != 0 {
-			s |= dnsmatch.InDatagram
+	for _, c := range query[dnsHeader:] {
+		if s&dnsmatch.AfterHeader != 0 {
+			s = dnsmatch.InDatagram
 		}
-		s = cmp.Or(a.Edges[dnsmatch.Edge{From: s, Byte: c}], a.Otherwise[s], s)
+		s = next(a, s, c)
 	}
-	return s.Accepts()
+	return s&(dnsmatch.Accepting|dnsmatch.Scanning) != 0
 }
 
 func compileExample(t *testing.T) *dnsmatch.Automaton {
@@ -37,7 +35,7 @@ func TestLegalQueriesDependOnlyOnTheirName(t *testing.T) {
 		long := strings.Repeat("a", 1+r.IntN(63)) + ".cdn.example"
 		for _, name := range []string{"api.example", long, "other.example"} {
 			q, want := dnstest.RandomQuery(r, name, 1426), name != "other.example"
-			if got := acceptsDatagram(a, q, r.IntN(dnsmatch.ScanEvery)); got != want {
+			if got := acceptsDatagram(a, q); got != want {
 				t.Fatalf("%x over UDP: got accepted %t, want %t", q, got, want)
 			}
 			if got := accepts(a, dnsmatch.Stream(0), dnstest.Framed(q)); got != want {
@@ -50,9 +48,70 @@ func TestLegalQueriesDependOnlyOnTheirName(t *testing.T) {
 func TestDatagramsMayResembleHeaders(t *testing.T) {
 	a := compileExample(t)
 	cookie := dnstest.Option(10, append([]byte{1, 2, 3, 4, 5, 6, 7, 0, 1}, make([]byte, 15)...)...)
-	for phase := range dnsmatch.ScanEvery {
-		if q := dnstest.WithOptions(dnstest.Query("api.example", false), cookie); !acceptsDatagram(a, q, phase) {
-			t.Errorf("%x, phase %d: got denied, want accepted", q, phase)
+	if q := dnstest.WithOptions(dnstest.Query("api.example", false), cookie); !acceptsDatagram(a, q) {
+		t.Errorf("%x: got denied, want accepted", q)
+	}
+}
+
+// An option that ends in 00 01 looks like the start of a query's record counts.
+func TestSegmentsMayResembleHeaders(t *testing.T) {
+	a, option := compileExample(t), dnstest.Option
+	good, other := dnstest.Query("api.example", false), dnstest.Query("other.example", false)
+	options := [][]byte{nil, option(3), option(9), option(11), option(5, 8), option(6, 1, 2), option(10, 1, 2, 3, 4, 5, 6, 7, 8)}
+	paddings := [][]byte{nil}
+	for _, size := range []int{0, 3, 16, 17, 255, 256, 257, 512, 1400} {
+		paddings = append(paddings, option(12, make([]byte, size)...))
+	}
+
+	for _, subnet := range [][]byte{{0, 1, 8, 0, 1}, {0, 1, 16, 0, 0, 1}, {0, 1, 24, 0, 10, 0, 1}, {0, 2, 32, 0, 0x20, 1, 0, 1}} {
+		for _, second := range options {
+			for _, third := range options {
+				for _, padding := range paddings {
+					q := dnstest.WithOptions(good, slices.Concat(option(8, subnet...), second, third, padding))
+					if !acceptsDatagram(a, q) || !accepts(a, dnsmatch.Stream(0), dnstest.Framed(q)) {
+						t.Fatalf("%x: got denied, want accepted", q)
+					}
+					if !accepts(a, dnsmatch.Stream(0), slices.Concat(dnstest.Framed(q), dnstest.Framed(good))) {
+						t.Fatalf("%x before an allowed query: got denied, want accepted", q)
+					}
+					if accepts(a, dnsmatch.Stream(0), slices.Concat(dnstest.Framed(q), dnstest.Framed(other))) {
+						t.Fatalf("%x before another query: got accepted, want denied", q)
+					}
+				}
+			}
+		}
+	}
+}
+
+// The bytes that clear a suspicion must not hide a query, whether it follows the suspected header or overlaps it.
+func TestSuspectedHeadersHideNoQuery(t *testing.T) {
+	a, good := compileExample(t), dnstest.Query("api.example", false)
+	passes := func(rest []byte) bool {
+		return accepts(a, dnsmatch.Stream(0), dnstest.Framed(dnstest.WithOptions(good, dnstest.Option(65001, rest...))))
+	}
+	const header, typeAndClass = "\x01\x00\x00\x01\x00\x03\x00\x00\x00\x0c", "\x00\x01\x00\x01"
+
+	for _, name := range []string{"", "\x01a", "\x05other\x07example", "\x05a\x00\x00\x00\x00\x07example", "\x05a\x00\x00\x00\x00"} {
+		query := []byte(header + name + "\x00" + typeAndClass)
+		if passes(query) {
+			t.Errorf("a query for %q is accepted", name)
+		}
+		for end := len(header) - 1; end < len(query) && name != ""; end++ {
+			if passes(query[:end]) {
+				t.Errorf("the first %d bytes of a query for %q are accepted", end, name)
+			}
+		}
+	}
+
+	other := dnstest.Query("other.example", false)
+	for _, harmless := range []string{header + strings.Repeat("\x00", 5), header + "\x01\x90" + strings.Repeat("\x00", 9)} {
+		if !passes([]byte(harmless)) {
+			t.Errorf("%x: got denied, want accepted", harmless)
+		}
+		for end := range len(harmless) + 1 {
+			if rest := append([]byte(harmless[:end]), other[4:]...); passes(rest) {
+				t.Errorf("%x: got accepted, want denied", rest)
+			}
 		}
 	}
 }
@@ -66,10 +125,8 @@ func TestFurtherQueriesAreFound(t *testing.T) {
 		for padding := range 20 {
 			rest := append(make([]byte, padding), further...)
 			for _, q := range [][]byte{dnstest.WithOptions(good, dnstest.Option(12, rest...)), slices.Concat(good, []byte{1}, rest)} {
-				for phase := range dnsmatch.ScanEvery {
-					if acceptsDatagram(a, q, phase) {
-						t.Fatalf("%x over UDP, phase %d: got accepted, want denied", q, phase)
-					}
+				if acceptsDatagram(a, q) {
+					t.Fatalf("%x over UDP: got accepted, want denied", q)
 				}
 				if accepts(a, dnsmatch.Stream(0), dnstest.Framed(q)) {
 					t.Fatalf("%x over TCP: got accepted, want denied", q)

@@ -14,7 +14,7 @@ import (
 // The chains of a filter. Those on the left belong to one workload, and those on the right are the same for all:
 //
 //	sent → query                   start
-//	         → decide              read, decide_aliases → alias_read, decide_rest → read_rest
+//	         → decide              read → step, decide_aliases → alias_read → alias_step, decide_rest → read_rest → step_rest
 //	             → denied          send_back, reset_segment
 //	                 → answer      set_name_errors
 //	         → malformed
@@ -130,7 +130,8 @@ func (q queryRules) decideChain() *nft.Chain {
 	} else {
 		c.Add("too long", hasByte(beyondRead), setState(dnsmatch.Denied))
 	}
-	c.Add("", inAcceptingState(), setState(0), Accept())
+	c.Add("", hasStateBit(dnsmatch.Accepting), setState(0), Accept())
+	c.Add("", hasStateBit(dnsmatch.Scanning), IsL4(identity.UDP), setState(0), Accept())
 	for _, s := range q.families {
 		c.Add("a part of a datagram cannot be answered", s.IsFamily(), s.firstFragment(), GoTo(q.own(malformedChain)))
 	}
@@ -149,7 +150,7 @@ func (q queryRules) decideChain() *nft.Chain {
 // addNameChains adds the chains that read a packet with the automaton of the allowed names.
 func addNameChains(t *nft.Table, r reader, wideOffsets bool) {
 	t.Sets = append(t.Sets, r.maps...)
-	t.Chains = append(t.Chains, firstStateChain(), r.chain)
+	t.Chains = append(t.Chains, firstStateChain(), r.chain, r.step)
 	if !wideOffsets {
 		return
 	}
@@ -157,7 +158,7 @@ func addNameChains(t *nft.Table, r reader, wideOffsets bool) {
 	long.Add("", inState(dnsmatch.Refused), lengthAtMost(QuerySnapLen), Return())
 	long.Add("", JumpTo(restChain))
 	long.Add("NXDOMAIN would answer the allowed queries before it", inState(dnsmatch.Refused), setState(dnsmatch.Denied))
-	t.Chains = append(append(t.Chains, long), r.rest()...)
+	t.Chains = append(append(t.Chains, long, r.stepChain(restStepChain)), restChains()...)
 }
 
 // addAliasChains adds the chains that read a refused packet again, with the automaton of the aliases.
@@ -169,7 +170,7 @@ func addAliasChains(t *nft.Table, r reader) {
 	// The rest is read with the automaton of the allowed names, which shares only these states.
 	c.Add("", hasByte(beyondRead), lacksStateBits(dnsmatch.AfterQuestion), setState(dnsmatch.Denied))
 	t.Sets = append(t.Sets, r.maps...)
-	t.Chains = append(t.Chains, c, r.chain)
+	t.Chains = append(t.Chains, c, r.chain, r.step)
 }
 
 // firstStateChain chooses the automaton's first state, which is Denied for a datagram that is no standard query. It
@@ -182,12 +183,19 @@ var firstStateChain = sync.OnceValue(func() *nft.Chain {
 	c.Add("", IsL4(identity.UDP), setState(dnsmatch.Denied), Return())
 
 	c.Add("", IsNotL4(identity.TCP), Accept())
+	c.Add("it has no meaning without the flag", hasUrgentPointer(), overwrite(currentByteAt, tcpChecksumAt, 0, 0))
 	for words := 5; words <= 15; words++ {
 		c.Add("", tcpHeaderSize(4*words), hasByte(4*words), setState(dnsmatch.Stream(4*words-firstRead)), Return())
 	}
 	c.Add("", Accept())
 	return c
 })
+
+// hasUrgentPointer matches the segments whose byte at currentByteAt is not zero.
+func hasUrgentPointer() nft.Clause {
+	f := transportField(currentByteAt, 1)
+	return nft.Clause{Text: f.Text + " != 0x0", Exprs: []expr.Any{f.Load(1), Unequal(0)}}
+}
 
 // firstFragment matches the first fragment of a packet. Earlier clauses must have excluded later fragments and the other
 // family.

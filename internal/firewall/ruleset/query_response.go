@@ -74,7 +74,7 @@ func overwrite(at, checksumAt uint32, value ...byte) nft.Clause {
 }
 
 // storeBytes is like overwrite for the bytes in the first register.
-func storeBytes(at, size, checksumAt uint32) expr.Any {
+func storeBytes(at, size, checksumAt uint32) *expr.Payload {
 	write := &expr.Payload{
 		OperationType:  expr.PayloadWrite,
 		SourceRegister: 1,

@@ -81,7 +81,7 @@ func (q queryRules) deniedSegmentRules(add addFunc) {
 		add("", inState(dnsmatch.Refused), tcpHeaderSize(size), keepLength, GoTo(q.own(answerChain)))
 	}
 	add("", inState(dnsmatch.Refused), GoTo(resetChain))
-	add("", hasByte(beyondRead), inState(dnsmatch.Denied), GoTo(resetChain))
+	add("", hasByte(beyondRead), GoTo(resetChain))
 }
 
 // answerSegmentChain answers all queries of a segment. The packet's priority has the length of the first.

@@ -40,8 +40,8 @@ type QueryLayout struct {
 func (l QueryLayout) Table(name string) *nft.Table {
 	t := &nft.Table{Place: nft.AtNode, Family: l.family, Name: name, Sets: QueryMaps(&dnsmatch.Automaton{}, nil)}
 	edges, defaults := transitionMaps(&dnsmatch.Automaton{})
-	addNameChains(t, transitions{edges.Name, defaults.Name, startsMap}.reader(""), l.wideOffsets)
-	addAliasChains(t, transitions{edges.Name, defaults.Name, aliasStartsMap}.reader(aliasPrefix))
+	addNameChains(t, transitions{edges.Name, defaults.Name, startsMap}.reader("", ""), l.wideOffsets)
+	addAliasChains(t, transitions{edges.Name, defaults.Name, aliasStartsMap}.reader(aliasPrefix, ""))
 	if l.responds {
 		addResponseChains(t, frameFamilies, ForwardBack())
 	}

@@ -3,6 +3,7 @@ package ruleset
 import (
 	"net/netip"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -136,7 +137,7 @@ func WithEntry(l policy.List, e policy.Entry) policy.List {
 // elements of a set that restricts traffic are added and deleted in the opposite order.
 type Phases struct {
 	More  []nft.Change // changes that only allow more, including interval sets that both gain and lose elements
-	Rules []nft.Change // chains, rules, verdict maps, the elements of new maps, and whole tables
+	Rules []nft.Change // chains, rules, verdict maps, and whole tables
 	Less  []nft.Change // changes that only allow less
 }
 
@@ -150,9 +151,8 @@ func PhasesOf(changes []nft.Change, restricts func(set string) bool) (p Phases) 
 		withAdditions := c.Op == nft.AddElements || replaces
 		isVerdictMap := c.Set != nil && c.Set.Verdicts
 		onlyRecords := c.Chain != nil && c.Chain.Records && c.Op != nft.DeleteChain
-		fillsNewMap := nft.FillsMap(c) && includes(changes, nft.AddSet, c.Table, c.Name)
 		switch {
-		case createsOrDeletes(changes, c.Table), isVerdictMap, fillsNewMap:
+		case createsOrDeletes(changes, c.Table), isVerdictMap:
 			p.Rules = append(p.Rules, c)
 		case restricts(c.Name) && withAdditions:
 			p.Less = append(p.Less, c)
@@ -160,13 +160,20 @@ func PhasesOf(changes []nft.Change, restricts func(set string) bool) (p Phases) 
 			p.More = append(p.More, c)
 		case c.Op == nft.AddCounter, c.Op == nft.AddSet, withAdditions, onlyRecords:
 			p.More = append(p.More, c)
-		case c.Op == nft.DeleteElements, c.Op == nft.DeleteSet, c.Op == nft.DeleteCounter:
+		case c.Op == nft.DeleteElements, c.Op == nft.DeleteSet, c.Op == nft.DeleteCounter, retiresQueryChain(changes, c):
 			p.Less = append(p.Less, c)
 		default:
 			p.Rules = append(p.Rules, c)
 		}
 	}
 	return p
+}
+
+// retiresQueryChain reports whether a change empties or deletes a chain that a query filter no longer jumps to. A query
+// that the old rules are reading still does.
+func retiresQueryChain(changes []nft.Change, c nft.Change) bool {
+	isTarget := c.Chain != nil && c.Chain.Hook == nil
+	return isTarget && strings.HasSuffix(c.Table.Name, QuerySuffix) && includes(changes, nft.DeleteChain, c.Table, c.Name)
 }
 
 // Combined returns the phases with the additions moved into the transaction of the deletions, if their order does not matter.
@@ -202,10 +209,10 @@ func peersOf(changes []nft.Change, op nft.Op) (peers []string, ok bool) {
 	return peers, true
 }
 
-// includes reports whether one of the changes applies op to a set.
-func includes(changes []nft.Change, op nft.Op, t *nft.Table, set string) bool {
+// includes reports whether one of the changes applies op to a set or chain.
+func includes(changes []nft.Change, op nft.Op, t *nft.Table, name string) bool {
 	return slices.ContainsFunc(changes, func(c nft.Change) bool {
-		return c.Op == op && c.Table.SameAs(t) && c.Name == set
+		return c.Op == op && c.Table.SameAs(t) && c.Name == name
 	})
 }
 

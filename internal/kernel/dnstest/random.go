@@ -51,8 +51,8 @@ func randomOption(r *rand.Rand) []byte {
 		cookie := append(randomBytes(r, 7), byte(r.IntN(2)), 1, 0, 0, 0)
 		cookie = binary.BigEndian.AppendUint32(cookie, 1_700_000_000+r.Uint32N(1<<29))
 		return Option(10, append(cookie, randomBytes(r, 8)...)...)
-	case 2: // a client subnet; not 1.0.0.0/8, which resembles the header of a query if a short option follows
-		size := []int{0, 2, 3}[r.IntN(3)]
+	case 2: // a client subnet
+		size := r.IntN(4)
 		return Option(8, append([]byte{0, byte(1 + r.IntN(2)), byte(8 * size), 0}, randomBytes(r, size)...)...)
 	case 3: // padding
 		return Option(12, make([]byte, r.IntN(1+r.IntN(1400)))...)

@@ -6,7 +6,7 @@ import (
 )
 
 // Op is the operation of a change. The changes of a table are applied in the order of these constants, so that an
-// object exists while another refers to it. [FillsMap] is the exception.
+// object exists while another refers to it.
 type Op uint8
 
 const (
@@ -35,18 +35,6 @@ type Change struct {
 	Elements []Element
 
 	Timeout time.Duration // the timeout of the elements, for a dynamic set
-}
-
-// FillsMap reports whether a change adds elements to a map of values. That is faster after the rules that use the map,
-// because the kernel walks all its elements for each new one (nf_tables_bind_set in net/netfilter/nf_tables_api.c).
-func FillsMap(c Change) bool { return c.Op == AddElements && c.Set.Value != 0 }
-
-// rank orders the changes of a table.
-func (c Change) rank() int {
-	if FillsMap(c) {
-		return 2*int(AddRules) + 1
-	}
-	return 2 * int(c.Op)
 }
 
 // String describes the change in one line.

@@ -58,7 +58,7 @@ func (d *differences) diffTable(have, want *Table) []Change {
 	}
 	out = append(out, d.diffSets(have, want)...)
 	out = append(out, d.diffChains(have, want)...)
-	slices.SortStableFunc(out, func(a, b Change) int { return a.rank() - b.rank() })
+	slices.SortStableFunc(out, func(a, b Change) int { return int(a.Op) - int(b.Op) })
 	return out
 }
 
