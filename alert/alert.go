@@ -21,7 +21,7 @@ const (
 	DeniedLookup     Kind = "denied-lookup"     // medium; low if it passed; high for many names under one domain: policy denies a DNS lookup, or would deny it
 	LateralMovement  Kind = "lateral-movement"  // high: a workload connects to new servers shortly after a new client connected to it
 	Beaconing        Kind = "beacon"            // high: a workload connects to an external host at regular intervals, like command-and-control traffic
-	ProtocolMismatch Kind = "protocol-mismatch" // high: an edge changes its application protocol, such as SSH on PostgreSQL's port
+	ProtocolMismatch Kind = "protocol-mismatch" // high: a call changes its application protocol, such as SSH on PostgreSQL's port
 	NewDestination   Kind = "new-destination"   // medium: a service with unrestricted internet access and stable destinations connects to a new host
 	Volume           Kind = "volume"            // medium: a workload sends far more than its service ever did
 	Spoof            Kind = "spoof"             // high, medium if it passed and impersonates no workload or node: a frame with a foreign source, a router advertisement or a redirect
@@ -31,7 +31,7 @@ const (
 	Expired          Kind = "expired"           // low: a rule expired
 	Bound            Kind = "bound"             // high: a workload exceeded maxEntries, or its record of peers is full; low if a reply set stays full
 	Cluster          Kind = "cluster"           // high or critical: an unauthorized update from a member, or a conflicting address claim, was rejected, or a concurrent change was lost
-	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned edges are lost
+	State            Kind = "state"             // critical: the stored state was damaged and set aside; policies, modes and workloads come from copies, history and learned calls are lost
 )
 
 // Kinds lists all kinds.
@@ -82,7 +82,7 @@ type Alert struct {
 	Server   Party             `json:"server"`             // first destination; has the same keys as client
 	Protocol identity.Protocol `json:"protocol,omitempty"` // TCP, UDP, SCTP or ICMP
 	Port     uint16            `json:"port,omitempty"`     // server port, or ICMP type
-	Verdict  policy.Verdict    `json:"verdict"`            // deny: it was stopped; alert: let through, policy would deny; allow: let through
+	Verdict  policy.Verdict    `json:"verdict"`            // deny: it was blocked; alert: let through, policy would deny; allow: let through
 	Reason   string            `json:"reason"`             // explanation of the event
 	Breaks   string            `json:"breaks,omitempty"`   // violated policy or baseline: "policy default/cartservice", "baseline default/cartservice"
 	Violated string            `json:"violated,omitempty"` // name of the first policy or the baseline in breaks: "default/cartservice"
@@ -94,7 +94,7 @@ type Alert struct {
 	Ports    int               `json:"ports,omitempty"`    // port-scan: distinct (server, port) tried
 	Node     string            `json:"node"`               // node that observed the event
 
-	Title     string   `json:"title,omitempty"`     // short summary for a pager: "shop/web → shop/db TCP/5432: stopped"
+	Title     string   `json:"title,omitempty"`     // short summary for a pager: "shop/web → shop/db TCP/5432: blocked"
 	ID        string   `json:"id,omitempty"`        // short ID shared by the alerts of one client, except for outages and later episodes; stable across nodes and restarts
 	Technique string   `json:"technique,omitempty"` // possible MITRE ATT&CK technique, such as "T1046"
 	Details   *Details `json:"details,omitempty"`   // the aggregated events and the alert's state
@@ -158,7 +158,7 @@ type Edge struct {
 	First    time.Time         `json:"first"`             // time of the first event
 	Last     time.Time         `json:"last"`              // time of the last event
 	Reason   string            `json:"reason"`            // explanation of the event
-	Known    bool              `json:"known,omitempty"`   // the edge was observed during learning
+	Known    bool              `json:"known,omitempty"`   // the call was observed during learning
 	Process  *flow.Process     `json:"process,omitempty"` // process that opened the connection
 	Passed   time.Time         `json:"passed,omitzero"`   // time since which the connection is allowed again
 

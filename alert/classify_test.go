@@ -152,7 +152,7 @@ func TestJudge(t *testing.T) {
 		{"stopped by the server's policy, seen by the server", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/db"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Ingress, evil, db, identity.TCP, 22, policy.Deny) },
-			"medium denied shop/evil → shop/db deny: shop/evil-1 tried shop/db on TCP/22 and was stopped: ingress of shop/db-1 is isolated by shop/db, and no rule allows TCP/22 from shop/evil-1 [policy shop/db]\n" +
+			"medium denied shop/evil → shop/db deny: shop/evil-1 tried shop/db on TCP/22 and was blocked: ingress of shop/db-1 is isolated by shop/db, and no rule allows TCP/22 from shop/evil-1 [policy shop/db]\n" +
 				"  if this is expected, add to ingress of policy shop/db: - {from: [{podSelector: {matchLabels: {app: evil}}}], ports: [{protocol: TCP, port: 22}]}"},
 
 		{"the client's own record of it is no second alert: it was let out", onlyWebMayCallDB,
@@ -162,7 +162,7 @@ func TestJudge(t *testing.T) {
 		{"stopped at the client", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/web"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Deny) },
-			"medium denied shop/web → world deny: shop/web-1 tried 198.51.100.7 on TCP/443 and was stopped: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/443 to world (198.51.100.7) [policy shop/web]\n" +
+			"medium denied shop/web → world deny: shop/web-1 tried 198.51.100.7 on TCP/443 and was blocked: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/443 to world (198.51.100.7) [policy shop/web]\n" +
 				"  if this is expected, add to egress of policy shop/web: - {to: [{ipBlock: {cidr: 198.51.100.7/32}}], ports: [{protocol: TCP, port: 443}]}"},
 
 		{"let through by mode alert", onlyWebMayCallDB,
@@ -174,19 +174,19 @@ func TestJudge(t *testing.T) {
 		{"through a virtual address: the backend's port", strings.ReplaceAll(onlyWebMayCallDB, "5432", "5433"),
 			func(s *scene) { s.modes["shop/web"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Egress, web, vip, identity.TCP, 80, policy.Deny) },
-			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was stopped: service shop/db: a workload behind it is not allowed: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/5432 to shop/db-1; nearest: shop/web egress[0] allows TCP/5433 only [policy shop/web]\n" +
+			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was blocked: service shop/db: a workload behind it is not allowed: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/5432 to shop/db-1; nearest: shop/web egress[0] allows TCP/5433 only [policy shop/web]\n" +
 				"  if this is expected, add to egress of policy shop/web: - {to: [{podSelector: {matchLabels: {app: db}}}], ports: [{protocol: TCP, port: 5432}]}"},
 
 		{"the metadata server matters more", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/web"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Egress, web, metadataServer, identity.TCP, 80, policy.Deny) },
-			"high denied shop/web → metadata deny: shop/web-1 tried metadata on TCP/80 and was stopped: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/80 to metadata (169.254.169.254) [policy shop/web]\n" +
+			"high denied shop/web → metadata deny: shop/web-1 tried metadata on TCP/80 and was blocked: egress of shop/web-1 is isolated by shop/web, and no rule allows TCP/80 to metadata (169.254.169.254) [policy shop/web]\n" +
 				"  if this is expected, add to egress of policy shop/web: - {to: [{network: metadata}], ports: [{protocol: TCP, port: 80}]}"},
 
 		{"denied by rules of a moment ago", onlyWebMayCallDB,
 			func(s *scene) { s.modes["shop/db"] = policy.Enforce },
 			func(s *scene) Case { return s.seen(policy.Ingress, web, db, identity.TCP, 5432, policy.Deny) },
-			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was stopped by rules that have since changed; the current policies allow it\n" +
+			"medium denied shop/web → shop/db deny: shop/web-1 tried shop/db on TCP/5432 and was blocked by rules that have since changed; the current policies allow it\n" +
 				"  no action is needed unless it continues; in that case, run: bulkhead explain shop/web shop/db tcp/5432"},
 
 		{"a locked baseline knows it", "",

@@ -162,7 +162,7 @@ func TestDeniedAgainOnTwoNodes(t *testing.T) {
 		t.Errorf("denied again, and sent %q", got)
 	}
 	for _, n := range f.nodes {
-		if a := n.List()[0]; !strings.HasSuffix(a.Title, "stopped") || !a.Details.Acked.IsZero() {
+		if a := n.List()[0]; !strings.HasSuffix(a.Title, "blocked") || !a.Details.Acked.IsZero() {
 			t.Errorf("node %s: %q, acknowledged %v", n.Node, a.Title, a.Details.Acked)
 		}
 	}

@@ -157,7 +157,7 @@ func TestSeveralEdges(t *testing.T) {
 		list = append(list, a)
 	}
 	got := b.see(3*time.Second, list...)
-	want := "medium denied shop/web → shop/db deny: shop/web 2.4 wants 3 new edges since 08:00 UTC: shop/db on TCP/80, shop/cart on TCP/80 and shop/ad on TCP/80; all were stopped\n" +
+	want := "medium denied shop/web → shop/db deny: shop/web 2.4 tries 3 new calls since 08:00 UTC: shop/db on TCP/80, shop/cart on TCP/80 and shop/ad on TCP/80; all were blocked\n" +
 		fmt.Sprintf("  if these are expected: bulkhead allow %[1]s; if not: bulkhead deny %[1]s", idOf("shop/web")+" shop/db:TCP/80 shop/cart:TCP/80 shop/ad:TCP/80")
 	if len(got) != 1 || line(got[0]) != want {
 		t.Errorf("got\n%s\nwant\n%s", line(got[0]), want)
@@ -404,7 +404,7 @@ func TestMutedClientIsCutOff(t *testing.T) {
 			open = append(open, a.Title)
 		}
 	}
-	if len(open) != 1 || open[0] != "shop/cart → shop/redis TCP/6379: stopped" {
+	if len(open) != 1 || open[0] != "shop/cart → shop/redis TCP/6379: blocked" {
 		t.Errorf("listed beside what is muted: %q", open)
 	}
 }

@@ -26,7 +26,7 @@ func newDenials() *denials {
 // deny adds a denial, and waits until it is sent.
 func (d *denials) deny(client Party, port uint16) {
 	a := Alert{Kind: DeniedBy, Severity: Medium, Verdict: policy.Deny, Client: client, Server: Party{Service: "shop/db"},
-		Protocol: identity.TCP, Port: port, First: d.now, Last: d.now, Reason: client.name() + " was stopped"}
+		Protocol: identity.TCP, Port: port, First: d.now, Last: d.now, Reason: client.name() + " was blocked"}
 	a.Advice = "bulkhead allow " + a.ownID()
 	d.Add(a, policy.Ingress)
 	d.now = d.now.Add(10 * time.Second)

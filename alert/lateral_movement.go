@@ -146,7 +146,7 @@ func lateral(from Party, path []Edge, a *Alert) Alert {
 	}
 	end := "all of these connections are new and were let through"
 	if a.Verdict == policy.Deny {
-		end = "all of these connections are new; the last was stopped"
+		end = "all of these connections are new; the last was blocked"
 	}
 	out.Reason = strings.Join(steps, ", ") + ": " + end
 	out.Advice = "find out what runs in " + a.Client.name() + " and what triggered these connections; " +

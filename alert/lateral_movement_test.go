@@ -40,7 +40,7 @@ func TestLateralMovement(t *testing.T) {
 				"lateral-movement shop/evil: shop/evil-1 called shop/web on TCP/80, 40s later shop/web-1 called shop/db on TCP/22, 7m0s later shop/db-1 called 198.51.100.7 on TCP/443: all of these connections are new and were let through"},
 		{"the last is stopped", time.Hour, []step{{0, evil, web, 80, egress, allow}, {time.Second, web, db, 22, ingress, deny}},
 			"new-edge shop/evil: shop/evil-1 called shop/web on TCP/80\n" +
-				"lateral-movement shop/evil: shop/evil-1 called shop/web on TCP/80, 1s later shop/web-1 called shop/db on TCP/22: all of these connections are new; the last was stopped"},
+				"lateral-movement shop/evil: shop/evil-1 called shop/web on TCP/80, 1s later shop/web-1 called shop/db on TCP/22: all of these connections are new; the last was blocked"},
 		{"a stopped connection starts no chain", time.Hour, []step{{0, evil, web, 80, ingress, deny}, {time.Minute, web, db, 22, egress, allow}},
 			"denied shop/evil: \nnew-edge shop/web: shop/web-1 called shop/db on TCP/22"},
 		{"much later", time.Hour, []step{{0, evil, web, 80, egress, allow}, {time.Hour, web, db, 22, egress, allow}},

@@ -39,7 +39,7 @@ func (l Lookup) Alert(node string) Alert {
 	}
 	outcome := "let through"
 	if l.Stopped {
-		a.Severity, a.Verdict, outcome = Medium, policy.Deny, "stopped"
+		a.Severity, a.Verdict, outcome = Medium, policy.Deny, "blocked"
 	}
 	client := a.Client.service()
 	a.Advice = "find out what runs in " + a.Client.name()

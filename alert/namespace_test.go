@@ -36,11 +36,11 @@ func TestSeenFrom(t *testing.T) {
 	}{
 		{"inside", denied("shop/web", "policy shop/db", "why", "shop/db"), "why"},
 		{"own policy", denied("other/web", "policy shop/db", "why", "shop/db"), "why"},
-		{"the server's policy", denied("shop/web", "policy other/db", "secret", "other/db"), "shop/web → other/db TCP/80: stopped"},
-		{"the client's policy", denied("other/web", "rule other/web egress[0]", "secret", "shop/db"), "other/web → shop/db TCP/80: stopped"},
-		{"one of several", denied("other/web", "policy shop/db", "secret", "secret/a", "shop/db"), "other/web → shop/db TCP/80: stopped"},
+		{"the server's policy", denied("shop/web", "policy other/db", "secret", "other/db"), "shop/web → other/db TCP/80: blocked"},
+		{"the client's policy", denied("other/web", "rule other/web egress[0]", "secret", "shop/db"), "other/web → shop/db TCP/80: blocked"},
+		{"one of several", denied("other/web", "policy shop/db", "secret", "secret/a", "shop/db"), "other/web → shop/db TCP/80: blocked"},
 		{"own policy by field", own, "why"},
-		{"foreign policy by field", foreign, "other/web → shop/db TCP/80: stopped"},
+		{"foreign policy by field", foreign, "other/web → shop/db TCP/80: blocked"},
 		{"scan", scan, "other/scanner scans TCP/80 of shop/db"},
 		{"unrelated", denied("other/web", "", "secret", "shopping/db"), ""},
 	} {

@@ -141,7 +141,7 @@ func denied(c *Case) Alert {
 
 // explainDenial sets the reason and advice of a denial, and adjusts its severity to the cause.
 func (a *Alert) explainDenial(c *Case, k flow.Key) {
-	outcome := "was stopped"
+	outcome := "was blocked"
 	if a.Verdict == policy.Alert {
 		outcome = "was let through by mode alert"
 	}

@@ -61,7 +61,7 @@ func (d *Details) current() []Edge {
 }
 
 // summaryReason returns the reason of an alert with several edges or clients, such as "shop/web 2.4 wants
-// 3 new edges since 14:02 UTC: shop/db on TCP/5432, …; all were stopped".
+// 3 new edges since 14:02 UTC: shop/db on TCP/5432, …; all were blocked".
 func summaryReason(a *Alert) string {
 	edges := a.Details.current()
 	list := listEdges(a, edges)
@@ -76,9 +76,9 @@ func summaryReason(a *Alert) string {
 		ports := count.Of(len(edges), "port", "ports")
 		return fmt.Sprintf("%s tried %s of %s since %s: %s; %s", outsideClients(edges), ports, a.Server.Service, since, list, outcome)
 	case slices.ContainsFunc(edges, func(e Edge) bool { return e.Known }):
-		return fmt.Sprintf("%s uses %d edges that policy denies since %s: %s; %s", client, len(edges), since, list, outcome)
+		return fmt.Sprintf("%s makes %d calls that policy denies since %s: %s; %s", client, len(edges), since, list, outcome)
 	}
-	return fmt.Sprintf("%s wants %d new edges since %s: %s; %s", client, len(edges), since, list, outcome)
+	return fmt.Sprintf("%s tries %d new calls since %s: %s; %s", client, len(edges), since, list, outcome)
 }
 
 // listEdges names the first edges of an alert, such as "shop/db on TCP/5432 and shop/cache on TCP/6379".
@@ -117,9 +117,9 @@ func summaryOutcome(a *Alert, edges []Edge) string {
 	case stopped == 0:
 		return "no policy denies them and they were let through"
 	case stopped < len(edges):
-		return fmt.Sprintf("%d of them were stopped", stopped)
+		return fmt.Sprintf("%d of them were blocked", stopped)
 	}
-	return "all were stopped"
+	return "all were blocked"
 }
 
 func serverName(e Edge) string { return cmp.Or(e.Name, e.Server) }

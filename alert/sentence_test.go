@@ -43,7 +43,7 @@ func TestExpiredName(t *testing.T) {
 	c := s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Deny)
 	c.Expired = "api.example.com"
 	a := s.judge().Judge(c)
-	if a.Severity != Low || !strings.Contains(a.Reason, "198.51.100.7 (api.example.com) on TCP/443 and was stopped: policy allows that name") || strings.Contains(a.Advice, "add to") {
+	if a.Severity != Low || !strings.Contains(a.Reason, "198.51.100.7 (api.example.com) on TCP/443 and was blocked: policy allows that name") || strings.Contains(a.Advice, "add to") {
 		t.Errorf("%s %s; %s", a.Severity, a.Reason, a.Advice)
 	}
 }

@@ -105,7 +105,7 @@ func (s *sweep) alert(latest *Alert) Alert {
 	if len(services) > 1 {
 		a.Server = Party{Service: severalServers}
 	}
-	outcome := "all were stopped"
+	outcome := "all were blocked"
 	if s.verdict != policy.Deny {
 		outcome = "policy denies them, but some were let through"
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// TitleOf returns a short summary of an alert, such as "shop/web → shop/db TCP/5432: stopped".
+// TitleOf returns a short summary of an alert, such as "shop/web → shop/db TCP/5432: blocked".
 func TitleOf(a *Alert) string {
 	client := a.Client.service()
 	edgeCount := 0
@@ -23,7 +23,7 @@ func TitleOf(a *Alert) string {
 	}
 	outcome := "let through"
 	if a.Verdict == policy.Deny {
-		outcome = "stopped"
+		outcome = "blocked"
 	}
 	if edgeCount > 0 && !current[0].Passed.IsZero() { // if the first current edge is allowed, all edges are
 		outcome += ", passes now"
@@ -40,11 +40,11 @@ func TitleOf(a *Alert) string {
 	case !a.isConnection():
 		return a.Reason
 	case edgeCount > 1 && a.Client.Service == "world":
-		return fmt.Sprintf("outside → %s, %d ports: %s", a.Server.service(), edgeCount, outcome)
+		return fmt.Sprintf("world → %s, %d ports: %s", a.Server.service(), edgeCount, outcome)
 	case edgeCount > 1 && slices.ContainsFunc(current, func(e Edge) bool { return e.Known || e.Until != "" }):
-		return fmt.Sprintf("%s uses %d edges that policy denies: %s", client, edgeCount, outcome)
+		return fmt.Sprintf("%s makes %d calls that policy denies: %s", client, edgeCount, outcome)
 	case edgeCount > 1:
-		return fmt.Sprintf("%s wants %d new edges: %s", client, edgeCount, outcome)
+		return fmt.Sprintf("%s tries %d new calls: %s", client, edgeCount, outcome)
 	}
 	if edgeCount == 1 && len(a.Details.Edges) > 1 {
 		// Only one of several edges is still denied. The alert's own fields describe the first edge, which may be another one.

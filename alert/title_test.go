@@ -21,12 +21,12 @@ func TestTitle(t *testing.T) {
 		alert Alert
 		want  string
 	}{
-		{to(Edge{}), "shop/web → shop/db TCP/5432: stopped"},
+		{to(Edge{}), "shop/web → shop/db TCP/5432: blocked"},
 		{let, "shop/web → shop/db TCP/5432: let through"},
-		{to(passes), "shop/web → shop/db TCP/5432: stopped, passes now"},
-		{to(passes, passes), "shop/web wants 2 new edges: stopped, passes now"},
-		{to(passes, cache), "shop/web → shop/cache TCP/6379: stopped"},
-		{to(Edge{}, Edge{Until: "generation 7"}), "shop/web uses 2 edges that policy denies: stopped"},
+		{to(passes), "shop/web → shop/db TCP/5432: blocked, passes now"},
+		{to(passes, passes), "shop/web tries 2 new calls: blocked, passes now"},
+		{to(passes, cache), "shop/web → shop/cache TCP/6379: blocked"},
+		{to(Edge{}, Edge{Until: "generation 7"}), "shop/web makes 2 calls that policy denies: blocked"},
 		{scan, "shop/web scans 12 ports of shop/db"},
 		{other, "because"},
 	} {

@@ -59,7 +59,7 @@ func TestAlertsSayWhatWasDone(t *testing.T) {
 	for _, want := range []string{"TCP/8080", "UDP/8080", "ICMP/8"} {
 		d.wantAlert(alert.DeniedBy, want, func(a alert.Alert) bool {
 			return slices.ContainsFunc(a.Details.Edges, func(e alert.Edge) bool {
-				return a.Client.Service == "shop/web" && e.Server == "shop/cart" && strings.HasPrefix(e.Reason, "shop/web-1 tried shop/cart on "+want+" and was stopped: ingress of shop/cart-1 is isolated")
+				return a.Client.Service == "shop/web" && e.Server == "shop/cart" && strings.HasPrefix(e.Reason, "shop/web-1 tried shop/cart on "+want+" and was blocked: ingress of shop/cart-1 is isolated")
 			})
 		})
 	}

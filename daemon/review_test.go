@@ -81,7 +81,7 @@ func TestAttackWhileLearning(t *testing.T) {
 	_, err = d.client.Decide(ctx, api.ReviewRequest{Decision: "refuse", Client: "shop/bad"})
 	n.must(err)
 	_, err = d.client.Decide(ctx, api.ReviewRequest{Decision: "refuse", Client: "shop/web", Server: "shop/cart", Protocol: "TCP", Port: 8080})
-	if !api.HasCode(err, api.NotFound) || !strings.HasPrefix(err.Error(), "no edge shop/web → shop/cart TCP/8080 is held") {
+	if !api.HasCode(err, api.NotFound) || !strings.HasPrefix(err.Error(), "no call shop/web → shop/cart TCP/8080 is held") {
 		t.Errorf("refuse what is not held: %v", err)
 	}
 	if _, err = d.client.Decide(ctx, api.ReviewRequest{Decision: "accept", Client: "shop/web"}); !api.HasCode(err, api.NotFound) {

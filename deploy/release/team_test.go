@@ -15,7 +15,7 @@ func asNamespaceAdmin(admin *workstation) {
 	// Learn and generate.
 	admin.await("kubectl -n neighbor get servicegraphs", "web", "api", "db")
 	dev.await("kubectl bulkhead graph", "→ team/api TCP/8080", "→ team/db TCP/8080")
-	dev.await("kubectl bulkhead policy generate >policies.yaml; kubectl bulkhead policy simulate -f policies.yaml; echo complete", "0 seen edges would break", "complete\n")
+	dev.await("kubectl bulkhead policy generate >policies.yaml; kubectl bulkhead policy simulate -f policies.yaml; echo complete", "0 observed calls would break", "complete\n")
 	withoutComments := func(text string) string { return text[:strings.LastIndex(text, "---")] }
 	if got, want := dev.read("policies.yaml"), admin.run("kubectl bulkhead -n team policy generate"); withoutComments(got) != withoutComments(want) {
 		t.Errorf("the team generates:\n%s\nthe cluster administrator:\n%s", got, want)

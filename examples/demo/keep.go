@@ -24,7 +24,7 @@ func (s *stage) hints(t *teller, learned bool) {
 	if learned {
 		t.say("1. Open the map:")
 		t.command(bulkhead + " ui")
-		t.say("2. There: Policy, \"Generate from observed traffic\", mode enforce. Red edges would break: two attacks.")
+		t.say("2. There: Policy, \"Generate from observed traffic\", mode enforce. Red lines are calls that would break: two attacks.")
 		t.say("   \"Apply\", then \"Keep it\".")
 		t.say("3. In another terminal, attack as %s; \"succeeded\" is 0, and the map shows what was denied:", attackerService)
 		t.command(attack)

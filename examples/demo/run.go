@@ -150,7 +150,7 @@ func actLearn(ctx context.Context, s *stage, t *teller) error {
 	if err != nil {
 		return err
 	}
-	t.say("%s; the last edge was learned after %.0f s", done, took.Seconds())
+	t.say("%s; the last call was learned after %.0f s", done, took.Seconds())
 	t.command("bulkhead graph")
 	text, err := s.cli(ctx, "graph")
 	if err != nil {
@@ -163,7 +163,7 @@ func actLearn(ctx context.Context, s *stage, t *teller) error {
 	for _, e := range c.Wrong {
 		t.say("wrong: %s", e)
 	}
-	t.promise(c.Found == c.True && len(c.Wrong) == 0, "learned graph, compared with the true one", "%d of %d edges, %d wrong", c.Found, c.True, len(c.Wrong))
+	t.promise(c.Found == c.True && len(c.Wrong) == 0, "learned graph, compared with the true one", "%d of %d calls, %d wrong", c.Found, c.True, len(c.Wrong))
 	t.promise(done.failures == 0, "calls while learning", "%s", done)
 	return nil
 }

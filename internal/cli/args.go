@@ -19,7 +19,7 @@ func Qualified(service string) string {
 }
 
 // Endpoint normalizes a client or server argument. It qualifies bare names, leaves addresses and reserved names
-// unchanged, and accepts "internet", the graph's name for "world".
+// unchanged, and accepts "internet" for "world".
 func Endpoint(s string) string {
 	switch s {
 	case "internet":

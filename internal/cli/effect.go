@@ -5,13 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // maxEffectLines limits the effect of a user's own files, unless the output is wide.
@@ -42,51 +39,6 @@ func PrintEffectLines(p terminal.Printer, indent string, lines []EffectLine) {
 	for _, l := range lines {
 		p.Toned(l.Tone, indent+effectLabels[l.Tone], "%s", l.Text)
 	}
-}
-
-// EffectLines describes an effect, which may be nil. Peers that change in the same way at one end share a line.
-func EffectLines(e *api.Effect) (lines []EffectLine) {
-	if e == nil {
-		return nil
-	}
-
-	index := map[EffectLine]int{}
-	add := func(tone terminal.Tone, ports string, c api.PermissionChange) {
-		link := "to"
-		if c.Direction == policy.Ingress.String() {
-			link = "from"
-		}
-		if c.Temporary {
-			ports += ", for a limited time,"
-		}
-		peer := c.Peer
-		if len(c.Except) > 0 {
-			peer += " (except " + strings.Join(c.Except, ", ") + ")"
-		}
-
-		head := EffectLine{tone, fmt.Sprintf("%s of %s: %s %s ", c.Direction, c.Service, ports, link)}
-		if i, found := index[head]; found {
-			lines[i].Text += ", " + quote.Text(peer)
-			return
-		}
-		index[head] = len(lines)
-		lines = append(lines, EffectLine{tone, quote.Text(head.Text + peer)})
-	}
-
-	for _, c := range e.Changes {
-		if c.Gains != "" {
-			add(terminal.Gain, c.Gains, c)
-		}
-	}
-	for _, c := range e.Changes {
-		if c.Loses != "" {
-			add(terminal.Loss, c.Loses, c)
-		}
-	}
-	if e.Truncated {
-		lines = append(lines, EffectLine{Text: "… and more changes than one preview can list; preview the change in parts"})
-	}
-	return lines
 }
 
 // Folder reads the directory of --out for a patch. It returns nil if dir is empty.

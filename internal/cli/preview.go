@@ -24,7 +24,7 @@ const maxEdgeNames = 3
 func (env *Env) PrintPreview(p api.Preview) {
 	fresh, denials := Denials(p.Denies)
 	summary := fmt.Sprintf("%s would break, %s would open",
-		Plural(len(p.Breaks), "seen edge", "seen edges"), Plural(len(p.Opens), "seen edge", "seen edges"))
+		Plural(len(p.Breaks), "observed call", "observed calls"), Plural(len(p.Opens), "observed call", "observed calls"))
 	if denials != "" {
 		summary += "; " + denials
 	}
@@ -89,7 +89,7 @@ func Denials(all []api.PreviewRow) (fresh []api.PreviewRow, text string) {
 	if len(all) == 0 {
 		return nil, ""
 	}
-	text = "mode enforce would deny " + Plural(len(all), "seen edge", "seen edges")
+	text = "mode enforce would deny " + Plural(len(all), "observed call", "observed calls")
 	switch old := len(all) - len(fresh); {
 	case len(fresh) == 0:
 		text += ", as before this change"

@@ -30,7 +30,7 @@ func TestLongPreview(t *testing.T) {
 		p.Breaks = append(p.Breaks, api.PreviewRow{Edge: edge})
 	}
 	got := previewText(p)
-	if !strings.HasPrefix(got, "22 seen edges would break") || strings.LastIndex(got, "shop/cache") > strings.Index(got, "shop/db") {
+	if !strings.HasPrefix(got, "22 observed calls would break") || strings.LastIndex(got, "shop/cache") > strings.Index(got, "shop/db") {
 		t.Errorf("got\n%s\nwant the totals first, and the edges of each server together", got)
 	}
 }

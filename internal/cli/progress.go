@@ -15,8 +15,8 @@ var longRequests = map[string]string{
 	"POST " + api.PathPreview:  "evaluating the change against recorded calls",
 	"POST " + api.PathPolicies: "applying the change",
 	"GET " + api.PathGraph:     "reading the service graph",
-	"GET " + api.PathEdges:     "exporting edges",
-	"POST " + api.PathEdges:    "importing edges",
+	"GET " + api.PathEdges:     "exporting calls",
+	"POST " + api.PathEdges:    "importing calls",
 }
 
 // ShowProgress makes a slow command report on stderr that it is still running, if that is a terminal. It must be called

@@ -134,6 +134,9 @@ func (r Set) Sample() (identity.Protocol, uint16) {
 // maxRanges limits the number of ranges listed in a description.
 const maxRanges = 8
 
+// AllBut begins the description of a set that lists the missing ports.
+const AllBut = "everything but "
+
 // String describes the set: "TCP/80, UDP/53-54", "everything", "everything but TCP/80".
 func (r Set) String() string { return r.describe(maxRanges) }
 
@@ -149,7 +152,7 @@ func (r Set) describe(limit int) string {
 	case len(complement) == 0:
 		return "everything"
 	case len(r.names()) > len(complement.names())+1:
-		return "everything but " + complement.list(limit)
+		return AllBut + complement.list(limit)
 	}
 	return r.list(limit)
 }

@@ -84,7 +84,7 @@ func (l *linter) recorded(s *policy.Set) {
 			i := slices.IndexFunc(r.Peers, func(x policy.Peer) bool { return x.Network == policy.NetworkWorld })
 			if i >= 0 && r.peers[i].narrowed && r.subject.match(client) && readPort(port).within(r.ports) {
 				l.add(r.owner, r.peerPath(i), checkWorld,
-					"the recorded edge %s → %s %s is denied: world excludes nodes and the API server",
+					"the recorded call %s → %s %s is denied: world excludes nodes and the API server",
 					client.Service, l.view.Peer(server), port).
 					fix("add an egress rule to {%s} on %s", fix, port)
 			}

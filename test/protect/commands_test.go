@@ -38,7 +38,7 @@ func runEveryKind(s *shop, namespace string) {
 		{command.Review("shop/web"), 0, "shop/db TCP/80"},
 		{command.Flows("shop/web"), 0, "shop/db"},
 		{command.Generate("shop/web"), 0, "name: web"},
-		{command.DenyAlert(id, "shop/db:TCP/80"), 0, "the call is refused"},
+		{command.DenyAlert(id, "shop/db:TCP/80"), 0, "the denial is recorded"},
 		{command.AllowAlert(id, "shop/db:TCP/80"), 0, "allowed"},
 		{command.Quarantine(id).Yes(), 1, "is not a port scan"},
 		{command.AckAlert(id), 0, id},

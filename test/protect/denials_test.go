@@ -33,7 +33,7 @@ func TestOnlyAcceptedIsAdded(t *testing.T) {
 	s.await("bulkhead review", "shop/db TCP/80", "shop/db TCP/81", "the emergency switch let it pass")
 	s.run(0, "bulkhead mode --lift --yes", "2 connections that policy denies passed under the switch")
 	s.run(0, protectShop+" --yes", "denied  shop/web → shop/db TCP/80", "run: bulkhead allow shop/web shop/db TCP/81",
-		"to accept the 2 that passed: bulkhead allow shop/web shop/db TCP/8", "2 denials are open")
+		"to allow the 2 that passed: bulkhead allow shop/web shop/db TCP/8", "2 denials are open")
 
 	s.run(0, "bulkhead review accept shop/web shop/db TCP/81", "bulkhead allow shop/web shop/db TCP/81")
 	s.run(0, protectShop+" --yes", "accepted: shop/web → shop/db TCP/81", "1 denial is open")
@@ -119,7 +119,7 @@ func TestTrialCallsNeedDecision(t *testing.T) {
 	s.run(0, "bulkhead protect shop/job --trial 1h --yes")
 	s.expect("job db 80 allow", "job api 80 allow")
 	s.await("bulkhead review", "shop/db TCP/80", "shop/api TCP/80", "only a rule that expires allowed it")
-	s.await(protectShop+" --yes", "to accept the 2 that passed: bulkhead allow shop/job ", " && bulkhead allow shop/job ")
+	s.await(protectShop+" --yes", "to allow the 2 that passed: bulkhead allow shop/job ", " && bulkhead allow shop/job ")
 	s.run(0, "bulkhead review accept shop/job shop/db TCP/80")
 	s.await(protectShop+" --yes", "accepted: shop/job → shop/db TCP/80")
 	s.run(0, "bulkhead policy delete --yes $(bulkhead policy get -o name | grep trial)")

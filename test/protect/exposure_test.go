@@ -50,13 +50,13 @@ func TestExposureAgreesWithPackets(t *testing.T) {
 // TestExposureFromFiles verifies that files give the daemon's answer, and that lint names what pruning removes.
 func TestExposureFromFiles(t *testing.T) {
 	s := newShop(t, "enforce")
-	s.run(1, "bulkhead exposure -n shop --fail-on-excess", "no policy isolates it", "12 of 12 pairs", "10 of them never did")
+	s.run(1, "bulkhead exposure -n shop --fail-on-excess", "no policy isolates it", "12 pairs of services can connect (12 without", "10 of them never did")
 	s.run(1, "bulkhead exposure shop/dbb", "shop/db?")
 	s.run(0, "bulkhead policy generate >policies.yaml && bulkhead policy apply --yes -f policies.yaml && "+
 		"bulkhead workloads -o json >workloads.json && bulkhead graph -o json >graph.json")
 
 	const exposure = "bulkhead exposure shop/db --fail-on-excess"
-	live := s.run(0, exposure, "used", "from shop/api", "shop/db ingress[0]", "implicit", "1 of 6 pairs")
+	live := s.run(0, exposure, "used", "from shop/api", "shop/db ingress[0]", "implicit", "1 pair of services can connect (6 without")
 	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", live[strings.Index(live, "at both ends"):])
 	s.run(1, exposure+" -f policies.yaml -f workloads.json", "excess")
 

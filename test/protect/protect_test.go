@@ -163,7 +163,7 @@ func TestPrintedCommands(t *testing.T) {
 	s.expect("api db 80 allow", "web db 80 deny", "api web 80 allow")
 	s.run(0, "bulkhead review accept shop/web shop/api TCP/81 && bulkhead review refuse shop/api shop/web TCP/80",
 		"policy still denies it; to add the rules: bulkhead allow shop/web shop/api TCP/81")
-	s.run(4, apply, "add the accepted calls to the policies of shop/api, shop/web")
+	s.run(4, apply, "add the allowed calls to the policies of shop/api, shop/web")
 	out = s.run(0, apply, "3 of 3 services are enforced", "future services of shop are open")
 	s.expect("web api 80 allow", "web api 81 allow", "api db 80 allow", "api web 80 deny")
 	s.run(0, s.printed(out, "undo:"))

@@ -43,7 +43,7 @@ func TestTrial(t *testing.T) {
 		t.Error("--yes took a step for the calls of a trial")
 	}
 	s.run(0, "bulkhead review accept shop/migrate shop/db TCP/80 && bulkhead review accept shop/web shop/api TCP/81")
-	s.run(0, protectShop+" --yes", "add the accepted calls")
+	s.run(0, protectShop+" --yes", "add the allowed calls")
 
 	// A shorter trial replaces the first. It ends although the daemon restarts.
 	s.run(0, "bulkhead protect -n shop --trial 2s migrate web --yes")

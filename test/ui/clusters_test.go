@@ -81,6 +81,25 @@ func demoShop() *cluster {
 	return c
 }
 
+// outage has eight services, of which two do not run, and eleven denied calls.
+func outage() *cluster {
+	c := &cluster{}
+	c.calls("world", 80, "farm/gateway")
+	c.rows("farm", "gateway ingest tsdb", "rules notifier tsdb api.weather.example", "rollup tsdb s3.store.example",
+		"notifier smtp.mail.example", "mqtt sms.pager.example")
+	for _, pair := range []string{"gateway broker", "ingest broker", "ingest mqtt", "ingest tsdb", "rules broker", "rules mqtt",
+		"rules ads.track.example", "broker notifier", "broker tsdb", "notifier sms.pager.example", "tsdb sms.pager.example"} {
+		client, server, _ := strings.Cut(pair, " ")
+		c.denied("farm/"+client, server)
+	}
+	for i, n := range c.Nodes {
+		if n.Name == "farm/broker" || n.Name == "farm/rollup" {
+			c.Nodes[i].Workloads = 0
+		}
+	}
+	return c
+}
+
 // twins has 50 services. Two of its namespaces run the same application, and all their services probe each other.
 func twins() *cluster {
 	c := &cluster{}

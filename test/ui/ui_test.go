@@ -202,7 +202,7 @@ func TestMap(t *testing.T) {
 		b.click("Alerts")
 		// The traffic that a change cut is an alert of its own, so allowing it does not cover the scan.
 		// Either can be the newer one, because the repeats of the outage are counted periodically.
-		b.until("the scan and the outage", `(list => list.length === 2 && [/ scans /, /TCP\/80: stopped/].every(want => list.some(a => want.test(a.innerText))))(
+		b.until("the scan and the outage", `(list => list.length === 2 && [/ scans /, /TCP\/80: blocked/].every(want => list.some(a => want.test(a.innerText))))(
 			[...document.querySelectorAll("button.alert[data-alert]")])`)
 		b.until("the change that cut web off", `/^Cut off by generation \d+ of .*: 1 client/.test(document.querySelector(".panel .case")?.innerText)`)
 		b.click("△ medium")

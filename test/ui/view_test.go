@@ -13,11 +13,15 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/chromedp/chromedp"
 
+	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/testkit/roottest"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/web"
 )
 
@@ -117,6 +121,41 @@ const findTangles = `(() => {
 	return [...out];
 })()`
 
+// findCovered lists the signs and badges that hide something, and the lines that are too thick for the gap between them.
+const findCovered = `(() => {
+	const all = (s, e = document) => [...e.querySelectorAll(s)], out = new Set(), slack = 0.3;
+	const name = e => e.closest(".wire").dataset.line;
+	const stretches = all(".map .wire .line").flatMap(line => {
+		const n = line.getAttribute("d").match(/-?[\d.]+/g).map(Number), half = parseFloat(getComputedStyle(line).strokeWidth) / 2, list = [];
+		for (let i = 0; i + 3 < n.length; i += 2) {
+			list.push({name: name(line), half, left: Math.min(n[i], n[i+2]), right: Math.max(n[i], n[i+2]), top: Math.min(n[i+1], n[i+3]), bottom: Math.max(n[i+1], n[i+3])});
+		}
+		return list;
+	});
+	const gaps = (a, b) => [Math.max(a.left - b.right, b.left - a.right), Math.max(a.top - b.bottom, b.top - a.bottom)];
+	const distance = (a, b) => Math.hypot(...gaps(a, b).map(g => Math.max(g, 0))) - a.half - b.half;
+	const signs = all(".map .sign").map(sign => {
+		const {e, f} = sign.transform.baseVal.consolidate().matrix;
+		return {name: name(sign), half: sign.querySelector("circle").r.baseVal.value, left: e, right: e, top: f, bottom: f};
+	});
+	for (const s of signs) {
+		for (const t of [...stretches, ...signs]) if (s.name !== t.name && distance(s, t) < -slack) out.add("the sign of " + s.name + " covers " + t.name);
+	}
+	for (const s of stretches) {
+		for (const t of stretches) {
+			const parallel = s.name < t.name && Math.min(...gaps(s, t)) < -8;
+			if (parallel && distance(s, t) < 3 - slack) out.add(s.name + " is too close to " + t.name);
+		}
+	}
+	for (const badge of all(".card > .badge")) {
+		for (const text of all(".card .name, .card .amount, .card .facts")) {
+			const overlap = -Math.max(...gaps(badge.getBoundingClientRect(), text.getBoundingClientRect())) / text.currentCSSZoom;
+			if (overlap > 1) out.add("a badge covers " + text.textContent + " of " + text.closest(".card").dataset.card);
+		}
+	}
+	return [...out];
+})()`
+
 // view measures the map when it has adapted to its frame. It reports cut texts, and cards or lines that overlap.
 func (b *browser) view(name string) view {
 	b.t.Helper()
@@ -141,6 +180,11 @@ func (b *browser) view(name string) view {
 	must(b.t, err)
 	if len(tangles) > 0 {
 		b.t.Errorf("%s: got %q; want lines that are apart from cards and from each other", name, tangles)
+	}
+	covered, err := ask[[]string](b, findCovered)
+	must(b.t, err)
+	if len(covered) > 0 {
+		b.t.Errorf("%s: got %q; want nothing covered", name, covered)
 	}
 	return v
 }
@@ -221,6 +265,29 @@ func TestFirstView(t *testing.T) {
 
 	for _, e := range b.errors() {
 		t.Errorf("the page reported: %s", e)
+	}
+}
+
+// TestOutage has the view after a bad release: many calls are being denied, and services with alerts do not run.
+func TestOutage(t *testing.T) {
+	roottest.Need(t)
+	c := outage()
+	var alerts []alert.Alert
+	for _, e := range c.Edges {
+		if e.Denied == 0 {
+			continue
+		}
+		// The time of the denial lies ahead, so that it stays recent however long the test takes.
+		call := alert.Edge{Server: e.Server, Protocol: identity.TCP, Port: e.Port, Verdict: policy.Deny, Last: time.Now().Add(time.Hour)}
+		alerts = append(alerts, alert.Alert{ID: e.Client, Kind: alert.DeniedBy, Severity: alert.Medium, Verdict: policy.Deny,
+			Client: alert.Party{Service: e.Client}, Server: alert.Party{Service: e.Server}, Details: &alert.Details{Edges: []alert.Edge{call}}})
+	}
+	b := openLink(t, serveAPI(t, func() api.Graph { return c.Graph }, map[string]any{api.PathAlerts: alerts}))
+
+	b.until("the new denials", `document.querySelectorAll(".map .wire.now .sign").length === 11`)
+	b.until("a badge beside an amount", `document.querySelector(".card:has(.amount) > .badge")`)
+	if v := b.view("first"); len(v.Clipped) > 0 {
+		t.Errorf("got %q clipped, want nothing", v.Clipped)
 	}
 }
 

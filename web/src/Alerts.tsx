@@ -134,7 +134,7 @@ function Incident({ alerts, actions }: { alerts: Alert[]; actions: Actions }) {
       <ol class="timeline">
         {edges.map((e) => (
           <li key={e.server + port(e) + e.first}>
-            <time dateTime={e.first}>{clock(e.first)}</time> {named(e.name ?? e.server)} {port(e)}: {e.verdict === 'deny' ? '× stopped' : 'let through'},{' '}
+            <time dateTime={e.first}>{clock(e.first)}</time> {named(e.name ?? e.server)} {port(e)}: {e.verdict === 'deny' ? '× blocked' : 'let through'},{' '}
             {count(e.count, 'time')}, last {ago(e.last)}
           </li>
         ))}

@@ -1,7 +1,8 @@
 // The effect of a change on all permissions, whether or not a call has used them.
 
 import type { Effect, Preview } from './api';
-import { count, displayName, show } from './text';
+import { effectLines } from './effectLines';
+import { count, show } from './text';
 
 /** Totals is the whole preview in a few words. It stays in view with the button that applies the change. */
 export function Totals({ p, onDetails }: { p: Preview; onDetails: () => void }) {
@@ -22,23 +23,16 @@ export function Totals({ p, onDetails }: { p: Preview; onDetails: () => void }) 
   );
 }
 
-/** Permissions lists the gains or the losses. Peers that change in the same way at one end share a line. */
+/** Permissions lists the gains or the losses. */
 export function Permissions({ effect, kind }: { effect: Effect; kind: 'gains' | 'loses' }) {
   const changes = effect.changes.filter((c) => c[kind]);
   if (!changes.length) return null;
 
-  const lines = new Map<string, string[]>();
-  for (const c of changes) {
-    const ports = c[kind] + (c.temporary ? ', for a limited time,' : '');
-    const head = `${c.direction} of ${c.display?.service ?? displayName(c.service)}: ${ports} ${c.direction === 'ingress' ? 'from' : 'to'}`;
-    const peer = c.display?.peer ?? displayName(c.peer);
-    const except = c.display?.except ?? c.except?.map(displayName);
-    lines.set(head, [...(lines.get(head) ?? []), except ? `${peer} (except ${except.join(', ')})` : peer]);
-  }
+  const lines = effectLines(changes, kind);
   return (
-    <details class={'effect ' + kind} open={lines.size <= 6}>
+    <details class={'effect ' + kind} open={lines.length <= 6}>
       <summary>Permissions {kind === 'gains' ? 'gained' : 'lost'}: {changes.length}</summary>
-      <ul>{[...lines].map(([head, peers]) => <li key={head}>{show(`${head} ${peers.join(', ')}`)}</li>)}</ul>
+      <ul>{lines.map((text) => <li key={text}>{show(text)}</li>)}</ul>
     </details>
   );
 }

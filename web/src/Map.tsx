@@ -7,6 +7,7 @@ import { badges } from './cardSize';
 import type { Place, Point, Size } from './layout';
 import { isNamespace, type Card, type Group, type Line, type State } from './model';
 import type { Drawing } from './scene';
+import { maxLineWidth, placeSigns, type Sign } from './signs';
 import { State as StateLabel } from './State';
 import { count, named, port, short, words } from './text';
 import { wirePath } from './wire';
@@ -67,6 +68,8 @@ export function ServiceMap(p: Props) {
     if (l.from === pointed || l.to === pointed) return ' traced';
     return (near && !near.has(l.id)) || p.faded(l) ? ' faded' : '';
   };
+  const signed = picture.lines.filter((l) => marks[p.markOf(l)].sign).map((l) => l.id);
+  const signs = useMemo(() => placeSigns(scene, signed), [scene, signed.join('\n')]);
   const drag = useDrag(frame, p.onClear);
   useEffect(() => {
     frame.current!.querySelector('.card.selected, .wire.selected .line')?.scrollIntoView({ block: 'nearest', inline: 'nearest' });
@@ -103,6 +106,7 @@ export function ServiceMap(p: Props) {
               line={l}
               mark={p.markOf(l)}
               route={scene.routes.get(l.id)!}
+              sign={signs.get(l.id)}
               title={`${name(l.from)} → ${name(l.to)}`}
               class={emphasis(l)}
               onPick={p.onLine}
@@ -198,15 +202,15 @@ interface WireProps {
   line: Line;
   mark: Mark;
   route: Point[];
+  sign?: Sign;
   title: string;
   class: string;
   onPick: (l: Line) => void;
 }
 
-function Wire({ line: l, mark, route, title, class: more, onPick }: WireProps) {
+function Wire({ line: l, mark, route, sign, title, class: more, onPick }: WireProps) {
   const path = useMemo(() => wirePath(route), [route]);
-  const width = Math.min(3.5, 1.4 + 0.6 * Math.log10(1 + l.rate));
-  const sign = marks[mark].sign;
+  const width = Math.min(maxLineWidth - 0.5, 1.4 + 0.4 * Math.log10(1 + l.rate)); // the widest lines are the urgent ones
   return (
     <g class={`wire ${mark || 'unknown'}${more}`} data-line={l.id.replace('\0', ' → ')} onClick={() => onPick(l)}>
       <title>{`${title}: ${l.edges.map(port).join(', ')}, ${marks[mark].word}`}</title>
@@ -214,9 +218,9 @@ function Wire({ line: l, mark, route, title, class: more, onPick }: WireProps) {
       <path class="line" d={path.d} stroke-width={width} />
       <path class="tip" d={path.tip} />
       {sign && (
-        <g class="sign" transform={`translate(${path.middle.x} ${path.middle.y})`}>
-          <circle r="7" />
-          <text text-anchor="middle" dy="0.36em">{sign}</text>
+        <g class="sign" transform={`translate(${sign.x} ${sign.y})`}>
+          <circle r={sign.r} />
+          <text text-anchor="middle" dy="0.36em" font-size={1.7 * sign.r}>{marks[mark].sign}</text>
         </g>
       )}
     </g>

@@ -11,7 +11,7 @@ export async function generated(name: string, request: ProposalRequest): Promise
   return { name, data: proposal.yaml, generated: { request, proposal } };
 }
 
-const titles = { wider: 'Wider than observed', closed: 'Closed directions', accepted: 'Accepted in review', inferred: 'Inferred' };
+const titles = { wider: 'Wider than observed', closed: 'Closed directions', accepted: 'Allowed in review', inferred: 'Inferred' };
 
 function line(r: ProposedRule): string {
   const service = displayName(r.service);

@@ -15,7 +15,7 @@ export function ReviewPanel({ live, actions }: { live: Live; actions: Actions })
   const decided = value?.held.filter((e) => e.decided) ?? [];
   return (
     <Panel title="Review" kind="held, or found in mode alert" onClose={actions.close}>
-      <p class="hint">These calls look like an attack, or policy denies them. No generated policy allows them until you accept them.</p>
+      <p class="hint">These calls look like an attack, or policy denies them. Generated policies leave them out until you allow them here. A decision changes no active policy.</p>
       <Told error={error} />
       {value && !waits.length && !value.lookups?.length && <p>No calls need review.</p>}
       {waits.map((e) => <Held key={e.client + e.server + port(e)} edge={e} actions={actions} />)}
@@ -40,11 +40,11 @@ function Held({ edge: e, actions }: { edge: HeldEdge; actions: Actions }) {
       <p>{show(e.reason)}</p>
       <p class="hint">
         {count(e.count, 'connection')}, first {ago(e.first)}{e.clients[0] ? `, by ${show(e.clients[0])}` : ''}
-        {e.decided && `; ${e.state}${e.by ? ' by ' + show(e.by) : ''}`}
+        {e.decided && `; ${e.state === 'accepted' ? 'allowed' : 'denied'} in review${e.by ? ' by ' + show(e.by) : ''}`}
       </p>
       <div class="buttons">
-        {e.state !== 'accepted' && <Act onClick={() => decide('accept')}>Accept</Act>}
-        {e.state !== 'refused' && <Act onClick={() => decide('refuse')}>Refuse</Act>}
+        {e.state !== 'accepted' && <Act onClick={() => decide('accept')}>Allow</Act>}
+        {e.state !== 'refused' && <Act onClick={() => decide('refuse')}>Deny</Act>}
       </div>
       <Told error={error} />
     </article>

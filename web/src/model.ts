@@ -190,7 +190,7 @@ export function picture(observed: Graph, view: View): Picture {
     } else if (n.kind === 'service') add(namespaceOf(n.name), n.name, short(n.name), n);
     else if (shared.has(n.name)) add(undefined, n.name, n.kind === 'node' ? `own ${words.node}` : short(n.name), n);
     else {
-      if (callsIn.has(n.name)) add(undefined, visitors + n.name, n.kind === 'world' ? 'internet' : named(n.name), n);
+      if (callsIn.has(n.name)) add(undefined, visitors + n.name, n.kind === 'world' ? 'world' : named(n.name), n);
       if (called.has(n.name)) add(outside, n.name, named(called.get(n.name)!.names?.[0] ?? n.name), n);
     }
   }

@@ -24,8 +24,8 @@ export function learnNames(nodes: GraphNode[], kubernetes: boolean) {
 /** displayName is "shop/db" for the service db of the Compose project shop. Requests use its stored name. */
 export const displayName = (service: string) => displayNames.get(service) ?? service;
 
-/** named is an end of an edge; what the API calls the world is every host of the internet. */
-export const named = (end: string) => (end === 'world' ? 'internet' : show(displayName(end)));
+/** named is an end of a call, as the commands accept it. */
+export const named = (end: string) => show(displayName(end));
 
 /** short is a service without its namespace. */
 export const short = (service: string) => named(displayName(service).replace(/^[^/]*\//, ''));

@@ -5,7 +5,6 @@ import type { Point } from './layout';
 export interface Path {
   d: string;
   tip: string; // the arrowhead
-  middle: Point; // the place for a sign
 }
 
 const tipLength = 8;
@@ -33,11 +32,8 @@ export function wirePath(route: Point[]): Path {
 
   const across = { x: ((base.y - end.y) * tipWidth) / tipLength, y: ((end.x - base.x) * tipWidth) / tipLength };
   const side = (sign: number) => at({ x: base.x + sign * across.x, y: base.y + sign * across.y });
-  const stretches = points.slice(1).map((q, i) => ({ p: points[i], q, length: distance(points[i], q) }));
-  const longest = stretches.reduce((a, b) => (b.length > a.length ? b : a));
   return {
     d: `M${at(points[0])}${corners.join('')}L${at(base)}`,
     tip: `M${at(end)}L${side(1)}L${side(-1)}z`,
-    middle: towards(longest.p, longest.q, longest.length / 2),
   };
 }

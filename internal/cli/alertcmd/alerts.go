@@ -234,7 +234,7 @@ func (a *app) nameParty(p alert.Party) string {
 	case p.Service != "" && p.Addr.IsValid() && p.Service != p.Addr.String():
 		return a.Show(p.Service) + " " + p.Addr.String()
 	case p.Service != "":
-		return p.Service
+		return a.Show(p.Service)
 	case p.Addr.IsValid():
 		return p.Addr.String()
 	}

@@ -32,7 +32,7 @@ func (a *app) printAlerts(all []alert.Alert) {
 		for i, al := range shown {
 			more := ""
 			if i == 0 && hidden > 0 {
-				more = fmt.Sprintf(" (+%d)", hidden)
+				more = " (+" + cli.Plural(hidden, "alert", "alerts") + ")"
 			}
 			title := quote.Text(alert.TitleOf(a.withDisplayNames(al)))
 			if columns := cli.TerminalWidth(a.Out); columns > 0 {

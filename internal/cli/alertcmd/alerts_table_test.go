@@ -12,9 +12,9 @@ import (
 // TestShortened: of a long sentence people still read what became of it.
 func TestShortened(t *testing.T) {
 	for _, c := range []struct{ text, want string }{
-		{"shop/a → shop/b TCP/80: stopped", "shop/a → shop/b TCP/80: stopped"},
+		{"shop/a → shop/b TCP/80: blocked", "shop/a → shop/b TCP/80: blocked"},
 		{"default/shop-api → default/shop-db TCP/5432: let through", "default/shop-api → shop-db TCP/5432: let through"},
-		{"default/checkout-service → default/payment-service TCP/5432: stopped", "default/checkout-service → payment-ser…: stopped"},
+		{"default/checkout-service → default/payment-service TCP/5432: blocked", "default/checkout-service → payment-ser…: blocked"},
 		{"default/shop-cache scans 6 ports of default/shop-db", "default/shop-cache scans 6 ports of shop-db"},
 		{"a workload sends far more than its service ever did", "a workload sends far more than its service ever…"},
 	} {
@@ -37,9 +37,9 @@ func TestAlertsOfOneClient(t *testing.T) {
 		all  []alert.Alert
 		want string
 	}{
-		{[]alert.Alert{tamper, route}, "Dec  1 03:01  high      a route was added (+1)"},
-		{[]alert.Alert{tamper, route, db}, "Dec  1 03:01  high      a route was added (+1)\nabc  Dec  1 03:30  medium    much is sent to db"},
-		{[]alert.Alert{db, cache}, "Dec  1 03:40  medium    much is sent to cache (+1)"},
+		{[]alert.Alert{tamper, route}, "Dec  1 03:01  high      a route was added (+1 alert)"},
+		{[]alert.Alert{tamper, route, db}, "Dec  1 03:01  high      a route was added (+1 alert)\nabc  Dec  1 03:30  medium    much is sent to db"},
+		{[]alert.Alert{db, cache}, "Dec  1 03:40  medium    much is sent to cache (+1 alert)"},
 	} {
 		var out strings.Builder
 		(&app{&cli.Env{Out: &out}}).printAlerts(c.all)

@@ -246,12 +246,12 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	}
 	switch {
 	case !achieved && d.intent.Deny && len(o.Edges) > 0 && o.Result != nil && len(o.Obstacles) > 0:
-		a.Stdout().Prose("the call is refused, so generated policies leave it out")
+		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out")
 	case !achieved:
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun && len(o.Notes) > 0:
-		a.Stdout().Prose("the call is refused, so generated policies leave it out; no active policy was changed")
+		a.Stdout().Prose("the denial is recorded, so generated policies leave the call out; no active policy was changed")
 	case len(o.Edits) == 0 && d.intent.Deny && len(o.Edges) > 0 && !d.DryRun:
-		a.Stdout().Prose("the call is refused; no policy needs a change")
+		a.Stdout().Prose("the denial is recorded; no policy needs a change")
 	case len(o.Edits) == 0 && !d.intent.Until.IsZero():
 		a.Stdout().Prose("already allowed; no policy needs a change, and --for does not shorten a permission")
 	case len(o.Edits) == 0:

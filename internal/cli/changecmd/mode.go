@@ -263,7 +263,7 @@ func (a *app) setMode(cmd *cobra.Command, want api.ServiceMode, yes bool) error 
 		a.PrintCaveats(a.Err, p.Risks, p.Incomplete)
 		effect := mayBreakUnseen
 		if len(p.Breaks) > 0 {
-			effect = "breaks " + cli.Plural(len(p.Breaks), "seen edge", "seen edges")
+			effect = "breaks " + cli.Plural(len(p.Breaks), "observed call", "observed calls")
 		}
 		if len(p.Breaks)+len(p.Incomplete) > 0 {
 			a.warn(p.Warnings)

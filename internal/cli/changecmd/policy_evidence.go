@@ -70,7 +70,7 @@ func (a *app) evidence(ctx context.Context, g *generateOptions, service, policie
 	}
 	if out.Implicit > 0 {
 		a.Stderr().Item("note  ", "no tests for DNS and for calls from the %s, which are allowed by default (%s)",
-			services.Words().Node(), cli.Plural(out.Implicit, "edge", "edges"))
+			services.Words().Node(), cli.Plural(out.Implicit, "call", "calls"))
 	}
 	return out.File.Marshal(comment), append(workloads, '\n'), nil
 }

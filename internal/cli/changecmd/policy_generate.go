@@ -36,7 +36,7 @@ The summary also lists rules that are wider than the observed traffic, and quest
 published port. Until --answer decides one, only the observed connections are allowed. The policy records the
 answer, and later runs read it from the active policies and from the files of --out.
 
-A policy keeps the rules of the active policy that it replaces, except for refused calls and forgotten services.
+A policy keeps the rules of the active policy that it replaces, except for denied calls and forgotten services.
 --answer wide:SERVICE=narrow removes the rules that the evidence does not need.
 
 --with-evidence also generates tests for "bulkhead policy test". They fail if an edit denies an observed

@@ -50,7 +50,7 @@ func harm(p api.Preview, removals bool) string {
 
 	var effects []string
 	if n := len(p.Breaks); n > 0 {
-		effects = append(effects, "breaks "+cli.Plural(n, "seen edge", "seen edges"))
+		effects = append(effects, "breaks "+cli.Plural(n, "observed call", "observed calls"))
 	}
 	if n := len(p.Removed); n > 0 {
 		effects = append(effects, "removes "+cli.Plural(n, "policy", "policies"))

@@ -114,7 +114,7 @@ func (a *app) printTotals(s api.Status) {
 		shadows = ", " + cli.Plural(s.Shadows, "shadow", "shadows")
 	}
 	fmt.Fprintf(a.Out, "policies   %d active%s, generation %d\n", s.Policies, shadows, s.Generation)
-	fmt.Fprintf(a.Out, "graph      %s seen on %s\n", cli.Plural(s.Edges, "edge", "edges"), nodes)
+	fmt.Fprintf(a.Out, "graph      %s seen on %s\n", cli.Plural(s.Edges, "call", "calls"), nodes)
 	a.Stdout().Item("verdicts   ", "%s, %s, %s sent; on %s, since %s started",
 		denials(s.Counters.Denied, s.Counters.DeniedLookups, "denied"),
 		denials(s.Counters.WouldDeny, s.Counters.WouldDenyLookups, "would be denied in mode enforce"),

@@ -28,7 +28,7 @@ Without an argument, it prints one line for each service, the worst first and th
 service, it lists each permission with the rule that grants it:
 
   used      observed connections need it
-  decided   it was answered, accepted or inferred, or it expires
+  decided   it was answered, allowed in review or inferred, or it expires
   implicit  it needs no rule: the workload's node, and DNS
   excess    nothing explains it; to remove it, run "bulkhead protect"
 
@@ -204,9 +204,15 @@ func (a *app) printPermissions(s api.ServiceExposure) {
 		names := cli.Names(e.Peers, func(r api.Reach) string { return a.Show(r.Service) + " (" + r.Ports + ")" })
 		return cmp.Or(count.List(names, 20), "no other service")
 	}
-	fmt.Fprintf(a.Out, "\nat both ends, %s\n", a.Show(s.Service))
+	fmt.Fprintf(a.Out, "\nwith the policies of both ends, %s\n", a.Show(s.Service))
 	a.Stdout().Item("  is reachable from ", "%s", list(s.Ingress))
+	if hosts := outsideHosts(s.Permissions, policy.Ingress); hosts != "" {
+		a.Stdout().Item("  is reachable from outside: ", "%s", hosts)
+	}
 	a.Stdout().Item("  can reach ", "%s", list(s.Egress))
+	if hosts := outsideHosts(s.Permissions, policy.Egress); hosts != "" {
+		a.Stdout().Item("  can reach outside: ", "%s", hosts)
+	}
 	if s.Lookups != nil {
 		a.Stdout().Item("  can look up ", "%s", cmp.Or(count.List(s.Lookups.Names, 20), "no outside name"))
 	}
@@ -214,6 +220,7 @@ func (a *app) printPermissions(s api.ServiceExposure) {
 
 func (a *app) peerOf(p *api.Permission) string {
 	peer, except := a.ShowPeer(p.Peer, p.Except, p.Display)
+	peer = cli.PeerName(peer)
 	text := "to " + peer
 	if p.Direction == policy.Ingress.String() {
 		text = "from " + peer

@@ -49,7 +49,7 @@ Exit codes: 0 no findings at or above --fail-on, 1 findings, 2 invalid usage or 
 		"minimum severity that causes exit code 1: note, warning, error or never")
 	cmd.Flags().StringSliceVar(&f.disable, "disable", nil, "checks to disable; may be repeated")
 	cmd.Flags().StringVar(&f.config, "config", "", "file that lists checks under \"disable\" (default: "+lintConfig+", if it exists)")
-	cmd.Flags().StringVar(&f.flows, "flows", "", "recorded edges to check, as printed by \"bulkhead graph -o json\"")
+	cmd.Flags().StringVar(&f.flows, "flows", "", "recorded calls to check, as printed by \"bulkhead graph -o json\"")
 	cli.Complete(cmd, "disable", optionalChecks()...)
 	cli.Complete(cmd, "fail-on", "note", "warning", "error", "never")
 	cli.AddOutputFormat(cmd, "sarif")

@@ -61,7 +61,7 @@ func (a *app) policySimulate() *cobra.Command {
 		Use:   "simulate -f FILE",
 		Short: "Check proposed policies, or a release, before they are applied",
 		Long: `Evaluate proposed policies against recorded connections, as if every service were in enforce mode. The output
-lists the edges that would break (be denied), those that would open (be newly allowed), unused rules, and risks:
+lists the calls that would break (be denied), those that would open (be newly allowed), unused rules, and risks:
 traffic that was never seen, is likely to occur, and would be denied.
 
 By default, the daemon adds the files to the active policies, replacing those with the same name. Use --only
@@ -73,7 +73,7 @@ that need your decision, and unknowns that could not be checked. --out writes th
 hint. With --in-force, no daemon is needed.
 
 With --flows, no daemon is needed either. FILE is the output of "bulkhead graph -o json" or "bulkhead flows -o json",
-and -f provides the policies and the inventory (see "bulkhead policy verdicts"). Recorded edges are assumed to
+and -f provides the policies and the inventory (see "bulkhead policy verdicts"). Recorded calls are assumed to
 be allowed today, unless you pass the current policies with --in-force.
 
 Exits with 1 if a call would break, a workload would lose its policy, a new one could neither call nor be called,
@@ -87,7 +87,7 @@ the preview is incomplete, or a directory has nothing to check. With --strict, e
 	}
 	a.RequiredFilesFlag(cmd, &o.paths)
 	f := cmd.Flags()
-	f.StringVar(&o.flows, "flows", "", "file of recorded edges or flows to use instead of the daemon; - for stdin")
+	f.StringVar(&o.flows, "flows", "", "file of recorded calls or flows to use instead of the daemon; - for stdin")
 	f.StringSliceVar(&o.inForce, "in-force", nil, "file or directory of the currently active policies, to use instead of the daemon")
 	f.BoolVar(&o.only, "only", false, "evaluate only the files and ignore previously applied policies")
 	a.OutFlag(cmd, &o.out, "add the rules that a release lacks to the policy files in this directory")
@@ -208,8 +208,8 @@ func (a *app) printSimulation(s simulation) {
 }
 
 func (a *app) printEdges(s simulation) {
-	totals := cli.Plural(len(s.Breaks), "seen edge", "seen edges") + " would break, " +
-		cli.Plural(len(s.Opens), "seen edge", "seen edges") + " would open"
+	totals := cli.Plural(len(s.Breaks), "observed call", "observed calls") + " would break, " +
+		cli.Plural(len(s.Opens), "observed call", "observed calls") + " would open"
 	if s.Allowed+s.Denied > 0 {
 		totals += fmt.Sprintf(", %d stay allowed, %d stay denied", s.Allowed, s.Denied)
 	}

@@ -24,7 +24,7 @@ const longHelp = `Take the services of a namespace or Compose project, or the na
 those of all namespaces but kube-system.
 
 Each run shows where every service stands, and takes its next step after confirmation: it applies a generated
-policy in mode alert, adds the calls that you accepted, or enforces. Ready services do not wait for the
+policy in mode alert, adds the calls that you allowed, or enforces. Ready services do not wait for the
 others. A waiting service comes with its reason and remedy, and every step with the command that undoes it.
 Without a terminal, the command only prints the plan unless you give --yes, which never decides a review.
 It also lists the denied calls from and to its services, each with the commands that allow or deny it.
@@ -35,7 +35,7 @@ decide, such as who may call a published port, the command asks. Without a termi
 tries a narrower one without blocking. See "bulkhead exposure".
 
 --trial prepares a hook, a restore or a new dependency: for a limited time, the named services may make new calls.
-They need not exist yet. The next run lists the calls that they made, and keeps only those that you accept.
+They need not exist yet. The next run lists the calls that they made, and keeps only those that you allow.
 
 --accept proceeds despite a risk, for one service (RISK:SERVICE) or for all:
 
@@ -108,7 +108,7 @@ func (v *flags) register(cmd *cobra.Command) {
 	f.BoolVar(&v.Close, "close", false, "when all services are enforced, also isolate the namespace's future services")
 	f.BoolVar(&v.lookups, "lookups", false, "only restrict the DNS lookups of enforced services; the first run blocks nothing")
 	f.BoolVar(&v.routes, "routes", false, "only allow the calls that Ingresses and Gateway API routes declare")
-	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that were refused, are unused, or name missing namespaces")
+	f.BoolVar(&v.prune, "prune", false, "only remove the permissions that you denied, that are unused, or that name missing namespaces")
 	f.DurationVar(&v.Idle, "idle", exposure.DefaultIdle, "count a permission as unused after this long")
 	f.BoolVar(&v.DryRun, "dry-run", false, "only print the plan; ask nothing and change nothing")
 	f.BoolVar(&v.takeOver, "take-over", false, "only add to the files of --out the rules that their policies gained live")

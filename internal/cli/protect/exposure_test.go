@@ -41,7 +41,7 @@ func TestTakeOverNamespace(t *testing.T) {
 			s := newShop(t, webCall)
 			s.apply(mode, sameNamespace+chartPolicy)
 			s.protect("", "--yes", "!closed:", sharedQuestion, "NetworkPolicy shop/chart allows")
-			s.protect("", "--yes", "!closed:", "3 of 3", "3 services have excess permissions; next: bulkhead exposure -n shop\n"+finished)
+			s.protect("", "--yes", "!closed:", "3 of 3", "3 have excess permissions\nto remove the excess, answer the questions above\nnext: bulkhead exposure -n shop\n"+finished)
 			s.protect("", "--yes --close", "same-namespace keeps future services open", "!"+finished)
 
 			answers := "--yes --answer wide:shop/db=narrow," + sharedQuestion + "=" + choice
@@ -55,7 +55,7 @@ func TestTakeOverNamespace(t *testing.T) {
 			s.command("allow shop/db shop/api TCP/81")
 			s.command("deny shop/web shop/db TCP/5432")
 
-			t.Log(s.protect("", "--yes", "narrow the policies", "3 of 12 pairs", "0 services have excess", finished))
+			t.Log(s.protect("", "--yes", "narrow the policies", "3 pairs of services can connect (12 without", "none has excess", finished))
 			s.expect(true, webCall, apiCall, rare)
 			s.expect(false, shortcut, strangerCall, nextVisitor, call{"shop/db", "203.0.113.7", 443})
 			s.protect("", "--yes", "!step", "!question", finished)
@@ -68,7 +68,7 @@ func TestKeepSharedPolicy(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", networkPolicy("same-namespace", "podSelector: {}, ingress: [{}], egress: [{}]"))
 	s.protect("", "--yes", "its policies deny nothing", "0 of 2", "!"+finished)
-	s.protect("", "--yes --answer "+sharedQuestion+"=keep", "applied", "0 services have excess", finished)
+	s.protect("", "--yes --answer "+sharedQuestion+"=keep", "applied", "none has excess", finished)
 	s.protect("", "--yes", "!question", finished)
 	s.protect("", "--yes --answer "+sharedQuestion+"=narrow", "try narrower policies")
 }
@@ -107,7 +107,7 @@ func TestPromotionEnforcesTheShadow(t *testing.T) {
 	s.protect("", "--yes", "bulkhead allow shop/web shop/db TCP/5432", "bulkhead deny staging/api shop/db TCP/5432", "1 of 3")
 	s.command("allow shop/web shop/db TCP/5432")
 	s.command("deny staging/api shop/db TCP/5432")
-	s.protect("", "--yes", "3 of 3", "0 services have excess", finished)
+	s.protect("", "--yes", "3 of 3", "none has excess", finished)
 	s.expect(true, apiCall, shortcut)
 	s.expect(false, strangerCall)
 }
@@ -127,11 +127,11 @@ func TestPruneRefusedAndUnused(t *testing.T) {
 	s.dial(shortcut)
 	s.decideEdge("accept", shortcut)
 	s.protect("", "--yes")
-	s.protect("", "--yes", "0 services have excess", finished)
+	s.protect("", "--yes", "none has excess", finished)
 	s.protect("", "--yes --prune", "no policy needs a change")
 
 	s.decideEdge("refuse", shortcut)
-	s.protect("", "--yes", "shop/web → shop/db TCP/5432 is refused but still allowed", "2 services have excess", "!applied")
+	s.protect("", "--yes", "shop/web → shop/db TCP/5432 was denied in review, but policy still allows it", "; 2 have excess", "!applied")
 	s.protect("", "--yes --prune", "refused", "loses  ingress of shop/db: TCP/5432 from shop/web", "applied", finished)
 	s.expect(false, shortcut)
 	s.expect(true, apiCall, webCall)
@@ -171,7 +171,7 @@ func BenchmarkAllNamespaces(b *testing.B) {
 		p, err := s.client.Propose(b.Context(), api.ProposalRequest{})
 		s.check(err)
 		s.apply("enforce", p.YAML)
-		b.Run(fmt.Sprint("protect-enforced/", n), func(b *testing.B) { protect(b, "\n0 services have excess") })
+		b.Run(fmt.Sprint("protect-enforced/", n), func(b *testing.B) { protect(b, "none has excess") })
 		b.Run(fmt.Sprint("exposure/", n), func(b *testing.B) {
 			for b.Loop() {
 				if x, err := s.client.Exposure(b.Context(), api.ExposureRequest{}); err != nil || x.Pairs.Connect != 2*n {

@@ -46,7 +46,7 @@ func TestNarrowingNeedsNativePeer(t *testing.T) {
 }
 
 func TestOtherAnswerEndsTrial(t *testing.T) {
-	for choice, then := range map[string]string{"keep": "0 services have excess", "remove": "try narrower policies"} {
+	for choice, then := range map[string]string{"keep": "none has excess", "remove": "try narrower policies"} {
 		t.Run(choice, func(t *testing.T) {
 			s := newShop(t)
 			s.apply("enforce", sameNamespace)
@@ -65,7 +65,7 @@ func TestNarrowingWithdrawsTheChoiceToKeep(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", chartPolicy)
 	s.protect("", "--yes --answer wide:shop/db=keep", "record your answers")
-	s.protect("", "--yes", "0 services have excess")
+	s.protect("", "--yes", "none has excess")
 	s.protect("", narrowDB, "try narrower policies")
 	s.protect("", "--yes", narrowed)
 
@@ -82,12 +82,12 @@ func TestExcessOfAddressBlocks(t *testing.T) {
     {to: [{ipBlock: {cidr: 192.0.2.0/24}}], ports: [{port: 22}]}]`))
 	s.protect("", "--yes", "allows: shop/db → 198.51.100.0/24 TCP/25.")
 	s.protect("", narrowDB, "try narrower policies")
-	s.protect("", "--yes", narrowed, "1 service has excess")
+	s.protect("", "--yes", narrowed, "; 1 has excess")
 	s.expect(true, mail, backup)
 	s.expect(false, call{"shop/db", "198.51.100.26", 25})
 
 	s.protect("", narrowDB, "--prune", "!question")
-	s.protect("", "--yes --answer wide:shop/db=keep", "0 services have excess", finished)
+	s.protect("", "--yes --answer wide:shop/db=keep", "none has excess", finished)
 }
 
 func TestNarrowingKeepsDNSName(t *testing.T) {

@@ -28,7 +28,7 @@ func (r *run) paragraph() { r.out().Prose("") }
 const indent = "  "
 
 var nextWords = map[rollout.Action]string{
-	rollout.Update:    "add the accepted calls",
+	rollout.Update:    "add the allowed calls",
 	rollout.Revise:    "revise its policy",
 	rollout.Try:       "try its policy in mode alert",
 	rollout.TryShadow: "try its policy as a shadow",
@@ -54,21 +54,19 @@ func (r *run) printServices() {
 				next = narrowingWords[step.Action]
 			}
 		}
-		if len(s.Blockers) > 0 || (len(s.Narrowing) > 0 && next == "") {
+		switch {
+		case slices.ContainsFunc(s.Blockers, func(b rollout.Blocker) bool { return b.Question != "" }):
+			next = "waiting for an answer"
+		case len(s.Blockers) > 0 || (len(s.Narrowing) > 0 && next == ""):
 			next = "waiting"
-		} else if next == "" {
+		case next == "":
 			next = "-"
 		}
 		rows = append(rows, []string{r.env.Show(s.Name), s.State(), next})
 	}
-	switch folded := foldServices(rows); {
-	case len(folded) == 1 && len(rows) > maxEqualRows && !r.Opts.Details:
-		folded[0][0] = fmt.Sprintf("all %d", len(rows))
-		r.env.Table("SERVICES STATE NEXT", folded)
-	case r.abridges():
-		r.env.Table("SERVICES STATE NEXT", folded)
-		r.out().Prose("to list each service, add --details")
-	default:
+	if len(rows) > maxServiceRows && !r.Opts.Details {
+		r.printFolded(rows)
+	} else {
 		r.env.Table("SERVICE STATE NEXT", rows)
 	}
 	r.printOpenQuestions()
@@ -76,31 +74,42 @@ func (r *run) printServices() {
 	r.printRestarts()
 }
 
-// The numbers of services up to which each has a row of its own.
 const (
-	maxServiceRows = 20
-	maxEqualRows   = 4 // if all stand at the same point
+	maxServiceRows = 4 // the number of services up to which each has a row of its own
+	maxFoldedNames = 6 // in a row for several services
+	manyServices   = 20
 )
 
-// abridges reports whether there are too many services to list each one.
-func (r *run) abridges() bool { return len(r.Report.Services) > maxServiceRows && !r.Opts.Details }
+// abridges reports whether there are too many services to name each one in a command.
+func (r *run) abridges() bool { return len(r.Report.Services) > manyServices && !r.Opts.Details }
 
-// foldServices merges the rows that differ only in their first column, the service.
-func foldServices(rows [][]string) (folded [][]string) {
-	var names [][]string
+// printFolded prints one row for the services that stand at the same point. Each of the rows has a service, its state
+// and its next step.
+func (r *run) printFolded(rows [][]string) {
+	var points [][2]string
+	names := map[[2]string][]string{}
 	for _, row := range rows {
-		i := slices.IndexFunc(folded, func(f []string) bool { return slices.Equal(f[1:], row[1:]) })
-		if i < 0 {
-			i = len(folded)
-			folded = append(folded, slices.Clone(row))
-			names = append(names, nil)
+		point := [2]string{row[1], row[2]}
+		if names[point] == nil {
+			points = append(points, point)
 		}
-		names[i] = append(names[i], row[0])
+		names[point] = append(names[point], strings.TrimPrefix(row[0], r.Opts.Namespace+"/"))
 	}
-	for i := range folded {
-		folded[i][0] = count.List(names[i], 2)
+
+	var folded [][]string
+	abridged := false
+	for _, point := range points {
+		services := fmt.Sprintf("all %d", len(rows))
+		if len(points) > 1 {
+			services = count.List(names[point], maxFoldedNames)
+			abridged = abridged || len(names[point]) > maxFoldedNames
+		}
+		folded = append(folded, []string{point[0], point[1], services})
 	}
-	return folded
+	r.env.Table("STATE NEXT SERVICES", folded)
+	if abridged {
+		r.out().Prose("to list each service, add --details")
+	}
 }
 
 // printCommands prints alternative commands.

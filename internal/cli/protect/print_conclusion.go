@@ -2,8 +2,10 @@ package protect
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
@@ -15,37 +17,41 @@ func (r *run) printConclusion() {
 	r.printBlockers()
 	r.printNotes()
 
+	// A service that is not enforced blocks nothing, so its excess is no news.
 	enforced, excess := 0, 0
 	for _, s := range r.Report.Services {
 		if s.Protected() {
 			enforced++
+			excess += min(s.Excess, 1)
 		}
-		excess += min(s.Excess, 1)
 	}
 	out := r.out()
-	if all := r.Report.Services; len(all) == 1 && enforced == 0 {
-		out.Prose("%s is not enforced yet", r.env.Show(all[0].Name))
-	} else {
-		out.Prose("%d of %s enforced", enforced, cli.Plural(len(all), "service is", "services are"))
-	}
-	if n := len(r.Report.Denials); n > 0 {
-		out.Prose("%s open", cli.Plural(n, "denial is", "denials are"))
-	}
-
 	measured := enforced > 0 && r.Report.Pairs != nil
 	if measured && r.Report.Pairs.All > 0 && (r.IsSettled() || r.Opts.Details) {
-		out.Prose("%s", exposure.Summary(*r.Report.Pairs, excess > 0))
+		hasExcess := slices.ContainsFunc(r.Report.Services, func(s *rollout.Service) bool { return s.Excess > 0 })
+		out.Prose("%s", exposure.Summary(*r.Report.Pairs, hasExcess))
 	}
-	withExcess := cli.Plural(excess, "service has", "services have") + " excess permissions"
-	switch {
-	case r.Report.Done && measured: // the exit code is 0, so the last line must show what is still open
-		out.Prose("%s; next: %s", withExcess, r.followUp(excess > 0))
+
+	totals := fmt.Sprintf("%d of %s enforced", enforced, cli.Plural(len(r.Report.Services), "service is", "services are"))
+	if all := r.Report.Services; len(all) == 1 && enforced == 0 {
+		totals = r.env.Show(all[0].Name) + " is not enforced yet"
+	}
+	if measured && excess > 0 {
+		totals += "; " + cli.Plural(excess, "has", "have") + " excess permissions"
+	} else if measured && r.Report.Done {
+		totals += "; none has excess permissions"
+	}
+	if n := len(r.Report.Denials); n > 0 {
+		totals += "; " + cli.Plural(n, "denial is", "denials are") + " open"
+	}
+	out.Prose("%s", totals)
+
+	if r.Report.Done {
+		if excess > 0 && slices.ContainsFunc(r.Report.Questions, func(q api.Question) bool { return r.isPrinted(q.ID) }) {
+			out.Prose("to remove the excess, answer the questions above")
+		}
+		out.Verbatim("next: ", r.followUp(measured && excess > 0).String())
 		return
-	case r.Report.Done:
-		out.Item("next: ", "%s", r.followUp(false))
-		return
-	case measured && excess > 0:
-		out.Prose("%s", withExcess)
 	}
 	if text := r.precondition(); text != "" {
 		out.Prose("%s", text)
@@ -78,10 +84,13 @@ func (r *run) precondition() string {
 		tries := s.Action == rollout.Try || s.Action == rollout.TryShadow || s.Action == rollout.TryNarrow
 		return tries && s.State == rollout.Applied
 	}
+	stepRemains := slices.ContainsFunc(r.Report.Steps, func(s *rollout.Step) bool { return !s.Taken() })
 	switch {
 	case slices.ContainsFunc(r.Report.Steps, beganTrying):
 		return runRareJobs
-	case slices.ContainsFunc(r.Report.Steps, func(s *rollout.Step) bool { return !s.Taken() }):
+	case stepRemains && r.Report.HasBlocker(func(b rollout.Blocker) bool { return r.isPrinted(b.Question) }):
+		return "to include the waiting services in this step, first answer the questions above"
+	case stepRemains:
 		return ""
 	case r.Report.HasBlocker(func(b rollout.Blocker) bool { return b.Question != "" }):
 		return "first answer the questions above"

@@ -53,6 +53,6 @@ func (r *run) printAcceptAll(shown []rollout.Denial) {
 	}
 	if len(commands) > 1 {
 		r.paragraph()
-		r.out().Prose("to accept the %d that passed: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
+		r.out().Prose("to allow the %d that passed: %s", len(commands), terminal.Verbatim(strings.Join(commands, " && ")))
 	}
 }

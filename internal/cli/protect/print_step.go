@@ -73,7 +73,7 @@ func (r *run) stepTitle(step *rollout.Step) string {
 	policies := cli.Plural(len(step.Change.Docs), "generated policy", "generated policies")
 	switch step.Action {
 	case rollout.Update:
-		return "add the accepted calls to the policies of " + services
+		return "add the allowed calls to the policies of " + services
 	case rollout.Revise:
 		if len(step.Effect.Changes)+len(step.Rules) == 0 {
 			return "record your answers in the policies of " + services
@@ -83,11 +83,14 @@ func (r *run) stepTitle(step *rollout.Step) string {
 		if !slices.ContainsFunc(step.Change.Docs, func(d rollout.Document) bool { return d.Edit == nil }) {
 			return "set mode alert, which blocks nothing, for " + services
 		}
-		if len(step.Change.Docs) < len(step.Services) {
-			return fmt.Sprintf("apply %s, and set mode alert, which blocks nothing, for %s", policies, services)
+		if len(step.Change.Docs) != len(step.Services) {
+			return fmt.Sprintf("set mode alert, which blocks nothing, for %s, and apply %s", services, policyNames(step.Change.Docs))
 		}
 		return fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
 	case rollout.TryShadow:
+		if len(step.Change.Docs) != len(step.Services) {
+			return fmt.Sprintf("try %s as shadows, which block nothing, for %s", policyNames(step.Change.Docs), services)
+		}
 		return fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
 	case rollout.Enforce, rollout.Promote:
 		return "enforce the policies of " + services

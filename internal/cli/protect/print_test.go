@@ -24,7 +24,7 @@ func TestFortyServicesFitOnTwoScreens(t *testing.T) {
 		{"--accept traffic,start", "apply 40 generated", "\nnext: bulkhead protect -n shop --accept traffic,start --yes"},
 		{"--accept traffic,start --yes", "apply 40 generated", "\nnext: bulkhead protect -n shop --accept traffic,start"},
 		{"--accept traffic,start --yes", "40 of 40 services are enforced", " --close"},
-		{"--close --yes", "close shop", "\n0 services have excess permissions; next: bulkhead alerts -n shop"},
+		{"--close --yes", "close shop", "none has excess permissions\nnext: bulkhead alerts -n shop"},
 	} {
 		out, _ := s.run("", strings.Fields("-n shop "+run.args)...)
 		if strings.Count(out, run.once) != 1 || !strings.HasSuffix(out, run.ending+"\n") {

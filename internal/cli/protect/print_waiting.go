@@ -4,7 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
@@ -22,32 +24,62 @@ type serviceReason struct{ service, reason string }
 
 // printBlockers prints each reason once, with the services that wait for it. A later call prints only new ones.
 func (r *run) printBlockers() {
-	groups := r.newWaitGroups()
-	for _, g := range groups {
-		services := rollout.List(r.env.ShowAll(g.services))
-		if r.Opts.Details {
-			services = strings.Join(r.env.ShowAll(g.services), ", ")
-		}
+	for _, groups := range byRisk(r.newWaitGroups()) {
 		r.paragraph()
-		r.out().Warning("waiting  ", "%s: %s", services, g.text.Quoting(r.Report.Commands...))
-		for _, commands := range g.remedies {
-			if g.ifGone {
-				r.out().Verbatim(indent+"if it is gone for good: ", commands[0])
-			} else {
-				r.printCommands(commands)
-			}
+		var services []string
+		for _, g := range groups {
+			r.printWaitGroup(g)
+			services = ordered.Union(services, g.services)
 		}
-		if g.risk == "" {
-			continue
+		if risk := groups[0].risk; risk != "" {
+			r.out().Item(indent, "to accept the risk: %s", r.Command().Option("--accept", r.acceptValue(risk, services)))
 		}
-
-		// The risk alone is shorter than a list of services, but it would also cover the other reasons with that risk.
-		accept := g.risk
-		if !r.abridges() || slices.ContainsFunc(groups, func(o *waitGroup) bool { return o != g && o.risk == g.risk }) {
-			accept += ":" + strings.Join(r.env.ShowAll(g.services), ","+g.risk+":")
-		}
-		r.out().Item(indent, "to accept the risk: %s", r.Command().Option("--accept", accept))
 	}
+}
+
+func (r *run) printWaitGroup(g *waitGroup) {
+	services := rollout.List(r.env.ShowAll(g.services))
+	if r.Opts.Details {
+		services = strings.Join(r.env.ShowAll(g.services), ", ")
+	}
+	r.out().Warning("waiting  ", "%s: %s", services, g.text.Quoting(r.Report.Commands...))
+	for _, commands := range g.remedies {
+		if g.ifGone {
+			r.out().Verbatim(indent+"if it is gone for good: ", commands[0])
+		} else {
+			r.printCommands(commands)
+		}
+	}
+}
+
+// byRisk joins the groups that one value of --accept covers. Each broken call is a decision of its own.
+func byRisk(groups []*waitGroup) (out [][]*waitGroup) {
+	for _, g := range groups {
+		i := slices.IndexFunc(out, func(list []*waitGroup) bool { return list[0].risk == g.risk })
+		if i < 0 || g.risk == "" || g.risk == rollout.RiskBreaks {
+			out = append(out, []*waitGroup{g})
+		} else {
+			out[i] = append(out[i], g)
+		}
+	}
+	return out
+}
+
+// acceptValue returns the value of --accept for a risk of some services. It is the risk alone if no other service waits
+// for that risk. An outage is accepted only for named services, because later commands repeat the value.
+func (r *run) acceptValue(risk string, services []string) string {
+	another := slices.ContainsFunc(r.Report.Services, func(s *rollout.Service) bool {
+		return !slices.Contains(services, s.Name) && slices.ContainsFunc(s.Waits(), func(b rollout.Blocker) bool { return b.Risk == risk })
+	})
+	if len(services) > 1 && !another && risk != rollout.RiskBreaks {
+		return risk
+	}
+	return risk + ":" + strings.Join(r.env.ShowAll(services), ","+risk+":")
+}
+
+// isPrinted reports whether the output has this question, which says why its service waits.
+func (r *run) isPrinted(question string) bool {
+	return r.terminal == nil && slices.ContainsFunc(r.Report.Questions, func(q api.Question) bool { return q.ID == question && q.Open() })
 }
 
 // newWaitGroups groups the blockers that no earlier call has returned.
@@ -58,7 +90,7 @@ func (r *run) newWaitGroups() (groups []*waitGroup) {
 		for _, b := range s.Waits() {
 			key := serviceReason{s.Name, b.Reason}
 			r.reported[key] = true
-			if earlier[key] {
+			if earlier[key] || r.isPrinted(b.Question) {
 				continue
 			}
 

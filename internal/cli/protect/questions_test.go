@@ -105,7 +105,7 @@ func TestBadAnswers(t *testing.T) {
 	s := newShop(t, firstVisitor)
 	s.protect("", "--yes --answer "+published+"=all", "want one of addresses, outside, nobody", "!applied")
 	s.protect("", "--yes --answer outside", "want QUESTION=CHOICE", "!applied")
-	s.protect("", "--answer published:shop/db:TCP/sql=outside", "TCP/sql has no effect", "needs an answer")
+	s.protect("", "--answer published:shop/db:TCP/sql=outside", "TCP/sql has no effect", "waiting for an answer")
 }
 
 // TestAnswerIsChanged also covers a question that blocks nothing and is answered after enforcement.
@@ -153,7 +153,7 @@ func TestNarrow(t *testing.T) {
 	s.protect("", "--yes --answer wide:shop/db=narrow", "Who may call TCP/5432", "!step", "!"+finished)
 	s.protect("narrow\nnobody\ny\nn\n", "", "removed: every pod → shop/db TCP/9187", "as shadows", "applied")
 	s.expect(true, strangerCall)
-	s.protect("", "--yes", "narrow the policies of shop/db", "1 service has excess", finished)
+	s.protect("", "--yes", "narrow the policies of shop/db", "; 1 has excess", finished)
 	s.expect(true, apiCall, call{"192.0.2.5", "shop/db", 22}, call{"192.0.2.9", "shop/db", 9187})
 	s.expect(false, strangerCall, firstVisitor, call{"staging/api", "shop/db", 9187})
 	s.protect("", "--yes", "!question", "!step", finished)

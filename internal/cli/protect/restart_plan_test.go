@@ -64,7 +64,7 @@ func TestRestartsArePrintedTogether(t *testing.T) {
 	r.printRestarts()
 	const want = `
 waiting  default/a, default/b, default/c: its start was not seen
-  to accept the risk: bulkhead protect -A --accept start:default/a,start:default/b,start:default/c
+  to accept the risk: bulkhead protect -A --accept start
 
 restart  with downtime: default/a, default/b, default/c
   run: docker restart a-1 && docker restart b-1 && docker restart c-1

@@ -106,7 +106,7 @@ func TestLabelOfAnyNamespaceIsWide(t *testing.T) {
 		"ingress: [{from: [{namespaceSelector: {}, podSelector: {matchLabels: {app: gateway}}}], ports: [{port: 80}]}]"))
 	s.protect("", "--yes", "pods with app=gateway of any namespace")
 	s.protect("", narrowDB, "try narrower policies")
-	s.protect("", "--yes", narrowed, "0 services have excess", finished)
+	s.protect("", "--yes", narrowed, "none has excess", finished)
 
 	s.start("tenant/gateway")
 	s.expect(true, gateway)
@@ -168,7 +168,7 @@ func TestTrialCallsAreListedFirstAndInFull(t *testing.T) {
 		s.dial(call{"shop/api", "shop/db", 100 + 100*i})
 	}
 
-	out := s.protect("", "", "to accept the 6 that passed")
+	out := s.protect("", "", "to allow the 6 that passed")
 	if strings.Count(out, "\npassed  ") != 6 || strings.LastIndex(out, "\npassed  ") > strings.Index(out, "\ndenied  ") {
 		t.Errorf("want six calls that passed before the first denial:\n%s", out)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
@@ -17,8 +18,9 @@ func (r *run) take(ctx context.Context, step *rollout.Step) error {
 	// Earlier steps may have changed the effect. Edits of files keep the one that was planned.
 	request := step.Change.Request()
 	request.Shadows = step.Shadows
-	if message := request.Message + ": " + r.stepTitle(step); len(message) <= change.MaxMessage {
-		request.Message = message
+	request.Message += ": " + r.stepTitle(step)
+	if len(request.Message) > change.MaxMessage {
+		request.Message = strings.ToValidUTF8(request.Message[:change.MaxMessage], "")
 	}
 	var p api.Preview
 	var err error

@@ -130,7 +130,7 @@ func TestTranscriptOfSevenServices(t *testing.T) {
 	// The user follows the output, and answers every question with the narrowest choice that keeps the shop public.
 	choose := strings.NewReplacer("TCP/8443=CHOICE", "TCP/8443=outside", "=CHOICE", "=narrow")
 	out := x.enter("bulkhead protect -n shop --yes")
-	for x.runs < 3*maxRuns && !strings.Contains(out, "0 services have excess permissions; next: bulkhead alerts") {
+	for x.runs < 3*maxRuns && !strings.Contains(out, "none has excess permissions\nnext: bulkhead alerts") {
 		s.work(sevenServices)
 		label := "next:"
 		if strings.Contains(out, "to answer:") {
@@ -145,6 +145,38 @@ func TestTranscriptOfSevenServices(t *testing.T) {
 	t.Logf("%d runs, %d lines", x.runs, x.lines)
 	s.work(sevenServices)
 	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/cart", "203.0.113.7", 443}, call{"203.0.113.7", "shop/db", 5432})
+}
+
+// TestTranscriptOfLittleTraffic has a user who does not wait for more traffic, and two services with policies of their own.
+func TestTranscriptOfLittleTraffic(t *testing.T) {
+	const maxRuns, maxLines = 6, 150
+	s := newScene(t, "shop/auth", "shop/cache", "shop/cart", "shop/catalog", "shop/db", "shop/orders", "shop/web")
+	s.accept = ""
+	s.lookedUp = map[string][]string{}
+	s.apply("learn", networkPolicy("db", "podSelector: {matchLabels: {app: db}}, ingress: [{from: [{podSelector: {}}]}]")+
+		networkPolicy("cache", "podSelector: {matchLabels: {app: cache}}, ingress: [{ports: [{port: 6379}]}]"))
+	s.work(sevenServices)
+	x := record(t, s, "little-traffic")
+
+	choose := strings.NewReplacer("TCP/8443=CHOICE", "TCP/8443=outside", "=CHOICE", "=narrow")
+	out := x.enter("bulkhead protect -n shop --accept start --yes")
+	for x.runs < 3*maxRuns && !strings.Contains(out, "none has excess permissions") {
+		s.work(sevenServices)
+		label := "next:"
+		for _, other := range []string{"to answer:", "to accept the risk:"} {
+			if strings.Contains(out, other) {
+				label = other
+			}
+		}
+		out = x.enter(strings.TrimSuffix(choose.Replace(x.printed(out, label)), " --yes") + " --yes")
+	}
+
+	if x.runs > maxRuns || x.lines > maxLines {
+		t.Errorf("got %d runs and %d lines, want at most %d and %d", x.runs, x.lines, maxRuns, maxLines)
+	}
+	t.Logf("%d runs, %d lines", x.runs, x.lines)
+	s.work(sevenServices)
+	s.expect(false, call{"shop/web", "shop/db", 5432}, call{"shop/web", "shop/cache", 6379})
 }
 
 var threeContainers = []call{

@@ -55,7 +55,7 @@ func (c *checker) named() (out []dependency) {
 				continue
 			}
 			if c.world.refused.has(d) { // the decision stands, but this release may depend on the call
-				d.reason += " A user has refused this call."
+				d.reason += " A user has denied this call."
 				d.hint, d.settled = true, true
 				if ofRelease {
 					out = append(out, d)

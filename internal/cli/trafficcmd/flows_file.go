@@ -19,10 +19,10 @@ func (a *app) flowsExport() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "export",
-		Short: "Export learned edges for use in another cluster",
-		Long: `Export learned edges for use in another cluster, for example to learn in staging and enforce in production.
+		Short: "Export learned calls for use in another cluster",
+		Long: `Export learned calls for use in another cluster, for example to learn in staging and enforce in production.
 
-The file has one JSON object per line. It contains the edges between services and their review state, not
+The file has one JSON object per line. It contains the calls between services and their review state, not
 individual connections.`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -51,11 +51,11 @@ func (a *app) flowsImport() *cobra.Command {
 	var pairs []string
 	cmd := &cobra.Command{
 		Use:   "import FILE",
-		Short: "Import edges that another cluster or environment learned",
-		Long: `Import edges that another cluster or environment learned. Use - to read stdin. The import is atomic, and importing
+		Short: "Import calls that another cluster or environment learned",
+		Long: `Import calls that another cluster or environment learned. Use - to read stdin. The import is atomic, and importing
 the same file again has no effect.
 
---map imports only the edges of a namespace or Compose project, for another that need not run yet. Its calls from
+--map imports only the calls of a namespace or Compose project, for another that need not run yet. Its calls from
 and to shared services count as accepted. If the file has only one, --namespace names the target.`,
 		Example: "  bulkhead flows import staging.jsonl && bulkhead policy generate\n" +
 			"  bulkhead flows export | bulkhead flows import - --map staging=production",
@@ -88,9 +88,9 @@ and to shared services count as accepted. If the file has only one, --namespace 
 }
 
 func (a *app) printImport(r api.ImportResult) {
-	fmt.Fprintf(a.Out, "%s from node %s, %d of them new\n", cli.Plural(r.Edges, "edge", "edges"), quote.Text(r.Node), r.New)
+	fmt.Fprintf(a.Out, "%s from node %s, %d of them new\n", cli.Plural(r.Edges, "call", "calls"), quote.Text(r.Node), r.New)
 	if r.Refused > 0 {
-		fmt.Fprintf(a.Out, "skipped %s: a service has reached its edge limit\n", cli.Plural(r.Refused, "edge", "edges"))
+		fmt.Fprintf(a.Out, "skipped %s: a service has reached its call limit\n", cli.Plural(r.Refused, "call", "calls"))
 	}
 	if r.Mapped == nil {
 		return

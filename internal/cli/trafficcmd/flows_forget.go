@@ -17,11 +17,11 @@ func (a *app) flowsForget() *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use:   "forget SERVICE | --namespace NAMESPACE",
-		Short: "Remove the learned edges of a service or namespace",
-		Long: `Remove the learned edges from and to a service, namespace or Compose project, with their review decisions, on all nodes.
+		Short: "Remove the learned calls of a service or namespace",
+		Long: `Remove the learned calls from and to a service, namespace or Compose project, with their review decisions, on all nodes.
 
 A service that does not run is gone afterwards: exposure, totals and the map omit it, and rules that name it count
-as excess. Policies do not change, but "bulkhead policy generate" no longer keeps those rules. Edges that are still in
+as excess. Policies do not change, but "bulkhead policy generate" no longer keeps those rules. Calls that are still in
 use are learned again. To keep a copy, run "bulkhead flows export" first.`,
 		Example:           "  bulkhead flows forget shop/old-cart\n  bulkhead flows forget --namespace preview-1234 --yes",
 		Args:              cli.ArgCount("at most one: SERVICE", 0, 1),
@@ -71,7 +71,7 @@ func (a *app) forgetEdges(ctx context.Context, req api.ForgetRequest, yes bool) 
 // forgetProject forgets the services of a project one by one, because the daemon selects edges by service or namespace.
 func (a *app) forgetProject(ctx context.Context, services []string, yes bool) error {
 	if !yes {
-		if err := a.Confirm("this removes the learned edges of " + strings.Join(cli.Names(a.ShowAll(services), quote.Text), ", ")); err != nil {
+		if err := a.Confirm("this removes the learned calls of " + strings.Join(cli.Names(a.ShowAll(services), quote.Text), ", ")); err != nil {
 			return err
 		}
 	}
@@ -91,5 +91,5 @@ func (a *app) printForgotten(r api.ForgetResult) error {
 }
 
 func learnedEdges(r api.ForgetResult) string {
-	return cli.Plural(r.Edges, "learned edge", "learned edges")
+	return cli.Plural(r.Edges, "learned call", "learned calls")
 }

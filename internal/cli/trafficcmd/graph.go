@@ -48,10 +48,9 @@ func (a *app) graph() *cobra.Command {
 	return cmd
 }
 
-// useDisplayNames gives display names to services, and to the node for all outside hosts, which the API calls "world".
-// It edits the nodes and edges in place, so the caller sees the change.
+// useDisplayNames gives display names to services. It edits the nodes and edges in place, so the caller sees the change.
 func useDisplayNames(g api.Graph) {
-	display := map[string]string{"world": "internet"}
+	display := map[string]string{}
 	for _, n := range g.Nodes {
 		if n.DisplayName != "" {
 			display[n.Name] = n.DisplayName
@@ -111,7 +110,7 @@ func graphSummary(g api.Graph) string {
 	if others := len(g.Nodes) - services; others > 0 {
 		parts = append(parts, cli.Plural(others, "other peer", "other peers"))
 	}
-	return strings.Join(append(parts, cli.Plural(len(g.Edges), "edge", "edges")), ", ")
+	return strings.Join(append(parts, cli.Plural(len(g.Edges), "call", "calls")), ", ")
 }
 
 // If two services have at least minMergedPorts ports on which every connection was denied, a diagram shows those ports

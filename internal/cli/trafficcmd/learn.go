@@ -20,8 +20,8 @@ func (a *app) learn() *cobra.Command {
 		Short: "List each service's learning progress and readiness for enforcement",
 		Long: `List each service's learning progress and readiness for enforcement.
 
-  UNSEEN  upper bound on the share of future connections that will use a new edge; ready at 1% or less
-  ONCE    edges seen only once (-o wide); a high count suggests that more edges will appear`,
+  UNSEEN  upper bound on the share of future connections that will belong to a new call; ready at 1% or less
+  ONCE    calls seen only once (-o wide); a high count suggests that more calls will appear`,
 		Args: cli.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			l, err := a.Client().Learning(cmd.Context())
@@ -56,9 +56,9 @@ func (a *app) printLearning(l api.Learning) {
 		}
 		rows = append(rows, append(row, fmt.Sprintf("%.0f%%", math.Ceil(100*s.Unseen)), state))
 	}
-	header := "SERVICE WATCHED EDGES UNSEEN STATE"
+	header := "SERVICE WATCHED CALLS UNSEEN STATE"
 	if a.Output == "wide" {
-		header = "SERVICE WATCHED EDGES ONCE LAST-NEW RUNS UNSEEN STATE"
+		header = "SERVICE WATCHED CALLS ONCE LAST-NEW RUNS UNSEEN STATE"
 	}
 	a.Table(header, rows)
 	if l.All.Since != nil && time.Since(*l.All.Since) < 24*time.Hour {

@@ -23,7 +23,7 @@ func (a *app) review() *cobra.Command {
 		Long: `List suspicious learned connections that need review.
 
 An attack must not become policy. Suspicious connections are therefore held for review, and "bulkhead policy generate"
-omits them until you accept them. So are connections that passed although no lasting rule allows them: in mode learn,
+omits them until you allow them. So are connections that passed although no lasting rule allows them: in mode learn,
 under the emergency switch, or by a rule that expires.
 
 Lines that begin with "alerted" or "denied" are connections or DNS lookups that policy denies; mode alert let the former
@@ -126,7 +126,7 @@ func (a *app) printLookups(list []api.DeniedLookup) int {
 		a.Stdout().Item("  ", "%s", l.Reason)
 	}
 	if len(list) > 0 {
-		fmt.Fprintln(a.Out, "to allow the call behind a lookup: bulkhead allow CLIENT NAME PORT; to refuse it: bulkhead deny CLIENT NAME lookup")
+		fmt.Fprintln(a.Out, "to allow the call behind a lookup: bulkhead allow CLIENT NAME PORT; to deny it: bulkhead deny CLIENT NAME lookup")
 	}
 	return len(list)
 }

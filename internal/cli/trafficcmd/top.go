@@ -33,8 +33,8 @@ func (a *app) top() *cobra.Command {
 	var interval time.Duration
 	cmd := a.Listing(&cobra.Command{
 		Use:   "top",
-		Short: "List the edges with the most traffic",
-		Long: `List the edges with the most traffic on all nodes, in bytes, new connections and denied connections per second.
+		Short: "List the calls with the most traffic",
+		Long: `List the calls with the most traffic on all nodes, in bytes, new connections and denied connections per second.
 
 On a terminal, the list refreshes until you press Ctrl-C; use --watch=false to print it once. The daemon reads
 the kernel's counters every 10 seconds, so a shorter --interval shows spurious bursts.`,
@@ -48,8 +48,8 @@ the kernel's counters every 10 seconds, so a shorter --interval shows spurious b
 		}
 	}
 	cmd.Flags().DurationVar(&interval, "interval", counterInterval, "sampling interval")
-	cmd.Flags().StringVar(&s.service, "service", "", "only edges involving this service")
-	cmd.Flags().IntVar(&s.limit, "limit", 20, "maximum number of edges (0 for all)")
+	cmd.Flags().StringVar(&s.service, "service", "", "only calls involving this service")
+	cmd.Flags().IntVar(&s.limit, "limit", 20, "maximum number of calls (0 for all)")
 	a.CompleteServices(cmd, "service")
 	return a.NodeFlag(cmd)
 }

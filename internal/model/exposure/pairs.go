@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -148,7 +149,7 @@ func (s *survey) hasCalled(client, server *member) bool {
 // Summary describes what enforcement has gained. hasExcess reports whether a service has excess permissions. If none
 // has, the summary says why pairs that never connected still can.
 func Summary(p api.ServicePairs, hasExcess bool) string {
-	text := fmt.Sprintf("%d of %d pairs of services can connect", p.Connect, p.All)
+	text := fmt.Sprintf("%s of services can connect (%d without any policy)", count.Of(p.Connect, "pair", "pairs"), p.All)
 	switch {
 	case p.All == 0:
 		return "there is no pair of services to count"

@@ -36,11 +36,11 @@ func TestSummary(t *testing.T) {
 		want      string
 	}{
 		{api.ServicePairs{}, false, "there is no pair of services to count"},
-		{api.ServicePairs{All: 2}, false, "0 of 2 pairs of services can connect"},
-		{api.ServicePairs{All: 6, Connect: 2}, false, "2 of 6 pairs of services can connect, and all of them did"},
-		{api.ServicePairs{All: 6, Connect: 4, Never: 2}, true, "4 of 6 pairs of services can connect; 2 of them never did"},
+		{api.ServicePairs{All: 2}, false, "0 pairs of services can connect (2 without any policy)"},
+		{api.ServicePairs{All: 6, Connect: 2}, false, "2 pairs of services can connect (6 without any policy), and all of them did"},
+		{api.ServicePairs{All: 6, Connect: 4, Never: 2}, true, "4 pairs of services can connect (6 without any policy); 2 of them never did"},
 		{api.ServicePairs{All: 6, Connect: 4, Never: 2}, false,
-			"4 of 6 pairs of services can connect; 2 of them never did, but need no change: you chose their rules, or such calls are expected"},
+			"4 pairs of services can connect (6 without any policy); 2 of them never did, but need no change: you chose their rules, or such calls are expected"},
 	} {
 		if got := Summary(c.pairs, c.hasExcess); got != c.want {
 			t.Errorf("%+v: got %q, want %q", c.pairs, got, c.want)

@@ -47,6 +47,9 @@ func subjectText(words directory.Words, p *policy.Policy, subjects []*effect.Par
 	return cmp.Or(count.List(ordered.Union(names), 3), podsText(words, &p.Spec.PodSelector))
 }
 
+// namespaceName is the label that every namespace has, with its name as the value.
+const namespaceName = "kubernetes.io/metadata.name"
+
 func peerText(words directory.Words, p *policy.Peer) string {
 	switch {
 	case p == nil:
@@ -55,6 +58,8 @@ func peerText(words directory.Words, p *policy.Peer) string {
 		return "every outside address"
 	case p.Network == policy.NetworkCluster:
 		return words.Every("")
+	case p.Network == policy.NetworkDNS:
+		return "its DNS resolvers"
 	case p.IPBlock != nil:
 		return p.IPBlock.CIDR
 	case p.Service != nil:
@@ -71,6 +76,12 @@ func peerText(words directory.Words, p *policy.Peer) string {
 		return podsText(words, p.PodSelector)
 	case isEmpty(p.NamespaceSelector):
 		return podsText(words, p.PodSelector) + " of any namespace"
+	}
+	if s := p.NamespaceSelector; len(s.MatchLabels) == 1 && len(s.MatchExpressions) == 0 && s.MatchLabels[namespaceName] != "" {
+		if isEmpty(p.PodSelector) {
+			return words.Every(s.MatchLabels[namespaceName])
+		}
+		return podsText(words, p.PodSelector) + " in " + s.MatchLabels[namespaceName]
 	}
 	return podsText(words, p.PodSelector) + " of the namespaces with " + metav1.FormatLabelSelector(p.NamespaceSelector)
 }

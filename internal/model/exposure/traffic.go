@@ -114,7 +114,7 @@ func (u use) hostNames() []string { return append(slices.Clip(u.names), u.peer.A
 func (u use) explanation() explanation {
 	switch e := u.edge; {
 	case e.Refused():
-		return explanation{api.ClassExcess, "refused in review"}
+		return explanation{api.ClassExcess, "denied in review"}
 	case e.Waits():
 		return explanation{api.ClassExcess, "held for review"}
 	case e.Passed() > 0:
@@ -122,5 +122,5 @@ func (u use) explanation() explanation {
 	case u.declared:
 		return explanation{api.ClassDecided, "declared in a manifest"}
 	}
-	return explanation{api.ClassDecided, "accepted"}
+	return explanation{api.ClassDecided, "allowed in review"}
 }

@@ -50,10 +50,10 @@ func (f *Facts) denials(o *Options) (open []Denial, futile int) {
 		case e.Decided == nil && (e.State == StateDenied || len(e.DeniedBy) > 0):
 			d.Commands = f.decisions(d.HeldEdge, o)
 		case e.State == StateAccepted && e.Rule != "":
-			d.Reason = "it is accepted, but the rule " + e.Rule + " denies it; edit that rule, or refuse it"
+			d.Reason = "you allowed it, but the rule " + e.Rule + " denies it; edit that rule, or deny the call"
 			d.Commands = f.decisions(d.HeldEdge, o)
 		case e.State == StateAccepted && len(deniersOutsideRun) > 0:
-			d.Reason = "it is accepted, but " + f.list(deniersOutsideRun) + " still lacks the rule"
+			d.Reason = "you allowed it, but " + f.list(deniersOutsideRun) + " still lacks the rule"
 			d.Commands = []string{AllowCommand(e, f.Words.Name).Out(o.Out).String()}
 		default:
 			continue

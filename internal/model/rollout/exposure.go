@@ -71,7 +71,7 @@ func (r *Run) NoteExposure() {
 			for _, c := range part.Refused {
 				if !part.OnlyRefused && !part.Wide && (r.Opts.Selects(c.Client) || r.Opts.Selects(c.Server)) {
 					call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
-					r.Report.Notef("%s still allows a refused call; to remove it: %s", policy.Key(p.PolicyName), command.Deny(call.Shown(r.Facts.Words.Name)))
+					r.Report.Notef("%s still allows a call that you denied; to remove it: %s", policy.Key(p.PolicyName), command.Deny(call.Shown(r.Facts.Words.Name)))
 				}
 			}
 		}

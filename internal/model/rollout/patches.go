@@ -107,8 +107,8 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 	}
 
 	// The service goes on without the rule.
-	plan.Notef("%s denies an accepted call for which no rule can be generated; "+
-		"write it by hand, or refuse it; see: %s", r.Facts.Words.Name(s.Name), terminal.Verbatim("bulkhead review --all"))
+	plan.Notef("%s denies a call that you allowed, for which no rule can be generated; "+
+		"write it by hand, or deny the call; see: %s", r.Facts.Words.Name(s.Name), terminal.Verbatim("bulkhead review --all"))
 	s.Next = ""
 	if s.Stage == Alert {
 		s.Next = Enforce

@@ -100,7 +100,7 @@ func (n *pruning) add(now *Facts, p ActivePolicy, excess api.PolicyExcess, orpha
 		why := "refused"
 		if part.OnlyRefused {
 			c := part.Refused[0]
-			n.causes = append(n.causes, fmt.Sprintf("%s → %s %s is refused but still allowed",
+			n.causes = append(n.causes, fmt.Sprintf("%s → %s %s was denied in review, but policy still allows it",
 				now.Words.End(c.Client), now.Words.End(c.Server), portOf(c.Protocol, c.Port)))
 		} else {
 			n.step.idleSince = ordered.Later(n.step.idleSince, *part.UnusedSince)

@@ -61,7 +61,7 @@ func newNamespace(name string, graphs []*servicegraph.Graph, now time.Time) *nam
 			n.alerts = append(slices.DeleteFunc(n.alerts, same), a)
 		}
 		if g.Omitted > 0 {
-			omitted := count.Of(g.Omitted, "edge", "edges")
+			omitted := count.Of(g.Omitted, "call", "calls")
 			n.gaps = append(n.gaps, fmt.Sprintf("%s/%s has too many peers, so its ServiceGraph lacks %s", name, g.Service, omitted))
 		}
 	}

@@ -105,5 +105,5 @@ func (n *namespace) disagreements() []string {
 	}
 	return []string{fmt.Sprintf("the daemons published another verdict for %s (%s): "+
 		"a policy changed in the last seconds, or the verdict depends on facts that are not published%s",
-		count.Of(len(edges), "edge", "edges"), apirow.FirstNames(edges), dryRunHint)}
+		count.Of(len(edges), "call", "calls"), apirow.FirstNames(edges), dryRunHint)}
 }

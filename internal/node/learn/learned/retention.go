@@ -124,10 +124,10 @@ func (s *Store) Prune() map[identity.Service]bool {
 // CapacityGaps describes the limits at which this node drops edges.
 func (s *Store) CapacityGaps() (out []string) {
 	if s.Graph.Saturated() || s.archive.Saturated() {
-		out = append(out, "the graph is full, so edges are dropped"+ForgetHint)
+		out = append(out, "the graph is full, so calls are dropped"+ForgetHint)
 	}
 	if full := s.Graph.Full(); len(full) > 0 {
-		out = append(out, fmt.Sprintf("%s has reached the limit of edges for one client, so its new edges are dropped%s",
+		out = append(out, fmt.Sprintf("%s has reached the limit of calls for one client, so its new calls are dropped%s",
 			full[0], ForgetHint))
 	}
 	return out

@@ -145,7 +145,7 @@ func (ob *Observer) Evidence(ctx context.Context) *Evidence {
 	graph := ob.AllEdges()
 	combined := graph != ob.Graph // Report has already listed the gaps of the local graph
 	if combined && (graph.Saturated() || len(graph.Full()) > 0) {
-		out.Gaps = append(out.Gaps, "the cluster has more edges than one node can combine"+learned.ForgetHint)
+		out.Gaps = append(out.Gaps, "the cluster has more calls than one node can combine"+learned.ForgetHint)
 	}
 	out.View = ob.index.View()
 	out.Edges = slices.DeleteFunc(graph.Edges(), func(e flow.Edge) bool { return e.Unanswered() && e.Decision.At.IsZero() })

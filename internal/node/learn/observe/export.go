@@ -108,7 +108,7 @@ func (ob *Observer) ImportEdges(ctx context.Context, r api.ImportRequest) (api.I
 	if !stored {
 		return api.ImportResult{}, api.Errorf(api.Internal, "the import is active but not stored yet; see bulkhead status")
 	}
-	summary := fmt.Sprintf("%d edges of %s, %d of them new", len(edges), header.Node, added)
+	summary := fmt.Sprintf("%d calls of %s, %d of them new", len(edges), header.Node, added)
 	ob.audit.Record(ctx, "import edges", api.AuditChange{Name: r.Name, After: summary})
 	return api.ImportResult{Node: header.Node, Edges: len(edges), New: added, Refused: refused, Mapped: ob.mappedRow(mapped)}, nil
 }
@@ -144,7 +144,7 @@ func (ob *Observer) mappedRow(mapped relocate.Learned) *api.ImportMapped {
 	for _, r := range mapped.Services {
 		isNew[r.Service()] = true
 		if r.Namespace != ob.cfg.Namespace && ob.hooks.Manifests.LacksNamespace(r.Namespace) {
-			out.Notes = append(out.Notes, "the namespace "+r.Namespace+" does not exist; its edges apply once you create it")
+			out.Notes = append(out.Notes, "the namespace "+r.Namespace+" does not exist; its calls apply once you create it")
 		}
 	}
 	for _, k := range mapped.Shared {

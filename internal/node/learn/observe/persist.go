@@ -49,7 +49,7 @@ func (ob *Observer) storeLearned() bool {
 		ob.index.Redo(o.Services, o.Forgotten)
 	}
 	err = errors.Join(err, ob.SaveArchive())
-	ob.health.WarnIf("learned", err != nil, "learned edges are not stored: %v", err)
+	ob.health.WarnIf("learned", err != nil, "learned calls are not stored: %v", err)
 	return err == nil
 }
 

@@ -24,7 +24,7 @@ func (ob *Observer) ForgetEdges(ctx context.Context, r api.ForgetRequest) (out a
 	}
 	out.Edges = ob.CountEdges(scope)
 	if out.Edges == 0 && !ob.hasStoppedService(scope) {
-		return out, api.Errorf(api.NotFound, "no edges from or to %s are recorded; see: bulkhead graph", scope)
+		return out, api.Errorf(api.NotFound, "no calls from or to %s are recorded; see: bulkhead graph", scope)
 	}
 	if r.DryRun {
 		return out, nil
@@ -33,13 +33,13 @@ func (ob *Observer) ForgetEdges(ctx context.Context, r api.ForgetRequest) (out a
 	ob.ReviewNow()
 	ob.audit.Record(ctx, "forget edges", api.AuditChange{
 		Name:   scope,
-		Before: count.Of(out.Edges, "edge", "edges"),
+		Before: count.Of(out.Edges, "call", "calls"),
 		After:  "forgotten",
 	})
 	stored := ob.storeLearned()
 	ob.hooks.Cluster.OfferEdges(ctx)
 	if !stored {
-		return out, api.Errorf(api.Internal, "the edges are forgotten, but that is not stored yet; see: bulkhead status")
+		return out, api.Errorf(api.Internal, "the calls are forgotten, but that is not stored yet; see: bulkhead status")
 	}
 	return out, nil
 }

@@ -90,7 +90,7 @@ func (ob *Observer) alertFor(alerts map[flow.Member]*alert.Alert, client flow.Me
 			Verdict:  policy.Allow,
 			Time:     ob.now(),
 			Client:   alert.Party{Service: service.String(), Workload: client.String()},
-			Advice:   "accept or refuse the held connections: " + command.Review(service.String()).String(),
+			Advice:   "allow or deny the held calls: " + command.Review(service.String()).String(),
 		}
 	}
 	return alerts[client]

@@ -206,7 +206,7 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 	portWithoutServer := r.Server == "" && (r.Protocol != "" || r.Port != 0)
 	if (r.Client == "" && r.Edges == nil) || portWithoutServer {
 		return api.Review{}, api.Errorf(api.BadRequest,
-			"want only a client, to select all of its held edges, or client, server, protocol and port")
+			"want only a client, to select all of its held calls, or client, server, protocol and port")
 	}
 	ev := ob.Evidence(ctx)
 	decision := ob.decision(ctx, r.Decision == "accept", r.Change)
@@ -243,9 +243,9 @@ func (ob *Observer) Decide(ctx context.Context, r api.ReviewRequest) (api.Review
 		})
 	}
 	if len(out.Held) == 0 {
-		missing := "no edge of " + r.Client
+		missing := "no call of " + r.Client
 		if r.Server != "" {
-			missing = fmt.Sprintf("no edge %s → %s %s/%d", r.Client, r.Server, r.Protocol, r.Port)
+			missing = fmt.Sprintf("no call %s → %s %s/%d", r.Client, r.Server, r.Protocol, r.Port)
 		}
 		return out, api.Errorf(api.NotFound, "%s is held; see: bulkhead review", missing)
 	}

@@ -51,7 +51,7 @@ func setAside(dir string, cause error, now time.Time) (damage string, err error)
 	if err := os.Rename(file, aside); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%v; it was set aside as %s, with the history, learned edges and counters", cause, aside), nil
+	return fmt.Sprintf("%v; it was set aside as %s, with the history, learned calls and counters", cause, aside), nil
 }
 
 // restoreCopy restores the policies and modes from their copy if the store differs from it, or marks them as lost if a

@@ -110,10 +110,10 @@ func (w *Webhook) effects(ctx context.Context, c *request, p *change.Plan, would
 	denied := w.edges(shown.Breaks, would+" deny %s")
 	denied = append(denied, w.edges(newDenials, would+" deny %s in mode enforce")...)
 	allowed := w.edges(shown.Opens, would+" allow %s")
-	out = append(out, limited(denied, maxDenials, "denied edges")...)
+	out = append(out, limited(denied, maxDenials, "denied calls")...)
 	out = append(out, limited(shown.Risks, maxOthers, "risks")...)
 	out = append(out, limited(shown.Warnings, maxOthers, "warnings")...)
-	return append(out, limited(allowed, maxOthers, "allowed edges")...)
+	return append(out, limited(allowed, maxOthers, "allowed calls")...)
 }
 
 // edges describes rows, the busiest first.

@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/bulkhead-firewall/bulkhead/api"
+)
+
+func TestEffectLines(t *testing.T) {
+	loss := func(peer, ports string, except ...string) api.PermissionChange {
+		return api.PermissionChange{Service: "shop/web", Direction: "egress", Peer: peer, Loses: ports, Except: except}
+	}
+	db := loss("shop/db", "everything but TCP/5432")
+	for _, c := range []struct {
+		name    string
+		changes []api.PermissionChange
+		want    string
+	}{
+		{"the same ports", []api.PermissionChange{loss("shop/db", "TCP/80"), loss("dns", "TCP/80")},
+			"TCP/80 to shop/db, its DNS resolvers"},
+		{"one peer keeps a port", []api.PermissionChange{db}, "everything to shop/db, except TCP/5432"},
+		{"parts of wider peers keep ports",
+			[]api.PermissionChange{db, loss("every pod", "everything", "shop/api", "shop/db"),
+				loss("pay.example", "everything but TCP/443"), loss("world", "everything", "pay.example")},
+			"everything to every pod (except shop/api), world, except TCP/5432 to shop/db; TCP/443 to pay.example"},
+		{"no wider peer changes", []api.PermissionChange{db, loss("shop/api", "everything but TCP/80")},
+			"everything to shop/db, shop/api, except TCP/5432 to shop/db; TCP/80 to shop/api"},
+		{"a peer with exceptions keeps its own line",
+			[]api.PermissionChange{loss("every pod of shop", "everything but TCP/80", "shop/db"), loss("every pod", "everything", "every pod of shop")},
+			"everything but TCP/80 to every pod of shop (except shop/db)\neverything to every pod (except every pod of shop)"},
+	} {
+		var got []string
+		for _, line := range EffectLines(&api.Effect{Changes: c.changes}) {
+			got = append(got, strings.TrimPrefix(line.String(), "loses  egress of shop/web: "))
+		}
+		if text := strings.Join(got, "\n"); text != c.want {
+			t.Errorf("%s: got\n%s\nwant\n%s", c.name, text, c.want)
+		}
+	}
+}
