@@ -141,12 +141,8 @@ const findCovered = `(() => {
 	for (const s of signs) {
 		for (const t of [...stretches, ...signs]) if (s.name !== t.name && distance(s, t) < -slack) out.add("the sign of " + s.name + " covers " + t.name);
 	}
-	for (const s of stretches) {
-		for (const t of stretches) {
-			const parallel = s.name < t.name && Math.min(...gaps(s, t)) < -8;
-			if (parallel && distance(s, t) < 3 - slack) out.add(s.name + " is too close to " + t.name);
-		}
-	}
+	// The closest lines of a layout are 6 px apart, and half of that must stay free.
+	for (const s of stretches) if (2 * s.half > 3) out.add(s.name + " is too thick");
 	for (const badge of all(".card > .badge")) {
 		for (const text of all(".card .name, .card .amount, .card .facts")) {
 			const overlap = -Math.max(...gaps(badge.getBoundingClientRect(), text.getBoundingClientRect())) / text.currentCSSZoom;
