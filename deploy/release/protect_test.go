@@ -244,7 +244,7 @@ func protectWithFiles(w *workstation) {
 		}
 		w.run(w.printed(out, "or run:"))
 	}
-	w.await(protect+" --out policies && echo done", "3 of 3 services are enforced; ", "excess permissions; 1 denial is open\nnext: ", "\ndone") // the wrong call of the team
+	w.await(protect+" --out policies && echo done", "3 of 3 services are enforced; ", "excess permissions; 1 denial is open\n", "\nnext: ", "\ndone") // the wrong call of the team
 	w.awaitTraffic("team", "web", "db", false)
 	w.awaitTraffic("team", "api", "db", true)
 

@@ -83,13 +83,13 @@ func (r *run) stepTitle(step *rollout.Step) string {
 		if !slices.ContainsFunc(step.Change.Docs, func(d rollout.Document) bool { return d.Edit == nil }) {
 			return "set mode alert, which blocks nothing, for " + services
 		}
-		if len(step.Change.Docs) != len(step.Services) {
-			return fmt.Sprintf("set mode alert, which blocks nothing, for %s, and apply %s", services, policyNames(step.Change.Docs))
+		if len(step.Change.Docs) < len(step.Services) {
+			return fmt.Sprintf("apply %s (%s), and set mode alert, which blocks nothing, for %s", policies, policyNames(step.Change.Docs), services)
 		}
 		return fmt.Sprintf("apply %s in mode alert, which blocks nothing: %s", policies, services)
 	case rollout.TryShadow:
-		if len(step.Change.Docs) != len(step.Services) {
-			return fmt.Sprintf("try %s as shadows, which block nothing, for %s", policyNames(step.Change.Docs), services)
+		if len(step.Change.Docs) < len(step.Services) {
+			return fmt.Sprintf("apply %s as shadows (%s), which block nothing, for %s", policies, policyNames(step.Change.Docs), services)
 		}
 		return fmt.Sprintf("apply %s as shadows, which block nothing: %s", policies, services)
 	case rollout.Enforce, rollout.Promote:
