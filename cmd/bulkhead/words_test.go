@@ -116,7 +116,7 @@ func TestComposeJobUsesItsOwnWords(t *testing.T) {
 	look()
 
 	const accept = " --accept traffic,start --yes"
-	u.do("protect -n photos --dry-run", "flows forget photos/backup$", "--accept .*traffic:photos/db")
+	u.do("protect -n photos --dry-run", "flows forget photos/backup$", "^waiting .*photos/db", "--accept traffic$")
 	u.do("protect photos/web --accept traffic:default/photos-web --dry-run", "^next: bulkhead protect photos/web --accept traffic:photos/web")
 	u.do("protect -n photos --details" + accept)
 	u.attempt(u.addrs["photos/web"], "photos/db", 81, flow.NewConnection, policy.Alert)
