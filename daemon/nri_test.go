@@ -9,11 +9,15 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
 	"github.com/containerd/nri/pkg/adaptation"
 	nri "github.com/containerd/nri/pkg/api"
+	"google.golang.org/grpc"
+	cri "k8s.io/cri-api/pkg/apis/runtime/v1"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -24,6 +28,7 @@ import (
 // nriRuntime is the part of containerd and CRI-O that talks to NRI plugins.
 type nriRuntime struct {
 	n      *node
+	name   string
 	socket string
 	stop   func() // ends it as its process would end
 	*adaptation.Adaptation
@@ -33,6 +38,35 @@ type nriRuntime struct {
 	containers []*nri.Container
 }
 
+// afterInit is the CRI of a runtime with at most one pod, whose only container has ended.
+type afterInit struct {
+	cri.UnimplementedRuntimeServiceServer
+	pod     *pod
+	created atomic.Int64 // 0 until the pod exists
+}
+
+func (r *afterInit) ListPodSandbox(context.Context, *cri.ListPodSandboxRequest) (*cri.ListPodSandboxResponse, error) {
+	list := &cri.ListPodSandboxResponse{}
+	if created := r.created.Load(); created != 0 {
+		name := &cri.PodSandboxMetadata{Namespace: "shop", Name: r.pod.name}
+		list.Items = []*cri.PodSandbox{{Id: r.pod.id, Metadata: name, CreatedAt: created}}
+	}
+	return list, nil
+}
+
+func (r *afterInit) PodSandboxStatus(context.Context, *cri.PodSandboxStatusRequest) (*cri.PodSandboxStatusResponse, error) {
+	info := fmt.Sprintf(`{"runtimeSpec": {"linux": {"namespaces": [{"type": "network", "path": %q}]}}}`, r.pod.path())
+	return &cri.PodSandboxStatusResponse{Info: map[string]string{"info": info}}, nil
+}
+
+func (r *afterInit) ListContainers(_ context.Context, req *cri.ListContainersRequest) (*cri.ListContainersResponse, error) {
+	list := &cri.ListContainersResponse{}
+	if req.GetFilter().GetPodSandboxId() == r.pod.id {
+		list.Containers = []*cri.Container{{State: cri.ContainerState_CONTAINER_EXITED, CreatedAt: r.created.Load()}}
+	}
+	return list, nil
+}
+
 // The timeout of a real runtime is too short for a busy test machine.
 func init() { adaptation.SetPluginRequestTimeout(wait.Patience) }
 
@@ -40,7 +74,7 @@ func (n *node) nriRuntime() *nriRuntime {
 	dir, err := os.MkdirTemp("", "bhnri") // short, for a socket's path
 	n.must(err)
 	n.t.Cleanup(func() { os.RemoveAll(dir) })
-	return &nriRuntime{n: n, socket: filepath.Join(dir, "nri.sock")}
+	return &nriRuntime{n: n, name: "containerd", socket: filepath.Join(dir, "nri.sock")}
 }
 
 func (r *nriRuntime) key() string { return "nri: " + r.socket }
@@ -55,7 +89,7 @@ func (r *nriRuntime) start() {
 	}
 	update := func(context.Context, []*nri.ContainerUpdate) ([]*nri.ContainerUpdate, error) { return nil, nil }
 	none := filepath.Join(r.n.dir, "no-plugins")
-	a, err := adaptation.New("containerd", "2.3.0", synchronize, update,
+	a, err := adaptation.New(r.name, "2.3.0", synchronize, update,
 		adaptation.WithSocketPath(r.socket+"~"), adaptation.WithPluginPath(none), adaptation.WithPluginConfigPath(none))
 	r.n.must(err)
 	r.n.must(a.Start())
@@ -121,6 +155,16 @@ func (r *nriRuntime) createContainer(p *pod) error {
 	return err
 }
 
+// list adds a pod and its containers without an event.
+func (r *nriRuntime) list(p *pod, containers ...nri.ContainerState) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.pods = append(r.pods, p.nriSandbox())
+	for _, state := range containers {
+		r.containers = append(r.containers, &nri.Container{Id: "in-" + p.id, PodSandboxId: p.id, State: state, CreatedAt: time.Now().UnixNano()})
+	}
+}
+
 func (r *nriRuntime) stopPod(p *pod) {
 	r.n.t.Helper()
 	defer r.BlockPluginSync().Unblock()
@@ -144,15 +188,15 @@ metadata: {name: bad, namespace: shop}
 spec: {podSelector: {matchLabels: {app: bad}}, policyTypes: [Egress]}`
 
 // nriNode starts a runtime, and a daemon under which pods named bad may not call the pod cart.
-func nriNode(t *testing.T) (r *nriRuntime, start func() *process, cart *pod) {
+func nriNode(t *testing.T) (r *nriRuntime, start func(keys ...string) *process, cart *pod) {
 	n := newNode(t)
 	n.must(os.WriteFile(filepath.Join(n.dir, "policies", "bad.yaml"), []byte(badSendsNothing), 0o600))
 	r = n.nriRuntime()
 	r.start()
 	cart = n.pod("cart-1")
 	cart.serve(8080)
-	return r, func() *process {
-		d := n.start(r.key(), "defaultMode: enforce", "onDeny: Reject")
+	return r, func(keys ...string) *process {
+		d := n.start(append(keys, r.key(), "defaultMode: enforce", "onDeny: Reject")...)
 		d.awaitNRI(true)
 		return d
 	}, cart
@@ -235,6 +279,86 @@ func TestNRIAfterRestarts(t *testing.T) {
 	n.must(ran.isDenied(cart.v4, 8080))
 	if all := d.alertsOf(alert.Tamper); len(all) != 1 {
 		t.Errorf("got %+v, want no alert for the pod in which nothing ran", all)
+	}
+}
+
+// Where the list keeps being rewritten, some pods are chained, and CRI-O passes no labels to the chain.
+func TestNRILabelsChainedPods(t *testing.T) {
+	t.Parallel()
+	r, start, cart := nriNode(t)
+	r.stop()
+	r.name = "cri-o"
+	r.start()
+	n, d := r.n, start()
+	d.add(cart)
+
+	chained := n.pod("bad-1")
+	d.cni(chained.kubelet())
+	n.must(chained.reaches(cart.v4, 8080))
+	n.must(r.runPod(ctx, chained.nriSandbox()))
+	n.must(chained.isDenied(cart.v4, 8080))
+}
+
+// A runtime that gets no answer in time starts the pod and drops the daemon, which then still reads the request.
+func TestNRIAfterALateAnswer(t *testing.T) {
+	t.Parallel()
+	r, start, cart := nriNode(t)
+	n, d := r.n, start()
+	n.must(r.runPod(ctx, cart.nriSandbox()))
+
+	late := n.pod("bad-1")
+	n.must(d.cmd.Process.Signal(syscall.SIGSTOP))
+	waiting, giveUp := context.WithCancel(ctx)
+	time.AfterFunc(time.Second, giveUp) // a deadline would be sent to the daemon
+	if err := r.runPod(waiting, late.nriSandbox()); err == nil {
+		t.Fatal("a stopped daemon answered")
+	}
+	r.list(late, nri.ContainerState_CONTAINER_RUNNING)
+	n.must(late.reaches(cart.v4, 8080))
+	n.must(d.cmd.Process.Signal(syscall.SIGCONT))
+	eventually(t, "the late attachment", func() error { return late.isDenied(cart.v4, 8080) })
+	r.stop()
+	r.start()
+	d.wantAlert(alert.Tamper, "for the open start", func(a alert.Alert) bool {
+		return strings.Contains(a.Reason, "bad-1 ran without rules") && strings.Contains(a.Reason, "in time")
+	})
+}
+
+// Without a connection, a pod can get as far as a created container, or past an init container, which NRI does not list.
+func TestNRIWithPodsBetweenContainers(t *testing.T) {
+	t.Parallel()
+	r, start, cart := nriNode(t)
+	n, server := r.n, grpc.NewServer()
+	created, initialized, idle := n.pod("bad-1"), n.pod("bad-2"), n.pod("bad-3")
+	records := &afterInit{pod: initialized}
+	l, err := net.Listen("unix", r.socket+".cri")
+	n.must(err)
+	cri.RegisterRuntimeServiceServer(server, records)
+	go func() { _ = server.Serve(l) }() // until it is stopped
+	defer server.Stop()
+	d := start("crio: " + r.socket + ".cri")
+	n.must(r.runPod(ctx, cart.nriSandbox()))
+
+	r.stop()
+	d.awaitNRI(false)
+	r.list(created, nri.ContainerState_CONTAINER_CREATED)
+	r.list(initialized)
+	r.list(idle)
+	records.created.Store(time.Now().UnixNano())
+	r.start()
+	d.awaitNRI(true)
+
+	for _, p := range []*pod{created, idle} {
+		block := r.BlockPluginSync()
+		n.must(r.StartContainer(ctx, &nri.StartContainerRequest{Pod: p.nriSandbox(), Container: &nri.Container{Id: "in-" + p.id}}))
+		block.Unblock()
+		n.must(p.isDenied(cart.v4, 8080))
+	}
+	for _, p := range []*pod{created, initialized} {
+		d.wantAlert(alert.Tamper, "for "+p.name, func(a alert.Alert) bool { return strings.Contains(a.Reason, p.name+" ran without rules") })
+	}
+	if all := d.alertsOf(alert.Tamper); len(all) != 2 {
+		t.Errorf("got %+v, want one alert for each pod that had a container", all)
 	}
 }
 

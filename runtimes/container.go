@@ -64,6 +64,22 @@ func (s *Sources) Pods(ctx context.Context, known func(id string) bool) ([]Conta
 	return append(out, list...), errors.Join(append(errs, err)...)
 }
 
+// FirstContainer returns when the oldest container of a pod was created, including those that have ended. It is zero if no
+// CRI runtime has one.
+func (s *Sources) FirstContainer(ctx context.Context, pod string) (time.Time, error) {
+	var errs []error
+	for _, r := range s.cri {
+		created, err := r.firstContainer(ctx, pod)
+		if !created.IsZero() {
+			return created, nil
+		}
+		if err != nil {
+			errs = append(errs, fmt.Errorf("ask %s for its containers: %w", r.name, err))
+		}
+	}
+	return time.Time{}, errors.Join(errs...)
+}
+
 // podRuntime is a runtime that implements the Container Runtime Interface.
 type podRuntime struct{ name, socket string }
 
@@ -102,6 +118,27 @@ func (r podRuntime) pods(ctx context.Context, known func(id string) bool) ([]Con
 		out = append(out, c)
 	}
 	return out, errors.Join(errs...)
+}
+
+func (r podRuntime) firstContainer(ctx context.Context, pod string) (first time.Time, err error) {
+	ctx, cancel := context.WithTimeout(ctx, listWait)
+	defer cancel()
+	conn, err := dial(ctx, r.socket)
+	if err != nil || conn == nil {
+		return first, err
+	}
+	defer conn.Close()
+	request := &cri.ListContainersRequest{Filter: &cri.ContainerFilter{PodSandboxId: pod}}
+	list, err := cri.NewRuntimeServiceClient(conn).ListContainers(ctx, request)
+	if status.Code(err) == codes.Unimplemented { // a containerd that only serves Docker
+		return first, nil
+	}
+	for _, c := range list.GetContainers() {
+		if created := time.Unix(0, c.GetCreatedAt()); first.IsZero() || created.Before(first) {
+			first = created
+		}
+	}
+	return first, err
 }
 
 // describe converts a listed pod, which has no information about its network.

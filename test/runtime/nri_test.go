@@ -71,6 +71,8 @@ func (c *podRuntime) besideExclusivePlugin(t *testing.T) {
 	c.stopDaemon()
 	c.edit("bulkheadd.yaml", "node: node", "node: node\nnri: "+c.path("nri.sock"))
 	c.startDaemon()
+	c.awaitStatus("the connection", func(s api.Status) bool { return s.NRI })
+	c.mustFlood("bad-chained", badLabels) // under CRI-O, only NRI has its labels
 	c.rewriteEverySecond(c.chainWithout())
 	retry := time.Now().Add(5 * time.Minute) // the installer tries the list again no earlier
 	installer := c.spawn("installer", c.pluginArgs("install", "--watch")...)
@@ -101,18 +103,15 @@ func (c *podRuntime) besideExclusivePlugin(t *testing.T) {
 	c.wantOnlyGood("good-1")
 	wantPeace()
 
+	c.stallDaemon()
+
 	// A pod that starts while the daemon is down is open, and is adopted afterwards.
 	c.stopDaemon()
 	c.mustFlood("open-1", badLabels)
 	c.awaitCalls("open-1")
 	c.startDaemon()
 	c.awaitNRI()
-	c.eventually("the open pod to be adopted", func() error {
-		if alerts, _ := os.ReadFile(c.path("alerts.jsonl")); !strings.Contains(string(alerts), "open-1 ran without rules") {
-			return fmt.Errorf("alerts: %.2000s", alerts)
-		}
-		return nil
-	})
+	c.awaitOpenAlert("open-1")
 
 	c.restartRuntime()
 	c.mustFlood("bad-30", badLabels)
@@ -120,6 +119,40 @@ func (c *podRuntime) besideExclusivePlugin(t *testing.T) {
 	c.stopPod(c.wantWorkload("shop/bad-30", "shop/bad", badLabels).ID)
 	c.wantGone("shop/bad-30")
 	wantPeace()
+}
+
+// stallDaemon starts pods while the daemon gets no CPU time. The runtime gives up on the first, drops the daemon, and
+// starts all of them open. Each must raise an alert, including the one whose request the daemon still reads.
+func (c *podRuntime) stallDaemon() {
+	c.t.Helper()
+	names := []string{"stalled-1", "stalled-2", "stalled-3"}
+	group := -c.daemon.cmd.Process.Pid
+	if err := unix.Kill(group, unix.SIGSTOP); err != nil {
+		c.t.Fatal(err)
+	}
+	for _, name := range names {
+		c.mustFlood(name, badLabels)
+	}
+	for _, name := range names {
+		c.awaitCalls(name)
+	}
+	if err := unix.Kill(group, unix.SIGCONT); err != nil {
+		c.t.Fatal(err)
+	}
+	for _, name := range names {
+		c.awaitOpenAlert(name)
+	}
+	c.awaitNRI()
+}
+
+func (c *podRuntime) awaitOpenAlert(name string) {
+	c.t.Helper()
+	c.eventually("the alert for the open start of "+name, func() error {
+		if alerts, _ := os.ReadFile(c.path("alerts.jsonl")); !strings.Contains(string(alerts), name+" ran without rules") {
+			return fmt.Errorf("alerts: %.2000s", alerts)
+		}
+		return nil
+	})
 }
 
 func (c *podRuntime) restartRuntime() {

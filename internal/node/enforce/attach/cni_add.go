@@ -162,7 +162,7 @@ func (h *Handler) activate(ctx context.Context, p *plan) error {
 	began := time.Now()
 	if !p.answerDue.IsZero() {
 		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, min(nriPeersWait, time.Until(p.answerDue)/2))
+		ctx, cancel = context.WithTimeout(ctx, nriWaitForPeers(p.answerDue))
 		defer cancel()
 	}
 	wait, cancel := context.WithTimeout(ctx, peersWait)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -14,6 +15,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/attach/nri"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/hostnet"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/routine"
+	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
 
 // The runtime asks about one pod at a time, so every wait delays all pods of the node, and is shorter than in an ADD.
@@ -30,12 +32,19 @@ type nriPods struct {
 
 	mu        sync.Mutex
 	attaching map[string]*podAttachment // by ID
+	last      *podAttachment            // of the latest admission, which is the only one whose answer may have been lost
 }
 
 // podAttachment runs beside the wait for it, because it can block on the store or the kernel.
 type podAttachment struct {
-	done chan struct{}
-	err  error // valid once done is closed
+	pod        nri.Pod
+	onlyLabels bool        // the chain has attached the pod, so it does not run without rules
+	alerted    atomic.Bool // its open start has raised an alert
+	done       chan struct{}
+
+	// valid once done is closed
+	err   error
+	ended time.Time
 }
 
 // followNRI attaches the pods that the chain misses, until ctx ends.
@@ -54,6 +63,13 @@ func (p *nriPods) Connected(runtime string, pods []nri.Pod) {
 	p.h.nri.set(runtime, pods)
 	routine.Wake(p.h.chain.Wake)
 	routine.Wake(p.h.rescan)
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if job := p.last; job != nil && !job.onlyLabels {
+		p.work.Go(func() { p.h.alertIfOvertaken(p.life, job) })
+	}
+	p.last = nil
 }
 
 func (p *nriPods) Disconnected() {
@@ -67,7 +83,7 @@ func (p *nriPods) FailsClosed() bool {
 }
 
 // Admit returns when a pod has its rules. As in the chain, the failure policy decides only if the daemon is late or not
-// ready, and any other error refuses the pod.
+// ready, and any other error refuses the pod. Once the answer is due, nothing that can block precedes it.
 func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 	h := p.h
 	due, _ := ctx.Deadline()
@@ -75,6 +91,7 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 	if job == nil {
 		return nil
 	}
+	failsClosed := p.FailsClosed()
 	err := apirow.Errorf(api.NotReady, "its rules were not active in time")
 	if routine.Wait(ctx, job.done) && p.life.Err() == nil {
 		err = job.err
@@ -84,15 +101,17 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 	}
 
 	name := pod.Namespace + "/" + pod.Name
-	if p.FailsClosed() || !api.HasCode(err, api.NotReady) {
-		h.log.Warn("pod refused through NRI", "workload", name, "err", err)
+	if failsClosed || !api.HasCode(err, api.NotReady) {
+		event := "pod refused through NRI"
+		if errors.Is(ctx.Err(), context.Canceled) { // the connection has ended, so the refusal does not arrive
+			event = "the runtime stopped waiting for the rules of a pod"
+		}
+		p.work.Go(func() { h.log.Warn(event, "workload", name, "err", err) })
 		return fmt.Errorf("bulkheadd: pod %s would start without its rules: %w; try again later", name, err)
 	}
-	cand := candidate{Container: pod.Container, row: api.Unprotected{Namespace: pod.Namespace, Name: pod.Name}}
-	a := h.missingRulesAlert(h.identityOf(&cand))
-	a.Reason = fmt.Sprintf("%s started without rules at %s: %v", name, h.now().UTC().Format(time.RFC3339), err)
-	a.Advice = "set failurePolicy to closed, or find out why the daemon was late"
-	h.alerts.Send(a)
+	if !job.alerted.Swap(true) {
+		p.work.Go(func() { h.alertLetThrough(pod, err) })
+	}
 	return nil
 }
 
@@ -100,28 +119,58 @@ func (p *nriPods) Admit(ctx context.Context, pod nri.Pod) error {
 func (p *nriPods) attachOnce(pod nri.Pod, due time.Time) *podAttachment {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if job := p.attaching[pod.ID]; job != nil || !p.needsRules(pod.ID) {
-		return job
+	job := p.attaching[pod.ID]
+	if needsRules := p.needsRules(pod.ID); job == nil && (needsRules || p.needsLabels(pod)) {
+		job = &podAttachment{pod: pod, onlyLabels: !needsRules, done: make(chan struct{})}
+		p.attaching[pod.ID] = job
+		p.work.Go(func() { p.run(job, due) })
 	}
-	job := &podAttachment{done: make(chan struct{})}
-	p.attaching[pod.ID] = job
-	p.work.Go(func() {
-		defer close(job.done)
-		job.err = p.h.attachPod(p.life, pod, due)
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		delete(p.attaching, pod.ID)
-	})
+	p.last = job
 	return job
 }
 
-func (p *nriPods) needsRules(id string) bool {
-	if w := p.h.dataplane.Lookup(id); w != nil {
-		return p.h.nri.awaitsContainers(id) && !w.Active().Valid // its adoption is in progress
+func (p *nriPods) run(job *podAttachment, due time.Time) {
+	_, existed := p.h.nri.lookup(job.pod.ID)
+	connected := p.h.nri.connectedAt()
+	if job.onlyLabels {
+		job.err = p.h.labelPod(p.life, job.pod, due)
+	} else {
+		job.err = p.h.attachPod(p.life, job.pod, due)
 	}
-	// Rules could close the connections of a pod that ran before, so the search for unprotected containers decides.
-	existing, _ := p.h.nri.lookup(id)
-	return !existing.Ran
+	job.ended = time.Now()
+	p.mu.Lock()
+	delete(p.attaching, job.pod.ID)
+	p.mu.Unlock()
+	close(job.done)
+
+	if existed && job.err == nil && !job.onlyLabels {
+		p.h.alertIfMissed(p.life, job, connected)
+	}
+}
+
+func (p *nriPods) needsRules(id string) bool {
+	existing, listed := p.h.nri.lookup(id)
+	if existing.Running {
+		return false // rules could close its connections, so the search for unprotected containers decides
+	}
+	w := p.h.dataplane.Lookup(id)
+	if w == nil {
+		return true
+	}
+	// Its adoption may be in progress. CRI-O does not list a pod that it is still creating, which the search finds later.
+	return !w.Active().Valid && (listed || !w.Record().StartSeen)
+}
+
+// needsLabels reports whether only NRI has the labels of a pod that the chain attached. CRI-O passes none to CNI plugins,
+// so no policy would select the pod by them until the API server or the inventory describes it.
+func (p *nriPods) needsLabels(pod nri.Pod) bool {
+	w := p.h.dataplane.Lookup(pod.ID)
+	existing, _ := p.h.nri.lookup(pod.ID)
+	if w == nil || existing.Running || len(pod.Labels) == 0 || pod.Source == "containerd" { // the chain reads its record
+		return false
+	}
+	known := p.h.index.View().Workload(pod.ID)
+	return len(w.Record().RuntimeLabels) == 0 && known != nil && len(known.Labels) == 0
 }
 
 // Release removes a pod however it was attached: the runtime sends its DEL to the current chain, which may lack the plugin.
@@ -141,7 +190,7 @@ func (p *nriPods) Release(ctx context.Context, id string) {
 	routine.Wait(ctx, done)
 }
 
-// attachPod attaches a pod that has no containers yet. It stops waiting for peers before the answer is due.
+// attachPod attaches a pod that has no running container. It stops waiting for peers before the answer is due.
 func (h *Handler) attachPod(ctx context.Context, pod nri.Pod, due time.Time) error {
 	pod.Labels = h.podLabels(ctx, pod, min(nriLabelsWait, time.Until(due)/4))
 	ifcs, err := podInterfaces(pod)
@@ -149,8 +198,35 @@ func (h *Handler) attachPod(ctx context.Context, pod nri.Pod, due time.Time) err
 		return err
 	}
 	req := api.CNIRequest{Command: "ADD", ContainerID: pod.ID, NetNS: pod.NetNS, Interfaces: ifcs}
-	return h.attach(ctx, attachment{CNIRequest: req, container: pod.Container, startSeen: true, answerDue: due})
+	existing, _ := h.nri.lookup(pod.ID)
+	return h.attach(ctx, attachment{CNIRequest: req, container: pod.Container, startSeen: !existing.Ran, answerDue: due})
 }
+
+// labelPod gives an attached pod the labels of its runtime, and returns when the rules that follow from them are active.
+func (h *Handler) labelPod(ctx context.Context, pod nri.Pod, due time.Time) error {
+	w := h.dataplane.Lookup(pod.ID)
+	if w == nil {
+		return nil // it has ended
+	}
+	before := h.index.Generation()
+	h.dataplane.Update(w, "labels", func(r *store.Workload) bool {
+		h.nameByRuntime(r, api.CNIRequest{}, pod.Found)
+		return true
+	})
+	awaitNodes := h.hooks.NotifyNodes(w, before)
+	awaitPeers, err := h.dataplane.Activate(ctx, w, before)
+	if err != nil {
+		return apirow.Errorf(api.NotReady, "apply the labels of %s: %w", w, err)
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, nriWaitForPeers(due))
+	defer cancel()
+	awaitPeers(ctx)
+	awaitNodes(ctx)
+	return nil
+}
+
+func nriWaitForPeers(due time.Time) time.Duration { return min(nriPeersWait, time.Until(due)/2) }
 
 // podLabels waits for the object of a pod, and returns the labels that apply until it exists. Each source gets wait.
 func (h *Handler) podLabels(ctx context.Context, pod nri.Pod, wait time.Duration) map[string]string {

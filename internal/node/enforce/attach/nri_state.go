@@ -22,7 +22,9 @@ type nriState struct {
 
 	mu       sync.Mutex
 	runtime  string             // its name; "" while there is no connection
+	since    time.Time          // when it was made, by the clock that the runtime uses
 	existing map[string]nri.Pod // the pods that it listed at the connection and that have not stopped, by ID
+	alerted  map[string]bool    // those of them whose open start has raised an alert
 }
 
 // set records a new connection, or with an empty name that there is none.
@@ -31,7 +33,9 @@ func (s *nriState) set(runtime string, pods []nri.Pod) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.runtime = runtime
+	s.since = time.Now()
 	s.existing = map[string]nri.Pod{}
+	s.alerted = map[string]bool{}
 	for _, pod := range pods {
 		s.existing[pod.ID] = pod
 	}
@@ -41,6 +45,26 @@ func (s *nriState) connected() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.runtime != ""
+}
+
+func (s *nriState) connectedAt() time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.since
+}
+
+// claimAlert reports whether the caller is the first to raise an alert for a pod. An event of the runtime and the search
+// for unprotected containers can attach a listed pod at the same time.
+func (s *nriState) claimAlert(id string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.alerted[id] {
+		return false
+	}
+	if _, listed := s.existing[id]; listed {
+		s.alerted[id] = true
+	}
+	return true
 }
 
 // lookup returns a pod that existed before the connection.

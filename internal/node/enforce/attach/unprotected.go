@@ -251,7 +251,7 @@ func (h *Handler) adoptHarmless(ctx context.Context) {
 		// Containers of Docker and Nomad are routinely adopted after their start, so they raise no alert. Nor does a pod
 		// in which nothing has run yet.
 		routinely := cand.Source == fromDocker || cand.Source == fromNomad
-		if cand.unchained && !routinely && !h.nri.awaitsContainers(cand.ID) {
+		if cand.unchained && !routinely && !h.wasHeld(ctx, cand.ID) {
 			h.alertUnchained(cand)
 		}
 	}

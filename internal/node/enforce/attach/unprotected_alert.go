@@ -62,7 +62,10 @@ func (h *Handler) unenforcedAlert(cand candidate) alert.Alert {
 
 // alertUnchained raises an alert for a container that started without the plugin after the installation.
 func (h *Handler) alertUnchained(cand *candidate) {
-	a := h.missingRulesAlert(h.index.View().Workload(cand.ID))
+	if !h.nri.claimAlert(cand.ID) {
+		return
+	}
+	a := h.missingRulesAlert(cmp.Or(h.index.View().Workload(cand.ID), h.identityOf(cand))) // it may have ended
 	a.Reason = fmt.Sprintf("%s ran without rules from %s: %s; its rules are active now",
 		a.Client.Workload, cand.Since.UTC().Format(time.RFC3339), cand.row.Reason)
 	a.Advice = "find out what rewrites the CNI configuration: bulkhead-cni status; " +

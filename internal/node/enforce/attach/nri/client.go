@@ -43,7 +43,7 @@ type Handler interface {
 	Connected(runtime string, pods []Pod)
 	// Disconnected reports that a connection has ended or, once at the start, that there is none.
 	Disconnected()
-	// Admit is called for a new pod, and before each of its containers. An error prevents that start.
+	// Admit is called for a new pod, and before each of its containers is created or started. An error prevents that start.
 	Admit(ctx context.Context, pod Pod) error
 	// Release is called when the containers of a pod have ended, and again when it is removed.
 	Release(ctx context.Context, id string)
@@ -63,6 +63,8 @@ func (c Client) Run(ctx context.Context) error {
 	eagerUntil := time.Now().Add(eagerFor)
 	logged := ""
 	for first := true; ctx.Err() == nil; first = false {
+		// The pause counts from here, so that the daemon dials at once after the runtime has dropped it.
+		soon, later := time.After(eagerEvery), aligned.Tick(dialEvery)
 		conn, dialErr := (&net.Dialer{}).DialContext(ctx, "unix", c.Socket)
 		err := dialErr
 		if dialErr == nil {
@@ -85,9 +87,9 @@ func (c Client) Run(ctx context.Context) error {
 
 		refused := dialErr == nil && err != nil // each attempt fills the runtime's log
 		if refused || time.Now().After(eagerUntil) {
-			routine.Wait(ctx, aligned.Tick(dialEvery))
+			routine.Wait(ctx, later)
 		} else {
-			routine.Sleep(ctx, eagerEvery)
+			routine.Wait(ctx, soon)
 		}
 	}
 	return nil
@@ -96,13 +98,14 @@ func (c Client) Run(ctx context.Context) error {
 // serve registers on a connection, and returns nil when that has ended. No event is handled afterwards.
 func (c Client) serve(ctx context.Context, conn net.Conn) error {
 	defer conn.Close()
-	s := &session{handler: c.Handler, configured: make(chan struct{})}
+	lost := make(chan struct{})
+	s := &session{handler: c.Handler, configured: make(chan struct{}), lost: lost}
 	defer s.end()
 	closed := make(chan struct{})
 	plugin, err := stub.New(s,
 		stub.WithPluginName(pluginName),
 		stub.WithPluginIdx(pluginIndex),
-		stub.WithConnection(conn),
+		stub.WithConnection(watchedConn{conn, sync.OnceFunc(func() { close(lost) })}),
 		stub.WithLogger(logger{c.Log}),
 		stub.WithOnClose(sync.OnceFunc(func() { close(closed) })),
 		stub.WithTTRPCOptions([]ttrpc.ClientOpts{ttrpc.WithUnaryClientInterceptor(s.awaitConfiguration)}, nil),
@@ -127,10 +130,27 @@ func (s *session) awaitConfiguration(ctx context.Context, req *ttrpc.Request, re
 	if err := call(ctx, req, resp); err != nil || resp.GetStatus().GetCode() != 0 {
 		return err // the caller turns a status into an error
 	}
-	if !routine.Wait(ctx, s.configured) {
-		return errors.New("the runtime did not configure the plugin")
+	select {
+	case <-s.configured:
+		return nil
+	case <-s.lost:
+	case <-ctx.Done():
 	}
-	return nil
+	return errors.New("the runtime did not configure the plugin")
+}
+
+// watchedConn reports the end of a connection, which the library does only after the registration.
+type watchedConn struct {
+	net.Conn
+	ended func()
+}
+
+func (c watchedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if err != nil {
+		c.ended()
+	}
+	return n, err
 }
 
 // logger passes the library's messages to the debug log. Client reports each failure itself.

@@ -30,10 +30,9 @@ type unreached struct{ Handler }
 
 func (unreached) FailsClosed() bool { return true }
 
-func TestRuntimeThatNeverConfigures(t *testing.T) {
-	plugin, runtime := net.Pipe()
-	mux := multiplex.Multiplex(runtime)
-	defer mux.Close()
+func serveRuntime(t *testing.T, conn net.Conn, runtime api.RuntimeService) {
+	mux := multiplex.Multiplex(conn)
+	t.Cleanup(func() { mux.Close() })
 	listener, err := mux.Listen(multiplex.RuntimeServiceConn)
 	if err != nil {
 		t.Fatal(err)
@@ -42,14 +41,41 @@ func TestRuntimeThatNeverConfigures(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer server.Close()
-	api.RegisterRuntimeService(server, mute{})
+	t.Cleanup(func() { server.Close() })
+	api.RegisterRuntimeService(server, runtime)
 	go func() { _ = server.Serve(t.Context(), listener) }() // until it is closed
+}
 
+func TestRuntimeThatNeverConfigures(t *testing.T) {
+	plugin, runtime := net.Pipe()
+	serveRuntime(t, runtime, mute{})
 	c := Client{Handler: unreached{}, Log: slog.New(slog.DiscardHandler)}
 	if err := c.serve(t.Context(), plugin); err == nil {
 		t.Error("got no error, want the registration to time out")
 	}
+}
+
+// impatient is a runtime that accepts a registration, and then drops the plugin, as after a late answer.
+type impatient struct {
+	api.RuntimeService
+	drop func()
+}
+
+func (r impatient) RegisterPlugin(context.Context, *api.RegisterPluginRequest) (*api.Empty, error) {
+	time.AfterFunc(time.Second, r.drop)
+	return &api.Empty{}, nil
+}
+
+func TestDropDuringTheRegistration(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		plugin, runtime := net.Pipe()
+		serveRuntime(t, runtime, impatient{drop: func() { runtime.Close() }})
+		began := time.Now()
+		err := Client{Handler: unreached{}, Log: slog.New(slog.DiscardHandler)}.serve(t.Context(), plugin)
+		if took := time.Since(began); err == nil || took != time.Second {
+			t.Errorf("got %v after %v, want an error as soon as the connection ends", err, took)
+		}
+	})
 }
 
 // slow is a Handler that uses all of its time.
@@ -59,6 +85,8 @@ func (slow) Admit(ctx context.Context, _ Pod) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
+
+func (slow) Release(ctx context.Context, _ string) { <-ctx.Done() }
 
 func TestAnswerPrecedesTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -72,6 +100,13 @@ func TestAnswerPrecedesTheTimeout(t *testing.T) {
 			if took := time.Since(began); err == nil || took != want {
 				t.Errorf("timeout %v: got %v after %v, want an error after %v", timeout, err, took, want)
 			}
+		}
+
+		began := time.Now()
+		ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+		defer cancel()
+		if err := s.StopPodSandbox(ctx, pod); err != nil || time.Since(began) != 500*time.Millisecond {
+			t.Errorf("a slow release: got %v after %v, want no error after 500ms", err, time.Since(began))
 		}
 	})
 }

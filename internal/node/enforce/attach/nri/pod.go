@@ -14,8 +14,9 @@ import (
 // container was created, if the runtime reports that.
 type Pod struct {
 	runtimes.Container
-	UID string
-	Ran bool // it had a container when the daemon connected
+	UID     string
+	Ran     bool // it had a container when the daemon connected, which may have been starting
+	Running bool // one of those containers had started
 }
 
 func podOf(runtime string, sandbox *api.PodSandbox) Pod {
@@ -51,10 +52,15 @@ func networkNamespace(sandbox *api.PodSandbox) string {
 	return ""
 }
 
-// existingPods returns the pods that have a network namespace of their own. Some of them may have stopped.
+// existingPods returns the pods that have a network namespace of their own. Some of them may have stopped. The
+// runtime omits containers that have ended.
 func existingPods(runtime string, sandboxes []*api.PodSandbox, containers []*api.Container) (pods []Pod) {
 	oldest := map[string]int64{}
+	running := map[string]bool{}
 	for _, c := range containers {
+		if c.GetState() != api.ContainerState_CONTAINER_CREATED {
+			running[c.GetPodSandboxId()] = true
+		}
 		if created, known := oldest[c.GetPodSandboxId()]; !known || c.GetCreatedAt() < created {
 			oldest[c.GetPodSandboxId()] = c.GetCreatedAt()
 		}
@@ -65,7 +71,7 @@ func existingPods(runtime string, sandboxes []*api.PodSandbox, containers []*api
 			continue
 		}
 		created, ran := oldest[pod.ID]
-		pod.Ran = ran
+		pod.Ran, pod.Running = ran, running[pod.ID]
 		if created > 0 {
 			pod.Since = time.Unix(0, created)
 		}
