@@ -129,9 +129,10 @@ func (b *Builder) checkAliases(c permit.Call) {
 		return
 	}
 	for _, name := range b.otherNames(c.Client.Workload, c.Server.Peer.DNSName) {
-		if b.Writer.Passes(byName(name)) {
+		other := byName(name)
+		if other.Addrs = c.Addrs; b.Writer.Passes(other) {
 			b.Obstaclef("%s still passes: it has the address of %s, which policy allows; to deny that name: %s",
-				c, name, command.Deny(byName(name).Named()))
+				c, name, command.Deny(other.Named()))
 		}
 	}
 }
