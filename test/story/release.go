@@ -2,6 +2,7 @@ package story
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 )
 
@@ -163,7 +164,9 @@ func (w *world) composeRelease(r *release) object {
 	services := object{}
 	for _, s := range w.running() {
 		if s.project == r.service.project {
-			services[s.nameIn(r)] = object{"image": s.app, "labels": object{"app": s.app, "tier": s.tier}, "environment": w.settings(r, s)}
+			services[s.nameIn(r)] = object{
+				"image": s.app, "labels": object{"app": s.app, "tier": s.tier}, "environment": w.settings(r, s), "dns": []netip.Addr{w.resolver},
+			}
 		}
 	}
 	return object{"name": r.service.project, "services": services}
@@ -186,7 +189,10 @@ func (w *world) kubernetesRelease(r *release) object {
 			"selector": object{"matchLabels": object{"app": s.app}},
 			"template": object{
 				"metadata": object{"labels": object{"app": s.app, "tier": s.tier}},
-				"spec":     object{"containers": []object{{"name": "main", "image": "main", "env": env, "ports": containerPorts(s)}}},
+				"spec": object{
+					"containers": []object{{"name": "main", "image": "main", "env": env, "ports": containerPorts(s)}},
+					"dnsPolicy":  "None", "dnsConfig": object{"nameservers": []netip.Addr{w.resolver}},
+				},
 			},
 		},
 	}}

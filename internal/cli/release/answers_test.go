@@ -26,7 +26,7 @@ func TestRefusedCallIsAHint(t *testing.T) {
 	next := web("DB_URL=postgres://db:5432") + deployment("db", "") + service("db", "ports: [{port: 5432}]")
 	call := api.Dependency{Client: "shop/web", Server: "shop/db", Protocol: "TCP", Port: 5432}
 	report := checkIn(t, next, wall, release.Options{}, func(w *release.World) { w.Refuse(call) })
-	if len(report.Denied) > 0 || len(report.Hints) != 1 || !strings.Contains(report.Hints[0].Reason, "refused") {
+	if len(report.Denied) > 0 || len(report.Hints) != 1 || !strings.Contains(report.Hints[0].Reason, "A user has denied") {
 		t.Errorf("got denied calls %v and hints %v, want only a hint that names the refusal", report.Denied, report.Hints)
 	}
 }

@@ -108,7 +108,8 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 	}
 
 	// Facts come first, so that a call is a hint only if nothing else declares it.
-	all := slices.Concat(c.named(), c.lookups(), c.routed(), c.published(), c.observed(), c.implied())
+	named := c.named()
+	all := slices.Concat(named, c.lookups(named), c.routed(), c.published(), c.observed(), c.implied())
 	for _, hints := range []bool{false, true} {
 		for _, d := range all {
 			if d.hint == hints {

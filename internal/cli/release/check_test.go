@@ -294,6 +294,57 @@ func TestResolvers(t *testing.T) {
 	}
 }
 
+func TestResolverOfANewName(t *testing.T) {
+	const project = "services: {dns: {networks: {default: {ipv4_address: 192.0.2.53}}}, web: {dns: [192.0.2.53]%s}}"
+	for variables, want := range map[string]string{
+		"": "web>dns:53? web>dns:53?",
+		", environment: {DB: 'postgres://db.example:5432/'}": "web>dns:53 web>dns:53",
+	} {
+		read := func(texts ...string) *release.Manifests {
+			var files []api.File
+			for i, text := range texts {
+				files = append(files, api.File{Name: fmt.Sprint(i, ".yaml"), Data: text})
+			}
+			m, err := release.Read(t.Context(), release.Input{Files: files, Namespace: "shop"})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return m
+		}
+		world, err := release.FromFiles(read(fmt.Sprintf(project, ""), closed("wall, namespace: default", "egress: [{}]")))
+		if err != nil {
+			t.Fatal(err)
+		}
+		report, err := release.Check(read(fmt.Sprintf(project, variables)), world, release.Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := summary(report); got != want {
+			t.Errorf("with %q: got %q, want %q", variables, got, want)
+		}
+	}
+}
+
+func TestResolversOfPods(t *testing.T) {
+	const ports = "ports: [{port: 53, protocol: UDP, targetPort: 5353}]"
+	now := db + deployment("own", "") + service("own", "clusterIP: 10.96.0.11, "+ports) +
+		object("apps/v1", "Deployment", "coredns, namespace: kube-system", "spec: {selector: {}, template: {metadata: {labels: {app: dns}}}}") +
+		object("v1", "Service", "kube-dns, namespace: kube-system", "spec: {selector: {app: dns}, "+ports+"}") +
+		closed("wall, namespace: kube-system", "") +
+		object("bulkhead.dev/v1alpha1", "Policy", "own", "spec: {podSelector: {matchLabels: {app: own}}, policyTypes: [Ingress]}")
+	const callsDB = "env: [{name: DB, value: 'db:5432'}]"
+
+	for _, s := range []scenario{
+		{name: "the cluster's", release: deployment("web", callsDB), want: "web>kube-system/coredns:5353"},
+		{name: "no name", release: web()},
+		{name: "the node's", release: deployment("web", callsDB, "dnsPolicy: Default")},
+		{name: "its own", release: deployment("web", callsDB, "dnsPolicy: None", "dnsConfig: {nameservers: [10.96.0.11]}"), want: "web>own:5353"},
+	} {
+		s.now = now
+		t.Run(s.name, s.run)
+	}
+}
+
 func TestUnusedCallInSettings(t *testing.T) {
 	next := object("v1", "ConfigMap", "s", `data: {A: "db:5432"}`) +
 		deployment("web", `envFrom: [{configMapRef: {name: s}}], args: [--admin, "db:8008"]`)
