@@ -57,7 +57,7 @@ func TestExposureFromFiles(t *testing.T) {
 
 	const exposure = "bulkhead exposure shop/db --fail-on-excess"
 	live := s.run(0, exposure, "used", "from shop/api", "shop/db ingress[0]", "implicit", "1 pair of services can connect (6 without")
-	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", live[strings.Index(live, "at both ends"):])
+	s.run(0, exposure+" -f policies.yaml -f workloads.json --flows graph.json", live[strings.Index(live, "with the policies of both ends"):])
 	s.run(1, exposure+" -f policies.yaml -f workloads.json", "excess")
 
 	s.await("bulkhead policy lint --used --idle 1s", "shop/db", "never used")

@@ -42,6 +42,10 @@ var policyKinds = []policyKind{
 		rules := []object{{"to": []object{d.outsidePeer(true)}, "ports": tcp(outsidePort)}, {"to": d.pods(d.selector())}}
 		return d.policy(object{"podSelector": d.selector("app", "web"), "policyTypes": []string{"Egress"}, "egress": rules})
 	}},
+	{"https", func(d draft) object { // only a Policy can replace its first rule by a name
+		rules := []object{{"to": []object{{"ipBlock": object{"cidr": d.family().everything}}}, "ports": tcp(outsidePort)}, {"to": d.pods(d.selector())}}
+		return d.networkPolicy(object{"podSelector": d.selector("app", "web"), "policyTypes": []string{"Egress"}, "egress": rules})
+	}},
 	{"lookups", func(d draft) object {
 		names := []string{d.pick(outsideNames...), d.pick("*.pay.example", "*.mirror.example")}
 		return d.policy(object{"podSelector": d.selector("app", d.app()), "isolate": false, "lookups": object{"names": names}})

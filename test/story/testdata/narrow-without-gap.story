@@ -1,9 +1,8 @@
-# The rule for web moves from the NetworkPolicy to a new Policy.
+# The rule for the outside host moves from the NetworkPolicy to a new Policy.
 platform kubernetes
 deploy shop/web tier=front
-deploy shop/db tier=data
-calls shop/web shop/db 5432
+calls shop/web api.pay.example 443
 traffic
-policy same-namespace shop 1
+policy https shop 1
 bulkhead mode enforce -n shop
 finish shop narrow
