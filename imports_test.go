@@ -81,7 +81,7 @@ var groups = []group{
 	{"The command line and the map", []layerRule{
 		{"cmd", []string{"cni", "cni/*", "daemon", "examples", "internal/cli", "internal/docker", "internal/holdercmd", "internal/lab", "internal/version"}},
 		{"internal/cli", with(model, "policy/*", "alert", "api", "cni", "cni/*", "kube", "web", "internal/docker", "internal/model", "internal/policytools",
-			"internal/redact", "internal/restclient", "internal/rules", "internal/servicegraph", "internal/directory", "internal/version")},
+			"internal/portset", "internal/redact", "internal/restclient", "internal/rules", "internal/servicegraph", "internal/directory", "internal/version")},
 		{"internal/redact", []string{"alert"}},
 		{"web", []string{"api", "policy/*"}}, // the schema of policies, for the editor
 	}},
