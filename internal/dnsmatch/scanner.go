@@ -21,7 +21,6 @@ var (
 	anyByte = between(0, 255)
 	zero    = between(0, 0)
 	one     = between(1, 1)
-	few     = between(0, fewRecords)
 )
 
 // headerPatterns end with the first seven bytes of a query's record counts. The option for the client subnet 0.0.0.0/0
