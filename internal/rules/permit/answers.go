@@ -26,19 +26,24 @@ func (w *Writer) Record(service *identity.Workload, id, choice string) error {
 		answered = candidates[:1]
 	}
 
-	return w.atomically(func() error {
-		for _, p := range answered {
-			answers := proposal.Recorded(p)
-			if answers[id] == choice {
-				continue
-			}
-			answers[id] = choice
-			next := *p
-			next.Annotations = withAnswers(p.Annotations, answers, p.Namespace)
-			if err := w.put(next); err != nil {
-				return err
-			}
+	return w.atomically(func() error { return w.setAnswer(answered, id, choice) })
+}
+
+// setAnswer stores an answer in some policies. An empty choice removes it.
+func (w *Writer) setAnswer(holders []*policy.Policy, question, choice string) error {
+	for _, p := range holders {
+		next, answers := *p, proposal.Recorded(p)
+		if answers[question] == choice {
+			continue
 		}
-		return nil
-	})
+		answers[question] = choice
+		if choice == "" {
+			delete(answers, question)
+		}
+		next.Annotations = withAnswers(p.Annotations, answers, p.Namespace)
+		if err := w.put(next); err != nil {
+			return err
+		}
+	}
+	return nil
 }

@@ -107,21 +107,13 @@ func (r *rework) record(a api.Answer) error {
 			holders = append(holders, p)
 		}
 	}
-	withdraws := a.Choice == proposal.Narrow // which applies once, and replaces the choice to keep
-	if len(holders) == 0 && !withdraws {
+	if a.Choice == proposal.Narrow { // which applies once, and replaces the choice to keep
+		return r.setAnswer(holders, a.Question, "")
+	}
+	if len(holders) == 0 {
 		holders = append(holders, r.holder(service, policy.Key(a.Policy)))
 	}
-
-	forEach(&err, holders, func(p *policy.Policy) error {
-		next, answers := *p, proposal.Recorded(p)
-		answers[a.Question] = a.Choice
-		if withdraws {
-			delete(answers, a.Question)
-		}
-		next.Annotations = withAnswers(p.Annotations, answers, p.Namespace)
-		return r.put(next)
-	})
-	return err
+	return r.setAnswer(holders, a.Question, a.Choice)
 }
 
 // holder returns the policy that records a first answer. A native one is preferred, because a NetworkPolicy often belongs
