@@ -32,6 +32,8 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	if err != nil {
 		return api.Explanation{}, api.Errorf(api.BadRequest, "%v", err)
 	}
+
+	// Each name can stand for several workloads or addresses.
 	services := q.directory(ctx, view)
 	words := services.Words()
 	x := api.Explanation{Notes: resolve.Notes(services, r.Client, r.Server)}
@@ -47,6 +49,8 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 		}
 		isHost = true
 	}
+
+	// One pair is explained in place of all.
 	table := q.protectionOf(ctx, view, slices.Concat(clients, servers))
 	state := table.State.At(view)
 	remoteNames := q.remoteNames(ctx, view, clients, servers[0])
@@ -69,6 +73,8 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	if note != "" {
 		x.Notes = append(x.Notes, note)
 	}
+
+	// The verdict is that of the packets, which can differ from that of the request.
 	if c.Lookup != "" && state.DecideSide(c, policy.Egress).LookupDenied {
 		if why, _ := q.passesAnyway(ctx, c.Client.Workload, c.Lookup); why != "" {
 			x.Notes = append(x.Notes, "the lookup of "+c.Lookup+" passes: "+why)
@@ -78,22 +84,31 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	x.Notes = append(x.Notes, resolutionNotes(view, words, r, c)...)
 	c, limits := exposure.OnTheWire(view, c)
 	x.Notes = append(x.Notes, limits...)
+
 	q.explainVerdict(&x, state, view, c)
 	addDisplayNames(&x, words)
 	explainProtection(&x, table, c)
 	explainBackends(&x, state, view, c)
 	q.explainOtherEngines(ctx, &x, state, c)
 	x.Seen = q.findEdge(view, c)
-	x.Remedy = remedy(&x, view, words, c)
-	if x.Remedy != "" && (r.Client == policy.NetworkWorld || r.Server == policy.NetworkWorld) {
-		decide := func(s *policy.Set, _ policy.Connection) policy.Decision { return state.WithSet(s).Decide(c) }
-		whole := withoutExample(r, c)
-		why := explain.Explain(view, state.Policies.Set, decide, whole)
-		x.Egress.Fix = apirow.ExplainSide(why.Decision.Egress, why.Egress, c.Client).Fix
-		x.Ingress.Fix = apirow.ExplainSide(why.Decision.Ingress, why.Ingress, c.Server).Fix
-		x.Remedy = remedy(&x, view, words, whole)
-	}
+	addRemedy(&x, state, words, r, c)
 	return x, nil
+}
+
+// addRemedy adds the command that allows a denied connection. For the world, it also replaces the fixes of both sides.
+func addRemedy(x *api.Explanation, current *desired.Snapshot, words directory.Words, r api.ExplainRequest, c policy.Connection) {
+	view := current.View
+	x.Remedy = remedy(x, view, words, c)
+	if x.Remedy == "" || (r.Client != policy.NetworkWorld && r.Server != policy.NetworkWorld) {
+		return
+	}
+
+	decide := func(s *policy.Set, _ policy.Connection) policy.Decision { return current.WithSet(s).Decide(c) }
+	whole := withoutExample(r, c)
+	why := explain.Explain(view, current.Policies.Set, decide, whole)
+	x.Egress.Fix = apirow.ExplainSide(why.Decision.Egress, why.Egress, c.Client).Fix
+	x.Ingress.Fix = apirow.ExplainSide(why.Decision.Ingress, why.Ingress, c.Server).Fix
+	x.Remedy = remedy(x, view, words, whole)
 }
 
 // withoutExample removes the address that represents the world in a verdict. Advice for it would help no real host.
