@@ -45,3 +45,30 @@ func TestCallToService(t *testing.T) {
 		t.Error("a call to a Service without ready pods was reported")
 	}
 }
+
+// A reply can outlast its client's socket, and its request can precede the rules.
+func TestReplyOfAServiceIsNoCall(t *testing.T) {
+	now, vip, resolver := time.Now(), netip.MustParseAddr("10.96.0.1"), netip.MustParseAddr("192.0.2.53")
+	receiver := netip.MustParseAddr("10.88.1.1")
+	for _, tt := range []struct {
+		source netip.AddrPort
+		calls  int
+	}{
+		{netip.AddrPortFrom(vip, 123), 0},
+		{netip.AddrPortFrom(resolver, 53), 0},
+		{netip.AddrPortFrom(resolver, 123), 1},
+	} {
+		n := nodetest.New(t, t.TempDir(), &now)
+		n.Health.SetUnready("")
+		n.Index.SetServices([]identity.KubeService{{Namespace: "shop", Name: "clock", Selector: identity.Labels{"app": "clock"},
+			Addrs: []netip.Addr{vip}, Ports: []identity.ServicePort{{Protocol: identity.UDP, Port: 123}}}})
+		n.Index.Upsert(identity.Workload{ID: "web", Namespace: "shop", Name: "web", Service: identity.Service{Namespace: "shop", Name: "web"},
+			Addrs: []netip.Addr{receiver}, Resolvers: []netip.Addr{resolver}})
+
+		n.Observer.HandleRecord("web", flow.Record{Time: now, Event: flow.NewConnection, Direction: policy.Ingress, Verdict: policy.Allow, Count: 1,
+			Client: tt.source.Addr(), ClientPort: tt.source.Port(), Server: receiver, Protocol: identity.UDP, Port: 51195})
+		if edges := n.Observer.Graph.Edges(); len(edges) != tt.calls {
+			t.Errorf("from %s: got the calls %+v, want %d", tt.source, edges, tt.calls)
+		}
+	}
+}

@@ -52,7 +52,7 @@ func (ob *Observer) classifyReply(r *flow.Record, client, server identity.Peer) 
 	switch {
 	case r.Event == flow.Usage || r.Port == r.ClientPort || declares(server, r.Protocol, r.Port):
 		return notReply
-	case ob.isReplyToKnownEdge(r, client, server):
+	case comesFromServer(ob.index.View(), r, server), ob.isReplyToKnownEdge(r, client, server):
 		return lateReply
 	case ob.udpRequests.answeredBy(r):
 		return strayReply
@@ -72,6 +72,14 @@ func (ob *Observer) classifyReply(r *flow.Record, client, server identity.Peer) 
 		return possibleReply // the request may have passed before there were rules
 	}
 	return notReply
+}
+
+// comesFromServer reports whether the source of a datagram only ever answers: a port of a Service, or a resolver of its
+// receiver. The request may be unknown, and its socket closed, if it passed before there were rules.
+func comesFromServer(view *identity.View, r *flow.Record, receiver identity.Peer) bool {
+	source := identity.VIPKey{Addr: r.Client, Protocol: r.Protocol, Port: r.ClientPort}
+	isResolver := r.ClientPort == identity.DNSPort && receiver.Workload != nil && view.IsResolverOf(receiver.Workload, r.Client)
+	return isResolver || slices.Contains(view.PortsOf(r.Client), source)
 }
 
 // inFlight is how long after a workload got its rules a reply to an earlier request may arrive.
