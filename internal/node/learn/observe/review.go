@@ -109,7 +109,7 @@ func (ob *Observer) reviewLocked() {
 
 // updateHolds reviews the edges of the cluster, and applies the result to the graph, the baseline and the history.
 func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
-	edges := ob.AllEdges().Edges()
+	edges := ob.UnreviewedEdges().Edges()
 	view := ob.index.View()
 	holds, probes := flow.Holds(edges, view)
 	for i := range edges {
@@ -119,7 +119,7 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 		}
 		ob.holdUndone(holds, view, e)
 	}
-	newlyHeld = ob.Graph.SetHolds(holds)
+	newlyHeld = ob.SetHolds(edges, holds)
 	masked := make(map[flow.Key]string, len(holds))
 	for i := range edges {
 		e := &edges[i]
