@@ -118,6 +118,7 @@ func TestDeniedBackendBehindBPF(t *testing.T) {
 	bulkhead(t, l, "", "mode", "shop/a", "enforce", "--yes")
 	wantBackends(t, l, "far is denied", "shop/a", "shop/near")
 	wantBackends(t, l, "far is denied to another", "shop/b", "shop/far", "shop/near")
+	awaitText(t, l, "each connection that is sent to a denied backend fails", "explain", "shop/a", "10.96.0.9", "80")
 	_ = open.SetDeadline(time.Now().Add(time.Minute)) // it is open
 	var timeout net.Error
 	if _, err := io.ReadAll(open); errors.As(err, &timeout) && timeout.Timeout() {
@@ -146,6 +147,9 @@ func TestDeniedBackendBehindBPF(t *testing.T) {
 	lease, err := l.Exec(t.Context(), "shop/far", Admin, "nft", "list", "set", "inet", "bulkhead", "service_lease")
 	if err != nil || !strings.Contains(lease, "expires") {
 		t.Errorf("got the lease %s, %v; want one that expires", lease, err)
+	}
+	for _, args := range [][]string{{"status"}, {"explain", "shop/a", "10.96.0.9", "80"}, {"exposure", "shop/a"}} {
+		awaitText(t, l, "the daemon on the backend's node does not answer", args...)
 	}
 	if err := l.StartDaemon(t.Context(), "n2"); err != nil {
 		t.Fatal(err)

@@ -61,6 +61,8 @@ func proxyNote(view *identity.View, c policy.Connection, to identity.Destination
 	if s.Affinity && partlyDenied {
 		note += "; with sessionAffinity ClientIP, a client that is sent to a denied backend stays there " +
 			"and all its connections fail, so allow all backends"
+	} else if w := c.Client.Workload; partlyDenied && w != nil && w.BypassesNode {
+		note += "; with a BPF datapath, each connection that is sent to a denied backend fails"
 	}
 	return note
 }

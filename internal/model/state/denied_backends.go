@@ -137,6 +137,8 @@ func (s *State) whyUnfiltered(client *identity.Workload, d policy.DeniedBackend)
 		return "it is that backend itself"
 	case !server.BypassesNode:
 		return "the backend's node has another network, an older version or no daemon"
+	case s.silentNodes[NodeOf(s.View, server)]:
+		return "the daemon on the backend's node does not answer, and a backend drops such calls only while that daemon runs"
 	case !s.DeniedOnEveryPath(client, d.Service.Protocol, d.Backend):
 		return "the backend cannot tell such a call from an allowed one to its address, a node port or another Service"
 	}

@@ -77,6 +77,10 @@ func NewTable(desired *State, reports map[string]Report) *Table {
 	s := *desired
 	s.Quarantines = Quarantines{}
 	s.withoutRules = map[string]bool{}
+	s.silentNodes = map[string]bool{}
+	for node, report := range reports {
+		s.silentNodes[node] = report.Missing != ""
+	}
 	maps.Copy(s.Quarantines, desired.Quarantines)
 	t := &Table{State: &s, reports: reports, noDaemon: NodesWithoutDaemon(s.View), digest: Digest{}}
 	for _, w := range s.View.Workloads {
@@ -90,6 +94,16 @@ func NewTable(desired *State, reports map[string]Report) *Table {
 		}
 	}
 	return t
+}
+
+// WithSilent returns a state in which the daemons of some nodes do not answer. The state of a [Table] knows that already.
+func (s *State) WithSilent(nodes []api.MissingNode) *State {
+	out := *s
+	out.silentNodes = map[string]bool{}
+	for _, n := range nodes {
+		out.silentNodes[n.Node] = true
+	}
+	return &out
 }
 
 // NewLocalTable returns a table that gives only the status of the workloads on the node of the view. Unlike NewTable,

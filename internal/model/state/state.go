@@ -19,6 +19,7 @@ type State struct {
 	Generation   uint64 // of the last committed change
 
 	withoutRules map[string]bool // by workload ID; see [Table]
+	silentNodes  map[string]bool // see [State.WithSilent]
 }
 
 // At returns the state with another view of the identities.

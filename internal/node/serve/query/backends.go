@@ -30,6 +30,8 @@ func explainBackends(x *api.Explanation, state *desired.Snapshot, view *identity
 
 // backendWarnings describes the denied backends that the workloads of this node can reach.
 func (q *Service) backendWarnings(s *desired.Snapshot) (out []api.Warning) {
+	_, missing := q.Hub.Nodes()
+	s = s.WithSilent(missing)
 	for _, w := range q.Dataplane.Workloads() {
 		client := s.View.Workload(w.ID())
 		if client == nil {
