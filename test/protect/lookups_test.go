@@ -185,7 +185,7 @@ func TestProtectRestrictsLookups(t *testing.T) {
 	s.resolves("_ldap._tcp.corp.example", true)
 	s.resolves("absent.example", false)
 	s.await("bulkhead graph", "→ shop/db TCP/80")
-	s.run(4, protectShop+" --lookups --yes", "it is not enforced yet")
+	s.run(4, protectShop+" --lookups --yes", "it is not enforced yet; first run protect without --lookups")
 	s.run(4, protectShop+" --yes", "DNS stays open")
 	out := s.run(0, protectShop+" --yes", "DNS stays open for shop/db, shop/web")
 	step := s.printed(out, "to see the step:") + " --yes"

@@ -12,7 +12,7 @@ image:
 config: {}
 
 # closed: no new pod starts on a node while its daemon is down. open: the pod starts without rules and gets them when
-# the daemon is back. Running pods keep their rules either way.
+# the daemon is back. Running pods keep their rules either way. It applies only where bulkhead-cni is chained.
 failurePolicy: closed
 
 # Key of a taint that each daemon removes from its node once new pods are protected, such as bulkhead.dev/not-ready.

@@ -145,7 +145,8 @@ func (d *doctor) attachment(s api.NodeStatus) {
 		d.report(checkOK, "attachment", "", "chained: the runtime calls bulkhead-cni for each new pod")
 	case api.AttachmentNRI:
 		d.report(checkWarn, "attachment",
-			"let bulkhead-cni stay in the chain (Cilium: cni.exclusive=false), or add bulkhead to required_plugins in the runtime's NRI settings",
+			"let bulkhead-cni stay in the chain (Cilium: cni.exclusive=false), or add bulkhead to required_plugins in the runtime's NRI settings; "+
+				"first exempt the pods that must start without it, as the manual describes; doctor cannot see that setting",
 			"NRI: new pods start open while the daemon is down; bulkhead-cni is not chained: %s", s.AttachmentReason)
 	}
 }

@@ -62,7 +62,7 @@ func (d *deployment) completeOutsideName(ctx context.Context) {
 func (d *deployment) namePaths(prefix, client string) []path {
 	from := d.namespace + "/" + client
 	paths := []path{{
-		name: prefix + "denied lookup", kind: deniedLookup, client: client, from: from, to: resolve.ProbeLookup,
+		name: prefix + "denied lookup (blocked once enforced)", kind: deniedLookup, client: client, from: from, to: resolve.ProbeLookup,
 		call: call{Protocol: api.ProtocolLookup, Address: netip.AddrPortFrom(d.serverAddrs[0], identity.DNSPort).String()},
 	}}
 	if d.outsideName != "" {

@@ -83,7 +83,7 @@ func (f *Facts) lookupObstacle(o *Options, row api.ServiceLookups, missing []api
 	enforced := slices.ContainsFunc(f.Modes, func(m api.ServiceMode) bool { return m.Service == row.Service && m.Mode == enforceMode })
 	switch {
 	case !enforced:
-		return "it is not enforced yet"
+		return "it is not enforced yet; first run protect without --lookups"
 	case row.Open != "":
 		return row.Open
 	case row.Problem != "":
