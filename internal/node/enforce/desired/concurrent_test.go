@@ -152,7 +152,7 @@ func TestConcurrentEdits(t *testing.T) {
 		{"several edits", []string{"allow 90", "allow 91", "deny 90"}, []string{"allow 92", "deny 81"},
 			[]string{"deny 90", "allow 91", "allow 92", "deny 81"}, nil},
 		{"the same call", []string{"deny 80"}, []string{"allow 70-85"},
-			[]string{"allow 80"}, []string{"bulkhead deny shop/web shop/cart TCP/80"}},
+			[]string{"allow 70-85"}, []string{"bulkhead deny shop/web shop/cart TCP/80"}},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			h := newHosts(t, 2)
