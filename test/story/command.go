@@ -53,10 +53,14 @@ type output struct {
 	Next      string
 	Steps     []protectStep
 	Questions []question
+	Waits     []wait
 	Denials   []edge
 
 	Release releaseReport
 }
+
+// wait is a reason why a step, or the answer to a question, is not applied.
+type wait struct{ Reason, Answer string }
 
 type edge struct {
 	Client, Server, Protocol string

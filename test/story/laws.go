@@ -94,7 +94,9 @@ func (k *checker) checkRound(t *turn, round int, ended bool) {
 	waits := slices.ContainsFunc(c.listed(), func(s listedService) bool { return len(s.Blockers)+len(s.Narrowing) > 0 })
 	asks := slices.ContainsFunc(c.Questions, func(q question) bool { return q.Answer == "" })
 	patches := slices.ContainsFunc(c.Steps, func(s protectStep) bool { return s.Patch != "" })
-	k.require(t, "says-why", waits || asks || patches, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
+	// Only its owner can narrow the policy of a chart, which is not in the folder.
+	leftToOwner := slices.ContainsFunc(c.Waits, func(w wait) bool { return w.Answer != "" && strings.Contains(w.Reason, c.project()+"-chart") })
+	k.require(t, "says-why", waits || asks || patches || leftToOwner, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
 }
 
 // denialsAreListed is the part of law 6 about each run: a blocked call is an open question.
