@@ -112,7 +112,7 @@ func (p *player) related(c *command, x call) bool {
 
 func (p *player) excuseDecision(c *command) {
 	cutsResolver := func(x call) bool {
-		return isName(x.server) && p.names(c, call{x.client, p.zone.family.router, dnsPort})
+		return isName(x.server) && p.related(c, call{x.client, p.zone.family.router, dnsPort})
 	}
 	for _, x := range slices.Concat(p.calls(), p.declared, sortedCalls(p.observed), sortedCalls(p.confirmed)) {
 		if !p.related(c, x) && !cutsResolver(x) {

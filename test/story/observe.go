@@ -153,6 +153,9 @@ func (w *world) observeAgain(old matrix, calls []call) matrix {
 // reachesResolver reports whether the queries of a service's newest pod arrive.
 func (w *world) reachesResolver(s *service) answer {
 	p := s.pods[len(s.pods)-1]
+	if p.resolver != s.pods[0].resolver { // explain answers for the strictest replica, which may not use this resolver
+		return unknown
+	}
 	if p.resolver.String() != w.families()[0].router {
 		resolver := find(w.running(), func(s *service) bool { return s.resolves })
 		if resolver == nil || resolver == s {
@@ -165,9 +168,16 @@ func (w *world) reachesResolver(s *service) answer {
 // atRealAddress returns the verdict of a call to a name. Until the client has resolved it, the explanation is about an
 // example address, and says so. The rules for the name then count together with those for the real address.
 func (w *world) atRealAddress(c call, byName explanation) verdict {
-	addr, _ := w.zone.resolve(c.server)
+	addr, canonical := w.zone.resolve(c.server)
 	if byName.Server == addr.String() {
 		return byName.verdict()
+	}
+
+	// Only the client's lookup shows that a name is an alias, to which the rules for its target apply.
+	if canonical != c.server && byName.Egress.Rule == "" {
+		if target := w.explain(call{c.client, canonical, c.port}); target.Egress.Rule != "" {
+			byName = target
+		}
 	}
 
 	byAddress := w.explain(call{c.client, addr.String(), c.port})
