@@ -99,8 +99,7 @@ func (w *workload) gatherFacts(g *nsHandle) (*facts, error) {
 
 // inputs returns the facts that tell later whether the rules are still up to date.
 func (f *facts) inputs() *inputs {
-	return &inputs{
-		set:            f.policies,
+	in := &inputs{
 		me:             f.me,
 		generation:     f.view.Generation,
 		mode:           f.mode,
@@ -109,4 +108,6 @@ func (f *facts) inputs() *inputs {
 		expectsForeign: f.expectsForeign(),
 		protected:      f.protected,
 	}
+	in.set.Store(f.policies)
+	return in
 }

@@ -1,6 +1,8 @@
 package dataplane
 
 import (
+	"sync/atomic"
+
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
@@ -12,7 +14,9 @@ import (
 
 // inputs are the parts of the desired state from which the active rules of a workload were computed.
 type inputs struct {
-	set         *policy.Set
+	// set is replaced by each later set that gives the workload the same rules, which keeps the next comparison short.
+	set atomic.Pointer[policy.Set]
+
 	me          *identity.Workload
 	generation  uint64 // of the view
 	mode        policy.Mode
@@ -57,6 +61,7 @@ func (c comparison) markIfUpToDate(w *workload) bool {
 		return false // a reconcile has begun meanwhile, or is due
 	}
 	w.state.policies = c.state.Policies.Set
+	in.set.Store(c.state.Policies.Set)
 	return true
 }
 
@@ -83,7 +88,7 @@ func (c comparison) sameState(w *workload, in *inputs) bool {
 	if me != in.me || in.quarantined || c.state.SetOf(w.id) != set {
 		return false
 	}
-	if !set.SameFor(in.set, me) || sources.Shares(set, c.view, me) {
+	if !set.SameFor(in.set.Load(), me) || sources.Shares(set, c.view, me) {
 		return false
 	}
 	if c.state.ModeOf(resolve.PodPeer(me)) != in.mode || !c.state.At(c.view).LookupsOf(me).Same(in.lookups) {
@@ -99,8 +104,8 @@ func (c comparison) sameState(w *workload, in *inputs) bool {
 func (c comparison) samePeers(w *workload, in *inputs) bool {
 	since := in.generation
 	set := c.state.Policies.Set
-	if u := w.untouched.Load(); u != nil && u.from <= since && u.set.SameFor(set, in.me) {
-		since = max(since, u.until.Generation)
+	if u := w.untouched.Load(); u != nil && u.from <= since && since < u.until.Generation && u.set.SameFor(set, in.me) {
+		since = u.until.Generation
 	}
 	if since >= c.view.Generation {
 		return true
