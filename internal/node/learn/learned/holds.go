@@ -28,11 +28,15 @@ func (l *liftedHolds) removeFrom(edges []flow.Edge) []flow.Edge {
 	if l == nil || len(*l) == 0 {
 		return edges
 	}
-	edges = slices.Clone(edges)
+	out, copied := edges, false // most lists have no such edge, and need no copy
 	for i := range edges {
-		if e := &edges[i]; e.Hold() == (*l)[e.Key] {
-			e.SetHold(flow.Hold{})
+		if e := &edges[i]; e.Held == "" || e.Hold() != (*l)[e.Key] {
+			continue
 		}
+		if !copied {
+			out, copied = slices.Clone(edges), true
+		}
+		out[i].SetHold(flow.Hold{})
 	}
-	return edges
+	return out
 }
