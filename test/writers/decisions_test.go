@@ -231,6 +231,13 @@ func TestReversalHoldsLaterCall(t *testing.T) {
 	}
 }
 
+func TestBlockRefusesDeniedCall(t *testing.T) {
+	s, c := closedScene(t)
+	s.observe(c, policy.Egress, policy.Deny)
+	s.must(nil, "alerts", "block", s.alert(c), "--yes")
+	s.expectState("refused", c)
+}
+
 func TestReversalOfDecisionAlone(t *testing.T) {
 	for _, do := range []string{api.DoUndo, api.DoRollback} {
 		s, c := closedScene(t)

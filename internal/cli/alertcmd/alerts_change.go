@@ -70,7 +70,8 @@ func (a *app) runAlertChange(cmd *cobra.Command, c *changecmd.Change, req api.Al
 	if c.DryRun {
 		return a.Print(plan, func() {})
 	}
-	if len(plan.Rules)+len(plan.Learn) == 0 {
+	refuses := plan.Decisions != nil && len(plan.Decisions.Refuse) > 0 // also a call that policy denies already
+	if len(plan.Rules)+len(plan.Learn) == 0 && !refuses {
 		return cli.Refused("nothing to change")
 	}
 	if !c.Yes {
@@ -149,8 +150,12 @@ func (a *app) printAdditions(plan api.AlertChange) {
 // shown.
 func (a *app) confirmRules(cmd *cobra.Command, req api.AlertChangeRequest, shown api.AlertChange) (api.AlertChange, error) {
 	effect := "this adds rules to " + cli.Plural(len(shown.Rules), "policy", "policies")
-	if len(shown.Rules) == 0 {
+	switch {
+	case len(shown.Rules) > 0:
+	case req.Allow:
 		effect = "this adds the connections to the baseline"
+	default:
+		effect = "this records that the connections are refused"
 	}
 	if err := a.Confirm(effect); err != nil {
 		return shown, err
