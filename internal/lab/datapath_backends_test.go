@@ -54,7 +54,18 @@ func allowBackends(t *testing.T, l *Lab, apps string) {
 	t.Helper()
 	const policy = `{apiVersion: networking.k8s.io/v1, kind: NetworkPolicy, metadata: {name: a, namespace: shop}, spec: {podSelector: {matchLabels: {app: a}},
 		policyTypes: [Egress], egress: [{to: [{podSelector: {matchExpressions: [{key: app, operator: In, values: [%s]}]}}]}]}}`
-	bulkhead(t, l, strings.ReplaceAll(fmt.Sprintf(policy, apps), "\n\t\t", " "), "policy", "apply", "-f", "-", "--yes")
+	bulkhead(t, l, strings.ReplaceAll(fmt.Sprintf(policy, apps), "\n\t\t", " "), "policy", "apply", "-f", "-", "--yes", "--wait=1m")
+}
+
+// setClientMode sets the mode of shop/a, and waits until the other node has applied it.
+func setClientMode(t *testing.T, l *Lab, mode string) {
+	t.Helper()
+	c := api.NewClient(l.Socket())
+	defer c.Close()
+	r, err := c.Apply(t.Context(), api.ApplyRequest{Mode: mode, Services: []string{"shop/a"}, Wait: "1m"})
+	if err != nil || slices.ContainsFunc(r.Nodes, func(n api.NodeForce) bool { return !n.InForce }) {
+		t.Fatalf("mode %s: got %+v, %v; want it active on all nodes", mode, r.Nodes, err)
+	}
 }
 
 // wantBackends checks who answers a client of the Service x, over each family and protocol.
@@ -115,7 +126,7 @@ func TestDeniedBackendBehindBPF(t *testing.T) {
 	allowBackends(t, l, "near")
 	wantBackends(t, l, "nothing enforces", "shop/a", "shop/far", "shop/near")
 
-	bulkhead(t, l, "", "mode", "shop/a", "enforce", "--yes")
+	setClientMode(t, l, "enforce")
 	wantBackends(t, l, "far is denied", "shop/a", "shop/near")
 	wantBackends(t, l, "far is denied to another", "shop/b", "shop/far", "shop/near")
 	awaitText(t, l, "each connection that is sent to a denied backend fails", "explain", "shop/a", "10.96.0.9", "80")
@@ -154,7 +165,7 @@ func TestDeniedBackendBehindBPF(t *testing.T) {
 	if err := l.StartDaemon(t.Context(), "n2"); err != nil {
 		t.Fatal(err)
 	}
-	bulkhead(t, l, "", "mode", "shop/a", "alert")
+	setClientMode(t, l, "alert")
 	wantBackends(t, l, "the client only alerts", "shop/a", "shop/far", "shop/near")
 }
 

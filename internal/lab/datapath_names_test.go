@@ -136,7 +136,7 @@ func TestProbeOfNames(t *testing.T) {
 
 	const policy = `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: names, namespace: shop}, spec: {podSelector: {}, ` +
 		`policyTypes: [Egress], lookups: {}, onDeny: Reject, egress: [{to: [{dnsName: outside.shop.svc.cluster.local}]}, {to: [{network: cluster}]}]}}`
-	bulkhead(t, l, policy, "policy", "apply", "-f", "-", "--yes")
+	bulkhead(t, l, policy, "policy", "apply", "-f", "-", "--yes", "--wait=1m")
 	if got := dial(); !strings.HasPrefix(got, `["","answered before it reached the server","write udp`) {
 		t.Errorf("with the policy: got %s, want only the allowed name to pass", got)
 	}
