@@ -6,8 +6,6 @@ import (
 	"strings"
 	"time"
 
-	"k8s.io/apimachinery/pkg/labels"
-
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/offline"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
@@ -47,60 +45,6 @@ func (c *checker) checkPolicies(service identity.Service) {
 		}
 		addFinding(&c.report.Closed, service, closed, "it has no policy of its own, so its "+c.words.Namespace()+"'s policies restrict its %s")
 	}
-}
-
-// checkReplaced adds an unknown for each service that a new workload may replace, and whose isolation or list of lookups it
-// lacks. The input does not show whether a service was renamed, only that its Compose project lacks it now, or that it has
-// the same labels.
-func (c *checker) checkReplaced(w *identity.Workload, isOpen bool) {
-	project := directory.Project(w.Labels)
-	for _, old := range c.before.view.In(w.Namespace) {
-		related := directory.Project(old.Labels) == project
-		if project == "" {
-			related = len(w.Labels) > 0 && labels.SelectorFromValidatedSet(labels.Set(w.Labels)).Matches(labels.Set(old.Labels))
-		}
-		if !related || strings.HasPrefix(old.ID, offline.StandInPrefix) || slices.Contains(c.deployed, old.Service) {
-			continue
-		}
-		wasIsolated := len(c.before.own(old, policy.Ingress))+len(c.before.own(old, policy.Egress)) > 0
-		if isOpen && wasIsolated || c.lostLookups(old, w) != nil {
-			c.unknowns.add(declared.UnknownRename, w.Service.String(), fmt.Sprintf(
-				"it may replace %s, whose policy does not select it; give it such a policy first", c.words.Service(old.Service)))
-		}
-	}
-}
-
-// lostLookups returns a policy that restricted the lookups of a workload's predecessor, if none restricts its own. old is
-// nil for a new service, which may still be a renamed one.
-func (c *checker) lostLookups(old, w *identity.Workload) *policy.Policy {
-	if old == nil {
-		old = c.renamedFrom(w)
-	}
-	before := c.before.set.Lookups(old)
-	if w.HostNetwork || !before.Restricted() || len(c.after.set.Lookups(w).Policies) > 0 {
-		return nil
-	}
-	return before.Policies[0]
-}
-
-// renamedFrom returns a workload of the only service that the own policy of a new one has selected so far, or nil.
-func (c *checker) renamedFrom(w *identity.Workload) (old *identity.Workload) {
-	for _, d := range []policy.Direction{policy.Ingress, policy.Egress} {
-		own := c.after.own(w, d)
-		isOwn := func(p *policy.Policy) bool {
-			return slices.ContainsFunc(own, func(o *policy.Policy) bool { return o.Key() == p.Key() })
-		}
-		for _, other := range c.before.view.In(w.Namespace) {
-			if !slices.ContainsFunc(c.before.own(other, d), isOwn) {
-				continue
-			}
-			if old != nil && old.Service != other.Service {
-				return nil
-			}
-			old = other
-		}
-	}
-	return old
 }
 
 // addFinding adds a finding whose reason has names in place of the %s of format. It adds none without names, and no duplicate.

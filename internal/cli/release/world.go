@@ -24,6 +24,8 @@ type World struct {
 
 	unneeded callSet // the running workloads declare them and never made them, or make them under other names
 	refused  callSet // in review
+
+	modes map[string]api.ServiceMode // by service; nil without a daemon
 }
 
 // callSet is a set of calls whose field Reason is empty. A key without a port matches a call whose port is not known.
@@ -158,10 +160,13 @@ func (w *World) loadWorkloads(ctx context.Context, c *api.Client) error {
 	return w.addListed(rows)
 }
 
-// loadModes finds the services of Compose projects that have ended without a connection, such as a setup step.
+// loadModes reads the modes. They also show the services of Compose projects that have ended without a connection, such as
+// a setup step.
 func (w *World) loadModes(ctx context.Context, c *api.Client) error {
 	rows, err := c.Modes(ctx)
+	w.modes = map[string]api.ServiceMode{}
 	for _, row := range rows {
+		w.modes[row.Service] = row
 		if row.Project != "" { // known only from a container
 			w.remembered[row.Service] = true
 		}
