@@ -1,10 +1,15 @@
 package state
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -65,4 +70,22 @@ func (l Lookups) Same(o Lookups) bool {
 			a.Suspended == b.Suspended && a.Problem == b.Problem && slices.Equal(a.Internal, b.Internal)
 	}
 	return l.Mode == o.Mode && same(l.Active, o.Active) && same(l.Tried, o.Tried)
+}
+
+// ExplainLookup explains the lookup of a request for the client with the strictest verdict, which it also returns.
+func (s *State) ExplainLookup(words directory.Words, clients []identity.Peer, r api.ExplainRequest) (api.Explanation, *identity.Workload, error) {
+	if clients[0].Workload == nil {
+		return api.Explanation{}, nil, api.Errorf(api.BadRequest, "%s is not a workload, so no policy restricts its lookups", r.Client)
+	}
+	verdict := func(p identity.Peer) policy.Verdict { return s.LookupsOf(p.Workload).Verdict(r.Server) }
+	client := slices.MinFunc(clients, func(a, b identity.Peer) int { return cmp.Compare(verdict(a), verdict(b)) })
+
+	rules := s.LookupsOf(client.Workload)
+	x := apirow.ExplainLookup(client.String(), r.Server, rules.Active)
+	x.Verdict = verdict(client).String()
+	x.Egress.Mode = rules.Mode.String()
+	if x.Policy == policy.Deny.String() {
+		x.Remedy = command.Allow(command.Lookup(words.Service(client.Workload.Service), r.Server)).String()
+	}
+	return x, client.Workload, nil
 }

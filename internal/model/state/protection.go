@@ -74,15 +74,18 @@ type Table struct {
 
 // NewTable combines the desired state with the reports of nodes, by name.
 func NewTable(desired *State, reports map[string]Report) *Table {
-	s := *desired
+	var missing []api.MissingNode
+	for node, report := range reports {
+		if report.Missing != "" {
+			missing = append(missing, api.MissingNode{Node: node})
+		}
+	}
+
+	s := desired.WithSilent(missing)
 	s.Quarantines = Quarantines{}
 	s.withoutRules = map[string]bool{}
-	s.silentNodes = map[string]bool{}
-	for node, report := range reports {
-		s.silentNodes[node] = report.Missing != ""
-	}
 	maps.Copy(s.Quarantines, desired.Quarantines)
-	t := &Table{State: &s, reports: reports, noDaemon: NodesWithoutDaemon(s.View), digest: Digest{}}
+	t := &Table{State: s, reports: reports, noDaemon: NodesWithoutDaemon(s.View), digest: Digest{}}
 	for _, w := range s.View.Workloads {
 		if t.whyNoRules(w) != "" {
 			s.withoutRules[w.ID] = true

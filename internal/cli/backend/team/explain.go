@@ -21,6 +21,9 @@ func (g *Graphs) Explain(ctx context.Context, r api.ExplainRequest) (api.Explana
 	if err != nil {
 		return api.Explanation{}, err
 	}
+	if r.Protocol == api.ProtocolLookup {
+		return n.explainLookup(r)
+	}
 	c, note, err := n.connection(r)
 	if err != nil {
 		return api.Explanation{}, err
@@ -70,6 +73,26 @@ func (g *Graphs) Explain(ctx context.Context, r api.ExplainRequest) (api.Explana
 	if note != "" {
 		x.Notes = append(x.Notes, note)
 	}
+	return x, nil
+}
+
+// explainLookup explains whether a client may look up a name. Only the daemons know the lists of administrators and the
+// aliases that are valid now, so the verdict is unconfirmed.
+func (n *namespace) explainLookup(r api.ExplainRequest) (api.Explanation, error) {
+	clients, _, err := n.peers(r.Client, 0)
+	if err != nil {
+		return api.Explanation{}, err
+	}
+	x, client, err := n.state.ExplainLookup(n.directory().Words(), clients, r)
+	if err != nil {
+		return x, err
+	}
+	if client.Namespace != n.name {
+		return api.Explanation{}, api.Errorf(api.Denied, "your role cannot read the policies of namespace %s", client.Namespace)
+	}
+
+	x.Partial, x.Unconfirmed = true, true
+	x.Notes = append(n.lag(), "your role cannot read the lists of lookups outside "+n.name+", or the aliases that are valid now")
 	return x, nil
 }
 

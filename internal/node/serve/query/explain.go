@@ -81,6 +81,7 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 			c.Lookup = ""
 		}
 	}
+	x.Notes = append(x.Notes, otherFamilyNotes(r, c, verdict)...)
 	x.Notes = append(x.Notes, resolutionNotes(view, words, r, c)...)
 	c, limits := exposure.OnTheWire(view, c)
 	x.Notes = append(x.Notes, limits...)
@@ -93,6 +94,26 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 	x.Seen = q.findEdge(view, c)
 	addRemedy(&x, state, words, r, c)
 	return x, nil
+}
+
+// otherFamilyNotes says if policy treats the other address family of two services differently, as a rule for addresses can.
+func otherFamilyNotes(r api.ExplainRequest, c policy.Connection, verdict func(policy.Connection) policy.Verdict) []string {
+	namesAddress := slices.ContainsFunc([]string{r.Client, r.Server}, func(end string) bool {
+		_, err := netip.ParseAddr(end)
+		return err == nil
+	})
+	if namesAddress || c.Client.Workload == nil || c.Server.Workload == nil || !c.Protocol.HasPorts() {
+		return nil
+	}
+
+	other := c
+	other.Client.Addr = addrOf(c.Client, c.Client.Addr.Is4())
+	other.Server.Addr = addrOf(c.Server, c.Client.Addr.Is4())
+	if !other.Client.Addr.IsValid() || !other.Server.Addr.IsValid() || verdict(other) == verdict(c) {
+		return nil
+	}
+	return []string{fmt.Sprintf("this is about %s; from %s to %s, the verdict of policy is %s",
+		c.Client.Addr, other.Client.Addr, other.Server.Addr, verdict(other))}
 }
 
 // addRemedy adds the command that allows a denied connection. For the world, it also replaces the fixes of both sides.

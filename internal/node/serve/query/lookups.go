@@ -17,7 +17,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -215,33 +214,23 @@ func (q *Service) explainLookup(ctx context.Context, r api.ExplainRequest) (api.
 	if err != nil {
 		return api.Explanation{}, err
 	}
-	if clients[0].Workload == nil {
-		return api.Explanation{}, api.Errorf(api.BadRequest, "%s is not a workload, so no policy restricts its lookups", r.Client)
-	}
-	current := q.protectionOf(ctx, view, clients).State.At(view)
-	verdict := func(p identity.Peer) policy.Verdict { return current.LookupsOf(p.Workload).Verdict(r.Server) }
-	client := slices.MinFunc(clients, func(a, b identity.Peer) int { return cmp.Compare(verdict(a), verdict(b)) })
-
-	rules := current.LookupsOf(client.Workload)
-	x := apirow.ExplainLookup(client.String(), r.Server, rules.Active)
 	words := services.Words()
-	addDisplayNames(&x, words)
-	x.Verdict = verdict(client).String()
-	x.Egress.Mode = rules.Mode.String()
-	if x.Policy == policy.Deny.String() {
-		x.Remedy = command.Allow(command.Lookup(words.Service(client.Workload.Service), r.Server)).String()
+	x, client, err := q.protectionOf(ctx, view, clients).State.At(view).ExplainLookup(words, clients, r)
+	if err != nil {
+		return x, err
 	}
-	if verdict(client) != policy.Deny {
+	addDisplayNames(&x, words)
+	if x.Verdict != policy.Deny.String() {
 		return x, nil
 	}
 
-	switch why, known := q.passesAnyway(ctx, client.Workload, r.Server); {
+	switch why, known := q.passesAnyway(ctx, client, r.Server); {
 	case why != "":
 		x.Verdict, x.Policy = policy.Allow.String(), policy.Allow.String()
 		x.Egress.Verdict, x.Egress.Reason, x.Egress.Fix, x.Remedy = x.Verdict, why, nil, ""
 	case !known:
 		x.Unconfirmed = true
-		x.Notes = append(x.Notes, "node "+client.Workload.Node+" did not answer, or runs no daemon that can filter lookups")
+		x.Notes = append(x.Notes, "node "+client.Node+" did not answer, or runs no daemon that can filter lookups")
 	}
 	return x, nil
 }
