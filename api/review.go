@@ -21,6 +21,9 @@ type Review struct {
 	Grants     []Grant      `json:"grants,omitempty"`
 
 	Lookups []DeniedLookup `json:"lookups,omitempty"` // that nobody has allowed or refused yet
+
+	// Upstreams are the queries of DNS servers that would be denied if their containers restarted with other resolvers.
+	Upstreams []Connection `json:"upstreams,omitempty"`
 }
 
 // HeldEdge is an edge that `policy generate` omits until it is accepted.

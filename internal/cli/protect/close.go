@@ -20,6 +20,8 @@ func (r *run) offerClosing(ctx context.Context) error {
 	case r.Facts.Team && !r.Facts.CarriesModes():
 		r.Report.Notef("future services are open; only a cluster administrator can close %s: %s", name, r.Opts.Scope.Flag("--close"))
 		return nil
+	case !r.Opts.Close && !r.canOffer(ctx, r.Run):
+		return nil
 	case !r.Opts.Close && r.terminal == nil:
 		const note = "future services of %s are open; to close it: %s"
 		if r.IsNarrowing() { // that comes first
@@ -48,6 +50,15 @@ func (r *run) offerClosing(ctx context.Context) error {
 	return r.take(ctx, step)
 }
 
+// canOffer reports whether a namespace or project can be closed, and notes why not.
+func (r *run) canOffer(ctx context.Context, application *rollout.Run) bool {
+	err := application.CheckClosing(ctx)
+	if err != nil {
+		r.Report.Notef("future services are open; cannot %v", err)
+	}
+	return err == nil
+}
+
 // offerClosingAll offers to close each namespace and project of a run over all namespaces.
 func (r *run) offerClosingAll(ctx context.Context) error {
 	var open []string
@@ -58,7 +69,9 @@ func (r *run) offerClosingAll(ctx context.Context) error {
 			continue
 		}
 		if !r.Opts.Close && r.terminal == nil {
-			open = append(open, part.Opts.Namespace)
+			if r.canOffer(ctx, application) {
+				open = append(open, part.Opts.Namespace)
+			}
 			continue
 		}
 		err := part.offerClosing(ctx)

@@ -203,3 +203,21 @@ func TestRemediesForFiles(t *testing.T) {
 	s.expect(true, shortcut)
 	s.expect(false, strangerCall)
 }
+
+func TestClosingIsOfferedOnlyIfItBreaksNoCall(t *testing.T) {
+	const onlyIngress = `
+apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: %[1]s, namespace: shop}
+spec: {podSelector: {matchLabels: {app: %[1]s}}, policyTypes: [Ingress], ingress: [{}]}
+---`
+	s := newShop(t, webCall)
+	s.apply("enforce", fmt.Sprintf(onlyIngress, "web")+fmt.Sprintf(onlyIngress, "api")+fmt.Sprintf(onlyIngress, "db"))
+	s.protect("", "--yes", "cannot close shop: it would break", "rules for both directions: bulkhead protect -n shop --answer wide:shop/", "! --close")
+
+	answers := "--yes --answer wide:shop/web=narrow,wide:shop/api=narrow,wide:shop/db=narrow"
+	s.protect("", answers, "try narrower policies")
+	s.protect("", "--yes", "narrow the policies", " --close")
+	s.protect("", "--yes --close", "close shop", finished)
+	s.expect(true, webCall, apiCall)
+}

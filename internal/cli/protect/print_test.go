@@ -39,3 +39,20 @@ func TestFortyServicesFitOnTwoScreens(t *testing.T) {
 		}
 	}
 }
+
+func TestManyUndecidedCallsAreCounted(t *testing.T) {
+	const maxUndecided = 10
+	s := newShop(t, webCall)
+	s.protect("", "--yes", "apply 3 generated")
+	for port := range uint16(maxUndecided + 2) {
+		s.dial(call{"shop/db", "shop/api", 81 + 1000*port})
+	}
+
+	for args, want := range map[string]int{"--yes": maxUndecided, "--yes --details": maxUndecided + 2} {
+		out, _ := s.run("", strings.Fields("-n shop "+args)...)
+		counted := strings.Contains(out, "to list 2 more calls that need a decision, add --details")
+		if got := strings.Count(out, "waiting  shop/api, shop/db: shop/db → shop/api"); got != want || counted != (want == maxUndecided) {
+			t.Errorf("protect %s: got %d calls, want %d and a count of the others:\n%s", args, got, want, out)
+		}
+	}
+}

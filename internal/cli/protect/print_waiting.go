@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/cli"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/rollout"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -17,14 +18,28 @@ type waitGroup struct {
 	services     []string
 	remedies     [][]string // all are needed; each is a list of alternative commands
 	ifGone       bool       // see [rollout.Blocker.IfGone]
+	undecided    bool       // the reason is a call that the user has to allow or deny
 }
+
+// maxUndecided limits the calls without a decision that a run lists without --details.
+const maxUndecided = 10
 
 // serviceReason is one reason why one service waits.
 type serviceReason struct{ service, reason string }
 
 // printBlockers prints each reason once, with the services that wait for it. A later call prints only new ones.
 func (r *run) printBlockers() {
-	for _, groups := range byRisk(r.newWaitGroups()) {
+	all, calls := r.newWaitGroups(), 0
+	if !r.Opts.Details {
+		all = slices.DeleteFunc(all, func(g *waitGroup) bool {
+			if g.undecided {
+				calls++
+			}
+			return g.undecided && calls > maxUndecided
+		})
+	}
+
+	for _, groups := range byRisk(all) {
 		r.paragraph()
 		var services []string
 		for _, g := range groups {
@@ -34,6 +49,10 @@ func (r *run) printBlockers() {
 		if risk := groups[0].risk; risk != "" {
 			r.out().Item(indent, "to accept the risk: %s", r.Command().Option("--accept", r.acceptValue(risk, services)))
 		}
+	}
+	if calls > maxUndecided {
+		r.paragraph()
+		r.out().Prose("to list %s, add --details", cli.Plural(calls-maxUndecided, "more call that needs a decision", "more calls that need a decision"))
 	}
 }
 
@@ -97,7 +116,8 @@ func (r *run) newWaitGroups() (groups []*waitGroup) {
 			i := slices.IndexFunc(groups, func(g *waitGroup) bool { return g.reason == b.Reason })
 			if i < 0 {
 				i = len(groups)
-				groups = append(groups, &waitGroup{reason: b.Reason, risk: b.Risk, text: b.Text(), ifGone: b.IfGone})
+				undecided := b.Risk == "" && b.Edge.Client != ""
+				groups = append(groups, &waitGroup{reason: b.Reason, risk: b.Risk, text: b.Text(), ifGone: b.IfGone, undecided: undecided})
 			}
 			g := groups[i]
 			g.services = slices.Compact(append(g.services, s.Name))

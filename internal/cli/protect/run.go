@@ -84,7 +84,7 @@ func (r *run) takeAll(ctx context.Context) error {
 	if err := r.remeasure(ctx); err != nil {
 		return err
 	}
-	r.NoteExposure()
+	r.NoteExposure(ctx)
 	r.Conclude()
 	return nil
 }

@@ -9,13 +9,16 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/upstream"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
+	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
 
 // risks describes traffic that was never observed and that a change would begin to deny.
 func (c *comparison) risks() []string {
 	edges := flow.Resolve(c.Edges, c.View)
-	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges))
+	out := slices.Concat(c.Unread, c.dependencyRisks(), c.portRisks(edges), c.addressRisks(edges), c.upstreamRisks(edges))
 	if more := len(out) - change.MaxWarnings; more > 0 {
 		out = append(out[:change.MaxWarnings], fmt.Sprintf("and %d more; see: bulkhead review", more))
 	}
@@ -81,6 +84,23 @@ func (c *comparison) addressRisks(edges []flow.Edge) (out []string) {
 		}
 		if c.beginsToDeny(&moved) && !c.beginsToDeny(&e) {
 			out = append(out, c.edgeText(&e)+": "+reason)
+		}
+	}
+	return out
+}
+
+// upstreamRisks describes the queries of DNS servers that would be denied if their containers had other resolvers.
+func (c *comparison) upstreamRisks(edges []flow.Edge) (out []string) {
+	for _, q := range upstream.Queries(c.View, edges) {
+		blocks := func(w simulate.World) bool { return w.Outcome(w.Judge(q.Restarted), q.Restarted) == policy.Deny }
+		isNew := !q.LacksRule(c.now.Judge) || blocks(c.next) && !blocks(c.now)
+		if q.Call.Protocol != identity.UDP || !q.LacksRule(c.next.Judge) || !isNew {
+			continue
+		}
+		text := fmt.Sprintf("%s: this resolver loses its upstream if its container restarts with other resolvers; to add a rule: %s",
+			q.Call, command.Protect(q.Call.Client.Display()))
+		if !slices.Contains(out, text) {
+			out = append(out, text)
 		}
 	}
 	return out

@@ -90,21 +90,22 @@ func (b *Builder) allowedOrigins(client *identity.Workload, pattern string) (out
 	return out
 }
 
-// otherNames returns the further names under which a client knows the current addresses of a name.
-func (b *Builder) otherNames(client *identity.Workload, pattern string) (names []string) {
+// otherNames returns the further names under which a client knows the addresses of a name. They are current if a running
+// workload has a response for it.
+func (b *Builder) otherNames(client *identity.Workload, pattern string) (names []string, current bool) {
 	for _, r := range b.resolutions(client, pattern) {
 		if r.Addr.IsValid() && !r.Replaced {
-			names = append(names, r.Names...)
+			names, current = append(names, r.Names...), true
 		}
 	}
 
 	// Recorded calls also have former names, so they count only if no response is known.
-	for i := 0; i < len(b.source.Edges) && b.source.Resolutions == nil; i++ {
+	for i := 0; i < len(b.source.Edges) && !current; i++ {
 		if e := &b.source.Edges[i]; e.Client.Service == client.Service && e.Server.Name != "" && policy.MatchesName(pattern, e.Server.Name) {
 			names = append(names, e.NameList()...)
 		}
 	}
-	return slices.DeleteFunc(ordered.Union(names), func(name string) bool { return policy.MatchesName(pattern, name) })
+	return slices.DeleteFunc(ordered.Union(names), func(name string) bool { return policy.MatchesName(pattern, name) }), current
 }
 
 // checkAliases reports a denied call to a name that still passes, because an allowed name leads to it, or has its address.
@@ -114,8 +115,8 @@ func (b *Builder) checkAliases(c permit.Call) {
 	}
 	rules := b.Writer.Result().At(b.source.Now).LookupsIn(b.Writer.View, c.Client.Workload)
 	byName := func(name string) permit.Call {
-		other := c
-		other.Server.Peer.DNSName, other.Addrs = name, nil
+		other := c // with the same addresses, because a rule for others does not let it pass
+		other.Server.Peer.DNSName = name
 		return other
 	}
 
@@ -125,14 +126,17 @@ func (b *Builder) checkAliases(c permit.Call) {
 			return
 		}
 	}
-	if !effect.MayLookUp(rules, c.Server.Peer.DNSName) {
+	if !effect.MayLookUpAny(rules, c.Server.Peer.DNSName) {
 		return
 	}
-	for _, name := range b.otherNames(c.Client.Workload, c.Server.Peer.DNSName) {
-		other := byName(name)
-		if other.Addrs = c.Addrs; b.Writer.Passes(other) {
-			b.Obstaclef("%s still passes: it has the address of %s, which policy allows; to deny that name: %s",
-				c, name, command.Deny(other.Named()))
+	names, current := b.otherNames(c.Client.Workload, c.Server.Peer.DNSName)
+	finding := "still passes: it has the address of"
+	if !current {
+		finding = "may still pass: it has been an alias of"
+	}
+	for _, name := range names {
+		if other := byName(name); b.Writer.Passes(other) {
+			b.Obstaclef("%s %s %s, which policy allows; to deny that name: %s", c, finding, name, command.Deny(other.Named()))
 		}
 	}
 }

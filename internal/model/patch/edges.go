@@ -77,6 +77,15 @@ func decidedEdges(edges []flow.Edge, calls []permit.Call) (out []api.Connection)
 	return out
 }
 
+// recordsDecision reports whether allowing a call leaves a decision, from which the first policy of an end gets its rule.
+// A temporary permission and a team leave none. Nor does a patch to files that opens the call, which may never be committed.
+func (b *Builder) recordsDecision(c permit.Call) bool {
+	if !c.Until.IsZero() || b.source.Namespace != "" || !b.fitsDecision(c) {
+		return false
+	}
+	return b.request.Folder == nil || b.Writer.Passes(c)
+}
+
 // fitsDecision reports whether a review decision can stand for a call. It has one port, and its ends are services or those
 // of a recorded edge.
 func (b *Builder) fitsDecision(c permit.Call) bool {

@@ -84,6 +84,7 @@ func (b *Builder) inFolder(o permit.Options) (permit.Options, error) {
 		return o, err
 	}
 	o.Editable = func(p *policy.Policy) bool { return folder.Editable(p.Key()) }
+	o.ForFolder = true
 
 	for _, p := range folder.Policies {
 		if live := active.Find(p.Key()); live != nil && !p.Shadow && !policytext.SameRules(live, &p) {

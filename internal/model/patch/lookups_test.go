@@ -167,6 +167,10 @@ func TestHostsWithoutRecordedCalls(t *testing.T) {
 		{alias, outcome{"an alias", []string{webCalls(name), webLooksUp()}, "deny edge.example 443", "", "…still passes…deny shop/web a.cdn.example TCP/443"}},
 		{leads, outcome{"a name whose target is allowed", []string{webCalls(name, target)}, "deny a.cdn.example 443", "",
 			"p; …still passes: it has the address of edge.example…deny shop/web edge.example TCP/443…"}},
+		{nil, outcome{"and that only a former pod has looked up", []string{webCalls(name, target)}, "deny a.cdn.example 443", "203.0.113.9",
+			"p; …may still pass: it has been an alias of edge.example…deny shop/web edge.example TCP/443…"}},
+		{moved, outcome{"a name whose former target is allowed", []string{webCalls(name, target)}, "deny a.cdn.example 443", "198.51.100.7",
+			"p; shop/web -TCP/443 a.cdn.example"}},
 		{leads, outcome{"a name in an allowed family", []string{webCalls(egressTo("ipBlock: {cidr: 0.0.0.0/0}", 443))}, "deny a.cdn.example 443", "",
 			"…allows more than this call…"}},
 		{leads, outcome{"a name in the other family", []string{webCalls(egressTo("ipBlock: {cidr: '::/0'}", 443))}, "deny a.cdn.example 443", "", ""}},
@@ -209,5 +213,38 @@ func TestAllowWorldNamesTheRestriction(t *testing.T) {
 	const want = "bulkhead allow shop/web '*' lookup"
 	if p, err := b.Finish(); err != nil || len(p.Notes) != 1 || !strings.HasSuffix(p.Notes[0], want) {
 		t.Errorf("got %q, %v; want a note that ends with %s", p.Notes, err, want)
+	}
+}
+
+func TestNodeAtExampleAddress(t *testing.T) {
+	ix := identity.NewIndex("n1")
+	ix.SetNode(addrs("203.0.113.1"))
+	ix.Upsert(identity.Workload{
+		ID: "web", Namespace: "shop", Name: "web-1", Source: identity.SourceInventory, Labels: identity.Labels{"app": "web"}, Addrs: addrs("10.0.0.2"),
+	})
+
+	got, _ := summary(sourceOf(t, ix.View(), webCalls()), request(t, "allow shop/web a.cdn.example 443"))
+	if want := "p; shop/web +TCP/443 a.cdn.example"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
+
+func TestUnresolvedNameBesideDeniedRange(t *testing.T) {
+	blocked := native("block", web+", isolate: false, egress: [{action: Deny, to: [{ipBlock: {cidr: 203.0.113.0/25}}], ports: [{port: 443}]}]")
+	for port, want := range map[string]bool{"443": true, "80": false} {
+		r := request(t, "allow shop/web a.cdn.example "+port)
+		b, err := New(sourceOf(t, cluster(), webCalls(), blocked), &r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := b.Finish()
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		noted := strings.Contains(strings.Join(p.Notes, "\n"), "if it leads to 203.0.113.0/25, rule shop/block egress[0]")
+		if noted != want || len(p.Obstacles) > 0 {
+			t.Errorf("port %s: got the notes %q and the obstacles %q; want the range in a note: %t", port, p.Notes, p.Obstacles, want)
+		}
 	}
 }

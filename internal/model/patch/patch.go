@@ -51,6 +51,7 @@ type Builder struct {
 	source  Source
 	request *api.PatchRequest
 	decided []permit.Call
+	covered []permit.Call // see Cover
 
 	resolved map[resolutionKey][]resolve.Resolution // the results of source.Resolutions
 }
@@ -81,6 +82,10 @@ func New(s Source, r *api.PatchRequest) (*Builder, error) {
 		if err := b.DecideNamed(named); err != nil {
 			return nil, err
 		}
+	}
+
+	for _, service := range r.Accepted {
+		b.keepUpstreams(service)
 	}
 
 	var narrowed []api.PolicyText
@@ -147,12 +152,12 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 		}
 		calls[i].Explicit = true
 		calls[i].Until = b.request.Until
-		calls[i].Ahead = b.request.Until.IsZero() && !b.fitsDecision(c)
 		calls[i].Reason = reasons.Reason{Basis: api.BasisAccepted}
 		if name := c.Server.Peer.DNSName; name != "" {
 			calls[i].Addrs = b.addrsOf(c.Client.Workload, name)
 			calls[i].Aliased = b.request.Deny && len(b.allowedOrigins(c.Client.Workload, name)) > 0
 		}
+		calls[i].Ahead = !b.request.Deny && !b.recordsDecision(calls[i])
 	}
 	if b.request.Deny {
 		return b.Write(b.deny, calls...)
@@ -208,6 +213,9 @@ func (b *Builder) Write(intent func(...permit.Call) error, calls ...permit.Call)
 	}
 	return true
 }
+
+// Cover extends the decision to the recorded edges of calls that got their rules in another form.
+func (b *Builder) Cover(calls ...permit.Call) { b.covered = append(b.covered, calls...) }
 
 // Decided returns the calls whose intent has succeeded.
 func (b *Builder) Decided() []permit.Call { return b.decided }
@@ -297,7 +305,7 @@ func (b *Builder) Finish() (api.Patch, error) {
 		out.Effect = impact.Between(b.Writer.View, b.Writer.Set, b.Writer.Result(), b.source.Now)
 	}
 	if b.request.Until.IsZero() { // accepting an edge would give it a lasting rule later
-		out.Edges = append(decidedEdges(b.source.Edges, b.decided), b.unwritten()...)
+		out.Edges = append(decidedEdges(b.source.Edges, slices.Concat(b.decided, b.covered)), b.unwritten()...)
 	}
 	return out, nil
 }

@@ -3,7 +3,6 @@ package patch
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -18,17 +17,13 @@ import (
 func (b *Builder) rework(list []api.Rework) {
 	known := &evidence{b: b}
 	for i := range list {
-		out := api.Reworked{Obstacle: b.outsideFolder(&list[i])}
-		if out.Obstacle != "" {
-			b.Patch.Reworked = append(b.Patch.Reworked, out)
-			continue
-		}
 		done, err := b.Writer.Rework(&list[i], known)
 		if err != nil {
 			b.Patch.Reworked = append(b.Patch.Reworked, api.Reworked{Obstacle: err.Error()})
 			continue
 		}
 
+		var out api.Reworked
 		for _, e := range done.Edits {
 			out.Policies = append(out.Policies, api.PolicyName(e.Key))
 		}
@@ -42,23 +37,6 @@ func (b *Builder) rework(list []api.Rework) {
 		}
 		b.Patch.Reworked = append(b.Patch.Reworked, out)
 	}
-}
-
-// outsideFolder returns an obstacle if a rework for files takes rules from a policy that is not among them, or "".
-func (b *Builder) outsideFolder(intent *api.Rework) string {
-	if b.request.Folder == nil {
-		return ""
-	}
-	names := slices.Clone(intent.Delete)
-	for _, x := range intent.Remove {
-		names = append(names, x.PolicyName)
-	}
-	for _, name := range names {
-		if p := b.Writer.Set.Find(policy.Key(name)); p != nil && !b.Writer.Editable(p) {
-			return fmt.Sprintf("%s is not in the folder; change it where it is defined, or omit --out", p.Key())
-		}
-	}
-	return ""
 }
 
 // evidence implements [permit.Evidence].

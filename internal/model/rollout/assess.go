@@ -106,7 +106,7 @@ func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	}
 	// An enforced job that has ended gets its accepted connections at once: while they are denied, it cannot finish a trial.
 	ended := enforces && m.Workloads == 0
-	if (hasOwn || stage == Enforced || ended) && f.lacksAccepted(m.Service) {
+	if (hasOwn || stage == Enforced || ended) && f.lacksRules(m.Service) {
 		next = Update
 	}
 	return stage, next
@@ -192,7 +192,7 @@ func (f *Facts) enforcedNotes(m api.ServiceMode) []terminal.Text {
 	denied := slices.ContainsFunc(f.Review.Denied, func(e api.HeldEdge) bool { return !e.Futile && touches(e.Edge, m.Service) })
 	name := f.Words.Name(m.Service)
 	switch {
-	case f.lacksAccepted(m.Service): // the next step changes its policies
+	case f.lacksRules(m.Service): // the next step changes its policies
 	case len(f.Own(m.Service)) == 0 && denied: // mode learn is not suggested, because the other end would still deny the connections
 		return []terminal.Text{terminal.Textf("%s has no policy of its own; allowing one of its denials creates one", name)}
 	case len(f.Own(m.Service)) == 0:

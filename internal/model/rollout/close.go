@@ -8,8 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
@@ -124,11 +126,37 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, p.Changed[0])
 	}
 	if len(p.Breaks) > 0 {
-		return nil, fmt.Errorf("close %s: it would break %s: %s", name, r.Facts.edgeText(p.Breaks[0].Edge), p.Breaks[0].Reason)
+		return nil, r.brokenByClosing(p.Breaks[0])
 	}
 	step.SetEffect(p)
 	step.Risks = append(r.risks(p, Close), r.requirement())
 	return step, nil
+}
+
+// CheckClosing returns the reason why the run's namespace or project cannot be closed yet, or nil. The closing policy
+// also selects the present services, so it affects those that are open in a direction.
+func (r *Run) CheckClosing(ctx context.Context) error {
+	if !slices.ContainsFunc(r.Report.Services, r.hasOpenDirection) {
+		return nil
+	}
+	_, err := r.ClosingStep(ctx)
+	return err
+}
+
+func (r *Run) hasOpenDirection(s *Service) bool {
+	return s.Stage == Enforced && len(r.Facts.ModeOf(s.Name).Isolated) < len(directions)
+}
+
+// brokenByClosing returns the error for a call that closing would break.
+func (r *Run) brokenByClosing(row api.PreviewRow) error {
+	err := fmt.Errorf("close %s: it would break %s: %s", r.Opts.Namespace, r.Facts.edgeText(row.Edge), row.Reason)
+	for _, s := range r.Report.Services {
+		if touches(row.Edge, s.Name) && r.hasOpenDirection(s) && len(r.Facts.Own(s.Name)) > 0 {
+			narrow := r.Opts.Scope.Option("--answer", r.Facts.showID(exposure.ServiceQuestion(s.Name))+"="+narrowChoice).Out(r.Opts.Out)
+			return command.Errorf("%w; first give %s rules for both directions: %s", err, r.Facts.Words.Name(s.Name), narrow)
+		}
+	}
+	return err
 }
 
 // closingChange returns the closing policy, which carries the mode enforce, and the modes that go with it.

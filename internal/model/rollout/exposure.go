@@ -9,6 +9,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
+	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -47,7 +48,7 @@ func (r *Run) Measure(ctx context.Context) error {
 }
 
 // NoteExposure adds the latest measurement to the report.
-func (r *Run) NoteExposure() {
+func (r *Run) NoteExposure(ctx context.Context) {
 	var measured []api.ServiceExposure
 	for _, s := range r.Report.Services {
 		x := r.exposures[s.Name]
@@ -70,12 +71,23 @@ func (r *Run) NoteExposure() {
 		for _, part := range p.Parts {
 			for _, c := range part.Refused {
 				if !part.OnlyRefused && !part.Wide && (r.Opts.Selects(c.Client) || r.Opts.Selects(c.Server)) {
-					call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}
-					r.Report.Notef("%s still allows a call that you denied; to remove it: %s", policy.Key(p.PolicyName), command.Deny(call.Shown(r.Facts.Words.Name)))
+					r.noteRefused(ctx, policy.Key(p.PolicyName), c)
 				}
 			}
 		}
 	}
+}
+
+// noteRefused notes that a policy allows a refused call, with the command that removes it or the reason why none can.
+func (r *Run) noteRefused(ctx context.Context, key policy.Key, c api.Connection) {
+	p, err := r.Advisor.Patch(ctx, api.PatchRequest{Deny: true, Calls: []api.Call{{Connection: c}}}, r.Opts.Out)
+	if err == nil && len(p.Obstacles) > 0 {
+		r.Report.Commands = command.Merge(r.Report.Commands, p.Commands...)
+		r.Report.Notef("you denied a call, but %s", quote.Text(p.Obstacles[0]))
+		return
+	}
+	call := command.Call{Client: c.Client, Server: c.Server, Protocol: c.Protocol, Port: c.Port}.Shown(r.Facts.Words.Name)
+	r.Report.Notef("%s still allows a call that you denied; to remove it: %s", key, command.Deny(call).Out(r.Opts.Out))
 }
 
 // grantsNothing reports whether no active rule allows a service more than its implicit permissions in a direction.
@@ -95,6 +107,10 @@ func (r *Run) withoutFalseClaims(rules []api.ProposedRule) []api.ProposedRule {
 // closedDirections returns a proposed rule for each direction in which the active policies of a service, together with
 // some new ones, allow nothing.
 func (r *Run) closedDirections(service string, added []Document) (out []api.ProposedRule) {
+	text := "No rule allows a connection in this direction."
+	if r.Facts.Team {
+		text = "No rule that your role can read allows a connection in this direction; a rule of the administrators may."
+	}
 	for _, d := range directions {
 		if !r.grantsNothing(service, d) {
 			continue
@@ -113,7 +129,7 @@ func (r *Run) closedDirections(service string, added []Document) (out []api.Prop
 				Direction: d.String(),
 				Basis:     api.BasisClosed,
 				Reason:    "no-rule",
-				Text:      "No rule allows a connection in this direction.",
+				Text:      text,
 			})
 		}
 	}

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/upstream"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -241,6 +243,25 @@ func SameEdge(a, b api.Edge) bool {
 func Split(service string) (namespace, name string) {
 	namespace, name, _ = strings.Cut(service, "/")
 	return namespace, name
+}
+
+// lacksRules reports whether the policies of a service need the step [Update].
+func (f *Facts) lacksRules(service string) bool {
+	return f.lacksAccepted(service) || len(f.upstreamRules(service)) > 0
+}
+
+// upstreamRules describes the rules that a DNS server lacks for its upstreams. No effect shows them, because they change no
+// verdict yet.
+func (f *Facts) upstreamRules(service string) (out []api.ProposedRule) {
+	for _, c := range f.Review.Upstreams {
+		if c.Client == service {
+			out = append(out, api.ProposedRule{
+				Service: service, Direction: policy.Egress.String(), Basis: api.BasisInferred, Reason: "upstream", Text: upstream.Reason,
+				Peer: c.Server, Ports: []string{fmt.Sprint(c.Protocol, "/", c.Port)}, Evidence: []api.Connection{c},
+			})
+		}
+	}
+	return out
 }
 
 // lacksAccepted reports whether the policies of a service lack a rule for an accepted connection.

@@ -90,7 +90,7 @@ func (x *reworked) written(rules []api.ProposedRule) (out []api.ProposedRule) {
 	return out
 }
 
-// additions returns the edits that allow the accepted connections of a service, and nothing else.
+// additions returns the edits that allow the accepted connections and the upstreams of a service, and nothing else.
 func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document, error) {
 	docs, p, err := r.Patch(ctx, plan, api.PatchRequest{Accepted: []string{s.Name}})
 	if err != nil {
@@ -100,15 +100,17 @@ func (r *Run) additions(ctx context.Context, plan *Plan, s *Service) ([]Document
 		plan.Notef("%s", quote.Text(text))
 	}
 	if len(docs) > 0 {
-		docs[0].Rules = patch.Rules(p.Effect, p.Calls...)
+		docs[0].Rules = append(patch.Rules(p.Effect, p.Calls...), r.Facts.upstreamRules(s.Name)...)
 	}
 	if alreadyInFiles := r.Opts.Out != "" && len(p.Obstacles) == 0; len(docs) > 0 || alreadyInFiles {
 		return docs, nil
 	}
 
 	// The service goes on without the rule.
-	plan.Notef("%s denies a call that you allowed, for which no rule can be generated; "+
-		"write it by hand, or deny the call; see: %s", r.Facts.Words.Name(s.Name), terminal.Verbatim("bulkhead review --all"))
+	if r.Facts.lacksAccepted(s.Name) {
+		plan.Notef("%s denies a call that you allowed, for which no rule can be generated; "+
+			"write it by hand, or deny the call; see: %s", r.Facts.Words.Name(s.Name), terminal.Verbatim("bulkhead review --all"))
+	}
 	s.Next = ""
 	if s.Stage == Alert {
 		s.Next = Enforce

@@ -154,8 +154,7 @@ func denies(q api.Question) bool {
 	return slices.ContainsFunc(q.Choices, func(c api.Choice) bool { return c.Name == q.Answer && c.Denies })
 }
 
-// Preview previews a change. The result omits the broken edges that the user has decided against, and those that are
-// blocked with or without the change, such as the undecided calls of a trial that has ended.
+// Preview previews a change. The result omits the broken edges that the user has decided against.
 func (r *Run) Preview(ctx context.Context, request api.ApplyRequest) (api.Preview, error) {
 	if r.Opts.Out != "" { // an edited file will replace the active policy, whichever version it started from
 		edits := request.Edits
@@ -170,10 +169,6 @@ func (r *Run) Preview(ctx context.Context, request api.ApplyRequest) (api.Previe
 		}
 	}
 	p, err := r.Advisor.Preview(ctx, request)
-	keepsModes := request.Mode == "" && len(request.ModeLabels) == 0
-	p.Breaks = slices.DeleteFunc(p.Breaks, func(row api.PreviewRow) bool {
-		blockedAnyway := row.Already && keepsModes
-		return blockedAnyway || r.decidedAgainst(ctx, row.Edge)
-	})
+	p.Breaks = slices.DeleteFunc(p.Breaks, func(row api.PreviewRow) bool { return r.decidedAgainst(ctx, row.Edge) })
 	return p, err
 }

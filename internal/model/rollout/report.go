@@ -89,7 +89,7 @@ type Action string
 
 // The actions, in the order in which a run takes them.
 const (
-	Update    Action = "update"  // add accepted connections to active policies
+	Update    Action = "update"  // add accepted connections and upstreams to active policies
 	Revise    Action = "revise"  // edit active policies for new answers
 	Try       Action = "alert"   // apply generated policies in mode alert
 	TryShadow Action = "shadow"  // apply generated policies as shadows

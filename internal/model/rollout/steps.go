@@ -156,6 +156,9 @@ func (r *Run) planStep(ctx context.Context, plan *Plan, action Action, docs map[
 		if len(services) == 0 {
 			return nil
 		}
+		if r.blockTwins(step, services, docs) {
+			continue
+		}
 		if err := r.carryModes(ctx, step, docs); err != nil {
 			return err
 		}

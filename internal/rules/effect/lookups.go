@@ -55,6 +55,16 @@ func MayLookUp(rules policy.LookupRules, pattern string) bool {
 	})
 }
 
+// MayLookUpAny reports whether rules allow every name that matches a pattern, or have an entry that it includes.
+func MayLookUpAny(rules policy.LookupRules, pattern string) bool {
+	for entry := range rules.Names {
+		if Includes(pattern, entry) {
+			return true
+		}
+	}
+	return MayLookUp(rules, pattern)
+}
+
 // Includes reports whether a pattern matches every name that another one matches.
 func Includes(wide, narrow string) bool {
 	return !slices.ContainsFunc(namesLike(narrow), func(name string) bool { return !policy.MatchesName(wide, name) })

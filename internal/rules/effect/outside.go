@@ -15,8 +15,12 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
-// examples are documentation addresses (RFC 5737, RFC 3849), which no cluster uses.
-var examples = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
+// examples are documentation addresses (RFC 5737, RFC 3849), which only a test cluster uses. For that case, each family
+// has a spare one.
+var examples = []netip.Addr{
+	netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("198.51.100.254"),
+	netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8:ffff::1"),
+}
 
 // Outside returns the world, and a party for each block that any policy names and for some further ones.
 func (u *Universe) Outside(further []netip.Prefix) []*Party {

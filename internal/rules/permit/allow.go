@@ -20,7 +20,7 @@ var (
 )
 
 // Allow makes both ends allow the calls, or none of them. It isolates nothing. An end that allows a call already is
-// edited only if the call is explicit and relies on a wider decision, or for [Call.Ahead].
+// edited only if the call is explicit and relies on a wider decision, or for [Call.Ahead] and [Call.Own].
 func (w *Writer) Allow(calls ...Call) error {
 	return w.each(calls, func(c Call, sides []*side) error {
 		err := w.allowSides(c, sides)
@@ -99,7 +99,7 @@ func (w *Writer) allow(s *side, c Call) error {
 		return deniedBy(rules[0])
 	}
 
-	if s.allowed(allowing, denying) != nil || (c.Ahead && w.isOnlyOpen(s)) {
+	if s.allowed(allowing, denying) != nil || (c.Ahead && w.isOnlyOpen(s)) || (c.Own && w.lacksOwnRule(s)) {
 		if err := w.addAllow(s, rules); err != nil {
 			return err
 		}

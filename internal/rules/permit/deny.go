@@ -71,7 +71,7 @@ func (w *Writer) Passes(c Call) bool {
 			return false
 		}
 		var allowed portset.Set
-		s.stopping = len(s.addrs) > 0 // a host is judged at its known addresses
+		s.stopping = len(s.addrs) > 0 // a host is evaluated at its known addresses
 		allowing, _ := w.rulings(s, w.setOf(s))
 		for _, r := range allowing {
 			allowed = allowed.Or(r.Ports)

@@ -133,6 +133,9 @@ func (w *Writer) DenyLookup(client *identity.Workload, pattern string) error {
 				return fmt.Errorf("the lookups of %s cannot be filtered: %s", pod.Workload.Name, reason)
 			}
 		}
+		if rule := w.result().At(w.Now).Lookups(client).Suspended; rule != "" {
+			w.notef("the lookup still passes until rule %s expires", rule)
+		}
 		if w.Enforces != nil && !w.Enforces(client) {
 			w.notef("%s is not in mode enforce, so the lookup still passes; to enforce it: %s",
 				w.nameOf(client), command.Protect(w.nameOf(client)))

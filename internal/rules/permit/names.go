@@ -80,6 +80,10 @@ func (w *Writer) allowName(s *side, explicit bool) error {
 
 // checkAddrs returns an error if Deny rules block all known addresses of an allowed name.
 func (w *Writer) checkAddrs(s *side) error {
+	if len(s.addrs) == 0 {
+		w.noteDeniedBlocks(s)
+	}
+
 	var blocked []ruling
 	for _, a := range s.addrs {
 		rulings := w.rulingsFor(s, effect.HostAt(s.host(), a))
@@ -92,6 +96,29 @@ func (w *Writer) checkAddrs(s *side) error {
 		return fmt.Errorf("%s denies its address %s; edit that rule, or allow the address", describe(blocked[0]), s.addrs[0])
 	}
 	return nil
+}
+
+// noteDeniedBlocks names a Deny rule that blocks an allowed name if that leads to its addresses.
+func (w *Writer) noteDeniedBlocks(s *side) {
+	for _, block := range w.outsideBlocks(s) {
+		rulings := w.rulingsFor(s, effect.HostAt(s.host(), block.Addrs[0]))
+		if i := slices.IndexFunc(rulings, func(r ruling) bool { return !r.Allow && !isDefault(r) }); i >= 0 {
+			w.notef("no address of %s is known; if it leads to %s, %s still denies the call", s.host(), block.Name, describe(rulings[i]))
+			return
+		}
+	}
+}
+
+// outsideBlocks returns the ranges of outside addresses that the lasting rules of a side distinguish.
+func (w *Writer) outsideBlocks(s *side) (out []*effect.Party) {
+	for _, subject := range w.universe.Of(s.subject.Service) {
+		for _, peer := range w.universe.Peers(subject, s.direction, effect.Lasting(w.setOf(s))) {
+			if peer.Kind == effect.Block && w.View.InWorld(peer.Addrs[0]) {
+				out = append(out, peer)
+			}
+		}
+	}
+	return out
 }
 
 // rulingsFor returns the lasting rulings for the ports of a side and one outside host.
@@ -156,16 +183,11 @@ func (w *Writer) Doubt(c Call) error {
 		if s.host() == "" || len(s.addrs) > 0 || w.cannotResolve(s) {
 			continue
 		}
-		for _, subject := range w.universe.Of(s.subject.Service) {
-			for _, block := range w.universe.Peers(subject, s.direction, effect.Lasting(w.setOf(s))) {
-				if block.Kind != effect.Block || !w.View.InWorld(block.Addrs[0]) {
-					continue
-				}
-				rulings := w.rulingsFor(s, block)
-				if i := slices.IndexFunc(rulings, func(r ruling) bool { return r.Allow && r.Policy != nil }); i >= 0 {
-					return fmt.Errorf("no address of %s is known, and %s allows %s; if the name leads there, deny its address",
-						s.host(), describe(rulings[i]), block.Name)
-				}
+		for _, block := range w.outsideBlocks(s) {
+			rulings := w.rulingsFor(s, block)
+			if i := slices.IndexFunc(rulings, func(r ruling) bool { return r.Allow && r.Policy != nil }); i >= 0 {
+				return fmt.Errorf("no address of %s is known, and %s allows %s; if the name leads there, deny its address",
+					s.host(), describe(rulings[i]), block.Name)
 			}
 		}
 	}

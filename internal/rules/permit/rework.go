@@ -72,6 +72,10 @@ func (r *rework) removeParts(x api.Removal) error {
 	if current == nil {
 		return fmt.Errorf("%s: %w", policy.Key(x.PolicyName), policytext.ErrNotFound)
 	}
+	if err := r.checkFolder(current); err != nil {
+		return err
+	}
+
 	next := withComments(current)
 	for _, d := range directions {
 		policytext.SetRules(&next, d, policytext.Minus(next.Rules(d), policytext.Only(next.Rules(d), d, x.Permissions)))
@@ -89,7 +93,18 @@ func (r *rework) removeParts(x api.Removal) error {
 }
 
 func (r *rework) delete(name api.PolicyName) error {
+	if err := r.checkFolder(r.find(policy.Key(name))); err != nil {
+		return err
+	}
 	r.draft = r.withVersion(&version{key: policy.Key(name)})
+	return nil
+}
+
+// checkFolder returns an error if the edits go to files, and none of those has a policy, which may be nil.
+func (r *rework) checkFolder(p *policy.Policy) error {
+	if r.ForFolder && p != nil && !r.owns(p) {
+		return fmt.Errorf("%s is not in the folder; change it where it is defined, or omit --out", p.Key())
+	}
 	return nil
 }
 

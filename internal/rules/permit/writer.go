@@ -28,6 +28,10 @@ type Options struct {
 	Editable func(*policy.Policy) bool     // nil means that all policies are
 	Enforces func(*identity.Workload) bool // nil means that all workloads do
 	IsGone   func(identity.Service) bool   // nil means that no service is
+
+	// ForFolder means that the edits go to files. A rework then fails if it takes rules from a policy that is not
+	// editable. Otherwise it edits that policy, and the caller prints the patch for its owner.
+	ForFolder bool
 }
 
 // Writer collects the edits for a series of intents, each of which sees those before it. An intent that fails leaves no

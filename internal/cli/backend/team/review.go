@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/patch"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -17,6 +18,7 @@ func (n *namespace) review() api.Review {
 	out := api.Review{Held: []api.HeldEdge{}, Incomplete: n.gaps}
 	lasting := n.lastingWorld()
 	present := n.world(n.state)
+	out.Upstreams = patch.UpstreamsWithoutRule(n.view, n.used(), lasting.Judge)
 
 	for _, e := range n.used() {
 		seen := resolve.SeenEdge(n.view, &e)

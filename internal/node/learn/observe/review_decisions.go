@@ -26,6 +26,9 @@ func (ob *Observer) Review(ctx context.Context) (api.Review, error) {
 			out.Unseen = append(out.Unseen, dependencyRow(d))
 		}
 	}
+	lasting := ob.desired.Snapshot().At(ev.View).WithoutQuarantines().Lasting()
+	out.Upstreams = patch.UpstreamsWithoutRule(ev.View, ev.Edges, lasting.World().Judge)
+
 	pools := ev.heldPools()
 	listed := map[flow.Pool]bool{}
 	for _, e := range ev.Edges {

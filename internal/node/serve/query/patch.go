@@ -176,8 +176,9 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 		b.Obstaclef("%s: %v", name, err)
 		return
 	}
-	if r.Deny && b.Writer.Result().EvaluateSide(view, withoutNames(c), policy.Egress).Verdict == policy.Allow {
-		c = withoutNames(c) // no rule for the name allows it, and only Allow rules may have names
+	named := permit.CallsOf(view, c)
+	if d := b.Writer.Result().EvaluateSide(view, withoutNames(c), policy.Egress); r.Deny && (d.Verdict == policy.Allow || d.Rule != "") {
+		c = withoutNames(c) // its address decides, and only Allow rules may have names
 	}
 	calls := permit.CallsOf(view, c)
 	if len(calls) == 0 {
@@ -189,6 +190,7 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 	if !write(calls...) {
 		return
 	}
+	b.Cover(named...) // the edge is recorded under its name
 
 	// The rules are for services and names. The connection itself also has addresses, which other rules may decide.
 	d := b.Writer.Result().At(q.Now()).Evaluate(view, c)
