@@ -60,7 +60,7 @@ type output struct {
 }
 
 // wait is a reason why a step, or the answer to a question, is not applied.
-type wait struct{ Reason, Answer string }
+type wait struct{ Answer string }
 
 type edge struct {
 	Client, Server, Protocol string
@@ -147,8 +147,12 @@ func (c *command) mode() string {
 	return ""
 }
 
-// writes reports whether the command may change something.
+// writes reports whether the command may change something. Only the files of one folder are applied.
 func (c *command) writes() bool {
+	return c.asksToConfirm() && (!c.has("--out") || c.flag("--out") == folderName)
+}
+
+func (c *command) asksToConfirm() bool {
 	return slices.Contains(writers, c.verb) && !c.has("--dry-run") && (c.verb != "mode" || c.mode() != "" || c.has("--lift"))
 }
 
@@ -257,7 +261,7 @@ func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 // run runs bulkhead as a turn. If the command allowed or denied calls, the user then tries some of them.
 func (p *player) run(words []string, fresh bool) *turn {
 	typed := parseCommand(words)
-	if typed.writes() && !typed.has("--yes") {
+	if typed.asksToConfirm() && !typed.has("--yes") {
 		words = append(slices.Clone(words), "--yes")
 	}
 

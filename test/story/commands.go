@@ -247,10 +247,22 @@ func (g *generator) widen(end string, onlyNames bool) string {
 
 func (p *player) follow(args []string) {
 	n, _ := parsePorts(args[1])
-	if list := p.printedWith(args[0]); len(list) > 0 {
-		c := list[n%len(list)]
-		p.run(c.words, c.turn == p.turns)
+	list := p.printedWith(args[0])
+	if len(list) == 0 {
+		return
 	}
+
+	// A user with a folder edits no policy live, because the next commit would revert that.
+	printed := list[n%len(list)]
+	words := printed.words
+	switch c := parseCommand(words); {
+	case !p.folder || c.has("--out") || !c.writes() || c.verb == "flows forget":
+	case c.verb == "allow" || c.verb == "deny" || c.verb == "protect" && !c.has("--trial"):
+		words = slices.Concat(words, strings.Fields(p.out()))
+	default:
+		return
+	}
+	p.run(words, printed.turn == p.turns)
 }
 
 func (p *player) emergency(args []string) {
@@ -261,6 +273,10 @@ func (p *player) emergency(args []string) {
 	for _, s := range p.running() {
 		resolvers[s.id] = p.newest(s.id).resolver
 	}
+	if p.switchIsOn() {
+		p.run([]string{"mode", "--lift"}, false)
+	}
+
 	on := p.run([]string{"mode", "--all", "learn"}, false)
 	p.take(strings.Join(args, " "))
 	off := p.run([]string{"mode", "--lift"}, false)
@@ -274,6 +290,13 @@ func (p *player) emergency(args []string) {
 		modes := on.before.changedModes(off.after)
 		k.require(off, "lift-restores", len(calls)+len(modes) == 0, "%v and the modes of %v are not as before the switch", calls, modes)
 	})
+}
+
+// switchIsOn reports whether the emergency switch is on. An undo may have turned it on again.
+func (p *player) switchIsOn() bool {
+	var modes []struct{ Source string }
+	p.terminal.get("/v1/modes", &modes)
+	return slices.ContainsFunc(modes, func(m struct{ Source string }) bool { return m.Source == "switch" })
 }
 
 func (p *player) decideAlert(args []string) {

@@ -2,6 +2,7 @@ package story
 
 import (
 	"fmt"
+	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -37,8 +38,9 @@ func hasPort(list string, c call) bool {
 // covers reports whether a party of an effect includes an end.
 func (w *world) covers(party, end string) bool {
 	if s := w.service(end); s != nil {
-		namespace, _, _ := strings.Cut(w.stored(s), "/")
-		if party == "every pod" || party == "every pod of "+namespace {
+		namespace, name, _ := strings.Cut(w.stored(s), "/")
+		unseen := w.team && party == "future pods with bulkhead.dev/service="+name+" in "+namespace // a team knows only its peers
+		if party == "every pod" || party == "every pod of "+namespace || unseen {
 			return true
 		}
 	}
@@ -132,6 +134,10 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 	after := t.after.verdicts[x].at(direction)
 	rows := k.rowsFor(e, x, direction)
 	if isName(x.server) { // a row about addresses leaves the rules for names alone, and a connection also needs its lookup
+		gainsAddress := func(row permissionChange) bool { return isRange(row.Peer) && hasPort(row.Gains, x) }
+		if after == yes && (slices.ContainsFunc(rows, gainsAddress) || x.byName() && k.isInAllowedRange(x)) {
+			return // a rule for addresses allows the call, even if its name loses a rule
+		}
 		rows = filter(rows, func(row permissionChange) bool {
 			matches, _ := path.Match(row.Peer, x.server)
 			return matches && (x.port == lookup || t.after.verdicts[x.lookup()].egress == yes)
@@ -142,7 +148,17 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 		return
 	}
 	printed := answerOf(hasPort(rows[0].Gains, x))
+	if printed.differs(after) && isService(x.client) && isService(x.server) && len(k.families()) > 1 { // a row is about either family
+		second := func(id string) string { return k.newest(id).addrs[1].String() }
+		after = k.explainOn(k.service(x.client).host, call{second(x.client), second(x.server), x.port}).verdict().at(direction)
+	}
 	k.require(t, "untrue-"+k.kindOf(x), !printed.differs(after), "the %s of %v is allowed: %s; the effect is %s", direction, x, after, e)
+}
+
+// isInAllowedRange reports whether the client of a call to a name may call the range that has the name's address.
+func (k *checker) isInAllowedRange(x call) bool {
+	unnamed := netip.MustParsePrefix(k.zone.family.namedRange).Addr().Next()
+	return k.explain(call{x.client, unnamed.String(), x.port}).verdict().egress == yes
 }
 
 // stepsAreExact checks the steps of protect. A step that isolates or enforces a service names that instead of its losses.

@@ -147,10 +147,20 @@ func (k *checker) wordsAgree(t *turn, c *command) {
 			}
 			for _, x := range sortedCalls(t.after.verdicts) {
 				end := map[string]string{"egress": x.client, "ingress": x.server}[rule.Direction]
-				if end == s.id && x.protocol() == "TCP" {
+				if end == s.id && x.protocol() == "TCP" && !k.isHiddenFromTeam(x, rule.Direction) {
 					k.require(t, "closed", t.after.verdicts[x].passes != yes, "%v passes, although the %s of %s is called closed", x, rule.Direction, s.id)
 				}
 			}
 		}
 	}
+}
+
+// isHiddenFromTeam reports whether a cluster-wide rule, which a team cannot read, decides one end of a call.
+func (k *checker) isHiddenFromTeam(x call, direction string) bool {
+	if !k.team {
+		return false
+	}
+	why := k.explain(x)
+	rule := map[string]string{"egress": why.Egress.Rule, "ingress": why.Ingress.Rule}[direction]
+	return rule != "" && !strings.HasPrefix(rule, projects[0]+"/")
 }

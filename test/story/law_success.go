@@ -39,7 +39,11 @@ func (k *checker) successIsTrue(t *turn) {
 
 // waitsForPolicy reports whether the output of a denial says why a name cannot be denied yet. Only a client whose mode
 // lets every call pass has that excuse. Law 9 requires that its first policy leaves the call out.
+// A lookup also passes until the client's trial ends.
 func (p *player) waitsForPolicy(c *command, x call, m matrix) bool {
+	if x.port == lookup {
+		return p.trials[x.client] && len(c.Notes) > 0
+	}
 	return x.byName() && len(c.Notes) > 0 && m.modes[x.client] != "enforce" && !p.explain(x).Egress.Isolated
 }
 
@@ -58,9 +62,9 @@ func (k *checker) mustPass(c *command, x call, m matrix) bool {
 	return k.reachesResolver(k.service(x.client)) == yes && (len(c.Notes) == 0 || m.verdicts[x.lookup()].egress == yes)
 }
 
-// isKeptOut reports whether a command names a range, and a Deny rule matches an end of a call in it.
+// isKeptOut reports whether a command names a range or a DNS name, and a Deny rule matches an end of a call in it.
 func (k *checker) isKeptOut(c *command, x call) bool {
-	namesRange := slices.ContainsFunc(c.args[:2], func(word string) bool { return word == "world" || isRange(word) })
+	namesRange := slices.ContainsFunc(c.args[:2], func(word string) bool { return word == "world" || isRange(word) || isName(word) })
 	if !namesRange {
 		return false
 	}
@@ -69,6 +73,10 @@ func (k *checker) isKeptOut(c *command, x call) bool {
 }
 
 func (k *checker) modeIsSet(t *turn, c *command) {
+	if s := k.named(c.subject(), c.project()); s != nil && s.shares != nil && len(s.pods) == 0 {
+		return // only a running container shows whose network it shares, so this is the mode of a future service
+	}
+
 	for _, s := range k.running() {
 		// In Kubernetes, the mode of a namespace leaves those of single services alone.
 		named := k.includes(c.subject(), c.project(), s.id) || c.has("--all") || len(c.args) == 1 && s.project == c.project() && !k.kubernetes
@@ -81,12 +89,17 @@ func (k *checker) modeIsSet(t *turn, c *command) {
 func (k *checker) answersAreTaken(t *turn, c *command) {
 	for _, given := range c.flags["--answer"] {
 		id, _, _ := strings.Cut(given, "=")
-		ignored := slices.ContainsFunc(c.Questions, func(q question) bool {
-			s := k.named(q.Service, "")
-			return q.Answer == "" && s != nil && slices.ContainsFunc(k.spellings(s, ""), func(name string) bool {
-				return strings.Replace(q.ID, q.Service, name, 1) == id
-			})
-		})
+		ignored := slices.ContainsFunc(c.Questions, func(q question) bool { return q.Answer == "" && slices.Contains(k.spellingsOf(q), id) })
 		k.require(t, "answer", !ignored, "the question %s is still open", id)
 	}
+}
+
+// spellingsOf returns the ID of a question with each spelling of its service, if the story knows that.
+func (w *world) spellingsOf(q question) (ids []string) {
+	if s := w.named(q.Service, ""); s != nil {
+		for _, name := range w.spellings(s, "") {
+			ids = append(ids, strings.Replace(q.ID, q.Service, name, 1))
+		}
+	}
+	return ids
 }

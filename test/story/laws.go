@@ -62,6 +62,9 @@ func (k *checker) commandsRun(t *turn) {
 		c.has("--answer") || c.has("--close") || c.decides() && c.fromAlert() {
 		return
 	}
+	if project := c.project(); project != "" && !slices.ContainsFunc(k.running(), func(s *service) bool { return s.project == project && k.isKnown(s) }) {
+		return
+	}
 	for _, word := range c.args {
 		s := k.named(word, c.project())
 		switch {
@@ -72,14 +75,14 @@ func (k *checker) commandsRun(t *turn) {
 			return
 		}
 	}
-	if project := c.project(); project == "" || slices.ContainsFunc(k.running(), func(s *service) bool { return s.project == project }) {
-		k.require(t, "known-names", runs, "got %s", c.outcome())
-	}
+	k.require(t, "known-names", runs, "got %s", c.outcome())
 }
 
 // isKnown reports whether Bulkhead has to know a service: it runs, or it is a job whose calls were observed.
 func (k *checker) isKnown(s *service) bool {
-	observed := slices.ContainsFunc(sortedCalls(k.observed), func(c call) bool { return c.touches(s.id) })
+	observed := slices.ContainsFunc(sortedCalls(k.observed), func(c call) bool {
+		return c.touches(s.id) && (!k.team || c.inProject(projects[0]))
+	})
 	return len(s.pods) > 0 && !k.team || observed && (s.job || len(s.pods) > 0)
 }
 
@@ -87,7 +90,7 @@ func (k *checker) isKnown(s *service) bool {
 func (k *checker) checkRound(t *turn, round int, ended bool) {
 	c := t.command
 	k.require(t, "ends", round < maxRounds, "protect still takes steps after %d runs", round)
-	if !ended || c.Done || c.code == exitError {
+	if !ended || c.Done || c.code == exitError || c.code == exitRefused && k.switchIsOn() {
 		return
 	}
 
@@ -95,7 +98,7 @@ func (k *checker) checkRound(t *turn, round int, ended bool) {
 	asks := slices.ContainsFunc(c.Questions, func(q question) bool { return q.Answer == "" })
 	patches := slices.ContainsFunc(c.Steps, func(s protectStep) bool { return s.Patch != "" })
 	// Only its owner can narrow the policy of a chart, which is not in the folder.
-	leftToOwner := slices.ContainsFunc(c.Waits, func(w wait) bool { return w.Answer != "" && strings.Contains(w.Reason, c.project()+"-chart") })
+	leftToOwner := k.outsideFolder[c.project()] && slices.ContainsFunc(c.Waits, func(w wait) bool { return w.Answer != "" })
 	k.require(t, "says-why", waits || asks || patches || leftToOwner, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
 }
 
@@ -112,7 +115,8 @@ func (k *checker) denialsAreListed(t *turn) {
 			continue
 		}
 		if isName(x.server) {
-			if v := t.after.verdicts[x.lookup()]; v.egress == no || v.passes == yes && x.byName() {
+			wasRead := k.reachesResolver(k.service(x.client)) == yes // a query for a resolver that is gone may never be sent
+			if v := t.after.verdicts[x.lookup()]; v.egress == no && wasRead || v.passes == yes && x.byName() {
 				k.require(t, "lists-denied-names", strings.Contains(c.stdout, x.server), "%v is blocked, and protect does not list it", x)
 			}
 			continue
@@ -129,6 +133,7 @@ func (k *checker) observedCallsPass(t *turn) {
 	if t.refused != nil {
 		k.require(t, "container-starts", false, "%v", t.refused)
 	}
+	k.upstreamsGetRules(t)
 	for _, x := range sortedCalls(k.observed) {
 		passed, sent := t.sent[x]
 		v := t.after.verdicts[x]
@@ -168,13 +173,15 @@ func (k *checker) releaseIsSafe(t *turn) {
 	for _, x := range k.declared {
 		// A Compose file names the project's calls. In Kubernetes, the labels stay, and with them every call.
 		declares := !k.compose && !t.release.warned || slices.Contains(t.release.kept, x)
-		if declares && t.before.verdicts[x].passes == yes || slices.Contains(t.release.calls, x) {
+		staysRefused := k.refused[x] && t.before.verdicts[x].passes == no // the check lists it as a hint
+		if declares && t.before.verdicts[x].passes == yes || slices.Contains(t.release.calls, x) && !staysRefused {
 			k.require(t, "breaks-"+k.kindOf(x), t.after.verdicts[x].passes != no, "%v gets %v after the release", x, t.after.verdicts[x])
 		}
 	}
 	for _, x := range t.before.changed(t.after) {
 		opens := t.before.verdicts[x].passes == no && t.after.verdicts[x].passes == yes
-		k.require(t, "opens-"+k.kindOf(x), !opens, "%v was blocked, and passes after the release", x)
+		meant := t.release.ruled && slices.Contains(t.release.kept, x) // the rules for a new name apply once a pod has it
+		k.require(t, "opens-"+k.kindOf(x), !opens || meant, "%v was blocked, and passes after the release", x)
 	}
 }
 

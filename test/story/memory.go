@@ -3,6 +3,7 @@ package story
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -18,12 +19,19 @@ type memory struct {
 	undone    map[call]bool      // calls that an undo blocked (law 3)
 	byAddress map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
 	deferred  map[call]answer    // what a command decided for an end that had no policy yet (law 9)
+	decidedIn map[call]int       // the number of the change that last allowed or denied a call (law 9)
 	history   []*change          // those that are not undone, the latest last (law 3)
 
+	resolvedBy  map[call]netip.Addr // the resolver of the client when a call last passed (law 7)
+	withoutRule map[call]bool       // a resolver's upstreams that only the built-in rule allows (law 7)
+
+	firstCall time.Time       // when the first turn that sent packets began
 	changed   bool            // there is something to undo
 	temporary bool            // a rule that expires was written
 	trials    map[string]bool // the services for which one was started
 	audited   bool            // every call was tried, so lists of denials are cut short
+
+	asked map[string]question // by ID; a command that was printed long ago may answer any of them
 }
 
 // A change is a command that can be undone.
@@ -36,6 +44,7 @@ func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
 		byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
+		asked: map[string]question{}, withoutRule: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedIn: map[call]int{},
 	}
 }
 
@@ -81,6 +90,8 @@ func (p *player) excuse(t *turn) {
 		p.drop(mayHaveChanged)
 		clear(p.blocked)
 		clear(p.deferred)
+		// The matrix does not show the end of a decision while nothing isolates its call.
+		maps.DeleteFunc(p.confirmed, func(x call, _ answer) bool { return p.decidedIn[x] == c.Undone })
 	case c.verb == "mode":
 		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return mayHaveChanged(c) })
 		clear(p.undone)
@@ -92,6 +103,9 @@ func (p *player) excuse(t *turn) {
 		p.excuseProtect(c, mayHaveChanged)
 	}
 
+	if t.verb == "restart" || t.verb == "scale" { // protect has not ended since the user isolated the resolver, or began to use it
+		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return p.withoutRule[c] && mayHaveChanged(c) })
+	}
 	if t.sent == nil && t.command == nil { // without the application's resolver, its clients resolve nothing
 		resolver := find(p.services, func(s *service) bool { return s.resolves })
 		if resolver == nil || len(resolver.pods) == 0 {
@@ -112,7 +126,9 @@ func (p *player) related(c *command, x call) bool {
 
 func (p *player) excuseDecision(c *command) {
 	cutsResolver := func(x call) bool {
-		return isName(x.server) && p.related(c, call{x.client, p.zone.family.router, dnsPort})
+		own := find(p.services, func(s *service) bool { return s.resolves })
+		cutsOwn := own != nil && p.names(c, call{x.client, own.id, int(p.resolverPort())})
+		return isName(x.server) && (cutsOwn || p.related(c, call{x.client, p.zone.family.router, dnsPort}))
 	}
 	for _, x := range slices.Concat(p.calls(), p.declared, sortedCalls(p.observed), sortedCalls(p.confirmed)) {
 		if !p.related(c, x) && !cutsResolver(x) {
@@ -129,12 +145,19 @@ func (p *player) excuseDecision(c *command) {
 	}
 }
 
+// useResolution is how much too early the recorded last use of a call can be. The kernel counts a call for that long, and
+// then drops what the daemon has not read yet.
+const useResolution = time.Minute
+
 func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 	isJob := func(end string) bool { return p.service(end) != nil && p.service(end).job }
 	switch {
 	case c.has("--prune"): // a job may just not have run
 		idle, _ := time.ParseDuration(cmp.Or(c.flag("--idle"), "1h")) // the default is longer than any story
-		mayBeIdle := func(x call) bool { return c.ended.Sub(p.lastUsed[x]) >= idle && !isJob(x.client) && !isJob(x.server) }
+		exact := c.ended.Sub(p.firstCall) < useResolution
+		mayBeIdle := func(x call) bool {
+			return (c.ended.Sub(p.lastUsed[x]) >= idle || !exact && idle < useResolution) && !isJob(x.client) && !isJob(x.server)
+		}
 		p.drop(func(x call) bool { return mayHaveChanged(x) && mayBeIdle(x) })
 		maps.DeleteFunc(p.confirmed, func(x call, allowed answer) bool { return allowed == yes && mayHaveChanged(x) })
 		maps.DeleteFunc(p.deferred, func(_ call, allowed answer) bool { return allowed == yes })
@@ -143,16 +166,19 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 	}
 
 	// An answer may refuse the calls of its service, or open it.
-	for _, q := range slices.Concat(p.questions, c.Questions) {
+	for _, q := range p.asked {
 		s := p.named(q.Service, "")
 		for _, choice := range q.Choices {
-			if s == nil || !strings.Contains(c.flag("--answer"), "="+choice.Name) {
+			if !slices.ContainsFunc(p.spellingsOf(q), func(id string) bool { return slices.Contains(c.flags["--answer"], id+"="+choice.Name) }) {
 				continue
 			}
 			maps.DeleteFunc(p.confirmed, func(x call, _ answer) bool { return x.touches(s.id) })
 			maps.DeleteFunc(p.deferred, func(x call, _ answer) bool { return x.touches(s.id) })
 			maps.DeleteFunc(p.undone, func(x call, _ bool) bool { return x.touches(s.id) })
 			for _, x := range slices.Concat(p.calls(), p.declared) {
+				if s.resolves && choice.Name == "observed" && p.hasNewResolver(x) { // only those that have queried it
+					delete(p.observed, x)
+				}
 				if choice.Denies && x.touches(s.id) {
 					delete(p.observed, x)
 					delete(p.blocked, x)
@@ -163,16 +189,36 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 	}
 }
 
+// hasNewResolver reports whether the client of a call to a name has got another resolver since the call last passed.
+func (p *player) hasNewResolver(x call) bool {
+	before, passed := p.resolvedBy[x]
+	client := p.service(x.client)
+	return passed && client != nil && len(client.pods) > 0 && p.newest(x.client).resolver != before
+}
+
 // remember records the expectations that a turn raises. It runs after the laws.
 func (p *player) remember(t *turn) {
+	if p.firstCall.IsZero() && len(t.sent) > 0 {
+		p.firstCall = t.began
+	}
 	for c, passed := range t.sent {
 		switch {
 		case p.refused[c] || t.verifies != nil && !passed:
 		case passed:
 			p.observed[c], p.lastUsed[c] = true, t.began
 			delete(p.blocked, c)
+			if isName(c.server) {
+				p.resolvedBy[c] = p.newest(c.client).resolver
+			}
 		default:
 			p.blocked[c] = true
+		}
+	}
+
+	if !p.partitioned && t.refused == nil {
+		maps.DeleteFunc(p.withoutRule, func(c call, _ bool) bool { _, runs := t.after.verdicts[c]; return runs })
+		for _, c := range p.upstreamsWithoutRule(t.after) {
+			p.withoutRule[c] = true
 		}
 	}
 
@@ -204,7 +250,7 @@ func (p *player) remember(t *turn) {
 		for x, before := range t.before.verdicts {
 			wanted := answerOf(c.allows())
 			if p.names(c, x) && !isName(x.server) && before.allowed().differs(wanted) && (p.partitioned || t.after.verdicts[x].allowed() == wanted) {
-				p.confirmed[x] = wanted
+				p.confirmed[x], p.decidedIn[x] = wanted, slices.Max(append(c.changes(), -1))
 			}
 			if !p.partitioned && !c.has("--for") && p.names(c, x) && p.isDeferred(c, x, t) {
 				p.deferred[x] = wanted
@@ -217,9 +263,9 @@ func (p *player) remember(t *turn) {
 // isDeferred reports whether a decision can only show once protect has isolated the ends of its call.
 func (p *player) isDeferred(c *command, x call, t *turn) bool {
 	if c.denies() {
-		return p.waitsForPolicy(c, x, t.after)
+		return x.port != lookup && p.waitsForPolicy(c, x, t.after) // a lookup waits for the end of a trial instead
 	}
-	if isName(x.server) && (c.fromAlert() || !isName(c.args[1])) || x.protocol() != "TCP" || p.team {
+	if isName(x.server) && (c.fromAlert() || !isName(c.args[1])) || x.protocol() != "TCP" {
 		return false
 	}
 	why := p.explain(x)

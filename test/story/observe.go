@@ -111,14 +111,17 @@ func (x explanation) verdict() verdict {
 }
 
 // explain sends the request of "bulkhead explain", which costs a hundredth of running the command.
-func (w *world) explain(c call) (x explanation) {
+func (w *world) explain(c call) explanation {
+	return w.explainOn(cmp.Or(w.service(c.client), w.service(c.server)).host, c) // the client's host knows its lookups
+}
+
+func (w *world) explainOn(h *host, c call) (x explanation) {
 	name := func(end string) string {
 		if s := w.service(end); s != nil {
 			return w.stored(s)
 		}
 		return end
 	}
-	h := cmp.Or(w.service(c.client), w.service(c.server)).host // the client's host knows its lookups
 	must(h.request("/v1/explain", object{"client": name(c.client), "server": name(c.server), "protocol": c.protocol(), "port": c.port}, &x))
 	return x
 }
@@ -141,6 +144,7 @@ func (w *world) observeAgain(old matrix, calls []call) matrix {
 			v.passes = both(v.passes, resolves[c.client])
 		case c.byName():
 			v = w.atRealAddress(c, x)
+			v.egress = both(v.egress, m.verdicts[c.lookup()].egress) // the explanation for an address lacks the lookup
 			v.passes = both(v.passes, m.verdicts[c.lookup()].passes)
 		case isService(c.client):
 			m.modes[c.client] = x.Egress.Mode

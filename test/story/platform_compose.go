@@ -89,8 +89,21 @@ func (d *imitatedDocker) stop(p *pod) {
 }
 
 func (d *imitatedDocker) commit() {}
-func (d *imitatedDocker) settle() {}
-func (d *imitatedDocker) close()  { d.api.server.Close() }
+
+// settle waits until the daemon has the events of the containers that share a network. They pass no other way.
+func (d *imitatedDocker) settle() {
+	for _, s := range d.w.services {
+		if s.shares == nil || len(s.pods) == 0 {
+			continue
+		}
+		poll(longWait, func() bool {
+			var known []struct{ Sharers []string }
+			s.host.get("/v1/services", &known)
+			return slices.ContainsFunc(known, func(row struct{ Sharers []string }) bool { return slices.Contains(row.Sharers, s.project+"/"+s.name) })
+		})
+	}
+}
+func (d *imitatedDocker) close() { d.api.server.Close() }
 
 // dockerAPI serves the part of Docker's API that the daemon reads.
 type dockerAPI struct {

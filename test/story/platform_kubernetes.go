@@ -30,6 +30,7 @@ func newCluster(w *world) engine {
 	api := sharedAPIServer()
 	api.turn.Lock()
 	w.writes = make(chan write)
+	w.outsideFolder = map[string]bool{}
 	return &cluster{cniHost: cniHost{w, api}, api: api}
 }
 
@@ -123,6 +124,7 @@ func (c *cluster) holdWrite(response *http.Response) error {
 func (c *cluster) applyAsOther(o object) {
 	meta := o["metadata"].(object)
 	if !c.w.folder || meta["labels"] != nil { // a chart has its own
+		c.w.outsideFolder[fmt.Sprint(meta["namespace"])] = c.w.folder
 		c.api.put(o)
 		return
 	}

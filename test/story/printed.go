@@ -41,6 +41,9 @@ func (p *player) collect(c *command) {
 	if c.plainProtect() {
 		p.questions = c.Questions
 	}
+	for _, q := range c.Questions {
+		p.asked[q.ID] = q
+	}
 
 	var document any
 	_ = json.Unmarshal([]byte(c.stdout), &document) // a failed command may print none

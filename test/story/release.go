@@ -14,6 +14,7 @@ type release struct {
 	calls   []call // that its settings add
 	kept    []call // that the settings of the project's services declared before
 	warned  bool   // the check could not vouch for the calls that it does not declare
+	ruled   bool   // the user applied the rules that the check wrote for the declared calls
 }
 
 // A hook is the time at which a deployment tool runs a Job.
@@ -82,7 +83,10 @@ func (p *player) deployRelease(args []string) {
 		return check.code == 0 || r.warned
 	}
 	rules := fmt.Sprint("rules", p.turns)
-	applyRules := func() bool { return p.run([]string{"policy", "apply", "-f", rules}, false).command.code == 0 }
+	applyRules := func() bool {
+		r.ruled = p.run([]string{"policy", "apply", "-f", rules}, false).command.code == 0
+		return r.ruled
+	}
 	first, with := slices.Contains(args, "rules=first"), slices.Contains(args, "rules=with")
 
 	switch {

@@ -41,6 +41,8 @@ type world struct {
 	started     int        // the number of pods so far
 	partitioned bool
 	overloaded  bool // a DNS response took longer than [aliasWait]
+
+	outsideFolder map[string]bool // the projects with a policy that the folder lacks
 }
 
 // A service is one part of the application.
