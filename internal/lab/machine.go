@@ -1,11 +1,16 @@
 package lab
 
 import (
+	"bytes"
+	"context"
 	"errors"
 	"fmt"
+	"os/exec"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 )
 
 func (s *State) virtual() bool { return s.Chain != nil && s.Chain.VirtualMachines }
@@ -101,6 +106,41 @@ func (p *place) settle(from *place, eth netlink.Link) error {
 		}
 		if err := p.RouteReplace(&netlink.Route{LinkIndex: own.Attrs().Index, Dst: r.Dst, Gw: r.Gw}); err != nil {
 			return fmt.Errorf("route %s: %w", r, err)
+		}
+	}
+	return nil
+}
+
+// machineSuffix ends the name of the table on the node that filters for a virtual machine.
+const machineSuffix = "-vm"
+
+// awaitMachines waits until the daemons filter for every virtual machine. They begin when the kernel reports its
+// redirect. A real machine boots for much longer than that takes, but those of the lab can send at once.
+func (s *State) awaitMachines(ctx context.Context) error {
+	if !s.virtual() {
+		return nil
+	}
+	for _, n := range s.Nodes {
+		want := 0
+		for _, p := range s.Pods {
+			if p.Node == n.Name && !p.HostNetwork {
+				want++
+			}
+		}
+
+		err := s.awaitDaemon(ctx, n, func() error {
+			var tables []byte
+			err := netns.Enter(n.Path(), func() (err error) {
+				tables, err = exec.CommandContext(ctx, "nft", "list", "tables").Output()
+				return err
+			})
+			if got := bytes.Count(tables, []byte(machineSuffix+"\n")); err == nil && got < want {
+				return fmt.Errorf("%d of %d virtual machines have rules", got, want)
+			}
+			return err
+		})
+		if err != nil {
+			return err
 		}
 	}
 	return nil

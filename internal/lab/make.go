@@ -66,7 +66,7 @@ func (l *Lab) make(ctx context.Context, inv *kube.Inventory, o Options, progress
 	}
 	ctx, cancel := context.WithTimeout(ctx, settle)
 	defer cancel()
-	if err := errors.Join(l.inForce(ctx), l.knownEverywhere(ctx)); err != nil {
+	if err := errors.Join(l.awaitMachines(ctx), l.inForce(ctx), l.knownEverywhere(ctx)); err != nil {
 		return err
 	}
 	progress("%s active, mode %s, %.1f s", count.Of(l.Policies, "policy", "policies"), l.Mode, time.Since(start).Seconds())
