@@ -64,10 +64,18 @@ type sharedEdge struct {
 // edgeTraits are the properties that are published whenever they change, because review, readiness and previews depend
 // on them.
 type edgeTraits struct {
-	allowed, denied, wouldDeny, early bool
-	decided                           int64
-	clients, servers, vips, times     int
-	addrs                             int
+	atClient, atServer            outcomes // other nodes have the other end, so a result for the whole edge would hide changes
+	allowed, early, dns           bool
+	decided                       int64
+	clients, servers, vips, times int
+	addrs                         int
+}
+
+// outcomes tell which kinds of connections one end of an edge has seen.
+type outcomes struct{ allowed, denied, wouldDeny, unanswered bool }
+
+func outcomesOf(t flow.Tally) outcomes {
+	return outcomes{t.Allowed > 0, t.Denied > 0, t.WouldDeny > 0, t.Unanswered > 0 && t.Unanswered >= t.Allowed+t.WouldDeny}
 }
 
 func sharedOf(e *flow.Edge) sharedEdge {
@@ -78,16 +86,17 @@ func sharedOf(e *flow.Edge) sharedEdge {
 		return min(len(l.Items), resolve.NamedMembers+1)
 	}
 	traits := edgeTraits{
-		allowed:   e.Allowed(),
-		denied:    e.Denied() > 0,
-		wouldDeny: e.WouldDeny() > 0,
-		early:     e.Early,
-		decided:   e.Decision.Modified().UnixNano(),
-		clients:   members(e.Clients),
-		servers:   members(e.Servers),
-		vips:      len(e.VIPs.Items),
-		times:     len(e.Times),
-		addrs:     len(e.Addrs.Items),
+		atClient: outcomesOf(e.AtClient),
+		atServer: outcomesOf(e.AtServer),
+		allowed:  e.Allowed(),
+		dns:      e.IsDNS(),
+		early:    e.Early,
+		decided:  e.Decision.Modified().UnixNano(),
+		clients:  members(e.Clients),
+		servers:  members(e.Servers),
+		vips:     len(e.VIPs.Items),
+		times:    len(e.Times),
+		addrs:    len(e.Addrs.Items),
 	}
 	return sharedEdge{traits: traits, count: e.Count() + e.WouldDeny() + e.Denied(), activity: e.Activity, last: e.Last}
 }
