@@ -17,7 +17,8 @@ type Name struct {
 	InUse    bool      `json:"inUse"` // a connection used it at the last check
 	Opens    []string  `json:"opens"` // the ports that policy allows because of the name: "TCP/443"
 
-	LastAnswer bool `json:"lastAnswer,omitempty"` // no newer answer has replaced the address
+	LastAnswer bool   `json:"lastAnswer,omitempty"` // no newer answer has replaced the address
+	Service    string `json:"service,omitempty"`    // of the workload
 }
 
 // Names lists names of local workloads, by workload, name and address.

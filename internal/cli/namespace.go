@@ -113,7 +113,7 @@ func (env *Env) filter(response any) {
 	case *[]api.ServiceMode:
 		keep(v, func(m api.ServiceMode) bool { return m.Service == "*" || in(m.Service) })
 	case *[]api.Name:
-		keep(v, func(n api.Name) bool { return in(n.Workload) })
+		keep(v, func(n api.Name) bool { return in(n.Workload, n.Service) })
 	case *api.Learning:
 		keep(&v.Services, func(s api.ServiceLearning) bool { return in(s.Service) })
 	case *api.Review:
@@ -121,6 +121,7 @@ func (env *Env) filter(response any) {
 		keep(&v.Alerted, func(e api.HeldEdge) bool { return in(e.Client, e.Server) })
 		keep(&v.Denied, func(e api.HeldEdge) bool { return in(e.Client, e.Server) })
 		keep(&v.Lookups, func(l api.DeniedLookup) bool { return in(l.Client) })
+		keep(&v.Upstreams, func(c api.Connection) bool { return in(c.Client) })
 		keep(&v.Unseen, func(d api.Dependency) bool { return in(d.Client, d.Server) })
 		keep(&v.Probes, func(p api.Probe) bool { return in(p.Service, p.Server) })
 		keep(&v.Grants, func(g api.Grant) bool { return in(g.Service) })
@@ -151,13 +152,14 @@ func (env *Env) CheckProject(ctx context.Context) error {
 
 // concernsNamespace reports whether a policy is in the selected namespace or project, or can apply to it.
 func (env *Env) concernsNamespace(p *api.Policy) bool {
+	selects := slices.Concat(p.Selects, p.Stopped)
 	switch {
 	case p.Trial != "": // it selects the servers everywhere
 		return env.InNamespace(p.Trial)
 	case p.Namespace == "" && env.projects(env.only).IsProject(env.only):
-		return len(p.Selects) == 0 || env.InNamespace(p.Selects...)
+		return len(p.Selects) == 0 || env.InNamespace(selects...)
 	}
-	return p.Namespace == "" || env.InNamespace(p.Namespace+"/"+p.Name) || env.InNamespace(p.Selects...)
+	return p.Namespace == "" || env.InNamespace(p.Namespace+"/"+p.Name) || env.InNamespace(selects...)
 }
 
 // CheckWithinNamespace refuses a change that reaches beyond the namespace or project of --namespace, other than at the

@@ -23,6 +23,9 @@ func (t *Tracker) Rows() (out []api.Name) {
 			LastAnswer: !k.Replaced,
 			Opens:      []string{},
 		}
+		if me := t.scope.Identity(); me != nil {
+			row.Service = me.Service.String()
+		}
 		for _, e := range entries {
 			if policy.MatchesName(e.Name, k.Name) {
 				row.Opens = append(row.Opens, opensText(e))
