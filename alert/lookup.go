@@ -17,6 +17,7 @@ type Lookup struct {
 	Name     string // empty if the filter could not read the query
 	Domain   string // set if the name is one of many under this domain, which share an alert
 	Policy   string // a policy that restricts the workload's lookups
+	Rule     string // the Deny rule that would block a call to the name, if any
 	Stopped  bool
 	Searched []string // the name under each search domain, if that was stopped too
 }
@@ -58,6 +59,10 @@ func (l Lookup) Alert(node string) Alert {
 	default:
 		a.Server.Name = l.Name
 		a.Reason = fmt.Sprintf("%s looks up %s, which policy denies: %s", client, l.Name, outcome)
+		if a.ruled = l.Rule != ""; a.ruled {
+			a.Advice = "if this is expected, first edit the rule " + l.Rule + ", which denies calls to it"
+			break
+		}
 		a.Advice = "if this is expected: " + command.Allow(a.LookupCall().Shown(a.show)).String()
 		if len(l.Searched) > 0 {
 			a.Advice = "if it is short for " + strings.Join(l.Searched, " or ") + ", allow that name; otherwise, " + a.Advice

@@ -89,6 +89,9 @@ func (a *Alert) currentRemedy() remedy {
 // currentCommands returns the commands of [Alert.currentAdvice] that are about the alert itself.
 func (a *Alert) currentCommands() (out []string) {
 	if a.lookupSubject() != "" {
+		if a.ruled {
+			return nil
+		}
 		return command.Collect(nil, command.Allow(a.LookupCall()))
 	}
 

@@ -37,6 +37,7 @@ type DeniedLookup struct {
 	State  string `json:"state"` // denied, or alerted if a mode or a trial lets it pass
 	Reason string `json:"reason"`
 	Trial  bool   `json:"trial,omitempty"` // it passes until a trial ends
+	Rule   string `json:"rule,omitempty"`  // the Deny rule that would block a call to the name
 }
 
 // Lookups returns the outside names that services look up.

@@ -82,7 +82,9 @@ func (f *Facts) lookupDenial(l api.DeniedLookup, o *Options) Denial {
 
 	client := f.Words.Name(l.Client)
 	lookup := command.Lookup(client, l.Name)
-	if call := command.AfterLookup(client, l.Name); call != lookup {
+	if l.Rule != "" {
+		d.Reason += "; the rule " + l.Rule + " also denies calls to it"
+	} else if call := command.AfterLookup(client, l.Name); call != lookup {
 		d.Commands = []string{command.Allow(call).Out(o.Out).String()}
 	}
 	d.Commands = append(d.Commands, command.Allow(lookup).Out(o.Out).String(), command.Deny(lookup).Out(o.Out).String())

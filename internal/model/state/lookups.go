@@ -3,12 +3,14 @@ package state
 import (
 	"cmp"
 	"maps"
+	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -89,3 +91,25 @@ func (s *State) ExplainLookup(words directory.Words, clients []identity.Peer, r 
 	}
 	return x, client.Workload, nil
 }
+
+// RuleAfterLookup returns the Deny rule that blocks the call that most likely follows a workload's lookup of a name, or "".
+// No command allows such a call.
+func (s *State) RuleAfterLookup(w *identity.Workload, name string) string {
+	call := command.AfterLookup(w.Service.String(), name)
+	if call.Port == 0 {
+		return ""
+	}
+
+	c := policy.Connection{Client: resolve.PodPeer(w), Protocol: identity.TCP, Port: call.Port, Names: []string{name}}
+	c.Server = identity.Peer{Kind: identity.World, Addr: resolve.SomeWorld}
+	if c.Client.Addr.Is6() {
+		c.Server.Addr = someWorld6
+	}
+	if d := s.Lasting().Policies.Set.EvaluateSide(s.View, c, policy.Egress); d.Verdict == policy.Deny {
+		return d.Rule
+	}
+	return ""
+}
+
+// someWorld6 is an unowned external address (RFC 3849).
+var someWorld6 = netip.MustParseAddr("2001:db8::1")

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/lookups"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 )
@@ -55,6 +56,10 @@ func (w *workload) awaitAliases(ctx context.Context) {
 type lookupOwner struct{ *workload }
 
 func (w lookupOwner) Reconcile() { w.schedule("alias") }
+
+func (w lookupOwner) RuleAfterLookup(me *identity.Workload, name string) string {
+	return w.dp.desired.Snapshot().At(w.scope.Index.View()).RuleAfterLookup(me, name)
+}
 
 // PublishOpenLookups updates the record in the background, because a DEL may hold the lock while it waits for the
 // workload's goroutine.

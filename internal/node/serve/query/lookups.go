@@ -72,12 +72,6 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 	}
 	lasting := effect.Lasting(current.Policies.Set)
 	universe := effect.NewUniverse(current.View, lasting)
-	resolvers := map[identity.Service]bool{}
-	for _, e := range q.Observer.Edges() {
-		if e.Port == identity.DNSPort && e.Allowed() {
-			resolvers[e.Server.Service] = true
-		}
-	}
 
 	out := api.Lookups{Services: []api.ServiceLookups{}, Missing: missing}
 	for _, service := range slices.Sorted(maps.Keys(members)) {
@@ -96,7 +90,7 @@ func (q *Service) Lookups(ctx context.Context) (api.Lookups, error) {
 			}
 			row.Restricted = row.Restricted && row.Problem == "" && current.LookupsOf(member).Enforced()
 		}
-		if resolvers[w.Service] || slices.ContainsFunc(w.Addrs, current.View.IsKnownResolver) {
+		if e := services.Lookup(w.Service); e != nil && e.Resolver {
 			row.Open = "it is a resolver"
 		}
 		out.Services = append(out.Services, row)
@@ -169,7 +163,10 @@ func (q *Service) deniedLookups(ctx context.Context) (out []api.DeniedLookup, _ 
 	for _, w := range slices.Concat(current.View.Workloads, current.View.Past(q.Now())) {
 		if rules := current.LookupsOf(w); rules.Active.Restricted() && !seen[w.Service] {
 			seen[w.Service] = true
-			out = append(out, apirow.DeniedLookups(w.Service, lookupRow(current, w, nodes).Requested, rules.Active, rules.Enforced())...)
+			for _, l := range apirow.DeniedLookups(w.Service, lookupRow(current, w, nodes).Requested, rules.Active, rules.Enforced()) {
+				l.Rule = current.RuleAfterLookup(w, l.Name)
+				out = append(out, l)
+			}
 		}
 	}
 	slices.SortStableFunc(out, func(a, b api.DeniedLookup) int { return strings.Compare(a.Client, b.Client) })

@@ -144,6 +144,7 @@ func (w *Watcher) takeDue(now time.Time, readsResponses bool) (out []alert.Looku
 			Searched: d.searched,
 			Domain:   d.domain,
 			Policy:   w.rules.DeniedBy(d.name).String(),
+			Rule:     w.owner.RuleAfterLookup(w.me, d.name),
 			Stopped:  d.stopped,
 		})
 	}

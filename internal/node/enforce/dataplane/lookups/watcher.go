@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/firewall"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/aliases"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane/monitor"
@@ -48,6 +49,8 @@ type Owner interface {
 	Reconcile()
 	// PublishOpenLookups copies the result of [Watcher.Open] to the workload's identity.
 	PublishOpenLookups()
+	// RuleAfterLookup is [state.State.RuleAfterLookup] for the current policies.
+	RuleAfterLookup(me *identity.Workload, name string) string
 }
 
 // New returns the Watcher of a workload.
@@ -103,6 +106,10 @@ func (w *Watcher) OnResponse(response []byte) {
 		w.denials.see(l.Name, sighting{at: w.scope.Now(), answered: true, exists: l.Exists}, denied)
 	}
 	if denied {
+		// Its alert waits for the end of the search, but a list that is activated before then must not lack it.
+		if l.Exists && !resolve.IsProbeLookup(w.me, l.Name) {
+			w.history.add(w.me.Service.String(), l.Name, requested)
+		}
 		return
 	}
 
