@@ -6,7 +6,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -84,7 +83,9 @@ func Suggest(edges []Edge, v *identity.View, o Options) []Suggestion {
 	}
 	o.Format = cmp.Or(o.Format, Native)
 	s := newSuggester(v, o)
-	allowed := s.index(Resolve(edges, v))
+	edges = Resolve(edges, v)
+	allowed := s.index(edges)
+	s.findResolvers(edges)
 	s.findShared()
 	if !o.ObservedOnly {
 		s.findTracks()
@@ -126,7 +127,8 @@ type suggester struct {
 	replacements
 	directory  *directory.Directory
 	refused    []*Edge // in review
-	asResolver func() map[identity.Service]*directory.Resolver
+	asResolver map[identity.Service]*directory.Resolver
+	upstreams  map[*Edge][]End
 	resolvers  []netip.Addr     // see sharedResolvers
 	recorded   proposal.Answers // by the active policies
 	questions  map[identity.Service][]question
@@ -166,7 +168,6 @@ func newSuggester(v *identity.View, o Options) *suggester {
 			tracks:     map[identity.Service]*trackGroup{},
 		},
 	}
-	s.asResolver = sync.OnceValue(s.findResolvers)
 	if o.Active != nil {
 		s.recorded = proposal.Recorded(slices.Concat(o.Active.Policies(), o.Active.Shadows())...)
 	}

@@ -117,11 +117,14 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 	nodes := s.nodeGroups(svc, dir)
 	replaced := s.addAnswers(set, svc, dir)
 	for _, e := range s.edgesOf(svc, dir) {
-		// A resolver forwards to the servers in its own configuration. The built-in rule allows those only while they happen
-		// to be the container's resolvers too, which usually ends when the host is pointed at the service.
-		if dir == policy.Egress && s.builtIn(e, dir) && s.asResolver()[svc] != nil {
-			for _, end := range s.upstreamEnds(svc, e) {
-				s.addEdge(set, needKey{peer: end, reason: cmp.Or(why, upstream)}, e, dir)
+		// An upstream has the same reason whether or not the built-in rule allows it now, so that it gets one rule.
+		var asUpstream reason
+		if dir == policy.Egress && s.upstreams[e] != nil {
+			asUpstream = remark(reasons.UpstreamText)
+			if s.builtIn(e, dir) {
+				for _, end := range s.upstreams[e] {
+					s.addEdge(set, needKey{peer: end, reason: cmp.Or(why, asUpstream)}, e, dir)
+				}
 			}
 		}
 		if s.builtIn(e, dir) || !s.canExpress(e) || replaced[e] {
@@ -140,7 +143,7 @@ func (s *suggester) addEdges(set needSet, svc identity.Service, dir policy.Direc
 				end = nodes[portOf(e)]
 			}
 			dynamic := s.dynamic[e]
-			k := needKey{peer: end, span: dynamic.portRange, reason: cmp.Or(unseenReason(e), why, dynamic.reason)}
+			k := needKey{peer: end, span: dynamic.portRange, reason: cmp.Or(unseenReason(e), why, dynamic.reason, asUpstream)}
 			s.addEdge(set, k, e, dir)
 		}
 	}
@@ -154,8 +157,8 @@ func (s *suggester) addEdge(set needSet, k needKey, e *Edge, dir policy.Directio
 		selector = g.Selector
 	}
 	n := set.add(k, portOf(e))
-	if portOf(e) == (ports{identity.UDP, 53}) && !s.ObservedOnly { // a truncated DNS response is requested again over TCP
-		set.add(k, ports{identity.TCP, 53})
+	if e.Protocol == identity.UDP && e.IsDNS() && !s.ObservedOnly { // a truncated response is requested again over TCP
+		set.add(k, ports{identity.TCP, e.Port})
 	}
 	n.selector = selector
 	n.edges = append(n.edges, e)

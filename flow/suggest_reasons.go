@@ -92,17 +92,24 @@ func (r reason) stored() reasons.Reason { return reasons.Reason{Basis: r.basis, 
 // entry, because their rules are in use as long as the observed peer is. ofPeer is as in [need.describe].
 func (n *need) store(t *reasons.Table, dir policy.Direction, peers []policy.Peer, ofPeer reason) {
 	rule := n.rule(peers, nil)
-	overTCP := ports{identity.TCP, identity.DNSPort}
-	isOverTCP := func(e *Edge) bool { return portOf(e) == overTCP }
+	overTCP := filter(n.ports, n.isOnlyForLongAnswers)
 	switch {
 	case n.reason.basis != "":
 		t.Add(dir, rule, n.reason.stored())
 	case ofPeer.basis == api.BasisWider:
 		t.Add(dir, rule, ofPeer.stored())
-	case slices.Contains(n.ports, overTCP) && !slices.ContainsFunc(n.edges, isOverTCP):
-		rule.Ports = portsOf([]ports{overTCP})
+	case len(overTCP) > 0:
+		rule.Ports = portsOf(overTCP)
 		t.Add(dir, rule, longAnswers.stored())
 	}
+}
+
+// isOnlyForLongAnswers reports whether a port is that of DNS over TCP, and was not seen in use.
+func (n *need) isOnlyForLongAnswers(p ports) bool {
+	isQuery := func(e *Edge) bool { return e.Port == p.port && e.IsDNS() }
+	isUse := func(e *Edge) bool { return portOf(e) == p }
+	isDNS := p.port == identity.DNSPort || slices.ContainsFunc(n.edges, isQuery)
+	return p.protocol == identity.TCP && isDNS && !slices.ContainsFunc(n.edges, isUse)
 }
 
 // describe returns the proposed rules for a need. ofPeer is the reason that [suggester.peersOf] has returned.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -14,9 +15,18 @@ import (
 // lookupPorts are the ports of a resolver. A truncated response is requested again over TCP.
 var lookupPorts = []ports{{identity.UDP, identity.DNSPort}, {identity.TCP, identity.DNSPort}}
 
+// findResolvers finds the DNS servers and their upstreams.
+func (s *suggester) findResolvers(edges []Edge) {
+	s.asResolver = directory.Resolvers(s.view, Queried(edges))
+	s.upstreams = map[*Edge][]End{}
+	for _, u := range Upstreams(s.view, edges) {
+		s.upstreams[u.Edge] = append(s.upstreams[u.Edge], u.Server)
+	}
+}
+
 // askResolver asks who may query a service that others have as their resolver, such as by "dns:" in a Compose file.
 func (s *suggester) askResolver(svc identity.Service) (q question, isResolver bool) {
-	resolver := s.asResolver()[svc]
+	resolver := s.asResolver[svc]
 	if resolver == nil || s.resolverPorts(svc) != nil { // a resolver of all workloads is open anyway
 		return question{}, false
 	}

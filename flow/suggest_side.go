@@ -154,21 +154,8 @@ func (s *suggester) callsOwnResolver(e *Edge) bool {
 	return slices.ContainsFunc(s.members[e.Server.Service], isResolver)
 }
 
-// resolversOf returns the resolvers of a service's workloads, or of its last one if none runs. Where those are not known,
-// it assumes the shared ones.
-func (s *suggester) resolversOf(svc identity.Service) (out []netip.Addr) {
-	members := s.members[svc]
-	if len(members) == 0 {
-		members = []*identity.Workload{s.view.StandIn(svc)}
-	}
-	for _, w := range members {
-		if w != nil && w.ResolversKnown() {
-			out = append(out, s.view.ResolversOf(w)...)
-		} else {
-			out = append(out, s.resolvers...)
-		}
-	}
-	return out
+func (s *suggester) resolversOf(svc identity.Service) []netip.Addr {
+	return resolversOf(s.view, svc, s.members[svc], s.resolvers)
 }
 
 // canExpress reports whether the format supports the edge's protocol.

@@ -24,6 +24,7 @@ type use struct {
 	peer     identity.Peer
 	names    []string // DNS names of the peer
 	declared bool     // a manifest declares it, and it was never seen
+	overTCP  bool     // it is the repetition of a DNS query whose response was truncated, which may be rare
 }
 
 // traffic has the uses of one direction of a service.
@@ -45,6 +46,9 @@ func (s *survey) indexTraffic() {
 	for i := range s.Edges {
 		if e := &s.Edges[i]; e.Passed() > 0 || !e.Decision.At.IsZero() {
 			s.indexEdge(use{edge: e})
+			if e.Protocol == identity.UDP && e.IsDNS() && e.Allowed() {
+				s.indexEdge(use{edge: e, overTCP: true})
+			}
 		}
 	}
 	for _, d := range s.Unseen {
@@ -62,6 +66,9 @@ func (s *survey) indexEdge(u use) {
 		seen = resolve.SeenEdge(s.State.View, u.edge)
 	}
 	u.port = portset.Range(u.edge.Protocol, u.edge.Port, u.edge.Port)
+	if u.overTCP {
+		u.port = portset.Range(identity.TCP, u.edge.Port, u.edge.Port)
+	}
 
 	// A call to a resolver's Service is resolved to that address, but its pods are servers too.
 	servers := seen.Servers

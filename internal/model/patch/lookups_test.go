@@ -3,6 +3,7 @@ package patch
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -245,6 +246,21 @@ func TestUnresolvedNameBesideDeniedRange(t *testing.T) {
 		noted := strings.Contains(strings.Join(p.Notes, "\n"), "if it leads to 203.0.113.0/25, rule shop/block egress[0]")
 		if noted != want || len(p.Obstacles) > 0 {
 			t.Errorf("port %s: got the notes %q and the obstacles %q; want the range in a note: %t", port, p.Notes, p.Obstacles, want)
+		}
+	}
+}
+
+func TestAllowedQueryOffersTCP(t *testing.T) {
+	const offer = "bulkhead allow shop/web 198.51.100.53 TCP/53"
+	for rules, want := range map[string]bool{"": true, egressTo("ipBlock: {cidr: 198.51.100.53/32}", 53): false} {
+		r := api.PatchRequest{Calls: []api.Call{{Connection: api.Connection{Client: "shop/web", Server: "198.51.100.53", Protocol: "UDP", Port: 53}}}}
+		b, err := New(sourceOf(t, cluster(), webCalls(rules)), &r)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := b.Finish()
+		if err != nil || len(p.Edits) == 0 || slices.Contains(p.Commands, offer) != want {
+			t.Errorf("with the rules %q: got %d edits, the commands %q, %v; want the offer: %t", rules, len(p.Edits), p.Commands, err, want)
 		}
 	}
 }

@@ -162,7 +162,13 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 	if b.request.Deny {
 		return b.Write(b.deny, calls...)
 	}
-	return b.Write(b.Writer.Allow, calls...)
+	if !b.Write(b.Writer.Allow, calls...) {
+		return false
+	}
+	for _, c := range calls {
+		b.offerTCP(c)
+	}
+	return true
 }
 
 // deny is [permit.Writer.Deny], except that a recorded call to a name can be refused before its client has a policy, or a

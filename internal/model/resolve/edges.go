@@ -111,6 +111,9 @@ func ServersOf(view *identity.View, e *flow.Edge) []identity.Peer {
 		if own := view.ResolversOf(firstWorkload(ClientsOf(view, e))); len(own) > 0 {
 			return addrPeers(identity.Peer{Kind: identity.Resolver}, own)
 		}
+		if len(e.Addrs.Items) > 0 { // a DNS server keeps querying them after its container has lost its resolvers
+			return []identity.Peer{view.Peer(e.Addrs.Items[0].What)}
+		}
 	}
 	if e.Server.Kind == identity.Node && e.Port == identity.DNSPort {
 		clients := ClientsOf(view, e)

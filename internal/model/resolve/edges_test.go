@@ -56,3 +56,20 @@ func TestPublishedPortAtResolver(t *testing.T) {
 		t.Errorf("got port %d of %+v, want port 80 of the container", got.Port, got.Servers[0])
 	}
 }
+
+// An edge to "dns" stands for the resolvers that its client has now, or else for the address that it queried.
+func TestClientWithoutResolvers(t *testing.T) {
+	former, current := netip.MustParseAddr("192.0.2.53"), netip.MustParseAddr("192.0.2.54")
+	service := identity.Service{Namespace: "shop", Name: "dns"}
+	for want, resolvers := range map[netip.Addr][]netip.Addr{former: {}, current: {current}} {
+		ix := identity.NewIndex("node")
+		ix.Upsert(identity.Workload{ID: "dns", Namespace: "shop", Name: "dns", Service: service, Resolvers: resolvers})
+		ix.Upsert(identity.Workload{ID: "web", Namespace: "shop", Name: "web", Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.1")}})
+
+		e := flow.Edge{Key: flow.Key{Client: flow.End{Kind: identity.Pod, Service: service}, Server: flow.End{Kind: identity.Resolver}}}
+		e.Addrs.Items = []flow.Seen[netip.Addr]{{What: former}}
+		if got := ServersOf(ix.View(), &e); len(got) != 1 || got[0].Addr != want {
+			t.Errorf("with the resolvers %v: got %v, want %v", resolvers, got, want)
+		}
+	}
+}

@@ -106,7 +106,7 @@ func (f *Facts) stage(m api.ServiceMode, o *Options) (Stage, Action) {
 	}
 	// An enforced job that has ended gets its accepted connections at once: while they are denied, it cannot finish a trial.
 	ended := enforces && m.Workloads == 0
-	if (hasOwn || stage == Enforced || ended) && f.lacksRules(m.Service) {
+	if (hasOwn || stage == Enforced || ended) && f.lacksRules(m.Service) || enforces && f.lacksUpstreams(m.Service) {
 		next = Update
 	}
 	return stage, next
@@ -124,6 +124,10 @@ func (f *Facts) mayShareList(m api.ServiceMode) bool {
 
 // Blockers returns the reasons why a service cannot take its next action.
 func (f *Facts) Blockers(m api.ServiceMode, next Action, o *Options) (out []Blocker) {
+	if next == Update && f.lacksUpstreams(m.Service) {
+		return nil // the step only adds rules, and a restart before it could end all name resolution
+	}
+
 	for _, e := range f.undecided() {
 		if touches(e.Edge, m.Service) {
 			out = append(out, Blocker{Reason: f.describe(e), Commands: f.decisions(e, o), Edge: e.Edge})

@@ -13,8 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/exposure"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/upstream"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -247,8 +247,11 @@ func Split(service string) (namespace, name string) {
 
 // lacksRules reports whether the policies of a service need the step [Update].
 func (f *Facts) lacksRules(service string) bool {
-	return f.lacksAccepted(service) || len(f.upstreamRules(service)) > 0
+	return f.lacksAccepted(service) || f.lacksUpstreams(service)
 }
+
+// lacksUpstreams reports whether a DNS server would lose an upstream if its container restarted with other resolvers.
+func (f *Facts) lacksUpstreams(service string) bool { return len(f.upstreamRules(service)) > 0 }
 
 // upstreamRules describes the rules that a DNS server lacks for its upstreams. No effect shows them, because they change no
 // verdict yet.
@@ -256,7 +259,7 @@ func (f *Facts) upstreamRules(service string) (out []api.ProposedRule) {
 	for _, c := range f.Review.Upstreams {
 		if c.Client == service {
 			out = append(out, api.ProposedRule{
-				Service: service, Direction: policy.Egress.String(), Basis: api.BasisInferred, Reason: "upstream", Text: upstream.Reason,
+				Service: service, Direction: policy.Egress.String(), Basis: api.BasisInferred, Reason: "upstream", Text: reasons.UpstreamText,
 				Peer: c.Server, Ports: []string{fmt.Sprint(c.Protocol, "/", c.Port)}, Evidence: []api.Connection{c},
 			})
 		}

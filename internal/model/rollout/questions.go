@@ -40,7 +40,7 @@ func (r *Run) decideService(ctx context.Context, plan *Plan, s *Service) error {
 		}
 		s.Next = Revise
 	}
-	if s.Next == "" {
+	if s.Next == "" || s.Next == Update && r.Facts.lacksUpstreams(s.Name) {
 		return nil
 	}
 	required, err := r.raiseAll(ctx, plan, s.Name)

@@ -25,6 +25,9 @@ const Annotation = "bulkhead.dev/reasons"
 // Declared is the name of the reason for a call that a manifest declares, and that may never have happened.
 const Declared = "declared"
 
+// UpstreamText explains the rule for an upstream of a DNS server.
+const UpstreamText = "An upstream of this resolver. It stays allowed if the container's own resolvers change."
+
 // Reason is why a permission exists. The zero value stands for one that was observed or written by hand.
 type Reason struct {
 	Basis string // api.BasisInferred, api.BasisAccepted or api.BasisWider

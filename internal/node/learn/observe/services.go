@@ -20,19 +20,15 @@ func (ob *Observer) ServiceSnapshot(view *identity.View, edges []flow.Edge) dire
 		LacksNamespace: ob.hooks.Manifests.LacksNamespace,
 		HasPolicy:      current.HasPolicy,
 	}
-	var queried []identity.Service
 	for i := range edges {
 		e := &edges[i]
-		if e.IsQuery() && e.Allowed() {
-			queried = append(queried, e.Server.Service)
-		}
 		for _, end := range []flow.End{e.Client, e.Server} {
 			if end.Kind == identity.Pod {
 				history.LastCalls[end.Service] = ordered.Later(history.LastCalls[end.Service], ordered.Later(e.Last, e.Decision.At))
 			}
 		}
 	}
-	return directory.Snapshot{View: view, Queried: queried, Named: current.NamedServices(history.Now), History: history}
+	return directory.Snapshot{View: view, Queried: flow.Queried(edges), Named: current.NamedServices(history.Now), History: history}
 }
 
 // services returns the directory that tells which ends of the cluster's edges are gone.

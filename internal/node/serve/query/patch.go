@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -177,10 +178,11 @@ func (q *Service) patchEdge(b *patch.Builder, r *api.PatchRequest, a *alert.Aler
 		return
 	}
 	named := permit.CallsOf(view, c)
-	if d := b.Writer.Result().EvaluateSide(view, withoutNames(c), policy.Egress); r.Deny && (d.Verdict == policy.Allow || d.Rule != "") {
-		c = withoutNames(c) // its address decides, and only Allow rules may have names
+	calls := slices.Clone(named)                              // write completes them
+	if r.Deny && addressDecides(b.Writer.Result(), view, c) { // only Allow rules may have names
+		c = withoutNames(c)
+		calls = permit.CallsOf(view, c)
 	}
-	calls := permit.CallsOf(view, c)
 	if len(calls) == 0 {
 		b.Obstaclef("%s: no backend is known behind that port", name)
 		return
@@ -221,6 +223,12 @@ func patchLookup(b *patch.Builder, r *api.PatchRequest, a *alert.Alert) {
 	if err := b.DecideNamed(call); err != nil {
 		b.Obstaclef("%s: %v", a.Server.Name, err)
 	}
+}
+
+// addressDecides reports whether a connection is allowed, or meets a Deny rule, regardless of the names of its server.
+func addressDecides(set *policy.Set, view *identity.View, c policy.Connection) bool {
+	d := set.EvaluateSide(view, withoutNames(c), policy.Egress)
+	return d.Verdict == policy.Allow || d.Rule != ""
 }
 
 func withoutNames(c policy.Connection) policy.Connection {
