@@ -67,6 +67,7 @@ type edge struct {
 	Port                     int
 	Names                    []string
 	Denied                   int
+	AppProtocol              string
 }
 
 type protectStep struct {

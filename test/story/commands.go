@@ -81,7 +81,7 @@ var commands = []*action{
 	{name: "release", weight: 4, apt: (*generator).restrictsLookups, take: (*player).deployRelease, draw: func(g *generator) []string {
 		s, other := g.service(), g.service()
 		release := g.pick(s.id+" rename", s.id+" rename", s.id+" "+other.id, s.id+" "+outsideNames[0], "shop/web "+g.pick(outsideNames...))
-		return g.only(!s.job && !s.resolves, "release "+release+g.rules())
+		return g.only(!s.job && !s.resolves && !s.recurses, "release "+release+g.rules())
 	}},
 	{name: "release-hook", weight: 3, draw: func(g *generator) []string {
 		server := g.pick("shop/db", "shop/db", outsideNames[0])
@@ -104,7 +104,7 @@ var commands = []*action{
 		return []string{g.pick(g.command("", "exposure %s", g.spell(g.anyService().id, "")), g.command(g.project(), "exposure"), g.command("", "exposure"))}
 	}},
 	{name: "list", weight: 2, draw: func(g *generator) []string {
-		return []string{g.command(g.project(), "%s", g.pick("mode", "mode", "alerts", "graph", "policy get"))}
+		return []string{g.command(g.project(), "%s", g.pick("mode", "mode", "alerts", "graph", "policy get", "names"))}
 	}},
 
 	// follow VERB N: run the Nth latest printed command that has this verb

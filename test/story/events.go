@@ -13,7 +13,7 @@ import (
 
 // events are what happens to the application. The comments show their steps.
 var events = []*action{
-	// deploy SERVICE [tier=T] [job] [stateful] [published] [resolver] [shares=SERVICE] [host=N] [cookie=HEX]
+	// deploy SERVICE [tier=T] [job] [stateful] [published] [resolver] [recursor] [shares=SERVICE] [host=N] [cookie=HEX]
 	{name: "deploy", weight: 2, take: (*player).deploy, draw: func(g *generator) []string {
 		id := g.pick("shop/new", "ops/web", "ops/api") // a future pod, or one with the labels of another namespace's
 		return []string{"deploy " + id + " tier=front", "calls " + id + " shop/db 5432", "traffic " + id}
@@ -116,6 +116,8 @@ func (p *player) deploy(args []string) {
 			s.published = true
 		case "resolver":
 			s.resolves = true
+		case "recursor":
+			s.recurses = true
 		case "host":
 			s.host = p.hostNumbered(value)
 		case "cookie":
@@ -224,6 +226,7 @@ func (p *player) makeCalls(t *turn, calls []call) {
 	t.sent = p.send(calls, t.before)
 	t.after = p.observeAgain(t.before, filter(calls, call.byName))
 	p.awaitRecords(t)
+	p.awaitRecursor(t)
 }
 
 // awaitRecords waits until Bulkhead has recorded the connections of a turn, so that the next step does not depend on

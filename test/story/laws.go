@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 )
@@ -111,7 +112,7 @@ func (k *checker) denialsAreListed(t *turn) {
 	}
 	for _, x := range sortedCalls(k.blocked) {
 		stillBlocked := t.before.verdicts[x].passes == no && t.after.verdicts[x].passes == no
-		if !x.inProject(c.project()) || !stillBlocked || !isService(x.client) || x.port == dnsPort {
+		if !x.inProject(c.project()) || !stillBlocked || !isService(x.client) || x.protocol() == "UDP" {
 			continue
 		}
 		if isName(x.server) {
@@ -134,6 +135,7 @@ func (k *checker) observedCallsPass(t *turn) {
 		k.require(t, "container-starts", false, "%v", t.refused)
 	}
 	k.upstreamsGetRules(t)
+	k.resolversStayWhole(t)
 	for _, x := range sortedCalls(k.observed) {
 		passed, sent := t.sent[x]
 		v := t.after.verdicts[x]
@@ -243,6 +245,9 @@ func (k *checker) staysInProject(t *turn) {
 		k.require(t, "changes", x.inProject(project) || viaResolver, "%v: got %v, want %v as before", x, t.after.verdicts[x], t.before.verdicts[x])
 	}
 
+	if c.verb == "names" && c.code == 0 && !k.team {
+		k.namesAreListed(t)
+	}
 	lists := c.plainProtect() || c.verb == "exposure" || c.verb == "mode"
 	if !lists || len(c.args) > 0 || c.stdout == "" {
 		return
@@ -257,6 +262,25 @@ func (k *checker) staysInProject(t *turn) {
 	for _, s := range k.running() {
 		if s.project == project && k.isKnown(s) {
 			k.require(t, "lists-own", slices.Contains(listed, s), "it does not list %s", s.id)
+		}
+	}
+}
+
+// namesAreListed is the part of law 10 about "names": it lists all names of the project's workloads, and no others.
+func (k *checker) namesAreListed(t *turn) {
+	type row struct{ Workload, Name string }
+	var got, all []row
+	must(json.Unmarshal([]byte(t.command.stdout), &got))
+	t.command.host.get("/v1/names", &all)
+
+	for _, r := range all {
+		_, name, _ := strings.Cut(r.Workload, "/")
+		owner := find(k.running(), func(s *service) bool {
+			return slices.ContainsFunc(s.pods, func(p *pod) bool { return p.name == name }) && (k.compose || strings.HasPrefix(r.Workload, s.project+"/"))
+		})
+		if owner != nil {
+			listed := slices.Contains(got, r)
+			k.require(t, "lists-names", listed == (owner.project == t.command.project()), "%s of %s is listed: %t", r.Name, owner.id, listed)
 		}
 	}
 }

@@ -12,7 +12,7 @@ import (
 // A call is one cell of the matrix. An end is the ID of a service or an outside address, and a server may be a DNS name.
 type call struct {
 	client, server string
-	port           int // of TCP; dnsPort is that of UDP, and lookup stands for a query for the server's name
+	port           int // of TCP; dnsPort and recursorPort are those of UDP, and lookup stands for a query for the server's name
 }
 
 const lookup = 0
@@ -29,7 +29,7 @@ func (c call) protocol() string {
 	switch c.port {
 	case lookup:
 		return "lookup"
-	case dnsPort:
+	case dnsPort, recursorPort:
 		return "UDP"
 	}
 	return "TCP"
@@ -40,7 +40,7 @@ func (c call) portWord() string {
 	switch c.port {
 	case lookup:
 		return "lookup"
-	case dnsPort:
+	case dnsPort, recursorPort:
 		return fmt.Sprint("UDP/", c.port)
 	}
 	return fmt.Sprint(c.port)
@@ -166,8 +166,11 @@ func (w *world) calls() (out []call) {
 		for _, name := range names {
 			out = append(out, call{s.id, name, lookup}, call{s.id, name, outsidePort})
 		}
-		if s.resolves {
+		if s.resolves || s.recurses {
 			out = append(out, call{s.id, w.families()[0].router, dnsPort})
+		}
+		if recursor := find(w.running(), func(s *service) bool { return s.recurses }); s.resolves && recursor != nil {
+			out = append(out, call{s.id, recursor.id, recursorPort})
 		}
 	}
 	return out

@@ -23,13 +23,15 @@ type memory struct {
 	history   []*change          // those that are not undone, the latest last (law 3)
 
 	resolvedBy  map[call]netip.Addr // the resolver of the client when a call last passed (law 7)
+	overTCP     map[call]bool       // the queries that could be repeated over TCP (law 7)
 	withoutRule map[call]bool       // a resolver's upstreams that only the built-in rule allows (law 7)
 
-	firstCall time.Time       // when the first turn that sent packets began
-	changed   bool            // there is something to undo
-	temporary bool            // a rule that expires was written
-	trials    map[string]bool // the services for which one was started
-	audited   bool            // every call was tried, so lists of denials are cut short
+	recognized bool            // Bulkhead has identified the queries to the recursor
+	firstCall  time.Time       // when the first turn that sent packets began
+	changed    bool            // there is something to undo
+	temporary  bool            // a rule that expires was written
+	trials     map[string]bool // the services for which one was started
+	audited    bool            // every call was tried, so lists of denials are cut short
 
 	asked map[string]question // by ID; a command that was printed long ago may answer any of them
 }
@@ -44,7 +46,7 @@ func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
 		byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
-		asked: map[string]question{}, withoutRule: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedIn: map[call]int{},
+		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedIn: map[call]int{},
 	}
 }
 
@@ -220,6 +222,7 @@ func (p *player) remember(t *turn) {
 		for _, c := range p.upstreamsWithoutRule(t.after) {
 			p.withoutRule[c] = true
 		}
+		p.overTCP = p.passingOverTCP(t.after)
 	}
 
 	c := t.command

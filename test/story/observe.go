@@ -115,14 +115,16 @@ func (w *world) explain(c call) explanation {
 	return w.explainOn(cmp.Or(w.service(c.client), w.service(c.server)).host, c) // the client's host knows its lookups
 }
 
-func (w *world) explainOn(h *host, c call) (x explanation) {
+func (w *world) explainOn(h *host, c call) explanation { return w.explainOver(h, c, c.protocol()) }
+
+func (w *world) explainOver(h *host, c call, protocol string) (x explanation) {
 	name := func(end string) string {
 		if s := w.service(end); s != nil {
 			return w.stored(s)
 		}
 		return end
 	}
-	must(h.request("/v1/explain", object{"client": name(c.client), "server": name(c.server), "protocol": c.protocol(), "port": c.port}, &x))
+	must(h.request("/v1/explain", object{"client": name(c.client), "server": name(c.server), "protocol": protocol, "port": c.port}, &x))
 	return x
 }
 

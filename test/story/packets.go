@@ -90,6 +90,11 @@ func (w *world) queries(c call) []*probe {
 		p.to = netip.AddrPortFrom(netip.MustParseAddr(c.server), dnsPort)
 		return []*probe{p}
 	}
+	if c.port == recursorPort {
+		p := w.queryFor(c, outsideNames[0])
+		p.to = netip.AddrPortFrom(w.newest(c.server).addrs[0], recursorPort)
+		return []*probe{p}
+	}
 	if !isName(c.server) {
 		return nil
 	}

@@ -47,6 +47,10 @@ var parts = []part{
 	{"resolver", 0.25, func(g *generator) []string {
 		id := g.pick("shop", "ops") + "/dns"
 		steps := []string{"deploy " + id + " tier=infra resolver", fmt.Sprint("calls ", id, " ", g.families()[0].router, " UDP/53")}
+		if g.chance(0.5) {
+			steps = append(steps, "deploy shop/rec tier=infra recursor",
+				fmt.Sprint("calls ", id, " shop/rec UDP/", recursorPort), fmt.Sprint("calls shop/rec ", g.families()[0].router, " UDP/53"))
+		}
 		return append(steps, "use-resolver", "restart shop/web", "restart shop/db")
 	}},
 }

@@ -13,10 +13,11 @@ import (
 
 // The ports of the calls. Every container listens on both of its ports, and every outside host on its one.
 const (
-	webPort     = 8080
-	dataPort    = 5432
-	outsidePort = 443
-	dnsPort     = 53
+	webPort      = 8080
+	dataPort     = 5432
+	outsidePort  = 443
+	dnsPort      = 53
+	recursorPort = 5335 // of a DNS server that only the application's resolver queries
 )
 
 const gossipPort = "7946"
@@ -54,6 +55,7 @@ type service struct {
 	pods          []*pod
 
 	job, stateful, published, resolves bool
+	recurses                           bool // it answers on recursorPort
 	hook                               bool // its Job belongs to a release instead of a CronJob
 
 	shares *service // it has no network of its own, and uses this service's
@@ -206,6 +208,9 @@ func (w *world) startPod(s *service) error {
 	}
 	if s.resolves {
 		w.zone.serve(p.space, netip.AddrPortFrom(p.addrs[0], w.resolverPort()))
+	}
+	if s.recurses {
+		w.zone.serve(p.space, netip.AddrPortFrom(p.addrs[0], recursorPort))
 	}
 	return nil
 }
