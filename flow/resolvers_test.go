@@ -47,3 +47,29 @@ func TestResolverKeepsItsUpstream(t *testing.T) {
 		}
 	}
 }
+
+// The same upstream is "dns" before a restart, and an outside host after it.
+func TestUpstreamGetsOneRule(t *testing.T) {
+	router := netip.MustParseAddr("192.0.2.1")
+	service := identity.Service{Namespace: "shop", Name: "dns"}
+	ix := identity.NewIndex("node")
+	ix.Upsert(identity.Workload{
+		ID: "dns", Namespace: "shop", Name: "dns", Service: service, Labels: labelsOf("app=dns"), Local: true,
+		Addrs: []netip.Addr{netip.MustParseAddr("10.1.0.53")},
+	})
+
+	own := End{Kind: identity.Pod, Service: service}
+	edge := func(client, server End, port uint16) Edge {
+		return Edge{Key: Key{client, server, identity.UDP, port}, AtClient: Tally{Allowed: 1}, Application: Application{Name: "DNS"}}
+	}
+	before := edge(own, End{Kind: identity.Resolver}, 53)
+	before.Addrs.Items = []Seen[netip.Addr]{{What: router}}
+	edges := []Edge{before, edge(own, End{Addr: router}, 53), edge(End{Kind: identity.Node}, own, 5335)}
+
+	if got := Upstreams(ix.View(), edges); len(got) != 2 || got[0].Server != got[1].Server {
+		t.Fatalf("got the upstreams %v, want %s twice", got, router)
+	}
+	if rules := Suggest(edges, ix.View(), Options{})[0].Policy.Spec.Egress; len(rules) != 1 || len(rules[0].Peers) != 1 || len(rules[0].Ports) != 2 {
+		t.Errorf("got the rules %+v, want one for UDP and TCP", rules)
+	}
+}

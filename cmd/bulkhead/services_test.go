@@ -436,6 +436,19 @@ func TestProjectLimitsCommands(t *testing.T) {
 	h.expect("undo -n shop --yes", 0, "is undone")
 }
 
+func TestProjectHasThePoliciesOfServicesThatDoNotRun(t *testing.T) {
+	h := hostInAllStates(t, true)
+	for name, selector := range map[string]string{
+		"also-stopped": "matchExpressions: [{key: bulkhead.dev/service, operator: In, values: [blog-hub, shop-between]}]",
+		"only-future":  "matchLabels: {com.docker.compose.project: shop, com.docker.compose.service: later}",
+	} {
+		h.write("p.yaml", "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: "+name+"}, spec: {podSelector: {"+selector+"}}}")
+		h.must("policy apply -f DIR/p.yaml --yes")
+	}
+	h.expect("policy get -n shop", 0, "also-stopped", "only-future")
+	h.expect("policy get -n blog", 0, "also-stopped", "!only-future")
+}
+
 // BenchmarkCommands runs commands against 5,000 services. It alternates with a daemon that lists no services to the
 // command line, and reports the ratio of both times.
 func BenchmarkCommands(b *testing.B) {

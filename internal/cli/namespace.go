@@ -159,7 +159,19 @@ func (env *Env) concernsNamespace(p *api.Policy) bool {
 	case p.Namespace == "" && env.projects(env.only).IsProject(env.only):
 		return len(p.Selects) == 0 || env.InNamespace(selects...)
 	}
-	return p.Namespace == "" || env.InNamespace(p.Namespace+"/"+p.Name) || env.InNamespace(selects...)
+	if p.Namespace == "" || env.InNamespace(p.Namespace+"/"+p.Name) || env.InNamespace(selects...) {
+		return true
+	}
+	return len(selects) == 0 && env.projects(env.only).IsProject(env.only) && selectedProject(p) == env.only
+}
+
+// selectedProject returns the project whose label a policy selects, or "".
+func selectedProject(p *api.Policy) string {
+	list, err := policy.Parse(p.Name, []byte(p.YAML))
+	if err != nil || len(list) != 1 {
+		return ""
+	}
+	return directory.Project(list[0].Spec.PodSelector.MatchLabels)
 }
 
 // CheckWithinNamespace refuses a change that reaches beyond the namespace or project of --namespace, other than at the

@@ -181,3 +181,33 @@ func TestTunnelDecidesInMesh(t *testing.T) {
 		}
 	}
 }
+
+// A DNS server may go for weeks without a response that is too long for UDP.
+func TestQueriesOverUDPKeepTCP(t *testing.T) {
+	const text = `{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: a, namespace: shop},
+spec: {podSelector: {matchLabels: {app: a}}, ingress: [{ports: [{port: 5335, protocol: UDP}, {port: 5335}]}]}}`
+	now := time.Now()
+	ix := identity.NewIndex("")
+	for _, name := range modeltest.Services {
+		ix.Upsert(modeltest.Workload(name))
+	}
+
+	for application, want := range map[string]int{"DNS": 0, "": 1} {
+		e := edgeOf("shop/b", "shop/a", 5335, now)
+		e.Protocol, e.Application.Name = identity.UDP, application
+		x, err := Of(&Input{
+			State:   stateOf(t, ix.View(), modeltest.Set(t, text)),
+			Edges:   []flow.Edge{e},
+			Counted: func(policy.Key) *api.PolicyStats { return &api.PolicyStats{Since: now.Add(-48 * time.Hour)} },
+			Now:     now,
+		}, api.ExposureRequest{Policies: true, Idle: "24h"})
+
+		got := 0
+		for _, p := range x.Policies {
+			got += len(slices.DeleteFunc(p.Parts, func(x api.ExcessPart) bool { return x.UnusedSince == nil }))
+		}
+		if err != nil || got != want {
+			t.Errorf("protocol %q: got %d unused parts, %v; want %d", application, got, err, want)
+		}
+	}
+}

@@ -63,7 +63,8 @@ func TestClientWithoutResolvers(t *testing.T) {
 	service := identity.Service{Namespace: "shop", Name: "dns"}
 	for want, resolvers := range map[netip.Addr][]netip.Addr{former: {}, current: {current}} {
 		ix := identity.NewIndex("node")
-		ix.Upsert(identity.Workload{ID: "dns", Namespace: "shop", Name: "dns", Service: service, Resolvers: resolvers})
+		ix.Upsert(identity.Workload{ID: "dns", Namespace: "shop", Name: "dns", Service: service, Resolvers: resolvers,
+			Local: true, Addrs: []netip.Addr{netip.MustParseAddr("10.88.0.2")}})
 		ix.Upsert(identity.Workload{ID: "web", Namespace: "shop", Name: "web", Resolvers: []netip.Addr{netip.MustParseAddr("192.0.2.1")}})
 
 		e := flow.Edge{Key: flow.Key{Client: flow.End{Kind: identity.Pod, Service: service}, Server: flow.End{Kind: identity.Resolver}}}
