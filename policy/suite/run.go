@@ -97,7 +97,7 @@ func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 	}
 	if to == nil {
 		if to, err = c.Find(server, from); errors.Is(err, ErrUnknown) && c.isHostName(server) {
-			to = []Member{{Addrs: worldAddrs, Host: strings.ToLower(strings.TrimSuffix(server, "."))}}
+			to = []Member{{Addrs: hostAddrs, Host: strings.ToLower(strings.TrimSuffix(server, "."))}}
 		} else if err != nil {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}

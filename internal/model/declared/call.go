@@ -63,7 +63,7 @@ type Outside struct {
 
 // Host returns the outside host with a DNS name.
 func Host(name string) Outside {
-	return Outside{Peer: policy.Peer{DNSName: name}, Sample: identity.Peer{Addr: resolve.SomeWorld}, Lookup: name}
+	return Outside{Peer: policy.Peer{DNSName: name}, Sample: identity.Peer{Addr: resolve.SomeHost}, Lookup: name}
 }
 
 // World returns all outside addresses.

@@ -45,10 +45,13 @@ func peersOf(view *identity.View, e *flow.Edge, end flow.End, seen flow.Earliest
 	for _, a := range e.Addrs.Items {
 		out = append(out, identity.Peer{Kind: identity.World, Addr: a.What})
 	}
-	if len(out) == 0 { // an unowned address represents all outside hosts
-		out = append(out, identity.Peer{Kind: identity.World, Addr: SomeWorld})
+	switch {
+	case len(out) > 0:
+		return out
+	case end.Name != "":
+		return []identity.Peer{{Kind: identity.World, Addr: SomeHost}}
 	}
-	return out
+	return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}} // an unowned address represents all outside hosts
 }
 
 // memberPeers returns the observed workloads of a service if all of them are known and still exist, else its current
@@ -75,6 +78,10 @@ func memberPeers(view *identity.View, service identity.Service, seen flow.Earlie
 
 // SomeWorld is an unowned external address (RFC 5737).
 var SomeWorld = netip.MustParseAddr("203.0.113.1")
+
+// SomeHost stands for the unknown address of a DNS name, and is never contacted. It is a former address of example.com,
+// because lists of denied ranges often have those for documentation, to which no real name leads.
+var SomeHost = netip.MustParseAddr("93.184.216.34")
 
 // PodPeer returns a workload as a peer.
 func PodPeer(w *identity.Workload) identity.Peer {

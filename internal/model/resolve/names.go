@@ -160,5 +160,5 @@ func Host(view *identity.View, name string) (peers []identity.Peer, names []stri
 	if err != nil || view.Remembered(identity.Service{Namespace: policy.DefaultNamespace, Name: name}) != nil {
 		return nil, nil
 	}
-	return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}}, []string{name}
+	return []identity.Peer{{Kind: identity.World, Addr: SomeHost}}, []string{name}
 }

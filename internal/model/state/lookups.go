@@ -101,9 +101,9 @@ func (s *State) RuleAfterLookup(w *identity.Workload, name string) string {
 	}
 
 	c := policy.Connection{Client: resolve.PodPeer(w), Protocol: identity.TCP, Port: call.Port, Names: []string{name}}
-	c.Server = identity.Peer{Kind: identity.World, Addr: resolve.SomeWorld}
+	c.Server = identity.Peer{Kind: identity.World, Addr: resolve.SomeHost}
 	if c.Client.Addr.Is6() {
-		c.Server.Addr = someWorld6
+		c.Server.Addr = someHost6
 	}
 	if d := s.Lasting().Policies.Set.EvaluateSide(s.View, c, policy.Egress); d.Verdict == policy.Deny {
 		return d.Rule
@@ -111,5 +111,5 @@ func (s *State) RuleAfterLookup(w *identity.Workload, name string) string {
 	return ""
 }
 
-// someWorld6 is an unowned external address (RFC 3849).
-var someWorld6 = netip.MustParseAddr("2001:db8::1")
+// someHost6 is the counterpart of [resolve.SomeHost] in IPv6.
+var someHost6 = netip.MustParseAddr("2606:2800:220:1:248:1893:25c8:1946")
