@@ -36,9 +36,16 @@ type Upstream struct {
 	Server End // that of the edge, but an address instead of "dns"
 }
 
-// Upstreams returns the upstreams of all DNS servers.
+// Upstreams returns the upstreams of all DNS servers, except for those that a user has refused.
 func Upstreams(v *identity.View, edges []Edge) (out []Upstream) {
 	resolvers := directory.Resolvers(v, Queried(edges))
+	refused := map[Key]bool{}
+	for i := range edges {
+		if e := &edges[i]; e.Refused() {
+			refused[e.Key] = true
+		}
+	}
+
 	for i := range edges {
 		e := &edges[i]
 		if e.Client.Kind != identity.Pod || resolvers[e.Client.Service] == nil || !e.Allowed() {
@@ -53,7 +60,9 @@ func Upstreams(v *identity.View, edges []Edge) (out []Upstream) {
 			out = append(out, Upstream{e, e.Server})
 		default:
 			for _, end := range hostEnds(queriedAddrs(v, e)) {
-				out = append(out, Upstream{e, end})
+				if !refused[Key{e.Client, end, e.Protocol, e.Port}] {
+					out = append(out, Upstream{e, end})
+				}
 			}
 		}
 	}

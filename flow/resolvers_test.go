@@ -3,6 +3,7 @@ package flow
 import (
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -71,5 +72,10 @@ func TestUpstreamGetsOneRule(t *testing.T) {
 	}
 	if rules := Suggest(edges, ix.View(), Options{})[0].Policy.Spec.Egress; len(rules) != 1 || len(rules[0].Peers) != 1 || len(rules[0].Ports) != 2 {
 		t.Errorf("got the rules %+v, want one for UDP and TCP", rules)
+	}
+
+	edges[1].Decision.At = time.Now()
+	if got := Upstreams(ix.View(), edges); len(got) > 0 {
+		t.Errorf("after its refusal: got the upstreams %v, want none", got)
 	}
 }

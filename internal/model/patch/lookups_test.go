@@ -264,3 +264,26 @@ func TestAllowedQueryOffersTCP(t *testing.T) {
 		}
 	}
 }
+
+// After a restart with other resolvers, a rule that the user has removed must not come back.
+func TestFormerResolverNeedsNoRule(t *testing.T) {
+	service := identity.Service{Namespace: "shop", Name: "web"}
+	own := flow.End{Kind: identity.Pod, Service: service}
+	edge := func(client, server flow.End) flow.Edge {
+		return flow.Edge{Key: flow.Key{Client: client, Server: server, Protocol: identity.UDP, Port: 53}, AtClient: flow.Tally{Allowed: 1}}
+	}
+	edges := []flow.Edge{edge(own, flow.End{Kind: identity.Resolver}), edge(flow.End{Kind: identity.Node}, own)}
+	edges[0].Addrs.Items = []flow.Seen[netip.Addr]{{What: addrs("192.0.2.53")[0]}}
+
+	for resolver, want := range map[string]int{"192.0.2.53": 2, "192.0.2.54": 0} {
+		ix := identity.NewIndex("n1")
+		ix.Upsert(identity.Workload{
+			ID: "web", Namespace: "shop", Name: "web-1", Service: service, Labels: identity.Labels{"app": "web"}, Local: true,
+			Addrs: addrs("10.0.0.2"), Resolvers: addrs(resolver),
+		})
+		s := sourceOf(t, ix.View(), webCalls()).State
+		if got := UpstreamsWithoutRule(s.View, edges, s.World().Judge); len(got) != want {
+			t.Errorf("with the resolver %s: got %v, want %d queries", resolver, got, want)
+		}
+	}
+}

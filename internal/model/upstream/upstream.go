@@ -59,6 +59,10 @@ func Queries(view *identity.View, edges []flow.Edge) (out []Query) {
 		}
 
 		for _, client := range seen.Clients {
+			// Once the container has other resolvers, the query is an ordinary call, which a user may have denied or pruned.
+			if e.Server.Kind == identity.Resolver && !view.IsResolverOf(client.Workload, u.Server.Addr) {
+				continue
+			}
 			call := permit.Call{
 				Client: permit.EndOf(view, client, 0, nil), Server: server, Port: e.Port,
 				Only: []policy.Direction{policy.Egress}, Own: true,
