@@ -109,7 +109,7 @@ func Check(m *Manifests, w *World, o Options) (*Report, error) {
 
 	// Facts come first, so that a call is a hint only if nothing else declares it.
 	named := c.named()
-	all := slices.Concat(named, c.lookups(named), c.routed(), c.published(), c.observed(), c.implied())
+	all := slices.Concat(named, c.lookups(named), c.upstreams(), c.routed(), c.published(), c.observed(), c.implied())
 	for _, hints := range []bool{false, true} {
 		for _, d := range all {
 			if d.hint == hints {

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli/release"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
@@ -103,6 +104,30 @@ func TestLookupsOfRecords(t *testing.T) {
 		want := "bulkhead allow shop/web " + record + " lookup"
 		if got := check(t, web(setting), lookupList("app: web", host), release.Options{}).Hints; len(got) != 1 || got[0].Commands[0] != want {
 			t.Errorf("%s with its host listed: got hints %v, want one with %s", setting, got, want)
+		}
+	}
+}
+
+// No real name leads to a range for documentation, which lists of bogons include.
+func TestNameBesideDeniedBogons(t *testing.T) {
+	now := closed("wall", "egress: [{action: Deny, to: [{ipBlock: {cidr: 203.0.113.0/24}}]}, {to: [{dnsName: new.corp.example}]}]")
+	if got := summary(check(t, web("DB_URL=postgres://new.corp.example:5432/shop"), now, release.Options{})); got != "" {
+		t.Errorf("got %q, want no finding", got)
+	}
+}
+
+func TestUpstreamWithoutRule(t *testing.T) {
+	const wall = "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: wall, namespace: default}, " +
+		"spec: {podSelector: {}, policyTypes: [Egress]}}\n"
+	query := api.Connection{Client: "default/shop-dns", Server: "192.0.2.53", Protocol: "UDP", Port: 53}
+	for setting, want := range map[string]string{
+		"dns: 127.0.0.1":  "dns>192.0.2.53:53",
+		"dns: 192.0.2.53": "",
+		"":                "dns>192.0.2.53:53?",
+	} {
+		next := "name: shop\nservices: {dns: {" + setting + "}}\n"
+		if got := summary(checkIn(t, next, wall, release.Options{}, func(w *release.World) { w.AddUpstream(query) })); got != want {
+			t.Errorf("with {%s}: got %q, want %q", setting, got, want)
 		}
 	}
 }

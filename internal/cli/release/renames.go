@@ -31,9 +31,12 @@ func (c *checker) checkReplaced(w *identity.Workload, isOpen bool) {
 			continue
 		}
 		wasIsolated := len(c.before.own(old, policy.Ingress))+len(c.before.own(old, policy.Egress)) > 0
-		if isOpen && wasIsolated || c.lostLookups(old, w) != nil {
+		if isOpen && wasIsolated {
 			c.unknowns.add(declared.UnknownRename, w.Service.String(), fmt.Sprintf(
 				"it may replace %s, whose policy does not select it; give it such a policy first", c.words.Service(old.Service)))
+		} else if p := c.lostLookups(old, w); p != nil {
+			c.unknowns.add(declared.UnknownRename, w.Service.String(), fmt.Sprintf(
+				"it may replace %s, whose lookups %s restricts; make that policy select it first", c.words.Service(old.Service), p.Key()))
 		} else if p := c.lostDenial(old, w); p != nil {
 			c.unknowns.add(declared.UnknownRename, w.Service.String(), fmt.Sprintf(
 				"it may replace %s, for which %s denies a call; make that policy match it first", c.words.Service(old.Service), p.Key()))

@@ -57,6 +57,44 @@ func (c *checker) containerLookups(needsNames map[identity.Service]bool) (out []
 	return out
 }
 
+// upstreams returns the queries of the release's DNS servers that pass only while their containers keep their resolvers.
+// They are facts if the "dns" setting names others, and hints if the input does not show the resolvers.
+func (c *checker) upstreams() (out []dependency) {
+	for _, query := range c.world.upstreams {
+		client, _ := identity.ParseService(query.Client)
+		server, _ := identity.ParseService(query.Server)
+		addr, _ := netip.ParseAddr(query.Server)
+		protocol, err := identity.ParseProtocol(query.Protocol)
+		if err != nil || !slices.Contains(c.deployed, client) || len(c.after.workloads[client]) == 0 {
+			continue
+		}
+
+		d := dependency{ports: on(protocol, query.Port), reason: "It is an upstream, and passes only while it is a resolver of the container."}
+		d.ends.Client = c.after.workloads[client][0]
+		switch {
+		case addr.IsValid():
+			d.ends.Outside = declared.Block(identity.Single(addr))
+		case len(c.after.workloads[server]) > 0:
+			d.ends.Server = c.after.workloads[server][0]
+		default:
+			continue
+		}
+
+		var resolvers []string
+		for _, container := range c.release.containers {
+			if container.Service == client {
+				resolvers = container.Resolvers
+			}
+		}
+		stays := func(a string) bool { return a == query.Server || d.ends.Server != nil && c.serviceAt(a) == server }
+		if !slices.ContainsFunc(resolvers, stays) {
+			d.hint = len(resolvers) == 0
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
 // podLookups returns the dependencies of a pod on the pods behind those of some DNS Services that it queries.
 func (s *state) podLookups(pod *corev1.Pod, client identity.Service, fronts []identity.KubeService) (out []dependency) {
 	for i := range fronts {

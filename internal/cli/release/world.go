@@ -18,9 +18,10 @@ type World struct {
 	content
 	controllers map[string]string // by IngressClass or Gateway
 	observed    []api.Edge
-	stateless   bool            // nothing is known of the services that run
-	remembered  map[string]bool // the services that have run
-	published   map[string]bool // the ports that are published, by the ID of their question
+	upstreams   []api.Connection // see [api.Review.Upstreams]
+	stateless   bool             // nothing is known of the services that run
+	remembered  map[string]bool  // the services that have run
+	published   map[string]bool  // the ports that are published, by the ID of their question
 
 	unneeded callSet // the running workloads declare them and never made them, or make them under other names
 	refused  callSet // in review
@@ -176,6 +177,7 @@ func (w *World) loadModes(ctx context.Context, c *api.Client) error {
 
 func (w *World) loadReview(ctx context.Context, c *api.Client) error {
 	review, err := c.Review(ctx)
+	w.upstreams = review.Upstreams
 	for _, d := range review.Unseen {
 		d.Reason = ""
 		w.unneeded[d] = true
