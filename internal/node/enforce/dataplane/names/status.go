@@ -2,9 +2,11 @@ package names
 
 import (
 	"fmt"
+	"net/netip"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/flow"
+	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -13,6 +15,7 @@ func (t *Tracker) Rows() (out []api.Name) {
 	t.mu.Lock()
 	entries := t.entries
 	t.mu.Unlock()
+	denied := t.scope.Spec().Sides.Egress.Denied
 	for _, k := range t.known.Known(false) {
 		row := api.Name{
 			Workload:   t.scope.String(),
@@ -27,13 +30,29 @@ func (t *Tracker) Rows() (out []api.Name) {
 			row.Service = me.Service.String()
 		}
 		for _, e := range entries {
-			if policy.MatchesName(e.Name, k.Name) {
+			if policy.MatchesName(e.Name, k.Name) && !isDenied(denied, k.Addr, e) {
 				row.Opens = append(row.Opens, opensText(e))
 			}
 		}
 		out = append(out, row)
 	}
 	return out
+}
+
+// isDenied reports whether a Deny rule takes all ports of an entry from an address.
+func isDenied(denied policy.List, a netip.Addr, e policy.NameEntry) bool {
+	for d := range denied.Around(a) {
+		covers := d.Protocol == e.Protocol && d.Port <= e.Port && e.EndPort <= d.EndPort
+		if d.EndProtocol != 0 {
+			covers = e.Protocol != identity.AnyProtocol && d.Protocol <= e.Protocol && e.Protocol <= d.EndProtocol
+		} else if d.Protocol == identity.AnyProtocol {
+			covers = true
+		}
+		if covers {
+			return true
+		}
+	}
+	return false
 }
 
 // opensText describes the ports of an entry: "TCP/443", "UDP/9000-9009", "TCP", "everything".
