@@ -149,8 +149,7 @@ func (k *checker) printedIsTrue(t *turn, e effect, x call, direction string) {
 	}
 	printed := answerOf(hasPort(rows[0].Gains, x))
 	if printed.differs(after) && isService(x.client) && isService(x.server) && len(k.families()) > 1 { // a row is about either family
-		second := func(id string) string { return k.newest(id).addrs[1].String() }
-		after = k.explainOn(k.service(x.client).host, call{second(x.client), second(x.server), x.port}).verdict().at(direction)
+		after = k.inSecondFamily(x).at(direction)
 	}
 	k.require(t, "untrue-"+k.kindOf(x), !printed.differs(after), "the %s of %v is allowed: %s; the effect is %s", direction, x, after, e)
 }

@@ -101,6 +101,8 @@ func (a answer) differs(b answer) bool { return a != unknown && b != unknown && 
 type verdict struct {
 	egress, ingress answer // whether the policies of that end allow it, regardless of modes
 	passes          answer // whether the packets pass, with those of a lookup that it needs
+
+	split bool // between two services, the packets of the second address family have the opposite result
 }
 
 func (v verdict) allowed() answer { return both(v.egress, v.ingress) }

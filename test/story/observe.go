@@ -100,10 +100,11 @@ type explanation struct {
 		Isolated            bool
 	}
 	Unconfirmed bool
+	Notes       []string
 }
 
 func (x explanation) verdict() verdict {
-	v := verdict{answerOf(x.Egress.Verdict != "deny"), answerOf(x.Ingress.Verdict != "deny"), answerOf(x.Verdict != "deny")}
+	v := verdict{egress: answerOf(x.Egress.Verdict != "deny"), ingress: answerOf(x.Ingress.Verdict != "deny"), passes: answerOf(x.Verdict != "deny")}
 	if x.Unconfirmed {
 		v.passes = unknown
 	}
@@ -150,10 +151,19 @@ func (w *world) observeAgain(old matrix, calls []call) matrix {
 			v.passes = both(v.passes, m.verdicts[c.lookup()].passes)
 		case isService(c.client):
 			m.modes[c.client] = x.Egress.Mode
+			if isService(c.server) && len(w.families()) > 1 && len(x.Notes) > 0 { // explain has to mention a difference
+				v.split = v.passes.differs(w.inSecondFamily(c).passes)
+			}
 		}
 		m.verdicts[c] = v
 	}
 	return m
+}
+
+// inSecondFamily returns the verdict of a call between the second addresses of two services.
+func (w *world) inSecondFamily(c call) verdict {
+	second := func(id string) string { return w.newest(id).addrs[1].String() }
+	return w.explainOn(w.service(c.client).host, call{second(c.client), second(c.server), c.port}).verdict()
 }
 
 // reachesResolver reports whether the queries of a service's newest pod arrive.

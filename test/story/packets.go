@@ -27,6 +27,7 @@ type probe struct {
 	to       netip.AddrPort
 	query    []byte // nil for TCP
 	expected bool
+	opposite bool // see verdict.split
 	backDoor bool // it only matters if it passes
 	insists  bool // a query that is repeated after a negative answer
 
@@ -52,7 +53,8 @@ func (w *world) send(calls []call, expected matrix) map[call]bool {
 			if p.query != nil && c.byName() {
 				c = c.lookup()
 			}
-			p.expected = expected.verdicts[c].passes == yes
+			p.opposite = expected.verdicts[c].split && p.to.Addr().Is4() != w.newest(c.server).addrs[0].Is4()
+			p.expected = (expected.verdicts[c].passes == yes) != p.opposite
 			p.insists = p.expected && p.query != nil && i > 0 && w.overloaded
 		}
 		start := time.Now()
@@ -62,7 +64,7 @@ func (w *world) send(calls []call, expected matrix) map[call]bool {
 		results := map[call]bool{}
 		for _, p := range probes {
 			if _, seen := results[p.call]; p.passed != p.expected && (p.passed || !p.backDoor) || !seen {
-				results[p.call] = p.passed
+				results[p.call] = p.passed != p.opposite
 			}
 		}
 		for c, ok := range results {

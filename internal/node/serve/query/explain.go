@@ -81,7 +81,7 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 			c.Lookup = ""
 		}
 	}
-	x.Notes = append(x.Notes, otherFamilyNotes(r, c, verdict)...)
+	x.Notes = append(x.Notes, otherFamilyNotes(r, c, verdict, state.Outcome)...)
 	x.Notes = append(x.Notes, resolutionNotes(view, words, r, c)...)
 	c, limits := exposure.OnTheWire(view, c)
 	x.Notes = append(x.Notes, limits...)
@@ -97,7 +97,7 @@ func (q *Service) Explain(ctx context.Context, r api.ExplainRequest) (api.Explan
 }
 
 // otherFamilyNotes says if policy treats the other address family of two services differently, as a rule for addresses can.
-func otherFamilyNotes(r api.ExplainRequest, c policy.Connection, verdict func(policy.Connection) policy.Verdict) []string {
+func otherFamilyNotes(r api.ExplainRequest, c policy.Connection, verdict, outcome func(policy.Connection) policy.Verdict) []string {
 	namesAddress := slices.ContainsFunc([]string{r.Client, r.Server}, func(end string) bool {
 		_, err := netip.ParseAddr(end)
 		return err == nil
@@ -109,11 +109,19 @@ func otherFamilyNotes(r api.ExplainRequest, c policy.Connection, verdict func(po
 	other := c
 	other.Client.Addr = addrOf(c.Client, c.Client.Addr.Is4())
 	other.Server.Addr = addrOf(c.Server, c.Client.Addr.Is4())
-	if !other.Client.Addr.IsValid() || !other.Server.Addr.IsValid() || verdict(other) == verdict(c) {
+	if !other.Client.Addr.IsValid() || !other.Server.Addr.IsValid() {
 		return nil
 	}
-	return []string{fmt.Sprintf("this is about %s; from %s to %s, the verdict of policy is %s",
-		c.Client.Addr, other.Client.Addr, other.Server.Addr, verdict(other))}
+
+	// If only one end enforces, the packets can differ although policy denies both families.
+	about := fmt.Sprintf("this is about %s; from %s to %s, ", c.Client.Addr, other.Client.Addr, other.Server.Addr)
+	switch {
+	case outcome(other) != outcome(c):
+		return []string{about + "the verdict is " + outcome(other).String()}
+	case verdict(other) != verdict(c):
+		return []string{about + "the verdict of policy is " + verdict(other).String()}
+	}
+	return nil
 }
 
 // addRemedy adds the command that allows a denied connection. For the world, it also replaces the fixes of both sides.
@@ -179,7 +187,7 @@ func resolutionNotes(view *identity.View, words directory.Words, r api.ExplainRe
 		notes = append(notes, fmt.Sprintf("no node has reported the resolvers of %s, so %s is assumed to be one",
 			explain.NameOf(c.Client), c.Server.Addr))
 	}
-	if len(c.Names) > 0 && c.Server.Addr == resolve.SomeWorld {
+	if len(c.Names) > 0 && c.Server.Addr == resolve.SomeHost {
 		notes = append(notes, fmt.Sprintf("this %s knows no address of %s for %s, so %s stands for it; "+
 			"a rule for its real address may decide otherwise", words.Node(), c.Names[0], words.Name(r.Client), c.Server.Addr))
 	} else if len(c.Names) > 0 {
