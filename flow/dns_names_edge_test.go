@@ -3,6 +3,7 @@ package flow
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -54,5 +55,33 @@ func TestNamedEdge(t *testing.T) {
 	}
 	if got := fmt.Sprint(lines(g.Edges())); got != "[shop/web → world TCP/443 ×11]" {
 		t.Errorf("more names than are kept apart: %s", got)
+	}
+}
+
+// The order in which a daemon reads a connection and the DNS responses before it must not change the edges.
+func TestLateResponsesGiveTheSameEdges(t *testing.T) {
+	addr := netip.MustParseAddr("198.51.100.7")
+	web := &identity.Workload{Namespace: "shop", Name: "web-1", Service: identity.Service{Namespace: "shop", Name: "web"}}
+	client, server := identity.Peer{Kind: identity.Pod, Workload: web}, identity.Peer{Kind: identity.World, Addr: addr}
+	r := Record{
+		Time: morning, Event: NewConnection, Direction: policy.Egress, Verdict: policy.Allow,
+		Client: netip.MustParseAddr("10.1.0.2"), Server: addr, Protocol: identity.TCP, Port: 443,
+	}
+	lookups := [][]string{{"edge.cdn.example"}, {"www.assets.example", "edge.cdn.example"}}
+
+	inOrder, late := NewGraph(Limits{}), NewGraph(Limits{})
+	inOrder.ObserveLookups(r, client, server, nil, lookups, nil)
+	seen, _ := late.Observe(r, client, server, nil)
+	late.NameHostByLookups(seen.Key, lookups)
+
+	summary := func(g *Graph) (out []string) {
+		for _, e := range g.Edges() {
+			out = append(out, fmt.Sprint(e.Key, e.NameList(), e.Count(), e.Addrs.Items))
+		}
+		slices.Sort(out)
+		return out
+	}
+	if got, want := summary(late), summary(inOrder); !slices.Equal(got, want) || len(want) != len(lookups) {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -1,10 +1,6 @@
 package flow
 
-import (
-	"slices"
-
-	"github.com/bulkhead-firewall/bulkhead/identity"
-)
+import "slices"
 
 // shape summarizes the properties of an edge that [Holds] depends on, except for times. Repeated
 // traffic does not change them.
@@ -78,25 +74,6 @@ func (g *Graph) Decide(k Key, d Decision) bool {
 	g.news++
 	g.markDirtyLocked(n)
 	return true
-}
-
-// NameHost moves an edge from an outside address to the DNS name of that address. Call it if a DNS response is
-// processed after the first connections to the address.
-func (g *Graph) NameHost(addr Key, name string) {
-	if !isOutsideName(name) {
-		return
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	old := g.edges[addr]
-	if old == nil {
-		return
-	}
-	to := addr
-	to.Server = End{Kind: identity.World, Name: name}
-	old.Names.note(DNSName(name), old.First, g.lim.Names)
-	g.renameLocked(addr, to)
-	g.news++
 }
 
 // forgetClosedLocked removes one attempt at a closed port from an account that has reached its

@@ -123,27 +123,63 @@ func (g *Graph) observeDeniedNames(r Record, addr Key, allowed []Key, denied [][
 	return keys
 }
 
-// renameLocked merges the edge of an address into the edge of its name.
-func (g *Graph) renameLocked(addr, name Key) {
+// NameHost moves an edge from an outside address to the DNS name of that address. Call it if a DNS response is
+// processed after the first connections to the address.
+func (g *Graph) NameHost(addr Key, name string) { g.NameHostByLookups(addr, [][]string{{name}}) }
+
+// NameHostByLookups is like NameHost for the result of [Names.Lookups]. Each lookup gets the edge that
+// [Graph.ObserveLookups] would have given it, because the client may have used any of them.
+func (g *Graph) NameHostByLookups(addr Key, lookups [][]string) {
+	if !slices.ContainsFunc(lookups, func(names []string) bool { return hostOf(names).Name != "" }) {
+		return
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
 	old := g.edges[addr]
 	if old == nil {
 		return
+	}
+
+	keys := g.namedLocked(addr, lookups)
+	for _, k := range keys[1:] {
+		g.copyLocked(addr, k)
+	}
+	g.renameLocked(addr, keys[0])
+	g.noteNamesLocked(addr, lookups, old.First)
+	g.news++
+}
+
+// renameLocked merges the edge of an address into the edge of its name.
+func (g *Graph) renameLocked(addr, name Key) {
+	if g.copyLocked(addr, name) {
+		grp := g.groupLocked(groupKeyOf(addr))
+		grp.keys = slices.DeleteFunc(grp.keys, func(k Key) bool { return k == addr })
+		g.removeLocked(addr)
+	}
+}
+
+// copyLocked adds the edge of an address to the edge of a name. It reports whether both exist.
+func (g *Graph) copyLocked(addr, name Key) bool {
+	old := g.edges[addr]
+	if old == nil {
+		return false
 	}
 	n, at := g.entryLocked(name, old.isRequest())
 	if n == nil {
 		n, _ = g.createLocked(at, old.isRequest())
 	}
 	if n == nil {
-		return
+		return false
 	}
 	old = g.edges[addr]
 	if old == nil {
-		return // creating the named edge exceeded a limit, so the address's edge was merged with its group
+		return false // creating the named edge exceeded a limit, so the address's edge was merged with its group
 	}
 	old.SetHold(Hold{}) // it is reviewed again under its name
 	n.absorb(&old.Edge, g.lim)
-	grp := g.groupLocked(groupKeyOf(addr))
-	grp.keys = slices.DeleteFunc(grp.keys, func(k Key) bool { return k == addr })
-	g.removeLocked(addr)
+	if n.Server == (End{}) { // the name was merged with those of many other hosts
+		n.Names.note(DNSName(name.Server.Name), old.First, maxMergedNames)
+	}
 	g.markDirtyLocked(n)
+	return true
 }

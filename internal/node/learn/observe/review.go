@@ -3,7 +3,6 @@ package observe
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -145,9 +144,7 @@ func (ob *Observer) nameLate() {
 			continue
 		}
 		for _, m := range e.Clients.Items {
-			for _, name := range slices.Concat(lookups(local[m.What.String()], e.Server.Addr)...) {
-				ob.Graph.NameHost(e.Key, name) // the first outside name moves the edge
-			}
+			ob.Graph.NameHostByLookups(e.Key, lookups(local[m.What.String()], e.Server.Addr))
 		}
 	}
 }
