@@ -60,21 +60,29 @@ func (d *docker) firstPacketsAfterConnect(t *testing.T) {
 	}
 }
 
-// connectedLater checks a container that was created without a network, and to which no policy applies.
+// connectedLater checks a container that was created without a network, and to which no policy applies. The periodic
+// search may happen to find it before Docker's event arrives. That shows nothing, so another container takes its place.
 func (d *docker) connectedLater(t *testing.T) {
-	d.docker("run", "-d", "--name", "later", "--network", "none", "bb:1", "/bin/sleep", "1000")
-	if w, err := d.workload("default/later"); w != nil || err != nil {
-		t.Errorf("it is a workload without a network: %+v, %v", w, err)
+	const attempts = 4
+	for i := range attempts {
+		name := fmt.Sprint("later", i)
+		d.docker("run", "-d", "--name", name, "--network", "none", "bb:1", "/bin/sleep", "1000")
+		if w, err := d.workload("default/" + name); w != nil || err != nil {
+			t.Errorf("it is a workload without a network: %+v, %v", w, err)
+		}
+		d.docker("network", "disconnect", "none", name)
+		d.docker("network", "connect", "shop", name)
+		d.wantRules(name)
+		bySearch := strings.Contains(d.run("cat", d.daemon.log), `msg="running container adopted" workload=default/`+name)
+
+		d.docker("restart", "-t", "0", name)
+		d.wantStartSeen(name)
+		d.docker("rm", "-f", name)
+		if !bySearch {
+			return
+		}
 	}
-	d.docker("network", "disconnect", "none", "later")
-	d.docker("network", "connect", "shop", "later")
-	d.wantRules("later")
-	if strings.Contains(d.run("cat", d.daemon.log), `msg="running container adopted" workload=default/later`) {
-		t.Error("only the periodic search found the connected container")
-	}
-	d.docker("restart", "-t", "0", "later")
-	d.wantStartSeen("later")
-	d.docker("rm", "-f", "later")
+	t.Errorf("only the periodic search found each of %d connected containers", attempts)
 }
 
 // TestDockerRestartPolicy checks which containers run after a boot on which the daemon was late, and that the printed
