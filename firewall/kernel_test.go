@@ -46,7 +46,10 @@ func newTestNode(t testing.TB) *testNode {
 	n := &testNode{path: kerneltest.Namespace(t), count: 1}
 	quickIPv6(t, n.path)
 	name := filepath.Base(n.path)
-	kerneltest.Run(t, "ip", "-n", name, "link", "add", "br0", "type", "bridge", "mcast_snooping", "0")
+
+	// Without an address of its own, a bridge takes the lowest one of its ports. A new workload could then outdate the
+	// neighbour caches of the others.
+	kerneltest.Run(t, "ip", "-n", name, "link", "add", "br0", "address", "02:00:00:00:00:01", "type", "bridge", "mcast_snooping", "0")
 	kerneltest.Run(t, "ip", "-n", name, "addr", "add", "10.77.0.1/24", "dev", "br0")
 	kerneltest.Run(t, "ip", "-n", name, "addr", "add", "fd77::1/64", "dev", "br0", "nodad")
 	kerneltest.Run(t, "ip", "-n", name, "link", "set", "br0", "up")
