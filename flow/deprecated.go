@@ -29,6 +29,11 @@ func (g *Graph) Named(k Key, names []string, at time.Time) {
 	}
 }
 
+// NameHost moves an edge from an outside address to one DNS name of that address.
+//
+// Deprecated: use NameHostByLookups, because an address can have several names.
+func (g *Graph) NameHost(addr Key, name string) { g.NameHostByLookups(addr, [][]string{{name}}) }
+
 // Birth is the former name of [NewConnection].
 //
 // Deprecated: use NewConnection.

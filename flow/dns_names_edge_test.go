@@ -69,11 +69,6 @@ func TestLateResponsesGiveTheSameEdges(t *testing.T) {
 	}
 	lookups := [][]string{{"edge.cdn.example"}, {"www.assets.example", "edge.cdn.example"}}
 
-	inOrder, late := NewGraph(Limits{}), NewGraph(Limits{})
-	inOrder.ObserveLookups(r, client, server, nil, lookups, nil)
-	seen, _ := late.Observe(r, client, server, nil)
-	late.NameHostByLookups(seen.Key, lookups)
-
 	summary := func(g *Graph) (out []string) {
 		for _, e := range g.Edges() {
 			out = append(out, fmt.Sprint(e.Key, e.NameList(), e.Count(), e.Addrs.Items))
@@ -81,7 +76,21 @@ func TestLateResponsesGiveTheSameEdges(t *testing.T) {
 		slices.Sort(out)
 		return out
 	}
-	if got, want := summary(late), summary(inOrder); !slices.Equal(got, want) || len(want) != len(lookups) {
-		t.Errorf("got %q, want %q", got, want)
+	inOrder := NewGraph(Limits{})
+	inOrder.ObserveLookups(r, client, server, nil, lookups, nil)
+	want := summary(inOrder)
+
+	idle := r
+	idle.Event = Usage
+	for name, bringNames := range map[string]func(*Graph, Key){
+		"review":            func(g *Graph, k Key) { g.NameHostByLookups(k, lookups) },
+		"unchanged counter": func(g *Graph, _ Key) { g.ObserveLookups(idle, client, server, nil, lookups, nil) },
+	} {
+		late := NewGraph(Limits{})
+		seen, _ := late.Observe(r, client, server, nil)
+		bringNames(late, seen.Key)
+		if got := summary(late); !slices.Equal(got, want) || len(want) != len(lookups) {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
 	}
 }

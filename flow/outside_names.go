@@ -75,7 +75,7 @@ func (g *Graph) noteNamesLocked(addr Key, lookups [][]string, at time.Time) {
 
 // observeNames records a connection to an outside host once for each of the host's names.
 func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server identity.Peer) (first Sighting, ok bool) {
-	g.renameLocked(addr, keys[0])
+	g.renameLocked(addr, keys)
 	// The kernel logs each address and port only once a minute, so a call by a second name of the same host may appear only
 	// as a Usage record. Usage creates no edge. If another name of the host is allowed, the record is therefore treated as
 	// an allowed new connection for each name that has no edge yet.
@@ -123,12 +123,8 @@ func (g *Graph) observeDeniedNames(r Record, addr Key, allowed []Key, denied [][
 	return keys
 }
 
-// NameHost moves an edge from an outside address to the DNS name of that address. Call it if a DNS response is
-// processed after the first connections to the address.
-func (g *Graph) NameHost(addr Key, name string) { g.NameHostByLookups(addr, [][]string{{name}}) }
-
-// NameHostByLookups is like NameHost for the result of [Names.Lookups]. Each lookup gets the edge that
-// [Graph.ObserveLookups] would have given it, because the client may have used any of them.
+// NameHostByLookups moves an edge from an outside address to the DNS names of that address, as [Names.Lookups] returns
+// them. Call it if DNS responses are processed after the first connections to the address.
 func (g *Graph) NameHostByLookups(addr Key, lookups [][]string) {
 	if !slices.ContainsFunc(lookups, func(names []string) bool { return hostOf(names).Name != "" }) {
 		return
@@ -139,19 +135,18 @@ func (g *Graph) NameHostByLookups(addr Key, lookups [][]string) {
 	if old == nil {
 		return
 	}
-
-	keys := g.namedLocked(addr, lookups)
-	for _, k := range keys[1:] {
-		g.copyLocked(addr, k)
-	}
-	g.renameLocked(addr, keys[0])
+	g.renameLocked(addr, g.namedLocked(addr, lookups))
 	g.noteNamesLocked(addr, lookups, old.First)
 	g.news++
 }
 
-// renameLocked merges the edge of an address into the edge of its name.
-func (g *Graph) renameLocked(addr, name Key) {
-	if g.copyLocked(addr, name) {
+// renameLocked merges the edge of an address into the edge of each of its names, because the client may have used any of them.
+func (g *Graph) renameLocked(addr Key, names []Key) {
+	copied := false
+	for _, name := range names {
+		copied = g.copyLocked(addr, name) || copied
+	}
+	if copied && g.edges[addr] != nil {
 		grp := g.groupLocked(groupKeyOf(addr))
 		grp.keys = slices.DeleteFunc(grp.keys, func(k Key) bool { return k == addr })
 		g.removeLocked(addr)

@@ -57,7 +57,8 @@ func newHabitual(t *testing.T) *habitual {
 		cdn := netip.AddrFrom4([4]byte{198, 51, 100, byte(200 + i)})
 		h.call(name, 0, cdn, 443)
 		h.call(name, 1, cdn, 443)
-		h.graph.NameHost(Key{Client: EndOf(s.view.Peer(s.peers[name][0])), Server: End{Addr: cdn}, Protocol: identity.TCP, Port: 443}, "cdn.example")
+		byAddress := Key{Client: EndOf(s.view.Peer(s.peers[name][0])), Server: End{Addr: cdn}, Protocol: identity.TCP, Port: 443}
+		h.graph.NameHostByLookups(byAddress, [][]string{{"cdn.example"}})
 	}
 	return h
 }
