@@ -13,7 +13,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/firewall/ruleset"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/netns"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
-	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // QueryFilter restricts the DNS queries of a workload; see [NewQueryFilter]. The zero value restricts none.
@@ -113,16 +112,11 @@ func mayRewrite(path string) (bool, error) {
 type querySupport struct{ filters, forwards, wideOffsets bool }
 
 var queryFeatures = probeOnce(func(p *prober) (s querySupport) {
-	matcher, err := ruleset.NewQueryMatcher(nil)
-	if !p.works(err) {
-		return s
-	}
 	loads := func(t *Table) bool {
 		err := p.load(t, 0)
 		return !errors.Is(err, unix.EPERM) && p.works(err) // the daemon itself may be in a user namespace
 	}
-	tables := Compile(Spec{Mode: policy.Enforce, Queries: QueryFilter{Allowed: matcher}}).Tables
-	s.filters = loads(tables[len(tables)-1])
+	s.filters = loads(ruleset.SampleQueryTable())
 	forward := &Chain{Name: "hook", Hook: &Hook{Device: "lo", Number: nft.HookIngress}}
 	forward.Add("", ruleset.ForwardBack()...)
 	s.forwards = loads(&Table{Family: FamilyNetdev, Chains: []*Chain{forward}})

@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/dnsmatch"
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // QueryMatcher is a list of names for a [QueryFilter]. It is immutable.
@@ -41,12 +42,23 @@ func newMatcher(prefix string, patterns []string) (*QueryMatcher, error) {
 	key := prefix + " " + strings.Join(patterns, " ")
 	m := queryMatchers.Get(key, func() *QueryMatcher {
 		list, err := dnsmatch.NewList(patterns)
-		return &QueryMatcher{list: list, err: err, inside: sync.OnceValue(func() reader { return listReader(prefix, list) })}
+		return &QueryMatcher{list: list, err: err, inside: sync.OnceValue(func() reader { return readerOf(prefix, dnsmatch.Compile(list)) })}
 	})
 	if m.err != nil {
 		return nil, m.err
 	}
 	return m, nil
+}
+
+// SampleQueryTable returns a table with the rules of a query filter and an automaton of one state, for probes. A real
+// automaton needs no other feature of the kernel, and takes long to compile.
+func SampleQueryTable() *nft.Table {
+	sample := readerOf("", &dnsmatch.Automaton{
+		Edges:     map[dnsmatch.Edge]dnsmatch.State{{From: dnsmatch.Name}: dnsmatch.Refused},
+		Otherwise: map[dnsmatch.State]dnsmatch.State{dnsmatch.Name: dnsmatch.Denied},
+	})
+	matcher := &QueryMatcher{inside: func() reader { return sample }}
+	return Spec{Mode: policy.Enforce, Queries: QueryFilter{Allowed: matcher}}.insideQueryTable()
 }
 
 // NamesOf returns the list of a matcher.
@@ -63,12 +75,12 @@ type reader struct {
 	step  *nft.Chain // reads one byte for chain
 }
 
-// listReader returns the reader for the automaton of one list.
+// readerOf returns the reader for the automaton of one list.
 //
 // The names of its maps and its step derive from their contents. Another list therefore gets new ones, and one chain
 // switches to them. If they changed in place, a query that is being read could continue in another automaton.
-func listReader(prefix string, list dnsmatch.List) reader {
-	edges, defaults := transitionMaps(dnsmatch.Compile(list))
+func readerOf(prefix string, a *dnsmatch.Automaton) reader {
+	edges, defaults := transitionMaps(a)
 	sum := sha256.New()
 	for _, s := range []*nft.Set{edges, defaults} {
 		nft.SortElements(s.Members)

@@ -1,8 +1,12 @@
 package ruleset
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/bulkhead-firewall/bulkhead/internal/kernel/nft"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -45,5 +49,30 @@ func TestOldListOutlastsTheSwitch(t *testing.T) {
 	}
 	if !slices.ContainsFunc(phases.Less, func(c nft.Change) bool { return c.Op == nft.DeleteChain }) {
 		t.Errorf("got %q after the switch, want the deletion of the old step", phases.Less)
+	}
+}
+
+// A kernel that loads the sample must load a real filter.
+func TestSampleQueryTableHasTheRulesOfAFilter(t *testing.T) {
+	allowed, err := NewQueryMatcher([]string{"api.example"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	hash := regexp.MustCompile(`_[0-9a-f]{16}`)
+	contents := func(table *nft.Table) (out []string) {
+		for _, s := range table.Sets {
+			out = append(out, hash.ReplaceAllString(fmt.Sprint(s.Name, s.Key, s.Value, len(s.Members) > 0), ""))
+		}
+		for _, c := range table.Chains {
+			for _, r := range c.Rules {
+				out = append(out, hash.ReplaceAllString(c.Name+": "+r.Text, ""))
+			}
+		}
+		return out
+	}
+
+	want := contents(Spec{Mode: policy.Enforce, Queries: QueryFilter{Allowed: allowed}}.insideQueryTable())
+	if diff := cmp.Diff(want, contents(SampleQueryTable())); diff != "" {
+		t.Errorf("-want +got:\n%s", diff)
 	}
 }
