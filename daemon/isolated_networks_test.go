@@ -62,9 +62,9 @@ func TestIsolatedNetworks(t *testing.T) {
 	attach(s3, "server", "blue")
 	attach(q1, "q1", "red")
 	attach(q3, "q3", "blue")
-
-	// ADD waits only briefly for the rules of peers, which a busy machine may not have written by then.
-	eventually(t, "q3, whom policy allows", func() error { return q3.reaches(s3.v4, 80) })
+	if err := q3.reaches(s3.v4, 80); err != nil {
+		t.Errorf("q3, whom policy allows: %v", err)
+	}
 	if err := q1.reaches(s1.v4, 80); err == nil {
 		t.Error("q1 came in with the address of q3")
 	}
