@@ -85,6 +85,8 @@ func newNodeAt(t *testing.T, block byte) *node {
 	n.up("lo")
 	bridge := &netlink.Bridge{LinkAttrs: netlink.NewLinkAttrs()}
 	bridge.Name = "br0"
+	// Without an address of its own, a bridge takes the lowest one of its ports, which outdates the neighbour caches.
+	bridge.HardwareAddr = net.HardwareAddr{2, 0, 0, 0, 0xb0, 1}
 	n.must(n.nl.LinkAdd(bridge))
 	n.addr("br0", n.v4(1).String()+"/24")
 	n.addr("br0", n.v6(1).String()+"/64")

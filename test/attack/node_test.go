@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -113,6 +114,8 @@ func newTestNode(t *testing.T, mode string) *testNode {
 	t.Cleanup(y.nl.Close)
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name = "br0"
+	// Without an address of its own, a bridge takes the lowest one of its ports, which outdates the neighbour caches.
+	attrs.HardwareAddr = net.HardwareAddr{2, 0, 0, 0, 0xb0, 1}
 	must(t, y.nl.LinkAdd(&netlink.Bridge{LinkAttrs: attrs}))
 	y.bridge, err = y.nl.LinkByName("br0")
 	must(t, err)

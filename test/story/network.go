@@ -85,7 +85,7 @@ func (f family) gateway(h *host) string { return fmt.Sprintf(f.pods, h.number, 1
 // wireOutside creates the link, and gives the outside its addresses.
 func (w *world) wireOutside() {
 	w.outside.sysctl("ipv6/ip_nonlocal_bind", "1")
-	lines := []string{"link set lo up", "link add hub type bridge mcast_snooping 0", "link set hub up"}
+	lines := []string{"link set lo up", "link add hub address 02:00:00:02:00:01 type bridge mcast_snooping 0", "link set hub up"}
 	for _, f := range w.families() {
 		lines = append(lines, fmt.Sprintf("addr add "+f.link+"/%d dev hub", outsideNumber, f.linkBits), "route add local "+f.namedRange+" dev lo")
 		for _, a := range []string{f.router, f.office, f.stranger} {
