@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // IsDNS reports whether an edge has DNS queries. Its clients called port 53, or its packets were recognized.
@@ -37,8 +38,11 @@ type Upstream struct {
 }
 
 // Upstreams returns the upstreams of all DNS servers, except for those that a user has refused.
-func Upstreams(v *identity.View, edges []Edge) (out []Upstream) {
-	resolvers := directory.Resolvers(v, Queried(edges))
+func Upstreams(v *identity.View, edges []Edge) []Upstream {
+	return upstreamsOf(directory.Resolvers(v, Queried(edges)), v, edges)
+}
+
+func upstreamsOf(resolvers map[identity.Service]*directory.Resolver, v *identity.View, edges []Edge) (out []Upstream) {
 	refused := map[Key]bool{}
 	for i := range edges {
 		if e := &edges[i]; e.Refused() {
@@ -70,10 +74,8 @@ func Upstreams(v *identity.View, edges []Edge) (out []Upstream) {
 }
 
 // queriedAddrs returns the addresses outside of its client that an edge to "dns" led to.
-func queriedAddrs(v *identity.View, e *Edge) (addrs []netip.Addr) {
-	for _, a := range e.Addrs.Items {
-		addrs = append(addrs, a.What)
-	}
+func queriedAddrs(v *identity.View, e *Edge) []netip.Addr {
+	addrs := addrsOf(e, policy.Egress)
 	if len(addrs) == 0 { // earlier versions recorded none
 		svc := e.Client.Service
 		members := filter(v.In(svc.Namespace), func(w *identity.Workload) bool { return w.Service == svc && !w.HostNetwork })

@@ -19,7 +19,7 @@ var lookupPorts = []ports{{identity.UDP, identity.DNSPort}, {identity.TCP, ident
 func (s *suggester) findResolvers(edges []Edge) {
 	s.asResolver = directory.Resolvers(s.view, Queried(edges))
 	s.upstreams = map[*Edge][]End{}
-	for _, u := range Upstreams(s.view, edges) {
+	for _, u := range upstreamsOf(s.asResolver, s.view, edges) {
 		s.upstreams[u.Edge] = append(s.upstreams[u.Edge], u.Server)
 	}
 }
