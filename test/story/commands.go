@@ -77,11 +77,18 @@ var commands = []*action{
 		p := policies[g.IntN(len(policies))]
 		return g.regret(0.3, g.command("", "policy delete %s", path.Join(p.Namespace, p.Name)))
 	}},
-	// release SERVICE rename|SERVER [hook=PHASE] [rules=first|with]: check a release, and deploy it if the check passes
+	// release SERVICE rename|resolver|SERVER [hook=PHASE] [rules=first|with]: check a release, and deploy it if the check passes
 	{name: "release", weight: 4, apt: (*generator).restrictsLookups, take: (*player).deployRelease, draw: func(g *generator) []string {
 		s, other := g.service(), g.service()
 		release := g.pick(s.id+" rename", s.id+" rename", s.id+" "+other.id, s.id+" "+outsideNames[0], "shop/web "+g.pick(outsideNames...))
 		return g.only(!s.job && !s.resolves && !s.recurses, "release "+release+g.rules())
+	}},
+	{name: "release-resolver", weight: 6, draw: func(g *generator) []string {
+		s := find(g.running(), func(s *service) bool { return g.isKnownResolver(s) && g.newest(s.id).resolver != g.resolver })
+		if s == nil || !g.compose {
+			return nil
+		}
+		return []string{"release " + s.id + " resolver" + g.rules()}
 	}},
 	{name: "release-hook", weight: 3, draw: func(g *generator) []string {
 		server := g.pick("shop/db", "shop/db", outsideNames[0])
@@ -346,6 +353,7 @@ func (p *player) applyPolicy(args []string) {
 	}
 	o := p.writePolicy(args)
 	p.note("  # policy.json: %s", toJSON(o))
+	p.deniesBogons = p.deniesBogons || args[0] == bogons
 
 	if cluster, ok := p.engine.(*cluster); ok {
 		p.turn("policy", func(t *turn) {

@@ -9,6 +9,7 @@ import (
 // outputsAgree is law 1.
 func (k *checker) outputsAgree(t *turn) {
 	k.packetsAgree(t)
+	k.namesAreNoBogons(t)
 
 	switch c := t.command; {
 	case c == nil || c.stdout == "" || k.partitioned:
@@ -34,6 +35,20 @@ func (k *checker) packetsAgree(t *turn) {
 		// Without a connection, only an alert shows that Bulkhead is the cause.
 		if needs := t.after.verdicts[x.lookup()]; !passed && needs.egress == no && t.verb != "audit" && !k.audited && k.reachesResolver(k.service(x.client)) == yes {
 			k.require(t, "denied-lookup-alert", k.awaitAlert(x), "the lookup of %v is denied, and no alert names it", x)
+		}
+	}
+}
+
+// namesAreNoBogons checks the explanations of names, also of those that no client has resolved, for which packets can
+// show nothing: a lookup would change the explanation.
+func (k *checker) namesAreNoBogons(t *turn) {
+	if !k.deniesBogons {
+		return
+	}
+	for _, x := range filter(sortedCalls(t.after.verdicts), call.byName) {
+		if t.after.verdicts[x].egress != yes {
+			why := k.explain(x).Egress
+			k.require(t, "name-as-bogon", why.Verdict != "deny" || !strings.Contains(why.Rule, bogons), "explain says that %s denies %v", why.Rule, x)
 		}
 	}
 }

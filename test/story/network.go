@@ -39,7 +39,8 @@ type family struct {
 	linkBits             int
 	router, dnsService   string // resolvers
 	office, officeRange  string // an outside client and server
-	stranger             string // another, which is in no range
+	stranger             string // another
+	strangerRange        string // only a list of bogons has it
 	named, namedRange    string // the hosts that have DNS names
 }
 
@@ -47,12 +48,12 @@ var (
 	ipv4 = family{
 		bits: 32, everything: "0.0.0.0/0", link: "192.168.50.%d", linkBits: 24, pods: "10.100.%d.%d", podRange: "10.100.%d.0/24",
 		router: "192.0.2.53", dnsService: "10.96.0.10", office: "198.51.100.20", officeRange: "198.51.100.16/28",
-		stranger: "203.0.113.77", named: "198.51.100.%d", namedRange: "198.51.100.128/25",
+		stranger: "203.0.113.77", strangerRange: "203.0.113.0/24", named: "198.51.100.%d", namedRange: "198.51.100.128/25",
 	}
 	ipv6 = family{
 		bits: 128, everything: "::/0", link: "fd00:50::%d", linkBits: 64, pods: "fd00:100:%d::%d", podRange: "fd00:100:%d::/64",
 		router: "2001:db8:53::53", dnsService: "fd00:96::10", office: "2001:db8:16::20", officeRange: "2001:db8:16::/48",
-		stranger: "2001:db8:77::77", named: "2001:db8:128::%d", namedRange: "2001:db8:128::/48",
+		stranger: "2001:db8:77::77", strangerRange: "2001:db8:77::/48", named: "2001:db8:128::%d", namedRange: "2001:db8:128::/48",
 	}
 )
 

@@ -55,12 +55,14 @@ var policyKinds = []policyKind{
 		return d.policy(object{"podSelector": d.selector("app", d.app()), "isolate": false, "priority": 500, "ingress": []object{rule}})
 	}},
 	{"global", func(d draft) object {
-		rule := object{"action": d.pick("Allow", "Deny"), "to": []object{{"ipBlock": object{"cidr": d.family().officeRange}}}}
-		spec := object{"podSelector": object{}, "namespaceSelector": object{}, "isolate": false, "priority": 100 + 1900*d.IntN(2), "egress": []object{rule}}
-		return object{"apiVersion": nativeVersion, "kind": "GlobalPolicy", "metadata": object{"name": d.name}, "spec": spec}
+		return d.global(d.pick("Allow", "Deny"), d.family().officeRange)
 	}},
+	{bogons, func(d draft) object { return d.global("Deny", ipv4.strangerRange, ipv6.strangerRange) }},
 	{"random", draft.random},
 }
+
+// bogons is the kind of policy that denies ranges for documentation, in which no name has its address.
+const bogons = "bogons"
 
 const nativeVersion = "bulkhead.dev/v1alpha1"
 
@@ -85,6 +87,19 @@ func (d draft) policy(spec object) object {
 		namespace = "default"
 	}
 	return object{"apiVersion": nativeVersion, "kind": "Policy", "metadata": object{"name": d.name, "namespace": namespace}, "spec": spec}
+}
+
+// global returns a policy that decides the calls of all pods to some ranges.
+func (d draft) global(action string, ranges ...string) object {
+	var peers []object
+	for _, cidr := range ranges {
+		peers = append(peers, object{"ipBlock": object{"cidr": cidr}})
+	}
+	spec := object{
+		"podSelector": object{}, "namespaceSelector": object{}, "isolate": false, "priority": 100 + 1900*d.IntN(2),
+		"egress": []object{{"action": action, "to": peers}},
+	}
+	return object{"apiVersion": nativeVersion, "kind": "GlobalPolicy", "metadata": object{"name": d.name}, "spec": spec}
 }
 
 func (d draft) networkPolicy(spec object) object {

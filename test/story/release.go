@@ -13,6 +13,7 @@ type release struct {
 	hook    hook
 	calls   []call // that its settings add
 	kept    []call // that the settings of the project's services declared before
+	queries []call // that a DNS server was seen to forward, if the release changes its "dns" setting
 	warned  bool   // the check could not vouch for the calls that it does not declare
 	ruled   bool   // the user applied the rules that the check wrote for the declared calls
 }
@@ -43,6 +44,8 @@ func (p *player) planRelease(args []string) *release {
 	switch server := p.service(args[1]); {
 	case args[1] == "rename":
 		r.name += "x"
+	case args[1] == "resolver" && p.compose && p.isKnownResolver(s):
+		r.queries = filter(sortedCalls(p.observed), func(c call) bool { return c.client == s.id && c.port == dnsPort })
 	case isName(args[1]) && (!s.hook || args[1] == outsideNames[0]):
 		r.calls = []call{{s.id, args[1], outsidePort}}
 	case server != nil && server.project == s.project && server.tier == "data" && len(server.pods) > 0:

@@ -36,12 +36,13 @@ type world struct {
 	hosts   []*host
 	writes  chan write // of the running command; nil where a change is one transaction
 
-	services    []*service
-	declared    []call     // the calls that the application makes
-	resolver    netip.Addr // of the containers that start from now on
-	started     int        // the number of pods so far
-	partitioned bool
-	overloaded  bool // a DNS response took longer than [aliasWait]
+	services     []*service
+	declared     []call     // the calls that the application makes
+	resolver     netip.Addr // of the containers that start from now on
+	started      int        // the number of pods so far
+	partitioned  bool
+	deniesBogons bool // a policy of that kind was applied
+	overloaded   bool // a DNS response took longer than [aliasWait]
 
 	outsideFolder map[string]bool // the projects with a policy that the folder lacks
 }
