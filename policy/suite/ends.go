@@ -112,13 +112,6 @@ const (
 	NameNode  = "node"  // the node that the other end runs on
 )
 
-// worldAddrs are the documentation addresses (RFC 5737, RFC 3849) that represent the world.
-var worldAddrs = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
-
-// hostAddrs stand for the unknown addresses of a DNS name. They are former ones of example.com, because lists of denied
-// ranges often have those for documentation.
-var hostAddrs = []netip.Addr{netip.MustParseAddr("93.184.216.34"), netip.MustParseAddr("2606:2800:220:1:248:1893:25c8:1946")}
-
 // Find resolves a name in a test or query:
 //
 //   - an address, "world" or "kube-apiserver"
@@ -137,7 +130,7 @@ func (c *Cluster) Find(name string, other []Member) ([]Member, error) {
 	}
 	switch name {
 	case NameWorld:
-		return []Member{{Addrs: worldAddrs}}, nil
+		return []Member{{Addrs: []netip.Addr{directory.SomeWorld, directory.SomeWorld6}}}, nil
 	case NameNode:
 		return c.nodesOf(other)
 	case identity.APIServerName:

@@ -97,7 +97,8 @@ func (c *Cluster) Ends(client, server string) (from, to []Member, err error) {
 	}
 	if to == nil {
 		if to, err = c.Find(server, from); errors.Is(err, ErrUnknown) && c.isHostName(server) {
-			to = []Member{{Addrs: hostAddrs, Host: strings.ToLower(strings.TrimSuffix(server, "."))}}
+			addrs := []netip.Addr{directory.SomeHost, directory.SomeHost6}
+			to = []Member{{Addrs: addrs, Host: strings.ToLower(strings.TrimSuffix(server, "."))}}
 		} else if err != nil {
 			return nil, nil, fmt.Errorf("server: %w", err)
 		}

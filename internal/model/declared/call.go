@@ -5,6 +5,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/routes"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
@@ -63,12 +64,12 @@ type Outside struct {
 
 // Host returns the outside host with a DNS name.
 func Host(name string) Outside {
-	return Outside{Peer: policy.Peer{DNSName: name}, Sample: identity.Peer{Addr: resolve.SomeHost}, Lookup: name}
+	return Outside{Peer: policy.Peer{DNSName: name}, Sample: identity.Peer{Addr: directory.SomeHost}, Lookup: name}
 }
 
 // World returns all outside addresses.
 func World() Outside {
-	return Outside{Peer: policy.Peer{Network: policy.NetworkWorld}, Sample: identity.Peer{Addr: resolve.SomeWorld}}
+	return Outside{Peer: policy.Peer{Network: policy.NetworkWorld}, Sample: identity.Peer{Addr: directory.SomeWorld}}
 }
 
 // Block returns the outside addresses in a prefix.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	services "github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 )
 
 // Container is a service of a Compose file, or a container of Docker or Podman.
@@ -93,7 +93,7 @@ func (c *Container) sharesNetwork(other *Container) bool {
 	return slices.ContainsFunc(c.Networks, func(name string) bool { return slices.Contains(other.Networks, name) })
 }
 
-// engineDNS is the directory of one container.
+// engineDNS is the hostFinder of one container.
 type engineDNS struct {
 	client *Container
 	byHost map[string][]*Container
@@ -105,7 +105,7 @@ func (e engineDNS) inside(m *mention) (f Finding, exact, found bool) {
 	for _, c := range e.byHost[host] {
 		switch {
 		case !c.sharesNetwork(e.client):
-		case services.Project(c.Labels) == services.Project(e.client.Labels):
+		case directory.Project(c.Labels) == directory.Project(e.client.Labels):
 			own = append(own, c)
 		default:
 			others = append(others, c)

@@ -110,7 +110,7 @@ func (e environment) scan(name, value string) *scanner {
 }
 
 // readOwn adds the findings in the last layer of an environment and in a command line.
-func (d *Declarations) readOwn(e environment, command []string, from origin, hosts directory, subject string) {
+func (d *Declarations) readOwn(e environment, command []string, from origin, hosts hostFinder, subject string) {
 	read := func(s *scanner, secret bool) {
 		from.secret = secret
 		d.resolve(s, from, hosts, subject)
@@ -140,7 +140,7 @@ type Exec struct {
 	Env     map[string]string // in addition to that of the container
 }
 
-func (d *Declarations) readExecs(e environment, execs []Exec, hosts directory, subject string) {
+func (d *Declarations) readExecs(e environment, execs []Exec, hosts hostFinder, subject string) {
 	for _, exec := range execs {
 		own := newVariables()
 		own.setAll("", exec.Env, false)

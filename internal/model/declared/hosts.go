@@ -19,8 +19,8 @@ type origin struct {
 
 var ownSettings = origin{names: "Its environment or arguments name"}
 
-// directory resolves host names as one client would.
-type directory interface {
+// hostFinder resolves host names as one client would.
+type hostFinder interface {
 	// inside returns the workloads that a mention names. exact is true if the word can hardly mean anything else.
 	inside(m *mention) (f Finding, exact, found bool)
 	// isLocal reports whether a name with a dot is resolved by the cluster or container engine.
@@ -28,7 +28,7 @@ type directory interface {
 }
 
 // resolve adds the findings of a scan, without their client. subject names the text in unknowns.
-func (d *Declarations) resolve(s *scanner, from origin, hosts directory, subject string) {
+func (d *Declarations) resolve(s *scanner, from origin, hosts hostFinder, subject string) {
 	for i := range s.mentions {
 		m := &s.mentions[i]
 		// A file has many fields such as "backend: redis" that select a driver.
@@ -102,7 +102,7 @@ func indexServices(v *identity.View) serviceIndex {
 	return out
 }
 
-// clusterDNS is the directory of the pods of one namespace.
+// clusterDNS is the hostFinder of the pods of one namespace.
 type clusterDNS struct {
 	view      *identity.View
 	services  serviceIndex

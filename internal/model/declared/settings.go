@@ -190,7 +190,7 @@ type File struct {
 	Shared     bool // other services read it too, so its names are hints
 }
 
-func (d *Declarations) readFile(f File, env environment, from origin, hosts directory, subject string) {
+func (d *Declarations) readFile(f File, env environment, from origin, hosts hostFinder, subject string) {
 	key := ""
 	if !strings.Contains(strings.TrimSpace(f.Text), "\n") { // a single value, such as the file "password"
 		key = f.Name

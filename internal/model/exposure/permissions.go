@@ -5,8 +5,8 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/portset"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/effect"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -174,7 +174,7 @@ func (l *listing) addPeer(peer *effect.Party, inherited portset.Set) {
 func (l *listing) addHosts(listed map[string]bool) {
 	for _, u := range l.traffic.others {
 		names := u.hostNames()
-		isExample := u.peer.Addr == resolve.SomeWorld && len(u.names) == 0
+		isExample := u.peer.Addr == directory.SomeWorld && len(u.names) == 0
 		if u.peer.Kind != identity.World || isExample || slices.ContainsFunc(names, func(name string) bool { return listed[name] }) {
 			continue
 		}

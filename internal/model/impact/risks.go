@@ -8,7 +8,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/change"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/upstream"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -111,7 +110,7 @@ func (c *comparison) upstreamRisks(edges []flow.Edge) (out []string) {
 func (c *comparison) beginsToDeny(e *flow.Edge) bool {
 	seen := c.Resolve(e)
 	if len(seen.Clients) == 0 {
-		seen.Clients = []identity.Peer{{Addr: resolve.SomeWorld}}
+		seen.Clients = []identity.Peer{{Addr: directory.SomeWorld}}
 	}
 	before, outcomeBefore, _ := c.now.Strictest(&seen)
 	after, outcomeAfter, ok := c.next.Strictest(&seen)

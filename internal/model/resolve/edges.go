@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 	"github.com/bulkhead-firewall/bulkhead/policy/simulate"
 )
@@ -49,9 +50,9 @@ func peersOf(view *identity.View, e *flow.Edge, end flow.End, seen flow.Earliest
 	case len(out) > 0:
 		return out
 	case end.Name != "":
-		return []identity.Peer{{Kind: identity.World, Addr: SomeHost}}
+		return []identity.Peer{{Kind: identity.World, Addr: directory.SomeHost}}
 	}
-	return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}} // an unowned address represents all outside hosts
+	return []identity.Peer{{Kind: identity.World, Addr: directory.SomeWorld}} // an unowned address represents all outside hosts
 }
 
 // memberPeers returns the observed workloads of a service if all of them are known and still exist, else its current
@@ -75,13 +76,6 @@ func memberPeers(view *identity.View, service identity.Service, seen flow.Earlie
 	}
 	return nil
 }
-
-// SomeWorld is an unowned external address (RFC 5737).
-var SomeWorld = netip.MustParseAddr("203.0.113.1")
-
-// SomeHost stands for the unknown address of a DNS name, and is never contacted. It is a former address of example.com,
-// because lists of denied ranges often have those for documentation, to which no real name leads.
-var SomeHost = netip.MustParseAddr("93.184.216.34")
 
 // PodPeer returns a workload as a peer.
 func PodPeer(w *identity.Workload) identity.Peer {

@@ -37,7 +37,7 @@ func All(services *directory.Directory, name string) ([]identity.Peer, error) {
 		resolvers := addrPeers(identity.Peer{Kind: identity.Resolver}, view.KnownResolvers())
 		return first(resolvers, "no resolver is known; name it under resolvers in the configuration")
 	case "world":
-		return []identity.Peer{{Kind: identity.World, Addr: SomeWorld}}, nil
+		return []identity.Peer{{Kind: identity.World, Addr: directory.SomeWorld}}, nil
 	}
 	if p := view.Network(name); len(p) > 0 {
 		return []identity.Peer{{Kind: identity.Network, Network: name, Addr: p[0].Addr()}}, nil
@@ -160,5 +160,5 @@ func Host(view *identity.View, name string) (peers []identity.Peer, names []stri
 	if err != nil || view.Remembered(identity.Service{Namespace: policy.DefaultNamespace, Name: name}) != nil {
 		return nil, nil
 	}
-	return []identity.Peer{{Kind: identity.World, Addr: SomeHost}}, []string{name}
+	return []identity.Peer{{Kind: identity.World, Addr: directory.SomeHost}}, []string{name}
 }

@@ -3,7 +3,6 @@ package state
 import (
 	"cmp"
 	"maps"
-	"net/netip"
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -101,15 +100,12 @@ func (s *State) RuleAfterLookup(w *identity.Workload, name string) string {
 	}
 
 	c := policy.Connection{Client: resolve.PodPeer(w), Protocol: identity.TCP, Port: call.Port, Names: []string{name}}
-	c.Server = identity.Peer{Kind: identity.World, Addr: resolve.SomeHost}
+	c.Server = identity.Peer{Kind: identity.World, Addr: directory.SomeHost}
 	if c.Client.Addr.Is6() {
-		c.Server.Addr = someHost6
+		c.Server.Addr = directory.SomeHost6
 	}
 	if d := s.Lasting().Policies.Set.EvaluateSide(s.View, c, policy.Egress); d.Verdict == policy.Deny {
 		return d.Rule
 	}
 	return ""
 }
-
-// someHost6 is the counterpart of [resolve.SomeHost] in IPv6.
-var someHost6 = netip.MustParseAddr("2606:2800:220:1:248:1893:25c8:1946")

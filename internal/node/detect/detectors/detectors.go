@@ -4,7 +4,7 @@ package detectors
 
 import (
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/learn/observe"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -17,7 +17,7 @@ func callsOutside(e *observe.Event) bool {
 // allowsAnyHost reports whether the client may call any external host.
 func allowsAnyHost(e *observe.Event) bool {
 	conn := e.Connection()
-	conn.Server = identity.Peer{Kind: identity.World, Addr: resolve.SomeWorld}
+	conn.Server = identity.Peer{Kind: identity.World, Addr: directory.SomeWorld}
 	conn.Names = nil
 	return !e.Decision.Egress.Isolated || e.State.DecideSide(conn, policy.Egress).Verdict == policy.Allow
 }

@@ -187,7 +187,7 @@ func resolutionNotes(view *identity.View, words directory.Words, r api.ExplainRe
 		notes = append(notes, fmt.Sprintf("no node has reported the resolvers of %s, so %s is assumed to be one",
 			explain.NameOf(c.Client), c.Server.Addr))
 	}
-	if len(c.Names) > 0 && c.Server.Addr == resolve.SomeHost {
+	if len(c.Names) > 0 && c.Server.Addr == directory.SomeHost {
 		notes = append(notes, fmt.Sprintf("this %s knows no address of %s for %s, so %s stands for it; "+
 			"a rule for its real address may decide otherwise", words.Node(), c.Names[0], words.Name(r.Client), c.Server.Addr))
 	} else if len(c.Names) > 0 {

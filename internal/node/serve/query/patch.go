@@ -68,7 +68,7 @@ func (q *Service) checkOtherEngines(ctx context.Context, b *patch.Builder, curre
 		if known, err := resolve.All(directory.OfView(after.View), end.String()); err == nil {
 			return known[0]
 		}
-		return identity.Peer{Addr: resolve.SomeWorld}
+		return identity.Peer{Addr: directory.SomeWorld}
 	}
 
 	for _, c := range b.Decided() {
