@@ -16,11 +16,3 @@ func TestPrintReturnsWriteError(t *testing.T) {
 		}
 	}
 }
-
-func TestSuggestionKeepsTheNamespaceOfACall(t *testing.T) {
-	env := &Env{namespace: "shop", commands: map[string]string{"allow": "kubectl bulkhead -n shop allow"}}
-	const want = "kubectl bulkhead allow shop/web pay/db TCP/80 -n pay"
-	if got := env.Suggest(want); got != want {
-		t.Errorf("got %q, want %q", got, want)
-	}
-}

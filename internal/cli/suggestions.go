@@ -2,7 +2,9 @@ package cli
 
 import (
 	"io"
+	"net/netip"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,8 +17,10 @@ import (
 
 // suggestion matches the start of a suggested command. Group 1 is the character before the program name, and group 2 is
 // the name of the command. A line that starts with # is a comment in a document and must stay unchanged, so the pattern
-// consumes it as a whole, with empty groups. Group 3 is set if the command names its own namespace.
-var suggestion = regexp.MustCompile(`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)((?: \S+ \S+ \w+/[\d-]+)? -n )?`)
+// consumes it as a whole, with empty groups. Group 3 is the rest of the match. In it, groups 4 and 5 are the ends of a
+// call, and group 6 is set if the command names its own namespace.
+var suggestion = regexp.MustCompile(
+	`(?m)^[-+ ]*#.*$|(^|[ ("\x60])(?:kubectl )?bulkhead ([a-z][a-z-]*)((?: (\S+) (\S+) (?:\w+/[\d-]+|lookup))?( -n )?)`)
 
 // adaptSuggestions determines how suggested commands must begin.
 func (env *Env) adaptSuggestions(cmd *cobra.Command) {
@@ -58,13 +62,23 @@ func (env *Env) Suggest(text string) string {
 	return suggestion.ReplaceAllStringFunc(text, func(match string) string {
 		if m := suggestion.FindStringSubmatch(match); env.commands[m[2]] != "" {
 			start := env.commands[m[2]]
-			if m[3] != "" {
+			if m[6] != "" || env.isElsewhere(m[4], m[5]) {
 				start = strings.Replace(start, " -n "+quote.Shell(env.namespace)+" ", " ", 1)
 			}
 			return m[1] + start + m[3]
 		}
 		return match
 	})
+}
+
+// isElsewhere reports whether the ends of a call name other namespaces than that of --namespace, which they override.
+func (env *Env) isElsewhere(ends ...string) bool {
+	isInside := func(end string) bool { return strings.HasPrefix(end, env.namespace+"/") }
+	hasNamespace := func(end string) bool {
+		_, err := netip.ParsePrefix(end)
+		return err != nil && isService(end)
+	}
+	return slices.ContainsFunc(ends, hasNamespace) && !slices.ContainsFunc(ends, isInside)
 }
 
 // suggestionWriter applies [Env.Suggest] to each write.
