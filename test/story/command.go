@@ -305,7 +305,7 @@ func (p *player) noteCommand(words []string, c *command) {
 	}
 	p.note("$ bulkhead %s   # %s", strings.Join(words, " "), message)
 	if verbose {
-		p.note("%s", strings.Join(strings.Fields(c.stdout+c.stderr), " "))
+		p.note("    %s", strings.ReplaceAll(strings.TrimSpace(c.stdout+c.stderr), "\n", "\n    "))
 	}
 }
 

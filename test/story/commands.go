@@ -10,7 +10,7 @@ import (
 
 // commands are what the user types. Most draw a step "bulkhead ARGUMENTS", which the laws interpret themselves.
 var commands = []*action{
-	{name: "bulkhead", take: func(p *player, args []string) { p.run(args, false) }},
+	{name: "bulkhead", args: "ARGUMENTS…", take: func(p *player, args []string) { p.run(args, false) }},
 
 	{name: "allow", weight: 8, draw: func(g *generator) []string { return g.regret(0.2, g.decide("allow")+g.maybe(0.1, " --for 2h")) }},
 	{name: "deny", weight: 7, draw: func(g *generator) []string { return g.regret(0.2, g.decide("deny")) }},
@@ -41,8 +41,8 @@ var commands = []*action{
 		}
 		return []string{g.command("", "mode %s %s", g.spell(g.anyService().id, ""), mode)}
 	}},
-	// emergency EVENT: something happens while the emergency switch is on
-	{name: "emergency", weight: 2, take: (*player).emergency, draw: func(g *generator) []string {
+	// The step happens while the emergency switch is on.
+	{name: "emergency", args: "STEP…", weight: 2, take: (*player).emergency, draw: func(g *generator) []string {
 		event := g.pick("stranger "+g.callThat(no).String(), "restart "+g.service().id, "restart-daemon stop")
 		return g.only(!g.team, "emergency "+event, g.protect(""))
 	}},
@@ -63,11 +63,15 @@ var commands = []*action{
 		s := g.service()
 		return g.only(!g.folder, g.command(s.project, "protect --trial 1h %s", s.name))
 	}},
-	// finish PROJECT CHOICE: run protect and follow it to its end, preferring a choice in its questions; "mixed" alternates
-	{name: "finish", weight: 3, take: (*player).finish, draw: func(g *generator) []string { return []string{g.finish(g.project())} }},
+	// Run protect and follow it to its end, preferring a choice in its questions; "mixed" alternates.
+	{name: "finish", args: "PROJECT narrow|keep|mixed", weight: 3, take: (*player).finish, draw: func(g *generator) []string {
+		return []string{g.finish(g.project())}
+	}},
 
-	// policy KIND PROJECT VARIANT: apply one of policyKinds
-	{name: "policy", weight: 3, take: (*player).applyPolicy, draw: func(g *generator) []string { return []string{g.policy()} }},
+	// Apply one of policyKinds. The number seeds its details.
+	{name: "policy", args: "KIND PROJECT N", weight: 3, take: (*player).applyPolicy, draw: func(g *generator) []string {
+		return []string{g.policy()}
+	}},
 	{name: "policy-delete", weight: 2, draw: func(g *generator) []string {
 		var policies []struct{ Namespace, Name string }
 		g.terminal.get("/v1/policies", &policies)
@@ -77,8 +81,8 @@ var commands = []*action{
 		p := policies[g.IntN(len(policies))]
 		return g.regret(0.3, g.command("", "policy delete %s", path.Join(p.Namespace, p.Name)))
 	}},
-	// release SERVICE rename|resolver|SERVER [hook=PHASE] [rules=first|with]: check a release, and deploy it if the check passes
-	{name: "release", weight: 4, apt: (*generator).restrictsLookups, take: (*player).deployRelease, draw: func(g *generator) []string {
+	// Check a release, and deploy it if the check passes.
+	{name: "release", args: releaseArgs, weight: 4, apt: (*generator).restrictsLookups, take: (*player).deployRelease, draw: func(g *generator) []string {
 		s, other := g.service(), g.service()
 		release := g.pick(s.id+" rename", s.id+" rename", s.id+" "+other.id, s.id+" "+outsideNames[0], "shop/web "+g.pick(outsideNames...))
 		return g.only(!s.job && !s.resolves && !s.recurses, "release "+release+g.rules())
@@ -114,8 +118,8 @@ var commands = []*action{
 		return []string{g.command(g.project(), "%s", g.pick("mode", "mode", "alerts", "graph", "policy get", "names"))}
 	}},
 
-	// follow VERB N: run the Nth latest printed command that has this verb
-	{name: "follow", weight: 8, take: (*player).follow, draw: func(g *generator) []string {
+	// Run the Nth latest printed command that has this verb.
+	{name: "follow", args: "VERB N", weight: 8, take: (*player).follow, draw: func(g *generator) []string {
 		if len(g.printed) == 0 {
 			return nil
 		}
@@ -128,11 +132,14 @@ var commands = []*action{
 		asks := g.pick("alerts", "protect --dry-run")
 		return g.regret(0.4, "stranger "+c.String(), g.command(project, "%s", asks), "follow "+g.pick("allow", "allow", "deny")+" 0")
 	}},
-	// decide-alert allow|deny: decide the latest alert about a denial, by its ID alone
-	{name: "decide-alert", weight: 3, take: (*player).decideAlert, draw: func(g *generator) []string {
+	// Decide the latest alert about a denial, by its ID alone.
+	{name: "decide-alert", args: "allow|deny", weight: 3, take: (*player).decideAlert, draw: func(g *generator) []string {
 		return g.only(!g.team, g.regret(0.4, "stranger "+g.callThat(no).String(), "decide-alert "+g.pick("allow", "allow", "deny"))...)
 	}},
 }
+
+// releaseArgs are the arguments of a release. CHANGE is "rename", "resolver", or a server that the service begins to call.
+const releaseArgs = "SERVICE CHANGE [hook=PHASE] [rules=first|with]"
 
 // risks are those that a short story has to accept.
 const risks = "traffic,start,job"

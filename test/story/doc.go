@@ -15,6 +15,8 @@
 //	commands.go  what the user types
 //	laws.go      what must be true after each step
 //
+// An event or command is an [action], whose comments explain the fields of a row.
+//
 // The package runs the programs of BULKHEAD_BIN, and knows only their JSON and exit codes. It imports nothing that
 // decides or writes policy.
 //

@@ -11,40 +11,39 @@ import (
 	"time"
 )
 
-// events are what happens to the application. The comments show their steps.
+// events are what happens to the application.
 var events = []*action{
-	// deploy SERVICE [tier=T] [job] [stateful] [published] [resolver] [recursor] [shares=SERVICE] [host=N] [cookie=HEX]
-	{name: "deploy", weight: 2, take: (*player).deploy, draw: func(g *generator) []string {
+	{name: "deploy", args: "SERVICE " + deployOptions, weight: 2, take: (*player).deploy, draw: func(g *generator) []string {
 		id := g.pick("shop/new", "ops/web", "ops/api") // a future pod, or one with the labels of another namespace's
 		return []string{"deploy " + id + " tier=front", "calls " + id + " shop/db 5432", "traffic " + id}
 	}},
-	// calls CLIENT SERVER PORT: from now on, the application makes this call
-	{name: "calls", weight: 2, take: func(p *player, args []string) { p.declared = append(p.declared, parseCall(args)) },
+	// From now on, the application makes this call.
+	{name: "calls", args: "CLIENT SERVER PORT", weight: 2, take: func(p *player, args []string) { p.declared = append(p.declared, parseCall(args)) },
 		draw: func(g *generator) []string {
 			c := g.call()
 			return []string{"calls " + c.String(), "traffic"}
 		}},
-	// traffic [CLIENT]: the application makes its calls
-	{name: "traffic", weight: 5, take: (*player).traffic, draw: always("traffic")},
-	// stranger CLIENT SERVER PORT: one call that is not the application's
-	{name: "stranger", weight: 3, take: (*player).stranger, draw: func(g *generator) []string { return []string{"stranger " + g.call().String()} }},
-	// audit: every call of the matrix
+	// The application makes its calls.
+	{name: "traffic", args: "[SERVICE]", weight: 5, take: (*player).traffic, draw: always("traffic")},
+	// One call that is not the application's.
+	{name: "stranger", args: "CLIENT SERVER PORT", weight: 3, take: (*player).stranger, draw: func(g *generator) []string {
+		return []string{"stranger " + g.call().String()}
+	}},
+	// Every call of the matrix.
 	{name: "audit", weight: 1, take: (*player).audit, draw: always("audit")},
 
-	// scale SERVICE PODS
-	{name: "scale", weight: 2, take: (*player).scale, draw: func(g *generator) []string {
+	{name: "scale", args: "SERVICE N", weight: 2, take: (*player).scale, draw: func(g *generator) []string {
 		s := g.service()
 		return g.only(!s.resolves && !s.job, fmt.Sprint("scale ", s.id, " ", 1+g.IntN(2)))
 	}},
-	// stop SERVICE
-	{name: "stop", weight: 1, take: func(p *player, args []string) { p.scale([]string{args[0], "0"}) }, draw: func(g *generator) []string {
-		return g.only(len(g.running()) > 2, "stop "+g.service().id)
+	{name: "stop", args: "SERVICE", weight: 1, take: func(p *player, args []string) { p.scale([]string{args[0], "0"}) },
+		draw: func(g *generator) []string { return g.only(len(g.running()) > 2, "stop "+g.service().id) }},
+	// New pods replace the old ones.
+	{name: "restart", args: "SERVICE", weight: 3, take: (*player).restart, draw: func(g *generator) []string {
+		return []string{"restart " + g.service().id}
 	}},
-	// restart SERVICE: new pods replace the old ones
-	{name: "restart", weight: 3, take: (*player).restart, draw: func(g *generator) []string { return []string{"restart " + g.service().id} }},
 	{name: "job-run", weight: 4, draw: (*generator).jobRun},
-	// delete SERVICE
-	{name: "delete", weight: 2, take: (*player).delete, draw: func(g *generator) []string {
+	{name: "delete", args: "SERVICE", weight: 2, take: (*player).delete, draw: func(g *generator) []string {
 		s := g.service()
 		forget := g.only(!g.team && g.chance(0.5), g.command("", "flows forget %s", g.spell(s.id, "")), g.protect(""))
 		return g.only(len(g.running()) > 2, append([]string{"delete " + s.id}, forget...)...)
@@ -53,26 +52,25 @@ var events = []*action{
 		return []string{"deploy " + visitor + " tier=batch", "delete " + visitor, g.command("", "exposure")}
 	}},
 
-	// move NAME: the name gets another address
-	{name: "move", weight: 2, take: (*player).move, draw: func(g *generator) []string { return []string{"move " + g.pick(outsideNames[:2]...), "traffic"} }},
-	// use-resolver: containers that start from now on query the application's resolver
+	// The name gets another address.
+	{name: "move", args: "NAME", weight: 2, take: (*player).move, draw: func(g *generator) []string {
+		return []string{"move " + g.pick(outsideNames[:2]...), "traffic"}
+	}},
+	// Containers that start from now on query the application's resolver.
 	{name: "use-resolver", take: (*player).useResolver},
-	// restart-daemon stop|kill
-	{name: "restart-daemon", weight: 2, take: (*player).restartDaemon, draw: func(g *generator) []string {
+	{name: "restart-daemon", args: "stop|kill", weight: 2, take: (*player).restartDaemon, draw: func(g *generator) []string {
 		return []string{"restart-daemon " + g.pick("stop", "stop", "kill")}
 	}},
-	// wait DURATION
-	{name: "wait", take: func(p *player, args []string) {
+	{name: "wait", args: "DURATION", take: func(p *player, args []string) {
 		d, err := time.ParseDuration(args[0])
 		must(err)
 		p.turn("wait", func(t *turn) { time.Sleep(d); t.after = t.before })
 	}},
 
-	// login HOST: the user types on another host
-	{name: "login", weight: 3, take: func(p *player, args []string) { p.terminal = p.hostNumbered(args[0]) }, draw: func(g *generator) []string {
-		return g.only(len(g.hosts) > 1, "login "+g.pick("1", "2"))
-	}},
-	// partition: the hosts cannot gossip
+	// The user types on this host.
+	{name: "login", args: "1|2", weight: 3, take: func(p *player, args []string) { p.terminal = p.hostNumbered(args[0]) },
+		draw: func(g *generator) []string { return g.only(len(g.hosts) > 1, "login "+g.pick("1", "2")) }},
+	// The hosts cannot gossip.
 	{name: "partition", weight: 6, take: func(p *player, _ []string) { p.partition(true) }, draw: func(g *generator) []string {
 		if len(g.hosts) == 1 {
 			return nil
@@ -82,6 +80,8 @@ var events = []*action{
 	}},
 	{name: "heal", take: func(p *player, _ []string) { p.partition(false) }},
 }
+
+const deployOptions = "[tier=front|data|…] [job] [stateful] [published] [resolver] [recursor] [shares=SERVICE] [host=N] [cookie=HEX]"
 
 // visitor is a container that comes and goes without a call.
 const visitor = "tmp/once"

@@ -3,6 +3,7 @@
 package story
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"maps"
@@ -40,6 +41,7 @@ type exploration struct {
 	next     uint64
 	report   *report
 	reported map[string]bool // signatures that were shrunk already
+	findings []string        // the text of each failure, which is printed last
 }
 
 func TestExplore(t *testing.T) {
@@ -49,8 +51,16 @@ func TestExplore(t *testing.T) {
 		return
 	}
 
-	skippedChecks, favoured = strings.Split(*skip, ","), strings.Split(*favour, ",")
+	skippedChecks, favoured = listOf(*skip), listOf(*favour)
 	e := &exploration{T: t, on: platformNames(*only), end: time.Now().Add(*budget), next: testseed.Get(t), report: newReport(), reported: map[string]bool{}}
+	if err := errors.Join(checkPlatforms(e.on...), checkChoices("event or command", drawnActions(), favoured...)); err != nil {
+		t.Fatal(err)
+	}
+	defer func() {
+		for _, text := range e.findings {
+			t.Error(text)
+		}
+	}()
 	if *budget == 0 {
 		fmt.Println(e.explore(e.on))
 		return
@@ -68,7 +78,17 @@ func TestExplore(t *testing.T) {
 		wg.Go(func() { work(filter(e.on, func(name string) bool { return !platforms[name].slow })) })
 	}
 	wg.Wait()
-	fmt.Println(e.report.text(e.on))
+	summary, pairs := e.report.neverMet(e.on)
+	fmt.Printf("%s%s; see %s\n", e.report.text(e.on), summary, e.save("pairs.txt", pairs))
+}
+
+// save writes a file to the folder of the results, and returns its path.
+func (e *exploration) save(name, text string) string {
+	path, _ := filepath.Abs(filepath.Join(*foundDir, name)) // the working directory exists
+	if err := errors.Join(os.MkdirAll(*foundDir, 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+		e.Error(err)
+	}
+	return path
 }
 
 // TestSlowStories is like TestStories, for the platforms that need an API server or dockerd.
@@ -117,23 +137,43 @@ func (e *exploration) explore(on []string) result {
 		return r
 	}
 
-	found := r
+	found, remark := r, "not shrunk"
 	if r.failure != nil && isNew {
-		found = shrink(r, time.Now().Add(*shrinkTime), play)
+		deadline := time.Now().Add(*shrinkTime)
+		if found, remark = shrink(r, deadline, play), "shrunk"; time.Now().After(deadline) {
+			remark = "shrunk until the time ran out"
+		}
 	}
-	path, _ := filepath.Abs(filepath.Join(*foundDir, fmt.Sprint(strings.ReplaceAll(name, "/", "_"), "-", seed, ".story"))) // the working directory exists
-	text := fmt.Sprintf("%s\n# %s\n", found.story, strings.ReplaceAll(found.String(), "\n", "\n# "))
-	if err := os.MkdirAll(*foundDir, 0o755); err != nil {
-		e.Error(err)
-	}
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		e.Error(err)
-	}
+	file := fmt.Sprint(strings.ReplaceAll(name, "/", "_"), "-", seed, ".story")
+	path := e.save(file, fmt.Sprintf("# %s\n%s\n# %s\n", remark, found.story, strings.ReplaceAll(found.String(), "\n", "\n# ")))
+	e.Logf("seed %d fails: %s", seed, path)
+
+	text := fmt.Sprintf("%s again: make stories STORY=%s", name, path)
 	if isNew {
-		e.Errorf("\n%v\nto play it again: make stories STORY=%s\nto generate it again: make stories BUDGET=0 SEED=%d PLATFORMS=%s",
-			found, path, seed, r.story.platform)
+		text = fmt.Sprintf("%s:\n%v\nto play it again: make stories STORY=%s\nto shrink it further, add FLAGS=-shrink=10m\n"+
+			"to generate it again: make stories BUDGET=0 SEED=%d PLATFORMS=%s%s", remark, found, path, seed, r.story.platform, generatorFlags())
 	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.findings = append(e.findings, text)
 	return r
+}
+
+// generatorFlags returns the argument of make for the flags that change the story of a seed, if any is set.
+func generatorFlags() string {
+	var set []string
+	for _, name := range filter([]string{"favour", "skip"}, flagIsSet) {
+		set = append(set, fmt.Sprintf("-%s=%v", name, flag.Lookup(name).Value))
+	}
+	if len(set) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(" FLAGS='%s'", strings.Join(set, " "))
+}
+
+// listOf splits a list with commas.
+func listOf(text string) []string {
+	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' })
 }
 
 // drawPlatform returns one of some platforms.
@@ -148,7 +188,7 @@ func drawPlatform(seed uint64, names []string) string {
 // platformNames returns the platforms of a list with commas, or all.
 func platformNames(list string) []string {
 	if list != "" {
-		return strings.Split(list, ",")
+		return listOf(list)
 	}
 	return slices.Sorted(maps.Keys(platforms))
 }

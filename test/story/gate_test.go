@@ -52,6 +52,9 @@ func playAll(t *testing.T, stories map[string]func() result) {
 			if r.failure != nil || r.mishap != nil {
 				t.Fail()
 			}
+			if _, err := parseStory(r.story.String()); err != nil {
+				t.Errorf("the story cannot be played again: %v", err)
+			}
 		})
 	}
 }

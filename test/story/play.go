@@ -10,7 +10,8 @@ import (
 // An action is an event or a command.
 type action struct {
 	name   string
-	weight int // how often it is drawn; 0 if only other actions and parts use it
+	args   string // of the step that take takes, in the notation of [world.checkStep]
+	weight int    // how often it is drawn; 0 if only other actions and parts use it
 	// apt, if set, reports whether the story is in a state that makes the action interesting. It is then drawn more often.
 	apt func(g *generator) bool
 	// draw returns the next steps, or none if the action makes no sense now.

@@ -50,12 +50,13 @@ func partNames(on []string) (names []string) {
 	for _, k := range policyKinds {
 		names = append(names, "policy "+k.name)
 	}
-	for _, a := range slices.Concat(events, commands) {
-		if a.weight > 0 {
-			names = append(names, a.name)
-		}
-	}
-	return names
+	return append(names, drawnActions()...)
+}
+
+// drawnActions returns the names of the events and commands that the generator draws.
+func drawnActions() []string {
+	drawn := filter(slices.Concat(events, commands), func(a *action) bool { return a.weight > 0 })
+	return namesOf(drawn, func(a *action) string { return a.name })
 }
 
 func (r *report) text(on []string) string {
@@ -68,6 +69,9 @@ func (r *report) text(on []string) string {
 	for _, name := range []string{commandCPU, daemonCPU} {
 		fmt.Fprintf(&b, "%s: %d ms for each story\n", name, r.counts[name]/max(r.stories, 1))
 	}
+	for _, name := range favoured {
+		fmt.Fprintf(&b, "stories with %s: %d\n", name, r.counts[partCounter(name)])
+	}
 
 	fmt.Fprintln(&b, "law  applied  broken")
 	for i, l := range laws {
@@ -76,7 +80,11 @@ func (r *report) text(on []string) string {
 	for _, signature := range slices.Sorted(maps.Keys(r.failures)) {
 		fmt.Fprintf(&b, "%5d × %s\n", r.failures[signature], signature)
 	}
+	return b.String()
+}
 
+// neverMet counts and lists the pairs of parts that were in no story together. Some of them exclude each other.
+func (r *report) neverMet(on []string) (summary, list string) {
 	names := partNames(on)
 	var lines []string
 	pairs, apart := 0, 0
@@ -85,9 +93,8 @@ func (r *report) text(on []string) string {
 		missing := filter(others, func(b string) bool { return !r.met[[2]string{partCounter(a), partCounter(b)}] })
 		pairs, apart = pairs+len(others), apart+len(missing)
 		if len(missing) > 0 {
-			lines = append(lines, "  "+a+": "+strings.Join(missing, ", "))
+			lines = append(lines, a+": "+strings.Join(missing, ", ")+"\n")
 		}
 	}
-	fmt.Fprintf(&b, "%d of %d pairs of parts never met\n%s", apart, pairs, strings.Join(lines, "\n"))
-	return b.String()
+	return fmt.Sprintf("%d of %d pairs of parts never met", apart, pairs), strings.Join(lines, "")
 }

@@ -11,7 +11,7 @@ func shrink(r result, deadline time.Time, play func(story) result) result {
 		if time.Now().After(deadline) {
 			return false
 		}
-		other := play(s)
+		other := play(s.withoutOrphans())
 		if other.failure == nil || other.failure.law != r.failure.law || other.failure.check != r.failure.check {
 			return false
 		}

@@ -1,6 +1,7 @@
 package story
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -22,28 +23,40 @@ func (s story) String() string {
 // parseStory reads a story. Lines that begin with # are comments.
 func parseStory(text string) (story, error) {
 	var s story
+	var stepLines []int
 	for i, line := range strings.Split(text, "\n") {
-		words := strings.Fields(line)
-		switch {
+		var err error
+		switch words := strings.Fields(line); {
 		case len(words) == 0 || strings.HasPrefix(words[0], "#"):
-		case words[0] == "platform" && len(words) == 2:
-			s.platform = words[1]
+		case words[0] == "platform":
+			s.platform = strings.Join(words[1:], " ")
+			err = checkPlatforms(s.platform)
 		case words[0] == "network":
 			s.network = words[1:]
-		case actions[words[0]] != nil:
-			s.steps = append(s.steps, strings.Join(words, " "))
+			err = checkChoices("network option", namesOf(networkOptions, func(o networkOption) string { return o.name }), s.network...)
 		default:
-			return s, fmt.Errorf("line %d: unknown action %q", i+1, words[0])
+			s.steps, stepLines = append(s.steps, strings.Join(words, " ")), append(stepLines, i+1)
+		}
+		if err != nil {
+			return s, fmt.Errorf("line %d: %w", i+1, err)
 		}
 	}
-
-	if _, known := platforms[s.platform]; !known {
-		return s, fmt.Errorf("unknown platform %q", s.platform)
+	if s.platform == "" {
+		return s, errors.New(`no platform; begin with a line such as "platform compose"`)
 	}
-	for _, name := range s.network {
-		if !slices.ContainsFunc(networkOptions, func(o networkOption) bool { return o.name == name }) {
-			return s, fmt.Errorf("unknown network option %q", name)
+
+	application := s.application()
+	for i, step := range s.steps {
+		if err := application.checkStep(strings.Fields(step)); err != nil {
+			return s, fmt.Errorf("line %d: %w", stepLines[i], err)
 		}
 	}
 	return s, nil
+}
+
+// withoutOrphans returns a story without the steps about services that it does not deploy.
+func (s story) withoutOrphans() story {
+	application := s.application()
+	s.steps = filter(s.steps, func(step string) bool { return application.checkStep(strings.Fields(step)) == nil })
+	return s
 }

@@ -15,16 +15,30 @@ func TestTextRoundTrip(t *testing.T) {
 	if err != nil || !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
+}
 
-	for _, text := range []string{"platform mainframe", "platform cni\nnetwork token-ring", "platform cni\ndance"} {
-		if _, err := parseStory(text); err == nil {
-			t.Errorf("%q: got no error, want one", text)
+func TestMistakesInStories(t *testing.T) {
+	const start = "platform cni\ndeploy blog/web\ndeploy blog/db\n"
+	for text, want := range map[string]string{
+		"deploy blog/web":                      "no platform",
+		"platform mainframe":                   `line 1: unknown platform "mainframe"; use one of: cni, compose`,
+		"platform cni\nnetwork token-ring":     `line 2: unknown network option "token-ring"; use one of: dual-stack`,
+		start + "allow blog/web blog/db 8080":  "\n  bulkhead ARGUMENTS…\n",
+		start + "calls blog/web blog/db":       "line 4: got 2 arguments, want: calls CLIENT SERVER PORT",
+		start + "calls blog/web blog/db 3306":  `line 4: the matrix has no call "blog/web blog/db 3306"; it has: blog/web blog/db 8080`,
+		start + "calls blog/web blog/bd 8080":  `line 4: no step deploys "blog/bd"`,
+		start + "emergency restart blog/cache": `line 4: restart SERVICE: no step deploys "blog/cache"`,
+		start + "policy deny-all blog 1":       `unknown kind of policy "deny-all"; use one of: default-deny`,
+		start + "restart-daemon now":           `unknown argument "now"; use one of: stop, kill`,
+	} {
+		if _, err := parseStory(text); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want an error with %q", text, err, want)
 		}
 	}
 }
 
 func TestShrinkKeepsOnlyTheCause(t *testing.T) {
-	want := story{"cni", []string{"unguarded"}, []string{"c", "h", "k"}}
+	want := story{"cni", []string{"unguarded"}, []string{"bulkhead c", "bulkhead h", "bulkhead k"}}
 	fake := func(s story) result {
 		r := result{story: s}
 		switch causes := filter(s.steps, func(step string) bool { return slices.Contains(want.steps, step) }); {
@@ -36,7 +50,10 @@ func TestShrinkKeepsOnlyTheCause(t *testing.T) {
 		return r
 	}
 
-	long := story{"cni", []string{"ipv6", "unguarded"}, strings.Split("abcdefghijklm", "")}
+	long := story{"cni", []string{"ipv6", "unguarded"}, []string{"deploy shop/web", "restart shop/web"}}
+	for _, letter := range "abcdefghijklm" {
+		long.steps = append(long.steps, "bulkhead "+string(letter))
+	}
 	if got := shrink(fake(long), time.Now().Add(time.Hour), fake).story; !reflect.DeepEqual(got, want) {
 		t.Errorf("got %v, want %v", got, want)
 	}

@@ -20,7 +20,7 @@ func Get(t testing.TB) uint64 {
 	default:
 		var err error
 		if seed, err = strconv.ParseUint(s, 10, 64); err != nil {
-			t.Fatalf("BULKHEAD_SEED: %v", err)
+			t.Fatalf("BULKHEAD_SEED: got %q, want a number or \"new\"", s)
 		}
 	}
 	t.Logf("BULKHEAD_SEED=%d", seed)

@@ -1,0 +1,122 @@
+package story
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// application returns a world without machines, in which all services of a story run at once. It serves to check the steps.
+func (s story) application() *world {
+	w := &world{platform: platforms[s.platform], network: s.network}
+	for _, step := range s.steps {
+		if words := strings.Fields(step); words[0] == "deploy" && len(words) > 1 {
+			options := words[2:]
+			deployed := &service{id: words[1], pods: []*pod{{}}}
+			deployed.resolves, deployed.recurses = slices.Contains(options, "resolver"), slices.Contains(options, "recursor")
+			if slices.Contains(options, "tier=data") {
+				deployed.tier = "data"
+			}
+			w.services = append(w.services, deployed)
+		}
+	}
+	return w
+}
+
+// checkStep returns an error for a step that could never have an effect, so that a story with a typo does not pass.
+//
+// The arguments of an action are placeholders in capitals, alternatives such as stop|kill, and options in brackets.
+func (w *world) checkStep(words []string) error {
+	a, args := actions[words[0]], words[1:]
+	if a == nil {
+		var list []string
+		for _, name := range slices.Sorted(maps.Keys(actions)) {
+			list = append(list, "  "+actions[name].usage())
+		}
+		return fmt.Errorf("unknown action %q; a step is one of these:\n%s", words[0], strings.Join(list, "\n"))
+	}
+
+	placeholders := strings.Fields(a.args)
+	required := filter(placeholders, func(p string) bool { return !strings.HasPrefix(p, "[") })
+	if len(args) < len(required) || len(args) > len(placeholders) && !strings.HasSuffix(a.args, "…") {
+		return fmt.Errorf("got %d arguments, want: %s", len(args), a.usage())
+	}
+	for i, word := range args[:min(len(args), len(placeholders))] {
+		if err := w.checkArgument(placeholders[i], word); err != nil {
+			return fmt.Errorf("%s: %w", a.usage(), err)
+		}
+	}
+
+	switch a.args {
+	case "STEP…":
+		return w.checkStep(args)
+	case "CLIENT SERVER PORT":
+		return w.checkCall(parseCall(args))
+	}
+	return nil
+}
+
+func (a *action) usage() string { return strings.TrimSpace(a.name + " " + a.args) }
+
+func (w *world) checkArgument(placeholder, word string) (err error) {
+	switch placeholder {
+	case "SERVICE", "[SERVICE]":
+		if !isService(word) || w.service(word) == nil {
+			err = fmt.Errorf("no step deploys %q; a service is named PROJECT/NAME", word)
+		}
+	case "NAME":
+		err = checkChoices("name", outsideNames, word)
+	case "KIND":
+		err = checkChoices("kind of policy", namesOf(policyKinds, func(k policyKind) string { return k.name }), word)
+	case "N":
+		_, err = strconv.ParseUint(word, 10, 32)
+	case "DURATION":
+		_, err = time.ParseDuration(word)
+	default:
+		if strings.Contains(placeholder, "|") && !strings.HasPrefix(placeholder, "[") {
+			err = checkChoices("argument", strings.Split(placeholder, "|"), word)
+		}
+	}
+	return err
+}
+
+// checkCall returns an error unless the matrix has a cell for a call. No other call is sent.
+func (w *world) checkCall(c call) error {
+	cells := w.calls()
+	if slices.Contains(cells, c) {
+		return nil
+	}
+	for _, end := range filter([]string{c.client, c.server}, isService) {
+		if err := w.checkArgument("SERVICE", end); err != nil {
+			return err
+		}
+	}
+
+	// An outside client has no list of its own.
+	own := filter(cells, func(x call) bool { return x.touches(c.client) || !isService(c.client) && x.touches(c.server) })
+	return fmt.Errorf("the matrix has no call %q; it has: %s", c, strings.Join(namesOf(own, call.String), ", "))
+}
+
+func checkPlatforms(names ...string) error {
+	return checkChoices("platform", slices.Sorted(maps.Keys(platforms)), names...)
+}
+
+// checkChoices returns an error unless all words are among some choices.
+func checkChoices(what string, choices []string, words ...string) error {
+	for _, word := range words {
+		if !slices.Contains(choices, word) {
+			return fmt.Errorf("unknown %s %q; use one of: %s", what, word, strings.Join(choices, ", "))
+		}
+	}
+	return nil
+}
+
+func namesOf[T any](list []T, name func(T) string) (names []string) {
+	for _, v := range list {
+		names = append(names, name(v))
+	}
+	return names
+}
