@@ -62,10 +62,6 @@ var kernel struct {
 // Errors: [ErrUnsupported], with the missing modules or options; any other error means that the check could not run.
 func CheckKernel() (warnings []string, err error) {
 	f, err := kernelFeatures()
-	if err == nil {
-		// Otherwise the first workloads would wait for this probe, and with them the ADD of a peer.
-		_, _ = queryFeatures() // CheckQueryFilter repeats it after an error
-	}
 	return slices.Clone(f.warnings), err
 }
 

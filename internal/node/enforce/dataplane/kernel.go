@@ -23,6 +23,10 @@ func (dp *Manager) CheckKernel() error {
 	for _, text := range warnings {
 		dp.health.SetWarning("kernel: "+text, api.Warning{Text: text, Kind: api.WarningKernel})
 	}
+
+	// The first query filter runs a probe of its own. The first workloads must not wait for that, because the ADD of a
+	// peer waits for them. A workload that needs a filter reports the error.
+	_, _ = firewall.NewQueryFilter(nil, false)
 	return errors.Join(err, os.RemoveAll(file))
 }
 
