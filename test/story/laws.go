@@ -182,7 +182,10 @@ func (k *checker) releaseIsSafe(t *turn) {
 	}
 	for _, x := range t.before.changed(t.after) {
 		opens := t.before.verdicts[x].passes == no && t.after.verdicts[x].passes == yes
-		meant := t.release.ruled && slices.Contains(t.release.kept, x) // the rules for a new name apply once a pod has it
+
+		// The rules for a new name apply once a pod has it. They include the resolver that its "dns" setting declares.
+		lackedResolver := k.compose && x.client == t.release.service.id && isName(x.server) && t.before.verdicts[x].allowed() == yes
+		meant := t.release.ruled && (slices.Contains(t.release.kept, x) || lackedResolver)
 		k.require(t, "opens-"+k.kindOf(x), !opens || meant, "%v was blocked, and passes after the release", x)
 	}
 }
