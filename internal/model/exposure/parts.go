@@ -207,9 +207,10 @@ func (f *finding) examinePeer(e *end, x *part, peer *effect.Party, ports portset
 	}
 	f.other = f.other || len(notRefused) > 0
 
-	// What a Deny rule takes away is not excess.
+	// What a Deny rule takes away is not excess. A held or refused call is, but narrowing cannot remove it if a generated
+	// rule allows it too.
 	for _, share := range e.classify(peer, policy.Ruling{Ports: ports.And(e.allowed(peer)), Policy: x.policy, Index: x.index}) {
-		if share.class == api.ClassExcess {
+		if share.class == api.ClassExcess && len(share.ports.Without(granted(e.generated, peer))) > 0 {
 			f.toClass = f.toClass || isClass
 			named := peer.IsService() || peer.Kind == effect.Block || peer.Kind == effect.Name
 			f.toPeers = f.toPeers || (named && e.subject.IsService())
