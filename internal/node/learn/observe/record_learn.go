@@ -2,6 +2,7 @@ package observe
 
 import (
 	"net/netip"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
@@ -79,7 +80,12 @@ func splitLookups(c *Call, state *desired.Snapshot) (allowed, denied [][]string)
 	if len(allowed) == 0 {
 		return all, nil
 	}
-	return allowed, denied
+
+	// A resolver library may ask for the target of an alias itself, which is a part of the allowed lookup.
+	isTarget := func(names []string) bool {
+		return slices.ContainsFunc(allowed, func(chain []string) bool { return slices.Contains(chain, names[0]) })
+	}
+	return allowed, slices.DeleteFunc(denied, isTarget)
 }
 
 // lookups returns the names and aliases under which a workload, which may be nil, knows an address.
