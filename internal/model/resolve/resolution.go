@@ -14,6 +14,7 @@ type Resolution struct {
 	// The other fields are zero if only the way from Asked to the host is known.
 	Addr     netip.Addr
 	Names    []string  // all names under which the workload knows Addr
+	Targets  []string  // of the CNAME records that lead from Asked to Addr
 	Replaced bool      // a newer answer lacks Addr
 	Expires  time.Time // the end of its TTL
 }

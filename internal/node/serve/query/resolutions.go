@@ -117,15 +117,23 @@ func (h namedHost) addrs(client *identity.Workload) (out []netip.Addr) {
 }
 
 // call returns a connection to an address of the host as a whole call. A replica that has not resolved the name yet does
-// so before it connects, and then knows the address as the others do.
+// so before it connects, and then knows the address under the aliases that the others have received.
 func (h namedHost) call(c policy.Connection) policy.Connection {
+	isOwn := func(r resolve.Resolution) bool {
+		return c.Client.Workload != nil && r.Workload == c.Client.Workload.ID && r.Addr == c.Server.Addr
+	}
+	resolved := slices.ContainsFunc(h.known, isOwn)
+
 	others := c.Names
 	for _, r := range h.known {
 		if !r.SRV {
 			others = ordered.Union(others, []string{r.Asked})
 		}
-		if c.Client.Workload != nil && r.Workload == c.Client.Workload.ID && r.Addr == c.Server.Addr {
+		switch {
+		case isOwn(r):
 			others = ordered.Union(others, r.Names)
+		case !resolved && r.Addr == c.Server.Addr:
+			others = ordered.Union(others, r.Targets)
 		}
 	}
 	c.Lookup = h.name

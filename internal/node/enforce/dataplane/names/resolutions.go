@@ -13,9 +13,11 @@ func (t *Tracker) Resolutions(pattern string) (out []resolve.Resolution) {
 	isHost := func(name string) bool { return policy.MatchesName(pattern, name) }
 	for _, k := range t.known.Known(false) {
 		leadsToHost := func(chain []string) bool { return chain[0] == k.Name && slices.ContainsFunc(chain, isHost) }
-		if slices.ContainsFunc(t.known.Lookups(k.Addr), leadsToHost) {
+		chains := t.known.Lookups(k.Addr)
+		if i := slices.IndexFunc(chains, leadsToHost); i >= 0 {
 			out = append(out, resolve.Resolution{
-				Asked: k.Name, Addr: k.Addr, Names: t.known.Of(k.Addr), Replaced: k.Replaced, Expires: cmp.Or(k.TTLEnd, k.Until),
+				Asked: k.Name, Addr: k.Addr, Names: t.known.Of(k.Addr), Targets: chains[i][1:],
+				Replaced: k.Replaced, Expires: cmp.Or(k.TTLEnd, k.Until),
 			})
 		}
 	}
