@@ -252,7 +252,7 @@ func (p *player) remember(t *turn) {
 	if c.decides() && (c.code == 0 || p.partitioned && c.Result != nil && len(c.Obstacles) == 0) {
 		for x, before := range t.before.verdicts {
 			wanted := answerOf(c.allows())
-			if p.names(c, x) && !isName(x.server) && before.allowed().differs(wanted) && (p.partitioned || t.after.verdicts[x].allowed() == wanted) {
+			if p.names(c, x) && !isName(x.server) && before.allowed().differs(wanted) && p.tookEffect(t, x, wanted) {
 				p.confirmed[x], p.decidedIn[x] = wanted, slices.Max(append(c.changes(), -1))
 			}
 			if !p.partitioned && !c.has("--for") && p.names(c, x) && p.isDeferred(c, x, t) {
@@ -261,6 +261,15 @@ func (p *player) remember(t *turn) {
 		}
 	}
 	p.rememberChange(t)
+}
+
+// tookEffect reports whether a decision has reached a call that it names. A cluster-wide rule can keep a part of the
+// outside denied, as the command says. A partition has no matrix, so the user's host is asked.
+func (p *player) tookEffect(t *turn, x call, wanted answer) bool {
+	if !p.partitioned {
+		return t.after.verdicts[x].allowed() == wanted
+	}
+	return isService(x.server) || p.explainOn(p.terminal, x).verdict().allowed() == wanted
 }
 
 // isDeferred reports whether a decision can only show once protect has isolated the ends of its call.
