@@ -8,6 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -94,7 +95,7 @@ func (l *linter) podPeer(r *rule, path string, x policy.Peer, p peer) {
 	}
 	// Report the most specific cause.
 	reported := l.noNamespace(r.owner, namespaces, x.NamespaceSelector, p.pods.namespaces)
-	if !reported && x.PodSelector != nil {
+	if !reported && x.PodSelector != nil && !areDeclared(r.owner, reasons.Split(r.dir, r.Rule)) {
 		reported = l.typos(r.owner, pods, x.PodSelector, l.known.pods)
 	}
 	if reported {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -83,7 +84,7 @@ func (l *linter) reportNothingSelected(p *policy.Policy, subject pods) {
 		l.reportEmptyNamespace(p, subject)
 		return
 	}
-	reported := l.typos(p, path, selector, l.known.pods)
+	reported := !areDeclared(p, reasons.Allowed(p)) && l.typos(p, path, selector, l.known.pods)
 	if !reported {
 		l.add(p, path, checkNothing, "%s selects no known workload%s", formatSelector(selector), l.namespaceSuffix(p)).
 			fix("if it is deployed already, correct the labels: %s%s", l.hint(p), l.jobHint())

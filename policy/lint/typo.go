@@ -8,6 +8,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -105,6 +106,15 @@ func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, k
 		found = found || reported
 	}
 	return found
+}
+
+// areDeclared reports whether some permissions of a policy were all written for a release. Their labels come from its
+// manifests, so a resemblance to those that run now, as after a rename, is no typo.
+func areDeclared(p *policy.Policy, list []reasons.Permission) bool {
+	table := reasons.Of(p)
+	return len(list) > 0 && !slices.ContainsFunc(list, func(x reasons.Permission) bool {
+		return table.Permission(x.Direction, x.Peer, x.Port).Name != reasons.Declared
+	})
 }
 
 // typo is like typos for one label.
