@@ -190,6 +190,18 @@ func (k *checker) releaseIsSafe(t *turn) {
 	}
 }
 
+// rulesAreDeclared is the part of law 8 about the turn that applies the rules that were written for a release.
+func (k *checker) rulesAreDeclared(t *turn, r *release) {
+	declared := slices.Concat(r.calls, r.kept, r.queries)
+	for _, x := range t.before.changed(t.after) {
+		opens := t.before.verdicts[x].allowed() == no && t.after.verdicts[x].allowed() == yes
+		isNeeded := func(c call) bool { return c == x || c.byName() && c.lookup() == x }
+		isSetting := x.port == dnsPort && x.server == k.resolver.String() // every workload of a release names that resolver
+		k.require(t, "rules-open-"+k.kindOf(x), !opens || isSetting || slices.ContainsFunc(declared, isNeeded),
+			"%v was denied, and the rules for the release allow it", x)
+	}
+}
+
 // changesStay is law 9.
 func (k *checker) changesStay(t *turn) {
 	if k.partitioned {

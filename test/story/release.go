@@ -87,7 +87,9 @@ func (p *player) deployRelease(args []string) {
 	}
 	rules := fmt.Sprint("rules", p.turns)
 	applyRules := func() bool {
-		r.ruled = p.run([]string{"policy", "apply", "-f", rules}, false).command.code == 0
+		t := p.run([]string{"policy", "apply", "-f", rules}, false)
+		p.checkLaw(8, func(k *checker) { k.rulesAreDeclared(t, r) })
+		r.ruled = t.command.code == 0
 		return r.ruled
 	}
 	first, with := slices.Contains(args, "rules=first"), slices.Contains(args, "rules=with")
