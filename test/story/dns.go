@@ -99,14 +99,14 @@ func (z *zone) answer(query []byte) ([]byte, error) {
 	return m.Pack()
 }
 
-// query returns a query for the address of a name. It has a DNS cookie unless that is nil.
+// query returns a query for the address of a name. It has a DNS cookie unless that is empty.
 func (z *zone) query(name string, cookie []byte) []byte {
 	question := dnsmessage.Question{Name: dnsmessage.MustNewName(name + "."), Type: dnsmessage.TypeA, Class: dnsmessage.ClassINET}
 	if z.family == ipv6 {
 		question.Type = dnsmessage.TypeAAAA
 	}
 	m := dnsmessage.Message{Header: dnsmessage.Header{ID: uint16(rand.Uint32()), RecursionDesired: true}, Questions: []dnsmessage.Question{question}}
-	if cookie != nil {
+	if len(cookie) > 0 {
 		const optionCookie = 10 // RFC 7873
 		var header dnsmessage.ResourceHeader
 		must(header.SetEDNS0(1232, dnsmessage.RCodeSuccess, false))

@@ -81,7 +81,7 @@ var events = []*action{
 	{name: "heal", take: func(p *player, _ []string) { p.partition(false) }},
 }
 
-const deployOptions = "[tier=front|data|…] [job] [stateful] [published] [resolver] [recursor] [shares=SERVICE] [host=N] [cookie=HEX]"
+const deployOptions = "[tier=front|data|batch|infra] [job] [stateful] [published] [resolver] [recursor] [shares=SERVICE] [host=1|2] [cookie=HEX]"
 
 // visitor is a container that comes and goes without a call.
 const visitor = "tmp/once"
@@ -101,35 +101,35 @@ func (w *world) hostNumbered(number string) *host {
 	return w.hosts[0]
 }
 
+// newService returns the service of a deploy step, without its place in a world.
+func newService(id string, options []string) *service {
+	project, name, _ := strings.Cut(id, "/")
+	cookie, _ := hex.DecodeString(optionValue(options, "cookie")) // checkStep reports the error
+	return &service{
+		id: id, project: project, name: name, app: name, tier: optionValue(options, "tier"), cookie: cookie,
+		job:       slices.Contains(options, "job"),
+		stateful:  slices.Contains(options, "stateful"),
+		published: slices.Contains(options, "published"),
+		resolves:  slices.Contains(options, "resolver"),
+		recurses:  slices.Contains(options, "recursor"),
+	}
+}
+
+// optionValue returns the value of the option KEY=VALUE, or "".
+func optionValue(options []string, key string) string {
+	option := find(options, func(o string) bool { return strings.HasPrefix(o, key+"=") })
+	return strings.TrimPrefix(option, key+"=")
+}
+
 func (p *player) deploy(args []string) {
-	project, name, _ := strings.Cut(args[0], "/")
-	s := &service{id: args[0], project: project, name: name, app: name, host: p.hosts[0]}
-	for _, option := range args[1:] {
-		switch key, value, _ := strings.Cut(option, "="); key {
-		case "tier":
-			s.tier = value
-		case "job":
-			s.job = true
-		case "stateful":
-			s.stateful = true
-		case "published":
-			s.published = true
-		case "resolver":
-			s.resolves = true
-		case "recursor":
-			s.recurses = true
-		case "host":
-			s.host = p.hostNumbered(value)
-		case "cookie":
-			s.cookie, _ = hex.DecodeString(value) // the generator wrote it
-		case "shares":
-			if s.shares = p.service(value); s.shares == nil || !p.compose {
-				return
-			}
-			s.host = s.shares.host
-		default:
-			must(fmt.Errorf("deploy: unknown option %q", option))
+	options := args[1:]
+	s := newService(args[0], options)
+	s.host = p.hostNumbered(optionValue(options, "host"))
+	if shared := optionValue(options, "shares"); shared != "" {
+		if s.shares = p.service(shared); s.shares == nil || !p.compose {
+			return
 		}
+		s.host = s.shares.host
 	}
 
 	if p.service(s.id) == nil && !p.partitioned {

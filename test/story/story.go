@@ -57,6 +57,10 @@ func parseStory(text string) (story, error) {
 // withoutOrphans returns a story without the steps about services that it does not deploy.
 func (s story) withoutOrphans() story {
 	application := s.application()
-	s.steps = filter(s.steps, func(step string) bool { return application.checkStep(strings.Fields(step)) == nil })
-	return s
+	kept := filter(s.steps, func(step string) bool { return application.checkStep(strings.Fields(step)) == nil })
+	if len(kept) == len(s.steps) {
+		return s
+	}
+	s.steps = kept
+	return s.withoutOrphans() // one of them may have deployed a service that shares a network
 }

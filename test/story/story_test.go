@@ -20,16 +20,22 @@ func TestTextRoundTrip(t *testing.T) {
 func TestMistakesInStories(t *testing.T) {
 	const start = "platform cni\ndeploy blog/web\ndeploy blog/db\n"
 	for text, want := range map[string]string{
-		"deploy blog/web":                      "no platform",
-		"platform mainframe":                   `line 1: unknown platform "mainframe"; use one of: cni, compose`,
-		"platform cni\nnetwork token-ring":     `line 2: unknown network option "token-ring"; use one of: dual-stack`,
-		start + "allow blog/web blog/db 8080":  "\n  bulkhead ARGUMENTS…\n",
-		start + "calls blog/web blog/db":       "line 4: got 2 arguments, want: calls CLIENT SERVER PORT",
-		start + "calls blog/web blog/db 3306":  `line 4: the matrix has no call "blog/web blog/db 3306"; it has: blog/web blog/db 8080`,
-		start + "calls blog/web blog/bd 8080":  `line 4: no step deploys "blog/bd"`,
-		start + "emergency restart blog/cache": `line 4: restart SERVICE: no step deploys "blog/cache"`,
-		start + "policy deny-all blog 1":       `unknown kind of policy "deny-all"; use one of: default-deny`,
-		start + "restart-daemon now":           `unknown argument "now"; use one of: stop, kill`,
+		"deploy blog/web":                           "no platform",
+		"platform mainframe":                        `line 1: unknown platform "mainframe"; use one of: cni, compose`,
+		"platform cni\nnetwork token-ring":          `line 2: unknown network option "token-ring"; use one of: dual-stack`,
+		start + "allow blog/web blog/db 8080":       "\n  bulkhead ARGUMENTS…\n",
+		start + "calls blog/web blog/db":            "line 4: got 2 arguments, want: calls CLIENT SERVER PORT",
+		start + "calls blog/web blog/db 3306":       `line 4: the matrix has no call "blog/web blog/db 3306"; it has: blog/web blog/db 8080`,
+		start + "calls blog/web blog/bd 8080":       `line 4: no step deploys "blog/bd"`,
+		start + "emergency restart blog/cache":      `line 4: restart SERVICE: no step deploys "blog/cache"`,
+		start + "policy deny-all blog 1":            `unknown kind of policy "deny-all"; use one of: default-deny`,
+		start + "deploy blog/job jobs":              `unknown option "jobs"`,
+		start + "deploy blog/job job=no":            `unknown option "job=no"`,
+		start + "deploy blog/job host=3":            `unknown argument "3"; use one of: 1, 2`,
+		start + "deploy blog/x shares=blog/y":       `no step deploys "blog/y"`,
+		start + "release blog/web renamed":          `unknown change "renamed"; use one of: rename, resolver`,
+		start + "release blog/web blog/db hook=pre": `unknown phase "pre"; use one of: pre-upgrade`,
+		start + "restart-daemon now":                `unknown argument "now"; use one of: stop, kill`,
 	} {
 		if _, err := parseStory(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", text, err, want)

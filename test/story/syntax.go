@@ -1,6 +1,7 @@
 package story
 
 import (
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,12 +15,8 @@ func (s story) application() *world {
 	w := &world{platform: platforms[s.platform], network: s.network}
 	for _, step := range s.steps {
 		if words := strings.Fields(step); words[0] == "deploy" && len(words) > 1 {
-			options := words[2:]
-			deployed := &service{id: words[1], pods: []*pod{{}}}
-			deployed.resolves, deployed.recurses = slices.Contains(options, "resolver"), slices.Contains(options, "recursor")
-			if slices.Contains(options, "tier=data") {
-				deployed.tier = "data"
-			}
+			deployed := newService(words[1], words[2:])
+			deployed.pods = []*pod{{}}
 			w.services = append(w.services, deployed)
 		}
 	}
@@ -29,6 +26,7 @@ func (s story) application() *world {
 // checkStep returns an error for a step that could never have an effect, so that a story with a typo does not pass.
 //
 // The arguments of an action are placeholders in capitals, alternatives such as stop|kill, and options in brackets.
+// Options come last, in any order.
 func (w *world) checkStep(words []string) error {
 	a, args := actions[words[0]], words[1:]
 	if a == nil {
@@ -45,7 +43,14 @@ func (w *world) checkStep(words []string) error {
 		return fmt.Errorf("got %d arguments, want: %s", len(args), a.usage())
 	}
 	for i, word := range args[:min(len(args), len(placeholders))] {
-		if err := w.checkArgument(placeholders[i], word); err != nil {
+		placeholder := strings.Trim(placeholders[i], "[]")
+		var err error
+		if i < len(required) || placeholder == "SERVICE" {
+			err = w.checkArgument(placeholder, word)
+		} else {
+			err = w.checkOption(placeholders[len(required):], word)
+		}
+		if err != nil {
 			return fmt.Errorf("%s: %w", a.usage(), err)
 		}
 	}
@@ -61,9 +66,20 @@ func (w *world) checkStep(words []string) error {
 
 func (a *action) usage() string { return strings.TrimSpace(a.name + " " + a.args) }
 
+// checkOption returns an error unless a word is one of some options, such as [job] and [host=1|2].
+func (w *world) checkOption(options []string, word string) error {
+	key, value, hasValue := strings.Cut(word, "=")
+	for _, option := range options {
+		if name, placeholder, takesValue := strings.Cut(strings.Trim(option, "[]"), "="); name == key && takesValue == hasValue {
+			return w.checkArgument(placeholder, value)
+		}
+	}
+	return fmt.Errorf("unknown option %q", word)
+}
+
 func (w *world) checkArgument(placeholder, word string) (err error) {
 	switch placeholder {
-	case "SERVICE", "[SERVICE]":
+	case "SERVICE":
 		if !isService(word) || w.service(word) == nil {
 			err = fmt.Errorf("no step deploys %q; a service is named PROJECT/NAME", word)
 		}
@@ -71,12 +87,19 @@ func (w *world) checkArgument(placeholder, word string) (err error) {
 		err = checkChoices("name", outsideNames, word)
 	case "KIND":
 		err = checkChoices("kind of policy", namesOf(policyKinds, func(k policyKind) string { return k.name }), word)
+	case "CHANGE":
+		services := namesOf(w.services, func(s *service) string { return s.id })
+		err = checkChoices("change", slices.Concat([]string{"rename", "resolver"}, outsideNames, services), word)
+	case "PHASE":
+		err = checkChoices("phase", namesOf(hooks, func(h hook) string { return h.phase }), word)
+	case "HEX":
+		_, err = hex.DecodeString(word)
 	case "N":
 		_, err = strconv.ParseUint(word, 10, 32)
 	case "DURATION":
 		_, err = time.ParseDuration(word)
 	default:
-		if strings.Contains(placeholder, "|") && !strings.HasPrefix(placeholder, "[") {
+		if strings.Contains(placeholder, "|") {
 			err = checkChoices("argument", strings.Split(placeholder, "|"), word)
 		}
 	}
