@@ -10,6 +10,7 @@ import (
 	"go4.org/netipx"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/cidr"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -18,8 +19,8 @@ import (
 // examples are documentation addresses (RFC 5737, RFC 3849), which only a test cluster uses. For that case, each family
 // has a spare one.
 var examples = []netip.Addr{
-	netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("198.51.100.254"),
-	netip.MustParseAddr("2001:db8::1"), netip.MustParseAddr("2001:db8:ffff::1"),
+	directory.SomeWorld, netip.MustParseAddr("198.51.100.254"),
+	directory.SomeWorld6, netip.MustParseAddr("2001:db8:ffff::1"),
 }
 
 // Outside returns the world, and a party for each block that any policy names and for some further ones.
