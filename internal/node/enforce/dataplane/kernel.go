@@ -26,7 +26,9 @@ func (dp *Manager) CheckKernel() error {
 
 	// The first query filter runs a probe of its own. The first workloads must not wait for that, because the ADD of a
 	// peer waits for them. A workload that needs a filter reports the error.
-	_, _ = firewall.NewQueryFilter(nil, false)
+	if err == nil {
+		_, _ = firewall.NewQueryFilter(nil, false)
+	}
 	return errors.Join(err, os.RemoveAll(file))
 }
 
