@@ -20,13 +20,8 @@ func TestSuggestionsRepeatTheNamespaceWhereItApplies(t *testing.T) {
 		if got := env.Suggest("run: bulkhead allow " + arguments); got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
-	}
-}
-
-func TestSuggestionKeepsTheNamespaceOfACall(t *testing.T) {
-	env := &Env{namespace: "shop", commands: map[string]string{"allow": "kubectl bulkhead -n shop allow"}}
-	const want = "kubectl bulkhead allow shop/web pay/db TCP/80 -n pay"
-	if got := env.Suggest(want); got != want {
-		t.Errorf("got %q, want %q", got, want)
+		if got := env.Suggest(want); got != want {
+			t.Errorf("adapted twice: got %q, want %q", got, want)
+		}
 	}
 }
