@@ -105,8 +105,10 @@ func (p *player) excuse(t *turn) {
 		p.excuseProtect(c, mayHaveChanged)
 	}
 
-	if t.verb == "restart" || t.verb == "scale" { // protect has not ended since the user isolated the resolver, or began to use it
+	if t.verb == "restart" || t.verb == "scale" {
+		// Protect has not ended since the user isolated the resolver, or began to use it.
 		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return p.withoutRule[c] && mayHaveChanged(c) })
+		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return mayHaveChanged(c) && p.isRefusedByNewResolver(c) })
 	}
 	if t.sent == nil && t.command == nil { // without the application's resolver, its clients resolve nothing
 		resolver := find(p.services, func(s *service) bool { return s.resolves })
@@ -196,6 +198,12 @@ func (p *player) hasNewResolver(x call) bool {
 	before, passed := p.resolvedBy[x]
 	client := p.service(x.client)
 	return passed && client != nil && len(client.pods) > 0 && p.newest(x.client).resolver != before
+}
+
+// isRefusedByNewResolver reports whether a call to a name now needs a query that was never made, and that the server's
+// policy does not admit. The client's own policy must always allow it.
+func (p *player) isRefusedByNewResolver(x call) bool {
+	return p.hasNewResolver(x) && p.explain(call{x.client, p.newest(x.client).resolver.String(), dnsPort}).verdict().ingress == no
 }
 
 // remember records the expectations that a turn raises. It runs after the laws.
