@@ -174,7 +174,7 @@ func (k *checker) releaseIsSafe(t *turn) {
 	}
 	for _, x := range k.declared {
 		// A Compose file names the project's calls. In Kubernetes, the labels stay, and with them every call.
-		declares := !k.compose && !t.release.warned || slices.Contains(t.release.kept, x) || slices.Contains(t.release.queries, x)
+		declares := !k.compose && !t.release.warned || slices.Contains(slices.Concat(t.release.kept, t.release.queries, t.release.named), x)
 		staysRefused := k.refused[x] && t.before.verdicts[x].passes == no // the check lists it as a hint
 		if declares && t.before.verdicts[x].passes == yes || slices.Contains(t.release.calls, x) && !staysRefused {
 			k.require(t, "breaks-"+k.kindOf(x), t.after.verdicts[x].passes != no, "%v gets %v after the release", x, t.after.verdicts[x])

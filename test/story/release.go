@@ -14,6 +14,7 @@ type release struct {
 	calls   []call // that its settings add
 	kept    []call // that the settings of the project's services declared before
 	queries []call // that a DNS server was seen to forward, if the release changes its "dns" setting
+	named   []call // that it was seen to make to outside names, for which it needs the resolver of its "dns" setting
 	warned  bool   // the check could not vouch for the calls that it does not declare
 	ruled   bool   // the user applied the rules that the check wrote for the declared calls
 }
@@ -54,6 +55,9 @@ func (p *player) planRelease(args []string) *release {
 		return nil
 	}
 
+	if p.compose && r.name == s.name {
+		r.named = filter(sortedCalls(p.observed), func(c call) bool { return c.client == s.id && c.byName() })
+	}
 	r.kept = filter(p.declared, func(c call) bool {
 		inProject := func(end string) bool {
 			return p.service(end) != nil && p.service(end).project == s.project && len(p.service(end).pods) > 0

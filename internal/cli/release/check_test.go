@@ -296,9 +296,20 @@ func TestResolvers(t *testing.T) {
 
 func TestResolverOfANewName(t *testing.T) {
 	const project = "services: {dns: {networks: {default: {ipv4_address: 192.0.2.53}}}, web: {dns: [192.0.2.53]%s}}"
-	for variables, want := range map[string]string{
-		"": "web>dns:53? web>dns:53?",
-		", environment: {DB: 'postgres://db.example:5432/'}": "web>dns:53 web>dns:53",
+	called := func(verdict string, names ...string) []api.Edge {
+		return []api.Edge{{Client: "default/shop-web", Server: "198.51.100.7", Protocol: "TCP", Port: 443, Count: 1, Names: names, Verdict: verdict}}
+	}
+	const hints, facts = "web>dns:53? web>dns:53?", "web>dns:53 web>dns:53"
+	for name, c := range map[string]struct {
+		variables string
+		observed  []api.Edge
+		want      string
+	}{
+		"no name":                   {want: hints},
+		"a declared name":           {variables: ", environment: {DB: 'postgres://db.example:5432/'}", want: facts},
+		"a called name":             {observed: called(api.VerdictAllow, "pay.example"), want: facts},
+		"a name that is denied now": {observed: called(api.VerdictDeny, "pay.example"), want: hints},
+		"a called address":          {observed: called(api.VerdictAllow), want: hints},
 	} {
 		read := func(texts ...string) *release.Manifests {
 			var files []api.File
@@ -315,12 +326,13 @@ func TestResolverOfANewName(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		report, err := release.Check(read(fmt.Sprintf(project, variables)), world, release.Options{})
+		world.Observe(c.observed)
+		report, err := release.Check(read(fmt.Sprintf(project, c.variables)), world, release.Options{})
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := summary(report); got != want {
-			t.Errorf("with %q: got %q, want %q", variables, got, want)
+		if got := summary(report); got != c.want {
+			t.Errorf("%s: got %q, want %q", name, got, c.want)
 		}
 	}
 }
@@ -337,6 +349,8 @@ func TestResolversOfPods(t *testing.T) {
 	for _, s := range []scenario{
 		{name: "the cluster's", release: deployment("web", callsDB), want: "web>kube-system/coredns:5353"},
 		{name: "no name", release: web()},
+		{name: "a called name", release: web(), want: "web>kube-system/coredns:5353",
+			observed: []api.Edge{{Client: "shop/web", Server: "pay.example", Protocol: "TCP", Port: 443, Count: 1, Names: []string{"pay.example"}}}},
 		{name: "the node's", release: deployment("web", callsDB, "dnsPolicy: Default")},
 		{name: "its own", release: deployment("web", callsDB, "dnsPolicy: None", "dnsConfig: {nameservers: [10.96.0.11]}"), want: "web>own:5353"},
 	} {

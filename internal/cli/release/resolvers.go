@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
+	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/declared"
 	"github.com/bulkhead-firewall/bulkhead/kube"
@@ -15,7 +16,7 @@ import (
 // lookups returns the dependencies on the resolvers that are workloads too. named has the calls to the hosts that the
 // workloads name.
 func (c *checker) lookups(named []dependency) []dependency {
-	callsInside, callsOutside := map[identity.Service]bool{}, map[identity.Service]bool{}
+	callsInside, callsOutside := map[identity.Service]bool{}, c.world.callersOfNames()
 	for _, d := range named {
 		if client := d.ends.Client; client != nil && !d.hint {
 			callsInside[client.Service] = callsInside[client.Service] || d.ends.Server != nil
@@ -30,6 +31,17 @@ func (c *checker) lookups(named []dependency) []dependency {
 		pod := &c.release.pods[i]
 		if client := kube.Workload(pod, nil).Service; callsInside[client] || callsOutside[client] {
 			out = append(out, c.after.podLookups(pod, client, fronts)...)
+		}
+	}
+	return out
+}
+
+// callersOfNames returns the services that were seen to call an outside host by its name, and still may.
+func (w *World) callersOfNames() map[identity.Service]bool {
+	out := map[identity.Service]bool{}
+	for _, e := range w.observed {
+		if client, err := identity.ParseService(e.Client); err == nil && len(e.Names) > 0 && e.Count > 0 && e.Verdict != api.VerdictDeny {
+			out[client] = true
 		}
 	}
 	return out
