@@ -2,6 +2,7 @@ package story
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
 	"net/netip"
 	"slices"
@@ -268,7 +269,26 @@ func (p *player) remember(t *turn) {
 			}
 		}
 	}
+	p.rememberOpenPorts(t)
 	p.rememberChange(t)
+}
+
+// rememberOpenPorts records the published ports that an answer has opened to the outside.
+func (p *player) rememberOpenPorts(t *turn) {
+	c := t.command
+	for _, s := range p.running() {
+		x := call{p.zone.family.stranger, s.id, webPort}
+		isAnswered := slices.ContainsFunc(p.spellings(s, c.project()), func(name string) bool {
+			return slices.Contains(c.flags["--answer"], fmt.Sprintf("published:%s:TCP/%d=outside", name, webPort))
+		})
+		waits := slices.ContainsFunc(c.Waits, func(w wait) bool { return w.Answer != "" })
+		isRecorded := !waits && slices.ContainsFunc(c.takenSteps(), func(step protectStep) bool {
+			return (step.Action == "alert" || step.Action == "revise") && slices.Contains(step.Services, p.stored(s))
+		})
+		if isAnswered && isRecorded && !p.partitioned && t.after.verdicts[x].allowed() == yes {
+			p.deferred[x] = yes
+		}
+	}
 }
 
 // tookEffect reports whether a decision has reached a call that it names. A cluster-wide rule can keep a part of the

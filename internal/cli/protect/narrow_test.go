@@ -61,6 +61,32 @@ func TestOtherAnswerEndsTrial(t *testing.T) {
 	}
 }
 
+// The policy that records the answer is not among those that are tried.
+func TestAnswerDuringTrial(t *testing.T) {
+	start := func(t *testing.T, answers string) *scene {
+		s := newShop(t)
+		s.apply("enforce", nativePolicy("no-egress", selectsDB+", policyTypes: [Egress]"))
+		s.protect("", narrowDB+answers, "try narrower policies")
+		return s
+	}
+
+	t.Run("new", func(t *testing.T) {
+		s := start(t, "")
+		s.protect("", "--yes --answer "+published+"=outside", "!"+narrowed)
+		s.protect("", "--yes", narrowed)
+		s.expect(true, apiCall, nextVisitor)
+		s.expect(false, strangerCall)
+	})
+	t.Run("changed", func(t *testing.T) {
+		s := start(t, ","+published+"=outside")
+		s.protect("", "--yes --answer "+published+"=nobody", discarded, "!"+narrowed)
+		s.protect("", narrowDB, "try narrower policies")
+		s.protect("", "--yes", narrowed)
+		s.expect(true, apiCall)
+		s.expect(false, nextVisitor)
+	})
+}
+
 func TestNarrowingWithdrawsTheChoiceToKeep(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", chartPolicy)

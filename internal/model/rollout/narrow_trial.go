@@ -12,6 +12,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -74,6 +75,18 @@ func (t *narrowTrial) choiceFor(w *wideness) string {
 	return ""
 }
 
+// differsFrom reports whether the shadows were generated with another choice for one of some answers.
+func (t *narrowTrial) differsFrom(answers proposal.Answers) bool {
+	for _, shadow := range t.shadows {
+		for id, choice := range proposal.Recorded(shadow.parsed) {
+			if !isAboutExcess(id) && answers[id] != "" && answers[id] != choice {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // planNarrowed returns the step that makes the narrower policies of a trial active, or that deletes its shadows.
 func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]bool) (plan Plan, err error) {
 	step := &Step{State: Planned, Services: t.services, settles: t.settles}
@@ -93,7 +106,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	case slices.ContainsFunc(t.services, func(service string) bool { return !r.Opts.Selects(service) }):
 		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.protectAll(t.shadows[0].Namespace))
 		return plan, nil
-	case t.retracted:
+	case t.retracted || t.differsFrom(r.Opts.Answers):
 		plan.Waitf("", "your answer differs from the one that is being tried for %s; "+
 			"once its shadows are deleted, the next run applies it and asks the other questions again", r.Facts.list(t.services))
 		return discard()
@@ -110,7 +123,11 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 		if err != nil {
 			return plan, err
 		}
-		intent.Add = append(intent.Add, accepted...)
+		answered, err := r.recordedAnswers(ctx, service)
+		if err != nil {
+			return plan, err
+		}
+		intent.Add = slices.Concat(intent.Add, accepted, answered)
 	}
 	results, err := r.rework(ctx, &plan, "", intent)
 	switch {
