@@ -281,6 +281,18 @@ func TestNewWorkload(t *testing.T) {
 	}
 }
 
+func TestPortClosedAfterItsAnswer(t *testing.T) {
+	const spec = "ports: [{containerPort: 80, hostPort: 8080}]"
+	answered := closed(`wall, annotations: {bulkhead.dev/answers: "published:web:TCP/80=outside"}`, "")
+	for _, s := range []scenario{
+		{name: "published before", now: answered + deployment("web", spec), want: "world>web:80?"},
+		{name: "published by the release", now: answered + web(), want: "world>web:80"},
+	} {
+		s.release = deployment("web", spec)
+		t.Run(s.name, s.run)
+	}
+}
+
 func TestResolvers(t *testing.T) {
 	const project = "services: {dns: {networks: {default: {ipv4_address: 192.0.2.53}}}, web: {dns: [192.0.2.53, 192.0.2.9]}}"
 	for _, s := range []scenario{

@@ -62,6 +62,7 @@ func (c *checker) published() (out []dependency) {
 		wasPublished[e.question()] = true
 	}
 
+	answeredBefore := proposal.Recorded(c.before.set.Policies()...)
 	for _, e := range c.after.entrances(c.release) {
 		id := e.question()
 		open := c.answer(id) == "outside"
@@ -76,9 +77,10 @@ func (c *checker) published() (out []dependency) {
 		}
 		isClosed := func(w *identity.Workload) bool { return !c.before.admitsOutside(w, e.port) }
 		switch {
-		case open:
+		case open && answeredBefore[id] != "outside":
 		case (wasPublished[id] || c.world.published[id]) && slices.ContainsFunc(c.before.workloads[e.server.Service], isClosed):
-			d.hint = true // the release changes nothing
+			d.hint = true // the release changes nothing, and an earlier answer does not revert what has closed the port since
+		case open:
 		case e.front == nil || e.front.Spec.Type != corev1.ServiceTypeLoadBalancer:
 			// Databases are often published for debugging, whereas a load balancer exists only for outside clients.
 			d.obstacle = "its clients are not known; add --answer " + quote.Shell(proposal.ShownID(id, c.words.Name)+"=outside") + ", or =nobody"
