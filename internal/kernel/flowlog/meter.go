@@ -111,6 +111,7 @@ type UsageKey struct {
 type UsageCount struct {
 	Packets, bytes uint64
 	expires        int64 // Unix nanoseconds
+	unproven       bool  // it may be forged, and has counted no packet since the first Read
 }
 
 // OpenMeter opens a meter, which keeps the namespace alive until it is closed.

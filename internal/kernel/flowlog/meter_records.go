@@ -22,18 +22,25 @@ func (m *Meter) mayHaveMissed() bool {
 
 // account records an element in seen, and adds its increase to u. ttl is its remaining lifetime.
 func (m *Meter) account(u *Usage, seen map[UsageKey]UsageCount, set usageSet, k UsageKey, c UsageCount, now time.Time, ttl time.Duration) {
-	_, known := m.last[k]
+	before, known := m.last[k]
 	if !known && len(seen) >= meterElements {
 		u.Untracked++
 		return
 	}
+	added := now.Add(min(ttl-nftnames.SeenTime, 0))
+	c.unproven = !m.hasBaseline && !m.mayHaveMissed() || before.unproven && c.Packets == before.Packets
 	seen[k] = c
 	if !known && m.mayHaveMissed() {
-		u.Met = append(u.Met, m.lateRecord(set, k, c, now.Add(ttl-nftnames.SeenTime)))
+		u.Met = append(u.Met, m.lateRecord(set, k, c, added))
 		return
 	}
 	if !m.hasBaseline {
 		return
+	}
+
+	// Its packets show that an element is real. The log stays silent while it exists, so the peer would remain unknown.
+	if before.unproven && c.Packets > before.Packets && !set.denied {
+		u.Met = append(u.Met, m.lateRecord(set, k, UsageCount{Packets: 1}, added))
 	}
 	packets, bytes := m.increase(k, c)
 	if packets == 0 {

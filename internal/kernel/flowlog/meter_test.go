@@ -356,3 +356,37 @@ func TestEmptyResultValidity(t *testing.T) {
 		}
 	}
 }
+
+// The elements of a table that had no owner may be forged, so each is reported once, when it counts a packet.
+func TestElementsWithoutOwnerNeedTraffic(t *testing.T) {
+	t.Parallel()
+	path := kerneltest.Namespace(t)
+	kerneltest.Load(t, path, usageRules)
+	m := testMeter(t, path)
+	m.cfg.Of = &TableOwner{
+		Table: func() string { return "bulkhead" },
+		Log:   func() *Reader { return nil },
+		Met:   func(map[UsageKey]UsageCount, bool) {},
+	}
+	kerneltest.Connect(t, path, "127.0.0.1:80")
+	kerneltest.Connect(t, path, "127.0.0.1:81")
+
+	const peer = "cart egress 10.1.0.5 > 127.0.0.1 TCP/80 allow: "
+	for i, read := range []struct {
+		connections int
+		met, seen   string
+	}{
+		{},
+		{},
+		{2, peer + "1 in 0 bytes\n", peer + "2 in 120 bytes\n"},
+		{1, "", peer + "1 in 60 bytes\n"},
+	} {
+		for range read.connections {
+			kerneltest.Connect(t, path, "127.0.0.1:80")
+		}
+		u := testUsage(t, m)
+		if met, seen := usageText(u.Met), usageText(u.Seen); met != read.met || seen != read.seen {
+			t.Errorf("read %d: got %q and %q, want %q and %q", i, met, seen, read.met, read.seen)
+		}
+	}
+}

@@ -19,7 +19,8 @@ type Usage struct {
 	Denied []flow.Record
 	// Met has Late records for the elements that the flow log may have missed: those present at the first Read, and new
 	// ones while Unheard is set. Their time is when the element was added or, for datagrams, last refreshed. The first
-	// Read reports none if the table was without an owner, because its elements may be forged.
+	// Read reports none if the table was without an owner, because its elements may be forged. An allowed one is then
+	// reported when it counts another packet.
 	Met []flow.Record
 	// Sets has the fill level of each set.
 	Sets []SetFill
