@@ -43,6 +43,7 @@ type command struct {
 type output struct {
 	Effect    *effect
 	Edges     []edge
+	Subjects  []string // of an alert; a name without a port is a lookup
 	Notes     []string
 	Undo      string
 	Undone    int

@@ -125,6 +125,9 @@ func (p *player) related(c *command, x call) bool {
 	if !isName(x.server) { // the router is a part of the world until Bulkhead knows it as a resolver
 		return p.names(c, x) || x.server == p.zone.family.router && p.names(c, call{x.client, p.zone.family.stranger, x.port})
 	}
+	if slices.Contains(c.Subjects, x.server) && c.Effect != nil && p.shows(*c.Effect, x.lookup(), "egress", c.allows()) {
+		return true
+	}
 	_, canonical := p.zone.resolve(x.server)
 	return p.names(c, x.lookup()) || p.names(c, call{x.client, x.server, outsidePort}) || p.names(c, call{x.client, canonical, outsidePort})
 }
