@@ -12,7 +12,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/policytext"
-	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
@@ -75,18 +74,6 @@ func (t *narrowTrial) choiceFor(w *wideness) string {
 	return ""
 }
 
-// differsFrom reports whether the shadows were generated with another choice for one of some answers.
-func (t *narrowTrial) differsFrom(answers proposal.Answers) bool {
-	for _, shadow := range t.shadows {
-		for id, choice := range proposal.Recorded(shadow.parsed) {
-			if !isAboutExcess(id) && answers[id] != "" && answers[id] != choice {
-				return true
-			}
-		}
-	}
-	return false
-}
-
 // planNarrowed returns the step that makes the narrower policies of a trial active, or that deletes its shadows.
 func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]bool) (plan Plan, err error) {
 	step := &Step{State: Planned, Services: t.services, settles: t.settles}
@@ -123,7 +110,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 		if err != nil {
 			return plan, err
 		}
-		answered, err := r.recordedAnswers(ctx, service)
+		answered, err := r.keptAnswers(ctx, service)
 		if err != nil {
 			return plan, err
 		}

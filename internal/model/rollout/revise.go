@@ -90,34 +90,6 @@ func (r *Run) answered(ctx context.Context, plan *Plan, s *Service) ([]Document,
 	return docs, nil
 }
 
-// recordedAnswers returns the addition of the rules that the recorded answers about a service allow beyond the observed
-// calls. An answer gets no rule while wider ones allow its calls, so a shadow that is older than it lacks them too.
-func (r *Run) recordedAnswers(ctx context.Context, service string) ([]api.Addition, error) {
-	if len(r.Facts.answers.Of(service)) == 0 {
-		return nil, nil
-	}
-	questions, err := r.questionsOf(ctx, service)
-	if err != nil {
-		return nil, err
-	}
-	docs, err := r.generate(ctx, service)
-	if err != nil || len(docs) == 0 {
-		return nil, err
-	}
-
-	v := revision{generated: docs[0]}
-	generated := ParseOne(docs[0].Text)
-	why := reasons.Of(generated)
-	added := slices.DeleteFunc(reasons.Allowed(generated), func(x reasons.Permission) bool {
-		isRecorded := func(q api.Question) bool { return q.Answer != "" && q.Answer == r.Facts.answers[q.ID] && v.implements(q, x) }
-		return why.Permission(x.Direction, x.Peer, x.Port) == reasons.Reason{} || !slices.ContainsFunc(questions, isRecorded)
-	})
-	if len(added) == 0 {
-		return nil, nil
-	}
-	return []api.Addition{{Service: service, YAML: docs[0].Text, Permissions: reasons.Keys(added)}}, nil
-}
-
 // contradicts reports whether an answer is about a permission that is not generated, and that is wide or admits outside
 // clients that the answer denies. Directions that the generated policy leaves open are ignored.
 func (v *revision) contradicts(x reasons.Permission) bool {
