@@ -123,7 +123,7 @@ func (k *checker) compare(t *turn, e effect, applied bool) {
 				k.require(t, "unprinted-"+k.kindOf(x), k.shows(e, x, direction, after == yes),
 					"the %s of %v changed from allowed: %s to %s; the effect is %s", direction, x, before, after, e)
 			}
-			if applied {
+			if applied && !k.isBeyondTeam(t.command, x) {
 				k.printedIsTrue(t, e, x, direction)
 			}
 		}

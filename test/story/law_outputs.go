@@ -170,6 +170,13 @@ func (k *checker) wordsAgree(t *turn, c *command) {
 	}
 }
 
+// isBeyondTeam reports whether a cluster-wide rule allows a call that a team has denied. Only a recorded call reveals
+// such a rule, so the command can merely warn of it.
+func (k *checker) isBeyondTeam(c *command, x call) bool {
+	isHidden := slices.ContainsFunc(directions, func(d string) bool { return k.isHiddenFromTeam(x, d) })
+	return c.denies() && len(c.Notes) > 0 && k.lastUsed[x].IsZero() && isHidden
+}
+
 // isHiddenFromTeam reports whether a cluster-wide rule, which a team cannot read, decides one end of a call.
 func (k *checker) isHiddenFromTeam(x call, direction string) bool {
 	if !k.team {

@@ -9,7 +9,7 @@ import (
 func (k *checker) successIsTrue(t *turn) {
 	if c := t.verifies; c != nil {
 		for _, x := range sortedCalls(t.sent) {
-			if c.denies() && !k.waitsForPolicy(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after) {
+			if c.denies() && k.mustBlock(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after) {
 				k.require(t, "packets-"+k.kindOf(x), t.sent[x] == c.allows(), "%v: the packets pass: %v, after exit code 0", x, t.sent[x])
 			}
 		}
@@ -22,7 +22,7 @@ func (k *checker) successIsTrue(t *turn) {
 			t.before.changed(t.after), t.before.changedModes(t.after), c.outcome())
 	case c.decides() && c.code == 0:
 		for _, x := range sortedCalls(t.after.verdicts) {
-			if v := t.after.verdicts[x]; k.names(c, x) && (c.denies() && !k.waitsForPolicy(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after)) {
+			if v := t.after.verdicts[x]; k.names(c, x) && (c.denies() && k.mustBlock(c, x, t.after) || c.allows() && k.mustPass(c, x, t.after)) {
 				allowed := v.allowed()
 				if x.byName() {
 					allowed = both(allowed, t.after.verdicts[x.lookup()].egress)
@@ -45,6 +45,11 @@ func (p *player) waitsForPolicy(c *command, x call, m matrix) bool {
 		return p.trials[x.client] && len(c.Notes) > 0
 	}
 	return x.byName() && len(c.Notes) > 0 && m.modes[x.client] != "enforce" && !p.explain(x).Egress.Isolated
+}
+
+// mustBlock reports whether a denied call has to be blocked. The output may name a limit instead.
+func (k *checker) mustBlock(c *command, x call, m matrix) bool {
+	return !k.waitsForPolicy(c, x, m) && !k.isBeyondTeam(c, x)
 }
 
 // mustPass reports whether an allowed call has to pass. The output may name a limit instead, and a name needs its resolver.

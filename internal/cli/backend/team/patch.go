@@ -18,6 +18,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/permit"
 	"github.com/bulkhead-firewall/bulkhead/internal/servicegraph"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -113,6 +114,13 @@ func (n *namespace) checkOthers(b *patch.Builder, deny bool) {
 	world := n.worldWith(n.state.WithSet(b.Writer.Result().At(n.now)), lastingSides)
 	world.Outcome = regardlessOfModes
 	covered := b.Covered()
+
+	isBroad := func(c permit.Call) bool {
+		return c.Client.Workload == nil || c.Server.Workload == nil || c.EndPort > c.Port
+	}
+	if deny && (len(covered) < len(b.Decided()) || slices.ContainsFunc(b.Decided(), isBroad)) {
+		b.Notef("your role cannot read cluster-wide policies, which may still allow the calls that were not recorded")
+	}
 
 	for _, key := range n.keys() {
 		name := patch.NameOf(key)

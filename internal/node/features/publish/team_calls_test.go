@@ -142,6 +142,24 @@ func TestTeamWritesOnlyItsOwnEnd(t *testing.T) {
 	}
 }
 
+func TestTeamIsToldWhatItsDenyMayMiss(t *testing.T) {
+	c := newCluster(t)
+	c.pod("shop/web")
+	c.pod("shop/db")
+	c.connect("shop/web", "shop/db", 8080, policy.Allow)
+	c.publish()
+	for call, want := range map[api.Connection]bool{
+		{Client: "shop/web", Server: "shop/db", Port: 8080}: false,
+		{Client: "shop/web", Server: "shop/db", Port: 81}:   true,
+		{Client: "shop/web", Server: "world", Port: 443}:    true,
+	} {
+		p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: []api.Call{{Connection: call}}, Deny: true})
+		if got := strings.Contains(strings.Join(p.Notes, "\n"), "cannot read cluster-wide policies"); err != nil || got != want {
+			t.Errorf("%v: got %q, %v; want the note: %t", call, p.Notes, err, want)
+		}
+	}
+}
+
 func TestTeamAllowsUnderAClusterWideDefaultDeny(t *testing.T) {
 	c := newCluster(t)
 	c.pod("shop/web")
