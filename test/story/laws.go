@@ -100,7 +100,13 @@ func (k *checker) checkRound(t *turn, round int, ended bool) {
 	patches := slices.ContainsFunc(c.Steps, func(s protectStep) bool { return s.Patch != "" })
 	// Only its owner can narrow the policy of a chart, which is not in the folder.
 	leftToOwner := k.outsideFolder[c.project()] && slices.ContainsFunc(c.Waits, func(w wait) bool { return w.Answer != "" })
-	k.require(t, "says-why", waits || asks || patches || leftToOwner, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
+	// No rule can be generated for a service without a call.
+	lacksEvidence := slices.ContainsFunc(c.Questions, func(q question) bool {
+		s := k.named(q.Service, "")
+		isIdle := s != nil && !slices.ContainsFunc(sortedCalls(k.lastUsed), func(x call) bool { return x.touches(s.id) })
+		return isIdle && slices.ContainsFunc(c.Waits, func(w wait) bool { return slices.Contains(k.spellingsOf(q), w.Answer) })
+	})
+	k.require(t, "says-why", waits || asks || patches || leftToOwner || lacksEvidence, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
 }
 
 // denialsAreListed is the part of law 6 about each run: a blocked call is an open question.
