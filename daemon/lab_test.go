@@ -90,6 +90,8 @@ func newNodeAt(t *testing.T, block byte) *node {
 	n.must(n.nl.LinkAdd(bridge))
 	n.addr("br0", n.v4(1).String()+"/24")
 	n.addr("br0", n.v6(1).String()+"/64")
+	// The kernel would add this address some time after the first pod, which changes the rules in the middle of a test.
+	n.addr("br0", "fe80::ff:fe00:b001/64")
 	n.up("br0")
 	for _, d := range []string{"policies", "inventory"} {
 		n.must(os.Mkdir(filepath.Join(n.dir, d), 0o755))
