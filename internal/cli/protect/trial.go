@@ -24,7 +24,7 @@ func (r *run) startTrial(ctx context.Context) error {
 	r.Report.Done = step.State == rollout.Applied
 	switch {
 	case step.State != rollout.Planned:
-		r.Report.Next = rollout.AfterTrial(step.Services, r.Facts)
+		r.Report.Next = r.Facts.Covering(step.Services).String()
 	case r.terminal == nil:
 		r.Report.Next = r.Command().Option("--trial", r.Opts.Trial.String()).Yes().String()
 	}

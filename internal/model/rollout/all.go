@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 )
 
@@ -66,4 +67,24 @@ func (f *Facts) hasProjects(namespace string) bool {
 func (f *Facts) applicationOf(service string) string {
 	s, _ := identity.ParseService(service) // the zero value has no project
 	return cmp.Or(f.directory().ProjectFor(s), s.Namespace)
+}
+
+// Covering returns the narrowest command that covers some services.
+func (f *Facts) Covering(services []string) command.Command {
+	var applications []string
+	for _, service := range services {
+		applications = ordered.Union(applications, []string{f.applicationOf(service)})
+	}
+	if len(applications) != 1 {
+		return command.Protect().Flag("-A")
+	}
+	return f.protectAll(applications[0])
+}
+
+// protectAll returns the command for all services of a project or a namespace.
+func (f *Facts) protectAll(application string) command.Command {
+	if f.hasProjects(application) { // users do not know the namespace that their projects share
+		return command.Protect().Flag("-A")
+	}
+	return command.Protect().In(application)
 }

@@ -37,14 +37,8 @@ func (r *Run) closeCommands(service string) []string {
 	if r.Opts.Namespace != "" {
 		return []string{r.Command().Flag("--close").String()}
 	}
-	name, _ := Split(service)
-	for _, w := range r.Facts.Workloads {
-		if project := directory.Project(w.Labels); w.Service == service && project != "" {
-			name = project
-		}
-	}
 	opts := *r.Opts
-	opts.Scope = command.Protect().In(name)
+	opts.Scope = command.Protect().In(r.Facts.applicationOf(service))
 	whole := *r
 	whole.Opts = &opts
 	return []string{whole.Command().Flag("--close").String()}

@@ -91,7 +91,7 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 	intent, changed := r.Facts.adoption(t)
 	switch {
 	case slices.ContainsFunc(t.services, func(service string) bool { return !r.Opts.Selects(service) }):
-		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.protectAll(t.shadows[0].Namespace))
+		plan.Notef("narrower policies are being tried for further services; to continue: %s", r.Facts.Covering(t.services))
 		return plan, nil
 	case t.retracted || t.differsFrom(r.Opts.Answers):
 		plan.Waitf("", "your answer differs from the one that is being tried for %s; "+

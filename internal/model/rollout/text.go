@@ -65,11 +65,3 @@ func portOf(protocol string, port uint16) string {
 	}
 	return fmt.Sprintf("%s/%d", protocol, port)
 }
-
-// protectAll returns the command for all services that a policy of a namespace can select.
-func (f *Facts) protectAll(namespace string) command.Command {
-	if f.Words.Containers() { // its projects share one namespace, which users do not know
-		return command.Protect().Flag("-A")
-	}
-	return command.Protect().In(namespace)
-}

@@ -9,7 +9,6 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/trial"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/nearest"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -81,19 +80,6 @@ func (f *Facts) trialScope(t trial.Trial, services []string) []string {
 		}
 	}
 	return out
-}
-
-// AfterTrial returns the command that lists the calls of a trial for a decision.
-func AfterTrial(services []string, f *Facts) string {
-	var scopes []string
-	for _, service := range services {
-		scopes = append(scopes, f.applicationOf(service))
-	}
-	slices.Sort(scopes)
-	if len(slices.Compact(scopes)) > 1 {
-		return "bulkhead protect -A"
-	}
-	return command.Protect().In(scopes[0]).String()
 }
 
 // planTrials notes the trials that are running, and returns a step that deletes the policies of those that have ended.

@@ -48,7 +48,7 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 		case coversAll:
 			out = append(out, r.Facts.sharedWideness(p, x))
 		default:
-			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", p.Key(), r.Facts.protectAll(p.Namespace))
+			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", p.Key(), r.Facts.Covering(p.Selects))
 		}
 	}
 
