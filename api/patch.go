@@ -75,6 +75,8 @@ type Patch struct {
 type Effect struct {
 	Changes   []PermissionChange `json:"changes"`
 	Truncated bool               `json:"truncated,omitempty"` // there are more changes
+
+	Overridable bool `json:"overridable,omitempty"` // cluster-wide policies, which a team cannot read, may decide otherwise
 }
 
 // PermissionChange is the difference for one peer at one end. A connection passes if both of its ends permit it.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
@@ -17,8 +18,8 @@ const maxEffectLines = 20
 // PrintEffect prints the beginning of an effect, which may be nil.
 func (env *Env) PrintEffect(w io.Writer, e *api.Effect) {
 	lines := EffectLines(env.ShowEffect(e))
-	if more := len(lines) - maxEffectLines; more > 1 && env.Output != "wide" {
-		lines = append(lines[:maxEffectLines], EffectLine{Text: fmt.Sprintf("… and %d more changes of permissions; -o wide lists them", more)})
+	if more := CountChanges(lines) - maxEffectLines; more > 1 && env.Output != "wide" {
+		lines = Shorten(lines, maxEffectLines, fmt.Sprintf("… and %d more changes of permissions; -o wide lists them", more))
 	}
 	PrintEffectLines(env.Printer(w), "", lines)
 }
@@ -27,6 +28,19 @@ func (env *Env) PrintEffect(w io.Writer, e *api.Effect) {
 type EffectLine struct {
 	Tone terminal.Tone // Gain, Loss, or none for a remark on the list
 	Text string
+}
+
+// CountChanges returns the number of lines that are gains or losses. They precede the remarks.
+func CountChanges(lines []EffectLine) int {
+	if i := slices.IndexFunc(lines, func(l EffectLine) bool { return effectLabels[l.Tone] == "" }); i >= 0 {
+		return i
+	}
+	return len(lines)
+}
+
+// Shorten replaces all gains and losses but the first n by a remark. It keeps the other remarks.
+func Shorten(lines []EffectLine, n int, remark string) []EffectLine {
+	return slices.Concat(lines[:n], []EffectLine{{Text: remark}}, lines[CountChanges(lines):])
 }
 
 // effectLabels begin the lines of an effect. Scripts match on them.

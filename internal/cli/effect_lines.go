@@ -26,6 +26,9 @@ func EffectLines(e *api.Effect) (lines []EffectLine) {
 	if e.Truncated {
 		lines = append(lines, EffectLine{Text: "… and more changes than one preview can list; preview the change in parts"})
 	}
+	if e.Overridable {
+		lines = append(lines, EffectLine{Text: "cluster-wide policies, which your role cannot read, may override this for calls that were not recorded"})
+	}
 	return lines
 }
 

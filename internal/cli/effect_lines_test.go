@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -37,5 +38,17 @@ func TestEffectLines(t *testing.T) {
 		if text := strings.Join(got, "\n"); text != c.want {
 			t.Errorf("%s: got\n%s\nwant\n%s", c.name, text, c.want)
 		}
+	}
+}
+
+func TestShortenedEffectKeepsItsRemarks(t *testing.T) {
+	e := &api.Effect{Truncated: true, Overridable: true}
+	for _, ports := range []string{"TCP/1", "TCP/2", "TCP/3"} {
+		e.Changes = append(e.Changes, api.PermissionChange{Service: "shop/web", Direction: "egress", Peer: "world", Gains: ports})
+	}
+	want := []string{"TCP/1", "two more", "more changes than one preview", "cluster-wide policies"}
+	got := Shorten(EffectLines(e), 1, "two more")
+	if !slices.EqualFunc(got, want, func(l EffectLine, text string) bool { return strings.Contains(l.Text, text) }) {
+		t.Errorf("got %q, want lines with %q", got, want)
 	}
 }

@@ -10,8 +10,9 @@ import (
 
 // An effect is the change of permissions that a command printed.
 type effect struct {
-	Changes   []permissionChange
-	Truncated bool
+	Changes     []permissionChange
+	Truncated   bool
+	Overridable bool
 }
 
 type permissionChange struct {
@@ -123,7 +124,7 @@ func (k *checker) compare(t *turn, e effect, applied bool) {
 				k.require(t, "unprinted-"+k.kindOf(x), k.shows(e, x, direction, after == yes),
 					"the %s of %v changed from allowed: %s to %s; the effect is %s", direction, x, before, after, e)
 			}
-			if applied && !k.isBeyondTeam(t.command, x) {
+			if applied && !k.isBeyondTeam(&e, x) {
 				k.printedIsTrue(t, e, x, direction)
 			}
 		}

@@ -170,11 +170,11 @@ func (k *checker) wordsAgree(t *turn, c *command) {
 	}
 }
 
-// isBeyondTeam reports whether a cluster-wide rule allows a call that a team has denied. Only a recorded call reveals
-// such a rule, so the command can merely warn of it.
-func (k *checker) isBeyondTeam(c *command, x call) bool {
-	isHidden := slices.ContainsFunc(directions, func(d string) bool { return k.isHiddenFromTeam(x, d) })
-	return c.denies() && len(c.Notes) > 0 && k.lastUsed[x].IsZero() && isHidden
+// isBeyondTeam reports whether a cluster-wide rule decides a call, and the effect of a team's change warns of that. Only
+// a recorded call reveals such a rule. e may be nil.
+func (k *checker) isBeyondTeam(e *effect, x call) bool {
+	isHidden := func(direction string) bool { return k.isHiddenFromTeam(x, direction) }
+	return e != nil && e.Overridable && k.lastUsed[x].IsZero() && slices.ContainsFunc(directions, isHidden)
 }
 
 // isHiddenFromTeam reports whether a cluster-wide rule, which a team cannot read, decides one end of a call.

@@ -49,7 +49,7 @@ func (p *player) waitsForPolicy(c *command, x call, m matrix) bool {
 
 // mustBlock reports whether a denied call has to be blocked. The output may name a limit instead.
 func (k *checker) mustBlock(c *command, x call, m matrix) bool {
-	return !k.waitsForPolicy(c, x, m) && !k.isBeyondTeam(c, x)
+	return !k.waitsForPolicy(c, x, m) && !k.isBeyondTeam(c.Effect, x)
 }
 
 // mustPass reports whether an allowed call has to pass. The output may name a limit instead, and a name needs its resolver.

@@ -42,15 +42,15 @@ const maxNarrowLosses = 5
 // printed only for edits.
 func (r *run) printEffect(step *rollout.Step) {
 	lines := gainLines(r.env.ShowEffect(&step.Effect))
-	gains := len(lines)
+	gains := cli.CountChanges(lines)
 	if r.Opts.Details || slices.Contains([]rollout.Action{rollout.Update, rollout.Revise, rollout.Routes, rollout.Prune, rollout.Narrow}, step.Action) {
 		lines = cli.EffectLines(r.env.ShowEffect(&step.Effect))
 	}
-	if more := len(lines) - maxTrialGains; more > 1 && step.Action == rollout.StartTrial && !r.Opts.Details {
-		lines = append(lines[:maxTrialGains], cli.EffectLine{Text: fmt.Sprintf("to list %d more gains, add --details", more)})
+	if more := cli.CountChanges(lines) - maxTrialGains; more > 1 && step.Action == rollout.StartTrial && !r.Opts.Details {
+		lines = cli.Shorten(lines, maxTrialGains, fmt.Sprintf("to list %d more gains, add --details", more))
 	}
-	if more := len(lines) - gains; more > maxNarrowLosses && step.Action == rollout.Narrow && !r.Opts.Details && !step.Effect.Truncated {
-		lines = append(lines[:gains], cli.EffectLine{Text: fmt.Sprintf("to list the %d resulting losses, add --details", more)})
+	if more := cli.CountChanges(lines) - gains; more > maxNarrowLosses && step.Action == rollout.Narrow && !r.Opts.Details && !step.Effect.Truncated {
+		lines = cli.Shorten(lines, gains, fmt.Sprintf("to list the %d resulting losses, add --details", more))
 	}
 	cli.PrintEffectLines(r.out(), indent, lines)
 }

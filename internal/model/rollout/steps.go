@@ -232,6 +232,7 @@ func (s *Step) SetChange(c Change) {
 		s.Removes = append(s.Removes, d.Removes...)
 		s.Effect.Changes = append(s.Effect.Changes, d.Effect.Changes...)
 		s.Effect.Truncated = s.Effect.Truncated || d.Effect.Truncated
+		s.Effect.Overridable = s.Effect.Overridable || d.Effect.Overridable
 	}
 	s.Change = c
 	s.Policies = c.text()

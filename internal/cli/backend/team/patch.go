@@ -61,9 +61,18 @@ func (g *Graphs) Patch(ctx context.Context, r api.PatchRequest) (api.Patch, erro
 	}
 	n.checkOthers(b, r.Deny)
 	p, err := b.Finish()
+	p.Effect.Overridable = decidesUnrecorded(b) || len(r.Revisions)+len(r.Reworks) > 0 && len(p.Effect.Changes) > 0
 	p.Subjects = subjects
 	p.Edges = nil // only the daemons record decisions
 	return p, err
+}
+
+// decidesUnrecorded reports whether a patch decides more than recorded calls. Only those reveal cluster-wide policies.
+func decidesUnrecorded(b *patch.Builder) bool {
+	isBroad := func(c permit.Call) bool {
+		return c.Client.Workload == nil || c.Server.Workload == nil || c.EndPort > c.Port
+	}
+	return len(b.Covered()) < len(b.Decided()) || slices.ContainsFunc(b.Decided(), isBroad)
 }
 
 // keys lists the published edges, sorted.
@@ -114,13 +123,6 @@ func (n *namespace) checkOthers(b *patch.Builder, deny bool) {
 	world := n.worldWith(n.state.WithSet(b.Writer.Result().At(n.now)), lastingSides)
 	world.Outcome = regardlessOfModes
 	covered := b.Covered()
-
-	isBroad := func(c permit.Call) bool {
-		return c.Client.Workload == nil || c.Server.Workload == nil || c.EndPort > c.Port
-	}
-	if deny && (len(covered) < len(b.Decided()) || slices.ContainsFunc(b.Decided(), isBroad)) {
-		b.Notef("your role cannot read cluster-wide policies, which may still allow the calls that were not recorded")
-	}
 
 	for _, key := range n.keys() {
 		name := patch.NameOf(key)

@@ -43,7 +43,9 @@ func (g *Graphs) Preview(ctx context.Context, r api.ApplyRequest) (api.Preview, 
 	}
 	gaps := slices.Concat(n.gaps, addressGroups(slices.Concat(n.policies, p.Given)))
 	out := impact.Of(&p, &impact.Evidence{View: n.view, Edges: n.used(), Unseen: n.unseen, Gaps: gaps, World: n.world}, n.name)
-	out.Effect = impact.Permissions(&p, n.view)
+	if out.Effect = impact.Permissions(&p, n.view); out.Effect != nil {
+		out.Effect.Overridable = len(out.Effect.Changes) > 0
+	}
 	out.Risks = append(out.Risks, n.disagreements()...)
 	if len(n.own()) == 0 && impact.CanDeny(&p) { // without graphs, the mode is unknown
 		out.Enforced = true

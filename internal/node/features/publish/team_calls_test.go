@@ -142,7 +142,7 @@ func TestTeamWritesOnlyItsOwnEnd(t *testing.T) {
 	}
 }
 
-func TestTeamIsToldWhatItsDenyMayMiss(t *testing.T) {
+func TestTeamIsToldWhatMayOverrideItsChange(t *testing.T) {
 	c := newCluster(t)
 	c.pod("shop/web")
 	c.pod("shop/db")
@@ -153,10 +153,21 @@ func TestTeamIsToldWhatItsDenyMayMiss(t *testing.T) {
 		{Client: "shop/web", Server: "shop/db", Port: 81}:   true,
 		{Client: "shop/web", Server: "world", Port: 443}:    true,
 	} {
-		p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: []api.Call{{Connection: call}}, Deny: true})
-		if got := strings.Contains(strings.Join(p.Notes, "\n"), "cannot read cluster-wide policies"); err != nil || got != want {
-			t.Errorf("%v: got %q, %v; want the note: %t", call, p.Notes, err, want)
+		for _, deny := range []bool{false, true} {
+			p, err := c.team("shop").Patch(t.Context(), api.PatchRequest{Calls: []api.Call{{Connection: call}}, Deny: deny})
+			if err != nil || p.Effect.Overridable != want {
+				t.Errorf("%v, deny: %t: got %+v, %v; want overridable: %t", call, deny, p.Effect, err, want)
+			}
 		}
+	}
+
+	closed := previewRequest(shopPolicy("closed", "{podSelector: {}, policyTypes: [Ingress]}"))
+	ofTeam, err := c.team("shop").Preview(t.Context(), closed)
+	c.check(err)
+	ofDaemon, err := c.Query.Preview(t.Context(), closed)
+	c.check(err)
+	if !ofTeam.Effect.Overridable || ofDaemon.Effect.Overridable {
+		t.Errorf("got %+v for a team and %+v from a daemon, want only the first to be overridable", ofTeam.Effect, ofDaemon.Effect)
 	}
 }
 
