@@ -36,6 +36,7 @@ func TestDeclaredLabelsAreNoTypos(t *testing.T) {
 		{"declared peer", "accepted/declared", "carts", "cart", "carts", "peer-matches-nothing"},
 		{"declared subject", "accepted/declared", "cart", "carts", "cart", "selects-nothing"},
 		{"edited peer", "accepted/declared", "cart", "cart", "carts", "label-typo"},
+		{"published port", "wider/declared", "cart", "carts", "cart", "label-typo"},
 		{"other reason", "inferred/members", "carts", "cart", "carts", "label-typo"},
 	} {
 		set := setOf(t, map[string]string{"p.yaml": fmt.Sprintf(format, c.reason, c.recorded, c.subject, c.peer)})
