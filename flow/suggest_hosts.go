@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	hostsQuestion = "hosts"
+	hostsQuestion = proposal.Hosts
 	publicChoice  = "public"
 
 	// manyHosts is the number of names on one port from which the question is asked, and the number of names in one

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/ordered"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/count"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -33,7 +34,7 @@ func (s *suggester) publishedPort(svc identity.Service, edges []*Edge) question 
 	p := portOf(edges[0])
 	clients := s.outsideClientsOf(edges)
 	q := question{
-		kind: "published", port: p, dir: policy.Ingress, required: true,
+		kind: proposal.Published, port: p, dir: policy.Ingress, required: true,
 		text: fmt.Sprintf("Who may call %s of %s from outside? It was called by %s.", p, s.display(svc), clients),
 		// A pod that calls a node port is evidence for the question, but keeps its own rule.
 		edges: slices.DeleteFunc(slices.Clone(edges), func(e *Edge) bool { return e.Client.Kind == identity.Pod }),

@@ -6,6 +6,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/identity"
 	"github.com/bulkhead-firewall/bulkhead/internal/published"
+	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
@@ -13,7 +14,7 @@ import (
 // A mail server's rarely used port looks the same as a database port that was published by mistake.
 func (s *suggester) askUnvisited(svc identity.Service, visited []question) (out []question) {
 	declared := s.publishedPorts(svc)
-	all := slices.Concat(declared, s.answeredPorts("published", svc))
+	all := slices.Concat(declared, s.answeredPorts(proposal.Published, svc))
 	slices.SortFunc(all, ports.compare)
 	all = slices.DeleteFunc(slices.Compact(all), func(p ports) bool { return isAsked(visited, p) })
 
@@ -30,7 +31,7 @@ func (s *suggester) askUnvisited(svc identity.Service, visited []question) (out 
 			name = first.String()
 		}
 
-		q := question{kind: "published", port: first, dir: policy.Ingress}
+		q := question{kind: proposal.Published, port: first, dir: policy.Ingress}
 		q.text = fmt.Sprintf("Who may call %s of %s from outside? No outside client was seen.", name, s.display(svc))
 		if slices.Contains(declared, first) {
 			q.text += " The port is published, and closes unless you answer outside."

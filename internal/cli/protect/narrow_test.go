@@ -88,14 +88,20 @@ func TestAnswerDuringTrial(t *testing.T) {
 }
 
 func TestNarrowingRestoresNoAnswerThatWasOverruled(t *testing.T) {
-	s := newShop(t)
-	s.apply("enforce", nativePolicy("db, annotations: {bulkhead.dev/answers: 'published:db:TCP/5432=outside'}",
-		selectsDB+", ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}], egress: [{}]"))
-	s.expect(false, nextVisitor)
-	s.protect("", narrowDB, "try narrower policies")
-	s.protect("", "--yes", narrowed, "!gains")
-	s.expect(true, apiCall)
-	s.expect(false, nextVisitor)
+	for direction, rules := range map[string]string{
+		"egress":  "ingress: [{from: [{podSelector: {matchLabels: {app: api}}}], ports: [{port: 5432}]}], egress: [{}]",
+		"ingress": "ingress: [{from: [{namespaceSelector: {}}]}], policyTypes: [Ingress, Egress]",
+	} {
+		t.Run(direction, func(t *testing.T) {
+			s := newShop(t)
+			s.apply("enforce", nativePolicy("db, annotations: {bulkhead.dev/answers: 'published:db:TCP/5432=outside'}", selectsDB+", "+rules))
+			s.expect(false, nextVisitor)
+			s.protect("", narrowDB, "try narrower policies")
+			s.protect("", "--yes", narrowed, "!gains")
+			s.expect(true, apiCall)
+			s.expect(false, nextVisitor)
+		})
+	}
 }
 
 func TestNarrowingWithdrawsTheChoiceToKeep(t *testing.T) {

@@ -29,7 +29,7 @@ func (e entrance) question() string {
 }
 
 func publishedQuestion(s identity.Service, port string) string {
-	return proposal.ID("published", s, port)
+	return proposal.ID(proposal.Published, s, port)
 }
 
 // entrances returns the ports that a part of the state publishes.

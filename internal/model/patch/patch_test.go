@@ -359,3 +359,36 @@ func TestOpenEndGetsTheRuleThatNoDecisionKeeps(t *testing.T) {
 		}
 	}
 }
+
+func TestDenyWithdrawsTheAnswerOfItsRule(t *testing.T) {
+	const (
+		published = "published:db:TCP/443=outside"
+		hosts     = "hosts:db:TCP/443=*.pay.example"
+		document  = `apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata:
+  name: db
+  namespace: shop
+  annotations:
+    bulkhead.dev/answers: ` + hosts + " " + published + `
+    bulkhead.dev/reasons: wider/hosts egress TCP/443 dnsName:*.pay.example
+spec:
+  ` + db + `
+  ingress: [{from: [{network: world}, {` + web + `}], ports: [{port: 443}, {port: 81}]}]
+  egress: [{to: [{dnsName: "*.pay.example"}, {dnsName: mail.example}], ports: [{port: 443}]}]
+`
+	)
+	for intent, want := range map[string][]string{
+		"deny world shop/db 443":         {hosts},
+		"deny shop/db *.pay.example 443": {published},
+		"deny world shop/db 81":          {hosts, published},
+		"deny shop/web shop/db 443":      {hosts, published},
+		"deny shop/db mail.example 443":  {hosts, published},
+	} {
+		line, texts := summary(sourceOf(t, cluster(), document), request(t, intent))
+		got := slices.DeleteFunc([]string{hosts, published}, func(answer string) bool { return !strings.Contains(texts, answer) })
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: %s: got the answers %v, want %v", intent, line, got, want)
+		}
+	}
+}

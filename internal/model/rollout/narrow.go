@@ -127,19 +127,25 @@ func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rewo
 		if err != nil {
 			return intent, err
 		}
+		_, overruled, err := r.splitAnswerRules(ctx, service)
+		if err != nil {
+			return intent, err
+		}
 		if len(docs) > 0 {
-			r.replace(&intent, service, docs, lost[service])
+			r.replace(&intent, service, docs, lost[service], overruled)
 		}
 	}
 	return intent, nil
 }
 
-// replace adds to an intent the generated rules of a service that replace lost permissions, with their answers.
-func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission) {
+// replace adds to an intent the generated rules of a service that replace lost permissions, with their answers. It leaves
+// out the overruled ones.
+func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition) {
 	fresh := ParseOne(generated[0].Text)
 	add := api.Addition{Service: service, YAML: generated[0].Text}
 	for _, x := range reasons.Allowed(fresh) {
-		if replaces(x, lost) {
+		isOverruled := slices.ContainsFunc(overruled, func(a api.Addition) bool { return slices.Contains(a.Permissions, x.Key()) })
+		if replaces(x, lost) && !isOverruled {
 			add.Permissions = append(add.Permissions, x.Key())
 		}
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 )
 
-// A user may answer a question while narrower policies are being tried. This file keeps their promotion from reverting
-// such an answer.
+// This file keeps a narrowing from reverting a decision: an answer that arrives while narrower policies are being tried,
+// or the removal of an answer's rule by hand.
 
 // differsFrom reports whether the shadows were generated with another choice for one of some answers.
 func (t *narrowTrial) differsFrom(answers proposal.Answers) bool {
@@ -24,24 +24,25 @@ func (t *narrowTrial) differsFrom(answers proposal.Answers) bool {
 	return false
 }
 
-// keptAnswers returns the additions that keep what the recorded answers about a service allow. An answer gets no rule
-// while wider ones allow its calls, so a shadow that is older than it has none either.
-func (r *Run) keptAnswers(ctx context.Context, service string) (out []api.Addition, err error) {
+// splitAnswerRules divides the rules for the recorded answers about a service into those whose calls the active policies
+// allow, and those whose calls they deny.
+func (r *Run) splitAnswerRules(ctx context.Context, service string) (standing, overruled []api.Addition, err error) {
 	additions, err := r.answerRules(ctx, service)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	for _, a := range additions {
-		// If the rule alone would change something, the user has denied its calls since the answer.
 		results, err := r.rework(ctx, &Plan{}, "", api.Rework{Add: []api.Addition{a}})
-		if err != nil {
-			return nil, err
-		}
-		if results[0].Obstacle == "" && len(results[0].effect.Changes) == 0 {
-			out = append(out, a)
+		switch {
+		case err != nil:
+			return nil, nil, err
+		case results[0].Obstacle == "" && len(results[0].effect.Changes) == 0:
+			standing = append(standing, a)
+		default:
+			overruled = append(overruled, a)
 		}
 	}
-	return out, nil
+	return standing, overruled, nil
 }
 
 // answerRules returns an addition for each permission that a service is given for a recorded answer instead of an

@@ -110,7 +110,8 @@ func (r *Run) planNarrowed(ctx context.Context, t *narrowTrial, busy map[string]
 		if err != nil {
 			return plan, err
 		}
-		answered, err := r.keptAnswers(ctx, service)
+		// An answer gets no rule while wider ones allow its calls, so a shadow that is older than it has none either.
+		answered, _, err := r.splitAnswerRules(ctx, service)
 		if err != nil {
 			return plan, err
 		}

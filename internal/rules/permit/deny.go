@@ -20,15 +20,18 @@ var ErrOpenEgress = errors.New("the call passes while no policy isolates the cli
 var ErrWideRule = errors.New("allows more than this call, and a Deny rule cannot have a DNS name")
 
 // Deny takes the permission for the calls away at both ends. It removes the parts of rules that allow nothing else. Where
-// a wider rule remains, or no end is isolated, it adds a Deny rule in a separate policy.
+// a wider rule remains, or no end is isolated, it adds a Deny rule in a separate policy. An answer goes with its rule.
 func (w *Writer) Deny(calls ...Call) error {
 	return w.each(calls, func(_ Call, sides []*side) error {
 		var obstacles []error
 		for _, s := range sides {
 			s.stopping = true
-			resolved := w.resolves(s)
+			resolved, answered := w.resolves(s), w.answeredRules(s)
 			for _, p := range w.about(s) {
 				w.remove(s, p, policy.ActionAllow)
+			}
+			if err := w.withdrawAnswers(s, answered); err != nil {
+				return err
 			}
 			if resolved {
 				if err := w.keepLookup(s); err != nil {

@@ -24,6 +24,12 @@ const Annotation = "bulkhead.dev/answers"
 // Proxy is the kind of question that asks whether a service may call backends that are added in the future.
 const Proxy = "proxy"
 
+// The kinds of question about the outside peers on one port of a service.
+const (
+	Published = "published" // who may call it
+	Hosts     = "hosts"     // whom it may call
+)
+
 // Answers has the name of a choice for each question ID.
 type Answers map[string]string
 
