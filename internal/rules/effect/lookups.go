@@ -18,7 +18,7 @@ var DNSPorts = portset.Range(identity.UDP, identity.DNSPort, identity.DNSPort).
 type LookupChange struct {
 	Gained bool
 	Name   string   // a pattern, or [policy.EveryName] if a restriction begins or ends
-	Except []string // the patterns that the restriction allows
+	Except []string // the narrower patterns that both versions allow
 }
 
 // LookupChanges returns the differences between two sets in the lookups of a pod. Losing a restriction is a gain.
@@ -36,13 +36,19 @@ func additions(from, to policy.LookupRules, gained bool) (out []LookupChange) {
 	if !from.Stops() {
 		return nil
 	}
+	allowed := slices.Sorted(maps.Keys(from.Names))
 	if !to.Stops() {
-		return []LookupChange{{gained, policy.EveryName, slices.Sorted(maps.Keys(from.Names))}}
+		return []LookupChange{{gained, policy.EveryName, allowed}}
 	}
 	for _, name := range slices.Sorted(maps.Keys(to.Names)) {
-		if !MayLookUp(from, name) {
-			out = append(out, LookupChange{Gained: gained, Name: name})
+		if MayLookUp(from, name) {
+			continue
 		}
+		c := LookupChange{Gained: gained, Name: name}
+		if strings.ContainsAny(name, "*?") {
+			c.Except = slices.DeleteFunc(slices.Clone(allowed), func(entry string) bool { return !Includes(name, entry) })
+		}
+		out = append(out, c)
 	}
 	return out
 }
