@@ -45,6 +45,11 @@ func (w *world) covers(party, end string) bool {
 			return true
 		}
 	}
+	if party == "world" && end == w.zone.family.router { // it is a part of the world while it is nobody's resolver
+		return !slices.ContainsFunc(w.running(), func(s *service) bool {
+			return slices.ContainsFunc(s.pods, func(p *pod) bool { return p.resolver.String() == end })
+		})
+	}
 	if addresses, overlap := strings.CutSuffix(party, " under a DNS name"); overlap {
 		return isName(end) && w.includes(addresses, "", end)
 	}
