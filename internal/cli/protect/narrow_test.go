@@ -104,6 +104,17 @@ func TestNarrowingRestoresNoAnswerThatWasOverruled(t *testing.T) {
 	}
 }
 
+// The wide rule allows only a part of what the answer does.
+func TestNarrowingKeepsAnAnswerThatAWideRuleImplements(t *testing.T) {
+	s := newShop(t)
+	s.apply("enforce", nativePolicy("db, annotations: {bulkhead.dev/answers: 'published:db:TCP/5432=outside'}",
+		selectsDB+", ingress: [{from: [{ipBlock: {cidr: 0.0.0.0/0, except: [192.0.2.0/24]}}, {podSelector: {}}]}], policyTypes: [Ingress, Egress]"))
+	s.expect(true, nextVisitor)
+	s.protect("", narrowDB, "try narrower policies")
+	s.protect("", "--yes", narrowed)
+	s.expect(true, apiCall, nextVisitor)
+}
+
 func TestNarrowingWithdrawsTheChoiceToKeep(t *testing.T) {
 	s := newShop(t)
 	s.apply("enforce", chartPolicy)

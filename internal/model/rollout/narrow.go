@@ -138,14 +138,17 @@ func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rewo
 	return intent, nil
 }
 
-// replace adds to an intent the generated rules of a service that replace lost permissions, with their answers. It leaves
-// out the overruled ones.
+// replace adds to an intent the generated rules of a service that replace lost permissions, with their answers. The
+// rule of an overruled answer replaces only those that still allow some of its calls.
 func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition) {
 	fresh := ParseOne(generated[0].Text)
 	add := api.Addition{Service: service, YAML: generated[0].Text}
 	for _, x := range reasons.Allowed(fresh) {
-		isOverruled := slices.ContainsFunc(overruled, func(a api.Addition) bool { return slices.Contains(a.Permissions, x.Key()) })
-		if replaces(x, lost) && !isOverruled {
+		replaced := lost
+		if slices.ContainsFunc(overruled, func(a api.Addition) bool { return slices.Contains(a.Permissions, x.Key()) }) {
+			replaced = withPeersLike(x, lost)
+		}
+		if replaces(x, replaced) {
 			add.Permissions = append(add.Permissions, x.Key())
 		}
 	}

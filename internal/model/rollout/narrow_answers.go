@@ -7,6 +7,7 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/proposal"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
+	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
 // This file keeps a narrowing from reverting a decision: an answer that arrives while narrower policies are being tried,
@@ -73,4 +74,11 @@ func (r *Run) answerRules(ctx context.Context, service string) (out []api.Additi
 		}
 	}
 	return out, nil
+}
+
+// withPeersLike returns the permissions of a list whose peers can overlap that of x: both are pods, or neither is.
+func withPeersLike(x reasons.Permission, list []reasons.Permission) []reasons.Permission {
+	return slices.DeleteFunc(slices.Clone(list), func(o reasons.Permission) bool {
+		return x.Peer != nil && o.Peer != nil && (x.Peer.Kind() == policy.PeerPods) != (o.Peer.Kind() == policy.PeerPods)
+	})
 }
