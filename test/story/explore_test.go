@@ -21,7 +21,7 @@ import (
 )
 
 var (
-	budget     = flag.Duration("budget", 0, "begin new stories for this long (default: one story)")
+	budget     = flag.Duration("budget", 0, "begin new stories for this long, such as 30s or 10m (default: one story)")
 	shrinkTime = flag.Duration("shrink", 2*time.Minute, "shrink each new failure for at most this long")
 	workers    = flag.Int("workers", 3, "stories to play concurrently, besides one on a slow platform")
 	only       = flag.String("platforms", "", "platforms to draw from, separated by commas (default: all)")

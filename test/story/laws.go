@@ -54,7 +54,8 @@ func (k *checker) commandsRun(t *turn) {
 	}
 	runs := c.code != exitError && c.code != exitUsage
 	if c.fresh {
-		k.require(t, "printed-command", runs && (c.code != exitRefused || !c.decides() && c.verb != "undo"), "got %s", c.outcome())
+		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c)
+		k.require(t, "printed-command", runs && (c.code != exitRefused || mayRefuse), "got %s", c.outcome())
 		return
 	}
 
@@ -77,6 +78,13 @@ func (k *checker) commandsRun(t *turn) {
 		}
 	}
 	k.require(t, "known-names", runs, "got %s", c.outcome())
+}
+
+// onlyRecordsDenial reports whether a command has recorded the denial of a call to a name whose client has no policy for
+// its egress. No rule can stop that call yet, so law 4 forbids exit code 0 in mode enforce.
+func (k *checker) onlyRecordsDenial(c *command) bool {
+	isOpen := func(x call) bool { return x.byName() && k.names(c, x) && !k.explain(x).Egress.Isolated }
+	return c.denies() && len(c.Edges) > 0 && c.Result != nil && slices.ContainsFunc(k.calls(), isOpen)
 }
 
 // isKnown reports whether Bulkhead has to know a service: it runs, or it is a job whose calls were observed.
