@@ -8,7 +8,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/rules/reasons"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -114,7 +113,7 @@ func (l *linter) typos(p *policy.Policy, path string, s *metav1.LabelSelector, k
 func areDeclared(p *policy.Policy, list []reasons.Permission) bool {
 	table := reasons.Of(p)
 	return len(list) > 0 && !slices.ContainsFunc(list, func(x reasons.Permission) bool {
-		return table.Permission(x.Direction, x.Peer, x.Port) != reasons.Reason{Basis: api.BasisAccepted, Name: reasons.Declared}
+		return !table.Permission(x.Direction, x.Peer, x.Port).IsDeclared()
 	})
 }
 

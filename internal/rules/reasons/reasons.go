@@ -34,6 +34,9 @@ type Reason struct {
 	Name  string // one word, such as "members"; may be empty
 }
 
+// IsDeclared reports whether a user has accepted the permission for a declared call.
+func (r Reason) IsDeclared() bool { return r == Reason{api.BasisAccepted, Declared} }
+
 // Standby reports whether the permission is meant for rare events such as failovers, so that it is not called unused.
 func (r Reason) Standby() bool { return r.Basis == api.BasisInferred || r.Name == Declared }
 
