@@ -19,8 +19,7 @@ import (
 )
 
 const (
-	hostsQuestion = proposal.Hosts
-	publicChoice  = "public"
+	publicChoice = "public"
 
 	// manyHosts is the number of names on one port from which the question is asked, and the number of names in one
 	// domain from which a wildcard is offered.
@@ -36,7 +35,7 @@ func (s *suggester) askHosts(svc identity.Service) (out []question) {
 		return e.Server.Kind == identity.World && s.canExpress(e) && !s.builtIn(e, policy.Egress) && !s.mayBeWorkload(e, policy.Egress)
 	}
 	edgesOn := map[ports][]*Edge{}
-	for _, p := range s.answeredPorts(hostsQuestion, svc) {
+	for _, p := range s.answeredPorts(proposal.Hosts, svc) {
 		edgesOn[p] = nil
 	}
 	for _, edges := range byPort(s.out[svc], toOutside) {
@@ -45,7 +44,7 @@ func (s *suggester) askHosts(svc identity.Service) (out []question) {
 
 	for _, p := range slices.SortedFunc(maps.Keys(edgesOn), ports.compare) {
 		edges := edgesOn[p]
-		q := question{kind: hostsQuestion, port: p, dir: policy.Egress, edges: edges}
+		q := question{kind: proposal.Hosts, port: p, dir: policy.Egress, edges: edges}
 		id := proposal.ID(q.kind, svc, q.portID())
 		answer := cmp.Or(s.Answers[id], s.recorded[id])
 		names, all := s.hostsOf(edges)
@@ -94,7 +93,7 @@ func (s *suggester) hostsOf(edges []*Edge) (names, all []string) {
 // wildcardChoice returns the choice for patterns that are joined by "+", and whether they are valid.
 func wildcardChoice(name string, p ports) (c choice, valid bool) {
 	patterns := strings.Split(name, "+")
-	why := wider(hostsQuestion, "It may call every name below this domain.")
+	why := wider(proposal.Hosts, "It may call every name below this domain.")
 	c = choice{name: name, effect: "every name that matches, and the other recorded hosts"}
 	for _, pattern := range patterns {
 		if domain, isWildcard := strings.CutPrefix(pattern, "*."); !isWildcard || !wildcard.HasOneOwner(domain) {
@@ -116,7 +115,7 @@ func (s *suggester) publicChoice(p ports) choice {
 	return choice{
 		name:   publicChoice,
 		effect: "every public address on this port; of private networks, only the recorded hosts",
-		needs:  []need{{ports: []ports{p}, public: true, reason: wider(hostsQuestion, "It may call every public address on this port.")}},
+		needs:  []need{{ports: []ports{p}, public: true, reason: wider(proposal.Hosts, "It may call every public address on this port.")}},
 		covers: func(e *Edge, host End) bool {
 			if host.Addr.IsValid() {
 				return !isExcluded(host.Addr)

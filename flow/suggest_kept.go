@@ -206,7 +206,7 @@ func (k *keeper) awaitsAnswer(x reasons.Permission) bool {
 
 // decides reports whether a peer is of the class that the question is about.
 func (q *question) decides(p *policy.Peer) bool {
-	aboutOutside := q.kind == proposal.Published || q.kind == hostsQuestion
+	aboutOutside := q.kind == proposal.Published || q.kind == proposal.Hosts
 	switch {
 	case p == nil:
 		return aboutOutside

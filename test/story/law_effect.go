@@ -45,7 +45,7 @@ func (w *world) covers(party, end string) bool {
 			return true
 		}
 	}
-	if party == "world" && end == w.zone.family.router { // it is a part of the world while it is nobody's resolver
+	if party == "world" && end == w.zone.family.router { // it is a part of the world while no pod has it as its resolver
 		return !slices.ContainsFunc(w.running(), func(s *service) bool {
 			return slices.ContainsFunc(s.pods, func(p *pod) bool { return p.resolver.String() == end })
 		})

@@ -26,9 +26,9 @@ type Options struct {
 
 // choices has the answers of each kind of question that matters to a check.
 var choices = map[string][]string{
-	"published": {"outside", "addresses", "nobody"},
-	"declared":  {unusedChoice},
-	"scraper":   {"observed", "ports", "all"},
+	proposal.Published: {"outside", "addresses", "nobody"},
+	"declared":         {unusedChoice},
+	"scraper":          {"observed", "ports", "all"},
 }
 
 // ParseAnswers reads answers in the form QUESTION=CHOICE.

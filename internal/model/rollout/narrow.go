@@ -139,7 +139,7 @@ func (r *Run) narrowing(ctx context.Context, group []*wideness) (intent api.Rewo
 }
 
 // replace adds to an intent the generated rules of a service that replace lost permissions, with their answers. The
-// rule of an overruled answer replaces only those that still allow some of its calls.
+// rule of an overruled answer replaces only those whose peers can overlap its own.
 func (r *Run) replace(intent *api.Rework, service string, generated []Document, lost []reasons.Permission, overruled []api.Addition) {
 	fresh := ParseOne(generated[0].Text)
 	add := api.Addition{Service: service, YAML: generated[0].Text}
