@@ -45,6 +45,7 @@ type output struct {
 	Edges     []edge
 	Subjects  []string // of an alert; a name without a port is a lookup
 	Notes     []string
+	Warnings  []string
 	Undo      string
 	Undone    int
 	Obstacles []string

@@ -82,6 +82,12 @@ func (k *checker) modeIsSet(t *turn, c *command) {
 		return // only a running container shows whose network it shares, so this is the mode of a future service
 	}
 
+	// The emergency switch covers the modes that Kubernetes declares. The output has to name that limit and its remedy.
+	if k.kubernetes && !c.has("--all") && k.switchIsOn() {
+		k.require(t, "mode-under-switch", c.warnsOfSwitch(), "no warning names the emergency switch; got %q", c.Warnings)
+		return
+	}
+
 	for _, s := range k.running() {
 		// In Kubernetes, the mode of a namespace leaves those of single services alone.
 		named := k.includes(c.subject(), c.project(), s.id) || c.has("--all") || len(c.args) == 1 && s.project == c.project() && !k.kubernetes
@@ -89,6 +95,11 @@ func (k *checker) modeIsSet(t *turn, c *command) {
 			k.require(t, "mode", t.after.modes[s.id] == c.mode(), "%s has the mode %s after exit code 0", s.id, t.after.modes[s.id])
 		}
 	}
+}
+
+// warnsOfSwitch reports whether a warning has the command that lifts the emergency switch.
+func (c *command) warnsOfSwitch() bool {
+	return slices.ContainsFunc(c.Warnings, func(w string) bool { return strings.Contains(w, "bulkhead mode --lift") })
 }
 
 func (k *checker) answersAreTaken(t *turn, c *command) {

@@ -77,7 +77,7 @@ func (k *checker) commandsRun(t *turn) {
 			return
 		}
 	}
-	k.require(t, "known-names", runs, "got %s", c.outcome())
+	k.require(t, "known-names", runs, "got %s; either a name was refused, or the story has a typo", c.outcome())
 }
 
 // onlyRecordsDenial reports whether a command has recorded the denial of a call to a name whose client has no policy for

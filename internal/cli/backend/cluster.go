@@ -124,7 +124,7 @@ func (b *Cluster) apply(ctx context.Context, r api.ApplyRequest) (api.ApplyResul
 	if err != nil {
 		return api.ApplyResult{}, err
 	}
-	result.Warnings = slices.Concat(p.warnings, done.warnings)
+	result.Warnings = slices.Concat(p.warnings, done.warnings, b.switchWarnings(ctx, p))
 	if b.graphs.Load() != nil && len(r.Edits) > 0 {
 		result.Warnings = append(result.Warnings, b.awaitConditions(ctx, changes)...)
 	}
@@ -243,7 +243,7 @@ func (b *Cluster) setMode(ctx context.Context, want api.ServiceMode) (api.Servic
 	if i >= 0 && want.Service != allServices {
 		actual = rows[i]
 	}
-	if actual.Mode != want.Mode && want.Mode != api.ModeDefault {
+	if actual.Mode != want.Mode && want.Mode != api.ModeDefault && actual.Source != api.ModeFromSwitch { // the result names that
 		warning := fmt.Sprintf("the annotation is %s, but another setting overrides it; see: kubectl bulkhead status", want.Mode)
 		actual.Warnings = append(actual.Warnings, warning)
 	}

@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/kube"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -21,6 +22,19 @@ const allServices = "*"
 // isEmergency reports whether a request turns the emergency switch on or off.
 func isEmergency(r api.ApplyRequest) bool {
 	return slices.Contains(r.Services, allServices) && (r.Mode == policy.Learn.String() || r.Mode == api.ModeDefault)
+}
+
+// switchWarnings returns a warning if the emergency switch covers the modes that a plan has written. They apply once it
+// is lifted, so writing them is no error: users lower a mode first, and then lift the switch.
+func (b *Cluster) switchWarnings(ctx context.Context, p *plan) []string {
+	if len(p.labels) == 0 {
+		return nil
+	}
+	modes, _ := b.daemon.Modes(ctx) // the change itself succeeded
+	if slices.ContainsFunc(modes, func(m api.ServiceMode) bool { return m.Source == api.ModeFromSwitch }) {
+		return []string{state.SwitchOverride}
+	}
+	return nil
 }
 
 // planModes turns the mode of a request into labels and annotations of Namespaces.

@@ -2,10 +2,12 @@ package backend
 
 import (
 	"net/http"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 )
 
 func modeOfShop(mode string) api.ApplyRequest {
@@ -70,6 +72,26 @@ func TestModeOfNamespaceNamesServicesThatStillBlock(t *testing.T) {
 	got := c.apply(modeOfShop("alert")).Warnings
 	if want := "kubectl bulkhead mode shop/db alert"; len(got) != 1 || !strings.HasSuffix(got[0], want) {
 		t.Errorf("got the warnings %q, want one with %q", got, want)
+	}
+}
+
+func TestModeUnderEmergencySwitchNamesIt(t *testing.T) {
+	c := newCluster(t, dbPolicy("db", "a", ""))
+	c.apply(api.ApplyRequest{Mode: "learn", Services: []string{"*"}})
+	for _, label := range []string{"new", "unchanged"} {
+		if got := c.apply(modeOfShop("enforce")).Warnings; !slices.Equal(got, []string{state.SwitchOverride}) {
+			t.Errorf("%s label: got the warnings %q, want %q", label, got, state.SwitchOverride)
+		}
+	}
+	got, err := c.client.SetMode(t.Context(), api.ServiceMode{Service: "shop/db", Mode: "alert"})
+	if err != nil || got.Mode != "learn" || !slices.Contains(got.Warnings, state.SwitchOverride) {
+		t.Errorf("annotation: got mode %s with the warnings %q and error %v, want learn with %q", got.Mode, got.Warnings, err, state.SwitchOverride)
+	}
+
+	c.apply(api.ApplyRequest{Do: api.DoLift})
+	c.wantMode("shop/db", "alert", api.ModeFromAnnotation)
+	if got := c.apply(modeOfShop("enforce")).Warnings; len(got) > 0 {
+		t.Errorf("after the lift: got the warnings %q, want none", got)
 	}
 }
 

@@ -14,6 +14,9 @@ import (
 // Settings made by command take precedence over Kubernetes objects and chart values, but kubectl and Helm do not show
 // them. This file describes the differences.
 
+// SwitchOverride is the warning for a mode that Kubernetes declares while the emergency switch is on.
+const SwitchOverride = "the emergency switch overrides all mode labels and chart values; to lift it: bulkhead mode --lift"
+
 // CommandWarnings describes the settings made by command in a Kubernetes cluster. The emergency switch has its own
 // warning.
 func (s *State) CommandWarnings() (out []string) {
@@ -67,7 +70,7 @@ func (m *Modes) OverridesIn(namespace string) []string {
 
 func (m *Modes) defaultOverride() string {
 	if m.Emergency() {
-		return "the emergency switch overrides all mode labels and chart values; to lift it: bulkhead mode --lift"
+		return SwitchOverride
 	}
 	return fmt.Sprintf("a mode set by command (bulkhead mode --all %s) overrides all mode labels and chart values; "+
 		"remove it: bulkhead mode --all default", m.Default)

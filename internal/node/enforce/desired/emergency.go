@@ -11,6 +11,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
 
+// switchReturns is the warning of an undo or a rollback that reverts the end of the emergency switch.
+const switchReturns = "this turns the emergency switch on again, which allows all traffic; to lift it: bulkhead mode --lift"
+
 // EmergencyRow describes the emergency switch, or returns nil if it is off.
 func (st *State) EmergencyRow() *api.Emergency {
 	m := st.Snapshot().Modes

@@ -66,6 +66,37 @@ func TestEmergencySwitch(t *testing.T) {
 	}
 }
 
+func TestReturnOfSwitchIsNamed(t *testing.T) {
+	type requests = []api.ApplyRequest
+	on, lift := setting("*", "learn"), api.ApplyRequest{Do: api.DoLift}
+	for _, tt := range []struct {
+		name     string
+		requests requests
+		warns    bool
+	}{
+		{"lift undone", requests{on, lift, undoing(0)}, true},
+		{"lift rolled back", requests{on, lift, {Do: api.DoRollback}}, true},
+		{"replacement undone", requests{on, setting("*", "enforce"), undoing(0)}, true},
+		{"switch undone", requests{on, undoing(0)}, false},
+		{"change undone under the switch", requests{on, setting("shop/cart", "alert"), undoing(0)}, false},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			now := time.Now()
+			d := nodetest.New(t, t.TempDir(), &now)
+			var last api.ApplyResult
+			for _, r := range tt.requests {
+				var err error
+				if last, err = d.Query.Apply(t.Context(), r); err != nil {
+					t.Fatal(err)
+				}
+			}
+			if got := strings.Contains(strings.Join(last.Warnings, "\n"), "bulkhead mode --lift"); got != tt.warns {
+				t.Errorf("got the warnings %q, want one about the switch: %v", last.Warnings, tt.warns)
+			}
+		})
+	}
+}
+
 // A mode of a later release counts as enforce, also when the switch covers it, and is reported until it is removed.
 func TestUnreadableMode(t *testing.T) {
 	t.Parallel()

@@ -39,6 +39,9 @@ func (st *State) planRequest(r api.ApplyRequest, o change.Options) (p *Plan, err
 	if err != nil {
 		return nil, err
 	}
+	if len(p.Reverted) > 0 && p.Modes.Emergency() && !p.ModesBefore.Emergency() {
+		p.Result.Warnings = append(p.Result.Warnings, switchReturns)
+	}
 	p.Message = r.Message
 	p.requested = true
 	p.decides = p.decides || change.Decides(&r) || r.Do == api.DoUndo
