@@ -49,6 +49,7 @@ type output struct {
 	Undo      string
 	Undone    int
 	Obstacles []string
+	Commands  []string
 	Result    *struct{} // nil unless something was stored
 
 	Done      bool

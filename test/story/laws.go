@@ -54,7 +54,7 @@ func (k *checker) commandsRun(t *turn) {
 	}
 	runs := c.code != exitError && c.code != exitUsage
 	if c.fresh {
-		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c)
+		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c) || k.deniesUntilNameMoves(t)
 		k.require(t, "printed-command", runs && (c.code != exitRefused || mayRefuse), "got %s", c.outcome())
 		return
 	}
@@ -85,6 +85,20 @@ func (k *checker) commandsRun(t *turn) {
 func (k *checker) onlyRecordsDenial(c *command) bool {
 	isOpen := func(x call) bool { return x.byName() && k.names(c, x) && !k.explain(x).Egress.Isolated }
 	return c.denies() && len(c.Edges) > 0 && c.Result != nil && slices.ContainsFunc(k.calls(), isOpen)
+}
+
+// deniesUntilNameMoves reports whether a command has recorded the denial of calls to a name that are blocked now, and
+// printed the command that keeps them blocked at a new address. Without that command, law 9 forbids exit code 0.
+func (k *checker) deniesUntilNameMoves(t *turn) bool {
+	c := t.command
+	if !c.denies() || len(c.Edges) == 0 || c.Result == nil || len(c.Commands) != 1 {
+		return false
+	}
+	// The target of an alias has no cell in the matrix, but the alias has, and the printed command names that.
+	remedy := parseCommand(argumentsOf(c.Commands[0]))
+	named := filter(k.calls(), func(x call) bool { return k.names(remedy, x) })
+	isOpen := func(x call) bool { return !x.byName() || t.after.verdicts[x].passes == yes }
+	return len(named) > 0 && !slices.ContainsFunc(named, isOpen)
 }
 
 // isKnown reports whether Bulkhead has to know a service: it runs, or it is a job whose calls were observed.

@@ -119,10 +119,20 @@ func (b *Builder) checkAliases(c permit.Call) {
 		other.Server.Peer.DNSName = name
 		return other
 	}
+	report := func(name, finding, relation string) {
+		other := byName(name)
+		if len(other.Addrs) == 0 { // the target of an alias may never have been called under its own name
+			other.Addrs = b.addrsOf(c.Client.Workload, name)
+		}
+		if b.Writer.DeniesKnownAddrs(other) {
+			finding = "is blocked now, but would pass at a new address"
+		}
+		b.Obstaclef("%s %s: it %s, which policy allows; to deny that name: %s", c, finding, relation, command.Deny(other.Named()))
+	}
 
 	for _, o := range b.origins(c.Client.Workload, c.Server.Peer.DNSName) {
 		if resolves, _ := rules.Decide(o.name); resolves && !o.srv && b.Writer.Passes(byName(o.name)) {
-			b.Obstaclef("%s still passes: it is %s, which policy allows; to deny that name: %s", c, o, command.Deny(byName(o.name).Named()))
+			report(o.name, "still passes", "is "+o.String())
 			return
 		}
 	}
@@ -130,13 +140,13 @@ func (b *Builder) checkAliases(c permit.Call) {
 		return
 	}
 	names, current := b.otherNames(c.Client.Workload, c.Server.Peer.DNSName)
-	finding := "still passes: it has the address of"
+	finding, relation := "still passes", "has the address of "
 	if !current {
-		finding = "may still pass: it has been an alias of"
+		finding, relation = "may still pass", "has been an alias of "
 	}
 	for _, name := range names {
-		if other := byName(name); b.Writer.Passes(other) {
-			b.Obstaclef("%s %s %s, which policy allows; to deny that name: %s", c, finding, name, command.Deny(other.Named()))
+		if b.Writer.Passes(byName(name)) {
+			report(name, finding, relation+name)
 		}
 	}
 }

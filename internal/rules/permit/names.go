@@ -98,6 +98,21 @@ func (w *Writer) checkAddrs(s *side) error {
 	return nil
 }
 
+// DeniesKnownAddrs reports whether the server of a call is a name with known addresses, and policy denies the call at
+// each of them. A rule for the name may still allow it at a new one.
+func (w *Writer) DeniesKnownAddrs(c Call) bool {
+	for _, s := range c.sides() {
+		if s.host() == "" || len(s.addrs) == 0 || w.prepare(s) != nil {
+			continue
+		}
+		isAllowed := func(a netip.Addr) bool {
+			return slices.ContainsFunc(w.rulingsFor(s, effect.HostAt(s.host(), a)), func(r ruling) bool { return r.Allow })
+		}
+		return !slices.ContainsFunc(s.addrs, isAllowed)
+	}
+	return false
+}
+
 // noteDeniedBlocks names a Deny rule that blocks an allowed name if that leads to its addresses.
 func (w *Writer) noteDeniedBlocks(s *side) {
 	for _, block := range w.outsideBlocks(s) {
