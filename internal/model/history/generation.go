@@ -94,6 +94,10 @@ type ModeChange struct {
 	Service string       `json:"service"`
 	Before  *policy.Mode `json:"before,omitempty"`
 	After   *policy.Mode `json:"after,omitempty"`
+
+	// Covered is the service's mode that the emergency switch hid before the change. It is set only if Before is nil and
+	// the switch stayed on. Reverting the change restores it.
+	Covered *policy.Mode `json:"covered,omitempty"`
 }
 
 // Describe returns the name of a mode and its values, for display.

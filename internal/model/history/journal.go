@@ -68,7 +68,7 @@ func OfEntries(entries []Entry, own func(Entry) bool) Log {
 			g.Changes = append(g.Changes, PolicyChange{slot, version(p.Before), version(p.After)})
 		}
 		for _, x := range e.Modes {
-			g.Modes = append(g.Modes, ModeChange{x.Namespace + "/" + x.Service, LabelMode(x.Before), LabelMode(x.Mode)})
+			g.Modes = append(g.Modes, ModeChange{Service: x.Namespace + "/" + x.Service, Before: LabelMode(x.Before), After: LabelMode(x.Mode)})
 		}
 		m.List = append(m.List, g)
 	}

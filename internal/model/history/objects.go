@@ -29,7 +29,7 @@ func OfObjects(h api.ObjectHistory, namespace string) Log {
 		}
 		for _, e := range c.Modes {
 			if namespace == "" || e.Namespace == namespace {
-				g.Modes = append(g.Modes, ModeChange{e.Namespace + "/" + e.Service, LabelMode(e.Before), LabelMode(e.Mode)})
+				g.Modes = append(g.Modes, ModeChange{Service: e.Namespace + "/" + e.Service, Before: LabelMode(e.Before), After: LabelMode(e.Mode)})
 			}
 		}
 		if len(g.Changes)+len(g.Modes) > 0 {

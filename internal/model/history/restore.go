@@ -92,10 +92,12 @@ func (l Log) Decline(p *change.Plan, n uint64) error {
 	if err := past.revert(&undo); err != nil {
 		return err
 	}
+	before := p.Modes
 	_, err = l.Restore(p, &past)
 	if len(hiddenBySwitch) > 0 {
 		p.Modes = p.Modes.Rewrite(hiddenBySwitch)
 	}
+	p.Modes = withCovered(p.Modes, before, g.Modes)
 	return err
 }
 

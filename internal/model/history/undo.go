@@ -159,8 +159,23 @@ func (t *Target) undoModes(p *change.Plan) error {
 		}
 		settings[s] = c.Before
 	}
-	p.Modes = write(settings)
+	p.Modes = withCovered(write(settings), p.Modes, t.Modes)
 	return nil
+}
+
+// withCovered completes the reversal of changes that were made under the emergency switch: their services get back the
+// modes that it hid. Those stay hidden while a switch is on. before are the modes before the reversal.
+func withCovered(reverted, before *state.Modes, changes []ModeChange) *state.Modes {
+	covered := map[identity.Service]*policy.Mode{}
+	for _, c := range changes {
+		if s, err := state.ParseKey(c.Service); err == nil && c.Covered != nil && state.EqualModes(before.Underlying(s), c.After) {
+			covered[s] = c.Covered
+		}
+	}
+	if len(covered) == 0 {
+		return reverted
+	}
+	return reverted.Rewrite(covered)
 }
 
 func turnsSwitchOn(g Generation) bool {

@@ -5,7 +5,10 @@ import (
 	"slices"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/apirow"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/history"
+	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/state"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/platform/store"
 	"github.com/bulkhead-firewall/bulkhead/policy"
@@ -51,6 +54,7 @@ func (st *State) planLift() (*Plan, error) {
 		p.Result.Warnings = append(p.Result.Warnings, "the emergency switch is not on; nothing was changed")
 		return p, nil
 	}
+	p.Result.Warnings = append(p.Result.Warnings, outlastingWarnings(p)...)
 	p.Modes = p.Modes.Lifted()
 	if !p.Modes.Emergency() {
 		return p, nil
@@ -65,6 +69,25 @@ func (st *State) planLift() (*Plan, error) {
 	}
 	_, err = st.history().Restore(&p.Plan, &history.Past{Modes: modes})
 	return p, err
+}
+
+// outlastingWarnings names the services that do not return to their modes, because a command set others under the switch.
+func outlastingWarnings(p *Plan) []string {
+	if p.Modes.Switch == nil {
+		return nil
+	}
+	words := directory.WordsOf(p.Base().View)
+	var names []string
+	for _, s := range resolve.SortedServices(p.Modes.Own) {
+		mode := p.Modes.Own[s]
+		if covered, isSet := p.Modes.Switch.Covered[s]; !state.IsMembership(s) && (!isSet || covered != mode) {
+			names = append(names, fmt.Sprintf("%s (%s)", words.Service(s), mode))
+		}
+	}
+	if len(names) == 0 {
+		return nil
+	}
+	return []string{"modes that were set under the switch stay: " + apirow.FirstNames(names) + "; see: bulkhead mode"}
 }
 
 // modesBeforeSwitch reads the modes from before the switch in the history. It adds warnings to p if some may be missing.

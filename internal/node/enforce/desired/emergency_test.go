@@ -66,6 +66,26 @@ func TestEmergencySwitch(t *testing.T) {
 	}
 }
 
+func TestLiftNamesModesThatOutlastTheSwitch(t *testing.T) {
+	now := time.Now()
+	d := nodetest.New(t, t.TempDir(), &now)
+	var last api.ApplyResult
+	for _, r := range []api.ApplyRequest{
+		setting("shop/cart", "enforce"), setting("shop/web", "enforce"), setting("shop/db", "enforce"),
+		setting("*", "learn"),
+		setting("shop/cart", "alert"), setting("shop/web", "enforce"),
+		{Do: api.DoLift},
+	} {
+		var err error
+		if last, err = d.Query.Apply(t.Context(), r); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if want := "modes that were set under the switch stay: shop/cart (alert); see: bulkhead mode"; !slices.Contains(last.Warnings, want) {
+		t.Errorf("got the warnings %q, want %q", last.Warnings, want)
+	}
+}
+
 func TestReturnOfSwitchIsNamed(t *testing.T) {
 	type requests = []api.ApplyRequest
 	on, lift := setting("*", "learn"), api.ApplyRequest{Do: api.DoLift}

@@ -156,7 +156,11 @@ func (p *Plan) diffModes() []store.ModeChange {
 		} else {
 			p.Change.Modes[c.Key()] = c.After
 		}
-		out = append(out, store.ModeChange{Service: c.Key(), Before: c.Before, After: c.After})
+		stored := store.ModeChange{Service: c.Key(), Before: c.Before, After: c.After}
+		if c.Before == nil && p.Modes.Switch != nil {
+			stored.Covered = p.ModesBefore.Underlying(c.Service)
+		}
+		out = append(out, stored)
 	}
 	return out
 }

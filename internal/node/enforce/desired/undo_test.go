@@ -51,6 +51,9 @@ func TestUndoOneChange(t *testing.T) {
 	pending := admitting("b", 81)
 	pending.ConfirmWithin = "1h"
 	enforce, emergency := setting("shop/cart", "enforce"), setting("*", "learn")
+	alert, lift := setting("shop/cart", "alert"), api.ApplyRequest{Do: api.DoLift}
+	pendingAlert := alert
+	pendingAlert.ConfirmWithin = "1h"
 
 	for _, tt := range []struct {
 		name     string
@@ -79,6 +82,15 @@ func TestUndoOneChange(t *testing.T) {
 		{"beside an unconfirmed change", requests{enforce, pending, undoing(1)}, "enforce learn b:81", "waits for confirmation"},
 		{"the switch", requests{enforce, emergency, undoing(0)}, "enforce learn", ""},
 		{"under the switch", requests{enforce, setting("shop/cart", "default"), emergency, undoing(2)}, "learn learn", ""},
+		{"made under the switch", requests{enforce, emergency, alert, undoing(3)}, "learn learn", ""},
+		{"undone before the lift", requests{enforce, emergency, alert, undoing(3), lift}, "enforce learn", ""},
+		{"undone after the lift", requests{enforce, emergency, alert, lift, undoing(3)}, "enforce learn", ""},
+		{"undone under a later switch", requests{enforce, emergency, alert, lift, emergency, undoing(3)}, "learn learn", ""},
+		{"and that lifted", requests{enforce, emergency, alert, lift, emergency, undoing(3), lift}, "enforce learn", ""},
+		{"undone after its lift", requests{enforce, emergency, alert, lift, undoing(0), undoing(0)}, "learn learn", ""},
+		{"and lifted again", requests{enforce, emergency, alert, lift, undoing(0), undoing(0), lift}, "enforce learn", ""},
+		{"removed since", requests{enforce, emergency, alert, lift, setting("shop/cart", "default"), undoing(3)}, "learn learn", ""},
+		{"declined under a repeated switch", requests{enforce, emergency, pendingAlert, emergency, undoing(3), lift}, "enforce learn", ""},
 		{"after the switch", requests{enforce, setting("shop/web", "alert"), emergency, undoing(1), undoing(3)},
 			"learn alert", ""},
 	} {
