@@ -221,3 +221,20 @@ spec: {podSelector: {matchLabels: {app: %[1]s}}, policyTypes: [Ingress], ingress
 	s.protect("", "--yes --close", "close shop", finished)
 	s.expect(true, webCall, apiCall)
 }
+
+func TestClosingNamesOpenDirectionOfPresentService(t *testing.T) {
+	const onlyIngress = `
+apiVersion: bulkhead.dev/v1alpha1
+kind: Policy
+metadata: {name: db, namespace: shop}
+spec:
+  podSelector: {matchLabels: {app: db}}
+  policyTypes: [Ingress]
+  ingress: [{from: [{podSelector: {matchLabels: {app: api}}}]}]`
+	s := newShop(t, webCall, apiCall)
+	s.apply("enforce", onlyIngress)
+	s.protect("", "--yes --details --answer wide:shop/db=keep", "shop/db is restricted in its ingress only")
+	s.protect("", "--yes")
+	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of")
+	s.protect("", "--yes --details --close", "close shop", "!ingress only")
+}

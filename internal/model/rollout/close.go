@@ -123,8 +123,24 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 		return nil, r.brokenByClosing(p.Breaks[0])
 	}
 	step.SetEffect(p)
-	step.Risks = append(r.risks(p, Close), r.requirement())
+	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(), []string{r.requirement()})
 	return step, nil
+}
+
+// closingRisks describes what closing takes from the present services that are open in a direction.
+func (r *Run) closingRisks() (risks []string) {
+	for _, direction := range directions {
+		var open []string
+		for _, s := range r.Report.Services {
+			if s.Stage == Enforced && !slices.Contains(r.Facts.ModeOf(s.Name).Isolated, direction.String()) {
+				open = append(open, s.Name)
+			}
+		}
+		if len(open) > 0 {
+			risks = append(risks, fmt.Sprintf("the %s of %s is open now, and will be denied too", direction, r.Facts.list(open)))
+		}
+	}
+	return risks
 }
 
 // CheckClosing returns the reason why the run's namespace or project cannot be closed yet, or nil. The closing policy

@@ -103,7 +103,8 @@ func (r *Run) Advance(step *Step) {
 	}
 
 	for _, m := range r.Facts.Modes {
-		if step.Action == Narrow && slices.Contains(step.Services, m.Service) {
+		closesIt := step.Action == Close && len(m.Isolated) == 1 && len(r.Facts.Own(m.Service)) > 0 && r.Opts.Selects(m.Service)
+		if closesIt || step.Action == Narrow && slices.Contains(step.Services, m.Service) {
 			outdated := r.Facts.enforcedNotes(m)
 			r.Report.Notes = slices.DeleteFunc(r.Report.Notes, func(note string) bool {
 				return slices.ContainsFunc(outdated, func(t terminal.Text) bool { return t.String() == note })
