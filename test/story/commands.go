@@ -344,6 +344,9 @@ func (p *player) finish(args []string) {
 		ended := len(answers) == 0 && (c.Next == "" || len(c.takenSteps()) == 0)
 		p.checkLaw(6, func(k *checker) { k.checkRound(t, round, ended) })
 		if ended {
+			if !c.Done {
+				p.note("  # protect is not done, and finish only answers its questions")
+			}
 			return
 		}
 

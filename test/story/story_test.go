@@ -23,6 +23,8 @@ func TestMistakesInStories(t *testing.T) {
 		"deploy blog/web":                           "no platform",
 		"platform mainframe":                        `line 1: unknown platform "mainframe"; use one of: cni, compose`,
 		"platform cni\nnetwork token-ring":          `line 2: unknown network option "token-ring"; use one of: dual-stack`,
+		"platform kubernetes\ndeploy blog/web":      `unknown namespace "blog"; use one of: shop, ops, tmp`,
+		"platform team\nfinish blog keep":           `unknown namespace "blog"`,
 		start + "allow blog/web blog/db 8080":       "\n  bulkhead ARGUMENTS…\n",
 		start + "calls blog/web blog/db":            "line 4: got 2 arguments, want: calls CLIENT SERVER PORT",
 		start + "calls blog/web blog/db 3306":       `line 4: the matrix has no call "blog/web blog/db 3306"; it has: blog/web blog/db 8080`,

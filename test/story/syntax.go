@@ -83,6 +83,13 @@ func (w *world) checkArgument(placeholder, word string) (err error) {
 		if !isService(word) || w.service(word) == nil {
 			err = fmt.Errorf("no step deploys %q; a service is named PROJECT/NAME", word)
 		}
+		if project, _, _ := strings.Cut(word, "/"); err == nil {
+			err = w.checkArgument("PROJECT", project)
+		}
+	case "PROJECT":
+		if w.kubernetes { // stories share the namespaces of one API server
+			err = checkChoices("namespace", projects, word)
+		}
 	case "NAME":
 		err = checkChoices("name", outsideNames, word)
 	case "KIND":
