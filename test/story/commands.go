@@ -41,6 +41,7 @@ var commands = []*action{
 		}
 		return []string{g.command("", "mode %s %s", g.spell(g.anyService().id, ""), mode)}
 	}},
+	{name: "regret-mode", args: "SERVICE learn|alert|enforce", take: (*player).regretMode},
 	// The step happens while the emergency switch is on.
 	{name: "emergency", args: "STEP…", weight: 2, take: (*player).emergency, draw: func(g *generator) []string {
 		event := g.pick("stranger "+g.callThat(no).String(), "restart "+g.service().id, "restart-daemon stop")
@@ -303,6 +304,26 @@ func (p *player) emergency(args []string) {
 		})
 		modes := on.before.changedModes(off.after)
 		k.require(off, "lift-restores", len(calls)+len(modes) == 0, "%v and the modes of %v are not as before the switch", calls, modes)
+	})
+}
+
+// regretMode sets a mode while the emergency switch is on, lifts the switch, and then undoes the mode.
+func (p *player) regretMode(args []string) {
+	if p.kubernetes || p.partitioned { // in Kubernetes, the two changes have numbers of different kinds
+		return
+	}
+	on := p.run([]string{"mode", "--all", "learn"}, false)
+	p.run([]string{"mode", args[0], args[1]}, false)
+	lift := p.run([]string{"mode", "--lift"}, false).command.changes()
+	p.history = nil // the modes from before the change are those under the switch
+	if len(lift) != 1 {
+		must(fmt.Errorf("the lift reported the changes %v, want one", lift))
+	}
+	undo := p.run([]string{"undo", fmt.Sprint(lift[0] - 1)}, false)
+
+	p.checkLaw(3, func(k *checker) {
+		modes := on.before.changedModes(undo.after)
+		k.require(undo, "restores-covered-mode", len(modes) == 0, "the modes of %v are not as before the switch", modes)
 	})
 }
 

@@ -4,8 +4,4 @@ deploy shop/db tier=data
 calls shop/web shop/db 5432
 traffic
 finish shop keep
-bulkhead mode --all learn
-bulkhead mode shop/db alert
-bulkhead mode --lift
-bulkhead undo 4
-bulkhead mode -n shop
+regret-mode shop/db alert
