@@ -19,6 +19,9 @@ type PatchRequest struct {
 	Subjects []string  `json:"subjects,omitempty"` // only these parts of the alert, such as "shop/db:TCP/5432"
 	Until    time.Time `json:"until,omitzero"`     // when the permissions for Calls and Alert end
 
+	// Ahead writes the rules for Calls also at the ends that no policy isolates yet, for a caller that is about to do so.
+	Ahead bool `json:"ahead,omitempty"`
+
 	Accepted  []string     `json:"accepted,omitempty"`  // services that get rules for the connections that a review accepted, and for their upstreams
 	Routes    []Connection `json:"routes,omitempty"`    // calls of routes, as [Routes] names them
 	Revisions []Revision   `json:"revisions,omitempty"` // edits that must apply to one service only

@@ -157,7 +157,7 @@ func (b *Builder) Decide(calls ...permit.Call) bool {
 			calls[i].Addrs = b.addrsOf(c.Client.Workload, name)
 			calls[i].Aliased = b.request.Deny && len(b.allowedOrigins(c.Client.Workload, name)) > 0
 		}
-		calls[i].Ahead = !b.request.Deny && !b.recordsDecision(calls[i])
+		calls[i].Ahead = !b.request.Deny && (b.request.Ahead || !b.recordsDecision(calls[i]))
 	}
 	if b.request.Deny {
 		return b.Write(b.deny, calls...)

@@ -110,21 +110,61 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 		c.Docs = append(c.Docs, r.companions(proposal, s.Name)...)
 	}
 
+	kept, lost, err := r.keepUnusedCalls(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c.Docs = append(c.Docs, kept...)
+
 	step := &Step{Action: Close, State: Planned}
 	step.SetChange(c)
 	p, err := r.Preview(ctx, c.Request())
 	if err != nil {
 		return nil, err
 	}
-	if len(p.Changed) > 0 && c.Docs[0].Edit == nil {
-		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, p.Changed[0])
+	if closing := c.Docs[0]; closing.Edit == nil && slices.Contains(p.Changed, closing.Key.String()) {
+		return nil, fmt.Errorf("close %s: it would replace %s; rename that policy first", name, closing.Key)
 	}
 	if len(p.Breaks) > 0 {
 		return nil, r.brokenByClosing(p.Breaks[0])
 	}
 	step.SetEffect(p)
-	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(), []string{r.requirement()})
+	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(), lost, []string{r.requirement()})
 	return step, nil
+}
+
+// keepUnusedCalls returns the rules for the calls that a user allowed before they were made. An end that was open got no
+// rule then, and closing isolates it without generating one. If no rules can be written, risks names the calls.
+func (r *Run) keepUnusedCalls(ctx context.Context) (docs []Document, risks []string, err error) {
+	getsIsolated := func(service string, d policy.Direction) bool {
+		inRun := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return s.Name == service })
+		return inRun && !slices.Contains(r.Facts.ModeOf(service).Isolated, d.String())
+	}
+	intent := api.PatchRequest{Ahead: true}
+	for _, e := range r.Facts.Review.Held {
+		isUnused := e.State == StateAccepted && e.Count+e.Denied == 0
+		if isUnused && (getsIsolated(e.Client, policy.Egress) || getsIsolated(e.Server, policy.Ingress)) {
+			call := api.Connection{Client: e.Client, Server: e.Server, Protocol: e.Protocol, Port: e.Port}
+			intent.Calls = append(intent.Calls, api.Call{Connection: call})
+			risks = append(risks, "you allowed "+r.Facts.edgeText(e.Edge)+", but it may be denied afterwards; allow it again then")
+		}
+	}
+	if len(intent.Calls) == 0 {
+		return nil, nil, nil
+	}
+
+	// Rules for open ends change no verdict. A patch that does would open what something else has closed since.
+	docs, p, err := r.Patch(ctx, &Plan{}, intent)
+	opens := slices.ContainsFunc(docs, func(d Document) bool { return len(d.Effect.Changes) > 0 })
+	switch {
+	case api.HasCode(err, api.BadRequest), api.HasCode(err, api.NotFound): // an older daemon, or a service that is gone
+		return nil, risks, nil
+	case err != nil:
+		return nil, nil, err
+	case opens || len(p.Obstacles) > 0:
+		return nil, risks, nil
+	}
+	return docs, nil, nil
 }
 
 // closingRisks describes what closing takes from the present services that are open in a direction.
