@@ -128,10 +128,9 @@ func nativeNode(p *Policy) mappingNode {
 	}
 	spec.Content = append(spec.Content, namespacedNode(p).Content...)
 	if l := p.Spec.Lookups; l != nil {
+		// An empty list is written too. Server-side apply turns an object that loses its last field into null, which is invalid.
 		lookups := mapping()
-		if len(l.Names) > 0 {
-			lookups.put("names", sequenceOf(l.Names, str))
-		}
+		lookups.put("names", sequenceOf(l.Names, str))
 		spec.put("lookups", lookups.Node)
 	}
 	return spec

@@ -59,6 +59,16 @@ var layouts = []struct {
 		"spec:\n  podSelector: {}\n  egress:\n  # why\n  - ports: [{port: 1}, {port: 2}]\n",
 		"spec:\n  podSelector: {}\n  egress:\n  # why\n  - ports: [{port: 2}]\n",
 	},
+	{
+		"the last lookup leaves an empty list", func(p *policy.Policy) { p.Spec.Lookups.Names = nil },
+		"spec:\n  podSelector: {}\n  lookups:\n    names:\n    - a.example\n",
+		"spec:\n  podSelector: {}\n  lookups:\n    names: []\n",
+	},
+	{
+		"the first lookup", func(p *policy.Policy) { p.Spec.Lookups.Names = []string{"a.example"} },
+		"spec:\n  podSelector: {}\n  lookups: {}\n",
+		"spec:\n  podSelector: {}\n  lookups: {names: [a.example]}\n",
+	},
 }
 
 func TestUpdateKeepsLayout(t *testing.T) {
