@@ -222,7 +222,8 @@ spec: {podSelector: {matchLabels: {app: %[1]s}}, policyTypes: [Ingress], ingress
 	s.expect(true, webCall, apiCall)
 }
 
-func TestClosingNamesOpenDirectionOfPresentService(t *testing.T) {
+// newShopWithOpenEgress returns a protected shop in which no policy isolates the egress of shop/db.
+func newShopWithOpenEgress(t *testing.T) *scene {
 	const onlyIngress = `
 apiVersion: bulkhead.dev/v1alpha1
 kind: Policy
@@ -235,6 +236,34 @@ spec:
 	s.apply("enforce", onlyIngress)
 	s.protect("", "--yes --details --answer wide:shop/db=keep", "shop/db is restricted in its ingress only")
 	s.protect("", "--yes")
-	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of")
+	return s
+}
+
+func TestClosingNamesOpenDirectionOfPresentService(t *testing.T) {
+	s := newShopWithOpenEgress(t)
+	s.protect("", "--close", "close shop", "the egress of shop/db is open now, and will be denied too", "!the ingress of", "!except")
 	s.protect("", "--yes --details --close", "close shop", "!ingress only")
+}
+
+func TestClosingKeepsAllowedCallThatWasNeverMade(t *testing.T) {
+	s := newShopWithOpenEgress(t)
+	s.command("allow shop/db shop/web TCP/8080 --yes")
+	s.protect("", "--close", "will be denied too, except for calls that you allowed", "!allow it again")
+}
+
+func TestClosingKeepsNoCallThatWasDeniedSince(t *testing.T) {
+	const deny = `
+apiVersion: bulkhead.dev/v1alpha1
+kind: GlobalPolicy
+metadata: {name: no-database-clients}
+spec:
+  namespaceSelector: {}
+  podSelector: {matchLabels: {app: web}}
+  isolate: false
+  priority: 1
+  ingress: [{action: Deny, from: [{namespaceSelector: {}, podSelector: {matchLabels: {app: db}}}]}]`
+	s := newShopWithOpenEgress(t)
+	s.command("allow shop/db shop/web TCP/8080 --yes")
+	s.apply("", deny)
+	s.protect("", "--close", "will be denied too", "!you allowed")
 }

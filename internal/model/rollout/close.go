@@ -129,7 +129,7 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 		return nil, r.brokenByClosing(p.Breaks[0])
 	}
 	step.SetEffect(p)
-	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(), lost, []string{r.requirement()})
+	step.Risks = slices.Concat(r.risks(p, Close), r.closingRisks(len(kept) > 0), lost, []string{r.requirement()})
 	return step, nil
 }
 
@@ -138,7 +138,7 @@ func (r *Run) ClosingStep(ctx context.Context) (*Step, error) {
 func (r *Run) keepUnusedCalls(ctx context.Context) (docs []Document, risks []string, err error) {
 	getsIsolated := func(service string, d policy.Direction) bool {
 		inRun := slices.ContainsFunc(r.Report.Services, func(s *Service) bool { return s.Name == service })
-		return inRun && !slices.Contains(r.Facts.ModeOf(service).Isolated, d.String())
+		return inRun && r.Facts.isOpen(service, d)
 	}
 	intent := api.PatchRequest{Ahead: true}
 	for _, e := range r.Facts.Review.Held {
@@ -167,17 +167,22 @@ func (r *Run) keepUnusedCalls(ctx context.Context) (docs []Document, risks []str
 	return docs, nil, nil
 }
 
-// closingRisks describes what closing takes from the present services that are open in a direction.
-func (r *Run) closingRisks() (risks []string) {
+// closingRisks describes what closing takes from the present services that are open in a direction. keepsCalls means
+// that the step has rules from [Run.keepUnusedCalls].
+func (r *Run) closingRisks(keepsCalls bool) (risks []string) {
+	exception := ""
+	if keepsCalls {
+		exception = ", except for calls that you allowed"
+	}
 	for _, direction := range directions {
 		var open []string
 		for _, s := range r.Report.Services {
-			if s.Stage == Enforced && !slices.Contains(r.Facts.ModeOf(s.Name).Isolated, direction.String()) {
+			if s.Stage == Enforced && r.Facts.isOpen(s.Name, direction) {
 				open = append(open, s.Name)
 			}
 		}
 		if len(open) > 0 {
-			risks = append(risks, fmt.Sprintf("the %s of %s is open now, and will be denied too", direction, r.Facts.list(open)))
+			risks = append(risks, fmt.Sprintf("the %s of %s is open now, and will be denied too%s", direction, r.Facts.list(open), exception))
 		}
 	}
 	return risks
@@ -194,7 +199,12 @@ func (r *Run) CheckClosing(ctx context.Context) error {
 }
 
 func (r *Run) hasOpenDirection(s *Service) bool {
-	return s.Stage == Enforced && len(r.Facts.ModeOf(s.Name).Isolated) < len(directions)
+	return s.Stage == Enforced && slices.ContainsFunc(directions, func(d policy.Direction) bool { return r.Facts.isOpen(s.Name, d) })
+}
+
+// isOpen reports whether no policy isolates a direction of a service.
+func (f *Facts) isOpen(service string, d policy.Direction) bool {
+	return !slices.Contains(f.ModeOf(service).Isolated, d.String())
 }
 
 // brokenByClosing returns the error for a call that closing would break.

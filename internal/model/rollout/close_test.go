@@ -1,6 +1,8 @@
 package rollout
 
 import (
+	"context"
+	"strings"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
@@ -18,5 +20,47 @@ func TestProjectKeptOpenContinuesWithAllProjects(t *testing.T) {
 
 	if r.Conclude(); r.Report.Done || r.Report.Next != "bulkhead protect -A" {
 		t.Errorf("got done %t and next %q, want the command for all projects", r.Report.Done, r.Report.Next)
+	}
+}
+
+// fixedPatch is an Advisor with one answer to every intent.
+type fixedPatch struct {
+	Advisor
+	patch api.Patch
+	err   error
+}
+
+func (a fixedPatch) Patch(context.Context, api.PatchRequest, string) (api.Patch, error) {
+	return a.patch, a.err
+}
+
+func TestUnusedCallIsKeptOrNamed(t *testing.T) {
+	edits := []api.PolicyText{{}}
+	tests := []struct {
+		name                string
+		advisor             fixedPatch
+		kept, named, failed bool
+	}{
+		{name: "rule for an open end", advisor: fixedPatch{patch: api.Patch{Edits: edits}}, kept: true},
+		{name: "rule that opens the call", advisor: fixedPatch{patch: api.Patch{Edits: edits, Effect: api.Effect{Changes: []api.PermissionChange{{}}}}}, named: true},
+		{name: "obstacle", advisor: fixedPatch{patch: api.Patch{Edits: edits, Obstacles: []string{"a chart owns the policy"}}}, named: true},
+		{name: "older daemon", advisor: fixedPatch{err: api.Errorf(api.BadRequest, "unknown field")}, named: true},
+		{name: "service is gone", advisor: fixedPatch{err: api.Errorf(api.NotFound, "no such service")}, named: true},
+		{name: "no answer", advisor: fixedPatch{err: context.DeadlineExceeded}, failed: true},
+	}
+	for _, tt := range tests {
+		t.Run(tt.name, func(t *testing.T) {
+			unused := api.HeldEdge{Edge: api.Edge{Client: "shop/db", Server: "shop/web", Protocol: "TCP", Port: 8080}, State: StateAccepted}
+			r := NewRun(Options{Namespace: "shop", Close: true}, tt.advisor)
+			r.Facts = &Facts{Review: api.Review{Held: []api.HeldEdge{unused}}}
+			r.Report = &Report{Services: []*Service{{Name: "shop/db", Stage: Enforced}}}
+
+			docs, risks, err := r.keepUnusedCalls(t.Context())
+			named := len(risks) == 1 && strings.Contains(risks[0], "shop/db → shop/web")
+			if (len(docs) > 0) != tt.kept || named != tt.named || (err != nil) != tt.failed {
+				t.Errorf("got %d documents, risks %q and error %v; want kept %t, named %t and failed %t",
+					len(docs), risks, err, tt.kept, tt.named, tt.failed)
+			}
+		})
 	}
 }
