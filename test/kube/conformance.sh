@@ -17,8 +17,9 @@ go -C "$root/test/kube" mod download sigs.k8s.io/network-policy-api
 api=$(go -C "$root/test/kube" list -m -f '{{.Dir}}' sigs.k8s.io/network-policy-api)
 "$cluster" kubectl apply --server-side -f - <"$api/config/crd/experimental/policy.networking.k8s.io_clusternetworkpolicies.yaml"
 # kubectl wait fails at once if the API server has not written the first condition yet.
-for _ in $(seq 10); do
-  "$cluster" kubectl wait --for=condition=Established crd/clusternetworkpolicies.policy.networking.k8s.io && break
+attempts=1
+until "$cluster" kubectl wait --for=condition=Established crd/clusternetworkpolicies.policy.networking.k8s.io; do
+  [ $((attempts++)) -lt 10 ] || exit 1
   sleep 1
 done
 "$cluster" on 1 "$bin/conformance.test" -test.v -test.timeout=60m "$@"
