@@ -41,7 +41,10 @@ var commands = []*action{
 		}
 		return []string{g.command("", "mode %s %s", g.spell(g.anyService().id, ""), mode)}
 	}},
-	{name: "regret-mode", args: "SERVICE learn|alert|enforce", take: (*player).regretMode},
+	// Set a mode under the emergency switch, lift the switch, and undo the mode. It does nothing in Kubernetes.
+	{name: "regret-mode", args: "SERVICE learn|alert|enforce", weight: 1, take: (*player).regretMode, draw: func(g *generator) []string {
+		return g.only(!g.kubernetes, "regret-mode "+g.service().id+" "+g.pick("learn", "alert", "enforce"))
+	}},
 	// The step happens while the emergency switch is on.
 	{name: "emergency", args: "STEP…", weight: 2, take: (*player).emergency, draw: func(g *generator) []string {
 		event := g.pick("stranger "+g.callThat(no).String(), "restart "+g.service().id, "restart-daemon stop")
@@ -312,6 +315,10 @@ func (p *player) regretMode(args []string) {
 	if p.kubernetes || p.partitioned { // in Kubernetes, the two changes have numbers of different kinds
 		return
 	}
+	if p.switchIsOn() {
+		p.run([]string{"mode", "--lift"}, false)
+	}
+
 	on := p.run([]string{"mode", "--all", "learn"}, false)
 	p.run([]string{"mode", args[0], args[1]}, false)
 	lift := p.run([]string{"mode", "--lift"}, false).command.changes()
