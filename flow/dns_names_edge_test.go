@@ -94,3 +94,38 @@ func TestLateResponsesGiveTheSameEdges(t *testing.T) {
 		}
 	}
 }
+
+// A workload that calls the address of an allowed name without resolving it is denied. Under the name, that call would
+// look allowed.
+func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
+	h := newShopHistory()
+	h.pod("shop/web-1", "app=web", "10.1.0.10")
+	web, host := netip.MustParseAddr("10.1.0.10"), netip.MustParseAddr("198.51.100.7")
+	const byName, byAddress = "shop/web → api.example.com TCP/443", "shop/web → 198.51.100.7 TCP/443"
+	passed := Record{Event: NewConnection, Verdict: policy.Allow}
+	alerted := Record{Event: NewConnection, Verdict: policy.Alert}
+	blocked := Record{Event: Denied}
+
+	tests := []struct {
+		name  string
+		later Record
+		want  string
+	}{
+		{"blocked", blocked, byAddress},
+		{"alerted", alerted, byAddress},
+		{"allowed", passed, byName},
+	}
+	for _, tt := range tests {
+		g := NewGraph(Limits{})
+		call := func(r Record, names ...string) Key {
+			r.Time, r.Direction, r.Count = morning, policy.Egress, 1
+			r.Client, r.Server, r.Protocol, r.Port = web, host, identity.TCP, 443
+			sighting, _ := g.ObserveNamed(r, h.view.Peer(web), h.view.Peer(host), nil, names)
+			return sighting.Key
+		}
+		call(passed, "api.example.com")
+		if got := call(tt.later).String(); got != tt.want {
+			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+		}
+	}
+}

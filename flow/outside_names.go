@@ -12,7 +12,10 @@ import (
 // namedLocked returns one key for each DNS name of the outside address in addr. If lookups has no
 // outside name, it falls back to an existing named edge that has used the address, because the DNS
 // response may not have been read yet, or an earlier workload may have made the lookup.
-func (g *Graph) namedLocked(addr Key, lookups [][]string) (out []Key) {
+//
+// A connection that policy denied does not join an edge that it has allowed. It was denied because
+// its client had not resolved the name, so the name would hide the cause.
+func (g *Graph) namedLocked(addr Key, lookups [][]string, denied bool) (out []Key) {
 	if addr.Server.Kind != identity.World {
 		return nil
 	}
@@ -30,6 +33,9 @@ func (g *Graph) namedLocked(addr Key, lookups [][]string) (out []Key) {
 	isAddr := func(seen Seen[netip.Addr]) bool { return seen.What == addr.Server.Addr }
 	for _, k := range grp.keys {
 		used := slices.ContainsFunc(g.edges[k].Addrs.Items, isAddr)
+		if denied && g.edges[k].Allowed() {
+			continue
+		}
 		if used && (out == nil || k.Compare(out[0]) < 0) {
 			out = []Key{k}
 		}
@@ -135,7 +141,7 @@ func (g *Graph) NameHostByLookups(addr Key, lookups [][]string) {
 	if old == nil {
 		return
 	}
-	g.renameLocked(addr, g.namedLocked(addr, lookups))
+	g.renameLocked(addr, g.namedLocked(addr, lookups, false))
 	g.noteNamesLocked(addr, lookups, old.First)
 	g.news++
 }
