@@ -159,6 +159,8 @@ type Preview struct {
 	ModeServices []string `json:"modeServices,omitempty"` // the single services that Modes describes, such as "shop/cart"
 	DisplayModes []string `json:"displayModes,omitempty"` // Modes with display names, if any differs
 
+	RemovedShadows []string `json:"removedShadows,omitempty"` // those of Removed that are shadows, which deny nothing
+
 	Reversal *Reversal `json:"reversal,omitempty"` // of an undo
 
 	Token string `json:"token,omitempty"` // for ApplyRequest.Token

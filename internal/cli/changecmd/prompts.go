@@ -16,7 +16,7 @@ import (
 // mayBreakUnseen completes the prompt for an incomplete preview.
 const mayBreakUnseen = "may break connections that the incomplete preview does not show"
 
-// confirmHarm prompts if a change cuts observed traffic, relaxes enforcement, or, if removals is set, removes policies.
+// confirmHarm prompts if a change cuts observed traffic, relaxes enforcement, or, if removals is set, removes active policies.
 // Without a terminal, relaxed enforcement causes only a warning, because older scripts do not expect to be refused for it.
 func (a *app) confirmHarm(p api.Preview, removals bool) error {
 	if !a.Interactive {
@@ -43,7 +43,8 @@ func (a *app) confirmHarm(p api.Preview, removals bool) error {
 // harm describes the effects of a change that need confirmation, or returns "".
 func harm(p api.Preview, removals bool) string {
 	incomplete := p.Enforced && len(p.Incomplete) > 0
-	removes := removals && len(p.Removed) > 0
+	removed := len(p.Removed) - len(p.RemovedShadows)
+	removes := removals && removed > 0
 	if len(p.Breaks)+len(p.Opened) == 0 && !incomplete && !removes {
 		return ""
 	}
@@ -52,8 +53,8 @@ func harm(p api.Preview, removals bool) string {
 	if n := len(p.Breaks); n > 0 {
 		effects = append(effects, "breaks "+cli.Plural(n, "observed call", "observed calls"))
 	}
-	if n := len(p.Removed); n > 0 {
-		effects = append(effects, "removes "+cli.Plural(n, "policy", "policies"))
+	if removed > 0 {
+		effects = append(effects, "removes "+cli.Plural(removed, "policy", "policies"))
 	} else if len(p.Opened) > 0 {
 		effects = append(effects, "opens "+count.List(p.Opened, 3))
 	}

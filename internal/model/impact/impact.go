@@ -80,6 +80,11 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	out.Created = p.Result.Created
 	out.Changed = p.Result.Changed
 	out.Removed = p.Result.Removed
+	for _, x := range p.Diff {
+		if x.Shadow && x.After == nil {
+			out.RemovedShadows = append(out.RemovedShadows, x.String())
+		}
+	}
 	out.Modes, out.DisplayModes = p.Result.Modes, p.Result.DisplayModes
 	out.ModeServices = servicesWithNewMode(p)
 	out.Warnings, out.Opened = Unisolated(p)
