@@ -2,6 +2,7 @@ package protect_test
 
 import (
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
@@ -142,5 +143,21 @@ func TestTakeOverDropsNoArgument(t *testing.T) {
 	s := newShop(t)
 	for _, other := range []string{"--lookups", "--answer wide:shop/db=keep"} {
 		s.protect("", "--take-over --out "+t.TempDir()+" "+other, "takes no services, answers or other steps")
+	}
+}
+
+func TestNarrowingInFilesPromisesNoShadows(t *testing.T) {
+	s := newWideShop(t)
+	s.protect("", "--dry-run --details", "first tried as shadows")
+	s.protect("", "--dry-run --details --out "+t.TempDir(), "in force as soon as the files are applied", "!shadows")
+}
+
+func TestActivatingShadowNeedsNoConfirmation(t *testing.T) {
+	s, file := newShop(t), filepath.Join(t.TempDir(), "lookups.yaml")
+	for _, mode := range []string{"shadow", "enforce"} {
+		text := "{apiVersion: bulkhead.dev/v1alpha1, kind: Policy, metadata: {name: lookups, namespace: shop}, " +
+			"spec: {mode: " + mode + ", podSelector: {}, isolate: false, lookups: {names: []}}}"
+		s.check(os.WriteFile(file, []byte(text), 0o600))
+		s.command("policy apply -f " + file)
 	}
 }

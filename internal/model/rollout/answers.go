@@ -30,7 +30,7 @@ func (r *Run) checkAnswers(ctx context.Context, plan *Plan, asked []api.Question
 		if err != nil {
 			return err
 		}
-		known = slices.Concat(known, questions, []api.Question{{ID: exposure.ServiceQuestion(s.Name), Choices: wideChoices}})
+		known = slices.Concat(known, questions, []api.Question{{ID: exposure.ServiceQuestion(s.Name), Choices: r.wideChoices()}})
 	}
 	unknown, err := r.Opts.Answers.Check(known, r.Facts.Words.Name)
 

@@ -46,7 +46,7 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 		case p.exclusive():
 			own[p.Selects[0]] = append(own[p.Selects[0]], x)
 		case coversAll:
-			out = append(out, r.Facts.sharedWideness(p, x))
+			out = append(out, r.Facts.sharedWideness(p, x, r.wideChoices()))
 		default:
 			plan.Remarkf(p.Selects, "%s keeps several services open; to narrow it: %s", p.Key(), r.Facts.Covering(p.Selects))
 		}
@@ -65,19 +65,25 @@ func (r *Run) findWide(plan *Plan) (out []*wideness) {
 		// A rule for a single peer without traffic raises no question, but the user may still decide to keep it.
 		hasExcess := r.exposures[s.Name] != nil && r.exposures[s.Name].Excess > 0 && len(r.Facts.Own(s.Name)) > 0
 		if !kept && (len(w.policies)+len(w.open) > 0 || (hasExcess && r.Opts.Answers[id] == exposure.Keep)) {
-			w.askAboutService(s.Name, r.Facts.Words)
+			w.askAboutService(s.Name, r.Facts.Words, r.wideChoices())
 			out = append(out, w)
 		}
 	}
 	return out
 }
 
-var wideChoices = []api.Choice{
-	{Name: narrowChoice, Effect: "replace these rules by generated ones, which are first tried as shadows"},
-	{Name: exposure.Keep, Effect: "keep them, and do not ask again"},
+func (r *Run) wideChoices() []api.Choice {
+	trial := "are first tried as shadows"
+	if r.Opts.Out != "" {
+		trial = "are in force as soon as the files are applied"
+	}
+	return []api.Choice{
+		{Name: narrowChoice, Effect: "replace these rules by generated ones, which " + trial},
+		{Name: exposure.Keep, Effect: "keep them, and do not ask again"},
+	}
 }
 
-func (w *wideness) askAboutService(service string, words directory.Words) {
+func (w *wideness) askAboutService(service string, words directory.Words, choices []api.Choice) {
 	text := "The active policy of " + words.Name(service) + " allows more than the calls that were seen. Narrow it?"
 	for _, x := range w.policies {
 		text += fmt.Sprintf(" %s allows: %s.", policy.Key(x.PolicyName), partsText(x))
@@ -85,16 +91,16 @@ func (w *wideness) askAboutService(service string, words directory.Words) {
 	for _, d := range w.open {
 		text += fmt.Sprintf(" No policy isolates its %s.", d)
 	}
-	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: wideChoices}
+	w.Question = api.Question{ID: exposure.ServiceQuestion(service), Service: service, Text: text, Choices: choices}
 }
 
-func (f *Facts) sharedWideness(p *ActivePolicy, x api.PolicyExcess) *wideness {
+func (f *Facts) sharedWideness(p *ActivePolicy, x api.PolicyExcess, choices []api.Choice) *wideness {
 	w := &wideness{services: p.Selects, policies: []api.PolicyExcess{x}}
 	w.Question = api.Question{
 		ID:      exposure.PolicyQuestion(p.Key()),
 		Service: p.Selects[0],
 		Text:    fmt.Sprintf("%s allows more than the calls that were seen, and keeps %s open. Narrow it? It allows: %s.", p.Key(), f.list(p.Selects), partsText(x)),
-		Choices: wideChoices,
+		Choices: choices,
 	}
 	if len(x.Parts) == len(policytext.Parts(slices.Concat(p.parsed.Spec.Ingress, p.parsed.Spec.Egress)...)) {
 		remove := api.Choice{Name: removeChoice, Effect: "like narrow, and delete the policy, so that it no longer isolates future " + f.Words.Pod() + "s"}
