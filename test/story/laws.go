@@ -54,7 +54,7 @@ func (k *checker) commandsRun(t *turn) {
 	}
 	runs := c.code != exitError && c.code != exitUsage
 	if c.fresh {
-		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c) || k.deniesUntilNameMoves(t)
+		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c) || k.deniesUntilNameMoves(t) || k.offersAddress(c)
 		k.require(t, "printed-command", runs && (c.code != exitRefused || mayRefuse), "got %s", c.outcome())
 		return
 	}
@@ -99,6 +99,25 @@ func (k *checker) deniesUntilNameMoves(t *turn) bool {
 	named := filter(k.calls(), func(x call) bool { return k.names(remedy, x) })
 	isOpen := func(x call) bool { return !x.byName() || t.after.verdicts[x].passes == yes }
 	return len(named) > 0 && !slices.ContainsFunc(named, isOpen)
+}
+
+// offersAddress reports whether a command has recorded the denial of a call to a name that a wider rule allows, and
+// printed the command that denies its address. No rule can except one name, and other names may share the address.
+func (k *checker) offersAddress(c *command) bool {
+	if !c.denies() || len(c.Edges) == 0 || c.Result == nil || len(c.Commands) != 1 {
+		return false
+	}
+	remedy := parseCommand(argumentsOf(c.Commands[0]))
+	if !remedy.denies() || remedy.fromAlert() || isName(remedy.args[1]) {
+		return false
+	}
+	return slices.ContainsFunc(k.calls(), func(x call) bool {
+		if !x.byName() || !k.names(c, x) || !k.names(remedy, x) {
+			return false
+		}
+		sibling := call{x.client, "other" + x.server[strings.Index(x.server, "."):], x.port}
+		return k.explain(sibling).verdict().egress == yes || k.isInAllowedRange(x)
+	})
 }
 
 // isKnown reports whether Bulkhead has to know a service: it runs, or it is a job whose calls were observed.

@@ -1,0 +1,14 @@
+# A pattern allows the new call, so its denial by name can only lead to the command that denies the address.
+platform compose
+deploy shop/web tier=front
+deploy shop/db tier=data
+calls shop/web shop/db 5432
+traffic
+bulkhead mode enforce -n shop
+calls shop/web api.pay.example 443
+traffic
+wait 2s
+policy outside shop 373
+bulkhead alerts -n shop
+follow deny 0
+follow deny 0
