@@ -96,6 +96,9 @@ func (k *checker) deniesUntilNameMoves(t *turn) bool {
 	}
 	// The target of an alias has no cell in the matrix, but the alias has, and the printed command names that.
 	remedy := parseCommand(argumentsOf(c.Commands[0]))
+	if remedy.fromAlert() || !isName(remedy.args[1]) {
+		return false
+	}
 	named := filter(k.calls(), func(x call) bool { return k.names(remedy, x) })
 	isOpen := func(x call) bool { return !x.byName() || t.after.verdicts[x].passes == yes }
 	return len(named) > 0 && !slices.ContainsFunc(named, isOpen)
