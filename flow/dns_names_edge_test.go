@@ -108,12 +108,13 @@ func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
 
 	tests := []struct {
 		name  string
-		later Record
+		later []Record
 		want  string
 	}{
-		{"blocked", blocked, byAddress},
-		{"alerted", alerted, byAddress},
-		{"allowed", passed, byName},
+		{"blocked", []Record{blocked}, byAddress},
+		{"alerted", []Record{alerted}, byAddress},
+		{"blocked, and then passed in mode learn", []Record{blocked, passed}, byAddress},
+		{"allowed", []Record{passed}, byName},
 	}
 	for _, tt := range tests {
 		g := NewGraph(Limits{})
@@ -124,8 +125,10 @@ func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
 			return sighting.Key
 		}
 		call(passed, "api.example.com")
-		if got := call(tt.later).String(); got != tt.want {
-			t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+		for _, r := range tt.later {
+			if got := call(r).String(); got != tt.want {
+				t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
+			}
 		}
 	}
 }

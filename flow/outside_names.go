@@ -13,7 +13,7 @@ import (
 // outside name, it falls back to an existing named edge that has used the address, because the DNS
 // response may not have been read yet, or an earlier workload may have made the lookup.
 //
-// A connection that policy denied does not join an edge that it has allowed. It was denied because
+// An address that policy denies, now or earlier, does not join an allowed edge. It was denied because
 // its client had not resolved the name, so the name would hide the cause.
 func (g *Graph) namedLocked(addr Key, lookups [][]string, denied bool) (out []Key) {
 	if addr.Server.Kind != identity.World {
@@ -29,6 +29,9 @@ func (g *Graph) namedLocked(addr Key, lookups [][]string, denied bool) (out []Ke
 	grp := g.world[groupKey{wide: addr.Wide(), named: true}]
 	if len(out) > 0 || grp == nil {
 		return out
+	}
+	if known := g.edges[addr]; known != nil && known.Denied()+known.WouldDeny() > 0 {
+		denied = true // even if mode learn lets this connection pass
 	}
 	isAddr := func(seen Seen[netip.Addr]) bool { return seen.What == addr.Server.Addr }
 	for _, k := range grp.keys {
