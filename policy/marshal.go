@@ -128,7 +128,7 @@ func nativeNode(p *Policy) mappingNode {
 	}
 	spec.Content = append(spec.Content, namespacedNode(p).Content...)
 	if l := p.Spec.Lookups; l != nil {
-		// An empty list is written too. Server-side apply turns an object that loses its last field into null, which is invalid.
+		// An empty list is written too, because under an older CRD server-side apply refuses to replace a list by {}.
 		lookups := mapping()
 		lookups.put("names", sequenceOf(l.Names, str))
 		spec.put("lookups", lookups.Node)

@@ -505,6 +505,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           network:
                             description: 'A named network: world, cluster, node, dns,
                               metadata, or one that is defined in the daemon''s configuration.'
@@ -617,6 +618,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           remoteNodes:
                             description: Like nodes, but without the node that the
                               selected workload runs on.
@@ -843,6 +845,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           network:
                             description: 'A named network: world, cluster, node, dns,
                               metadata, or one that is defined in the daemon''s configuration.'
@@ -955,6 +958,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           remoteNodes:
                             description: Like nodes, but without the node that the
                               selected workload runs on.
@@ -1119,6 +1123,7 @@ spec:
                       type: string
                     type: array
                 type: object
+                x-kubernetes-map-type: atomic
               mode:
                 description: 'enforce makes the policy active. shadow denies nothing
                   and reports the connections that the policy would deny. Default:
@@ -1179,6 +1184,7 @@ spec:
                       are ANDed.
                     type: object
                 type: object
+                x-kubernetes-map-type: atomic
               onDeny:
                 description: 'The response to denied connections. Reject sends a TCP
                   reset or an ICMP error, so applications fail immediately. Drop sends
@@ -1239,6 +1245,7 @@ spec:
                       are ANDed.
                     type: object
                 type: object
+                x-kubernetes-map-type: atomic
               policyTypes:
                 description: 'The directions that the policy isolates, in which traffic
                   is denied unless a rule allows it. Default: Ingress, and also Egress
@@ -1689,6 +1696,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           network:
                             description: 'A named network: world, cluster, node, dns,
                               metadata, or one that is defined in the daemon''s configuration.'
@@ -1801,6 +1809,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           remoteNodes:
                             description: Like nodes, but without the node that the
                               selected workload runs on.
@@ -2027,6 +2036,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           network:
                             description: 'A named network: world, cluster, node, dns,
                               metadata, or one that is defined in the daemon''s configuration.'
@@ -2139,6 +2149,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           remoteNodes:
                             description: Like nodes, but without the node that the
                               selected workload runs on.
@@ -2303,6 +2314,7 @@ spec:
                       type: string
                     type: array
                 type: object
+                x-kubernetes-map-type: atomic
               mode:
                 description: 'enforce makes the policy active. shadow denies nothing
                   and reports the connections that the policy would deny. Default:
@@ -2371,6 +2383,7 @@ spec:
                       are ANDed.
                     type: object
                 type: object
+                x-kubernetes-map-type: atomic
               policyTypes:
                 description: 'The directions that the policy isolates, in which traffic
                   is denied unless a rule allows it. Default: Ingress, and also Egress

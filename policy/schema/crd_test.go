@@ -2,6 +2,7 @@ package schema
 
 import (
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -122,6 +123,10 @@ func (g *generator) definition(kind nativeKind, root *jsonschema.Schema) node {
 	}
 }
 
+// atomicFields are the objects that may be empty. Server-side apply must replace them as a whole, because it turns a
+// merged object that loses its last field into null, which is invalid.
+var atomicFields = []string{"podSelector", "namespaceSelector", "lookups"}
+
 // structural converts a schema to the form that the API server requires: without references, and
 // with CEL for constraints on several fields.
 func (g *generator) structural(s *jsonschema.Schema) node {
@@ -167,6 +172,7 @@ func (g *generator) structural(s *jsonschema.Schema) node {
 		for name, p := range s.Properties {
 			sub := g.structural(p)
 			set(sub, "maxItems", listBounds[name], listBounds[name] > 0)
+			set(sub, "x-kubernetes-map-type", "atomic", slices.Contains(atomicFields, name))
 			properties[name] = sub
 		}
 		out["properties"] = properties

@@ -293,6 +293,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           network:
                             description: 'A named network: world, cluster, node, dns,
                               metadata, or one that is defined in the daemon''s configuration.'
@@ -405,6 +406,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           remoteNodes:
                             description: Like nodes, but without the node that the
                               selected workload runs on.
@@ -631,6 +633,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           network:
                             description: 'A named network: world, cluster, node, dns,
                               metadata, or one that is defined in the daemon''s configuration.'
@@ -743,6 +746,7 @@ spec:
                                   contains only "value". The requirements are ANDed.
                                 type: object
                             type: object
+                            x-kubernetes-map-type: atomic
                           remoteNodes:
                             description: Like nodes, but without the node that the
                               selected workload runs on.
@@ -907,6 +911,7 @@ spec:
                       type: string
                     type: array
                 type: object
+                x-kubernetes-map-type: atomic
               mode:
                 description: 'enforce makes the policy active. shadow denies nothing
                   and reports the connections that the policy would deny. Default:
@@ -967,6 +972,7 @@ spec:
                       are ANDed.
                     type: object
                 type: object
+                x-kubernetes-map-type: atomic
               onDeny:
                 description: 'The response to denied connections. Reject sends a TCP
                   reset or an ICMP error, so applications fail immediately. Drop sends
@@ -1027,6 +1033,7 @@ spec:
                       are ANDed.
                     type: object
                 type: object
+                x-kubernetes-map-type: atomic
               policyTypes:
                 description: 'The directions that the policy isolates, in which traffic
                   is denied unless a rule allows it. Default: Ingress, and also Egress
