@@ -80,23 +80,33 @@ func (k *checker) commandsRun(t *turn) {
 	k.require(t, "known-names", runs, "got %s; either a name was refused, or the story has a typo", c.outcome())
 }
 
+func (c *command) recordsDenial() bool { return c.denies() && len(c.Edges) > 0 && c.Result != nil }
+
+// furtherDenial returns the only command that a recorded denial has printed if it denies a call, and otherwise nil.
+func (c *command) furtherDenial() *command {
+	if !c.recordsDenial() || len(c.Commands) != 1 {
+		return nil
+	}
+	remedy := parseCommand(argumentsOf(c.Commands[0]))
+	if !remedy.denies() || remedy.fromAlert() {
+		return nil
+	}
+	return remedy
+}
+
 // onlyRecordsDenial reports whether a command has recorded the denial of a call to a name whose client has no policy for
 // its egress. No rule can stop that call yet, so law 4 forbids exit code 0 in mode enforce.
 func (k *checker) onlyRecordsDenial(c *command) bool {
 	isOpen := func(x call) bool { return x.byName() && k.names(c, x) && !k.explain(x).Egress.Isolated }
-	return c.denies() && len(c.Edges) > 0 && c.Result != nil && slices.ContainsFunc(k.calls(), isOpen)
+	return c.recordsDenial() && slices.ContainsFunc(k.calls(), isOpen)
 }
 
 // deniesUntilNameMoves reports whether a command has recorded the denial of calls to a name that are blocked now, and
 // printed the command that keeps them blocked at a new address. Without that command, law 9 forbids exit code 0.
 func (k *checker) deniesUntilNameMoves(t *turn) bool {
-	c := t.command
-	if !c.denies() || len(c.Edges) == 0 || c.Result == nil || len(c.Commands) != 1 {
-		return false
-	}
 	// The target of an alias has no cell in the matrix, but the alias has, and the printed command names that.
-	remedy := parseCommand(argumentsOf(c.Commands[0]))
-	if remedy.fromAlert() || !isName(remedy.args[1]) {
+	remedy := t.command.furtherDenial()
+	if remedy == nil || !isName(remedy.args[1]) {
 		return false
 	}
 	named := filter(k.calls(), func(x call) bool { return k.names(remedy, x) })
@@ -107,11 +117,8 @@ func (k *checker) deniesUntilNameMoves(t *turn) bool {
 // offersAddress reports whether a command has recorded the denial of a call to a name that a wider rule allows, and
 // printed the command that denies its address. No rule can except one name, and other names may share the address.
 func (k *checker) offersAddress(c *command) bool {
-	if !c.denies() || len(c.Edges) == 0 || c.Result == nil || len(c.Commands) != 1 {
-		return false
-	}
-	remedy := parseCommand(argumentsOf(c.Commands[0]))
-	if !remedy.denies() || remedy.fromAlert() || isName(remedy.args[1]) {
+	remedy := c.furtherDenial()
+	if remedy == nil || isName(remedy.args[1]) {
 		return false
 	}
 	return slices.ContainsFunc(k.calls(), func(x call) bool {
