@@ -105,6 +105,7 @@ func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
 	passed := Record{Event: NewConnection, Verdict: policy.Allow}
 	alerted := Record{Event: NewConnection, Verdict: policy.Alert}
 	blocked := Record{Event: Denied}
+	waived := Record{Event: NewConnection, Verdict: policy.Allow, Waiver: BySwitch}
 
 	tests := []struct {
 		name  string
@@ -113,7 +114,8 @@ func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
 	}{
 		{"blocked", []Record{blocked}, byAddress},
 		{"alerted", []Record{alerted}, byAddress},
-		{"blocked, and then passed in mode learn", []Record{blocked, passed}, byAddress},
+		{"under the emergency switch", []Record{waived}, byAddress},
+		{"blocked, and then allowed by its address", []Record{blocked, passed}, byAddress},
 		{"allowed", []Record{passed}, byName},
 	}
 	for _, tt := range tests {
@@ -129,6 +131,25 @@ func TestDeniedAddressDoesNotJoinAllowedName(t *testing.T) {
 			if got := call(r).String(); got != tt.want {
 				t.Errorf("%s: got %s, want %s", tt.name, got, tt.want)
 			}
+		}
+	}
+}
+
+func TestLookupTakesOverAddressUnlessOthersLackName(t *testing.T) {
+	h := newShopHistory()
+	h.pod("shop/web-1", "app=web", "10.1.0.10")
+	web, host := netip.MustParseAddr("10.1.0.10"), netip.MustParseAddr("198.51.100.7")
+	blocked := Record{Time: morning, Event: Denied, Direction: policy.Egress, Client: web, Server: host, Protocol: identity.TCP, Port: 443, Count: 1}
+
+	for _, othersLackName := range []bool{false, true} {
+		g := NewGraph(Limits{})
+		byAddress, _ := g.Observe(blocked, h.view.Peer(web), h.view.Peer(host), nil)
+		named := blocked
+		named.Event, named.Verdict, named.OthersLackName = NewConnection, policy.Allow, othersLackName
+		g.ObserveNamed(named, h.view.Peer(web), h.view.Peer(host), nil, []string{"api.example.com"})
+
+		if _, stays := g.Edge(byAddress.Key); stays != othersLackName {
+			t.Errorf("others lack the name: %t; the edge of the address stays: %t", othersLackName, stays)
 		}
 	}
 }

@@ -186,7 +186,7 @@ func (g *Graph) ObserveLookups(r Record, client, server identity.Peer, backends 
 		via = dialled(&r, server)
 	}
 	defer g.noteNamesLocked(key, lookups, r.Time) // runs last, because it needs the edges that are created below
-	keys := g.namedLocked(key, lookups, r.Stopped())
+	keys := g.namedLocked(key, lookups, r.isRequest())
 	deniedKeys := g.observeDeniedNames(r, key, keys, denied, client, server)
 	if len(keys) > 0 {
 		s, counted := g.observeNames(&r, key, keys, client, server)

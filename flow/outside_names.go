@@ -13,9 +13,9 @@ import (
 // outside name, it falls back to an existing named edge that has used the address, because the DNS
 // response may not have been read yet, or an earlier workload may have made the lookup.
 //
-// An address that policy denies, now or earlier, does not join an allowed edge. It was denied because
+// A request for an address, now or earlier, does not join an allowed edge. No rule allowed it because
 // its client had not resolved the name, so the name would hide the cause.
-func (g *Graph) namedLocked(addr Key, lookups [][]string, denied bool) (out []Key) {
+func (g *Graph) namedLocked(addr Key, lookups [][]string, request bool) (out []Key) {
 	if addr.Server.Kind != identity.World {
 		return nil
 	}
@@ -30,13 +30,13 @@ func (g *Graph) namedLocked(addr Key, lookups [][]string, denied bool) (out []Ke
 	if len(out) > 0 || grp == nil {
 		return out
 	}
-	if known := g.edges[addr]; known != nil && known.Denied()+known.WouldDeny() > 0 {
-		denied = true // even if mode learn lets this connection pass
+	if known := g.edges[addr]; known != nil && known.Requested() {
+		request = true // even if a rule for the address allows this connection
 	}
 	isAddr := func(seen Seen[netip.Addr]) bool { return seen.What == addr.Server.Addr }
 	for _, k := range grp.keys {
 		used := slices.ContainsFunc(g.edges[k].Addrs.Items, isAddr)
-		if denied && g.edges[k].Allowed() {
+		if request && g.edges[k].Allowed() {
 			continue
 		}
 		if used && (out == nil || k.Compare(out[0]) < 0) {
@@ -84,7 +84,10 @@ func (g *Graph) noteNamesLocked(addr Key, lookups [][]string, at time.Time) {
 
 // observeNames records a connection to an outside host once for each of the host's names.
 func (g *Graph) observeNames(r *Record, addr Key, keys []Key, client, server identity.Peer) (first Sighting, ok bool) {
-	g.renameLocked(addr, keys)
+	if !r.OthersLackName {
+		g.renameLocked(addr, keys)
+	}
+
 	// The kernel logs each address and port only once a minute, so a call by a second name of the same host may appear only
 	// as a Usage record. Usage creates no edge. If another name of the host is allowed, the record is therefore treated as
 	// an allowed new connection for each name that has no edge yet.

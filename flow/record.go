@@ -63,6 +63,9 @@ type Record struct {
 	Activity uint64
 	// Waiver is set if the connection passed although no lasting rule allows it.
 	Waiver Waiver
+	// OthersLackName is set if another running workload of the client's service calls the server's address against
+	// policy, and knows no name of it. The edge of the address then stays apart from those of the client's names.
+	OthersLackName bool
 }
 
 // Stopped reports whether policy stopped a connection, or would have in mode enforce.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
 	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -50,6 +49,7 @@ func (ob *Observer) addToGraph(c *Call, r *Ruling) (flow.Sighting, bool) {
 	allowed, denied := splitLookups(c, r.State)
 	record := c.Record
 	record.Waiver = r.Waiver
+	record.OthersLackName = len(allowed) > 0 && ob.othersLackName(c)
 	record.Unanswered = record.Unanswered || ob.serverDrops(c, r)
 	seen, counted := ob.Graph.ObserveLookups(record, c.Client, c.Server, c.Backends, allowed, denied)
 	if counted {
@@ -86,14 +86,6 @@ func splitLookups(c *Call, state *desired.Snapshot) (allowed, denied [][]string)
 		return slices.ContainsFunc(allowed, func(chain []string) bool { return slices.Contains(chain, names[0]) })
 	}
 	return allowed, slices.DeleteFunc(denied, isTarget)
-}
-
-// lookups returns the names and aliases under which a workload, which may be nil, knows an address.
-func lookups(w dataplane.Workload, a netip.Addr) [][]string {
-	if w == nil {
-		return nil
-	}
-	return w.DNSNames().Lookups(a)
 }
 
 // modeOfEnd returns the mode at one end of an edge. It uses the edge, because a Service address has no mode.

@@ -8,8 +8,6 @@ import (
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/flow"
-	"github.com/bulkhead-firewall/bulkhead/identity"
-	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/dataplane"
 	"github.com/bulkhead-firewall/bulkhead/internal/node/enforce/desired"
 )
 
@@ -131,20 +129,4 @@ func (ob *Observer) updateHolds() (newlyHeld []flow.Edge, probes []flow.Probe) {
 	ob.Baseline.Hold(masked)
 	ob.history.Store(ob.history.Load().next(edges, ob.now()))
 	return newlyHeld, probes
-}
-
-// nameLate names external hosts whose DNS response was processed after the connection.
-func (ob *Observer) nameLate() {
-	local := map[string]dataplane.Workload{}
-	for _, w := range ob.dataplane.Workloads() {
-		local[w.String()] = w
-	}
-	for _, e := range ob.Graph.Edges() {
-		if e.Server.Kind != identity.World || !e.Server.Addr.IsValid() || len(e.Names.Items) > 0 {
-			continue
-		}
-		for _, m := range e.Clients.Items {
-			ob.Graph.NameHostByLookups(e.Key, lookups(local[m.What.String()], e.Server.Addr))
-		}
-	}
 }
