@@ -72,7 +72,7 @@ func TestSummary(t *testing.T) {
 		t.Error(err)
 	}
 	tell.promise(false, "scan", "NOT BLOCKED")
-	if err := tell.summary(); err == nil || !strings.Contains(err.Error(), "1 of 2 promises") {
+	if err := tell.summary(); err == nil || !strings.Contains(err.Error(), "1 of 2 promises were not kept: scan (NOT BLOCKED)") {
 		t.Error(err)
 	}
 	if !strings.Contains(out.String(), "  ✘  scan   NOT BLOCKED\n") {

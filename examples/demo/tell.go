@@ -71,23 +71,23 @@ func (t *teller) mark(kept bool) string {
 	return t.paint("31", "✘")
 }
 
-// summary writes the table and says how many promises were broken.
+// summary writes the table and returns an error that names the broken promises.
 func (t *teller) summary() error {
 	fmt.Fprintf(t.out, "\n%s\n", t.paint("1", "Summary"))
 	w := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
-	broken := 0
+	var broken []string
 	for _, p := range t.promises {
 		fmt.Fprintf(w, "  %s\t%s\t%s\n", t.mark(p.kept), p.what, p.detail)
 		if !p.kept {
-			broken++
+			broken = append(broken, fmt.Sprintf("%s (%s)", p.what, p.detail))
 		}
 	}
 	if err := w.Flush(); err != nil {
 		return err
 	}
 	fmt.Fprintf(t.out, "  %.0f seconds\n", time.Since(t.began).Seconds())
-	if broken > 0 {
-		return fmt.Errorf("%d of %d promises were not kept; they are marked ✘ above", broken, len(t.promises))
+	if len(broken) > 0 {
+		return fmt.Errorf("%d of %d promises were not kept: %s", len(broken), len(t.promises), strings.Join(broken, "; "))
 	}
 	return nil
 }
