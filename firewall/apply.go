@@ -18,9 +18,11 @@ import (
 // Apply makes a ruleset active and returns the number of changes, which is zero if nothing was written.
 //
 // A new table takes effect in one transaction, and later changes take several. Connections that are allowed before and
-// after lose no packet. If permissions are revoked, Apply first records the requests that may still get responses and
-// stops new connections in the namespace. It then closes revoked connections, while their resets can still leave, and
-// restricts the guards last. A guard that stops filtering is changed first.
+// after lose no packet, except that one which opens during the change may have to retransmit if there is no guard.
+//
+// If permissions are revoked, Apply first records the requests that may still get responses and stops new connections in
+// the namespace. It then closes revoked connections, while their resets can still leave, and restricts the guards last.
+// A guard that stops filtering is changed first.
 //
 // After an error Apply may be called again. It then reads the active rules first. If the node's filter for DNS queries
 // cannot be written, all other rules still are.
@@ -181,7 +183,8 @@ func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, revoca
 	if err := ns.commitAll(append(guards.More, remember...), rules.More); err != nil {
 		return err
 	}
-	seeds, err := ns.seeds(spec, ingress, slices.Concat(rules.Rules, rules.Less))
+	restricting := slices.Concat(rules.Rules, rules.Less)
+	seeds, err := ns.seeds(spec, ingress, restricting)
 	if err != nil {
 		return err
 	}
@@ -194,9 +197,19 @@ func (ns *Namespace) tighten(want *Ruleset, rules, guards ruleset.Phases, revoca
 	if err := ns.commitSeeded(rules.Rules, seeds, rules.Less); err != nil {
 		return err
 	}
+
+	// The namespace records a connection only at its SYN, and only under the new rules. One that opened between the
+	// listing of the seeds and the commit would never get a response. A guard records before its rules change.
+	if seeds, err = ns.seeds(spec, ingress, restricting); err != nil {
+		return err
+	}
+	if err := ns.commitSeeded(nil, seeds, nil); err != nil {
+		return err
+	}
 	if err := ns.revoke(spec, want.Tables[:1], revocation); err != nil {
 		return err
 	}
+
 	if seeds, err = ns.seeds(spec, ingress, slices.Concat(guards.Rules, guards.Less)); err != nil {
 		return err
 	}

@@ -187,3 +187,55 @@ func TestEnforceKeepsResponses(t *testing.T) {
 		}
 	}
 }
+
+// TestChangeKeepsNewConnections opens connections while a change makes their responses depend on records. Each has a
+// port of its own, so that no other connection records it.
+func TestChangeKeepsNewConnections(t *testing.T) {
+	t.Parallel()
+	const firstPort, ports, rounds = 10000, 400, 5
+	block := testEntry("10.77.0.0/24", 0, 0, 0)
+
+	for _, guarded := range []bool{true, false} {
+		t.Run(fmt.Sprintf("guarded=%v", guarded), func(t *testing.T) {
+			node := newTestNode(t)
+			client, server := node.workload(t), node.workload(t)
+			if !guarded {
+				server.unguarded()
+			}
+			sides := both(egress(), ingress(block))
+
+			for round := range uint16(rounds) {
+				first := firstPort + round*ports
+				for i := range uint16(ports) {
+					server.serve(t, first+i, 0)
+				}
+				server.apply(t, policy.AlertMode, sides)
+
+				changed := make(chan error, 1)
+				go func() {
+					_, err := server.ns.Apply(Compile(server.spec(policy.Enforce, sides)))
+					changed <- err
+				}()
+				var open []net.Conn
+				for i := uint16(0); i < ports && len(changed) == 0; i++ {
+					c, err := client.dial("tcp", netip.AddrPortFrom(server.v4, first+i), kerneltest.Patience(true))
+					if err != nil {
+						t.Error(err)
+						break
+					}
+					t.Cleanup(func() { c.Close() })
+					open = append(open, c)
+				}
+				if err := <-changed; err != nil {
+					t.Fatal(err)
+				}
+
+				for _, c := range open {
+					if !exchange(c, []byte("hello"), kerneltest.Patience(true)) {
+						t.Fatalf("round %d: the connection to %v gets no response", round, c.RemoteAddr())
+					}
+				}
+			}
+		})
+	}
+}
