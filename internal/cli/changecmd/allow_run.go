@@ -27,6 +27,7 @@ type outcome struct {
 	Denies  []api.PreviewRow `json:"denies,omitempty"`  // those that a mode still lets pass
 	Result  *api.ApplyResult `json:"result,omitempty"`  // nil unless something was applied
 	Written []string         `json:"written,omitempty"` // the files of --out that were written or removed
+	Delete  string           `json:"delete,omitempty"`  // the command that deletes the policies which have left those files
 	Undo    string           `json:"undo,omitempty"`
 }
 
@@ -98,6 +99,7 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err erro
 	if o.Written, err = folder.Write(d.out, o.Edits); err != nil {
 		return err
 	}
+	o.Delete = a.Suggest(folder.Deletion(o.Edits))
 	if err := a.FinishFolder(d.out); err != nil || len(o.Edges) == 0 {
 		return err
 	}
@@ -236,7 +238,7 @@ func (a *app) printOutcome(o outcome, d *decision, achieved bool) {
 	if o.Result != nil {
 		a.printChanged(*o.Result)
 	}
-	printWritten(a.Out, o.Written, o.Edits)
+	a.printWritten(o.Written, o.Delete)
 
 	verdict := "allowed"
 	if d.intent.Deny {

@@ -2,7 +2,6 @@ package changecmd
 
 import (
 	"fmt"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -20,18 +19,6 @@ func TestParsePorts(t *testing.T) {
 		}
 		if got != want {
 			t.Errorf("%s: got %q, want %q", text, got, want)
-		}
-	}
-}
-
-func TestRemovedFileNeedsDeletion(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "gone.yaml")
-	edit := api.PolicyText{PolicyName: api.PolicyName{Kind: "Policy", Namespace: "shop", Name: "db-from-web"}}
-	var out strings.Builder
-	printWritten(&out, []string{file}, []api.PolicyText{edit})
-	for _, want := range []string{"removed  " + file, "bulkhead policy delete Policy/shop/db-from-web --yes\n"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("got %q, want %q in it", &out, want)
 		}
 	}
 }

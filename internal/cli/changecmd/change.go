@@ -10,6 +10,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/internal/cli"
+	"github.com/bulkhead-firewall/bulkhead/internal/policytools/folder"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/terminal"
 )
 
@@ -160,6 +161,14 @@ func (a *app) printChanged(r api.ApplyResult) {
 	}
 	for _, w := range r.Warnings {
 		a.Stdout().Warning("warning    ", "%s", terminal.Message(w))
+	}
+}
+
+// printWritten lists the files that edits have changed, and the command of [folder.Deletion] unless that is empty.
+func (a *app) printWritten(files []string, deletion string) {
+	folder.PrintWritten(a.Out, files)
+	if deletion != "" {
+		fmt.Fprintf(a.Out, "note   a removed policy stays active unless your tool prunes it; after applying the files, run: %s\n", deletion)
 	}
 }
 

@@ -161,10 +161,11 @@ func (a *app) writeReversal(p api.Preview, dir string) error {
 	result := struct {
 		api.Preview
 		Written []string `json:"written"`
-	}{p, written}
+		Delete  string   `json:"delete,omitempty"` // see outcome
+	}{p, written, a.Suggest(folder.Deletion(p.Reversal.Edits))}
 	return a.Print(result, func() {
 		a.printReversal(p)
-		printWritten(a.Out, written, p.Reversal.Edits)
+		a.printWritten(written, result.Delete)
 		a.Stdout().Prose("the active policies are unchanged until you commit or apply the files")
 	})
 }

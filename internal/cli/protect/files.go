@@ -32,7 +32,8 @@ func (r *run) write(step *rollout.Step) error {
 		return err
 	}
 	step.State = rollout.Written
-	r.Report.Notef("%s", r.activation(c, commands))
+	step.Delete = folder.Deletion(c.Request().Edits)
+	r.Report.Notef("%s", r.activation(c, commands, step.Delete))
 	return nil
 }
 
@@ -44,9 +45,7 @@ func writeDocuments(out io.Writer, dir string, docs []rollout.Document) error {
 		if err != nil {
 			return err
 		}
-		for _, path := range paths {
-			fmt.Fprintf(out, "wrote  %s\n", quote.Text(path))
-		}
+		folder.PrintWritten(out, paths)
 	}
 
 	names, err := folder.NewFileNames(dir)
@@ -111,10 +110,18 @@ func (r *run) ownModes(out io.Writer, c rollout.Change) (commands []string, err 
 }
 
 // activation describes how a written step takes effect, with the commands for the modes that its files cannot set.
-func (r *run) activation(c rollout.Change, modes []string) terminal.Text {
+// deletion is the command of [folder.Deletion].
+func (r *run) activation(c rollout.Change, modes []string, deletion string) terminal.Text {
 	apply := command.Apply(r.Opts.Out).String()
 	if r.Opts.Kubernetes {
 		apply = "kubectl apply -f " + quote.Shell(r.Opts.Out)
+	}
+	switch isKept := func(d rollout.Document) bool { return d.Edit == nil || d.Edit.After != "" }; {
+	case deletion == "":
+	case slices.ContainsFunc(c.Docs, isKept):
+		apply += " && " + deletion
+	default: // the folder may be empty now
+		apply = deletion
 	}
 
 	var commands []string

@@ -134,9 +134,10 @@ type Step struct {
 	Patch    string             `json:"patch,omitempty"`    // the change as YAML, if another tool owns one of the policies
 	Effect   api.Effect         `json:"effect,omitzero"`    // on the permissions of active policies
 	Risks    []string           `json:"risks,omitempty"`
-	Until    *time.Time         `json:"until,omitempty"` // the end of a trial
-	Scope    []string           `json:"scope,omitempty"` // what a trial opens, or what stays open
-	Undo     string             `json:"undo,omitempty"`  // a command
+	Until    *time.Time         `json:"until,omitempty"`  // the end of a trial
+	Scope    []string           `json:"scope,omitempty"`  // what a trial opens, or what stays open
+	Undo     string             `json:"undo,omitempty"`   // a command
+	Delete   string             `json:"delete,omitempty"` // the command that deletes the policies which the step has removed from files
 
 	Change  Change           `json:"-"`
 	Breaks  []api.PreviewRow `json:"-"` // the edges that the step breaks; the user has accepted that risk

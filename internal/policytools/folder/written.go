@@ -1,4 +1,4 @@
-package changecmd
+package folder
 
 import (
 	"errors"
@@ -13,9 +13,8 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
-// printWritten lists the files that edits have changed. A policy that has left them stays active when they are applied,
-// so it also prints the command that deletes it.
-func printWritten(out io.Writer, files []string, edits []api.PolicyText) {
+// PrintWritten lists the files that [Write] has written or removed.
+func PrintWritten(out io.Writer, files []string) {
 	for _, file := range files {
 		verb := "wrote"
 		if _, err := os.Lstat(file); errors.Is(err, fs.ErrNotExist) {
@@ -23,15 +22,19 @@ func printWritten(out io.Writer, files []string, edits []api.PolicyText) {
 		}
 		fmt.Fprintf(out, "%s  %s\n", verb, quote.Text(file))
 	}
+}
 
+// Deletion returns the command that deletes the policies which edits remove from a folder, or "" if there are none.
+// Applying the files leaves such a policy active.
+func Deletion(edits []api.PolicyText) string {
 	var deleted []string
 	for _, e := range edits {
 		if e.After == "" {
 			deleted = append(deleted, path.Join(e.Kind, e.Namespace, e.Name))
 		}
 	}
-	if len(files) > 0 && len(deleted) > 0 {
-		fmt.Fprintf(out, "note   a removed policy stays active unless your tool prunes it; after applying the files, run: %s\n",
-			command.Delete(deleted...).Yes()) // the preview has shown what that breaks
+	if len(deleted) == 0 {
+		return ""
 	}
+	return command.Delete(deleted...).Yes().String() // the preview of the edits has shown what that breaks
 }
