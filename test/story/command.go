@@ -48,8 +48,10 @@ type output struct {
 	Warnings  []string
 	Undo      string
 	Undone    int
+	Delete    string
 	Obstacles []string
 	Commands  []string
+	Breaks    []edge    // of a preview
 	Result    *struct{} // nil unless something was stored
 
 	Done      bool
@@ -74,11 +76,11 @@ type edge struct {
 }
 
 type protectStep struct {
-	Action, State, Undo, Patch string
-	Services                   []string
-	Effect                     effect
-	Risks                      []string
-	Rules                      []struct{ Service, Direction, Basis string }
+	Action, State, Undo, Patch, Delete string
+	Services                           []string
+	Effect                             effect
+	Risks                              []string
+	Rules                              []struct{ Service, Direction, Basis string }
 }
 
 type question struct {
@@ -87,8 +89,8 @@ type question struct {
 }
 
 type choice struct {
-	Name   string
-	Denies bool
+	Name, Effect string
+	Denies       bool
 }
 
 // listedService is a row of protect, exposure or mode.
@@ -278,7 +280,7 @@ func (p *player) run(words []string, fresh bool) *turn {
 		c.fresh, c.preview = fresh, preview
 		t.command, t.rewrites = c, c.writes() && strings.HasPrefix(c.verb, "policy ")
 		p.noteCommand(words, c)
-		p.engine.commit()
+		p.commit(t)
 		if !c.writes() {
 			t.after = t.before
 		}
@@ -359,4 +361,11 @@ func (w *world) includes(word, project, end string) bool {
 	}
 	block, _ := netip.ParsePrefix(word) // an invalid one contains nothing
 	return word == "world" || word == addr.String() || block.Contains(addr)
+}
+
+// isEdgeOf returns a test for the edges that include a call.
+func (w *world) isEdgeOf(x call) func(edge) bool {
+	return func(e edge) bool {
+		return e.Port == x.port && w.includes(e.Client, "", x.client) && w.includes(e.Server, "", x.server)
+	}
 }

@@ -2,7 +2,6 @@ package story
 
 import (
 	"fmt"
-	"net/netip"
 	"path"
 	"slices"
 	"strings"
@@ -68,7 +67,7 @@ var commands = []*action{
 		return g.only(!g.folder, g.command(s.project, "protect --trial 1h %s", s.name))
 	}},
 	// Run protect and follow it to its end, preferring a choice in its questions; "mixed" alternates.
-	{name: "finish", args: "PROJECT narrow|keep|mixed", weight: 3, take: (*player).finish, draw: func(g *generator) []string {
+	{name: "finish", args: "PROJECT narrow|remove|keep|mixed", weight: 3, take: (*player).finish, draw: func(g *generator) []string {
 		return []string{g.finish(g.project())}
 	}},
 
@@ -159,22 +158,12 @@ func (g *generator) command(project, format string, args ...any) string {
 	return "bulkhead " + fmt.Sprintf(format, args...)
 }
 
-// out returns the flag that makes a command write to the folder, on a platform that has one.
-func (w *world) out() string {
-	if w.folder {
-		return " --out " + folderName
-	}
-	return ""
-}
-
-const folderName = "policies"
-
 func (g *generator) protect(flags string) string {
 	return g.command(g.project(), "protect --accept %s%s", risks, flags) + g.out()
 }
 
 func (g *generator) finish(project string) string {
-	return "finish " + project + " " + g.pick("narrow", "narrow", "keep", "mixed")
+	return "finish " + project + " " + g.pick("narrow", "narrow", "remove", "keep", "mixed")
 }
 
 // rules sometimes returns the option with which a release gets the rules that its check writes.
@@ -267,6 +256,8 @@ func (p *player) follow(args []string) {
 	n, _ := parsePorts(args[1])
 	list := p.printedWith(args[0])
 	if len(list) == 0 {
+		p.note("  # no such command was printed")
+		p.idleFollows++
 		return
 	}
 
@@ -281,64 +272,6 @@ func (p *player) follow(args []string) {
 		return
 	}
 	p.run(words, printed.turn == p.turns)
-}
-
-func (p *player) emergency(args []string) {
-	if p.partitioned {
-		return
-	}
-	resolvers := map[string]netip.Addr{}
-	for _, s := range p.running() {
-		resolvers[s.id] = p.newest(s.id).resolver
-	}
-	if p.switchIsOn() {
-		p.run([]string{"mode", "--lift"}, false)
-	}
-
-	on := p.run([]string{"mode", "--all", "learn"}, false)
-	p.take(strings.Join(args, " "))
-	off := p.run([]string{"mode", "--lift"}, false)
-	p.history = nil // the switch is no change that undo reverts
-
-	p.checkLaw(3, func(k *checker) {
-		// A restart can give a service another resolver, which has a policy of its own.
-		calls := filter(on.before.changed(off.after), func(x call) bool {
-			return !isName(x.server) || p.newest(x.client).resolver == resolvers[x.client]
-		})
-		modes := on.before.changedModes(off.after)
-		k.require(off, "lift-restores", len(calls)+len(modes) == 0, "%v and the modes of %v are not as before the switch", calls, modes)
-	})
-}
-
-// regretMode sets a mode while the emergency switch is on, lifts the switch, and then undoes the mode.
-func (p *player) regretMode(args []string) {
-	if p.kubernetes || p.partitioned { // in Kubernetes, the two changes have numbers of different kinds
-		return
-	}
-	if p.switchIsOn() {
-		p.run([]string{"mode", "--lift"}, false)
-	}
-
-	on := p.run([]string{"mode", "--all", "learn"}, false)
-	p.run([]string{"mode", args[0], args[1]}, false)
-	lift := p.run([]string{"mode", "--lift"}, false).command.changes()
-	p.history = nil // the modes from before the change are those under the switch
-	if len(lift) != 1 {
-		must(fmt.Errorf("the lift reported the changes %v, want one", lift))
-	}
-	undo := p.run([]string{"undo", fmt.Sprint(lift[0] - 1)}, false)
-
-	p.checkLaw(3, func(k *checker) {
-		modes := on.before.changedModes(undo.after)
-		k.require(undo, "restores-covered-mode", len(modes) == 0, "the modes of %v are not as before the switch", modes)
-	})
-}
-
-// switchIsOn reports whether the emergency switch is on. An undo may have turned it on again.
-func (p *player) switchIsOn() bool {
-	var modes []struct{ Source string }
-	p.terminal.get("/v1/modes", &modes)
-	return slices.ContainsFunc(modes, func(m struct{ Source string }) bool { return m.Source == "switch" })
 }
 
 func (p *player) decideAlert(args []string) {
@@ -397,6 +330,14 @@ func (p *player) applyPolicy(args []string) {
 		p.turn("policy", func(t *turn) {
 			t.rewrites = true
 			cluster.applyAsOther(o)
+		})
+		return
+	}
+	if p.folder {
+		p.addToFolder(o)
+		p.turn("policy", func(t *turn) {
+			t.rewrites = true
+			p.applyFolder(t)
 		})
 		return
 	}

@@ -29,6 +29,8 @@ var events = []*action{
 	{name: "stranger", args: "CLIENT SERVER PORT", weight: 3, take: (*player).stranger, draw: func(g *generator) []string {
 		return []string{"stranger " + g.call().String()}
 	}},
+	// The newest pod of a service calls the address of a name, without a lookup.
+	{name: "by-address", args: "SERVICE NAME", weight: 3, take: (*player).callByAddress, draw: (*generator).addressCall},
 	// Every call of the matrix.
 	{name: "audit", weight: 1, take: (*player).audit, draw: always("audit")},
 
@@ -66,6 +68,8 @@ var events = []*action{
 		must(err)
 		p.turn("wait", func(t *turn) { time.Sleep(d); t.after = t.before })
 	}},
+	// Wait for an alert of a kind. The story cannot continue without one.
+	{name: "await-alert", args: "KIND-OF-ALERT", take: (*player).awaitAlertOfKind},
 
 	// The user types on this host.
 	{name: "login", args: "1|2", weight: 3, take: func(p *player, args []string) { p.terminal = p.hostNumbered(args[0]) },
@@ -196,6 +200,13 @@ func (p *player) stranger(args []string) {
 				return strings.Contains(a.text, p.stored(s)) && (strings.Contains(a.text, fmt.Sprint(`"port":`, c.port)) || c.byName() && strings.Contains(a.text, c.server))
 			})
 		})
+	}
+}
+
+func (p *player) awaitAlertOfKind(args []string) {
+	hasKind := func(a alert) bool { return a.Kind == args[0] }
+	if !poll(patience, func() bool { return slices.ContainsFunc(p.terminal.alerts(), hasKind) }) {
+		must(fmt.Errorf("no alert has the kind %s", args[0]))
 	}
 }
 

@@ -13,7 +13,10 @@ import (
 )
 
 // The seeds of the generated stories that each run plays, and their platforms.
-var fixedSeeds = map[uint64]string{1: "compose", 3: "cni", 4: "cni", 6: "kubernetes", 7: "folder", 9: "dockerd"}
+var fixedSeeds = map[uint64]string{1: "compose", 2: "compose-folder", 3: "cni", 4: "cni", 6: "kubernetes", 7: "folder", 9: "dockerd"}
+
+// seedPrefix begins the name of a generated story.
+const seedPrefix = "seed-"
 
 // TestStories plays the stories that once broke a law, and some generated ones.
 func TestStories(t *testing.T) {
@@ -26,7 +29,7 @@ func fixedStories(t *testing.T, slow bool) map[string]func() result {
 	stories := map[string]func() result{}
 	for seed, platform := range fixedSeeds {
 		if platforms[platform].slow == slow {
-			stories[fmt.Sprint("seed-", seed)] = func() result { return generate(seed, platform) }
+			stories[fmt.Sprint(seedPrefix, seed)] = func() result { return generate(seed, platform) }
 		}
 	}
 
@@ -51,6 +54,9 @@ func playAll(t *testing.T, stories map[string]func() result) {
 			t.Logf("\n%v", r)
 			if r.failure != nil || r.mishap != nil {
 				t.Fail()
+			}
+			if r.idleFollows > 0 && !strings.HasPrefix(name, seedPrefix) {
+				t.Error("the story follows a command that was not printed, so it no longer tests what it was written for")
 			}
 			if _, err := parseStory(r.story.String()); err != nil {
 				t.Errorf("the story cannot be played again: %v", err)

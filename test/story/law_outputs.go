@@ -147,6 +147,14 @@ func (k *checker) wordsAgree(t *turn, c *command) {
 		}
 	}
 
+	// Files have no shadows: what narrows in them is in force once they are applied.
+	if slices.ContainsFunc(c.Steps, func(s protectStep) bool { return s.Action == "narrow" && s.State == "written" }) {
+		for _, q := range c.Questions {
+			chosen := find(q.Choices, func(x choice) bool { return x.Name == q.Answer })
+			k.require(t, "promised-shadows", !strings.Contains(chosen.Effect, "shadow"), "the answer to %s promises to %s", q.ID, chosen.Effect)
+		}
+	}
+
 	for _, step := range c.takenSteps() {
 		for _, name := range step.Services {
 			if s := k.named(name, ""); s != nil && step.Action == "lookups" && t.after.modes[s.id] == "enforce" && !k.trials[s.id] {

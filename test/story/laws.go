@@ -48,6 +48,8 @@ func (k *checker) undoRestores(t *turn) {
 
 // commandsRun is law 5.
 func (k *checker) commandsRun(t *turn) {
+	k.folderApplies(t)
+
 	c := t.command
 	if c == nil || k.partitioned {
 		return
@@ -160,10 +162,12 @@ func (k *checker) checkRound(t *turn, round int, ended bool) {
 	k.require(t, "says-why", waits || asks || patches || leftToOwner || lacksEvidence, "protect is not done, takes no step and waits for nothing; got %s", c.outcome())
 }
 
+// maxListed is the number of denials that protect lists for each client.
+const maxListed = 5
+
 // denialsAreListed is the part of law 6 about each run: a blocked call is an open question.
 func (k *checker) denialsAreListed(t *turn) {
 	c := t.command
-	const maxListed = 5 // for each client
 	if c == nil || !c.plainProtect() || c.stdout == "" || len(c.args) > 0 || k.audited || len(k.blocked) > maxListed {
 		return
 	}
@@ -179,10 +183,7 @@ func (k *checker) denialsAreListed(t *turn) {
 			}
 			continue
 		}
-		listed := slices.ContainsFunc(c.Denials, func(e edge) bool {
-			return e.Port == x.port && k.includes(e.Client, "", x.client) && k.includes(e.Server, "", x.server)
-		})
-		k.require(t, "lists-denials", listed, "%v is blocked, and protect does not list it", x)
+		k.require(t, "lists-denials", slices.ContainsFunc(c.Denials, k.isEdgeOf(x)), "%v is blocked, and protect does not list it", x)
 	}
 }
 

@@ -12,16 +12,17 @@ import (
 
 // memory is what the user may expect because of earlier turns.
 type memory struct {
-	lastUsed  map[call]time.Time // when the latest attempt of a call that passed began (law 7)
-	observed  map[call]bool      // calls that passed, and that nobody refused (law 7)
-	refused   map[call]bool      // calls that the user does not expect to pass
-	blocked   map[call]bool      // calls that were blocked, and that no command has named since (law 6)
-	confirmed map[call]answer    // whether policy allows a call, as a command confirmed (law 9)
-	undone    map[call]bool      // calls that an undo blocked (law 3)
-	byAddress map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
-	deferred  map[call]answer    // what a command decided for an end that had no policy yet (law 9)
-	decidedIn map[call]int       // the number of the change that last allowed or denied a call (law 9)
-	history   []*change          // those that are not undone, the latest last (law 3)
+	lastUsed   map[call]time.Time // when the latest attempt of a call that passed began (law 7)
+	observed   map[call]bool      // calls that passed, and that nobody refused (law 7)
+	everPassed map[call]bool      // calls that passed at any time (law 5)
+	refused    map[call]bool      // calls that the user does not expect to pass
+	blocked    map[call]bool      // calls that were blocked, and that no command has named since (law 6)
+	confirmed  map[call]answer    // whether policy allows a call, as a command confirmed (law 9)
+	undone     map[call]bool      // calls that an undo blocked (law 3)
+	byAddress  map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
+	deferred   map[call]answer    // what a command decided for an end that had no policy yet (law 9)
+	decidedIn  map[call]int       // the number of the change that last allowed or denied a call (law 9)
+	history    []*change          // those that are not undone, the latest last (law 3)
 
 	resolvedBy  map[call]netip.Addr // the resolver of the client when a call last passed (law 7)
 	overTCP     map[call]bool       // the queries that could be repeated over TCP (law 7)
@@ -46,7 +47,7 @@ type change struct {
 func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
-		byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
+		everPassed: map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
 		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedIn: map[call]int{},
 	}
 }
@@ -216,6 +217,9 @@ func (p *player) remember(t *turn) {
 		p.firstCall = t.began
 	}
 	for c, passed := range t.sent {
+		if passed {
+			p.everPassed[c] = true
+		}
 		switch {
 		case p.refused[c] || t.verifies != nil && !passed:
 		case passed:

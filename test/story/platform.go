@@ -11,14 +11,15 @@ type platform struct {
 	slow       bool // it takes long to start, so its stories are longer, and one is played at a time
 	kubernetes bool // it needs the programs of KUBE_BIN
 	team       bool // the user has the role edit in the main project, and nothing else
-	folder     bool // commands write to a folder, which another tool applies
+	folder     bool // commands write to a folder, which is applied after each of them
 }
 
 var platforms = map[string]platform{
-	"compose":   {weight: 6, newEngine: newImitatedDocker, compose: true},
-	"cni":       {weight: 6, newEngine: newCNIHost},
-	"two-hosts": {weight: 2, newEngine: newCNIHost, hostCount: 2},
-	"dockerd":   {weight: 1, newEngine: newRealDocker, compose: true, ownNetwork: true, slow: true},
+	"compose":        {weight: 6, newEngine: newImitatedDocker, compose: true},
+	"compose-folder": {weight: 3, newEngine: newImitatedDocker, compose: true, folder: true},
+	"cni":            {weight: 6, newEngine: newCNIHost},
+	"two-hosts":      {weight: 2, newEngine: newCNIHost, hostCount: 2},
+	"dockerd":        {weight: 1, newEngine: newRealDocker, compose: true, ownNetwork: true, slow: true},
 
 	"kubernetes": {weight: 3, newEngine: newCluster, kubernetes: true, slow: true},
 	"team":       {weight: 1, newEngine: newCluster, kubernetes: true, slow: true, team: true},
@@ -32,8 +33,6 @@ type engine interface {
 	// start names a pod, creates its network and has Bulkhead attach it. The error is Bulkhead's.
 	start(*pod) error
 	stop(*pod)
-	// commit does what the user does after each command.
-	commit()
 	// settle waits until the daemons have received what was written elsewhere.
 	settle()
 	close()

@@ -43,7 +43,6 @@ func (c *cniHost) prepare() {
 	}
 }
 
-func (c *cniHost) commit() {}
 func (c *cniHost) settle() {}
 func (c *cniHost) close()  {}
 

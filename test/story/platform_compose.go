@@ -88,8 +88,6 @@ func (d *imitatedDocker) stop(p *pod) {
 	d.api.set(p.id, nil)
 }
 
-func (d *imitatedDocker) commit() {}
-
 // settle waits until the daemon has the events of the containers that share a network. They pass no other way.
 func (d *imitatedDocker) settle() {
 	for _, s := range d.w.services {

@@ -112,7 +112,6 @@ func (d *realDocker) stop(p *pod) {
 	succeed(dockerCommand("rm", "--force", p.name))
 }
 
-func (d *realDocker) commit() {}
 func (d *realDocker) settle() {}
 
 func (d *realDocker) close() {

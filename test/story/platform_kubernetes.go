@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/http/httputil"
 	"net/url"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -128,19 +127,14 @@ func (c *cluster) applyAsOther(o object) {
 		c.api.put(o)
 		return
 	}
-	text, err := yaml.Marshal(o)
-	must(err)
-	writeFile(filepath.Join(c.w.dir, folderName, fmt.Sprint(meta["name"], ".yaml")), text)
+	c.w.addToFolder(o)
 	c.commit()
 }
 
 // commit applies the folder, and deletes the objects that have left it.
 func (c *cluster) commit() {
-	files, err := filepath.Glob(filepath.Join(c.w.dir, folderName, "*.yaml"))
-	must(err)
-
 	current := map[string]object{}
-	for _, file := range files {
+	for _, file := range c.w.files() {
 		for _, o := range readObjects(file) {
 			if o["kind"] == "Kustomization" {
 				continue

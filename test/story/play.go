@@ -45,6 +45,7 @@ type turn struct {
 	rewrites bool          // the user wrote or deleted a policy, and is responsible for the result
 	release  *release      // that was deployed
 	moved    string        // the name that has a new address
+	commit   *folderCommit // nil unless the folder of a host has changed
 }
 
 // A player takes the steps of a story, and checks the laws.
@@ -60,6 +61,10 @@ type player struct {
 	questions  []question       // of the latest run of protect
 	transcript []string
 	counts     counts
+
+	idleFollows  int               // the steps "follow" for which no command was printed
+	appliedFiles map[string]string // the policies of a host's folder when it was last applied, by NAMESPACE/NAME
+	addressCalls []*addressCall    // since the emergency switch was last turned on
 }
 
 // A failure is a broken law.
@@ -77,11 +82,12 @@ func (f *failure) signature() string {
 
 // A result is the outcome of a story.
 type result struct {
-	story      story    // up to the step that failed
-	failure    *failure // nil if all laws held
-	mishap     error
-	transcript []string
-	counts     counts
+	story       story    // up to the step that failed
+	failure     *failure // nil if all laws held
+	mishap      error
+	idleFollows int // see player
+	transcript  []string
+	counts      counts
 }
 
 func (r result) String() string {
@@ -113,7 +119,7 @@ func perform(s story, script func(p *player, take func(steps ...string))) (r res
 				p.counts[daemonCPU] += milliseconds(h.daemon.ProcessState)
 			}
 		}
-		r.transcript, r.counts = p.transcript, p.counts
+		r.transcript, r.counts, r.idleFollows = p.transcript, p.counts, p.idleFollows
 		switch cause := recover().(type) {
 		case nil:
 		case *failure:

@@ -7,7 +7,7 @@ traffic
 bulkhead mode enforce -n shop
 calls shop/web api.pay.example 443
 traffic
-wait 2s
+await-alert new-edge
 policy outside shop 373
 bulkhead alerts -n shop
 follow deny 0
