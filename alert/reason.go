@@ -147,11 +147,11 @@ func (a *Alert) explainDenial(c *Case, k flow.Key) {
 	}
 	attempt := func() string { return fmt.Sprintf("%s tried %s and %s", a.Client.name(), a.target(k), outcome) }
 	if c.Expired != "" && !flow.IsMetadata(k.Server) {
+		// The alert stays about the address, because allowing the name again would change nothing.
 		a.Severity = Low
-		a.Server.Name = c.Expired
-		a.Reason = attempt() + ": policy allows that name, but not this address, " +
-			"because the DNS response expired or arrived while the daemon was down"
-		a.Advice = "make the program resolve the name again before connecting; it caches DNS responses beyond their TTL"
+		a.Reason = fmt.Sprintf("%s: policy allows the address only as %s, and this workload has not looked that name up, "+
+			"or its DNS response has expired or arrived while the daemon was down", attempt(), c.Expired)
+		a.setRemedy(remedy{intro: "make the program resolve the name before it connects; to allow the address instead: ", allow: true})
 		return
 	}
 	dir, side := denyingSide(c)

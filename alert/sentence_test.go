@@ -43,8 +43,12 @@ func TestExpiredName(t *testing.T) {
 	c := s.seen(policy.Egress, web, outside, identity.TCP, 443, policy.Deny)
 	c.Expired = "api.example.com"
 	a := s.judge().Judge(c)
-	if a.Severity != Low || !strings.Contains(a.Reason, "198.51.100.7 (api.example.com) on TCP/443 and was blocked: policy allows that name") || strings.Contains(a.Advice, "add to") {
+	const reason = "198.51.100.7 on TCP/443 and was blocked: policy allows the address only as api.example.com"
+	if a.Severity != Low || !strings.Contains(a.Reason, reason) || strings.Contains(a.Advice, "add to") {
 		t.Errorf("%s %s; %s", a.Severity, a.Reason, a.Advice)
+	}
+	if a.Server.Name != "" || !strings.Contains(a.Advice, "bulkhead allow") {
+		t.Errorf("got the name %q and the advice %q, want a command that allows the address", a.Server.Name, a.Advice)
 	}
 }
 
