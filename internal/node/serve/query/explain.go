@@ -191,7 +191,11 @@ func resolutionNotes(view *identity.View, words directory.Words, r api.ExplainRe
 		notes = append(notes, fmt.Sprintf("this %s knows no address of %s for %s, so %s stands for it; "+
 			"a rule for its real address may decide otherwise", words.Node(), c.Names[0], words.Name(r.Client), c.Server.Addr))
 	} else if len(c.Names) > 0 {
-		notes = append(notes, fmt.Sprintf("%s knows %s as %s", words.Name(r.Client), c.Server.Addr, strings.Join(c.Names, ", ")))
+		knows := fmt.Sprintf("%s knows %s as %s", words.Name(r.Client), c.Server.Addr, strings.Join(c.Names, ", "))
+		if _, err := netip.ParseAddr(r.Server); err != nil { // the request includes a lookup, which the client may not have made yet
+			knows = "after a lookup, " + knows
+		}
+		notes = append(notes, knows)
 	}
 	return notes
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/bulkhead-firewall/bulkhead/api"
 	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/directory"
 	"github.com/bulkhead-firewall/bulkhead/internal/model/resolve"
 	"github.com/bulkhead-firewall/bulkhead/policy"
 )
@@ -38,6 +39,20 @@ func TestOtherFamilyNotes(t *testing.T) {
 		got := otherFamilyNotes(api.ExplainRequest{Client: "shop/web", Server: tc.server}, c, tc.verdict, tc.outcome)
 		if !slices.Equal(got, tc.want) {
 			t.Errorf("%s: got %q, want %q", tc.name, got, tc.want)
+		}
+	}
+}
+
+func TestNoteClaimsNoLookup(t *testing.T) {
+	host := identity.Peer{Kind: identity.World, Addr: netip.MustParseAddr("203.0.113.10")}
+	c := policy.Connection{Server: host, Names: []string{"api.example"}}
+	for server, want := range map[string]string{
+		"203.0.113.10": "shop/web knows 203.0.113.10 as api.example",
+		"api.example":  "after a lookup, shop/web knows 203.0.113.10 as api.example",
+	} {
+		got := resolutionNotes(nil, directory.Words{}, api.ExplainRequest{Client: "shop/web", Server: server}, c)
+		if len(got) != 1 || got[0] != want {
+			t.Errorf("%s: got %q, want %q", server, got, want)
 		}
 	}
 }
