@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"path"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -124,4 +126,27 @@ func (env *Env) compareFolder(ctx context.Context, dir string, takeOver func() b
 		fmt.Fprintf(env.Err, "wrote  %s\n", quote.Text(path))
 	}
 	return false, err
+}
+
+// Deletion returns the command that deletes the active policies which edits remove from a folder, or "" if there are
+// none. Applying the files leaves such a policy active.
+func (env *Env) Deletion(ctx context.Context, edits []api.PolicyText) string {
+	removed := slices.DeleteFunc(slices.Clone(edits), func(e api.PolicyText) bool { return e.After != "" })
+	if len(removed) == 0 {
+		return ""
+	}
+
+	// The command deletes nothing if one of its policies was never applied. If that is unknown, it names them all.
+	active, err := env.RawClient().Policies(ctx)
+	var names []string
+	for _, e := range removed {
+		isSame := func(p api.Policy) bool { return p.Kind == e.Kind && p.Namespace == e.Namespace && p.Name == e.Name }
+		if err != nil || slices.ContainsFunc(active, isSame) {
+			names = append(names, path.Join(e.Kind, e.Namespace, e.Name))
+		}
+	}
+	if len(names) == 0 {
+		return ""
+	}
+	return env.Suggest(command.Delete(names...).Yes().String()) // the preview of the edits has shown what that breaks
 }

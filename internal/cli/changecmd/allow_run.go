@@ -99,7 +99,7 @@ func (a *app) writePatch(ctx context.Context, d *decision, o *outcome) (err erro
 	if o.Written, err = folder.Write(d.out, o.Edits); err != nil {
 		return err
 	}
-	o.Delete = a.Suggest(folder.Deletion(o.Edits))
+	o.Delete = a.Deletion(ctx, o.Edits)
 	if err := a.FinishFolder(d.out); err != nil || len(o.Edges) == 0 {
 		return err
 	}

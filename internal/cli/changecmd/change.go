@@ -164,7 +164,7 @@ func (a *app) printChanged(r api.ApplyResult) {
 	}
 }
 
-// printWritten lists the files that edits have changed, and the command of [folder.Deletion] unless that is empty.
+// printWritten lists the files that edits have changed, and the command of [cli.Env.Deletion] unless that is empty.
 func (a *app) printWritten(files []string, deletion string) {
 	folder.PrintWritten(a.Out, files)
 	if deletion != "" {

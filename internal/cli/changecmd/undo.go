@@ -73,7 +73,7 @@ func (a *app) runUndo(cmd *cobra.Command, c *Change, out string) error {
 		return a.Print(preview, func() { a.printReversal(preview) })
 	}
 	if out != "" {
-		return a.writeReversal(preview, out)
+		return a.writeReversal(cmd.Context(), preview, out)
 	}
 	if a.PrintsText() {
 		if err := a.Print(nil, func() { a.printReversal(preview) }); err != nil {
@@ -145,7 +145,7 @@ func (a *app) affectedBy(ctx context.Context, p api.Preview) func(api.ServiceMod
 }
 
 // writeReversal reverts a change in the files of a folder.
-func (a *app) writeReversal(p api.Preview, dir string) error {
+func (a *app) writeReversal(ctx context.Context, p api.Preview, dir string) error {
 	if g := p.Reversal.Change; g.Modes > 0 || len(p.Reversal.Edits) == 0 {
 		return cli.Refused("policy files cannot revert change %d, which set modes or left no edit of a policy; "+
 			"nothing was written; omit --out", g.Number)
@@ -162,7 +162,7 @@ func (a *app) writeReversal(p api.Preview, dir string) error {
 		api.Preview
 		Written []string `json:"written"`
 		Delete  string   `json:"delete,omitempty"` // see outcome
-	}{p, written, a.Suggest(folder.Deletion(p.Reversal.Edits))}
+	}{p, written, a.Deletion(ctx, p.Reversal.Edits)}
 	return a.Print(result, func() {
 		a.printReversal(p)
 		a.printWritten(written, result.Delete)

@@ -20,7 +20,7 @@ import (
 )
 
 // write puts a step into the files of the output directory, and changes nothing else.
-func (r *run) write(step *rollout.Step) error {
+func (r *run) write(ctx context.Context, step *rollout.Step) error {
 	out := r.out().W
 	dir := r.Opts.Out
 	c := step.Change
@@ -32,7 +32,7 @@ func (r *run) write(step *rollout.Step) error {
 		return err
 	}
 	step.State = rollout.Written
-	step.Delete = folder.Deletion(c.Request().Edits)
+	step.Delete = r.env.Deletion(ctx, c.Request().Edits)
 	r.Report.Notef("%s", r.activation(c, commands, step.Delete))
 	return nil
 }
@@ -110,18 +110,17 @@ func (r *run) ownModes(out io.Writer, c rollout.Change) (commands []string, err 
 }
 
 // activation describes how a written step takes effect, with the commands for the modes that its files cannot set.
-// deletion is the command of [folder.Deletion].
+// deletion is the command of [cli.Env.Deletion].
 func (r *run) activation(c rollout.Change, modes []string, deletion string) terminal.Text {
 	apply := command.Apply(r.Opts.Out).String()
 	if r.Opts.Kubernetes {
 		apply = "kubectl apply -f " + quote.Shell(r.Opts.Out)
 	}
-	switch isKept := func(d rollout.Document) bool { return d.Edit == nil || d.Edit.After != "" }; {
-	case deletion == "":
-	case slices.ContainsFunc(c.Docs, isKept):
+	onlyDeletes := !slices.ContainsFunc(c.Docs, func(d rollout.Document) bool { return d.Edit == nil || d.Edit.After != "" })
+	if deletion != "" && onlyDeletes {
+		apply = deletion // the folder may be empty now, and then cannot be applied
+	} else if deletion != "" {
 		apply += " && " + deletion
-	default: // the folder may be empty now
-		apply = deletion
 	}
 
 	var commands []string

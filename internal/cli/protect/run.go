@@ -193,7 +193,7 @@ func (r *run) adaptCommands() {
 		r.Report.Denials[i].Commands = cli.Names(r.Report.Denials[i].Commands, r.env.Suggest)
 	}
 	for _, step := range r.Report.Steps {
-		step.Undo, step.Delete = r.env.Suggest(step.Undo), r.env.Suggest(step.Delete)
+		step.Undo = r.env.Suggest(step.Undo)
 	}
 	for i, note := range r.Report.Notes {
 		r.Report.Notes[i] = r.env.Suggest(note)

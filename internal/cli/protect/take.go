@@ -38,7 +38,7 @@ func (r *run) take(ctx context.Context, step *rollout.Step) error {
 		return nil
 	}
 	if r.Opts.Out != "" {
-		return r.write(step)
+		return r.write(ctx, step)
 	}
 	if r.terminal != nil { // the user may have read for a long time
 		if p, err = r.Preview(ctx, request); err != nil {

@@ -6,10 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
 
-	"github.com/bulkhead-firewall/bulkhead/api"
-	"github.com/bulkhead-firewall/bulkhead/internal/text/command"
 	"github.com/bulkhead-firewall/bulkhead/internal/text/quote"
 )
 
@@ -22,19 +19,4 @@ func PrintWritten(out io.Writer, files []string) {
 		}
 		fmt.Fprintf(out, "%s  %s\n", verb, quote.Text(file))
 	}
-}
-
-// Deletion returns the command that deletes the policies which edits remove from a folder, or "" if there are none.
-// Applying the files leaves such a policy active.
-func Deletion(edits []api.PolicyText) string {
-	var deleted []string
-	for _, e := range edits {
-		if e.After == "" {
-			deleted = append(deleted, path.Join(e.Kind, e.Namespace, e.Name))
-		}
-	}
-	if len(deleted) == 0 {
-		return ""
-	}
-	return command.Delete(deleted...).Yes().String() // the preview of the edits has shown what that breaks
 }
