@@ -25,7 +25,8 @@ func (g *generator) addressCall() []string {
 		return nil
 	}
 	c := named[g.IntN(len(named))]
-	return []string{g.pick("restart "+c.client, "scale "+c.client+" 2"), g.maybe(0.5, "emergency ") + "by-address " + c.client + " " + c.server}
+	step := "by-address " + c.client + " " + c.server
+	return []string{g.pick("restart "+c.client, "scale "+c.client+" 2"), g.pick(step, step+" allow", "emergency "+step)}
 }
 
 func (p *player) callByAddress(args []string) {
@@ -50,6 +51,33 @@ func (p *player) callByAddress(args []string) {
 	p.connects(&addressCall{call: x.call, from: p.service(x.client).pods[0]})
 	t := p.run(strings.Fields("protect --dry-run -n "+x.from.service.project+p.out()), false)
 	p.checkLaw(6, func(k *checker) { k.addressDenialIsListed(t, x) })
+
+	if slices.Contains(args, "allow") {
+		p.allowAddressAlert(x)
+	}
+}
+
+// allowAddressAlert allows the alert about a blocked call by address. Law 4 then requires that the call passes.
+func (p *player) allowAddressAlert(x *addressCall) {
+	var about alert
+	found := poll(longWait, func() bool {
+		about = find(p.terminal.alerts(), func(a alert) bool {
+			return a.Kind == "denied" && strings.Contains(a.text, x.from.name) && strings.Contains(a.text, `"`+x.server+`"`)
+		})
+		return about.ID != ""
+	})
+	if !found { // the user is at another host, or the call has joined a summary
+		p.note("  # no alert names %v", x.call)
+		p.idleFollows++
+		return
+	}
+
+	t := p.runOnly(strings.Fields("allow "+about.ID+p.out()), false) // a call to the name would look it up
+	p.checkLaw(4, func(k *checker) {
+		if t.command.code == 0 {
+			k.require(t, "packets-address-of-name", k.connects(x), "%v is blocked after exit code 0", x.call)
+		}
+	})
 }
 
 // connects makes a call by address, and reports whether it passes.

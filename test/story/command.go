@@ -266,6 +266,13 @@ func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 
 // run runs bulkhead as a turn. If the command allowed or denied calls, the user then tries some of them.
 func (p *player) run(words []string, fresh bool) *turn {
+	t := p.runOnly(words, fresh)
+	p.tryDecided(t)
+	return t
+}
+
+// runOnly is like run, but sends no packet.
+func (p *player) runOnly(words []string, fresh bool) *turn {
 	typed := parseCommand(words)
 	if typed.asksToConfirm() && !typed.has("--yes") {
 		words = append(slices.Clone(words), "--yes")
@@ -285,8 +292,13 @@ func (p *player) run(words []string, fresh bool) *turn {
 			t.after = t.before
 		}
 	})
+	p.collect(t.command)
+	return t
+}
+
+// tryDecided makes some of the calls that the command of a turn has allowed or denied.
+func (p *player) tryDecided(t *turn) {
 	c := t.command
-	p.collect(c)
 
 	// Where a mode lets everything pass, the attempt would only teach.
 	named := filter(sortedCalls(t.after.verdicts), func(x call) bool { return p.names(c, x) && t.after.enforced(x) })
@@ -296,7 +308,6 @@ func (p *player) run(words []string, fresh bool) *turn {
 			p.makeCalls(t, named[max(0, len(named)-4):])
 		})
 	}
-	return t
 }
 
 func (p *player) noteCommand(words []string, c *command) {

@@ -24,6 +24,13 @@ var commands = []*action{
 		}
 		return steps
 	}},
+	// Allow a call in the files, and deny it before they are applied.
+	{name: "draft", args: "CLIENT SERVER PORT", weight: 3, take: (*player).draft, draw: func(g *generator) []string {
+		if !g.folder || g.kubernetes {
+			return nil
+		}
+		return []string{"draft " + g.callThat(no).String()}
+	}},
 	{name: "undo", weight: 7, draw: func(g *generator) []string {
 		undo := g.command(g.pick("", "", g.project()), "undo")
 		return g.only(g.changed && !g.folder, append([]string{undo}, g.only(g.chance(0.4), g.protect(""))...)...)

@@ -29,8 +29,8 @@ var events = []*action{
 	{name: "stranger", args: "CLIENT SERVER PORT", weight: 3, take: (*player).stranger, draw: func(g *generator) []string {
 		return []string{"stranger " + g.call().String()}
 	}},
-	// The newest pod of a service calls the address of a name, without a lookup.
-	{name: "by-address", args: "SERVICE NAME", weight: 3, take: (*player).callByAddress, draw: (*generator).addressCall},
+	// The newest pod of a service calls the address of a name, without a lookup. The user may then allow its alert.
+	{name: "by-address", args: "SERVICE NAME [allow]", weight: 3, take: (*player).callByAddress, draw: (*generator).addressCall},
 	// Every call of the matrix.
 	{name: "audit", weight: 1, take: (*player).audit, draw: always("audit")},
 

@@ -6,6 +6,7 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 
 	"sigs.k8s.io/yaml"
 )
@@ -48,7 +49,7 @@ func (p *player) commit(t *turn) {
 
 // A folderCommit is the activation of a host's folder.
 type folderCommit struct {
-	unconfirmed *command   // the first attempt to apply it; nil if it is empty
+	unconfirmed *command   // the first attempt to apply it; nil if it is empty or unchanged
 	commands    []*command // that had to succeed
 	left        []string   // the policies that are no longer in the files, as NAMESPACE/NAME
 }
@@ -64,9 +65,7 @@ func (p *player) applyFolder(t *turn) {
 			current[path.Join(namespace, meta["name"].(string))] += string(toJSON(o))
 		}
 	}
-	if maps.Equal(current, p.appliedFiles) {
-		return
-	}
+	changed := !maps.Equal(current, p.appliedFiles)
 	t.commit = &folderCommit{left: filter(slices.Sorted(maps.Keys(p.appliedFiles)), func(name string) bool { return current[name] == "" })}
 	p.appliedFiles = current
 
@@ -75,7 +74,7 @@ func (p *player) applyFolder(t *turn) {
 		p.noteCommand(words, c)
 		return c
 	}
-	if len(current) > 0 {
+	if changed && len(current) > 0 {
 		c := run("policy", "apply", "-f", folderName)
 		t.commit.unconfirmed = c
 		if c.code == exitRefused {
@@ -88,6 +87,17 @@ func (p *player) applyFolder(t *turn) {
 			t.commit.commands = append(t.commit.commands, run(argumentsOf(line)...))
 		}
 	}
+}
+
+// draft writes a temporary rule for a call, and denies the call before the folder is applied.
+func (p *player) draft(args []string) {
+	x := parseCall(args)
+	if !p.folder || p.kubernetes || !slices.Contains(p.calls(), x) {
+		return
+	}
+	words := strings.Fields("allow " + x.String() + " --for 2h --yes" + p.out())
+	p.noteCommand(words, p.execute(words...))
+	p.run(strings.Fields("deny "+x.String()+p.out()), false)
 }
 
 // deletions returns the printed commands that delete the policies which a command has removed from the files.

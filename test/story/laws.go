@@ -56,7 +56,7 @@ func (k *checker) commandsRun(t *turn) {
 	}
 	runs := c.code != exitError && c.code != exitUsage
 	if c.fresh {
-		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c) || k.deniesUntilNameMoves(t) || k.offersAddress(c)
+		mayRefuse := !c.decides() && c.verb != "undo" || k.onlyRecordsDenial(c) || k.deniesUntilNameMoves(t) || k.offersAddress(c) || k.meetsDeniedAddress(t)
 		k.require(t, "printed-command", runs && (c.code != exitRefused || mayRefuse), "got %s", c.outcome())
 		return
 	}
@@ -129,6 +129,20 @@ func (k *checker) offersAddress(c *command) bool {
 		}
 		sibling := call{x.client, "other" + x.server[strings.Index(x.server, "."):], x.port}
 		return k.explain(sibling).verdict().egress == yes || k.isInAllowedRange(x)
+	})
+}
+
+// meetsDeniedAddress reports whether a command allows a name whose lookup is denied, and whose address a Deny rule
+// covers. The alert that printed it knows no address, and the rule is the user's to edit.
+func (k *checker) meetsDeniedAddress(t *turn) bool {
+	c := t.command
+	return c.allows() && len(c.Obstacles) > 0 && slices.ContainsFunc(k.calls(), func(x call) bool {
+		if !x.byName() || !k.names(c, x) || t.before.verdicts[x.lookup()].egress != no {
+			return false
+		}
+		addr, _ := k.zone.resolve(x.server)
+		why := k.explain(call{x.client, addr.String(), x.port}).Egress
+		return why.Verdict == "deny" && why.Rule != ""
 	})
 }
 

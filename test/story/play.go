@@ -45,7 +45,7 @@ type turn struct {
 	rewrites bool          // the user wrote or deleted a policy, and is responsible for the result
 	release  *release      // that was deployed
 	moved    string        // the name that has a new address
-	commit   *folderCommit // nil unless the folder of a host has changed
+	commit   *folderCommit // nil unless the user has a folder on a host
 }
 
 // A player takes the steps of a story, and checks the laws.
@@ -62,7 +62,7 @@ type player struct {
 	transcript []string
 	counts     counts
 
-	idleFollows  int               // the steps "follow" for which no command was printed
+	idleFollows  int               // the steps that found no printed command or alert to follow
 	appliedFiles map[string]string // the policies of a host's folder when it was last applied, by NAMESPACE/NAME
 	addressCalls []*addressCall    // since the emergency switch was last turned on
 }
