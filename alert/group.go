@@ -143,6 +143,7 @@ func edgeOf(a *Alert) Edge {
 }
 
 // same reports whether two edges have the same client, server and port. Addresses with the same name are one server.
+// A call to an address without a lookup is another edge than a call to its name, because it needs another rule.
 func (e Edge) same(o Edge) bool {
 	if e.Client != o.Client || e.Protocol != o.Protocol || e.Port != o.Port {
 		return false
@@ -151,7 +152,7 @@ func (e Edge) same(o Edge) bool {
 	if e.SharedWith != "" || o.SharedWith != "" {
 		return sameName
 	}
-	return sameName || e.Server == o.Server
+	return sameName || e.Server == o.Server && (e.Name == "") == (o.Name == "")
 }
 
 // countEdge adds the connections of e, which the given end reported.
