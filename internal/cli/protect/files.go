@@ -116,7 +116,7 @@ func (r *run) activation(c rollout.Change, modes []string, deletion string) term
 	if r.Opts.Kubernetes {
 		apply = "kubectl apply -f " + quote.Shell(r.Opts.Out)
 	}
-	onlyDeletes := !slices.ContainsFunc(c.Docs, func(d rollout.Document) bool { return d.Edit == nil || d.Edit.After != "" })
+	onlyDeletes := !slices.ContainsFunc(c.Docs, func(d rollout.Document) bool { return !d.Deletes() })
 	if deletion != "" && onlyDeletes {
 		apply = deletion // the folder may be empty now, and then cannot be applied
 	} else if deletion != "" {

@@ -241,7 +241,7 @@ func (r *Run) closingChange() (Change, error) {
 			c.Services = append(c.Services, s.Name)
 		}
 	}
-	err = c.carry(d)
+	err = c.carry(d, modeNamed(c.Mode))
 	return c, err
 }
 

@@ -3,6 +3,7 @@ package rollout
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -121,7 +122,7 @@ func (r *Run) carryModes(ctx context.Context, step *Step, generated map[string][
 			}
 		}
 		for _, d := range docs {
-			if err := c.carry(d); err != nil {
+			if err := c.carry(d, modeNamed(c.Mode)); err != nil {
 				return err
 			}
 		}
@@ -147,16 +148,49 @@ func (r *Run) carriers(ctx context.Context, service string, step []string) (docs
 	if len(docs) > 0 {
 		return docs, nil
 	}
+	d, err := r.modeDocument(ctx, service)
+	return []Document{d}, err
+}
 
+// modeDocument returns the policy that has no other purpose than the mode of a service. It is new unless the run may edit one.
+func (r *Run) modeDocument(ctx context.Context, service string) (Document, error) {
 	separate := modePolicy(service)
 	for _, p := range r.Facts.Policies {
 		if p.Key() == separate.Key() && !p.Shadow() && r.editable(ctx, p.Key()) {
-			return []Document{unedited(p)}, nil
+			return unedited(p), nil
 		}
 	}
 	separate.Name = policytext.FreeName(separate.Key(), func(key policy.Key) bool { return r.Facts.active(key) != nil })
 	text, err := policy.MarshalShort(separate)
-	return []Document{Edited(api.PolicyText{PolicyName: api.PolicyName(separate.Key()), After: string(text)})}, err
+	return Edited(api.PolicyText{PolicyName: api.PolicyName(separate.Key()), After: string(text)}), err
+}
+
+// keepModes moves the modes that the policies deleted by a step carry into policies that have no other purpose. Their
+// services would otherwise stop enforcing.
+func (r *Run) keepModes(ctx context.Context, step *Step) error {
+	modes := map[string]policy.Mode{}
+	for _, d := range step.Change.Docs {
+		if p := r.Facts.active(d.Key); p != nil && d.Deletes() {
+			for _, service := range p.Selects {
+				modes[service] = max(modes[service], policytext.ModeOf(d.Edit.Before, d.Key))
+			}
+		}
+	}
+
+	for _, service := range slices.Sorted(maps.Keys(modes)) {
+		if modes[service] <= policy.Learn {
+			continue
+		}
+		d, err := r.modeDocument(ctx, service)
+		if err != nil {
+			return err
+		}
+		if err := step.Change.carry(d, modes[service]); err != nil {
+			return err
+		}
+	}
+	step.Policies = step.Change.text()
+	return nil
 }
 
 func unedited(p ActivePolicy) Document {
@@ -178,9 +212,9 @@ func modePolicy(service string) policy.Policy {
 	}
 }
 
-// carry adds or replaces a document, with at least the mode of the change.
-func (c *Change) carry(d Document) (err error) {
-	if d.Text, err = policytext.SetMode(d.Text, d.Key, max(modeNamed(c.Mode), policytext.ModeOf(d.Text, d.Key))); err != nil {
+// carry adds or replaces a document, with at least a mode.
+func (c *Change) carry(d Document, mode policy.Mode) (err error) {
+	if d.Text, err = policytext.SetMode(d.Text, d.Key, max(mode, policytext.ModeOf(d.Text, d.Key))); err != nil {
 		return err
 	}
 	if d.Edit != nil {

@@ -166,6 +166,9 @@ func (f *Facts) adoption(t *narrowTrial) (intent api.Rework, changed string) {
 // decision.
 func (r *Run) finishNarrowing(ctx context.Context, plan *Plan, step *Step) error {
 	step.Action = Narrow
+	if err := r.keepModes(ctx, step); err != nil {
+		return err
+	}
 	p, err := r.Preview(ctx, step.Change.Request())
 	if api.HasCode(err, api.Conflict) { // a file of the daemon defines one of the policies
 		remedy := "to try the narrower policies as shadows, omit --out"

@@ -18,6 +18,9 @@ func Edited(e api.PolicyText) Document {
 	return Document{Key: policy.Key(e.PolicyName), Text: e.After, Edit: &e}
 }
 
+// Deletes reports whether the document is an edit that deletes its policy.
+func (d Document) Deletes() bool { return d.Edit != nil && d.Edit.After == "" }
+
 // Patch has the writer turn an intent into documents, for the active policies or for the output directory. Its notes go
 // into a plan.
 func (r *Run) Patch(ctx context.Context, plan *Plan, intent api.PatchRequest) (docs []Document, p api.Patch, err error) {
