@@ -128,8 +128,8 @@ var commands = []*action{
 		return []string{g.command(g.project(), "%s", g.pick("mode", "mode", "alerts", "graph", "policy get", "names"))}
 	}},
 
-	// Run the Nth latest printed command that has this verb.
-	{name: "follow", args: "VERB N", weight: 8, take: (*player).follow, draw: func(g *generator) []string {
+	// Run the Nth latest printed command that has this verb. With the option, it is right to print none.
+	{name: "follow", args: "VERB N [if-printed]", weight: 8, take: (*player).follow, draw: func(g *generator) []string {
 		if len(g.printed) == 0 {
 			return nil
 		}
@@ -264,7 +264,9 @@ func (p *player) follow(args []string) {
 	list := p.printedWith(args[0])
 	if len(list) == 0 {
 		p.note("  # no such command was printed")
-		p.idleFollows++
+		if !slices.Contains(args, "if-printed") {
+			p.idleFollows++
+		}
 		return
 	}
 

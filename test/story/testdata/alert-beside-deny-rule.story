@@ -8,4 +8,4 @@ policy deny shop 543
 finish shop keep
 stranger shop/db shop/web 8080
 bulkhead alerts -n shop
-follow allow 0
+follow allow 0 if-printed
