@@ -162,16 +162,23 @@ func (env *Env) concernsNamespace(p *api.Policy) bool {
 	if p.Namespace == "" || env.InNamespace(p.Namespace+"/"+p.Name) || env.InNamespace(selects...) {
 		return true
 	}
-	return len(selects) == 0 && env.projects(env.only).IsProject(env.only) && selectedProject(p) == env.only
+	if len(selects) > 0 || !env.projects(env.only).IsProject(env.only) {
+		return false
+	}
+
+	// The selector decides for a policy whose services do not run, or that only carries their mode.
+	selected := selectedLabels(p)
+	service := selected[identity.ServiceLabel]
+	return directory.Project(selected) == env.only || service != "" && env.InNamespace(p.Namespace+"/"+service)
 }
 
-// selectedProject returns the project whose label a policy selects, or "".
-func selectedProject(p *api.Policy) string {
+// selectedLabels returns the labels that the pod selector of a policy requires.
+func selectedLabels(p *api.Policy) map[string]string {
 	list, err := policy.Parse(p.Name, []byte(p.YAML))
 	if err != nil || len(list) != 1 {
-		return ""
+		return nil
 	}
-	return directory.Project(list[0].Spec.PodSelector.MatchLabels)
+	return list[0].Spec.PodSelector.MatchLabels
 }
 
 // CheckWithinNamespace refuses a change that reaches beyond the namespace or project of --namespace, other than at the

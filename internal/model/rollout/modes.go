@@ -171,7 +171,7 @@ func (r *Run) keepModes(ctx context.Context, step *Step) error {
 	modes := map[string]policy.Mode{}
 	for _, d := range step.Change.Docs {
 		if p := r.Facts.active(d.Key); p != nil && d.Deletes() {
-			for _, service := range p.Selects {
+			for _, service := range slices.Concat(p.Selects, p.Stopped) {
 				modes[service] = max(modes[service], policytext.ModeOf(d.Edit.Before, d.Key))
 			}
 		}
