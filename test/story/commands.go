@@ -31,6 +31,8 @@ var commands = []*action{
 		}
 		return []string{"draft " + g.callThat(no).String()}
 	}},
+	// Revert the last change of a host's files.
+	{name: "revert", take: (*player).revert},
 	{name: "undo", weight: 7, draw: func(g *generator) []string {
 		undo := g.command(g.pick("", "", g.project()), "undo")
 		return g.only(g.changed && !g.folder, append([]string{undo}, g.only(g.chance(0.4), g.protect(""))...)...)

@@ -294,6 +294,7 @@ func (p *player) restartDaemon(args []string) {
 			signal = syscall.SIGKILL
 			clear(p.observed)
 			clear(p.blocked)
+			clear(p.stoppedEnforced)
 		}
 		p.printed = nil // alerts are not stored
 		p.terminal.stopDaemon(signal)

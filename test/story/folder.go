@@ -3,6 +3,7 @@ package story
 import (
 	"fmt"
 	"maps"
+	"os"
 	"path"
 	"path/filepath"
 	"slices"
@@ -68,6 +69,10 @@ func (p *player) applyFolder(t *turn) {
 	changed := !maps.Equal(current, p.appliedFiles)
 	t.commit = &folderCommit{left: filter(slices.Sorted(maps.Keys(p.appliedFiles)), func(name string) bool { return current[name] == "" })}
 	p.appliedFiles = current
+	if changed {
+		p.commits++
+		must(os.CopyFS(p.copyOfCommit(p.commits), os.DirFS(filepath.Join(p.dir, folderName))))
+	}
 
 	run := func(words ...string) *command {
 		c := p.execute(words...)
@@ -87,6 +92,27 @@ func (p *player) applyFolder(t *turn) {
 			t.commit.commands = append(t.commit.commands, run(argumentsOf(line)...))
 		}
 	}
+}
+
+func (p *player) copyOfCommit(number int) string {
+	return filepath.Join(p.dir, fmt.Sprint("commit", number))
+}
+
+// revert restores the files of a host from before their last change, and applies them. Nothing deletes the policies that
+// the change has added.
+func (p *player) revert([]string) {
+	if p.commits < 2 {
+		return
+	}
+	dir := filepath.Join(p.dir, folderName)
+	must(os.RemoveAll(dir))
+	must(os.CopyFS(dir, os.DirFS(p.copyOfCommit(p.commits-1))))
+
+	p.turn("revert", func(t *turn) {
+		t.rewrites = true
+		p.applyFolder(t)
+		t.commit.left = nil
+	})
 }
 
 // draft writes a temporary rule for a call, and denies the call before the folder is applied.

@@ -299,6 +299,12 @@ func (k *checker) changesStay(t *turn) {
 		}
 	}
 
+	for id, mode := range t.after.modes {
+		if k.stoppedEnforced[id] && t.before.modes[id] == "" {
+			k.require(t, "mode-stays", mode == "enforce", "%s was enforced when it stopped, and starts in mode %s", id, mode)
+		}
+	}
+
 	// No event changes a permission, except for what it is about.
 	if t.command != nil || t.sent != nil || t.rewrites || t.release != nil || t.verb == "heal" {
 		return

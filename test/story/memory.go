@@ -28,6 +28,8 @@ type memory struct {
 	overTCP     map[call]bool       // the queries that could be repeated over TCP (law 7)
 	withoutRule map[call]bool       // a resolver's upstreams that only the built-in rule allows (law 7)
 
+	stoppedEnforced map[string]bool // the services that were in mode enforce when their last pod ended (law 9)
+
 	recognized bool            // Bulkhead has identified the queries to the recursor
 	firstCall  time.Time       // when the first turn that sent packets began
 	changed    bool            // there is something to undo
@@ -47,7 +49,8 @@ type change struct {
 func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
-		everPassed: map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
+		stoppedEnforced: map[string]bool{},
+		everPassed:      map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
 		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedIn: map[call]int{},
 	}
 }
@@ -65,6 +68,7 @@ func (m *memory) drop(matches func(call) bool) {
 func (m *memory) forget(id string) {
 	m.drop(func(c call) bool { return c.touches(id) })
 	m.history = nil
+	delete(m.stoppedEnforced, id)
 }
 
 // excuse drops the expectations that the user gave up in a turn. It runs before the laws.
@@ -107,6 +111,9 @@ func (p *player) excuse(t *turn) {
 		p.excuseProtect(c, mayHaveChanged)
 	}
 
+	if c := t.command; t.rewrites || c != nil && c.writes() && (c.verb == "mode" || c.verb == "undo" || c.has("--prune")) {
+		clear(p.stoppedEnforced)
+	}
 	if t.verb == "restart" || t.verb == "scale" {
 		// Protect has not ended since the user isolated the resolver, or began to use it.
 		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return p.withoutRule[c] && mayHaveChanged(c) })
@@ -231,6 +238,10 @@ func (p *player) remember(t *turn) {
 		default:
 			p.blocked[c] = true
 		}
+	}
+
+	for id, mode := range t.before.modes {
+		p.stoppedEnforced[id] = t.verb == "scale" && mode == "enforce" && t.after.modes[id] == ""
 	}
 
 	if !p.partitioned && t.refused == nil {

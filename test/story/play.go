@@ -64,6 +64,7 @@ type player struct {
 
 	idleFollows  int               // the steps that found no printed command or alert to follow
 	appliedFiles map[string]string // the policies of a host's folder when it was last applied, by NAMESPACE/NAME
+	commits      int               // the number of times that it has changed
 	addressCalls []*addressCall    // since the emergency switch was last turned on
 }
 
