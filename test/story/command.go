@@ -43,6 +43,7 @@ type command struct {
 type output struct {
 	Effect    *effect
 	Edges     []edge
+	Calls     []edge   // that a decision is about, whether or not they are recorded
 	Subjects  []string // of an alert; a name without a port is a lookup
 	Notes     []string
 	Warnings  []string
@@ -337,9 +338,8 @@ func (p *player) names(c *command, x call) bool {
 		first, last := parsePorts(c.args[2])
 		return first <= x.port && x.port <= last && p.includes(c.args[0], c.project(), x.client) && p.includes(c.args[1], c.project(), x.server)
 	}
-	return slices.ContainsFunc(c.Edges, func(e edge) bool {
-		return e.Port == x.port && p.includes(e.Client, "", x.client) && p.includes(e.Server, "", x.server)
-	})
+	// A call by address has no edge left once its pod has looked the name up. Denying it also blocks that name.
+	return slices.ContainsFunc(c.Edges, p.isEdgeOf(x)) || c.denies() && slices.ContainsFunc(c.Calls, p.isEdgeOf(x))
 }
 
 // fromAlert reports whether the arguments are the ID of an alert and its subjects, which are no ports.
