@@ -87,6 +87,7 @@ func WithReport(p *change.Plan, ev *Evidence, namespace string) (api.Preview, si
 	}
 	out.Modes, out.DisplayModes = p.Result.Modes, p.Result.DisplayModes
 	out.ModeServices = servicesWithNewMode(p)
+	out.NewlyEnforced = newlyEnforced(p, c.namespace)
 	out.Warnings, out.Opened = Unisolated(p)
 	out.Warnings = slices.Concat(out.Warnings, p.Result.Warnings, c.notReady())
 	out.Incomplete = ev.Gaps

@@ -24,6 +24,23 @@ func startsEnforcing(p *change.Plan) func(identity.Service) bool {
 	}
 }
 
+// newlyEnforced names the running services that a plan begins to enforce, in one namespace unless that is empty.
+func newlyEnforced(p *change.Plan, namespace string) (names []string) {
+	running := map[identity.Service]bool{}
+	for _, w := range p.Base().View.Workloads {
+		if !w.HostNetwork && (namespace == "" || w.Namespace == namespace) {
+			running[w.Service] = true
+		}
+	}
+	starts := startsEnforcing(p)
+	for _, s := range resolve.SortedServices(running) {
+		if starts(s) {
+			names = append(names, s.String())
+		}
+	}
+	return names
+}
+
 // servicesWithNewMode names the single services whose mode a plan changes.
 func servicesWithNewMode(p *change.Plan) (names []string) {
 	for _, e := range state.ModeEffects(p.ModesBefore, p.Modes) {

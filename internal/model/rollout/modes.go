@@ -1,6 +1,7 @@
 package rollout
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -76,6 +77,25 @@ func (r *Run) checkMode(ctx context.Context, s *Service) {
 			s.Block(nil, Blocker{Reason: reason, Commands: []string{r.WithFiles(namespace)}})
 		}
 	}
+}
+
+// blockFollowed blocks the services of a step whose modes would also enforce a service that it leaves out, and reports
+// whether it did. Such a service has no mode of its own, and follows its application or its former name.
+func (r *Run) blockFollowed(step *Step, services []*Service, p api.Preview) bool {
+	i := slices.IndexFunc(p.NewlyEnforced, func(name string) bool { return !slices.Contains(step.Services, name) })
+	if i < 0 || len(step.Change.Services) == 0 {
+		return false
+	}
+
+	follower := r.Facts.Words.Name(p.NewlyEnforced[i])
+	ownMode := command.Mode(follower, cmp.Or(r.Facts.ModeOf(p.NewlyEnforced[i]).Mode, alertMode))
+	for _, s := range services {
+		s.Block(nil, Blocker{
+			Reason:   "the step would also enforce " + follower + ", which has no mode of its own; protect it too, or give it one",
+			Commands: []string{ownMode.String()},
+		})
+	}
+	return true
 }
 
 // Managed explains why a live step must not set a mode of a Namespace, or returns "".

@@ -168,7 +168,7 @@ func (r *Run) planStep(ctx context.Context, plan *Plan, action Action, docs map[
 		}
 		enforces := action == Enforce || action == Promote || action == Revise
 		blocked := r.blockHarmed(step, services, p, enforces)
-		if blocked {
+		if blocked || action == Enforce && r.blockFollowed(step, services, p) {
 			continue // plan the step again without the blocked services
 		}
 		step.SetEffect(p)
