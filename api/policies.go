@@ -159,7 +159,7 @@ type Preview struct {
 	ModeServices []string `json:"modeServices,omitempty"` // the single services that Modes describes, such as "shop/cart"
 	DisplayModes []string `json:"displayModes,omitempty"` // Modes with display names, if any differs
 
-	NewlyEnforced  []string `json:"newlyEnforced,omitempty"`  // the running services whose mode becomes enforce, whether or not Modes names them
+	NewlyEnforced  []string `json:"newlyEnforced,omitempty"`  // the running and recent services whose mode becomes enforce, whether or not Modes names them
 	RemovedShadows []string `json:"removedShadows,omitempty"` // those of Removed that are shadows, which deny nothing
 
 	Reversal *Reversal `json:"reversal,omitempty"` // of an undo

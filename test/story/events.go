@@ -294,7 +294,7 @@ func (p *player) restartDaemon(args []string) {
 			signal = syscall.SIGKILL
 			clear(p.observed)
 			clear(p.blocked)
-			clear(p.stoppedEnforced)
+			clear(p.stoppedIn)
 		}
 		p.printed = nil // alerts are not stored
 		p.terminal.stopDaemon(signal)

@@ -300,8 +300,8 @@ func (k *checker) changesStay(t *turn) {
 	}
 
 	for id, mode := range t.after.modes {
-		if k.stoppedEnforced[id] && t.before.modes[id] == "" {
-			k.require(t, "mode-stays", mode == "enforce", "%s was enforced when it stopped, and starts in mode %s", id, mode)
+		if former := k.stoppedIn[id]; former != "" && t.before.modes[id] == "" {
+			k.require(t, "mode-stays", mode == former, "%s had the mode %s when it stopped, and starts in mode %s", id, former, mode)
 		}
 	}
 

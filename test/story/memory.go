@@ -28,7 +28,7 @@ type memory struct {
 	overTCP     map[call]bool       // the queries that could be repeated over TCP (law 7)
 	withoutRule map[call]bool       // a resolver's upstreams that only the built-in rule allows (law 7)
 
-	stoppedEnforced map[string]bool // the services that were in mode enforce when their last pod ended (law 9)
+	stoppedIn map[string]string // the mode of each service when its last pod ended, until a command may change it (law 9)
 
 	recognized bool            // Bulkhead has identified the queries to the recursor
 	firstCall  time.Time       // when the first turn that sent packets began
@@ -49,8 +49,8 @@ type change struct {
 func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
-		stoppedEnforced: map[string]bool{},
-		everPassed:      map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
+		stoppedIn:  map[string]string{},
+		everPassed: map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
 		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedIn: map[call]int{},
 	}
 }
@@ -68,7 +68,7 @@ func (m *memory) drop(matches func(call) bool) {
 func (m *memory) forget(id string) {
 	m.drop(func(c call) bool { return c.touches(id) })
 	m.history = nil
-	delete(m.stoppedEnforced, id)
+	delete(m.stoppedIn, id)
 }
 
 // excuse drops the expectations that the user gave up in a turn. It runs before the laws.
@@ -112,7 +112,10 @@ func (p *player) excuse(t *turn) {
 	}
 
 	if c := t.command; t.rewrites || c != nil && c.writes() && (c.verb == "mode" || c.verb == "undo" || c.has("--prune")) {
-		clear(p.stoppedEnforced)
+		clear(p.stoppedIn)
+	}
+	if c := t.command; c != nil { // a step may raise the modes of its services
+		maps.DeleteFunc(p.stoppedIn, func(id, mode string) bool { return mode != "enforce" && p.mayRaise(c, id) })
 	}
 	if t.verb == "restart" || t.verb == "scale" {
 		// Protect has not ended since the user isolated the resolver, or began to use it.
@@ -125,6 +128,15 @@ func (p *player) excuse(t *turn) {
 			maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return isName(c.server) && t.after.verdicts[c.lookup()].passes == unknown })
 		}
 	}
+}
+
+// mayRaise reports whether a command has taken a step that may raise the mode of a service. A policy in a folder can carry
+// it for all services that it selects.
+func (p *player) mayRaise(c *command, id string) bool {
+	return slices.ContainsFunc(c.takenSteps(), func(step protectStep) bool {
+		named := slices.ContainsFunc(step.Services, func(name string) bool { return p.includes(name, "", id) })
+		return named || step.Action != "enforce" || p.folder || p.team
+	})
 }
 
 // related reports whether a command that allows or denies names a call, the other half of a call to a name, or the
@@ -241,7 +253,10 @@ func (p *player) remember(t *turn) {
 	}
 
 	for id, mode := range t.before.modes {
-		p.stoppedEnforced[id] = t.verb == "scale" && mode == "enforce" && t.after.modes[id] == ""
+		delete(p.stoppedIn, id)
+		if t.verb == "scale" && t.after.modes[id] == "" {
+			p.stoppedIn[id] = mode
+		}
 	}
 
 	if !p.partitioned && t.refused == nil {

@@ -24,16 +24,17 @@ func startsEnforcing(p *change.Plan) func(identity.Service) bool {
 	}
 }
 
-// newlyEnforced names the running services that a plan begins to enforce, in one namespace unless that is empty.
+// newlyEnforced names the running and recent services that a plan begins to enforce, in one namespace unless that is empty.
 func newlyEnforced(p *change.Plan, namespace string) (names []string) {
-	running := map[identity.Service]bool{}
-	for _, w := range p.Base().View.Workloads {
+	known := map[identity.Service]bool{}
+	view := p.Base().View
+	for _, w := range slices.Concat(view.Workloads, view.Past(p.At)) {
 		if !w.HostNetwork && (namespace == "" || w.Namespace == namespace) {
-			running[w.Service] = true
+			known[w.Service] = true
 		}
 	}
 	starts := startsEnforcing(p)
-	for _, s := range resolve.SortedServices(running) {
+	for _, s := range resolve.SortedServices(known) {
 		if starts(s) {
 			names = append(names, s.String())
 		}
