@@ -187,7 +187,9 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 			return (c.ended.Sub(p.lastUsed[x]) >= idle || !exact && idle < useResolution) && !isJob(x.client) && !isJob(x.server)
 		}
 		p.drop(func(x call) bool { return mayHaveChanged(x) && mayBeIdle(x) })
-		maps.DeleteFunc(p.confirmed, func(x call, allowed answer) bool { return allowed == yes && mayHaveChanged(x) })
+		maps.DeleteFunc(p.confirmed, func(x call, allowed answer) bool {
+			return allowed == yes && (mayHaveChanged(x) || len(c.takenSteps()) > 0 && mayBeIdle(x) && p.hasOpenEnd(x, c.project()))
+		})
 		maps.DeleteFunc(p.deferred, func(_ call, allowed answer) bool { return allowed == yes })
 	case c.has("--trial"), strings.Contains(c.flag("--accept"), "breaks"):
 		p.drop(mayHaveChanged)
@@ -215,6 +217,14 @@ func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 			}
 		}
 	}
+}
+
+// hasOpenEnd reports whether no policy isolates an end of a call that is in a project. The matrix does not show that such
+// an end has lost its rule.
+func (p *player) hasOpenEnd(x call, project string) bool {
+	why := p.explain(x)
+	isOwn := func(end string) bool { return strings.HasPrefix(end, project+"/") }
+	return isOwn(x.client) && !why.Egress.Isolated || isOwn(x.server) && !why.Ingress.Isolated
 }
 
 // hasNewResolver reports whether the client of a call to a name has got another resolver since the call last passed.

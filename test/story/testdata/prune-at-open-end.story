@@ -1,0 +1,13 @@
+# Pruning removes an unused rule of a server that no policy isolates yet. Its first policy then denies the call.
+platform compose-folder
+deploy shop/web tier=front
+deploy shop/db tier=data
+deploy ops/mon tier=front
+deploy ops/db tier=data
+calls ops/mon ops/db 5432
+bulkhead protect --accept traffic,start,job --close -n shop --out policies
+bulkhead allow shop/web ops/db 8080 --out policies
+traffic
+wait 4s
+bulkhead protect --accept traffic,start,job --prune --idle 3s -n ops --out policies
+bulkhead protect --accept traffic,start,job -n ops --out policies
