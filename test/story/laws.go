@@ -258,7 +258,12 @@ func (k *checker) releaseIsSafe(t *turn) {
 		// The rules for a new name apply once a pod has it. They include the resolver that its "dns" setting declares.
 		lackedResolver := k.compose && x.client == t.release.service.id && isName(x.server) && t.before.verdicts[x].allowed() == yes
 		meant := t.release.ruled && (slices.Contains(t.release.kept, x) || lackedResolver)
-		k.require(t, "opens-"+k.kindOf(x), !opens || meant, "%v was blocked, and passes after the release", x)
+
+		// The user may have started a trial for the new name, which opens the calls that it makes.
+		s := t.release.service
+		newName := s.project + "/" + t.release.name
+		inTrial := newName != s.id && k.trials[newName] && x.client == s.id
+		k.require(t, "opens-"+k.kindOf(x), !opens || meant || inTrial, "%v was blocked, and passes after the release", x)
 	}
 }
 

@@ -298,6 +298,8 @@ func (p *player) remember(t *turn) {
 	for _, word := range c.args {
 		if s := p.named(word, c.project()); s != nil && c.has("--trial") {
 			p.trials[s.id] = true
+		} else if c.has("--trial") && c.code == 0 { // the check of a release has printed it for a future service
+			p.trials[word] = true
 		}
 	}
 	// During a partition, a change is stored although the other host cannot confirm it.
