@@ -69,7 +69,7 @@ var commands = []*action{
 	{name: "protect-close", weight: 1, draw: func(g *generator) []string { return []string{g.protect(" --close")} }},
 	{name: "protect-prune", weight: 2, apt: (*generator).hasIdleService, draw: func(g *generator) []string {
 		active := g.only(g.chance(0.6), "traffic "+g.service().id)
-		return slices.Concat([]string{"traffic", "wait 4s"}, active, []string{g.protect(" --prune --idle 3s")}, g.jobRun())
+		return slices.Concat([]string{"traffic", "wait 4s"}, active, []string{g.protect(" --prune" + g.pick(" --idle 3s", " --idle 3s", ""))}, g.jobRun())
 	}},
 	{name: "protect-trial", weight: 1, draw: func(g *generator) []string {
 		s := g.service()

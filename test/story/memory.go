@@ -1,7 +1,6 @@
 package story
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -180,8 +179,9 @@ const useResolution = time.Minute
 func (p *player) excuseProtect(c *command, mayHaveChanged func(call) bool) {
 	isJob := func(end string) bool { return p.service(end) != nil && p.service(end).job }
 	switch {
+	case c.has("--prune") && !c.has("--idle"): // the default is longer than any story, so no rule is idle
 	case c.has("--prune"): // a job may just not have run
-		idle, _ := time.ParseDuration(cmp.Or(c.flag("--idle"), "1h")) // the default is longer than any story
+		idle, _ := time.ParseDuration(c.flag("--idle"))
 		exact := c.ended.Sub(p.firstCall) < useResolution
 		mayBeIdle := func(x call) bool {
 			return (c.ended.Sub(p.lastUsed[x]) >= idle || !exact && idle < useResolution) && !isJob(x.client) && !isJob(x.server)
