@@ -42,6 +42,7 @@ type command struct {
 // output has the fields of all commands that the laws read.
 type output struct {
 	Effect    *effect
+	Edits     []struct{}
 	Edges     []edge
 	Calls     []edge   // that a decision is about, whether or not they are recorded
 	Subjects  []string // of an alert; a name without a port is a lookup

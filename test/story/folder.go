@@ -104,9 +104,7 @@ func (p *player) revert([]string) {
 	if p.commits < 2 {
 		return
 	}
-	dir := filepath.Join(p.dir, folderName)
-	must(os.RemoveAll(dir))
-	must(os.CopyFS(dir, os.DirFS(p.copyOfCommit(p.commits-1))))
+	replaceDir(filepath.Join(p.dir, folderName), p.copyOfCommit(p.commits-1))
 
 	p.turn("revert", func(t *turn) {
 		t.rewrites = true
@@ -121,9 +119,29 @@ func (p *player) draft(args []string) {
 	if !p.folder || p.kubernetes || !slices.Contains(p.calls(), x) {
 		return
 	}
-	words := strings.Fields("allow " + x.String() + " --for 2h --yes" + p.out())
-	p.noteCommand(words, p.execute(words...))
-	p.run(strings.Fields("deny "+x.String()+p.out()), false)
+	former := filepath.Join(p.dir, "before-draft")
+	must(os.MkdirAll(filepath.Join(p.dir, folderName), 0o755))
+	replaceDir(former, filepath.Join(p.dir, folderName))
+
+	allow := strings.Fields("allow " + x.String() + " --for 2h --yes" + p.out())
+	deny := "deny " + x.String() + p.out()
+	p.noteCommand(allow, p.execute(allow...))
+
+	// The denial of a name is refused as a whole if no rule can stop the call. The user then discards the draft, whose
+	// gains would otherwise count as those of the denial.
+	if x.byName() {
+		if c := p.execute(strings.Fields(deny + " --dry-run")...); len(c.Obstacles) > 0 && len(c.Edits) == 0 {
+			p.note("  # the draft is discarded")
+			replaceDir(filepath.Join(p.dir, folderName), former)
+		}
+	}
+	p.run(strings.Fields(deny), false)
+}
+
+// replaceDir makes a directory a copy of another.
+func replaceDir(dir, source string) {
+	must(os.RemoveAll(dir))
+	must(os.CopyFS(dir, os.DirFS(source)))
 }
 
 // deletions returns the printed commands that delete the policies which a command has removed from the files.
