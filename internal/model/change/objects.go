@@ -82,3 +82,21 @@ func (p *Plan) modeEdits() (out []api.ModeEdit) {
 	}
 	return out
 }
+
+// effectiveModeEdits returns the edits of those Namespaces in which a mode changes. A preview does not show the others,
+// such as all under the emergency switch. It therefore stays valid when the daemon receives an earlier edit of that kind.
+func (p *Plan) effectiveModeEdits() (out []api.ModeEdit) {
+	if len(p.Relabeled) == 0 {
+		return nil
+	}
+	affected := map[string]bool{}
+	for _, e := range state.ModeEffects(p.ModesBefore, p.Modes) {
+		affected[e.Subject.Namespace] = true
+	}
+	for _, e := range p.modeEdits() {
+		if affected[e.Namespace] {
+			out = append(out, e)
+		}
+	}
+	return out
+}

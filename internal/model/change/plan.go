@@ -99,7 +99,7 @@ func (p *Plan) Token(effects []string) string {
 	for _, x := range p.Diff {
 		policies = append(policies, [3]string{x.String(), textOf(x.Before), textOf(x.After)})
 	}
-	content := []any{policies, state.DiffModes(p.ModesBefore, p.Modes), p.modeEdits(), effects}
+	content := []any{policies, state.DiffModes(p.ModesBefore, p.Modes), p.effectiveModeEdits(), effects}
 	h := sha256.New()
 	_ = json.NewEncoder(h).Encode(content) // strings and numbers always encode
 	return hex.EncodeToString(h.Sum(nil)[:16])

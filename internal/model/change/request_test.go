@@ -1,6 +1,7 @@
 package change
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -173,6 +174,25 @@ func TestTokenCoversTextModesAndEffects(t *testing.T) {
 	for name, other := range map[string]string{"text": token(91, "alert"), "mode": token(90, "enforce"), "effect": token(90, "alert", "x")} {
 		if !api.HasCode(CheckToken(shown, other), api.Conflict) {
 			t.Errorf("the token is valid with another %s", name)
+		}
+	}
+}
+
+// A daemon may receive the label of one command between the preview and the write of the next.
+func TestTokenCoversOnlyLabelsWithAnEffect(t *testing.T) {
+	token := func(before map[string]policy.Mode, after string) string {
+		s := shop(t)
+		s.Modes = s.Modes.WithLabels("shop", before)
+		p := New(s, now)
+		if err := errors.Join(p.SetLabels("shop", map[string]string{"": after}, &Options{}), p.Finish()); err != nil {
+			t.Fatal(err)
+		}
+		return p.Token(nil)
+	}
+	for mode, wantValid := range map[policy.Mode]bool{policy.Learn: true, policy.Enforce: false} { // the default is learn
+		err := CheckToken(token(nil, mode.String()), token(map[string]policy.Mode{"": mode}, mode.String()))
+		if (err == nil) != wantValid {
+			t.Errorf("after the label %s arrived: got %v, want a valid token: %t", mode, err, wantValid)
 		}
 	}
 }
