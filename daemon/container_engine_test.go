@@ -3,17 +3,16 @@ package daemon
 import (
 	"fmt"
 	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/bulkhead-firewall/bulkhead/alert"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/dockertest"
 )
 
 // TestEngineWithoutCNI verifies that interfaces are discovered if an ADD names none, as with Podman's hook. A later one
@@ -50,30 +49,9 @@ func TestEngineWithoutCNI(t *testing.T) {
 func TestSilentEngine(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	socket := filepath.Join(t.TempDir(), "docker.sock")
-	l, err := net.Listen("unix", socket)
-	n.must(err)
-	var answered atomic.Bool
-	var addrs atomic.Value // of the container, as JSON; unset: the engine has no time
-	engine := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		answer, _ := addrs.Load().(string)
-		switch {
-		case answer == "":
-			http.Error(w, "no time", http.StatusInternalServerError)
-		case r.URL.Path == "/events":
-			w.(http.Flusher).Flush()
-			<-r.Context().Done()
-		case r.URL.Path == "/containers/json":
-			fmt.Fprint(w, "[]")
-		default:
-			fmt.Fprintf(w, `{"NetworkSettings":{"Networks":{%s}}}`, answer)
-			answered.Store(true)
-		}
-	})}
-	t.Cleanup(func() { _ = engine.Close() })
-	go func() { _ = engine.Serve(l) }()
-
-	d := n.start("defaultMode: enforce\npodman: \"\"\ndocker: " + socket)
+	engine, socket := n.engine("docker")
+	engine.SetBusy(true)
+	d := n.start("defaultMode: enforce", `podman: ""`, socket)
 	web := n.pod("web-1")
 	web.wire("eth1", "veth921", mustAddr("10.88.9.1"), mustAddr("fd00:88::901"))
 	req := web.request("ADD")
@@ -90,10 +68,12 @@ func TestSilentEngine(t *testing.T) {
 	n.in(n.name, "ip", "link", "del", "veth921")
 	n.soon("the address of a network that was disconnected is gone", func() bool { return !has("10.88.9.1") })
 
-	addrs.Store(fmt.Sprintf(`"a":{"IPAddress":%q}`, web.v4))
+	networks := dockertest.Object{"a": dockertest.Object{"IPAddress": web.v4}}
+	engine.Set(web.id, dockertest.Object{"NetworkSettings": dockertest.Object{"Networks": networks}})
+	engine.SetBusy(false)
 	n.namespace(n.name + "-away")
 	n.in(n.name, "ip", "-n", web.nsName, "link", "set", "eth0", "netns", n.name+"-away")
-	n.soon("the engine is asked", answered.Load)
+	n.soon("the engine is asked", func() bool { return answered(engine) > 0 })
 	n.soon("status says no more that Docker is not followed", func() bool {
 		st, err := d.client.Status(ctx)
 		n.must(err)

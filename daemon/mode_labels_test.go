@@ -40,8 +40,9 @@ func TestLabelDoesNotRelaxMode(t *testing.T) {
 func TestUnidentifiedContainer(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	podman := &events{busy: true}
-	config := []string{"podman: " + podman.listen(n), "onDeny: Reject", `containerd: ""`}
+	podman, socket := n.engine("podman")
+	podman.SetBusy(true)
+	config := []string{socket, "onDeny: Reject", `containerd: ""`}
 	d := n.start(config...)
 	cart, web, late := n.pod("cart-1"), n.pod("web-1"), n.pod("late-1")
 	d.add(cart)
@@ -65,9 +66,7 @@ func TestUnidentifiedContainer(t *testing.T) {
 	d = n.start(config...)
 	wantIsolated("after a restart of the daemon")
 
-	podman.mu.Lock()
-	podman.busy = false
-	podman.mu.Unlock()
+	podman.SetBusy(false)
 	eventually(t, "the isolation ends", func() error { return late.reaches(web.v4, 8080) })
 	if w, err := d.workload(late.id); err != nil || w.Labels["app"] != "runtime" {
 		t.Errorf("%+v, %v", w, err)

@@ -2,67 +2,33 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net"
-	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/bulkhead-firewall/bulkhead/api"
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/dockertest"
 )
 
-// events is a socket that answers as Podman's event log does: every container was created with
-// app=runtime. It lists no containers. Real runtimes are in test/runtime.
-type events struct {
-	mu       sync.Mutex
-	busy     bool // answers with errors
-	answered int
-	asked    []string
-}
-
-func (e *events) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if strings.HasSuffix(r.URL.Path, "/containers/json") {
-		fmt.Fprint(w, "[]")
-		return
-	}
-	if !strings.HasSuffix(r.URL.Path, "/events") {
-		http.NotFound(w, r)
-		return
-	}
-	_, rest, _ := strings.Cut(r.URL.Query().Get("filters"), `"container":["`)
-	id, _, _ := strings.Cut(rest, `"`)
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.asked = append(e.asked, id)
-	if e.busy {
-		http.Error(w, "busy", http.StatusInternalServerError)
-		return
-	}
-	e.answered++
-	fmt.Fprintf(w, `{"Type":"container","Action":"create","Actor":{"ID":%q,"Attributes":{"app":"runtime","name":"of-podman"}}}`, id)
-}
-
-func (e *events) count() int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return len(e.asked)
-}
-
-func (e *events) listen(n *node) string {
+// engine imitates "docker" or "podman", and returns the line of configuration that names its socket. According to its event
+// log, every container was created with app=runtime.
+func (n *node) engine(name string) (e *dockertest.Engine, config string) {
 	n.t.Helper()
-	socket := filepath.Join(n.dir, "podman.sock")
-	l, err := net.Listen("unix", socket)
+	socket := filepath.Join(n.dir, name+".sock")
+	e, err := dockertest.Serve(socket)
 	n.must(err)
-	s := &http.Server{Handler: e}
-	done := make(chan error)
-	go func() { done <- s.Serve(l) }()
-	n.t.Cleanup(func() { s.Close(); <-done })
-	return socket
+	n.t.Cleanup(e.Close)
+	e.SetCreated(map[string]string{"app": "runtime", "name": "of-podman"})
+	return e, name + ": " + socket
+}
+
+// answered counts the requests about containers that an engine has answered.
+func answered(e *dockertest.Engine) int {
+	return len(slices.DeleteFunc(e.Requests(), func(r dockertest.Request) bool { return !r.Answered }))
 }
 
 func (p *process) workload(id string) (api.Workload, error) {
@@ -95,8 +61,7 @@ func (p *process) wantLabels(id, name, app string) {
 func TestRuntimeLabels(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	e := &events{}
-	config := "podman: " + e.listen(n)
+	e, config := n.engine("podman")
 	list := func(names ...string) {
 		var docs []string
 		for _, name := range names {
@@ -121,8 +86,8 @@ func TestRuntimeLabels(t *testing.T) {
 	p.wantLabels(listed.id, "listed-1", "inventory")
 	p.wantLabels(other.id, "other-1", "runtime") // CNI_ARGS' name goes before Podman's
 	p.wantLabels(nameless.id, "of-podman", "runtime")
-	if e.count() != 2 {
-		t.Errorf("the runtime was asked for %v, want other and nameless once", e.asked)
+	if len(e.Requests()) != 2 {
+		t.Errorf("the runtime was asked for %v, want other and nameless once", e.Requests())
 	}
 	list("listed-1", "told-1", "other-1")
 	p.wantLabels(other.id, "other-1", "inventory")
@@ -133,8 +98,8 @@ func TestRuntimeLabels(t *testing.T) {
 	p = n.start(config)
 	p.wantLabels(other.id, "other-1", "runtime")
 	p.wantLabels(nameless.id, "of-podman", "runtime")
-	if e.count() != 2 {
-		t.Errorf("the next daemon asked again: %v", e.asked)
+	if len(e.Requests()) != 2 {
+		t.Errorf("the next daemon asked again: %v", e.Requests())
 	}
 }
 
@@ -143,8 +108,9 @@ func TestRuntimeLabels(t *testing.T) {
 func TestLateLabels(t *testing.T) {
 	t.Parallel()
 	n := newNode(t)
-	e := &events{busy: true}
-	p := n.start("podman: " + e.listen(n))
+	e, config := n.engine("podman")
+	e.SetBusy(true)
+	p := n.start(config)
 	x := n.pod("late-1")
 	req := x.request("ADD")
 	req.Labels = nil
@@ -154,18 +120,14 @@ func TestLateLabels(t *testing.T) {
 		t.Errorf("before the runtime answers: %+v, %v", w, err)
 	}
 	eventually(t, "it is asked again", func() error {
-		if e.count() < 2 {
-			return errors.New("it is not")
+		if len(e.Requests()) < 2 {
+			return fmt.Errorf("got the requests %v", e.Requests())
 		}
 		return nil
 	})
-	e.mu.Lock()
-	e.busy = false
-	e.mu.Unlock()
+	e.SetBusy(false)
 	p.wantLabels(x.id, "late-1", "runtime")
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.answered != 1 {
-		t.Errorf("%d answers, want 1", e.answered)
+	if got := answered(e); got != 1 {
+		t.Errorf("%d answers, want 1", got)
 	}
 }

@@ -1,24 +1,23 @@
 package story
 
 import (
-	"encoding/json"
 	"fmt"
-	"maps"
-	"net"
-	"net/http"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/testkit/dockertest"
 )
 
 // imitatedDocker runs Compose projects. It serves Docker's API, and makes the request of the wrapper of runc.
 type imitatedDocker struct {
 	w   *world
-	api *dockerAPI
+	api *dockertest.Engine
 }
 
 func newImitatedDocker(w *world) engine {
-	return &imitatedDocker{w, serveDockerAPI(w.dir + "/docker.sock")}
+	api, err := dockertest.Serve(w.dir + "/docker.sock")
+	must(err)
+	return &imitatedDocker{w, api}
 }
 
 func (d *imitatedDocker) prepare() { d.w.hosts[0].config["docker"] = d.w.dir + "/docker.sock" }
@@ -77,7 +76,7 @@ func (d *imitatedDocker) start(p *pod) error {
 			return err
 		}
 	}
-	d.api.set(p.id, container)
+	d.api.Set(p.id, container)
 	return nil
 }
 
@@ -85,7 +84,7 @@ func (d *imitatedDocker) stop(p *pod) {
 	if p.service.shares == nil {
 		unwirePod(p)
 	}
-	d.api.set(p.id, nil)
+	d.api.Set(p.id, nil)
 }
 
 // settle waits until the daemon has the events of the containers that share a network. They pass no other way.
@@ -101,86 +100,4 @@ func (d *imitatedDocker) settle() {
 		})
 	}
 }
-func (d *imitatedDocker) close() { d.api.server.Close() }
-
-// dockerAPI serves the part of Docker's API that the daemon reads.
-type dockerAPI struct {
-	server *http.Server
-
-	mu         sync.Mutex
-	containers map[string]object
-	events     []object
-	changed    chan struct{} // closed and replaced with each event
-}
-
-func serveDockerAPI(socket string) *dockerAPI {
-	api := &dockerAPI{containers: map[string]object{}, changed: make(chan struct{})}
-	mux := http.NewServeMux()
-	mux.HandleFunc("/containers/json", api.list)
-	mux.HandleFunc("/containers/{id}/json", api.inspect)
-	mux.HandleFunc("/events", api.follow)
-
-	l, err := net.Listen("unix", socket)
-	must(err)
-	api.server = &http.Server{Handler: mux}
-	go func() { _ = api.server.Serve(l) }() // until it is closed
-	return api
-}
-
-// set adds a running container, or removes it if that is nil.
-func (api *dockerAPI) set(id string, container object) {
-	api.mu.Lock()
-	defer api.mu.Unlock()
-
-	action := "start"
-	api.containers[id] = container
-	if container == nil {
-		action = "die"
-		delete(api.containers, id)
-	}
-	api.events = append(api.events, object{"Type": "container", "Action": action, "Actor": object{"ID": id}})
-	close(api.changed)
-	api.changed = make(chan struct{})
-}
-
-func (api *dockerAPI) list(w http.ResponseWriter, _ *http.Request) {
-	api.mu.Lock()
-	defer api.mu.Unlock()
-
-	list := []object{}
-	for _, id := range slices.Sorted(maps.Keys(api.containers)) {
-		list = append(list, object{"Id": id})
-	}
-	_ = json.NewEncoder(w).Encode(list) // the daemon may have ended
-}
-
-func (api *dockerAPI) inspect(w http.ResponseWriter, r *http.Request) {
-	api.mu.Lock()
-	defer api.mu.Unlock()
-
-	container := api.containers[r.PathValue("id")]
-	if container == nil {
-		w.WriteHeader(http.StatusNotFound)
-	}
-	_ = json.NewEncoder(w).Encode(container)
-}
-
-func (api *dockerAPI) follow(w http.ResponseWriter, r *http.Request) {
-	for sent := -1; ; {
-		api.mu.Lock()
-		events, changed := api.events, api.changed
-		api.mu.Unlock()
-
-		for ; sent >= 0 && sent < len(events); sent++ {
-			_ = json.NewEncoder(w).Encode(events[sent])
-		}
-		sent = len(events)
-		_ = http.NewResponseController(w).Flush()
-
-		select {
-		case <-changed:
-		case <-r.Context().Done():
-			return
-		}
-	}
-}
+func (d *imitatedDocker) close() { d.api.Close() }

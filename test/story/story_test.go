@@ -74,7 +74,7 @@ func TestImportsNothingThatDecides(t *testing.T) {
 		t.Fatal(err)
 	}
 	allowed := []string{
-		"internal/kernel/netns", "internal/lab/bpfpath", "internal/testkit/podexec",
+		"internal/kernel/netns", "internal/lab/bpfpath", "internal/testkit/dockertest", "internal/testkit/podexec",
 		"identity", // it has the protocols of bpfpath
 	}
 	for _, path := range p.Imports {
