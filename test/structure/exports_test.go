@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-const exportsFile = "testdata/exports.txt"
+const exportsFile = "test/structure/testdata/exports.txt"
 
 // TestExportsReference freezes the package-level names of the public packages. Once released, a name must stay.
 func TestExportsReference(t *testing.T) {

@@ -30,7 +30,7 @@ func TestPackageReference(t *testing.T) {
 			page += fmt.Sprintf("| `%s` | %s | %s |\n", rule.name, contents(all, rule.name), listOrNone(rule.uses))
 		}
 	}
-	manual.Generated(t, "docs/contributing/packages.md", "go test . -run TestPackageReference -update", page, *update)
+	manual.Generated(t, "docs/contributing/packages.md", "go test ./test/structure -run TestPackageReference -update", page, *update)
 }
 
 func listOrNone(names []string) string {

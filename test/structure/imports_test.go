@@ -3,13 +3,13 @@
 package structure
 
 import (
+	"bytes"
 	"encoding/json"
-	"errors"
-	"io"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 )
 
@@ -38,7 +38,7 @@ func with(base []string, more ...string) []string { return slices.Concat(base, m
 var groups = []group{
 	{"The model", []layerRule{
 		{"internal/policytools", with(model, "policy/*", "api", "kube", "internal/model", "internal/portset", "internal/rules", "internal/directory")},
-		{"internal/model", with(model, "policy/*", "alert", "internal/policytools", "internal/rules",
+		{"internal/model", with(model, "policy/*", "alert", "internal/rules",
 			"api", "kube", "internal/portset", "internal/directory", "internal/servicegraph")},
 		{"internal/servicegraph", with(model, "alert")},
 		{"alert", with(model, "internal/aligned", "internal/directory")},
@@ -130,46 +130,34 @@ var only = map[string][]string{
 }
 
 type goPackage struct {
-	ImportPath   string
-	Dir          string
-	Doc          string
-	Name         string
-	Imports      []string
-	GoFiles      []string
-	TestGoFiles  []string
-	ForTest      string
-	XTestGoFiles []string
+	ImportPath string
+	Dir        string
+	Doc        string
+	Imports    []string
+	GoFiles    []string
 }
 
+// packages returns the packages of the module. Callers must not change them.
 func packages(t *testing.T) []goPackage {
 	t.Helper()
-	cmd := exec.Command("go", "list", "-json", "./...")
-	cmd.Stderr = os.Stderr
-	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	var all []goPackage
-	for dec := json.NewDecoder(out); ; {
-		var p goPackage
-		if err := dec.Decode(&p); errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			t.Fatal(err)
-		}
-		all = append(all, p)
-	}
-	if err := cmd.Wait(); err != nil {
-		t.Fatal(err)
-	}
-	if len(all) < 10 {
-		t.Fatalf("go list found %d packages; want all packages of the module", len(all))
+	all, err := listPackages()
+	if err != nil || len(all) < 10 {
+		t.Fatalf("go list found %d packages, with error %v; want all packages of the module", len(all), err)
 	}
 	return all
 }
+
+var listPackages = sync.OnceValues(func() (all []goPackage, err error) {
+	cmd := exec.Command("go", "list", "-json=ImportPath,Dir,Doc,Imports,GoFiles", "./...")
+	cmd.Stderr = os.Stderr
+	out, err := cmd.Output()
+	for dec := json.NewDecoder(bytes.NewReader(out)); err == nil && dec.More(); {
+		var p goPackage
+		err = dec.Decode(&p)
+		all = append(all, p)
+	}
+	return all, err
+})
 
 func layer(path string) string {
 	rest, ok := strings.CutPrefix(path, module+"/")

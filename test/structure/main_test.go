@@ -1,0 +1,15 @@
+package structure
+
+import (
+	"log"
+	"os"
+	"testing"
+)
+
+// TestMain runs the tests in the root of the repository, to which all of their paths are relative.
+func TestMain(m *testing.M) {
+	if err := os.Chdir("../.."); err != nil {
+		log.Fatal(err)
+	}
+	m.Run()
+}
