@@ -21,6 +21,8 @@ type PatchRequest struct {
 
 	// Ahead writes the rules for Calls also at the ends that no policy isolates yet, for a caller that is about to do so.
 	Ahead bool `json:"ahead,omitempty"`
+	// Future takes an unknown service in Calls for one that will be deployed under that name.
+	Future bool `json:"future,omitempty"`
 
 	Accepted  []string     `json:"accepted,omitempty"`  // services that get rules for the connections that a review accepted, and for their upstreams
 	Routes    []Connection `json:"routes,omitempty"`    // calls of routes, as [Routes] names them
@@ -62,6 +64,7 @@ type Patch struct {
 
 	Obstacles []string `json:"obstacles,omitempty"` // why the edits achieve only a part of the intent, or none of it
 	Notes     []string `json:"notes,omitempty"`
+	Pending   []string `json:"pending,omitempty"`  // those of Notes that say why a recorded decision does not decide its call yet
 	Commands  []string `json:"commands,omitempty"` // that the obstacles and notes suggest
 
 	Services []string     `json:"services,omitempty"` // at the ends of the calls

@@ -150,6 +150,8 @@ type Preview struct {
 
 	Findings []LintFinding `json:"findings,omitempty"` // the warnings that come from lint
 
+	Consequences []Consequence `json:"consequences,omitempty"` // absent if the daemon is v0.7.0 or older
+
 	Effect *Effect `json:"effect,omitempty"` // on all permissions, whether observed or not
 
 	Incomplete []string `json:"incomplete,omitempty"` // why connections may be missing from this preview

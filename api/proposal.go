@@ -83,6 +83,7 @@ type Question struct {
 	Text      string       `json:"text"`
 	Evidence  []Connection `json:"evidence,omitempty"`
 	Choices   []Choice     `json:"choices"`
+	Networks  bool         `json:"networks,omitempty"` // CIDRs that are joined by "+" are an answer too
 	Required  bool         `json:"required,omitempty"` // no choice is a safe default
 	Answer    string       `json:"answer,omitempty"`   // the choice of the request or of an active policy
 	Assumed   string       `json:"assumed,omitempty"`  // the choice that applies without an answer, because the evidence is clear

@@ -41,6 +41,8 @@ type HeldEdge struct {
 	DeniedBy []string `json:"deniedBy,omitempty"`
 	// Rule names the Deny rule that denies it, if one does.
 	Rule string `json:"rule,omitempty"`
+	// Addresses are the outside clients that policy denies, if Client also stands for others that it allows.
+	Addresses []string `json:"addresses,omitempty"`
 	// Futile is set for a denial that no rule would turn into a connection: nothing listens on the port, or the
 	// address belonged to a pod that has ended.
 	Futile bool `json:"futile,omitempty"`

@@ -1,0 +1,26 @@
+package api
+
+// Consequence is one result of a change that its author may not have intended.
+type Consequence struct {
+	Kind      string `json:"kind"`                // one of the Consequence constants
+	Service   string `json:"service,omitempty"`   // the running or recent service that it concerns, unless it has a Call
+	Direction string `json:"direction,omitempty"` // of a change in isolation: ingress or egress
+	Call      *Edge  `json:"call,omitempty"`
+	Cause     string `json:"cause,omitempty"` // the policy, rule, mode or node that leads to it
+
+	// Latent means that it decides no packet yet, because of the modes. A broken call, for example, only raises alerts.
+	Latent bool `json:"latent,omitempty"`
+}
+
+// The kinds of a [Consequence].
+const (
+	ConsequenceBreaks           = "breaks"            // an observed call is denied
+	ConsequenceLiftsDenial      = "lifts-denial"      // policy allows a call that a user has denied
+	ConsequenceIncomplete       = "incomplete"        // calls that are missing from the preview may be denied
+	ConsequenceEnforces         = "enforces"          // a service enters mode enforce
+	ConsequenceEndsEnforcement  = "ends-enforcement"  // a service leaves mode enforce
+	ConsequenceIsolates         = "isolates"          // a direction of a service gets its first isolating policy
+	ConsequenceEndsIsolation    = "ends-isolation"    // it loses its last one
+	ConsequenceRestrictsLookups = "restricts-lookups" // a service may look up only listed names
+	ConsequenceOpensLookups     = "opens-lookups"     // it loses its last list
+)
