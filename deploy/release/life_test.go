@@ -183,10 +183,12 @@ func load(t *testing.T, built, version string) (chart string) {
 	return chart
 }
 
-// onNode prints what an installation may leave on a node and in its pods' namespaces.
+// onNode prints what an installation may leave on a node and in its pods' namespaces. A node also sees this machine's
+// /var/tmp, which no pod mounts, and in which a benchmark may keep a daemon's files meanwhile.
 const onNode = `
 		cat /etc/cni/net.d/*
-		find /etc /opt /run /var \( -name '*bulkhead*' -o -path '*bulkhead*' \) ! -type d ! -path '*/containerd/*' ! -path '*/containers/*' ! -path '/var/log/pods/*' 2>/dev/null
+		find /etc /opt /run /var \( -name '*bulkhead*' -o -path '*bulkhead*' \) ! -type d ! -path '*/containerd/*' ! -path '*/containers/*' \
+			! -path '/var/log/pods/*' ! -path '/var/tmp/*' 2>/dev/null
 		nft list tables | grep bulkhead
 		ip -o link | grep bulkhead
 		for n in /run/netns/*; do nsenter --net=$n nft list tables 2>/dev/null | grep bulkhead; done

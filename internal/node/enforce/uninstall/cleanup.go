@@ -23,8 +23,9 @@ import (
 	"github.com/bulkhead-firewall/bulkhead/kube/live"
 )
 
-// daemonEnd limits how long cleanup waits for the daemon, which is terminated at the same time.
-const daemonEnd = 30 * time.Second
+// daemonEnd limits how long cleanup waits for the daemon, which is terminated at about the same time. It is well above
+// the 30 seconds after which the kubelet kills a daemon that hangs, and leaves time to clean up within the holder's 60.
+const daemonEnd = 45 * time.Second
 
 // cleanupStart limits how long the first daemon on a node waits for the cleanup process.
 const cleanupStart = 30 * time.Second
