@@ -2,7 +2,6 @@ package flow
 
 import (
 	"cmp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,7 +91,15 @@ func (l *Earliest[T]) merge(o Earliest[T], limit int) {
 	l.More = l.More || o.More
 }
 
-func (l *Earliest[T]) sort() { slices.SortFunc(l.Items, compareSeen[T]) }
+// sort is an insertion sort, because only one item is out of order. The compiler would also instantiate slices.SortFunc
+// for each T in every package that uses an Edge.
+func (l *Earliest[T]) sort() {
+	for next := 1; next < len(l.Items); next++ {
+		for i := next; i > 0 && compareSeen(l.Items[i], l.Items[i-1]) < 0; i-- {
+			l.Items[i], l.Items[i-1] = l.Items[i-1], l.Items[i]
+		}
+	}
+}
 
 func compareSeen[T interface{ Compare(T) int }](a, b Seen[T]) int {
 	return cmp.Or(a.At.Compare(b.At), a.What.Compare(b.What))

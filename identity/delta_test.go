@@ -11,8 +11,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/google/btree"
 )
 
 // After any sequence of changes, an incrementally built view equals one that is built from scratch,
@@ -142,8 +140,8 @@ func dumpView(v *View) string {
 	for a, w := range v.Owned() {
 		out += fmt.Sprintln(a, w.ID)
 	}
-	for _, tree := range []*btree.BTreeG[workloadList]{v.spaces, v.labels, v.served} {
-		tree.Ascend(func(x workloadList) bool { out += fmt.Sprintln(x.listKey, ids(x.workloads())); return true })
+	for _, lists := range []tree[workloadList]{v.spaces, v.labels, v.served} {
+		items(lists).Ascend(func(x workloadList) bool { out += fmt.Sprintln(x.listKey, ids(x.workloads())); return true })
 	}
 	out += fmt.Sprintln(ids(v.hostNetwork))
 	for _, k := range v.VIPKeys() {
@@ -151,7 +149,7 @@ func dumpView(v *View) string {
 			out += fmt.Sprintln(k, b.Workload.ID, b.Port, !b.Known() || b.Workload == v.Workload(b.Workload.ID))
 		}
 	}
-	v.fronts.Ascend(func(f front) bool { out += fmt.Sprintln(f); return true })
+	items(v.fronts).Ascend(func(f front) bool { out += fmt.Sprintln(f); return true })
 	return out
 }
 

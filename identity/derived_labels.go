@@ -107,6 +107,6 @@ func serviceListKey(value string) listKey { return listKey{" service", value} }
 
 // WithServiceLabel lists the workloads of all namespaces whose [ServiceLabel] has the value, sorted by ID.
 func (v *View) WithServiceLabel(value string) []*Workload {
-	x, _ := v.labels.Get(workloadList{listKey: serviceListKey(value)})
+	x, _ := items(v.labels).Get(workloadList{listKey: serviceListKey(value)})
 	return x.workloads()
 }

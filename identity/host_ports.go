@@ -5,8 +5,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-
-	"github.com/google/btree"
 )
 
 // HostPort is a port of a node that leads to a port of one of its workloads.
@@ -35,8 +33,8 @@ type hostPort struct {
 // allNodes is the tree key for the published ports of all nodes. It cannot collide with a node name.
 const allNodes = "\x00"
 
-func newHostPortTree() *btree.BTreeG[hostPort] {
-	return btree.NewG(degree, func(a, b hostPort) bool {
+func newHostPortTree() tree[hostPort] {
+	return newTree(func(a, b hostPort) bool {
 		order := cmp.Or(
 			strings.Compare(a.node, b.node),
 			cmp.Compare(a.Protocol, b.Protocol),
@@ -62,16 +60,16 @@ func (v *View) updateHostPorts(changes []Change) {
 		}
 	}
 	for _, c := range changes {
-		eachPort(c.Before, v.hostPorts.Delete)
-		eachPort(c.After, v.hostPorts.ReplaceOrInsert)
+		eachPort(c.Before, items(v.hostPorts).Delete)
+		eachPort(c.After, items(v.hostPorts).ReplaceOrInsert)
 	}
 }
 
 // eachHostPort visits the host ports of a node in order, starting at a protocol and port, until do returns false.
 func (v *View) eachHostPort(node string, protocol Protocol, port uint16, do func(hostPort) bool) {
-	if v.hostPorts.Len() > 0 {
+	if items(v.hostPorts).Len() > 0 {
 		from := hostPort{node, HostPort{Protocol: protocol, Port: port}, &Workload{}}
-		v.hostPorts.AscendGreaterOrEqual(from, func(x hostPort) bool { return x.node == node && do(x) })
+		items(v.hostPorts).AscendGreaterOrEqual(from, func(x hostPort) bool { return x.node == node && do(x) })
 	}
 }
 

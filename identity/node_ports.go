@@ -161,7 +161,7 @@ func (v *View) NodePortsAt(a netip.Addr) (out []VIPKey) {
 // PortHosts returns the sorted node addresses at which a client's egress may be evaluated against backends: the
 // addresses of the client's own node and of the nodes that publish ports.
 func (v *View) PortHosts(client *Workload) []netip.Addr {
-	if len(v.nodePorts.byPort) == 0 && v.hostPorts.Len() == 0 {
+	if len(v.nodePorts.byPort) == 0 && items(v.hostPorts).Len() == 0 {
 		return nil
 	}
 	out := slices.Clone(v.hosts[v.NodeNameOf(client)])

@@ -191,7 +191,7 @@ func (v *View) usedBlocks(node string, pods int) (out []netip.Prefix) {
 
 // podsIn counts the pods of a node that have an address in a block.
 func (v *View) podsIn(block netip.Prefix, node string) (n int) {
-	v.owners.AscendGreaterOrEqual(addrOwner{addr: block.Addr()}, func(x addrOwner) bool {
+	items(v.owners).AscendGreaterOrEqual(addrOwner{addr: block.Addr()}, func(x addrOwner) bool {
 		if !block.Contains(x.addr) {
 			return false
 		}

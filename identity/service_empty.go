@@ -29,14 +29,14 @@ type EmptyPort struct {
 // EmptyPort returns the description of a Service port if it has no ready backends, and nil
 // otherwise. key may also be its node port.
 func (v *View) EmptyPort(key VIPKey) *EmptyPort {
-	x, _ := v.empty.Get(emptyItem{key: v.servicePortOf(key)})
+	x, _ := items(v.empty).Get(emptyItem{key: v.servicePortOf(key)})
 	return x.port
 }
 
 // EmptyPorts iterates over all Service ports without ready backends, in order.
 func (v *View) EmptyPorts() iter.Seq[*EmptyPort] {
 	return func(yield func(*EmptyPort) bool) {
-		v.empty.Ascend(func(x emptyItem) bool { return yield(x.port) })
+		items(v.empty).Ascend(func(x emptyItem) bool { return yield(x.port) })
 	}
 }
 
@@ -60,16 +60,16 @@ type emptyItem struct {
 // that became or stopped being empty.
 func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*EmptyPort) {
 	for _, key := range keys {
-		if old, found := v.empty.Delete(emptyItem{key: key}); found {
+		if old, found := items(v.empty).Delete(emptyItem{key: key}); found {
 			changed = append(changed, old.port)
-			old.port.eachFormer(func(f front) { v.formerFronts.Delete(f) })
+			old.port.eachFormer(func(f front) { items(v.formerFronts).Delete(f) })
 		}
 		s, port := ix.serviceTable.owner(key)
 		former := v.formerBackends(before, key)
 		if len(former) > 0 && s != nil {
-			v.former.ReplaceOrInsert(portBackends{key, former})
+			items(v.former).ReplaceOrInsert(portBackends{key, former})
 		} else {
-			v.former.Delete(portBackends{key: key})
+			items(v.former).Delete(portBackends{key: key})
 		}
 		if s == nil || slices.ContainsFunc(v.serviceBackends(key), isReady) {
 			continue
@@ -82,8 +82,8 @@ func (ix *Index) trackEmptyLocked(v, before *View, keys []VIPKey) (changed []*Em
 			Remembered:      ix.registry.selectedBy(&s.KubeService),
 			NamespaceLabels: ix.namespaceLabels(s.Namespace, nil),
 		}
-		v.empty.ReplaceOrInsert(emptyItem{key, e})
-		e.eachFormer(func(f front) { v.formerFronts.ReplaceOrInsert(f) })
+		items(v.empty).ReplaceOrInsert(emptyItem{key, e})
+		e.eachFormer(func(f front) { items(v.formerFronts).ReplaceOrInsert(f) })
 		changed = append(changed, e)
 	}
 	return changed
@@ -96,7 +96,7 @@ func (v *View) formerBackends(before *View, key VIPKey) []Backend {
 	if before.ServiceAt(key) != v.ServiceAt(key) {
 		return nil // the address was assigned to another Service
 	}
-	x, _ := before.former.Get(portBackends{key: key})
+	x, _ := items(before.former).Get(portBackends{key: key})
 	former := x.backends
 	eachMissing(before.serviceBackends(key), v.serviceBackends(key), func(gone Backend) {
 		if !gone.Known() { // for an endpoint address, remember the pod that had it

@@ -22,7 +22,7 @@ func (u *serviceUpdate) replace(name Service, now []KubeService) {
 		u.table.remove(s)
 		u.note(s)
 	}
-	old, found := v.served.Delete(workloadList{listKey: listKey{name.Namespace, name.Name}})
+	old, found := items(v.served).Delete(workloadList{listKey: listKey{name.Namespace, name.Name}})
 	if found {
 		u.backends = append(u.backends, old.workloads()...)
 	}
@@ -107,14 +107,14 @@ func (u *serviceUpdate) updatePort(key VIPKey) {
 	s, port := u.table.owner(key)
 	if s == nil {
 		v.setBackends(key, nil)
-		v.fronts.Delete(front{key.Addr, key})
+		items(v.fronts).Delete(front{key.Addr, key})
 		return
 	}
 	if len(u.table.byAddr[key.Addr]) > 1 { // otherwise the address identifies the Service
 		v.portServices[key] = s.name()
 	}
 	v.setBackends(key, u.table.backends(&v.snapshot, s, servicePort{key, port}))
-	v.fronts.ReplaceOrInsert(front{key.Addr, key})
+	items(v.fronts).ReplaceOrInsert(front{key.Addr, key})
 }
 
 // updateName updates the entry of an address in VIPNames, and returns the address's ports.

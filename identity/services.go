@@ -67,7 +67,7 @@ func (t *serviceTable) backends(in *snapshot, s *service, port servicePort) []Ba
 	if len(s.Selector) == 0 {
 		return s.endpoints(port)
 	}
-	x, _ := in.served.Get(workloadList{listKey: listKey{s.Namespace, s.Name}})
+	x, _ := items(in.served).Get(workloadList{listKey: listKey{s.Namespace, s.Name}})
 	selected := x.workloads()
 	if len(t.byName[s.name()]) > 1 { // two Services with the same name share one list, so filter it
 		selected = slices.DeleteFunc(slices.Clone(selected), func(w *Workload) bool { return !s.Selects(w) })
@@ -77,14 +77,14 @@ func (t *serviceTable) backends(in *snapshot, s *service, port servicePort) []Ba
 
 // setBackends sets the backends of a port and reports whether they changed.
 func (p *snapshot) setBackends(key VIPKey, backends []Backend) bool {
-	old, _ := p.vips.Get(portBackends{key: key})
+	old, _ := items(p.vips).Get(portBackends{key: key})
 	if slices.Equal(old.backends, backends) {
 		return false
 	}
 	if len(backends) == 0 {
-		p.vips.Delete(old)
+		items(p.vips).Delete(old)
 	} else {
-		p.vips.ReplaceOrInsert(portBackends{key, backends})
+		items(p.vips).ReplaceOrInsert(portBackends{key, backends})
 	}
 	eachMissing(old.backends, backends, func(gone Backend) {
 		for _, a := range gone.Workload.Addrs {
@@ -92,14 +92,14 @@ func (p *snapshot) setBackends(key VIPKey, backends []Backend) bool {
 			// an address if they are host-network workloads on one node.
 			hasAddr := func(b Backend) bool { return slices.Contains(b.Workload.Addrs, a) }
 			if a != key.Addr && !slices.ContainsFunc(backends, hasAddr) {
-				p.fronts.Delete(front{a, key})
+				items(p.fronts).Delete(front{a, key})
 			}
 		}
 	})
 	eachMissing(backends, old.backends, func(added Backend) {
 		for _, a := range added.Workload.Addrs {
 			if a.Is4() == key.Addr.Is4() {
-				p.fronts.ReplaceOrInsert(front{a, key})
+				items(p.fronts).ReplaceOrInsert(front{a, key})
 			}
 		}
 	})

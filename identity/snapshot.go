@@ -3,8 +3,6 @@ package identity
 import (
 	"net/netip"
 	"slices"
-
-	"github.com/google/btree"
 )
 
 // degree is the degree of the B-trees. A change copies one node per level, and a node holds up to 2*degree items.
@@ -14,19 +12,19 @@ const degree = 16
 // a view, and shares all unchanged tree nodes with the next snapshot.
 type snapshot struct {
 	hostNetwork []*Workload // host-network workloads, sorted by ID
-	owners      *btree.BTreeG[addrOwner]
-	local       *btree.BTreeG[addrOwner]    // addresses that are valid only in a named network, by address and workload ID
-	shared      int                         // the number of entries in local that repeat the address of another entry
-	spaces      *btree.BTreeG[workloadList] // workloads by namespace
-	labels      *btree.BTreeG[workloadList] // workloads by label and value
-	served      *btree.BTreeG[workloadList] // the workloads that each Service selects, by namespace and name of the Service
-	vips        *btree.BTreeG[portBackends] // the workloads behind every port of every Service
-	fronts      *btree.BTreeG[front]        // the Service ports, by their own and their backends' addresses
-	former      *btree.BTreeG[portBackends] // the backends that have left each port
-	empty       *btree.BTreeG[emptyItem]    // the ports without ready backends
+	owners      tree[addrOwner]
+	local       tree[addrOwner]    // addresses that are valid only in a named network, by address and workload ID
+	shared      int                // the number of entries in local that repeat the address of another entry
+	spaces      tree[workloadList] // workloads by namespace
+	labels      tree[workloadList] // workloads by label and value
+	served      tree[workloadList] // the workloads that each Service selects, by namespace and name of the Service
+	vips        tree[portBackends] // the workloads behind every port of every Service
+	fronts      tree[front]        // the Service ports, by their own and their backends' addresses
+	former      tree[portBackends] // the backends that have left each port
+	empty       tree[emptyItem]    // the ports without ready backends
 
-	formerFronts *btree.BTreeG[front] // the empty ports, by the addresses of their former backends
-	hostPorts    *btree.BTreeG[hostPort]
+	formerFronts tree[front] // the empty ports, by the addresses of their former backends
+	hostPorts    tree[hostPort]
 }
 
 type addrOwner struct {
@@ -53,22 +51,22 @@ func newSnapshot() snapshot {
 		return a.value < b.value
 	}
 	return snapshot{
-		owners: btree.NewG(degree, func(a, b addrOwner) bool { return a.addr.Less(b.addr) }),
-		local: btree.NewG(degree, func(a, b addrOwner) bool {
+		owners: newTree(func(a, b addrOwner) bool { return a.addr.Less(b.addr) }),
+		local: newTree(func(a, b addrOwner) bool {
 			if c := a.addr.Compare(b.addr); c != 0 {
 				return c < 0
 			}
 			return a.workload.ID < b.workload.ID
 		}),
-		spaces: btree.NewG(degree, byListKey),
-		labels: btree.NewG(degree, byListKey),
-		served: btree.NewG(degree, byListKey),
-		vips:   btree.NewG(degree, func(a, b portBackends) bool { return compareVIPs(a.key, b.key) < 0 }),
-		former: btree.NewG(degree, func(a, b portBackends) bool { return compareVIPs(a.key, b.key) < 0 }),
-		empty:  btree.NewG(degree, func(a, b emptyItem) bool { return compareVIPs(a.key, b.key) < 0 }),
-		fronts: btree.NewG(degree, front.less),
+		spaces: newTree(byListKey),
+		labels: newTree(byListKey),
+		served: newTree(byListKey),
+		vips:   newTree(func(a, b portBackends) bool { return compareVIPs(a.key, b.key) < 0 }),
+		former: newTree(func(a, b portBackends) bool { return compareVIPs(a.key, b.key) < 0 }),
+		empty:  newTree(func(a, b emptyItem) bool { return compareVIPs(a.key, b.key) < 0 }),
+		fronts: newTree(front.less),
 
-		formerFronts: btree.NewG(degree, front.less),
+		formerFronts: newTree(front.less),
 		hostPorts:    newHostPortTree(),
 	}
 }
@@ -80,8 +78,8 @@ func (a front) less(b front) bool {
 	return compareVIPs(a.key, b.key) < 0
 }
 
-func eachFront(tree *btree.BTreeG[front], p netip.Prefix, do func(VIPKey)) {
-	tree.AscendGreaterOrEqual(front{addr: p.Masked().Addr()}, func(f front) bool {
+func eachFront(fronts tree[front], p netip.Prefix, do func(VIPKey)) {
+	items(fronts).AscendGreaterOrEqual(front{addr: p.Masked().Addr()}, func(f front) bool {
 		if !p.Contains(f.addr) {
 			return false
 		}
@@ -94,18 +92,18 @@ func eachFront(tree *btree.BTreeG[front], p netip.Prefix, do func(VIPKey)) {
 func (p snapshot) clone() snapshot {
 	return snapshot{
 		hostNetwork:  p.hostNetwork,
-		owners:       p.owners.Clone(),
-		local:        p.local.Clone(),
+		owners:       cloneTree(p.owners),
+		local:        cloneTree(p.local),
 		shared:       p.shared,
-		spaces:       p.spaces.Clone(),
-		labels:       p.labels.Clone(),
-		served:       p.served.Clone(),
-		vips:         p.vips.Clone(),
-		fronts:       p.fronts.Clone(),
-		former:       p.former.Clone(),
-		empty:        p.empty.Clone(),
-		formerFronts: p.formerFronts.Clone(),
-		hostPorts:    p.hostPorts.Clone(),
+		spaces:       cloneTree(p.spaces),
+		labels:       cloneTree(p.labels),
+		served:       cloneTree(p.served),
+		vips:         cloneTree(p.vips),
+		fronts:       cloneTree(p.fronts),
+		former:       cloneTree(p.former),
+		empty:        cloneTree(p.empty),
+		formerFronts: cloneTree(p.formerFronts),
+		hostPorts:    cloneTree(p.hostPorts),
 	}
 }
 
@@ -138,9 +136,9 @@ func (p *snapshot) updateOwners(changes []Change, count func(a netip.Addr, by in
 	for _, c := range changes {
 		before := c.Before.ownAddrs()
 		for _, a := range c.After.ownAddrs() {
-			p.owners.ReplaceOrInsert(addrOwner{a, c.After})
+			items(p.owners).ReplaceOrInsert(addrOwner{a, c.After})
 			if c.After.Networks[a] != "" {
-				_, replaced := p.local.ReplaceOrInsert(addrOwner{a, c.After})
+				_, replaced := items(p.local).ReplaceOrInsert(addrOwner{a, c.After})
 				if !replaced && len(p.sharing(a)) > 1 {
 					p.shared++
 				}
@@ -154,18 +152,18 @@ func (p *snapshot) updateOwners(changes []Change, count func(a netip.Addr, by in
 
 // disown releases an address. If another workload has the address in another network, that workload keeps it.
 func (p *snapshot) disown(a netip.Addr, w *Workload) {
-	_, deleted := p.local.Delete(addrOwner{a, w})
+	_, deleted := items(p.local).Delete(addrOwner{a, w})
 	if deleted && len(p.sharing(a)) > 0 {
 		p.shared--
-		p.owners.ReplaceOrInsert(addrOwner{a, p.sharing(a)[0]})
+		items(p.owners).ReplaceOrInsert(addrOwner{a, p.sharing(a)[0]})
 		return
 	}
-	p.owners.Delete(addrOwner{addr: a})
+	items(p.owners).Delete(addrOwner{addr: a})
 }
 
 // sharing returns the workloads that have the address a in different networks.
 func (p *snapshot) sharing(a netip.Addr) (out []*Workload) {
-	p.local.AscendGreaterOrEqual(addrOwner{a, &Workload{}}, func(x addrOwner) bool {
+	items(p.local).AscendGreaterOrEqual(addrOwner{a, &Workload{}}, func(x addrOwner) bool {
 		if x.addr == a {
 			out = append(out, x.workload)
 		}

@@ -76,7 +76,7 @@ func (v *View) Peer(addr netip.Addr) Peer {
 // Owner returns the workload that owns an address, or nil. The address must be [Normal]. Host-network workloads own
 // none.
 func (v *View) Owner(a netip.Addr) *Workload {
-	x, _ := v.owners.Get(addrOwner{addr: a})
+	x, _ := items(v.owners).Get(addrOwner{addr: a})
 	return x.workload
 }
 
@@ -139,7 +139,7 @@ func (v *View) PeerFor(subject *Workload, p Peer) Peer {
 // Owned iterates in order over all addresses that workloads own.
 func (v *View) Owned() iter.Seq2[netip.Addr, *Workload] {
 	return func(yield func(netip.Addr, *Workload) bool) {
-		v.owners.Ascend(func(x addrOwner) bool { return yield(x.addr, x.workload) })
+		items(v.owners).Ascend(func(x addrOwner) bool { return yield(x.addr, x.workload) })
 	}
 }
 
@@ -150,7 +150,7 @@ func (v *View) OwnedOutside(blocks []netip.Prefix) iter.Seq[netip.Addr] {
 		from := netip.Addr{} // the last address of the previous block, which is skipped
 		more := true
 		for _, block := range blocks {
-			v.owners.AscendRange(addrOwner{addr: from}, addrOwner{addr: block.Addr()}, func(x addrOwner) bool {
+			items(v.owners).AscendRange(addrOwner{addr: from}, addrOwner{addr: block.Addr()}, func(x addrOwner) bool {
 				if x.addr != from {
 					more = yield(x.addr)
 				}
@@ -161,19 +161,19 @@ func (v *View) OwnedOutside(blocks []netip.Prefix) iter.Seq[netip.Addr] {
 			}
 			from = netipx.PrefixLastIP(block)
 		}
-		v.owners.AscendGreaterOrEqual(addrOwner{addr: from}, func(x addrOwner) bool { return x.addr == from || yield(x.addr) })
+		items(v.owners).AscendGreaterOrEqual(addrOwner{addr: from}, func(x addrOwner) bool { return x.addr == from || yield(x.addr) })
 	}
 }
 
 // In lists the workloads of a Kubernetes namespace, sorted by ID.
 func (v *View) In(namespace string) []*Workload {
-	x, _ := v.spaces.Get(workloadList{listKey: listKey{name: namespace}})
+	x, _ := items(v.spaces).Get(workloadList{listKey: listKey{name: namespace}})
 	return x.workloads()
 }
 
 // Labelled lists the workloads of all namespaces that carry a label with that value, sorted by ID.
 func (v *View) Labelled(key, value string) []*Workload {
-	x, _ := v.labels.Get(workloadList{listKey: listKey{key, value}})
+	x, _ := items(v.labels).Get(workloadList{listKey: listKey{key, value}})
 	return x.workloads()
 }
 

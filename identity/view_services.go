@@ -41,7 +41,7 @@ func (v *View) Backends(key VIPKey) []Backend {
 }
 
 func (v *View) serviceBackends(key VIPKey) []Backend {
-	x, _ := v.vips.Get(portBackends{key: key})
+	x, _ := items(v.vips).Get(portBackends{key: key})
 	return x.backends
 }
 
@@ -95,7 +95,7 @@ func (v *View) Fronts(p netip.Prefix, do func(VIPKey)) { eachFront(v.fronts, p, 
 // Behind lists the running workloads that a Service selects, sorted by ID. It is nil if the Service is unknown or has
 // no selector.
 func (v *View) Behind(namespace, service string) []*Workload {
-	x, _ := v.served.Get(workloadList{listKey: listKey{namespace, service}})
+	x, _ := items(v.served).Get(workloadList{listKey: listKey{namespace, service}})
 	return x.workloads()
 }
 

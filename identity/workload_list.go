@@ -4,8 +4,6 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
-
-	"github.com/google/btree"
 )
 
 // workloadList lists the workloads that have one key, sorted by ID.
@@ -74,15 +72,15 @@ func (r listChanges) note(key listKey, half Change) {
 	r[key] = append(list, half)
 }
 
-func (r listChanges) apply(lists *btree.BTreeG[workloadList]) {
+func (r listChanges) apply(lists tree[workloadList]) {
 	for key, changes := range r {
-		list, _ := lists.Get(workloadList{listKey: key})
+		list, _ := items(lists).Get(workloadList{listKey: key})
 		list.listKey = key
 		list = list.with(changes)
 		if len(list.base) == 0 {
-			lists.Delete(list)
+			items(lists).Delete(list)
 		} else {
-			lists.ReplaceOrInsert(list)
+			items(lists).ReplaceOrInsert(list)
 		}
 	}
 }

@@ -38,7 +38,7 @@ func TestLongLabelList(t *testing.T) {
 			change(r.IntN([]int{8, pods}[r.IntN(2)]))
 		}
 		states = append(states, state{ix.View(), maps.Clone(names)})
-		if l, _ := ix.View().labels.Get(workloadList{listKey: listKey{"tier", "web"}}); l.pending != nil {
+		if l, _ := items(ix.View().labels).Get(workloadList{listKey: listKey{"tier", "web"}}); l.pending != nil {
 			deferred++
 		}
 		if r.IntN(20) > 0 && round < 280 {
