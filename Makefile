@@ -11,7 +11,7 @@ export GOFLAGS += -gcflags=all=-dwarf=false
 
 BIN        := $(CURDIR)/bin
 PROGRAMS   := bulkhead bulkheadd bulkhead-cni bulkhead-lab
-GOTESTSUM  := gotest.tools/gotestsum@v1.13.0
+export GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 STATICCHECK := honnef.co/go/tools/cmd/staticcheck@v0.7.0
 DEADCODE   := golang.org/x/tools/cmd/deadcode@v0.48.0
 EXHAUSTIVE := github.com/nishanths/exhaustive/cmd/exhaustive@v0.13.0
@@ -22,7 +22,7 @@ PREVIOUS   ?= 50c84dab
 PREVIOUS_BIN   = $(abspath $(or $(OLD_BIN),.cache/$(PREVIOUS)))
 BUILD_PREVIOUS = $(if $(OLD_BIN),,scripts/build-release.sh $(PREVIOUS) $(PREVIOUS_BIN))
 FUZZTIME   ?= 20s
-PKG        ?= ./firewall ./daemon ./test/... ./... # those that take long start first
+PKG        ?=
 BUDGET     ?= 10m
 SEED       ?=
 CHAINS     ?= bandwidth calico kata
@@ -31,7 +31,7 @@ export KUBE_BIN ?= $(CURDIR)/.cache/kube/bin
 .PHONY: help quick build tools web docs screenshots test test-system slow bench bench-policy bench-cluster bench-scale bench-kube e2e upgrade protect probe docker compose limits race nomad resolvers engines kernels eval daytwo timelapse attack lint demo cover fuzz netpol soak stories rollback age release clean
 
 # The targets for everyday work. `make help` lists them first, and all others as evaluations and upkeep.
-EVERYDAY := build quick test test-system lint docs web demo release clean
+EVERYDAY := build quick test race test-system lint docs web demo release clean
 
 help: ## this list
 	@awk -F ':.*## ' -v everyday='$(EVERYDAY)' '/^[a-z0-9-]+:.*## / && $$1 != "help" { text[$$1] = $$2; names[++n] = $$1 } \
@@ -40,7 +40,7 @@ help: ## this list
 	        print "\nEvaluations and upkeep:"; for (i = 1; i <= n; i++) if (names[i] in text) show(names[i]) }' $(MAKEFILE_LIST)
 
 # For the compiler: a sixth less work, for some more memory.
-build lint quick test test-system: export GOGC := 400
+build lint quick test race test-system: export GOGC := 400
 build: ## build the programs into bin/
 	@scripts/need.sh build
 	@mkdir -p $(BIN)
@@ -71,37 +71,44 @@ demo: ## a narrated demo on one machine; KEEP=1 leaves it running, KEEP=learn st
 	@$(MAKE) --no-print-directory -s tools
 	@KEEP=$(KEEP) $(BIN)/demo
 
-quick: ## vet and test the packages that changed, without root; BASE=COMMIT compares with that commit, PKG= names them
+quick: ## vet and test the packages that changed and their importers, without root; BASE=COMMIT compares with that commit, PKG= names them
 	@scripts/need.sh build
-	@BASE=$(BASE) scripts/quick.sh $(if $(filter file,$(origin PKG)),,$(PKG))
+	@BASE=$(BASE) scripts/quick.sh $(PKG)
 
-test test-system: export BULKHEAD_REQUIRE_ROOT := 1
-test test-system: export BULKHEAD_BIN := $(BIN)
-test test-system: export GOTESTSUM_FORMAT := pkgname-and-test-fails
-test: ## all tests but those of test-system, on the real kernel and container engines; PKG=./firewall/... (root)
-	@scripts/prepare-tests.sh $(BIN) $(PKG)
-	@export GORACE=atexit_sleep_ms=0; failed=; \
-	go run $(GOTESTSUM) --jsonfile .cache/test-norace.json --raw-command -- scripts/test.sh norace $(PKG) || failed=1; \
-	go run $(GOTESTSUM) --jsonfile .cache/test.json --raw-command -- scripts/test.sh race $(PKG) || failed=1; \
-	[ -z "$$failed" ]
-	@scripts/noskips.sh .cache/test-norace.json .cache/test.json
+test race test-system: export BULKHEAD_REQUIRE_ROOT := 1
+test race test-system: export BULKHEAD_BIN := $(BIN)
+# The packages of a target, unless PKG names others. The browser tests are a separate module.
+TESTED   = $(or $(PKG),$$(scripts/packages.sh $@))
+TEST_UI  = (cd test/ui && ../../scripts/test.sh ui ./...)
 
-test-system: ## the tests that need a Kubernetes cluster, a systemd host or a browser (root)
+test: ## every test once, on the real kernel, except those of test-system; PKG=./firewall/..., SHUFFLE=on (root)
+	@scripts/need.sh build
+	@scripts/prepare-tests.sh $(BIN) $(TESTED)
+	@$(if $(filter-out ./test/ui%,$(TESTED)),scripts/test.sh test $(filter-out ./test/ui%,$(TESTED)))
+	@$(if $(filter ./test/ui%,$(PKG)),$(TEST_UI))
+
+# The tests hardly run the largest dependencies, so the second build of those is not optimized.
+RARELY_RUN := k8s.io google.golang.org golang.org/x/text golang.org/x/tools \
+  $(addprefix github.com/,containerd gogo google/gnostic-models klauspost leodido miekg)
+race: ## the race detector on the packages that start goroutines; PKG= names others (root)
+	@scripts/need.sh race
+	@scripts/prepare-tests.sh $(BIN) $(TESTED)
+	@CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 scripts/test.sh race -race \
+	  $(foreach module,$(RARELY_RUN),'-gcflags=$(module)/...=-N -l -dwarf=false') $(TESTED)
+
+test-system: ## the tests that need a container engine, a Kubernetes cluster, a systemd host or a browser (root)
 	@scripts/need.sh test-system
 	@$(MAKE) --no-print-directory -s tools
-	@mkdir -p .cache
 	@failed=; \
-	go run $(GOTESTSUM) --jsonfile .cache/test-ui.json --raw-command -- scripts/test.sh norace ./test/ui || failed=1; \
-	go run $(GOTESTSUM) --jsonfile .cache/test-cluster.json --raw-command --ignore-non-json-output-lines -- \
-	  sh -c 'test/kube/chart.sh -json 2>&1' || failed=1; \
-	go run $(GOTESTSUM) --jsonfile .cache/test-stories.json --raw-command -- \
-	  go test -json -count=1 -timeout 25m -tags grpcnotrace,stories ./test/story -run TestSlowStories || failed=1; \
+	scripts/report.sh cluster sh -c 'test/kube/chart.sh -json 2>&1' || failed=1; \
+	scripts/test.sh stories -tags grpcnotrace,stories ./test/story -run TestSlowStories || failed=1; \
+	scripts/test.sh engines $$(scripts/packages.sh engines) || failed=1; \
+	$(TEST_UI) || failed=1; \
 	[ -z "$$failed" ]
-	@scripts/noskips.sh .cache/test-ui.json .cache/test-cluster.json .cache/test-stories.json
 
 slow: ## the slowest tests of the last `make test`
 	@scripts/need.sh build
-	@cat .cache/test-norace.json .cache/test.json | go run $(GOTESTSUM) tool slowest --threshold 3s
+	@go run $(GOTESTSUM) tool slowest --jsonfile .cache/test.json --threshold 3s
 
 # The folder is named by the commit, so that a branch as the baseline is built again when it moves.
 BASELINE_BIN   = .cache/$(shell git rev-parse --short=7 '$(BASELINE)^{commit}' 2>/dev/null)
@@ -196,13 +203,9 @@ limits: ## memory and CPU time of the commands for input just within the limits,
 	@scripts/need.sh build
 	go test ./cmd/bulkhead -run 'TestInputLimits$$' -count=1 -timeout 0 -v -at-limits
 
-race: ## the race detector on internal/model and internal/rules, which `make test` runs without it
-	@scripts/need.sh test
-	CGO_ENABLED=1 go test -race -count=1 -timeout 30m ./internal/model/... ./internal/rules/...
-
 nomad: export PATH := $(PATH):$(CURDIR)/.cache/nomad/bin
 nomad: ## allocations of a real Nomad agent: the one in PATH, or conda-forge's if micromamba is installed (root)
-	@scripts/need.sh test
+	@scripts/need.sh engines
 	@command -v nomad >/dev/null || micromamba create -y -q -p $(CURDIR)/.cache/nomad -c conda-forge nomad || \
 	  { echo "nomad: not found, and Debian has no package; put it in PATH, or install micromamba"; exit 1; }
 	@$(MAKE) --no-print-directory -s tools
@@ -255,7 +258,7 @@ lint: ## gofmt, go.mod, vet, staticcheck, incomplete switches, functions that no
 	@! grep -vE '/(deprecated|config_names|aliases)\.go:' .cache/dead.txt || { echo "nothing calls these: remove them, or move what programs outside may call to deprecated.go"; exit 1; }
 
 cover: ## coverage of all packages as coverage.html (root)
-	@scripts/need.sh test
+	@scripts/need.sh engines
 	@$(MAKE) --no-print-directory -s tools
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) go test -count=1 -p 2 -coverpkg=./... -coverprofile=coverage.out ./... >/dev/null
 	go tool cover -html=coverage.out -o coverage.html
@@ -275,7 +278,7 @@ netpol: ## random policies, kernel against evaluator, for BUDGET (10m); SEED=N r
 	  go test ./test/netpol -run 'TestEvaluator|TestKernel|TestRandom' -count=1 -timeout 0 -v | grep -vE '^ *(=== |--- PASS)'
 
 stories: ## generated stories against ten laws, for BUDGET (10m); SEED=N is the first seed, and with BUDGET=0 the only one; STORY=FILE plays a file; PLATFORMS=compose,cni (root)
-	@scripts/need.sh test
+	@scripts/need.sh engines
 	@$(MAKE) --no-print-directory -s build
 	@test/kube/programs.sh $(KUBE_BIN)
 	BULKHEAD_REQUIRE_ROOT=1 BULKHEAD_BIN=$(BIN) BULKHEAD_SEED=$(or $(SEED),new) go test -tags grpcnotrace,stories ./test/story -run TestExplore \

@@ -1,7 +1,7 @@
 #!/bin/sh
 # need.sh checks the prerequisites of a make target. As root with apt-get it installs the missing Debian or Ubuntu
 # packages; otherwise it lists them.
-# usage: need.sh build | lint | web | kernel-tests | test | test-system | demo | bench | daytwo | e2e | kernels | resolvers
+# usage: need.sh build | lint | web | test | race | engines | test-system | demo | bench | daytwo | e2e | kernels | resolvers
 set -eu
 want=1.25
 
@@ -47,7 +47,7 @@ if [ "$1" = web ]; then
 fi
 
 target=$1
-[ "$target" != kernel-tests ] || target='test'
+[ "$target" != engines ] || target=test-system
 [ "$(id -u)" = 0 ] || die "make $target: needs root (network namespaces, nftables); run: sudo make $target"
 [ "$(uname -s)" = Linux ] || die "make $target: needs Linux; this is $(uname -s)"
 
@@ -60,14 +60,16 @@ need nsenter util-linux
 [ -d /proc/sys/net/bridge ] || need modprobe kmod # for br_netfilter
 # Each group of tests needs the packages of the smaller ones.
 case $1 in
-  test-system) groups="test-system test kernel-tests" ;;
-  test) groups="test kernel-tests" ;;
+  test-system) groups="test-system engines test" ;;
+  engines | race) groups="$1 test" ;;
   *) groups=$1 ;;
 esac
 wanted() { for name; do case " $groups " in *" $name "*) return ;; esac; done; return 1; }
 
-if wanted kernel-tests daytwo; then
+if wanted test daytwo; then
   need curl curl
+fi
+if wanted engines daytwo; then
   need redis-server redis-server
 fi
 if wanted daytwo; then
@@ -110,15 +112,15 @@ if wanted kernels; then
   need systemctl systemd
   [ -e /usr/share/keyrings/debian-archive-keyring.gpg ] || packages="$packages debian-archive-keyring"
 fi
-if wanted kernel-tests kernels; then
+if wanted test kernels; then
   need iptables iptables
   # Images contain only busybox, so it must be statically linked.
   bb=$(command -v busybox) && ! ldd "$bb" >/dev/null 2>&1 || packages="$packages busybox-static"
 fi
-if wanted kernel-tests; then
-  need gcc gcc # for the race detector
+if wanted race; then
+  need gcc gcc
 fi
-if wanted test kernels; then
+if wanted engines kernels; then
   need podman podman
   need conmon conmon
   need runc runc
@@ -127,7 +129,7 @@ fi
 if wanted test e2e; then
   need pgrep procps
 fi
-if wanted test; then
+if wanted engines; then
   # test/runtime starts these in private folders and namespaces. It uses no service that a package may start.
   need containerd containerd
   need dockerd docker.io

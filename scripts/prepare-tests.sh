@@ -3,8 +3,6 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 bin=$1; shift
-mkdir -p .cache
-scripts/need.sh build
 
 case " $* " in
   *" ./test/ui"*)
@@ -22,10 +20,10 @@ sources=$(
 )
 mentions() { [ -n "$(xargs -d '\n' grep -lF -- "$1" <<<"$sources")" ]; }
 
-if grep -q /test/runtime/ <<<"$sources"; then
-  scripts/need.sh test
+if grep -qE '/test/(runtime|daytwo)/' <<<"$sources"; then
+  scripts/need.sh engines
 else
-  scripts/need.sh kernel-tests
+  scripts/need.sh test
 fi
 if mentions BULKHEAD_BIN; then
   make --no-print-directory -s tools

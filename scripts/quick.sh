@@ -1,7 +1,7 @@
 #!/bin/bash
 # quick.sh [PACKAGE...]: vets and tests packages with -short, which skips the tests that need root, a cluster or a
 # browser. Go's test cache applies. Without arguments, it takes the packages that differ from $BASE (default: HEAD),
-# or those of the last commit if nothing differs. For a package without tests, it adds the direct importers.
+# or those of the last commit if nothing differs. It adds their direct importers, which have most tests of some packages.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -17,16 +17,15 @@ package_of() {
   dir=$(dirname "${1%%/testdata/*}")
   [[ $1 != */testdata/* ]] || dir=${1%%/testdata/*}
   until [ "$dir" = . ] || compgen -G "$dir/*.go" >/dev/null; do dir=$(dirname "$dir"); done
+  [ "$dir" != . ] || dir=test/structure # it tests the files outside of packages
   [ "$(cd "$dir" && go env GOMOD)" != "$PWD/go.mod" ] || echo "./$dir"
 }
 
-# importers_of_untested prints the packages whose code or tests import one of the given packages that has no tests.
-importers_of_untested() {
-  local untested
-  untested=$(go list -f '{{if not (or .TestGoFiles .XTestGoFiles)}} {{.ImportPath}} {{end}}' "$@")
-  [ -n "$untested" ] || return 0
-  go list -f '{{.ImportPath}} {{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}} ' ./... |
-    grep -F "$untested" | cut -d ' ' -f 1
+# importers_of prints the packages that have tests, and whose code or tests import one of the given packages.
+importers_of() {
+  local imports='{{join .Imports " "}} {{join .TestImports " "}} {{join .XTestImports " "}}'
+  go list -f "{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}} $imports {{end}}" ./... |
+    grep -F "$(go list -f ' {{.ImportPath}} ' "$@")" | cut -d ' ' -f 1
 }
 
 packages=("$@")
@@ -42,5 +41,5 @@ if [ ${#packages[@]} = 0 ]; then
   echo "no package of this module has changed"
   exit 0
 fi
-mapfile -t importers < <(importers_of_untested "${packages[@]}")
+mapfile -t importers < <(importers_of "${packages[@]}")
 go test -short -vet=all "${packages[@]}" "${importers[@]}"

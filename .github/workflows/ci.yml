@@ -15,6 +15,11 @@ concurrency:
 
 jobs:
   test:
+    name: ${{ matrix.part }}
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [checks, test, race, test-system]
     runs-on: ubuntu-24.04
     timeout-minutes: 90 # the first run also builds Kubernetes for the test cluster
     steps:
@@ -25,11 +30,20 @@ jobs:
       - uses: actions/setup-go@44694675825211faa026b3c33043df3e48a5fa00 # v6.0.0
         with:
           go-version-file: .go-version
-          cache: false # the tests run as root, with root's cache
+          cache: false # each part compiles something else, so it has its own cache below
       - uses: actions/setup-node@49933ea5288caeca8642d1e84afbd3f7d6820020 # v4.4.0
         with:
           node-version: 22
-      - name: Lint and test
+      - uses: actions/cache@0057852bfaa89a56745cba8c7296529d2fc39830 # v4.3.0
+        with:
+          path: ${{ runner.temp }}/cache
+          key: ${{ matrix.part }}-${{ hashFiles('.go-version', '**/go.sum', 'Makefile', 'test/kube/programs.sh') }}
+      - name: Run
+        env:
+          CACHE: ${{ runner.temp }}/cache
+          PART: ${{ matrix.part }}
         run: |
           sudo git config --global --add safe.directory "$PWD"
-          sudo env "PATH=$PATH" CI=true .ci/run
+          sudo env "PATH=$PATH" CI=true "GOCACHE=$CACHE/build" "GOMODCACHE=$CACHE/modules" "STATICCHECK_CACHE=$CACHE/staticcheck" \
+            "KUBE_BIN=$CACHE/kube" .ci/run "$PART"
+          sudo chown -R "$USER" "$CACHE" # the cache is saved without root

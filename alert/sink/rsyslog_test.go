@@ -42,7 +42,7 @@ func TestRsyslog(t *testing.T) {
 	}
 	modules, _ := filepath.Glob(root + "/usr/lib/*/rsyslog")
 	if len(modules) != 1 {
-		t.Skipf("no rsyslogd in %s; run scripts/receivers.sh bin", root)
+		t.Skipf("no rsyslogd in %s; run: make test", root)
 	}
 	dir, port := t.TempDir(), freePort(t)
 	config := filepath.Join(dir, "rsyslog.conf")

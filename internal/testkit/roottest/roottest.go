@@ -17,6 +17,6 @@ func Need(t testing.TB) {
 	case os.Getenv("BULKHEAD_REQUIRE_ROOT") == "1":
 		t.Fatal("not root, and BULKHEAD_REQUIRE_ROOT=1")
 	default:
-		t.Skip("needs root")
+		t.Skip("needs root; run: make test")
 	}
 }
