@@ -21,7 +21,7 @@ func (g *generator) addressCall() []string {
 		_, runs := g.matrix().verdicts[c]
 		return runs && c.byName() && g.matrix().enforced(c) && !g.world.service(c.client).job && !g.world.service(c.client).resolves
 	})
-	if len(named) == 0 || g.team {
+	if len(named) == 0 || g.team || g.keepsCalling { // the new pod would look the name up
 		return nil
 	}
 	c := named[g.IntN(len(named))]

@@ -33,7 +33,7 @@ type command struct {
 	code           int
 	stdout, stderr string
 	output
-	preview *effect // of --dry-run, for commands whose result has no effect
+	preview *command // of --dry-run, for commands whose result has no effect
 
 	ended       time.Time
 	interrupted map[call]string // the observed calls that were blocked after one of its writes, and that write
@@ -42,7 +42,7 @@ type command struct {
 // output has the fields of all commands that the laws read.
 type output struct {
 	Effect    *effect
-	Edits     []struct{}
+	Edits     []edit
 	Edges     []edge
 	Calls     []edge   // that a decision is about, whether or not they are recorded
 	Subjects  []string // of an alert; a name without a port is a lookup
@@ -68,6 +68,8 @@ type output struct {
 
 // wait is a reason why a step, or the answer to a question, is not applied.
 type wait struct{ Answer string }
+
+type edit struct{ Namespace, Name string }
 
 type edge struct {
 	Client, Server, Protocol string
@@ -110,7 +112,7 @@ var (
 	flagsWithValues = []string{"-n", "-f", "-m", "-o", "--accept", "--answer", "--for", "--idle", "--mode", "--out", "--trial"}
 	commandGroups   = []string{"policy", "alerts", "review", "flows"}
 	// writers are the commands that change something. All of them take --yes.
-	writers = []string{"allow", "deny", "undo", "mode", "protect", "policy apply", "policy delete", "alerts allow", "alerts block", "flows forget"}
+	writers = []string{"allow", "deny", "undo", "mode", "protect", "policy apply", "policy delete", "policy rollback", "alerts allow", "alerts block", "flows forget"}
 )
 
 func parseCommand(words []string) *command {
@@ -153,6 +155,11 @@ func (c *command) mode() string {
 		return c.args[n-1]
 	}
 	return ""
+}
+
+// mayEnforce reports whether the command sets modes that may block calls.
+func (c *command) mayEnforce() bool {
+	return c.mode() == "enforce" || c.mode() == "default" || c.has("--lift")
 }
 
 // writes reports whether the command may change something. Only the files of one folder are applied.
@@ -249,6 +256,7 @@ func (p *player) watchWrites(c *command, cmd *exec.Cmd) {
 	observe := func(w write) {
 		defer close(w.resume)
 		p.settle()
+		p.flight.sweep()
 		between := p.observe(p.now)
 		for x := range p.observed {
 			if between.verdicts[x].passes == no && c.interrupted[x] == "" {
@@ -280,10 +288,14 @@ func (p *player) runOnly(words []string, fresh bool) *turn {
 		words = append(slices.Clone(words), "--yes")
 	}
 
-	t := p.turn(typed.verb, func(t *turn) {
-		var preview *effect
-		if typed.writes() && (typed.verb == "undo" || strings.HasPrefix(typed.verb, "policy ")) {
-			preview = p.execute(append(slices.Clone(words), "--dry-run")...).Effect
+	take := p.turn
+	if typed.writes() {
+		take = p.change
+	}
+	t := take(typed.verb, func(t *turn) {
+		var preview *command
+		if typed.writes() && (typed.verb == "undo" || typed.mayEnforce() || strings.HasPrefix(typed.verb, "policy ")) {
+			p.flight.without(func() { preview = p.execute(append(slices.Clone(words), "--dry-run")...) })
 		}
 		c := p.execute(words...)
 		c.fresh, c.preview = fresh, preview

@@ -93,6 +93,13 @@ var commands = []*action{
 		p := policies[g.IntN(len(policies))]
 		return g.regret(0.3, g.command("", "policy delete %s", path.Join(p.Namespace, p.Name)))
 	}},
+	// Reorganize all policies in one change.
+	{name: "rewrite", args: strings.Join(rewriteNames, "|"), weight: 5, take: (*player).rewrite, draw: (*generator).rewrite},
+	{name: "rollback", args: "N", weight: 3, take: (*player).rollBack, draw: (*generator).rollback},
+	{name: "backup", weight: 3, take: (*player).backUp, draw: func(g *generator) []string {
+		return g.only(g.canBackUp(), "backup", g.decide("deny"), g.pick(g.decide("allow"), g.policy(), "restart "+g.service().id), "restore", "traffic")
+	}},
+	{name: "restore", take: (*player).restore},
 	// Check a release, and deploy it if the check passes.
 	{name: "release", args: releaseArgs, weight: 4, apt: (*generator).restrictsLookups, take: (*player).deployRelease, draw: func(g *generator) []string {
 		s, other := g.service(), g.service()
@@ -338,7 +345,7 @@ func (p *player) applyPolicy(args []string) {
 	p.deniesBogons = p.deniesBogons || args[0] == bogons
 
 	if cluster, ok := p.engine.(*cluster); ok {
-		p.turn("policy", func(t *turn) {
+		p.change("policy", func(t *turn) {
 			t.rewrites = true
 			cluster.applyAsOther(o)
 		})
@@ -346,7 +353,7 @@ func (p *player) applyPolicy(args []string) {
 	}
 	if p.folder {
 		p.addToFolder(o)
-		p.turn("policy", func(t *turn) {
+		p.change("policy", func(t *turn) {
 			t.rewrites = true
 			p.applyFolder(t)
 		})

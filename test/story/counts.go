@@ -14,6 +14,15 @@ const (
 	daemonCPU  = "CPU time of the last daemons"
 )
 
+// The counters of law 11, and of the packets that law 1 sends for changed verdicts.
+const (
+	changesUnderTraffic = "changes under traffic"
+	allowedInFlight     = "allowed exchanges during changes"
+	deniedInFlight      = "denied attempts during changes"
+	changedVerdicts     = "changed verdicts"
+	checkedVerdicts     = "changed verdicts that met a packet before the next step"
+)
+
 func milliseconds(p *os.ProcessState) int {
 	if p == nil {
 		return 0

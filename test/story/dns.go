@@ -3,7 +3,6 @@ package story
 import (
 	"fmt"
 	"math/rand/v2"
-	"net"
 	"net/netip"
 	"slices"
 	"strings"
@@ -50,13 +49,7 @@ func (z *zone) resolve(name string) (addr netip.Addr, canonical string) {
 
 // serve answers queries at an address of a namespace, until that is closed.
 func (z *zone) serve(s *space, addr netip.AddrPort) {
-	var conn *net.UDPConn
-	s.enter(func() (err error) {
-		conn, err = net.ListenUDP("udp", net.UDPAddrFromAddrPort(addr))
-		return err
-	})
-	s.open = append(s.open, conn)
-
+	conn := listenUDP(s, addr)
 	go func() {
 		buffer := make([]byte, 1500)
 		for {

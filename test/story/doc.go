@@ -1,5 +1,5 @@
 // Package story finds faults between features. From a seed it builds a platform, an application and existing policies,
-// mixes events, commands and the commands that Bulkhead printed, and checks ten laws after each step.
+// mixes events, commands and the commands that Bulkhead printed, and checks its laws after each step.
 //
 // A story is text (story.go): a platform, a network, and one step on each line. The generator (generate.go) draws each
 // step from the state that the earlier ones left, and the player (play.go) takes it. A story that breaks a law is
@@ -11,6 +11,8 @@
 //	network.go   how the containers are connected
 //	parts.go     what an application consists of
 //	policies.go  the policies that a user wrote
+//	rewrite.go   how the user reorganizes them
+//	stream.go    the kinds of traffic that keep flowing
 //	events.go    what happens to the application
 //	commands.go  what the user types
 //	laws.go      what must be true after each step
@@ -24,4 +26,8 @@
 // step would become policy. The matrix of a step therefore comes from the daemon's explanations. Law 1 ties those to real
 // connections and DNS queries (packets.go): for all traffic of the story, for each call that a command names, and for
 // the whole matrix at each audit and at the end.
+//
+// Most generated stories also have traffic in flight (flight.go): each call that was made keeps flowing through every
+// later change, and a traced packet checks the other verdicts that change. They conclude with changes under the whole
+// matrix, when it no longer matters what Bulkhead learns.
 package story

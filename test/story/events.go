@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -31,6 +30,13 @@ var events = []*action{
 	}},
 	// The newest pod of a service calls the address of a name, without a lookup. The user may then allow its alert.
 	{name: "by-address", args: "SERVICE NAME [allow]", weight: 3, take: (*player).callByAddress, draw: (*generator).addressCall},
+	// From now on, every call that was made keeps flowing while something changes.
+	{name: "keep-calling", take: func(p *player, _ []string) { p.keepsCalling = true }},
+	// The step happens while the service has open connections, but no listeners.
+	{name: "drain", args: "SERVICE STEP…", weight: 3, take: (*player).drain, draw: func(g *generator) []string {
+		server := g.callThat(yes).server
+		return g.only(g.keepsCalling && isService(server), "drain "+server+" "+g.pick("restart "+g.service().id, g.decide("deny"), g.policy()))
+	}},
 	// Every call of the matrix.
 	{name: "audit", weight: 1, take: (*player).audit, draw: always("audit")},
 
@@ -60,8 +66,12 @@ var events = []*action{
 	}},
 	// Containers that start from now on query the application's resolver.
 	{name: "use-resolver", take: (*player).useResolver},
-	{name: "restart-daemon", args: "stop|kill", weight: 2, take: (*player).restartDaemon, draw: func(g *generator) []string {
-		return []string{"restart-daemon " + g.pick("stop", "stop", "kill")}
+	{name: "restart-daemon", args: "stop|kill [traffic]", weight: 2, take: (*player).restartDaemon, draw: func(g *generator) []string {
+		return []string{"restart-daemon " + g.pick("stop", "stop", "kill") + g.maybe(0.5, " traffic")}
+	}},
+	// The daemon is killed before or after the pods of a service end. A new pod starts once it is back.
+	{name: "crash", args: "SERVICE before|after", weight: 2, take: (*player).crash, draw: func(g *generator) []string {
+		return []string{"crash " + g.service().id + " " + g.pick("before", "after")}
 	}},
 	{name: "wait", args: "DURATION", take: func(p *player, args []string) {
 		d, err := time.ParseDuration(args[0])
@@ -85,7 +95,7 @@ var events = []*action{
 	{name: "heal", take: func(p *player, _ []string) { p.partition(false) }},
 }
 
-const deployOptions = "[tier=front|data|batch|infra] [job] [stateful] [published] [resolver] [recursor] [shares=SERVICE] [host=1|2] [cookie=HEX]"
+const deployOptions = "[tier=front|data|batch|infra] [job] [stateful] [published] [cluster-ip] [udp] [resolver] [recursor] [shares=SERVICE] [host=1|2] [cookie=HEX]"
 
 // visitor is a container that comes and goes without a call.
 const visitor = "tmp/once"
@@ -114,6 +124,8 @@ func newService(id string, options []string) *service {
 		job:       slices.Contains(options, "job"),
 		stateful:  slices.Contains(options, "stateful"),
 		published: slices.Contains(options, "published"),
+		exposed:   slices.Contains(options, "cluster-ip"),
+		echoes:    slices.Contains(options, "udp"),
 		resolves:  slices.Contains(options, "resolver"),
 		recurses:  slices.Contains(options, "recursor"),
 	}
@@ -161,7 +173,7 @@ func (p *player) replacePods(verb string, s *service, keep, total int) {
 		p.now = matrix{}
 		return
 	}
-	p.turn(verb, happen)
+	p.change(verb, happen)
 }
 
 func (p *player) scale(args []string) {
@@ -245,7 +257,7 @@ func (p *player) makeCalls(t *turn, calls []call) {
 func (p *player) awaitRecords(t *turn) {
 	missing := filter(sortedCalls(t.sent), func(c call) bool {
 		connects := !c.byName() || t.sent[c] || t.after.verdicts[c].egress == no && t.after.verdicts[c.lookup()].passes == yes
-		return c.protocol() == "TCP" && connects
+		return !c.isQuery() && connects
 	})
 	start := time.Now()
 	poll(2*longWait, func() bool {
@@ -287,21 +299,6 @@ func (p *player) useResolver([]string) {
 	}
 }
 
-func (p *player) restartDaemon(args []string) {
-	p.turn("restart-daemon", func(*turn) {
-		signal := syscall.SIGTERM
-		if args[0] == "kill" { // it loses what it has learned since it last wrote its store
-			signal = syscall.SIGKILL
-			clear(p.observed)
-			clear(p.blocked)
-			clear(p.stoppedIn)
-		}
-		p.printed = nil // alerts are not stored
-		p.terminal.stopDaemon(signal)
-		p.terminal.startDaemon()
-	})
-}
-
 // partition stops or restores the gossip between the hosts. The calls of the application still pass.
 func (p *player) partition(cut bool) {
 	if len(p.hosts) < 2 || p.partitioned == cut {
@@ -314,6 +311,7 @@ func (p *player) partition(cut bool) {
 			chain out { type filter hook output priority 0; th dport %[1]s reject; }
 		}`, gossipPort)
 	}
+	p.flight.close() // the hosts of a partition have no common verdicts
 	p.turn(verb, func(*turn) {
 		p.hosts[1].run("nft -f -", rules)
 		p.partitioned = cut

@@ -106,7 +106,7 @@ func (p *player) revert([]string) {
 	}
 	replaceDir(filepath.Join(p.dir, folderName), p.copyOfCommit(p.commits-1))
 
-	p.turn("revert", func(t *turn) {
+	p.change("revert", func(t *turn) {
 		t.rewrites = true
 		p.applyFolder(t)
 		t.commit.left = nil

@@ -42,6 +42,9 @@ var favoured []string
 // drawsPerStory is the number of actions after the setup.
 const drawsPerStory = 14
 
+// lastChanges is the number of changes with which a story concludes.
+const lastChanges = 4
+
 // generate plays the story of a seed on a platform.
 func generate(seed uint64, platform string) result {
 	d := dice{rand.New(rand.NewPCG(seed, 0))}
@@ -94,6 +97,7 @@ func generate(seed uint64, platform string) result {
 				i++
 			}
 		}
+		g.conclude(take)
 	})
 }
 
@@ -106,6 +110,10 @@ func (g *generator) setUp(take func(steps ...string)) {
 		}
 	}
 	take(g.only(g.chance(0.95), "traffic")...)
+	if g.chance(0.7) { // in the other stories, calls can become idle
+		g.met("keep-calling")
+		take("keep-calling")
+	}
 
 	for range []int{0, 0, 1, 1, 2, 3}[g.IntN(6)] {
 		take(g.policy())
@@ -121,6 +129,18 @@ func (g *generator) setUp(take func(steps ...string)) {
 			g.met("protect-lookups")
 			take(slices.Repeat([]string{g.command(projects[0], "protect --accept %s --lookups", risks) + g.out()}, 2)...)
 		}
+	}
+}
+
+// conclude changes the policies a few more times, with every call of the matrix in flight. No later step depends on
+// what those calls teach.
+func (g *generator) conclude(take func(steps ...string)) {
+	if g.folder {
+		return
+	}
+	take("keep-calling", "audit")
+	for range lastChanges {
+		take(g.pick(append(g.rollback(), "rewrite "+g.pick(rewriteNames...))...))
 	}
 }
 

@@ -12,6 +12,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"syscall"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/lab/bpfpath"
 )
 
 // object is a JSON or YAML object.
@@ -50,6 +52,9 @@ type host struct {
 	daemon *exec.Cmd
 	client *http.Client
 	nri    *nriRuntime // nil if pods are attached otherwise
+
+	ruleHolder *exec.Cmd     // nil without the option holder
+	datapath   *bpfpath.Node // nil unless BPF programs route the pods
 }
 
 func newHost(dir string, number int) *host {
@@ -80,6 +85,14 @@ func (h *host) launch(cmd *exec.Cmd) *exec.Cmd {
 	cmd.Stdout, cmd.Stderr = log, log
 	h.enter(cmd.Start)
 	return cmd
+}
+
+func (h *host) startHolder() {
+	socket := h.dir + "/holder.sock"
+	cmd := exec.Command(program("bulkheadd"), "holder", "--socket", socket)
+	cmd.Env = frugal()
+	h.ruleHolder, h.config["holder"] = h.launch(cmd), socket
+	await("the holder", func() bool { _, err := os.Stat(socket); return err == nil })
 }
 
 func (h *host) startDaemon() {
@@ -145,6 +158,7 @@ func exchange(client *http.Client, method, url, contentType string, body []byte,
 
 func (h *host) close() {
 	kill(h.daemon)
+	kill(h.ruleHolder)
 	h.client.CloseIdleConnections()
 	h.space.close()
 }

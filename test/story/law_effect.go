@@ -115,8 +115,8 @@ func (k *checker) effectIsExact(t *turn) {
 				k.require(t, "only-the-call", k.related(c, x), "%v changed from %v to %v, and the command does not name it", x, before, after)
 			}
 		}
-	case c.preview != nil && c.code == 0:
-		k.compare(t, *c.preview, true)
+	case c.preview != nil && c.preview.Effect != nil && c.code == 0:
+		k.compare(t, *c.preview.Effect, true)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 // outputsAgree is law 1.
 func (k *checker) outputsAgree(t *turn) {
 	k.packetsAgree(t)
+	k.changedVerdictsAgree(t)
 	k.namesAreNoBogons(t)
 
 	switch c := t.command; {
@@ -23,6 +24,11 @@ func (k *checker) outputsAgree(t *turn) {
 }
 
 func (k *checker) packetsAgree(t *turn) {
+	for _, x := range sortedCalls(t.unattended) {
+		v, passed := t.before.verdicts[x], t.unattended[x]
+		k.require(t, "without-daemon-"+k.kindOf(x), !v.passes.differs(answerOf(passed)), "%v: the packets pass: %v; explain said %v", x, passed, v)
+	}
+
 	for _, x := range sortedCalls(t.sent) {
 		// The sender waits only for packets that it expects, so a verdict that was unknown before proves nothing.
 		v, passed := t.after.verdicts[x], t.sent[x]
@@ -37,6 +43,46 @@ func (k *checker) packetsAgree(t *turn) {
 			k.require(t, "denied-lookup-alert", k.awaitAlert(x), "the lookup of %v is denied, and no alert names it", x)
 		}
 	}
+}
+
+// changedVerdictsAgree sends a packet for each verdict that a turn has changed, unless that would teach Bulkhead a new
+// call. The packet of "trace" is not learned, but it starts in a container and makes no lookup.
+func (k *checker) changedVerdictsAgree(t *turn) {
+	for _, x := range t.before.changed(t.after) {
+		want := t.after.verdicts[x].passes
+		if !want.differs(t.before.verdicts[x].passes) {
+			continue
+		}
+		k.counts[changedVerdicts]++
+
+		switch {
+		case !k.keepsCalling:
+		case k.isInFlight(x): // the next turn repeats it
+			k.counts[checkedVerdicts]++
+		case isService(x.client) && !isName(x.server):
+			k.counts[checkedVerdicts]++
+			got := k.trace(x)
+			k.require(t, "traced-"+k.kindOf(x), (got.Outcome == "pass") == (want == yes), "%v: the packet's fate is %s; explain says %v; steps: %s",
+				x, got.Outcome, t.after.verdicts[x], got.Steps)
+		}
+	}
+}
+
+// traced is the output of "bulkhead trace".
+type traced struct {
+	Outcome string
+	Steps   json.RawMessage
+}
+
+func (w *world) trace(c call) (result traced) {
+	must(w.service(c.client).host.request("/v1/trace", w.query(c, c.protocol()), &result))
+	return result
+}
+
+// mentions reports whether a text has one of some names as a whole word.
+func mentions(text string, names ...string) bool {
+	words := strings.FieldsFunc(text, func(r rune) bool { return strings.ContainsRune(" \n\"',;:()", r) })
+	return slices.ContainsFunc(words, func(word string) bool { return slices.Contains(names, strings.TrimSuffix(word, ".")) })
 }
 
 // namesAreNoBogons checks the explanations of names, also of those that no client has resolved, for which packets can
@@ -159,7 +205,8 @@ func (k *checker) wordsAgree(t *turn, c *command) {
 		for _, name := range step.Services {
 			if s := k.named(name, ""); s != nil && step.Action == "lookups" && t.after.modes[s.id] == "enforce" && !k.trials[s.id] {
 				x := call{s.id, "unlisted.example", lookup}
-				k.require(t, "restricted", k.explain(x).Verdict == "deny" || len(c.Notes) > 0, "%v passes, although the step restricted it", x)
+				isNoted := mentions(strings.Join(c.Notes, " "), k.spellings(s, "")...)
+				k.require(t, "restricted", k.explain(x).Verdict == "deny" || isNoted, "%v passes, although the step restricted it", x)
 			}
 		}
 

@@ -43,7 +43,7 @@ func (k *checker) resolversStayWhole(t *turn) {
 // passingOverTCP returns the queries of DNS servers that would pass over TCP.
 func (w *world) passingOverTCP(m matrix) map[call]bool {
 	out := map[call]bool{}
-	for _, x := range filter(sortedCalls(m.verdicts), func(x call) bool { return x.protocol() == "UDP" }) {
+	for _, x := range filter(sortedCalls(m.verdicts), func(x call) bool { return x.isQuery() && x.port != lookup }) {
 		if w.explainOver(w.service(x.client).host, x, "TCP").verdict().passes == yes {
 			out[x] = true
 		}

@@ -2,6 +2,7 @@ package story
 
 import (
 	"encoding/json"
+	"path"
 	"slices"
 	"strings"
 )
@@ -24,6 +25,7 @@ var laws = []law{
 	{"a release that passes simulate --strict breaks no declared call, and opens nothing", (*checker).releaseIsSafe},
 	{"a confirmed change stays until another reverts it, or an alert says that it was lost", (*checker).changesStay},
 	{"with -n, a command reads and changes only that project, and the other end of a named call", (*checker).staysInProject},
+	{"during a step, a call whose verdict stays never gets the other one, and no alert blames a container", (*checker).hasNoThirdState},
 }
 
 // undoRestores is law 3.
@@ -62,7 +64,7 @@ func (k *checker) commandsRun(t *turn) {
 	}
 
 	// These may rightly fail: the change, question, alert, policy or finding is gone, it is what they report, or closing would break a call.
-	if c.verb == "undo" || c.verb == "policy simulate" || c.verb == "alerts show" || c.verb == "policy delete" ||
+	if c.verb == "undo" || c.verb == "policy rollback" && len(c.args) == 0 || c.verb == "policy simulate" || c.verb == "alerts show" || c.verb == "policy delete" ||
 		c.has("--answer") || c.has("--close") || c.decides() && c.fromAlert() {
 		return
 	}
@@ -187,7 +189,7 @@ func (k *checker) denialsAreListed(t *turn) {
 	}
 	for _, x := range sortedCalls(k.blocked) {
 		stillBlocked := t.before.verdicts[x].passes == no && t.after.verdicts[x].passes == no
-		if !x.inProject(c.project()) || !stillBlocked || !isService(x.client) || x.protocol() == "UDP" {
+		if !x.inProject(c.project()) || !stillBlocked || !isService(x.client) || x.isQuery() && x.port != lookup {
 			continue
 		}
 		if isName(x.server) {
@@ -227,6 +229,8 @@ func (w *world) kindOf(c call) string {
 		return "lookup"
 	case c.port == dnsPort:
 		return "upstream"
+	case c.isEcho():
+		return "datagram"
 	case c.server == aliasName:
 		return "alias"
 	case isName(c.server):
@@ -286,7 +290,7 @@ func (k *checker) changesStay(t *turn) {
 	}
 	for _, x := range sortedCalls(k.confirmed) {
 		got, wanted := t.after.verdicts[x].allowed(), k.confirmed[x]
-		if got.differs(wanted) && t.verb == "heal" && k.lossIsReported() {
+		if got.differs(wanted) && t.verb == "heal" && k.lossIsReported(k.decidedBy[x]) {
 			delete(k.confirmed, x)
 			continue
 		}
@@ -322,11 +326,14 @@ func (k *checker) changesStay(t *turn) {
 	k.require(t, "event-changes-modes", len(t.before.changedModes(t.after)) == 0, "got the modes %v, want %v as before", t.after.modes, t.before.modes)
 }
 
-// lossIsReported reports whether a host has an alert about the cluster's state.
-func (k *checker) lossIsReported() bool {
+// lossIsReported reports whether a host has an alert about a policy that a command has edited.
+func (k *checker) lossIsReported(c *command) bool {
+	isAboutEdit := func(a alert) bool {
+		return a.Kind == "cluster" && slices.ContainsFunc(c.Edits, func(e edit) bool { return mentions(a.text, path.Join(e.Namespace, e.Name)) })
+	}
 	return poll(longWait, func() bool {
 		return slices.ContainsFunc(k.hosts, func(h *host) bool {
-			return slices.ContainsFunc(h.alerts(), func(a alert) bool { return a.Kind == "cluster" || a.Kind == "state" })
+			return slices.ContainsFunc(h.alerts(), isAboutEdit)
 		})
 	})
 }

@@ -12,7 +12,7 @@ import (
 // A call is one cell of the matrix. An end is the ID of a service or an outside address, and a server may be a DNS name.
 type call struct {
 	client, server string
-	port           int // of TCP; dnsPort and recursorPort are those of UDP, and lookup stands for a query for the server's name
+	port           int // of TCP; dnsPort, recursorPort and echoPort are those of UDP, and lookup stands for a query for the server's name
 }
 
 const lookup = 0
@@ -29,18 +29,22 @@ func (c call) protocol() string {
 	switch c.port {
 	case lookup:
 		return "lookup"
-	case dnsPort, recursorPort:
+	case dnsPort, recursorPort, echoPort:
 		return "UDP"
 	}
 	return "TCP"
 }
+
+func (c call) isTCP() bool   { return c.protocol() == "TCP" }
+func (c call) isEcho() bool  { return c.port == echoPort }
+func (c call) isQuery() bool { return !c.isTCP() && !c.isEcho() }
 
 // portWord returns the port as a command takes it.
 func (c call) portWord() string {
 	switch c.port {
 	case lookup:
 		return "lookup"
-	case dnsPort, recursorPort:
+	case dnsPort, recursorPort, echoPort:
 		return fmt.Sprint("UDP/", c.port)
 	}
 	return fmt.Sprint(c.port)
@@ -119,7 +123,7 @@ func (v verdict) String() string {
 type matrix struct {
 	verdicts map[call]verdict
 	modes    map[string]string // by the ID of a service
-	inputs   map[string]string // see [world.inputs]
+	inputs   map[side]string   // see [world.inputs]
 }
 
 func sortedCalls[V any](m map[call]V) []call {
@@ -150,6 +154,9 @@ func (m matrix) enforced(c call) bool {
 func (w *world) calls() (out []call) {
 	for _, s := range w.running() {
 		for _, server := range w.running() {
+			if server != s && server.echoes {
+				out = append(out, call{s.id, server.id, echoPort})
+			}
 			for _, port := range servicePorts {
 				if server != s && (port == webPort || server.tier == "data") {
 					out = append(out, call{s.id, server.id, port})

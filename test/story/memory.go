@@ -11,23 +11,26 @@ import (
 
 // memory is what the user may expect because of earlier turns.
 type memory struct {
-	lastUsed   map[call]time.Time // when the latest attempt of a call that passed began (law 7)
-	observed   map[call]bool      // calls that passed, and that nobody refused (law 7)
-	everPassed map[call]bool      // calls that passed at any time (law 5)
-	refused    map[call]bool      // calls that the user does not expect to pass
-	blocked    map[call]bool      // calls that were blocked, and that no command has named since (law 6)
-	confirmed  map[call]answer    // whether policy allows a call, as a command confirmed (law 9)
-	undone     map[call]bool      // calls that an undo blocked (law 3)
-	byAddress  map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
-	deferred   map[call]answer    // what a command decided for an end that had no policy yet (law 9)
-	decidedIn  map[call]int       // the number of the change that last allowed or denied a call (law 9)
-	history    []*change          // those that are not undone, the latest last (law 3)
+	lastUsed    map[call]time.Time // when the latest attempt of a call that passed began (law 7)
+	observed    map[call]bool      // calls that passed, and that nobody refused (law 7)
+	everPassed  map[call]bool      // calls that passed at any time (law 5)
+	refused     map[call]bool      // calls that the user does not expect to pass
+	blocked     map[call]bool      // calls that were blocked, and that no command has named since (law 6)
+	confirmed   map[call]answer    // whether policy allows a call, as a command confirmed (law 9)
+	undone      map[call]bool      // calls that an undo blocked (law 3)
+	byAddress   map[call]bool      // calls to names that a command or a printed risk named by address, or by an alias's target (law 7)
+	deferred    map[call]answer    // what a command decided for an end that had no policy yet (law 9)
+	decidedBy   map[call]*command  // the command that last allowed or denied a call (law 9)
+	history     []*change          // those that are not undone, the latest last (law 3)
+	generations []*turn            // all commands that made a change, since a service was last forgotten (law 3)
+	tried       map[call]try       // all calls that were made (law 11)
 
 	resolvedBy  map[call]netip.Addr // the resolver of the client when a call last passed (law 7)
 	overTCP     map[call]bool       // the queries that could be repeated over TCP (law 7)
 	withoutRule map[call]bool       // a resolver's upstreams that only the built-in rule allows (law 7)
 
 	stoppedIn map[string]string // the mode of each service when its last pod ended, until a command may change it (law 9)
+	stoppedAt map[string]time.Time
 
 	recognized bool            // Bulkhead has identified the queries to the recursor
 	firstCall  time.Time       // when the first turn that sent packets began
@@ -48,9 +51,9 @@ type change struct {
 func newMemory() memory {
 	return memory{
 		observed: map[call]bool{}, refused: map[call]bool{}, blocked: map[call]bool{}, confirmed: map[call]answer{}, undone: map[call]bool{},
-		stoppedIn:  map[string]string{},
+		stoppedIn: map[string]string{}, stoppedAt: map[string]time.Time{}, tried: map[call]try{},
 		everPassed: map[call]bool{}, byAddress: map[call]bool{}, deferred: map[call]answer{}, lastUsed: map[call]time.Time{}, trials: map[string]bool{},
-		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedIn: map[call]int{},
+		asked: map[string]question{}, withoutRule: map[call]bool{}, overTCP: map[call]bool{}, resolvedBy: map[call]netip.Addr{}, decidedBy: map[call]*command{},
 	}
 }
 
@@ -66,7 +69,8 @@ func (m *memory) drop(matches func(call) bool) {
 // forget forgets a service that no longer exists under its name.
 func (m *memory) forget(id string) {
 	m.drop(func(c call) bool { return c.touches(id) })
-	m.history = nil
+	maps.DeleteFunc(m.tried, func(c call, _ try) bool { return c.touches(id) })
+	m.history, m.generations = nil, nil
 	delete(m.stoppedIn, id)
 }
 
@@ -87,7 +91,7 @@ func (p *player) excuse(t *turn) {
 	case t.moved != "":
 		// A rule for the former address does not follow the name. That is right if the user wrote it or was warned.
 		p.drop(func(c call) bool {
-			return c.server == t.moved && (p.byAddress[c] || !p.observed[c])
+			return c.server == t.moved && (p.byAddress[c] || !p.observed[c] && p.confirmed[c] == unknown)
 		})
 		p.history = nil
 	case c == nil || !c.writes():
@@ -98,9 +102,9 @@ func (p *player) excuse(t *turn) {
 		clear(p.blocked)
 		clear(p.deferred)
 		// The matrix does not show the end of a decision while nothing isolates its call.
-		maps.DeleteFunc(p.confirmed, func(x call, _ answer) bool { return p.decidedIn[x] == c.Undone })
+		maps.DeleteFunc(p.confirmed, func(x call, _ answer) bool { return slices.Contains(p.decidedBy[x].changes(), c.Undone) })
 	case c.verb == "mode":
-		maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return mayHaveChanged(c) })
+		maps.DeleteFunc(p.observed, func(x call, _ bool) bool { return mayHaveChanged(x) && p.warnsOfBreak(c.preview, x) })
 		clear(p.undone)
 	case c.verb == "flows forget":
 		if s := p.named(c.subject(), c.project()); s != nil {
@@ -127,6 +131,14 @@ func (p *player) excuse(t *turn) {
 			maps.DeleteFunc(p.observed, func(c call, _ bool) bool { return isName(c.server) && t.after.verdicts[c.lookup()].passes == unknown })
 		}
 	}
+}
+
+// warnsOfBreak reports whether a preview, which may be nil, lists a call or a query that it needs as broken.
+func (p *player) warnsOfBreak(preview *command, x call) bool {
+	return preview != nil && slices.ContainsFunc(preview.Breaks, func(e edge) bool {
+		isNeeded := e.Port == dnsPort || e.Port == int(p.resolverPort()) || e.Server == x.server || slices.Contains(e.Names, x.server)
+		return p.isEdgeOf(x)(e) || isName(x.server) && isNeeded && p.includes(e.Client, "", x.client)
+	})
 }
 
 // mayRaise reports whether a command has taken a step that may raise the mode of a service. A policy in a folder can carry
@@ -165,11 +177,17 @@ func (p *player) excuseDecision(c *command) {
 		delete(p.undone, x)
 		delete(p.confirmed, x)
 		delete(p.deferred, x)
-		if c.denies() {
+		if c.denies() && !p.breaksNameUnseen(c, x) {
 			delete(p.observed, x)
 			p.refused[x] = true
 		}
 	}
+}
+
+// breaksNameUnseen reports whether a command denies the address of an observed call to a name, and does not show the name.
+func (p *player) breaksNameUnseen(c *command, x call) bool {
+	byAddress := c.fromAlert() || !isName(c.args[1]) && c.args[1] != "world"
+	return x.byName() && p.observed[x] && p.names(c, x) && byAddress && !mentions(c.stdout+c.stderr, x.server)
 }
 
 // useResolution is how much too early the recorded last use of a call can be. The kernel counts a call for that long, and
@@ -245,7 +263,15 @@ func (p *player) remember(t *turn) {
 	if p.firstCall.IsZero() && len(t.sent) > 0 {
 		p.firstCall = t.began
 	}
+	for c, passed := range t.unattended {
+		if passed {
+			p.everPassed[c] = true
+		}
+	}
 	for c, passed := range t.sent {
+		if state := p.stateOf(c); p.tried[c].state != state {
+			p.tried[c] = try{state, time.Now()}
+		}
 		if passed {
 			p.everPassed[c] = true
 		}
@@ -265,7 +291,7 @@ func (p *player) remember(t *turn) {
 	for id, mode := range t.before.modes {
 		delete(p.stoppedIn, id)
 		if t.verb == "scale" && t.after.modes[id] == "" {
-			p.stoppedIn[id] = mode
+			p.stoppedIn[id], p.stoppedAt[id] = mode, time.Now()
 		}
 	}
 
@@ -306,8 +332,8 @@ func (p *player) remember(t *turn) {
 	if c.decides() && (c.code == 0 || p.partitioned && c.Result != nil && len(c.Obstacles) == 0) {
 		for x, before := range t.before.verdicts {
 			wanted := answerOf(c.allows())
-			if p.names(c, x) && !isName(x.server) && before.allowed().differs(wanted) && p.tookEffect(t, x, wanted) {
-				p.confirmed[x], p.decidedIn[x] = wanted, slices.Max(append(c.changes(), -1))
+			if p.names(c, x) && before.allowed().differs(wanted) && p.tookEffect(t, x, wanted) {
+				p.confirmed[x], p.decidedBy[x] = wanted, c
 			}
 			if !p.partitioned && !c.has("--for") && p.names(c, x) && p.isDeferred(c, x, t) {
 				p.deferred[x] = wanted
@@ -361,6 +387,9 @@ func (p *player) rememberChange(t *turn) {
 	c := t.command
 	numbers := c.changes()
 	p.changed = p.changed || len(numbers) > 0
+	if len(numbers) > 0 && !p.partitioned {
+		p.generations = append(p.generations, t)
+	}
 
 	switch reverted := p.reverted(t); {
 	case p.partitioned:

@@ -29,6 +29,7 @@ var networkOptions = []networkOption{
 	{name: "bpf-packet", chance: 0.15, wire: wireBPF(bpfpath.Packet)},
 	{name: "bpf-socket", chance: 0.15, excludes: "bpf-packet", wire: wireBPF(bpfpath.Socket)},
 	{name: "nri", chance: 0.3, podsOnly: true}, // the chain lacks the plugin
+	{name: "holder", chance: 0.6},              // it keeps the tables and queues while the daemon is down
 }
 
 // A family has the addresses of one IP version. The formats take the number of a host, and then that of a pod.
@@ -38,6 +39,7 @@ type family struct {
 	link, pods, podRange string // link: between the hosts and the outside
 	linkBits             int
 	router, dnsService   string // resolvers
+	services             string // the other cluster IPs
 	office, officeRange  string // an outside client and server
 	stranger             string // another
 	strangerRange        string // only a list of bogons has it
@@ -47,12 +49,12 @@ type family struct {
 var (
 	ipv4 = family{
 		bits: 32, everything: "0.0.0.0/0", link: "192.168.50.%d", linkBits: 24, pods: "10.100.%d.%d", podRange: "10.100.%d.0/24",
-		router: "192.0.2.53", dnsService: "10.96.0.10", office: "198.51.100.20", officeRange: "198.51.100.16/28",
+		router: "192.0.2.53", dnsService: "10.96.0.10", services: "10.96.1.%d", office: "198.51.100.20", officeRange: "198.51.100.16/28",
 		stranger: "203.0.113.77", strangerRange: "203.0.113.0/24", named: "198.51.100.%d", namedRange: "198.51.100.128/25",
 	}
 	ipv6 = family{
 		bits: 128, everything: "::/0", link: "fd00:50::%d", linkBits: 64, pods: "fd00:100:%d::%d", podRange: "fd00:100:%d::/64",
-		router: "2001:db8:53::53", dnsService: "fd00:96::10", office: "2001:db8:16::20", officeRange: "2001:db8:16::/48",
+		router: "2001:db8:53::53", dnsService: "fd00:96::10", services: "fd00:96::1%03d", office: "2001:db8:16::20", officeRange: "2001:db8:16::/48",
 		stranger: "2001:db8:77::77", strangerRange: "2001:db8:77::/48", named: "2001:db8:128::%d", namedRange: "2001:db8:128::/48",
 	}
 )

@@ -2,12 +2,8 @@ package story
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"net/netip"
-	"strings"
-
-	"sigs.k8s.io/yaml"
 )
 
 // observe returns the matrix, without sending a packet.
@@ -16,14 +12,16 @@ import (
 // the old matrix is kept if nothing has changed at either end. If it has changed all the same, an audit finds that.
 func (w *world) observe(old matrix) matrix {
 	inputs := w.inputs()
-	changed := func(end string) bool { return inputs[end] != old.inputs[end] }
+	changed := func(end, direction string) bool {
+		return inputs[side{end, direction}] != old.inputs[side{end, direction}]
+	}
 	resolver := find(w.services, func(s *service) bool { return s.resolves })
 
 	kept := matrix{verdicts: map[call]verdict{}, modes: map[string]string{}, inputs: inputs}
 	var stale []call
 	for _, c := range w.calls() {
 		v, known := old.verdicts[c]
-		if !known || changed(c.client) || changed(c.server) || isName(c.server) && resolver != nil && changed(resolver.id) {
+		if !known || changed(c.client, "egress") || changed(c.server, "ingress") || isName(c.server) && resolver != nil && changed(resolver.id, "ingress") {
 			stale = append(stale, c)
 			continue
 		}
@@ -33,63 +31,6 @@ func (w *world) observe(old matrix) matrix {
 		}
 	}
 	return w.observeAgain(kept, stale)
-}
-
-// inputs returns, for each end, a text that changes with everything that its verdicts may depend on.
-func (w *world) inputs() map[string]string {
-	out := map[string]string{}
-	for _, name := range outsideNames {
-		addr, _ := w.zone.resolve(name)
-		out[name] = addr.String()
-	}
-
-	var policies []struct{ Mode, YAML string }
-	var workloads []struct {
-		Name, Service, Mode string
-		Protection          struct{ Status string }
-	}
-	w.hosts[0].get("/v1/policies", &policies)
-	w.hosts[0].get("/v1/workloads", &workloads)
-
-	for _, s := range w.running() {
-		out[s.id] = fmt.Sprint(s.host.daemon.Process.Pid, w.newest(s.id).id)
-		for _, l := range workloads {
-			if l.Service == w.stored(s) {
-				out[s.id] += fmt.Sprint(l)
-			}
-		}
-	}
-	for _, p := range policies {
-		var scope policyScope
-		must(yaml.Unmarshal([]byte(p.YAML), &scope))
-		for _, s := range w.running() {
-			if p.Mode != "shadow" && !w.excludes(scope, s) {
-				out[s.id] += p.YAML
-			}
-		}
-	}
-	return out
-}
-
-// policyScope is the part of a policy that limits its subjects.
-type policyScope struct {
-	Metadata struct{ Namespace string }
-	Spec     struct {
-		PodSelector struct{ MatchLabels map[string]string }
-	}
-}
-
-// excludes reports whether a policy obviously does not select a service.
-func (w *world) excludes(p policyScope, s *service) bool {
-	namespace, name, _ := strings.Cut(w.stored(s), "/")
-	labels := composeLabels(s)
-	labels["bulkhead.dev/service"] = name
-	for key, value := range p.Spec.PodSelector.MatchLabels {
-		if own, has := labels[key]; has && own != value {
-			return true
-		}
-	}
-	return p.Metadata.Namespace != "" && p.Metadata.Namespace != namespace
 }
 
 // explanation is the output of "bulkhead explain".
@@ -119,14 +60,19 @@ func (w *world) explain(c call) explanation {
 func (w *world) explainOn(h *host, c call) explanation { return w.explainOver(h, c, c.protocol()) }
 
 func (w *world) explainOver(h *host, c call, protocol string) (x explanation) {
+	must(h.request("/v1/explain", w.query(c, protocol), &x))
+	return x
+}
+
+// query returns a call as the daemon's API takes it.
+func (w *world) query(c call, protocol string) object {
 	name := func(end string) string {
 		if s := w.service(end); s != nil {
 			return w.stored(s)
 		}
 		return end
 	}
-	must(h.request("/v1/explain", object{"client": name(c.client), "server": name(c.server), "protocol": protocol, "port": c.port}, &x))
-	return x
+	return object{"client": name(c.client), "server": name(c.server), "protocol": protocol, "port": c.port}
 }
 
 // observeAgain returns a copy of a matrix in which some calls are up to date.

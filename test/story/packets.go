@@ -19,7 +19,7 @@ const (
 // too busy for that, they follow later, also for the next responses.
 const aliasWait = time.Second
 
-// A probe is one connection or DNS query.
+// A probe is one connection, datagram or DNS query.
 type probe struct {
 	call     call
 	from     *space
@@ -119,15 +119,19 @@ func (w *world) aliasQueries(c call) []*probe {
 	return nil
 }
 
-// connections returns the TCP connections of a call.
+// connections returns the TCP connections or the datagrams of a call.
 func (w *world) connections(c call) (out []*probe) {
 	add := func(from *space, source, to netip.Addr) {
-		out = append(out, &probe{call: c, from: from, source: source, to: netip.AddrPortFrom(to, uint16(c.port))})
+		p := &probe{call: c, from: from, source: source, to: netip.AddrPortFrom(to, uint16(c.port))}
+		if c.isEcho() {
+			p.query = []byte("ping")
+		}
+		out = append(out, p)
 	}
 	client, server := w.service(c.client), w.service(c.server)
 
 	switch {
-	case c.protocol() != "TCP":
+	case c.isQuery():
 	case isName(c.server):
 		addr, _ := w.zone.resolve(c.server)
 		add(w.newest(c.client).space, netip.Addr{}, addr)
@@ -145,6 +149,9 @@ func (w *world) connections(c call) (out []*probe) {
 			for _, addr := range server.pods[i%len(server.pods)].addrs {
 				add(client.pods[i%len(client.pods)].space, netip.Addr{}, addr)
 			}
+		}
+		if server.clusterIP.IsValid() {
+			add(w.newest(c.client).space, netip.Addr{}, server.clusterIP)
 		}
 	}
 	return out
@@ -174,7 +181,7 @@ func sendProbes(probes []*probe) {
 
 	start, repeated := time.Now(), time.Now()
 	for pending := probes; len(pending) > 0; {
-		pending = collect(pending)
+		pending = collect(pending, shortWait)
 		awaited := filter(pending, func(p *probe) bool { return p.expected && !p.backDoor })
 		if waited := time.Since(start); waited > longWait || waited > shortWait && len(awaited) == 0 {
 			return
@@ -188,8 +195,8 @@ func sendProbes(probes []*probe) {
 	}
 }
 
-// collect waits briefly for answers, and returns the probes that got none.
-func collect(probes []*probe) (pending []*probe) {
+// collect waits for the first answer, and returns the probes that got none.
+func collect(probes []*probe, limit time.Duration) (pending []*probe) {
 	fds := make([]unix.PollFd, len(probes))
 	for i, p := range probes {
 		fds[i] = unix.PollFd{Fd: int32(p.fd), Events: unix.POLLOUT}
@@ -197,7 +204,7 @@ func collect(probes []*probe) (pending []*probe) {
 			fds[i].Events = unix.POLLIN
 		}
 	}
-	_, _ = unix.Poll(fds, int(shortWait.Milliseconds())) // after a signal, no probe is ready
+	_, _ = unix.Poll(fds, int(limit.Milliseconds())) // after a signal, no probe is ready
 
 	for i, p := range probes {
 		switch {
@@ -206,7 +213,7 @@ func collect(probes []*probe) (pending []*probe) {
 		case p.query != nil:
 			response := make([]byte, 1500)
 			n, err := unix.Read(p.fd, response)
-			if p.passed = err == nil && hasRecords(response[:n]); !p.passed && p.insists {
+			if p.passed = err == nil && (p.call.isEcho() || hasRecords(response[:n])); !p.passed && p.insists {
 				pending = append(pending, p)
 			}
 		default:

@@ -17,8 +17,11 @@ type part struct {
 
 var parts = []part{
 	{"deployments", 1, func(g *generator) []string {
-		db := "deploy shop/db tier=data" + g.maybe(0.4, " stateful")
+		db := "deploy shop/db tier=data" + g.maybe(0.4, " stateful") + g.maybe(0.4, " cluster-ip") + g.maybe(0.4, " udp")
 		return []string{"deploy shop/web tier=front" + g.maybe(0.3, " published") + g.cookie(), db + g.elsewhere(), "calls shop/web shop/db 5432"}
+	}},
+	{"datagrams", 0.9, func(g *generator) []string {
+		return g.only(g.world.service("shop/db").echoes, fmt.Sprint("calls shop/web shop/db UDP/", echoPort))
 	}},
 	{"third-service", 0.6, func(g *generator) []string {
 		return []string{"deploy shop/api tier=" + g.pick("front", "front", "data") + g.elsewhere(), "calls shop/web shop/api 8080", "calls shop/api shop/db 5432"}

@@ -84,6 +84,9 @@ func podObject(p *pod) object {
 
 func containerPorts(s *service) []object {
 	ports := []object{{"containerPort": webPort}, {"containerPort": dataPort}}
+	if s.echoes {
+		ports = append(ports, object{"containerPort": echoPort, "protocol": "UDP"})
+	}
 	if s.published {
 		ports[0]["hostPort"] = 30080
 	}
@@ -104,33 +107,12 @@ func (c *cniHost) start(p *pod) error {
 	meta["labels"], meta["ownerReferences"] = labels, []object{owner}
 	o["spec"] = object{"nodeName": p.host.name(), "containers": []object{{"name": "main", "image": "main", "ports": containerPorts(p.service)}}}
 	o["status"] = object{"phase": "Running", "podIP": p.addrs[0], "podIPs": addresses, "conditions": []object{{"type": "Ready", "status": "True"}}}
-	if p.service.resolves {
-		c.exposeResolver(p)
-	}
+	c.expose(p)
 	c.objects.put(o)
 	if p.host.nri != nil {
 		return p.host.nri.start(p, labels)
 	}
 	return c.plugin("ADD", p, labels)
-}
-
-// exposeResolver creates the Service of a resolver, and the rule of kube-proxy.
-func (c *cniHost) exposeResolver(p *pod) {
-	s, vip := p.service, c.w.families()[0].dnsService
-	c.objects.put(object{
-		"apiVersion": "v1", "kind": "Service", "metadata": object{"name": "resolver", "namespace": s.project},
-		"spec": object{
-			"clusterIP": vip, "selector": object{"app": s.app},
-			"ports": []object{{"protocol": "UDP", "port": dnsPort, "targetPort": c.w.resolverPort()}},
-		},
-	})
-
-	version := map[bool]string{true: "ip", false: "ip6"}[p.addrs[0].Is4()]
-	for _, h := range c.w.hosts {
-		h.run("nft -f -", "table "+version+" proxy { chain services { type nat hook prerouting priority -100; }; }",
-			fmt.Sprintf("add rule %s proxy services %[1]s daddr %s udp dport %d dnat to %s", version, vip, dnsPort,
-				netip.AddrPortFrom(p.addrs[0], c.w.resolverPort())))
-	}
 }
 
 func (c *cniHost) stop(p *pod) {

@@ -133,6 +133,10 @@ func (c *cluster) applyAsOther(o object) {
 
 // commit applies the folder, and deletes the objects that have left it.
 func (c *cluster) commit() {
+	// The order of these writes is that of the user's tool, so only a single one has to be whole.
+	writes := 0
+	defer func() { c.w.flight.end(func(*stream) bool { return writes > 1 }) }()
+
 	current := map[string]object{}
 	for _, file := range c.w.files() {
 		for _, o := range readObjects(file) {
@@ -142,12 +146,14 @@ func (c *cluster) commit() {
 			current[pathOf(o)] = o
 			if string(toJSON(o)) != string(toJSON(c.applied[pathOf(o)])) {
 				c.api.put(o)
+				writes++
 			}
 		}
 	}
 	for path, o := range c.applied {
 		if current[path] == nil {
 			c.api.remove(o)
+			writes++
 		}
 	}
 	c.applied = current

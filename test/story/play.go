@@ -46,6 +46,9 @@ type turn struct {
 	release  *release      // that was deployed
 	moved    string        // the name that has a new address
 	commit   *folderCommit // nil unless the user has a folder on a host
+
+	streams    []*stream     // that kept flowing, and whose verdicts are the same before and after
+	unattended map[call]bool // like sent, while a daemon was down
 }
 
 // A player takes the steps of a story, and checks the laws.
@@ -56,6 +59,10 @@ type player struct {
 	now      matrix // its verdicts are nil until a turn needs it
 	turns    int
 	lastNews time.Time // of the last turn that a team only sees after a delay
+
+	keepsCalling bool     // see [player.change]
+	draining     *service // it has no listeners during a change
+	backup       *backup  // the latest one
 
 	printed    []printedCommand // the latest first
 	questions  []question       // of the latest run of protect
@@ -170,13 +177,18 @@ func (p *player) matrix() matrix {
 // turn lets something happen, and checks the laws. The matrix is observed again unless happen sets t.after.
 func (p *player) turn(verb string, happen func(t *turn)) *turn {
 	t := &turn{verb: verb, before: p.matrix(), began: time.Now()}
+	isUnderTraffic := p.flight.isRunning()
 	happen(t)
 	if t.after.verdicts == nil {
 		t.after = t.before
 		if !p.partitioned && t.refused == nil { // the hosts of a partition have no common matrix
 			p.settle()
+			p.flight.pause()
 			t.after = p.observe(t.before)
 		}
+	}
+	if isUnderTraffic {
+		t.streams = p.flight.finish(t.after)
 	}
 	p.now = t.after
 	p.turns++

@@ -118,7 +118,7 @@ func (p *player) deployRelease(args []string) {
 // rollOut starts the pods of a release, which then make their calls. A hook ends afterwards.
 func (p *player) rollOut(r *release) {
 	s := r.service
-	p.turn("release", func(t *turn) {
+	p.change("release", func(t *turn) {
 		t.release = r
 		if s.hook {
 			p.services = append(p.services, s)

@@ -50,6 +50,7 @@ func partNames(on []string) (names []string) {
 	for _, k := range policyKinds {
 		names = append(names, "policy "+k.name)
 	}
+	names = append(names, "keep-calling")
 	return append(names, drawnActions()...)
 }
 
@@ -66,6 +67,9 @@ func (r *report) text(on []string) string {
 		fmt.Fprintf(&b, "  %s: %d\n", name, r.counts[partCounter("platform "+name)])
 	}
 
+	for _, name := range []string{changesUnderTraffic, allowedInFlight, deniedInFlight, changedVerdicts, checkedVerdicts} {
+		fmt.Fprintf(&b, "%s: %d\n", name, r.counts[name])
+	}
 	for _, name := range []string{commandCPU, daemonCPU} {
 		fmt.Fprintf(&b, "%s: %d ms for each story\n", name, r.counts[name]/max(r.stories, 1))
 	}

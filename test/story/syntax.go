@@ -55,10 +55,10 @@ func (w *world) checkStep(words []string) error {
 		}
 	}
 
-	switch a.args {
-	case "STEP…":
-		return w.checkStep(args)
-	case "CLIENT SERVER PORT":
+	switch {
+	case strings.HasSuffix(a.args, "STEP…"):
+		return w.checkStep(args[len(required)-1:])
+	case a.args == "CLIENT SERVER PORT":
 		return w.checkCall(parseCall(args))
 	}
 	return nil

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/bulkhead-firewall/bulkhead/internal/lab/bpfpath"
 )
 
 // The ports of the calls. Every container listens on both of its ports, and every outside host on its one.
@@ -17,6 +19,7 @@ const (
 	dataPort     = 5432
 	outsidePort  = 443
 	dnsPort      = 53
+	echoPort     = 8125 // of UDP, in the services that have the option udp
 	recursorPort = 5335 // of a DNS server that only the application's resolver queries
 )
 
@@ -36,6 +39,12 @@ type world struct {
 	hosts   []*host
 	writes  chan write // of the running command; nil where a change is one transaction
 
+	routes map[netip.AddrPort]bpfpath.Service // of the Services
+
+	flight          flight
+	heldConnections chan *net.TCPConn // see [holdRequest]
+	heldResponses   chan func()
+
 	services     []*service
 	declared     []call     // the calls that the application makes
 	resolver     netip.Addr // of the containers that start from now on
@@ -44,7 +53,8 @@ type world struct {
 	deniesBogons bool // a policy of that kind was applied
 	overloaded   bool // a DNS response took longer than [aliasWait]
 
-	outsideFolder map[string]bool // the projects with a policy that the folder lacks
+	digests       map[string]*policyDigest // by text
+	outsideFolder map[string]bool          // the projects with a policy that the folder lacks
 }
 
 // A service is one part of the application.
@@ -58,9 +68,12 @@ type service struct {
 	job, stateful, published, resolves bool
 	recurses                           bool // it answers on recursorPort
 	hook                               bool // its Job belongs to a release instead of a CronJob
+	echoes                             bool // it answers on echoPort
+	exposed                            bool // it has a Service, unless it belongs to Compose
 
-	shares *service // it has no network of its own, and uses this service's
-	cookie []byte   // the DNS cookie of its queries
+	clusterIP netip.Addr // of that Service
+	shares    *service   // it has no network of its own, and uses this service's
+	cookie    []byte     // the DNS cookie of its queries
 }
 
 // A pod is a running container.
@@ -73,6 +86,7 @@ type pod struct {
 	veth, mac string
 	addrs     []netip.Addr // one for each family
 	resolver  netip.Addr
+	listeners []net.Listener // nil while it drains
 }
 
 // open creates the machines of a story. Call close even if it fails.
@@ -82,12 +96,16 @@ func (w *world) open(s story) {
 	w.dir, err = os.MkdirTemp(scratch, "story")
 	must(err)
 
+	w.digests = map[string]*policyDigest{}
+	w.routes = map[netip.AddrPort]bpfpath.Service{}
+	w.heldConnections, w.heldResponses = make(chan *net.TCPConn, 1), make(chan func(), 1)
+
 	first := w.families()[0]
 	w.resolver = netip.MustParseAddr(first.router)
 	w.zone = &zone{family: first, moves: map[string]int{}}
 	w.outside = newSpace(false)
 	w.wireOutside()
-	listen(w.outside, outsidePort)
+	w.listen(w.outside, outsidePort)
 	w.zone.serve(w.outside, netip.AddrPortFrom(w.resolver, dnsPort))
 
 	for i := range max(w.hostCount, 1) {
@@ -106,6 +124,9 @@ func (w *world) open(s story) {
 		if w.has("nri") && !w.compose {
 			h.offerNRI()
 		}
+		if w.has("holder") {
+			h.startHolder()
+		}
 		h.startDaemon()
 	}
 }
@@ -114,6 +135,7 @@ func (w *world) close() {
 	for _, h := range w.hosts {
 		kill(h.daemon) // first, so that it spends no time on what follows
 	}
+	w.flight.close()
 	if w.engine != nil {
 		w.engine.close()
 	}
@@ -129,26 +151,6 @@ func (w *world) close() {
 		w.outside.close()
 	}
 	os.RemoveAll(w.dir)
-}
-
-// listen accepts and closes connections, until the namespace is closed.
-func listen(s *space, port int) {
-	var l net.Listener
-	s.enter(func() (err error) {
-		l, err = net.Listen("tcp", fmt.Sprint(":", port))
-		return err
-	})
-	s.open = append(s.open, l)
-
-	go func() {
-		for {
-			conn, err := l.Accept()
-			if err != nil {
-				return
-			}
-			conn.Close()
-		}
-	}()
 }
 
 // service returns the service with an ID, or nil.
@@ -204,8 +206,11 @@ func (w *world) startPod(s *service) error {
 	if err != nil || s.shares != nil {
 		return err
 	}
-	for _, port := range servicePorts {
-		listen(p.space, port)
+	w.openPorts(p)
+	if s.echoes {
+		for _, addr := range p.addrs {
+			w.echo(p.space, netip.AddrPortFrom(addr, echoPort))
+		}
 	}
 	if s.resolves {
 		w.zone.serve(p.space, netip.AddrPortFrom(p.addrs[0], w.resolverPort()))
@@ -234,6 +239,7 @@ func (w *world) stopPods(s *service, keep int) {
 	for len(s.pods) > keep {
 		p := s.pods[0]
 		s.pods = s.pods[1:]
+		w.flight.end(func(s *stream) bool { return slices.Contains(s.pods, p) })
 		w.engine.stop(p)
 	}
 }
@@ -273,6 +279,7 @@ func (w *world) settle() {
 
 	// Rules that the kernel refuses stay unconfirmed. The laws decide whether that is right.
 	poll(10*time.Second, func() bool { return confirmed || agree() && confirmed })
+	w.routeServices()
 }
 
 // podsKnownTo returns the pods that a daemon knows completely, and whether their rules are confirmed.

@@ -1,0 +1,68 @@
+package story
+
+import (
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/bulkhead-firewall/bulkhead/identity"
+	"github.com/bulkhead-firewall/bulkhead/internal/lab/bpfpath"
+)
+
+// expose creates the Services of a pod.
+func (c *cniHost) expose(p *pod) {
+	s, f := p.service, c.w.families()[0]
+	put := func(name, clusterIP string, ports ...object) {
+		c.objects.put(object{
+			"apiVersion": "v1", "kind": "Service", "metadata": object{"name": name, "namespace": s.project},
+			"spec": object{"clusterIP": clusterIP, "selector": object{"app": s.app}, "ports": ports},
+		})
+	}
+
+	if s.resolves {
+		put("resolver", f.dnsService, object{"protocol": "UDP", "port": dnsPort, "targetPort": c.w.resolverPort()})
+	}
+	if s.exposed && !s.clusterIP.IsValid() {
+		s.clusterIP = netip.MustParseAddr(fmt.Sprintf(f.services, p.serial))
+		put(fmt.Sprint("balancer", p.serial), s.clusterIP.String(), object{"name": "web", "port": webPort},
+			object{"name": "data", "port": dataPort}, object{"name": "echo", "protocol": "UDP", "port": echoPort})
+	}
+}
+
+// routeServices does the work of kube-proxy, and of a BPF datapath. It leads each Service to its newest pod.
+func (w *world) routeServices() {
+	changed := false
+	route := func(protocol identity.Protocol, addr netip.Addr, port uint16, s *service, targetPort uint16) {
+		from, to := netip.AddrPortFrom(addr, port), []netip.AddrPort{netip.AddrPortFrom(w.newest(s.id).addrs[0], targetPort)}
+		changed = changed || !slices.Equal(w.routes[from].Backends, to)
+		w.routes[from] = bpfpath.Service{Addr: from, Protocol: protocol, Backends: to}
+	}
+	for _, s := range w.running() {
+		if s.resolves && !w.compose {
+			route(identity.UDP, netip.MustParseAddr(w.zone.family.dnsService), dnsPort, s, w.resolverPort())
+		}
+		if s.clusterIP.IsValid() {
+			route(identity.TCP, s.clusterIP, webPort, s, webPort)
+			route(identity.TCP, s.clusterIP, dataPort, s, dataPort)
+			route(identity.UDP, s.clusterIP, echoPort, s, echoPort)
+		}
+	}
+	if !changed {
+		return
+	}
+
+	version := map[family]string{ipv4: "ip", ipv6: "ip6"}[w.zone.family]
+	rules := []string{"table " + version + " proxy { chain services { type nat hook prerouting priority -100; }; }", "flush table " + version + " proxy"}
+	for _, r := range w.routes {
+		rules = append(rules, fmt.Sprintf("add rule %s proxy services %[1]s daddr %s %s dport %d dnat to %s",
+			version, r.Addr.Addr(), strings.ToLower(r.Protocol.String()), r.Addr.Port(), r.Backends[0]))
+	}
+	for _, h := range w.hosts {
+		h.run("nft -f -", rules...)
+		if h.datapath != nil {
+			must(h.datapath.SetServices(slices.Collect(maps.Values(w.routes))))
+		}
+	}
+}
