@@ -30,6 +30,7 @@ var networkOptions = []networkOption{
 	{name: "bpf-socket", chance: 0.15, excludes: "bpf-packet", wire: wireBPF(bpfpath.Socket)},
 	{name: "nri", chance: 0.3, podsOnly: true}, // the chain lacks the plugin
 	{name: "holder", chance: 0.6},              // it keeps the tables and queues while the daemon is down
+	{name: "lossy", chance: 0.5},               // two hosts lose a fifth of the datagrams of their gossip
 }
 
 // A family has the addresses of one IP version. The formats take the number of a host, and then that of a pod.
@@ -117,6 +118,10 @@ func (w *world) wireHost(h *host) {
 	}
 	w.outside.ip(outer...)
 	h.ip(inner...)
+
+	if w.has("lossy") && len(w.hosts) > 1 {
+		h.run("nft -f -", "table inet loss { chain in { type filter hook input priority 0; udp dport "+gossipPort+" numgen random mod 5 0 drop; }; }")
+	}
 }
 
 // wirePod gives a pod its namespace and a routed veth. Neighbours are static, so that no first packet waits.

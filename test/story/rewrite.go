@@ -186,7 +186,7 @@ func mergePolicies(_ *world, policies []object) (out []object) {
 }
 
 // manyPolicies is more than fit into one message of gossip.
-const manyPolicies = 12
+const manyPolicies = 16
 
 // growPolicies adds policies for services that are not deployed, until there are many.
 func growPolicies(_ *world, policies []object) []object {
